@@ -3,6 +3,8 @@ package machine
 import (
 	"os"
 	"runtime"
+
+	"github.com/mwqueue/mw/internal/sysmon"
 )
 
 // ShareProcessors has the Go runtime run this process on a quarter of the processors, at least on one,
@@ -16,3 +18,12 @@ func ShareProcessors() {
 }
 
 func share(processors int) int { return max(processors/4, 1) }
+
+// CalmRuntime is for a server, which waits for its disk after each few requests: it has the Go runtime's monitor look
+// around less often, see [sysmon.Calm], and runs one thread more than there are processors, for the one that waits. It
+// does nothing if the variable GOMAXPROCS says how many there are to be.
+func CalmRuntime() {
+	if os.Getenv("GOMAXPROCS") == "" && sysmon.Calm() {
+		runtime.GOMAXPROCS(runtime.GOMAXPROCS(0) + 1)
+	}
+}

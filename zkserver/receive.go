@@ -6,6 +6,7 @@ import (
 	"errors"
 	"io"
 
+	"github.com/mwqueue/mw/internal/sysmon"
 	"github.com/mwqueue/mw/zkserver/wire"
 )
 
@@ -47,6 +48,7 @@ func (c *conn) readLoop(ctx context.Context) error {
 			return nil
 		}
 		if !c.frameBuffered() {
+			sysmon.Exempt()
 			// One write for all replies of a burst.
 			if err := c.flushDirect(); err != nil {
 				return err

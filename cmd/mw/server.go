@@ -10,6 +10,7 @@ import (
 	"sync"
 	"syscall"
 
+	"github.com/mwqueue/mw/machine"
 	"github.com/mwqueue/mw/zkserver"
 	"github.com/rs/zerolog"
 	"github.com/urfave/cli/v2"
@@ -124,6 +125,7 @@ func runServer(c *cli.Context) error {
 		return err
 	}
 	cfg.Log = log
+	machine.CalmRuntime()
 	s, err := zkserver.Open(cfg)
 	if errors.Is(err, zkserver.ErrMemberDirectory) {
 		return hinted(err, "list the members again; or, if the others have ended for good, \"mw server standalone --data %s\" makes it serve alone what it has", cfg.Dir)

@@ -1,38 +1,22 @@
-// Package socket makes small reads and writes of plain TCP connections cheap:
+// Package socket makes small reads and writes of plain TCP connections cheap: they do not wake the Go runtime's
+// monitor, see package [sysmon].
 //
 //	nc, err := listener.Accept()
 //	…
 //	nc = socket.Quick(nc)
-//
-// Before each system call that could block, a goroutine tells the Go runtime. If the process was idle, that wakes
-// the runtime's monitor thread, which then looks around every 20 µs until the process is idle again. That takes as
-// long as the whole rest of a short request, and delays it. Here the calls never block, and so the runtime does not
-// hear of them.
-//
-// The monitor interrupts goroutines that compute for long while others are ready to run. If it sleeps, that begins
-// with the next timer or ordinary system call of the process, whichever comes first.
 package socket
 
 import (
-	"io"
 	"net"
 	"syscall"
+
+	"github.com/mwqueue/mw/internal/sysmon"
 )
 
 // Conn is a plain TCP connection. One goroutine at a time may read, and one may write.
 type Conn struct {
 	*net.TCPConn
-	raw syscall.RawConn
-
-	read, write   func(fd uintptr) bool // made once, for each costs an allocation
-	reads, writes call
-}
-
-// call is what a system call is to do, and has done.
-type call struct {
-	b   []byte
-	n   int
-	err error
+	stream *sysmon.Stream
 }
 
 // Quick returns a *[Conn] for a plain TCP connection, and every other connection as it is.
@@ -41,68 +25,25 @@ func Quick(nc net.Conn) net.Conn {
 	if !ok {
 		return nc
 	}
-	raw, err := tcp.SyscallConn()
+	stream, err := sysmon.NewStream(tcp)
 	if err != nil {
 		return nc
 	}
-	c := &Conn{TCPConn: tcp, raw: raw}
-	c.read = func(fd uintptr) bool { return c.reads.do(read, fd) }
-	c.write = func(fd uintptr) bool {
-		c.writes.do(write, fd)
-		return true
-	}
-	return c
-}
-
-// do makes the system call. It returns false if that would have to wait.
-func (c *call) do(call func(fd uintptr, b []byte) (int, syscall.Errno), fd uintptr) bool {
-	for {
-		n, errno := call(fd, c.b)
-		switch errno {
-		case 0:
-			c.n, c.err = n, nil
-		case syscall.EINTR:
-			continue
-		case syscall.EAGAIN:
-			c.n, c.err = 0, nil
-			return false
-		default:
-			c.n, c.err = 0, errno
-		}
-		return true
-	}
+	return &Conn{TCPConn: tcp, stream: stream}
 }
 
 // Read is that of [net.Conn].
 func (c *Conn) Read(b []byte) (int, error) {
-	if len(b) == 0 {
-		return 0, nil
+	n, err := c.stream.Read(b)
+	if _, plain := err.(syscall.Errno); plain {
+		err = &net.OpError{Op: "read", Net: "tcp", Source: c.LocalAddr(), Addr: c.RemoteAddr(), Err: err}
 	}
-	c.reads = call{b: b}
-	err := c.raw.Read(c.read) // waits until the call succeeds, or the deadline
-	c.reads.b = nil
-	switch {
-	case err != nil:
-		return 0, err
-	case c.reads.err != nil:
-		return 0, &net.OpError{Op: "read", Net: "tcp", Source: c.LocalAddr(), Addr: c.RemoteAddr(), Err: c.reads.err}
-	case c.reads.n == 0:
-		return 0, io.EOF
-	}
-	return c.reads.n, nil
+	return n, err
 }
 
 // TryWrite writes what the connection takes at once, and returns how much that is. After an error it is
 // nothing, and Write meets the error.
-func (c *Conn) TryWrite(b []byte) int {
-	if len(b) == 0 {
-		return 0
-	}
-	c.writes = call{b: b}
-	_ = c.raw.Write(c.write)
-	c.writes.b = nil
-	return c.writes.n
-}
+func (c *Conn) TryWrite(b []byte) int { return c.stream.TryWrite(b) }
 
 // Write is that of [net.Conn].
 func (c *Conn) Write(b []byte) (int, error) {

@@ -7,6 +7,8 @@ import (
 	"testing"
 	"testing/synctest"
 	"time"
+
+	"github.com/mwqueue/mw/internal/sysmon"
 )
 
 var errLate = errors.New("late")
@@ -20,7 +22,11 @@ func TestWaitGivesUpOnWhatCannotBeKilled(t *testing.T) {
 			t.Fatal(err)
 		}
 		defer in.Close()
-		link := &link{in: in, alarm: time.NewTimer(time.Hour)}
+		requests, err := sysmon.NewStream(in)
+		if err != nil {
+			t.Fatal(err)
+		}
+		link := &link{in: in, requests: requests, alarm: time.NewTimer(time.Hour)}
 		cmd := &Command{link: link, ended: make(chan End, 1)}
 		ctx, cancel := context.WithTimeoutCause(t.Context(), time.Second, errLate)
 		defer cancel()

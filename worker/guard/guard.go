@@ -14,6 +14,7 @@ import (
 	"time"
 
 	"github.com/mwqueue/mw/boottime"
+	"github.com/mwqueue/mw/internal/sysmon"
 )
 
 // drainGrace is how long the guard waits for the end of a command's output after
@@ -115,6 +116,7 @@ type child struct {
 func newGuard(out io.Writer) (*guard, error) {
 	ignoreSignals()
 	dropHandlers()
+	sysmon.Calm() // it does little else than make system calls
 	hideInherited()
 	if err := adoptOrphans(); err != nil {
 		return nil, fmt.Errorf("become subreaper: %w", err)
@@ -179,6 +181,7 @@ func (g *guard) run(requests *frameReader) error {
 func (g *guard) readLoop(requests *frameReader) error {
 	for {
 		kind, payload, err := requests.next()
+		sysmon.Exempt()
 		if err == nil {
 			err = g.serve(kind, payload)
 		}

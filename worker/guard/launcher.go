@@ -20,6 +20,9 @@ import (
 // minLifetime is the shortest time between two starts of a guard process.
 const minLifetime = time.Second
 
+// usualRequest is room for the frames of most requests.
+const usualRequest = 1 << 10
+
 // ErrClosed says that the launcher is closed.
 var ErrClosed = errors.New("guard: launcher closed")
 
@@ -94,7 +97,7 @@ func (l *Launcher) Start(ctx context.Context, r Request) (*Command, error) {
 			r.id = c.id
 			l.Expect(instanceOf(r.tag))
 			if p.add(c) {
-				p.write(appendFrame(nil, frameStart, r.append))
+				p.write(appendFrame(make([]byte, 0, usualRequest), frameStart, r.append))
 				return c, nil
 			}
 		}
@@ -199,10 +202,7 @@ func (l *Launcher) process() (p *link, pause time.Duration, err error) {
 		l.log.Warn().Msg("guard process died: started again")
 	}
 	l.started = time.Now()
-	err = withSleepyMonitor(func() (err error) {
-		p, err = startLink(helper(l.argv), l.connectLocked, l.onRevoked, l.log)
-		return err
-	})
+	p, err = startLink(helper(l.argv), l.connectLocked, l.onRevoked, l.log)
 	if err != nil {
 		return nil, 0, fmt.Errorf("start guard process: %w", err)
 	}

@@ -11,6 +11,7 @@ import (
 	"github.com/rs/zerolog"
 
 	"github.com/mwqueue/mw/boottime"
+	"github.com/mwqueue/mw/internal/sysmon"
 )
 
 // patience is how long a guard may take to read a request, and to kill what it is
@@ -23,7 +24,8 @@ type link struct {
 	log       zerolog.Logger
 	onRevoked func(lease uint64)
 	in        *os.File
-	dead      chan struct{} // closed by readLoop when the process is dead
+	requests  *sysmon.Stream // in, as long as it has room
+	dead      chan struct{}  // closed by readLoop when the process is dead
 
 	writing sync.Mutex // held while writing to in
 
@@ -53,21 +55,26 @@ func startLink(cmd *exec.Cmd, connect connectFunc, onRevoked func(uint64), log z
 	}
 	defer outW.Close()
 	connect(cmd, inR, outW)
-	if err := cmd.Start(); err != nil {
+	requests, inErr := sysmon.NewStream(inW)
+	events, outErr := sysmon.NewStream(outR)
+	if err = errors.Join(inErr, outErr); err == nil {
+		err = cmd.Start()
+	}
+	if err != nil {
 		return nil, errors.Join(err, inW.Close(), outR.Close())
 	}
 	p := &link{
-		cmd: cmd, log: log, onRevoked: onRevoked, in: inW, dead: make(chan struct{}),
+		cmd: cmd, log: log, onRevoked: onRevoked, in: inW, requests: requests, dead: make(chan struct{}),
 		commands: make(map[uint64]*Command), waiting: make(map[uint64]chan struct{}),
 	}
 	p.alarm = time.AfterFunc(time.Hour, p.check) // stopped by died
-	go p.readLoop(outR)                          // ends with the process
+	go p.readLoop(outR, events)                  // ends with the process
 	return p, nil
 }
 
-// readLoop reads the guard's events until the guard is dead.
-func (p *link) readLoop(out *os.File) {
-	events := newFrameReader(out)
+// readLoop reads the guard's events from the stream of out until the guard is dead.
+func (p *link) readLoop(out *os.File, stream *sysmon.Stream) {
+	events := newFrameReader(stream)
 	for {
 		kind, payload, err := events.next()
 		if err == nil {
@@ -243,10 +250,15 @@ func (p *link) extensions() (sent, heard uint64) {
 func (p *link) write(frame []byte) {
 	p.writing.Lock()
 	defer p.writing.Unlock()
+	rest := frame[p.requests.TryWrite(frame):]
+	if len(rest) == 0 {
+		return
+	}
 	_ = p.in.SetWriteDeadline(time.Now().Add(patience))
-	if _, err := p.in.Write(frame); err != nil {
+	if _, err := p.in.Write(rest); err != nil {
 		p.kill()
 	}
+	_ = p.in.SetWriteDeadline(time.Time{}) // which TryWrite would meet
 }
 
 // kill kills the process. The kernel kills its commands in turn.

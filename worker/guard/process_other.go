@@ -25,10 +25,6 @@ func hideInherited() { closeOnExec("/dev/fd") }
 
 func onOwnThread(body func()) { go body() }
 
-func withSleepyMonitor(start func() error) error { return start() }
-
-func forCommands() {}
-
 func dropHandlers() {}
 
 func commandAttr() *syscall.SysProcAttr { return &syscall.SysProcAttr{Setpgid: true} }

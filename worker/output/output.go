@@ -47,6 +47,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/mwqueue/mw/internal/sysmon"
 	"github.com/mwqueue/mw/task"
 	"github.com/rs/zerolog"
 	"golang.org/x/sys/unix"
@@ -125,6 +126,7 @@ type Store struct {
 type openDir struct {
 	*os.Root
 	self   *os.File
+	fs     sysmon.FS
 	info   fs.FileInfo
 	looked atomic.Int64 // when it was last where it belongs, in ns
 }
@@ -135,7 +137,7 @@ const lookAgain = time.Second
 // isRemoved reports whether the directory is nowhere any more.
 func (d *openDir) isRemoved() bool {
 	var now unix.Stat_t
-	return unix.Fstat(int(d.self.Fd()), &now) != nil || now.Nlink == 0
+	return d.fs.Fstat(int(d.self.Fd()), &now) != nil || now.Nlink == 0
 }
 
 // Open opens the directory, and makes it if need be.
@@ -185,7 +187,7 @@ func (s *Store) Reopen() error {
 	if err != nil {
 		return errors.Join(err, root.Close())
 	}
-	opened := &openDir{Root: root, self: self}
+	opened := &openDir{Root: root, self: self, fs: sysmon.FSOf(s.cfg.Dir)}
 	if opened.info, err = self.Stat(); err != nil {
 		return errors.Join(err, opened.close())
 	}

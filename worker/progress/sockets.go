@@ -12,6 +12,7 @@ import (
 	"syscall"
 	"time"
 
+	"github.com/mwqueue/mw/internal/sysmon"
 	"github.com/mwqueue/mw/task"
 	"github.com/mwqueue/mw/worker/account"
 	"github.com/rs/zerolog"
@@ -64,6 +65,7 @@ type Socket struct {
 	Path string
 
 	all  *Sockets
+	fs   sysmon.FS // of Path
 	conn *net.UnixConn
 	raw  syscall.RawConn
 
@@ -80,7 +82,7 @@ func (s *Sockets) Take(of *Attempt) *Socket {
 	for len(s.free) > 0 {
 		next := s.free[len(s.free)-1]
 		s.free = s.free[:len(s.free)-1]
-		if unix.Access(next.Path, unix.F_OK) == nil {
+		if next.fs.Exists(next.Path) {
 			next.give(of)
 			return next
 		}
@@ -125,7 +127,7 @@ func (s *Sockets) makeLocked() (*Socket, error) {
 	if err = errors.Join(err, os.Chmod(path, mode), s.user.Own(path)); err != nil {
 		return nil, errors.Join(err, conn.Close())
 	}
-	made := &Socket{Path: path, all: s, conn: conn, raw: raw, line: make([]byte, maxLine)}
+	made := &Socket{Path: path, all: s, fs: sysmon.FSOf(s.dir), conn: conn, raw: raw, line: make([]byte, maxLine)}
 	s.all = append(s.all, made)
 	s.listening.Go(made.listen)
 	return made, nil
@@ -208,11 +210,11 @@ func (s *Socket) read(fd uintptr) (some bool) {
 	defer s.mu.Unlock()
 	const most = 1000 // more than the kernel keeps: somebody goes on sending
 	for range most {
-		n, _, err := unix.Recvfrom(int(fd), s.line, unix.MSG_DONTWAIT)
-		if errors.Is(err, syscall.EINTR) {
+		n, errno := sysmon.Read(fd, s.line)
+		if errno == syscall.EINTR {
 			continue
 		}
-		if err != nil {
+		if errno != 0 {
 			break
 		}
 		some = true

@@ -9,6 +9,7 @@ import (
 	pb "go.etcd.io/raft/v3/raftpb"
 
 	"github.com/mwqueue/mw/internal/beat"
+	"github.com/mwqueue/mw/internal/sysmon"
 )
 
 // runAlone does the work of the raft loop, of the append thread and of the apply thread in one
@@ -24,6 +25,7 @@ func (n *Node) runAlone(ctx context.Context) error {
 	close(always)
 	var retry <-chan time.Time // while the log waits for disk space
 	for l := n.loop; ; {
+		sysmon.Exempt()
 		more, err := n.turnAlone(ctx)
 		if err != nil {
 			return err

@@ -1,6 +1,6 @@
 //go:build !linux || race
 
-package socket
+package sysmon
 
 import (
 	"errors"
@@ -9,7 +9,8 @@ import (
 
 // The race detector learns from these calls what happens before what in two ends of a connection.
 
-func read(fd uintptr, b []byte) (int, syscall.Errno) { return result(syscall.Read(int(fd), b)) }
+// Read is read(2) of a descriptor in non-blocking mode. n means nothing if there is an error.
+func Read(fd uintptr, b []byte) (n int, errno syscall.Errno) { return result(syscall.Read(int(fd), b)) }
 
 func write(fd uintptr, b []byte) (int, syscall.Errno) { return result(syscall.Write(int(fd), b)) }
 

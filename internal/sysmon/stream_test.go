@@ -1,0 +1,57 @@
+package sysmon
+
+import (
+	"bytes"
+	"errors"
+	"io"
+	"os"
+	"testing"
+	"time"
+)
+
+// pipe returns the ends of a pipe, and their streams.
+func pipe(t *testing.T) (files [2]*os.File, r, w *Stream) {
+	t.Helper()
+	out, in, err := os.Pipe()
+	if err != nil {
+		t.Fatal(err)
+	}
+	t.Cleanup(func() { _, _ = out.Close(), in.Close() })
+	r, readErr := NewStream(out)
+	w, writeErr := NewStream(in)
+	if err := errors.Join(readErr, writeErr); err != nil {
+		t.Fatal(err)
+	}
+	return [2]*os.File{out, in}, r, w
+}
+
+func TestPipeTakesWhatFitsAndGivesItBack(t *testing.T) {
+	files, r, w := pipe(t)
+	all := bytes.Repeat([]byte("0123456789"), 1<<20)
+	n := w.TryWrite(all)
+	if more := w.TryWrite(all[n:]); n == 0 || n == len(all) || more != 0 {
+		t.Fatalf("of %d bytes the pipe took %d, and then %d", len(all), n, more)
+	}
+	go func() {
+		_, _ = files[1].Write(all[n:]) // the comparison below tells
+		_ = files[1].Close()
+	}()
+	if got, err := io.ReadAll(r); err != nil || !bytes.Equal(got, all) {
+		t.Errorf("%d of %d bytes came, %v", len(got), len(all), err)
+	}
+}
+
+func TestPipeKeepsToDeadlineAndNoticesItsEnd(t *testing.T) {
+	files, r, w := pipe(t)
+	_ = files[0].SetReadDeadline(time.Now().Add(time.Millisecond))
+	if _, err := r.Read(make([]byte, 1)); !errors.Is(err, os.ErrDeadlineExceeded) {
+		t.Errorf("at the deadline: %v", err)
+	}
+	_ = files[0].Close()
+	if n, err := r.Read(make([]byte, 1)); n != 0 || err == nil || err == io.EOF {
+		t.Errorf("after Close: %d, %v", n, err)
+	}
+	if n := w.TryWrite([]byte("x")); n != 0 {
+		t.Errorf("%d bytes were written to nobody", n)
+	}
+}
