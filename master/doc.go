@@ -78,9 +78,10 @@
 // Queues share free slots by their weights. Within a queue, tasks are assigned the oldest
 // first, where a level of priority counts like a day, each to the worker with the most free
 // slots. A worker that completes tasks quickly is given more than it has slots, as much as it
-// should complete within 100 ms. The tasks of a worker that died go before those that wait,
-// and away from where they died if there is a choice. A task with which MaxLost workers were
-// lost becomes "dead". Attempts that were interrupted, or tasks handed back, are not counted.
+// should complete within 100 ms, and twice that each time it has run out of them. The tasks of
+// a worker that died go before those that wait, and away from where they died if there is a
+// choice. A task with which MaxLost workers were lost becomes "dead". Attempts that were
+// interrupted, or tasks handed back, are not counted.
 //
 // A worker that dies takes all its tasks with it, whichever of them was to blame. So that
 // no task becomes dead because of another,

@@ -226,7 +226,7 @@ func (b *Board) Workers() []WorkerView {
 		out = append(out, WorkerView{
 			Worker: w.name, Name: w.reg.Name, Addr: w.reg.Addr,
 			Alive: w.alive, Ready: w.hasList, Drained: w.drained, Slots: w.reg.Slots,
-			Load: len(w.assigned) + b.slotsStopping(w), Ahead: w.rate.ahead(b.now), Rate: w.rate.now(b.now),
+			Load: len(w.assigned) + b.slotsStopping(w), Ahead: w.rate.ahead(b.now), Rate: w.completed.now(b.now),
 		})
 	}
 	return out

@@ -233,6 +233,7 @@ func (b *Board) AssignmentsListed(name string, names []string, zxid int64) {
 		w.assigned[u] = a
 	}
 	b.ordersListed(w, orders)
+	had := len(w.assigned)
 	for u, a := range w.assigned {
 		switch {
 		case a.listing == w.listing:
@@ -242,6 +243,7 @@ func (b *Board) AssignmentsListed(name string, names []string, zxid int64) {
 			b.assignmentUnlisted(w, u)
 		}
 	}
+	b.mayBeQuicker(w, had-len(w.assigned), len(names))
 }
 
 // StatusCreated tells that a task in the list of a living worker, or an array, has got a status. A

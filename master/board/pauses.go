@@ -36,6 +36,7 @@ func (b *Board) unitReported(q Question, r *record) {
 	}
 	r.attempts++
 	if w := b.workers.byName[q.Worker]; w != nil && w.alive {
+		w.completed.add(b.now)
 		w.rate.add(b.now)
 		w.handedBack = 0
 	}

@@ -12,6 +12,7 @@ const (
 	aheadMax   = 2000
 	aheadParts = 4                      // a busy worker gets what it lacks in so many parts, for many cost less together
 	rateTime   = 250 * time.Millisecond // after so long a completion counts for 1/e
+	doubledMax = 100_000                // per second; a rate is not doubled beyond it
 )
 
 // rate estimates completions per second by an average that forgets.
@@ -38,4 +39,16 @@ func (r *rate) ahead(now time.Time) int {
 		return 0
 	}
 	return int(min(r.now(now)*aheadTime.Seconds(), aheadMax))
+}
+
+// mayBeQuicker is told how many units a worker's list has lost at once, and how many it still has.
+//
+// A worker completes no more than it is given, so its completions alone would never show that it could do more. If
+// it has done most of what it may hold and has a free slot now, it has waited for the master. Then its rate is
+// doubled, until it no longer runs out of work between two lists.
+func (b *Board) mayBeQuicker(w *worker, gone, left int) {
+	if ahead := w.rate.ahead(b.now); ahead > 0 && gone >= w.reg.Slots+ahead/2 && left < w.reg.Slots {
+		rateNow := w.rate.now(b.now)
+		w.rate = rate{value: max(rateNow, min(2*rateNow, doubledMax)), at: b.now}
+	}
 }

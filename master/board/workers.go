@@ -40,7 +40,8 @@ type worker struct {
 	removalTried bool // of its list, since the last listing
 	deregistered bool // or tried, in this term
 
-	rate        rate      // of completions
+	completed   rate      // of completions, for people
+	rate        rate      // that it is taken to be capable of: see mayBeQuicker
 	pausedUntil time.Time // is given nothing before
 	handedBack  int       // times in a row, although it had a free slot
 	refused     int       // pauses in a row because nothing could be assigned to it
