@@ -12,7 +12,7 @@ import (
 var fuzzSeeds = []string{
 	"", "echo hi", "w1:2224", "done", `{}`, `{"shell":"x","timeout":"1s","payload":[1]}`, `{"control":"cancel","task":"task-0000000001"}`,
 	`{"attempt":1,"term":2}`, `{"outcome":"done","exit":3,"stdout":{"base64":"/w=="},"started":"2026-01-02T03:04:05Z"}`,
-	`{"slots":4,"labels":{"a":"b"}}`, `{"attempt":1,"spec":{"shell": "x"}}`, `{"spec":"echo hi"}`, `{"spec":7,"attempt":2}`, `{"master":"h:1","knows":["a"]}`, `{"argv":[""]}`, `{"timeout":-1e308}`, "{\"a\":\"\xff\"}", `{"stdout":7}`, `{"shell":"sort","stdin":"b\na"}`, `{"shell":"wc","stdin":{"base64":"/wA="}}`,
+	`{"slots":4,"labels":{"a":"b"}}`, `{"attempt":1,"spec":{"shell": "x"}}`, `{"spec":"echo hi"}`, `{"spec":7,"attempt":2}`, `{"master":"h:1","knows":["a"]}`, `{"argv":[""]}`, `{"key":"k","argv":["a\\","<é>\u2028"],"name":"n"}`, `{"handler":"h","payload":{"a": ["<b>", 1]}}`, `{"timeout":-1e308}`, "{\"a\":\"\xff\"}", `{"stdout":7}`, `{"shell":"sort","stdin":"b\na"}`, `{"shell":"wc","stdin":{"base64":"/wA="}}`,
 }
 
 // Whatever the data of a znode is, nothing panics, and a record that could be read is the
@@ -24,6 +24,9 @@ func FuzzRecords(f *testing.F) {
 	f.Fuzz(func(t *testing.T, data []byte) {
 		checkScan(t, data)
 		if spec, err := ParseSpec(data); err == nil && spec.Validate() == nil {
+			if got, want := string(spec.Encode()), string(encodeJSON(spec)); got != want {
+				t.Errorf("Encode = %s, package json writes %s", got, want)
+			}
 			again, err := ParseSpec(spec.Encode())
 			if err != nil {
 				t.Fatalf("spec is not read again: %v", err)

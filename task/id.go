@@ -12,11 +12,10 @@ type ID string
 
 // ParseID reads a task's ID, or only its number: "task-0000000042" or "42".
 func ParseID(s string) (ID, error) {
-	if digits, ok := strings.CutPrefix(s, IDPrefix); ok {
-		if _, err := strconv.ParseInt(digits, 10, 32); err == nil {
-			return ID(s), nil
-		}
-	} else if n, err := strconv.ParseInt(s, 10, 32); err == nil {
+	if _, ok := ID(s).Seq(); ok {
+		return ID(s), nil
+	}
+	if n, err := strconv.ParseInt(s, 10, 32); err == nil {
 		return ID(fmt.Sprintf("%s%010d", IDPrefix, n)), nil
 	}
 	return "", fmt.Errorf("task: %q is no task ID: want task-0000000042 or 42", s)
@@ -27,6 +26,9 @@ func (id ID) Seq() (Seq, bool) {
 	digits, ok := strings.CutPrefix(string(id), IDPrefix)
 	if !ok {
 		return 0, false
+	}
+	if n, ok := parseDigits(digits); ok { // as the service writes it
+		return n, true
 	}
 	n, err := strconv.ParseInt(digits, 10, 32)
 	return Seq(uint32(int32(n))), err == nil

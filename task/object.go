@@ -1,6 +1,8 @@
 package task
 
 import (
+	"bytes"
+	"encoding/json"
 	"strconv"
 	"time"
 )
@@ -33,6 +35,29 @@ func (o *object) text(name, value string) {
 	if value != "" {
 		o.name(name)
 		o.b = appendText(o.b, value)
+	}
+}
+
+func (o *object) texts(name string, values []string) {
+	if len(values) == 0 {
+		return
+	}
+	o.name(name)
+	separator := byte('[')
+	for _, value := range values {
+		o.b = appendText(append(o.b, separator), value)
+		separator = ','
+	}
+	o.b = append(o.b, ']')
+}
+
+// compact adds a field with a value that is valid JSON, without its white space.
+func (o *object) compact(name string, value []byte) {
+	if len(value) > 0 {
+		o.name(name)
+		b := bytes.NewBuffer(o.b)
+		_ = json.Compact(b, value)
+		o.b = b.Bytes()
 	}
 }
 

@@ -181,20 +181,20 @@ func (s Spec) Encode() []byte {
 		s.Payload = encodeJSON(string(s.Payload))
 	}
 	rest := s
-	rest.Key, rest.Shell, rest.Argv, rest.Name = "", "", nil, ""
-	if reflect.ValueOf(rest).IsZero() {
-		return encodeJSON(plainSpec{s.Key, s.Shell, s.Argv, s.Name})
+	rest.Key, rest.Shell, rest.Argv, rest.Handler, rest.Payload, rest.Name = "", "", nil, "", nil, ""
+	if !reflect.ValueOf(&rest).Elem().IsZero() {
+		return encodeJSON(s)
 	}
-	return encodeJSON(s)
-}
-
-// A plainSpec is all that most specs have. Package json takes 0.2 ms to find out how a whole Spec is encoded, which
-// each short command would wait for.
-type plainSpec struct {
-	Key   string   `json:"key,omitempty"`
-	Shell string   `json:"shell,omitempty"`
-	Argv  []string `json:"argv,omitempty"`
-	Name  string   `json:"name,omitempty"`
+	// That is all that most specs have. Package json takes 0.2 ms to find out how a whole Spec is encoded, which each
+	// short command would wait for.
+	var o object
+	o.text("key", s.Key)
+	o.text("shell", s.Shell)
+	o.texts("argv", s.Argv)
+	o.text("handler", s.Handler)
+	o.compact("payload", s.Payload)
+	o.text("name", s.Name)
+	return o.end()
 }
 
 // Validate says why the spec cannot be run, or nil.
