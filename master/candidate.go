@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/mwqueue/mw/coordinator"
+	"github.com/mwqueue/mw/internal/crew"
 	"github.com/mwqueue/mw/master/board"
 	"github.com/mwqueue/mw/task"
 )
@@ -30,7 +31,11 @@ type candidate struct {
 	leads   atomic.Bool     // in a term
 	leisure leisure         // of the followers of workers' lists
 
-	wg sync.WaitGroup // the follower, and what each role has started
+	alarm   *time.Timer // fires when the board wants a tick; see setAlarm
+	alarmAt time.Time   // what it is set to; zero: it is stopped, or has fired
+
+	wg   sync.WaitGroup // the follower, and what each role has started
+	crew crew.Crew      // for reads and writes; see start
 }
 
 // answered is a question with its answer.
@@ -49,7 +54,10 @@ func (m *Master) campaign(ctx context.Context, s *coordinator.Session) error {
 		}, time.Now()),
 		facts:   make(chan fact),
 		answers: make(chan []answered, board.MaxQuestions),
+		alarm:   time.NewTimer(0), crew: crew.New(),
 	}
+	defer w.crew.Dismiss()
+	defer w.alarm.Stop()
 	defer w.listen()() // until nothing of this candidate is alive
 	defer w.wg.Wait()
 	defer cancel()
@@ -92,10 +100,9 @@ func (c *candidate) standBy(ctx context.Context) (*coordinator.Term, error) {
 		c.b.Tick(time.Now())
 		c.ask(campaigning, c.b.Questions())
 		c.b.TakeNews()
-		alarm, stop := c.alarm()
+		c.setAlarm()
 		select {
 		case e := <-elected:
-			stop()
 			return c.won(ctx, e)
 		case is := <-c.facts:
 			is(c.b)
@@ -103,9 +110,9 @@ func (c *candidate) standBy(ctx context.Context) (*coordinator.Term, error) {
 			c.answered(some)
 		case view := <-c.m.views:
 			view <- c.view(roleStandby, 0)
-		case <-alarm:
+		case <-c.alarm.C:
+			c.alarmAt = time.Time{}
 		}
-		stop()
 		if c.b.Replaced() {
 			return nil, errReplaced
 		}
@@ -160,24 +167,37 @@ const askTogether = 128
 func (c *candidate) ask(ctx context.Context, questions []board.Question) {
 	r := c.reader
 	for some := range slices.Chunk(questions, askTogether) {
-		c.wg.Go(func() { r.answerAll(ctx, some, c.answers) })
+		c.start(func() { r.answerAll(ctx, some, c.answers) })
 	}
+}
+
+// start runs a read or a write in the background. campaign waits for it in the end.
+func (c *candidate) start(job func()) {
+	c.wg.Add(1)
+	c.crew.Go(func() {
+		defer c.wg.Done()
+		job()
+	})
 }
 
 func (c *candidate) answered(some []answered) {
-	for _, a := range some {
-		c.b.Answered(a.question, a.answer)
+	for i := range some {
+		c.b.Answered(some[i].question, some[i].answer)
 	}
+	recycle(some)
 }
 
-// alarm returns a channel that fires when the board wants a tick, nil when it wants none.
-func (c *candidate) alarm() (fired <-chan time.Time, stop func() bool) {
-	at := c.b.Alarm()
-	if at.IsZero() {
-		return nil, func() bool { return false }
+// setAlarm sets the alarm to when the board wants a tick. In most rounds that has not changed.
+func (c *candidate) setAlarm() {
+	switch at := c.b.Alarm(); {
+	case at.Equal(c.alarmAt):
+	case at.IsZero():
+		c.alarmAt = at
+		c.alarm.Stop()
+	default:
+		c.alarmAt = at
+		c.alarm.Reset(time.Until(at))
 	}
-	timer := time.NewTimer(time.Until(at))
-	return timer.C, timer.Stop
 }
 
 // logStandingBy says who leads, if somebody does.

@@ -3,6 +3,7 @@ package master
 import (
 	"context"
 	"errors"
+	"slices"
 
 	"github.com/mwqueue/mw/coordinator"
 	"github.com/mwqueue/mw/master/board"
@@ -29,17 +30,14 @@ type hooks struct {
 // hooksOf reads the hooks of the tasks that the moves end. It insists until ctx or the session
 // ends, because a task that has ended gets none.
 func (w writer) hooksOf(ctx context.Context, moves []board.Move) (*hooks, error) {
+	if !slices.ContainsFunc(moves, func(m board.Move) bool { return hookedEnding(&m) != "" }) {
+		return &hooks{}, nil
+	}
 	data := make([][]byte, len(moves))
 	g, reading := errgroup.WithContext(ctx)
 	g.SetLimit(hookReads)
 	for i, m := range moves {
-		status := m.Kind.Ending()
-		switch m.Kind {
-		case board.Refuse:
-			status = task.StatusFailed
-		case board.EndArray:
-			status = m.Status
-		}
+		status := hookedEnding(&m)
 		if status == "" {
 			continue
 		}
@@ -63,6 +61,17 @@ func (w writer) hooksOf(ctx context.Context, moves []board.Move) (*hooks, error)
 		}
 	}
 	return h, err
+}
+
+// hookedEnding returns the final state that a move gives its task, if a hook may follow it.
+func hookedEnding(m *board.Move) task.Status {
+	switch m.Kind {
+	case board.Refuse:
+		return task.StatusFailed
+	case board.EndArray:
+		return m.Status
+	}
+	return m.Kind.Ending()
 }
 
 // readHook returns the data of the hook of a task that a move ends with that status.

@@ -87,9 +87,8 @@ func (c *candidate) lead(ctx context.Context, term *coordinator.Term) error {
 	for {
 		l.act(writing)
 		next := time.Now().Add(c.b.RoundTime())
-		alarm, stop := c.alarm()
-		err := l.await(ctx, alarm)
-		stop()
+		c.setAlarm()
+		err := l.await(ctx)
 		if err == nil {
 			time.Sleep(time.Until(next)) // so that one round deals with more
 			err = l.takeRest()
@@ -107,18 +106,20 @@ func (c *candidate) lead(ctx context.Context, term *coordinator.Term) error {
 
 // act does what the board wants done now.
 func (l *leader) act(writing context.Context) {
-	var sent []board.Move
 	for l.writing < multisMax {
-		if cost(l.ready) < batchCost {
+		if len(l.ready) == 0 {
+			l.ready = l.b.Moves(batchCost)
+		} else if cost(l.ready) < batchCost {
 			l.ready = append(l.ready, l.b.Moves(batchCost-cost(l.ready))...)
 		}
 		if len(l.ready) == 0 || l.writing >= multisEager && cost(l.ready) < batchCost {
 			break
 		}
+		l.leisure.assigned(l.b, l.ready)
 		l.send(writing, l.ready)
-		sent, l.ready = append(sent, l.ready...), nil
+		l.ready = nil
 	}
-	l.leisure.set(l.b, sent)
+	l.leisure.setCalm(l.b.IsCalm())
 	l.retire(writing, l.b.Outgoing())
 	l.ask(writing, l.b.Questions())
 	l.followByHand(writing)
@@ -127,8 +128,8 @@ func (l *leader) act(writing context.Context) {
 }
 
 func cost(moves []board.Move) (sum int) {
-	for _, m := range moves {
-		sum += m.Cost()
+	for i := range moves {
+		sum += moves[i].Cost()
 	}
 	return sum
 }
@@ -139,7 +140,7 @@ func (l *leader) send(writing context.Context, moves []board.Move) {
 		return
 	}
 	l.writing++
-	l.wg.Go(func() {
+	l.start(func() {
 		outcomes, err := l.writer.carryOut(writing, moves)
 		l.written <- written{outcomes: outcomes, err: err}
 	})
@@ -159,7 +160,7 @@ func (l *leader) retire(writing context.Context, moves []board.Move) {
 }
 
 // await blocks for one thing to happen.
-func (l *leader) await(ctx context.Context, alarm <-chan time.Time) error {
+func (l *leader) await(ctx context.Context) error {
 	select {
 	case is := <-l.facts:
 		l.b.Tick(time.Now())
@@ -175,7 +176,8 @@ func (l *leader) await(ctx context.Context, alarm <-chan time.Time) error {
 	case reply := <-l.m.loads:
 		l.b.Tick(time.Now())
 		reply <- l.load()
-	case <-alarm:
+	case <-l.alarm.C:
+		l.alarmAt = time.Time{}
 	case <-ctx.Done():
 		return fmt.Errorf("stopped: %w", context.Cause(ctx))
 	case <-l.term.Context().Done():

@@ -24,12 +24,12 @@ type leisure struct {
 // a task of no length and to read its result, which the master would only hold up.
 const calmTime = 10 * time.Millisecond
 
-// set takes from the board how things are after those moves were sent.
-func (l *leisure) set(b *board.Board, sent []board.Move) {
+// assigned takes from the board for how long the workers that get those moves have enough to do.
+func (l *leisure) assigned(b *board.Board, moves []board.Move) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	last := ""
-	for _, m := range sent {
+	for _, m := range moves {
 		if m.To == "" || m.To == last {
 			continue
 		}
@@ -41,7 +41,13 @@ func (l *leisure) set(b *board.Board, sent []board.Move) {
 			l.busy[m.To] = time.Now().Add(d)
 		}
 	}
-	l.calm = b.IsCalm()
+}
+
+// setCalm says whether no task waits for a slot.
+func (l *leisure) setCalm(calm bool) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	l.calm = calm
 	if !l.calm && l.alert != nil {
 		close(l.alert)
 		l.alert = nil

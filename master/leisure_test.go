@@ -23,7 +23,7 @@ func TestChangesGatherWhileNoTaskWaitsForASlot(t *testing.T) {
 		}
 		b.TasksListed(nil, 1)
 		b.Lead(time.Now(), nil)
-		l.set(b, nil)
+		l.setCalm(b.IsCalm())
 		if d := enjoyed(); d != calmTime {
 			t.Errorf("a change is followed after %v, want %v", d, calmTime)
 		}
@@ -33,7 +33,7 @@ func TestChangesGatherWhileNoTaskWaitsForASlot(t *testing.T) {
 			for _, q := range b.Questions() {
 				b.Answered(q, board.Answer{Inline: "true"})
 			}
-			l.set(b, nil) // there is no worker for it
+			l.setCalm(b.IsCalm()) // there is no worker for it
 		}()
 		if d := enjoyed(); d != calmTime/2 {
 			t.Errorf("a change is followed after %v, though a task waits after %v", d, calmTime/2)

@@ -50,7 +50,8 @@ func (b *batch) blame(refusal *coordinator.MultiError) (move int, r board.Result
 
 // batch writes the moves as operations.
 func (w writer) batch(moves []board.Move, hooks *hooks, now time.Time) *batch {
-	b := &batch{}
+	n := cost(moves) + 1 // with the check of one worker
+	b := &batch{ops: make([]coordinator.Op, 0, n), parts: make([]part, 0, n)}
 	checked := make(map[string]bool)
 	for i, m := range moves {
 		if m.To != "" && !checked[m.To] {

@@ -36,20 +36,35 @@ func (r reader) answerAll(ctx context.Context, questions []board.Question, answe
 			paths[i] = task.Path(q.Unit.ID())
 		}
 	}
-	done := make([]answered, 0, len(questions))
+	done := newAnswers()
 	var rest sync.WaitGroup
 	for i, first := range r.s.GetEach(ctx, paths) {
-		q := questions[i]
-		if a, ok := r.answerAtOnce(q, first); ok {
-			done = append(done, answered{q, a})
+		q := &questions[i]
+		if a, ok := r.answerAtOnce(*q, first); ok {
+			done = append(done, answered{*q, a})
 			continue
 		}
-		rest.Go(func() { answers <- []answered{{q, r.answer(ctx, q, first)}} })
+		first := first // only such a one goes to the heap
+		rest.Go(func() { answers <- []answered{{*q, r.answer(ctx, *q, first)}} })
 	}
 	if len(done) > 0 {
 		answers <- done
 	}
 	rest.Wait()
+}
+
+// spareAnswers has room for askTogether answers in each. An answer holds a whole spec, and each task takes two: in new
+// memory they would be a quarter of a master's garbage.
+var spareAnswers = sync.Pool{New: func() any { return new([askTogether]answered) }}
+
+func newAnswers() []answered { return spareAnswers.Get().(*[askTogether]answered)[:0] }
+
+// recycle takes answers that nobody needs any more.
+func recycle(some []answered) {
+	if cap(some) == askTogether {
+		clear(some)
+		spareAnswers.Put((*[askTogether]answered)(some[:askTogether]))
+	}
 }
 
 // answerAtOnce answers a question if the first read for it was the only one that it takes.

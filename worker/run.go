@@ -120,7 +120,7 @@ func (i *instance) start(live context.Context, a *assignment) {
 	}
 	w.tally.began(attempt)
 	i.log.Debug().Str("task", string(a.task)).Int("attempt", attempt.number).Msg("attempt started")
-	w.crew.do(func() {
+	w.crew.Go(func() {
 		e := &ended{assignment: a, attempt: attempt}
 		if !attempt.isOneTooMany() {
 			if e.notStarted = writeStarted(ctx, i.s, attempt); e.notStarted == nil {

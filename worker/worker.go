@@ -16,6 +16,7 @@ import (
 	"github.com/mwqueue/mw/boottime"
 	"github.com/mwqueue/mw/coordinator"
 	"github.com/mwqueue/mw/direct"
+	"github.com/mwqueue/mw/internal/crew"
 	"github.com/mwqueue/mw/machine"
 	"github.com/mwqueue/mw/worker/cgroup"
 	"github.com/mwqueue/mw/worker/gpu"
@@ -42,7 +43,7 @@ type Worker struct {
 	// ended has each attempt that has ended: from its goroutine, to the loop of the
 	// instance that lives then.
 	ended *inbox[*ended]
-	crew  crew // of these goroutines
+	crew  crew.Crew // of these goroutines, and of those that report
 
 	turns    *turns.Turns // of ranges of elements
 	progress *progress.Board
@@ -101,7 +102,7 @@ func New(cfg Config) (*Worker, error) {
 	}
 	w := &Worker{
 		cfg: cfg, dir: dir, cgroups: cfg.openCgroups(), listener: listener, advertised: coordinator.Advertise(listener.Addr()),
-		launcher: guard.NewLauncher(cfg.Guard, cfg.Log), ended: newInbox[*ended](), crew: make(crew), gpus: gpus, traces: traces,
+		launcher: guard.NewLauncher(cfg.Guard, cfg.Log), ended: newInbox[*ended](), crew: crew.New(), gpus: gpus, traces: traces,
 		progress: progress.New(), sockets: progress.NewSockets(dir.id, cfg.Dir, runAs, cfg.Log),
 	}
 	w.turns = turns.New(cfg.Log, w.keepElements)
@@ -147,7 +148,7 @@ func (w *Worker) Run(ctx context.Context, drain <-chan struct{}) error {
 
 // work serves one instance after another.
 func (w *Worker) work(ctx context.Context, drain <-chan struct{}) error {
-	defer close(w.crew)
+	defer w.crew.Dismiss()
 	cfg := w.cfg.Coordinator
 	pause := coordinator.Backoff{First: firstPause, Most: lastPause}
 	for {

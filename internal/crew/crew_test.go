@@ -1,0 +1,33 @@
+package crew
+
+import (
+	"runtime"
+	"testing"
+	"testing/synctest"
+)
+
+// The bubble also fails the test if a goroutine is left after Dismiss.
+func TestCrewGrowsOnlyWhileAllAreBusy(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c := New()
+		defer c.Dismiss()
+		before := runtime.NumGoroutine()
+		for round := range 3 {
+			began, end := make(chan struct{}), make(chan struct{})
+			for range 5 {
+				c.Go(func() {
+					began <- struct{}{}
+					<-end
+				})
+			}
+			for range 5 {
+				<-began
+			}
+			close(end)
+			synctest.Wait()
+			if got := runtime.NumGoroutine() - before; got > 5 {
+				t.Errorf("%d goroutines after %d rounds of 5 jobs", got, round+1)
+			}
+		}
+	})
+}
