@@ -4,7 +4,6 @@ import (
 	"errors"
 	"fmt"
 	"io/fs"
-	"maps"
 	"os"
 	"path/filepath"
 	"slices"
@@ -39,51 +38,61 @@ const defaultPath = "/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bi
 //
 // A task that needs GPUs also finds which ones it has; see package gpu.
 func environ(base []string, a *attempt, dir string, deadline time.Time) []string {
-	env := make(map[string]string, len(base)+len(a.spec.Env)+20)
-	env["PATH"] = defaultPath
+	env := append(make([]string, 0, len(base)+len(a.spec.Env)+20), "PATH="+defaultPath)
 	for _, entry := range base {
 		if name, value, ok := strings.Cut(entry, "="); ok && (!slices.Contains(secretVariables, name) || value == "none") {
-			env[name] = value
+			env = append(env, entry)
 		}
 	}
-	maps.Copy(env, a.spec.Env)
+	env = appendVariables(env, a.spec.Env)
 	if a.trace != nil {
-		env["TRACEPARENT"] = a.trace.Traceparent()
+		env = append(env, "TRACEPARENT="+a.trace.Traceparent())
 	}
-	maps.Copy(env, a.gpus.Environ())
+	env = appendVariables(env, a.gpus.Environ())
+	var until string
+	if !deadline.IsZero() {
+		until = deadline.UTC().Format(time.RFC3339Nano)
+	}
 	for _, own := range [...]struct{ name, value string }{
-		{"PWD", dir},
-		{"MW_TASK_ID", string(a.task)},
-		{"MW_ATTEMPT", strconv.Itoa(a.number)},
-		{"MW_FENCE", strconv.FormatInt(a.fence, 10)},
-		{"MW_WORKER", a.instance},
-		{"MW_QUEUE", a.spec.QueueName()},
-		{"MW_NAME", a.spec.Name},
-		{"MW_HANDLER", a.spec.Handler},
-		{"MW_RESULT", a.result},
-		{"MW_AFTER", a.after},
-		{"MW_REPORT", a.reports},
+		{"MW_AFTER=", a.after},
+		{"MW_DEADLINE=", until},
+		{"MW_HANDLER=", a.spec.Handler},
+		{"MW_NAME=", a.spec.Name},
+		{"MW_REPORT=", a.reports},
 	} {
-		env[own.name] = own.value
-	}
-	for _, name := range []string{"MW_AFTER", "MW_HANDLER", "MW_NAME", "MW_REPORT"} {
-		if env[name] == "" {
-			delete(env, name)
+		if own.value != "" {
+			env = append(env, own.name+own.value)
+		} else {
+			env = slices.DeleteFunc(env, func(entry string) bool { return strings.HasPrefix(entry, own.name) })
 		}
 	}
 	if a.unit != nil {
-		env["MW_INDEX"] = strconv.Itoa(a.index())
+		env = append(env, "MW_INDEX="+strconv.Itoa(a.index()))
 	}
-	delete(env, "MW_DEADLINE")
-	if !deadline.IsZero() {
-		env["MW_DEADLINE"] = deadline.UTC().Format(time.RFC3339Nano)
+	return lastOfEach(append(env,
+		"MW_ATTEMPT="+strconv.Itoa(a.number), "MW_FENCE="+strconv.FormatInt(a.fence, 10), "MW_QUEUE="+a.spec.QueueName(),
+		"MW_RESULT="+a.result, "MW_TASK_ID="+string(a.task), "MW_WORKER="+a.instance, "PWD="+dir,
+	))
+}
+
+func appendVariables(env []string, more map[string]string) []string {
+	for name, value := range more {
+		env = append(env, name+"="+value)
 	}
-	list := make([]string, 0, len(env))
-	for name, value := range env {
-		list = append(list, name+"="+value)
+	return env
+}
+
+// lastOfEach sorts an environment in place, and keeps of each variable the entry that came last.
+func lastOfEach(env []string) []string {
+	name := func(entry string) string { return entry[:strings.IndexByte(entry, '=')+1] }
+	slices.SortStableFunc(env, func(a, b string) int { return strings.Compare(name(a), name(b)) })
+	kept := env[:0]
+	for i, entry := range env {
+		if i+1 == len(env) || name(env[i+1]) != name(entry) {
+			kept = append(kept, entry)
+		}
 	}
-	slices.Sort(list)
-	return list
+	return kept
 }
 
 // valueOf returns the value of a variable in an environment, "" if it has none.

@@ -71,8 +71,8 @@ type instance struct {
 	values *turns.Values    // of elements
 	gone   chan *turns.Turn // from the goroutine that reports elements to the loop: units that are over
 
-	reports   chan reported // from the reporter to the loop; room for its one answer
-	reporting bool          // a batch is with the reporter
+	reports   chan reported // from the reporters to the loop; room for the one answer of each
+	reporting int           // batches that are with reporters
 
 	heard   bool // an attempt has said how far it is
 	notice  notice
@@ -93,7 +93,7 @@ func (w *Worker) serve(ctx context.Context, drain <-chan struct{}, s *coordinato
 	i := &instance{
 		w: w, s: s, name: task.NewInstance(w.cfg.Name), number: w.sessions,
 		slots: newSlots(w.cfg.Slots, w.busy), inherited: w.busy, runs: make(map[*assignment]context.CancelCauseFunc),
-		toRead: newInbox[*reading](), found: newInbox[*reading](), reports: make(chan reported, 1),
+		toRead: newInbox[*reading](), found: newInbox[*reading](), reports: make(chan reported, maxReporting),
 		updates: make(chan error, 1), values: turns.NewValues(), gone: make(chan *turns.Turn),
 	}
 	i.slots.gpus = w.gpus
@@ -259,12 +259,10 @@ func (i *instance) advance(live context.Context, timer *time.Timer) {
 			earlier(i.w.selfCheck.until)
 		}
 	}
-	if at := i.gatherUntil(); !i.reporting && now.Before(at) {
+	if at := i.reportWhatIsDue(live, now); !at.IsZero() {
 		earlier(at)
-	} else if !i.reporting {
-		i.report(live, now)
 	}
-	if !i.reporting {
+	if i.reporting == 0 {
 		i.leaveFormer(live)
 		for _, r := range i.w.unreported {
 			if r.after.After(now) { // else it waits for others
@@ -289,7 +287,7 @@ func (i *instance) drain() {
 
 // finished reports whether all work is done and on record.
 func (i *instance) finished() bool {
-	return i.slots.draining && i.slots.busy == 0 && len(i.slots.assignments) == 0 && len(i.w.unreported) == 0 && !i.reporting &&
+	return i.slots.draining && i.slots.busy == 0 && len(i.slots.assignments) == 0 && len(i.w.unreported) == 0 && i.reporting == 0 &&
 		!i.w.turns.Any("")
 }
 
@@ -356,7 +354,7 @@ func (i *instance) unfinished() map[task.ID]bool {
 // instance.
 func (i *instance) close() {
 	i.w.launcher.Revoke(i.number)
-	if i.reporting {
+	for i.reporting > 0 {
 		i.reported(<-i.reports)
 	}
 	i.drain()

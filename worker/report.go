@@ -16,6 +16,10 @@ const (
 	reportOps = 3
 	maxBatch  = coordinator.MaxMultiOps / reportOps
 
+	// maxReporting is how many batches are written at a time: with one, the worker and the service would take turns
+	// where both could work.
+	maxReporting = 4
+
 	// maxUnreported is how many reports may wait before no more attempts start.
 	maxUnreported = 1000
 
@@ -156,23 +160,43 @@ func (i *instance) gatherUntil() time.Time {
 // reported is what became of a batch: done is written, or not ours any more.
 type reported struct{ done, rest []*report }
 
-// report gives what can be written to a reporter. Its goroutine ends when the batch is
-// written, or with the session. The loop calls it.
-func (i *instance) report(live context.Context, now time.Time) {
+// reportWhatIsDue has full batches written at once, and the rest when no other batch is under way and it has waited
+// for company. It returns when that wait ends; zero: there is none. The loop calls it.
+func (i *instance) reportWhatIsDue(live context.Context, now time.Time) time.Time {
+	for i.reporting < maxReporting && len(i.w.unreported) >= maxBatch {
+		if !i.report(live, now) {
+			break
+		}
+	}
+	if i.reporting > 0 {
+		return time.Time{}
+	}
+	if at := i.gatherUntil(); now.Before(at) {
+		return at
+	}
+	i.report(live, now)
+	return time.Time{}
+}
+
+// report gives what can be written to a reporter, which is done when the batch is
+// written, or with the session. It returns false if nothing can be written now. The loop calls it.
+func (i *instance) report(live context.Context, now time.Time) bool {
 	batch, rest := nextBatch(i.w.unreported, now)
 	if len(batch) == 0 {
-		return
+		return false
 	}
-	i.w.unreported, i.reporting = rest, true
-	go func() {
+	i.w.unreported = rest
+	i.reporting++
+	i.w.crew.Go(func() {
 		done, rest := reporter{i.s, i.log}.write(live, batch)
 		i.reports <- reported{done, rest}
-	}()
+	})
+	return true
 }
 
 // reported takes what became of a batch. The loop calls it.
 func (i *instance) reported(r reported) {
-	i.reporting = false
+	i.reporting--
 	i.w.unreported = append(r.rest, i.w.unreported...)
 	for _, done := range r.done {
 		i.expectReaders(done)

@@ -39,6 +39,9 @@ func (w reporter) write(ctx context.Context, batch []*report) (done, rest []*rep
 		}
 		nowDone, later := w.writeSome(ctx, todo)
 		done, rest = append(done, nowDone...), append(rest, later...)
+		if len(nowDone) == len(todo) { // nearly always
+			break
+		}
 		todo = slices.DeleteFunc(todo, func(r *report) bool { return slices.Contains(nowDone, r) || slices.Contains(later, r) })
 	}
 	return done, rest

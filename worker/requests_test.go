@@ -10,6 +10,7 @@ import (
 	"github.com/mwqueue/mw/coordinator"
 	"github.com/mwqueue/mw/task"
 	"github.com/mwqueue/mw/zkserver/wire"
+	"github.com/mwqueue/mw/zkserver/zktest"
 )
 
 // A task that does nothing costs its share of a report, and of what tells of new tasks.
@@ -121,6 +122,33 @@ func TestRecordsSayWhereOutputIsIfThereIsAny(t *testing.T) {
 			if a := task.ParseAttempt(data); err != nil || a.Worker != inst || (a.Addr != "") != prints || (a.Store != "") != prints {
 				t.Errorf("%s: %s, %v", spec, data, err)
 			}
+		}
+	})
+}
+
+func TestFullBatchesOfReportsDoNotWaitForEachOther(t *testing.T) {
+	var gate chan struct{}
+	gated := func(context.Context, Task) ([]byte, error) { <-gate; return nil, nil }
+	inBubble(t, Config{Slots: 10, Handlers: map[string]Handler{"gated": gated}}, func(b bubble) {
+		gate = make(chan struct{})
+		inst := b.instance("")
+		var assign []coordinator.Op
+		for range 3 * maxBatch {
+			const spec = `{"handler":"gated"}`
+			id := task.ID(b.create(task.PathPrefix, spec)[len(task.TasksPath)+1:])
+			a := task.Assignment{Attempt: 1, Spec: spec}
+			assign = append(assign, coordinator.CreateOp(task.AssignmentPath(inst, id), a.Encode(), coordinator.Persistent))
+		}
+		if _, err := b.s.Multi(b.t.Context(), assign...); err != nil {
+			b.t.Fatal(err)
+		}
+		time.Sleep(slotPatience / 2) // it has read them all
+		b.link.SetMode(zktest.DropReplies)
+		defer b.link.SetMode(zktest.Pass)
+		close(gate)
+		synctest.Wait()
+		if left := len(b.children(task.AssignmentsPath(inst))); left != 0 {
+			t.Errorf("while no answer comes, %d of %d tasks are not reported", left, len(assign))
 		}
 	})
 }

@@ -206,7 +206,8 @@ func (s *slots) start() (ready []*assignment) {
 		if suspect {
 			s.alone = a
 		}
-		s.queue = slices.Delete(s.queue, next, next+1)
+		copy(s.queue[1:], s.queue[:next]) // few are passed over, and thousands may follow
+		s.queue[0], s.queue = nil, s.queue[1:]
 		a.phase = running
 		s.busy++
 		ready = append(ready, a)
