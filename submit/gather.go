@@ -23,6 +23,7 @@ type gathering[Q, A any] struct {
 	mu      sync.Mutex // protects the fields below
 	busy    bool       // somebody carries, and then looks for those that wait
 	waiting []*waiter[Q, A]
+	company bool // the last to ask was not alone
 }
 
 type waiter[Q, A any] struct {
@@ -41,17 +42,19 @@ func (g *gathering[Q, A]) ask(ctx context.Context, s *coordinator.Session, q Q) 
 	first := !g.busy
 	if first {
 		g.busy = true
-		g.mu.Unlock()
-		runtime.Gosched() // others may be about to ask, too: often they have got their last answers together
-		g.mu.Lock()
-		if len(g.waiting) == 0 { // alone: no other goroutine has to be woken
+		if g.company { // else it would only wake an idle processor
+			g.mu.Unlock()
+			runtime.Gosched() // others may be about to ask, too: often they have got their last answers together
+			g.mu.Lock()
+		}
+		if g.company = len(g.waiting) > 0; !g.company { // no other goroutine has to be woken
 			g.mu.Unlock()
 			defer g.carryOn()
 			return g.carry(ctx, s, []Q{q})[0], nil
 		}
 	}
 	w := &waiter[Q, A]{s: s, question: q, answer: make(chan A, 1)}
-	g.waiting = append(g.waiting, w)
+	g.waiting, g.company = append(g.waiting, w), true
 	g.mu.Unlock()
 	if first {
 		go g.carryAll()

@@ -123,9 +123,12 @@ func (c *conn) call(call *Call) bool {
 		c.out.mu.Unlock()
 		return false
 	}
+	company := len(c.pending) > 0 || call.isAwait // a follower has just passed on its news, and the receiver will act on it
 	c.sendLocked(call)
 	c.out.mu.Unlock()
-	runtime.Gosched() // others who are about to send add theirs, and all go in one write
+	if company { // else it would only wake an idle processor
+		runtime.Gosched() // others who are about to send add theirs, and all go in one write
+	}
 	c.out.flush()
 	return true
 }
