@@ -94,6 +94,7 @@ func readNewChildren(v *view, d *wire.Decoder, b []byte) ([]byte, wire.Code) {
 		return b, wire.OperationTimeout
 	}
 	reply := wire.NewChildrenResponse{Children2Response: wire.Children2Response{Children: names, Stat: wire.Stat(stat)}}
+	reply.New = make([]wire.NewChild, 0, len(created))
 	size := 0
 	for _, c := range created {
 		if size += len(c.Data); size > maxNewData {

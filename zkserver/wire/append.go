@@ -1,6 +1,9 @@
 package wire
 
-import "encoding/binary"
+import (
+	"encoding/binary"
+	"slices"
+)
 
 // AppendInt32 appends v as 4 bytes.
 func AppendInt32(b []byte, v int32) []byte { return binary.BigEndian.AppendUint32(b, uint32(v)) }
@@ -34,7 +37,11 @@ func AppendString(b []byte, v string) []byte {
 // AppendStrings appends the count of v and each string. It never writes null:
 // some clients cannot read a null vector.
 func AppendStrings(b []byte, v []string) []byte {
-	b = AppendInt32(b, int32(len(v)))
+	size := 4
+	for _, s := range v {
+		size += 4 + len(s)
+	}
+	b = AppendInt32(slices.Grow(b, size), int32(len(v)))
 	for _, s := range v {
 		b = AppendString(b, s)
 	}

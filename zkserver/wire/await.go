@@ -1,5 +1,7 @@
 package wire
 
+import "slices"
+
 // OwnOpsPath exists, for exists alone, on servers that have the ops which are not
 // ZooKeeper's.
 const OwnOpsPath = "/zookeeper/mw"
@@ -103,7 +105,11 @@ func (r *NewChildrenResponse) Decode(d *Decoder) {
 
 func (r *NewChildrenResponse) Append(b []byte) []byte {
 	b = r.Children2Response.Append(b)
-	b = AppendInt32(b, int32(len(r.New)))
+	size := 4
+	for i := range r.New {
+		size += newChildSize + len(r.New[i].Data)
+	}
+	b = AppendInt32(slices.Grow(b, size), int32(len(r.New)))
 	for i := range r.New {
 		b = AppendInt32(b, r.New[i].Index)
 		b = r.New[i].GetDataResponse.Append(b)
