@@ -93,14 +93,9 @@ func measureCommands(ctx context.Context, t *turn, v values) error {
 		return err
 	}
 	if slices.Contains(t.kind.wanted(t.cfg), "command") {
-		alone, err := bench.ForkExec(ctx)
-		if err != nil {
+		if err := measureShare(ctx, q, t.cfg.tasks/5, v); err != nil {
 			return err
 		}
-		if v["command"], err = throughput(ctx, q, t.cfg.tasks/5, 1); err != nil {
-			return err
-		}
-		v["share"] = v["command"] / alone.PerSecond()
 	}
 	if !slices.Contains(t.kind.wanted(t.cfg), "submit") {
 		return nil
@@ -115,6 +110,24 @@ func measureCommands(ctx context.Context, t *turn, v values) error {
 	}
 	slices.Sort(took)
 	v["submit"] = took[len(took)/2].Seconds() * 1e3
+	return nil
+}
+
+// measureShare runs n commands. It measures the machine's own rate before and after them, for that may change within
+// seconds.
+func measureShare(ctx context.Context, q queue, n int, v values) error {
+	before, err := bench.ForkExec(ctx)
+	if err != nil {
+		return err
+	}
+	if v["command"], err = throughput(ctx, q, n, 1); err != nil {
+		return err
+	}
+	after, err := bench.ForkExec(ctx)
+	if err != nil {
+		return err
+	}
+	v["share"] = 2 * v["command"] / (before.PerSecond() + after.PerSecond())
 	return nil
 }
 
