@@ -7,6 +7,7 @@ import (
 	"math/rand/v2"
 	"time"
 
+	"github.com/mwqueue/mw/internal/socket"
 	"github.com/mwqueue/mw/zkserver/wire"
 )
 
@@ -63,6 +64,7 @@ func (c *Client) attach(ctx context.Context, addr string) (*link, error) {
 	if err != nil {
 		return nil, fmt.Errorf("connect to %s: %w", addr, err)
 	}
+	nc = socket.Quick(nc)
 	stop := context.AfterFunc(ctx, func() { nc.Close() })
 	defer stop()
 	l := newLink(c, nc)
