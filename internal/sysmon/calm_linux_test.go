@@ -1,6 +1,8 @@
 package sysmon
 
 import (
+	"fmt"
+	"os/exec"
 	"runtime"
 	"syscall"
 	"testing"
@@ -8,26 +10,17 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-func threadSlack(t *testing.T) int {
-	t.Helper()
-	slack, err := unix.PrctlRetInt(unix.PR_GET_TIMERSLACK, 0, 0, 0, 0)
-	if err != nil {
-		t.Fatal(err)
-	}
-	return slack
-}
-
 // withSlack gives the process a timer slack until the test ends, which stays on one thread. It returns false if it
 // could give it only to that thread, because of cgo.
 func withSlack(t *testing.T, slack uintptr) (all bool) {
 	t.Helper()
 	set := func(slack uintptr) bool {
-		_ = unix.Prctl(unix.PR_SET_TIMERSLACK, slack, 0, 0, 0)
+		setThreadSlack(slack)
 		_, _, errno := syscall.AllThreadsSyscall(unix.SYS_PRCTL, unix.PR_SET_TIMERSLACK, slack, 0)
 		return errno == 0
 	}
 	runtime.LockOSThread()
-	before := threadSlack(t)
+	before := threadSlack()
 	t.Cleanup(func() {
 		set(uintptr(before))
 		calmed.Store(false)
@@ -41,11 +34,16 @@ func TestCalmedThreadGetsItsSlackBack(t *testing.T) {
 	if can {
 		want = calmSlack
 	}
-	if did := Calm(); did != can || threadSlack(t) != want {
-		t.Errorf("Calm = %t and leaves a slack of %d, want %t and %d", did, threadSlack(t), can, want)
+	if did := Calm(); did != can || threadSlack() != want {
+		t.Errorf("Calm = %t and leaves a slack of %d, want %t and %d", did, threadSlack(), can, want)
 	}
-	if Exempt(); threadSlack(t) != usualSlack {
-		t.Errorf("an exempt thread has a slack of %d", threadSlack(t))
+	if Exempt(); threadSlack() != usualSlack {
+		t.Errorf("an exempt thread has a slack of %d", threadSlack())
+	}
+	other := make(chan int)
+	go func() { other <- threadSlack() }() // not on this thread, which is locked
+	if got := <-other; can && got != calmSlack {
+		t.Errorf("another thread has a slack of %d", got)
 	}
 }
 
@@ -53,7 +51,19 @@ func TestSlackThatSomebodyChoseStays(t *testing.T) {
 	const chosen = 1234
 	withSlack(t, chosen)
 	did := Calm()
-	if Exempt(); did || threadSlack(t) != chosen {
-		t.Errorf("Calm = %t, and the slack is %d", did, threadSlack(t))
+	if Exempt(); did || threadSlack() != chosen {
+		t.Errorf("Calm = %t, and the slack is %d", did, threadSlack())
+	}
+}
+
+func TestOnlyWhatIsStartedCalmGetsTheSlack(t *testing.T) {
+	withSlack(t, usualSlack)
+	var out []byte
+	err := StartCalm(func() (err error) {
+		out, err = exec.Command("cat", "/proc/self/timerslack_ns").Output()
+		return err
+	})
+	if want := fmt.Sprintln(calmSlack); err != nil || string(out) != want || threadSlack() != usualSlack || StartedCalm() {
+		t.Errorf("the process has a slack of %q, %v, want %q; this one has %d", out, err, want, threadSlack())
 	}
 }

@@ -3,13 +3,14 @@
 package sysmon
 
 import (
+	"path/filepath"
 	"unsafe"
 
 	"golang.org/x/sys/unix"
 )
 
 // An FS asks about the open files of one file system. The kernel has these in memory if the file system is local;
-// one on another machine may not answer for long, and is asked in the ordinary way. So does the zero FS.
+// one on another machine may not answer for long, and is asked in the ordinary way. So is the zero FS.
 type FS struct{ local bool }
 
 // FSOf returns the file system that has a path.
@@ -37,12 +38,30 @@ func (f FS) Fstat(fd int, stat *unix.Stat_t) error {
 	return nil
 }
 
-// Exists reports whether a file that is open, or a socket that is bound, still has its path.
-func (f FS) Exists(path string) bool {
-	if !f.local {
-		return unix.Access(path, unix.F_OK) == nil
+// A Path is that of a file which is open, or of a socket which is bound. So the kernel has the directories on its
+// way in memory, if all of them are local.
+type Path struct {
+	name  string
+	local bool
+}
+
+// PathOf returns the path with that name, which is absolute.
+func PathOf(name string) Path {
+	resolved, err := filepath.EvalSymlinks(name)
+	local := err == nil && resolved == name && filepath.IsAbs(name) // a link may lead anywhere
+	for at := name; local && at != "/"; {
+		at = filepath.Dir(at)
+		local = FSOf(at).local
 	}
-	name, err := unix.BytePtrFromString(path)
+	return Path{name, local}
+}
+
+// Exists reports whether there is still something with that name.
+func (p Path) Exists() bool {
+	if !p.local {
+		return unix.Access(p.name, unix.F_OK) == nil
+	}
+	name, err := unix.BytePtrFromString(p.name)
 	if err != nil {
 		return false
 	}

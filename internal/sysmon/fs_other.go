@@ -13,5 +13,11 @@ func FSOf(path string) FS { return FS{} }
 // Fstat is [unix.Fstat].
 func (FS) Fstat(fd int, stat *unix.Stat_t) error { return unix.Fstat(fd, stat) }
 
-// Exists reports whether a file that is open, or a socket that is bound, still has its path.
-func (FS) Exists(path string) bool { return unix.Access(path, unix.F_OK) == nil }
+// A Path is that of a file which is open, or of a socket which is bound.
+type Path struct{ name string }
+
+// PathOf returns the path with that name, which is absolute.
+func PathOf(name string) Path { return Path{name} }
+
+// Exists reports whether there is still something with that name.
+func (p Path) Exists() bool { return unix.Access(p.name, unix.F_OK) == nil }

@@ -16,18 +16,19 @@ func TestFSAnswersAsOrdinaryCallsDo(t *testing.T) {
 			t.Fatal(err)
 		}
 		defer f.Close()
+		path := PathOf(f.Name())
 		var got, want unix.Stat_t
 		if err := unix.Fstat(int(f.Fd()), &want); err != nil {
 			t.Fatal(err)
 		}
-		if err := fs.Fstat(int(f.Fd()), &got); err != nil || got != want || !fs.Exists(f.Name()) {
-			t.Errorf("%s: Fstat = %+v, %v, want %+v; exists: %t", name, got, err, want, fs.Exists(f.Name()))
+		if err := fs.Fstat(int(f.Fd()), &got); err != nil || got != want || !path.Exists() {
+			t.Errorf("%s: Fstat = %+v, %v, want %+v; exists: %t", name, got, err, want, path.Exists())
 		}
 		if err := os.Remove(f.Name()); err != nil {
 			t.Fatal(err)
 		}
-		if err := fs.Fstat(int(f.Fd()), &got); err != nil || got.Nlink != 0 || fs.Exists(f.Name()) {
-			t.Errorf("%s: removed, it has %d links, %v; exists: %t", name, got.Nlink, err, fs.Exists(f.Name()))
+		if err := fs.Fstat(int(f.Fd()), &got); err != nil || got.Nlink != 0 || path.Exists() {
+			t.Errorf("%s: removed, it has %d links, %v; exists: %t", name, got.Nlink, err, path.Exists())
 		}
 		if err := fs.Fstat(-1, &got); err != unix.EBADF {
 			t.Errorf("%s: Fstat of no file: %v", name, err)

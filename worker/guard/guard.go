@@ -116,7 +116,7 @@ type child struct {
 func newGuard(out io.Writer) (*guard, error) {
 	ignoreSignals()
 	dropHandlers()
-	sysmon.Calm() // it does little else than make system calls
+	sysmon.StartedCalm()
 	hideInherited()
 	if err := adoptOrphans(); err != nil {
 		return nil, fmt.Errorf("become subreaper: %w", err)

@@ -24,7 +24,7 @@ type link struct {
 	log       zerolog.Logger
 	onRevoked func(lease uint64)
 	in        *os.File
-	requests  *sysmon.Stream // in, as long as it has room
+	requests  *sysmon.Stream // writes to in without waiting
 	dead      chan struct{}  // closed by readLoop when the process is dead
 
 	writing sync.Mutex // held while writing to in

@@ -64,10 +64,10 @@ func NewSockets(name, own string, user *account.Account, log zerolog.Logger) *So
 type Socket struct {
 	Path string
 
-	all  *Sockets
-	fs   sysmon.FS // of Path
-	conn *net.UnixConn
-	raw  syscall.RawConn
+	all   *Sockets
+	bound sysmon.Path // the same as Path
+	conn  *net.UnixConn
+	raw   syscall.RawConn
 
 	mu   sync.Mutex // protects the fields below
 	of   *Attempt   // whose command has it; nil: nobody's
@@ -82,7 +82,7 @@ func (s *Sockets) Take(of *Attempt) *Socket {
 	for len(s.free) > 0 {
 		next := s.free[len(s.free)-1]
 		s.free = s.free[:len(s.free)-1]
-		if next.fs.Exists(next.Path) {
+		if next.bound.Exists() {
 			next.give(of)
 			return next
 		}
@@ -127,7 +127,7 @@ func (s *Sockets) makeLocked() (*Socket, error) {
 	if err = errors.Join(err, os.Chmod(path, mode), s.user.Own(path)); err != nil {
 		return nil, errors.Join(err, conn.Close())
 	}
-	made := &Socket{Path: path, all: s, fs: sysmon.FSOf(s.dir), conn: conn, raw: raw, line: make([]byte, maxLine)}
+	made := &Socket{Path: path, all: s, bound: sysmon.PathOf(path), conn: conn, raw: raw, line: make([]byte, maxLine)}
 	s.all = append(s.all, made)
 	s.listening.Go(made.listen)
 	return made, nil
