@@ -243,7 +243,7 @@ func (b *Board) AssignmentsListed(name string, names []string, zxid int64) {
 			b.assignmentUnlisted(w, u)
 		}
 	}
-	b.mayBeQuicker(w, had-len(w.assigned), len(names))
+	b.raiseRate(w, had-len(w.assigned), len(names))
 }
 
 // StatusCreated tells that a task in the list of a living worker, or an array, has got a status. A

@@ -41,12 +41,16 @@ func (r *rate) ahead(now time.Time) int {
 	return int(min(r.now(now)*aheadTime.Seconds(), aheadMax))
 }
 
-// mayBeQuicker is told how many units a worker's list has lost at once, and how many it still has.
+// raiseRate doubles the rate of a worker that has run out of work. Its list has just lost so many units (gone), and
+// still has so many (left).
 //
 // A worker completes no more than it is given, so its completions alone would never show that it could do more. If
-// it has done most of what it may hold and has a free slot now, it has waited for the master. Then its rate is
-// doubled, until it no longer runs out of work between two lists.
-func (b *Board) mayBeQuicker(w *worker, gone, left int) {
+// it has done most of what it may hold, and has a free slot now while units wait, it has waited for the master. The
+// doubling ends when it no longer runs out of work between two lists.
+func (b *Board) raiseRate(w *worker, gone, left int) {
+	if b.count[waiting] == 0 {
+		return
+	}
 	if ahead := w.rate.ahead(b.now); ahead > 0 && gone >= w.reg.Slots+ahead/2 && left < w.reg.Slots {
 		rateNow := w.rate.now(b.now)
 		w.rate = rate{value: max(rateNow, min(2*rateNow, doubledMax)), at: b.now}
