@@ -56,6 +56,7 @@ func (m *Master) campaign(ctx context.Context, s *coordinator.Session) error {
 		answers: make(chan []answered, board.MaxQuestions),
 		alarm:   time.NewTimer(0), crew: crew.New(),
 	}
+	w.alarm.Stop()
 	defer w.crew.Dismiss()
 	defer w.alarm.Stop()
 	defer w.listen()() // until nothing of this candidate is alive

@@ -36,15 +36,18 @@ func (r reader) answerAll(ctx context.Context, questions []board.Question, answe
 			paths[i] = task.Path(q.Unit.ID())
 		}
 	}
-	done := newAnswers()
+	var done []answered
 	var rest sync.WaitGroup
 	for i, first := range r.s.GetEach(ctx, paths) {
 		q := &questions[i]
 		if a, ok := r.answerAtOnce(*q, first); ok {
+			if done == nil {
+				done = newAnswers()
+			}
 			done = append(done, answered{*q, a})
 			continue
 		}
-		first := first // only such a one goes to the heap
+		first := first // the goroutine moves this copy to the heap, not that of every round
 		rest.Go(func() { answers <- []answered{{*q, r.answer(ctx, *q, first)}} })
 	}
 	if len(done) > 0 {

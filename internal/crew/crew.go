@@ -21,11 +21,14 @@ func (c Crew) Go(job func()) {
 	select {
 	case c.jobs <- job:
 	default:
-		go func() { // ends after Dismiss
-			for ; job != nil; job = <-c.jobs {
-				job()
-			}
-		}()
+		go c.work(job)
+	}
+}
+
+// work runs the first job, and then others until Dismiss. It keeps none that is done.
+func (c Crew) work(job func()) {
+	for ; job != nil; job = <-c.jobs {
+		job()
 	}
 }
 
