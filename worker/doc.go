@@ -17,7 +17,7 @@
 //	assignments.go     /assign/<instance>: what this worker owes
 //	reading.go         from a name in that list to the attempt to make
 //	slots.go           pure: what to start, to stop and to hand back
-//	run.go             one attempt, in a goroutine of its own
+//	run.go             one attempt, in a goroutine of the crew
 //	  elements.go        of a range of an array's elements: one attempt for each
 //	  handler.go         by a Go function
 //	  program.go         by a program that stands for one

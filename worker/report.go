@@ -163,10 +163,8 @@ type reported struct{ done, rest []*report }
 // reportWhatIsDue has full batches written at once, and the rest when no other batch is under way and it has waited
 // for company. It returns when that wait ends; zero: there is none. The loop calls it.
 func (i *instance) reportWhatIsDue(live context.Context, now time.Time) time.Time {
-	for i.reporting < maxReporting && len(i.w.unreported) >= maxBatch {
-		if !i.report(live, now) {
-			break
-		}
+	for i.reporting < maxReporting && fillBatch(i.w.unreported, now) {
+		i.report(live, now)
 	}
 	if i.reporting > 0 {
 		return time.Time{}
@@ -178,12 +176,26 @@ func (i *instance) reportWhatIsDue(live context.Context, now time.Time) time.Tim
 	return time.Time{}
 }
 
+// fillBatch reports whether enough reports can be written now for a whole batch.
+func fillBatch(pending []*report, now time.Time) bool {
+	if len(pending) < maxBatch {
+		return false
+	}
+	due := 0
+	for _, r := range pending {
+		if !now.Before(r.after) {
+			due++
+		}
+	}
+	return due >= maxBatch
+}
+
 // report gives what can be written to a reporter, which is done when the batch is
-// written, or with the session. It returns false if nothing can be written now. The loop calls it.
-func (i *instance) report(live context.Context, now time.Time) bool {
+// written, or with the session. The loop calls it.
+func (i *instance) report(live context.Context, now time.Time) {
 	batch, rest := nextBatch(i.w.unreported, now)
 	if len(batch) == 0 {
-		return false
+		return
 	}
 	i.w.unreported = rest
 	i.reporting++
@@ -191,7 +203,6 @@ func (i *instance) report(live context.Context, now time.Time) bool {
 		done, rest := reporter{i.s, i.log}.write(live, batch)
 		i.reports <- reported{done, rest}
 	})
-	return true
 }
 
 // reported takes what became of a batch. The loop calls it.

@@ -144,11 +144,19 @@ func TestFullBatchesOfReportsDoNotWaitForEachOther(t *testing.T) {
 		}
 		time.Sleep(slotPatience / 2) // it has read them all
 		b.link.SetMode(zktest.DropReplies)
-		defer b.link.SetMode(zktest.Pass)
 		close(gate)
 		synctest.Wait()
 		if left := len(b.children(task.AssignmentsPath(inst))); left != 0 {
 			t.Errorf("while no answer comes, %d of %d tasks are not reported", left, len(assign))
+		}
+		time.Sleep(time.Minute) // the session ends with the three under way
+		b.link.SetMode(zktest.Pass)
+		id := task.ID(b.create(task.PathPrefix, `{"handler":"gated"}`)[len(task.TasksPath)+1:])
+		b.awaitGone(b.create(task.AssignmentPath(b.instance(inst), id), ""))
+		for _, name := range b.children(task.TasksPath) {
+			if got := b.children(task.Path(task.ID(name))); len(got) != 2 {
+				t.Fatalf("%s has %v, want one attempt and a status", name, got)
+			}
 		}
 	})
 }
