@@ -123,7 +123,9 @@ func (c *conn) call(call *Call) bool {
 		c.out.mu.Unlock()
 		return false
 	}
-	company := len(c.pending) > 0 || call.isAwait // a follower has just passed on its news, and the receiver will act on it
+	// Others are likely to send soon if they have calls under way. So they are after an await: its caller has mostly
+	// just handed what the last one brought to a goroutine that will act on it.
+	company := len(c.pending) > 0 || call.isAwait
 	c.sendLocked(call)
 	c.out.mu.Unlock()
 	if company { // else it would only wake an idle processor
