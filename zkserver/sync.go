@@ -23,14 +23,25 @@ type syncs struct {
 func newSyncs() *syncs { return &syncs{wake: make(chan struct{}, 1)} }
 
 // sync queues a sync, or a linearizable read. It is answered when it is the oldest
-// request of its connection and confirm has returned for it.
+// request of its connection and confirm has returned for it. A server alone needs no confirmation.
 func (c *conn) sync(xid int32, o *op, body []byte) error {
+	if c.srv.cfg.Ensemble.alone() && c.srv.replica.keepsSession(c) {
+		return c.serve(xid, o, body) // what is acknowledged is applied, and no other member can know more
+	}
 	r := request{xid: xid, stage: syncing, op: o, body: slices.Clone(body), size: len(body), since: c.srv.clock()}
 	if err := c.enqueue(r); err != nil {
 		return err
 	}
 	c.srv.syncs.add(c)
 	return nil
+}
+
+// keepsSession reports whether the connection has its session, and this member has not proposed to expire that. If
+// so, it will not for a timeout after the last request that was heard before the call.
+func (r *replica) keepsSession(c *conn) bool {
+	r.mu.RLock()
+	defer r.mu.RUnlock()
+	return r.owners[c.session] == c && !r.live.Expiring(r.term, c.session)
 }
 
 func (s *syncs) add(c *conn) {

@@ -46,6 +46,21 @@ func TestASyncIsNotAnsweredForASessionWhoseEndIsProposed(t *testing.T) {
 	})
 }
 
+// Nothing confirms syncs here: the rig runs no loop.
+func TestAServerAloneAnswersASyncAtOnceButAfterTheSessionsOwnWrites(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		b := newRig(t)
+		writer, other := b.connect(1), b.connect(2)
+		writer.send(wire.OpSetData, setRoot)
+		writer.send(wire.OpSync, &wire.PathRequest{Path: "/"})
+		other.send(wire.OpSync, &wire.PathRequest{Path: "/"})
+		wantReplies(t, other, 1)
+		wantReplies(t, writer)
+		b.apply()
+		wantReplies(t, writer, 1, 2)
+	})
+}
+
 // With the report's answer comes that of the sync. Other sessions in it live on.
 func TestAReportOfASessionWhoseEndIsProposedIsNotAnswered(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
