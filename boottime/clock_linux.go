@@ -3,6 +3,7 @@ package boottime
 import (
 	"fmt"
 	"os"
+	"unsafe"
 
 	"golang.org/x/sys/unix"
 )
@@ -10,8 +11,9 @@ import (
 // Now reads the clock, in nanoseconds.
 func Now() int64 {
 	var ts unix.Timespec
-	if err := unix.ClockGettime(unix.CLOCK_BOOTTIME, &ts); err != nil {
-		panic("boottime: no CLOCK_BOOTTIME: " + err.Error()) // there since Linux 2.6.39
+	// It never blocks. An ordinary call would wake the runtime's monitor in an idle worker, at each renewal of its lease.
+	if _, _, errno := unix.RawSyscall(unix.SYS_CLOCK_GETTIME, unix.CLOCK_BOOTTIME, uintptr(unsafe.Pointer(&ts)), 0); errno != 0 {
+		panic("boottime: no CLOCK_BOOTTIME: " + errno.Error()) // there since Linux 2.6.39
 	}
 	return ts.Nano()
 }
