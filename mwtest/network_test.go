@@ -33,6 +33,7 @@ func newNetwork(t *testing.T) *network {
 	n.ip("-n", hub, "link", "set", "bridge", "up")
 	link := fmt.Sprintf("mw%d", os.Getpid())
 	n.ip("link", "add", link, "type", "veth", "peer", "name", "test", "netns", hub)
+	t.Cleanup(func() { n.ip("link", "del", link) }) // with its namespace it would go only later, when the next test wants its name
 	n.ip("-n", hub, "link", "set", "test", "master", "bridge", "up")
 	n.ip("addr", "add", networkAddr+"1/24", "dev", link)
 	n.ip("link", "set", link, "up")
