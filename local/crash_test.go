@@ -219,7 +219,8 @@ func runWorker(ctx context.Context, at coordinator.Config, exit func(), name, di
 		Coordinator: at, Listener: zktest.NewListener(), Name: name, Dir: dir, Slots: 2,
 		Handlers: map[string]worker.Handler{
 			"succeed": func(context.Context, worker.Task) ([]byte, error) { return nil, nil },
-			"try twice": func(_ context.Context, t worker.Task) ([]byte, error) {
+			"try twice": func(ctx context.Context, t worker.Task) ([]byte, error) {
+				worker.Report(ctx, 0.5, "")        // so the worker changes its registration
 				time.Sleep(100 * time.Millisecond) // so the end of an element is reported while the next one runs
 				if t.Attempt < 2 {
 					return nil, errors.New("not yet")
