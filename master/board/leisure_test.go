@@ -11,14 +11,7 @@ import (
 // A worker that completes 1000 a second has up to 100 ahead. It gets them a quarter at a time, and its
 // list need not be read before half of them should be done.
 func TestBusyWorkerGetsManyTogether(t *testing.T) {
-	now := time.Unix(1_800_000_000, 0)
-	b := New(Limits{MaxLost: 5}, now)
-	b.AssignListed([]string{"w"}, 1)
-	b.WorkersListed([]string{"w"}, 1)
-	b.AssignmentsListed("w", nil, 1)
-	b.WorkerRegistered("w", task.Registration{Slots: 10}.Encode())
-	b.TasksListed(nil, 1)
-	b.Lead(now, nil)
+	b, now := boardWithIdleWorker()
 	w := b.worker("w")
 	next := task.Seq(0)
 	assign := func() (n int) {

@@ -41,17 +41,23 @@ func TestWorkerThatRunsOutOfWorkGetsTwiceAsMuch(t *testing.T) {
 	}
 }
 
-// boardWithBusyWorker returns a board with so many tasks whose one worker, w, has all that it may at that rate,
-// and their names.
-func boardWithBusyWorker(tasks task.Seq, perSecond float64) (b *Board, names []string) {
+// boardWithIdleWorker returns a board that leads, without tasks, whose one worker, w, has 10 slots; and its time.
+func boardWithIdleWorker() (*Board, time.Time) {
 	now := time.Unix(1_800_000_000, 0)
-	b = New(Limits{MaxLost: 5}, now)
+	b := New(Limits{MaxLost: 5}, now)
 	b.AssignListed([]string{"w"}, 1)
 	b.WorkersListed([]string{"w"}, 1)
 	b.AssignmentsListed("w", nil, 1)
 	b.WorkerRegistered("w", task.Registration{Slots: 10}.Encode())
 	b.TasksListed(nil, 1)
 	b.Lead(now, nil)
+	return b, now
+}
+
+// boardWithBusyWorker returns a board with so many tasks whose one worker, w, has all that it may at that rate,
+// and their names.
+func boardWithBusyWorker(tasks task.Seq, perSecond float64) (b *Board, names []string) {
+	b, now := boardWithIdleWorker()
 	for n := range tasks {
 		b.TasksAdded([]string{string(n.TaskID())})
 	}

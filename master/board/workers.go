@@ -41,7 +41,7 @@ type worker struct {
 	deregistered bool // or tried, in this term
 
 	completed   rate      // of completions, for people
-	rate        rate      // that it is taken to be capable of: see raiseRate
+	rate        rate      // of completions, or higher if it could do more: see raiseRate
 	pausedUntil time.Time // is given nothing before
 	handedBack  int       // times in a row, although it had a free slot
 	refused     int       // pauses in a row because nothing could be assigned to it
