@@ -126,7 +126,7 @@ func (a *appender) resume() {
 // a change of the members could start in the joint configuration before it, and need a
 // server that is gone for good.
 func (a *appender) idle() error {
-	if err := a.disk.Write(a.storage.Log.Mark); err != nil {
+	if err := a.mark(); err != nil {
 		return err
 	}
 	quiet := a.hard == a.before
@@ -136,6 +136,9 @@ func (a *appender) idle() error {
 	}
 	return a.writeCommit()
 }
+
+// mark writes the log's watermark.
+func (a *appender) mark() error { return a.disk.Write(a.storage.Log.Mark) }
 
 // writeCommit writes the commit index, so that the next start knows it without an election.
 func (a *appender) writeCommit() error {

@@ -74,15 +74,37 @@ func (a *applier) turn(ctx context.Context) error {
 			a.restored()
 			continue
 		}
-		for _, e := range m.GetEntries() {
-			if ctx.Err() != nil {
-				return nil
-			}
-			if err := a.apply(e); err != nil {
-				return fmt.Errorf("apply entry %d: %w", e.GetIndex(), err)
-			}
+		if err := a.applyAll(ctx, m.GetEntries()); err != nil {
+			return err
 		}
 		a.deliver(m.GetResponses())
+	}
+	return nil
+}
+
+// replay applies the log up to entry end.
+func (a *applier) replay(ctx context.Context, storage *raftlog.Storage, end uint64) error {
+	for a.Index < end {
+		entries, err := storage.Entries(a.Index+1, end+1, replayBytes)
+		if err != nil {
+			return err
+		}
+		if err := a.applyAll(ctx, entries); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// applyAll applies committed entries. It fails if ctx ends before the last.
+func (a *applier) applyAll(ctx context.Context, entries []*pb.Entry) error {
+	for _, e := range entries {
+		if ctx.Err() != nil {
+			return context.Cause(ctx)
+		}
+		if err := a.apply(e); err != nil {
+			return fmt.Errorf("apply entry %d: %w", e.GetIndex(), err)
+		}
 	}
 	return nil
 }

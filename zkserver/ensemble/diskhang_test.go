@@ -95,11 +95,11 @@ func TestANodeWhoseDiskIsSlowGoesOn(t *testing.T) {
 	})
 }
 
-// The last write may fail, too, and Run must return that.
+// A member's last write may fail, too, and Run must return that.
 func TestADiskThatFailsWhileTheNodeEndsIsSaidToFail(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		disk := waltest.New(1)
-		n, m, stop := start(t, ensemble.Config{Dir: dir, FS: disk, SegmentBytes: 64 << 10})
+		n, m, stop := startMember(t, ensemble.Config{Dir: dir, FS: disk, SegmentBytes: 64 << 10})
 		<-n.Ready()
 		propose(t, n, "a")
 		if err := m.wait(t.Context(), 1); err != nil {

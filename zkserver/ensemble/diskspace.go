@@ -71,7 +71,7 @@ func (s *ensembleSpace) mine() diskSpace {
 // diskSpace gives the space for commands: the least of this member's and the ensemble's.
 func (n *Node) diskSpace() diskSpace {
 	own := n.ownSpace()
-	if n.inEnsemble() {
+	if n.hasRaft() {
 		own = max(own, diskSpace(n.loop.space.shared.Load()))
 	}
 	return own

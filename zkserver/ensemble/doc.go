@@ -1,6 +1,6 @@
 // Package ensemble replicates commands to the members of an ensemble with etcd's raft
 // library, and applies them to a state machine on each of them, in the same order. A
-// standalone server is an ensemble of one on the same path.
+// standalone server writes and applies the same log without raft: see standalone.go.
 //
 //	n, err := ensemble.Open(ensemble.Config{Dir: dir, Machine: m})
 //	go n.Run(ctx)
@@ -45,7 +45,7 @@
 //	append.go            persist: the append thread
 //	segments.go          allocates the log in advance
 //	apply.go             apply: the apply thread
-//	alone.go             the three threads of a standalone server are one, or two under load
+//	standalone.go        a server that runs alone does all this without raft
 //	readindex.go         reads that see all earlier writes
 //	status.go            who leads, and how far everybody is
 //
@@ -126,7 +126,6 @@
 // # Goroutines
 //
 // Run starts all goroutines and returns when they have ended. Each works in turns that do not
-// wait. So a standalone server takes those of the raft loop, the append thread and, while there
-// is nothing to write, the apply thread in one goroutine, and the tests can run whole ensembles
-// on one, in an order that a seed decides: see sim_test.go.
+// wait. So the tests can run whole ensembles on one, in an order that a seed decides: see
+// sim_test.go.
 package ensemble

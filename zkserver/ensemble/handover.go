@@ -39,7 +39,7 @@ func newHandOver() *handOver { return &handOver{wake: make(chan struct{}, 1)} }
 // stop it saves the clients an election. If this member does not lead, or is the only voter,
 // it does nothing. ErrNoSuccessor says that the ensemble has no service without this member.
 func (n *Node) HandOver(ctx context.Context) error {
-	if !n.inEnsemble() {
+	if !n.hasRaft() {
 		return nil
 	}
 	done := make(chan error, 1)

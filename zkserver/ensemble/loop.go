@@ -101,7 +101,7 @@ type loop struct {
 	spentNet []received
 }
 
-// run drives raft until ctx ends. For a standalone server runAlone does, without ticks.
+// run drives raft until ctx ends.
 //
 //	in        -> step          what the append and apply threads have done
 //	net       -> receive       what other members sent

@@ -6,7 +6,7 @@ import (
 	"github.com/mwqueue/mw/zkserver/ensemble/commands"
 )
 
-// A Machine is the state machine. Apply and Capture are called by one goroutine, in the order
+// A Machine is the state machine. Apply and Capture are called one at a time, in the order
 // of the log.
 type Machine interface {
 	// Apply applies one batch. It is also called without commands, at the first entry of each

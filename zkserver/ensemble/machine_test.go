@@ -9,6 +9,7 @@ import (
 	"slices"
 	"sync"
 	"testing"
+	"testing/synctest"
 
 	"github.com/mwqueue/mw/zkserver/ensemble"
 )
@@ -128,4 +129,21 @@ func start(t testing.TB, cfg ensemble.Config) (n *ensemble.Node, m *machine, sto
 	})
 	t.Cleanup(func() { stop() })
 	return n, m, stop
+}
+
+// A starter is start, or something like it.
+type starter func(testing.TB, ensemble.Config) (*ensemble.Node, *machine, func() error)
+
+// startMember starts the only member of an ensemble. Unlike a standalone server it has raft.
+func startMember(t testing.TB, cfg ensemble.Config) (*ensemble.Node, *machine, func() error) {
+	t.Helper()
+	cfg.Number, cfg.Members, cfg.Transport = 1, []ensemble.Member{{Number: 1, Address: "zk1:2888"}}, newMailman()
+	return start(t, cfg)
+}
+
+// aloneAndAsMember runs a test in virtual time for both kinds of only voter.
+func aloneAndAsMember(t *testing.T, test func(*testing.T, starter)) {
+	for name, start := range map[string]starter{"alone": start, "member": startMember} {
+		t.Run(name, func(t *testing.T) { synctest.Test(t, func(t *testing.T) { test(t, start) }) })
+	}
 }

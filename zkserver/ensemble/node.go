@@ -39,10 +39,10 @@ type Node struct {
 	id        membership.Identity
 	peers     *peers
 	storage   *raftlog.Storage
-	loop      *loop
+	loop      *loop       // nil for a standalone server
+	alone     *standalone // nil for a member
 	append    *appender
 	apply     *applier
-	aside     *aside
 	snaps     *snapshot.Store
 	transfers *snapshot.Sender
 	list      fileList
@@ -66,8 +66,8 @@ type Node struct {
 //	raft loop    decides; touches neither the disk nor the machine
 //	append       writes the log, with one sync for all that is waiting
 //	apply        applies what is committed to the machine
-//	alone        these three in one, for a standalone server
-//	aside        applies while that one writes
+//	writer       of a standalone server, in place of these three: writes and applies
+//	helper       applies while the writer writes
 //	snapshots    writes snapshots, drops old log
 //	lists        notices that people have edited the list of the members
 //	transfers    sends snapshots to members that lag behind the log
@@ -95,17 +95,17 @@ func (n *Node) Run(ctx context.Context) error {
 				return err
 			}
 		}
-		if n.cfg.Transport == nil {
-			start(n.runAlone)
-			start(n.applyAside)
+		if n.alone != nil {
+			start(n.alone.runWriter)
+			start(n.alone.runHelper)
 		} else {
+			start(n.transfers.Run)
 			start(n.loop.run)
 			start(n.append.run)
 			start(n.apply.run)
 		}
 		start(n.compareLists)
 		start(n.snaps.Run)
-		start(n.transfers.Run)
 		return nil
 	})
 	end := func() error {

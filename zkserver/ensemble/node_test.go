@@ -63,7 +63,7 @@ func TestCommandsSurviveRestart(t *testing.T) {
 // etcd issue 14370: a single voter applied, and so acknowledged, entries that were not on
 // its disk yet.
 func TestNothingIsAppliedBeforeItsSync(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	aloneAndAsMember(t, func(t *testing.T, start starter) {
 		disk := waltest.New(1)
 		n, m, _ := start(t, ensemble.Config{Dir: dir, FS: disk, SegmentBytes: 64 << 10})
 		<-n.Ready()
@@ -92,7 +92,7 @@ func TestNothingIsAppliedBeforeItsSync(t *testing.T) {
 // The commit index is not worth a sync of its own. Commands that arrive during a sync
 // share the next one.
 func TestSyncsAreShared(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	aloneAndAsMember(t, func(t *testing.T, start starter) {
 		disk := waltest.New(1)
 		n, m, _ := start(t, ensemble.Config{Dir: dir, FS: disk, SegmentBytes: 1 << 20})
 		<-n.Ready()
@@ -128,7 +128,7 @@ func TestSyncsAreShared(t *testing.T) {
 }
 
 func TestFailedSyncEndsRunAndAcknowledgesNothing(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	aloneAndAsMember(t, func(t *testing.T, start starter) {
 		disk := waltest.New(1)
 		n, m, stop := start(t, ensemble.Config{Dir: dir, FS: disk, SegmentBytes: 64 << 10})
 		<-n.Ready()
@@ -158,7 +158,7 @@ func TestFailedSyncEndsRunAndAcknowledgesNothing(t *testing.T) {
 }
 
 func TestFullDiskRefusesProposalsUntilThereIsRoom(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	aloneAndAsMember(t, func(t *testing.T, start starter) {
 		disk := waltest.New(1)
 		n, m, _ := start(t, ensemble.Config{Dir: dir, FS: disk, SegmentBytes: 1 << 20})
 		<-n.Ready()
@@ -204,7 +204,7 @@ func TestFullDiskRefusesProposalsUntilThereIsRoom(t *testing.T) {
 
 // Each read woke the standalone server's only thread, which then waited anew before its next try.
 func TestWhatWaitsForDiskSpaceIsWrittenAlthoughClientsRead(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	aloneAndAsMember(t, func(t *testing.T, start starter) {
 		disk := waltest.New(1)
 		n, m, _ := start(t, ensemble.Config{Dir: dir, FS: disk, SegmentBytes: 1 << 20})
 		<-n.Ready()
@@ -253,7 +253,7 @@ func TestTooLargeCommandIsRefused(t *testing.T) {
 }
 
 func TestReadIndexWaitsForWhatWasApplied(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	aloneAndAsMember(t, func(t *testing.T, start starter) {
 		disk := waltest.New(1)
 		n, m, _ := start(t, ensemble.Config{Dir: dir, FS: disk, SegmentBytes: 64 << 10})
 		var wg sync.WaitGroup
@@ -285,7 +285,7 @@ func TestReadIndexWaitsForWhatWasApplied(t *testing.T) {
 // restart is lower than what was acknowledged. So ReadIndex must wait for the first entry
 // of the new term.
 func TestReadIndexAfterRestartSeesEverythingAcknowledged(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	aloneAndAsMember(t, func(t *testing.T, start starter) {
 		disk := waltest.New(1)
 		n, m, _ := start(t, ensemble.Config{Dir: dir, FS: disk, SegmentBytes: 64 << 10})
 		propose(t, n, "a", "b", "c")

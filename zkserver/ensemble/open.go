@@ -74,9 +74,14 @@ func (n *Node) open() error {
 	return n.openInTime()
 }
 
-// openEnsemble restores the machine and opens raft, for a member that belongs to an ensemble.
+// openEnsemble restores the machine and makes the threads, for a member that belongs to an
+// ensemble or a standalone server.
 func (n *Node) openEnsemble() error {
-	n.storage = raftlog.New(n.wal, recentBytes)
+	recent := recentBytes
+	if n.cfg.Transport == nil {
+		recent = 0 // nobody reads what is applied
+	}
+	n.storage = raftlog.New(n.wal, recent)
 	agreed, err := n.wal.List()
 	if err != nil {
 		return err
@@ -89,7 +94,12 @@ func (n *Node) openEnsemble() error {
 		return err
 	}
 	n.peers.set(n.roster.get())
-	return n.assemble(start)
+	n.makeThreads(start)
+	if n.cfg.Transport == nil {
+		n.makeStandalone()
+		return nil
+	}
+	return n.makeRaft(start)
 }
 
 // enlist makes a standalone server a member, if it is started with a list. If the list has
@@ -106,8 +116,38 @@ func (n *Node) enlist(id membership.Identity) (membership.Identity, error) {
 	return id, n.wal.SetIdentity(id.Encode())
 }
 
-// assemble makes raft and the threads around it. start is what the machine has applied.
-func (n *Node) assemble(start snapshot.Position) error {
+// makeThreads makes what writes the log, the snapshots and the machine. start is what the
+// machine has applied.
+func (n *Node) makeThreads(start snapshot.Position) {
+	n.snaps = snapshot.NewStore(n.storage, n.roster.get, n.cfg.SnapshotEntries, n.cfg.SnapshotBytes, n.cfg.Log)
+	n.append = newAppender(newMailbox(), n.storage, n.deliver, n.cfg.Log)
+	n.append.disk = n.disk
+	n.disk.Behind = func() bool { s := n.Status(); return s.Commit > s.Applied }
+	n.apply = &applier{
+		in: newMailbox(), machine: n.cfg.Machine, deliver: n.deliver, snapshots: n.snaps, log: n.cfg.Log,
+		backlog: n.backlog, roster: n.roster, checkVersion: n.cfg.checkVersion, listVersion: n.cfg.ListVersion,
+		Position: start, startTerm: n.wal.HardState().Term,
+	}
+}
+
+// makeStandalone makes what drives them in a server that runs alone.
+func (n *Node) makeStandalone() {
+	n.apply.ready = n.ready
+	n.alone = &standalone{
+		id: n.id.RaftID, append: n.append, apply: n.apply, backlog: n.backlog, reads: n.reads, roster: n.roster,
+		batchLimit: n.batchLimit(), raiseTo: n.cfg.RaiseTo, wake: make(chan struct{}, 1), free: make(chan struct{}, 1),
+		lead: func(term uint64) {
+			n.cfg.Log.Info().Uint64("term", term).Msg("leading")
+			n.roles.set(Role{Term: term, Leading: true, Leader: n.cfg.Number, HasLeader: true})
+		},
+	}
+	signal(n.alone.free)
+}
+
+func (n *Node) batchLimit() int { return min(commands.MaxBatchBytes, n.maxCommand) }
+
+// makeRaft makes what drives them in a member: raft and its loop.
+func (n *Node) makeRaft(start snapshot.Position) error {
 	hard := n.wal.HardState()
 	// The commit index is not synced each time, so a snapshot may be ahead of it.
 	commit, err := n.committedIndex(max(hard.Commit, start.Index))
@@ -125,11 +165,10 @@ func (n *Node) assemble(start snapshot.Position) error {
 		return fmt.Errorf("ensemble: start raft: %w", err)
 	}
 	n.reads.applied = start.Index
-	n.snaps = snapshot.NewStore(n.storage, n.roster.get, n.cfg.SnapshotEntries, n.cfg.SnapshotBytes, n.cfg.Log)
 	n.transfers = snapshot.NewSender(n.storage, n.cfg.Transport, n.peers.numberOf, n.cfg.Log)
 	n.transfers.Done = func(to uint64, status raft.SnapshotStatus) { n.net.put(received{sent: to, status: status}) }
 	n.makeLoop(rn, hard.Term, commit)
-	n.makeThreads(start, hard.Term)
+	n.connectThreads()
 	if n.loop.single {
 		n.apply.ready = n.ready
 	} else {
@@ -142,8 +181,8 @@ func (n *Node) makeLoop(rn *raft.RawNode, term, commit uint64) {
 	m := n.roster.get()
 	n.loop = &loop{
 		id: n.id, raft: rn, roster: n.roster, storage: n.storage, peers: n.peers, log: n.cfg.Log,
-		in: newMailbox(), append: newMailbox(), apply: newMailbox(), net: n.net, backlog: n.backlog, reads: n.reads,
-		batchLimit: min(commands.MaxBatchBytes, n.maxCommand), maxCommand: n.maxCommand, check: n.cfg.Check,
+		in: newMailbox(), append: n.append.in, apply: n.apply.in, net: n.net, backlog: n.backlog, reads: n.reads,
+		batchLimit: n.batchLimit(), maxCommand: n.maxCommand, check: n.cfg.Check,
 		heard: make(map[uint64]uint64), term: term, replayed: commit,
 		single: m.OnlyVoter(n.id.RaftID), member: membership.InConf(m.Conf, n.id.RaftID),
 		planner: membership.Planner{ID: n.id, Configured: n.cfg.Members, Log: n.cfg.Log}, version: n.cfg.Version, raiseTo: n.cfg.RaiseTo, list: &n.list,
@@ -154,22 +193,17 @@ func (n *Node) makeLoop(rn *raft.RawNode, term, commit uint64) {
 	n.loop.publish()
 }
 
-// makeThreads makes the append and apply threads.
-func (n *Node) makeThreads(start snapshot.Position, term uint64) {
-	n.append = newAppender(n.loop.append, n.storage, n.deliver, n.cfg.Log)
-	n.append.disk = n.disk
+// connectThreads gives the append and apply threads their ways to the raft loop and back.
+func (n *Node) connectThreads() {
 	n.append.done = func(messages int) { n.loop.stall.done.Add(uint64(messages)) }
 	n.append.restore = func(s *pb.Snapshot, responses []*pb.Message) {
-		n.loop.apply.put(&pb.Message{Snapshot: s, Responses: responses})
+		n.apply.in.put(&pb.Message{Snapshot: s, Responses: responses})
 	}
-	n.aside = newAside()
-	n.disk.Behind = func() bool { s := n.Status(); return s.Commit > s.Applied }
-	n.apply = &applier{
-		in: n.loop.apply, machine: n.cfg.Machine, deliver: n.deliver, snapshots: n.snaps, log: n.cfg.Log,
-		backlog: n.backlog, roster: n.roster, load: n.restoreSnapshot, restored: n.append.resume,
-		changed: n.membersChanged, checkVersion: n.cfg.checkVersion, listVersion: n.cfg.ListVersion, Position: start, startTerm: term,
-	}
+	n.apply.load, n.apply.restored, n.apply.changed = n.restoreSnapshot, n.append.resume, n.membersChanged
 }
+
+// hasRaft reports whether the node is a member, and belongs to an ensemble already.
+func (n *Node) hasRaft() bool { return n.inEnsemble() && n.alone == nil }
 
 // committedIndex gives the last entry known to be committed. The only voter has committed all
 // that is on its disk, but only up to an entry that gives another server a vote: behind it,

@@ -66,14 +66,19 @@ func (r *reads) ask(rn *raft.RawNode) {
 	if len(r.asked) > 0 {
 		return
 	}
-	r.mu.Lock()
-	r.asked, r.arrived = r.arrived, nil
-	r.mu.Unlock()
-	if len(r.asked) > 0 {
+	if r.asked = r.take(); len(r.asked) > 0 {
 		r.request++
 		r.age = 0
 		rn.ReadIndex(r.encode())
 	}
+}
+
+// take removes the callers that have arrived.
+func (r *reads) take() (arrived []chan struct{}) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	arrived, r.arrived = r.arrived, nil
+	return arrived
 }
 
 // encode gives the context of the request, which comes back with the answer.
@@ -115,9 +120,14 @@ func (r *reads) answer(s raft.ReadState) {
 func (r *reads) advance(applied uint64) {
 	r.applied = max(r.applied, applied)
 	for len(r.waiting) > 0 && r.waiting[0].index <= r.applied {
-		for _, done := range r.waiting[0].done {
-			close(done)
-		}
+		release(r.waiting[0].done)
 		r.waiting = r.waiting[1:]
+	}
+}
+
+// release lets callers go.
+func release(callers []chan struct{}) {
+	for _, done := range callers {
+		close(done)
 	}
 }

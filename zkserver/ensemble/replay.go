@@ -3,7 +3,6 @@ package ensemble
 import (
 	"context"
 	"errors"
-	"fmt"
 	"math"
 
 	"github.com/mwqueue/mw/zkserver/ensemble/membership"
@@ -46,29 +45,13 @@ func Replay(ctx context.Context, cfg Config) (time int64, err error) {
 	if !n.roster.get().OnlyVoter(id.RaftID) {
 		end = min(end, max(start.Index, log.HardState().Commit))
 	}
-	return n.replay(ctx, start, end)
-}
-
-// replay applies the entries after start, up to end.
-func (n *Node) replay(ctx context.Context, start snapshot.Position, end uint64) (time int64, err error) {
 	a := &applier{
 		machine: n.cfg.Machine, log: n.cfg.Log, Position: start, startTerm: math.MaxUint64,
 		backlog: n.backlog, roster: n.roster, checkVersion: n.cfg.checkVersion, listVersion: n.cfg.ListVersion,
 		snapshots: snapshot.NewStore(n.storage, n.roster.get, math.MaxInt64, math.MaxInt64, n.cfg.Log), // takes none
 	}
-	for a.Index < end {
-		if ctx.Err() != nil {
-			return 0, context.Cause(ctx)
-		}
-		entries, err := n.storage.Entries(a.Index+1, end+1, replayBytes)
-		if err != nil {
-			return 0, err
-		}
-		for _, e := range entries {
-			if err := a.apply(e); err != nil {
-				return 0, fmt.Errorf("apply entry %d: %w", e.GetIndex(), err)
-			}
-		}
+	if err := a.replay(ctx, n.storage, end); err != nil {
+		return 0, err
 	}
 	return a.Time, nil
 }

@@ -97,7 +97,7 @@ func (c *checker) lacks(s *strings.Builder) bool {
 }
 
 func (c *checker) memberLacks(m *simMember, s *strings.Builder) bool {
-	there := m.up && m.bootstrap == nil && !m.node.loop.removed
+	there := m.up && m.bootstrap == nil && (m.solo || !m.node.loop.removed)
 	alike := there && m.machine.count == len(c.history) && m.machine.digest == c.digests[len(c.history)]
 	lacks := !alike
 	switch {
@@ -105,7 +105,7 @@ func (c *checker) memberLacks(m *simMember, s *strings.Builder) bool {
 	case !there:
 		fmt.Fprintf(s, "member %d is not there; ", m.number)
 	default:
-		fmt.Fprintf(s, "member %d has applied %d of %d (term %d, leader %x); ", m.number, m.machine.count, len(c.history), m.node.loop.term, m.node.loop.leader)
+		fmt.Fprintf(s, "member %d has applied %d of %d (term %d, leader %d); ", m.number, m.machine.count, len(c.history), m.node.Role().Term, m.node.Role().Leader)
 	}
 	for _, cl := range m.clients {
 		if there && cl.answered != cl.proposed {

@@ -17,7 +17,7 @@ func (s *sim) victim() *simMember {
 	m := s.members[s.rng.IntN(len(s.members))]
 	if s.chance(300) {
 		for _, other := range s.members {
-			if other.up && other.bootstrap == nil && other.node.loop.leading {
+			if other.up && other.bootstrap == nil && other.node.Role().Leading {
 				m = other
 			}
 		}

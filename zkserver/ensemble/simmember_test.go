@@ -100,14 +100,16 @@ func (m *simMember) joined() {
 	m.begin()
 }
 
-// begin is called when the member has raft.
+// begin is called when the member has raft, or runs alone.
 func (m *simMember) begin() {
 	var ticks func()
 	ticks = func() {
 		m.tick()
 		m.in(tick, ticks)
 	}
-	ticks()
+	if m.node.hasRaft() {
+		ticks()
+	}
 	for range 2 {
 		m.in(m.sim.upTo(50*time.Millisecond), func() { m.sim.check.newClient(m) })
 	}
@@ -117,10 +119,7 @@ func (m *simMember) begin() {
 func (m *simMember) tick() {
 	l := m.node.loop
 	l.tick()
-	if err := m.turn(); err != nil {
-		m.died(err)
-		return
-	}
+	l.turn()
 	if l.clock%100 == 0 {
 		m.node.snaps.Tick()
 	}

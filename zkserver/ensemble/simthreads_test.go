@@ -1,7 +1,6 @@
 package ensemble
 
 import (
-	"cmp"
 	"runtime/debug"
 	"time"
 )
@@ -15,7 +14,6 @@ const (
 	loopThread
 	appendThread
 	applyThread
-	asideThread // applies for a standalone server while that writes
 	snapshotThread
 	prepareThread
 	againThread
@@ -47,6 +45,16 @@ func (m *simMember) planTurn(t simThread) {
 // wants reports whether a thread has something to do.
 func (m *simMember) wants(t simThread) bool {
 	n := m.node
+	if s := n.alone; s != nil {
+		switch t {
+		case loopThread, transferThread:
+			return false
+		case appendThread:
+			return (s.term == 0 || s.waitsForSpace() || len(s.backlog.wake) > 0) && m.stalled <= m.sim.now()
+		case applyThread:
+			return len(s.wake)+len(s.reads.wake) > 0
+		}
+	}
 	switch t {
 	case formThread:
 		return len(n.net.wake) > 0
@@ -56,19 +64,17 @@ func (m *simMember) wants(t simThread) bool {
 	case appendThread:
 		return (n.append.current != nil || len(n.append.in.wake) > 0) && m.stalled <= m.sim.now()
 	case applyThread:
-		return len(n.apply.in.wake) > 0 && n.cfg.Transport != nil
-	case asideThread:
-		return len(n.aside.wake) > 0
+		return len(n.apply.in.wake) > 0
 	case snapshotThread:
 		return len(n.snaps.Work) > 0
 	case prepareThread:
 		return n.segments.full || len(n.wal.Wanted()) > 0
 	case againThread:
-		return len(n.snaps.Idle) > 0 && !n.aside.busy.Load()
+		return len(n.snaps.Idle) > 0
 	case transferThread:
 		return len(n.transfers.Wake) > 0
 	case relieveThread:
-		return len(n.snaps.NeedSpace) > 0 && !n.aside.busy.Load()
+		return len(n.snaps.NeedSpace) > 0
 	}
 	return false
 }
@@ -84,7 +90,7 @@ func (m *simMember) within(t simThread) time.Duration {
 			return fullRetry
 		}
 		return time.Millisecond
-	case applyThread, asideThread:
+	case applyThread:
 		return 200 * time.Microsecond
 	case snapshotThread:
 		return 30 * time.Millisecond
@@ -103,6 +109,9 @@ func (m *simMember) within(t simThread) time.Duration {
 func (m *simMember) thread(t simThread) func() {
 	return func() {
 		m.planned[t] = false
+		if t == appendThread && m.stalled > m.sim.now() {
+			return // the disk has stalled since the turn was planned
+		}
 		defer func() {
 			if r := recover(); r != nil {
 				m.sim.fail("member %d: %v\n%s", m.number, r, debug.Stack())
@@ -122,28 +131,32 @@ func (m *simMember) take(t simThread) error {
 		m.form()
 	case loopThread:
 		m.loop()
-		err := cmp.Or(n.loop.failed, m.turn())
+		n.loop.turn()
 		m.sim.check.leads(m)
 		m.runPlant()
-		return err
+		return n.loop.failed
 	case appendThread:
+		if n.alone != nil {
+			drain(n.backlog.wake)
+			return n.alone.turn(ctx)
+		}
 		if n.append.current == nil {
 			<-n.append.in.wake
 		}
 		return n.append.turn(ctx)
 	case applyThread:
+		if n.alone != nil {
+			drain(n.alone.wake)
+			drain(n.reads.wake)
+			arrived := n.reads.take()
+			return n.alone.catchUp(ctx, func() { release(arrived) })
+		}
 		<-n.apply.in.wake
 		return n.apply.turn(ctx)
-	case asideThread:
-		<-n.aside.wake
-		return n.turnAside(ctx)
 	case snapshotThread:
 		return n.snaps.Turn(ctx, <-n.snaps.Work)
 	case prepareThread:
-		select {
-		case <-n.wal.Wanted():
-		default: // it was full
-		}
+		drain(n.wal.Wanted()) // there is no token if it was full
 		n.snaps.Tick()
 		return n.prepareSegment()
 	case againThread:
@@ -186,18 +199,12 @@ func (m *simMember) loop() {
 	}
 }
 
-// turn is the end of each turn of the raft loop. On a standalone server it does what the append
-// and apply threads do elsewhere.
-func (m *simMember) turn() error {
-	n := m.node
-	n.loop.turn()
-	for more := n.cfg.Transport == nil; more; {
-		var err error
-		if more, err = n.turnAlone(m.sim.t.Context()); err != nil {
-			return err
-		}
+// drain takes the token from a channel, if it has one.
+func drain(wake <-chan struct{}) {
+	select {
+	case <-wake:
+	default:
 	}
-	return nil
 }
 
 // form is one turn of the bootstrap.

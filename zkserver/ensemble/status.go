@@ -7,7 +7,7 @@ import (
 	"go.etcd.io/raft/v3/tracker"
 )
 
-// Status is what a node knew a moment ago.
+// Status is what a node knew a moment ago. That of a standalone server has no indexes.
 type Status struct {
 	Founded bool   // the node belongs to an ensemble
 	Term    uint64 // raft's
@@ -34,8 +34,9 @@ const statusTicks = 10
 
 // Status does not block.
 func (n *Node) Status() Status {
-	if !n.inEnsemble() {
-		return Status{}
+	if !n.hasRaft() {
+		r := n.Role()
+		return Status{Founded: n.inEnsemble(), Term: r.Term, Leading: r.Leading, Leader: r.Leader, HasLeader: r.HasLeader}
 	}
 	return *n.loop.status.Load()
 }

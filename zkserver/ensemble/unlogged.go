@@ -152,7 +152,12 @@ func (l *loop) receiveUnloggedAnswer(b []byte) {
 // Tell sends b to the leader, which passes it to its [Config].Hear. The message may be lost,
 // late or repeated, but does not reach the leader of another term. On the leader nothing
 // happens. Tell does not block, and copies b, which may have MaxUnlogged bytes.
-func (n *Node) Tell(b []byte) *UnloggedMessage { return n.unlogged.add(b) }
+func (n *Node) Tell(b []byte) *UnloggedMessage {
+	if n.alone != nil {
+		return NewUnloggedMessage(0)
+	}
+	return n.unlogged.add(b)
+}
 
 // Heard gives the time of the newest Tell that the leader has answered, or the zero time. It
 // shows a follower that hears the leader, but is not heard by it.

@@ -37,14 +37,19 @@ func (t *Store) Request(ctx context.Context, least int64) (wal.SnapshotID, error
 
 // Requests gives those that can be served now: none while a snapshot is being written.
 func (t *Store) Requests() <-chan request {
-	if t.busy.Load() {
+	if t.busy.Load() || t.postponed != nil {
 		return nil
 	}
 	return t.requests
 }
 
-// Serve captures the machine for a request, unless the newest snapshot is as new.
+// Serve captures the machine for a request, unless the newest snapshot is as new. If another
+// snapshot was begun since Requests was called, the request waits for Retry.
 func (t *Store) Serve(r request, p Position, m Machine) {
+	if t.busy.Load() {
+		t.postponed = &r
+		return
+	}
 	if p.Index == t.log.SnapshotIndex() || t.bytes < r.least {
 		r.done <- result{id: wal.SnapshotID{Index: p.Index, Term: p.Term}}
 		return

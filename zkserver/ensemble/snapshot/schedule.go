@@ -49,9 +49,13 @@ func (t *Store) isRequired() bool {
 	return t.required != 0 && t.retryIn.Load() == 0
 }
 
-// Retry captures the machine if a required snapshot is still missing. It is called when Idle
-// has a token.
+// Retry captures the machine if a request waits, or a required snapshot is still missing. It is
+// called when Idle has a token.
 func (t *Store) Retry(p Position, m Machine) {
+	if r := t.postponed; r != nil {
+		t.postponed = nil
+		t.Serve(*r, p, m)
+	}
 	if t.isRequired() {
 		t.Applied(p, 0, m)
 	}

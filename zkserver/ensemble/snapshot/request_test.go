@@ -1,0 +1,43 @@
+package snapshot
+
+import (
+	"testing"
+
+	"github.com/rs/zerolog"
+
+	"github.com/mwqueue/mw/zkserver/ensemble/membership"
+	"github.com/mwqueue/mw/zkserver/ensemble/raftlog"
+	"github.com/mwqueue/mw/zkserver/wal"
+	"github.com/mwqueue/mw/zkserver/wal/waltest"
+)
+
+// In a standalone server one thread may begin a snapshot while the other waits for requests. The
+// machine must not be captured again before that one is written.
+func TestRequestWaitsForTheSnapshotUnderWay(t *testing.T) {
+	log, err := wal.Open(wal.Options{Dir: "/data", FS: waltest.New(1), SegmentBytes: 16 << 10, Identity: membership.NewStandalone().Encode})
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer log.Close()
+	snaps := NewStore(raftlog.New(log, 0), noMembers, 1, 1<<40, zerolog.Nop())
+	write := func() {
+		t.Helper()
+		if err := snaps.Turn(t.Context(), <-snaps.Work); err != nil {
+			t.Fatal(err)
+		}
+		<-snaps.Idle
+	}
+	m, later, done := emptyMachine{}, Position{Index: 6, Term: 1}, make(chan result, 1)
+
+	snaps.Applied(Position{Index: 5, Term: 1}, 0, m)
+	snaps.Serve(request{done: done}, later, m)
+	write()
+	if len(done) > 0 || snaps.Requests() != nil {
+		t.Fatal("the request was answered with an older snapshot, or another one may replace it")
+	}
+	snaps.Retry(later, m)
+	write()
+	if got := <-done; got.err != nil || got.id.Index != later.Index {
+		t.Errorf("the request got snapshot %d, %v, want %d", got.id.Index, got.err, later.Index)
+	}
+}

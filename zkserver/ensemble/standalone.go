@@ -1,0 +1,226 @@
+package ensemble
+
+import (
+	"context"
+	"sync"
+	"time"
+
+	pb "go.etcd.io/raft/v3/raftpb"
+
+	"github.com/mwqueue/mw/internal/beat"
+	"github.com/mwqueue/mw/internal/sysmon"
+	"github.com/mwqueue/mw/zkserver/ensemble/commands"
+	"github.com/mwqueue/mw/zkserver/ensemble/membership"
+	"github.com/mwqueue/mw/zkserver/wal"
+)
+
+// maxUnapplied is how many entries a standalone server writes ahead of the machine.
+const maxUnapplied = 16
+
+// A standalone takes the place of raft and its loop in a server that runs alone: there an entry
+// is committed when it is on the disk. It writes the log that raft writes for an only voter, a
+// new term at each start, so that the server can become a member later.
+//
+//	writer  backlog -> entry -> disk. What arrives during one sync is written with the next.
+//	        When the backlog is empty it applies, too: to wake another thread costs more.
+//	helper  applies during a sync, and serves readers and snapshots
+type standalone struct {
+	id         uint64 // raft ID
+	append     *appender
+	backlog    *backlog
+	reads      *reads
+	roster     *roster
+	batchLimit int               // bytes
+	raiseTo    uint8             // see Config.RaiseTo
+	lead       func(term uint64) // is called when the term begins
+
+	// Owned by the writer.
+	term      uint64 // 0 until the log of earlier terms is applied
+	last      uint64 // index of the last entry made
+	time      int64  // of the last batch, ms
+	unwritten group  // has entries only while the disk is full
+
+	mu        sync.Mutex    // protects unapplied
+	unapplied []*pb.Entry   // on the disk, oldest first
+	wake      chan struct{} // has a token when the helper is to apply them
+
+	// free has a token while neither thread uses the machine. The one that takes it owns the
+	// fields below until it puts it back.
+	free   chan struct{}
+	apply  *applier
+	spent  []*pb.Entry // its memory is used again
+	failed error       // why the machine must not be used any more
+}
+
+// runWriter writes until ctx ends or the disk fails.
+func (s *standalone) runWriter(ctx context.Context) error {
+	tick := beat.NewTicker(markEvery)
+	defer tick.Stop()
+	for {
+		sysmon.Exempt()
+		if err := s.turn(ctx); err != nil {
+			return err
+		}
+		var retry <-chan time.Time
+		if s.waitsForSpace() {
+			retry = time.After(fullRetry)
+		}
+		select {
+		case <-ctx.Done():
+			return nil
+		case <-s.backlog.wake:
+		case <-retry:
+		case <-tick.C:
+			if err := s.append.mark(); err != nil {
+				return err
+			}
+		}
+	}
+}
+
+// turn writes until the backlog is empty or the disk is full, and sees to it that all of that
+// is applied.
+func (s *standalone) turn(ctx context.Context) error {
+	if s.term == 0 {
+		if err := s.beginTerm(ctx); err != nil {
+			return err
+		}
+	}
+	for ctx.Err() == nil && (s.waitsForSpace() || s.nextBatch()) {
+		switch behind := s.behind(); {
+		case behind >= maxUnapplied:
+			if err := s.catchUp(ctx, nil); err != nil {
+				return err
+			}
+		case behind > 0:
+			signal(s.wake)
+		}
+		if err := s.write(); err != nil {
+			return err
+		}
+		if s.waitsForSpace() {
+			break
+		}
+	}
+	select {
+	case <-s.free:
+		defer signal(s.free)
+		return s.applyWritten(ctx)
+	default:
+		signal(s.wake)
+		return nil
+	}
+}
+
+// beginTerm applies the log, and makes the first entries of the next term: an empty one, as
+// every leader does, and one that raises the version if this program is a later one.
+func (s *standalone) beginTerm(ctx context.Context) error {
+	<-s.free
+	defer signal(s.free)
+	storage := s.append.storage
+	_, s.last = storage.Log.Bounds()
+	if s.failed = s.apply.replay(ctx, storage, s.last); s.failed != nil {
+		return s.failed
+	}
+	s.term = storage.Log.HardState().Term + 1
+	s.lead(s.term)
+	s.add(nil)
+	if m := s.roster.get(); s.raiseTo > m.Version() {
+		s.add(membership.Entry{Kind: membership.EntryVersion, Term: s.term, Base: m.Index, Version: s.raiseTo}.Encode())
+	}
+	return nil
+}
+
+// nextBatch makes an entry of the first commands of the backlog. ok is false if there are none.
+func (s *standalone) nextBatch() (ok bool) {
+	batch := s.backlog.peek(s.term, s.batchLimit)
+	if len(batch) == 0 {
+		return false
+	}
+	s.time = max(s.time, time.Now().UnixMilli())
+	s.add(commands.EncodeBatch(s.term, s.time, batch))
+	s.backlog.sent(len(batch), batch[0].Origin, s.term)
+	return true
+}
+
+// add makes the next entry. The commit index is written with it, in one piece.
+func (s *standalone) add(data []byte) {
+	s.last++
+	s.unwritten.entries = append(s.unwritten.entries, &pb.Entry{Index: new(s.last), Term: &s.term, Data: data})
+	s.unwritten.hard = wal.HardState{Term: s.term, Vote: s.id, Commit: s.last}
+}
+
+func (s *standalone) waitsForSpace() bool { return len(s.unwritten.entries) > 0 }
+
+// write makes the unwritten entries durable, as far as the disk has space.
+func (s *standalone) write() error {
+	entries := s.unwritten.entries
+	if _, err := s.append.write(&s.unwritten); err != nil {
+		return err
+	}
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	s.unapplied = append(s.unapplied, entries[:len(entries)-len(s.unwritten.entries)]...)
+	return nil
+}
+
+// behind gives how many entries are on the disk that nobody has begun to apply.
+func (s *standalone) behind() int {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	return len(s.unapplied)
+}
+
+// runHelper applies what the writer leaves to it, and does for readers and snapshots what the
+// apply thread of a member does, until ctx ends.
+func (s *standalone) runHelper(ctx context.Context) error {
+	a := s.apply
+	for {
+		var then func()
+		select {
+		case <-ctx.Done():
+			return nil
+		case <-s.wake:
+		case <-s.reads.wake:
+			arrived := s.reads.take()
+			then = func() { release(arrived) }
+		case <-a.snapshots.NeedSpace:
+			then = func() { a.snapshots.CaptureForSpace(a.Position, a.machine) }
+		case request := <-a.snapshots.Requests():
+			then = func() { a.snapshots.Serve(request, a.Position, a.machine) }
+		case <-a.snapshots.Idle:
+			then = func() { a.snapshots.Retry(a.Position, a.machine) }
+		}
+		if err := s.catchUp(ctx, then); err != nil {
+			return err
+		}
+	}
+}
+
+// catchUp applies all that is on the disk, when the other thread has finished with the machine.
+// Then it calls a function, unless that is nil, during which nothing is applied.
+func (s *standalone) catchUp(ctx context.Context, then func()) error {
+	<-s.free
+	defer signal(s.free)
+	if err := s.applyWritten(ctx); err != nil || then == nil {
+		return err
+	}
+	then()
+	return nil
+}
+
+// applyWritten applies all that is on the disk. The caller has the token of free.
+func (s *standalone) applyWritten(ctx context.Context) error {
+	if s.failed != nil {
+		return s.failed
+	}
+	s.mu.Lock()
+	entries := s.unapplied
+	s.unapplied = s.spent[:0]
+	s.mu.Unlock()
+
+	s.failed = s.apply.applyAll(ctx, entries)
+	clear(entries)
+	s.spent = entries
+	return s.failed
+}

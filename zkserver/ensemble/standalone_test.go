@@ -1,0 +1,79 @@
+package ensemble_test
+
+import (
+	"context"
+	"fmt"
+	"slices"
+	"sync/atomic"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/mwqueue/mw/zkserver/ensemble"
+	"github.com/mwqueue/mw/zkserver/wal/waltest"
+)
+
+// A gatedMachine applies batches with commands only once its gate is closed.
+type gatedMachine struct {
+	*machine
+	gate chan struct{}
+}
+
+func (m gatedMachine) Apply(b ensemble.Batch) {
+	if len(b.Commands) > 0 {
+		<-m.gate
+	}
+	m.machine.Apply(b)
+}
+
+// While the machine stands still a standalone server writes on, but only so far ahead. A reader waits
+// for all of that.
+func TestServerAloneWritesOnlySoFarAheadOfItsMachine(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		disk, m := waltest.New(1), gatedMachine{newMachine(), make(chan struct{})}
+		n, err := ensemble.Open(ensemble.Config{Dir: dir, FS: disk, SegmentBytes: 1 << 20, Machine: m})
+		if err != nil {
+			t.Fatal(err)
+		}
+		defer n.Close()
+		go func() { _ = n.Run(context.Background()) }()
+		<-n.Ready()
+		synctest.Wait()
+		var syncs atomic.Int64
+		disk.Inject(func(op waltest.Op, _ string) error {
+			if op == waltest.OpSync {
+				syncs.Add(1)
+				time.Sleep(time.Millisecond)
+			}
+			return nil
+		})
+		var want []string
+		for i := range 200 { // two during each sync
+			want = append(want, fmt.Sprint(i))
+			propose(t, n, want[i])
+			time.Sleep(500 * time.Microsecond)
+		}
+		if got := syncs.Load(); got < 2 || got > 20 {
+			t.Errorf("%d syncs while nothing is applied, want 2 to 20", got)
+		}
+		seen := make(chan int64, 1)
+		go func() {
+			if err := n.ReadIndex(t.Context()); err != nil {
+				t.Error(err)
+			}
+			seen <- int64(len(m.list()))
+		}()
+		synctest.Wait()
+		written := syncs.Load()
+		close(m.gate)
+		if got := <-seen; got < written {
+			t.Errorf("a reader sees %d commands, and %d batches were on the disk", got, written)
+		}
+		if err := m.wait(t.Context(), len(want)); err != nil {
+			t.Fatal(err)
+		}
+		if got := m.list(); !slices.Equal(got, want) {
+			t.Errorf("applied %q", got)
+		}
+	})
+}
