@@ -2,6 +2,7 @@ package txn
 
 import (
 	"bytes"
+	"slices"
 
 	"github.com/mwqueue/mw/zkserver/tree"
 	"github.com/mwqueue/mw/zkserver/wire"
@@ -11,47 +12,57 @@ import (
 // must have the same bound.
 const maxMultiOps = 10_000
 
+// usualMultiOps is room for the operations of a short multi.
+const usualMultiOps = 4
+
 func multi(d *wire.Decoder) (Txn, wire.Code) {
-	var q wire.MultiRequest
-	q.Decode(d)
-	if d.Err() != nil {
+	ops, parts := make([]tree.Op, 0, usualMultiOps), make([]wire.Op, 0, usualMultiOps)
+	for kind, ok := d.MultiOp(); ok; kind, ok = d.MultiOp() {
+		op, name := multiPart(kind, d)
+		if len(ops) <= maxMultiOps { // the rest only has to decode
+			ops, parts = append(ops, op), append(parts, name)
+		}
+	}
+	switch {
+	case d.Err() != nil:
+		return Txn{}, wire.MarshallingError
+	case len(ops) > maxMultiOps:
+		return Txn{}, wire.BadArguments
+	case slices.Contains(ops, nil):
 		return Txn{}, wire.MarshallingError
 	}
-	if len(q.Ops) > maxMultiOps {
-		return Txn{}, wire.BadArguments
-	}
-	all := tree.Multi{Ops: make([]tree.Op, len(q.Ops))}
-	parts := make([]wire.Op, len(q.Ops))
-	for i, part := range q.Ops {
-		var ok bool
-		if all.Ops[i], parts[i], ok = multiPart(part); !ok {
-			return Txn{}, wire.MarshallingError
-		}
-	}
-	return Txn{Op: all, parts: parts}, wire.OK
+	return Txn{Op: tree.Multi{Ops: ops}, parts: parts}, wire.OK
 }
 
-// multiPart returns the operation of the tree for one of a multi, and its kind in the
-// reply. If ok is false the whole multi is refused as undecodable.
-func multiPart(part wire.MultiOp) (op tree.Op, name wire.Op, ok bool) {
-	switch q := part.Request.(type) {
-	case *wire.CreateRequest:
-		op, name := multiCreate(q)
-		return op, name, true
-	case *wire.CreateTTLRequest:
-		if isTTL(q.Flags) {
-			return createTTLOp(q), wire.OpCreate2, true
+// multiPart decodes one operation of a multi, and returns that of the tree and its kind in
+// the reply. For a read op is nil: then the whole multi is refused as undecodable.
+func multiPart(kind wire.Op, d *wire.Decoder) (op tree.Op, name wire.Op) {
+	switch kind {
+	case wire.OpCreate, wire.OpCreate2, wire.OpCreateContainer:
+		var q wire.CreateRequest
+		q.Decode(d)
+		return multiCreate(&q)
+	case wire.OpCreateTTL:
+		var q wire.CreateTTLRequest
+		if q.Decode(d); isTTL(q.Flags) {
+			return createTTLOp(&q), wire.OpCreate2
 		}
-		op, name := multiCreate(&wire.CreateRequest{Path: q.Path, Data: q.Data, ACL: q.ACL, Flags: q.Flags})
-		return op, name, true
-	case *wire.DeleteRequest:
-		return tree.Delete(*q), part.Op, true
-	case *wire.SetDataRequest:
-		return tree.SetData{Path: q.Path, Data: bytes.Clone(q.Data), Version: q.Version}, part.Op, true
-	case *wire.CheckRequest:
-		return tree.Check(*q), part.Op, true
+		return multiCreate(&wire.CreateRequest{Path: q.Path, Data: q.Data, ACL: q.ACL, Flags: q.Flags})
+	case wire.OpDelete:
+		var q wire.DeleteRequest
+		q.Decode(d)
+		return tree.Delete(q), kind
+	case wire.OpSetData:
+		var q wire.SetDataRequest
+		q.Decode(d)
+		return tree.SetData{Path: q.Path, Data: bytes.Clone(q.Data), Version: q.Version}, kind
+	case wire.OpCheck:
+		var q wire.CheckRequest
+		q.Decode(d)
+		return tree.Check(q), kind
 	}
-	return nil, 0, false // a read
+	wire.NewRequest(kind).Decode(d)
+	return nil, kind
 }
 
 // multiCreate goes by the flags alone, as Apache ZooKeeper does (Op.create): create,

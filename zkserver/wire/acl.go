@@ -20,8 +20,8 @@ type ACL struct {
 
 func (r *ACL) Decode(d *Decoder) {
 	r.Perms = d.Int32()
-	r.Scheme = d.String()
-	r.ID = d.String()
+	r.Scheme = d.likely("world")
+	r.ID = d.likely("anyone")
 }
 
 func (r *ACL) Append(b []byte) []byte {

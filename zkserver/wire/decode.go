@@ -94,6 +94,14 @@ func (d *Decoder) Bytes() []byte {
 // String reads a string; a null one reads as "".
 func (d *Decoder) String() string { return string(d.Bytes()) }
 
+// likely is String, and takes no memory if the string is the usual one.
+func (d *Decoder) likely(usual string) string {
+	if b := d.Bytes(); string(b) != usual {
+		return string(b)
+	}
+	return usual
+}
+
 // Path reads a string that must not be null: a path. ZooKeeper takes "" for
 // the root in places, but refuses null with [MarshallingError].
 func (d *Decoder) Path() string {

@@ -34,20 +34,26 @@ type MultiOp struct {
 
 func (r *MultiRequest) Decode(d *Decoder) {
 	r.Ops = nil
-	for d.Err() == nil {
-		var h MultiHeader
-		h.Decode(d)
-		if h.Done || d.Err() != nil {
-			return
-		}
-		if multiOf(h.Op) == 0 {
-			d.fail(ErrMultiOp)
-			return
-		}
-		op := MultiOp{Op: h.Op, Request: NewRequest(h.Op)}
+	for kind, ok := d.MultiOp(); ok; kind, ok = d.MultiOp() {
+		op := MultiOp{Op: kind, Request: NewRequest(kind)}
 		op.Request.Decode(d)
 		r.Ops = append(r.Ops, op)
 	}
+}
+
+// MultiOp reads the header of the next op of a [MultiRequest], for a caller that does not
+// keep all of them. The op's request follows. ok is false at the end and after a fault.
+func (d *Decoder) MultiOp() (op Op, ok bool) {
+	var h MultiHeader
+	h.Decode(d)
+	if h.Done || d.Err() != nil {
+		return 0, false
+	}
+	if multiOf(h.Op) == 0 {
+		d.fail(ErrMultiOp)
+		return 0, false
+	}
+	return h.Op, true
 }
 
 func (r *MultiRequest) Append(b []byte) []byte {
