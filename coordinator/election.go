@@ -206,29 +206,40 @@ func (t *Term) Context() context.Context { return t.ctx }
 // the error is [ErrTermEnded], and the term's context ends, too. In all else it is like
 // [Session.Multi]; the Index of a [MultiError] counts the given operations.
 func (t *Term) Multi(ctx context.Context, ops ...Op) ([]OpResult, error) {
+	done, err := t.multi(ctx, ops)
+	return done.results(), err
+}
+
+// Commit is to [Term.Multi] as [Session.Commit] is to [Session.Multi].
+func (t *Term) Commit(ctx context.Context, ops ...Op) (zxid int64, err error) {
+	done, err := t.multi(ctx, ops)
+	return done.answer.Zxid, err
+}
+
+func (t *Term) multi(ctx context.Context, ops []Op) (committed, error) {
 	if err := checkMulti(ops); err != nil {
-		return nil, fmt.Errorf("multi: %w", err)
+		return committed{}, fmt.Errorf("multi: %w", err)
 	}
 	if t.ctx.Err() != nil {
-		return nil, fmt.Errorf("multi: %w", context.Cause(t.ctx))
+		return committed{}, fmt.Errorf("multi: %w", context.Cause(t.ctx))
 	}
-	results, fenced, err := t.s.fencedMulti(ctx, CheckOp(task.AssignPath, t.number), ops)
+	done, fenced, err := t.s.fencedMulti(ctx, CheckOp(task.AssignPath, t.number), ops)
 	switch {
 	case fenced:
 		t.end(errDeposed)
 	case err != nil && t.s.ctx.Err() != nil:
 		t.end(context.Cause(t.s.ctx))
 	default:
-		return results, err
+		return done, err
 	}
-	return nil, fmt.Errorf("%w: %w", ErrTermEnded, err)
+	return committed{}, fmt.Errorf("%w: %w", ErrTermEnded, err)
 }
 
 // Write is [Term.Multi] for callers that need no results. While the service takes no writes it
 // waits, see [Session.Insist].
 func (t *Term) Write(ctx context.Context, ops ...Op) error {
 	return t.s.Insist(ctx, func() error {
-		_, err := t.Multi(ctx, ops...)
+		_, err := t.Commit(ctx, ops...)
 		return err
 	})
 }
@@ -254,7 +265,7 @@ func (s *Session) endTerm(ctx context.Context, number int32, zxid int64) error {
 		if !exists || stat.Czxid != zxid {
 			return nil
 		}
-		_, err = insist(ctx, s, func() ([]OpResult, error) {
+		_, err = insist(ctx, s, func() (committed, error) {
 			return s.multi(ctx, []Op{CheckOp(task.AssignPath, number), DeleteOp(task.MasterPath, AnyVersion)})
 		})
 		switch {

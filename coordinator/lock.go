@@ -143,14 +143,14 @@ func (l *Lock) Multi(ctx context.Context, ops ...Op) ([]OpResult, error) {
 		return nil, fmt.Errorf("multi: %w", l.lost())
 	}
 	// No other znode ever gets our name, so it is enough to check that it exists.
-	results, fenced, err := l.p.s.fencedMulti(ctx, CheckOp(l.p.path(), AnyVersion), ops)
+	done, fenced, err := l.p.s.fencedMulti(ctx, CheckOp(l.p.path(), AnyVersion), ops)
 	if fenced {
 		l.p.cancel(ErrLockLost)
 	}
 	if fenced || err != nil && l.p.s.ctx.Err() != nil {
 		return nil, fmt.Errorf("%w: %w", ErrLockLost, err)
 	}
-	return results, err
+	return done.results(), err
 }
 
 // lost says why the lock is no longer ours.

@@ -127,31 +127,67 @@ func (e *MultiError) Unwrap() error { return e.Err }
 // fails, the error wraps a *[MultiError]. The limits are [MaxMultiOps] and
 // [MaxMultiBytes].
 func (s *Session) Multi(ctx context.Context, ops ...Op) ([]OpResult, error) {
+	done, err := s.checkedMulti(ctx, ops)
+	return done.results(), err
+}
+
+// Commit is [Session.Multi] for a caller that needs no results, only the zxid of the multi or of a later write. With
+// many operations it takes much less memory.
+func (s *Session) Commit(ctx context.Context, ops ...Op) (zxid int64, err error) {
+	done, err := s.checkedMulti(ctx, ops)
+	return done.answer.Zxid, err
+}
+
+func (s *Session) checkedMulti(ctx context.Context, ops []Op) (committed, error) {
 	if err := checkMulti(ops); err != nil {
-		return nil, fmt.Errorf("multi: %w", err)
+		return committed{}, fmt.Errorf("multi: %w", err)
 	}
 	return s.multi(ctx, ops)
 }
 
-// fencedMulti is Multi of ops with a fence before them: a check that fails when the
+// committed is a multi that was carried out. The zero value stands for one that has failed.
+type committed struct {
+	s      *Session
+	answer zkconn.Answer
+	ops    int
+	fences int // how many of the first are not the caller's
+}
+
+// results returns those of the caller's operations.
+func (c committed) results() []OpResult {
+	if c.s == nil {
+		return nil
+	}
+	answers, _ := c.answer.Results(c.ops) // multi has checked them
+	results := make([]OpResult, c.ops-c.fences)
+	for i, a := range answers[c.fences:] {
+		results[i].Stat, results[i].Zxid = statOf(a.Stat), c.answer.Zxid
+		if a.Path != "" {
+			results[i].Path = c.s.rel(a.Path)
+		}
+	}
+	return results
+}
+
+// fencedMulti is multi of ops with a fence before them: a check that fails when the
 // caller is no longer master, or no longer holds its lock. Then fenced is true. The
 // Index of a MultiError counts ops.
-func (s *Session) fencedMulti(ctx context.Context, fence Op, ops []Op) (results []OpResult, fenced bool, err error) {
-	results, err = s.multi(ctx, append([]Op{fence}, ops...))
+func (s *Session) fencedMulti(ctx context.Context, fence Op, ops []Op) (done committed, fenced bool, err error) {
+	done, err = s.multi(ctx, append([]Op{fence}, ops...))
 	if err == nil {
-		return results[1:], false, nil
+		done.fences = 1
 	}
 	if failed, ok := errors.AsType[*MultiError](err); ok {
 		if failed.Index == 0 {
-			return nil, true, err
+			return done, true, err
 		}
 		failed.Index--
 	}
-	return nil, false, err
+	return done, false, err
 }
 
-// multi is Multi without checking the limits.
-func (s *Session) multi(ctx context.Context, ops []Op) ([]OpResult, error) {
+// multi sends a multi without checking the limits.
+func (s *Session) multi(ctx context.Context, ops []Op) (committed, error) {
 	call, size := zkconn.NewCall(1), 2*opOverhead // with what is around the operations
 	for _, op := range ops {
 		size += op.Size()
@@ -166,28 +202,21 @@ func (s *Session) multi(ctx context.Context, ops []Op) ([]OpResult, error) {
 		}
 	})
 	if refused != nil {
-		return nil, fmt.Errorf("multi: %w", refused)
+		return committed{}, fmt.Errorf("multi: %w", refused)
 	}
 	answer, err := s.write(ctx, call)
 	if err != nil {
-		return nil, fmt.Errorf("multi of %d: %w", len(ops), err)
+		return committed{}, fmt.Errorf("multi of %d: %w", len(ops), err)
 	}
-	answers, ok := answer.Results(len(ops))
+	if answer.AllDone(len(ops)) {
+		return committed{s: s, answer: answer, ops: len(ops)}, nil
+	}
+	answers, _ := answer.Results(len(ops))
 	if at := failedOp(answers); at >= 0 && at < len(ops) {
 		_, err := translate(codeError(answers[at].Code))
-		return nil, fmt.Errorf("multi: %w", &MultiError{Index: at, Op: ops[at], Err: ops[at].denied(s, err)})
+		return committed{}, fmt.Errorf("multi: %w", &MultiError{Index: at, Op: ops[at], Err: ops[at].denied(s, err)})
 	}
-	if !ok || len(answers) != len(ops) {
-		return nil, fmt.Errorf("multi of %d: %w", len(ops), errGarbled)
-	}
-	results := make([]OpResult, len(ops))
-	for i, a := range answers {
-		results[i].Stat, results[i].Zxid = statOf(a.Stat), answer.Zxid
-		if a.Path != "" {
-			results[i].Path = s.rel(a.Path)
-		}
-	}
-	return results, nil
+	return committed{}, fmt.Errorf("multi of %d: %w", len(ops), errGarbled)
 }
 
 // failedOp returns the index of the operation that failed, or -1. The answers for the

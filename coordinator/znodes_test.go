@@ -115,6 +115,21 @@ func TestMultiIsAllOrNothing(t *testing.T) {
 	}
 }
 
+func TestCommitIsAMultiThatTellsItsZxid(t *testing.T) {
+	s := newService(t).connect(t)
+	ctx := within(t, 10*time.Second)
+	create := coordinator.CreateOp("/tasks/x", nil, coordinator.Persistent)
+	zxid, err := s.Commit(ctx, coordinator.CheckOp("/assign", 0), create)
+	must(t, err)
+	if stat, ok, err := s.Exists(ctx, "/tasks/x"); !ok || err != nil || zxid < stat.Czxid {
+		t.Errorf("zxid %#x for a znode with %+v, %v", zxid, stat, err)
+	}
+	zxid, err = s.Commit(ctx, coordinator.CheckOp("/assign", 0), create)
+	if refused, ok := errors.AsType[*coordinator.MultiError](err); !ok || refused.Index != 1 || zxid != 0 {
+		t.Errorf("again: %#x, %v, want a MultiError at 1", zxid, err)
+	}
+}
+
 // The library panics when the trailer of a multi falls on the end of its buffer. The
 // largest multi that is allowed stays far from that.
 func TestLargestMulti(t *testing.T) {

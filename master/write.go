@@ -45,6 +45,9 @@ func (w writer) carryOut(ctx context.Context, moves []board.Move) (out []board.O
 			for i := range done {
 				done[i].Move.Zxid = zxid
 			}
+			if len(out) == 0 { // nearly always
+				return done, nil
+			}
 			return append(out, done...), nil
 		case refused && refusal.Index < len(b.parts) && b.parts[refusal.Index].purpose == createHook:
 			hooks.refused(moves[b.parts[refusal.Index].move].Unit, refusal.Err, w.log)
@@ -88,11 +91,8 @@ func (w writer) carryOut(ctx context.Context, moves []board.Move) (out []board.O
 
 // write writes as one multi, and returns its zxid or a later one.
 func (w writer) write(ctx context.Context, ops []coordinator.Op) (zxid int64, err error) {
-	err = w.s.Insist(ctx, func() error {
-		results, err := w.term.Multi(ctx, ops...)
-		if err == nil && len(results) > 0 {
-			zxid = results[0].Zxid
-		}
+	err = w.s.Insist(ctx, func() (err error) {
+		zxid, err = w.term.Commit(ctx, ops...)
 		return err
 	})
 	return zxid, err

@@ -194,7 +194,7 @@ func (i *instance) registrationUpdated(err error) {
 
 // registrationTree is what deregister needs of a session.
 type registrationTree interface {
-	Multi(ctx context.Context, ops ...coordinator.Op) ([]coordinator.OpResult, error)
+	Commit(ctx context.Context, ops ...coordinator.Op) (zxid int64, err error)
 	Children(ctx context.Context, path string) ([]string, coordinator.Stat, error)
 	Delete(ctx context.Context, path string, version int32) error
 }
@@ -208,7 +208,7 @@ type registrationTree interface {
 // not ended, and the registration is deleted all the same.
 func deregister(ctx context.Context, s registrationTree, instance string, keep map[task.ID]bool) error {
 	for {
-		_, err := s.Multi(ctx,
+		_, err := s.Commit(ctx,
 			coordinator.DeleteOp(task.WorkerPath(instance), coordinator.AnyVersion),
 			coordinator.DeleteOp(task.AssignmentsPath(instance), coordinator.AnyVersion))
 		late := 0
@@ -262,7 +262,7 @@ func handBackAll(ctx context.Context, s registrationTree, instance string, keep 
 		}
 		var err error
 		if u, _, ok := array.ParseUnit(string(id)); ok {
-			_, err = s.Multi(ctx, turns.HandBack(instance, u)...)
+			_, err = s.Commit(ctx, turns.HandBack(instance, u)...)
 		}
 		if _, isTask := id.Seq(); isTask || errors.Is(err, coordinator.ErrNoNode) { // the array may be gone
 			err = s.Delete(ctx, task.AssignmentPath(instance, id), coordinator.AnyVersion)

@@ -31,21 +31,21 @@ type fault struct {
 	applied bool // the multi is carried out, and its answer lost
 }
 
-func (f *fakeTree) Multi(_ context.Context, ops ...coordinator.Op) ([]coordinator.OpResult, error) {
+func (f *fakeTree) Commit(_ context.Context, ops ...coordinator.Op) (zxid int64, err error) {
 	f.multis++
 	if len(f.faults) > 0 {
 		next := f.faults[0]
 		f.faults = f.faults[1:]
 		if next.applied {
 			if err := f.apply(ops); err != nil {
-				return nil, err
+				return 0, err
 			}
 		}
 		if next.err != nil {
-			return nil, next.err
+			return 0, next.err
 		}
 	}
-	return nil, f.apply(ops)
+	return 0, f.apply(ops)
 }
 
 func (f *fakeTree) apply(ops []coordinator.Op) error {

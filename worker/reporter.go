@@ -16,7 +16,7 @@ const maxAmends = 4
 
 // reportTree is what a reporter needs of a session.
 type reportTree interface {
-	Multi(ctx context.Context, ops ...coordinator.Op) ([]coordinator.OpResult, error)
+	Commit(ctx context.Context, ops ...coordinator.Op) (zxid int64, err error)
 	Exists(ctx context.Context, path string) (coordinator.Stat, bool, error)
 	Children(ctx context.Context, path string) ([]string, coordinator.Stat, error)
 	Sync(ctx context.Context, path string) error
@@ -58,12 +58,12 @@ func (w reporter) writeSome(ctx context.Context, todo []*report) (done, later []
 			of = append(of, i)
 		}
 	}
-	results, err := w.s.Multi(ctx, ops...)
+	zxid, err := w.s.Commit(ctx, ops...)
 	refusal, refused := errors.AsType[*coordinator.MultiError](err)
 	switch {
 	case err == nil:
-		for i := range results {
-			todo[of[i]].zxid = results[i].Zxid
+		for _, r := range todo {
+			r.zxid = zxid
 		}
 		return todo, nil
 	case refused && refusal.Index < len(of):

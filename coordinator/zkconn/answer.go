@@ -3,6 +3,7 @@ package zkconn
 import (
 	"encoding/binary"
 	"errors"
+	"slices"
 
 	"github.com/go-zookeeper/zk"
 )
@@ -54,7 +55,9 @@ type Child struct {
 func (a Answer) NewChildren() (names []string, stat zk.Stat, new []Child, ok bool) {
 	d := decoder{b: a.body}
 	names, stat = d.children()
-	for range d.count(4 + 4 + statSize) {
+	n := d.count(4 + 4 + statSize)
+	new = slices.Grow(new, n)
+	for range n {
 		i := int(d.number())
 		if i < 0 || i >= len(names) {
 			return nil, stat, nil, false
@@ -82,27 +85,53 @@ type Result struct {
 func (a Answer) Results(n int) (all []Result, ok bool) {
 	d := decoder{b: a.body}
 	all = make([]Result, 0, n)
-	for !d.short {
-		op, last := Op(d.number()), d.flag()
-		d.number() // the code again
-		if last {
-			return all, !d.short
-		}
-		var r Result
-		switch op {
-		case opError:
-			r.Code = d.number()
-		case opCreate:
-			r.Path = string(d.data())
-		case opSetData:
-			r.Stat = d.stat()
-		case opCheck, opDelete:
-		default:
-			return nil, false
-		}
-		all = append(all, r)
+	for r, last := d.result(); !last; r, last = d.result() {
+		all = append(all, Result{Code: r.code, Path: string(r.path), Stat: r.stat})
 	}
-	return nil, false
+	if d.short {
+		return nil, false
+	}
+	return all, true
+}
+
+// AllDone reports whether the answer to a [Call.Multi] of n operations says that they were carried out. Otherwise
+// [Answer.Results] tells more.
+func (a Answer) AllDone(n int) bool {
+	d := decoder{b: a.body}
+	for range n {
+		if r, last := d.result(); last || r.op == opError {
+			return false
+		}
+	}
+	_, last := d.result()
+	return last && !d.short
+}
+
+// result is the answer to one operation of a multi, as it is in the frame.
+type result struct {
+	op   Op
+	code int32
+	path []byte
+	stat zk.Stat
+}
+
+// result reads the answer to the next operation of a multi. There is none if last is true: the multi's
+// answer has ended, or is garbled.
+func (d *decoder) result() (r result, last bool) {
+	r.op, last = Op(d.number()), d.flag()
+	d.number() // the code again
+	switch {
+	case last:
+	case r.op == opError:
+		r.code = d.number()
+	case r.op == opCreate:
+		r.path = d.data()
+	case r.op == opSetData:
+		r.stat = d.stat()
+	case r.op != opCheck && r.op != opDelete:
+		d.short = true
+	}
+	return r, last || d.short
 }
 
 // A decoder reads an answer from its front. When the answer is too short, it returns zeros.

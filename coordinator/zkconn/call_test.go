@@ -191,6 +191,12 @@ func TestResultsOfAMulti(t *testing.T) {
 		if got, ok := (Answer{body: []byte(tt.body)}).Results(2); ok != tt.ok || !reflect.DeepEqual(got, tt.want) {
 			t.Errorf("%q: %+v, %v, want %+v", tt.body, got, ok, tt.want)
 		}
+		for n := range 4 {
+			want := tt.ok && n == len(tt.want) && tt.want[0].Code == 0
+			if got := (Answer{body: []byte(tt.body)}).AllDone(n); got != want {
+				t.Errorf("%q: all of %d are done: %v", tt.body, n, got)
+			}
+		}
 	}
 }
 

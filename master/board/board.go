@@ -31,6 +31,7 @@ type Board struct {
 
 	rooms      []capacity // that workers had when classes were placed last, see [worker].room
 	spareRooms []capacity // memory for the next
+	spareMoves []Move     // memory in which moves are collected: they are large
 
 	sharing uint32 // counts the rounds in which queues shared free slots
 	looks   int    // how often a worker was looked at for a blocked class; for tests

@@ -124,7 +124,7 @@ func (m Move) Cost() int {
 // move has to be carried out or not, and [Board.MoveEnded] told which.
 func (b *Board) Moves(cost int) []Move {
 	b.classes.sort()
-	p := planner{b: b, budget: cost}
+	p := planner{b: b, budget: cost, moves: b.spareMoves}
 	if b.count[waiting]+b.count[directive]+len(b.lost)+len(b.arrays) > 0 { // else nothing needs a worker
 		p.capacities = b.capacities()
 	}
@@ -141,7 +141,10 @@ func (b *Board) Moves(cost int) []Move {
 	p.unassign()
 	p.removeLists()
 	b.wakeForArrays()
-	return p.moves
+	moves := append([]Move(nil), p.moves...)
+	clear(p.moves)
+	b.spareMoves = p.moves[:0]
+	return moves
 }
 
 // planner collects the moves of one call.
