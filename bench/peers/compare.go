@@ -29,6 +29,7 @@ func compare(ctx context.Context, cfg config) (*report, error) {
 				continue
 			}
 			note("round %d of %d: %s…", round+1, cfg.rounds, k.name)
+			before := readUsage()
 			v, version, err := measure(ctx, cfg, k)
 			if ctx.Err() != nil {
 				return r, context.Cause(ctx)
@@ -38,7 +39,7 @@ func compare(ctx context.Context, cfg config) (*report, error) {
 				m.Failed = err.Error()
 				continue
 			}
-			m.Version = version
+			m.Version, v["stolen"] = version, readUsage().stolenSince(before)
 			m.rounds = append(m.rounds, v)
 		}
 	}
@@ -109,7 +110,9 @@ func measureTasks(ctx context.Context, t *turn, v values) error {
 
 var taskFigures = map[string]func(context.Context, *turn, queue, values) error{
 	"latency": func(ctx context.Context, _ *turn, q queue, v values) error {
+		before := readUsage()
 		p50, p99, err := latency(ctx, q, 1000)
+		v["stolen_idle"] = readUsage().stolenSince(before)
 		v["p50"], v["p99"] = p50.Seconds()*1e3, p99.Seconds()*1e3
 		return err
 	},

@@ -16,6 +16,9 @@
 // record; where the queue does not confirm it, when the worker has said so. Each queue's file
 // says which.
 //
+// On a virtual machine the table says how much processor time the host has withheld. Figures from
+// a run with more than 2 % can be compared with each other, but not with those of another run.
+//
 // # A turn
 //
 //	main ── compare ──► start: server …, worker      a kind: mw.go, nats.go, …

@@ -26,6 +26,23 @@ func TestStatOfAProcessWithAnyName(t *testing.T) {
 	}
 }
 
+func TestStolenShareIsOfTheTimeThatWasWanted(t *testing.T) {
+	before := parseUsage("cpu  100 0 50 9000 30 0 10 5 0 0")
+	if got := parseUsage("cpu  150 5 70 9900 90 1 14 25 0 0").stolenSince(before); got != 20 {
+		t.Errorf("%v %% stolen, want 20", got)
+	}
+	if got := parseUsage("").stolenSince(parseUsage("cpu 1 2")); got != 0 {
+		t.Errorf("%v %% stolen where the system does not tell", got)
+	}
+	for stolen, want := range map[float64]bool{1: false, 9: true} {
+		var out strings.Builder
+		r := report{Queues: []measured{{Name: "mw", Values: values{"stolen": stolen}}}}
+		if err := r.print(&out); err != nil || strings.Contains(out.String(), "not quiet") != want {
+			t.Errorf("with %v %% stolen: %v\n%s", stolen, err, &out)
+		}
+	}
+}
+
 func TestTableHasWhatWasMeasured(t *testing.T) {
 	r := report{Rounds: 3, Tasks: 20, Waiting: 5, Machine: "2 CPUs", Queues: []measured{
 		{Name: "mw", Version: "1.0", Done: "it is", Values: values{"single": 10_000, "waiting": 0.9}},

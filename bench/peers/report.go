@@ -68,11 +68,13 @@ var rows = []struct{ value, title, format string }{
 	{"batch", "in batches of 100, a second", "%.0f"},
 	{"p50", "submit to result, p50, ms", "%.2f"},
 	{"p99", "  p99, ms", "%.2f"},
+	{"stolen_idle", "  stolen by the host meanwhile, %", "%.0f"},
 	{"waiting", "rate beside %d waiting / alone", "%.2f"},
 	{"command", "/bin/true a second, 4 slots", "%.0f"},
 	{"share", "  of the fork/exec rate", "%.2f"},
 	{"submit", "mw submit -d true, ms", "%.1f"},
 	{"rest", "at rest, % of a core", "%.2f"},
+	{"stolen", "stolen by the host in all, %", "%.0f"},
 }
 
 func (r *report) print(w io.Writer) error {
@@ -117,6 +119,9 @@ func (r *report) printNotes(w io.Writer) error {
 			m.Done = "left out: " + m.Failed
 		}
 		fmt.Fprintf(tw, "  %s\t%s\t%s\n", m.Name, m.Version, m.Done)
+	}
+	if slices.ContainsFunc(r.Queues, func(m measured) bool { return max(m.Values["stolen"], m.Values["stolen_idle"]) > mostStolen }) {
+		fmt.Fprintf(tw, "The machine was not quiet: its host withheld more than %d %% of the processor time.\n", mostStolen)
 	}
 	return tw.Flush()
 }
