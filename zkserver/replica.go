@@ -67,7 +67,7 @@ type replica struct {
 	expired    []session.ID // by this member
 	now        applied      // the write that is being applied
 	spent      tree.Result  // of the write before: its memory is used again
-	batch      *ensemble.Batch
+	batch      ensemble.Batch
 	reconfig   pendingReconfig
 }
 
@@ -105,9 +105,9 @@ const applyRun = 64
 
 // Apply applies a batch, answers the requests of this member and sends events.
 func (r *replica) Apply(b ensemble.Batch) {
-	r.batch = &b
+	r.batch = b
 	r.beginTerm(b.Term)
-	r.applyMembers(&b, r.clock())
+	r.applyMembers(&r.batch, r.clock())
 	for cmds := b.Commands; len(cmds) > 0; {
 		run := cmds[:min(len(cmds), applyRun)]
 		cmds = cmds[len(run):]

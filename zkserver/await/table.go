@@ -60,6 +60,7 @@ type Table struct {
 	byConn map[uint32]*conn
 	awaits int
 	bytes  int
+	spare  *conn // the last that became empty: mostly its client waits again at once
 }
 
 // An entry is in a ring with all others of its path, in the order in which they came.
@@ -84,7 +85,9 @@ func (t *Table) Add(a Await) {
 	t.Remove(a.ID)
 	c := t.byConn[a.Conn]
 	if c == nil {
-		c = &conn{byXid: make(map[int32]*entry)}
+		if c, t.spare = t.spare, nil; c == nil {
+			c = &conn{byXid: make(map[int32]*entry)}
+		}
 		t.byConn[a.Conn] = c
 	}
 	e := &entry{Await: a}
@@ -148,6 +151,7 @@ func (t *Table) remove(e *entry) {
 	t.awaits--
 	if delete(c.byXid, e.Xid); len(c.byXid) == 0 {
 		delete(t.byConn, e.Conn)
+		t.spare = c
 	}
 }
 

@@ -57,10 +57,10 @@ func (s *standalone) runWriter(ctx context.Context) error {
 	tick := beat.NewTicker(markEvery)
 	defer tick.Stop()
 	for {
-		sysmon.Exempt()
 		if err := s.turn(ctx); err != nil {
 			return err
 		}
+		sysmon.Exempt()
 		var retry <-chan time.Time
 		if s.waitsForSpace() {
 			retry = time.After(fullRetry)

@@ -29,7 +29,7 @@ func (t *Tree) create(txn *Txn, op Create) Result {
 	}
 	path := op.Path
 	if op.Mode.sequential() {
-		path = fmt.Sprintf("%s%010d", path, parent.creates)
+		path = numbered(path, parent.creates)
 	}
 	if !validPath(path) {
 		return Result{Err: ErrBadArguments}
@@ -52,6 +52,18 @@ func (t *Tree) create(txn *Txn, op Create) Result {
 	r.Path, r.Stat = n.path, n.stat()
 	t.insert(txn, parent, n)
 	return r
+}
+
+// numbered appends the ten digits of a sequential znode. A counter that has overflowed has a sign.
+func numbered(path string, n int32) string {
+	if n < 0 {
+		return fmt.Sprintf("%s%010d", path, n)
+	}
+	var digits [10]byte
+	for i := len(digits) - 1; i >= 0; i-- {
+		digits[i], n = '0'+byte(n%10), n/10
+	}
+	return path + string(digits[:])
 }
 
 func checkMode(txn *Txn, op Create) error {

@@ -8,7 +8,15 @@ import (
 // AppendResult appends the body of the reply to a write that succeeded, or to a multi, whose
 // reply has a body even if it failed with code.
 func (t *Txn) AppendResult(b []byte, code wire.Code, res *tree.Result) []byte {
-	switch t.kind {
+	if t.kind == wire.OpMulti {
+		return t.appendMulti(b, code, res.Ops)
+	}
+	return appendBody(b, t.kind, res)
+}
+
+// appendBody appends the reply to a write of a kind that succeeded, alone or in a multi.
+func appendBody(b []byte, kind wire.Op, res *tree.Result) []byte {
+	switch kind {
 	case wire.OpCreate:
 		reply := wire.CreateResponse{Path: res.Path}
 		return reply.Append(b)
@@ -18,40 +26,20 @@ func (t *Txn) AppendResult(b []byte, code wire.Code, res *tree.Result) []byte {
 	case wire.OpSetData, wire.OpSetACL:
 		reply := wire.StatResponse{Stat: wire.Stat(res.Stat)}
 		return reply.Append(b)
-	case wire.OpMulti:
-		return t.appendMulti(b, code, res.Ops)
 	}
 	return b // of the others the code says everything
 }
 
 // appendMulti appends one result for each operation: either all succeeded, or each has an error.
 func (t *Txn) appendMulti(b []byte, code wire.Code, results []tree.Result) []byte {
-	var (
-		create  wire.CreateResponse
-		create2 wire.Create2Response
-		stat    wire.StatResponse
-		failed  wire.ErrorResponse
-	)
 	for i, part := range t.parts {
 		res := &results[i]
 		if code != wire.OK {
-			failed.Err = Code(res.Err)
-			b = wire.MultiResult{Op: wire.OpError, Reply: &failed}.Append(b)
+			b = wire.Failed(Code(res.Err)).Append(b)
 			continue
 		}
-		reply := wire.MultiResult{Op: part} // of delete and check that is all
-		switch part {
-		case wire.OpCreate:
-			create.Path = res.Path
-			reply.Reply = &create
-		case wire.OpCreate2:
-			create2 = wire.Create2Response{Path: res.Path, Stat: wire.Stat(res.Stat)}
-			reply.Reply = &create2
-		case wire.OpSetData:
-			stat.Stat = wire.Stat(res.Stat)
-			reply.Reply = &stat
-		}
-		b = reply.Append(b)
+		b = wire.MultiResult{Op: part}.Append(b)
+		b = appendBody(b, part, res)
 	}
 	return wire.AppendMultiEnd(b)
 }

@@ -19,7 +19,7 @@ type ring struct {
 
 // append adds entries, which replace the ones with their index and above.
 func (r *ring) append(entries []*pb.Entry) {
-	if len(entries) == 0 {
+	if len(entries) == 0 || r.limit == 0 {
 		return
 	}
 	r.mu.Lock()
