@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"math"
 	"os"
 	"runtime/debug"
 	"slices"
@@ -109,13 +110,7 @@ func measureTasks(ctx context.Context, t *turn, v values) error {
 }
 
 var taskFigures = map[string]func(context.Context, *turn, queue, values) error{
-	"latency": func(ctx context.Context, _ *turn, q queue, v values) error {
-		before := readUsage()
-		p50, p99, err := latency(ctx, q, 1000)
-		v["stolen_idle"] = readUsage().stolenSince(before)
-		v["p50"], v["p99"] = p50.Seconds()*1e3, p99.Seconds()*1e3
-		return err
-	},
+	"latency": measureLatency,
 	"rest": func(ctx context.Context, t *turn, _ queue, v values) (err error) {
 		v["rest"], err = atRest(ctx, t)
 		return err
@@ -138,6 +133,27 @@ var taskFigures = map[string]func(context.Context, *turn, queue, values) error{
 		return err
 	},
 	"waiting": measureWaiting,
+}
+
+// quietTries is how often latency is measured at most, in search of a quiet moment.
+const quietTries = 8
+
+// measureLatency takes the first measurement during which the machine was quiet, or else the quietest. What was
+// measured has no say in that.
+func measureLatency(ctx context.Context, _ *turn, q queue, v values) error {
+	least := math.Inf(1)
+	for try := 0; try < quietTries && least > mostStolen; try++ {
+		before := readUsage()
+		p50, p99, err := latency(ctx, q, 1000)
+		if err != nil {
+			return err
+		}
+		if stolen := readUsage().stolenSince(before); stolen < least {
+			least = stolen
+			v["p50"], v["p99"], v["stolen_idle"] = p50.Seconds()*1e3, p99.Seconds()*1e3, stolen
+		}
+	}
+	return nil
 }
 
 // atRest is what the queue's processes, without the client, take while there is nothing to do,

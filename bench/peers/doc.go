@@ -17,7 +17,8 @@
 // says which.
 //
 // On a virtual machine the table says how much processor time the host has withheld. Figures from
-// a run with more than 2 % can be compared with each other, but not with those of another run.
+// a run with more than 2 % can be compared with each other, but not with those of another run. Latency
+// suffers most, so it is measured again, up to eight times, until the machine is quiet.
 //
 // # A turn
 //
