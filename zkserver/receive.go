@@ -13,12 +13,15 @@ import (
 // keepFrame is the largest frame buffer a connection keeps while it is idle.
 const keepFrame = smallFrame
 
+// exemptEvery is after how many bursts of requests a reader calls [sysmon.Exempt]. Threads live long, and each needs it once.
+const exemptEvery = 16
+
 // readLoop receives requests until the connection or ctx ends. It returns nil after
 // the client's last request: then writeLoop closes the connection when it has sent the
 // last reply.
 func (c *conn) readLoop(ctx context.Context) error {
 	var buf []byte
-	for {
+	for bursts := 0; ; {
 		if c.draining.Load() {
 			c.finish()
 			return nil
@@ -48,7 +51,9 @@ func (c *conn) readLoop(ctx context.Context) error {
 			return nil
 		}
 		if !c.frameBuffered() {
-			sysmon.Exempt()
+			if bursts++; bursts%exemptEvery == 1 {
+				sysmon.Exempt()
+			}
 			// One write for all replies of a burst.
 			if err := c.flushDirect(); err != nil {
 				return err

@@ -3,6 +3,7 @@ package ensemble
 import (
 	"context"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	pb "go.etcd.io/raft/v3/raftpb"
@@ -34,6 +35,8 @@ type standalone struct {
 	raiseTo    uint8             // see Config.RaiseTo
 	lead       func(term uint64) // is called when the term begins
 
+	markDue atomic.Bool // the writer is to write the log's watermark
+
 	// Owned by the writer.
 	term      uint64 // 0 until the log of earlier terms is applied
 	last      uint64 // index of the last entry made
@@ -52,31 +55,30 @@ type standalone struct {
 	failed error       // why the machine must not be used any more
 }
 
-// runWriter writes until ctx ends or the disk fails.
+// runWriter writes until ctx ends or the disk fails. Whatever it waits for comes through one
+// channel: a select with a timer takes a tenth of the time that the server spends on a write.
 func (s *standalone) runWriter(ctx context.Context) error {
-	tick := beat.NewTicker(markEvery)
-	defer tick.Stop()
-	for {
-		if err := s.turn(ctx); err != nil {
-			return err
-		}
-		sysmon.Exempt()
-		var retry <-chan time.Time
-		if s.waitsForSpace() {
-			retry = time.After(fullRetry)
-		}
-		select {
-		case <-ctx.Done():
-			return nil
-		case <-s.backlog.wake:
-		case <-retry:
-		case <-tick.C:
+	defer context.AfterFunc(ctx, s.wakeWriter)()
+	retry := time.AfterFunc(fullRetry, s.wakeWriter)
+	defer retry.Stop()
+	for ; ctx.Err() == nil; <-s.backlog.wake {
+		if s.markDue.Swap(false) {
 			if err := s.append.mark(); err != nil {
 				return err
 			}
 		}
+		if err := s.turn(ctx); err != nil {
+			return err
+		}
+		if s.waitsForSpace() {
+			retry.Reset(fullRetry)
+		}
+		sysmon.Exempt()
 	}
+	return nil
 }
+
+func (s *standalone) wakeWriter() { signal(s.backlog.wake) }
 
 // turn writes until the backlog is empty or the disk is full, and sees to it that all of that
 // is applied.
@@ -175,11 +177,17 @@ func (s *standalone) behind() int {
 // apply thread of a member does, until ctx ends.
 func (s *standalone) runHelper(ctx context.Context) error {
 	a := s.apply
+	tick := beat.NewTicker(markEvery)
+	defer tick.Stop()
 	for {
 		var then func()
 		select {
 		case <-ctx.Done():
 			return nil
+		case <-tick.C:
+			s.markDue.Store(true)
+			s.wakeWriter()
+			continue
 		case <-s.wake:
 		case <-s.reads.wake:
 			arrived := s.reads.take()
