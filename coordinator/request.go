@@ -85,12 +85,8 @@ func (s *Session) admit(ctx context.Context) error {
 		if err := s.awaitConnection(ctx); err != nil {
 			return notSent(ctx, s)
 		}
-		select {
-		case s.inFlight <- struct{}{}:
-		case <-ctx.Done():
-			return context.Cause(ctx)
-		case <-s.ctx.Done():
-			return context.Cause(s.ctx)
+		if err := s.awaitRoom(ctx); err != nil {
+			return err
 		}
 		if err := s.checkLease(ctx); err != nil {
 			<-s.inFlight
@@ -100,6 +96,23 @@ func (s *Session) admit(ctx context.Context) error {
 			return nil
 		}
 		<-s.inFlight // the connection was lost while we waited
+	}
+}
+
+// awaitRoom takes a place among the requests in flight.
+func (s *Session) awaitRoom(ctx context.Context) error {
+	select {
+	case s.inFlight <- struct{}{}: // nearly always, and much cheaper than the next select
+		return nil
+	default:
+	}
+	select {
+	case s.inFlight <- struct{}{}:
+		return nil
+	case <-ctx.Done():
+		return context.Cause(ctx)
+	case <-s.ctx.Done():
+		return context.Cause(s.ctx)
 	}
 }
 

@@ -115,6 +115,8 @@ func (q *sequence) readList(ctx context.Context) (c Children, fired <-chan struc
 func (q *sequence) untilNextListing(ctx context.Context, refreshed <-chan struct{}) error {
 	resync := time.NewTimer(jitter(q.s.resyncEvery()))
 	defer resync.Stop()
+	timer := time.NewTimer(pollEvery)
+	defer timer.Stop()
 	settled := false // there is no need for a look
 	for {
 		if q.tally.count <= smallDirectory {
@@ -137,7 +139,7 @@ func (q *sequence) untilNextListing(ctx context.Context, refreshed <-chan struct
 		settled = false
 		var err error
 		wake, due := q.pause()
-		timer := time.NewTimer(wake)
+		timer.Reset(wake)
 		relist := true
 		select {
 		case <-timer.C:
@@ -155,7 +157,6 @@ func (q *sequence) untilNextListing(ctx context.Context, refreshed <-chan struct
 		case <-ctx.Done():
 			err = context.Cause(ctx)
 		}
-		timer.Stop()
 		if relist || err != nil {
 			return err
 		}

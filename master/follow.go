@@ -64,15 +64,15 @@ func (f *follower) run(ctx context.Context) {
 }
 
 // tasksRead returns what was read of tasks that came, but for those about which there is more to read.
-func tasksRead(all map[string]coordinator.Got) map[board.Unit]board.Answer {
-	answers := make(map[board.Unit]board.Answer, len(all))
+func tasksRead(all map[string]coordinator.Got) []board.ReadTask {
+	read := make([]board.ReadTask, 0, len(all))
 	for name, got := range all {
 		u, ok := board.ParseUnit(name)
 		if a, spec := parseTask(got); ok && got.Err == nil && got.Stat.NumChildren == 0 && !keys.Concerns(spec.Key) {
-			answers[u] = a
+			read = append(read, board.ReadTask{Unit: u, Answer: a})
 		}
 	}
-	return answers
+	return read
 }
 
 // tell blocks until the fact is taken or ctx ends. A fact that is carried out

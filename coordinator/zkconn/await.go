@@ -79,11 +79,11 @@ func (d *Dialer) KeepsAwaits(ctx context.Context) (keeps, ok bool) {
 	case <-knows.Done():
 	default:
 		c.out.flush() // the question may still wait for a request to go with
-	}
-	select {
-	case <-knows.Done():
-	case <-ctx.Done():
-		return false, false
+		select {
+		case <-knows.Done():
+		case <-ctx.Done():
+			return false, false
+		}
 	}
 	c.out.mu.Lock()
 	defer c.out.mu.Unlock()

@@ -132,10 +132,10 @@ func TestBoardAssignsEveryTaskAndNoneTwice(t *testing.T) {
 			},
 			"read what comes": func(t *rapid.T) {
 				s.clock = s.clock.Add(1)
-				read, since := make(map[Unit]Answer), s.clock
+				read, since := []ReadTask(nil), s.clock
 				for id, node := range s.tasks {
 					if len(node.attempts) == 0 && node.status == "" && !node.hold.said {
-						read[Unit{Task: id}] = s.answer(Question{Unit: Unit{Task: id}, Read: SpecFirst})
+						read = append(read, ReadTask{Unit{Task: id}, s.answer(Question{Unit: Unit{Task: id}, Read: SpecFirst})})
 					}
 				}
 				s.came = append(s.came, func(b *Board) { b.TasksRead(read, since) })

@@ -39,16 +39,23 @@ func (b *Board) TasksListed(names []string, zxid int64) {
 // may have been told before, but have not been deleted since.
 func (b *Board) TasksAdded(names []string) { b.addTasks(names, true) }
 
+// A ReadTask is the answer to [SpecFirst] about a unit, though nobody has asked.
+type ReadTask struct {
+	Unit   Unit
+	Answer Answer
+}
+
 // TasksRead tells what was read of tasks when they came, not before that time. It spares the question
 // about those of which nothing else is known.
-func (b *Board) TasksRead(read map[Unit]Answer, since time.Time) {
+func (b *Board) TasksRead(read []ReadTask, since time.Time) {
 	if !b.leading || !since.After(b.led) {
 		return // an earlier master may have assigned them meanwhile
 	}
-	for u, a := range read {
+	for i := range read {
+		u := read[i].Unit
 		if r := b.units.get(u); r != nil && r.state == waiting && r.class == unread && r.read == 0 && r.question == 0 {
 			b.lastWaited = true
-			b.notEnded(Question{Unit: u, Read: SpecFirst}, r, a)
+			b.notEnded(Question{Unit: u, Read: SpecFirst}, r, read[i].Answer)
 		}
 	}
 }
