@@ -21,6 +21,8 @@ type result struct {
 // Request has a snapshot taken and returns when it is written. If the log has grown by less
 // than least bytes since the last one, it does nothing.
 func (t *Store) Request(ctx context.Context, least int64) (wal.SnapshotID, error) {
+	t.asking.Add(1)
+	defer t.asking.Add(-1)
 	done := make(chan result, 1)
 	select {
 	case t.requests <- request{done, least}:

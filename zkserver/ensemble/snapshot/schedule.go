@@ -21,11 +21,12 @@ func (t *Store) rearm() {
 }
 
 // Applied counts an entry, and captures the machine if a snapshot is due and none is being
-// written.
+// written. A request goes first: under load the next one may always be due.
 func (t *Store) Applied(p Position, bytes int, m Machine) {
 	t.entries++
 	t.bytes += int64(max(bytes, 512)) // the least a group takes in the log
-	if t.entries < t.dueEntries && t.bytes < t.dueBytes && !t.isRequired() || t.busy.Load() {
+	due := (t.entries >= t.dueEntries || t.bytes >= t.dueBytes) && t.asking.Load() == 0
+	if !due && !t.isRequired() || t.busy.Load() {
 		return
 	}
 	t.busy.Store(true)

@@ -49,6 +49,7 @@ type Store struct {
 	retryIn atomic.Int32
 
 	requests  chan request  // see Request
+	asking    atomic.Int32  // callers of Request; they go before a snapshot that is due
 	postponed *request      // see Serve; owned by the goroutine that receives requests
 	Idle      chan struct{} // has a token when a snapshot has been written
 	NeedSpace chan struct{} // has a token when the log cannot grow on a full disk
