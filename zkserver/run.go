@@ -121,12 +121,20 @@ func (s *Server) runNode(ctx context.Context) error {
 			s.handOver(limit)
 		}
 		s.awaitConns(limit)
-		if err := s.node.Checkpoint(limit); err != nil {
-			s.log.Debug().Err(err).Msg("no snapshot at the end")
-		}
+		s.checkpoint(limit)
 		end(context.Cause(ctx))
 	})()
 	return s.node.Run(longer)
+}
+
+// checkpoint writes a snapshot, unless the server is still applying its log: that may take long.
+func (s *Server) checkpoint(ctx context.Context) {
+	if s.recovering.Load() {
+		return
+	}
+	if err := s.node.Checkpoint(ctx); err != nil {
+		s.log.Debug().Err(err).Msg("no snapshot at the end")
+	}
 }
 
 // handOverTime bounds the wait for another member to take the lead.
