@@ -82,7 +82,7 @@ func settle(ctx context.Context, t *turn) error {
 }
 
 // measureCommands measures /bin/true on 4 slots, beside what the machine does without a queue.
-func measureCommands(ctx context.Context, t *turn, v values) error {
+func measureCommands(ctx context.Context, t *turn, figures []string, v values) error {
 	const slots = 4
 	q, err := startCommands(ctx, t, slots)
 	if err != nil {
@@ -92,12 +92,12 @@ func measureCommands(ctx context.Context, t *turn, v values) error {
 	if err := warm(ctx, q); err != nil {
 		return err
 	}
-	if slices.Contains(t.kind.wanted(t.cfg), "command") {
+	if slices.Contains(figures, "command") {
 		if err := measureShare(ctx, q, t.cfg.tasks/5, v); err != nil {
 			return err
 		}
 	}
-	if !slices.Contains(t.kind.wanted(t.cfg), "submit") {
+	if !slices.Contains(figures, "submit") {
 		return nil
 	}
 	took := make([]time.Duration, 50)

@@ -36,20 +36,22 @@ func measureCommit(ctx context.Context, cfg config, k kind) (values, string, err
 	return r.Queues[0].Values, k.commit, nil
 }
 
-// buildCommit gives the directory with mw and this program of a commit, and makes it the first time.
+// buildCommit gives the directory with mw and this program of a commit. This program is built each time, for it may
+// measure differently by now.
 func buildCommit(ctx context.Context, programs, commit string) (string, error) {
 	dir := filepath.Join(programs, "mw@"+commit)
 	bin := filepath.Join(dir, "bin")
-	if _, err := os.Stat(filepath.Join(bin, "peers")); err == nil {
-		return bin, nil
+	if _, err := os.Stat(filepath.Join(bin, "mw")); err != nil {
+		note("building mw of %s…", commit)
 	}
-	note("building mw of %s…", commit)
 	if err := os.MkdirAll(bin, 0o755); err != nil {
 		return "", err
 	}
 	const build = `
-		git -C ../.. archive "$1" | tar x -C "$0"
-		(cd "$0" && go build -o bin/mw ./cmd/mw)
+		if [ ! -e "$0/bin/mw" ]; then
+			git -C ../.. archive "$1" | tar x -C "$0"
+			(cd "$0" && go build -o bin/mw ./cmd/mw)
+		fi
 		cp go.sum "$0/bin/peers.sum"
 		sed "s|=> \.\./\.\.$|=> $0|" go.mod > "$0/bin/peers.mod"
 		GOWORK=off go build -mod=mod -modfile="$0/bin/peers.mod" -o "$0/bin/peers" .`

@@ -30,7 +30,6 @@ func compare(ctx context.Context, cfg config) (*report, error) {
 				continue
 			}
 			note("round %d of %d: %s…", round+1, cfg.rounds, k.name)
-			before := readUsage()
 			v, version, err := measure(ctx, cfg, k)
 			if ctx.Err() != nil {
 				return r, context.Cause(ctx)
@@ -40,7 +39,7 @@ func compare(ctx context.Context, cfg config) (*report, error) {
 				m.Failed = err.Error()
 				continue
 			}
-			m.Version, v["stolen"] = version, readUsage().stolenSince(before)
+			m.Version = version
 			m.rounds = append(m.rounds, v)
 		}
 	}
@@ -54,20 +53,23 @@ func compare(ctx context.Context, cfg config) (*report, error) {
 	return r, context.Cause(ctx)
 }
 
-// measure gives a queue its turn, and one more if its commands are to be measured.
+// measure gives a queue a turn for each group of figures.
 func measure(ctx context.Context, cfg config, k kind) (v values, version string, err error) {
 	if k.commit != "" {
 		return measureCommit(ctx, cfg, k)
 	}
 	v = make(values)
+	before := readUsage()
 	for _, part := range []struct {
 		figures []string
-		measure func(context.Context, *turn, values) error
+		measure func(context.Context, *turn, []string, values) error
 	}{
-		{[]string{"latency", "rest", "single", "batch", "waiting"}, measureTasks},
+		{[]string{"latency"}, measureTasks}, // on its own: how many tasks it leaves behind varies
+		{[]string{"rest", "single", "batch", "waiting"}, measureTasks},
 		{[]string{"command", "submit"}, measureCommands},
 	} {
-		if !slices.ContainsFunc(k.wanted(cfg), func(name string) bool { return slices.Contains(part.figures, name) }) {
+		figures := slices.DeleteFunc(part.figures, func(name string) bool { return !slices.Contains(k.wanted(cfg), name) })
+		if len(figures) == 0 {
 			continue
 		}
 		t, err := newTurn(ctx, cfg, k)
@@ -75,18 +77,21 @@ func measure(ctx context.Context, cfg config, k kind) (v values, version string,
 			return nil, "", err
 		}
 		ctx, cancel := context.WithTimeoutCause(ctx, 5*time.Minute, errors.New("it took more than 5 minutes"))
-		err = t.explain(part.measure(ctx, t, v))
+		err = t.explain(part.measure(ctx, t, figures, v))
 		cancel()
 		version = t.version
 		if err := errors.Join(err, t.end()); err != nil {
 			return nil, "", err
 		}
 	}
+	if len(v) > 0 {
+		v["stolen"] = readUsage().stolenSince(before)
+	}
 	return v, version, nil
 }
 
 // measureTasks measures tasks that do nothing.
-func measureTasks(ctx context.Context, t *turn, v values) error {
+func measureTasks(ctx context.Context, t *turn, figures []string, v values) error {
 	starting, cancel := context.WithTimeoutCause(ctx, time.Minute, errors.New("it did not start in a minute"))
 	defer cancel()
 	q, err := t.kind.start(starting, t)
@@ -97,12 +102,8 @@ func measureTasks(ctx context.Context, t *turn, v values) error {
 	if err := warm(ctx, q); err != nil {
 		return err
 	}
-	for _, name := range allFigures {
-		f := taskFigures[name]
-		if f == nil || !slices.Contains(t.kind.wanted(t.cfg), name) {
-			continue
-		}
-		if err := f(ctx, t, q, v); err != nil {
+	for _, name := range figures {
+		if err := taskFigures[name](ctx, t, q, v); err != nil {
 			return fmt.Errorf("%s: %w", name, err)
 		}
 	}
@@ -138,8 +139,8 @@ var taskFigures = map[string]func(context.Context, *turn, queue, values) error{
 // quietTries is how often latency is measured at most, in search of a quiet moment.
 const quietTries = 8
 
-// measureLatency takes the first measurement during which the machine was quiet, or else the quietest. What was
-// measured has no say in that.
+// measureLatency takes the first measurement during which the machine was quiet, or else the quietest. The choice
+// does not depend on the latency.
 func measureLatency(ctx context.Context, _ *turn, q queue, v values) error {
 	least := math.Inf(1)
 	for try := 0; try < quietTries && least > mostStolen; try++ {
