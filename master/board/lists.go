@@ -39,7 +39,7 @@ func (b *Board) TasksListed(names []string, zxid int64) {
 // may have been told before, but have not been deleted since.
 func (b *Board) TasksAdded(names []string) { b.addTasks(names, true) }
 
-// A ReadTask is the answer to [SpecFirst] about a unit, though nobody has asked.
+// A ReadTask is a new task with what was read of it: the answer that [SpecFirst] would get.
 type ReadTask struct {
 	Unit   Unit
 	Answer Answer

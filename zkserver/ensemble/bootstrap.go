@@ -69,7 +69,7 @@ func (n *Node) join(id membership.Identity) error {
 	return nil
 }
 
-// inEnsemble reports whether the node belongs to an ensemble and runs raft.
+// inEnsemble reports whether the node belongs to an ensemble, or is a standalone server.
 func (n *Node) inEnsemble() bool {
 	select {
 	case <-n.joined:

@@ -10,7 +10,7 @@ import (
 // changeMembers proposes what the planner says. It is called every tick.
 func (l *loop) changeMembers() {
 	m := l.roster.get()
-	if !l.leading || l.peers.transport == nil || !l.planner.Due(m, l.term, l.clock) {
+	if !l.leading || !l.planner.Due(m, l.term, l.clock) {
 		return
 	}
 	if next, ok := l.planner.Next(m, l.facts()); ok && !l.act(next) {

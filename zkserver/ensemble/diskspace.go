@@ -93,9 +93,6 @@ func (l *loop) tickSpace() {
 	if s.leaderless++; l.leader != 0 {
 		s.leaderless = 0
 	}
-	if l.peers.transport == nil {
-		return
-	}
 	own := s.mine()
 	newTerm := s.term != l.term
 	if newTerm {

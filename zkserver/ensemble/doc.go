@@ -108,8 +108,8 @@
 //
 // Everything that waits is limited: the backlog in bytes, and Propose blocks; batches and
 // frames in flight by number; forwarded commands and received messages in bytes, and what is
-// dropped is sent again; committed entries that wait for the apply thread in bytes, by raft.
-// The log is kept from the second newest snapshot on.
+// dropped is sent again; committed entries that wait for the apply thread in bytes by raft,
+// or by number in a standalone server. The log is kept from the second newest snapshot on.
 //
 // # Versions
 //
@@ -125,7 +125,7 @@
 //
 // # Goroutines
 //
-// Run starts all goroutines and returns when they have ended. Each works in turns that do not
-// wait. So the tests can run whole ensembles on one, in an order that a seed decides: see
+// Run starts all goroutines and returns when they have ended. Each works in turns, which wait for
+// another thread only while that is in a turn of its own. So the tests can run whole ensembles on one, in an order that a seed decides: see
 // sim_test.go.
 package ensemble

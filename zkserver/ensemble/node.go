@@ -70,7 +70,7 @@ type Node struct {
 //	helper       applies while the writer writes
 //	snapshots    writes snapshots, drops old log
 //	lists        notices that people have edited the list of the members
-//	transfers    sends snapshots to members that lag behind the log
+//	transfers    sends snapshots to members that lag behind the log; not in a standalone server
 //	segments     allocates the next segment of the log
 //	transport    connects the members
 func (n *Node) Run(ctx context.Context) error {

@@ -116,7 +116,7 @@ func (n *Node) enlist(id membership.Identity) (membership.Identity, error) {
 	return id, n.wal.SetIdentity(id.Encode())
 }
 
-// makeThreads makes what writes the log, the snapshots and the machine. start is what the
+// makeThreads makes the appender, the applier and the store of snapshots. start is what the
 // machine has applied.
 func (n *Node) makeThreads(start snapshot.Position) {
 	n.snaps = snapshot.NewStore(n.storage, n.roster.get, n.cfg.SnapshotEntries, n.cfg.SnapshotBytes, n.cfg.Log)
@@ -130,11 +130,11 @@ func (n *Node) makeThreads(start snapshot.Position) {
 	}
 }
 
-// makeStandalone makes what drives them in a server that runs alone.
+// makeStandalone makes the writer and the helper of a server that runs alone.
 func (n *Node) makeStandalone() {
 	n.apply.ready = n.ready
 	n.alone = &standalone{
-		id: n.id.RaftID, append: n.append, apply: n.apply, backlog: n.backlog, reads: n.reads, roster: n.roster,
+		id: n.id.RaftID, appender: n.append, applier: n.apply, backlog: n.backlog, reads: n.reads, roster: n.roster,
 		batchLimit: n.batchLimit(), raiseTo: n.cfg.RaiseTo, wake: make(chan struct{}, 1), free: make(chan struct{}, 1),
 		lead: func(term uint64) {
 			n.cfg.Log.Info().Uint64("term", term).Msg("leading")
@@ -146,7 +146,7 @@ func (n *Node) makeStandalone() {
 
 func (n *Node) batchLimit() int { return min(commands.MaxBatchBytes, n.maxCommand) }
 
-// makeRaft makes what drives them in a member: raft and its loop.
+// makeRaft makes raft and its loop, for a member.
 func (n *Node) makeRaft(start snapshot.Position) error {
 	hard := n.wal.HardState()
 	// The commit index is not synced each time, so a snapshot may be ahead of it.

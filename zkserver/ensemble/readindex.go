@@ -125,7 +125,7 @@ func (r *reads) advance(applied uint64) {
 	}
 }
 
-// release lets callers go.
+// release ends the wait of callers of ReadIndex.
 func release(callers []chan struct{}) {
 	for _, done := range callers {
 		close(done)

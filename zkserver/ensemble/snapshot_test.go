@@ -70,27 +70,31 @@ func workUntilTrimmed(t *testing.T, disk *waltest.Disk, n *ensemble.Node, m *mac
 }
 
 func TestSnapshotsBoundTheDirectory(t *testing.T) {
-	disk := waltest.New(1)
-	var want []string
-	for range 5 {
-		n, m, stop := start(t, often(disk))
-		<-n.Ready()
-		if got := m.list(); !slices.Equal(got, want) {
-			t.Fatalf("%d commands after restart, want %d", len(got), len(want))
+	aloneAndAsMember(t, func(t *testing.T, start starter) {
+		disk := waltest.New(1)
+		var want []string
+		for range 5 {
+			n, m, stop := start(t, often(disk))
+			<-n.Ready()
+			if got := m.list(); !slices.Equal(got, want) {
+				t.Fatalf("%d commands after restart, want %d", len(got), len(want))
+			}
+			for range 50 {
+				want = work(t, n, m, 10)
+				synctest.Wait() // or the work would get ahead of the snapshots beside it, by any amount
+			}
+			stop()
+			if snaps := snapshotsOf(disk); len(snaps) != 3 {
+				t.Errorf("snapshots: %v", snaps)
+			}
+			// Three snapshots, and the log since the oldest of them: a few batches of
+			// 20. All of the log would be four times as much in the end.
+			snapshot := int64(len(want) * 30)
+			if limit := 3*snapshot + 24*(16<<10); disk.Used() > limit {
+				t.Errorf("%d bytes used, want no more than %d", disk.Used(), limit)
+			}
 		}
-		want = workUntilKept(t, disk, n, m, 500)
-		stop()
-		if snaps := snapshotsOf(disk); len(snaps) != 3 {
-			t.Errorf("snapshots: %v", snaps)
-		}
-		// Three snapshots, and the log since the oldest of them: a few batches of
-		// 20, or many where the work got ahead of the snapshots beside it. All of
-		// the log would be four times as much in the end.
-		snapshot := int64(len(want) * 30)
-		if limit := 3*snapshot + 24*(16<<10); disk.Used() > limit {
-			t.Errorf("%d bytes used, want no more than %d", disk.Used(), limit)
-		}
-	}
+	})
 }
 
 func TestBadSnapshotCostsOnlyALongerReplay(t *testing.T) {

@@ -15,7 +15,8 @@ import (
 	"github.com/mwqueue/mw/zkserver/wal"
 )
 
-// maxUnapplied is how many entries a standalone server writes ahead of the machine.
+// maxUnapplied is how many entries of a standalone server may wait on the disk while others are
+// being applied. Then the writer waits for the machine.
 const maxUnapplied = 16
 
 // A standalone takes the place of raft and its loop in a server that runs alone: there an entry
@@ -27,7 +28,7 @@ const maxUnapplied = 16
 //	helper  applies during a sync, and serves readers and snapshots
 type standalone struct {
 	id         uint64 // raft ID
-	append     *appender
+	appender   *appender
 	backlog    *backlog
 	reads      *reads
 	roster     *roster
@@ -49,10 +50,10 @@ type standalone struct {
 
 	// free has a token while neither thread uses the machine. The one that takes it owns the
 	// fields below until it puts it back.
-	free   chan struct{}
-	apply  *applier
-	spent  []*pb.Entry // its memory is used again
-	failed error       // why the machine must not be used any more
+	free    chan struct{}
+	applier *applier
+	spent   []*pb.Entry // its memory is used again
+	failed  error       // why the machine must not be used any more
 }
 
 // runWriter writes until ctx ends or the disk fails. Whatever it waits for comes through one
@@ -63,7 +64,7 @@ func (s *standalone) runWriter(ctx context.Context) error {
 	defer retry.Stop()
 	for ; ctx.Err() == nil; <-s.backlog.wake {
 		if s.markDue.Swap(false) {
-			if err := s.append.mark(); err != nil {
+			if err := s.appender.mark(); err != nil {
 				return err
 			}
 		}
@@ -80,8 +81,8 @@ func (s *standalone) runWriter(ctx context.Context) error {
 
 func (s *standalone) wakeWriter() { signal(s.backlog.wake) }
 
-// turn writes until the backlog is empty or the disk is full, and sees to it that all of that
-// is applied.
+// turn writes until the backlog is empty or the disk is full. Then it applies what it has
+// written, or leaves that to the helper if the helper has the machine.
 func (s *standalone) turn(ctx context.Context) error {
 	if s.term == 0 {
 		if err := s.beginTerm(ctx); err != nil {
@@ -119,9 +120,9 @@ func (s *standalone) turn(ctx context.Context) error {
 func (s *standalone) beginTerm(ctx context.Context) error {
 	<-s.free
 	defer signal(s.free)
-	storage := s.append.storage
+	storage := s.appender.storage
 	_, s.last = storage.Log.Bounds()
-	if s.failed = s.apply.replay(ctx, storage, s.last); s.failed != nil {
+	if s.failed = s.applier.replay(ctx, storage, s.last); s.failed != nil {
 		return s.failed
 	}
 	s.term = storage.Log.HardState().Term + 1
@@ -157,7 +158,7 @@ func (s *standalone) waitsForSpace() bool { return len(s.unwritten.entries) > 0 
 // write makes the unwritten entries durable, as far as the disk has space.
 func (s *standalone) write() error {
 	entries := s.unwritten.entries
-	if _, err := s.append.write(&s.unwritten); err != nil {
+	if _, err := s.appender.write(&s.unwritten); err != nil {
 		return err
 	}
 	s.mu.Lock()
@@ -176,7 +177,7 @@ func (s *standalone) behind() int {
 // runHelper applies what the writer leaves to it, and does for readers and snapshots what the
 // apply thread of a member does, until ctx ends.
 func (s *standalone) runHelper(ctx context.Context) error {
-	a := s.apply
+	a := s.applier
 	tick := beat.NewTicker(markEvery)
 	defer tick.Stop()
 	for {
@@ -202,6 +203,7 @@ func (s *standalone) runHelper(ctx context.Context) error {
 		if err := s.catchUp(ctx, then); err != nil {
 			return err
 		}
+		sysmon.Exempt()
 	}
 }
 
@@ -227,7 +229,7 @@ func (s *standalone) applyWritten(ctx context.Context) error {
 	s.unapplied = s.spent[:0]
 	s.mu.Unlock()
 
-	s.failed = s.apply.applyAll(ctx, entries)
+	s.failed = s.applier.applyAll(ctx, entries)
 	clear(entries)
 	s.spent = entries
 	return s.failed

@@ -46,7 +46,7 @@ func (l *loop) publish() {
 	basic := l.raft.BasicStatus()
 	s := &Status{Founded: true, Term: l.term, Leading: l.leading, Commit: basic.HardState.GetCommit(), Applied: l.reads.applied}
 	s.Leader, s.HasLeader = l.leaderNumber()
-	if l.leading && l.peers.transport != nil {
+	if l.leading {
 		l.raft.WithProgress(func(id uint64, _ raft.ProgressType, p tracker.Progress) {
 			number, _ := l.peers.numberOf(id)
 			s.Members = append(s.Members, MemberStatus{Number: number, Match: p.Match, Active: id == l.peers.self || l.heardLately(id), Votes: !p.IsLearner})
