@@ -89,6 +89,19 @@ func TestNothingIsAppliedBeforeItsSync(t *testing.T) {
 	})
 }
 
+// slowSyncs has each sync take a millisecond of virtual time, and counts them.
+func slowSyncs(disk *waltest.Disk) *atomic.Int64 {
+	var syncs atomic.Int64
+	disk.Inject(func(op waltest.Op, _ string) error {
+		if op == waltest.OpSync {
+			syncs.Add(1)
+			time.Sleep(time.Millisecond)
+		}
+		return nil
+	})
+	return &syncs
+}
+
 // The commit index is not worth a sync of its own. Commands that arrive during a sync
 // share the next one.
 func TestSyncsAreShared(t *testing.T) {
@@ -97,14 +110,7 @@ func TestSyncsAreShared(t *testing.T) {
 		n, m, _ := start(t, ensemble.Config{Dir: dir, FS: disk, SegmentBytes: 1 << 20})
 		<-n.Ready()
 		synctest.Wait()
-		var syncs atomic.Int64
-		disk.Inject(func(op waltest.Op, _ string) error {
-			if op == waltest.OpSync {
-				syncs.Add(1)
-				time.Sleep(time.Millisecond)
-			}
-			return nil
-		})
+		syncs := slowSyncs(disk)
 		for i := range 100 {
 			propose(t, n, "one by one")
 			if err := m.wait(t.Context(), i+1); err != nil {
@@ -202,6 +208,29 @@ func TestFullDiskRefusesProposalsUntilThereIsRoom(t *testing.T) {
 	})
 }
 
+// Only the watermark shows that the end of the log was lost. The last write must not wait for
+// another one to get there.
+func TestWatermarkFollowsTheLastWrite(t *testing.T) {
+	aloneAndAsMember(t, func(t *testing.T, start starter) {
+		disk := waltest.New(1)
+		n, _, _ := start(t, ensemble.Config{Dir: dir, FS: disk, SegmentBytes: 64 << 10})
+		<-n.Ready()
+		propose(t, n, "a")
+		synctest.Wait()
+		var marked atomic.Bool
+		disk.Inject(func(op waltest.Op, name string) error {
+			if op == waltest.OpWrite && strings.HasSuffix(name, "/WATERMARK") {
+				marked.Store(true)
+			}
+			return nil
+		})
+		time.Sleep(3 * time.Second)
+		if !marked.Load() {
+			t.Error("the watermark was not written")
+		}
+	})
+}
+
 // Each read woke the standalone server's only thread, which then waited anew before its next try.
 func TestWhatWaitsForDiskSpaceIsWrittenAlthoughClientsRead(t *testing.T) {
 	aloneAndAsMember(t, func(t *testing.T, start starter) {
@@ -221,14 +250,15 @@ func TestWhatWaitsForDiskSpaceIsWrittenAlthoughClientsRead(t *testing.T) {
 		if got := len(m.list()); got >= count {
 			t.Fatalf("%d commands are applied, and the disk is full", got)
 		}
+		time.Sleep(1250 * time.Millisecond) // between two ticks, at which it would try anyway
 		disk.SetCapacity(0)
-		for begun := time.Now(); time.Since(begun) < 2*time.Second; time.Sleep(50 * time.Millisecond) {
+		for begun := time.Now(); time.Since(begun) < 300*time.Millisecond; time.Sleep(50 * time.Millisecond) {
 			if err := n.ReadIndex(t.Context()); err != nil {
 				t.Fatal(err)
 			}
 		}
 		if got := len(m.list()); got != count {
-			t.Errorf("%d of %d commands are applied 2 s after there was space", got, count)
+			t.Errorf("%d of %d commands are applied 0.3 s after there was space", got, count)
 		}
 	})
 }

@@ -57,7 +57,7 @@ type standalone struct {
 }
 
 // runWriter writes until ctx ends or the disk fails. Whatever it waits for comes through one
-// channel: a select with a timer takes a tenth of the time that the server spends on a write.
+// channel: a select would lie between each request and its sync.
 func (s *standalone) runWriter(ctx context.Context) error {
 	defer context.AfterFunc(ctx, s.wakeWriter)()
 	retry := time.AfterFunc(fullRetry, s.wakeWriter)

@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/mwqueue/mw/zkserver/ensemble"
+	"github.com/mwqueue/mw/zkserver/wal"
 	"github.com/mwqueue/mw/zkserver/wal/waltest"
 )
 
@@ -39,14 +40,7 @@ func TestServerAloneWritesOnlySoFarAheadOfItsMachine(t *testing.T) {
 		go func() { _ = n.Run(context.Background()) }()
 		<-n.Ready()
 		synctest.Wait()
-		var syncs atomic.Int64
-		disk.Inject(func(op waltest.Op, _ string) error {
-			if op == waltest.OpSync {
-				syncs.Add(1)
-				time.Sleep(time.Millisecond)
-			}
-			return nil
-		})
+		syncs := slowSyncs(disk)
 		var want []string
 		for i := range 200 { // two during each sync
 			want = append(want, fmt.Sprint(i))
@@ -115,6 +109,27 @@ func TestTheNextBatchIsWrittenWhileTheLastIsApplied(t *testing.T) {
 		close(m.hold)
 		if err := m.wait(t.Context(), 3); err != nil || !slices.Equal(m.list(), []string{"a", "b", "c"}) {
 			t.Errorf("%q are applied, %v", m.list(), err)
+		}
+	})
+}
+
+// The log of a standalone server says that all of it is committed: a member that it becomes need not
+// wait for an election to know that.
+func TestServerAloneWritesTheCommitIndexWithItsEntries(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		disk := waltest.New(1)
+		n, _, _ := start(t, ensemble.Config{Dir: dir, FS: disk, SegmentBytes: 64 << 10})
+		<-n.Ready()
+		propose(t, n, "a")
+		synctest.Wait()
+		log, err := wal.Open(wal.Options{Dir: dir, FS: disk.PowerCut(), SegmentBytes: 64 << 10})
+		if err != nil {
+			t.Fatal(err)
+		}
+		defer log.Close()
+		hard := log.HardState()
+		if _, last := log.Bounds(); hard.Commit != last || hard.Term != n.Role().Term {
+			t.Errorf("%+v in a log up to entry %d of term %d", hard, last, n.Role().Term)
 		}
 	})
 }
