@@ -1,13 +1,13 @@
 package tree
 
 import (
-	"cmp"
 	"encoding/binary"
 	"errors"
 	"fmt"
 	"hash/crc32"
 	"io"
 	"slices"
+	"strings"
 )
 
 // The snapshot format is laid out in the package doc.
@@ -47,7 +47,7 @@ func (c *Capture) WriteTo(w io.Writer) (int64, error) {
 	e.write(appendHeader(nil, c.header))
 	for shard := range c.shards {
 		nodes := c.give(shard)
-		slices.SortFunc(nodes, func(a, b *node) int { return cmp.Compare(a.path, b.path) })
+		slices.SortFunc(nodes, func(a, b *node) int { return strings.Compare(a.path, b.path) })
 		for _, n := range nodes {
 			e.add(n)
 		}

@@ -147,3 +147,25 @@ func TestChangedZnodesKeepNoPack(t *testing.T) {
 		}
 	}
 }
+
+// TestFewZnodesStayUnpackedAsTheTreeGrows has znodes that cannot be packed, as tasks that have ended are.
+func TestFewZnodesStayUnpackedAsTheTreeGrows(t *testing.T) {
+	defer func(was int) { leastPackAt = was }(leastPackAt)
+	leastPackAt = 64
+	const parents = 30
+	var s shard
+	var acls packedACLs
+	table := newACLTable()
+	acl := table.intern(open)
+	for i := range 5000 {
+		n := &node{path: fmt.Sprint("/", i), data: []byte{}, acl: acl, mzxid: int64(i + 1)}
+		if i < parents {
+			n.numChildren = 1
+		}
+		s.replace(nil, n)
+		s.tidy(n.mzxid, &acls)
+		if s.recent.used > parents+2*leastPackAt {
+			t.Fatalf("%d of %d znodes are not packed", s.recent.used, i+1)
+		}
+	}
+}

@@ -62,19 +62,26 @@ func (s *shard) tidy(zxid int64, acls *packedACLs) {
 	all := s.recent
 	s.recent = table[*node, nodePaths]{}
 	var value []byte
+	staying := 0 // old, but not to be packed
 	for i, tag := range all.hashes {
 		if tag == 0 {
 			continue
 		}
 		n := all.slots[i]
-		if n.isPackable() && n.mzxid <= s.since && n.pzxid <= s.since && acls.number(n.acl) {
+		old := n.mzxid <= s.since && n.pzxid <= s.since
+		if old && n.isPackable() && acls.number(n.acl) {
 			value = packNode(value[:0], n)
 			s.packed.add(tag, n.path, value)
-		} else {
-			s.recent.addTagged(tag, n)
+			continue
+		}
+		s.recent.addTagged(tag, n)
+		if old {
+			staying++
 		}
 	}
-	s.packAt, s.since = 2*s.recent.used, zxid
+	// Those that stay are looked at again and again, so as many new ones must come in between. Young ones do not
+	// count: they would make the next wait longer, and so more of them, without end.
+	s.packAt, s.since = s.recent.used+max(staying, leastPackAt/2, 1), zxid
 }
 
 // maxPacked bounds the data of a packed znode. Memory of its own costs little for more.
