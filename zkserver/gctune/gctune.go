@@ -93,6 +93,7 @@ func (t *Tuner) adjust() bool {
 
 // percentFor returns GOGC for a heap of which so many bytes are live.
 func percentFor(live uint64) int {
-	const most = 3200 // of the first MiB
+	// The runtime never collects below GOGC percent of 4 MiB: heapMinimum in runtime/mgcpacer.go.
+	const most = minRoom * 100 / (4 << 20)
 	return max(roomPercent, int(min(most, minRoom*100/max(live, 1))))
 }

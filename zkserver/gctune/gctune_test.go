@@ -12,7 +12,7 @@ func TestRoomForTheCollectorGoesBySize(t *testing.T) {
 		live uint64
 		want int
 	}{
-		{0, 3200}, {1 << 20, 3200}, {32 << 20, 100}, {64 << 20, 50}, {128 << 20, 50}, {4 << 30, 50},
+		{0, 800}, {1 << 20, 800}, {8 << 20, 400}, {32 << 20, 100}, {64 << 20, 50}, {128 << 20, 50}, {4 << 30, 50},
 	} {
 		if got := percentFor(tt.live); got != tt.want {
 			t.Errorf("%d bytes live: %d percent, want %d", tt.live, got, tt.want)
