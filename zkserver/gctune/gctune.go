@@ -1,7 +1,9 @@
 // Package gctune sets the garbage collector of a process whose heap is one large,
 // long-lived data tree. By default the heap may grow by as much again as is live
 // before it is collected: that would double the memory of a large tree, and collect
-// a small one all the time. Here the room to grow goes by size.
+// a small one all the time. Here the room to grow goes by size, and for a small heap
+// by how fast it is used up: a quiet process stays small, and writes to memory that
+// it has used before, which is faster than to ask the kernel for more.
 //
 //	gc := gctune.Pause() // nothing of a snapshot that is loaded becomes garbage
 //	defer gc.Stop()      // sets what was set before
@@ -17,11 +19,17 @@ import (
 	"runtime/debug"
 	"runtime/metrics"
 	"sync"
+	"time"
 )
 
 const (
-	minRoom     = 32 << 20 // bytes that may be allocated between two collections
-	roomPercent = 50       // of the live heap, if that is more
+	// The room is the bytes that may be allocated between two collections: what lasts for roomTime, within these bounds.
+	leastRoom = 2 << 20
+	firstRoom = 4 << 20
+	mostRoom  = 32 << 20
+	roomTime  = time.Second / 2
+
+	roomPercent = 50 // of the live heap, if that is more
 )
 
 // A Tuner sets GOGC after each collection.
@@ -29,8 +37,11 @@ type Tuner struct {
 	before int   // GOGC, to be restored
 	limit  int64 // on memory, to be restored
 
-	mu      sync.Mutex // held while setting; protects stopped
-	stopped bool
+	mu        sync.Mutex // held while setting; protects the fields below
+	stopped   bool
+	last      time.Time // of the last collection, or of the start
+	allocated uint64    // bytes until then
+	room      uint64    // given then
 }
 
 // Pause switches the collector off until [Tuner.Start].
@@ -43,12 +54,16 @@ func Pause() *Tuner {
 // allocated. How much is live is only known after a collection, so the first one is
 // triggered by a limit on all memory.
 func (t *Tuner) Start() {
+	t.mu.Lock()
+	defer t.mu.Unlock()
 	m := []metrics.Sample{
 		{Name: "/memory/classes/heap/objects:bytes"}, {Name: "/memory/classes/total:bytes"}, {Name: "/memory/classes/heap/released:bytes"},
+		{Name: "/gc/heap/allocs:bytes"},
 	}
 	metrics.Read(m)
+	t.last, t.allocated, t.room = time.Now(), m[3].Value.Uint64(), leastRoom
 	objects, held := m[0].Value.Uint64(), m[1].Value.Uint64()-m[2].Value.Uint64()
-	debug.SetMemoryLimit(min(t.limit, int64(held+objects/100*uint64(percentFor(objects)))))
+	debug.SetMemoryLimit(min(t.limit, int64(held+max(firstRoom, objects/100*roomPercent))))
 	t.adjustAfterNext()
 }
 
@@ -84,16 +99,25 @@ func (t *Tuner) adjust() bool {
 	if t.stopped {
 		return false
 	}
-	live := []metrics.Sample{{Name: "/gc/heap/live:bytes"}}
-	metrics.Read(live)
-	debug.SetGCPercent(percentFor(live[0].Value.Uint64()))
+	m := []metrics.Sample{{Name: "/gc/heap/live:bytes"}, {Name: "/gc/heap/allocs:bytes"}}
+	metrics.Read(m)
+	now, live, allocated := time.Now(), m[0].Value.Uint64(), m[1].Value.Uint64()
+	t.last, t.allocated, t.room = now, allocated, nextRoom(t.room, allocated-t.allocated, now.Sub(t.last))
+	debug.SetGCPercent(percentFor(live, t.room))
 	debug.SetMemoryLimit(t.limit)
 	return true
 }
 
-// percentFor returns GOGC for a heap of which so many bytes are live.
-func percentFor(live uint64) int {
+// nextRoom returns the room after so many bytes were allocated in that time. It is at most twice the last: a short burst,
+// such as the start, says little.
+func nextRoom(last, bytes uint64, took time.Duration) uint64 {
+	lasting := float64(bytes) * float64(roomTime) / float64(max(took, 1))
+	return max(leastRoom, min(uint64(min(lasting, mostRoom)), 2*last))
+}
+
+// percentFor returns the GOGC that gives room to a heap of which so many bytes are live.
+func percentFor(live, room uint64) int {
 	// The runtime never collects below GOGC percent of 4 MiB: heapMinimum in runtime/mgcpacer.go.
-	const most = minRoom * 100 / (4 << 20)
-	return max(roomPercent, int(min(most, minRoom*100/max(live, 1))))
+	most := (live + room) * 100 / (4 << 20)
+	return max(roomPercent, int(min(most, room*100/max(live, 1))))
 }

@@ -9,13 +9,27 @@ import (
 
 func TestRoomForTheCollectorGoesBySize(t *testing.T) {
 	for _, tt := range []struct {
-		live uint64
-		want int
+		live, room uint64 // MiB
+		want       int
 	}{
-		{0, 800}, {1 << 20, 800}, {8 << 20, 400}, {32 << 20, 100}, {64 << 20, 50}, {128 << 20, 50}, {4 << 30, 50},
+		{0, 32, 800}, {1, 32, 825}, {8, 32, 400}, {32, 32, 100}, {64, 32, 50}, {4 << 10, 32, 50}, {0, 2, 50}, {1, 2, 75}, {2, 2, 100}, {8, 2, 50},
 	} {
-		if got := percentFor(tt.live); got != tt.want {
-			t.Errorf("%d bytes live: %d percent, want %d", tt.live, got, tt.want)
+		if got := percentFor(tt.live<<20, tt.room<<20); got != tt.want {
+			t.Errorf("%d MiB live, room for %d: %d percent, want %d", tt.live, tt.room, got, tt.want)
+		}
+	}
+}
+
+func TestRoomForTheCollectorGoesByRate(t *testing.T) {
+	for _, tt := range []struct {
+		last, allocated uint64 // MiB
+		took            time.Duration
+		want            uint64
+	}{
+		{32, 32, time.Minute, 2}, {32, 32, 2 * time.Second, 8}, {32, 32, time.Millisecond, 32}, {2, 2, time.Millisecond, 4}, {4, 4, 0, 8},
+	} {
+		if got := nextRoom(tt.last<<20, tt.allocated<<20, tt.took); got != tt.want<<20 {
+			t.Errorf("%+v: room for %d bytes", tt, got)
 		}
 	}
 }
@@ -49,7 +63,7 @@ func TestTheFirstCollectionWaitsForWhatIsAllocated(t *testing.T) {
 	const limit = 1 << 40
 	defer debug.SetGCPercent(debug.SetGCPercent(100))
 	defer debug.SetMemoryLimit(debug.SetMemoryLimit(limit))
-	live := make([]byte, 2*minRoom/32) // below 1 MiB there is less room
+	live := make([]byte, 2<<20)
 	defer runtime.KeepAlive(live)
 	runtime.GC()
 	c := Pause()
@@ -67,7 +81,7 @@ func TestTheFirstCollectionWaitsForWhatIsAllocated(t *testing.T) {
 		}
 		garbage = make([]byte, 1<<20)
 	}
-	if allocated < minRoom>>23 {
+	if allocated < firstRoom>>22 {
 		t.Errorf("a collection after %d MiB", allocated)
 	}
 	for debug.SetMemoryLimit(-1) != limit { // a cleanup's goroutine sets it, after the room
