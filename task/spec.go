@@ -7,7 +7,6 @@ import (
 	"errors"
 	"fmt"
 	"path"
-	"reflect"
 	"strings"
 	"time"
 	"unicode/utf8"
@@ -180,13 +179,10 @@ func (s Spec) Encode() []byte {
 	if len(s.Payload) > 0 && !json.Valid(s.Payload) {
 		s.Payload = encodeJSON(string(s.Payload))
 	}
-	rest := s
-	rest.Key, rest.Shell, rest.Argv, rest.Handler, rest.Payload, rest.Name = "", "", nil, "", nil, ""
-	if !reflect.ValueOf(&rest).Elem().IsZero() {
+	if !s.isPlain() {
 		return encodeJSON(s)
 	}
-	// That is all that most specs have. Package json takes 0.2 ms to find out how a whole Spec is encoded, which each
-	// short command would wait for.
+	// Package json takes 0.2 ms to find out how a whole Spec is encoded, which each short command would wait for.
 	var o object
 	o.text("key", s.Key)
 	o.text("shell", s.Shell)
@@ -195,6 +191,15 @@ func (s Spec) Encode() []byte {
 	o.compact("payload", s.Payload)
 	o.text("name", s.Name)
 	return o.end()
+}
+
+// isPlain reports whether the spec has no more than most have: a key, what to run, and a name.
+func (s *Spec) isPlain() bool {
+	return !s.Unique && s.KeyFor == 0 && s.Env == nil && s.Dir == "" && s.Stdin == nil && s.Timeout == 0 && s.Priority == 0 &&
+		s.Queue == "" && s.On == nil && s.Needs == nil && s.After == nil && !s.Held && s.HeldWith == "" && s.Control == "" &&
+		s.Task == "" && s.Retries == 0 && s.Backoff == Backoff{} && s.RetryOn == nil && s.FailOn == nil && s.At.IsZero() &&
+		s.Delay == 0 && s.Expire == 0 && !s.AtMostOnce && s.Grace == 0 && s.Array == nil && s.Schedule == "" && s.RetryOf == "" &&
+		s.OnSuccess == nil && s.OnFailure == nil && s.HookOf == "" && s.Requires == nil
 }
 
 // Validate says why the spec cannot be run, or nil.

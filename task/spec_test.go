@@ -2,6 +2,7 @@ package task
 
 import (
 	"encoding/json"
+	"reflect"
 	"slices"
 	"strings"
 	"testing"
@@ -111,4 +112,44 @@ func TestSpecIsReadableJSON(t *testing.T) {
 	if got != want {
 		t.Errorf("Encode = %s, want %s", got, want)
 	}
+}
+
+// TestNoFieldOfASpecIsLost sets each field in turn: most specs are encoded by a list of fields, which must know of all.
+func TestNoFieldOfASpecIsLost(t *testing.T) {
+	for field := range reflect.TypeFor[Spec]().Fields() {
+		var spec Spec
+		switch v := reflect.ValueOf(&spec).Elem().FieldByIndex(field.Index); v.Interface().(type) {
+		case time.Time:
+			spec.At = time.Unix(1, 0)
+		case Backoff:
+			spec.Backoff.Most = 1
+		case json.RawMessage:
+			v.SetBytes([]byte("1"))
+		default:
+			v.Set(notZero(field.Type))
+		}
+		if got, want := string(spec.Encode()), string(encodeJSON(spec)); got != want || got == "{}" {
+			t.Errorf("with %s: %s, want %s", field.Name, got, want)
+		}
+	}
+}
+
+func notZero(of reflect.Type) reflect.Value {
+	v := reflect.New(of).Elem()
+	switch of.Kind() {
+	case reflect.Bool:
+		v.SetBool(true)
+	case reflect.String:
+		v.SetString("a")
+	case reflect.Pointer:
+		v.Set(reflect.New(of.Elem()))
+	case reflect.Slice:
+		v.Set(reflect.MakeSlice(of, 1, 1))
+	case reflect.Map:
+		v.Set(reflect.MakeMap(of))
+		v.SetMapIndex(notZero(of.Key()), notZero(of.Elem()))
+	default:
+		v.SetInt(1)
+	}
+	return v
 }
