@@ -180,6 +180,9 @@ const (
 	cheap   = time.Millisecond
 	perName = 2 * time.Microsecond
 
+	// timerCost is what it costs to wait for a timer: a reading that costs no more is not held back.
+	timerCost = 4 * time.Microsecond
+
 	// perNameAgain is the same where the receiver is told only what is new. Each reading is of a small directory, and a
 	// task on an idle queue would wait for the time that it is held against.
 	perNameAgain = perName / 10
@@ -197,4 +200,9 @@ func restAfter(news int) time.Duration {
 }
 
 // gap returns the least time from the beginning of a reading with that cost to the next.
-func gap(cost time.Duration) time.Duration { return min(costFactor*cost, maxGap) }
+func gap(cost time.Duration) time.Duration {
+	if cost <= timerCost {
+		return 0
+	}
+	return min(costFactor*cost, maxGap)
+}

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"runtime"
 	"time"
 
 	"github.com/mwqueue/mw/coordinator"
@@ -118,6 +119,9 @@ func (l *leader) act(writing context.Context) {
 		l.leisure.assigned(l.b, l.ready)
 		l.send(writing, l.ready)
 		l.ready = nil
+		if l.writing == 1 {
+			runtime.Gosched() // on one processor the multi would wait for the rest of the round; the service is idle meanwhile
+		}
 	}
 	l.leisure.setCalm(l.b.IsCalm())
 	l.retire(writing, l.b.Outgoing())

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"runtime"
 	"slices"
 	"sync"
 	"time"
@@ -229,9 +230,13 @@ func (i *instance) loop(live, stop context.Context, drain <-chan struct{}) error
 		for _, g := range i.found.take() {
 			i.haveRead(g)
 		}
-		for _, e := range i.w.ended.take() {
-			i.ended(e)
-		}
+		i.takeEnded()
+	}
+}
+
+func (i *instance) takeEnded() {
+	for _, e := range i.w.ended.take() {
+		i.ended(e)
 	}
 }
 
@@ -239,8 +244,14 @@ func (i *instance) loop(live, stop context.Context, drain <-chan struct{}) error
 func (i *instance) advance(live context.Context, timer *time.Timer) {
 	now := time.Now()
 	if len(i.w.unreported) < maxUnreported && !i.w.selfCheck.pausing(now) {
-		for _, a := range i.slots.start() {
+		started := i.slots.start()
+		for _, a := range started {
 			i.start(live, a)
+		}
+		if len(started) == 1 && i.slots.busy == 1 && len(i.slots.queue) == 0 {
+			// On one processor a lone attempt would wait for the rest of the round, and its report for another.
+			runtime.Gosched()
+			i.takeEnded()
 		}
 	}
 	i.w.tally.slotsAre(i.slots)

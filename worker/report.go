@@ -3,6 +3,7 @@ package worker
 import (
 	"cmp"
 	"context"
+	"runtime"
 	"time"
 
 	"github.com/mwqueue/mw/coordinator"
@@ -203,6 +204,9 @@ func (i *instance) report(live context.Context, now time.Time) {
 		done, rest := reporter{i.s, i.log}.write(live, batch)
 		i.reports <- reported{done, rest}
 	})
+	if i.slots.busy == 0 {
+		runtime.Gosched() // nothing that the loop has left to do is as urgent
+	}
 }
 
 // reported takes what became of a batch. The loop calls it.
