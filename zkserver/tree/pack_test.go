@@ -3,6 +3,7 @@ package tree
 import (
 	"fmt"
 	"maps"
+	"math/rand/v2"
 	"slices"
 	"strings"
 	"testing"
@@ -148,24 +149,51 @@ func TestChangedZnodesKeepNoPack(t *testing.T) {
 	}
 }
 
+// usualShard returns a shard that packs as those of a server do, and a function that writes a znode in it.
+func usualShard(t *testing.T) (s *shard, write func(path string, children int32)) {
+	was := leastPackAt
+	t.Cleanup(func() { leastPackAt = was })
+	leastPackAt = 64
+	s = new(shard)
+	acls, zxid := newACLTable(), int64(0)
+	acl := acls.intern(open)
+	return s, func(path string, children int32) {
+		zxid++
+		old, n := s.get(path, &acls.packed), &node{path: path, data: []byte{}, acl: acl, czxid: zxid, mzxid: zxid, numChildren: children}
+		if old != nil {
+			n.czxid = old.czxid
+		}
+		s.replace(old, n)
+		s.tidy(zxid, &acls.packed)
+	}
+}
+
 // TestFewZnodesStayUnpackedAsTheTreeGrows has znodes that cannot be packed, as tasks that have ended are.
 func TestFewZnodesStayUnpackedAsTheTreeGrows(t *testing.T) {
-	defer func(was int) { leastPackAt = was }(leastPackAt)
-	leastPackAt = 64
+	s, write := usualShard(t)
 	const parents = 30
-	var s shard
-	var acls packedACLs
-	table := newACLTable()
-	acl := table.intern(open)
+	for i := range parents {
+		write(fmt.Sprint("/parent-", i), 1)
+	}
 	for i := range 5000 {
-		n := &node{path: fmt.Sprint("/", i), data: []byte{}, acl: acl, mzxid: int64(i + 1)}
-		if i < parents {
-			n.numChildren = 1
-		}
-		s.replace(nil, n)
-		s.tidy(n.mzxid, &acls)
+		write(fmt.Sprint("/", i), 0)
 		if s.recent.used > parents+2*leastPackAt {
-			t.Fatalf("%d of %d znodes are not packed", s.recent.used, i+1)
+			t.Fatalf("%d of %d znodes are not packed", s.recent.used, parents+i+1)
 		}
+	}
+}
+
+func TestZnodesInUseAreNotPackedAgainAndAgain(t *testing.T) {
+	s, write := usualShard(t)
+	const znodes = 1000
+	for i := range znodes {
+		write(fmt.Sprint("/", i), 0)
+	}
+	random := rand.New(rand.NewPCG(1, 2))
+	for range 100 * znodes {
+		write(fmt.Sprint("/", random.IntN(znodes)), 0)
+	}
+	if s.packed.used > znodes/10 {
+		t.Errorf("%d of %d znodes are packed", s.packed.used, znodes)
 	}
 }

@@ -62,25 +62,24 @@ func (s *shard) tidy(zxid int64, acls *packedACLs) {
 	all := s.recent
 	s.recent = table[*node, nodePaths]{}
 	var value []byte
-	staying := 0 // old, but not to be packed
+	staying := 0 // of those that were there the last time: they are in use, or cannot be packed
 	for i, tag := range all.hashes {
 		if tag == 0 {
 			continue
 		}
 		n := all.slots[i]
-		old := n.mzxid <= s.since && n.pzxid <= s.since
-		if old && n.isPackable() && acls.number(n.acl) {
+		if n.isPackable() && n.mzxid <= s.since && n.pzxid <= s.since && acls.number(n.acl) {
 			value = packNode(value[:0], n)
 			s.packed.add(tag, n.path, value)
 			continue
 		}
 		s.recent.addTagged(tag, n)
-		if old {
+		if n.czxid <= s.since {
 			staying++
 		}
 	}
-	// Those that stay are looked at again and again, so as many new ones must come in between. Young ones do not
-	// count: they would make the next wait longer, and so more of them, without end.
+	// The more stay, the longer the wait: so those in use come to stay unpacked, and the others are not looked at too
+	// often. New ones do not count: each wait would bring more of them than the last, without end.
 	s.packAt, s.since = s.recent.used+max(staying, leastPackAt/2, 1), zxid
 }
 
