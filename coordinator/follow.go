@@ -180,12 +180,12 @@ const (
 	cheap   = time.Millisecond
 	perName = 2 * time.Microsecond
 
-	// timerCost is what it costs to wait for a timer: a reading that costs no more is not held back.
-	timerCost = 4 * time.Microsecond
-
 	// perNameAgain is the same where the receiver is told only what is new. Each reading is of a small directory, and a
 	// task on an idle queue would wait for the time that it is held against.
 	perNameAgain = perName / 10
+
+	// timerCost is what it costs to wait for a timer: a reading that costs no more is not held back.
+	timerCost = 4 * time.Microsecond
 )
 
 // resyncEvery is less often in a session that may be silent for hours, as in tests in virtual time.

@@ -248,10 +248,8 @@ func (i *instance) advance(live context.Context, timer *time.Timer) {
 		for _, a := range started {
 			i.start(live, a)
 		}
-		if len(started) == 1 && i.slots.busy == 1 && len(i.slots.queue) == 0 {
-			// On one processor a lone attempt would wait for the rest of the round, and its report for another.
-			runtime.Gosched()
-			i.takeEnded()
+		if len(started) == 1 {
+			i.yieldToLone()
 		}
 	}
 	i.w.tally.slotsAre(i.slots)
@@ -288,6 +286,16 @@ func (i *instance) advance(live context.Context, timer *time.Timer) {
 		timer.Stop()
 	} else {
 		timer.Reset(time.Until(wake))
+	}
+}
+
+// yieldToLone lets an attempt that has just been started go first, and takes its end if it is that short: on one
+// processor it would wait for the rest of the round, and its report for another. Nothing else may be waiting: a report
+// would be held up, and nothing would start what is queued, for the end's wake-up is taken with it.
+func (i *instance) yieldToLone() {
+	if i.slots.busy == 1 && len(i.slots.queue) == 0 && len(i.w.unreported) == 0 {
+		runtime.Gosched()
+		i.takeEnded()
 	}
 }
 
