@@ -25,11 +25,11 @@ import (
 const (
 	// The room is the bytes that may be allocated between two collections: what lasts for roomTime, within these bounds.
 	leastRoom = 2 << 20
-	firstRoom = 4 << 20
 	mostRoom  = 32 << 20
 	roomTime  = time.Second / 2
 
-	roomPercent = 50 // of the live heap, if that is more
+	firstRoom   = 4 << 20 // before anything is known of the rate
+	roomPercent = 50      // of the live heap, if that is more than any of these
 )
 
 // A Tuner sets GOGC after each collection.
@@ -50,7 +50,7 @@ func Pause() *Tuner {
 }
 
 // Start ends the pause. It does not collect at once, when clients are waiting for
-// the server and the log has yet to be applied, but when the usual room has been
+// the server and the log has yet to be applied, but when the first room has been
 // allocated. How much is live is only known after a collection, so the first one is
 // triggered by a limit on all memory.
 func (t *Tuner) Start() {

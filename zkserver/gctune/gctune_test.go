@@ -81,7 +81,7 @@ func TestTheFirstCollectionWaitsForWhatIsAllocated(t *testing.T) {
 		}
 		garbage = make([]byte, 1<<20)
 	}
-	if allocated < firstRoom>>22 {
+	if allocated < firstRoom>>20/2 { // the runtime stays a little below a limit
 		t.Errorf("a collection after %d MiB", allocated)
 	}
 	for debug.SetMemoryLimit(-1) != limit { // a cleanup's goroutine sets it, after the room
