@@ -33,8 +33,8 @@ They end when the worker does, even by kill -9, before their tasks start
 elsewhere.
 
 The first SIGTERM, SIGHUP or Ctrl-C drains the worker: it finishes what runs,
-hands the rest back and ends. The second stops its commands, which run again
-elsewhere.
+hands the rest back and ends. The second, half a second later or more, stops
+its commands, which run again elsewhere.
 
 Examples:
    mw worker
