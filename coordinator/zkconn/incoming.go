@@ -5,7 +5,6 @@ import (
 	"errors"
 	"fmt"
 	"io"
-	"runtime"
 	"time"
 
 	"github.com/go-zookeeper/zk"
@@ -22,6 +21,11 @@ const (
 
 	// overdue is how many of the longest waits a call may wait at most.
 	overdue = 3
+
+	// awaitYields is how many times an await lets other goroutines go first, to share a write with them. A worker awaits
+	// its next assignment as soon as it has one. If that task is short, its report comes three goroutines later: after
+	// the loop, the attempt and the reporter.
+	awaitYields = 3
 )
 
 // errOverdue: a request got no answer though the connection is alive.
@@ -123,15 +127,16 @@ func (c *conn) call(call *Call) bool {
 		c.out.mu.Unlock()
 		return false
 	}
-	// Others are likely to send soon if they have calls under way. So they are after an await: its caller has mostly
-	// just handed what the last one brought to a goroutine that will act on it.
-	company := len(c.pending) > 0 || call.isAwait
+	yields := 0 // with nobody about to send, a yield would only wake an idle processor
+	switch {
+	case call.isAwait:
+		yields = awaitYields
+	case len(c.pending) > 0: // their callers are likely to send again soon
+		yields = 1
+	}
 	c.sendLocked(call)
 	c.out.mu.Unlock()
-	if company { // else it would only wake an idle processor
-		runtime.Gosched() // others who are about to send add theirs, and all go in one write
-	}
-	c.out.flush()
+	c.out.flushAfter(yields)
 	return true
 }
 

@@ -2,6 +2,7 @@ package zkconn
 
 import (
 	"net"
+	"runtime"
 	"sync"
 	"time"
 
@@ -10,6 +11,10 @@ import (
 
 // keepBuffer is how large an empty buffer may be that is kept for the next requests.
 const keepBuffer = 512 << 10
+
+// yieldTime is for how long frames may have waited for company when another yield begins. Beside goroutines that
+// compute, each yield takes a time slice of 10 ms or more.
+const yieldTime = 200 * time.Microsecond
 
 // outgoing writes requests to a server. Whoever has one writes it, and what others have added
 // meanwhile: so a request costs no goroutine, and many cost one system call.
@@ -54,7 +59,7 @@ func (o *outgoing) addLocked(b []byte) {
 func (o *outgoing) flush() {
 	o.mu.Lock()
 	defer o.mu.Unlock()
-	for len(o.waiting) > 0 && !o.writing && !o.broken {
+	for o.needsFlushLocked() {
 		frames := o.takeLocked()
 		o.mu.Unlock()
 		n := 0
@@ -69,6 +74,23 @@ func (o *outgoing) flush() {
 		o.doneLocked(frames)
 	}
 }
+
+// flushAfter yields at most n times, and then flushes: goroutines that are about to send add their frames, and all go
+// in one write.
+func (o *outgoing) flushAfter(n int) {
+	for began := time.Now(); n > 0 && o.needsFlush() && time.Since(began) < yieldTime; n-- {
+		runtime.Gosched()
+	}
+	o.flush()
+}
+
+func (o *outgoing) needsFlush() bool {
+	o.mu.Lock()
+	defer o.mu.Unlock()
+	return o.needsFlushLocked()
+}
+
+func (o *outgoing) needsFlushLocked() bool { return len(o.waiting) > 0 && !o.writing && !o.broken }
 
 // takeLocked returns what waits. Until doneLocked, nobody else writes.
 func (o *outgoing) takeLocked() []byte {

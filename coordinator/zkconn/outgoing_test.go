@@ -6,6 +6,8 @@ import (
 	"io"
 	"net"
 	"os"
+	"runtime"
+	"sync/atomic"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -27,6 +29,68 @@ func TestRequestsThatComeDuringAWriteAreWrittenTogether(t *testing.T) {
 			}
 		}
 	})
+}
+
+// awaitWrites sends 100 awaits on one processor, and counts the writes. Beside each a goroutine takes three turns,
+// calling turn in each but the last, in which it sends a request.
+func awaitWrites(t *testing.T, turn func()) int64 {
+	defer runtime.GOMAXPROCS(runtime.GOMAXPROCS(1))
+	c, far, results := connected(t)
+	shake(t, c, far, results)
+	if err := c.answered(c.knows.xid, Answer{}); err != nil {
+		t.Fatal(err)
+	}
+	c.out.maxWait = func() time.Duration { return time.Hour }
+	var writes atomic.Int64
+	arrived := make(chan struct{})
+	go func() { // ends with the pipe
+		for b := make([]byte, 1000); ; {
+			n, err := far.Read(b)
+			if err != nil {
+				return
+			}
+			writes.Add(1)
+			if bytes.Contains(b[:n], frame(7, 4)) {
+				arrived <- struct{}{}
+			}
+		}
+	}()
+	for range 100 {
+		go func() {
+			for range 2 {
+				turn()
+				runtime.Gosched()
+			}
+			_, _ = c.Write(frame(7, 4))
+		}()
+		if !c.call(await()) {
+			t.Fatal("the await was not sent")
+		}
+		<-arrived
+		runtime.Gosched() // the goroutine that wrote ends; else it takes the next await at once
+	}
+	return writes.Load()
+}
+
+// The scheduler promises no order, so not every pair has to go together.
+func TestAwaitSharesAWriteWithWhatFollowsAtOnce(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		if n := awaitWrites(t, func() {}); n > 150 {
+			t.Errorf("100 pairs took %d writes", n)
+		}
+	})
+}
+
+// In real time, for virtual time stands still while a goroutine computes. A slow machine only makes it surer.
+func TestAwaitDoesNotWaitForGoroutinesThatCompute(t *testing.T) {
+	compute := func() {
+		for began := time.Now(); time.Since(began) < 2*yieldTime; {
+			continue
+		}
+	}
+	if n := awaitWrites(t, compute); n < 150 {
+		t.Errorf("100 pairs took only %d writes", n)
+	}
 }
 
 // A server that takes nothing is left, and nobody who sends a request waits for that.
