@@ -45,9 +45,11 @@ func compare(ctx context.Context, cfg config) (*report, error) {
 	}
 	if slices.Contains(cfg.figures, "sets") {
 		note("sets of the server…")
-		var err error
-		if r.Sets, err = measureSets(ctx, cfg); err != nil {
+		before := readUsage()
+		if sets, err := measureSets(ctx, cfg); err != nil {
 			note("sets are left out: %v", err)
+		} else {
+			r.Sets, r.SetsStolen = sets, readUsage().stolenSince(before)
 		}
 	}
 	return r, context.Cause(ctx)

@@ -35,11 +35,23 @@ func TestStolenShareIsOfTheTimeThatWasWanted(t *testing.T) {
 		t.Errorf("%v %% stolen where the system does not tell", got)
 	}
 	for stolen, want := range map[float64]bool{1: false, 9: true} {
-		var out strings.Builder
-		r := report{Queues: []measured{{Name: "mw", Values: values{"stolen": stolen}}}}
-		if err := r.print(&out); err != nil || strings.Contains(out.String(), "not quiet") != want {
-			t.Errorf("with %v %% stolen: %v\n%s", stolen, err, &out)
+		for _, r := range []report{
+			{Queues: []measured{{Name: "mw", Values: values{"stolen": stolen}}}},
+			{Sets: []setRate{{"1", 2, 1}}, SetsStolen: stolen},
+		} {
+			var out strings.Builder
+			if err := r.print(&out); err != nil || strings.Contains(out.String(), "not quiet") != want {
+				t.Errorf("with %v %% stolen: %v\n%s", stolen, err, &out)
+			}
 		}
+	}
+}
+
+func TestSetsHaveTwoDecimalsAndWhatWasStolen(t *testing.T) {
+	var out strings.Builder
+	r := report{Sets: []setRate{{"1", 2881, 1451}}, SetsStolen: 1}
+	if err := r.print(&out); err != nil || !strings.Contains(out.String(), " 1.99\nstolen by the host meanwhile: 1 %\n") {
+		t.Errorf("%v\n%s", err, &out)
 	}
 }
 

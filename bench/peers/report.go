@@ -17,6 +17,8 @@ type report struct {
 	Waiting int        `json:"waiting"`
 	Queues  []measured `json:"queues"`
 	Sets    []setRate  `json:"sets,omitempty"` // a second, of the servers alone
+
+	SetsStolen float64 `json:"sets_stolen,omitempty"` // percent, while Sets were measured
 }
 
 // measured is what was measured of a queue.
@@ -101,13 +103,23 @@ func (r *report) print(w io.Writer) error {
 	if len(r.Sets) > 0 {
 		fmt.Fprintln(tw, "\nsets a second, by connections\tmw server\tApache ZooKeeper\tratio")
 		for _, s := range r.Sets {
-			fmt.Fprintf(tw, "%s\t%.0f\t%.0f\t%.1f\n", s.Connections, s.MW, s.Apache, s.MW/s.Apache)
+			fmt.Fprintf(tw, "%s\t%.0f\t%.0f\t%.2f\n", s.Connections, s.MW, s.Apache, s.MW/s.Apache)
 		}
+		fmt.Fprintf(tw, "stolen by the host meanwhile: %.0f %%\n", r.SetsStolen)
 	}
 	if err := tw.Flush(); err != nil {
 		return err
 	}
 	return r.printNotes(w)
+}
+
+// stolen is the most that the host has withheld from any part of the run, in percent.
+func (r *report) stolen() float64 {
+	most := r.SetsStolen
+	for _, m := range r.Queues {
+		most = max(most, m.Values["stolen"], m.Values["stolen_idle"])
+	}
+	return most
 }
 
 // printNotes says what was measured how.
@@ -120,7 +132,7 @@ func (r *report) printNotes(w io.Writer) error {
 		}
 		fmt.Fprintf(tw, "  %s\t%s\t%s\n", m.Name, m.Version, m.Done)
 	}
-	if slices.ContainsFunc(r.Queues, func(m measured) bool { return max(m.Values["stolen"], m.Values["stolen_idle"]) > mostStolen }) {
+	if r.stolen() > mostStolen {
 		fmt.Fprintf(tw, "The machine was not quiet: its host withheld more than %d %% of the processor time.\n", mostStolen)
 	}
 	return tw.Flush()
