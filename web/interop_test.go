@@ -31,7 +31,8 @@ type queue struct {
 func newQueue(t *testing.T) *queue {
 	t.Helper()
 	reference.Interop(t)
-	c, err := mwtest.Start(mwtest.Config{Dir: t.TempDir()})
+	tmp := []string{"env", "TMPDIR=" + t.TempDir()} // a worker that is killed leaves its sockets there
+	c, err := mwtest.Start(mwtest.Config{Dir: t.TempDir(), Via: func(string) []string { return tmp }})
 	if err != nil {
 		t.Fatal(err)
 	}
