@@ -27,6 +27,10 @@ func measureWaiting(ctx context.Context, t *turn, q queue, v values) (err error)
 		return err
 	}
 	defer empty.close()
+	idle, err := atRest(ctx, other)
+	if err != nil {
+		return err
+	}
 	const atOnce = 10_000
 	c := q.(*mwClient).client
 	for left := t.cfg.waiting; left > 0; left -= atOnce {
@@ -39,7 +43,7 @@ func measureWaiting(ctx context.Context, t *turn, q queue, v values) (err error)
 			return err
 		}
 	}
-	if err := errors.Join(settle(ctx, other), settle(ctx, t)); err != nil {
+	if err := errors.Join(settle(ctx, other, idle), settle(ctx, t, idle)); err != nil {
 		return err
 	}
 	const turns = 8
@@ -61,9 +65,11 @@ func measureWaiting(ctx context.Context, t *turn, q queue, v values) (err error)
 }
 
 // settle waits until the master has read all tasks, and has moved into the history what it does not keep. It
-// begins with that 5 s after the last task has ended.
-func settle(ctx context.Context, t *turn) error {
-	const kept, step, little = 6 * time.Second, 500 * time.Millisecond, 25 * time.Millisecond
+// begins with that 5 s after the last task has ended. Idle is the percentage of a core that the queue takes at
+// rest: three members never get below 4.
+func settle(ctx context.Context, t *turn, idle float64) error {
+	const kept, step = 6 * time.Second, 500 * time.Millisecond
+	little := time.Duration((5 + 2*idle) / 100 * float64(step))
 	if err := sleep(ctx, kept); err != nil {
 		return err
 	}
