@@ -14,7 +14,8 @@
 // there. Requests leave in the order of Send, as many in one write as have
 // gathered meanwhile, and Send waits while [Config.MaxInFlight] are unanswered.
 // A Call and its records may be used again from Done on, so that a loop of
-// requests allocates nothing.
+// requests allocates nothing. Over plain TCP the read loop itself writes what is sent
+// while it hands out replies, so such a loop wakes no other goroutine either.
 //
 //	Send ──> out ──> write loop ──> server ──> read loop ──> Call.Done
 //	              (pings when idle)                     └──> Config.OnEvent

@@ -6,9 +6,11 @@ import (
 	"errors"
 	"fmt"
 	"net"
+	"slices"
 	"sync"
 	"time"
 
+	"github.com/mwqueue/mw/internal/socket"
 	"github.com/mwqueue/mw/zkserver/wire"
 )
 
@@ -16,6 +18,7 @@ import (
 type link struct {
 	c       *Client
 	nc      net.Conn
+	socket  *socket.Conn  // nc, if that is a plain TCP connection; else nil
 	br      *bufio.Reader // read by shakeHands, then by readLoop
 	timeout time.Duration // the session's; set before run
 
@@ -24,12 +27,16 @@ type link struct {
 	mu      sync.Mutex // protects the fields below
 	closed  bool       // no more calls are taken
 	out     []byte     // frames not yet written
+	writing bool       // writeLoop has taken frames that come before out
+	wrote   bool       // something was written since writeLoop's last tick
+	replied bool       // readLoop hands out replies, and sees to out before it reads again
 	pending ring       // calls not yet answered, oldest first
 	auths   []*Call    // auths not yet answered, nil for those of attach: their replies may overtake others
 }
 
 func newLink(c *Client, nc net.Conn) *link {
 	l := &link{c: c, nc: nc, wake: make(chan struct{}, 1), pending: newRing(c.cfg.MaxInFlight)}
+	l.socket, _ = nc.(*socket.Conn)
 	l.br = bufio.NewReaderSize(deadlineReader{l}, 64<<10)
 	return l
 }
@@ -40,6 +47,7 @@ type deadlineReader struct{ l *link }
 
 func (r deadlineReader) Read(b []byte) (int, error) {
 	if r.l.timeout > 0 { // else in the handshake, which has a deadline of its own
+		r.l.flush()
 		r.l.nc.SetReadDeadline(time.Now().Add(r.l.timeout * 2 / 3))
 	}
 	return r.l.nc.Read(b)
@@ -109,12 +117,37 @@ func (l *link) queue(call *Call) bool {
 		l.pending.push(call)
 	}
 	l.append(call.xid, call.Op, call.Request)
+	replied := l.replied
 	l.mu.Unlock()
+	if !replied {
+		l.wakeWriter()
+	}
+	return true
+}
+
+func (l *link) wakeWriter() {
 	select {
 	case l.wake <- struct{}{}:
 	default: // the write loop has yet to come and will find this one too
 	}
-	return true
+}
+
+// flush is for readLoop: it writes what was queued while it handed out replies, which costs less than waking
+// writeLoop. What the socket does not take at once is left to writeLoop, so readLoop never waits to write.
+func (l *link) flush() {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	if !l.replied {
+		return
+	}
+	l.replied = false
+	if !l.writing {
+		n := l.socket.TryWrite(l.out)
+		l.out, l.wrote = slices.Delete(l.out, 0, n), l.wrote || n > 0
+	}
+	if len(l.out) > 0 {
+		l.wakeWriter()
+	}
 }
 
 // append adds a frame to out. The caller holds mu, or is alone with the link.
@@ -137,21 +170,14 @@ func (l *link) writeLoop(ctx context.Context) error {
 	tick := time.NewTicker(max(l.timeout/6, time.Millisecond))
 	defer tick.Stop()
 	var spare []byte
-	wrote, due := false, false // since the last tick; a ping is due
-	for {
-		l.mu.Lock()
-		if due && len(l.out) == 0 {
-			l.append(wire.XidPing, wire.OpPing, nil)
-		}
-		out := l.out
-		l.out = spare[:0]
-		l.mu.Unlock()
+	for ticked := false; ; {
+		out := l.beginWrite(spare, ticked)
 		if len(out) > 0 {
 			l.nc.SetWriteDeadline(time.Now().Add(l.timeout * 2 / 3))
 			if _, err := l.nc.Write(out); err != nil {
 				return err
 			}
-			wrote = true
+			l.endWrite()
 		}
 		if spare = out[:0]; cap(spare) > keptBuffer {
 			spare = nil
@@ -160,11 +186,33 @@ func (l *link) writeLoop(ctx context.Context) error {
 		case <-ctx.Done():
 			return context.Cause(ctx)
 		case <-l.wake:
-			due = false
+			ticked = false
 		case <-tick.C:
-			due, wrote = !wrote, false
+			ticked = true
 		}
 	}
+}
+
+// beginWrite takes the frames that wait, or after a tick a ping if one is due, and leaves spare in their place.
+// If there are any, endWrite must follow.
+func (l *link) beginWrite(spare []byte, ticked bool) []byte {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	if ticked {
+		if !l.wrote && len(l.out) == 0 {
+			l.append(wire.XidPing, wire.OpPing, nil)
+		}
+		l.wrote = false
+	}
+	out := l.out
+	l.out, l.writing = spare[:0], len(out) > 0
+	return out
+}
+
+func (l *link) endWrite() {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	l.writing, l.wrote = false, true
 }
 
 // readLoop hands out replies and events until the connection ends.
@@ -208,6 +256,7 @@ func (l *link) receive(frame []byte) error {
 	}
 	l.mu.Lock()
 	call := l.pending.pop()
+	l.replied = l.socket != nil
 	l.mu.Unlock()
 	switch {
 	case call == nil:

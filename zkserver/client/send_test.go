@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"testing"
+	"time"
 
 	"github.com/mwqueue/mw/zkserver/client"
 	"github.com/mwqueue/mw/zkserver/wire"
@@ -155,5 +156,43 @@ func BenchmarkSend(b *testing.B) {
 	}
 	for range inFlight {
 		<-left
+	}
+}
+
+// The read loop writes what Done sends, and the write loop what the socket does not take at once. No frame may come
+// between the two parts, whoever sends meanwhile.
+func TestWhatDoneSendsArrivesWholeAndInOrder(t *testing.T) {
+	c, _ := open(t)
+	ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
+	defer cancel()
+	_, err := c.Create(ctx, "/n", nil, wire.FlagPersistent, client.OpenACL)
+	must(t, err)
+	const rounds, atOnce = 2, 12 // together more than a socket's buffer holds
+	answers := make(chan *client.Call, rounds*atOnce)
+	version := int32(0) // the read loop's
+	var round func(*client.Call)
+	round = func(*client.Call) {
+		for i := 0; i < atOnce && version < rounds*atOnce; i++ {
+			call := &client.Call{Op: wire.OpSetData, Request: &wire.SetDataRequest{Path: "/n", Data: make([]byte, 900<<10), Version: version}}
+			call.Done = func(*client.Call) {
+				if answers <- call; i == atOnce-1 {
+					round(call)
+				}
+			}
+			if version++; !c.TrySend(call) {
+				call.Err = errors.New("not sent")
+				answers <- call
+			}
+		}
+	}
+	must(t, c.Send(ctx, &client.Call{Op: wire.OpSync, Request: &wire.PathRequest{Path: "/"}, Done: round}))
+	for len(answers) < cap(answers) {
+		_, err := c.Exists(ctx, "/n", false)
+		must(t, err)
+	}
+	for i := range cap(answers) {
+		if call := <-answers; call.Err != nil || call.Header.Err != wire.OK {
+			t.Fatalf("set %d: %v, %v", i, call.Err, call.Header.Err)
+		}
 	}
 }
