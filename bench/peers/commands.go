@@ -69,7 +69,7 @@ func measureWaiting(ctx context.Context, t *turn, q queue, v values) (err error)
 // rest: three members never get below 4.
 func settle(ctx context.Context, t *turn, idle float64) error {
 	const kept, step = 6 * time.Second, 500 * time.Millisecond
-	little := time.Duration((5 + 2*idle) / 100 * float64(step))
+	little := time.Duration((5 + idle) / 100 * float64(step))
 	if err := sleep(ctx, kept); err != nil {
 		return err
 	}
