@@ -19,6 +19,7 @@
 //
 //	Send ──> out ──> write loop ──> server ──> read loop ──> Call.Done
 //	              (pings when idle)                     └──> Config.OnEvent
+//	              or the read loop, before it reads again
 //
 // # Order
 //

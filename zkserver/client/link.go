@@ -22,7 +22,7 @@ type link struct {
 	br      *bufio.Reader // read by shakeHands, then by readLoop
 	timeout time.Duration // the session's; set before run
 
-	wake chan struct{} // from queue to writeLoop, holds one; never closed
+	wake chan struct{} // for writeLoop, holds one; never closed
 
 	mu      sync.Mutex // protects the fields below
 	closed  bool       // no more calls are taken
@@ -142,6 +142,8 @@ func (l *link) flush() {
 	}
 	l.replied = false
 	if !l.writing {
+		// With mu held, for it never waits. It writes nothing when writeLoop's last deadline has passed, which that
+		// then renews.
 		n := l.socket.TryWrite(l.out)
 		l.out, l.wrote = slices.Delete(l.out, 0, n), l.wrote || n > 0
 	}
