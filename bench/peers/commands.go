@@ -144,9 +144,9 @@ type setRate struct {
 	Apache      float64 `json:"apache"`
 }
 
-// measureSets has mw compare its server with Apache ZooKeeper.
+// measureSets has mw compare its server with Apache ZooKeeper. In rounds of a second the JVM would not be warm.
 func measureSets(ctx context.Context, cfg config) ([]setRate, error) {
-	args := []string{"bench", "server", "--only", "set", "--rounds", fmt.Sprint(cfg.rounds), "--time", "1s", "--output", "json"}
+	args := []string{"bench", "server", "--only", "set", "--rounds", fmt.Sprint(cfg.rounds), "--time", "3s", "--output", "json"}
 	if cfg.dir != "" {
 		args = append(args, "--data", cfg.dir)
 	}
