@@ -63,6 +63,7 @@ func init() {
 // TestCrowd runs the same tasks with two workers and with many, and kills the master under that load. All
 // tasks end; with -v it prints the figures of docs/figures.md.
 func TestCrowd(t *testing.T) {
+	t.Setenv("TMPDIR", t.TempDir()) // workers that are killed leave their sockets there
 	for _, workers := range []int{2, *crowdWorkers} {
 		t.Run(fmt.Sprintf("%d workers", workers), func(t *testing.T) {
 			cfg := mwtest.Config{SessionTimeout: longSession}
