@@ -24,14 +24,14 @@ type link struct {
 
 	wake chan struct{} // for writeLoop, holds one; never closed
 
-	mu      sync.Mutex // protects the fields below
-	closed  bool       // no more calls are taken
-	out     []byte     // frames not yet written
-	writing bool       // writeLoop has taken frames that come before out
-	wrote   bool       // something was written since writeLoop's last tick
-	replied bool       // readLoop hands out replies, and sees to out before it reads again
-	pending ring       // calls not yet answered, oldest first
-	auths   []*Call    // auths not yet answered, nil for those of attach: their replies may overtake others
+	mu         sync.Mutex // protects the fields below
+	closed     bool       // no more calls are taken
+	out        []byte     // frames not yet written
+	writing    bool       // writeLoop has taken frames that come before out
+	wrote      bool       // something was written since writeLoop's last tick
+	delivering bool       // readLoop hands out replies, and sees to out before it reads again
+	pending    ring       // calls not yet answered, oldest first
+	auths      []*Call    // auths not yet answered, nil for those of attach: their replies may overtake others
 }
 
 func newLink(c *Client, nc net.Conn) *link {
@@ -42,7 +42,8 @@ func newLink(c *Client, nc net.Conn) *link {
 }
 
 // A deadlineReader gives up on a server that is silent for two thirds of the
-// session timeout: there is then time to find another one.
+// session timeout: there is then time to find another one. Before it reads it
+// flushes, for the answer that it waits for may be to a request that is still queued.
 type deadlineReader struct{ l *link }
 
 func (r deadlineReader) Read(b []byte) (int, error) {
@@ -117,9 +118,9 @@ func (l *link) queue(call *Call) bool {
 		l.pending.push(call)
 	}
 	l.append(call.xid, call.Op, call.Request)
-	replied := l.replied
+	delivering := l.delivering
 	l.mu.Unlock()
-	if !replied {
+	if !delivering {
 		l.wakeWriter()
 	}
 	return true
@@ -137,10 +138,10 @@ func (l *link) wakeWriter() {
 func (l *link) flush() {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	if !l.replied {
+	if !l.delivering {
 		return
 	}
-	l.replied = false
+	l.delivering = false
 	if !l.writing {
 		// With mu held, for it never waits. It writes nothing when writeLoop's last deadline has passed, which that
 		// then renews.
@@ -258,7 +259,7 @@ func (l *link) receive(frame []byte) error {
 	}
 	l.mu.Lock()
 	call := l.pending.pop()
-	l.replied = l.socket != nil
+	l.delivering = l.socket != nil
 	l.mu.Unlock()
 	switch {
 	case call == nil:
