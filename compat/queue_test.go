@@ -56,7 +56,7 @@ func TestQueueGoesOn(t *testing.T) {
 	}
 	mw(t, c, "zk", "delete", "/workers/by-hand")
 	all := strings.Fields(mw(t, c, "ps", "-n", "1000", "-o", "id"))
-	if out, err := try(t, c, append([]string{"wait", "--timeout", "40s"}, all...)...); strings.Contains(fmt.Sprint(err), "124") {
+	if out, err := try(t, c, append([]string{"wait", "--timeout", "40s"}, all...)...); strings.Contains(fmt.Sprint(err), "exit status 124") {
 		t.Errorf("not all have ended: %v\n%s\n%s", err, out, mw(t, c, "ps"))
 	}
 	compare(t, "ends.txt", ends(t, c, all))
