@@ -144,7 +144,7 @@ type setRate struct {
 	Apache      float64 `json:"apache"`
 }
 
-// measureSets has mw compare its server with Apache ZooKeeper. In rounds of a second the JVM would not be warm.
+// measureSets has mw compare its server with Apache ZooKeeper.
 func measureSets(ctx context.Context, cfg config) ([]setRate, error) {
 	args := []string{"bench", "server", "--only", "set", "--rounds", fmt.Sprint(cfg.rounds), "--time", "3s", "--output", "json"}
 	if cfg.dir != "" {

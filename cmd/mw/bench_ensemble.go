@@ -14,7 +14,7 @@ func benchEnsembleCommand() *cli.Command {
 same requests, and prints medians and ratios: writes through all members, reads
 from the followers. Then it kills the leader (kill -9), and stops it (SIGTERM),
 again and again, and measures for how long no write is acknowledged and what
-clients of the leader and of another member lose. Takes ten minutes.
+clients of the leader and of another member lose. Takes 12 minutes.
 
 Examples:
    mw bench ensemble

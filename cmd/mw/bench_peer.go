@@ -1,6 +1,7 @@
 package main
 
 import (
+	"cmp"
 	"encoding/json"
 	"io"
 	"os"
@@ -19,6 +20,7 @@ func peerFlags(rows []string, own ...cli.Flag) []cli.Flag {
 		&cli.StringFlag{Name: "only", Usage: "measure only `NAMES`, separated by commas: " + strings.Join(rows, " ")},
 		&cli.IntFlag{Name: "rounds", Value: 3, Usage: "measure each row `N` times"},
 		&cli.DurationFlag{Name: "time", Value: 2 * time.Second, Usage: "measure each row for `D` in a round"},
+		&cli.DurationFlag{Name: "warm-up", Value: 20 * time.Second, Usage: "keep Apache ZooKeeper busy for `D` before an operation's rate is measured: a JVM is slow at first"},
 	}, own, []cli.Flag{
 		&cli.BoolFlag{Name: "alone", Usage: "do not run Apache ZooKeeper"},
 		&cli.StringFlag{Name: "data", Usage: "keep data below `DIR`, and so measure its disk", DefaultText: "the temporary directory"},
@@ -40,6 +42,10 @@ func peerConfig(c *cli.Context, rows []string, counts ...string) (zkbench.Config
 	if cfg.Time < 10*time.Millisecond {
 		return cfg, usagef(c, "--time is %v, must be at least 10ms", cfg.Time)
 	}
+	if cfg.WarmUp = c.Duration("warm-up"); cfg.WarmUp < 0 {
+		return cfg, usagef(c, "--warm-up is %v, must not be negative", cfg.WarmUp)
+	}
+	cfg.WarmUp = cmp.Or(cfg.WarmUp, -1) // 0 would be the default
 	if only := c.String("only"); only != "" {
 		cfg.Rows = strings.Split(only, ",")
 	}

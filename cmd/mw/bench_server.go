@@ -17,7 +17,7 @@ func benchServerCommand() *cli.Command {
 and prints medians and ratios: requests a second, latency and the server's CPU
 time for each operation with different numbers of connections × requests in
 flight; new sessions; one change that thousands watch; writes during snapshots;
-start and memory with a large tree. Takes a quarter of an hour.
+start and memory with a large tree. Takes half an hour.
 
 Examples:
    mw bench server

@@ -25,6 +25,10 @@ type Config struct {
 	// Time is how long a row is measured in a round. Default: 2s.
 	Time time.Duration
 
+	// WarmUp is how long Apache ZooKeeper is kept busy before each row of an
+	// operation and a shape. Default: 20s; negative: not at all.
+	WarmUp time.Duration
+
 	// Znodes is the size of the large tree. Default: 1,000,000; negative: not
 	// measured.
 	Znodes int
@@ -54,6 +58,7 @@ func (c Config) withDefaults() (Config, error) {
 	c.Apache = cmp.Or(c.Apache, debianServer)
 	c.Rounds = cmp.Or(c.Rounds, 3)
 	c.Time = cmp.Or(c.Time, 2*time.Second)
+	c.WarmUp = cmp.Or(c.WarmUp, 20*time.Second)
 	c.Znodes = cmp.Or(c.Znodes, 1_000_000)
 	c.Watchers = cmp.Or(c.Watchers, 10_000)
 	if !c.Alone {

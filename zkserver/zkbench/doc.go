@@ -19,8 +19,9 @@
 // A row is an operation and a shape, connections × requests in flight on each,
 // in a closed loop: the next request leaves when an answer comes. Values have
 // 100 bytes, except in a multi of 100, where it is 100 creates. "mix" is nine
-// gets to a set. Before a group of rows both servers are warmed up with the
-// same operation, as a JVM is slow at first.
+// gets to a set. A JVM is slow at first, so before each such row Apache ZooKeeper
+// does the operation for [Config].WarmUp, on 64 connections, and deletes what it creates.
+// Then both servers do a round that does not count.
 //
 // Two pairs of rows show what a snapshot does to the latency of who writes
 // meanwhile: the same requests beside a tree of a fifth of the large one's znodes,

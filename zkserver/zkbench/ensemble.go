@@ -47,7 +47,7 @@ func RunEnsemble(ctx context.Context, cfg EnsembleConfig, progress func(string))
 	if cfg.Alone {
 		b.kinds = b.kinds[:1]
 	}
-	r := &EnsembleReport{Report: Report{Rounds: cfg.Rounds, Time: cfg.Time}}
+	r := &EnsembleReport{Report: Report{Rounds: cfg.Rounds, Time: cfg.Time, WarmUp: max(cfg.WarmUp, 0)}}
 	for _, step := range []func(context.Context, *EnsembleReport) error{b.throughput, b.failovers} {
 		if err := step(ctx, r); err != nil {
 			return r, fmt.Errorf("zkbench: %w", err)
@@ -91,8 +91,17 @@ func (b *ensembleBench) row(ctx context.Context, op operation, sh shape) (Row, e
 		return Row{}, err
 	}
 	defer removeEnsembles(ensembles)
+	for _, e := range ensembles {
+		on, err := where(ctx, e, op)
+		if err != nil {
+			return Row{}, err
+		}
+		if err := warmUp(ctx, on, op, b.cfg.WarmUp); err != nil {
+			return Row{}, err
+		}
+	}
 	samples := make([][]sample, len(ensembles))
-	for round := -1; round < b.cfg.Rounds; round++ { // the first one warms up
+	for round := -1; round < b.cfg.Rounds; round++ { // the first one does not count
 		for i := range ensembles {
 			which := (i + round + 1) % len(ensembles)
 			on, err := where(ctx, ensembles[which], op)

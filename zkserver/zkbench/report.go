@@ -14,6 +14,7 @@ import (
 type Report struct {
 	Rounds  int           `json:"rounds"`
 	Time    time.Duration `json:"time_ns"`
+	WarmUp  time.Duration `json:"warm_up_ns"` // of Apache ZooKeeper
 	Rows    []Row         `json:"rows"`
 	Figures []Figure      `json:"figures"`
 }

@@ -19,7 +19,7 @@ func Run(ctx context.Context, cfg Config, progress func(string)) (*Report, error
 	if cfg.Alone {
 		b.kinds = b.kinds[:1]
 	}
-	r := &Report{Rounds: cfg.Rounds, Time: cfg.Time}
+	r := &Report{Rounds: cfg.Rounds, Time: cfg.Time, WarmUp: max(cfg.WarmUp, 0)}
 	for _, step := range []func(context.Context, *Report) error{b.throughput, b.connecting, b.fanOut, b.snapshots, b.starting, b.largeTree} {
 		if err := step(ctx, r); err != nil {
 			return r, fmt.Errorf("zkbench: %w", err)
@@ -68,6 +68,11 @@ func (b *bench) row(ctx context.Context, op operation, sh shape) (Row, error) {
 		return Row{}, err
 	}
 	defer removeAll(servers)
+	for _, s := range servers {
+		if err := warmUp(ctx, s, op, b.cfg.WarmUp); err != nil {
+			return Row{}, err
+		}
+	}
 	samples, err := b.rounds(ctx, servers, op, sh)
 	if err != nil {
 		return Row{}, err
@@ -79,7 +84,7 @@ func (b *bench) row(ctx context.Context, op operation, sh shape) (Row, error) {
 // each.
 func (b *bench) rounds(ctx context.Context, servers []*server, op operation, sh shape) ([][]sample, error) {
 	samples := make([][]sample, len(servers))
-	for round := -1; round < b.cfg.Rounds; round++ { // the first one warms up
+	for round := -1; round < b.cfg.Rounds; round++ { // the first one does not count
 		for i := range servers {
 			which := (i + round + 1) % len(servers)
 			got, err := measure(ctx, servers[which], op, sh, round+1, b.cfg.Time)

@@ -1,0 +1,45 @@
+package zkbench
+
+import (
+	"context"
+	"time"
+
+	"github.com/mwqueue/mw/zkserver/client"
+	"github.com/mwqueue/mw/zkserver/wire"
+)
+
+// warmUp keeps Apache ZooKeeper busy for a while, and does nothing to our server. A JVM
+// compiles what it has run often enough, and with few processors that takes long: on two,
+// Apache does a third of its sets in the first second, and all of them after about ten.
+func warmUp(ctx context.Context, s target, op operation, d time.Duration) error {
+	if s.String() != apache.name || d < 0 {
+		return nil
+	}
+	// A tree that only one of the servers has would be part of what is measured.
+	switch op.name {
+	case "create":
+		op.requests = createsAndDeletes
+	case "multi":
+		op.requests = multisThatLeaveNothing
+	}
+	_, err := measure(ctx, s, op, shape{64, 1}, -1, d)
+	return err
+}
+
+func createsAndDeletes(dir string) func() (wire.Op, wire.Record, wire.Record) {
+	exists := false
+	return func() (wire.Op, wire.Record, wire.Record) {
+		if exists = !exists; exists {
+			return wire.OpCreate, &wire.CreateRequest{Path: dir + "/n", Data: value, ACL: client.OpenACL}, nil
+		}
+		return wire.OpDelete, &wire.DeleteRequest{Path: dir + "/n", Version: -1}, nil
+	}
+}
+
+func multisThatLeaveNothing(dir string) func() (wire.Op, wire.Record, wire.Record) {
+	next, ops := createsAndDeletes(dir), make([]wire.MultiOp, 100)
+	for i := range ops {
+		ops[i].Op, ops[i].Request, _ = next()
+	}
+	return func() (wire.Op, wire.Record, wire.Record) { return wire.OpMulti, &wire.MultiRequest{Ops: ops}, nil }
+}

@@ -1,0 +1,62 @@
+package zkbench
+
+import (
+	"slices"
+	"testing"
+	"time"
+
+	"github.com/mwqueue/mw/zkserver/client"
+	"github.com/mwqueue/mw/zkserver/zktest"
+)
+
+// A namedServer is a server in this process that passes for one of a kind.
+type namedServer struct{ name, addr string }
+
+func (s namedServer) addrs() []string       { return []string{s.addr} }
+func (s namedServer) usage() (usage, error) { return usage{}, nil }
+func (s namedServer) String() string        { return s.name }
+
+// warmed warms a new server up, and gives how many folders that has made, and how many znodes in them.
+func warmed(t *testing.T, name string, op operation, d time.Duration) (folders, znodes int) {
+	s := namedServer{name, zktest.NewServer(t).Addr()}
+	if err := warmUp(t.Context(), s, op, d); err != nil {
+		t.Fatal(err)
+	}
+	conn, err := client.Dial(t.Context(), client.Config{Servers: s.addrs()})
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer conn.Close()
+	names, _, err := conn.Children(t.Context(), "/", false)
+	if err != nil {
+		t.Fatal(err)
+	}
+	for _, name := range slices.DeleteFunc(names, func(name string) bool { return name == "zookeeper" }) {
+		stat, err := conn.Exists(t.Context(), "/"+name, false)
+		if err != nil {
+			t.Fatal(err)
+		}
+		folders, znodes = folders+1, znodes+int(stat.NumChildren)
+	}
+	return folders, znodes
+}
+
+func TestOnlyApacheIsWarmedUp(t *testing.T) {
+	if folders, _ := warmed(t, ours.name, operations[0], time.Millisecond); folders > 0 {
+		t.Error("our server is warmed up")
+	}
+	if folders, _ := warmed(t, apache.name, operations[0], -1); folders > 0 {
+		t.Error("Apache is warmed up for a negative time")
+	}
+}
+
+func TestAWarmUpDoesNotGrowTheTree(t *testing.T) {
+	for _, op := range operations {
+		if op.name != "create" && op.name != "multi" {
+			continue
+		}
+		if folders, znodes := warmed(t, apache.name, op, 20*time.Millisecond); folders != 64 || znodes > folders {
+			t.Errorf("%s: %d znodes in %d folders, want at most one in each of 64", op.name, znodes, folders)
+		}
+	}
+}
