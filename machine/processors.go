@@ -22,8 +22,18 @@ func share(processors int) int { return max(processors/4, 1) }
 // CalmRuntime is for a server, which waits for its disk after each few requests: it has the Go runtime's monitor look
 // around less often, see [sysmon.Calm], and runs one thread more than there are processors, for the one that waits. It
 // does nothing if the variable GOMAXPROCS says how many there are to be.
-func CalmRuntime() {
+//
+// A standalone server on two processors gets no third thread: one writes and answers, one reads requests, and a third
+// would only take turns with them. While a snapshot is written, a read may wait for a sync then.
+func CalmRuntime(standalone bool) {
 	if os.Getenv("GOMAXPROCS") == "" && sysmon.Calm() {
-		runtime.GOMAXPROCS(runtime.GOMAXPROCS(0) + 1)
+		runtime.GOMAXPROCS(serverThreads(runtime.GOMAXPROCS(0), standalone))
 	}
+}
+
+func serverThreads(processors int, standalone bool) int {
+	if standalone && processors == 2 {
+		return 2
+	}
+	return processors + 1
 }

@@ -81,17 +81,13 @@ func (r *replica) answer(c *conn, seq uint64, a *applied, now time.Duration) {
 	r.touch(c)
 }
 
-// fewConns is to how many connections the apply thread sends. To wake a goroutine for each costs
-// more, but a following batch must not wait for long.
-const fewConns = 16
-
 // flushOutputs has the connections send what apply has appended, and closes those that
 // must end. No lock is held.
 func (r *replica) flushOutputs() {
 	now := time.Now()
 	for i, c := range r.touched {
 		c.touched = false
-		if len(r.touched) <= fewConns {
+		if len(r.touched) <= r.inline.conns {
 			c.flushNow(now)
 		} else {
 			c.work.Signal()

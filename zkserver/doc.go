@@ -53,6 +53,7 @@
 //	replica.go apply.go       the state; what each command does to it
 //	reconfig.go               changing the members of the ensemble
 //	reply.go deliver.go       the reply, and events, to the connections' outputs
+//	inline.go                 how much one thread does itself before it wakes others
 //	send.go                   sending them
 //	connections.go            which connections there are, for the replica
 //	pressure.go               clients that take too much memory

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"errors"
 	"fmt"
+	"runtime"
 	"time"
 
 	"github.com/mwqueue/mw/zkserver/command"
@@ -79,6 +80,7 @@ func (s *Server) openState() error {
 		return err
 	}
 	s.replica = newReplica(cfg.MaxWatchesPerConn, &s.held, s.clock)
+	s.replica.inline = inlineLimitsFor(runtime.GOMAXPROCS(0), cfg.Ensemble.alone())
 	s.replica.allWatches = cfg.MaxWatches
 	s.replica.quotaLog = inBursts(cfg.Log)
 	s.replica.onExpiry = s.onExpired
@@ -99,6 +101,7 @@ func (s *Server) openState() error {
 		SegmentBytes:    cfg.SegmentBytes,
 		SnapshotBytes:   cfg.SnapshotBytes,
 		SnapshotEntries: cfg.SnapshotEntries,
+		InlineBytes:     s.replica.inline.batchBytes,
 		MaxCommandBytes: int64(cfg.MaxFrame + commandRoom),
 		FS:              instrumentedFS{FS: cmp.Or(cfg.FS, wal.OS), stats: &s.stats, slow: cfg.SlowSync, log: s.noisy},
 	})

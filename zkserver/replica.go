@@ -28,6 +28,7 @@ type replica struct {
 	clock      func() time.Duration
 	origins    func() uint64 // the origin of commands proposed here from now on; set before the first Apply
 	live       *session.Liveness
+	inline     inlineLimits
 	haveKey    chan struct{} // closed when keyed is set
 	quotaLog   zerolog.Logger
 	onExpiry   func(session.ID) // called for sessions that this member expired; may be nil
@@ -85,6 +86,7 @@ func newReplica(maxWatches int, held *atomic.Int64, clock func() time.Duration) 
 		held:        held,
 		clock:       clock,
 		live:        session.NewLiveness(),
+		inline:      usualInline,
 		haveKey:     make(chan struct{}),
 		tree:        tree.New(),
 		sessions:    session.NewTable(nil),

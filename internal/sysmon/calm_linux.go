@@ -22,7 +22,7 @@ var calmed atomic.Bool
 // The caller owns the process, and has two things to see to:
 //
 //   - A goroutine in a system call keeps its place among the GOMAXPROCS for up to 2 ms while others wait for one. So
-//     there should be one more for each goroutine that often blocks.
+//     there should be one more for each goroutine that often blocks, unless the others can wait so long.
 //   - Only a privileged process may set the slack of one other thread, so all get it, and those that they start.
 //     The threads that do the work must give it back: see [Exempt].
 func Calm() bool {

@@ -21,20 +21,21 @@ import (
 // those of one member keep their order.
 type backlog struct {
 	limit int           // bytes of what waits
-	wake  chan struct{} // has a token when there is something to send
+	wake  chan struct{} // has a token when there is something to send; but see wakeAt
 
 	mu       sync.Mutex // protects the fields below
 	origin   uint64
 	commands []Command // from head to next they are sent, from next on they wait
 	head     int
 	next     int
+	enough   int           // see wakeAt
 	sentIn   uint64        // the term of those that are sent
 	bytes    int           // of what waits
 	room     chan struct{} // closed, and replaced, when there is room again; nil if nobody waits for it
 }
 
 func newBacklog(limit int) *backlog {
-	return &backlog{limit: limit, wake: make(chan struct{}, 1), origin: membership.NewID()}
+	return &backlog{limit: limit, wake: make(chan struct{}, 1), enough: 1, origin: membership.NewID()}
 }
 
 // number gives the origin: see Node.Origin.
@@ -79,12 +80,26 @@ func (q *backlog) tryAdd(p Proposal) (room <-chan struct{}, err error) {
 	}
 	q.commands = append(q.commands, c)
 	q.bytes += c.Size()
-	first := len(q.commands) == q.next+1
+	wake := len(q.commands)-q.next == q.enough
 	q.mu.Unlock()
-	if first {
+	if wake {
 		signal(q.wake)
 	}
 	return nil, nil
+}
+
+// wakeAt makes add signal wake when n commands are waiting. The default is 1.
+func (q *backlog) wakeAt(n int) {
+	q.mu.Lock()
+	defer q.mu.Unlock()
+	q.enough = n
+}
+
+// waiting gives how many commands are not sent.
+func (q *backlog) waiting() int {
+	q.mu.Lock()
+	defer q.mu.Unlock()
+	return len(q.commands) - q.next
 }
 
 // peek gives the next commands to send in a term, up to limit bytes but at least one if

@@ -89,6 +89,12 @@ type Config struct {
 	// BacklogBytes is how much may wait to be proposed before Propose blocks. Default: 16 MiB.
 	BacklogBytes int
 
+	// InlineBytes is the size below which a standalone server applies a batch before it writes
+	// the next, unless the machine is in use. Other batches are applied by another thread meanwhile,
+	// which is faster only if a processor is free for that. After a small batch the server may wait,
+	// for up to 3 ms, for the next commands of the clients that it has answered. Default: 0, for none.
+	InlineBytes int
+
 	// FS is the file system. Default: the operating system's.
 	FS wal.FS
 }

@@ -46,6 +46,7 @@
 //	segments.go          allocates the log in advance
 //	apply.go             apply: the apply thread
 //	standalone.go        a server that runs alone does all this without raft
+//	gather.go            when its writer waits, so that one sync serves more clients
 //	readindex.go         reads that see all earlier writes
 //	status.go            who leads, and how far everybody is
 //

@@ -134,6 +134,13 @@ func start(t testing.TB, cfg ensemble.Config) (n *ensemble.Node, m *machine, sto
 // A starter is start, or something like it.
 type starter func(testing.TB, ensemble.Config) (*ensemble.Node, *machine, func() error)
 
+// startInline starts a standalone server whose writer applies small batches.
+func startInline(t testing.TB, cfg ensemble.Config) (*ensemble.Node, *machine, func() error) {
+	t.Helper()
+	cfg.InlineBytes = 16 << 10
+	return start(t, cfg)
+}
+
 // startMember starts the only member of an ensemble. Unlike a standalone server it has raft.
 func startMember(t testing.TB, cfg ensemble.Config) (*ensemble.Node, *machine, func() error) {
 	t.Helper()
@@ -141,9 +148,9 @@ func startMember(t testing.TB, cfg ensemble.Config) (*ensemble.Node, *machine, f
 	return start(t, cfg)
 }
 
-// aloneAndAsMember runs a test in virtual time for both kinds of only voter.
+// aloneAndAsMember runs a test in virtual time for each kind of only voter.
 func aloneAndAsMember(t *testing.T, test func(*testing.T, starter)) {
-	for name, start := range map[string]starter{"alone": start, "member": startMember} {
+	for name, start := range map[string]starter{"alone": start, "inline": startInline, "member": startMember} {
 		t.Run(name, func(t *testing.T) { synctest.Test(t, func(t *testing.T) { test(t, start) }) })
 	}
 }

@@ -60,6 +60,7 @@ func oneLife(disk *waltest.Disk, life int, acknowledged []string) ([]string, err
 	m := newMachine()
 	cfg := often(disk)
 	cfg.Machine = m
+	cfg.InlineBytes = []int{0, 80, 1 << 10}[life%3] // for no batch, for those of one command, for all
 	n, err := ensemble.Open(cfg)
 	if errors.Is(err, waltest.ErrPowerCut) {
 		return acknowledged, nil

@@ -2,6 +2,7 @@ package ensemble
 
 import (
 	"context"
+	"runtime"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -24,25 +25,29 @@ const maxUnapplied = 16
 // new term at each start, so that the server can become a member later.
 //
 //	writer  backlog -> entry -> disk. What arrives during one sync is written with the next.
-//	        When the backlog is empty it applies, too: to wake another thread costs more.
+//	        It applies, too, after a small batch and when the backlog is empty: to wake another
+//	        thread costs more. After a small batch it may wait for more commands: see gather.go.
 //	helper  applies during a sync, and serves readers and snapshots
 type standalone struct {
-	id         uint64 // raft ID
-	appender   *appender
-	backlog    *backlog
-	reads      *reads
-	roster     *roster
-	batchLimit int               // bytes
-	raiseTo    uint8             // see Config.RaiseTo
-	lead       func(term uint64) // is called when the term begins
+	id          uint64 // raft ID
+	appender    *appender
+	backlog     *backlog
+	reads       *reads
+	roster      *roster
+	batchLimit  int               // bytes
+	inlineBytes int               // see Config.InlineBytes
+	raiseTo     uint8             // see Config.RaiseTo
+	lead        func(term uint64) // is called when the term begins
 
 	markDue atomic.Bool // the writer is to write the log's watermark
 
 	// Owned by the writer.
-	term      uint64 // 0 until the log of earlier terms is applied
-	last      uint64 // index of the last entry made
-	time      int64  // of the last batch, ms
-	unwritten group  // has entries only while the disk is full
+	term      uint64      // 0 until the log of earlier terms is applied
+	last      uint64      // index of the last entry made
+	time      int64       // of the last batch, ms
+	unwritten group       // has entries only while the disk is full
+	alarm     *time.Timer // wakes the writer
+	gatherer  gatherer
 
 	mu        sync.Mutex    // protects unapplied
 	unapplied []*pb.Entry   // on the disk, oldest first
@@ -60,9 +65,13 @@ type standalone struct {
 // channel: a select would lie between each request and its sync.
 func (s *standalone) runWriter(ctx context.Context) error {
 	defer context.AfterFunc(ctx, s.wakeWriter)()
-	retry := time.AfterFunc(fullRetry, s.wakeWriter)
-	defer retry.Stop()
+	s.alarm = time.AfterFunc(fullRetry, s.wakeWriter)
+	defer s.alarm.Stop()
 	for ; ctx.Err() == nil; <-s.backlog.wake {
+		if s.inlineBytes > 0 {
+			// Let other readers add their commands first: with no processor free, each would get a batch of its own.
+			runtime.Gosched()
+		}
 		if s.markDue.Swap(false) {
 			if err := s.appender.mark(); err != nil {
 				return err
@@ -72,7 +81,7 @@ func (s *standalone) runWriter(ctx context.Context) error {
 			return err
 		}
 		if s.waitsForSpace() {
-			retry.Reset(fullRetry)
+			s.alarm.Reset(fullRetry)
 		}
 		sysmon.Exempt()
 	}
@@ -81,8 +90,8 @@ func (s *standalone) runWriter(ctx context.Context) error {
 
 func (s *standalone) wakeWriter() { signal(s.backlog.wake) }
 
-// turn writes until the backlog is empty or the disk is full. Then it applies what it has
-// written, or leaves that to the helper if the helper has the machine.
+// turn writes until the backlog is empty or the disk is full, and sees to it that all of that
+// is applied.
 func (s *standalone) turn(ctx context.Context) error {
 	if s.term == 0 {
 		if err := s.beginTerm(ctx); err != nil {
@@ -98,13 +107,28 @@ func (s *standalone) turn(ctx context.Context) error {
 		case behind > 0:
 			signal(s.wake)
 		}
+		small, began := len(s.unwritten.entries[0].Data) < s.inlineBytes, time.Now()
 		if err := s.write(); err != nil {
 			return err
 		}
 		if s.waitsForSpace() {
 			break
 		}
+		if small {
+			written, waiting := s.backlog.underWay(), s.backlog.waiting()
+			if err := s.applyIfFree(ctx); err != nil {
+				return err
+			}
+			answered := written - s.backlog.underWay()
+			s.gather(s.gatherer.plan(answered, waiting, time.Since(began)))
+		}
 	}
+	return s.applyIfFree(ctx)
+}
+
+// applyIfFree applies all that is on the disk, or leaves that to the helper if the helper has the
+// machine.
+func (s *standalone) applyIfFree(ctx context.Context) error {
 	select {
 	case <-s.free:
 		defer signal(s.free)

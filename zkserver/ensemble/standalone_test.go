@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 	"slices"
+	"strings"
 	"sync/atomic"
 	"testing"
 	"testing/synctest"
@@ -72,44 +73,79 @@ func TestServerAloneWritesOnlySoFarAheadOfItsMachine(t *testing.T) {
 	})
 }
 
-// A machine that takes long for one batch must not keep the next from the disk.
-func TestTheNextBatchIsWrittenWhileTheLastIsApplied(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		disk := waltest.New(1)
-		n, m, _ := start(t, ensemble.Config{Dir: dir, FS: disk, SegmentBytes: 64 << 10})
-		<-n.Ready()
-		synctest.Wait() // the spare segment is there
+// A heldServer is a standalone server whose syncs each wait for finish, and whose machine waits for its hold.
+type heldServer struct {
+	node    *ensemble.Node
+	machine *machine
+	finish  chan struct{}
+	writes  atomic.Int32 // that have begun
+}
 
-		finish := make(chan struct{})
-		var writes atomic.Int32
-		disk.Inject(func(op waltest.Op, _ string) error {
-			if op == waltest.OpSync {
-				writes.Add(1)
-				<-finish
+func startHeld(t *testing.T, inlineBytes int) *heldServer {
+	disk, s := waltest.New(1), &heldServer{finish: make(chan struct{})}
+	s.node, s.machine, _ = start(t, ensemble.Config{Dir: dir, FS: disk, SegmentBytes: 64 << 10, InlineBytes: inlineBytes})
+	<-s.node.Ready()
+	synctest.Wait() // the spare segment is there
+	disk.Inject(func(op waltest.Op, _ string) error {
+		if op == waltest.OpSync {
+			s.writes.Add(1)
+			<-s.finish
+		}
+		return nil
+	})
+	s.machine.mu.Lock()
+	defer s.machine.mu.Unlock()
+	s.machine.hold = make(chan struct{})
+	return s
+}
+
+// writesFor proposes each command during the write of the one before, and gives how many writes have begun when that
+// has ended.
+func (s *heldServer) writesFor(t *testing.T, commands []string) (begun []int32) {
+	for i, c := range commands {
+		propose(t, s.node, c)
+		if i > 0 {
+			s.finish <- struct{}{}
+		}
+		synctest.Wait()
+		begun = append(begun, s.writes.Load())
+	}
+	return begun
+}
+
+// release lets disk and machine go on, and checks that the commands are applied then, and not before.
+func (s *heldServer) release(t *testing.T, commands []string) {
+	if got := s.machine.list(); len(got) > 0 {
+		t.Errorf("%q are applied", got)
+	}
+	close(s.finish)
+	close(s.machine.hold)
+	if err := s.machine.wait(t.Context(), len(commands)); err != nil || !slices.Equal(s.machine.list(), commands) {
+		t.Errorf("%q are applied, %v", s.machine.list(), err)
+	}
+}
+
+// A machine that takes long for one batch must not keep the next from the disk, unless that batch is small.
+func TestTheNextBatchIsWrittenWhileTheLastIsApplied(t *testing.T) {
+	long := strings.Repeat("x", 200)
+	for inlineBytes, commands := range map[int][]string{0: {"a", "b", "c"}, len(long): {long, "b", "c"}} {
+		synctest.Test(t, func(t *testing.T) {
+			s := startHeld(t, inlineBytes)
+			if got, want := s.writesFor(t, commands), []int32{1, 2, 3}; !slices.Equal(got, want) {
+				t.Errorf("InlineBytes %d: %d writes have begun, want %d", inlineBytes, got, want)
 			}
-			return nil
+			s.release(t, commands)
 		})
-		m.mu.Lock()
-		m.hold = make(chan struct{})
-		m.mu.Unlock()
-		for i, c := range []string{"a", "b", "c"} {
-			propose(t, n, c)
-			if i > 0 {
-				finish <- struct{}{} // the write of the one before
-			}
-			synctest.Wait()
-			if got := writes.Load(); got != int32(i+1) {
-				t.Errorf("%d writes have begun when %s is proposed, want %d", got, c, i+1)
-			}
+	}
+}
+
+func TestASmallBatchIsAppliedBeforeTheNextIsWritten(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		s, commands := startHeld(t, 200), []string{"a", "b"}
+		if got, want := s.writesFor(t, commands), []int32{1, 1}; !slices.Equal(got, want) {
+			t.Errorf("%d writes have begun, want %d", got, want)
 		}
-		if got := m.list(); len(got) > 0 {
-			t.Errorf("%q are applied", got)
-		}
-		close(finish)
-		close(m.hold)
-		if err := m.wait(t.Context(), 3); err != nil || !slices.Equal(m.list(), []string{"a", "b", "c"}) {
-			t.Errorf("%q are applied, %v", m.list(), err)
-		}
+		s.release(t, commands)
 	})
 }
 

@@ -1,0 +1,20 @@
+package zkserver
+
+// inlineLimits say how much work a thread does itself before it wakes another.
+type inlineLimits struct {
+	conns      int // the apply thread sends to so many connections itself
+	batchBytes int // see [ensemble.Config].InlineBytes
+}
+
+// usualInline: to wake a goroutine for each of a few connections costs more than to send, but a following batch must
+// not wait for long.
+var usualInline = inlineLimits{conns: 16}
+
+// inlineLimitsFor gives the limits of a server that runs so many threads at once. To wake another thread pays only if
+// a processor is free for it. Of two, none is: one reads the requests.
+func inlineLimitsFor(threads int, standalone bool) inlineLimits {
+	if standalone && threads <= 2 {
+		return inlineLimits{conns: applyRun, batchBytes: 16 << 10} // all replies; events for more go to writeLoop
+	}
+	return usualInline
+}
