@@ -20,7 +20,7 @@ func peerFlags(rows []string, own ...cli.Flag) []cli.Flag {
 		&cli.StringFlag{Name: "only", Usage: "measure only `NAMES`, separated by commas: " + strings.Join(rows, " ")},
 		&cli.IntFlag{Name: "rounds", Value: 3, Usage: "measure each row `N` times"},
 		&cli.DurationFlag{Name: "time", Value: 2 * time.Second, Usage: "measure each row for `D` in a round"},
-		&cli.DurationFlag{Name: "warm-up", Value: 20 * time.Second, Usage: "keep Apache ZooKeeper busy for `D` before an operation's rate is measured: a JVM is slow at first"},
+		&cli.DurationFlag{Name: "warm-up", Value: 20 * time.Second, Usage: "keep Apache ZooKeeper busy for `D` before each row of an operation, as a JVM is slow at first; 0 for none"},
 	}, own, []cli.Flag{
 		&cli.BoolFlag{Name: "alone", Usage: "do not run Apache ZooKeeper"},
 		&cli.StringFlag{Name: "data", Usage: "keep data below `DIR`, and so measure its disk", DefaultText: "the temporary directory"},

@@ -96,7 +96,7 @@ func (b *ensembleBench) row(ctx context.Context, op operation, sh shape) (Row, e
 		if err != nil {
 			return Row{}, err
 		}
-		if err := warmUp(ctx, on, op, b.cfg.WarmUp); err != nil {
+		if err := warmUp(ctx, on, op, b.cfg.WarmUp, b.progress); err != nil {
 			return Row{}, err
 		}
 	}

@@ -69,7 +69,7 @@ func (b *bench) row(ctx context.Context, op operation, sh shape) (Row, error) {
 	}
 	defer removeAll(servers)
 	for _, s := range servers {
-		if err := warmUp(ctx, s, op, b.cfg.WarmUp); err != nil {
+		if err := warmUp(ctx, s, op, b.cfg.WarmUp, b.progress); err != nil {
 			return Row{}, err
 		}
 	}

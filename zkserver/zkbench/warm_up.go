@@ -2,6 +2,7 @@ package zkbench
 
 import (
 	"context"
+	"fmt"
 	"time"
 
 	"github.com/mwqueue/mw/zkserver/client"
@@ -11,10 +12,11 @@ import (
 // warmUp keeps Apache ZooKeeper busy for a while, and does nothing to our server. A JVM
 // compiles what it has run often enough, and with few processors that takes long: on two,
 // Apache does a third of its sets in the first second, and all of them after about ten.
-func warmUp(ctx context.Context, s target, op operation, d time.Duration) error {
+func warmUp(ctx context.Context, s target, op operation, d time.Duration, progress func(string)) error {
 	if s.String() != apache.name || d < 0 {
 		return nil
 	}
+	progress(fmt.Sprintf("warming Apache ZooKeeper up for %v", d))
 	// A tree that only one of the servers has would be part of what is measured.
 	switch op.name {
 	case "create":

@@ -19,7 +19,7 @@ func (s namedServer) String() string        { return s.name }
 // warmed warms a new server up, and gives how many folders that has made, and how many znodes in them.
 func warmed(t *testing.T, name string, op operation, d time.Duration) (folders, znodes int) {
 	s := namedServer{name, zktest.NewServer(t).Addr()}
-	if err := warmUp(t.Context(), s, op, d); err != nil {
+	if err := warmUp(t.Context(), s, op, d, func(string) {}); err != nil {
 		t.Fatal(err)
 	}
 	conn, err := client.Dial(t.Context(), client.Config{Servers: s.addrs()})
