@@ -45,6 +45,7 @@ type standalone struct {
 	term      uint64      // 0 until the log of earlier terms is applied
 	last      uint64      // index of the last entry made
 	time      int64       // of the last batch, ms
+	crowded   bool        // the last batch had several commands
 	unwritten group       // has entries only while the disk is full
 	alarm     *time.Timer // wakes the writer
 	gatherer  gatherer
@@ -68,7 +69,7 @@ func (s *standalone) runWriter(ctx context.Context) error {
 	s.alarm = time.AfterFunc(fullRetry, s.wakeWriter)
 	defer s.alarm.Stop()
 	for ; ctx.Err() == nil; <-s.backlog.wake {
-		if s.inlineBytes > 0 {
+		if s.inlineBytes > 0 && s.crowded {
 			// Let other readers add their commands first: with no processor free, each would get a batch of its own.
 			runtime.Gosched()
 		}
@@ -164,6 +165,7 @@ func (s *standalone) nextBatch() (ok bool) {
 	if len(batch) == 0 {
 		return false
 	}
+	s.crowded = len(batch) > 1
 	s.time = max(s.time, time.Now().UnixMilli())
 	s.add(commands.EncodeBatch(s.term, s.time, batch))
 	s.backlog.sent(len(batch), batch[0].Origin, s.term)
