@@ -165,16 +165,15 @@
 //
 // # Where the time goes
 //
-// As `mw bench server` measures it. With 64 connections and one request each, a write
-// takes the server about 36 µs of CPU on the machine this was written on, which had
-// other work, too: 45 % of that in system calls (26 % writing answers to sockets, 12 %
-// reading requests, the rest the log), 11 % applying it to the tree, the rest waking
-// goroutines. Nothing can be batched there: each request arrives and is answered by a
-// system call of its own. With 64 requests in flight on each connection, one read brings
-// dozens of requests, one sync covers hundreds of writes and one system call answers
-// dozens. Then a write takes 6 µs, most of it in the tree and the allocator, and the
-// goroutine that applies is the limit. A single client that waits for each answer waits
-// for the disk's sync (0.1 ms) and two hand-overs between goroutines.
+// As `mw bench server` measures it. With 16 connections and one request each, a write takes
+// a server on two processors about 25 µs of CPU: a third of that for writing answers to
+// sockets, a fifth for the log, a sixth for reading requests, an eighth for waking
+// goroutines, and less than a tenth for the tree. Little can be batched there: each request
+// arrives and is answered by a system call of its own. With 64 requests in flight on each
+// connection, one read brings dozens of requests, one sync covers hundreds of writes and
+// one system call answers dozens. Then a write takes 4 µs, most of it in the tree and the
+// allocator, and the goroutine that applies is the limit. A single client that waits for
+// each answer waits for the disk's sync (0.1 ms) and two hand-overs between goroutines.
 //
 // Linearizable reads of a follower ([Config].LinearizableReads) wait for the leader
 // and go through a queue. On one machine, by `mw bench ensemble --only get` with
