@@ -4,7 +4,6 @@ import (
 	"errors"
 	"os"
 	"strconv"
-	"unsafe"
 
 	"golang.org/x/sys/unix"
 )
@@ -18,21 +17,25 @@ type directFile struct {
 	refused bool     // it is not possible here
 }
 
-const (
-	directAlign = 4096
-	directBytes = 64 << 10 // the longest write: longer ones are rare
-)
+// directBytes is the longest write, unless it is of zeros. Longer ones are rare.
+const directBytes = 64 << 10
 
 // write writes whole sectors to the file that f has open. done is false if nothing was written,
 // because it is not possible.
 func (d *directFile) write(f *os.File, p []byte, off int64) (done bool, err error) {
-	if d.refused || len(p) > directBytes || len(p)%sector != 0 || off%sector != 0 {
+	fill := len(p) <= len(zeros) && allZero(p)
+	if d.refused || len(p) > directBytes && !fill || len(p)%sector != 0 || off%sector != 0 {
 		return false, nil
 	}
 	if d.file == nil && !d.open(f) {
 		return false, nil
 	}
-	_, err = d.file.WriteAt(d.buffer[:copy(d.buffer, p)], off)
+	from := zeros
+	if !fill {
+		from = d.buffer
+		copy(from, p)
+	}
+	_, err = d.file.WriteAt(from[:len(p)], off)
 	if errors.Is(err, unix.EINVAL) || errors.Is(err, errors.ErrUnsupported) { // the disk has larger sectors, for example
 		d.refused = true
 		return false, nil
@@ -48,8 +51,7 @@ func (d *directFile) open(f *os.File) bool {
 		d.refused = true
 		return false
 	}
-	b := make([]byte, directBytes+directAlign)
-	d.file, d.buffer = file, b[-uintptr(unsafe.Pointer(&b[0]))%directAlign:]
+	d.file, d.buffer = file, aligned(make([]byte, directBytes+directAlign))
 	return true
 }
 

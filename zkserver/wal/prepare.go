@@ -57,10 +57,6 @@ func (l *Log) Prepare() error {
 	return err
 }
 
-// fillStep is how much is zero-filled between syncs. It is small, so that the log's own syncs do
-// not have to wait long.
-const fillStep = 1 << 20
-
 func (l *Log) makeSpare(name string) (err error) {
 	temp := l.dir.file(name + tempSuffix)
 	defer func() {
@@ -86,22 +82,4 @@ func (l *Log) makeSpare(name string) (err error) {
 		return err
 	}
 	return l.dir.names.Sync()
-}
-
-// zeroFill writes zeros from one offset to another and waits for the disk.
-func zeroFill(f File, from, to int64) error {
-	for from < to {
-		end := min(to, from+fillStep)
-		for from < end {
-			n, err := f.WriteAt(zeros[:min(int64(len(zeros)), end-from)], from)
-			if err != nil {
-				return err
-			}
-			from += int64(n)
-		}
-		if err := f.Datasync(); err != nil {
-			return err
-		}
-	}
-	return nil
 }

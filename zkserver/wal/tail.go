@@ -1,7 +1,5 @@
 package wal
 
-import "bytes"
-
 // A tail is what follows the last good group of the last segment.
 type tail struct {
 	garbage int64 // bytes up to the last one that is not zero
@@ -31,7 +29,3 @@ func scanTail(b []byte, from int64, next uint64, s seed) tail {
 	}
 	return t
 }
-
-var zeros [1 << 16]byte
-
-func allZero(b []byte) bool { return bytes.Equal(b, zeros[:len(b)]) }
