@@ -19,7 +19,7 @@ import (
 func (r *replica) apply(entry *ensemble.Command, ms int64, now time.Duration) {
 	var from *conn // nil unless the command came from a connection that is still here
 	if entry.Origin == r.origin {
-		from = r.conns[uint32(entry.Seq>>32)]
+		from = r.conns[connOf(entry.Seq)]
 	}
 	if len(entry.Data) == 0 {
 		if from != nil {

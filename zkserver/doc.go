@@ -54,6 +54,7 @@
 //	reconfig.go               changing the members of the ensemble
 //	reply.go deliver.go       the reply, and events, to the connections' outputs
 //	inline.go                 how much one thread does itself before it wakes others
+//	crowd.go lone_writer.go   the same for many clients that write in step, and for a single one
 //	send.go                   sending them
 //	connections.go            which connections there are, for the replica
 //	pressure.go               clients that take too much memory

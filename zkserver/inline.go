@@ -2,8 +2,10 @@ package zkserver
 
 // inlineLimits say how much work a thread does itself before it wakes another.
 type inlineLimits struct {
-	conns      int // the apply thread sends to so many connections itself
-	batchBytes int // see [ensemble.Config].InlineBytes
+	conns      int  // the apply thread sends to so many connections itself
+	batchBytes int  // see [ensemble.Config].InlineBytes
+	lone       bool // a lone writer is served by one thread: see lone_writer.go
+	crowds     bool // answers to a crowd begin early and are not interrupted: see crowd.go
 }
 
 // usualInline: to wake a goroutine for each of a few connections costs more than to send, but a following batch must
@@ -14,7 +16,8 @@ var usualInline = inlineLimits{conns: 16}
 // a processor is free for it. Of two, none is: one reads the requests.
 func inlineLimitsFor(threads int, standalone bool) inlineLimits {
 	if standalone && threads <= 2 {
-		return inlineLimits{conns: applyRun, batchBytes: 16 << 10} // all replies; events for more go to writeLoop
+		// All replies; events for more connections go to writeLoop.
+		return inlineLimits{conns: applyRun, batchBytes: 16 << 10, lone: true, crowds: true}
 	}
 	return usualInline
 }

@@ -9,6 +9,7 @@ import (
 
 	"github.com/rs/zerolog"
 
+	"github.com/mwqueue/mw/internal/sysmon"
 	"github.com/mwqueue/mw/zkserver/await"
 	"github.com/mwqueue/mw/zkserver/ensemble"
 	"github.com/mwqueue/mw/zkserver/session"
@@ -29,6 +30,7 @@ type replica struct {
 	origins    func() uint64 // the origin of commands proposed here from now on; set before the first Apply
 	live       *session.Liveness
 	inline     inlineLimits
+	answering  rightOfWay
 	haveKey    chan struct{} // closed when keyed is set
 	quotaLog   zerolog.Logger
 	onExpiry   func(session.ID) // called for sessions that this member expired; may be nil
@@ -87,6 +89,7 @@ func newReplica(maxWatches int, held *atomic.Int64, clock func() time.Duration) 
 		clock:       clock,
 		live:        session.NewLiveness(),
 		inline:      usualInline,
+		answering:   rightOfWay{yield: sysmon.Yield, clock: clock},
 		haveKey:     make(chan struct{}),
 		tree:        tree.New(),
 		sessions:    session.NewTable(nil),
@@ -110,8 +113,14 @@ func (r *replica) Apply(b ensemble.Batch) {
 	r.batch = b
 	r.beginTerm(b.Term)
 	r.applyMembers(&r.batch, r.clock())
-	for cmds := b.Commands; len(cmds) > 0; {
-		run := cmds[:min(len(cmds), applyRun)]
+	length := applyRun
+	if r.inline.crowds && isCrowd(b.Commands) {
+		length = 1 // the first client wakes while the others are answered
+		r.answering.claimed.Store(true)
+		defer r.answering.claimed.Store(false)
+	}
+	for cmds := b.Commands; len(cmds) > 0; length = min(2*length, applyRun) {
+		run := cmds[:min(len(cmds), length)]
 		cmds = cmds[len(run):]
 		now := r.clock()
 		r.mu.Lock()

@@ -37,14 +37,21 @@ func (c *conn) submit(ctx context.Context, xid int32, o *op, frame []byte) error
 		r.body = data
 	}
 	err := c.enqueueLocked(r)
+	only := c.queue.len() == 1
 	c.mu.Unlock()
+	lone := c.countWrite(only)
 
 	if err != nil || r.stage == held {
 		return err
 	}
 	// It is queued first, because its reply may come before this returns.
-	return c.propose(ctx, o, r.seq, data)
+	err = c.propose(ctx, o, ensemble.Proposal{Seq: r.seq, Data: data, Lone: lone})
+	c.srv.replica.answering.giveWay()
+	return err
 }
+
+// connOf gives the number of the connection whose command has seq.
+func connOf(seq uint64) uint32 { return uint32(seq >> 32) }
 
 // requestRules are the rules for a request that is received now: without one that some
 // members may not know yet.
@@ -65,7 +72,7 @@ func (c *conn) proposeNext(ctx context.Context) error {
 	c.queue.proposing = true
 	c.mu.Unlock()
 
-	err := c.propose(ctx, o, seq, data)
+	err := c.propose(ctx, o, ensemble.Proposal{Seq: seq, Data: data})
 
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -75,8 +82,8 @@ func (c *conn) proposeNext(ctx context.Context) error {
 
 // propose gives the last of the proposed requests to the log. When the disk is full
 // the request is refused in its turn, and the connection goes on.
-func (c *conn) propose(ctx context.Context, o *op, seq uint64, data []byte) error {
-	p := ensemble.Proposal{Origin: c.origin, Seq: seq, Data: data, Reserved: o.kind == isClose}
+func (c *conn) propose(ctx context.Context, o *op, p ensemble.Proposal) error {
+	p.Origin, p.Reserved = c.origin, o.kind == isClose
 	c.waiting.Add(1)
 	err := c.srv.writes.Enqueue(ctx, p)
 	c.waiting.Add(-1)

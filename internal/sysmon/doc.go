@@ -6,7 +6,7 @@
 //
 // There are two remedies:
 //
-//	calls that never block      are made without telling the runtime: [Stream], [Read], [FS], [Path]
+//	calls that never block      are made without telling the runtime: [Stream], [Read], [FS], [Path], [Yield]
 //	a process whose calls do    has its monitor look less often: [Calm], [StartCalm], [Exempt]
 //
 // Both work on Linux. Elsewhere the calls are ordinary ones, and the monitor stays as it is.

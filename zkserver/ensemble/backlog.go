@@ -6,6 +6,7 @@ import (
 	"slices"
 	"sync"
 
+	"github.com/mwqueue/mw/internal/bell"
 	"github.com/mwqueue/mw/zkserver/ensemble/commands"
 	"github.com/mwqueue/mw/zkserver/ensemble/membership"
 )
@@ -22,6 +23,7 @@ import (
 type backlog struct {
 	limit int           // bytes of what waits
 	wake  chan struct{} // has a token when there is something to send; but see wakeAt
+	bell  bell.Bell     // goes with wake
 
 	mu       sync.Mutex // protects the fields below
 	origin   uint64
@@ -29,6 +31,7 @@ type backlog struct {
 	head     int
 	next     int
 	enough   int           // see wakeAt
+	lone     bool          // of the last proposal
 	sentIn   uint64        // the term of those that are sent
 	bytes    int           // of what waits
 	room     chan struct{} // closed, and replaced, when there is room again; nil if nobody waits for it
@@ -80,12 +83,31 @@ func (q *backlog) tryAdd(p Proposal) (room <-chan struct{}, err error) {
 	}
 	q.commands = append(q.commands, c)
 	q.bytes += c.Size()
+	q.lone = p.Lone
 	wake := len(q.commands)-q.next == q.enough
 	q.mu.Unlock()
 	if wake {
-		signal(q.wake)
+		q.signal()
 	}
 	return nil, nil
+}
+
+// signal wakes the goroutine that sends.
+func (q *backlog) signal() {
+	signal(q.wake)
+	q.bell.Ring()
+}
+
+// await takes the token of wake, and blocks until there is one. The caller closes bell in the end.
+func (q *backlog) await() {
+	q.mu.Lock()
+	lone := q.lone
+	q.mu.Unlock()
+	if lone {
+		q.bell.Receive(q.wake)
+	} else {
+		<-q.wake
+	}
 }
 
 // wakeAt makes add signal wake when n commands are waiting. The default is 1.
@@ -178,7 +200,7 @@ func (q *backlog) begin(term uint64) {
 		q.bytes += c.Size()
 	}
 	q.next = q.head
-	signal(q.wake)
+	q.signal()
 }
 
 // forget drops all commands and draws a new origin. It is called before the machine is

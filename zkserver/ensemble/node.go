@@ -190,6 +190,12 @@ type Proposal struct {
 	// Version is the first version of the members that knows the command. While not all of
 	// them speak it, the error is ErrVersion. Default: 1.
 	Version uint8
+
+	// Lone says that the process probably has nothing to do but the caller's next command. A
+	// standalone server then writes that on the thread that proposes it, once the caller waits.
+	// This saves waking a thread, but the process may not notice network input until the command
+	// is on the disk, for up to 10 ms.
+	Lone bool
 }
 
 // Enqueue is Propose with all options.

@@ -68,7 +68,8 @@ func (s *standalone) runWriter(ctx context.Context) error {
 	defer context.AfterFunc(ctx, s.wakeWriter)()
 	s.alarm = time.AfterFunc(fullRetry, s.wakeWriter)
 	defer s.alarm.Stop()
-	for ; ctx.Err() == nil; <-s.backlog.wake {
+	defer s.backlog.bell.Close()
+	for ; ctx.Err() == nil; s.backlog.await() {
 		if s.inlineBytes > 0 && s.crowded {
 			// Let other readers add their commands first: with no processor free, each would get a batch of its own.
 			runtime.Gosched()
@@ -89,7 +90,7 @@ func (s *standalone) runWriter(ctx context.Context) error {
 	return nil
 }
 
-func (s *standalone) wakeWriter() { signal(s.backlog.wake) }
+func (s *standalone) wakeWriter() { s.backlog.signal() }
 
 // turn writes until the backlog is empty or the disk is full, and sees to it that all of that
 // is applied.

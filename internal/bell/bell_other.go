@@ -1,0 +1,15 @@
+//go:build !linux
+
+package bell
+
+// A Bell leaves all to the channel.
+type Bell struct{}
+
+// Receive takes a token from c, and blocks until there is one.
+func (*Bell) Receive(c <-chan struct{}) { <-c }
+
+// Ring does nothing.
+func (*Bell) Ring() {}
+
+// Close does nothing.
+func (*Bell) Close() {}

@@ -1,0 +1,66 @@
+package zkserver
+
+import (
+	"slices"
+	"sync/atomic"
+	"time"
+
+	"github.com/mwqueue/mw/zkserver/ensemble"
+)
+
+// A crowd is many clients that each wait for one answer, and then write again. On one or two processors the apply
+// thread answers all of them itself, and each round takes as long as that and the sync together. Two things shorten it.
+// The first answers go out before the others are made, so that the clients begin sooner: see [replica.Apply]. And
+// their next requests do not interrupt the answers: see [rightOfWay].
+
+// leastCrowd is how many connections make a crowd. Those of a task's submitter, master and worker do not.
+const leastCrowd = 8
+
+// isCrowd reports whether a batch begins with commands of leastCrowd connections, one of each. A client that does not
+// wait for its answers has several in a row, and is served best by one write for all.
+func isCrowd(cmds []ensemble.Command) bool {
+	if len(cmds) < leastCrowd {
+		return false
+	}
+	var conns [leastCrowd]uint32
+	for i := range conns {
+		if conns[i] = connOf(cmds[i].Seq); slices.Contains(conns[:i], conns[i]) {
+			return false
+		}
+	}
+	return true
+}
+
+const (
+	// slowYield is longer than it takes to answer a crowd, and shorter than the kernel lets a busy process run.
+	slowYield = time.Millisecond
+
+	// yieldPause is how many times as long as a slow yield there is no other: so they cost at most a hundredth.
+	yieldPause = 100
+)
+
+// rightOfWay lets the apply thread finish answering a crowd. With no processor free, the kernel interrupts it for
+// the thread that a request wakes. Meanwhile the other clients have no answer, and fall asleep.
+type rightOfWay struct {
+	yield func() // gives the processor to another thread that waits for it
+	clock func() time.Duration
+
+	claimed atomic.Bool  // by the apply thread
+	resume  atomic.Int64 // on the clock; no yield before
+}
+
+// giveWay is for a reader that has proposed a write, which cannot be written before the answers are sent anyway.
+// If the processor goes to another program instead, readers keep it for a while.
+func (w *rightOfWay) giveWay() {
+	if !w.claimed.Load() {
+		return
+	}
+	began := w.clock()
+	if int64(began) < w.resume.Load() {
+		return
+	}
+	w.yield()
+	if took := w.clock() - began; took > slowYield {
+		w.resume.Store(int64(began + yieldPause*min(took, 10*slowYield))) // for longer the process has stood still
+	}
+}
