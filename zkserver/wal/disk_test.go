@@ -118,6 +118,39 @@ func TestFullDiskHitsPreparationOnly(t *testing.T) {
 	check(t, open(t, small(disk.Kill())), last+20, 1)
 }
 
+// A real file gets its size before it gets its space, so any write may be the one that finds none.
+func TestDiskThatFillsUpWhileZerosAreWritten(t *testing.T) {
+	for fitting := range 3 {
+		fillUp := func(disk *waltest.Disk) *waltest.Disk {
+			writes := 0
+			disk.Inject(func(o waltest.Op, name string) error {
+				if o == waltest.OpWrite && strings.HasSuffix(name, ".tmp") {
+					if writes++; writes > fitting {
+						return syscall.ENOSPC
+					}
+				}
+				return nil
+			})
+			return disk
+		}
+		disk := waltest.New(1)
+		l := open(t, small(disk))
+		appendEach(t, l, 1, 1, 3)
+		fillUp(disk)
+		if err := l.Prepare(); !errors.Is(err, wal.ErrDiskFull) || !l.Full() {
+			t.Fatalf("after %d writes: prepare = %v, full = %t", fitting, err, l.Full())
+		}
+		appendEach(t, l, 4, 1, 1)
+
+		disk = fillUp(disk.Kill()) // recovery copies the last segment
+		check(t, open(t, small(disk)), 4, 1)
+		if names, _ := disk.ReadDir(dir); strings.Contains(strings.Join(names, " "), ".tmp") {
+			t.Errorf("after %d writes, left behind: %v", fitting, names)
+		}
+		check(t, open(t, small(disk.PowerCut())), 4, 1)
+	}
+}
+
 func TestTooLargeGroupIsRefusedAndHarmless(t *testing.T) {
 	l := open(t, small(waltest.New(1)))
 	e := wal.Entry{Index: 1, Term: 1, Data: make([]byte, l.MaxEntryBytes()+1)}

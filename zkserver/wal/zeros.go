@@ -21,7 +21,7 @@ var (
 // aligned returns b from its first byte at a multiple of directAlign on.
 func aligned(b []byte) []byte { return b[-uintptr(unsafe.Pointer(&b[0]))%directAlign:] }
 
-// allZero is for at most fillStep bytes.
+// allZero reports whether b, which has at most fillStep bytes, has nothing but zeros.
 func allZero(b []byte) bool { return bytes.Equal(b, zeros[:len(b)]) }
 
 // zeroFill writes zeros from one offset to another and waits for the disk. It writes them as the
@@ -31,6 +31,11 @@ func zeroFill(f File, from, to int64) error {
 		return nil
 	}
 	if _, err := f.WriteAt(zeros[:1], to-1); err != nil { // WriteSync makes no file longer
+		return err
+	}
+	// A disk with larger sectors refuses this write, as it will those of the log. Then all go through
+	// the page cache, where the log must find the zeros, or it would have to read before it writes.
+	if err := f.WriteSync(zeros[:min(sector, to-from)], from); err != nil {
 		return err
 	}
 	for ; from < to; from += fillStep {

@@ -1,0 +1,34 @@
+package wal
+
+import (
+	"path/filepath"
+	"testing"
+)
+
+// A file that has refused one direct write is slower from then on, and nothing else would show it.
+func TestZerosAreWrittenDirectlyWhereTheLogIs(t *testing.T) {
+	create := func() *osFile {
+		f, err := OS.Create(filepath.Join(t.TempDir(), "segment"))
+		if err != nil {
+			t.Fatal(err)
+		}
+		t.Cleanup(func() { f.Close() })
+		return f.(*osFile)
+	}
+	written, filled := create(), create()
+	if err := written.Truncate(fillStep); err != nil {
+		t.Fatal(err)
+	}
+	group := make([]byte, sector)
+	group[0] = 1
+	if err := written.WriteSync(group, sector); err != nil {
+		t.Fatal(err)
+	}
+	if err := zeroFill(filled, 0, 2*fillStep); err != nil {
+		t.Fatal(err)
+	}
+	done, err := filled.direct.write(filled.File, zeros, 0)
+	if want := !written.direct.refused; err != nil || done != want {
+		t.Errorf("zeros are written directly: %t, %v; a group: %t", done, err, want)
+	}
+}
