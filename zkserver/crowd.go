@@ -32,10 +32,10 @@ func isCrowd(cmds []ensemble.Command) bool {
 }
 
 const (
-	// slowYield is longer than it takes to answer a crowd, and shorter than the kernel lets a busy process run.
+	// slowYield is longer than it takes to answer a crowd, and mostly shorter than the kernel lets a busy process run.
 	slowYield = time.Millisecond
 
-	// yieldPause is how many times as long as a slow yield there is no other: so they cost at most a hundredth.
+	// After a slow yield, readers do not yield for yieldPause times its length.
 	yieldPause = 100
 )
 
@@ -45,12 +45,12 @@ type rightOfWay struct {
 	yield func() // gives the processor to another thread that waits for it
 	clock func() time.Duration
 
-	claimed atomic.Bool  // by the apply thread
+	claimed atomic.Bool  // the apply thread is answering a crowd
 	resume  atomic.Int64 // on the clock; no yield before
 }
 
-// giveWay is for a reader that has proposed a write, which cannot be written before the answers are sent anyway.
-// If the processor goes to another program instead, readers keep it for a while.
+// giveWay yields while a crowd is being answered. A reader calls it when it has proposed a write, which usually has to
+// wait for those answers anyway. If the processor goes to another program instead, readers keep it for a while.
 func (w *rightOfWay) giveWay() {
 	if !w.claimed.Load() {
 		return
@@ -61,6 +61,6 @@ func (w *rightOfWay) giveWay() {
 	}
 	w.yield()
 	if took := w.clock() - began; took > slowYield {
-		w.resume.Store(int64(began + yieldPause*min(took, 10*slowYield))) // for longer the process has stood still
+		w.resume.Store(int64(began + yieldPause*min(took, 10*slowYield))) // a longer one: the process was stopped
 	}
 }

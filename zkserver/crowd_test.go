@@ -44,7 +44,7 @@ func TestFirstOfACrowdWritesAgainWhileTheLastHasNoAnswer(t *testing.T) {
 		}
 		first, last := crowd[0], crowd[len(crowd)-1]
 
-		last.mu.Lock() // so the apply thread stops before its answer
+		last.mu.Lock() // the apply thread stops there; if the first has no answer by then, the test hangs
 		go b.apply()
 		if _, err := wire.ReadFrame(first.br, nil, wire.MaxFrame); err != nil {
 			t.Error(err)
@@ -63,7 +63,7 @@ func TestFirstOfACrowdWritesAgainWhileTheLastHasNoAnswer(t *testing.T) {
 	})
 }
 
-func TestYieldsToOtherProgramsCostAHundredth(t *testing.T) {
+func TestReadersRarelyYieldBesideABusyProgram(t *testing.T) {
 	const request = 20 * time.Microsecond
 	// run gives how often readers yield in ten seconds, and for how long.
 	run := func(each time.Duration) (yields int, lost time.Duration) {
@@ -80,5 +80,8 @@ func TestYieldsToOtherProgramsCostAHundredth(t *testing.T) {
 	}
 	if yields, lost := run(4 * time.Millisecond); yields < 2 || lost > 100*time.Millisecond {
 		t.Errorf("beside a busy program %d yields take %v", yields, lost)
+	}
+	if yields, _ := run(time.Second); yields != 10 {
+		t.Errorf("a process that is stopped for a second again and again yields %d times in ten", yields)
 	}
 }

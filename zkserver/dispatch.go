@@ -77,7 +77,7 @@ func (c *conn) dispatch(ctx context.Context, frame []byte) (more bool, err error
 		o = o.whenReadOnly(c)
 	}
 	if o.kind != isWrite {
-		c.srv.streak.end()
+		c.endStreak()
 	}
 	switch o.kind {
 	case isWrite:

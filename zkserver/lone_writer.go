@@ -2,8 +2,8 @@ package zkserver
 
 import "sync/atomic"
 
-// loneAfter is after how many writes in a row a client counts as the only one: see [ensemble.Proposal].Lone. A
-// request of another client may then wait for a sync, and ends that. So it happens at most once in so many syncs.
+// loneAfter is how many writes in a row make a client the only one: see [ensemble.Proposal].Lone. A request of another
+// client may then wait for a sync, and ends that after one more write. So at most two of so many syncs delay others.
 const loneAfter = 256
 
 // A streak counts the writes that one client has made in a row, each after the answer to the last, with no other
@@ -17,16 +17,9 @@ type streak struct {
 func (s *streak) add(conn uint32) (lone bool) {
 	if s.conn.Load() != conn {
 		s.conn.Store(conn)
-		s.end()
-	}
-	return s.writes.Load() >= loneAfter || s.writes.Add(1) >= loneAfter
-}
-
-// end is for every other request.
-func (s *streak) end() {
-	if s.writes.Load() != 0 { // so that readers on many processors share it without cost
 		s.writes.Store(0)
 	}
+	return s.writes.Load() >= loneAfter || s.writes.Add(1) >= loneAfter
 }
 
 // countWrite reports whether the client is a lone writer. only says that it has no other request without an answer.
@@ -35,6 +28,13 @@ func (c *conn) countWrite(only bool) (lone bool) {
 	if only && c.socket != nil && c.srv.replica.inline.lone {
 		return c.srv.streak.add(c.number)
 	}
-	c.srv.streak.end()
+	c.endStreak()
 	return false
+}
+
+// endStreak counts any other request. A server that has no lone writers leaves the shared counter alone.
+func (c *conn) endStreak() {
+	if c.srv.replica.inline.lone && c.srv.streak.writes.Load() != 0 {
+		c.srv.streak.writes.Store(0)
+	}
 }

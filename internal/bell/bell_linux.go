@@ -64,7 +64,7 @@ func addOne(fd uintptr) {
 	_, _, _ = unix.RawSyscall(unix.SYS_WRITE, fd, uintptr(unsafe.Pointer(&one)), unsafe.Sizeof(one))
 }
 
-// Close is for the receiver, and frees the descriptor.
+// Close frees the descriptor. Only the receiver may call it.
 func (b *Bell) Close() {
 	if b.file != nil {
 		_ = b.file.Close() // there is nothing to lose

@@ -2,7 +2,7 @@
 
 package bell
 
-// A Bell leaves all to the channel.
+// A Bell only receives from the channel on this system.
 type Bell struct{}
 
 // Receive takes a token from c, and blocks until there is one.

@@ -9,5 +9,5 @@
 // time between the channel and [Bell.Receive].
 //
 // The price is that no other thread polls meanwhile. If the goroutine then makes a slow system call, nobody notices
-// network input until that returns, or for 10 ms (func sysmon).
+// network input or timers until that returns, or for 10 to 20 ms (func sysmon).
 package bell

@@ -23,7 +23,7 @@ import (
 type backlog struct {
 	limit int           // bytes of what waits
 	wake  chan struct{} // has a token when there is something to send; but see wakeAt
-	bell  bell.Bell     // goes with wake
+	bell  bell.Bell     // is rung after each send on wake
 
 	mu       sync.Mutex // protects the fields below
 	origin   uint64
@@ -31,7 +31,7 @@ type backlog struct {
 	head     int
 	next     int
 	enough   int           // see wakeAt
-	lone     bool          // of the last proposal
+	lone     bool          // the last proposal was Lone
 	sentIn   uint64        // the term of those that are sent
 	bytes    int           // of what waits
 	room     chan struct{} // closed, and replaced, when there is room again; nil if nobody waits for it

@@ -191,10 +191,10 @@ type Proposal struct {
 	// them speak it, the error is ErrVersion. Default: 1.
 	Version uint8
 
-	// Lone says that the process probably has nothing to do but the caller's next command. A
-	// standalone server then writes that on the thread that proposes it, once the caller waits.
-	// This saves waking a thread, but the process may not notice network input until the command
-	// is on the disk, for up to 10 ms.
+	// Lone says that the process probably has nothing to do but the caller's next command. On
+	// Linux a standalone server then wakes no thread to write that: it uses the caller's, once the
+	// caller waits. The process may not notice network input or timers until the command is on the
+	// disk, for up to 20 ms. In a synctest bubble, time stands still after a lone proposal.
 	Lone bool
 }
 
