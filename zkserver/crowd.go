@@ -35,8 +35,10 @@ const (
 	// slowYield is longer than it takes to answer a crowd, and mostly shorter than the kernel lets a busy process run.
 	slowYield = time.Millisecond
 
-	// After a slow yield, readers do not yield for yieldPause times its length.
-	yieldPause = 100
+	// Each slow yield is paid for by yieldPause times as long without one. That may be time that has passed, up to
+	// yieldCredit: a rare one is no sign of a busy process.
+	yieldPause  = 100
+	yieldCredit = time.Second
 )
 
 // rightOfWay lets the apply thread finish answering a crowd. With no processor free, the kernel interrupts it for
@@ -61,6 +63,7 @@ func (w *rightOfWay) giveWay() {
 	}
 	w.yield()
 	if took := w.clock() - began; took > slowYield {
-		w.resume.Store(int64(began + yieldPause*min(took, 10*slowYield))) // a longer one: the process was stopped
+		pause := yieldPause * min(took, 10*slowYield) // a longer one: the process was stopped
+		w.resume.Store(max(w.resume.Load(), int64(began-yieldCredit)) + int64(pause))
 	}
 }

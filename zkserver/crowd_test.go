@@ -64,24 +64,31 @@ func TestFirstOfACrowdWritesAgainWhileTheLastHasNoAnswer(t *testing.T) {
 }
 
 func TestReadersRarelyYieldBesideABusyProgram(t *testing.T) {
-	const request = 20 * time.Microsecond
-	// run gives how often readers yield in ten seconds, and for how long.
-	run := func(each time.Duration) (yields int, lost time.Duration) {
-		var now time.Duration
-		w := rightOfWay{clock: func() time.Duration { return now }, yield: func() { now, lost, yields = now+each, lost+each, yields+1 }}
+	const request, quick = 20 * time.Microsecond, 80 * time.Microsecond
+	// run has readers give way for ten seconds. Every nth yield is slow. It gives how many did not yield, and how long
+	// the slow yields took.
+	run := func(nth int, slow time.Duration) (kept int, lost time.Duration) {
+		now, yields := time.Minute, 0
+		w := rightOfWay{clock: func() time.Duration { return now }, yield: func() {
+			now += quick
+			if yields++; yields%nth == 0 {
+				now, lost = now+slow, lost+slow
+			}
+		}}
 		w.claimed.Store(true)
-		for ; now < 10*time.Second; now += request {
+		for end := now + 10*time.Second; now < end; now += request {
 			w.giveWay()
+			kept++
 		}
-		return yields, lost
+		return kept - yields, lost
 	}
-	if yields, _ := run(4 * request); yields != 100_000 {
-		t.Errorf("%d of 100,000 readers give way, though it is quick", yields)
+	if kept, _ := run(10_000, 4*time.Millisecond); kept != 0 {
+		t.Errorf("with one slow yield a second, %d readers keep the processor", kept)
 	}
-	if yields, lost := run(4 * time.Millisecond); yields < 2 || lost > 100*time.Millisecond {
-		t.Errorf("beside a busy program %d yields take %v", yields, lost)
+	if kept, _ := run(20_000, time.Second); kept != 0 {
+		t.Errorf("in a process that is stopped now and then, %d readers keep the processor", kept)
 	}
-	if yields, _ := run(time.Second); yields != 10 {
-		t.Errorf("a process that is stopped for a second again and again yields %d times in ten", yields)
+	if _, lost := run(1, 4*time.Millisecond); lost < 50*time.Millisecond || lost > 120*time.Millisecond {
+		t.Errorf("beside a busy program the yields of ten seconds take %v, want about a hundredth", lost)
 	}
 }
