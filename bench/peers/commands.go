@@ -142,11 +142,15 @@ type setRate struct {
 	Connections string  `json:"connections"`
 	MW          float64 `json:"mw"`
 	Apache      float64 `json:"apache"`
+
+	StolenMW     float64 `json:"stolen_mw"` // percent
+	StolenApache float64 `json:"stolen_apache"`
 }
 
 // measureSets has mw compare its server with Apache ZooKeeper.
 func measureSets(ctx context.Context, cfg config) ([]setRate, error) {
-	args := []string{"bench", "server", "--only", "set", "--rounds", fmt.Sprint(cfg.rounds), "--time", "3s", "--output", "json"}
+	args := []string{"bench", "server", "--only", "set", "--in-flight", "1", "--time", "3s", "--output", "json"}
+	args = append(args, "--rounds", fmt.Sprint(cfg.rounds), "--tries", fmt.Sprint(quietTries))
 	if cfg.dir != "" {
 		args = append(args, "--data", cfg.dir)
 	}
@@ -161,6 +165,7 @@ func measureSets(ctx context.Context, cfg config) ([]setRate, error) {
 		Rows []struct {
 			Shape     string    `json:"shape"`
 			PerSecond []float64 `json:"per_second"`
+			Stolen    []float64 `json:"stolen_percent"`
 		} `json:"rows"`
 	}
 	if err := json.Unmarshal(out, &r); err != nil {
@@ -168,9 +173,9 @@ func measureSets(ctx context.Context, cfg config) ([]setRate, error) {
 	}
 	var rates []setRate
 	for _, row := range r.Rows {
-		var conns, inFlight int
-		if _, err := fmt.Sscanf(row.Shape, "%d×%d", &conns, &inFlight); err == nil && inFlight == 1 && len(row.PerSecond) == 2 {
-			rates = append(rates, setRate{fmt.Sprint(conns), row.PerSecond[0], row.PerSecond[1]})
+		var conns int
+		if _, err := fmt.Sscanf(row.Shape, "%d×1", &conns); err == nil && len(row.PerSecond) == 2 && len(row.Stolen) == 2 {
+			rates = append(rates, setRate{fmt.Sprint(conns), row.PerSecond[0], row.PerSecond[1], row.Stolen[0], row.Stolen[1]})
 		}
 	}
 	return rates, nil

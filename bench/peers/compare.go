@@ -4,11 +4,13 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"math"
+	"maps"
 	"os"
 	"runtime/debug"
 	"slices"
 	"time"
+
+	"github.com/mwqueue/mw/internal/steal"
 )
 
 // allFigures are what -figures takes, in the order in which they are measured.
@@ -45,11 +47,10 @@ func compare(ctx context.Context, cfg config) (*report, error) {
 	}
 	if slices.Contains(cfg.figures, "sets") {
 		note("sets of the server…")
-		before := readUsage()
 		if sets, err := measureSets(ctx, cfg); err != nil {
 			note("sets are left out: %v", err)
 		} else {
-			r.Sets, r.SetsStolen = sets, readUsage().stolenSince(before)
+			r.Sets = sets
 		}
 	}
 	return r, context.Cause(ctx)
@@ -61,7 +62,7 @@ func measure(ctx context.Context, cfg config, k kind) (v values, version string,
 		return measureCommit(ctx, cfg, k)
 	}
 	v = make(values)
-	before := readUsage()
+	before := steal.Read()
 	for _, part := range []struct {
 		figures []string
 		measure func(context.Context, *turn, []string, values) error
@@ -87,7 +88,7 @@ func measure(ctx context.Context, cfg config, k kind) (v values, version string,
 		}
 	}
 	if len(v) > 0 {
-		v["stolen"] = readUsage().stolenSince(before)
+		v["stolen"] = steal.Since(before)
 	}
 	return v, version, nil
 }
@@ -138,25 +139,18 @@ var taskFigures = map[string]func(context.Context, *turn, queue, values) error{
 	"waiting": measureWaiting,
 }
 
-// quietTries is how often latency is measured at most, in search of a quiet moment.
+// quietTries is how often latency and a round of sets are measured at most, in search of a quiet moment.
 const quietTries = 8
 
-// measureLatency takes the first measurement during which the machine was quiet, or else the quietest. The choice
-// does not depend on the latency.
+// measureLatency takes the quietest of some measurements.
 func measureLatency(ctx context.Context, _ *turn, q queue, v values) error {
-	least := math.Inf(1)
-	for try := 0; try < quietTries && least > mostStolen; try++ {
-		before := readUsage()
+	got, stolen, err := steal.Quietest(quietTries, func(int) (values, error) {
 		p50, p99, err := latency(ctx, q, 1000)
-		if err != nil {
-			return err
-		}
-		if stolen := readUsage().stolenSince(before); stolen < least {
-			least = stolen
-			v["p50"], v["p99"], v["stolen_idle"] = p50.Seconds()*1e3, p99.Seconds()*1e3, stolen
-		}
-	}
-	return nil
+		return values{"p50": p50.Seconds() * 1e3, "p99": p99.Seconds() * 1e3}, err
+	})
+	maps.Copy(v, got)
+	v["stolen_idle"] = stolen
+	return err
 }
 
 // atRest is what the queue's processes, without the client, take while there is nothing to do,

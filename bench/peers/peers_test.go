@@ -26,18 +26,11 @@ func TestStatOfAProcessWithAnyName(t *testing.T) {
 	}
 }
 
-func TestStolenShareIsOfTheTimeThatWasWanted(t *testing.T) {
-	before := parseUsage("cpu  100 0 50 9000 30 0 10 5 0 0")
-	if got := parseUsage("cpu  150 5 70 9900 90 1 14 25 0 0").stolenSince(before); got != 20 {
-		t.Errorf("%v %% stolen, want 20", got)
-	}
-	if got := parseUsage("").stolenSince(parseUsage("cpu 1 2")); got != 0 {
-		t.Errorf("%v %% stolen where the system does not tell", got)
-	}
+func TestReportSaysWhenTheMachineWasNotQuiet(t *testing.T) {
 	for stolen, want := range map[float64]bool{1: false, 9: true} {
 		for _, r := range []report{
 			{Queues: []measured{{Name: "mw", Values: values{"stolen": stolen}}}},
-			{Sets: []setRate{{"1", 2, 1}}, SetsStolen: stolen},
+			{Sets: []setRate{{"1", 2, 1, 0, stolen}}},
 		} {
 			var out strings.Builder
 			if err := r.print(&out); err != nil || strings.Contains(out.String(), "not quiet") != want {
@@ -49,8 +42,8 @@ func TestStolenShareIsOfTheTimeThatWasWanted(t *testing.T) {
 
 func TestSetsHaveTwoDecimalsAndWhatWasStolen(t *testing.T) {
 	var out strings.Builder
-	r := report{Sets: []setRate{{"1", 2881, 1451}}, SetsStolen: 1}
-	if err := r.print(&out); err != nil || !strings.Contains(out.String(), " 1.99\nstolen by the host meanwhile: 1 %\n") {
+	r := report{Sets: []setRate{{"1", 2881, 1451, 0.5, 1}}}
+	if err := r.print(&out); err != nil || !strings.Contains(out.String(), " 1.99   0.5 / 1.0\n") {
 		t.Errorf("%v\n%s", err, &out)
 	}
 }

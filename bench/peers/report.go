@@ -7,6 +7,8 @@ import (
 	"slices"
 	"strings"
 	"text/tabwriter"
+
+	"github.com/mwqueue/mw/internal/steal"
 )
 
 // A report is what was measured: medians over the rounds.
@@ -17,8 +19,6 @@ type report struct {
 	Waiting int        `json:"waiting"`
 	Queues  []measured `json:"queues"`
 	Sets    []setRate  `json:"sets,omitempty"` // a second, of the servers alone
-
-	SetsStolen float64 `json:"sets_stolen,omitempty"` // percent, while Sets were measured
 }
 
 // measured is what was measured of a queue.
@@ -101,11 +101,10 @@ func (r *report) print(w io.Writer) error {
 		fmt.Fprintln(tw)
 	}
 	if len(r.Sets) > 0 {
-		fmt.Fprintln(tw, "\nsets a second, by connections\tmw server\tApache ZooKeeper\tratio")
+		fmt.Fprintln(tw, "\nsets a second, by connections\tmw server\tApache ZooKeeper\tratio\tstolen by the host, %")
 		for _, s := range r.Sets {
-			fmt.Fprintf(tw, "%s\t%.0f\t%.0f\t%.2f\n", s.Connections, s.MW, s.Apache, s.MW/s.Apache)
+			fmt.Fprintf(tw, "%s\t%.0f\t%.0f\t%.2f\t%.1f / %.1f\n", s.Connections, s.MW, s.Apache, s.MW/s.Apache, s.StolenMW, s.StolenApache)
 		}
-		fmt.Fprintf(tw, "stolen by the host meanwhile: %.0f %%\n", r.SetsStolen)
 	}
 	if err := tw.Flush(); err != nil {
 		return err
@@ -115,7 +114,10 @@ func (r *report) print(w io.Writer) error {
 
 // stolen is the most that the host has withheld from any part of the run, in percent.
 func (r *report) stolen() float64 {
-	most := r.SetsStolen
+	most := 0.0
+	for _, s := range r.Sets {
+		most = max(most, s.StolenMW, s.StolenApache)
+	}
 	for _, m := range r.Queues {
 		most = max(most, m.Values["stolen"], m.Values["stolen_idle"])
 	}
@@ -132,8 +134,8 @@ func (r *report) printNotes(w io.Writer) error {
 		}
 		fmt.Fprintf(tw, "  %s\t%s\t%s\n", m.Name, m.Version, m.Done)
 	}
-	if r.stolen() > mostStolen {
-		fmt.Fprintf(tw, "The machine was not quiet: its host withheld more than %d %% of the processor time.\n", mostStolen)
+	if r.stolen() > steal.Quiet {
+		fmt.Fprintf(tw, "The machine was not quiet: its host withheld more than %d %% of the processor time.\n", steal.Quiet)
 	}
 	return tw.Flush()
 }

@@ -20,6 +20,7 @@ func peerFlags(rows []string, own ...cli.Flag) []cli.Flag {
 		&cli.StringFlag{Name: "only", Usage: "measure only `NAMES`, separated by commas: " + strings.Join(rows, " ")},
 		&cli.IntFlag{Name: "rounds", Value: 3, Usage: "measure each row `N` times"},
 		&cli.DurationFlag{Name: "time", Value: 2 * time.Second, Usage: "measure each row for `D` in a round"},
+		&cli.IntFlag{Name: "tries", Value: 1, Usage: "measure a round of an operation up to `N` times while the host of a virtual machine withholds processor time; the quietest counts"},
 		&cli.DurationFlag{Name: "warm-up", Value: 20 * time.Second, Usage: "keep Apache ZooKeeper busy for `D` before each row of an operation, as a JVM is slow at first; 0 for none"},
 	}, own, []cli.Flag{
 		&cli.BoolFlag{Name: "alone", Usage: "do not run Apache ZooKeeper"},
@@ -30,11 +31,11 @@ func peerFlags(rows []string, own ...cli.Flag) []cli.Flag {
 
 // peerConfig reads the flags of peerFlags. Those named in counts must be above 0.
 func peerConfig(c *cli.Context, rows []string, counts ...string) (zkbench.Config, error) {
-	cfg := zkbench.Config{Rounds: c.Int("rounds"), Time: c.Duration("time"), Alone: c.Bool("alone"), Dir: c.String("data")}
+	cfg := zkbench.Config{Rounds: c.Int("rounds"), Tries: c.Int("tries"), Time: c.Duration("time"), Alone: c.Bool("alone"), Dir: c.String("data")}
 	if err := noArguments(c); err != nil {
 		return cfg, err
 	}
-	for _, name := range append([]string{"rounds"}, counts...) {
+	for _, name := range append([]string{"rounds", "tries"}, counts...) {
 		if n := c.Int(name); n < 1 {
 			return cfg, usagef(c, "--%s is %d, must be at least 1", name, n)
 		}

@@ -24,15 +24,16 @@ Examples:
    mw bench server --only set,get --rounds 5
    mw bench server --alone -o json`,
 		Flags: peerFlags(benchRows,
+			&cli.IntFlag{Name: "in-flight", Value: 128, Usage: "measure operations with at most `N` requests in flight on a connection"},
 			&cli.IntFlag{Name: "znodes", Value: 1_000_000, Usage: "size of the large tree; snapshots are measured with a fifth of `N`"},
 			&cli.IntFlag{Name: "watchers", Value: 10_000, Usage: "let `N` connections watch the same znode"},
 		),
 		Action: func(c *cli.Context) error {
-			cfg, err := peerConfig(c, benchRows, "znodes", "watchers")
+			cfg, err := peerConfig(c, benchRows, "in-flight", "znodes", "watchers")
 			if err != nil {
 				return err
 			}
-			cfg.Znodes, cfg.Watchers = c.Int("znodes"), c.Int("watchers")
+			cfg.InFlight, cfg.Znodes, cfg.Watchers = c.Int("in-flight"), c.Int("znodes"), c.Int("watchers")
 			r, err := zkbench.Run(c.Context, cfg, sayStep)
 			if err != nil {
 				return err

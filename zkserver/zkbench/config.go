@@ -25,6 +25,15 @@ type Config struct {
 	// Time is how long a row is measured in a round. Default: 2s.
 	Time time.Duration
 
+	// Tries is how often a round of an operation is measured at most, while the host of a
+	// virtual machine withholds more than 2 % of the processor time. The quietest counts.
+	// Default: 1.
+	Tries int
+
+	// InFlight leaves out the shapes that have more requests in flight on a connection. It is
+	// for [Run]. Default: none is left out.
+	InFlight int
+
 	// WarmUp is how long Apache ZooKeeper is kept busy before each row of an
 	// operation and a shape. Default: 20s; negative: not at all.
 	WarmUp time.Duration
@@ -57,6 +66,7 @@ func (c Config) withDefaults() (Config, error) {
 	}
 	c.Apache = cmp.Or(c.Apache, debianServer)
 	c.Rounds = cmp.Or(c.Rounds, 3)
+	c.Tries = max(c.Tries, 1)
 	c.Time = cmp.Or(c.Time, 2*time.Second)
 	c.WarmUp = cmp.Or(c.WarmUp, 20*time.Second)
 	c.Znodes = cmp.Or(c.Znodes, 1_000_000)

@@ -108,7 +108,7 @@ func (b *ensembleBench) row(ctx context.Context, op operation, sh shape) (Row, e
 			if err != nil {
 				return Row{}, err
 			}
-			got, err := measure(ctx, on, op, sh, round+1, b.cfg.Time)
+			got, err := measureRound(ctx, b.cfg.Config, on, op, sh, round)
 			if err != nil {
 				return Row{}, err
 			}

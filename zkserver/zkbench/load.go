@@ -85,6 +85,7 @@ type sample struct {
 	worst     time.Duration
 	cpu       time.Duration // the server's, for all requests
 	requests  int
+	stolen    float64 // percent of the processor time, by the host
 }
 
 // run keeps all connections busy for a while.

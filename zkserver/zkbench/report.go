@@ -7,6 +7,8 @@ import (
 	"slices"
 	"text/tabwriter"
 	"time"
+
+	"github.com/mwqueue/mw/internal/steal"
 )
 
 // A Report is what was measured. In pairs, ours is first and Apache ZooKeeper's,
@@ -30,6 +32,9 @@ type Row struct {
 	// CPU is what the server took per 1,000,000 requests; for a multi, per
 	// 1,000,000 of its creates.
 	CPU []time.Duration `json:"cpu_ns"`
+
+	// Stolen is the percentage of the processor time that the host of a virtual machine has withheld.
+	Stolen []float64 `json:"stolen_percent"`
 }
 
 // A Figure is one number of both, a median over the rounds.
@@ -50,6 +55,7 @@ func newRow(op operation, sh shape, samples [][]sample) Row {
 		row.PerSecond = append(row.PerSecond, median(all, func(s sample) float64 { return s.perSecond }))
 		row.P50 = append(row.P50, median(all, func(s sample) time.Duration { return s.p50 }))
 		row.P99 = append(row.P99, median(all, func(s sample) time.Duration { return s.p99 }))
+		row.Stolen = append(row.Stolen, median(all, func(s sample) float64 { return s.stolen }))
 		row.CPU = append(row.CPU, median(all, func(s sample) time.Duration {
 			return time.Duration(float64(s.cpu) / float64(max(1, s.requests*per)) * 1e6)
 		}))
@@ -112,7 +118,19 @@ func (r *Report) Print(w io.Writer) error {
 		return err
 	}
 	_, err := fmt.Fprintf(w, "\nmedians of %d rounds, %v each; a ratio above 1 is in our favour\n", r.Rounds, r.Time)
+	if most := r.mostStolen(); err == nil && most > steal.Quiet {
+		_, err = fmt.Fprintf(w, "the machine was not quiet: its host withheld up to %.0f %% of the processor time; --tries measures again\n", most)
+	}
 	return err
+}
+
+func (r *Report) mostStolen() (most float64) {
+	for _, row := range r.Rows {
+		for _, stolen := range row.Stolen {
+			most = max(most, stolen)
+		}
+	}
+	return most
 }
 
 // cell shows one of a pair, or nothing when it was not measured.

@@ -6,6 +6,8 @@ import (
 	"fmt"
 	"slices"
 	"time"
+
+	"github.com/mwqueue/mw/internal/steal"
 )
 
 // Run measures everything the config asks for. progress is told what is being
@@ -46,6 +48,9 @@ func (b *bench) throughput(ctx context.Context, r *Report) error {
 			continue
 		}
 		for _, sh := range shapes {
+			if 0 < b.cfg.InFlight && b.cfg.InFlight < sh.inFlight {
+				continue
+			}
 			if op.name == "multi" && sh.inFlight > 64 {
 				continue // hundreds of megabytes in flight measure something else
 			}
@@ -87,7 +92,7 @@ func (b *bench) rounds(ctx context.Context, servers []*server, op operation, sh 
 	for round := -1; round < b.cfg.Rounds; round++ { // the first one does not count
 		for i := range servers {
 			which := (i + round + 1) % len(servers)
-			got, err := measure(ctx, servers[which], op, sh, round+1, b.cfg.Time)
+			got, err := measureRound(ctx, b.cfg, servers[which], op, sh, round)
 			if err != nil {
 				return nil, err
 			}
@@ -97,6 +102,19 @@ func (b *bench) rounds(ctx context.Context, servers []*server, op operation, sh 
 		}
 	}
 	return samples, nil
+}
+
+// measureRound measures one round, as often as the config allows if the machine is not quiet. Round -1 does
+// not count, and has one try.
+func measureRound(ctx context.Context, cfg Config, s target, op operation, sh shape, round int) (sample, error) {
+	if round < 0 {
+		return measure(ctx, s, op, sh, 0, cfg.Time)
+	}
+	got, stolen, err := steal.Quietest(cfg.Tries, func(try int) (sample, error) {
+		return measure(ctx, s, op, sh, 1+round+try*cfg.Rounds, cfg.Time)
+	})
+	got.stolen = stolen
+	return got, err
 }
 
 func measure(ctx context.Context, s target, op operation, sh shape, round int, d time.Duration) (sample, error) {
