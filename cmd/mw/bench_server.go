@@ -24,7 +24,7 @@ Examples:
    mw bench server --only set,get --rounds 5
    mw bench server --alone -o json`,
 		Flags: peerFlags(benchRows,
-			&cli.IntFlag{Name: "in-flight", Value: 128, Usage: "measure operations with at most `N` requests in flight on a connection"},
+			&cli.IntFlag{Name: "in-flight", Value: 128, Usage: "leave out the shapes with more than `N` requests in flight on a connection; they have 1, 64 or 128"},
 			&cli.IntFlag{Name: "znodes", Value: 1_000_000, Usage: "size of the large tree; snapshots are measured with a fifth of `N`"},
 			&cli.IntFlag{Name: "watchers", Value: 10_000, Usage: "let `N` connections watch the same znode"},
 		),

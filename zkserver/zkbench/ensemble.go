@@ -47,7 +47,7 @@ func RunEnsemble(ctx context.Context, cfg EnsembleConfig, progress func(string))
 	if cfg.Alone {
 		b.kinds = b.kinds[:1]
 	}
-	r := &EnsembleReport{Report: Report{Rounds: cfg.Rounds, Time: cfg.Time, WarmUp: max(cfg.WarmUp, 0)}}
+	r := &EnsembleReport{Report: Report{Rounds: cfg.Rounds, Tries: cfg.Tries, Time: cfg.Time, WarmUp: max(cfg.WarmUp, 0)}}
 	for _, step := range []func(context.Context, *EnsembleReport) error{b.throughput, b.failovers} {
 		if err := step(ctx, r); err != nil {
 			return r, fmt.Errorf("zkbench: %w", err)

@@ -15,6 +15,7 @@ import (
 // unless it was left out, second.
 type Report struct {
 	Rounds  int           `json:"rounds"`
+	Tries   int           `json:"tries"` // of a round, at most
 	Time    time.Duration `json:"time_ns"`
 	WarmUp  time.Duration `json:"warm_up_ns"` // of Apache ZooKeeper
 	Rows    []Row         `json:"rows"`
@@ -117,11 +118,23 @@ func (r *Report) Print(w io.Writer) error {
 	if err := tw.Flush(); err != nil {
 		return err
 	}
-	_, err := fmt.Fprintf(w, "\nmedians of %d rounds, %v each; a ratio above 1 is in our favour\n", r.Rounds, r.Time)
+	_, err := fmt.Fprintf(w, "\n%s; a ratio above 1 is in our favour\n", r.method())
 	if most := r.mostStolen(); err == nil && most > steal.Quiet {
-		_, err = fmt.Fprintf(w, "the machine was not quiet: its host withheld up to %.0f %% of the processor time; --tries measures again\n", most)
+		_, err = fmt.Fprintf(w, "the machine was not quiet: its host withheld up to %.0f %% of the processor time; more --tries may help\n", most)
 	}
 	return err
+}
+
+// method says how a row's figures came about.
+func (r *Report) method() string {
+	method := fmt.Sprintf("medians of %d rounds, %v each", r.Rounds, r.Time)
+	if r.Rounds == 1 {
+		method = fmt.Sprintf("one round of %v", r.Time)
+	}
+	if r.Tries > 1 {
+		method += fmt.Sprintf(", the quietest of up to %d tries", r.Tries)
+	}
+	return method
 }
 
 func (r *Report) mostStolen() (most float64) {

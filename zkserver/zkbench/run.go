@@ -21,7 +21,7 @@ func Run(ctx context.Context, cfg Config, progress func(string)) (*Report, error
 	if cfg.Alone {
 		b.kinds = b.kinds[:1]
 	}
-	r := &Report{Rounds: cfg.Rounds, Time: cfg.Time, WarmUp: max(cfg.WarmUp, 0)}
+	r := &Report{Rounds: cfg.Rounds, Tries: cfg.Tries, Time: cfg.Time, WarmUp: max(cfg.WarmUp, 0)}
 	for _, step := range []func(context.Context, *Report) error{b.throughput, b.connecting, b.fanOut, b.snapshots, b.starting, b.largeTree} {
 		if err := step(ctx, r); err != nil {
 			return r, fmt.Errorf("zkbench: %w", err)
