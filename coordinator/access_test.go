@@ -3,6 +3,7 @@ package coordinator
 import (
 	"context"
 	"errors"
+	"net"
 	"strings"
 	"sync/atomic"
 	"testing"
@@ -96,6 +97,49 @@ func TestWhoComesTogetherClosesWhatItCreates(t *testing.T) {
 			t.Errorf("the ACL is %s", acl)
 		}
 	})
+}
+
+// A hookedConn calls a function before each write.
+type hookedConn struct {
+	net.Conn
+	before func()
+}
+
+func (c hookedConn) Write(b []byte) (int, error) {
+	c.before()
+	return c.Conn.Write(b)
+}
+
+// A master that starts at the same time makes the tree and closes its root, before any one of the worker's requests.
+func TestWorkerStartsWheneverAMasterClosesTheNewQueue(t *testing.T) {
+	for at, reached := int32(1), true; reached; at++ {
+		synctest.Test(t, func(t *testing.T) {
+			cfg := inMemory(t)
+			cfg.Chroot = "/q"
+			master, dial := as(t, task.RoleMaster, cfg), cfg.Dial
+			var left atomic.Int32 // requests until the master's turn
+			cfg.Dial = func(ctx context.Context, network, addr string) (net.Conn, error) {
+				nc, err := dial(ctx, network, addr)
+				return hookedConn{nc, func() {
+					if left.Add(-1) != 0 {
+						return
+					}
+					if err := master.EnsureTree(t.Context()); err != nil {
+						t.Error(err)
+					}
+				}}, err
+			}
+			worker := as(t, task.RoleWorker, cfg)
+			synctest.Wait()
+			left.Store(at)
+			if err := worker.EnsureTree(t.Context()); err != nil {
+				t.Errorf("before request %d: %v", at, err)
+			}
+			if reached = left.Swap(0) <= 0; !reached && at < 10 {
+				t.Errorf("the tree was made with %d requests: the test shows nothing", at-1)
+			}
+		})
+	}
 }
 
 func TestNewQueueIsClosedFromTheStart(t *testing.T) {

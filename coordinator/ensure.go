@@ -107,10 +107,7 @@ func (s *Session) ensure(ctx context.Context, path string) error {
 
 // ensureAbs is ensure for a path with the chroot.
 func (s *Session) ensureAbs(ctx context.Context, abs string) error {
-	exists, err := read(ctx, s, func(conn *zk.Conn) (bool, error) {
-		exists, _, err := conn.Exists(abs)
-		return exists, err
-	})
+	exists, err := s.existsAbs(ctx, abs)
 	if err != nil || exists {
 		return err
 	}
@@ -129,6 +126,13 @@ func (s *Session) ensureAbs(ctx context.Context, abs string) error {
 	return s.denied(err, s.rel(path.Dir(abs)), toCreate)
 }
 
+func (s *Session) existsAbs(ctx context.Context, abs string) (bool, error) {
+	return read(ctx, s, func(conn *zk.Conn) (bool, error) {
+		exists, _, err := conn.Exists(abs)
+		return exists, err
+	})
+}
+
 // createOnce creates a persistent znode unless it exists, over as many tries as it takes. Its path has
 // the chroot.
 func (s *Session) createOnce(ctx context.Context, abs string, data []byte, acl []zk.ACL) error {
@@ -139,6 +143,12 @@ func (s *Session) createOnce(ctx context.Context, abs string, data []byte, acl [
 		switch {
 		case errors.Is(err, ErrNodeExists):
 			return nil
+		case errors.Is(err, ErrNoAuth):
+			// Another may have made it just now, and closed the parent: only who may create it is told that it exists.
+			if exists, lookErr := s.existsAbs(ctx, abs); exists || lookErr != nil && !errors.Is(lookErr, ErrNoAuth) {
+				return lookErr
+			}
+			return err
 		case !errors.Is(err, ErrUnknownOutcome) || ctx.Err() != nil || s.ctx.Err() != nil:
 			return err
 		}
