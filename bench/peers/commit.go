@@ -37,7 +37,7 @@ func measureCommit(ctx context.Context, cfg config, k kind) (values, string, err
 }
 
 // buildCommit gives the directory with mw and this program of a commit. This program is built each time, for it may
-// measure differently by now.
+// measure differently by now. So is package steal, which the commit may not have.
 func buildCommit(ctx context.Context, programs, commit string) (string, error) {
 	dir := filepath.Join(programs, "mw@"+commit)
 	bin := filepath.Join(dir, "bin")
@@ -52,6 +52,7 @@ func buildCommit(ctx context.Context, programs, commit string) (string, error) {
 			git -C ../.. archive "$1" | tar x -C "$0"
 			(cd "$0" && go build -o bin/mw ./cmd/mw)
 		fi
+		mkdir -p "$0/internal" && cp -R ../../internal/steal "$0/internal"
 		cp go.sum "$0/bin/peers.sum"
 		sed "s|=> \.\./\.\.$|=> $0|" go.mod > "$0/bin/peers.mod"
 		GOWORK=off go build -mod=mod -modfile="$0/bin/peers.mod" -o "$0/bin/peers" .`
