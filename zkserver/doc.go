@@ -167,14 +167,15 @@
 // # Where the time goes
 //
 // As `mw bench server` measures it. With 16 connections and one request each, a write takes
-// a server on two processors about 25 µs of CPU: a third of that for writing answers to
+// a server on two processors about 20 µs of CPU: a third of that for writing answers to
 // sockets, a fifth for the log, a sixth for reading requests, an eighth for waking
 // goroutines, and less than a tenth for the tree. Little can be batched there: each request
 // arrives and is answered by a system call of its own. With 64 requests in flight on each
 // connection, one read brings dozens of requests, one sync covers hundreds of writes and
 // one system call answers dozens. Then a write takes 4 µs, most of it in the tree and the
 // allocator, and the goroutine that applies is the limit. A single client that waits for
-// each answer waits for the disk's sync (0.1 ms) and two hand-overs between goroutines.
+// each answer waits for the disk's sync (0.1 ms) and two hand-overs between goroutines;
+// on two processors these need no second thread: see lone_writer.go.
 //
 // Linearizable reads of a follower ([Config].LinearizableReads) wait for the leader
 // and go through a queue. On one machine, by `mw bench ensemble --only get` with

@@ -45,7 +45,7 @@ type standalone struct {
 	term      uint64      // 0 until the log of earlier terms is applied
 	last      uint64      // index of the last entry made
 	time      int64       // of the last batch, ms
-	crowded   bool        // the last batch had several commands
+	several   bool        // the last batch had several commands
 	unwritten group       // has entries only while the disk is full
 	alarm     *time.Timer // wakes the writer
 	gatherer  gatherer
@@ -70,7 +70,7 @@ func (s *standalone) runWriter(ctx context.Context) error {
 	defer s.alarm.Stop()
 	defer s.backlog.bell.Close()
 	for ; ctx.Err() == nil; s.backlog.await() {
-		if s.inlineBytes > 0 && s.crowded {
+		if s.inlineBytes > 0 && s.several {
 			// Let other readers add their commands first: with no processor free, each would get a batch of its own.
 			runtime.Gosched()
 		}
@@ -166,7 +166,7 @@ func (s *standalone) nextBatch() (ok bool) {
 	if len(batch) == 0 {
 		return false
 	}
-	s.crowded = len(batch) > 1
+	s.several = len(batch) > 1
 	s.time = max(s.time, time.Now().UnixMilli())
 	s.add(commands.EncodeBatch(s.term, s.time, batch))
 	s.backlog.sent(len(batch), batch[0].Origin, s.term)
