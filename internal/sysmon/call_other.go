@@ -14,6 +14,10 @@ func Read(fd uintptr, b []byte) (n int, errno syscall.Errno) { return result(sys
 
 func write(fd uintptr, b []byte) (int, syscall.Errno) { return result(syscall.Write(int(fd), b)) }
 
+func recv(fd uintptr, b []byte) (int, syscall.Errno) { return Read(fd, b) }
+
+func send(fd uintptr, b []byte) (int, syscall.Errno) { return write(fd, b) }
+
 func result(n int, err error) (int, syscall.Errno) {
 	errno, _ := errors.AsType[syscall.Errno](err)
 	return max(n, 0), errno

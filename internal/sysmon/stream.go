@@ -2,6 +2,7 @@ package sysmon
 
 import (
 	"io"
+	"net"
 	"syscall"
 )
 
@@ -29,9 +30,13 @@ func NewStream(of syscall.Conn) (*Stream, error) {
 		return nil, err
 	}
 	s := &Stream{raw: raw}
-	s.read = func(fd uintptr) bool { return s.reads.do(Read, fd) }
+	in, out := Read, write
+	if _, socket := of.(net.Conn); socket {
+		in, out = recv, send
+	}
+	s.read = func(fd uintptr) bool { return s.reads.do(in, fd) }
 	s.write = func(fd uintptr) bool {
-		s.writes.do(write, fd)
+		s.writes.do(out, fd)
 		return true
 	}
 	return s, nil
