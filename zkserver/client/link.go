@@ -22,6 +22,8 @@ type link struct {
 	br      *bufio.Reader // read by shakeHands, then by readLoop
 	timeout time.Duration // the session's; set before run
 
+	readDeadline time.Time // owned by readLoop
+
 	wake chan struct{} // for writeLoop, holds one; never closed
 
 	mu         sync.Mutex // protects the fields below
@@ -49,9 +51,18 @@ type deadlineReader struct{ l *link }
 func (r deadlineReader) Read(b []byte) (int, error) {
 	if r.l.timeout > 0 { // else in the handshake, which has a deadline of its own
 		r.l.flush()
-		r.l.nc.SetReadDeadline(time.Now().Add(r.l.timeout * 2 / 3))
+		r.l.moveReadDeadline()
 	}
 	return r.l.nc.Read(b)
+}
+
+// moveReadDeadline leaves a deadline that is early by at most a hundredth of the session timeout: to move it costs as
+// much as to handle a small reply.
+func (l *link) moveReadDeadline() {
+	if silence := l.timeout * 2 / 3; time.Until(l.readDeadline) < silence-l.timeout/100 {
+		l.readDeadline = time.Now().Add(silence)
+		l.nc.SetReadDeadline(l.readDeadline)
+	}
 }
 
 // shakeHands asks for a new session, or for the one the client has.

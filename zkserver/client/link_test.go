@@ -2,9 +2,12 @@ package client
 
 import (
 	"bytes"
+	"errors"
 	"io"
 	"net"
+	"os"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/mwqueue/mw/internal/socket"
@@ -76,5 +79,31 @@ func TestReadLoopDoesNotOvertakeTheWriteLoop(t *testing.T) {
 	l.flush()
 	if got := arrived(); len(got) > 0 || len(l.out) == 0 || len(l.wake) == 0 {
 		t.Errorf("the server has %x, %d bytes wait, with %d wake-ups", got, len(l.out), len(l.wake))
+	}
+}
+
+func TestSilenceIsCountedFromTheLastRead(t *testing.T) {
+	const timeout = 30 * time.Second
+	for _, pause := range []time.Duration{0, time.Millisecond, timeout / 100, timeout / 50, timeout / 2} {
+		synctest.Test(t, func(t *testing.T) {
+			near, far := net.Pipe()
+			defer near.Close()
+			r := deadlineReader{&link{nc: near, timeout: timeout}}
+			go func() {
+				for range 500 {
+					time.Sleep(pause)
+					_, _ = far.Write([]byte{0}) // the reader counts them
+				}
+			}()
+			if _, err := io.ReadFull(r, make([]byte, 500)); err != nil {
+				t.Fatalf("with pauses of %v: %v", pause, err)
+			}
+			began := time.Now()
+			_, err := r.Read(make([]byte, 1))
+			early := timeout*2/3 - time.Since(began)
+			if !errors.Is(err, os.ErrDeadlineExceeded) || early < 0 || early > timeout/100 {
+				t.Errorf("after pauses of %v: %v, %v early", pause, err, early)
+			}
+		})
 	}
 }
