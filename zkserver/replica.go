@@ -11,9 +11,11 @@ import (
 
 	"github.com/mwqueue/mw/internal/sysmon"
 	"github.com/mwqueue/mw/zkserver/await"
+	"github.com/mwqueue/mw/zkserver/command"
 	"github.com/mwqueue/mw/zkserver/ensemble"
 	"github.com/mwqueue/mw/zkserver/session"
 	"github.com/mwqueue/mw/zkserver/tree"
+	"github.com/mwqueue/mw/zkserver/txn"
 	"github.com/mwqueue/mw/zkserver/watch"
 )
 
@@ -122,6 +124,9 @@ func (r *replica) Apply(b ensemble.Batch) {
 	for cmds := b.Commands; len(cmds) > 0; length = min(2*length, applyRun) {
 		run := cmds[:min(len(cmds), length)]
 		cmds = cmds[len(run):]
+		if len(run) > 1 {
+			r.prefetch(run)
+		}
 		now := r.clock()
 		r.mu.Lock()
 		for i := range run {
@@ -130,6 +135,19 @@ func (r *replica) Apply(b ensemble.Batch) {
 		r.mu.Unlock()
 		r.flushOutputs()
 	}
+}
+
+// prefetch has the tree load the znodes that some commands write. It needs no lock: only the apply thread changes the
+// tree.
+func (r *replica) prefetch(run []ensemble.Command) {
+	paths := make([][]byte, 0, applyRun)
+	for i := range run {
+		cmd, _ := command.Parse(run[i].Data) // apply handles an error
+		if path := txn.Path(cmd.Frame); path != nil {
+			paths = append(paths, path)
+		}
+	}
+	r.tree.Prefetch(paths)
 }
 
 // beginTerm starts a new epoch of zxids at the first batch of a term.

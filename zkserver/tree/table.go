@@ -34,6 +34,8 @@ var seed = maphash.MakeSeed()
 // tag is the part of a key's hash that a table keeps; it is never 0.
 func tag(key string) uint32 { return max(1, uint32(maphash.String(seed, key))) }
 
+func tagOfBytes(key []byte) uint32 { return max(1, uint32(maphash.Bytes(seed, key))) }
+
 // home is the slot where the search for a tag begins. It works for any number of slots, so
 // a table can grow by less than double.
 func home(tag uint32, slots int) int { return int(uint64(tag) * uint64(slots) >> 32) }

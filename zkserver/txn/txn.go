@@ -60,6 +60,18 @@ func Decode(kind wire.Op, d *wire.Decoder, rules tree.Rules) (t Txn, code wire.C
 	return t, code
 }
 
+// Path returns the path in the frame of a create, a delete or a set of data, and nil for any other frame. It is part of
+// the frame, and not checked.
+func Path(frame []byte) []byte {
+	var h wire.RequestHeader
+	d := wire.NewDecoder(frame)
+	switch h.Decode(&d); h.Op {
+	case wire.OpCreate, wire.OpCreate2, wire.OpDelete, wire.OpSetData:
+		return d.Bytes()
+	}
+	return nil
+}
+
 // create is for create and create2. As in Apache ZooKeeper the flag of a container
 // makes one only in a multi; otherwise it makes a persistent znode.
 func create(d *wire.Decoder, rules tree.Rules) (Txn, wire.Code) {
