@@ -137,8 +137,8 @@ func (r *replica) Apply(b ensemble.Batch) {
 	}
 }
 
-// prefetch has the tree load the znodes that some commands write. It needs no lock: only the apply thread changes the
-// tree.
+// prefetch loads the znodes that some commands write into the processor's caches. It needs no lock: only the apply
+// thread changes the tree.
 func (r *replica) prefetch(run []ensemble.Command) {
 	paths := make([][]byte, 0, applyRun)
 	for i := range run {

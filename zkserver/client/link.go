@@ -43,7 +43,7 @@ func newLink(c *Client, nc net.Conn) *link {
 	return l
 }
 
-// A deadlineReader gives up on a server that is silent for two thirds of the
+// A deadlineReader gives up on a server that is silent for about two thirds of the
 // session timeout: there is then time to find another one. Before it reads it
 // flushes, for the answer that it waits for may be to a request that is still queued.
 type deadlineReader struct{ l *link }
@@ -56,8 +56,8 @@ func (r deadlineReader) Read(b []byte) (int, error) {
 	return r.l.nc.Read(b)
 }
 
-// moveReadDeadline leaves a deadline that is early by at most a hundredth of the session timeout: to move it costs as
-// much as to handle a small reply.
+// moveReadDeadline renews the deadline, unless it was set within the last hundredth of the session timeout: renewing it
+// costs as much as handling a small reply.
 func (l *link) moveReadDeadline() {
 	if silence := l.timeout * 2 / 3; time.Until(l.readDeadline) < silence-l.timeout/100 {
 		l.readDeadline = time.Now().Add(silence)

@@ -84,11 +84,13 @@ func TestReadLoopDoesNotOvertakeTheWriteLoop(t *testing.T) {
 
 func TestSilenceIsCountedFromTheLastRead(t *testing.T) {
 	const timeout = 30 * time.Second
-	for _, pause := range []time.Duration{0, time.Millisecond, timeout / 100, timeout / 50, timeout / 2} {
+	for _, pause := range []time.Duration{0, time.Microsecond, time.Millisecond, timeout / 100, timeout / 50, timeout / 2} {
 		synctest.Test(t, func(t *testing.T) {
 			near, far := net.Pipe()
 			defer near.Close()
-			r := deadlineReader{&link{nc: near, timeout: timeout}}
+			l := &link{nc: near, timeout: timeout}
+			r := deadlineReader{l}
+			first := time.Now().Add(timeout * 2 / 3)
 			go func() {
 				for range 500 {
 					time.Sleep(pause)
@@ -97,6 +99,9 @@ func TestSilenceIsCountedFromTheLastRead(t *testing.T) {
 			}()
 			if _, err := io.ReadFull(r, make([]byte, 500)); err != nil {
 				t.Fatalf("with pauses of %v: %v", pause, err)
+			}
+			if moved, want := !l.readDeadline.Equal(first), 499*pause > timeout/100; moved != want {
+				t.Errorf("with pauses of %v the deadline has moved: %t, want %t", pause, moved, want)
 			}
 			began := time.Now()
 			_, err := r.Read(make([]byte, 1))

@@ -2,12 +2,10 @@ package tree
 
 import (
 	"runtime"
+	"slices"
 
 	"github.com/cespare/xxhash/v2"
 )
-
-// MaxPrefetch is how many paths one call of [Tree.Prefetch] looks at.
-const MaxPrefetch = 64
 
 // Prefetch brings the znodes at some paths into the processor's caches, for writes that follow at once. It is a read,
 // and does not keep the paths. A path may be invalid, or lead to no znode.
@@ -16,10 +14,16 @@ const MaxPrefetch = 64
 // the caches, each of them waits for memory. Here each step is made for all paths before the next, so the waits
 // overlap. Packed znodes are left out.
 func (t *Tree) Prefetch(paths [][]byte) {
-	var all [MaxPrefetch]search
-	searches := all[:min(len(paths), len(all))]
-	for i := range searches {
-		searches[i] = search{shard: &t.shards[shardOf(xxhash.Sum64(paths[i]))], tag: tagOfBytes(paths[i])}
+	var searches [64]search // few enough for all that they load to stay in the first cache
+	for some := range slices.Chunk(paths, len(searches)) {
+		t.prefetch(some, searches[:len(some)])
+	}
+}
+
+// prefetch makes one search for each path.
+func (t *Tree) prefetch(paths [][]byte, searches []search) {
+	for i, path := range paths {
+		searches[i] = search{shard: &t.shards[shardOf(xxhash.Sum64(path))], tag: tagOfBytes(path)}
 	}
 	loaded := 0
 	for i := range searches {
@@ -76,7 +80,7 @@ func (s *search) loadContent() int {
 		return 0
 	}
 	sum := int(s.node.path[0])
-	if data := s.node.data; len(data) > 0 { // a write hashes it; the processor foresees the rest of a long one
+	if data := s.node.data; len(data) > 0 { // a write hashes it; the processor prefetches the rest of long data
 		sum += int(data[0]) + int(data[len(data)/2]) + int(data[len(data)-1])
 	}
 	return sum

@@ -4,32 +4,52 @@ import (
 	"fmt"
 	"math/rand/v2"
 	"testing"
-
-	"github.com/cespare/xxhash/v2"
 )
 
-func TestSearchEndsAtTheNodeThatAWriteFinds(t *testing.T) {
-	const znodes = 20_000 // many a shard, so that some are not in their home slots
-	tr := filled(t, znodes)
-	for i := range 2 * znodes {
-		path := fmt.Sprintf("/tasks/task-with-a-n-%010d", i)
-		s := search{shard: &tr.shards[shardOf(xxhash.Sum64String(path))], tag: tagOfBytes([]byte(path))}
-		s.loadShard()
-		s.loadSlot()
-		s.loadNode()
-		// Rarely two paths have one tag.
-		if want := s.shard.recent.get(path); s.node != want && (s.node == nil || tag(s.node.path) != s.tag) {
+// unpacked is a tree whose znodes are not packed, as in a server with so few. Each shard has many.
+func unpacked(tb testing.TB) *Tree {
+	before := leastPackAt
+	leastPackAt = 64
+	tb.Cleanup(func() { leastPackAt = before })
+	return filled(tb, unpackedZnodes)
+}
+
+const unpackedZnodes = 20_000
+
+func taskPath(b []byte, i int) []byte { return fmt.Appendf(b, "/tasks/task-with-a-n-%010d", i) }
+
+func TestPrefetchReachesTheNodeThatAWriteFinds(t *testing.T) {
+	tr := unpacked(t)
+	for i := 0; i < unpackedZnodes; i += 3 {
+		tr.Apply(Txn{Zxid: tr.lastZxid + 1, Op: Delete{Path: string(taskPath(nil, i)), Version: -1}})
+	}
+	paths, searches := make([][]byte, unpackedZnodes), make([]search, unpackedZnodes)
+	for i := range paths {
+		paths[i] = taskPath(nil, i)
+	}
+	tr.prefetch(paths, searches)
+	displaced := 0
+	for i, s := range searches {
+		path := string(paths[i])
+		twin := s.node != nil && s.node.path != path && tag(s.node.path) == tag(path) // very rare
+		if want := tr.find(path); s.node != want && !twin {
 			t.Fatalf("%s: found %+v, want %+v", path, s.node, want)
 		}
+		if s.node != nil && s.slot != home(s.tag, len(s.shard.recent.slots)) {
+			displaced++
+		}
+	}
+	if displaced == 0 {
+		t.Error("every znode was in its home slot")
 	}
 }
 
 func TestPrefetchTakesAnyPathsAndAllocatesNothing(t *testing.T) {
 	paths := [][]byte{nil, {}, []byte("/"), []byte("/tasks"), []byte("no/path\x00"), []byte(configPath)}
-	for i := range 2 * MaxPrefetch {
-		paths = append(paths, fmt.Appendf(nil, "/tasks/task-with-a-n-%010d", i))
+	for i := range 200 {
+		paths = append(paths, taskPath(nil, i))
 	}
-	for _, tr := range []*Tree{New(), filled(t, MaxPrefetch/2)} {
+	for _, tr := range []*Tree{New(), filled(t, 5000)} {
 		if n := testing.AllocsPerRun(1, func() { tr.Prefetch(nil); tr.Prefetch(paths) }); n != 0 {
 			t.Errorf("%v allocations", n)
 		}
@@ -38,14 +58,13 @@ func TestPrefetchTakesAnyPathsAndAllocatesNothing(t *testing.T) {
 
 // BenchmarkScatteredSets sets runs of 32 znodes anywhere in a tree of 20,000.
 func BenchmarkScatteredSets(b *testing.B) {
-	const znodes, run = 20_000, 32
 	for _, prefetch := range []bool{false, true} {
 		b.Run(fmt.Sprint("prefetch=", prefetch), func(b *testing.B) {
-			tr, random := filled(b, znodes), rand.New(rand.NewPCG(1, 1))
-			paths := make([][]byte, run)
+			tr, random := unpacked(b), rand.New(rand.NewPCG(1, 1))
+			paths := make([][]byte, 32)
 			for b.Loop() {
 				for i := range paths {
-					paths[i] = fmt.Appendf(paths[i][:0], "/tasks/task-with-a-n-%010d", random.IntN(znodes))
+					paths[i] = taskPath(paths[i][:0], random.IntN(unpackedZnodes))
 				}
 				if prefetch {
 					tr.Prefetch(paths)

@@ -60,8 +60,8 @@ func Decode(kind wire.Op, d *wire.Decoder, rules tree.Rules) (t Txn, code wire.C
 	return t, code
 }
 
-// Path returns the path in the frame of a create, a delete or a set of data, and nil for any other frame. It is part of
-// the frame, and not checked.
+// Path returns the path in the frame of a create, create2, delete or setData, and nil for any other frame, such as a
+// multi. The result shares memory with frame and is not validated.
 func Path(frame []byte) []byte {
 	var h wire.RequestHeader
 	d := wire.NewDecoder(frame)

@@ -15,6 +15,7 @@ func TestPathIsThatOfAWriteOfOneZnode(t *testing.T) {
 		want  string
 	}{
 		{name: "create", frame: requestFrame(wire.OpCreate, &wire.CreateRequest{Path: "/new"}), want: "/new"},
+		{name: "create2", frame: requestFrame(wire.OpCreate2, &wire.CreateRequest{Path: "/new"}), want: "/new"},
 		{name: "delete", frame: requestFrame(wire.OpDelete, &wire.DeleteRequest{Path: "/old"}), want: "/old"},
 		{name: "set", frame: set, want: "/set"},
 		{name: "cut in the path", frame: set[:requestHeader+6]},
