@@ -58,7 +58,7 @@ Examples:
 				}
 				note("the next browser takes %s", address)
 			}
-			q, err := local.Open(cfg)
+			q, err := afterPredecessor(local.Open, cfg)
 			if err != nil {
 				return hinted(err, "--listen 127.0.0.1:0 takes a free port, --data another directory")
 			}

@@ -126,7 +126,7 @@ func runServer(c *cli.Context) error {
 	}
 	cfg.Log = log
 	machine.CalmRuntime(len(cfg.Ensemble.Members) == 0)
-	s, err := zkserver.Open(cfg)
+	s, err := afterPredecessor(zkserver.Open, cfg)
 	if errors.Is(err, zkserver.ErrMemberDirectory) {
 		return hinted(err, "list the members again; or, if the others have ended for good, \"mw server standalone --data %s\" makes it serve alone what it has", cfg.Dir)
 	}
