@@ -54,7 +54,7 @@
 //	reconfig.go               changing the members of the ensemble
 //	reply.go deliver.go       the reply, and events, to the connections' outputs
 //	inline.go                 how much one thread does itself before it wakes others
-//	crowd.go lone_writer.go   the same for many clients that write in step, and for a single one
+//	crowd.go lone_writes.go   the same for many clients that write in step, and for one at a time
 //	send.go                   sending them
 //	connections.go            which connections there are, for the replica
 //	pressure.go               clients that take too much memory
@@ -175,7 +175,7 @@
 // one system call answers dozens. Then a write takes 4 µs, most of it in the tree and the
 // allocator, and the goroutine that applies is the limit. A single client that waits for
 // each answer waits for the disk's sync (0.1 ms) and two hand-overs between goroutines;
-// on two processors these need no second thread: see lone_writer.go.
+// on two processors these need no second thread: see lone_writes.go.
 //
 // Linearizable reads of a follower ([Config].LinearizableReads) wait for the leader
 // and go through a queue. On one machine, by `mw bench ensemble --only get` with

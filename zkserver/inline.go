@@ -4,7 +4,7 @@ package zkserver
 type inlineLimits struct {
 	conns      int  // the apply thread sends to so many connections itself
 	batchBytes int  // see [ensemble.Config].InlineBytes
-	lone       bool // a lone writer is served by one thread: see lone_writer.go
+	lone       bool // a lone write is served by one thread: see lone_writes.go
 	crowds     bool // answers to a crowd begin early and are not interrupted: see crowd.go
 }
 

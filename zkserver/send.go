@@ -93,9 +93,12 @@ func (c *conn) serveQueued(ctx context.Context) error {
 // less than waking writeLoop. Everything else is left to writeLoop.
 func (c *conn) flushDirect() error {
 	c.mu.Lock()
-	short := len(c.queue.out) <= directOut
+	n := len(c.queue.out)
 	c.mu.Unlock()
-	if short {
+	if n > 0 {
+		c.countRead()
+	}
+	if n <= directOut {
 		if err := c.flush(); err != nil {
 			return err
 		}

@@ -23,7 +23,7 @@ import (
 type backlog struct {
 	limit int           // bytes of what waits
 	wake  chan struct{} // has a token when there is something to send; but see wakeAt
-	bell  bell.Bell     // is rung after each send on wake
+	bell  bell.Bell     // is rung after each send on wake; who receives with it closes it
 
 	mu       sync.Mutex // protects the fields below
 	origin   uint64
@@ -98,16 +98,11 @@ func (q *backlog) signal() {
 	q.bell.Ring()
 }
 
-// await takes the token of wake, and blocks until there is one. The caller closes bell in the end.
-func (q *backlog) await() {
+// lastWasLone reports whether the last proposal was Lone.
+func (q *backlog) lastWasLone() bool {
 	q.mu.Lock()
-	lone := q.lone
-	q.mu.Unlock()
-	if lone {
-		q.bell.Receive(q.wake)
-	} else {
-		<-q.wake
-	}
+	defer q.mu.Unlock()
+	return q.lone
 }
 
 // wakeAt makes add signal wake when n commands are waiting. The default is 1.

@@ -191,10 +191,11 @@ type Proposal struct {
 	// them speak it, the error is ErrVersion. Default: 1.
 	Version uint8
 
-	// Lone says that the process probably has nothing to do but the caller's next command. On
-	// Linux a standalone server then wakes no thread to write that: it uses the caller's, once the
-	// caller waits. The process may not notice network input or timers until the command is on the
-	// disk, for up to 20 ms. In a synctest bubble, time stands still after a lone proposal.
+	// Lone says that the next command will probably be all that the process has to do. On Linux
+	// a standalone server then wakes no thread to write that: it uses the proposer's, once the
+	// proposer waits. The process may not notice network input or timers until the command is on
+	// the disk, for up to 20 ms. So Lone is ignored after a batch of several commands, and after a
+	// sync of more than 1 ms. In a synctest bubble, time stands still after a lone proposal.
 	Lone bool
 }
 

@@ -20,6 +20,9 @@ import (
 // being applied. Then the writer waits for the machine.
 const maxUnapplied = 16
 
+// slowSync is so long that waking a thread costs little beside it.
+const slowSync = time.Millisecond
+
 // A standalone takes the place of raft and its loop in a server that runs alone: there an entry
 // is committed when it is on the disk. It writes the log that raft writes for an only voter, a
 // new term at each start, so that the server can become a member later.
@@ -46,6 +49,7 @@ type standalone struct {
 	last      uint64      // index of the last entry made
 	time      int64       // of the last batch, ms
 	several   bool        // the last batch had several commands
+	slow      bool        // its sync took longer than slowSync
 	unwritten group       // has entries only while the disk is full
 	alarm     *time.Timer // wakes the writer
 	gatherer  gatherer
@@ -69,7 +73,7 @@ func (s *standalone) runWriter(ctx context.Context) error {
 	s.alarm = time.AfterFunc(fullRetry, s.wakeWriter)
 	defer s.alarm.Stop()
 	defer s.backlog.bell.Close()
-	for ; ctx.Err() == nil; s.backlog.await() {
+	for ; ctx.Err() == nil; s.await() {
 		if s.inlineBytes > 0 && s.several {
 			// Let other readers add their commands first: with no processor free, each would get a batch of its own.
 			runtime.Gosched()
@@ -88,6 +92,16 @@ func (s *standalone) runWriter(ctx context.Context) error {
 		sysmon.Exempt()
 	}
 	return nil
+}
+
+// await blocks until the writer is woken. It heeds Proposal.Lone only if the last batch was like a lone write: else
+// others would wait for the sync too often, or too long.
+func (s *standalone) await() {
+	if !s.several && !s.slow && s.backlog.lastWasLone() {
+		s.backlog.bell.Receive(s.backlog.wake)
+	} else {
+		<-s.backlog.wake
+	}
 }
 
 func (s *standalone) wakeWriter() { s.backlog.signal() }
@@ -113,6 +127,7 @@ func (s *standalone) turn(ctx context.Context) error {
 		if err := s.write(); err != nil {
 			return err
 		}
+		s.slow = time.Since(began) > slowSync
 		if s.waitsForSpace() {
 			break
 		}

@@ -1,0 +1,41 @@
+package zkserver
+
+import "sync/atomic"
+
+// A write is lone if it probably has the server to itself: one client writes again and again, or some take turns, as a
+// task's submitter, master and worker do. One thread then reads, syncs and answers it, and wakes no other: see
+// [ensemble.Proposal].Lone. A read that comes meanwhile waits for the sync, so reads must be rare.
+const (
+	// loneAfter is how many writes make the next ones lone, beyond those that reads have taken back.
+	loneAfter = 32
+
+	// writesPerRead is how many writes a read takes back. Reads that come together count as one.
+	writesPerRead = 4
+)
+
+// writeLead counts by how much writes outnumber reads, from 0 to twice loneAfter. It is only a hint: requests that
+// come at the same moment may be missed.
+type writeLead struct{ n atomic.Int32 }
+
+// add changes the lead and returns it. At either end it leaves the memory alone, which all connections share.
+func (l *writeLead) add(n int32) int32 {
+	was := l.n.Load()
+	now := min(max(was+n, 0), 2*loneAfter)
+	if now != was {
+		l.n.Store(now)
+	}
+	return now
+}
+
+// countWrite reports whether a write is lone. only says that its client has no other request without an answer.
+// Connections in memory have no network poller to be woken by.
+func (c *conn) countWrite(only bool) (lone bool) {
+	if only && c.socket != nil && c.srv.replica.inline.lone {
+		return c.srv.writeLead.add(1) >= loneAfter
+	}
+	c.countRead()
+	return false
+}
+
+// countRead counts requests that would have to wait for a lone write.
+func (c *conn) countRead() { c.srv.writeLead.add(-writesPerRead) }
