@@ -35,8 +35,11 @@ func Quick(nc net.Conn) net.Conn {
 // Read is that of [net.Conn].
 func (c *Conn) Read(b []byte) (int, error) {
 	n, err := c.stream.Read(b)
-	if _, plain := err.(syscall.Errno); plain {
-		err = &net.OpError{Op: "read", Net: "tcp", Source: c.LocalAddr(), Addr: c.RemoteAddr(), Err: err}
+	switch e := err.(type) {
+	case syscall.Errno:
+		err = &net.OpError{Op: "read", Net: "tcp", Source: c.LocalAddr(), Addr: c.RemoteAddr(), Err: e}
+	case *net.OpError:
+		e.Op = "read" // not "raw-read": people read this
 	}
 	return n, err
 }

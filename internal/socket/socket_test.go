@@ -6,6 +6,7 @@ import (
 	"io"
 	"net"
 	"os"
+	"strings"
 	"syscall"
 	"testing"
 	"time"
@@ -53,7 +54,7 @@ func TestBothWays(t *testing.T) {
 func TestEndsOfReading(t *testing.T) {
 	c, far := pair(t)
 	_ = c.SetReadDeadline(time.Now().Add(time.Millisecond))
-	if _, err := c.Read(make([]byte, 1)); !errors.Is(err, os.ErrDeadlineExceeded) {
+	if _, err := c.Read(make([]byte, 1)); !errors.Is(err, os.ErrDeadlineExceeded) || !strings.HasPrefix(err.Error(), "read tcp ") {
 		t.Errorf("at the deadline: %v", err)
 	}
 	_ = c.SetReadDeadline(time.Time{})
