@@ -80,6 +80,7 @@ type conn struct {
 	// The fields below are owned by readLoop.
 	nextSeq    uint32 // of the next command
 	identities []byte // ids as commands have them; replaced, never changed
+	burstReads bool   // the present burst of requests has had a read or a ping
 
 	// readOnly: the client accepted stale reads from a member without a leader, and
 	// its session is not in the log. Set by the handshake, after the session.

@@ -6,11 +6,8 @@ import "sync/atomic"
 // task's submitter, master and worker do. One thread then reads, syncs and answers it, and wakes no other: see
 // [ensemble.Proposal].Lone. A read that comes meanwhile waits for the sync, so reads must be rare.
 const (
-	// loneAfter is how many writes make the next ones lone, beyond those that reads have taken back.
-	loneAfter = 32
-
-	// writesPerRead is how many writes a read takes back. Reads that come together count as one.
-	writesPerRead = 4
+	loneAfter     = 32 // writes are lone from this lead on
+	writesPerRead = 4  // a write adds 1 to the lead, and a read takes so much from it
 )
 
 // writeLead counts by how much writes outnumber reads, from 0 to twice loneAfter. It is only a hint: requests that
@@ -28,14 +25,20 @@ func (l *writeLead) add(n int32) int32 {
 }
 
 // countWrite reports whether a write is lone. only says that its client has no other request without an answer.
-// Connections in memory have no network poller to be woken by.
+// Any other write counts like a read. So does one without a plain socket: through TLS, or in memory, where there is no
+// network poller to be woken by.
 func (c *conn) countWrite(only bool) (lone bool) {
 	if only && c.socket != nil && c.srv.replica.inline.lone {
 		return c.srv.writeLead.add(1) >= loneAfter
 	}
-	c.countRead()
+	c.srv.writeLead.add(-writesPerRead)
 	return false
 }
 
-// countRead counts requests that would have to wait for a lone write.
-func (c *conn) countRead() { c.srv.writeLead.add(-writesPerRead) }
+// countReads counts the reads and pings of a burst of requests as one: they would wait for the same sync.
+func (c *conn) countReads() {
+	if c.burstReads {
+		c.burstReads = false
+		c.srv.writeLead.add(-writesPerRead)
+	}
+}

@@ -61,6 +61,10 @@ func TestWritesStayLoneOnlyWhileFewRequestsWouldWaitForThem(t *testing.T) {
 	}{
 		{"rare reads", read, writesPerRead, true},
 		{"frequent reads", read, writesPerRead - 1, false},
+		{"reads behind a write", func(b loneRig) {
+			b.other.send(wire.OpSetData, setRoot)
+			read(b)
+		}, 1, false},
 		{"awaits", func(b loneRig) {
 			b.other.send(wire.OpAwait, &wire.AwaitRequest{
 				When: wire.AwaitData, Path: "/", Zxid: math.MaxInt64,

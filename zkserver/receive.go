@@ -54,6 +54,7 @@ func (c *conn) readLoop(ctx context.Context) error {
 			if bursts++; bursts%exemptEvery == 1 {
 				sysmon.Exempt()
 			}
+			c.countReads()
 			// One write for all replies of a burst.
 			if err := c.flushDirect(); err != nil {
 				return err

@@ -93,12 +93,9 @@ func (c *conn) serveQueued(ctx context.Context) error {
 // less than waking writeLoop. Everything else is left to writeLoop.
 func (c *conn) flushDirect() error {
 	c.mu.Lock()
-	n := len(c.queue.out)
+	short := len(c.queue.out) <= directOut
 	c.mu.Unlock()
-	if n > 0 {
-		c.countRead()
-	}
-	if n <= directOut {
+	if short {
 		if err := c.flush(); err != nil {
 			return err
 		}

@@ -23,7 +23,7 @@ import (
 type backlog struct {
 	limit int           // bytes of what waits
 	wake  chan struct{} // has a token when there is something to send; but see wakeAt
-	bell  bell.Bell     // is rung after each send on wake; who receives with it closes it
+	bell  bell.Bell     // is rung after each send on wake; the standalone writer closes it
 
 	mu       sync.Mutex // protects the fields below
 	origin   uint64

@@ -94,8 +94,8 @@ func (s *standalone) runWriter(ctx context.Context) error {
 	return nil
 }
 
-// await blocks until the writer is woken. It heeds Proposal.Lone only if the last batch was like a lone write: else
-// others would wait for the sync too often, or too long.
+// await blocks until the writer is woken. It heeds Proposal.Lone only if the last batch had one command and a fast
+// sync: else others would wait for the next sync too often, or too long.
 func (s *standalone) await() {
 	if !s.several && !s.slow && s.backlog.lastWasLone() {
 		s.backlog.bell.Receive(s.backlog.wake)
