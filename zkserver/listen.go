@@ -63,11 +63,9 @@ func (s *Server) closeListeners() error {
 }
 
 // acceptLoop accepts connections until ctx ends, and returns when the last one is
-// closed.
+// closed, or the node has given up on a disk that hangs: a lone write may hang with it.
 func (s *Server) acceptLoop(ctx context.Context) error {
 	var conns, ports sync.WaitGroup
-	defer close(s.connsDone)
-	defer conns.Wait()
 	if s.listener != nil {
 		p := plainPort
 		if s.cfg.TLS.Unify {
@@ -79,6 +77,17 @@ func (s *Server) acceptLoop(ctx context.Context) error {
 		ports.Go(func() { s.accept(ctx, s.tlsListener, tlsPort, &conns) })
 	}
 	ports.Wait()
+	go func() { // ends with the last connection
+		conns.Wait()
+		close(s.connsDone)
+	}()
+	select {
+	case <-s.connsDone:
+	case <-s.nodeEnded:
+		if s.member.DiskHangs() == 0 {
+			<-s.connsDone
+		}
+	}
 	return nil
 }
 

@@ -3,7 +3,7 @@ package zkserver
 import "sync/atomic"
 
 // A write is lone if it probably has the server to itself: one client writes again and again, or some take turns, as a
-// task's submitter, master and worker do. One thread then reads, syncs and answers it, and wakes no other: see
+// task's submitter, master and worker do. Its connection's reader then syncs and answers it, and wakes nobody: see
 // [ensemble.Proposal].Lone. A read that comes meanwhile waits for the sync, so reads must be rare.
 const (
 	loneAfter     = 32 // writes are lone from this lead on
@@ -25,10 +25,9 @@ func (l *writeLead) add(n int32) int32 {
 }
 
 // countWrite reports whether a write is lone. only says that its client has no other request without an answer.
-// Any other write counts like a read. So does one without a plain socket: through TLS, or in memory, where there is no
-// network poller to be woken by.
+// Any other write counts like a read.
 func (c *conn) countWrite(only bool) (lone bool) {
-	if only && c.socket != nil && c.srv.replica.inline.lone {
+	if only && c.srv.replica.inline.lone {
 		return c.srv.writeLead.add(1) >= loneAfter
 	}
 	c.srv.writeLead.add(-writesPerRead)

@@ -5,7 +5,6 @@ import (
 	"testing"
 	"testing/synctest"
 
-	"github.com/mwqueue/mw/internal/socket"
 	"github.com/mwqueue/mw/zkserver/wire"
 )
 
@@ -19,7 +18,6 @@ func newLoneRig(t *testing.T) loneRig {
 	b := loneRig{rig: newRig(t)}
 	b.replica.inline = inlineLimits{lone: true}
 	b.one, b.other = b.connect(1), b.connect(2)
-	b.one.socket, b.other.socket = new(socket.Conn), new(socket.Conn) // not used: the apply thread sends nothing
 	return b
 }
 

@@ -6,7 +6,6 @@ import (
 	"slices"
 	"sync"
 
-	"github.com/mwqueue/mw/internal/bell"
 	"github.com/mwqueue/mw/zkserver/ensemble/commands"
 	"github.com/mwqueue/mw/zkserver/ensemble/membership"
 )
@@ -23,7 +22,6 @@ import (
 type backlog struct {
 	limit int           // bytes of what waits
 	wake  chan struct{} // has a token when there is something to send; but see wakeAt
-	bell  bell.Bell     // is rung after each send on wake; the standalone writer closes it
 
 	mu       sync.Mutex // protects the fields below
 	origin   uint64
@@ -31,7 +29,6 @@ type backlog struct {
 	head     int
 	next     int
 	enough   int           // see wakeAt
-	lone     bool          // the last proposal was Lone
 	sentIn   uint64        // the term of those that are sent
 	bytes    int           // of what waits
 	room     chan struct{} // closed, and replaced, when there is room again; nil if nobody waits for it
@@ -68,41 +65,30 @@ func (q *backlog) add(ctx context.Context, stopped <-chan struct{}, p Proposal) 
 
 // tryAdd queues a command, or gives a channel that is closed when there is room again.
 func (q *backlog) tryAdd(p Proposal) (room <-chan struct{}, err error) {
+	wake, room, err := q.put(p)
+	if wake {
+		signal(q.wake)
+	}
+	return room, err
+}
+
+// put is tryAdd for a caller that sends the command itself, or else wakes the goroutine that does if wake is true.
+func (q *backlog) put(p Proposal) (wake bool, room <-chan struct{}, err error) {
 	q.mu.Lock()
+	defer q.mu.Unlock()
 	if p.Origin != 0 && p.Origin != q.origin {
-		q.mu.Unlock()
-		return nil, ErrForgotten
+		return false, nil, ErrForgotten
 	}
 	c := Command{Origin: q.origin, Seq: p.Seq, Data: p.Data}
 	if q.bytes > 0 && q.bytes+c.Size() > q.limit {
-		defer q.mu.Unlock()
 		if q.room == nil {
 			q.room = make(chan struct{})
 		}
-		return q.room, nil
+		return false, q.room, nil
 	}
 	q.commands = append(q.commands, c)
 	q.bytes += c.Size()
-	q.lone = p.Lone
-	wake := len(q.commands)-q.next == q.enough
-	q.mu.Unlock()
-	if wake {
-		q.signal()
-	}
-	return nil, nil
-}
-
-// signal wakes the goroutine that sends.
-func (q *backlog) signal() {
-	signal(q.wake)
-	q.bell.Ring()
-}
-
-// lastWasLone reports whether the last proposal was Lone.
-func (q *backlog) lastWasLone() bool {
-	q.mu.Lock()
-	defer q.mu.Unlock()
-	return q.lone
+	return len(q.commands)-q.next == q.enough, nil, nil
 }
 
 // wakeAt makes add signal wake when n commands are waiting. The default is 1.
@@ -195,7 +181,7 @@ func (q *backlog) begin(term uint64) {
 		q.bytes += c.Size()
 	}
 	q.next = q.head
-	q.signal()
+	signal(q.wake)
 }
 
 // forget drops all commands and draws a new origin. It is called before the machine is

@@ -191,11 +191,11 @@ type Proposal struct {
 	// them speak it, the error is ErrVersion. Default: 1.
 	Version uint8
 
-	// Lone says that the next command will probably be all that the process has to do. On Linux
-	// a standalone server then wakes no thread to write that: it uses the proposer's, once the
-	// proposer waits. The process may not notice network input or timers until the command is on
-	// the disk, for up to 20 ms. So Lone is ignored after a batch of several commands, and after a
-	// sync of more than 1 ms. In a synctest bubble, time stands still after a lone proposal.
+	// Lone says that the process probably has nothing else to do. A standalone server may then
+	// write and apply the command within the call, if it is shorter than Config.InlineBytes, and
+	// the last batch had one command and a sync of 1 ms at most. That takes as long as the disk
+	// does, whatever the context says, and the process may not notice network input or timers
+	// for up to 20 ms of it. The caller must hold no lock that the machine takes.
 	Lone bool
 }
 
@@ -214,6 +214,9 @@ func (n *Node) Enqueue(ctx context.Context, p Proposal) error {
 	case <-n.stopped:
 		return ErrStopped
 	default:
+	}
+	if p.Lone && n.alone != nil && n.alone.writeLone(p) {
+		return nil
 	}
 	return n.backlog.add(ctx, n.stopped, p)
 }

@@ -20,9 +20,6 @@ import (
 // being applied. Then the writer waits for the machine.
 const maxUnapplied = 16
 
-// slowSync is so long that waking a thread costs little beside it.
-const slowSync = time.Millisecond
-
 // A standalone takes the place of raft and its loop in a server that runs alone: there an entry
 // is committed when it is on the disk. It writes the log that raft writes for an only voter, a
 // new term at each start, so that the server can become a member later.
@@ -30,6 +27,7 @@ const slowSync = time.Millisecond
 //	writer  backlog -> entry -> disk. What arrives during one sync is written with the next.
 //	        It applies, too, after a small batch and when the backlog is empty: to wake another
 //	        thread costs more. After a small batch it may wait for more commands: see gather.go.
+//	        While it rests, a proposer may stand in for it: see lone.go.
 //	helper  applies during a sync, and serves readers and snapshots
 type standalone struct {
 	id          uint64 // raft ID
@@ -44,7 +42,8 @@ type standalone struct {
 
 	markDue atomic.Bool // the writer is to write the log's watermark
 
-	// Owned by the writer.
+	// resting has the writer's context while it waits to be woken. The one that takes it owns the fields below.
+	resting   chan context.Context
 	term      uint64      // 0 until the log of earlier terms is applied
 	last      uint64      // index of the last entry made
 	time      int64       // of the last batch, ms
@@ -53,6 +52,7 @@ type standalone struct {
 	unwritten group       // has entries only while the disk is full
 	alarm     *time.Timer // wakes the writer
 	gatherer  gatherer
+	loneErr   error // of a lone command; the writer ends with it
 
 	mu        sync.Mutex    // protects unapplied
 	unapplied []*pb.Entry   // on the disk, oldest first
@@ -72,8 +72,7 @@ func (s *standalone) runWriter(ctx context.Context) error {
 	defer context.AfterFunc(ctx, s.wakeWriter)()
 	s.alarm = time.AfterFunc(fullRetry, s.wakeWriter)
 	defer s.alarm.Stop()
-	defer s.backlog.bell.Close()
-	for ; ctx.Err() == nil; s.await() {
+	for ctx.Err() == nil {
 		if s.inlineBytes > 0 && s.several {
 			// Let other readers add their commands first: with no processor free, each would get a batch of its own.
 			runtime.Gosched()
@@ -90,21 +89,14 @@ func (s *standalone) runWriter(ctx context.Context) error {
 			s.alarm.Reset(fullRetry)
 		}
 		sysmon.Exempt()
+		if err := s.rest(ctx); err != nil {
+			return err
+		}
 	}
 	return nil
 }
 
-// await blocks until the writer is woken. It heeds Proposal.Lone only if the last batch had one command and a fast
-// sync: else others would wait for the next sync too often, or too long.
-func (s *standalone) await() {
-	if !s.several && !s.slow && s.backlog.lastWasLone() {
-		s.backlog.bell.Receive(s.backlog.wake)
-	} else {
-		<-s.backlog.wake
-	}
-}
-
-func (s *standalone) wakeWriter() { s.backlog.signal() }
+func (s *standalone) wakeWriter() { signal(s.backlog.wake) }
 
 // turn writes until the backlog is empty or the disk is full, and sees to it that all of that
 // is applied.
@@ -127,7 +119,6 @@ func (s *standalone) turn(ctx context.Context) error {
 		if err := s.write(); err != nil {
 			return err
 		}
-		s.slow = time.Since(began) > slowSync
 		if s.waitsForSpace() {
 			break
 		}
@@ -199,10 +190,11 @@ func (s *standalone) waitsForSpace() bool { return len(s.unwritten.entries) > 0 
 
 // write makes the unwritten entries durable, as far as the disk has space.
 func (s *standalone) write() error {
-	entries := s.unwritten.entries
+	entries, began := s.unwritten.entries, time.Now()
 	if _, err := s.appender.write(&s.unwritten); err != nil {
 		return err
 	}
+	s.slow = time.Since(began) > slowSync
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.unapplied = append(s.unapplied, entries[:len(entries)-len(s.unwritten.entries)]...)
