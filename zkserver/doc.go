@@ -78,7 +78,8 @@
 // and await the state; txn translates writes for the tree; peers, certs, gctune and
 // operators are what their names say.
 //
-// [Server.Run] lists the goroutines; it starts and awaits all of them.
+// [Server.Run] lists the goroutines; it starts them, and awaits all that do not hang
+// with the disk.
 //
 // # Guarantees
 //
@@ -175,7 +176,7 @@
 // one system call answers dozens. Then a write takes 4 µs, most of it in the tree and the
 // allocator, and the goroutine that applies is the limit. A single client that waits for
 // each answer waits for the disk's sync (0.1 ms) and two hand-overs between goroutines;
-// on two processors these need no second thread: see lone_writes.go.
+// on two processors there are none: see lone_writes.go.
 //
 // Linearizable reads of a follower ([Config].LinearizableReads) wait for the leader
 // and go through a queue. On one machine, by `mw bench ensemble --only get` with

@@ -63,7 +63,8 @@ func (s *Server) closeListeners() error {
 }
 
 // acceptLoop accepts connections until ctx ends, and returns when the last one is
-// closed, or the node has given up on a disk that hangs: a lone write may hang with it.
+// closed. It leaves one behind that outlasts the node by shutdownTime: that hangs in a
+// lone write.
 func (s *Server) acceptLoop(ctx context.Context) error {
 	var conns, ports sync.WaitGroup
 	if s.listener != nil {
@@ -83,10 +84,12 @@ func (s *Server) acceptLoop(ctx context.Context) error {
 	}()
 	select {
 	case <-s.connsDone:
-	case <-s.nodeEnded:
-		if s.member.DiskHangs() == 0 {
-			<-s.connsDone
-		}
+		return nil
+	case <-s.nodeEnded: // they are closed at once now
+	}
+	select {
+	case <-s.connsDone:
+	case <-time.After(shutdownTime):
 	}
 	return nil
 }

@@ -3,7 +3,6 @@ package zkserver_test
 import (
 	"runtime"
 	"runtime/debug"
-	"strconv"
 	"strings"
 	"sync/atomic"
 	"testing"
@@ -15,61 +14,75 @@ import (
 	"github.com/mwqueue/mw/zkserver/zktest"
 )
 
-// withLoneWrites runs a test in virtual time, with a client whose next set of /x is a lone write.
-func withLoneWrites(t *testing.T, test func(*testing.T, *zktest.Server, *waltest.Disk, *client)) {
-	defer runtime.GOMAXPROCS(runtime.GOMAXPROCS(2)) // a server with more has none
+// stalled is a server in virtual time whose disk stalls, and a client whose next set of /x is a lone write.
+type stalled struct {
+	*zktest.Server
+	writer, other *client
+	until         time.Time
+	reader        atomic.Bool // a connection's reader has stalled with the disk
+}
+
+func withStalledDisk(t *testing.T, d time.Duration, test func(*testing.T, *stalled)) {
+	defer runtime.GOMAXPROCS(runtime.GOMAXPROCS(2)) // a server with more has no lone writes
 	synctest.Test(t, func(t *testing.T) {
 		disk := waltest.New(1)
-		s := zktest.NewServer(t, zktest.OnDisk(disk), zktest.InMemory)
-		var lone atomic.Bool
-		disk.Inject(func(waltest.Op, string) error {
-			if strings.Contains(string(debug.Stack()), "readLoop") {
-				lone.Store(true)
+		s := &stalled{Server: zktest.NewServer(t, zktest.OnDisk(disk), zktest.InMemory)}
+		s.writer, s.other = connect(t, s.Server), connect(t, s.Server)
+		s.writer.create("/x", "", 0)
+		for range 100 {
+			s.writer.set("/x", "old")
+			synctest.Wait()
+		}
+		s.until = time.Now().Add(d)
+		disk.Inject(func(op waltest.Op, _ string) error {
+			if op == waltest.OpSync {
+				s.reader.CompareAndSwap(false, strings.Contains(string(debug.Stack()), "readLoop"))
+				time.Sleep(time.Until(s.until))
 			}
 			return nil
 		})
-		c := connect(t, s)
-		c.create("/x", "", 0)
-		for i := range 100 {
-			c.set("/x", strconv.Itoa(i))
-			synctest.Wait()
-		}
-		if !lone.Load() {
-			t.Fatal("the connection's reader has made none of 100 writes")
-		}
-		test(t, s, disk, c)
+		test(t, s)
+		time.Sleep(time.Until(s.until) + time.Second) // what was left behind ends
 	})
 }
 
-func TestLoneWriteOutlastsAPowerCut(t *testing.T) {
-	withLoneWrites(t, func(t *testing.T, s *zktest.Server, _ *waltest.Disk, c *client) {
-		c.set("/x", "last")
+var setNew = &wire.SetDataRequest{Path: "/x", Data: []byte("new"), Version: -1}
+
+func TestLoneWriteIsAnsweredWhenItIsOnTheDisk(t *testing.T) {
+	withStalledDisk(t, time.Second/4, func(t *testing.T, s *stalled) {
+		s.writer.set("/x", "new")
+		if early := time.Until(s.until); early > 0 || !s.reader.Load() {
+			t.Errorf("answered %v before the end of its sync; by the reader: %t", early, s.reader.Load())
+		}
 		s.PowerCut()
 		s.Restart()
-		if got, _, _ := connect(t, s).get("/x", false); got != "last" {
+		if got, _, _ := connect(t, s.Server).get("/x", false); got != "new" {
 			t.Errorf("/x has %q", got)
 		}
 	})
 }
 
+func TestReadDoesNotWaitForAWriteThatComesWithIt(t *testing.T) {
+	withStalledDisk(t, time.Second, func(t *testing.T, s *stalled) {
+		c := s.writer
+		c.write(append(c.request(wire.OpGetData, &wire.PathWatchRequest{Path: "/x"}), c.request(wire.OpSetData, setNew)...))
+		if c.reply(); !time.Now().Before(s.until) {
+			t.Error("the read has waited for the disk")
+		}
+		c.reply()
+	})
+}
+
 func TestServerReadsAndEndsWhileALoneWriteHangs(t *testing.T) {
-	withLoneWrites(t, func(t *testing.T, s *zktest.Server, disk *waltest.Disk, c *client) {
-		other := connect(t, s)
+	withStalledDisk(t, time.Hour, func(t *testing.T, s *stalled) {
+		s.writer.send(wire.OpSetData, setNew)
 		synctest.Wait()
-		back := time.Now().Add(time.Hour)
-		disk.Inject(func(waltest.Op, string) error {
-			time.Sleep(time.Until(back))
-			return nil
-		})
-		c.send(wire.OpSetData, &wire.SetDataRequest{Path: "/x", Data: []byte("hangs"), Version: -1})
-		synctest.Wait()
-		if got, _, _ := other.get("/x", false); got != "99" {
-			t.Errorf("meanwhile /x has %q", got)
+		if got, _, _ := s.other.get("/x", false); got != "old" || !s.reader.Load() {
+			t.Errorf("meanwhile /x has %q; the reader hangs: %t", got, s.reader.Load())
 		}
 		began := time.Now()
 		if s.Stop(); time.Since(began) > time.Minute {
 			t.Errorf("the server has ended after %v", time.Since(began))
 		}
-		time.Sleep(time.Until(back) + time.Second) // what was left behind ends
 	})
 }

@@ -10,7 +10,7 @@ const (
 	writesPerRead = 4  // a write adds 1 to the lead, and a read takes so much from it
 )
 
-// writeLead counts by how much writes outnumber reads, from 0 to twice loneAfter. It is only a hint: requests that
+// writeLead weighs the recent writes against the reads, from 0 to twice loneAfter. It is only a hint: requests that
 // come at the same moment may be missed.
 type writeLead struct{ n atomic.Int32 }
 
@@ -24,8 +24,8 @@ func (l *writeLead) add(n int32) int32 {
 	return now
 }
 
-// countWrite reports whether a write is lone. only says that its client has no other request without an answer.
-// Any other write counts like a read.
+// countWrite reports whether a write is lone. only says that the reader has nothing else to read or to send, and
+// that its client has no other request without an answer. Any other write counts like a read.
 func (c *conn) countWrite(only bool) (lone bool) {
 	if only && c.srv.replica.inline.lone {
 		return c.srv.writeLead.add(1) >= loneAfter

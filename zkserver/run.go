@@ -16,7 +16,8 @@ import (
 // Run serves clients until ctx ends, and then returns nil, or until the disk
 // fails, even while it shuts down. It returns when everything it started has ended
 // and the port and the data directory are released. Sessions live on: their clients
-// may come back to the next Server on the same directory.
+// may come back to the next Server on the same directory. A goroutine that hangs with
+// the disk is left behind, and keeps the directory.
 //
 //	node    applies what is committed              ensemble.Node.Run
 //	http    answers operators                      package operators

@@ -37,7 +37,7 @@ func (c *conn) submit(ctx context.Context, xid int32, o *op, frame []byte) error
 		r.body = data
 	}
 	err := c.enqueueLocked(r)
-	only := c.queue.len() == 1 && c.br.Buffered() == 0
+	only := c.queue.len() == 1 && len(c.queue.out) == 0 && c.br.Buffered() == 0
 	c.mu.Unlock()
 	lone := c.countWrite(only)
 

@@ -116,6 +116,32 @@ func TestLoneCommandsAmongOthersAreAppliedOnceAndInOrder(t *testing.T) {
 	})
 }
 
+func TestLoneCommandWaitsForDiskSpace(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		r := startResting(t)
+		time.Sleep(time.Second / 4) // the writer is woken after 100 ms, and then each second
+		r.disk.Inject(func(op waltest.Op, _ string) error {
+			if op == waltest.OpOpen { // the next segment
+				return syscall.ENOSPC
+			}
+			return nil
+		})
+		taken := 0
+		for ; len(r.machine.list()) == taken; taken++ {
+			if taken > 100 {
+				t.Fatal("the segment has no end")
+			}
+			r.propose(strings.Repeat("x", 15<<10), true)
+			synctest.Wait()
+		}
+		r.disk.Inject(nil)
+		time.Sleep(time.Second / 2)
+		if applied := len(r.machine.list()); applied != taken {
+			t.Errorf("with space again %d of %d are applied", applied, taken)
+		}
+	})
+}
+
 func TestFailedSyncOfALoneCommandEndsTheNode(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		r := startResting(t)
@@ -137,7 +163,11 @@ func TestNodeEndsAfterALoneCommandThatIsUnderWay(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		r := startResting(t)
 		r.syncsTake(10*time.Second, nil)
-		go r.propose("last", true)
+		go func() {
+			if !r.propose("last", true) {
+				t.Error("the writer has written it")
+			}
+		}()
 		synctest.Wait()
 		r.syncsTake(0, nil)
 		began := time.Now()

@@ -58,7 +58,7 @@ type standalone struct {
 	unapplied []*pb.Entry   // on the disk, oldest first
 	wake      chan struct{} // has a token when the helper is to apply them
 
-	// free has a token while neither thread uses the machine. The one that takes it owns the
+	// free has a token while no thread uses the machine. The one that takes it owns the
 	// fields below until it puts it back.
 	free    chan struct{}
 	applier *applier
@@ -241,7 +241,7 @@ func (s *standalone) runHelper(ctx context.Context) error {
 	}
 }
 
-// catchUp applies all that is on the disk, when the other thread has finished with the machine.
+// catchUp applies all that is on the disk, when any other thread has finished with the machine.
 // Then it calls a function, unless that is nil, during which nothing is applied.
 func (s *standalone) catchUp(ctx context.Context, then func()) error {
 	<-s.free
