@@ -31,6 +31,8 @@ func testRequestsOfATask(t *testing.T, plain bool) {
 	inBubbleOn(t, nil, plain, Config{Slots: together, Handlers: map[string]Handler{"nothing": nothing}}, func(b bubble) {
 		inst := b.instance("")
 		synctest.Wait() // it has begun to follow its lists
+		// Reports gather while one is on its way. If that took no time, the scheduler would decide how many do.
+		b.link.SetDelay(time.Millisecond, time.Millisecond)
 		b.requests.Counts()
 		for range rounds {
 			var assign []coordinator.Op
