@@ -117,6 +117,9 @@ func TestSessionOutlivesItsConnections(t *testing.T) {
 		if lost, again := strings.Count(log.String(), "connection lost"), strings.Count(log.String(), "connected again"); lost != 3 || again != 3 {
 			t.Errorf("the log tells of %d losses and %d new connections, want 3 of each:\n%s", lost, again, &log)
 		}
+		if !strings.Contains(log.String(), `"the connection ended soon after its handshake","message":"no server reached`) {
+			t.Errorf("the log does not say why the session goes on trying:\n%s", &log)
+		}
 	})
 }
 

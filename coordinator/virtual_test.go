@@ -3,9 +3,13 @@ package coordinator_test
 import (
 	"context"
 	"errors"
+	"fmt"
+	"io"
 	"maps"
 	"net"
+	"os"
 	"slices"
+	"strings"
 	"sync/atomic"
 	"syscall"
 	"testing"
@@ -47,6 +51,32 @@ func TestConnectThatFailsLeavesNothing(t *testing.T) {
 		}
 	})
 }
+
+func TestErrorOfAHandshakeNamesTheServerOnce(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		server := &net.TCPAddr{IP: net.IPv4(127, 0, 0, 1), Port: 2181}
+		for _, cause := range []error{io.EOF, &net.OpError{Op: "read", Net: "tcp", Addr: server, Err: os.ErrDeadlineExceeded}} {
+			_, err := coordinator.Connect(t.Context(), coordinator.Config{
+				Servers: []string{server.String()}, ConnectTimeout: time.Second,
+				Dial: func(context.Context, string, string) (net.Conn, error) {
+					near, far := net.Pipe()
+					go io.Copy(io.Discard, far)
+					return unreadable{near, cause}, nil
+				},
+			})
+			if _, why, _ := strings.Cut(fmt.Sprint(err), "no server"); !errors.Is(err, cause) || strings.Count(why, server.String()) != 1 {
+				t.Errorf("after %v: %v", cause, err)
+			}
+		}
+	})
+}
+
+type unreadable struct {
+	net.Conn
+	err error
+}
+
+func (u unreadable) Read([]byte) (int, error) { return 0, u.err }
 
 // The error says what went wrong before, not that the last attempt was aborted.
 func TestConnectThatIsGivenUpSaysWhatWentWrong(t *testing.T) {

@@ -38,6 +38,8 @@ const (
 // errSessionOver is what the library gets for every dial after the session's end.
 var errSessionOver = errors.New("session is over")
 
+var errShortConnection = errors.New("the connection ended soon after its handshake")
+
 // Config says which servers a session has and how to reach them. All fields but Log
 // and Auth are required.
 type Config struct {
@@ -132,13 +134,16 @@ func (d *Dialer) Dial(network, addr string, _ time.Duration) (net.Conn, error) {
 func (d *Dialer) pause() error {
 	servers := len(d.cfg.Servers)
 	d.mu.Lock()
-	if !d.connected.IsZero() && time.Since(d.connected) > d.cfg.Timeout/6 {
-		d.failed, d.silent = 0, 0
+	lastErr := d.lastErr
+	if !d.connected.IsZero() {
+		lastErr = errShortConnection
+		if time.Since(d.connected) > d.cfg.Timeout/6 {
+			d.failed, d.silent = 0, 0
+		}
 	}
 	d.connected = time.Time{}
 	round, first := d.failed/servers, d.failed%servers == 0
 	d.failed++
-	lastErr := d.lastErr
 	d.mu.Unlock()
 
 	if d.Killed() {
@@ -223,7 +228,7 @@ func (d *Dialer) handshakeDone(addr string, h Handshake, err error) {
 		d.hungUp = 0
 	}
 	if err != nil {
-		d.failLocked(fmt.Errorf("%s: %w", addr, err))
+		d.failLocked(withAddr(addr, err))
 	}
 	d.mu.Unlock()
 	if err == nil {
@@ -231,6 +236,14 @@ func (d *Dialer) handshakeDone(addr string, h Handshake, err error) {
 		return
 	}
 	d.cfg.Log.Debug().Str("addr", addr).Err(err).Msg("handshake refused")
+}
+
+// withAddr makes err name the server, once.
+func withAddr(addr string, err error) error {
+	if op, ok := errors.AsType[*net.OpError](err); ok && op.Addr != nil && op.Addr.String() == addr {
+		return err
+	}
+	return fmt.Errorf("%s: %w", addr, err)
 }
 
 // explain says what it may mean that a server hangs up on us.
