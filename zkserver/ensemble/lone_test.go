@@ -116,6 +116,31 @@ func TestLoneCommandsAmongOthersAreAppliedOnceAndInOrder(t *testing.T) {
 	})
 }
 
+// The proposer does not wait for the machine, and no timer is needed to apply what it has written.
+func TestLoneCommandIsLeftToTheHelperThatHasTheMachine(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		r := startResting(t)
+		hold := make(chan struct{})
+		r.machine.mu.Lock()
+		r.machine.hold = hold
+		r.machine.mu.Unlock()
+		r.propose(strings.Repeat("x", 16<<10), false)
+		synctest.Wait()
+		r.propose(strings.Repeat("y", 16<<10), false) // during whose sync the helper takes the first
+		time.Sleep(10 * fastSync)
+		hold <- struct{}{} // and now the second
+		synctest.Wait()
+		if !r.propose("lone", true) {
+			t.Error("the writer has written it")
+		}
+		close(hold)
+		synctest.Wait()
+		if applied := r.machine.list(); len(applied) != 3 || applied[2] != "lone" {
+			t.Errorf("applied: %.9q", applied)
+		}
+	})
+}
+
 func TestLoneCommandWaitsForDiskSpace(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		r := startResting(t)
