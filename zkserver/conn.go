@@ -44,8 +44,8 @@ var (
 // when no request is before it, proposes a write at once when only proposed writes
 // are before it, and queues everything else. writeLoop serves the queue, and sends
 // replies and events; short replies to reads readLoop sends itself. The apply thread
-// answers writes, and may send the answer as well. A lone write readLoop may sync and apply
-// itself, as the apply thread: see lone_writes.go.
+// answers writes, and may send the answer as well. readLoop may sync and apply a lone write
+// itself: see lone_writes.go.
 type conn struct {
 	srv    *Server
 	nc     net.Conn

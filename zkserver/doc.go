@@ -54,7 +54,7 @@
 //	reconfig.go               changing the members of the ensemble
 //	reply.go deliver.go       the reply, and events, to the connections' outputs
 //	inline.go                 how much one thread does itself before it wakes others
-//	crowd.go lone_writes.go   the same for many clients that write in step, and for one at a time
+//	crowd.go lone_writes.go   the same for many clients that write in step, and for lone writes
 //	send.go                   sending them
 //	connections.go            which connections there are, for the replica
 //	pressure.go               clients that take too much memory
@@ -89,7 +89,8 @@
 //   - Requests of one connection take effect and are answered in the order in which
 //     they were sent. A read waits for earlier writes of its own connection and for
 //     nothing else, or with [Config].LinearizableReads for a ReadIndex, too; a
-//     write waits for earlier reads.
+//     write waits for earlier reads. On one or two processors a read may also wait
+//     for another client's lone write, for up to 20 ms: see lone_writes.go.
 //   - A multi is atomic: no read sees a part of it.
 //   - A watch that a read sets sees every change after what the reply shows. An
 //     event is sent before any reply that shows its change, and before the reply
@@ -176,7 +177,7 @@
 // one system call answers dozens. Then a write takes 4 µs, most of it in the tree and the
 // allocator, and the goroutine that applies is the limit. A single client that waits for
 // each answer waits for the disk's sync (0.1 ms) and two hand-overs between goroutines;
-// on two processors there are none: see lone_writes.go.
+// on two processors and without TLS there are none: see lone_writes.go.
 //
 // Linearizable reads of a follower ([Config].LinearizableReads) wait for the leader
 // and go through a queue. On one machine, by `mw bench ensemble --only get` with

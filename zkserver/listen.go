@@ -63,8 +63,8 @@ func (s *Server) closeListeners() error {
 }
 
 // acceptLoop accepts connections until ctx ends, and returns when the last one is
-// closed. It leaves one behind that outlasts the node by shutdownTime: that hangs in a
-// lone write.
+// closed. After the node has ended it waits for shutdownTime at most: a connection's
+// reader may hang in a lone write.
 func (s *Server) acceptLoop(ctx context.Context) error {
 	var conns, ports sync.WaitGroup
 	if s.listener != nil {

@@ -3,8 +3,8 @@ package zkserver
 import "sync/atomic"
 
 // A write is lone if it probably has the server to itself: one client writes again and again, or some take turns, as a
-// task's submitter, master and worker do. Its connection's reader then syncs and answers it, and wakes nobody: see
-// [ensemble.Proposal].Lone. A read that comes meanwhile waits for the sync, so reads must be rare.
+// task's submitter, master and worker do. Its connection's reader then syncs and answers it, and without TLS wakes
+// nobody: see [ensemble.Proposal].Lone. A read that comes meanwhile waits for the sync, so reads must be rare.
 const (
 	loneAfter     = 32 // writes are lone from this lead on
 	writesPerRead = 4  // a write adds 1 to the lead, and a read takes so much from it

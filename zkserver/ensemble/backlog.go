@@ -72,8 +72,8 @@ func (q *backlog) tryAdd(p Proposal) (room <-chan struct{}, err error) {
 	return room, err
 }
 
-// put is tryAdd, but only reports whether the goroutine that sends is to be woken. A caller that sends in its place
-// must wake it for what is left, whatever wake says: who adds a second command does not.
+// put is tryAdd, but only reports whether the goroutine that sends is to be woken. A caller that sends the batch
+// itself must wake that goroutine if commands remain: wake is true only for the first command that waits.
 func (q *backlog) put(p Proposal) (wake bool, room <-chan struct{}, err error) {
 	q.mu.Lock()
 	defer q.mu.Unlock()

@@ -5,7 +5,7 @@ import (
 	"time"
 )
 
-// To wake the writer of a standalone server wakes an idle thread, too, even if the proposer's own is about to be free
+// Waking the writer of a standalone server also wakes an idle thread, even if the proposer's thread is about to be free
 // (func ready in runtime/proc.go). In a virtual machine that takes a tenth as long as a fast sync. So while the writer
 // rests, the proposer of a lone command may do its work.
 //
@@ -15,7 +15,8 @@ import (
 // slowSync is so long that waking a thread costs little beside it.
 const slowSync = time.Millisecond
 
-// rest blocks until the writer is woken, and no proposer stands in for it. The error is one that a proposer has met.
+// rest blocks until the writer has been woken and any proposer that stands in for it has finished. The error is one
+// that a proposer has met.
 func (s *standalone) rest(ctx context.Context) error {
 	s.resting <- ctx
 	<-s.backlog.wake

@@ -7,7 +7,7 @@ import (
 )
 
 // A Machine is the state machine. Apply and Capture are called one at a time, in the order
-// of the log; after a Proposal.Lone perhaps within Enqueue.
+// of the log. For a [Proposal] with Lone set, [Node.Enqueue] may call them on its caller's goroutine.
 type Machine interface {
 	// Apply applies one batch. It is also called without commands, at the first entry of each
 	// term and when the members change. Then Time is that of the batch before.
