@@ -212,7 +212,7 @@ func (b *Board) Alarm() time.Time {
 		b.wakeAt(b.began.Add(b.retries[0].at))
 	}
 	b.wakeFor(b.later)
-	if b.leading {
+	if b.mayExpire() {
 		b.wakeFor(b.expiry)
 	}
 	return b.alarm

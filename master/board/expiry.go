@@ -13,9 +13,8 @@ import (
 
 const (
 	// expiryAgain is when to look again at a unit that has not ended although its time is
-	// over, and expirySoon if something is under way about it.
-	expiryAgain = time.Minute
-	expirySoon  = time.Second
+	// over: its move may fail, the term may end, or its worker may die.
+	expiryAgain = time.Second
 
 	// expiryTidied is how many entries there are at least before outdated ones are removed.
 	expiryTidied = 10_000
@@ -36,9 +35,13 @@ func (b *Board) isOver(u Unit) bool {
 	return r == nil || r.state == ended || r.state == deleted
 }
 
+// mayExpire is false while the moves for the last expired units are still to be made: these would be taken again
+// and again for as long as the service takes no writes.
+func (b *Board) mayExpire() bool { return b.leading && len(b.expired) == 0 }
+
 // expire takes the units whose time is over. Each is looked at again until it has ended.
 func (b *Board) expire() {
-	if !b.leading {
+	if !b.mayExpire() {
 		return
 	}
 	now := b.serviceNow()
@@ -47,14 +50,11 @@ func (b *Board) expire() {
 		if b.isOver(u) {
 			continue
 		}
-		again := expiryAgain
 		switch b.units.get(u).state {
 		case waiting, delayed, held, behind, spread:
 			b.expired = append(b.expired, u)
-		case moving, unclear:
-			again = expirySoon
 		}
-		heap.Push(&b.expiry, laterUnit{now.Add(again).UnixMilli(), u})
+		heap.Push(&b.expiry, laterUnit{now.Add(expiryAgain).UnixMilli(), u})
 	}
 }
 

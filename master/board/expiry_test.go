@@ -38,6 +38,63 @@ func TestWaitingTaskExpires(t *testing.T) {
 	s.wantStatus(t, later, "expired")
 }
 
+// Whatever comes between a task's time and its end, the board soon tries again by itself.
+func TestOverdueTaskEndsSoonAfterASetback(t *testing.T) {
+	for name, setback := range map[string]func(*sim){
+		"the term ends": func(s *sim) {
+			s.b.StandBy()
+			s.begin()
+		},
+		"the move fails": func(s *sim) {
+			for _, m := range s.sent {
+				s.b.MoveEnded(m, Outdated)
+			}
+			s.sent = nil
+		},
+		"only its worker dies": func(*sim) {},
+	} {
+		t.Run(name, func(t *testing.T) {
+			s := newSim(t)
+			s.slots = 1
+			s.begin()
+			s.register("w1")
+			assigned, waits := s.submit(simTask{expire: time.Hour}), s.submit(simTask{expire: time.Hour})
+			s.untilIdle()
+			due := s.tasks[waits].born.Add(time.Hour + time.Second)
+			s.clock = due
+			s.play()
+			setback(s)
+			s.die("w1")
+			for s.clock.Sub(due) <= 3*time.Second {
+				for range 5 {
+					s.step()
+				}
+				s.clock = s.b.Alarm()
+				if s.clock.IsZero() {
+					break
+				}
+			}
+			s.wantStatus(t, waits, "expired")
+			s.wantStatus(t, assigned, "expired")
+		})
+	}
+}
+
+// No moves are asked for while the service takes no writes.
+func TestOverdueTasksDoNotPileUpWhileNothingIsWritten(t *testing.T) {
+	s := newSim(t)
+	s.begin()
+	s.submit(simTask{expire: time.Hour})
+	s.untilIdle()
+	for range 10 {
+		s.clock = s.clock.Add(time.Hour)
+		s.b.Tick(s.clock)
+	}
+	if alarm := s.b.Alarm(); len(s.b.expired) != 1 || !alarm.IsZero() && !alarm.After(s.clock) {
+		t.Errorf("%d are to be ended, want 1; at %v the alarm is for %v", len(s.b.expired), s.clock, alarm)
+	}
+}
+
 func TestExpiriesOfTasksThatAreGoneAreForgotten(t *testing.T) {
 	s := newSim(t)
 	for range 3 * expiryTidied {
