@@ -23,7 +23,8 @@ const quorumTime = 10 * time.Second
 
 // Backup writes the state at one zxid, which has everything that was acknowledged
 // before the call. The server goes on meanwhile, however slow w is. What was written
-// is a backup only if Backup returns nil.
+// is a backup only if Backup returns nil. It needs room for a snapshot in the data directory, and
+// fails with [wal.ErrDiskFull] without.
 //
 // A member of an ensemble first asks the others what was acknowledged. It fails with
 // [ErrNoQuorum] when it does not reach enough of them for a while.

@@ -4,17 +4,20 @@ import (
 	"bytes"
 	"errors"
 	"fmt"
+	"io"
 	"net"
 	"os"
 	"path/filepath"
 	"strings"
 	"sync"
+	"syscall"
 	"testing"
 	"time"
 
 	"github.com/google/go-cmp/cmp"
 
 	"github.com/mwqueue/mw/zkserver"
+	"github.com/mwqueue/mw/zkserver/wal"
 	"github.com/mwqueue/mw/zkserver/wire"
 	"github.com/mwqueue/mw/zkserver/zktest"
 )
@@ -29,14 +32,51 @@ func withControl(t *testing.T) func(*zkserver.Config) {
 // running backs up the server that runs on a directory once it answers there.
 func running(t *testing.T, dir string) []byte {
 	t.Helper()
+	var b bytes.Buffer
+	if err := backUpOnceRunning(t, dir, &b); err != nil {
+		t.Fatal(err)
+	}
+	return b.Bytes()
+}
+
+func backUpOnceRunning(t *testing.T, dir string, w io.Writer) error {
 	for deadline := time.Now().Add(30 * time.Second); ; {
-		var b bytes.Buffer
-		err := zkserver.BackupRunning(t.Context(), dir, &b)
-		if err == nil {
-			return b.Bytes()
+		if err := zkserver.BackupRunning(t.Context(), dir, w); !errors.Is(err, zkserver.ErrNoControl) || time.Now().After(deadline) {
+			return err
 		}
-		if !errors.Is(err, zkserver.ErrNoControl) || time.Now().After(deadline) {
-			t.Fatal(err)
+	}
+}
+
+// unwilling is a disk on which snapshots cannot be created, or not be opened.
+type unwilling struct {
+	wal.FS
+	create, open error
+}
+
+func (u unwilling) Create(name string) (wal.File, error) {
+	if u.create != nil && strings.Contains(filepath.Base(name), ".snap") {
+		return nil, u.create
+	}
+	return u.FS.Create(name)
+}
+
+func (u unwilling) Open(name string) (wal.File, error) {
+	if u.open != nil && strings.Contains(filepath.Base(name), ".snap") {
+		return nil, u.open
+	}
+	return u.FS.Open(name)
+}
+
+// After ErrNoControl a caller reads the directory, and could only say that it is in use.
+func TestAFailedBackupDoesNotSayThatNoServerRuns(t *testing.T) {
+	for want, disk := range map[string]unwilling{
+		"make room":        {FS: wal.OS, create: syscall.ENOSPC},
+		"its log says why": {FS: wal.OS, open: syscall.EACCES},
+	} {
+		s := zktest.NewServer(t, withControl(t), func(cfg *zkserver.Config) { cfg.FS = disk })
+		connect(t, s).create("/p", "", 0)
+		if err := backUpOnceRunning(t, s.Dir(), io.Discard); err == nil || !strings.Contains(err.Error(), want) {
+			t.Errorf("error %v, want %q", err, want)
 		}
 	}
 }

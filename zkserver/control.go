@@ -8,6 +8,7 @@ import (
 	"net/http"
 
 	"github.com/mwqueue/mw/zkserver/operators"
+	"github.com/mwqueue/mw/zkserver/wal"
 )
 
 // maxBackups is how many backups the control socket reads at a time.
@@ -41,12 +42,12 @@ func (s *Server) serveControl(ctx context.Context) error {
 }
 
 func (s *Server) sendBackup(w http.ResponseWriter, r *http.Request) {
-	err := s.Backup(r.Context(), w)
-	if errors.Is(err, ErrNoQuorum) { // nothing is written yet
+	switch err := s.Backup(r.Context(), w); {
+	case errors.Is(err, ErrNoQuorum): // nothing is written yet
 		http.Error(w, err.Error(), http.StatusServiceUnavailable)
-		return
-	}
-	if err != nil {
+	case errors.Is(err, wal.ErrDiskFull): // nor then
+		http.Error(w, err.Error(), http.StatusInsufficientStorage)
+	case err != nil:
 		s.log.Warn().Err(err).Msg("backup broken off")
 		panic(http.ErrAbortHandler) // or the reader would take what it got for the whole
 	}
@@ -67,19 +68,30 @@ func BackupRunning(ctx context.Context, dir string, w io.Writer) error {
 	if err != nil && ctx.Err() != nil { // a server may well be there, but paused
 		return fmt.Errorf("zkserver: backup: %w", context.Cause(ctx))
 	}
+	if errors.Is(err, io.EOF) {
+		return errBrokenOff
+	}
 	if err != nil {
 		return fmt.Errorf("%w: %w", ErrNoControl, err)
 	}
 	defer resp.Body.Close()
-	if resp.StatusCode == http.StatusServiceUnavailable {
+	switch resp.StatusCode {
+	case http.StatusOK:
+	case http.StatusServiceUnavailable:
 		return fmt.Errorf("zkserver: backup: %w", ErrNoQuorum)
-	}
-	if resp.StatusCode != http.StatusOK {
+	case http.StatusInsufficientStorage:
+		return fmt.Errorf("zkserver: backup: %w: a running server first writes a snapshot to %s; make room there, or stop the server and back it up then", wal.ErrDiskFull, dir)
+	default:
 		text, _ := io.ReadAll(io.LimitReader(resp.Body, 1024))
 		return fmt.Errorf("zkserver: backup: %s: %s", resp.Status, text)
 	}
-	if _, err := io.Copy(w, resp.Body); err != nil {
+	switch _, err := io.Copy(w, resp.Body); {
+	case errors.Is(err, io.ErrUnexpectedEOF):
+		return errBrokenOff
+	case err != nil:
 		return fmt.Errorf("zkserver: backup: %w", err)
 	}
 	return nil
 }
+
+var errBrokenOff = errors.New("zkserver: backup: the server has broken it off; its log says why")
