@@ -167,7 +167,7 @@ func (c *Client) createTasksRoot(ctx context.Context, s *coordinator.Session) er
 		// No task is in doubt, so the caller must not hear of one. The next try looks again.
 		return fmt.Errorf("%w: create %s: %v", errOutdated, task.TasksPath, err)
 	}
-	return fmt.Errorf("submit: create %s: %w", task.TasksPath, err)
+	return fmt.Errorf("submit: %w", err)
 }
 
 // keepSnapshot makes v the client's snapshot, with what the client knows besides: of later

@@ -2,6 +2,7 @@ package zkserver
 
 import (
 	"io"
+	"path/filepath"
 	"sync/atomic"
 	"time"
 
@@ -36,13 +37,13 @@ func (f instrumentedFS) instrument(file wal.File, name string, err error) (wal.F
 	if err != nil {
 		return nil, err
 	}
-	return instrumentedFile{File: file, fs: f, name: name}, nil
+	return instrumentedFile{File: file, fs: f, dir: filepath.Dir(name)}, nil
 }
 
 type instrumentedFile struct {
 	wal.File
-	fs   instrumentedFS
-	name string
+	fs  instrumentedFS
+	dir string // its name may change while it is open
 }
 
 func (f instrumentedFile) Datasync() error { return f.measure(f.File.Datasync) }
@@ -58,7 +59,7 @@ func (f instrumentedFile) measure(sync func() error) error {
 	f.fs.stats.Fsyncs.Add(took)
 	if took > f.fs.slow {
 		f.fs.stats.SlowSyncs.Add(1)
-		f.fs.log.Warn().Str("path", f.name).Dur("took", took).Msg("disk is slow to sync")
+		f.fs.log.Warn().Str("path", f.dir).Dur("took", took).Msg("disk is slow to sync")
 	}
 	return err
 }

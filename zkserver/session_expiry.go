@@ -54,7 +54,7 @@ func (s *Server) expireLoop(ctx context.Context) error {
 		last = now
 		if s.lead(now) {
 			if late > s.cfg.Tick {
-				s.log.Warn().Dur("took", late).Msg("expiry was late, all sessions start anew")
+				s.log.Warn().Dur("took", late).Msg("expiry was late, every session gets its whole timeout again")
 				s.replica.live.RegrantAll(now)
 			}
 			if err := s.expireOverdue(ctx, now); err != nil {

@@ -68,7 +68,7 @@ func (l *Log) makeSpare(name string) (err error) {
 	// If it filled the disk before it failed, there would be no room for the snapshot that is
 	// being written to free some.
 	if free, err := l.dir.fs.Free(l.dir.path); err == nil && free < l.opts.SegmentBytes {
-		return syscall.ENOSPC
+		return fmt.Errorf("%w: it takes %d KiB, and %d are free", syscall.ENOSPC, l.opts.SegmentBytes>>10, free>>10)
 	}
 	f, err := l.dir.fs.Create(temp)
 	if err != nil {
