@@ -34,6 +34,7 @@ type running struct {
 	assigning int // of these, the latter
 	moving    int // other moves about its elements
 	requests  []ending
+	expired   bool      // in this term there has been a request because its time is over
 	touched   bool      // something has happened
 	due       time.Time // it is to be looked at again; zero: no need
 }

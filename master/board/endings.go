@@ -108,7 +108,7 @@ func (p *planner) carryOutEndings(u Unit, a *running) {
 			a.moving++
 			p.add(Move{Kind: EndElements, Unit: e.unit, Workers: to})
 		} else {
-			e.told = true
+			e.told, a.touched = true, true // if nothing is to be saved, no outcome will come to touch it
 		}
 	}
 }

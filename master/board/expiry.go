@@ -65,7 +65,8 @@ func (p *planner) endExpired() {
 		u := b.expired[0]
 		b.expired = b.expired[1:]
 		if a := b.arrays[u.Task]; a != nil && !b.isOver(u) {
-			if !slices.ContainsFunc(a.requests, func(e ending) bool { return e.letter == array.Expired }) {
+			if !a.expired { // another request would have it read again, and again
+				a.expired = true
 				a.request(ending{unit: allOf(u), letter: array.Expired})
 			}
 			continue

@@ -3,6 +3,8 @@ package board
 import (
 	"testing"
 	"time"
+
+	"github.com/mwqueue/mw/task/array"
 )
 
 // Whatever a task waits for, it ends when its time is over; and at once if that was while no
@@ -77,6 +79,46 @@ func TestOverdueTaskEndsSoonAfterASetback(t *testing.T) {
 			s.wantStatus(t, waits, "expired")
 			s.wantStatus(t, assigned, "expired")
 		})
+	}
+}
+
+// The board looks at an overdue array again while its elements are read for the last time. Somebody may cancel it then, too.
+func TestOverdueArrayEndsOnASlowService(t *testing.T) {
+	for _, cancel := range []bool{false, true} {
+		s, whole := newArraySim(t, 1), Unit{Task: 1}
+		s.b.expires(whole, s.now.Add(10*time.Second))
+		for round := 0; s.status == ""; round++ {
+			if round == 100 {
+				t.Fatalf("cancel %t: no end: %+v", cancel, s.b.arrays[1])
+			}
+			s.hear()
+			s.ask()
+			questions, moves := s.questions, s.moves
+			s.questions, s.moves = nil, nil
+			if cancel && s.counts != nil && len(questions) > 0 && questions[0].Read == Elements {
+				s.b.touch(whole).request(ending{unit: allOf(whole), letter: array.Cancelled})
+				cancel = false
+			}
+			s.now = s.now.Add(2 * expiryAgain)
+			s.ask()
+			for _, q := range questions {
+				s.b.Answered(q, s.answer(q))
+			}
+			for _, m := range moves {
+				s.b.MoveEnded(m, s.execute(m))
+			}
+			s.obey()
+			for u, r := range s.lists["w1"] {
+				if len(s.orders["w1"]) > 0 {
+					r.turn.GiveBack()
+					s.report("w1", u, r)
+				}
+			}
+			s.tell()
+		}
+		if c := array.ParseCounts(s.counts); c.Expired == 0 || c.Left > 0 || cancel {
+			t.Errorf("the counts are %+v; still to cancel: %t", c, cancel)
+		}
 	}
 }
 
