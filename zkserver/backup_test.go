@@ -71,7 +71,8 @@ func (u unwilling) Open(name string) (wal.File, error) {
 func TestAFailedBackupDoesNotSayThatNoServerRuns(t *testing.T) {
 	for want, disk := range map[string]unwilling{
 		"make room":        {FS: wal.OS, create: syscall.ENOSPC},
-		"its log says why": {FS: wal.OS, open: syscall.EACCES},
+		"file descriptors": {FS: wal.OS, create: syscall.EMFILE},
+		"see its log":      {FS: wal.OS, open: syscall.EACCES},
 	} {
 		s := zktest.NewServer(t, withControl(t), func(cfg *zkserver.Config) { cfg.FS = disk })
 		connect(t, s).create("/p", "", 0)

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"io"
 	"net/http"
+	"syscall"
 
 	"github.com/mwqueue/mw/zkserver/operators"
 	"github.com/mwqueue/mw/zkserver/wal"
@@ -45,7 +46,9 @@ func (s *Server) sendBackup(w http.ResponseWriter, r *http.Request) {
 	switch err := s.Backup(r.Context(), w); {
 	case errors.Is(err, ErrNoQuorum): // nothing is written yet
 		http.Error(w, err.Error(), http.StatusServiceUnavailable)
-	case errors.Is(err, wal.ErrDiskFull): // nor then
+	case errors.Is(err, syscall.EMFILE), errors.Is(err, syscall.ENFILE): // nor then; they are ErrDiskFull, too
+		http.Error(w, err.Error(), http.StatusInternalServerError)
+	case errors.Is(err, wal.ErrDiskFull):
 		http.Error(w, err.Error(), http.StatusInsufficientStorage)
 	case err != nil:
 		s.log.Warn().Err(err).Msg("backup broken off")
@@ -94,4 +97,4 @@ func BackupRunning(ctx context.Context, dir string, w io.Writer) error {
 	return nil
 }
 
-var errBrokenOff = errors.New("zkserver: backup: the server has broken it off; its log says why")
+var errBrokenOff = errors.New("zkserver: backup: the server has ended, or has broken it off: see its log, and try again")
