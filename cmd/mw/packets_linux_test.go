@@ -11,6 +11,7 @@ import (
 	"slices"
 	"sync"
 	"testing"
+	"time"
 
 	"golang.org/x/sys/unix"
 )
@@ -34,7 +35,7 @@ func capturePackets(t *testing.T, pid int) *capture {
 	if err := <-opened; err != nil {
 		t.Fatalf("capture packets: %v", err)
 	}
-	c.wg.Go(c.read) // until stop closes the socket
+	c.wg.Go(func() { c.read(c.socket.Read) }) // until stop sets a deadline
 	return c
 }
 
@@ -57,10 +58,10 @@ func (c *capture) open(pid int) error {
 	return unix.SetsockoptInt(fd, unix.SOL_SOCKET, unix.SO_RCVBUFFORCE, 64<<20)
 }
 
-func (c *capture) read() {
+func (c *capture) read(next func([]byte) (int, error)) {
 	buffer := make([]byte, 1<<17)
 	for {
-		n, err := c.socket.Read(buffer)
+		n, err := next(buffer)
 		switch {
 		case errors.Is(err, unix.ENETDOWN): // a machine's link has gone; the others are there
 		case err != nil:
@@ -74,19 +75,24 @@ func (c *capture) read() {
 // stop returns the packets. None may have been missed.
 func (c *capture) stop(t *testing.T) [][]byte {
 	t.Helper()
+	defer c.socket.Close()
+	if err := c.socket.SetReadDeadline(time.Now()); err != nil {
+		t.Fatal(err)
+	}
+	c.wg.Wait()
 	raw, err := c.socket.SyscallConn()
 	if err != nil {
 		t.Fatal(err)
 	}
 	if err := raw.Control(func(fd uintptr) {
+		// On a busy machine the reader lags. Packets overtake each other, so to leave out the last would leave gaps.
+		c.read(func(b []byte) (int, error) { return unix.Read(int(fd), b) })
 		if stats, err := unix.GetsockoptTpacketStats(int(fd), unix.SOL_PACKET, unix.PACKET_STATISTICS); err != nil || stats.Drops != 0 {
 			t.Errorf("missed packets: %+v, %v", stats, err)
 		}
 	}); err != nil {
 		t.Fatal(err)
 	}
-	c.socket.Close()
-	c.wg.Wait()
 	return c.frames
 }
 
@@ -104,8 +110,9 @@ func streams(t *testing.T, frames [][]byte) map[direction][]byte {
 	t.Helper()
 	first := make(map[direction]uint32)
 	segments := make(map[direction][]segment)
+	acknowledged := make(map[direction]uint32) // how many bytes have arrived
 	for _, frame := range frames {
-		const ethernet, syn = 14, 2
+		const ethernet, syn, ack = 14, 2, 16
 		if len(frame) < ethernet+40 || binary.BigEndian.Uint16(frame[12:]) != unix.ETH_P_IP || frame[ethernet+9] != unix.IPPROTO_TCP {
 			continue
 		}
@@ -119,6 +126,9 @@ func streams(t *testing.T, frames [][]byte) map[direction][]byte {
 		if tcp[13]&syn != 0 {
 			first[d] = number + 1
 		}
+		if back := (direction{d.to, d.from}); tcp[13]&ack != 0 {
+			acknowledged[back] = max(acknowledged[back], binary.BigEndian.Uint32(tcp[8:])-first[back])
+		}
 		if data := tcp[4*(tcp[12]>>4):]; len(data) > 0 {
 			segments[d] = append(segments[d], segment{number, data})
 		}
@@ -131,8 +141,11 @@ func streams(t *testing.T, frames [][]byte) map[direction][]byte {
 		slices.SortStableFunc(parts, func(a, b segment) int { return cmp.Compare(a.at, b.at) })
 		var all []byte
 		for _, part := range parts {
+			if int(part.at) > len(all) && int(acknowledged[d]) > len(all) {
+				t.Fatalf("%s to %s: byte %d has arrived, but was not seen", d.from, d.to, len(all))
+			}
 			if int(part.at) > len(all) {
-				t.Fatalf("%s to %s: byte %d and what follows were not seen", d.from, d.to, len(all))
+				break // the network has lost a packet, and the machine was gone before it sent that again
 			}
 			if known := len(all) - int(part.at); known < len(part.data) { // each crosses two links
 				all = append(all, part.data[known:]...)
