@@ -21,6 +21,7 @@ func onFullDisk(t *testing.T) (*coordinator.Session, *waltest.Disk) {
 	disk.SetCapacity(1)
 	big := make([]byte, coordinator.MaxDataBytes)
 	for {
+		synctest.Wait() // the server finds that it has no next segment before this one is full
 		_, err := s.Create(t.Context(), "/tasks/task-", big, coordinator.Sequential)
 		if errors.Is(err, coordinator.ErrTryLater) {
 			return s, disk

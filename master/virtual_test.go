@@ -212,6 +212,7 @@ func TestMastersWaitWhileTheDiskOfTheServerIsFull(t *testing.T) {
 
 		disk.SetCapacity(1)
 		for filler := make([]byte, coordinator.MaxDataBytes); ; {
+			synctest.Wait() // the server finds that it has no next segment before this one is full
 			_, err := q.s.Create(t.Context(), "/filler-", filler, coordinator.Sequential)
 			if errors.Is(err, coordinator.ErrTryLater) {
 				break

@@ -69,6 +69,7 @@ func fill(t *testing.T, c *submit.Client) int {
 	defer cancel()
 	large := task.Spec{Shell: "true", Name: strings.Repeat("x", 400<<10)}
 	for n := 0; ; n++ {
+		synctest.Wait() // the server finds that it has no next segment before this one is full
 		_, err := c.Submit(ctx, large)
 		if errors.Is(err, coordinator.ErrTryLater) {
 			if _, err := c.Tasks(t.Context(), submit.Query{}); err != nil {

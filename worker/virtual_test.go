@@ -386,6 +386,7 @@ func TestWorkerWaitsWhileTheDiskOfTheServerIsFull(t *testing.T) {
 		}
 		disk.SetCapacity(1)
 		for filler := make([]byte, coordinator.MaxDataBytes); ; {
+			synctest.Wait() // the server finds that it has no next segment before this one is full
 			_, err := b.s.Create(b.t.Context(), "/filler-", filler, coordinator.Sequential)
 			if errors.Is(err, coordinator.ErrTryLater) {
 				break
