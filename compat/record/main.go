@@ -33,10 +33,7 @@ func run() error {
 	if err := compat.Extract(commit, source); err != nil {
 		return err
 	}
-	if err := recordCommandLines(root, source, commit); err != nil {
-		return err
-	}
-	return recordAPI(source, commit, filepath.Join(root, "compat", "api"))
+	return recordCommandLines(root, source, commit)
 }
 
 // recordCommandLines has the release list the command lines that it takes, with
