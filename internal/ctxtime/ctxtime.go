@@ -1,0 +1,23 @@
+// Package ctxtime provides time functions that a context can interrupt.
+package ctxtime
+
+import (
+	"context"
+	"time"
+)
+
+// Sleep pauses for d and returns nil. If ctx is done first, Sleep returns [context.Cause] of ctx.
+// If d is zero or negative, Sleep only checks ctx.
+func Sleep(ctx context.Context, d time.Duration) error {
+	if d <= 0 {
+		return context.Cause(ctx)
+	}
+	timer := time.NewTimer(d)
+	defer timer.Stop()
+	select {
+	case <-timer.C:
+		return nil
+	case <-ctx.Done():
+		return context.Cause(ctx)
+	}
+}
