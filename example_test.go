@@ -1,13 +1,26 @@
 package mw_test
 
 import (
+	"bytes"
 	"context"
+	"encoding/gob"
+	"errors"
+	"expvar"
 	"fmt"
 	"log"
+	"log/slog"
+	"os"
+	"os/signal"
+	"strings"
 	"sync"
+	"syscall"
+	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/mwqueue/mw"
+	"github.com/mwqueue/mw/mwtest"
+	"github.com/mwqueue/mw/task"
 )
 
 // This is the example of README.md, word for word.
@@ -54,4 +67,536 @@ func Example() {
 	stop()
 	worker.Wait()
 	// Output: hello world
+}
+
+type Image struct{ File string }
+
+type Thumb struct {
+	File          string
+	Width, Height int
+}
+
+// Resize has options for all of its tasks; Submit may add some for one.
+var Resize = mw.Define[Image, Thumb]("image:resize",
+	mw.Queue("media"), mw.Timeout(time.Minute), mw.Expire(24*time.Hour),
+	mw.Retry(8, mw.Backoff{First: time.Second, Max: time.Hour}))
+
+func resizer() *mw.Mux {
+	mux := mw.NewMux()
+	Resize.Handle(mux, func(_ context.Context, i Image) (Thumb, error) {
+		if i.File == "" {
+			return Thumb{}, mw.Permanent(errors.New("no file"))
+		}
+		return Thumb{"small-" + i.File, 64, 48}, nil
+	})
+	return mux
+}
+
+func ExampleKind_Submit() {
+	defer serve(resizer())()
+	soon := []mw.Option{mw.Priority(5), mw.In(10 * time.Millisecond), mw.Unique("cat.png")}
+	t, err := Resize.Submit(ctx, client, Image{"cat.png"}, soon...)
+	if err != nil {
+		fmt.Println(err)
+		return
+	}
+	again, err := Resize.Submit(ctx, client, Image{"cat.png"}, soon...)
+	fmt.Println(again.ID() == t.ID(), again.Found(), err)
+	fmt.Println(t.Wait(ctx))
+	// Output:
+	// true true <nil>
+	// {small-cat.png 64 48} <nil>
+}
+
+// Those that failed are found, and tried again.
+func ExampleKind_Tasks() {
+	defer serve(resizer())()
+	submitted, err := Resize.SubmitMany(ctx, client, []Image{{"a.png"}, {""}, {"b.png"}})
+	if err != nil {
+		fmt.Println(err)
+		return
+	}
+	for _, t := range submitted {
+		thumb, err := t.Wait(ctx)
+		if failed, ok := errors.AsType[*mw.TaskError](err); ok {
+			fmt.Println(failed.Kind, failed.Status, failed.Message)
+			continue
+		}
+		fmt.Println(thumb.File, err)
+	}
+	for t, err := range Resize.Tasks(ctx, client, mw.Failed, mw.TimedOut, mw.Dead) {
+		if err != nil {
+			fmt.Println(err)
+			return
+		}
+		args, err := t.Args(ctx)
+		fmt.Printf("%+v %v\n", args, err)
+		again, err := t.Retry(ctx)
+		if err != nil {
+			fmt.Println(err)
+			return
+		}
+		_, err = again.Wait(ctx)
+		fmt.Println(err != nil)
+	}
+	// Output:
+	// small-a.png <nil>
+	// image:resize failed no file
+	// small-b.png <nil>
+	// {File:} <nil>
+	// true
+}
+
+// A web server knows a task by the ID in a request.
+func ExampleKind_Task() {
+	t, err := Resize.Task(client, "2000000000")
+	if err != nil {
+		fmt.Println(err)
+		return
+	}
+	status, err := t.Status(ctx)
+	switch {
+	case errors.Is(err, mw.ErrNoTask):
+		fmt.Println("404", Resize.Name(), "has no", t.ID())
+	case err != nil:
+		fmt.Println("503", err)
+	default:
+		fmt.Println("200", status.State, status.Part)
+	}
+	// Output: 404 image:resize has no task-2000000000
+}
+
+// A program that may have submitted a task already submits it again, with the same key.
+func ExampleKey() {
+	var charge = mw.Define[int, string]("charge", mw.AtMostOnce())
+	at := time.Now().Add(time.Hour)
+	first, err := charge.Submit(ctx, client, 100, mw.Key("order-1"), mw.At(at))
+	if err != nil {
+		fmt.Println(err)
+		return
+	}
+	second, err := charge.Submit(ctx, client, 100, mw.Key("order-1"), mw.At(at))
+	fmt.Println(second.ID() == first.ID(), second.Found(), err)
+	_, err = charge.Submit(ctx, client, 200, mw.Key("order-1"), mw.At(at))
+	fmt.Println(errors.Is(err, mw.ErrKeyUsed))
+	_, err = first.Retry(ctx)
+	fmt.Println(errors.Is(err, mw.ErrNotEnded))
+
+	// If the context has ended before the service has answered, the task may be there all the same.
+	ended, cancel := context.WithCancel(ctx)
+	cancel()
+	_, err = charge.Submit(ended, client, 100, mw.Key("order-2"))
+	fmt.Println(err != nil, errors.Is(err, mw.ErrUnknown))
+	// Output:
+	// true true <nil>
+	// true
+	// true
+	// true false
+}
+
+// What there is no option for is in the spec.
+func ExampleSpec() {
+	var train = mw.Define[string, string]("train", mw.Spec(func(s *task.Spec) { s.Needs = task.Amounts{task.GPUs: 2} }))
+	t, err := train.Submit(ctx, client, "model")
+	if err != nil {
+		fmt.Println(err)
+		return
+	}
+	status, err := t.Status(ctx)
+	fmt.Println(status.State, err) // for a worker with two GPUs
+	// Output: waiting <nil>
+}
+
+func ExampleState() {
+	describe := func(s mw.State) string {
+		switch s {
+		case mw.Waiting, mw.Held:
+			return "has not started"
+		case mw.Running, mw.Cancelling:
+			return "is under way"
+		case mw.Done:
+			return "is done"
+		case mw.Cancelled, mw.Retried:
+			return "is nobody's concern any more"
+		case mw.Failed, mw.TimedOut, mw.Expired:
+			return "went wrong"
+		case mw.Dead, mw.Lost, mw.Skipped:
+			return "went wrong elsewhere"
+		}
+		return string(s) // of a later version
+	}
+	t, err := Resize.Submit(ctx, client, Image{"cat.png"}, mw.In(time.Hour))
+	if err != nil {
+		fmt.Println(err)
+		return
+	}
+	status, err := t.Status(ctx)
+	fmt.Println(describe(status.State), err)
+	// Output: has not started <nil>
+}
+
+// A task each night, whichever programs run then.
+func ExampleKind_Schedule() {
+	var night mw.Times = mw.Cron("0 3 * * *", time.UTC)
+	fmt.Println(Resize.Schedule(ctx, client, "nightly", night, Image{"cat.png"}, mw.NoOverlap()))
+	fmt.Println(client.DeleteSchedule(ctx, "nightly"))
+	fmt.Println(errors.Is(client.DeleteSchedule(ctx, "nightly"), mw.ErrNoSchedule))
+	// Output:
+	// <nil>
+	// <nil>
+	// true
+}
+
+// A worker that ends when the program is told to.
+func ExampleWorker() {
+	ctx, stop := signal.NotifyContext(ctx, os.Interrupt, syscall.SIGTERM)
+	defer stop()
+	c, err := mw.Open(mw.ClientConfig{
+		Servers: os.Getenv("MW_SERVERS"), // that is the default,
+		Access:  os.Getenv("MW_ACCESS"),  // and this, too
+		Log:     slog.New(slog.NewTextHandler(os.Stderr, &slog.HandlerOptions{Level: slog.LevelWarn})),
+	})
+	if err != nil {
+		fmt.Println(err)
+		return
+	}
+	defer c.Close()
+	time.AfterFunc(50*time.Millisecond, stop) // somebody presses Ctrl-C
+	worker := mw.NewWorker(mw.WorkerConfig{
+		Client: c, Mux: resizer(),
+		Slots: 20, Queues: []string{"media"}, Grace: 30 * time.Second,
+	})
+	fmt.Println(worker.Run(ctx))
+	// Output: <nil>
+}
+
+// A handler that cannot do its task yet.
+func ExampleSnooze() {
+	var summary = mw.Define[string, string]("summary")
+	mux := mw.NewMux()
+	summary.Handle(mux, func(ctx context.Context, day string) (string, error) {
+		if mw.FromContext(ctx).Attempt < 3 { // the data of that day is not there
+			return "", mw.Snooze(10 * time.Millisecond)
+		}
+		return "summary of " + day, nil
+	})
+	defer serve(mux)()
+
+	task, err := summary.Submit(ctx, client, "monday")
+	if err != nil {
+		fmt.Println(err)
+		return
+	}
+	fmt.Println(task.Wait(ctx))
+	// Output: summary of monday <nil>
+}
+
+// A server said how long to wait. Later it says that there is no such page.
+func ExampleRetryAfter() {
+	var fetch = mw.Define[string, int]("fetch", mw.Retry(5, mw.Backoff{First: time.Minute, Max: time.Hour}))
+	mux := mw.NewMux()
+	fetch.Handle(mux, func(ctx context.Context, url string) (int, error) {
+		if mw.FromContext(ctx).Attempt == 1 {
+			return 0, mw.RetryAfter(10*time.Millisecond, errors.New("429 too many requests"))
+		}
+		return 0, mw.Permanent(errors.New("404 not found"))
+	})
+	defer serve(mux)()
+
+	task, err := fetch.Submit(ctx, client, "https://example.com")
+	if err != nil {
+		fmt.Println(err)
+		return
+	}
+	_, err = task.Wait(ctx)
+	if failed, ok := errors.AsType[*mw.TaskError](err); ok {
+		fmt.Println(failed.Status, failed.Attempts, failed.Message)
+	}
+	// Output: failed 2 404 not found
+}
+
+var failures = expvar.NewMap("failures")
+
+// timed is a middleware: it runs around every handler. This one takes the time, counts failures, and does not let a
+// panic be tried again.
+var timed mw.Middleware = func(ctx context.Context, t mw.Info, next mw.Next) error {
+	began := time.Now()
+	err := next(ctx)
+	_ = time.Since(began) // for a histogram with the label t.Kind
+	if err != nil && !errors.Is(err, mw.ErrSnoozed) {
+		failures.Add(t.Kind, 1)
+	}
+	if panicked, ok := errors.AsType[*mw.PanicError](err); ok {
+		return mw.Permanent(fmt.Errorf("%s: %v", t.Kind, panicked.Value))
+	}
+	return err
+}
+
+func ExampleMux_Use() {
+	var divide = mw.Define[int, int]("divide")
+	mux := mw.NewMux()
+	divide.Handle(mux, func(_ context.Context, n int) (int, error) { return 100 / n, nil })
+	mux.Use(timed)
+	defer serve(mux)()
+
+	task, err := divide.Submit(ctx, client, 0)
+	if err != nil {
+		fmt.Println(err)
+		return
+	}
+	_, err = task.Wait(ctx)
+	if failed, ok := errors.AsType[*mw.TaskError](err); ok {
+		fmt.Println(failed.Message)
+	}
+	// Output: divide: runtime error: integer divide by zero
+}
+
+// A handler that runs for long says how far it is, and returns when its context ends.
+func ExampleReport() {
+	var scan = mw.Define[int, int]("scan", mw.Timeout(time.Hour))
+	half := make(chan bool)
+	mux := mw.NewMux()
+	scan.Handle(mux, func(ctx context.Context, pages int) (int, error) {
+		for page := range pages {
+			mw.Report(ctx, float64(page)/float64(pages), fmt.Sprintf("page %d of %d", page, pages))
+			if page == pages/2 {
+				half <- true
+				<-ctx.Done()
+			}
+			if ctx.Err() != nil {
+				switch cause := context.Cause(ctx); cause {
+				case mw.ErrCancelled, mw.ErrTimedOut: // nobody wants the rest
+				case mw.ErrStopping, mw.ErrLost: // the task runs again elsewhere, and could go on from here
+				}
+				return page, context.Cause(ctx)
+			}
+		}
+		return pages, nil
+	})
+	defer serve(mux)()
+
+	task, err := scan.Submit(ctx, client, 6)
+	if err != nil {
+		fmt.Println(err)
+		return
+	}
+	<-half
+	part, text, err := task.Progress(ctx)
+	for part == 0 && err == nil { // a moment after the first report there is something to tell
+		time.Sleep(10 * time.Millisecond)
+		part, text, err = task.Progress(ctx)
+	}
+	fmt.Println(part, text, err)
+	status, err := task.Status(ctx)
+	fmt.Println(status.State == mw.Running, status.Text, err)
+	fmt.Println(task.Cancel(ctx))
+	_, err = task.Wait(ctx)
+	failed, _ := errors.AsType[*mw.TaskError](err)
+	fmt.Println(failed.Status == mw.Cancelled, errors.Is(task.Cancel(ctx), mw.ErrEnded))
+	// Output:
+	// 0.5 page 3 of 6 <nil>
+	// true page 3 of 6 <nil>
+	// <nil>
+	// true true
+}
+
+// A kind without results, submitted many times under one key: a program that does not know how far it has come
+// submits all again.
+func ExampleKind_Do() {
+	var welcome = mw.Define[string, mw.None]("mail:welcome")
+	sent := make(chan string, 4)
+	mux := mw.NewMux()
+	welcome.Do(mux, func(_ context.Context, to string) error {
+		sent <- to
+		return nil
+	})
+	defer serve(mux)()
+
+	for range 2 {
+		tasks, err := welcome.SubmitMany(ctx, client, []string{"ann@example.com", "bob@example.com"}, mw.Key("import-7"))
+		if err != nil {
+			fmt.Println(err)
+			return
+		}
+		for _, t := range tasks {
+			_, err := t.Wait(ctx)
+			fmt.Println(t.Found(), err)
+		}
+	}
+	fmt.Println(len(sent), "mails")
+	// Output:
+	// false <nil>
+	// false <nil>
+	// true <nil>
+	// true <nil>
+	// 2 mails
+}
+
+// Gob is a codec for kinds whose programs are all in Go.
+type Gob struct{}
+
+func (Gob) Marshal(v any) ([]byte, error) {
+	var b bytes.Buffer
+	err := gob.NewEncoder(&b).Encode(v)
+	return b.Bytes(), err
+}
+
+func (Gob) Unmarshal(data []byte, v any) error {
+	return gob.NewDecoder(bytes.NewReader(data)).Decode(v)
+}
+
+func ExampleCodec() {
+	var sum = mw.Define[[]complex128, complex128]("sum", mw.Encoding(Gob{})) // JSON has no such numbers
+	mux := mw.NewMux()
+	sum.Handle(mux, func(_ context.Context, all []complex128) (total complex128, _ error) {
+		for _, n := range all {
+			total += n
+		}
+		return total, nil
+	})
+	defer serve(mux)()
+
+	task, err := sum.Submit(ctx, client, []complex128{1, 2i})
+	if err != nil {
+		fmt.Println(err)
+		return
+	}
+	fmt.Println(task.Wait(ctx))
+	// Output: (1+2i) <nil>
+}
+
+// A result that is too long belongs elsewhere: the handler returns its place there.
+func ExampleMaxResult() {
+	var render = mw.Define[int, string]("render")
+	mux := mw.NewMux()
+	render.Handle(mux, func(_ context.Context, bytes int) (string, error) {
+		if image := strings.Repeat("x", bytes); len(image) < mw.MaxResult-2 { // in quotes
+			return image, nil
+		}
+		return "s3://renders/1", nil
+	})
+	defer serve(mux)()
+
+	task, err := render.Submit(ctx, client, 10<<20)
+	if err != nil {
+		fmt.Println(err)
+		return
+	}
+	fmt.Println(task.Wait(ctx))
+	// Output: s3://renders/1 <nil>
+}
+
+// Many tasks in one, and the sum of their results.
+func ExampleArray() {
+	var square = mw.Define[int, int]("square", mw.Retry(2, mw.Backoff{}))
+	mux := mw.NewMux()
+	square.Handle(mux, func(ctx context.Context, n int) (int, error) {
+		if n == 13 {
+			return 0, mw.Permanent(errors.New("not that one"))
+		}
+		return n * n, nil
+	})
+	defer serve(mux)()
+	numbers := make([]int, 100)
+	for i := range numbers {
+		numbers[i] = i + 1
+	}
+
+	batch, err := square.SubmitArray(ctx, client, numbers)
+	if err != nil {
+		fmt.Println(err)
+		return
+	}
+	sum := 0
+	for n, err := range batch.Results(ctx) {
+		if failed, ok := errors.AsType[*mw.TaskError](err); ok {
+			fmt.Println(failed.Message)
+			continue
+		}
+		if err != nil {
+			fmt.Println(err)
+			return
+		}
+		sum += n
+	}
+	fmt.Println(sum)
+	same, err := square.Array(ctx, client, batch.ID()) // by another program
+	if err != nil {
+		fmt.Println(err)
+		return
+	}
+	fmt.Println(same.Progress(ctx))
+	fmt.Println(errors.Is(same.Cancel(ctx), mw.ErrEnded))
+	// Output:
+	// not that one
+	// 338181
+	// 100 100 <nil>
+	// true
+}
+
+// This is the program of docs/migrate.md, word for word.
+
+type Mail struct{ To string }
+
+var Welcome = mw.Define[Mail, mw.None]("mail:welcome", mw.Queue("mail"), mw.Retry(5, mw.Backoff{}))
+
+func signUp(ctx context.Context, client *mw.Client, to string) error {
+	_, err := Welcome.Submit(ctx, client, Mail{To: to}, mw.In(time.Minute))
+	return err
+}
+
+func sendMails(ctx context.Context, client *mw.Client) error {
+	mux := mw.NewMux()
+	Welcome.Do(mux, send)
+	return mw.NewWorker(mw.WorkerConfig{Client: client, Mux: mux, Slots: 10, Queues: []string{"mail"}}).Run(ctx)
+}
+
+func send(_ context.Context, m Mail) error {
+	fmt.Println("welcome", m.To)
+	return nil
+}
+
+func ExampleNone() {
+	defer inBackground(func(ctx context.Context) error { return sendMails(ctx, client) })()
+	if err := signUp(ctx, client, "ann@example.com"); err != nil { // the mail goes out in a minute
+		fmt.Println(err)
+	}
+	t, err := Welcome.Submit(ctx, client, Mail{To: "bob@example.com"})
+	if err != nil {
+		fmt.Println(err)
+		return
+	}
+	_, err = t.Wait(ctx)
+	fmt.Println(err)
+	// Output:
+	// welcome bob@example.com
+	// <nil>
+}
+
+// This is the test in docs/go.md, word for word.
+
+func TestThumbnailsAreTriedAgain(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		q := mwtest.New(t, newMux())
+		task, err := Resize.Submit(t.Context(), q.Client(), Image{"cat.png"})
+		if err != nil {
+			t.Fatal(err)
+		}
+		q.Drain() // lets time pass until all tasks have ended
+		if _, err := task.Wait(t.Context()); err != nil {
+			t.Error(err)
+		}
+	})
+}
+
+// newMux returns a Mux whose handler fails until the last retry.
+func newMux() *mw.Mux {
+	mux := mw.NewMux()
+	Resize.Handle(mux, func(ctx context.Context, i Image) (Thumb, error) {
+		if mw.FromContext(ctx).Attempt <= 8 {
+			return Thumb{}, errors.New("the disk is full")
+		}
+		return Thumb{}, nil
+	})
+	return mux
 }

@@ -1,0 +1,126 @@
+package repocheck
+
+import (
+	"go/build"
+	"strings"
+	"testing"
+)
+
+// sharedByRoles lists the packages that the master, the worker and the client may all import.
+const sharedByRoles = "coordinator task/... direct httpguard boottime machine metrics"
+
+// importRules limits which packages of this module a package may import. Every rule that matches
+// a package applies to it. Test files are exempt.
+//
+// Two kinds of import are always allowed. A package may import its own PKG/internal/..., which
+// follows the rules of PKG. Any package may import a utility under internal/; see [isUtility].
+var importRules = []struct{ packages, mayImport, reason string }{
+	// The library and the three roles.
+	{".", "submit worker coordinator access task/...", "the library is built on the client and the worker"},
+	{"master/...", "master/... internal/placement " + sharedByRoles, "roles import neither each other nor the server"},
+	{"submit/...", "submit/... internal/placement " + sharedByRoles, "roles import neither each other nor the server"},
+	{"worker/...", "worker/... " + sharedByRoles, "roles import neither each other nor the server"},
+	{"worker/guard", "boottime worker/account", "the task supervisor needs only the clock and Unix accounts"},
+	{"coordinator/...", "coordinator/... task httpguard zkserver/wire", "the coordinator shares only the wire format with the server"},
+	{"internal/ops/...", "internal/ops/... internal/placement submit/... jobscript taskfile values " + sharedByRoles, "operations are built on the client"},
+
+	// Pure packages, which do no I/O.
+	{"master/board", "task task/array master/arrays internal/placement", "the scheduler is pure"},
+	{"internal/placement master/arrays master/schedule values", "task/...", "a pure package needs only the task types"},
+	{"task/array access direct jobscript taskfile", "task", "a data format needs only the task types"},
+
+	// The coordination server and its clients.
+	{"zkserver/...", "zkserver/... metrics", "the server does not depend on the queue"},
+	{"zkserver/client", "zkserver/wire", "the client needs only the wire format"},
+	{"zkshell", "zkserver/wire zkserver/client", "the shell is an ordinary client"},
+
+	// Leaves.
+	{"task task/timetable httpguard boottime machine metrics", "metrics", "a leaf package may only export metrics"},
+	{"zkserver/wire zkserver/tree zkserver/watch zkserver/await zkserver/session zkserver/wal", "metrics", "a leaf package may only export metrics"},
+	{"zkserver/operators zkserver/gctune zkserver/zoocfg zkserver/certs/...", "metrics", "a leaf package may only export metrics"},
+}
+
+// restrictedImports lists the packages that only certain packages may import. Test files are exempt.
+var restrictedImports = []struct{ importPath, importedBy, reason string }{
+	{"github.com/go-zookeeper/zk", "coordinator/...", "the coordinator wraps the ZooKeeper client"},
+	{"github.com/urfave/cli/v2", "cmd/...", "only the program parses command lines"},
+	{"time/tzdata", "cmd/mw", "each program decides whether to embed the time zone database"},
+	{module + "/internal/ops", "cmd/... web top internal/...", "operations are for front ends"},
+	{module + "/zkserver/certs/certstest", "", "only tests may generate certificates"},
+}
+
+func TestImportRules(t *testing.T) {
+	all := packages(t)
+	for dir, p := range all {
+		pkg := owner(dir)
+		for _, rule := range importRules {
+			if !matches(pkg, rule.packages) {
+				continue
+			}
+			for _, imp := range moduleImports(p) {
+				if owner(imp) != pkg && !matches(owner(imp), rule.mayImport) && !isUtility(all, imp) {
+					t.Errorf("%s must not import %s: %s", dir, imp, rule.reason)
+				}
+			}
+		}
+		for _, rule := range restrictedImports {
+			for _, imp := range p.Imports {
+				if imp == rule.importPath && !matches(pkg, rule.importedBy) {
+					t.Errorf("%s must not import %s: %s", dir, imp, rule.reason)
+				}
+			}
+		}
+	}
+}
+
+// A program that imports only package mw must stay small.
+func TestLibraryLinksNeitherServerNorWebUI(t *testing.T) {
+	all := packages(t)
+	visited := make(map[string]bool)
+	var visit func(dir, chain string)
+	visit = func(dir, chain string) {
+		if matches(dir, "zkserver/... web/...") && !matches(dir, "zkserver/wire/...") {
+			t.Errorf("package mw links %s: %s", dir, chain)
+			return
+		}
+		for _, imp := range moduleImports(all[dir]) {
+			if !visited[imp] {
+				visited[imp] = true
+				visit(imp, chain+" -> "+imp)
+			}
+		}
+	}
+	visit(".", "mw")
+}
+
+// owner returns PKG for a package under PKG/internal/, and any other package unchanged.
+func owner(dir string) string {
+	pkg, _, _ := strings.Cut(dir, "/internal/")
+	return pkg
+}
+
+// isUtility reports whether a package is under internal/ and imports no package of this module
+// except other utilities. Importing a utility cannot bypass an import rule.
+func isUtility(all map[string]*build.Package, dir string) bool {
+	if !matches(dir, "internal/...") {
+		return false
+	}
+	for _, imp := range moduleImports(all[dir]) {
+		if !isUtility(all, imp) {
+			return false
+		}
+	}
+	return true
+}
+
+// moduleImports returns the directories of the packages of this module that p imports outside tests.
+func moduleImports(p *build.Package) (dirs []string) {
+	for _, imp := range p.Imports {
+		if imp == module {
+			dirs = append(dirs, ".")
+		} else if dir, ok := strings.CutPrefix(imp, module+"/"); ok {
+			dirs = append(dirs, dir)
+		}
+	}
+	return dirs
+}
