@@ -1,0 +1,196 @@
+package ops
+
+import (
+	"context"
+	"fmt"
+	"slices"
+	"time"
+
+	"github.com/mwqueue/mw/submit"
+	"github.com/mwqueue/mw/task"
+)
+
+// These are the states of a worker.
+const (
+	WorkerAlive    = "alive"
+	WorkerDraining = "draining" // The worker is finishing its tasks and will exit.
+	WorkerDrained  = "drained"  // The worker gets no new tasks until it is undrained.
+	WorkerGone     = "gone"     // The worker has disappeared, and its tasks are about to be reassigned.
+)
+
+// A Worker is the view of a worker instance. Its JSON form is the released output of "mw workers".
+type Worker struct {
+	Instance string `json:"instance"`
+	Name     string `json:"name"`
+	State    string `json:"state"`
+
+	// Activity is "free" or "busy" for a worker that is alive, "leaving" for a draining worker, and
+	// State otherwise.
+	Activity string `json:"activity"`
+
+	Addr     string            `json:"addr,omitempty"`
+	Host     string            `json:"host,omitempty"`
+	PID      int               `json:"pid,omitempty"`
+	Version  string            `json:"version,omitempty"`
+	Slots    int               `json:"slots"`
+	Queues   []string          `json:"queues,omitempty"` // Empty if the worker serves all queues.
+	Handlers []string          `json:"handlers,omitempty"`
+	Commands *bool             `json:"commands,omitempty"` // False if the worker runs only handlers.
+	Offers   task.Amounts      `json:"offers,omitempty"`   // The worker's resources, with memory in bytes.
+	Enforces []string          `json:"enforces,omitempty"` // The resources whose limits the worker enforces.
+	Labels   map[string]string `json:"labels,omitempty"`
+	Since    time.Time         `json:"since,omitzero"`
+	Tasks    []task.ID         `json:"tasks"` // Assigned tasks. With prefetching, they can outnumber the slots.
+}
+
+// NewWorker returns the view of w.
+func NewWorker(w submit.Worker) Worker {
+	v := Worker{
+		Instance: w.Instance, Name: w.Name, Addr: w.Addr, Host: w.Host, PID: w.PID, Version: w.Version, Slots: w.Slots,
+		Queues: w.Queues, Handlers: w.Handlers, Commands: w.Commands, Offers: w.Offers, Enforces: w.Enforces, Labels: w.Labels,
+		Since: w.Since.UTC(), Tasks: append([]task.ID{}, w.Assigned...),
+	}
+	switch {
+	case !w.Alive:
+		v.State, v.Activity, v.Since = WorkerGone, WorkerGone, time.Time{}
+	case w.Draining:
+		v.State, v.Activity = WorkerDraining, "leaving"
+	case w.Drained:
+		v.State, v.Activity = WorkerDrained, WorkerDrained
+	case len(w.Assigned) >= w.Slots:
+		v.State, v.Activity = WorkerAlive, "busy"
+	default:
+		v.State, v.Activity = WorkerAlive, "free"
+	}
+	return v
+}
+
+// Workers lists the workers, sorted by instance.
+func (d Direct) Workers(ctx context.Context) ([]Worker, error) {
+	workers, err := d.Client.Workers(ctx)
+	return views(workers, NewWorker), err
+}
+
+// A DrainResult describes a worker instance that was drained or undrained.
+type DrainResult struct {
+	Instance        string `json:"instance"`
+	Tasks           int    `json:"tasks"`                      // The number of tasks still assigned.
+	IgnoresDeadline bool   `json:"ignores_deadline,omitempty"` // The worker is too old for the requested deadline.
+}
+
+// Drain drains or undrains one worker instance, or all instances with the given name.
+func (d Direct) Drain(ctx context.Context, worker string, drain task.Drain) ([]DrainResult, error) {
+	workers, err := d.Client.Drain(ctx, worker, drain)
+	return views(workers, func(w submit.Worker) DrainResult {
+		return DrainResult{w.Instance, len(w.Assigned), drain.HandBack > 0 && !slices.Contains(w.Knows, task.WordDrain)}
+	}), err
+}
+
+// A QueueInfo is the view of a named queue.
+type QueueInfo struct {
+	task.QueueState
+	State           string `json:"state"`            // "open" or "paused".
+	EffectiveWeight int    `json:"effective_weight"` // Weight with its default and bounds applied.
+}
+
+func newQueueInfo(q task.QueueState) QueueInfo {
+	if q.Paused {
+		return QueueInfo{q, "paused", q.Share()}
+	}
+	return QueueInfo{q, "open", q.Share()}
+}
+
+// Queues lists the queues. Their task counts are valid only if counted is true, which needs a master.
+func (d Direct) Queues(ctx context.Context) (queues []QueueInfo, counted bool, err error) {
+	states, counted, err := d.Client.Queues(ctx)
+	return views(states, newQueueInfo), counted, err
+}
+
+// A QueueUpdate changes the settings of a queue. Nil fields stay unchanged.
+type QueueUpdate struct {
+	Weight *int  `json:"weight,omitempty"`
+	Limit  *int  `json:"limit,omitempty"` // The concurrency limit, or 0 for none.
+	Paused *bool `json:"paused,omitempty"`
+}
+
+// Validate returns an [InvalidError] if a setting is out of range.
+func (u QueueUpdate) Validate() error {
+	switch {
+	case u.Weight != nil && (*u.Weight < 1 || *u.Weight > task.MaxWeight):
+		return InvalidError(fmt.Sprintf("weight is %d, must be from 1 to %d", *u.Weight, task.MaxWeight))
+	case u.Limit != nil && *u.Limit < 0:
+		return InvalidError(fmt.Sprintf("limit is %d, must not be negative", *u.Limit))
+	}
+	return nil
+}
+
+// UpdateQueue changes a queue and returns its new settings, without task counts.
+func (d Direct) UpdateQueue(ctx context.Context, name string, u QueueUpdate) (QueueInfo, error) {
+	if err := u.Validate(); err != nil {
+		return QueueInfo{}, err
+	}
+	settings, err := d.SetQueue(ctx, name, func(q *task.Queue) {
+		setIf(&q.Weight, u.Weight)
+		setIf(&q.Most, u.Limit)
+		setIf(&q.Paused, u.Paused)
+		if q.Weight == 1 {
+			q.Weight = 0 // The default is not stored.
+		}
+	})
+	return newQueueInfo(task.QueueState{Name: name, Queue: settings}), err
+}
+
+// setIf copies value to field unless value is nil.
+func setIf[T any](field, value *T) {
+	if value != nil {
+		*field = *value
+	}
+}
+
+// A Limit is the view of a cluster-wide concurrency limit or rate limit.
+type Limit struct {
+	task.LimitState
+	Text      string    `json:"text"`                // The limit in the syntax of "mw limit set".
+	NextStart time.Time `json:"next_start,omitzero"` // When an exhausted rate limit allows another start.
+}
+
+// Limits lists the limits. Their usage is valid only if counted is true, which needs a master.
+func (d Direct) Limits(ctx context.Context) (limits []Limit, counted bool, err error) {
+	states, counted, err := d.Client.Limits(ctx)
+	return views(states, func(l task.LimitState) Limit {
+		v := Limit{LimitState: l, Text: l.Limit.String()}
+		if l.Used >= l.Starts && l.Next.After(time.Now()) {
+			v.NextStart = l.Next
+		}
+		return v
+	}), counted, err
+}
+
+// An Overview is a snapshot of the cluster for a dashboard. See [submit.Overview] for its fields.
+type Overview struct {
+	Tasks   []Task      `json:"tasks"`
+	Workers []Worker    `json:"workers"`
+	Queues  []QueueInfo `json:"queues"`
+	Leads   bool        `json:"leads"`
+	Counted bool        `json:"counted"`
+	Ended   int         `json:"ended"`
+	Failed  int         `json:"failed"`
+	Unread  int         `json:"unread"`
+}
+
+// NewOverview returns the view of o at the given time.
+func NewOverview(o submit.Overview, now time.Time) Overview {
+	return Overview{newTasks(o.Tasks, now), views(o.Workers, NewWorker), views(o.Queues, newQueueInfo), o.Leads, o.Counted, o.Ended, o.Failed, o.Unread}
+}
+
+// A Monitor polls the cluster. It may cache tasks between calls, and is not safe for concurrent use.
+type Monitor func(context.Context) (Overview, error)
+
+// Monitor returns a new monitor.
+func (d Direct) Monitor() Monitor {
+	m := d.Client.Monitor()
+	return func(ctx context.Context) (Overview, error) {
+		o, err := m.Look(ctx)
+		return NewOverview(o, time.Now()), err
+	}
+}

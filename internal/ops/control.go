@@ -1,0 +1,80 @@
+package ops
+
+import (
+	"context"
+	"errors"
+	"fmt"
+
+	"github.com/mwqueue/mw/submit"
+	"github.com/mwqueue/mw/task"
+)
+
+// Targets are the tasks that a bulk operation applies to.
+type Targets struct {
+	IDs     []task.ID `json:"ids"`
+	Matched bool      `json:"matched,omitempty"` // A filter produced IDs, newest first. Otherwise a user named them.
+}
+
+// An Action is a change to an unfinished task that the master carries out.
+type Action string
+
+// These are the actions of [Direct.Control].
+const (
+	Cancel  Action = task.ControlCancel
+	Hold    Action = task.ControlHold
+	Release Action = task.ControlRelease
+)
+
+// Control applies an action to each task and waits for the master to confirm it. It calls report
+// once per task, sequentially. A task that has already finished is reported with [submit.ErrFinal]
+// if a user named it, and is omitted if a filter matched it. If Control itself returns an error,
+// some requests were not sent.
+func (d Direct) Control(ctx context.Context, action Action, targets Targets, report func(task.ID, error)) error {
+	send := map[Action]func(context.Context, []task.ID, func(task.ID, error)) error{
+		Cancel: d.CancelMany, Hold: d.HoldMany, Release: d.ReleaseMany,
+	}[action]
+	if send == nil {
+		return InvalidError(fmt.Sprintf("unknown action %.40q", action))
+	}
+	if targets.Matched {
+		return send(ctx, targets.IDs, func(id task.ID, err error) {
+			if !errors.Is(err, submit.ErrFinal) {
+				report(id, err)
+			}
+		})
+	}
+	var unfinished []task.ID // The other tasks are reported immediately, which needs no master.
+	for _, id := range targets.IDs {
+		switch _, err := d.Handle(id).Result(ctx); {
+		case errors.Is(err, submit.ErrNotEnded):
+			unfinished = append(unfinished, id)
+		case err == nil:
+			report(id, submit.ErrFinal)
+		default:
+			report(id, err)
+		}
+	}
+	if len(unfinished) == 0 {
+		return nil
+	}
+	return send(ctx, unfinished, report)
+}
+
+// ControlOne applies an action to one task.
+func ControlOne(ctx context.Context, c Controller, action Action, id task.ID) error {
+	var reported error
+	err := c.Control(ctx, action, Targets{IDs: []task.ID{id}}, func(_ task.ID, err error) { reported = err })
+	return errors.Join(err, reported)
+}
+
+// RequestCancel queues a cancel request without waiting for a master. The error wraps
+// [submit.ErrFinal] if the task has already finished.
+func (d Direct) RequestCancel(ctx context.Context, ref Ref) (request Ref, err error) {
+	h, err := d.handle(ref).RequestCancel(ctx)
+	return newRef(h), err
+}
+
+// AwaitCancel waits until a master has carried out a request from [Direct.RequestCancel].
+func (d Direct) AwaitCancel(ctx context.Context, ref, request Ref) error {
+	return d.handle(ref).AwaitCancel(ctx, d.handle(request))
+}

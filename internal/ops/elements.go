@@ -1,0 +1,386 @@
+package ops
+
+import (
+	"cmp"
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"io"
+	"math"
+	"slices"
+	"strconv"
+	"strings"
+
+	"github.com/mwqueue/mw/submit"
+	"github.com/mwqueue/mw/task"
+	"github.com/mwqueue/mw/task/array"
+)
+
+// ErrNoElements is returned when a selection matches no element.
+var ErrNoElements = errors.New("there are no elements")
+
+// A Selection is a set of elements of one array.
+type Selection struct {
+	Ref
+	Shape   task.Array    `json:"shape"`
+	Ranges  []array.Range `json:"ranges"`             // Element positions, sorted and disjoint.
+	ByState bool          `json:"by_state,omitempty"` // The elements were selected by state only, as in 42.failed.
+
+	// Direct caches the array and a snapshot of its element states. See [Direct.load].
+	array    *submit.Array
+	progress *array.Progress
+}
+
+func newSelection(a *submit.Array) Selection {
+	return Selection{Ref: newRef(a.Handle), Shape: *a.Spec.Array, array: a}
+}
+
+// Name formats a range of elements as users write it: "42.7" or "42.10-20".
+func (s Selection) Name(r array.Range) string {
+	name := fmt.Sprintf("%s.%d", s.ID.Short(), s.Shape.Number(r.First))
+	if r.Len() > 1 {
+		name += "-" + strconv.Itoa(s.Shape.Number(r.Last))
+	}
+	return name
+}
+
+// ElementName formats one element as users write it.
+func (s Selection) ElementName(position int) string {
+	return s.Name(array.Range{First: position, Last: position})
+}
+
+// Head returns the first n elements of the selection.
+func (s Selection) Head(n int) Selection {
+	all := s.Ranges
+	s.Ranges = nil
+	for i := 0; i < len(all) && n > 0; i++ {
+		s.Ranges = append(s.Ranges, array.Range{First: all[i].First, Last: min(all[i].Last, all[i].First+n-1)})
+		n -= all[i].Len()
+	}
+	return s
+}
+
+// Count returns the number of elements in the ranges.
+func Count(ranges []array.Range) (n int) {
+	for _, r := range ranges {
+		n += r.Len()
+	}
+	return n
+}
+
+// load fills the caches of a selection that lacks them.
+func (d Direct) load(ctx context.Context, s *Selection) (err error) {
+	if s.array == nil {
+		s.array, err = d.Array(ctx, s.ID)
+	}
+	if err == nil && s.progress == nil {
+		s.progress, err = s.array.Progress(ctx)
+	}
+	return err
+}
+
+// Select returns the elements of an array that match any of which. Without which, it returns all
+// elements that were submitted to run. The error wraps [submit.ErrNoArray] if the task is not an array.
+func (d Direct) Select(ctx context.Context, id task.ID, which ...array.Selection) (Selection, error) {
+	a, err := d.Array(ctx, id)
+	if err != nil {
+		return Selection{}, err
+	}
+	s := newSelection(a)
+	if err := d.load(ctx, &s); err != nil {
+		return Selection{}, err
+	}
+	if len(which) == 0 {
+		s.Ranges = slices.Collect(s.progress.Ranges(0, func(l array.Letter) bool { return l != array.NotChosen }))
+		return s, nil
+	}
+	for _, w := range which {
+		found := w.Of(s.Shape, s.progress)
+		if len(found) == 0 {
+			text := cmp.Or(w.State, strconv.Itoa(w.First))
+			if w.State == "" && w.Last != w.First {
+				text += "-" + strconv.Itoa(w.Last)
+			}
+			return Selection{}, fmt.Errorf("%w %s.%s", ErrNoElements, id.Short(), text)
+		}
+		s.Ranges = append(s.Ranges, found...)
+	}
+	s.Ranges = MergeRanges(s.Ranges)
+	s.ByState = !slices.ContainsFunc(which, func(w array.Selection) bool { return w.State == "" })
+	return s, nil
+}
+
+// MergeRanges sorts ranges in place and returns them with overlapping and adjacent ranges merged.
+func MergeRanges(ranges []array.Range) (merged []array.Range) {
+	slices.SortFunc(ranges, func(a, b array.Range) int { return a.First - b.First })
+	for _, r := range ranges {
+		if n := len(merged); n > 0 && r.First <= merged[n-1].Last+1 {
+			merged[n-1].Last = max(merged[n-1].Last, r.Last)
+		} else {
+			merged = append(merged, r)
+		}
+	}
+	return merged
+}
+
+// An Element is the view of an array element.
+type Element struct {
+	ID       string         `json:"id"`
+	State    string         `json:"state"`
+	Value    string         `json:"value,omitempty"`
+	Exit     *int           `json:"exit,omitempty"`
+	Worker   string         `json:"worker,omitempty"`
+	Progress *task.Progress `json:"progress,omitempty"` // Set while the element is running.
+	Record   *task.Attempt  `json:"record,omitempty"`   // The last attempt, if a worker still has it.
+}
+
+// An ElementList holds the views of selected elements.
+type ElementList struct {
+	Elements []Element `json:"elements"`
+	Warning  string    `json:"warning,omitempty"` // Why some records are missing.
+}
+
+// Elements returns the selected elements. Use [Selection.Head] to bound the result.
+func (d Direct) Elements(ctx context.Context, s Selection) (l ElementList, err error) {
+	if err := d.load(ctx, &s); err != nil {
+		return l, err
+	}
+	index, unfinished := make(map[int]int), false // index maps a position to its entry in the list.
+	for _, r := range s.Ranges {
+		for position := r.First; position <= r.Last; position++ {
+			value, err := s.array.Value(ctx, position)
+			if err != nil {
+				return l, err
+			}
+			status := s.progress.At(position).Status()
+			e := Element{ID: s.ElementName(position), State: cmp.Or(string(status), submit.StateWaiting)}
+			if value != nil {
+				e.Value = valueText(s.Shape, position, value)
+			}
+			index[position], unfinished = len(l.Elements), unfinished || status == ""
+			l.Elements = append(l.Elements, e)
+		}
+	}
+	if _, err := s.array.Records(ctx, s.Ranges, func(r submit.Element) error {
+		if i, ok := index[r.Position]; ok {
+			e := &l.Elements[i]
+			e.Record, e.Exit, e.Worker = &r.Attempt, exitCode(r.Attempt), r.Worker
+		}
+		return nil
+	}); err != nil {
+		l.Warning = err.Error()
+	}
+	if !unfinished {
+		return l, nil
+	}
+	running, err := s.array.RunningElements(ctx)
+	for position, r := range running {
+		if i, ok := index[position]; ok && l.Elements[i].State == submit.StateWaiting {
+			e := &l.Elements[i] // Any record belongs to an earlier attempt.
+			*e = Element{ID: e.ID, State: submit.StateRunning, Value: e.Value, Worker: r.Worker, Progress: &r.Progress}
+		}
+	}
+	return l, err
+}
+
+// ElementCounts counts all elements of the array by their current state.
+func (d Direct) ElementCounts(ctx context.Context, s Selection) (array.Counts, error) {
+	if err := d.load(ctx, &s); err != nil {
+		return array.Counts{}, err
+	}
+	return s.array.Counts(ctx)
+}
+
+// ElementValue returns the text that replaces {} in the command of an element.
+func (d Direct) ElementValue(ctx context.Context, s Selection, position int) (string, error) {
+	if err := d.load(ctx, &s); err != nil {
+		return "", err
+	}
+	value, err := s.array.Value(ctx, position)
+	return valueText(s.Shape, position, value), err
+}
+
+func valueText(shape task.Array, position int, value json.RawMessage) string {
+	spec, err := array.Fill(task.Spec{Argv: []string{"{}"}, Array: &shape}, position, value)
+	if err != nil {
+		return ""
+	}
+	return strings.Join(spec.Argv, " ")
+}
+
+// Failures groups the failed elements of an array by cause.
+type Failures struct {
+	Failed int            `json:"failed"` // The number of failed elements.
+	Looked int            `json:"looked"` // The number of failed elements that were examined.
+	Ways   []FailureGroup `json:"ways"`   // The 100 most common causes, in descending order.
+	Others int            `json:"others"` // The number of examined elements with another cause.
+}
+
+// A FailureGroup holds elements that failed in the same way.
+type FailureGroup struct {
+	Count    int      `json:"count"`
+	How      string   `json:"how"`
+	Exit     int      `json:"exit,omitempty"`
+	Text     string   `json:"text,omitempty"` // The last line on stderr, with {} for the element's value.
+	Elements []string `json:"elements"`       // The first 1,000 ranges.
+}
+
+// ElementFailures asks the workers why elements failed. If a worker cannot be reached, it returns
+// both a partial result and an error.
+func (d Direct) ElementFailures(ctx context.Context, id task.ID) (*Failures, error) {
+	const maxRanges = 1000
+	a, err := d.Array(ctx, id)
+	if err != nil {
+		return nil, err
+	}
+	f, err := a.Failures(ctx)
+	v := &Failures{Failed: f.Failed, Looked: f.Looked, Others: f.Others}
+	for _, w := range f.Ways {
+		v.Ways = append(v.Ways, FailureGroup{w.Count(), w.How, w.Exit, w.Text, views(w.Elements[:min(len(w.Elements), maxRanges)], newSelection(a).Name)})
+	}
+	return v, err
+}
+
+// An ElementResult is one row of an array's result table.
+type ElementResult struct {
+	ID      string          `json:"id"`
+	Element int             `json:"element"`
+	Value   json.RawMessage `json:"value,omitempty"`
+	State   string          `json:"state"`
+	Exit    *int            `json:"exit,omitempty"`
+	Seconds *float64        `json:"seconds,omitempty"`
+	Worker  string          `json:"worker,omitempty"`
+	Result  task.Tail       `json:"result,omitempty"`
+}
+
+// RecordMissing reports whether the element ran, but no worker provided its exit code and duration.
+func (r ElementResult) RecordMissing() bool { return r.Seconds == nil && hasRun(task.Status(r.State)) }
+
+// hasRun reports whether an element in the given state is certain to have run.
+func hasRun(s task.Status) bool {
+	return s == task.StatusDone || s == task.StatusFailed || s == task.StatusTimedOut
+}
+
+// ElementResults calls read for each selected element, in order. If a worker cannot be reached, it
+// still reads all rows, and then returns an error that wraps [submit.ErrNoRecords].
+func (d Direct) ElementResults(ctx context.Context, s Selection, read func(ElementResult) error) error {
+	if err := d.load(ctx, &s); err != nil {
+		return err
+	}
+	return s.array.Rows(ctx, s.progress, s.Ranges, func(row submit.Row) error {
+		r := ElementResult{
+			ID: s.ElementName(row.Position), Element: s.Shape.Number(row.Position),
+			Value: row.Value, State: cmp.Or(string(row.Status), submit.StateWaiting), Result: row.Result,
+		}
+		if a := row.Record; a != nil {
+			r.Exit, r.Worker = exitCode(*a), a.Worker
+			r.Seconds = new(math.Round(a.Ended.Sub(a.Started).Seconds()*1000) / 1000)
+		}
+		return read(r)
+	})
+}
+
+// An ElementOutput describes the attempt that produced an element's output.
+type ElementOutput struct {
+	submit.Element
+	Failed bool `json:"failed"` // The element ended in a failure state.
+}
+
+// ElementOutputs calls read with the output of each selected element, in order. It returns the
+// elements that ran, but whose output no worker provided.
+func (d Direct) ElementOutputs(ctx context.Context, s Selection, read func(e ElementOutput, stdout, stderr io.Reader) error) (missing []array.Range, err error) {
+	if err := d.load(ctx, &s); err != nil {
+		return nil, err
+	}
+	absent, err := s.array.Outputs(ctx, s.Ranges, func(e submit.Element, stdout, stderr io.Reader) error {
+		return read(ElementOutput{e, s.progress.At(e.Position).Failure()}, stdout, stderr)
+	})
+	for _, r := range absent {
+		for state, n := range s.progress.Letters(r).All() {
+			if hasRun(state.Status()) {
+				missing = append(missing, array.Range{First: r.First, Last: r.First + n - 1})
+			}
+			r.First += n
+		}
+	}
+	return missing, err
+}
+
+// FollowElements waits for the whole array, and passes each element to finished once, as soon as
+// it has finished. If ordered is set, an element is delayed until all earlier elements have finished.
+func (d Direct) FollowElements(ctx context.Context, s Selection, ordered bool, finished func(Selection) error) (r submit.Result, err error) {
+	if s.array == nil {
+		if s.array, err = d.Array(ctx, s.ID); err != nil {
+			return r, err
+		}
+	}
+	s.Shape = *s.array.Spec.Array
+	next := 0
+	return s.array.Follow(ctx, func(progress *array.Progress, ranges []array.Range) error {
+		if s.progress, s.Ranges = progress, ranges; ordered {
+			s.Ranges, next = finishedPrefix(progress, next, s.Shape.Count)
+		}
+		return finished(s)
+	})
+}
+
+// finishedPrefix returns the elements between from and the first unfinished element, and that
+// element's position. The position is count if all elements have finished.
+func finishedPrefix(p *array.Progress, from, count int) (ranges []array.Range, end int) {
+	end = count
+	for r := range p.Ranges(from, func(l array.Letter) bool { return !l.Ended() }) {
+		end = r.First
+		break
+	}
+	for r := range p.Ranges(from, func(l array.Letter) bool { return l.Ended() && l != array.NotChosen }) {
+		if r.First >= end {
+			break
+		}
+		ranges = append(ranges, array.Range{First: r.First, Last: min(r.Last, end-1)})
+	}
+	return ranges, end
+}
+
+// A Span is a range of elements with the same final state.
+type Span struct {
+	array.Range
+	Status task.Status `json:"status"`
+}
+
+// WaitElements blocks until the selected elements have finished. It passes each of them to finished once.
+func (d Direct) WaitElements(ctx context.Context, s Selection, finished func([]Span) error) error {
+	errComplete, left := errors.New("all selected elements have finished"), Count(s.Ranges)
+	_, err := d.FollowElements(ctx, s, false, func(batch Selection) error {
+		var spans []Span
+		for _, r := range batch.Ranges {
+			i, _ := slices.BinarySearchFunc(s.Ranges, r.First, func(w array.Range, first int) int { return w.Last - first })
+			for ; i < len(s.Ranges) && s.Ranges[i].First <= r.Last; i++ {
+				both := array.Range{First: max(r.First, s.Ranges[i].First), Last: min(r.Last, s.Ranges[i].Last)}
+				for state, n := range batch.progress.Letters(both).All() {
+					spans = append(spans, Span{array.Range{First: both.First, Last: both.First + n - 1}, state.Status()})
+					both.First += n
+					left -= n
+				}
+			}
+		}
+		if err := finished(spans); err != nil || left > 0 {
+			return err
+		}
+		return errComplete
+	})
+	if errors.Is(err, errComplete) {
+		return nil
+	}
+	return err
+}
+
+// CancelElements cancels the selected elements range by range, and calls report for each range. A
+// range that has already finished is reported with [submit.ErrFinal].
+func (d Direct) CancelElements(ctx context.Context, s Selection, report func(name string, err error) error) error {
+	err := d.load(ctx, &s)
+	for i := 0; i < len(s.Ranges) && err == nil; i++ {
+		err = report(s.Name(s.Ranges[i]), s.array.CancelElements(ctx, s.Ranges[i]))
+	}
+	return err
+}

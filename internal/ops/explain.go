@@ -1,0 +1,136 @@
+package ops
+
+import (
+	"context"
+	"fmt"
+	"time"
+
+	"github.com/mwqueue/mw/submit"
+	"github.com/mwqueue/mw/task"
+)
+
+// A Reason is one cause of a task not starting.
+type Reason struct {
+	Text   string    `json:"text"`
+	Since  time.Time `json:"since,omitzero"`   // If set, front ends append the elapsed time to Text.
+	Remedy string    `json:"remedy,omitempty"` // A command that removes the cause or shows details.
+	Topic  string    `json:"topic,omitempty"`  // "queues" or "workers", if the cause lies there.
+	Task   task.ID   `json:"task,omitempty"`   // The task that is held, or that blocks the waiting task.
+}
+
+// Pending describes why a task is waiting.
+type Pending struct {
+	Reasons []Reason  `json:"reasons,omitempty"` // Most important first.
+	Before  *int      `json:"before,omitempty"`  // The number of tasks ahead in the queue, if known.
+	Ahead   []task.ID `json:"ahead,omitempty"`   // The first few of the tasks ahead.
+}
+
+// An Explanation describes why a task is not starting, whatever its state. It has at least one reason.
+type Explanation struct {
+	ID    task.ID `json:"id"`
+	Phase string  `json:"phase"` // See [Task].Phase.
+	Pending
+	Workers []WorkerFit `json:"workers,omitempty"`
+}
+
+// A WorkerFit describes whether a worker can take a waiting task.
+type WorkerFit struct {
+	Instance string `json:"instance"`
+	Why      string `json:"why,omitempty"` // Why the worker cannot take the task. Empty if it can.
+}
+
+// obstacles has the default remedy and the topic of each obstacle.
+var obstacles = map[submit.Obstacle]Reason{
+	submit.NoMaster:    {Remedy: "mw master"},
+	submit.NoWorker:    {Remedy: "mw worker", Topic: "workers"},
+	submit.NoRoom:      {Remedy: "mw ps"},
+	submit.NotServed:   {Remedy: "mw worker --queue", Topic: "workers"},
+	submit.QueuePaused: {Remedy: "mw queue resume", Topic: "queues"},
+	submit.QueueFull:   {Remedy: "mw queue", Topic: "queues"},
+	submit.NotMet:      {Remedy: "mw workers", Topic: "workers"},
+	submit.Held:        {Remedy: "mw release"},
+	submit.InUse:       {Remedy: "mw ps"},
+	submit.RunsAlone:   {Remedy: "mw workers"},
+	submit.Limited:     {Remedy: "mw limit"},
+}
+
+// NewReason returns the view of r.
+func NewReason(r submit.Reason) Reason {
+	v := obstacles[r.Obstacle]
+	v.Text, v.Task = r.Text, r.Task
+	switch {
+	case r.Obstacle == submit.Held:
+		v.Remedy += " " + r.Task.Short()
+	case r.Queue != "":
+		v.Remedy += " " + r.Queue
+	case r.Task != "":
+		v.Remedy = "mw explain " + r.Task.Short()
+	case r.Obstacle == submit.NoWorker && r.Worker != "":
+		v.Remedy = "mw undrain " + r.Worker
+	}
+	return v
+}
+
+// PendingReason returns the main reason why the tasks are waiting. Its Text is empty if there is none.
+func (d Direct) PendingReason(ctx context.Context, ids ...task.ID) (Reason, error) {
+	r, err := d.WaitsFor(ctx, ids...)
+	return NewReason(r), err
+}
+
+func newPending(o submit.Outlook, now time.Time) (p Pending) {
+	if isMisnamed(o.Task) {
+		return Pending{Reasons: []Reason{{Text: "masters ignore this task: its znode was created manually with an invalid name", Remedy: "create -s /tasks/task-"}}}
+	}
+	p.Reasons = views(o.Reasons(now), NewReason)
+	if o.Before >= 0 {
+		p.Before, p.Ahead = new(o.Before), o.Next
+	}
+	return p
+}
+
+// Explain describes why a task is not starting.
+func (d Direct) Explain(ctx context.Context, id task.ID) (Explanation, error) {
+	o, err := d.Outlook(ctx, id)
+	if err != nil {
+		return Explanation{}, err
+	}
+	return NewExplanation(o, time.Now()), nil
+}
+
+// NewExplanation returns the view of o at the given time.
+func NewExplanation(o submit.Outlook, now time.Time) Explanation {
+	t := NewTask(o.Task, now)
+	e := Explanation{ID: t.ID, Phase: t.Phase}
+	if t.Group != GroupWaiting {
+		e.Reasons = []Reason{notWaiting(t)}
+		return e
+	}
+	switch e.Pending = newPending(o, now); {
+	case isMisnamed(o.Task):
+		return e
+	case len(e.Reasons) > 0:
+	case o.Before > 0:
+		e.Reasons = []Reason{{Text: "it starts after the tasks ahead of it"}}
+	default:
+		e.Reasons = []Reason{{Text: "nothing blocks it: it is about to start"}}
+	}
+	e.Workers = views(o.Workers, func(w submit.Worker) WorkerFit { return WorkerFit{w.Instance, o.WhyNot(w)} })
+	return e
+}
+
+// notWaiting describes a task that has finished or has a worker.
+func notWaiting(t Task) Reason {
+	switch id := t.ID.Short(); {
+	case t.Group == GroupDone:
+		return Reason{Text: "it ended", Since: t.Ended, Remedy: "mw logs " + id}
+	case t.Group != GroupActive:
+		return Reason{Text: "it ended", Since: t.Ended, Remedy: fmt.Sprintf("mw status %s, mw retry %[1]s", id)}
+	case t.State == submit.StateCancelling:
+		return Reason{Text: "it was cancelled, and " + t.Worker + " is stopping its command"}
+	case t.Spec.Array != nil:
+		return Reason{Text: "its elements run as slots become free", Remedy: "mw status " + id}
+	case t.Running:
+		return Reason{Text: "it runs on " + t.Worker}
+	}
+	return Reason{Text: "it waits for the next free slot of " + t.Worker}
+}

@@ -1,0 +1,147 @@
+// Package ops implements each user-visible operation of the task queue once, and defines the view
+// types that front ends display. The CLI, "mw top" and the web UI parse input and format output.
+// States, exit codes and pending reasons come from this package.
+//
+//	var q ops.Queue = ops.Direct{Client: client}
+//	ref, err := q.Submit(ctx, task.Spec{Shell: "make test"})
+//	result, err := q.Wait(ctx, ref)
+//	details, err := q.Describe(ctx, ref.ID, ops.Lookups{})
+//
+// Arguments and results are plain data, so a remote client can implement [Queue]. Streams are
+// callbacks, iterators or writers. An operation returns its callback's error unchanged. Where
+// package submit already has a plain type or a sentinel error, this package uses it.
+package ops
+
+import (
+	"context"
+	"io"
+	"iter"
+	"time"
+
+	"github.com/mwqueue/mw/submit"
+	"github.com/mwqueue/mw/task"
+	"github.com/mwqueue/mw/task/array"
+)
+
+// A Queue offers all operations on one task queue. It is safe for concurrent use. Each method is
+// documented on [Direct], or on [submit.Client] if Direct inherits it.
+type Queue interface {
+	Submitter
+	Inspector
+	Controller
+	Waiter
+	Arrays
+	Cluster
+	Schedules
+	io.Closer
+}
+
+// A Submitter creates tasks.
+type Submitter interface {
+	Submit(ctx context.Context, spec task.Spec) (Ref, error)
+	SubmitMany(ctx context.Context, specs []task.Spec) ([]Ref, error)
+	SubmitArray(ctx context.Context, spec task.Spec, values submit.Elements) (Selection, error)
+	SubmitTogether(ctx context.Context, key string, members []submit.Member) ([]Ref, error)
+	ResolveSubmit(ctx context.Context, unknown *submit.UnknownError) ([]Ref, error)
+	ResolveDependencies(ctx context.Context, deps []Dependency) ([]task.After, error)
+}
+
+// An Inspector lists and describes tasks.
+type Inspector interface {
+	List(ctx context.Context, q submit.Query) (TaskList, error)
+	All(ctx context.Context, q submit.Query) iter.Seq2[Task, error]
+	Lookup(ctx context.Context, ids []task.ID) ([]Task, error)
+	TaskWithKey(ctx context.Context, key string) (task.ID, error)
+	Describe(ctx context.Context, id task.ID, with Lookups) (Details, error)
+	Explain(ctx context.Context, id task.ID) (Explanation, error)
+	PendingReason(ctx context.Context, ids ...task.ID) (Reason, error)
+	Running(ctx context.Context, ids []task.ID) (int, error)
+	Events(ctx context.Context, since submit.Cursor, follow bool) iter.Seq2[submit.Event, error]
+}
+
+// A Controller cancels, holds, releases and retries tasks.
+type Controller interface {
+	Control(ctx context.Context, action Action, targets Targets, report func(task.ID, error)) error
+	RequestCancel(ctx context.Context, ref Ref) (request Ref, err error)
+	AwaitCancel(ctx context.Context, ref, request Ref) error
+	Retry(ctx context.Context, targets Targets, report func(of task.ID, as Ref, err error) error) error
+}
+
+// A Waiter waits for a task and reads its result, output and files.
+type Waiter interface {
+	Wait(ctx context.Context, ref Ref) (submit.Result, error)
+	Result(ctx context.Context, ref Ref) (submit.Result, error)
+	ResultValue(ctx context.Context, id task.ID) ([]byte, error)
+	Progress(ctx context.Context, ref Ref) (task.Progress, error)
+	Follow(ctx context.Context, ref Ref, f submit.Follower) (submit.Result, error)
+	Output(ctx context.Context, ref Ref, r submit.Result, stream submit.Stream, w io.Writer) error
+	Peek(ctx context.Context, id task.ID, stream submit.Stream, w io.Writer) (started bool, err error)
+	AttemptOutput(ctx context.Context, id task.ID, attempt int, stream submit.Stream, w io.Writer) error
+	Files(ctx context.Context, r submit.Result, list func(submit.File) error) error
+	SaveFiles(ctx context.Context, r submit.Result, dir string, overwrite bool, saved func(submit.File, error)) error
+}
+
+// Arrays operates on the elements of job arrays.
+type Arrays interface {
+	Select(ctx context.Context, id task.ID, which ...array.Selection) (Selection, error)
+	Elements(ctx context.Context, s Selection) (ElementList, error)
+	ElementCounts(ctx context.Context, s Selection) (array.Counts, error)
+	ElementFailures(ctx context.Context, id task.ID) (*Failures, error)
+	ElementValue(ctx context.Context, s Selection, position int) (string, error)
+	ElementResults(ctx context.Context, s Selection, read func(ElementResult) error) error
+	ElementOutputs(ctx context.Context, s Selection, read func(e ElementOutput, stdout, stderr io.Reader) error) (missing []array.Range, err error)
+	FollowElements(ctx context.Context, s Selection, ordered bool, finished func(Selection) error) (submit.Result, error)
+	WaitElements(ctx context.Context, s Selection, finished func([]Span) error) error
+	CancelElements(ctx context.Context, s Selection, report func(name string, err error) error) error
+	RetryElements(ctx context.Context, s Selection) (Ref, error)
+}
+
+// Cluster manages workers, queues and cluster-wide limits.
+type Cluster interface {
+	Leads(ctx context.Context) (bool, error)
+	Monitor() Monitor
+	Workers(ctx context.Context) ([]Worker, error)
+	Drain(ctx context.Context, worker string, d task.Drain) ([]DrainResult, error)
+	Queues(ctx context.Context) (queues []QueueInfo, counted bool, err error)
+	UpdateQueue(ctx context.Context, name string, u QueueUpdate) (QueueInfo, error)
+	Limits(ctx context.Context) (limits []Limit, counted bool, err error)
+	SetLimit(ctx context.Context, name string, l task.Limit) error
+	RemoveLimit(ctx context.Context, name string) error
+}
+
+// Schedules manages recurring tasks.
+type Schedules interface {
+	Schedules(ctx context.Context) ([]Schedule, error)
+	Schedule(ctx context.Context, name string) (Schedule, error)
+	PutSchedule(ctx context.Context, name string, s task.Schedule) (replaced *Schedule, err error)
+	Reschedule(ctx context.Context, name string, t Timing) error
+	PauseSchedule(ctx context.Context, name string, duration time.Duration) error
+	ResumeSchedule(ctx context.Context, name string) error
+	RunSchedule(ctx context.Context, name string) (Ref, error)
+	DeleteSchedule(ctx context.Context, name string) error
+}
+
+// Direct is a [Queue] that connects directly to ZooKeeper. It inherits the methods of the client
+// that need no adaptation.
+type Direct struct{ *submit.Client }
+
+// An InvalidError reports an invalid argument. Repeating the request cannot succeed.
+type InvalidError string
+
+func (e InvalidError) Error() string { return string(e) }
+
+// A NotEndedError names a task or array element that an operation needs to be finished. It wraps
+// [submit.ErrNotEnded].
+type NotEndedError string
+
+func (e NotEndedError) Error() string { return string(e) + " has not ended" }
+func (e NotEndedError) Unwrap() error { return submit.ErrNotEnded }
+
+// views converts each item to its view type. The result is never nil, so JSON encodes it as a list.
+func views[T, V any](items []T, view func(T) V) []V {
+	out := make([]V, len(items))
+	for i, item := range items {
+		out[i] = view(item)
+	}
+	return out
+}

@@ -1,0 +1,159 @@
+package ops
+
+import (
+	"context"
+	"time"
+
+	"github.com/mwqueue/mw/jobscript"
+	"github.com/mwqueue/mw/submit"
+	"github.com/mwqueue/mw/task"
+)
+
+// These are the states of a schedule.
+const (
+	ScheduleActive = "active"
+	SchedulePaused = "paused"
+	ScheduleBroken = "broken" // The schedule is invalid and creates no tasks.
+	ScheduleNever  = "never"  // The schedule has no future run.
+)
+
+// ScheduleStatus holds the recorded facts about a schedule. Its JSON form is the released output of "mw cron".
+type ScheduleStatus struct {
+	Name    string      `json:"name"`
+	Cron    string      `json:"cron"`
+	Zone    string      `json:"zone,omitempty"`
+	Overlap string      `json:"overlap,omitempty"`
+	Missed  string      `json:"missed,omitempty"`
+	Paused  bool        `json:"paused"`           // The schedule is paused indefinitely.
+	Broken  string      `json:"broken,omitempty"` // Why the schedule is invalid.
+	Next    []time.Time `json:"next"`
+	Last    time.Time   `json:"last,omitzero"`    // The last scheduled time that the master processed.
+	Skipped time.Time   `json:"skipped,omitzero"` // The last scheduled time that created no task.
+	Error   string      `json:"error,omitempty"`  // Why the last run could not create its task.
+}
+
+// A Schedule is the view of a recurring task.
+type Schedule struct {
+	ScheduleStatus
+	State       string    `json:"state"`
+	PausedUntil time.Time `json:"paused_until,omitzero"` // The end of a timed pause. Next holds the runs after it.
+	Spec        task.Spec `json:"spec"`
+	Command     string    `json:"command"`
+	Task        *Task     `json:"task,omitempty"` // The most recent task.
+}
+
+func newSchedule(s submit.Schedule) Schedule {
+	now := time.Now()
+	spec, _ := task.ParseSpec([]byte(s.Spec)) // s.Err reports an invalid spec.
+	v := Schedule{
+		ScheduleStatus: ScheduleStatus{
+			Name: s.Name, Cron: s.Cron, Zone: s.Zone, Overlap: s.Overlap, Missed: s.Missed, Paused: s.Paused,
+			Next: views(s.Next, time.Time.UTC), Last: s.Schedule.Last.UTC(), Skipped: s.Skipped.UTC(), Error: s.Error,
+		},
+		State: ScheduleActive, Spec: spec, Command: jobscript.Text(spec),
+	}
+	switch {
+	case s.Err != nil:
+		v.State, v.Broken = ScheduleBroken, s.Err.Error()
+	case s.Paused:
+		v.State = SchedulePaused
+	case len(s.Next) == 0:
+		v.State = ScheduleNever
+	case v.Last.After(now.Add(time.Minute)): // The margin allows for a server clock that is slightly ahead.
+		v.State, v.PausedUntil = SchedulePaused, v.Last
+	}
+	if s.Last.ID != "" {
+		v.Task = new(NewTask(s.Last, now))
+	}
+	return v
+}
+
+// Schedules lists the schedules.
+func (d Direct) Schedules(ctx context.Context) ([]Schedule, error) {
+	all, err := d.Client.Schedules(ctx)
+	return views(all, newSchedule), err
+}
+
+// Schedule returns one schedule. The error wraps [submit.ErrNoSchedule] if it does not exist.
+func (d Direct) Schedule(ctx context.Context, name string) (Schedule, error) {
+	s, err := d.Client.Schedule(ctx, name)
+	return newSchedule(s), err
+}
+
+// PutSchedule creates or replaces a schedule. A pause stays in effect. It returns the previous
+// schedule if that had different times or a different spec.
+func (d Direct) PutSchedule(ctx context.Context, name string, s task.Schedule) (replaced *Schedule, err error) {
+	before, existed, err := d.SetSchedule(ctx, name, func(stored *task.Schedule, _ bool) error {
+		retime(stored, s.Cron, s.Zone)
+		s.Last, s.Paused, s.Task = stored.Last, stored.Paused, stored.Task
+		*stored = s
+		return nil
+	})
+	if err == nil && existed && (before.Cron != s.Cron || before.Zone != s.Zone || before.Spec != s.Spec) {
+		replaced = new(newSchedule(submit.Schedule{Name: name, Schedule: before}))
+	}
+	return replaced, err
+}
+
+// retime changes the times of a schedule. New times start from the present, so that no run counts
+// as missed, unless a timed pause is in effect.
+func retime(s *task.Schedule, cron, zone string) {
+	if (s.Cron != cron || s.Zone != zone) && !s.Last.After(time.Now()) {
+		s.Last = time.Time{}
+	}
+	s.Cron, s.Zone = cron, zone
+}
+
+// Timing defines when a schedule runs. Nil fields stay unchanged.
+type Timing struct {
+	Cron    string  `json:"cron"`
+	Zone    string  `json:"zone"`
+	Overlap *string `json:"overlap,omitempty"`
+	Missed  *string `json:"missed,omitempty"`
+}
+
+// Reschedule changes the timing of an existing schedule and keeps its spec.
+func (d Direct) Reschedule(ctx context.Context, name string, t Timing) error {
+	return d.updateSchedule(ctx, name, func(s *task.Schedule) error {
+		retime(s, t.Cron, t.Zone)
+		setIf(&s.Overlap, t.Overlap)
+		setIf(&s.Missed, t.Missed)
+		return s.Validate()
+	})
+}
+
+// PauseSchedule pauses a schedule for the given duration, or indefinitely if the duration is zero.
+func (d Direct) PauseSchedule(ctx context.Context, name string, duration time.Duration) error {
+	return d.updateSchedule(ctx, name, func(s *task.Schedule) error {
+		if s.Paused = duration == 0; !s.Paused {
+			s.Last = time.Now().Add(duration) // Mark all times until then as processed.
+		}
+		return nil
+	})
+}
+
+// ResumeSchedule ends a pause. Runs that fell into the pause do not count as missed.
+func (d Direct) ResumeSchedule(ctx context.Context, name string) error {
+	return d.updateSchedule(ctx, name, func(s *task.Schedule) error {
+		if s.Paused || s.Last.After(time.Now()) {
+			s.Paused, s.Last = false, time.Time{}
+		}
+		return nil
+	})
+}
+
+func (d Direct) updateSchedule(ctx context.Context, name string, update func(*task.Schedule) error) error {
+	_, _, err := d.SetSchedule(ctx, name, func(s *task.Schedule, exists bool) error {
+		if !exists {
+			return submit.ErrNoSchedule
+		}
+		return update(s)
+	})
+	return err
+}
+
+// RunSchedule submits the schedule's task immediately. See [submit.Client.RunSchedule].
+func (d Direct) RunSchedule(ctx context.Context, name string) (Ref, error) {
+	h, err := d.Client.RunSchedule(ctx, name)
+	return newRef(h), err
+}

@@ -1,0 +1,145 @@
+package ops
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"slices"
+
+	"github.com/mwqueue/mw/submit"
+	"github.com/mwqueue/mw/task"
+)
+
+// A Ref refers to a task. Ref{ID: id} is valid for any task, but callers should keep the Ref that a
+// submit returned. With that Ref, [Direct] detects that ZooKeeper has lost its data and may have
+// reused the ID; see [submit.ErrGone].
+type Ref struct {
+	ID     task.ID `json:"id"`
+	Joined bool    `json:"joined,omitempty"` // The idempotency key matched an existing task, so nothing was created.
+
+	handle *submit.Handle // Optional.
+}
+
+// newRef returns the zero Ref for a nil handle.
+func newRef(h *submit.Handle) Ref {
+	if h == nil {
+		return Ref{}
+	}
+	return Ref{ID: h.ID(), Joined: h.Joined(), handle: h}
+}
+
+func (d Direct) handle(ref Ref) *submit.Handle {
+	if ref.handle != nil {
+		return ref.handle
+	}
+	return d.Handle(ref.ID)
+}
+
+// Submit creates one task. See [submit.Client.Submit].
+func (d Direct) Submit(ctx context.Context, spec task.Spec) (Ref, error) {
+	h, err := d.Client.Submit(ctx, spec)
+	return newRef(h), err
+}
+
+// SubmitMany creates independent tasks in batches. After an error, the Ref of a task that was not
+// created has an empty ID.
+func (d Direct) SubmitMany(ctx context.Context, specs []task.Spec) ([]Ref, error) {
+	handles, err := d.Client.SubmitMany(ctx, specs)
+	return views(handles, newRef), err
+}
+
+// SubmitArray creates a job array and returns an empty selection of its elements. If only a part of
+// the values was stored, it returns both the array's ID and an error.
+func (d Direct) SubmitArray(ctx context.Context, spec task.Spec, values submit.Elements) (Selection, error) {
+	a, err := d.Client.SubmitArray(ctx, spec, values)
+	if a == nil {
+		return Selection{}, err
+	}
+	return newSelection(a), err
+}
+
+// SubmitTogether creates a workflow atomically. See [submit.Client.SubmitTogether].
+func (d Direct) SubmitTogether(ctx context.Context, key string, members []submit.Member) ([]Ref, error) {
+	handles, err := d.Client.SubmitTogether(ctx, key, members)
+	return views(handles, newRef), err
+}
+
+// ResolveSubmit determines the outcome of an interrupted submit. It returns the tasks that were
+// created, if any.
+func (d Direct) ResolveSubmit(ctx context.Context, unknown *submit.UnknownError) ([]Ref, error) {
+	handles, err := unknown.Resolve(ctx)
+	return views(handles, newRef), err
+}
+
+// A Dependency names the tasks that a new task must wait for: by ID, by idempotency key, or by name.
+type Dependency struct {
+	task.After
+	Key    string `json:"key,omitempty"`
+	Name   string `json:"name,omitempty"`
+	Source string `json:"source,omitempty"` // The flag or field that gave the dependency, for error messages.
+}
+
+// ResolveDependencies returns the sorted list for [task.Spec].After. It checks that every task
+// exists and is not a control request.
+func (d Direct) ResolveDependencies(ctx context.Context, deps []Dependency) (after []task.After, err error) {
+	var unchecked []task.ID
+	for _, dep := range deps {
+		ids := []task.ID{dep.Task}
+		switch {
+		case dep.Key != "":
+			ids[0], err = d.TaskWithKey(ctx, dep.Key)
+		case dep.Name != "":
+			ids, err = d.tasksNamed(ctx, dep.Name)
+		default:
+			unchecked = append(unchecked, dep.Task)
+		}
+		if err != nil {
+			return nil, fmt.Errorf("%s: %w", dep.Source, err)
+		}
+		for _, id := range ids {
+			after = append(after, task.After{Task: id, If: dep.If})
+		}
+	}
+	slices.SortFunc(after, func(a, b task.After) int { return cmp.Or(task.CompareIDs(a.Task, b.Task), cmp.Compare(a.If, b.If)) })
+	if after = slices.Compact(after); len(after) > task.MaxAfter {
+		return nil, InvalidError(fmt.Sprintf("the task has %d dependencies, the maximum is %d", len(after), task.MaxAfter))
+	}
+	return after, d.checkDependencies(ctx, unchecked)
+}
+
+// tasksNamed returns all tasks with the given name. It omits retried tasks, because their retries
+// have the same name and replace them.
+func (d Direct) tasksNamed(ctx context.Context, name string) (ids []task.ID, err error) {
+	for t, err := range d.Client.All(ctx, submit.Query{Name: name, NoControl: true, Brief: true}) {
+		if err != nil {
+			return nil, err
+		}
+		if !t.Retried() {
+			ids = append(ids, t.ID)
+		}
+	}
+	if len(ids) == 0 {
+		return nil, fmt.Errorf("no task is called %q", name)
+	}
+	return ids, nil
+}
+
+func (d Direct) checkDependencies(ctx context.Context, ids []task.ID) error {
+	tasks, err := d.Specs(ctx, ids)
+	if err != nil {
+		return err
+	}
+	exists := make(map[task.ID]bool)
+	for _, t := range tasks {
+		exists[t.ID] = true
+		if t.Spec.Control != "" {
+			return InvalidError(fmt.Sprintf("%s is a request to %s %s and cannot be a dependency", t.ID, t.Spec.Control, t.Spec.Task))
+		}
+	}
+	for _, id := range ids {
+		if !exists[id] {
+			return fmt.Errorf("submit: %s: %w", id, submit.ErrNoTask)
+		}
+	}
+	return nil
+}

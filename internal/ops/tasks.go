@@ -1,0 +1,238 @@
+package ops
+
+import (
+	"context"
+	"iter"
+	"slices"
+	"time"
+
+	"github.com/mwqueue/mw/jobscript"
+	"github.com/mwqueue/mw/submit"
+	"github.com/mwqueue/mw/task"
+	"github.com/mwqueue/mw/task/array"
+)
+
+// TaskStatus holds the recorded facts about a task. Its JSON form is the released output of "mw ps".
+type TaskStatus struct {
+	ID        task.ID   `json:"id"`
+	State     string    `json:"state"`   // A running task has the state "assigned".
+	Running   bool      `json:"running"` // The task is assigned and occupies a slot.
+	Worker    string    `json:"worker,omitempty"`
+	Attempts  int       `json:"attempts"` // The number of finished attempts.
+	RetriedAs task.ID   `json:"retried_as,omitempty"`
+	Exit      *int      `json:"exit,omitempty"` // The exit code of a finished task, if it has one.
+	Submitted time.Time `json:"submitted"`
+	Ended     time.Time `json:"ended,omitzero"`
+	Again     time.Time `json:"again_at,omitzero"`  // The end of the backoff after a failed attempt.
+	Starts    time.Time `json:"starts_at,omitzero"` // The start time of a delayed task.
+
+	Elements        *array.Counts  `json:"elements,omitempty"` // An array's elements, counted by state.
+	ElementsRunning int            `json:"elements_running,omitempty"`
+	Progress        *task.Progress `json:"progress,omitempty"`  // The last report of the running attempt.
+	SpecGone        bool           `json:"spec_gone,omitempty"` // The history has dropped the command and most flags.
+}
+
+// A Task is the view of a task: its recorded status, and the values that are derived from it.
+type Task struct {
+	TaskStatus
+	Spec    task.Spec `json:"spec"`    // Includes the values of environment variables, which may be secret.
+	Command string    `json:"command"` // The task's name and command in one line.
+
+	// Phase is State, except that a running task has the phase "running".
+	Phase string `json:"phase"`
+
+	// Label is the state that lists display. It is Phase, or a more specific text: "retried as 43",
+	// "after 41" or "misnamed". If Next is set, the label is "again" or "starts", and front ends
+	// append the time until Next.
+	Label string    `json:"label"`
+	Next  time.Time `json:"next,omitzero"`
+
+	Group    Group        `json:"group"`
+	Assigned time.Time    `json:"assigned,omitzero"` // When the worker received the task. Only a [Monitor] sets it.
+	Last     task.Attempt `json:"last,omitzero"`     // The last finished attempt.
+	Hook     task.ID      `json:"hook,omitempty"`    // The hook that the task triggered. Only Describe sets it.
+}
+
+// A Group is a coarse state, which front ends use to choose a color or a table.
+type Group string
+
+// Every task is in exactly one of these groups.
+const (
+	GroupWaiting Group = "waiting" // The task is unfinished and has no worker.
+	GroupActive  Group = "active"  // The task is assigned, running or cancelling.
+	GroupDone    Group = "done"
+	GroupFailed  Group = "failed"  // The task ended in a failure state and has not been retried.
+	GroupClosed  Group = "closed"  // The task was cancelled or skipped, or has an unknown final state.
+	GroupRetried Group = "retried" // The task did not succeed and was submitted again.
+)
+
+// NewTask returns the view of t at the given time.
+func NewTask(t submit.Task, now time.Time) Task {
+	v := Task{
+		TaskStatus: TaskStatus{
+			ID: t.ID, State: t.State, Running: t.Running, Worker: t.Worker, Attempts: t.Attempts, RetriedAs: t.RetriedAs,
+			Submitted: t.Submitted.UTC(), Ended: t.Ended.UTC(), Again: t.Again.UTC(), Starts: t.Starts().UTC(),
+			Elements: t.Elements, ElementsRunning: t.ElementsRunning, Progress: t.Progress, SpecGone: t.SpecGone,
+		},
+		Spec: t.Spec, Phase: t.State, Group: groupOf(t), Assigned: t.Assigned, Last: t.Last, Hook: t.Hook,
+	}
+	if t.SpecGone && t.Spec.Control == "" {
+		t.Spec.Shell = "(long, and not kept)"
+	}
+	v.Command = jobscript.Text(t.Spec)
+	if !t.Ended.IsZero() {
+		v.Exit = exitCode(t.Last)
+	}
+	if t.Running {
+		v.Phase = submit.StateRunning
+	}
+	switch v.Label = v.Phase; {
+	case isMisnamed(t):
+		v.Label = "misnamed"
+	case t.Again.After(now):
+		v.Label, v.Next = "again", v.Again
+	case t.State == submit.StateWaiting && v.Starts.After(now):
+		v.Label, v.Next = "starts", v.Starts
+	case t.Retried():
+		v.Label = "retried as " + t.RetriedAs.Short()
+	}
+	return v
+}
+
+func groupOf(t submit.Task) Group {
+	switch {
+	case t.State == submit.StateAssigned || t.State == submit.StateCancelling:
+		return GroupActive
+	case t.Ended.IsZero():
+		return GroupWaiting
+	case t.Retried():
+		return GroupRetried
+	case t.State == string(task.StatusDone):
+		return GroupDone
+	case task.Status(t.State).IsFailure():
+		return GroupFailed
+	}
+	return GroupClosed
+}
+
+// exitCode returns the exit code of an attempt, or nil if there is none. A record stores a missing
+// code as zero, so zero counts only if the attempt succeeded.
+func exitCode(a task.Attempt) *int {
+	if a.Outcome == task.OutcomeDone || a.Exit != 0 {
+		return new(a.Exit)
+	}
+	return nil
+}
+
+// isMisnamed reports whether the task's znode was created manually with a name that masters ignore.
+func isMisnamed(t submit.Task) bool {
+	_, valid := task.ParseSeq(string(t.ID))
+	return !valid && t.State == submit.StateWaiting
+}
+
+// newTasks returns the views of tasks that are displayed together. A task that waits for another
+// task in the list gets the label "after ID".
+func newTasks(tasks []submit.Task, now time.Time) []Task {
+	unfinished := make(map[task.ID]bool)
+	for _, t := range tasks {
+		unfinished[t.ID] = t.Ended.IsZero()
+	}
+	return views(tasks, func(t submit.Task) Task {
+		v := NewTask(t, now)
+		i := slices.IndexFunc(t.Spec.After, func(a task.After) bool { return unfinished[a.Task] })
+		if i >= 0 && v.Label == submit.StateWaiting && t.Attempts == 0 {
+			v.Label = "after " + t.Spec.After[i].Task.Short()
+		}
+		return v
+	})
+}
+
+// A TaskList is one page of tasks.
+type TaskList struct {
+	Tasks []Task  `json:"tasks"` // Newest first.
+	Total int     `json:"total"` // The number of tasks that exist.
+	Read  int     `json:"read"`  // The number of tasks that were searched.
+	More  bool    `json:"more"`  // More tasks may match.
+	Next  task.ID `json:"next"`  // The value of [submit.Query].Before for the next page.
+}
+
+// List returns one page of the tasks that match q.
+func (d Direct) List(ctx context.Context, q submit.Query) (TaskList, error) {
+	l, err := d.Tasks(ctx, q)
+	return TaskList{newTasks(l.Tasks, time.Now()), l.Total, l.Read, l.More, l.Next}, err
+}
+
+// All yields every task that matches q, newest first.
+func (d Direct) All(ctx context.Context, q submit.Query) iter.Seq2[Task, error] {
+	return func(yield func(Task, error) bool) {
+		d.Client.All(ctx, q)(func(t submit.Task, err error) bool { return yield(NewTask(t, time.Now()), err) })
+	}
+}
+
+// Lookup returns the given tasks without their workers and last attempts. It omits missing tasks.
+func (d Direct) Lookup(ctx context.Context, ids []task.ID) ([]Task, error) {
+	tasks, err := d.Specs(ctx, ids)
+	return newTasks(tasks, time.Now()), err
+}
+
+// Lookups selects the expensive parts of [Details].
+type Lookups struct {
+	Retry   bool `json:"retry"`   // Search later tasks for RetriedAs.
+	Pending bool `json:"pending"` // Find out why the task is waiting.
+}
+
+// Details is the full view of one task.
+type Details struct {
+	Task
+	Pending
+	Runs     []Run       `json:"runs"` // The finished attempts, oldest first.
+	Current  *CurrentRun `json:"current,omitempty"`
+	CanRetry bool        `json:"can_retry"`
+}
+
+// A Run is a finished attempt.
+type Run struct {
+	Number int `json:"attempt"`
+	task.Attempt
+	Exit *int `json:"exit,omitempty"` // Replaces Attempt.Exit. It is nil if there is no exit code.
+}
+
+// A CurrentRun is an attempt that is assigned to a worker.
+type CurrentRun struct {
+	Number    int       `json:"attempt"`
+	Worker    string    `json:"worker"`
+	Assigned  time.Time `json:"assigned,omitzero"`
+	Cancelled time.Time `json:"cancelled,omitzero"` // Set instead of Assigned while the worker stops the task.
+	Running   bool      `json:"running"`            // False while the task waits for a slot.
+}
+
+// Describe returns a task with its attempts. The error wraps [submit.ErrNoTask] if it does not exist.
+func (d Direct) Describe(ctx context.Context, id task.ID, with Lookups) (Details, error) {
+	t, attempts, err := d.Task(ctx, id)
+	if err == nil && with.Retry && !t.Ended.IsZero() && t.State != string(task.StatusDone) {
+		t.RetriedAs, err = d.Client.Retry(ctx, id)
+	}
+	if err != nil {
+		return Details{}, err
+	}
+	now := time.Now()
+	_, notRetryable := retrySpec(t)
+	v := Details{
+		Task: NewTask(t, now), CanRetry: notRetryable == nil,
+		Runs: views(attempts, func(a submit.Attempt) Run { return Run{a.Number, a.Attempt, exitCode(a.Attempt)} }),
+	}
+	switch {
+	case v.Group == GroupActive:
+		var c submit.Current
+		if c, err = d.Handle(id).Current(ctx); c.Worker != "" {
+			v.Current = &CurrentRun{c.Number, c.Worker, c.Assigned.UTC(), c.Cancelled.UTC(), t.Running || t.State == submit.StateCancelling}
+		}
+	case with.Pending && (t.State == submit.StateWaiting || t.State == submit.StateHeld):
+		o := submit.Outlook{Task: t}
+		if !isMisnamed(t) {
+			o, err = d.Outlook(ctx, id)
+		}
+		v.Pending = newPending(o, now)
+	}
+	return v, err
+}

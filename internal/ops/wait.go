@@ -1,0 +1,73 @@
+package ops
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"io"
+
+	"github.com/mwqueue/mw/submit"
+	"github.com/mwqueue/mw/task"
+)
+
+// ErrElementsGone is returned for an array that has moved to the history, which keeps only its counts.
+var ErrElementsGone = errors.New("the history does not keep the elements of an array")
+
+// Wait blocks until the task has finished.
+func (d Direct) Wait(ctx context.Context, ref Ref) (submit.Result, error) {
+	return d.handle(ref).Wait(ctx)
+}
+
+// Result is like Wait, but returns [submit.ErrNotEnded] instead of blocking.
+func (d Direct) Result(ctx context.Context, ref Ref) (submit.Result, error) {
+	return d.handle(ref).Result(ctx)
+}
+
+// ResultValue returns the data that the task wrote to $MW_RESULT. Missing data is an error.
+func (d Direct) ResultValue(ctx context.Context, id task.ID) ([]byte, error) {
+	r, err := d.Handle(id).Result(ctx)
+	switch {
+	case errors.Is(err, submit.ErrNotEnded):
+		err = NotEndedError(id)
+	case len(r.Last.Elements) > 0:
+		err = fmt.Errorf("%s: %w", id, ErrElementsGone)
+	case r.Last.ResultBytes > 0:
+		err = fmt.Errorf("the result of %s had %d bytes, and the history keeps only short results", id, r.Last.ResultBytes)
+	}
+	return r.Last.Result, err
+}
+
+// Progress returns the last progress report of the running attempt.
+func (d Direct) Progress(ctx context.Context, ref Ref) (task.Progress, error) {
+	return d.handle(ref).Progress(ctx)
+}
+
+// Follow streams the output of every attempt until the task has finished.
+func (d Direct) Follow(ctx context.Context, ref Ref, f submit.Follower) (submit.Result, error) {
+	return d.handle(ref).Follow(ctx, f)
+}
+
+// Output writes the output of a finished task. It returns a [submit.PartialError] if a part is missing.
+func (d Direct) Output(ctx context.Context, ref Ref, r submit.Result, stream submit.Stream, w io.Writer) error {
+	return d.handle(ref).Output(ctx, r, stream, w)
+}
+
+// Peek writes the output that an unfinished task has produced so far.
+func (d Direct) Peek(ctx context.Context, id task.ID, stream submit.Stream, w io.Writer) (started bool, err error) {
+	return d.Handle(id).Peek(ctx, stream, w)
+}
+
+// AttemptOutput writes the output of one attempt.
+func (d Direct) AttemptOutput(ctx context.Context, id task.ID, attempt int, stream submit.Stream, w io.Writer) error {
+	return d.Handle(id).AttemptOutput(ctx, attempt, stream, w)
+}
+
+// Files lists the files that the attempt in r left behind.
+func (d Direct) Files(ctx context.Context, r submit.Result, list func(submit.File) error) error {
+	return d.Handle(r.ID).Files(ctx, r, list)
+}
+
+// SaveFiles downloads the files of the attempt in r to a local directory. See [submit.Handle.SaveFiles].
+func (d Direct) SaveFiles(ctx context.Context, r submit.Result, dir string, overwrite bool, saved func(submit.File, error)) error {
+	return d.Handle(r.ID).SaveFiles(ctx, r, dir, overwrite, saved)
+}
