@@ -20,7 +20,7 @@ import (
 type browser struct {
 	t       testing.TB
 	to      *os.File
-	mu      sync.Mutex // protects the fields below
+	mu      sync.Mutex // Protects the fields below.
 	last    int
 	waiting map[int]chan reply
 }
@@ -33,7 +33,7 @@ type reply struct {
 	} `json:"error"`
 }
 
-// chromium is the program, as Debian's package has it.
+// chromium is the path at which Debian installs the browser.
 const chromium = "/usr/bin/chromium"
 
 func newBrowser(t testing.TB) *browser {
@@ -54,21 +54,22 @@ func newBrowser(t testing.TB) *browser {
 	}
 	args := []string{
 		"--headless", "--disable-gpu", "--disable-quic", "--no-first-run", "--disable-background-networking", "--disable-component-update",
-		"--host-resolver-rules=MAP * ~NOTFOUND, EXCLUDE 127.0.0.1, EXCLUDE localhost", // it looks up names of its own all the same
+		// Chromium otherwise resolves its own host names.
+		"--host-resolver-rules=MAP * ~NOTFOUND, EXCLUDE 127.0.0.1, EXCLUDE localhost",
 		"--disable-sync", "--disable-dev-shm-usage", "--hide-scrollbars", "--remote-debugging-pipe", "--user-data-dir=" + t.TempDir(), "about:blank",
 	}
 	if os.Geteuid() == 0 {
-		args = append([]string{"--no-sandbox"}, args...) // without it, it does not start as root
+		args = append([]string{"--no-sandbox"}, args...) // Chromium refuses to start as root with its sandbox.
 	}
 	cmd := exec.Command(program, args...)
-	cmd.ExtraFiles = []*os.File{theirs, theirsToo} // 3 and 4 there
+	cmd.ExtraFiles = []*os.File{theirs, theirsToo} // File descriptors 3 and 4 in the child.
 	if err := cmd.Start(); err != nil {
 		t.Fatal(err)
 	}
 	theirs.Close()
 	theirsToo.Close()
 	b := &browser{t: t, to: to, waiting: make(map[int]chan reply)}
-	go b.read(from) // ends with the browser
+	go b.read(from) // Ends when the browser exits.
 	t.Cleanup(func() {
 		b.call("", "Browser.close", nil, nil)
 		_ = cmd.Wait()
@@ -87,7 +88,7 @@ func (b *browser) read(from *os.File) {
 		}
 		var r reply
 		if json.Unmarshal(text[:len(text)-1], &r) != nil || r.ID == 0 {
-			continue // an event
+			continue // The message is an event, not a response.
 		}
 		b.mu.Lock()
 		answered := b.waiting[r.ID]
@@ -97,7 +98,7 @@ func (b *browser) read(from *os.File) {
 	}
 }
 
-// call has the browser do something, and reads the result into result.
+// call invokes a DevTools method and decodes its response into result.
 func (b *browser) call(session, method string, params, result any) {
 	b.t.Helper()
 	if err := b.try(session, method, params, result); err != nil {
@@ -154,7 +155,7 @@ func (b *browser) open(url string) *tab {
 	return &tab{b, attached.SessionID}
 }
 
-// eval returns the value of an expression, as text.
+// eval evaluates a JavaScript expression and returns its value as text.
 func (p *tab) eval(expression string) string {
 	p.t.Helper()
 	var r struct {
@@ -166,7 +167,7 @@ func (p *tab) eval(expression string) string {
 	}
 	err := p.try(p.session, "Runtime.evaluate", map[string]any{"expression": expression, "awaitPromise": true, "returnByValue": true}, &r)
 	if err != nil {
-		return "no answer: " + err.Error() // as while another page is being opened
+		return "no answer: " + err.Error() // This happens during a navigation.
 	}
 	if r.ExceptionDetails != nil {
 		return r.ExceptionDetails.Text + " " + r.ExceptionDetails.Exception.Description
@@ -174,7 +175,7 @@ func (p *tab) eval(expression string) string {
 	return fmt.Sprint(r.Result.Value)
 }
 
-// until waits until an expression is true, and fails the test if that takes long.
+// until waits for a JavaScript expression to become true, and fails the test on timeout.
 func (p *tab) until(what, expression string) {
 	p.t.Helper()
 	defer func(began time.Time) { p.t.Logf("%5v %s", time.Since(began).Round(time.Millisecond), what) }(time.Now())
@@ -191,21 +192,21 @@ func (p *tab) until(what, expression string) {
 		if !strings.HasPrefix(got, "no answer") {
 			break
 		}
-		got = p.eval(look) // the page was replaced meanwhile
+		got = p.eval(look) // A navigation interrupted the evaluation.
 	}
 	if got != "true" {
-		p.t.Fatalf("%s: not so (%s); the page says:\n%s", what, got, p.eval(`document.body.innerText`))
+		p.t.Fatalf("timed out waiting until %s (%s); page text:\n%s", what, got, p.eval(`document.body.innerText`))
 	}
 }
 
-// shows waits until the page has a text.
-func (p *tab) shows(text string) {
+// waitForText waits until the page contains text.
+func (p *tab) waitForText(text string) {
 	p.t.Helper()
 	quoted, _ := json.Marshal(text)
 	p.until("shows "+text, `document.body.innerText.includes(`+string(quoted)+`)`)
 }
 
-// press types keys, one after the other; "Enter" is one.
+// press types the keys in order. Each key is a character or "Enter".
 func (p *tab) press(keys ...string) {
 	p.t.Helper()
 	for _, key := range keys {
@@ -220,8 +221,8 @@ func (p *tab) press(keys ...string) {
 	}
 }
 
-// picture saves how the page looks, so wide and high, in the light or in the dark.
-func (p *tab) picture(file string, width, height int, dark bool) {
+// screenshot saves an image of the page at the given size, in light or dark mode.
+func (p *tab) screenshot(file string, width, height int, dark bool) {
 	p.t.Helper()
 	scheme := map[bool]string{false: "light", true: "dark"}[dark]
 	p.call(p.session, "Emulation.setDeviceMetricsOverride", map[string]any{"width": width, "height": height, "deviceScaleFactor": 1, "mobile": width < 600}, nil)

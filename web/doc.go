@@ -1,37 +1,30 @@
-// Package web is the page that every master serves: what waits, runs and fails, one task with its
-// attempts and output, workers, queues, limits, schedules, the service and its tree.
+// Package web is the web UI that every master serves. It shows tasks with their attempts and
+// output, workers, queues, limits, schedules, the coordination servers and their znodes. This
+// package is part of mw's implementation and is not meant for users. Its exported names are kept
+// for compatibility.
 //
 //	page, err := web.New(web.Config{Board: m.View, Coordinator: service, Addr: m.Addr().String(), Tell: print})
 //	m.ServePage(page)
 //
-// # Where it comes from
+// # Data flow
 //
-//	browser  ◄── /page/live: counts, workers, the last hour ── what the master has counted ([master.View])
-//	         ◄── /page/tasks, /page/task, …: a part of the tree ── package submit, as "mw ps" reads it
-//	         ──► POST /page/do ── package submit, as "mw cancel" writes it ──► tree ──► active master
+//	browser  ◄── /page/live: counts, workers, the last hour ── [master.View]
+//	         ◄── /page/tasks, /page/task, … ── [ops.Queue] ◄── ZooKeeper
+//	         ──► POST /page/do ── [ops.Queue] ──► ZooKeeper ──► active master
 //
-// While somebody watches, the master's counts are looked at up to twenty times a second, once for all
-// browsers, and sent when they have changed. The browser then reads anew what it shows. Nothing is
-// scanned for that: a list is the newest tasks, 50 at a time, and goes on from the last one it had.
+// While a browser is connected, one shared poller reads the master's counts up to 20 times per
+// second, and changes are pushed to all browsers. Each browser then reloads its current page.
+// Reloads are cheap, because task lists are paginated, 50 tasks at a time.
 //
-// A standby follows the tree as the active master does, so it serves the same page. What changes
-// things is written to the tree, from which the active master takes it.
+// A standby master serves the same UI. Actions are written to ZooKeeper, where the active master
+// picks them up.
 //
-// # Who may see it
+// # Security
 //
-// Its address has a key that works once and is exchanged for a cookie; then there is a new key. A
-// request that no page of ours has made is refused, whatever cookies it has. Nothing changes by GET.
-// Browsers are told to run our scripts alone, and refuse to make markup of text: names and outputs go
-// into the page as text. It asks no other host for anything.
+// The UI's URL contains a one-time key, which the server exchanges for a session cookie and then
+// replaces. Cross-origin requests are rejected, even with a valid cookie. GET requests change
+// nothing. The Content Security Policy allows only the embedded scripts and forbids turning strings
+// into markup, so task names and output stay text. The UI contacts no other host.
 //
-// # The code
-//
-//	page            routes; what is served at a time
-//	gate            keys, cookies, and what browsers must hold to
-//	live            what the master has counted, as it changes
-//	tasks, output   lists of tasks, one task, what it prints
-//	cluster         workers, queues, limits, schedules
-//	service, tree   the servers and their znodes
-//	do              what changes things
-//	page/           what browsers get: no framework, nothing to build
+// The directory page/ holds the browser code. It uses no framework and needs no build step.
 package web

@@ -7,6 +7,7 @@ import (
 	"net/http"
 	"net/http/httptest"
 	"os"
+	"path/filepath"
 	"regexp"
 	"slices"
 	"strings"
@@ -20,7 +21,7 @@ import (
 	"github.com/mwqueue/mw/zkserver/reference"
 )
 
-// A queue is real processes, and a client of theirs.
+// A queue is a cluster of real processes with a connected client.
 type queue struct {
 	*mwtest.Cluster
 	*submit.Client
@@ -31,7 +32,7 @@ type queue struct {
 func newQueue(t *testing.T) *queue {
 	t.Helper()
 	reference.Interop(t)
-	tmp := []string{"env", "TMPDIR=" + t.TempDir()} // a worker that is killed leaves its sockets there
+	tmp := []string{"env", "TMPDIR=" + t.TempDir()} // A killed worker leaves its sockets in TMPDIR.
 	c, err := mwtest.Start(mwtest.Config{Dir: t.TempDir(), Via: func(string) []string { return tmp }})
 	if err != nil {
 		t.Fatal(err)
@@ -48,7 +49,7 @@ func newQueue(t *testing.T) *queue {
 	return q
 }
 
-func (q *queue) Close() error { return nil } // both have one, and are closed in the end
+func (q *queue) Close() error { return nil } // Both embedded types have a Close method. t.Cleanup calls them.
 
 func (q *queue) worker(name string, slots int) *mwtest.Process {
 	q.t.Helper()
@@ -70,7 +71,7 @@ func (q *queue) submit(s task.Spec) *submit.Handle {
 
 var address = regexp.MustCompile(`http://[0-9.:]+/\?key=[A-Z0-9]+`)
 
-// address returns where the master says that its page is.
+// address returns the most recent login URL in the first master's log.
 func (q *queue) address() string { return q.addressOf(q.master) }
 
 func (q *queue) addressOf(m *mwtest.Process) string {
@@ -83,74 +84,74 @@ func (q *queue) addressOf(m *mwtest.Process) string {
 		if all := address.FindAllString(string(log), -1); len(all) > 0 {
 			return all[len(all)-1]
 		}
-		time.Sleep(10 * time.Millisecond) // real processes have no other sign
+		time.Sleep(10 * time.Millisecond) // The log file can only be polled.
 	}
 	return ""
 }
 
 func short(h *submit.Handle) string { return h.ID().Short() }
 
-func TestInteropThePageInChromium(t *testing.T) {
+func TestInteropUIInChromium(t *testing.T) {
 	q := newQueue(t)
 	first := q.worker("first", 1)
 	p := newBrowser(t).open(q.address())
-	p.shows("No tasks yet")
+	p.waitForText("No tasks yet")
 
-	// A task that is watched while its worker is killed.
+	// Follow a task's output while its worker is killed.
 	counting := q.submit(task.Spec{Name: "count", Shell: `while :; do echo "tick $((i += 1)) $MW_WORKER"; sleep .05; done`})
 	p.press("2")
-	p.shows("● running")
+	p.waitForText("● running")
 	p.press("j", "Enter")
-	p.shows("tick 3 first")
+	p.waitForText("tick 3 first")
 	q.worker("second", 1)
 	if err := first.Kill(); err != nil {
 		t.Fatal(err)
 	}
-	p.shows("tick 3 second")
+	p.waitForText("tick 3 second")
 	p.until("both attempts are on the time line", `document.querySelectorAll('.attempts li').length === 2`)
 
-	// Cancelled and retried by keyboard.
+	// Cancel and retry the task with keyboard shortcuts.
 	p.press("c")
-	p.shows("Cancel task " + short(counting) + "?")
+	p.waitForText("Cancel task " + short(counting) + "?")
 	p.press("Enter")
 	p.until("it is cancelled", `document.querySelector('.facts .state').textContent.includes('cancelled')`)
 	p.press("r")
-	p.shows("Run task " + short(counting) + " again?")
+	p.waitForText("Retry task " + short(counting) + "?")
 	p.press("Enter")
-	p.shows("again as ")
+	p.waitForText("again as ")
 	p.press("2")
 	p.until("the new one runs", `[...document.querySelectorAll('tbody tr')].some(row => row.textContent.includes('running'))`)
 	p.press("j", "c")
-	p.until("it asks", `document.querySelector('dialog[open]')`)
+	p.until("the confirmation dialog is open", `document.querySelector('dialog[open]')`)
 	p.press("Enter")
 	p.until("nothing runs", `!document.querySelector('tbody').innerText.includes('running')`)
 
-	// A standby shows the same.
+	// A standby serves the same data.
 	second, err := q.StartMaster("m2")
 	if err != nil {
 		t.Fatal(err)
 	}
 	standby := p.open(q.addressOf(second))
-	standby.shows("standby")
-	standby.shows("Workers that died")
+	standby.waitForText("standby")
+	standby.waitForText("Lost workers")
 	standby.eval(`location.hash = '#/tasks'`)
 	standby.until("there is a row", `document.querySelector('td.command')`)
 	standby.eval(`document.querySelector('td.command').click()`)
 	standby.until("a click anywhere in it opens the task", `location.hash.startsWith('#/task?id=')`)
-	p.call(p.session, "Page.bringToFront", nil, nil) // what nobody sees is not pushed
+	p.call(p.session, "Page.bringToFront", nil, nil) // A hidden tab receives no updates.
 
-	// Names and output stay text.
+	// Markup in names and output is displayed as text.
 	const evil = `<img src=x onerror="document.title='run'"><b>bold</b>`
 	text := q.submit(task.Spec{Name: evil, Shell: `printf '\033[31m<script>document.title="run"</script><b>out</b>\n'`})
-	p.shows(evil)
+	p.waitForText(evil)
 	p.eval("location.hash = '#/task?id=" + short(text) + "'")
-	p.shows(`␛[31m<script>document.title="run"</script><b>out</b>`)
-	p.until("there is no markup of theirs", `!document.querySelector('main b, main img, main script') && document.title !== 'run'`)
+	p.waitForText(`␛[31m<script>document.title="run"</script><b>out</b>`)
+	p.until("no markup was injected", `!document.querySelector('main b, main img, main script') && document.title !== 'run'`)
 
-	// The page of another origin, in the same browser.
+	// Another origin in the same browser can neither read nor cancel.
 	running := q.submit(task.Spec{Shell: "sleep 60"})
 	p.eval("location.hash = '#/task?id=" + short(running) + "'")
-	p.shows("● running")
+	p.waitForText("● running")
 	base, _, _ := strings.Cut(q.address(), "?")
 	site := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) { fmt.Fprint(w, "<!doctype html><title>other</title>") }))
 	defer site.Close()
@@ -158,24 +159,24 @@ func TestInteropThePageInChromium(t *testing.T) {
 	other.until("the other site is open", `document.title === 'other'`)
 	for _, path := range []string{"page/tasks", "page/live", "api/board"} {
 		if got := other.eval(`fetch('` + base + path + `', {credentials: 'include'}).then(() => 'read', () => 'refused')`); got != "refused" {
-			t.Errorf("another origin asks for %s: %s", path, got)
+			t.Errorf("cross-origin fetch of %s: got %s, want refused", path, got)
 		}
 	}
 	other.eval(`fetch('` + base + `page/do', {method: 'POST', mode: 'no-cors', credentials: 'include', body: '{"do":"cancel","name":"` + string(running.ID()) + `"}'})`)
 	if on, err := running.Running(t.Context()); err != nil || !on {
-		t.Errorf("after another origin asked to cancel it, the task runs: %v, %v", on, err)
+		t.Errorf("after a cross-origin cancel: running = %v, %v, want true", on, err)
 	}
 	if err := running.Cancel(t.Context()); err != nil {
 		t.Error(err)
 	}
-	p.call(p.session, "Page.bringToFront", nil, nil) // what nobody sees is not pushed
-	p.until("our own page follows", `document.querySelector('.facts .state').textContent.includes('cancelled')`)
+	p.call(p.session, "Page.bringToFront", nil, nil) // A hidden tab receives no updates.
+	p.until("the UI shows the cancellation", `document.querySelector('.facts .state').textContent.includes('cancelled')`)
 }
 
-var manyTasks = flag.Int("page.tasks", 0, "measure the page beside that many waiting tasks")
+var manyTasks = flag.Int("page.tasks", 0, "measure the UI's latency with this many waiting tasks")
 
-// TestInteropTheFigures measures how soon the page is there, and how soon it shows a change.
-func TestInteropTheFigures(t *testing.T) {
+// TestInteropLatency measures how long the UI takes to load and to show a new task.
+func TestInteropLatency(t *testing.T) {
 	if *manyTasks == 0 {
 		t.Skip("-page.tasks is not given")
 	}
@@ -186,7 +187,7 @@ func TestInteropTheFigures(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	settle(t, q.Client)
+	waitForMaster(t, q.Client)
 	p := newBrowser(t).open(q.address())
 	p.until("the browser has started", `document.querySelector('.figure strong')`)
 	began := time.Now()
@@ -205,11 +206,11 @@ func TestInteropTheFigures(t *testing.T) {
 		took = append(took, time.Since(began))
 	}
 	slices.Sort(took)
-	t.Logf("a new task is there %v after its submit has returned, at most %v", took[len(took)/2].Round(time.Millisecond), took[len(took)-1].Round(time.Millisecond))
+	t.Logf("a new task appears after its submit returns: p50 %v, max %v", took[len(took)/2].Round(time.Millisecond), took[len(took)-1].Round(time.Millisecond))
 }
 
-// settle waits until the master has read all tasks.
-func settle(t *testing.T, c *submit.Client) {
+// waitForMaster waits until the master has read all tasks.
+func waitForMaster(t *testing.T, c *submit.Client) {
 	t.Helper()
 	h, err := c.Submit(t.Context(), task.Spec{Shell: "true", Queue: "nobody"})
 	if err == nil {
@@ -217,5 +218,31 @@ func settle(t *testing.T, c *submit.Client) {
 	}
 	if err != nil {
 		t.Fatal(err)
+	}
+}
+
+var (
+	picturesOf = flag.String("pictures.of", "", "take screenshots of the web UI at this login URL")
+	picturesIn = flag.String("pictures.in", "", "directory for the screenshots")
+)
+
+// TestInteropScreenshots takes screenshots of each page, at desktop and phone size, in light and
+// dark mode.
+func TestInteropScreenshots(t *testing.T) {
+	if *picturesOf == "" {
+		t.Skip("-pictures.of is not given")
+	}
+	p := newBrowser(t).open(*picturesOf)
+	p.waitForText("Overview")
+	for name, hash := range map[string]string{
+		"overview": "#/", "tasks": "#/tasks", "failed": "#/tasks?state=failed", "task": "#/task?id=1", "waits": "#/task?id=9", "workers": "#/workers", "queues": "#/queues",
+		"schedules": "#/schedules", "service": "#/service", "tree": "#/tree?path=/tasks/task-0000000001",
+	} {
+		p.eval("location.hash = '" + hash + "'")
+		p.eval(`new Promise(done => setTimeout(done, 400))`)
+		p.screenshot(filepath.Join(*picturesIn, name+"-desktop-light.png"), 1200, 800, false)
+		p.screenshot(filepath.Join(*picturesIn, name+"-desktop-dark.png"), 1200, 800, true)
+		p.screenshot(filepath.Join(*picturesIn, name+"-phone-light.png"), 390, 780, false)
+		p.screenshot(filepath.Join(*picturesIn, name+"-phone-dark.png"), 390, 780, true)
 	}
 }

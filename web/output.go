@@ -12,24 +12,26 @@ import (
 	"sync"
 	"unicode/utf8"
 
+	"github.com/mwqueue/mw/internal/ops"
 	"github.com/mwqueue/mw/submit"
 	"github.com/mwqueue/mw/task"
 )
 
-// liveMax bounds how much of an output is sent while it comes. The whole can be fetched.
-const liveMax = 64 << 20
+// maxLiveBytes limits how much of each output stream is sent live. The complete output can be
+// downloaded.
+const maxLiveBytes = 64 << 20
 
-// outputLine is a part of what /page/output sends, each as one line of JSON.
+// An outputLine is one line of the NDJSON response of /page/output.
 type outputLine struct {
-	Attempt int    `json:"attempt,omitempty"` // what follows is of this attempt
+	Attempt int    `json:"attempt,omitempty"` // Starts the output of this attempt.
 	Worker  string `json:"worker,omitempty"`
 	Stream  string `json:"stream,omitempty"`
 	Text    string `json:"text,omitempty"`
-	Note    string `json:"note,omitempty"` // about the output, for people
+	Note    string `json:"note,omitempty"` // A message for the user about the output.
 	End     bool   `json:"end,omitempty"`
 }
 
-// output sends what a task prints, as it comes, and of one that has ended the end.
+// output streams the output of an unfinished task, or sends the tail of a finished task's output.
 func (p *Page) output(w http.ResponseWriter, r *http.Request) {
 	id, err := task.ParseID(r.URL.Query().Get("id"))
 	if err != nil {
@@ -38,16 +40,15 @@ func (p *Page) output(w http.ResponseWriter, r *http.Request) {
 	}
 	ctx, stop := context.WithCancel(r.Context())
 	defer stop()
-	enc := &lines{enc: json.NewEncoder(newStream(w, "application/x-ndjson")), stop: stop}
-	h := p.client.Handle(id)
-	result, err := h.Result(ctx)
+	enc := &lineEncoder{enc: json.NewEncoder(newStream(w, "application/x-ndjson")), stop: stop}
+	result, err := p.queue.Result(ctx, ops.Ref{ID: id})
 	if errors.Is(err, submit.ErrNotEnded) {
-		stdout, stderr := &part{to: enc, stream: "stdout"}, &part{to: enc, stream: "stderr"}
-		_, err = h.Follow(ctx, submit.Follower{
+		stdout, stderr := &textWriter{to: enc, stream: "stdout"}, &textWriter{to: enc, stream: "stderr"}
+		_, err = p.queue.Follow(ctx, ops.Ref{ID: id}, submit.Follower{
 			Stdout: stdout, Stderr: stderr,
 			Attempt: func(number int, worker string) { enc.send(outputLine{Attempt: number, Worker: worker}) },
 			Unreachable: func(worker string, _ *submit.UnreachableError) {
-				enc.send(outputLine{Note: worker + " cannot be reached from here: its output comes when the attempt has ended"})
+				enc.send(outputLine{Note: worker + " is unreachable: its output will appear when the attempt has finished"})
 			},
 		})
 		stdout.flush()
@@ -63,14 +64,14 @@ func (p *Page) output(w http.ResponseWriter, r *http.Request) {
 	enc.send(outputLine{End: true})
 }
 
-// lines sends lines of JSON, one at a time.
-type lines struct {
-	mu   sync.Mutex // protects the fields below
+// A lineEncoder writes [outputLine] values. It is safe for concurrent use.
+type lineEncoder struct {
+	mu   sync.Mutex // Protects the fields below.
 	enc  *json.Encoder
-	stop func() // called when the reader has gone
+	stop func() // Called when the client has disconnected.
 }
 
-func (l *lines) send(line outputLine) {
+func (l *lineEncoder) send(line outputLine) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	if l.enc.Encode(line) != nil {
@@ -78,8 +79,8 @@ func (l *lines) send(line outputLine) {
 	}
 }
 
-// sendTails sends the ends of both outputs, which are in the tree.
-func (l *lines) sendTails(r submit.Result) {
+// sendTails sends the tails of stdout and stderr, which ZooKeeper stores with the attempt.
+func (l *lineEncoder) sendTails(r submit.Result) {
 	l.send(outputLine{Attempt: r.Attempts, Worker: r.Last.Worker})
 	for _, s := range []struct {
 		name string
@@ -87,7 +88,7 @@ func (l *lines) sendTails(r submit.Result) {
 		all  int64
 	}{{"stdout", r.Last.Stdout, r.Last.StdoutBytes}, {"stderr", r.Last.Stderr, r.Last.StderrBytes}} {
 		if missing := s.all - int64(len(s.tail)); missing > 0 {
-			l.send(outputLine{Note: fmt.Sprintf("the first %d bytes of %s are left out here", missing, s.name)})
+			l.send(outputLine{Note: fmt.Sprintf("the first %d bytes of %s are not shown", missing, s.name)})
 		}
 		if len(s.tail) > 0 {
 			l.send(outputLine{Stream: s.name, Text: string(s.tail)})
@@ -95,18 +96,19 @@ func (l *lines) sendTails(r submit.Result) {
 	}
 }
 
-// part is one stream of an output. It keeps back the begin of a character that is cut in two.
-type part struct {
-	to     *lines
+// A textWriter sends stdout or stderr as [outputLine] values. It buffers an incomplete UTF-8 sequence until
+// the next write.
+type textWriter struct {
+	to     *lineEncoder
 	stream string
 	rest   []byte
 	n      int
 }
 
-var errTooLong = errors.New("too much to show here: open the whole output")
+var errTooLong = errors.New("the output is too large to display: download it instead")
 
-func (p *part) Write(b []byte) (int, error) {
-	if p.n += len(b); p.n > liveMax {
+func (p *textWriter) Write(b []byte) (int, error) {
+	if p.n += len(b); p.n > maxLiveBytes {
 		return 0, errTooLong
 	}
 	text := append(p.rest, b...)
@@ -126,37 +128,37 @@ func (p *part) Write(b []byte) (int, error) {
 	return len(b), nil
 }
 
-func (p *part) flush() {
+func (p *textWriter) flush() {
 	if len(p.rest) > 0 {
 		p.to.send(outputLine{Stream: p.stream, Text: string(p.rest)})
 	}
 }
 
-// wholeOutput sends all that an attempt has printed on a stream, for the browser to save.
-func (p *Page) wholeOutput(w http.ResponseWriter, r *http.Request) {
+// downloadOutput sends the complete stdout or stderr of one attempt as an attachment.
+func (p *Page) downloadOutput(w http.ResponseWriter, r *http.Request) {
 	q := r.URL.Query()
 	id, err := task.ParseID(q.Get("id"))
-	number, wrong := strconv.Atoi(q.Get("attempt"))
+	number, badNumber := strconv.Atoi(q.Get("attempt"))
 	name := submit.Stream(q.Get("stream"))
-	if err != nil || wrong != nil || name != submit.Stdout && name != submit.Stderr {
-		http.Error(w, "want the id of a task, the number of an attempt, and stdout or stderr", http.StatusBadRequest)
+	if err != nil || badNumber != nil || name != submit.Stdout && name != submit.Stderr {
+		http.Error(w, "required parameters: id, attempt, and stream (stdout or stderr)", http.StatusBadRequest)
 		return
 	}
-	out := &saved{to: newStream(w, "text/plain; charset=utf-8")}
+	out := &trackingWriter{to: newStream(w, "text/plain; charset=utf-8")}
 	w.Header().Set("Content-Disposition", fmt.Sprintf("attachment; filename=%q", fmt.Sprintf("%s-%d.%s.txt", id, number, name)))
-	if err := p.client.Handle(id).AttemptOutput(r.Context(), number, name, out); err != nil && !out.begun {
+	if err := p.queue.AttemptOutput(r.Context(), id, number, name, out); err != nil && !out.written {
 		w.Header().Del("Content-Disposition")
 		http.Error(w, err.Error(), http.StatusServiceUnavailable)
 	}
 }
 
-// saved notes whether anything was written.
-type saved struct {
-	to    io.Writer
-	begun bool
+// A trackingWriter records whether anything has been written.
+type trackingWriter struct {
+	to      io.Writer
+	written bool
 }
 
-func (s *saved) Write(b []byte) (int, error) {
-	s.begun = true
+func (s *trackingWriter) Write(b []byte) (int, error) {
+	s.written = true
 	return s.to.Write(b)
 }

@@ -13,6 +13,7 @@ import (
 
 	"github.com/mwqueue/mw/coordinator"
 	"github.com/mwqueue/mw/httpguard"
+	"github.com/mwqueue/mw/internal/ops"
 	"github.com/mwqueue/mw/master"
 	"github.com/mwqueue/mw/submit"
 	"github.com/rs/zerolog"
@@ -21,46 +22,47 @@ import (
 //go:embed page
 var files embed.FS
 
-// Config says what the page shows.
+// Config configures the web UI.
 type Config struct {
-	// Board returns what a master has counted: its View. Required.
+	// Board returns the master's current counts. Pass the master's View method. Required.
 	Board func(context.Context) master.View
 
-	// Coordinator says how to reach the service. A session begins when somebody opens the page.
-	// Its Servers are required.
+	// Coordinator configures the connection to ZooKeeper. A session is opened when a browser first
+	// needs it. Its Servers field is required.
 	Coordinator coordinator.Config
 
-	// Addr is where the page is served, "host:port". Required.
+	// Addr is the "host:port" at which the UI is served. Required.
 	Addr string
 
-	// Tell is called with the address of the page and its key: by New, and whenever the key was
-	// used, with the next one. Default: nobody is told, so nobody gets in.
+	// Tell is a callback that receives the login URL, which contains a one-time key. New calls it
+	// with the first key, and it is called with a new key after each login. If Tell is nil, no one
+	// can log in.
 	Tell func(address string)
 
-	// Log gets what an operator would want to know. The zero Logger is silent.
+	// Log receives messages for operators. The zero Logger is silent.
 	Log zerolog.Logger
 }
 
-// A Page answers the requests of browsers.
+// A Page is the HTTP handler of the web UI.
 type Page struct {
 	cfg      Config
-	client   *submit.Client
-	sessions *coordinator.Client // for the tree
-	live     live
+	queue    ops.Queue
+	sessions *coordinator.Client // Used by the znode browser.
+	poller   poller
 	handler  http.Handler
 }
 
 const (
-	// requestsMax and streamsMax bound what is served at a time. A browser that shows the page has
-	// one stream, and another one while it shows an output.
-	requestsMax = 50
-	streamsMax  = 100
+	// maxRequests and maxStreams limit the number of concurrent requests and streams. Each browser
+	// tab has one stream, and a second stream while it shows a task's output.
+	maxRequests = 50
+	maxStreams  = 100
 
-	// answerTime bounds how long a request may wait for the service.
-	answerTime = 8 * time.Second
+	// requestTimeout limits how long a request waits for ZooKeeper.
+	requestTimeout = 8 * time.Second
 )
 
-// New makes the page. The caller must close it when it is no longer served.
+// New returns the web UI's handler. The caller must close it after use.
 func New(cfg Config) (*Page, error) {
 	if cfg.Tell == nil {
 		cfg.Tell = func(string) {}
@@ -73,11 +75,11 @@ func New(cfg Config) (*Page, error) {
 	if err != nil {
 		return nil, fmt.Errorf("web: %w", err)
 	}
-	p := &Page{cfg: cfg, client: client, sessions: coordinator.NewClient(cfg.Coordinator), live: newLive(cfg.Board, client.ReadBoard)}
+	p := &Page{cfg: cfg, queue: ops.Direct{Client: client}, sessions: coordinator.NewClient(cfg.Coordinator), poller: newPoller(cfg.Board, client.ReadBoard)}
 
 	requests := http.NewServeMux()
 	requests.HandleFunc("GET /{$}", func(w http.ResponseWriter, r *http.Request) { http.ServeFileFS(w, r, assets, "page.html") })
-	for path, answer := range map[string]answerer{
+	for path, handler := range map[string]jsonHandler{
 		"/page/tasks":     p.tasks,
 		"/page/task":      p.task,
 		"/page/workers":   p.workers,
@@ -86,43 +88,39 @@ func New(cfg Config) (*Page, error) {
 		"/page/service":   p.service,
 		"/page/tree":      p.tree,
 	} {
-		requests.Handle("GET "+path, answer)
+		requests.Handle("GET "+path, handler)
 	}
-	requests.Handle("POST /page/do", answerer(p.do))
+	requests.Handle("POST /page/do", jsonHandler(p.do))
 
 	streams := http.NewServeMux()
 	streams.HandleFunc("GET /page/live", p.watch)
 	streams.HandleFunc("GET /page/output", p.output)
-	streams.HandleFunc("GET /page/whole", p.wholeOutput)
+	streams.HandleFunc("GET /page/whole", p.downloadOutput)
 
-	limited := httpguard.LimitRequests(streamsMax, streams)
+	limited := httpguard.LimitRequests(maxStreams, streams)
 	inner := http.NewServeMux()
-	inner.Handle("/", httpguard.LimitRequests(requestsMax, requests))
+	inner.Handle("/", httpguard.LimitRequests(maxRequests, requests))
 	for _, path := range []string{"/page/live", "/page/output", "/page/whole"} {
 		inner.Handle(path, limited)
 	}
-	p.handler = newGate(cfg.Addr, cfg.Tell, inner, assets)
+	p.handler = newAuthHandler(cfg.Addr, cfg.Tell, inner, assets)
 	return p, nil
 }
 
-// ServeHTTP answers a request.
+// ServeHTTP implements [http.Handler].
 func (p *Page) ServeHTTP(w http.ResponseWriter, r *http.Request) { p.handler.ServeHTTP(w, r) }
 
-// Close ends the page's sessions.
-func (p *Page) Close() error { return errors.Join(p.client.Close(), p.sessions.Close()) }
+// Close closes the UI's ZooKeeper sessions.
+func (p *Page) Close() error { return errors.Join(p.queue.Close(), p.sessions.Close()) }
 
-// An answerer answers a request with something for JSON, or with an error in words.
-type answerer func(*http.Request) (any, error)
+// A jsonHandler returns a value to be encoded as JSON. If it returns an error, the value is ignored
+// and the response is {"error": message}.
+type jsonHandler func(*http.Request) (any, error)
 
-// badRequest is an error of who asks.
-type badRequest string
-
-func (e badRequest) Error() string { return string(e) }
-
-func (answer answerer) ServeHTTP(w http.ResponseWriter, r *http.Request) {
-	ctx, cancel := context.WithTimeoutCause(r.Context(), answerTime, errors.New("the service does not answer"))
+func (handler jsonHandler) ServeHTTP(w http.ResponseWriter, r *http.Request) {
+	ctx, cancel := context.WithTimeoutCause(r.Context(), requestTimeout, errors.New("the coordination service is not responding"))
 	defer cancel()
-	result, err := answer(r.WithContext(ctx))
+	result, err := handler(r.WithContext(ctx))
 	status := http.StatusOK
 	if err != nil {
 		status = statusOf(err)
@@ -130,13 +128,13 @@ func (answer answerer) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	}
 	w.Header().Set("Content-Type", "application/json")
 	w.WriteHeader(status)
-	_ = json.NewEncoder(w).Encode(result) // the reader has gone
+	_ = json.NewEncoder(w).Encode(result) // An error means that the client has disconnected.
 }
 
 func statusOf(err error) int {
-	_, bad := errors.AsType[badRequest](err)
+	_, bad := errors.AsType[ops.InvalidError](err)
 	switch {
-	case bad:
+	case bad, errors.Is(err, submit.ErrNotAgain):
 		return http.StatusBadRequest
 	case errors.Is(err, submit.ErrNoTask):
 		return http.StatusNotFound

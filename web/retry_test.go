@@ -18,8 +18,9 @@ import (
 	"github.com/mwqueue/mw/worker"
 )
 
-// An array of some elements, as "mw retry 42.failed" makes it, has no values for the others.
-func TestRetryRunsOnlyTheElementsThatRanBefore(t *testing.T) {
+// An array created by "mw retry 42.failed" has values only for the selected elements, so a retry
+// must not run the other elements.
+func TestRetryRunsOnlySelectedElements(t *testing.T) {
 	q, err := local.Open(local.Config{Dir: t.TempDir(), Workers: 1, Handlers: map[string]worker.Handler{
 		"succeed": func(context.Context, worker.Task) ([]byte, error) { return nil, nil },
 	}})
@@ -49,16 +50,16 @@ func TestRetryRunsOnlyTheElementsThatRanBefore(t *testing.T) {
 		t.Fatal(err)
 	}
 	defer page.Close()
-	cookies := ask(page, httptest.NewRequest(http.MethodGet, key, nil), nil).Cookies()
+	cookies := serve(page, httptest.NewRequest(http.MethodGet, key, nil), nil).Cookies()
 	r := httptest.NewRequest(http.MethodPost, "/page/do", strings.NewReader(`{"do": "retry", "name": "`+string(a.ID())+`"}`))
 	r.Header.Set("Content-Type", "application/json")
-	var answer struct{ Said, Error string }
-	if err := json.NewDecoder(ask(page, r, cookies).Body).Decode(&answer); err != nil {
+	var reply struct{ Said, Error string }
+	if err := json.NewDecoder(serve(page, r, cookies).Body).Decode(&reply); err != nil {
 		t.Fatal(err)
 	}
-	id, err := task.ParseID(regexp.MustCompile(`\d*$`).FindString(answer.Said))
+	id, err := task.ParseID(regexp.MustCompile(`\d*$`).FindString(reply.Said))
 	if err != nil {
-		t.Fatalf("%+v: %v", answer, err)
+		t.Fatalf("%+v: %v", reply, err)
 	}
 	again, err := c.Array(ctx, id)
 	if err != nil {
@@ -72,6 +73,6 @@ func TestRetryRunsOnlyTheElementsThatRanBefore(t *testing.T) {
 		t.Fatal(err)
 	}
 	if n := progress.Counts().Done; n != 2 {
-		t.Errorf("%d elements ran again, want the 2 that were chosen", n)
+		t.Errorf("got %d elements done, want the 2 selected elements", n)
 	}
 }

@@ -1,69 +1,53 @@
 package web
 
 import (
-	"context"
+	"cmp"
 	"fmt"
 	"maps"
 	"net/http"
 	"slices"
 	"time"
 
-	"github.com/mwqueue/mw/jobscript"
+	"github.com/mwqueue/mw/internal/ops"
 	"github.com/mwqueue/mw/submit"
 	"github.com/mwqueue/mw/task"
 	"github.com/mwqueue/mw/task/array"
 )
 
 const (
-	// pageTasks is how many tasks a list has.
-	pageTasks = 50
-
-	// commandMax and outputMax bound what lists and tasks show of a command and of an output.
-	commandMax = 500
-	outputMax  = 64 << 10
+	tasksPerPage    = 50
+	maxCommandRunes = 500 // Longer commands are truncated.
 )
 
-// taskRow is one task in a list.
+// A taskRow is one entry of /page/tasks. Its fields come from [ops.Task].
 type taskRow struct {
 	ID        task.ID       `json:"id"`
-	State     string        `json:"state"` // that of "mw ps": running is one, too
+	State     string        `json:"state"` // [ops.Task].Phase.
+	Label     string        `json:"label"`
+	Group     ops.Group     `json:"group"`
 	Worker    string        `json:"worker,omitempty"`
 	Queue     string        `json:"queue"`
 	Attempts  int           `json:"attempts"`
 	Exit      *int          `json:"exit,omitempty"`
 	Submitted time.Time     `json:"submitted"`
 	Ended     time.Time     `json:"ended,omitzero"`
-	Next      time.Time     `json:"next,omitzero"` // when it may start, if it waits for a time
+	Next      time.Time     `json:"next,omitzero"`
 	RetriedAs task.ID       `json:"retriedAs,omitempty"`
 	Name      string        `json:"name,omitempty"`
-	Command   string        `json:"command"` // after the name, as "mw ps" shows it
+	Command   string        `json:"command"`
 	Elements  *array.Counts `json:"elements,omitempty"`
-	Running   int           `json:"running,omitempty"` // elements
+	Running   int           `json:"running,omitempty"` // The number of running elements.
 	Progress  string        `json:"progress,omitempty"`
 }
 
-func newTaskRow(t submit.Task, now time.Time) taskRow {
+func newTaskRow(t ops.Task) taskRow {
 	row := taskRow{
-		ID: t.ID, State: t.State, Worker: t.Worker, Queue: t.Spec.QueueName(), Attempts: t.Attempts,
-		Submitted: t.Submitted, Ended: t.Ended, RetriedAs: t.RetriedAs,
-		Name: t.Spec.Name, Command: jobscript.Text(t.Spec), Elements: t.Elements, Running: t.ElementsRunning,
+		ID: t.ID, State: t.Phase, Label: t.Label, Group: t.Group, Worker: t.Worker, Queue: t.Spec.QueueName(), Attempts: t.Attempts,
+		Exit: t.Exit, Submitted: t.Submitted, Ended: t.Ended, Next: t.Next, RetriedAs: t.RetriedAs,
+		Name: t.Spec.Name, Command: t.Command, Elements: t.Elements, Running: t.ElementsRunning,
 	}
-	if t.SpecGone {
-		row.Command += "(long, and not kept)"
-	}
-	if short := []rune(row.Command); len(short) > commandMax {
-		row.Command = string(short[:commandMax]) + "…"
-	}
-	if t.Running {
-		row.State = submit.StateRunning
-	}
-	if !t.Ended.IsZero() && (t.Last.Outcome == task.OutcomeDone || t.Last.Exit != 0) {
-		row.Exit = &t.Last.Exit
-	}
-	if next := t.Again; next.After(now) {
-		row.Next = next
-	} else if next := t.Starts(); next.After(now) && t.State == submit.StateWaiting {
-		row.Next = next
+	if runes := []rune(row.Command); len(runes) > maxCommandRunes {
+		row.Command = string(runes[:maxCommandRunes]) + "…"
 	}
 	if t.Progress != nil {
 		row.Progress = t.Progress.String()
@@ -71,68 +55,69 @@ func newTaskRow(t submit.Task, now time.Time) taskRow {
 	return row
 }
 
-// tasks answers with a list of tasks, the newest first: those with the state, name and queue that were
-// asked for, and older than the task before.
-func (p *Page) tasks(r *http.Request) (any, error) {
-	q := r.URL.Query()
-	query := submit.Query{Limit: pageTasks, Name: q.Get("name"), Queue: q.Get("queue"), NoControl: true, Brief: true}
-	if states := slices.DeleteFunc(q["state"], func(s string) bool { return s == "" }); len(states) > 0 {
-		query.States = states
-	}
-	if before := q.Get("before"); before != "" {
-		id, err := task.ParseID(before)
-		if err != nil {
-			return nil, badRequest(err.Error())
-		}
-		query.Before = id
-	}
-	l, err := p.client.Tasks(r.Context(), query)
+// parseID parses a task ID from a request.
+func parseID(text string) (task.ID, error) {
+	id, err := task.ParseID(text)
 	if err != nil {
-		return nil, err
+		return "", ops.InvalidError(err.Error())
 	}
-	rows, now := make([]taskRow, 0, len(l.Tasks)), time.Now()
-	for _, t := range l.Tasks {
-		rows = append(rows, newTaskRow(t, now))
-	}
-	return map[string]any{"tasks": rows, "total": l.Total, "read": l.Read, "next": l.Next}, nil
+	return id, nil
 }
 
-// taskPage is one task.
+// tasks serves one page of tasks, newest first. The parameters state, name and queue filter the
+// tasks, and the parameter before is the pagination cursor.
+func (p *Page) tasks(r *http.Request) (_ any, err error) {
+	params := r.URL.Query()
+	query := submit.Query{
+		Limit: tasksPerPage, Name: params.Get("name"), Queue: params.Get("queue"), NoControl: true, Brief: true,
+		States: slices.DeleteFunc(params["state"], func(s string) bool { return s == "" }),
+	}
+	if before := params.Get("before"); before != "" {
+		if query.Before, err = parseID(before); err != nil {
+			return nil, err
+		}
+	}
+	l, err := p.queue.List(r.Context(), query)
+	rows := make([]taskRow, len(l.Tasks))
+	for i, t := range l.Tasks {
+		rows[i] = newTaskRow(t)
+	}
+	return map[string]any{"tasks": rows, "total": l.Total, "read": l.Read, "next": l.Next}, err
+}
+
+// A taskPage is the response of /page/task.
 type taskPage struct {
 	taskRow
-	Details  [][2]string  `json:"details"` // what it was submitted with, in words
+	Details  [][2]string  `json:"details"` // The task's settings, as pairs of name and value.
 	Tries    []attemptRow `json:"tries"`
-	Reasons  []reasonRow  `json:"reasons"`          // why it waits
-	Before   *int         `json:"before,omitempty"` // tasks of its queue that go first
+	Reasons  []reasonRow  `json:"reasons"`          // Why the task is waiting.
+	Before   *int         `json:"before,omitempty"` // The number of tasks ahead in the queue.
 	Hook     task.ID      `json:"hook,omitempty"`
 	CanRetry bool         `json:"canRetry"`
 }
 
-// reasonRow is one reason why a task waits.
+// A reasonRow is one reason why a task is waiting.
 type reasonRow struct {
 	Text string `json:"text"`
-	Page string `json:"page,omitempty"` // where that can be changed, or more is told: "#/queues"
+	Page string `json:"page,omitempty"` // A link to the page that shows the cause, such as "#/queues".
 }
 
-func newReasonRow(r submit.Reason, of task.ID) reasonRow {
-	row := reasonRow{Text: r.Text}
+func newReasonRow(r ops.Reason, waiting task.ID) reasonRow {
 	switch {
-	case r.Obstacle == submit.QueuePaused, r.Obstacle == submit.QueueFull:
-		row.Page = "#/queues"
-	case r.Task != "" && r.Task != of:
-		row.Page = "#/task?id=" + r.Task.Short()
-	case r.Obstacle == submit.NoWorker, r.Obstacle == submit.NotServed, r.Obstacle == submit.NotMet:
-		row.Page = "#/workers"
+	case r.Task != "" && r.Task != waiting:
+		return reasonRow{r.Text, "#/task?id=" + r.Task.Short()}
+	case r.Topic != "":
+		return reasonRow{r.Text, "#/" + r.Topic}
 	}
-	return row
+	return reasonRow{Text: r.Text}
 }
 
-// attemptRow is one attempt: where, when and how it ended.
+// An attemptRow is one attempt on a task's timeline.
 type attemptRow struct {
 	Number  int       `json:"number"`
 	Worker  string    `json:"worker"`
 	Started time.Time `json:"started,omitzero"`
-	Ended   time.Time `json:"ended,omitzero"` // zero: it runs
+	Ended   time.Time `json:"ended,omitzero"` // Zero while the attempt is running.
 	How     string    `json:"how"`
 	Bad     bool      `json:"bad"`
 	Error   string    `json:"error,omitempty"`
@@ -140,60 +125,35 @@ type attemptRow struct {
 }
 
 func (p *Page) task(r *http.Request) (any, error) {
-	ctx := r.Context()
-	id, err := task.ParseID(r.URL.Query().Get("id"))
-	if err != nil {
-		return nil, badRequest(err.Error())
-	}
-	t, attempts, err := p.client.Task(ctx, id)
+	id, err := parseID(r.URL.Query().Get("id"))
 	if err != nil {
 		return nil, err
 	}
-	now := time.Now()
-	page := taskPage{taskRow: newTaskRow(t, now), Details: details(t), Tries: []attemptRow{}, Reasons: []reasonRow{}, Hook: t.Hook}
-	_, err = t.Repeat()
-	page.CanRetry = !t.Ended.IsZero() && err == nil
-	for _, a := range attempts {
+	t, err := p.queue.Describe(r.Context(), id, ops.Lookups{Retry: true, Pending: true})
+	if err != nil {
+		return nil, err
+	}
+	page := taskPage{
+		taskRow: newTaskRow(t.Task), Details: specFields(t.Spec), Tries: []attemptRow{}, Reasons: []reasonRow{},
+		Before: t.Before, Hook: t.Hook, CanRetry: t.CanRetry,
+	}
+	for _, reason := range t.Reasons {
+		page.Reasons = append(page.Reasons, newReasonRow(reason, id))
+	}
+	for _, a := range t.Runs {
 		page.Tries = append(page.Tries, attemptRow{
 			Number: a.Number, Worker: a.Worker, Started: a.Started, Ended: a.Ended, How: a.How(),
 			Bad: a.Outcome != task.OutcomeDone, Error: a.Error, Bytes: a.StdoutBytes + a.StderrBytes,
 		})
 	}
-	if !t.Ended.IsZero() {
-		return page, nil
+	if c := t.Current; c != nil && t.Spec.Array == nil {
+		page.Tries = append(page.Tries, attemptRow{Number: c.Number, Worker: c.Worker, Started: cmp.Or(c.Assigned, c.Cancelled), How: t.Phase})
 	}
-	if t.State == submit.StateWaiting || t.State == submit.StateHeld {
-		return page, p.explain(ctx, id, now, &page)
-	}
-	cur, err := p.client.Handle(id).Current(ctx)
-	if err == nil && cur.Number > 0 && t.Spec.Array == nil {
-		since := cur.Assigned
-		if since.IsZero() {
-			since = cur.Cancelled
-		}
-		page.Tries = append(page.Tries, attemptRow{Number: cur.Number, Worker: cur.Worker, Started: since, How: page.State})
-	}
-	return page, err
+	return page, nil
 }
 
-// explain says why a task waits.
-func (p *Page) explain(ctx context.Context, id task.ID, now time.Time, page *taskPage) error {
-	o, err := p.client.Outlook(ctx, id)
-	if err != nil {
-		return err
-	}
-	for _, reason := range o.Reasons(now) {
-		page.Reasons = append(page.Reasons, newReasonRow(reason, id))
-	}
-	if o.Before >= 0 {
-		page.Before = &o.Before
-	}
-	return nil
-}
-
-// details says what a task was submitted with, without the values of its variables.
-func details(t submit.Task) [][2]string {
-	s := t.Spec
+// specFields lists the settings of a spec for display. It omits the values of environment variables.
+func specFields(s task.Spec) [][2]string {
 	all := [][2]string{}
 	add := func(name, text string) {
 		if text != "" && text != "0" && text != "0s" {
@@ -221,7 +181,7 @@ func details(t submit.Task) [][2]string {
 		add("after", a.Task.Short())
 	}
 	add("schedule", s.Schedule)
-	add("repeats", s.RetryOf.Short())
+	add("retry of", s.RetryOf.Short())
 	add("hook of", s.HookOf.Short())
 	return all
 }

@@ -1,5 +1,5 @@
-// What makes elements. Text goes into them as text, never as markup, and what would be invisible or
-// turn text around is shown as a sign.
+// DOM builders. Strings always become text nodes, never markup. Control characters and bidirectional
+// overrides are replaced with visible symbols.
 
 const hidden = /[\u0000-\u0008\u000b-\u001f\u007f-\u009f\u200e\u200f\u202a-\u202e\u2066-\u2069]/g;
 
@@ -11,8 +11,8 @@ export function plain(text) {
   });
 }
 
-// el makes an element: properties that begin with "on" are listeners, the others attributes; those
-// that are null or false are left out. Children are nodes, texts, or lists of them.
+// el creates an element. Properties that start with "on" are event listeners, and the rest are attributes.
+// Children are nodes, strings or arrays of children. Null and false values are ignored.
 export function el(tag, props, ...children) {
   return fill(document.createElement(tag), props, children);
 }
@@ -36,8 +36,8 @@ function fill(node, props, children) {
   return node;
 }
 
-// table makes a table. Each column is [heading, class]; a row is {key, cells}; the first link of a row is
-// what j and k go to.
+// table creates a table. Each column is [heading, class], and each row is {kind, cells}.
+// The keys j and k focus the first link of a row.
 export function table(columns, rows) {
   return el('div', {class: 'scroll'}, el('table', null,
     el('thead', null, el('tr', null, columns.map(([name, kind]) => el('th', {class: kind, scope: 'col'}, name)))),
@@ -47,7 +47,7 @@ export function table(columns, rows) {
 
 export const code = text => el('code', null, text);
 
-// empty says that there is nothing, and what to type.
+// empty creates a placeholder for an empty list, with suggested commands.
 export function empty(text, ...commands) {
   return el('div', {class: 'empty'}, el('p', null, text), commands.map(c => el('pre', null, c)));
 }

@@ -1,7 +1,7 @@
-// The frame of all pages: which one is shown, what the master pushes, and keys.
+// The application shell: routing, live updates and keyboard shortcuts.
 import {el} from './dom.js';
-import {cancelTask, retryTask, say, showKeys} from './ask.js';
-import {short} from './words.js';
+import {cancelTask, retryTask, notify, showKeys} from './api.js';
+import {short} from './format.js';
 import * as overview from './overview.js';
 import * as tasks from './tasks.js';
 import * as task from './task.js';
@@ -11,15 +11,15 @@ import * as schedules from './schedules.js';
 import * as service from './service.js';
 import * as tree from './tree.js';
 
-// A page has frame(params), which makes what stays while it is shown, around a place for the rest;
-// load(params, signal, live), which gets that from the server; and draw(data, params).
+// Each page module exports load(params, signal, live), which fetches its data, and draw(data, params).
+// An optional frame(params, place, signal) creates static content around the element that draw fills.
 const pages = {'': overview, tasks, task, workers, queues, schedules, service, tree};
 
 const view = document.getElementById('view');
-let now; // the page that is shown: {name, page, params, place, leave, text}
-let live; // what the master has pushed last
+let now; // The current page: {name, page, params, place, leave, text}
+let live; // The last overview that the master pushed.
 
-function go() {
+function route() {
   const [, name, query] = location.hash.match(/^#?\/?([a-z]*)\??(.*)$/) ?? [];
   const params = Object.fromEntries(new URLSearchParams(query));
   now?.leave.abort();
@@ -38,12 +38,12 @@ function go() {
     }
   }
   again = true;
-  if (rest || !busy) rested();
+  if (cooldown || !busy) endCooldown();
 }
 
-// refresh reads anew what is shown. It does so again when it was called meanwhile. What took the server
-// long, as a search does, is not asked for again soon.
-let busy = false, again = false, rest;
+// refresh reloads the current page's data. Calls during a reload are coalesced into one more reload.
+// The cooldown between reloads grows with the response time, so slow searches are repeated less often.
+let busy = false, again = false, cooldown;
 async function refresh() {
   if (busy) { again = true; return; }
   busy = true;
@@ -57,17 +57,17 @@ async function refresh() {
     at.text = undefined;
   }
   const took = performance.now() - began;
-  rest = setTimeout(rested, at === now ? Math.min(10000, took < 600 ? took / 2 : took * 5) : 0);
+  cooldown = setTimeout(endCooldown, at === now ? Math.min(10000, took < 600 ? took / 2 : took * 5) : 0);
 }
 
-function rested() {
-  clearTimeout(rest);
-  rest = undefined;
+function endCooldown() {
+  clearTimeout(cooldown);
+  cooldown = undefined;
   busy = false;
   if (again) refresh();
 }
 
-// show draws what has changed, and leaves alone what people have marked to copy it.
+// show redraws the page if its data has changed, unless the user has selected text in it.
 function show(at, data) {
   const text = JSON.stringify(data);
   const marked = getSelection();
@@ -78,7 +78,7 @@ function show(at, data) {
   if (key && at.place.querySelector) [...at.place.querySelectorAll('[data-key]')].find(n => n.dataset.key === key)?.focus({preventScroll: true});
 }
 
-// The master's counts come as they change, but for pages that nobody sees.
+// listen subscribes to the master's overview while the tab is visible.
 let source;
 function listen() {
   source?.close();
@@ -87,19 +87,19 @@ function listen() {
   source = new EventSource('/page/live');
   source.onmessage = e => {
     live = JSON.parse(e.data);
-    trouble(live.role === 'connecting' ? 'This master has no connection to the service. It keeps trying.' : '');
+    showWarning(live.role === 'connecting' ? 'This master is not connected to the coordination service. Reconnecting.' : '');
     const role = document.getElementById('role');
-    role.textContent = live.role === 'leading' ? 'leads' : live.role;
+    role.textContent = live.role === 'leading' ? 'leader' : live.role;
     role.title = 'the master at ' + live.addr;
     refresh();
   };
   source.onerror = () => {
-    trouble('The master at ' + location.host + ' does not answer. Trying again.');
+    showWarning('The master at ' + location.host + ' is not responding. Retrying.');
     if (source.readyState === EventSource.CLOSED) setTimeout(listen, 2000);
   };
 }
 
-function trouble(text) {
+function showWarning(text) {
   const place = document.getElementById('trouble');
   place.textContent = text;
   place.hidden = !text;
@@ -113,15 +113,15 @@ function move(by) {
   next?.scrollIntoView({block: 'nearest'});
 }
 
-// chosen is the task that is open, or that of the row with the focus.
-function chosen() {
+// selectedTask returns the ID of the open task, or of the task in the focused row.
+function selectedTask() {
   return now.name === 'task' ? now.params.id : document.activeElement?.closest('tr')?.querySelector('[data-task]')?.dataset.task;
 }
 
 function withTask(act) {
-  const id = chosen();
+  const id = selectedTask();
   if (id) act(id, short(id));
-  else say('Choose a task first, with j and k');
+  else notify('Select a task first with j and k');
 }
 
 const keys = {
@@ -149,13 +149,13 @@ addEventListener('keydown', e => {
     act();
   }
 });
-// A click anywhere in a row opens what its first cell links to, unless it ends the selection of a text.
+// A click anywhere in a row follows the link in its first cell, unless the user is selecting text.
 view.addEventListener('click', e => {
   if (!e.target.closest('a, button') && getSelection().isCollapsed) e.target.closest('tr')?.querySelector('td:first-child a')?.click();
 });
 addEventListener('changed', refresh);
-addEventListener('hashchange', go);
-setInterval(() => { if (!document.hidden) refresh(); }, 3000); // what no count tells, such as progress
+addEventListener('hashchange', route);
+setInterval(() => { if (!document.hidden) refresh(); }, 3000); // Picks up changes that the overview omits, such as progress.
 document.addEventListener('visibilitychange', listen);
-go();
+route();
 listen();

@@ -1,7 +1,7 @@
-// The servers that keep the queue.
+// The page for the servers of the coordination service.
 import {el, table} from './dom.js';
-import {get} from './ask.js';
-import {bytes, count} from './words.js';
+import {get} from './api.js';
+import {bytes, count} from './format.js';
 
 export const load = (params, signal) => get('service', {}, signal);
 
@@ -13,5 +13,5 @@ export function draw(all) {
       el('span', {class: 'state ' + (s.state === 'down' ? 'bad' : 'quiet'), title: s.error}, el('i', {'aria-hidden': 'true'}, {down: '✕', leader: '★'}[s.state] ?? '○'), ' ', s.state, s.error && ': ' + s.error),
       s.state === 'standalone' ? '–' : number(s.behind), number(s.sessions), number(s.clients), number(s.znodes), s.bytes ? bytes(+s.bytes) : '–', (s.version ?? '').split(',')[0]],
     }))),
-    all.some(s => s.state !== 'down' && !s.sessions) && el('p', {class: 'about'}, 'Sessions and data are told by servers that were started with ', el('code', null, '--words srvr,mntr'), '.')];
+    all.some(s => s.state !== 'down' && !s.sessions) && el('p', {class: 'about'}, 'To see sessions and data size, start the servers with ', el('code', null, '--words srvr,mntr'), '.')];
 }

@@ -1,10 +1,10 @@
-// One task: what became of it, why it waits, its attempts on a time line, and its output as it comes.
+// The page for one task: its state, pending reasons, attempt timeline and live output.
 import {button, el, empty, plain} from './dom.js';
-import {cancelTask, change, get, retryTask} from './ask.js';
-import {bytes, command, count, hasEnded, short, since, state, taskLink, took} from './words.js';
+import {cancelTask, change, get, retryTask} from './api.js';
+import {bytes, command, count, hasEnded, short, since, state, taskLink, took} from './format.js';
 
-// shownMax is how many characters of the output are kept in the page.
-const shownMax = 300000;
+// maxOutputChars is the number of output characters that the page keeps.
+const maxOutputChars = 300000;
 
 export function frame(params, place, signal) {
   const out = el('pre', {class: 'output', tabindex: 0, 'aria-label': 'Output'});
@@ -13,12 +13,12 @@ export function frame(params, place, signal) {
   return [place, el('section', null, el('h2', null, 'Output ', about), out)];
 }
 
-// follow puts the output into the page as it comes.
+// follow streams the task's output into the page.
 async function follow(id, out, about, signal) {
   try {
     const response = await fetch('/page/output?id=' + encodeURIComponent(id), {signal});
     if (!response.ok) return;
-    about.textContent = 'as it comes';
+    about.textContent = 'live';
     let rest = '', length = 0;
     const reader = response.body.pipeThrough(new TextDecoderStream()).getReader();
     for (;;) {
@@ -34,14 +34,14 @@ async function follow(id, out, about, signal) {
         if (line.text) out.append(line.stream === 'stderr' ? el('span', {class: 'stderr'}, line.text) : plain(line.text));
         length += line.text?.length ?? 0;
       }
-      while (length > shownMax && out.childNodes.length > 1) {
+      while (length > maxOutputChars && out.childNodes.length > 1) {
         length -= out.firstChild.textContent.length;
         out.firstChild.remove();
       }
       if (atEnd) out.scrollTop = out.scrollHeight;
     }
   } catch (e) {
-    if (e.name !== 'AbortError') about.textContent = 'interrupted: open the task again';
+    if (e.name !== 'AbortError') about.textContent = 'interrupted: reload the page';
   }
 }
 
@@ -49,18 +49,18 @@ export const load = (params, signal) => get('task', {id: params.id}, signal);
 
 export function draw(t) {
   const facts = [['state', state(t)], ['exit', t.exit], ['queue', t.queue], ['worker', t.worker], ['submitted', [since(t.submitted), ' ago']],
-    ['ended', hasEnded(t) && [since(t.ended), ' ago']], ['progress', t.progress], ...t.details, ['then', t.hook && taskLink(t.hook)]];
+    ['ended', hasEnded(t) && [since(t.ended), ' ago']], ['progress', t.progress], ...t.details, ['hook', t.hook && taskLink(t.hook)]];
   return [
     el('div', {class: 'title'}, el('h1', null, 'Task ', short(t.id)),
       !hasEnded(t) && button('Cancel', 'cancel', () => cancelTask(t.id, short(t.id))),
       t.state === 'held' && button('Release', 'release', () => change({do: 'release', name: t.id})),
       t.canRetry && button('Retry', 'retry', () => retryTask(t.id, short(t.id)))),
     el('pre', {class: 'command'}, command(t)),
-    !hasEnded(t) && (t.reasons.length > 0 || t.before > 0) && el('section', {class: 'why'}, el('h2', null, 'Why it waits'),
-      el('ul', null, t.reasons.map((r, i) => el('li', null, r.page ? el('a', {href: r.page, 'data-key': 'reason ' + i}, r.text) : r.text)), t.before > 0 && el('li', null, t.before === 1 ? '1 task of its queue goes first' : `${count(t.before)} tasks of its queue go first`))),
+    !hasEnded(t) && (t.reasons.length > 0 || t.before > 0) && el('section', {class: 'why'}, el('h2', null, 'Why it is waiting'),
+      el('ul', null, t.reasons.map((r, i) => el('li', null, r.page ? el('a', {href: r.page, 'data-key': 'reason ' + i}, r.text) : r.text)), t.before > 0 && el('li', null, t.before === 1 ? '1 task is ahead in its queue' : `${count(t.before)} tasks are ahead in its queue`))),
     el('dl', {class: 'facts'}, facts.filter(([, value]) => value || value === 0).map(([name, value]) => el('div', null, el('dt', null, name), el('dd', null, value)))),
     t.elements && elements(t),
-    el('section', null, el('h2', null, 'Attempts'), t.tries.length > 0 ? attempts(t) : empty(hasEnded(t) ? 'It never ran.' : 'None yet.')),
+    el('section', null, el('h2', null, 'Attempts'), t.tries.length > 0 ? attempts(t) : empty(hasEnded(t) ? 'The task never ran.' : 'None yet.')),
   ];
 }
 
@@ -69,10 +69,10 @@ function elements(t) {
   const sum = all.reduce((n, [, some]) => n + some, 0);
   return el('section', null, el('h2', null, `Elements: ${count(sum)}`),
     el('div', {class: 'bar', 'aria-hidden': 'true'}, all.map(([name, n]) => el('span', {class: name, 'width%': n / sum * 100}))),
-    el('p', null, all.map(([name, n], i) => [i > 0 && ', ', `${count(n)} ${name.replace('_', ' ')}`]), t.running > 0 && `, of which ${count(t.running)} run`));
+    el('p', null, all.map(([name, n], i) => [i > 0 && ', ', `${count(n)} ${name.replace('_', ' ')}`]), t.running > 0 && `, ${count(t.running)} running`));
 }
 
-// attempts draws each attempt as a bar on one time line, from the first begin to the last end.
+// attempts draws each attempt as a bar on a shared timeline.
 function attempts(t) {
   const ends = t.tries.map(a => a.ended ? Date.parse(a.ended) : Date.now());
   const starts = t.tries.map((a, i) => a.started ? Date.parse(a.started) : ends[i]);

@@ -1,25 +1,23 @@
-// Numbers, times and states as people read them.
+// Formatting of numbers, times and states.
 import {el} from './dom.js';
 
-// Each state has a sign, so that nobody needs to see its colour.
-const signs = {
+// Each state has a symbol, so the UI does not rely on color.
+const symbols = {
   waiting: '○', held: '‖', assigned: '◔', running: '●', cancelling: '◍', done: '✓', cancelled: '–', skipped: '–', retried: '↻',
   failed: '✕', timed_out: '✕', dead: '✕', lost: '✕', expired: '✕',
 };
 
-export const states = Object.keys(signs);
+export const states = Object.keys(symbols);
 
-const bad = ['failed', 'timed_out', 'dead', 'lost', 'expired'];
+const colors = {failed: 'bad', done: 'good', active: 'busy'};
 
 export const hasEnded = t => !!t.ended;
 
+// state renders a task's state. The server derives the label and the group.
 export function state(t) {
-  const name = t.retriedAs && hasEnded(t) && t.state !== 'done' ? 'retried' : t.state;
-  const kind = bad.includes(name) ? 'bad' : name === 'done' ? 'good' : ['running', 'assigned', 'cancelling'].includes(name) ? 'busy' : 'quiet';
-  let text = name.replace('_', ' ');
-  if (name === 'retried') text += ' as ' + short(t.retriedAs);
-  return el('span', {class: 'state ' + kind}, el('i', {'aria-hidden': 'true'}, signs[name] ?? '·'), ' ', text,
-    t.next && !hasEnded(t) ? [' ', since(t.next)] : null);
+  const symbol = symbols[t.group === 'retried' ? t.group : t.state] ?? '·';
+  return el('span', {class: 'state ' + (colors[t.group] ?? 'quiet')}, el('i', {'aria-hidden': 'true'}, symbol), ' ', t.label,
+    t.next && [' ', since(t.next)]);
 }
 
 export const short = id => String(id).replace(/^task-0*(?=\d)/, '');
@@ -45,7 +43,7 @@ function relative(at) {
   return ms < -500 ? 'in ' + text : text;
 }
 
-// since shows how long ago a time was, or in how long it will be. It goes on by itself.
+// since renders a relative time, past or future, that updates every second.
 export function since(time) {
   const at = new Date(time);
   return el('time', {datetime: time, title: at.toLocaleString(), 'data-since': at.getTime()}, relative(at));
@@ -58,7 +56,7 @@ setInterval(() => {
   }
 }, 1000);
 
-// command shows what a task runs, and its name so that nobody takes that for a part of it.
+// command renders a task's command, with the task's name set apart.
 export function command(t) {
   const before = t.name + ': ';
   return t.name && t.command.startsWith(before) ? [el('em', null, t.name), ' ', t.command.slice(before.length)] : t.command;
@@ -68,7 +66,7 @@ export const tasks = n => count(n) + (n === 1 ? ' task' : ' tasks');
 
 export const bytes = n => n < 1000 ? n + ' B' : n < 1e6 ? (n / 1e3).toFixed(1) + ' kB' : n < 1e9 ? (n / 1e6).toFixed(1) + ' MB' : (n / 1e9).toFixed(1) + ' GB';
 
-// slots shows how many slots of a worker have a task, one sign each while they are few.
+// slots renders a worker's slot usage: one symbol per slot, or a count for large workers.
 export function slots(load, all) {
   const busy = Math.min(load, all);
   const text = `${busy} of ${all} slots`;

@@ -18,7 +18,7 @@ func newPage(t *testing.T) (page *web.Page, keys *[]string) {
 	keys = new([]string)
 	page, err := web.New(web.Config{
 		Board:       func(context.Context) master.View { return master.View{Role: "leading"} },
-		Coordinator: coordinator.Config{Servers: []string{"127.0.0.1:1"}}, // nothing here asks for it
+		Coordinator: coordinator.Config{Servers: []string{"127.0.0.1:1"}}, // These tests never connect.
 		Addr:        "127.0.0.1:80",
 		Tell:        func(address string) { *keys = append(*keys, strings.TrimPrefix(address, "http://127.0.0.1:80")) },
 	})
@@ -29,7 +29,7 @@ func newPage(t *testing.T) (page *web.Page, keys *[]string) {
 	return page, keys
 }
 
-func ask(page http.Handler, r *http.Request, cookies []*http.Cookie) *http.Response {
+func serve(page http.Handler, r *http.Request, cookies []*http.Cookie) *http.Response {
 	r.Host = "127.0.0.1:80"
 	for _, c := range cookies {
 		r.AddCookie(c)
@@ -39,10 +39,10 @@ func ask(page http.Handler, r *http.Request, cookies []*http.Cookie) *http.Respo
 	return w.Result()
 }
 
-func TestAKeyLetsOneBrowserIn(t *testing.T) {
+func TestKeyAdmitsOneBrowser(t *testing.T) {
 	page, keys := newPage(t)
 	get := func(path string, cookies []*http.Cookie) *http.Response {
-		return ask(page, httptest.NewRequest(http.MethodGet, path, nil), cookies)
+		return serve(page, httptest.NewRequest(http.MethodGet, path, nil), cookies)
 	}
 	if r := get("/", nil); r.StatusCode != http.StatusUnauthorized {
 		t.Errorf("without a key: %s", r.Status)
@@ -66,14 +66,14 @@ func TestAKeyLetsOneBrowserIn(t *testing.T) {
 		t.Errorf("with the same key and the cookie: %s", r.Status)
 	}
 	if len(*keys) != 2 || get((*keys)[1], nil).StatusCode != http.StatusSeeOther {
-		t.Errorf("the next key does not let in: %q", *keys)
+		t.Errorf("login with the next key failed; keys: %q", *keys)
 	}
 }
 
-func TestOthersCanNeitherReadNorChange(t *testing.T) {
+func TestUnauthorizedRequestsAreRejected(t *testing.T) {
 	page, keys := newPage(t)
-	cookies := ask(page, httptest.NewRequest(http.MethodGet, (*keys)[0], nil), nil).Cookies()
-	const deed = `{"do":"cancel","name":"task-0000000001"}`
+	cookies := serve(page, httptest.NewRequest(http.MethodGet, (*keys)[0], nil), nil).Cookies()
+	const action = `{"do":"cancel","name":"task-0000000001"}`
 	for _, tt := range []struct {
 		name, method, path, kind string
 		header                   [2]string
@@ -81,20 +81,20 @@ func TestOthersCanNeitherReadNorChange(t *testing.T) {
 		want                     int
 	}{
 		{name: "nobody", method: "GET", path: "/page/tasks", want: 401},
-		{name: "nobody changes", method: "POST", path: "/page/do", kind: "application/json", want: 401},
-		{name: "another site reads", method: "GET", path: "/page/tasks", header: [2]string{"Sec-Fetch-Site", "cross-site"}, cookies: cookies, want: 403},
-		{name: "another port reads", method: "GET", path: "/page/live", header: [2]string{"Sec-Fetch-Site", "same-site"}, cookies: cookies, want: 403},
-		{name: "another port changes", method: "POST", path: "/page/do", kind: "application/json", header: [2]string{"Sec-Fetch-Site", "same-site"}, cookies: cookies, want: 403},
-		{name: "another origin changes", method: "POST", path: "/page/do", kind: "application/json", header: [2]string{"Origin", "http://127.0.0.1:81"}, cookies: cookies, want: 403},
+		{name: "action without a session", method: "POST", path: "/page/do", kind: "application/json", want: 401},
+		{name: "cross-site read", method: "GET", path: "/page/tasks", header: [2]string{"Sec-Fetch-Site", "cross-site"}, cookies: cookies, want: 403},
+		{name: "read from another port", method: "GET", path: "/page/live", header: [2]string{"Sec-Fetch-Site", "same-site"}, cookies: cookies, want: 403},
+		{name: "action from another port", method: "POST", path: "/page/do", kind: "application/json", header: [2]string{"Sec-Fetch-Site", "same-site"}, cookies: cookies, want: 403},
+		{name: "action from another origin", method: "POST", path: "/page/do", kind: "application/json", header: [2]string{"Origin", "http://127.0.0.1:81"}, cookies: cookies, want: 403},
 		{name: "a form", method: "POST", path: "/page/do", kind: "text/plain", cookies: cookies, want: 400},
-		{name: "a change by GET", method: "GET", path: "/page/do", cookies: cookies, want: 405},
+		{name: "action via GET", method: "GET", path: "/page/do", cookies: cookies, want: 405},
 	} {
-		r := httptest.NewRequest(tt.method, tt.path, strings.NewReader(deed))
+		r := httptest.NewRequest(tt.method, tt.path, strings.NewReader(action))
 		r.Header.Set("Content-Type", tt.kind)
 		if tt.header[0] != "" {
 			r.Header.Set(tt.header[0], tt.header[1])
 		}
-		resp := ask(page, r, tt.cookies)
+		resp := serve(page, r, tt.cookies)
 		if body, _ := io.ReadAll(resp.Body); resp.StatusCode != tt.want {
 			t.Errorf("%s: %s %s, want %d", tt.name, resp.Status, body, tt.want)
 		}

@@ -1,0 +1,107 @@
+package web
+
+import (
+	"crypto/rand"
+	"crypto/subtle"
+	"io/fs"
+	"net/http"
+	"strings"
+	"sync"
+)
+
+// contentSecurityPolicy allows resources from this server only. It forbids inline scripts and
+// styles, converting strings to markup, and framing by other pages.
+const contentSecurityPolicy = "default-src 'none'; script-src 'self'; style-src 'self'; img-src 'self'; connect-src 'self'; " +
+	"base-uri 'none'; form-action 'none'; frame-ancestors 'none'; require-trusted-types-for 'script'; trusted-types 'none'"
+
+// An authHandler is middleware that admits requests with the current one-time key or with the
+// session cookie.
+type authHandler struct {
+	addr     string
+	announce func(string)
+	next     http.Handler
+	static   http.Handler // Serves the static files, which need no authentication.
+	assets   fs.FS
+
+	cookie  string // The cookie's name. It is random because cookies are per host, and a host can run several masters.
+	session string // The cookie's value.
+
+	mu  sync.Mutex // Protects key.
+	key string     // The current one-time key.
+}
+
+func newAuthHandler(addr string, announce func(string), next http.Handler, assets fs.FS) http.Handler {
+	a := &authHandler{
+		addr: addr, announce: announce, next: next, assets: assets,
+		static: http.StripPrefix("/page/", http.FileServerFS(assets)),
+		cookie: "mw-" + strings.ToLower(rand.Text()[:8]), session: rand.Text(),
+	}
+	a.key = rand.Text()
+	a.announceKey(a.key)
+	return http.NewCrossOriginProtection().Handler(a)
+}
+
+// announceKey publishes the login URL for key.
+func (a *authHandler) announceKey(key string) { a.announce("http://" + a.addr + "/?key=" + key) }
+
+func (a *authHandler) ServeHTTP(w http.ResponseWriter, r *http.Request) {
+	for name, value := range map[string]string{
+		"Content-Security-Policy":      contentSecurityPolicy,
+		"Cross-Origin-Opener-Policy":   "same-origin",
+		"Cross-Origin-Resource-Policy": "same-origin",
+		"Referrer-Policy":              "no-referrer",
+		"X-Content-Type-Options":       "nosniff",
+		"Cache-Control":                "no-store",
+	} {
+		w.Header().Set(name, value)
+	}
+	isPage := r.URL.Path == "/"
+	switch from := r.Header.Get("Sec-Fetch-Site"); {
+	case !isPage && from != "" && from != "same-origin" && from != "none":
+		http.Error(w, "cross-origin requests are not allowed", http.StatusForbidden)
+	case isPage && r.Method == http.MethodGet && a.redeemKey(r.URL.Query().Get("key")):
+		http.SetCookie(w, &http.Cookie{Name: a.cookie, Value: a.session, Path: "/", HttpOnly: true, SameSite: http.SameSiteStrictMode})
+		http.Redirect(w, r, "/", http.StatusSeeOther)
+	case a.hasSession(r) && isPage && r.URL.RawQuery != "": // The URL has a key that this browser has already used.
+		http.Redirect(w, r, "/", http.StatusSeeOther)
+	case isAsset(r.URL.Path):
+		a.static.ServeHTTP(w, r)
+	case a.hasSession(r):
+		a.next.ServeHTTP(w, r)
+	case isPage:
+		text, _ := fs.ReadFile(a.assets, "locked.html") // Reading an embedded file cannot fail.
+		w.Header().Set("Content-Type", "text/html; charset=utf-8")
+		w.WriteHeader(http.StatusUnauthorized)
+		_, _ = w.Write(text) // An error means that the client has disconnected.
+	default:
+		http.Error(w, "not logged in: open the URL that the master printed", http.StatusUnauthorized)
+	}
+}
+
+// isAsset reports whether path names a static file. Static files contain no cluster data.
+func isAsset(path string) bool {
+	name, ok := strings.CutPrefix(path, "/page/")
+	return ok && strings.Contains(name, ".")
+}
+
+// redeemKey reports whether key is the current one-time key. If so, it generates and announces a
+// new key.
+func (a *authHandler) redeemKey(key string) bool {
+	next := rand.Text()
+	a.mu.Lock()
+	valid := subtle.ConstantTimeCompare([]byte(key), []byte(a.key)) == 1
+	if valid {
+		a.key = next
+	}
+	a.mu.Unlock()
+	if valid {
+		a.announceKey(next)
+	}
+	return valid
+}
+
+// hasSession reports whether the request carries the session cookie.
+func (a *authHandler) hasSession(r *http.Request) bool {
+	c, err := r.Cookie(a.cookie)
+	return err == nil && subtle.ConstantTimeCompare([]byte(c.Value), []byte(a.session)) == 1
+}
