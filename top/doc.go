@@ -1,18 +1,21 @@
-// Package top shows tables that change on a terminal, as "mw top" does, and does something about their rows when a key
-// is pressed. It knows nothing of the queue: who calls it says what the tables are, and what keys do.
+// Package top is the terminal UI behind "mw top". It displays live tables and runs actions on their
+// rows. It does not depend on the queue: the caller defines the tables and key bindings. This
+// package is part of mw's implementation and is not meant for users. Its exported names are kept
+// for compatibility.
 //
 //	sheets := []top.Sheet{{Name: "running", Columns: …, Actions: …}}
 //	err := top.Run(ctx, top.Config{Sheets: sheets, Look: look})
 //
-// # How it works
+// # Design
 //
 //	terminal ── keys ──► Screen ── lines ──► terminal
 //	Look ────── Data ──►   │
 //	                       └── action ──► Action.Do, in a goroutine of its own ── what it writes ──► Screen
 //
-// A [Screen] is pure: keys, data and text in, lines and actions out. [Run] has the terminal, and the only loop that
-// touches the Screen. It gives the terminal back as it was, also after a panic.
+// A [Screen] is pure: it takes keys, data and text, and returns lines and actions. [Run] owns the
+// terminal and the only loop that uses the Screen. It restores the terminal on exit, even after a
+// panic.
 //
-// All text may come from strangers. What a terminal would obey is shown instead, see [Clean] and [Output]. What a colour
-// says, a word or a sign says, too.
+// All text is untrusted, so control sequences are neutralized; see [Clean] and [Output]. Color is
+// never the only indicator of a state.
 package top

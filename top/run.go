@@ -12,27 +12,28 @@ import (
 	"time"
 )
 
-// Config says what to show.
+// Config configures [Run].
 type Config struct {
 	Sheets []Sheet
 
-	// Look returns what there is now. It is called again Every after it has returned, and up to 5 s after that if it
-	// takes long. What its error says is shown above the old tables.
+	// Look polls for the current data. The next call comes Every after the previous call returned,
+	// or up to 5 s after it if polls are slow. If Look fails, its error is shown above the previous
+	// data.
 	Look  func(ctx context.Context) (Data, error)
 	Every time.Duration
 }
 
-// The pause after a look is lookShare times as long as that, unless this is more than mostPause.
+// The pause after a slow poll is pollBackoff times the poll's duration, up to maxPollPause.
 const (
-	lookShare = 20
-	mostPause = 5 * time.Second
+	pollBackoff  = 20
+	maxPollPause = 5 * time.Second
 )
 
-// drawPause is how long the screen stays as it is at least while an action writes.
-const drawPause = 50 * time.Millisecond
+// redrawDelay is the minimum time between redraws that an action's output causes.
+const redrawDelay = 50 * time.Millisecond
 
-// Run shows the tables until the person leaves or ctx ends. The error wraps [ErrNoTerminal] if there is no terminal that
-// can show them.
+// Run displays the tables until the user quits or ctx ends. The error wraps [ErrNoTerminal] if
+// there is no suitable terminal.
 func Run(ctx context.Context, cfg Config) error {
 	t, err := openTerminal()
 	if err != nil {
@@ -40,69 +41,69 @@ func Run(ctx context.Context, cfg Config) error {
 	}
 	r := runner{
 		cfg: cfg, screen: NewScreen(cfg.Sheets), t: t,
-		looks: make(chan looked), again: make(chan struct{}, 1), ends: make(chan ended), broken: make(chan string, 1),
+		polls: make(chan pollResult), refresh: make(chan struct{}, 1), results: make(chan actionResult), panics: make(chan string, 1),
 	}
 	ctx, stop := context.WithCancel(ctx)
 	defer r.wg.Wait()
 	defer stop()
-	defer t.close() // first, and also after a panic
+	defer t.close() // Restore the terminal first, even after a panic.
 	r.run(ctx)
 	return nil
 }
 
-// A runner has the loop. Its goroutines end with the context of run.
+// A runner owns the event loop. Its goroutines end with the context passed to run.
 type runner struct {
 	cfg    Config
 	screen *Screen
 	t      *terminal
 	wg     sync.WaitGroup
 
-	looks  chan looked   // from the goroutine that looks
-	again  chan struct{} // to it: something was done
-	ends   chan ended    // from actions
-	broken chan string   // why a goroutine has panicked
+	polls   chan pollResult   // Results from the polling goroutine.
+	refresh chan struct{}     // Wakes the polling goroutine after an action.
+	results chan actionResult // Results from action goroutines.
+	panics  chan string       // The message of a goroutine's panic.
 
-	page  *pageWriter // of the page that is shown; nil: none
-	close context.CancelFunc
+	page         *pageWriter // Feeds the open pager. It is nil if no pager is open.
+	cancelAction context.CancelFunc
 }
 
-type looked struct {
+type pollResult struct {
 	data Data
 	err  error
 }
 
-// ended is what an action has to say at its end.
-type ended struct {
-	page *pageWriter // nil: it has none
+// An actionResult is the outcome of an [Action].
+type actionResult struct {
+	page *pageWriter // Nil if the action has no pager.
 	text string
 	err  error
 }
 
-// run takes keys, data and texts, and draws after each.
+// run is the event loop. It redraws the screen after each key, poll result and piece of output.
 func (r *runner) run(ctx context.Context) {
-	r.spawn(func() { r.look(ctx) })
+	r.spawn(func() { r.poll(ctx) })
 	r.screen.Resize(r.t.size())
-	r.screen.Say("reading the queue …", false)
-	var texts <-chan struct{} // while a page is open
+	r.screen.Say("loading …", false)
+	var texts <-chan struct{} // Non-nil while a pager is open.
 	for !r.screen.Done() {
 		r.t.draw(r.screen.Lines())
 		select {
 		case <-ctx.Done():
 			return
-		case why := <-r.broken:
+		case why := <-r.panics:
 			panic(why)
-		case l := <-r.looks:
+		case l := <-r.polls:
 			if l.err != nil {
 				r.screen.Fail(l.err)
 			} else {
 				r.screen.Set(l.data)
 			}
-		case e := <-r.ends:
+		case e := <-r.results:
 			r.finish(e)
 		case e := <-r.t.events:
 			if e.resized {
 				r.screen.Resize(r.t.size())
-			} else if e.stop {
+			} else if e.suspend {
 				r.t.suspend()
 			} else if order, ok := r.screen.Press(e.key); ok {
 				r.do(ctx, order)
@@ -111,7 +112,7 @@ func (r *runner) run(ctx context.Context) {
 			r.copyPage()
 		}
 		if r.page != nil && !r.screen.Reading() {
-			r.close()
+			r.cancelAction()
 			r.page = nil
 		}
 		if texts = nil; r.page != nil {
@@ -120,13 +121,13 @@ func (r *runner) run(ctx context.Context) {
 	}
 }
 
-// spawn runs f in a goroutine. If it panics, so does run, which restores the terminal first.
+// spawn runs f in a goroutine. A panic in f is forwarded to run, so that the terminal is restored.
 func (r *runner) spawn(f func()) {
 	r.wg.Go(func() {
 		defer func() {
 			if p := recover(); p != nil {
 				select {
-				case r.broken <- fmt.Sprintf("%v\n%s", p, debug.Stack()):
+				case r.panics <- fmt.Sprintf("%v\n%s", p, debug.Stack()):
 				default:
 				}
 			}
@@ -135,62 +136,62 @@ func (r *runner) spawn(f func()) {
 	})
 }
 
-// look asks for data again and again.
-func (r *runner) look(ctx context.Context) {
+// poll fetches data repeatedly until ctx ends.
+func (r *runner) poll(ctx context.Context) {
 	for ctx.Err() == nil {
 		began := time.Now()
 		data, err := r.cfg.Look(ctx)
 		select {
-		case r.looks <- looked{data, err}:
+		case r.polls <- pollResult{data, err}:
 		case <-ctx.Done():
 			return
 		}
-		pause := max(r.cfg.Every, min(lookShare*time.Since(began), mostPause))
+		pause := max(r.cfg.Every, min(pollBackoff*time.Since(began), maxPollPause))
 		if data.Soon {
 			pause = 0
 		}
 		select {
 		case <-time.After(pause):
-		case <-r.again:
+		case <-r.refresh:
 		case <-ctx.Done():
 		}
 	}
 }
 
-// do carries out an order in a goroutine of its own.
+// do runs an action in a new goroutine.
 func (r *runner) do(ctx context.Context, o Order) {
 	if !o.Action.Page {
 		r.screen.Say(o.Row.Name+": "+o.Action.Help+" …", false)
 		r.spawn(func() {
 			var text bytes.Buffer
 			err := o.Action.Do(ctx, o.Row, &text)
-			r.end(ctx, ended{text: strings.TrimSpace(text.String()), err: err})
+			r.sendResult(ctx, actionResult{text: strings.TrimSpace(text.String()), err: err})
 		})
 		return
 	}
-	ctx, r.close = context.WithCancel(ctx)
+	ctx, r.cancelAction = context.WithCancel(ctx)
 	page := &pageWriter{ready: make(chan struct{}, 1)}
 	r.page = page
 	r.spawn(func() {
 		err := o.Action.Do(ctx, o.Row, page)
-		r.end(ctx, ended{page: page, err: err})
+		r.sendResult(ctx, actionResult{page: page, err: err})
 	})
 }
 
-func (r *runner) end(ctx context.Context, e ended) {
+func (r *runner) sendResult(ctx context.Context, e actionResult) {
 	select {
-	case r.ends <- e:
+	case r.results <- e:
 	case <-ctx.Done():
 	}
 }
 
-// finish shows how an action has ended.
-func (r *runner) finish(e ended) {
+// finish displays the result of an action.
+func (r *runner) finish(e actionResult) {
 	switch {
-	case e.page != nil && e.page != r.page: // it was closed
+	case e.page != nil && e.page != r.page: // The user has closed the action's pager.
 	case e.page != nil:
 		r.copyPage()
-		note := "that is all"
+		note := "(end)"
 		if e.err != nil {
 			note = e.err.Error()
 		}
@@ -201,7 +202,7 @@ func (r *runner) finish(e ended) {
 	default:
 		r.screen.Say(e.text, false)
 		select {
-		case r.again <- struct{}{}:
+		case r.refresh <- struct{}{}:
 		default:
 		}
 	}
@@ -213,18 +214,18 @@ func (r *runner) copyPage() {
 	}
 }
 
-// pageBytes is how much of a page waits to be shown. If more comes, the oldest of it is dropped.
-const pageBytes = 1 << 20
+// maxPendingBytes is how much undisplayed output a pageWriter keeps. Older output is dropped.
+const maxPendingBytes = 1 << 20
 
-// A pageWriter takes what an action writes. Its methods may be called from any goroutine.
+// A pageWriter buffers an action's output for the pager. It is safe for concurrent use.
 type pageWriter struct {
-	ready chan struct{} // there is text, and a while has passed since it came
+	ready chan struct{} // Signaled redrawDelay after new text arrives.
 
-	mu   sync.Mutex // protects the fields below
-	text []byte
-	told bool // ready says so, or will
+	mu       sync.Mutex // Protects the fields below.
+	text     []byte
+	signaled bool // A signal on ready is scheduled or waiting.
 
-	dropped bool // some was, since the last take
+	dropped bool // Text has been dropped since the last take.
 }
 
 var _ io.Writer = (*pageWriter)(nil)
@@ -233,12 +234,13 @@ func (p *pageWriter) Write(text []byte) (int, error) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	p.text = append(p.text, text...)
-	if n := len(p.text) - pageBytes; n > pageBytes {
+	if n := len(p.text) - maxPendingBytes; n > maxPendingBytes {
 		p.text, p.dropped = append(p.text[:0], p.text[n:]...), true
 	}
-	if !p.told {
-		p.told = true
-		time.AfterFunc(drawPause, func() { p.ready <- struct{}{} }) // it has room, as take comes between two of these
+	if !p.signaled {
+		p.signaled = true
+		// The send cannot block, because take runs between any two sends.
+		time.AfterFunc(redrawDelay, func() { p.ready <- struct{}{} })
 	}
 	return len(text), nil
 }
@@ -247,6 +249,6 @@ func (p *pageWriter) take() (text []byte, dropped bool) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	text, dropped = p.text, p.dropped
-	p.text, p.told, p.dropped = nil, false, false
+	p.text, p.signaled, p.dropped = nil, false, false
 	return text, dropped
 }

@@ -4,12 +4,14 @@ import (
 	"fmt"
 	"strings"
 	"unicode/utf8"
+
+	"github.com/mwqueue/mw/internal/textwidth"
 )
 
-// A Key is a character that was typed, or the name of a key that types none.
+// A Key is a typed character or the name of a special key.
 type Key string
 
-// The keys that type no character.
+// These are the special keys.
 const (
 	KeyUp        Key = "Up"
 	KeyDown      Key = "Down"
@@ -28,26 +30,26 @@ const (
 	KeyQuit      Key = "Ctrl-C"
 )
 
-// A Screen is what a person sees and has typed so far. It does no I/O. One goroutine may use it.
+// A Screen holds the state of the UI. It does no I/O and is not safe for concurrent use.
 type Screen struct {
 	data    Data
 	views   []*view
-	at      int // the view that is shown
+	current int // The index of the visible view.
 	columns int
 	rows    int
 
-	typing bool   // a filter
-	before string // the filter before that
-	asked  *Order // waits for a yes
-	page   *page  // covers the table; nil: nothing does
+	typing      bool   // The user is editing the filter.
+	savedFilter string // The filter to restore if the user cancels the edit.
+	unconfirmed *Order // The action that awaits confirmation.
+	pager       *pager // The pager that covers the table, or nil.
 
-	said    string // in the last line, until the next key
-	bad     bool
-	trouble string // why the data are old
-	quit    bool
+	message   string // Shown in the status line until the next key.
+	isError   bool
+	pollError string // Why the data is stale.
+	quit      bool
 }
 
-// An Order is what [Screen.Press] wants to be done.
+// An Order is a request from [Screen.Press] to run an action on a row.
 type Order struct {
 	Action Action
 	Row    Row
@@ -62,62 +64,64 @@ func NewScreen(sheets []Sheet) *Screen {
 	return s
 }
 
-// Resize says how large the terminal is.
+// Resize sets the size of the terminal.
 func (s *Screen) Resize(columns, rows int) { s.columns, s.rows = max(columns, 1), max(rows, 1) }
 
-// Set shows new data.
+// Set replaces the displayed data.
 func (s *Screen) Set(d Data) {
 	if s.data.Sheets == nil {
-		s.said = "" // that we are reading
+		s.message = "" // Clear the loading message.
 	}
-	s.data, s.trouble = d, ""
+	s.data, s.pollError = d, ""
 	for i, v := range s.views {
 		v.set(d.Sheets[i])
 	}
 }
 
-// Fail says why there are no new data.
-func (s *Screen) Fail(err error) { s.trouble = Clean(err.Error()) }
+// Fail displays the error of a failed poll above the previous data.
+func (s *Screen) Fail(err error) { s.pollError = Clean(err.Error()) }
 
-// Say shows a text in the last line until the next key.
-func (s *Screen) Say(text string, bad bool) { s.said, s.bad = Clean(text), bad }
+// Say shows a message in the status line until the next key. If bad is set, the message is styled
+// as an error.
+func (s *Screen) Say(text string, bad bool) { s.message, s.isError = Clean(text), bad }
 
-// Done reports whether the person wants to leave.
+// Done reports whether the user has quit.
 func (s *Screen) Done() bool { return s.quit }
 
-// Reading reports whether a page covers the table.
-func (s *Screen) Reading() bool { return s.page != nil }
+// Reading reports whether a pager covers the table.
+func (s *Screen) Reading() bool { return s.pager != nil }
 
-// Write adds what an action has written to the page. It says that a part is missing if some was dropped before that.
+// Write appends an action's output to the pager. If dropped is set, the pager notes that earlier
+// output is missing.
 func (s *Screen) Write(p []byte, dropped bool) {
-	if s.page != nil {
-		s.page.write(p)
-		s.page.gone = s.page.gone || dropped
+	if s.pager != nil {
+		s.pager.write(p)
+		s.pager.truncated = s.pager.truncated || dropped
 	}
 }
 
-// End says that nothing more comes for the page.
+// End marks the pager's text as complete, and shows note in the status line.
 func (s *Screen) End(note string) {
-	if s.page != nil {
-		s.page.note = Clean(note)
+	if s.pager != nil {
+		s.pager.note = Clean(note)
 	}
 }
 
-func (s *Screen) view() *view { return s.views[s.at] }
+func (s *Screen) view() *view { return s.views[s.current] }
 
-// Press takes a key. It returns what is to be done, if anything is.
+// Press handles a key. It returns an action and true if the caller must run that action.
 func (s *Screen) Press(k Key) (Order, bool) {
-	s.said = ""
+	s.message = ""
 	switch {
 	case k == KeyQuit:
 		s.quit = true
-	case s.asked != nil:
+	case s.unconfirmed != nil:
 		return s.answer(k)
 	case s.typing:
 		s.typeFilter(k)
-	case s.page != nil:
-		if !s.page.press(k, s.rows-2) {
-			s.page = nil
+	case s.pager != nil:
+		if !s.pager.press(k, s.rows-2) {
+			s.pager = nil
 		}
 	default:
 		return s.browse(k)
@@ -126,10 +130,10 @@ func (s *Screen) Press(k Key) (Order, bool) {
 }
 
 func (s *Screen) answer(k Key) (Order, bool) {
-	o := *s.asked
-	s.asked = nil
+	o := *s.unconfirmed
+	s.unconfirmed = nil
 	if k != "y" && k != "Y" {
-		s.Say("nothing was done", false)
+		s.Say("aborted", false)
 		return Order{}, false
 	}
 	return o, true
@@ -141,7 +145,7 @@ func (s *Screen) typeFilter(k Key) {
 	case KeyEnter:
 		s.typing = false
 	case KeyEscape:
-		s.typing, v.filter = false, s.before
+		s.typing, v.filter = false, s.savedFilter
 	case KeyClear:
 		v.filter = ""
 	case KeyBackspace:
@@ -159,7 +163,7 @@ func (s *Screen) typeFilter(k Key) {
 	v.arrange()
 }
 
-// browse takes a key while the table is shown.
+// browse handles a key while a table is visible.
 func (s *Screen) browse(k Key) (Order, bool) {
 	v := s.view()
 	for _, a := range v.sheet.Actions {
@@ -172,46 +176,46 @@ func (s *Screen) browse(k Key) (Order, bool) {
 	case "q":
 		s.quit = true
 	case "?":
-		s.page = newPage("Keys")
-		s.page.top = true
-		s.page.write([]byte(s.help()))
+		s.pager = newPager("Keys")
+		s.pager.scrolled = true
+		s.pager.write([]byte(s.help()))
 	case KeyEscape:
 		v.filter = ""
 		v.arrange()
 	case "/":
-		s.typing, s.before = true, v.filter
+		s.typing, s.savedFilter = true, v.filter
 	case "s":
 		v.sortNext(s.columns)
 	case "S":
-		v.down = !v.down
+		v.descending = !v.descending
 		v.arrange()
 	case KeyUp, "k":
-		v.choose(v.chosen - 1)
+		v.selectRow(v.selected - 1)
 	case KeyDown, "j":
-		v.choose(v.chosen + 1)
+		v.selectRow(v.selected + 1)
 	case KeyPageUp:
 		v.first -= height
-		v.choose(v.chosen - height)
+		v.selectRow(v.selected - height)
 	case KeyPageDown, " ":
 		v.first += height
-		v.choose(v.chosen + height)
+		v.selectRow(v.selected + height)
 	case KeyHome, "g":
-		v.choose(0)
+		v.selectRow(0)
 	case KeyEnd, "G":
-		v.choose(len(v.rows))
+		v.selectRow(len(v.rows))
 	case KeyTab, KeyRight:
-		s.at = (s.at + 1) % len(s.views)
+		s.current = (s.current + 1) % len(s.views)
 	case KeyBackTab, KeyLeft:
-		s.at = (s.at + len(s.views) - 1) % len(s.views)
+		s.current = (s.current + len(s.views) - 1) % len(s.views)
 	default:
 		if len(k) == 1 && k[0] >= '1' && int(k[0]-'1') < len(s.views) {
-			s.at = int(k[0] - '1')
+			s.current = int(k[0] - '1')
 		}
 	}
 	return Order{}, false
 }
 
-// act begins an action about the chosen row.
+// act starts an action on the selected row.
 func (s *Screen) act(a Action) (Order, bool) {
 	row, ok := s.view().row()
 	if !ok {
@@ -220,15 +224,15 @@ func (s *Screen) act(a Action) (Order, bool) {
 	o := Order{Action: a, Row: row}
 	switch {
 	case a.Do == nil:
-		s.at = a.To
+		s.current = a.To
 		s.view().filter = row.ID
 		s.view().arrange()
 		return Order{}, false
 	case a.Ask != "":
-		s.asked = &o
+		s.unconfirmed = &o
 		return Order{}, false
 	case a.Page:
-		s.page = newPage(row.Name + ": " + a.Help + "   " + row.About)
+		s.pager = newPager(row.Name + ": " + a.Help + "   " + row.About)
 	}
 	return o, true
 }
@@ -236,20 +240,20 @@ func (s *Screen) act(a Action) (Order, bool) {
 func (s *Screen) help() string {
 	var b strings.Builder
 	add := func(key Key, what string) { fmt.Fprintf(&b, "  %-18s %s\n", key, what) }
-	add("Tab, 1 2 3 …", "another table")
-	add("Up Down PgUp PgDn", "another row; Home and End, too")
-	add("/", "show only what has these words somewhere; Esc shows all")
+	add("Tab, 1 2 3 …", "switch tables")
+	add("Up Down PgUp PgDn", "select a row (also Home and End)")
+	add("/", "filter rows by words; Esc clears the filter")
 	add("s, S", "sort by the next column; reverse the order")
-	add("?, q", "this page; leave")
+	add("?, q", "show this help; quit")
 	for _, v := range s.views {
 		if len(v.sheet.Actions) == 0 {
 			continue
 		}
-		fmt.Fprintf(&b, "\nAbout the chosen row of %q:\n", v.sheet.Name)
+		fmt.Fprintf(&b, "\nActions on the selected row of %q:\n", v.sheet.Name)
 		for _, a := range v.sheet.Actions {
 			more := ""
 			if a.Ask != "" {
-				more = " (asks first)"
+				more = " (asks for confirmation)"
 			}
 			add(a.Key, a.Help+more)
 		}
@@ -257,39 +261,39 @@ func (s *Screen) help() string {
 	return b.String()
 }
 
-// tableRows is how many rows of a table have room.
+// tableRows returns the number of table rows that fit on the screen.
 func (s *Screen) tableRows() int { return max(1, s.rows-5) }
 
-// Lines returns what the terminal is to show, no more lines than it has.
+// Lines renders the screen. The result never exceeds the terminal's height.
 func (s *Screen) Lines() []Line {
 	var lines []Line
-	if s.page != nil {
-		lines = s.page.lines(s.columns, s.rows)
+	if s.pager != nil {
+		lines = s.pager.lines(s.columns, s.rows)
 	} else {
 		lines = append(lines, s.titleLine(), s.meterLine(), s.tabs())
 		lines = append(lines, s.view().lines(s.columns, s.tableRows())...)
 		for len(lines) < s.rows-1 {
 			lines = append(lines, nil)
 		}
-		lines = append(lines[:max(0, s.rows-1)], s.lastLine())
+		lines = append(lines[:max(0, s.rows-1)], s.statusLine())
 	}
 	return lines[:min(len(lines), s.rows)]
 }
 
 func (s *Screen) titleLine() Line {
 	title := Clean(s.data.Title)
-	if s.trouble != "" {
-		text, _ := cut("no news: "+s.trouble, s.columns)
+	if s.pollError != "" {
+		text, _ := textwidth.Truncate("update failed: "+s.pollError, s.columns)
 		return Line{{text, Bold | Red}}
 	}
-	title, _ = cut(title, s.columns)
+	title, _ = textwidth.Truncate(title, s.columns)
 	return Line{{title, Bold}}
 }
 
 func (s *Screen) meterLine() (l Line) {
 	if m := s.data.Meter; m.All > 0 {
 		bars := max(10, min(s.columns/4, 50))
-		full := min(bars, (m.Used*bars+m.All-1)/m.All) // one that is used is seen
+		full := min(bars, (m.Used*bars+m.All-1)/m.All) // Round up, so that any usage is visible.
 		l = l.add(s.columns, m.Name+" [", 0)
 		l = l.add(s.columns, strings.Repeat("|", full), Green)
 		l = l.add(s.columns, strings.Repeat(" ", bars-full)+fmt.Sprintf("] %d of %d", m.Used, m.All), 0)
@@ -303,17 +307,17 @@ func (s *Screen) meterLine() (l Line) {
 	return l
 }
 
-// tabs names the tables, the one that is shown in brackets, and says how many rows they have. If there is no room for
-// that, the last tables go without.
+// tabs renders the table names with their row counts, and brackets the visible table. If the line
+// is too long, counts are dropped from the right.
 func (s *Screen) tabs() (l Line) {
 	for counted := len(s.views); counted >= 0; counted-- {
 		l = nil
 		for i, v := range s.views {
 			text := fmt.Sprintf("%d %s", i+1, v.sheet.Name)
 			if i < counted {
-				text += " " + short(max(v.data.Count, len(v.data.All)))
+				text += " " + compactNumber(max(v.data.Count, len(v.data.All)))
 			}
-			if i == s.at {
+			if i == s.current {
 				l = append(l, Span{"[" + text + "]", Bold})
 			} else {
 				l = append(l, Span{" " + text + " ", 0})
@@ -323,11 +327,11 @@ func (s *Screen) tabs() (l Line) {
 			return l
 		}
 	}
-	return s.whole(l.String(), 0)
+	return s.singleLine(l.String(), 0)
 }
 
-// short shows a number in at most four characters or so.
-func short(n int) string {
+// compactNumber formats n in about four characters.
+func compactNumber(n int) string {
 	switch {
 	case n < 10_000:
 		return fmt.Sprint(n)
@@ -337,23 +341,24 @@ func short(n int) string {
 	return fmt.Sprintf("%.1fM", float64(n)/1e6)
 }
 
-// lastLine asks, tells, or names the keys.
-func (s *Screen) lastLine() Line {
+// statusLine renders the bottom line: a confirmation prompt, the filter, a message or the key
+// bindings.
+func (s *Screen) statusLine() Line {
 	v := s.view()
 	switch {
-	case s.asked != nil:
-		return s.whole(fmt.Sprintf(s.asked.Action.Ask, Clean(s.asked.Row.Name))+" (y/n)   "+Clean(s.asked.Row.About), Bold|Reverse)
+	case s.unconfirmed != nil:
+		return s.singleLine(fmt.Sprintf(s.unconfirmed.Action.Ask, Clean(s.unconfirmed.Row.Name))+" (y/n)   "+Clean(s.unconfirmed.Row.About), Bold|Reverse)
 	case s.typing:
 		text := v.filter
-		for text != "" && width(text) > s.columns-2 { // its end is what is being typed
+		for text != "" && textwidth.Of(text) > s.columns-2 { // Keep the end visible, where the user is typing.
 			_, n := utf8.DecodeRuneInString(text)
 			text = text[n:]
 		}
 		return Line{{"/" + text, Bold}, {" ", Reverse}}
-	case s.said != "" && s.bad:
-		return s.whole(s.said, Bold|Red)
-	case s.said != "":
-		return s.whole(s.said, Bold)
+	case s.message != "" && s.isError:
+		return s.singleLine(s.message, Bold|Red)
+	case s.message != "":
+		return s.singleLine(s.message, Bold)
 	}
 	var l Line
 	if v.filter != "" {
@@ -373,7 +378,7 @@ func (s *Screen) lastLine() Line {
 	return l
 }
 
-func (s *Screen) whole(text string, style Style) Line {
-	text, _ = cut(text, s.columns)
+func (s *Screen) singleLine(text string, style Style) Line {
+	text, _ = textwidth.Truncate(text, s.columns)
 	return Line{{text, style}}
 }

@@ -9,24 +9,24 @@ import (
 	"testing"
 )
 
-func nothing(context.Context, Row, io.Writer) error { return nil }
+func noop(context.Context, Row, io.Writer) error { return nil }
 
-// screen returns one with two sheets and these rows: a number and a name.
-func screen(names ...string) *Screen {
+// testScreen returns a Screen with two tables. The first table has one row per name.
+func testScreen(names ...string) *Screen {
 	columns := []Column{{Title: "ID", Right: true}, {Title: "NOTE", Rare: true}, {Title: "NAME"}}
 	s := NewScreen([]Sheet{
 		{Name: "tasks", Columns: columns, Empty: "No task.", Actions: []Action{
-			{Key: KeyEnter, Help: "output", Page: true, Do: nothing},
-			{Key: "c", Help: "cancel", Ask: "Cancel %s?", Do: nothing},
+			{Key: KeyEnter, Help: "output", Page: true, Do: noop},
+			{Key: "c", Help: "cancel", Ask: "Cancel %s?", Do: noop},
 		}},
 		{Name: "workers", Columns: columns, Empty: "No worker.", Actions: []Action{{Key: KeyEnter, Help: "its tasks", To: 0}}},
 	})
 	s.Resize(50, 10)
-	s.Set(data(names...))
+	s.Set(testData(names...))
 	return s
 }
 
-func data(names ...string) Data {
+func testData(names ...string) Data {
 	d := Data{Title: "top", Meter: Meter{"slots", 1, 4}, Facts: []string{"2 failed"}, Sheets: make([]Rows, 2)}
 	for i, name := range names {
 		row := Row{ID: name, Name: "task " + name, About: "sleep", Cells: []Cell{{Text: fmt.Sprint(i), Order: float64(i)}, {}, {Text: name}}}
@@ -43,7 +43,7 @@ func press(s *Screen, keys ...Key) (o Order, ordered bool) {
 	return o, ordered
 }
 
-func picture(s *Screen) string {
+func render(s *Screen) string {
 	var b strings.Builder
 	for _, l := range s.Lines() {
 		b.WriteString(strings.TrimRight(l.String(), " ") + "\n")
@@ -51,8 +51,8 @@ func picture(s *Screen) string {
 	return b.String()
 }
 
-func TestScreenShowsATable(t *testing.T) {
-	s := screen("a", "b\x1b[31m", "漢字")
+func TestScreenRendersTable(t *testing.T) {
+	s := testScreen("a", "b\x1b[31m", "漢字")
 	want := `top
 slots [|||         ] 1 of 4   2 failed
 [1 tasks 3] 2 workers 1
@@ -64,7 +64,7 @@ slots [|||         ] 1 of 4   2 failed
 
 Enter output  c cancel  / filter  s sort  ? help
 `
-	if got := picture(s); got != want {
+	if got := render(s); got != want {
 		t.Errorf("the screen is\n%s\nwant\n%s", got, want)
 	}
 	for _, size := range [][2]int{{1, 1}, {3, 2}, {20, 5}, {200, 60}} {
@@ -85,41 +85,41 @@ Enter output  c cancel  / filter  s sort  ? help
 	}
 }
 
-func TestTheChosenRowStaysChosen(t *testing.T) {
-	s := screen("a", "b", "c")
+func TestSelectionFollowsRow(t *testing.T) {
+	s := testScreen("a", "b", "c")
 	press(s, KeyDown)
-	s.Set(data("x", "y", "b", "c"))
+	s.Set(testData("x", "y", "b", "c"))
 	if o, _ := press(s, KeyEnter); o.Row.ID != "b" {
-		t.Errorf("chosen is %q, want b", o.Row.ID)
+		t.Errorf("selected row = %q, want b", o.Row.ID)
 	}
 	press(s, KeyEscape)
-	s.Set(data())
+	s.Set(testData())
 	if _, ordered := press(s, KeyEnter); ordered {
-		t.Error("there is no row, and something was done about it")
+		t.Error("an action ran on an empty table")
 	}
 }
 
-func TestChangesAskFirst(t *testing.T) {
-	s := screen("a", "b")
+func TestActionNeedsConfirmation(t *testing.T) {
+	s := testScreen("a", "b")
 	if _, ordered := press(s, "c"); ordered {
-		t.Fatal("it was done without a question")
+		t.Fatal("the action ran without confirmation")
 	}
-	if got := picture(s); !strings.Contains(got, "Cancel task a? (y/n)   sleep") {
-		t.Errorf("no question in\n%s", got)
+	if got := render(s); !strings.Contains(got, "Cancel task a? (y/n)   sleep") {
+		t.Errorf("no prompt in\n%s", got)
 	}
-	s.Set(data("new", "a")) // the question is still about a
+	s.Set(testData("new", "a")) // The prompt must still refer to a.
 	if o, ordered := press(s, "y"); !ordered || o.Row.ID != "a" || o.Action.Key != "c" {
-		t.Errorf("yes means %+v (%t)", o, ordered)
+		t.Errorf("confirming returned %+v, %t, want action c on row a", o, ordered)
 	}
 	for _, no := range []Key{"n", KeyEnter, KeyEscape, "c"} {
 		if _, ordered := press(s, "c", no); ordered {
-			t.Errorf("%s was taken for a yes", no)
+			t.Errorf("%s was accepted as a confirmation", no)
 		}
 	}
 }
 
 func TestFilter(t *testing.T) {
-	s := screen("alpha one", "beta two", "alpha two")
+	s := testScreen("alpha one", "beta two", "alpha two")
 	count := func(want int) {
 		t.Helper()
 		if got := len(s.view().rows); got != want {
@@ -130,33 +130,33 @@ func TestFilter(t *testing.T) {
 	count(2)
 	press(s, " ", "q", KeyBackspace, "t", "w", "o", KeyEnter)
 	count(1)
-	press(s, "/", KeyClear, "x", KeyEscape) // as before
+	press(s, "/", KeyClear, "x", KeyEscape) // Esc restores the previous filter.
 	count(1)
 	press(s, KeyEscape)
 	count(3)
-	press(s, "2", KeyEnter) // to the tasks of worker b
+	press(s, "2", KeyEnter) // Jump to the tasks of worker b.
 	count(1)
 }
 
 func TestSort(t *testing.T) {
-	s := screen("b", "c", "a")
+	s := testScreen("b", "c", "a")
 	for _, tt := range []struct {
 		key  Key
 		want string
-	}{{"s", "a"}, {"S", "c"}, {"s", "a"}, {"S", "b"}} { // by name, backwards; by number, the greatest first, and last
+	}{{"s", "a"}, {"S", "c"}, {"s", "a"}, {"S", "b"}} { // By name ascending and descending, then by ID descending and ascending.
 		press(s, tt.key)
 		if got := s.view().rows[0].ID; got != tt.want {
-			t.Errorf("after %s %s is first, want %s", tt.key, got, tt.want)
+			t.Errorf("after %s, the first row is %s, want %s", tt.key, got, tt.want)
 		}
 	}
 }
 
-func TestPageFollowsWhatComes(t *testing.T) {
-	s := screen("a")
+func TestPagerFollowsOutput(t *testing.T) {
+	s := testScreen("a")
 	s.Resize(80, 10)
 	press(s, KeyEnter)
 	last := func() string { lines := s.Lines(); return lines[len(lines)-2].String() }
-	for i := range pageLines + 100 {
+	for i := range maxPagerLines + 100 {
 		s.Write(fmt.Appendf(nil, "line %d\n", i), false)
 	}
 	s.Write([]byte("open"), false)
@@ -171,25 +171,25 @@ func TestPageFollowsWhatComes(t *testing.T) {
 	}
 	press(s, KeyEnd)
 	s.Write([]byte("end\n"), false)
-	s.End("that is all")
-	if got := picture(s); last() != "end" || !strings.Contains(got, "that is all (older lines") {
+	s.End("(end)")
+	if got := render(s); last() != "end" || !strings.Contains(got, "(end) (older lines") {
 		t.Errorf("the page is\n%s", got)
 	}
 	if press(s, "q"); s.Reading() || s.Done() {
-		t.Error("q closes the page, and only that")
+		t.Error("q must close the pager without quitting")
 	}
 	if press(s, KeyEnter, KeyQuit); !s.Done() {
-		t.Error("Ctrl-C leaves from anywhere")
+		t.Error("Ctrl-C must quit from the pager")
 	}
 }
 
-func TestTroubleIsSaid(t *testing.T) {
-	s := screen("a")
+func TestPollErrorIsShown(t *testing.T) {
+	s := testScreen("a")
 	s.Fail(errors.New("no server"))
-	if got := picture(s); !strings.HasPrefix(got, "no news: no server\n") || !strings.Contains(got, "  0  a") {
+	if got := render(s); !strings.HasPrefix(got, "update failed: no server\n") || !strings.Contains(got, "  0  a") {
 		t.Errorf("the screen is\n%s", got)
 	}
-	if s.Set(data("a")); strings.Contains(picture(s), "no news") {
-		t.Error("there are news again")
+	if s.Set(testData("a")); strings.Contains(render(s), "update failed") {
+		t.Error("the error is still shown after a successful update")
 	}
 }

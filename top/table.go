@@ -2,39 +2,123 @@ package top
 
 import (
 	"cmp"
+	"context"
+	"io"
 	"slices"
 	"strings"
+
+	"github.com/mwqueue/mw/internal/textwidth"
 )
 
-// A view is what a person looks at of a sheet.
+// A Sheet is the static definition of a table.
+type Sheet struct {
+	Name    string
+	Columns []Column
+	Actions []Action
+	Empty   string // Shown if the table has no rows.
+
+	// Sort is the index of the initial sort column. Down selects descending order.
+	Sort int
+	Down bool
+}
+
+// A Column defines one column of a table. The last column takes the remaining width.
+type Column struct {
+	Title string
+	Right bool // Right-align the cells, as for numbers.
+	Most  int  // The maximum width, or 0 for no limit.
+	From  int  // The minimum terminal width at which the column is shown.
+	Rare  bool // Hide the column if all its cells are empty.
+}
+
+// A Row is one row of a table.
+type Row struct {
+	ID    string // Identifies the row across updates.
+	Name  string // Names the row in prompts, such as "task 42".
+	About string // A description that is shown next to prompts.
+	Cells []Cell // One cell per column.
+	Words string // Additional text that filters match.
+	Bad   bool   // Highlight the row as a failure. A cell must also state the failure in words.
+}
+
+// A Cell is a text with a sort key. Cells sort by Order, and then by Text.
+type Cell struct {
+	Text  string
+	Order float64
+}
+
+// Data is the result of one poll.
+type Data struct {
+	Title string // The first line of the screen.
+	Meter Meter
+	Facts []string // Statistics that are shown next to the meter, as far as they fit.
+
+	Sheets []Rows // One entry per [Sheet].
+
+	Soon bool // Poll again immediately, because more data is available.
+}
+
+// Rows is the current content of one table.
+type Rows struct {
+	All   []Row
+	Count int    // The total number of rows, if All is incomplete.
+	Note  string // Shown in the status line.
+}
+
+// A Meter is a usage bar.
+type Meter struct {
+	Name      string
+	Used, All int
+}
+
+// An Action binds a key to an operation on the selected row.
+type Action struct {
+	Key  Key
+	Help string // A description of one or two words.
+
+	// Ask is an optional confirmation prompt. %s stands for the row's Name.
+	Ask string
+
+	// Do runs the action in its own goroutine. If Page is set, its output is shown in a pager, and
+	// ctx ends when the user closes the pager. Otherwise the status line shows its output or its
+	// error.
+	Do   func(ctx context.Context, row Row, w io.Writer) error
+	Page bool
+
+	// To is the index of the table that the key switches to if Do is nil. That table is filtered by
+	// the row's ID.
+	To int
+}
+
+// A view is the display state of one table: its filter, sort order and selection.
 type view struct {
 	sheet  Sheet
 	data   Rows
-	rows   []Row // those that match the filter, sorted
-	wide   []int // how many columns of the terminal the cells of each column take; of all rows
+	rows   []Row // The rows that match the filter, sorted.
+	widths []int // The width of each column's widest cell, before filtering.
 	filter string
 
-	sort int // the column
-	down bool
+	sort       int // The index of the sort column.
+	descending bool
 
-	chosen int // index of the row
-	first  int // index of the first row that is shown
+	selected int // The index of the selected row.
+	first    int // The index of the first visible row.
 }
 
 func newView(s Sheet) *view {
-	return &view{sheet: s, sort: s.Sort, down: s.Down, wide: make([]int, len(s.Columns))}
+	return &view{sheet: s, sort: s.Sort, descending: s.Down, widths: make([]int, len(s.Columns))}
 }
 
-// set takes new data. The chosen row stays chosen.
+// set replaces the rows and keeps the selection.
 func (v *view) set(data Rows) {
-	for i := range v.wide {
-		v.wide[i] = 0
+	for i := range v.widths {
+		v.widths[i] = 0
 	}
 	for i := range data.All {
 		cells := slices.Clone(data.All[i].Cells)
 		for j := range cells {
 			cells[j].Text = Clean(cells[j].Text)
-			v.wide[j] = max(v.wide[j], width(cells[j].Text))
+			v.widths[j] = max(v.widths[j], textwidth.Of(cells[j].Text))
 		}
 		data.All[i].Cells = cells
 	}
@@ -42,7 +126,7 @@ func (v *view) set(data Rows) {
 	v.arrange()
 }
 
-// arrange filters and sorts the rows anew.
+// arrange filters and sorts the rows.
 func (v *view) arrange() {
 	id := ""
 	if row, ok := v.row(); ok {
@@ -58,18 +142,18 @@ func (v *view) arrange() {
 	slices.SortStableFunc(v.rows, func(a, b Row) int {
 		x, y := a.Cells[v.sort], b.Cells[v.sort]
 		order := cmp.Or(cmp.Compare(x.Order, y.Order), cmp.Compare(x.Text, y.Text))
-		if v.down {
+		if v.descending {
 			order = -order
 		}
 		return order
 	})
-	if i := slices.IndexFunc(v.rows, func(row Row) bool { return row.ID == id }); i >= 0 && v.chosen > 0 {
-		v.chosen = i // who has not moved stays at the top
+	if i := slices.IndexFunc(v.rows, func(row Row) bool { return row.ID == id }); i >= 0 && v.selected > 0 {
+		v.selected = i // The selection follows its row, unless it is at the top.
 	}
-	v.choose(v.chosen)
+	v.selectRow(v.selected)
 }
 
-// matches reports whether the row has each of the words somewhere.
+// matches reports whether the row contains all the words.
 func matches(row Row, words []string) bool {
 	for _, word := range words {
 		if !strings.Contains(strings.ToLower(row.ID+" "+row.Words), word) && !slices.ContainsFunc(row.Cells, func(c Cell) bool { return strings.Contains(strings.ToLower(c.Text), word) }) {
@@ -79,85 +163,85 @@ func matches(row Row, words []string) bool {
 	return true
 }
 
-// row returns the chosen row, if there is any.
+// row returns the selected row, if there is one.
 func (v *view) row() (Row, bool) {
-	if v.chosen >= len(v.rows) {
+	if v.selected >= len(v.rows) {
 		return Row{}, false
 	}
-	return v.rows[v.chosen], true
+	return v.rows[v.selected], true
 }
 
-func (v *view) choose(i int) { v.chosen = max(0, min(i, len(v.rows)-1)) }
+func (v *view) selectRow(i int) { v.selected = max(0, min(i, len(v.rows)-1)) }
 
-// sortNext sorts by the next column that is shown.
+// sortNext sorts by the next visible column.
 func (v *view) sortNext(columns int) {
-	shown := v.shown(columns)
-	i := slices.IndexFunc(shown, func(s shownColumn) bool { return s.column == v.sort })
+	shown := v.layout(columns)
+	i := slices.IndexFunc(shown, func(s columnLayout) bool { return s.column == v.sort })
 	v.sort = shown[(i+1)%len(shown)].column
-	v.down = v.sheet.Columns[v.sort].Right // who looks for numbers looks for great ones
+	v.descending = v.sheet.Columns[v.sort].Right // Numbers sort in descending order.
 	v.arrange()
 }
 
-type shownColumn struct{ column, wide int }
+type columnLayout struct{ column, width int }
 
-const gap = 2 // between columns
+const gap = 2 // The number of spaces between columns.
 
-// shown returns which columns there is room for, and how wide they are.
-func (v *view) shown(columns int) (shown []shownColumn) {
-	left := columns - 1 // the first has the mark of the chosen row
+// layout returns the columns that fit on the terminal, with their widths.
+func (v *view) layout(columns int) (shown []columnLayout) {
+	left := columns - 1 // Reserve one cell for the selection marker.
 	last := len(v.sheet.Columns) - 1
 	for i, c := range v.sheet.Columns {
-		wide := max(v.wide[i], width(c.Title)+1) // with the mark of the order
+		width := max(v.widths[i], textwidth.Of(c.Title)+1) // Reserve one cell for the sort arrow.
 		if c.Most > 0 {
-			wide = min(wide, max(c.Most, width(c.Title)+1))
+			width = min(width, max(c.Most, textwidth.Of(c.Title)+1))
 		}
 		if i == last {
-			wide = max(left, 0)
+			width = max(left, 0)
 		}
-		if i < last && (columns < c.From || c.Rare && v.wide[i] == 0 || wide+gap > left) {
+		if i < last && (columns < c.From || c.Rare && v.widths[i] == 0 || width+gap > left) {
 			continue
 		}
-		shown = append(shown, shownColumn{i, wide})
-		left -= wide + gap
+		shown = append(shown, columnLayout{i, width})
+		left -= width + gap
 	}
 	return shown
 }
 
-// lines shows the table: its header, and n rows.
+// lines renders the table's header and up to n rows.
 func (v *view) lines(columns, n int) []Line {
-	shown := v.shown(columns)
+	shown := v.layout(columns)
 	header := " "
 	for i, s := range shown {
 		c := v.sheet.Columns[s.column]
 		title := c.Title
 		if s.column == v.sort {
-			title += map[bool]string{false: "↑", true: "↓"}[v.down]
+			title += map[bool]string{false: "↑", true: "↓"}[v.descending]
 		}
-		header += fit(title, s.wide, c.Right) + spaces(i, len(shown))
+		header += fit(title, s.width, c.Right) + spaces(i, len(shown))
 	}
 	lines := []Line{{{header, Bold | Underline}}}
-	v.first = max(0, min(v.first, v.chosen, len(v.rows)-n))
-	v.first = max(v.first, v.chosen-n+1)
+	v.first = max(0, min(v.first, v.selected, len(v.rows)-n))
+	v.first = max(v.first, v.selected-n+1)
 	for i := v.first; i < min(len(v.rows), v.first+n); i++ {
 		row := v.rows[i]
 		text, style := " ", Style(0)
 		if row.Bad {
 			style = Red
 		}
-		if i == v.chosen {
+		if i == v.selected {
 			text, style = ">", Reverse
 		}
 		for j, s := range shown {
-			text += fit(row.Cells[s.column].Text, s.wide, v.sheet.Columns[s.column].Right) + spaces(j, len(shown))
+			text += fit(row.Cells[s.column].Text, s.width, v.sheet.Columns[s.column].Right) + spaces(j, len(shown))
 		}
 		lines = append(lines, Line{{text, style}})
 	}
 	if len(v.rows) == 0 {
 		empty := v.sheet.Empty
 		if v.filter != "" && len(v.data.All) > 0 {
-			empty = "Nothing here matches the filter. Esc removes it."
+			empty = "No rows match the filter. Press Esc to clear it."
 		}
-		text, _ := cut("  "+empty, columns)
+		text, _ := textwidth.Truncate("  "+empty, columns)
 		lines = append(lines, nil, Line{{text, 0}})
 	}
 	return lines

@@ -9,33 +9,35 @@ import (
 	"time"
 
 	"github.com/gdamore/tcell/v2"
+	"github.com/mwqueue/mw/internal/textwidth"
 	"golang.org/x/term"
 )
 
-// ErrNoTerminal: there is no terminal, or it cannot show tables that change.
-var ErrNoTerminal = errors.New("top: there is no terminal that can show tables")
+// ErrNoTerminal is returned if there is no terminal, or if the terminal cannot position its cursor.
+var ErrNoTerminal = errors.New("top: a full-screen terminal is required")
 
-// A terminal is the one that the program was started in.
+// A terminal wraps the program's controlling terminal.
 type terminal struct {
 	s      tcell.Screen
-	events chan event // closed by nobody
+	events chan event // Never closed.
 	quit   chan struct{}
 }
 
-// An event is a key, or that the terminal has another size, or that the program is to stop until the shell continues it.
+// An event is a key press, a resize, or a request to suspend the program (Ctrl-Z).
 type event struct {
 	key     Key
 	resized bool
-	stop    bool
+	suspend bool
 }
 
-// CheckTerminal returns an error that wraps [ErrNoTerminal] if [Run] could not show anything.
+// CheckTerminal returns an error that wraps [ErrNoTerminal] if the terminal is unsuitable for
+// [Run].
 func CheckTerminal() error {
 	switch kind := os.Getenv("TERM"); {
 	case !term.IsTerminal(int(os.Stdin.Fd())) || !term.IsTerminal(int(os.Stdout.Fd())):
-		return fmt.Errorf("%w: stdin and stdout have to be a terminal", ErrNoTerminal)
+		return fmt.Errorf("%w: stdin and stdout must be a terminal", ErrNoTerminal)
 	case kind == "" || kind == "dumb":
-		return fmt.Errorf("%w: TERM is %q, so it cannot move its cursor", ErrNoTerminal, kind)
+		return fmt.Errorf("%w: TERM is %q, which cannot move the cursor", ErrNoTerminal, kind)
 	}
 	return nil
 }
@@ -52,7 +54,7 @@ func openTerminal() (*terminal, error) {
 		return nil, fmt.Errorf("%w: TERM is %.40q: %w", ErrNoTerminal, os.Getenv("TERM"), err)
 	}
 	t := &terminal{s: s, events: make(chan event), quit: make(chan struct{})}
-	go t.listen() // ends with close
+	go t.listen() // Ends when the terminal is closed.
 	return t, nil
 }
 
@@ -67,10 +69,10 @@ func (t *terminal) listen() {
 		case *tcell.EventKey:
 			switch got.Key() {
 			case tcell.KeyCtrlL:
-				t.s.Sync() // something else has written to the terminal
+				t.s.Sync() // Repaint, in case another program has written to the terminal.
 				continue
 			case tcell.KeyCtrlZ:
-				e.stop = true
+				e.suspend = true
 			case tcell.KeyRune:
 				e.key = Key(got.Rune())
 			default:
@@ -96,24 +98,25 @@ var keys = map[tcell.Key]Key{
 
 func (t *terminal) size() (columns, rows int) { return t.s.Size() }
 
-// draw shows the lines. Only what has changed goes to the terminal.
+// draw displays the lines. It sends only the changes to the terminal.
 func (t *terminal) draw(lines []Line) {
 	t.s.Clear()
 	for y, line := range lines {
 		x := 0
 		for _, span := range line {
-			t.s.PutStrStyled(x, y, span.Text, t.looks(span.Style))
-			x += width(span.Text)
+			t.s.PutStrStyled(x, y, span.Text, t.tcellStyle(span.Style))
+			x += textwidth.Of(span.Text)
 		}
 	}
 	t.s.Show()
 }
 
-// looks has only colours that can be read on light and dark ground, and none if there are none or nobody wants them.
-func (t *terminal) looks(s Style) tcell.Style {
+// tcellStyle converts a Style. It uses colors that are readable on light and dark backgrounds, and
+// no colors on a monochrome terminal.
+func (t *terminal) tcellStyle(s Style) tcell.Style {
 	style := tcell.StyleDefault.Bold(s&Bold != 0).Reverse(s&Reverse != 0).Underline(s&Underline != 0)
 	switch {
-	case t.s.Colors() == 0: // also with NO_COLOR; the library would show the text reversed
+	case t.s.Colors() == 0: // This includes NO_COLOR. tcell would substitute reverse video for a color.
 	case s&Red != 0:
 		style = style.Foreground(tcell.ColorMaroon)
 	case s&Green != 0:
@@ -122,10 +125,10 @@ func (t *terminal) looks(s Style) tcell.Style {
 	return style
 }
 
-// stopTime is how soon after the signal the program stops.
-const stopTime = 200 * time.Millisecond
+// suspendDelay is the longest expected delay between sending SIGTSTP and being stopped.
+const suspendDelay = 200 * time.Millisecond
 
-// suspend gives the terminal to the shell until that continues the program.
+// suspend restores the terminal and stops the program until the shell resumes it.
 func (t *terminal) suspend() {
 	if t.s.Suspend() != nil {
 		return
@@ -134,9 +137,9 @@ func (t *terminal) suspend() {
 	signal.Notify(continued, syscall.SIGCONT)
 	defer signal.Stop(continued)
 	_ = syscall.Kill(0, syscall.SIGTSTP)
-	select { // we may run for a moment before we stop
+	select { // The signal is delivered asynchronously.
 	case <-continued:
-	case <-time.After(stopTime): // nobody could continue us, so we were not stopped
+	case <-time.After(suspendDelay): // The kernel ignores SIGTSTP if no shell can resume the program.
 	}
 	_ = t.s.Resume()
 }

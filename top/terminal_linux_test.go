@@ -14,7 +14,8 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// TestMain is also the program that the tests below run on a terminal of its own.
+// TestMain runs the UI instead of the tests if TOP_TEST is set. The tests start that mode on a
+// pseudo-terminal.
 func TestMain(m *testing.M) {
 	if how := os.Getenv("TOP_TEST"); how != "" {
 		runProgram(how)
@@ -26,12 +27,12 @@ func TestMain(m *testing.M) {
 func runProgram(how string) {
 	ctx, stop := signal.NotifyContext(context.Background(), syscall.SIGTERM)
 	defer stop()
-	looks := 0
+	polls := 0
 	err := Run(ctx, Config{
 		Sheets: []Sheet{{Name: "rows", Columns: []Column{{Title: "ID"}}}},
 		Every:  time.Millisecond,
 		Look: func(context.Context) (Data, error) {
-			if looks++; looks > 3 && how == "panic" {
+			if polls++; polls > 3 && how == "panic" {
 				panic("on purpose")
 			}
 			return Data{Title: "watching", Sheets: make([]Rows, 1)}, nil
@@ -40,12 +41,12 @@ func runProgram(how string) {
 	fmt.Println("left:", err)
 }
 
-// openPTY returns both ends of a new terminal.
+// openPTY returns both ends of a new pseudo-terminal.
 func openPTY(t *testing.T) (master, slave *os.File) {
 	t.Helper()
 	fd, err := unix.Open("/dev/ptmx", unix.O_RDWR|unix.O_CLOEXEC|unix.O_NOCTTY|unix.O_NONBLOCK, 0)
 	if err != nil {
-		t.Skip("no terminals here:", err)
+		t.Skip("no pseudo-terminals available:", err)
 	}
 	master = os.NewFile(uintptr(fd), "ptmx")
 	t.Cleanup(func() { master.Close() })
@@ -66,7 +67,7 @@ func openPTY(t *testing.T) (master, slave *os.File) {
 	return master, slave
 }
 
-func TestTheTerminalIsRestored(t *testing.T) {
+func TestTerminalIsRestored(t *testing.T) {
 	for _, tt := range []struct {
 		how  string
 		stop func(p *os.Process, terminal *os.File) error
@@ -111,11 +112,11 @@ func TestTheTerminalIsRestored(t *testing.T) {
 			read(tt.want)
 			_, after, _ := strings.Cut(seen.String(), "\x1b[?1049l")
 			if !strings.Contains(after, tt.want) {
-				t.Errorf("the last words are not on the screen of before: %q", seen.String())
+				t.Errorf("the final message is not on the restored screen: %q", seen.String())
 			}
 			now, err := unix.IoctlGetTermios(int(slave.Fd()), unix.TCGETS)
 			if err != nil || *now != *before {
-				t.Errorf("the terminal has the settings %+v (%v), had %+v", now, err, before)
+				t.Errorf("terminal settings = %+v (%v), want %+v", now, err, before)
 			}
 		})
 	}

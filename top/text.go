@@ -5,14 +5,62 @@ import (
 	"unicode"
 
 	"github.com/rivo/uniseg"
+
+	"github.com/mwqueue/mw/internal/textwidth"
 )
 
+// A Line is one row of the terminal, made of styled spans.
+type Line []Span
+
+// A Span is a piece of text with one style.
+type Span struct {
+	Text  string
+	Style Style
+}
+
+// A Style is a set of text attributes. Monochrome terminals ignore the colors.
+type Style uint8
+
+// These styles can be combined.
 const (
-	joiner  = '\u200d' // makes one emoji of several
+	Bold Style = 1 << iota
+	Reverse
+	Underline
+	Red
+	Green
+)
+
+// String returns the line's text without styles.
+func (l Line) String() string {
+	var b strings.Builder
+	for _, s := range l {
+		b.WriteString(s.Text)
+	}
+	return b.String()
+}
+
+func (l Line) width() (n int) {
+	for _, s := range l {
+		n += textwidth.Of(s.Text)
+	}
+	return n
+}
+
+// add appends text to the line if the result fits in the given number of columns.
+func (l Line) add(columns int, text string, s Style) Line {
+	if l.width()+textwidth.Of(text) > columns {
+		return l
+	}
+	return append(l, Span{text, s})
+}
+
+const (
+	joiner  = '\u200d' // The zero-width joiner combines several emoji into one.
 	tabStop = 8
 )
 
-// Clean makes a text one line that a terminal only shows.
+// Clean replaces unprintable characters with spaces, so the result is one line without control
+// sequences.
 func Clean(text string) string {
 	return strings.Map(func(r rune) rune {
 		if unicode.IsPrint(r) || r == joiner {
@@ -22,15 +70,16 @@ func Clean(text string) string {
 	}, text)
 }
 
-// Output makes a line that a program has written one that a terminal only shows. What the program has written over is
-// left out, as are colours; other control characters are shown as ^[ and the like.
+// Output sanitizes one line of a program's output for display. It drops color sequences and text
+// that a carriage return overwrote. Other control characters are shown in caret notation, such as
+// ^[.
 func Output(line string) string {
 	line = strings.TrimRight(line, "\r")
 	line = line[strings.LastIndexByte(line, '\r')+1:]
 	var b strings.Builder
 	column := 0
 	for line != "" {
-		if n := colour(line); n > 0 {
+		if n := colorSequenceLen(line); n > 0 {
 			line = line[n:]
 			continue
 		}
@@ -44,15 +93,15 @@ func Output(line string) string {
 			text = Clean(text)
 		}
 		b.WriteString(text)
-		column += width(text)
+		column += textwidth.Of(text)
 		line = rest
 	}
 	return b.String()
 }
 
-// colour returns the length of the sequence with which the text begins, if that changes the colour or clears the rest
-// of the line; else 0.
-func colour(text string) int {
+// colorSequenceLen returns the length of the color or erase-line sequence at the start of text, or
+// 0 if there is none.
+func colorSequenceLen(text string) int {
 	if !strings.HasPrefix(text, "\x1b[") {
 		return 0
 	}
@@ -67,49 +116,16 @@ func colour(text string) int {
 	return 0
 }
 
-// width returns how many columns of a terminal a text takes: two for Chinese, Japanese, Korean and emoji.
-func width(text string) int {
-	for i := range len(text) {
-		if text[i] < ' ' || text[i] > '~' {
-			return uniseg.StringWidth(text)
-		}
-	}
-	return len(text) // a hundred times as fast, and nearly all of it is so
-}
-
-// cut returns the beginning of a text that has room in n columns, and how many it takes. If that is not all, it ends
-// with "…".
-func cut(text string, n int) (string, int) {
-	if w := width(text); w <= n {
-		return text, w
-	}
-	if n <= 0 {
-		return "", 0
-	}
-	used, end := 0, 0
-	for rest, state := text, -1; rest != ""; {
-		var cluster string
-		var w int
-		cluster, rest, w, state = uniseg.FirstGraphemeClusterInString(rest, state)
-		if used+w > n-1 {
-			break
-		}
-		used += w
-		end += len(cluster)
-	}
-	return text[:end] + "…", used + 1
-}
-
-// fit makes a text exactly n columns wide.
+// fit truncates or pads text to exactly n columns.
 func fit(text string, n int, right bool) string {
-	text, w := cut(text, n)
+	text, w := textwidth.Truncate(text, n)
 	if right {
 		return strings.Repeat(" ", max(0, n-w)) + text
 	}
 	return text + strings.Repeat(" ", max(0, n-w))
 }
 
-// wrap breaks a text into parts of at most n columns, at least one.
+// wrap splits text into lines of at most n columns. It returns at least one line.
 func wrap(text string, n int) (parts []string) {
 	used, begin, at := 0, 0, 0
 	for rest, state := text, -1; rest != ""; {

@@ -3,9 +3,11 @@ package top
 import (
 	"slices"
 	"testing"
+
+	"github.com/mwqueue/mw/internal/textwidth"
 )
 
-func TestOutputIsOnlyShown(t *testing.T) {
+func TestOutputNeutralizesControlSequences(t *testing.T) {
 	tests := []struct{ line, want string }{
 		{"plain", "plain"},
 		{"a\tb\t\tc", "a       b               c"},
@@ -27,7 +29,7 @@ func TestOutputIsOnlyShown(t *testing.T) {
 	}
 }
 
-func TestTextHasItsWidth(t *testing.T) {
+func TestFit(t *testing.T) {
 	tests := []struct {
 		text  string
 		n     int
@@ -45,8 +47,8 @@ func TestTextHasItsWidth(t *testing.T) {
 	}
 	for _, tt := range tests {
 		got := fit(tt.text, tt.n, tt.right)
-		if got != tt.want || width(got) != tt.n {
-			t.Errorf("fit(%q, %d) = %q of %d columns, want %q", tt.text, tt.n, got, width(got), tt.want)
+		if got != tt.want || textwidth.Of(got) != tt.n {
+			t.Errorf("fit(%q, %d) = %q of %d columns, want %q", tt.text, tt.n, got, textwidth.Of(got), tt.want)
 		}
 	}
 }
@@ -66,6 +68,6 @@ func TestLongLinesAreWrapped(t *testing.T) {
 		}
 	}
 	if got := wrap("漢字", 1); !slices.Equal(got, []string{"漢", "字"}) {
-		t.Errorf("what has no room at all: %q", got)
+		t.Errorf("wrap to less than one character = %q, want one character per line", got)
 	}
 }
