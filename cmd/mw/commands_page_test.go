@@ -9,6 +9,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/mwqueue/mw/cmd/mw/internal/cmdline"
 	"github.com/urfave/cli/v2"
 )
 
@@ -40,7 +41,7 @@ func commandsReference() string {
 	var b strings.Builder
 	app := newApp()
 	b.WriteString("\n## Global flags\n\n")
-	flagTable(&b, append(globalFlags(), versionFlag))
+	flagTable(&b, append(cmdline.GlobalFlags(), versionFlag))
 	for _, c := range everyCommand(app.Commands) {
 		if c.Hidden {
 			continue
@@ -51,7 +52,7 @@ func commandsReference() string {
 		}
 		usage := regexp.MustCompile(`\n +`).ReplaceAllString(c.UsageText, "\n")
 		fmt.Fprintf(&b, "\n## %s\n\n%s.\n\n```\n%s\n```\n", title, strings.ToUpper(c.Usage[:1])+c.Usage[1:], usage)
-		for _, group := range grouped(ownFlags(visibleFlags(c.Flags))) {
+		for _, group := range grouped(cmdline.OwnFlags(cmdline.VisibleFlags(c.Flags))) {
 			b.WriteString("\n")
 			if group.Name != "" {
 				b.WriteString(group.Name + ":\n\n")
@@ -66,7 +67,7 @@ func flagTable(b *strings.Builder, flags []cli.Flag) {
 	variable := regexp.MustCompile(` \[\$(\w+)\]`)
 	b.WriteString("| flag | variable | |\n|---|---|---|\n")
 	for _, f := range flags {
-		name, usage, _ := strings.Cut(flagHelp(f), "\t")
+		name, usage, _ := strings.Cut(cmdline.FlagHelp(f), "\t")
 		env := ""
 		if found := variable.FindStringSubmatch(usage); found != nil {
 			env = "`" + found[1] + "`"

@@ -7,6 +7,8 @@ import (
 	"slices"
 	"strings"
 	"testing"
+
+	"github.com/mwqueue/mw/cmd/mw/internal/completion"
 )
 
 // What shells offer for the last word of a line. Bash takes "=" and ":" for words of their own.
@@ -68,7 +70,7 @@ func shellOffers(t *testing.T, script string, argv ...string) {
 }
 
 func TestBashCompletes(t *testing.T) {
-	shellOffers(t, bashCompletion(typedCommands(newApp())), "bash", "--norc", "-c", `. ./script
+	shellOffers(t, completion.Bash(completion.Commands(newApp())), "bash", "--norc", "-c", `. ./script
 for line; do
 	COMP_WORDS=(); rest=${line//=/ = }; rest=${rest//:/ : }
 	read -ra COMP_WORDS <<< "$rest"
@@ -80,7 +82,7 @@ done`, "bash")
 }
 
 func TestFishCompletes(t *testing.T) {
-	shellOffers(t, fishCompletion(typedCommands(newApp())), "fish", "--no-config", "-c", `source script
+	shellOffers(t, completion.Fish(completion.Commands(newApp())), "fish", "--no-config", "-c", `source script
 for line in $argv
 	set -l words (complete -C $line | string replace -r '\t.*' '' | string replace -r '^--\w+=' '')
 	echo "$words"
@@ -94,7 +96,7 @@ func TestZshReadsItsCompletion(t *testing.T) {
 		t.Skip("no zsh here")
 	}
 	cmd := exec.Command(shell, "-f", "-n")
-	cmd.Stdin = strings.NewReader(zshCompletion(typedCommands(newApp())))
+	cmd.Stdin = strings.NewReader(completion.Zsh(completion.Commands(newApp())))
 	if out, err := cmd.CombinedOutput(); err != nil || len(out) > 0 {
 		t.Errorf("zsh -n: %v\n%s", err, out)
 	}

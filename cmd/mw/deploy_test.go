@@ -12,6 +12,8 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/mwqueue/mw/cmd/mw/internal/daemoncmd"
+	"github.com/mwqueue/mw/cmd/mw/internal/servercmd"
 	"github.com/mwqueue/mw/coordinator"
 	"github.com/mwqueue/mw/worker"
 	"github.com/mwqueue/mw/zkserver"
@@ -74,12 +76,12 @@ func (p deployed) start(t *testing.T) (server zkserver.Config, service coordinat
 		c.Action = func(c *cli.Context) (err error) {
 			switch c.Command.Name {
 			case "server":
-				server, err = serverConfig(c)
+				server, err = servercmd.Config(c)
 			case "master":
-				m, masterErr := masterConfig(c)
+				m, masterErr := daemoncmd.MasterConfig(c)
 				service, err = m.Coordinator, masterErr
 			case "worker":
-				w, err = workerConfig(c)
+				w, err = daemoncmd.WorkerConfig(c)
 				service = w.Coordinator
 			default:
 				err = errors.New("no role")

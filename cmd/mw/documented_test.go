@@ -13,6 +13,8 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/mwqueue/mw/cmd/mw/internal/cmdline"
+	"github.com/mwqueue/mw/cmd/mw/internal/submitcmd"
 	"github.com/mwqueue/mw/task"
 	"github.com/urfave/cli/v2"
 )
@@ -113,7 +115,7 @@ func typeAll(t *testing.T, where, text string) (n int) {
 		for part := range strings.SplitSeq(line, " & bin/mw ") {
 			n++
 			if err := typeLine(shellWords(part)); err != nil {
-				t.Errorf("%s: mw %s: %s", where, part, oneLine(err))
+				t.Errorf("%s: mw %s: %s", where, part, cmdline.ErrorText(err))
 			}
 		}
 	}
@@ -129,11 +131,11 @@ func typeLine(words []string) error {
 		submits := c.Name == "submit"
 		c.Action = func(c *cli.Context) error {
 			if submits && !c.IsSet("script") && !c.IsSet("file") && !c.Bool("schema") {
-				_, err := parseSpec(c, argv)
+				_, err := submitcmd.ParseSpec(c, argv)
 				return err
 			}
 			if len(c.Command.Subcommands) > 0 {
-				return noArguments(c)
+				return cmdline.NoArguments(c)
 			}
 			return nil
 		}

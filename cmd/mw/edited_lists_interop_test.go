@@ -12,6 +12,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/mwqueue/mw/cmd/mw/internal/servercmd"
 	"github.com/mwqueue/mw/zkserver/client"
 	"github.com/mwqueue/mw/zkserver/reference"
 	"github.com/mwqueue/mw/zkserver/wire"
@@ -119,7 +120,7 @@ func (e *editedMembers) awaitVoters(want, down int64) {
 	var voters, synced int64
 	for deadline := time.Now().Add(time.Minute); time.Now().Before(deadline); <-time.After(20 * time.Millisecond) {
 		for _, m := range e.members {
-			if st, err := askServer(e.t.Context(), new(net.Dialer).DialContext, m.addr); err == nil && st.Mode == "leader" && st.Voters != nil && st.Synced != nil {
+			if st, err := servercmd.QueryStatus(e.t.Context(), new(net.Dialer).DialContext, m.addr); err == nil && st.Mode == "leader" && st.Voters != nil && st.Synced != nil {
 				voters, synced = *st.Voters, *st.Synced
 				if others := want - 1 - down; voters == want && (synced == others || e.apache && synced > others) { // there they count off the list, too
 					return
@@ -277,7 +278,7 @@ func TestInteropNoWriteIsLostWhileListsAreEdited(t *testing.T) {
 	e.mustServe() // with two of three
 
 	e.edit(one, one)
-	data := filepath.Join(e.members[0].dir, dataFolder)
+	data := filepath.Join(e.members[0].dir, servercmd.DataFolder)
 	e.interrupt(func() {
 		e.stop(2, 1)
 		e.start(1)
@@ -295,7 +296,7 @@ func TestInteropNoWriteIsLostWhileListsAreEdited(t *testing.T) {
 	e.interrupt(func() {
 		e.stop(1)
 		for _, n := range []int{2, 3} {
-			if err := os.RemoveAll(filepath.Join(e.members[n-1].dir, dataFolder)); err != nil {
+			if err := os.RemoveAll(filepath.Join(e.members[n-1].dir, servercmd.DataFolder)); err != nil {
 				t.Fatal(err)
 			}
 		}

@@ -7,6 +7,7 @@ import (
 	"strings"
 	"unicode/utf8"
 
+	"github.com/mwqueue/mw/cmd/mw/internal/cmdline"
 	"github.com/urfave/cli/v2"
 )
 
@@ -28,13 +29,13 @@ func helpCommand() *cli.Command {
 			for _, name := range c.Args().Slice() {
 				i := slices.IndexFunc(commands, func(c *cli.Command) bool { return c.HasName(name) })
 				if i < 0 {
-					return noSuchCommand(strings.Join(c.Args().Slice(), " "))
+					return cmdline.NoSuchCommand(strings.Join(c.Args().Slice(), " "))
 				}
 				at, commands = commands[i], commands[i].Subcommands
 			}
 			shown := *at
 			shown.Flags = append(slices.Clip(at.Flags), cli.HelpFlag) // as cli does with a command that it runs
-			printHelp(c.App.Writer, commandHelp, &shown)
+			printHelp(c.App.Writer, cmdline.CommandHelp, &shown)
 			return nil
 		},
 	}
@@ -43,11 +44,7 @@ func helpCommand() *cli.Command {
 // printHelp writes a help page. Pages of commands explain the command's own flags
 // and only name the global ones, which stand on the page of mw.
 func printHelp(w io.Writer, page string, of any) {
-	cli.HelpPrinterCustom(w, page, of, map[string]any{"own": ownFlags, "globals": globalNames, "groups": grouped, "list": flagList, "commands": commandList})
-}
-
-func ownFlags(flags []cli.Flag) []cli.Flag {
-	return slices.DeleteFunc(slices.Clone(flags), isGlobal)
+	cli.HelpPrinterCustom(w, page, of, map[string]any{"own": cmdline.OwnFlags, "globals": globalNames, "groups": grouped, "list": flagList, "commands": commandList})
 }
 
 // pageWidth is how wide help is.
@@ -63,7 +60,7 @@ type flagGroup struct {
 func grouped(flags []cli.Flag) (groups []flagGroup) {
 	for _, f := range flags {
 		name := ""
-		if of, ok := unnamed(f).(cli.CategorizableFlag); ok {
+		if of, ok := cmdline.UnwrapFlag(f).(cli.CategorizableFlag); ok {
 			name = of.GetCategory()
 		}
 		i := slices.IndexFunc(groups, func(g flagGroup) bool { return g.Name == name })
@@ -118,12 +115,12 @@ func flagList(flags, page []cli.Flag) string {
 	const indent = "   "
 	column := 0
 	for _, f := range page {
-		name, _, _ := strings.Cut(flagHelp(f), "\t")
+		name, _, _ := strings.Cut(cmdline.FlagHelp(f), "\t")
 		column = max(column, len(indent)+utf8.RuneCountInString(name)+2)
 	}
 	var b strings.Builder
 	for _, f := range flags {
-		name, usage, _ := strings.Cut(flagHelp(f), "\t")
+		name, usage, _ := strings.Cut(cmdline.FlagHelp(f), "\t")
 		line := indent + name
 		line += strings.Repeat(" ", column-utf8.RuneCountInString(line)-1)
 		for word := range strings.FieldsSeq(usage) {
@@ -142,7 +139,7 @@ func flagList(flags, page []cli.Flag) string {
 func globalNames(flags []cli.Flag) string {
 	text, line := "", ""
 	for _, f := range flags {
-		if !isGlobal(f) {
+		if !cmdline.IsGlobal(f) {
 			continue
 		}
 		if name := " --" + f.Names()[0]; len(line)+len(name) <= pageWidth-2 {
@@ -155,38 +152,6 @@ func globalNames(flags []cli.Flag) string {
 		return ""
 	}
 	return text + "  " + line
-}
-
-// flagHelp shows a flag as "--name, -n VALUE", a tab, and what it is for.
-func flagHelp(f cli.Flag) string {
-	doc, ok := f.(cli.DocGenerationFlag)
-	if !ok {
-		return ""
-	}
-	names := make([]string, len(f.Names()))
-	for i, name := range f.Names() {
-		names[i] = "--" + name
-		if len(name) == 1 {
-			names[i] = "-" + name
-		}
-	}
-	if list, ok := f.(listFlag); ok && list.short != "" {
-		names = append(names, "-"+list.short)
-	}
-	usage := doc.GetUsage()
-	value := ""
-	if _, after, ok := strings.Cut(usage, "`"); ok {
-		value, _, _ = strings.Cut(after, "`")
-		usage = strings.ReplaceAll(usage, "`", "")
-		value = " " + value
-	}
-	if def := doc.GetDefaultText(); doc.TakesValue() && def != "" && def != `""` {
-		usage += fmt.Sprintf(" (default: %s)", strings.Trim(def, `"`))
-	}
-	if vars := doc.GetEnvVars(); len(vars) > 0 {
-		usage += " [$" + strings.TrimSuffix(vars[0], emptyMark) + "]"
-	}
-	return strings.Join(names, ", ") + value + "\t" + usage
 }
 
 // firstHelp is what mw says when it is given nothing to do: it has to fit beside what is on
@@ -233,21 +198,4 @@ Exit codes: 0 done; 1 to 123 the task's own; 64 mistyped; 69 no server, or it
 does not have the chroot; 75 nobody knows whether it was done, and stderr says
 what to do; 77 not permitted; 124 timed out; 125 mw failed; 126 command not
 executable; 127 not found; 128+n ended by signal n.
-`
-
-const commandHelp = `{{.HelpName}} - {{.Usage}}
-
-Usage:
-   {{.UsageText}}
-
-{{.Description}}{{if .VisibleCommands}}
-
-Commands:{{range .VisibleCommands}}
-   {{.Name}}{{"\t"}}{{.Usage}}{{end}}{{end}}{{$own := own .VisibleFlags}}{{range $group := groups $own}}
-
-{{with $group.Name}}{{.}}:{{else}}Flags:{{end}}
-{{list $group.Flags $own}}{{end}}{{with globals .VisibleFlags}}
-
-Global flags, which "mw --help" explains:
-{{.}}{{end}}
 `

@@ -6,6 +6,9 @@ import (
 	"strings"
 	"testing"
 	"unicode/utf8"
+
+	"github.com/mwqueue/mw/cmd/mw/internal/cmdline"
+	"github.com/mwqueue/mw/cmd/mw/internal/servercmd"
 )
 
 func TestHelpFitsATerminal(t *testing.T) {
@@ -22,7 +25,7 @@ func TestHelpFitsATerminal(t *testing.T) {
 			continue
 		}
 		var page bytes.Buffer
-		printHelp(&page, commandHelp, c)
+		printHelp(&page, cmdline.CommandHelp, c)
 		fits(c.HelpName+" "+c.Name, page.String())
 		if strings.Contains(page.String(), "\n\n\n") {
 			t.Errorf("the help of %s %s has empty lines one after the other", c.HelpName, c.Name)
@@ -46,7 +49,7 @@ func TestHelpFitsATerminal(t *testing.T) {
 	}
 
 	page.Reset()
-	printHelp(&page, commandHelp, serverCommand())
+	printHelp(&page, cmdline.CommandHelp, servercmd.ServerCommand())
 	for _, want := range []string{"\nFlags:\n   --config FILE ", "\n\nFlags for TLS with clients:\n   --tls-listen ADDR "} {
 		if !strings.Contains(page.String(), want) {
 			t.Errorf("the help of mw server has no %q", want)

@@ -14,6 +14,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/mwqueue/mw/cmd/mw/internal/cmdline"
 	"github.com/mwqueue/mw/coordinator"
 	"github.com/mwqueue/mw/zkserver/reference"
 	"github.com/mwqueue/mw/zkserver/zktest"
@@ -193,7 +194,7 @@ func twoNeverRun(t *testing.T, service func(*testing.T) string) {
 		_ = r.Process.Signal(syscall.SIGSTOP)
 		l.next()
 		_ = r.Process.Signal(syscall.SIGCONT)
-		if code := r.code(); code != exitFailed || !strings.Contains(r.stderr.String(), "mw: lock job: the command was ended: ") {
+		if code := r.code(); code != cmdline.ExitFailed || !strings.Contains(r.stderr.String(), "mw: lock job: the command was ended: ") {
 			t.Errorf("exit code %d: %s", code, &r.stderr)
 		}
 	})
@@ -201,7 +202,7 @@ func twoNeverRun(t *testing.T, service func(*testing.T) string) {
 		l := newLockTest(t, service(t))
 		r := l.begin(l.addr, "20s")
 		_ = l.guard().Kill()
-		if code := r.code(); code != exitFailed || !strings.Contains(r.stderr.String(), "guard") {
+		if code := r.code(); code != cmdline.ExitFailed || !strings.Contains(r.stderr.String(), "guard") {
 			t.Errorf("exit code %d: %s", code, &r.stderr)
 		}
 		l.next()
@@ -213,7 +214,7 @@ func twoNeverRun(t *testing.T, service func(*testing.T) string) {
 		proxy.SetMode(zktest.Silence)
 		l.await("signals", 1) // it is asked to end while there is time
 		l.next()
-		if code := r.code(); code != exitFailed {
+		if code := r.code(); code != cmdline.ExitFailed {
 			t.Errorf("exit code %d: %s", code, &r.stderr)
 		}
 	})
@@ -223,7 +224,7 @@ func twoNeverRun(t *testing.T, service func(*testing.T) string) {
 		r := l.begin(proxy.Addr()+chroot, "2s")
 		_ = l.guard().Signal(syscall.SIGSTOP)
 		proxy.SetMode(zktest.Silence)
-		if code := r.code(); code != exitFailed {
+		if code := r.code(); code != cmdline.ExitFailed {
 			t.Errorf("exit code %d: %s", code, &r.stderr)
 		}
 		l.next()
@@ -232,7 +233,7 @@ func twoNeverRun(t *testing.T, service func(*testing.T) string) {
 		l := newLockTest(t, service(t))
 		r := l.begin(l.addr, "20s")
 		l.deletePlaces()
-		if code := r.code(); code != exitFailed || !strings.Contains(r.stderr.String(), "lock lost") {
+		if code := r.code(); code != cmdline.ExitFailed || !strings.Contains(r.stderr.String(), "lock lost") {
 			t.Errorf("exit code %d: %s", code, &r.stderr)
 		}
 		l.next()
@@ -330,7 +331,7 @@ func TestACommandThatBecameAnotherUserIsNotWaitedFor(t *testing.T) {
 		t.Errorf("the command said %q, want that it is over", rest)
 	}
 	_ = cmd.Wait()
-	if state.ExitCode() != exitFailed || !strings.Contains(stderr.String(), "mw: lock job: the command, or what it started, has become another user and cannot be killed") {
+	if state.ExitCode() != cmdline.ExitFailed || !strings.Contains(stderr.String(), "mw: lock job: the command, or what it started, has become another user and cannot be killed") {
 		t.Errorf("exit code %d: %s", state.ExitCode(), &stderr)
 	}
 }

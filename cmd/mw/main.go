@@ -1,48 +1,79 @@
 // Command mw is the distributed task queue and its coordination server.
 //
-// It turns flags into the Config of a package and prints what comes back. Each
-// command has a file with its name, as submit.go or server_backup.go, and there are
-// many; app.go lists them. They share:
+// This package holds the list of commands (app.go) and the commands that describe the whole
+// program: help, completion and version. The other commands are in the packages under internal.
+// Each command is in a file named after it, such as submit.go or server_backup.go.
 //
-//	app.go, help.go, mistyped.go   the command line, its help, its errors
-//	completion.go, manpage.go      the same for shells and for man
-//	shortflags.go, duration.go     -n1; 3d and 0.5
-//	accessfile.go                  which access file is used, and how
-//	flags.go, tls.go, listen.go    global flags; from flags to a connection
-//	reach.go                       the first visit of a master or worker to the service
-//	exit.go                        from an error to a line, a hint and an exit code
-//	print.go                       tables and JSON
-//	signals.go, stopping.go        Ctrl-C, once and twice
-//	doubt.go                       Ctrl-C before it is known whether a task was submitted
-//	orphans.go                     what process 1 of a container has to do
-//	notutf8.go                     commands that JSON cannot have
-//	stdin.go, here.go              what a command gets of the place where it is submitted
-//	lines.go                       whole lines, when several write into one pipe
-//	policy.go                      flags of submit: time and failures
-//	at.go                          times of day, with their zone
-//	selection.go                   the tasks that filters match
-//	cancel.go                      asking the master, also for hold.go
-//	crowd.go                       waiting for many tasks at once
-//	bar.go, bottomline.go          how far they are, at the bottom of a terminal
-//	toprows.go, topactions.go      the tables of mw top, and what its keys do
-//	attend.go, obstacle.go         waiting for a task, and saying why it does not start, as explain.go does
+//	submitcmd    submit, each, cron
+//	taskcmd      ps, top, status, explain, events, wait, logs, results, report, files, cancel, retry, hold, release
+//	clustercmd   workers, drain, undrain, queue, limit
+//	daemoncmd    dev, master, worker, guard
+//	servercmd    server, doctor
+//	accesscmd    access
+//	zkcmd        zk, lock
+//	benchcmd     bench
 //
-// testdata/script has what the commands promise, and testdata/manual runs the
-// examples of the manual.
+// The command packages do not import each other. They share these packages:
+//
+//	cmdline      flags, argument parsing, output formats, errors and exit codes
+//	connect      connections to the coordination service
+//	console      terminal output
+//	interrupt    signal handling
+//	view         text and JSON forms of tasks and workers
+//	foreground   waiting for tasks and relaying their output
+//	daemon       listen addresses and data directories
+//	completion   shell completion scripts
+//
+// The scripts in testdata/script specify the commands' behavior. The scripts in testdata/manual
+// run the examples of the manual.
 package main
 
 import (
 	"context"
 	"os"
+	"os/signal"
+	"runtime"
 	"syscall"
 	_ "time/tzdata" // for machines without time zones
+
+	"github.com/mwqueue/mw/cmd/mw/internal/cmdline"
+	"github.com/mwqueue/mw/cmd/mw/internal/interrupt"
 )
 
 func main() { exitAfter(run) }
 
 // run is main with an exit status, so that deferred calls are made.
 func run() int {
-	ctx, stop := untilSignal(context.Background(), os.Interrupt, syscall.SIGTERM)
+	ctx, stop := interrupt.NotifyContext(context.Background(), os.Interrupt, syscall.SIGTERM)
 	defer stop()
-	return report(os.Stderr, ctx, runLine(ctx, os.Args))
+	return cmdline.ReportError(os.Stderr, ctx, runLine(ctx, os.Args))
+}
+
+// As process 1 of a container, mw is given each process there whose parent has ended,
+// and must reap it. It must not reap the children that it has started itself, as
+// somebody else waits for them. The kernel tells them apart: orphans belong to the first
+// thread, other children to the thread that has started them. So main keeps the first
+// thread to itself and starts nothing on it.
+
+func init() {
+	if os.Getpid() == 1 {
+		runtime.LockOSThread() // gives main the first thread
+	}
+}
+
+// exitAfter ends the program with the exit status that run returns. Process 1 reaps
+// orphans meanwhile.
+func exitAfter(run func() int) {
+	if os.Getpid() != 1 {
+		os.Exit(run())
+	}
+	go func() { os.Exit(run()) }()
+	ended := make(chan os.Signal, 1)
+	signal.Notify(ended, syscall.SIGCHLD)
+	for {
+		const ofThisThread = 0x20000000 // __WNOTHREAD, see wait4(2)
+		if _, err := syscall.Wait4(-1, nil, ofThisThread, nil); err == syscall.ECHILD {
+			<-ended
+		}
+	}
 }

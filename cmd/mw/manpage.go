@@ -7,6 +7,8 @@ import (
 	"path/filepath"
 	"strings"
 
+	"github.com/mwqueue/mw/cmd/mw/internal/cmdline"
+	"github.com/mwqueue/mw/cmd/mw/internal/completion"
 	"github.com/urfave/cli/v2"
 )
 
@@ -26,7 +28,7 @@ func writeManPages(app *cli.App, dir string) error {
 }
 
 func addManPages(pages map[string]string, commands []*cli.Command) {
-	for _, c := range visibleCommands(commands) {
+	for _, c := range completion.VisibleCommands(commands) {
 		pages[manName(c)+".1"] = commandManPage(c)
 		addManPages(pages, c.Subcommands)
 	}
@@ -44,7 +46,7 @@ func appManPage(app *cli.App) string {
 	p.text(aboutApp)
 	p.commands(app.Commands)
 	p.section("Flags")
-	p.flags(visibleFlags(app.Flags))
+	p.flags(cmdline.VisibleFlags(app.Flags))
 	p.section("Notes")
 	p.text(appNotes)
 	return p.String()
@@ -56,8 +58,8 @@ func commandManPage(c *cli.Command) string {
 	p.section("Description")
 	p.text(c.Description)
 	p.commands(c.Subcommands)
-	flags := visibleFlags(c.Flags)
-	for _, group := range grouped(ownFlags(flags)) {
+	flags := cmdline.VisibleFlags(c.Flags)
+	for _, group := range grouped(cmdline.OwnFlags(flags)) {
 		p.section(cmp.Or(group.Name, "Flags"))
 		p.flags(group.Flags)
 	}
@@ -117,14 +119,14 @@ func (p *manPage) commands(commands []*cli.Command) {
 		return
 	}
 	p.section("Commands")
-	for _, c := range visibleCommands(commands) {
+	for _, c := range completion.VisibleCommands(commands) {
 		fmt.Fprintf(p, ".TP\n\\fB%s\\fR(1)\n%s\n", roff(manName(c)), roff(c.Usage))
 	}
 }
 
 func (p *manPage) flags(flags []cli.Flag) {
 	for _, f := range flags {
-		name, usage, _ := strings.Cut(flagHelp(f), "\t")
+		name, usage, _ := strings.Cut(cmdline.FlagHelp(f), "\t")
 		fmt.Fprintf(p, ".TP\n\\fB%s\\fR\n%s\n", roff(name), roff(usage))
 	}
 }
@@ -136,13 +138,4 @@ func roff(line string) string {
 		return `\&` + line
 	}
 	return line
-}
-
-func visibleFlags(flags []cli.Flag) (shown []cli.Flag) {
-	for _, f := range flags {
-		if v, ok := f.(cli.VisibleFlag); !ok || v.IsVisible() {
-			shown = append(shown, f)
-		}
-	}
-	return shown
 }

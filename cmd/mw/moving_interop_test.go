@@ -10,10 +10,9 @@ import (
 	"testing"
 
 	"github.com/google/go-cmp/cmp"
-	"github.com/rogpeppe/go-internal/txtar"
-
 	"github.com/mwqueue/mw/mwtest"
 	"github.com/mwqueue/mw/zkserver/reference"
+	"github.com/rogpeppe/go-internal/txtar"
 )
 
 // TestInteropParallelOfTheManual types both columns of docs/moving.md, "From GNU parallel": they

@@ -10,6 +10,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/mwqueue/mw/cmd/mw/internal/cmdline"
 	"github.com/urfave/cli/v2"
 )
 
@@ -54,7 +55,7 @@ func offers() (lines []string) {
 				lines = append(lines, command+" -"+strings.Repeat("-", min(1, len(name)-1))+name+value)
 			}
 			variables := f.(cli.DocGenerationFlag).GetEnvVars()
-			if _, named, found := strings.Cut(usageOf(f), "[$"); found && command == "mw" {
+			if _, named, found := strings.Cut(cmdline.FlagUsage(f), "[$"); found && command == "mw" {
 				variables = append(variables, strings.Trim(named, "]"))
 			}
 			for _, variable := range variables {
@@ -76,10 +77,10 @@ func offers() (lines []string) {
 
 // sample is a value that a flag takes.
 func sample(f cli.Flag) string {
-	switch unnamed(f).(type) {
+	switch cmdline.UnwrapFlag(f).(type) {
 	case *cli.BoolFlag:
 		return "=true"
-	case durationFlag:
+	case cmdline.DurationFlag:
 		return " 1s"
 	}
 	return " 1"
@@ -108,7 +109,7 @@ func take(t *testing.T, words []string) (wrong string) {
 		c.Action = app.Action
 	}
 	if err := app.Run(words); err != nil {
-		return oneLine(err)
+		return cmdline.ErrorText(err)
 	}
 	if last := words[len(words)-1]; strings.HasPrefix(last, "--help") || strings.HasPrefix(last, "-h") {
 		return ""
@@ -119,7 +120,7 @@ func take(t *testing.T, words []string) (wrong string) {
 // sets reports whether a variable, which is the only one, has set a flag.
 func sets(c *cli.Context, variable, value string) bool {
 	name := strings.ToLower(strings.ReplaceAll(strings.TrimPrefix(variable, "MW_"), "_", "-"))
-	return value != "" && global(c, name) == value || slices.ContainsFunc(c.Command.Flags, func(f cli.Flag) bool {
+	return value != "" && cmdline.Global(c, name) == value || slices.ContainsFunc(c.Command.Flags, func(f cli.Flag) bool {
 		return c.IsSet(f.Names()[0])
 	})
 }

@@ -16,6 +16,7 @@ import (
 	"time"
 
 	"github.com/mwqueue/mw/access"
+	"github.com/mwqueue/mw/cmd/mw/internal/cmdline"
 	"github.com/mwqueue/mw/coordinator"
 	"github.com/mwqueue/mw/mwtest"
 	"github.com/mwqueue/mw/task"
@@ -179,7 +180,7 @@ func (r *roleTest) permits(role task.Role, args, until string) bool {
 	if args[:2] == "zk" {
 		told = strings.Contains(out.String(), "Insufficient permission")
 	}
-	if !ok || exited.ExitCode() != exitDenied && args[:2] != "zk" || !told {
+	if !ok || exited.ExitCode() != cmdline.ExitDenied && args[:2] != "zk" || !told {
 		r.Errorf("mw %s as %s: %v\n%s", args, name, err, out)
 	}
 	return false

@@ -13,6 +13,8 @@ import (
 	"testing"
 
 	"github.com/mwqueue/mw/access"
+	"github.com/mwqueue/mw/cmd/mw/internal/cmdline"
+	"github.com/mwqueue/mw/cmd/mw/internal/interrupt"
 	"github.com/mwqueue/mw/coordinator"
 	"github.com/mwqueue/mw/task"
 	"github.com/mwqueue/mw/zkserver/reference"
@@ -97,9 +99,9 @@ func queueScripts(t *testing.T) []string {
 func mwOnApache() {
 	if len(os.Args) > 1 && (os.Args[1] == "server" || os.Args[1] == "dev") {
 		exitAfter(func() int {
-			ctx, stop := untilSignal(context.Background(), os.Interrupt, syscall.SIGTERM)
+			ctx, stop := interrupt.NotifyContext(context.Background(), os.Interrupt, syscall.SIGTERM)
 			defer stop()
-			return report(os.Stderr, ctx, rolesOfDev(ctx, os.Args[1:]))
+			return cmdline.ReportError(os.Stderr, ctx, rolesOfDev(ctx, os.Args[1:]))
 		})
 	}
 	os.Setenv("MW_ACCESS", fileOfRole(roleOf(os.Args[1:])))

@@ -6,6 +6,7 @@ import (
 	"path/filepath"
 	"testing"
 
+	"github.com/mwqueue/mw/cmd/mw/internal/servercmd"
 	"github.com/mwqueue/mw/zkserver"
 )
 
@@ -45,7 +46,7 @@ func TestKilledMembersKeepTheLastAcknowledgedWrite(t *testing.T) {
 		}
 	}
 	for _, m := range e.members[:2] {
-		data := filepath.Join(m.dir, dataFolder)
+		data := filepath.Join(m.dir, servercmd.DataFolder)
 		mustHaveIt("a backup of the member", data)
 		mw("server", "standalone", "--data", data)
 		mustHaveIt("the member made standalone", data)

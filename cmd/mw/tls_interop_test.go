@@ -6,6 +6,7 @@ import (
 	"slices"
 	"testing"
 
+	"github.com/mwqueue/mw/cmd/mw/internal/connect"
 	"github.com/mwqueue/mw/coordinator"
 	"github.com/mwqueue/mw/zkserver/client"
 	"github.com/mwqueue/mw/zkserver/reference"
@@ -28,9 +29,9 @@ func TestInteropTLSWithApacheZooKeeper(t *testing.T) {
 	reference.Start(t, "secureClientPort="+port, "secureClientPortAddress=127.0.0.1",
 		"serverCnxnFactory=org.apache.zookeeper.server.NettyServerCnxnFactory",
 		"ssl.keyStore.location="+certs+"-server.pem", "ssl.trustStore.location="+certs+"-ca.pem", "ssl.clientAuth=need")
-	files := pemFiles{ca: certs + "-ca.pem", cert: certs + "-client.pem"}
+	files := connect.PEMFiles{CA: certs + "-ca.pem", Cert: certs + "-client.pem"}
 
-	c, err := client.Dial(t.Context(), client.Config{Servers: []string{addr}, Dial: files.dial})
+	c, err := client.Dial(t.Context(), client.Config{Servers: []string{addr}, Dial: files.Dial})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -40,7 +41,7 @@ func TestInteropTLSWithApacheZooKeeper(t *testing.T) {
 		t.Errorf("the server knows the client as %v, %v; want %v among them", who, err, want)
 	}
 
-	s, err := coordinator.Connect(t.Context(), coordinator.Config{Servers: []string{addr}, Dial: files.dial})
+	s, err := coordinator.Connect(t.Context(), coordinator.Config{Servers: []string{addr}, Dial: files.Dial})
 	if err != nil {
 		t.Fatal(err)
 	}

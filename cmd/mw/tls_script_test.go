@@ -4,9 +4,8 @@ import (
 	"os"
 	"path/filepath"
 
-	"github.com/rogpeppe/go-internal/testscript"
-
 	"github.com/mwqueue/mw/zkserver/certs/certstest"
+	"github.com/rogpeppe/go-internal/testscript"
 )
 
 // certsCommand makes certificates as makeCerts does: certs NAME

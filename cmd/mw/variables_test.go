@@ -1,8 +1,6 @@
 package main
 
 import (
-	"os"
-	"path/filepath"
 	"strings"
 	"testing"
 )
@@ -30,23 +28,6 @@ func TestEmptyVariablesAreNotSet(t *testing.T) {
 	}
 	if variables < 100 {
 		t.Errorf("only %d variables found", variables)
-	}
-}
-
-// With an empty variable for --data, or --data "$UNSET", a server used to start with an empty tree in a new
-// place, beside the dataDir of its zoo.cfg.
-func TestAnEmptyVariableLeavesTheDataWhereItWas(t *testing.T) {
-	dir := t.TempDir()
-	file := filepath.Join(dir, "zoo.cfg")
-	if err := os.WriteFile(file, []byte("dataDir="+dir+"\nclientPort=2181\nclientPortAddress=127.0.0.1\nadmin.enableServer=false\n"), 0o600); err != nil {
-		t.Fatal(err)
-	}
-	t.Setenv("MW_SERVER_DATA", "")
-	for _, args := range [][]string{{"--config", file}, {"--config", file, "--data", ""}} {
-		cfg, err := configure(t, args...)
-		if want := filepath.Join(dir, dataFolder); err != nil || cfg.Dir != want {
-			t.Errorf("%q: data in %q, %v, want %q", args, cfg.Dir, err, want)
-		}
 	}
 }
 

@@ -6,6 +6,7 @@ import (
 	"runtime"
 	"runtime/debug"
 
+	"github.com/mwqueue/mw/cmd/mw/internal/cmdline"
 	"github.com/mwqueue/mw/internal/lazyregexp"
 	"github.com/urfave/cli/v2"
 )
@@ -53,12 +54,12 @@ func versionCommand() *cli.Command {
 		Usage:       "print the version",
 		UsageText:   "mw version [-o json]",
 		Description: "Prints the version of mw, of Go, and the platform.",
-		Flags:       []cli.Flag{outputFlag()},
+		Flags:       []cli.Flag{cmdline.OutputFlag()},
 		Action: func(c *cli.Context) error {
-			if err := noArguments(c); err != nil {
+			if err := cmdline.NoArguments(c); err != nil {
 				return err
 			}
-			if err := checkOutput(c); err != nil {
+			if err := cmdline.CheckOutput(c); err != nil {
 				return err
 			}
 			return printVersion(c)
@@ -70,7 +71,7 @@ func versionCommand() *cli.Command {
 var versionFlag = &cli.BoolFlag{Name: "version", Usage: "print the version"}
 
 func printVersion(c *cli.Context) error {
-	switch global(c, "output") {
+	switch cmdline.Global(c, "output") {
 	case "json", "jsonl":
 		return json.NewEncoder(c.App.Writer).Encode(map[string]string{
 			"version": programVersion(), "go": runtime.Version(), "platform": runtime.GOOS + "/" + runtime.GOARCH,

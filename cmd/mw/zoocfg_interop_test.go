@@ -14,6 +14,7 @@ import (
 	"time"
 
 	"github.com/google/go-cmp/cmp"
+	"github.com/mwqueue/mw/cmd/mw/internal/servercmd"
 	"github.com/mwqueue/mw/zkserver/reference"
 )
 
@@ -218,7 +219,7 @@ func startZooCfg(t *testing.T, file, addr string) *started {
 func (s *started) serves(t *testing.T) bool {
 	t.Helper()
 	for deadline := time.After(time.Minute); ; {
-		if _, err := askServer(t.Context(), new(net.Dialer).DialContext, s.addr); err == nil {
+		if _, err := servercmd.QueryStatus(t.Context(), new(net.Dialer).DialContext, s.addr); err == nil {
 			return true
 		}
 		select {
@@ -363,7 +364,7 @@ func TestInteropAMemberWithoutAFirstQuorumAnswersWords(t *testing.T) {
 func wordsOfOneAlone(t *testing.T, addr string, readOnly bool) map[string]string {
 	t.Helper()
 	ask := func(word string) string {
-		text, _ := askWord(t.Context(), new(net.Dialer).DialContext, addr, word)
+		text, _ := servercmd.SendFourLetterWord(t.Context(), new(net.Dialer).DialContext, addr, word)
 		return text
 	}
 	state := "not currently serving"

@@ -1,0 +1,158 @@
+package accesscmd
+
+import (
+	"cmp"
+	"errors"
+	"fmt"
+	"os"
+	"path/filepath"
+	"slices"
+	"time"
+
+	"github.com/mwqueue/mw/access"
+	"github.com/mwqueue/mw/cmd/mw/internal/cmdline"
+	"github.com/mwqueue/mw/cmd/mw/internal/console"
+	"github.com/mwqueue/mw/coordinator"
+	"github.com/mwqueue/mw/task"
+	"github.com/urfave/cli/v2"
+)
+
+func accessIssueCommand() *cli.Command {
+	return &cli.Command{
+		Name: "issue", Usage: "make files for machines", UsageText: "mw access issue [flags] --role ROLE NAME…",
+		Description: `Writes NAME.access for each NAME, and prints what it has written. Copy each to
+its machine, as ~/.config/mw/access or, for services, /etc/mw/access, and delete
+it here. Servers have the names that "mw access new" was given; without a NAME
+all of them get files. See "mw help access".
+
+Examples:
+   mw access issue --role worker w1 w2 w3
+   mw access issue --role client -o - ann |
+     ssh ann 'umask 77; mkdir -p .config/mw; cat > .config/mw/access'`,
+		Flags: []cli.Flag{
+			&cli.StringFlag{Name: "role", Usage: "what the machines may do, `ROLE`: server, master, worker, client or viewer"},
+			&cli.StringFlag{Name: "out", Aliases: []string{"o"}, Usage: "write into `DIR`; with - to stdout", DefaultText: "this directory"},
+			&cli.StringSliceFlag{Name: "host", Usage: "another `NAME` or address of the machine, for clients that check names"},
+			&cli.IntFlag{Name: "days", Usage: "valid for `N` days", Value: 3650},
+			authorityFlag(),
+		},
+		Action: cmdline.FlagsAfterNames(issueAccess),
+	}
+}
+
+func issueAccess(c *cli.Context) error {
+	if c.String("role") == "" {
+		return cmdline.Usagef(c, "what may they do? Say --role server, master, worker, client or viewer")
+	}
+	role, err := task.ParseRole(c.String("role"))
+	if err != nil {
+		return cmdline.Usagef(c, "--role is %q, must be server, master, worker, client or viewer", c.String("role"))
+	}
+	if c.Int("days") < 1 {
+		return cmdline.Usagef(c, "--days is %d, must be at least 1", c.Int("days"))
+	}
+	path, err := authorityPath(c)
+	if err != nil {
+		return err
+	}
+	var made []accessText
+	err = access.Update(path, func(a *access.Authority) error {
+		names, err := machines(c, a, role)
+		if err != nil {
+			return err
+		}
+		for _, name := range names {
+			text, err := a.Issue(access.Request{Role: role, Name: name, Hosts: c.StringSlice("host"), Until: time.Now().AddDate(0, 0, c.Int("days"))})
+			if err != nil {
+				return cmdline.Usagef(c, "%v", err)
+			}
+			made = append(made, accessText{name, text})
+		}
+		return vacant(c.String("out"), made)
+	})
+	if err != nil {
+		return noAuthority(path, err)
+	}
+	return writeAccess(c, c.String("out"), made)
+}
+
+// machines are for whom files are to be made: the arguments, or all servers.
+func machines(c *cli.Context, a *access.Authority, role task.Role) ([]string, error) {
+	names := c.Args().Slice()
+	servers, _, err := coordinator.ParseServers(a.Servers)
+	if err != nil {
+		return nil, err
+	}
+	hosts := hostsOf(servers)
+	switch {
+	case len(names) == 0 && role == task.RoleServer:
+		names = hosts
+	case len(names) == 0:
+		return nil, cmdline.Usagef(c, "for which machines? Give their names")
+	}
+	if c.String("out") == "-" && len(names) > 1 {
+		return nil, cmdline.Usagef(c, "--out - prints one file, and not %d", len(names))
+	}
+	if len(c.StringSlice("host")) > 0 && len(names) > 1 {
+		return nil, cmdline.Usagef(c, "--host belongs to one machine: make the files one by one")
+	}
+	for i, name := range names {
+		if slices.Contains(names[:i], name) {
+			return nil, cmdline.Usagef(c, "%s is there twice", name)
+		}
+		if role == task.RoleServer && !slices.Contains(hosts, name) {
+			console.Notef("%s is not among the servers that the files name, %s: others will not look for it there", name, a.Servers)
+		}
+	}
+	return names, nil
+}
+
+// accessText is the file for a machine.
+type accessText struct {
+	name string
+	text []byte
+}
+
+func (t accessText) path(dir string) string { return filepath.Join(dir, t.name+".access") }
+
+// vacant makes the directory if there is none, and refuses to write over files.
+func vacant(dir string, files []accessText) error {
+	if dir == "-" {
+		return nil
+	}
+	if err := os.MkdirAll(cmp.Or(dir, "."), 0o700); err != nil {
+		return err
+	}
+	for _, f := range files {
+		if _, err := os.Lstat(f.path(dir)); err == nil {
+			return &cmdline.Failure{Err: fmt.Errorf("%s exists", f.path(dir)), Code: cmdline.ExitUsage, Hint: "remove it, or name another directory with --out DIR"}
+		}
+	}
+	return nil
+}
+
+// writeAccess writes the files, which only their owner can read, and prints their names.
+func writeAccess(c *cli.Context, dir string, files []accessText) error {
+	for _, f := range files {
+		if dir == "-" {
+			_, err := c.App.Writer.Write(f.text)
+			return err
+		}
+		if err := writeNew(f.path(dir), f.text); err != nil {
+			return err
+		}
+		if _, err := fmt.Fprintln(c.App.Writer, f.path(dir)); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+func writeNew(path string, text []byte) error {
+	file, err := os.OpenFile(path, os.O_WRONLY|os.O_CREATE|os.O_EXCL, 0o600)
+	if err != nil {
+		return err
+	}
+	_, err = file.Write(text)
+	return errors.Join(err, file.Close())
+}

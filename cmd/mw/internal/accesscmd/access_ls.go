@@ -1,0 +1,54 @@
+package accesscmd
+
+import (
+	"strings"
+	"time"
+
+	"github.com/mwqueue/mw/access"
+	"github.com/mwqueue/mw/cmd/mw/internal/cmdline"
+	"github.com/urfave/cli/v2"
+)
+
+func accessLsCommand() *cli.Command {
+	return &cli.Command{
+		Name: "ls", Usage: "list the files that were made", UsageText: "mw access ls [flags]",
+		Description: "As the authority remembers them. See \"mw help access\".",
+		Flags:       []cli.Flag{authorityFlag(), cmdline.OutputFlag()},
+		Action:      listAccess,
+	}
+}
+
+// issuedJSON is a file that was made, as JSON shows it. Fields are only ever added.
+type issuedJSON struct {
+	Name  string    `json:"name"`
+	Role  string    `json:"role"`
+	Until time.Time `json:"until"`
+	Hosts []string  `json:"hosts,omitempty"`
+}
+
+func listAccess(c *cli.Context) error {
+	if err := cmdline.NoArguments(c); err != nil {
+		return err
+	}
+	if err := cmdline.CheckOutput(c); err != nil {
+		return err
+	}
+	path, err := authorityPath(c)
+	if err != nil {
+		return err
+	}
+	a, err := access.OpenAuthority(path)
+	if err != nil {
+		return noAuthority(path, err)
+	}
+	return cmdline.Listing[access.Request]{
+		Rows:     a.Issued(),
+		Header:   []string{"NAME", "ROLE", "UNTIL", "HOSTS"},
+		Optional: []string{"HOSTS"},
+		Cells: func(r access.Request) []string {
+			return []string{r.Name, r.Role.String(), r.Until.Format(time.DateOnly), strings.Join(r.Hosts, " ")}
+		},
+		ID:   func(r access.Request) string { return r.Name },
+		JSON: func(r access.Request) any { return issuedJSON{r.Name, r.Role.String(), r.Until, r.Hosts} },
+	}.Print(c)
+}

@@ -1,0 +1,72 @@
+package cmdline
+
+import (
+	"flag"
+	"fmt"
+	"os"
+	"strconv"
+	"time"
+
+	"github.com/mwqueue/mw/internal/lazyregexp"
+	"github.com/urfave/cli/v2"
+)
+
+var (
+	plainNumber = lazyregexp.New(`^[+-]?[0-9.]+$`)
+	days        = lazyregexp.New(`[0-9.]+d`)
+)
+
+// ParseDuration reads a duration as people write it: for [time.ParseDuration], with days
+// too, as 1d12h, or as a plain number of seconds, as sleep and flock take it.
+func ParseDuration(text string) (time.Duration, error) {
+	if plainNumber().MatchString(text) {
+		text += "s"
+	}
+	return time.ParseDuration(days().ReplaceAllStringFunc(text, func(part string) string {
+		n, err := strconv.ParseFloat(part[:len(part)-1], 64)
+		if err != nil {
+			return part
+		}
+		return strconv.FormatFloat(24*n, 'f', -1, 64) + "h"
+	}))
+}
+
+// A DurationFlag is a flag of the package cli that is read by ParseDuration.
+type DurationFlag struct{ *cli.DurationFlag }
+
+func (f DurationFlag) String() string { return FlagHelp(f) }
+
+// Apply adds the flag to set, with the value of its variable.
+func (f DurationFlag) Apply(set *flag.FlagSet) error {
+	value := durationValue(f.Value)
+	for _, name := range f.EnvVars {
+		text := os.Getenv(name)
+		if text == "" {
+			continue
+		}
+		if err := value.Set(text); err != nil { // in the words of cli, for mistyped
+			return fmt.Errorf("could not parse %q as duration value from environment variable %q for flag %s: %w", text, name, f.Name, err)
+		}
+		f.HasBeenSet = true
+	}
+	for _, name := range f.Names() {
+		set.Var(&value, name, f.Usage)
+	}
+	return nil
+}
+
+// durationValue is what a DurationFlag is set to. Its text is for [cli.Context.Duration].
+type durationValue time.Duration
+
+func (v *durationValue) String() string { return time.Duration(*v).String() }
+
+func (v *durationValue) Set(text string) error {
+	d, err := ParseDuration(text)
+	*v = durationValue(d)
+	return err
+}
+
+// DurationArg is a duration without the units that say nothing: 10m, not 10m0s.
+func DurationArg(d time.Duration) string { return zeroUnits().ReplaceAllString(d.String(), "$1") }
+
+var zeroUnits = lazyregexp.New(`([hm])0[ms](0s)?$`)

@@ -1,0 +1,62 @@
+package cmdline
+
+import (
+	"encoding/json"
+	"os"
+	"time"
+
+	"github.com/mwqueue/mw/cmd/mw/internal/console"
+	"github.com/rs/zerolog"
+	"github.com/urfave/cli/v2"
+	"golang.org/x/term"
+)
+
+func init() {
+	zerolog.TimeFieldFormat = time.RFC3339Nano // else seconds
+	zerolog.ErrorFieldName = "err"
+}
+
+// NewLogger writes to stderr from the given level up, or from def.
+func NewLogger(c *cli.Context, def zerolog.Level) (zerolog.Logger, error) {
+	level := def
+	if text := Global(c, "log-level"); text != "" {
+		var err error
+		if level, err = zerolog.ParseLevel(text); err != nil {
+			return zerolog.Logger{}, Usagef(c, "--log-level: %q is none of debug, info, warn, error", text)
+		}
+	}
+	switch format := Global(c, "log-format"); format {
+	case "", "console":
+		w := zerolog.ConsoleWriter{
+			Out: console.AboveStatusLine(os.Stderr), TimeFormat: "15:04:05.000", NoColor: !term.IsTerminal(int(os.Stderr.Fd())), FormatPrepare: showTook,
+		}
+		return zerolog.New(w).Level(level).With().Timestamp().Logger(), nil
+	case "json":
+		return zerolog.New(console.AboveStatusLine(os.Stderr)).Level(level).With().Timestamp().Logger(), nil
+	default:
+		return zerolog.Logger{}, Usagef(c, "--log-format: %q is neither console nor json", format)
+	}
+}
+
+// showTook gives the duration in a log line its unit, for people. JSON has
+// milliseconds.
+func showTook(line map[string]any) error {
+	number, ok := line["took"].(json.Number)
+	if !ok {
+		return nil
+	}
+	ms, err := number.Float64()
+	if err == nil {
+		line["took"] = time.Duration(ms * float64(time.Millisecond)).Round(10 * time.Microsecond).String()
+	}
+	return err
+}
+
+// Notifier says what a role has to say to who stops it: in a plain line, or in the
+// log where that is JSON, and nothing else belongs on stderr.
+func Notifier(c *cli.Context, log zerolog.Logger) func(string) {
+	if Global(c, "log-format") == "json" {
+		return func(text string) { log.Info().Msg(text) }
+	}
+	return func(text string) { console.Notef("%s", text) }
+}

@@ -1,0 +1,80 @@
+package cmdline
+
+import (
+	"cmp"
+	"slices"
+	"strings"
+
+	"github.com/mwqueue/mw/internal/lazyregexp"
+	"github.com/urfave/cli/v2"
+)
+
+// helpBehind reports whether --help stands among a command's arguments and asks about the command, not
+// about a program that it runs: "mw drain w1 --help", but not "mw lock db make --help". before is
+// the command line up to the arguments.
+func helpBehind(c *cli.Command, before, arguments []string) bool {
+	if end := slices.Index(arguments, "--"); end >= 0 {
+		arguments = arguments[:end]
+	}
+	if c.Hidden || len(c.Subcommands) > 0 || !slices.ContainsFunc(arguments, isHelp) {
+		return false
+	}
+	if c.Name == "zk" { // which may write -h into a znode
+		return slices.Contains(arguments, "--help")
+	}
+	t := ParseUsage(strings.TrimPrefix(cmp.Or(c.HelpName, c.Name), "mw "), c.UsageText)
+	if !t.Program {
+		return true
+	}
+	own := min(t.Before, len(arguments))
+	if slices.ContainsFunc(arguments[:own], isHelp) {
+		return true
+	}
+	rest, script := arguments[own:], slices.ContainsFunc(before, isScriptFlag)
+	for len(rest) > 0 && strings.HasPrefix(rest[0], "-") {
+		if isHelp(rest[0]) {
+			return true
+		}
+		script = script || isScriptFlag(rest[0])
+		if name := strings.TrimLeft(rest[0], "-"); TakesValue(c.Flags, name) && len(rest) > 1 {
+			rest = rest[1:]
+		}
+		rest = rest[1:]
+	}
+	switch {
+	case c.Name == "lock" || script || !slices.Contains(rest, "--help"): // -h is for du, sort and others
+		return false
+	case c.Name == "each":
+		return !slices.ContainsFunc(rest, func(word string) bool { return strings.HasPrefix(word, ":::") })
+	}
+	return true // these take a program only behind "--"
+}
+
+func isHelp(word string) bool { return word == "--help" || word == "-h" }
+
+// An ArgSyntax describes a command's arguments: one of Words, or files. If Program is set,
+// the command line of another program follows the first Before arguments.
+type ArgSyntax struct {
+	Words   []string
+	Files   bool
+	Program bool
+	Before  int
+}
+
+var (
+	programUsage = lazyregexp.New(`(?m)^ *mw (.*)\[flags\] (?:-- )?PROGRAM`)
+	fileUsage    = lazyregexp.New(`(?m) \[?(?:FILE|DATADIR)\]?…?$`)
+	wordsUsage   = lazyregexp.New(` ([a-z]+(?:\|[a-z]+)+)$`)
+)
+
+// ParseUsage derives the argument syntax of the command at path, such as "cron add", from its usage text.
+func ParseUsage(path, usage string) (t ArgSyntax) {
+	if found := programUsage().FindStringSubmatch(usage); found != nil {
+		t.Program, t.Before = true, len(strings.Fields(strings.TrimPrefix(found[1], path)))
+	}
+	t.Files = fileUsage().MatchString(usage)
+	if found := wordsUsage().FindStringSubmatch(usage); found != nil {
+		t.Words = strings.Split(found[1], "|")
+	}
+	return t
+}

@@ -1,0 +1,102 @@
+// Package completion generates completion scripts for bash, zsh and fish from the command tree.
+package completion
+
+import (
+	"slices"
+	"strings"
+
+	"github.com/mwqueue/mw/cmd/mw/internal/cmdline"
+	"github.com/mwqueue/mw/cmd/mw/internal/view"
+	"github.com/mwqueue/mw/internal/lazyregexp"
+	"github.com/urfave/cli/v2"
+)
+
+// A Command is what a shell knows of a command.
+type Command struct {
+	path     string // "cron add"; "" for mw itself
+	usage    string
+	commands []*cli.Command
+	flags    []typedFlag
+	cmdline.ArgSyntax
+}
+
+// Commands are mw itself and all commands that are not hidden.
+func Commands(app *cli.App) []Command {
+	all := []Command{{commands: VisibleCommands(app.Commands), flags: typedFlags(app.Flags)}}
+	var add func(prefix string, commands []*cli.Command)
+	add = func(prefix string, commands []*cli.Command) {
+		for _, c := range VisibleCommands(commands) {
+			t := Command{path: prefix + c.Name, usage: c.Usage, commands: VisibleCommands(c.Subcommands), flags: typedFlags(c.Flags)}
+			t.ArgSyntax = cmdline.ParseUsage(t.path, c.UsageText)
+			if c.Name == "help" {
+				t.Words = CommandNames(all[0].commands)
+			}
+			all = append(all, t)
+			add(t.path+" ", c.Subcommands)
+		}
+	}
+	add("", app.Commands)
+	return all
+}
+
+func VisibleCommands(commands []*cli.Command) []*cli.Command {
+	return slices.DeleteFunc(slices.Clone(commands), func(c *cli.Command) bool { return c.Hidden })
+}
+
+func CommandNames(commands []*cli.Command) (names []string) {
+	for _, c := range commands {
+		names = append(names, c.Name)
+	}
+	return names
+}
+
+// A typedFlag is what a shell knows of a flag.
+type typedFlag struct {
+	names   []string // --output and -o
+	usage   string   // in a few words
+	value   string   // what its value is called, or "" if it takes none
+	words   []string // the values that there are, if they are few
+	repeats bool
+}
+
+func typedFlags(flags []cli.Flag) (all []typedFlag) {
+	for _, f := range cmdline.VisibleFlags(flags) {
+		names, usage, _ := strings.Cut(cmdline.FlagHelp(f), "\t")
+		t := typedFlag{usage: inBrief(usage), repeats: strings.Contains(usage, "repeatable")}
+		for name := range strings.FieldsSeq(names) {
+			if strings.HasPrefix(name, "-") {
+				t.names = append(t.names, strings.TrimSuffix(name, ","))
+			} else {
+				t.value = name
+			}
+		}
+		t.words = valuesOf(usage, t.value)
+		all = append(all, t)
+	}
+	return all
+}
+
+var clauseEnd = lazyregexp.New(`[:;(\[]|\. |$`)
+
+// inBrief is the first clause of a usage.
+func inBrief(usage string) string {
+	return strings.TrimRight(usage[:clauseEnd().FindStringIndex(usage)[0]], " ,")
+}
+
+var (
+	remark   = lazyregexp.New(` \([^)]*\)`)
+	fewWords = lazyregexp.New(`^(?:, [^:;]*)?(?:: | is )([a-z-]+(?:, (?:or )?[a-z-]+)*(?: or [a-z-]+)?)(?:[;.]|$| \[)`)
+)
+
+// valuesOf finds the values that a usage lists behind their name: "print FORMAT: table, json or id".
+func valuesOf(usage, value string) []string {
+	if value == "STATE" {
+		return view.States
+	}
+	_, list, _ := strings.Cut(remark().ReplaceAllString(usage, ""), value)
+	found := fewWords().FindStringSubmatch(list)
+	if value == "" || found == nil || !strings.ContainsAny(found[1], " ") {
+		return nil
+	}
+	return strings.Fields(strings.NewReplacer(", or ", " ", " or ", " ", ",", "").Replace(found[1]))
+}

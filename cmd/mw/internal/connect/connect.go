@@ -1,0 +1,166 @@
+// Package connect opens connections to the coordination service, configured by the global flags
+// and the access file. When a connection fails, it adds a hint about the likely cause.
+package connect
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"path/filepath"
+	"slices"
+	"strconv"
+	"strings"
+	"sync/atomic"
+	"time"
+
+	"github.com/mwqueue/mw/cmd/mw/internal/cmdline"
+	"github.com/mwqueue/mw/coordinator"
+	"github.com/mwqueue/mw/submit"
+	"github.com/rs/zerolog"
+	"github.com/urfave/cli/v2"
+)
+
+// Config says how to reach the service.
+func Config(c *cli.Context, log zerolog.Logger) (coordinator.Config, error) {
+	cfg := coordinator.Config{Log: log}
+	path, file, err := AccessFile(c)
+	if err != nil {
+		return cfg, err
+	}
+	if cfg.Servers, cfg.Chroot, err = coordinator.ParseServers(serversOf(c, file)); err != nil {
+		return cfg, cmdline.Usagef(c, "--servers: %v", err)
+	}
+	if err := configureDial(c, &cfg, path, file); err != nil {
+		return cfg, err
+	}
+	if cfg.Dial != nil {
+		cfg.Dial = refusalsOf(c, len(cfg.Servers)).through(cfg.Dial)
+	}
+	cfg.SessionTimeout, err = cmdline.GlobalDuration(c, "session-timeout", defaultTimeout(c))
+	if err == nil && (cfg.SessionTimeout < 100*time.Millisecond || cfg.SessionTimeout > 24*time.Hour) {
+		err = cmdline.Usagef(c, "--session-timeout is %s, must be from 100ms to 24h", cfg.SessionTimeout)
+	}
+	return cfg, err
+}
+
+// defaultTimeout is how long a session lives without contact if nobody says. What works or
+// waits for long outlasts a restart of the service.
+func defaultTimeout(c *cli.Context) time.Duration {
+	if slices.Contains([]string{"master", "worker", "submit", "wait"}, c.Command.Name) {
+		return coordinator.LongTimeout
+	}
+	return 5 * time.Second
+}
+
+// DefaultConnectTimeout is how long the first connection may take if nobody says. Masters and workers are often
+// started together with several new servers, which take a while to be a service.
+func DefaultConnectTimeout(c *cli.Context) time.Duration {
+	if RequiredRole[c.Command.Name] != 0 && strings.Contains(Servers(c), ",") {
+		return time.Minute
+	}
+	return 4 * time.Second
+}
+
+// WithTimeout bounds how long the first connection may take, and ends it before when waiting is in vain.
+func WithTimeout(c *cli.Context, connect func(context.Context) error) error {
+	patience, err := cmdline.GlobalDuration(c, "connect-timeout", DefaultConnectTimeout(c))
+	if err != nil {
+		return err
+	}
+	if patience == 0 {
+		return connect(c.Context)
+	}
+	ctx, cancel := context.WithTimeoutCause(c.Context, patience, fmt.Errorf("gave up after %s", patience))
+	defer cancel()
+	ctx, giveUp := context.WithCancelCause(ctx)
+	defer giveUp(nil)
+	if r, ok := c.Context.Value(refusalsKey{}).(*refusals); ok {
+		defer context.AfterFunc(r.all, func() { giveUp(errors.New("waiting does not help")) })()
+	}
+	err = connect(ctx)
+	if err != nil && c.Context.Err() == nil && ctx.Err() != nil && !errors.Is(err, coordinator.ErrNoServer) {
+		err = fmt.Errorf("%w: %w", coordinator.ErrNoServer, err)
+	}
+	if errors.Is(err, coordinator.ErrNoServer) && cmdline.TLSHint(err) == "" {
+		path, file, _ := AccessFile(c)
+		switch {
+		case strings.Contains(Servers(c), ","):
+			// err is of the last one tried, which says little of the others
+			err = cmdline.WithHint(err, `"mw doctor" finds out why, for each of the servers`)
+		case !cmdline.WasConnected(err) && file != nil && file.Servers != "" && cmdline.Global(c, "servers") == "":
+			err = cmdline.WithHint(err, "%s names this server; --access none uses a queue on this machine", path)
+		}
+	}
+	return ExplainMissingTLS(c, err)
+}
+
+// QuietConfig is service for a command that needs a server at once. That there is
+// none is said once, in its error, and not logged besides; after connected is
+// called, that the one we had is gone is worth a warning while we wait for it.
+func QuietConfig(c *cli.Context) (cfg coordinator.Config, connected func(), err error) {
+	log, err := cmdline.NewLogger(c, zerolog.WarnLevel)
+	if err != nil {
+		return cfg, nil, err
+	}
+	var reached atomic.Bool
+	if cmdline.Global(c, "log-level") == "" {
+		log = log.Hook(zerolog.HookFunc(func(e *zerolog.Event, _ zerolog.Level, _ string) {
+			if !reached.Load() {
+				e.Discard()
+			}
+		}))
+	}
+	cfg, err = Config(c, log)
+	return cfg, func() { reached.Store(true) }, err
+}
+
+// OpenClient connects a client; the caller closes it.
+func OpenClient(c *cli.Context) (*submit.Client, error) {
+	cfg, connected, err := QuietConfig(c)
+	if err != nil {
+		return nil, err
+	}
+	cfg.QuickClose = true
+	client, err := submit.Open(submit.Config{Coordinator: cfg, Log: cfg.Log})
+	if err != nil {
+		return nil, err
+	}
+	if err := WithTimeout(c, client.Connect); err != nil {
+		client.Close()
+		return nil, err
+	}
+	connected()
+	return client, nil
+}
+
+// OpenForListing is OpenClient for a command that takes no arguments, and lists something as --output
+// says.
+func OpenForListing(c *cli.Context) (*submit.Client, error) {
+	if err := cmp.Or(cmdline.NoArguments(c), cmdline.CheckOutput(c)); err != nil {
+		return nil, err
+	}
+	return OpenClient(c)
+}
+
+// Env is what a command of mw needs in its environment to reach the service that c names.
+func Env(c *cli.Context) (env []string) {
+	for _, name := range []string{"servers", "tls", "tls-ca", "tls-cert", "tls-key"} {
+		value := cmdline.Global(c, name)
+		if name == "servers" {
+			value = Servers(c)
+		}
+		if name == "tls" {
+			value = ""
+			if asked, err := tlsAsked(c); err == nil && asked != nil {
+				value = strconv.FormatBool(*asked)
+			}
+		} else if path, err := filepath.Abs(value); err == nil && value != "" && name != "servers" {
+			value = path
+		}
+		if value != "" {
+			env = append(env, "MW_"+cmdline.EnvName(name)+"="+value)
+		}
+	}
+	return env
+}

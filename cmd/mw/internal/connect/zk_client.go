@@ -1,0 +1,41 @@
+package connect
+
+import (
+	"errors"
+	"fmt"
+	"strings"
+
+	"github.com/mwqueue/mw/cmd/mw/internal/cmdline"
+	"github.com/mwqueue/mw/coordinator"
+	"github.com/mwqueue/mw/zkserver/client"
+	"github.com/rs/zerolog"
+	"github.com/urfave/cli/v2"
+)
+
+// ZKClientConfig says how to reach servers, or with "" those of the flags, which it
+// returns as text too.
+func ZKClientConfig(c *cli.Context, log zerolog.Logger, servers string) (string, client.Config, error) {
+	cfg, err := Config(c, log)
+	if err != nil {
+		return "", client.Config{}, err
+	}
+	if servers == "" {
+		servers = strings.Join(cfg.Servers, ",") + cfg.Chroot
+	} else if cfg.Servers, cfg.Chroot, err = coordinator.ParseServers(servers); err != nil {
+		return "", client.Config{}, err
+	}
+	return servers, ZKClientConfigFrom(cfg), nil
+}
+
+// ZKClientConfigFrom says the same to the other client.
+func ZKClientConfigFrom(cfg coordinator.Config) client.Config {
+	return client.Config{Servers: cfg.Servers, Chroot: cfg.Chroot, SessionTimeout: cfg.SessionTimeout, Dial: cfg.Dial, Auth: cfg.Auth, Log: cfg.Log}
+}
+
+// UnreachableError says why no server could be reached, and no more.
+func UnreachableError(err error) error {
+	if _, why, ok := strings.Cut(err.Error(), client.ErrNotConnected.Error()+": "); ok && errors.Is(err, coordinator.ErrNoServer) {
+		return &cmdline.Failure{Err: fmt.Errorf("%w: %s", coordinator.ErrNoServer, why), Code: cmdline.ExitCode(err), Hint: cmdline.HintFor(err)}
+	}
+	return err
+}

@@ -1,0 +1,67 @@
+package servercmd
+
+import (
+	"bytes"
+	"fmt"
+
+	"github.com/mwqueue/mw/cmd/mw/internal/cmdline"
+	"github.com/mwqueue/mw/cmd/mw/internal/daemon"
+	"github.com/mwqueue/mw/zkserver"
+	"github.com/mwqueue/mw/zkserver/apache"
+	"github.com/urfave/cli/v2"
+)
+
+func serverExportCommand() *cli.Command {
+	return &cli.Command{
+		Name:      "export",
+		Usage:     "make a data directory for Apache ZooKeeper",
+		UsageText: "mw server export [--data DIR | --backup FILE] DATADIR",
+		Description: `Writes a snapshot from which Apache ZooKeeper 3.5 or later starts, if DATADIR is
+its dataDir. The tree is that of the server with its data in --data, running or
+stopped, or of a backup. Znodes keep their data, ACLs, versions, times, zxids
+and sequence counters; sessions and ephemeral znodes are left out. Znodes with a
+time to live need extendedTypesEnabled=true there. Give every member of an
+ensemble the same snapshot.
+
+Examples:
+   mw server export /var/lib/zookeeper
+   mw server export --backup /backup/mw-2026-11-22 /var/lib/zookeeper`,
+		Flags: append([]cli.Flag{
+			&cli.StringFlag{Name: "backup", Usage: "read the backup `FILE` instead of --data; - for stdin"},
+			daemon.DataFlag("server", "read the data in `DIR`"),
+		}, cmdline.LogFlags()...),
+		Action: func(c *cli.Context) error {
+			to, err := oneArgument(c, "DATADIR")
+			if err != nil {
+				return err
+			}
+			b, err := treeToExport(c)
+			if err != nil {
+				return err
+			}
+			state := apache.FromTree(b.Tree, b.Zxid)
+			dropped := state.DropEphemerals()
+			name, err := apache.Write(to, state)
+			if err != nil {
+				return err
+			}
+			_, err = fmt.Fprintf(c.App.Writer, "%s: %d znodes, zxid %#x; %d ephemeral ones left out\n", name, len(state.Znodes), state.Zxid, dropped)
+			return err
+		},
+	}
+}
+
+func treeToExport(c *cli.Context) (*zkserver.Backup, error) {
+	if file := c.String("backup"); file != "" {
+		return readBackup(file)
+	}
+	dir, err := daemon.DataDir(c, "server")
+	if err != nil {
+		return nil, err
+	}
+	var raw bytes.Buffer
+	if err := backUp(c, dir, &raw); err != nil {
+		return nil, whereData(c, err)
+	}
+	return zkserver.ReadBackup(&raw)
+}

@@ -1,0 +1,72 @@
+package submitcmd
+
+import (
+	"time"
+
+	"github.com/mwqueue/mw/cmd/mw/internal/cmdline"
+	"github.com/mwqueue/mw/submit"
+	"github.com/mwqueue/mw/task"
+	"github.com/urfave/cli/v2"
+)
+
+func cronPauseCommand() *cli.Command {
+	return &cli.Command{
+		Name: "pause", Usage: "submit nothing more for a schedule", UsageText: "mw cron pause [flags] NAME",
+		Description: `Times that come during a pause are left out. It ends with "mw cron resume", or
+by itself after --for. "mw cron run" works meanwhile.
+
+Examples:
+   mw cron pause nightly
+   mw cron pause nightly --for 7d`,
+		Flags: append([]cli.Flag{
+			&cli.DurationFlag{Name: "for", Usage: "go on by itself after `D`", DefaultText: "wait for mw cron resume"},
+		}, cmdline.GlobalFlags()...),
+		Action: cmdline.FlagsAfterName(func(c *cli.Context) error {
+			length := c.Duration("for")
+			if c.IsSet("for") && length <= 0 {
+				return cmdline.Usagef(c, "--for is %s, must be more than 0", length)
+			}
+			return switchSchedule(c, func(s *task.Schedule) {
+				if s.Paused = length == 0; !s.Paused {
+					s.Last = time.Now().Add(length) // as if all times until then were dealt with
+				}
+			})
+		}),
+	}
+}
+
+func cronResumeCommand() *cli.Command {
+	return &cli.Command{
+		Name: "resume", Usage: "go on with a paused schedule", UsageText: "mw cron resume [flags] NAME",
+		Description: "Times that come during a pause are left out. See \"mw help cron\".",
+		Flags:       cmdline.GlobalFlags(),
+		Action: cmdline.FlagsAfterName(func(c *cli.Context) error {
+			return switchSchedule(c, func(s *task.Schedule) {
+				if s.Paused || s.Last.After(time.Now()) {
+					s.Last = time.Time{} // nothing was missed
+				}
+				s.Paused = false
+			})
+		}),
+	}
+}
+
+// switchSchedule changes the schedule that the argument names, and lists it.
+func switchSchedule(c *cli.Context, change func(*task.Schedule)) error {
+	name, client, err := openSchedule(c)
+	if err != nil {
+		return err
+	}
+	defer client.Close()
+	_, _, err = client.SetSchedule(c.Context, name, func(s *task.Schedule, exists bool) error {
+		if !exists {
+			return submit.ErrNoSchedule
+		}
+		change(s)
+		return nil
+	})
+	if err != nil {
+		return noSchedule(err, name)
+	}
+	return printSchedule(c, client, name)
+}

@@ -1,0 +1,118 @@
+package submitcmd
+
+import (
+	"cmp"
+	"encoding/json"
+	"fmt"
+	"strconv"
+	"strings"
+	"text/tabwriter"
+	"time"
+
+	"github.com/mwqueue/mw/cmd/mw/internal/cmdline"
+	"github.com/mwqueue/mw/cmd/mw/internal/console"
+	"github.com/mwqueue/mw/cmd/mw/internal/foreground"
+	"github.com/mwqueue/mw/cmd/mw/internal/view"
+	"github.com/mwqueue/mw/jobscript"
+	"github.com/mwqueue/mw/submit"
+	"github.com/mwqueue/mw/task"
+	"github.com/urfave/cli/v2"
+)
+
+func cronShowCommand() *cli.Command {
+	return &cli.Command{
+		Name: "show", Usage: "show a schedule, with its next times", UsageText: "mw cron show [flags] NAME",
+		Description: "In JSON it is as in the list of \"mw cron ls\", but with five times.",
+		Flags:       cmdline.GlobalFlags(),
+		Action: cmdline.FlagsAfterName(func(c *cli.Context) error {
+			name, client, err := openSchedule(c)
+			if err != nil {
+				return err
+			}
+			defer client.Close()
+			s, err := client.Schedule(c.Context, name)
+			switch {
+			case err != nil:
+				return noSchedule(err, name)
+			case !cmdline.IsTableOutput(c):
+				return scheduleListing([]submit.Schedule{s}, time.Now()).Print(c)
+			}
+			foreground.HintNoMaster(c.Context, client, idleSchedules)
+			return showSchedule(c, s, time.Now())
+		}),
+	}
+}
+
+// showSchedule prints all about a schedule.
+func showSchedule(c *cli.Context, s submit.Schedule, now time.Time) error {
+	tw := tabwriter.NewWriter(c.App.Writer, 0, 0, 2, ' ', 0)
+	field := func(name, value string) {
+		if value != "" {
+			fmt.Fprintf(tw, "%s\t%s\n", name, console.Sanitize(value))
+		}
+	}
+	field("name", s.Name)
+	field("times", strings.TrimSpace(s.Cron+" "+s.Zone))
+	if s.Err != nil {
+		field("broken", console.Abbreviate(cmdline.ErrorText(s.Err), 400))
+	}
+	switch {
+	case s.Paused:
+		field("state", "paused")
+	case pauseEnds(s, now):
+		field("state", "paused until "+zonedText(s, s.Schedule.Last))
+	}
+	spec, _ := task.ParseSpec([]byte(s.Spec))
+	field("command", console.Abbreviate(view.SpecCommand(spec), 400))
+	if err := specFields(spec, field); err != nil {
+		return err
+	}
+	field("overlap", cmp.Or(s.Overlap, "both run"))
+	field("missed", strings.ReplaceAll(cmp.Or(s.Missed, task.MissedRunOnce), "_", "-"))
+	if s.Last.ID != "" {
+		field("last task", fmt.Sprintf("%s, %s", s.Last.ID, lastText(s, now)))
+	}
+	if !s.Skipped.IsZero() {
+		field("left out", zonedText(s, s.Skipped))
+	}
+	field("error", console.Abbreviate(s.Error, 400))
+	for _, at := range s.Next {
+		field("next", zonedText(s, at))
+	}
+	return tw.Flush()
+}
+
+// specFields shows what a spec has beside its command: what most people set by name, and the rest
+// as JSON.
+func specFields(spec task.Spec, field func(name, value string)) error {
+	field("dir", console.Abbreviate(spec.Dir, 400))
+	if _, ok := jobscript.Command(spec.Argv); ok {
+		field("script", fmt.Sprintf("%d bytes", len(spec.Stdin)))
+		spec.Stdin = nil
+	}
+	field("queue", spec.Queue)
+	field("needs", console.Abbreviate(spec.Needs.String(), 400))
+	field("on", console.Abbreviate(console.FormatPairs(spec.On), 400))
+	if spec.Retries > 0 {
+		field("retries", strconv.Itoa(spec.Retries))
+	}
+	field("on success", view.HookText(submit.Task{}, spec.OnSuccess))
+	field("on failure", view.HookText(submit.Task{}, spec.OnFailure))
+	spec.Shell, spec.Argv, spec.Dir, spec.Requires = "", nil, "", nil
+	spec.Queue, spec.Needs, spec.On, spec.Retries, spec.OnSuccess, spec.OnFailure = "", nil, nil, 0, nil, nil
+	rest, err := json.Marshal(view.NewSpecJSON(spec, false))
+	if text := string(rest); text != "{}" {
+		field("spec", console.Abbreviate(text, 400))
+	}
+	return err
+}
+
+// zonedText shows a time by the clocks of a schedule.
+func zonedText(s submit.Schedule, at time.Time) string {
+	if zone, err := time.LoadLocation(s.Zone); err == nil && s.Zone != "" {
+		at = at.In(zone)
+	} else {
+		at = at.Local()
+	}
+	return at.Format("Mon 2006-01-02 15:04:05 -07:00")
+}

@@ -1,0 +1,106 @@
+package submitcmd
+
+import (
+	"io"
+	"os"
+	"path/filepath"
+	"strings"
+	"testing"
+
+	"github.com/google/go-cmp/cmp"
+	"github.com/mwqueue/mw/cmd/mw/internal/cmdline"
+	"github.com/mwqueue/mw/task/array"
+	"github.com/mwqueue/mw/values"
+	"github.com/urfave/cli/v2"
+)
+
+// whatEachRuns types words after "mw each", and returns a line for each command that would run: its words
+// by |, or that of a shell.
+func whatEachRuns(t *testing.T, words ...string) (lines []string, err error) {
+	t.Helper()
+	argv := append([]string{"mw", "each"}, words...)
+	app := cmdline.NewApp(cmdline.Program{}, EachCommand())
+	app.Writer = io.Discard
+	for _, c := range app.Commands {
+		if c.Name != "each" {
+			continue
+		}
+		c.Action = func(c *cli.Context) error {
+			spec, inputs, err := parseEach(c, argv)
+			if err != nil {
+				return err
+			}
+			table, closeFiles, err := readTable(c, inputs)
+			defer closeFiles()
+			if err != nil {
+				return err
+			}
+			a, blocks, err := values.Pack(table)
+			if err != nil {
+				return err
+			}
+			if err := readElements(c, &spec, a, table.Columns); err != nil {
+				return err
+			}
+			if dir, err := os.Getwd(); err != nil || spec.Dir != dir {
+				t.Errorf("it runs in %q, want %q", spec.Dir, dir)
+			}
+			elements, err := array.ParseValues(blocks[0])
+			for i, value := range elements {
+				one, err := array.Fill(spec, i, value)
+				if err != nil {
+					return err
+				}
+				line := strings.Join(one.Argv, "|")
+				if one.Shell != "" {
+					line = "sh: " + one.Shell
+				}
+				lines = append(lines, line)
+			}
+			return err
+		}
+	}
+	err = app.Run(cmdline.NormalizeArgs(app, argv))
+	return lines, err
+}
+
+func TestWhatEachRuns(t *testing.T) {
+	dir := t.TempDir()
+	file := func(name, text string) string {
+		path := filepath.Join(dir, name)
+		if err := os.WriteFile(path, []byte(text), 0o600); err != nil {
+			t.Fatal(err)
+		}
+		return path
+	}
+	names, found, runs := file("names", "a b\r\n\nc"), file("found", "a\nb\x00c\x00"), file("runs.csv", "lr;seed\n0,1;7\n0,2;8\n")
+	tests := []struct {
+		words []string
+		want  []string
+		err   string
+	}{
+		{words: []string{"gzip", "-k", ":::", "a b", "c"}, want: []string{"gzip|-k|a b", "gzip|-k|c"}},
+		{words: []string{"gzip", ":::", "a"}, want: []string{`sh: gzip "${MW_ARG_1}"`}},
+		{words: []string{"--", "gzip", ":::", "a"}, want: []string{"gzip|a"}},
+		{words: []string{"wc {} > {/.}", ":::", "a"}, want: []string{`sh: wc "${MW_ARG_1}" > "${MW_ARG_2}"`}},
+		{words: []string{"-j2", "--retries", "2", "--", "x", "{2}{1}", ":::", "a", "b", ":::+", "1", "2"}, want: []string{"x|1a", "x|2b"}},
+		{words: []string{"-a", names, "x", "y"}, want: []string{"x|y|a b", "x|y|c"}},
+		{words: []string{"-0", "-a", found, "x", "y"}, want: []string{"x|y|a\nb", "x|y|c"}},
+		{words: []string{"x", "y", "::::", names, ":::", "1"}, want: []string{"x|y|a b|1", "x|y|c|1"}},
+		{words: []string{"--rows", runs, "--", "x", "{lr}", "{seed}"}, want: []string{"x|0,1|7", "x|0,2|8"}},
+		{words: []string{"--var", "lr=0.1,0.2", "--var", "n=1-2", "--", "x", "{lr}{n}"}, want: []string{"x|0.11", "x|0.12", "x|0.21", "x|0.22"}},
+		{words: []string{":::", "a"}, err: "each needs a command"},
+		{words: []string{"x", "{}", "|", "wc", ":::", "a"}, err: "a shell is to understand |"},
+		{words: []string{"-j", "0", "x", ":::", "a"}, err: "--jobs is 0"},
+		{words: []string{"x", "{3}", ":::", "a"}, err: "an element has 1 of these values"},
+		{words: []string{"x", "y", "::::", filepath.Join(dir, "none")}, err: "no such file"},
+		{words: []string{"--stdin", "x"}, err: "nothing left for --stdin"},
+		{words: []string{"x", ":::"}, err: "there are no values"},
+	}
+	for _, tt := range tests {
+		got, err := whatEachRuns(t, tt.words...)
+		if diff := cmp.Diff(tt.want, got); diff != "" || (err != nil) != (tt.err != "") || err != nil && !strings.Contains(err.Error(), tt.err) {
+			t.Errorf("mw each %q: %v, want %q\n%s", tt.words, err, tt.err, diff)
+		}
+	}
+}

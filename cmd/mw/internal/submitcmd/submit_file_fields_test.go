@@ -1,0 +1,98 @@
+package submitcmd
+
+import (
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+	"testing"
+
+	"github.com/google/go-cmp/cmp"
+	"github.com/mwqueue/mw/cmd/mw/internal/cmdline"
+	"github.com/mwqueue/mw/task"
+	"github.com/mwqueue/mw/taskfile"
+	"github.com/urfave/cli/v2"
+)
+
+// A file of tasks can say what flags of "mw submit" can, and nothing else; the manual has all of it.
+func TestEveryFlagAboutATaskIsAField(t *testing.T) {
+	var flags []string
+	for _, f := range cmdline.OwnFlags(SubmitCommand().Flags) {
+		flags = append(flags, f.Names()[0])
+	}
+	page, err := os.ReadFile(filepath.Join("..", "..", "..", "..", "docs", "files.md"))
+	if err != nil {
+		t.Fatal(err)
+	}
+	fields := aboutTheCall
+	for _, f := range taskFormat().Fields {
+		fields = append(fields, f.Name)
+		if !strings.Contains(string(page), "`"+f.Name+"`") {
+			t.Errorf("docs/files.md says nothing about %s", f.Name)
+		}
+	}
+	slices.Sort(flags)
+	slices.Sort(fields)
+	if !slices.Equal(flags, fields) {
+		t.Errorf("flags  %q\nfields %q", flags, fields)
+	}
+}
+
+// What each flag says comes out of a file again as it was.
+func TestFlagsBecomeFieldsAndFlagsAgain(t *testing.T) {
+	t.Setenv("HERE", "a=b, c")
+	said := []string{"name", "here", "stdin"} // of which something else becomes, or nothing
+	for _, line := range [][]string{
+		{
+			"--name", "all of it", "--env", "HERE", "--env", "NO=no", "--dir", "/tmp", "--queue", "night", "--priority", "-3", "--hold", "--key", "k", "--key-for", "2h",
+			"--after", "1", "--after", "name=a,b", "--after-any", "3", "--after-failed", "key=x", "--cpus", "2", "--mem", "8G", "--gpus", "1", "--need", "license", "--on", "arch=arm64",
+			"--at", "2999-01-01", "--timeout", "90m", "--expire", "3d", "--retries", "2", "--backoff", "1s..5m", "--retry-on", "1,130-140", "--fail-on", "3", "--grace", "5s",
+			"--on-failure", "mail", "--on-success", "true", "--array", "1-9:2%3", "--max-fails", "4", "echo {} 'a b'",
+		},
+		{"--unique", "u", "--in", "2h", "--at-most-once", "--handler", "resize", `{"width":100}`},
+	} {
+		var printed strings.Builder
+		app := cmdline.NewApp(cmdline.Program{}, SubmitCommand())
+		app.Writer = &printed
+		argv := append([]string{"mw", "submit", "--dry-run"}, line...)
+		if err := app.Run(argv); err != nil {
+			t.Fatal(err)
+		}
+		var want task.Spec
+		command := app.Command("submit")
+		command.Action = func(c *cli.Context) (err error) {
+			if want, err = ParseSpec(c, argv); err == nil {
+				_, err = readNumbers(c, &want)
+			}
+			return err
+		}
+		if err := app.Run(argv); err != nil {
+			t.Fatal(err)
+		}
+		file, err := taskFormat().Parse([]byte(printed.String()))
+		if err != nil {
+			t.Fatalf("%s%v", printed.String(), err)
+		}
+		c := cli.NewContext(app, nil, nil)
+		c.Command = newSubmitCommand()
+		again, err := parseTask(c, file.Tasks[0])
+		if err != nil {
+			t.Fatalf("%s%v", printed.String(), err)
+		}
+		if diff := cmp.Diff(want, again.spec); diff != "" {
+			t.Errorf("%s\nis another task: %s", printed.String(), diff)
+		}
+		data, err := taskFormat().Encode(&taskfile.File{Tasks: []taskfile.Task{again.resolved(taskFormat(), again.Name)}})
+		if err != nil || string(data) != printed.String() {
+			t.Errorf("%v, got\n%swant\n%s", err, data, printed.String())
+		}
+		for _, v := range file.Tasks[0].Values {
+			said = append(said, v.Field)
+		}
+	}
+	for _, f := range taskFormat().Fields {
+		if !slices.Contains(said, f.Name) {
+			t.Errorf("%s is not tested", f.Name)
+		}
+	}
+}

@@ -1,0 +1,181 @@
+package taskcmd
+
+import (
+	"encoding/json"
+	"fmt"
+	"iter"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/mwqueue/mw/cmd/mw/internal/cmdline"
+	"github.com/mwqueue/mw/cmd/mw/internal/connect"
+	"github.com/mwqueue/mw/cmd/mw/internal/console"
+	"github.com/mwqueue/mw/submit"
+	"github.com/urfave/cli/v2"
+)
+
+// eventsBefore is how far back "mw events" begins.
+const eventsBefore = time.Hour
+
+func EventsCommand() *cli.Command {
+	return &cli.Command{
+		Name:      "events",
+		Usage:     "tell what happened to tasks and workers",
+		UsageText: "mw events [flags]",
+		Description: `Tells what happened, in order: a task was submitted, assigned, made an attempt
+and is to run again, or ended (as done, failed, …); a worker joined or left.
+
+Each event has a cursor in JSON; --since CURSOR goes on after it. No end of a
+task is left out or comes twice, however long nobody looked, as long as the
+history has it. What else came and went meanwhile may be missing.
+
+Examples:
+   mw events
+   mw events --since 10m
+   mw events -n 20             the last 20
+   mw events --follow -o jsonl | jq -c 'select(.status == "failed")'`,
+		Flags: slices.Concat([]cli.Flag{
+			&cli.BoolFlag{Name: "follow", Aliases: []string{"f"}, Usage: "go on with what happens from now on"},
+			&cli.StringFlag{Name: "since", Usage: "begin after the event with `CURSOR`, or so long ago, as 10m", DefaultText: "1h; with --follow now"},
+			&cli.IntFlag{Name: "limit", Aliases: []string{"n"}, Usage: "tell only the last `N` of them", DefaultText: "all"},
+		}, cmdline.GlobalFlags()),
+		Action: tellEvents,
+	}
+}
+
+func tellEvents(c *cli.Context) error {
+	if err := cmdline.NoArguments(c); err != nil {
+		return err
+	}
+	if err := cmdline.CheckOutput(c); err != nil {
+		return err
+	}
+	follow, format := c.Bool("follow"), cmdline.Global(c, "output")
+	if follow && format == "json" {
+		return cmdline.Usagef(c, "json is one list, which never ends with --follow: take -o jsonl")
+	}
+	limit, limited := c.Int("limit"), c.IsSet("limit")
+	switch {
+	case limited && limit < 1:
+		return cmdline.Usagef(c, "--limit is %d, must be at least 1", limit)
+	case limited && follow:
+		return cmdline.Usagef(c, "--follow has no last event that --limit could count from: take --since 10m, say")
+	}
+	since, err := readSince(c.String("since"), follow, time.Now())
+	if err != nil {
+		return cmdline.Usagef(c, "--since: %v", err)
+	}
+	client, err := connect.OpenClient(c)
+	if err != nil {
+		return err
+	}
+	defer client.Close()
+	events := client.Events(c.Context, since, follow)
+	if limited {
+		events = lastEvents(events, limit)
+	}
+	if !cmdline.IsTableOutput(c) && !follow {
+		return cmdline.Listing[submit.Event]{ID: eventSubject, JSON: func(e submit.Event) any { return e }}.PrintAll(c, events)
+	}
+	enc, columns := json.NewEncoder(c.App.Writer), console.Width(c.App.Writer)
+	for e, err := range events {
+		switch {
+		case err != nil:
+		case cmdline.IsTableOutput(c):
+			_, err = fmt.Fprint(c.App.Writer, console.TruncateLines(eventLine(e)+"\n", columns))
+		case format == "id":
+			_, err = fmt.Fprintln(c.App.Writer, console.Sanitize(eventSubject(e)))
+		default:
+			err = enc.Encode(e)
+		}
+		if err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// lastEvents yields the last n events, and then the error that ended them, if any.
+func lastEvents(events iter.Seq2[submit.Event, error], n int) iter.Seq2[submit.Event, error] {
+	return func(yield func(submit.Event, error) bool) {
+		var last []submit.Event
+		var failed error
+		for e, err := range events {
+			if failed = err; err != nil {
+				break
+			}
+			if len(last) == n {
+				last = last[1:]
+			}
+			last = append(last, e)
+		}
+		for _, e := range last {
+			if !yield(e, nil) {
+				return
+			}
+		}
+		if failed != nil {
+			yield(submit.Event{}, failed)
+		}
+	}
+}
+
+// readSince returns where to begin.
+func readSince(text string, follow bool, now time.Time) (submit.Cursor, error) {
+	switch {
+	case text == "" && follow:
+		return submit.CursorAt(now), nil
+	case text == "":
+		return submit.CursorAt(now.Add(-eventsBefore)), nil
+	}
+	if d, err := cmdline.ParseDuration(text); err == nil && d >= 0 {
+		return submit.CursorAt(now.Add(-d)), nil
+	}
+	since, err := submit.ParseCursor(text)
+	if err != nil {
+		err = fmt.Errorf("%q is neither the cursor of an event nor a time like 10m", text)
+	}
+	return since, err
+}
+
+// eventSubject is the task or the worker that an event is about.
+func eventSubject(e submit.Event) string {
+	if e.Task != "" {
+		return string(e.Task)
+	}
+	return e.Worker
+}
+
+// eventLine tells an event to people, in 80 columns if names are short.
+func eventLine(e submit.Event) string {
+	what, more := e.Event, []string{}
+	add := func(format string, args ...any) { more = append(more, fmt.Sprintf(format, args...)) }
+	switch e.Event {
+	case submit.EventJoined:
+		add("%d slots", e.Slots)
+	case submit.EventAssigned:
+		add("to %s", e.Worker)
+	case submit.EventAttempt:
+		add("%d %s", e.Attempts, e.Outcome)
+	case submit.EventEnded:
+		what = string(e.Status)
+		if e.Attempts > 1 {
+			add("after %d attempts", e.Attempts)
+		}
+	}
+	switch {
+	case e.Signal != "":
+		add("by %s", e.Signal)
+	case e.Exit != 0:
+		add("exit code %d", e.Exit)
+	}
+	if e.Again > 0 {
+		add("again in %s", console.FormatDuration(time.Duration(e.Again)))
+	}
+	if e.Name != "" {
+		more = append(more, console.Abbreviate(e.Name, 60))
+	}
+	line := fmt.Sprintf("%s  %-9s  %-15s  %s", e.Time.Local().Format("01-02 15:04:05"), console.Abbreviate(what, 20), eventSubject(e), strings.Join(more, ", "))
+	return console.Sanitize(strings.TrimRight(line, " "))
+}

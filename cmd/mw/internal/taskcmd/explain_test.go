@@ -1,0 +1,76 @@
+package taskcmd
+
+import (
+	"slices"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/mwqueue/mw/cmd/mw/internal/view"
+	"github.com/mwqueue/mw/submit"
+	"github.com/mwqueue/mw/task"
+)
+
+func TestExplain(t *testing.T) {
+	now := time.Unix(1_800_000_000, 0)
+	w1 := submit.Worker{Instance: "w1-0a0a0a0a", Alive: true, Registration: task.Registration{Slots: 1}}
+	for _, tt := range []struct {
+		task   submit.Task
+		before int
+		next   []task.ID
+		want   string
+	}{
+		{submit.Task{State: "done", Ended: now.Add(-time.Hour)}, -1, nil, `id     task-0000000042
+state  done
+why    it ended 1h ago (mw logs 42)
+`},
+		{submit.Task{State: "failed", Ended: now.Add(-time.Hour)}, -1, nil, `id     task-0000000042
+state  failed
+why    it ended 1h ago (mw status 42, mw retry 42)
+`},
+		{submit.Task{State: submit.StateAssigned, Running: true, Worker: "w1-0a0a0a0a"}, -1, nil, `id     task-0000000042
+state  running
+why    it runs on w1-0a0a0a0a
+`},
+		{submit.Task{State: submit.StateAssigned, Running: true, Spec: task.Spec{Array: &task.Array{Count: 3}}}, -1, nil, `id     task-0000000042
+state  running
+why    its elements run as slots become free (mw status 42)
+`},
+		{submit.Task{State: submit.StateWaiting}, 2, []task.ID{"task-0000000040", "task-0000000041"}, `id         task-0000000042
+state      waiting
+why        it starts when those before it have
+before it  2 of its queue: 40, 41
+
+w1-0a0a0a0a  it has room
+`},
+		{submit.Task{State: submit.StateHeld}, -1, nil, `id     task-0000000042
+state  held
+why    the task is held until somebody releases it (mw release 42)
+
+w1-0a0a0a0a  it has room
+`},
+	} {
+		tt.task.ID = "task-0000000042"
+		var text strings.Builder
+		if err := explain(submit.Outlook{Task: tt.task, Leads: true, Before: tt.before, Next: tt.next, Workers: []submit.Worker{w1}}, now).print(&text); err != nil {
+			t.Fatal(err)
+		}
+		if got := text.String(); got != tt.want {
+			t.Errorf("got:\n%s\nwant:\n%s", got, tt.want)
+		}
+	}
+}
+
+// A znode that somebody has made by hand may have a name that no master takes for a task's.
+func TestMisnamedTasksAreSaidToNeverRun(t *testing.T) {
+	for id, want := range map[task.ID]string{"task-9999999": "misnamed", "task-00000000050": "misnamed", "task-0000000060": "waiting", "task--2147483648": "waiting"} {
+		made := submit.Task{ID: id, State: submit.StateWaiting}
+		if got := view.StateText(made, time.Now()); got != want {
+			t.Errorf("%s is %s, want %s", id, got, want)
+		}
+		why := explain(submit.Outlook{Task: made}, time.Now()).Reasons
+		if said := slices.Equal(why, []string{view.MisnamedText}); said != (want == "misnamed") {
+			t.Errorf("%s: %q", id, why)
+		}
+	}
+}

@@ -1,0 +1,379 @@
+package taskcmd
+
+import (
+	"context"
+	"encoding/json"
+	"fmt"
+	"io"
+	"slices"
+	"strconv"
+	"strings"
+	"text/tabwriter"
+	"time"
+
+	"github.com/mwqueue/mw/cmd/mw/internal/cmdline"
+	"github.com/mwqueue/mw/cmd/mw/internal/connect"
+	"github.com/mwqueue/mw/cmd/mw/internal/console"
+	"github.com/mwqueue/mw/cmd/mw/internal/view"
+	"github.com/mwqueue/mw/jobscript"
+	"github.com/mwqueue/mw/submit"
+	"github.com/mwqueue/mw/task"
+	"github.com/urfave/cli/v2"
+)
+
+func StatusCommand() *cli.Command {
+	sel := selector{one: true}
+	return &cli.Command{
+		Name:      "status",
+		Usage:     "show one task and its attempts",
+		UsageText: "mw status [flags] ID\n   mw status [flags] --state STATE | --name NAME | --queue NAME | --all",
+		Description: `Shows the command, the state, why it waits if something is missing, and each
+attempt: on which worker, how long, and how it ended. The last attempt may still
+run, or wait for a free slot. ID is 42, task-0000000042, or key=K.
+
+Of an array it shows how many elements are done, have failed, run and are left,
+and the commonest failures: by exit code and last line on stderr, at most 100.
+So it does for more than 20 tasks that match; in JSON they are all there.
+
+Examples:
+   mw status 42
+   mw status -o json task-0000000042 | jq .runs`,
+		Flags: slices.Concat([]cli.Flag{view.EnvFlag("show the values of variables, too"), &cli.BoolFlag{Name: "script", Usage: "print the script that was submitted, and nothing else"}}, sel.flags(), cmdline.GlobalFlags()),
+		Action: func(c *cli.Context) error {
+			if err := cmdline.CheckOutput(c); err != nil {
+				return err
+			}
+			if named, err := forElements(c, func(_ *submit.Client, e chosenElements) error { return e.status(c) }); named {
+				return err
+			}
+			chosen, client, err := sel.open(c)
+			if err != nil {
+				return err
+			}
+			defer client.Close()
+			if !chosen.matched {
+				return showStatus(c, client, chosen.ids[0], client.Retry)
+			}
+			if cmdline.IsTableOutput(c) && len(chosen.ids) > maxStatuses {
+				return summarize(c, client)
+			}
+			retry := func(_ context.Context, id task.ID) (task.ID, error) { return chosen.retried[id], nil }
+			after := false
+			return forEach(c, chosen.ids, func(id task.ID) error {
+				if after && cmdline.IsTableOutput(c) {
+					fmt.Fprintln(c.App.Writer)
+				}
+				after = true
+				return showStatus(c, client, id, retry)
+			})
+		},
+	}
+}
+
+// showStatus prints all about a task. retry says what it was submitted again as.
+func showStatus(c *cli.Context, client *submit.Client, id task.ID, retry func(context.Context, task.ID) (task.ID, error)) error {
+	t, attempts, err := client.Task(c.Context, id)
+	if err != nil {
+		return err
+	}
+	if c.Bool("script") {
+		return printScript(c, t)
+	}
+	cur, err := findCurrent(c.Context, client, t)
+	if err != nil {
+		return err
+	}
+	if !t.Ended.IsZero() && t.State != string(task.StatusDone) {
+		if t.RetriedAs, err = retry(c.Context, t.ID); err != nil {
+			return err
+		}
+	}
+	why, before, err := whyWaits(c.Context, client, t)
+	if err != nil {
+		return err
+	}
+	failures, err := findFailures(c, client, t)
+	if err != nil {
+		return err
+	}
+	switch cmdline.Global(c, "output") {
+	case "json", "jsonl":
+		j := newStatusJSON(t, attempts, cur, c.Bool("env"))
+		j.Failures = failures.json()
+		j.Why = why
+		return json.NewEncoder(c.App.Writer).Encode(j)
+	case "id":
+		_, err := fmt.Fprintln(c.App.Writer, t.ID)
+		return err
+	}
+	if err := printStatus(c.App.Writer, t, attempts, cur, why, before, c.Bool("env")); err != nil {
+		return err
+	}
+	return failures.print(c)
+}
+
+// current is the attempt that a worker has now.
+type current struct {
+	submit.Current
+	running bool // it has a slot there
+}
+
+// findCurrent returns the attempt that a worker has now, nil when none has one.
+func findCurrent(ctx context.Context, client *submit.Client, t submit.Task) (*current, error) {
+	if t.State != submit.StateAssigned && t.State != submit.StateCancelling {
+		return nil, nil
+	}
+	cur, err := client.Handle(t.ID).Current(ctx)
+	if err != nil || cur.Worker == "" {
+		return nil, err
+	}
+	return &current{Current: cur, running: t.Running || t.State == submit.StateCancelling}, nil
+}
+
+// openTasks connects for the tasks that the arguments name, at most n of them unless
+// that is 0. The caller closes the client.
+func openTasks(c *cli.Context, n int) ([]task.ID, *submit.Client, error) {
+	ids, err := taskIDs(c, n)
+	if err != nil {
+		return nil, nil, err
+	}
+	client, err := connect.OpenClient(c)
+	if err != nil {
+		return nil, nil, err
+	}
+	for i, id := range ids {
+		if key, ok := strings.CutPrefix(string(id), keyPrefix); ok {
+			if ids[i], err = client.TaskWithKey(c.Context, key); err != nil {
+				client.Close()
+				return nil, nil, err
+			}
+		}
+	}
+	return ids, client, nil
+}
+
+// keyPrefix stands before the key of a task that is named by it.
+const keyPrefix = "key="
+
+// taskIDs reads the arguments as tasks: exactly n, or with n = 0 at least one. Keys stay as they
+// were typed.
+func taskIDs(c *cli.Context, n int) ([]task.ID, error) {
+	args := c.Args().Slice()
+	late := slices.IndexFunc(args, func(arg string) bool { return strings.HasPrefix(arg, "-") })
+	switch {
+	case len(args) == 0:
+		return nil, cmdline.Usagef(c, "%s needs the id of a task", c.Command.Name)
+	case late > 0:
+		return nil, cmdline.Usagef(c, "%q comes after an id: flags go before the ids", args[late])
+	case n > 0 && len(args) > n:
+		return nil, cmdline.Usagef(c, "%s takes one id, got %q too", c.Command.Name, args[n])
+	}
+	ids := make([]task.ID, len(args))
+	for i, arg := range args {
+		if len(arg) > len(keyPrefix) && strings.HasPrefix(arg, keyPrefix) {
+			ids[i] = task.ID(arg)
+			continue
+		}
+		var err error
+		if ids[i], err = task.ParseID(arg); err != nil || strings.HasPrefix(arg, "-") {
+			return nil, notAnID(c, arg)
+		}
+	}
+	return ids, nil
+}
+
+// notAnID refuses what does not name a task. It may be the name of a schedule, say.
+func notAnID(c *cli.Context, arg string) error {
+	whole, some, _ := strings.Cut(arg, ".")
+	if id, err := task.ParseID(whole); err == nil && some != "" {
+		return &cmdline.Failure{
+			Err: fmt.Errorf("%s takes no elements, as %s", c.Command.Name, arg), Code: cmdline.ExitUsage,
+			Hint: fmt.Sprintf("give the whole task, %s; \"mw status %s\" is about elements", id.Short(), arg),
+		}
+	}
+	hint := cmdline.HelpHint(c)
+	if name, is := strings.CutPrefix(arg, "name="); is && task.CheckSchedule(name) == nil && cmdline.FlagByName(c.Command.Flags, "name") != nil { // as --after takes it
+		hint = fmt.Sprintf("\"%s --name %s\" is about all that are called so", c.Command.HelpName, name)
+	} else if task.CheckSchedule(arg) == nil {
+		hint = fmt.Sprintf("\"mw ps --name %s\" lists the tasks that are called so", arg)
+	}
+	return &cmdline.Failure{Err: fmt.Errorf("%q is no task id: want 42, task-0000000042 or key=K", arg), Code: cmdline.ExitUsage, Hint: hint}
+}
+
+func printStatus(w io.Writer, t submit.Task, attempts []submit.Attempt, cur *current, why, before string, env bool) error {
+	tw := tabwriter.NewWriter(w, 0, 0, 2, ' ', 0)
+	field := func(name, value string) {
+		if value != "" {
+			fmt.Fprintf(tw, "%s\t%s\n", name, console.Sanitize(value))
+		}
+	}
+	field("id", string(t.ID))
+	state := t.State
+	if t.Running {
+		state = submit.StateRunning
+	}
+	field("state", console.Abbreviate(state, 60))
+	field("why", why)
+	field("before it", before)
+	field("elements", view.ElementsText(t))
+	field("command", console.Abbreviate(view.TaskCommand(t), 400))
+	field("dir", console.Abbreviate(t.Spec.Dir, 400))
+	if n := len(t.Spec.Stdin); n > 0 {
+		name := "stdin"
+		if _, ok := jobscript.Command(t.Spec.Argv); ok {
+			name = "script"
+		}
+		field(name, fmt.Sprintf("%d bytes", n))
+	}
+	field("after", console.Abbreviate(view.DependenciesText(t.Spec.After), 400))
+	field("schedule", t.Spec.Schedule)
+	field("queue", t.Spec.Queue)
+	field("needs", console.Abbreviate(t.Spec.Needs.String(), 400))
+	field("on", console.Abbreviate(console.FormatPairs(t.Spec.On), 400))
+	if n := t.Spec.Priority; n != 0 {
+		field("priority", strconv.Itoa(n))
+	}
+	lines := view.EnvLines(t.Spec, env)
+	if len(lines) > 10 && !env { // as scripts for Slurm have
+		lines = []string{strings.Join(lines, " ")}
+	}
+	for _, line := range lines {
+		field("env", console.Abbreviate(line, 400))
+	}
+	field("submitted", when(t.Submitted))
+	field("ended", when(t.Ended))
+	if at := t.Starts(); !at.IsZero() {
+		field("starts", when(at))
+	}
+	if t.Ended.IsZero() {
+		field("expires", when(t.Spec.Expires(t.Submitted)))
+	}
+	field("retried as", string(t.RetriedAs))
+	field("on success", view.HookText(t, t.Spec.OnSuccess))
+	field("on failure", view.HookText(t, t.Spec.OnFailure))
+	field("hook of", string(t.Spec.HookOf))
+	for _, a := range attempts {
+		field("attempt "+strconv.Itoa(a.Number), attemptText(a.Attempt))
+	}
+	if n := len(attempts); n > 0 {
+		field("result", console.Abbreviate(string(attempts[n-1].Result), 400))
+	}
+	if cur != nil {
+		field("attempt "+strconv.Itoa(cur.Number), currentText(*cur, time.Now()))
+	}
+	if p := t.Progress; p != nil {
+		field("progress", fmt.Sprintf("%s, %s ago", p, console.FormatAge(p.At, time.Now())))
+	}
+	if now := time.Now(); t.Again.After(now) {
+		field("runs again", fmt.Sprintf("in %s, at %s", console.FormatUntil(t.Again, now), when(t.Again)))
+	}
+	return tw.Flush()
+}
+
+// whyWaits says why a task waits, and which go before it. Both are "" if it does not wait, or will
+// run in a moment.
+func whyWaits(ctx context.Context, client *submit.Client, t submit.Task) (why, before string, err error) {
+	if t.State != submit.StateWaiting && t.State != submit.StateHeld {
+		return "", "", nil
+	}
+	if view.IsMisnamed(t) {
+		return view.MisnamedText, "", nil
+	}
+	o, err := client.Outlook(ctx, t.ID)
+	if err != nil {
+		return "", "", err
+	}
+	if reasons := o.Reasons(time.Now()); len(reasons) > 0 {
+		why = view.ReasonText(reasons[0])
+	}
+	if o.Before > 0 {
+		before = beforeText(o.Before, o.Next)
+	}
+	return why, before, nil
+}
+
+func when(t time.Time) string {
+	if t.IsZero() {
+		return ""
+	}
+	return t.Local().Format("2006-01-02 15:04:05.000 -07:00")
+}
+
+// attemptText tells an attempt in one line.
+func attemptText(a task.Attempt) string {
+	text := a.How()
+	if a.Worker != "" {
+		text += " on " + a.Worker
+	}
+	if !a.Started.IsZero() && !a.Ended.IsZero() {
+		text += " after " + console.FormatDuration(a.Ended.Sub(a.Started))
+	}
+	if a.Files > 0 {
+		text += ", " + view.FileCountText(a.Files) + " kept"
+	}
+	if a.Error != "" {
+		text += ": " + console.Abbreviate(a.Error, 300)
+	}
+	return text
+}
+
+// currentText tells the attempt that a worker has in one line.
+func currentText(cur current, now time.Time) string {
+	if at := cur.Cancelled; !at.IsZero() {
+		return fmt.Sprintf("being ended by %s, cancelled %s ago, at %s", cur.Worker, console.FormatAge(at, now), when(at))
+	}
+	text := "assigned to " + cur.Worker
+	if cur.running {
+		text = "running on " + cur.Worker + ", assigned"
+	}
+	return fmt.Sprintf("%s %s ago, at %s", text, console.FormatAge(cur.Assigned, now), when(cur.Assigned))
+}
+
+// statusJSON is a task with its attempts as JSON shows it.
+type statusJSON struct {
+	view.TaskJSON
+	Runs    []attemptJSON `json:"runs"`              // one for each finished attempt
+	Current *currentJSON  `json:"current,omitempty"` // the one that a worker has now
+
+	Failures *failuresJSON `json:"failures,omitempty"` // of an array's elements
+
+	Why  string  `json:"why,omitempty"`  // it waits, in words
+	Hook task.ID `json:"hook,omitempty"` // that its end has submitted
+}
+
+type currentJSON struct {
+	Number    int       `json:"attempt"`
+	Worker    string    `json:"worker"`
+	Assigned  time.Time `json:"assigned,omitzero"`
+	Cancelled time.Time `json:"cancelled,omitzero"` // in place of assigned, while the worker ends it
+	Running   bool      `json:"running"`            // false: it waits for a slot there
+}
+
+type attemptJSON struct {
+	Number int `json:"attempt"`
+	task.Attempt
+	Exit *int `json:"exit,omitempty"` // in place of the record's, see exited
+}
+
+func newStatusJSON(t submit.Task, attempts []submit.Attempt, cur *current, env bool) statusJSON {
+	j := statusJSON{TaskJSON: view.NewTaskJSON(t, env), Runs: []attemptJSON{}, Hook: t.Hook}
+	for _, a := range attempts {
+		j.Runs = append(j.Runs, attemptJSON{Number: a.Number, Attempt: a.Attempt, Exit: view.ExitCode(a.Attempt)})
+	}
+	if cur != nil {
+		j.Current = &currentJSON{Number: cur.Number, Worker: cur.Worker, Assigned: cur.Assigned.UTC(), Cancelled: cur.Cancelled.UTC(), Running: cur.running}
+	}
+	return j
+}
+
+// printScript prints the script that a task runs, as it was sent.
+func printScript(c *cli.Context, t submit.Task) error {
+	if t.SpecGone {
+		return fmt.Errorf("submit: %s: the history does not keep commands of more than 2 KiB", t.ID)
+	}
+	if _, ok := jobscript.Command(t.Spec.Argv); !ok {
+		return fmt.Errorf("submit: %s runs no script that was sent", t.ID)
+	}
+	_, err := c.App.Writer.Write(t.Spec.Stdin)
+	return err
+}

@@ -1,0 +1,51 @@
+package taskcmd
+
+import (
+	"fmt"
+	"testing"
+	"time"
+
+	"github.com/mwqueue/mw/submit"
+	"github.com/mwqueue/mw/task"
+)
+
+func TestTasksThatFailAlikeAreOneLine(t *testing.T) {
+	d := digest{states: make(map[string]int), ways: make(map[string]*failedAlike)}
+	for i := range 10 {
+		d.add(submit.Task{
+			ID: task.Seq(i).TaskID(), State: "failed", Ended: time.Now(), Spec: task.Spec{Shell: fmt.Sprintf("convert '%d.png' out", i)},
+			Last: task.Attempt{Outcome: task.OutcomeFailed, Exit: 1, Stderr: task.Tail(fmt.Sprintf("hm\nconvert: %d.png: bad header\n", i))},
+		})
+	}
+	d.add(submit.Task{ID: "task-0000000010", State: "failed", Ended: time.Now(), RetriedAs: "task-0000000012"})
+	d.add(submit.Task{ID: "task-0000000011", State: "done", Ended: time.Now()})
+	d.add(submit.Task{ID: "task-0000000012", State: "assigned", Running: true})
+	if got, want := fmt.Sprint(d.states), "map[done:1 failed:10 retried:1 running:1]"; got != want {
+		t.Errorf("states = %s, want %s", got, want)
+	}
+	for _, way := range d.ways {
+		if want := (failedAlike{10, "failed with exit code 1", "0 1 2 …", "convert: {}: bad header"}); *way != want {
+			t.Errorf("%+v, want %+v", *way, want)
+		}
+	}
+	if len(d.ways) != 1 || d.failed != 10 {
+		t.Errorf("%d ways for %d tasks", len(d.ways), d.failed)
+	}
+}
+
+func TestFirstNamesFitTheirColumn(t *testing.T) {
+	for text, want := range map[string]string{
+		"0.7":                           "0.7",
+		"0.114,223,261,476":             "0.114,223,261,476",
+		"0.114,223,261,476-478":         "0.114,223,261,…",
+		"42.1000000-9999999":            "42.1000000-9999999",
+		"42.1000000-2000000,3000000,17": "42.1000000-2000000,…",
+	} {
+		if got := firstNames(text, true); got != want {
+			t.Errorf("%s becomes %s, want %s", text, got, want)
+		}
+	}
+	if got := firstNames("0.1,3,5", false); got != "0.1,3,5,…" {
+		t.Errorf("some are %s", got)
+	}
+}

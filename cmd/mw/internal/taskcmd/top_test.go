@@ -1,0 +1,36 @@
+package taskcmd
+
+import (
+	"slices"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/mwqueue/mw/submit"
+	"github.com/mwqueue/mw/task"
+	"github.com/mwqueue/mw/top"
+)
+
+// Enter on a queue or a worker leads to its tasks. The default queue is not written into these, and long names of
+// workers are shown in part.
+func TestTopGoesFromAQueueAndAWorkerToTheirTasks(t *testing.T) {
+	const worker = "render-machine-17.example.com-0a1b2c3d"
+	now := time.Now()
+	s := top.NewScreen((&watched{}).sheets())
+	s.Set(topData(submit.Overview{
+		Leads: true, Counted: true,
+		Tasks: []submit.Task{
+			{ID: "task-0000000002", State: submit.StateWaiting, Submitted: now, Spec: task.Spec{Shell: "echo waits"}},
+			{ID: "task-0000000001", State: submit.StateAssigned, Submitted: now, Worker: worker, Spec: task.Spec{Shell: "echo runs"}},
+		},
+		Workers: []submit.Worker{{Instance: worker, Alive: true, Since: now}},
+		Queues:  []task.QueueState{{Name: task.DefaultQueue, Waiting: 1, Assigned: 1}},
+	}, "", now))
+	for _, tt := range []struct{ sheet, want string }{{"6", "echo waits"}, {"5", "echo runs"}} {
+		s.Press(top.Key(tt.sheet))
+		s.Press(top.KeyEnter)
+		if lines := s.Lines(); !slices.ContainsFunc(lines, func(l top.Line) bool { return strings.Contains(l.String(), tt.want) }) {
+			t.Errorf("Enter on table %s does not lead to %q: %v", tt.sheet, tt.want, lines)
+		}
+	}
+}

@@ -1,0 +1,213 @@
+// Package zkcmd implements the commands that use the coordination service without the task
+// queue: the ZooKeeper shell "mw zk", and "mw lock".
+package zkcmd
+
+import (
+	"context"
+	"fmt"
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+
+	"github.com/mwqueue/mw/access/acl"
+	"github.com/mwqueue/mw/cmd/mw/internal/cmdline"
+	"github.com/mwqueue/mw/cmd/mw/internal/connect"
+	"github.com/mwqueue/mw/cmd/mw/internal/console"
+	"github.com/mwqueue/mw/zkserver/client"
+	"github.com/mwqueue/mw/zkshell"
+	"github.com/rs/zerolog"
+	"github.com/urfave/cli/v2"
+	"golang.org/x/term"
+)
+
+func ZkCommand() *cli.Command {
+	return &cli.Command{
+		Name:      "zk",
+		Usage:     "read and change the tree, with zkCli's commands",
+		UsageText: "mw zk [flags] [COMMAND [ARGUMENTS]]",
+		Description: `With a command, runs it and exits as zkCli.sh does: 1 when the server refused
+it, 127 when there is no such command. Without one, starts a shell with history
+and Tab, or reads a script from stdin. "help" lists the commands. Ephemeral
+znodes and watches end with the shell. Where roles have their rights, znodes
+that are created without an ACL get the one that the queue gives them.
+
+Examples:
+   mw zk
+   mw zk ls -R /tasks
+   mw zk create /config '{"retries": 3}'
+   mw zk get -s /config
+   mw zk --servers zk1:2181,zk2:2181/app < script`,
+		Flags: append([]cli.Flag{
+			&cli.StringFlag{Name: "history", Usage: "keep the shell's history in `FILE`; \"\" for none", DefaultText: "mw/zk_history in the user's state directory"},
+		}, cmdline.ServiceFlags()...),
+		Action: runZK,
+	}
+}
+
+func runZK(c *cli.Context) error {
+	log, err := cmdline.NewLogger(c, zerolog.WarnLevel)
+	if err != nil {
+		return err
+	}
+	servers, _, err := connect.ZKClientConfig(c, log, "")
+	if err != nil {
+		return err
+	}
+	person := !c.Args().Present() && term.IsTerminal(int(os.Stdin.Fd())) && term.IsTerminal(int(os.Stdout.Fd()))
+	sh := zkshell.New(zkshell.Config{
+		Servers: servers,
+		Resolve: func(servers string) (client.Config, error) {
+			_, cfg, err := connect.ZKClientConfig(c, log, servers)
+			return cfg, err
+		},
+		Out: c.App.Writer, Err: os.Stderr, Interactive: person,
+		Version: "mw " + cmdline.Version(c), ReadFile: os.ReadFile, ACL: acl.Of,
+	})
+	defer sh.Close()
+	if err := connect.WithTimeout(c, sh.Connect); c.Context.Err() != nil {
+		return context.Cause(c.Context)
+	} else if err != nil {
+		return connect.ExplainMissingTLS(c, connect.UnreachableError(err))
+	}
+	switch {
+	case c.Args().Present():
+		return zkExit(c, sh.Do(c.Context, c.Args().Slice()), nil)
+	case person:
+		return interactZK(c, sh)
+	}
+	code, err := sh.Script(c.Context, os.Stdin)
+	return zkExit(c, code, err)
+}
+
+// zkExit ends the program with the shell's exit code, unless there is an error.
+func zkExit(c *cli.Context, code int, err error) error {
+	if err == nil {
+		err = context.Cause(c.Context)
+	}
+	if err != nil {
+		return err
+	}
+	return cmdline.Exit(code)
+}
+
+// interactZK gives the shell the terminal that this program runs in.
+func interactZK(c *cli.Context, sh *zkshell.Shell) error {
+	in := int(os.Stdin.Fd())
+	t := zkshell.Terminal{
+		ReadWriter: terminal{},
+		Raw: func() (func(), error) {
+			old, err := term.MakeRaw(in)
+			return func() { term.Restore(in, old) }, err
+		},
+		Size: func() (int, int, error) { return term.GetSize(in) },
+	}
+	if name := historyFile(c); name != "" {
+		h, err := openHistory(name)
+		if err != nil {
+			console.Notef("history is not kept: %v", err)
+		} else {
+			defer h.Close()
+			t.History = h
+		}
+	}
+	code, err := sh.Interact(c.Context, t)
+	return zkExit(c, code, err)
+}
+
+// terminal is what a person types at and sees.
+type terminal struct{}
+
+func (terminal) Read(b []byte) (int, error) { return os.Stdin.Read(b) }
+
+func (terminal) Write(b []byte) (int, error) { return os.Stdout.Write(b) }
+
+// A history is what was typed at `mw zk`, in memory and in a file that it is
+// appended to. It is a term.History.
+type history struct {
+	lines []string // oldest first
+	file  *os.File // nil after a write has failed
+}
+
+// keptHistory is how many lines a history begins with; the file may hold twice that.
+const keptHistory = 1000
+
+// openHistory reads a history file, makes it if it is missing, and cuts one that has
+// become long.
+func openHistory(name string) (*history, error) {
+	if err := os.MkdirAll(filepath.Dir(name), 0o700); err != nil {
+		return nil, err
+	}
+	data, err := os.ReadFile(name)
+	if err != nil && !os.IsNotExist(err) {
+		return nil, err
+	}
+	h := &history{lines: strings.FieldsFunc(string(data), func(r rune) bool { return r == '\n' })}
+	if n := len(h.lines); n > keptHistory {
+		h.lines = h.lines[n-keptHistory:]
+		if n > 2*keptHistory {
+			if err := replaceFile(name, strings.Join(h.lines, "\n")+"\n"); err != nil {
+				return nil, err
+			}
+		}
+	}
+	h.file, err = os.OpenFile(name, os.O_WRONLY|os.O_APPEND|os.O_CREATE, 0o600)
+	return h, err
+}
+
+// replaceFile changes a file's content in one step: another shell may be reading it.
+func replaceFile(name, content string) error {
+	tmp := fmt.Sprintf("%s.%d", name, os.Getpid())
+	if err := os.WriteFile(tmp, []byte(content), 0o600); err != nil {
+		return err
+	}
+	return os.Rename(tmp, name)
+}
+
+// Add remembers a line. Passwords it keeps only in memory, and the line before not
+// twice.
+func (h *history) Add(line string) {
+	words := strings.Fields(line)
+	if len(words) == 0 || len(h.lines) > 0 && h.lines[len(h.lines)-1] == line {
+		return
+	}
+	h.lines = append(h.lines, line)
+	if over := len(h.lines) - 2*keptHistory; over > 0 {
+		h.lines = slices.Delete(h.lines, 0, over)
+	}
+	if h.file == nil || words[0] == "addauth" {
+		return
+	}
+	if _, err := fmt.Fprintln(h.file, line); err != nil {
+		h.Close()
+	}
+}
+
+// Len and At count from the newest.
+func (h *history) Len() int { return len(h.lines) }
+
+func (h *history) At(i int) string { return h.lines[len(h.lines)-1-i] }
+
+func (h *history) Close() {
+	if h.file != nil {
+		h.file.Close()
+		h.file = nil
+	}
+}
+
+// historyFile is where lines are kept: the flag, or in the state directory of the
+// XDG Base Directory Specification.
+func historyFile(c *cli.Context) string {
+	if c.IsSet("history") {
+		return c.String("history")
+	}
+	state := os.Getenv("XDG_STATE_HOME")
+	if !filepath.IsAbs(state) {
+		home, err := os.UserHomeDir()
+		if err != nil {
+			return ""
+		}
+		state = filepath.Join(home, ".local", "state")
+	}
+	return filepath.Join(state, "mw", "zk_history")
+}
