@@ -1,0 +1,68 @@
+// Package testenv makes tests independent of how the test binary was started.
+//
+// Call [Reset] from TestMain in every package whose tests start processes or read MW_ variables.
+package testenv
+
+import (
+	"os"
+	"os/signal"
+	"strconv"
+	"strings"
+	"syscall"
+)
+
+// marker is set once the environment has been reset. Test binaries that a test starts inherit it,
+// and keep the variables and signal dispositions that the test gave them.
+const marker = "TESTENV_RESET"
+
+// Reset removes inherited state that would change how mw behaves:
+//
+//   - Ignored signals. nohup ignores SIGHUP, and a shell ignores SIGINT for a background job. Child
+//     processes would inherit that, and a test that sends them the signal would fail.
+//   - MW_ variables, which configure the developer's own cluster. MW_INTEROP and MW_KEEP_LOGS
+//     configure the tests and are kept.
+//   - The umask.
+//
+// Reset does nothing in a process that was started by a test.
+func Reset() {
+	if !startedByGoTest() || os.Getenv(marker) != "" {
+		return
+	}
+	os.Setenv(marker, "1")
+	for _, entry := range os.Environ() {
+		name, _, _ := strings.Cut(entry, "=")
+		if strings.HasPrefix(name, "MW_") && name != "MW_INTEROP" && name != "MW_KEEP_LOGS" {
+			os.Unsetenv(name)
+		}
+	}
+	syscall.Umask(0o022)
+
+	// A caught signal, unlike an ignored one, reverts to its default action in a child process.
+	// The channel is never read, so this process still does not react to these signals.
+	discard := make(chan os.Signal, 1)
+	for _, sig := range ignoredSignals() {
+		signal.Notify(discard, sig)
+	}
+}
+
+// startedByGoTest reports whether the first argument is a flag of package testing. A test binary
+// that stands in for mw or for a helper program gets other arguments.
+func startedByGoTest() bool {
+	return len(os.Args) > 1 && strings.HasPrefix(os.Args[1], "-test.")
+}
+
+// ignoredSignals returns the terminal and job control signals that this process ignores.
+// signal.Ignored misses inherited job control signals, so on Linux the kernel's mask is also read.
+func ignoredSignals() (ignored []os.Signal) {
+	status, _ := os.ReadFile("/proc/self/status")
+	_, rest, _ := strings.Cut(string(status), "\nSigIgn:\t")
+	hex, _, _ := strings.Cut(rest, "\n")
+	mask, _ := strconv.ParseUint(hex, 16, 64)
+
+	for _, sig := range []syscall.Signal{syscall.SIGHUP, syscall.SIGINT, syscall.SIGTSTP, syscall.SIGTTIN, syscall.SIGTTOU} {
+		if signal.Ignored(sig) || mask&(1<<(sig-1)) != 0 {
+			ignored = append(ignored, sig)
+		}
+	}
+	return ignored
+}
