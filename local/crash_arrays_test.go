@@ -22,34 +22,34 @@ import (
 )
 
 var (
-	arraySeeds = flag.Int("arrays.seeds", 2, "how many arrays TestArraysOutliveCrashes runs")
-	arraySeed  = flag.Uint64("arrays.seed", 1, "the first of their seeds")
+	arraySeeds = flag.Int("arrays.seeds", 2, "number of arrays that TestArraysSurviveCrashes runs")
+	arraySeed  = flag.Uint64("arrays.seed", 1, "seed of the first array")
 )
 
-// Masters and workers crash at random times while an array of a random kind runs. All of its elements end, as they
-// should, and nothing is left of them with workers.
-func TestArraysOutliveCrashes(t *testing.T) {
+// Masters and workers crash at random times while a randomly configured array runs. Every element
+// must reach its expected state, and no assignment may be left behind.
+func TestArraysSurviveCrashes(t *testing.T) {
 	for seed := *arraySeed; seed < *arraySeed+uint64(*arraySeeds); seed++ {
 		t.Run(fmt.Sprint("seed=", seed), func(t *testing.T) {
-			synctest.Test(t, func(t *testing.T) { newUnrest(t, seed).run() })
+			synctest.Test(t, func(t *testing.T) { newArrayCrashRun(t, seed).run() })
 		})
 	}
 }
 
-// An unrest is one array, and those who crash.
-type unrest struct {
-	*day
-	rng  *rand.Rand // of the test's own goroutine
+// An arrayCrashRun is one array and the crashing processes that run it.
+type arrayCrashRun struct {
+	*scenario
+	rng  *rand.Rand // used only by the test's goroutine
 	spec task.Spec
 
 	mu  sync.Mutex  // protects the fields below
-	ran map[int]int // by number, how often an element has begun
+	ran map[int]int // the number of starts per element number
 }
 
-func newUnrest(t *testing.T, seed uint64) *unrest {
-	u := &unrest{
-		day: &day{t: t, server: zktest.NewServer(t, zktest.InMemory), writes: make(map[string]bool)},
-		rng: rand.New(rand.NewPCG(seed, 0)), ran: make(map[int]int),
+func newArrayCrashRun(t *testing.T, seed uint64) *arrayCrashRun {
+	u := &arrayCrashRun{
+		scenario: &scenario{t: t, server: zktest.NewServer(t, zktest.InMemory), writes: make(map[string]bool)},
+		rng:      rand.New(rand.NewPCG(seed, 0)), ran: make(map[int]int),
 	}
 	maybe := func() bool { return u.rng.IntN(3) == 0 }
 	u.spec = task.Spec{Handler: "element", Array: &task.Array{Count: 1 + u.rng.IntN(3000), First: u.rng.IntN(2) * 10, Step: 1 + u.rng.IntN(2)}}
@@ -67,8 +67,8 @@ func newUnrest(t *testing.T, seed uint64) *unrest {
 	return u
 }
 
-// until has a process crash at some time, again and again.
-func (u *unrest) until(seed uint64, run func(context.Context, coordinator.Config, func()) error) func(context.Context, coordinator.Config, func()) error {
+// crashRandomly wraps run so that each start of the process crashes after a random time.
+func (u *arrayCrashRun) crashRandomly(seed uint64, run func(context.Context, coordinator.Config, func()) error) func(context.Context, coordinator.Config, func()) error {
 	rng := rand.New(rand.NewPCG(seed, 1))
 	return func(ctx context.Context, at coordinator.Config, exit func()) error {
 		defer time.AfterFunc(time.Duration(1+rng.IntN(40_000))*time.Millisecond, exit).Stop()
@@ -76,14 +76,14 @@ func (u *unrest) until(seed uint64, run func(context.Context, coordinator.Config
 	}
 }
 
-func (u *unrest) run() {
-	ctx, evening := context.WithCancel(u.t.Context())
+func (u *arrayCrashRun) run() {
+	ctx, shutdown := context.WithCancel(u.t.Context())
 	for range 2 {
-		u.keepRunning(ctx, "master", u.until(u.rng.Uint64(), runMaster))
+		u.keepRunning(ctx, "master", u.crashRandomly(u.rng.Uint64(), runMaster))
 	}
 	dir := u.t.TempDir()
 	for _, name := range []string{"w1", "w2", "w3"} {
-		u.keepRunning(ctx, "worker", u.until(u.rng.Uint64(), func(ctx context.Context, at coordinator.Config, _ func()) error {
+		u.keepRunning(ctx, "worker", u.crashRandomly(u.rng.Uint64(), func(ctx context.Context, at coordinator.Config, _ func()) error {
 			w, err := worker.New(worker.Config{
 				Coordinator: at, Listener: zktest.NewListener(), Name: name, Dir: filepath.Join(dir, name), Slots: 2,
 				Handlers: map[string]worker.Handler{"element": u.element},
@@ -95,13 +95,14 @@ func (u *unrest) run() {
 		}))
 	}
 	u.client(ctx, "an array", u.submitAndCheck)
-	evening()
+	shutdown()
 	u.wg.Wait()
-	time.Sleep(2 * time.Second) // the client library takes so long to close a session that was cut
+	time.Sleep(2 * time.Second) // the client library needs this long to close a disconnected session
 }
 
-// element does what its number says: most take a few milliseconds, some a second, some fail at first, some always.
-func (u *unrest) element(ctx context.Context, t worker.Task) ([]byte, error) {
+// element is the array's handler. Depending on its number, an element takes milliseconds or a
+// second, and it succeeds, fails once or always fails.
+func (u *arrayCrashRun) element(ctx context.Context, t worker.Task) ([]byte, error) {
 	u.mu.Lock()
 	u.ran[t.Index]++
 	u.mu.Unlock()
@@ -120,7 +121,7 @@ func (u *unrest) element(ctx context.Context, t worker.Task) ([]byte, error) {
 	return nil, nil
 }
 
-func (u *unrest) submitAndCheck(ctx context.Context, _ *day, c *submit.Client) error {
+func (u *arrayCrashRun) submitAndCheck(ctx context.Context, _ *scenario, c *submit.Client) error {
 	began := time.Now()
 	a, err := c.SubmitArray(ctx, u.spec, submit.Elements{})
 	if err != nil {
@@ -165,12 +166,12 @@ func (u *unrest) submitAndCheck(ctx context.Context, _ *day, c *submit.Client) e
 			u.t.Errorf("element %d ran %d times", i, u.ran[n])
 		}
 	}
-	time.Sleep(time.Minute) // what is left of workers is tidied up
-	return u.nothingLeft(ctx, a.ID())
+	time.Sleep(time.Minute) // let the master clean up after dead workers
+	return u.checkNoAssignments(ctx, a.ID())
 }
 
-// nothingLeft reports an error if workers still have elements of an array, or have reported some.
-func (u *unrest) nothingLeft(ctx context.Context, id task.ID) error {
+// checkNoAssignments fails the test if a worker still has an assignment or a report for the array.
+func (u *arrayCrashRun) checkNoAssignments(ctx context.Context, id task.ID) error {
 	s, err := coordinator.Connect(ctx, u.coordinator(u.server.Dial))
 	if err != nil {
 		return err

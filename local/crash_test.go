@@ -26,27 +26,27 @@ import (
 	"github.com/mwqueue/mw/zkserver/zktest"
 )
 
-var crashAll = flag.Bool("crash.all", false, "TestEveryWriteMayBeTheLast has each process end and pause, before and after each write, and each that follows from that")
+var crashAll = flag.Bool("crash.all", false, "make TestCrashAtEveryWrite try all four faults at every write, including writes that only occur during recovery")
 
 const virtualTimeout = 5 * time.Second
 
-// A day of the queue is lived through once for each kind of write that its masters, workers
-// and clients make. Whoever makes it ends, or is silent for longer than its session lasts,
-// before or after the first of that kind. Every task ends as it should all the same. With
-// -crash.all, what is written only because of a fault is the place of a second one.
+// The scenario runs once for each kind of write that masters, workers and clients make. At the
+// first write of that kind, the writing process crashes or pauses until its session expires, either
+// before or after the server applies the write. Every task must still reach its expected state.
+// With -crash.all, writes that occur only during recovery get a second fault.
 //
-// [task.Accesses] says which kinds of writes there must be: a new kind of znode fails this test
-// until a part of the day writes it.
-func TestEveryWriteMayBeTheLast(t *testing.T) {
+// [task.Accesses] lists the kinds of writes that must occur, so a new kind of znode fails this test
+// until a step of the scenario writes it.
+func TestCrashAtEveryWrite(t *testing.T) {
 	if testing.Short() {
-		t.Skip("lives through some fifty days; not tested: processes that end or pause at a write")
+		t.Skip("runs about 50 scenarios; not tested: crashes and pauses at each write")
 	}
 	writes := make(map[string]bool)
-	days := [][]fault{nil, {{"client: create /tasks/*", true, true}}} // a lost reply, for what follows from it
-	for i := 0; i < len(days); i++ {
-		faults := days[i]
+	runs := [][]fault{nil, {{"client: create /tasks/*", true, true}}} // a lost reply, to discover the writes of its recovery
+	for i := 0; i < len(runs); i++ {
+		faults := runs[i]
 		t.Run(fmt.Sprint(faults), func(t *testing.T) {
-			for _, write := range liveThrough(t, faults) {
+			for _, write := range runScenario(t, faults) {
 				if writes[write] {
 					continue
 				}
@@ -56,7 +56,7 @@ func TestEveryWriteMayBeTheLast(t *testing.T) {
 				}
 				for j := range 4 {
 					if *crashAll || len(writes)%4 == j {
-						days = append(days, append(slices.Clip(faults), fault{write, j&1 != 0, j&2 != 0}))
+						runs = append(runs, append(slices.Clip(faults), fault{write, j&1 != 0, j&2 != 0}))
 					}
 				}
 			}
@@ -64,20 +64,21 @@ func TestEveryWriteMayBeTheLast(t *testing.T) {
 	}
 	for path, access := range task.Accesses() {
 		for verb, least := range map[string]task.Role{"create": access.Create, "set": access.Write, "delete": access.Delete} {
-			if write := fmt.Sprintf("%s %s %s", least, verb, path); least != 0 && !wrote(writes, least.String(), verb, path) && noneHere[write] == "" {
-				t.Errorf("no day has: %s", write)
+			if write := fmt.Sprintf("%s %s %s", least, verb, path); least != 0 && !wrote(writes, least.String(), verb, path) && uncoveredWrites[write] == "" {
+				t.Errorf("no scenario makes this write: %s", write)
 			}
 		}
 	}
 }
 
-// noneHere says why no day has some of the writes.
-var noneHere = map[string]string{
-	"client create /locks": "locks and groups are held against faults in package coordinator", "client delete /locks": "as well",
-	"client create /groups": "as well", "client delete /groups": "as well",
+// uncoveredWrites maps the writes that the scenario does not make to the reason.
+var uncoveredWrites = map[string]string{
+	"client create /locks": "package coordinator tests locks and groups under faults", "client delete /locks": "see /locks",
+	"client create /groups": "see /locks", "client delete /groups": "see /locks",
 }
 
-// wrote reports whether a process of that kind created or deleted children of a znode, or set its data.
+// wrote reports whether a process with the given role created or deleted a child of znode, or set
+// its data.
 func wrote(writes map[string]bool, kind, verb, znode string) bool {
 	for write := range writes {
 		by, what, _ := strings.Cut(write, ": ")
@@ -85,30 +86,30 @@ func wrote(writes map[string]bool, kind, verb, znode string) bool {
 		if verb != "set" {
 			p = path.Dir(p)
 		}
-		if at, _ := path.Match(znode, p); is && at && (by == kind || by == anybody) {
+		if at, _ := path.Match(znode, p); is && at && (by == kind || by == anyRole) {
 			return true
 		}
 	}
 	return false
 }
 
-// A day is a queue in virtual time whose processes may end and pause.
-type day struct {
+// A scenario is a queue in virtual time whose processes can crash and pause.
+type scenario struct {
 	t      *testing.T
 	server *zktest.Server
-	shell  *coordinator.Session // of a person with zkCli
-	wg     sync.WaitGroup       // the processes
+	shell  *coordinator.Session // a session for manual edits, as with zkCli
+	wg     sync.WaitGroup       // counts running processes
 
 	mu     sync.Mutex
-	faults []fault         // still to come, in this order
-	writes map[string]bool // all that were made
+	faults []fault         // the remaining faults, in order
+	writes map[string]bool // the kinds of writes seen so far
 }
 
-// liveThrough has a queue do everything it can, and returns the kinds of writes that took.
-func liveThrough(t *testing.T, faults []fault) (writes []string) {
+// runScenario runs all steps with the given faults, and returns the kinds of writes that occurred.
+func runScenario(t *testing.T, faults []fault) (writes []string) {
 	synctest.Test(t, func(t *testing.T) {
-		d := &day{t: t, server: zktest.NewServer(t, zktest.InMemory), faults: faults, writes: make(map[string]bool)}
-		ctx, evening := context.WithCancel(t.Context())
+		d := &scenario{t: t, server: zktest.NewServer(t, zktest.InMemory), faults: faults, writes: make(map[string]bool)}
+		ctx, shutdown := context.WithCancel(t.Context())
 		for range 2 {
 			d.keepRunning(ctx, "master", runMaster)
 		}
@@ -122,13 +123,14 @@ func liveThrough(t *testing.T, faults []fault) (writes []string) {
 		if d.shell, err = coordinator.Connect(ctx, d.coordinator(d.server.Dial)); err != nil {
 			t.Fatal(err)
 		}
-		for _, part := range parts {
+		for _, part := range scenarioSteps {
 			d.client(ctx, part.name, part.do)
 		}
 		d.shell.Close()
-		evening()
+		shutdown()
 		d.wg.Wait()
-		if len(faults) > 0 && len(d.faults) == len(faults) { // after one the day may take another turn
+		// Only the first fault is required, because it can change the later writes.
+		if len(faults) > 0 && len(d.faults) == len(faults) {
 			t.Errorf("never happened: %v", d.faults[0])
 		}
 		writes = slices.Sorted(maps.Keys(d.writes))
@@ -136,8 +138,8 @@ func liveThrough(t *testing.T, faults []fault) (writes []string) {
 	return writes
 }
 
-// strikes is asked for each write of a process of ours.
-func (d *day) strikes(write string) (fault, bool) {
+// faultAt records a write and returns the fault to inject there, if any.
+func (d *scenario) faultAt(write string) (fault, bool) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	d.writes[write] = true
@@ -149,11 +151,11 @@ func (d *day) strikes(write string) (fault, bool) {
 	return f, true
 }
 
-// process runs one process until it returns, and reports whether the fault has ended it.
-func (d *day) process(ctx context.Context, kind string, run func(context.Context, coordinator.Config, func()) error) (crashed bool, err error) {
+// process runs one process until it returns, and reports whether a fault crashed it.
+func (d *scenario) process(ctx context.Context, kind string, run func(context.Context, coordinator.Config, func()) error) (crashed bool, err error) {
 	ctx, kill := context.WithCancelCause(ctx)
 	defer kill(nil)
-	l := &link{kind: kind, server: d.server.Dial, struck: d.strikes}
+	l := &faultProxy{kind: kind, server: d.server.Dial, faultAt: d.faultAt}
 	l.exit = func() {
 		l.end()
 		kill(errCrashed)
@@ -164,14 +166,14 @@ func (d *day) process(ctx context.Context, kind string, run func(context.Context
 	return context.Cause(ctx) == errCrashed, err
 }
 
-func (d *day) coordinator(by dial) coordinator.Config {
+func (d *scenario) coordinator(by dial) coordinator.Config {
 	return coordinator.Config{Servers: []string{d.server.Addr()}, Dial: by, SessionTimeout: virtualTimeout}
 }
 
 var errCrashed = errors.New("the process has ended")
 
-// keepRunning starts a process again when it has crashed, until ctx ends.
-func (d *day) keepRunning(ctx context.Context, kind string, run func(context.Context, coordinator.Config, func()) error) {
+// keepRunning restarts a process after each crash until ctx is done.
+func (d *scenario) keepRunning(ctx context.Context, kind string, run func(context.Context, coordinator.Config, func()) error) {
 	d.wg.Go(func() {
 		for {
 			crashed, err := d.process(ctx, kind, run)
@@ -187,14 +189,15 @@ func (d *day) keepRunning(ctx context.Context, kind string, run func(context.Con
 	})
 }
 
-// noWorkers reaches no worker. A client asks workers for the progress of their tasks, and by default it would send that
-// over the real network, to the made-up address of their listeners; virtual time stands still while it waits.
+// noWorkers is an HTTP client that refuses every connection. Clients query workers for task
+// progress. The default HTTP client would dial the workers' fake addresses on the real network, and
+// virtual time would stop while it waits.
 var noWorkers = &http.Client{Transport: &http.Transport{DialContext: func(context.Context, string, string) (net.Conn, error) {
 	return nil, syscall.ECONNREFUSED
 }}}
 
-// client has a person do something, and begin again when their program has crashed.
-func (d *day) client(ctx context.Context, name string, do func(context.Context, *day, *submit.Client) error) {
+// client runs one step in a client process, and repeats the step if the process crashes.
+func (d *scenario) client(ctx context.Context, name string, do func(context.Context, *scenario, *submit.Client) error) {
 	d.t.Helper()
 	ctx, cancel := context.WithTimeout(ctx, time.Hour)
 	defer cancel()
@@ -229,8 +232,8 @@ func runWorker(ctx context.Context, at coordinator.Config, exit func(), name, di
 		Handlers: map[string]worker.Handler{
 			"succeed": func(context.Context, worker.Task) ([]byte, error) { return nil, nil },
 			"try twice": func(ctx context.Context, t worker.Task) ([]byte, error) {
-				worker.Report(ctx, 0.5, "")        // so the worker changes its registration
-				time.Sleep(100 * time.Millisecond) // so the end of an element is reported while the next one runs
+				worker.Report(ctx, 0.5, "")        // makes the worker update its registration
+				time.Sleep(100 * time.Millisecond) // makes the worker report an element while the next one runs
 				if t.Attempt < 2 {
 					return nil, errors.New("not yet")
 				}

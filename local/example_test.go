@@ -45,11 +45,11 @@ func shout(ctx context.Context, dir string) error {
 	if err != nil {
 		return err
 	}
-	fmt.Printf("%s %s\n", result.Status, result.Last.Stdout) // done "HELLO"
+	fmt.Printf("%s %s\n", result.Status, result.Last.Stdout)
 	return nil
 }
 
-// A whole queue in one process, whose worker runs a Go function.
+// This example runs a queue in one process, with a Go function as the handler.
 func Example() {
 	dir, err := os.MkdirTemp("", "mw-local-")
 	if err != nil {

@@ -1,15 +1,13 @@
-// Package local runs a whole queue in one process: a coordination server,
-// masters and workers. They meet over TCP on loopback as they would on
-// different machines, each with a session of its own, and the server keeps
-// its log on disk.
+// Package local runs a complete queue in one process: a coordination server, masters and workers.
+// Each has its own session and connects over loopback TCP, as it would across machines. The server
+// writes its log to disk.
 //
 //	q, err := local.Open(local.Config{Dir: dir, Workers: 3})
 //	go q.Run(ctx)
 //	c, err := submit.Open(submit.Config{Coordinator: q.Coordinator()})
 //
-// It is what "mw dev" and "mw bench queue" run, and it serves for trying
-// handlers out. What it does not show is what happens when one of several
-// processes dies.
+// "mw dev" and "mw bench queue" use this package, and it is convenient for trying out handlers. It
+// cannot show what happens when a single process dies; use package mwtest for that.
 package local
 
 import (
@@ -29,35 +27,35 @@ import (
 	"github.com/rs/zerolog"
 )
 
-// Config says what to run. The zero value of a field means its default.
+// Config configures a [Queue]. The zero value of a field selects its default.
 type Config struct {
-	// Dir keeps the server's log and the workers' output. Required.
+	// Dir is the directory for the server's log and the workers' output. It is required.
 	Dir string
 
-	// Listen is the server's address. Default: 127.0.0.1:0, a free port.
+	// Listen is the server's address. Default: 127.0.0.1:0, which picks a free port.
 	Listen string
 
-	// Masters, Workers and Slots (of each worker) say how many to run.
-	// Default: 1 each, and as many slots as worker.Config has.
+	// Masters and Workers are the numbers of masters and workers; both default to 1. Slots is the
+	// number of slots per worker; its default comes from worker.Config.
 	Masters, Workers, Slots int
 
-	// Handlers and Guard are given to each worker; see worker.Config.
+	// Handlers and Guard are passed to each worker; see worker.Config.
 	Handlers map[string]worker.Handler
 	Guard    []string
 
-	// RetainTasks is given to each master; see master.Config.
+	// RetainTasks is passed to each master; see master.Config.
 	RetainTasks int
 
-	// Page, if it is given, has the first master serve the page, and is called with the address that
-	// opens it: by Open, and whenever its key was used; see web.Config.
+	// Page enables the web UI on the first master if it is not nil. The callback receives the UI's
+	// one-time sign-in URL. It is called by Open, and again with a new URL after each sign-in; see
+	// web.Config.
 	Page func(address string)
 
-	// SessionTimeout is what each role asks for. Default: coordinator.Config's, 5s.
-	// They all live and die together, so longer sessions would only hold up the next
-	// start after a crash.
+	// SessionTimeout is the session timeout of masters, workers and clients. Default: 5s. All
+	// components stop together, so a longer timeout would only delay the restart after a crash.
 	SessionTimeout time.Duration
 
-	// Log gets what an operator would want to know. The zero Logger is silent.
+	// Log receives operational messages. The zero Logger discards them.
 	Log zerolog.Logger
 }
 
@@ -75,17 +73,17 @@ func (c Config) withDefaults() (Config, error) {
 	return c, nil
 }
 
-// A Queue is a server, masters and workers that have their directories and
-// ports and wait for Run.
+// A Queue is a server, masters and workers in one process. They hold their directories and ports
+// from [Open] until [Queue.Run] returns.
 type Queue struct {
 	cfg     Config
 	server  *zkserver.Server
 	masters []*master.Master
 	workers []*worker.Worker
-	page    *web.Page // nil: there is none
+	page    *web.Page // nil if the web UI is disabled
 }
 
-// Open takes the directories and ports. The caller must call Run.
+// Open locks the directories and binds the ports. The caller must call Run, which releases them.
 func Open(cfg Config) (*Queue, error) {
 	cfg, err := cfg.withDefaults()
 	if err != nil {
@@ -95,7 +93,7 @@ func Open(cfg Config) (*Queue, error) {
 	q.server, err = zkserver.Open(zkserver.Config{
 		Listen: cfg.Listen,
 		Dir:    filepath.Join(cfg.Dir, "server"),
-		Words:  []string{"srvr", "mntr"}, // the page and "mw server status" ask both
+		Words:  []string{"srvr", "mntr"}, // used by the web UI and by "mw server status"
 		Log:    cfg.Log.With().Str("role", "server").Logger(),
 	})
 	if err != nil {
@@ -153,14 +151,15 @@ func (q *Queue) openPage() (err error) {
 	return err
 }
 
-// abandon gives back what was taken, by a run that has ended before it began.
+// abandon releases directories and ports by calling Run with a cancelled context.
 func (q *Queue) abandon() error {
 	ctx, cancel := context.WithCancel(context.Background())
 	cancel()
 	return q.Run(ctx)
 }
 
-// Coordinator says how to reach the server, for a client or a further role.
+// Coordinator returns the configuration that a client or an additional worker needs to connect to
+// the server.
 func (q *Queue) Coordinator() coordinator.Config { return q.coordinator(q.cfg.Log) }
 
 func (q *Queue) coordinator(log zerolog.Logger) coordinator.Config {
@@ -171,58 +170,58 @@ func (q *Queue) coordinator(log zerolog.Logger) coordinator.Config {
 	}
 }
 
-// Run runs everything until ctx ends or a part fails. Then the workers stop
-// their tasks and hand them back, the masters resign, and the server, which
-// all of that needs, is the last to end.
+// Run runs the queue until ctx is done or a component fails. It then shuts down in dependency
+// order: the workers stop their tasks and hand them back, the masters resign, and the server stops
+// last.
 func (q *Queue) Run(ctx context.Context) error {
 	ctx, fail := context.WithCancelCause(ctx)
 	defer fail(nil)
-	server := newLayer(fail)
+	server := newComponentGroup(fail)
 	server.run(q.server.Run)
-	masters := newLayer(fail)
+	masters := newComponentGroup(fail)
 	for _, m := range q.masters {
 		masters.run(m.Run)
 	}
-	workers := newLayer(fail)
+	workers := newComponentGroup(fail)
 	for _, w := range q.workers {
 		workers.run(func(ctx context.Context) error { return w.Run(ctx, nil) })
 	}
 	<-ctx.Done()
-	workers.end()
-	masters.end()
+	workers.stopAndWait()
+	masters.stopAndWait()
 	if q.page != nil {
-		_ = q.page.Close() // a session that is not closed ends by itself
+		_ = q.page.Close() // if Close fails, the session expires on its own
 	}
-	server.end()
+	server.stopAndWait()
 	return context.Cause(ctx)
 }
 
-// A layer is parts that stop together, after those that need them have.
-type layer struct {
-	ctx  context.Context // a lifetime: that of the layer's parts
+// A componentGroup is a set of components that are stopped together.
+type componentGroup struct {
+	ctx  context.Context // cancelled to stop the components
 	stop context.CancelFunc
-	fail context.CancelCauseFunc // told when a part ends by itself
+	fail context.CancelCauseFunc // called if a component stops on its own
 	wg   sync.WaitGroup
 }
 
-func newLayer(fail context.CancelCauseFunc) *layer {
-	l := &layer{fail: fail}
+func newComponentGroup(fail context.CancelCauseFunc) *componentGroup {
+	l := &componentGroup{fail: fail}
 	l.ctx, l.stop = context.WithCancel(context.Background())
 	return l
 }
 
-func (l *layer) run(part func(context.Context) error) {
+func (l *componentGroup) run(part func(context.Context) error) {
 	l.wg.Go(func() {
 		if err := part(l.ctx); l.ctx.Err() == nil {
-			l.fail(cmp.Or(err, errEnded))
+			l.fail(cmp.Or(err, errStopped))
 		}
 	})
 }
 
-// errEnded: a part came to its end though nobody had asked for it.
-var errEnded = errors.New("local: a part ended by itself")
+// errStopped reports a component that returned nil without being asked to stop.
+var errStopped = errors.New("local: a component stopped unexpectedly")
 
-func (l *layer) end() {
+func (l *componentGroup) stopAndWait() {
 	l.stop()
 	l.wg.Wait()
 }

@@ -15,7 +15,7 @@ import (
 
 func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
 
-func TestQueueRunsTasksAndEnds(t *testing.T) {
+func TestQueueRunsTasksAndStops(t *testing.T) {
 	fails := errors.New("as asked")
 	q, err := local.Open(local.Config{Dir: t.TempDir(), Masters: 2, Workers: 2, Handlers: map[string]worker.Handler{
 		"fail": func(context.Context, worker.Task) ([]byte, error) { return nil, fails },
@@ -51,7 +51,7 @@ func TestQueueRunsTasksAndEnds(t *testing.T) {
 	}
 }
 
-func TestOpenGivesBackWhatItTook(t *testing.T) {
+func TestRunReleasesDirectoryAndPort(t *testing.T) {
 	dir := t.TempDir()
 	first, err := local.Open(local.Config{Dir: dir})
 	if err != nil {
@@ -80,7 +80,7 @@ func TestOpenGivesBackWhatItTook(t *testing.T) {
 	}
 }
 
-func TestConfigIsChecked(t *testing.T) {
+func TestInvalidConfigIsRejected(t *testing.T) {
 	for _, cfg := range []local.Config{{}, {Dir: "x", Workers: -1}} {
 		if _, err := local.Open(cfg); err == nil {
 			t.Errorf("Open(%+v) succeeded", cfg)

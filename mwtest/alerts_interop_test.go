@@ -15,10 +15,10 @@ import (
 
 const deploy = "../deploy/"
 
-// series is how a metric goes in a test of promtool: a value for each minute.
+// A series is an input series for a promtool test, with one value per minute.
 type series struct{ name, values string }
 
-// healthy is what Prometheus sees while nothing is wrong.
+// healthy holds the metrics of a cluster without problems.
 var healthy = []series{
 	{`mw_master_leading{instance="m1"}`, "1x80"},
 	{`mw_workers{state="ready"}`, "2x80"},
@@ -34,28 +34,28 @@ var healthy = []series{
 	{`data_disk_size_bytes{instance="zk1"}`, "1e10x80"},
 }
 
-// cause is what makes an alert fire.
-type cause struct {
+// An alertCase is a fault that must trigger one alert.
+type alertCase struct {
 	alert, what  string
-	series       series // in place of the healthy one
-	quiet, fires int    // minutes
+	series       series // replaces the healthy series of the same name
+	quiet, fires int    // the last minute without the alert, and a minute at which it fires
 }
 
-// causes are what goes wrong from the eleventh minute on, and until when nobody is to hear of it.
-var causes = []cause{
+// alertCases lists the faults. Each fault begins in minute 11.
+var alertCases = []alertCase{
 	{"", "nothing", healthy[0], 10, 70},
 	{"MwNoMaster", "the master is stopped", series{`mw_master_leading{instance="m1"}`, "1x10 0x70"}, 12, 13},
 	{"MwNoWorker", "the last worker is drained", series{`mw_workers{state="ready"}`, "2x10 0x70"}, 15, 16},
-	{"MwTaskWaitsTooLong", "no worker has what a task needs", series{`mw_queue_oldest_waiting_seconds{queue="night"}`, "0+60x80"}, 65, 66},
-	{"MwFailuresRise", "what all tasks need is broken", series{`mw_tasks_ended_total{queue="night",status="failed"}`, "0x10 0+40x70"}, 11, 17},
+	{"MwTaskWaitsTooLong", "no worker meets a task's requirements", series{`mw_queue_oldest_waiting_seconds{queue="night"}`, "0+60x80"}, 65, 66},
+	{"MwFailuresRise", "a shared dependency is broken", series{`mw_tasks_ended_total{queue="night",status="failed"}`, "0x10 0+40x70"}, 11, 17},
 	{"MwWorkersDie", "a task kills its workers", series{`mw_worker_deaths_total{instance="m1"}`, "0x10 1+1x70"}, 12, 15},
 	{"MwServerDown", "a server has crashed", series{`up{job="mw-server",instance="zk1"}`, "1x10 0x70"}, 12, 13},
 	{"MwServerLags", "a member has a slow network", series{`member_2_lag{instance="zk1"}`, "3x10 50000x70"}, 15, 16},
-	{"MwServerDiskSlow", "others use the disk", series{`fsynctime_sum{instance="zk1"}`, "0+1000x10 10000+400000x70"}, 15, 20},
-	{"MwServerDiskFull", "somebody has filled the disk", series{`data_disk_available_bytes{instance="zk1"}`, "5e9x10 5e8x70"}, 15, 16},
+	{"MwServerDiskSlow", "the disk is overloaded", series{`fsynctime_sum{instance="zk1"}`, "0+1000x10 10000+400000x70"}, 15, 20},
+	{"MwServerDiskFull", "the disk is full", series{`data_disk_available_bytes{instance="zk1"}`, "5e9x10 5e8x70"}, 15, 16},
 }
 
-// Each alert of deploy fires once for its cause, and no other does.
+// Each fault triggers its alert from deploy/alerts.yml, and no other alert.
 func TestInteropAlertsFireForTheirCauses(t *testing.T) {
 	reference.Interop(t)
 	t.Parallel()
@@ -66,7 +66,7 @@ func TestInteropAlertsFireForTheirCauses(t *testing.T) {
 	}
 	text := string(must(os.ReadFile(rules))(t))
 	tests := "rule_files: [" + rules + "]\nevaluation_interval: 1m\ntests:\n"
-	for _, c := range causes {
+	for _, c := range alertCases {
 		tests += fmt.Sprintf("- name: %s\n  interval: 1m\n  input_series:\n", c.what)
 		for _, s := range healthy {
 			if s.name == c.series.name {
@@ -91,8 +91,8 @@ func TestInteropAlertsFireForTheirCauses(t *testing.T) {
 	anchors := strings.ToLower(strings.ReplaceAll(string(must(os.ReadFile("../docs/monitoring.md"))(t)), " ", "-"))
 	for _, rule := range strings.Split(text, "- alert: ")[1:] {
 		name, _, _ := strings.Cut(rule, "\n")
-		if !slices.ContainsFunc(causes, func(c cause) bool { return c.alert == name }) {
-			t.Errorf("nothing here makes %s fire", name)
+		if !slices.ContainsFunc(alertCases, func(c alertCase) bool { return c.alert == name }) {
+			t.Errorf("no test case triggers %s", name)
 		}
 		link := regexp.MustCompile(`runbook_url: .*/docs/monitoring.md#(.*)`).FindStringSubmatch(rule)
 		if len(link) == 0 || !strings.Contains(anchors, "\n###-"+link[1]+"\n") {

@@ -12,17 +12,17 @@ import (
 	"golang.org/x/sync/errgroup"
 )
 
-// A Record is what the tree holds of one task.
+// A Record holds the status and the attempts that ZooKeeper stores for one task.
 type Record struct {
 	ID       task.ID
 	Status   task.Status    // the final state; "" when none is recorded
 	Attempts []task.Attempt // oldest first
-	Rewrites int            // how often the status was written after its creation
+	Rewrites int            // how many times the status znode was overwritten
 }
 
-// Recorded is how many of the attempts carry an outcome that ended the task: exactly one if
-// it ran to its end, however often it was started. Tries after which it was to run again do
-// not count.
+// Recorded returns the number of attempts whose outcome finished the task. For a task that ran to
+// completion, the correct value is 1. Attempts that were lost, interrupted or followed by a retry
+// are not counted.
 func (r Record) Recorded() (n int) {
 	for _, a := range r.Attempts {
 		if !endedWithWorker(a) && a.Again == 0 {
@@ -32,7 +32,7 @@ func (r Record) Recorded() (n int) {
 	return n
 }
 
-// Lost is how many attempts ended with their worker.
+// Lost returns the number of attempts that ended because their worker died or shut down.
 func (r Record) Lost() (n int) {
 	for _, a := range r.Attempts {
 		if endedWithWorker(a) {
@@ -46,7 +46,7 @@ func endedWithWorker(a task.Attempt) bool {
 	return a.Outcome == task.OutcomeLost || a.Outcome == task.OutcomeInterrupted
 }
 
-// String tells the record in lines, an attempt each.
+// String formats the record with one line per attempt.
 func (r Record) String() string {
 	var b strings.Builder
 	fmt.Fprintf(&b, "%s %q", r.ID, r.Status)
@@ -60,17 +60,17 @@ func (r Record) String() string {
 	return b.String()
 }
 
-// An Audit sums up records.
+// An Audit summarizes a list of records.
 type Audit struct {
 	Tasks    int
 	Attempts int
-	Moved    int       // attempts that ended with their worker and were made again
+	Moved    int       // attempts that were reassigned because their worker died or shut down
 	Lost     []task.ID // tasks without a final state
 	Twice    []task.ID // tasks whose outcome was recorded more than once
-	Dead     []task.ID // tasks that were given up because their workers died
+	Dead     []task.ID // poison tasks: abandoned because their workers kept dying
 }
 
-// NewAudit sums up records.
+// NewAudit summarizes records.
 func NewAudit(records []Record) Audit {
 	a := Audit{Tasks: len(records)}
 	for _, r := range records {
@@ -89,7 +89,7 @@ func NewAudit(records []Record) Audit {
 	return a
 }
 
-// ReadRecords reads what the tree holds of ids, in their order.
+// ReadRecords reads the record of each task, in the order of ids.
 func ReadRecords(ctx context.Context, s *coordinator.Session, ids []task.ID) ([]Record, error) {
 	records := make([]Record, len(ids))
 	g, ctx := errgroup.WithContext(ctx)
@@ -107,7 +107,7 @@ func readRecord(ctx context.Context, s *coordinator.Session, id task.ID) (Record
 	r := Record{ID: id}
 	names, _, err := s.Children(ctx, task.Path(id))
 	if errors.Is(err, coordinator.ErrNoNode) {
-		return r, nil // lost: the audit will say so
+		return r, nil // NewAudit reports the task as lost
 	}
 	if err != nil {
 		return r, fmt.Errorf("mwtest: read %s: %w", id, err)

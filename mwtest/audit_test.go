@@ -8,7 +8,7 @@ import (
 	"github.com/mwqueue/mw/task"
 )
 
-func TestAuditKnowsRetriesFromSecondOutcomes(t *testing.T) {
+func TestAuditDistinguishesRetriesFromDuplicateOutcomes(t *testing.T) {
 	failed := task.Attempt{Outcome: task.OutcomeFailed, Exit: 1}
 	tried := failed
 	tried.Again = task.Duration(time.Second)
@@ -19,7 +19,7 @@ func TestAuditKnowsRetriesFromSecondOutcomes(t *testing.T) {
 		moved, twice int
 	}{
 		{name: "retried", attempts: []task.Attempt{tried, tried, done}},
-		{name: "retried in vain", attempts: []task.Attempt{tried, failed}},
+		{name: "retried without success", attempts: []task.Attempt{tried, failed}},
 		{name: "moved and retried", attempts: []task.Attempt{lost, tried, interrupted, done}, moved: 2},
 		{name: "recorded twice", attempts: []task.Attempt{failed, done}, twice: 1},
 	}

@@ -15,14 +15,14 @@ import (
 	"golang.org/x/sync/errgroup"
 )
 
-// A hundred thousand tasks wait and nobody works: masters stay small, a
-// takeover assigns soon, and a person who looks is answered.
-func TestBacklogOfAHundredThousand(t *testing.T) {
+// With 100,000 waiting tasks, the master's memory stays bounded, a failover is fast, and mw ps
+// responds quickly.
+func TestLargeBacklog(t *testing.T) {
 	if testing.Short() {
 		t.Skip("takes half a minute; not tested: 100,000 waiting tasks")
 	}
 	const tasks = 100_000
-	tm := startTeam(t, mwtest.Config{SessionTimeout: 40 * time.Second}, 0)
+	tm := startHACluster(t, mwtest.Config{SessionTimeout: 40 * time.Second}, 0)
 	ctx, cancel := context.WithTimeout(t.Context(), 3*time.Minute)
 	defer cancel()
 	fill(ctx, t, tm.session, tasks)
@@ -36,22 +36,22 @@ func TestBacklogOfAHundredThousand(t *testing.T) {
 		if err != nil {
 			t.Errorf("mw ps: %v\n%s", err, out)
 		}
-		promised(t, "mw ps", took, time.Second)
+		checkLatency(t, "mw ps", took, time.Second)
 	})
 	t.Run("a takeover assigns within two seconds", func(t *testing.T) {
-		// A worker by hand: its one slot is free at the moment of the takeover.
-		registerByHand(ctx, t, tm.session, "hand")
+		// Register a manual worker whose only slot is free at the moment of the takeover.
+		registerManualWorker(ctx, t, tm.session, "hand")
 		begun := time.Now()
 		if err := tm.active.Terminate(); err != nil {
 			t.Fatal(err)
 		}
 		<-tm.active.Done()
-		freeByHand(ctx, t, tm.session, "hand")
+		clearManualWorker(ctx, t, tm.session, "hand")
 		at, err := mwtest.AwaitAssignmentAfter(ctx, tm.session, tm.term)
 		if err != nil {
 			t.Fatal(err)
 		}
-		promised(t, "SIGTERM to the standby's first assignment", at.Sub(begun), 2*time.Second)
+		checkLatency(t, "SIGTERM to the standby's first assignment", at.Sub(begun), 2*time.Second)
 	})
 	t.Run("the master stays under 300 MB", func(t *testing.T) {
 		peak := peakMemory(t, tm.standby.PID())
@@ -62,7 +62,7 @@ func TestBacklogOfAHundredThousand(t *testing.T) {
 	})
 }
 
-// fill creates n waiting tasks, many a transaction.
+// fill creates n waiting tasks in batches.
 func fill(ctx context.Context, t *testing.T, s *coordinator.Session, n int) {
 	t.Helper()
 	const batch = 200
@@ -83,14 +83,14 @@ func fill(ctx context.Context, t *testing.T, s *coordinator.Session, n int) {
 	}
 }
 
-func registerByHand(ctx context.Context, t *testing.T, s *coordinator.Session, instance string) {
+func registerManualWorker(ctx context.Context, t *testing.T, s *coordinator.Session, instance string) {
 	t.Helper()
 	must(s.Create(ctx, task.AssignmentsPath(instance), nil, coordinator.Persistent))(t)
 	must(s.Create(ctx, task.WorkerPath(instance), []byte("127.0.0.1:1"), coordinator.Ephemeral))(t)
 }
 
-// freeByHand takes back whatever the worker owes.
-func freeByHand(ctx context.Context, t *testing.T, s *coordinator.Session, instance string) {
+// clearManualWorker deletes all assignments of a manually registered worker.
+func clearManualWorker(ctx context.Context, t *testing.T, s *coordinator.Session, instance string) {
 	t.Helper()
 	names, _, err := s.Children(ctx, task.AssignmentsPath(instance))
 	if err != nil {
@@ -105,7 +105,7 @@ func freeByHand(ctx context.Context, t *testing.T, s *coordinator.Session, insta
 
 var vmHWM = regexp.MustCompile(`VmHWM:\s+(\d+) kB`)
 
-// peakMemory is the most resident memory a process has had, in bytes.
+// peakMemory returns the peak resident memory of a process, in bytes.
 func peakMemory(t *testing.T, pid int) int64 {
 	t.Helper()
 	status, err := os.ReadFile("/proc/" + strconv.Itoa(pid) + "/status")

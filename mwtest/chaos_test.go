@@ -14,23 +14,24 @@ import (
 	"testing"
 	"time"
 
+	"golang.org/x/sync/errgroup"
+
 	"github.com/mwqueue/mw/mwtest"
 	"github.com/mwqueue/mw/submit"
 	"github.com/mwqueue/mw/task"
-	"golang.org/x/sync/errgroup"
 )
 
 var (
-	chaosRuns  = flag.Int("chaos.runs", 3, "how many times TestChaos runs")
-	chaosSeed  = flag.Uint64("chaos.seed", 0, "the seed of TestChaos's first run; 0 takes a new one")
-	chaosTasks = flag.Int("chaos.tasks", 300, "how many tasks a run of TestChaos submits")
+	chaosRuns  = flag.Int("chaos.runs", 3, "number of TestChaos runs")
+	chaosSeed  = flag.Uint64("chaos.seed", 0, "seed of the first TestChaos run; 0 picks a random seed")
+	chaosTasks = flag.Int("chaos.tasks", 300, "number of tasks per TestChaos run")
 
-	chaosMembers = flag.Int("chaos.members", 0, "how many servers TestChaos has; 0: one, and with every other seed three")
+	chaosMembers = flag.Int("chaos.members", 0, "number of servers in TestChaos; 0 alternates between one and three")
 )
 
-// Everything is killed with SIGKILL or paused past its session, again and
-// again, while tasks run: none is lost, none recorded twice, none runs in two
-// places at once, every final state is right.
+// While tasks run, random processes are repeatedly killed with SIGKILL or paused until their
+// sessions expire. No task may be lost, be recorded twice or run in two places concurrently, and
+// every final state must be correct.
 func TestChaos(t *testing.T) {
 	if testing.Short() {
 		t.Skip("takes half a minute; not tested: the queue under kill -9 of everything")
@@ -48,27 +49,27 @@ func TestChaos(t *testing.T) {
 	}
 }
 
-// root is the name of the test that t is a part of.
-func root(t *testing.T) string {
+// topLevelName returns the name of the top-level test that contains t.
+func topLevelName(t *testing.T) string {
 	name, _, _ := strings.Cut(t.Name(), "/")
 	return name
 }
 
-// A chaos is one run: a cluster, a client and somebody who kills.
+// A chaos is one run of TestChaos: a cluster, a client and a fault injector.
 type chaos struct {
 	t       *testing.T
-	rng     *rand.Rand // of the one who kills
+	rng     *rand.Rand // used only by the fault injector
 	cluster *mwtest.Cluster
 	client  *submit.Client
 	masters []*mwtest.Process
 	workers []*mwtest.Process
-	dir     string         // where tasks leave traces
-	faults  map[string]int // how many of each were done
+	dir     string         // the directory for the tasks' marker files
+	faults  map[string]int // the number of injected faults, by kind
 }
 
 func newChaos(t *testing.T, seed uint64, cfg mwtest.Config) *chaos {
 	t.Helper()
-	t.Logf("seed %d: to replay, go test ./mwtest -run '^%s$' -args -chaos.seed=%d -chaos.tasks=%d -chaos.members=%d", seed, root(t), seed, *chaosTasks, cfg.Members)
+	t.Logf("seed %d: to replay, go test ./mwtest -run '^%s$' -args -chaos.seed=%d -chaos.tasks=%d -chaos.members=%d", seed, topLevelName(t), seed, *chaosTasks, cfg.Members)
 	cfg.Dir = t.TempDir()
 	c := &chaos{t: t, rng: rand.New(rand.NewPCG(seed, 0)), dir: t.TempDir(), faults: make(map[string]int)}
 	c.cluster = startCluster(t, cfg)
@@ -82,7 +83,7 @@ func newChaos(t *testing.T, seed uint64, cfg mwtest.Config) *chaos {
 	return c
 }
 
-// run submits n tasks, kills until all are final, and audits the tree.
+// run submits n tasks, injects faults until all tasks have finished, and audits the records.
 func (c *chaos) run(n int) {
 	t := c.t
 	ctx, cancel := context.WithTimeout(t.Context(), 5*time.Minute)
@@ -94,7 +95,7 @@ func (c *chaos) run(n int) {
 		t.Fatal(err)
 	}
 	var g errgroup.Group
-	g.Go(func() error { return c.killUntil(kill) })
+	g.Go(func() error { return c.injectFaults(kill) })
 	results, err := c.submitAndWait(ctx, n)
 	stop()
 	if kerr := g.Wait(); kerr != nil {
@@ -106,8 +107,9 @@ func (c *chaos) run(n int) {
 	c.audit(ctx, results)
 }
 
-// killUntil breaks one thing after another until ctx ends, then leaves all running.
-func (c *chaos) killUntil(ctx context.Context) error {
+// injectFaults injects one fault at a time until ctx is done. All processes are running when it
+// returns.
+func (c *chaos) injectFaults(ctx context.Context) error {
 	servers := c.cluster.Members()
 	for {
 		if !c.pause(ctx, 300*time.Millisecond, 1500*time.Millisecond) {
@@ -136,7 +138,7 @@ func (c *chaos) killUntil(ctx context.Context) error {
 	}
 }
 
-// pause waits a time that the seed chooses and reports whether ctx still lives.
+// pause sleeps for a random time between least and most. It returns false if ctx is done first.
 func (c *chaos) pause(ctx context.Context, least, most time.Duration) bool {
 	select {
 	case <-ctx.Done():
@@ -146,16 +148,16 @@ func (c *chaos) pause(ctx context.Context, least, most time.Duration) bool {
 	}
 }
 
-// begin counts and notes a fault. The seed chooses which comes when to whom; how
-// far the tasks have come by then is the machine's doing.
-func (c *chaos) begin(fault string, p *mwtest.Process) {
+// recordFault counts a fault and adds it to the timeline. The seed determines the sequence of
+// faults, but not how far the tasks have progressed at each fault.
+func (c *chaos) recordFault(fault string, p *mwtest.Process) {
 	c.faults[fault]++
 	c.cluster.Note("chaos: %s %s", fault, p.Name)
 }
 
-// restart kills p with SIGKILL and starts it again a moment later.
+// restart kills p with SIGKILL and restarts it after a short delay.
 func (c *chaos) restart(ctx context.Context, fault string, p *mwtest.Process) error {
-	c.begin(fault, p)
+	c.recordFault(fault, p)
 	if err := p.Kill(); err != nil {
 		return err
 	}
@@ -163,9 +165,9 @@ func (c *chaos) restart(ctx context.Context, fault string, p *mwtest.Process) er
 	return p.Start()
 }
 
-// freeze stops p for longer than its session lives, then lets it go on.
+// freeze suspends p for longer than its session timeout and then resumes it.
 func (c *chaos) freeze(ctx context.Context, fault string, p *mwtest.Process) error {
-	c.begin(fault, p)
+	c.recordFault(fault, p)
 	if err := p.Pause(); err != nil {
 		return err
 	}
@@ -173,12 +175,12 @@ func (c *chaos) freeze(ctx context.Context, fault string, p *mwtest.Process) err
 	return p.Resume()
 }
 
-// drain has a worker hand back what it runs, and get nothing for a while.
+// drain drains a worker, so that it hands back its tasks, and undrains it after a short delay.
 func (c *chaos) drain(ctx context.Context, p *mwtest.Process) error {
-	c.begin("drain worker", p)
+	c.recordFault("drain worker", p)
 	_, err := c.client.Drain(ctx, p.Name, task.Drain{Draining: true, HandBack: task.Duration(100 * time.Millisecond)})
 	if errors.Is(err, submit.ErrNoWorker) || ctx.Err() != nil {
-		return nil // it comes back from another fault
+		return nil // the worker is still recovering from another fault
 	}
 	for err == nil {
 		c.pause(ctx, 100*time.Millisecond, time.Second)
@@ -192,7 +194,7 @@ func (c *chaos) drain(ctx context.Context, p *mwtest.Process) error {
 	return err
 }
 
-// audit compares every result and the tree with what was submitted.
+// audit checks every result and stored record against the submitted specs.
 func (c *chaos) audit(ctx context.Context, results []submit.Result) {
 	t := c.t
 	session := openSession(t, c.cluster)
@@ -200,7 +202,7 @@ func (c *chaos) audit(ctx context.Context, results []submit.Result) {
 		t.Error(err)
 	}
 	ids := make([]task.ID, len(results))
-	suspect := make(map[task.ID]bool) // whose records are to be shown
+	suspect := make(map[task.ID]bool) // tasks whose records are logged
 	for i, r := range results {
 		ids[i] = r.ID
 		want := fmt.Sprintf("out-%d\n", i)
@@ -219,7 +221,7 @@ func (c *chaos) audit(ctx context.Context, results []submit.Result) {
 		t.Errorf("lost %v, recorded twice %v", a.Lost, a.Twice)
 	}
 	if len(a.Dead) > 0 {
-		t.Errorf("dead though they kill no worker: %v", a.Dead)
+		t.Errorf("tasks marked dead although they never crash a worker: %v", a.Dead)
 	}
 	for _, r := range records {
 		if suspect[r.ID] || slices.Contains(slices.Concat(a.Lost, a.Twice, a.Dead), r.ID) {
@@ -241,3 +243,99 @@ func (c *chaos) audit(ctx context.Context, results []submit.Result) {
 }
 
 func pick[T any](rng *rand.Rand, from []T) T { return from[rng.IntN(len(from))] }
+
+// licenses is the cluster-wide concurrency limit of the "license" resource.
+const licenses = 3
+
+// spec returns task number i. The task records any overlap with another attempt of itself, prints
+// its number, and exits with a code derived from i. Of every ten tasks, one needs a retry, one
+// needs a license, one is cancelled and one has a dependency.
+func (c *chaos) spec(i int, before task.ID) task.Spec {
+	file := func(kind string, i int) string { return filepath.Join(c.dir, fmt.Sprintf("%s-%d", kind, i)) }
+	wrong := fmt.Sprintf(" || echo %d >> %s; ", i, filepath.Join(c.dir, "overlaps"))
+	spec := task.Spec{
+		Shell: fmt.Sprintf("exec 9>%s; flock -n 9", file("lock", i)) + wrong +
+			fmt.Sprintf("sleep 0.%02d; echo out-%d; touch %s; exit %d", i%47, i, file("ended", i), wantExit(i)),
+		Priority: i % 7,
+	}
+	switch i % 10 {
+	case 1:
+		spec.Shell = fmt.Sprintf("mkdir %s 2>/dev/null && exit 1; %s", file("tried", i), spec.Shell)
+		spec.Retries, spec.Backoff.First = 1, task.Duration(100*time.Millisecond)
+	case 2:
+		take := "false"
+		for n := range licenses {
+			take += fmt.Sprintf(" || { exec 8>%s; flock -n 8; }", file("license", n))
+		}
+		spec.Shell = "{ " + take + "; }" + wrong + spec.Shell
+		spec.Needs = task.Amounts{"license": 1}
+	case 3:
+		spec.Shell = "sleep 300"
+	case 4:
+		spec.Shell = fmt.Sprintf("test -e %s", file("ended", i-2)) + wrong + spec.Shell
+		spec.After = []task.After{{Task: before, If: task.IfAny}}
+	}
+	return spec
+}
+
+func wantStatus(i int) task.Status {
+	switch {
+	case i%10 == 3:
+		return task.StatusCancelled
+	case wantExit(i) != 0:
+		return task.StatusFailed
+	}
+	return task.StatusDone
+}
+
+func wantExit(i int) int {
+	if i%5 == 0 {
+		return i % 100
+	}
+	return 0
+}
+
+// submitAndWait submits n tasks in batches and waits for each.
+func (c *chaos) submitAndWait(ctx context.Context, n int) ([]submit.Result, error) {
+	if err := c.client.SetLimit(ctx, "license", task.Limit{Most: licenses}); err != nil {
+		return nil, err
+	}
+	results := make([]submit.Result, n)
+	g, ctx := errgroup.WithContext(ctx)
+	var before task.ID // the latest task with i%10 == 2
+	for first := 0; first < n; {
+		last := first + 1 // a batch ends with the task that the next batch depends on
+		for last < n && last%10 != 3 {
+			last++
+		}
+		var specs []task.Spec
+		for i := first; i < last; i++ {
+			specs = append(specs, c.spec(i, before))
+		}
+		handles, err := c.client.SubmitMany(ctx, specs)
+		if err != nil {
+			return nil, fmt.Errorf("submit: %w", err)
+		}
+		before = handles[len(handles)-1].ID()
+		for j, h := range handles {
+			i := first + j
+			g.Go(func() (err error) {
+				if i%10 == 3 {
+					time.Sleep(time.Duration(i) * 7 % 2000 * time.Millisecond)
+					if err := h.Cancel(ctx); err != nil && !errors.Is(err, submit.ErrFinal) {
+						return fmt.Errorf("cancel %s: %w", h.ID(), err)
+					}
+				}
+				results[i], err = h.Wait(ctx)
+				return err
+			})
+		}
+		first = last
+	}
+	return results, g.Wait()
+}
+
+// This is the chaos test on Apache ZooKeeper. Only masters and workers are killed.
+func TestInteropChaosOnApacheZooKeeper(t *testing.T) {
+	newChaos(t, 1, mwtest.Config{Servers: startApache(t)}).run(300)
+}

@@ -15,49 +15,47 @@ import (
 	"time"
 )
 
-// Config says what to run. The zero value of a field means its default.
+// Config configures a [Cluster]. The zero value of a field selects its default.
 type Config struct {
-	// Binary is the mw program. Default: bin/mw of this repository.
+	// Binary is the path of the mw executable. Default: bin/mw in the current module.
 	Binary string
 
-	// Dir takes data and logs; the caller removes it. Required.
+	// Dir is the directory for data and logs. It is required, and the caller removes it.
 	Dir string
 
-	// Servers is an existing service to use. Default: Members of our own are
-	// started.
+	// Servers is the connect string of an existing ZooKeeper ensemble. By default the cluster
+	// starts its own servers.
 	Servers string
 
-	// Members is how many mw servers are started, which together are one service.
-	// Default: 1.
+	// Members is the number of mw servers in the ensemble. Default: 1.
 	Members int
 
 	// ServerFlags are added to the flags of each mw server.
 	ServerFlags []string
 
-	// SessionTimeout is given to every role. Default: 2s.
+	// SessionTimeout is the ZooKeeper session timeout of masters, workers and clients. Default: 2s.
 	SessionTimeout time.Duration
 
-	// Via returns what to put before the command line of a process, by its name: a
-	// program that runs another, in a network namespace of its own for example.
-	// Default: nothing.
+	// Via returns a command prefix for the named process, for example "ip netns exec NAME".
+	// Default: no prefix.
 	Via func(name string) []string
 }
 
-// A Cluster is a server or several, masters and workers as processes of this
-// machine, on loopback. Its methods may be called from any goroutine.
+// A Cluster runs servers, masters and workers as local processes that communicate over loopback. It
+// is safe for concurrent use.
 type Cluster struct {
 	cfg     Config
 	servers string
-	members []*Process // none when the service is somebody else's
+	members []*Process // empty if Config.Servers is set
 	tl      *timeline
 
 	mu        sync.Mutex // protects the fields below
-	processes []*Process // everything started, to be killed by Close
-	addresses []*Address // of the servers and the masters, to be released by Close
+	processes []*Process // all started processes; Close kills them
+	addresses []*Address // reserved for servers and masters; Close releases them
 }
 
-// Start makes the cluster and, unless cfg names a service, starts the mw servers
-// and waits until they accept connections.
+// Start creates a cluster. Unless cfg.Servers is set, Start also starts the mw servers and waits
+// until they accept connections.
 func Start(cfg Config) (*Cluster, error) {
 	if cfg.Dir == "" {
 		return nil, errors.New("mwtest: Config.Dir is empty")
@@ -84,7 +82,7 @@ func Start(cfg Config) (*Cluster, error) {
 	return c, nil
 }
 
-// startMembers starts the mw servers: one alone, or several as one service.
+// startMembers starts a standalone server or an ensemble.
 func (c *Cluster) startMembers() error {
 	n := c.cfg.Members
 	if n < 1 {
@@ -113,8 +111,8 @@ func (c *Cluster) startMembers() error {
 	return nil
 }
 
-// holdMembers gives n servers addresses for their clients, and the flags that tell
-// them where the others are.
+// holdMembers reserves addresses for n servers. It returns the client addresses and the --member
+// flags that list the peer addresses.
 func (c *Cluster) holdMembers(n int) (clients, flags []string, err error) {
 	for i := range n {
 		client, err := c.holdAddress()
@@ -131,15 +129,13 @@ func (c *Cluster) holdMembers(n int) (clients, flags []string, err error) {
 	return clients, flags, nil
 }
 
-// Servers is the connect string of the service, with commas if it has several
-// members.
+// Servers returns the ensemble's connect string: a comma-separated list of addresses.
 func (c *Cluster) Servers() string { return c.servers }
 
-// Members are the mw servers, none when the service is somebody else's.
+// Members returns the server processes. The list is empty if Config.Servers is set.
 func (c *Cluster) Members() []*Process { return c.members }
 
-// Server is the only mw server, or the first, or nil when the service is somebody
-// else's.
+// Server returns the first server process, or nil if Config.Servers is set.
 func (c *Cluster) Server() *Process {
 	if len(c.members) == 0 {
 		return nil
@@ -147,21 +143,20 @@ func (c *Cluster) Server() *Process {
 	return c.members[0]
 }
 
-// Binary is the mw program in use.
+// Binary returns the path of the mw executable.
 func (c *Cluster) Binary() string { return c.cfg.Binary }
 
-// SessionTimeout is what every role asks for.
+// SessionTimeout returns the session timeout that the cluster's processes request.
 func (c *Cluster) SessionTimeout() time.Duration { return c.cfg.SessionTimeout }
 
-// Events is what has happened so far, in order: who was started, killed, paused,
-// and who ended by itself.
+// Events returns the process starts, signals and exits so far, oldest first.
 func (c *Cluster) Events() []Event { return c.tl.list() }
 
-// Note adds an event that a test wants to see among the others.
+// Note adds a custom entry to the list that [Cluster.Events] returns.
 func (c *Cluster) Note(format string, args ...any) { c.tl.add("", format, args...) }
 
-// StartMaster starts a master whose address, the one it writes to /master, is
-// in the Process. It does not wait for it to lead or stand by.
+// StartMaster starts a master. Process.Addr is the address that the master writes to /master when
+// it is elected. StartMaster does not wait for the election.
 func (c *Cluster) StartMaster(name string) (*Process, error) {
 	addr, err := c.holdAddress()
 	if err != nil {
@@ -175,14 +170,13 @@ func (c *Cluster) StartMaster(name string) (*Process, error) {
 	return p, nil
 }
 
-// StartWorker starts a worker. It does not wait for it to register.
+// StartWorker starts a worker. It does not wait for the worker to register.
 func (c *Cluster) StartWorker(name string, slots int) (*Process, error) {
 	return c.run(name, "worker", "--name", name, "--slots", strconv.Itoa(slots),
 		"--listen", "127.0.0.1:0", "--data", filepath.Join(c.cfg.Dir, name))
 }
 
-// AwaitServer waits until the service, all members of it, accepts connections, or
-// ctx ends.
+// AwaitServer blocks until every server accepts connections or ctx is done.
 func (c *Cluster) AwaitServer(ctx context.Context) error {
 	for i, addr := range strings.Split(c.servers, ",") {
 		if err := c.awaitMember(ctx, i, addr); err != nil {
@@ -200,7 +194,7 @@ func (c *Cluster) awaitMember(ctx context.Context, i int, addr string) error {
 			return nc.Close()
 		}
 		if len(c.members) > 0 && !c.members[i].Running() {
-			return fmt.Errorf("mwtest: %s ended: see %s", c.members[i].Name, c.members[i].Log)
+			return fmt.Errorf("mwtest: %s exited: see %s", c.members[i].Name, c.members[i].Log)
 		}
 		select {
 		case <-ctx.Done():
@@ -210,7 +204,7 @@ func (c *Cluster) awaitMember(ctx context.Context, i int, addr string) error {
 	}
 }
 
-// Close kills whatever still runs and gives its addresses back. The directory stays.
+// Close kills all running processes and releases their addresses. It does not remove Config.Dir.
 func (c *Cluster) Close() error {
 	c.mu.Lock()
 	all, held := c.processes, c.addresses
@@ -228,7 +222,7 @@ func (c *Cluster) Close() error {
 	return errors.Join(errs...)
 }
 
-// run starts mw with args under name.
+// run starts mw with args, as a process with the given name.
 func (c *Cluster) run(name string, args ...string) (*Process, error) {
 	argv := append([]string{c.cfg.Binary}, args...)
 	if c.cfg.Via != nil {
@@ -244,14 +238,14 @@ func (c *Cluster) run(name string, args ...string) (*Process, error) {
 	return p, nil
 }
 
-// Environ is the environment of the cluster's programs: a command line started
-// with it talks to this cluster.
+// Environ returns the environment of the cluster's processes. An mw command that runs in this
+// environment connects to the cluster.
 func (c *Cluster) Environ() []string {
 	env := []string{
 		"MW_SERVERS=" + c.servers,
 		"MW_ACCESS=none",
 		"MW_SESSION_TIMEOUT=" + c.cfg.SessionTimeout.String(),
-		"MW_CONNECT_TIMEOUT=1m", // a server that is started again may be slow
+		"MW_CONNECT_TIMEOUT=1m", // a restarted server may be slow to come up
 		"PATH=" + os.Getenv("PATH"),
 		"HOME=" + c.cfg.Dir,
 	}
@@ -261,8 +255,8 @@ func (c *Cluster) Environ() []string {
 	return env
 }
 
-// holdAddress takes an address that stays the cluster's while what listens
-// there is killed and started again.
+// holdAddress reserves an address until Close, so that a killed process can restart on the same
+// port.
 func (c *Cluster) holdAddress() (string, error) {
 	a, err := HoldAddress()
 	if err != nil {
@@ -274,7 +268,7 @@ func (c *Cluster) holdAddress() (string, error) {
 	return a.String(), nil
 }
 
-// defaultBinary is bin/mw in the nearest folder above that holds go.mod.
+// defaultBinary returns bin/mw in the nearest ancestor directory that contains go.mod.
 func defaultBinary() string {
 	dir, err := os.Getwd()
 	for err == nil {

@@ -16,17 +16,17 @@ import (
 	"github.com/mwqueue/mw/zkserver/reference"
 )
 
-// scraped is a cluster of which each process serves its metrics at an address of its own: under the
-// names that deploy/prometheus.yml has for them.
-type scraped struct {
+// A monitoredCluster is a cluster in which every process serves metrics on its own address. The
+// addresses are keyed by the target names in deploy/prometheus.yml.
+type monitoredCluster struct {
 	*mwtest.Cluster
 	addresses map[string]string
 }
 
-func startScraped(t *testing.T) scraped {
+func startMonitoredCluster(t *testing.T) monitoredCluster {
 	t.Helper()
 	at := make(map[string]string)
-	variables := make(map[string]string) // by process
+	variables := make(map[string]string) // keyed by process name
 	for target, of := range map[string]string{
 		"zk1:7000": "server1 SERVER", "zk2:7000": "server2 SERVER", "zk3:7000": "server3 SERVER",
 		"master1:9101": "m1 MASTER", "master2:9101": "m2 MASTER", "worker1:9102": "w1 WORKER", "worker2:9102": "w2 WORKER",
@@ -36,11 +36,12 @@ func startScraped(t *testing.T) scraped {
 		name, role, _ := strings.Cut(of, " ")
 		at[target], variables[name] = held.String(), "MW_"+role+"_METRICS="+held.String()
 	}
-	return scraped{startCluster(t, mwtest.Config{Members: 3, Via: func(name string) []string { return []string{"/usr/bin/env", variables[name]} }}), at}
+	return monitoredCluster{startCluster(t, mwtest.Config{Members: 3, Via: func(name string) []string { return []string{"/usr/bin/env", variables[name]} }}), at}
 }
 
-// startPrometheus starts Prometheus as deploy has it, but for the addresses and the pace.
-func (c scraped) startPrometheus(t *testing.T) (url string) {
+// startPrometheus starts Prometheus with the configuration from deploy, changing only the targets
+// and the scrape interval.
+func (c monitoredCluster) startPrometheus(t *testing.T) (url string) {
 	t.Helper()
 	reference.Install(t, "/usr/bin/prometheus", "prometheus")
 	dir, addr := t.TempDir(), reference.FreeAddr(t)
@@ -71,8 +72,9 @@ func (c scraped) startPrometheus(t *testing.T) (url string) {
 	return "http://" + addr
 }
 
-// ask has Prometheus answer; into gets the data. It is not ok as long as there is no answer.
-func ask(address string, into any) (ok bool) {
+// getPrometheus calls the Prometheus API and decodes the response's data field into into. It
+// reports whether the call succeeded.
+func getPrometheus(address string, into any) (ok bool) {
 	resp, err := http.Get(address)
 	if err != nil {
 		return false
@@ -82,8 +84,8 @@ func ask(address string, into any) (ok bool) {
 	return json.NewDecoder(resp.Body).Decode(&answer) == nil && resp.StatusCode == http.StatusOK
 }
 
-// queries are those of the dashboard, by the panel.
-func queries(t *testing.T) map[string]string {
+// dashboardQueries returns the dashboard's queries, keyed by panel title and reference ID.
+func dashboardQueries(t *testing.T) map[string]string {
 	t.Helper()
 	var dashboard struct {
 		Panels []struct {
@@ -103,11 +105,11 @@ func queries(t *testing.T) map[string]string {
 	return found
 }
 
-// Each query of the dashboard has an answer once tasks have run, failed and been tried again.
+// Every dashboard query returns data after tasks have run, failed and been retried.
 func TestInteropDashboardShowsAQueue(t *testing.T) {
 	reference.Interop(t)
 	t.Parallel()
-	c := startScraped(t)
+	c := startMonitoredCluster(t)
 	prometheus := c.startPrometheus(t)
 	for _, name := range []string{"m1", "m2"} {
 		must(c.StartMaster(name))(t)
@@ -123,16 +125,16 @@ func TestInteropDashboardShowsAQueue(t *testing.T) {
 		}
 	}
 	submit("--on", "disk=none", "never runs")
-	open := queries(t)
+	open := dashboardQueries(t)
 	if len(open) < 15 {
 		t.Fatalf("only %d queries in the dashboard", len(open))
 	}
-	for began := time.Now(); len(open) > 0; time.Sleep(200 * time.Millisecond) { // Prometheus' pace
+	for began := time.Now(); len(open) > 0; time.Sleep(200 * time.Millisecond) { // the scrape interval
 		submit("--name", "report", "--queue", "night", "--retries", "1", "--backoff", "10ms", "exit 3")
 		submit("--array", "1-10", "true")
 		for name, query := range open {
 			var data struct{ Result []struct{ Value [2]any } }
-			if ask(prometheus+"/api/v1/query?query="+url.QueryEscape(query), &data) && len(data.Result) > 0 && fmt.Sprint(data.Result[0].Value[1]) != "NaN" {
+			if getPrometheus(prometheus+"/api/v1/query?query="+url.QueryEscape(query), &data) && len(data.Result) > 0 && fmt.Sprint(data.Result[0].Value[1]) != "NaN" {
 				delete(open, name)
 			}
 		}
@@ -146,7 +148,7 @@ func TestInteropDashboardShowsAQueue(t *testing.T) {
 			Rules []struct{ Name, Health, LastError string }
 		}
 	}
-	if !ask(prometheus+"/api/v1/rules", &rules) || len(rules.Groups) == 0 {
+	if !getPrometheus(prometheus+"/api/v1/rules", &rules) || len(rules.Groups) == 0 {
 		t.Fatal("no rules")
 	}
 	for _, r := range rules.Groups[0].Rules {

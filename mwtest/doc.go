@@ -1,7 +1,7 @@
-// Package mwtest tests programs that use mw.
+// Package mwtest helps you test programs that use mw.
 //
-// [New] starts a whole queue in the test's process: no server, no sockets, no sleeping. It lives in virtual time, so an
-// hour until the next retry passes in milliseconds.
+// [New] starts a complete queue inside the test process, without sockets or real sleeping. The
+// queue runs in virtual time, so an hour of retry backoff passes in milliseconds.
 //
 //	func TestThumbnailsAreTriedAgain(t *testing.T) {
 //		synctest.Test(t, func(t *testing.T) {
@@ -15,23 +15,23 @@
 //		})
 //	}
 //
-// Time passes while the test and all handlers wait. It does not while one of them waits for the network: give handlers
-// an http.Client whose Transport answers by itself. After [Queue.Advance] and [Queue.Drain] the test may read what
-// handlers have written.
+// Virtual time advances while the test and all handlers are blocked. It does not advance while one
+// of them waits for real network I/O, so give handlers an http.Client with a fake Transport. After
+// [Queue.Advance] or [Queue.Drain] returns, the test can safely read data that handlers wrote.
 //
 // # Real processes
 //
-// [Start] runs mw's programs as processes that may be killed, paused and started again, and says what the tree holds
-// afterwards:
+// [Start] runs servers, masters and workers as real processes that a test can kill, pause and
+// restart. [ReadRecords] and [NewAudit] then check what was recorded in ZooKeeper.
 //
 //	c, err := mwtest.Start(mwtest.Config{Binary: "bin/mw", Dir: t.TempDir()})
 //	defer c.Close()
 //	m, err := c.StartMaster("m1")
 //	w, err := c.StartWorker("w1", 2)
-//	w.Kill() // kill -9: its tasks move
+//	w.Kill() // kill -9: the master reassigns the worker's tasks
 //
-// Config.Members: 3 makes the service one of three servers, each of which may be
-// killed, too: [Cluster.Members]. Against an Apache ZooKeeper that already runs, set Config.Servers.
+// Set Config.Members to 3 to run an ensemble of three servers; [Cluster.Members] returns their
+// processes. Set Config.Servers to use an existing ZooKeeper ensemble instead.
 //
-// The demo, the chaos run and the end-to-end tests of this folder are built on it.
+// mw's own demo, chaos test and end-to-end tests are built on [Cluster].
 package mwtest

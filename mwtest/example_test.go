@@ -16,15 +16,15 @@ import (
 
 type Mail struct{ To, Text string }
 
-// Send is the kind of task that the examples test.
+// Send is the task kind that the examples test.
 var Send = mw.Define[Mail, string]("mail", mw.Retry(5, mw.Backoff{First: time.Hour, Max: 24 * time.Hour}))
 
-// sender returns a Mux whose handler fails as often as it is told.
+// sender returns a Mux whose handler fails the given number of attempts and then succeeds.
 func sender(failures int) *mw.Mux {
 	mux := mw.NewMux()
 	Send.Handle(mux, func(ctx context.Context, m Mail) (string, error) {
 		if mw.FromContext(ctx).Attempt <= failures {
-			return "", errors.New("the mail server is away")
+			return "", errors.New("the mail server is down")
 		}
 		return "sent to " + m.To, nil
 	})
@@ -36,7 +36,7 @@ func join(ctx context.Context, c *mw.Client, name string) error {
 	return err
 }
 
-// In a test, t is that of synctest.Test.
+// In a real test, t is the argument that synctest.Test passes to its function.
 func ExampleNew() {
 	inTest(func(t *testing.T) {
 		q := mwtest.New(t, sender(3)) // fails three times
@@ -51,7 +51,7 @@ func ExampleNew() {
 	// Output: sent to ada <nil> true
 }
 
-// Without a worker, a test sees what a program has submitted.
+// A queue without a worker lets a test inspect the tasks that a program submitted.
 func ExampleSubmitted() {
 	inTest(func(t *testing.T) {
 		q := mwtest.New(t, nil)
@@ -75,8 +75,8 @@ func ExampleQueue_Drain() {
 		}
 	})
 	// Output:
-	// mw: mail task-0000000000: failed after 6 attempts: the mail server is away
-	// mw: mail task-0000000001: failed after 6 attempts: the mail server is away
+	// mw: mail task-0000000000: failed after 6 attempts: the mail server is down
+	// mw: mail task-0000000001: failed after 6 attempts: the mail server is down
 }
 
 func ExampleQueue_Advance() {
@@ -97,7 +97,7 @@ func ExampleQueue_Advance() {
 	// done <nil>
 }
 
-// Handlers that submit tasks get the client first.
+// If handlers submit tasks, create the queue first so that the handlers can use its client.
 func ExampleQueue_StartWorker() {
 	inTest(func(t *testing.T) {
 		q := mwtest.New(t, nil)
@@ -167,11 +167,11 @@ func ExampleQueue_LoseSession() {
 	// Output: mw: the task may be another worker's soon
 }
 
-// inTest runs an example as a test in virtual time, once: examples have no testing.T.
+// inTest runs an example once as a synctest test, because examples have no testing.T.
 func inTest(example func(*testing.T)) {
 	verbose := flag.Lookup("test.v").Value.String()
 	defer flag.Set("test.v", verbose)
-	flag.Set("test.v", "false") // what a test prints would count as the example's output
+	flag.Set("test.v", "false") // verbose test output would become part of the example's output
 	var once sync.Once
 	all := func(_, _ string) (bool, error) { return true, nil }
 	testing.RunTests(all, []testing.InternalTest{{Name: "Example", F: func(t *testing.T) {

@@ -17,12 +17,12 @@ import (
 	"github.com/mwqueue/mw/task"
 )
 
-// The active master is killed under load. The standby assigns at once.
-func TestDeathOfTheMasterIsNoticedAtOnce(t *testing.T) { inNamespaces(t, killMasters) }
+// When the active master is killed under load, the standby starts assigning tasks immediately.
+func TestMasterDeathIsDetectedImmediately(t *testing.T) { inNamespaces(t, killMasters) }
 
 func killMasters(t *testing.T, cfg mwtest.Config) {
-	tm := startTeam(t, cfg, 0)
-	for i := range 2 { // the load takes half of their slots, so that no task waits for one
+	tm := startHACluster(t, cfg, 0)
+	for i := range 2 { // the load uses half of the slots, so no task waits for a slot
 		must(tm.StartWorker(fmt.Sprintf("w%d", i+1), 4))(t)
 	}
 	ctx, cancel := context.WithTimeout(t.Context(), time.Duration(5+*deathRounds)*time.Minute)
@@ -37,18 +37,18 @@ func killMasters(t *testing.T, cfg mwtest.Config) {
 		if err := <-loaded; err != nil {
 			t.Error(err)
 		}
-		if again := repeated(t, runs); len(again) > 0 {
+		if again := duplicateLines(t, runs); len(again) > 0 {
 			t.Errorf("commands ran again, though no worker died: %q", again)
 		}
 	}()
 
 	var took []time.Duration
 	for range *deathRounds {
-		// It says so when it would notice the other's death.
+		// The standby logs this line once it can detect the active master's death.
 		await(t, ctx, "the standby to watch the master", func() bool {
 			return strings.Contains(readLog(tm.standby)[tm.before[tm.standby]:], watches)
 		})
-		tm.noteLogs()
+		tm.markLogs()
 		killed := time.Now()
 		if err := tm.active.Kill(); err != nil {
 			t.Fatal(err)
@@ -64,19 +64,19 @@ func killMasters(t *testing.T, cfg mwtest.Config) {
 		}
 		tm.awaitLeader(ctx, t)
 	}
-	rounds(t, "kill -9 of the master to the next assignment", took)
+	checkRecoveryTimes(t, "kill -9 of the master to the next assignment", took)
 }
 
-// What a master logs when it would notice the death of the active one, and when it is that
-// itself.
+// These are the log messages of a master that starts to monitor the active master, and of a master
+// that wins the election.
 const (
 	watches = "watching the active master"
 	elected = "elected"
 )
 
-// awaitLeader waits until one of the two masters leads again, and tells which stands by. If
-// a guest was faster, it has to step back.
-func (tm *team) awaitLeader(ctx context.Context, t *testing.T) {
+// awaitLeader waits until one of the two current-version masters is active, and updates the active
+// and standby fields. If the old release's master wins, it is restarted.
+func (tm *haCluster) awaitLeader(ctx context.Context, t *testing.T) {
 	t.Helper()
 	await(t, ctx, "the next term", func() bool {
 		switch tm.leader(ctx, t) {
@@ -88,19 +88,19 @@ func (tm *team) awaitLeader(ctx context.Context, t *testing.T) {
 		case "":
 			return false
 		}
-		tm.noteLogs()
-		tm.guests.stepBack(t)
+		tm.markLogs()
+		tm.old.restartMaster(t)
 		return false
 	})
 }
 
-// noteLogs notes what the masters have logged before the next term.
-func (tm *team) noteLogs() {
+// markLogs records the current length of each master's log.
+func (tm *haCluster) markLogs() {
 	tm.before = map[*mwtest.Process]int{tm.active: len(readLog(tm.active)), tm.standby: len(readLog(tm.standby))}
 }
 
-// keepBusy has tasks submitted, assigned and run until ctx ends. Each adds a line to the file
-// when it starts.
+// keepBusy submits tasks and waits for them until ctx is done. Each task appends its ID to the file
+// runs when it starts.
 func keepBusy(ctx context.Context, client *submit.Client, runs string) error {
 	for {
 		handles, err := client.SubmitMany(ctx, repeat(task.Spec{Shell: "echo $MW_TASK_ID >> " + runs + "; sleep 0.02"}, 4))
@@ -118,8 +118,8 @@ func keepBusy(ctx context.Context, client *submit.Client, runs string) error {
 	}
 }
 
-// repeated returns the lines that are in a file more than once.
-func repeated(t *testing.T, path string) (again []string) {
+// duplicateLines returns the lines that occur more than once in a file.
+func duplicateLines(t *testing.T, path string) (again []string) {
 	t.Helper()
 	text, err := os.ReadFile(path)
 	if err != nil {
@@ -135,9 +135,9 @@ func repeated(t *testing.T, path string) (again []string) {
 	return again
 }
 
-// The only master is killed and started again on its machine. It does not wait for the end of
-// its former session, nor if the service was started again, too.
-func TestDeathOfTheOnlyMasterIsNoticedByTheNext(t *testing.T) {
+// The only master is killed and restarted on the same machine. It must become active without
+// waiting for its old session to expire, even if the server was also restarted.
+func TestRestartedMasterDetectsItsOwnDeath(t *testing.T) {
 	for _, what := range []string{"master", "all"} {
 		t.Run(what, func(t *testing.T) {
 			c := startCluster(t, mwtest.Config{SessionTimeout: longSession})
@@ -162,7 +162,7 @@ func TestDeathOfTheOnlyMasterIsNoticedByTheNext(t *testing.T) {
 				}
 			}
 			await(t, ctx, "the master to lead again", func() bool { return elections() == 2 })
-			promised(t, "start to the next term", time.Since(began), time.Second)
+			checkLatency(t, "start to the next term", time.Since(began), time.Second)
 		})
 	}
 }

@@ -17,14 +17,14 @@ import (
 	"github.com/mwqueue/mw/zkserver/reference"
 )
 
-var outputMB = flag.Int64("output.mb", 110, "how many MB a command prints on another machine")
+var outputMB = flag.Int64("output.mb", 110, "megabytes of output that the remote command prints")
 
-// What a command prints on another machine comes out of a pipe here, every byte of it, and no
-// process has held it in memory. A worker that drains waits until it was read.
-func TestInteropOutputOfAnotherMachine(t *testing.T) {
+// The complete output of a command on another host is streamed to mw submit's stdout, and no
+// process buffers it in memory. A draining worker waits until the output has been read.
+func TestInteropOutputFromRemoteWorker(t *testing.T) {
 	reference.Interop(t)
 	if os.Getuid() != 0 {
-		t.Skip("not tested: output of another machine, for which this must run as root")
+		t.Skip("requires root; not tested: output from another host")
 	}
 	reference.Install(t, "/usr/sbin/ip", "iproute2")
 	const most = 100 << 20 // bytes of memory
@@ -43,7 +43,7 @@ func TestInteropOutputOfAnotherMachine(t *testing.T) {
 		name  string
 		flags []string
 		drain bool
-	}{{"at the end", nil, false}, {"as it comes", []string{"--follow"}, false}, {"of a worker that drains", nil, true}} {
+	}{{"after the task", nil, false}, {"with --follow", []string{"--follow"}, false}, {"from a draining worker", nil, true}} {
 		t.Run(test.name, func(t *testing.T) {
 			w := must(c.StartWorker(fmt.Sprintf("w%d", i), 1))(t)
 			started, goOn := filepath.Join(dir, fmt.Sprint("started", i)), filepath.Join(dir, fmt.Sprint("go", i))
@@ -75,7 +75,7 @@ func TestInteropOutputOfAnotherMachine(t *testing.T) {
 				}
 			}
 			if err := cmd.Wait(); err != nil || string(got.Sum(nil)) != string(sum.Sum(nil)) {
-				t.Errorf("the output is another one; mw submit: %v", err)
+				t.Errorf("the output differs; mw submit: %v", err)
 			}
 			ours := cmd.ProcessState.SysUsage().(*syscall.Rusage).Maxrss << 10
 			t.Logf("mw submit took %d MB of memory, the worker %d MB", ours>>20, memory>>20)

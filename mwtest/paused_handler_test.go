@@ -16,8 +16,8 @@ import (
 	"github.com/mwqueue/mw/mwtest"
 )
 
-// steps is a kind of task that writes down each of its steps, with the number of the attempt, until a
-// second attempt has made a hundred.
+// steps is a task kind that appends its attempt number to a file in a loop. The second attempt
+// stops after 100 steps.
 var steps = mw.Define[string, int]("steps")
 
 func step(ctx context.Context, path string) (int, error) {
@@ -39,7 +39,7 @@ func step(ctx context.Context, path string) (int, error) {
 	return 0, context.Cause(ctx)
 }
 
-// init makes a worker with that handler of the processes that the test below starts.
+// init turns a child process of the test below into a worker for steps.
 func init() {
 	servers := os.Getenv("MW_TEST_STEPS")
 	if servers == "" {
@@ -54,9 +54,9 @@ func init() {
 	log.Fatal(mw.NewWorker(mw.WorkerConfig{Client: client, Mux: mux, Slots: 1}).Run(context.Background()))
 }
 
-// A process is stopped in the middle of a handler, for so long that its task runs elsewhere. When it goes on, the
-// handler ends with the step that it was making.
-func TestHandlerOfAPausedProcessDoesNothingLate(t *testing.T) {
+// A worker process is suspended in the middle of a handler until its task is reassigned. After the
+// process resumes, the handler may complete its current step but must not start another.
+func TestPausedHandlerStopsAfterResume(t *testing.T) {
 	t.Parallel()
 	c := startCluster(t, mwtest.Config{})
 	must(c.StartMaster("m1"))(t)

@@ -13,19 +13,20 @@ import (
 	"testing"
 	"time"
 
+	"golang.org/x/sync/errgroup"
+	"golang.org/x/sys/unix"
+
 	"github.com/mwqueue/mw/compat"
 	"github.com/mwqueue/mw/mwtest"
 	"github.com/mwqueue/mw/submit"
 	"github.com/mwqueue/mw/task"
-	"golang.org/x/sync/errgroup"
-	"golang.org/x/sys/unix"
 )
 
-// Whenever Ctrl-C or the end of its terminal ends mw submit, its task ends, too. The
-// moments are drawn anew each time: -count=10 tries 200 and 20.
-func TestWhatASignalEndsIsCancelled(t *testing.T) { interruptSubmits(t, mwtest.Config{}) }
+// If Ctrl-C, Ctrl-\ or a hangup stops mw submit, its task is cancelled. The signals arrive at
+// random times, so use -count to try more of them.
+func TestSignalToSubmitCancelsTask(t *testing.T) { interruptSubmits(t, mwtest.Config{}) }
 
-func TestInteropWhatASignalEndsIsCancelled(t *testing.T) {
+func TestInteropSignalToSubmitCancelsTask(t *testing.T) {
 	interruptSubmits(t, mwtest.Config{Servers: startApache(t)})
 }
 
@@ -64,9 +65,9 @@ func interruptSubmits(t *testing.T, cfg mwtest.Config) {
 			}
 			_ = s.Wait()
 			status, _ := s.ProcessState.Sys().(syscall.WaitStatus)
-			const early = 2 // Go's, for a SIGQUIT before anybody listens
+			const early = 2 // Go's exit code for a SIGQUIT that arrives before the handler is installed
 			if code := s.ProcessState.ExitCode(); !status.Signaled() && !slices.Contains([]int{129, 130, 131, early}, code) {
-				return fmt.Errorf("ended after %s, mw submit exits %d: %s", after, code, &s.stderr)
+				return fmt.Errorf("signal after %s: mw submit exited with %d: %s", after, code, &s.stderr)
 			}
 			return nil
 		})
@@ -82,11 +83,11 @@ func interruptSubmits(t *testing.T, cfg mwtest.Config) {
 	if err != nil || len(workers) == 0 {
 		t.Fatalf("workers: %q, %v", workers, err)
 	}
-	await(t, ctx, "all commands to be dead", func() bool { return !anyRuns(workers) })
+	await(t, ctx, "all commands to be dead", func() bool { return !anyCommandRunning(workers) })
 }
 
-// anyRuns reports whether a process of this machine comes from a command of these workers.
-func anyRuns(workers []string) bool {
+// anyCommandRunning reports whether any local process descends from a command of these workers.
+func anyCommandRunning(workers []string) bool {
 	environs, _ := filepath.Glob("/proc/[0-9]*/environ")
 	return slices.ContainsFunc(environs, func(path string) bool {
 		text, _ := os.ReadFile(path) // fails if the process has ended
@@ -96,10 +97,10 @@ func anyRuns(workers []string) bool {
 	})
 }
 
-// A submission is a mw submit in the foreground of a terminal.
+// A submission is an mw submit process in the foreground of a pseudo-terminal.
 type submission struct {
 	*exec.Cmd
-	terminal *os.File // the side of whoever looks at it
+	terminal *os.File // the user's side of the pseudo-terminal
 	stderr   bytes.Buffer
 }
 
@@ -126,8 +127,8 @@ func (s *submission) press(key byte) error {
 	return err
 }
 
-// openTerminal makes a terminal: what is typed into the one file, a program reads from
-// the other.
+// openTerminal opens a pseudo-terminal. A program reads from inside the bytes that are written to
+// outside.
 func openTerminal() (outside, inside *os.File, err error) {
 	outside, err = os.OpenFile("/dev/ptmx", os.O_RDWR|unix.O_NOCTTY, 0)
 	if err != nil {

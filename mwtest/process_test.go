@@ -8,9 +8,8 @@ import (
 	"time"
 )
 
-// A failed test is explained by what was done to whom, and what ended by
-// itself, in order.
-func TestEventsTellWhatWasDoneAndWhatEndedByItself(t *testing.T) {
+// The timeline lists signals, notes and exits in order, so that a failed test can be diagnosed.
+func TestTimelineRecordsSignalsAndExits(t *testing.T) {
 	tl := &timeline{began: time.Now()}
 	dir := t.TempDir()
 	sleeper, err := start(tl, dir, "w1", os.Environ(), "sleep", "60")

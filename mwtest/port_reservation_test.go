@@ -10,15 +10,15 @@ import (
 	"github.com/mwqueue/mw/mwtest"
 )
 
-// A server may listen on an address that is held, end and listen again, and
-// meanwhile no connection can have its port.
-func TestAnAddressIsHeldWhileNobodyListens(t *testing.T) {
+// A server can listen on a reserved address, stop and listen again. In between, no outgoing
+// connection can take the port.
+func TestAddressStaysReservedWithoutListener(t *testing.T) {
 	if runtime.GOOS != "linux" {
-		t.Skip("only Linux lets a program listen on a port that is held")
+		t.Skip("only Linux lets a program listen on a reserved port")
 	}
 	a := must(mwtest.HoldAddress())(t)
 	defer a.Release()
-	for range 2 { // a server, and it again after its end
+	for range 2 { // the first start and a restart
 		l, err := net.Listen("tcp", a.String())
 		if err != nil {
 			t.Fatal(err)
@@ -31,14 +31,14 @@ func TestAnAddressIsHeldWhileNobodyListens(t *testing.T) {
 		l.Close()
 	}
 	if _, err := net.Dial("tcp", a.String()); !errors.Is(err, syscall.ECONNREFUSED) {
-		t.Errorf("a connection when nobody listens: %v, want it refused", err)
+		t.Errorf("dial without a listener: %v, want ECONNREFUSED", err)
 	}
 	_, port, _ := net.SplitHostPort(a.String())
 	connect := net.Dialer{LocalAddr: must(net.ResolveTCPAddr("tcp", "127.0.0.1:"+port))(t)}
 	target := must(net.Listen("tcp", "127.0.0.1:0"))(t)
 	defer target.Close()
 	if _, err := connect.Dial("tcp", target.Addr().String()); !errors.Is(err, syscall.EADDRINUSE) {
-		t.Errorf("a connection from a port that is held: %v, want it in use", err)
+		t.Errorf("dial from the reserved port: %v, want EADDRINUSE", err)
 	}
 
 	a.Release()

@@ -9,23 +9,21 @@ import (
 	"syscall"
 )
 
-// An Address is a TCP address of the loopback that is ours until it is
-// released, whether a program of ours listens on it or has been killed. Without
-// that, the system may give its port to any connection that is made meanwhile.
-// It is safe for concurrent use.
+// An Address is a reserved TCP address on the loopback interface. The reservation lasts until
+// [Address.Release], even while the program that listens there is down. Without the reservation,
+// the kernel could give the port to an outgoing connection. An Address is safe for concurrent use.
 type Address struct {
 	addr *net.TCPAddr
 
 	mu   sync.Mutex // protects hold
-	hold int        // a socket that is bound and does not listen; -1: none
+	hold int        // a socket that is bound but not listening; -1 after Release
 }
 
-// HoldAddress takes an address on which nobody listens. The caller releases it.
+// HoldAddress reserves a free loopback address. The caller must release it.
 //
-// Linux lets a program listen where a socket is bound that does not listen, if
-// both set SO_REUSEADDR, as servers do (socket(7)), and gives the port to none
-// that asks for a free one. Other systems do not: there the address was only
-// free a moment ago.
+// The reservation is a bound socket that does not listen. Linux lets a server listen on the same
+// port if both sockets set SO_REUSEADDR (see socket(7)), and never picks that port as an ephemeral
+// port. On other systems the address is not reserved; it was merely free during the call.
 func HoldAddress() (*Address, error) {
 	fd, addr, err := bindLoopback()
 	if err != nil {
@@ -38,10 +36,10 @@ func HoldAddress() (*Address, error) {
 	return a, nil
 }
 
-// String is the address as host:port.
+// String returns the address as host:port.
 func (a *Address) String() string { return a.addr.String() }
 
-// Release lets others have the address. Further calls do nothing.
+// Release ends the reservation. It is idempotent.
 func (a *Address) Release() {
 	a.mu.Lock()
 	defer a.mu.Unlock()
@@ -53,7 +51,7 @@ func (a *Address) Release() {
 
 // bindLoopback binds a socket to a free port without listening on it.
 func bindLoopback() (int, *net.TCPAddr, error) {
-	syscall.ForkLock.RLock() // no child inherits the socket
+	syscall.ForkLock.RLock() // keeps child processes from inheriting the socket
 	fd, err := syscall.Socket(syscall.AF_INET, syscall.SOCK_STREAM, 0)
 	if err == nil {
 		syscall.CloseOnExec(fd)

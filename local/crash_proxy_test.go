@@ -15,11 +15,11 @@ import (
 	"github.com/mwqueue/mw/zkserver/wire"
 )
 
-// A fault is what happens to a process at one of its writes.
+// A fault crashes or pauses a process at one of its writes.
 type fault struct {
-	write string // as [linked.writes] names it: "worker: create /tasks/*/status"
-	after bool   // the write arrives, and the process hears nothing of it
-	pause bool   // it goes on when its session is over, instead of ending
+	write string // the write, as named by [proxyConn.writes]: "worker: create /tasks/*/status"
+	after bool   // the server applies the write, but the reply is withheld
+	pause bool   // pause the process until its session has expired, instead of crashing it
 }
 
 func (f fault) String() string {
@@ -33,27 +33,27 @@ func (f fault) String() string {
 	return fmt.Sprintf("%s %s, %s", when, f.write, how)
 }
 
-// pause is how long a process is silent: longer than its session lasts.
+// pause is how long a paused process is disconnected. It exceeds the session timeout.
 const pause = 2 * virtualTimeout
 
 type dial = func(ctx context.Context, network, addr string) (net.Conn, error)
 
-// A link is the way of one process to the service, request by request. It lets the process
-// end, or fall silent, at the write that the fault names.
-type link struct {
-	kind   string // of the process: "master", "worker" or "client"
-	server dial
-	struck func(write string) (fault, bool) // asked for each write; true once: this is the one
-	exit   func()                           // ends the process; does not block
+// A faultProxy relays one process's requests to the server. It crashes or pauses the process at the
+// write that a fault names.
+type faultProxy struct {
+	kind    string // the role of the process: "master", "worker" or "client"
+	server  dial
+	faultAt func(write string) (fault, bool) // called for each write; returns true if a fault applies to it
+	exit    func()                           // crashes the process without blocking
 
 	mu    sync.Mutex
 	ended bool
-	conns []net.Conn // both ends of each
+	conns []net.Conn // both ends of every connection
 	wg    sync.WaitGroup
 }
 
-// dial is the process's [coordinator.Config.Dial].
-func (l *link) dial(ctx context.Context, network, addr string) (net.Conn, error) {
+// dial implements [coordinator.Config.Dial] for the process.
+func (l *faultProxy) dial(ctx context.Context, network, addr string) (net.Conn, error) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	if l.ended {
@@ -65,14 +65,14 @@ func (l *link) dial(ctx context.Context, network, addr string) (net.Conn, error)
 	}
 	near, far := net.Pipe()
 	l.conns = append(l.conns, near, far, server)
-	c := &linked{link: l, client: far, server: server}
+	c := &proxyConn{faultProxy: l, client: far, server: server}
 	l.wg.Go(c.requests)
 	l.wg.Go(c.replies)
 	return near, nil
 }
 
-// end is the end of the process: it reaches nobody any more.
-func (l *link) end() {
+// end closes all connections of the process and refuses new ones.
+func (l *faultProxy) end() {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	l.ended = true
@@ -81,17 +81,17 @@ func (l *link) end() {
 	}
 }
 
-// linked is one connection of a link.
-type linked struct {
-	*link
+// A proxyConn is one connection through a faultProxy.
+type proxyConn struct {
+	*faultProxy
 	client, server net.Conn
 
 	muted  sync.Mutex    // protects silent
-	silent chan struct{} // closed when replies get through again; nil: they do
+	silent chan struct{} // closed when replies may flow again; nil if never muted
 }
 
-// mute holds up the replies until the returned function is called.
-func (c *linked) mute() (unmute func()) {
+// mute withholds replies until the returned function is called.
+func (c *proxyConn) mute() (unmute func()) {
 	c.muted.Lock()
 	defer c.muted.Unlock()
 	silent := make(chan struct{})
@@ -99,8 +99,8 @@ func (c *linked) mute() (unmute func()) {
 	return func() { close(silent) }
 }
 
-// requests carries what the process sends, one request at a time.
-func (c *linked) requests() {
+// requests forwards the process's requests one at a time and injects faults.
+func (c *proxyConn) requests() {
 	defer c.server.Close()
 	var buf []byte
 	for handshake := true; ; handshake = false {
@@ -110,15 +110,15 @@ func (c *linked) requests() {
 		}
 		buf = frame
 		var f fault
-		var struck bool
+		var hit bool
 		if !handshake {
 			for _, write := range c.writes(frame) {
-				if f, struck = c.struck(write); struck {
+				if f, hit = c.faultAt(write); hit {
 					break
 				}
 			}
 		}
-		if !struck {
+		if !hit {
 			if c.send(frame) != nil {
 				return
 			}
@@ -127,7 +127,7 @@ func (c *linked) requests() {
 		unmute := c.mute()
 		if f.after {
 			c.send(frame)
-			time.Sleep(100 * time.Millisecond) // it is applied
+			time.Sleep(100 * time.Millisecond) // let the server apply the write
 		}
 		if f.pause {
 			time.Sleep(pause)
@@ -135,7 +135,7 @@ func (c *linked) requests() {
 			c.exit()
 		}
 		if f.pause && !f.after {
-			c.send(frame) // it comes when nobody waits for it any more
+			c.send(frame) // the write arrives after its session has expired
 		}
 		unmute()
 		if !f.pause {
@@ -144,14 +144,14 @@ func (c *linked) requests() {
 	}
 }
 
-func (c *linked) send(frame []byte) error {
+func (c *proxyConn) send(frame []byte) error {
 	b, start := wire.BeginFrame(nil)
 	_, err := c.server.Write(wire.EndFrame(append(b, frame...), start))
 	return err
 }
 
-// replies carries what the service answers.
-func (c *linked) replies() {
+// replies forwards the server's replies.
+func (c *proxyConn) replies() {
 	defer c.client.Close()
 	b := make([]byte, 64<<10)
 	for {
@@ -171,11 +171,12 @@ func (c *linked) replies() {
 	}
 }
 
-// anybody stands for the process that comes first, which makes the roots of the tree.
-const anybody = "anybody"
+// anyRole is the role recorded for creating the root znodes, which the first process to start does.
+const anyRole = "anybody"
 
-// writes names what a request changes: "worker: create /tasks/*/status". It is empty for a read.
-func (c *linked) writes(frame []byte) (writes []string) {
+// writes describes the changes that a request makes, for example "worker: create /tasks/*/status".
+// It returns nil for a read.
+func (c *proxyConn) writes(frame []byte) (writes []string) {
 	d := wire.NewDecoder(frame)
 	var h wire.RequestHeader
 	h.Decode(&d)
@@ -195,7 +196,7 @@ func (c *linked) writes(frame []byte) (writes []string) {
 		case *wire.CreateRequest:
 			by := c.kind
 			if path.Dir(r.Path) == "/" && r.Path != task.MasterPath {
-				by = anybody
+				by = anyRole
 			}
 			writes = append(writes, by+": create "+pattern(r.Path))
 		case *wire.DeleteRequest:
@@ -213,11 +214,11 @@ var (
 	numbers = regexp.MustCompile(`\d+`)
 )
 
-// pattern puts a * for what differs from one znode of a kind to another.
+// pattern replaces the variable parts of a path, such as names and numbers, with "*".
 func pattern(p string) string {
 	p = named.ReplaceAllStringFunc(p, func(p string) string { return path.Dir(p) + "/*" })
 	if strings.HasSuffix(p, "-") {
-		p += "0" // sequential
+		p += "0" // a sequential znode
 	}
 	p = unique.ReplaceAllString(p, "/skip")
 	return strings.ReplaceAll(numbers.ReplaceAllString(p, "*"), "task-*", "*")

@@ -15,12 +15,12 @@ import (
 	"github.com/mwqueue/mw/mwtest"
 )
 
-// A network joins network namespaces, one for each process, by a bridge. The test is on it,
-// too. Its addresses are from TEST-NET-2 (RFC 5737), which nobody has.
+// A network connects one network namespace per process, and the test itself, through a bridge. Its
+// addresses come from TEST-NET-2 (RFC 5737), which is reserved.
 type network struct {
 	t      *testing.T
-	prefix string         // of the names of the namespaces
-	hosts  map[string]int // by the names of their processes; also the last part of the address
+	prefix string         // the prefix of the namespace names
+	hosts  map[string]int // maps a process name to the last byte of its address
 }
 
 const networkAddr = "198.51.100."
@@ -33,7 +33,8 @@ func newNetwork(t *testing.T) *network {
 	n.ip("-n", hub, "link", "set", "bridge", "up")
 	link := fmt.Sprintf("mw%d", os.Getpid())
 	n.ip("link", "add", link, "type", "veth", "peer", "name", "test", "netns", hub)
-	t.Cleanup(func() { n.ip("link", "del", link) }) // with its namespace it would go only later, when the next test wants its name
+	// Deleting the namespace removes the link too late for the next test, which reuses the name.
+	t.Cleanup(func() { n.ip("link", "del", link) })
 	n.ip("-n", hub, "link", "set", "test", "master", "bridge", "up")
 	n.ip("addr", "add", networkAddr+"1/24", "dev", link)
 	n.ip("link", "set", link, "up")
@@ -49,8 +50,8 @@ func (n *network) ip(args ...string) {
 	}
 }
 
-// add makes a namespace and returns its name. It is deleted in the end, and the links to it
-// with it.
+// add creates a namespace and returns its name. The namespace and its links are deleted when the
+// test ends.
 func (n *network) add(name string) string {
 	n.t.Helper()
 	name = n.prefix + name
@@ -59,7 +60,7 @@ func (n *network) add(name string) string {
 	return name
 }
 
-// host makes a namespace for a process, if there is none, and returns its address.
+// host returns the address of a process's namespace, creating the namespace if necessary.
 func (n *network) host(name string) string {
 	n.t.Helper()
 	if n.hosts[name] == 0 {
@@ -74,19 +75,19 @@ func (n *network) host(name string) string {
 	return fmt.Sprintf("%s%d", networkAddr, n.hosts[name])
 }
 
-// enter is for mwtest.Config.Via.
+// enter implements mwtest.Config.Via.
 func (n *network) enter(name string) []string {
 	n.host(name)
 	return []string{"ip", "netns", "exec", n.prefix + name}
 }
 
-// cut takes the cable out.
+// cut disconnects a host from the network.
 func (n *network) cut(name string) {
 	n.t.Helper()
 	n.ip("-n", n.prefix+"hub", "link", "set", fmt.Sprintf("port%d", n.hosts[name]), "down")
 }
 
-// startServer starts an mw server in a namespace of its own, and returns its address.
+// startServer starts an mw server in its own namespace and returns its address.
 func (n *network) startServer() string {
 	n.t.Helper()
 	addr := net.JoinHostPort(n.host("server"), "2181")
@@ -116,42 +117,42 @@ func (n *network) startServer() string {
 	return addr
 }
 
-// A host falls silent, and nobody can tell whether its worker lives. It has ended its
-// commands by the time they run elsewhere.
-func TestCommandsOfASilentHostEndBeforeItsDeath(t *testing.T) {
+// A partitioned worker is indistinguishable from a dead worker. It must kill its commands before
+// they are reassigned.
+func TestPartitionedWorkerKillsCommandsBeforeDeclaredDeath(t *testing.T) {
 	if !*deathNetns {
-		t.Skip("takes network namespaces: make deaths")
+		t.Skip("requires network namespaces: run make deaths")
 	}
 	n := newNetwork(t)
-	silenceHost(t, n, n.startServer())
+	partitionHost(t, n, n.startServer())
 }
 
-func silenceHost(t *testing.T, n *network, servers string) {
-	tm := startTeam(t, mwtest.Config{SessionTimeout: 10 * time.Second, Servers: servers, Via: n.enter}, 1)
+func partitionHost(t *testing.T, n *network, servers string) {
+	tm := startHACluster(t, mwtest.Config{SessionTimeout: 10 * time.Second, Servers: servers, Via: n.enter}, 1)
 	ctx, cancel := context.WithTimeout(t.Context(), 5*time.Minute)
 	defer cancel()
 	dir := t.TempDir()
-	handles := must(openClient(t, tm.Cluster).SubmitMany(ctx, stubborn(dir)[:1]))(t)
-	await(t, ctx, "the command to run", func() bool { return len(starts(dir, "1")) == 1 })
+	handles := must(openClient(t, tm.Cluster).SubmitMany(ctx, hardToKillTasks(dir)[:1]))(t)
+	await(t, ctx, "the command to run", func() bool { return len(startTimes(dir, "1")) == 1 })
 	must(tm.StartWorker("w2", 4))(t)
 	await(t, ctx, "another worker", func() bool { return tm.registered(ctx, t) == 2 })
 
 	silent := time.Now()
 	n.cut("w1")
-	await(t, ctx, "the command to end", func() bool { return !held(t, filepath.Join(dir, "lock-0")) })
+	await(t, ctx, "the command to end", func() bool { return !isLocked(t, filepath.Join(dir, "lock-0")) })
 	ended := time.Since(silent)
 	if r := must(handles[0].Wait(ctx))(t); r.Attempts != 2 {
 		t.Errorf("%d attempts, want 2", r.Attempts)
 	}
 	t.Logf("session of %v: the command ended %v after the cut, and ran elsewhere %v after it",
-		tm.SessionTimeout(), ended, starts(dir, "2")[0].Sub(silent))
+		tm.SessionTimeout(), ended, startTimes(dir, "2")[0].Sub(silent))
 	if fileExists(filepath.Join(dir, "overlap")) || ended >= tm.SessionTimeout() {
 		t.Error("the command ran for too long")
 	}
 }
 
-// held reports whether a process holds the lock on a file.
-func held(t *testing.T, path string) bool {
+// isLocked reports whether a process holds a lock on the file.
+func isLocked(t *testing.T, path string) bool {
 	t.Helper()
 	f, err := os.Open(path)
 	if err != nil {

@@ -11,8 +11,8 @@ import (
 	"github.com/mwqueue/mw/task"
 )
 
-// The service is away for longer than it takes to restart it. That interrupts nothing.
-func TestPauseOfTheServiceIsNoDeath(t *testing.T) {
+// A server outage that is longer than a restart does not interrupt running tasks.
+func TestServerOutageIsNotWorkerDeath(t *testing.T) {
 	for _, tt := range []struct {
 		name         string
 		members      int
@@ -24,7 +24,7 @@ func TestPauseOfTheServiceIsNoDeath(t *testing.T) {
 	} {
 		t.Run(tt.name, func(t *testing.T) {
 			t.Parallel()
-			outlast(t, mwtest.Config{SessionTimeout: longSession, Members: tt.members}, func(ctx context.Context, c *mwtest.Cluster) {
+			surviveOutage(t, mwtest.Config{SessionTimeout: longSession, Members: tt.members}, func(ctx context.Context, c *mwtest.Cluster) {
 				server := c.Server()
 				if tt.members > 1 {
 					server = awaitLeader(ctx, t, c)
@@ -44,30 +44,30 @@ func TestPauseOfTheServiceIsNoDeath(t *testing.T) {
 	}
 }
 
-// outlast has 20 commands run while something happens to the service.
-func outlast(t *testing.T, cfg mwtest.Config, happens func(context.Context, *mwtest.Cluster)) {
+// surviveOutage runs 20 commands during an outage of the servers and checks that none is restarted.
+func surviveOutage(t *testing.T, cfg mwtest.Config, outage func(context.Context, *mwtest.Cluster)) {
 	t.Helper()
-	tm := startTeam(t, cfg, 0)
+	tm := startHACluster(t, cfg, 0)
 	for i := range 2 {
 		must(tm.StartWorker(fmt.Sprintf("w%d", i+1), 11))(t)
 	}
 	ctx, cancel := context.WithTimeout(t.Context(), 5*time.Minute)
 	defer cancel()
 	dir := t.TempDir()
-	gate := filepath.Join(dir, "gate") // the commands end when it is there
+	gate := filepath.Join(dir, "gate") // the commands exit when this file exists
 	client := openClient(t, tm.Cluster)
 	handles := must(client.SubmitMany(ctx, repeat(task.Spec{Shell: fmt.Sprintf(
 		`: > %s/start-$MW_TASK_ID-$MW_ATTEMPT; until [ -e %s ]; do sleep 1; done`, dir, gate)}, 20)))(t)
-	await(t, ctx, "all commands to run", func() bool { return len(starts(dir, "1")) == len(handles) })
-	happens(ctx, tm.Cluster)
-	// A task that is submitted and done now shows that all is well again.
+	await(t, ctx, "all commands to run", func() bool { return len(startTimes(dir, "1")) == len(handles) })
+	outage(ctx, tm.Cluster)
+	// A new task that succeeds shows that the cluster has recovered.
 	must(must(client.Submit(ctx, task.Spec{Shell: ": > " + gate}))(t).Wait(ctx))(t)
 	for _, h := range handles {
 		if r := must(h.Wait(ctx))(t); r.Status != task.StatusDone || r.Attempts != 1 {
 			t.Errorf("%s is %s after %d attempts, want done after one", r.ID, r.Status, r.Attempts)
 		}
 	}
-	if again := starts(dir, "[2-9]"); len(again) > 0 {
+	if again := startTimes(dir, "[2-9]"); len(again) > 0 {
 		t.Errorf("%d commands ran again", len(again))
 	}
 }

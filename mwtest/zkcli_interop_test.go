@@ -1,20 +1,26 @@
 package mwtest_test
 
 import (
+	"bytes"
 	"context"
+	"fmt"
+	"os"
 	"os/exec"
+	"regexp"
 	"strings"
+	"sync"
+	"syscall"
 	"testing"
 	"time"
 
 	"github.com/mwqueue/mw/mwtest"
 	"github.com/mwqueue/mw/task"
+	"github.com/mwqueue/mw/zkserver/reference"
 )
 
-// The walk-through of the master-worker pattern, every role played by a
-// person at zkCli.sh.
-func TestInteropEveryRoleByHand(t *testing.T) {
-	onEach(t, func(t *testing.T, cfg mwtest.Config) {
+// This is the classic master-worker walk-through, with every role played manually in zkCli.sh.
+func TestInteropAllRolesInZkCli(t *testing.T) {
+	onBothServers(t, func(t *testing.T, cfg mwtest.Config) {
 		c := startCluster(t, cfg)
 		m1, m2 := openShell(t, c.Servers()), openShell(t, c.Servers())
 
@@ -56,9 +62,9 @@ func TestInteropEveryRoleByHand(t *testing.T) {
 	})
 }
 
-// A person is the master: our worker and our submit do not notice.
-func TestInteropMasterByHand(t *testing.T) {
-	onEach(t, func(t *testing.T, cfg mwtest.Config) {
+// mw worker and mw submit work with a master that is played manually in zkCli.sh.
+func TestInteropMasterInZkCli(t *testing.T) {
+	onBothServers(t, func(t *testing.T, cfg mwtest.Config) {
 		c := startCluster(t, cfg)
 		ctx, cancel := context.WithTimeout(t.Context(), 3*time.Minute)
 		defer cancel()
@@ -87,9 +93,9 @@ func TestInteropMasterByHand(t *testing.T) {
 	})
 }
 
-// A person is the worker: our master assigns to them, and our submit is told.
-func TestInteropWorkerByHand(t *testing.T) {
-	onEach(t, func(t *testing.T, cfg mwtest.Config) {
+// mw master and mw submit work with a worker that is played manually in zkCli.sh.
+func TestInteropWorkerInZkCli(t *testing.T) {
+	onBothServers(t, func(t *testing.T, cfg mwtest.Config) {
 		c := startCluster(t, cfg)
 		ctx, cancel := context.WithTimeout(t.Context(), 3*time.Minute)
 		defer cancel()
@@ -111,7 +117,7 @@ func TestInteropWorkerByHand(t *testing.T) {
 			t.Errorf("mw submit exits %d, want 0", code)
 		}
 
-		// The person leaves in the middle of a task: a worker of ours gets it.
+		// The manual worker quits during a task, and the task is reassigned to a real worker.
 		w.do(`ls -w /assign/w1`, `\[\]`)
 		cmd, out := startMW(ctx, t, c, "submit", "echo $MW_ATTEMPT")
 		w.expect(`type:NodeChildrenChanged path:/assign/w1`)
@@ -123,9 +129,9 @@ func TestInteropWorkerByHand(t *testing.T) {
 	})
 }
 
-// A person is the client, and a person is the standby master.
-func TestInteropClientAndStandbyByHand(t *testing.T) {
-	onEach(t, func(t *testing.T, cfg mwtest.Config) {
+// The client and the standby master are played manually in zkCli.sh.
+func TestInteropClientAndStandbyInZkCli(t *testing.T) {
+	onBothServers(t, func(t *testing.T, cfg mwtest.Config) {
 		c := startCluster(t, cfg)
 		ctx, cancel := context.WithTimeout(t.Context(), 3*time.Minute)
 		defer cancel()
@@ -163,12 +169,7 @@ func TestInteropClientAndStandbyByHand(t *testing.T) {
 	})
 }
 
-// The queue's own run under kill -9 of masters and workers, on Apache ZooKeeper.
-func TestInteropChaosOnApacheZooKeeper(t *testing.T) {
-	newChaos(t, 1, mwtest.Config{Servers: startApache(t)}).run(300)
-}
-
-// startMW starts the program as a user of c would and returns its standard output.
+// startMW starts an mw command against c. It returns the command and a buffer that collects stdout.
 func startMW(ctx context.Context, t *testing.T, c *mwtest.Cluster, args ...string) (*exec.Cmd, *strings.Builder) {
 	t.Helper()
 	cmd := exec.CommandContext(ctx, c.Binary(), args...)
@@ -180,8 +181,8 @@ func startMW(ctx context.Context, t *testing.T, c *mwtest.Cluster, args ...strin
 	return cmd, &out
 }
 
-// exitCode is the exit status that Wait's error tells of; −1 for a signal or no
-// exit at all.
+// exitCode returns the exit code for an error from Wait, or -1 if the process did not exit
+// normally.
 func exitCode(err error) int {
 	if err == nil {
 		return 0
@@ -190,4 +191,87 @@ func exitCode(err error) int {
 		return exit.ExitCode()
 	}
 	return -1
+}
+
+// A shell is an interactive zkCli.sh session.
+type shell struct {
+	t    *testing.T
+	cmd  *exec.Cmd
+	in   *os.File
+	read int // bytes of output already consumed by expect
+
+	mu  sync.Mutex // protects out
+	out bytes.Buffer
+}
+
+// openShell starts zkCli.sh and waits until it is connected.
+func openShell(t *testing.T, servers string) *shell {
+	t.Helper()
+	reference.Need(t)
+	r, w, err := os.Pipe()
+	if err != nil {
+		t.Fatal(err)
+	}
+	sh := &shell{t: t, in: w, cmd: exec.Command(reference.Shell, "-server", servers)}
+	sh.cmd.Stdin, sh.cmd.Stdout, sh.cmd.Stderr = r, sh, sh
+	sh.cmd.Env = append(os.Environ(), "JVMFLAGS="+reference.JVMFlags)
+	sh.cmd.SysProcAttr = &syscall.SysProcAttr{Setpgid: true}
+	if err := sh.cmd.Start(); err != nil {
+		t.Fatal(err)
+	}
+	r.Close()
+	t.Cleanup(sh.kill)
+	sh.expect("state:SyncConnected type:None")
+	return sh
+}
+
+// Write collects what zkCli.sh prints.
+func (sh *shell) Write(p []byte) (int, error) {
+	sh.mu.Lock()
+	defer sh.mu.Unlock()
+	return sh.out.Write(p)
+}
+
+// do sends a command and waits for output that matches want.
+func (sh *shell) do(command, want string) string {
+	sh.t.Helper()
+	fmt.Fprintln(sh.in, command)
+	return sh.expect(want)
+}
+
+// expect waits until the unread output matches the regular expression want. It returns the capture
+// group, or the whole match if there is no group.
+func (sh *shell) expect(want string) string {
+	sh.t.Helper()
+	re := regexp.MustCompile(want)
+	deadline := time.Now().Add(3 * time.Minute)
+	for {
+		sh.mu.Lock()
+		text := sh.out.String()
+		sh.mu.Unlock()
+		if m := re.FindStringSubmatchIndex(text[sh.read:]); m != nil {
+			found := text[sh.read:][m[len(m)-2]:m[len(m)-1]]
+			sh.read += m[1]
+			return found
+		}
+		if time.Now().After(deadline) {
+			sh.t.Fatalf("zkCli.sh never printed %q; it printed:\n%s", want, strings.TrimSpace(text[sh.read:]))
+		}
+		time.Sleep(5 * time.Millisecond)
+	}
+}
+
+// quit closes the session with the quit command.
+func (sh *shell) quit() {
+	sh.t.Helper()
+	fmt.Fprintln(sh.in, "quit")
+	sh.in.Close()
+	sh.cmd.Wait()
+}
+
+// kill kills zkCli.sh and leaves its session to expire.
+func (sh *shell) kill() {
+	syscall.Kill(-sh.cmd.Process.Pid, syscall.SIGKILL)
+	sh.in.Close()
+	sh.cmd.Wait()
 }

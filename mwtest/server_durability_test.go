@@ -14,10 +14,10 @@ import (
 	"github.com/mwqueue/mw/mwtest"
 )
 
-var kills = flag.Int("kills", 100, "how often TestAcknowledgedCreatesSurviveKill kills the server")
+var kills = flag.Int("kills", 100, "number of times TestAcknowledgedCreatesSurviveKill kills the server")
 
-// The server is killed with SIGKILL in the middle of creates, again and again:
-// each acknowledged create is there after the restart, and none twice.
+// The server is repeatedly killed with SIGKILL during creates. After the restarts, every
+// acknowledged create exists exactly once.
 func TestAcknowledgedCreatesSurviveKill(t *testing.T) {
 	if testing.Short() {
 		t.Skip("takes a minute; not tested: kill -9 of the server under load")
@@ -28,7 +28,7 @@ func TestAcknowledgedCreatesSurviveKill(t *testing.T) {
 	s := openSession(t, c)
 	must(s.Create(ctx, "/load", nil, coordinator.Persistent))(t)
 
-	l := &load{acked: make(map[string]string)}
+	l := &createLoad{acked: make(map[string]string)}
 	defer l.closing.Wait()
 	for round := range *kills {
 		l.create(ctx, t, c, round)
@@ -42,24 +42,24 @@ func TestAcknowledgedCreatesSurviveKill(t *testing.T) {
 	l.verify(ctx, t, openSession(t, c))
 }
 
-// A load is many sequential creates with unique data, and what the server
-// said of them.
-type load struct {
-	closing sync.WaitGroup // sessions of killed servers that are being closed
+// A createLoad issues sequential creates with unique data and records which ones the server
+// acknowledged.
+type createLoad struct {
+	closing sync.WaitGroup // counts sessions that are still closing
 
 	mu    sync.Mutex        // protects the fields below
-	acked map[string]string // data → path as acknowledged
+	acked map[string]string // maps data to the acknowledged path
 	sent  int
 }
 
-// create lets 16 creators run until the server is killed under them.
-func (l *load) create(ctx context.Context, t *testing.T, c *mwtest.Cluster, round int) {
+// create runs 16 goroutines that create znodes, and kills the server while they run.
+func (l *createLoad) create(ctx context.Context, t *testing.T, c *mwtest.Cluster, round int) {
 	t.Helper()
 	s, err := coordinator.Connect(ctx, coordinatorConfig(c))
 	if err != nil {
 		t.Fatal(err)
 	}
-	// Closing waits for a server that is gone: beside the next round.
+	// Close blocks while the server is down, so it runs concurrently with the next round.
 	defer func() { l.closing.Go(func() { s.Close() }) }()
 	ctx, stop := context.WithCancel(ctx)
 	defer stop()
@@ -71,7 +71,7 @@ func (l *load) create(ctx context.Context, t *testing.T, c *mwtest.Cluster, roun
 				path, err := s.Create(ctx, "/load/n-", []byte(data), coordinator.Sequential)
 				l.note(data, path, err)
 				if err != nil {
-					return // killed; a second try could rightly make a second znode
+					return // the server was killed; a retry could legitimately create a second znode
 				}
 			}
 		})
@@ -87,7 +87,7 @@ func (l *load) create(ctx context.Context, t *testing.T, c *mwtest.Cluster, roun
 	wg.Wait()
 }
 
-func (l *load) note(data, path string, err error) {
+func (l *createLoad) note(data, path string, err error) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	l.sent++
@@ -96,8 +96,8 @@ func (l *load) note(data, path string, err error) {
 	}
 }
 
-// verify reads everything back.
-func (l *load) verify(ctx context.Context, t *testing.T, s *coordinator.Session) {
+// verify reads all znodes and compares them with the acknowledgements.
+func (l *createLoad) verify(ctx context.Context, t *testing.T, s *coordinator.Session) {
 	t.Helper()
 	names, _, err := s.Children(ctx, "/load")
 	if err != nil {
@@ -117,11 +117,11 @@ func (l *load) verify(ctx context.Context, t *testing.T, s *coordinator.Session)
 	}
 	for data, path := range l.acked {
 		if found[data] != path {
-			t.Errorf("%s was acknowledged for %q and is not there", path, data)
+			t.Errorf("%s was acknowledged for %q but is missing", path, data)
 		}
 	}
 	if len(l.acked) < *kills {
-		t.Error(errors.New("too few creates between kills to mean anything"))
+		t.Error(errors.New("too few creates were acknowledged for a meaningful test"))
 	}
 	t.Logf("%d kills, %d creates sent, %d acknowledged, %d found", *kills, l.sent, len(l.acked), len(found))
 }

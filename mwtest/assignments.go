@@ -11,8 +11,8 @@ import (
 	"github.com/mwqueue/mw/task"
 )
 
-// ActiveMaster reads who leads: the address in /master and the term. It is
-// [coordinator.ErrNoNode] when nobody does.
+// ActiveMaster returns the address and the term of the active master. It returns
+// [coordinator.ErrNoNode] if no master is active.
 func ActiveMaster(ctx context.Context, s *coordinator.Session) (addr string, term int32, err error) {
 	data, _, err := s.Get(ctx, task.MasterPath)
 	if err != nil {
@@ -25,11 +25,10 @@ func ActiveMaster(ctx context.Context, s *coordinator.Session) (addr string, ter
 	return string(data), stat.Version, nil
 }
 
-// AwaitAssignmentAfter waits until a master of a later term than the given one
-// has assigned a task, and tells when it did by the service's clock, to the
-// millisecond. It looks at what is in the tree, every few milliseconds: an
-// assignment whose task ends at once may be gone before it is seen, and one that
-// is to be told for sure is of a task that lasts.
+// AwaitAssignmentAfter waits until a master with a term later than term has assigned a task. It
+// returns the time of the assignment by the server's clock, with millisecond precision.
+//
+// It polls every 10 ms, so it can miss the assignment of a very short task.
 func AwaitAssignmentAfter(ctx context.Context, s *coordinator.Session, term int32) (time.Time, error) {
 	for {
 		at, found, err := firstAssignmentAfter(ctx, s, term)
@@ -44,13 +43,13 @@ func AwaitAssignmentAfter(ctx context.Context, s *coordinator.Session, term int3
 	}
 }
 
-// firstAssignmentAfter finds the oldest assignment of a later term that is in
-// the tree now.
+// firstAssignmentAfter returns the creation time of the oldest existing assignment whose term is
+// later than term.
 func firstAssignmentAfter(ctx context.Context, s *coordinator.Session, term int32) (at time.Time, found bool, err error) {
 	err = eachAssignment(ctx, s, func(instance string, id task.ID) error {
 		data, stat, err := s.Get(ctx, task.AssignmentPath(instance, id))
 		if errors.Is(err, coordinator.ErrNoNode) {
-			return nil // reported since it was listed
+			return nil // the task finished after it was listed
 		}
 		if err != nil {
 			return err
@@ -63,7 +62,7 @@ func firstAssignmentAfter(ctx context.Context, s *coordinator.Session, term int3
 	return at, found, err
 }
 
-// Loads tells how many tasks each worker owes, by the worker's name.
+// Loads returns the number of assigned tasks per worker name.
 func Loads(ctx context.Context, s *coordinator.Session) (map[string]int, error) {
 	instances, _, err := s.Children(ctx, task.AssignPath)
 	if err != nil {
@@ -103,7 +102,7 @@ func eachAssignment(ctx context.Context, s *coordinator.Session, visit func(inst
 	return nil
 }
 
-// workerName is the name part of an instance.
+// workerName extracts the worker's name from an instance name.
 func workerName(instance string) string {
 	if i := strings.LastIndexByte(instance, '-'); i > 0 {
 		return instance[:i]

@@ -19,26 +19,26 @@ import (
 	"github.com/mwqueue/mw/zkserver/reference"
 )
 
-// A moving is a cluster of real processes that begins without any protection and gets
-// access files, as docs/ensembles.md has it, while tasks run.
-type moving struct {
+// An accessMigration is a cluster of real processes that starts unsecured and is migrated to access
+// files while tasks run. It follows the procedure in the manual.
+type accessMigration struct {
 	*testing.T
 	dir, mw   string
 	files     string // directory of the access files
 	servers   string
 	processes map[string]*exec.Cmd
 
-	client  string       // for whom the file is that those who submit have
-	waiting sync.RWMutex // held for reading while a task is waited for; protects client
-	ran     atomic.Int32 // tasks that were submitted and waited for
+	client  string       // the name of the access file that submits use
+	waiting sync.RWMutex // read-locked while a submit waits for its task; protects client
+	ran     atomic.Int32 // the number of completed submits
 }
 
-// TestInteropARunningClusterGetsAccessFiles in two rounds of restarts, and then new keys. No task is lost, fails
-// or runs twice, and no command that waits for one is disturbed.
-func TestInteropARunningClusterGetsAccessFiles(t *testing.T) {
+// A running cluster is migrated to access files in two rolling restarts, and its keys are then
+// rotated. No task may be lost, fail or run twice, and no waiting client may be interrupted.
+func TestInteropMigrateRunningClusterToAccessFiles(t *testing.T) {
 	reference.Interop(t)
-	m := startMoving(t)
-	end := m.submitAlways()
+	m := startAccessMigration(t)
+	end := m.submitContinuously()
 
 	m.run("none", "access", "new", m.servers)
 	for role, names := range map[string][]string{"server": nil, "master": {"m1", "m2"}, "worker": {"w1", "w2", "w3"}, "client": {"ann"}} {
@@ -54,7 +54,7 @@ func TestInteropARunningClusterGetsAccessFiles(t *testing.T) {
 	for _, name := range []string{"w1", "w2", "w3"} {
 		m.restart(name, name, "worker", "--name", name, "--slots", "2")
 	}
-	m.waiting.Lock() // who waits without a file is not let in any more once the queue is closed
+	m.waiting.Lock() // once ACLs are enforced, waiting clients without an access file are rejected
 	m.client = "ann"
 	m.waiting.Unlock()
 	m.run(m.host(0), "access", "enforce")
@@ -70,22 +70,22 @@ func TestInteropARunningClusterGetsAccessFiles(t *testing.T) {
 		t.Fatal(err)
 	}
 	if out, err := m.command("stolen", "ps", "--connect-timeout", "1s").CombinedOutput(); err == nil {
-		t.Errorf("a file from before the new keys still counts: %s", out)
+		t.Errorf("an access file from before the key rotation still works: %s", out)
 	}
 	if out, err := m.command("none", "ps", "--connect-timeout", "1s").CombinedOutput(); err == nil {
-		t.Errorf("who has no file sees the tasks: %s", out)
+		t.Errorf("a client without an access file can list tasks: %s", out)
 	}
 	if out, err := m.command("w1", "server", "members", "remove", "3").CombinedOutput(); err == nil {
-		t.Errorf("a worker removes a server: %s", out)
+		t.Errorf("a worker can remove a server: %s", out)
 	}
 }
 
-// replaceKeys gives all machines new keys in two rounds, while everything runs.
-func (m *moving) replaceKeys() {
+// replaceKeys rotates the keys of all machines in two rounds while the cluster runs.
+func (m *accessMigration) replaceKeys() {
 	m.Helper()
 	for _, args := range [][]string{{"access", "rotate", "-o", "rotated"}, {"access", "rotate", "--finish", "-o", "finished"}} {
 		made := strings.Fields(m.run("none", args...))
-		slices.Sort(made) // servers have addresses as names, and come first
+		slices.Sort(made) // servers are named by IP address, so they sort first
 		for _, path := range made {
 			if strings.HasSuffix(path, ".access") {
 				if err := os.Rename(filepath.Join(m.files, path), filepath.Join(m.files, filepath.Base(path))); err != nil {
@@ -93,26 +93,25 @@ func (m *moving) replaceKeys() {
 				}
 			}
 		}
-		for range 8 { // each takes the new keys for some connections
+		for range 8 { // make every process open some connections with the new keys
 			m.submitOne(fmt.Sprintf("keys-%d", m.ran.Load()))
 		}
 	}
 }
 
-func (m *moving) read(name string) []byte {
+func (m *accessMigration) read(name string) []byte {
 	m.Helper()
 	return must(os.ReadFile(filepath.Join(m.files, name+".access")))(m)
 }
 
-// startMoving starts three servers, two masters and three workers, on addresses of this
-// machine alone.
-func startMoving(t *testing.T) *moving {
-	m := &moving{T: t, dir: t.TempDir(), mw: must(filepath.Abs(filepath.Join("..", "bin", "mw")))(t), processes: make(map[string]*exec.Cmd), client: "none"}
+// startAccessMigration starts three servers, two masters and three workers on loopback addresses.
+func startAccessMigration(t *testing.T) *accessMigration {
+	m := &accessMigration{T: t, dir: t.TempDir(), mw: must(filepath.Abs(filepath.Join("..", "bin", "mw")))(t), processes: make(map[string]*exec.Cmd), client: "none"}
 	if m.files = filepath.Join(m.dir, "files"); os.Mkdir(m.files, 0o700) != nil {
-		t.Fatal("no directory for access files")
+		t.Fatal("cannot create the directory for access files")
 	}
 	var list, members []string
-	port := 20_000 + os.Getpid()%10_000 // below those that the system gives to connections
+	port := 20_000 + os.Getpid()%10_000 // below the ephemeral port range
 	for i := range 3 {
 		list = append(list, fmt.Sprintf("%s:%d", m.host(i), port))
 		members = append(members, fmt.Sprintf("%d=%s:%d", i+1, m.host(i), port+707))
@@ -140,10 +139,13 @@ func startMoving(t *testing.T) *moving {
 	return m
 }
 
-func (m *moving) host(i int) string { return fmt.Sprintf("127.83.%d.%d", os.Getpid()%250, i+1) }
+func (m *accessMigration) host(i int) string {
+	return fmt.Sprintf("127.83.%d.%d", os.Getpid()%250, i+1)
+}
 
-// command is mw with the access file that was made for name, or "none".
-func (m *moving) command(name string, args ...string) *exec.Cmd {
+// command returns an mw command that uses the named access file, or no access file if name is
+// "none".
+func (m *accessMigration) command(name string, args ...string) *exec.Cmd {
 	c := exec.Command(m.mw, args...)
 	access := name
 	if name != "none" {
@@ -154,8 +156,8 @@ func (m *moving) command(name string, args ...string) *exec.Cmd {
 	return c
 }
 
-// run runs a command that has to succeed.
-func (m *moving) run(file string, args ...string) string {
+// run runs an mw command and fails the test if the command fails.
+func (m *accessMigration) run(file string, args ...string) string {
 	m.Helper()
 	out, err := m.command(file, args...).CombinedOutput()
 	if err != nil {
@@ -165,8 +167,8 @@ func (m *moving) run(file string, args ...string) string {
 	return string(out)
 }
 
-// start starts one of the processes that stay.
-func (m *moving) start(name, file string, args ...string) {
+// start starts a server, master or worker.
+func (m *accessMigration) start(name, file string, args ...string) {
 	m.Helper()
 	log, err := os.OpenFile(filepath.Join(m.dir, name+".log"), os.O_CREATE|os.O_APPEND|os.O_WRONLY, 0o600)
 	if err != nil {
@@ -184,8 +186,8 @@ func (m *moving) start(name, file string, args ...string) {
 	m.processes[name] = c
 }
 
-// restart ends a process as an operator does, and starts it with its file.
-func (m *moving) restart(name, file string, args ...string) {
+// restart stops a process with SIGTERM and starts it with the given access file.
+func (m *accessMigration) restart(name, file string, args ...string) {
 	m.Helper()
 	began := time.Now()
 	old := m.processes[name]
@@ -193,14 +195,14 @@ func (m *moving) restart(name, file string, args ...string) {
 		m.Fatal(err)
 	}
 	if err := old.Wait(); err != nil {
-		m.Fatalf("%s ends with %v", name, err)
+		m.Fatalf("%s exited with %v", name, err)
 	}
 	m.start(name, file, args...)
 	m.Logf("%s: stopped in %v, then mw %s", name, time.Since(began).Round(time.Millisecond), strings.Join(args, " "))
 }
 
-// awaitServers returns when all servers serve.
-func (m *moving) awaitServers(file string) {
+// awaitServers waits until all three servers serve clients.
+func (m *accessMigration) awaitServers(file string) {
 	m.Helper()
 	for end := time.Now().Add(time.Minute); ; <-time.After(50 * time.Millisecond) {
 		out, err := m.command(file, "server", "status", "-o", "json").Output()
@@ -209,14 +211,14 @@ func (m *moving) awaitServers(file string) {
 			return
 		}
 		if time.Now().After(end) {
-			m.Fatalf("the servers do not serve: %v\n%s", err, out)
+			m.Fatalf("the servers are not serving: %v\n%s", err, out)
 		}
 	}
 }
 
-// submitAlways submits one task after the other, four at a time, and waits for each, until
-// the function that it returns is called.
-func (m *moving) submitAlways() (end func()) {
+// submitContinuously runs four loops that each submit a task and wait for it. The returned function
+// stops the loops.
+func (m *accessMigration) submitContinuously() (end func()) {
 	ctx, stop := context.WithCancel(m.Context())
 	var all sync.WaitGroup
 	for i := range 4 {
@@ -229,7 +231,7 @@ func (m *moving) submitAlways() (end func()) {
 	return func() { stop(); all.Wait() }
 }
 
-func (m *moving) submitOne(id string) {
+func (m *accessMigration) submitOne(id string) {
 	m.waiting.RLock()
 	defer m.waiting.RUnlock()
 	c := m.command(m.client, "submit", fmt.Sprintf("echo begin >> %[1]s/ran; sleep 0.3; echo end >> %[1]s/ran; echo %[2]s", m.dir, id))
@@ -242,8 +244,8 @@ func (m *moving) submitOne(id string) {
 	m.ran.Add(1)
 }
 
-// audit compares what ran with what was submitted.
-func (m *moving) audit() {
+// audit checks that every submitted task ran exactly once.
+func (m *accessMigration) audit() {
 	m.Helper()
 	text, err := os.ReadFile(filepath.Join(m.dir, "ran"))
 	if err != nil {

@@ -18,9 +18,9 @@ import (
 	"github.com/mwqueue/mw/zkserver/wire"
 )
 
-// The leader is killed under load, or asked to end, again and again: clients of the other members
-// lose no connection, get no error, and every write is done once, in order.
-func TestClientsOfSurvivorsDoNotNoticeTheEndOfTheLeader(t *testing.T) {
+// The leader is repeatedly killed or stopped under load. Clients of the other members keep their
+// connections and get no errors, and every write is applied once, in order.
+func TestLeaderFailoverKeepsClientConnections(t *testing.T) {
 	if testing.Short() {
 		t.Skip("takes some seconds; not tested: failover of real processes under load")
 	}
@@ -63,14 +63,14 @@ func TestClientsOfSurvivorsDoNotNoticeTheEndOfTheLeader(t *testing.T) {
 	}
 }
 
-// awaitLeader waits until one member leads and the others follow.
+// awaitLeader waits until one member is the leader and all others are followers.
 func awaitLeader(ctx context.Context, t *testing.T, c *mwtest.Cluster) (leader *mwtest.Process) {
 	t.Helper()
-	await(t, ctx, "a leader and two who follow", func() bool {
+	await(t, ctx, "a leader and two followers", func() bool {
 		follow := 0
 		leader = nil
 		for _, m := range c.Members() {
-			switch srvr := word(m.Addr, "srvr"); {
+			switch srvr := fourLetterWord(m.Addr, "srvr"); {
 			case strings.Contains(srvr, "Mode: leader"):
 				leader = m
 			case strings.Contains(srvr, "Mode: follower"):
@@ -82,8 +82,9 @@ func awaitLeader(ctx context.Context, t *testing.T, c *mwtest.Cluster) (leader *
 	return leader
 }
 
-// word is the answer to a four-letter word, or what came of it.
-func word(addr, word string) string {
+// fourLetterWord sends a four-letter word and returns the response, which is partial or empty after
+// an error.
+func fourLetterWord(addr, word string) string {
 	nc, err := net.Dial("tcp", addr)
 	if err != nil {
 		return ""
@@ -95,9 +96,9 @@ func word(addr, word string) string {
 	return string(b)
 }
 
-// createInOrder makes sequential znodes over one connection, so many at a time,
-// until stop, and checks that they were made once each, in the order they were
-// asked for. Any error, or a second connection, is one too many.
+// createInOrder creates sequential znodes over one connection, with inFlight requests outstanding,
+// until stop is set. It checks that each create was applied once and in order. Any error or
+// reconnect is a failure.
 func createInOrder(ctx context.Context, addr, dir string, inFlight int, stop *atomic.Bool, acked *atomic.Int64) error {
 	var connections atomic.Int32
 	c, err := client.Dial(ctx, client.Config{Servers: []string{addr}, OnEvent: func(e wire.WatcherEvent) {

@@ -15,27 +15,28 @@ import (
 	"testing"
 	"time"
 
+	"golang.org/x/sync/errgroup"
+
 	"github.com/mwqueue/mw/coordinator"
 	"github.com/mwqueue/mw/mwtest"
 	"github.com/mwqueue/mw/submit"
 	"github.com/mwqueue/mw/task"
 	"github.com/mwqueue/mw/worker"
-	"golang.org/x/sync/errgroup"
 )
 
 var (
-	crowdWorkers = flag.Int("crowd.workers", 12, "how many workers TestCrowd has, beside the same with two")
-	crowdTasks   = flag.Int("crowd.tasks", 500, "how many tasks they run while TestCrowd measures")
-	crowdNetns   = flag.Bool("crowd.netns", false, "each worker is a process with a network namespace of its own, and runs /bin/true; takes root and ip")
+	scaleWorkers = flag.Int("scale.workers", 12, "number of workers in TestManyWorkers; a baseline run uses two")
+	scaleTasks   = flag.Int("scale.tasks", 500, "number of tasks that TestManyWorkers measures")
+	scaleNetns   = flag.Bool("scale.netns", false, "run each worker in its own process and network namespace, with /bin/true as the task; requires root and ip")
 )
 
-// crowdSlots is how many slots each worker has.
-const crowdSlots = 10
+// scaleSlots is the number of slots per worker.
+const scaleSlots = 10
 
-// init makes a whole crowd of workers of a process that TestCrowd starts. Each has its own session,
-// registration and connection with the masters, as if it had a machine for itself.
+// init turns a child process of TestManyWorkers into a host for many workers. Each worker has its
+// own session, registration and master connection, as if it ran on its own machine.
 func init() {
-	servers := os.Getenv("MW_TEST_CROWD")
+	servers := os.Getenv("MW_TEST_WORKER_HOST")
 	if servers == "" {
 		return
 	}
@@ -46,7 +47,7 @@ func init() {
 			w, err := worker.New(worker.Config{
 				Coordinator: coordinator.Config{Servers: []string{servers}, SessionTimeout: longSession},
 				Name:        fmt.Sprintf("w%d", i+1), Dir: filepath.Join(os.Getenv("MW_TEST_DIR"), strconv.Itoa(i+1)),
-				Slots: crowdSlots, Listen: "127.0.0.1:0",
+				Slots: scaleSlots, Listen: "127.0.0.1:0",
 				Handlers: map[string]worker.Handler{
 					"nothing": func(context.Context, worker.Task) ([]byte, error) { return nil, nil },
 				},
@@ -60,51 +61,52 @@ func init() {
 	log.Fatal(g.Wait())
 }
 
-// TestCrowd runs the same tasks with two workers and with many, and kills the master under that load. All
-// tasks end; with -v it prints the figures of docs/figures.md.
-func TestCrowd(t *testing.T) {
-	t.Setenv("TMPDIR", t.TempDir()) // workers that are killed leave their sockets there
-	for _, workers := range []int{2, *crowdWorkers} {
+// TestManyWorkers runs the same load on two workers and on many workers, and kills the master under
+// that load. All tasks must finish. With -v it prints throughput, CPU time and takeover time.
+func TestManyWorkers(t *testing.T) {
+	t.Setenv("TMPDIR", t.TempDir()) // killed workers leave their sockets in TMPDIR
+	for _, workers := range []int{2, *scaleWorkers} {
 		t.Run(fmt.Sprintf("%d workers", workers), func(t *testing.T) {
 			cfg := mwtest.Config{SessionTimeout: longSession}
-			if *crowdNetns {
+			if *scaleNetns {
 				n := newNetwork(t)
 				cfg.Servers, cfg.Via = n.startServer(), n.enter
 			}
-			tm := startTeam(t, cfg, 0)
+			tm := startHACluster(t, cfg, 0)
 			ctx, cancel := context.WithTimeout(t.Context(), 10*time.Minute)
 			defer cancel()
 			spec := task.Spec{Handler: "nothing"}
-			if *crowdNetns {
+			if *scaleNetns {
 				spec = task.Spec{Argv: []string{"/bin/true"}}
 				for i := range workers {
-					must(tm.StartWorker(fmt.Sprintf("w%d", i+1), crowdSlots))(t)
+					must(tm.StartWorker(fmt.Sprintf("w%d", i+1), scaleSlots))(t)
 				}
 			} else {
-				startCrowd(t, tm.Cluster, workers)
+				startWorkerHost(t, tm.Cluster, workers)
 			}
 			begun := time.Now()
 			await(t, ctx, "all workers", func() bool { return tm.registered(ctx, t) == workers })
 			t.Logf("all have registered after %v", time.Since(begun).Round(time.Millisecond))
 
 			client := openClient(t, tm.Cluster)
-			finish(ctx, t, client, spec, min(*crowdTasks, 100*workers)) // connections, caches, what a worker can do in a second
-			before := processorTime(t, tm.active.PID())
-			took := finish(ctx, t, client, spec, *crowdTasks)
-			used := processorTime(t, tm.active.PID()) - before
-			t.Logf("%d tasks in %v: %.0f a second; the master takes %v of processor time a task, and %d MiB at most", *crowdTasks,
-				took.Round(time.Millisecond), float64(*crowdTasks)/took.Seconds(),
-				(used / time.Duration(*crowdTasks)).Round(time.Microsecond), memoryOf(t, tm.active.PID(), "VmHWM")>>20)
+			// Warm up connections, caches and the master's rate estimates.
+			runTasks(ctx, t, client, spec, min(*scaleTasks, 100*workers))
+			before := cpuTime(t, tm.active.PID())
+			took := runTasks(ctx, t, client, spec, *scaleTasks)
+			used := cpuTime(t, tm.active.PID()) - before
+			t.Logf("%d tasks in %v: %.0f per second; master CPU per task %v, peak memory %d MiB", *scaleTasks,
+				took.Round(time.Millisecond), float64(*scaleTasks)/took.Seconds(),
+				(used / time.Duration(*scaleTasks)).Round(time.Microsecond), memoryOf(t, tm.active.PID(), "VmHWM")>>20)
 			t.Logf("takeover after %v", tm.killUnderLoad(ctx, t, client, spec).Round(time.Millisecond))
 		})
 	}
 }
 
-// startCrowd starts that many workers in one process.
-func startCrowd(t *testing.T, c *mwtest.Cluster, n int) {
+// startWorkerHost starts a process that runs n workers.
+func startWorkerHost(t *testing.T, c *mwtest.Cluster, n int) {
 	t.Helper()
 	cmd := exec.Command(os.Args[0])
-	cmd.Env = append(os.Environ(), "MW_TEST_CROWD="+c.Servers(), "MW_TEST_COUNT="+strconv.Itoa(n), "MW_TEST_DIR="+t.TempDir())
+	cmd.Env = append(os.Environ(), "MW_TEST_WORKER_HOST="+c.Servers(), "MW_TEST_COUNT="+strconv.Itoa(n), "MW_TEST_DIR="+t.TempDir())
 	cmd.Stderr = os.Stderr
 	if err := cmd.Start(); err != nil {
 		t.Fatal(err)
@@ -115,15 +117,16 @@ func startCrowd(t *testing.T, c *mwtest.Cluster, n int) {
 	})
 }
 
-// finish runs n tasks and returns how long that took.
-func finish(ctx context.Context, t *testing.T, client *submit.Client, spec task.Spec, n int) time.Duration {
+// runTasks runs n tasks and returns the elapsed time.
+func runTasks(ctx context.Context, t *testing.T, client *submit.Client, spec task.Spec, n int) time.Duration {
 	t.Helper()
 	begun := time.Now()
 	awaitDone(ctx, t, must(client.SubmitMany(ctx, slices.Repeat([]task.Spec{spec}, n)))(t))
 	return time.Since(begun)
 }
 
-// awaitDone waits until all have ended well, or are gone: the oldest are deleted when many have ended.
+// awaitDone waits until every task has succeeded. A missing task is accepted, because the master
+// deletes the oldest finished tasks.
 func awaitDone(ctx context.Context, t *testing.T, handles []*submit.Handle) {
 	t.Helper()
 	for _, h := range handles {
@@ -137,11 +140,11 @@ func awaitDone(ctx context.Context, t *testing.T, handles []*submit.Handle) {
 	}
 }
 
-// killUnderLoad kills the active master while tasks run, and returns how long it took until the next one
-// led. All tasks are done in the end.
-func (tm *team) killUnderLoad(ctx context.Context, t *testing.T, client *submit.Client, spec task.Spec) time.Duration {
+// killUnderLoad kills the active master while tasks run, waits for all tasks to succeed, and
+// returns the takeover time.
+func (tm *haCluster) killUnderLoad(ctx context.Context, t *testing.T, client *submit.Client, spec task.Spec) time.Duration {
 	t.Helper()
-	running := must(client.SubmitMany(ctx, slices.Repeat([]task.Spec{spec}, *crowdTasks)))(t)
+	running := must(client.SubmitMany(ctx, slices.Repeat([]task.Spec{spec}, *scaleTasks)))(t)
 	begun := time.Now()
 	if err := tm.active.Kill(); err != nil {
 		t.Fatal(err)
@@ -152,13 +155,13 @@ func (tm *team) killUnderLoad(ctx context.Context, t *testing.T, client *submit.
 	return took
 }
 
-// processorTime returns what a process has used.
-func processorTime(t *testing.T, pid int) time.Duration {
+// cpuTime returns the CPU time that a process has used.
+func cpuTime(t *testing.T, pid int) time.Duration {
 	t.Helper()
 	stat := string(must(os.ReadFile(fmt.Sprintf("/proc/%d/stat", pid)))(t))
 	fields := strings.Fields(stat[strings.LastIndexByte(stat, ')')+2:])
 	var ticks time.Duration
-	for _, f := range fields[11:13] { // of the program, and of the kernel for it
+	for _, f := range fields[11:13] { // user time and system time
 		n := must(strconv.Atoi(f))(t)
 		ticks += time.Duration(n)
 	}

@@ -10,7 +10,7 @@ import (
 	"github.com/mwqueue/mw/task"
 )
 
-// StartTicks makes a schedule that submits a task each second.
+// StartTicks creates a schedule that submits one task per second.
 func StartTicks(ctx context.Context, c *submit.Client, name string, spec task.Spec) error {
 	_, _, err := c.SetSchedule(ctx, name, func(s *task.Schedule, _ bool) error {
 		s.Cron, s.Spec = "* * * * * *", task.Inline(spec.Encode())
@@ -19,8 +19,8 @@ func StartTicks(ctx context.Context, c *submit.Client, name string, spec task.Sp
 	return err
 }
 
-// StopTicks deletes a schedule of [StartTicks]. The error says so if it has not made one task
-// for each second that it has dealt with.
+// StopTicks deletes a schedule created by [StartTicks]. It returns an error unless the schedule
+// submitted exactly one task for each second that it processed.
 func StopTicks(ctx context.Context, c *submit.Client, s *coordinator.Session, name string) error {
 	var seconds int64
 	for {
@@ -39,7 +39,7 @@ func StopTicks(ctx context.Context, c *submit.Client, s *coordinator.Session, na
 		if err == nil {
 			break
 		}
-		if !errors.Is(err, coordinator.ErrBadVersion) { // else the next second has come
+		if !errors.Is(err, coordinator.ErrBadVersion) { // ErrBadVersion means that the schedule ticked again; retry
 			return err
 		}
 	}
@@ -53,7 +53,7 @@ func StopTicks(ctx context.Context, c *submit.Client, s *coordinator.Session, na
 		}
 	}
 	if tasks != seconds || tasks == 0 {
-		return fmt.Errorf("mwtest: schedule %s made %d tasks in %d seconds", name, tasks, seconds)
+		return fmt.Errorf("mwtest: schedule %s submitted %d tasks in %d seconds", name, tasks, seconds)
 	}
 	return nil
 }

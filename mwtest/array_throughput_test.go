@@ -1,6 +1,7 @@
 package mwtest_test
 
 import (
+	"bytes"
 	"context"
 	"errors"
 	"flag"
@@ -22,10 +23,10 @@ import (
 	"github.com/mwqueue/mw/worker"
 )
 
-var elementCount = flag.Int("elements", 0, "how many elements TestElementRates and TestKilledWorkersElements run. 0: they do not, as they take minutes and want a machine for themselves")
+var elementCount = flag.Int("elements", 0, "number of elements in TestElementRates and TestKilledWorkersElements; 0 skips both, because they take minutes and need an idle machine")
 
-// init makes a worker of the processes that the tests below start. It writes down each element that
-// begins if there is a file for that.
+// init turns a child process of the array tests into a worker. If MW_TEST_TRACE names a file, the
+// worker appends the index of each element that it starts.
 func init() {
 	servers := os.Getenv("MW_TEST_ELEMENTS")
 	if servers == "" {
@@ -61,8 +62,8 @@ func init() {
 
 const elementSlots = 8
 
-// goWorker starts such a process.
-func goWorker(t *testing.T, c *mwtest.Cluster, name, dir, trace string) *os.Process {
+// startArrayWorker starts a child process that runs the worker defined in init.
+func startArrayWorker(t *testing.T, c *mwtest.Cluster, name, dir, trace string) *os.Process {
 	t.Helper()
 	cmd := exec.Command(os.Args[0])
 	cmd.Env = append(os.Environ(), "MW_TEST_ELEMENTS="+c.Servers(), "MW_TEST_NAME="+name, "MW_TEST_DIR="+dir, "MW_TEST_TRACE="+trace)
@@ -77,18 +78,18 @@ func goWorker(t *testing.T, c *mwtest.Cluster, name, dir, trace string) *os.Proc
 	return cmd.Process
 }
 
-// TestElementRates prints the figures of arrays in docs/figures.md, with a server, a master and two workers as
-// processes of their own.
+// TestElementRates prints the throughput of arrays. The server, the master and two workers run as
+// separate processes.
 func TestElementRates(t *testing.T) {
 	if *elementCount == 0 {
-		t.Skip("for people who want the figures: go test ./mwtest -run TestElementRates -v -timeout 30m -args -elements 1000000")
+		t.Skip("a benchmark: go test ./mwtest -run TestElementRates -v -timeout 30m -args -elements 1000000")
 	}
 	for _, handler := range []string{"nothing", "half"} {
 		t.Run(handler, func(t *testing.T) {
 			c := startCluster(t, mwtest.Config{ServerFlags: []string{"--words", "mntr"}})
 			m := must(c.StartMaster("m1"))(t)
 			for _, name := range []string{"w1", "w2"} {
-				goWorker(t, c, name, t.TempDir(), "")
+				startArrayWorker(t, c, name, t.TempDir(), "")
 			}
 			measureElements(t, c, m, task.Spec{Handler: handler}, *elementCount)
 		})
@@ -106,8 +107,8 @@ func TestElementRates(t *testing.T) {
 	})
 }
 
-// measureElements runs an array and returns how many of its elements ended a second, from the call that
-// submits it to the recorded end.
+// measureElements runs an array and returns its throughput in elements per second, measured from
+// the submit to the recorded final state.
 func measureElements(t *testing.T, c *mwtest.Cluster, m *mwtest.Process, spec task.Spec, count int) float64 {
 	ctx, client := t.Context(), openClient(t, c)
 	run := func(n int) submit.Result {
@@ -115,7 +116,7 @@ func measureElements(t *testing.T, c *mwtest.Cluster, m *mwtest.Process, spec ta
 		a := must(client.SubmitArray(ctx, spec, submit.Elements{}))(t)
 		return must(a.Wait(ctx))(t)
 	}
-	run(100) // connections, caches, the first assignments
+	run(100) // warm up connections, caches and assignments
 	tree, memory, peak := treeSize(t, c), memoryOf(t, m.PID(), "VmRSS"), 0
 	measured := make(chan int)
 	measuring, stop := context.WithCancel(ctx)
@@ -139,18 +140,18 @@ func measureElements(t *testing.T, c *mwtest.Cluster, m *mwtest.Process, spec ta
 
 var dataSize = regexp.MustCompile(`zk_approximate_data_size\s+(\d+)`)
 
-// treeSize returns how many bytes the znodes have, with their names.
+// treeSize returns the total size of all znode paths and data, in bytes.
 func treeSize(t *testing.T, c *mwtest.Cluster) int {
-	found := dataSize.FindStringSubmatch(word(c.Servers(), "mntr"))
+	found := dataSize.FindStringSubmatch(fourLetterWord(c.Servers(), "mntr"))
 	if found == nil {
-		t.Error("mntr has no size of the data")
+		t.Error("mntr did not report zk_approximate_data_size")
 		return 0
 	}
 	size, _ := strconv.Atoi(found[1])
 	return size
 }
 
-// memoryOf returns a figure of a process's status, in bytes.
+// memoryOf returns a memory field of /proc/PID/status, in bytes.
 func memoryOf(t *testing.T, pid int, name string) int {
 	t.Helper()
 	status := must(os.ReadFile(filepath.Join("/proc", strconv.Itoa(pid), "status")))(t)
@@ -160,4 +161,86 @@ func memoryOf(t *testing.T, pid int, name string) int {
 	}
 	kb, _ := strconv.Atoi(string(found[1]))
 	return kb << 10
+}
+
+// One of three workers is killed every 2 seconds while an array of 10 ms elements runs. Each
+// element is recorded once. Only elements that started in a worker's last 100 ms run again.
+func TestKilledWorkersElements(t *testing.T) {
+	if *elementCount == 0 {
+		t.Skip("takes a minute: go test ./mwtest -run TestKilledWorkersElements -v -timeout 30m -args -elements 100000")
+	}
+	const killEvery = 2 * time.Second
+	c := startCluster(t, mwtest.Config{})
+	must(c.StartMaster("m1"))(t)
+	dir, traces := t.TempDir(), t.TempDir()
+	started := 0
+	start := func(name string) *os.Process {
+		started++
+		return startArrayWorker(t, c, name, filepath.Join(dir, name), filepath.Join(traces, fmt.Sprint(started)))
+	}
+	var workers [3]*os.Process
+	for i := range workers {
+		workers[i] = start(fmt.Sprintf("w%d", i))
+	}
+	ctx, client := t.Context(), openClient(t, c)
+	began := time.Now()
+	a := must(client.SubmitArray(ctx, task.Spec{Handler: "10ms", Array: &task.Array{Count: *elementCount}}, submit.Elements{}))(t)
+	ended := make(chan submit.Result)
+	go func() {
+		r, err := a.Wait(ctx)
+		if err != nil {
+			t.Error(err)
+		}
+		ended <- r
+	}()
+	kills := 0
+	var r submit.Result
+	for kill := time.Tick(killEvery); r.Status == ""; {
+		select {
+		case r = <-ended:
+		case <-kill:
+			i := kills % len(workers)
+			if err := workers[i].Kill(); err != nil {
+				t.Fatal(err)
+			}
+			_, _ = workers[i].Wait()
+			workers[i] = start(fmt.Sprintf("w%d", i))
+			kills++
+		}
+	}
+	took := time.Since(began)
+	progress := must(a.Progress(ctx))(t)
+	if counts := progress.Counts(); counts.Done != *elementCount {
+		t.Errorf("%s, %+v, want all done", r.Status, counts)
+	}
+	again, most := 0, 0
+	by := make([]int, *elementCount) // the last worker that ran each element; workers are killed in start order
+	repeated := make([]int, started+1)
+	for worker := 1; worker <= started; worker++ {
+		text, err := os.ReadFile(filepath.Join(traces, fmt.Sprint(worker)))
+		if err != nil && !os.IsNotExist(err) { // the last workers may not have run any element
+			t.Fatal(err)
+		}
+		for line := range bytes.Lines(text) {
+			position := must(strconv.Atoi(string(bytes.TrimSpace(line))))(t)
+			if before := by[position]; before > 0 {
+				again++
+				repeated[before]++
+				most = max(most, repeated[before])
+			}
+			by[position] = worker
+		}
+	}
+	for position, worker := range by {
+		if worker == 0 {
+			t.Errorf("element %d is %s but never ran", position, progress.At(position).Status())
+		}
+	}
+	// Per slot, the limit is 100 ms of elements plus the running element.
+	perKill := float64(again) / float64(max(kills, 1))
+	t.Logf("%d elements of 10 ms in %.0f s, with %d workers killed: %d ran again, %.1f for each slot of a killed worker, at most %.1f",
+		*elementCount, took.Seconds(), kills, again, perKill/elementSlots, float64(most)/elementSlots)
+	if perKill > 11*elementSlots {
+		t.Errorf("%.0f elements ran again for each killed worker", perKill)
+	}
 }

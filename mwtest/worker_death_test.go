@@ -16,23 +16,22 @@ import (
 )
 
 var (
-	deathRounds = flag.Int("death.rounds", 3, "how many workers, and how many masters, the tests of deaths kill")
-	deathPause  = flag.Duration("death.pause", 6*time.Second, "how long the server is away while commands run")
-	deathNetns  = flag.Bool("death.netns", false, "give each process a network namespace of its own; takes root and ip")
+	deathRounds = flag.Int("death.rounds", 3, "number of workers and of masters that the death tests kill")
+	deathPause  = flag.Duration("death.pause", 6*time.Second, "length of the server outage while commands run")
+	deathNetns  = flag.Bool("death.netns", false, "run each process in its own network namespace; requires root and ip")
 
-	deathReleased = flag.Bool("death.released", false, "have a worker and a master of the last release take part")
+	deathReleased = flag.Bool("death.released", false, "add a worker and a master of the latest release to the cluster")
 )
 
-// longSession is what masters and workers ask for by themselves. A takeover that had to
-// wait for its end would be told from one on a slow machine.
+// longSession is the default session timeout of masters and workers. It is long enough to
+// distinguish a takeover that waited for session expiry from a takeover on a slow machine.
 const longSession = 40 * time.Second
 
-// noticed is how long it may take, in the middle of all rounds, until a death has been
-// noticed and made good for.
-const noticed = 100 * time.Millisecond
+// detectionTarget is the target for the median time from a process's death to recovery.
+const detectionTarget = 100 * time.Millisecond
 
-// inNamespaces runs a test on loopback, and, with -death.netns, with each process in a
-// network namespace of its own.
+// inNamespaces runs a test on loopback. With -death.netns, it also runs the test with each process
+// in its own network namespace.
 func inNamespaces(t *testing.T, test func(*testing.T, mwtest.Config)) {
 	t.Run("loopback", func(t *testing.T) { test(t, mwtest.Config{SessionTimeout: longSession}) })
 	if *deathNetns {
@@ -43,25 +42,25 @@ func inNamespaces(t *testing.T, test func(*testing.T, mwtest.Config)) {
 	}
 }
 
-// rounds logs how long each round took, and holds the middle to what is promised. In none may
-// the death have gone unnoticed until the end of the session.
-func rounds(t *testing.T, what string, took []time.Duration) {
+// checkRecoveryTimes logs the recovery times and checks their median against the target. It fails
+// if any round appears to have waited for session expiry.
+func checkRecoveryTimes(t *testing.T, what string, took []time.Duration) {
 	t.Helper()
 	slices.Sort(took)
-	promised(t, fmt.Sprintf("%s: median of %d", what, len(took)), took[len(took)/2], noticed)
+	checkLatency(t, fmt.Sprintf("%s: median of %d", what, len(took)), took[len(took)/2], detectionTarget)
 	best, worst := took[0], took[len(took)-1]
 	t.Logf("%s: worst %v, best %v", what, worst, best)
-	if worst > noticed+leeway {
-		t.Errorf("%s: %v, as if nobody had noticed", what, worst)
+	if worst > detectionTarget+busyTolerance {
+		t.Errorf("%s: %v; the death was not detected before session expiry", what, worst)
 	}
 }
 
-// A worker with four running commands is killed. They run elsewhere at once, and none of
-// them beside what is left of its first attempt.
-func TestDeathOfAWorkerIsNoticedAtOnce(t *testing.T) { inNamespaces(t, killWorkers) }
+// A worker with four running commands is killed. The commands restart on another worker
+// immediately, and no second attempt overlaps with processes of the first attempt.
+func TestWorkerDeathIsDetectedImmediately(t *testing.T) { inNamespaces(t, killWorkers) }
 
 func killWorkers(t *testing.T, cfg mwtest.Config) {
-	tm := startTeam(t, cfg, 0)
+	tm := startHACluster(t, cfg, 0)
 	ctx, cancel := context.WithTimeout(t.Context(), time.Duration(5+*deathRounds)*time.Minute)
 	defer cancel()
 	client := openClient(t, tm.Cluster)
@@ -69,8 +68,8 @@ func killWorkers(t *testing.T, cfg mwtest.Config) {
 	var took []time.Duration
 	for round := range *deathRounds {
 		dir := t.TempDir()
-		handles := must(client.SubmitMany(ctx, stubborn(dir)))(t)
-		await(t, ctx, "four commands to run", func() bool { return len(starts(dir, "1")) == len(handles) })
+		handles := must(client.SubmitMany(ctx, hardToKillTasks(dir)))(t)
+		await(t, ctx, "four commands to run", func() bool { return len(startTimes(dir, "1")) == len(handles) })
 		next := must(tm.StartWorker(fmt.Sprintf("w%d", round+1), 4))(t)
 		await(t, ctx, "another worker", func() bool { return tm.registered(ctx, t) == 2 })
 
@@ -83,24 +82,24 @@ func killWorkers(t *testing.T, cfg mwtest.Config) {
 				t.Errorf("round %d: %s is %s after %d attempts, want done after 2", round, r.ID, r.Status, r.Attempts)
 			}
 		}
-		took = append(took, slices.MaxFunc(starts(dir, "2"), time.Time.Compare).Sub(killed))
+		took = append(took, slices.MaxFunc(startTimes(dir, "2"), time.Time.Compare).Sub(killed))
 		if fileExists(filepath.Join(dir, "overlap")) {
-			t.Errorf("round %d: a command ran beside its next attempt", round)
+			t.Errorf("round %d: two attempts of a command overlapped", round)
 		}
 		victim = next
 	}
-	rounds(t, "kill -9 of a worker to the start of its four commands elsewhere", took)
+	checkRecoveryTimes(t, "kill -9 of a worker to the start of its four commands elsewhere", took)
 }
 
-// stubborn are tasks whose first attempt does not end by itself, each in its own way. Who
-// finds the lock of another attempt still held leaves a file.
-func stubborn(dir string) []task.Spec {
+// hardToKillTasks returns tasks whose first attempts resist termination in different ways. An
+// attempt creates the file "overlap" if an earlier attempt still holds its lock.
+func hardToKillTasks(dir string) []task.Spec {
 	var specs []task.Spec
 	for i, first := range []string{
 		`sleep 300`,
-		`trap "" TERM; sleep 300`,                           // takes all of its grace
-		`sleep 300 & setsid sleep 300 & wait`,               // has children that leave its group
-		`setsid sh -c 'sleep 300 & sleep 300' & sleep 300 `, // and its parent
+		`trap "" TERM; sleep 300`,                           // uses the whole grace period
+		`sleep 300 & setsid sleep 300 & wait`,               // has children that leave the process group
+		`setsid sh -c 'sleep 300 & sleep 300' & sleep 300 `, // has grandchildren that leave the process group
 	} {
 		specs = append(specs, task.Spec{Timeout: task.Duration(5 * time.Minute), Shell: fmt.Sprintf(
 			`exec 9>%[1]s/lock-%[2]d; flock -n 9 || touch %[1]s/overlap; : > %[1]s/start-%[2]d-$MW_ATTEMPT; [ $MW_ATTEMPT != 1 ] || { %[3]s; }`,
@@ -109,11 +108,11 @@ func stubborn(dir string) []task.Spec {
 	return specs
 }
 
-// A worker is killed while its commands, which have timed out, take their grace. They are dead,
-// too, when they start elsewhere.
-func TestDeathInTheGraceOfATimeout(t *testing.T) {
+// A worker is killed while its timed-out commands are in their grace period. The commands must be
+// dead before their next attempts start.
+func TestWorkerDeathDuringGracePeriod(t *testing.T) {
 	t.Parallel()
-	tm := startTeam(t, mwtest.Config{SessionTimeout: longSession}, 0)
+	tm := startHACluster(t, mwtest.Config{SessionTimeout: longSession}, 0)
 	ctx, cancel := context.WithTimeout(t.Context(), 3*time.Minute)
 	defer cancel()
 	victim := must(tm.StartWorker("w1", 4))(t)
@@ -123,7 +122,7 @@ func TestDeathInTheGraceOfATimeout(t *testing.T) {
 			`exec 9>%[1]s/lock-$MW_TASK_ID; flock -n 9 || touch %[1]s/overlap; [ $MW_ATTEMPT = 1 ] || exit 0; `+
 				`trap ": > %[1]s/start-$MW_TASK_ID-grace" TERM; while :; do sleep 0.1; done`, dir),
 	}, 4)))(t)
-	await(t, ctx, "all commands to be asked to end", func() bool { return len(starts(dir, "grace")) == len(handles) })
+	await(t, ctx, "all commands to receive SIGTERM", func() bool { return len(startTimes(dir, "grace")) == len(handles) })
 	must(tm.StartWorker("w2", 4))(t)
 	await(t, ctx, "another worker", func() bool { return tm.registered(ctx, t) == 2 })
 	if err := victim.Kill(); err != nil {
@@ -135,12 +134,12 @@ func TestDeathInTheGraceOfATimeout(t *testing.T) {
 		}
 	}
 	if fileExists(filepath.Join(dir, "overlap")) {
-		t.Error("a command ran beside its next attempt")
+		t.Error("two attempts of a command overlapped")
 	}
 }
 
-// starts tells when the attempts with that number started.
-func starts(dir, attempt string) (at []time.Time) {
+// startTimes returns the start times of all attempts with the given number.
+func startTimes(dir, attempt string) (at []time.Time) {
 	names, _ := filepath.Glob(filepath.Join(dir, "start-*-"+attempt))
 	for _, name := range names {
 		if info, err := os.Stat(name); err == nil {
@@ -150,7 +149,7 @@ func starts(dir, attempt string) (at []time.Time) {
 	return at
 }
 
-// All of it with Apache ZooKeeper as the service.
+// TestInteropDeaths runs the death and outage scenarios against Apache ZooKeeper.
 func TestInteropDeaths(t *testing.T) {
 	reference.Need(t)
 	server := reference.Start(t, "forceSync=yes")
@@ -158,14 +157,14 @@ func TestInteropDeaths(t *testing.T) {
 	t.Run("worker", func(t *testing.T) { killWorkers(t, cfg) })
 	t.Run("master", func(t *testing.T) { killMasters(t, cfg) })
 	t.Run("pause", func(t *testing.T) {
-		outlast(t, cfg, func(context.Context, *mwtest.Cluster) {
+		surviveOutage(t, cfg, func(context.Context, *mwtest.Cluster) {
 			resume := server.Pause()
 			time.Sleep(*deathPause)
 			resume()
 		})
 	})
 	t.Run("restart", func(t *testing.T) {
-		outlast(t, cfg, func(context.Context, *mwtest.Cluster) {
+		surviveOutage(t, cfg, func(context.Context, *mwtest.Cluster) {
 			server.Kill()
 			time.Sleep(*deathPause)
 			server.Restart()
@@ -174,7 +173,7 @@ func TestInteropDeaths(t *testing.T) {
 	t.Run("leader", func(t *testing.T) {
 		three := reference.StartEnsemble(t, 3, "forceSync=yes")
 		cfg := mwtest.Config{SessionTimeout: longSession, Servers: three.Connect()}
-		outlast(t, cfg, func(context.Context, *mwtest.Cluster) { three.Leader(t).Kill() })
+		surviveOutage(t, cfg, func(context.Context, *mwtest.Cluster) { three.Leader(t).Kill() })
 	})
 	if !*deathNetns {
 		return
@@ -184,5 +183,5 @@ func TestInteropDeaths(t *testing.T) {
 	cfg = mwtest.Config{SessionTimeout: longSession, Servers: far.Addr(), Via: n.enter}
 	t.Run("worker in namespaces", func(t *testing.T) { killWorkers(t, cfg) })
 	t.Run("master in namespaces", func(t *testing.T) { killMasters(t, cfg) })
-	t.Run("silent host", func(t *testing.T) { silenceHost(t, n, far.Addr()) })
+	t.Run("silent host", func(t *testing.T) { partitionHost(t, n, far.Addr()) })
 }

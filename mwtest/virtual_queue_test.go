@@ -16,15 +16,16 @@ import (
 
 var double = mw.Define[int, int]("double")
 
-// doubling returns a Mux with that handler.
+// doubling returns a Mux that runs handle for the kind double.
 func doubling(handle func(context.Context, int) (int, error)) *mw.Mux {
 	mux := mw.NewMux()
 	double.Handle(mux, handle)
 	return mux
 }
 
-// However a worker is lost, the context of its handler has ended before the task runs again, and only what the second
-// attempt returns counts, though the first goes on for a while.
+// When a worker is killed or loses its session, the handler's context is cancelled before the task
+// reruns. Only the second attempt's result is recorded, even though the first attempt returns
+// later.
 func TestLostHandlerEndsBeforeItsTaskRunsAgain(t *testing.T) {
 	for name, lose := range map[string]func(*mwtest.Queue){"killed": (*mwtest.Queue).KillWorker, "lost": (*mwtest.Queue).LoseSession} {
 		t.Run(name, func(t *testing.T) {
@@ -49,12 +50,12 @@ func TestLostHandlerEndsBeforeItsTaskRunsAgain(t *testing.T) {
 				q.Drain()
 				q.Advance(time.Hour)
 				if result, err := task.Wait(t.Context()); result != 2 || err != nil {
-					t.Errorf("the result is that of attempt %d, %v; want the second", result, err)
+					t.Errorf("got the result of attempt %d, %v; want attempt 2", result, err)
 				}
 				close(order)
 				for _, want := range []string{"begin 1", "end true", "begin 2", ""} {
 					if got := <-order; got != want {
-						t.Errorf("then came %q, want %q", got, want)
+						t.Errorf("next event = %q, want %q", got, want)
 					}
 				}
 			})
@@ -62,7 +63,8 @@ func TestLostHandlerEndsBeforeItsTaskRunsAgain(t *testing.T) {
 	}
 }
 
-// What clients ask of workers has its answer, too: how far a task is, and why elements of an array have failed.
+// Requests that clients send directly to workers also work in memory: task progress, and the errors
+// of array elements.
 func TestClientsReachWorkersInMemory(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		q := mwtest.New(t, doubling(func(ctx context.Context, n int) (int, error) {
@@ -102,35 +104,37 @@ func TestClientsReachWorkersInMemory(t *testing.T) {
 	})
 }
 
-// A failing is a test that wants to see how another one fails.
-type failing struct{ testing.TB }
+// A fatalRecorder is a testing.TB that turns Fatal into a panic, so that a test can inspect the
+// message.
+type fatalRecorder struct{ testing.TB }
 
 type fatal string
 
-func (failing) Fatalf(format string, args ...any) { panic(fatal(fmt.Sprintf(format, args...))) }
-func (failing) Fatal(args ...any)                 { panic(fatal(fmt.Sprint(args...))) }
+func (fatalRecorder) Fatalf(format string, args ...any) { panic(fatal(fmt.Sprintf(format, args...))) }
 
-func whyFatal(do func()) (text fatal) {
+func (fatalRecorder) Fatal(args ...any) { panic(fatal(fmt.Sprint(args...))) }
+
+func fatalMessage(do func()) (text fatal) {
 	defer func() { text, _ = recover().(fatal) }()
 	do()
 	return ""
 }
 
-func TestMistakesAreExplained(t *testing.T) {
-	if text := whyFatal(func() { mwtest.New(failing{t}, nil) }); !strings.Contains(string(text), "synctest.Test") {
-		t.Errorf("without virtual time New says %q", text)
+func TestMisuseFailsWithClearMessage(t *testing.T) {
+	if text := fatalMessage(func() { mwtest.New(fatalRecorder{t}, nil) }); !strings.Contains(string(text), "synctest.Test") {
+		t.Errorf("New outside synctest failed with %q", text)
 	}
 	synctest.Test(t, func(t *testing.T) {
-		q := mwtest.New(failing{t}, nil)
-		if text := whyFatal(q.KillWorker); !strings.Contains(string(text), "StartWorker") {
-			t.Errorf("without a worker KillWorker says %q", text)
+		q := mwtest.New(fatalRecorder{t}, nil)
+		if text := fatalMessage(q.KillWorker); !strings.Contains(string(text), "StartWorker") {
+			t.Errorf("KillWorker without a worker failed with %q", text)
 		}
 		if _, err := double.Submit(t.Context(), q.Client(), 1); err != nil {
 			t.Fatal(err)
 		}
-		want := "mwtest: double task-0000000000 does not start: no worker is registered"
-		if text := whyFatal(q.Drain); !strings.HasPrefix(string(text), want) {
-			t.Errorf("Drain says %q, want %q", text, want)
+		want := "mwtest: double task-0000000000 cannot start: no worker is registered"
+		if text := fatalMessage(q.Drain); !strings.HasPrefix(string(text), want) {
+			t.Errorf("Drain failed with %q, want %q", text, want)
 		}
 	})
 }
