@@ -14,30 +14,31 @@ import (
 	"github.com/mwqueue/mw"
 )
 
-// A Page is what one task visits.
+// A Page is the argument of one Visit task.
 type Page struct {
-	Crawl string // names the crawl: the next one visits all pages again
+	Crawl string // names the crawl; a new crawl visits all pages again
 	URL   string
 }
 
-// Visit returns how many links to pages of the same site there are.
+// Visit is the task kind that fetches one page. Its result is the number of same-site links on the
+// page.
 var Visit = mw.Define[Page, int]("visit",
 	mw.Timeout(time.Minute), mw.Retry(3, mw.Backoff{First: time.Minute, Max: time.Hour}))
 
-// A Crawler handles visits.
+// A Crawler runs Visit tasks.
 type Crawler struct {
 	Queue *mw.Client
 	Web   *http.Client
 }
 
-// Mux returns what a worker needs.
+// Mux returns the handlers for a crawler's worker.
 func (c *Crawler) Mux() *mw.Mux {
 	mux := mw.NewMux()
 	Visit.Handle(mux, c.visit)
 	return mux
 }
 
-// Submit has a page visited, once in each crawl.
+// Submit submits a Visit task. An idempotency key ensures that each page is visited once per crawl.
 func (c *Crawler) Submit(ctx context.Context, p Page) error {
 	_, err := Visit.Submit(ctx, c.Queue, p, mw.Key("visit "+p.Crawl+" "+p.URL))
 	return err
@@ -48,24 +49,24 @@ func (c *Crawler) visit(ctx context.Context, p Page) (links int, err error) {
 	if err != nil {
 		return 0, mw.Permanent(err)
 	}
-	answer, err := c.Web.Do(request)
+	resp, err := c.Web.Do(request)
 	if err != nil {
-		return 0, err // tried again as Visit says
+		return 0, err // retried according to Visit's retry policy
 	}
-	defer answer.Body.Close()
+	defer resp.Body.Close()
 	switch {
-	case answer.StatusCode == http.StatusTooManyRequests:
-		return 0, mw.Snooze(pause(answer)) // which is no fault of the page
-	case answer.StatusCode >= 500:
-		return 0, mw.RetryAfter(pause(answer), errors.New(answer.Status))
-	case answer.StatusCode >= 400:
-		return 0, mw.Permanent(errors.New(answer.Status))
+	case resp.StatusCode == http.StatusTooManyRequests:
+		return 0, mw.Snooze(retryDelay(resp)) // rate limiting does not use up a retry
+	case resp.StatusCode >= 500:
+		return 0, mw.RetryAfter(retryDelay(resp), errors.New(resp.Status))
+	case resp.StatusCode >= 400:
+		return 0, mw.Permanent(errors.New(resp.Status))
 	}
-	text, err := io.ReadAll(io.LimitReader(answer.Body, 1<<20))
+	text, err := io.ReadAll(io.LimitReader(resp.Body, 1<<20))
 	if err != nil {
 		return 0, err
 	}
-	for _, link := range linksOf(answer.Request.URL, text) {
+	for _, link := range linksOf(resp.Request.URL, text) {
 		if err := c.Submit(ctx, Page{p.Crawl, link}); err != nil {
 			return 0, fmt.Errorf("submit %s: %w", link, err)
 		}
@@ -74,9 +75,9 @@ func (c *Crawler) visit(ctx context.Context, p Page) (links int, err error) {
 	return links, nil
 }
 
-// pause returns how long a site wants to be left alone. Default: ten minutes.
-func pause(answer *http.Response) time.Duration {
-	if seconds, err := strconv.Atoi(answer.Header.Get("Retry-After")); err == nil && seconds > 0 {
+// retryDelay returns the response's Retry-After delay, or ten minutes if it has none.
+func retryDelay(resp *http.Response) time.Duration {
+	if seconds, err := strconv.Atoi(resp.Header.Get("Retry-After")); err == nil && seconds > 0 {
 		return time.Duration(seconds) * time.Second
 	}
 	return 10 * time.Minute
@@ -84,7 +85,7 @@ func pause(answer *http.Response) time.Duration {
 
 var href = regexp.MustCompile(`<a\s[^>]*href="([^"]+)"`)
 
-// linksOf returns the links of a page that lead to the same site.
+// linksOf returns a page's links to the same site.
 func linksOf(page *url.URL, text []byte) (links []string) {
 	for _, m := range href.FindAllSubmatch(text, -1) {
 		link, err := page.Parse(string(m[1]))

@@ -14,31 +14,31 @@ import (
 	"github.com/mwqueue/mw/mwtest"
 )
 
-// A site answers without a network. It has the text of each page by its path.
+// A site is a fake http.RoundTripper that serves pages from a map, keyed by path.
 type site struct {
 	pages  map[string]string
-	refuse func(path string) (status int, retryAfter string) // before the page is looked for; nil: nothing
+	refuse func(path string) (status int, retryAfter string) // optional; a nonzero status replaces the normal response
 	visits []string
 }
 
 func (s *site) RoundTrip(r *http.Request) (*http.Response, error) {
 	s.visits = append(s.visits, r.URL.Path)
 	text, found := s.pages[r.URL.Path]
-	answer := &http.Response{StatusCode: http.StatusOK, Header: http.Header{}, Body: io.NopCloser(strings.NewReader(text)), Request: r}
+	resp := &http.Response{StatusCode: http.StatusOK, Header: http.Header{}, Body: io.NopCloser(strings.NewReader(text)), Request: r}
 	if !found {
-		answer.StatusCode = http.StatusNotFound
+		resp.StatusCode = http.StatusNotFound
 	}
 	if s.refuse != nil {
 		if status, after := s.refuse(r.URL.Path); status != 0 {
-			answer.StatusCode = status
-			answer.Header.Set("Retry-After", after)
+			resp.StatusCode = status
+			resp.Header.Set("Retry-After", after)
 		}
 	}
-	answer.Status = fmt.Sprint(answer.StatusCode, " ", http.StatusText(answer.StatusCode))
-	return answer, nil
+	resp.Status = fmt.Sprint(resp.StatusCode, " ", http.StatusText(resp.StatusCode))
+	return resp, nil
 }
 
-// crawl runs a test with a crawler that has begun at the first page of a site. One page is visited at a time.
+// crawl starts a single-slot crawler at the site's first page and runs test.
 func crawl(t *testing.T, s *site, test func(t *testing.T, q *mwtest.Queue)) {
 	synctest.Test(t, func(t *testing.T) {
 		q := mwtest.New(t, nil)
@@ -69,8 +69,8 @@ func TestEachPageIsVisitedOnce(t *testing.T) {
 	})
 }
 
-// A site that wants to be left alone for an hour, again and again, uses up no retries.
-func TestCrawlerWaitsAsLongAsTheSiteSays(t *testing.T) {
+// Repeated 429 responses with a Retry-After of one hour do not use up retries.
+func TestCrawlerHonorsRetryAfter(t *testing.T) {
 	s := &site{pages: map[string]string{"/": ""}}
 	s.refuse = func(string) (int, string) {
 		if len(s.visits) <= 10 {
@@ -90,7 +90,7 @@ func TestCrawlerWaitsAsLongAsTheSiteSays(t *testing.T) {
 	})
 }
 
-func TestCrawlerGivesUpOnAServerInTrouble(t *testing.T) {
+func TestCrawlerGivesUpAfterServerErrors(t *testing.T) {
 	s := &site{refuse: func(string) (int, string) { return http.StatusBadGateway, "" }}
 	crawl(t, s, func(t *testing.T, q *mwtest.Queue) {
 		q.Advance(25 * time.Minute)
@@ -105,8 +105,8 @@ func TestCrawlerGivesUpOnAServerInTrouble(t *testing.T) {
 	})
 }
 
-// A crawler dies while it waits for a page. That is visited again, the others are not.
-func TestAnotherCrawlerGoesOn(t *testing.T) {
+// A crawler dies while it fetches a page. Only that page is visited again.
+func TestCrawlContinuesAfterWorkerDeath(t *testing.T) {
 	s := &site{pages: map[string]string{"/": `<a href="/a">a</a> <a href="/b">b</a>`, "/a": "", "/b": ""}}
 	s.refuse = func(path string) (int, string) {
 		if path == "/a" && len(s.visits) == 2 {

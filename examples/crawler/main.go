@@ -1,10 +1,10 @@
-// Command crawler finds the broken links of a website. Each page is a task, so several crawlers share the work, and when
-// one of them dies the others go on with its pages.
+// Command crawler finds the broken links of a website. Each page is a task, so several crawlers can
+// share the work. If a crawler dies, the others take over its pages.
 //
-//	mw dev                                                 a queue, in another terminal
-//	go run ./examples/crawler http://127.0.0.1:8080/       MW_SERVERS says where another queue is
+//	mw dev                                             # start a queue in another terminal
+//	go run ./examples/crawler http://127.0.0.1:8080/   # set MW_SERVERS to use a different queue
 //
-// Its tests crawl a site in memory, and wait for hours in virtual time.
+// The tests crawl an in-memory site and cover hours of retries in virtual time.
 package main
 
 import (
@@ -21,7 +21,7 @@ import (
 )
 
 func main() {
-	crawl := flag.String("crawl", time.Now().Format(time.DateTime), "`NAME` of the crawl: crawlers with the same one share it")
+	crawl := flag.String("crawl", time.Now().Format(time.DateTime), "`NAME` of the crawl; crawlers with the same name share the work")
 	flag.Parse()
 	if flag.NArg() != 1 {
 		fmt.Fprintln(os.Stderr, "usage: crawler [-crawl NAME] URL")

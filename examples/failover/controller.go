@@ -13,10 +13,10 @@ import (
 
 const (
 	lockPath  = "/examples/failover/lock"
-	crumbPath = "/examples/failover/active" // holds the name of the node that may be active
+	crumbPath = "/examples/failover/active" // the breadcrumb: names the node that may still be active
 )
 
-// checkEvery is how often the service's health is looked at.
+// checkEvery is the interval between health checks.
 const checkEvery = 300 * time.Millisecond
 
 var errUnhealthy = errors.New("the service is not healthy")
@@ -29,11 +29,11 @@ type controller struct {
 	out   io.Writer
 }
 
-// run takes its turns until ctx ends: nothing that goes wrong ends it.
+// run competes for the active role until ctx is done. Errors are logged and retried.
 func (c *controller) run(ctx context.Context) error {
 	for {
-		if err := c.turn(ctx); ctx.Err() == nil {
-			c.say("%s", strings.ReplaceAll(err.Error(), "\n", "; "))
+		if err := c.runTerm(ctx); ctx.Err() == nil {
+			c.logf("%s", strings.ReplaceAll(err.Error(), "\n", "; "))
 		}
 		select {
 		case <-time.After(checkEvery):
@@ -43,9 +43,9 @@ func (c *controller) run(ctx context.Context) error {
 	}
 }
 
-// turn waits for the lock and is active until the lock is lost or the service is
-// ill. The session ends with it: what it was able to do is over for ever.
-func (c *controller) turn(ctx context.Context) error {
+// runTerm waits for the lock and keeps the service active until the lock is lost or the service is
+// unhealthy. It then closes the session, so no delayed request of this term can succeed.
+func (c *controller) runTerm(ctx context.Context) error {
 	if err := c.hooks.checkHealth(ctx, "standby", 0); err != nil {
 		return err
 	}
@@ -65,18 +65,18 @@ func (c *controller) turn(ctx context.Context) error {
 	ctx, cancel := context.WithCancelCause(ctx)
 	defer cancel(nil)
 	defer context.AfterFunc(lock.Context(), func() { cancel(context.Cause(lock.Context())) })()
-	if err := c.clearWay(ctx, s, lock); err != nil {
-		return err // the breadcrumb is not ours
+	if err := c.fencePrevious(ctx, s, lock); err != nil {
+		return err // the breadcrumb still names another node
 	}
 	return errors.Join(c.lead(ctx, lock), c.stepDown(lock))
 }
 
-// lead makes the service active and returns when it must be no more.
+// lead activates the service and returns when the service must step down.
 func (c *controller) lead(ctx context.Context, lock *coordinator.Lock) error {
-	if !lock.Held() { // we may have slept, and not been told yet
+	if !lock.Held() { // the process may have been paused before it was notified of the loss
 		return coordinator.ErrLockLost
 	}
-	c.say("becoming active, with fence %d", lock.Fence())
+	c.logf("becoming active, with fence %d", lock.Fence())
 	if err := c.hooks.activateService(ctx, lock.Fence()); err != nil {
 		return err
 	}
@@ -86,16 +86,16 @@ func (c *controller) lead(ctx context.Context, lock *coordinator.Lock) error {
 	return context.Cause(ctx)
 }
 
-// clearWay fences the node that may still be active, and leaves our own breadcrumb.
-// Both must have succeeded before we are active.
-func (c *controller) clearWay(ctx context.Context, s *coordinator.Session, lock *coordinator.Lock) error {
+// fencePrevious fences the node that may still be active and writes this node's breadcrumb. Both
+// steps must succeed before the service is activated.
+func (c *controller) fencePrevious(ctx context.Context, s *coordinator.Session, lock *coordinator.Lock) error {
 	crumb, _, err := s.Get(ctx, crumbPath)
 	none := errors.Is(err, coordinator.ErrNoNode)
 	if err != nil && !none {
 		return err
 	}
 	if before := string(crumb); !none && before != c.node {
-		c.say("fencing %s", before)
+		c.logf("fencing %s", before)
 		if err := c.hooks.fenceNode(ctx, before, lock.Fence()); err != nil {
 			return err
 		}
@@ -104,14 +104,14 @@ func (c *controller) clearWay(ctx context.Context, s *coordinator.Session, lock 
 	if none {
 		leave = coordinator.CreateOp(crumbPath, []byte(c.node), coordinator.Persistent)
 	}
-	_, err = lock.Multi(ctx, leave) // which a controller that was deposed cannot
+	_, err = lock.Multi(ctx, leave) // fails if this controller has lost the lock
 	return err
 }
 
-// stepDown makes the service standby. Only if that is certain the breadcrumb goes:
-// else the next one fences us.
+// stepDown switches the service to standby. It deletes the breadcrumb only if that succeeded;
+// otherwise the next controller fences this node.
 func (c *controller) stepDown(lock *coordinator.Lock) error {
-	ctx, cancel := context.WithTimeout(context.Background(), 2*hookTimeout) // also when we are told to end
+	ctx, cancel := context.WithTimeout(context.Background(), 2*hookTimeout) // must also run during shutdown
 	defer cancel()
 	err := c.hooks.standbyService(ctx, lock.Fence())
 	if err == nil {
@@ -120,14 +120,14 @@ func (c *controller) stepDown(lock *coordinator.Lock) error {
 	if err != nil {
 		return fmt.Errorf("leaving the breadcrumb: %w", err)
 	}
-	c.say("standby")
+	c.logf("standby")
 	return lock.Unlock(ctx)
 }
 
-// whileHealthy is a context that ends when the service is not healthy any more.
+// whileHealthy returns a context that is cancelled when a health check fails.
 func (c *controller) whileHealthy(ctx context.Context, role string, fence int64) (context.Context, context.CancelFunc) {
 	ctx, cancel := context.WithCancelCause(ctx)
-	go func() { // ends with ctx
+	go func() { // returns when ctx is done
 		for ctx.Err() == nil {
 			if err := c.hooks.checkHealth(ctx, role, fence); err != nil {
 				cancel(err)
@@ -141,6 +141,6 @@ func (c *controller) whileHealthy(ctx context.Context, role string, fence int64)
 	return ctx, func() { cancel(nil) }
 }
 
-func (c *controller) say(format string, args ...any) {
+func (c *controller) logf(format string, args ...any) {
 	fmt.Fprintf(c.out, "%s: %s\n", c.node, fmt.Sprintf(format, args...))
 }

@@ -12,9 +12,9 @@ import (
 	"github.com/mwqueue/mw/zkserver/zktest"
 )
 
-// A controller whose service is silent says that it is no longer active, and that
-// it could not say so there; and then that it finds no service.
-func TestAControllerSaysThatTheServiceIsSilent(t *testing.T) {
+// When ZooKeeper stops responding, the controller logs that it lost its session and could not
+// remove its breadcrumb.
+func TestControllerLogsLostSession(t *testing.T) {
 	proxy := zktest.NewProxy(t, zktest.NewServer(t).Addr())
 	read, write := io.Pipe()
 	defer read.Close()
@@ -28,7 +28,7 @@ func TestAControllerSaysThatTheServiceIsSilent(t *testing.T) {
 	lines := bufio.NewScanner(read)
 	for _, want := range []string{"n1: becoming active, with fence ", "session lost: no answer from the service for 600ms; leaving the breadcrumb: "} {
 		if !lines.Scan() || !strings.Contains(lines.Text(), want) {
-			t.Errorf("it says %q, want %q", lines.Text(), want)
+			t.Errorf("logged %q, want %q", lines.Text(), want)
 		}
 		proxy.SetMode(zktest.Silence)
 	}

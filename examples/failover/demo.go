@@ -18,27 +18,27 @@ import (
 	"github.com/mwqueue/mw/examples/service"
 )
 
-// A node is a machine of the demo: a service and its controller.
+// A node is a simulated machine with a service and its controller.
 type node struct {
 	name                string
 	service, controller *process
 }
 
-// A cluster is some nodes whose services share a resource.
+// A cluster is a set of nodes whose services share a resource.
 type cluster struct {
 	out     io.Writer
 	dir     string
 	res     *resource
 	hooks   hooks
 	nodes   []node
-	timeout time.Duration // of the controllers' sessions
+	timeout time.Duration // the controllers' session timeout
 	rng     *rand.Rand
 	began   time.Time
-	wg      sync.WaitGroup // who supervises processes
+	wg      sync.WaitGroup // counts the goroutines that supervise processes
 }
 
-// demo starts three nodes, lets things befall them and fails if two of them were
-// ever active at a time, or none for long.
+// demo starts three nodes and injects faults. It fails if two nodes are ever active at the same
+// time, or if no node is active for too long.
 func demo(ctx context.Context, out io.Writer, servers string, timeout time.Duration, h hooks, rounds int, seed uint64) error {
 	cfg, stop, err := service.Open(servers)
 	if err != nil {
@@ -57,7 +57,7 @@ func demo(ctx context.Context, out io.Writer, servers string, timeout time.Durat
 	defer c.wg.Wait()
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
-	c.say("seed %d", seed)
+	c.logf("seed %d", seed)
 	for _, name := range []string{"a", "b", "c"} {
 		if err := c.start(ctx, cfg, name); err != nil {
 			return err
@@ -71,21 +71,21 @@ func demo(ctx context.Context, out io.Writer, servers string, timeout time.Durat
 	if _, _, err := c.awaitActive(ctx, ""); err != nil {
 		return err
 	}
-	c.say("%d rounds, active %d times, %d orders came too late and were refused; never two at a time",
+	c.logf("%d rounds, %d activations, %d stale commands refused; never two active nodes",
 		rounds, len(c.res.lines("journal")), len(c.res.lines("refused")))
 	return nil
 }
 
-// The commands of the demo's controllers. TOY is this program, DIR where the nodes
-// are, and NODE the controller's.
+// toyHooks are the commands that the demo's controllers run. TOY is this program, DIR is the parent
+// directory of the nodes, and NODE is the controller's node.
 var toyHooks = hooks{
-	check:    `[ $MW_ROLE = standby ] && MW_FENCE=0; exec "$TOY" tell "$DIR/$NODE" check $MW_FENCE`,
-	activate: `exec "$TOY" tell "$DIR/$NODE" active $MW_FENCE`,
-	standby:  `exec "$TOY" tell "$DIR/$NODE" standby $MW_FENCE`,
+	check:    `[ $MW_ROLE = standby ] && MW_FENCE=0; exec "$TOY" send "$DIR/$NODE" check $MW_FENCE`,
+	activate: `exec "$TOY" send "$DIR/$NODE" active $MW_FENCE`,
+	standby:  `exec "$TOY" send "$DIR/$NODE" standby $MW_FENCE`,
 	fence:    `exec "$TOY" fence "$DIR/$MW_NODE" "$DIR" $MW_FENCE`,
 }
 
-// start starts a node.
+// start starts a node's service and controller.
 func (c *cluster) start(ctx context.Context, cfg coordinator.Config, name string) error {
 	self, err := os.Executable()
 	if err != nil {
@@ -111,16 +111,16 @@ func (c *cluster) start(ctx context.Context, cfg coordinator.Config, name string
 	return nil
 }
 
-// A blow is what befalls a node.
-type blow struct {
+// A fault kills or pauses processes of one node.
+type fault struct {
 	node                node
-	controller, service bool          // who is hit, or both
-	nap                 time.Duration // stopped for so long; 0: killed
+	controller, service bool          // which processes are affected
+	pause               time.Duration // the length of the pause; 0 means kill
 }
 
-// blow chooses one, mostly for the node that is active.
-func (c *cluster) blow(active string) blow {
-	b := blow{node: c.nodes[c.rng.IntN(len(c.nodes))], controller: true, service: true}
+// randomFault chooses a fault, usually on the active node.
+func (c *cluster) randomFault(active string) fault {
+	b := fault{node: c.nodes[c.rng.IntN(len(c.nodes))], controller: true, service: true}
 	if c.rng.IntN(4) > 0 {
 		b.node = c.nodes[slices.IndexFunc(c.nodes, func(n node) bool { return n.name == active })]
 	}
@@ -131,21 +131,21 @@ func (c *cluster) blow(active string) blow {
 		b.controller = false
 	}
 	if c.rng.IntN(2) == 0 {
-		b.nap = c.timeout/2 + time.Duration(c.rng.Int64N(int64(2*c.timeout)))
+		b.pause = c.timeout/2 + time.Duration(c.rng.Int64N(int64(2*c.timeout)))
 	}
 	return b
 }
 
-func (b blow) String() string {
+func (b fault) String() string {
 	who := map[[2]bool]string{{true, false}: "controller", {false, true}: "service", {true, true}: "controller and service"}
 	what := "kill -9"
-	if b.nap > 0 {
-		what = fmt.Sprintf("SIGSTOP for %d ms", b.nap.Milliseconds())
+	if b.pause > 0 {
+		what = fmt.Sprintf("SIGSTOP for %d ms", b.pause.Milliseconds())
 	}
 	return fmt.Sprintf("%s to %s of %s", what, who[[2]bool{b.controller, b.service}], b.node.name)
 }
 
-func (b blow) signal(sig syscall.Signal) {
+func (b fault) signal(sig syscall.Signal) {
 	if b.controller {
 		b.node.controller.signal(sig)
 	}
@@ -154,47 +154,46 @@ func (b blow) signal(sig syscall.Signal) {
 	}
 }
 
-// round waits until a node is active, lets something befall one, and waits for
-// what must come of it.
+// round waits for an active node, injects a fault, and waits for the expected failover.
 func (c *cluster) round(ctx context.Context, n int) error {
 	fence, active, err := c.awaitActive(ctx, "")
 	if err != nil {
 		return err
 	}
-	b := c.blow(active)
-	c.say("round %d: %s is active; %v", n, active, b)
-	if b.nap == 0 {
+	b := c.randomFault(active)
+	c.logf("round %d: %s is active; %v", n, active, b)
+	if b.pause == 0 {
 		b.signal(syscall.SIGKILL)
 	} else {
 		b.signal(syscall.SIGSTOP)
 		defer b.signal(syscall.SIGCONT)
 	}
-	if c.rng.IntN(2) == 0 { // another one, while they are at it
+	if c.rng.IntN(2) == 0 { // add a second fault during the failover
 		next, wait := c.nodes[c.rng.IntN(len(c.nodes))], time.Duration(c.rng.Int64N(int64(2*c.timeout)))
-		c.say("   and kill -9 to controller of %s after %d ms", next.name, wait.Milliseconds())
+		c.logf("   and kill -9 to controller of %s after %d ms", next.name, wait.Milliseconds())
 		time.AfterFunc(wait, func() { next.controller.signal(syscall.SIGKILL) })
 	}
 	switch {
-	case b.node.name == active && (b.nap == 0 || b.nap > 2*c.timeout):
-		_, _, err = c.awaitActive(ctx, fence) // another: who was stopped wakes beside it
-	case b.nap > 0:
+	case b.node.name == active && (b.pause == 0 || b.pause > 2*c.timeout):
+		_, _, err = c.awaitActive(ctx, fence) // wait for a new activation, so that a paused node resumes after its replacement
+	case b.pause > 0:
 		select {
-		case <-time.After(b.nap):
+		case <-time.After(b.pause):
 		case <-ctx.Done():
 		}
 	}
 	return err
 }
 
-// patience is how long no node may be active.
-const patience = time.Minute
+// maxDowntime is the longest time that the demo tolerates without an active node.
+const maxDowntime = time.Minute
 
-// awaitActive waits until a node is active, with another number than before. It
-// fails when two are, or nobody for too long.
+// awaitActive waits until a node is active with a fencing token other than before. It fails if two
+// nodes are active, or after maxDowntime.
 func (c *cluster) awaitActive(ctx context.Context, before string) (fence, name string, err error) {
 	tick := time.NewTicker(10 * time.Millisecond)
 	defer tick.Stop()
-	for end := time.Now().Add(patience); time.Now().Before(end); {
+	for end := time.Now().Add(maxDowntime); time.Now().Before(end); {
 		if faults := c.res.lines("faults"); len(faults) > 0 {
 			return "", "", errors.New(faults[0])
 		}
@@ -210,9 +209,9 @@ func (c *cluster) awaitActive(ctx context.Context, before string) (fence, name s
 			return "", "", context.Cause(ctx)
 		}
 	}
-	return "", "", fmt.Errorf("nobody is active for %v", patience)
+	return "", "", fmt.Errorf("no node was active for %v", maxDowntime)
 }
 
-func (c *cluster) say(format string, args ...any) {
+func (c *cluster) logf(format string, args ...any) {
 	fmt.Fprintf(c.out, "%6.1fs  %s\n", time.Since(c.began).Seconds(), fmt.Sprintf(format, args...))
 }

@@ -15,12 +15,11 @@ import (
 )
 
 var (
-	rounds = flag.Int("failover.rounds", 10, "let `N` things befall the nodes")
-	seed   = flag.Uint64("failover.seed", 0, "choose them by the random numbers of `SEED`; 0: any")
+	rounds = flag.Int("failover.rounds", 10, "inject `N` faults")
+	seed   = flag.Uint64("failover.seed", 0, "`SEED` for choosing the faults; 0 picks a random seed")
 )
 
-// TestMain lets the demo start this program as a service, a controller and what
-// they run.
+// TestMain lets the demo run the test binary as a service, a controller or a hook.
 func TestMain(m *testing.M) {
 	if os.Getenv("FAILOVER") != "" {
 		main()
@@ -29,7 +28,7 @@ func TestMain(m *testing.M) {
 	os.Exit(m.Run())
 }
 
-// sessionTimeout is short, and yet not lost by itself on a busy machine.
+// sessionTimeout is short, but long enough not to expire on a busy machine.
 const sessionTimeout = 1500 * time.Millisecond
 
 func TestNeverTwoAreActive(t *testing.T) {
@@ -50,7 +49,7 @@ func neverTwo(t *testing.T, servers string, rounds int) {
 		s = rand.Uint64()
 	}
 	t.Logf("seed %d", s)
-	h := toyHooks // some orders take so long that who gave them is dead meanwhile
+	h := toyHooks // delay some activations until after their controller has died
 	h.activate = "[ $((MW_FENCE % 3)) = 0 ] && sleep 1.5; " + h.activate
 	var out lockedBuffer
 	err := demo(t.Context(), &out, servers, sessionTimeout, h, rounds, s)
@@ -60,8 +59,8 @@ func neverTwo(t *testing.T, servers string, rounds int) {
 	}
 }
 
-// Where nothing is fenced, two are active when a controller is killed and its
-// service goes on: the demo would find that out.
+// Without fencing, two nodes become active when a controller is killed and its service keeps
+// running. The demo must detect that.
 func TestTwoAreActiveWithoutFencing(t *testing.T) {
 	h := toyHooks
 	h.fence = "true"
@@ -73,45 +72,45 @@ func TestTwoAreActiveWithoutFencing(t *testing.T) {
 	}
 }
 
-// A controller that slept, or a command of it that did, gives its order late: to a
-// service that goes on, or to one that was started anew and remembers nothing.
-func TestLateOrdersAreRefused(t *testing.T) {
+// A paused controller or hook delivers its command late. The command is rejected both by a running
+// service and by a restarted service without state.
+func TestStaleCommandsAreRejected(t *testing.T) {
 	dir := t.TempDir()
 	a, b := &resource{dir: dir}, &resource{dir: dir}
 	steps := []struct {
 		name  string
 		r     *resource
 		order string
-		want  string // of the error; "": none
+		want  string // a substring of the error, or "" for success
 	}{
 		{"first", a, "active 5", ""},
-		{"it is", a, "check 5", ""},
+		{"check while active", a, "check 5", ""},
 		{"fenced by the next", a, "standby 9", ""},
 		{"left already", a, "standby 9", ""},
 		{"no promise yet", a, "active 5", ""},
 		{"two", b, "active 9", "TWO ACTIVE"},
-		{"fenced for good", a, "standby 9", ""},
+		{"fenced again", a, "standby 9", ""},
 		{"next", b, "active 9", ""},
 		{"late", a, "active 5", "refused: 5 is below 9"},
-		{"late, anew", &resource{dir: dir}, "active 5", "refused: 5 is below 9"},
-		{"late end", b, "standby 5", "used with 9"},
-		{"it was not", b, "check 5", "not active with 5"},
+		{"late, after a restart", &resource{dir: dir}, "active 5", "refused: 5 is below 9"},
+		{"late standby", b, "standby 5", "used with 9"},
+		{"check with a stale token", b, "check 5", "not active with 5"},
 		{"lives", b, "check 0", ""},
-		{"goes on", b, "active 10", ""},
-		{"nonsense", b, "dance 10", "is no order"},
+		{"newer token", b, "active 10", ""},
+		{"nonsense", b, "dance 10", "unknown command"},
 		{"nothing", b, "", "EOF"},
 	}
 	for _, tt := range steps {
-		if err := obey(tt.r, "x", tt.order); (err == nil) != (tt.want == "") || err != nil && !strings.Contains(err.Error(), tt.want) {
+		if err := execute(tt.r, "x", tt.order); (err == nil) != (tt.want == "") || err != nil && !strings.Contains(err.Error(), tt.want) {
 			t.Errorf("%s: %q = %v, want %q", tt.name, tt.order, err, tt.want)
 		}
 	}
 	if !a.used() || b.leave(10) != nil || a.used() {
-		t.Error("it is not known whether the resource is used")
+		t.Error("used does not reflect whether the resource is held")
 	}
 }
 
-// A lockedBuffer may be written to by many processes.
+// A lockedBuffer is a buffer that is safe for concurrent writes.
 type lockedBuffer struct {
 	mu sync.Mutex // protects the field below
 	b  bytes.Buffer

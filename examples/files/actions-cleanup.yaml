@@ -1,4 +1,4 @@
-# What has to be done in any case, and what may fail. For GitHub Actions:
+# A cleanup step that always runs, and a step that may fail. The GitHub Actions equivalent:
 #
 #   jobs:
 #     start:

@@ -1,4 +1,4 @@
-# The same for several versions. For GitHub Actions:
+# A test matrix. The GitHub Actions equivalent:
 #
 #   jobs:
 #     test:

@@ -1,4 +1,4 @@
-# Build, test, release, and say so if that fails. For GitHub Actions:
+# Build, test, release, and send an alert on failure. The GitHub Actions equivalent:
 #
 #   env: {VERSION: 1.10}
 #   jobs:

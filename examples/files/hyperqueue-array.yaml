@@ -1,4 +1,4 @@
-# Tasks alike, with numbers of their own. For HyperQueue, in a job definition file:
+# A job array with explicit IDs. The equivalent HyperQueue job definition file:
 #
 #   max_fails = 2
 #

@@ -1,4 +1,4 @@
-# Different tasks that depend on one another. For HyperQueue, in a job definition file:
+# Tasks with dependencies. The equivalent HyperQueue job definition file:
 #
 #   [[task]]
 #   id = 1

@@ -1,4 +1,4 @@
-# Files made of files. For make:
+# Files that are built from other files. The equivalent Makefile:
 #
 #   book.txt: one.txt two.txt
 #   	cat $^ > $@

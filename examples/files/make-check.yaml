@@ -1,4 +1,4 @@
-# Targets that are no files, one of which only stands for others. For make -j -k:
+# Phony targets, one of which only groups the others. The equivalent Makefile, for make -j -k:
 #
 #   CHECK = grep -q
 #   .PHONY: check spelling links

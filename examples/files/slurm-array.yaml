@@ -1,4 +1,4 @@
-# Many jobs alike, four at a time, and one that puts their results together. For Slurm:
+# A job array that runs four elements at a time, and a task that merges the results. In Slurm:
 #
 #   parts=$(sbatch --parsable --array=0-9%4 --wrap='seq $SLURM_ARRAY_TASK_ID > part-$SLURM_ARRAY_TASK_ID.txt')
 #   sbatch --dependency=afterok:$parts --wrap='cat part-*.txt | wc -l'

@@ -1,4 +1,4 @@
-# One job after the other. For Slurm:
+# A chain of dependent jobs. In Slurm:
 #
 #   prepare=$(sbatch --parsable --wrap='seq 100 > numbers.txt')
 #   count=$(sbatch --parsable --dependency=afterok:$prepare --cpus-per-task=2 --time=5 --wrap='grep -c 7 numbers.txt')

@@ -1,4 +1,4 @@
-# A job for the case that another fails. For Slurm:
+# A fallback job that runs if another job fails. In Slurm:
 #
 #   fast=$(sbatch --parsable --nice=100 --wrap='echo 1.5 > guess; exit 3')
 #   slow=$(sbatch --parsable --dependency=afternotok:$fast --wrap='echo 1.4142 > guess')

@@ -1,14 +1,13 @@
-// Command lock shows a lock that ten contenders want at once, each with a session
-// of its own, as if they were on ten machines.
+// Command lock demonstrates a distributed lock with ten contenders. Each contender has its own
+// session, as if it ran on its own machine.
 //
-// Each makes an ephemeral sequential znode under the lock's path. The lowest
-// number holds the lock; every other one watches the number before its own, and
-// nothing else. So a release wakes one contender and not nine (there is no herd),
-// the lock is served in the order they came, and it is free again when its holder
-// dies, for the znode is ephemeral.
+// Each contender creates an ephemeral sequential znode under the lock's path. The lowest sequence
+// number holds the lock, and every other contender watches only its predecessor. A release
+// therefore wakes one contender, not nine, which avoids a thundering herd. Contenders get the lock
+// in arrival order. If the holder dies, its ephemeral znode disappears and the lock is released.
 //
 //	go run ./examples/lock
-//	go run ./examples/lock -servers 127.0.0.1:2181     on yours
+//	go run ./examples/lock -servers 127.0.0.1:2181   # use your own server
 package main
 
 import (
@@ -31,7 +30,7 @@ const (
 )
 
 func main() {
-	servers := flag.String("servers", "", "use the service at `HOST:PORT,…` (default: one of our own)")
+	servers := flag.String("servers", "", "ZooKeeper servers as `HOST:PORT,…` (default: start a temporary server)")
 	flag.Parse()
 	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt)
 	defer stop()
@@ -41,8 +40,7 @@ func main() {
 	}
 }
 
-// demo takes the lock first, lets the contenders queue up one after the other,
-// and then lets go.
+// demo takes the lock, queues the contenders one at a time, and then releases the lock.
 func demo(ctx context.Context, out io.Writer, servers string) error {
 	cfg, stop, err := service.Open(servers)
 	if err != nil {
@@ -76,30 +74,31 @@ func demo(ctx context.Context, out io.Writer, servers string) error {
 	return g.Wait()
 }
 
-// contend is what a program does that needs the lock.
+// contend shows how a program uses the lock.
 func contend(ctx context.Context, out io.Writer, cfg coordinator.Config, n int) error {
 	s, err := coordinator.Connect(ctx, cfg)
 	if err != nil {
 		return err
 	}
 	defer s.Close()
-	lock, err := s.Lock(ctx, path) // waits for its turn
+	lock, err := s.Lock(ctx, path) // blocks until the lock is acquired
 	if err != nil {
 		return err
 	}
 
-	// What follows must end with lock.Context(), and hand lock.Fence() to whatever
-	// it changes: a program that was paused and woke too late is refused there.
+	// The protected work must stop when lock.Context() is done. Pass the fencing token,
+	// lock.Fence(), to any system that the work modifies, so that the system can reject a holder
+	// that was paused and lost the lock.
 	fmt.Fprintf(out, "contender %2d holds the lock, with fence %d\n", n, lock.Fence())
 	select {
-	case <-time.After(20 * time.Millisecond): // the work
+	case <-time.After(20 * time.Millisecond): // simulated work
 	case <-lock.Context().Done():
 		return context.Cause(lock.Context())
 	}
 	return lock.Unlock(ctx)
 }
 
-// awaitLength waits until so many are in the queue.
+// awaitLength waits until the lock's queue has n entries.
 func awaitLength(ctx context.Context, queue <-chan coordinator.Children, n int) error {
 	for {
 		select {

@@ -21,7 +21,7 @@ func TestInteropContendersAreServedInOrder(t *testing.T) {
 func servedInOrder(t *testing.T, servers string) {
 	ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
 	defer cancel()
-	var out bytes.Buffer // written to by who holds the lock, or by demo before anyone does
+	var out bytes.Buffer // written only by the lock holder
 	if err := demo(ctx, &out, servers); err != nil {
 		t.Fatalf("%v\n%s", err, &out)
 	}

@@ -1,4 +1,5 @@
-// Package python tests the examples beside it: a client and a worker that know only docs/tree.md.
+// Package python tests the Python client and worker in this directory. They use only the documented
+// znode layout.
 package python
 
 import (
@@ -47,11 +48,11 @@ func clientAndWorker(t *testing.T, servers string) {
 	submitFromGo(ctx, t)
 
 	if err := errors.Join(worker.Process.Signal(syscall.SIGTERM), worker.Wait()); err != nil {
-		t.Errorf("the worker ends with %v", err)
+		t.Errorf("the worker exited with %v", err)
 	}
 	for _, root := range []string{task.WorkersPath, task.AssignPath} {
 		if names, _, err := s.Children(ctx, root); len(names) > 0 || err != nil {
-			t.Errorf("the worker leaves %q in %s, %v", names, root, err)
+			t.Errorf("the worker left %q in %s, %v", names, root, err)
 		}
 	}
 }
@@ -99,7 +100,7 @@ type size struct {
 	Height int `json:"height,omitempty"`
 }
 
-// submitFromGo shows that both languages have the same idea of arguments, results and retries.
+// submitFromGo checks that Go and Python agree on arguments, results and retries.
 func submitFromGo(ctx context.Context, t *testing.T) {
 	client, err := mw.Open(mw.ClientConfig{})
 	if err != nil {

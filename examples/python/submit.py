@@ -1,9 +1,9 @@
 #!/usr/bin/env python3
-"""Submit a task to mw and wait for its result, with kazoo alone.
+"""Submit a task to mw and wait for its result, using only kazoo.
 
     python3 submit.py area '{"width": 40, "height": 30}'
 
-The queue is at $MW_SERVERS. docs/tree.md explains every znode and field that is used here.
+MW_SERVERS selects the cluster. The znode reference in the manual describes every znode and field used here.
 """
 
 import base64
@@ -17,12 +17,12 @@ import uuid
 from kazoo.client import KazooClient
 from kazoo.exceptions import ConnectionLoss, NoNodeError, SessionExpiredError
 
-# Fields of a spec that a task must not run without, and the word for it in "requires".
+# Maps spec fields that must not be ignored to the capability that the spec lists under "requires".
 REQUIRES = {"retries": "retry", "queue": "queue", "needs": "needs", "after": "after", "expire": "expire"}
 
 
 class TaskFailed(Exception):
-    """The task has ended, but is not done."""
+    """The task finished without succeeding."""
 
 
 def connect():
@@ -33,9 +33,9 @@ def connect():
 
 
 def submit(zk, handler, args, **options):
-    """Create a task and return its ID. However often the connection breaks, it is one task.
+    """Create a task and return its ID. Exactly one task is created, even if the connection breaks.
 
-    Options are other fields of the spec, as timeout=60 or retries=3.
+    Options are additional spec fields, such as timeout=60 or retries=3.
     """
     key = str(uuid.uuid4())
     requires = [word for field, word in REQUIRES.items() if field in options]
@@ -48,15 +48,15 @@ def submit(zk, handler, args, **options):
         create.create("/tasks/task-", json.dumps(spec).encode(), sequence=True)
         try:
             checked, created = create.commit()
-        except (ConnectionLoss, SessionExpiredError):  # it may have been created, or may be yet
-            zk.retry(zk.set, "/keys", b"")  # now the check fails: it will not be any more
+        except (ConnectionLoss, SessionExpiredError):  # the outcome is unknown
+            zk.retry(zk.set, "/keys", b"")  # bump the version, so that a delayed transaction fails its check
             created = find(zk, key, newest)
         if isinstance(created, str):
             return created.rpartition("/")[2]
 
 
 def find(zk, key, since):
-    """Return the path of the task with the key, if it was created after that transaction."""
+    """Return the path of the task with this idempotency key, if it was created after the zxid since."""
     for task in sorted(zk.retry(zk.get_children, "/tasks"), reverse=True):
         try:
             data, stat = zk.retry(zk.get, "/tasks/" + task)
@@ -69,26 +69,26 @@ def find(zk, key, since):
 
 
 def wait(zk, task):
-    """Wait until the task has ended, and return its result."""
-    status, last = how_it_ended(zk, task)
+    """Wait until the task has finished, and return its result."""
+    status, last = final_state(zk, task)
     if status != "done":
         raise TaskFailed(f"{task} is {status}: {last.get('error', 'no error is known')}")
     return json.loads(text(last.get("result", "null")))
 
 
-def how_it_ended(zk, task):
-    """Wait until the task has ended, and return its final state and its last attempt."""
+def final_state(zk, task):
+    """Wait until the task has finished, and return its final state and its last attempt."""
     path = "/tasks/" + task
-    news = queue.SimpleQueue()
-    # The watch also fires when the connection breaks: then we look again.
-    while not zk.retry(zk.exists, path + "/status", news.put):
+    events = queue.SimpleQueue()
+    # The watch also fires when the connection breaks, so check again after every event.
+    while not zk.retry(zk.exists, path + "/status", events.put):
         if not zk.retry(zk.exists, path):
             return look_up(zk, task)
-        news.get()
+        events.get()
     try:
         status = zk.retry(zk.get, path + "/status")[0].decode()
         numbers = [int(name[8:]) for name in zk.retry(zk.get_children, path) if name.startswith("attempt-")]
-        if not numbers:  # it was cancelled before it began
+        if not numbers:  # it was cancelled before it started
             return status, {}
         return status, json.loads(zk.retry(zk.get, f"{path}/attempt-{max(numbers)}")[0])
     except NoNodeError:
@@ -96,7 +96,7 @@ def how_it_ended(zk, task):
 
 
 def look_up(zk, task):
-    """Find a task in the history, where it is from an hour after its end."""
+    """Find a task in the history. The master moves tasks there an hour after they finish."""
     try:
         block = zk.retry(zk.get, f"/history/{int(task[5:]) // 256}")[0]
     except NoNodeError:
@@ -108,7 +108,7 @@ def look_up(zk, task):
 
 
 def text(value):
-    """Return output or a result, which is in base64 if it is not UTF-8."""
+    """Decode an output or result field. Values that are not UTF-8 are stored as base64."""
     return base64.b64decode(value["base64"]) if isinstance(value, dict) else value
 
 

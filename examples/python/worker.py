@@ -1,10 +1,10 @@
 #!/usr/bin/env python3
-"""Run tasks of mw in Python functions, with kazoo alone.
+"""Run mw tasks as Python functions, using only kazoo.
 
     python3 worker.py
 
-It is for functions that should stay loaded. "mw worker --handler" is less work, and runs a program of yours for
-each task. The queue is at $MW_SERVERS. docs/tree.md explains every znode and field that is used here.
+Use this approach for functions that should stay loaded. "mw worker --handler" is simpler, but starts your program
+once per task. MW_SERVERS selects the cluster. The znode reference in the manual describes every znode and field used here.
 """
 
 import json
@@ -26,35 +26,35 @@ def area(args):
 
 HANDLERS = {"area": area}
 
-# What tasks may have that this worker runs: of these words, only the first is about workers.
+# The capabilities that this worker advertises. Only "retry" needs code in the worker.
 KNOWS = ["retry", "queue", "needs", "held", "held_with", "at"]
 
 
 class TimedOut(BaseException):
-    """Ends a handler, also one that catches every Exception."""
+    """Interrupts a handler, even if the handler catches Exception."""
 
 
-def work(zk, news, stopping):
-    """Run tasks under one registration, until that is gone or the worker is to stop."""
+def work(zk, events, stopping):
+    """Run tasks under one registration, until the registration is deleted or the worker is stopped."""
     name = socket.gethostname()
     instance = f"{name}-{os.urandom(4).hex()}"
     registration = {"name": name, "slots": 1, "handlers": list(HANDLERS), "commands": False, "knows": KNOWS}
-    worker, owed = f"/workers/{instance}", f"/assign/{instance}"
-    together(zk, ("create", worker, json.dumps(registration).encode(), None, True), ("create", owed))
-    while zk.retry(zk.exists, worker, news.put):  # it ends with the session, or a master takes us for dead
-        tasks = sorted(zk.retry(zk.get_children, owed, news.put))
+    worker, assigned_dir = f"/workers/{instance}", f"/assign/{instance}"
+    transact(zk, ("create", worker, json.dumps(registration).encode(), None, True), ("create", assigned_dir))
+    while zk.retry(zk.exists, worker, events.put):  # deleted if the session expires or a master declares this worker dead
+        tasks = sorted(zk.retry(zk.get_children, assigned_dir, events.put))
         if stopping:
-            for task in tasks:  # hand back what has not begun
-                together(zk, ("delete", f"{owed}/{task}"))
-            together(zk, ("delete", worker), ("delete", owed))  # fails if there is a new one
+            for task in tasks:  # hand back the tasks that have not started
+                transact(zk, ("delete", f"{assigned_dir}/{task}"))
+            transact(zk, ("delete", worker), ("delete", assigned_dir))  # fails if a new task was assigned
         elif tasks:
             run(zk, instance, tasks[0])
         else:
-            news.get()
+            events.get()
 
 
 def run(zk, instance, task):
-    """Make one attempt with a task, and record how it ended."""
+    """Run one attempt of a task and record its outcome."""
     assignment = f"/assign/{instance}/{task}"
     try:
         assigned = json.loads(zk.retry(zk.get, assignment)[0] or "{}")
@@ -70,7 +70,7 @@ def run(zk, instance, task):
     status = record["outcome"]
     if status != "done":
         record["charged"] += 1
-        if worth_another(spec, record):
+        if should_retry(spec, record):
             backoff = {"first": 1, "most": 600, **spec.get("backoff", {})}
             record["again"] = min(backoff["first"] * 2 ** (number - 1), backoff["most"])
             status = None
@@ -78,11 +78,11 @@ def run(zk, instance, task):
     writes = [("delete", assignment), ("create", f"/tasks/{task}/attempt-{number}", json.dumps(record).encode())]
     if status:
         writes.append(("create", f"/tasks/{task}/status", status.encode()))
-    together(zk, *writes)  # fails if the task was cancelled meanwhile, or given to another worker
+    transact(zk, *writes)  # fails if the task was cancelled meanwhile, or reassigned
 
 
 def call(spec):
-    """Call the handler, and return what the record says of that."""
+    """Call the handler, and return the outcome fields of the attempt record."""
     def time_out(*_):
         raise TimedOut("the timeout has passed")
 
@@ -102,8 +102,8 @@ def call(spec):
         return {"outcome": outcome, "exit": code, "error": repr(error), "stderr": trace, "stderr_bytes": len(trace.encode())}
 
 
-def worth_another(spec, record):
-    """Say whether a failed task runs again."""
+def should_retry(spec, record):
+    """Return whether the retry policy allows another attempt."""
     def among(codes):
         ranges = [str(code).partition("-") for code in codes]
         return any(int(first) <= record["exit"] <= int(last or first) for first, _, last in ranges)
@@ -112,15 +112,15 @@ def worth_another(spec, record):
             and (among(spec.get("retry_on", [])) or not spec.get("retry_on")))
 
 
-def together(zk, *writes):
-    """Make all writes in one transaction, or none."""
+def transact(zk, *writes):
+    """Apply the writes atomically."""
     def commit():
         transaction = zk.transaction()
         for kind, *args in writes:
             getattr(transaction, kind)(*args)
         transaction.commit()
 
-    zk.retry(commit)  # if it was done and only the answer was lost, the second time it changes nothing
+    zk.retry(commit)  # if only the reply was lost, the repeated transaction fails without effect
 
 
 def now():
@@ -128,13 +128,13 @@ def now():
 
 
 if __name__ == "__main__":
-    news, stopping = queue.SimpleQueue(), []
-    for number in signal.SIGINT, signal.SIGTERM:  # finishes what runs
-        signal.signal(number, lambda *_: (stopping.append(True), news.put(None)))
+    events, stopping = queue.SimpleQueue(), []
+    for number in signal.SIGINT, signal.SIGTERM:  # graceful shutdown: finish the running task
+        signal.signal(number, lambda *_: (stopping.append(True), events.put(None)))
     zk = connect()
     while not stopping:
         try:
-            work(zk, news, stopping)
-        except NoNodeError:  # somebody has deleted the registration
+            work(zk, events, stopping)
+        except NoNodeError:  # the registration was deleted
             continue
     zk.stop()

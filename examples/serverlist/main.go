@@ -1,14 +1,12 @@
-// Command serverlist shows a list of servers that every client follows as servers
-// come and go.
+// Command serverlist demonstrates service discovery: clients watch a list of live servers.
 //
-// A server joins a group: it makes an ephemeral sequential znode under the
-// group's path that holds its address. It is on the list for as long as its
-// session lives, so that one that dies leaves the list by itself. A client
-// follows the children of that path and is told at once.
+// Each server joins a group by creating an ephemeral sequential znode that contains its address.
+// The znode lasts as long as the server's session, so a dead server drops off the list
+// automatically. Clients watch the group's children and are notified of every change.
 //
-//	go run ./examples/serverlist                                    the whole story
-//	go run ./examples/serverlist -servers HOST:PORT -serve web1:80  one server
-//	go run ./examples/serverlist -servers HOST:PORT -follow         one client
+//	go run ./examples/serverlist                                    # the full demo
+//	go run ./examples/serverlist -servers HOST:PORT -serve web1:80  # one server
+//	go run ./examples/serverlist -servers HOST:PORT -follow         # one client
 package main
 
 import (
@@ -28,9 +26,9 @@ import (
 const path = "/examples/servers"
 
 func main() {
-	servers := flag.String("servers", "", "use the service at `HOST:PORT,…` (default: one of our own)")
-	serving := flag.String("serve", "", "be the server at `ADDR`")
-	following := flag.Bool("follow", false, "be a client")
+	servers := flag.String("servers", "", "ZooKeeper servers as `HOST:PORT,…` (default: start a temporary server)")
+	serving := flag.String("serve", "", "run as a server that advertises `ADDR`")
+	following := flag.Bool("follow", false, "run as a client")
 	flag.Parse()
 	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt, syscall.SIGTERM)
 	defer stop()
@@ -52,18 +50,18 @@ func run(ctx context.Context, servers, serving string, following bool) error {
 	case following:
 		return follow(ctx, os.Stdout, cfg)
 	}
-	return story(ctx, os.Stdout, cfg)
+	return demo(ctx, os.Stdout, cfg)
 }
 
-// serve is what a server does to be on the list until ctx ends. A session that is
-// lost is no reason to end: it comes back with another.
+// serve keeps addr on the list until ctx is done. If the session expires, serve rejoins with a new
+// session.
 func serve(ctx context.Context, cfg coordinator.Config, addr string) error {
 	for ctx.Err() == nil {
 		s, err := coordinator.Connect(ctx, cfg)
 		if err != nil {
 			return err
 		}
-		cfg.ConnectTimeout = 0 // there was a service once
+		cfg.ConnectTimeout = 0 // after the first connection, retry forever
 		member, err := s.Join(ctx, path, []byte(addr))
 		if err == nil {
 			select {
@@ -71,7 +69,7 @@ func serve(ctx context.Context, cfg coordinator.Config, addr string) error {
 			case <-ctx.Done():
 			}
 		}
-		_ = s.Close() // and with it the znode is gone
+		_ = s.Close() // closing the session deletes the znode
 		if err != nil && !errors.Is(err, coordinator.ErrSessionLost) {
 			return err
 		}
@@ -79,28 +77,28 @@ func serve(ctx context.Context, cfg coordinator.Config, addr string) error {
 	return nil
 }
 
-// follow is what a client does to know the list until ctx ends. While the service
-// is away it goes on with the list that it has.
+// follow prints the list after every change until ctx is done. While ZooKeeper is unreachable, the
+// last list stays in effect.
 func follow(ctx context.Context, out io.Writer, cfg coordinator.Config) error {
 	for ctx.Err() == nil {
 		s, err := coordinator.Connect(ctx, cfg)
 		if err != nil {
 			return err
 		}
-		cfg.ConnectTimeout = 0 // there was a service once
+		cfg.ConnectTimeout = 0 // after the first connection, retry forever
 		for members := range s.FollowMembers(ctx, path) {
 			fmt.Fprintln(out, "servers:", addresses(members))
 		}
 		lost := context.Cause(s.Context())
 		_ = s.Close()
 		if ctx.Err() == nil {
-			fmt.Fprintln(out, "servers: as they were;", lost)
+			fmt.Fprintln(out, "servers: keeping the last list;", lost)
 		}
 	}
 	return nil
 }
 
-// addresses are in the order the servers came.
+// addresses returns the members' addresses in join order.
 func addresses(members []coordinator.Member) []string {
 	addrs := make([]string, len(members))
 	for i, m := range members {

@@ -17,7 +17,7 @@ import (
 	"github.com/mwqueue/mw/zkserver/zktest"
 )
 
-// TestMain lets the story start this program as a server.
+// TestMain lets the demo run the test binary as a server.
 func TestMain(m *testing.M) {
 	if os.Getenv("SERVERLIST") != "" {
 		main()
@@ -42,17 +42,17 @@ func listFollows(t *testing.T, servers string) {
 	}
 	defer stop()
 	var out bytes.Buffer
-	if err := story(ctx, &out, cfg); err != nil {
+	if err := demo(ctx, &out, cfg); err != nil {
 		t.Fatalf("%v\n%s", err, &out)
 	}
 	t.Logf("\n%s", &out)
 	if !strings.HasSuffix(out.String(), "a client sees [web3:80]\n") {
-		t.Error("the list is another in the end")
+		t.Error("the final list is not [web3:80]")
 	}
 }
 
-// A client that loses its session, for the service was away, says so and follows on.
-func TestAClientFollowsThroughTheLossOfItsSession(t *testing.T) {
+// A client that loses its session during an outage logs the loss and resumes watching.
+func TestClientSurvivesSessionLoss(t *testing.T) {
 	ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
 	defer cancel()
 	proxy := zktest.NewProxy(t, zktest.NewServer(t).Addr())
@@ -62,14 +62,14 @@ func TestAClientFollowsThroughTheLossOfItsSession(t *testing.T) {
 		ended <- follow(ctx, write, coordinator.Config{Servers: []string{proxy.Addr()}, SessionTimeout: time.Second, ConnectTimeout: time.Minute})
 	}()
 	lines := bufio.NewScanner(read)
-	for _, want := range []string{"servers: []", "servers: as they were; ", "servers: []"} {
+	for _, want := range []string{"servers: []", "servers: keeping the last list; ", "servers: []"} {
 		for lines.Scan() && !strings.HasPrefix(lines.Text(), want) {
 		}
 		if err := lines.Err(); err != nil || !strings.HasPrefix(lines.Text(), want) {
 			t.Fatalf("%q, %v; want %q", lines.Text(), err, want)
 		}
 		switch {
-		case strings.Contains(want, "as they were"):
+		case strings.Contains(want, "keeping the last list"):
 			proxy.SetMode(zktest.Pass)
 		default:
 			proxy.SetMode(zktest.Silence)
@@ -82,12 +82,12 @@ func TestAClientFollowsThroughTheLossOfItsSession(t *testing.T) {
 	}
 }
 
-// Without a service, one that is told to end used to fail with what it waited for.
-func TestAClientWhoseTimeIsOverSaysNothing(t *testing.T) {
+// A cancelled client returns nil and prints nothing, even if no server is reachable.
+func TestCancelledClientExitsSilently(t *testing.T) {
 	ctx, cancel := context.WithCancel(t.Context())
 	cancel()
 	var out bytes.Buffer
 	if err := follow(ctx, &out, coordinator.Config{Servers: []string{"127.0.0.1:1"}}); err != nil || out.Len() > 0 {
-		t.Errorf("it ends with %v and says %q", err, out.String())
+		t.Errorf("follow returned %v and printed %q", err, out.String())
 	}
 }

@@ -1,5 +1,5 @@
-// Package service gives an example a coordination service to run on: the one
-// that is named, or one in this process that forgets everything at the end.
+// Package service connects an example to ZooKeeper. If no servers are given, it starts a temporary
+// in-process server.
 package service
 
 import (
@@ -12,11 +12,12 @@ import (
 	"github.com/mwqueue/mw/zkserver"
 )
 
-// SessionTimeout is short, so that one who died is soon missed.
+// SessionTimeout is short, so that the examples detect a dead process quickly.
 const SessionTimeout = 2 * time.Second
 
-// Open returns how to reach the servers, "host:port,…/chroot", or a server of our
-// own if there are none. The caller calls stop in the end.
+// Open returns the connection settings for servers, a connect string of the form
+// "host:port,…/chroot". If servers is empty, Open starts a temporary server. The caller must call
+// stop when it is finished.
 func Open(servers string) (cfg coordinator.Config, stop func(), err error) {
 	stop = func() {}
 	if servers == "" {
@@ -41,7 +42,7 @@ func serve() (addr string, stop func(), err error) {
 	}
 	ctx, cancel := context.WithCancel(context.Background())
 	done := make(chan struct{})
-	go func() { // ends with stop
+	go func() { // returns when stop is called
 		defer close(done)
 		_ = server.Run(ctx)
 	}()

@@ -11,7 +11,7 @@ import (
 	"strings"
 )
 
-// A file is one source file and the number of words in it, counted here.
+// A file is a source file and its expected word count.
 type file struct {
 	path  string
 	words int
@@ -47,13 +47,13 @@ func corpus(ctx context.Context, n int) ([]file, error) {
 	return files, err
 }
 
-// countWords counts what awk calls fields: runs of bytes between blanks.
+// countWords counts words as awk counts fields: runs of bytes separated by whitespace.
 func countWords(text []byte) int {
 	return len(bytes.FieldsFunc(text, func(r rune) bool { return r == ' ' || r == '\t' || r == '\n' }))
 }
 
-// countCommand is the shell command that counts the words of path. Paths of
-// the standard library hold no quotes.
+// countCommand returns the shell command that counts the words in path. Paths in the standard
+// library contain no quotes.
 func countCommand(path string) string {
 	return "awk '{n+=NF} END {print n+0}' '" + path + "'"
 }

@@ -1,7 +1,6 @@
-// Command wordcount counts the words of the Go standard library with mw, one
-// command a source file, while workers come and go and a worker and the
-// active master are killed. It exits 0 only if every count is right and was
-// recorded once.
+// Command wordcount uses mw to count the words in Go's standard library, with one task per source
+// file. While the tasks run, it adds and removes workers, and kills a worker and the active master.
+// It exits with 0 only if every count is correct and was recorded once.
 //
 //	go run ./examples/wordcount -mw bin/mw
 package main
@@ -60,13 +59,13 @@ func demo(ctx context.Context, binary string, tasks int, keep bool) (err error) 
 		return err
 	}
 	defer c.Close()
-	s, err := newStory(ctx, c, files)
+	s, err := newScenario(ctx, c, files)
 	if err != nil {
 		return err
 	}
 	defer s.close()
-	if err := s.tell(ctx); err != nil {
+	if err := s.run(ctx); err != nil {
 		return errors.Join(err, context.Cause(ctx))
 	}
-	return s.verdict(ctx)
+	return s.report(ctx)
 }

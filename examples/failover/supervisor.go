@@ -9,16 +9,16 @@ import (
 	"time"
 )
 
-// A process is started again whenever it ends, as by systemd.
+// A process is a supervised child process that is restarted whenever it exits, as under systemd.
 type process struct {
 	argv, env []string
 	out       io.Writer
 
 	mu  sync.Mutex // protects the field below
-	cmd *exec.Cmd  // the one that runs, or ran last; nil: none yet
+	cmd *exec.Cmd  // the current or most recent run; nil before the first start
 }
 
-// run keeps it running until ctx ends.
+// run keeps the process running until ctx is done.
 func (p *process) run(ctx context.Context) {
 	for ctx.Err() == nil {
 		if cmd := p.start(ctx); cmd != nil {
@@ -31,11 +31,11 @@ func (p *process) run(ctx context.Context) {
 	}
 }
 
-// start starts it, and is nil when that was not possible.
+// start starts the process. It returns nil if the start fails.
 func (p *process) start(ctx context.Context) *exec.Cmd {
 	cmd := exec.CommandContext(ctx, p.argv[0], p.argv[1:]...)
 	cmd.Env, cmd.Stdout, cmd.Stderr = p.env, p.out, p.out
-	cmd.WaitDelay = time.Second // for a hook that outlives its controller
+	cmd.WaitDelay = time.Second // a hook may outlive its controller and keep the output pipe open
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	if cmd.Start() != nil {
@@ -45,7 +45,7 @@ func (p *process) start(ctx context.Context) *exec.Cmd {
 	return cmd
 }
 
-// signal signals it; one that has ended hears nothing.
+// signal sends sig to the process. It does nothing if the process has exited.
 func (p *process) signal(sig syscall.Signal) {
 	p.mu.Lock()
 	defer p.mu.Unlock()

@@ -8,10 +8,10 @@ import (
 	"github.com/mwqueue/mw/mwtest"
 )
 
-// acts changes the cluster while the tasks run: each act waits for a share of
-// them to be finished.
-func (s *story) acts(ctx context.Context) error {
-	acts := []struct {
+// changeCluster scales and kills processes while the tasks run. Each step waits until a given
+// fraction of the tasks has finished.
+func (s *scenario) changeCluster(ctx context.Context) error {
+	steps := []struct {
 		share float64
 		do    func(context.Context) error
 	}{
@@ -20,18 +20,18 @@ func (s *story) acts(ctx context.Context) error {
 		{0.55, s.killMaster},
 		{0.75, func(context.Context) error { return s.drainTo(2) }},
 	}
-	for _, act := range acts {
-		if err := s.awaitFinished(ctx, int64(act.share*float64(len(s.files)))); err != nil {
+	for _, step := range steps {
+		if err := s.awaitFinished(ctx, int64(step.share*float64(len(s.files)))); err != nil {
 			return err
 		}
-		if err := act.do(ctx); err != nil {
+		if err := step.do(ctx); err != nil {
 			return err
 		}
 	}
 	return nil
 }
 
-func (s *story) awaitFinished(ctx context.Context, n int64) error {
+func (s *scenario) awaitFinished(ctx context.Context, n int64) error {
 	tick := time.NewTicker(20 * time.Millisecond)
 	defer tick.Stop()
 	for s.finished.Load() < n {
@@ -45,7 +45,7 @@ func (s *story) awaitFinished(ctx context.Context, n int64) error {
 }
 
 // addWorkers starts n more workers.
-func (s *story) addWorkers(n int) error {
+func (s *scenario) addWorkers(n int) error {
 	for range n {
 		name := fmt.Sprintf("w%d", len(s.workers)+1)
 		w, err := s.cluster.StartWorker(name, slots)
@@ -54,33 +54,33 @@ func (s *story) addWorkers(n int) error {
 		}
 		s.workers = append(s.workers, w)
 	}
-	s.say("scaled to %d workers", len(s.running()))
+	s.logf("scaled to %d workers", len(s.running()))
 	return nil
 }
 
-// killWorker kills the worker that owes the most tasks with SIGKILL.
-func (s *story) killWorker(ctx context.Context) error {
+// killWorker sends SIGKILL to the worker with the most assigned tasks.
+func (s *scenario) killWorker(ctx context.Context) error {
 	loads, err := s.loads(ctx)
 	if err != nil {
 		return err
 	}
 	var victim *mwtest.Process
-	owes := -1
+	most := -1
 	for _, w := range s.running() {
-		if n := loads[w.Name]; n > owes {
-			victim, owes = w, n
+		if n := loads[w.Name]; n > most {
+			victim, most = w, n
 		}
 	}
 	if err := victim.Kill(); err != nil {
 		return err
 	}
-	s.say("kill -9 %s, which owed %d tasks", victim.Name, owes)
+	s.logf("kill -9 %s, which had %d assigned tasks", victim.Name, most)
 	return nil
 }
 
-// killMaster kills the active master with SIGKILL and measures how long it
-// takes until the standby has assigned a task.
-func (s *story) killMaster(ctx context.Context) error {
+// killMaster sends SIGKILL to the active master and measures the time until the standby assigns a
+// task.
+func (s *scenario) killMaster(ctx context.Context) error {
 	session, err := s.view.Session(ctx)
 	if err != nil {
 		return err
@@ -91,36 +91,36 @@ func (s *story) killMaster(ctx context.Context) error {
 	}
 	m := s.masters[addr]
 	if m == nil {
-		return fmt.Errorf("nobody here is the active master %s", addr)
+		return fmt.Errorf("the active master %s is not part of this demo", addr)
 	}
 	killed := time.Now()
 	if err := m.Kill(); err != nil {
 		return err
 	}
-	s.say("kill -9 %s, the active master of term %d", m.Name, term)
+	s.logf("kill -9 %s, the active master of term %d", m.Name, term)
 	assigned, err := mwtest.AwaitAssignmentAfter(ctx, session, term)
 	if err != nil {
 		return err
 	}
 	s.takeover = assigned.Sub(killed)
-	s.say("the standby took over and assigned after %v", s.takeover.Round(time.Millisecond))
+	s.logf("the standby took over and assigned after %v", s.takeover.Round(time.Millisecond))
 	return nil
 }
 
-// drainTo asks workers to finish and leave until n remain.
-func (s *story) drainTo(n int) error {
+// drainTo shuts down workers gracefully until n remain.
+func (s *scenario) drainTo(n int) error {
 	running := s.running()
 	for _, w := range running[:max(len(running)-n, 0)] {
 		if err := w.Terminate(); err != nil {
 			return err
 		}
-		s.say("SIGTERM %s: it finishes what it runs and leaves", w.Name)
+		s.logf("SIGTERM %s: it finishes its running tasks and exits", w.Name)
 	}
 	return nil
 }
 
-// running lists the workers whose process lives, oldest first.
-func (s *story) running() []*mwtest.Process {
+// running returns the live workers, oldest first.
+func (s *scenario) running() []*mwtest.Process {
 	var alive []*mwtest.Process
 	for _, w := range s.workers {
 		if w.Running() {

@@ -12,8 +12,8 @@ import (
 	"github.com/mwqueue/mw/task"
 )
 
-// narrate prints who does what, once a second, until ctx ends.
-func (s *story) narrate(ctx context.Context) {
+// printProgress prints the progress and each worker's load once per second until ctx is done.
+func (s *scenario) printProgress(ctx context.Context) {
 	tick := time.NewTicker(time.Second)
 	defer tick.Stop()
 	for {
@@ -24,19 +24,19 @@ func (s *story) narrate(ctx context.Context) {
 		}
 		loads, err := s.loads(ctx)
 		if err != nil {
-			continue // the service is being asked again in a second
+			continue // try again on the next tick
 		}
 		var line strings.Builder
 		for _, name := range slices.Sorted(maps.Keys(loads)) {
 			fmt.Fprintf(&line, "  %s:%d", name, loads[name])
 		}
-		s.say("%4d of %d done; owed by%s", s.finished.Load(), len(s.files), line.String())
+		s.logf("%4d of %d done; assigned to%s", s.finished.Load(), len(s.files), line.String())
 	}
 }
 
-// loads tells how many tasks each registered worker owes, by worker name. A
-// dead worker is listed for as long as tasks are still assigned to it.
-func (s *story) loads(ctx context.Context) (map[string]int, error) {
+// loads returns the number of assigned tasks per worker name. A dead worker is listed until its
+// tasks are reassigned.
+func (s *scenario) loads(ctx context.Context) (map[string]int, error) {
 	session, err := s.view.Session(ctx)
 	if err != nil {
 		return nil, err
@@ -44,9 +44,9 @@ func (s *story) loads(ctx context.Context) (map[string]int, error) {
 	return mwtest.Loads(ctx, session)
 }
 
-// verdict audits the tree and prints the table. It is an error when a task
-// is lost, wrong or recorded twice.
-func (s *story) verdict(ctx context.Context) error {
+// report audits the task records and prints a summary. It returns an error if a task was lost, was
+// recorded twice or has a wrong result.
+func (s *scenario) report(ctx context.Context) error {
 	session, err := s.view.Session(ctx)
 	if err != nil {
 		return err
@@ -56,7 +56,7 @@ func (s *story) verdict(ctx context.Context) error {
 		return err
 	}
 	audit := mwtest.NewAudit(records)
-	s.say("all tasks finished\n")
+	s.logf("all tasks finished\n")
 	fmt.Printf("  %-16s %6d\n", "tasks", audit.Tasks)
 	fmt.Printf("  %-16s %6d\n", "attempts", audit.Attempts)
 	fmt.Printf("  %-16s %6d\n", "reassigned", audit.Moved)
@@ -77,7 +77,7 @@ func (s *story) verdict(ctx context.Context) error {
 	case len(audit.Twice) > 0:
 		return fmt.Errorf("tasks were recorded twice: %v", first(audit.Twice))
 	case audit.Moved == 0:
-		return fmt.Errorf("the killed worker owed nothing: the demo showed no reassignment")
+		return fmt.Errorf("the killed worker had no tasks, so the demo showed no reassignment")
 	}
 	return nil
 }

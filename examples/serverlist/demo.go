@@ -14,11 +14,11 @@ import (
 	"github.com/mwqueue/mw/coordinator"
 )
 
-// story starts servers as processes of their own, ends one politely and one with
-// kill -9, and shows what a client sees of that, and after how long.
-func story(ctx context.Context, out io.Writer, cfg coordinator.Config) error {
+// demo starts three server processes, stops one gracefully and kills another. It prints each list
+// that a client sees, with the delay.
+func demo(ctx context.Context, out io.Writer, cfg coordinator.Config) error {
 	ctx, cancel := context.WithCancel(ctx)
-	defer cancel() // kills what is left of the servers
+	defer cancel() // kills the remaining servers
 	s, err := coordinator.Connect(ctx, cfg)
 	if err != nil {
 		return err
@@ -53,19 +53,19 @@ func story(ctx context.Context, out io.Writer, cfg coordinator.Config) error {
 		}
 	}
 
-	fmt.Fprintln(out, "web2:80 is told to stop")
+	fmt.Fprintln(out, "stopping web2:80 with SIGTERM")
 	began = time.Now()
 	_ = running["web2:80"].Process.Signal(syscall.SIGTERM)
 	if err := sees("web1:80", "web3:80"); err != nil {
 		return err
 	}
-	fmt.Fprintf(out, "web1:80 is killed; its session of %v ends by itself\n", s.Timeout())
+	fmt.Fprintf(out, "killing web1:80; its session expires after %v\n", s.Timeout())
 	began = time.Now()
 	_ = running["web1:80"].Process.Kill()
 	return sees("web3:80")
 }
 
-// start runs this program as a server until ctx ends.
+// start runs this program as a server process until ctx is done.
 func start(ctx context.Context, cfg coordinator.Config, addr string) (*exec.Cmd, error) {
 	self, err := os.Executable()
 	if err != nil {
@@ -77,6 +77,6 @@ func start(ctx context.Context, cfg coordinator.Config, addr string) (*exec.Cmd,
 	if err := cmd.Start(); err != nil {
 		return nil, err
 	}
-	go cmd.Wait() // ends with the process
+	go cmd.Wait() // returns when the process exits
 	return cmd, nil
 }

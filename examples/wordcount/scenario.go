@@ -17,21 +17,21 @@ import (
 )
 
 const (
-	slots  = 2   // of each worker
-	window = 400 // tasks submitted and not yet finished
-	chunk  = 50  // tasks in one submission
+	slots  = 2   // slots per worker
+	window = 400 // the maximum number of unfinished tasks
+	chunk  = 50  // tasks per SubmitMany call
 )
 
-// A story is one run of the demo: the cluster, the tasks and what was seen.
-type story struct {
+// A scenario is one run of the demo: the cluster, the tasks and the results.
+type scenario struct {
 	cluster *mwtest.Cluster
 	client  *submit.Client
 	view    *coordinator.Client
 	files   []file
 	began   time.Time
 
-	masters map[string]*mwtest.Process // by the address in /master
-	workers []*mwtest.Process          // those meant to run, oldest first
+	masters map[string]*mwtest.Process // keyed by listen address
+	workers []*mwtest.Process          // all started workers, oldest first
 
 	finished atomic.Int64 // tasks whose result has been read
 	takeover time.Duration
@@ -41,17 +41,17 @@ type story struct {
 	wrong []string
 }
 
-func newStory(ctx context.Context, c *mwtest.Cluster, files []file) (*story, error) {
+func newScenario(ctx context.Context, c *mwtest.Cluster, files []file) (*scenario, error) {
 	cfg := coordinator.Config{Servers: []string{c.Servers()}, SessionTimeout: c.SessionTimeout()}
 	client, err := submit.Open(submit.Config{Coordinator: cfg})
 	if err != nil {
 		return nil, err
 	}
-	s := &story{
+	s := &scenario{
 		cluster: c, client: client, view: coordinator.NewClient(cfg), files: files,
 		began: time.Now(), masters: make(map[string]*mwtest.Process),
 	}
-	s.say("server on %s, %d files to count", c.Servers(), len(files))
+	s.logf("server on %s, %d files to count", c.Servers(), len(files))
 	for _, name := range []string{"m1", "m2"} {
 		m, err := c.StartMaster(name)
 		if err != nil {
@@ -62,20 +62,20 @@ func newStory(ctx context.Context, c *mwtest.Cluster, files []file) (*story, err
 	return s, s.addWorkers(3)
 }
 
-func (s *story) close() {
+func (s *scenario) close() {
 	s.client.Close()
 	s.view.Close()
 }
 
-// tell runs every task while the cluster changes under it.
-func (s *story) tell(ctx context.Context) error {
+// run runs all tasks while changeCluster scales and kills processes.
+func (s *scenario) run(ctx context.Context) error {
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
 	var g errgroup.Group
-	g.Go(func() error { s.narrate(ctx); return nil })
+	g.Go(func() error { s.printProgress(ctx); return nil })
 	g.Go(func() error { defer cancel(); return s.count(ctx) })
 	g.Go(func() error {
-		if err := s.acts(ctx); err != nil && ctx.Err() == nil {
+		if err := s.changeCluster(ctx); err != nil && ctx.Err() == nil {
 			cancel()
 			return err
 		}
@@ -84,16 +84,17 @@ func (s *story) tell(ctx context.Context) error {
 	return g.Wait()
 }
 
-// count submits every file, a window at a time, and checks the results.
-func (s *story) count(ctx context.Context) error {
+// count submits a task for every file and checks the results. At most window tasks are unfinished
+// at a time.
+func (s *scenario) count(ctx context.Context) error {
 	g, ctx := errgroup.WithContext(ctx)
-	room := make(chan struct{}, window)
+	inFlight := make(chan struct{}, window)
 	for i := 0; i < len(s.files); i += chunk {
 		part := s.files[i:min(i+chunk, len(s.files))]
 		specs := make([]task.Spec, len(part))
 		for j, f := range part {
 			select {
-			case room <- struct{}{}:
+			case inFlight <- struct{}{}:
 			case <-ctx.Done():
 				return g.Wait()
 			}
@@ -105,7 +106,7 @@ func (s *story) count(ctx context.Context) error {
 		}
 		for j, h := range handles {
 			g.Go(func() error {
-				defer func() { <-room }()
+				defer func() { <-inFlight }()
 				return s.check(ctx, h, part[j])
 			})
 		}
@@ -113,8 +114,8 @@ func (s *story) count(ctx context.Context) error {
 	return g.Wait()
 }
 
-// check waits for one task and compares its count.
-func (s *story) check(ctx context.Context, h *submit.Handle, f file) error {
+// check waits for one task and compares its output with the expected count.
+func (s *scenario) check(ctx context.Context, h *submit.Handle, f file) error {
 	s.mu.Lock()
 	s.ids = append(s.ids, h.ID())
 	s.mu.Unlock()
@@ -125,14 +126,14 @@ func (s *story) check(ctx context.Context, h *submit.Handle, f file) error {
 	got := strings.TrimSpace(string(r.Last.Stdout))
 	if got != strconv.Itoa(f.words) {
 		s.mu.Lock()
-		s.wrong = append(s.wrong, fmt.Sprintf("%s: %s says %q, want %d (%s)", h.ID(), f.path, got, f.words, r.Status))
+		s.wrong = append(s.wrong, fmt.Sprintf("%s: %s returned %q, want %d (%s)", h.ID(), f.path, got, f.words, r.Status))
 		s.mu.Unlock()
 	}
 	s.finished.Add(1)
 	return nil
 }
 
-// say prints one line of the story.
-func (s *story) say(format string, args ...any) {
+// logf prints a line with the elapsed time.
+func (s *scenario) logf(format string, args ...any) {
 	fmt.Printf("%6.1fs  %s\n", time.Since(s.began).Seconds(), fmt.Sprintf(format, args...))
 }

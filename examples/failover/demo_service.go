@@ -15,18 +15,18 @@ import (
 	"time"
 )
 
-// The service of the demo is a process that may use a resource which others use,
-// too: it is active while it does. It takes its orders on a socket.
+// toy implements the demo's service and its hook commands. The service is active while it holds the
+// shared resource, and it receives commands on a Unix socket.
 //
-//	failover service DIR RESOURCE    be it, with its socket and pid in DIR
-//	failover tell DIR ORDER N        give it an order: check, active or standby
-//	failover fence DIR RESOURCE N    see to it that it is not active below N
+//	failover service DIR RESOURCE    run the service, with its socket and PID file in DIR
+//	failover send DIR COMMAND N      send check, active or standby with fencing token N
+//	failover fence DIR RESOURCE N    ensure that the service is not active with a token below N
 func toy(ctx context.Context, args []string) error {
 	switch {
 	case len(args) == 3 && args[0] == "service":
 		return serve(ctx, args[1], &resource{dir: args[2]})
-	case len(args) == 4 && args[0] == "tell":
-		return tell(args[1], args[2]+" "+args[3])
+	case len(args) == 4 && args[0] == "send":
+		return send(args[1], args[2]+" "+args[3])
 	case len(args) == 4 && args[0] == "fence":
 		n, err := strconv.ParseInt(args[3], 10, 64)
 		if err != nil {
@@ -34,10 +34,10 @@ func toy(ctx context.Context, args []string) error {
 		}
 		return fence(args[1], &resource{dir: args[2]}, n)
 	}
-	return fmt.Errorf("%q is no command of the demo", args)
+	return fmt.Errorf("unknown demo command %q", args)
 }
 
-// serve obeys orders until ctx ends.
+// serve executes commands from the socket until ctx is done.
 func serve(ctx context.Context, dir string, r *resource) error {
 	socket := filepath.Join(dir, "socket")
 	_ = os.Remove(socket)
@@ -57,7 +57,7 @@ func serve(ctx context.Context, dir string, r *resource) error {
 		_ = conn.SetDeadline(time.Now().Add(time.Second))
 		line, _ := bufio.NewReader(conn).ReadString('\n')
 		answer := "ok"
-		if err := obey(r, filepath.Base(dir), line); err != nil {
+		if err := execute(r, filepath.Base(dir), line); err != nil {
 			answer = err.Error()
 		}
 		fmt.Fprintln(conn, answer)
@@ -65,36 +65,36 @@ func serve(ctx context.Context, dir string, r *resource) error {
 	}
 }
 
-// obey carries out one order, unless a later one of a greater number is known.
-func obey(r *resource, name, line string) error {
-	var order string
+// execute runs one command, unless its fencing token is stale.
+func execute(r *resource, name, line string) error {
+	var command string
 	var n int64
-	if _, err := fmt.Sscan(line, &order, &n); err != nil {
+	if _, err := fmt.Sscan(line, &command, &n); err != nil {
 		return err
 	}
-	switch order {
+	switch command {
 	case "active":
 		return r.use(name, n)
 	case "standby":
 		return r.leave(n)
-	case "check": // 0: that it lives is enough
-		if n != 0 && n != r.number {
+	case "check": // token 0 only checks that the service is alive
+		if n != 0 && n != r.token {
 			return fmt.Errorf("not active with %d", n)
 		}
 		return nil
 	}
-	return fmt.Errorf("%q is no order", order)
+	return fmt.Errorf("unknown command %q", command)
 }
 
-// tell gives an order and waits for the answer, a second at most.
-func tell(dir, order string) error {
+// send sends a command to the service and waits up to a second for the reply.
+func send(dir, command string) error {
 	conn, err := net.DialTimeout("unix", filepath.Join(dir, "socket"), time.Second)
 	if err != nil {
 		return err
 	}
 	defer conn.Close()
 	_ = conn.SetDeadline(time.Now().Add(time.Second))
-	fmt.Fprintln(conn, order)
+	fmt.Fprintln(conn, command)
 	answer, err := bufio.NewReader(conn).ReadString('\n')
 	if err == nil && answer != "ok\n" {
 		err = errors.New(strings.TrimSpace(answer))
@@ -102,20 +102,19 @@ func tell(dir, order string) error {
 	return err
 }
 
-// fence first closes the resource to all numbers below n: orders that are still on
-// their way, or that somebody who slept will give, come to nothing. Then it asks
-// the service to leave the resource, and kills it if it does not. (On another
-// machine that would be done by ssh, or by a switch of its power.)
+// fence first makes the resource reject tokens below n, so that delayed commands have no effect. It
+// then asks the service to release the resource, and kills the service if that fails. Across
+// machines, you would use ssh or a power switch.
 func fence(dir string, r *resource, n int64) error {
 	if err := r.promise(n); err != nil {
 		return err
 	}
-	if tell(dir, fmt.Sprintf("standby %d", n)) == nil {
+	if send(dir, fmt.Sprintf("standby %d", n)) == nil {
 		return nil
 	}
 	text, err := os.ReadFile(filepath.Join(dir, "pid"))
 	if errors.Is(err, fs.ErrNotExist) {
-		return nil // it has never run
+		return nil // the service has never run
 	}
 	pid, bad := strconv.Atoi(string(text))
 	if err := errors.Join(err, bad); err != nil {
@@ -123,8 +122,8 @@ func fence(dir string, r *resource, n int64) error {
 	}
 	for end := time.Now().Add(hookTimeout / 2); time.Now().Before(end); time.Sleep(10 * time.Millisecond) {
 		if errors.Is(syscall.Kill(pid, syscall.SIGKILL), syscall.ESRCH) {
-			return nil // it is dead, and what it held is free
+			return nil // the service is dead, so its lock is released
 		}
 	}
-	return fmt.Errorf("process %d does not die", pid)
+	return fmt.Errorf("process %d survived SIGKILL", pid)
 }
