@@ -1,18 +1,16 @@
-// Package bench measures a queue on this machine: server, master, workers and
-// a client in one process, each with a session of its own over TCP on
-// loopback, the log on disk with every acknowledged write synced. Beside the
-// queue's numbers it measures what the machine itself can do, in the same
-// run: how fast it syncs, and how fast it starts processes.
+// Package bench implements "mw bench queue". It runs a server, a master, workers and a client in
+// one process. Each has its own session over loopback TCP, and the server syncs every acknowledged
+// write to disk. For comparison, the same run measures the machine's raw fsync latency and
+// fork/exec rate. This package is part of mw's implementation and is not meant for users. Its
+// exported names are kept for compatibility.
 //
-// All of it is measured on a tree without tasks and, because a queue that has
-// run for a while is not empty, again on one in which finished tasks have been
-// retained. The master deletes those beyond its retention meanwhile, as it does
-// in operation.
+// Every measurement runs twice: on an empty tree, and on a tree that already holds finished tasks,
+// like a queue in production. During the second run, the master also removes tasks that exceed its
+// retention.
 //
-// Throughput is counted from the call that submits the tasks to the last
-// recorded status. The end is read from the status znodes themselves, whose
-// creation time the server stamps with the same machine's clock, so that
-// watching does not slow down what is watched.
+// Throughput is measured from the submit call to the last recorded status. The end time is the
+// creation time of the status znodes, so the client needs no watches that would slow the queue
+// down.
 package bench
 
 import (
@@ -33,28 +31,29 @@ import (
 	"github.com/rs/zerolog"
 )
 
-// Config says what to measure. The zero value of a field means its default.
+// Config configures a benchmark run. The zero value of a field selects its default.
 type Config struct {
-	// Tasks is how many no-op tasks to run; a fifth as many run /bin/true.
-	// Default: 10,000.
+	// Tasks is the number of no-op tasks. One fifth as many tasks run /bin/true. Default: 10,000.
 	Tasks int
 
-	// Retained is how many finished tasks there are before everything is
-	// measured a second time. The masters retain as many, and by default no
-	// fewer than they do in operation. Default: 10,000; negative: not measured.
+	// Retained is the number of finished tasks in the tree at the start of the second run. The
+	// masters retain at least this many tasks. Default: 10,000. A negative value skips the second
+	// run.
 	Retained int
 
-	// Workers and Slots (of each) run them. Default: 2 and 8.
+	// Workers is the number of workers (default 2). Slots is the number of slots per worker
+	// (default 8).
 	Workers, Slots int
 
-	// Dir takes the data; it should be on the disk that is to be measured.
-	// Default: a temporary directory, which is removed.
+	// Dir is the parent of the data directory; put it on the disk that you want to measure.
+	// Default: the system's temporary directory.
 	Dir string
 
-	// Guard starts the process that runs commands; see worker.Config.
+	// Guard is the command that starts the process supervisor; see worker.Config.
 	Guard []string
 
-	// Log gets what the roles say. The zero Logger is silent.
+	// Log receives the logs of the server, the master and the workers. The zero Logger discards
+	// them.
 	Log zerolog.Logger
 }
 
@@ -72,39 +71,39 @@ func (c Config) withDefaults() (Config, error) {
 	return c, nil
 }
 
-// A Report is what was measured.
+// A Report holds the results of a benchmark run.
 type Report struct {
 	Workers int `json:"workers"`
-	Slots   int `json:"slots"` // of each worker
+	Slots   int `json:"slots"` // slots per worker
 
-	Sync     Latency `json:"sync"`      // of one small append, by the machine itself
-	ForkExec Rate    `json:"fork_exec"` // /bin/true, by the machine itself
+	Sync     Latency `json:"sync"`      // raw latency of a small append and fsync
+	ForkExec Rate    `json:"fork_exec"` // raw rate of starting /bin/true
 
-	Figures            // on an empty tree
-	Retained *Retained `json:"retained,omitempty"` // nil: not measured
+	Figures            // results on an empty tree
+	Retained *Retained `json:"retained,omitempty"` // nil if the second run was skipped
 }
 
-// Figures are what a queue does.
+// Figures holds the latency and throughput of a queue.
 type Figures struct {
-	Idle    Latency `json:"idle"`    // submit to result of one no-op task at a time
-	Busy    Latency `json:"busy"`    // the same of /bin/true, as many at a time as there are slots
-	NoOp    Rate    `json:"noop"`    // tasks for a Go handler
-	Command Rate    `json:"command"` // tasks that run /bin/true
+	Idle    Latency `json:"idle"`    // from submit to result, for one no-op task at a time
+	Busy    Latency `json:"busy"`    // from submit to result, for /bin/true with all slots busy
+	NoOp    Rate    `json:"noop"`    // throughput of a no-op Go handler
+	Command Rate    `json:"command"` // throughput of /bin/true
 }
 
-// Retained is what a queue does with finished tasks in its tree.
+// Retained holds the results for a tree that contains finished tasks.
 type Retained struct {
-	Tasks int `json:"tasks"` // that were there at the beginning
+	Tasks int `json:"tasks"` // the number of finished tasks at the start
 	Figures
 }
 
-// A Rate is how many of something were done, and how long that took.
+// A Rate is a number of operations and the time that they took.
 type Rate struct {
 	Count int
 	Took  time.Duration
 }
 
-// PerSecond is the rate as a number, 0 of what was not measured.
+// PerSecond returns operations per second, or 0 if nothing was measured.
 func (r Rate) PerSecond() float64 {
 	if r.Took <= 0 {
 		return 0
@@ -112,18 +111,18 @@ func (r Rate) PerSecond() float64 {
 	return float64(r.Count) / r.Took.Seconds()
 }
 
-// MarshalJSON shows a rate as its count, seconds and quotient.
+// MarshalJSON encodes the count, the duration in seconds and the rate per second.
 func (r Rate) MarshalJSON() ([]byte, error) {
 	return json.Marshal(map[string]float64{"count": float64(r.Count), "seconds": r.Took.Seconds(), "per_second": r.PerSecond()})
 }
 
-// A Latency is the distribution of single measurements.
+// A Latency summarizes a latency distribution by its median and 99th percentile.
 type Latency struct {
 	Count    int
 	P50, P99 time.Duration
 }
 
-// newLatency sorts took.
+// newLatency computes the percentiles of took. It sorts took in place.
 func newLatency(took []time.Duration) Latency {
 	if len(took) == 0 {
 		return Latency{}
@@ -132,15 +131,15 @@ func newLatency(took []time.Duration) Latency {
 	return Latency{Count: len(took), P50: took[len(took)/2], P99: took[len(took)*99/100]}
 }
 
-// MarshalJSON shows a latency in seconds.
+// MarshalJSON encodes the percentiles in seconds.
 func (l Latency) MarshalJSON() ([]byte, error) {
 	return json.Marshal(map[string]float64{"count": float64(l.Count), "p50_seconds": l.P50.Seconds(), "p99_seconds": l.P99.Seconds()})
 }
 
-// noop is the handler that does nothing.
+// noop is the name of the no-op handler.
 const noop = "noop"
 
-// Queue measures. It calls step with what it is about to do.
+// Queue runs the benchmark. It calls step with a description before each phase.
 func Queue(ctx context.Context, cfg Config, step func(string)) (Report, error) {
 	cfg, err := cfg.withDefaults()
 	if err != nil {
@@ -170,7 +169,8 @@ func Queue(ctx context.Context, cfg Config, step func(string)) (Report, error) {
 	return r, err
 }
 
-// measureQueue measures a new queue in which that many tasks have ended before.
+// measureQueue starts a new queue, fills it with the given number of finished tasks, and measures
+// it.
 func measureQueue(ctx context.Context, cfg Config, dir string, ended int, step func(string)) (Figures, error) {
 	var f Figures
 	command := task.Spec{Argv: []string{"/bin/true"}}
@@ -200,14 +200,15 @@ func measureQueue(ctx context.Context, cfg Config, dir string, ended int, step f
 		if f.Command, err = measureTasks(ctx, c, s, command, commands); err != nil {
 			return err
 		}
-		step(fmt.Sprintf("running %d no-op tasks", cfg.Tasks)) // last: they fill the tree
+		step(fmt.Sprintf("running %d no-op tasks", cfg.Tasks)) // last, because these tasks fill the tree
 		f.NoOp, err = measureTasks(ctx, c, s, task.Spec{Handler: noop}, cfg.Tasks)
 		return err
 	})
 	return f, err
 }
 
-// withQueue calls measure while a queue runs in dir that retains that many tasks.
+// withQueue starts a queue in dir, calls measure, and stops the queue. The master retains retain
+// finished tasks.
 func withQueue(ctx context.Context, cfg Config, dir string, retain int, measure func(context.Context, *submit.Client, *coordinator.Session) error) error {
 	q, err := local.Open(local.Config{
 		Dir: dir, Workers: cfg.Workers, Slots: cfg.Slots,
@@ -224,7 +225,7 @@ func withQueue(ctx context.Context, cfg Config, dir string, retain int, measure 
 	ctx, stop := context.WithCancelCause(ctx)
 	defer stop(nil)
 	ended := make(chan error, 1)
-	go func() { // ends with ctx, which also ends when this fails
+	go func() { // returns when ctx is done; a failure of the queue cancels ctx
 		err := q.Run(ctx)
 		stop(err)
 		ended <- err

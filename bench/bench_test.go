@@ -13,7 +13,7 @@ import (
 	"github.com/mwqueue/mw/worker"
 )
 
-// The test binary is its own guard.
+// TestMain lets the test binary act as the workers' process supervisor.
 func TestMain(m *testing.M) {
 	if len(os.Args) == 2 && os.Args[1] == "guard" {
 		os.Exit(worker.RunGuard(os.Stdin, os.Stdout))
@@ -36,11 +36,11 @@ func TestQueueMeasuresEverything(t *testing.T) {
 		t.Fatalf("after %q: %v", steps, err)
 	}
 	if r.ForkExec.Count == 0 || r.Sync.P99 < r.Sync.P50 || r.Retained == nil || r.Retained.Tasks != 30 {
-		t.Fatalf("report = %+v, want all of it", r)
+		t.Fatalf("report = %+v, want all fields set", r)
 	}
 	for _, f := range []Figures{r.Figures, r.Retained.Figures} {
 		if f.NoOp.Count != 50 || f.Command.Count != 10 || f.Idle.Count != 50 || f.Busy.Count != 5 || f.Busy.P50 <= 0 {
-			t.Errorf("figures = %+v, want all of them", f)
+			t.Errorf("figures = %+v, want all fields set", f)
 		}
 	}
 	if left, err := os.ReadDir(dir); err != nil || len(left) > 0 {
@@ -48,7 +48,7 @@ func TestQueueMeasuresEverything(t *testing.T) {
 	}
 }
 
-func TestLatencyIsOfSortedTimes(t *testing.T) {
+func TestLatencyPercentiles(t *testing.T) {
 	var took []time.Duration
 	for i := range 100 {
 		took = append(took, time.Duration(100-i)*time.Millisecond)
@@ -78,8 +78,8 @@ func TestReportIsJSONInSeconds(t *testing.T) {
 	}
 }
 
-// With more tasks than are retained the oldest are deleted while the others
-// still run: the figures come from those that are left.
+// If a run has more tasks than the master retains, the oldest are deleted during the run. The rate
+// is computed from the remaining tasks.
 func TestTasksBeyondTheRetentionAreMeasured(t *testing.T) {
 	const retain, more = 50, 400
 	err := withQueue(t.Context(), Config{Workers: 1, Slots: 4}, t.TempDir(), retain, func(ctx context.Context, c *submit.Client, s *coordinator.Session) error {

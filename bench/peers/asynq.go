@@ -8,13 +8,13 @@ import (
 	"github.com/hibiken/asynq"
 )
 
-// Redis syncs its log before each reply only with appendfsync always. Asynq polls for tasks
-// when there are none, by default every second.
+// asynqKind configures asynq. Redis needs "appendfsync always" to sync before each reply. An idle
+// asynq worker polls once per second by default, so the interval is lowered.
 var asynqKind = kind{
 	name: "asynq", figures: []string{"single", "latency"},
 	programs: []program{{name: "redis-server", install: fromConda, pack: "redis-server"}},
 	done:     "its handler has returned",
-	start: func(ctx context.Context, t *turn) (queue, error) {
+	start: func(ctx context.Context, t *trial) (queue, error) {
 		address, err := freeAddress()
 		if err != nil {
 			return nil, err
@@ -35,7 +35,7 @@ var asynqKind = kind{
 		if err := t.startWorker(address); err != nil {
 			return nil, err
 		}
-		return &asynqClient{tally: t.tasks, client: asynq.NewClient(asynq.RedisClientOpt{Addr: address, PoolSize: submitters})}, nil
+		return &asynqClient{completionWaiter: t.tasks, client: asynq.NewClient(asynq.RedisClientOpt{Addr: address, PoolSize: submitters})}, nil
 	},
 	work: func(_ context.Context, address string, done func()) error {
 		s := asynq.NewServer(asynq.RedisClientOpt{Addr: address}, asynq.Config{Concurrency: slots, TaskCheckInterval: time.Millisecond, LogLevel: asynq.ErrorLevel})
@@ -47,7 +47,7 @@ var asynqKind = kind{
 }
 
 type asynqClient struct {
-	*tally
+	*completionWaiter
 	client *asynq.Client
 }
 

@@ -9,12 +9,12 @@ import (
 	"golang.org/x/sync/errgroup"
 )
 
-// beanstalkd has a log only with -b, and syncs it at every write only with -f 0.
+// beanstalkdKind configures beanstalkd, which needs -b to write a log and -f 0 to sync every write.
 var beanstalkdKind = kind{
 	name: "beanstalkd", figures: []string{"single", "latency"},
 	programs: []program{{name: "beanstalkd", install: fromDebian, pack: "beanstalkd"}},
 	done:     "beanstalkd has deleted it",
-	start: func(ctx context.Context, t *turn) (queue, error) {
+	start: func(ctx context.Context, t *trial) (queue, error) {
 		address, err := freeAddress()
 		if err != nil {
 			return nil, err
@@ -32,7 +32,7 @@ var beanstalkdKind = kind{
 		if err := t.startWorker(address); err != nil {
 			return nil, err
 		}
-		q := &beanstalkdClient{tally: t.tasks, free: make(chan *beanstalk.Conn, submitters)}
+		q := &beanstalkdClient{completionWaiter: t.tasks, free: make(chan *beanstalk.Conn, submitters)}
 		for range submitters {
 			c, err := beanstalk.Dial("tcp", address)
 			if err != nil {
@@ -66,9 +66,10 @@ var beanstalkdKind = kind{
 	},
 }
 
-// beanstalkdClient has a connection for each submitter: one does one thing at a time.
+// beanstalkdClient has one connection per submitter, because a connection handles one request at a
+// time.
 type beanstalkdClient struct {
-	*tally
+	*completionWaiter
 	free chan *beanstalk.Conn
 }
 

@@ -14,20 +14,20 @@ import (
 	"github.com/mwqueue/mw/internal/steal"
 )
 
-// allFigures are what -figures takes, in the order in which they are measured.
+// allFigures lists the values of -figures, in measurement order.
 var allFigures = []string{"latency", "rest", "single", "batch", "waiting", "command", "submit", "sets"}
 
-// values are what was measured, by the names of the table's rows.
+// values maps the key of a table row to its measurement.
 type values map[string]float64
 
-// compare measures all queues in turns, round by round. A queue that fails is left out from then
-// on. With an error the report has what was measured until then.
+// compare measures every queue once per round. A queue that fails is skipped in later rounds. On
+// error, the report holds the results so far.
 func compare(ctx context.Context, cfg config) (*report, error) {
 	r := newReport(cfg)
 	defer r.finish()
 	for round := range cfg.rounds {
 		for i := range cfg.kinds {
-			at := (i + round) % len(cfg.kinds) // nobody is always the first
+			at := (i + round) % len(cfg.kinds) // rotate the order, so that no queue is always first
 			k, m := cfg.kinds[at], &r.Queues[at]
 			if m.Failed != "" {
 				continue
@@ -38,7 +38,7 @@ func compare(ctx context.Context, cfg config) (*report, error) {
 				return r, context.Cause(ctx)
 			}
 			if err != nil {
-				note("%s is left out: %v", k.name, err)
+				note("skipping %s: %v", k.name, err)
 				m.Failed = err.Error()
 				continue
 			}
@@ -47,9 +47,9 @@ func compare(ctx context.Context, cfg config) (*report, error) {
 		}
 	}
 	if slices.Contains(cfg.figures, "sets") {
-		note("sets of the server…")
+		note("server set rates…")
 		if sets, err := measureSets(ctx, cfg); err != nil {
-			note("sets are left out: %v", err)
+			note("skipping server set rates: %v", err)
 		} else {
 			r.Sets = sets
 		}
@@ -57,21 +57,22 @@ func compare(ctx context.Context, cfg config) (*report, error) {
 	return r, context.Cause(ctx)
 }
 
-// A group is figures that are measured in one turn.
+// A group is a set of metrics that one trial measures.
 type group struct {
 	figures []string
-	measure func(context.Context, *turn, []string, values) error
-	repeats bool // it looks for a quiet moment within one turn, and has a row for what was stolen
+	measure func(context.Context, *trial, []string, values) error
+	repeats bool // the group repeats noisy measurements itself and reports its own steal row
 }
 
 var groups = []group{
-	{[]string{"latency"}, measureTasks, true}, // on its own: how many tasks it leaves behind varies
+	{[]string{"latency"}, measureTasks, true}, // separate, because it leaves a variable number of finished tasks
 	{[]string{"rest", "single", "batch"}, measureTasks, false},
-	{[]string{"waiting"}, measureTasks, true}, // on its own: noise in another figure should not repeat its long start
+	{[]string{"waiting"}, measureTasks, true}, // separate, so that noise in another metric does not repeat its slow setup
 	{[]string{"command", "submit"}, measureCommands, false},
 }
 
-// measure gives a queue a turn for each group of figures, and more while the machine is not quiet.
+// measure runs one trial of a queue per group of metrics, and repeats trials that had too much CPU
+// steal.
 func measure(ctx context.Context, cfg config, k kind) (v values, version string, err error) {
 	if k.commit != "" {
 		return measureCommit(ctx, cfg, k)
@@ -85,7 +86,7 @@ func measure(ctx context.Context, cfg config, k kind) (v values, version string,
 		}
 		once := func(try int) (got values, err error) {
 			if try > 0 {
-				note("  %s again, the machine was not quiet…", strings.Join(g.figures, ", "))
+				note("  repeating %s because of CPU steal…", strings.Join(g.figures, ", "))
 			}
 			got, version, err = g.run(ctx, cfg, k)
 			return got, err
@@ -106,25 +107,25 @@ func measure(ctx context.Context, cfg config, k kind) (v values, version string,
 	return v, version, nil
 }
 
-// run is one turn.
+// run runs one trial.
 func (g group) run(ctx context.Context, cfg config, k kind) (v values, version string, err error) {
-	t, err := newTurn(ctx, cfg, k)
+	t, err := newTrial(ctx, cfg, k)
 	if err != nil {
 		return nil, "", err
 	}
-	ctx, cancel := context.WithTimeoutCause(ctx, turnTime, fmt.Errorf("it took more than %v", turnTime))
+	ctx, cancel := context.WithTimeoutCause(ctx, trialTimeout, fmt.Errorf("the trial took more than %v", trialTimeout))
 	defer cancel()
 	v = make(values)
 	err = t.explain(g.measure(ctx, t, g.figures, v))
 	return v, t.version, errors.Join(err, t.end())
 }
 
-// turnTime bounds a turn. A million tasks that wait take minutes to submit to the slowest server.
-const turnTime = 15 * time.Minute
+// trialTimeout bounds a trial. Submitting a million tasks to the slowest server takes minutes.
+const trialTimeout = 15 * time.Minute
 
-// measureTasks measures tasks that do nothing.
-func measureTasks(ctx context.Context, t *turn, figures []string, v values) error {
-	starting, cancel := context.WithTimeoutCause(ctx, time.Minute, errors.New("it did not start in a minute"))
+// measureTasks measures a queue with no-op tasks.
+func measureTasks(ctx context.Context, t *trial, figures []string, v values) error {
+	starting, cancel := context.WithTimeoutCause(ctx, time.Minute, errors.New("the queue did not start within a minute"))
 	defer cancel()
 	q, err := t.kind.start(starting, t)
 	if err != nil {
@@ -142,37 +143,38 @@ func measureTasks(ctx context.Context, t *turn, figures []string, v values) erro
 	return nil
 }
 
-var taskFigures = map[string]func(context.Context, *turn, queue, values) error{
+var taskFigures = map[string]func(context.Context, *trial, queue, values) error{
 	"latency": measureLatency,
-	"rest": func(ctx context.Context, t *turn, _ queue, v values) (err error) {
-		v["rest"], err = atRest(ctx, t)
+	"rest": func(ctx context.Context, t *trial, _ queue, v values) (err error) {
+		v["rest"], err = idleCPU(ctx, t)
 		return err
 	},
-	"single": func(ctx context.Context, t *turn, q queue, v values) error {
-		all := append(t.pids(), os.Getpid()) // the client, too
-		before, err := processorTime(all...)
+	"single": func(ctx context.Context, t *trial, q queue, v values) error {
+		all := append(t.pids(), os.Getpid()) // include the client
+		before, err := cpuTime(all...)
 		if err != nil {
 			return err
 		}
 		if v["single"], err = throughput(ctx, q, t.cfg.tasks, 1); err != nil {
 			return err
 		}
-		after, err := processorTime(all...)
+		after, err := cpuTime(all...)
 		v["processor"] = (after - before).Seconds() * 1e6 / float64(t.cfg.tasks)
 		return err
 	},
-	"batch": func(ctx context.Context, t *turn, q queue, v values) (err error) {
+	"batch": func(ctx context.Context, t *trial, q queue, v values) (err error) {
 		v["batch"], err = throughput(ctx, q, t.cfg.tasks, batchSize)
 		return err
 	},
 	"waiting": measureWaiting,
 }
 
-// quietTries is how often a figure is measured at most without a new start, in search of a quiet moment.
+// quietTries is the maximum number of attempts to measure a metric with little CPU steal, without
+// restarting the queue.
 const quietTries = 8
 
-// measureLatency takes the quietest of some measurements.
-func measureLatency(ctx context.Context, _ *turn, q queue, v values) error {
+// measureLatency measures latency several times and keeps the result with the least CPU steal.
+func measureLatency(ctx context.Context, _ *trial, q queue, v values) error {
 	got, stolen, err := steal.Quietest(quietTries, func(int) (values, error) {
 		p50, p99, err := latency(ctx, q, 1000)
 		return values{"p50": p50.Seconds() * 1e3, "p99": p99.Seconds() * 1e3}, err
@@ -182,21 +184,21 @@ func measureLatency(ctx context.Context, _ *turn, q queue, v values) error {
 	return err
 }
 
-// atRest is what the queue's processes, without the client, take while there is nothing to do,
-// in percent of a core.
-func atRest(ctx context.Context, t *turn) (float64, error) {
+// idleCPU returns the CPU use of an idle queue's processes, excluding the client, in percent of a
+// core.
+func idleCPU(ctx context.Context, t *trial) (float64, error) {
 	const settle, long = 2 * time.Second, 5 * time.Second
 	if err := sleep(ctx, settle); err != nil {
 		return 0, err
 	}
-	before, err := processorTime(t.pids()...)
+	before, err := cpuTime(t.pids()...)
 	if err != nil {
 		return 0, err
 	}
 	if err := sleep(ctx, long); err != nil {
 		return 0, err
 	}
-	after, err := processorTime(t.pids()...)
+	after, err := cpuTime(t.pids()...)
 	return 100 * (after - before).Seconds() / long.Seconds(), err
 }
 
@@ -209,7 +211,7 @@ func sleep(ctx context.Context, d time.Duration) error {
 	}
 }
 
-// moduleVersion is that of a module which this program is built with.
+// moduleVersion returns the version of a module that this program was built with.
 func moduleVersion(path string) string {
 	info, _ := debug.ReadBuildInfo()
 	for _, m := range info.Deps {

@@ -1,29 +1,29 @@
-// Command peers measures the queue beside others, all on this machine, in turns,
-// each acknowledging a task when it is synced to disk:
+// Command peers benchmarks mw against other task queues. All queues run on this machine, one after
+// another, and each is configured to sync a task to disk before it acknowledges it.
 //
 //	make bench-queue
 //	go run . -queues mw,nats -figures single,latency -rounds 1
 //
-// It is a module of its own, so that mw links no other queue's client. It runs on Linux,
-// whose /proc says what processor time a process took.
+// The command is a separate module, so that mw does not depend on other queues' clients. It
+// requires Linux, because it reads CPU times from /proc.
 //
-// # What is the same for all
+// # Method
 //
-// A queue's turn begins with new processes on an empty directory and ends with them. The
-// client, this process, has 16 submitters; the worker, a process too, runs 10 tasks at a
-// time, which do nothing, and takes no more processors than a worker of mw does. Servers
-// listen on loopback. A task counts as done when its worker knows that the queue has that on
-// record; where the queue does not confirm it, when the worker has said so. Each queue's file
-// says which.
+// Each trial starts new processes in an empty directory. This process is the client, with 16
+// concurrent submitters. The worker is a separate process that runs 10 no-op tasks concurrently,
+// with the same GOMAXPROCS as an mw worker. Servers listen on loopback. A task counts as done when
+// the queue has confirmed its completion to the worker. If a queue sends no confirmation, the task
+// counts as done when the worker sends its acknowledgement. Each queue's file states which rule
+// applies.
 //
-// On a virtual machine the table says how much processor time the host has withheld. More than 2 %
-// makes a queue look slower than it is. So a turn is repeated until one is quiet, up to -tries in all, and the
-// one from which least was withheld counts, whatever its figures. Latency, sets and the rate beside waiting
-// tasks are measured again without a new start, up to eight times.
+// On a virtual machine, the table also shows CPU steal time. More than 2% of steal makes a queue
+// look slower than it is. A noisy trial is therefore repeated, up to -tries times in total, and the
+// trial with the least steal is used regardless of its results. Latency, sets and the rate with a
+// backlog are repeated up to eight times without restarting the queue.
 //
-// # A turn
+// # Structure
 //
-//	main ── compare ──► start: server …, worker      a kind: mw.go, nats.go, …
-//	                    measure: single, batch, …    load.go
-//	                    end                          turn.go
+//	main ── compare ──► start server and worker      mw.go, nats.go, …
+//	                    measure single, batch, …     load.go
+//	                    stop                         trial.go
 package main

@@ -15,7 +15,7 @@ const (
 	batchSize  = 100
 )
 
-// warm runs a few tasks, so that connections, caches and a first assignment are there.
+// warm runs a few tasks to warm up connections and caches.
 func warm(ctx context.Context, q queue) error {
 	for range 30 {
 		if err := q.submit(ctx, 1); err != nil {
@@ -28,8 +28,8 @@ func warm(ctx context.Context, q queue) error {
 	return nil
 }
 
-// throughput runs n tasks, submitted batch by batch, and gives how many ran in a second: from
-// the first submit until the last task was done.
+// throughput submits n tasks in batches and returns tasks per second, measured from the first
+// submit until the last task is done.
 func throughput(ctx context.Context, q queue, n, batch int) (float64, error) {
 	start := time.Now()
 	var begun atomic.Int64
@@ -53,8 +53,8 @@ func throughput(ctx context.Context, q queue, n, batch int) (float64, error) {
 	return float64(n/batch*batch) / time.Since(start).Seconds(), nil
 }
 
-// latency runs tasks for a while, at most n, each submitted when the one before it was done,
-// and gives how long half of them took, and 99 of 100.
+// latency runs up to n tasks, one at a time and for at most four seconds, and returns the p50 and
+// p99 time from submit to completion.
 func latency(ctx context.Context, q queue, n int) (p50, p99 time.Duration, err error) {
 	const long = 4 * time.Second
 	var took []time.Duration

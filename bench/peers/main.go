@@ -36,17 +36,17 @@ func run() int {
 	return 0
 }
 
-// A config says what to measure, and how.
+// A config holds the command-line options.
 type config struct {
 	kinds    []kind
 	figures  []string
 	rounds   int
-	tries    int    // turns for the same figures at most, in search of a quiet one
-	tasks    int    // for each rate
-	waiting  int    // tasks beside which the rate is measured again
-	mw       string // the program
-	programs string // the directory of what was installed for this
-	dir      string // for data: what is measured is its disk
+	tries    int    // the maximum number of trials per metric when there is CPU steal
+	tasks    int    // tasks per throughput measurement
+	waiting  int    // the backlog size for the "waiting" metric
+	mw       string // the path of the mw binary
+	programs string // the directory for installed programs
+	dir      string // the parent of the data directories; selects the disk to measure
 }
 
 func runCompare(ctx context.Context, args []string) error {
@@ -54,13 +54,13 @@ func runCompare(ctx context.Context, args []string) error {
 	var cfg config
 	queues := f.String("queues", "mw,nats,asynq,beanstalkd,river,rabbitmq", "measure these `queues`: "+strings.Join(names(), ","))
 	figures := f.String("figures", strings.Join(allFigures, ","), "measure these `figures`")
-	f.IntVar(&cfg.rounds, "rounds", 3, "measure everything `N` times, in turns, and show medians")
-	f.IntVar(&cfg.tries, "tries", 3, "repeat a turn from which a virtual machine's host has withheld processor time, up to `N` turns in all")
+	f.IntVar(&cfg.rounds, "rounds", 3, "run `N` rounds and show the medians")
+	f.IntVar(&cfg.tries, "tries", 3, "run a trial up to `N` times if the virtual machine has CPU steal")
 	f.IntVar(&cfg.tasks, "tasks", 20_000, "run `N` tasks for each rate")
-	f.IntVar(&cfg.waiting, "waiting", 100_000, "measure mw's rate once more beside `N` tasks that wait")
-	f.StringVar(&cfg.mw, "mw", "../../bin/mw", "the `program` mw for server, master and commands; worker and client are of this source")
-	f.StringVar(&cfg.programs, "programs", "../../bin/peers", "install programs that are missing below `DIR`")
-	f.StringVar(&cfg.dir, "dir", "", "keep data below `DIR`, and so measure its disk (default: the temporary directory)")
+	f.IntVar(&cfg.waiting, "waiting", 100_000, "also measure mw's throughput with a backlog of `N` waiting tasks")
+	f.StringVar(&cfg.mw, "mw", "../../bin/mw", "mw `binary` for the server, master and commands; the worker and client are built from this source tree")
+	f.StringVar(&cfg.programs, "programs", "../../bin/peers", "install missing programs under `DIR`")
+	f.StringVar(&cfg.dir, "dir", "", "store data under `DIR`, to measure that disk (default: the temporary directory)")
 	asJSON := f.Bool("json", false, "print JSON")
 	if err := f.Parse(args); err != nil {
 		return err
@@ -75,7 +75,7 @@ func runCompare(ctx context.Context, args []string) error {
 	return errors.Join(err, r.print(os.Stdout))
 }
 
-// check fills in what is made of the flags.
+// check validates the flags and fills in the derived fields.
 func (c *config) check(rest []string, queues, figures string) (err error) {
 	if len(rest) > 0 {
 		return fmt.Errorf("unexpected argument %q", rest[0])
@@ -89,7 +89,7 @@ func (c *config) check(rest []string, queues, figures string) (err error) {
 	c.figures = strings.Split(figures, ",")
 	for _, name := range c.figures {
 		if !slices.Contains(allFigures, name) {
-			return fmt.Errorf("there is no figure %q; there are %s", name, strings.Join(allFigures, ", "))
+			return fmt.Errorf("unknown figure %q; choose from %s", name, strings.Join(allFigures, ", "))
 		}
 	}
 	for _, path := range []*string{&c.mw, &c.programs} {
@@ -98,10 +98,10 @@ func (c *config) check(rest []string, queues, figures string) (err error) {
 		}
 	}
 	if _, err := os.Stat(c.mw); err != nil {
-		return fmt.Errorf("%w: run make build, or name the program by -mw", err)
+		return fmt.Errorf("%w: run make build, or pass the binary with -mw", err)
 	}
 	return nil
 }
 
-// note says on stderr what is going on.
+// note prints a progress message to stderr.
 func note(format string, args ...any) { fmt.Fprintf(os.Stderr, format+"\n", args...) }

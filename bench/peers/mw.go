@@ -14,19 +14,19 @@ import (
 	"github.com/mwqueue/mw/worker"
 )
 
-// The queue with each service that it runs on.
+// These kinds run mw on a standalone server, on a three-member ensemble and on Apache ZooKeeper.
 var (
 	mwKind   = mwOn("mw", mwServer)
 	mwThree  = mwOn("mw-three", mwMembers)
 	mwApache = mwOn("mw-apache", apacheServer, program{name: "zkServer.sh", places: []string{"/usr/share/zookeeper/bin"}, pack: "zookeeper"})
 )
 
-func mwOn(name string, service func(*turn) (string, error), programs ...program) kind {
+func mwOn(name string, service func(*trial) (string, error), programs ...program) kind {
 	return kind{
 		name: name, programs: programs, figures: append([]string{"rest", "waiting", "command", "submit"}, common...),
 		done: "the client has its result",
 		work: mwWork, service: service,
-		start: func(ctx context.Context, t *turn) (queue, error) {
+		start: func(ctx context.Context, t *trial) (queue, error) {
 			servers, err := startRoles(ctx, t)
 			if err != nil {
 				return nil, err
@@ -39,8 +39,8 @@ func mwOn(name string, service func(*turn) (string, error), programs ...program)
 	}
 }
 
-// startRoles starts the kind's service and a master, and gives the addresses of the service's members.
-func startRoles(ctx context.Context, t *turn) (string, error) {
+// startRoles starts the servers and a master, and returns the servers' addresses.
+func startRoles(ctx context.Context, t *trial) (string, error) {
 	var err error
 	if t.version, err = t.versionOf("mw", "version"); err != nil {
 		return "", err
@@ -58,8 +58,8 @@ func startRoles(ctx context.Context, t *turn) (string, error) {
 	return servers, t.start("master", t.command(t.found["mw"], "master", "--listen", "127.0.0.1:0"))
 }
 
-// mwServer starts one server.
-func mwServer(t *turn) (string, error) {
+// mwServer starts a standalone server.
+func mwServer(t *trial) (string, error) {
 	address, err := freeAddress()
 	if err != nil {
 		return "", err
@@ -67,8 +67,8 @@ func mwServer(t *turn) (string, error) {
 	return address, t.start("server", t.command(t.found["mw"], "server", "--listen", address, "--data", filepath.Join(t.dir, "server")))
 }
 
-// mwMembers starts a server of three members.
-func mwMembers(t *turn) (string, error) {
+// mwMembers starts a three-member ensemble.
+func mwMembers(t *trial) (string, error) {
 	var clients, members []string
 	for i := range 3 {
 		client, err := freeAddress()
@@ -93,7 +93,7 @@ func mwMembers(t *turn) (string, error) {
 }
 
 // apacheServer starts Apache ZooKeeper.
-func apacheServer(t *turn) (string, error) {
+func apacheServer(t *trial) (string, error) {
 	address, err := freeAddress()
 	if err != nil {
 		return "", err
@@ -109,7 +109,8 @@ func apacheServer(t *turn) (string, error) {
 	return address, t.start("server", cmd)
 }
 
-// mwWork is a worker with one handler, which does nothing. The client knows by itself what is done.
+// mwWork runs an mw worker with a no-op handler. It does not call done, because the client waits
+// for results itself.
 func mwWork(ctx context.Context, servers string, _ func()) error {
 	dir, err := os.Getwd()
 	if err != nil {
@@ -126,13 +127,13 @@ func mwWork(ctx context.Context, servers string, _ func()) error {
 	return w.Run(ctx, nil)
 }
 
-// mwClient submits the same task again and again.
+// mwClient submits copies of one task.
 type mwClient struct {
 	client *submit.Client
 	spec   task.Spec
 
 	mu   sync.Mutex     // protects last
-	last *submit.Handle // of the newest task
+	last *submit.Handle // the newest task
 }
 
 func openClient(servers string, spec task.Spec) (*mwClient, error) {
@@ -169,7 +170,7 @@ func (c *mwClient) submit(ctx context.Context, n int) error {
 	return nil
 }
 
-// finish waits for the newest task: tasks run in the order of their numbers.
+// finish waits for the newest task, because tasks start in ID order.
 func (c *mwClient) finish(ctx context.Context) error {
 	r, err := c.last.Wait(ctx)
 	if err == nil && r.Status != task.StatusDone {
@@ -180,8 +181,8 @@ func (c *mwClient) finish(ctx context.Context) error {
 
 func (c *mwClient) close() { _ = c.client.Close() }
 
-// startCommands starts the queue with a worker that runs commands.
-func startCommands(ctx context.Context, t *turn, slots int) (queue, error) {
+// startCommands starts mw with a worker that runs commands.
+func startCommands(ctx context.Context, t *trial, slots int) (queue, error) {
 	servers, err := startRoles(ctx, t)
 	if err != nil {
 		return nil, err

@@ -11,12 +11,13 @@ import (
 	"golang.org/x/sync/errgroup"
 )
 
-// NATS syncs a stream before each acknowledgement only with sync_interval: always.
+// natsKind configures NATS JetStream, which needs "sync_interval: always" to sync before each
+// acknowledgement.
 var natsKind = kind{
 	name: "nats", figures: common,
 	programs: []program{{name: "nats-server", install: fromModule, pack: "github.com/nats-io/nats-server/v2"}},
 	done:     "NATS has confirmed the worker's acknowledgement",
-	start: func(ctx context.Context, t *turn) (queue, error) {
+	start: func(ctx context.Context, t *trial) (queue, error) {
 		address, err := freeAddress()
 		if err != nil {
 			return nil, err
@@ -45,7 +46,7 @@ var natsKind = kind{
 		if err := t.startWorker(address); err != nil {
 			return nil, err
 		}
-		return &natsClient{tally: t.tasks, nc: nc, js: js}, nil
+		return &natsClient{completionWaiter: t.tasks, nc: nc, js: js}, nil
 	},
 	work: func(ctx context.Context, address string, done func()) error {
 		_, js, err := dialNATS(address)
@@ -89,12 +90,12 @@ func dialNATS(address string) (*nats.Conn, jetstream.JetStream, error) {
 }
 
 type natsClient struct {
-	*tally
+	*completionWaiter
 	nc *nats.Conn
 	js jetstream.JetStream
 }
 
-// submit publishes a batch without waiting in between.
+// submit pipelines the messages of a batch and then waits for all acknowledgements.
 func (q *natsClient) submit(ctx context.Context, n int) error {
 	defer q.submitted.Add(int64(n))
 	if n == 1 {

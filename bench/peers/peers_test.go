@@ -7,31 +7,31 @@ import (
 	"time"
 )
 
-func TestMediansAreOfEachValue(t *testing.T) {
+func TestMediansPerMetric(t *testing.T) {
 	got := medians([]values{{"single": 3, "p50": 1}, {"single": 1, "p50": 9}, {"single": 2, "p50": 4}})
 	if want := (values{"single": 2, "p50": 4}); !maps.Equal(got, want) {
 		t.Errorf("medians = %v, want %v", got, want)
 	}
 }
 
-// A program may have a name that looks like fields.
-func TestStatOfAProcessWithAnyName(t *testing.T) {
+// A process name can contain spaces and parentheses.
+func TestParseStatWithOddProcessName(t *testing.T) {
 	line := "7 (a) b 9) S 3 7 7 0 -1 4194560 100 200 0 0 11 12 130 14 20 0 1 0 500"
 	got, err := parseStat(line)
 	if want := (stat{parent: 3, children: 1440 * time.Millisecond}); err != nil || got != want {
 		t.Errorf("stat = %+v, %v, want %+v", got, err, want)
 	}
 	if _, err := parseStat("7 (a) S 3"); err == nil {
-		t.Error("a line that is too short is no error")
+		t.Error("parseStat accepted a truncated line")
 	}
 }
 
-func TestReportSaysWhenTheMachineWasNotQuiet(t *testing.T) {
+func TestReportWarnsAboutSteal(t *testing.T) {
 	for stolen, want := range map[float64]bool{1: false, 9: true} {
 		for _, r := range []report{
-			{Queues: []measured{{Name: "mw", Values: values{"stolen": stolen}}}},
-			{Queues: []measured{{Name: "mw", Values: values{"stolen_idle": stolen}}}},
-			{Queues: []measured{{Name: "mw", Values: values{"stolen_waiting": stolen}}}},
+			{Queues: []queueResult{{Name: "mw", Values: values{"stolen": stolen}}}},
+			{Queues: []queueResult{{Name: "mw", Values: values{"stolen_idle": stolen}}}},
+			{Queues: []queueResult{{Name: "mw", Values: values{"stolen_waiting": stolen}}}},
 			{Sets: []setRate{{"1", 2, 1, 0, stolen}}},
 		} {
 			var out strings.Builder
@@ -42,7 +42,7 @@ func TestReportSaysWhenTheMachineWasNotQuiet(t *testing.T) {
 	}
 }
 
-func TestSetsHaveTwoDecimalsAndWhatWasStolen(t *testing.T) {
+func TestSetRowShowsRatioAndSteal(t *testing.T) {
 	var out strings.Builder
 	r := report{Sets: []setRate{{"1", 2881, 1451, 0.5, 1}}}
 	if err := r.print(&out); err != nil || !strings.Contains(out.String(), " 1.99   0.5 / 1.0\n") {
@@ -50,10 +50,10 @@ func TestSetsHaveTwoDecimalsAndWhatWasStolen(t *testing.T) {
 	}
 }
 
-func TestTableHasWhatWasMeasured(t *testing.T) {
-	r := report{Rounds: 3, Tasks: 20, Waiting: 5, Machine: "2 CPUs", Queues: []measured{
+func TestTableLayout(t *testing.T) {
+	r := report{Rounds: 3, Tasks: 20, Waiting: 5, Machine: "2 CPUs", Queues: []queueResult{
 		{Name: "mw", Version: "1.0", Done: "it is", Values: values{"single": 10_000, "waiting": 0.9}},
-		{Name: "nats", Version: "2.0", Done: "it is, too", Values: values{"single": 2450}},
+		{Name: "nats", Version: "2.0", Done: "it ran", Values: values{"single": 2450}},
 		{Name: "river", Failed: "no PostgreSQL"},
 	}}
 	var out strings.Builder
@@ -67,7 +67,7 @@ rate beside 5 waiting / alone  0.90   -
 Medians of 3 rounds of 20 tasks; 2 CPUs.
 Each queue syncs to disk before it acknowledges. A task is done when:
   mw     1.0  it is
-  nats   2.0  it is, too
+  nats   2.0  it ran
   river       left out: no PostgreSQL
 `
 	if got := out.String(); got != want {
@@ -75,19 +75,19 @@ Each queue syncs to disk before it acknowledges. A task is done when:
 	}
 }
 
-func TestQueuesByTheirNames(t *testing.T) {
+func TestKindsOf(t *testing.T) {
 	found, err := kindsOf("nats,mw-three@51893a46")
 	if err != nil || len(found) != 2 || found[0].name != "nats" || found[1].name != "mw-three@51893a46" || found[1].commit != "51893a46" {
 		t.Errorf("found %+v, %v", found, err)
 	}
 	for _, list := range []string{"", "mw,kafka", "nats@51893a46", "mw@"} {
 		if _, err := kindsOf(list); err == nil {
-			t.Errorf("%q is no error", list)
+			t.Errorf("kindsOf(%q) succeeded, want an error", list)
 		}
 	}
 }
 
-// The worker answers once for each number, whether it has done as many already or not.
+// The counter replies once per request, whether or not the count has already been reached.
 func TestCounterAnswersOnce(t *testing.T) {
 	var out strings.Builder
 	c := counter{out: &out}

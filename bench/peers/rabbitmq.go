@@ -11,7 +11,8 @@ import (
 	"golang.org/x/sync/errgroup"
 )
 
-// A quorum queue syncs a message before its publisher gets the confirmation.
+// rabbitmqKind configures RabbitMQ with a quorum queue, which syncs a message before it confirms
+// the publish.
 var rabbitmqKind = kind{
 	name: "rabbitmq", figures: common,
 	programs: []program{
@@ -19,7 +20,7 @@ var rabbitmqKind = kind{
 		{name: "rabbitmq-server", places: []string{"/usr/lib/rabbitmq/bin"}, install: fromConda, pack: "rabbitmq-server"},
 	},
 	done: "its worker has sent the acknowledgement, which RabbitMQ does not confirm",
-	start: func(ctx context.Context, t *turn) (queue, error) {
+	start: func(ctx context.Context, t *trial) (queue, error) {
 		address, err := startRabbitMQ(ctx, t)
 		if err != nil {
 			return nil, err
@@ -29,7 +30,7 @@ var rabbitmqKind = kind{
 			return nil, err
 		}
 		t.version, _ = nc.Properties["version"].(string)
-		q := &rabbitmqClient{tally: t.tasks, nc: nc, free: make(chan *amqp.Channel, submitters)}
+		q := &rabbitmqClient{completionWaiter: t.tasks, nc: nc, free: make(chan *amqp.Channel, submitters)}
 		for range submitters {
 			c, err := nc.Channel()
 			if err != nil {
@@ -48,7 +49,7 @@ var rabbitmqKind = kind{
 		if err := t.startWorker(address); err != nil {
 			return nil, err
 		}
-		q.tally = t.tasks
+		q.completionWaiter = t.tasks
 		return q, nil
 	},
 	work: func(ctx context.Context, address string, done func()) error {
@@ -83,8 +84,9 @@ var rabbitmqKind = kind{
 	},
 }
 
-// startRabbitMQ starts a node, and the service by which its parts find it: it would start one that stays.
-func startRabbitMQ(ctx context.Context, t *turn) (address string, err error) {
+// startRabbitMQ starts a RabbitMQ node and its own epmd. Otherwise the node would start an epmd
+// daemon that outlives the benchmark.
+func startRabbitMQ(ctx context.Context, t *trial) (address string, err error) {
 	var ports [3]string
 	for i := range ports {
 		if address, err = freeAddress(); err != nil {
@@ -109,7 +111,7 @@ func startRabbitMQ(ctx context.Context, t *turn) (address string, err error) {
 	return address, t.start("server", node)
 }
 
-// dialRabbitMQ connects as soon as the node takes connections.
+// dialRabbitMQ retries until the node accepts a connection.
 func dialRabbitMQ(ctx context.Context, address string) (*amqp.Connection, error) {
 	for {
 		nc, err := amqp.Dial(fmt.Sprintf("amqp://guest:guest@%s/", address))
@@ -123,12 +125,12 @@ func dialRabbitMQ(ctx context.Context, address string) (*amqp.Connection, error)
 }
 
 type rabbitmqClient struct {
-	*tally
+	*completionWaiter
 	nc   *amqp.Connection
-	free chan *amqp.Channel // one for each submitter
+	free chan *amqp.Channel // one channel per submitter
 }
 
-// submit publishes a batch without waiting in between.
+// submit pipelines the messages of a batch and then waits for all confirmations.
 func (q *rabbitmqClient) submit(ctx context.Context, n int) error {
 	c := <-q.free
 	defer func() { q.free <- c }()
@@ -145,7 +147,7 @@ func (q *rabbitmqClient) submit(ctx context.Context, n int) error {
 		if ok, err := d.WaitContext(ctx); err != nil {
 			return err
 		} else if !ok {
-			return fmt.Errorf("RabbitMQ has refused a message")
+			return fmt.Errorf("RabbitMQ rejected a message")
 		}
 	}
 	return nil

@@ -11,22 +11,22 @@ import (
 	"github.com/mwqueue/mw/internal/steal"
 )
 
-// A report is what was measured: medians over the rounds.
+// A report holds the benchmark's results, as medians over the rounds.
 type report struct {
-	Machine string     `json:"machine"`
-	Rounds  int        `json:"rounds"` // fewer of a queue whose turn was interrupted
-	Tasks   int        `json:"tasks"`
-	Waiting int        `json:"waiting"`
-	Queues  []measured `json:"queues"`
-	Sets    []setRate  `json:"sets,omitempty"` // a second, of the servers alone
+	Machine string        `json:"machine"`
+	Rounds  int           `json:"rounds"` // an interrupted queue has fewer rounds
+	Tasks   int           `json:"tasks"`
+	Waiting int           `json:"waiting"`
+	Queues  []queueResult `json:"queues"`
+	Sets    []setRate     `json:"sets,omitempty"` // set rates of the servers, without a queue
 }
 
-// measured is what was measured of a queue.
-type measured struct {
+// A queueResult holds the results of one queue.
+type queueResult struct {
 	Name    string `json:"name"`
 	Version string `json:"version,omitempty"`
 	Done    string `json:"done"`             // when a task counts as done
-	Failed  string `json:"failed,omitempty"` // why it was left out
+	Failed  string `json:"failed,omitempty"` // the error that caused the queue to be skipped
 	Values  values `json:"values,omitempty"`
 
 	rounds []values
@@ -35,19 +35,19 @@ type measured struct {
 func newReport(cfg config) *report {
 	r := &report{Machine: fmt.Sprintf("%d CPUs, %s/%s", runtime.NumCPU(), runtime.GOOS, runtime.GOARCH), Rounds: cfg.rounds, Tasks: cfg.tasks, Waiting: cfg.waiting}
 	for _, k := range cfg.kinds {
-		r.Queues = append(r.Queues, measured{Name: k.name, Done: k.done})
+		r.Queues = append(r.Queues, queueResult{Name: k.name, Done: k.done})
 	}
 	return r
 }
 
-// finish works out the medians of what there is.
+// finish computes the medians of the completed rounds.
 func (r *report) finish() {
 	for i := range r.Queues {
 		r.Queues[i].Values = medians(r.Queues[i].rounds)
 	}
 }
 
-// medians are those of each value over all rounds.
+// medians returns the median of each metric over all rounds.
 func medians(rounds []values) values {
 	all := make(map[string][]float64)
 	for _, v := range rounds {
@@ -63,32 +63,32 @@ func medians(rounds []values) values {
 	return m
 }
 
-// rows are the table's, with the formats of their values.
+// rows lists the table's rows with their number formats.
 var rows = []struct{ value, title, format string }{
 	{"single", "single tasks a second", "%.0f"},
-	{"processor", "  processor time of each, µs", "%.0f"},
+	{"processor", "  CPU time per task, µs", "%.0f"},
 	{"batch", "in batches of 100, a second", "%.0f"},
 	{"p50", "submit to result, p50, ms", "%.2f"},
 	{"p99", "  p99, ms", "%.2f"},
-	{"stolen_idle", "  stolen by the host meanwhile, %", "%.0f"},
+	{"stolen_idle", "  CPU steal, %", "%.0f"},
 	{"waiting", "rate beside %d waiting / alone", "%.2f"},
-	{"stolen_waiting", "  stolen by the host meanwhile, %", "%.0f"},
+	{"stolen_waiting", "  CPU steal, %", "%.0f"},
 	{"command", "/bin/true a second, 4 slots", "%.0f"},
 	{"share", "  of the fork/exec rate", "%.2f"},
 	{"submit", "mw submit -d true, ms", "%.1f"},
-	{"rest", "at rest, % of a core", "%.2f"},
-	{"stolen", "most stolen for the other rows, %", "%.0f"},
+	{"rest", "idle CPU, % of a core", "%.2f"},
+	{"stolen", "highest CPU steal in other rows, %", "%.0f"},
 }
 
 func (r *report) print(w io.Writer) error {
 	tw := tabwriter.NewWriter(w, 0, 0, 2, ' ', 0)
-	shown := slices.DeleteFunc(slices.Clone(r.Queues), func(m measured) bool { return len(m.Values) == 0 })
+	shown := slices.DeleteFunc(slices.Clone(r.Queues), func(m queueResult) bool { return len(m.Values) == 0 })
 	for _, m := range shown {
 		fmt.Fprintf(tw, "\t%s", m.Name)
 	}
 	fmt.Fprintln(tw)
 	for _, row := range rows {
-		if !slices.ContainsFunc(shown, func(m measured) bool { _, ok := m.Values[row.value]; return ok }) {
+		if !slices.ContainsFunc(shown, func(m queueResult) bool { _, ok := m.Values[row.value]; return ok }) {
 			continue
 		}
 		fmt.Fprint(tw, strings.Replace(row.title, "%d", fmt.Sprint(r.Waiting), 1))
@@ -102,7 +102,7 @@ func (r *report) print(w io.Writer) error {
 		fmt.Fprintln(tw)
 	}
 	if len(r.Sets) > 0 {
-		fmt.Fprintln(tw, "\nsets a second, by connections\tmw server\tApache ZooKeeper\tratio\tstolen by the host, %")
+		fmt.Fprintln(tw, "\nsets a second, by connections\tmw server\tApache ZooKeeper\tratio\tCPU steal, %")
 		for _, s := range r.Sets {
 			fmt.Fprintf(tw, "%s\t%.0f\t%.0f\t%.2f\t%.1f / %.1f\n", s.Connections, s.MW, s.Apache, s.MW/s.Apache, s.StolenMW, s.StolenApache)
 		}
@@ -113,7 +113,7 @@ func (r *report) print(w io.Writer) error {
 	return r.printNotes(w)
 }
 
-// stolen is the most that the host has withheld from any part of the run, in percent.
+// stolen returns the highest CPU steal of any measurement, in percent.
 func (r *report) stolen() float64 {
 	most := 0.0
 	for _, s := range r.Sets {
@@ -125,7 +125,7 @@ func (r *report) stolen() float64 {
 	return most
 }
 
-// printNotes says what was measured how.
+// printNotes prints the method below the table.
 func (r *report) printNotes(w io.Writer) error {
 	fmt.Fprintf(w, "\nMedians of %d rounds of %d tasks; %s.\nEach queue syncs to disk before it acknowledges. A task is done when:\n", r.Rounds, r.Tasks, r.Machine)
 	tw := tabwriter.NewWriter(w, 0, 0, 2, ' ', 0)
@@ -136,7 +136,7 @@ func (r *report) printNotes(w io.Writer) error {
 		fmt.Fprintf(tw, "  %s\t%s\t%s\n", m.Name, m.Version, m.Done)
 	}
 	if r.stolen() > steal.Quiet {
-		fmt.Fprintf(tw, "The machine was not quiet: its host withheld more than %d %% of the processor time.\n", steal.Quiet)
+		fmt.Fprintf(tw, "The machine was not quiet: CPU steal exceeded %d %%.\n", steal.Quiet)
 	}
 	return tw.Flush()
 }

@@ -18,13 +18,14 @@ import (
 	"github.com/riverqueue/river/rivermigrate"
 )
 
-// PostgreSQL syncs each commit as it comes. River fetches tasks at most once in FetchCooldown,
-// by default every 100 ms, which would be 100 tasks a second on 10 slots.
+// riverKind configures River. PostgreSQL syncs every commit by default. River fetches at most once
+// per FetchCooldown; the default of 100 ms would cap 10 slots at 100 tasks per second, so it is
+// lowered.
 var riverKind = kind{
 	name: "river", figures: common,
 	programs: []program{postgres("initdb"), postgres("postgres")},
-	done:     "PostgreSQL has it as completed: River says so every 250 ms, or for 100 together",
-	start: func(ctx context.Context, t *turn) (queue, error) {
+	done:     "PostgreSQL has recorded its completion, which River does every 250 ms or every 100 tasks",
+	start: func(ctx context.Context, t *trial) (queue, error) {
 		address, err := startPostgres(ctx, t)
 		if err != nil {
 			return nil, err
@@ -48,7 +49,7 @@ var riverKind = kind{
 		if err := t.startWorker(address); err != nil {
 			return nil, err
 		}
-		return &riverClient{tally: t.tasks, pool: pool, client: client}, nil
+		return &riverClient{completionWaiter: t.tasks, pool: pool, client: client}, nil
 	},
 	work: func(ctx context.Context, address string, done func()) error {
 		pool, err := dialPostgres(ctx, address)
@@ -75,13 +76,14 @@ var riverKind = kind{
 	},
 }
 
-// postgres is a program of PostgreSQL's. Debian has the server's outside the PATH.
+// postgres describes a PostgreSQL executable. Debian installs the server's executables outside
+// PATH.
 func postgres(name string) program {
 	return program{name: name, places: []string{"/usr/lib/postgresql/*/bin"}, install: fromConda, pack: "postgresql"}
 }
 
-// startPostgres makes a database and its server, and gives the address.
-func startPostgres(ctx context.Context, t *turn) (address string, err error) {
+// startPostgres creates a database, starts its server and returns the address.
+func startPostgres(ctx context.Context, t *trial) (address string, err error) {
 	if address, err = freeAddress(); err != nil {
 		return "", err
 	}
@@ -110,20 +112,21 @@ func startPostgres(ctx context.Context, t *turn) (address string, err error) {
 	return address, t.reachable(ctx, address)
 }
 
-// notAsRoot makes a command run as nobody if this process is root's: PostgreSQL refuses to be.
+// notAsRoot makes cmd run as an unprivileged user if this process is root, because PostgreSQL
+// refuses to run as root.
 func notAsRoot(dir, data string, cmd *exec.Cmd) error {
 	if os.Geteuid() != 0 {
 		return nil
 	}
 	const nobody = 65534
 	cmd.SysProcAttr = &syscall.SysProcAttr{Credential: &syscall.Credential{Uid: nobody, Gid: nobody}}
-	if err := os.Chmod(dir, 0o711); err != nil { // #nosec: what is in it has modes of its own
+	if err := os.Chmod(dir, 0o711); err != nil { // the files inside keep their own restrictive modes
 		return err
 	}
 	return os.Chown(data, nobody, nobody)
 }
 
-// dialPostgres connects as soon as the server is ready.
+// dialPostgres retries until the server accepts a connection.
 func dialPostgres(ctx context.Context, address string) (*pgxpool.Pool, error) {
 	pool, err := pgxpool.New(ctx, fmt.Sprintf("postgres://postgres@%s/postgres?pool_max_conns=%d", address, submitters+slots))
 	if err != nil {
@@ -141,13 +144,13 @@ func dialPostgres(ctx context.Context, address string) (*pgxpool.Pool, error) {
 	}
 }
 
-// nothing is the task that does nothing.
+// nothing is River's no-op job.
 type nothing struct{}
 
 func (nothing) Kind() string { return "nothing" }
 
 type riverClient struct {
-	*tally
+	*completionWaiter
 	pool   *pgxpool.Pool
 	client *river.Client[pgx.Tx]
 }

@@ -12,18 +12,18 @@ import (
 	"syscall"
 )
 
-// A tally knows, in the client, how many tasks the worker has done. The client writes a
-// number to the worker, which answers with a line as soon as it has done that many.
-type tally struct {
+// A completionWaiter lets the client wait for the worker. The client writes a task count to the
+// worker's stdin, and the worker prints a line once it has completed that many tasks.
+type completionWaiter struct {
 	submitted atomic.Int64
 	ask       io.Writer
 	answers   *bufio.Reader
 }
 
-// finish waits until the worker has done all that was submitted.
-func (t *tally) finish(ctx context.Context) error {
+// finish waits until the worker has completed all submitted tasks.
+func (t *completionWaiter) finish(ctx context.Context) error {
 	answered := make(chan error, 1)
-	go func() { // ends with the worker at the latest
+	go func() { // returns when the worker replies or exits
 		_, err := fmt.Fprintln(t.ask, t.submitted.Load())
 		if err == nil {
 			_, err = t.answers.ReadString('\n')
@@ -33,7 +33,7 @@ func (t *tally) finish(ctx context.Context) error {
 	select {
 	case err := <-answered:
 		if err != nil {
-			return fmt.Errorf("the worker has ended: %w", err)
+			return fmt.Errorf("the worker exited: %w", err)
 		}
 		return nil
 	case <-ctx.Done():
@@ -41,9 +41,9 @@ func (t *tally) finish(ctx context.Context) error {
 	}
 }
 
-// A counter counts, in the worker, the tasks that are done.
+// A counter counts completed tasks in the worker process.
 type counter struct {
-	out io.Writer // to the client
+	out io.Writer // the pipe to the client
 
 	mu           sync.Mutex // protects the fields below
 	done, wanted int
@@ -57,7 +57,7 @@ func (c *counter) add() {
 	}
 }
 
-// want answers at once if there are as many already.
+// want requests a reply once n tasks have completed. It replies immediately if they already have.
 func (c *counter) want(n int) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -66,9 +66,10 @@ func (c *counter) want(n int) {
 	}
 }
 
-// runWorker is the worker's process. It ends when the client does.
+// runWorker is the main function of the worker process. It returns when the client exits.
 func runWorker(ctx context.Context, name, address string) error {
-	runtime.GOMAXPROCS(max(runtime.GOMAXPROCS(0)/4, 1)) // as mw worker does; earlier commits, see commit.go, cannot be asked
+	// Matches mw worker; computed here because older commits do not export the rule.
+	runtime.GOMAXPROCS(max(runtime.GOMAXPROCS(0)/4, 1))
 	found, err := kindsOf(name)
 	if err != nil {
 		return err
@@ -76,7 +77,7 @@ func runWorker(ctx context.Context, name, address string) error {
 	ctx, stop := context.WithCancel(ctx)
 	defer stop()
 	c := counter{out: os.Stdout}
-	go func() { // ends with the process
+	go func() { // runs until the process exits
 		for {
 			var n int
 			if _, err := fmt.Scanln(&n); err != nil {

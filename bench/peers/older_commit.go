@@ -11,8 +11,8 @@ import (
 	"strings"
 )
 
-// measureCommit gives a turn to mw as it was at an earlier commit: server, master, worker and
-// client. It is measured by this program, built with the source of then.
+// measureCommit measures mw's server, master, worker and client as of an earlier commit. It runs a
+// copy of this program that is built against that commit.
 func measureCommit(ctx context.Context, cfg config, k kind) (values, string, error) {
 	bin, err := buildCommit(ctx, cfg.programs, k.commit)
 	if err != nil {
@@ -20,7 +20,7 @@ func measureCommit(ctx context.Context, cfg config, k kind) (values, string, err
 	}
 	cmd := exec.CommandContext(ctx, filepath.Join(bin, "peers"), "-json", "-queues", strings.TrimSuffix(k.name, "@"+k.commit), "-figures", strings.Join(k.wanted(cfg), ","), "-rounds", "1",
 		"-tries", fmt.Sprint(cfg.tries), "-tasks", fmt.Sprint(cfg.tasks), "-waiting", fmt.Sprint(cfg.waiting), "-mw", filepath.Join(bin, "mw"), "-programs", cfg.programs, "-dir", cfg.dir)
-	cmd.Cancel = func() error { return cmd.Process.Signal(os.Interrupt) } // it ends its processes
+	cmd.Cancel = func() error { return cmd.Process.Signal(os.Interrupt) } // lets the command stop its processes
 	cmd.Stderr = os.Stderr
 	out, err := cmd.Output()
 	if err != nil {
@@ -36,13 +36,14 @@ func measureCommit(ctx context.Context, cfg config, k kind) (values, string, err
 	return r.Queues[0].Values, k.commit, nil
 }
 
-// buildCommit gives the directory with mw and this program of a commit. This program is built each time, for it may
-// measure differently by now. So is package steal, which the commit may not have.
+// buildCommit builds mw and this program against a commit and returns the directory of the
+// binaries. The mw binary is cached. This program is always rebuilt, because its method may have
+// changed. Package steal is copied in, because the commit may predate it.
 func buildCommit(ctx context.Context, programs, commit string) (string, error) {
 	dir := filepath.Join(programs, "mw@"+commit)
 	bin := filepath.Join(dir, "bin")
 	if _, err := os.Stat(filepath.Join(bin, "mw")); err != nil {
-		note("building mw of %s…", commit)
+		note("building mw at %s…", commit)
 	}
 	if err := os.MkdirAll(bin, 0o755); err != nil {
 		return "", err
@@ -57,7 +58,7 @@ func buildCommit(ctx context.Context, programs, commit string) (string, error) {
 		sed "s|=> \.\./\.\.$|=> $0|" go.mod > "$0/bin/peers.mod"
 		GOWORK=off go build -mod=mod -modfile="$0/bin/peers.mod" -o "$0/bin/peers" .`
 	if out, err := exec.CommandContext(ctx, "bash", "-eo", "pipefail", "-c", build, dir, commit).CombinedOutput(); err != nil {
-		return "", errors.Join(fmt.Errorf("build mw of %s: %w\n%s", commit, err, out), os.RemoveAll(dir))
+		return "", errors.Join(fmt.Errorf("build mw at %s: %w\n%s", commit, err, out), os.RemoveAll(dir))
 	}
 	return bin, nil
 }

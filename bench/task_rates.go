@@ -14,13 +14,12 @@ import (
 	"golang.org/x/sync/errgroup"
 )
 
-// idleTasks is how many tasks the idle latency is measured with at most.
+// idleTasks is the maximum number of samples for the idle latency.
 const idleTasks = 300
 
-// measureLatency runs n tasks, atOnce at a time, each of them submitted when
-// one before it has ended.
+// measureLatency measures the submit-to-result latency of n tasks, with atOnce tasks in flight.
 func measureLatency(ctx context.Context, c *submit.Client, spec task.Spec, n, atOnce int) (Latency, error) {
-	const warm = 20 // connections, caches, a first assignment
+	const warm = 20 // discarded samples that warm up connections and caches
 	took := make([]time.Duration, max(warm, atOnce)+n)
 	g, ctx := errgroup.WithContext(ctx)
 	g.SetLimit(atOnce)
@@ -48,7 +47,7 @@ func measureLatency(ctx context.Context, c *submit.Client, spec task.Spec, n, at
 	return newLatency(took[len(took)-n:]), nil
 }
 
-// measureTasks runs n tasks, submitted as fast as they go in.
+// measureTasks measures the throughput of n tasks that are submitted in bulk.
 func measureTasks(ctx context.Context, c *submit.Client, s *coordinator.Session, spec task.Spec, n int) (Rate, error) {
 	start := time.Now()
 	handles, err := c.SubmitMany(ctx, slices.Repeat([]task.Spec{spec}, n))
@@ -62,8 +61,9 @@ func measureTasks(ctx context.Context, c *submit.Client, s *coordinator.Session,
 	return Rate{Count: n, Took: end.Sub(start)}, err
 }
 
-// wait waits until a task has ended. One that is gone was deleted as one of the
-// oldest of those that have; a new handle looks for it first.
+// wait waits until a task has finished. A missing task counts as finished, because the master
+// deletes the oldest finished tasks. wait uses a new handle, which first checks that the task
+// exists.
 func wait(ctx context.Context, c *submit.Client, id task.ID) error {
 	_, err := c.Handle(id).Wait(ctx)
 	if errors.Is(err, submit.ErrNoTask) {
@@ -72,9 +72,9 @@ func wait(ctx context.Context, c *submit.Client, id task.ID) error {
 	return err
 }
 
-// lastStatus waits until all have ended and returns when the last status was
-// recorded. That one is there to be read however many are retained, as the
-// newest are. A task that did not end well is an error.
+// lastStatus waits until all tasks have finished and returns the time of the last recorded status.
+// That status is always readable, because retention deletes the oldest tasks first. lastStatus
+// returns an error if a task did not succeed.
 func lastStatus(ctx context.Context, c *submit.Client, s *coordinator.Session, handles []*submit.Handle) (time.Time, error) {
 	var mu sync.Mutex // protects last
 	var last time.Time
@@ -83,14 +83,14 @@ func lastStatus(ctx context.Context, c *submit.Client, s *coordinator.Session, h
 	for _, h := range handles {
 		g.Go(func() error {
 			data, stat, err := s.Get(ctx, task.StatusPath(h.ID()))
-			if errors.Is(err, coordinator.ErrNoNode) { // few: the last one has ended
+			if errors.Is(err, coordinator.ErrNoNode) { // rare, because the newest task has already finished
 				if err := wait(ctx, c, h.ID()); err != nil {
 					return err
 				}
 				data, stat, err = s.Get(ctx, task.StatusPath(h.ID()))
 			}
 			if errors.Is(err, coordinator.ErrNoNode) {
-				return nil // it has ended and was deleted
+				return nil // the task finished and was deleted
 			}
 			if err != nil {
 				return fmt.Errorf("bench: read the status of %s: %w", h.ID(), err)
@@ -109,7 +109,7 @@ func lastStatus(ctx context.Context, c *submit.Client, s *coordinator.Session, h
 	return last, g.Wait()
 }
 
-// notDone is why a task did not end well.
+// notDone returns an error that explains why a task did not succeed.
 func notDone(ctx context.Context, h *submit.Handle) error {
 	r, err := h.Result(ctx)
 	if err != nil {

@@ -8,19 +8,19 @@ import (
 	"path/filepath"
 )
 
-// A program is what a queue runs and this module does not bring.
+// A program is an external executable that a queue needs.
 type program struct {
 	name string
 
-	// places are where it may be besides the PATH; patterns of package filepath.
+	// places lists directories to search in addition to PATH, as filepath.Glob patterns.
 	places []string
 
-	// install puts it below a directory.
+	// install returns the command that installs the program under dir.
 	install func(ctx context.Context, dir, pack string) *exec.Cmd
-	pack    string // the package that has it, for install and for people
+	pack    string // the name of the package that contains the program
 }
 
-// find gives the path of a program that is installed, or installs it below dir.
+// find returns the program's path. If the program is missing, find installs it under dir.
 func (p program) find(ctx context.Context, dir string) (string, error) {
 	if path, err := exec.LookPath(p.name); err == nil {
 		return path, nil
@@ -34,7 +34,7 @@ func (p program) find(ctx context.Context, dir string) (string, error) {
 		return "", missing
 	}
 	cmd := p.install(ctx, own, p.pack)
-	if cmd.Err != nil { // the installer is not there
+	if cmd.Err != nil { // the package manager is not installed
 		return "", missing
 	}
 	note("installing %s…", p.pack)
@@ -51,7 +51,7 @@ func (p program) find(ctx context.Context, dir string) (string, error) {
 	return "", missing
 }
 
-// within looks for the program in its places, and where the installers put programs.
+// within searches for the program in p.places and in the install locations under dir.
 func (p program) within(dir string) string {
 	for _, place := range append(p.places, filepath.Join(dir, "bin"), filepath.Join(dir, "usr/bin")) {
 		if found, _ := filepath.Glob(filepath.Join(place, p.name)); len(found) > 0 {
@@ -61,7 +61,7 @@ func (p program) within(dir string) string {
 	return ""
 }
 
-// fromDebian unpacks a package of Debian's: installing it would start a service.
+// fromDebian unpacks a Debian package. Installing the package would start a system service.
 func fromDebian(ctx context.Context, dir, pack string) *exec.Cmd {
 	if _, err := exec.LookPath("apt-get"); err != nil {
 		return &exec.Cmd{Err: err}
@@ -71,12 +71,12 @@ func fromDebian(ctx context.Context, dir, pack string) *exec.Cmd {
 	return cmd
 }
 
-// fromModule compiles a program whose version go.mod has.
+// fromModule builds a Go program at the version pinned in go.mod.
 func fromModule(ctx context.Context, dir, pack string) *exec.Cmd {
 	return exec.CommandContext(ctx, "go", "build", "-o", filepath.Join(dir, "bin")+"/", pack)
 }
 
-// fromConda installs a package of conda-forge.
+// fromConda installs a package from conda-forge.
 func fromConda(ctx context.Context, dir, pack string) *exec.Cmd {
 	return exec.CommandContext(ctx, "micromamba", "create", "--yes", "--prefix", dir, "--channel", "conda-forge", pack)
 }

@@ -15,10 +15,11 @@ import (
 	"github.com/mwqueue/mw/task"
 )
 
-// measureWaiting compares the rate beside many tasks that wait with that of an empty queue, which stands beside it.
-// They work by turns, for the speed of a machine may change within seconds.
-func measureWaiting(ctx context.Context, t *turn, q queue, v values) (err error) {
-	other, err := newTurn(ctx, t.cfg, t.kind)
+// measureWaiting compares the throughput of a queue that has a large backlog with the throughput of
+// a second, empty queue. The two queues alternate, because a machine's speed can change within
+// seconds.
+func measureWaiting(ctx context.Context, t *trial, q queue, v values) (err error) {
+	other, err := newTrial(ctx, t.cfg, t.kind)
 	if err != nil {
 		return err
 	}
@@ -28,7 +29,7 @@ func measureWaiting(ctx context.Context, t *turn, q queue, v values) (err error)
 		return err
 	}
 	defer empty.close()
-	idle, err := atRest(ctx, other)
+	idle, err := idleCPU(ctx, other)
 	if err != nil {
 		return err
 	}
@@ -39,7 +40,7 @@ func measureWaiting(ctx context.Context, t *turn, q queue, v values) (err error)
 			return err
 		}
 	}
-	for _, q := range []queue{empty, q} { // so that both begin with as many ended tasks as the master keeps
+	for _, q := range []queue{empty, q} { // fill both queues with as many finished tasks as the master retains
 		if _, err := throughput(ctx, q, t.cfg.tasks, 1); err != nil {
 			return err
 		}
@@ -53,10 +54,11 @@ func measureWaiting(ctx context.Context, t *turn, q queue, v values) (err error)
 	return err
 }
 
-// relativeRate runs n tasks on each of two queues, by turns, and gives the rate of q as a share of the other's.
+// relativeRate runs n tasks on each of two queues in alternating slices. It returns q's throughput
+// divided by other's.
 func relativeRate(ctx context.Context, q, other queue, n int) (float64, error) {
 	const turns = 8
-	var ofOther, ofQ float64 // time for a task, summed up
+	var ofOther, ofQ float64 // the sum of seconds per task
 	for range turns {
 		for _, m := range []struct {
 			queue
@@ -72,31 +74,32 @@ func relativeRate(ctx context.Context, q, other queue, n int) (float64, error) {
 	return ofOther / ofQ, nil
 }
 
-// settle waits until the master has read all tasks, and has moved into the history what it does not keep. It
-// begins with that 5 s after the last task has ended. Idle is the percentage of a core that the queue takes at
-// rest: three members never get below 4.
-func settle(ctx context.Context, t *turn, idle float64) error {
+// settle waits until the master has read all tasks and moved old tasks to the history, which it
+// starts 5 s after the last task finished. idle is the queue's CPU use at rest, in percent of a
+// core; a three-member ensemble needs at least 4.
+func settle(ctx context.Context, t *trial, idle float64) error {
 	const kept, step = 6 * time.Second, 500 * time.Millisecond
 	little := time.Duration((5 + idle) / 100 * float64(step))
 	if err := sleep(ctx, kept); err != nil {
 		return err
 	}
 	for {
-		before, err := processorTime(t.pids()...)
+		before, err := cpuTime(t.pids()...)
 		if err != nil {
 			return err
 		}
 		if err := sleep(ctx, step); err != nil {
 			return err
 		}
-		if after, err := processorTime(t.pids()...); err != nil || after-before < little {
+		if after, err := cpuTime(t.pids()...); err != nil || after-before < little {
 			return err
 		}
 	}
 }
 
-// measureCommands measures /bin/true on 4 slots, beside what the machine does without a queue.
-func measureCommands(ctx context.Context, t *turn, figures []string, v values) error {
+// measureCommands measures the throughput of /bin/true on four slots, and the duration of "mw
+// submit".
+func measureCommands(ctx context.Context, t *trial, figures []string, v values) error {
 	const slots = 4
 	q, err := startCommands(ctx, t, slots)
 	if err != nil {
@@ -127,8 +130,8 @@ func measureCommands(ctx context.Context, t *turn, figures []string, v values) e
 	return nil
 }
 
-// measureShare runs n commands. It measures the machine's own rate before and after them, for that may change within
-// seconds.
+// measureShare runs n commands and compares their rate with the machine's raw fork/exec rate. It
+// measures the raw rate before and after, because that rate can change within seconds.
 func measureShare(ctx context.Context, q queue, n int, v values) error {
 	before, err := bench.ForkExec(ctx)
 	if err != nil {
@@ -145,17 +148,18 @@ func measureShare(ctx context.Context, q queue, n int, v values) error {
 	return nil
 }
 
-// A setRate is how many sets a second the servers do with so many connections, each with one in flight.
+// A setRate is the rate of setData requests on both servers for one number of connections, each
+// with one request in flight.
 type setRate struct {
 	Connections string  `json:"connections"`
 	MW          float64 `json:"mw"`
 	Apache      float64 `json:"apache"`
 
-	StolenMW     float64 `json:"stolen_mw"` // percent
+	StolenMW     float64 `json:"stolen_mw"` // CPU steal in percent
 	StolenApache float64 `json:"stolen_apache"`
 }
 
-// measureSets has mw compare its server with Apache ZooKeeper.
+// measureSets runs "mw bench server" to compare mw's server with Apache ZooKeeper.
 func measureSets(ctx context.Context, cfg config) ([]setRate, error) {
 	args := []string{"bench", "server", "--only", "set", "--in-flight", "1", "--time", "3s", "--output", "json"}
 	args = append(args, "--rounds", fmt.Sprint(cfg.rounds), "--tries", fmt.Sprint(quietTries))
@@ -163,7 +167,7 @@ func measureSets(ctx context.Context, cfg config) ([]setRate, error) {
 		args = append(args, "--data", cfg.dir)
 	}
 	cmd := exec.CommandContext(ctx, cfg.mw, args...)
-	cmd.Cancel = func() error { return cmd.Process.Signal(os.Interrupt) } // it ends its servers
+	cmd.Cancel = func() error { return cmd.Process.Signal(os.Interrupt) } // lets the command stop its servers
 	cmd.Stderr = os.Stderr
 	out, err := cmd.Output()
 	if err != nil {

@@ -15,17 +15,17 @@ import (
 	"time"
 )
 
-// A turn is one queue's time on the machine: a directory and processes of its own.
-type turn struct {
+// A trial is one run of one queue, with its own directory and processes.
+type trial struct {
 	cfg     config
 	kind    kind
 	dir     string
-	found   map[string]string // the paths of the kind's programs
-	version string            // of the queue, set by start
-	servers string            // where mw's service is, set by start
+	found   map[string]string // maps program names to paths
+	version string            // the queue's version; set by kind.start
+	servers string            // mw's connect string; set by kind.start
 
-	processes []process // in the order of their start
-	tasks     *tally    // nil: the queue itself says when tasks are done
+	processes []process         // in start order
+	tasks     *completionWaiter // nil if the client can wait for results itself
 }
 
 type process struct {
@@ -33,8 +33,8 @@ type process struct {
 	cmd  *exec.Cmd
 }
 
-// newTurn finds the kind's programs and makes the directory.
-func newTurn(ctx context.Context, cfg config, k kind) (*turn, error) {
+// newTrial locates the queue's programs and creates the trial's directory.
+func newTrial(ctx context.Context, cfg config, k kind) (*trial, error) {
 	found := map[string]string{"mw": cfg.mw}
 	for _, p := range k.programs {
 		path, err := p.find(ctx, cfg.programs)
@@ -47,12 +47,12 @@ func newTurn(ctx context.Context, cfg config, k kind) (*turn, error) {
 	if err != nil {
 		return nil, err
 	}
-	return &turn{cfg: cfg, kind: k, dir: dir, found: found}, nil
+	return &trial{cfg: cfg, kind: k, dir: dir, found: found}, nil
 }
 
-// command is a program with the turn's directory as its own, and nothing of this machine's
-// settings for mw.
-func (t *turn) command(path string, args ...string) *exec.Cmd {
+// command returns a command that runs in the trial's directory and ignores this machine's mw
+// settings.
+func (t *trial) command(path string, args ...string) *exec.Cmd {
 	cmd := exec.Command(path, args...)
 	cmd.Dir = t.dir
 	cmd.Env = append(os.Environ(), "HOME="+t.dir, "MW_ACCESS=none", "MW_SERVERS="+t.servers)
@@ -61,8 +61,8 @@ func (t *turn) command(path string, args ...string) *exec.Cmd {
 
 var version = regexp.MustCompile(`\d+\.[\w.+-]+`)
 
-// versionOf is what a program says of itself.
-func (t *turn) versionOf(name string, args ...string) (string, error) {
+// versionOf runs a program and extracts the version number from its output.
+func (t *trial) versionOf(name string, args ...string) (string, error) {
 	out, err := t.command(t.found[name], args...).Output()
 	if err != nil {
 		return "", fmt.Errorf("the version of %s: %w", name, err)
@@ -70,8 +70,8 @@ func (t *turn) versionOf(name string, args ...string) (string, error) {
 	return version.FindString(string(out)), nil
 }
 
-// start starts a process, which ends with the turn. What it prints goes into a file.
-func (t *turn) start(name string, cmd *exec.Cmd) error {
+// start starts a process that runs until the trial ends. Its output goes to a log file.
+func (t *trial) start(name string, cmd *exec.Cmd) error {
 	out, err := os.Create(filepath.Join(t.dir, name+".log"))
 	if err != nil {
 		return err
@@ -84,8 +84,8 @@ func (t *turn) start(name string, cmd *exec.Cmd) error {
 	if cmd.SysProcAttr == nil {
 		cmd.SysProcAttr = &syscall.SysProcAttr{}
 	}
-	cmd.SysProcAttr.Setpgid = true              // an interrupt is for this process, which ends the others in order
-	cmd.SysProcAttr.Pdeathsig = syscall.SIGTERM // unless it is killed
+	cmd.SysProcAttr.Setpgid = true              // Ctrl-C reaches only this process, which stops its children in order
+	cmd.SysProcAttr.Pdeathsig = syscall.SIGTERM // stops the child if this process is killed
 	if err := cmd.Start(); err != nil {
 		return fmt.Errorf("start %s: %w", name, err)
 	}
@@ -93,8 +93,8 @@ func (t *turn) start(name string, cmd *exec.Cmd) error {
 	return nil
 }
 
-// startWorker starts this program as the kind's worker, which counts the tasks that are done.
-func (t *turn) startWorker(address string) error {
+// startWorker runs this program as the queue's worker, which counts completed tasks.
+func (t *trial) startWorker(address string) error {
 	cmd := t.self("worker", t.kind.name, address)
 	ask, err := cmd.StdinPipe()
 	if err != nil {
@@ -104,12 +104,12 @@ func (t *turn) startWorker(address string) error {
 	if err != nil {
 		return err
 	}
-	t.tasks = &tally{ask: ask, answers: bufio.NewReader(answers)}
+	t.tasks = &completionWaiter{ask: ask, answers: bufio.NewReader(answers)}
 	return t.start("worker", cmd)
 }
 
-// self is this program in another role.
-func (t *turn) self(args ...string) *exec.Cmd {
+// self returns a command that runs this program with args.
+func (t *trial) self(args ...string) *exec.Cmd {
 	path, err := os.Executable()
 	cmd := t.command(path, args...)
 	cmd.Err = errors.Join(cmd.Err, err)
@@ -117,7 +117,7 @@ func (t *turn) self(args ...string) *exec.Cmd {
 }
 
 // reachable waits until a server accepts connections.
-func (t *turn) reachable(ctx context.Context, address string) error {
+func (t *trial) reachable(ctx context.Context, address string) error {
 	for ctx.Err() == nil {
 		nc, err := net.Dial("tcp", address)
 		if err == nil {
@@ -131,8 +131,8 @@ func (t *turn) reachable(ctx context.Context, address string) error {
 	return fmt.Errorf("%s does not answer at %s: %w", t.kind.name, address, context.Cause(ctx))
 }
 
-// pids are those of the turn's processes, without this one.
-func (t *turn) pids() []int {
+// pids returns the IDs of the trial's child processes.
+func (t *trial) pids() []int {
 	var pids []int
 	for _, p := range t.processes {
 		pids = append(pids, p.cmd.Process.Pid)
@@ -140,16 +140,16 @@ func (t *turn) pids() []int {
 	return pids
 }
 
-// end stops the processes, the last one first, and removes the directory.
-func (t *turn) end() error {
+// end stops the processes in reverse start order and removes the directory.
+func (t *trial) end() error {
 	for len(t.processes) > 0 {
 		t.stopLast()
 	}
 	return os.RemoveAll(t.dir)
 }
 
-// stopLast ends the process that was started last.
-func (t *turn) stopLast() {
+// stopLast stops the most recently started process.
+func (t *trial) stopLast() {
 	last := len(t.processes) - 1
 	cmd := t.processes[last].cmd
 	t.processes = t.processes[:last]
@@ -159,8 +159,8 @@ func (t *turn) stopLast() {
 	_ = cmd.Wait()
 }
 
-// explain adds to an error the last lines that the processes have printed.
-func (t *turn) explain(err error) error {
+// explain appends the tail of each process's log to err.
+func (t *trial) explain(err error) error {
 	if err == nil {
 		return nil
 	}
@@ -173,7 +173,7 @@ func (t *turn) explain(err error) error {
 	return err
 }
 
-// freeAddress is one on loopback at which nobody listens.
+// freeAddress returns an unused loopback address.
 func freeAddress() (string, error) {
 	l, err := net.Listen("tcp", "127.0.0.1:0")
 	if err != nil {

@@ -11,42 +11,42 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// processorTime is what processes have taken so far, with all below them, those that have
-// ended included.
-func processorTime(pids ...int) (time.Duration, error) {
+// cpuTime returns the total CPU time of the given processes and their descendants, including
+// descendants that have exited.
+func cpuTime(pids ...int) (time.Duration, error) {
 	all, err := readProcesses()
 	if err != nil {
 		return 0, err
 	}
 	var sum time.Duration
 	for pid, p := range all {
-		if !below(all, pid, pids) {
+		if !isInTree(all, pid, pids) {
 			continue
 		}
 		var now unix.Timespec
-		if err := unix.ClockGettime(int32(^pid<<3|2), &now); err != nil { // the clock of a process: see clock_getcpuclockid(3)
-			continue // it has just ended
+		if err := unix.ClockGettime(int32(^pid<<3|2), &now); err != nil { // the process's CPU clock; see clock_getcpuclockid(3)
+			continue // the process has just exited
 		}
 		sum += time.Duration(now.Nano()) + p.children
 	}
 	return sum, nil
 }
 
-// below reports whether a process is one of the others, or was started below one. This
-// program's other children do not count as its own.
-func below(all map[int]stat, pid int, others []int) bool {
+// isInTree reports whether pid is one of roots or a descendant of one. If this process is a root,
+// its own children are excluded.
+func isInTree(all map[int]stat, pid int, roots []int) bool {
 	for at := pid; at > 1; at = all[at].parent {
-		if slices.Contains(others, at) {
+		if slices.Contains(roots, at) {
 			return at != os.Getpid() || pid == at
 		}
 	}
 	return false
 }
 
-// A stat is what /proc/PID/stat says of a process.
+// A stat holds the fields of /proc/PID/stat that this program uses.
 type stat struct {
 	parent   int
-	children time.Duration // processor time of its children that have ended
+	children time.Duration // the CPU time of children that have exited
 }
 
 func readProcesses() (map[int]stat, error) {
@@ -62,7 +62,7 @@ func readProcesses() (map[int]stat, error) {
 		}
 		line, err := os.ReadFile("/proc/" + e.Name() + "/stat")
 		if err != nil {
-			continue // it has just ended
+			continue // the process has just exited
 		}
 		if all[pid], err = parseStat(string(line)); err != nil {
 			return nil, err
@@ -71,9 +71,9 @@ func readProcesses() (map[int]stat, error) {
 	return all, nil
 }
 
-// parseStat reads the fields behind the name, which is in parentheses: the state is field 3,
-// the parent 4, and the times of children that have ended are 16 and 17, in ticks of 10 ms;
-// see proc(5).
+// parseStat parses the fields that follow the parenthesized command name. Field 3 is the state,
+// field 4 is the parent, and fields 16 and 17 are the CPU times of exited children, in 10 ms ticks.
+// See proc(5).
 func parseStat(line string) (stat, error) {
 	fields := strings.Fields(line[strings.LastIndexByte(line, ')')+1:])
 	if len(fields) < 15 {

@@ -12,8 +12,8 @@ import (
 	"time"
 )
 
-// measureSync appends a small block to a file and syncs it, many times, which
-// is what the server must do at least once for each group of writes.
+// measureSync measures the latency of appending a small block to a file and syncing it. The server
+// pays this cost at least once per group commit.
 func measureSync(ctx context.Context, dir string) (Latency, error) {
 	f, err := os.Create(filepath.Join(dir, "sync"))
 	if err != nil {
@@ -39,8 +39,8 @@ func measureSync(ctx context.Context, dir string) (Latency, error) {
 	return newLatency(took), nil
 }
 
-// ForkExec starts /bin/true for two seconds, twice as many at once as
-// there are CPUs, with no queue around it.
+// ForkExec measures how fast the machine starts /bin/true without a queue. It runs for two seconds,
+// with two concurrent processes per CPU.
 func ForkExec(ctx context.Context) (Rate, error) {
 	const long = 2 * time.Second
 	start := time.Now()
