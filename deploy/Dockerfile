@@ -1,4 +1,4 @@
-# The image that "make dist" makes without Docker: mw, and BusyBox as shell and tools.
+# An image with mw, plus BusyBox for a shell and basic tools. "make dist" builds the same image without Docker.
 #   docker build -f deploy/Dockerfile -t mw:1 .
 FROM golang:1.26 AS build
 WORKDIR /src

@@ -1,5 +1,5 @@
-# What is worth waking somebody for. Thresholds are guesses: change them to what your tasks
-# may take.
+# Prometheus alerting rules for mw. The thresholds are starting points: adjust them to your
+# workload.
 groups:
   - name: mw
     rules:
@@ -8,7 +8,7 @@ groups:
         for: 2m
         labels: {severity: critical}
         annotations:
-          summary: No master leads, so no task starts. Start "mw master", and read its log if it is running.
+          summary: No master is active, so no task can start. Start "mw master", or check its log if it is running.
           runbook_url: https://github.com/mwqueue/mw/blob/main/docs/monitoring.md#no-master-leads
 
       - alert: MwNoWorker
@@ -16,7 +16,7 @@ groups:
         for: 5m
         labels: {severity: critical}
         annotations:
-          summary: No worker takes tasks. Start "mw worker", or "mw undrain" one that "mw workers" shows as drained.
+          summary: No worker is accepting tasks. Start "mw worker", or run "mw undrain" for a worker that "mw workers" lists as draining.
           runbook_url: https://github.com/mwqueue/mw/blob/main/docs/monitoring.md#no-worker-takes-tasks
 
       - alert: MwTaskWaitsTooLong
@@ -24,7 +24,7 @@ groups:
         for: 5m
         labels: {severity: warning}
         annotations:
-          summary: A task in the queue {{ $labels.queue }} has waited for {{ $value | humanizeDuration }}. "mw ps --queue {{ $labels.queue }} --state waiting" lists them, "mw explain" with an ID says why.
+          summary: A task in the queue {{ $labels.queue }} has waited for {{ $value | humanizeDuration }}. "mw ps --queue {{ $labels.queue }} --state waiting" lists the waiting tasks, and "mw explain ID" shows the reason.
           runbook_url: https://github.com/mwqueue/mw/blob/main/docs/monitoring.md#a-task-waits-too-long
 
       - alert: MwFailuresRise
@@ -41,7 +41,7 @@ groups:
         expr: sum(increase(mw_worker_deaths_total[15m])) > 2
         labels: {severity: warning}
         annotations:
-          summary: "{{ $value | humanize }} workers died in the last 15 minutes. Look for machines without memory, and with \"mw ps --state dead\" for tasks that kill their workers."
+          summary: "{{ $value | humanize }} workers died in the last 15 minutes. Check for machines that ran out of memory. \"mw ps --state dead\" lists poison tasks that crashed their workers."
           runbook_url: https://github.com/mwqueue/mw/blob/main/docs/monitoring.md#workers-die
 
       - alert: MwServerDown
@@ -49,7 +49,7 @@ groups:
         for: 2m
         labels: {severity: critical}
         annotations:
-          summary: The server {{ $labels.instance }} does not answer. Start it again; one of three may be away, two may not.
+          summary: The server {{ $labels.instance }} is down. Restart it; a three-server ensemble loses its quorum if a second server fails.
           runbook_url: https://github.com/mwqueue/mw/blob/main/docs/monitoring.md#a-server-is-down-or-lags
 
       - alert: MwServerLags
@@ -57,7 +57,7 @@ groups:
         for: 5m
         labels: {severity: warning}
         annotations:
-          summary: A member of the ensemble that {{ $labels.instance }} leads lacks {{ $value | humanize }} writes. "mw server status" says which; look at its disk and its network.
+          summary: A member of the ensemble led by {{ $labels.instance }} is {{ $value | humanize }} writes behind. Find the member with "mw server status", and check its disk and network.
           runbook_url: https://github.com/mwqueue/mw/blob/main/docs/monitoring.md#a-server-is-down-or-lags
 
       - alert: MwServerDiskSlow
@@ -65,7 +65,7 @@ groups:
         for: 5m
         labels: {severity: warning}
         annotations:
-          summary: The disk of the server {{ $labels.instance }} takes {{ $value | humanize }} ms for a write. Whatever the queue does waits for it; give --data a disk of its own.
+          summary: The disk of the server {{ $labels.instance }} takes {{ $value | humanize }} ms per fsync. Every queue operation waits for this disk; move --data to a dedicated disk.
           runbook_url: https://github.com/mwqueue/mw/blob/main/docs/monitoring.md#the-disk-of-a-server-is-slow-or-full
 
       - alert: MwServerDiskFull
@@ -73,5 +73,5 @@ groups:
         for: 5m
         labels: {severity: critical}
         annotations:
-          summary: The disk of the server {{ $labels.instance }} has {{ $value | humanize1024 }}B left. Without any, the queue stands still until there is room.
+          summary: The disk of the server {{ $labels.instance }} has {{ $value | humanize1024 }}B left. If the disk fills up, the queue stops until space is freed.
           runbook_url: https://github.com/mwqueue/mw/blob/main/docs/monitoring.md#the-disk-of-a-server-is-slow-or-full

@@ -1,6 +1,6 @@
-# Three servers, a master and a worker on one machine, to try what happens when one
-# is lost. Each reads its access file, so all that they say is encrypted. In this
-# directory:
+# Three servers, a master and a worker on one machine, for experimenting with failures.
+# Every process has an access file, so all traffic is encrypted. Run these commands in
+# this directory:
 #
 #   docker load < mw-1.0.0-image-amd64.tar
 #   mw access new --authority authority zk1,zk2,zk3
@@ -18,7 +18,7 @@ x-role: &role
   image: mw:1
   restart: always
   environment:
-    MW_CONNECT_TIMEOUT: "0" # at the start wait for the servers without end
+    MW_CONNECT_TIMEOUT: "0" # wait indefinitely for the servers at start-up
 
 x-server: &server
   <<: *role
@@ -52,7 +52,7 @@ services:
     <<: *role
     command: ["worker", "--run-as", "mw"]
     secrets: [{source: w1, target: /etc/mw/access}]
-    stop_grace_period: 1m # to finish what it runs; what takes longer runs elsewhere
+    stop_grace_period: 1m # time to finish running tasks; longer tasks are reassigned
 
 volumes: {zk1: {}, zk2: {}, zk3: {}}
 

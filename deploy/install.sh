@@ -1,14 +1,14 @@
 #!/bin/sh
-# install.sh PROGRAM installs it as mw below $DESTDIR$PREFIX, with man pages, completions and, if SYSTEM is
-# linux, systemd's units. install.sh without PROGRAM removes all that.
+# "install.sh PROGRAM" installs PROGRAM as mw under $DESTDIR$PREFIX, with man pages, shell completions and,
+# if SYSTEM is linux, systemd units. Without PROGRAM, the script uninstalls those files.
 #
-# "make install" calls it, and "make dist" for each package. MW is an mw that runs here, if PROGRAM does not.
+# "make install" and "make dist" call this script. If PROGRAM is cross-compiled, set MW to a native mw binary.
 set -eu
 umask 022
 here=$(dirname "$0")
 prefix=${PREFIX:-/usr/local}
 case $prefix in
-"~/"*) prefix=$HOME/${prefix#"~/"} ;; # "make install PREFIX=~/.local", where the shell leaves it so
+"~/"*) prefix=$HOME/${prefix#"~/"} ;; # some shells do not expand the tilde in "make install PREFIX=~/.local"
 /*) ;;
 *) echo "install.sh: PREFIX is $prefix, must begin with /" >&2; exit 64 ;;
 esac
@@ -25,7 +25,7 @@ fi
 install -d "$root/bin" "$share/doc/mw/docs/pictures" "$share/doc/mw/deploy" "$share/bash-completion/completions" "$share/zsh/site-functions" "$share/fish/vendor_completions.d"
 install -m 755 "$1" "$root/bin/mw"
 install -m 644 "$here/../LICENSE" "$here/../CHANGELOG.md" "$here/../README.md" "$share/doc/mw"
-install -m 644 "$here"/../docs/*.md "$share/doc/mw/docs" # "mw doctor" names its pages
+install -m 644 "$here"/../docs/*.md "$share/doc/mw/docs" # "mw doctor" refers to these pages
 install -m 644 "$here"/../docs/pictures/*.png "$share/doc/mw/docs/pictures"
 install -m 644 "$here"/README.md "$here"/*.yaml "$here"/*.yml "$here"/dashboard.json "$here"/zoo.cfg "$share/doc/mw/deploy"
 mw=${MW:-$root/bin/mw}

@@ -10,15 +10,15 @@
 #   kubectl apply -f deploy/kubernetes.yaml
 #   kubectl exec mw-0 -- mw submit 'echo hello'
 #
-# Volumes that the sample of the first release made belong to members 0 to 2, not 1 to 3:
-# keep the variables MW_SERVER_MEMBER and MW_SERVER_ID that it gave the servers.
+# If you upgrade from this sample as of release a6edfd5, your volumes belong to members
+# 0 to 2, not 1 to 3. Keep your existing MW_SERVER_MEMBER and MW_SERVER_ID variables.
 #
-# The image is that of "make dist" or of deploy/Dockerfile. Name it as the registry does
-# that your nodes pull from.
+# Build the image with "make dist" or deploy/Dockerfile, push it to your registry, and
+# change the image names below to match.
 apiVersion: v1
 kind: Service
 metadata: {name: mw}
-spec: # names for the servers, also for those that are not ready yet
+spec: # DNS names for the servers, including servers that are not ready yet
   clusterIP: None
   publishNotReadyAddresses: true
   selector: {app: mw-server}
@@ -37,7 +37,7 @@ metadata: {name: mw}
 spec:
   serviceName: mw
   replicas: 3
-  podManagementPolicy: Parallel # there is no service before the second runs
+  podManagementPolicy: Parallel # no server becomes ready until two are running
   selector: {matchLabels: {app: mw-server}}
   template:
     metadata: {labels: {app: mw-server}}
@@ -56,7 +56,7 @@ spec:
             - {name: POD, valueFrom: {fieldRef: {fieldPath: metadata.name}}}
             - {name: MW_ACCESS, value: /etc/mw/$(POD).mw.access}
           ports: [{name: client, containerPort: 2181}, {name: peer, containerPort: 2888}]
-          readinessProbe: # serves only while there is a quorum
+          readinessProbe: # a server is ready only while the ensemble has a quorum
             exec: {command: ["sh", "-c", "mw server status --server $POD.mw:2181"]}
             periodSeconds: 5
             timeoutSeconds: 5
@@ -74,7 +74,7 @@ apiVersion: apps/v1
 kind: Deployment
 metadata: {name: mw-master}
 spec:
-  replicas: 2 # one leads, the other stands by
+  replicas: 2 # one active master and one standby
   selector: {matchLabels: {app: mw-master}}
   template:
     metadata: {labels: {app: mw-master}}
@@ -84,7 +84,7 @@ spec:
           image: mw:1
           args: ["master"]
           env:
-            - {name: MW_CONNECT_TIMEOUT, value: "0"} # at the start wait for the servers without end
+            - {name: MW_CONNECT_TIMEOUT, value: "0"} # wait indefinitely for the servers at start-up
           volumeMounts: [{name: access, mountPath: /etc/mw, readOnly: true}]
       volumes: [{name: access, secret: {secretName: mw-master, defaultMode: 0400}}]
 ---
@@ -92,19 +92,19 @@ apiVersion: apps/v1
 kind: Deployment
 metadata: {name: mw-worker}
 spec:
-  replicas: 3 # scale as you like: one that is told to stop finishes what it runs
+  replicas: 3 # safe to scale: on SIGTERM a worker finishes its running tasks
   selector: {matchLabels: {app: mw-worker}}
   template:
     metadata: {labels: {app: mw-worker}}
     spec:
       terminationGracePeriodSeconds: 600
-      # If you limit the memory: with cgroups v2 a command that exceeds the limit ends the
+      # With a memory limit and cgroups v2, a command that exceeds the limit kills the
       # whole container, unless the kubelet has singleProcessOOMKill.
       containers:
         - name: worker
-          image: mw:1 # with what your commands need
+          image: mw:1 # use an image that contains the programs that your tasks run
           args: ["worker", "--run-as", "mw"]
           env:
-            - {name: MW_CONNECT_TIMEOUT, value: "0"} # at the start wait for the servers without end
+            - {name: MW_CONNECT_TIMEOUT, value: "0"} # wait indefinitely for the servers at start-up
           volumeMounts: [{name: access, mountPath: /etc/mw, readOnly: true}]
       volumes: [{name: access, secret: {secretName: mw-worker, defaultMode: 0400}}]

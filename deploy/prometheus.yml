@@ -4,8 +4,8 @@
 #   mw master --metrics 0.0.0.0:9101 --insecure …
 #   mw worker --metrics 0.0.0.0:9102 --insecure …
 #
-# where only Prometheus and people you trust can reach these ports. --insecure counts
-# for --listen, too: leave that at 127.0.0.1.
+# on a network where only Prometheus and trusted people can reach these ports. --insecure
+# also applies to --listen, so keep --listen on 127.0.0.1.
 global:
   scrape_interval: 15s
   evaluation_interval: 15s

@@ -1,12 +1,12 @@
 #!/bin/bash
-# dist.sh VERSION makes all files of a release, in dist. The same commit makes the same bytes, on any day and in
-# any directory: no file has a time but the commit's, and the version of Go is fixed.
+# "dist.sh VERSION" builds all release files into dist. The build is reproducible: every file gets the commit's
+# timestamp, and the Go version is pinned.
 set -euo pipefail
 cd "$(dirname "$0")/../.."
 version=$1 packages=$PWD/deploy/packages
 export LC_ALL=C CGO_ENABLED=0 GOFLAGS='-tags=urfave_cli_no_docs -trimpath -buildvcs=false'
-export GOAMD64=v1 GOARM64=v8.0 GOEXPERIMENT='' # whatever this machine's Go prefers
-export GOTOOLCHAIN=go1.26.8                    # another Go fetches this one
+export GOAMD64=v1 GOARM64=v8.0 GOEXPERIMENT='' # override the local Go configuration
+export GOTOOLCHAIN=go1.26.8                    # other Go versions download this toolchain
 SOURCE_DATE_EPOCH=$(git log -1 --format=%ct)
 export SOURCE_DATE_EPOCH
 umask 022
@@ -14,11 +14,11 @@ work=$(mktemp -d)
 trap 'rm -rf "$work"' EXIT
 mkdir "$work/files"
 
-archive() { # DIRECTORY NAME: a tar of NAME in it, on stdout
+archive() { # DIRECTORY NAME: writes a tar of DIRECTORY/NAME to stdout
 	tar --sort=name --owner=0 --group=0 --numeric-owner --mtime="@$SOURCE_DATE_EPOCH" --format=ustar -C "$1" -c "$2"
 }
 
-copyright() { # what the licenses of mw and of all that is in it ask to go with it
+copyright() { # prints the license notices of mw and its dependencies
 	cat LICENSE
 	go list -deps -f '{{with .Module}}{{if not .Main}}{{.Path}}@{{.Version}} {{.Dir}}{{end}}{{end}}' ./cmd/mw | sort -u |
 		{ cat; echo "$(go env GOVERSION) $(go env GOROOT)"; } | while read -r module dir; do
@@ -34,7 +34,7 @@ for system in linux darwin; do
 		GOOS=$system GOARCH=$arch go build -ldflags "-s -w -X main.version=$version" -o "$work/$system-$arch" ./cmd/mw
 	done
 done
-MW=$work/$(go env GOOS)-$(go env GOARCH) # runs here
+MW=$work/$(go env GOOS)-$(go env GOARCH) # the native binary
 export MW
 copyright > "$work/copyright"
 (cd deploy/packages && GOOS='' GOARCH='' go build -o "$work/tools/" tool)
@@ -65,9 +65,9 @@ for arch in amd64 arm64; do
 	done
 done
 
-# Licenses come from the modules that were compiled, which are on this machine: nothing is fetched, and what go.sum
-# has verified needs no second look-up. The first hashes are those of cyclonedx-gomod itself, which differ between
-# machines.
+# Licenses are read from the local module cache, so nothing is downloaded; go.sum has already verified those
+# modules. The first hashes in the output describe cyclonedx-gomod itself and differ between machines, so they
+# are removed.
 GOPROXY=off GOSUMDB=off "$work/tools/cyclonedx-gomod" bin -json -licenses -std -noserial -notimestamp -version "$version" "$work/linux-amd64" |
 	sed -e '/^        "hashes": \[/,/^        \],/d' \
 		-e "s|^  \"components\": \[|&\n    $("$packages/image.sh" component),|" > "$work/files/mw-$version.cdx.json"

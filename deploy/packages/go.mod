@@ -1,4 +1,4 @@
-// The tools of dist.sh, with versions of their own.
+// This module pins the versions of the tools that dist.sh uses.
 module github.com/mwqueue/mw/deploy/packages
 
 go 1.26.4

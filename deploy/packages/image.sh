@@ -1,12 +1,12 @@
 #!/bin/bash
-# image.sh PROGRAM COPYRIGHT ARCH VERSION FILE makes an image of mw and Debian's busybox-static, without Docker.
-# FILE is for "docker load", and an OCI layout for all others. ../Dockerfile makes the same.
+# "image.sh PROGRAM COPYRIGHT ARCH VERSION FILE" builds an image with mw and Debian's busybox-static, without Docker.
+# FILE works with "docker load" and is also an OCI layout. ../Dockerfile builds an equivalent image.
 #
-# image.sh component prints what it adds to mw, for a list of components in CycloneDX.
+# "image.sh component" prints the CycloneDX component entry for BusyBox.
 set -euo pipefail
 
-# The version is fixed, so that the same commit makes the same image. When Debian has replaced it, this script
-# says so: then put the new version and its checksums here.
+# The version is pinned to make the image reproducible. When Debian replaces it, this script fails and prints
+# the new version; update the version and the checksums here.
 busybox=1:1.35.0-4+deb12u1+b1
 declare -A sums=(
 	[amd64]=3d3fdbe91d4660c873e14b092c213fe81c1da6362daa236eb25d0171eb108744
@@ -22,7 +22,7 @@ umask 022
 work=$(mktemp -d)
 trap 'rm -rf "$work"' EXIT
 
-debian() { # apt-get for Debian 12 on ARCH, which leaves this machine's packages as they are
+debian() { # runs apt-get for Debian 12 on ARCH without changing this machine's packages
 	local arch=$1 state=$work/apt-$1
 	shift
 	mkdir -p "$state"/{lists,archives}/partial
@@ -32,13 +32,13 @@ debian() { # apt-get for Debian 12 on ARCH, which leaves this machine's packages
 		-o Dir::State="$state" -o Dir::State::status=/dev/null -o Dir::Cache="$state" "$@"
 }
 
-unpack() { # ARCH: busybox-static into $work/ARCH
+unpack() { # ARCH: extracts busybox-static into $work/ARCH
 	local kept=${XDG_CACHE_HOME:-$HOME/.cache}/mw-dist/busybox-$1-${sums[$1]}.deb
 	if [ ! -f "$kept" ]; then
 		mkdir -p "$(dirname "$kept")"
 		debian "$1" update
 		(cd "$work" && debian "$1" download "busybox-static=$busybox") || {
-			echo "image.sh: Debian has another busybox-static now: $(debian "$1" --print-uris download busybox-static)" >&2
+			echo "image.sh: Debian has replaced the pinned busybox-static: $(debian "$1" --print-uris download busybox-static)" >&2
 			exit 1
 		}
 		mv "$work"/busybox-static_*.deb "$kept"
@@ -49,7 +49,7 @@ unpack() { # ARCH: busybox-static into $work/ARCH
 
 here=$(dpkg --print-architecture)
 unpack "$arch"
-[ -d "$work/$here" ] || unpack "$here" # its busybox can run, and say what it is called
+[ -d "$work/$here" ] || unpack "$here" # the native busybox is needed to list the applet names
 
 root=$work/root
 mkdir -p "$root"/{bin,sbin,etc/mw,root,tmp,usr/bin,usr/sbin,usr/share/doc/mw,var/lib/mw}
@@ -64,11 +64,11 @@ done
 printf 'root:x:0:0:root:/root:/bin/sh\nmw:x:999:999:mw worker:/tmp:/bin/sh\n' > "$root/etc/passwd"
 printf 'root:x:0:\nmw:x:999:\n' > "$root/etc/group"
 
-archive() { # DIRECTORY: a tar of what is in it, on stdout
+archive() { # DIRECTORY: writes a tar of its contents to stdout
 	(cd "$1" && tar --sort=name --owner=0 --group=0 --numeric-owner --mtime="@$SOURCE_DATE_EPOCH" --format=ustar -c -- *)
 }
 
-blob() { # TYPE: keeps stdin, and prints the JSON that names it
+blob() { # TYPE: stores stdin as a blob and prints its JSON descriptor
 	cat > "$work/blob"
 	local sum
 	sum=$(sha256sum < "$work/blob" | cut -d' ' -f1)

@@ -1,12 +1,12 @@
 #!/bin/sh
-# After the files are there. $1 $2 is for dpkg "configure" and the version before, or ""; for rpm how many
-# versions are installed now.
+# Post-install script. dpkg passes "configure" and the previous version (empty on a first install).
+# rpm passes the number of installed versions.
 set -e
 upgrade=
 case "$1 $2" in
 "configure "?* | [2-9]*) upgrade=yes ;;
 "configure " | "1 ") ;;
-*) exit 0 ;; # dpkg undoes what failed
+*) exit 0 ;; # dpkg is rolling back a failed operation
 esac
 
 if command -v systemd-sysusers > /dev/null; then
@@ -23,10 +23,10 @@ for unit in server master worker; do
 	[ ! -f "$old" ] || echo "$old hides the unit of this package: remove it, then systemctl daemon-reload"
 done
 if [ -n "$upgrade" ]; then
-	# Clients, masters and workers wait for a server that restarts, and a master that ends hands over.
-	systemctl try-restart mw-server.service mw-master.service || true # masked, say
+	# Restarting is safe: other processes wait for the server, and a stopping master hands over to a standby.
+	systemctl try-restart mw-server.service mw-master.service || true # fails if a unit is masked
 	if systemctl is-active --quiet mw-worker.service; then
-		echo "mw-worker goes on with its tasks as the version before. To change over when they have ended, or after 10 minutes:"
+		echo "mw-worker is still running the previous version. To restart it once its tasks have finished (at most 10 minutes):"
 		echo "  systemctl restart mw-worker"
 	fi
 fi

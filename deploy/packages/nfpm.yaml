@@ -1,4 +1,4 @@
-# The .deb and the .rpm: dist.sh has nfpm make them, of what install.sh has put into ROOT.
+# nfpm configuration for the .deb and the .rpm. dist.sh packages the files that install.sh puts into ROOT.
 name: mw
 arch: ${ARCH}
 version: ${VERSION}

@@ -1,5 +1,5 @@
 #!/bin/sh
-# After the files are gone. $1 is as in removing.sh, or "purge" for dpkg.
+# Post-removal script. $1 is as in removing.sh, or "purge" for dpkg.
 set -e
 case "$1" in remove | purge | 0) ;; *) exit 0 ;; esac
 [ ! -d /run/systemd/system ] || systemctl daemon-reload

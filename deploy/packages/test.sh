@@ -1,7 +1,7 @@
 #!/bin/bash
-# test.sh installs what is in dist as people do, each time into a new Debian 12: the .deb, the .rpm, the archive, the image,
-# and the source by "go install". There it runs "mw dev" and a first task, and uninstalls, which has to leave the data.
-# systemd starts the units of the .deb. It takes root, and Debian's packages mmdebstrap, systemd-container and rpm.
+# test.sh tests each way of installing mw in a fresh Debian 12: the .deb, the .rpm, the archive, the image and
+# "go install". It runs "mw dev" and a task, uninstalls mw, and checks that the data remains. It also starts the
+# .deb's units under systemd. It requires root and the Debian packages mmdebstrap, systemd-container and rpm.
 set -euo pipefail
 cd "$(dirname "$0")/../.."
 source=$PWD
@@ -19,19 +19,19 @@ if [ ! -f "$debian" ]; then
 	mv "$debian.new" "$debian"
 fi
 
-fresh() { # a new Debian in $root
+fresh() { # creates a fresh Debian in $root
 	root=$work/root
 	rm -rf "$root"
 	mkdir "$root"
 	tar -C "$root" --exclude='./dev/*' -xf "$debian"
 }
 
-inside() { # COMMANDS in $root, with a network of their own
+inside() { # runs COMMANDS in $root, in a private network namespace
 	unshare --net --pid --mount --fork --kill-child sh -c 'ip link set lo up; mount --bind /dev "$0/dev"; mount -t proc proc "$0/proc"
 		HOME=/root PATH=/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin exec chroot "$0" sh -euc "$1"' "$root" "$1"
 }
 
-boot() { # systemd in $root
+boot() { # boots systemd in $root
 	systemd-nspawn --quiet --register=no --keep-unit --private-network -D "$root" --boot > "$work/console" 2>&1 < /dev/null &
 	nspawn=$!
 	for _ in {1..300}; do
@@ -55,7 +55,7 @@ first_task='cd; mkdir -p data
 	kill $!; wait $! || true
 	[ "$said" = hello ] || { cat log error; exit 1; }'
 
-must() { # WHAT COMMAND…: says that it holds, or ends
+must() { # WHAT COMMAND…: prints "ok", or exits if COMMAND fails
 	local what=$1
 	shift
 	"$@" > "$work/out" 2>&1 || { echo "FAILED: $what"; cat "$work/out"; exit 1; }
@@ -75,7 +75,7 @@ must "systemd accepts the units" booted 'out=$(systemd-analyze verify --man=no m
 must "mw dev runs the first task" booted "$first_task"
 must "units start" booted 'systemctl enable --now mw-server mw-master mw-worker'
 must "a task runs as mw" booted '[ "$(mw submit "id -un")" = mw ]'
-must "a task goes on while the package is installed anew" booted 'id=$(mw submit --detach "sleep 5; echo went on")
+must "a running task survives reinstalling the package" booted 'id=$(mw submit --detach "sleep 5; echo went on")
 	dpkg -i /root/mw.deb; mw wait $id; mw logs $id | grep "went on"; mw status $id | grep "attempt 1  *done"'
 must "a backup is restored" booted 'mw server backup --data /var/lib/mw/server /root/today
 	systemctl stop mw-server; mv /var/lib/mw/server /var/lib/mw/before
@@ -106,7 +106,7 @@ mkdir -p "$root" "$work/image"
 tar -C "$work/image" -xf "$files/mw-$version-image-$arch.tar"
 layer=$(sed 's/.*"Layers":\["\([^"]*\)".*/\1/' "$work/image/manifest.json")
 must "unpacks" tar -C "$root" -xzf "$work/image/$layer"
-mkdir -p "$root"/{dev,proc} # the engine makes them
+mkdir -p "$root"/{dev,proc} # a container engine would create these
 must "mw dev runs the first task" inside "$first_task"
 
 echo "== go install"
