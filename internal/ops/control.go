@@ -25,6 +25,10 @@ const (
 	Release Action = task.ControlRelease
 )
 
+// ErrUnconfirmed is reported for a request that was queued, but whose context ended before a master
+// confirmed it. A master will still carry it out.
+var ErrUnconfirmed = errors.New("request queued but not confirmed")
+
 // Control applies an action to each task and waits for the master to confirm it. It calls report
 // once per task, sequentially. A task that has already finished is reported with [submit.ErrFinal]
 // if a user named it, and is omitted if a filter matched it. If Control itself returns an error,
@@ -36,15 +40,27 @@ func (d Direct) Control(ctx context.Context, action Action, targets Targets, rep
 	if send == nil {
 		return InvalidError(fmt.Sprintf("unknown action %.40q", action))
 	}
-	if targets.Matched {
-		return send(ctx, targets.IDs, func(id task.ID, err error) {
-			if !errors.Is(err, submit.ErrFinal) {
-				report(id, err)
-			}
-		})
+	ids := targets.IDs
+	if !targets.Matched {
+		ids = d.unfinished(ctx, ids, report)
 	}
-	var unfinished []task.ID // The other tasks are reported immediately, which needs no master.
-	for _, id := range targets.IDs {
+	if len(ids) == 0 {
+		return nil
+	}
+	return send(ctx, ids, func(id task.ID, err error) {
+		if err != nil && ctx.Err() != nil {
+			err = fmt.Errorf("%w: %w", ErrUnconfirmed, err)
+		}
+		if !targets.Matched || !errors.Is(err, submit.ErrFinal) {
+			report(id, err)
+		}
+	})
+}
+
+// unfinished returns the tasks that have not finished. It reports the other tasks immediately, which
+// works without a master.
+func (d Direct) unfinished(ctx context.Context, ids []task.ID, report func(task.ID, error)) (unfinished []task.ID) {
+	for _, id := range ids {
 		switch _, err := d.Handle(id).Result(ctx); {
 		case errors.Is(err, submit.ErrNotEnded):
 			unfinished = append(unfinished, id)
@@ -54,10 +70,7 @@ func (d Direct) Control(ctx context.Context, action Action, targets Targets, rep
 			report(id, err)
 		}
 	}
-	if len(unfinished) == 0 {
-		return nil
-	}
-	return send(ctx, unfinished, report)
+	return unfinished
 }
 
 // ControlOne applies an action to one task.

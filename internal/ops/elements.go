@@ -69,12 +69,19 @@ func Count(ranges []array.Range) (n int) {
 	return n
 }
 
-// load fills the caches of a selection that lacks them.
-func (d Direct) load(ctx context.Context, s *Selection) (err error) {
+// open reads the selection's array, unless it is cached.
+func (d Direct) open(ctx context.Context, s *Selection) (err error) {
 	if s.array == nil {
-		s.array, err = d.Array(ctx, s.ID)
+		if s.array, err = d.Array(ctx, s.ID); err == nil {
+			s.Shape = *s.array.Spec.Array
+		}
 	}
-	if err == nil && s.progress == nil {
+	return err
+}
+
+// load reads the selection's array and its element states, unless they are cached.
+func (d Direct) load(ctx context.Context, s *Selection) (err error) {
+	if err = d.open(ctx, s); err == nil && s.progress == nil {
 		s.progress, err = s.array.Progress(ctx)
 	}
 	return err
@@ -83,11 +90,7 @@ func (d Direct) load(ctx context.Context, s *Selection) (err error) {
 // Select returns the elements of an array that match any of which. Without which, it returns all
 // elements that were submitted to run. The error wraps [submit.ErrNoArray] if the task is not an array.
 func (d Direct) Select(ctx context.Context, id task.ID, which ...array.Selection) (Selection, error) {
-	a, err := d.Array(ctx, id)
-	if err != nil {
-		return Selection{}, err
-	}
-	s := newSelection(a)
+	s := Selection{Ref: Ref{ID: id}}
 	if err := d.load(ctx, &s); err != nil {
 		return Selection{}, err
 	}
@@ -186,7 +189,7 @@ func (d Direct) Elements(ctx context.Context, s Selection) (l ElementList, err e
 
 // ElementCounts counts all elements of the array by their current state.
 func (d Direct) ElementCounts(ctx context.Context, s Selection) (array.Counts, error) {
-	if err := d.load(ctx, &s); err != nil {
+	if err := d.open(ctx, &s); err != nil {
 		return array.Counts{}, err
 	}
 	return s.array.Counts(ctx)
@@ -194,7 +197,7 @@ func (d Direct) ElementCounts(ctx context.Context, s Selection) (array.Counts, e
 
 // ElementValue returns the text that replaces {} in the command of an element.
 func (d Direct) ElementValue(ctx context.Context, s Selection, position int) (string, error) {
-	if err := d.load(ctx, &s); err != nil {
+	if err := d.open(ctx, &s); err != nil {
 		return "", err
 	}
 	value, err := s.array.Value(ctx, position)
@@ -310,12 +313,9 @@ func (d Direct) ElementOutputs(ctx context.Context, s Selection, read func(e Ele
 // FollowElements waits for the whole array, and passes each element to finished once, as soon as
 // it has finished. If ordered is set, an element is delayed until all earlier elements have finished.
 func (d Direct) FollowElements(ctx context.Context, s Selection, ordered bool, finished func(Selection) error) (r submit.Result, err error) {
-	if s.array == nil {
-		if s.array, err = d.Array(ctx, s.ID); err != nil {
-			return r, err
-		}
+	if err := d.open(ctx, &s); err != nil {
+		return r, err
 	}
-	s.Shape = *s.array.Spec.Array
 	next := 0
 	return s.array.Follow(ctx, func(progress *array.Progress, ranges []array.Range) error {
 		if s.progress, s.Ranges = progress, ranges; ordered {

@@ -116,9 +116,10 @@ func groupOf(t submit.Task) Group {
 }
 
 // exitCode returns the exit code of an attempt, or nil if there is none. A record stores a missing
-// code as zero, so zero counts only if the attempt succeeded.
+// code as zero, so zero counts only if the attempt succeeded. An interrupted attempt has no exit
+// code, because it was stopped only to run elsewhere.
 func exitCode(a task.Attempt) *int {
-	if a.Outcome == task.OutcomeDone || a.Exit != 0 {
+	if a.Outcome == task.OutcomeDone || a.Exit != 0 && a.Outcome != task.OutcomeInterrupted {
 		return new(a.Exit)
 	}
 	return nil
@@ -197,6 +198,9 @@ type Run struct {
 	Exit *int `json:"exit,omitempty"` // Replaces Attempt.Exit. It is nil if there is no exit code.
 }
 
+// NewRun returns the view of a.
+func NewRun(a submit.Attempt) Run { return Run{a.Number, a.Attempt, exitCode(a.Attempt)} }
+
 // A CurrentRun is an attempt that is assigned to a worker.
 type CurrentRun struct {
 	Number    int       `json:"attempt"`
@@ -217,10 +221,7 @@ func (d Direct) Describe(ctx context.Context, id task.ID, with Lookups) (Details
 	}
 	now := time.Now()
 	_, notRetryable := retrySpec(t)
-	v := Details{
-		Task: NewTask(t, now), CanRetry: notRetryable == nil,
-		Runs: views(attempts, func(a submit.Attempt) Run { return Run{a.Number, a.Attempt, exitCode(a.Attempt)} }),
-	}
+	v := Details{Task: NewTask(t, now), Runs: views(attempts, NewRun), CanRetry: notRetryable == nil}
 	switch {
 	case v.Group == GroupActive:
 		var c submit.Current

@@ -118,3 +118,24 @@ func TestSelectionHead(t *testing.T) {
 		}
 	}
 }
+
+// In ordered mode, each element is released once, after all earlier elements have finished.
+func TestFinishedPrefix(t *testing.T) {
+	progress, next := array.NewProgress(10), 0
+	for _, step := range []struct {
+		states string
+		want   []array.Range
+	}{
+		{".d-d......", nil},
+		{"fd-d.d..--", []array.Range{{First: 0, Last: 1}, {First: 3, Last: 3}}},
+		{"fd-d.ddd--", nil},
+		{"fd-ddddd--", []array.Range{{First: 4, Last: 7}}},
+		{"fd-ddddd--", nil},
+	} {
+		progress.Join(0, array.Letters(step.states))
+		var got []array.Range
+		if got, next = finishedPrefix(progress, next, 10); !slices.Equal(got, step.want) {
+			t.Errorf("after %s: got %v, want %v", step.states, got, step.want)
+		}
+	}
+}
