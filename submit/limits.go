@@ -155,11 +155,6 @@ func (o *Outlook) demand() task.Demand {
 	return own
 }
 
-// canLimit reports whether the worker can have what the task takes from limits.
-func (o *Outlook) canLimit(w Worker) bool {
-	return w.HonoursLimits() || !slices.ContainsFunc(o.Limits, func(l task.LimitState) bool { return l.Starts == 0 })
-}
-
 // limitText says why a task cannot have so much of a limit now, "" if it can or nobody knows.
 func limitText(l task.LimitState, id task.ID, n int64, now time.Time) string {
 	most, unit := l.Most, ""

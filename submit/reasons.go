@@ -5,6 +5,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/mwqueue/mw/internal/placement"
 	"github.com/mwqueue/mw/task"
 )
 
@@ -137,8 +138,21 @@ func (o *Outlook) drainedFor() []Worker {
 
 // canRun reports whether the worker can run the task, when it has room.
 func (o *Outlook) canRun(w Worker) bool {
-	spec, demand := o.Task.Spec, o.demand()
-	return w.Serves(spec.QueueName()) && demand.MetBy(&w.Registration) && len(spec.Unknown(w.Understands())) == 0 && o.canLimit(w)
+	spec := o.Task.Spec
+	r := placement.Requirements{
+		Queue: spec.QueueName(), Demand: o.demand(), Capabilities: spec.Requires, IsArray: spec.Array != nil,
+		HoldsLimit: slices.ContainsFunc(o.Limits, func(l task.LimitState) bool { return l.Starts == 0 }),
+	}
+	return r.MetBy(&w.Registration)
+}
+
+// unsupported returns the capabilities that the task needs and the worker lacks.
+func (o *Outlook) unsupported(w Worker) []string {
+	spec := o.Task.Spec
+	if spec.Array != nil { // a hand-written spec may not list it
+		spec.Requires = append(slices.Clip(spec.Requires), task.WordArray)
+	}
+	return spec.Unknown(w.Understands())
 }
 
 // noWorker says that no worker takes new tasks.
@@ -182,7 +196,7 @@ func (o *Outlook) unknownText(workers []Worker) string {
 		if o.canRun(w) {
 			return ""
 		}
-		unknown = append(unknown, o.Task.Spec.Unknown(w.Understands())...)
+		unknown = append(unknown, o.unsupported(w)...)
 	}
 	if len(unknown) == 0 {
 		return "no worker follows limits: upgrade one for the task"

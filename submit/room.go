@@ -6,11 +6,12 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/mwqueue/mw/internal/placement"
 	"github.com/mwqueue/mw/task"
 )
 
 // isSuspect reports whether so many workers died with the task that it has to run alone.
-func (t Task) isSuspect() bool { return t.Last.Deaths >= task.SuspectLost }
+func (t Task) isSuspect() bool { return placement.IsSuspect(t.Last.Deaths) }
 
 // loner returns the suspect that the worker runs, and beside which it gets nothing, or "".
 func (o *Outlook) loner(w Worker) task.ID {
@@ -20,41 +21,34 @@ func (o *Outlook) loner(w Worker) task.ID {
 	return ""
 }
 
-// left is what the tasks of a worker leave of what it has, as far as we know what they need.
-func (o *Outlook) left(w Worker) task.Amounts {
-	left := make(task.Amounts)
-	maps.Copy(left, w.Offers)
-	left[task.CPUs] = int64(w.Slots - w.Stopping - len(w.Assigned))
+// usage returns the capacity that the worker's tasks occupy. A task whose spec has not been read
+// counts as one slot.
+func (o *Outlook) usage(w Worker) placement.Usage {
+	u := placement.NewUsage(&w.Registration, len(w.Assigned))
 	for _, id := range w.Assigned {
-		needs := o.Others[id].Spec.Needs
-		for name, n := range needs {
-			if name == task.CPUs {
-				n-- // the first is counted
-			}
-			if _, ok := left[name]; ok {
-				left[name] -= max(0, n)
-			}
-		}
+		u.AddNeeds(o.Others[id].Spec.Demand())
 	}
-	left[task.CPUs] = max(0, left[task.CPUs])
+	u.AddStopping(w.Stopping)
+	return u
+}
+
+// left returns the worker's free resources, with its free slots listed as [task.CPUs].
+func (o *Outlook) left(w Worker) task.Amounts {
+	u, left := o.usage(w), make(task.Amounts)
+	for name := range w.Offers {
+		left[name] = u.Left[name]
+	}
+	left[task.CPUs] = int64(u.FreeSlots(&w.Registration))
 	if o.loner(w) != "" {
 		left[task.CPUs] = 0
 	}
 	return left
 }
 
-// lacks returns what the task needs of which the worker has too little left.
+// lacks returns the task's needs that exceed the worker's free capacity.
 func (o *Outlook) lacks(w Worker) task.Amounts {
-	left, demand, lacking := o.left(w), o.demand(), make(task.Amounts)
-	if slots := int64(demand.Slots()); slots > left[task.CPUs] {
-		lacking[task.CPUs] = slots
-	}
-	for name, n := range demand.Needs {
-		if name != task.CPUs && n > left[name] {
-			lacking[name] = n
-		}
-	}
-	return lacking
+	left := o.left(w)
+	return placement.Shortfall(o.demand(), int(left[task.CPUs]), left)
 }
 
 // fullReasons says what is in use of which the task needs some, on all workers that could run it.
@@ -180,7 +174,7 @@ func numbers(ids []task.ID) string {
 // nothing else has to take it, and half of the workers are for other tasks.
 func (o *Outlook) aloneText(workers []Worker) string {
 	why := fmt.Sprintf("must run alone, as %d workers died with it: ", o.Task.Last.Deaths)
-	if !slices.ContainsFunc(workers, func(w Worker) bool { return len(w.Assigned) == 0 }) {
+	if !slices.ContainsFunc(workers, func(w Worker) bool { return placement.CanIsolate(o.usage(w).Slots) }) {
 		return why + "none is idle"
 	}
 	var loners []task.ID
@@ -190,7 +184,7 @@ func (o *Outlook) aloneText(workers []Worker) string {
 			loners = append(loners, id)
 		}
 	}
-	if len(loners) >= max(1, len(open)/2) {
+	if len(loners) >= placement.MaxIsolated(len(open)) {
 		return why + numbers(loners[:1]) + " goes first"
 	}
 	return ""
@@ -211,12 +205,14 @@ func (o *Outlook) WhyNot(w Worker) string {
 	case missing != "":
 		return strings.NewReplacer("no worker has ", "it lacks ", "no worker offers ", "it does not offer ", "no worker runs ", "it runs no ").Replace(missing)
 	case !o.canRun(w):
-		if unknown := spec.Unknown(w.Understands()); len(unknown) > 0 {
+		if unknown := o.unsupported(w); len(unknown) > 0 {
 			return fmt.Sprintf("it does not know %.40q, which the task requires", unknown[0])
 		}
 		return "it does not follow limits"
 	case o.Task.isSuspect() && len(w.Assigned) > 0:
 		return "it runs " + numbers(w.Assigned)
+	case o.Task.isSuspect() && !placement.CanIsolate(o.usage(w).Slots):
+		return "it is still stopping a command"
 	case o.loner(w) != "":
 		return "it runs " + o.loner(w).Short() + ", which must run alone"
 	}

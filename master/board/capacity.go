@@ -3,6 +3,7 @@ package board
 import (
 	"slices"
 
+	"github.com/mwqueue/mw/internal/placement"
 	"github.com/mwqueue/mw/task"
 )
 
@@ -46,19 +47,13 @@ func (c *capacity) hasRoom(of *class) bool {
 	if c.empty || len(of.demand.Needs) == 0 {
 		return c.some()
 	}
-	return of.demand.Slots() <= c.free && c.left.Covers(of.demand.Needs)
+	return placement.Fits(of.demand, c.free, c.left)
 }
 
 // canRun reports whether the worker can run units of that class, when it has room.
 func (c *capacity) canRun(of *class) bool {
-	if !c.reg.Serves(of.in) || !of.demand.MetBy(c.reg) || of.holds() && !c.reg.HonoursLimits() {
-		return false
-	}
-	knows := c.reg.Understands()
-	if of.isArray && !slices.Contains(knows, task.WordArray) {
-		return false
-	}
-	return !slices.ContainsFunc(of.requires, func(word string) bool { return !slices.Contains(knows, word) })
+	r := placement.Requirements{Queue: of.in, Demand: of.demand, Capabilities: of.requires, IsArray: of.isArray, HoldsLimit: of.holds()}
+	return r.MetBy(c.reg)
 }
 
 // someCanRun reports whether there is a worker for units of that class, with room or not.
@@ -123,13 +118,13 @@ func (b *Board) capacities() []capacity {
 			continue
 		}
 		use := b.useOf(w)
-		c := capacity{worker: w.name, of: w, reg: &w.reg, load: use.slots, left: use.left, hasSuspect: b.hasSuspect(w)}
+		c := capacity{worker: w.name, of: w, reg: &w.reg, load: use.Slots, left: use.Left, hasSuspect: b.hasSuspect(w)}
 		if !c.hasSuspect && w.name != b.suspects.emptying && !use.unread {
-			free, ahead := w.reg.Slots-c.load, 0
-			if !w.byHand && !use.wide {
+			prefetched, ahead := max(0, c.load-w.reg.Slots), 0
+			if !w.byHand && !use.MultiSlot {
 				ahead = w.rate.ahead(b.now)
 			}
-			c.free, c.ahead = max(0, free), max(0, ahead+min(0, free))
+			c.free, c.ahead = use.FreeSlots(&w.reg), max(0, ahead-prefetched)
 			if c.ahead < ahead/aheadParts && c.free == 0 {
 				c.ahead = 0
 			}
@@ -142,22 +137,18 @@ func (b *Board) capacities() []capacity {
 
 // use is what the units of a worker take of it.
 type use struct {
-	slots  int
-	left   task.Amounts // of what it offers
-	wide   bool         // one takes several slots. The worker counts it as one, so nothing is assigned ahead
-	unread bool         // what one of them takes will be known in a moment
+	placement.Usage
+	unread bool // what one of them takes will be known in a moment
 }
 
 // useOf returns it. What a command needs that was taken away and has not ended is not known, so
 // nothing is left until then.
 func (b *Board) useOf(w *worker) use {
-	u := use{slots: len(w.assigned), left: w.reg.Offers}
+	u := use{Usage: placement.NewUsage(&w.reg, len(w.assigned))}
 	if b.classes.needy || b.classes.queues[""].assigned > 0 {
 		u = b.countUse(w)
 	}
-	if stopping := b.slotsStopping(w); stopping > 0 {
-		u.slots, u.left = u.slots+stopping, nil
-	}
+	u.AddStopping(b.slotsStopping(w))
 	return u
 }
 
@@ -166,7 +157,7 @@ func (b *Board) countUse(w *worker) use {
 	if w.use != nil && w.useAsOf == b.classes.changes {
 		return *w.use
 	}
-	u := use{slots: len(w.assigned), left: w.reg.Offers}
+	u := use{Usage: placement.NewUsage(&w.reg, len(w.assigned))}
 	allRead := true
 	for unit := range w.assigned {
 		r := b.units.get(unit)
@@ -175,11 +166,7 @@ func (b *Board) countUse(w *worker) use {
 		}
 		allRead = allRead && r.class != unread
 		u.unread = u.unread || r.class == unread && (r.state == assigned || r.state == moving)
-		if d := b.classes.all[r.class].demand; len(d.Needs) > 0 {
-			u.slots += d.Slots() - 1
-			u.wide = u.wide || d.Slots() > 1
-			u.left = u.left.Less(d.Needs)
-		}
+		u.AddNeeds(b.classes.all[r.class].demand)
 	}
 	if w.use, w.useAsOf = nil, b.classes.changes; allRead {
 		w.use = &u

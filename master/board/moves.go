@@ -3,6 +3,7 @@ package board
 import (
 	"time"
 
+	"github.com/mwqueue/mw/internal/placement"
 	"github.com/mwqueue/mw/task"
 	"github.com/mwqueue/mw/task/array"
 )
@@ -263,7 +264,7 @@ func (p *planner) send(m *Move, i, lost int) {
 	if w.reg.Marks {
 		m.Lost = lost
 	}
-	if lost >= task.SuspectLost {
+	if placement.IsSuspect(lost) {
 		c.free, c.ahead, c.hasSuspect = 0, 0, true
 		p.b.suspectAssigned(w, m.Unit)
 	}

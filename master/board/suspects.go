@@ -4,6 +4,8 @@ import (
 	"math"
 	"slices"
 	"time"
+
+	"github.com/mwqueue/mw/internal/placement"
 )
 
 // suspects says how it goes with them: the waiting units that were lost with
@@ -68,7 +70,7 @@ func (p *planner) withoutLoad(u Unit, r *record) int {
 	idle := slices.Clone(p.capacities)
 	for i, c := range idle {
 		idle[i].free, idle[i].ahead, idle[i].empty = 0, 0, true
-		if c.load == 0 && !p.isForOthers(&c) {
+		if placement.CanIsolate(c.load) && !p.isForOthers(&c) {
 			idle[i].free = 1
 		}
 	}
@@ -83,7 +85,7 @@ func (p *planner) mayTakeSuspect() bool {
 			have++
 		}
 	}
-	return have < max(1, len(p.capacities)/2)
+	return have < placement.MaxIsolated(len(p.capacities))
 }
 
 // isForOthers reports whether it is the turn of other units on that worker, and some
@@ -146,7 +148,7 @@ func (b *Board) emptiedFor(u Unit) (suspect Unit, worker string) {
 		return Unit{}, ""
 	}
 	use := b.useOf(w)
-	c := capacity{worker: w.name, reg: &w.reg, free: w.reg.Slots - use.slots, left: use.left}
+	c := capacity{worker: w.name, reg: &w.reg, free: use.FreeSlots(&w.reg), left: use.Left}
 	if class := b.classes.all[of.class]; !c.canRun(class) || !c.hasRoom(class) {
 		return Unit{}, ""
 	}

@@ -8,6 +8,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/mwqueue/mw/internal/placement"
 	"github.com/mwqueue/mw/task"
 	"github.com/mwqueue/mw/task/array"
 )
@@ -96,7 +97,7 @@ type record struct {
 }
 
 // isSuspect reports whether the unit has to run alone.
-func (r *record) isSuspect() bool { return r.lost >= task.SuspectLost }
+func (r *record) isSuspect() bool { return placement.IsSuspect(int(r.lost)) }
 
 // waits reports whether the unit waits, or may wait, for a worker or its time.
 func (r *record) waits() bool {
