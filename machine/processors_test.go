@@ -13,14 +13,6 @@ func TestAQuarterOfTheProcessorsIsTaken(t *testing.T) {
 	}
 }
 
-func TestAServerHasAThreadForTheDiskUnlessItIsAloneOnTwoProcessors(t *testing.T) {
-	for processors, want := range map[int][2]int{1: {2, 2}, 2: {2, 3}, 3: {4, 4}, 8: {9, 9}} {
-		if got := [2]int{serverThreads(processors, true), serverThreads(processors, false)}; got != want {
-			t.Errorf("%d processors: %d threads alone and as a member, want %d", processors, got, want)
-		}
-	}
-}
-
 // TestAChosenNumberOfProcessorsStays: the variable is the user's.
 func TestAChosenNumberOfProcessorsStays(t *testing.T) {
 	before := runtime.GOMAXPROCS(8)

@@ -11,7 +11,6 @@ import (
 	"syscall"
 	"time"
 
-	"github.com/mwqueue/mw/internal/sysmon"
 	"github.com/mwqueue/mw/worker/output"
 	"golang.org/x/sys/unix"
 )
@@ -23,8 +22,7 @@ const maxSpare = 200
 // it as it was made: to make and to remove one for each would take a good part of the time of a short command.
 type scratch struct {
 	path   string
-	fd     int // it is open, so that a look at it costs little
-	fs     sysmon.FS
+	fd     int         // it is open, so that a look at it costs little
 	made   unix.Stat_t // when it was last found to be as it was made
 	looked time.Time   // that was then
 	since  time.Time   // when made.Ctim was seen first
@@ -54,7 +52,7 @@ func (s *scratch) isThere() bool {
 // isAsMade reports whether the directory is there and empty.
 func (s *scratch) isAsMade() bool {
 	var now unix.Stat_t
-	err := s.fs.Fstat(s.fd, &now)
+	err := unix.Fstat(s.fd, &now)
 	if err == nil && s.old && now.Ctim == s.made.Ctim && now.Nlink == s.made.Nlink && time.Since(s.looked) < lookAgain {
 		return true // nothing has changed in or about it
 	}
@@ -149,7 +147,7 @@ func (d *directory) makeScratch(number int) (*scratch, error) {
 		d.removeScratch(s)
 		return nil, fmt.Errorf("scratch directory: %w", err)
 	}
-	s.fs, s.since = sysmon.FSOf(s.path), time.Now()
+	s.since = time.Now()
 	return s, nil
 }
 

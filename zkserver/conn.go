@@ -44,8 +44,7 @@ var (
 // when no request is before it, proposes a write at once when only proposed writes
 // are before it, and queues everything else. writeLoop serves the queue, and sends
 // replies and events; short replies to reads readLoop sends itself. The apply thread
-// answers writes, and may send the answer as well. readLoop may sync and apply a lone write
-// itself: see lone_writes.go.
+// answers writes, and may send the answer as well.
 type conn struct {
 	srv    *Server
 	nc     net.Conn
@@ -81,7 +80,6 @@ type conn struct {
 	// The fields below are owned by readLoop.
 	nextSeq    uint32 // of the next command
 	identities []byte // ids as commands have them; replaced, never changed
-	burstReads bool   // the present burst of requests has had a read or a ping
 
 	// readOnly: the client accepted stale reads from a member without a leader, and
 	// its session is not in the log. Set by the handshake, after the session.

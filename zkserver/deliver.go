@@ -12,6 +12,17 @@ import (
 // for a client. If few have something new it sends that itself, as far as the sockets take it;
 // else the connections do the sending, on all processors.
 
+// The apply thread writes to the sockets itself if at most this many connections have new output.
+// For a few connections, sending is cheaper than waking a goroutine for each.
+const (
+	// memberDirectSends is small because the next batch may be waiting.
+	memberDirectSends = 16
+
+	// standaloneDirectSends covers every reply of one run. A standalone server waits for the clients that it
+	// has just answered before it writes the next batch: see standaloneInlineBytes.
+	standaloneDirectSends = applyRun
+)
+
 // fire sends an event to each connection that watches one of the changes and may read
 // the znode. Then it answers what waited for them.
 func (r *replica) fire(changes []tree.Change) {
@@ -87,7 +98,7 @@ func (r *replica) flushOutputs() {
 	now := time.Now()
 	for i, c := range r.touched {
 		c.touched = false
-		if len(r.touched) <= r.inline.conns {
+		if len(r.touched) <= r.directSends {
 			c.flushNow(now)
 		} else {
 			c.work.Signal()

@@ -76,9 +76,6 @@ func (c *conn) dispatch(ctx context.Context, frame []byte) (more bool, err error
 	} else if c.readOnly.Load() {
 		o = o.whenReadOnly(c)
 	}
-	if o.kind != isWrite && o.kind != isAwait { // an await mostly waits for a write anyway
-		c.burstReads = true
-	}
 	switch o.kind {
 	case isWrite:
 		if o.early && wire.Decode(d.Rest(), wire.NewRequest(h.Op)) != nil {

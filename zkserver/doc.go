@@ -53,8 +53,6 @@
 //	replica.go apply.go       the state; what each command does to it
 //	reconfig.go               changing the members of the ensemble
 //	reply.go deliver.go       the reply, and events, to the connections' outputs
-//	inline.go                 how much one thread does itself before it wakes others
-//	crowd.go lone_writes.go   the same for many clients that write in step, and for lone writes
 //	send.go                   sending them
 //	connections.go            which connections there are, for the replica
 //	pressure.go               clients that take too much memory
@@ -89,8 +87,8 @@
 //   - Requests of one connection take effect and are answered in the order in which
 //     they were sent. A read waits for earlier writes of its own connection and for
 //     nothing else, or with [Config].LinearizableReads for a ReadIndex, too; a
-//     write waits for earlier reads. On one or two processors a read may also wait
-//     for another client's lone write, for up to 20 ms: see lone_writes.go.
+//     write waits for earlier reads. A read never waits for another client's
+//     write to reach the disk.
 //   - A multi is atomic: no read sees a part of it.
 //   - A watch that a read sets sees every change after what the reply shows. An
 //     event is sent before any reply that shows its change, and before the reply

@@ -63,8 +63,7 @@ func (s *Server) closeListeners() error {
 }
 
 // acceptLoop accepts connections until ctx ends, and returns when the last one is
-// closed. After the node has ended it waits for shutdownTime at most: a connection's
-// reader may hang in a lone write.
+// closed.
 func (s *Server) acceptLoop(ctx context.Context) error {
 	var conns, ports sync.WaitGroup
 	if s.listener != nil {
@@ -78,19 +77,8 @@ func (s *Server) acceptLoop(ctx context.Context) error {
 		ports.Go(func() { s.accept(ctx, s.tlsListener, tlsPort, &conns) })
 	}
 	ports.Wait()
-	go func() { // ends with the last connection
-		conns.Wait()
-		close(s.connsDone)
-	}()
-	select {
-	case <-s.connsDone:
-		return nil
-	case <-s.nodeEnded: // they are closed at once now
-	}
-	select {
-	case <-s.connsDone:
-	case <-time.After(shutdownTime):
-	}
+	conns.Wait()
+	close(s.connsDone)
 	return nil
 }
 

@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"errors"
 	"fmt"
-	"runtime"
 	"time"
 
 	"github.com/mwqueue/mw/zkserver/command"
@@ -68,6 +67,12 @@ func open(cfg Config, gc *gctune.Tuner) (*Server, error) {
 	return s, nil
 }
 
+// standaloneInlineBytes is the [ensemble.Config].InlineBytes of a standalone server. It enables the group commit
+// delay, which lets clients that each wait for a reply share one sync. With six such clients and a sync of 1 ms, a
+// write takes 1.1 ms instead of 1.9 ms (measured in virtual time by the tests of package ensemble).
+// "mw bench server --only set --in-flight 1" runs this workload.
+const standaloneInlineBytes = 16 << 10
+
 // openState opens the other listeners, and then the log, from which it recovers the
 // state.
 func (s *Server) openState() error {
@@ -80,7 +85,10 @@ func (s *Server) openState() error {
 		return err
 	}
 	s.replica = newReplica(cfg.MaxWatchesPerConn, &s.held, s.clock)
-	s.replica.inline = inlineLimitsFor(runtime.GOMAXPROCS(0), cfg.Ensemble.alone())
+	inlineBytes := 0
+	if cfg.Ensemble.alone() {
+		inlineBytes, s.replica.directSends = standaloneInlineBytes, standaloneDirectSends
+	}
 	s.replica.allWatches = cfg.MaxWatches
 	s.replica.quotaLog = inBursts(cfg.Log)
 	s.replica.onExpiry = s.onExpired
@@ -101,7 +109,7 @@ func (s *Server) openState() error {
 		SegmentBytes:    cfg.SegmentBytes,
 		SnapshotBytes:   cfg.SnapshotBytes,
 		SnapshotEntries: cfg.SnapshotEntries,
-		InlineBytes:     s.replica.inline.batchBytes,
+		InlineBytes:     inlineBytes,
 		MaxCommandBytes: int64(cfg.MaxFrame + commandRoom),
 		FS:              instrumentedFS{FS: cmp.Or(cfg.FS, wal.OS), stats: &s.stats, slow: cfg.SlowSync, log: s.noisy},
 	})

@@ -6,22 +6,18 @@ import (
 	"errors"
 	"io"
 
-	"github.com/mwqueue/mw/internal/sysmon"
 	"github.com/mwqueue/mw/zkserver/wire"
 )
 
 // keepFrame is the largest frame buffer a connection keeps while it is idle.
 const keepFrame = smallFrame
 
-// exemptEvery is after how many bursts of requests a reader calls [sysmon.Exempt]. Threads live long, and each needs it once.
-const exemptEvery = 16
-
 // readLoop receives requests until the connection or ctx ends. It returns nil after
 // the client's last request: then writeLoop closes the connection when it has sent the
 // last reply.
 func (c *conn) readLoop(ctx context.Context) error {
 	var buf []byte
-	for bursts := 0; ; {
+	for {
 		if c.draining.Load() {
 			c.finish()
 			return nil
@@ -51,10 +47,6 @@ func (c *conn) readLoop(ctx context.Context) error {
 			return nil
 		}
 		if !c.frameBuffered() {
-			if bursts++; bursts%exemptEvery == 1 {
-				sysmon.Exempt()
-			}
-			c.countReads()
 			// One write for all replies of a burst.
 			if err := c.flushDirect(); err != nil {
 				return err

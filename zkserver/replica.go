@@ -9,7 +9,6 @@ import (
 
 	"github.com/rs/zerolog"
 
-	"github.com/mwqueue/mw/internal/sysmon"
 	"github.com/mwqueue/mw/zkserver/await"
 	"github.com/mwqueue/mw/zkserver/command"
 	"github.com/mwqueue/mw/zkserver/ensemble"
@@ -24,18 +23,17 @@ import (
 // depends on the commands before it and on nothing else. Besides, it answers the
 // connections of this member.
 type replica struct {
-	maxWatches int           // per connection
-	allWatches int           // of all connections
-	watchBytes int           // of their paths
-	held       *atomic.Int64 // bytes of unanswered requests
-	clock      func() time.Duration
-	origins    func() uint64 // the origin of commands proposed here from now on; set before the first Apply
-	live       *session.Liveness
-	inline     inlineLimits
-	answering  rightOfWay
-	haveKey    chan struct{} // closed when keyed is set
-	quotaLog   zerolog.Logger
-	onExpiry   func(session.ID) // called for sessions that this member expired; may be nil
+	maxWatches  int           // per connection
+	allWatches  int           // of all connections
+	watchBytes  int           // of their paths
+	held        *atomic.Int64 // bytes of unanswered requests
+	clock       func() time.Duration
+	origins     func() uint64 // the origin of commands proposed here from now on; set before the first Apply
+	live        *session.Liveness
+	directSends int           // the most connections that the apply thread writes to itself; see flushOutputs
+	haveKey     chan struct{} // closed when keyed is set
+	quotaLog    zerolog.Logger
+	onExpiry    func(session.ID) // called for sessions that this member expired; may be nil
 
 	// mu protects the fields below. Apply holds it to write, for some
 	// commands at a time; reads hold it to read.
@@ -90,8 +88,7 @@ func newReplica(maxWatches int, held *atomic.Int64, clock func() time.Duration) 
 		held:        held,
 		clock:       clock,
 		live:        session.NewLiveness(),
-		inline:      usualInline,
-		answering:   rightOfWay{yield: sysmon.Yield, clock: clock},
+		directSends: memberDirectSends,
 		haveKey:     make(chan struct{}),
 		tree:        tree.New(),
 		sessions:    session.NewTable(nil),
@@ -115,14 +112,8 @@ func (r *replica) Apply(b ensemble.Batch) {
 	r.batch = b
 	r.beginTerm(b.Term)
 	r.applyMembers(&r.batch, r.clock())
-	length := applyRun
-	if r.inline.crowds && isCrowd(b.Commands) {
-		length = 1 // the first client wakes while the others are answered
-		r.answering.claimed.Store(true)
-		defer r.answering.claimed.Store(false)
-	}
-	for cmds := b.Commands; len(cmds) > 0; length = min(2*length, applyRun) {
-		run := cmds[:min(len(cmds), length)]
+	for cmds := b.Commands; len(cmds) > 0; {
+		run := cmds[:min(len(cmds), applyRun)]
 		cmds = cmds[len(run):]
 		if len(run) > 1 {
 			r.prefetch(run)

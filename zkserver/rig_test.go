@@ -24,7 +24,6 @@ type rig struct {
 	mu      sync.Mutex // protects the fields below
 	pending []ensemble.Command
 	full    bool          // the disk
-	lone    bool          // of the last proposal
 	stall   time.Duration // of the next one that is Reserved
 }
 
@@ -67,7 +66,6 @@ func (b *rig) Enqueue(_ context.Context, p ensemble.Proposal) error {
 	if b.full {
 		return ensemble.ErrDiskFull
 	}
-	b.lone = p.Lone
 	b.pending = append(b.pending, ensemble.Command{Origin: rigOrigin, Seq: p.Seq, Data: p.Data})
 	return nil
 }
@@ -89,12 +87,6 @@ func (b *rig) proposed() int {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	return len(b.pending)
-}
-
-func (b *rig) lastWasLone() bool {
-	b.mu.Lock()
-	defer b.mu.Unlock()
-	return b.lone
 }
 
 // apply applies what was proposed.

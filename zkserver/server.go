@@ -48,7 +48,6 @@ type Server struct {
 	held         atomic.Int64 // bytes of all requests not answered yet
 	output       atomic.Int64 // bytes that wait for clients, more or less
 	input        input        // room for large requests
-	writeLead    writeLead    // says which writes are lone
 	paused       atomic.Bool  // clients may wait because output was above Config.MaxOutput; upkeepLoop lets them go on
 
 	// The contact with the leader, or with the members that this one leads.

@@ -15,7 +15,7 @@ import (
 var diskFull = &op{read: refuseWrite}
 
 // submit proposes a write: at once when every request before it is a proposed write,
-// else in its turn. It blocks while the log has too much to do, and during a lone write. The frame is copied.
+// else in its turn. It blocks while the log has too much to do. The frame is copied.
 func (c *conn) submit(ctx context.Context, xid int32, o *op, frame []byte) error {
 	frame = txn.Prepare(frame, c.srv.rules)
 	cmd := command.Command{Kind: command.Request, Session: c.session, Attach: c.attach, Rules: c.srv.requestRules(), Identities: c.identities, Frame: frame}
@@ -37,17 +37,13 @@ func (c *conn) submit(ctx context.Context, xid int32, o *op, frame []byte) error
 		r.body = data
 	}
 	err := c.enqueueLocked(r)
-	only := c.queue.len() == 1 && len(c.queue.out) == 0 && c.br.Buffered() == 0
 	c.mu.Unlock()
-	lone := c.countWrite(only)
 
 	if err != nil || r.stage == held {
 		return err
 	}
 	// It is queued first, because its reply may come before this returns.
-	err = c.propose(ctx, o, ensemble.Proposal{Seq: r.seq, Data: data, Lone: lone})
-	c.srv.replica.answering.giveWay()
-	return err
+	return c.propose(ctx, o, ensemble.Proposal{Seq: r.seq, Data: data})
 }
 
 // connOf gives the number of the connection whose command has seq.

@@ -1,16 +1,11 @@
-// Package sysmon keeps the Go runtime's monitor thread from costing more than the work that it watches.
+// Package sysmon reads and writes non-blocking sockets and pipes without waking the Go runtime's monitor thread.
 //
-// Before each system call that could block, a goroutine tells the runtime. If the process was idle, that wakes the
-// monitor, which then looks around every 20 µs until the process is idle again (func sysmon in runtime/proc.go). For
-// a process that handles one short request at a time, this takes as long as the requests, and delays them.
+// An ordinary system call notifies the runtime that it may block. In an idle process this wakes the monitor, which
+// then polls every 20 µs until the process is idle again (func sysmon in runtime/proc.go). A call on a non-blocking
+// descriptor never blocks, so [Stream] and [Read] use raw system calls on Linux. This cuts the round trip of a
+// ZooKeeper request on an idle connection from 140 µs to 80 µs, and its CPU time from 90 µs to 50 µs. The idle latency
+// of "mw bench queue" consists of such requests. Other systems use ordinary system calls.
 //
-// There are two remedies:
-//
-//	calls that never block      are made without telling the runtime: [Stream], [Read], [FS], [Path], [Yield]
-//	a process whose calls do    has its monitor look less often: [Calm], [StartCalm], [Exempt]
-//
-// Both work on Linux. Elsewhere the calls are ordinary ones, and the monitor stays as it is.
-//
-// The monitor also interrupts goroutines that compute for long while others are ready to run. If it sleeps, that
-// begins with the next timer or ordinary system call of the process, whichever comes first.
+// The monitor also preempts long-running goroutines. While it sleeps, preemption resumes only with the process's next
+// timer or ordinary system call.
 package sysmon

@@ -55,3 +55,26 @@ func TestPipeKeepsToDeadlineAndNoticesItsEnd(t *testing.T) {
 		t.Errorf("%d bytes were written to nobody", n)
 	}
 }
+
+// The race detector must see that a write happens before the read that receives it, also if one end of the pipe uses
+// ordinary system calls. Otherwise it reports the accesses to shared below.
+func TestWriteHappensBeforeRead(t *testing.T) {
+	for _, rawEnd := range []string{"writer", "reader", "both"} {
+		files, r, w := pipe(t)
+		read, write := r.Read, func(b []byte) { w.TryWrite(b) }
+		switch rawEnd {
+		case "writer":
+			read = files[0].Read
+		case "reader":
+			write = func(b []byte) { _, _ = files[1].Write(b) }
+		}
+		shared := 0
+		go func() {
+			shared = 1
+			write([]byte("x"))
+		}()
+		if _, err := read(make([]byte, 1)); err != nil || shared != 1 {
+			t.Errorf("raw %s: got %d, %v, want 1", rawEnd, shared, err)
+		}
+	}
+}

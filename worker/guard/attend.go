@@ -3,7 +3,6 @@ package guard
 import (
 	"time"
 
-	"github.com/mwqueue/mw/internal/sysmon"
 	"golang.org/x/sys/unix"
 )
 
@@ -15,7 +14,6 @@ const youth = 5 * time.Millisecond
 func (g *guard) attendLoop() {
 	for range g.begun {
 		for {
-			sysmon.Exempt()
 			c, wait := g.nextToAttend()
 			if c == nil {
 				break

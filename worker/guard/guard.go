@@ -14,7 +14,6 @@ import (
 	"time"
 
 	"github.com/mwqueue/mw/boottime"
-	"github.com/mwqueue/mw/internal/sysmon"
 )
 
 // drainGrace is how long the guard waits for the end of a command's output after
@@ -116,7 +115,6 @@ type child struct {
 func newGuard(out io.Writer) (*guard, error) {
 	ignoreSignals()
 	dropHandlers()
-	sysmon.StartedCalm()
 	hideInherited()
 	if err := adoptOrphans(); err != nil {
 		return nil, fmt.Errorf("become subreaper: %w", err)
@@ -181,7 +179,6 @@ func (g *guard) run(requests *frameReader) error {
 func (g *guard) readLoop(requests *frameReader) error {
 	for {
 		kind, payload, err := requests.next()
-		sysmon.Exempt()
 		if err == nil {
 			err = g.serve(kind, payload)
 		}

@@ -7,7 +7,6 @@ import (
 	"testing"
 )
 
-// What has the guard's monitor sleep for longer would have commands oversleep, too.
 func TestCommandsHaveTheTimerSlackOfTheirWorker(t *testing.T) {
 	want, err := os.ReadFile("/proc/self/timerslack_ns")
 	if err != nil {

@@ -15,7 +15,6 @@ import (
 	"github.com/rs/zerolog"
 
 	"github.com/mwqueue/mw/boottime"
-	"github.com/mwqueue/mw/internal/sysmon"
 )
 
 // minLifetime is the shortest time between two starts of a guard process.
@@ -203,10 +202,7 @@ func (l *Launcher) process() (p *link, pause time.Duration, err error) {
 		l.log.Warn().Msg("guard process died: started again")
 	}
 	l.started = time.Now()
-	err = sysmon.StartCalm(func() (err error) { // a guard does little else than make system calls
-		p, err = startLink(helper(l.argv), l.connectLocked, l.onRevoked, l.log)
-		return err
-	})
+	p, err = startLink(helper(l.argv), l.connectLocked, l.onRevoked, l.log)
 	if err != nil {
 		return nil, 0, fmt.Errorf("start guard process: %w", err)
 	}

@@ -4,8 +4,6 @@ import (
 	"slices"
 	"syscall"
 	"time"
-
-	"github.com/mwqueue/mw/internal/sysmon"
 )
 
 // reapLoop reaps children as they end. It returns when the guard is closing and
@@ -13,7 +11,6 @@ import (
 func (g *guard) reapLoop() {
 	for {
 		dead, err := nextExit()
-		sysmon.Exempt()
 		if err == nil {
 			g.reap(dead)
 			continue

@@ -9,7 +9,6 @@ import (
 	"time"
 
 	"github.com/mwqueue/mw/boottime"
-	"github.com/mwqueue/mw/internal/sysmon"
 )
 
 var errNotAdmitted = errors.New("guard: command not admitted")
@@ -28,7 +27,6 @@ func (g *guard) start(c *child) {
 // spawnLoop starts commands. It has a thread of its own and never returns: the
 // kernel kills the commands when the thread ends.
 func (g *guard) spawnLoop() {
-	sysmon.Exempt() // commands inherit the timer slack
 	shed := false
 	for {
 		c := g.nextStart()

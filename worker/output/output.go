@@ -47,7 +47,6 @@ import (
 	"sync/atomic"
 	"time"
 
-	"github.com/mwqueue/mw/internal/sysmon"
 	"github.com/mwqueue/mw/task"
 	"github.com/rs/zerolog"
 	"golang.org/x/sys/unix"
@@ -126,7 +125,6 @@ type Store struct {
 type openDir struct {
 	*os.Root
 	self   *os.File
-	fs     sysmon.FS
 	info   fs.FileInfo
 	looked atomic.Int64 // when it was last where it belongs, in ns
 }
@@ -137,7 +135,7 @@ const lookAgain = time.Second
 // isRemoved reports whether the directory is nowhere any more.
 func (d *openDir) isRemoved() bool {
 	var now unix.Stat_t
-	return d.fs.Fstat(int(d.self.Fd()), &now) != nil || now.Nlink == 0
+	return unix.Fstat(int(d.self.Fd()), &now) != nil || now.Nlink == 0
 }
 
 // Open opens the directory, and makes it if need be.
@@ -187,7 +185,7 @@ func (s *Store) Reopen() error {
 	if err != nil {
 		return errors.Join(err, root.Close())
 	}
-	opened := &openDir{Root: root, self: self, fs: sysmon.FSOf(s.cfg.Dir)}
+	opened := &openDir{Root: root, self: self}
 	if opened.info, err = self.Stat(); err != nil {
 		return errors.Join(err, opened.close())
 	}

@@ -64,10 +64,9 @@ func NewSockets(name, own string, user *account.Account, log zerolog.Logger) *So
 type Socket struct {
 	Path string
 
-	all   *Sockets
-	bound sysmon.Path // the same as Path
-	conn  *net.UnixConn
-	raw   syscall.RawConn
+	all  *Sockets
+	conn *net.UnixConn
+	raw  syscall.RawConn
 
 	mu   sync.Mutex // protects the fields below
 	of   *Attempt   // whose command has it; nil: nobody's
@@ -82,7 +81,7 @@ func (s *Sockets) Take(of *Attempt) *Socket {
 	for len(s.free) > 0 {
 		next := s.free[len(s.free)-1]
 		s.free = s.free[:len(s.free)-1]
-		if next.bound.Exists() {
+		if _, err := os.Stat(next.Path); err == nil {
 			next.give(of)
 			return next
 		}
@@ -127,7 +126,7 @@ func (s *Sockets) makeLocked() (*Socket, error) {
 	if err = errors.Join(err, os.Chmod(path, mode), s.user.Own(path)); err != nil {
 		return nil, errors.Join(err, conn.Close())
 	}
-	made := &Socket{Path: path, all: s, bound: sysmon.PathOf(path), conn: conn, raw: raw, line: make([]byte, maxLine)}
+	made := &Socket{Path: path, all: s, conn: conn, raw: raw, line: make([]byte, maxLine)}
 	s.all = append(s.all, made)
 	s.listening.Go(made.listen)
 	return made, nil

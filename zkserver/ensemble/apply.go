@@ -15,9 +15,8 @@ import (
 	"github.com/mwqueue/mw/zkserver/wal"
 )
 
-// An applier is the apply thread: only it calls the Machine. In a standalone server the writer,
-// the helper and proposers of lone commands take turns at being that thread, and the writer stands
-// for the raft loop.
+// An applier is the apply thread: only it calls the Machine. In a standalone server the writer
+// and the helper take turns at being that thread, and the writer stands for the raft loop.
 type applier struct {
 	in        *mailbox // raft's MsgStorageApply, and snapshots to restore
 	machine   Machine

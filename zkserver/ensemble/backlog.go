@@ -65,31 +65,24 @@ func (q *backlog) add(ctx context.Context, stopped <-chan struct{}, p Proposal) 
 
 // tryAdd queues a command, or gives a channel that is closed when there is room again.
 func (q *backlog) tryAdd(p Proposal) (room <-chan struct{}, err error) {
-	wake, room, err := q.put(p)
-	if wake {
-		signal(q.wake)
-	}
-	return room, err
-}
-
-// put is tryAdd, but only reports whether the goroutine that sends is to be woken. A caller that sends the batch
-// itself must wake that goroutine if commands remain: wake is true only for the first command that waits.
-func (q *backlog) put(p Proposal) (wake bool, room <-chan struct{}, err error) {
 	q.mu.Lock()
 	defer q.mu.Unlock()
 	if p.Origin != 0 && p.Origin != q.origin {
-		return false, nil, ErrForgotten
+		return nil, ErrForgotten
 	}
 	c := Command{Origin: q.origin, Seq: p.Seq, Data: p.Data}
 	if q.bytes > 0 && q.bytes+c.Size() > q.limit {
 		if q.room == nil {
 			q.room = make(chan struct{})
 		}
-		return false, q.room, nil
+		return q.room, nil
 	}
 	q.commands = append(q.commands, c)
 	q.bytes += c.Size()
-	return len(q.commands)-q.next == q.enough, nil, nil
+	if len(q.commands)-q.next == q.enough {
+		signal(q.wake) // does not block
+	}
+	return nil, nil
 }
 
 // wakeAt makes add signal wake when n commands are waiting. The default is 1.

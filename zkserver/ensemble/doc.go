@@ -47,7 +47,6 @@
 //	apply.go             apply: the apply thread
 //	standalone.go        a server that runs alone does all this without raft
 //	gather.go            when its writer waits, so that one sync serves more clients
-//	lone.go              when a proposer writes in its place
 //	readindex.go         reads that see all earlier writes
 //	status.go            who leads, and how far everybody is
 //

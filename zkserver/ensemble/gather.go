@@ -2,9 +2,12 @@ package ensemble
 
 import "time"
 
-// Clients that each wait for an answer and then write again fall into two halves: one is written while the other
-// waits, so each write takes the time of two batches. If the writer waits for those that it has just answered, one
-// sync serves all of them. That pays only if they are back soon.
+// This file implements the group commit delay of a standalone server.
+//
+// Closed-loop clients wait for a reply and then write again. Without a delay they split into two groups that take
+// turns at the disk, so each write takes the time of two batches. If the writer waits for the clients that it has just
+// answered, one sync serves both groups. With six clients and a sync of 1 ms, a write takes 1.1 ms instead of 1.9 ms
+// (TestClientsThatAreBackAtOnceShareOneSync, in virtual time). The delay turns itself off if clients return too slowly.
 const (
 	// leastGathered is for how many commands the writer waits at least. Fewer are often those of clients that take
 	// turns, as a task's submitter, master and worker do.

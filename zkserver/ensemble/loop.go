@@ -9,7 +9,6 @@ import (
 	"go.etcd.io/raft/v3"
 	pb "go.etcd.io/raft/v3/raftpb"
 
-	"github.com/mwqueue/mw/internal/sysmon"
 	"github.com/mwqueue/mw/zkserver/ensemble/commands"
 	"github.com/mwqueue/mw/zkserver/ensemble/membership"
 	"github.com/mwqueue/mw/zkserver/ensemble/raftlog"
@@ -118,7 +117,6 @@ func (l *loop) run(ctx context.Context) error {
 	ticks := time.NewTicker(tick)
 	defer ticks.Stop()
 	for {
-		sysmon.Exempt()
 		l.turn()
 		if next := l.pace(); next != pace {
 			pace = next

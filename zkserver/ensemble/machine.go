@@ -7,7 +7,7 @@ import (
 )
 
 // A Machine is the state machine. Apply and Capture are called one at a time, in the order
-// of the log. For a [Proposal] with Lone set, [Node.Enqueue] may call them on its caller's goroutine.
+// of the log.
 type Machine interface {
 	// Apply applies one batch. It is also called without commands, at the first entry of each
 	// term and when the members change. Then Time is that of the batch before.

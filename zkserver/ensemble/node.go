@@ -59,9 +59,8 @@ type Node struct {
 }
 
 // Run drives the node until ctx ends, Close is called, or the disk fails: then the error is
-// ErrDisk. A write that takes 30 s counts as a failure, and its goroutine is left behind, which
-// may be that of a lone proposal. Run may be called once. After it has returned, nothing is
-// applied or acknowledged.
+// ErrDisk. A write that takes 30 s counts as a failure, and its goroutine is left behind.
+// Run may be called once. After it has returned, nothing is applied or acknowledged.
 //
 //	bootstrap    finds the ensemble, or founds it; the others start afterwards
 //	raft loop    decides; touches neither the disk nor the machine
@@ -192,12 +191,7 @@ type Proposal struct {
 	// them speak it, the error is ErrVersion. Default: 1.
 	Version uint8
 
-	// Lone says that the process probably has nothing else to do. A standalone server may then
-	// write and apply the next batch within the call, if the command is shorter than
-	// Config.InlineBytes, and the last batch had one command and a sync of 1 ms at most. That
-	// takes as long as the disk does, whatever the context says, and the process may not notice
-	// network input or timers for up to 20 ms of it. If the disk fails, Run says so, not the
-	// call. The caller must hold no lock that the machine takes.
+	// Lone is ignored. It is kept for compatibility.
 	Lone bool
 }
 
@@ -216,9 +210,6 @@ func (n *Node) Enqueue(ctx context.Context, p Proposal) error {
 	case <-n.stopped:
 		return ErrStopped
 	default:
-	}
-	if p.Lone && n.alone != nil && n.alone.writeLone(p) {
-		return nil
 	}
 	return n.backlog.add(ctx, n.stopped, p)
 }

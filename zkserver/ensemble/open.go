@@ -1,7 +1,6 @@
 package ensemble
 
 import (
-	"context"
 	"errors"
 	"fmt"
 
@@ -137,7 +136,7 @@ func (n *Node) makeStandalone() {
 	n.alone = &standalone{
 		id: n.id.RaftID, appender: n.append, applier: n.apply, backlog: n.backlog, reads: n.reads, roster: n.roster,
 		batchLimit: n.batchLimit(), inlineBytes: n.cfg.InlineBytes, raiseTo: n.cfg.RaiseTo,
-		wake: make(chan struct{}, 1), free: make(chan struct{}, 1), resting: make(chan context.Context, 1),
+		wake: make(chan struct{}, 1), free: make(chan struct{}, 1),
 		lead: func(term uint64) {
 			n.cfg.Log.Info().Uint64("term", term).Msg("leading")
 			n.roles.set(Role{Term: term, Leading: true, Leader: n.cfg.Number, HasLeader: true})

@@ -10,7 +10,6 @@ import (
 	pb "go.etcd.io/raft/v3/raftpb"
 
 	"github.com/mwqueue/mw/internal/beat"
-	"github.com/mwqueue/mw/internal/sysmon"
 	"github.com/mwqueue/mw/zkserver/ensemble/commands"
 	"github.com/mwqueue/mw/zkserver/ensemble/membership"
 	"github.com/mwqueue/mw/zkserver/wal"
@@ -27,7 +26,6 @@ const maxUnapplied = 16
 //	writer  backlog -> entry -> disk. What arrives during one sync is written with the next.
 //	        It applies, too, after a small batch and when the backlog is empty: to wake another
 //	        thread costs more. After a small batch it may wait for more commands: see gather.go.
-//	        While it rests, a proposer may stand in for it: see lone.go.
 //	helper  applies during a sync, and serves readers and snapshots
 type standalone struct {
 	id          uint64 // raft ID
@@ -42,17 +40,14 @@ type standalone struct {
 
 	markDue atomic.Bool // the writer is to write the log's watermark
 
-	// resting has the writer's context while it waits to be woken. The one that takes it owns the fields below.
-	resting   chan context.Context
+	// The writer owns these fields.
 	term      uint64      // 0 until the log of earlier terms is applied
 	last      uint64      // index of the last entry made
 	time      int64       // of the last batch, ms
 	several   bool        // the last batch had several commands
-	slow      bool        // its sync took longer than slowSync
 	unwritten group       // has entries only while the disk is full
 	alarm     *time.Timer // wakes the writer
 	gatherer  gatherer
-	loneErr   error // of a lone command; the writer ends with it
 
 	mu        sync.Mutex    // protects unapplied
 	unapplied []*pb.Entry   // on the disk, oldest first
@@ -74,7 +69,7 @@ func (s *standalone) runWriter(ctx context.Context) error {
 	defer s.alarm.Stop()
 	for ctx.Err() == nil {
 		if s.inlineBytes > 0 && s.several {
-			// Let other readers add their commands first: with no processor free, each would get a batch of its own.
+			// Let runnable proposers add their commands first. Otherwise each could get a batch of its own.
 			runtime.Gosched()
 		}
 		if s.markDue.Swap(false) {
@@ -88,10 +83,7 @@ func (s *standalone) runWriter(ctx context.Context) error {
 		if s.waitsForSpace() {
 			s.alarm.Reset(fullRetry)
 		}
-		sysmon.Exempt()
-		if err := s.rest(ctx); err != nil {
-			return err
-		}
+		<-s.backlog.wake
 	}
 	return nil
 }
@@ -190,11 +182,10 @@ func (s *standalone) waitsForSpace() bool { return len(s.unwritten.entries) > 0 
 
 // write makes the unwritten entries durable, as far as the disk has space.
 func (s *standalone) write() error {
-	entries, began := s.unwritten.entries, time.Now()
+	entries := s.unwritten.entries
 	if _, err := s.appender.write(&s.unwritten); err != nil {
 		return err
 	}
-	s.slow = time.Since(began) > slowSync
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.unapplied = append(s.unapplied, entries[:len(entries)-len(s.unwritten.entries)]...)
@@ -237,7 +228,6 @@ func (s *standalone) runHelper(ctx context.Context) error {
 		if err := s.catchUp(ctx, then); err != nil {
 			return err
 		}
-		sysmon.Exempt()
 	}
 }
 

@@ -1,4 +1,4 @@
-//go:build !linux || race
+//go:build !linux
 
 package sysmon
 
@@ -7,9 +7,7 @@ import (
 	"syscall"
 )
 
-// The race detector learns from these calls what happens before what in two ends of a connection.
-
-// Read is read(2) of a descriptor in non-blocking mode. n means nothing if there is an error.
+// Read calls read(2) on a non-blocking descriptor. n is meaningless if errno is not zero.
 func Read(fd uintptr, b []byte) (n int, errno syscall.Errno) { return result(syscall.Read(int(fd), b)) }
 
 func write(fd uintptr, b []byte) (int, syscall.Errno) { return result(syscall.Write(int(fd), b)) }

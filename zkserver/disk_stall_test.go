@@ -1,10 +1,6 @@
 package zkserver_test
 
 import (
-	"runtime"
-	"runtime/debug"
-	"strings"
-	"sync/atomic"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -14,16 +10,14 @@ import (
 	"github.com/mwqueue/mw/zkserver/zktest"
 )
 
-// stalled is a server in virtual time whose disk stalls, and a client whose next set of /x is a lone write.
+// stalled is a server in virtual time whose disk stalls, and two clients.
 type stalled struct {
 	*zktest.Server
 	writer, other *client
 	until         time.Time
-	reader        atomic.Bool // a connection's reader has stalled with the disk
 }
 
 func withStalledDisk(t *testing.T, d time.Duration, test func(*testing.T, *stalled)) {
-	defer runtime.GOMAXPROCS(runtime.GOMAXPROCS(2)) // a server with more has no lone writes
 	synctest.Test(t, func(t *testing.T) {
 		disk := waltest.New(1)
 		s := &stalled{Server: zktest.NewServer(t, zktest.OnDisk(disk), zktest.InMemory)}
@@ -36,7 +30,6 @@ func withStalledDisk(t *testing.T, d time.Duration, test func(*testing.T, *stall
 		s.until = time.Now().Add(d)
 		disk.Inject(func(op waltest.Op, _ string) error {
 			if op == waltest.OpSync {
-				s.reader.CompareAndSwap(false, strings.Contains(string(debug.Stack()), "readLoop"))
 				time.Sleep(time.Until(s.until))
 			}
 			return nil
@@ -48,11 +41,11 @@ func withStalledDisk(t *testing.T, d time.Duration, test func(*testing.T, *stall
 
 var setNew = &wire.SetDataRequest{Path: "/x", Data: []byte("new"), Version: -1}
 
-func TestLoneWriteIsAnsweredWhenItIsOnTheDisk(t *testing.T) {
+func TestWriteIsAnsweredWhenItIsOnTheDisk(t *testing.T) {
 	withStalledDisk(t, time.Second/4, func(t *testing.T, s *stalled) {
 		s.writer.set("/x", "new")
-		if early := time.Until(s.until); early > 0 || !s.reader.Load() {
-			t.Errorf("answered %v before the end of its sync; by the reader: %t", early, s.reader.Load())
+		if early := time.Until(s.until); early > 0 {
+			t.Errorf("answered %v before the end of its sync", early)
 		}
 		s.PowerCut()
 		s.Restart()
@@ -73,12 +66,12 @@ func TestReadDoesNotWaitForAWriteThatComesWithIt(t *testing.T) {
 	})
 }
 
-func TestServerReadsAndEndsWhileALoneWriteHangs(t *testing.T) {
+func TestServerReadsAndEndsWhileAWriteHangs(t *testing.T) {
 	withStalledDisk(t, time.Hour, func(t *testing.T, s *stalled) {
 		s.writer.send(wire.OpSetData, setNew)
 		synctest.Wait()
-		if got, _, _ := s.other.get("/x", false); got != "old" || !s.reader.Load() {
-			t.Errorf("meanwhile /x has %q; the reader hangs: %t", got, s.reader.Load())
+		if got, _, _ := s.other.get("/x", false); got != "old" {
+			t.Errorf("meanwhile /x has %q", got)
 		}
 		began := time.Now()
 		if s.Stop(); time.Since(began) > time.Minute {

@@ -1,6 +1,0 @@
-//go:build !linux
-
-package sysmon
-
-// Yield does nothing.
-func Yield() {}
