@@ -1,40 +1,43 @@
 package task
 
 import (
+	"encoding/json"
+	"errors"
 	"fmt"
 	"iter"
+	"slices"
 	"strings"
 )
 
-// A Role is what a program is in the queue. Each may do what those before it may. The zero Role
-// is that of a stranger, who may do nothing.
+// A Role is the permission level of a process or user. Each role includes the permissions of all
+// lower roles. The zero Role has no permissions.
 type Role uint8
 
-// The roles.
+// The roles, from least to most privileged.
 const (
-	RoleViewer Role = iota + 1 // looks, and changes nothing
+	RoleViewer Role = iota + 1 // has read-only access
 	RoleClient                 // submits and cancels tasks, takes locks, joins groups
-	RoleWorker                 // runs tasks, and submits those that follow
-	RoleMaster                 // decides
-	RoleServer                 // holds the data, so it may do everything everywhere
+	RoleWorker                 // runs tasks and submits their hooks
+	RoleMaster                 // assigns tasks to workers
+	RoleServer                 // stores the data, and has every permission
 )
 
 var roleNames = [...]string{RoleViewer: "viewer", RoleClient: "client", RoleWorker: "worker", RoleMaster: "master", RoleServer: "server"}
 
-// Roles returns all roles, the one that may do most first.
+// Roles returns all roles, from most to least privileged.
 func Roles() []Role { return []Role{RoleServer, RoleMaster, RoleWorker, RoleClient, RoleViewer} }
 
-// ParseRole returns the role of that name.
+// ParseRole returns the role with the given name.
 func ParseRole(name string) (Role, error) {
 	for _, r := range Roles() {
 		if r.String() == name {
 			return r, nil
 		}
 	}
-	return 0, fmt.Errorf("task: role %.40q: want server, master, worker, client or viewer", name)
+	return 0, fmt.Errorf("task: unknown role %.40q: want server, master, worker, client or viewer", name)
 }
 
-// String returns the name of the role, "" for the zero Role.
+// String returns the role's name, or "" for the zero Role.
 func (r Role) String() string {
 	if int(r) >= len(roleNames) {
 		return fmt.Sprintf("role %d", uint8(r))
@@ -42,23 +45,25 @@ func (r Role) String() string {
 	return roleNames[r]
 }
 
-// Access says for a znode which role one needs at least to do what, in the terms of ZooKeeper's
-// ACLs: creating and deleting children are permissions of their parent. Zero: only servers may.
+// Access holds the minimum role for each operation on a znode. As in ZooKeeper's ACLs, permission
+// to create or delete a znode is set on its parent. A zero field restricts the operation to
+// servers.
 type Access struct {
-	Read   Role // the data, and the names of the children
-	Write  Role // the data
-	Create Role // children
-	Delete Role // children
+	Read   Role // read the data and list the children
+	Write  Role // set the data
+	Create Role // create children
+	Delete Role // delete children
 }
 
-// Permits reports whether a role may do what needs the role least, a field of an [Access].
+// Permits reports whether r may perform an operation whose minimum role is least, a field of
+// [Access].
 func (r Role) Permits(least Role) bool {
 	return r == RoleServer || least != 0 && r >= least
 }
 
-// accessTable has the access to every znode of the queue. A * stands for any one
-// name. Who can submit a task runs commands on the workers, and who can create
-// /master is the master: so only masters create below the root.
+// accessTable holds the permissions of every znode that the queue uses. A * matches one path
+// element. Only masters may create children of the root, because any process that creates /master
+// becomes the master.
 var accessTable = []struct {
 	path string
 	Access
@@ -70,14 +75,15 @@ var accessTable = []struct {
 	{WorkersPath, Access{Read: RoleViewer, Create: RoleWorker, Delete: RoleWorker}},
 	{WorkerPath("*"), Access{Read: RoleViewer, Write: RoleWorker}},
 
-	// Clients write to /tasks to refuse the creates of others, and delete there what
-	// they made to pass over a number that a znode made by hand has.
+	// Clients write to /tasks to make the concurrent creates of other clients fail. They delete
+	// their own placeholder znodes after skipping a sequence number that a hand-made znode
+	// occupies.
 	{TasksPath, Access{Read: RoleViewer, Write: RoleClient, Create: RoleClient, Delete: RoleClient}},
-	{Path("*"), Access{Read: RoleViewer, Create: RoleWorker, Delete: RoleMaster}}, // but see [Spec.Access]
-	{Path("*") + "/*", Access{Read: RoleViewer, Write: RoleMaster}},               // attempts, the status, whether it is held; the progress of arrays
+	{Path("*"), Access{Read: RoleViewer, Create: RoleWorker, Delete: RoleMaster}}, // [Spec.Access] has an exception
+	{Path("*") + "/*", Access{Read: RoleViewer, Write: RoleMaster}},               // attempts, status, hold flag and array progress
 
-	// Clients write to /keys for the same reason as to /tasks, and delete a key whose task is
-	// nowhere any more, to use it again.
+	// Clients write to /keys to make the concurrent creates of other clients fail. They delete an
+	// idempotency key whose task is gone in order to reuse the key.
 	{KeysPath, Access{Read: RoleViewer, Write: RoleClient, Create: RoleClient, Delete: RoleClient}},
 	{KeysPath + "/*", Access{Read: RoleViewer, Write: RoleMaster}},
 
@@ -100,8 +106,8 @@ var accessTable = []struct {
 	{GroupsPath, Access{Read: RoleViewer, Create: RoleClient, Delete: RoleClient}},
 }
 
-// Accesses yields who may do what with which znodes of the queue. A * in a path stands for
-// any one name.
+// Accesses yields the path pattern and the permissions of every znode that the queue uses. A * in a
+// pattern matches one path element.
 func Accesses() iter.Seq2[string, Access] {
 	return func(yield func(string, Access) bool) {
 		for _, row := range accessTable {
@@ -112,30 +118,32 @@ func Accesses() iter.Seq2[string, Access] {
 	}
 }
 
-// otherAccess is for each lock and group, and for what programs keep for themselves.
-var otherAccess = Access{Read: RoleViewer, Write: RoleClient, Create: RoleClient, Delete: RoleClient}
+// defaultAccess applies to paths that are not in accessTable: individual locks and groups, and
+// application data.
+var defaultAccess = Access{Read: RoleViewer, Write: RoleClient, Create: RoleClient, Delete: RoleClient}
 
-// AccessOf returns who may do what with the znode at path, which need not exist. In
-// a sequential one the number may be missing.
+// AccessOf returns the permissions for the znode at path, which need not exist. The path of a
+// sequential znode may omit the sequence number.
 func AccessOf(path string) Access {
-	if access, ok := listedAccess(path); ok {
+	if access, ok := lookupAccess(path); ok {
 		return access
 	}
-	return otherAccess
+	return defaultAccess
 }
 
-// listedAccess is AccessOf for what is in the table.
-func listedAccess(path string) (access Access, ok bool) {
+// lookupAccess returns the first entry of accessTable that matches path.
+func lookupAccess(path string) (access Access, ok bool) {
 	for _, row := range accessTable {
-		if matches(row.path, path) {
+		if matchPath(row.path, path) {
 			return row.Access, true
 		}
 	}
 	return Access{}, false
 }
 
-// Access returns who may do what with the task's znode. That is what [AccessOf] says, except for
-// an array with values: its client creates them below the task.
+// Access returns the permissions for the task's znode. They equal those from [AccessOf], except
+// that clients may create children of an array with values or chosen elements, in order to upload
+// them.
 func (s Spec) Access() Access {
 	access := AccessOf(PathPrefix)
 	if a := s.Array; a != nil && (len(a.Values) > 0 || a.Chosen) {
@@ -144,14 +152,14 @@ func (s Spec) Access() Access {
 	return access
 }
 
-// IsRoot reports whether the znode of that name below the root is one of the queue's own.
+// IsRoot reports whether name is one of the top-level znodes that the queue uses.
 func IsRoot(name string) bool {
-	_, ok := listedAccess("/" + name)
+	_, ok := lookupAccess("/" + name)
 	return ok
 }
 
-// matches reports whether path has the form of pattern.
-func matches(pattern, path string) bool {
+// matchPath reports whether path matches pattern, in which * matches one path element.
+func matchPath(pattern, path string) bool {
 	for {
 		want, patternRest, more := strings.Cut(pattern, "/")
 		got, pathRest, pathMore := strings.Cut(path, "/")
@@ -163,4 +171,112 @@ func matches(pattern, path string) bool {
 		}
 		pattern, path = patternRest, pathRest
 	}
+}
+
+// Identities maps each role to the identities that hold it. An identity is a ZooKeeper ACL scheme
+// and ID, such as "x509:CN=mw-worker". The record is stored at [AccessPath]; together with
+// [AccessOf], it determines the ACL of every znode in the queue.
+type Identities map[Role][]string
+
+// maxACLBytes limits the encoded size of one ACL. A transaction with 500 creates carries 500 copies
+// of the ACL, and must fit into ZooKeeper's 1 MB request limit.
+const maxACLBytes = 800
+
+// ParseIdentities parses the data of [AccessPath]. It skips unknown roles. Any other malformed data
+// is an error, because treating it as empty would leave new znodes unprotected.
+func ParseIdentities(data []byte) (Identities, error) {
+	var roles map[string]json.RawMessage
+	if err := json.Unmarshal(data, &roles); err != nil {
+		return nil, fmt.Errorf(`task: identities: want {"server":["x509:CN=…"],…}: %w`, err)
+	}
+	ids := make(Identities)
+	for name, text := range roles {
+		role, err := ParseRole(name)
+		if err != nil {
+			continue
+		}
+		var of []string
+		if err := json.Unmarshal(text, &of); err != nil {
+			return nil, fmt.Errorf("task: identities of the %s role: %w", name, err)
+		}
+		if len(of) > 0 {
+			ids[role] = of
+		}
+	}
+	return ids, ids.Check()
+}
+
+// Check returns an error if valid ACLs cannot be built from the identities.
+func (ids Identities) Check() error {
+	if len(ids[RoleServer]) == 0 {
+		return errors.New("task: identities: the server role has no identity, so nobody could change the ACLs")
+	}
+	size := 0
+	for _, role := range Roles() {
+		for _, id := range ids[role] {
+			if scheme, name, ok := strings.Cut(id, ":"); !ok || scheme == "" || name == "" {
+				return fmt.Errorf("task: invalid identity %.80q for the %s role: want a scheme and an ID, such as x509:CN=mw-%[2]s", id, role)
+			}
+			size += 11 + len(id) // 4 bytes of permissions and two 4-byte lengths, minus the colon
+		}
+	}
+	if size > maxACLBytes {
+		return fmt.Errorf("task: the identities take %d bytes in each ACL, but at most %d are allowed", size, maxACLBytes)
+	}
+	return nil
+}
+
+// A Grant is one entry of an ACL.
+type Grant struct {
+	Perms      int32 // ZooKeeper's permission bits: 1 read, 2 write, 4 create, 8 delete, 16 admin
+	Scheme, ID string
+}
+
+// Grants returns the ACL that enforces access for these identities.
+func (ids Identities) Grants(access Access) []Grant {
+	var grants []Grant
+	for _, role := range Roles() {
+		perms := role.permissions(access)
+		if perms == 0 {
+			continue
+		}
+		for _, id := range ids[role] {
+			scheme, name, _ := strings.Cut(id, ":")
+			grants = append(grants, Grant{perms, scheme, name})
+		}
+	}
+	return grants
+}
+
+// permissions returns the [Grant].Perms bits that access gives to r.
+func (r Role) permissions(access Access) int32 {
+	if r == RoleServer {
+		return 1 | 2 | 4 | 8 | 16
+	}
+	var perms int32
+	for bit, least := range []Role{access.Read, access.Write, access.Create, access.Delete} {
+		if r.Permits(least) {
+			perms |= 1 << bit
+		}
+	}
+	return perms
+}
+
+// Encode returns the data for [AccessPath] as one line of JSON.
+func (ids Identities) Encode() []byte {
+	roles := make(map[string][]string)
+	for role, of := range ids {
+		if len(of) > 0 {
+			roles[role.String()] = of
+		}
+	}
+	return encodeJSON(roles)
+}
+
+// Equal reports whether ids and other assign the same roles to the same identities, in any order.
+func (ids Identities) Equal(other Identities) bool {
+	return !slices.ContainsFunc(Roles(), func(r Role) bool {
+		a, b := slices.Sorted(slices.Values(ids[r])), slices.Sorted(slices.Values(other[r]))
+		return !slices.Equal(a, b)
+	})
 }

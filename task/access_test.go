@@ -1,7 +1,6 @@
 package task
 
 import (
-	"cmp"
 	"fmt"
 	"go/ast"
 	"go/parser"
@@ -10,11 +9,12 @@ import (
 	"path/filepath"
 	"strings"
 	"testing"
+
+	"github.com/google/go-cmp/cmp"
 )
 
-// Every path that this package names has a row in the table: a function or constant
-// whose name ends in Path needs one.
-func TestEveryPathHasItsAccess(t *testing.T) {
+// Every exported function or constant whose name ends in Path must have an entry in accessTable.
+func TestEveryPathHasAccessEntry(t *testing.T) {
 	const id = ID("task-0000000042")
 	paths := map[string]string{
 		"MasterPath": MasterPath, "WorkersPath": WorkersPath, "TasksPath": TasksPath, "AssignPath": AssignPath,
@@ -26,9 +26,9 @@ func TestEveryPathHasItsAccess(t *testing.T) {
 		"SchedulesPath": SchedulesPath, "SchedulePath": SchedulePath("nightly"),
 		"AccessPath": AccessPath, "LocksPath": LocksPath, "GroupsPath": GroupsPath,
 	}
-	for _, name := range exported(t) {
+	for _, name := range exportedNames(t) {
 		path, ok := paths[name]
-		if _, listed := listedAccess(path); strings.HasSuffix(name, "Path") && !ok {
+		if _, listed := lookupAccess(path); strings.HasSuffix(name, "Path") && !ok {
 			t.Errorf("%s is not in this test", name)
 		} else if ok && !listed {
 			t.Errorf("%s: accessTable has no row for %s", name, path)
@@ -36,8 +36,8 @@ func TestEveryPathHasItsAccess(t *testing.T) {
 	}
 }
 
-// exported lists the exported functions, constants and variables of the package.
-func exported(t *testing.T) []string {
+// exportedNames lists the package's exported functions, constants and variables.
+func exportedNames(t *testing.T) []string {
 	t.Helper()
 	files, err := filepath.Glob("*.go")
 	if err != nil {
@@ -73,9 +73,9 @@ func TestAccessOf(t *testing.T) {
 		PathPrefix:               AccessOf("/tasks/task-0000000042"), // a sequential create
 		"/tasks/task-1/status":   {Read: RoleViewer, Write: RoleMaster},
 		"/assign/w/task-1":       {Read: RoleViewer, Write: RoleWorker},
-		"/assign/w/task-1/more":  otherAccess,
-		"/locks/nightly":         otherAccess,
-		"/locks/nightly/_c_lock": otherAccess,
+		"/assign/w/task-1/more":  defaultAccess,
+		"/locks/nightly":         defaultAccess,
+		"/locks/nightly/_c_lock": defaultAccess,
 	} {
 		if got := AccessOf(path); got != want {
 			t.Errorf("AccessOf(%q) = %+v, want %+v", path, got, want)
@@ -83,14 +83,14 @@ func TestAccessOf(t *testing.T) {
 	}
 }
 
-// docs/tree.md shows the table to people who set up access by hand.
-func TestAccessIsInTheContract(t *testing.T) {
+// docs/tree.md must show accessTable, for operators who set ACLs by hand.
+func TestAccessTableIsDocumented(t *testing.T) {
 	page, err := os.ReadFile("../docs/tree.md")
 	if err != nil {
 		t.Fatal(err)
 	}
 	inContract := func(what string, a Access) {
-		line := fmt.Sprintf("| %s | %s | %s | %s | %s |", what, least(a.Read), least(a.Write), least(a.Create), least(a.Delete))
+		line := fmt.Sprintf("| %s | %s | %s | %s | %s |", what, roleCell(a.Read), roleCell(a.Write), roleCell(a.Create), roleCell(a.Delete))
 		if !strings.Contains(string(page), line) {
 			t.Errorf("docs/tree.md lacks %s", line)
 		}
@@ -98,29 +98,71 @@ func TestAccessIsInTheContract(t *testing.T) {
 	for _, row := range accessTable {
 		inContract("`"+row.path+"`", row.Access)
 	}
-	inContract("any other", otherAccess)
+	inContract("any other", defaultAccess)
 }
 
-func least(r Role) string { return cmp.Or(r.String(), "–") }
+// roleCell formats a role as docs/tree.md does.
+func roleCell(r Role) string {
+	if r == 0 {
+		return "–"
+	}
+	return r.String()
+}
 
-func TestRolesAreAnOrder(t *testing.T) {
+func TestRolesAreOrdered(t *testing.T) {
 	for i, r := range Roles() {
 		if got, err := ParseRole(r.String()); got != r || err != nil {
 			t.Errorf("ParseRole(%q) = %v, %v", r, got, err)
 		}
 		for j, least := range Roles() {
 			if got, want := r.Permits(least), i <= j; got != want {
-				t.Errorf("a %s may do what a %s may: %v, want %v", r, least, got, want)
+				t.Errorf("%s.Permits(%s) = %v, want %v", r, least, got, want)
 			}
 		}
 		if got, want := r.Permits(0), r == RoleServer; got != want {
-			t.Errorf("a %s may do what only servers may: %v", r, got)
+			t.Errorf("%s.Permits(0) = %v, want true only for servers", r, got)
 		}
 		if Role(0).Permits(r) {
-			t.Errorf("a stranger may do what a %s may", r)
+			t.Errorf("the zero Role has the permissions of a %s", r)
 		}
 	}
 	if _, err := ParseRole(""); err == nil {
-		t.Error("no name is that of a role")
+		t.Error("ParseRole accepted an empty name")
+	}
+}
+
+func TestIdentitiesRoundTrip(t *testing.T) {
+	ids := Identities{
+		RoleServer: {"x509:CN=mw-server"},
+		RoleWorker: {"x509:CN=mw-worker", "digest:worker:xZ1rGmMXlnWNbsCYbeIbiwZWMrE="},
+	}
+	const want = `{"server":["x509:CN=mw-server"],"worker":["x509:CN=mw-worker","digest:worker:xZ1rGmMXlnWNbsCYbeIbiwZWMrE="]}`
+	if got := string(ids.Encode()); got != want {
+		t.Errorf("Encode = %s, want %s", got, want)
+	}
+	got, err := ParseIdentities([]byte(`{"auditor":7,"viewer":[],` + want[1:]))
+	if diff := cmp.Diff(ids, got); err != nil || diff != "" || !ids.Equal(got) {
+		t.Errorf("ParseIdentities: %v, -want +got:\n%s", err, diff)
+	}
+	if got[RoleViewer] = []string{"ip:10.0.0.1"}; ids.Equal(got) {
+		t.Error("Equal ignores an added viewer")
+	}
+}
+
+// Malformed identities must be an error, because ignoring them would leave the queue unprotected.
+func TestParseIdentitiesRejectsMalformedData(t *testing.T) {
+	for data, want := range map[string]string{
+		``:                         "want {",
+		`[]`:                       "want {",
+		`{}`:                       "server role has no identity",
+		`{"master":["x509:CN=m"]}`: "server role has no identity",
+		`{"server":"x509:CN=s"}`:   "of the server",
+		`{"server":["CN=s"]}`:      "such as x509:CN=mw-server",
+		`{"server":["x509:"]}`:     "such as x509:CN=mw-server",
+		`{"server":["x509:` + strings.Repeat("s", 800) + `"]}`: "at most 800",
+	} {
+		if ids, err := ParseIdentities([]byte(data)); err == nil || !strings.Contains(err.Error(), want) {
+			t.Errorf("ParseIdentities(%.40s) = %v, %v; want an error with %q", data, ids, err, want)
+		}
 	}
 }

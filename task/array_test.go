@@ -23,7 +23,7 @@ func TestParseArray(t *testing.T) {
 		{text: "", err: "not a range"},
 		{text: "1-+5", err: "not a range"},
 		{text: "1-5:0", err: "step"},
-		{text: "1-5%", err: "what follows %"},
+		{text: "1-5%", err: "limit after %"},
 		{text: "1,3", err: "not a range"},
 		{text: "0-10000000", err: "10000001 elements, must be from 1 to 10000000"},
 		{text: "0-9999999999999999", err: "not a range"},
@@ -65,18 +65,18 @@ func TestNumbersAndPositionsAgree(t *testing.T) {
 	})
 }
 
-func TestArraysThatCannotRun(t *testing.T) {
+func TestValidateRejectsInvalidArrays(t *testing.T) {
 	tests := []struct {
 		name string
 		spec Spec
 		err  string
 	}{
 		{"empty", Spec{Array: &Array{}}, "0 elements"},
-		{"numbers too high", Spec{Array: &Array{Count: 3, Step: MaxElementNumber}}, "end at"},
-		{"values out of order", Spec{Array: &Array{Count: 9, Values: []int{0, 5, 5}}}, "rising"},
-		{"values beyond the end", Spec{Array: &Array{Count: 9, Values: []int{0, 9}}}, "rising"},
+		{"numbers too high", Spec{Array: &Array{Count: 3, Step: MaxElementNumber}}, "must not exceed"},
+		{"values out of order", Spec{Array: &Array{Count: 9, Values: []int{0, 5, 5}}}, "increasing"},
+		{"values beyond the end", Spec{Array: &Array{Count: 9, Values: []int{0, 9}}}, "increasing"},
 		{"many retries", Spec{Array: &Array{Count: 9}, Retries: 27}, "at most 26"},
-		{"hook", Spec{OnSuccess: &Spec{Shell: "true", Array: &Array{Count: 9}}}, "no array"},
+		{"hook", Spec{OnSuccess: &Spec{Shell: "true", Array: &Array{Count: 9}}}, "cannot be an array"},
 	}
 	for _, tt := range tests {
 		tt.spec.Shell = "true"

@@ -1,56 +1,63 @@
 package task
 
-// Assignment is the data of an assignment's znode: the worker it stands under owes
-// the task an attempt. Made by hand it may be empty; the worker then counts the
-// attempts itself.
+import (
+	"bytes"
+	"encoding/json"
+	"unicode/utf8"
+)
+
+// Assignment is the data of an assignment znode, which instructs the worker named in its path to
+// run one attempt of a task. A hand-made assignment may be empty; the worker then determines the
+// attempt number itself.
 //
-// # When a worker dies
+// # Worker loss
 //
-// Some tasks kill their workers, so attempts that end with their worker are counted
-// and the master gives up on a task after a few. Which of them count follows from
-// this record, so that the master and a worker that outlives the process that runs
-// its commands decide alike:
+// Some tasks crash their workers, so the master counts the attempts that were lost with a worker
+// and gives up on a task after a few. Whether an attempt counts depends only on this record. The
+// master, and a worker that survives the death of its supervisor process, therefore reach the same
+// decision:
 //
-//	Lost  the worker writes Started  the attempt counts as lost
-//	0     no                         always
-//	1     before it starts           if it was started
-//	2…    before it starts           if it was started with no other command beside it
+//	Lost  worker writes Started  the attempt counts as lost
+//	0     no                     always
+//	1     before starting        if it was started
+//	2…    before starting        if it was started on an otherwise idle worker
 //
-// A healthy task thus costs no write when it starts, and no task is given up
-// because of another that ran beside it.
+// A healthy task thus needs no write when it starts, and a task is never given up because of
+// another task on the same worker.
 type Assignment struct {
-	Attempt int   `json:"attempt,omitempty"` // from 1; 0: one more than there are
-	Term    int32 `json:"term,omitempty"`    // of the master that assigned
+	Attempt int   `json:"attempt,omitempty"` // starts at 1; 0 means the next unused number
+	Term    int32 `json:"term,omitempty"`    // term of the master that made the assignment
 
-	Lost    int   `json:"lost,omitempty"`    // attempts of the task that were lost before
-	Started int64 `json:"started,omitempty"` // Unix time in ms; 0: not started, or Lost is 0
-	Alone   bool  `json:"alone,omitempty"`   // started with no other command beside it
+	Lost    int   `json:"lost,omitempty"`    // number of earlier attempts that were lost
+	Started int64 `json:"started,omitempty"` // Unix time in ms; 0 if not started or if Lost is 0
+	Alone   bool  `json:"alone,omitempty"`   // started while the worker ran no other command
 
-	// Waited is how many seconds the task had waited since it could start, for people.
+	// Waited is the time in seconds between the task becoming ready and its assignment. It is only
+	// for display.
 	Waited int64 `json:"waited,omitempty"`
 
-	// Spec is the task's, so that the worker need not read it. It may be missing:
-	// see [InlineSpec].
+	// Spec is a copy of the task's spec, which saves the worker a read. It may be empty; see
+	// [InlineSpec].
 	Spec Inline `json:"spec,omitempty"`
 }
 
-// SuspectLost is how many lost attempts make a task a suspect: it may be what kills
-// its workers, so it runs alone.
+// SuspectLost is the number of lost attempts after which a task is suspected of crashing its
+// workers. Such a task runs in isolation.
 const SuspectLost = 2
 
-// Suspect reports whether the task must run with no other command beside it.
+// Suspect reports whether the task must run in isolation, on an otherwise idle worker.
 func (a Assignment) Suspect() bool { return a.Lost >= SuspectLost }
 
-// Marked reports whether the worker writes Started before it starts the command.
+// Marked reports whether the worker must write Started before it starts the command.
 func (a Assignment) Marked() bool { return a.Lost > 0 }
 
-// Charged reports whether this attempt counts as lost if its worker, or the process
-// that runs its commands, dies now.
+// Charged reports whether this attempt would count as lost if its worker or the worker's supervisor
+// process died now.
 func (a Assignment) Charged() bool {
 	return !a.Marked() || a.Started != 0 && (a.Alone || !a.Suspect())
 }
 
-// ParseAssignment reads an assignment's data. What it cannot read is zero.
+// ParseAssignment parses the data of an assignment znode. Malformed fields are left zero.
 func ParseAssignment(data []byte) Assignment {
 	var a Assignment
 	if !scanFields(data, a.scan) {
@@ -71,7 +78,7 @@ func (a *Assignment) scan(name, value []byte) bool {
 	case "started":
 		return scanNumber(value, &a.Started)
 	case "alone":
-		return scanFlag(value, &a.Alone)
+		return scanBool(value, &a.Alone)
 	case "waited":
 		return scanNumber(value, &a.Waited)
 	case "spec":
@@ -79,14 +86,14 @@ func (a *Assignment) scan(name, value []byte) bool {
 			a.Spec = Inline(value)
 			return true
 		}
-		return scanText(value, &a.Spec)
+		return scanString(value, &a.Spec)
 	}
 	return false
 }
 
-// Encode returns the assignment as [ParseAssignment] reads it.
+// Encode is the inverse of [ParseAssignment].
 func (a Assignment) Encode() []byte {
-	var o object
+	var o objectWriter
 	o.number("attempt", int64(a.Attempt))
 	o.number("term", int64(a.Term))
 	o.number("lost", int64(a.Lost))
@@ -95,10 +102,51 @@ func (a Assignment) Encode() []byte {
 	o.number("waited", a.Waited)
 	switch {
 	case a.Spec == "":
-	case scanFields([]byte(a.Spec), nil): // an object that needs no change
+	case scanFields([]byte(a.Spec), nil): // a compact JSON object can be embedded unchanged
 		o.raw("spec", []byte(a.Spec))
 	default:
 		o.raw("spec", encodeJSON(a.Spec))
 	}
 	return o.end()
+}
+
+// maxInline is the size of the largest spec that is copied into an assignment. For larger specs,
+// the copy costs more than the read that it saves.
+const maxInline = 2 << 10
+
+// An Inline is an encoded spec embedded in another record; [ParseSpec] decodes it. It is a string
+// so that the enclosing record is comparable with ==.
+type Inline string
+
+// InlineSpec converts an encoded spec for embedding in an assignment. It returns "" if the spec is
+// too large or is not valid UTF-8; the worker then reads the task's znode instead.
+func InlineSpec(data []byte) Inline {
+	if len(data) > maxInline || !utf8.Valid(data) {
+		return ""
+	}
+	return Inline(data)
+}
+
+// MarshalJSON returns a JSON spec unchanged, and encodes a bare command as a JSON string.
+func (i Inline) MarshalJSON() ([]byte, error) {
+	if isJSONObject([]byte(i)) {
+		return []byte(i), nil
+	}
+	return encodeJSON(string(i)), nil
+}
+
+// UnmarshalJSON accepts a JSON object or a string. Any other value leaves i empty.
+func (i *Inline) UnmarshalJSON(data []byte) error {
+	*i = ""
+	if bytes.HasPrefix(data, []byte("{")) {
+		var object bytes.Buffer
+		_ = json.Compact(&object, data) // encoding/json has already validated data
+		*i = Inline(object.String())
+		return nil
+	}
+	var text string
+	if json.Unmarshal(data, &text) == nil {
+		*i = Inline(text)
+	}
+	return nil
 }

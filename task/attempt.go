@@ -2,67 +2,71 @@ package task
 
 import (
 	"encoding/json"
+	"errors"
 	"fmt"
 	"strconv"
 	"strings"
 	"time"
+	"unicode"
 )
 
-// Attempt is the data of an attempt's znode: one run of a task by one worker.
+// Attempt records one run of a task on one worker. It is the data of an attempt znode.
 type Attempt struct {
-	Worker      string    `json:"worker,omitempty"` // the instance
-	Addr        string    `json:"addr,omitempty"`   // where it serves the whole output over HTTP
-	Store       string    `json:"store,omitempty"`  // the ID of where that is kept; see [Registration]
-	Started     time.Time `json:"started,omitzero"` // by the worker's clock, for people
+	Worker      string    `json:"worker,omitempty"` // the worker's instance name
+	Addr        string    `json:"addr,omitempty"`   // HTTP address that serves the full output
+	Store       string    `json:"store,omitempty"`  // ID of the output store; see [Registration]
+	Started     time.Time `json:"started,omitzero"` // on the worker's clock; only for display
 	Ended       time.Time `json:"ended,omitzero"`
 	Outcome     Outcome   `json:"outcome"`
-	Exit        int       `json:"exit"`             // exit status, 128+n for signal n
-	Signal      string    `json:"signal,omitempty"` // that ended it
-	Error       string    `json:"error,omitempty"`  // why it could not be run
-	Stdout      Tail      `json:"stdout,omitempty"` // the end of the output
+	Exit        int       `json:"exit"`             // exit status, or 128+n for signal n
+	Signal      string    `json:"signal,omitempty"` // the signal that killed the command
+	Error       string    `json:"error,omitempty"`  // why the task could not be run
+	Stdout      Tail      `json:"stdout,omitempty"` // the last bytes of the output
 	Stderr      Tail      `json:"stderr,omitempty"`
-	StdoutBytes int64     `json:"stdout_bytes,omitempty"` // length of the whole
+	StdoutBytes int64     `json:"stdout_bytes,omitempty"` // size of the full output
 	StderrBytes int64     `json:"stderr_bytes,omitempty"`
 
-	// Result is what the command wrote to the file $MW_RESULT, at most [MaxResult], for the tasks
-	// after it. ResultBytes is how long it was if the history has not kept it.
+	// Result holds what the command wrote to the file $MW_RESULT, up to [MaxResult] bytes.
+	// Dependent tasks receive it. If the history has dropped the result, ResultBytes holds its
+	// original size.
 	Result      Tail `json:"result,omitempty"`
 	ResultBytes int  `json:"result_bytes,omitempty"`
 
-	// SkippedFor is the task because of which this one was skipped.
+	// SkippedFor is the dependency that caused this task to be skipped.
 	SkippedFor ID `json:"skipped_for,omitempty"`
 
-	// Again is how long after the creation of this znode, by the service's clock, the task may
-	// run again. Charged is how many attempts count against [Spec].Retries so far, with this one.
+	// Again is the retry delay, measured from the creation of this znode on the ZooKeeper server's
+	// clock. Charged is the number of attempts, including this one, that count against
+	// [Spec].Retries.
 	Again   Duration `json:"again,omitzero"`
 	Charged int      `json:"charged,omitempty"`
 
-	// Permanent: a handler said that no other attempt would do better.
+	// Permanent is true if the handler returned an error that must not be retried.
 	Permanent bool `json:"permanent,omitempty"`
 
-	// Deaths is how many workers died with the task so far, with this one. Records of before
-	// this field had a meaning have 0.
+	// Deaths is the number of workers that have died while running the task, including this
+	// attempt's worker. It is 0 in records written by older versions.
 	Deaths int `json:"deaths,omitempty"`
 
-	// Files is how many files the command has left in its scratch directory. The worker keeps
-	// them, like the whole output.
+	// Files is the number of files that the command left in its scratch directory. The worker
+	// stores them along with the full output.
 	Files int `json:"files,omitempty"`
 
-	// Elements is, of an array, how many of its elements ended how, as package task/array's
-	// ParseCounts reads it.
+	// Elements holds an array's element counts by final state. ParseCounts in package task/array
+	// decodes it.
 	Elements json.RawMessage `json:"elements,omitempty"`
 }
 
-// StartHeader is the HTTP header by which a worker says, with the status Gone, how many of the
-// first bytes of an output it does not keep any more.
+// StartHeader is the HTTP header that a worker sends with status 410 Gone. Its value is the number
+// of bytes that were discarded from the start of an output.
 const StartHeader = "Mw-Start"
 
-// SizeRecord is the PAX record with the size of a file in a list of [Attempt.Files], which
-// is a tar archive without contents.
+// SizeRecord is the PAX record that holds a file's size in a listing of [Attempt.Files]. The
+// listing is a tar archive without file contents.
 const SizeRecord = "MW.size"
 
-// ParseAttempt reads the data of an attempt's znode: JSON, or the outcome alone as one
-// word. What it cannot read is zero.
+// ParseAttempt parses the data of an attempt znode, which is either JSON or just the outcome as one
+// word. Malformed fields are left zero.
 func ParseAttempt(data []byte) Attempt {
 	var a Attempt
 	if scanFields(data, a.scan) {
@@ -79,7 +83,8 @@ func ParseAttempt(data []byte) Attempt {
 	return a
 }
 
-// How says for people how the attempt ended: "failed with exit code 3", "cancelled by SIGTERM".
+// How describes the attempt's outcome for display, for example "failed with exit code 3" or
+// "cancelled by SIGTERM".
 func (a Attempt) How() string {
 	ended := strings.ReplaceAll(string(a.Outcome), "_", " ")
 	switch {
@@ -94,17 +99,17 @@ func (a Attempt) How() string {
 func (a *Attempt) scan(name, value []byte) bool {
 	switch string(name) {
 	case "worker":
-		return scanText(value, &a.Worker)
+		return scanString(value, &a.Worker)
 	case "addr":
-		return scanText(value, &a.Addr)
+		return scanString(value, &a.Addr)
 	case "store":
-		return scanText(value, &a.Store)
+		return scanString(value, &a.Store)
 	case "started":
 		return a.Started.UnmarshalJSON(value) == nil
 	case "ended":
 		return a.Ended.UnmarshalJSON(value) == nil
 	case "outcome":
-		return scanText(value, &a.Outcome)
+		return scanString(value, &a.Outcome)
 	case "exit":
 		return scanNumber(value, &a.Exit)
 	case "stdout_bytes":
@@ -121,16 +126,16 @@ func (a *Attempt) scan(name, value []byte) bool {
 	return false
 }
 
-// Encode returns the attempt as [ParseAttempt] reads it.
+// Encode is the inverse of [ParseAttempt].
 func (a Attempt) Encode() []byte {
-	var o object
+	var o objectWriter
 	o.text("worker", a.Worker)
 	o.text("addr", a.Addr)
 	o.text("store", a.Store)
 	o.time("started", a.Started)
 	o.time("ended", a.Ended)
 	o.name("outcome")
-	o.b = appendText(o.b, string(a.Outcome))
+	o.b = appendString(o.b, string(a.Outcome))
 	o.name("exit")
 	o.b = strconv.AppendInt(o.b, int64(a.Exit), 10)
 	o.text("signal", a.Signal)
@@ -155,13 +160,15 @@ func (a Attempt) Encode() []byte {
 	return o.end()
 }
 
-// Outcome says how one attempt ended.
+// Outcome is the way in which one attempt ended.
 type Outcome string
 
-// The outcomes of an attempt. It is interrupted when its worker drained, stopped or lost
-// its session; that does not count against the task. It is lost when its worker died;
-// that counts, because the task may be the reason. It was skipped, and nothing ran, when the task
-// can never start because of another.
+// The outcomes of an attempt.
+//
+//   - Interrupted: the worker drained, stopped or lost its session. This does not count against the
+//     task.
+//   - Lost: the worker died. This counts against the task, which may have caused the crash.
+//   - Skipped: nothing ran, because a dependency's condition can never be met.
 const (
 	OutcomeDone        Outcome = "done"
 	OutcomeFailed      Outcome = "failed"
@@ -169,6 +176,101 @@ const (
 	OutcomeCancelled   Outcome = "cancelled"
 	OutcomeLost        Outcome = "lost"
 	OutcomeInterrupted Outcome = "interrupted"
-	OutcomeExpired     Outcome = "expired" // the task had no more time, see [Spec].Expire
+	OutcomeExpired     Outcome = "expired" // the task passed its deadline; see [Spec].Expire
 	OutcomeSkipped     Outcome = "skipped"
 )
+
+// Status is the final state of a task, written once.
+type Status string
+
+// The final states of a task.
+//
+//   - Dead: too many workers died while running the task.
+//   - Lost: an at-most-once task's worker died or was stopped.
+//   - Expired: the task did not finish within [Spec].Expire.
+//   - Skipped: a dependency in [Spec].After did not meet its condition.
+const (
+	StatusDone      Status = "done"
+	StatusFailed    Status = "failed"
+	StatusTimedOut  Status = "timed_out"
+	StatusCancelled Status = "cancelled"
+	StatusDead      Status = "dead"
+	StatusLost      Status = "lost"
+	StatusExpired   Status = "expired"
+	StatusSkipped   Status = "skipped"
+)
+
+// IsFailure reports whether s is a final state other than done, cancelled or skipped.
+func (s Status) IsFailure() bool {
+	return s != "" && s != StatusDone && s != StatusCancelled && s != StatusSkipped
+}
+
+// maxStatusBytes is the length to which [ParseStatus] truncates its input.
+const maxStatusBytes = 256
+
+// ParseStatus parses the data of a status znode. A hand-written status may differ from all of the
+// Status constants.
+func ParseStatus(data []byte) Status {
+	data = data[:min(len(data), maxStatusBytes)]
+	return Status(strings.ToValidUTF8(strings.TrimSpace(string(data)), "\uFFFD"))
+}
+
+// MaxProgressText is the maximum length of [Progress].Text in characters. Longer text is truncated.
+const MaxProgressText = 200
+
+// Progress is the latest progress report of a running attempt. The worker keeps it in memory and
+// serves it to clients on request.
+type Progress struct {
+	Task    ID        `json:"task"` // for an array element, includes its position: "task-0000000042.7"
+	Attempt int       `json:"attempt"`
+	Started time.Time `json:"started,omitzero"` // this and At are on the worker's clock
+	Part    float64   `json:"part"`             // fraction completed, from 0 to 1
+	Text    string    `json:"text,omitempty"`   // one-line status message
+	At      time.Time `json:"at,omitzero"`      // time of the report; zero if there has been none
+}
+
+// NewProgress returns a progress report. It clamps part to the range from 0 to 1, treats NaN as 0,
+// and reduces text to one printable line.
+func NewProgress(part float64, text string) Progress {
+	if !(part > 0) {
+		part = 0
+	}
+	text = strings.TrimSpace(strings.Map(func(r rune) rune {
+		if unicode.IsPrint(r) {
+			return r
+		}
+		return ' '
+	}, text[:min(len(text), 4*MaxProgressText)]))
+	if all := []rune(text); len(all) > MaxProgressText {
+		text = string(all[:MaxProgressText])
+	}
+	return Progress{Part: min(part, 1), Text: text}
+}
+
+var errInvalidProgress = errors.New("want the fraction completed, such as 0.4, 40% or 3/6, optionally followed by a message")
+
+// ParseProgress parses a progress line from a command: "0.4 page 3", "40% page 3", "3/6 page 3", or
+// just the number.
+func ParseProgress(line string) (Progress, error) {
+	word, text, _ := strings.Cut(strings.TrimSpace(line), " ")
+	number, all, isFraction := strings.Cut(word, "/")
+	if !isFraction {
+		all = "1"
+		if percent, ok := strings.CutSuffix(word, "%"); ok {
+			number, all = percent, "100"
+		}
+	}
+	n, err := strconv.ParseFloat(number, 64)
+	of, allErr := strconv.ParseFloat(all, 64)
+	part := n / of
+	const rounding = 1e-9 // tolerates floating-point error in the command's arithmetic
+	if err != nil || allErr != nil || !(part >= 0 && part <= 1+rounding) {
+		return Progress{}, fmt.Errorf("%.40q: %w", word, errInvalidProgress)
+	}
+	return NewProgress(part, text), nil
+}
+
+// String formats the progress for display, for example "40% page 3".
+func (p Progress) String() string {
+	return strings.TrimSpace(fmt.Sprintf("%d%% %s", int(p.Part*100+1e-6), p.Text))
+}

@@ -6,7 +6,7 @@ import (
 	"github.com/mwqueue/mw/task"
 )
 
-// What a client writes, and where a master and a worker put their records.
+// This example encodes a spec and prints the paths of the task's other records.
 func Example() {
 	spec := task.Spec{Argv: []string{"wc", "-w", "README.md"}}
 	if err := spec.Validate(); err != nil {

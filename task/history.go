@@ -13,58 +13,60 @@ import (
 	"unicode/utf8"
 )
 
-// Finished is what the history keeps of a task after its own znodes are gone.
+// Finished is the history's record of a task whose znodes have been deleted.
 type Finished struct {
 	ID   ID     `json:"id"`
 	Spec Inline `json:"spec,omitempty"` // the data of the task's znode
 
-	// SpecBytes is the length of a spec that was too long to keep. Spec then has only what
-	// lists need: the name, the queue, the key, and which task it repeats or is about.
+	// SpecBytes is the original size of a spec that was too large to keep, and 0 otherwise. Spec
+	// then holds only the fields that listings need: the name, the queue, the idempotency key and
+	// references to other tasks.
 	SpecBytes int `json:"spec_bytes,omitempty"`
 
 	Status    Status    `json:"status"`
-	Submitted time.Time `json:"submitted,omitzero"` // this and Ended are by the service's clock
+	Submitted time.Time `json:"submitted,omitzero"` // this and Ended are on the ZooKeeper server's clock
 	Ended     time.Time `json:"ended,omitzero"`
-	Zxid      int64     `json:"zxid,omitempty"`     // of the end; 0: a master of an earlier version has written this
-	Attempts  int       `json:"attempts,omitempty"` // number of the last; 0: there was none
-	Last      Attempt   `json:"last,omitzero"`      // that attempt, with less of its output
+	Zxid      int64     `json:"zxid,omitempty"`     // zxid that finished the task; 0 if written by an older master
+	Attempts  int       `json:"attempts,omitempty"` // number of the last attempt; 0 if the task never ran
+	Last      Attempt   `json:"last,omitzero"`      // the last attempt, with its output truncated
 }
 
 const (
-	// finishedTail is how many bytes are kept of each of a task's two outputs.
-	finishedTail = 512
+	// maxFinishedTail is the number of bytes that the history keeps of stdout, and of stderr.
+	maxFinishedTail = 512
 
-	// finishedResult is how long a result can be that is kept.
-	finishedResult = 1 << 10
+	// maxFinishedResult is the size of the largest result that the history keeps.
+	maxFinishedResult = 1 << 10
 
-	// finishedText bounds all other texts but the spec, and finishedKey the key in what is
-	// left of a long one.
-	finishedText = 256
-	finishedKey  = 1 << 10
+	// maxFinishedText limits every other string in a history record except the spec. maxFinishedKey
+	// limits the idempotency key in a shortened spec.
+	maxFinishedText = 256
+	maxFinishedKey  = 1 << 10
 )
 
-// Short returns f with as much as the history keeps: a spec of up to 2 KiB, and the last
-// 512 bytes of each output.
+// Short returns f reduced to what the history keeps: a spec of up to 2 KiB, a result of up to 1
+// KiB, and the last 512 bytes of stdout and of stderr.
 func (f Finished) Short() Finished {
 	f.shortenSpec(maxInline)
 	f.Status = ParseStatus([]byte(f.Status))
 	f.Submitted, f.Ended = toMillis(f.Submitted), toMillis(f.Ended)
 	a := &f.Last
 	a.Started, a.Ended = toMillis(a.Started), toMillis(a.Ended)
-	a.Stdout, a.Stderr = endOf(a.Stdout, finishedTail), endOf(a.Stderr, finishedTail)
-	if len(a.Result) > finishedResult {
+	a.Stdout, a.Stderr = lastBytes(a.Stdout, maxFinishedTail), lastBytes(a.Stderr, maxFinishedTail)
+	if len(a.Result) > maxFinishedResult {
 		a.dropResult()
 	}
 	for _, text := range []*string{&a.Worker, &a.Addr, &a.Store, (*string)(&a.Outcome), (*string)(&a.SkippedFor), &a.Signal, &a.Error} {
-		*text = beginOf(*text, finishedText)
+		*text = firstBytes(*text, maxFinishedText)
 	}
 	return f
 }
 
-// dropResult leaves only the length of the result.
+// dropResult discards the result and records its size in ResultBytes.
 func (a *Attempt) dropResult() { a.Result, a.ResultBytes = nil, max(a.ResultBytes, len(a.Result)) }
 
-// Known returns the task's spec. It is whole if the task can be run again with it.
+// Known returns the task's spec as stored in the history. whole is true if the spec was not
+// shortened, so that the task can be resubmitted.
 func (f Finished) Known() (spec Spec, whole bool) {
 	if !strings.HasPrefix(string(f.Spec), "{") || json.Unmarshal([]byte(f.Spec), &spec) != nil {
 		spec = Spec{Shell: string(f.Spec)}
@@ -72,10 +74,11 @@ func (f Finished) Known() (spec Spec, whole bool) {
 	return spec, f.SpecBytes == 0
 }
 
-// shortenSpec keeps of a spec longer than that only what lists need.
-func (f *Finished) shortenSpec(most int) {
+// shortenSpec reduces a spec that exceeds limit bytes, or is not valid UTF-8, to the fields that
+// listings need.
+func (f *Finished) shortenSpec(limit int) {
 	data := []byte(f.Spec)
-	if len(data) <= most && utf8.Valid(data) {
+	if len(data) <= limit && utf8.Valid(data) {
 		return
 	}
 	if f.SpecBytes == 0 {
@@ -83,21 +86,21 @@ func (f *Finished) shortenSpec(most int) {
 	}
 	s, _ := ParseSpec(data)
 	f.Spec = Inline(Spec{
-		Key: beginOf(s.Key, finishedKey), Unique: s.Unique, KeyFor: s.KeyFor, Name: beginOf(s.Name, finishedText), Queue: beginOf(s.Queue, finishedText), RetryOf: ID(beginOf(string(s.RetryOf), finishedText)),
-		HookOf:  ID(beginOf(string(s.HookOf), finishedText)),
-		Control: beginOf(s.Control, finishedText), Task: ID(beginOf(string(s.Task), finishedText)),
+		Key: firstBytes(s.Key, maxFinishedKey), Unique: s.Unique, KeyFor: s.KeyFor, Name: firstBytes(s.Name, maxFinishedText), Queue: firstBytes(s.Queue, maxFinishedText), RetryOf: ID(firstBytes(string(s.RetryOf), maxFinishedText)),
+		HookOf:  ID(firstBytes(string(s.HookOf), maxFinishedText)),
+		Control: firstBytes(s.Control, maxFinishedText), Task: ID(firstBytes(string(s.Task), maxFinishedText)),
 	}.Encode())
 }
 
-// toMillis is as exact as the service's times are. More digits would take room.
+// toMillis truncates t to the precision of ZooKeeper's timestamps, to save space.
 func toMillis(t time.Time) time.Time { return t.UTC().Truncate(time.Millisecond) }
 
-// endOf returns the last bytes of an output. It begins with a whole character.
-func endOf(t Tail, most int) Tail {
-	if len(t) <= most {
+// lastBytes returns up to limit bytes from the end of t, without splitting a UTF-8 character.
+func lastBytes(t Tail, limit int) Tail {
+	if len(t) <= limit {
 		return t
 	}
-	t = t[len(t)-most:]
+	t = t[len(t)-limit:]
 	for i := range min(utf8.UTFMax, len(t)) {
 		if utf8.RuneStart(t[i]) {
 			return t[i:]
@@ -106,51 +109,52 @@ func endOf(t Tail, most int) Tail {
 	return t
 }
 
-// beginOf returns the first bytes of a text, without half a character at their end.
-func beginOf(text string, most int) string {
-	if len(text) <= most {
+// firstBytes returns up to limit bytes from the start of text, without splitting a UTF-8 character.
+func firstBytes(text string, limit int) string {
+	if len(text) <= limit {
 		return text
 	}
-	for most > 0 && !utf8.RuneStart(text[most]) {
-		most--
+	for limit > 0 && !utf8.RuneStart(text[limit]) {
+		limit--
 	}
-	return text[:most]
+	return text[:limit]
 }
 
-// HistoryBlock is how many tasks share a znode of the history, by their numbers.
+// HistoryBlock is the number of consecutive task numbers that share one history znode.
 const HistoryBlock = 256
 
 const (
-	// maxHistoryData bounds the data of a znode of the history. The service takes 1 MB.
+	// maxHistoryData limits the compressed size of a history znode. ZooKeeper's own limit is 1 MB.
 	maxHistoryData = 448 << 10
 
-	// maxHistoryText bounds what is unpacked of it. Most blocks have far less, but a control
-	// character takes six bytes in JSON, and hardly any when it is packed.
+	// maxHistoryText limits the decompressed size of a history znode. Most blocks are far smaller,
+	// but a control character takes six bytes in JSON and compresses to almost nothing.
 	maxHistoryText = 4 << 20
 )
 
-// A History is the data of one znode of the history: the tasks with numbers from
-// n·[HistoryBlock] on that have ended and whose own znodes are gone. It is gzipped JSON
-// lines, a [Finished] each, in the order of their numbers.
+// A History is one block of archived tasks, stored in one znode. Block n covers [HistoryBlock] task
+// numbers, starting at n·HistoryBlock. The encoding is gzipped JSON Lines with one [Finished] per
+// line, ordered by task number.
 //
-// Lines that are not read stay as they are, with fields that this version does not know.
+// Lines are kept in encoded form, so rewriting a block preserves fields that were added by newer
+// versions.
 type History struct {
-	n     Seq // of the block
+	n     Seq // block number
 	lines [HistoryBlock][]byte
 }
 
-// HistoryOf returns the number of the block in which the history keeps a task.
+// HistoryOf returns the number of the history block that covers a task.
 func HistoryOf(task Seq) Seq { return task / HistoryBlock }
 
-// ParseHistory reads the data of block n. Lines that are no record of a task of that
-// block are left out, and so is what cannot be unpacked.
+// ParseHistory parses the data of block n. It skips data that cannot be decompressed, and lines
+// that are not records of tasks in this block.
 func ParseHistory(n Seq, data []byte) *History {
 	h := &History{n: n}
-	unpacked, err := gzip.NewReader(bytes.NewReader(data))
+	zr, err := gzip.NewReader(bytes.NewReader(data))
 	if err != nil {
 		return h
 	}
-	text, _ := io.ReadAll(io.LimitReader(unpacked, maxHistoryText)) // what could be read counts
+	text, _ := io.ReadAll(io.LimitReader(zr, maxHistoryText)) // after an error, use the part that was read
 	for line := range bytes.Lines(text) {
 		line = bytes.TrimSpace(line)
 		if seq, ok := lineSeq(line); ok && HistoryOf(seq) == n {
@@ -160,8 +164,8 @@ func ParseHistory(n Seq, data []byte) *History {
 	return h
 }
 
-// lineSeq returns the number of the task that a line is about. Of lines as masters write
-// them it looks at the beginning only.
+// lineSeq returns the task number in a history line. For lines in the format that masters write, it
+// avoids decoding the JSON.
 func lineSeq(line []byte) (Seq, bool) {
 	if rest, ok := bytes.CutPrefix(line, []byte(`{"id":"`)); ok {
 		id, _, _ := bytes.Cut(rest, []byte(`"`))
@@ -176,7 +180,7 @@ func lineSeq(line []byte) (Seq, bool) {
 	return ParseSeq(record.ID)
 }
 
-// Len returns how many tasks the block has.
+// Len returns the number of tasks in the block.
 func (h *History) Len() (n int) {
 	for _, line := range h.lines {
 		if line != nil {
@@ -186,7 +190,7 @@ func (h *History) Len() (n int) {
 	return n
 }
 
-// Find returns a task, if the block has it.
+// Find returns the record of a task, and reports whether the block contains it.
 func (h *History) Find(task Seq) (Finished, bool) {
 	line := h.lines[task%HistoryBlock]
 	if HistoryOf(task) != h.n || line == nil {
@@ -196,20 +200,21 @@ func (h *History) Find(task Seq) (Finished, bool) {
 	if _, torn := errors.AsType[*json.SyntaxError](json.Unmarshal(line, &f)); torn {
 		return Finished{}, false
 	}
-	f.ID = task.TaskID() // what could not be read is zero
+	f.ID = task.TaskID() // the line's own ID field may have failed to decode
 	return f, true
 }
 
-// Tasks returns all tasks of the block, the oldest first.
+// Tasks returns all tasks in the block, oldest first.
 func (h *History) Tasks() []Finished { return h.Having("") }
 
-// Having returns the tasks with that text somewhere in their records, a name for example, and
-// perhaps some others. To find it in a long history so takes a tenth of the time.
+// Having returns the tasks whose encoded record contains text, such as a task name. The result may
+// include false positives. Searching this way is about ten times faster than decoding every record.
 func (h *History) Having(text string) []Finished {
 	var all []Finished
 	encoded := bytes.Trim(encodeJSON(text), `"`)
 	for i, line := range h.lines {
-		if !bytes.Contains(line, encoded) && !bytes.Contains(line, []byte(`\u`)) && !bytes.Contains(line, []byte(`\/`)) { // it may be written in another way
+		// A line with escapes may spell the text differently.
+		if !bytes.Contains(line, encoded) && !bytes.Contains(line, []byte(`\u`)) && !bytes.Contains(line, []byte(`\/`)) {
 			continue
 		}
 		if f, ok := h.Find(h.n*HistoryBlock + Seq(i)); ok {
@@ -219,21 +224,21 @@ func (h *History) Having(text string) []Finished {
 	return all
 }
 
-// Add puts a task into the block, in place of what was there under its ID. It panics if
-// the task does not belong there. It keeps the task's [Finished.Short].
+// Add stores f, reduced by [Finished.Short], replacing any record with the same ID. It panics if
+// the task belongs to another block.
 func (h *History) Add(f Finished) {
 	seq, ok := ParseSeq(string(f.ID))
 	if !ok || HistoryOf(seq) != h.n {
-		panic("task: " + string(f.ID) + " is not of block " + strconv.Itoa(int(h.n)))
+		panic("task: " + string(f.ID) + " does not belong to history block " + strconv.Itoa(int(h.n)))
 	}
 	h.lines[seq%HistoryBlock] = encodeJSON(f.Short())
 }
 
-// Encode returns the block's data: at most 448 KiB, and 4 MiB when unpacked. If the tasks take
-// more, it leaves out first their outputs, then the largest specs, and at last what is known of
-// their attempts.
+// Encode returns the block's znode data, which is at most 448 KiB compressed and 4 MiB
+// decompressed. To stay within these limits, it first drops outputs, then large specs and results,
+// and finally all specs and attempts.
 func (h *History) Encode() []byte {
-	data := h.pack()
+	data := h.compress()
 	for _, shorten := range []func(*Finished){
 		func(f *Finished) { f.Last.Stdout, f.Last.Stderr = nil, nil },
 		func(f *Finished) { f.shortenSpec(1 << 10) },
@@ -248,12 +253,12 @@ func (h *History) Encode() []byte {
 			shorten(&f)
 			h.Add(f)
 		}
-		data = h.pack()
+		data = h.compress()
 	}
 	return data
 }
 
-// textLen returns the length of the block's data before it is packed.
+// textLen returns the block's uncompressed size.
 func (h *History) textLen() (n int) {
 	for _, line := range h.lines {
 		n += len(line) + len("\n")
@@ -261,42 +266,37 @@ func (h *History) textLen() (n int) {
 	return n
 }
 
-// packers are used again: each has most of a megabyte. Their level takes half the time of the default one,
-// and the data is a tenth longer.
-var packers = sync.Pool{New: func() any {
-	packer, _ := gzip.NewWriterLevel(nil, 3) // no error: there is such a level
-	return packer
+// gzipWriters pools compressors, because each allocates nearly 1 MB. Level 3 is twice as fast as
+// the default level and produces 10% more data.
+var gzipWriters = sync.Pool{New: func() any {
+	zw, _ := gzip.NewWriterLevel(nil, 3) // cannot fail: the level is valid
+	return zw
 }}
 
-func (h *History) pack() []byte {
+func (h *History) compress() []byte {
 	var out bytes.Buffer
-	packer := packers.Get().(*gzip.Writer)
-	defer packers.Put(packer)
-	packer.Reset(&out)
+	zw := gzipWriters.Get().(*gzip.Writer)
+	defer gzipWriters.Put(zw)
+	zw.Reset(&out)
 	for _, line := range h.lines {
 		if line != nil {
-			packer.Write(line) // no error: out takes everything
-			packer.Write([]byte{'\n'})
+			zw.Write(line) // writing to a bytes.Buffer cannot fail
+			zw.Write([]byte{'\n'})
 		}
 	}
-	packer.Close()
+	zw.Close()
 	return out.Bytes()
 }
 
-// HistoryTotal is the data of /history: what all blocks have together.
+// HistoryTotal holds the number of tasks and bytes in all history blocks. It is the data of
+// /history.
 type HistoryTotal struct {
 	Tasks int `json:"tasks"`
 	Bytes int `json:"bytes"`
 }
 
-// ParseHistoryTotal reads the data of /history. What it cannot read is zero.
-func ParseHistoryTotal(data []byte) HistoryTotal {
-	var t HistoryTotal
-	if isJSONObject(data) {
-		_ = json.Unmarshal(data, &t) // fields of the wrong type stay zero
-	}
-	return t
-}
+// ParseHistoryTotal parses the data of /history. Malformed fields are left zero.
+func ParseHistoryTotal(data []byte) HistoryTotal { return unmarshal[HistoryTotal](data) }
 
-// Encode returns the total as [ParseHistoryTotal] reads it.
+// Encode is the inverse of [ParseHistoryTotal].
 func (t HistoryTotal) Encode() []byte { return encodeJSON(t) }

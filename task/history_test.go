@@ -20,7 +20,7 @@ func finished(n Seq) Finished {
 	}
 }
 
-func TestHistoryComesBack(t *testing.T) {
+func TestHistoryRoundTrip(t *testing.T) {
 	h := ParseHistory(3, nil)
 	byHand := finished(770)
 	byHand.Spec, byHand.Status = "echo by hand\n", "odd"
@@ -42,7 +42,7 @@ func TestHistoryComesBack(t *testing.T) {
 	}
 }
 
-func TestHistoryFindsATextHoweverItIsWritten(t *testing.T) {
+func TestHistorySearchFindsEscapedText(t *testing.T) {
 	const name = `a "/é`
 	h := ParseHistory(0, zip(`{"id":"task-0000000001","spec":{"name":"a \"/é"}}
 {"id":"task-0000000002","spec":{"name":"a \"\/é"}}
@@ -60,7 +60,7 @@ func TestHistoryFindsATextHoweverItIsWritten(t *testing.T) {
 	}
 }
 
-// A later version writes more about a task. A master of this one, which adds others, leaves that.
+// A master that adds tasks to a block must preserve the fields that a newer version wrote.
 func TestHistoryKeepsUnknownFields(t *testing.T) {
 	const line = `{"id":"task-0000000001","status":"done","later":{"a":1}}`
 	h := ParseHistory(0, zip("garbage\n{\"id\":7}\n"+line+"\n"))
@@ -81,10 +81,10 @@ func TestHistoryKeepsShortSpecsWhole(t *testing.T) {
 		f := Finished{ID: "task-0000000001", Spec: Inline(test.data)}.Short()
 		spec, whole := f.Known()
 		if whole != test.whole || whole && string(f.Spec) != test.data {
-			t.Errorf("of %.40q the history keeps %q, whole %v", test.data, f.Spec, whole)
+			t.Errorf("spec %.40q: kept %q, whole = %v", test.data, f.Spec, whole)
 		}
 		if !whole && (f.SpecBytes != len(test.data) || spec.Shell != "") {
-			t.Errorf("of %.40q the history keeps %+v", test.data, f)
+			t.Errorf("spec %.40q: kept %+v", test.data, f)
 		}
 		if again := f.Short(); !cmp.Equal(again, f) {
 			t.Errorf("shortened twice: %+v", again)
@@ -92,11 +92,11 @@ func TestHistoryKeepsShortSpecsWhole(t *testing.T) {
 	}
 	f := Finished{Spec: Inline(long)}.Short()
 	if spec, _ := f.Known(); spec.Name != "nightly" || spec.Key != "k" {
-		t.Errorf("of a long spec there is %+v", spec)
+		t.Errorf("shortened spec = %+v, want its name and key", spec)
 	}
 }
 
-// Whatever tasks are like, a block stays below what the service takes.
+// A block stays below ZooKeeper's size limit even if its tasks are large and incompressible.
 func TestHistoryBlockIsBounded(t *testing.T) {
 	noise := func(n int) string {
 		text := make([]byte, n)
@@ -126,8 +126,8 @@ func TestHistoryBlockIsBounded(t *testing.T) {
 	}
 }
 
-// Control characters are long in JSON and short when they are packed. No task may be lost
-// because the block is read only up to a bound.
+// Control characters are long in JSON but compress well. The limit on the decompressed size must
+// not cause any task to be lost.
 func TestHistoryBlockOfControlCharactersIsReadWhole(t *testing.T) {
 	text := strings.Repeat("\x01", 1<<16)
 	h := ParseHistory(0, nil)
@@ -139,11 +139,11 @@ func TestHistoryBlockOfControlCharactersIsReadWhole(t *testing.T) {
 		h.Add(f)
 	}
 	if n := ParseHistory(0, h.Encode()).Len(); n != HistoryBlock {
-		t.Errorf("%d of %d tasks come back", n, HistoryBlock)
+		t.Errorf("parsed %d tasks, want %d", n, HistoryBlock)
 	}
 }
 
-func TestHistoryOfZeroesTakesLittle(t *testing.T) {
+func TestHistoryBoundsDecompression(t *testing.T) {
 	bomb := zip(strings.Repeat("\x00", 100<<20))
 	before := testing.AllocsPerRun(1, func() { ParseHistory(0, bomb) })
 	if h := ParseHistory(0, bomb); h.Len() != 0 || before > 1000 {
@@ -172,7 +172,8 @@ func unzip(t *testing.T, data []byte) string {
 	return text.String()
 }
 
-// Whatever is in a znode of the history, nothing panics, and what can be read is read again.
+// FuzzHistory checks that parsing a history block never panics, and that the parsed tasks survive a
+// round trip.
 func FuzzHistory(f *testing.F) {
 	f.Add([]byte(`{"id":"task-0000000001","spec":"x","status":"done","last":{"stdout":{"base64":"/w=="}}}`))
 	f.Add([]byte("{\"id\":\"task-0000000002\",\"spec\":7,\"submitted\":\"now\"}\n{}\n\xff"))
@@ -181,11 +182,11 @@ func FuzzHistory(f *testing.F) {
 		h := ParseHistory(0, zip(string(text)))
 		for _, task := range h.Tasks() {
 			if seq, ok := ParseSeq(string(task.ID)); !ok || HistoryOf(seq) != 0 {
-				t.Fatalf("a task called %q", task.ID)
+				t.Fatalf("block 0 contains the task %q", task.ID)
 			}
 			h.Add(task)
 		}
-		same(t, h.Tasks(), ParseHistory(0, h.Encode()).Tasks())
+		assertRoundTrip(t, h.Tasks(), ParseHistory(0, h.Encode()).Tasks())
 	})
 }
 

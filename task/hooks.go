@@ -8,12 +8,13 @@ import (
 	"strconv"
 )
 
-// MaxHook is how many bytes [Spec].OnSuccess and OnFailure have at most, as JSON: one is written
-// with the report that ends the task, beside many others.
+// MaxHook is the maximum encoded size of [Spec].OnSuccess or OnFailure, in bytes. It is small
+// because a hook is created in the transaction that finishes its task, which may also finish many
+// other tasks.
 const MaxHook = 4 << 10
 
-// hookFor returns the hook for that final state, nil if there is none. A task that was cancelled
-// or skipped has neither succeeded nor failed.
+// hookFor returns the hook to run for a final state, or nil. Hooks do not run for cancelled or
+// skipped tasks.
 func (s Spec) hookFor(status Status) *Spec {
 	switch {
 	case status == StatusDone:
@@ -24,15 +25,17 @@ func (s Spec) hookFor(status Status) *Spec {
 	return nil
 }
 
-// Hook returns the data of the task that is to be created in the transaction which gives this
-// one, with that ID, its final state; nil if none is. attempts is the number of the last attempt,
-// 0 if there was none. The hook's command finds what it is about in these variables:
+// Hook returns the encoded spec of the hook to submit when task id reaches the given final state,
+// or nil if there is no such hook. The caller must create the hook in the transaction that records
+// the state. attempts is the number of the last attempt, or 0 if the task never ran.
 //
-//	MW_ENDED_ID        task-0000000042
+// The hook's command receives these environment variables:
+//
+//	MW_ENDED_ID        the finished task's ID, such as task-0000000042
 //	MW_ENDED_NAME      its name
-//	MW_ENDED_STATE     the final state
-//	MW_ENDED_EXIT      the exit code of the last attempt; empty if it has none
-//	MW_ENDED_ATTEMPTS  how many attempts there were
+//	MW_ENDED_STATE     its final state
+//	MW_ENDED_EXIT      the exit code of its last attempt, or empty
+//	MW_ENDED_ATTEMPTS  its number of attempts
 func (s Spec) Hook(id ID, status Status, attempts int, last Attempt) []byte {
 	given := s.hookFor(status)
 	if given == nil || s.validateHooks() != nil {
@@ -56,7 +59,7 @@ func (s Spec) Hook(id ID, status Status, attempts int, last Attempt) []byte {
 	}
 	maps.Copy(hook.Env, map[string]string{
 		"MW_ENDED_ID":       string(id),
-		"MW_ENDED_NAME":     beginOf(s.Name, finishedText),
+		"MW_ENDED_NAME":     firstBytes(s.Name, maxFinishedText),
 		"MW_ENDED_STATE":    string(status),
 		"MW_ENDED_EXIT":     exit,
 		"MW_ENDED_ATTEMPTS": strconv.Itoa(attempts),
@@ -76,13 +79,13 @@ func (s Spec) validateHooks() error {
 		var err error
 		switch n := len(hook.Encode()); {
 		case s.Control != "" || hook.Control != "":
-			err = errors.New("requests to the master have no part in hooks")
+			err = errors.New("a control request can neither have hooks nor be a hook")
 		case hook.OnSuccess != nil || hook.OnFailure != nil:
-			err = errors.New("a hook has no hooks")
+			err = errors.New("a hook cannot have hooks of its own")
 		case hook.Key != "":
-			err = errors.New("a hook has no key")
+			err = errors.New("a hook cannot have an idempotency key")
 		case n > MaxHook:
-			err = fmt.Errorf("it has %d bytes, at most %d: put a long command into a script", n, MaxHook)
+			err = fmt.Errorf("the hook takes %d bytes, but at most %d are allowed: put a long command into a script", n, MaxHook)
 		default:
 			err = hook.Validate()
 		}

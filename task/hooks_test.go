@@ -5,7 +5,7 @@ import (
 	"testing"
 )
 
-func TestHookFollowsTheEndItIsFor(t *testing.T) {
+func TestHookMatchesFinalState(t *testing.T) {
 	spec := Spec{
 		Shell: "./backup", Name: "backup", Queue: "nightly",
 		OnSuccess: &Spec{Shell: "echo ok"}, OnFailure: &Spec{Shell: "mail ops", Env: map[string]string{"TO": "ops"}},
@@ -16,7 +16,7 @@ func TestHookFollowsTheEndItIsFor(t *testing.T) {
 		status   Status
 		attempts int
 		last     Attempt
-		name     string // "": no hook
+		name     string // "" if no hook runs
 		exit     string
 	}{
 		{status: StatusDone, attempts: 1, last: Attempt{Outcome: OutcomeDone}, name: "on-success of 42", exit: "0"},
@@ -27,7 +27,7 @@ func TestHookFollowsTheEndItIsFor(t *testing.T) {
 		{status: StatusExpired, name: "on-failure of 42"},
 		{status: StatusCancelled, attempts: 1, last: failed},
 		{status: "skipped"},
-		{status: ""}, // it runs again
+		{status: ""}, // the task runs again
 	}
 	for _, tt := range tests {
 		data := spec.Hook(id, tt.status, tt.attempts, tt.last)
@@ -48,21 +48,21 @@ func TestHookFollowsTheEndItIsFor(t *testing.T) {
 		}
 	}
 	if len(spec.OnFailure.Env) != 1 {
-		t.Errorf("the spec's hook has become %v", spec.OnFailure.Env)
+		t.Errorf("Hook modified the spec's environment: %v", spec.OnFailure.Env)
 	}
 }
 
-func TestHooksThatCannotBe(t *testing.T) {
+func TestValidateRejectsInvalidHooks(t *testing.T) {
 	tests := []struct {
 		name string
 		spec Spec
 		want string
 	}{
 		{"empty", Spec{OnFailure: &Spec{}}, "on_failure: task: spec: empty command"},
-		{"hook of a hook", Spec{OnSuccess: &Spec{Shell: "true", OnSuccess: &Spec{Shell: "true"}}}, "a hook has no hooks"},
-		{"key", Spec{OnSuccess: &Spec{Shell: "true", Key: "k"}}, "a hook has no key"},
+		{"hook of a hook", Spec{OnSuccess: &Spec{Shell: "true", OnSuccess: &Spec{Shell: "true"}}}, "a hook cannot have hooks of its own"},
+		{"key", Spec{OnSuccess: &Spec{Shell: "true", Key: "k"}}, "a hook cannot have an idempotency key"},
 		{"long", Spec{OnSuccess: &Spec{Shell: strings.Repeat("x", MaxHook)}}, "put a long command into a script"},
-		{"request", Spec{OnSuccess: &Spec{Control: ControlCancel}}, "requests to the master"},
+		{"request", Spec{OnSuccess: &Spec{Control: ControlCancel}}, "control request"},
 	}
 	for _, tt := range tests {
 		tt.spec.Shell = "true"

@@ -15,12 +15,13 @@ func isJSONObject(data []byte) bool {
 	return beginsObject(data) && json.Valid(data)
 }
 
-// beginsObject reports whether the data is an object if it is valid JSON.
+// beginsObject reports whether the first non-space byte of data is '{'.
 func beginsObject(data []byte) bool {
 	return bytes.HasPrefix(bytes.TrimLeft(data, " \t\r\n"), []byte("{"))
 }
 
-// unmarshal reads a record. Fields of the wrong type stay zero, and all of what is no object.
+// unmarshal decodes a record leniently. Fields of the wrong type are left zero, and data that is
+// not a JSON object yields the zero record.
 func unmarshal[T any](data []byte) (record T) {
 	if beginsObject(data) {
 		_ = json.Unmarshal(data, &record)
@@ -28,8 +29,8 @@ func unmarshal[T any](data []byte) (record T) {
 	return record
 }
 
-// encodeJSON returns v as compact JSON with <, > and & left readable. v is one of this
-// package's records, all of which can be encoded.
+// encodeJSON returns v as compact JSON, without escaping <, > and &. It returns nil on error, which
+// does not occur for valid records.
 func encodeJSON(v any) []byte {
 	var buf bytes.Buffer
 	enc := json.NewEncoder(&buf)
@@ -40,8 +41,8 @@ func encodeJSON(v any) []byte {
 	return bytes.TrimRight(buf.Bytes(), "\n")
 }
 
-// updateJSON returns the record v, whose fields have those names, with the other fields of the
-// old data.
+// updateJSON merges the record v into the JSON object old. It first deletes the fields listed in
+// names, so that v's omitted zero fields are cleared. All other fields of old are preserved.
 func updateJSON(old []byte, v any, names ...string) []byte {
 	fields := make(map[string]json.RawMessage)
 	if isJSONObject(old) {
@@ -54,16 +55,16 @@ func updateJSON(old []byte, v any, names ...string) []byte {
 	return encodeJSON(fields)
 }
 
-// Duration is a time.Duration that is a number of seconds in JSON. A text such as "1m30s"
-// can be read, too.
+// Duration is a time.Duration that is encoded in JSON as a number of seconds. Decoding also accepts
+// a string such as "1m30s".
 type Duration time.Duration
 
-// MarshalJSON returns the number of seconds.
+// MarshalJSON encodes d as a number of seconds.
 func (d Duration) MarshalJSON() ([]byte, error) {
 	return strconv.AppendFloat(nil, time.Duration(d).Seconds(), 'f', -1, 64), nil
 }
 
-// UnmarshalJSON reads a number of seconds, or a text for [time.ParseDuration].
+// UnmarshalJSON accepts a number of seconds, or a string in the format of [time.ParseDuration].
 func (d *Duration) UnmarshalJSON(data []byte) error {
 	var text string
 	if json.Unmarshal(data, &text) == nil {
@@ -86,15 +87,15 @@ func (d *Duration) UnmarshalJSON(data []byte) error {
 	return nil
 }
 
-// Tail is the end of an output. In JSON it is a text if it is valid UTF-8, else
-// {"base64": "…"}.
+// Tail holds the last bytes of an output. In JSON it is a string if it is valid UTF-8, and
+// {"base64": "…"} otherwise.
 type Tail []byte
 
 type binaryTail struct {
 	Base64 string `json:"base64"`
 }
 
-// MarshalJSON returns either form.
+// MarshalJSON encodes t as a string if it is valid UTF-8, and as a base64 object otherwise.
 func (t Tail) MarshalJSON() ([]byte, error) {
 	if utf8.Valid(t) {
 		return encodeJSON(string(t)), nil
@@ -106,7 +107,7 @@ func encodeBinary(b []byte) []byte {
 	return encodeJSON(binaryTail{base64.StdEncoding.EncodeToString(b)})
 }
 
-// UnmarshalJSON reads both forms.
+// UnmarshalJSON accepts a string or a base64 object.
 func (t *Tail) UnmarshalJSON(data []byte) error {
 	var text string
 	if err := json.Unmarshal(data, &text); err == nil {

@@ -11,48 +11,48 @@ import (
 	"time"
 )
 
-// Limit bounds what all tasks of the cluster take together under one name: so much at once, or so
-// many starts within a time. It is the data of a znode. The zero Limit lets nothing start that
-// needs the name.
+// Limit is a cluster-wide concurrency limit or rate limit on a named resource. It is the data of
+// the znode at [LimitPath]. The zero Limit blocks every task that needs the resource.
 type Limit struct {
-	Most   int64    `json:"most,omitempty"`   // in use at once, on all workers together
-	Starts int64    `json:"starts,omitempty"` // within any stretch of Per; not beside Most
+	Most   int64    `json:"most,omitempty"`   // concurrency limit, across all workers
+	Starts int64    `json:"starts,omitempty"` // rate limit: starts per sliding window of Per; overrides Most
 	Per    Duration `json:"per,omitempty"`
 }
 
-// maxPer is the longest time over which starts are counted.
+// maxPer is the longest window of a rate limit.
 const maxPer = 30 * 24 * time.Hour
 
-// MaxLimits is how many limits there can be: masters keep what was started lately within all of
-// them in one znode.
+// MaxLimits is the maximum number of limits. The recent starts of all rate limits must fit into one
+// znode.
 const MaxLimits = 1000
 
-// perNames are the times that have a letter of their own.
+// perNames lists the rate-limit windows that have a one-letter abbreviation.
 var perNames = []struct {
 	per          time.Duration
 	letter, name string
 }{{time.Second, "s", "a second"}, {time.Minute, "m", "a minute"}, {time.Hour, "h", "an hour"}, {24 * time.Hour, "d", "a day"}}
 
-// CheckLimit says why there can be no limit of that name, or nil.
+// CheckLimit returns an error if name is not a valid name for a limit.
 func CheckLimit(name string) error {
 	if err := checkName(name); err != nil {
-		return fmt.Errorf("%.40q cannot name a limit: %w", name, err)
+		return fmt.Errorf("invalid limit name %.40q: %w", name, err)
 	}
-	if isOfWorkers(name) {
-		return fmt.Errorf("%s cannot have a limit: each worker has its own", name)
+	if isWorkerResource(name) {
+		return fmt.Errorf("%s cannot have a cluster-wide limit: it is a per-worker resource", name)
 	}
 	return nil
 }
 
-// isOfWorkers reports whether the name stands for what a machine has.
-func isOfWorkers(name string) bool { return slices.Contains([]string{CPUs, Memory, GPUs}, name) }
+// isWorkerResource reports whether name is one of the built-in per-worker resources.
+func isWorkerResource(name string) bool { return slices.Contains([]string{CPUs, Memory, GPUs}, name) }
 
-// ReadLimit reads a limit as people write it: "3", or "10/s", "100/m", "5/h", "1/d", "10/30s".
+// ReadLimit parses a concurrency limit such as "3", or a rate limit such as "10/s", "100/m", "5/h",
+// "1/d" or "10/30s".
 func ReadLimit(text string) (Limit, error) {
 	number, per, isRate := strings.Cut(text, "/")
 	n, err := strconv.ParseInt(number, 10, 64)
 	if err != nil || n < 0 || n > MaxAmount {
-		return Limit{}, fmt.Errorf("%.40q is no limit: want a number such as 3, or starts within a time such as 10/s, 100/m or 5/h", text)
+		return Limit{}, fmt.Errorf("invalid limit %.40q: want a number such as 3, or a rate such as 10/s, 100/m or 5/h", text)
 	}
 	if !isRate {
 		return Limit{Most: n}, nil
@@ -64,13 +64,13 @@ func ReadLimit(text string) (Limit, error) {
 		}
 	}
 	if err != nil || within < time.Millisecond || within > maxPer {
-		return Limit{}, fmt.Errorf("%.40q is no limit: after the / want s, m, h or d, or a time such as 30s, at most 30 days", text)
+		return Limit{}, fmt.Errorf("invalid limit %.40q: after the / want s, m, h, d, or a duration such as 30s, up to 30 days", text)
 	}
-	return Limit{Starts: n, Per: Duration(within)}.normal(), nil
+	return Limit{Starts: n, Per: Duration(within)}.normalize(), nil
 }
 
-// normal returns the limit with only those fields that count.
-func (l Limit) normal() Limit {
+// normalize clears the fields that have no effect, and clamps Per to its valid range.
+func (l Limit) normalize() Limit {
 	switch {
 	case l.Starts > 0:
 		return Limit{Starts: l.Starts, Per: min(max(cmp.Or(l.Per, Duration(time.Second)), Duration(time.Millisecond)), Duration(maxPer))}
@@ -80,22 +80,21 @@ func (l Limit) normal() Limit {
 	return Limit{}
 }
 
-// ParseLimit reads the data of a limit's znode. It may also be a text for [ReadLimit], typed by
-// hand. What it cannot read is the zero Limit.
+// ParseLimit parses the data of a limit's znode, which is JSON or hand-written text in the format
+// of [ReadLimit]. Malformed data yields the zero Limit.
 func ParseLimit(data []byte) (l Limit) {
 	if !isJSONObject(data) {
 		l, _ = ReadLimit(strings.TrimSpace(string(data)))
 		return l
 	}
 	_ = json.Unmarshal(data, &l) // fields of the wrong type stay zero
-	return l.normal()
+	return l.normalize()
 }
 
-// Update returns the limit as [ParseLimit] reads it, with those fields of the old data that this
-// version does not know.
+// Update encodes l for [ParseLimit], preserving any unknown fields of the old data.
 func (l Limit) Update(old []byte) []byte { return updateJSON(old, l, "most", "starts", "per") }
 
-// String returns the limit as [ReadLimit] reads it.
+// String formats the limit in the syntax of [ReadLimit].
 func (l Limit) String() string {
 	if l.Starts == 0 {
 		return strconv.FormatInt(l.Most, 10)
@@ -109,7 +108,7 @@ func (l Limit) String() string {
 	return fmt.Sprintf("%d/%s", l.Starts, per)
 }
 
-// Rate returns for people how many starts there may be, as "10 starts a second".
+// Rate describes a rate limit for display, for example "10 starts a second".
 func (l Limit) Rate() string {
 	per := "in " + time.Duration(l.Per).String()
 	for _, p := range perNames {
@@ -123,23 +122,24 @@ func (l Limit) Rate() string {
 	return fmt.Sprintf("%d starts %s", l.Starts, per)
 }
 
-// LimitState is a limit as a master sees it.
+// LimitState is a limit together with its current usage, as reported by the master.
 type LimitState struct {
 	Name string `json:"name"`
 	Limit
-	Used    int64     `json:"used"`           // in use, or starts within the last Per
-	By      []ID      `json:"by,omitempty"`   // tasks that have what is in use, the oldest first, at most 100
-	Next    time.Time `json:"next,omitzero"`  // when the oldest of the starts counts no more
-	Kept    int64     `json:"kept,omitempty"` // for the task KeptFor, so that smaller ones do not take all
+	Used    int64     `json:"used"`           // quantity in use, or starts within the last Per
+	By      []ID      `json:"by,omitempty"`   // up to 100 tasks that hold the resource, oldest first
+	Next    time.Time `json:"next,omitzero"`  // when the oldest start leaves the window
+	Kept    int64     `json:"kept,omitempty"` // quantity reserved for KeptFor, so that smaller tasks cannot starve it
 	KeptFor ID        `json:"kept_for,omitzero"`
 }
 
-// Part divides what a task needs: what it needs of its worker, and what it takes from limits. A
-// name that has a limit is the cluster's, whatever workers offer.
+// Part splits d into the requirements for the worker (own) and the quantities drawn from
+// cluster-wide limits (taken). limited reports whether a resource has such a limit. A limit
+// overrides any worker's offer of the same resource.
 func (d Demand) Part(limited func(name string) bool) (own Demand, taken Amounts) {
 	own = d
 	for _, name := range slices.Sorted(maps.Keys(d.Needs)) {
-		if isOfWorkers(name) || !limited(name) {
+		if isWorkerResource(name) || !limited(name) {
 			continue
 		}
 		if taken == nil {
@@ -149,34 +149,31 @@ func (d Demand) Part(limited func(name string) bool) (own Demand, taken Amounts)
 		delete(own.Needs, name)
 	}
 	if taken != nil && own.Needs[CPUs] == 0 {
-		own.Needs[CPUs] = 1 // a slot at once: it would keep from others what it has while it waits for one
+		own.Needs[CPUs] = 1 // require a free slot, so that the task does not hold the limit while it waits on a worker
 	}
 	return own, taken
 }
 
-// HonoursLimits reports whether tasks that have something of a limit can go to the worker: it says
-// when the command of a cancelled task has ended. Until then that is in use.
+// HonoursLimits reports whether the worker may run tasks that hold a cluster-wide limit. The worker
+// must report when a cancelled task's command has exited, because the limit stays in use until
+// then.
 func (r Registration) HonoursLimits() bool { return r.Cancels }
 
-// Started is the data of the root of all limits: the starts that still count when the next master
-// comes. The master writes it in the transaction that assigns.
+// Started records the recent starts under each rate limit, so that the limits survive a master
+// failover. It is the data of /limits. The master writes it in the same transaction as the
+// assignments.
 type Started struct {
-	Recent map[string][]Start `json:"recent,omitempty"` // by the name of the limit
+	Recent map[string][]Start `json:"recent,omitempty"` // keyed by limit name
 }
 
-// Start is some starts at one time.
+// Start records that N tasks started at the same time.
 type Start struct {
-	Ago Duration `json:"ago"` // before the record was written
+	Ago Duration `json:"ago"` // relative to when the record was written
 	N   int64    `json:"n"`
 }
 
-// ParseStarted reads the record. What it cannot read is zero.
-func ParseStarted(data []byte) (s Started) {
-	if isJSONObject(data) {
-		_ = json.Unmarshal(data, &s) // fields of the wrong type stay zero
-	}
-	return s
-}
+// ParseStarted parses the data of /limits. Malformed fields are left zero.
+func ParseStarted(data []byte) Started { return unmarshal[Started](data) }
 
-// Encode returns the record as [ParseStarted] reads it.
+// Encode is the inverse of [ParseStarted].
 func (s Started) Encode() []byte { return encodeJSON(s) }

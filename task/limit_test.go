@@ -27,7 +27,7 @@ func TestReadLimit(t *testing.T) {
 	}
 }
 
-// People type limits into the tree, and later versions write fields that this one does not know.
+// Limits may be hand-written, or contain fields from a newer version.
 func TestParseLimit(t *testing.T) {
 	for data, want := range map[string]Limit{
 		`{"most":3}`:                 {Most: 3},
@@ -53,18 +53,18 @@ func TestParseLimit(t *testing.T) {
 }
 
 func TestCheckLimit(t *testing.T) {
-	for name, want := range map[string]string{"license": "", CPUs: "each worker has its own", GPUs: "each worker has its own", "a/b": "cannot name a limit"} {
+	for name, want := range map[string]string{"license": "", CPUs: "per-worker resource", GPUs: "per-worker resource", "a/b": "invalid limit name"} {
 		if err := CheckLimit(name); (err == nil) != (want == "") || err != nil && !strings.Contains(err.Error(), want) {
 			t.Errorf("CheckLimit(%q) = %v, want %q", name, err, want)
 		}
 	}
 }
 
-// What a worker offers under the name of a limit does not count.
-func TestDemandIsPartedBetweenWorkerAndLimits(t *testing.T) {
+// A cluster-wide limit overrides a worker's offer of the same resource.
+func TestDemandSplitsBetweenWorkerAndLimits(t *testing.T) {
 	d := Demand{Needs: Amounts{"license": 2, "tape": 1}}
 	own, taken := d.Part(func(name string) bool { return name == "license" })
 	if own.Needs.String() != "cpus=1 tape=1" || taken.String() != "license=2" || d.Needs.String() != "license=2 tape=1" {
-		t.Errorf("of %v the worker's part is %v, that of limits %v", d.Needs, own.Needs, taken)
+		t.Errorf("Part(%v) = %v for the worker, %v for limits", d.Needs, own.Needs, taken)
 	}
 }

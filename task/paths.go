@@ -6,7 +6,7 @@ import (
 	"strings"
 )
 
-// The roots of the tree.
+// The queue's top-level znodes.
 const (
 	MasterPath  = "/master"
 	WorkersPath = "/workers"
@@ -19,33 +19,33 @@ const (
 
 	SchedulesPath = "/schedules"
 
-	AccessPath = "/access" // which identities have which role, see [Identities]
+	AccessPath = "/access" // maps roles to identities; see [Identities]
 
-	// Parents for the locks and groups of clients, which cannot create any below the root.
+	// Parents for the locks and groups of clients, which may not create top-level znodes.
 	LocksPath  = "/locks"
 	GroupsPath = "/groups"
 )
 
-// Roots returns the roots that are always there, in the order in which they are made.
+// Roots returns the top-level znodes that every queue has, in creation order.
 func Roots() []string {
 	return []string{WorkersPath, TasksPath, KeysPath, QueuesPath, LimitsPath, SchedulesPath, AssignPath, LocksPath, GroupsPath}
 }
 
-// Names within the tree.
+// Znode names and parts of names.
 const (
-	IDPrefix   = "task-"  // of every task's ID; the service adds the number
-	StatusName = "status" // of a status below its task
-	HeldName   = "held"   // of what says whether a task is held, below it; see [ParseHeld]
+	IDPrefix   = "task-"  // starts every task ID; ZooKeeper appends the number
+	StatusName = "status" // the child of a task that holds its final state
+	HeldName   = "held"   // the child of a task that holds its hold flag; see [ParseHeld]
 
 	attemptPrefix = "attempt-"
-	CancelSuffix  = ".cancel" // of an assignment that its worker is to end
+	CancelSuffix  = ".cancel" // marks an assignment that the worker must cancel
 )
 
-// MaxAttempts is the highest number of an attempt. A znode with a higher one was made by
-// hand and does not count as an attempt.
+// MaxAttempts is the highest attempt number. A znode with a higher number is assumed to be
+// hand-made and is ignored.
 const MaxAttempts = 1_000_000
 
-// PathPrefix is the path for the sequential create of a task.
+// PathPrefix is the path to pass to ZooKeeper's sequential create in order to submit a task.
 const PathPrefix = TasksPath + "/" + IDPrefix
 
 // Path returns the path of a task.
@@ -54,13 +54,14 @@ func Path(id ID) string { return TasksPath + "/" + string(id) }
 // AttemptPath returns the path of a task's n-th attempt.
 func AttemptPath(id ID, n int) string { return Path(id) + "/" + AttemptName(n) }
 
-// AttemptName returns the name of a task's n-th attempt, for [AttemptNumber].
+// AttemptName returns the znode name of a task's n-th attempt. It is the inverse of
+// [AttemptNumber].
 func AttemptName(n int) string { return attemptPrefix + strconv.Itoa(n) }
 
 // StatusPath returns the path of a task's final state.
 func StatusPath(id ID) string { return Path(id) + "/" + StatusName }
 
-// HeldPath returns the path of what says whether a task is held.
+// HeldPath returns the path of a task's hold flag.
 func HeldPath(id ID) string { return Path(id) + "/" + HeldName }
 
 // WorkerPath returns the path of a worker's registration.
@@ -74,8 +75,8 @@ func AssignmentPath(instance string, id ID) string {
 	return AssignmentsPath(instance) + "/" + string(id)
 }
 
-// CancelPath returns the path to which the master renames an assignment when its task is
-// cancelled: the worker ends the attempt, and reports that.
+// CancelPath returns the path to which the master moves an assignment when its task is cancelled.
+// The worker then stops the attempt and reports it.
 func CancelPath(instance string, id ID) string { return AssignmentPath(instance, id) + CancelSuffix }
 
 // QueuePath returns the path of a queue's settings.
@@ -87,27 +88,27 @@ func LimitPath(name string) string { return LimitsPath + "/" + name }
 // SchedulePath returns the path of a schedule.
 func SchedulePath(name string) string { return SchedulesPath + "/" + name }
 
-// HistoryBlockPath returns the path of a block of the history, see [HistoryOf].
+// HistoryBlockPath returns the path of history block n; see [HistoryOf].
 func HistoryBlockPath(n Seq) string { return HistoryPath + "/" + strconv.FormatUint(uint64(n), 10) }
 
-// ParseHistoryBlock reads the name of a block's znode.
+// ParseHistoryBlock parses the znode name of a history block and returns the block number.
 func ParseHistoryBlock(name string) (n Seq, ok bool) {
 	number, err := strconv.ParseUint(name, 10, 32)
 	return Seq(number), err == nil && strconv.FormatUint(number, 10) == name && number <= math.MaxUint32/HistoryBlock
 }
 
-// CutCancel returns the name of an assignment without what [CancelPath] adds to it, and
-// whether that was there.
+// CutCancel removes [CancelSuffix] from an assignment's name, and reports whether the suffix was
+// present.
 func CutCancel(name string) (unit string, cancelled bool) {
 	return strings.CutSuffix(name, CancelSuffix)
 }
 
-// KeyPath returns the path of a key's znode. Its name is a digest, since a key can be any
-// text.
+// KeyPath returns the path of an idempotency key's znode. The znode is named by a hash, because a
+// key can be any string.
 func KeyPath(key string) string { return KeysPath + "/" + digest([]byte(key)) }
 
-// AttemptNumber parses the name of an attempt's znode, "attempt-3". Other names are not
-// ok, nor are numbers above [MaxAttempts].
+// AttemptNumber parses the name of an attempt znode, such as "attempt-3". ok is false for other
+// names and for numbers above [MaxAttempts].
 func AttemptNumber(name string) (n int, ok bool) {
 	digits, ok := strings.CutPrefix(name, attemptPrefix)
 	if !ok {
@@ -120,8 +121,8 @@ func AttemptNumber(name string) (n int, ok bool) {
 	return n, true
 }
 
-// LastAttempt returns the highest number of an attempt among the names of a task's
-// children, 0 if there is none.
+// LastAttempt returns the highest attempt number among the names of a task's children, or 0 if
+// there are no attempts.
 func LastAttempt(names []string) int {
 	last := 0
 	for _, name := range names {

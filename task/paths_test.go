@@ -16,7 +16,7 @@ func TestPaths(t *testing.T) {
 		AssignmentsPath("w1"):        "/assign/w1",
 		KeyPath("nightly"):           "/keys/2a3b62b53ddb9f167b63d22202a36081",
 		PathPrefix + "0000000042":    "/tasks/task-0000000042",
-		Path("../../etc"):            "/tasks/../../etc", // refused by checkPath, not cleaned away
+		Path("../../etc"):            "/tasks/../../etc", // not cleaned, so that the client's path validation rejects it
 		AssignmentPath("w", "a/../"): "/assign/w/a/../",
 	} {
 		if got != want {
@@ -28,7 +28,7 @@ func TestPaths(t *testing.T) {
 	}
 }
 
-func TestParseAttempt(t *testing.T) {
+func TestAttemptNumber(t *testing.T) {
 	for name, want := range map[string]int{"attempt-1": 1, "attempt-12": 12, "attempt-1000000": MaxAttempts} {
 		if n, ok := AttemptNumber(name); n != want || !ok {
 			t.Errorf("AttemptNumber(%q) = %d, %v", name, n, ok)

@@ -1,25 +1,24 @@
 package task
 
 import (
-	"encoding/json"
 	"fmt"
 	"slices"
 	"strings"
 	"unicode"
 )
 
-// DefaultQueue is the queue of tasks that name none.
+// DefaultQueue is the queue of tasks that do not specify a queue.
 const DefaultQueue = "default"
 
-// maxName bounds the name of a queue, and of what is counted, in bytes.
+// maxName is the maximum length in bytes of a queue, resource, limit or schedule name.
 const maxName = 64
 
-// CheckQueue says why no queue can have that name, or nil. Letters, digits, dots, dashes and
-// underscores can be in one, and it begins with a letter or a digit: it names a znode, and
-// stands in lists.
+// CheckQueue returns an error if name is not a valid queue name. A name consists of up to 64 bytes
+// of letters, digits, dots, dashes and underscores, and starts with a letter or digit. This keeps
+// it safe to use as a znode name and in lists.
 func CheckQueue(name string) error {
 	if err := checkName(name); err != nil {
-		return fmt.Errorf("%.40q cannot name a queue: %w", name, err)
+		return fmt.Errorf("invalid queue name %.40q: %w", name, err)
 	}
 	return nil
 }
@@ -28,49 +27,46 @@ func checkName(name string) error {
 	plain := func(r rune) bool { return unicode.IsLetter(r) || unicode.IsDigit(r) }
 	bad := func(r rune) bool { return !plain(r) && !strings.ContainsRune("._-", r) }
 	if name == "" || len(name) > maxName || strings.ContainsFunc(name, bad) || strings.IndexFunc(name, plain) != 0 {
-		return fmt.Errorf("want up to %d letters, digits, dots, dashes and underscores, a letter or digit first", maxName)
+		return fmt.Errorf("want up to %d letters, digits, dots, dashes and underscores, starting with a letter or digit", maxName)
 	}
 	return nil
 }
 
-// Queue is the settings of one queue, the data of its znode. The zero Queue is one without any.
+// Queue holds the settings of one queue. It is the data of the znode at [QueuePath]. The zero Queue
+// has the default settings.
 type Queue struct {
-	Weight int  `json:"weight,omitempty"` // its share of the workers beside other queues; see [Queue.Share]
-	Most   int  `json:"most,omitempty"`   // tasks of it that run at once in the whole cluster; 0: any number
-	Paused bool `json:"paused,omitempty"` // nothing of it starts; what runs goes on
+	Weight int  `json:"weight,omitempty"` // share of the workers relative to other queues; see [Queue.Share]
+	Most   int  `json:"most,omitempty"`   // cluster-wide limit on the queue's running tasks; 0 means no limit
+	Paused bool `json:"paused,omitempty"` // no new tasks start; running tasks continue
 }
 
 // MaxWeight is the highest weight of a queue.
 const MaxWeight = 1000
 
-// Share returns the weight as it counts: 1 unless another is given.
+// Share returns the effective weight: Weight clamped to the range from 1 to [MaxWeight].
 func (q Queue) Share() int { return min(max(q.Weight, 1), MaxWeight) }
 
-// ParseQueue reads the data of a queue's znode. What it cannot read is zero.
+// ParseQueue parses the data of a queue's znode. Malformed fields are left zero.
 func ParseQueue(data []byte) Queue {
-	var q Queue
-	if isJSONObject(data) {
-		_ = json.Unmarshal(data, &q) // fields of the wrong type stay zero
-	}
+	q := unmarshal[Queue](data)
 	q.Most = max(0, q.Most)
 	return q
 }
 
-// Update returns the settings as [ParseQueue] reads them, with those fields of the old data that
-// this version does not know.
+// Update encodes q for [ParseQueue], preserving any unknown fields of the old data.
 func (q Queue) Update(old []byte) []byte {
 	return updateJSON(old, q, "weight", "most", "paused")
 }
 
-// QueueState is a queue as a master sees it.
+// QueueState is a queue's settings together with its task counts, as reported by the master.
 type QueueState struct {
 	Name string `json:"name"`
 	Queue
-	Waiting  int `json:"waiting"`  // tasks that wait for a worker
-	Assigned int `json:"assigned"` // tasks that workers have
+	Waiting  int `json:"waiting"`  // tasks waiting for a worker
+	Assigned int `json:"assigned"` // tasks assigned to workers
 }
 
-// QueueName returns the queue that the task is in.
+// QueueName returns the task's queue, or [DefaultQueue] if none is set.
 func (s Spec) QueueName() string {
 	if s.Queue == "" {
 		return DefaultQueue
@@ -78,7 +74,7 @@ func (s Spec) QueueName() string {
 	return s.Queue
 }
 
-// Serves reports whether the worker takes tasks of that queue.
+// Serves reports whether the worker accepts tasks from the given queue.
 func (r Registration) Serves(queue string) bool {
 	return len(r.Queues) == 0 || slices.Contains(r.Queues, queue)
 }

@@ -17,7 +17,7 @@ func TestCheckQueue(t *testing.T) {
 	}
 }
 
-func TestWorkerServesWhatItNames(t *testing.T) {
+func TestRegistrationServes(t *testing.T) {
 	for _, tt := range []struct {
 		data, queue string
 		want        bool

@@ -2,74 +2,76 @@ package task
 
 import (
 	"encoding/json"
+	"slices"
 	"strings"
 
 	"github.com/google/uuid"
 )
 
-// maxSlots bounds how many slots a worker can claim, so that a wrong number in one
-// registration does not send every task of the queue to one worker.
+// maxSlots caps the slots that a worker can advertise, so that one bad registration cannot attract
+// every task in the queue.
 const maxSlots = 1 << 16
 
-// Registration is the data of a worker's znode: what the worker says about itself.
+// Registration describes a worker instance. The worker publishes it in the znode at [WorkerPath].
 type Registration struct {
-	Name    string            `json:"name,omitempty"`    // the worker's; several instances over time
-	Addr    string            `json:"addr,omitempty"`    // "host:port" of its HTTP server
-	Slots   int               `json:"slots,omitempty"`   // tasks it runs at once
-	Labels  map[string]string `json:"labels,omitempty"`  // what tasks may ask for
-	Queues  []string          `json:"queues,omitempty"`  // whose tasks it takes; none: of all
-	Host    string            `json:"host,omitempty"`    // the machine
-	PID     int               `json:"pid,omitempty"`     // of the worker on that machine
-	Version string            `json:"version,omitempty"` // of mw
-	Role    string            `json:"role,omitempty"`    // of its access file; "": it has none
+	Name    string            `json:"name,omitempty"`    // the worker's name, which is stable across restarts
+	Addr    string            `json:"addr,omitempty"`    // "host:port" of the worker's HTTP server
+	Slots   int               `json:"slots,omitempty"`   // maximum number of concurrent tasks
+	Labels  map[string]string `json:"labels,omitempty"`  // matched against [Spec].On
+	Queues  []string          `json:"queues,omitempty"`  // queues that the worker serves; empty means all
+	Host    string            `json:"host,omitempty"`    // the machine's host name
+	PID     int               `json:"pid,omitempty"`     // the worker's process ID
+	Version string            `json:"version,omitempty"` // the worker's mw version
+	Role    string            `json:"role,omitempty"`    // role in the worker's access file; empty without one
 
-	// Knows has the words that the worker understands in a spec's Requires; see
-	// [Words]. Workers of the first release have none.
+	// Knows lists the worker's capabilities; see [Words]. It is empty for a6edfd5 workers.
 	Knows []string `json:"knows,omitempty"`
 
-	// Offers is what the worker has for tasks that need it, but for [CPUs], which are Slots.
+	// Offers lists the worker's resources, except [CPUs], which Slots describes.
 	Offers Amounts `json:"offers,omitempty"`
 
-	// Enforces names those of Offers of which no command gets more than it needs: [Memory], or
-	// nothing. The others are only counted.
+	// Enforces lists the resources for which the worker stops a command from using more than it
+	// requested. Only [Memory] can be enforced; other resources are merely counted.
 	Enforces []string `json:"enforces,omitempty"`
 
-	// Handlers are the names of the handlers that the worker has, Commands whether it runs
-	// commands. Nil: it does not say, as workers of the first release, and may get either.
+	// Handlers lists the worker's handlers, and Commands is whether it runs commands. A nil field
+	// means unspecified, as with a6edfd5 workers, and places no restriction on assignments.
 	Handlers []string `json:"handlers,omitzero"`
 	Commands *bool    `json:"commands,omitempty"`
 
-	// Marks: the worker writes Started into assignments that ask for it; see
+	// Marks is true if the worker writes Started into the assignments that require it; see
 	// [Assignment].
 	Marks bool `json:"marks,omitempty"`
 
-	// Cancels: the worker ends what is renamed to [CancelPath]. From others the master
-	// takes the assignment away, and does not hear when the command has ended.
+	// Cancels is true if the worker stops a task whose assignment is moved to [CancelPath]. For
+	// other workers, the master deletes the assignment and gets no confirmation that the command
+	// has exited.
 	Cancels bool `json:"cancels,omitempty"`
 
-	// Stopping is how many commands whose assignment was taken away have not stopped yet.
-	// They still take slots.
+	// Stopping is the number of commands that are still running although their assignments were
+	// deleted. They still occupy slots.
 	Stopping int `json:"stopping,omitempty"`
 
-	// Draining: the worker takes no more tasks, and stops when those that it runs have
-	// ended.
+	// Draining is true if the worker accepts no new tasks and will exit when its running tasks
+	// finish.
 	Draining bool `json:"draining,omitempty"`
 
-	// Reports: an attempt has said how far it is, so it is worth asking the worker; see [Progress].
+	// Reports is true once an attempt on this worker has reported [Progress]. Clients do not query
+	// other workers for progress.
 	Reports bool `json:"reports,omitempty"`
 
-	// Store is the ID of the directory where the worker keeps outputs. Shared: workers on
-	// other machines keep theirs in the same one, and each serves all.
+	// Store is the ID of the directory in which the worker stores outputs. Shared is true if
+	// workers on other machines use the same directory, so that any of them can serve every output.
 	Store  string `json:"store,omitempty"`
 	Shared bool   `json:"shared,omitempty"`
 
-	// Direct is how masters notice the worker's death before its session has ended, and how
-	// clients read outputs.
+	// Direct lets masters detect the worker's death before its session expires, and lets clients
+	// read outputs.
 	Direct Direct `json:"direct,omitzero"`
 }
 
-// ParseRegistration reads a registration. Data that is no JSON object, such as
-// "host:port", is the address of a worker with one slot.
+// ParseRegistration parses the data of a worker's znode. Data that is not a JSON object is treated
+// as the "host:port" address of a worker with one slot.
 func ParseRegistration(data []byte) Registration {
 	var r Registration
 	if isJSONObject(data) {
@@ -82,19 +84,19 @@ func ParseRegistration(data []byte) Registration {
 	return r
 }
 
-// Encode returns the registration as [ParseRegistration] reads it.
+// Encode is the inverse of [ParseRegistration].
 func (r Registration) Encode() []byte { return encodeJSON(r) }
 
-// instanceDigits is how many digits [NewInstance] adds to a name.
+// instanceDigits is the number of hex digits that [NewInstance] appends to a worker's name.
 const instanceDigits = 8
 
-// NewInstance returns the name of a new instance of a worker, "<name>-<8 hex digits>".
+// NewInstance returns a new random instance name for a worker, "<name>-<8 hex digits>".
 func NewInstance(name string) string {
 	return name + "-" + uuid.NewString()[:instanceDigits]
 }
 
-// InstanceName returns the name of an instance's worker. An instance that was made by hand
-// may have another form, and then is its own name.
+// InstanceName returns the worker name within an instance name from [NewInstance]. It returns any
+// other string unchanged.
 func InstanceName(instance string) string {
 	cut := len(instance) - instanceDigits - 1
 	if cut <= 0 || instance[cut] != '-' {
@@ -106,4 +108,68 @@ func InstanceName(instance string) string {
 		}
 	}
 	return instance[:cut]
+}
+
+// Drain is an operator's request to drain one worker. It is the data of the znode at
+// [AssignmentsPath]. The zero Drain requests nothing.
+type Drain struct {
+	Draining bool `json:"draining,omitempty"` // the worker finishes its tasks and receives no new ones
+
+	// HandBack is the drain deadline, measured from when the record was written. At the deadline,
+	// the worker stops its remaining tasks so that they run elsewhere, without using up a retry.
+	// Zero means no deadline.
+	HandBack Duration `json:"hand_back,omitzero"`
+}
+
+// ParseDrain parses a [Drain] record. Malformed fields are left zero.
+func ParseDrain(data []byte) Drain { return unmarshal[Drain](data) }
+
+// Update encodes d for [ParseDrain], preserving any unknown fields of the old data.
+func (d Drain) Update(old []byte) []byte { return updateJSON(old, d, "draining", "hand_back") }
+
+// Term describes the master that started the current term. It is the data of /assign, and is
+// written in the transaction that creates /master. It therefore describes the active master if and
+// only if the mzxid of /assign equals the czxid of /master.
+type Term struct {
+	Master  string   `json:"master,omitempty"`  // "host:port", as in /master
+	Session string   `json:"session,omitempty"` // the master's session ID, for display
+	Version string   `json:"version,omitempty"` // the master's mw version
+	Role    string   `json:"role,omitempty"`    // role in the master's access file; empty without one
+	Knows   []string `json:"knows,omitempty"`   // capabilities (see [Words]); empty for an a6edfd5 master
+
+	// Knew is the union of the capabilities of all masters that have led this queue. A task that
+	// requires one of them waits for such a master to return, instead of being rejected.
+	Knew []string `json:"knew,omitempty"`
+
+	// Direct lets standbys detect the master's death before its session expires.
+	Direct Direct `json:"direct,omitzero"`
+}
+
+// ParseTerm parses the data of /assign. Malformed fields are left zero.
+func ParseTerm(data []byte) Term {
+	t := unmarshal[Term](data)
+	t.Knows, t.Knew = sanitizeWords(t.Knows), sanitizeWords(t.Knew)
+	return t
+}
+
+// maxWords limits the number of capabilities read from a Term, which may be hand-written.
+const maxWords = 1000
+
+func sanitizeWords(list []string) []string {
+	list = slices.DeleteFunc(list, func(word string) bool { return word == "" || len(word) > maxRequiresWord })
+	return list[:min(len(list), maxWords)]
+}
+
+// Encode is the inverse of [ParseTerm].
+func (t Term) Encode() []byte { return encodeJSON(t) }
+
+// Direct holds what an mw process needs to open a direct connection to a worker or master; see
+// package github.com/mwqueue/mw/direct. It is part of [Registration] and [Term]. Read access to
+// those znodes is meant to grant permission to connect, so a Direct must not be displayed or
+// logged.
+type Direct struct {
+	Addr   string `json:"addr,omitempty"`   // "host:port"
+	Key    string `json:"key,omitempty"`    // fingerprint of the public key, "sha256:…"
+	Secret string `json:"secret,omitempty"` // the connecting peer must present this secret
+	Stack  string `json:"stack,omitempty"`  // identifies the network stack by kernel boot and network namespace
 }

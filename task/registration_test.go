@@ -7,7 +7,7 @@ func TestInstanceName(t *testing.T) {
 		NewInstance("w-1"): "w-1",
 		"w1-3f9a21c7":      "w1",
 		"w1":               "w1",
-		"build-machines":   "build-machines", // eight letters, and no hex
+		"build-machines":   "build-machines", // eight letters, but not hex digits
 		"-3f9a21c7":        "-3f9a21c7",
 		"":                 "",
 	} {
@@ -17,8 +17,8 @@ func TestInstanceName(t *testing.T) {
 	}
 }
 
-// What a spec requires only of the master keeps no worker of the first release from the task.
-func TestWhatWorkersOfTheFirstReleaseMayGet(t *testing.T) {
+// Capabilities that concern only the master must not prevent an a6edfd5 worker from running a task.
+func TestWorkerWithoutCapabilitiesRunsMasterOnlyFeatures(t *testing.T) {
 	tests := []struct {
 		name string
 		spec Spec
@@ -29,11 +29,11 @@ func TestWhatWorkersOfTheFirstReleaseMayGet(t *testing.T) {
 		{"held, and released", Spec{Held: true}, true},
 		{"with retries", Spec{Retries: 1}, false},
 		{"at most once", Spec{AtMostOnce: true}, false},
-		{"with a time to end", Spec{Expire: 1}, false},
+		{"with expiry", Spec{Expire: 1}, false},
 	}
 	for _, tt := range tests {
 		if unknown := tt.spec.WithRequires().Unknown(Registration{}.Understands()); (len(unknown) == 0) != tt.want {
-			t.Errorf("%s: it lacks %q", tt.name, unknown)
+			t.Errorf("%s: missing capabilities = %q", tt.name, unknown)
 		}
 	}
 }

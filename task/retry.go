@@ -1,6 +1,7 @@
 package task
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"math"
@@ -13,25 +14,28 @@ const (
 	// MaxRetries is the highest [Spec].Retries.
 	MaxRetries = 1000
 
-	// ExitAgain is the exit code by which a command asks for another try without being
-	// charged with this one: EX_TEMPFAIL of sysexits.h.
+	// ExitAgain is the exit code with which a command requests a retry that does not count against
+	// [Spec].Retries. It is EX_TEMPFAIL from sysexits.h.
 	ExitAgain = 75
 
-	// exitTimedOut stands for a timeout in [ExitCodes], as in the exit code of mw submit.
+	// exitTimedOut represents a timeout in [ExitCodes]. mw submit exits with the same code after a
+	// timeout.
 	exitTimedOut = 124
 )
 
-// Backoff says how long a task waits after a failure before it runs again: First, and twice
-// as long after each further attempt, up to Most. Each time up to a quarter is taken off at
-// random, so that tasks that failed together do not come back together. A field that is 0
-// has its default: 1 s, and 10 minutes or First if that is longer.
+// Backoff configures exponential backoff between retries. The delay starts at First and doubles
+// after each attempt, up to Most. Random jitter shortens each delay by up to 25%, so that tasks
+// that failed together do not retry together.
+//
+// First defaults to 1 s. Most defaults to 10 minutes or First, whichever is longer.
 type Backoff struct {
 	First Duration `json:"first,omitzero"`
 	Most  Duration `json:"most,omitzero"`
 }
 
-// after returns how long to wait after the attempt with that number; random is from 0 to 1.
-func (b Backoff) after(number int, random float64) Duration {
+// delay returns the time to wait after the attempt with the given number. random, between 0 and 1,
+// provides the jitter.
+func (b Backoff) delay(number int, random float64) Duration {
 	first := b.First
 	if first == 0 {
 		first = Duration(time.Second)
@@ -49,16 +53,16 @@ func (b Backoff) validate() error {
 	case b.First < 0 || b.Most < 0:
 		return errors.New("task: spec: backoff is negative")
 	case b.Most != 0 && b.Most < b.First:
-		return errors.New("task: spec: backoff begins with more than its most")
+		return errors.New("task: spec: the first backoff delay exceeds the maximum delay")
 	}
 	return nil
 }
 
-// ExitCodes are exit codes from 0 to 255, each as "75" or, for several, as "130-140". A
-// command that was ended by signal n has 128+n, one that timed out 124.
+// ExitCodes is a set of exit codes from 0 to 255. Each entry is a code such as "75" or a range such
+// as "130-140". A command killed by signal n has code 128+n, and a timeout has code 124.
 type ExitCodes []string
 
-// Has reports whether code is among them.
+// Has reports whether the set contains code.
 func (c ExitCodes) Has(code int) bool {
 	for _, text := range c {
 		if first, last, err := parseExitCodes(text); err == nil && first <= code && code <= last {
@@ -70,7 +74,7 @@ func (c ExitCodes) Has(code int) bool {
 
 func (c ExitCodes) validate() error {
 	if len(c) > 256 {
-		return fmt.Errorf("task: spec: %d exit codes, there are 256", len(c))
+		return fmt.Errorf("task: spec: %d exit codes are listed, but only 256 exist", len(c))
 	}
 	for _, text := range c {
 		if _, _, err := parseExitCodes(text); err != nil {
@@ -88,7 +92,7 @@ func parseExitCodes(text string) (first, last int, err error) {
 	first, err1 := strconv.Atoi(from)
 	last, err2 := strconv.Atoi(to)
 	if err1 != nil || err2 != nil || first < 0 || last > 255 || first > last {
-		return 0, 0, fmt.Errorf("task: spec: exit code %.40q: want one from 0 to 255, as 75, or several, as 130-140", text)
+		return 0, 0, fmt.Errorf("task: spec: invalid exit code %.40q: want a number from 0 to 255, such as 75, or a range such as 130-140", text)
 	}
 	return first, last, nil
 }
@@ -98,7 +102,72 @@ func (s Spec) validateRetries() error {
 	case s.Retries < 0 || s.Retries > MaxRetries:
 		return fmt.Errorf("task: spec: %d retries, must be from 0 to %d", s.Retries, MaxRetries)
 	case s.Retries == 0 && (s.Backoff != Backoff{} || len(s.RetryOn)+len(s.FailOn) > 0):
-		return errors.New("task: spec: backoff, retry_on and fail_on are about retries, and there are none")
+		return errors.New("task: spec: backoff, retry_on and fail_on have no effect unless retries is set")
 	}
 	return errors.Join(s.Backoff.validate(), s.RetryOn.validate(), s.FailOn.validate())
+}
+
+// Conclude decides whether a task is finished or retried after attempt a. It returns the attempt
+// with its Charged and Again fields updated, and the task's final state. The state is "" if the
+// task runs again; the caller then records the attempt without a status.
+//
+// If a handler has set a.Again, that delay overrides the spec's Backoff. Together with [ExitAgain],
+// it also reruns a task that has no Retries.
+//
+// number is the attempt's number, charged is the previous attempt's Charged field, and random is a
+// value between 0 and 1 that provides jitter.
+//
+// Workers call Conclude for every attempt that they record. Masters finish tasks for other reasons:
+// cancellation, rejection, or too many worker crashes.
+func (s Spec) Conclude(a Attempt, number, charged int, random float64) (Attempt, Status) {
+	a.Charged = charged
+	switch a.Outcome {
+	case OutcomeDone:
+		return a, StatusDone
+	case OutcomeCancelled:
+		return a, StatusCancelled
+	case OutcomeExpired:
+		return a, StatusExpired
+	case OutcomeFailed, OutcomeTimedOut:
+		asked := a.Again
+		a.Again = 0
+		if s.Retries == 0 && (a.Exit != ExitAgain || asked == 0 || s.AtMostOnce) {
+			return a, Status(a.Outcome)
+		}
+		again, free := s.retryPolicy(a)
+		if !free {
+			a.Charged++
+		}
+		if !again || a.Permanent || a.Charged > s.Retries {
+			return a, Status(a.Outcome)
+		}
+		a.Again = cmp.Or(asked, s.Backoff.delay(number, random))
+		return a, ""
+	}
+	if s.AtMostOnce {
+		return a, StatusLost
+	}
+	return a, "" // a lost or interrupted task runs again immediately
+}
+
+// retryPolicy reports whether the failed attempt's exit code is retryable, and whether the retry is
+// free, meaning that it does not count against Retries.
+func (s Spec) retryPolicy(a Attempt) (again, free bool) {
+	code := a.Exit
+	if a.Outcome == OutcomeTimedOut {
+		code = exitTimedOut
+	}
+	switch {
+	case s.FailOn.Has(code):
+		return false, false
+	case code == ExitAgain:
+		return true, true
+	}
+	return len(s.RetryOn) == 0 || s.RetryOn.Has(code), false
+}
+
+// IsFree reports whether the attempt counts neither against [Spec].Retries nor as a worker crash. A
+// task can have any number of such attempts, so only some of their records are kept.
+func (a Attempt) IsFree() bool {
+	return a.Outcome == OutcomeInterrupted || a.Outcome == OutcomeFailed && a.Exit == ExitAgain && a.Again > 0
 }

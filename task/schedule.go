@@ -8,64 +8,67 @@ import (
 	"time"
 )
 
-// A Schedule is the data of a schedule's znode: at which times the master submits which task.
+// A Schedule defines a recurring task, which the master submits at the times given by Cron. It is
+// the data of the znode at [SchedulePath].
 type Schedule struct {
-	Cron string `json:"cron"`           // when, for package timetable
-	Zone string `json:"zone,omitempty"` // whose clocks that is by; "": UTC
-	Spec Inline `json:"spec,omitempty"` // of the tasks, for [ParseSpec]; at most [MaxScheduled] bytes
+	Cron string `json:"cron"`           // cron expression; see package timetable
+	Zone string `json:"zone,omitempty"` // IANA time zone of Cron; empty means UTC
+	Spec Inline `json:"spec,omitempty"` // encoded spec of the tasks, at most [MaxScheduled] bytes
 
-	// Overlap is what to do when the last task has not ended at a time; one of the constants.
+	// Overlap is the policy for a run that is due while the previous task is unfinished: empty,
+	// [OverlapSkip], [OverlapQueue] or [OverlapReplace].
 	Overlap string `json:"overlap,omitempty"`
 
-	// Missed is what to do when no master led at a time, and for minutes after it.
+	// Missed is the policy for runs that are minutes overdue because there was no active master:
+	// [MissedRunOnce] or [MissedSkip].
 	Missed string `json:"missed,omitempty"`
 
 	Paused bool `json:"paused,omitempty"`
 
-	// What follows is the master's. Last is the last time that it has dealt with. Without one,
-	// times count from the last change of the znode. Who changes Cron or Zone, or ends a pause,
-	// removes Last; so nothing counts as missed.
+	// The master maintains the remaining fields. Last is the latest due time that it has processed.
+	// If Last is zero, the schedule starts from the znode's modification time. A client that
+	// changes Cron or Zone, or resumes the schedule, clears Last so that no run counts as missed.
 	Last    time.Time `json:"last,omitzero"`
-	Task    ID        `json:"task,omitempty"`   // the last task; missing for a moment after each time
-	Skipped time.Time `json:"skipped,omitzero"` // the last time at which there was none, because of Overlap or Missed
-	Error   string    `json:"error,omitempty"`  // why no task could be made at Last
+	Task    ID        `json:"task,omitempty"`   // the most recent task; briefly empty after each submit
+	Skipped time.Time `json:"skipped,omitzero"` // the latest due time that was skipped because of Overlap or Missed
+	Error   string    `json:"error,omitempty"`  // why no task could be submitted at Last
 }
 
-// The values of [Schedule].Overlap. Without one, tasks run side by side.
+// The values of [Schedule].Overlap. By default, the tasks run concurrently.
 const (
-	OverlapSkip    = "skip"    // leave that time out
-	OverlapQueue   = "queue"   // submit the task when the last one has ended; one, however many times come
-	OverlapReplace = "replace" // the same, and cancel the last one
+	OverlapSkip    = "skip"    // skip this run
+	OverlapQueue   = "queue"   // submit when the previous task finishes; at most one run is queued
+	OverlapReplace = "replace" // like OverlapQueue, but also cancel the previous task
 )
 
-// The values of [Schedule].Missed. Without one it is the first.
+// The values of [Schedule].Missed. The default is MissedRunOnce.
 const (
-	MissedRunOnce = "run_once" // submit one task for all of them
-	MissedSkip    = "skip"     // none
+	MissedRunOnce = "run_once" // submit one task for all missed runs
+	MissedSkip    = "skip"     // submit no task for missed runs
 )
 
 const (
-	// MaxSchedules is how many schedules there can be.
+	// MaxSchedules is the maximum number of schedules.
 	MaxSchedules = 5000
 
-	// MaxScheduled is how long the spec of a schedule's tasks can be, in bytes.
+	// MaxScheduled is the maximum size of [Schedule].Spec, in bytes.
 	MaxScheduled = 64 << 10
 )
 
-// CheckSchedule says why no schedule can have that name, or nil; see [CheckQueue].
+// CheckSchedule returns an error if name is not a valid schedule name. The rules are those of
+// [CheckQueue].
 func CheckSchedule(name string) error {
 	if err := checkName(name); err != nil {
-		return fmt.Errorf("%.40q cannot name a schedule: %w", name, err)
+		return fmt.Errorf("invalid schedule name %.40q: %w", name, err)
 	}
 	return nil
 }
 
-// ParseSchedule reads the data of a schedule's znode. The error says what is wrong with it, but
-// for Cron and Zone.
+// ParseSchedule parses the data of a schedule's znode and checks it with [Schedule.Validate].
 func ParseSchedule(data []byte) (Schedule, error) {
 	var s Schedule
 	if !isJSONObject(data) {
-		return s, errors.New("task: schedule: no JSON object")
+		return s, errors.New("task: schedule: not a JSON object")
 	}
 	if err := json.Unmarshal(data, &s); err != nil {
 		return s, fmt.Errorf("task: schedule: %w", err)
@@ -73,8 +76,8 @@ func ParseSchedule(data []byte) (Schedule, error) {
 	return s, s.Validate()
 }
 
-// Validate says why the schedule cannot be followed, or nil. Cron and Zone are for package
-// timetable to judge.
+// Validate returns an error if the schedule is invalid. It does not check Cron and Zone; package
+// timetable does.
 func (s Schedule) Validate() error {
 	switch {
 	case s.Overlap != "" && s.Overlap != OverlapSkip && s.Overlap != OverlapQueue && s.Overlap != OverlapReplace:
@@ -82,25 +85,24 @@ func (s Schedule) Validate() error {
 	case s.Missed != "" && s.Missed != MissedRunOnce && s.Missed != MissedSkip:
 		return fmt.Errorf("task: schedule: missed is %.40q, must be run_once or skip", s.Missed)
 	case len(s.Spec) > MaxScheduled:
-		return fmt.Errorf("task: schedule: the spec has %d bytes, at most %d", len(s.Spec), MaxScheduled)
+		return fmt.Errorf("task: schedule: the spec takes %d bytes, but at most %d are allowed", len(s.Spec), MaxScheduled)
 	}
 	spec, err := ParseSpec([]byte(s.Spec))
 	if err == nil && spec.Key != "" {
-		err = errors.New("task: schedule: the spec has a key, which only one task can have")
+		err = errors.New("task: schedule: a recurring task cannot have an idempotency key")
 	}
 	return cmp.Or(err, spec.Validate())
 }
 
-// Update returns the schedule as [ParseSchedule] reads it, with those fields of the old data that
-// this version does not know.
+// Update encodes s for [ParseSchedule], preserving any unknown fields of the old data.
 func (s Schedule) Update(old []byte) []byte {
 	return updateJSON(old, s, "cron", "zone", "spec", "overlap", "missed", "paused", "last", "task", "skipped", "error")
 }
 
-// TaskOf returns the data of a task of the schedule with that name. It has the name, too, unless
-// the spec gives it another.
+// TaskOf returns the encoded spec for one run of the schedule, whose name is given. A task without
+// a name of its own takes the schedule's name.
 func (s Schedule) TaskOf(name string) []byte {
-	spec, _ := ParseSpec([]byte(s.Spec)) // it is valid
+	spec, _ := ParseSpec([]byte(s.Spec)) // Validate has checked the spec
 	made := struct {
 		Schedule string `json:"schedule"`
 		Name     string `json:"name"`

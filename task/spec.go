@@ -12,113 +12,118 @@ import (
 	"unicode/utf8"
 )
 
-// Spec is the data of a task's znode: what to run, or what the master is asked to do.
-// Exactly one of Shell, Argv, Handler and Control is set.
+// Spec describes a task: a command or handler to run, or a control request for the master. It is
+// the data of the task's znode. Exactly one of Shell, Argv, Handler and Control must be set.
 type Spec struct {
-	// Key finds the task again after a lost reply. Unless the caller gives one, the
-	// client makes a new one for each submit.
+	// Key is the idempotency key, which lets a client find the task after a lost reply. If the
+	// caller does not set it, the client generates a new key for each submit.
 	Key string `json:"key,omitempty"`
 
-	// Unique: the key is free again when the task has ended, and with KeyFor that long after
-	// it. Without either it is free when the history forgets the task.
+	// Unique releases the idempotency key for reuse as soon as the task finishes. KeyFor releases
+	// it that long after the task finishes. By default, the key stays in use until the task leaves
+	// the history.
 	Unique bool     `json:"unique,omitempty"`
 	KeyFor Duration `json:"key_for,omitzero"`
 
-	Shell   string          `json:"shell,omitempty"`   // run as sh -c Shell
-	Argv    []string        `json:"argv,omitempty"`    // run as it is
-	Handler string          `json:"handler,omitempty"` // run by the worker's handler of that name, a Go function or a program
-	Payload json.RawMessage `json:"payload,omitempty"` // for the handler
+	Shell   string          `json:"shell,omitempty"`   // run with sh -c
+	Argv    []string        `json:"argv,omitempty"`    // run directly, without a shell
+	Handler string          `json:"handler,omitempty"` // name of a Go function or program registered with the worker
+	Payload json.RawMessage `json:"payload,omitempty"` // the handler's input
 
-	Name    string            `json:"name,omitempty"`   // for people
+	Name    string            `json:"name,omitempty"`   // display name
 	Env     map[string]string `json:"env,omitempty"`    // added to the task's environment
-	Dir     string            `json:"dir,omitempty"`    // working directory; empty: one of its own
-	Stdin   Stdin             `json:"stdin,omitempty"`  // what the command reads; empty: /dev/null
-	Timeout Duration          `json:"timeout,omitzero"` // of one attempt, in seconds; 0: none
+	Dir     string            `json:"dir,omitempty"`    // working directory; default: a scratch directory
+	Stdin   Stdin             `json:"stdin,omitempty"`  // the command's standard input; default: /dev/null
+	Timeout Duration          `json:"timeout,omitzero"` // per attempt; 0 means no timeout
 
-	// Priority is from -100 to 100; what is urgent has a higher one and goes first. One level
-	// counts like a day of waiting, so that nothing waits for ever. Masters of earlier
-	// versions know only age.
+	// Priority ranges from -100 to 100, and tasks with higher values start first. To prevent
+	// starvation, each day of waiting counts as one priority level. Older masters ignore Priority
+	// and start tasks in order of age.
 	Priority int `json:"priority,omitempty"`
 
-	// Queue is whose share of the workers the task uses; only workers that serve the queue run
-	// it. See [CheckQueue]. Empty: [DefaultQueue].
+	// Queue names the task's queue; see [CheckQueue]. The task counts toward that queue's fair
+	// share, and runs only on workers that serve the queue. Default: [DefaultQueue].
 	Queue string `json:"queue,omitempty"`
 
-	// On are labels that the worker must have, with their values. Workers have "arch" and "os",
-	// as Go names them, and what they are given.
+	// On lists the labels and values that a worker must have to run the task. Besides its
+	// configured labels, every worker has "arch" and "os", with Go's GOARCH and GOOS values.
 	On map[string]string `json:"on,omitempty"`
 
-	// Needs is what the task has for itself of what its worker offers, such as [Memory] or a
-	// license. With [CPUs] it takes so many slots; of [GPUs] it is told which are its own; if it uses
-	// more [Memory] it is killed, where the worker [Registration].Enforces that. The rest is counted.
+	// Needs lists the resources that the task holds while it runs, such as [Memory] or a license.
+	// [CPUs] is a number of worker slots. For [GPUs], the worker passes the assigned device numbers
+	// to the command. A task that exceeds its [Memory] is killed if the worker enforces memory; see
+	// [Registration].Enforces. Other resources are only counted.
 	Needs Amounts `json:"needs,omitempty"`
 
-	// After are tasks that have to end before this one starts. If one ends in another way than
-	// it says there, this one ends as [StatusSkipped].
+	// After lists the task's dependencies, which must finish before it starts. If a dependency
+	// finishes without meeting its condition, this task ends as [StatusSkipped].
 	After []After `json:"after,omitempty"`
 
-	// Held: the task waits until somebody releases it; see [ParseHeld].
+	// Held makes the task wait until it is released; see [ParseHeld].
 	Held bool `json:"held,omitempty"`
 
-	// HeldWith is the request to start this task and others together, see [ControlStart].
+	// HeldWith is the ID of the [ControlStart] request that starts this task's group.
 	HeldWith ID `json:"held_with,omitempty"`
 
-	Control string `json:"control,omitempty"` // what the master is to do, such as [ControlCancel]
-	Task    ID     `json:"task,omitempty"`    // to which task
+	Control string `json:"control,omitempty"` // a control request for the master, such as [ControlCancel]
+	Task    ID     `json:"task,omitempty"`    // the target of Control
 
-	// Retries is how many more attempts a task has after it failed or timed out, Backoff how
-	// long it waits before each. If RetryOn is given, only those exit codes are worth another
-	// attempt; those in FailOn never are. Attempts that end with [ExitAgain], or with their
-	// worker, are not charged: they do not count. Default: none.
+	// Retries is the number of additional attempts after a failure or timeout; the default is 0.
+	// Backoff sets the delay before each retry. If RetryOn is set, only its exit codes are retried.
+	// Exit codes in FailOn are never retried. Attempts that exit with [ExitAgain] or lose their
+	// worker do not count against Retries.
 	Retries int       `json:"retries,omitempty"`
 	Backoff Backoff   `json:"backoff,omitzero"`
 	RetryOn ExitCodes `json:"retry_on,omitempty"`
 	FailOn  ExitCodes `json:"fail_on,omitempty"`
 
-	// At is the time before which the task does not start; Delay is the same as a time after
-	// its creation. Both are by the service's clock. Default: at once.
+	// At is the task's earliest start time. Delay sets that time relative to the task's creation
+	// instead. Both use the ZooKeeper server's clock. By default, the task can start immediately.
 	At    time.Time `json:"at,omitzero"`
 	Delay Duration  `json:"delay,omitzero"`
 
-	// Expire is how long after its creation, or after At or Delay, the task ends as
-	// [StatusExpired], by the service's clock, whether it runs, waits or was never started.
-	// Default: never.
+	// Expire sets a deadline, measured on the ZooKeeper server's clock from the task's creation, or
+	// from At or Delay. At the deadline, a waiting or running task ends as [StatusExpired].
+	// Default: no deadline.
 	Expire Duration `json:"expire,omitzero"`
 
-	// AtMostOnce: once its command may have begun, the task does not run again. If it is lost
-	// or interrupted then, it ends as [StatusLost]. It has no Retries.
+	// AtMostOnce prevents the task from running again once its command may have started. If the
+	// attempt is lost or interrupted, the task ends as [StatusLost]. It cannot be combined with
+	// Retries.
 	AtMostOnce bool `json:"at_most_once,omitempty"`
 
-	// Grace is the time between SIGTERM and SIGKILL for a command that is to end, at most
-	// [MaxGrace]. Default: that of the worker.
+	// Grace is the time between SIGTERM and SIGKILL when the command is stopped, at most
+	// [MaxGrace]. Default: the worker's setting.
 	Grace Duration `json:"grace,omitzero"`
 
-	// Array: the task runs once for each element.
+	// Array, if set, makes the task a job array that runs once per element.
 	Array *Array `json:"array,omitempty"`
 
-	// Schedule is the one that the task was made for.
+	// Schedule names the schedule that submitted this task, if any.
 	Schedule string `json:"schedule,omitempty"`
 
-	// RetryOf is the task that this one repeats.
+	// RetryOf is the ID of the original task if this task is a resubmission.
 	RetryOf ID `json:"retry_of,omitempty"`
 
-	// OnSuccess and OnFailure are hooks: tasks that are submitted by the transaction that ends
-	// this one. See [Spec.Hook]. HookOf is the task whose end has submitted this one.
+	// OnSuccess and OnFailure are hooks: tasks that are submitted atomically when this task
+	// finishes; see [Spec.Hook]. In a hook's own spec, HookOf is the ID of the task that triggered
+	// it.
 	OnSuccess *Spec `json:"on_success,omitempty"`
 	OnFailure *Spec `json:"on_failure,omitempty"`
 	HookOf    ID    `json:"hook_of,omitempty"`
 
-	// Requires names what a reader must understand to run the task as it is meant; see
-	// [Words]. A reader that does not know one of the words refuses the task and says why.
+	// Requires lists the capabilities needed to run the task correctly; see [Words]. A master or
+	// worker that lacks one of them rejects the task with an explanation.
 	Requires []string `json:"requires,omitempty"`
 }
 
-// MaxGrace is the longest [Spec].Grace: a worker that is told to stop waits for as long.
+// MaxGrace is the maximum [Spec].Grace. The limit exists because a stopping worker waits for the
+// grace periods of its tasks.
 const MaxGrace = time.Hour
 
-// ParseSpec reads the data of a task's znode. A JSON object is a spec; any other text
-// becomes Shell, so that people can type a task. It returns an error for a JSON object
-// whose fields have the wrong types.
+// ParseSpec parses the data of a task's znode. Data that is not a JSON object becomes the Shell
+// command, so that tasks can be typed into a ZooKeeper client. ParseSpec returns an error if a JSON
+// field has the wrong type.
 func ParseSpec(data []byte) (Spec, error) {
 	if !beginsObject(data) {
 		return Spec{Shell: string(data)}, nil
@@ -132,7 +137,7 @@ func ParseSpec(data []byte) (Spec, error) {
 
 func unmarshalSpec(data []byte) (s Spec, err error) {
 	err = json.Unmarshal(data, &s)
-	if _, ok := errors.AsType[*json.SyntaxError](err); ok && !json.Valid(data) { // a command that begins with a brace
+	if _, ok := errors.AsType[*json.SyntaxError](err); ok && !json.Valid(data) { // a shell command that starts with a brace
 		return Spec{Shell: string(data)}, nil
 	}
 	if err != nil {
@@ -141,49 +146,50 @@ func unmarshalSpec(data []byte) (s Spec, err error) {
 	return s, nil
 }
 
-// scan takes the fields that most specs have.
+// scan decodes one field for scanFields. It supports only the most common fields.
 func (s *Spec) scan(name, value []byte) bool {
 	switch string(name) {
 	case "key":
-		return scanText(value, &s.Key)
+		return scanString(value, &s.Key)
 	case "shell":
-		return scanText(value, &s.Shell)
+		return scanString(value, &s.Shell)
 	case "argv":
-		return scanTexts(value, &s.Argv)
+		return scanStrings(value, &s.Argv)
 	case "handler":
-		return scanText(value, &s.Handler)
+		return scanString(value, &s.Handler)
 	case "payload":
 		s.Payload = bytes.Clone(value)
 		return true
 	case "name":
-		return scanText(value, &s.Name)
+		return scanString(value, &s.Name)
 	case "dir":
-		return scanText(value, &s.Dir)
+		return scanString(value, &s.Dir)
 	case "priority":
 		return scanNumber(value, &s.Priority)
 	case "queue":
-		return scanText(value, &s.Queue)
+		return scanString(value, &s.Queue)
 	case "control":
-		return scanText(value, &s.Control)
+		return scanString(value, &s.Control)
 	case "task":
-		return scanText(value, &s.Task)
+		return scanString(value, &s.Task)
 	case "retries":
 		return scanNumber(value, &s.Retries)
 	}
 	return false
 }
 
-// Encode returns the spec as a JSON object for [ParseSpec]. The spec must be valid, see
+// Encode returns the spec as a JSON object for [ParseSpec]. The spec must be valid; see
 // [Spec.Validate].
 func (s Spec) Encode() []byte {
 	if len(s.Payload) > 0 && !json.Valid(s.Payload) {
 		s.Payload = encodeJSON(string(s.Payload))
 	}
-	if !s.isPlain() {
+	if !s.isSimple() {
 		return encodeJSON(s)
 	}
-	// Package json takes 0.2 ms to find out how a whole Spec is encoded, which each short command would wait for.
-	var o object
+	// Avoid encoding/json for simple specs. Its first use on Spec spends 0.2 ms on reflection,
+	// which every short-lived mw process would pay.
+	var o objectWriter
 	o.text("key", s.Key)
 	o.text("shell", s.Shell)
 	o.texts("argv", s.Argv)
@@ -193,8 +199,9 @@ func (s Spec) Encode() []byte {
 	return o.end()
 }
 
-// isPlain reports whether the spec has no more than most have: a key, what to run, and a name.
-func (s *Spec) isPlain() bool {
+// isSimple reports whether the spec sets no fields other than Key, Shell, Argv, Handler, Payload
+// and Name.
+func (s *Spec) isSimple() bool {
 	return !s.Unique && s.KeyFor == 0 && s.Env == nil && s.Dir == "" && s.Stdin == nil && s.Timeout == 0 && s.Priority == 0 &&
 		s.Queue == "" && s.On == nil && s.Needs == nil && s.After == nil && !s.Held && s.HeldWith == "" && s.Control == "" &&
 		s.Task == "" && s.Retries == 0 && s.Backoff == Backoff{} && s.RetryOn == nil && s.FailOn == nil && s.At.IsZero() &&
@@ -202,7 +209,7 @@ func (s *Spec) isPlain() bool {
 		s.OnSuccess == nil && s.OnFailure == nil && s.HookOf == "" && s.Requires == nil
 }
 
-// Validate says why the spec cannot be run, or nil.
+// Validate returns an error if the spec is invalid.
 func (s Spec) Validate() error {
 	set := 0
 	for _, is := range []bool{strings.TrimSpace(s.Shell) != "", len(s.Argv) > 0, s.Handler != "", s.Control != ""} {
@@ -214,17 +221,17 @@ func (s Spec) Validate() error {
 	case set == 0:
 		return errors.New("task: spec: empty command")
 	case set > 1:
-		return errors.New("task: spec: more than one of shell, argv, handler and control")
+		return errors.New("task: spec: more than one of shell, argv, handler and control is set")
 	case len(s.Argv) > 0 && s.Argv[0] == "":
-		return errors.New("task: spec: argv begins with an empty word")
+		return errors.New("task: spec: the program name in argv is empty")
 	case strings.Contains(string(s.Task), "/"):
-		return fmt.Errorf("task: spec: %.40q is no task", s.Task)
+		return fmt.Errorf("task: spec: %.40q is not a task ID", s.Task)
 	case s.KeyFor < 0:
 		return errors.New("task: spec: key_for is negative")
 	case s.Grace < 0 || time.Duration(s.Grace) > MaxGrace:
 		return fmt.Errorf("task: spec: grace is %s, must be from 0 to %s", time.Duration(s.Grace), MaxGrace)
 	case s.AtMostOnce && s.Retries > 0:
-		return errors.New("task: spec: what runs at most once has no retries")
+		return errors.New("task: spec: an at-most-once task cannot have retries")
 	case s.Expire < 0:
 		return errors.New("task: spec: expire is negative")
 	case s.Timeout < 0:
@@ -232,13 +239,13 @@ func (s Spec) Validate() error {
 	case s.Priority != s.Urgency():
 		return fmt.Errorf("task: spec: priority is %d, must be from %d to %d", s.Priority, -MaxPriority, MaxPriority)
 	case s.Dir != "" && !path.IsAbs(s.Dir):
-		return fmt.Errorf("task: spec: dir %.40q is relative: it is on the worker's machine, and has to begin with /", s.Dir)
+		return fmt.Errorf("task: spec: dir %.40q is relative: it is a path on the worker's machine and must begin with /", s.Dir)
 	case len(s.Payload) > 0 && !json.Valid(s.Payload):
 		return errors.New("task: spec: payload is not JSON")
 	case len(s.Stdin) > MaxStdin:
-		return fmt.Errorf("task: spec: stdin has %d bytes, at most %d", len(s.Stdin), MaxStdin)
+		return fmt.Errorf("task: spec: stdin has %d bytes, but at most %d are allowed", len(s.Stdin), MaxStdin)
 	case len(s.Stdin) > 0 && len(s.Argv) == 0 && s.Shell == "":
-		return errors.New("task: spec: stdin is for commands")
+		return errors.New("task: spec: stdin is only allowed for commands")
 	}
 	if s.Queue != "" {
 		if err := CheckQueue(s.Queue); err != nil {
@@ -251,22 +258,23 @@ func (s Spec) Validate() error {
 	return s.validateText()
 }
 
-// Again returns the spec that repeats the task with that ID now: without its key, which stands for that task.
+// Again returns a spec that resubmits task id to run immediately. It clears the idempotency key,
+// which belongs to the original task.
 func (s Spec) Again(id ID) Spec {
 	s.Key, s.Unique, s.KeyFor, s.RetryOf = "", false, 0, id
-	s.Held, s.HeldWith, s.At, s.Delay = false, "", time.Time{}, 0 // who repeats it wants it to run
+	s.Held, s.HeldWith, s.At, s.Delay = false, "", time.Time{}, 0 // a resubmitted task starts without waiting
 	return s
 }
 
-// MaxPriority is the highest [Spec.Priority]; the lowest is its negative.
+// MaxPriority is the highest [Spec.Priority]. The lowest is -MaxPriority.
 const MaxPriority = 100
 
-// Urgency returns the priority as it counts: of one beyond the bounds, which somebody wrote by
-// hand, the nearest that there is.
+// Urgency returns Priority clamped to the range from -MaxPriority to MaxPriority. Hand-written
+// specs may be out of range.
 func (s Spec) Urgency() int { return min(max(s.Priority, -MaxPriority), MaxPriority) }
 
-// KeyFree returns when the key of a task that ended then can be given to another one. It is
-// not ok if that is when the history forgets the task.
+// KeyFree returns the time at which the idempotency key can be reused, given the time at which the
+// task ended. ok is false if the key stays in use until the task leaves the history.
 func (s Spec) KeyFree(ended time.Time) (at time.Time, ok bool) {
 	return ended.Add(time.Duration(s.KeyFor)), s.Unique || s.KeyFor != 0
 }
@@ -274,13 +282,13 @@ func (s Spec) KeyFree(ended time.Time) (at time.Time, ok bool) {
 func (s Spec) validateEnv() error {
 	for _, name := range sortedNames(s.Env) {
 		if name == "" || strings.Contains(name, "=") {
-			return fmt.Errorf("task: spec: %q is no name for an environment variable", name)
+			return fmt.Errorf("task: spec: %q is not a valid environment variable name", name)
 		}
 	}
 	return nil
 }
 
-// validateText refuses what [checkText] does.
+// validateText applies [checkText] to the spec's strings.
 func (s Spec) validateText() error {
 	for _, texts := range [...][]string{{s.Key, s.Shell, s.Handler, s.Name, s.Dir, s.Control, string(s.Task), s.Schedule}, s.Argv, s.Requires} {
 		for _, text := range texts {
@@ -299,8 +307,8 @@ func (s Spec) validateText() error {
 	return nil
 }
 
-// checkText refuses NUL, which no command line can contain, and bytes that are not UTF-8, which
-// JSON would silently change.
+// checkText rejects NUL bytes, which a command line cannot contain, and invalid UTF-8, which JSON
+// encoding would silently replace.
 func checkText(text string) error {
 	if strings.ContainsRune(text, 0) {
 		return fmt.Errorf("task: spec: %.40q has a NUL byte", text)
@@ -310,3 +318,79 @@ func checkText(text string) error {
 	}
 	return nil
 }
+
+// Starts returns the task's earliest start time, given its creation time on the ZooKeeper server's
+// clock.
+func (s Spec) Starts(created time.Time) time.Time {
+	if at := created.Add(time.Duration(s.Delay)); s.At.Before(at) {
+		return at
+	}
+	return s.At
+}
+
+// Expires returns the time at which the task ends as [StatusExpired], given its creation time. It
+// returns the zero time if the task never expires.
+func (s Spec) Expires(created time.Time) time.Time {
+	if s.Expire <= 0 {
+		return time.Time{}
+	}
+	return s.Starts(created).Add(time.Duration(s.Expire))
+}
+
+func (s Spec) validateStart() error {
+	switch {
+	case s.Delay < 0:
+		return errors.New("task: spec: delay is negative")
+	case s.Delay > 0 && !s.At.IsZero():
+		return errors.New("task: spec: set either at or delay, not both")
+	case s.At.Year() < 0 || s.At.Year() > 9999: // encoding/json cannot encode other years
+		return errors.New("task: spec: the year of at must be from 0 to 9999")
+	}
+	return nil
+}
+
+// MaxStdin is the maximum size of [Spec].Stdin, in bytes. Even in base64, this much input fits into
+// one ZooKeeper request.
+const MaxStdin = 256 << 10
+
+// Stdin is a command's standard input. In JSON it is a string or {"base64": "…"}, whichever is
+// shorter.
+type Stdin []byte
+
+// MarshalJSON encodes the input as a string or a base64 object, whichever is shorter.
+func (in Stdin) MarshalJSON() ([]byte, error) {
+	text, err := Tail(in).MarshalJSON()
+	if binary := encodeBinary(in); err == nil && len(binary) < len(text) {
+		return binary, nil
+	}
+	return text, err
+}
+
+// UnmarshalJSON accepts a string or a base64 object.
+func (in *Stdin) UnmarshalJSON(data []byte) error { return (*Tail)(in).UnmarshalJSON(data) }
+
+// Control requests that a client can put in [Spec].Control. Each applies to the task in
+// [Spec].Task.
+const (
+	ControlCancel  = "cancel"  // cancel the task
+	ControlHold    = "hold"    // stop assigning the task; a running attempt continues
+	ControlRelease = "release" // undo a hold
+)
+
+// Values of the znode at [HeldPath], which overrides [Spec].Held.
+const (
+	heldYes = "yes"
+	heldNo  = "no"
+)
+
+// HeldData returns the data to write to a task's [HeldPath].
+func HeldData(held bool) []byte {
+	if held {
+		return []byte(heldYes)
+	}
+	return []byte(heldNo)
+}
+
+// ParseHeld parses the data of a task's [HeldPath]. Any value other than "no" means that the task
+// is held.
+func ParseHeld(data []byte) bool { return strings.TrimSpace(string(data)) != heldNo }

@@ -7,7 +7,7 @@ import (
 	"github.com/mwqueue/mw/task/array"
 )
 
-// The way of five elements, of which the second fails, from a master to a worker and back.
+// A master assigns five elements to a worker, which reports that the second one failed.
 func Example() {
 	progress := array.NewProgress(5)
 	r, letters, _ := progress.Take(array.MaxUnit)

@@ -7,9 +7,9 @@ import (
 	"github.com/mwqueue/mw/task"
 )
 
-// Names of the znodes below an array's task.
+// Names and name prefixes of the children of an array's task znode.
 const (
-	CountsName = "progress" // of [Counts]
+	CountsName = "progress" // the znode that holds [Counts]
 
 	valuesPrefix  = "values-"
 	blockPrefix   = "progress-"
@@ -21,20 +21,20 @@ const (
 func CountsPath(id task.ID) string { return task.Path(id) + "/" + CountsName }
 
 // ValuesPath returns the path of block k of the values.
-func ValuesPath(id task.ID, k int) string { return below(id, valuesPrefix, k) }
+func ValuesPath(id task.ID, k int) string { return childPath(id, valuesPrefix, k) }
 
 // BlockPath returns the path of block k of the [Progress].
-func BlockPath(id task.ID, k int) string { return below(id, blockPrefix, k) }
+func BlockPath(id task.ID, k int) string { return childPath(id, blockPrefix, k) }
 
 // ResultsPath returns the path of block k of the [Results].
-func ResultsPath(id task.ID, k int) string { return below(id, resultsPrefix, k) }
+func ResultsPath(id task.ID, k int) string { return childPath(id, resultsPrefix, k) }
 
-// PartPrefix is the path for the sequential create of a [Part].
+// PartPrefix returns the path to pass to ZooKeeper's sequential create in order to write a [Part].
 func PartPrefix(id task.ID) string { return task.Path(id) + "/" + partPrefix }
 
-// IsPart reports whether a znode below a task is a [Part].
+// IsPart reports whether name, a child of a task's znode, holds a [Part].
 func IsPart(name string) bool { return strings.HasPrefix(name, partPrefix) }
 
-func below(id task.ID, prefix string, k int) string {
+func childPath(id task.ID, prefix string, k int) string {
 	return task.Path(id) + "/" + prefix + strconv.Itoa(k)
 }

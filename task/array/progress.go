@@ -7,15 +7,15 @@ import (
 	"github.com/mwqueue/mw/task"
 )
 
-// Progress says how each element of an array stands. 10,000,000 elements take 1.3 MB if they
-// ended in two ways at random, 5 MB if in sixteen, and nearly nothing if all are done. It is not
-// safe for concurrent use.
+// Progress tracks the state of every element of an array. For 10,000,000 elements, it uses 1.3 MB
+// with two distinct states, 5 MB with sixteen, and almost nothing if all are done. It is not safe
+// for concurrent use.
 type Progress struct {
 	count  int
 	blocks []block
 }
 
-// NewProgress returns the progress of an array of which no element has ended.
+// NewProgress returns the progress of an array with count elements, all waiting.
 func NewProgress(count int) *Progress {
 	p := &Progress{count: count, blocks: make([]block, Blocks(count))}
 	for k := range p.blocks {
@@ -24,12 +24,12 @@ func NewProgress(count int) *Progress {
 	return p
 }
 
-// Blocks returns in how many znodes the progress of so many elements is.
+// Blocks returns the number of progress znodes for an array with count elements.
 func Blocks(count int) int { return (count + BlockLen - 1) / BlockLen }
 
 func (p *Progress) blockLen(k int) int { return min(BlockLen, p.count-k*BlockLen) }
 
-// Load takes in the data of the znode of block k, in place of what is known of it.
+// Load replaces block k with the data of its znode.
 func (p *Progress) Load(k int, data []byte) error {
 	b, err := parseBlock(data, p.blockLen(k))
 	if err == nil {
@@ -41,16 +41,18 @@ func (p *Progress) Load(k int, data []byte) error {
 // Block returns the data for the znode of block k.
 func (p *Progress) Block(k int) []byte { return p.blocks[k].encode() }
 
-// At returns the letter of the element at a position.
+// At returns the state of the element at a position.
 func (p *Progress) At(position int) Letter {
 	b := &p.blocks[position/BlockLen]
-	return b.known[b.code(position%BlockLen)] &^ taken
+	return b.palette[b.code(position%BlockLen)] &^ taken
 }
 
-// Join gives the elements from a position on those letters, but for elements whose own letters
-// count more: what has ended stays as it ended, and charges are never forgotten. So it does not
-// matter in which order, or how often, something is joined. What lies beyond the array is left
-// out. Join returns the first and the last block that it looked at; first > last if none.
+// Join merges letters into the states of the elements that start at position. Each element keeps
+// the higher-ranking state, so a finished element never becomes unfinished and a retry count never
+// decreases. Join is therefore idempotent and commutative. It ignores positions beyond the array.
+//
+// Join returns the indexes of the first and last block that it visited. If it visited none, first >
+// last.
 func (p *Progress) Join(position int, letters Letters) (first, last int) {
 	first, last = position/BlockLen, -1
 	if position < 0 {
@@ -67,11 +69,11 @@ func (p *Progress) Join(position int, letters Letters) (first, last int) {
 	return first, last
 }
 
-// End gives the elements of a range that have not ended the letter of an end: a master cancels them,
-// for example. Those that run count as ended, too, but if their worker reports another end, that one
-// counts.
+// End sets the unfinished elements in r to the final state l, for example when the master cancels
+// them. This includes running elements, but a higher-ranking state that their worker reports later
+// overrides l.
 func (p *Progress) End(r Range, l Letter) {
-	p.change(r, func(b *block, i, n int) {
+	p.forEachBlock(r, func(b *block, i, n int) {
 		b.change(i, n, func(old Letter) Letter {
 			if (old &^ taken).Ended() {
 				return old
@@ -81,8 +83,9 @@ func (p *Progress) End(r Range, l Letter) {
 	})
 }
 
-// change calls do for the part of the range in each block: n elements from i on.
-func (p *Progress) change(r Range, do func(b *block, i, n int)) {
+// forEachBlock calls do for each block that overlaps r, passing the start index i and length n of
+// the overlap.
+func (p *Progress) forEachBlock(r Range, do func(b *block, i, n int)) {
 	for first, last := max(r.First, 0), min(r.Last, p.count-1); first <= last; {
 		b, i := &p.blocks[first/BlockLen], first%BlockLen
 		n := min(last-first+1, b.n-i)
@@ -91,14 +94,14 @@ func (p *Progress) change(r Range, do func(b *block, i, n int)) {
 	}
 }
 
-// Range is the elements at the positions from First to Last.
+// Range is the inclusive range of element positions from First to Last.
 type Range struct{ First, Last int }
 
-// Len returns how many elements there are.
+// Len returns the number of elements in the range.
 func (r Range) Len() int { return r.Last - r.First + 1 }
 
-// Ranges yields the elements from a position on whose letters are wanted, as few ranges as
-// possible. Blocks without such letters take no time.
+// Ranges yields the maximal ranges of elements whose state satisfies wanted, starting at position
+// from. It skips blocks without a matching state in constant time.
 func (p *Progress) Ranges(from int, wanted func(Letter) bool) iter.Seq[Range] {
 	return func(yield func(Range) bool) {
 		open := Range{First: -1}
@@ -129,7 +132,7 @@ func (p *Progress) Ranges(from int, wanted func(Letter) bool) iter.Seq[Range] {
 }
 
 func (b *block) hasAny(wanted func(Letter) bool) bool {
-	for code, l := range b.known {
+	for code, l := range b.palette {
 		if b.count[code] > 0 && wanted(l&^taken) {
 			return true
 		}
@@ -137,7 +140,7 @@ func (b *block) hasAny(wanted func(Letter) bool) bool {
 	return false
 }
 
-// Letters returns the letters of the elements in a range.
+// Letters returns the states of the elements in r.
 func (p *Progress) Letters(r Range) (text Letters) {
 	for r.First <= r.Last {
 		k := r.First / BlockLen
@@ -152,10 +155,10 @@ func (p *Progress) Letters(r Range) (text Letters) {
 	return text
 }
 
-// Counts says how many elements of an array are in which state. It is the data of the znode
-// progress.
+// Counts holds the number of an array's elements in each state. It is the data of the znode at
+// [CountsPath].
 type Counts struct {
-	Left      int `json:"left,omitempty"` // they have not ended
+	Left      int `json:"left,omitempty"` // unfinished elements
 	Done      int `json:"done,omitempty"`
 	Failed    int `json:"failed,omitempty"`
 	TimedOut  int `json:"timed_out,omitempty"`
@@ -165,12 +168,12 @@ type Counts struct {
 	Lost      int `json:"lost,omitempty"`
 	Expired   int `json:"expired,omitempty"`
 
-	// Deaths is how many workers have died with an element, by its position, for the elements
-	// that have not ended.
+	// Deaths maps the position of an unfinished element to the number of workers that died while
+	// running it.
 	Deaths map[int]int `json:"deaths,omitempty"`
 }
 
-// Counts returns how many elements are in which state. Deaths is empty.
+// Counts returns the number of elements in each state. It leaves Deaths empty.
 func (p *Progress) Counts() Counts {
 	var c Counts
 	fields := map[Letter]*int{
@@ -178,7 +181,7 @@ func (p *Progress) Counts() Counts {
 		Dead: &c.Dead, Skipped: &c.Skipped, Lost: &c.Lost, Expired: &c.Expired, NotChosen: new(int),
 	}
 	for _, b := range p.blocks {
-		for code, l := range b.known {
+		for code, l := range b.palette {
 			field := fields[l&^taken]
 			if field == nil {
 				field = &c.Left
@@ -189,29 +192,30 @@ func (p *Progress) Counts() Counts {
 	return c
 }
 
-// ParseCounts reads the data of the znode progress. What it cannot read is zero.
+// ParseCounts parses the data of the znode at [CountsPath]. Malformed fields are left zero.
 func ParseCounts(data []byte) Counts {
 	var c Counts
 	_ = json.Unmarshal(data, &c) // fields of the wrong type stay zero
 	return c
 }
 
-// Encode returns the counts as [ParseCounts] reads them.
+// Encode is the inverse of [ParseCounts].
 func (c Counts) Encode() []byte {
-	data, _ := json.Marshal(c) // no error: they are numbers
+	data, _ := json.Marshal(c) // cannot fail for integer fields
 	return data
 }
 
-// All returns how many elements there are, without those that are not chosen.
+// All returns the total number of elements, excluding those in state [NotChosen].
 func (c Counts) All() int {
 	return c.Left + c.Done + c.Cancelled + c.Skipped + c.Failures()
 }
 
-// Failures returns how many elements did not do what they should.
+// Failures returns the number of elements in any failure state.
 func (c Counts) Failures() int { return c.Failed + c.TimedOut + c.Dead + c.Lost + c.Expired }
 
-// Status returns the final state of the array, "" while elements are left: failed if one has
-// failed in whatever way, else cancelled or skipped if one was, else done.
+// Status returns the array's final state, or "" while elements are unfinished. The array has failed
+// if any element is in a failure state. Otherwise it is cancelled or skipped if any element is, and
+// done if none is.
 func (c Counts) Status() task.Status {
 	switch {
 	case c.Left > 0:
@@ -224,4 +228,90 @@ func (c Counts) Status() task.Status {
 		return task.StatusSkipped
 	}
 	return task.StatusDone
+}
+
+func (l Letter) isFree() bool { return l&taken == 0 && !l.Ended() }
+
+// Free returns the number of elements that are available for assignment: unfinished, not assigned,
+// and not waiting for a retry delay.
+func (p *Progress) Free() (n int) {
+	for k := range p.blocks {
+		n += p.blocks[k].free()
+	}
+	return n
+}
+
+func (b *block) free() (n int) {
+	for code, l := range b.palette {
+		if l.isFree() {
+			n += b.count[code]
+		}
+	}
+	return n
+}
+
+// Take selects up to most available elements for one unit, and marks them as taken so that only one
+// worker gets them. ok is false if no element is available.
+//
+// The range lies within one block, and may include finished elements between the selected ones.
+// letters holds the range's states for [Owed], or is nil if all of them are [Waiting].
+func (p *Progress) Take(most int) (r Range, letters Letters, ok bool) {
+	for k := range p.blocks {
+		b := &p.blocks[k]
+		if most < 1 || b.free() == 0 {
+			continue
+		}
+		first := b.firstFree
+		for !b.palette[b.code(first)].isFree() {
+			first++
+		}
+		last := first
+		for i := first; i < b.n && most > 0; i++ {
+			l := b.palette[b.code(i)]
+			if l.isFree() {
+				last, most = i, most-1
+			} else if !(l &^ taken).Ended() {
+				break // the element is already taken
+			}
+		}
+		r = Range{k*BlockLen + first, k*BlockLen + last}
+		if letters = p.Letters(r); letters.only(Waiting) {
+			letters = nil
+		}
+		p.Hold(r)
+		b.firstFree = last + 1
+		return r, letters, true
+	}
+	return Range{}, nil, false
+}
+
+// only reports whether every element in t has state l.
+func (t Letters) only(l Letter) bool {
+	for other := range t.All() {
+		if other != l {
+			return false
+		}
+	}
+	return true
+}
+
+// Hold makes the unfinished elements in r unavailable to [Progress.Take]. The master holds elements
+// that are assigned or are waiting for a retry delay.
+func (p *Progress) Hold(r Range) { p.mark(r, taken) }
+
+// Release makes the unfinished elements in r available to [Progress.Take] again.
+func (p *Progress) Release(r Range) { p.mark(r, 0) }
+
+func (p *Progress) mark(r Range, mark Letter) {
+	p.forEachBlock(r, func(b *block, i, n int) {
+		b.change(i, n, func(l Letter) Letter {
+			if l &^= taken; l.Ended() {
+				return l
+			}
+			return l | mark
+		})
+		if mark == 0 {
+			b.firstFree = min(b.firstFree, i)
+		}
+	})
 }

@@ -11,16 +11,16 @@ import (
 	"pgregory.net/rapid"
 )
 
-// letter draws any letter.
-var letter = rapid.Custom(func(t *rapid.T) Letter {
-	return Letter(order[rapid.IntRange(0, len(order)-1).Draw(t, "letter")])
+// letterGen generates any valid letter.
+var letterGen = rapid.Custom(func(t *rapid.T) Letter {
+	return Letter(precedence[rapid.IntRange(0, len(precedence)-1).Draw(t, "letter")])
 })
 
-// span draws letters for elements near the border between two blocks.
-func span(t *rapid.T) Span {
+// drawSpan generates a span near the boundary between two blocks.
+func drawSpan(t *rapid.T) Span {
 	s := Span{First: BlockLen - 20 + rapid.IntRange(0, 40).Draw(t, "first")}
 	for range rapid.IntRange(1, 5).Draw(t, "runs") {
-		s.Letters = s.Letters.Add(letter.Draw(t, "letter"), rapid.IntRange(1, 12).Draw(t, "n"))
+		s.Letters = s.Letters.Add(letterGen.Draw(t, "letter"), rapid.IntRange(1, 12).Draw(t, "n"))
 	}
 	return s
 }
@@ -34,7 +34,7 @@ func TestPartsFoldInAnyOrderAndTwice(t *testing.T) {
 			want[i] = Waiting
 		}
 		for i := range parts {
-			parts[i].Spans = []Span{span(t), span(t)}
+			parts[i].Spans = []Span{drawSpan(t), drawSpan(t)}
 			for _, s := range parts[i].Spans {
 				position := s.First
 				for l, n := range s.Letters.All() {
@@ -75,7 +75,8 @@ func TestPartsFoldInAnyOrderAndTwice(t *testing.T) {
 	})
 }
 
-// Whatever is taken, held and released: no element is taken by two, and none that waits is left out.
+// Under any sequence of Take, Hold and Release, no element is taken twice and no available element
+// is skipped.
 func TestEachElementIsTakenOnce(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		const count = 40
@@ -92,7 +93,7 @@ func TestEachElementIsTakenOnce(t *testing.T) {
 				most := rapid.IntRange(1, 10).Draw(t, "most")
 				r, letters, ok := p.Take(most)
 				if first := slices.Index(free, true); ok != (first >= 0) || ok && r.First != first {
-					t.Fatalf("took %v, %v; the first that waits is %d", r, ok, first)
+					t.Fatalf("Take = %v, %v; the first available element is %d", r, ok, first)
 				}
 				if !ok {
 					return
@@ -102,7 +103,7 @@ func TestEachElementIsTakenOnce(t *testing.T) {
 					if free[i] {
 						got++
 					} else if !p.At(i).Ended() {
-						t.Fatalf("took %v, of which %d was taken", r, i)
+						t.Fatalf("Take = %v, but element %d was already taken", r, i)
 					}
 					free[i] = false
 				}
@@ -125,7 +126,7 @@ func TestEachElementIsTakenOnce(t *testing.T) {
 				}
 			},
 			"end": func(t *rapid.T) {
-				r, l := within(), letter.Draw(t, "as")
+				r, l := within(), letterGen.Draw(t, "as")
 				p.Join(r.First, Letters(nil).Add(l, r.Len()))
 				for i := r.First; i <= r.Last; i++ {
 					free[i] = free[i] && !p.At(i).Ended()
@@ -140,7 +141,7 @@ func TestEachElementIsTakenOnce(t *testing.T) {
 					}
 				}
 				if p.Free() != n {
-					t.Fatalf("%d elements wait, want %d", p.Free(), n)
+					t.Fatalf("Free = %d, want %d", p.Free(), n)
 				}
 			},
 		})
@@ -170,21 +171,21 @@ func TestCountsAndStatus(t *testing.T) {
 			t.Errorf("%s: status %q, want %q\n%s", tt.letters, got.Status(), tt.status, diff)
 		}
 		if diff := cmp.Diff(got, ParseCounts(got.Encode())); diff != "" {
-			t.Errorf("%s: not read again:\n%s", tt.letters, diff)
+			t.Errorf("%s: counts do not round-trip:\n%s", tt.letters, diff)
 		}
 	}
 }
 
-func TestProgressOfAnotherLengthIsRefused(t *testing.T) {
+func TestLoadRejectsMalformedBlocks(t *testing.T) {
 	for _, text := range []string{"", "4d", "6d", "5d?", "5q", "0d5d", "99999999999999999999d", "5\xe4"} {
 		if err := NewProgress(5).Load(0, []byte(text)); err == nil {
-			t.Errorf("%q was taken for the progress of 5 elements", text)
+			t.Errorf("Load accepted %q for 5 elements", text)
 		}
 	}
 }
 
-// mixture returns the progress of an array whose elements have those letters at random.
-func mixture(count int, letters string) *Progress {
+// randomProgress returns a Progress whose states are drawn at random from letters.
+func randomProgress(count int, letters string) *Progress {
 	random, p := rand.New(rand.NewPCG(1, 2)), NewProgress(count)
 	for i := range count {
 		p.Join(i, Letters{letters[random.IntN(len(letters))]})
@@ -192,18 +193,18 @@ func mixture(count int, letters string) *Progress {
 	return p
 }
 
-// The tree has 2 MiB for all that a million elements leave there, and the master 50 MB.
+// The budget for a million elements is 2 MiB in ZooKeeper and 50 MB in the master.
 func TestProgressIsSmall(t *testing.T) {
 	tests := []struct {
 		name, letters string
-		most          int // bytes in the tree for 1,000,000 elements
+		most          int // maximum bytes in ZooKeeper for 1,000,000 elements
 	}{
 		{"all done", "d", 1 << 10},
 		{"every second failed at random", "df", 180 << 10},
-		{"anything", order, 900 << 10},
+		{"anything", precedence, 900 << 10},
 	}
 	for _, tt := range tests {
-		p, size, memory := mixture(BlockLen, tt.letters), 0, 0
+		p, size, memory := randomProgress(BlockLen, tt.letters), 0, 0
 		size = 10 * len(p.Block(0))
 		memory = 10 * 8 * len(p.blocks[0].words)
 		t.Logf("%s: 1,000,000 elements take %d bytes in the tree, %d in memory", tt.name, size, memory)
@@ -214,9 +215,9 @@ func TestProgressIsSmall(t *testing.T) {
 }
 
 func BenchmarkFold(b *testing.B) {
-	for _, mix := range []string{"d", "df", order} {
+	for _, mix := range []string{"d", "df", precedence} {
 		b.Run(mix, func(b *testing.B) {
-			p := mixture(BlockLen, mix)
+			p := randomProgress(BlockLen, mix)
 			part := Part{Spans: []Span{{First: 500, Letters: Letters(nil).Add(Done, 1000)}}}
 			for b.Loop() {
 				p.Fold(part)
@@ -226,8 +227,8 @@ func BenchmarkFold(b *testing.B) {
 }
 
 func BenchmarkBlock(b *testing.B) {
-	for _, mix := range []string{"d", "df", order} {
-		p := mixture(BlockLen, mix)
+	for _, mix := range []string{"d", "df", precedence} {
+		p := randomProgress(BlockLen, mix)
 		data := p.Block(0)
 		b.Run("encode/"+mix, func(b *testing.B) {
 			for b.Loop() {
@@ -245,7 +246,7 @@ func BenchmarkBlock(b *testing.B) {
 	}
 }
 
-// BenchmarkTake hands out 10,000,000 elements, and says what they take in memory.
+// BenchmarkTake assigns all 10,000,000 elements of an array.
 func BenchmarkTake(b *testing.B) {
 	for b.Loop() {
 		p := NewProgress(task.MaxElements)

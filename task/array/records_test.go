@@ -64,14 +64,14 @@ func TestSelections(t *testing.T) {
 	}
 }
 
-func TestValuesComeBackByElement(t *testing.T) {
+func TestValuesRoundTrip(t *testing.T) {
 	random := rand.New(rand.NewPCG(3, 4))
 	long := make([]byte, MaxValue/2-8)
 	var values Values
 	var want []string
 	for i := range 1000 {
 		text := "file " + strconv.Itoa(i) + ".txt"
-		if i%100 < 3 { // as hard to pack as possible
+		if i%100 < 3 { // incompressible
 			for j := range long {
 				long[j] = ' ' + byte(random.IntN(90))
 			}
@@ -107,16 +107,16 @@ func TestValuesComeBackByElement(t *testing.T) {
 	}
 }
 
-func TestValuesThatAreRefused(t *testing.T) {
+func TestAddRejectsInvalidValues(t *testing.T) {
 	var values Values
 	for _, value := range []string{"", "a.txt", `"a" "b"`, `"` + strings.Repeat("x", MaxValue) + `"`} {
 		if values.Add(json.RawMessage(value)) == nil {
-			t.Errorf("%.20q was taken for a value", value)
+			t.Errorf("Add accepted %.20q", value)
 		}
 	}
 }
 
-func TestResultsAreKeptTogether(t *testing.T) {
+func TestResultsShareBlocks(t *testing.T) {
 	var blocks [][]byte
 	want := make(map[int]task.Tail)
 	for i := range 1500 {
@@ -137,7 +137,7 @@ func TestResultsAreKeptTogether(t *testing.T) {
 		for position, result := range Results(data) {
 			got[position] = result
 		}
-		if len(data) > resultsBlock {
+		if len(data) > maxResultsBlock {
 			t.Errorf("a block has %d bytes", len(data))
 		}
 	}
@@ -146,8 +146,9 @@ func TestResultsAreKeptTogether(t *testing.T) {
 	}
 }
 
-// docs/tree.md is the contract for programs in other languages.
-func TestEveryFieldIsInTheContract(t *testing.T) {
+// docs/tree.md is the specification for programs in other languages, and must mention every field
+// and letter.
+func TestEveryFieldIsDocumented(t *testing.T) {
 	page, err := os.ReadFile("../../docs/tree.md")
 	if err != nil {
 		t.Fatal(err)
@@ -157,13 +158,13 @@ func TestEveryFieldIsInTheContract(t *testing.T) {
 		for _, field := range reflect.VisibleFields(reflect.TypeOf(record)) {
 			name, _, _ := strings.Cut(field.Tag.Get("json"), ",")
 			if !strings.Contains(section, "`"+name+"`") {
-				t.Errorf("docs/tree.md, \"Arrays\": nothing about %q of %T", name, record)
+				t.Errorf("docs/tree.md, section \"Arrays\", does not mention field %q of %T", name, record)
 			}
 		}
 	}
-	for _, l := range order {
+	for _, l := range precedence {
 		if l := Letter(l); l.Charged() == 0 && !strings.Contains(section, "`"+string(l)+"`") {
-			t.Errorf("docs/tree.md, \"Arrays\": nothing about the letter %q", l)
+			t.Errorf("docs/tree.md, section \"Arrays\", does not mention the letter %q", l)
 		}
 	}
 }
@@ -172,14 +173,14 @@ func FuzzProgress(f *testing.F) {
 	for _, seed := range []string{"50d", "20d.A28f", "51d", "50\xe4", "49d-", "\x1f\x8b"} {
 		f.Add([]byte(seed))
 	}
-	f.Add(mixture(50, order).Block(0))
+	f.Add(randomProgress(50, precedence).Block(0))
 	f.Fuzz(func(t *testing.T, data []byte) {
 		p, again := NewProgress(50), NewProgress(50)
 		if p.Load(0, data) != nil {
 			return
 		}
 		if err := again.Load(0, p.Block(0)); err != nil || !bytes.Equal(again.Block(0), p.Block(0)) {
-			t.Fatalf("%q is not read again: %v", p.Block(0), err)
+			t.Fatalf("%q does not round-trip: %v", p.Block(0), err)
 		}
 	})
 }
@@ -196,7 +197,7 @@ func FuzzPart(f *testing.F) {
 		part.Ended()
 		again, err := ParsePart(part.Encode())
 		if diff := cmp.Diff(part, again, cmpopts.EquateEmpty()); err != nil || diff != "" {
-			t.Fatalf("not read again: %v\n%s", err, diff)
+			t.Fatalf("the part does not round-trip: %v\n%s", err, diff)
 		}
 	})
 }
@@ -216,7 +217,7 @@ func FuzzValues(f *testing.F) {
 		}
 		blocks, _ := packed.Blocks()
 		if again, err := ParseValues(blocks[0]); err != nil || len(again) > len(values) {
-			t.Fatalf("%d values are %d, %v", len(values), len(again), err)
+			t.Fatalf("encoded %d values, decoded %d: %v", len(values), len(again), err)
 		}
 	})
 }

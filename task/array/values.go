@@ -11,74 +11,76 @@ import (
 )
 
 const (
-	// MaxValue is how many bytes the value of one element has at most, as JSON.
+	// MaxValue is the maximum size of one element's value, in bytes of JSON.
 	MaxValue = 64 << 10
 
-	// MaxValuesBlock is how many bytes a znode with values has at most.
+	// MaxValuesBlock is the maximum size of a values znode, in bytes.
 	MaxValuesBlock = 256 << 10
 
-	// maxValuesText bounds what is unpacked of it.
+	// maxValuesText limits the decompressed size of a values znode.
 	maxValuesText = 8 << 20
 )
 
-// Values packs the values of an array's elements into the data of its znodes. The zero value is
+// Values compresses the values of an array's elements into blocks, one per znode. The zero value is
 // ready to use.
 type Values struct {
 	blocks [][]byte
 	firsts []int
 
-	n      int // values so far
-	out    bytes.Buffer
-	packer *gzip.Writer // of the last block; nil: the next value begins one
-	text   int          // bytes in it, before they were packed
+	n    int // number of values added
+	out  bytes.Buffer
+	zw   *gzip.Writer // writes the current block; nil if no block is open
+	text int          // uncompressed size of the current block
 }
 
-// Add adds the value of the next element, any JSON. null is for an element that is not chosen.
+// Add appends the next element's value, which can be any JSON. Use null for an element that is not
+// chosen.
 func (v *Values) Add(value json.RawMessage) error {
 	var line bytes.Buffer
 	if err := json.Compact(&line, value); err != nil {
-		return fmt.Errorf("array: value of element %d of the array: %w", v.n+1, err)
+		return fmt.Errorf("array: value of element %d: %w", v.n+1, err)
 	}
 	line.WriteByte('\n')
 	if line.Len() > MaxValue {
-		return fmt.Errorf("array: value of element %d of the array has %d bytes, at most %d: put it into a file", v.n+1, line.Len(), MaxValue)
+		return fmt.Errorf("array: the value of element %d has %d bytes, but at most %d are allowed: put it into a file", v.n+1, line.Len(), MaxValue)
 	}
-	// The packer keeps up to 128 KiB to itself.
-	if v.packer != nil && (v.out.Len()+line.Len() > MaxValuesBlock/2 || v.text+line.Len() > maxValuesText) {
-		v.end()
+	// The gzip writer buffers up to 128 KiB internally, so close the block at half its maximum
+	// size.
+	if v.zw != nil && (v.out.Len()+line.Len() > MaxValuesBlock/2 || v.text+line.Len() > maxValuesText) {
+		v.closeBlock()
 	}
-	if v.packer == nil {
+	if v.zw == nil {
 		if len(v.firsts) == task.MaxValueBlocks {
-			return errors.New("array: the values take more than 64 MiB: put them into a file, and give their numbers")
+			return errors.New("array: the values take more than 64 MiB: put them into a file, and pass each element its line number")
 		}
-		v.packer, v.text = gzip.NewWriter(&v.out), 0
+		v.zw, v.text = gzip.NewWriter(&v.out), 0
 		v.firsts = append(v.firsts, v.n)
 	}
-	v.packer.Write(line.Bytes()) // no error: out takes everything
+	v.zw.Write(line.Bytes()) // writing to a bytes.Buffer cannot fail
 	v.text += line.Len()
 	v.n++
 	return nil
 }
 
-func (v *Values) end() {
-	v.packer.Close()
+func (v *Values) closeBlock() {
+	v.zw.Close()
 	v.blocks = append(v.blocks, bytes.Clone(v.out.Bytes()))
 	v.out.Reset()
-	v.packer = nil
+	v.zw = nil
 }
 
-// Blocks returns the data of the znodes, and for [task.Array].Values the position of the first
-// element of each.
+// Blocks returns the data of each values znode. firsts holds the position of each block's first
+// element, for [task.Array].Values.
 func (v *Values) Blocks() (blocks [][]byte, firsts []int) {
-	if v.packer != nil {
-		v.end()
+	if v.zw != nil {
+		v.closeBlock()
 	}
 	return v.blocks, v.firsts
 }
 
-// ParseValues reads the data of a znode with values: one for each element.
+// ParseValues parses the data of a values znode and returns one value per element.
 func ParseValues(data []byte) ([]json.RawMessage, error) {
-	text, err := unpack(data, maxValuesText)
+	text, err := decompress(data, maxValuesText)
 	if err != nil {
 		return nil, err
 	}
@@ -93,7 +95,8 @@ func ParseValues(data []byte) ([]json.RawMessage, error) {
 	return values, nil
 }
 
-// ValuesOf returns in which znode the value of an element is, and where in it.
+// ValuesOf returns the block and the zero-based line that hold the value of the element at
+// position. ok is false if the array stores no such value.
 func ValuesOf(a task.Array, position int) (block, line int, ok bool) {
 	for k := len(a.Values) - 1; k >= 0; k-- {
 		if a.Values[k] <= position {

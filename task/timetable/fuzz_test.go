@@ -5,7 +5,7 @@ import (
 	"time"
 )
 
-// Whatever people write: no panic, no endless search, and the times go on.
+// FuzzTable checks that Next terminates without panicking, moves forward, and agrees with Last.
 func FuzzTable(f *testing.F) {
 	for _, seed := range [][2]string{
 		{"0 3 * * *", "Europe/Berlin"}, {"*/7 * * * * *", ""}, {"30 2 29 2 MON#1", "America/Havana"}, {"@every 90s", "Asia/Kathmandu"},

@@ -1,15 +1,18 @@
-// Package timetable reads cron expressions and says when they come true. It is pure.
+// Package timetable parses cron expressions and computes their due times. It never reads the clock.
+// This package is part of mw's implementation and is not meant for users. Its exported names are
+// kept for compatibility.
 //
 //	t, err := timetable.Parse("0 3 * * *", "Europe/Berlin")
 //	…
 //	next := t.Next(time.Now())
 //
-// # Daylight saving
+// # Daylight saving time
 //
-// As with cron(8), a time of day that the clocks skip comes right after the change, and one that
-// they show twice comes the first time only. An expression with a star in its seconds, minutes
-// or hours, "*/10 * * * *" for example, means the clocks as they are: what they skip is left out,
-// and what they show twice comes twice. An interval, "@every 90s", has nothing to do with clocks.
+// As in cron(8), a fixed time of day that a clock change skips is due right after the change, and a
+// repeated time is due only on its first occurrence. An expression with a wildcard in its seconds,
+// minutes or hours, such as "*/10 * * * *", follows the wall clock instead: skipped times are
+// omitted, and repeated times are due twice. An interval such as "@every 90s" is not affected by
+// clock changes.
 package timetable
 
 import (
@@ -22,43 +25,42 @@ import (
 	"github.com/netresearch/go-cron"
 )
 
-// A Table is when something is due. It may be used by several goroutines at a time.
+// A Table is a parsed cron expression or interval. It is safe for concurrent use.
 type Table struct {
-	every time.Duration // an interval; 0: what follows
-	wall  cron.Schedule // by clocks without a zone; its times are in UTC
-	zone  *time.Location
-	stars bool // it means the clocks as they are, see the package's doc
+	every    time.Duration // the interval of an @every expression; 0 otherwise
+	wall     cron.Schedule // matches wall-clock times, represented as UTC
+	zone     *time.Location
+	wildcard bool // the seconds, minutes or hours field starts with *; see the package doc
 }
 
-// parser takes what cron(8) does, with its rule for days: of a day of the month and one of the
-// week, either is enough. A sixth field in front is the seconds; L is the last day of the month,
-// and MON#1 the first Monday.
+// parser accepts the syntax of cron(8), including its rule that a day matches if either the day of
+// the month or the day of the week matches. It also accepts a leading seconds field, L for the last
+// day of the month, and MON#1 for the first Monday.
 var parser = cron.MustNewParser(cron.SecondOptional | cron.Minute | cron.Hour | cron.Dom | cron.Month | cron.Dow | cron.Descriptor |
 	cron.DowOrDom | cron.StepWildcard | cron.StrictDays | cron.Extended)
 
-// maxText bounds an expression, in bytes.
+// maxText is the maximum length of an expression, in bytes.
 const maxText = 1 << 10
 
-// Parse reads a cron expression for clocks in that zone, which is named as in the IANA database;
-// "" is UTC.
+// Parse parses a cron expression. zone is an IANA time zone name, or "" for UTC.
 func Parse(text, zone string) (*Table, error) {
 	text = strings.Join(strings.Fields(text), " ")
 	fields := strings.Fields(text)
 	switch {
 	case text == "":
-		return nil, errors.New("no times: want a cron expression, such as 0 3 * * *")
+		return nil, errors.New("the schedule is empty: want a cron expression, such as 0 3 * * *")
 	case len(text) > maxText:
-		return nil, fmt.Errorf("the times have %d bytes, at most %d", len(text), maxText)
+		return nil, fmt.Errorf("the cron expression has %d bytes, but at most %d are allowed", len(text), maxText)
 	case zone == "Local":
-		return nil, errors.New("zone Local is another one on each machine: want one like Europe/Berlin")
+		return nil, errors.New("the time zone Local differs between machines: want a name such as Europe/Berlin")
 	case strings.Contains(text, "="):
-		return nil, fmt.Errorf("%.40q: give the zone apart from the times", fields[0])
+		return nil, fmt.Errorf("%.40q: set the time zone separately from the cron expression", fields[0])
 	case text == "@reboot":
-		return nil, errors.New("@reboot: there is no start to run at")
+		return nil, errors.New("@reboot is not supported: a cluster has no boot time")
 	}
 	location, err := time.LoadLocation(zone)
 	if err != nil {
-		return nil, fmt.Errorf("there is no time zone %.60q: want one like Europe/Berlin", zone)
+		return nil, fmt.Errorf("unknown time zone %.60q: want a name such as Europe/Berlin", zone)
 	}
 	if interval, ok := strings.CutPrefix(text, "@every "); ok {
 		every, err := time.ParseDuration(interval)
@@ -69,33 +71,33 @@ func Parse(text, zone string) (*Table, error) {
 	}
 	wall, err := parser.Parse(text)
 	if err != nil {
-		return nil, fmt.Errorf("%.60q is no cron expression (%w): want minute, hour, day of the month, month and day of the week, as 0 3 * * *", text, err)
+		return nil, fmt.Errorf("%.60q is not a cron expression (%w): want minute, hour, day of the month, month and day of the week, such as 0 3 * * *", text, err)
 	}
 	clock := fields[:max(0, len(fields)-3)] // seconds, minutes, hours
-	stars := text == "@hourly" || slices.ContainsFunc(clock, func(field string) bool { return strings.HasPrefix(field, "*") })
-	return &Table{wall: wall, zone: location, stars: stars}, nil
+	wildcard := text == "@hourly" || slices.ContainsFunc(clock, func(field string) bool { return strings.HasPrefix(field, "*") })
+	return &Table{wall: wall, zone: location, wildcard: wildcard}, nil
 }
 
-// Zone returns the zone whose clocks the times are by.
+// Zone returns the time zone in which the expression is evaluated.
 func (t *Table) Zone() *time.Location { return t.zone }
 
-// Next returns the first time after that one, or zero if there is none within five years. Of
-// an interval it is one interval later.
+// Next returns the first due time later than after, or the zero time if there is none within five
+// years. For an interval, it returns after plus the interval.
 func (t *Table) Next(after time.Time) time.Time {
 	if t.every > 0 {
 		return after.Add(t.every)
 	}
 	at := after.In(t.zone)
 	_, offset := at.Zone()
-	past := shown(at, offset)
-	for { // from one change of the clocks to the next
+	past := wallClock(at, offset)
+	for { // one iteration per period with a constant UTC offset
 		begin, end := at.ZoneBounds()
-		if !end.IsZero() && !end.After(at) { // Go 1.26 says so on the last day of 2040
+		if !end.IsZero() && !end.After(at) { // Go 1.26 returns such a bound on the last day of 2040
 			end = at.Add(24 * time.Hour)
 		}
-		if !begin.IsZero() && !t.stars {
-			if _, before := begin.Add(-1).Zone(); before > offset { // they have shown these times before
-				past = later(past, shown(begin, before).Add(-1))
+		if !begin.IsZero() && !t.wildcard {
+			if _, before := begin.Add(-1).Zone(); before > offset { // the clock was set back: skip the repeated times
+				past = later(past, wallClock(begin, before).Add(-1))
 			}
 		}
 		next := t.wall.Next(past)
@@ -107,16 +109,15 @@ func (t *Table) Next(after time.Time) time.Time {
 			return at
 		}
 		at = end
-		if _, offset = at.Zone(); !t.stars && next.Before(shown(at, offset)) {
-			return at // they skip it
+		if _, offset = at.Zone(); !t.wildcard && next.Before(wallClock(at, offset)) {
+			return at // the clock change skips the due time
 		}
-		past = shown(at, offset).Add(-1)
+		past = wallClock(at, offset).Add(-1)
 	}
 }
 
-// shown returns what clocks that are ahead of UTC by that many seconds show at a time, as if it
-// were in UTC.
-func shown(at time.Time, offset int) time.Time {
+// wallClock returns the local time at the given UTC offset in seconds, represented as a UTC time.
+func wallClock(at time.Time, offset int) time.Time {
 	return at.UTC().Add(time.Duration(offset) * time.Second)
 }
 
@@ -127,7 +128,8 @@ func later(a, b time.Time) time.Time {
 	return a
 }
 
-// Last returns the last time after the first one and up to the second, or zero if there is none.
+// Last returns the latest due time in the interval (after, until], or the zero time if there is
+// none.
 func (t *Table) Last(after, until time.Time) (last time.Time) {
 	if t.every > 0 {
 		if n := until.Sub(after) / t.every; n > 0 {
@@ -138,7 +140,7 @@ func (t *Table) Last(after, until time.Time) (last time.Time) {
 	if last = t.Next(after); last.IsZero() || last.After(until) {
 		return time.Time{}
 	}
-	for end := until; end.Sub(last) >= time.Second; { // there is none after end and up to until
+	for end := until; end.Sub(last) >= time.Second; { // binary search; nothing is due in (end, until]
 		middle := last.Add(end.Sub(last) / 2)
 		if next := t.Next(middle); next.IsZero() || next.After(until) {
 			end = middle

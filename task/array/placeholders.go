@@ -1,0 +1,344 @@
+package array
+
+import (
+	"bytes"
+	"cmp"
+	"encoding/json"
+	"fmt"
+	"maps"
+	"path"
+	"slices"
+	"strconv"
+	"strings"
+	"unicode"
+	"unicode/utf8"
+
+	"github.com/mwqueue/mw/task"
+)
+
+// Fill returns the spec that runs one element of an array. value is the element's value; if it is
+// nil, the element's number is used instead. Fill expands these placeholders in the command:
+//
+//	{}    the value                        a/b.txt
+//	{.}   without its extension            a/b
+//	{/}   its base name                    b.txt
+//	{//}  its directory                    a
+//	{/.}  its base name without extension  b
+//	{#}   the element's position plus 1
+//
+// If the value is a list or an object, {1} or {name} expands to one field, and accepts the same
+// modifiers, as in {name/}. {} then expands to all fields, one argument each. Unknown placeholders
+// are left unchanged.
+//
+// Shell commands receive values through environment variables, so the shell does not interpret
+// them. The exception is $(( … )), where some shells evaluate a variable's content; values.FitShell
+// rejects such commands.
+//
+// A command receives the element's number in MW_INDEX. A handler without a payload receives the
+// value as its payload.
+func Fill(s task.Spec, position int, value json.RawMessage) (task.Spec, error) {
+	if s.Array == nil {
+		return s, nil
+	}
+	number := strconv.Itoa(s.Array.Number(position))
+	if len(value) == 0 {
+		value = json.RawMessage(number)
+	}
+	if s.Handler != "" {
+		if len(s.Payload) == 0 {
+			s.Payload = value
+		}
+		return s, nil
+	}
+	parts, err := fieldsOf(value)
+	if err != nil {
+		return s, fmt.Errorf("array: value of element %s: %w", number, err)
+	}
+	f := expander{fields: parts, sequence: strconv.Itoa(position + 1), env: map[string]string{"MW_INDEX": number}}
+	if len(s.Argv) > 0 {
+		s.Argv = f.expandArgv(s.Argv)
+	}
+	s.Shell = f.expandShell(s.Shell)
+	env := maps.Clone(s.Env)
+	if env == nil {
+		env = make(map[string]string)
+	}
+	maps.Copy(env, f.env)
+	s.Env = env
+	return s, nil
+}
+
+// A valueField is one field of an element's value, such as one column of a row.
+type valueField struct{ name, text string }
+
+// fieldsOf returns the fields of a list or object in order. A scalar has one unnamed field.
+func fieldsOf(value json.RawMessage) ([]valueField, error) {
+	in := json.NewDecoder(bytes.NewReader(value))
+	value = bytes.TrimSpace(value)
+	if len(value) == 0 || value[0] != '[' && value[0] != '{' {
+		text, err := nextText(in)
+		return []valueField{{text: text}}, err
+	}
+	if _, err := in.Token(); err != nil {
+		return nil, err
+	}
+	var parts []valueField
+	for in.More() {
+		var p valueField
+		var err error
+		if value[0] == '{' {
+			name, err := in.Token()
+			if err != nil {
+				return nil, err
+			}
+			p.name, _ = name.(string)
+		}
+		if p.text, err = nextText(in); err != nil {
+			return nil, err
+		}
+		parts = append(parts, p)
+	}
+	return parts, nil
+}
+
+// nextText decodes the next JSON value. It returns a string's content, and any other value as JSON.
+func nextText(in *json.Decoder) (text string, err error) {
+	var raw json.RawMessage
+	if err := in.Decode(&raw); err != nil {
+		return "", err
+	}
+	if json.Unmarshal(raw, &text) != nil {
+		text = string(raw)
+	}
+	return text, nil
+}
+
+// An expander replaces the placeholders in a command with one element's value.
+type expander struct {
+	fields   []valueField
+	sequence string
+	env      map[string]string // variables to add to the command's environment
+}
+
+// next splits text around its first placeholder, and returns the placeholder's expansion in texts.
+// ok is false if there is no placeholder.
+func (f *expander) next(text string) (before string, texts []string, rest string, ok bool) {
+	for i := 0; i < len(text); i++ {
+		if text[i] != '{' {
+			continue
+		}
+		length := strings.IndexByte(text[i:], '}')
+		if length < 0 {
+			break
+		}
+		if texts, ok := f.lookup(text[i+1 : i+length]); ok {
+			return text[:i], texts, text[i+length+1:], true
+		}
+	}
+	return text, nil, "", false
+}
+
+// lookup returns the expansion of a placeholder, given the name between its braces.
+func (f *expander) lookup(name string) (texts []string, ok bool) {
+	if name == "#" {
+		return []string{f.sequence}, true
+	}
+	trim := func(text string) string { return text }
+	for _, form := range modifiers {
+		if rest, is := strings.CutSuffix(name, form.suffix); is {
+			name, trim = rest, form.trim
+			break
+		}
+	}
+	for i, part := range f.fields {
+		if name == "" || name == part.name || name == strconv.Itoa(i+1) {
+			texts = append(texts, trim(part.text))
+		}
+	}
+	return texts, len(texts) > 0
+}
+
+var modifiers = []struct {
+	suffix string
+	trim   func(string) string
+}{
+	{"//", dirName},
+	{"/.", func(text string) string { return trimExt(baseName(text)) }},
+	{"/", baseName},
+	{".", trimExt},
+}
+
+// dirName returns the directory of a path as GNU parallel does, dropping all slashes before the
+// base name.
+func dirName(text string) string {
+	short := strings.TrimRight(text, "/")
+	i := strings.LastIndexByte(short, '/')
+	switch {
+	case i < 0 && (short != "" || text == ""):
+		return "."
+	case strings.TrimRight(short[:max(i, 0)], "/") == "":
+		return "/"
+	}
+	return strings.TrimRight(short[:i], "/")
+}
+
+func baseName(text string) string { return text[strings.LastIndexByte(text, '/')+1:] }
+
+func trimExt(text string) string {
+	if i := strings.LastIndexByte(text, '.'); i >= 0 && !strings.Contains(text[i:], "/") {
+		return text[:i]
+	}
+	return text
+}
+
+// expandArgv expands the placeholders in a command's arguments. An argument that consists of a
+// single placeholder becomes one argument per field.
+func (f *expander) expandArgv(words []string) []string {
+	var filled []string
+	for _, word := range words {
+		before, texts, rest, ok := f.next(word)
+		if ok && before == "" && rest == "" {
+			filled = append(filled, texts...)
+			continue
+		}
+		var b strings.Builder
+		for ; ok; before, texts, rest, ok = f.next(rest) {
+			b.WriteString(before)
+			b.WriteString(strings.Join(texts, " "))
+		}
+		b.WriteString(before)
+		filled = append(filled, b.String())
+	}
+	return filled
+}
+
+// expandShell replaces the placeholders in a shell command with references to environment
+// variables, quoted to suit their context.
+func (f *expander) expandShell(command string) string {
+	var b strings.Builder
+	var quotes quoteStack
+	before, texts, rest, ok := f.next(command)
+	for ; ok; before, texts, rest, ok = f.next(rest) {
+		b.WriteString(before)
+		quotes.advance(before)
+		variables := make([]string, len(texts))
+		for i, text := range texts {
+			name := "MW_ARG_" + strconv.Itoa(len(f.env))
+			f.env[name] = text
+			variables[i] = "${" + name + "}"
+		}
+		switch quotes.top() {
+		case '"':
+			b.WriteString(strings.Join(variables, " "))
+		case '\'':
+			b.WriteString(`'"` + strings.Join(variables, " ") + `"'`)
+		default:
+			b.WriteString(`"` + strings.Join(variables, `" "`) + `"`)
+		}
+	}
+	b.WriteString(before)
+	return b.String()
+}
+
+// A quoteStack tracks the open quotes and parentheses at a position in a shell command, innermost
+// last. The tracking is approximate, for example in here-documents. A mistake can split a value
+// into several words, but cannot execute it.
+type quoteStack []byte
+
+func (q quoteStack) top() byte {
+	if len(q) == 0 {
+		return 0
+	}
+	return q[len(q)-1]
+}
+
+// advance updates the stack for the next piece of the command.
+func (q *quoteStack) advance(text string) {
+	for i := 0; i < len(text); i++ {
+		in, c := q.top(), text[i]
+		switch {
+		case in == '\'':
+			if c == '\'' {
+				*q = (*q)[:len(*q)-1]
+			}
+		case c == '\\':
+			i++
+		case c == '"' && in == '"', c == ')' && in == '(':
+			*q = (*q)[:len(*q)-1]
+		case c == '"', c == '\'' && in != '"', c == '(' && (in != '"' || i > 0 && text[i-1] == '$'):
+			*q = append(*q, c)
+		}
+	}
+}
+
+// Columns converts an element's value to a table row. The column names are an object's keys, "1",
+// "2", … for a list, or "value" for a scalar. An empty value has no columns.
+func Columns(value json.RawMessage) (names, cells []string, err error) {
+	if len(value) == 0 {
+		return nil, nil, nil
+	}
+	parts, err := fieldsOf(value)
+	for i, p := range parts {
+		switch {
+		case p.name != "":
+		case value[0] == '[':
+			p.name = strconv.Itoa(i + 1)
+		default:
+			p.name = "value"
+		}
+		names, cells = append(names, p.name), append(cells, p.text)
+	}
+	return names, cells, err
+}
+
+// Unfill replaces an element's value with {} in text that the element printed, so that equivalent
+// error messages from different elements can be grouped. It replaces each field of the value, and
+// each field's base name. If value is nil, it replaces the element's number.
+func Unfill(text string, a task.Array, position int, value json.RawMessage) string {
+	if len(value) == 0 {
+		return Blank(text, []string{strconv.Itoa(a.Number(position))})
+	}
+	parts, _ := fieldsOf(value) // the element has run, so its value is valid
+	var words []string
+	for _, p := range parts {
+		words = append(words, p.text, path.Base(p.text))
+	}
+	return Blank(text, words)
+}
+
+// Blank replaces each whole-word occurrence of the words in text with {}.
+func Blank(text string, words []string) string {
+	words = slices.Clone(words)
+	// Longest first, because one word may contain another.
+	slices.SortStableFunc(words, func(a, b string) int { return cmp.Compare(len(b), len(a)) })
+	for _, word := range words {
+		text = blankOne(text, word)
+	}
+	return text
+}
+
+func blankOne(text, word string) string {
+	if strings.Trim(word, "{}./") == "" { // such a word would match paths and earlier replacements
+		return text
+	}
+	var b strings.Builder
+	from := 0
+	for {
+		i := strings.Index(text[from:], word)
+		if i < 0 {
+			return b.String() + text[from:]
+		}
+		first, end := from+i, from+i+len(word)
+		before, _ := utf8.DecodeLastRuneInString(text[:first])
+		after, _ := utf8.DecodeRuneInString(text[end:])
+		b.WriteString(text[from:first])
+		if inWord(before) || inWord(after) {
+			b.WriteString(word)
+		} else {
+			b.WriteString("{}")
+		}
+		from = end
+	}
+}
+
+func inWord(r rune) bool { return r != utf8.RuneError && (unicode.IsLetter(r) || unicode.IsDigit(r)) }

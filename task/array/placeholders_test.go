@@ -1,0 +1,107 @@
+package array
+
+import (
+	"encoding/json"
+	"os/exec"
+	"slices"
+	"strings"
+	"testing"
+
+	"github.com/google/go-cmp/cmp"
+
+	"github.com/mwqueue/mw/task"
+)
+
+func TestFillExpandsPlaceholders(t *testing.T) {
+	tests := []struct {
+		value string
+		argv  string // arguments separated by |
+		want  string
+	}{
+		{``, "sim|{}|--seed={}", "sim|12|--seed=12"},
+		{`"in/a b.tar.gz"`, "{}|{.}|{/}|{//}|{/.}|{#}", "in/a b.tar.gz|in/a b.tar|a b.tar.gz|in|a b.tar|2"},
+		{`"v1.2/file"`, "{.}|{/.}|{//}", "v1.2/file|file|v1.2"},
+		{`"plain"`, "{//}|{.}", ".|plain"},
+		{`"/a"`, "{//}|{/}", "/|a"},
+		{`"a."`, "{.}|{/.}", "a|a"},
+		{`"a//b"`, "{//}", "a"},
+		{`"a/../b/c"`, "{//}", "a/../b"},
+		{`["a/x.c","b"]`, "{}|{2}{1/.}|<{}>|{3}", "a/x.c|b|bx|<a/x.c b>|{3}"},
+		{`{"lr":0.010,"in":"d/f.txt"}`, "--lr={lr}|{in/}|{2/.}|{LR}", "--lr=0.010|f.txt|f|{LR}"},
+		{`"{}"`, "{}|{}{}", "{}|{}{}"},
+		{`"x"`, `awk|{print $1}|{"a":{}}|{`, `awk|{print $1}|{"a":x}|{`},
+		{`true`, "{}", "true"},
+	}
+	for _, tt := range tests {
+		spec := task.Spec{Argv: strings.Split(tt.argv, "|"), Array: &task.Array{Count: 9, First: 10, Step: 2}}
+		got, err := Fill(spec, 1, json.RawMessage(tt.value))
+		if want := strings.Split(tt.want, "|"); err != nil || !slices.Equal(got.Argv, want) || got.Env["MW_INDEX"] != "12" {
+			t.Errorf("%s with %s = %q, %v, %v, want %q", tt.argv, tt.value, got.Argv, got.Env, err, want)
+		}
+	}
+}
+
+// The shell must treat a value as literal text, whatever it contains.
+func TestShellDoesNotInterpretValues(t *testing.T) {
+	const value = "a  *'\"`echo bad`$(echo bad);\\\n$HOME"
+	encoded, _ := json.Marshal(value)
+	tests := []struct{ shell, want string }{
+		{`printf '<%s>' {}`, "<" + value + ">"},
+		{`printf '<%s>' "{}"`, "<" + value + ">"},
+		{`printf '<%s>' '{}'`, "<" + value + ">"},
+		{`printf '<%s>' x{}y`, "<x" + value + "y>"},
+		{`printf '<%s>' "$(printf '[%s]' {})"`, "<[" + value + "]>"},
+		{`printf '<%s>' "$(printf '[%s]' "{}")" \"`, "<[" + value + "]><\">"},
+		{`(printf '<%s>' {}; printf '<%s>' "it's {}")`, "<" + value + "><it's " + value + ">"},
+	}
+	for _, tt := range tests {
+		spec, err := Fill(task.Spec{Shell: tt.shell, Array: &task.Array{Count: 1}}, 0, encoded)
+		if err != nil {
+			t.Fatal(err)
+		}
+		cmd := exec.Command("sh", "-c", spec.Shell)
+		for name, value := range spec.Env {
+			cmd.Env = append(cmd.Env, name+"="+value)
+		}
+		got, err := cmd.CombinedOutput()
+		if diff := cmp.Diff(tt.want, string(got)); err != nil || diff != "" {
+			t.Errorf("%s became %s: %v\n%s", tt.shell, spec.Shell, err, diff)
+		}
+	}
+}
+
+func TestHandlersGetTheValueAsPayload(t *testing.T) {
+	a := &task.Array{Count: 3}
+	for _, tt := range []struct{ payload, value, want string }{{"", `{"n":1}`, `{"n":1}`}, {"", "", "2"}, {"[7]", "1", "[7]"}} {
+		got, err := Fill(task.Spec{Handler: "sum", Payload: json.RawMessage(tt.payload), Array: a}, 2, json.RawMessage(tt.value))
+		if err != nil || string(got.Payload) != tt.want {
+			t.Errorf("payload %q with value %q = %s, %v, want %s", tt.payload, tt.value, got.Payload, err, tt.want)
+		}
+	}
+}
+
+func FuzzFill(f *testing.F) {
+	f.Add(`x {} "{1/.}" '{a}'`, `{"a":"b c"}`)
+	f.Fuzz(func(t *testing.T, command, value string) {
+		spec := task.Spec{Argv: []string{command}, Shell: command, Array: &task.Array{Count: 1}}
+		_, _ = Fill(spec, 0, json.RawMessage(value))
+	})
+}
+
+func TestUnfill(t *testing.T) {
+	tests := []struct{ value, text, want string }{
+		{`"in/a.png"`, "convert: in/a.png: bad header in a.png", "convert: {}: bad header in {}"},
+		{`"1"`, "11 of 1 at line 1", "11 of {} at line {}"},
+		{`["a","a.b"]`, "a.b: no such file beside a", "{}: no such file beside {}"},
+		{`{"lr":0.10,"seed":3}`, "lr 0.10 diverges with seed 3", "lr {} diverges with seed {}"},
+		{"", "number 12 is bad, 123 is not", "number {} is bad, 123 is not"},
+		{`""`, "empty", "empty"},
+		{`"."`, "a sentence.", "a sentence."},
+		{`"é"`, "été é", "été {}"},
+	}
+	for _, tt := range tests {
+		if got := Unfill(tt.text, task.Array{Count: 5, First: 10}, 2, json.RawMessage(tt.value)); got != tt.want {
+			t.Errorf("%s of %s: %q, want %q", tt.text, tt.value, got, tt.want)
+		}
+	}
+}

@@ -1,0 +1,192 @@
+package array
+
+import (
+	"time"
+
+	"github.com/mwqueue/mw/task"
+)
+
+// Timing of a worker's reports. If elements take up to 10 ms each, these values limit the work that
+// a crash loses to 100 ms per slot.
+const (
+	// ReportAfter is how long a worker batches finished elements before it reports them.
+	ReportAfter = 40 * time.Millisecond
+
+	// Unreported is how long an outcome may remain unwritten before the worker stops starting
+	// elements. It applies backpressure when ZooKeeper is slow.
+	Unreported = 80 * time.Millisecond
+
+	// KeepFor is how long a worker keeps a unit before it returns the elements that it has not
+	// started. This stops one slow element from delaying the elements behind it.
+	KeepFor = 2 * time.Second
+)
+
+// Owed tracks which elements of a unit the worker still has to run. It is stored in the assignment
+// along with the fields of [task.Assignment]. The worker writes Next, End and Begun; 0 means unset.
+type Owed struct {
+	// Letters holds the elements' states at the time of assignment, and is empty if all were
+	// [Waiting]. The worker skips finished elements. It may omit Letters when it updates the
+	// record.
+	Letters Letters `json:"letters,omitempty"`
+
+	Next int `json:"next,omitempty"` // elements before this position have been reported
+	End  int `json:"end,omitempty"`  // elements from this position on have been returned to the master
+
+	// Begun is the position from which no element has started. The worker writes it before starting
+	// elements if they run at most once, or if [task.Assignment].Lost shows that they may have
+	// crashed workers.
+	Begun int `json:"begun,omitempty"`
+}
+
+// Left returns the range of u's elements that the worker has neither reported nor returned.
+func (o Owed) Left(u Unit) Range {
+	left := Range{max(u.First, o.Next), u.Last}
+	if o.End > 0 {
+		left.Last = min(u.Last, o.End-1)
+	}
+	return left
+}
+
+// Died returns the states of a dead worker's unreported elements. They become [Waiting] again,
+// except that at-most-once elements that may have started become [Lost].
+func (o Owed) Died(u Unit, atMostOnce bool) Span {
+	left, begun := o.Left(u), 0
+	if atMostOnce {
+		begun = max(0, min(o.Begun-left.First, left.Len()))
+	}
+	return Span{First: left.First, Letters: Letters(nil).Add(Lost, begun).Add(Waiting, left.Len()-begun)}
+}
+
+// Turn tracks a worker's progress through the elements of one unit. It is not safe for concurrent
+// use.
+//
+//	for {
+//		position, charged, ok := turn.Begin()
+//		…                                    // run it
+//		turn.End(array.After(attempt, status), attempt.Again)
+//	}
+//
+// Meanwhile, the worker writes the result of Report no later than [ReportAfter] after the first
+// unreported End.
+type Turn struct {
+	unit Unit
+	owed Owed // as last reported
+
+	// These fields decode the states at the time of assignment. The runLeft elements from position
+	// next have the state runLetter, and laterRuns covers the rest.
+	runLetter Letter
+	runLeft   int
+	laterRuns Letters
+
+	next      int  // position of the next element to start
+	end       int  // elements from this position on will not start
+	running   bool // the element at next-1 is running
+	cancelled []Range
+
+	marks bool // an element may start only after Begun covers it
+	mark  int  // the Begun value for the next report
+	begun int  // the last Begun value that was written
+
+	ended Letters       // states of the elements processed since the last report
+	again task.Duration // the longest retry delay among the elements in ended
+}
+
+// NewTurn returns a Turn for unit u, with o from its assignment. If marks is true, an element may
+// start only after [Owed].Begun has been written to cover it; see [Turn.Mark].
+func NewTurn(u Unit, o Owed, marks bool) *Turn {
+	return &Turn{unit: u, owed: o, laterRuns: o.Letters, next: u.First, end: u.Last + 1, marks: marks, mark: u.First, begun: u.First}
+}
+
+// step advances to the next element.
+func (t *Turn) step() { t.next, t.runLeft = t.next+1, t.runLeft-1 }
+
+// assignedState returns the state that the next element had when the unit was assigned.
+func (t *Turn) assignedState() Letter {
+	if t.runLeft == 0 {
+		var ok bool
+		if t.runLetter, t.runLeft, t.laterRuns, ok = t.laterRuns.next(); !ok {
+			t.runLetter, t.runLeft = Waiting, t.end-t.next
+		}
+	}
+	return t.runLetter
+}
+
+// Begin returns the position of the next element to run, and its number of failed attempts. ok is
+// false if no elements remain, or if a [Turn.Mark] must be written first. The previous element must
+// have ended.
+func (t *Turn) Begin() (position, charged int, ok bool) {
+	for t.next < t.end {
+		l := t.assignedState()
+		switch {
+		case l.Ended():
+			t.ended = t.ended.Add(Waiting, 1) // merging Waiting leaves the recorded state unchanged
+		case t.isCancelled(t.next):
+			t.ended = t.ended.Add(Cancelled, 1)
+		case t.marks && t.next >= t.begun:
+			return 0, 0, false
+		default:
+			t.step()
+			t.running = true
+			return t.next - 1, l.Charged(), true
+		}
+		t.step()
+	}
+	return 0, 0, false
+}
+
+// More reports whether elements remain to be started. If More is true but [Turn.Begin] returns no
+// element, a [Turn.Mark] must be written first.
+func (t *Turn) More() bool { return t.next < t.end }
+
+// End records the state of the running element. If the element is to be retried, again is its
+// minimum retry delay.
+func (t *Turn) End(l Letter, again task.Duration) {
+	t.running = false
+	t.ended = t.ended.Add(l, 1)
+	t.again = max(t.again, again)
+}
+
+// Cancel prevents the elements in r from starting. The caller must stop the running element itself.
+func (t *Turn) Cancel(r Range) { t.cancelled = append(t.cancelled, r) }
+
+func (t *Turn) isCancelled(position int) bool {
+	for _, r := range t.cancelled {
+		if r.First <= position && position <= r.Last {
+			return true
+		}
+	}
+	return false
+}
+
+// GiveBack stops further elements from starting. The next report returns them to the master.
+func (t *Turn) GiveBack() { t.end = t.next }
+
+// Mark makes the next report declare n more elements as possibly started. They may start once that
+// report is written.
+func (t *Turn) Mark(n int) { t.mark = min(t.next+n, t.end) }
+
+// Report returns what the worker must write in one transaction: a part with the spans, if there are
+// any, and the assignment's new data. If over is true, the worker deletes the assignment instead.
+// The caller retries the transaction until it succeeds or is rejected, and then calls
+// [Turn.Written].
+func (t *Turn) Report() (spans []Span, o Owed, over bool) {
+	before := t.owed.Left(t.unit)
+	if len(t.ended) > 0 {
+		spans = append(spans, Span{First: before.First, Letters: t.ended, Again: t.again})
+	}
+	if t.end <= before.Last {
+		spans = append(spans, Span{First: t.end, Letters: Letters(nil).Add(Waiting, before.Last-t.end+1)})
+	}
+	t.owed = Owed{Next: t.next, End: t.end}
+	if t.running {
+		t.owed.Next--
+	}
+	if t.marks {
+		t.owed.Begun = max(t.mark, t.next)
+	}
+	t.ended, t.again = nil, 0
+	return spans, t.owed, t.owed.Next >= t.end
+}
+
+// Written records that the result of [Turn.Report] has been committed to ZooKeeper.
+func (t *Turn) Written(o Owed) { t.begun = o.Begun }

@@ -1,0 +1,157 @@
+package array
+
+import (
+	"bufio"
+	"bytes"
+	"compress/gzip"
+	"encoding/json"
+	"fmt"
+	"iter"
+	"maps"
+	"slices"
+
+	"github.com/mwqueue/mw/task"
+)
+
+const (
+	// MaxPart is the maximum size of an encoded [Part], in bytes.
+	MaxPart = 256 << 10
+
+	// maxPartText limits the decompressed size of a [Part].
+	maxPartText = 4 << 20
+)
+
+// Part is one report from a worker to the master. It covers all of that worker's units of one
+// array.
+type Part struct {
+	Worker string `json:"worker,omitempty"` // the worker's instance name
+	Spans  []Span `json:"spans"`
+
+	// Took is the total run time of the finished elements. The master uses it to size later units;
+	// see [Pace].
+	Took task.Duration `json:"took,omitzero"`
+
+	// Results holds what the elements wrote to $MW_RESULT, keyed by position. Results larger than
+	// [MaxResult] stay on the worker.
+	Results map[int]task.Tail `json:"results,omitempty"`
+}
+
+// Span reports the states of consecutive elements, starting at position First. The worker gives up
+// responsibility for these elements, so the unfinished ones can be assigned again.
+type Span struct {
+	First   int     `json:"first"`
+	Letters Letters `json:"letters"`
+
+	// Again is the retry delay of the unfinished elements, measured from the creation of the part's
+	// znode.
+	Again task.Duration `json:"again,omitzero"`
+}
+
+// ParsePart parses the data of a part's znode. It returns an error if the part covers more than
+// [BlockLen] elements, because a valid part stays within one block and mentions each element once.
+func ParsePart(data []byte) (Part, error) {
+	text, err := decompress(data, maxPartText)
+	if err != nil {
+		return Part{}, err
+	}
+	var p Part
+	if err := json.Unmarshal(text, &p); err != nil {
+		return Part{}, fmt.Errorf("array: read part: %w", err)
+	}
+	elements := 0
+	for _, s := range p.Spans {
+		if elements += s.Letters.Len(); elements > BlockLen {
+			return Part{}, fmt.Errorf("array: the part covers more than %d elements", BlockLen)
+		}
+	}
+	return p, nil
+}
+
+// Encode is the inverse of [ParsePart].
+func (p Part) Encode() []byte {
+	text, _ := json.Marshal(p) // cannot fail for these field types
+	if len(p.Results) > 0 {
+		return compressIfLarge(&textCompressors, text)
+	}
+	return compressIfLarge(&letterCompressors, text)
+}
+
+// Ended returns the number of elements in the part that are finished or due for a retry.
+func (p Part) Ended() (n int) {
+	for _, s := range p.Spans {
+		for l, more := range s.Letters.All() {
+			if l != Waiting {
+				n += more
+			}
+		}
+	}
+	return n
+}
+
+// Fold merges a part into the progress, and returns the indexes of the blocks that may have
+// changed, in increasing order. Its cost depends on the size of the part, not of the array. Fold is
+// idempotent, and the order of parts does not matter.
+func (p *Progress) Fold(part Part) (changed []int) {
+	touched := make(map[int]bool)
+	for _, s := range part.Spans {
+		for first, last := p.Join(s.First, s.Letters); first <= last; first++ {
+			touched[first] = true
+		}
+	}
+	return slices.Sorted(maps.Keys(touched))
+}
+
+const (
+	// MaxResult is the size of the largest element result that is stored in ZooKeeper. Larger
+	// results stay on the worker.
+	MaxResult = 1 << 10
+
+	// MaxResults limits the total size of an array's results in ZooKeeper. Further results stay on
+	// the workers.
+	MaxResults = 16 << 20
+
+	// maxResultsBlock is the size limit up to which [AddResults] appends to an existing results
+	// znode.
+	maxResultsBlock = 64 << 10
+)
+
+// A result is one JSON line in a results znode.
+type result struct {
+	Element int       `json:"element"` // the element's position
+	Result  task.Tail `json:"result"`
+}
+
+// AddResults appends a part's results to last, the data of the array's newest results znode, or nil
+// if there is none. If isNew is true, the returned data belongs in a new znode instead.
+func AddResults(last []byte, results map[int]task.Tail) (data []byte, isNew bool) {
+	var text bytes.Buffer
+	lines := json.NewEncoder(&text)
+	lines.SetEscapeHTML(false)
+	for _, position := range slices.Sorted(maps.Keys(results)) {
+		if r := results[position]; len(r) <= MaxResult {
+			_ = lines.Encode(result{position, r}) // writing to a bytes.Buffer cannot fail
+		}
+	}
+	more := compress(&textCompressors, text.Bytes())
+	if len(last) == 0 || len(last)+len(more) > maxResultsBlock {
+		return more, true
+	}
+	return slices.Concat(last, more), false // concatenated gzip streams are valid gzip
+}
+
+// Results yields the position and result of each element in the data of a results znode. It stops
+// at the first malformed entry.
+func Results(data []byte) iter.Seq2[int, task.Tail] {
+	return func(yield func(int, task.Tail) bool) {
+		packed, err := gzip.NewReader(bytes.NewReader(data))
+		if err != nil {
+			return
+		}
+		for lines := bufio.NewScanner(packed); lines.Scan(); {
+			var r result
+			if json.Unmarshal(lines.Bytes(), &r) != nil || !yield(r.Element, r.Result) {
+				return
+			}
+		}
+	}
+}

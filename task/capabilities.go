@@ -1,0 +1,116 @@
+package task
+
+import (
+	"fmt"
+	"slices"
+	"strings"
+)
+
+// Words returns the capabilities of this version of mw, which are the values that it supports in
+// [Spec.Requires]. Workers and masters publish the list in their [Registration] and [Term]. Every
+// new spec field that older versions must not ignore needs a new capability.
+func Words() []string {
+	return []string{"requires", wordStdin, wordQueue, wordAfter, wordRetry, wordOnce, wordExpire, wordHeld, wordNeeds, wordAt, wordHooks, wordHeldWith, WordDrain, WordSchedule, WordArray}
+}
+
+const (
+	wordStdin  = "stdin"
+	wordQueue  = "queue"
+	wordAfter  = "after"
+	wordRetry  = "retry"
+	wordOnce   = "once"
+	wordExpire = "expire"
+	wordHeld   = "held"
+	wordNeeds  = "needs"
+	wordAt     = "at"
+	wordHooks  = "hooks"
+
+	wordHeldWith = "held_with"
+
+	// WordArray is the capability to run arrays.
+	WordArray = "array"
+
+	// WordDrain is the capability of masters and workers to act on a [Drain] record. No task
+	// requires it.
+	WordDrain = "drain"
+
+	// WordSchedule is the capability of masters to submit recurring tasks. No task requires it.
+	WordSchedule = "schedule"
+)
+
+// WithRequires returns the spec with Requires extended by the capabilities that its other fields
+// need. This stops an older version from running the task while ignoring those fields.
+func (s Spec) WithRequires() Spec {
+	for _, field := range []struct {
+		word string
+		used bool
+	}{
+		{wordStdin, len(s.Stdin) > 0},
+		{wordQueue, s.QueueName() != DefaultQueue},
+		{wordAfter, len(s.After) > 0},
+		{wordRetry, s.Retries > 0},
+		{wordOnce, s.AtMostOnce},
+		{wordExpire, s.Expire > 0},
+		{wordHeld, s.Held || s.Control == ControlHold || s.Control == ControlRelease},
+		{wordNeeds, len(s.On)+len(s.Needs) > 0},
+		{wordAt, s.Delay > 0 || !s.At.IsZero()},
+		{wordHooks, s.OnSuccess != nil || s.OnFailure != nil},
+		{WordArray, s.Array != nil},
+		{wordHeldWith, s.HeldWith != "" || s.Control == ControlStart},
+	} {
+		if field.used && !slices.Contains(s.Requires, field.word) {
+			s.Requires = append(slices.Clone(s.Requires), field.word)
+		}
+	}
+	return s
+}
+
+// Understands returns the capabilities that a task may require and still be assigned to this
+// worker. An a6edfd5 worker publishes none, but can run tasks whose required capabilities concern
+// only the master: queues, resources, holds and start times.
+func (r Registration) Understands() []string {
+	if len(r.Knows) == 0 {
+		return []string{wordQueue, wordNeeds, wordHeld, wordHeldWith, wordAt}
+	}
+	return r.Knows
+}
+
+// Unknown returns the capabilities that the task requires and that are missing from knows. If there
+// are any, the task must not be submitted, assigned or run.
+func (s Spec) Unknown(knows []string) []string {
+	var unknown []string
+	for _, word := range s.Requires {
+		if !slices.Contains(knows, word) {
+			unknown = append(unknown, word)
+		}
+	}
+	return unknown
+}
+
+// UnknownText formats the result of [Spec.Unknown] as an error message. The argument who names the
+// process that lacks the capabilities.
+func UnknownText(who string, words []string) string {
+	quoted := make([]string, len(words))
+	for i, word := range words {
+		quoted[i] = fmt.Sprintf("%.40q", word)
+	}
+	return fmt.Sprintf("the task requires %s, which %s does not support: upgrade masters first, then workers, then clients",
+		strings.Join(quoted, ", "), who)
+}
+
+const (
+	maxRequires     = 32 // capabilities per spec
+	maxRequiresWord = 64 // bytes per capability name
+)
+
+func (s Spec) validateRequires() error {
+	if len(s.Requires) > maxRequires {
+		return fmt.Errorf("task: spec: requires lists %d capabilities, but at most %d are allowed", len(s.Requires), maxRequires)
+	}
+	for _, word := range s.Requires {
+		if word == "" || len(word) > maxRequiresWord {
+			return fmt.Errorf("task: spec: requires %.40q: a capability name must be 1 to %d bytes long", word, maxRequiresWord)
+		}
+	}
+	return nil
+}

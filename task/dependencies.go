@@ -1,0 +1,97 @@
+package task
+
+import "fmt"
+
+// After is a dependency: a task that must finish before the dependent task starts.
+type After struct {
+	Task ID     `json:"task"`
+	If   Ending `json:"if,omitempty"` // the required outcome; default: [IfDone]
+}
+
+// Ending is a dependency condition: the outcome that a dependency must have for its dependent task
+// to start.
+type Ending string
+
+// The dependency conditions. Cancelled and skipped tasks do not count as failed; see
+// [Status.IsFailure].
+const (
+	IfDone   Ending = "done"
+	IfAny    Ending = "any" // any final state
+	IfFailed Ending = "failed"
+)
+
+const (
+	// MaxAfter is the maximum number of dependencies of a task.
+	MaxAfter = 10_000
+
+	// MaxResult is the maximum size of [Attempt].Result, in bytes.
+	MaxResult = 64 << 10
+)
+
+// MetBy reports whether a dependency with final state s satisfies the condition. An empty s means
+// that the dependency does not exist, which satisfies only [IfAny].
+func (e Ending) MetBy(s Status) bool {
+	switch e {
+	case IfAny:
+		return true
+	case IfFailed:
+		return s.IsFailure()
+	}
+	return s == StatusDone
+}
+
+// Unmet returns a message that explains why a task is skipped after this dependency finished with
+// state s. An empty s means that the dependency does not exist.
+func (a After) Unmet(s Status) string {
+	wanted, what := "succeed", "there is no such task"
+	if a.If == IfFailed {
+		wanted = "fail"
+	}
+	if s != "" {
+		what = "it ended as " + string(s)
+	}
+	return fmt.Sprintf("its dependency %s had to %s, but %s", a.Task, wanted, what)
+}
+
+func (s Spec) validateAfter() error {
+	switch {
+	case len(s.After) > 0 && s.Control != "":
+		return fmt.Errorf("task: spec: the control request %.40q cannot have dependencies", s.Control)
+	case len(s.After) > MaxAfter:
+		return fmt.Errorf("task: spec: after lists %d tasks, but at most %d are allowed", len(s.After), MaxAfter)
+	}
+	for _, a := range s.After {
+		if _, ok := ParseSeq(string(a.Task)); !ok {
+			return fmt.Errorf("task: spec: after: %.40q is not a task ID: want task-0000000042", string(a.Task))
+		}
+		switch a.If {
+		case "", IfDone, IfAny, IfFailed:
+		default:
+			return fmt.Errorf("task: spec: after: if is %.40q, want %s, %s or %s", string(a.If), IfDone, IfAny, IfFailed)
+		}
+	}
+	return nil
+}
+
+// ControlStart is the control request that starts a group of tasks atomically, when the group is
+// too large for one transaction.
+//
+// The client submits the request with Held set, submits the tasks with [Spec].HeldWith naming the
+// request, and then releases the request. The request finishes as done, and the tasks can start. If
+// the request is cancelled or expires, all the tasks end as [StatusSkipped].
+const ControlStart = "start"
+
+func (s Spec) validateHeldWith() error {
+	if _, ok := ParseSeq(string(s.HeldWith)); s.HeldWith != "" && !ok {
+		return fmt.Errorf("task: spec: held_with: %.40q is not a task ID: want task-0000000042", string(s.HeldWith))
+	}
+	return nil
+}
+
+// Before returns all of the task's dependencies: the entries of After, plus HeldWith if it is set.
+func (s Spec) Before() []After {
+	if s.HeldWith == "" {
+		return s.After
+	}
+	return append(s.After[:len(s.After):len(s.After)], After{Task: s.HeldWith, If: IfDone})
+}

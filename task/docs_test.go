@@ -1,0 +1,47 @@
+package task
+
+import (
+	"os"
+	"reflect"
+	"regexp"
+	"strings"
+	"testing"
+)
+
+// docs/tree.md is the specification for programs in other languages. It must mention every field of
+// every record in that record's section.
+func TestEveryFieldIsDocumented(t *testing.T) {
+	page, err := os.ReadFile("../docs/tree.md")
+	if err != nil {
+		t.Fatal(err)
+	}
+	sections := make(map[string]string)
+	for _, section := range regexp.MustCompile(`(?m)^## `).Split(string(page), -1) {
+		title, text, _ := strings.Cut(section, "\n")
+		sections[title] = text
+	}
+	for title, record := range map[string]any{ // the text after a comma only makes the map keys unique
+		"Spec": Spec{}, "Attempt": Attempt{}, "Assignment": Assignment{}, "Registration": Registration{}, "Term": Term{},
+		"Queues": Queue{}, "Schedules": Schedule{}, "Limits": Limit{}, "Limits, in their root": Started{}, "Limits, each start": Start{}, "Drain": Drain{}, "Keys": Key{}, "Keys, in /tasks": Keyed{}, "History": Finished{}, "History, in its root": HistoryTotal{},
+	} {
+		title, _, _ := strings.Cut(title, ",")
+		for _, field := range reflect.VisibleFields(reflect.TypeOf(record)) {
+			name, _, _ := strings.Cut(field.Tag.Get("json"), ",")
+			if !strings.Contains(sections[title], "`"+name+"`") {
+				t.Errorf("docs/tree.md, section %q, does not mention %q", title, name)
+			}
+		}
+	}
+}
+
+func TestEveryCapabilityIsDocumented(t *testing.T) {
+	page, err := os.ReadFile("../docs/tree.md")
+	if err != nil {
+		t.Fatal(err)
+	}
+	for _, word := range Words() {
+		if !strings.Contains(string(page), "`"+word+"`") {
+			t.Errorf("docs/tree.md does not mention the capability %q", word)
+		}
+	}
+}

@@ -1,0 +1,119 @@
+package task
+
+import (
+	"crypto/sha256"
+	"encoding/hex"
+	"encoding/json"
+	"strings"
+
+	"github.com/google/uuid"
+)
+
+// Key maps an idempotency key to its task. It is the data of the znode at [KeyPath]. That znode is
+// created in the same transaction as the task, so two tasks can never have the same key.
+type Key struct {
+	Key  string `json:"key,omitempty"`  // the key itself, for display; omitted if long
+	Spec string `json:"spec,omitempty"` // digest of the task's spec; see [DigestSpec]
+
+	// From is a lower bound on the task's number. Until a master fills in Task, clients search
+	// upward from From for the task whose czxid equals that of the key's znode.
+	From Seq `json:"from,omitempty"`
+	Task ID  `json:"task,omitempty"`
+
+	// By is a random token that identifies the submit call. After a lost reply, a client uses it to
+	// distinguish its own task from another client's task with the same key.
+	By string `json:"by,omitempty"`
+}
+
+// maxKeyText is the length of the longest idempotency key that is stored in [Key].Key.
+const maxKeyText = 1 << 10
+
+// NewKey returns the record for an idempotency key. data is the task's encoded spec.
+func NewKey(key string, data []byte) Key {
+	k := Key{Key: key, Spec: DigestSpec(data)}
+	if len(key) > maxKeyText {
+		k.Key = ""
+	}
+	return k
+}
+
+// ParseKey parses the data of an idempotency key's znode. Malformed fields are left zero.
+func ParseKey(data []byte) Key { return unmarshal[Key](data) }
+
+// Encode is the inverse of [ParseKey].
+func (k Key) Encode() []byte { return encodeJSON(k) }
+
+// MakeKey generates an idempotency key for a task that was submitted without one. The key is a
+// version 8 UUID, which distinguishes it from the version 4 UUIDs that a6edfd5 clients generate.
+func MakeKey() string {
+	id := uuid.New()
+	id[6] = id[6]&0x0f | 8<<4
+	return id.String()
+}
+
+// HasKeyNode reports whether an idempotency key gets a znode under /keys. Keys from [MakeKey] do
+// not. Note that a6edfd5 clients never create these znodes.
+func HasKeyNode(key string) bool { return key != "" && uuidVersion(key) != 8 }
+
+// IsPlainUUID reports whether key is a version 4 UUID, the form that a6edfd5 clients generate for
+// tasks without a key. Masters do not add such keys to /keys. A client that finds no znode for such
+// a key must therefore scan all tasks.
+func IsPlainUUID(key string) bool { return uuidVersion(key) == 4 }
+
+// uuidVersion returns the version of a UUID in canonical lower-case form, or 0 for any other
+// string.
+func uuidVersion(key string) uuid.Version {
+	id, err := uuid.Parse(key)
+	if err != nil || len(key) != len("xxxxxxxx-xxxx-xxxx-xxxx-xxxxxxxxxxxx") || strings.ToLower(key) != key {
+		return 0
+	}
+	return id.Version()
+}
+
+// DigestSpec returns a hash of an encoded spec. Equivalent specs have the same digest, regardless
+// of their JSON formatting.
+func DigestSpec(data []byte) string {
+	if s, err := ParseSpec(data); err == nil {
+		data = s.Encode()
+	}
+	return digest(data)
+}
+
+// digest returns the first half of data's SHA-256 hash as 32 hex digits.
+func digest(data []byte) string {
+	sum := sha256.Sum256(data)
+	return hex.EncodeToString(sum[:16])
+}
+
+// Keyed records how complete the index of idempotency keys under /keys is, so that clients can
+// avoid scanning all tasks. It is the data of /tasks.
+//
+// Every client that submits a task with a caller-supplied key increments the data version of
+// /tasks. An a6edfd5 client does so too, but it creates no key znode and writes the data back
+// unchanged. Version then falls behind the znode's data version, which marks the index as
+// incomplete.
+type Keyed struct {
+	// Version is the data version of /tasks when this record was written. While the two are equal,
+	// every key has a znode.
+	Version int32 `json:"keyed_version,omitempty"`
+
+	// Below is a task number. The keys of all earlier tasks have znodes, even if Version is out of
+	// date.
+	Below Seq `json:"keyed_below,omitempty"`
+}
+
+// ParseKeyed parses the data of /tasks. Malformed data yields the zero Keyed, which marks no key as
+// indexed.
+func ParseKeyed(data []byte) Keyed {
+	var k Keyed
+	if isJSONObject(data) && json.Unmarshal(data, &k) != nil {
+		return Keyed{}
+	}
+	return k
+}
+
+// Encode is the inverse of [ParseKeyed].
+func (k Keyed) Encode() []byte { return encodeJSON(k) }
+
+// All reports whether every idempotency key has a znode, given the current data version of /tasks.
+func (k Keyed) All(version int32) bool { return k.Version != 0 && k.Version == version }

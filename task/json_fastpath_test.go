@@ -1,0 +1,96 @@
+package task
+
+import (
+	"encoding/json"
+	"reflect"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/google/go-cmp/cmp"
+)
+
+// checkSameAsJSON reports whether scanFields accepts data. If so, it fails the test unless
+// encoding/json decodes the same record.
+func checkSameAsJSON[T any](t *testing.T, data []byte, scan func(*T) func(name, value []byte) bool) (scanned bool) {
+	t.Helper()
+	var got, want T
+	if !scanFields(data, scan(&got)) {
+		return false
+	}
+	if err := json.Unmarshal(data, &want); err != nil {
+		t.Errorf("scanFields accepted %s, but encoding/json fails: %v", data, err)
+	} else if diff := cmp.Diff(want, got); diff != "" {
+		t.Errorf("%s: encoding/json (-), scanFields (+):\n%s", data, diff)
+	}
+	return true
+}
+
+func checkScan(t *testing.T, data []byte) (assignment, attempt, spec bool) {
+	t.Helper()
+	return checkSameAsJSON(t, data, func(a *Assignment) func(name, value []byte) bool { return a.scan }),
+		checkSameAsJSON(t, data, func(a *Attempt) func(name, value []byte) bool { return a.scan }),
+		checkSameAsJSON(t, data, func(s *Spec) func(name, value []byte) bool { return s.scan })
+}
+
+func TestMostRecordsAreReadWithoutReflection(t *testing.T) {
+	spec := Spec{Key: "k", Handler: "résize", Payload: json.RawMessage(`{"a":[1,-2.5e3,true,null,{}],"b":"c d"}`), Retries: 3, Queue: "q"}.Encode()
+	now := time.Date(2027, 1, 5, 3, 0, 0, 123456789, time.UTC)
+	if _, _, ok := checkScan(t, spec); !ok {
+		t.Errorf("spec %s", spec)
+	}
+	if ok, _, _ := checkScan(t, Assignment{Attempt: 2, Term: 7, Waited: 1, Lost: 1, Started: now.UnixMilli(), Alone: true, Spec: InlineSpec(spec)}.Encode()); !ok {
+		t.Error("assignment")
+	}
+	if _, ok, _ := checkScan(t, Attempt{Worker: "w", Started: now, Ended: now, Outcome: OutcomeDone, Exit: 3, Stdout: Tail("a b"), StdoutBytes: 3}.Encode()); !ok {
+		t.Error("attempt")
+	}
+	for _, unusual := range []string{
+		"", "{", "{}x", `{"a":1}`, `{"key":"a",}`, `{"key":"a"}}`, `{"key":"a" }`, `{"key":null}`, `{"Key":"a"}`, `{"key":"a\n"}`, "{\"key\":\"\xff\"}",
+		`{"retries":01}`, `{"retries":1.5}`, `{"retries":1e2}`, `{"retries":99999999999999999999}`, `{"payload":{a}}`, `{"payload":[1,]}`, `{"payload":tru}`,
+		`{"payload":-}`, `{"payload":1.}`, `{"payload":1e}`, `{"argv":["a",1]}`, `{"argv":"a"}`, `{"payload":` + strings.Repeat("[", 30) + strings.Repeat("]", 30) + "}",
+	} {
+		if a, b, c := checkScan(t, []byte(unusual)); a || b || c {
+			t.Errorf("%s was not left to encoding/json", unusual)
+		}
+	}
+}
+
+// The hand-written Encode methods must match encoding/json for every field, including fields added
+// later.
+func TestEncodeWritesAllFields(t *testing.T) {
+	now := time.Date(2027, 1, 5, 3, 0, 0, 1000, time.UTC)
+	values := map[reflect.Type]any{
+		reflect.TypeFor[string](): "a\n\"é", reflect.TypeFor[int](): -3, reflect.TypeFor[int32](): int32(5), reflect.TypeFor[int64](): int64(7),
+		reflect.TypeFor[bool](): true, reflect.TypeFor[time.Time](): now, reflect.TypeFor[Outcome](): OutcomeDone, reflect.TypeFor[ID](): ID("task-0000000042"),
+		reflect.TypeFor[Tail](): Tail("\xff"), reflect.TypeFor[Duration](): Duration(time.Millisecond), reflect.TypeFor[json.RawMessage](): json.RawMessage(`{"a": 1}`),
+		reflect.TypeFor[Inline](): Inline(`{"shell": "a b"}`),
+	}
+	check := func(record any, encode func() []byte) {
+		t.Helper()
+		if got, want := string(encode()), string(encodeJSON(record)); got != want {
+			t.Errorf("%s, want %s", got, want)
+		}
+	}
+	fill := func(record reflect.Value, check func()) {
+		check()
+		for _, all := range []bool{false, true} {
+			for i := range record.NumField() {
+				f := record.Field(i)
+				value, ok := values[f.Type()]
+				if !ok {
+					t.Fatalf("no value for the type of field %s", record.Type().Field(i).Name)
+				}
+				f.Set(reflect.ValueOf(value))
+				check()
+				if !all {
+					f.SetZero()
+				}
+			}
+		}
+	}
+	var a Assignment
+	fill(reflect.ValueOf(&a).Elem(), func() { check(a, a.Encode) })
+	var b Attempt
+	fill(reflect.ValueOf(&b).Elem(), func() { check(b, b.Encode) })
+}

@@ -1,0 +1,221 @@
+package task
+
+import (
+	"errors"
+	"fmt"
+	"maps"
+	"slices"
+	"strconv"
+	"strings"
+)
+
+// Amounts maps resource names to quantities. It describes either a worker's resources or a task's
+// requirements.
+type Amounts map[string]int64
+
+// Resources with built-in meaning. Any other resource is a plain counter.
+const (
+	CPUs   = "cpus" // worker slots; every task uses at least one
+	Memory = "mem"  // in bytes
+	GPUs   = "gpus" // the worker assigns specific devices by index
+)
+
+const maxNeeds = 32 // per task; applies to resources and to labels separately
+
+// MaxAmount is the maximum quantity of one resource.
+const MaxAmount = 1 << 50
+
+// CheckAmount returns an error unless name is a valid resource name and n is between 1 and
+// [MaxAmount].
+func CheckAmount(name string, n int64) error {
+	if err := checkName(name); err != nil {
+		return fmt.Errorf("invalid resource name %.40q: %w", name, err)
+	}
+	if n < 1 {
+		return fmt.Errorf("%s is %d, must be at least 1", name, n)
+	}
+	if n > MaxAmount {
+		return fmt.Errorf("%s is %d, must be at most %d", name, n, int64(MaxAmount))
+	}
+	return nil
+}
+
+// Covers reports whether a has at least the needed quantity of every resource, ignoring [CPUs].
+func (a Amounts) Covers(needs Amounts) bool {
+	for name, n := range needs {
+		if name != CPUs && n > a[name] {
+			return false
+		}
+	}
+	return true
+}
+
+// Less returns a minus needs. It does not modify a, but returns a itself if needs is empty.
+func (a Amounts) Less(needs Amounts) Amounts {
+	if len(needs) == 0 {
+		return a
+	}
+	left := maps.Clone(a)
+	for name, n := range needs {
+		if _, ok := left[name]; ok {
+			left[name] -= max(0, n)
+		}
+	}
+	return left
+}
+
+// String formats the amounts for display, for example "license=2 mem=8G".
+func (a Amounts) String() string {
+	var list []string
+	for _, name := range slices.Sorted(maps.Keys(a)) {
+		text := strconv.FormatInt(a[name], 10)
+		if name == Memory {
+			text = SizeText(a[name])
+		}
+		list = append(list, name+"="+text)
+	}
+	return strings.Join(list, " ")
+}
+
+// SizeText formats a number of bytes for display, for example "8G" or "15.6G".
+func SizeText(n int64) string {
+	for _, unit := range []struct {
+		name string
+		size int64
+	}{{"T", 1 << 40}, {"G", 1 << 30}, {"M", 1 << 20}, {"K", 1 << 10}} {
+		if n >= unit.size {
+			return strings.TrimSuffix(fmt.Sprintf("%.1f", float64(n)/float64(unit.size)), ".0") + unit.name
+		}
+	}
+	return strconv.FormatInt(n, 10)
+}
+
+// A Demand holds a task's requirements for a worker. The zero Demand describes a command without
+// requirements.
+type Demand struct {
+	Handler string            `json:"handler,omitempty"` // required handler; if empty, the worker must run commands
+	On      map[string]string `json:"on,omitempty"`      // required labels
+	Needs   Amounts           `json:"needs,omitempty"`   // resources that the task holds while it runs
+}
+
+// Demand returns the task's requirements for a worker. They do not include the queue or
+// [Spec.Requires], which the worker must also satisfy.
+func (s Spec) Demand() Demand { return Demand{Handler: s.Handler, On: s.On, Needs: s.Needs} }
+
+// Key returns a canonical encoding of d for use as a map key. It is empty for the zero Demand.
+func (d Demand) Key() string {
+	if d.Handler == "" && len(d.On)+len(d.Needs) == 0 {
+		return ""
+	}
+	key := strconv.AppendQuote(make([]byte, 0, 64), d.Handler)
+	for _, label := range sortedNames(d.On) {
+		key = strconv.AppendQuote(append(key, ' '), label)
+		key = strconv.AppendQuote(append(key, '='), d.On[label])
+	}
+	for _, name := range sortedNames(d.Needs) {
+		key = strconv.AppendQuote(append(key, ' '), name)
+		key = strconv.AppendInt(append(key, ':'), d.Needs[name], 10)
+	}
+	return string(key)
+}
+
+// sortedNames returns the sorted keys of m. It does not allocate for an empty map, which is the
+// common case when a master loads hundreds of thousands of specs.
+func sortedNames[V any](m map[string]V) []string {
+	if len(m) == 0 {
+		return nil
+	}
+	names := make([]string, 0, len(m))
+	for name := range m {
+		names = append(names, name)
+	}
+	slices.Sort(names)
+	return names
+}
+
+// MetBy reports whether the worker satisfies the requirements, ignoring its current load.
+func (d Demand) MetBy(r *Registration) bool {
+	switch {
+	case d.Handler == "" && r.Commands != nil && !*r.Commands,
+		d.Handler != "" && r.Handlers != nil && !slices.Contains(r.Handlers, d.Handler):
+		return false
+	}
+	for label, value := range d.On {
+		if has, ok := r.Labels[label]; !ok || has != value {
+			return false
+		}
+	}
+	return d.Slots() <= max(r.Slots, 1) && r.Offers.Covers(d.Needs)
+}
+
+// Slots returns the number of worker slots that the task occupies.
+func (d Demand) Slots() int { return int(min(max(d.Needs[CPUs], 1), MaxAmount)) }
+
+// Missing explains why none of the workers satisfies the requirements, for example "no worker has
+// label disk=ssd". It returns "" if some worker does.
+func (d Demand) Missing(workers []Registration) string {
+	if d.metByAny(workers) {
+		return ""
+	}
+	var all []string
+	if runs := (Demand{Handler: d.Handler}); !runs.metByAny(workers) {
+		if d.Handler == "" {
+			return "no worker runs commands"
+		}
+		return fmt.Sprintf("no worker has the handler %.60q", d.Handler)
+	}
+	for _, label := range sortedNames(d.On) {
+		text := fmt.Sprintf("label %.60s=%.60s", label, d.On[label])
+		if one := (Demand{Handler: d.Handler, On: map[string]string{label: d.On[label]}}); !one.metByAny(workers) {
+			return "no worker has " + text
+		}
+		all = append(all, text)
+	}
+	for _, name := range sortedNames(d.Needs) {
+		need := Amounts{name: d.Needs[name]}
+		if one := (Demand{Handler: d.Handler, Needs: need}); !one.metByAny(workers) {
+			return "no worker offers " + need.String() + maxOfferText(name, workers)
+		}
+		all = append(all, need.String())
+	}
+	return "no worker has all of " + strings.Join(all, ", ")
+}
+
+// maxOfferText formats the largest quantity of a resource that any worker offers, for example ", at
+// most 4G". It returns "" if no worker offers the resource.
+func maxOfferText(name string, workers []Registration) string {
+	var largest int64
+	for _, r := range workers {
+		largest = max(largest, r.Offers[name])
+		if name == CPUs {
+			largest = max(largest, int64(r.Slots))
+		}
+	}
+	if largest == 0 {
+		return ""
+	}
+	_, text, _ := strings.Cut(Amounts{name: largest}.String(), "=")
+	return ", at most " + text
+}
+
+func (d Demand) metByAny(workers []Registration) bool {
+	return slices.ContainsFunc(workers, func(r Registration) bool { return d.MetBy(&r) })
+}
+
+func (s Spec) validateNeeds() error {
+	if _, ok := s.On[""]; ok {
+		return errors.New("task: spec: on: a label has no name")
+	}
+	if len(s.On) > maxNeeds {
+		return fmt.Errorf("task: spec: on lists %d labels, but at most %d are allowed", len(s.On), maxNeeds)
+	}
+	if len(s.Needs) > maxNeeds {
+		return fmt.Errorf("task: spec: needs lists %d resources, but at most %d are allowed", len(s.Needs), maxNeeds)
+	}
+	for _, name := range sortedNames(s.Needs) {
+		if err := CheckAmount(name, s.Needs[name]); err != nil {
+			return fmt.Errorf("task: spec: needs: %w", err)
+		}
+	}
+	return nil
+}
