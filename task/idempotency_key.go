@@ -16,7 +16,7 @@ type Key struct {
 	Spec string `json:"spec,omitempty"` // digest of the task's spec; see [DigestSpec]
 
 	// From is a lower bound on the task's number. Until a master fills in Task, clients search
-	// upward from From for the task whose czxid equals that of the key's znode.
+	// upward from From for the task that has the same czxid as the key's znode.
 	From Seq `json:"from,omitempty"`
 	Task ID  `json:"task,omitempty"`
 
