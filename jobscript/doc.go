@@ -1,24 +1,26 @@
-// Package jobscript reads scripts that people submit, and the lines at their top that say how they
-// are to run. It does no I/O.
+// Package jobscript parses batch scripts and their #MW and #SBATCH directives. It does no I/O. This
+// package is part of mw's implementation and is not meant for users. Its exported names are kept
+// for compatibility.
 //
 //	#!/bin/bash
 //	#MW --mem 8G --retries 2
 //	#SBATCH --time=1-12 --array=1-100%10
 //
-//	s, err := jobscript.Read("train.sh", text)    // what runs it, and the lines
-//	job, err := s.Slurm(jobscript.Caller{…})      // the #SBATCH lines as flags of "mw submit"
-//	argv := s.Argv(job, "a.csv")                  // the command of the task; s.Text is its stdin
+//	s, err := jobscript.Read("train.sh", text)    // the interpreter and the directives
+//	job, err := s.Slurm(jobscript.Caller{…})      // #SBATCH directives as flags of "mw submit"
+//	argv := s.Argv(job, "a.csv")                  // the task's command; s.Text is its stdin
 //
-// # How a script travels
+// # How a script reaches the worker
 //
-// A task has its script as its stdin, of which each worker makes a file for the time of the attempt.
-// The command is a few lines for sh, which give the script /dev/null as its stdin and replace
-// themselves by its interpreter with that file. So all workers that know "stdin" run scripts, and
-// nothing has to be removed. [Command] finds the name and the arguments again, to show them.
+// The script is submitted as the task's stdin, which the worker stores in a file for the duration
+// of the attempt. The task's command is a short shell wrapper that redirects stdin from /dev/null
+// and executes the script's interpreter on that file. Any worker with the "stdin" capability can
+// therefore run scripts, and no extra cleanup is needed. [Command] recovers the script's name and
+// arguments from the wrapper, for display.
 //
 // # Slurm
 //
-// What #SBATCH lines mean is what sbatch(1) of Slurm 22.05 says. An option that has no counterpart is
-// ignored and named in [Job.Ignored], unless the script could give a wrong result without it: then
-// [Script.Slurm] returns an error that says what to do.
+// #SBATCH directives follow sbatch(1) of Slurm 22.05. An option without an equivalent in mw is
+// ignored and listed in [Job.Ignored]. If ignoring the option could make the script produce a wrong
+// result, [Script.Slurm] returns an error with a remedy instead.
 package jobscript

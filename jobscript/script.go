@@ -11,32 +11,32 @@ import (
 	"golang.org/x/text/encoding/unicode"
 )
 
-// A Script is what somebody submits.
+// A Script is a parsed batch script.
 type Script struct {
-	Name string // of its file, without folders
-	Text []byte // as an interpreter takes it: without a byte-order mark, and with line ends of Unix
+	Name string // base name of the file
+	Text []byte // the content, without a byte-order mark and with Unix line endings
 
-	// Interpreter is the program of the #! line and its argument, if it has one.
+	// Interpreter holds the program from the #! line, and its argument if there is one.
 	Interpreter []string
 
-	Lines  []Line // those with #MW
-	Sbatch []Line // those with #SBATCH
+	Lines  []Line // #MW directives
+	Sbatch []Line // #SBATCH directives
 
-	// Doubts are what its author may not have meant, each with its line.
+	// Doubts holds warnings about likely mistakes. Each starts with a line number.
 	Doubts []string
 }
 
-// A Line is one at the top of a script that says how it is to run.
+// A Line is one #MW or #SBATCH directive at the top of a script.
 type Line struct {
-	Number int      // from 1
-	Words  []string // behind the #MW or #SBATCH
+	Number int      // one-based line number
+	Words  []string // the words after #MW or #SBATCH
 }
 
-// noBreak is a space where no line is to end.
+// noBreak is the no-break space, which text copied from web pages often contains.
 const noBreak = "\u00a0"
 
-// Read reads the text of a file as people and Windows save it. The errors name the line, but not the
-// file.
+// Read parses a script, converting UTF-16 and Windows or classic Mac line endings. Errors include
+// the line number but not the file name.
 func Read(file string, text []byte) (Script, error) {
 	s := Script{Name: path.Base(file)}
 	text, err := toUnix(text)
@@ -48,22 +48,22 @@ func Read(file string, text []byte) (Script, error) {
 	if s.Interpreter, err = interpreter(s.Name, first); err != nil {
 		return s, err
 	}
-	err = s.readLines()
+	err = s.readDirectives()
 	return s, err
 }
 
-// readLines finds the lines that say how the script is to run. They end where the first command is.
-func (s *Script) readLines() error {
+// readDirectives collects the directives that precede the script's first command.
+func (s *Script) readDirectives() error {
 	top, number := true, 0
 	for line := range strings.Lines(string(s.Text)) {
 		number++
 		line = strings.TrimSuffix(line, "\n")
 		top = top && (strings.HasPrefix(line, "#") || strings.TrimSpace(line) == "")
-		if !top && strings.HasPrefix(line, "#!") { // of a script that this one writes
+		if !top && strings.HasPrefix(line, "#!") { // the rest is an embedded script, for example in a here-document
 			return nil
 		}
 		if strings.HasPrefix(strings.TrimLeft(line, " \t"), noBreak) {
-			s.doubt(number, "begins with a no-break space, as text from web pages does: shells take it for a letter")
+			s.warn(number, "begins with a no-break space, probably copied from a web page: replace it with a normal space")
 		}
 		for mark, lines := range map[string]*[]Line{"#MW": &s.Lines, "#SBATCH": &s.Sbatch} {
 			rest, ok := strings.CutPrefix(strings.ReplaceAll(line, noBreak, " "), mark)
@@ -71,10 +71,10 @@ func (s *Script) readLines() error {
 				continue
 			}
 			if !top {
-				s.doubt(number, "is a comment, as it stands behind the first command")
+				s.warn(number, "is a comment, not a directive, because it comes after the first command")
 				continue
 			}
-			words, err := split(rest, mark == "#SBATCH")
+			words, err := splitWords(rest, mark == "#SBATCH")
 			if err != nil {
 				return fmt.Errorf("line %d: %w", number, err)
 			}
@@ -84,14 +84,15 @@ func (s *Script) readLines() error {
 	return nil
 }
 
-// doubt notes the first line of which something can be said.
-func (s *Script) doubt(line int, what string) {
+// warn adds a warning to s.Doubts, unless an earlier line has the same warning.
+func (s *Script) warn(line int, what string) {
 	if !slices.ContainsFunc(s.Doubts, func(known string) bool { return strings.HasSuffix(known, what) }) {
 		s.Doubts = append(s.Doubts, fmt.Sprintf("line %d %s", line, what))
 	}
 }
 
-// toUnix returns a text as it would have been saved on Linux.
+// toUnix converts UTF-16 to UTF-8, removes a byte-order mark and converts line endings to LF. It
+// rejects empty and binary files.
 func toUnix(text []byte) ([]byte, error) {
 	order, wide := unicode.LittleEndian, true
 	switch {
@@ -104,12 +105,12 @@ func toUnix(text []byte) ([]byte, error) {
 	if wide {
 		var err error
 		if text, err = unicode.UTF16(order, unicode.UseBOM).NewDecoder().Bytes(text); err != nil {
-			return nil, fmt.Errorf("is no UTF-16, as which it begins: %w", err)
+			return nil, fmt.Errorf("begins as UTF-16 but is not valid UTF-16: %w", err)
 		}
 	}
 	text = bytes.TrimPrefix(text, []byte("\xef\xbb\xbf"))
 	switch end := bytes.IndexByte(text, '\n'); {
-	case end < 0: // as on an old Mac
+	case end < 0: // classic Mac OS line endings
 		text = bytes.ReplaceAll(text, []byte("\r"), []byte("\n"))
 	case end > 0 && text[end-1] == '\r':
 		text = bytes.ReplaceAll(text, []byte("\r\n"), []byte("\n"))
@@ -118,23 +119,23 @@ func toUnix(text []byte) ([]byte, error) {
 	case len(bytes.TrimSpace(text)) == 0:
 		return nil, errors.New("is empty")
 	case bytes.IndexByte(text, 0) >= 0:
-		return nil, errors.New("is no text: a program runs where it is, with mw submit --here -- ./program")
+		return nil, errors.New("is not a text file: to run a binary, use mw submit --here -- ./program")
 	}
 	return text, nil
 }
 
-// languages says what runs a script of that ending, for hints.
+// languages maps file extensions to interpreters, for hints in error messages.
 var languages = map[string]string{
 	".py": "python3", ".r": "Rscript", ".pl": "perl", ".rb": "ruby", ".jl": "julia", ".js": "node", ".lua": "lua", ".php": "php", ".m": "octave",
 }
 
-// interpreter reads the first line as Linux does: a program, and all that follows as one argument. A
-// script without such a line is one for sh, as it is for shells.
+// interpreter parses the #! line as Linux does: a program, followed by at most one argument. As in
+// a shell, a script without a #! line runs with sh, unless its extension suggests another language.
 func interpreter(name, line string) ([]string, error) {
 	rest, ok := strings.CutPrefix(line, "#!")
 	if !ok {
 		if language := languages[strings.ToLower(path.Ext(name))]; language != "" {
-			return nil, fmt.Errorf("does not say what runs it: let it begin with the line #!/usr/bin/env %s", language)
+			return nil, fmt.Errorf("has no #! line: add #!/usr/bin/env %s as its first line", language)
 		}
 		return []string{"/bin/sh"}, nil
 	}
@@ -148,8 +149,52 @@ func interpreter(name, line string) ([]string, error) {
 	return []string{program}, nil
 }
 
-// Bash reports whether bash runs the script.
+// Bash reports whether the script's interpreter is bash.
 func (s Script) Bash() bool {
-	words := strings.Fields(strings.Join(s.Interpreter, " ")) // also in "env -S bash -e"
+	words := strings.Fields(strings.Join(s.Interpreter, " ")) // also matches "env -S bash -e"
 	return slices.ContainsFunc(words, func(word string) bool { return path.Base(word) == "bash" })
+}
+
+// splitWords splits a directive into words. Quotes group words, a backslash escapes the next
+// character, and # starts a comment. If sbatch is true, # also starts a comment inside a word, and
+// a backslash also escapes inside single quotes.
+func splitWords(line string, sbatch bool) (words []string, err error) {
+	var word strings.Builder
+	begun, escaped, quote := false, false, rune(0)
+	for _, r := range line {
+		switch {
+		case escaped:
+			escaped = false
+			word.WriteRune(r)
+		case r == '\\' && (sbatch || quote != '\''):
+			escaped, begun = true, true
+		case quote != 0 && r == quote:
+			quote = 0
+		case quote != 0:
+			word.WriteRune(r)
+		case r == '"' || r == '\'':
+			quote, begun = r, true
+		case r == '#' && (sbatch || !begun):
+			if begun {
+				words = append(words, word.String())
+			}
+			return words, nil
+		case r == ' ' || r == '\t' || r == '\r':
+			if begun {
+				words = append(words, word.String())
+			}
+			word.Reset()
+			begun = false
+		default:
+			begun = true
+			word.WriteRune(r)
+		}
+	}
+	if quote != 0 {
+		return nil, fmt.Errorf("missing closing %c", quote)
+	}
+	if begun {
+		words = append(words, word.String())
+	}
+	return words, nil
 }

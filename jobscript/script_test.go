@@ -9,8 +9,8 @@ import (
 	"golang.org/x/text/encoding/unicode"
 )
 
-// However a script was saved, it is the same.
-func TestReadsAllThatPeopleSave(t *testing.T) {
+// All encodings and line endings must yield the same script.
+func TestEncodingsAreEquivalent(t *testing.T) {
 	const text = "#!/bin/bash\n#MW --name ärger\necho hi\n"
 	windows := strings.ReplaceAll(text, "\n", "\r\n")
 	wide := func(order unicode.Endianness, mark unicode.BOMPolicy) string {
@@ -36,15 +36,15 @@ func TestReadsAllThatPeopleSave(t *testing.T) {
 	}
 }
 
-func TestReadsFirstLine(t *testing.T) {
+func TestReadInterpreter(t *testing.T) {
 	tests := []struct{ file, line, want string }{
 		{"a", "#!/bin/bash", "/bin/bash"},
 		{"a", "#! /usr/bin/env  -S python3 -u ", "/usr/bin/env|-S python3 -u"},
 		{"a.sh", "echo", "/bin/sh"},
-		{"a.py", "print(1)", "does not say what runs it: let it begin with the line #!/usr/bin/env python3"},
+		{"a.py", "print(1)", "has no #! line: add #!/usr/bin/env python3 as its first line"},
 		{"a", "#!", "line 1: #! names no program"},
 		{"a", " \n", "is empty"},
-		{"a", "\x7fELF\x00", "is no text: a program runs where it is, with mw submit --here -- ./program"},
+		{"a", "\x7fELF\x00", "is not a text file: to run a binary, use mw submit --here -- ./program"},
 	}
 	for _, tt := range tests {
 		s, err := Read(tt.file, []byte(tt.line))
@@ -58,7 +58,7 @@ func TestReadsFirstLine(t *testing.T) {
 	}
 }
 
-func TestLinesEndAtFirstCommand(t *testing.T) {
+func TestDirectivesEndAtFirstCommand(t *testing.T) {
 	s, err := Read("a", []byte("#!/bin/sh\n\n# why\n#MW --x 1\n#MWX\n##MW --y\n #MW --y\n"))
 	if err != nil || len(s.Lines) != 1 || s.Lines[0].Number != 4 || len(s.Doubts) > 0 {
 		t.Errorf("%+v, %v", s, err)
@@ -73,25 +73,26 @@ func TestLinesEndAtFirstCommand(t *testing.T) {
 	}
 }
 
-// What is copied from a web page has spaces that shells do not know.
-func TestDoubtsNoBreakSpaces(t *testing.T) {
+// Scripts copied from web pages can contain no-break spaces, which shells do not treat as white
+// space.
+func TestWarnsAboutNoBreakSpaces(t *testing.T) {
 	s, err := Read("a", []byte("#!/bin/sh\n#MW\u00a0--x\u00a01\n\u00a0echo\n"))
 	if err != nil || len(s.Lines) != 1 || !slices.Equal(s.Lines[0].Words, []string{"--x", "1"}) || len(s.Doubts) != 1 || !strings.HasPrefix(s.Doubts[0], "line 3 begins with a no-break space") {
 		t.Errorf("%+v, %v", s, err)
 	}
 }
 
-func TestSplitsLines(t *testing.T) {
+func TestSplitWords(t *testing.T) {
 	tests := []struct{ line, mw, sbatch string }{
 		{` --a "b c" d#e`, "--a|b c|d#e", "--a|b c|d"},
 		{` '"' "'" # x`, `"|'`, `"|'`},
 		{` a\ b ''`, "a b|", "a b|"},
-		{` '\'`, `\`, "a ' has no end"},
-		{` "a`, `a " has no end`, `a " has no end`},
+		{` '\'`, `\`, "missing closing '"},
+		{` "a`, `missing closing "`, `missing closing "`},
 	}
 	for _, tt := range tests {
 		for _, sbatch := range []bool{false, true} {
-			words, err := split(tt.line, sbatch)
+			words, err := splitWords(tt.line, sbatch)
 			got, want := strings.Join(words, "|"), tt.mw
 			if err != nil {
 				got = err.Error()
@@ -106,7 +107,8 @@ func TestSplitsLines(t *testing.T) {
 	}
 }
 
-// Whatever a file has, it is a script or an error, and its command can be found again.
+// FuzzRead checks that any input yields an error or a valid script, and that Command recognizes the
+// script's wrapper.
 func FuzzRead(f *testing.F) {
 	for _, seed := range []string{"#!/bin/sh\n#MW --a 'b'\n", "\xff\xfe#\x00!\x00", "\ufeff#!/bin/env -S x\r\n#SBATCH -t1-2:3 --mem=4GB -d afterok:1 --gres=gpu:a:1,b -o %3a%", "#SBATCH --begin=now+3days --nice -Hn4\nsrun x"} {
 		f.Add([]byte(seed))

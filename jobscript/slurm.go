@@ -6,55 +6,59 @@ import (
 	"fmt"
 	"slices"
 	"strconv"
+
+	"github.com/mwqueue/mw/task"
 )
 
-// Caller is who submits a script, and where.
+// Caller describes the user and the environment that submit a script.
 type Caller struct {
-	Dir  string // where "mw submit" was called
-	User string // for %u, and for mails that name nobody
+	Dir  string // working directory of "mw submit"
+	User string // used for %u and as the default mail recipient
 	Host string
 }
 
-// A Flag is one of "mw submit", without the dashes, that a line stands for.
+// A Flag is an "mw submit" flag that was translated from the directive in line Line. Name has no
+// leading dashes.
 type Flag struct {
 	Name, Value string
 	Line        int
 }
 
-// A Job is what the #SBATCH lines of a script ask for.
+// A Job is the translation of a script's #SBATCH directives.
 type Job struct {
 	Flags []Flag
 
-	Tasks       int // of --ntasks; 0: not said
-	CPUsPerTask int // 0: not said
+	Tasks       int // --ntasks; 0 if not set
+	CPUsPerTask int // --cpus-per-task; 0 if not set
 
-	// Output, Error and Input are patterns for the names of files, as sbatch has them; empty: not said.
-	// Append: the files keep what they have.
+	// Output, Error and Input are file name patterns in sbatch's syntax, or empty if not set.
+	// Append is true if output is appended to existing files.
 	Output, Error, Input string
 	Append               bool
 
-	// Export names variables of the caller that the script finds, as NAME or NAME=VALUE. All: all
-	// others, too. Unsaid: there is no --export, which is all for sbatch.
+	// Export lists the variables to pass to the script, as NAME or NAME=VALUE. All is true if the
+	// caller's whole environment is passed too. Unsaid is true if there is no --export option,
+	// which sbatch treats as ALL.
 	Export      []string
 	All, Unsaid bool
 
-	// Singleton: the task waits until earlier ones of its name have ended.
+	// Singleton makes the task wait until all earlier tasks with the same name have finished.
 	Singleton bool
 
-	// Ignored has what means nothing here, as it was written.
+	// Ignored lists the options that have no effect in mw, as NAME or NAME=VALUE.
 	Ignored []string
 
-	memoryByCPU bool // it was asked for in that way
+	memoryByCPU bool // memory was requested with --mem-per-cpu
 }
 
-// job is a Job while its lines are read. Later lines replace what earlier ones have said.
-type job struct {
+// A jobBuilder accumulates a Job from directives. Later directives override earlier ones.
+type jobBuilder struct {
 	Job
 	caller Caller
 	line   int
 
 	memory, perCPU, perGPU  size
-	perNode                 int // tasks
+	perNode                 int // --ntasks-per-node
 	gpus, gpusPerTask       int
 	mailTo                  string
 	mailDone, mailFail      bool
@@ -62,12 +66,13 @@ type job struct {
 	gpuLine, mailLine       int
 }
 
-// Slurm reads the #SBATCH lines; without any it returns nil. The error names the line.
+// Slurm translates the script's #SBATCH directives. It returns nil if there are none. Errors
+// include the line number.
 func (s Script) Slurm(caller Caller) (*Job, error) {
 	if len(s.Sbatch) == 0 {
 		return nil, nil
 	}
-	j := &job{caller: caller}
+	j := &jobBuilder{caller: caller}
 	j.Unsaid = true
 	for _, line := range s.Sbatch {
 		j.line = line.Number
@@ -75,14 +80,14 @@ func (s Script) Slurm(caller Caller) (*Job, error) {
 			return nil, fmt.Errorf("line %d: %w", line.Number, err)
 		}
 	}
-	if err := j.addUp(s.usesSrun()); err != nil {
+	if err := j.finish(s.usesSrun()); err != nil {
 		return nil, err
 	}
 	return &j.Job, nil
 }
 
-// readLine reads options as getopt_long does.
-func (j *job) readLine(words []string) error {
+// readLine applies the options in one directive, with the syntax of getopt_long.
+func (j *jobBuilder) readLine(words []string) error {
 	for len(words) > 0 {
 		o, value, rest, err := nextOption(words)
 		if err != nil {
@@ -90,8 +95,8 @@ func (j *job) readLine(words []string) error {
 		}
 		words = rest
 		switch {
-		case o.refused != "":
-			err = errors.New(o.refused)
+		case o.unsupported != "":
+			err = errors.New(o.unsupported)
 		case o.read == nil:
 			j.ignore(o.name, value)
 		default:
@@ -104,7 +109,7 @@ func (j *job) readLine(words []string) error {
 	return nil
 }
 
-func (j *job) ignore(name, value string) {
+func (j *jobBuilder) ignore(name, value string) {
 	if value != "" {
 		name += "=" + value
 	}
@@ -113,34 +118,34 @@ func (j *job) ignore(name, value string) {
 	}
 }
 
-// flag has the task get a flag, in place of an earlier one of that name.
-func (j *job) flag(name, value string) { j.flagAt(j.line, name, value) }
+// setFlag adds a flag, replacing any earlier flag with the same name.
+func (j *jobBuilder) setFlag(name, value string) { j.setFlagAt(j.line, name, value) }
 
-func (j *job) flagAt(line int, name, value string) {
-	j.unflag(name)
+func (j *jobBuilder) setFlagAt(line int, name, value string) {
+	j.clearFlags(name)
 	j.Flags = append(j.Flags, Flag{name, value, line})
 }
 
-func (j *job) unflag(names ...string) {
+func (j *jobBuilder) clearFlags(names ...string) {
 	j.Flags = slices.DeleteFunc(j.Flags, func(f Flag) bool { return slices.Contains(names, f.Name) })
 }
 
-// addUp makes flags of what several options say together.
-func (j *job) addUp(srun bool) error {
+// finish adds the flags that depend on several options: CPUs, GPUs, memory and mail hooks.
+func (j *jobBuilder) finish(srun bool) error {
 	if j.Tasks == 0 {
 		j.Tasks = j.perNode
 	}
 	tasks := max(j.Tasks, 1)
 	if srun && tasks > 1 {
-		return fmt.Errorf("line %d: %d tasks for srun, and here a script is one process on one machine: start them with mpirun -n %[2]d, or say srun -n 1 for each", j.processLine, tasks)
+		return fmt.Errorf("line %d: srun would start %d tasks, but mw runs a script as one process on one machine: use mpirun -n %[2]d, or srun -n 1 for each", j.processLine, tasks)
 	}
 	cpus := tasks * max(j.CPUsPerTask, 1)
 	if j.Tasks > 0 || j.CPUsPerTask > 0 {
-		j.flagAt(j.processLine, "cpus", strconv.Itoa(cpus))
+		j.setFlagAt(j.processLine, "cpus", strconv.Itoa(cpus))
 	}
 	gpus := max(j.gpus, j.gpusPerTask*tasks)
 	if gpus > 0 {
-		j.flagAt(j.gpuLine, "gpus", strconv.Itoa(gpus))
+		j.setFlagAt(j.gpuLine, "gpus", strconv.Itoa(gpus))
 	}
 	memory := j.memory
 	switch {
@@ -150,14 +155,56 @@ func (j *job) addUp(srun bool) error {
 		memory = j.perGPU.times(max(gpus, 1))
 	}
 	if memory.n > 0 {
-		j.flagAt(j.memoryLine, "mem", memory.String())
+		j.setFlagAt(j.memoryLine, "mem", memory.String())
 	}
 	mail := `echo "$MW_ENDED_ID, exit code $MW_ENDED_EXIT" | mail -s "$MW_ENDED_NAME: $MW_ENDED_STATE" ` + quote(cmp.Or(j.mailTo, j.caller.User))
 	if j.mailDone {
-		j.flagAt(j.mailLine, "on-success", mail)
+		j.setFlagAt(j.mailLine, "on-success", mail)
 	}
 	if j.mailFail {
-		j.flagAt(j.mailLine, "on-failure", mail)
+		j.setFlagAt(j.mailLine, "on-failure", mail)
 	}
 	return nil
+}
+
+// Variables returns the SLURM_* environment variables that are known at submit time. The wrapper
+// from [Script.Argv] sets the others for each attempt. s is the final spec, in which command-line
+// flags may have overridden the directives. For an array, elements is the number of elements that
+// run.
+func (j *Job) Variables(s task.Spec, elements int, caller Caller) map[string]string {
+	cpus := max(int(s.Needs[task.CPUs]), 1)
+	tasks := max(j.Tasks, 1)
+	v := map[string]string{
+		"SLURM_JOB_NAME":      s.Name,
+		"SLURM_JOB_PARTITION": s.QueueName(),
+		"SLURM_JOB_USER":      caller.User,
+		"SLURM_SUBMIT_DIR":    caller.Dir,
+		"SLURM_SUBMIT_HOST":   caller.Host,
+
+		"SLURM_JOB_NUM_NODES": "1", "SLURM_NNODES": "1", "SLURM_NODEID": "0", "SLURM_PROCID": "0", "SLURM_LOCALID": "0",
+		"SLURM_JOB_CPUS_PER_NODE": strconv.Itoa(cpus), "SLURM_CPUS_ON_NODE": strconv.Itoa(cpus),
+		"SLURM_TASKS_PER_NODE": strconv.Itoa(tasks),
+	}
+	if j.Tasks > 0 {
+		v["SLURM_NTASKS"], v["SLURM_NPROCS"] = strconv.Itoa(tasks), strconv.Itoa(tasks)
+	}
+	if per := cpus / tasks; j.CPUsPerTask > 0 || s.Needs[task.CPUs] > 0 && j.Tasks == 0 {
+		v["SLURM_CPUS_PER_TASK"] = strconv.Itoa(max(per, 1))
+	}
+	switch mem := int(s.Needs[task.Memory] >> 20); {
+	case mem > 0 && j.memoryByCPU:
+		v["SLURM_MEM_PER_CPU"] = strconv.Itoa(mem / cpus)
+	case mem > 0:
+		v["SLURM_MEM_PER_NODE"] = strconv.Itoa(mem)
+	}
+	if n := s.Needs[task.GPUs]; n > 0 {
+		v["SLURM_GPUS"], v["SLURM_GPUS_ON_NODE"] = strconv.FormatInt(n, 10), strconv.FormatInt(n, 10)
+	}
+	if a := s.Array; a != nil {
+		v["SLURM_ARRAY_TASK_COUNT"] = strconv.Itoa(elements)
+		v["SLURM_ARRAY_TASK_MIN"] = strconv.Itoa(a.First)
+		v["SLURM_ARRAY_TASK_MAX"] = strconv.Itoa(a.Number(a.Count - 1))
+		v["SLURM_ARRAY_TASK_STEP"] = strconv.Itoa(max(a.Step, 1))
+	}
+	return v
 }

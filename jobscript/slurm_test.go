@@ -10,11 +10,11 @@ import (
 
 var ada = Caller{Dir: "/home/ada/run", User: "ada", Host: "login1"}
 
-// TestJobScripts reads scripts as people write them.
+// TestJobScripts translates realistic Slurm scripts from testdata.
 func TestJobScripts(t *testing.T) {
 	tests := []struct {
 		file    string
-		flags   string // those of "mw submit"
+		flags   string // the expected flags of "mw submit"
 		ignored string
 		files   string
 		err     string
@@ -26,7 +26,7 @@ func TestJobScripts(t *testing.T) {
 				`--on-success=echo "$MW_ENDED_ID, exit code $MW_ENDED_EXIT" | mail -s "$MW_ENDED_NAME: $MW_ENDED_STATE" 'ada@example.org' ` +
 				`--on-failure=echo "$MW_ENDED_ID, exit code $MW_ENDED_EXIT" | mail -s "$MW_ENDED_NAME: $MW_ENDED_STATE" 'ada@example.org'`,
 		},
-		{file: "mpi.sh", err: "line 2: --nodes: 4 machines, and a task runs on one"},
+		{file: "mpi.sh", err: "line 2: --nodes: 4 machines requested, but a task runs on one"},
 		{file: "onenode.sh", flags: "--timeout=1h30m0s --cpus=16 --mem=32G", ignored: "exclusive"},
 		{file: "chain.sh", flags: "--after=1201,1202 --after-any=1203 --in=2h0m0s --priority=-2"},
 		{file: "nightly.sh", flags: "--name=nightly backup --at-most-once=true --dir=/srv/backup", files: "/dev/null"},
@@ -76,11 +76,11 @@ func flagsText(flags []Flag) string {
 	return strings.Join(words, " ")
 }
 
-// TestSbatchOptions has the forms of sbatch(1), and what it refuses.
+// TestSbatchOptions covers the option syntax of sbatch(1), and the options that are rejected.
 func TestSbatchOptions(t *testing.T) {
 	tests := []struct{ line, want string }{
 		{"--time=90", "--timeout=1h30m0s"},
-		{"--time=90:30", "--timeout=1h31m0s"}, // up to the next minute
+		{"--time=90:30", "--timeout=1h31m0s"}, // rounded up to a whole minute
 		{"-t1:30:00", "--timeout=1h30m0s"},
 		{"-t 2-12", "--timeout=60h0m0s"},
 		{"-t 2-12:30", "--timeout=60h30m0s"},
@@ -91,10 +91,10 @@ func TestSbatchOptions(t *testing.T) {
 		{"--time=1h", `line 2: --time: "1h": want minutes`},
 		{"--time=1-2:3:4:5", `line 2: --time: "1-2:3:4:5": want minutes`},
 		{"--time=1:2:3:4", `line 2: --time: "1:2:3:4": want minutes`},
-		{"--time=4000000000-0", "line 2: --time: more than a hundred years"},
+		{"--time=4000000000-0", "line 2: --time: the time limit exceeds 100 years"},
 
 		{"--mem=4000", "--mem=4000M"},
-		{"--mem=0", ""}, // all there is
+		{"--mem=0", ""}, // in Slurm, 0 means all memory
 		{"--mem=1.5G", `line 2: --mem: "1.5G": want a size`},
 		{"--mem-per-cpu=2G -n 2 -c 3", "--cpus=6 --mem=12G"},
 		{"--mem-per-cpu=2G --mem=1G", "--mem=1G"},
@@ -117,9 +117,9 @@ func TestSbatchOptions(t *testing.T) {
 
 		{"-d 41", "--after-any=41"},
 		{"-d afternotok:41", "--after-failed=41"},
-		{"-d afterok:41?afterok:42", "line 2: --dependency: a task starts after all"},
-		{"-d after:41", `line 2: --dependency: "after:41": a task can come afterok`},
-		{"-d afterok:$JOB", `line 2: --dependency: "afterok:$JOB": no shell reads this line`},
+		{"-d afterok:41?afterok:42", "line 2: --dependency: any-of dependencies (?) are not supported"},
+		{"-d after:41", `line 2: --dependency: "after:41": unsupported dependency type`},
+		{"-d afterok:$JOB", `line 2: --dependency: "afterok:$JOB": variables are not expanded`},
 
 		{"--nice", "--priority=-1"},
 		{"--nice=-5", "--priority=1"},
@@ -129,21 +129,21 @@ func TestSbatchOptions(t *testing.T) {
 		{"-H", "--hold=true"},
 		{"-HQ", "--hold=true"},
 		{"--no-requeue --requeue", ""},
-		{"--job=x", "--name=x"}, // enough of a name is a name
+		{"--job=x", "--name=x"}, // an unambiguous prefix
 		{`--job-name="a b"#c`, "--name=a b"},
 		{"--mail-type=BEGIN,FAIL", `--on-failure=echo "$MW_ENDED_ID, exit code $MW_ENDED_EXIT" | mail -s "$MW_ENDED_NAME: $MW_ENDED_STATE" 'ada'`},
 
-		{"--n=4", "line 2: --n can be --nice or --no-requeue"},
-		{"--cpus=4", "line 2: --cpus can be --cpus-per-task or --cpus-per-gpu"},
+		{"--n=4", "line 2: --n is ambiguous: it could be --nice or --no-requeue"},
+		{"--cpus=4", "line 2: --cpus is ambiguous: it could be --cpus-per-task or --cpus-per-gpu"},
 		{"--speed=4", "line 2: sbatch has no option --speed"},
 		{"-X", "line 2: sbatch has no option -X"},
-		{"--job-name = x", `line 2: "x" is no option`},
+		{"--job-name = x", `line 2: "x" is not an option`},
 		{"--mem", "line 2: --mem needs a value"},
 		{"--hold=1", "line 2: --hold takes no value"},
 		{"--nodes=2-4", "line 2: --nodes: 2 machines"},
-		{"--bb=x", "line 2: --bb: there are no burst buffers"},
-		{"--test-only", "line 2: --test-only: the script would run"},
-		{"--ntasks=0", `line 2: --ntasks: "0": want a number from 1 on`},
+		{"--bb=x", "line 2: --bb: burst buffers are not supported"},
+		{"--test-only", "line 2: --test-only: not supported, and the script would really run"},
+		{"--ntasks=0", `line 2: --ntasks: "0": want a positive integer`},
 	}
 	for _, tt := range tests {
 		s, err := Read("job.sh", []byte("#!/bin/sh\n#SBATCH "+tt.line+"\n"))
@@ -165,13 +165,13 @@ func TestSbatchOptions(t *testing.T) {
 	}
 }
 
-// TestOptionsAreUnique: two with one name or letter would hide each other.
+// A duplicate name or letter would make one of the options unreachable.
 func TestOptionsAreUnique(t *testing.T) {
 	seen := make(map[string]bool)
 	for _, o := range options {
 		for _, name := range []string{o.name, string(o.letter)} {
 			if seen[name] && name != "\x00" {
-				t.Errorf("%q stands for two options", name)
+				t.Errorf("%q is used by two options", name)
 			}
 			seen[name] = true
 		}

@@ -1,23 +1,20 @@
-// Package taskfile reads and writes files of tasks, as "mw submit --file" takes them:
+// Package taskfile reads and writes workflow files, the input of "mw submit --file". This package
+// is part of mw's implementation and is not meant for users. Its exported names are kept for
+// compatibility.
 //
 //	defaults: {retries: 2}
 //	tasks:
-//	  fetch: ./fetch.sh               # a text is for a shell
+//	  fetch: ./fetch.sh               # a string is a shell command
 //	  convert:
 //	    run: [./convert.sh, "{}"]     # a list is a program and its arguments
 //	    array: 0-99
 //	    after: fetch
 //
-// Which fields a task can have is the caller's [Format]: for mw, a field for each flag of "mw submit".
-// The same Format makes the schema for editors.
+// The caller defines the allowed task fields in a [Format]; mw has one field per flag of "mw
+// submit". The Format also generates a JSON Schema for editors.
 //
-// The package knows what a file says, not what that means: it finds the tasks, what comes after what, and
-// where each value stands. It refuses, with line and column, fields and tasks that are not there, what is
-// there twice, and circles. Values are texts as they were typed, so 1.10 stays 1.10, and NO is no false.
-//
-//	text      however the file was saved: to UTF-8
-//	read      YAML to tasks; what defaults and merged maps add
-//	order     names after names: links, and circles
-//	write     tasks to YAML
-//	schema    the format as JSON Schema
+// The package parses the structure of a file, but does not interpret field values. It extracts the
+// tasks, their dependencies and the position of each value. It rejects unknown fields, unknown
+// tasks, duplicates and dependency cycles, with a line and column. Values are kept as written, so
+// 1.10 stays "1.10" and NO does not become false.
 package taskfile

@@ -7,81 +7,82 @@ import (
 	"strings"
 )
 
-// A Format says which fields a task can have beside "run".
+// A Format defines the fields that a task can have in addition to "run".
 type Format struct {
 	Fields []Field
 
-	// Nearest returns which of the names was probably meant by a word, "" if none.
+	// Nearest returns the name that word is probably a misspelling of, or "". It may be nil.
 	Nearest func(word string, names []string) string
 }
 
-// A Field is something that a task can have.
+// A Field describes one allowed field of a task.
 type Field struct {
 	Name  string
 	Kind  Kind
-	About string // for the schema
+	About string // description for the JSON Schema
 
-	// A default of this field does not count for a task that has one of Unless itself, or that
-	// lacks the field With. Default: it always counts.
+	// Unless and With restrict when this field's value from the defaults section applies. The
+	// default is ignored for a task that sets any field in Unless. If With is set, the default
+	// applies only to tasks that have that field.
 	Unless []string
 	With   string
 
-	// Calls: the value of the field is what a task calls, and "run" has the arguments for it, of any
-	// kind, or is missing.
+	// Calls marks a field that names a handler. In a task with such a field, "run" is the handler's
+	// optional payload and may be any YAML value.
 	Calls bool
 }
 
-// Kind is what the value of a field looks like.
+// Kind is the type of a field's value.
 type Kind int
 
-// The kinds.
+// The field types.
 const (
-	Text     Kind = iota // a text, or a number as it was typed
-	Number               // a whole number
+	Text     Kind = iota // a string, or a number as written
+	Number               // an integer
 	Switch               // true or false
 	Duration             // 30s, 3d, or a number of seconds
-	List                 // a text, or a list of them
-	Pairs                // names with values, or a list of NAME=VALUE. Those of the defaults are added
-	Tasks                // other tasks of the file, or earlier ones: see [Earlier]
+	List                 // a string or a list of strings
+	Pairs                // a map or a list of NAME=VALUE, merged with the defaults
+	Tasks                // tasks in this file, or tasks submitted earlier; see [Earlier]
 )
 
-// A File is what a file of tasks says.
+// A File is a parsed workflow file.
 type File struct {
-	Key   string // by which a repeated submit finds the tasks; "": none
-	Tasks []Task // in their order
+	Key   string // the workflow's idempotency key, or ""
+	Tasks []Task // in file order
 }
 
-// A Task is one of a file. At most one of Shell, Argv and Payload is set: none, or Payload, if a field Calls
-// something.
+// A Task is one task in a workflow file. At most one of Shell, Argv and Payload is set. Shell and
+// Argv are empty if the task names a handler; see [Field].Calls.
 type Task struct {
 	Name    string
-	Shell   string          // a command line
+	Shell   string          // a shell command line
 	Argv    []string        // a program and its arguments
-	Payload json.RawMessage // arguments
+	Payload json.RawMessage // the handler's input
 
-	Values []Value // of its fields, in the order of [Format].Fields, with the defaults
-	After  []Link  // tasks of this file
+	Values []Value // field values, including defaults, in the order of [Format].Fields
+	After  []Link  // dependencies within this file
 	At     Place
 }
 
-// A Value is what a field of a task says.
+// A Value is the value of one field of a task.
 type Value struct {
 	Field string
-	Texts []string // one, unless it is a list; of [Pairs] each is NAME=VALUE, or NAME if there is no value
+	Texts []string // one entry per list item; for [Pairs], each is NAME=VALUE or just NAME
 	At    Place
 }
 
-// A Link is another task of the file that a field names.
+// A Link is a dependency on another task in the same file.
 type Link struct {
 	Field string
-	Task  int // its index
+	Task  int // index into [File].Tasks
 	At    Place
 }
 
-// A Place is where something stands, from 1 on. The zero Place is nowhere.
+// A Place is a one-based position in a file. A zero Line or Column is unknown.
 type Place struct{ Line, Column int }
 
-// An Error says what is wrong with a file, and where.
+// An Error describes a problem in a workflow file and its position.
 type Error struct {
 	Place
 	Text string
@@ -101,7 +102,7 @@ func (p Place) errorf(format string, args ...any) error {
 	return &Error{p, fmt.Sprintf(format, args...)}
 }
 
-// Value returns what the task says of a field.
+// Value returns the task's value for a field, and reports whether the field is set.
 func (t Task) Value(field string) (Value, bool) {
 	i := slices.IndexFunc(t.Values, func(v Value) bool { return v.Field == field })
 	if i < 0 {
@@ -126,8 +127,8 @@ func (f Format) names() []string {
 	return names
 }
 
-// elsewhere has what other programs call a field.
-var elsewhere = map[string]string{
+// foreignFieldNames maps field names from other workflow tools to mw's names, for suggestions.
+var foreignFieldNames = map[string]string{
 	"needs": "after", "depends_on": "after", "depends-on": "after", "dependency": "after", "dependencies": "after", "deps": "after", "requires": "after",
 	"command": runField, "cmd": runField, "cmds": runField, "steps": runField, "args": runField, "exec": runField,
 	"cwd": "dir", "workdir": "dir", "working-directory": "dir", "working_dir": "dir", "chdir": "dir",
@@ -135,9 +136,10 @@ var elsewhere = map[string]string{
 	"timeout-minutes": "timeout", "time_limit": "timeout", "time": "timeout", "matrix": "array", "strategy": "array", "retry": "retries",
 }
 
-// meant goes on from an error about a name that is not there.
-func (f Format) meant(word string, names []string) string {
-	near := elsewhere[word]
+// suggestion returns a "did you mean" suffix for an error about an unknown word, or "" if none of
+// the names is similar.
+func (f Format) suggestion(word string, names []string) string {
+	near := foreignFieldNames[word]
 	if i := slices.IndexFunc(names, func(name string) bool { return strings.EqualFold(name, word) }); i >= 0 {
 		near = names[i]
 	}

@@ -8,11 +8,11 @@ import (
 // object is a JSON object.
 type object = map[string]any
 
-// Schema returns the format as a JSON Schema, by which editors complete and check files.
+// Schema returns the format as a JSON Schema, which editors use for completion and validation.
 func (f Format) Schema() []byte {
 	texts := object{"type": []string{"string", "number", "boolean"}}
 	command := object{"oneOf": []any{object{"type": "string", "minLength": 1}, object{"type": "array", "minItems": 1, "items": texts}}}
-	run := object{"description": "What runs: a text is a command line for a shell, a list a program and its arguments. If something is called, its arguments, of any kind"}
+	run := object{"description": "The command: a string is run by a shell, and a list is a program with its arguments. For a handler, this is its payload and can have any type"}
 	fields := object{runField: run}
 	for _, field := range f.Fields {
 		fields[field.Name] = field.schema(texts)
@@ -25,10 +25,10 @@ func (f Format) Schema() []byte {
 		"additionalProperties": false,
 		"required":             []string{"tasks"},
 		"properties": object{
-			"key":      object{"type": []string{"string", "number"}, "description": "Submitted again with the same key, the file finds its tasks"},
-			"defaults": object{"description": "Fields of all tasks that do not have them", "$ref": "#/definitions/fields"},
+			"key":      object{"type": []string{"string", "number"}, "description": "Idempotency key: submitting the file again with the same key returns the existing tasks"},
+			"defaults": object{"description": "Default values for the fields of all tasks", "$ref": "#/definitions/fields"},
 			"tasks": object{
-				"description": "The tasks by their names", "type": "object", "minProperties": 1, "maxProperties": MaxTasks,
+				"description": "The tasks, by name", "type": "object", "minProperties": 1, "maxProperties": MaxTasks,
 				"additionalProperties": object{"anyOf": []any{object{"$ref": "#/definitions/fields"}, command}},
 			},
 		},
@@ -36,7 +36,7 @@ func (f Format) Schema() []byte {
 	}
 	data, err := json.MarshalIndent(schema, "", "  ")
 	if err != nil {
-		panic(fmt.Sprintf("taskfile: schema: %v", err)) // it has only texts, numbers and lists
+		panic(fmt.Sprintf("taskfile: schema: %v", err)) // the schema contains only plain JSON types
 	}
 	return append(data, '\n')
 }

@@ -44,7 +44,7 @@ tasks:
     after-any: key=a,b
 `
 
-func TestFileSaysWhatRunsAfterWhat(t *testing.T) {
+func TestParseTasksAndDependencies(t *testing.T) {
 	got, err := format.Parse([]byte(pipeline))
 	if err != nil {
 		t.Fatal(err)
@@ -71,7 +71,7 @@ func TestFileSaysWhatRunsAfterWhat(t *testing.T) {
 	}
 }
 
-func TestFileAsPeopleSaveItIsTheSame(t *testing.T) {
+func TestEncodingsAreEquivalent(t *testing.T) {
 	want, err := format.Parse([]byte(pipeline))
 	if err != nil {
 		t.Fatal(err)
@@ -100,7 +100,7 @@ func TestFileAsPeopleSaveItIsTheSame(t *testing.T) {
 			t.Errorf("%s: %v", name, err)
 			continue
 		}
-		if name == "anchors" { // what is merged counts less than what is there
+		if name == "anchors" { // the task's own timeout overrides the merged value; backoff is extra
 			got.Tasks[1].Values = slices.DeleteFunc(got.Tasks[1].Values, func(v Value) bool { return v.Field == "backoff" })
 		}
 		if diff := cmp.Diff(want, got, cmpopts.IgnoreTypes(Place{})); diff != "" {
@@ -109,14 +109,14 @@ func TestFileAsPeopleSaveItIsTheSame(t *testing.T) {
 	}
 }
 
-func TestEscapesOfJSONAreRead(t *testing.T) {
+func TestParseJSONEscapes(t *testing.T) {
 	got, err := format.Parse([]byte(`{"tasks": {"a": "\ud83d\uDE00 \u00fc \/ \\ud83d\ude00"}}`))
 	if want := `😀 ü / \ud83d` + "\ufffd"; err != nil || got.Tasks[0].Shell != want {
 		t.Errorf("%+v, %v, want %s", got, err, want)
 	}
 }
 
-func TestArgumentsOfACallAreJSON(t *testing.T) {
+func TestHandlerPayloadIsJSON(t *testing.T) {
 	got, err := format.Parse([]byte(`
 defaults: {handler: resize}
 tasks:
@@ -131,7 +131,7 @@ tasks:
 	}
 }
 
-func TestDefaultsGiveWay(t *testing.T) {
+func TestTaskFieldsOverrideDefaults(t *testing.T) {
 	got, err := format.Parse([]byte(`
 defaults: {run: make, here: true, backoff: 5s}
 tasks: {a: {dir: /x}, b: {retries: 1}, c: {run: [make, c], here: no}}`))
@@ -151,7 +151,7 @@ tasks: {a: {dir: /x}, b: {retries: 1}, c: {run: [make, c], here: no}}`))
 	}
 }
 
-func TestWrongFilesAreRefusedWithTheirPlace(t *testing.T) {
+func TestErrorsIncludePosition(t *testing.T) {
 	bomb := "tasks:\n  a0: &a0 {run: x, env: {A: b}}\n"
 	for i := range 9 {
 		bomb += fmt.Sprintf("  a%d: &a%[1]d {<<: [%s]}\n", i+1, strings.Repeat(fmt.Sprintf("*a%d, ", i), 99))
@@ -159,42 +159,42 @@ func TestWrongFilesAreRefusedWithTheirPlace(t *testing.T) {
 	for _, tt := range []struct{ file, want string }{
 		{"", "the file is empty"},
 		{"# tasks\n", "the file is empty"},
-		{"make test", "1:1: the file is no map: want names with values"},
+		{"make test", "1:1: the file must be a map of names to values"},
 		{"defaults: {retries: 1}", "1:1: the file has no tasks"},
-		{"tasks:", "1:7: tasks is no map"},
+		{"tasks:", "1:7: tasks must be a map"},
 		{"tasks: {}", "1:8: the file has no tasks"},
 		{"job: 1", `1:1: there is no field "job" here; a file has`},
 		{"tasks:\n  a: {run: x, retires: 3}", `2:15: there is no field "retires": did you mean retries?`},
 		{"tasks:\n  a: x\n  b: {run: x, needs: a}", `3:15: there is no field "needs": did you mean after?`},
 		{"tasks:\n  a: {run: x, zzz: a}", `2:15: there is no field "zzz"`},
 		{"tasks:\n  fetch: x\n  b:\n    run: x\n    after: [fecth]", `5:12: after of b: there is no task "fecth" in this file: did you mean fetch?`},
-		{"tasks:\n  a: x\n  a: y", "3:3: a is there twice, first in line 2"},
-		{"tasks:\n  a: {run: x, name: a, name: b}", "2:24: name is there twice"},
+		{"tasks:\n  a: x\n  a: y", "3:3: a is defined twice, first in line 2"},
+		{"tasks:\n  a: {run: x, name: a, name: b}", "2:24: name is defined twice"},
 		{"tasks:\n  a: {run: x, env: [A=1, A=2]}", "2:20: env has A twice"},
-		{"tasks:\n  a: {run: x, after: c}\n  b: {run: x, after: a}\n  c: {run: x, after-any: b}\n  d: {run: x, after: c}", "3:22: a after c after b after a, so none of them could ever start"},
-		{"tasks: {a: {run: x, after: a}}", "1:28: a comes after itself, so"},
-		{"tasks: {a: {here: true}}", "1:9: a has no command: want run"},
+		{"tasks:\n  a: {run: x, after: c}\n  b: {run: x, after: a}\n  c: {run: x, after-any: b}\n  d: {run: x, after: c}", "3:22: dependency cycle: a after c after b after a, so none of these tasks could ever start"},
+		{"tasks: {a: {run: x, after: a}}", "1:28: dependency cycle: a comes after itself, so"},
+		{"tasks: {a: {here: true}}", "1:9: a has no command: add a run field"},
 		{"tasks: {a: }", "1:12: the command of a has no value"},
 		{"tasks: {a: ' '}", "1:12: the command of a is empty"},
-		{"tasks: {a: {run: {x: y}}}", "1:18: the command of a is no text"},
+		{"tasks: {a: {run: {x: y}}}", "1:18: the command of a must be a string"},
 		{"tasks: {a: {run: x, here: 1}}", `1:27: here is "1", want true or false`},
 		{"tasks: {a: {run: x, name: }}", "1:27: name has no value"},
-		{"tasks: {a: {run: x, name: [a]}}", "1:27: name is no text"},
+		{"tasks: {a: {run: x, name: [a]}}", "1:27: name must be a string"},
 		{"tasks: {a: {run: x, after: []}}", "1:28: after is empty"},
-		{"tasks: {42: x}", `1:9: "42" is no name for a task: in after it would mean an earlier one`},
-		{"tasks: {'a,b': x}", `1:9: "a,b" is no name for a task`},
-		{"tasks:\n\ta: x", "2:1: the line is indented with a tab: YAML wants spaces"},
+		{"tasks: {42: x}", `1:9: invalid task name "42": as a dependency, it would refer to a task that was submitted earlier`},
+		{"tasks: {'a,b': x}", `1:9: invalid task name "a,b"`},
+		{"tasks:\n\ta: x", "2:1: the line is indented with a tab: YAML requires spaces"},
 		{"tasks:\n  a: {run: x", "did not find expected ',' or '}'"},
-		{"```yaml\ntasks: {a: x}\n```", "1:1: the line is a mark of Markdown"},
+		{"```yaml\ntasks: {a: x}\n```", "1:1: the line is a Markdown code fence"},
 		{"tasks:\n  a:\u00a0x", "2:3: tasks has a no-break space"},
 		{"tasks:\n  a: x\n  b:\u00a0x\n  c: x", "the line has a no-break space"},
 		{"tasks:\n  fetch: x\n  b: {run: x, after: FETCH}", "did you mean fetch?"},
-		{"defaults: x\ntasks: {a: x}", "1:11: defaults is no map"},
-		{"tasks: {a: x}\n---\ntasks: {a: x}", "a file has one document"},
+		{"defaults: x\ntasks: {a: x}", "1:11: defaults must be a map"},
+		{"tasks: {a: x}\n---\ntasks: {a: x}", "a second YAML document"},
 		{"tasks:\n  M\xfcller: x", "2: the line is not UTF-8"},
 		{"PK\x03\x04", "the file is compressed"},
-		{"tasks: &t\n  <<: *t", "too many maps are merged"},
-		{bomb, "the file is too long, with all that its aliases stand for"},
+		{"tasks: &t\n  <<: *t", "merged maps are nested too deeply"},
+		{bomb, "the file is too large once its aliases are expanded"},
 	} {
 		_, err := format.Parse([]byte(tt.file))
 		if err == nil || !strings.Contains(err.Error(), tt.want) {
@@ -219,7 +219,7 @@ func TestSchemaHasEveryField(t *testing.T) {
 	}
 }
 
-// Whatever a file says, it is written so that the same is read from it again.
+// FuzzParse checks that every file that parses survives a round trip through Encode.
 func FuzzParse(f *testing.F) {
 	for _, seed := range []string{pipeline, `tasks: {"<<": {run: "~", name: "", dir: !!binary /w==}}`, "tasks: {a: {handler: h, run: {x: [1.5, 0x1F, ~, '\\e<', {}]}}, b: {handler: h}}", "key: 'yes'\ntasks: {a: ['', null]}", "tasks:\n  a: &a {run: x}\n  b: {<<: *a, env: {A: , '': b}}"} {
 		f.Add([]byte(seed))
@@ -237,7 +237,7 @@ func FuzzParse(f *testing.F) {
 		if err != nil {
 			t.Fatalf("%+v\n%s%v", file, text, err)
 		}
-		for _, all := range []*File{file, again} { // maps have no order
+		for _, all := range []*File{file, again} { // normalize the key order of payloads
 			for i := range all.Tasks {
 				var value any
 				if data := all.Tasks[i].Payload; data != nil && json.Unmarshal(data, &value) == nil {

@@ -8,32 +8,32 @@ import (
 	"unicode/utf8"
 )
 
-// An Input is where the values of a column come from: Values, or a file with one in each line.
+// An Input is the source of one column: either literal Values, or a file with one value per line.
 type Input struct {
-	Values []string // typed after :::
+	Values []string // the arguments after :::
 
-	File string    // named after ::::, or "-" for stdin
-	Text io.Reader // what is in File; the caller opens it
-	Null bool      // the values in Text end with a NUL byte, as after find -print0; all else is kept as it is
+	File string    // the file name after ::::, or "-" for stdin
+	Text io.Reader // the content of File, which the caller opens
+	Null bool      // values in Text are NUL-terminated, as from find -print0, and are taken verbatim
 
-	// Step takes a value together with each of the input before (:::+, ::::+), and not
-	// every value with all of them.
+	// Step links this input to the previous input (:::+ or ::::+). Their values are then paired by
+	// position instead of forming all combinations.
 	Step bool
 }
 
-// SplitArgs separates a command from the inputs behind it: "gzip -k ::: a b" is gzip -k, and
-// an input with the values a and b. The caller opens what is named in File. Without any input,
-// GNU parallel reads stdin: Input{File: "-"}.
+// SplitArgs separates a command from its inputs: "gzip -k ::: a b" yields the command gzip -k and
+// one input with the values a and b. The caller must open each input's File. If there are no
+// inputs, the caller can read stdin as GNU parallel does, with Input{File: "-"}.
 func SplitArgs(args []string) (command []string, inputs []Input, err error) {
 	separator := ""
 	for i, arg := range args {
 		switch arg {
 		case ":::", ":::+", "::::", "::::+":
 			if files := strings.HasPrefix(arg, "::::"); files && (i == len(args)-1 || strings.HasPrefix(args[i+1], ":::")) {
-				return nil, nil, fmt.Errorf("%s needs the name of a file behind it, or - for stdin", arg)
+				return nil, nil, fmt.Errorf("%s must be followed by a file name, or - for stdin", arg)
 			}
 			if strings.HasSuffix(arg, "+") && len(inputs) == 0 {
-				return nil, nil, fmt.Errorf("%s takes values in step with those before it, and there are none: begin with %s", arg, strings.TrimSuffix(arg, "+"))
+				return nil, nil, fmt.Errorf("%s pairs its values with the previous input, but there is none: begin with %s", arg, strings.TrimSuffix(arg, "+"))
 			}
 			if separator = arg; strings.TrimSuffix(arg, "+") == ":::" {
 				inputs = append(inputs, Input{Step: arg == ":::+"})
@@ -53,15 +53,15 @@ func SplitArgs(args []string) (command []string, inputs []Input, err error) {
 	return command, inputs, nil
 }
 
-// Combine makes a table of inputs: all combinations, but for those in step. If one of them is
-// empty, so is the table.
+// Combine returns the Cartesian product of the inputs, except that linked inputs (Step) are paired
+// by position. If any input is empty, the table is empty.
 func Combine(inputs []Input) (*Table, error) {
 	var tables []*Table
 	stdin := 0
 	for _, in := range inputs {
 		if in.File == "-" {
 			if stdin++; stdin > 1 {
-				return nil, errors.New("stdin can be read once, and - stands for it twice")
+				return nil, errors.New("- is given twice, but stdin can be read only once")
 			}
 		}
 		t, err := in.table()
@@ -69,7 +69,7 @@ func Combine(inputs []Input) (*Table, error) {
 			return nil, err
 		}
 		if last := len(tables) - 1; in.Step && last >= 0 {
-			if tables[last], err = step(tables[last], t); err != nil {
+			if tables[last], err = zipTables(tables[last], t); err != nil {
 				return nil, err
 			}
 			continue
@@ -92,18 +92,19 @@ func (in Input) table() (*Table, error) {
 		}
 	}
 	if in.Step {
-		return list(":::+", in.Values), nil
+		return listTable(":::+", in.Values), nil
 	}
-	return list(":::", in.Values), nil
+	return listTable(":::", in.Values), nil
 }
 
-// checkText refuses what no command line, or no JSON, can have.
+// checkText rejects NUL bytes, which a command line cannot contain, and invalid UTF-8, which JSON
+// cannot represent.
 func checkText(value string) error {
 	if strings.IndexByte(value, 0) >= 0 {
-		return errors.New("has a NUL byte, which no argument can have")
+		return errors.New("has a NUL byte, which an argument cannot contain")
 	}
 	if !utf8.ValidString(value) {
-		return errors.New("is not UTF-8: rename the file, for which convmv -f latin1 -t utf8 is made")
+		return errors.New("is not UTF-8: rename the file, for example with convmv -f latin1 -t utf8")
 	}
 	return nil
 }

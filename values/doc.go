@@ -1,55 +1,63 @@
-// Package values turns what people type, and the files that they have, into the elements of an
-// array, and checks that a command fits them. It opens no files: it reads from what it is given.
+// Package values converts command-line arguments and input files into the element values of a job
+// array, and validates the placeholders in the array's command. It opens no files; callers pass
+// readers. This package is part of mw's implementation and is not meant for users. Its exported
+// names are kept for compatibility.
+//
+// The command
 //
 //	mw each ./conv {} out/{/.}.jpg ::: in/*
 //
-// comes to this:
+// is handled like this:
 //
-//	words, inputs, err := values.SplitArgs(args)           // ./conv {} out/{/.}.jpg, and the names after :::
-//	table, err := values.Combine(inputs)                   // a row of values for each element
-//	spec.Argv, err = values.FitArgv(words, table.Columns)  // refuses {3} where there are two values
-//	a, blocks, err := values.Pack(table)                   // for spec.Array and the znodes with values
+//	words, inputs, err := values.SplitArgs(args)           // the command, and the values after :::
+//	table, err := values.Combine(inputs)                   // one row of values per element
+//	spec.Argv, err = values.FitArgv(words, table.Columns)  // rejects {3} if there are two columns
+//	a, blocks, err := values.Pack(table)                   // spec.Array and the values znodes
 //
-// Workers put the values into the command with [array.Fill].
+// Workers substitute the values into the command with [array.Fill].
 //
-// For a command that is one string for sh there is [FitShell]. An [Input] is also a file with a
-// value in each line, and [ReadRows] reads a table with names for its columns. [ParseVar] reads
-// lr=0.01,0.02. [Cross] makes all combinations of tables. [ParseNumbers] reads what --array takes.
+// [FitShell] is the counterpart of FitArgv for shell commands. Tables also come from a file with
+// one value per line ([Input]), a file with named columns ([ReadRows]), or a sweep variable such as
+// lr=0.01,0.02 ([ParseVar]). [Cross] forms the Cartesian product of tables. [ParseNumbers] parses
+// the argument of --array.
 //
-// # Millions of elements
+// # Memory use
 //
-// Rows come one by one. Combinations and ranges are never built; the first file is read while its
-// rows are used, and only what is combined with it stays in memory. Pack keeps what it has packed.
+// Rows are streamed. Products and ranges are generated on demand. The first input file is read
+// incrementally, and only the files that are crossed with it are held in memory. Pack holds its
+// compressed output.
 //
-// # Replacement strings
+// # Placeholders
 //
-//	{}   the value         in/a.b.png     {.}   without its extension       in/a.b
-//	{/}  without folders   a.b.png        {//}  its folder                  in
-//	{/.} both              a.b            {#}   the number of the element, from 1
+//	{}    the value                        in/a.b.png
+//	{.}   without its extension            in/a.b
+//	{/}   its base name                    a.b.png
+//	{//}  its directory                    in
+//	{/.}  its base name without extension  a.b
+//	{#}   the element's number, from 1
 //
-// {2} is the second value, {-1} the last one, {lr} that of the column lr; {2/.} and {file/.} work
-// alike. {} is all values of a row. Without any replacement string, all come last.
+// {2} is the second column, {-1} is the last column, and {lr} is the column named lr. These accept
+// the same modifiers, as in {2/.} and {file/.}. {} expands to all columns. If the command has no
+// placeholder, the values are appended to it.
 //
-// They mean what they mean to GNU parallel, and TestInteropParallel holds them to it. The
-// differences:
+// Placeholders behave like the replacement strings of GNU parallel, which TestInteropParallel
+// verifies. These are the differences:
 //
-//   - A value is one argument, whatever is in it, also where a shell's line has quotes around the
-//     replacement string, and where the command begins with it.
-//   - Where parallel would drop or invent a value, there is an error: {3} of two values, inputs in
-//     step (:::+) that differ in length, {lrr} where the column is lr.
-//   - Empty lines of files are no values. [Table.Blank] counts them.
-//   - {%} and {= perl =} are refused.
+//   - A value is always one argument, even inside shell quotes or at the start of the command.
+//   - Cases in which parallel would drop or invent a value are errors: {3} with two columns, linked
+//     inputs (:::+) of different lengths, and misspelled column names.
+//   - Blank lines in files are skipped. [Table.Blank] counts them.
+//   - {%} and {= perl =} are not supported.
 //
-// # Files
+// # File formats
 //
-// Files are read as people, Windows and spreadsheets save them: UTF-8 or UTF-16, with a
-// byte-order mark or without; lines that end with LF, CRLF or CR. A table has commas,
-// semicolons or tabs, whatever the file's name, or is JSON Lines. Space around a cell without
-// quotes is dropped. What can be understood in two ways is an error that names the line and
-// says what to do, and so is text in an older encoding such as Windows-1252.
+// Files may be UTF-8 or UTF-16, with or without a byte-order mark, and may use LF, CRLF or CR line
+// endings. A table is JSON Lines, or is separated by commas, semicolons or tabs; the format is
+// detected from the content. White space around unquoted cells is trimmed. Ambiguous input and
+// legacy encodings such as Windows-1252 cause an error that names the line and the remedy.
 //
 // # Limits
 //
-// An array has at most [task.MaxElements], an element at most [MaxColumns] values and [MaxRow] bytes.
-// A file that has more is refused there, not read to its end.
+// An array has at most [task.MaxElements] elements. An element has at most [MaxColumns] values and
+// [MaxRow] bytes. Reading stops as soon as a file exceeds a limit.
 package values

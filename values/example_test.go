@@ -7,7 +7,7 @@ import (
 	"github.com/mwqueue/mw/values"
 )
 
-// What mw each does with ./conv {} out/{/.}.jpg ::: in/a.png 'in/b c.png'.
+// This example shows how mw each processes ./conv {} out/{/.}.jpg ::: in/a.png 'in/b c.png'.
 func Example() {
 	words, inputs, err := values.SplitArgs([]string{"./conv", "{}", "out/{/.}.jpg", ":::", "in/a.png", "in/b c.png"})
 	if err != nil {
@@ -29,7 +29,7 @@ func Example() {
 	// Output: ["./conv" "{}" "out/{/.}.jpg"], 2 elements, 1 znode, <nil>
 }
 
-// What mw each makes of --rows runs.csv --var seed=1-2.
+// This example shows how mw each processes --rows runs.csv --var seed=1-2.
 func ExampleCross() {
 	runs, err := values.ReadRows("runs.csv", strings.NewReader("lr;note\r\n0,01;first try\r\n0,02;\r\n"))
 	if err != nil {

@@ -10,7 +10,7 @@ import (
 	"unicode/utf8"
 )
 
-// Whatever a file has, it is a table or an error, and no row breaks the limits.
+// FuzzFiles checks that any input yields an error or well-formed rows.
 func FuzzFiles(f *testing.F) {
 	for _, seed := range []string{"", sample, "sep=;\na;b\n1;2", `{"a":1}` + "\n" + `{"a":"x"}`, "\xff\xfea\x00\n\x00", "a,\"b\nc\",\n\"", "\ufeffa\r\rb", "[1]", "a\n\"\"\x00"} {
 		f.Add([]byte(seed), false)
@@ -36,7 +36,8 @@ func FuzzFiles(f *testing.F) {
 	})
 }
 
-// What a program writes as CSV is read as it was, in any of the forms.
+// FuzzCells checks that the output of encoding/csv is read back unchanged, with every separator and
+// encoding.
 func FuzzCells(f *testing.F) {
 	f.Add("a", "b,c", uint8(0))
 	f.Add(" a\"", "\n;\t", uint8(5))
@@ -53,20 +54,20 @@ func FuzzCells(f *testing.F) {
 		data := text.String()
 		for _, value := range []string{a, b} {
 			if trimmed := strings.Trim(value, " \t"); trimmed != value && !strings.Contains(data, `"`+strings.ReplaceAll(value, `"`, `""`)) {
-				return // encoding/csv writes space at the end without quotes
+				return // encoding/csv does not quote trailing spaces
 			}
 		}
 		if form&8 != 0 {
 			data = utf16Text("\ufeff"+data, binary.LittleEndian)
 		}
-		got, err := all(ReadRows("f", strings.NewReader(data)))
+		got, err := collectRows(ReadRows("f", strings.NewReader(data)))
 		if err != nil || !slices.EqualFunc(got, want, slices.Equal) {
 			t.Fatalf("%q gave %q, %v", data, got, err)
 		}
 	})
 }
 
-// What people type is understood or refused, and is never more than it says.
+// FuzzTyped checks that ParseVar and ParseNumbers either fail or return consistent counts.
 func FuzzTyped(f *testing.F) {
 	for _, seed := range []string{"a=1-3,x", "1-10:3%2", "a=01-12,\"b,c\"", "1,5,9-12", "a=-5--1", "a=9007199254740992-9007199254740992"} {
 		f.Add(seed)
@@ -76,7 +77,7 @@ func FuzzTyped(f *testing.F) {
 			if n, known := table.Count(); !known || n < 1 {
 				t.Fatalf("%d values, %v", n, known)
 			} else if n < 10_000 {
-				if rows, err := all(table, nil); err == nil && len(rows) != n {
+				if rows, err := collectRows(table, nil); err == nil && len(rows) != n {
 					t.Fatalf("%d rows, and Count is %d", len(rows), n)
 				}
 			}
@@ -88,7 +89,7 @@ func FuzzTyped(f *testing.F) {
 	})
 }
 
-// A command that fits still fits when it is read again, and its replacement strings are filled.
+// FuzzCommands checks that FitArgv and FitShell are idempotent.
 func FuzzCommands(f *testing.F) {
 	for _, seed := range []string{"a {} {2/.}", "{lr}{#} {-1//}", "'{' \"$({lr.})\" `a` ${x} # {", "{=", "$(( {1} ))\\", "a <<E\n"} {
 		f.Add(seed)

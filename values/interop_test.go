@@ -14,8 +14,8 @@ import (
 	"github.com/mwqueue/mw/zkserver/reference"
 )
 
-// TestInteropParallel gives GNU parallel and us the same words, and compares the arguments
-// that each command gets. sh takes apart what parallel would run.
+// TestInteropParallel passes the same arguments to GNU parallel and to this package, and compares
+// the resulting commands. It uses sh to split parallel's output into arguments.
 func TestInteropParallel(t *testing.T) {
 	reference.Interop(t)
 	reference.Install(t, "/usr/bin/parallel", "parallel")
@@ -35,7 +35,7 @@ func TestInteropParallel(t *testing.T) {
 	tests := []struct {
 		name     string
 		args     []string
-		parallel []string // what it gets in place of args
+		parallel []string // GNU parallel's arguments, if they differ from args
 	}{
 		{name: "none", args: []string{"show", ":::", "a b", "c"}},
 		{name: "one value", args: append([]string{"show", "{}", "{.}", "{/}", "{//}", "{/.}", "{#}", ":::"}, names...)},
@@ -44,12 +44,12 @@ func TestInteropParallel(t *testing.T) {
 		{name: "combinations", args: []string{"show", ":::", "a", "b", ":::", "c d", "e", ":::", "f", "g"}},
 		{name: "all values", args: []string{"show", "{}", "{.}", "{/}", "{//}", "{/.}", ":::", "a/b.c", ":::", "d/e.f", "g h"}},
 		{name: "places", args: []string{"show", "{2}{1}", "{-1}", "{-2.}", "{1.}", "{2/}", "{1//}", "{2/.}", "{01}", ":::", "a/b.c", "x", ":::", "d/e.f", "g h"}},
-		{name: "in step, then combined", args: []string{"show", ":::", "a", "b", ":::+", "1", "2", ":::", "X", "Y"}},
-		{name: "combined, then in step", args: []string{"show", ":::", "a", "b", ":::", "X", "Y", ":::+", "1", "2"}},
+		{name: "paired, then crossed", args: []string{"show", ":::", "a", "b", ":::+", "1", "2", ":::", "X", "Y"}},
+		{name: "crossed, then paired", args: []string{"show", ":::", "a", "b", ":::", "X", "Y", ":::+", "1", "2"}},
 		{name: "files", args: []string{"show", "::::", "a", "b"}},
-		{name: "files in step", args: []string{"show", "{2}", "{1}", "::::", "a", "::::+", "b"}},
+		{name: "paired files", args: []string{"show", "{2}", "{1}", "::::", "a", "::::+", "b"}},
 		{name: "file with words", args: []string{"show", "::::", "a", ":::", "x", "y"}},
-		{name: "file in step with words", args: []string{"show", ":::", "x", "y", "z", "::::+", "b"}},
+		{name: "file paired with values", args: []string{"show", ":::", "x", "y", "z", "::::+", "b"}},
 		{name: "-a", args: []string{"show", "{/}", "::::", "a"}, parallel: []string{"-a", "a", "show", "{/}"}},
 		{name: "-a twice", args: []string{"show", "::::", "a", "::::", "b"}, parallel: []string{"-a", "a", "-a", "b", "show"}},
 		{name: "-0", args: []string{"show", "{}", "::::", "found"}, parallel: []string{"-0", "-a", "found", "show", "{}"}},
@@ -70,9 +70,9 @@ func TestInteropParallel(t *testing.T) {
 			if err != nil {
 				t.Fatal(err)
 			}
-			want := shown(t, string(lines))
+			want := runShow(t, string(lines))
 
-			words, table := combined(t, dir, tt.args)
+			words, table := parseCommandLine(t, dir, tt.args)
 			argv, err := FitArgv(words, table.Columns)
 			if err != nil {
 				t.Fatal(err)
@@ -108,15 +108,15 @@ func TestInteropParallel(t *testing.T) {
 			if diff := cmp.Diff(want, got); diff != "" {
 				t.Errorf("as program and arguments (- parallel, + mw):\n%s", diff)
 			}
-			if diff := cmp.Diff(want, shown(t, script.String())); diff != "" {
+			if diff := cmp.Diff(want, runShow(t, script.String())); diff != "" {
 				t.Errorf("as a line for sh (- parallel, + mw):\n%s", diff)
 			}
 		})
 	}
 }
 
-// combined reads the words of a command line, and the files in dir.
-func combined(t *testing.T, dir string, args []string) ([]string, *Table) {
+// parseCommandLine splits args into a command and a table, opening input files in dir.
+func parseCommandLine(t *testing.T, dir string, args []string) ([]string, *Table) {
 	t.Helper()
 	words, inputs, err := SplitArgs(args)
 	if err != nil {
@@ -141,8 +141,9 @@ func combined(t *testing.T, dir string, args []string) ([]string, *Table) {
 	return words, table
 }
 
-// shown runs a script in which the command show prints its arguments, a line for each call.
-func shown(t *testing.T, script string) []string {
+// runShow runs a shell script in which the command show prints its arguments. It returns one string
+// per call of show.
+func runShow(t *testing.T, script string) []string {
 	t.Helper()
 	cmd := exec.Command("sh", "-c", "show() { for word; do printf '<%s>' \"$word\"; done; printf '\\0'; }\n"+script)
 	out, err := cmd.Output()

@@ -11,15 +11,14 @@ import (
 	"github.com/mwqueue/mw/task/array"
 )
 
-// ErrNone: a table has no rows.
+// ErrNone is returned by [Pack] for a table without rows.
 var ErrNone = errors.New("there are no values")
 
-// Pack reads all rows of a table, and returns an array whose elements have them as values, and
-// the data of its znodes with values. What is in memory is packed. The first element has the
-// number 1.
+// Pack reads all rows of t. It returns an array with one element per row, numbered from 1, and the
+// data of the array's values znodes. Only the compressed values are held in memory.
 //
-// The value of an element is an object of texts by column, {"lr":"0.01","seed":"7"}; without
-// names, it is a text, or a list of texts.
+// With named columns, an element's value is an object of strings, such as {"lr":"0.01","seed":"7"}.
+// Otherwise it is a string, or a list of strings.
 func Pack(t *Table) (task.Array, [][]byte, error) {
 	a := task.Array{First: 1}
 	var packed array.Values
@@ -41,22 +40,22 @@ func Pack(t *Table) (task.Array, [][]byte, error) {
 	return a, blocks, nil
 }
 
-// encoder returns what makes the value of an element from its row. The value is good until the
-// next one.
+// encoder returns a function that encodes a row as an element's value. Each result is valid only
+// until the next call.
 func encoder(columns []string) func(row []string) json.RawMessage {
 	var out bytes.Buffer
 	text := json.NewEncoder(&out)
 	text.SetEscapeHTML(false)
 	write := func(value string) {
-		_ = text.Encode(value) // no error: it is a text, and out takes everything
+		_ = text.Encode(value) // encoding a string into a bytes.Buffer cannot fail
 		out.Truncate(out.Len() - 1)
 	}
-	before := make([]string, len(columns)) // each value
+	before := make([]string, len(columns)) // the separator and key that precede each value
 	begin, end := "[", "]"
 	switch {
 	case strings.Join(columns, "") != "":
 		begin, end = "{", "}"
-		for i, key := range keys(columns) {
+		for i, key := range columnKeys(columns) {
 			out.Reset()
 			write(key)
 			before[i] = out.String() + ":"

@@ -12,7 +12,7 @@ import (
 	"github.com/mwqueue/mw/task/array"
 )
 
-func TestValuesOfElements(t *testing.T) {
+func TestRowEncoding(t *testing.T) {
 	tests := []struct {
 		name    string
 		columns []string
@@ -58,7 +58,7 @@ func TestPack(t *testing.T) {
 	}
 }
 
-// BenchmarkPack says what an element costs from its line to its znode.
+// BenchmarkPack measures the cost per element of converting input lines to znode data.
 func BenchmarkPack(b *testing.B) {
 	text := bytes.Repeat([]byte("photos/2026/IMG_0001.jpg\n"), 100_000)
 	for b.Loop() {
@@ -73,8 +73,8 @@ func BenchmarkPack(b *testing.B) {
 	b.ReportMetric(float64(b.Elapsed().Nanoseconds())/float64(b.N)/100_000, "ns/element")
 }
 
-// Whatever the columns are called, a worker finds the value that the client meant.
-func TestWorkersFillWhatWasMeant(t *testing.T) {
+// For any column names, array.Fill must select the column that FitArgv resolved.
+func TestFillResolvesSameColumnAsFitArgv(t *testing.T) {
 	columns := []string{"", "a.", "b/", "lr", "LR", "x y", "{", "=", "#", "b", "b", "1..3", "ü"}
 	row := strings.Split("0 1 2 3 4 5 6 7 8 9 10 11 12", " ")
 	value := encoder(columns)(row)

@@ -12,39 +12,40 @@ import (
 	"github.com/mwqueue/mw/task/array"
 )
 
-// What an element can have. An array has at most [task.MaxElements].
+// Size limits. The number of rows is limited by [task.MaxElements].
 const (
 	MaxColumns = 1000
-	MaxRow     = array.MaxValue // bytes of all values of an element together
+	MaxRow     = array.MaxValue // total bytes of one element's values
 
-	maxHeld = 256 << 20 // bytes of a file that has to stay in memory
+	maxCached = 256 << 20 // bytes of an input that must be held in memory
 )
 
-// A Table has a row of values for each element of an array. It is not safe for concurrent use.
+// A Table is a stream of rows, with one row of values per array element. It is not safe for
+// concurrent use.
 type Table struct {
-	// Columns has a name for each value of a row, "" where there is none.
+	// Columns holds the column names. An unnamed column has the name "".
 	Columns []string
 
-	name  string      // of its file, or what it was typed after; for messages
-	count int         // rows; -1: not known before they are read
-	start func() rows // begins with the first row
-	once  bool        // start can be called only once: the rows come from a reader
-	blank func() int  // empty lines so far; nil: none
+	name  string         // file name or separator such as ":::", for error messages
+	count int            // number of rows, or -1 if unknown
+	start func() rowIter // returns an iterator at the first row
+	once  bool           // the rows come from a reader, so start can be called only once
+	blank func() int     // returns the number of blank lines skipped; may be nil
 }
 
-// rows returns the next row, which is good until the next call, or [io.EOF]. For an empty
-// line it returns a *blankLine as error, and can be called again.
-type rows func() ([]string, error)
+// A rowIter returns the next row, or [io.EOF]. The row is valid until the next call. For a blank
+// line it returns a *blankLineError, and iteration can continue.
+type rowIter func() ([]string, error)
 
-// blankLine says where a line without a value is.
-type blankLine struct{ where string }
+// A blankLineError reports the location of a blank input line.
+type blankLineError struct{ where string }
 
-func (b *blankLine) Error() string { return b.where + " is empty" }
+func (b *blankLineError) Error() string { return b.where + " is empty" }
 
-// Count returns how many rows there are, or false if that is known only after Rows.
+// Count returns the number of rows. known is false if the rows must be read in order to count them.
 func (t *Table) Count() (n int, known bool) { return max(t.count, 0), t.count >= 0 }
 
-// Blank returns how many empty lines Rows has passed over so far.
+// Blank returns the number of blank lines that Rows has skipped so far.
 func (t *Table) Blank() int {
 	if t.blank == nil {
 		return 0
@@ -52,8 +53,8 @@ func (t *Table) Blank() int {
 	return t.blank()
 }
 
-// Rows yields the rows; each is good until the next one. After an error there are no more. If
-// something was read from a reader, Rows can be called only once.
+// Rows yields the rows, and stops after the first error. Each row is valid only until the next
+// iteration. If any input is a reader, Rows can be called only once.
 func (t *Table) Rows() iter.Seq2[[]string, error] {
 	return func(yield func([]string, error) bool) {
 		if t.count > task.MaxElements {
@@ -63,14 +64,14 @@ func (t *Table) Rows() iter.Seq2[[]string, error] {
 		next := t.start()
 		for n := 0; ; {
 			row, err := next()
-			if _, blank := errors.AsType[*blankLine](err); blank {
+			if _, blank := errors.AsType[*blankLineError](err); blank {
 				continue
 			}
 			if err == io.EOF {
 				return
 			}
 			if n++; err == nil {
-				err = check(row, n)
+				err = checkLimits(row, n)
 			}
 			if !yield(row, err) || err != nil {
 				return
@@ -79,8 +80,8 @@ func (t *Table) Rows() iter.Seq2[[]string, error] {
 	}
 }
 
-// check refuses row n if it breaks a limit.
-func check(row []string, n int) error {
+// checkLimits returns an error if row, the n-th of its table, exceeds a limit.
+func checkLimits(row []string, n int) error {
 	size := 0
 	for _, value := range row {
 		size += len(value)
@@ -89,20 +90,20 @@ func check(row []string, n int) error {
 	case n > task.MaxElements:
 		return tooMany("more")
 	case len(row) > MaxColumns:
-		return fmt.Errorf("an element would have %d values, and can have %d", len(row), MaxColumns)
+		return fmt.Errorf("an element would have %d values, but at most %d are allowed", len(row), MaxColumns)
 	case size > MaxRow:
-		return fmt.Errorf("element %d would have %d bytes of values, and can have %d: put them into a file, and its name here", n, size, MaxRow)
+		return fmt.Errorf("element %d would have %d bytes of values, but at most %d are allowed: put them into a file and pass its name", n, size, MaxRow)
 	}
 	return nil
 }
 
 func tooMany(n string) error {
-	return fmt.Errorf("an array has at most %d elements, and this would be %s: make several arrays", task.MaxElements, n)
+	return fmt.Errorf("an array has at most %d elements, but this one would have %s: split it into several arrays", task.MaxElements, n)
 }
 
-// list is a table of one column without a name.
-func list(name string, values []string) *Table {
-	return &Table{Columns: []string{""}, name: name, count: len(values), start: func() rows {
+// listTable returns a table with one unnamed column that holds values.
+func listTable(name string, values []string) *Table {
+	return &Table{Columns: []string{""}, name: name, count: len(values), start: func() rowIter {
 		rest := values
 		return func() ([]string, error) {
 			if len(rest) == 0 {
@@ -115,32 +116,33 @@ func list(name string, values []string) *Table {
 	}}
 }
 
-// Cross makes all combinations of the rows of tables: the last table changes fastest. The
-// first may be of any length; others that come from a reader are kept in memory.
+// Cross returns the Cartesian product of the tables, with the last table varying fastest. The first
+// table is streamed and may have any length. Later tables that come from a reader are held in
+// memory.
 func Cross(tables ...*Table) *Table {
 	if len(tables) == 0 {
-		return list("", nil)
+		return listTable("", nil)
 	}
 	all := tables[0]
 	for _, t := range tables[1:] {
-		all = pairs(all, t)
+		all = product(all, t)
 	}
 	return all
 }
 
-// pairs combines each row of a with each of b.
-func pairs(a, b *Table) *Table {
-	t := beside(a, b)
+// product returns the Cartesian product of a and b.
+func product(a, b *Table) *Table {
+	t := joinColumns(a, b)
 	if a.count >= 0 && b.count >= 0 {
 		high, low := bits.Mul64(uint64(a.count), uint64(b.count))
 		if t.count = int(low); high > 0 || low > math.MaxInt {
 			t.count = math.MaxInt
 		}
 	}
-	t.start = func() rows {
+	t.start = func() rowIter {
 		var row []string
-		var right rows
-		left, again := a.start(), hold(b)
+		var right rowIter
+		left, again := a.start(), replayable(b)
 		return func() ([]string, error) {
 			for {
 				if right != nil {
@@ -163,8 +165,8 @@ func pairs(a, b *Table) *Table {
 	return t
 }
 
-// beside is a table with the columns of both, and no rows yet.
-func beside(a, b *Table) *Table {
+// joinColumns returns a table with the columns of a and b. The caller must set its start function.
+func joinColumns(a, b *Table) *Table {
 	return &Table{
 		Columns: append(a.Columns[:len(a.Columns):len(a.Columns)], b.Columns...),
 		name:    b.name, count: -1, once: a.once || b.once,
@@ -172,16 +174,16 @@ func beside(a, b *Table) *Table {
 	}
 }
 
-// hold returns a start for t that can be called often. What comes from a reader is kept when
-// it is read for the first time.
-func hold(t *Table) func() rows {
+// replayable returns a start function for t that can be called repeatedly. Rows from a reader are
+// cached during the first pass.
+func replayable(t *Table) func() rowIter {
 	if !t.once {
 		return t.start
 	}
 	var kept [][]string
 	size, source := 0, t.start()
 	ended := false
-	return func() rows {
+	return func() rowIter {
 		i := 0
 		return func() ([]string, error) {
 			if i == len(kept) {
@@ -196,8 +198,8 @@ func hold(t *Table) func() rows {
 				for _, value := range row {
 					size += len(value) + 16
 				}
-				if size > maxHeld {
-					return nil, fmt.Errorf("%s is too large to be combined with what stands before it: name it first", t.name)
+				if size > maxCached {
+					return nil, fmt.Errorf("%s is too large to be combined with the inputs before it: make it the first input", t.name)
 				}
 				kept = append(kept, append([]string(nil), row...))
 			}
@@ -207,16 +209,16 @@ func hold(t *Table) func() rows {
 	}
 }
 
-// step puts the first row of a beside the first of b, and so on. Both have to be of one length.
-func step(a, b *Table) (*Table, error) {
+// zipTables pairs the rows of a and b by position. The tables must have the same length.
+func zipTables(a, b *Table) (*Table, error) {
 	if a.count >= 0 && b.count >= 0 && a.count != b.count {
-		return nil, fmt.Errorf("%s has %d values, and %s before it %d: in step, each needs one of the other", b.name, b.count, a.name, a.count)
+		return nil, fmt.Errorf("%s has %d values, but %s before it has %d: paired inputs must have the same length", b.name, b.count, a.name, a.count)
 	}
-	t := beside(a, b)
+	t := joinColumns(a, b)
 	t.count = max(a.count, b.count)
-	t.start = func() rows {
+	t.start = func() rowIter {
 		var row []string
-		left, right := solid(a.start()), solid(b.start())
+		left, right := rejectBlankLines(a.start()), rejectBlankLines(b.start())
 		return func() ([]string, error) {
 			values, leftErr := left()
 			others, rightErr := right()
@@ -228,9 +230,9 @@ func step(a, b *Table) (*Table, error) {
 			case leftErr == io.EOF && rightErr == io.EOF:
 				return nil, io.EOF
 			case leftErr == io.EOF:
-				return nil, fmt.Errorf("%s has more values than %s before it: in step, each needs one of the other", b.name, a.name)
+				return nil, fmt.Errorf("%s has more values than %s before it: paired inputs must have the same length", b.name, a.name)
 			case rightErr == io.EOF:
-				return nil, fmt.Errorf("%s has fewer values than %s before it: in step, each needs one of the other", b.name, a.name)
+				return nil, fmt.Errorf("%s has fewer values than %s before it: paired inputs must have the same length", b.name, a.name)
 			}
 			row = append(append(row[:0], values...), others...)
 			return row, nil
@@ -239,17 +241,17 @@ func step(a, b *Table) (*Table, error) {
 	return t, nil
 }
 
-// solid refuses an empty line before the end: without its value, all after it would stand
-// beside the wrong ones.
-func solid(next rows) rows {
+// rejectBlankLines turns a blank line into an error, unless only blank lines follow it. Skipping
+// the line would misalign all later rows of paired inputs.
+func rejectBlankLines(next rowIter) rowIter {
 	return func() ([]string, error) {
 		row, err := next()
-		blank, is := errors.AsType[*blankLine](err)
+		blank, is := errors.AsType[*blankLineError](err)
 		for is && err != io.EOF {
 			if row, err = next(); err == nil {
-				return nil, fmt.Errorf("%v, and files in step have to agree line by line: delete it, or write both into one CSV file for --rows", blank)
+				return nil, fmt.Errorf("%v, but paired files must match line by line: delete the line, or merge the files into one CSV file for --rows", blank)
 			}
-			_, is = errors.AsType[*blankLine](err)
+			_, is = errors.AsType[*blankLineError](err)
 		}
 		return row, err
 	}

@@ -7,6 +7,6 @@
 #SBATCH --cpus-per-task=8
 #SBATCH --mem=32G
 
-# The sample is the line of that number.
+# The array index selects one line of the sample list.
 sample=$(sed -n "${SLURM_ARRAY_TASK_ID}p" samples.txt)
 bwa mem -t $SLURM_CPUS_PER_TASK ref.fa fastq/$sample.fq.gz | samtools sort -o bam/$sample.bam

@@ -23,7 +23,7 @@ func TestVariables(t *testing.T) {
 	}
 	for _, tt := range tests {
 		table, err := ParseVar(tt.text)
-		rows, err := all(table, err)
+		rows, err := collectRows(table, err)
 		if got := strings.Join(slices.Concat(rows...), "|"); got != tt.want || err != nil {
 			t.Errorf("%s gave %s, %v; want %s", tt.text, got, err, tt.want)
 		} else if n, known := table.Count(); n != len(rows) || !known {
@@ -32,12 +32,12 @@ func TestVariables(t *testing.T) {
 	}
 	for text, want := range map[string]string{
 		"lr": "as in lr=0.01,0.02", "=1": "as in lr=", "1=2": "as in lr=",
-		"lr=": `nothing in place 1: write "" for`, "lr=1,,2": "nothing in place 2",
-		"n=5-1":       `5-1: the range goes down: the smaller number has to be first; if it is text, put it into quotes: 'n="5-1"'`,
-		"lr=0.1-0.5":  "ranges have whole numbers",
+		"lr=": `nothing at position 1: write "" for`, "lr=1,,2": "nothing at position 2",
+		"n=5-1":       `5-1: the range is descending: put the smaller number first; if it is text, put it into quotes: 'n="5-1"'`,
+		"lr=0.1-0.5":  "a range needs whole numbers",
 		"n=1-9:0":     "the step after the colon is 0",
 		"n=01-100":    "both numbers need the same length",
-		"d=1-2024-01": "", "n=1-99999999999999999999": "numbers go up to", `n="1`: "a quote that is not closed",
+		"d=1-2024-01": "", "n=1-99999999999999999999": "numbers must not exceed", `n="1`: "a quote that is not closed",
 	} {
 		if _, err := ParseVar(text); want == "" && err != nil || want != "" && (err == nil || !strings.Contains(err.Error(), want)) {
 			t.Errorf("%s: error %v, want %q", text, err, want)
@@ -45,7 +45,7 @@ func TestVariables(t *testing.T) {
 	}
 }
 
-func TestCombinationsAreNotBuilt(t *testing.T) {
+func TestCrossIsLazy(t *testing.T) {
 	var tables []*Table
 	for _, text := range []string{"a=1-1000000", "b=x,y", "c=1-5"} {
 		table, err := ParseVar(text)
@@ -67,10 +67,10 @@ func TestCombinationsAreNotBuilt(t *testing.T) {
 	if diff := cmp.Diff([]string{"1 x 1", "1 x 2", "1 x 3", "1 x 4", "1 x 5", "1 y 1", "1 y 2"}, got); diff != "" {
 		t.Error(diff)
 	}
-	if _, err := all(Cross(table, tables[1]), nil); err == nil || !strings.Contains(err.Error(), "at most 10000000 elements, and this would be 20000000") {
+	if _, err := collectRows(Cross(table, tables[1]), nil); err == nil || !strings.Contains(err.Error(), "at most 10000000 elements, but this one would have 20000000") {
 		t.Errorf("20 million elements: %v", err)
 	}
-	if _, err := all(Cross(table, table, table, table), nil); err == nil || !strings.Contains(err.Error(), "at most") {
+	if _, err := collectRows(Cross(table, table, table, table), nil); err == nil || !strings.Contains(err.Error(), "at most") {
 		t.Errorf("10²⁸ elements: %v", err)
 	}
 }

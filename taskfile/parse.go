@@ -9,22 +9,23 @@ import (
 	"strconv"
 	"strings"
 
-	"github.com/mwqueue/mw/internal/lazyregexp"
 	"go.yaml.in/yaml/v3"
+
+	"github.com/mwqueue/mw/internal/lazyregexp"
 )
 
-// The bounds of a file. What an alias stands for counts each time.
+// Limits for one file. The content of an alias counts each time that it is used.
 const (
-	MaxBytes  = 16 << 20  // of the file
-	MaxTasks  = 10_000    // in it
-	maxValues = 1_000_000 // texts, maps and lists
-	maxTexts  = 64 << 20  // bytes of all texts
-	maxMerges = 10        // maps that are merged into one another
+	MaxBytes  = 16 << 20  // file size
+	MaxTasks  = 10_000    // number of tasks
+	maxValues = 1_000_000 // number of scalars and map keys
+	maxTexts  = 64 << 20  // total bytes of all scalars
+	maxMerges = 10        // nesting depth of merged maps
 )
 
 const runField = "run"
 
-// Parse reads a file. The error is an [*Error].
+// Parse parses a workflow file in YAML or JSON. Any error is an [*Error].
 func (f Format) Parse(data []byte) (*File, error) {
 	if len(data) > MaxBytes {
 		return nil, Place{}.errorf("the file has more than %d MiB", MaxBytes>>20)
@@ -44,14 +45,14 @@ func (f Format) Parse(data []byte) (*File, error) {
 	case err != nil:
 		return nil, syntaxError(data, err)
 	}
-	r := reader{Format: f}
+	r := parser{Format: f}
 	file, err := r.file(doc.Content[0])
 	if err != nil {
 		return nil, err
 	}
 	var more yaml.Node
 	if err := decoder.Decode(&more); err == nil {
-		return nil, placeOf(&more).errorf("a file has one document, and here a second one begins")
+		return nil, placeOf(&more).errorf("a second YAML document begins here, but a file may have only one")
 	} else if !errors.Is(err, io.EOF) {
 		return nil, syntaxError(data, err)
 	}
@@ -60,7 +61,8 @@ func (f Format) Parse(data []byte) (*File, error) {
 
 var yamlLine = lazyregexp.New(`^yaml: (?:line (\d+): )?`)
 
-// syntaxError says what is no YAML, and where.
+// syntaxError converts a YAML parser error to an [*Error], with a clearer message for common
+// mistakes.
 func syntaxError(data []byte, err error) error {
 	at, text := Place{Line: 1}, err.Error()
 	if found := yamlLine().FindStringSubmatch(text); found != nil {
@@ -70,14 +72,15 @@ func syntaxError(data []byte, err error) error {
 		}
 	}
 	lines := strings.Split(string(data), "\n")
-	for number := max(1, at.Line-1); number <= min(at.Line+1, len(lines)); number++ { // the parser is not exact
+	// The parser's line number can be off by one.
+	for number := max(1, at.Line-1); number <= min(at.Line+1, len(lines)); number++ {
 		line := lines[number-1]
 		indent := line[:len(line)-len(strings.TrimLeft(line, " \t"))]
 		switch {
 		case strings.Contains(indent, "\t"):
-			return Place{number, 1 + strings.Index(indent, "\t")}.errorf("the line is indented with a tab: YAML wants spaces")
+			return Place{number, 1 + strings.Index(indent, "\t")}.errorf("the line is indented with a tab: YAML requires spaces")
 		case strings.HasPrefix(line, "```"):
-			return Place{number, 1}.errorf("the line is a mark of Markdown: remove it")
+			return Place{number, 1}.errorf("the line is a Markdown code fence: remove it")
 		case strings.Contains(line, noBreak):
 			return Place{Line: number}.errorf("the line has %s", noBreakText)
 		}
@@ -85,18 +88,18 @@ func syntaxError(data []byte, err error) error {
 	return at.errorf("%s", text)
 }
 
-// A no-break space looks like a space, and is a letter for YAML.
+// A no-break space looks like a space, but YAML treats it as an ordinary character.
 const (
 	noBreak     = "\u00a0"
-	noBreakText = "a no-break space, as texts from web pages do: type a space in its place"
+	noBreakText = "a no-break space, probably copied from a web page: replace it with a normal space"
 )
 
-func (r *reader) file(root *yaml.Node) (*File, error) {
+func (r *parser) file(root *yaml.Node) (*File, error) {
 	top, err := r.pairs(root, "the file", 0)
 	if err != nil {
 		return nil, err
 	}
-	file, tasks, defaults := &File{}, (*yaml.Node)(nil), &draft{}
+	file, tasks, defaults := &File{}, (*yaml.Node)(nil), &rawTask{}
 	for _, p := range top {
 		switch p.name {
 		case "key":
@@ -104,14 +107,14 @@ func (r *reader) file(root *yaml.Node) (*File, error) {
 				err = placeOf(p.value).errorf("key is empty")
 			}
 		case "defaults":
-			if defaults, err = r.draft(p.value, "defaults"); err == nil && target(p.value).Kind != yaml.MappingNode {
-				_, err = r.pairs(p.value, "defaults", 0) // which says why
+			if defaults, err = r.rawTask(p.value, "defaults"); err == nil && resolveAlias(p.value).Kind != yaml.MappingNode {
+				_, err = r.pairs(p.value, "defaults", 0) // only to produce the error
 			}
 		case "tasks":
 			tasks = p.value
 		default:
 			names := []string{"tasks", "defaults", "key"}
-			err = p.at.errorf("there is no field %.60q here%s; a file has tasks, defaults and key", p.name, r.meant(p.name, names))
+			err = p.at.errorf("there is no field %.60q here%s; a file has tasks, defaults and key", p.name, r.suggestion(p.name, names))
 		}
 		if err != nil {
 			return nil, err
@@ -127,13 +130,13 @@ func (r *reader) file(root *yaml.Node) (*File, error) {
 	case len(all) == 0:
 		return nil, placeOf(tasks).errorf("the file has no tasks")
 	case len(all) > MaxTasks:
-		return nil, all[MaxTasks].at.errorf("this is one task too many, after %d: an array is one task for many elements", MaxTasks)
+		return nil, all[MaxTasks].at.errorf("the file has more than %d tasks: use an array to run one task for many values", MaxTasks)
 	}
 	for _, p := range all {
 		if err := CheckName(p.name); err != nil {
 			return nil, p.at.errorf("%v", err)
 		}
-		d, err := r.draft(p.value, p.name)
+		d, err := r.rawTask(p.value, p.name)
 		if err != nil {
 			return nil, err
 		}
@@ -143,18 +146,18 @@ func (r *reader) file(root *yaml.Node) (*File, error) {
 		}
 		file.Tasks = append(file.Tasks, t)
 	}
-	return file, r.link(file)
+	return file, r.resolveDependencies(file)
 }
 
-// A draft is what the file says of a task, or of all.
-type draft struct {
-	run    *yaml.Node // nil: there is none
+// A rawTask holds the fields of one task before defaults are applied, or the defaults themselves.
+type rawTask struct {
+	run    *yaml.Node // nil if not set
 	values map[string]Value
 }
 
-func (r *reader) draft(n *yaml.Node, what string) (*draft, error) {
-	d := &draft{values: make(map[string]Value)}
-	if target(n).Kind != yaml.MappingNode {
+func (r *parser) rawTask(n *yaml.Node, what string) (*rawTask, error) {
+	d := &rawTask{values: make(map[string]Value)}
+	if resolveAlias(n).Kind != yaml.MappingNode {
 		d.run = n
 		return d, nil
 	}
@@ -169,7 +172,7 @@ func (r *reader) draft(n *yaml.Node, what string) (*draft, error) {
 		}
 		f, ok := r.field(p.name)
 		if !ok {
-			return nil, p.at.errorf("there is no field %.60q%s", p.name, r.meant(p.name, r.names()))
+			return nil, p.at.errorf("there is no field %.60q%s", p.name, r.suggestion(p.name, r.names()))
 		}
 		v := Value{Field: f.Name, At: placeOf(p.value)}
 		if v.Texts, err = r.value(f, p.value); err != nil {
@@ -180,8 +183,8 @@ func (r *reader) draft(n *yaml.Node, what string) (*draft, error) {
 	return d, nil
 }
 
-// command reads what a task runs.
-func (r *reader) command(t *Task, n *yaml.Node) error {
+// command parses a task's "run" field into t.Shell or t.Argv.
+func (r *parser) command(t *Task, n *yaml.Node) error {
 	words, err := r.list(n, "the command of "+t.Name)
 	if err != nil {
 		return err
@@ -189,7 +192,7 @@ func (r *reader) command(t *Task, n *yaml.Node) error {
 	if strings.TrimSpace(words[0]) == "" {
 		return placeOf(n).errorf("the command of %s is empty", t.Name)
 	}
-	if target(n).Kind == yaml.SequenceNode {
+	if resolveAlias(n).Kind == yaml.SequenceNode {
 		t.Argv = words
 	} else {
 		t.Shell = words[0]
@@ -197,13 +200,13 @@ func (r *reader) command(t *Task, n *yaml.Node) error {
 	return nil
 }
 
-// value reads the value of a field.
-func (r *reader) value(f Field, n *yaml.Node) ([]string, error) {
+// value parses the value of a field according to its Kind.
+func (r *parser) value(f Field, n *yaml.Node) ([]string, error) {
 	switch f.Kind {
 	case List, Tasks:
 		return r.list(n, f.Name)
 	case Pairs:
-		if target(n).Kind != yaml.MappingNode {
+		if resolveAlias(n).Kind != yaml.MappingNode {
 			texts, err := r.list(n, f.Name)
 			seen := make(map[string]bool, len(texts))
 			for _, text := range texts {
@@ -219,7 +222,7 @@ func (r *reader) value(f Field, n *yaml.Node) ([]string, error) {
 		texts := make([]string, len(pairs))
 		for i, p := range pairs {
 			texts[i] = p.name
-			if target(p.value).Tag == "!!null" {
+			if resolveAlias(p.value).Tag == "!!null" {
 				continue
 			}
 			value, err := r.text(p.value, p.name)
@@ -244,8 +247,8 @@ func (r *reader) value(f Field, n *yaml.Node) ([]string, error) {
 	return []string{text}, err
 }
 
-// task returns what the draft of a task says, with the defaults.
-func (r *reader) task(named pair, d, defaults *draft) (Task, error) {
+// task builds a Task from its own fields and the defaults.
+func (r *parser) task(named pair, d, defaults *rawTask) (Task, error) {
 	t := Task{Name: named.name, At: named.at}
 	run, calls := d.run, slices.ContainsFunc(r.Fields, func(f Field) bool {
 		return f.Calls && (d.values[f.Name].Texts != nil || defaults.values[f.Name].Texts != nil)
@@ -256,7 +259,7 @@ func (r *reader) task(named pair, d, defaults *draft) (Task, error) {
 	var err error
 	switch {
 	case run == nil && !calls:
-		err = t.At.errorf("%s has no command: want %s", t.Name, runField)
+		err = t.At.errorf("%s has no command: add a %s field", t.Name, runField)
 	case run == nil:
 	case calls:
 		t.Payload, err = r.payload(run)
@@ -286,13 +289,13 @@ func (r *reader) task(named pair, d, defaults *draft) (Task, error) {
 	return t, nil
 }
 
-// nameOf returns the name of a pair.
+// nameOf returns the NAME of a NAME=VALUE pair.
 func nameOf(pair string) string {
 	name, _, _ := strings.Cut(pair, "=")
 	return name
 }
 
-// without returns the pairs whose names are not among others.
+// without returns the NAME=VALUE pairs whose names do not occur in others.
 func without(pairs, others []string) []string {
 	names := make(map[string]bool, len(others))
 	for _, other := range others {

@@ -28,8 +28,8 @@ func TestNumbers(t *testing.T) {
 		}
 	}
 	for text, want := range map[string]string{
-		"": "want 1-1000", "1,,2": "want 1-1000", "1,a": "want 1-1000", "5-1,7": "ends before it begins", "1-5,5-9": `"1-5,5-9" has 5 twice`,
-		"1,5%0": "what follows %", "0,10000000": "10000001 elements", "0-9:2,11": "0-9:2 has a step", strings.Repeat("1,", maxParts) + "1": "more than 1000 parts",
+		"": "want 1-1000", "1,,2": "want 1-1000", "1,a": "want 1-1000", "5-1,7": "ends before it begins", "1-5,5-9": `"1-5,5-9" contains 5 twice`,
+		"1,5%0": "limit after %", "0,10000000": "10000001 elements", "0-9:2,11": "0-9:2 has a step", strings.Repeat("1,", maxParts) + "1": "more than 1000 parts",
 	} {
 		if _, _, err := ParseNumbers(text); err == nil || !strings.Contains(err.Error(), want) {
 			t.Errorf("%.20q: error %v, want %q", text, err, want)

@@ -7,12 +7,13 @@ import (
 	"strings"
 	"unicode/utf8"
 
-	"github.com/mwqueue/mw/internal/lazyregexp"
 	"go.yaml.in/yaml/v3"
+
+	"github.com/mwqueue/mw/internal/lazyregexp"
 )
 
-// Encode writes a file from which [Format.Parse] reads the same, but for places. Texts that are not UTF-8
-// are written as base64.
+// Encode returns file as YAML. Parsing the result with [Format.Parse] yields the same File, except
+// for positions. Strings that are not valid UTF-8 are written in base64.
 func (f Format) Encode(file *File) ([]byte, error) {
 	tasks := &yaml.Node{Kind: yaml.MappingNode}
 	for _, t := range file.Tasks {
@@ -88,7 +89,7 @@ func valueNode(kind Kind, texts []string) *yaml.Node {
 	return textNode(texts[0])
 }
 
-// plainValue matches what needs no quotes where it may be a number or a switch.
+// plainValue matches integers and booleans, which are written without quotes.
 var plainValue = lazyregexp.New(`^(0|-?[1-9][0-9]*|true|false)$`)
 
 func plainNode(text string) *yaml.Node {
@@ -109,13 +110,13 @@ func listNode(texts []string) *yaml.Node {
 	return list
 }
 
-// textNode is a text in quotes where it would else be something else.
+// textNode returns a string node, which is quoted if YAML would otherwise read it as another type.
 func textNode(text string) *yaml.Node {
 	if !utf8.ValidString(text) {
 		return &yaml.Node{Kind: yaml.ScalarNode, Tag: "!!binary", Value: base64.StdEncoding.EncodeToString([]byte(text))}
 	}
 	node := &yaml.Node{Kind: yaml.ScalarNode, Tag: "!!str", Value: text}
-	if text == "<<" { // the encoder leaves it as it is, which means to merge
+	if text == "<<" { // the encoder would not quote it, and it would parse as a merge key
 		node.Style = yaml.DoubleQuotedStyle
 	}
 	return node

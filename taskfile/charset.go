@@ -7,11 +7,12 @@ import (
 	"slices"
 	"unicode/utf8"
 
-	"github.com/mwqueue/mw/internal/lazyregexp"
 	"golang.org/x/text/encoding/unicode"
+
+	"github.com/mwqueue/mw/internal/lazyregexp"
 )
 
-// toUTF8 returns the text of a file, however its characters were saved.
+// toUTF8 detects a file's encoding and converts the content to UTF-8 without a byte-order mark.
 func toUTF8(data []byte) ([]byte, error) {
 	file := Place{}
 	switch {
@@ -37,16 +38,17 @@ func toUTF8(data []byte) ([]byte, error) {
 func fromUTF16(data []byte, order unicode.Endianness) ([]byte, error) {
 	text, err := unicode.UTF16(order, unicode.UseBOM).NewDecoder().Bytes(data)
 	if err != nil {
-		return nil, Place{}.errorf("the file is not UTF-16 as a whole: save it as UTF-8")
+		return nil, Place{}.errorf("the file is not valid UTF-16: save it as UTF-8")
 	}
 	return text, nil
 }
 
-// jsonEscapes matches what YAML does not know of JSON: escaped slashes, and halves of characters such as
-// emoji; and escaped backslashes, behind which is none of these.
+// jsonEscapes matches the JSON escapes that the YAML parser rejects: escaped slashes and surrogate
+// pairs. It also matches escaped backslashes, so that the text after them is not mistaken for an
+// escape.
 var jsonEscapes = lazyregexp.New(`(\\\\)+|\\/|(\\u[dD][89a-fA-F][0-9a-fA-F]{2})+`)
 
-// toYAML writes an escape of JSON as YAML knows it.
+// toYAML rewrites a match of jsonEscapes as the equivalent YAML escape.
 func toYAML(escape []byte) []byte {
 	var text string
 	if err := json.Unmarshal(slices.Concat([]byte(`"`), escape, []byte(`"`)), &text); err != nil || escape[1] == '\\' {

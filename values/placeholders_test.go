@@ -7,7 +7,7 @@ import (
 	"github.com/google/go-cmp/cmp"
 )
 
-func TestCommandsFitTheirElements(t *testing.T) {
+func TestPlaceholdersAreCanonicalized(t *testing.T) {
 	columns := []string{"lr", "Seed", "file", "", "a."}
 	tests := []struct{ words, want string }{
 		{words: "sim {lr} {seed}", want: "sim {lr} {Seed}"},
@@ -29,22 +29,22 @@ func TestCommandsFitTheirElements(t *testing.T) {
 	}
 }
 
-func TestReplacementStringsThatMeanNothingAreRefused(t *testing.T) {
+func TestInvalidPlaceholdersAreRejected(t *testing.T) {
 	tests := []struct {
 		word    string
 		columns []string
 		want    string
 	}{
-		{word: "{3}", columns: []string{"", ""}, want: "{3}: an element has 2 of these values. If the command is to get {3} as it stands, as in a regular expression, write {3,3}"},
+		{word: "{3}", columns: []string{"", ""}, want: "{3}: no such value: an element has 2. To pass {3} to the command literally, as in a regular expression, write {3,3}"},
 		{word: "{0}", columns: []string{""}, want: "an element has 1"},
-		{word: "{-2/.}", columns: []string{""}, want: "{-2/.}: an element has 1"},
+		{word: "{-2/.}", columns: []string{""}, want: "{-2/.}: no such value: an element has 1"},
 		{word: "{99999999999999999999}", columns: []string{""}, want: "an element has 1"},
-		{word: "{sed}", columns: []string{"lr", "seed"}, want: "there is no column for {sed}, only lr, seed. If the command is to get {sed} as it stands, write { sed }"},
+		{word: "{sed}", columns: []string{"lr", "seed"}, want: "there is no column for {sed}, only lr, seed. To pass {sed} to the command literally, write { sed }"},
 		{word: "{lr}", columns: []string{"lr", "lr"}, want: "{lr}: columns 1 and 2 both have this name: rename one, or write {1}"},
-		{word: "{1}", columns: []string{"", "1"}, want: "name of column 2 and the place of another"},
+		{word: "{1}", columns: []string{"", "1"}, want: "name of column 2 and the position of another"},
 		{word: "{%}", columns: []string{""}, want: "--gpus 1"},
 		{word: "{= s/a/b/ =}", columns: []string{""}, want: "Perl"},
-		{word: "a{}", columns: []string{"", ""}, want: `"a{}" has a place for one value, and an element has 2: write {1}, {2}, …`},
+		{word: "a{}", columns: []string{"", ""}, want: `"a{}" has room for one value, but each element has 2: write {1}, {2}, …`},
 	}
 	for _, tt := range tests {
 		if _, err := FitArgv([]string{"x", tt.word}, tt.columns); err == nil || !strings.Contains(err.Error(), tt.want) {
@@ -53,14 +53,14 @@ func TestReplacementStringsThatMeanNothingAreRefused(t *testing.T) {
 	}
 }
 
-func TestLinesForShWithoutAPlaceForAValueAreRefused(t *testing.T) {
+func TestFitShellRejectsUnsafePositions(t *testing.T) {
 	for line, want := range map[string]string{
-		"echo ${lr}":               "${lr} is a variable of the shell, and {lr} a value",
-		`echo \{}`:                 `\{} is no way to keep`,
-		"echo $((2 * {lr}))":       "{lr} stands within $(( … ))",
+		"echo ${lr}":               "${lr} is ambiguous: it is a shell variable, and {lr} is also a placeholder",
+		`echo \{}`:                 `\{} does not escape`,
+		"echo $((2 * {lr}))":       "{lr} is inside $(( … ))",
 		"echo $((2 * 3)) {lr}":     "",
-		"sleep 1;":                 `no place for it after "sleep 1;": write {} where it belongs`,
-		"gzip # all":               "no place for it",
+		"sleep 1;":                 `cannot be appended to "sleep 1;": write {} where it belongs`,
+		"gzip # all":               "cannot be appended",
 		"gzip a#b":                 "",
 		"grep '#' ${HOME} $(date)": "",
 		"  ":                       "there is no command",
@@ -71,8 +71,9 @@ func TestLinesForShWithoutAPlaceForAValueAreRefused(t *testing.T) {
 	}
 }
 
-// An element without values has its number, and commands find that in MW_INDEX: it does not come last.
-func TestNumbersComeOnlyWhereTheyAreWanted(t *testing.T) {
+// For an array without values, the element number is substituted only where a placeholder requests
+// it. It is never appended.
+func TestElementNumberIsNotAppended(t *testing.T) {
 	for line, want := range map[string]string{"./sim": "./sim", "./sim {} {1}x": "./sim {} {1}x", "x {2}": ""} {
 		words, _ := FitArgv(strings.Fields(line), nil)
 		got, _ := FitShell(line, nil)

@@ -9,20 +9,20 @@ import (
 	"strings"
 )
 
-// readObjects makes a table of JSON Lines: an object in each line, all with the names that the
-// first has, in any order.
-func readObjects(file *text, line string) (*Table, error) {
-	o := &objects{text: file}
+// readJSONLines returns a table for a JSON Lines file, given its first line. Every object must have
+// the same keys as the first object, in any order.
+func readJSONLines(file *lineReader, line string) (*Table, error) {
+	o := &jsonLinesReader{lines: file}
 	if err := o.read(line); err != nil {
 		return nil, err
 	}
 	if len(o.names) == 0 {
-		return nil, file.errorf("has no names")
+		return nil, file.errorf("is an empty object: its keys must name the columns")
 	}
 	o.columns, o.header = slices.Clone(o.names), file.line
 	pending, blank := true, 0
 	t := &Table{Columns: o.columns, name: file.name, count: -1, once: true, blank: func() int { return blank }}
-	t.start = func() rows {
+	t.start = func() rowIter {
 		return func() ([]string, error) {
 			if pending {
 				pending = false
@@ -45,65 +45,65 @@ func readObjects(file *text, line string) (*Table, error) {
 	return t, nil
 }
 
-// objects reads a file of JSON Lines.
-type objects struct {
-	text    *text
-	columns []string // the names of the first object, in its line, header
+// A jsonLinesReader reads one JSON object per line.
+type jsonLinesReader struct {
+	lines   *lineReader
+	columns []string // keys of the first object; header is its line number
 	header  int
 
-	names, row []string // of the object that was read last
+	names, row []string // keys and values of the current object
 	sorted     []string
 }
 
-// read takes an object apart.
-func (o *objects) read(line string) error {
+// read decodes one line into o.names and o.row.
+func (o *jsonLinesReader) read(line string) error {
 	o.names, o.row = o.names[:0], o.row[:0]
 	in := json.NewDecoder(strings.NewReader(line))
 	in.UseNumber()
 	begin, err := in.Token()
 	if err != nil || begin != json.Delim('{') {
-		return o.text.errorf(`is no object such as {"lr":0.01,"seed":1}. jq -c '.[]' makes such lines of one JSON array, jq -c . of what stands in several lines`)
+		return o.lines.errorf(`is not a JSON object such as {"lr":0.01,"seed":1}: convert a JSON array with jq -c '.[]', or multi-line objects with jq -c .`)
 	}
 	for in.More() {
 		name, err := in.Token()
 		if err != nil {
-			return o.broken(err)
+			return o.syntaxError(err)
 		}
 		var value json.RawMessage
 		if err := in.Decode(&value); err != nil {
-			return o.broken(err)
+			return o.syntaxError(err)
 		}
 		if len(o.names) == MaxColumns {
-			return o.text.errorf("has more than %d values", MaxColumns)
+			return o.lines.errorf("has more than %d values", MaxColumns)
 		}
-		text, err := plain(value)
+		text, err := argumentText(value)
 		if err != nil {
-			return o.text.errorf("has a value for %q that %w", name, err)
+			return o.lines.errorf("has a value for %q that %w", name, err)
 		}
 		if slices.Contains(o.names, name.(string)) {
-			return o.text.errorf("has %q twice", name)
+			return o.lines.errorf("has %q twice", name)
 		}
 		o.names, o.row = append(o.names, name.(string)), append(o.row, text)
 	}
 	if _, err := in.Token(); err != nil {
-		return o.broken(err)
+		return o.syntaxError(err)
 	}
 	if _, err := in.Token(); err != io.EOF {
-		return o.text.errorf("goes on after its object: each object needs a line of its own")
+		return o.lines.errorf("has more text after its object: each object needs a line of its own")
 	}
 	return nil
 }
 
-func (o *objects) broken(err error) error {
+func (o *jsonLinesReader) syntaxError(err error) error {
 	if errors.Is(err, io.EOF) || errors.Is(err, io.ErrUnexpectedEOF) {
-		return o.text.errorf("ends within an object: each has to stand in one line, as jq -c . writes them")
+		return o.lines.errorf("ends inside an object: each object must be on one line, as jq -c . writes it")
 	}
-	return o.text.errorf("is no JSON: %w", err)
+	return o.lines.errorf("is not valid JSON: %w", err)
 }
 
-// plain is a value as an argument: a text without its quotes, all else as it is written. null
-// is empty.
-func plain(value json.RawMessage) (string, error) {
+// argumentText converts a JSON value to a command argument. A string is unquoted, null becomes
+// empty, and any other value stays JSON.
+func argumentText(value json.RawMessage) (string, error) {
 	switch value[0] {
 	case '"':
 		var text string
@@ -121,8 +121,8 @@ func plain(value json.RawMessage) (string, error) {
 	return string(value), nil
 }
 
-// inOrder returns the values as the first object has them.
-func (o *objects) inOrder() ([]string, error) {
+// inOrder returns the current object's values in column order.
+func (o *jsonLinesReader) inOrder() ([]string, error) {
 	if slices.Equal(o.names, o.columns) {
 		return o.row, nil
 	}
@@ -130,13 +130,13 @@ func (o *objects) inOrder() ([]string, error) {
 	for _, column := range o.columns {
 		i := slices.Index(o.names, column)
 		if i < 0 {
-			return nil, o.text.errorf("has no %q, and line %d has: write null for an empty value", column, o.header)
+			return nil, o.lines.errorf("lacks the key %q, which line %d has: write null for an empty value", column, o.header)
 		}
 		o.sorted = append(o.sorted, o.row[i])
 	}
 	for _, name := range o.names {
 		if !slices.Contains(o.columns, name) {
-			return nil, o.text.errorf("has %q, and line %d has not: write null there for an empty value", name, o.header)
+			return nil, o.lines.errorf("has the key %q, which line %d lacks: write null there for an empty value", name, o.header)
 		}
 	}
 	return o.sorted, nil

@@ -11,9 +11,9 @@ import (
 	"github.com/mwqueue/mw/task"
 )
 
-// run runs a script as a worker does, as element 7 of task 42 if it is an array, and returns what it
-// printed and the directory that it ran in.
-func run(t *testing.T, spec task.Spec, text string, args ...string) (output, dir string) {
+// runScript runs a script as a worker would, as task 42 and, for an array, element 7. It returns
+// the script's output and working directory.
+func runScript(t *testing.T, spec task.Spec, text string, args ...string) (output, dir string) {
 	t.Helper()
 	s, err := Read("job.sh", []byte(text))
 	if err != nil {
@@ -53,32 +53,32 @@ func run(t *testing.T, spec task.Spec, text string, args ...string) (output, dir
 	return string(out), dir
 }
 
-func TestScriptRunsByItsFirstLine(t *testing.T) {
-	got, _ := run(t, task.Spec{}, "#!/usr/bin/env -S sh -f\ncat; echo *; echo \"$#:$1:$2\"; wc -l < $0\n", "a  b", "'{x}'")
+func TestScriptRunsWithItsInterpreter(t *testing.T) {
+	got, _ := runScript(t, task.Spec{}, "#!/usr/bin/env -S sh -f\ncat; echo *; echo \"$#:$1:$2\"; wc -l < $0\n", "a  b", "'{x}'")
 	if want := "*\n2:a  b:'{x}'\n2\n"; got != want {
 		t.Errorf("printed %q, want %q", got, want)
 	}
 }
 
-func TestScriptFindsSlurmsVariables(t *testing.T) {
+func TestScriptGetsSlurmVariables(t *testing.T) {
 	const print = `echo "$SLURM_JOB_ID $SLURM_ARRAY_JOB_ID $SLURM_ARRAY_TASK_ID $SLURM_ARRAY_TASK_MIN $SLURM_ARRAY_TASK_MAX $SLURM_ARRAY_TASK_COUNT"
 echo "$SLURM_JOB_NAME $SLURM_SUBMIT_DIR $SLURM_CPUS_PER_TASK $SLURM_NTASKS $SLURM_MEM_PER_NODE $SLURM_RESTART_COUNT"
 `
 	spec := task.Spec{Name: "x", Needs: task.Amounts{task.CPUs: 6, task.Memory: 8 << 30}}
-	got, _ := run(t, spec, "#!/bin/sh\n#SBATCH -n 2 -c 3\n"+print)
+	got, _ := runScript(t, spec, "#!/bin/sh\n#SBATCH -n 2 -c 3\n"+print)
 	if want := "42     \nx /home/ada/run 3 2 8192 1\n"; got != want {
 		t.Errorf("printed %q, want %q", got, want)
 	}
 	spec.Array = &task.Array{First: 1, Count: 9, Step: 3}
-	got, _ = run(t, spec, "#!/bin/bash\n#SBATCH -n 2 -c 3\n"+print)
+	got, _ = runScript(t, spec, "#!/bin/bash\n#SBATCH -n 2 -c 3\n"+print)
 	if want := "42000000007 42 7 1 25 3\nx /home/ada/run 3 2 8192 1\n"; got != want {
 		t.Errorf("printed %q, want %q", got, want)
 	}
 }
 
-func TestScriptWritesItsFiles(t *testing.T) {
+func TestScriptOutputIsRedirected(t *testing.T) {
 	const lines = "#!/bin/sh\n#SBATCH -o %x-%A_%3a.%%$x' --error=%j.err\n"
-	got, dir := run(t, task.Spec{Name: "a b", Array: new(task.Array)}, strings.Replace(lines, "'", "", 1)+"echo out; echo err >&2\n")
+	got, dir := runScript(t, task.Spec{Name: "a b", Array: new(task.Array)}, strings.Replace(lines, "'", "", 1)+"echo out; echo err >&2\n")
 	for name, want := range map[string]string{"a b-42_007.%$x": "out\n", "42000000007.err": "err\n"} {
 		if text, err := os.ReadFile(filepath.Join(dir, name)); string(text) != want {
 			t.Errorf("%s has %q, want %q (%v)", name, text, want, err)
@@ -90,13 +90,13 @@ func TestScriptWritesItsFiles(t *testing.T) {
 }
 
 func TestSrunRunsOneProcess(t *testing.T) {
-	got, _ := run(t, task.Spec{}, "#!/bin/sh\n#SBATCH -t 1\nsrun --mpi=none -c 2 echo 'a  b'; srun -n 1 sh -c 'exit 3'; echo $?; srun --ntasks=1 -N 2 date; echo $?\n")
+	got, _ := runScript(t, task.Spec{}, "#!/bin/sh\n#SBATCH -t 1\nsrun --mpi=none -c 2 echo 'a  b'; srun -n 1 sh -c 'exit 3'; echo $?; srun --ntasks=1 -N 2 date; echo $?\n")
 	if want := "a  b\n3\nsrun: here it runs one process, and knows no -N 2\n1\n"; got != want {
 		t.Errorf("printed %q, want %q", got, want)
 	}
 	for call, more := range map[string]bool{"srun ./a": true, "x=1 srun -n 4 ./a": true, "srun -n 1 ./a": false, "srun --ntasks=1 ./a": false, "# srun ./a": false} {
 		if got := (Script{Text: []byte("#!/bin/sh\n" + call + "\n")}).usesSrun(); got != more {
-			t.Errorf("%s is for all tasks: %v", call, got)
+			t.Errorf("%s: usesSrun = %v", call, got)
 		}
 	}
 }

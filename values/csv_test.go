@@ -9,8 +9,8 @@ import (
 	"github.com/google/go-cmp/cmp"
 )
 
-// all returns the rows of a table, and the error that ended it.
-func all(t *Table, err error) ([][]string, error) {
+// collectRows returns all rows of t, up to the first error.
+func collectRows(t *Table, err error) ([][]string, error) {
 	if err != nil {
 		return nil, err
 	}
@@ -34,10 +34,10 @@ func utf16Text(text string, order binary.AppendByteOrder) string {
 
 const sample = "lr,seed,file\n0.01,1,in/a b.png\n0.02,2,\"x,\"\"1\"\".png\"\n0.5,3,ü.png\n"
 
-func TestTablesAsPeopleSaveThemAreTheSame(t *testing.T) {
+func TestTableFormatsAreEquivalent(t *testing.T) {
 	semicolons := "lr;seed;file\n0.01;1;in/a b.png\n0.02;2;\"x,\"\"1\"\".png\"\n0.5;3;ü.png\n"
 	objects := `{"lr":0.01,"seed":1,"file":"in/a b.png"}` + "\n" + `{"seed":2,"lr":0.02,"file":"x,\"1\".png"}` + "\n" + `{"lr":0.5,"seed":"3","file":"\u00fc.png"}` + "\n"
-	want, err := all(ReadRows("runs.csv", strings.NewReader(sample)))
+	want, err := collectRows(ReadRows("runs.csv", strings.NewReader(sample)))
 	if err != nil || len(want) != 3 || want[1][2] != `x,"1".png` {
 		t.Fatalf("the sample gave %q, %v", want, err)
 	}
@@ -70,7 +70,7 @@ func TestTablesAsPeopleSaveThemAreTheSame(t *testing.T) {
 			if diff := cmp.Diff([]string{"lr", "seed", "file"}, table.Columns); diff != "" {
 				t.Error(diff)
 			}
-			got, err := all(table, nil)
+			got, err := collectRows(table, nil)
 			if diff := cmp.Diff(want, got); diff != "" || err != nil {
 				t.Error(diff, err)
 			}
@@ -78,7 +78,7 @@ func TestTablesAsPeopleSaveThemAreTheSame(t *testing.T) {
 	}
 }
 
-func TestRowsKeepWhatIsInQuotes(t *testing.T) {
+func TestQuotedCellsArePreserved(t *testing.T) {
 	tests := []struct {
 		name, text string
 		want       [][]string
@@ -92,7 +92,7 @@ func TestRowsKeepWhatIsInQuotes(t *testing.T) {
 	}
 	for _, tt := range tests {
 		t.Run(tt.name, func(t *testing.T) {
-			got, err := all(ReadRows("t.csv", strings.NewReader(tt.text)))
+			got, err := collectRows(ReadRows("t.csv", strings.NewReader(tt.text)))
 			if diff := cmp.Diff(tt.want, got); diff != "" || err != nil {
 				t.Error(diff, err)
 			}
@@ -100,17 +100,17 @@ func TestRowsKeepWhatIsInQuotes(t *testing.T) {
 	}
 }
 
-func TestTablesThatCannotBeUnderstoodNameTheLine(t *testing.T) {
+func TestTableErrorsNameTheLine(t *testing.T) {
 	tests := []struct{ name, text, want string }{
 		{name: "empty", text: "\n \n", want: "t.csv is empty: its first line has to name"},
-		{name: "no names", text: "0.1,2\n0.2,3\n", want: "line 1 has numbers where the names"},
-		{name: "two separators", text: "a;b,c\n1;2,3\n", want: "line 1 has both ',' and ';' between the names of the columns: say which separates them in a line above, such as sep=;"},
-		{name: "a title", text: "Runs of May\n\nlr,seed\n1,2\n", want: "line 3 has separators, and line 1"},
-		{name: "a title of a spreadsheet", text: "Runs of May,\n,\nlr,seed\n1,2\n", want: "line 3 has more than the 1 cells that line 1 has names for"},
-		{name: "a cell is missing", text: "a,b,c\n1,2,3\n1,2\n", want: "line 3 has 2 cells, and line 1 names 3 columns"},
+		{name: "no names", text: "0.1,2\n0.2,3\n", want: "line 1 has numbers instead of column names"},
+		{name: "two separators", text: "a;b,c\n1;2,3\n", want: "line 1 has both ',' and ';' between the column names: name the separator in a line above, such as sep=;"},
+		{name: "a title", text: "Runs of May\n\nlr,seed\n1,2\n", want: "line 3 has separators, but the header in line 1"},
+		{name: "a title of a spreadsheet", text: "Runs of May,\n,\nlr,seed\n1,2\n", want: "line 3 has more than the 1 cells that line 1 names"},
+		{name: "a cell is missing", text: "a,b,c\n1,2,3\n1,2\n", want: "line 3 has 2 cells, but line 1 names 3 columns"},
 		{name: "a comma too many", text: "a,b\n1,2\n0,1,2\n", want: "line 3 has more than the 2 cells"},
 		{name: "an open quote", text: "a,b\n1,2\n1,\"2\n3,4\n5,6\n", want: "line 3 has a quote that is never closed"},
-		{name: "text after a quote", text: "a,b\n\"1\"2,3\n", want: `line 2 goes on after a closing quote with "2"`},
+		{name: "text after a quote", text: "a,b\n\"1\"2,3\n", want: `line 2 has "2" after a closing quote`},
 		{name: "Windows-1252", text: "a,b\n1,2\nM\xfcller,3\n", want: "line 3 is not UTF-8: its byte 0xFC would be 'ü' in Windows-1252. Save"},
 		{name: "a workbook", text: "PK\x03\x04xxxx", want: "t.csv is a workbook or a zip archive, not text: save it as CSV"},
 		{name: "gzip", text: "\x1f\x8b\x08\x00xxxx", want: "is compressed"},
@@ -118,17 +118,17 @@ func TestTablesThatCannotBeUnderstoodNameTheLine(t *testing.T) {
 		{name: "binary", text: "a,b\n1,\x00\n", want: "line 2 has a NUL byte"},
 		{name: "a long line", text: "a,b\n" + strings.Repeat("x", MaxRow+1), want: "line 2 is longer than 65536 bytes"},
 		{name: "many columns", text: strings.Repeat("a,", MaxColumns) + "a\n", want: "line 1 has more than 1000 cells"},
-		{name: "a JSON array", text: `[{"a":1},{"a":2}]`, want: "line 1 is no object such as"},
-		{name: "JSON in several lines", text: "{\n\"a\": 1\n}\n", want: "line 1 ends within an object: each has to stand in one line, as jq -c . writes them"},
-		{name: "a name is missing", text: "{\"a\":1,\"b\":2}\n{\"a\":1}\n", want: `line 2 has no "b", and line 1 has`},
-		{name: "a new name", text: "{\"a\":1}\n\n{\"a\":1,\"b\":2}\n", want: `line 3 has "b", and line 1 has not`},
+		{name: "a JSON array", text: `[{"a":1},{"a":2}]`, want: "line 1 is not a JSON object such as"},
+		{name: "JSON in several lines", text: "{\n\"a\": 1\n}\n", want: "line 1 ends inside an object: each object must be on one line, as jq -c . writes it"},
+		{name: "a name is missing", text: "{\"a\":1,\"b\":2}\n{\"a\":1}\n", want: `line 2 lacks the key "b", which line 1 has`},
+		{name: "a new name", text: "{\"a\":1}\n\n{\"a\":1,\"b\":2}\n", want: `line 3 has the key "b", which line 1 lacks`},
 		{name: "a name twice", text: `{"a":1,"a":2}`, want: `line 1 has "a" twice`},
-		{name: "two objects in a line", text: `{"a":1}{"a":2}`, want: "line 1 goes on after its object"},
-		{name: "NaN", text: "{\"a\":1}\n{\"a\":NaN}\n", want: "line 2 is no JSON"},
+		{name: "two objects in a line", text: `{"a":1}{"a":2}`, want: "line 1 has more text after its object"},
+		{name: "NaN", text: "{\"a\":1}\n{\"a\":NaN}\n", want: "line 2 is not valid JSON"},
 	}
 	for _, tt := range tests {
 		t.Run(tt.name, func(t *testing.T) {
-			if _, err := all(ReadRows("t.csv", strings.NewReader(tt.text))); err == nil || !strings.Contains(err.Error(), tt.want) {
+			if _, err := collectRows(ReadRows("t.csv", strings.NewReader(tt.text))); err == nil || !strings.Contains(err.Error(), tt.want) {
 				t.Errorf("error %v, want %q", err, tt.want)
 			}
 		})

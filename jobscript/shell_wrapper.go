@@ -1,0 +1,194 @@
+package jobscript
+
+import (
+	"fmt"
+	"strings"
+
+	"github.com/mwqueue/mw/internal/lazyregexp"
+	"github.com/mwqueue/mw/task"
+)
+
+// wrapperMarker is the first line of the shell wrapper. [Command] recognizes a wrapper by it.
+const wrapperMarker = "# mw submit --script\n"
+
+// wrapperPrologue moves the script from stdin to descriptor 3 and sets $f to the script's path. On
+// Linux it resolves the real file name, so that the interpreter's error messages show it.
+const wrapperPrologue = `exec 3<&0 </dev/null
+f=$(readlink -f /dev/fd/3); [ -r "$f" ] || f=/dev/fd/3
+`
+
+// Argv returns the command for a task that runs the script. The task's stdin must be s.Text. job is
+// the result of [Script.Slurm], and may be nil.
+func (s Script) Argv(job *Job, args ...string) []string {
+	shell, run := "sh", s.Interpreter
+	if s.Bash() {
+		shell = "bash" // sh would drop exported bash functions, such as module
+	}
+	lines := wrapperMarker + wrapperPrologue
+	if job != nil {
+		lines += slurmJobVariables + job.redirect()
+		if srunCall().Match(s.Text) {
+			shell, lines = "bash", lines+srunShim
+			// On Slurm clusters /bin/sh is usually bash, which inherits the srun function.
+			if len(run) == 1 && run[0] == "/bin/sh" {
+				run = []string{"bash", "--posix"}
+			}
+		}
+	}
+	lines += "exec"
+	for _, word := range run {
+		lines += " " + quote(word)
+	}
+	return append([]string{shell, "-c", lines + ` "$f" "$@"`, s.Name}, args...)
+}
+
+// Command returns the script name and arguments from a command built by [Script.Argv]. ok is false
+// for any other command.
+func Command(argv []string) (words []string, ok bool) {
+	if len(argv) < 4 || argv[1] != "-c" || !strings.HasPrefix(argv[2], wrapperMarker) {
+		return nil, false
+	}
+	return argv[3:], true
+}
+
+// slurmJobVariables is shell code that sets the Slurm variables that differ per task and attempt.
+// An array element gets a unique numeric job ID, because scripts do arithmetic with it.
+const slurmJobVariables = `n=${MW_TASK_ID#task-}; while [ "${n#0?}" != "$n" ]; do n=${n#0}; done
+if [ "$MW_INDEX" ]; then
+  export SLURM_ARRAY_JOB_ID=$n SLURM_ARRAY_TASK_ID=$MW_INDEX
+  n=$(printf %s%09d $n $MW_INDEX)
+fi
+h=$(uname -n); h=${h%%.*}
+export SLURM_JOB_ID=$n SLURM_JOBID=$n SLURMD_NODENAME=$h SLURM_JOB_NODELIST=$h SLURM_NODELIST=$h
+[ $MW_ATTEMPT = 1 ] || export SLURM_RESTART_COUNT=$((MW_ATTEMPT-1))
+`
+
+// srunCall matches a line that calls srun. singleTaskFlag matches srun's option to run one process.
+var (
+	srunCall       = lazyregexp.New(`(?m)^[^#\n]*\bsrun\b.*$`)
+	singleTaskFlag = lazyregexp.New(`\s(-n|--ntasks=?)\s*1\b`)
+)
+
+// usesSrun reports whether the script calls srun without limiting it to one process.
+func (s Script) usesSrun() bool {
+	for _, call := range srunCall().FindAll(s.Text, -1) {
+		if !singleTaskFlag().Match(call) {
+			return true
+		}
+	}
+	return false
+}
+
+// srunShim is a bash function that emulates srun by running one process. It fails for options that
+// need more of Slurm. Its text is part of the task's spec, so changing it changes the digest that
+// idempotency keys compare.
+const srunShim = `srun() {
+  while :; do
+    case $1 in
+    -n1|-N1|--ntasks=1|--nodes=1) shift;;
+    -n|-N|--ntasks|--nodes) [ "$2" = 1 ] || break; shift 2;;
+    -[cptJGAmT]|--cpus-per-task|--mem|--gpus|--gres|--mpi|--time) shift 2;;
+    -[noeiDwr]*|--ntasks*|--nodes*|--output*|--error*|--input*|--chdir*|--multi-prog) break;;
+    -*) shift;;
+    *) "$@"; return;;
+    esac
+  done
+  echo "srun: here it runs one process, and knows no $1 $2" >&2
+  return 1
+}
+export -f srun
+`
+
+// redirect returns shell code that applies the job's --input, --output and --error. As with sbatch,
+// the paths are on the worker's machine, relative to the job's working directory.
+func (j *Job) redirect() string {
+	to, text := ">", ""
+	if j.Append {
+		to = ">>"
+	}
+	if j.Input != "" {
+		text += "exec <" + expandPattern(j.Input) + " || exit\n"
+	}
+	if j.Output != "" {
+		text += "exec " + to + expandPattern(j.Output) + " || exit\n"
+	}
+	switch {
+	case j.Error != "" && j.Error != j.Output:
+		text += "exec 2" + to + expandPattern(j.Error) + " || exit\n"
+	case j.Output != "":
+		text += "exec 2>&1\n"
+	}
+	return text
+}
+
+// patternSymbols maps the % symbols of sbatch's file name patterns to shell expressions.
+var patternSymbols = map[byte]string{
+	'%': `%`,
+	'A': `${SLURM_ARRAY_JOB_ID-$SLURM_JOB_ID}`,
+	'a': `${SLURM_ARRAY_TASK_ID-4294967294}`, // Slurm's value for a job that is not an array
+	'J': `$SLURM_JOB_ID`,
+	'j': `$SLURM_JOB_ID`,
+	'N': `$SLURMD_NODENAME`,
+	'n': `0`,
+	's': `batch`,
+	't': `0`,
+	'u': `$SLURM_JOB_USER`,
+	'x': `$SLURM_JOB_NAME`,
+}
+
+// expandPattern converts a file name pattern such as logs/%x_%4a.out to one shell word.
+func expandPattern(pattern string) string {
+	if strings.Contains(pattern, `\`) { // as in sbatch, a backslash disables expansion
+		return quote(strings.ReplaceAll(pattern, `\`, ""))
+	}
+	var b strings.Builder
+	for {
+		before, rest, found := strings.Cut(pattern, "%")
+		b.WriteString(quote(before))
+		if !found {
+			return b.String()
+		}
+		symbol := strings.TrimLeft(rest, "0123456789")
+		width := rest[:len(rest)-len(symbol)]
+		if symbol == "" || patternSymbols[symbol[0]] == "" {
+			b.WriteString(quote("%" + width))
+			pattern = symbol
+			continue
+		}
+		value := `"` + patternSymbols[symbol[0]] + `"`
+		if width != "" && len(width) < 3 && strings.IndexByte("AaJjnt", symbol[0]) >= 0 {
+			value = fmt.Sprintf(`"$(printf %%0%sd %s)"`, strings.TrimLeft(width, "0"), value)
+		}
+		b.WriteString(value)
+		pattern = symbol[1:]
+	}
+}
+
+// quote quotes text as one shell word.
+func quote(text string) string { return "'" + strings.ReplaceAll(text, "'", `'\''`) + "'" }
+
+// Text formats a task's command for display, prefixed with the task's name if it has one. For a
+// script, it shows the script's name and arguments instead of the shell wrapper.
+func Text(s task.Spec) string {
+	var text string
+	switch {
+	case s.Control != "":
+		text = "(" + strings.TrimSpace(s.Control+" "+string(s.Task)) + ")"
+	case s.Handler != "":
+		text = strings.TrimSpace("(handler " + s.Handler + ") " + string(s.Payload))
+	case len(s.Argv) > 0:
+		text = strings.Join(s.Argv, " ")
+		if words, ok := Command(s.Argv); ok {
+			text = strings.Join(words, " ")
+			if words[0] == s.Name {
+				return text
+			}
+		}
+	default:
+		text = s.Shell
+	}
+	if s.Name != "" {
+		text = s.Name + ": " + text
+	}
+	return text
+}
