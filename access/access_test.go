@@ -27,7 +27,7 @@ func newAuthority(t *testing.T, identity string) *Authority {
 	return a
 }
 
-// issue makes a file and reads it.
+// issue issues and parses an access file.
 func issue(t *testing.T, a *Authority, role task.Role, name string) *File {
 	t.Helper()
 	f, err := Parse(name+".access", issueText(t, a, role, name))
@@ -46,15 +46,15 @@ func issueText(t *testing.T, a *Authority, role task.Role, name string) []byte {
 	return text
 }
 
-func TestFileSaysWhatWasAskedFor(t *testing.T) {
+func TestIssuedFileMatchesRequest(t *testing.T) {
 	a := newAuthority(t, X509)
 	for _, role := range task.Roles() {
 		f := issue(t, a, role, "m1")
 		if f.Role != role || f.Name != "m1" || f.Servers != "zk1:2181,zk2:2181/q" || f.Identity != X509 || f.User != "" {
-			t.Errorf("the file of a %s says %+v", role, f)
+			t.Errorf("file for a %s = %+v", role, f)
 		}
 		if until := time.Until(f.Expires); until < 23*time.Hour || until > 24*time.Hour {
-			t.Errorf("it ends in %v, want a day", until)
+			t.Errorf("the file expires in %v, want a day", until)
 		}
 		if got := f.Identities[role]; !slices.Equal(got, []string{"x509:CN=mw-" + role.String()}) {
 			t.Errorf("identities of the %s: %q", role, got)
@@ -62,9 +62,9 @@ func TestFileSaysWhatWasAskedFor(t *testing.T) {
 	}
 }
 
-// meet lets a client with one file connect to a server with another, which is what packages certs and tls make
-// of it: every certificate of the file is a CA. Both errors are returned.
-func meet(client, server *File) (clientErr, serverErr error) {
+// handshake runs a TLS handshake between the holders of two files, and returns the errors of both
+// sides. As in production, the server treats every certificate in its file as a CA.
+func handshake(client, server *File) (clientErr, serverErr error) {
 	cas := x509.NewCertPool()
 	for _, c := range slices.Concat(server.certs, server.roots) {
 		cas.AddCert(c)
@@ -84,14 +84,14 @@ func meet(client, server *File) (clientErr, serverErr error) {
 		ended <- err
 		far.Close()
 	}()
-	c := conn{Conn: tls.Client(near, client.TLS()), file: client.path}
+	c := tlsConn{Conn: tls.Client(near, client.TLS()), file: client.path}
 	_, clientErr = c.Read(make([]byte, 1))
-	clientErr = refused(clientErr)
+	clientErr = wrapRefusal(clientErr)
 	near.Close()
 	return clientErr, <-ended
 }
 
-func TestWhoConnects(t *testing.T) {
+func TestMutualAuthentication(t *testing.T) {
 	a, other := newAuthority(t, X509), newAuthority(t, X509)
 	server, worker := issue(t, a, task.RoleServer, "zk1"), issue(t, a, task.RoleWorker, "w1")
 	for _, test := range []struct {
@@ -101,24 +101,24 @@ func TestWhoConnects(t *testing.T) {
 	}{
 		{"a worker", worker, server, nil},
 		{"another server", issue(t, a, task.RoleServer, "zk2"), server, nil},
-		{"a client of another authority, to whom the server is a stranger", issue(t, other, task.RoleWorker, "w1"), server, ErrStranger},
+		{"a client of another authority", issue(t, other, task.RoleWorker, "w1"), server, ErrStranger},
 	} {
-		client, server := meet(test.client, test.server)
+		client, server := handshake(test.client, test.server)
 		if !errors.Is(client, test.want) || (server == nil) != (test.want == nil) {
-			t.Errorf("%s: %v, and the server: %v", test.name, client, server)
+			t.Errorf("%s: client error %v, server error %v", test.name, client, server)
 		}
 	}
-	if err, _ := meet(server, worker); err == nil {
+	if err, _ := handshake(server, worker); err == nil {
 		t.Error("a worker can pretend to be a server")
 	}
 	forged := issue(t, other, task.RoleWorker, "w1")
 	forged.roots = worker.roots
-	if err, _ := meet(forged, server); !errors.Is(err, ErrRefused) {
+	if err, _ := handshake(forged, server); !errors.Is(err, ErrRefused) {
 		t.Errorf("a certificate of another authority: %v, want %v", err, ErrRefused)
 	}
 }
 
-// Files work with each other if they have an authority in common.
+// Two files interoperate exactly if they share a CA.
 func TestRotation(t *testing.T) {
 	path := filepath.Join(t.TempDir(), "authority")
 	a := newAuthority(t, X509)
@@ -139,7 +139,7 @@ func TestRotation(t *testing.T) {
 			t.Fatal(err)
 		}
 		if !a.Rotating() || a.Rotate() == nil {
-			t.Error("a rotation can begin in another")
+			t.Error("a second rotation started during the first")
 		}
 		rounds = append(rounds, pair())
 		if err := a.Finish(); err != nil {
@@ -149,27 +149,28 @@ func TestRotation(t *testing.T) {
 	}
 	for i, servers := range rounds {
 		for j, clients := range rounds {
-			err, _ := meet(clients[1], servers[0])
-			// In even rounds there is one authority, in odd ones that of the round before and the next.
+			err, _ := handshake(clients[1], servers[0])
+			// Files from even rounds have one CA. Files from odd rounds have the CAs of both
+			// neighboring rounds.
 			if works := max(i/2, j/2) <= min((i+1)/2, (j+1)/2); works != (err == nil) {
 				t.Errorf("a client of round %d at a server of round %d: %v", j, i, err)
 			}
 		}
 	}
 	if a.Finish() == nil {
-		t.Error("a rotation ends that is none")
+		t.Error("Finish succeeded without a rotation")
 	}
 	if n := len(a.Issued()); n != 2 {
 		t.Errorf("%d files are remembered, want 2", n)
 	}
 }
 
-// While passwords are rotated, the service is to know those of before and the new ones.
+// During a password rotation, the identities must include both the old and the new passwords.
 func TestDigest(t *testing.T) {
 	a := newAuthority(t, Digest)
 	before := issue(t, a, task.RoleWorker, "w1")
 	if !strings.HasPrefix(before.User, "worker:") || !before.Expires.IsZero() {
-		t.Errorf("the file has the user %q and ends %v", before.User, before.Expires)
+		t.Errorf("the file has the user %q and expires %v", before.User, before.Expires)
 	}
 	knows := func(ids task.Identities, f *File) bool {
 		return slices.Contains(ids[f.Role], "digest:"+digest(f.User))
@@ -182,7 +183,7 @@ func TestDigest(t *testing.T) {
 		return f
 	}
 	if own().Formerly != "" {
-		t.Error("there was a rotation before the first")
+		t.Error("Formerly is set before the first rotation")
 	}
 	first := own()
 	if err := a.Rotate(); err != nil {
@@ -196,7 +197,7 @@ func TestDigest(t *testing.T) {
 		t.Fatal(err)
 	}
 	if own().Formerly != first.User {
-		t.Error("the authority has forgotten the password that the service may still want")
+		t.Error("the authority has dropped the old password, which the ACLs may still require")
 	}
 	after := issue(t, a, task.RoleWorker, "w1")
 	if after.User != during.User || knows(after.Identities, before) || !knows(after.Identities, own()) {
@@ -205,13 +206,14 @@ func TestDigest(t *testing.T) {
 	if n := len(a.Issued()); n != 1 {
 		t.Errorf("%d files are remembered, want 1", n)
 	}
-	// The example of ZooKeeper's Administrator's Guide, "DigestAuthenticationProvider.superDigest".
+	// This example is from ZooKeeper's Administrator's Guide,
+	// "DigestAuthenticationProvider.superDigest".
 	if got := digest("super:test"); got != "super:D/InIHSb7yEEbrWz8b9l71RjZJU=" {
 		t.Errorf("digest of super:test = %s", got)
 	}
 }
 
-// A file that was replaced counts at once, one that was damaged does not.
+// A valid replacement file takes effect immediately, and a damaged one is ignored.
 func TestCurrent(t *testing.T) {
 	a, path := newAuthority(t, Digest), filepath.Join(t.TempDir(), "access")
 	replace := func(text []byte) {
@@ -237,7 +239,7 @@ func TestCurrent(t *testing.T) {
 	}
 }
 
-// A connection ends soon after the file has another password, so that the service hears of it.
+// A connection fails soon after the password changes, so that the client authenticates again.
 func TestFreshConnections(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		a, path := newAuthority(t, Digest), filepath.Join(t.TempDir(), "access")
@@ -256,12 +258,12 @@ func TestFreshConnections(t *testing.T) {
 			t.Fatal(err)
 		}
 		write := func() error {
-			time.Sleep(lookPeriod)
+			time.Sleep(reloadInterval)
 			_, err := nc.Write([]byte("ping"))
 			return err
 		}
 		if err := write(); err != nil {
-			t.Errorf("the file is as it was: %v", err)
+			t.Errorf("write with an unchanged file: %v", err)
 		}
 		if err := replaceFile(path, issueText(t, a, task.RoleWorker, "m1")); err != nil {
 			t.Fatal(err)
@@ -272,7 +274,8 @@ func TestFreshConnections(t *testing.T) {
 	})
 }
 
-// An authority that is kept elsewhere, as on a stick, stays there.
+// Updating an authority through a symbolic link, for example to a USB stick, must modify the link's
+// target.
 func TestUpdateFollowsLink(t *testing.T) {
 	dir := t.TempDir()
 	file, link := filepath.Join(dir, "authority"), filepath.Join(t.TempDir(), "authority")
@@ -284,9 +287,9 @@ func TestUpdateFollowsLink(t *testing.T) {
 		t.Fatal(err)
 	}
 	if info, err := os.Lstat(link); err != nil || info.Mode().IsRegular() {
-		t.Errorf("in the place of the link there is %v, %v", info.Mode(), err)
+		t.Errorf("the link was replaced by a file with mode %v, %v", info.Mode(), err)
 	}
 	if a, err := OpenAuthority(file); err != nil || a.Servers != "zk2" {
-		t.Errorf("the authority says %q, %v", a.Servers, err)
+		t.Errorf("Servers = %q, %v", a.Servers, err)
 	}
 }

@@ -6,42 +6,45 @@ import (
 	"encoding/pem"
 	"errors"
 	"fmt"
+	"os"
+	"path/filepath"
 	"slices"
 	"strings"
+	"syscall"
 	"time"
 
 	"github.com/mwqueue/mw/task"
 )
 
-// An Authority makes access files. Who has it can make one for every role, so it stays on one machine. It is not
-// safe for concurrent use.
+// An Authority is the certificate authority, or password store, that issues access files. It can
+// issue a file for any role, so keep it on one machine. It is not safe for concurrent use.
 type Authority struct {
-	Servers  string // as for --servers: what the files say
+	Servers  string // server list to write into files, in the syntax of --servers
 	Identity string // X509 or Digest
 
 	issued  []Request
-	members []Member // all servers that there ever were
+	members []Member // every server ever listed, including removed ones
 
-	// With X509. While keys are rotated, bridge is the certificate of key by the authority before, which is
-	// old; else both are nil.
-	key         crypto.Signer
-	root        *x509.Certificate
-	bridge, old *x509.Certificate
+	// These fields are used with X509. During a rotation, oldRoot is the previous CA's certificate,
+	// and crossSigned certifies the new key under that CA. Otherwise both are nil.
+	key                  crypto.Signer
+	root                 *x509.Certificate
+	crossSigned, oldRoot *x509.Certificate
 
-	rotating bool // what was before still counts
+	rotating bool // the previous credentials are still accepted
 
-	// With Digest. Formerly has the passwords from before the last rotation: it may be that the service knows
-	// no others.
-	passwords, formerly map[task.Role]string
+	// These fields are used with Digest. oldPasswords holds the passwords from before the last
+	// rotation, because the ACLs in ZooKeeper may not have been updated yet.
+	passwords, oldPasswords map[task.Role]string
 }
 
-// New makes an authority with a key of its own.
+// New creates an authority with fresh credentials. identity is [X509] or [Digest].
 func New(servers, identity string) (*Authority, error) {
 	a := &Authority{Servers: servers, Identity: identity}
 	return a, a.renew(time.Now())
 }
 
-// renew makes a new key, or new passwords.
+// renew generates a new CA key and certificate, or new passwords.
 func (a *Authority) renew(now time.Time) (err error) {
 	if a.Identity == Digest {
 		a.passwords = newPasswords()
@@ -54,7 +57,7 @@ func (a *Authority) renew(now time.Time) (err error) {
 	return err
 }
 
-// Issued lists for whom there are files, in the order in which they were first made.
+// Issued returns the holders of access files, in the order in which their first files were issued.
 func (a *Authority) Issued() []Request { return slices.Clone(a.issued) }
 
 // OpenAuthority reads an authority's file.
@@ -70,33 +73,34 @@ func OpenAuthority(path string) (*Authority, error) {
 	return a, nil
 }
 
-// Save writes the authority into a file that only its owner can read, in place of the one that may be there.
+// Save atomically writes the authority to path, readable only by its owner. It replaces any
+// existing file.
 func (a *Authority) Save(path string) error {
-	text, err := a.text()
+	text, err := a.encode()
 	if err != nil {
 		return err
 	}
 	return replaceFile(path, text)
 }
 
-func (a *Authority) text() ([]byte, error) {
-	if err := a.number(); err != nil {
+func (a *Authority) encode() ([]byte, error) {
+	if err := a.assignMemberIDs(); err != nil {
 		return nil, err
 	}
 	var d document
 	add := func(key, value string) { d.fields = append(d.fields, field{key, value}) }
 	add("servers", a.Servers)
-	add("members", writeMembers(a.members))
+	add("members", formatMembers(a.members))
 	add("identity", a.Identity)
 	if a.rotating {
 		add("rotating", "yes")
 	}
 	for _, role := range task.Roles() {
 		if a.Identity == Digest {
-			add("user", user(role, a.passwords))
+			add("user", digestUser(role, a.passwords))
 		}
-		if len(a.formerly) > 0 {
-			add("formerly", user(role, a.formerly))
+		if len(a.oldPasswords) > 0 {
+			add("formerly", digestUser(role, a.oldPasswords))
 		}
 	}
 	for _, r := range a.issued {
@@ -108,9 +112,9 @@ func (a *Authority) text() ([]byte, error) {
 			return nil, err
 		}
 		d.blocks = append(d.blocks, &pem.Block{Type: "PRIVATE KEY", Bytes: secret})
-		d.addCertificates(a.root, a.bridge, a.old)
+		d.addCertificates(a.root, a.crossSigned, a.oldRoot)
 	}
-	return d.write("authority"), nil
+	return d.encode("authority"), nil
 }
 
 func (d *document) addCertificates(certs ...*x509.Certificate) {
@@ -139,25 +143,25 @@ func parseAuthority(text []byte) (*Authority, error) {
 	}
 	switch a.Identity {
 	case Digest:
-		a.passwords, a.formerly = passwordsOf(d, "user"), passwordsOf(d, "formerly")
-		if len(a.passwords) != len(task.Roles()) || a.rotating && len(a.formerly) != len(a.passwords) {
-			return nil, errors.New(`lacks a line "user: ROLE:PASSWORD": restore it from your copy`)
+		a.passwords, a.oldPasswords = passwordsOf(d, "user"), passwordsOf(d, "formerly")
+		if len(a.passwords) != len(task.Roles()) || a.rotating && len(a.oldPasswords) != len(a.passwords) {
+			return nil, errors.New(`lacks a line "user: ROLE:PASSWORD": restore it from a backup`)
 		}
 		return a, nil
 	case X509:
 	default:
-		return nil, fmt.Errorf("says %q where only x509 and digest are known", "identity: "+a.Identity)
+		return nil, fmt.Errorf("has the unknown setting %q: want x509 or digest", "identity: "+a.Identity)
 	}
 	key, certs, err := keyAndCertificates(d)
 	switch {
 	case err != nil:
 		return nil, err
-	case len(certs) != 1 && len(certs) != 3, !matches(certs[0], key):
-		return nil, errors.New("lacks a certificate, or has the key of another authority: restore it from your copy")
+	case len(certs) != 1 && len(certs) != 3, !matchesKey(certs[0], key):
+		return nil, errors.New("lacks a certificate, or has the key of another authority: restore it from a backup")
 	}
 	a.key, a.root = key, certs[0]
 	if len(certs) == 3 {
-		a.bridge, a.old = certs[1], certs[2]
+		a.crossSigned, a.oldRoot = certs[1], certs[2]
 	}
 	return a, nil
 }
@@ -173,6 +177,94 @@ func passwordsOf(d document, key string) map[task.Role]string {
 	return passwords
 }
 
-func user(role task.Role, passwords map[task.Role]string) string {
+func digestUser(role task.Role, passwords map[task.Role]string) string {
 	return role.String() + ":" + passwords[role]
+}
+
+// Rotating reports whether a rotation is in progress, during which files from before the rotation
+// are still accepted.
+func (a *Authority) Rotating() bool { return a.rotating }
+
+// Rotate starts a rotation by generating a new CA key or new passwords. Files issued afterward
+// interoperate with older files.
+func (a *Authority) Rotate() error {
+	if a.rotating {
+		return errors.New("access: a key rotation is already in progress")
+	}
+	now := time.Now()
+	signer, root, passwords := a.key, a.root, a.passwords
+	if err := a.renew(now); err != nil {
+		return err
+	}
+	a.rotating = true
+	if a.Identity == Digest {
+		a.oldPasswords = passwords
+		return nil
+	}
+	// Cross-sign the new CA with the old key, so that machines that trust only the old CA accept
+	// new certificates.
+	template := &x509.Certificate{
+		Subject: a.root.Subject, NotBefore: a.root.NotBefore, NotAfter: root.NotAfter,
+		IsCA: true, BasicConstraintsValid: true, KeyUsage: a.root.KeyUsage, SubjectKeyId: a.root.SubjectKeyId,
+	}
+	var err error
+	a.oldRoot = root
+	a.crossSigned, err = sign(template, root, a.key.Public(), signer)
+	return err
+}
+
+// Finish ends a rotation. Files issued afterward reject the credentials from before
+// [Authority.Rotate].
+func (a *Authority) Finish() error {
+	if !a.rotating {
+		return errors.New("access: no key rotation is in progress")
+	}
+	a.rotating, a.crossSigned, a.oldRoot = false, nil, nil
+	return nil
+}
+
+// Update loads the authority at path, calls change, and saves the result unless change returns an
+// error. It holds a file lock, so concurrent updates run one at a time.
+func Update(path string, change func(*Authority) error) error {
+	if real, err := filepath.EvalSymlinks(path); err == nil { // saving must not replace the link with a copy of the key
+		path = real
+	}
+	dir, err := os.Open(filepath.Dir(path)) // lock the directory, because saving replaces the file
+	if err != nil {
+		return fmt.Errorf("access: %w", err)
+	}
+	defer dir.Close() // releases the lock
+	if err := syscall.Flock(int(dir.Fd()), syscall.LOCK_EX); err != nil {
+		return fmt.Errorf("access: lock %s: %w", dir.Name(), err)
+	}
+	a, err := OpenAuthority(path)
+	if err != nil {
+		return err
+	}
+	if err := change(a); err != nil {
+		return err
+	}
+	if err := a.Save(path); err != nil {
+		return err
+	}
+	_ = dir.Sync() // make the rename durable; some file systems do not support this
+	return nil
+}
+
+// replaceFile atomically writes a file that only its owner can read.
+func replaceFile(path string, text []byte) error {
+	f, err := os.CreateTemp(filepath.Dir(path), "."+filepath.Base(path)+"-*") // creates the file with mode 0600
+	if err != nil {
+		return fmt.Errorf("access: %w", err)
+	}
+	_, err = f.Write(text)
+	err = errors.Join(err, f.Sync(), f.Close())
+	if err == nil {
+		err = os.Rename(f.Name(), path)
+	}
+	if err != nil {
+		os.Remove(f.Name())
+		return fmt.Errorf("access: %w", err)
+	}
+	return nil
 }

@@ -1,45 +1,49 @@
-// Package access makes and reads the one file that a machine needs to take part in a queue: who it is,
-// where the servers are, and the keys that prove both to each other.
+// Package access issues and reads access files. An access file holds everything that a machine
+// needs to join a cluster: its role, the server addresses, and the credentials for mutual
+// authentication.
 //
 //	authority, err := access.New("zk1:2181,zk2:2181,zk3:2181", access.X509)
 //	text, err := authority.Issue(access.Request{Role: task.RoleWorker, Name: "w1"})
-//	err = authority.Save("authority")      // the key stays where it was made
-//	…                                      // text goes to w1, as the file PATH
+//	err = authority.Save("authority")      // the CA key stays on this machine
+//	…                                      // copy text to the file PATH on w1
 //	file, err := access.Read(PATH)
 //	conn, err := file.Dial(ctx, "tcp", "zk1:2181")
 //
-// # The file
+// # File format
 //
-// Lines with a colon, then PEM, so that whatever reads PEM can take the file as certificate, as key and as
-// CA: Java, Python and openssl do.
+// An access file consists of "key: value" lines followed by PEM blocks. Programs that read PEM,
+// including Java, Python and openssl, can use the same file as certificate, private key and CA
+// bundle.
 //
 //	mw access 1
 //	role: worker
 //	name: w1
 //	servers: zk1:2181,zk2:2181,zk3:2181
 //	identity: x509
-//	members: 1=zk1:2181,2=zk2:2181,3=zk3:2181    in the files of servers: see [Member]
+//	members: 1=zk1:2181,2=zk2:2181,3=zk3:2181    only for servers; see [Member]
 //	identities: {"server":["x509:CN=mw-server"],…}
 //	-----BEGIN PRIVATE KEY-----    PKCS#8
-//	-----BEGIN CERTIFICATE-----    its own; while keys are rotated, one that leads from the authority before to
-//	                               the new one; then the authority's
+//	-----BEGIN CERTIFICATE-----    the machine's certificate, then the CA's
 //
-// With "identity: digest" there are no certificates, but lines "user: worker:PASSWORD". Lines with other keys
-// are left alone. A byte order mark, the line ends of Windows, blanks at the end of lines and a missing last
-// line end mean nothing.
+// During a key rotation, the file also contains a cross-signed certificate before the CA's
+// certificate, and the old CA's certificate after it.
 //
-// # What the certificates say
+// With "identity: digest", the file has a line "user: worker:PASSWORD" instead of PEM blocks.
+// Unknown keys are ignored, as are a byte-order mark, CRLF line endings, trailing white space and a
+// missing final newline.
 //
-// The subject is CN=mw-ROLE and nothing else, so that ACLs with it outlive the keys. Names and addresses of
-// the machine are among the alternative names. All are good for clients, and those of servers for servers. So a
-// client of this package trusts a server that shows a certificate for servers from the same authority,
-// whatever its name is.
+// # Certificates
 //
-// # New keys
+// The subject is exactly CN=mw-ROLE, so that ACLs stay valid when keys are rotated. The machine's
+// names and addresses are subject alternative names. Every certificate is valid for client
+// authentication, but only server certificates are valid for server authentication. A client
+// therefore trusts any server certificate from its own authority, without checking the host name.
 //
-// [Authority.Rotate] makes a new key. Files issued after it trust both authorities, and show a certificate
-// by which files from before trust them: old and new ones work beside each other. After [Authority.Finish]
-// files trust the new one only, and refuse what the old one has signed.
+// # Key rotation
 //
-// Nothing here starts a goroutine.
+// [Authority.Rotate] creates a new CA key. Files issued afterward trust both CAs, and carry a
+// cross-signed certificate through which older files trust them, so old and new files interoperate.
+// Files issued after [Authority.Finish] trust only the new CA.
+//
+// This package starts no goroutines.
 package access

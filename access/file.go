@@ -13,45 +13,46 @@ import (
 	"github.com/mwqueue/mw/task"
 )
 
-// How programs prove their role to the service.
+// The authentication schemes with which a process proves its role to ZooKeeper.
 const (
-	X509   = "x509"   // with the certificate of a TLS connection
-	Digest = "digest" // with a password, for an Apache ZooKeeper without our TLS
+	X509   = "x509"   // a TLS client certificate
+	Digest = "digest" // a password, for an Apache ZooKeeper that does not use mw's certificates
 )
 
-// A File is what an access file says.
+// A File is a parsed access file.
 type File struct {
 	Role     task.Role
-	Name     string // of the machine
-	Servers  string // as for --servers, or ""
+	Name     string // the machine's name
+	Servers  string // in the syntax of --servers; may be empty
 	Identity string // X509 or Digest
 
-	// Members, in the file of a server, has the numbers of all servers, also of some that are gone.
+	// Members holds the IDs of all current and former servers. It is set only in a server's file.
 	Members []Member
 
-	// Identities are what a new queue has in its znode /access.
+	// Identities is the initial content of the /access znode for a new queue.
 	Identities task.Identities
 
-	// User is what a session proves with the scheme digest, "worker:PASSWORD", and "" with X509.
+	// User holds the digest credentials, such as "worker:PASSWORD". It is empty with X509.
 	User string
 
-	// Formerly is a User from before the last rotation, which the authority itself proves, too. See [Authority.Own].
+	// Formerly holds the digest credentials from before the last rotation. It is set only by
+	// [Authority.Own], whose caller authenticates with both.
 	Formerly string
 
-	// Expires is when the certificate ends, and zero without one.
+	// Expires is the certificate's expiry time, or zero if there is no certificate.
 	Expires time.Time
 
 	path  string
 	key   crypto.Signer
-	certs []*x509.Certificate // its own, and what leads to an authority
-	roots []*x509.Certificate // the authorities
+	certs []*x509.Certificate // the machine's certificate, then any intermediates
+	roots []*x509.Certificate // trusted CA certificates
 }
 
-// mostBytes is far more than an access file has.
-const mostBytes = 1 << 20
+// maxFileSize is far larger than any valid access file.
+const maxFileSize = 1 << 20
 
-// Read reads an access file. The error names the file, and says what is wrong and what to do. A file whose time
-// is up is no error: nobody takes it, though, and [File.Dial] says so.
+// Read reads an access file. Errors name the file, the problem and the remedy. An expired file is
+// not an error here; [File.Dial] rejects it.
 func Read(path string) (*File, error) {
 	text, err := readBounded(path)
 	if err != nil {
@@ -66,17 +67,18 @@ func readBounded(path string) ([]byte, error) {
 		return nil, fmt.Errorf("access: %w", err)
 	}
 	defer f.Close()
-	text, err := io.ReadAll(io.LimitReader(f, mostBytes+1))
+	text, err := io.ReadAll(io.LimitReader(f, maxFileSize+1))
 	switch {
 	case err != nil:
 		return nil, fmt.Errorf("access: %w", err)
-	case len(text) > mostBytes:
-		return nil, fmt.Errorf("access: %s is no access file: it has more than a megabyte", path)
+	case len(text) > maxFileSize:
+		return nil, fmt.Errorf("access: %s is not an access file: it is larger than a megabyte", path)
 	}
 	return text, nil
 }
 
-// Parse is [Read] of a text. The errors call it name.
+// Parse is like [Read], but takes the file's content. name is the file's path, which errors
+// include.
 func Parse(name string, text []byte) (*File, error) {
 	f, err := parse(text)
 	if err != nil {
@@ -93,39 +95,40 @@ func parse(text []byte) (*File, error) {
 	}
 	f := &File{Name: d.get("name"), Servers: d.get("servers"), Identity: d.get("identity")}
 	if d.get("role") == "" {
-		return nil, errors.New(`has no line "role: …": ` + again)
+		return nil, errors.New(`has no line "role: …": ` + recopyHint)
 	}
 	if f.Role, err = task.ParseRole(d.get("role")); err != nil {
-		return nil, fmt.Errorf("has a line that is wrong: %w", err)
+		return nil, fmt.Errorf("has an invalid line: %w", err)
 	}
 	if f.Members, err = parseMembers(d.get("members")); err != nil {
 		return nil, err
 	}
 	if f.Identities, err = task.ParseIdentities([]byte(d.get("identities"))); err != nil {
-		return nil, fmt.Errorf(`has a damaged line "identities: …", or none (%w): %s`, err, again)
+		return nil, fmt.Errorf(`has a missing or damaged line "identities: …" (%w): %s`, err, recopyHint)
 	}
 	switch f.Identity {
 	case Digest:
 		f.User = d.get("user")
 		if name, password, _ := strings.Cut(f.User, ":"); name == "" || password == "" {
-			return nil, errors.New(`has no line "user: NAME:PASSWORD": ` + again)
+			return nil, errors.New(`has no line "user: NAME:PASSWORD": ` + recopyHint)
 		}
 		return f, nil
 	case X509:
-		return f, f.takeKeys(d)
+		return f, f.loadKeys(d)
 	case "":
-		return nil, errors.New(`has no line "identity: …": ` + again)
+		return nil, errors.New(`has no line "identity: …": ` + recopyHint)
 	}
-	return nil, fmt.Errorf("says %q where only x509 and digest are known: install a newer mw, or correct the line", "identity: "+f.Identity)
+	return nil, fmt.Errorf("has the unknown setting %q: install a newer mw, or correct it to x509 or digest", "identity: "+f.Identity)
 }
 
-// takeKeys takes the key and the certificates, and holds them against each other and the role.
-func (f *File) takeKeys(d document) (err error) {
+// loadKeys loads the private key and the certificates, and verifies that they match each other and
+// the role.
+func (f *File) loadKeys(d document) (err error) {
 	if f.key, f.certs, err = keyAndCertificates(d); err != nil {
 		return err
 	}
 	if len(f.certs) == 0 {
-		return errors.New("has no certificate: " + again)
+		return errors.New("has no certificate: " + recopyHint)
 	}
 	own := f.certs[0]
 	f.Expires = own.NotAfter
@@ -139,12 +142,12 @@ func (f *File) takeKeys(d document) (err error) {
 	}
 	f.certs = chain
 	switch want := subjectPrefix + f.Role.String(); {
-	case !matches(own, f.key):
-		return errors.New("has the key of one file and the certificate of another: " + again)
+	case !matchesKey(own, f.key):
+		return errors.New("has a private key that does not match its certificate: " + recopyHint)
 	case !signedByAny(own, f.roots):
-		return errors.New("lacks the certificate of the authority, which is the last one: " + again)
+		return errors.New("lacks the certificate of the authority, which belongs at the end: " + recopyHint)
 	case own.Subject.CommonName != want || len(own.Subject.Names) != 1:
-		return fmt.Errorf(`says "role: %s", but its certificate is for %q: a role cannot be edited, "mw access issue --role %[1]s" makes another file`, f.Role, own.Subject)
+		return fmt.Errorf(`has "role: %s", but its certificate is for %q: a role cannot be edited; create a new file with "mw access issue --role %[1]s"`, f.Role, own.Subject)
 	}
 	return nil
 }
@@ -158,26 +161,26 @@ func signedByAny(c *x509.Certificate, roots []*x509.Certificate) bool {
 	return false
 }
 
-func matches(c *x509.Certificate, key crypto.Signer) bool {
+func matchesKey(c *x509.Certificate, key crypto.Signer) bool {
 	public, ok := c.PublicKey.(interface{ Equal(crypto.PublicKey) bool })
 	return ok && public.Equal(key.Public())
 }
 
-// keyAndCertificates decodes the PEM of a document.
+// keyAndCertificates parses the first private key and all certificates in a document's PEM blocks.
 func keyAndCertificates(d document) (key crypto.Signer, certs []*x509.Certificate, err error) {
 	for _, block := range d.blocks {
 		switch block.Type {
 		case "CERTIFICATE":
 			c, err := x509.ParseCertificate(block.Bytes)
 			if err != nil {
-				return nil, nil, fmt.Errorf("has a damaged certificate (%w): %s", err, again)
+				return nil, nil, fmt.Errorf("has a damaged certificate (%w): %s", err, recopyHint)
 			}
 			certs = append(certs, c)
 		case "PRIVATE KEY":
 			parsed, err := x509.ParsePKCS8PrivateKey(block.Bytes)
 			signer, ok := parsed.(crypto.Signer)
 			if err != nil || !ok {
-				return nil, nil, errors.New("has a damaged key: " + again)
+				return nil, nil, errors.New("has a damaged key: " + recopyHint)
 			}
 			if key == nil {
 				key = signer
@@ -185,7 +188,7 @@ func keyAndCertificates(d document) (key crypto.Signer, certs []*x509.Certificat
 		}
 	}
 	if key == nil {
-		return nil, nil, errors.New("has no private key: " + again)
+		return nil, nil, errors.New("has no private key: " + recopyHint)
 	}
 	return key, certs, nil
 }

@@ -7,27 +7,28 @@ import (
 	"path/filepath"
 )
 
-// None is what MW_ACCESS says for "no file at all".
+// None is the value of MW_ACCESS that disables the use of an access file.
 const None = "none"
 
-// systemPath is the file of a machine whose programs run as services.
+// systemPath is the machine-wide access file, used by system services.
 const systemPath = "/etc/mw/access"
 
-// Find returns the first file that there is, or "":
+// Find returns the path of the access file to use, or "" if there is none. It returns the first of
+// these that applies:
 //
-//	the one that MW_ACCESS names; none at all if it says "none"
-//	$CREDENTIALS_DIRECTORY/access, which systemd makes; an empty line does not count
-//	$XDG_CONFIG_HOME/mw/access, by default ~/.config/mw/access
-//	/etc/mw/access, if we may read it
+//   - the value of MW_ACCESS, or "" if that value is "none"
+//   - $CREDENTIALS_DIRECTORY/access, which systemd provides, unless it holds at most a newline
+//   - $XDG_CONFIG_HOME/mw/access, by default ~/.config/mw/access
+//   - /etc/mw/access, if this process may read it
 //
-// It does not read the file. The error is that we may not look for it.
+// Find does not parse the file. It returns an error if a location cannot be examined.
 func Find() (path string, err error) {
 	switch named := os.Getenv("MW_ACCESS"); named {
 	case "":
 	case None:
 		return "", nil
 	default:
-		return named, nil // if there is none, reading it says so
+		return named, nil // a missing file is reported when it is read
 	}
 	if dir := os.Getenv("CREDENTIALS_DIRECTORY"); dir != "" {
 		path := filepath.Join(dir, "access")
@@ -51,7 +52,8 @@ func Find() (path string, err error) {
 	return systemPath, f.Close()
 }
 
-// Hidden returns the machine's file if there is one that we may not read, and else "".
+// Hidden returns the path of the machine-wide access file if this process lacks permission to read
+// it, and "" otherwise.
 func Hidden() string {
 	f, err := os.Open(systemPath)
 	if err == nil {
@@ -63,7 +65,8 @@ func Hidden() string {
 	return ""
 }
 
-// ConfigDir is the directory of the user's access file and of an authority, or "" for a user without a home.
+// ConfigDir returns the directory for the user's access file and authority, or "" if the user has
+// no home directory.
 func ConfigDir() string {
 	if dir := os.Getenv("XDG_CONFIG_HOME"); filepath.IsAbs(dir) {
 		return filepath.Join(dir, "mw")
@@ -75,7 +78,8 @@ func ConfigDir() string {
 	return filepath.Join(home, ".config", "mw")
 }
 
-// OpenToOthers reports whether other users of this machine can read the file, and so be who it is for.
+// OpenToOthers reports whether the file is world-readable, which lets any user on the machine
+// assume its role.
 func OpenToOthers(path string) bool {
 	info, err := os.Stat(path)
 	return err == nil && info.Mode().Perm()&0o004 != 0

@@ -13,8 +13,8 @@ import (
 	"github.com/mwqueue/mw/zkserver/reference"
 )
 
-// Apache ZooKeeper takes a server's file as key store and as trust store, and while keys are rotated it takes
-// machines with old and with new files.
+// Apache ZooKeeper can use a server's access file as its key store and trust store. During a
+// rotation, it accepts clients with both old and new files.
 func TestInteropFilesWithApacheZooKeeper(t *testing.T) {
 	reference.Need(t)
 	dir := t.TempDir()
@@ -49,7 +49,7 @@ func TestInteropFilesWithApacheZooKeeper(t *testing.T) {
 			t.Fatal(err)
 		}
 		addr := l.Addr().String()
-		l.Close() // taken again at once
+		l.Close() // the server binds this port next
 		_, port, _ := net.SplitHostPort(addr)
 		reference.Start(t, "secureClientPort="+port, "secureClientPortAddress=127.0.0.1",
 			"serverCnxnFactory=org.apache.zookeeper.server.NettyServerCnxnFactory",
@@ -57,7 +57,7 @@ func TestInteropFilesWithApacheZooKeeper(t *testing.T) {
 		for _, worker := range []*access.File{oldWorker, newWorker} {
 			s, err := coordinator.Connect(t.Context(), coordinator.Config{Servers: []string{addr}, Dial: worker.Dial, ConnectTimeout: 20 * time.Second})
 			if err != nil {
-				t.Errorf("a worker whose file ends %v at %s: %v", worker.Expires, filepath.Base(server), err)
+				t.Errorf("worker whose file expires %v, server with %s: %v", worker.Expires, filepath.Base(server), err)
 				continue
 			}
 			if _, _, err := s.Children(t.Context(), "/"); err != nil {

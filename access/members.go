@@ -8,18 +8,20 @@ import (
 	"strings"
 )
 
-// mostMembers is how many numbers there are for servers: 1 to 255.
-const mostMembers = 255
+// maxMembers is the highest server ID. IDs start at 1.
+const maxMembers = 255
 
-// A Member is a server with its number, which it keeps when the list of servers changes, because its data belongs
-// to that number. So the numbers of servers that are gone are not given again, as long as there are others.
+// A Member is a server and its ID (Number). A server keeps its ID when the server list changes,
+// because its data directory is tied to the ID. The IDs of removed servers are reused only when no
+// new ID is left.
 type Member struct {
 	Number  int
-	Address string // host:port for clients, or a host alone
+	Address string // client address, "host:port" or just a host
 }
 
-// Number gives numbers to servers. Those in known keep theirs, also at another port; the others get the next ones in
-// their order. All machines with the same lists get the same numbers.
+// Number assigns IDs to servers. A server in known keeps its ID, even if its port has changed.
+// Other servers get the next IDs, in list order. The result is deterministic, so machines with the
+// same lists agree.
 func Number(known []Member, servers []string) ([]Member, error) {
 	numbered := make([]Member, len(servers))
 	rest := slices.Clone(known)
@@ -42,14 +44,14 @@ func Number(known []Member, servers []string) ([]Member, error) {
 		if numbered[i].Number != 0 {
 			continue
 		}
-		if next > mostMembers {
-			next = 1 // of a server that is gone
+		if next > maxMembers {
+			next = 1 // reuse the IDs of removed servers
 		}
 		for slices.ContainsFunc(numbered, func(m Member) bool { return m.Number == next }) {
 			next++
 		}
-		if next > mostMembers {
-			return nil, fmt.Errorf("access: there are %d servers, must be at most %d", len(servers), mostMembers)
+		if next > maxMembers {
+			return nil, fmt.Errorf("access: there are %d servers, but at most %d are allowed", len(servers), maxMembers)
 		}
 		numbered[i] = Member{next, address}
 		next++
@@ -64,8 +66,9 @@ func hostOf(address string) string {
 	return address
 }
 
-// number remembers the numbers of the servers in the list, beside those that there were.
-func (a *Authority) number() error {
+// assignMemberIDs adds the servers in a.Servers to a.members, keeping the entries of removed
+// servers.
+func (a *Authority) assignMemberIDs() error {
 	list, _, _ := strings.Cut(a.Servers, "/")
 	if list == "" {
 		return nil
@@ -84,8 +87,8 @@ func (a *Authority) number() error {
 	return nil
 }
 
-// writeMembers is the line of files: "1=zk1:2181,2=zk2:2181".
-func writeMembers(members []Member) string {
+// formatMembers formats the value of the "members" line, such as "1=zk1:2181,2=zk2:2181".
+func formatMembers(members []Member) string {
 	var parts []string
 	for _, m := range members {
 		parts = append(parts, fmt.Sprintf("%d=%s", m.Number, m.Address))
@@ -100,8 +103,8 @@ func parseMembers(text string) (members []Member, err error) {
 	for part := range strings.SplitSeq(text, ",") {
 		number, address, _ := strings.Cut(strings.TrimSpace(part), "=")
 		n, err := strconv.Atoi(number)
-		if err != nil || n < 1 || n > mostMembers || address == "" || slices.ContainsFunc(members, func(m Member) bool { return m.Number == n }) {
-			return nil, fmt.Errorf("has a line %q, which must be like 1=zk1:2181,2=zk2:2181: each server with a number of its own", "members: "+text)
+		if err != nil || n < 1 || n > maxMembers || address == "" || slices.ContainsFunc(members, func(m Member) bool { return m.Number == n }) {
+			return nil, fmt.Errorf("has an invalid line %q: want a unique number for each server, as in 1=zk1:2181,2=zk2:2181", "members: "+text)
 		}
 		members = append(members, Member{n, address})
 	}

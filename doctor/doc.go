@@ -1,15 +1,12 @@
-// Package doctor finds what is wrong with a queue, or will be: with its servers, masters and workers, the
-// machines that they run on, and what people have asked of it.
+// Package doctor diagnoses current and upcoming problems in a cluster: in its servers, masters and
+// workers, their machines, and its queues and schedules. This package is part of mw's
+// implementation and is not meant for users. Its exported names are kept for compatibility.
 //
-//	facts := doctor.Look(ctx, doctor.Config{…})    // asks everybody, and changes nothing
-//	report := doctor.Examine(facts)                // decides; no I/O
-//	for _, f := range report.Findings {            // the most urgent first
+//	facts := doctor.Look(ctx, doctor.Config{…})    // collects facts; read-only
+//	report := doctor.Examine(facts)                // runs the checks; no I/O
+//	for _, f := range report.Findings {            // most urgent first
 //		fmt.Println(f.Text, f.Do)
 //	}
 //
-//	facts          what is known
-//	examine        the checks, in the order of their urgency
-//	servers, access, machines, processes, queues
-//	               one function for each check
-//	look, probe    where the facts come from
+// Each check is a function in one of the checks_*.go files, and is registered in examine.go.
 package doctor

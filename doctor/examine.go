@@ -1,71 +1,72 @@
 package doctor
 
-// A Finding is something that is wrong, or will be.
+// A Finding is one current or upcoming problem.
 type Finding struct {
-	Check string `json:"check"`           // which found it, see [Checks]
-	About string `json:"about,omitempty"` // the server, worker, queue or file; "": the whole
-	Text  string `json:"text"`            // what is wrong, in one line
-	Do    string `json:"do"`              // what to do about it, or to type
+	Check string `json:"check"`           // name of the check; see [Checks]
+	About string `json:"about,omitempty"` // the affected server, worker, queue or file; empty for the whole cluster
+	Text  string `json:"text"`            // one-line description of the problem
+	Do    string `json:"do"`              // the remedy, often a command
 }
 
-// A Check looks for one kind of mistake.
+// A Check describes one diagnostic check.
 type Check struct {
 	Name string `json:"check"`
-	Text string `json:"text"` // what is true if it finds nothing
+	Text string `json:"text"` // the statement that holds if the check passes
 }
 
-// A Report is what follows from facts.
+// A Report is the result of [Examine].
 type Report struct {
-	Findings []Finding // the most urgent first
-	Good     []Check   // those that found nothing
-	Unknown  []Check   // those that lack facts
+	Findings []Finding // most urgent first
+	Good     []Check   // checks that passed
+	Unknown  []Check   // checks that could not run for lack of facts
 }
 
-// A check returns what it finds in the facts. It is not known if they do not have what it looks at.
+// A check pairs a Check with its implementation. find returns known = false if the facts that it
+// needs are missing.
 type check struct {
 	Check
 	find func(*Facts) (found []Finding, known bool)
 }
 
-// checks are in the order of their urgency: what stands still, what others can do to you, what will fail,
-// what somebody has forgotten.
+// checks is ordered by urgency: outages and security holes first, then upcoming failures, then
+// forgotten settings.
 var checks = []check{
-	{Check{"file", "nothing is wrong with this machine's access file"}, findBadFile},
-	{Check{"server", "all servers answer"}, findSilentServers},
-	{Check{"leader", "the servers are one service"}, findNoService},
-	{Check{"queue", "the queue is there"}, findNoQueue},
-	{Check{"open", "no stranger can run commands"}, findOpenService},
-	{Check{"keys", "nobody else can read the keys"}, findOpenKeys},
-	{Check{"expiry", "certificates last for a month or more"}, findOldCertificates},
-	{Check{"master", "a master leads, and answers"}, findNoMaster},
-	{Check{"workers", "workers take tasks"}, findNoWorkers},
-	{Check{"failing", "no worker fails what others can run"}, findFailingWorkers},
-	{Check{"disk", "the disks have room"}, findFullDisks},
+	{Check{"file", "this machine's access file is valid"}, findBadAccessFile},
+	{Check{"server", "all servers answer"}, findUnavailableServers},
+	{Check{"leader", "the servers form one ensemble with a leader"}, findNoLeader},
+	{Check{"queue", "the queue exists and is readable"}, findNoQueue},
+	{Check{"open", "only authorized clients can run commands"}, findOpenService},
+	{Check{"keys", "other users cannot read the private keys"}, findReadableKeys},
+	{Check{"expiry", "no certificate expires soon"}, findExpiringCertificates},
+	{Check{"master", "a master is active and answers"}, findNoMaster},
+	{Check{"workers", "workers accept tasks"}, findNoWorkers},
+	{Check{"failing", "no worker fails far more tasks than the others"}, findFailingWorkers},
+	{Check{"disk", "the disks have free space"}, findFullDisks},
 	{Check{"encrypted", "connections to other machines are encrypted"}, findPlainConnections},
-	{Check{"run-as", "commands cannot read the key of their worker"}, findReadableWorkers},
-	{Check{"names", "each worker has a name of its own"}, findSameNames},
-	{Check{"clocks", "the clocks agree"}, findWrongClocks},
-	{Check{"files", "servers, masters and workers may open enough files"}, findFewFiles},
-	{Check{"processes", "workers may start enough processes"}, findFewProcesses},
-	{Check{"reach", "outputs can be read from here"}, findSilentWorkers},
-	{Check{"lasting", "the servers' data outlasts a restart"}, findForgetfulDisks},
-	{Check{"logs", "the servers remove old logs"}, findOldLogs},
-	{Check{"members", "no machine depends on one server of another"}, findFewMembers},
-	{Check{"standby", "another master takes over if one fails"}, findNoStandby},
-	{Check{"deaths", "the death of a worker is noticed at once"}, findUnwatchedWorkers},
-	{Check{"behind", "no server is behind"}, findLaggards},
-	{Check{"slow", "the servers answer soon"}, findSlowServers},
-	{Check{"session", "the service may be away for a while"}, findShortSessions},
-	{Check{"versions", "all are of one version"}, findOldVersions},
-	{Check{"memory", "--mem is enforced where tasks ask for it"}, findUnboundMemory},
-	{Check{"alike", "commands find the same time zone and LANG on all workers"}, findDifferences},
-	{Check{"needs", "workers have what tasks ask for"}, findUnmetNeeds},
+	{Check{"run-as", "commands cannot read their worker's private key"}, findKeysExposedToCommands},
+	{Check{"names", "worker names are unique"}, findDuplicateNames},
+	{Check{"clocks", "the clocks agree"}, findClockSkew},
+	{Check{"files", "servers, masters and workers may open enough files"}, findLowFileLimits},
+	{Check{"processes", "workers may start enough processes"}, findLowProcessLimits},
+	{Check{"reach", "outputs can be read from here"}, findUnreachableWorkers},
+	{Check{"lasting", "the servers' data survives a reboot"}, findUnsuitableDisks},
+	{Check{"logs", "the servers remove old logs"}, findUnpurgedLogs},
+	{Check{"members", "the ensemble tolerates the failure of a server"}, findFewMembers},
+	{Check{"standby", "a standby master is ready to take over"}, findNoStandby},
+	{Check{"deaths", "worker crashes are detected immediately"}, findUnwatchedWorkers},
+	{Check{"behind", "no server lags behind the leader"}, findLaggingServers},
+	{Check{"slow", "the servers answer quickly"}, findSlowServers},
+	{Check{"session", "sessions survive a short server outage"}, findShortSessions},
+	{Check{"versions", "all mw versions support the same features"}, findOldVersions},
+	{Check{"memory", "--mem is enforced where tasks ask for it"}, findUnenforcedMemory},
+	{Check{"alike", "all workers have the same time zone and LANG"}, findEnvironmentDifferences},
+	{Check{"needs", "the workers meet the requirements of waiting tasks"}, findUnmetNeeds},
 	{Check{"paused", "no queue with tasks is paused"}, findPausedQueues},
-	{Check{"drained", "no worker was drained and forgotten"}, findDrainedWorkers},
-	{Check{"schedules", "schedules make tasks"}, findBrokenSchedules},
+	{Check{"drained", "no worker has been left drained"}, findDrainedWorkers},
+	{Check{"schedules", "all schedules can submit their tasks"}, findBrokenSchedules},
 }
 
-// Checks returns all checks, the most urgent first.
+// Checks returns all checks, most urgent first.
 func Checks() []Check {
 	all := make([]Check, len(checks))
 	for i, c := range checks {
@@ -74,7 +75,7 @@ func Checks() []Check {
 	return all
 }
 
-// Examine does all checks.
+// Examine runs all checks on the facts. It does no I/O.
 func Examine(f Facts) Report {
 	var r Report
 	for _, c := range checks {

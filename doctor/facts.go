@@ -9,78 +9,80 @@ import (
 	"github.com/mwqueue/mw/task"
 )
 
-// Facts are what is known of a queue. What is nil or zero is not known, unless it says otherwise.
+// Facts is a snapshot of a cluster's state, collected by [Look]. A nil or zero field means unknown,
+// unless its comment states otherwise.
 type Facts struct {
-	Now     time.Time // by the clock of this machine
-	Host    string    // this machine
-	Servers []Server  // all that are configured
+	Now     time.Time // on this machine's clock
+	Host    string    // this machine's host name
+	Servers []Server  // all configured servers
 
-	Keys   []machine.KeyFile // of this machine
-	Access bool              // one of them is an access file that we use
+	Keys   []machine.KeyFile // this machine's private key files
+	Access bool              // this machine is using an access file
 
-	AccessErr error // why that cannot be used
+	AccessErr error // why the access file cannot be used
 
-	// Queue is what the servers tell of the queue. It is nil if none of them serves, and if QueueErr says why
-	// it could not be read.
+	// Queue is the state of the task queue. It is nil if no server is available, or if reading it
+	// failed with QueueErr.
 	Queue    *Queue
 	QueueErr error
 }
 
-// A Server is one of those that are configured.
+// A Server holds the facts about one configured ZooKeeper server.
 type Server struct {
-	Addr   string         // as configured, "host:port"
-	At     netip.AddrPort // where that name led, if there was a connection
-	SameAs string         // it is the server that has this address, too
-	Err    error          // it does not answer, or does not serve; nil: it does
+	Addr   string         // "host:port", as configured
+	At     netip.AddrPort // the resolved address, if a connection was made
+	SameAs string         // if set, Addr is an alias of the server with this address
+	Err    error          // why the server is unavailable; nil if it is serving
 
 	Mode   string // "standalone", "leader", "follower" or "observer"
-	Behind int64  // writes that the leader has and this one has not
+	Behind int64  // number of writes by which the server lags the leader
 
-	Latency time.Duration // the mean of its answers, since its start
+	Latency time.Duration // mean request latency since the server started
 
-	Here      bool // it is on this machine
-	Open      bool // other machines can connect to it
-	Encrypted bool // our connection is
-	Strangers bool // it answers clients that show no certificate
+	Here      bool // the server runs on this machine
+	Open      bool // other machines can connect to the server
+	Encrypted bool // this machine's connection uses TLS
+	Strangers bool // the server answers clients without a certificate
 
-	Issued, Expires time.Time // from and until when its certificate is valid; zero: it has none
+	Issued, Expires time.Time // validity period of the server's certificate; zero without one
 
-	Process *machine.Machine // what this machine tells of the server's process
+	Process *machine.Machine // facts about the server's process, if it runs on this machine
 }
 
-// A Queue is what the tree has, and what masters and workers say.
+// A Queue holds the task queue's state, as read from ZooKeeper and reported by the master and
+// workers.
 type Queue struct {
-	Voters int // servers with a vote; 0 also for one that is alone
+	Voters int // number of voting servers; 0 if unknown or standalone
 
-	Asked, Granted time.Duration // how long a session may last without contact
+	Asked, Granted time.Duration // the requested and the negotiated session timeout
 
-	OpenToAll bool // whoever is connected may submit tasks
+	OpenToAll bool // any connected client may submit tasks
 
 	Leads  bool          // there is an active master
-	Term   task.Term     // of that master, or the last one; Direct is left out
-	Master submit.Answer // what it says
+	Term   task.Term     // the active master's term, with Direct cleared
+	Master submit.Answer // the active master's status report
 
 	Workers   []Worker
 	Queues    []QueueState
 	Schedules []submit.Schedule
-	Recent    []submit.Task // some of the newest tasks
+	Recent    []submit.Task // a sample of the newest tasks
 	Stuck     []Stuck
 }
 
-// A Worker is one that is registered.
+// A Worker holds the facts about one registered worker.
 type Worker struct {
 	submit.Worker
 	Answer       submit.Answer
-	DrainedSince time.Time // by the service's clock, if it is Drained
+	DrainedSince time.Time // set if Drained; on the ZooKeeper server's clock
 }
 
-// A QueueState is a queue as [submit.Client.Queues] tells of it.
+// A QueueState is a result of [submit.Client.Queues], with the time of the queue's last change.
 type QueueState struct {
 	task.QueueState
-	Since time.Time // of the last change of its settings, by the service's clock
+	Since time.Time // last change of the settings, on the ZooKeeper server's clock
 }
 
-// A Stuck is some tasks alike that wait for what no worker gives them.
+// A Stuck is a group of waiting tasks with the same requirements, which no worker satisfies.
 type Stuck struct {
 	First  task.ID
 	Others int

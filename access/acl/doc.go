@@ -1,14 +1,16 @@
-// Package acl gives the znodes of a running queue the ACLs that follow from the roles, or opens
-// them again.
+// Package acl applies role-based ACLs to the znodes of a running queue, or removes them again. This
+// package is part of mw's implementation and is not meant for users. Its exported names are kept
+// for compatibility.
 //
 //	q := acl.Queue{Client: c, Chroot: "/batch"}
 //	err := q.Close(ctx, identities)
 //	err := q.Open(ctx)
 //
-// First /access is written, which the programs of the queue follow. Then each pass over the tree reads
-// the ACL of each znode and sets those that differ, with many requests in flight: a million tasks take
-// minutes. What was created just before /access came is found by the next pass; the last one changes nothing.
+// Close first writes /access, from which mw's processes derive the ACLs of new znodes. It then
+// scans the tree with pipelined requests, and corrects each ACL that differs. A pass over a million
+// tasks takes minutes. Passes are repeated until one changes nothing, in order to catch znodes that
+// were created just as /access changed.
 //
-// Of a service that the queue shares without a chroot only what is the queue's is touched: see
-// [Pass.Others].
+// If the queue has no chroot and shares the ensemble with other applications, only the queue's own
+// znodes are modified; see [Pass.Others].
 package acl

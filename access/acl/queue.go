@@ -15,37 +15,40 @@ import (
 	"github.com/mwqueue/mw/zkserver/wire"
 )
 
-// settleTime is how long after a change of /access programs may still create znodes as it was before:
-// they hear of it at once, unless their connection is just being made anew.
+// settleTime is how long after a change to /access other processes may still create znodes with the
+// old ACLs. A process sees the change immediately unless it is reconnecting.
 const settleTime = 500 * time.Millisecond
 
-// latePasses is how many passes begin after settleTime at most. If they still find something, programs create
-// znodes that do not go by /access, as those in other languages may, and would do so for ever.
-const latePasses = 3
+// maxLatePasses limits the number of passes that start after settleTime. If those still change
+// ACLs, some program ignores /access, as clients in other languages may, and more passes would
+// never finish.
+const maxLatePasses = 3
 
-// trialPath is an ephemeral znode that shows whether we can still change an ACL that we have set.
+// trialPath is an ephemeral znode used to verify that a new ACL does not lock this client out.
 const trialPath = "/access-trial"
 
 var (
-	// ErrNoQueue: there is no queue there.
+	// ErrNoQueue means that no queue exists at the chroot.
 	ErrNoQueue = errors.New("there is no queue")
 
-	// ErrNotServer: our identity is none of a server's, so that we would lock ourselves out.
-	ErrNotServer = errors.New("the service does not know us as a server of this queue")
+	// ErrNotServer means that this client does not have a server identity, so the new ACLs would
+	// lock it out.
+	ErrNotServer = errors.New("ZooKeeper does not recognize this client as a server of this queue")
 )
 
-// A Queue is a queue that runs, whose znodes get other ACLs.
+// A Queue changes the ACLs of a running queue.
 type Queue struct {
-	Client *client.Client // with a server's identity
-	Chroot string         // of the queue, "" if it has none
+	Client *client.Client // must have a server identity
+	Chroot string         // the queue's chroot, or ""
 
-	// Passed is called after each pass. If the last one has changed something, other programs go on creating
-	// znodes with ACLs of their own. Default: nobody hears of them.
+	// Passed, if not nil, is called after each pass. If the final pass changed any ACL, some
+	// program is still creating znodes with its own ACLs.
 	Passed func(Pass)
 }
 
-// Strangers names the workers, and the master, that have no access file and so would be locked out. A worker that
-// only finishes what it runs has the name of its instance, too: its successor may be there already, with a file.
+// Strangers describes the workers and the master that have no access file, which [Queue.Close]
+// would lock out. A draining worker is listed by its instance name, because a successor with the
+// same name and an access file may already be running.
 func (q Queue) Strangers(ctx context.Context) ([]string, error) {
 	instances, _, err := q.Client.Children(ctx, q.Chroot+task.WorkersPath, false)
 	if client.CodeOf(err) == wire.NoNode {
@@ -61,9 +64,9 @@ func (q Queue) Strangers(ctx context.Context) ([]string, error) {
 			return nil, err
 		}
 		switch r := task.ParseRegistration(data); {
-		case err != nil || r.Role != "": // gone, or has one
+		case err != nil || r.Role != "": // the worker is gone or has an access file
 		case r.Draining:
-			strangers = append(strangers, fmt.Sprintf("worker %s (which ends when its tasks have)", instance))
+			strangers = append(strangers, fmt.Sprintf("worker %s (which exits when its tasks finish)", instance))
 		default:
 			strangers = append(strangers, "worker "+task.InstanceName(instance))
 		}
@@ -83,8 +86,9 @@ func (q Queue) Strangers(ctx context.Context) ([]string, error) {
 	return strangers, err
 }
 
-// Close gives the identities their roles, and takes all rights from everybody else but those whom people
-// have added to /access. Programs that have an identity go on meanwhile. If it ends early, the next call goes on.
+// Close restricts the queue to ids and to any identities that operators have added to /access.
+// Processes that have one of these identities are not disturbed. If Close is interrupted, calling
+// it again completes the work.
 func (q Queue) Close(ctx context.Context, ids task.Identities) error {
 	ids, err := q.withAdded(ctx, ids)
 	if err != nil {
@@ -100,13 +104,13 @@ func (q Queue) Close(ctx context.Context, ids task.Identities) error {
 		return err
 	}
 	acl := aclOf(task.AccessOf(task.AccessPath), ids)
-	if err := q.try(ctx, acl); err != nil {
+	if err := q.verifyNoLockout(ctx, acl); err != nil {
 		return err
 	}
 	if err := q.write(ctx, task.AccessPath, ids.Encode(), acl); err != nil {
 		return err
 	}
-	for _, root := range task.Roots() { // others may not make them any more
+	for _, root := range task.Roots() { // most roles may not create top-level znodes afterward
 		_, err := q.Client.Create(ctx, q.Chroot+root, nil, wire.FlagPersistent, aclOf(task.AccessOf(root), ids))
 		if err != nil && client.CodeOf(err) != wire.NodeExists {
 			return err
@@ -115,8 +119,8 @@ func (q Queue) Close(ctx context.Context, ids task.Identities) error {
 	return q.settle(ctx, ids)
 }
 
-// withAdded returns the identities with those that people have added to /access, such as certificates of
-// their company.
+// withAdded returns ids plus the identities that operators have added to /access, such as their
+// company's certificates.
 func (q Queue) withAdded(ctx context.Context, ids task.Identities) (task.Identities, error) {
 	data, _, err := q.Client.Get(ctx, q.Chroot+task.AccessPath, false)
 	if client.CodeOf(err) == wire.NoNode {
@@ -129,13 +133,13 @@ func (q Queue) withAdded(ctx context.Context, ids task.Identities) (task.Identit
 	if err != nil {
 		return nil, err
 	}
-	there, err := task.ParseIdentities(data)
+	stored, err := task.ParseIdentities(data)
 	if err != nil || slices.ContainsFunc(acl, func(a wire.ACL) bool { return a.Scheme == "world" }) {
-		return ids, nil // it is damaged, or strangers may have written it
+		return ids, nil // the record is damaged, or anyone could have written it
 	}
 	all := maps.Clone(ids)
-	for role, of := range there {
-		password := "digest:" + role.String() + ":" // of an access file: ids has those that count now
+	for role, of := range stored {
+		password := "digest:" + role.String() + ":" // skip mw's own password identities: ids has the current ones
 		for _, id := range of {
 			if !slices.Contains(all[role], id) && !strings.HasPrefix(id, password) {
 				all[role] = append(slices.Clip(all[role]), id)
@@ -145,7 +149,7 @@ func (q Queue) withAdded(ctx context.Context, ids task.Identities) (task.Identit
 	return all, nil
 }
 
-// Open lets everybody do everything again.
+// Open removes /access and gives every client full access to the queue's znodes.
 func (q Queue) Open(ctx context.Context) error {
 	if err := q.Client.Delete(ctx, q.Chroot+task.AccessPath, -1); err != nil && client.CodeOf(err) != wire.NoNode {
 		return err
@@ -153,8 +157,9 @@ func (q Queue) Open(ctx context.Context) error {
 	return q.settle(ctx, nil)
 }
 
-// try finds out whether we may still do something with a znode that has the ACL.
-func (q Queue) try(ctx context.Context, acl []wire.ACL) error {
+// verifyNoLockout checks, on a temporary znode, that this client can still administer a znode with
+// the given ACL.
+func (q Queue) verifyNoLockout(ctx context.Context, acl []wire.ACL) error {
 	path := q.Chroot + trialPath
 	_, err := q.Client.Create(ctx, path, nil, wire.FlagEphemeral, acl)
 	if client.CodeOf(err) == wire.InvalidACL {
@@ -163,7 +168,7 @@ func (q Queue) try(ctx context.Context, acl []wire.ACL) error {
 			schemes[i] = entry.Scheme
 		}
 		slices.Sort(schemes)
-		return fmt.Errorf("the service does not know all kinds of identities that its clients are to have: %s", strings.Join(slices.Compact(schemes), ", "))
+		return fmt.Errorf("ZooKeeper does not support all of the authentication schemes that these identities use: %s", strings.Join(slices.Compact(schemes), ", "))
 	}
 	if err != nil {
 		return err
@@ -175,10 +180,10 @@ func (q Queue) try(ctx context.Context, acl []wire.ACL) error {
 	return errors.Join(err, q.Client.Delete(ctx, path, -1))
 }
 
-// write makes a znode, or replaces its ACL and its data, unless these are the same.
+// write creates a znode, or replaces its ACL and data. It does not rewrite data that is unchanged.
 func (q Queue) write(ctx context.Context, path string, data []byte, acl []wire.ACL) error {
 	path = q.Chroot + path
-	_, err := q.Client.SetACL(ctx, path, acl, -1) // first: until then strangers may write there
+	_, err := q.Client.SetACL(ctx, path, acl, -1) // set the ACL first, so that nobody else can overwrite the data
 	if client.CodeOf(err) == wire.NoNode {
 		_, err = q.Client.Create(ctx, path, data, wire.FlagPersistent, acl)
 		return err
@@ -193,14 +198,15 @@ func (q Queue) write(ctx context.Context, path string, data []byte, acl []wire.A
 	return err
 }
 
-// settle passes over the tree until there is nothing left to change, or latePasses are over.
+// settle repeats passes until one that starts after settleTime changes nothing, or until
+// maxLatePasses is reached.
 func (q Queue) settle(ctx context.Context, ids task.Identities) error {
 	settled := time.Now().Add(settleTime)
-	for late := 0; late < latePasses; {
+	for late := 0; late < maxLatePasses; {
 		if !time.Now().Before(settled) {
 			late++
 		}
-		p, err := q.pass(ctx, ids)
+		p, err := q.runPass(ctx, ids)
 		if err != nil {
 			return err
 		}

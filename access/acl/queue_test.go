@@ -10,8 +10,9 @@ import (
 	"github.com/mwqueue/mw/zkserver/zktest"
 )
 
-// Of two workers called w1 the one that had no file yet finishes its task: "restart w1" would be no help.
-func TestWhoIsEndingIsNamedSo(t *testing.T) {
+// A draining worker without an access file is listed by instance, because its successor with the
+// same name already has a file.
+func TestStrangersNamesDrainingWorkerByInstance(t *testing.T) {
 	c := dialAt(t, zktest.NewServer(t).Addr(), "", "")
 	for _, znode := range []struct {
 		path string
@@ -27,13 +28,13 @@ func TestWhoIsEndingIsNamedSo(t *testing.T) {
 		}
 	}
 	got, err := Queue{Client: c}.Strangers(t.Context())
-	if want := []string{"worker w1-00000001 (which ends when its tasks have)", "worker w2"}; err != nil || !slices.Equal(got, want) {
+	if want := []string{"worker w1-00000001 (which exits when its tasks finish)", "worker w2"}; err != nil || !slices.Equal(got, want) {
 		t.Errorf("%q, %v; want %q", got, err, want)
 	}
 }
 
-// A program that gives its znodes no ACL, and creates them all the time, does not keep Close from ending.
-func TestCloseEndsWhileOthersCreate(t *testing.T) {
+// Close must return even if a program keeps creating znodes with the open ACL.
+func TestCloseReturnsWhileOthersCreate(t *testing.T) {
 	addr := zktest.NewServer(t).Addr()
 	server, submitter := dialAt(t, addr, "", "server:s"), dialAt(t, addr, "", "client:c")
 	if _, err := server.Create(t.Context(), task.TasksPath, nil, wire.FlagPersistent, client.OpenACL); err != nil {

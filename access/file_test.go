@@ -11,11 +11,12 @@ import (
 
 	"github.com/google/go-cmp/cmp"
 	"github.com/google/go-cmp/cmp/cmpopts"
+
 	"github.com/mwqueue/mw/task"
 )
 
-// What editors, mail and Windows do to a file does not matter.
-func TestVariantsMeanTheSame(t *testing.T) {
+// Changes that editors, email and Windows make to a file must not affect its meaning.
+func TestFormattingVariantsAreEquivalent(t *testing.T) {
 	text := string(issueText(t, newAuthority(t, X509), task.RoleWorker, "w1"))
 	want, err := Parse("w1", []byte(text))
 	if err != nil {
@@ -40,42 +41,42 @@ func TestVariantsMeanTheSame(t *testing.T) {
 	}
 }
 
-// An error says what is wrong with a file and what to do.
+// The error for a damaged file must name the problem and the remedy.
 func TestDamagedFiles(t *testing.T) {
 	a := newAuthority(t, X509)
 	text := string(issueText(t, a, task.RoleWorker, "w1"))
 	other := string(issueText(t, a, task.RoleWorker, "w2"))
 	password := string(issueText(t, newAuthority(t, Digest), task.RoleWorker, "w1"))
-	authority, err := a.text()
+	authority, err := a.encode()
 	if err != nil {
 		t.Fatal(err)
 	}
-	blocks := strings.SplitAfter(text, "-----\n") // begin and end of the key, of its certificate, of the authority's
+	blocks := strings.SplitAfter(text, "-----\n") // two pieces each for the key, the certificate and the CA certificate
 	key, foreign := blocks[0]+blocks[1], strings.SplitAfter(other, "-----\n")
 	for _, test := range []struct{ name, text, want string }{
 		{"empty", "", "is empty: copy the whole file again"},
 		{"blank", " \r\n\n", "is empty: copy"},
 		{"UTF-16", "\xff\xfem\x00w\x00", "is in UTF-16: save it as plain text"},
 		{"something else", "hello\n", `does not begin with the line "mw access 1": copy`},
-		{"without its head", text[strings.Index(text, "-----BEGIN"):], `begins with PEM, and not with the line "mw access 1"`},
-		{"of the future", strings.Replace(text, "access 1", "access 2", 1), `is of version "2", which this mw does not know: install a newer one`},
-		{"the authority", string(authority), `is the authority, which stays where it was made`},
-		{"cut in the key", text[:strings.Index(text, "-----END")-30], "is cut off in what begins in line 7: copy"},
-		{"cut in a certificate", text[:len(text)-60], "is cut off in what begins in line"},
+		{"without its head", text[strings.Index(text, "-----BEGIN"):], `begins with PEM instead of the line "mw access 1"`},
+		{"a newer version", strings.Replace(text, "access 1", "access 2", 1), `has format version "2", which this mw does not support: install a newer mw`},
+		{"the authority", string(authority), `is the authority, not an access file`},
+		{"cut in the key", text[:strings.Index(text, "-----END")-30], "is truncated in the PEM block that begins in line 7: copy"},
+		{"cut in a certificate", text[:len(text)-60], "is truncated in the PEM block that begins in line"},
 		{"cut before the authority's certificate", strings.Join(blocks[:4], ""), "lacks the certificate of the authority"},
 		{"cut after the key", key, "has no certificate: copy"},
 		{"without the key", strings.Replace(text, key[strings.Index(key, "-----BEGIN"):], "", 1), "has no private key: copy"},
-		{"with another's key", foreign[0] + foreign[1] + strings.Join(blocks[2:], ""), "has the key of one file and the certificate of another"},
-		{"indented", strings.ReplaceAll(text, "\n", "\n  "), "has blanks before line 7, where PEM begins"},
+		{"with another's key", foreign[0] + foreign[1] + strings.Join(blocks[2:], ""), "has a private key that does not match its certificate"},
+		{"indented", strings.ReplaceAll(text, "\n", "\n  "), "has spaces at the start of line 7, where a PEM block begins"},
 		{"a letter lost", strings.Replace(text, "\nM", "\n", 1), "is damaged between lines 7 and"},
-		{"a higher role", strings.Replace(text, "role: worker", "role: master", 1), `says "role: master", but its certificate is for "CN=mw-worker": a role cannot be edited`},
+		{"a higher role", strings.Replace(text, "role: worker", "role: master", 1), `has "role: master", but its certificate is for "CN=mw-worker": a role cannot be edited`},
 		{"an unknown role", strings.Replace(text, "role: worker", "role: boss", 1), `role "boss": want server, master, worker, client or viewer`},
 		{"no role", strings.Replace(text, "role: worker\n", "", 1), `has no line "role: …"`},
 		{"no identity", strings.Replace(text, "identity: x509\n", "", 1), `has no line "identity: …"`},
-		{"an unknown identity", strings.Replace(text, "x509\n", "kerberos\n", 1), `says "identity: kerberos" where only x509 and digest are known`},
-		{"half a record", strings.Replace(text, `"]}`, "", 1), `has a damaged line "identities: …", or none`},
+		{"an unknown identity", strings.Replace(text, "x509\n", "kerberos\n", 1), `has the unknown setting "identity: kerberos"`},
+		{"half a record", strings.Replace(text, `"]}`, "", 1), `has a missing or damaged line "identities: …"`},
 		{"no user", strings.Replace(password, "user:", "used:", 1), `has no line "user: NAME:PASSWORD"`},
-		{"cut in the password", password[:strings.Index(password, "user:")+20], `has a damaged line "identities: …", or none`},
+		{"cut in the password", password[:strings.Index(password, "user:")+20], `has a missing or damaged line "identities: …"`},
 		{"no password", strings.Replace(password, "user: worker:", "user: worker\n", 1), `has no line "user: NAME:PASSWORD"`},
 	} {
 		_, err := Parse("w1.access", []byte(test.text))
@@ -95,7 +96,7 @@ func TestExpired(t *testing.T) {
 	}
 	err := f.CheckTime(f.Expires)
 	if !errors.Is(err, ErrExpired) || !strings.Contains(err.Error(), "w1.access: this file has expired on 2") {
-		t.Errorf("a file whose time is up: %v", err)
+		t.Errorf("CheckTime of an expired file = %v", err)
 	}
 }
 
@@ -135,7 +136,7 @@ func TestFind(t *testing.T) {
 	find("")
 }
 
-// No text makes the parser panic, and what it takes stays the same when Windows has had it.
+// FuzzParse checks that parsing never panics, and that CRLF line endings do not change the result.
 func FuzzParse(f *testing.F) {
 	for _, identity := range []string{X509, Digest} {
 		a, err := New("zk1", identity)
@@ -147,7 +148,7 @@ func FuzzParse(f *testing.F) {
 			f.Fatal(err)
 		}
 		f.Add(text)
-		saved, err := a.text()
+		saved, err := a.encode()
 		if err != nil {
 			f.Fatal(err)
 		}

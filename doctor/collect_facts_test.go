@@ -15,7 +15,7 @@ import (
 	"github.com/mwqueue/mw/zkserver/certs/certstest"
 )
 
-func TestWhomAServerAnswers(t *testing.T) {
+func TestProbeDetectsTLSAndAnonymousAccess(t *testing.T) {
 	ca := certstest.NewIssuer(t, "ca")
 	open := &tls.Config{Certificates: []tls.Certificate{ca.Issue(t, certstest.Server("server"))}}
 	closed := open.Clone()
@@ -23,7 +23,7 @@ func TestWhomAServerAnswers(t *testing.T) {
 	for _, row := range []struct {
 		name                   string
 		tls                    *tls.Config
-		secure, plain, bareTLS bool // it speaks TLS; answers without it; by it, to who has no certificate
+		secure, plain, bareTLS bool // uses TLS; answers plaintext; answers TLS without a client certificate
 	}{
 		{"without TLS", nil, false, true, false},
 		{"with TLS", open, true, false, true},
@@ -38,14 +38,14 @@ func TestWhomAServerAnswers(t *testing.T) {
 			ln = tls.NewListener(ln, row.tls)
 		}
 		defer ln.Close()
-		go answer(ln) // ends with the listener
+		go serveSrvr(ln) // exits when the listener is closed
 		if cert := certificateOf(t.Context(), addr); (cert != nil) != row.secure {
 			t.Errorf("%s: has the certificate %v", row.name, cert)
 		}
-		if plain := answersStranger(t.Context(), addr, false); plain != row.plain {
+		if plain := answersAnonymous(t.Context(), addr, false); plain != row.plain {
 			t.Errorf("%s: answers without TLS: %v", row.name, plain)
 		}
-		if bare := answersStranger(t.Context(), addr, true); bare != row.bareTLS {
+		if bare := answersAnonymous(t.Context(), addr, true); bare != row.bareTLS {
 			t.Errorf("%s: answers by TLS without a certificate: %v", row.name, bare)
 		}
 		s := Server{At: netip.MustParseAddrPort(addr), Err: io.EOF}
@@ -55,8 +55,8 @@ func TestWhomAServerAnswers(t *testing.T) {
 	}
 }
 
-// answer answers each question as a server does.
-func answer(ln net.Listener) {
+// serveSrvr responds to the four-letter command "srvr" like a ZooKeeper server.
+func serveSrvr(ln net.Listener) {
 	for {
 		c, err := ln.Accept()
 		if err != nil {
@@ -71,19 +71,19 @@ func answer(ln net.Listener) {
 	}
 }
 
-func TestNobodyListens(t *testing.T) {
+func TestCertificateOfFailedConnection(t *testing.T) {
 	ctx, cancel := context.WithCancel(t.Context())
 	cancel()
 	if certificateOf(ctx, "127.0.0.1:1") != nil {
-		t.Error("who does not listen speaks TLS")
+		t.Error("got a certificate from a closed port")
 	}
 }
 
-func TestTasksAlikeAreLookedAtOnce(t *testing.T) {
+func TestGroupByRequirements(t *testing.T) {
 	gpu := task.Spec{Needs: task.Amounts{task.GPUs: 1}}
-	kinds := sortAlike([]submit.Task{{ID: "task-0000000004", Spec: gpu}, {ID: "task-0000000003"}, {ID: "task-0000000002", Spec: gpu}})
+	groups := groupByRequirements([]submit.Task{{ID: "task-0000000004", Spec: gpu}, {ID: "task-0000000003"}, {ID: "task-0000000002", Spec: gpu}})
 	want := [][]task.ID{{"task-0000000002", "task-0000000004"}, {"task-0000000003"}}
-	if !reflect.DeepEqual(kinds, want) {
-		t.Errorf("%v, want %v", kinds, want)
+	if !reflect.DeepEqual(groups, want) {
+		t.Errorf("%v, want %v", groups, want)
 	}
 }

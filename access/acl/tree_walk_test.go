@@ -10,6 +10,7 @@ import (
 
 	"github.com/google/go-cmp/cmp"
 	"github.com/google/go-cmp/cmp/cmpopts"
+
 	"github.com/mwqueue/mw/task"
 	"github.com/mwqueue/mw/zkserver/client"
 	"github.com/mwqueue/mw/zkserver/wire"
@@ -24,15 +25,15 @@ func TestPassClosesAndOpensAQueue(t *testing.T) {
 	}{{"", nil}, {"", []string{"kafka"}}, {"/teams/batch", nil}} {
 		t.Run(fmt.Sprint(tt.chroot, tt.others), func(t *testing.T) {
 			ctx := t.Context()
-			server, viewer, stranger := dialAt(t, addr, "", "server:s"), dialAt(t, addr, "", "viewer:v"), dialAt(t, addr, "", "")
+			server, viewer, anonymous := dialAt(t, addr, "", "server:s"), dialAt(t, addr, "", "viewer:v"), dialAt(t, addr, "", "")
 			create := func(path string) {
-				if _, err := stranger.Create(ctx, path, nil, wire.FlagPersistent, client.OpenACL); err != nil && client.CodeOf(err) != wire.NodeExists {
+				if _, err := anonymous.Create(ctx, path, nil, wire.FlagPersistent, client.OpenACL); err != nil && client.CodeOf(err) != wire.NodeExists {
 					t.Fatal(err)
 				}
 			}
 			for _, name := range tt.others {
 				create("/" + name)
-				defer stranger.Delete(ctx, "/"+name, -1)
+				defer anonymous.Delete(ctx, "/"+name, -1)
 			}
 			znodes := []string{"/tasks"}
 			if tt.chroot != "" {
@@ -48,7 +49,7 @@ func TestPassClosesAndOpensAQueue(t *testing.T) {
 			}
 			const values = "/tasks/task-0000000007"
 			spec := task.Spec{Shell: "true", Array: &task.Array{Count: 2, Values: []int{0}}}
-			if _, err := stranger.Set(ctx, tt.chroot+values, spec.Encode(), -1); err != nil {
+			if _, err := anonymous.Set(ctx, tt.chroot+values, spec.Encode(), -1); err != nil {
 				t.Fatal(err)
 			}
 
@@ -59,29 +60,29 @@ func TestPassClosesAndOpensAQueue(t *testing.T) {
 				closed++ // the root
 			}
 			for _, want := range []Pass{{closed, closed, tt.others}, {closed, 0, tt.others}} {
-				if got, err := q.pass(ctx, ids); err != nil || !cmp.Equal(got, want, cmpopts.EquateEmpty()) {
+				if got, err := q.runPass(ctx, ids); err != nil || !cmp.Equal(got, want, cmpopts.EquateEmpty()) {
 					t.Fatalf("%+v, %v; want %+v", got, err, want)
 				}
 			}
 			status := tt.chroot + "/tasks/task-0000000042/status"
-			if _, _, err := stranger.Get(ctx, status, false); client.CodeOf(err) != wire.NoAuth {
-				t.Errorf("a stranger reads %s: %v", status, err)
+			if _, _, err := anonymous.Get(ctx, status, false); client.CodeOf(err) != wire.NoAuth {
+				t.Errorf("anonymous read of %s: %v, want NoAuth", status, err)
 			}
 			if _, _, err := viewer.Get(ctx, status, false); err != nil {
-				t.Errorf("a viewer does not read %s: %v", status, err)
+				t.Errorf("viewer's read of %s: %v", status, err)
 			}
 			if _, err := viewer.Set(ctx, status, nil, -1); client.CodeOf(err) != wire.NoAuth {
-				t.Errorf("a viewer writes %s: %v", status, err)
+				t.Errorf("viewer's write to %s: %v, want NoAuth", status, err)
 			}
 			submitter := dialAt(t, addr, tt.chroot, "client:c")
 			for path, want := range map[string]wire.Code{values + "/values-0": wire.OK, "/tasks/task-0000000008/attempt-1": wire.NoAuth} {
 				if _, err := submitter.Create(ctx, path, nil, wire.FlagEphemeral, client.OpenACL); client.CodeOf(err) != want {
-					t.Errorf("a client creates %s: %v, want %v", path, err, want)
+					t.Errorf("client's create of %s: %v, want %v", path, err, want)
 				}
 			}
 			submitter.Close()
-			if acl, _, err := stranger.GetACL(ctx, "/"); tt.others != nil && !slices.Equal(acl, client.OpenACL) {
-				t.Errorf("the ACL of a root that others use is %v, %v", acl, err)
+			if acl, _, err := anonymous.GetACL(ctx, "/"); tt.others != nil && !slices.Equal(acl, client.OpenACL) {
+				t.Errorf("ACL of a shared root = %v, %v, want it open", acl, err)
 			}
 
 			if err := q.write(ctx, task.AccessPath, ids.Encode(), client.OpenACL); err != nil {
@@ -90,29 +91,29 @@ func TestPassClosesAndOpensAQueue(t *testing.T) {
 			for path, open := range map[string]bool{"/tasks/task-": false, "/elsewhere": tt.others != nil} {
 				c := dialAt(t, addr, tt.chroot, "server:s")
 				if acl := Of(ctx, c, path); sameACL(acl, client.OpenACL) != open {
-					t.Errorf("by hand %s would get the ACL %v", path, acl)
+					t.Errorf("Of(%s) = %v", path, acl)
 				}
 			}
 			server.Delete(ctx, tt.chroot+task.AccessPath, -1)
 
-			if got, err := q.pass(ctx, nil); err != nil || got.Changed != closed {
+			if got, err := q.runPass(ctx, nil); err != nil || got.Changed != closed {
 				t.Errorf("opens %+v, %v; want %d", got, err, closed)
 			}
-			if _, err := stranger.Set(ctx, status, nil, -1); err != nil {
+			if _, err := anonymous.Set(ctx, status, nil, -1); err != nil {
 				t.Errorf("%s stays closed: %v", status, err)
 			}
 		})
 	}
 }
 
-// Who closes a queue again keeps what people have added to /access since, but no old passwords, and nothing that
-// strangers could have written.
-func TestAddedIdentitiesStay(t *testing.T) {
+// Closing a queue again keeps the identities that operators have added to /access. It drops old
+// passwords, and ignores a record that anyone could have written.
+func TestAddedIdentitiesAreKept(t *testing.T) {
 	ctx, c := t.Context(), dialAt(t, zktest.NewServer(t).Addr(), "", "server:s")
 	const company = "x509:CN=batch,O=Example"
 	authority := task.Identities{task.RoleServer: {digest("server:s")}, task.RoleWorker: {digest("worker:new")}}
-	there := task.Identities{task.RoleServer: {digest("server:s")}, task.RoleWorker: {digest("worker:old"), company}}
-	if _, err := c.Create(ctx, task.AccessPath, there.Encode(), wire.FlagPersistent, client.OpenACL); err != nil {
+	stored := task.Identities{task.RoleServer: {digest("server:s")}, task.RoleWorker: {digest("worker:old"), company}}
+	if _, err := c.Create(ctx, task.AccessPath, stored.Encode(), wire.FlagPersistent, client.OpenACL); err != nil {
 		t.Fatal(err)
 	}
 	both := task.Identities{task.RoleServer: {digest("server:s")}, task.RoleWorker: {digest("worker:new"), company}}

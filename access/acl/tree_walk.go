@@ -14,23 +14,23 @@ import (
 	"github.com/mwqueue/mw/zkserver/wire"
 )
 
-// maxInFlight is how many requests wait for their answers. More make a pass no faster, and the
-// queue's own requests slower.
+// maxInFlight limits the number of pipelined requests. A higher limit does not speed up a pass, and
+// slows down the queue's own requests.
 const maxInFlight = 256
 
-// A Pass is what one walk over the tree found.
+// A Pass is the result of one scan of the tree.
 type Pass struct {
-	Seen, Changed int // znodes
+	Seen, Changed int // numbers of znodes visited and modified
 
-	// Others are the names of znodes beside the queue's in the root of the service. They are left
-	// alone, and so is the root.
+	// Others lists the top-level znodes that do not belong to the queue. They are not modified. If
+	// there are any, the root is not restricted either.
 	Others []string
 }
 
-// pass goes through all znodes once. With identities their ACLs are to follow from them, without any
-// everybody may do everything.
-func (q Queue) pass(ctx context.Context, ids task.Identities) (Pass, error) {
-	p := &pass{Queue: q, identities: ids, answers: make(chan *visit, maxInFlight), acls: make(map[task.Access][]wire.ACL)}
+// runPass visits every znode once and sets its ACL according to ids. If ids is nil, it sets the
+// open ACL.
+func (q Queue) runPass(ctx context.Context, ids task.Identities) (Pass, error) {
+	p := &walker{Queue: q, identities: ids, responses: make(chan *visit, maxInFlight), acls: make(map[task.Access][]wire.ACL)}
 	err := p.begin(ctx)
 	if err == nil {
 		err = p.run(ctx)
@@ -38,34 +38,36 @@ func (q Queue) pass(ctx context.Context, ids task.Identities) (Pass, error) {
 	return p.Pass, err
 }
 
-// pass is a Pass under way. The caller's goroutine owns it; the client's hands in the answers.
-type pass struct {
+// A walker holds the state of a pass in progress. The calling goroutine owns it; the client's
+// goroutine only sends on responses.
+type walker struct {
 	Queue
 	Pass
 	identities task.Identities
 	acls       map[task.Access][]wire.ACL
 	todo       []siblings
-	answers    chan *visit // with room for all requests in flight, so that the client never waits
-	flying     int
+	responses  chan *visit // buffered for all requests in flight, so that the client never blocks
+	inFlight   int
 }
 
-// siblings are znodes that are still to be seen. There may be a million in one list.
+// siblings holds the unvisited children of one znode. There can be a million of them, so full paths
+// are built on demand.
 type siblings struct {
-	parent string // with the chroot, "" for the root
+	parent string // includes the chroot; "" for the root
 	names  []string
 }
 
-// A visit is what is asked about one znode, one request at a time.
+// A visit holds the requests and responses for one znode. It has at most one request in flight.
 type visit struct {
-	path     string // with the chroot
+	path     string // includes the chroot
 	call     client.Call
 	acl      wire.GetACLResponse
 	data     wire.GetDataResponse
 	children wire.ChildrenResponse
-	access   task.Access // what it is to have
+	access   task.Access // the permissions that the znode should have
 }
 
-func (p *pass) begin(ctx context.Context) error {
+func (p *walker) begin(ctx context.Context) error {
 	if p.Chroot != "" {
 		dir, name := path.Split(p.Chroot)
 		p.todo = []siblings{{strings.TrimSuffix(dir, "/"), []string{name}}}
@@ -80,27 +82,28 @@ func (p *pass) begin(ctx context.Context) error {
 	slices.Sort(p.Others)
 	p.todo = []siblings{{"", ours}}
 	if len(p.Others) == 0 || p.identities == nil {
-		return p.ask(ctx, &visit{path: "/"}, wire.OpGetACL)
+		return p.send(ctx, &visit{path: "/"}, wire.OpGetACL)
 	}
 	return nil
 }
 
-// run sends requests as long as there is room, and takes answers.
-func (p *pass) run(ctx context.Context) error {
+// run sends requests, up to maxInFlight at a time, and handles the responses until every znode has
+// been visited.
+func (p *walker) run(ctx context.Context) error {
 	for {
 		if next, ok := p.next(); ok {
-			if err := p.ask(ctx, &visit{path: next}, wire.OpGetACL); err != nil {
+			if err := p.send(ctx, &visit{path: next}, wire.OpGetACL); err != nil {
 				return err
 			}
 			continue
 		}
-		if p.flying == 0 {
+		if p.inFlight == 0 {
 			return nil
 		}
 		select {
-		case v := <-p.answers:
-			p.flying--
-			if err := p.answered(ctx, v); err != nil {
+		case v := <-p.responses:
+			p.inFlight--
+			if err := p.handleResponse(ctx, v); err != nil {
 				return err
 			}
 		case <-ctx.Done():
@@ -109,9 +112,9 @@ func (p *pass) run(ctx context.Context) error {
 	}
 }
 
-// next takes a znode from todo, if there is room for a request.
-func (p *pass) next() (path string, ok bool) {
-	if p.flying >= maxInFlight {
+// next removes one path from todo. ok is false if todo is empty or too many requests are in flight.
+func (p *walker) next() (path string, ok bool) {
+	if p.inFlight >= maxInFlight {
 		return "", false
 	}
 	for len(p.todo) > 0 {
@@ -126,8 +129,8 @@ func (p *pass) next() (path string, ok bool) {
 	return "", false
 }
 
-func (p *pass) ask(ctx context.Context, v *visit, op wire.Op) error {
-	v.call = client.Call{Op: op, Done: func(*client.Call) { p.answers <- v }}
+func (p *walker) send(ctx context.Context, v *visit, op wire.Op) error {
+	v.call = client.Call{Op: op, Done: func(*client.Call) { p.responses <- v }}
 	switch op {
 	case wire.OpGetACL:
 		v.call.Request, v.call.Reply = &wire.PathRequest{Path: v.path}, &v.acl
@@ -136,26 +139,27 @@ func (p *pass) ask(ctx context.Context, v *visit, op wire.Op) error {
 	case wire.OpGetData:
 		v.call.Request, v.call.Reply = &wire.PathWatchRequest{Path: v.path}, &v.data
 		v.call.Done = func(*client.Call) {
-			v.data.Data = bytes.Clone(v.data.Data) // the client uses its own again
-			p.answers <- v
+			v.data.Data = bytes.Clone(v.data.Data) // the client reuses its buffer
+			p.responses <- v
 		}
 	default:
 		v.call.Request, v.call.Reply = &wire.PathWatchRequest{Path: v.path}, &v.children
 	}
-	p.flying++
+	p.inFlight++
 	return p.Client.Send(ctx, &v.call)
 }
 
-// answered goes on with a znode: its ACL is set if it has to be, then its children are listed. What a
-// task is to have depends on what it is, see [task.Spec.Access]; so the task is read first.
-func (p *pass) answered(ctx context.Context, v *visit) error {
+// handleResponse sends the next request for a znode: it sets the ACL if necessary, and then lists
+// the children. For a task, it first reads the spec, because the ACL depends on it; see
+// [task.Spec.Access].
+func (p *walker) handleResponse(ctx context.Context, v *visit) error {
 	op := v.call.Op
 	switch code := v.call.Header.Err; {
 	case errors.Is(v.call.Err, client.ErrConnectionLost), code == wire.ThrottledOp:
-		return p.ask(ctx, v, op) // which does no harm twice
+		return p.send(ctx, v, op) // all of these requests are idempotent
 	case v.call.Err != nil:
 		return v.call.Err
-	case code == wire.NoNode: // deleted meanwhile
+	case code == wire.NoNode: // deleted since it was listed
 		return nil
 	case code != wire.OK:
 		return &client.Error{Op: op, Path: v.path, Code: code}
@@ -169,33 +173,33 @@ func (p *pass) answered(ctx context.Context, v *visit) error {
 			break
 		}
 		if path.Dir(rel) == task.TasksPath && p.identities != nil {
-			return p.ask(ctx, v, wire.OpGetData)
+			return p.send(ctx, v, wire.OpGetData)
 		}
-		return p.change(ctx, v)
+		return p.setACL(ctx, v)
 	case op == wire.OpGetData:
 		if spec, err := task.ParseSpec(v.data.Data); err == nil {
 			v.access = spec.Access()
 		}
 		if !sameACL(v.acl.ACL, p.aclOf(v.access)) {
-			return p.change(ctx, v)
+			return p.setACL(ctx, v)
 		}
 	case op == wire.OpGetChildren:
 		p.todo = append(p.todo, siblings{v.path, v.children.Children})
 		return nil
 	}
 	if v.acl.Stat.NumChildren > 0 && v.path != "/" {
-		return p.ask(ctx, v, wire.OpGetChildren)
+		return p.send(ctx, v, wire.OpGetChildren)
 	}
 	return nil
 }
 
-func (p *pass) change(ctx context.Context, v *visit) error {
+func (p *walker) setACL(ctx context.Context, v *visit) error {
 	p.Changed++
-	return p.ask(ctx, v, wire.OpSetACL)
+	return p.send(ctx, v, wire.OpSetACL)
 }
 
-// aclOf returns the ACL for an access.
-func (p *pass) aclOf(access task.Access) []wire.ACL {
+// aclOf returns the ACL that enforces access, caching the result.
+func (p *walker) aclOf(access task.Access) []wire.ACL {
 	if p.identities == nil {
 		return client.OpenACL
 	}
@@ -215,8 +219,9 @@ func aclOf(access task.Access, ids task.Identities) []wire.ACL {
 	return acl
 }
 
-// Of returns the ACL that the queue gives a znode that is about to be created at path: one of the roles, if /access
-// names them and the znode's parent is not open to everybody. If /access cannot be read, it is the parent's.
+// Of returns the ACL to use for a new znode at the path at. That is the role-based ACL if /access
+// defines identities and the parent is restricted, and the open ACL otherwise. If /access exists
+// but cannot be read, Of returns the parent's ACL.
 func Of(ctx context.Context, c *client.Client, at string) []wire.ACL {
 	parent, _, err := c.GetACL(ctx, path.Dir(at))
 	if err != nil || sameACL(parent, client.OpenACL) {
@@ -236,7 +241,7 @@ func Of(ctx context.Context, c *client.Client, at string) []wire.ACL {
 	return aclOf(task.AccessOf(at), ids)
 }
 
-// sameACL reports whether both have the same entries, in any order.
+// sameACL reports whether a and b have the same entries, in any order.
 func sameACL(a, b []wire.ACL) bool {
 	return len(a) == len(b) && !slices.ContainsFunc(a, func(entry wire.ACL) bool { return !slices.Contains(b, entry) })
 }

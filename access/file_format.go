@@ -9,8 +9,8 @@ import (
 	"strings"
 )
 
-// document is the form of an access file and of an authority's: a first line that says which of them it is,
-// lines "key: value", and PEM.
+// A document is the syntax shared by access files and authority files: a header line that names the
+// kind of file, "key: value" lines, and PEM blocks.
 type document struct {
 	fields []field
 	blocks []*pem.Block
@@ -37,10 +37,11 @@ func (d document) all(key string) func(func(string) bool) {
 	}
 }
 
-// again is what to do about a file that did not arrive as it was sent.
-const again = "copy the whole file again"
+// recopyHint is the remedy for a file that was damaged in transit.
+const recopyHint = "copy the whole file again"
 
-// parseDocument takes a text apart. Errors go on from the name of the file: "is empty: …".
+// parseDocument parses a file of the given kind, "access" or "authority". Its errors are phrased to
+// follow the file's name, as in "is empty: …".
 func parseDocument(kind string, text []byte) (d document, err error) {
 	if bytes.HasPrefix(text, []byte{0xff, 0xfe}) || bytes.HasPrefix(text, []byte{0xfe, 0xff}) {
 		return d, errors.New("is in UTF-16: save it as plain text, UTF-8 or ASCII")
@@ -51,9 +52,9 @@ func parseDocument(kind string, text []byte) (d document, err error) {
 	}
 	first := slices.IndexFunc(lines, func(line string) bool { return line != "" })
 	if first < 0 {
-		return d, errors.New("is empty: " + again)
+		return d, errors.New("is empty: " + recopyHint)
 	}
-	if err := checkFirst(kind, lines[first]); err != nil {
+	if err := checkHeader(kind, lines[first]); err != nil {
 		return d, err
 	}
 	head := true
@@ -62,16 +63,16 @@ func parseDocument(kind string, text []byte) (d document, err error) {
 		if strings.HasPrefix(strings.TrimSpace(line), "-----BEGIN ") {
 			head = false
 			if !strings.HasPrefix(line, "-") {
-				return d, fmt.Errorf("has blanks before line %d, where PEM begins: take them out, or %s", i+1, again)
+				return d, fmt.Errorf("has spaces at the start of line %d, where a PEM block begins: remove them, or %s", i+1, recopyHint)
 			}
 			end := slices.IndexFunc(lines[i+1:], func(l string) bool { return strings.HasPrefix(strings.TrimSpace(l), "-----") })
 			if end < 0 || !strings.HasPrefix(strings.TrimSpace(lines[i+1+end]), "-----END ") {
-				return d, fmt.Errorf("is cut off in what begins in line %d: %s", i+1, again)
+				return d, fmt.Errorf("is truncated in the PEM block that begins in line %d: %s", i+1, recopyHint)
 			}
 			last := i + 1 + end
 			block, _ := pem.Decode([]byte(strings.Join(lines[i:last+1], "\n") + "\n"))
 			if block == nil {
-				return d, fmt.Errorf("is damaged between lines %d and %d: %s", i+1, last+1, again)
+				return d, fmt.Errorf("is damaged between lines %d and %d: %s", i+1, last+1, recopyHint)
 			}
 			d.blocks = append(d.blocks, block)
 			i = last
@@ -84,27 +85,28 @@ func parseDocument(kind string, text []byte) (d document, err error) {
 	return d, nil
 }
 
-// checkFirst says what a file is that does not begin as one of that kind.
-func checkFirst(kind, line string) error {
+// checkHeader returns an error unless line is the header of the given kind of file. If it
+// recognizes another kind, the error names it.
+func checkHeader(kind, line string) error {
 	words := strings.Fields(line)
 	want := []string{"mw", kind, "1"}
 	switch {
 	case slices.Equal(words, want):
 		return nil
 	case len(words) == 3 && words[0] == "mw" && words[1] == kind:
-		return fmt.Errorf("is of version %q, which this mw does not know: install a newer one", words[2])
+		return fmt.Errorf("has format version %q, which this mw does not support: install a newer mw", words[2])
 	case len(words) == 3 && words[0] == "mw" && words[1] == "authority":
-		return errors.New(`is the authority, which stays where it was made: "mw access issue" makes a file for this machine with it`)
+		return errors.New(`is the authority, not an access file: keep it on one machine, and create a file for this machine with "mw access issue"`)
 	case len(words) == 3 && words[0] == "mw" && words[1] == "access":
-		return errors.New("is a machine's access file, and not the authority")
+		return errors.New("is a machine's access file, not the authority")
 	case strings.HasPrefix(line, "-----BEGIN "):
-		return fmt.Errorf("begins with PEM, and not with the line %q: %s; certificates of your own go with --tls-cert and --tls-ca", strings.Join(want, " "), again)
+		return fmt.Errorf("begins with PEM instead of the line %q: %s; to use your own certificates, pass --tls-cert and --tls-ca", strings.Join(want, " "), recopyHint)
 	}
-	return fmt.Errorf("does not begin with the line %q: %s", strings.Join(want, " "), again)
+	return fmt.Errorf("does not begin with the line %q: %s", strings.Join(want, " "), recopyHint)
 }
 
-// write is the text of a document.
-func (d document) write(kind string) []byte {
+// encode returns the document's text, with the header for the given kind.
+func (d document) encode(kind string) []byte {
 	var b bytes.Buffer
 	fmt.Fprintf(&b, "mw %s 1\n", kind)
 	for _, f := range d.fields {
