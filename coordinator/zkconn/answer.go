@@ -1,207 +1,153 @@
 package zkconn
 
 import (
-	"encoding/binary"
 	"errors"
 	"slices"
 
 	"github.com/go-zookeeper/zk"
+
+	"github.com/mwqueue/mw/zkserver/wire"
 )
 
-// errGarbled: a server's answer is not what the protocol says.
-var errGarbled = errors.New("garbled answer")
+// errMalformed means that a server's reply violates the protocol.
+var errMalformed = errors.New("malformed reply")
 
-// An Answer is what a server has said to one request.
+// An Answer is the server's reply to one request.
 type Answer struct {
-	Code int32 // 0 if it did what it was asked for; else the protocol's code
-	Zxid int64 // of the newest write that the server had made by then
+	Code int32 // the protocol's error code; 0 for success
+	Zxid int64 // the last write that the server had applied
 
-	// Watch tells of the first change after the answer. It is nil unless the request has set a
-	// watch: that of [Exists] does so if there is no such znode, too.
+	// Watch fires on the first change after the reply. It is nil unless the request set a watch.
+	// [Exists] also sets a watch on a missing znode.
 	Watch *Watch
 
 	body []byte
 }
 
-// Data returns the answer to [GetData]. It is not ok when the answer is garbled.
+// Data decodes the reply to [GetData]. ok is false if the reply is malformed.
 func (a Answer) Data() (data []byte, stat zk.Stat, ok bool) {
-	d := decoder{b: a.body}
-	data, stat = d.data(), d.stat()
-	return data, stat, !d.short
+	var r wire.GetDataResponse
+	d := wire.NewDecoder(a.body)
+	r.Decode(&d)
+	return r.Data, zk.Stat(r.Stat), d.Err() == nil
 }
 
-// Stat returns the answer to [Exists] and to [Call.Set].
+// Stat decodes the reply to [Exists] or [Call.Set].
 func (a Answer) Stat() (stat zk.Stat, ok bool) {
-	d := decoder{b: a.body}
-	stat = d.stat()
-	return stat, !d.short
+	var r wire.Stat
+	d := wire.NewDecoder(a.body)
+	r.Decode(&d)
+	return zk.Stat(r), d.Err() == nil
 }
 
-// Children returns the answer to [GetChildren].
+// Children decodes the reply to [GetChildren].
 func (a Answer) Children() (names []string, stat zk.Stat, ok bool) {
-	d := decoder{b: a.body}
-	names, stat = d.children()
-	return names, stat, !d.short
+	var r wire.Children2Response
+	d := wire.NewDecoder(a.body)
+	r.Decode(&d)
+	return r.Children, zk.Stat(r.Stat), d.Err() == nil
 }
 
-// A Child is what the answer to [Call.ReadNew] says of one.
+// A Child is a new child in the reply to [Call.ReadNew].
 type Child struct {
 	Name string
 	Data []byte
 	Stat zk.Stat
 }
 
-// NewChildren returns the answer to [Call.ReadNew]: the names of all children, and what is new.
+// minChildSize is the encoded size of a [wire.NewChild] without data: index, data length and Stat.
+const minChildSize = 4 + 4 + 68
+
+// NewChildren decodes the reply to [Call.ReadNew]: the names of all children, and the data of the
+// new children.
 func (a Answer) NewChildren() (names []string, stat zk.Stat, new []Child, ok bool) {
-	d := decoder{b: a.body}
-	names, stat = d.children()
-	n := d.count(4 + 4 + statSize)
-	new = slices.Grow(new, n)
+	// Decoding into a wire.NewChildrenResponse would allocate the new children twice.
+	var list wire.Children2Response
+	d := wire.NewDecoder(a.body)
+	list.Decode(&d)
+	names, stat = list.Children, zk.Stat(list.Stat)
+	n := int(d.Int32())
+	if n > d.Len()/minChildSize {
+		return nil, stat, nil, false
+	}
+	new = slices.Grow(new, max(n, 0))
 	for range n {
-		i := int(d.number())
+		i := int(d.Int32())
 		if i < 0 || i >= len(names) {
 			return nil, stat, nil, false
 		}
-		new = append(new, Child{Name: names[i], Data: d.data(), Stat: d.stat()})
+		var r wire.GetDataResponse
+		r.Decode(&d)
+		new = append(new, Child{Name: names[i], Data: r.Data, Stat: zk.Stat(r.Stat)})
 	}
-	return names, stat, new, !d.short
+	return names, stat, new, d.Err() == nil
 }
 
-// Path returns the answer to [Call.Create].
+// Path decodes the reply to [Call.Create].
 func (a Answer) Path() (path string, ok bool) {
-	d := decoder{b: a.body}
-	path = string(d.data())
-	return path, !d.short
+	d := wire.NewDecoder(a.body)
+	path = d.String()
+	return path, d.Err() == nil
 }
 
-// A Result is the answer to one operation of a multi.
+// A Result is the result of one operation of a multi.
 type Result struct {
 	Code int32
-	Path string  // of a create
-	Stat zk.Stat // after a set
+	Path string  // set for a create
+	Stat zk.Stat // set for a [Call.Set]
 }
 
-// Results returns the answers to the operations of a [Call.Multi], of which there were n.
+// Results decodes the reply to a [Call.Multi] of n operations.
 func (a Answer) Results(n int) (all []Result, ok bool) {
-	d := decoder{b: a.body}
+	d := wire.NewDecoder(a.body)
 	all = make([]Result, 0, n)
-	for r, last := d.result(); !last; r, last = d.result() {
-		all = append(all, Result{Code: r.code, Path: string(r.path), Stat: r.stat})
+	for {
+		r, ok := decodeResult(&d)
+		switch {
+		case !ok:
+			return nil, false
+		case r.Done:
+			return all, true
+		}
+		all = append(all, Result{Code: r.code, Path: string(r.path), Stat: zk.Stat(r.stat)})
 	}
-	if d.short {
-		return nil, false
-	}
-	return all, true
 }
 
-// AllDone reports whether the answer to a [Call.Multi] of n operations says that they were carried out. Otherwise
-// [Answer.Results] tells more.
+// AllDone reports whether all n operations of a [Call.Multi] succeeded. It does not allocate. After
+// a failure, [Answer.Results] has the details.
 func (a Answer) AllDone(n int) bool {
-	d := decoder{b: a.body}
+	d := wire.NewDecoder(a.body)
 	for range n {
-		if r, last := d.result(); last || r.op == opError {
+		if r, ok := decodeResult(&d); !ok || r.Done || r.Op == wire.OpError {
 			return false
 		}
 	}
-	_, last := d.result()
-	return last && !d.short
+	r, ok := decodeResult(&d)
+	return ok && r.Done
 }
 
-// result is the answer to one operation of a multi, as it is in the frame.
-type result struct {
-	op   Op
+// A rawResult is one entry of a multi's reply. Its path points into the reply.
+type rawResult struct {
+	wire.MultiHeader
 	code int32
 	path []byte
-	stat zk.Stat
+	stat wire.Stat
 }
 
-// result reads the answer to the next operation of a multi. There is none if last is true: the multi's
-// answer has ended, or is garbled.
-func (d *decoder) result() (r result, last bool) {
-	r.op, last = Op(d.number()), d.flag()
-	d.number() // the code again
+// decodeResult decodes the next entry of a multi's reply; r.Done marks the end. It avoids [wire.MultiResponse], which
+// allocates for every operation. ok is false if the entry is malformed.
+func decodeResult(d *wire.Decoder) (r rawResult, ok bool) {
+	r.MultiHeader.Decode(d)
 	switch {
-	case last:
-	case r.op == opError:
-		r.code = d.number()
-	case r.op == opCreate:
-		r.path = d.data()
-	case r.op == opSetData:
-		r.stat = d.stat()
-	case r.op != opCheck && r.op != opDelete:
-		d.short = true
+	case r.Done, r.Op == wire.OpCheck, r.Op == wire.OpDelete:
+	case r.Op == wire.OpError:
+		r.code = d.Int32()
+	case r.Op == wire.OpCreate:
+		r.path = d.Bytes()
+	case r.Op == wire.OpSetData:
+		r.stat.Decode(d)
+	default:
+		return r, false
 	}
-	return r, last || d.short
-}
-
-// A decoder reads an answer from its front. When the answer is too short, it returns zeros.
-type decoder struct {
-	b     []byte
-	short bool
-}
-
-func (d *decoder) take(n int) []byte {
-	if n > len(d.b) {
-		d.short, d.b = true, nil
-		return nil
-	}
-	b := d.b[:n:n]
-	d.b = d.b[n:]
-	return b
-}
-
-func (d *decoder) number() int32 {
-	if b := d.take(4); b != nil {
-		return int32(binary.BigEndian.Uint32(b))
-	}
-	return 0
-}
-
-func (d *decoder) long() int64 {
-	if b := d.take(8); b != nil {
-		return int64(binary.BigEndian.Uint64(b))
-	}
-	return 0
-}
-
-// count returns how many elements of at least so many bytes follow.
-func (d *decoder) count(size int) int {
-	n := int(d.number())
-	if n > len(d.b)/size {
-		d.short = true
-		return 0
-	}
-	return max(n, 0)
-}
-
-func (d *decoder) flag() bool {
-	b := d.take(1)
-	return b != nil && b[0] != 0
-}
-
-// data returns a part of the answer, nil if the server says that there is none.
-func (d *decoder) data() []byte {
-	if n := d.number(); n >= 0 {
-		return d.take(int(n))
-	}
-	return nil
-}
-
-func (d *decoder) children() ([]string, zk.Stat) {
-	names := make([]string, d.count(4))
-	for i := range names {
-		names[i] = string(d.data())
-	}
-	return names, d.stat()
-}
-
-// statSize is how many bytes a stat has.
-const statSize = 6*8 + 5*4
-
-func (d *decoder) stat() zk.Stat {
-	return zk.Stat{
-		Czxid: d.long(), Mzxid: d.long(), Ctime: d.long(), Mtime: d.long(),
-		Version: d.number(), Cversion: d.number(), Aversion: d.number(),
-		EphemeralOwner: d.long(), DataLength: d.number(), NumChildren: d.number(), Pzxid: d.long(),
-	}
+	return r, d.Err() == nil
 }

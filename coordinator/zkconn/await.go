@@ -1,99 +1,98 @@
 package zkconn
 
-import "context"
+import (
+	"context"
 
-// What mw's own server knows beyond ZooKeeper's protocol. Its answer to [Exists] of knownByPath says that it does.
-const (
-	opAwait        Op = 0x6d77
-	GetNewChildren Op = 0x6d78 // see Call.ReadNew
-
-	knownByPath = "/zookeeper/mw"
+	"github.com/mwqueue/mw/zkserver/wire"
 )
 
-const codeBadArguments = -8
+// GetNewChildren is the operation of [Call.ReadNew]. Like awaits, it is a protocol extension of mw's server.
+const GetNewChildren = Op(wire.OpGetNewChildren)
 
-// A Condition is what a call can wait for at the server.
+// A Condition is the event that an await waits for.
 type Condition int32
 
 const (
-	takenBack       Condition = 0 // not a condition: the call with the xid is to wait no more
-	UntilExists     Condition = 1 // there is such a znode
-	UntilNewList    Condition = 2 // its list of children has changed after a zxid, or there is no such znode
-	UntilOthersList Condition = 4 // the same, but what this session itself changes while the call waits does not count
+	UntilExists     = Condition(wire.AwaitExists)   // the znode exists
+	UntilNewList    = Condition(wire.AwaitChildren) // the child list changed after a zxid, or the znode is missing
+	UntilOthersList = Condition(wire.AwaitOthers)   // like UntilNewList, but ignores this session's changes during the wait
 )
 
-// NewAwait returns a call for n reads, to which they must be added. The server makes them, and answers, at the
-// first moment when the condition holds for the znode; also at once if it cannot keep the call, and with an error
-// if there are more than 128 reads or 8 KiB of them. The zxid is for conditions that name one.
+// NewAwait returns an await: a call that the server holds until a condition is true for the znode
+// at path. The caller must add n reads, which the server then performs. zxid is the reference point
+// for conditions on the child list.
 //
-// [Dialer.Send] takes it only after [Dialer.KeepsAwaits]. Who waits no longer calls [Dialer.TakeBack].
+// The server replies immediately if it has no room for the await. It returns an error if the await
+// has more than 128 reads or 8 KiB of reads.
+//
+// [Dialer.Send] accepts an await only after [Dialer.KeepsAwaits] has returned true. Use
+// [Dialer.TakeBack] to cancel an await.
 func NewAwait(until Condition, path string, zxid int64, n int) *Call {
 	c := NewCall(n)
 	c.isAwait = true
-	c.begin(opAwait)
-	c.asked = c.asked[:0]
-	c.number(int32(until))
-	c.text(path)
-	c.long(zxid)
+	c.begin(wire.OpAwait)
+	c.requests = c.requests[:0]
+	c.frames = (&wire.AwaitRequest{When: int32(until), Path: path, Zxid: zxid}).Append(c.frames)
 	return c
 }
 
-// ReadNew adds a read of a znode's children, with the data of those that were created after a zxid, as far as
-// half a MiB has room for them, the oldest first. The server must be one that [Dialer.KeepsAwaits].
+// ReadNew adds a read of a znode's children. The reply includes the data of the children created
+// after the zxid since, oldest first, up to 512 KiB. The server must support awaits; see
+// [Dialer.KeepsAwaits].
 func (c *Call) ReadNew(path string, since int64, watch bool) {
-	at := c.begin(GetNewChildren)
-	c.text(path)
-	c.long(since)
-	c.flag(watch)
+	at := c.begin(wire.OpGetNewChildren)
+	c.frames = (&wire.NewChildrenRequest{Path: path, Since: since, Watch: watch}).Append(c.frames)
 	c.end(at)
-	c.asked[len(c.asked)-1] = request{GetNewChildren, path, watch}
+	c.requests[len(c.requests)-1] = request{wire.OpGetNewChildren, path, watch}
 }
 
-// Refused reports whether the server has refused a call to wait. It may be called only when Done is closed.
+// Refused reports whether the server rejected an await. It may be called only after Done is closed.
 func (c *Call) Refused() bool {
 	n := len(c.answers)
 	return n > 0 && c.answers[n-1].Code == codeBadArguments
 }
 
-// askForAwaits returns the call that finds out whether the server knows what is in this file.
-func askForAwaits() *Call {
+// newExtensionCheck returns the call that checks whether the server supports awaits.
+func newExtensionCheck() *Call {
 	c := NewCall(1)
-	c.Read(Exists, knownByPath, false)
+	c.Read(Exists, wire.OwnOpsPath, false)
 	return c
 }
 
-// KeepsAwaits reports whether the server keeps calls until something happens. After a reconnect it blocks until the
-// server has said so, which takes a round trip. It is not ok if there is no connection by then, or ctx has ended.
+// KeepsAwaits reports whether the server supports awaits. After a reconnect it blocks for one round
+// trip. ok is false if there is no connection or ctx has ended.
 func (d *Dialer) KeepsAwaits(ctx context.Context) (keeps, ok bool) {
 	c := d.latest()
 	if c == nil {
 		return false, false
 	}
 	c.out.mu.Lock()
-	knows := c.knows
+	check := c.extensionCheck
 	c.out.mu.Unlock()
-	if knows == nil {
+	if check == nil {
 		return false, false
 	}
 	select {
-	case <-knows.Done():
+	case <-check.Done():
 	default:
-		c.out.flush() // the question may still wait for a request to go with
+		c.out.flush() // the check may still be buffered, waiting for another request
 		select {
-		case <-knows.Done():
+		case <-check.Done():
 		case <-ctx.Done():
 			return false, false
 		}
 	}
 	c.out.mu.Lock()
 	defer c.out.mu.Unlock()
-	return c.keepsAwaitsLocked(), knows.Complete()
+	return c.supportsAwaitsLocked(), check.Complete()
 }
 
-// keepsAwaitsLocked reports whether the server has said that it keeps calls.
-func (c *conn) keepsAwaitsLocked() bool { return c.knows.Complete() && c.knows.Answers()[0].Code == 0 }
+// supportsAwaitsLocked reports whether the server has confirmed that it supports awaits.
+func (c *conn) supportsAwaitsLocked() bool {
+	return c.extensionCheck.Complete() && c.extensionCheck.Answers()[0].Code == 0
+}
 
-// TakeBack ends the wait of a call that was sent and has no answer yet. There will be none.
+// TakeBack cancels a pending await. The call's Done channel is then never closed.
 func (d *Dialer) TakeBack(call *Call) {
 	c := d.latest()
 	if c == nil {
@@ -107,16 +106,14 @@ func (d *Dialer) TakeBack(call *Call) {
 		return
 	}
 	back := NewCall(1)
-	at := back.begin(opAwait)
-	back.number(int32(takenBack))
-	back.text("/")
-	back.long(int64(call.xid))
+	at := back.begin(wire.OpAwait)
+	back.frames = (&wire.AwaitRequest{When: wire.AwaitRemove, Path: "/", Zxid: int64(call.xid)}).Append(back.frames)
 	back.end(at)
 	c.call(back)
 }
 
-// keepLocked gives a call an xid that no other has that waits.
-func (c *conn) keepLocked(call *Call) {
+// addAwaitLocked registers an await under an xid that no other pending await has.
+func (c *conn) addAwaitLocked(call *Call) {
 	xid := c.nextXid() | firstAwait
 	for c.awaits[xid] != nil {
 		xid = c.nextXid() | firstAwait
@@ -128,8 +125,8 @@ func (c *conn) keepLocked(call *Call) {
 	call.stamp(xid)
 }
 
-// awaitAnsweredLocked passes an answer to the call that has waited for it. It may have been taken back meanwhile.
-func (c *conn) awaitAnsweredLocked(xid int32, a Answer) {
+// dispatchAwaitLocked delivers a reply to an await. It drops the reply if the await was cancelled.
+func (c *conn) dispatchAwaitLocked(xid int32, a Answer) {
 	call := c.awaits[xid]
 	if call == nil {
 		return

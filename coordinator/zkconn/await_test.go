@@ -9,9 +9,9 @@ import (
 	"time"
 )
 
-// asked returns a dialer that has a connection to a server which has not answered yet whether it keeps calls, and the
-// server's end.
-func asked(t *testing.T) (*Dialer, io.Writer) {
+// dialerBeforeCheck returns a connected dialer whose extension check has no reply yet, and the
+// server's end of the connection.
+func dialerBeforeCheck(t *testing.T) (*Dialer, io.Writer) {
 	t.Helper()
 	c, far := granted(t)
 	d := New(Config{Servers: []string{"a:1"}})
@@ -20,19 +20,19 @@ func asked(t *testing.T) (*Dialer, io.Writer) {
 	return d, far
 }
 
-// keeping returns a dialer that has a connection to a server which has answered whether it keeps calls, and
-// the server's end.
-func keeping(t *testing.T, code int32) (*Dialer, io.Writer) {
+// dialerAfterCheck returns a connected dialer whose extension check was answered with code, and the
+// server's end of the connection.
+func dialerAfterCheck(t *testing.T, code int32) (*Dialer, io.Writer) {
 	t.Helper()
-	d, far := asked(t)
+	d, far := dialerBeforeCheck(t)
 	c := d.current
 	go func() { _, _ = io.Copy(io.Discard, c) }()
-	_, _ = far.Write(answer(c.knows.xid, code, nil))
+	_, _ = far.Write(answer(c.extensionCheck.xid, code, nil))
 	synctest.Wait()
 	return d, far
 }
 
-// await returns a call that waits for a znode, and then reads it and another.
+// await returns an await for /a that reads /a and /b.
 func await() *Call {
 	c := NewAwait(UntilExists, "/a", 0, 2)
 	c.Read(GetData, "/a", false)
@@ -40,10 +40,10 @@ func await() *Call {
 	return c
 }
 
-func TestCallsWaitOnlyAtServersThatKeepThem(t *testing.T) {
+func TestAwaitRequiresServerSupport(t *testing.T) {
 	for code, want := range map[int32]bool{0: true, codeNoNode: false, -6: false} {
 		synctest.Test(t, func(t *testing.T) {
-			d, _ := keeping(t, code)
+			d, _ := dialerAfterCheck(t, code)
 			if keeps, ok := d.KeepsAwaits(t.Context()); keeps != want || !ok {
 				t.Errorf("code %d: %v, %v, want %v", code, keeps, ok, want)
 			}
@@ -53,39 +53,39 @@ func TestCallsWaitOnlyAtServersThatKeepThem(t *testing.T) {
 		})
 	}
 	synctest.Test(t, func(t *testing.T) {
-		d, _ := asked(t)
+		d, _ := dialerBeforeCheck(t)
 		ctx, cancel := context.WithTimeout(t.Context(), time.Second)
 		defer cancel()
 		if keeps, ok := d.KeepsAwaits(ctx); keeps || ok {
-			t.Errorf("without an answer: %v, %v", keeps, ok)
+			t.Errorf("KeepsAwaits before the reply = %v, %v, want false, false", keeps, ok)
 		}
 		if d.Send(await()) { // as after a reconnect to an older server
-			t.Error("sent without an answer")
+			t.Error("an await was sent before the extension check was answered")
 		}
 	})
 }
 
-// The question whether the server keeps calls goes with the next request. Who waits for the answer must not have to
-// wait for that one, too.
-func TestWhoWantsToWaitSendsTheQuestion(t *testing.T) {
+// The extension check is buffered until the next request. KeepsAwaits must flush it instead of
+// waiting for that request.
+func TestKeepsAwaitsFlushesExtensionCheck(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		d, _ := asked(t)
+		d, _ := dialerBeforeCheck(t)
 		ctx, cancel := context.WithTimeout(t.Context(), time.Second)
 		defer cancel()
 		d.KeepsAwaits(ctx)
 		out := d.current.out
 		out.mu.Lock()
 		defer out.mu.Unlock()
-		if n := len(out.waiting); n > 0 {
+		if n := len(out.queued); n > 0 {
 			t.Errorf("%d bytes are still to be sent", n)
 		}
 	})
 }
 
-// What has waited is answered whenever something happens, and calls after it meanwhile.
+// The replies to later calls can overtake the replies to an await.
 func TestAwaitsAreAnsweredOutOfOrder(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		d, far := keeping(t, 0)
+		d, far := dialerAfterCheck(t, 0)
 		waits, later := await(), NewCall(1)
 		later.Read(Exists, "/c", false)
 		if !d.Send(waits) || !d.Send(later) {
@@ -101,13 +101,13 @@ func TestAwaitsAreAnsweredOutOfOrder(t *testing.T) {
 	})
 }
 
-func TestAwaitsEnd(t *testing.T) {
+func TestAwaitEndsOnRejectionOrDisconnect(t *testing.T) {
 	for name, end := range map[string]func(d *Dialer, c *Call, far io.Writer){
 		"refused": func(_ *Dialer, c *Call, far io.Writer) { _, _ = far.Write(answer(c.xid, codeBadArguments, nil)) },
 		"lost":    func(d *Dialer, _ *Call, _ io.Writer) { d.Disconnect() },
 	} {
 		synctest.Test(t, func(t *testing.T) {
-			d, far := keeping(t, 0)
+			d, far := dialerAfterCheck(t, 0)
 			waits := await()
 			d.Send(waits)
 			end(d, waits, far)
@@ -118,10 +118,10 @@ func TestAwaitsEnd(t *testing.T) {
 	}
 }
 
-// The answer may be on its way when a call is taken back.
-func TestAnswersToCallsThatWereTakenBackAreNobodys(t *testing.T) {
+// The reply to an await can already be in flight when the await is cancelled.
+func TestRepliesToCancelledAwaitAreDropped(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		d, far := keeping(t, 0)
+		d, far := dialerAfterCheck(t, 0)
 		waits, later := await(), NewCall(1)
 		d.Send(waits)
 		d.TakeBack(waits)
@@ -130,7 +130,7 @@ func TestAnswersToCallsThatWereTakenBackAreNobodys(t *testing.T) {
 		back := d.current.pending[0]
 		_, _ = far.Write(slices.Concat(answer(waits.xid, 0, []byte("data")), answer(waits.xid, 0, nil), answer(back.xid, 0, nil), answer(later.xid, 0, nil)))
 		if <-later.Done(); !later.Complete() || isDone(waits) || len(d.current.awaits) != 0 {
-			t.Errorf("later: %v; taken back: %v; %d wait", later.Answers(), waits.Answers(), len(d.current.awaits))
+			t.Errorf("later call: %v; cancelled await: %v; %d awaits pending", later.Answers(), waits.Answers(), len(d.current.awaits))
 		}
 	})
 }

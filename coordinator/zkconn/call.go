@@ -6,45 +6,35 @@ import (
 	"time"
 
 	"github.com/go-zookeeper/zk"
+
+	"github.com/mwqueue/mw/zkserver/wire"
 )
 
 // An Op is an opcode of ZooKeeper's protocol.
 type Op int32
 
-// What [Call.Read] can ask for.
+// These are the operations that [Call.Read] accepts.
 const (
-	Exists      Op = 3
-	GetData     Op = 4
-	GetChildren Op = 12 // with the stat
+	Exists      = Op(wire.OpExists)
+	GetData     = Op(wire.OpGetData)
+	GetChildren = Op(wire.OpGetChildren2) // getChildren2, which includes the Stat
 )
 
+// These protocol codes have the type of Answer.Code.
 const (
-	opError      Op = -1 // in the answer to a multi
-	opCreate     Op = 1
-	opDelete     Op = 2
-	opSetData    Op = 5
-	opCheck      Op = 13
-	opMulti      Op = 14
-	opForget     Op = 18 // removeWatches
-	opAuth       Op = 100
-	opSetWatches Op = 101
-
-	frameHead    = 12 // of a request: length (4), xid (4), opcode (4)
-	dataWatchers = 2  // the type of the watches that opForget removes
+	codeNoNode       = int32(wire.NoNode)
+	codeBadArguments = int32(wire.BadArguments)
 )
 
-// An answer has the xid of its request. The library counts its own from 1 and makes about one a second, so it
-// never comes to those of calls.
+// A reply carries the xid of its request. The library counts its xids from 1 and sends about one
+// request per second, so it never reaches these ranges.
 const (
-	firstXid      = 1 << 30          // of calls
-	firstAwait    = firstXid | 1<<29 // of those that wait at the server
-	xidEvent      = -1
-	xidAuth       = -4
-	xidSetWatches = -8
+	firstXid   = 1 << 30          // lowest xid of a call
+	firstAwait = firstXid | 1<<29 // lowest xid of an await
 )
 
-// A Call is requests that travel together, past the library: the caller writes them to the
-// socket, and whoever reads the last answer wakes the caller.
+// A Call is a batch of requests that bypasses the client library. The caller writes the requests to
+// the socket, and the reader goroutine wakes the caller after the last reply.
 //
 //	c := zkconn.NewCall(2)
 //	c.Read(zkconn.Exists, "/a", false)
@@ -54,155 +44,128 @@ const (
 //		c.Answers()
 //	}
 //
-// For the server they are ordinary requests. It answers those of a session in their order. A call made by [NewAwait]
-// waits at the server, and is answered when something happens there.
+// The server treats them as ordinary requests, and replies to a session's requests in order. The
+// exception is an await from [NewAwait], whose replies arrive when its condition becomes true.
 type Call struct {
-	frames  []byte    // whole requests, but for their xid
-	asked   []request // one for each
-	answers []Answer  // appended to by the connection's reader, until done is closed
-	done    chan struct{}
+	frames   []byte    // the encoded requests; stamp fills in the xid
+	requests []request // one entry per request
+	answers  []Answer  // appended to by the reader goroutine until done is closed
+	done     chan struct{}
 
-	// xid is that of all requests. No other call of the session has it, over whatever connection: a server of
-	// Apache ZooKeeper recognises its own writes among those that are committed by session and xid, and one
-	// from the last connection may still be under way.
+	// xid is shared by all requests of the call. It is unique within the session, even across
+	// connections. Apache ZooKeeper matches committed writes to requests by session and xid, and a
+	// write from the previous connection may still be in flight.
 	xid int32
 
 	sent    time.Time // set by Send
-	multi   bool      // operations go into the last request
-	isAwait bool      // made by NewAwait: all requests are within the first
+	multi   bool      // operations are currently being added to a multi
+	isAwait bool      // all requests are nested in one await request
 }
 
 type request struct {
-	op    Op
-	path  string // when a watch is to be set, or removed
+	op    wire.Op
+	path  string // set only if the request adds or removes a watch
 	watch bool
 }
 
-// NewCall returns a call for n requests, to which they must be added.
+// NewCall returns an empty call with capacity for n requests.
 func NewCall(n int) *Call {
-	return &Call{frames: make([]byte, 0, 64*n), asked: make([]request, 0, n), answers: make([]Answer, 0, n), done: make(chan struct{})}
+	return &Call{frames: make([]byte, 0, 64*n), requests: make([]request, 0, n), answers: make([]Answer, 0, n), done: make(chan struct{})}
 }
 
-// Grow makes room for so many bytes, which saves work if there are many.
+// Grow preallocates space for the given number of bytes of requests.
 func (c *Call) Grow(bytes int) { c.frames = slices.Grow(c.frames, bytes) }
 
-// Read adds a read of one znode. If it is to set a watch, see [Answer.Changed].
+// Read adds a read of one znode. If watch is true, the reply has an [Answer.Watch].
 func (c *Call) Read(op Op, path string, watch bool) {
-	at := c.begin(op)
-	c.text(path)
-	c.flag(watch)
+	at := c.begin(wire.Op(op))
+	c.frames = (&wire.PathWatchRequest{Path: path, Watch: watch}).Append(c.frames)
 	c.end(at)
 	if watch {
-		c.asked[len(c.asked)-1] = request{op, path, true}
+		c.requests[len(c.requests)-1] = request{wire.Op(op), path, true}
 	}
 }
 
-// Forget adds a request to take back the watch for the next change of a znode, or for its
-// creation. Whoever still waits for that hears of a change.
+// Forget adds a request that removes the data or creation watch on a znode. Goroutines that wait
+// for the watch are woken; see [Watch.Forgotten].
 func (c *Call) Forget(path string) {
-	at := c.begin(opForget)
-	c.text(path)
-	c.number(dataWatchers)
+	at := c.begin(wire.OpRemoveWatches)
+	c.frames = (&wire.RemoveWatchesRequest{Path: path, Type: wire.WatchData}).Append(c.frames)
 	c.end(at)
-	c.asked[len(c.asked)-1].path = path
+	c.requests[len(c.requests)-1].path = path
 }
 
-// Multi adds a request whose operations are added by write: those that follow are carried out
-// together or not at all.
+// Multi adds an atomic transaction. The callback write adds its operations.
 func (c *Call) Multi(write func()) {
-	at := c.begin(opMulti)
+	at := c.begin(wire.OpMulti)
 	c.multi = true
 	write()
 	c.multi = false
-	c.operation(-1, true)
+	c.frames = wire.AppendMultiEnd(c.frames)
 	c.end(at)
 }
 
-// Create adds the creation of a znode.
+// Create adds a request that creates a znode.
 func (c *Call) Create(path string, data []byte, acl []zk.ACL, flags int32) {
-	at := c.begin(opCreate)
-	c.text(path)
-	c.data(data)
-	c.number(int32(len(acl)))
-	for _, a := range acl {
-		c.number(a.Perms)
-		c.text(a.Scheme)
-		c.text(a.ID)
+	// A wire.CreateRequest would need a converted copy of the ACL.
+	at := c.begin(wire.OpCreate)
+	b := wire.AppendString(c.frames, path)
+	b = wire.AppendBytes(b, notNull(data))
+	b = wire.AppendInt32(b, int32(len(acl)))
+	for i := range acl {
+		b = (*wire.ACL)(&acl[i]).Append(b)
 	}
-	c.number(flags)
+	c.frames = wire.AppendInt32(b, flags)
 	c.end(at)
 }
 
-// Set adds a change of data.
+// Set adds a request that replaces a znode's data.
 func (c *Call) Set(path string, data []byte, version int32) {
-	at := c.begin(opSetData)
-	c.text(path)
-	c.data(data)
-	c.number(version)
+	at := c.begin(wire.OpSetData)
+	c.frames = (&wire.SetDataRequest{Path: path, Data: notNull(data), Version: version}).Append(c.frames)
 	c.end(at)
 }
 
-// Delete adds a deletion.
-func (c *Call) Delete(path string, version int32) { c.versioned(opDelete, path, version) }
+// Delete adds a request that deletes a znode.
+func (c *Call) Delete(path string, version int32) {
+	at := c.begin(wire.OpDelete)
+	c.frames = (&wire.DeleteRequest{Path: path, Version: version}).Append(c.frames)
+	c.end(at)
+}
 
 // Check adds an operation of a multi that fails unless the znode has that version.
-func (c *Call) Check(path string, version int32) { c.versioned(opCheck, path, version) }
-
-func (c *Call) versioned(op Op, path string, version int32) {
-	at := c.begin(op)
-	c.text(path)
-	c.number(version)
+func (c *Call) Check(path string, version int32) {
+	at := c.begin(wire.OpCheck)
+	c.frames = (&wire.CheckRequest{Path: path, Version: version}).Append(c.frames)
 	c.end(at)
 }
 
-// begin begins a request, or an operation of a multi, and returns where it does.
-func (c *Call) begin(op Op) int {
+// notNull replaces nil with an empty slice. The protocol distinguishes null from empty data, and calls never write null.
+func notNull(data []byte) []byte {
+	if data == nil {
+		return []byte{}
+	}
+	return data
+}
+
+// begin starts a request and returns the offset of its frame. Inside a multi, it starts an
+// operation and returns -1.
+func (c *Call) begin(op wire.Op) (at int) {
 	if c.multi {
-		c.operation(op, false)
+		c.frames = (&wire.MultiHeader{Op: op, Err: -1}).Append(c.frames)
 		return -1
 	}
-	at := len(c.frames)
-	c.frames = append(c.frames, make([]byte, frameHead)...)
-	binary.BigEndian.PutUint32(c.frames[at+8:], uint32(op))
-	c.asked = append(c.asked, request{op: op})
+	c.frames, at = wire.BeginFrame(c.frames)
+	c.frames = (&wire.RequestHeader{Op: op}).Append(c.frames)
+	c.requests = append(c.requests, request{op: op})
 	return at
 }
 
-// end ends what began at that place.
+// end completes the request for which begin returned at.
 func (c *Call) end(at int) {
 	if at >= 0 {
-		binary.BigEndian.PutUint32(c.frames[at:], uint32(len(c.frames)-at-4))
+		c.frames = wire.EndFrame(c.frames, at)
 	}
-}
-
-// operation adds the head of an operation of a multi: opcode, whether it is the end, no error.
-func (c *Call) operation(op Op, last bool) {
-	c.number(int32(op))
-	c.flag(last)
-	c.number(-1)
-}
-
-func (c *Call) number(n int32) { c.frames = binary.BigEndian.AppendUint32(c.frames, uint32(n)) }
-
-func (c *Call) long(n int64) { c.frames = binary.BigEndian.AppendUint64(c.frames, uint64(n)) }
-
-func (c *Call) text(s string) {
-	c.number(int32(len(s)))
-	c.frames = append(c.frames, s...)
-}
-
-// data adds bytes. No bytes are empty data, not none at all.
-func (c *Call) data(b []byte) {
-	c.number(int32(len(b)))
-	c.frames = append(c.frames, b...)
-}
-
-func (c *Call) flag(set bool) {
-	var b byte
-	if set {
-		b = 1
-	}
-	c.frames = append(c.frames, b)
 }
 
 // stamp writes the xid into all requests.
@@ -218,12 +181,12 @@ func (c *Call) stamp(xid int32) {
 	}
 }
 
-// Done returns a channel that is closed when all answers are here, or the connection is lost.
+// Done returns a channel that is closed when all replies have arrived or the connection is lost.
 func (c *Call) Done() <-chan struct{} { return c.done }
 
-// Complete reports whether there is an answer to each request. Like Answers, it may be called only when
+// Complete reports whether every request has a reply. Like Answers, it may be called only after
 // Done is closed.
-func (c *Call) Complete() bool { return len(c.answers) == len(c.asked) }
+func (c *Call) Complete() bool { return len(c.answers) == len(c.requests) }
 
-// Answers returns the answers in the order of the requests; fewer if the connection was lost.
+// Answers returns the replies in request order. The slice is incomplete if the connection was lost.
 func (c *Call) Answers() []Answer { return c.answers }

@@ -16,7 +16,8 @@ import (
 	"github.com/go-zookeeper/zk"
 )
 
-// answer is a server's reply: body is a text after its length, unless it is nil, and a stat.
+// answer encodes a reply. On success it contains body as a length-prefixed buffer, unless body is
+// nil, followed by a Stat.
 func answer(xid, code int32, body []byte) []byte {
 	b := binary.BigEndian.AppendUint32(nil, uint32(xid))
 	b = binary.BigEndian.AppendUint64(b, 7) // zxid
@@ -33,7 +34,7 @@ func answer(xid, code int32, body []byte) []byte {
 	return append(binary.BigEndian.AppendUint32(nil, uint32(len(b))), b...)
 }
 
-// event is what a server tells of a watch that has fired.
+// event encodes a watch event.
 func event(of zk.EventType, path string) []byte {
 	b := binary.BigEndian.AppendUint32(nil, 0xffffffff)
 	b = append(b, make([]byte, 12)...)
@@ -43,24 +44,25 @@ func event(of zk.EventType, path string) []byte {
 	return append(binary.BigEndian.AppendUint32(nil, uint32(len(b))), b...)
 }
 
-// granted returns a connection whose session is granted, and the server's end. What is sent goes to nobody.
+// granted returns a connection after a successful handshake, and the server's end. Requests are
+// discarded.
 func granted(t *testing.T) (*conn, io.Writer) {
 	c, far, results := connected(t)
-	shake(t, c, far, results)
+	completeHandshake(t, c, far, results)
 	go func() { _, _ = io.Copy(io.Discard, far) }()
 	return c, far
 }
 
-// ready is granted with a server that keeps no calls, and has said so.
+// ready is like granted, but the server has also replied that it does not support awaits.
 func ready(t *testing.T) (*conn, io.Writer) {
 	c, far := granted(t)
-	if err := c.answered(c.knows.xid, Answer{Code: codeNoNode}); err != nil {
+	if err := c.dispatch(c.extensionCheck.xid, Answer{Code: codeNoNode}); err != nil {
 		t.Fatal(err)
 	}
 	return c, far
 }
 
-func TestCallsGoPastTheLibrary(t *testing.T) {
+func TestCallsBypassLibrary(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c, far := ready(t)
 		first, second := NewCall(3), NewCall(1)
@@ -77,7 +79,7 @@ func TestCallsGoPastTheLibrary(t *testing.T) {
 		large := strings.Repeat("a", 2*readBuffer)
 		children := append(binary.BigEndian.AppendUint32(nil, 1), "\x00\x00\x00\x01a"...)
 		list := answer(first.xid, 0, children)
-		list = append(list[:20], list[24:]...) // there is no length before the list
+		list = append(list[:20], list[24:]...) // a list has no length prefix
 		binary.BigEndian.PutUint32(list, uint32(len(list)-4))
 		forLibrary := answer(4, 0, []byte("x"))
 		go func() {
@@ -123,8 +125,8 @@ func TestCallsGoPastTheLibrary(t *testing.T) {
 	})
 }
 
-// A server of Apache ZooKeeper took the end of a write over the last connection for that of another over the next.
-func TestXidsGoOnAfterAReconnect(t *testing.T) {
+// Apache ZooKeeper confuses writes from the old and the new connection if they have the same xid.
+func TestXidsAreUniqueAcrossReconnects(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		far := make(chan net.Conn, 2)
 		d := New(Config{Servers: []string{"a:1"}, Timeout: 10 * time.Second, OnHandshake: func(Handshake) {},
@@ -143,7 +145,7 @@ func TestXidsGoOnAfterAReconnect(t *testing.T) {
 			end := <-far
 			defer end.Close()
 			go func() { _, _ = io.Copy(io.Discard, end) }()
-			nc.(*conn).begin()
+			nc.(*conn).start()
 			call := NewCall(1)
 			call.Delete("/a", -1)
 			if !d.Send(call) || call.xid <= last {
@@ -154,7 +156,7 @@ func TestXidsGoOnAfterAReconnect(t *testing.T) {
 	})
 }
 
-// The library's structs say what a server expects.
+// The expected bytes follow the client library's request structs.
 func TestWritesAreEncodedAsTheLibraryDoes(t *testing.T) {
 	c := NewCall(1)
 	c.Multi(func() {
@@ -194,23 +196,23 @@ func TestResultsOfAMulti(t *testing.T) {
 		for n := range 4 {
 			want := tt.ok && n == len(tt.want) && tt.want[0].Code == 0
 			if got := (Answer{body: []byte(tt.body)}).AllDone(n); got != want {
-				t.Errorf("%q: all of %d are done: %v", tt.body, n, got)
+				t.Errorf("%q: AllDone(%d) = %v", tt.body, n, got)
 			}
 		}
 	}
 }
 
-// What a server says of lengths is not believed.
-func TestGarbledAnswers(t *testing.T) {
+// Lengths in a reply are validated.
+func TestMalformedReplies(t *testing.T) {
 	long := answer(5, 0, nil)
-	binary.BigEndian.PutUint32(long, maxAnswer+1)
+	binary.BigEndian.PutUint32(long, maxReply+1)
 	short := answer(5, 0, nil)
 	binary.BigEndian.PutUint32(short, 15)
-	for name, reply := range map[string][]byte{"long": long, "short": short, "to nobody": answer(firstXid, 0, nil)} {
+	for name, reply := range map[string][]byte{"long": long, "short": short, "unexpected xid": answer(firstXid, 0, nil)} {
 		synctest.Test(t, func(t *testing.T) {
 			c, far := ready(t)
 			go func() { _, _ = far.Write(reply) }()
-			if _, err := c.Read(make([]byte, 4)); !errors.Is(err, errGarbled) {
+			if _, err := c.Read(make([]byte, 4)); !errors.Is(err, errMalformed) {
 				t.Errorf("%s: read ended with %v", name, err)
 			}
 		})
@@ -218,17 +220,18 @@ func TestGarbledAnswers(t *testing.T) {
 	body := answer(5, 0, []byte("data"))[20:]
 	binary.BigEndian.PutUint32(body, 1000) // the data's length
 	if _, _, ok := (Answer{body: body}).Data(); ok {
-		t.Error("data that is not there is read")
+		t.Error("Data accepted a truncated reply")
 	}
 	if _, _, ok := (Answer{body: body}).Children(); ok {
-		t.Error("children that are not there are read")
+		t.Error("Children accepted a truncated reply")
 	}
 }
 
-// The library sets a deadline for one answer, and waits for many.
-func TestSlowAnswers(t *testing.T) {
+// The library sets one deadline for its own reply, but many call replies can arrive first. Each of
+// them renews the deadline.
+func TestEachReplyExtendsDeadline(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		c, far := ready(t) // which may be silent for 6.7 s
+		c, far := ready(t) // read timeout: 6.7 s
 		call := NewCall(4)
 		for range 4 {
 			call.Read(Exists, "/a", false)
@@ -248,8 +251,8 @@ func TestSlowAnswers(t *testing.T) {
 	})
 }
 
-// A service that answers the library but not a call is left.
-func TestCallWithoutAnswer(t *testing.T) {
+// The connection fails if the server replies to the library but not to a call.
+func TestOverdueCallFailsConnection(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c, far := ready(t)
 		call := NewCall(1)
@@ -265,7 +268,7 @@ func TestCallWithoutAnswer(t *testing.T) {
 		<-call.Done()
 		took := time.Since(began)
 		_ = c.Close()
-		time.Sleep(2 * time.Second) // until no more is written
+		time.Sleep(2 * time.Second) // lets the writer goroutine exit
 		if !errors.Is(err, errOverdue) || took < 20*time.Second || took > 21*time.Second {
 			t.Errorf("after %v: %v", took, err)
 		}
@@ -285,19 +288,19 @@ func TestForgottenWatch(t *testing.T) {
 		c.watches.event(zk.EventNodeCreated, "/b")
 		<-created.Fired()
 		if c.watches.count() != 0 || !changed.Forgotten() || created.Forgotten() {
-			t.Errorf("%d watches stay; forgotten: %v, %v, want true, false", c.watches.count(), changed.Forgotten(), created.Forgotten())
+			t.Errorf("%d watches remain; forgotten = %v, %v, want true, false", c.watches.count(), changed.Forgotten(), created.Forgotten())
 		}
 	})
 }
 
-// The service refuses large requests.
+// The server rejects oversized requests.
 func TestManyWatchesAreRenewedInSeveralRequests(t *testing.T) {
-	w := newWatches()
+	w := newWatchSet()
 	for n := range 3 {
 		w.set(watchKind(n), "/"+strings.Repeat("a", maxRenewal/2+n))
 	}
-	if w.room("/b") {
-		t.Error("there is room for more")
+	if w.fits("/b") {
+		t.Error("another watch fits beyond the limit")
 	}
 	requests := 0
 	for b := w.renewal(1); len(b) > 0; b = b[4+binary.BigEndian.Uint32(b):] {

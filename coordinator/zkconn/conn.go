@@ -10,103 +10,103 @@ import (
 	"time"
 
 	"github.com/mwqueue/mw/internal/socket"
+	"github.com/mwqueue/mw/zkserver/wire"
 )
 
 const (
-	// The answer to a connect request has protocol (4), timeout (4), session (8),
-	// password (4+16), and mostly a read-only byte.
+	// minHandshake and maxHandshake bound the size of a connect response. It consists of protocol
+	// version (4), timeout (4), session (8), password (4+16), and usually a read-only byte.
 	minHandshake = 20
 	maxHandshake = 1 << 10
 
-	// readBuffer takes some fifty short answers. Longer ones go past it.
+	// readBuffer holds about 50 short replies. Longer replies bypass the buffer.
 	readBuffer = 8 << 10
 )
 
-// errNotZooKeeper: the peer speaks another protocol.
-var errNotZooKeeper = errors.New("answer is not ZooKeeper's protocol")
+// errNotZooKeeper means that the peer uses another protocol.
+var errNotZooKeeper = errors.New("peer is not a ZooKeeper server")
 
-// errBehind: the server knows the session, but lacks something that it has seen.
+// errBehind means that the session exists, but the server lacks writes that the session has seen.
 var errBehind = errors.New("server is behind what the session has seen")
 
-// A Handshake is a server's answer to a connect request. The library keeps it to
-// itself.
+// A Handshake is a server's reply to a connect request. The client library does not expose it.
 type Handshake struct {
-	Session int64         // 0: the server no longer knows the session
-	Timeout time.Duration // as granted
-	Sent    time.Time     // when the request left; the session's lease counts from then
+	Session int64         // 0 if the session has expired
+	Timeout time.Duration // the granted session timeout
+	Sent    time.Time     // when the request was sent; the lease counts from this time
 }
 
-// conn is the connection that the library gets.
+// conn is the net.Conn that the client library uses. It differs from a plain connection as follows:
 //
-//   - No read waits longer than two thirds of the session timeout, and for the
-//     handshake no longer than the dialer allows. The library would wait ten times
-//     as long for the handshake's length, and without end for the rest of it.
-//   - The handshake is checked before the library believes its length.
-//   - A write never fails. It closes the connection, and the reader notices. (If a
-//     write fails while the library renews its credentials, it blocks for ever; and
-//     the answer to a failed request could still be decoded, into memory that its
-//     caller has taken back.)
-//   - After a reconnect the renewal of the watches goes out before any other request, as in the Java client:
-//     answers to others would raise the newest zxid that the session has seen, and so make the server skip
-//     changes that the watches should have told.
-//   - An identity is proved before that, without waiting for the answer: a server goes by the order. (The
-//     library does it after a reconnect only, and lets no request out until it has the answer, which may
-//     be lost.)
-//   - A busy session makes a system call for many requests or answers, not for each.
-//   - Most requests go past the library, see [Call], and so do all events and watches.
+//   - Reads time out after two thirds of the session timeout, and the handshake after the dialer's
+//     limit. The library would wait ten times as long for the handshake's length, and forever for
+//     its body.
+//   - The handshake is validated before the library acts on its length.
+//   - Write never fails. A failed write closes the connection, which the reader detects. The
+//     library blocks forever if a write fails while it resends credentials. It could also decode
+//     the reply to a failed request into memory that the caller is already reusing.
+//   - After a reconnect, watches are restored before any other request, as in the Java client.
+//     Other replies would advance the session's last seen zxid, and the server would then skip
+//     events.
+//   - Credentials are sent even earlier, without waiting for the reply, because the server
+//     processes requests in order. The library sends them only after a reconnect, and blocks all
+//     requests until a reply that may be lost.
+//   - Under load, one system call carries many requests or replies.
+//   - Most requests bypass the library (see [Call]), and so do all watches and events.
 //
-// One goroutine at a time reads, and one writes for the library.
+// One goroutine at a time may call Read, and one may call Write.
 type conn struct {
 	net.Conn
-	maxWait     atomic.Int64           // longest wait for a read or a write, in nanoseconds
-	onHandshake func(Handshake, error) // called when the handshake has ended
+	maxWait     atomic.Int64           // timeout for a read or a write, in nanoseconds
+	onHandshake func(Handshake, error) // called when the handshake succeeds or fails
 	broken      atomic.Bool            // a read has failed
 
-	// Owned by the reader.
-	handshake []byte        // what has come of it
-	done      bool          // the handshake has ended, well or not
-	answers   *bufio.Reader // what follows the handshake
-	left      int           // bytes of the present answer that the library has not read
-	deadline  time.Time     // for the present read
+	// These fields are owned by the reader goroutine.
+	handshake []byte        // the bytes of the handshake received so far
+	done      bool          // the handshake has succeeded or failed
+	replies   *bufio.Reader // buffers the replies after the handshake
+	left      int           // bytes of the current reply that the library has not read
+	deadline  time.Time     // deadline of the current read
 
-	// askOnly: the handshake only asks whether the server knows the session. See
-	// [Dialer.handshakeDone]. Set by the writer before the answer is read.
-	askOnly bool
-	sent    time.Time // when the connect request was written; zero before
+	// checkOnly means that the handshake only checks whether the session still exists; see
+	// [Dialer.handshakeDone]. The writer sets it before the reply is read.
+	checkOnly bool
+	sent      time.Time // when the connect request was written; zero until then
 
-	proof   []byte        // the request that proves an identity, nil without one
-	watches *watches      // of the session
-	seen    *atomic.Int64 // the newest zxid that the session has seen
-	xids    *atomic.Int32 // counts the session's calls, see Call.xid
+	auth    []byte        // the encoded auth request; nil without credentials
+	watches *watchSet     // shared by all connections of the session
+	seen    *atomic.Int64 // the last zxid that the session has seen
+	xids    *atomic.Int32 // the session's xid counter; see Call.xid
 
-	// Protected by out.mu, under which requests get their order.
-	out     *outgoing
-	ready   bool            // the handshake has ended well, and the watches are renewed
-	pending []*Call         // without all their answers, oldest first
-	awaits  map[int32]*Call // the same of those that wait at the server, by xid
-	knows   *Call           // asks whether the server keeps such calls; nil before ready
+	// These fields are protected by out.mu, which also determines the order of requests.
+	out            *frameWriter
+	ready          bool            // the handshake has succeeded, and the watches are restored
+	pending        []*Call         // calls that are waiting for replies, oldest first
+	awaits         map[int32]*Call // pending awaits, by xid
+	extensionCheck *Call           // checks whether the server supports awaits; nil until ready
 }
 
-// newConn wraps nc. The server has handshakeTimeout to answer the handshake.
+// newConn wraps nc. The server must reply to the handshake within handshakeTimeout.
 func newConn(nc net.Conn, handshakeTimeout time.Duration, onHandshake func(Handshake, error)) *conn {
 	nc = socket.Quick(nc)
-	c := &conn{Conn: nc, onHandshake: onHandshake, watches: newWatches(), seen: new(atomic.Int64), xids: new(atomic.Int32)}
+	c := &conn{Conn: nc, onHandshake: onHandshake, watches: newWatchSet(), seen: new(atomic.Int64), xids: new(atomic.Int32)}
 	c.maxWait.Store(int64(handshakeTimeout))
-	c.answers = bufio.NewReaderSize(nc, readBuffer)
-	c.out = newOutgoing(nc, func() time.Duration { return time.Duration(c.maxWait.Load()) })
+	c.replies = bufio.NewReaderSize(nc, readBuffer)
+	c.out = newFrameWriter(nc, func() time.Duration { return time.Duration(c.maxWait.Load()) })
 	return c
 }
 
-// readTimeout is how long a session waits for a server to send anything.
+// readTimeout returns how long a server may send nothing before the connection is closed.
 func readTimeout(session time.Duration) time.Duration { return session * 2 / 3 }
 
-// SetReadDeadline sets a deadline no later than the longest wait, even for "none".
+// SetReadDeadline sets the read deadline, but never later than maxWait from now, even for the zero
+// time.
 func (c *conn) SetReadDeadline(t time.Time) error {
 	c.deadline = c.limit(t)
 	return c.Conn.SetReadDeadline(c.deadline)
 }
 
-// SetWriteDeadline does nothing: each write has the longest wait as its deadline.
+// SetWriteDeadline does nothing, because every write uses maxWait as its timeout.
 func (c *conn) SetWriteDeadline(time.Time) error { return nil }
 
 func (c *conn) limit(t time.Time) time.Time {
@@ -117,13 +117,13 @@ func (c *conn) limit(t time.Time) time.Time {
 	return t
 }
 
-// Read reads, and checks the handshake on the way.
+// Read returns the handshake, which it validates, and then the replies that belong to the library.
 func (c *conn) Read(b []byte) (int, error) {
 	if c.done {
-		n, err := c.readAnswer(b)
+		n, err := c.readForLibrary(b)
 		if err != nil {
 			c.broken.Store(true)
-			c.abandon()
+			c.failPending()
 		}
 		return n, err
 	}
@@ -140,40 +140,40 @@ func (c *conn) Read(b []byte) (int, error) {
 		c.done = true
 		_ = c.Conn.Close()
 		c.onHandshake(Handshake{}, bad)
-		return 0, bad // the library believes a length as soon as it has four bytes
+		return 0, bad // return no bytes, because the library trusts any four bytes as a length
 	case complete:
 		c.done, c.handshake = true, nil
 		c.onHandshake(h, nil)
 		if h.Session != 0 {
-			c.begin()
+			c.start()
 		}
 	}
 	return n, err
 }
 
-// begin lets calls go out, after what must come first.
-func (c *conn) begin() {
+// start queues the credentials, the watches and the extension check, and then allows calls.
+func (c *conn) start() {
 	c.out.mu.Lock()
-	c.out.addLocked(c.proof)
+	c.out.addLocked(c.auth)
 	c.out.addLocked(c.watches.renewal(c.seen.Load()))
-	urgent := len(c.out.waiting) > 0
-	c.knows = askForAwaits()
-	c.sendLocked(c.knows)
+	urgent := len(c.out.queued) > 0
+	c.extensionCheck = newExtensionCheck()
+	c.sendLocked(c.extensionCheck)
 	c.ready = true
 	c.out.mu.Unlock()
-	if urgent { // else it goes with the session's first request, which comes at once
+	if urgent { // otherwise the check goes out with the session's first request, which follows immediately
 		c.out.flush()
 	}
 }
 
-// Close closes the connection, and tells all callers that wait for answers.
+// Close closes the connection and wakes all callers that are waiting for replies.
 func (c *conn) Close() error {
 	err := c.Conn.Close()
-	c.abandon()
+	c.failPending()
 	return err
 }
 
-// parseHandshake adds the next bytes of the handshake, and says when it is complete.
+// parseHandshake appends b to the handshake, and decodes the handshake once it is complete.
 func (c *conn) parseHandshake(b []byte) (h Handshake, complete bool, err error) {
 	c.handshake = append(c.handshake, b...)
 	if len(c.handshake) < 4 {
@@ -181,51 +181,74 @@ func (c *conn) parseHandshake(b []byte) (h Handshake, complete bool, err error) 
 	}
 	size := binary.BigEndian.Uint32(c.handshake)
 	if size < minHandshake || size > maxHandshake {
-		return h, false, fmt.Errorf("%w: it begins with %q", errNotZooKeeper, c.handshake[:4])
+		return h, false, fmt.Errorf("%w: its reply starts with %q", errNotZooKeeper, c.handshake[:4])
 	}
 	if len(c.handshake) < 4+int(size) {
 		return h, false, nil
 	}
-	body := c.handshake[4:]
-	h = Handshake{
-		Timeout: time.Duration(int32(binary.BigEndian.Uint32(body[4:]))) * time.Millisecond,
-		Session: int64(binary.BigEndian.Uint64(body[8:])),
-		Sent:    c.sent,
+	var r wire.ConnectResponse
+	if err := wire.Decode(c.handshake[4:], &r); err != nil {
+		return h, false, fmt.Errorf("%w: %w", errNotZooKeeper, err)
 	}
+	h = Handshake{Session: r.SessionID, Timeout: time.Duration(r.TimeoutMillis) * time.Millisecond, Sent: c.sent}
 	if h.Session == 0 {
 		return h, true, nil
 	}
 	if h.Timeout <= 0 {
-		return h, false, fmt.Errorf("%w: it grants a timeout of %v", errNotZooKeeper, h.Timeout)
+		return h, false, fmt.Errorf("%w: it granted a session timeout of %v", errNotZooKeeper, h.Timeout)
 	}
-	if c.askOnly {
+	if c.checkOnly {
 		return h, false, errBehind
 	}
 	c.maxWait.Store(int64(readTimeout(h.Timeout)))
 	return h, true, nil
 }
 
-// Write writes one frame, which is what the library passes each time. It always
-// reports success, and does not wait for the write.
+// Write queues one frame; the library always passes whole frames. Write never blocks and never
+// fails.
 func (c *conn) Write(b []byte) (int, error) {
 	if c.sent.IsZero() {
-		c.askOnly = setSeen(b, c.seen.Load(), c.askOnly)
-		c.sent = time.Now() // of the connect request, set before its answer is read
+		c.checkOnly = setSeen(b, c.seen.Load(), c.checkOnly)
+		c.sent = time.Now() // the first frame is the connect request; set before its reply is read
 	}
 	c.out.send(b)
 	return len(b), nil
 }
 
-// setSeen writes the newest zxid that the session has seen into a connect request, or 0 to ask only:
-// length (4), version (4), zxid (8), timeout (4), session (8). The library does not know of most answers.
-// It reports whether to ask only: that is about a session.
-func setSeen(b []byte, seen int64, askOnly bool) bool {
+// setSeen patches the last seen zxid in a connect request, because most replies bypass the library.
+// The request starts with length (4), version (4), zxid (8), timeout (4) and session (8). With
+// checkOnly, setSeen writes 0 instead. It returns checkOnly, or false for a request that opens a
+// new session.
+func setSeen(b []byte, seen int64, checkOnly bool) bool {
 	if len(b) < 28 || binary.BigEndian.Uint64(b[20:]) == 0 {
 		return false
 	}
-	if askOnly {
+	if checkOnly {
 		seen = 0
 	}
 	binary.BigEndian.PutUint64(b[8:], uint64(seen))
-	return askOnly
+	return checkOnly
+}
+
+// errAuthRejected means that the server rejected the credentials.
+var errAuthRejected = errors.New("server rejected the credentials")
+
+// authRequest returns an encoded auth request.
+func authRequest(scheme, secret string) []byte {
+	var c Call
+	at := c.begin(wire.OpAuth)
+	c.frames = (&wire.AuthRequest{Scheme: scheme, Auth: []byte(secret)}).Append(c.frames)
+	c.end(at)
+	c.stamp(wire.XidAuth)
+	return c.frames
+}
+
+// checkAuth checks the code of an auth reply. After a rejection, the server closes the connection.
+func (c *conn) checkAuth(code int32) error {
+	if code == 0 {
+		return nil
+	}
+	err := fmt.Errorf("%w: code %d", errAuthRejected, code)
+	c.onHandshake(Handshake{}, err) // the dialer treats it as a failed handshake
+	return err
 }

@@ -1,6 +1,7 @@
 package zkconn
 
 import (
+	"bytes"
 	"encoding/binary"
 	"errors"
 	"io"
@@ -8,10 +9,12 @@ import (
 	"testing"
 	"testing/synctest"
 	"time"
+
+	"github.com/mwqueue/mw/zkserver/wire"
 )
 
-// connected returns a conn and the far end of its pipe. The result of the handshake
-// arrives on the channel.
+// connected returns a conn, the server's end of its pipe, and a channel that receives the result of
+// the handshake.
 func connected(t *testing.T) (*conn, net.Conn, <-chan error) {
 	near, far := net.Pipe()
 	t.Cleanup(func() { _ = near.Close(); _ = far.Close() })
@@ -19,15 +22,15 @@ func connected(t *testing.T) (*conn, net.Conn, <-chan error) {
 	return newConn(near, 2*time.Second, func(_ Handshake, err error) { results <- err }), far, results
 }
 
-// frame is a request as the library writes it.
+// frame encodes a request without a body.
 func frame(xid, op int32) []byte {
 	b := binary.BigEndian.AppendUint32(nil, 8)
 	b = binary.BigEndian.AppendUint32(b, uint32(xid))
 	return binary.BigEndian.AppendUint32(b, uint32(op))
 }
 
-// The library would take the first bytes of another protocol for a length of 1.1 GB.
-func TestHandshakeLengthIsNotBelieved(t *testing.T) {
+// The library would interpret the first bytes of an HTTP reply as a length of 1.1 GB.
+func TestHandshakeLengthIsValidated(t *testing.T) {
 	for _, greeting := range []string{"HTTP/1.1 400 Bad Request\r\n", "\x00\x00\x00\x05hello", "\xff\xff\xff\xff"} {
 		t.Run(greeting[:4], func(t *testing.T) {
 			g, far, results := connected(t)
@@ -43,13 +46,13 @@ func TestHandshakeLengthIsNotBelieved(t *testing.T) {
 	}
 }
 
-// The library has no deadline for the body of the handshake, ten times the right one for
-// its length, and none for some of its other reads.
+// The library sets no deadline for the handshake's body and for some other reads. Its deadline for
+// the handshake's length is ten times too long.
 func TestEveryReadHasADeadline(t *testing.T) {
 	for _, deadline := range []time.Duration{0, time.Hour} {
 		synctest.Test(t, func(t *testing.T) {
 			g, far, results := connected(t)
-			go func() { _, _ = far.Write([]byte{0, 0, 0, 37}) }() // and then nothing
+			go func() { _, _ = far.Write([]byte{0, 0, 0, 37}) }() // the body never follows
 			at := time.Time{}
 			if deadline > 0 {
 				at = time.Now().Add(deadline)
@@ -69,7 +72,7 @@ func TestEveryReadHasADeadline(t *testing.T) {
 	}
 }
 
-func TestHandshakeIsOverheard(t *testing.T) {
+func TestHandshakeIsReported(t *testing.T) {
 	near, far := net.Pipe()
 	defer far.Close()
 	var got Handshake
@@ -95,8 +98,8 @@ func TestHandshakeIsOverheard(t *testing.T) {
 	}
 }
 
-// If a write fails while the library renews its credentials, it blocks for ever. So no
-// write fails, and the reader notices the broken connection.
+// The library blocks forever if a write fails while it resends credentials. Write must therefore
+// succeed, and the reader detects the broken connection.
 func TestWriteNeverFails(t *testing.T) {
 	g, far, _ := connected(t)
 	_ = far.Close()
@@ -106,17 +109,17 @@ func TestWriteNeverFails(t *testing.T) {
 		}
 	}
 	if _, err := g.Read(make([]byte, 1)); err == nil {
-		t.Error("the reader does not notice")
+		t.Error("Read succeeded on a broken connection")
 	}
 }
 
-// grant is a server's answer to a connect request.
+// grant encodes a successful connect response.
 func grant() []byte {
 	return append([]byte{0, 0, 0, 37, 0, 0, 0, 0, 0, 0, 39, 16, 0, 0, 0, 0, 0, 0, 0, 9}, make([]byte, 21)...)
 }
 
-// shake has the server grant the session.
-func shake(t *testing.T, c *conn, far net.Conn, results <-chan error) {
+// completeHandshake makes the server grant the session.
+func completeHandshake(t *testing.T, c *conn, far net.Conn, results <-chan error) {
 	t.Helper()
 	go func() { _, _ = far.Write(grant()) }()
 	if _, err := io.ReadFull(c, make([]byte, 41)); err != nil {
@@ -127,35 +130,64 @@ func shake(t *testing.T, c *conn, far net.Conn, results <-chan error) {
 	}
 }
 
-// Answers to other requests would raise the newest zxid that the session has seen, and what the watches
-// should have told would be skipped. An identity is proved first of all, and its answer is not waited for. The
-// server is asked at once whether calls may wait there.
-func TestWhatComesFirstOnEachConnection(t *testing.T) {
+// A connection first sends the credentials, without waiting for the reply. It then restores the
+// watches, because other replies would advance the last seen zxid and events would be skipped. The
+// extension check comes third.
+func TestOrderOfFirstRequests(t *testing.T) {
 	c, far, results := connected(t)
-	c.proof = proofOf("digest", "worker:secret")
+	c.auth = authRequest("digest", "worker:secret")
 	c.watches.set(childWatch, "/tasks")
 	c.seen.Store(9)
 	if c.call(NewCall(1)) {
-		t.Error("a call goes out before the handshake")
+		t.Error("a call was sent before the handshake")
 	}
 	connect := make([]byte, 44)
-	connect[27] = 1 // a session, so that it matters what it has seen
+	connect[27] = 1 // a nonzero session ID, so that the last seen zxid is patched
 	go func() { _, _ = c.Write(connect) }()
 	sent := make([]byte, len(connect))
 	if _, err := io.ReadFull(far, sent); err != nil || sent[15] != 9 {
-		t.Errorf("%v, the session has seen %x", err, sent[8:16])
+		t.Errorf("connect request: %v, last seen zxid = %x", err, sent[8:16])
 	}
-	shake(t, c, far, results)
+	completeHandshake(t, c, far, results)
 	go func() { _, _ = c.Write(frame(7, 1)) }()
 	const (
 		proof = "\x00\x00\x00\x27\xff\xff\xff\xfc\x00\x00\x00\x64\x00\x00\x00\x00\x00\x00\x00\x06digest\x00\x00\x00\x0dworker:secret"
 		renew = "\x00\x00\x00\x26\xff\xff\xff\xf8\x00\x00\x00\x65\x00\x00\x00\x00\x00\x00\x00\x09" +
 			"\x00\x00\x00\x00\x00\x00\x00\x00\x00\x00\x00\x01\x00\x00\x00\x06/tasks"
-		knows = "\x00\x00\x00\x1a\x40\x00\x00\x01\x00\x00\x00\x03\x00\x00\x00\x0d/zookeeper/mw\x00"
+		check = "\x00\x00\x00\x1a\x40\x00\x00\x01\x00\x00\x00\x03\x00\x00\x00\x0d/zookeeper/mw\x00"
 	)
-	want := proof + renew + knows + string(frame(7, 1))
+	want := proof + renew + check + string(frame(7, 1))
 	got := make([]byte, len(want))
 	if _, err := io.ReadFull(far, got); err != nil || string(got) != want {
 		t.Errorf("%v, the server got\n%q, want\n%q", err, got, want)
+	}
+}
+
+func TestRejectedCredentials(t *testing.T) {
+	c, far, results := connected(t)
+	completeHandshake(t, c, far, results)
+	go func() { _, _ = far.Write(answer(wire.XidAuth, -115, nil)) }()
+	_, err := c.Read(make([]byte, 4))
+	if noted := <-results; !errors.Is(err, errAuthRejected) || noted != err {
+		t.Errorf("Read = %v, handshake callback got %v", err, noted)
+	}
+}
+
+// The server closes the connection when it receives the close request. If dialing stopped only
+// then, the library could already be reconnecting.
+func TestLeaveStopsDialingFirst(t *testing.T) {
+	c, far := overTCP(t)
+	c.ready = true
+	unsent := 0
+	if !c.leave(func() { unsent = len(c.out.queued) }) {
+		t.Fatal("the request was not sent")
+	}
+	got := make([]byte, 12)
+	_ = far.SetReadDeadline(time.Now().Add(20 * time.Second))
+	if _, err := io.ReadFull(far, got); err != nil || !bytes.HasSuffix(got, []byte{0xff, 0xff, 0xff, 0xf5}) {
+		t.Errorf("the server got %x, %v", got, err)
+	}
+	if unsent != len(got) {
+		t.Errorf("when dialing ended, %d bytes of the request were still to be sent, want %d", unsent, len(got))
 	}
 }

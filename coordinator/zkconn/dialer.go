@@ -15,92 +15,95 @@ import (
 
 	"github.com/go-zookeeper/zk"
 	"github.com/rs/zerolog"
+
+	"github.com/mwqueue/mw/internal/ctxtime"
+	"github.com/mwqueue/mw/zkserver/wire"
 )
 
 const (
 	maxDialTime         = 2 * time.Second
 	minHandshakeTimeout = 300 * time.Millisecond
-	maxHandshakeTimeout = time.Second     // at first, with several servers
-	oneHandshakeTimeout = 2 * time.Second // at first, with one
+	maxHandshakeTimeout = time.Second     // initial limit with several servers
+	oneHandshakeTimeout = 2 * time.Second // initial timeout with a single server
 
-	// Pauses before each further round of servers that failed.
+	// minRedial and maxRedial bound the backoff after each failed round of servers.
 	minRedial = 20 * time.Millisecond
 	maxRedial = 250 * time.Millisecond
 
 	// CloseTimeout bounds how long [Dialer.Close] tries to reach a server.
 	CloseTimeout = 900 * time.Millisecond
 
-	// The library needs this long from zk.Conn.Close to the point where it waits
-	// for its last dial.
+	// closeDelay is the time that the library needs to get from zk.Conn.Close to waiting for its
+	// last dial.
 	closeDelay = 2 * time.Millisecond
 )
 
-// errSessionOver is what the library gets for every dial after the session's end.
+// errSessionOver is the result of every dial after the session has ended.
 var errSessionOver = errors.New("session is over")
 
 var errShortConnection = errors.New("the connection ended soon after its handshake")
 
-// Config says which servers a session has and how to reach them. All fields but Log
-// and Auth are required.
+// Config lists a session's servers and describes how to connect to them. All fields except Log and
+// Auth are required.
 type Config struct {
-	Servers []string      // "host:port"; tried in an order of their own
-	Timeout time.Duration // of the session, as asked for
+	Servers []string      // "host:port"; tried in random order
+	Timeout time.Duration // the requested session timeout
 	Dial    func(ctx context.Context, network, addr string) (net.Conn, error)
 	Log     zerolog.Logger
 
-	// Auth returns the scheme and the secret of an identity that each connection proves, or
-	// "". It may be nil.
+	// Auth returns the credentials that each connection sends. An empty scheme means no
+	// credentials. Auth may be nil.
 	Auth func() (scheme, secret string)
 
-	// OnHandshake is called when a server has answered the handshake, before the
-	// library acts on it.
+	// OnHandshake is called when a server replies to the handshake, before the library processes
+	// the reply.
 	OnHandshake func(Handshake)
 }
 
-// A Dialer opens the connections of one session, one at a time, and can cut the
-// session off for ever. It is the library's zk.Dialer and its zk.HostProvider.
+// A Dialer opens the connections of one session, one at a time, and can permanently disconnect the
+// session. It implements the library's zk.Dialer and zk.HostProvider.
 type Dialer struct {
 	cfg Config
 
-	ctx  context.Context // ends with the session; bounds dials and pauses
+	ctx  context.Context // cancelled when the session ends; interrupts dials and backoff
 	stop context.CancelFunc
 
 	lastDial chan struct{} // closed when the library has begun its last dial
 	closing  chan struct{} // closed by Close, just before it closes the library
 
-	watches *watches     // that the service keeps for the session
-	seen    atomic.Int64 // the newest zxid that a server has shown to the session
-	xids    atomic.Int32 // counts its calls
+	watches *watchSet    // the session's active watches
+	seen    atomic.Int64 // the last zxid that the session has seen
+	xids    atomic.Int32 // the session's xid counter
 
 	mu        sync.Mutex // protects the fields below
-	next      int        // counts through cfg.Servers
-	failed    int        // dials since the last connection that lasted
-	hungUp    int        // handshakes in a row in which the server hung up
-	silent    int        // dials and handshakes without an answer since the last connection that lasted
-	connected time.Time  // when the last handshake was complete; zero after a dial
+	next      int        // round-robin position in cfg.Servers
+	failed    int        // dials since the last stable connection
+	hungUp    int        // consecutive handshakes in which the server closed the connection
+	timeouts  int        // dials and handshakes that timed out since the last stable connection
+	connected time.Time  // when the last handshake completed; reset by each dial
 	current   *conn      // the latest connection, perhaps closed; may be nil
-	closed    bool       // the library is closed and out of its last dial
-	lastErr   error      // of the last dial or handshake that failed
+	closed    bool       // the library is closed and has returned from its last dial
+	lastErr   error      // error of the last failed dial or handshake
 }
 
-// New makes the dialer of one session.
+// New returns the dialer for one session.
 func New(cfg Config) *Dialer {
 	cfg.Servers = slices.Clone(cfg.Servers)
 	rand.Shuffle(len(cfg.Servers), func(i, j int) { cfg.Servers[i], cfg.Servers[j] = cfg.Servers[j], cfg.Servers[i] })
-	d := &Dialer{cfg: cfg, lastDial: make(chan struct{}), closing: make(chan struct{}), watches: newWatches()}
+	d := &Dialer{cfg: cfg, lastDial: make(chan struct{}), closing: make(chan struct{}), watches: newWatchSet()}
 	d.ctx, d.stop = context.WithCancel(context.Background())
 	return d
 }
 
-// Init is part of zk.HostProvider. The dialer knows its servers.
+// Init implements zk.HostProvider. It does nothing, because the servers come from [Config].
 func (d *Dialer) Init([]string) error { return nil }
 
-// Len is part of zk.HostProvider.
+// Len implements zk.HostProvider.
 func (d *Dialer) Len() int { return len(d.cfg.Servers) }
 
-// Next is part of zk.HostProvider. When its second result is true, the library fails
-// its queued requests and checks whether it was closed. That is right only when the
-// session is over; see awaitClose.
+// Next implements zk.HostProvider. A true second result makes the library fail its queued requests
+// and check whether it was closed. Next returns true only after the session has ended; see
+// awaitClose.
 func (d *Dialer) Next() (string, bool) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
@@ -109,16 +112,16 @@ func (d *Dialer) Next() (string, bool) {
 	return server, d.closed
 }
 
-// Connected is part of zk.HostProvider: the handshake is complete.
+// Connected implements zk.HostProvider. The library calls it after a successful handshake.
 func (d *Dialer) Connected() {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	d.connected = time.Now()
 }
 
-// Dial is the zk.Dialer. The library calls it from one goroutine.
+// Dial implements zk.Dialer. The library calls it from one goroutine.
 func (d *Dialer) Dial(network, addr string, _ time.Duration) (net.Conn, error) {
-	if err := d.pause(); err != nil {
+	if err := d.backoff(); err != nil {
 		d.awaitClose()
 		return nil, err
 	}
@@ -129,16 +132,16 @@ func (d *Dialer) Dial(network, addr string, _ time.Duration) (net.Conn, error) {
 	return d.dialed(addr, nc, handshakeTimeout, err)
 }
 
-// pause waits before a dial, longer after each round of servers that failed. The
-// first dial after a connection that lasted does not wait.
-func (d *Dialer) pause() error {
+// backoff waits before a dial. The delay grows with each failed round of servers. The first round
+// after a stable connection has no delay.
+func (d *Dialer) backoff() error {
 	servers := len(d.cfg.Servers)
 	d.mu.Lock()
 	lastErr := d.lastErr
 	if !d.connected.IsZero() {
 		lastErr = errShortConnection
 		if time.Since(d.connected) > d.cfg.Timeout/6 {
-			d.failed, d.silent = 0, 0
+			d.failed, d.timeouts = 0, 0
 		}
 	}
 	d.connected = time.Time{}
@@ -156,23 +159,19 @@ func (d *Dialer) pause() error {
 		d.cfg.Log.Warn().Err(lastErr).Msg("no server reached, still trying")
 	}
 	wait := min(minRedial<<min(round-1, 10), maxRedial)
-	timer := time.NewTimer(wait/2 + rand.N(wait+1))
-	defer timer.Stop()
-	select {
-	case <-timer.C:
-		return nil
-	case <-d.ctx.Done():
+	if ctxtime.Sleep(d.ctx, wait/2+rand.N(wait+1)) != nil {
 		return errSessionOver
 	}
+	return nil
 }
 
-// handshakeTimeout is how long the next server may take to answer the handshake.
+// handshakeTimeout returns how long the next server may take to reply to the handshake.
 //
-// It is short at first: a server that hangs must be left while there is time for another try,
-// since the session gives up 0.6 of its timeout after the last answer, and the silence before
-// that has taken a part of them. One that is alone must be left, too: Apache's never answers
-// some of the connections that it gets while it starts. But in an election or under load all
-// servers are slow, so the time doubles with each round in which one did not answer.
+// The timeout starts short, so that a hung server leaves time for another attempt. The lease is
+// only 0.6 of the session timeout, and part of it has already passed. This applies to a single
+// server too, because Apache ZooKeeper never replies on some connections that it accepts during
+// start-up. During an election or under load all servers are slow, so the timeout doubles with each
+// round that had a timeout.
 func (d *Dialer) handshakeTimeout() time.Duration {
 	first := max(min(d.cfg.Timeout/8, maxHandshakeTimeout), minHandshakeTimeout)
 	if len(d.cfg.Servers) == 1 {
@@ -181,10 +180,10 @@ func (d *Dialer) handshakeTimeout() time.Duration {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	round := max(0, d.failed-1) / len(d.cfg.Servers)
-	return min(first<<min(round, d.silent, 10), readTimeout(d.cfg.Timeout))
+	return min(first<<min(round, d.timeouts, 10), readTimeout(d.cfg.Timeout))
 }
 
-// dialed records the outcome of a dial and wraps the connection.
+// dialed records the result of a dial and wraps the connection.
 func (d *Dialer) dialed(addr string, nc net.Conn, handshakeTimeout time.Duration, err error) (net.Conn, error) {
 	var scheme, secret string
 	if err == nil && d.cfg.Auth != nil {
@@ -208,18 +207,18 @@ func (d *Dialer) dialed(addr string, nc net.Conn, handshakeTimeout time.Duration
 	d.current = newConn(nc, handshakeTimeout, func(h Handshake, err error) { d.handshakeDone(addr, h, explain(nc, err)) })
 	d.current.watches, d.current.seen, d.current.xids = d.watches, &d.seen, &d.xids
 	if scheme != "" {
-		d.current.proof = proofOf(scheme, secret)
+		d.current.auth = authRequest(scheme, secret)
 	}
-	d.current.askOnly = d.hungUp%(len(d.cfg.Servers)+1) == len(d.cfg.Servers) // after a round of all
+	d.current.checkOnly = d.hungUp%(len(d.cfg.Servers)+1) == len(d.cfg.Servers) // every server has closed the connection
 	return d.current, nil
 }
 
-// handshakeDone is called when the handshake with the server at addr has ended.
+// handshakeDone is called when the handshake with the server at addr has succeeded or failed.
 //
-// A server hangs up on a session that has seen more than it has itself. If all do, the
-// service may have lost its data, and will never take the session back. So then one is asked
-// whether it knows the session at all: if not, the session is over now, not at the end of its
-// lease.
+// A server closes the connection if the session has seen a later zxid than the server has. If all
+// servers do so, the service may have lost its data and would never accept the session again. The
+// next handshake therefore only checks whether the session exists. If it does not, the session ends
+// immediately instead of when its lease expires.
 func (d *Dialer) handshakeDone(addr string, h Handshake, err error) {
 	d.mu.Lock()
 	if errors.Is(err, io.EOF) || errors.Is(err, syscall.ECONNRESET) {
@@ -238,7 +237,7 @@ func (d *Dialer) handshakeDone(addr string, h Handshake, err error) {
 	d.cfg.Log.Debug().Str("addr", addr).Err(err).Msg("handshake refused")
 }
 
-// withAddr makes err name the server, once.
+// withAddr adds the server's address to err, unless err already contains it.
 func withAddr(addr string, err error) error {
 	if op, ok := errors.AsType[*net.OpError](err); ok && op.Addr != nil && op.Addr.String() == addr {
 		return err
@@ -246,34 +245,34 @@ func withAddr(addr string, err error) error {
 	return fmt.Errorf("%s: %w", addr, err)
 }
 
-// explain says what it may mean that a server hangs up on us.
+// explain adds the likely causes to an EOF during the handshake.
 func explain(nc net.Conn, err error) error {
 	if !errors.Is(err, io.EOF) {
 		return err
 	}
 	if _, plain := nc.(*net.TCPConn); plain {
-		return fmt.Errorf("it is not ready, or wants an access file: %w", err)
+		return fmt.Errorf("server is not ready, or requires an access file: %w", err)
 	}
-	return fmt.Errorf("it is not ready: %w", err)
+	return fmt.Errorf("server is not ready: %w", err)
 }
 
-// failLocked notes why a server was not reached.
+// failLocked records the error of a dial or handshake.
 func (d *Dialer) failLocked(err error) {
 	d.lastErr = err
 	if timeout, ok := errors.AsType[net.Error](err); ok && timeout.Timeout() {
-		d.silent++
+		d.timeouts++
 	}
 }
 
-// Err says why the last server was not reached.
+// Err returns the error of the last failed dial or handshake.
 func (d *Dialer) Err() error {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	return d.lastErr
 }
 
-// Send sends the requests of a call, once. It returns false, and sends nothing, if there is no connection. For
-// a call that waits at the server, see [Dialer.KeepsAwaits].
+// Send sends the requests of a call and never retries them. It returns false, and sends nothing, if
+// there is no connection. For awaits, see [Dialer.KeepsAwaits].
 func (d *Dialer) Send(call *Call) bool {
 	c := d.latest()
 	return c != nil && c.call(call)
@@ -286,23 +285,23 @@ func (d *Dialer) latest() *conn {
 	return d.current
 }
 
-// MayWatch reports whether the session may have another watch, on that path.
-func (d *Dialer) MayWatch(path string) bool { return d.watches.room(path) }
+// MayWatch reports whether a watch on path fits within the session's watch limit.
+func (d *Dialer) MayWatch(path string) bool { return d.watches.fits(path) }
 
-// Forget takes back the watch for the next change of a znode, or for its creation, without waiting for that. It
-// is for who has asked for the watch, even if there was no answer yet.
+// Forget removes the data or creation watch on a znode, without waiting for the reply. It may be
+// called before the request that sets the watch has been answered.
 func (d *Dialer) Forget(path string) {
 	call := NewCall(1)
 	call.Forget(path)
 	if !d.Send(call) {
-		d.watches.forget(path) // so that it is not renewed
+		d.watches.forget(path) // so that the watch is not restored after a reconnect
 	}
 }
 
-// Watches returns how many watches the service keeps for the session.
+// Watches returns the number of active watches.
 func (d *Dialer) Watches() int { return d.watches.count() }
 
-// Disconnect closes the connection, so that the library goes on to the next server.
+// Disconnect closes the connection, so that the library connects to the next server.
 func (d *Dialer) Disconnect() {
 	d.mu.Lock()
 	defer d.mu.Unlock()
@@ -311,7 +310,7 @@ func (d *Dialer) Disconnect() {
 	}
 }
 
-// Kill ends the connection and all dialing: nothing more is sent for the session.
+// Kill closes the connection and permanently stops dialing. Nothing more is sent for the session.
 func (d *Dialer) Kill() {
 	d.stop()
 	d.Disconnect()
@@ -320,15 +319,15 @@ func (d *Dialer) Kill() {
 // Killed reports whether Kill was called.
 func (d *Dialer) Killed() bool { return d.ctx.Err() != nil }
 
-// Close closes the library's Conn, which asks the server to end the session unless
-// the dialer was killed. It must be called once, and takes two seconds at most.
+// Close closes the library's Conn, which sends a close request unless the dialer was killed. It
+// must be called exactly once, and takes at most two seconds.
 func (d *Dialer) Close(library *zk.Conn) {
 	if d.Killed() {
 		limit := time.NewTimer(CloseTimeout)
 		defer limit.Stop()
 		select {
 		case <-d.lastDial:
-		case <-limit.C: // Config.Dial ignores the end of its context
+		case <-limit.C: // Config.Dial is ignoring its context
 		}
 	} else {
 		limit := time.AfterFunc(CloseTimeout, d.Kill)
@@ -338,10 +337,10 @@ func (d *Dialer) Close(library *zk.Conn) {
 	library.Close()
 }
 
-// awaitClose holds the library in its first dial after the session's end until Close
-// is closing it. For closing, the library queues a request, which nobody will send,
-// and waits a whole second for its answer; but if it comes out of a dial during that
-// time, it fails what is queued at once.
+// awaitClose blocks the library's first dial after the session's end until Close is closing the
+// library. This avoids a delay of one second: the library queues a close request that is never
+// sent, and waits that long for the reply. If a dial returns during that wait, the library fails
+// the request immediately.
 func (d *Dialer) awaitClose() {
 	select {
 	case <-d.lastDial:
@@ -356,19 +355,18 @@ func (d *Dialer) awaitClose() {
 	d.mu.Unlock()
 }
 
-// Confirmed reports whether the library, once closed, has left an intact connection:
-// it does so when the server has answered that the session is closed.
+// Confirmed reports whether the server acknowledged the close request. It is valid after Close. The
+// library leaves the connection intact only in that case.
 func (d *Dialer) Confirmed() bool {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	return d.current != nil && !d.current.broken.Load()
 }
 
-// RemoteAddr returns the address of the server of the latest connection, nil before the
-// first.
+// RemoteAddr returns the server address of the latest connection, or nil if there is none.
 func (d *Dialer) RemoteAddr() net.Addr { return d.addr(net.Conn.RemoteAddr) }
 
-// LocalAddr returns our own address of the latest connection, nil before the first.
+// LocalAddr returns the local address of the latest connection, or nil if there is none.
 func (d *Dialer) LocalAddr() net.Addr { return d.addr(net.Conn.LocalAddr) }
 
 func (d *Dialer) addr(of func(net.Conn) net.Addr) net.Addr {
@@ -378,4 +376,33 @@ func (d *Dialer) addr(of func(net.Conn) net.Addr) net.Addr {
 		return nil
 	}
 	return of(d.current)
+}
+
+// Leave sends a close request, closes the connection and stops dialing, without waiting for the
+// reply. It returns false, and does nothing, if the request cannot be written immediately, for
+// example because there is no connection or the connection uses TLS.
+func (d *Dialer) Leave() bool {
+	c := d.latest()
+	if c == nil || !c.leave(d.stop) {
+		return false
+	}
+	d.Disconnect()
+	return true
+}
+
+// leave sends a close request after all queued requests. It first calls stop to end dialing,
+// because the server closes the connection in response and the library would reconnect.
+func (c *conn) leave(stop func()) bool {
+	c.out.mu.Lock()
+	if !c.ready || c.out.broken || c.out.writing || c.out.socket == nil {
+		c.out.mu.Unlock()
+		return false
+	}
+	frame, at := wire.BeginFrame(nil)
+	frame = (&wire.RequestHeader{Xid: c.nextXid(), Op: wire.OpCloseSession}).Append(frame)
+	c.out.addLocked(wire.EndFrame(frame, at))
+	c.out.mu.Unlock()
+	stop()
+	c.out.flush()
+	return true
 }

@@ -1,37 +1,41 @@
-// Package zkconn connects one session of github.com/go-zookeeper/zk to its servers.
-// It makes up for what that library does wrong with connections:
+// Package zkconn manages the server connections of one github.com/go-zookeeper/zk session, and
+// works around that library's defects. This package is part of mw's implementation and is not meant
+// for users. Its exported names are kept for compatibility.
 //
 //	d := zkconn.New(config)
 //	conn, events, err := zk.Connect(servers, timeout, zk.WithDialer(d.Dial), zk.WithHostProvider(d))
 //	…
 //	d.Close(conn)
 //
-//	library                                     here
-//	opens a new session when one expires, and   [Dialer.Kill] ends every connection for
-//	sends there what was queued for the old     good
-//	waits without end for a server that hangs   every read has a deadline; a slow server
-//	in the handshake                            is left while there is time for another
-//	believes any length that a peer sends       the handshake is checked first
-//	looks up host names once, and sleeps for    names are looked up at each dial; pauses
-//	a second after each round of servers        are 20 to 250 ms
-//	renews its watches after other requests,    the watches are ours, and renewed before
-//	and so loses some                           all else
-//	tries for ever when the service has lost    a server is asked whether it knows the
-//	what the session has seen                   session
-//	blocks for ever when the answer is lost to  an identity is proved before all else,
-//	which it proved an identity                 and no answer awaited
-//	blocks for ever when a write fails at the   writes report success; the reader notices
-//	wrong time                                  the broken connection
-//	makes a system call for each request and    what comes together is written, and read,
-//	two for each answer                         together
-//	has six goroutines hand over each request,  a [Call] goes past it: its caller writes to the
-//	answer or event                             socket, and the reader wakes whoever waits
+// It changes the library's behavior as follows:
 //
-// mw's own server also keeps calls until something happens, and answers them then: see [NewAwait]. Each connection
-// asks at its beginning whether the server does.
+//   - After an expiry, the library opens a new session and sends the old session's queued requests.
+//     [Dialer.Kill] permanently ends all connections instead.
+//   - The library waits forever for a server that hangs in the handshake. Here every read has a
+//     deadline, short enough to leave time for another server.
+//   - The library trusts any frame length. Here the handshake is validated first.
+//   - The library resolves host names once, and sleeps for a second after each round of servers.
+//     Here names are resolved on every dial, and the backoff is 20 to 250 ms.
+//   - The library restores its watches after sending other requests, and so misses events. This
+//     package tracks watches itself and restores them first.
+//   - The library retries forever if the service has lost data that the session has seen. This
+//     package checks whether the session still exists.
+//   - The library blocks forever if the reply to an auth request is lost. This package
+//     authenticates first and does not wait for the reply.
+//   - The library can block forever when a write fails. Here writes always report success, and the
+//     reader detects the broken connection.
+//   - The library makes one system call per request and two per reply. Here concurrent requests and
+//     replies are batched.
+//   - The library passes each request, reply and event through six goroutines. A [Call] bypasses
+//     the library: the caller writes to the socket, and the reader wakes the caller.
 //
-// So the library opens the session, keeps it, and closes it, and carries what is rare. Its reader is ours, too.
+// mw's own server also supports awaits, which are calls that wait on the server until a condition
+// holds; see [NewAwait]. Each new connection checks for this extension.
 //
-// A [Dialer] is used by the library's goroutine and by the session's. What a socket does not take at once is
-// written by a goroutine that each connection has only for so long.
+// The library is left with opening, pinging and closing the session, and with infrequent requests.
+// Its reader goroutine also reads the replies to calls. Calls are encoded and decoded with package
+// zkserver/wire.
+//
+// A [Dialer] is shared by the library's goroutine and the session's goroutines. If the socket does
+// not accept a write immediately, a temporary goroutine finishes the write.
 package zkconn

@@ -4,10 +4,9 @@ package zkconn
 
 import "time"
 
-// RaceDelay is how long to wait after the first connection before using it, under
-// the race detector only. At the end of its first handshake the library reads,
-// without a lock, its list of watches and the newest zxid. That is harmless, for a
-// watch set by then is known to the server. But if a whole request and its answer
-// fit in between, on a busy machine, the detector reports a race, and nothing tells
-// when the library has passed that point.
+// RaceDelay is how long to wait before using the first connection, under the race detector only.
+// After its first handshake, the library reads its watch list and last zxid without a lock. That is
+// harmless, because the server already has any watch that is set by then. However, the detector
+// reports a race if a whole request and reply fit in between on a loaded machine, and the library
+// gives no signal when it has passed that point.
 const RaceDelay = 50 * time.Millisecond

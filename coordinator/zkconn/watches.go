@@ -1,25 +1,26 @@
 package zkconn
 
 import (
-	"encoding/binary"
 	"sync"
 
 	"github.com/go-zookeeper/zk"
+
+	"github.com/mwqueue/mw/zkserver/wire"
 )
 
-// maxWatchBytes bounds the paths that are watched at a time. All are named in the requests that renew the
-// watches after a reconnect, and the service keeps each.
+// maxWatchBytes limits the total length of watched paths. The server stores every path, and all of
+// them are sent again after a reconnect.
 const maxWatchBytes = 100 << 10
 
-// maxRenewal bounds one such request, as in the Java client.
+// maxRenewal limits the size of one setWatches request, as in the Java client.
 const maxRenewal = 128 << 10
 
-// watchKind tells apart what a watch waits for, in the order in which a renewal names them.
+// A watchKind is the event that a watch waits for.
 type watchKind uint8
 
 const (
-	dataWatch     watchKind = iota // a change of a znode that is there
-	creationWatch                  // of one that is not
+	dataWatch     watchKind = iota // an existing znode changes or is deleted
+	creationWatch                  // a missing znode is created
 	childWatch
 	watchKinds
 )
@@ -29,14 +30,14 @@ type watchKey struct {
 	path string
 }
 
-// A Watch is a promise of the service to tell of the next change of a znode.
+// A Watch is a one-time notification of the next change of a znode.
 type Watch struct {
 	fired     chan struct{}
 	forgotten bool // set before fired is closed
 }
 
-// Fired returns a channel that is closed at the change, or when the watch was taken back. It is nil without a
-// watch.
+// Fired returns a channel that is closed when the watch fires or is removed. It returns nil for a
+// nil Watch.
 func (w *Watch) Fired() <-chan struct{} {
 	if w == nil {
 		return nil
@@ -44,29 +45,29 @@ func (w *Watch) Fired() <-chan struct{} {
 	return w.fired
 }
 
-// Forgotten reports whether the watch was taken back, by whoever it was: so it does not tell of a change. It may
-// be called only when Fired is closed.
+// Forgotten reports whether the watch was removed, by any goroutine, instead of triggered by a
+// change. It may be called only after Fired is closed.
 func (w *Watch) Forgotten() bool { return w.forgotten }
 
-// watches has the watches that the service keeps for a session. Each stays until it fires or is taken back, also
-// when the follower that asked for it has gone: so it serves the next one.
-type watches struct {
+// A watchSet holds the active watches of a session. A watch remains until it fires or is removed,
+// even if its requester has left, and the next requester reuses it.
+type watchSet struct {
 	mu    sync.Mutex // protects the fields below
 	all   map[watchKey]*Watch
-	bytes int // of their paths, as a renewal has them
+	bytes int // encoded size of all watched paths
 }
 
-func newWatches() *watches { return &watches{all: make(map[watchKey]*Watch)} }
+func newWatchSet() *watchSet { return &watchSet{all: make(map[watchKey]*Watch)} }
 
-// room reports whether a path may be watched.
-func (w *watches) room(path string) bool {
+// fits reports whether another watch on path stays within maxWatchBytes.
+func (w *watchSet) fits(path string) bool {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	return w.bytes+4+len(path) <= maxWatchBytes
 }
 
-// set notes that the service keeps a watch. Who watches for the same has the same.
-func (w *watches) set(kind watchKind, path string) *Watch {
+// set records an active watch. Requests with the same kind and path share one Watch.
+func (w *watchSet) set(kind watchKind, path string) *Watch {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	key := watchKey{kind, path}
@@ -79,8 +80,8 @@ func (w *watches) set(kind watchKind, path string) *Watch {
 	return one
 }
 
-// event fires the watches that an event of the service is for.
-func (w *watches) event(of zk.EventType, path string) {
+// event fires the watches that match a server event.
+func (w *watchSet) event(of zk.EventType, path string) {
 	switch of {
 	case zk.EventNodeCreated:
 		w.fire(path, creationWatch)
@@ -93,15 +94,15 @@ func (w *watches) event(of zk.EventType, path string) {
 	}
 }
 
-// fire takes out the watches of these kinds on a path, and tells whoever waits.
-func (w *watches) fire(path string, kinds ...watchKind) {
+// fire removes the watches of the given kinds on path and wakes their waiters.
+func (w *watchSet) fire(path string, kinds ...watchKind) {
 	w.end(path, false, kinds...)
 }
 
-// forget is for a path whose data and creation the service watches no more.
-func (w *watches) forget(path string) { w.end(path, true, dataWatch, creationWatch) }
+// forget records that the data and creation watches on path were removed.
+func (w *watchSet) forget(path string) { w.end(path, true, dataWatch, creationWatch) }
 
-func (w *watches) end(path string, forgotten bool, kinds ...watchKind) {
+func (w *watchSet) end(path string, forgotten bool, kinds ...watchKind) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	for _, kind := range kinds {
@@ -115,35 +116,26 @@ func (w *watches) end(path string, forgotten bool, kinds ...watchKind) {
 	}
 }
 
-func (w *watches) count() int {
+func (w *watchSet) count() int {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	return len(w.all)
 }
 
-// renewal returns the requests that set all watches again, for changes after what the session has seen.
-func (w *watches) renewal(seen int64) []byte {
+// renewal returns the encoded setWatches requests that restore all watches, relative to the zxid
+// seen.
+func (w *watchSet) renewal(seen int64) []byte {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	var paths [watchKinds][]string
 	var b []byte
 	size := 0
 	add := func() {
-		at := len(b)
-		b = append(b, make([]byte, frameHead)...)
-		b = binary.BigEndian.AppendUint64(b, uint64(seen))
-		for kind := range paths {
-			b = binary.BigEndian.AppendUint32(b, uint32(len(paths[kind])))
-			for _, path := range paths[kind] {
-				b = append(binary.BigEndian.AppendUint32(b, uint32(len(path))), path...)
-			}
-			paths[kind] = paths[kind][:0]
-		}
-		xid := int32(xidSetWatches)
-		binary.BigEndian.PutUint32(b[at:], uint32(len(b)-at-4))
-		binary.BigEndian.PutUint32(b[at+4:], uint32(xid))
-		binary.BigEndian.PutUint32(b[at+8:], uint32(opSetWatches))
-		size = 0
+		frame, at := wire.BeginFrame(b)
+		frame = (&wire.RequestHeader{Xid: wire.XidSetWatches, Op: wire.OpSetWatches}).Append(frame)
+		r := wire.SetWatchesRequest{RelativeZxid: seen, Data: paths[dataWatch], Exist: paths[creationWatch], Child: paths[childWatch]}
+		b = wire.EndFrame(r.Append(frame), at)
+		paths, size = [watchKinds][]string{}, 0
 	}
 	for key := range w.all {
 		if size += 4 + len(key.path); size > maxRenewal {

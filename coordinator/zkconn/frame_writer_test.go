@@ -13,8 +13,8 @@ import (
 	"time"
 )
 
-// Each write to a pipe lasts until it was read, so here it can be seen what is written together.
-func TestRequestsThatComeDuringAWriteAreWrittenTogether(t *testing.T) {
+// A write to a pipe blocks until it is read, which shows which frames are written together.
+func TestRequestsAreCoalescedDuringWrite(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		g, far, _ := connected(t)
 		buf := make([]byte, 0, 12) // reused, as the library does
@@ -31,19 +31,19 @@ func TestRequestsThatComeDuringAWriteAreWrittenTogether(t *testing.T) {
 	})
 }
 
-// awaitWrites sends 100 awaits on one processor, and counts the writes. Beside each a goroutine takes three turns,
-// calling turn in each but the last, in which it sends a request.
+// awaitWrites sends 100 awaits with GOMAXPROCS=1 and returns the number of writes. For each await,
+// another goroutine calls turn and yields twice, and then sends a request.
 func awaitWrites(t *testing.T, turn func()) int64 {
 	defer runtime.GOMAXPROCS(runtime.GOMAXPROCS(1))
 	c, far, results := connected(t)
-	shake(t, c, far, results)
-	if err := c.answered(c.knows.xid, Answer{}); err != nil {
+	completeHandshake(t, c, far, results)
+	if err := c.dispatch(c.extensionCheck.xid, Answer{}); err != nil {
 		t.Fatal(err)
 	}
 	c.out.maxWait = func() time.Duration { return time.Hour }
 	var writes atomic.Int64
 	arrived := make(chan struct{})
-	go func() { // ends with the pipe
+	go func() { // exits when the pipe is closed
 		for b := make([]byte, 1000); ; {
 			n, err := far.Read(b)
 			if err != nil {
@@ -67,13 +67,13 @@ func awaitWrites(t *testing.T, turn func()) int64 {
 			t.Fatal("the await was not sent")
 		}
 		<-arrived
-		runtime.Gosched() // the goroutine that wrote ends; else it takes the next await at once
+		runtime.Gosched() // lets the writer goroutine exit; otherwise it would write the next await immediately
 	}
 	return writes.Load()
 }
 
-// The scheduler promises no order, so not every pair has to go together.
-func TestAwaitSharesAWriteWithWhatFollowsAtOnce(t *testing.T) {
+// The Go scheduler guarantees no order, so not every pair has to share a write.
+func TestAwaitSharesWriteWithNextRequest(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		if n := awaitWrites(t, func() {}); n > 150 {
 			t.Errorf("100 pairs took %d writes", n)
@@ -81,8 +81,9 @@ func TestAwaitSharesAWriteWithWhatFollowsAtOnce(t *testing.T) {
 	})
 }
 
-// In real time, for virtual time stands still while a goroutine computes. A slow machine only makes it surer.
-func TestAwaitDoesNotWaitForGoroutinesThatCompute(t *testing.T) {
+// This test uses real time, because virtual time stands still while a goroutine computes. A slow
+// machine cannot make it fail.
+func TestAwaitDoesNotWaitForBusyGoroutines(t *testing.T) {
 	compute := func() {
 		for began := time.Now(); time.Since(began) < 2*yieldTime; {
 			continue
@@ -93,7 +94,7 @@ func TestAwaitDoesNotWaitForGoroutinesThatCompute(t *testing.T) {
 	}
 }
 
-// A server that takes nothing is left, and nobody who sends a request waits for that.
+// The connection to a server that does not read is closed, and senders never block.
 func TestWritesToAServerThatHangs(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		g, far, _ := connected(t)
@@ -112,7 +113,7 @@ func TestWritesToAServerThatHangs(t *testing.T) {
 	})
 }
 
-// overTCP returns a conn with a socket, and the server's end.
+// overTCP returns a conn on a real TCP socket, and the server's end.
 func overTCP(t *testing.T) (*conn, net.Conn) {
 	t.Helper()
 	listener, err := net.Listen("tcp", "127.0.0.1:0")
@@ -133,7 +134,7 @@ func overTCP(t *testing.T) (*conn, net.Conn) {
 	return newConn(near, 10*time.Second, func(Handshake, error) {}), far
 }
 
-// What the socket does not take at once is written later, in its order.
+// Data that the socket does not accept immediately is written later, in order.
 func TestLargeRequestsOverASocket(t *testing.T) {
 	c, far := overTCP(t)
 	var want []byte
@@ -149,8 +150,8 @@ func TestLargeRequestsOverASocket(t *testing.T) {
 	}
 }
 
-// Many answers come with one read, and each read still has its deadline.
-func TestAnswersAreReadTogether(t *testing.T) {
+// One socket read returns many replies, and the next read still has a deadline.
+func TestRepliesAreBuffered(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		near, far := net.Pipe()
 		defer far.Close()
