@@ -18,7 +18,7 @@ import (
 )
 
 func TestACLsFollowTheAccessTable(t *testing.T) {
-	a := newAccess(task.Identities{
+	a := newAccessTable(task.Identities{
 		task.RoleServer: {"x509:CN=server"}, task.RoleWorker: {"x509:CN=worker", "digest:w:hash="}, task.RoleViewer: {"x509:CN=viewer"},
 	})
 	want := []zk.ACL{
@@ -37,8 +37,8 @@ func TestACLsFollowTheAccessTable(t *testing.T) {
 	}
 }
 
-// The digests are those of "ROLE:secret".
-var secrets = task.Identities{
+// testIdentities holds one digest per role, computed from "ROLE:secret".
+var testIdentities = task.Identities{
 	task.RoleServer: {"digest:server:dddanVdXRQtbxseXP1dlktgFuG8="},
 	task.RoleMaster: {"digest:master:4oCYjQT5vBn2iz1GwBYjY1pee3k="},
 	task.RoleWorker: {"digest:worker:omHNdNC4yTDmMuU4WLRCMsPiS0Y="},
@@ -46,12 +46,12 @@ var secrets = task.Identities{
 	task.RoleViewer: {"digest:viewer:7dEkykJaEx72sa+EU9RwlWBJ2QQ="},
 }
 
-// as connects with the identity of a role, 0: a stranger.
-func as(t *testing.T, role task.Role, cfg Config) *Session {
+// connectAs connects with the credentials of a role. Role 0 connects without credentials.
+func connectAs(t *testing.T, role task.Role, cfg Config) *Session {
 	t.Helper()
 	if cfg.Role = role; role != 0 {
 		cfg.Auth = func() (string, string) { return "digest", role.String() + ":secret" }
-		cfg.Identities = secrets
+		cfg.Identities = testIdentities
 	}
 	s, err := Connect(t.Context(), cfg)
 	if err != nil {
@@ -61,10 +61,10 @@ func as(t *testing.T, role task.Role, cfg Config) *Session {
 	return s
 }
 
-// aclAt returns the ACL of a znode, with the chroot before its path, as a server's file sees it.
+// aclAt returns the IDs in a znode's ACL, separated by spaces.
 func aclAt(t *testing.T, s *Session, path string) string {
 	t.Helper()
-	acl, err := s.getACL(t.Context(), path)
+	acl, err := s.reader.getACL(t.Context(), path)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -75,16 +75,17 @@ func aclAt(t *testing.T, s *Session, path string) string {
 	return strings.Join(ids, " ")
 }
 
-// inMemory starts a server, for a bubble.
+// inMemory starts an in-memory server for use in a synctest bubble.
 func inMemory(t *testing.T) Config {
 	return Config{Dial: zktest.NewServer(t, zktest.InMemory).Dial, SessionTimeout: 10 * time.Second}
 }
 
-// TestWhoComesTogetherClosesWhatItCreates, also when another made the queue after the session began.
-func TestWhoComesTogetherClosesWhatItCreates(t *testing.T) {
+// A session restricts the znodes that it creates, even if another session created the queue after
+// it connected.
+func TestConcurrentSetupRestrictsNewZnodes(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		cfg := inMemory(t)
-		master, worker := as(t, task.RoleMaster, cfg), as(t, task.RoleWorker, cfg)
+		master, worker := connectAs(t, task.RoleMaster, cfg), connectAs(t, task.RoleWorker, cfg)
 		for _, s := range []*Session{master, worker} {
 			if err := s.EnsureTree(t.Context()); err != nil {
 				t.Fatal(err)
@@ -93,7 +94,7 @@ func TestWhoComesTogetherClosesWhatItCreates(t *testing.T) {
 		if _, err := worker.Create(t.Context(), task.WorkersPath+"/w1", nil, Ephemeral); err != nil {
 			t.Fatal(err)
 		}
-		if acl := aclAt(t, as(t, task.RoleServer, cfg), task.WorkersPath+"/w1"); strings.Contains(acl, "anyone") {
+		if acl := aclAt(t, connectAs(t, task.RoleServer, cfg), task.WorkersPath+"/w1"); strings.Contains(acl, "anyone") {
 			t.Errorf("the ACL is %s", acl)
 		}
 	})
@@ -110,14 +111,15 @@ func (c hookedConn) Write(b []byte) (int, error) {
 	return c.Conn.Write(b)
 }
 
-// A master that starts at the same time makes the tree and closes its root, before any one of the worker's requests.
-func TestWorkerStartsWheneverAMasterClosesTheNewQueue(t *testing.T) {
+// A master creates the tree and restricts its root concurrently. The test runs the master before
+// each of the worker's requests in turn.
+func TestWorkerSetupRacesWithMasterSetup(t *testing.T) {
 	for at, reached := int32(1), true; reached; at++ {
 		synctest.Test(t, func(t *testing.T) {
 			cfg := inMemory(t)
 			cfg.Chroot = "/q"
-			master, dial := as(t, task.RoleMaster, cfg), cfg.Dial
-			var left atomic.Int32 // requests until the master's turn
+			master, dial := connectAs(t, task.RoleMaster, cfg), cfg.Dial
+			var left atomic.Int32 // requests left before the master runs
 			cfg.Dial = func(ctx context.Context, network, addr string) (net.Conn, error) {
 				nc, err := dial(ctx, network, addr)
 				return hookedConn{nc, func() {
@@ -129,24 +131,24 @@ func TestWorkerStartsWheneverAMasterClosesTheNewQueue(t *testing.T) {
 					}
 				}}, err
 			}
-			worker := as(t, task.RoleWorker, cfg)
+			worker := connectAs(t, task.RoleWorker, cfg)
 			synctest.Wait()
 			left.Store(at)
 			if err := worker.EnsureTree(t.Context()); err != nil {
 				t.Errorf("before request %d: %v", at, err)
 			}
 			if reached = left.Swap(0) <= 0; !reached && at < 10 {
-				t.Errorf("the tree was made with %d requests: the test shows nothing", at-1)
+				t.Errorf("EnsureTree sent only %d requests, too few for a meaningful test", at-1)
 			}
 		})
 	}
 }
 
-func TestNewQueueIsClosedFromTheStart(t *testing.T) {
+func TestNewQueueIsRestrictedFromTheStart(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		cfg := inMemory(t)
 		cfg.Chroot = "/teams/batch"
-		worker := as(t, task.RoleWorker, cfg) // which may not create anything below the root afterwards
+		worker := connectAs(t, task.RoleWorker, cfg) // a worker may not create top-level znodes once the root is restricted
 		if err := worker.EnsureTree(t.Context()); err != nil {
 			t.Fatal(err)
 		}
@@ -157,13 +159,13 @@ func TestNewQueueIsClosedFromTheStart(t *testing.T) {
 			want string
 		}{
 			{task.RoleMaster, task.MasterPath, Ephemeral, ""},
-			{task.RoleWorker, task.MasterPath, Ephemeral, "this access file is a worker's, and it takes a master's"},
+			{task.RoleWorker, task.MasterPath, Ephemeral, "this access file has the worker role, but the master role is required"},
 			{task.RoleClient, task.PathPrefix, Sequential, ""},
 			{task.RoleClient, "/locks/nightly", Persistent, ""},
-			{task.RoleViewer, task.PathPrefix, Sequential, "this access file is a viewer's, and it takes a client's"},
-			{0, task.PathPrefix, Sequential, "it takes an access file, a client's at least"},
+			{task.RoleViewer, task.PathPrefix, Sequential, "this access file has the viewer role, but the client role is required"},
+			{0, task.PathPrefix, Sequential, "an access file with at least the client role is required"},
 		} {
-			s := as(t, tt.role, cfg)
+			s := connectAs(t, tt.role, cfg)
 			_, err := s.Create(t.Context(), tt.path, nil, tt.mode)
 			_, multi := s.Multi(t.Context(), CreateOp(tt.path+"2", nil, tt.mode))
 			for _, err := range []error{err, multi} {
@@ -172,44 +174,44 @@ func TestNewQueueIsClosedFromTheStart(t *testing.T) {
 				}
 			}
 		}
-		stranger := as(t, 0, cfg)
-		if _, _, err := stranger.Children(t.Context(), task.TasksPath); !errors.Is(err, ErrNoAuth) || !strings.Contains(err.Error(), "a viewer's at least") {
-			t.Error("a stranger lists the tasks:", err)
+		stranger := connectAs(t, 0, cfg)
+		if _, _, err := stranger.Children(t.Context(), task.TasksPath); !errors.Is(err, ErrNoAuth) || !strings.Contains(err.Error(), "at least the viewer role") {
+			t.Error("anonymous Children, want ErrNoAuth:", err)
 		}
 		if got := stranger.GetEach(t.Context(), []string{task.TasksPath, task.KeysPath}); !errors.Is(got[0].Err, ErrNoAuth) {
-			t.Error("a stranger reads:", got)
+			t.Error("anonymous GetEach, want ErrNoAuth:", got)
 		}
 	})
 }
 
-// What was open when the session began is closed for what it creates afterwards, and is opened again.
+// The ACLs of new znodes follow /access as it is created, changed and deleted during the session.
 func TestSessionsFollowAccess(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		cfg := inMemory(t)
-		old := as(t, 0, cfg)
+		old := connectAs(t, 0, cfg)
 		if err := old.EnsureTree(t.Context()); err != nil {
 			t.Fatal(err)
 		}
-		client, server := as(t, task.RoleClient, cfg), as(t, task.RoleServer, cfg)
-		if err := server.EnsureTree(t.Context()); err != nil { // leaves a queue that exists as it is
+		client, server := connectAs(t, task.RoleClient, cfg), connectAs(t, task.RoleServer, cfg)
+		if err := server.EnsureTree(t.Context()); err != nil { // does not restrict an existing queue
 			t.Fatal(err)
 		}
 		const everybody = "anyone"
 		for _, step := range []struct {
-			data  string // of /access; "-": none
+			data  string // data of /access; "-" deletes it
 			child string
 			want  string
 		}{
 			{"-", "/tasks/a", everybody},
-			{string(secrets.Encode()), "/tasks/b", "five"},
+			{string(testIdentities.Encode()), "/tasks/b", "five"},
 			{"{}", "/tasks/c", "refused"},
 			{"of another program", "/tasks/d", everybody},
-			{string(secrets.Encode()), "/tasks/e", "five"},
+			{string(testIdentities.Encode()), "/tasks/e", "five"},
 			{"-", "/tasks/f", everybody},
 		} {
 			_ = server.Delete(t.Context(), task.AccessPath, AnyVersion)
 			if step.data != "-" {
-				_, err := server.conn.Create(task.AccessPath, []byte(step.data), 0, worldACL)
+				_, err := server.tr.lib.Create(task.AccessPath, []byte(step.data), 0, worldACL)
 				if err != nil {
 					t.Fatal(err)
 				}
@@ -226,19 +228,20 @@ func TestSessionsFollowAccess(t *testing.T) {
 				t.Fatal(err)
 			}
 			if got := len(strings.Fields(aclAt(t, server, step.child))); (got == 5) != (step.want == "five") {
-				t.Errorf("with %s %s has an ACL of %d", step.data, step.child, got)
+				t.Errorf("with /access %s, the ACL of %s has %d entries", step.data, step.child, got)
 			}
 		}
 	})
 }
 
-// Whoever makes the tree may end before it is closed; and other programs are not locked out.
-func TestRootIsClosedUnlessOthersUseIt(t *testing.T) {
+// A later EnsureTree restricts a root that is still open, unless that would lock out other
+// programs.
+func TestRootIsRestrictedUnlessShared(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		cfg := inMemory(t)
 		var log strings.Builder
 		cfg.Log = zerolog.New(&log)
-		server := as(t, task.RoleServer, cfg)
+		server := connectAs(t, task.RoleServer, cfg)
 		if _, err := server.Create(t.Context(), "/kafka", nil, Persistent); err != nil {
 			t.Fatal(err)
 		}
@@ -247,7 +250,7 @@ func TestRootIsClosedUnlessOthersUseIt(t *testing.T) {
 				t.Fatal(err)
 			}
 			if got := aclAt(t, server, "/"); !strings.Contains(got, want) {
-				t.Errorf("the root is for %q, want %q", got, want)
+				t.Errorf("root ACL = %q, want %q", got, want)
 			}
 			_ = server.Delete(t.Context(), "/kafka", AnyVersion)
 		}
@@ -257,17 +260,16 @@ func TestRootIsClosedUnlessOthersUseIt(t *testing.T) {
 	})
 }
 
-// The identity is proved again on each connection.
-func TestIdentityOutlastsConnections(t *testing.T) {
+func TestCredentialsAreResentAfterReconnect(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		server, front := zktest.NewServer(t, zktest.InMemory), zktest.NewListener()
 		proxy := zktest.NewMemoryProxy(t, front, server.Listener())
-		s := as(t, task.RoleServer, Config{Dial: front.Dial, SessionTimeout: 10 * time.Second})
+		s := connectAs(t, task.RoleServer, Config{Dial: front.Dial, SessionTimeout: 10 * time.Second})
 		if err := s.EnsureTree(t.Context()); err != nil {
 			t.Fatal(err)
 		}
 		for _, cut := range []func(){proxy.Cut, func() {
-			proxy.SetMode(zktest.DropReplies) // that to the proof, too
+			proxy.SetMode(zktest.DropReplies) // also drops the reply to the auth request
 			proxy.Cut()
 			time.Sleep(3 * time.Second)
 			proxy.SetMode(zktest.Pass)
@@ -283,13 +285,14 @@ func TestIdentityOutlastsConnections(t *testing.T) {
 	})
 }
 
-// Who gets its new password late is a stranger until then. What its session creates afterwards is closed all the same.
-func TestLatePasswordLeavesNothingOpen(t *testing.T) {
+// A session with an outdated password is anonymous until it gets the new password. The znodes that
+// it creates afterwards must be restricted.
+func TestLatePasswordStillRestrictsNewZnodes(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		front := zktest.NewListener()
 		proxy := zktest.NewMemoryProxy(t, front, zktest.NewServer(t, zktest.InMemory).Listener())
 		cfg := Config{Dial: front.Dial, SessionTimeout: 10 * time.Second}
-		server := as(t, task.RoleServer, cfg)
+		server := connectAs(t, task.RoleServer, cfg)
 		if err := server.EnsureTree(t.Context()); err != nil {
 			t.Fatal(err)
 		}
@@ -316,18 +319,18 @@ func TestLatePasswordLeavesNothingOpen(t *testing.T) {
 	})
 }
 
-// The roots are those of a master of the first release, and only masters may add some.
-func TestWorkersDoWithoutRootsThatTheyMayNotMake(t *testing.T) {
+// The tree has only the top-level znodes of release a6edfd5, and the session may not add more.
+func TestEnsureTreeSkipsForbiddenOptionalRoots(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		cfg := inMemory(t)
 		cfg.Chroot = "/q"
-		s := as(t, 0, cfg)
+		s := connectAs(t, 0, cfg)
 		for _, path := range []string{"/q", "/q" + task.WorkersPath, "/q" + task.TasksPath, "/q" + task.AssignPath} {
-			if _, err := s.conn.Create(path, nil, 0, worldACL); err != nil {
+			if _, err := s.tr.lib.Create(path, nil, 0, worldACL); err != nil {
 				t.Fatal(err)
 			}
 		}
-		if _, err := s.conn.SetACL("/q", zk.WorldACL(zk.PermRead), -1); err != nil {
+		if _, err := s.tr.lib.SetACL("/q", zk.WorldACL(zk.PermRead), -1); err != nil {
 			t.Fatal(err)
 		}
 		if err := s.EnsureTree(t.Context()); err != nil {

@@ -4,25 +4,27 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"sync/atomic"
+	"time"
 
 	"github.com/mwqueue/mw/coordinator/zkconn"
 )
 
-// AwaitExists blocks until a znode exists. The error is the cause of ctx's or the
-// session's end.
+// AwaitExists blocks until a znode exists. If ctx or the session ends first, the error wraps the
+// cause.
 func (s *Session) AwaitExists(ctx context.Context, path string) error {
 	if err := checkPath(path, false); err != nil {
 		return fmt.Errorf("await %s: %w", path, err)
 	}
-	if s.readOnceThere(ctx, []Read{ReadExists(path)}) != nil {
+	if s.awaits.readWhenExists(ctx, []Read{ReadExists(path)}) != nil {
 		return nil
 	}
-	return s.watchUntilThere(ctx, path)
+	return s.awaits.watchUntilExists(ctx, path)
 }
 
-// AwaitThenRead blocks until the znode of the first read exists, and then returns what each has got, as
-// [Session.ReadEach] does. With mw's own server that takes no round trip after the znode has come.
-// The error is the cause of ctx's or the session's end.
+// AwaitThenRead blocks until the znode of the first read exists, and then performs all reads like
+// [Session.ReadEach]. mw's own server sends the results without a further round trip. If ctx or the
+// session ends first, the error wraps the cause.
 func (s *Session) AwaitThenRead(ctx context.Context, reads ...Read) ([]Got, error) {
 	if len(reads) == 0 {
 		return nil, errors.New("await: nothing to read")
@@ -32,16 +34,16 @@ func (s *Session) AwaitThenRead(ctx context.Context, reads ...Read) ([]Got, erro
 			return nil, fmt.Errorf("%v: %w", r, err)
 		}
 	}
-	if all := s.readOnceThere(ctx, reads); all != nil {
+	if all := s.awaits.readWhenExists(ctx, reads); all != nil {
 		return all, nil
 	}
 	for {
-		if err := s.watchUntilThere(ctx, reads[0].path); err != nil {
+		if err := s.awaits.watchUntilExists(ctx, reads[0].path); err != nil {
 			return nil, err
 		}
 		all := s.ReadEach(ctx, reads)
-		if ctx.Err() != nil || s.ctx.Err() != nil {
-			return nil, fmt.Errorf("await %s: %w", reads[0].path, s.whyEnded(ctx))
+		if s.life.ended(ctx) {
+			return nil, fmt.Errorf("await %s: %w", reads[0].path, s.life.cause(ctx))
 		}
 		if !errors.Is(all[0].Err, ErrNoNode) {
 			return all, nil
@@ -49,60 +51,119 @@ func (s *Session) AwaitThenRead(ctx context.Context, reads ...Read) ([]Got, erro
 	}
 }
 
-// readOnceThere has reads wait at the service until the znode of the first exists. It returns nil if only a watch
-// can tell, or ctx or the session has ended.
-func (s *Session) readOnceThere(ctx context.Context, reads []Read) []Got {
+// AwaitGone blocks until a znode does not exist. If ctx or the session ends first, the error wraps
+// the cause.
+func (s *Session) AwaitGone(ctx context.Context, path string) error {
+	if err := checkPath(path, false); err != nil {
+		return fmt.Errorf("await %s: %w", path, err)
+	}
+	ctx, cancel := context.WithCancel(ctx)
+	defer cancel()
+	for d := range s.FollowData(ctx, path) {
+		if !d.Exists {
+			return nil
+		}
+	}
+	return fmt.Errorf("await %s: %w", path, s.life.cause(ctx))
+}
+
+// An awaiter waits for changes of znodes. It prefers awaits, a protocol extension of mw's server in which reads wait on
+// the server until a condition holds. It falls back to watches.
+type awaiter struct {
+	tr     *transport
+	reader *reader
+	resync *resyncPacer
+
+	disabledAt atomic.Pointer[time.Time] // when disable was last called; nil if never
+}
+
+// start sends reads that wait on the server until a condition holds for a znode; see
+// [zkconn.NewAwait]. The caller must eventually call finish on the result. start returns nil if the
+// server does not support awaits or has no room for more, or if ctx or the session has ended.
+func (aw *awaiter) start(ctx context.Context, until zkconn.Condition, path string, zxid int64, reads []Read) *pendingAwait {
+	if full := aw.disabledAt.Load(); full != nil && time.Since(*full) < resyncInterval {
+		return nil
+	}
+	call := zkconn.NewAwait(until, aw.reader.root.abs(path), zxid, len(reads))
+	for _, r := range reads {
+		aw.reader.encode(call, r)
+	}
+	pause := readBackoff()
+	for aw.tr.admit(ctx) == nil {
+		keeps, ok := aw.tr.dialer.KeepsAwaits(ctx)
+		sent := keeps && aw.tr.dialer.Send(call)
+		<-aw.tr.inFlight // a pending await does not count as in flight
+		switch {
+		case sent:
+			return &pendingAwait{owner: aw, call: call, reads: reads}
+		case ok && !keeps:
+			return nil
+		}
+		_ = aw.tr.life.backoff(ctx, &pause) // the connection was just lost
+	}
+	return nil
+}
+
+// disable switches to watches for one minute. Callers use it when the server replies to an await
+// whose condition is false, which means that the server has no room for more awaits.
+func (aw *awaiter) disable() { aw.disabledAt.Store(new(time.Now())) }
+
+// readWhenExists asks the server to perform reads as soon as the znode of the first read exists. It
+// returns nil if the caller must fall back to a watch, or if ctx or the session has ended.
+func (aw *awaiter) readWhenExists(ctx context.Context, reads []Read) []Got {
 	for {
-		p := s.await(ctx, zkconn.UntilExists, reads[0].path, 0, reads)
+		p := aw.start(ctx, zkconn.UntilExists, reads[0].path, 0, reads)
 		if p == nil {
 			return nil
 		}
 		select {
 		case <-p.done():
 		case <-ctx.Done():
-		case <-s.ctx.Done():
+		case <-aw.tr.life.ctx.Done():
 		}
-		all, lost := p.take()
-		if lost && ctx.Err() == nil && s.ctx.Err() == nil {
+		all, lost := p.finish()
+		if lost && !aw.tr.life.ended(ctx) {
 			continue
 		}
 		if all != nil && errors.Is(all[0].Err, ErrNoNode) {
-			s.awaitsNoMore()
+			aw.disable()
 			return nil
 		}
 		return all
 	}
 }
 
-// watchUntilThere blocks until a znode exists, by means that every service has.
-func (s *Session) watchUntilThere(ctx context.Context, path string) error {
+// watchUntilExists blocks until a znode exists. It uses only standard watches, so it works with any
+// server.
+func (aw *awaiter) watchUntilExists(ctx context.Context, path string) error {
 	var pause Backoff
 	for {
-		refreshed := s.refreshed()
-		got, _, err := s.watch(ctx, ReadExists(path))
+		refreshed := aw.tr.conns.refreshed()
+		got, _, err := aw.reader.watch(ctx, ReadExists(path))
 		switch {
-		case ctx.Err() != nil || s.ctx.Err() != nil:
-			s.dialer.Forget(s.abs(path))
-			return fmt.Errorf("await %s: %w", path, s.whyEnded(ctx))
+		case aw.tr.life.ended(ctx):
+			aw.reader.unwatch(path)
+			return fmt.Errorf("await %s: %w", path, aw.tr.life.cause(ctx))
 		case err != nil:
-			s.log.Warn().Str("path", path).Err(err).Msg("path not read")
+			aw.tr.log.Warn().Str("path", path).Err(err).Msg("cannot read path, retrying")
 			_ = pause.Wait(ctx)
 			continue
 		case got.Err == nil:
-			if got.watch != nil { // it waits for a change, and the session may await thousands that never do
-				s.dialer.Forget(s.abs(path))
+			if got.watch != nil { // the znode may never change, and thousands of such watches would accumulate
+				aw.reader.unwatch(path)
 			}
 			return nil
 		}
-		if s.awaitEvent(ctx, got.watch.Fired(), refreshed) && !got.watch.Forgotten() {
+		if aw.waitForWatch(ctx, got.watch.Fired(), refreshed) && !got.watch.Forgotten() {
 			return nil
 		}
 	}
 }
 
-// awaitEvent blocks until a watch fires, and returns true, or until it is time to read again.
-func (s *Session) awaitEvent(ctx context.Context, fired, refreshed <-chan struct{}) bool {
-	resync, stop := s.resync(fired != nil)
+// waitForWatch blocks until the watch fires or it is time to read again. It reports whether the
+// watch fired.
+func (aw *awaiter) waitForWatch(ctx context.Context, fired, refreshed <-chan struct{}) bool {
+	resync, stop := aw.resync.start(fired != nil)
 	defer stop()
 	select {
 	case <-fired:
@@ -110,7 +171,54 @@ func (s *Session) awaitEvent(ctx context.Context, fired, refreshed <-chan struct
 	case <-refreshed:
 	case <-resync:
 	case <-ctx.Done():
-	case <-s.ctx.Done():
+	case <-aw.tr.life.ctx.Done():
 	}
 	return false
+}
+
+// A pendingAwait is a group of reads that the server performs when a condition becomes true. A nil
+// pendingAwait is valid and never completes.
+type pendingAwait struct {
+	owner *awaiter
+	call  *zkconn.Call
+	reads []Read
+}
+
+// done returns a channel that is closed when the reply has arrived or the connection is lost.
+func (p *pendingAwait) done() <-chan struct{} {
+	if p == nil {
+		return nil
+	}
+	return p.call.Done()
+}
+
+// finish returns the results of the reads, or cancels the await if it is still pending. lost is
+// true if the await was cancelled or the connection was lost. A nil result with lost false means
+// that the server rejected the await; awaits are then disabled for a while.
+func (p *pendingAwait) finish() (all []Got, lost bool) {
+	if p == nil {
+		return nil, true
+	}
+	if !isClosed(p.call.Done()) {
+		p.owner.tr.dialer.TakeBack(p.call)
+		return nil, true
+	}
+	answers := p.call.Answers()
+	if !p.call.Complete() {
+		if !p.call.Refused() {
+			return nil, true
+		}
+		p.owner.disable()
+		return nil, false
+	}
+	all = make([]Got, len(answers))
+	for i, a := range answers {
+		kind, err := p.owner.tr.classify(codeError(a.Code))
+		if !kind.final() {
+			p.owner.disable()
+			return nil, false
+		}
+		all[i] = p.reads[i].decode(a, p.owner.reader.wrapError(p.reads[i], err))
+	}
+	return all, false
 }

@@ -4,13 +4,15 @@ import (
 	"context"
 	"fmt"
 	"net"
+	"os"
 	"slices"
 	"strconv"
 	"strings"
 	"time"
 
-	"github.com/mwqueue/mw/task"
 	"github.com/rs/zerolog"
+
+	"github.com/mwqueue/mw/task"
 )
 
 const (
@@ -21,48 +23,48 @@ const (
 	maxTimeout     = 24 * time.Hour
 )
 
-// LongTimeout is the session timeout that masters, workers and clients that wait ask for
-// unless told otherwise. Such a session outlasts a restart of the service. Deaths are
-// noticed long before it ends, see package github.com/mwqueue/mw/direct.
+// LongTimeout is the default session timeout of masters, workers and waiting clients. It is long
+// enough to survive a restart of the service. Package github.com/mwqueue/mw/direct detects dead
+// processes much sooner.
 const LongTimeout = 40 * time.Second
 
-// Config says how to reach the service. The zero value of a field means its
-// default.
+// Config describes how to connect to the service. A field's zero value selects its default.
 type Config struct {
-	// Servers are the addresses, "host:port", of some or all members of the service.
-	// Names are looked up at each dial. Default: 127.0.0.1:2181.
+	// Servers lists the "host:port" addresses of some or all members of the service. Host names are
+	// resolved on every dial. Default: 127.0.0.1:2181.
 	Servers []string
 
-	// Chroot is put before every path, so that several users can share one
-	// service: "/a/b". [Session.EnsureTree] makes it when it is missing.
-	// Default: none.
+	// Chroot is a prefix for all paths, such as "/a/b". It lets several applications share one
+	// service. [Session.EnsureTree] creates it if necessary. Default: none.
 	Chroot string
 
-	// SessionTimeout is how long the service keeps the session without hearing from
-	// us. The server may grant less or more, see [Session.Timeout]. Default: 5s.
+	// SessionTimeout is how long the service keeps the session after the client's last message. The
+	// server may grant a different value; see [Session.Timeout]. Default: 5s.
 	SessionTimeout time.Duration
 
-	// ConnectTimeout bounds how long [Connect] looks for a server. Zero: until
-	// its context ends.
+	// ConnectTimeout limits how long [Connect] tries to reach a server. If it is zero, Connect
+	// tries until its context ends.
 	ConnectTimeout time.Duration
 
-	// Role is what the access file that these fields come from was made for. What is not
-	// permitted is explained by it. Default: none.
+	// Role is the role of the access file that this Config came from. It is used only to explain
+	// permission errors. Default: none.
 	Role task.Role
 
-	// Auth returns the scheme and the secret of an identity, "digest" and "user:password",
-	// that each connection proves besides that of its certificate, or "". Default: none.
+	// Auth returns the credentials that each connection presents in addition to its certificate,
+	// for example "digest" and "user:password". An empty scheme means no credentials. Default:
+	// none.
 	Auth func() (scheme, secret string)
 
-	// Identities say who has which role in a queue that [Session.EnsureTree] makes. A queue that
-	// exists is as its /access says. Default: everybody may do everything.
+	// Identities maps roles to identities for a new queue that [Session.EnsureTree] creates. An
+	// existing queue keeps the identities in its /access znode. Default: no access control.
 	Identities task.Identities
 
-	// QuickClose is for a program that ends when it has closed its session: [Session.Close] asks the
-	// service to end the session, and waits neither for its answer nor for goroutines. Over TLS it waits.
+	// QuickClose makes [Session.Close] send the close request without waiting for the reply or for
+	// the session's goroutines. It suits programs that exit right after Close. It has no effect on
+	// TLS connections.
 	QuickClose bool
 
-	// Log gets what an operator would want to know. The zero Logger is silent.
+	// Log receives messages for operators. The zero Logger discards them.
 	Log zerolog.Logger
 
 	// Dial opens a connection. It is called by one goroutine at a time and
@@ -105,8 +107,8 @@ func (c Config) withDefaults() (Config, error) {
 	return c, nil
 }
 
-// ParseServers splits a connect string in the form of all ZooKeeper clients,
-// "host:port,host:port/chroot". The port defaults to 2181.
+// ParseServers parses a standard ZooKeeper connect string, "host:port,host:port/chroot". The port
+// defaults to 2181.
 func ParseServers(s string) (servers []string, chroot string, err error) {
 	if scheme, _, found := strings.Cut(s, "://"); found {
 		return nil, "", fmt.Errorf("coordinator: server %q: want host:port, without %s://", s, scheme)
@@ -131,7 +133,7 @@ func ParseServers(s string) (servers []string, chroot string, err error) {
 func parseServer(s string) (string, error) {
 	s = strings.TrimSpace(s)
 	host, port, err := net.SplitHostPort(s)
-	if err != nil { // no port; a bare IPv6 address has colons of its own
+	if err != nil { // no port; a bare IPv6 address also contains colons
 		host, port = strings.Trim(s, "[]"), defaultPort
 		if strings.Contains(host, ":") && net.ParseIP(host) == nil {
 			return "", fmt.Errorf("coordinator: server %q: want host:port", s)
@@ -153,4 +155,18 @@ func parseChroot(s string) (string, error) {
 		return "", fmt.Errorf("coordinator: chroot %q: %w", s, err)
 	}
 	return s, nil
+}
+
+// Advertise returns the address at which other machines can reach a listener, for use in a
+// registration or in /master. If the listener is bound to all interfaces, the address contains the
+// host name.
+func Advertise(addr net.Addr) string {
+	host, port, err := net.SplitHostPort(addr.String())
+	if err != nil || !net.ParseIP(host).IsUnspecified() {
+		return addr.String()
+	}
+	if name, err := os.Hostname(); err == nil {
+		host = name
+	}
+	return net.JoinHostPort(host, port)
 }

@@ -61,7 +61,22 @@ func TestConfigDefaults(t *testing.T) {
 		{Chroot: "relative"},
 	} {
 		if _, err := bad.withDefaults(); err == nil {
-			t.Errorf("withDefaults(%+v) is no error", bad)
+			t.Errorf("withDefaults(%+v) succeeded, want an error", bad)
 		}
 	}
+}
+
+func FuzzParseServers(f *testing.F) {
+	for _, seed := range []string{"a:1,b:2/x", "[::1]:2181", "/", ",", "a:1/x/../y"} {
+		f.Add(seed)
+	}
+	f.Fuzz(func(t *testing.T, in string) {
+		servers, chroot, err := ParseServers(in)
+		if err != nil {
+			return
+		}
+		if _, err := (Config{Servers: servers, Chroot: chroot}).withDefaults(); err != nil {
+			t.Fatalf("Config rejects the result of ParseServers(%q): %v", in, err)
+		}
+	})
 }

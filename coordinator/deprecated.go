@@ -7,7 +7,8 @@ import (
 	"github.com/mwqueue/mw/task"
 )
 
-// What a task is has a package of its own, [task]. These names go on working.
+// The declarations in this file have moved to other packages, mostly to [task]. They are kept for
+// compatibility.
 
 // Deprecated: use [task.ID].
 type TaskID = task.ID

@@ -1,7 +1,7 @@
-// Package coordinator connects programs through a coordination service: mw's own
-// server, or an Apache ZooKeeper ensemble from version 3.5 on. Clients, masters and
-// workers of the queue meet there, and programs that know nothing of the queue find
-// locks, groups and leader election here.
+// Package coordinator provides sessions, watches, locks, groups and leader election on top of a
+// ZooKeeper service. The service is mw's own server or an Apache ZooKeeper ensemble, version 3.5 or
+// later. The queue's clients, masters and workers use this package, and so can programs that do not
+// use the queue.
 //
 //	s, err := coordinator.Connect(ctx, coordinator.Config{Servers: []string{"127.0.0.1:2181"}})
 //	…
@@ -10,63 +10,56 @@
 //	…
 //	defer lock.Unlock(ctx)
 //
-// A [Session] is for programs that own something in the service as long as they live: a
-// registration, a lock, being master. A [Client] is for the others: it replaces a lost
-// session with a new one.
+// A [Session] suits programs that own ephemeral state, such as a registration, a lock or the master
+// role. Other programs can use a [Client], which replaces a lost session automatically.
 //
-// What the queue keeps in the service is described by package task and, for programs in
-// other languages, by docs/tree.md.
+// Package task describes the znodes of the queue. docs/tree.md describes them for programs in other
+// languages.
 //
 // # Guarantees
 //
-// One Session is one session of the service. Once lost, it stays lost, and no request of
-// it is executed in another session.
+// A Session corresponds to exactly one ZooKeeper session. A lost Session never recovers, and its
+// requests are never executed in another session.
 //
-// A session ends here before it ends at the service. Its lease counts from when the last
-// answered probe was sent, takes 0.6 of the session timeout, and goes by the monotonic
-// clock. When it passes, [Session.Context] ends and nothing more is sent.
+// A Session ends on the client before the service expires it. The client holds a lease that lasts
+// for 0.6 of the session timeout, measured on the monotonic clock from when the last successful
+// probe was sent. When the lease expires, [Session.Context] is cancelled and no more requests are
+// sent.
 //
-// A read is repeated until the service answers it. A write is sent once. If the service
-// answers, the answer is definite. [ErrNoServer], [ErrTryLater] and the end of a context
-// before sending mean that it was not executed; [ErrUnknownOutcome] means that it may
-// have been. Campaign, Lock, Join and EnsureTree find that out by themselves, and keep
-// trying while the service takes no writes, for example because its disk is full.
+// Reads are retried until the service replies. Writes are sent once, and a reply is definite.
+// [ErrNoServer], [ErrTryLater] and a context that is cancelled before sending mean that the write
+// was not executed. [ErrUnknownOutcome] means that it may have been executed. Campaign, Lock, Join
+// and EnsureTree resolve unknown outcomes themselves. They also keep retrying while the service
+// rejects writes, for example because its disk is full.
 //
-// A follower receives the current state, then again after changes, after each reconnect,
-// and about once a minute. It may skip states, but never the last one. Watches only make
-// it faster: if one does not fire, the change is seen later.
+// The Follow methods send the current state immediately, after changes, after each reconnect, and
+// about once a minute. They may skip intermediate states, but never the latest state. Watches only
+// reduce latency: if a watch does not fire, a later read detects the change.
 //
-// # What is bounded
+// # Limits
 //
 //	data of a znode, operations and bytes of a multi   MaxDataBytes, MaxMultiOps, MaxMultiBytes
 //	requests in flight                                 256
-//	a reply                                            64 MiB
-//	names of watched paths                             100 KiB; further followers poll
-//	time spent listing a followed path                 a quarter
-//	waiting for one server                             two thirds of the session timeout
-//	Close                                              one second
+//	size of a reply                                    64 MiB
+//	total length of watched paths                      100 KiB; further paths are polled
+//	share of time spent listing a followed path        a quarter
+//	wait for one server                                two thirds of the session timeout
+//	duration of Close                                  one second
 //
-// # The code
+// # Implementation
 //
-// Nearly all of it are methods of Session, so it is one package, and has more files than
-// others. They read in this order:
+// A Session is assembled from these components. None of them refers back to the Session.
 //
-//	config, session, client           connecting, and the end of a session
-//	zkconn/ reconnect, lease          its connections, and when it must be given up
-//	request, retry, errors            how one request is sent, repeated and judged
-//	library                           the few requests that go through the client library
-//	znodes, each, multi               what can be asked of the service
-//	limits, pace, access              and how much, and by whom
-//	ensure                            creating and deleting, whatever answers are lost
-//	await, await_reads                waiting for a znode; reads that wait at the service
-//	feed, …_await, follow             following a znode or its children
-//	sequence…, tally                  following a directory with a million children
-//	election                          being master, and the fence for what a master writes
-//	participant, lock, lockqueue      locks
-//	group                             groups
-//	advertise                         the address that others reach a program at
-//	deprecated                        names that have moved, mostly to package task
+//	lifetime       the session's context and goroutines
+//	transport      connections (connTracker), the lease (sessionLease) and requests in flight
+//	aclPolicy      the ACLs for new znodes; accessManager keeps it in sync with /access
+//	reader         batched reads (batchSizer) and watches
+//	writer         multis, and idempotent creates and deletes
+//	awaiter        reads that wait on the server
+//	feedSet        watches that are shared between subscribers
 //
-// Package zkconn makes up for what the client library, github.com/go-zookeeper/zk, does
-// wrong with connections. Nothing outside of this folder imports that library.
+// Elections, locks and groups are recipes on top of a Session.
+//
+// Package zkconn manages the connections of the client library, github.com/go-zookeeper/zk, and
+// works around its defects. No package outside this directory imports that library.
 package coordinator

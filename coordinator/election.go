@@ -10,18 +10,18 @@ import (
 	"github.com/mwqueue/mw/task"
 )
 
-// Term is one stretch of being master. It begins with one multi that creates
-// the ephemeral /master and writes /assign; the data version of /assign after it
-// is the term's number. Every write of the master checks that version, so that a
-// master that was deposed without knowing cannot write.
+// Term is one period of leadership. A term begins with a multi that creates the ephemeral /master
+// and writes /assign. The resulting data version of /assign is the term's number and its fencing
+// token. Every write of the master checks that version, so a deposed master cannot write, even
+// before it notices the takeover.
 //
-// (A check of /master would be no fence, because a znode that is created again starts
-// at version 0 again. The same happens to /assign if somebody deletes it by hand. So the
-// term ends when /assign is deleted or written.)
+// The version of /master would not work as a fence, because a recreated znode restarts at version
+// 0. The same is true of /assign if it is deleted manually, so the term also ends when /assign is
+// deleted or written.
 type Term struct {
 	s      *Session
 	number int32
-	zxid   int64 // of the multi that began the term: the Czxid of /master, and the Mzxid of /assign
+	zxid   int64 // zxid of the multi that began the term: Czxid of /master and Mzxid of /assign
 	began  time.Time
 	record task.Term
 
@@ -29,19 +29,18 @@ type Term struct {
 	cancel context.CancelCauseFunc
 }
 
-// Campaign blocks until the session is master, and returns its term. addr is the
-// master's HTTP address, which becomes the data of /master. A session may run one
-// campaign at a time.
+// Campaign blocks until the session is elected master, and returns its term. addr is the master's
+// HTTP address, which is stored in /master. A session may run only one campaign at a time.
 //
-// The error is the cause of ctx's or the session's end, or a definite refusal. While
-// the service says [ErrTryLater], Campaign keeps trying.
+// Campaign fails when ctx or the session ends, or when the service definitely rejects a request. It
+// retries on [ErrTryLater].
 func (s *Session) Campaign(ctx context.Context, addr string) (*Term, error) {
 	return s.CampaignAs(ctx, task.Term{Master: addr})
 }
 
-// CampaignAs is [Session.Campaign] for a master that says what it understands:
-// record, with the session and what earlier masters knew added, becomes the data of
-// /assign, and its Master that of /master.
+// CampaignAs is like [Session.Campaign], but also publishes the master's capabilities. It adds the
+// session ID and the capabilities of earlier masters to record, and stores the result in /assign.
+// record.Master is stored in /master.
 func (s *Session) CampaignAs(ctx context.Context, record task.Term) (*Term, error) {
 	if err := s.EnsureTree(ctx); err != nil {
 		return nil, fmt.Errorf("campaign: %w", err)
@@ -49,7 +48,7 @@ func (s *Session) CampaignAs(ctx context.Context, record task.Term) (*Term, erro
 	following, cancel := context.WithCancel(ctx)
 	defer cancel()
 	for master := range s.FollowData(following, task.MasterPath) {
-		term, err := s.candidate(ctx, record, master)
+		term, err := candidate{s, record}.tryLead(ctx, master)
 		if err != nil {
 			return nil, fmt.Errorf("campaign: %w", err)
 		}
@@ -57,110 +56,24 @@ func (s *Session) CampaignAs(ctx context.Context, record task.Term) (*Term, erro
 			return term, nil
 		}
 	}
-	return nil, fmt.Errorf("campaign: %w", s.whyEnded(ctx))
+	return nil, fmt.Errorf("campaign: %w", s.life.cause(ctx))
 }
 
-// candidate begins a term if nobody holds /master, and takes up the one that this
-// session has begun. While somebody else is master it returns no term.
-func (s *Session) candidate(ctx context.Context, record task.Term, master Data) (*Term, error) {
-	for {
-		if master.Exists && master.Stat.EphemeralOwner != s.ID() {
-			return nil, nil
-		}
-		if master.Exists {
-			return s.adopt(ctx, master.Stat)
-		}
-		term, err := s.seize(ctx, record)
-		switch {
-		case errors.Is(err, ErrNodeExists):
-			return nil, nil // another was faster; Campaign's follower will show it
-		case errors.Is(err, ErrBadVersion): // /assign was written since it was read
-			continue
-		case errors.Is(err, ErrNoNode): // somebody deleted /assign
-			if err := s.EnsureTree(ctx); err != nil {
-				return nil, err
-			}
-			continue
-		case !errors.Is(err, ErrUnknownOutcome) || ctx.Err() != nil || s.ctx.Err() != nil:
-			return term, err
-		}
-		// The outcome is unknown: see whose /master there is. If the multi is executed
-		// only after that, Campaign's follower will show a /master of our own.
-		if err := s.Sync(ctx, task.MasterPath); err != nil {
-			return nil, err
-		}
-		if master.Stat, master.Exists, err = s.Exists(ctx, task.MasterPath); err != nil {
-			return nil, err
-		}
-	}
-}
-
-// seize begins a term, if there is no master.
-func (s *Session) seize(ctx context.Context, record task.Term) (*Term, error) {
-	data, before, err := s.Get(ctx, task.AssignPath)
-	if err != nil {
-		return nil, err
-	}
-	record = s.succeed(record, task.ParseTerm(data))
-	results, err := insist(ctx, s, func() ([]OpResult, error) { return s.Multi(ctx, termOps(record, before.Version)...) })
-	if err != nil {
-		return nil, err
-	}
-	return s.newTerm(results[1].Stat, record), nil
-}
-
-// succeed completes the record of a term of this session that comes after last.
-func (s *Session) succeed(record, last task.Term) task.Term {
-	record.Session = s.Name()
-	record.Knew = union(last.Knew, last.Knows, record.Knows)
-	return record
-}
-
-// termOps begin a term, if there is no master and /assign still has that version.
-func termOps(record task.Term, version int32) []Op {
-	return []Op{
-		CreateOp(task.MasterPath, []byte(record.Master), Ephemeral),
-		SetOp(task.AssignPath, record.Encode(), version),
-	}
-}
-
-// union returns the words of all lists, sorted, each once.
-func union(lists ...[]string) []string {
-	words := slices.Concat(lists...)
-	slices.Sort(words)
-	return slices.Compact(words)
-}
-
-// adopt takes up a term that a multi of this session has begun and whose answer was
-// lost.
-func (s *Session) adopt(ctx context.Context, master Stat) (*Term, error) {
-	data, assign, err := s.Get(ctx, task.AssignPath)
-	if err != nil && !errors.Is(err, ErrNoNode) {
-		return nil, err
-	}
-	if err == nil && assign.Mzxid == master.Czxid {
-		return s.newTerm(assign, task.ParseTerm(data)), nil
-	}
-	// Somebody has written to /assign since, or deleted it, so we cannot learn the
-	// number of our term.
-	return nil, s.remove(ctx, task.MasterPath)
-}
-
-// newTerm returns the term that began with that state of /assign.
-func (s *Session) newTerm(assign Stat, record task.Term) *Term {
+// newTerm returns the term whose first multi left /assign with the given Stat.
+func newTerm(s *Session, assign Stat, record task.Term) *Term {
 	t := &Term{s: s, number: assign.Version, zxid: assign.Mzxid, began: assign.Mtime, record: record}
 	t.ctx, t.cancel = context.WithCancelCause(context.Background())
-	stop := context.AfterFunc(s.ctx, func() { t.end(context.Cause(s.ctx)) })
+	stop := context.AfterFunc(s.life.ctx, func() { t.end(context.Cause(s.life.ctx)) })
 	context.AfterFunc(t.ctx, func() { stop() })
-	if !s.spawn(t.watch) || !s.spawn(t.watchAssign) {
-		t.end(context.Cause(s.ctx))
+	if !s.life.spawn(t.watchMaster) || !s.life.spawn(t.watchAssign) {
+		t.end(context.Cause(s.life.ctx))
 	}
 	return t
 }
 
-// watch ends the term when /master is no longer ours. Started by newTerm; it returns
-// when the term ends.
-func (t *Term) watch() {
+// watchMaster ends the term when its /master is deleted or replaced. newTerm starts it, and it
+// returns when the term ends.
+func (t *Term) watchMaster() {
 	for master := range t.s.FollowData(t.ctx, task.MasterPath) {
 		if !master.Exists || master.Stat.Czxid != t.zxid {
 			t.end(errDeposed)
@@ -168,10 +81,10 @@ func (t *Term) watch() {
 	}
 }
 
-// watchAssign ends the term when somebody deletes /assign or writes to it. A new one
-// counts its versions from 0 and could reach our number again. One that was written
-// refuses all that we write, and no longer tells clients what this master knows. Started
-// by newTerm; it returns when the term ends.
+// watchAssign ends the term when /assign is deleted or written. A recreated /assign restarts at
+// version 0 and could reach the term's number again. An overwritten /assign fails the fence of
+// every write, and has lost the master's capabilities. newTerm starts watchAssign, and it returns
+// when the term ends.
 func (t *Term) watchAssign() {
 	for assign := range t.s.FollowData(t.ctx, task.AssignPath) {
 		if !assign.Exists || assign.Stat.Mzxid != t.zxid {
@@ -182,61 +95,61 @@ func (t *Term) watchAssign() {
 
 var (
 	errDeposed       = errors.New("deposed")
-	errAssignChanged = errors.New("somebody else has deleted /assign or written to it")
+	errAssignChanged = errors.New("/assign was deleted or written by another client")
 	errResigned      = errors.New("resigned")
 )
 
 func (t *Term) end(reason error) { t.cancel(fmt.Errorf("%w: %w", ErrTermEnded, reason)) }
 
-// Number returns the version of /assign that fences the term's writes. It grows with
-// each term, until it overflows after 2³¹ terms or somebody deletes /assign.
+// Number returns the version of /assign that fences the term's writes. It increases with each term,
+// unless it overflows after 2³¹ terms or /assign is deleted.
 func (t *Term) Number() int32 { return t.number }
 
 // Began returns when the term began, by the service's clock.
 func (t *Term) Began() time.Time { return t.began }
 
-// Record returns the data of /assign in this term. The caller must not change it.
+// Record returns the term's record, as stored in /assign. The caller must not modify it.
 func (t *Term) Record() task.Term { return t.record }
 
-// Context ends, with cause [ErrTermEnded], when the master is deposed or resigns, and
-// when its session is lost, suspected lost or closed.
+// Context returns a context that is cancelled with cause [ErrTermEnded] when the master is deposed
+// or resigns, or when its session is lost, suspected lost or closed.
 func (t *Term) Context() context.Context { return t.ctx }
 
-// Multi carries out all operations as one write if the term has not ended. Otherwise
-// the error is [ErrTermEnded], and the term's context ends, too. In all else it is like
-// [Session.Multi]; the Index of a [MultiError] counts the given operations.
+// Multi is like [Session.Multi], but is fenced by the term. If the term has ended, Multi writes
+// nothing, cancels the term's context and returns [ErrTermEnded]. The Index of a [MultiError]
+// refers to ops.
 func (t *Term) Multi(ctx context.Context, ops ...Op) ([]OpResult, error) {
 	done, err := t.multi(ctx, ops)
 	return done.results(), err
 }
 
-// Commit is to [Term.Multi] as [Session.Commit] is to [Session.Multi].
+// Commit is like [Session.Commit], but is fenced like [Term.Multi].
 func (t *Term) Commit(ctx context.Context, ops ...Op) (zxid int64, err error) {
 	done, err := t.multi(ctx, ops)
 	return done.answer.Zxid, err
 }
 
-func (t *Term) multi(ctx context.Context, ops []Op) (committed, error) {
+func (t *Term) multi(ctx context.Context, ops []Op) (multiReply, error) {
 	if err := checkMulti(ops); err != nil {
-		return committed{}, fmt.Errorf("multi: %w", err)
+		return multiReply{}, fmt.Errorf("multi: %w", err)
 	}
 	if t.ctx.Err() != nil {
-		return committed{}, fmt.Errorf("multi: %w", context.Cause(t.ctx))
+		return multiReply{}, fmt.Errorf("multi: %w", context.Cause(t.ctx))
 	}
-	done, fenced, err := t.s.fencedMulti(ctx, CheckOp(task.AssignPath, t.number), ops)
+	done, fenced, err := t.s.writer.fencedMulti(ctx, CheckOp(task.AssignPath, t.number), ops)
 	switch {
 	case fenced:
 		t.end(errDeposed)
-	case err != nil && t.s.ctx.Err() != nil:
-		t.end(context.Cause(t.s.ctx))
+	case err != nil && t.s.life.ctx.Err() != nil:
+		t.end(context.Cause(t.s.life.ctx))
 	default:
 		return done, err
 	}
-	return committed{}, fmt.Errorf("%w: %w", ErrTermEnded, err)
+	return multiReply{}, fmt.Errorf("%w: %w", ErrTermEnded, err)
 }
 
-// Write is [Term.Multi] for callers that need no results. While the service takes no writes it
-// waits, see [Session.Insist].
+// Write is like [Term.Multi], but discards the results. It retries while the service rejects
+// writes; see [Session.Insist].
 func (t *Term) Write(ctx context.Context, ops ...Op) error {
 	return t.s.Insist(ctx, func() error {
 		_, err := t.Commit(ctx, ops...)
@@ -244,35 +157,188 @@ func (t *Term) Write(ctx context.Context, ops ...Op) error {
 	})
 }
 
-// Resign ends the term and deletes /master, so that a standby takes over at once. It
-// does nothing if /master is no longer that of this term.
+// Resign ends the term and deletes /master, so that a standby takes over immediately. It leaves the
+// /master of another term in place.
 func (t *Term) Resign(ctx context.Context) error {
 	t.end(errResigned)
-	if err := t.s.endTerm(ctx, t.number, t.zxid); err != nil {
+	if err := t.deleteMaster(ctx); err != nil {
 		return fmt.Errorf("resign: %w", err)
 	}
 	return nil
 }
 
-// endTerm deletes the /master of a term, over as many tries as it takes. It does nothing
-// if there is another, or none.
-func (s *Session) endTerm(ctx context.Context, number int32, zxid int64) error {
+// deleteMaster deletes the term's /master, and retries after unknown outcomes. It does nothing if
+// /master is missing or belongs to another term.
+func (t *Term) deleteMaster(ctx context.Context) error {
 	for {
-		stat, exists, err := s.Exists(ctx, task.MasterPath)
+		stat, exists, err := t.s.Exists(ctx, task.MasterPath)
 		if err != nil {
 			return err
 		}
-		if !exists || stat.Czxid != zxid {
+		if !exists || stat.Czxid != t.zxid {
 			return nil
 		}
-		_, err = insist(ctx, s, func() (committed, error) {
-			return s.multi(ctx, []Op{CheckOp(task.AssignPath, number), DeleteOp(task.MasterPath, AnyVersion)})
+		_, err = retryWrite(ctx, t.s.tr, func() (multiReply, error) {
+			return t.s.writer.multi(ctx, []Op{CheckOp(task.AssignPath, t.number), DeleteOp(task.MasterPath, AnyVersion)})
 		})
 		switch {
 		case err == nil, errors.Is(err, ErrBadVersion), errors.Is(err, ErrNoNode):
 			return nil
-		case !errors.Is(err, ErrUnknownOutcome) || ctx.Err() != nil || s.ctx.Err() != nil:
+		case !t.s.life.mayRetry(ctx, err):
 			return err
 		}
 	}
+}
+
+// DeposeDead forces a takeover when the active master is known to be dead, instead of waiting for
+// its session to expire. The session must be campaigning with the same record, and
+// [Session.CampaignAs] returns the new term. If the deposed master is alive after all, its term
+// ends.
+//
+// The callback dead receives the record of the active master's term. It must return nil only when
+// that master is certainly dead, and must return an error once its context ends. It is not called
+// for masters that write no term record.
+//
+// DeposeDead blocks until ctx or the session ends.
+func (s *Session) DeposeDead(ctx context.Context, record task.Term, dead func(context.Context, task.Term) error) {
+	var seen int64 // Czxid of the latest /master
+	stop := func() {}
+	defer func() { stop() }()
+	for master := range s.FollowData(ctx, task.MasterPath) {
+		zxid := master.Stat.Czxid
+		if zxid == seen {
+			continue
+		}
+		seen = zxid
+		stop()
+		watching, cancel := context.WithCancel(ctx)
+		stop = cancel
+		if master.Exists && master.Stat.EphemeralOwner != s.ID() {
+			s.life.spawn(func() { candidate{s, record}.deposeIfDead(watching, zxid, dead) })
+		}
+	}
+}
+
+// A candidate is a session that competes for the master role.
+type candidate struct {
+	s      *Session
+	record task.Term // the master's address and capabilities
+}
+
+// deposeIfDead waits for the death of the master whose term began at zxid, and then replaces that
+// master.
+func (c candidate) deposeIfDead(ctx context.Context, zxid int64, dead func(context.Context, task.Term) error) {
+	data, assign, err := c.s.Get(ctx, task.AssignPath)
+	if err != nil || assign.Mzxid != zxid { // /master was created manually, or by a program that writes no term record
+		return
+	}
+	active := task.ParseTerm(data)
+	if dead(ctx, active) != nil {
+		return
+	}
+	c.s.tr.log.Info().Str("peer", active.Master).Msg("active master is dead, taking over")
+	if err := c.depose(ctx, c.recordAfter(active), assign.Version); err != nil && ctx.Err() == nil {
+		c.s.tr.log.Warn().Err(err).Msg("cannot depose the dead master, waiting for its session to expire")
+	}
+}
+
+// depose replaces the /master of the given term with a /master that this session owns. It retries
+// after unknown outcomes, and does nothing if the term has already ended.
+func (c candidate) depose(ctx context.Context, record task.Term, number int32) error {
+	ops := append([]Op{DeleteOp(task.MasterPath, AnyVersion)}, termOps(record, number)...)
+	for {
+		_, err := retryWrite(ctx, c.s.tr, func() ([]OpResult, error) { return c.s.Multi(ctx, ops...) })
+		switch {
+		case err == nil, errors.Is(err, ErrBadVersion), errors.Is(err, ErrNoNode):
+			return nil
+		case !c.s.life.mayRetry(ctx, err):
+			return err
+		}
+	}
+}
+
+// tryLead begins a term if /master does not exist, or adopts a term that this session has already
+// begun. It returns a nil term while another session is master.
+func (c candidate) tryLead(ctx context.Context, master Data) (*Term, error) {
+	for {
+		if master.Exists && master.Stat.EphemeralOwner != c.s.ID() {
+			return nil, nil
+		}
+		if master.Exists {
+			return c.adopt(ctx, master.Stat)
+		}
+		term, err := c.begin(ctx)
+		switch {
+		case errors.Is(err, ErrNodeExists):
+			return nil, nil // another candidate won; CampaignAs will receive its /master
+		case errors.Is(err, ErrBadVersion): // /assign changed after it was read
+			continue
+		case errors.Is(err, ErrNoNode): // /assign was deleted
+			if err := c.s.EnsureTree(ctx); err != nil {
+				return nil, err
+			}
+			continue
+		case !c.s.life.mayRetry(ctx, err):
+			return term, err
+		}
+		// The outcome is unknown, so check which session owns /master. If the multi is executed
+		// only after this check, CampaignAs will receive a /master that this session owns.
+		if err := c.s.Sync(ctx, task.MasterPath); err != nil {
+			return nil, err
+		}
+		if master.Stat, master.Exists, err = c.s.Exists(ctx, task.MasterPath); err != nil {
+			return nil, err
+		}
+	}
+}
+
+// begin starts a term. It fails if /master exists.
+func (c candidate) begin(ctx context.Context) (*Term, error) {
+	data, before, err := c.s.Get(ctx, task.AssignPath)
+	if err != nil {
+		return nil, err
+	}
+	record := c.recordAfter(task.ParseTerm(data))
+	results, err := retryWrite(ctx, c.s.tr, func() ([]OpResult, error) { return c.s.Multi(ctx, termOps(record, before.Version)...) })
+	if err != nil {
+		return nil, err
+	}
+	return newTerm(c.s, results[1].Stat, record), nil
+}
+
+// recordAfter returns the candidate's record for the term that follows last.
+func (c candidate) recordAfter(last task.Term) task.Term {
+	record := c.record
+	record.Session = c.s.Name()
+	record.Knew = union(last.Knew, last.Knows, record.Knows)
+	return record
+}
+
+// adopt returns the term that this session began with a multi whose reply was lost.
+func (c candidate) adopt(ctx context.Context, master Stat) (*Term, error) {
+	data, assign, err := c.s.Get(ctx, task.AssignPath)
+	if err != nil && !errors.Is(err, ErrNoNode) {
+		return nil, err
+	}
+	if err == nil && assign.Mzxid == master.Czxid {
+		return newTerm(c.s, assign, task.ParseTerm(data)), nil
+	}
+	// /assign has since been written or deleted, so the term's number cannot be recovered.
+	return nil, c.s.writer.remove(ctx, task.MasterPath)
+}
+
+// termOps returns the operations that begin a term. They fail if /master exists or the version of
+// /assign has changed.
+func termOps(record task.Term, version int32) []Op {
+	return []Op{
+		CreateOp(task.MasterPath, []byte(record.Master), Ephemeral),
+		SetOp(task.AssignPath, record.Encode(), version),
+	}
+}
+
+// union returns the sorted, distinct strings of all lists.
+func union(lists ...[]string) []string {
+	words := slices.Concat(lists...)
+	slices.Sort(words)
+	return slices.Compact(words)
 }

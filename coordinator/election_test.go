@@ -14,7 +14,7 @@ import (
 	"github.com/mwqueue/mw/zkserver/zktest"
 )
 
-// campaign runs for master in the background. The term, or nil, arrives on the channel.
+// campaign starts a campaign in the background. The channel receives the term, or nil on failure.
 func campaign(s *coordinator.Session, addr string) <-chan *coordinator.Term {
 	elected := make(chan *coordinator.Term, 1)
 	go func() {
@@ -26,7 +26,7 @@ func campaign(s *coordinator.Session, addr string) <-chan *coordinator.Term {
 
 func elect(t testing.TB, s *coordinator.Session, addr string) *coordinator.Term {
 	t.Helper()
-	term, err := s.Campaign(within(t, 5*time.Second), addr)
+	term, err := s.Campaign(timeoutCtx(t, 5*time.Second), addr)
 	must(t, err)
 	return term
 }
@@ -46,39 +46,39 @@ func TestStandbyTakesOverWhenTheMasterResigns(t *testing.T) {
 	began := time.Now()
 	must(t, term.Resign(t.Context()))
 	next := <-standby
-	if took := time.Since(began); took > leeway { // TestStandbyTakesOverAtOnce measures how long it takes
+	if took := time.Since(began); took > leeway { // TestStandbyTakesOverImmediately checks the exact time
 		t.Errorf("the standby took over after %v", took)
 	}
 	if next.Number() <= term.Number() {
 		t.Errorf("term %d follows term %d", next.Number(), term.Number())
 	}
-	if err := ended(t, term.Context()); !errors.Is(err, coordinator.ErrTermEnded) {
+	if err := waitCause(t, term.Context()); !errors.Is(err, coordinator.ErrTermEnded) {
 		t.Errorf("cause = %v, want ErrTermEnded", err)
 	}
 	if _, err := term.Multi(t.Context(), coordinator.DeleteOp("/assign/w1", -1)); !errors.Is(err, coordinator.ErrTermEnded) {
 		t.Errorf("a write after the term = %v, want ErrTermEnded", err)
 	}
-	must(t, term.Resign(t.Context())) // again, with another master in office
+	must(t, term.Resign(t.Context())) // resign again while another session is master
 	if next.Context().Err() != nil || !exists(t, two, task.MasterPath) {
 		t.Error("resigning twice deposed the next master")
 	}
 }
 
-// A check of the version of /master would be no fence, because it starts at 0 for every
-// master. The version of /assign never repeats.
+// The version of /master would not work as a fence, because it restarts at 0 for every master. The
+// version of /assign never repeats.
 func TestDeposedMasterCannotWrite(t *testing.T) {
 	v := newService(t)
 	one, two := v.connect(t), v.connect(t)
 	term := elect(t, one, "m1:1")
 	standby := campaign(two, "m2:1")
-	must(t, two.Delete(t.Context(), task.MasterPath, coordinator.AnyVersion)) // as an operator may
+	must(t, two.Delete(t.Context(), task.MasterPath, coordinator.AnyVersion)) // as an operator might
 	next := <-standby
 
 	_, err := term.Multi(t.Context(), coordinator.CreateOp("/assign/w1", nil, coordinator.Persistent))
 	if !errors.Is(err, coordinator.ErrTermEnded) {
 		t.Errorf("write = %v, want ErrTermEnded", err)
 	}
-	if err := ended(t, term.Context()); !errors.Is(err, coordinator.ErrTermEnded) {
+	if err := waitCause(t, term.Context()); !errors.Is(err, coordinator.ErrTermEnded) {
 		t.Errorf("cause = %v", err)
 	}
 	if _, err := next.Multi(t.Context(), coordinator.CreateOp("/assign/w1", nil, coordinator.Persistent)); err != nil {
@@ -86,7 +86,7 @@ func TestDeposedMasterCannotWrite(t *testing.T) {
 	}
 }
 
-func TestTermMultiTellsWhichOperationWasRefused(t *testing.T) {
+func TestTermMultiReportsFailedOperation(t *testing.T) {
 	s := newService(t).connect(t)
 	term := elect(t, s, "m1:1")
 	_, err := term.Multi(t.Context(),
@@ -94,7 +94,7 @@ func TestTermMultiTellsWhichOperationWasRefused(t *testing.T) {
 		coordinator.DeleteOp("/tasks/no", 0))
 	refused, ok := errors.AsType[*coordinator.MultiError](err)
 	if !ok || refused.Index != 1 || refused.Op.Path() != "/tasks/no" || term.Context().Err() != nil {
-		t.Errorf("err = %v, want a MultiError at 1, and the term to go on", err)
+		t.Errorf("err = %v, want a MultiError at index 1 and a live term", err)
 	}
 	results, err := term.Multi(t.Context(), coordinator.CreateOp("/tasks/x", nil, coordinator.Persistent))
 	if err != nil || len(results) != 1 || results[0].Path != "/tasks/x" {
@@ -102,8 +102,8 @@ func TestTermMultiTellsWhichOperationWasRefused(t *testing.T) {
 	}
 }
 
-// A master is known to be dead while its session lasts. Its standby takes over, once, also if
-// the reply to that is lost. The master would hear of it if it lived.
+// A master is reported dead while its session is still live. The standby takes over exactly once,
+// even if the reply is lost, and the old master's term ends.
 func TestDeadMasterIsDeposedBeforeItsSessionEnds(t *testing.T) {
 	for _, lost := range []bool{false, true} {
 		t.Run(fmt.Sprintf("reply lost %v", lost), func(t *testing.T) {
@@ -117,8 +117,8 @@ func TestDeadMasterIsDeposedBeforeItsSessionEnds(t *testing.T) {
 				proxy.SetMode(zktest.DropReplies)
 			}
 			die()
-			if err := ended(t, term.Context()); !errors.Is(err, coordinator.ErrTermEnded) || one.Context().Err() != nil {
-				t.Errorf("cause = %v, want the term to end and the session to go on", err)
+			if err := waitCause(t, term.Context()); !errors.Is(err, coordinator.ErrTermEnded) || one.Context().Err() != nil {
+				t.Errorf("cause = %v, want ErrTermEnded and a live session", err)
 			}
 			proxy.SetMode(zktest.Pass)
 			if next := <-standby; next.Number() != term.Number()+1 {
@@ -126,14 +126,14 @@ func TestDeadMasterIsDeposedBeforeItsSessionEnds(t *testing.T) {
 			}
 			stop()
 			if !exists(t, two, task.MasterPath) {
-				t.Error("the next master was deposed, too")
+				t.Error("the new master was also deposed")
 			}
 		})
 	}
 }
 
-// awaitDeath has a standby depose the active master when die is called. It returns when the
-// standby has asked about that master. stop ends it.
+// awaitDeath runs DeposeDead on a standby, and returns once the callback has been called for the
+// active master. die makes the callback report the master as dead. stop ends DeposeDead.
 func awaitDeath(t *testing.T, s *coordinator.Session, record, active task.Term) (die, stop func()) {
 	t.Helper()
 	watching, cancel := context.WithCancel(t.Context())
@@ -156,20 +156,20 @@ func awaitDeath(t *testing.T, s *coordinator.Session, record, active task.Term) 
 	return func() { close(dies) }, func() { cancel(); <-over }
 }
 
-// The master neither hears nor is heard, as after SIGSTOP. Its term ends before the
-// service expires its session, and when it wakes, it cannot write.
+// The master can neither send nor receive, as after SIGSTOP. Its term ends before the service
+// expires its session, and it cannot write when it resumes.
 func TestSilencedMasterLosesItsTerm(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		one, two, proxy := apart(t)
+		one, two, proxy := proxiedPair(t)
 		term := elect(t, one, "m1:1")
 		standby := campaign(two, "m2:1")
 
 		proxy.SetMode(zktest.Silence)
-		if err := ended(t, term.Context()); !errors.Is(err, coordinator.ErrTermEnded) || !errors.Is(err, coordinator.ErrSessionLost) {
+		if err := waitCause(t, term.Context()); !errors.Is(err, coordinator.ErrTermEnded) || !errors.Is(err, coordinator.ErrSessionLost) {
 			t.Errorf("cause = %v, want ErrTermEnded and ErrSessionLost", err)
 		}
 		if !exists(t, two, task.MasterPath) {
-			t.Error("the term outlived the session at the service")
+			t.Error("the service expired the session before the term ended")
 		}
 		began := time.Now()
 		next := <-standby
@@ -186,10 +186,9 @@ func TestSilencedMasterLosesItsTerm(t *testing.T) {
 	})
 }
 
-// The connection breaks after each number of answers in turn, also before that to the
-// multi that begins the term. The candidate always finds out that it is master, and in
-// which term.
-func TestLostElectionIsFound(t *testing.T) {
+// The connection breaks at various points, including before the reply to the multi that begins the
+// term. The candidate must always recover its term and the term's number.
+func TestElectionSurvivesLostReply(t *testing.T) {
 	v := newService(t)
 	two := v.connect(t)
 	for cut := 1; cut < 400; cut += 25 {
@@ -215,14 +214,14 @@ func TestLostElectionIsFound(t *testing.T) {
 	}
 }
 
-func TestOnlyOneIsElected(t *testing.T) {
+func TestOnlyOneMasterAtATime(t *testing.T) {
 	v := newService(t)
 	sessions := make([]*coordinator.Session, 5)
 	elected := make(chan *coordinator.Term)
 	for i := range sessions {
 		sessions[i] = v.connect(t)
 		go func() {
-			term, _ := sessions[i].Campaign(within(t, 10*time.Second), "m")
+			term, _ := sessions[i].Campaign(timeoutCtx(t, 10*time.Second), "m")
 			elected <- term
 		}()
 	}
@@ -231,7 +230,7 @@ func TestOnlyOneIsElected(t *testing.T) {
 		term := <-elected
 		select {
 		case other := <-elected:
-			t.Fatalf("terms %d and %d at a time", term.Number(), other.Number())
+			t.Fatalf("terms %d and %d are active concurrently", term.Number(), other.Number())
 		case <-time.After(30 * time.Millisecond):
 		}
 		if term.Number() <= last {
@@ -246,7 +245,7 @@ func TestCampaignEndsWithItsContext(t *testing.T) {
 	v := newService(t)
 	one, two := v.connect(t), v.connect(t)
 	elect(t, one, "m1:1")
-	if _, err := two.Campaign(within(t, 50*time.Millisecond), "m2:1"); !errors.Is(err, context.DeadlineExceeded) {
+	if _, err := two.Campaign(timeoutCtx(t, 50*time.Millisecond), "m2:1"); !errors.Is(err, context.DeadlineExceeded) {
 		t.Errorf("Campaign = %v, want DeadlineExceeded", err)
 	}
 	_ = two.Close()
@@ -255,14 +254,14 @@ func TestCampaignEndsWithItsContext(t *testing.T) {
 	}
 }
 
-// A new /assign counts from 0 again. A deposed master must not be able to write when the
-// count reaches its own number.
+// A recreated /assign restarts at version 0. A deposed master must not be able to write when the
+// version reaches its term's number again.
 func TestTermEndsWhenItsFenceIsDeleted(t *testing.T) {
 	v := newService(t)
 	one, two := v.connect(t), v.connect(t)
 	term := elect(t, one, "m1:1")
 	must(t, two.Delete(t.Context(), task.AssignPath, coordinator.AnyVersion))
-	if err := ended(t, term.Context()); !errors.Is(err, coordinator.ErrTermEnded) {
+	if err := waitCause(t, term.Context()); !errors.Is(err, coordinator.ErrTermEnded) {
 		t.Errorf("cause = %v, want ErrTermEnded", err)
 	}
 	next := elect(t, one, "m1:1")
@@ -274,15 +273,15 @@ func TestTermEndsWhenItsFenceIsDeleted(t *testing.T) {
 	}
 }
 
-// An idle master makes no write by which it would notice, and until it does, clients
-// do not see what it knows.
-func TestTermEndsWhenSomebodyWritesToItsFence(t *testing.T) {
+// An idle master makes no write that would fail the fence. Until its term ends, clients cannot read
+// its capabilities.
+func TestTermEndsWhenItsFenceIsWritten(t *testing.T) {
 	v := newService(t)
 	one, two := v.connect(t), v.connect(t)
 	term := elect(t, one, "m1:1")
 	_, err := two.Set(t.Context(), task.AssignPath, []byte("{}"), coordinator.AnyVersion)
 	must(t, err)
-	if err := ended(t, term.Context()); !errors.Is(err, coordinator.ErrTermEnded) {
+	if err := waitCause(t, term.Context()); !errors.Is(err, coordinator.ErrTermEnded) {
 		t.Errorf("cause = %v, want ErrTermEnded", err)
 	}
 	elect(t, one, "m1:1")
@@ -292,9 +291,9 @@ func TestTermEndsWhenSomebodyWritesToItsFence(t *testing.T) {
 	}
 }
 
-// Clients read from /assign what the active master understands, and the next master what
-// earlier ones did.
-func TestTermSaysWhatItsMasterKnows(t *testing.T) {
+// /assign lists the capabilities of the active master for clients, and the capabilities of earlier
+// masters for the next master.
+func TestTermRecordsCapabilities(t *testing.T) {
 	v := newService(t)
 	one, two := v.connect(t), v.connect(t)
 	term, err := one.CampaignAs(t.Context(), task.Term{Master: "m1:1", Version: "v9", Knows: []string{"time-travel", "requires"}})

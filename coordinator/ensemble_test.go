@@ -13,27 +13,27 @@ import (
 	"github.com/mwqueue/mw/zkserver/zktest"
 )
 
-// patterns has contenders for a lock, candidates for master and members of a group, all at
-// work on one ensemble. It checks what each is promised.
-type patterns struct {
+// A recipeWorkload runs lock contenders and election candidates against one ensemble, and checks
+// their guarantees.
+type recipeWorkload struct {
 	t      *testing.T
-	locked atomic.Int64 // how often
+	locked atomic.Int64 // number of acquisitions
 	led    atomic.Int64
-	inside atomic.Int32 // holders of the lock
-	fence  atomic.Int64 // the greatest seen
+	inside atomic.Int32 // current holders of the lock
+	fence  atomic.Int64 // greatest token seen
 	term   atomic.Int32
 }
 
-// contend takes the lock again and again until ctx ends.
-func (p *patterns) contend(ctx context.Context, s *coordinator.Session) {
+// contend repeatedly acquires and releases the lock until ctx ends.
+func (p *recipeWorkload) contend(ctx context.Context, s *coordinator.Session) {
 	for ctx.Err() == nil {
 		lock, err := s.Lock(ctx, "/locks/a")
 		if err != nil {
-			p.unlessOver(ctx, err)
+			p.failUnlessCancelled(ctx, err)
 			return
 		}
 		if p.inside.Add(1) != 1 {
-			p.t.Error("two hold the lock")
+			p.t.Error("two sessions hold the lock")
 		}
 		if before := p.fence.Swap(lock.Fence()); before >= lock.Fence() {
 			p.t.Errorf("fence %d after %d", lock.Fence(), before)
@@ -47,12 +47,12 @@ func (p *patterns) contend(ctx context.Context, s *coordinator.Session) {
 	}
 }
 
-// campaign leads again and again until ctx ends.
-func (p *patterns) campaign(ctx context.Context, s *coordinator.Session) {
+// campaign repeatedly wins the election and resigns until ctx ends.
+func (p *recipeWorkload) campaign(ctx context.Context, s *coordinator.Session) {
 	for ctx.Err() == nil {
 		term, err := s.Campaign(ctx, "m:1")
 		if err != nil {
-			p.unlessOver(ctx, err)
+			p.failUnlessCancelled(ctx, err)
 			return
 		}
 		if before := p.term.Swap(term.Number()); before >= term.Number() {
@@ -65,21 +65,21 @@ func (p *patterns) campaign(ctx context.Context, s *coordinator.Session) {
 	}
 }
 
-func (p *patterns) unlessOver(ctx context.Context, err error) {
+func (p *recipeWorkload) failUnlessCancelled(ctx context.Context, err error) {
 	if !errors.Is(err, context.Canceled) || ctx.Err() == nil {
 		p.t.Error(err)
 	}
 }
 
-// Any server may stop, the leader too. Holders keep their locks, every contender gets its
-// turn, and no member is missing from the group.
-func TestPatternsHoldOverAnEnsemble(t *testing.T) {
+// Random servers stop, including the leader. Holders must keep their locks, contenders must make
+// progress, and the group must keep its members.
+func TestRecipesSurviveServerFailures(t *testing.T) {
 	e := zktest.NewEnsemble(t, 3)
 	cfg := coordinator.Config{Servers: e.Addrs(), SessionTimeout: long, ConnectTimeout: time.Minute}
 	e.Leader()
 	ctx, stop := context.WithCancel(t.Context())
 	defer stop()
-	p := &patterns{t: t}
+	p := &recipeWorkload{t: t}
 	var wg sync.WaitGroup
 	for range 4 {
 		s := connect(t, cfg)
@@ -111,7 +111,7 @@ func TestPatternsHoldOverAnEnsemble(t *testing.T) {
 		locked, led := p.locked.Load(), p.led.Load()
 		for end := time.Now().Add(time.Minute); p.locked.Load() < locked+20 || p.led.Load() < led+5; <-time.After(5 * time.Millisecond) {
 			if time.Now().After(end) {
-				t.Fatalf("without one of three servers %d locks and %d terms in a minute", p.locked.Load()-locked, p.led.Load()-led)
+				t.Fatalf("with one of three servers stopped, got only %d locks and %d terms in a minute", p.locked.Load()-locked, p.led.Load()-led)
 			}
 		}
 		victim.Restart()
@@ -120,11 +120,11 @@ func TestPatternsHoldOverAnEnsemble(t *testing.T) {
 	stop()
 	wg.Wait()
 	if !kept.Held() {
-		t.Errorf("the lock of a session that lives: %v", context.Cause(kept.Context()))
+		t.Errorf("a live session lost its lock: %v", context.Cause(kept.Context()))
 	}
 	if _, err := other.Acquire(t.Context(), coordinator.LockRequest{Path: "/locks/kept", NoWait: true}); !errors.Is(err, coordinator.ErrLockHeld) {
-		t.Errorf("the lock of a session that lives is had by another: %v", err)
+		t.Errorf("Acquire of a held lock = %v, want ErrLockHeld", err)
 	}
-	awaitMembers(t, other.FollowMembers(within(t, 10*time.Second), "/servers"), "a:1", "b:1")
+	awaitMembers(t, other.FollowMembers(timeoutCtx(t, 10*time.Second), "/servers"), "a:1", "b:1")
 	t.Logf("%d locks, %d terms", p.locked.Load(), p.led.Load())
 }

@@ -9,87 +9,87 @@ import (
 	"github.com/go-zookeeper/zk"
 )
 
-// These errors end a session. Its ephemeral znodes and watches are gone or soon will
-// be; the caller starts again with a new session.
+// These errors end a session. Its ephemeral znodes and watches are gone, or soon will be. The
+// caller must open a new session.
 var (
-	// ErrSessionLost: the service has expired the session, or may have, since it has
-	// not answered before the lease ran out.
+	// ErrSessionLost means that the service expired the session, or may have expired it because the
+	// lease ran out without a reply.
 	ErrSessionLost = errors.New("coordinator: session lost")
 
-	// ErrClosed: Close was called.
+	// ErrClosed means that Close was called.
 	ErrClosed = errors.New("coordinator: closed")
 )
 
-// These errors are definite answers to one operation: nothing was done. The
-// session goes on.
+// These errors mean that one operation definitely failed and changed nothing. The session remains
+// usable.
 var (
 	ErrNoNode                  = errors.New("coordinator: no such znode")
 	ErrNodeExists              = errors.New("coordinator: znode exists")
-	ErrBadVersion              = errors.New("coordinator: version has moved on")
+	ErrBadVersion              = errors.New("coordinator: version mismatch")
 	ErrNotEmpty                = errors.New("coordinator: znode has children")
 	ErrNoAuth                  = errors.New("coordinator: not permitted")
 	ErrNoChildrenForEphemerals = errors.New("coordinator: ephemeral znodes have no children")
 	ErrRefused                 = errors.New("coordinator: refused by the server")
 
-	// These two are found before anything is sent.
+	// The client detects these two errors before it sends the request.
 	ErrInvalidPath = errors.New("coordinator: invalid path")
 	ErrTooLarge    = errors.New("coordinator: too large")
 )
 
-// IsOutdated reports whether a write was refused because the tree is not as the caller
-// believed. Who reads it again can do better.
+// IsOutdated reports whether a write failed because it conflicts with the current state of the
+// tree. The caller can read the tree again and retry.
 func IsOutdated(err error) bool {
 	return errors.Is(err, ErrNoNode) || errors.Is(err, ErrNodeExists) || errors.Is(err, ErrBadVersion) || errors.Is(err, ErrNotEmpty)
 }
 
-// ErrNoServer: no server could be reached. The operation was not executed.
+// ErrNoServer means that no server could be reached. The operation was not executed.
 var ErrNoServer = errors.New("coordinator: no server")
 
-// ErrTryLater: the service refuses the operation for now, because its disk is full, it
-// sheds load, or it holds too many watches. The operation was not executed. Callers that
-// have time try again after a pause; see [Session.Insist].
+// ErrTryLater means that the service temporarily rejects the operation, because its disk is full,
+// it is shedding load, or it has too many watches. The operation was not executed and can be
+// retried; see [Session.Insist].
 var ErrTryLater = errors.New("coordinator: not now, try again later")
 
-// ErrUnknownOutcome: a write was sent and its answer was lost. It may have been
-// executed, or may still be. To find out, Sync and read. If the session has ended
-// meanwhile, the error wraps ErrSessionLost or ErrClosed as well.
+// ErrUnknownOutcome means that a write was sent but its reply was lost. The write may have been
+// executed, or may still be executed. To find out, call Sync and then read. If the session has
+// ended, the error also wraps ErrSessionLost or ErrClosed.
 var ErrUnknownOutcome = errors.New("coordinator: outcome unknown")
 
-// ErrTermEnded: the master was deposed or has resigned, or its session has ended. It
+// ErrTermEnded means that the master was deposed or resigned, or that its session ended. The master
 // must stop writing.
 var ErrTermEnded = errors.New("coordinator: term ended")
 
-// ErrLockLost: the lock is no longer ours, because somebody deleted our znode in its
-// queue or the session has ended.
+// ErrLockLost means that the lock was lost, because the holder's znode was deleted or
+// the session ended.
 var ErrLockLost = errors.New("coordinator: lock lost")
 
-// ErrLockHeld: somebody else holds the lock, and the request said not to wait.
+// ErrLockHeld means that another contender holds the lock and the request had NoWait set.
 var ErrLockHeld = errors.New("coordinator: lock held by another")
 
-// ErrEvicted: somebody deleted our znode in a group.
+// ErrEvicted means that another client deleted the member's znode from the group.
 var ErrEvicted = errors.New("coordinator: membership deleted")
 
-// class says what an error of the library means for the request.
-type class uint8
+// An errorClass describes what a client library error implies about the request.
+type errorClass uint8
 
 const (
-	definite    class = iota // the server answered, or the request is malformed and was not sent
-	notExecuted              // not sent
-	notNow                   // refused for now; may succeed later
-	unknown                  // sent, and the answer was lost
-	garbled                  // sent, and the answer tells nothing: unknown for a write, final for a read
-	sessionOver              // not executed: the server no longer knows the session
+	definite       errorClass = iota // the server replied, or the request was invalid and not sent
+	notExecuted                      // the request was not sent
+	retryLater                       // temporarily rejected; a retry may succeed
+	outcomeUnknown                   // the request was sent, but the reply was lost
+	malformed                        // the reply is inconclusive: an unknown outcome for a write, final for a read
+	sessionEnded                     // not executed, because the session has expired or moved
 )
 
-// answers reports whether the error answers a read, which then need not be repeated.
-func (c class) answers() bool { return c == definite || c == garbled }
+// final reports whether a read that ended with this class must not be retried.
+func (c errorClass) final() bool { return c == definite || c == malformed }
 
-// translations gives the errors of the library their meaning, and the codes that stand for them in the protocol.
-// Those that are not in it, raw network errors above all, leave the outcome unknown.
+// translations maps client library errors and protocol codes to this package's errors. Errors that
+// are not listed, such as network errors, leave the outcome unknown.
 var translations = []struct {
 	from  error
-	code  int32 // 0: it does not come from a server
-	class class
+	code  int32 // 0 if servers never send this error
+	class errorClass
 	to    error
 }{
 	{zk.ErrNoNode, -101, definite, ErrNoNode},
@@ -107,16 +107,16 @@ var translations = []struct {
 
 	{zk.ErrNoServer, 0, notExecuted, ErrNoServer},
 
-	{zk.ErrSessionExpired, -112, sessionOver, ErrSessionLost},
-	{zk.ErrSessionMoved, -118, sessionOver, ErrSessionLost},
+	{zk.ErrSessionExpired, -112, sessionEnded, ErrSessionLost},
+	{zk.ErrSessionMoved, -118, sessionEnded, ErrSessionLost},
 
-	{zk.ErrConnectionClosed, 0, unknown, ErrUnknownOutcome},
-	{zk.ErrClosing, -116, unknown, ErrUnknownOutcome},
-	{zk.ErrAPIError, -100, garbled, ErrUnknownOutcome}, // seen after execution
-	{zk.ErrShortBuffer, 0, garbled, ErrUnknownOutcome}, // before sending or when reading the answer
+	{zk.ErrConnectionClosed, 0, outcomeUnknown, ErrUnknownOutcome},
+	{zk.ErrClosing, -116, outcomeUnknown, ErrUnknownOutcome},
+	{zk.ErrAPIError, -100, malformed, ErrUnknownOutcome}, // can occur after the request was executed
+	{zk.ErrShortBuffer, 0, malformed, ErrUnknownOutcome}, // occurs before sending or while decoding the reply
 }
 
-// codeError returns what the library makes of a code, nil for that of success.
+// codeError returns the error that the client library uses for a protocol code, or nil for success.
 func codeError(code int32) error {
 	if code == 0 {
 		return nil
@@ -126,17 +126,17 @@ func codeError(code int32) error {
 			return t.from
 		}
 	}
-	return fmt.Errorf("%s%d", unnamed, code)
+	return fmt.Errorf("%s%d", unknownCodePrefix, code)
 }
 
-// errGarbled: the service has answered, but not what the protocol says.
-var errGarbled = fmt.Errorf("%w: garbled answer", ErrUnknownOutcome)
+// errMalformed means that a reply could not be decoded.
+var errMalformed = fmt.Errorf("%w: malformed reply", ErrUnknownOutcome)
 
-// unnamed begins the library's errors for codes that it does not know.
-const unnamed = "unknown error: "
+// unknownCodePrefix starts the client library's error text for unrecognized protocol codes.
+const unknownCodePrefix = "unknown error: "
 
-// translate returns the class of the library's err, and our error for it.
-func translate(err error) (class, error) {
+// translate classifies a client library error and converts it to this package's error.
+func translate(err error) (errorClass, error) {
 	if err == nil {
 		return definite, nil
 	}
@@ -148,22 +148,22 @@ func translate(err error) (class, error) {
 			return t.class, fmt.Errorf("%w: %w", t.to, err)
 		}
 	}
-	if code, ok := unnamedCode(err); ok {
+	if code, ok := parseUnknownCode(err); ok {
 		switch {
 		case code == codeThrottled, code == codeOperationTimeout:
-			return notNow, fmt.Errorf("%w: code %d", ErrTryLater, code)
-		case leavesOpen(code):
-			return garbled, fmt.Errorf("%w: code %d", ErrUnknownOutcome, code)
+			return retryLater, fmt.Errorf("%w: code %d", ErrTryLater, code)
+		case isAmbiguous(code):
+			return malformed, fmt.Errorf("%w: code %d", ErrUnknownOutcome, code)
 		}
 		return definite, fmt.Errorf("%w: code %d", ErrRefused, code)
 	}
-	return unknown, fmt.Errorf("%w: %w", ErrUnknownOutcome, err)
+	return outcomeUnknown, fmt.Errorf("%w: %w", ErrUnknownOutcome, err)
 }
 
-// unnamedCode reads the reply code out of the error the library makes of a
-// code it does not know, "unknown error: -6".
-func unnamedCode(err error) (int, bool) {
-	digits, ok := strings.CutPrefix(err.Error(), unnamed)
+// parseUnknownCode extracts the protocol code from a client library error such as "unknown error:
+// -6".
+func parseUnknownCode(err error) (int, bool) {
+	digits, ok := strings.CutPrefix(err.Error(), unknownCodePrefix)
 	if !ok {
 		return 0, false
 	}
@@ -171,10 +171,10 @@ func unnamedCode(err error) (int, bool) {
 	return code, err == nil
 }
 
-// leavesOpen reports whether a reply code leaves the outcome open: system error, the two
-// inconsistencies, connection loss, request timeout. The others (unimplemented,
-// marshalling error, quota exceeded, …) are refusals.
-func leavesOpen(code int) bool {
+// isAmbiguous reports whether a protocol code leaves the outcome unknown. That is true for system
+// error, runtime and data inconsistency, connection loss and request timeout. Other codes, such as
+// unimplemented or quota exceeded, are definite rejections.
+func isAmbiguous(code int) bool {
 	switch code {
 	case -1, codeInconsistency, -3, -4, -122:
 		return true
@@ -182,16 +182,15 @@ func leavesOpen(code int) bool {
 	return false
 }
 
-// Codes of requests that were not executed and can be sent again.
+// These codes mean that the request was not executed and can be retried.
 const (
 	// codeThrottled is how Apache ZooKeeper sheds load (3.6 and later).
 	codeThrottled = -127
 
-	// codeOperationTimeout is how mw's server refuses writes while its disk is full.
-	// Servers of Apache ZooKeeper never send it; their client uses it for an answer that
-	// did not come.
+	// codeOperationTimeout is returned by mw's server for writes while its disk is full. Apache
+	// ZooKeeper servers never send it; their client uses it for a missing reply.
 	codeOperationTimeout = -7
 )
 
-// codeInconsistency is the answer for the operations of a multi after the refused one.
+// codeInconsistency is the result of the operations that follow the failed operation in a multi.
 const codeInconsistency = -2

@@ -12,29 +12,29 @@ import (
 )
 
 func TestTranslate(t *testing.T) {
-	code := func(n int) error { return fmt.Errorf("unknown error: %v", zk.ErrCode(n)) } // as the library does
+	code := func(n int) error { return fmt.Errorf("unknown error: %v", zk.ErrCode(n)) } // the client library's format
 	tests := []struct {
 		in   error
-		kind class
+		kind errorClass
 		want error
 	}{
 		{nil, definite, nil},
 		{zk.ErrNoNode, definite, ErrNoNode},
 		{fmt.Errorf("wrapped: %w", zk.ErrBadVersion), definite, ErrBadVersion},
-		{code(-6), definite, ErrRefused},   // unimplemented
-		{code(-125), definite, ErrRefused}, // quota exceeded
-		{code(-127), notNow, ErrTryLater},  // throttled
-		{code(-7), notNow, ErrTryLater},    // the disk is full
+		{code(-6), definite, ErrRefused},      // unimplemented
+		{code(-125), definite, ErrRefused},    // quota exceeded
+		{code(-127), retryLater, ErrTryLater}, // throttled
+		{code(-7), retryLater, ErrTryLater},   // the disk is full
 		{zk.ErrNoServer, notExecuted, ErrNoServer},
-		{zk.ErrSessionExpired, sessionOver, ErrSessionLost},
-		{zk.ErrSessionMoved, sessionOver, ErrSessionLost},
-		{zk.ErrConnectionClosed, unknown, ErrUnknownOutcome},
-		{zk.ErrClosing, unknown, ErrUnknownOutcome},
-		{&net.OpError{Op: "write", Err: syscall.EPIPE}, unknown, ErrUnknownOutcome},
-		{errors.New("whatever"), unknown, ErrUnknownOutcome},
-		{zk.ErrAPIError, garbled, ErrUnknownOutcome},
-		{zk.ErrShortBuffer, garbled, ErrUnknownOutcome},
-		{code(-4), garbled, ErrUnknownOutcome}, // connection loss, in a reply
+		{zk.ErrSessionExpired, sessionEnded, ErrSessionLost},
+		{zk.ErrSessionMoved, sessionEnded, ErrSessionLost},
+		{zk.ErrConnectionClosed, outcomeUnknown, ErrUnknownOutcome},
+		{zk.ErrClosing, outcomeUnknown, ErrUnknownOutcome},
+		{&net.OpError{Op: "write", Err: syscall.EPIPE}, outcomeUnknown, ErrUnknownOutcome},
+		{errors.New("whatever"), outcomeUnknown, ErrUnknownOutcome},
+		{zk.ErrAPIError, malformed, ErrUnknownOutcome},
+		{zk.ErrShortBuffer, malformed, ErrUnknownOutcome},
+		{code(-4), malformed, ErrUnknownOutcome}, // connection loss, in a reply
 	}
 	for _, tt := range tests {
 		t.Run(fmt.Sprint(tt.in), func(t *testing.T) {
@@ -42,14 +42,14 @@ func TestTranslate(t *testing.T) {
 			if kind != tt.kind || !errors.Is(err, tt.want) {
 				t.Errorf("translate = %d, %v, want %d, %v", kind, err, tt.kind, tt.want)
 			}
-			if kind != definite && !errors.Is(err, tt.in) && kind != garbled && kind != notNow {
-				t.Errorf("translate hides the reason: %v", err)
+			if kind != definite && !errors.Is(err, tt.in) && kind != malformed && kind != retryLater {
+				t.Errorf("translate = %v, which does not wrap its input", err)
 			}
 		})
 	}
 }
 
-func TestRefusalOfAMulti(t *testing.T) {
+func TestFailedOp(t *testing.T) {
 	const none, version, after = -101, -103, codeInconsistency
 	tests := []struct {
 		name  string
@@ -59,8 +59,8 @@ func TestRefusalOfAMulti(t *testing.T) {
 		{"none", []int32{0, 0}, -1},
 		{"first", []int32{none, after}, 0},
 		{"second", []int32{0, version, after}, 1},
-		{"those before are marked, too", []int32{after, version, after}, 1},
-		{"nothing else", []int32{0, after}, 1},
+		{"earlier operations are marked too", []int32{after, version, after}, 1},
+		{"only an inconsistency", []int32{0, after}, 1},
 		{"no answers", nil, -1},
 	}
 	for _, tt := range tests {
@@ -76,14 +76,14 @@ func TestRefusalOfAMulti(t *testing.T) {
 	}
 }
 
-// What comes past the library means the same as what comes through it.
-func TestCodesAreTheLibrarys(t *testing.T) {
+// A protocol code yields the same error whether or not the request went through the client library.
+func TestCodeErrorMatchesLibrary(t *testing.T) {
 	for code, want := range map[int32]error{0: nil, -101: zk.ErrNoNode, -112: zk.ErrSessionExpired, -8: zk.ErrBadArguments} {
 		if got := codeError(code); got != want {
 			t.Errorf("code %d is %v, want %v", code, got, want)
 		}
 	}
-	if code, ok := unnamedCode(codeError(codeThrottled)); !ok || code != codeThrottled {
-		t.Errorf("an unnamed code is read as %d, %v", code, ok)
+	if code, ok := parseUnknownCode(codeError(codeThrottled)); !ok || code != codeThrottled {
+		t.Errorf("parseUnknownCode = %d, %v", code, ok)
 	}
 }

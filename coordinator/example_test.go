@@ -12,7 +12,7 @@ import (
 	"github.com/mwqueue/mw/zkserver"
 )
 
-// serve runs a server for an example. A real program connects to an existing one.
+// serve starts a server for an example. A real program would connect to an existing server.
 func serve() (cfg coordinator.Config, stop func()) {
 	dir, err := os.MkdirTemp("", "mw-example-")
 	if err != nil {
@@ -55,7 +55,7 @@ func Example() {
 	// Output: /tasks/task-0000000000 {"shell":"echo hi"} <nil>
 }
 
-// A follower sends states, not events, so it does not matter if some are missed.
+// FollowChildren sends states, not events, so skipped states do no harm.
 func ExampleSession_FollowChildren() {
 	cfg, stop := serve()
 	defer stop()
@@ -85,8 +85,7 @@ func ExampleSession_FollowChildren() {
 	// both are there
 }
 
-// Being master is a term. Every write under it names the term, and is refused once another
-// term has begun.
+// Every write of a master is fenced by its term, and fails once the term has ended.
 func ExampleSession_Campaign() {
 	cfg, stop := serve()
 	defer stop()
@@ -135,7 +134,7 @@ func ExampleSession_Lock() {
 	// released: <nil>
 }
 
-// A list of servers that stays up to date as they come and go.
+// FollowMembers provides service discovery: the list stays current as servers join and leave.
 func ExampleSession_FollowMembers() {
 	cfg, stop := serve()
 	defer stop()
@@ -164,7 +163,7 @@ func ExampleSession_FollowMembers() {
 	// left: 0
 }
 
-// New children of a big directory are found without listing it.
+// FollowSequence finds the new children of a large directory without listing it.
 func ExampleSession_FollowSequence() {
 	cfg, stop := serve()
 	defer stop()
@@ -181,7 +180,7 @@ func ExampleSession_FollowSequence() {
 	known := make(map[string]bool)
 	for entries := range s.FollowSequence(ctx, task.TasksPath, "task-") {
 		if entries.Whole {
-			clear(known) // children that are not among the names are gone
+			clear(known) // a full listing replaces everything known so far
 		}
 		for _, name := range entries.Names {
 			known[name] = true

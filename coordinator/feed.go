@@ -2,159 +2,164 @@ package coordinator
 
 import (
 	"context"
+	"maps"
 	"slices"
 	"sync"
-	"sync/atomic"
 	"time"
 
 	"github.com/mwqueue/mw/coordinator/zkconn"
+	"github.com/mwqueue/mw/internal/ctxtime"
 )
 
-// feeds has the followed paths of a session. Followers of the same path share a feed.
-type feeds struct {
-	polling atomic.Int64 // feeds without a watch, waiting
+// A feedSet holds the feeds of a session. Subscribers that follow the same path in the same way
+// share one feed, and therefore one watch.
+type feedSet struct {
+	tr     *transport
+	reader *reader
+	awaits *awaiter
+	resync *resyncPacer
 
-	mu    sync.Mutex // protects the field below, and followers of each feed
-	byKey map[feedKey]any
+	mu    sync.Mutex      // protects byKey and each feed's list of subscribers
+	byKey map[feedKey]any // values are *feed[T]
 }
 
-// A feedKey is what a feed reads, and where.
+// A feedKey identifies a feed by its path and the kind of read.
 type feedKey struct {
 	op        zkconn.Op
 	path      string
-	atLeisure bool // see [Session.FollowChildrenAtLeisure]
+	debounced bool // see [Session.FollowChildrenAtLeisure]
 }
 
-func (f *feeds) init() { f.byKey = make(map[feedKey]any) }
-
-// A feed reads one path again and again, for all who follow it.
+// A feed rereads one path whenever it changes, and publishes each state to its subscribers.
 type feed[T any] struct {
 	source[T]
-	kick chan struct{} // signalled by a new follower, which needs a new reading
+	wake chan struct{} // signalled by a new subscriber, which needs a fresh read
 	stop context.CancelFunc
 
-	mu        sync.Mutex // protects the fields below; locked after feeds.mu
-	begun     int        // number of the latest reading, perhaps under way
-	followers []*follower[T]
-	ended     bool // with the session
+	mu          sync.Mutex // protects the fields below; lock feedSet.mu first
+	readSeq     int        // sequence number of the latest read, which may be in flight
+	subscribers []*subscriber[T]
+	ended       bool // the session has ended, or the last subscriber has left
 }
 
-// A follower is where a feed puts the newest state, for one receiver.
-type follower[T any] struct {
-	out  chan T // has room for one state; sent to and closed under feed.mu
-	seen int    // number of the latest reading that began before it came: it gets later ones only
-	stop func() bool
+// A subscriber holds the latest state of a feed for one receiver.
+type subscriber[T any] struct {
+	out      chan T // capacity 1; sends and the close happen under feed.mu
+	joinedAt int    // the feed's readSeq at subscription; only later reads are delivered
+	stop     func() bool
 }
 
-// A source is how a feed reads its path.
+// A source defines how a feed reads its path.
 type source[T any] struct {
 	key  feedKey
 	path string
 
-	// read returns the state and a channel that is closed when it has changed,
-	// nil when there is no watch.
-	read func(ctx context.Context, path string, absent absence) (T, <-chan struct{}, error)
+	// read returns the current state and a channel that is closed when the state changes. The
+	// channel is nil if no watch was set.
+	read func(ctx context.Context, path string, missing missingPolicy) (T, <-chan struct{}, error)
 
-	// exists reports whether that state has a znode.
+	// exists reports whether the znode exists in the given state.
 	exists func(T) bool
 
-	// cost returns the most that a reading of that state can cost, however long it took.
+	// cost returns an upper bound for the cost of reading the given state. It caps the measured
+	// duration.
 	cost func(T) time.Duration
 
-	// gather blocks after a change for as long as others may gather; nil: for no time.
-	gather func(context.Context)
+	// debounce, if not nil, is called after a change and delays the next read until it returns.
+	debounce func(context.Context)
 
-	coming *comingStates[T] // nil: changes are read after a watch has told of them
+	push *pushSource[T] // if nil, the feed uses only watches
 }
 
-// follow sends the states of a path to a new channel.
-func follow[T any](ctx context.Context, s *Session, src source[T]) <-chan T {
+// follow returns a channel that receives the states of a source until ctx or the session ends.
+func follow[T any](ctx context.Context, set *feedSet, src source[T]) <-chan T {
 	out := make(chan T, 1)
 	if err := checkPath(src.path, false); err != nil {
-		s.log.Error().Str("path", src.path).Err(err).Msg("path not followed")
+		set.tr.log.Error().Str("path", src.path).Err(err).Msg("cannot follow an invalid path")
 		close(out)
 		return out
 	}
-	if !join(ctx, s, src, out) {
+	if !subscribe(ctx, set, src, out) {
 		close(out)
 	}
 	return out
 }
 
-// join adds a follower to the feed of a source, and starts that for the first. It returns false when the
-// session has ended.
-func join[T any](ctx context.Context, s *Session, src source[T], out chan T) bool {
-	s.feeds.mu.Lock()
-	defer s.feeds.mu.Unlock()
-	f, ok := s.feeds.byKey[src.key].(*feed[T])
+// subscribe adds a subscriber to the source's feed, and starts the feed if necessary. It returns
+// false if the feed has ended with the session; the caller must then close out.
+func subscribe[T any](ctx context.Context, set *feedSet, src source[T], out chan T) bool {
+	set.mu.Lock()
+	defer set.mu.Unlock()
+	f, ok := set.byKey[src.key].(*feed[T])
 	if ok {
-		defer signal(f.kick)
-		return f.add(ctx, s, out)
+		defer signal(f.wake)
+		return f.add(ctx, set, out)
 	}
-	running, stop := context.WithCancel(s.ctx)
-	f = &feed[T]{source: src, stop: stop, kick: make(chan struct{}, 1)}
-	s.feeds.byKey[src.key] = f
-	f.add(ctx, s, out)
-	if s.spawn(func() { f.run(running, s) }) {
+	running, stop := context.WithCancel(set.tr.life.ctx)
+	f = &feed[T]{source: src, stop: stop, wake: make(chan struct{}, 1)}
+	set.byKey[src.key] = f
+	f.add(ctx, set, out)
+	if set.tr.life.spawn(func() { f.run(running, set) }) {
 		return true
 	}
-	f.end()
+	f.close()
 	return true
 }
 
-// add adds a follower until its ctx ends. It returns false when the feed has ended.
-func (f *feed[T]) add(ctx context.Context, s *Session, out chan T) bool {
+// add registers a subscriber until ctx ends. It returns false if the feed has ended.
+func (f *feed[T]) add(ctx context.Context, set *feedSet, out chan T) bool {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	if f.ended {
 		return false
 	}
-	w := &follower[T]{out: out, seen: f.begun}
-	f.followers = append(f.followers, w)
-	w.stop = context.AfterFunc(ctx, func() { leave(s, f, w) })
+	sub := &subscriber[T]{out: out, joinedAt: f.readSeq}
+	f.subscribers = append(f.subscribers, sub)
+	sub.stop = context.AfterFunc(ctx, func() { unsubscribe(set, f, sub) })
 	return true
 }
 
-// leave closes the channel of a follower whose ctx has ended, and stops the feed after the last.
-func leave[T any](s *Session, f *feed[T], w *follower[T]) {
-	s.feeds.mu.Lock()
-	defer s.feeds.mu.Unlock()
+// unsubscribe removes a subscriber and closes its channel. It stops the feed when the last
+// subscriber leaves.
+func unsubscribe[T any](set *feedSet, f *feed[T], sub *subscriber[T]) {
+	set.mu.Lock()
+	defer set.mu.Unlock()
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	if f.ended {
 		return
 	}
-	f.followers = slices.DeleteFunc(f.followers, func(one *follower[T]) bool { return one == w })
-	w.close()
-	if len(f.followers) == 0 {
+	f.subscribers = slices.DeleteFunc(f.subscribers, func(one *subscriber[T]) bool { return one == sub })
+	sub.close()
+	if len(f.subscribers) == 0 {
 		f.stop()
 		f.ended = true
-		delete(s.feeds.byKey, f.key)
+		delete(set.byKey, f.key)
 	}
 }
 
-// run reads until ctx ends. Started by join.
+// run is the feed's read loop. subscribe starts it, and it returns when ctx ends.
 //
-//	watch fired             -> read, but no sooner than the last reading's cost allows
-//	the service sends it    -> pass it on, see take
-//	the znode is gone       -> look for it for a second, then watch for its return
+//	watch fired             -> read, rate-limited by the cost of the last read
+//	server pushed a state   -> publish it; see receivePushes
+//	znode deleted           -> poll for a second, then watch for its creation
 //	reconnected and synced  -> read
-//	a new follower          -> read
+//	new subscriber          -> read
 //	resync timer            -> read
-func (f *feed[T]) run(ctx context.Context, s *Session) {
-	defer f.end()
+func (f *feed[T]) run(ctx context.Context, set *feedSet) {
+	defer f.close()
 	var pause Backoff
-	absent := watchReturn // until it was seen
+	missing := watchCreation // until the znode has been seen
 	for {
-		refreshed := s.refreshed()
-		_, connection := s.connection()
-		number, began := f.begin(), time.Now()
-		state, fired, err := f.read(ctx, f.path, absent)
+		refreshed := set.tr.conns.refreshed()
+		_, connection := set.tr.conns.current()
+		number, began := f.nextRead(), time.Now()
+		state, fired, err := f.read(ctx, f.path, missing)
 		switch {
 		case ctx.Err() != nil:
 			return
 		case err != nil:
-			s.log.Warn().Str("path", f.path).Err(err).Msg("path not read")
+			set.tr.log.Warn().Str("path", f.path).Err(err).Msg("cannot read path, retrying")
 			if pause.Wait(ctx) != nil {
 				return
 			}
@@ -162,83 +167,69 @@ func (f *feed[T]) run(ctx context.Context, s *Session) {
 		}
 		pause = Backoff{}
 		cost := min(time.Since(began), f.cost(state))
-		if _, now := s.connection(); now != connection {
-			cost = 0 // most of the time went into reconnecting
+		if _, now := set.tr.conns.current(); now != connection {
+			cost = 0 // the time was mostly spent reconnecting
 		}
 		f.publish(state, number)
 		gone := !f.exists(state)
-		if gone && absent == unwatched {
-			absent = watchReturn
-			if !f.linger(ctx, s, refreshed) {
+		if gone && missing == noCreationWatch {
+			missing = watchCreation
+			if !f.pollDeleted(ctx, set, refreshed) {
 				return
 			}
 			continue
 		}
 		if !gone {
-			absent = unwatched
-			if f.coming != nil && f.take(ctx, s, state, refreshed, began.Add(gap(cost))) {
+			missing = noCreationWatch
+			if f.push != nil && f.receivePushes(ctx, set, state, refreshed, began.Add(readInterval(cost))) {
 				continue
 			}
 		}
-		if !f.await(ctx, s, fired, refreshed, began.Add(gap(cost))) {
+		if !f.waitForChange(ctx, set, fired, refreshed, began.Add(readInterval(cost))) {
 			return
 		}
 	}
 }
 
-// await blocks until it is time for the next reading; after a change that is not before
-// earliest. It returns false when ctx has ended.
-func (f *feed[T]) await(ctx context.Context, s *Session, fired, refreshed <-chan struct{}, earliest time.Time) bool {
-	resync, stop := s.resync(fired != nil)
+// waitForChange blocks until the next read is due. A read that a watch triggers is delayed until
+// earliest. waitForChange returns false if ctx has ended.
+func (f *feed[T]) waitForChange(ctx context.Context, set *feedSet, fired, refreshed <-chan struct{}, earliest time.Time) bool {
+	resync, stop := set.resync.start(fired != nil)
 	defer stop()
 	select {
 	case <-fired:
-		if f.gather != nil {
-			f.gather(ctx)
+		if f.debounce != nil {
+			f.debounce(ctx)
 		}
-		return f.hold(ctx, time.Until(earliest))
+		return f.delay(ctx, time.Until(earliest))
 	case <-refreshed:
 	case <-resync:
-	case <-f.kick:
+	case <-f.wake:
 	case <-ctx.Done():
 		return false
 	}
 	return true
 }
 
-// resync returns a timer for the next reading of a path that does not change: without a watch that is soon.
-func (s *Session) resync(watched bool) (due <-chan time.Time, stop func()) {
-	if watched {
-		timer := time.NewTimer(jitter(s.resyncEvery()))
-		return timer.C, func() { timer.Stop() }
-	}
-	n := s.feeds.polling.Add(1)
-	timer := time.NewTimer(jitter(max(pollEvery, time.Duration(n)*pollSpacing)))
-	return timer.C, func() {
-		timer.Stop()
-		s.feeds.polling.Add(-1)
-	}
-}
-
-// linger looks for a deleted znode a few times before a watch is set for its return:
-// most followers leave when their znode is gone, and the watch would stay behind. It
-// returns false when ctx has ended.
-func (f *feed[T]) linger(ctx context.Context, s *Session, refreshed <-chan struct{}) bool {
-	end := time.NewTimer(lingerTime)
+// pollDeleted briefly polls for a deleted znode before the feed watches for its creation. Most
+// subscribers leave once their znode is deleted, and the watch would leak. pollDeleted returns
+// false if ctx has ended.
+func (f *feed[T]) pollDeleted(ctx context.Context, set *feedSet, refreshed <-chan struct{}) bool {
+	end := time.NewTimer(deletedPollTime)
 	defer end.Stop()
-	look := time.NewTicker(lingerEvery)
-	defer look.Stop()
+	poll := time.NewTicker(deletedPollInterval)
+	defer poll.Stop()
 	for {
 		select {
-		case <-look.C:
-			if _, exists, err := s.Exists(ctx, f.path); exists || err != nil {
+		case <-poll.C:
+			if _, exists, err := set.reader.exists(ctx, f.path); exists || err != nil {
 				return ctx.Err() == nil
 			}
 		case <-end.C:
 			return true
 		case <-refreshed:
 			return true
-		case <-f.kick:
+		case <-f.wake:
 			return true
 		case <-ctx.Done():
 			return false
@@ -246,9 +237,8 @@ func (f *feed[T]) linger(ctx context.Context, s *Session, refreshed <-chan struc
 	}
 }
 
-// hold blocks for d while changes gather, or until a new follower comes. It returns
-// false when ctx has ended.
-func (f *feed[T]) hold(ctx context.Context, d time.Duration) bool {
+// delay blocks for d, or until a new subscriber arrives. It returns false if ctx has ended.
+func (f *feed[T]) delay(ctx context.Context, d time.Duration) bool {
 	if d <= 0 {
 		return ctx.Err() == nil
 	}
@@ -256,64 +246,149 @@ func (f *feed[T]) hold(ctx context.Context, d time.Duration) bool {
 	defer pause.Stop()
 	select {
 	case <-pause.C:
-	case <-f.kick:
+	case <-f.wake:
 	case <-ctx.Done():
 		return false
 	}
 	return true
 }
 
-// begin returns the number of a new reading.
-func (f *feed[T]) begin() int {
+// nextRead returns the sequence number for a new read.
+func (f *feed[T]) nextRead() int {
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	f.begun++
-	return f.begun
+	f.readSeq++
+	return f.readSeq
 }
 
-// publish passes the result of a reading to all followers for whom it is new enough.
-func (f *feed[T]) publish(state T, reading int) {
+// publish delivers a state to every subscriber that subscribed before the read began.
+func (f *feed[T]) publish(state T, readSeq int) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	for _, w := range f.followers {
-		if reading > w.seen {
-			w.put(state, f.coming)
+	for _, sub := range f.subscribers {
+		if readSeq > sub.joinedAt {
+			sub.put(state, f.push)
 		}
 	}
 }
 
-// end tells the followers that there will be no more states.
-func (f *feed[T]) end() {
+// close ends the feed and closes the channels of all subscribers.
+func (f *feed[T]) close() {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	f.ended = true
-	for _, w := range f.followers {
-		w.stop()
-		w.close()
+	for _, sub := range f.subscribers {
+		sub.stop()
+		sub.close()
 	}
-	f.followers = nil
+	f.subscribers = nil
 }
 
-// put replaces the state that the receiver has not taken yet.
-func (w *follower[T]) put(state T, coming *comingStates[T]) {
+// put delivers a state, and replaces any state that the receiver has not consumed yet.
+func (sub *subscriber[T]) put(state T, push *pushSource[T]) {
 	select {
-	case missed := <-w.out:
-		if coming != nil {
-			state = coming.after(missed, state)
+	case missed := <-sub.out:
+		if push != nil {
+			state = push.merge(missed, state)
 		}
 	default:
 	}
-	w.out <- state
+	sub.out <- state
 }
 
-func (w *follower[T]) close() {
-	w.discard()
-	close(w.out)
+func (sub *subscriber[T]) close() {
+	sub.discard()
+	close(sub.out)
 }
 
-func (w *follower[T]) discard() {
+func (sub *subscriber[T]) discard() {
 	select {
-	case <-w.out:
+	case <-sub.out:
 	default:
 	}
+}
+
+// A pushSource lets a feed receive new states from the server through awaits. That saves the round
+// trip between a watch event and the next read.
+type pushSource[T any] struct {
+	// await asks the server to read the path at the first change after the given state. It returns
+	// nil if awaits are unavailable.
+	await func(context.Context, T) *pendingAwait
+
+	// newCount returns the number of new children whose data came with the state.
+	newCount func(T) int
+
+	// apply converts a pushed result into the next state. changed is false if the server replied
+	// although nothing had changed.
+	apply func(before T, arrived Got) (now T, changed bool)
+
+	// merge returns the state to deliver to a receiver that has not consumed the state missed.
+	merge func(missed, state T) T
+}
+
+// receivePushes publishes the states that the server pushes after the given state. It sends the
+// first await no sooner than earliest. It returns true when an ordinary read is due, and false if
+// the feed must fall back to its watch.
+func (f *feed[T]) receivePushes(ctx context.Context, set *feedSet, state T, refreshed <-chan struct{}, earliest time.Time) (due bool) {
+	resync, stop := set.resync.start(true)
+	defer stop()
+	for {
+		if ctxtime.Sleep(ctx, time.Until(earliest)) != nil {
+			return true
+		}
+		number := f.nextRead()
+		p := f.push.await(ctx, state)
+		if p == nil {
+			return ctx.Err() != nil
+		}
+		arrived := false
+		select {
+		case <-p.done():
+			arrived = true
+		case <-refreshed:
+		case <-resync:
+		case <-f.wake:
+		case <-ctx.Done():
+		}
+		all, _ := p.finish()
+		if !arrived || all == nil || all[0].Err != nil { // a new subscriber needs a read that starts after it subscribed
+			return true
+		}
+		changed := false
+		if state, changed = f.push.apply(state, all[0]); !changed {
+			set.awaits.disable()
+			return false
+		}
+		f.publish(state, number)
+		// A push has no request latency.
+		earliest = time.Now().Add(max(readInterval(f.cost(state)-baseReadCost), delayAfter(f.push.newCount(state))))
+	}
+}
+
+// childrenPushSource returns the pushSource for child lists that include the data of new children.
+func (aw *awaiter) childrenPushSource(path string) *pushSource[Children] {
+	return &pushSource[Children]{
+		await: func(ctx context.Context, c Children) *pendingAwait {
+			return aw.start(ctx, zkconn.UntilOthersList, path, c.Stat.Pzxid, []Read{readNewChildren(path, c.Stat.Pzxid)})
+		},
+		newCount: func(c Children) int { return len(c.Read) },
+		apply: func(before Children, arrived Got) (Children, bool) {
+			return Children{Names: arrived.Names, Exists: true, Stat: arrived.Stat, Zxid: arrived.Zxid, Read: arrived.created}, arrived.Stat.Pzxid > before.Stat.Pzxid
+		},
+		merge: func(missed, now Children) Children {
+			// Otherwise a child may have been recreated with other data.
+			if len(missed.Read) > 0 && len(now.Read) == createdSince(missed.Stat, now.Stat) {
+				read := maps.Clone(missed.Read)
+				maps.Copy(read, now.Read)
+				now.Read = read
+			}
+			return now
+		},
+	}
+}
+
+// createdSince returns the number of children created between two Stats of a znode. Cversion counts
+// both creations and deletions.
+func createdSince(before, now Stat) int {
+	return (int(now.Cversion-before.Cversion) + now.NumChildren - before.NumChildren) / 2
 }

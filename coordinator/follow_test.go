@@ -16,17 +16,17 @@ import (
 	"github.com/mwqueue/mw/zkserver/zktest"
 )
 
-// next returns the next state of a follower.
+// next receives the next state, or fails the test after five seconds.
 func next[T any](t testing.TB, states <-chan T) T {
 	t.Helper()
 	select {
 	case state, ok := <-states:
 		if !ok {
-			t.Fatal("the follower has ended")
+			t.Fatal("the channel was closed")
 		}
 		return state
 	case <-time.After(5 * time.Second):
-		t.Fatal("no state")
+		t.Fatal("timed out waiting for a state")
 		panic("unreachable")
 	}
 }
@@ -34,7 +34,7 @@ func next[T any](t testing.TB, states <-chan T) T {
 func TestFollowData(t *testing.T) {
 	v := newService(t)
 	s, other := v.connect(t), v.connect(t)
-	states := s.FollowData(within(t, 10*time.Second), "/tasks/x")
+	states := s.FollowData(timeoutCtx(t, 10*time.Second), "/tasks/x")
 	if d := next(t, states); d.Exists {
 		t.Errorf("a missing znode = %+v", d)
 	}
@@ -82,7 +82,7 @@ func TestFollowChildren(t *testing.T) {
 	}
 }
 
-func TestChangesGatherForWhoeverIsAtLeisure(t *testing.T) {
+func TestDebouncedFollowMergesChanges(t *testing.T) {
 	v := newService(t)
 	s, other := v.connect(t), v.connect(t)
 	gathering, enough := make(chan struct{}), make(chan struct{})
@@ -101,19 +101,19 @@ func TestChangesGatherForWhoeverIsAtLeisure(t *testing.T) {
 	}
 }
 
-// A program that remembers children by name learns that the same names now mean other
+// The Czxid lets a program that caches children by name detect that the same names refer to new
 // znodes.
-func TestReMadeParentIsTold(t *testing.T) {
+func TestRecreatedParentIsReported(t *testing.T) {
 	v := newService(t)
 	s, other := v.connect(t), v.connect(t)
 	path := create(t, other, "/tasks/task-", coordinator.Sequential)
-	states := s.FollowChildren(within(t, 10*time.Second), "/tasks")
+	states := s.FollowChildren(timeoutCtx(t, 10*time.Second), "/tasks")
 	first := next(t, states)
 	must(t, other.Delete(t.Context(), path, 0))
 	must(t, other.Delete(t.Context(), "/tasks", 0))
 	must(t, other.EnsureTree(t.Context()))
 	if again := create(t, other, "/tasks/task-", coordinator.Sequential); again != path {
-		t.Fatalf("the sequence goes on at %s", again)
+		t.Fatalf("the sequence did not restart: got %s", again)
 	}
 	for {
 		c := next(t, states)
@@ -126,12 +126,12 @@ func TestReMadeParentIsTold(t *testing.T) {
 	}
 }
 
-// A follower that comes second gets no state from before it came, and the path is watched
-// only once.
+// A second subscriber never receives a state from before it subscribed, although it shares the
+// first subscriber's watch.
 func TestFollowersShareAPath(t *testing.T) {
 	v := newService(t)
 	s := v.connect(t)
-	ctx := within(t, 10*time.Second)
+	ctx := timeoutCtx(t, 10*time.Second)
 	one := s.FollowChildren(ctx, "/tasks")
 	next(t, one)
 	for i := range 20 {
@@ -139,7 +139,7 @@ func TestFollowersShareAPath(t *testing.T) {
 		ctx, cancel := context.WithCancel(ctx)
 		two := s.FollowChildren(ctx, "/tasks")
 		if c := next(t, two); len(c.Names) < i+1 {
-			t.Fatalf("a new follower sees %d children, there are %d", len(c.Names), i+1)
+			t.Fatalf("a new subscriber got %d children, want at least %d", len(c.Names), i+1)
 		}
 		cancel()
 		for range two {
@@ -149,14 +149,15 @@ func TestFollowersShareAPath(t *testing.T) {
 	}
 }
 
-// Changes and lost connections come in any order. Every follower ends with the last state.
+// Changes and connection losses occur in random order. Every subscriber must end up with the latest
+// state.
 func TestFollowersNeverMissTheLastState(t *testing.T) {
 	seed := rand.Uint64()
 	random := rand.New(rand.NewPCG(seed, 0))
 	v := newService(t)
 	proxy := zktest.NewProxy(t, v.addr)
 	s, other := v.via(proxy).connect(t), v.connect(t)
-	ctx, cancel := context.WithTimeout(t.Context(), 2*time.Minute) // a busy machine takes half a minute
+	ctx, cancel := context.WithTimeout(t.Context(), 2*time.Minute) // the test takes 30 s on a loaded machine
 	defer cancel()
 
 	const paths = 100
@@ -224,9 +225,8 @@ func TestFollowersNeverMissTheLastState(t *testing.T) {
 	}
 }
 
-// While changes keep coming, they are merged. The first after a quiet time is sent at
-// once.
-func TestChangesAreGathered(t *testing.T) {
+// Continuous changes are coalesced into fewer states.
+func TestFrequentChangesAreCoalesced(t *testing.T) {
 	v := newService(t)
 	s, other := v.connect(t), v.connect(t)
 	var ops []coordinator.Op
@@ -237,10 +237,10 @@ func TestChangesAreGathered(t *testing.T) {
 		_, err := other.Multi(t.Context(), ops...)
 		must(t, err)
 	}
-	states := s.FollowChildren(within(t, 20*time.Second), "/tasks")
+	states := s.FollowChildren(timeoutCtx(t, 20*time.Second), "/tasks")
 	next(t, states)
 	const writers, changes = 8, 200
-	for range writers { // one alone is too slow on a busy machine
+	for range writers { // a single writer is too slow on a loaded machine
 		go func() {
 			for range changes / writers {
 				_, _ = other.Create(context.Background(), "/tasks/task-", nil, coordinator.Sequential)
@@ -256,8 +256,8 @@ func TestChangesAreGathered(t *testing.T) {
 	}
 }
 
-// Whoever reads new children anyway has their data with the list, in one message.
-func TestChildrenComeWithTheirData(t *testing.T) {
+// FollowChildrenAndRead receives the data of new children with the list, without further requests.
+func TestChildDataIsPrefetched(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		cfg, proxy := inMemory(t)
 		other := connect(t, cfg)
@@ -284,15 +284,15 @@ func TestChildrenComeWithTheirData(t *testing.T) {
 		create(t, other, "/assign/w/1", coordinator.Persistent)
 		time.Sleep(time.Second)
 		create(t, other, "/assign/w/2", coordinator.Persistent)
-		if c := have("0", "1", "2"); !plain && (string(c.Read["1"].Bytes) != "data" || string(c.Read["2"].Bytes) != "data" || len(c.Read) != 2) {
-			t.Errorf("a receiver that missed a state has read %+v", c.Read)
+		if c := have("0", "1", "2"); !plainServer && (string(c.Read["1"].Bytes) != "data" || string(c.Read["2"].Bytes) != "data" || len(c.Read) != 2) {
+			t.Errorf("prefetched data after a skipped state = %+v", c.Read)
 		}
-		if n := asked.Counts(); !plain && n[wire.OpGetChildren2]+n[wire.OpGetData] > 0 {
-			t.Errorf("asked for %v", n)
+		if n := asked.Counts(); !plainServer && n[wire.OpGetChildren2]+n[wire.OpGetData] > 0 {
+			t.Errorf("unexpected requests: %v", n)
 		}
 		second := s.FollowChildrenAndRead(t.Context(), "/assign/w")
 		if c := <-second; len(c.Names) != 3 {
-			t.Errorf("another follower has %+v", c)
+			t.Errorf("second subscriber got %+v", c)
 		}
 		have("0", "1", "2")
 		proxy.Cut()
@@ -309,10 +309,10 @@ func TestChildrenComeWithTheirData(t *testing.T) {
 	})
 }
 
-// While many come, they are told together. One alone is told at once.
-func TestFollowersRestAfterMuchNews(t *testing.T) {
-	if plain {
-		t.Skip("a plain service tells of changes by watches")
+// A single new child is reported immediately. After a burst, the next push is delayed.
+func TestPushesAreDelayedAfterBurst(t *testing.T) {
+	if plainServer {
+		t.Skip("requires the await extension")
 	}
 	synctest.Test(t, func(t *testing.T) {
 		cfg, _ := inMemory(t)
@@ -335,7 +335,7 @@ func TestFollowersRestAfterMuchNews(t *testing.T) {
 		}
 		alone, again, many, after := told("a"), told("b"), told("c", "d"), told("e")
 		if max(alone, again, many) > 100*time.Microsecond || after < time.Millisecond || after > 3*time.Millisecond {
-			t.Errorf("told after %v, %v, %v, and after many %v", alone, again, many, after)
+			t.Errorf("latencies = %v, %v, %v; after the burst: %v", alone, again, many, after)
 		}
 	})
 }
@@ -343,7 +343,7 @@ func TestFollowersRestAfterMuchNews(t *testing.T) {
 func TestAwait(t *testing.T) {
 	v := newService(t)
 	s, other := v.connect(t), v.connect(t)
-	ctx := within(t, 10*time.Second)
+	ctx := timeoutCtx(t, 10*time.Second)
 	done := make(chan error)
 	go func() { done <- s.AwaitExists(ctx, "/tasks/x") }()
 	create(t, other, "/tasks/x", coordinator.Persistent)
@@ -353,7 +353,7 @@ func TestAwait(t *testing.T) {
 	must(t, other.Delete(ctx, "/tasks/x", 0))
 	must(t, <-done)
 
-	if err := s.AwaitExists(within(t, 20*time.Millisecond), "/tasks/x"); !errors.Is(err, context.DeadlineExceeded) {
+	if err := s.AwaitExists(timeoutCtx(t, 20*time.Millisecond), "/tasks/x"); !errors.Is(err, context.DeadlineExceeded) {
 		t.Errorf("AwaitExists = %v, want DeadlineExceeded", err)
 	}
 	if err := s.AwaitExists(ctx, "tasks"); !errors.Is(err, coordinator.ErrInvalidPath) {
@@ -399,31 +399,30 @@ func TestAwaitThenRead(t *testing.T) {
 		ctx, cancel := context.WithTimeout(t.Context(), time.Second)
 		defer cancel()
 		if _, err := s.AwaitThenRead(ctx, reads...); !errors.Is(err, context.DeadlineExceeded) {
-			t.Errorf("it never came: %v", err)
+			t.Errorf("AwaitThenRead of a missing znode = %v, want DeadlineExceeded", err)
 		}
 		if _, err := s.AwaitThenRead(t.Context(), coordinator.ReadData("tasks")); !errors.Is(err, coordinator.ErrInvalidPath) {
 			t.Errorf("a bad path: %v", err)
 		}
 		if _, err := s.AwaitThenRead(t.Context()); err == nil {
-			t.Error("nothing to read: no error")
+			t.Error("AwaitThenRead without reads succeeded, want an error")
 		}
 	})
 }
 
-// There are more paths than can be watched. The others are polled, and no change is
-// missed.
+// The paths exceed the watch limit. The excess paths are polled, and no change is missed.
 func TestTooManyWatchesArePolled(t *testing.T) {
 	if testing.Short() {
 		t.Skip("polls for a second")
 	}
 	v := newService(t)
 	s, other := v.connect(t), v.connect(t)
-	ctx := within(t, 30*time.Second)
+	ctx := timeoutCtx(t, 30*time.Second)
 	name := make([]byte, 300)
 	for i := range name {
 		name[i] = 'n'
 	}
-	const paths = 400 // of 300 bytes: 120 KB
+	const paths = 400 // 300 bytes each, 120 KB in total
 	var wg sync.WaitGroup
 	for i := range paths {
 		path := fmt.Sprintf("/tasks/%s%d", name, i)
@@ -437,4 +436,31 @@ func TestTooManyWatchesArePolled(t *testing.T) {
 		create(t, other, fmt.Sprintf("/tasks/%s%d", name, i), coordinator.Persistent)
 	}
 	wg.Wait()
+}
+
+// plainServer hides mw's protocol extensions from test sessions, so that the server behaves like
+// Apache ZooKeeper.
+var plainServer = false
+
+// The Await and Follow methods behave the same whether or not the server supports awaits.
+func TestFollowWithoutAwaitExtension(t *testing.T) {
+	plainServer = true
+	defer func() { plainServer = false }()
+	for name, test := range map[string]func(*testing.T){
+		"await":                    TestAwait,
+		"await, then read":         TestAwaitThenRead,
+		"data":                     TestFollowData,
+		"children":                 TestFollowChildren,
+		"children, with data":      TestChildDataIsPrefetched,
+		"shared":                   TestFollowersShareAPath,
+		"recreated parent":         TestRecreatedParentIsReported,
+		"sequence, big":            TestBigDirectoryIsNotListedAtEachChange,
+		"sequence, manual number":  TestManualNumberCausesNoListings,
+		"sequence, next":           TestManualNextNumberCausesNoBusyLoop,
+		"sequence, other names":    TestChangesOutOfSequenceAreNoticed,
+		"sequence, random changes": TestSequenceConvergesUnderRandomChanges,
+		"quiet":                    TestFollowersResync,
+	} {
+		t.Run(name, test)
+	}
 }

@@ -11,43 +11,42 @@ import (
 	"golang.org/x/sync/errgroup"
 )
 
-// memberWord stands before the number in a member's name.
-const memberWord = "-member-"
+// memberInfix precedes the sequence number in a member's name.
+const memberInfix = "-member-"
 
-// membersAtOnce bounds how many members are read at a time.
-const membersAtOnce = 16
+// maxMemberReads limits the concurrent reads of members.
+const maxMemberReads = 16
 
-// Membership is our part in a group.
+// Membership is the session's membership in a group.
 type Membership struct{ p *participant }
 
-// Join makes the session a member of the group at path until it leaves or the session
-// ends. A missing group is created. The data is what others learn about the member,
-// such as its address: at most [MaxDataBytes], and never changed.
+// Join adds the session to the group at path until it leaves or the session ends. Join creates the
+// group if necessary. data describes the member to others, for example with its address. It is
+// limited to [MaxDataBytes] and cannot be changed.
 //
-// The error is the cause of ctx's or the session's end, or a definite refusal.
+// Join fails when ctx or the session ends, or when the service definitely rejects a request.
 func (s *Session) Join(ctx context.Context, path string, data []byte) (*Membership, error) {
-	p, err := s.participate(ctx, path, memberWord, data, s.ensure)
+	p, err := newParticipant(ctx, s, path, memberInfix, data, s.writer.ensure)
 	if err != nil {
 		return nil, fmt.Errorf("join %s: %w", path, err)
 	}
-	if err := p.hold(ctx, ErrEvicted); err != nil {
+	if err := p.watch(ctx, ErrEvicted); err != nil {
 		p.withdraw()
 		return nil, fmt.Errorf("join %s: %w", path, err)
 	}
 	return &Membership{p}, nil
 }
 
-// Name returns the member's name in the group, which is that of its znode.
+// Name returns the name of the member's znode.
 func (m *Membership) Name() string { return m.p.name }
 
-// Context ends when we are no longer a member: with cause [ErrClosed] when we left,
-// [ErrEvicted] when somebody deleted our znode, [ErrSessionLost] when the session is
-// lost or suspected lost. A program that wants to stay joins again, with a new session
-// if need be.
+// Context returns a context that is cancelled when the membership ends. The cause is [ErrClosed]
+// after Leave, [ErrEvicted] if the member's znode was deleted, and [ErrSessionLost] if the session
+// is lost or suspected lost. To stay in the group, join again, with a new session if necessary.
 func (m *Membership) Context() context.Context { return m.p.ctx }
 
-// Leave ends the membership; the other members learn of it at once. It returns nil
-// when the membership had ended already.
+// Leave ends the membership, and the other members are notified immediately. It returns nil if the
+// membership has already ended.
 func (m *Membership) Leave(ctx context.Context) error {
 	if err := m.p.leave(ctx); err != nil {
 		return fmt.Errorf("leave %s: %w", m.p.parent, err)
@@ -55,24 +54,24 @@ func (m *Membership) Leave(ctx context.Context) error {
 	return nil
 }
 
-// Member is one member of a group, as the others see it.
+// Member describes one member of a group.
 type Member struct {
-	Name string // of its znode
-	Data []byte // what it joined with; shared with other receivers: do not modify
-	Zxid int64  // of its joining: members that joined later have greater ones
+	Name string // name of the member's znode
+	Data []byte // the data passed to Join; shared with other receivers, so do not modify it
+	Zxid int64  // zxid of the join; later members have greater values
 }
 
-// FollowMembers sends the members of a group in the order they joined: at once, and
-// again whenever they have changed. Every child of the znode is a member, whoever made
-// it. A group that does not exist is empty, and followed until it does.
+// FollowMembers watches a group. It sends the members in the order in which they joined,
+// immediately and after every change. Every child of the znode counts as a member, regardless of
+// how it was created. A missing group is reported as empty and is followed until it is created.
 //
-// As with [Session.FollowChildren], the newest state wins, and the channel is closed
-// when ctx or the session ends. Data that is changed by hand after a member has joined
-// is not read again.
+// As with [Session.FollowChildren], a slow receiver skips intermediate states, and the channel is
+// closed when ctx or the session ends. A member's data is read only once, so later manual changes
+// are not reported.
 func (s *Session) FollowMembers(ctx context.Context, path string) <-chan []Member {
 	out := make(chan []Member)
 	f := memberFeed{s: s, path: path, known: make(map[string]Member)}
-	if !s.spawn(func() { defer close(out); f.run(ctx, out) }) {
+	if !s.life.spawn(func() { defer close(out); f.run(ctx, out) }) {
 		close(out)
 	}
 	return out
@@ -82,18 +81,18 @@ func (s *Session) FollowMembers(ctx context.Context, path string) <-chan []Membe
 type memberFeed struct {
 	s     *Session
 	path  string
-	group int64             // Czxid of the znode
+	group int64             // Czxid of the group's znode
 	known map[string]Member // by name
 }
 
-// run ends when ctx or the session does.
+// run sends member lists to out until ctx or the session ends.
 func (f *memberFeed) run(ctx context.Context, out chan<- []Member) {
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
 	states := f.s.FollowChildren(ctx, f.path)
 	var latest, sent []Member
 	first := true
-	var to chan<- []Member // out while latest is to be sent, else nil
+	var to chan<- []Member // out while latest is unsent, otherwise nil
 	for {
 		select {
 		case state, ok := <-states:
@@ -114,25 +113,25 @@ func byJoining(a, b Member) int { return cmp.Compare(a.Zxid, b.Zxid) }
 
 func sameMember(a, b Member) bool { return a.Zxid == b.Zxid && a.Name == b.Name }
 
-// read brings known up to date with the children, and reads those that are new.
+// read updates f.known from a child list, and fetches the data of new members.
 func (f *memberFeed) read(ctx context.Context, state Children) error {
-	if state.Stat.Czxid != f.group { // a group that was made again can reuse names
+	if state.Stat.Czxid != f.group { // a recreated group can reuse names
 		clear(f.known)
 		f.group = state.Stat.Czxid
 	}
 	known := make(map[string]Member, len(state.Names))
-	members := make([]Member, len(state.Names)) // the new ones
-	g, reading := errgroup.WithContext(ctx)
-	g.SetLimit(membersAtOnce)
+	members := make([]Member, len(state.Names)) // new members only
+	g, readCtx := errgroup.WithContext(ctx)
+	g.SetLimit(maxMemberReads)
 	for i, name := range state.Names {
 		if m, ok := f.known[name]; ok {
 			known[name] = m
 			continue
 		}
 		g.Go(func() error {
-			data, stat, err := f.s.Get(reading, f.path+"/"+name)
+			data, stat, err := f.s.Get(readCtx, f.path+"/"+name)
 			if errors.Is(err, ErrNoNode) {
-				return nil // gone again
+				return nil // the member has already left
 			}
 			members[i] = Member{Name: name, Data: data, Zxid: stat.Czxid}
 			return err

@@ -12,7 +12,7 @@ import (
 	"github.com/mwqueue/mw/zkserver/zktest"
 )
 
-// awaitMembers receives states of a group until the data of its members is want.
+// awaitMembers receives states until the members' data equals want.
 func awaitMembers(t *testing.T, states <-chan []coordinator.Member, want ...string) {
 	t.Helper()
 	var got []string
@@ -25,16 +25,16 @@ func awaitMembers(t *testing.T, states <-chan []coordinator.Member, want ...stri
 			return
 		}
 	}
-	t.Fatalf("the members were %q in the end, want %q", got, want)
+	t.Fatalf("final members = %q, want %q", got, want)
 }
 
 func TestGroupIsFollowedAsMembersComeAndGo(t *testing.T) {
 	v := newService(t)
 	one, two, client := v.connect(t), v.connect(t), v.connect(t)
-	ctx := within(t, 10*time.Second)
+	ctx := timeoutCtx(t, 10*time.Second)
 	states := client.FollowMembers(ctx, "/servers")
 	if first := <-states; len(first) != 0 {
-		t.Errorf("a group that is not there = %v", first)
+		t.Errorf("members of a missing group = %v, want none", first)
 	}
 	a, err := one.Join(ctx, "/servers", []byte("a:1"))
 	must(t, err)
@@ -48,23 +48,23 @@ func TestGroupIsFollowedAsMembersComeAndGo(t *testing.T) {
 
 	must(t, a.Leave(ctx))
 	awaitMembers(t, states, "b:1", "c:1")
-	if err := ended(t, a.Context()); !errors.Is(err, coordinator.ErrClosed) {
+	if err := waitCause(t, a.Context()); !errors.Is(err, coordinator.ErrClosed) {
 		t.Errorf("cause after leaving = %v", err)
 	}
-	must(t, a.Leave(ctx)) // again
+	must(t, a.Leave(ctx)) // Leave is idempotent
 	must(t, client.Delete(ctx, "/servers/"+b.Name(), coordinator.AnyVersion))
 	awaitMembers(t, states, "c:1")
-	if err := ended(t, b.Context()); !errors.Is(err, coordinator.ErrEvicted) {
+	if err := waitCause(t, b.Context()); !errors.Is(err, coordinator.ErrEvicted) {
 		t.Errorf("cause after being deleted = %v", err)
 	}
 }
 
-// The others lose a silent member when its session expires. The member itself knows before
-// that.
-func TestSilentMemberIsGone(t *testing.T) {
+// An unreachable member leaves the group when its session expires. Its own context is cancelled
+// before that.
+func TestUnreachableMemberLeavesGroup(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		one, client, proxy := apart(t)
-		ctx := within(t, 20*time.Second)
+		one, client, proxy := proxiedPair(t)
+		ctx := timeoutCtx(t, 20*time.Second)
 		m, err := one.Join(ctx, "/servers", []byte("a:1"))
 		must(t, err)
 		states := client.FollowMembers(ctx, "/servers")
@@ -72,19 +72,19 @@ func TestSilentMemberIsGone(t *testing.T) {
 		proxy.SetMode(zktest.Silence)
 		awaitMembers(t, states)
 		if m.Context().Err() == nil {
-			t.Error("the member was gone before it knew")
+			t.Error("the member left the group before its context was cancelled")
 		}
-		if err := ended(t, m.Context()); !errors.Is(err, coordinator.ErrSessionLost) {
+		if err := waitCause(t, m.Context()); !errors.Is(err, coordinator.ErrSessionLost) {
 			t.Errorf("cause = %v", err)
 		}
 	})
 }
 
-// If a group is deleted and created again, the same names belong to other members.
-func TestGroupMadeAgainHasOtherMembers(t *testing.T) {
+// In a recreated group, the same names refer to different members.
+func TestRecreatedGroupHasNewMembers(t *testing.T) {
 	v := newService(t)
 	s, client := v.connect(t), v.connect(t)
-	ctx := within(t, 10*time.Second)
+	ctx := timeoutCtx(t, 10*time.Second)
 	states := client.FollowMembers(ctx, "/servers")
 	put := func(data string) {
 		create(t, s, "/servers", coordinator.Persistent)
@@ -112,6 +112,6 @@ func TestFollowingAGroupEndsWithContextAndSession(t *testing.T) {
 	for range states {
 	}
 	for range s.FollowMembers(t.Context(), "/servers") {
-		t.Error("a closed session has a state of the group")
+		t.Error("received a state from a closed session")
 	}
 }

@@ -3,164 +3,211 @@ package coordinator
 import (
 	"errors"
 	"fmt"
+	"sync"
 	"time"
+
+	"github.com/mwqueue/mw/coordinator/zkconn"
 )
 
-// errNoAnswer ends a session whose lease has passed.
-var errNoAnswer = errors.New("no answer from the service")
+// A sessionLease holds what the service has granted: the session's ID, its timeout, and the time until which the
+// session cannot expire. It is safe for concurrent use.
+type sessionLease struct {
+	renewed chan struct{} // signalled by keepLease after each extension; see [Session.Renewed]
 
-// leaseTime is how long after sending a probe that was answered the session is safe.
-// The leader of the service counts the session timeout T from when it last heard of
-// the session. But a follower of Apache ZooKeeper passes that on only with its next
-// ping, so the leader may be T/3 and a tick behind. That leaves 0.6 T. (A follower of
-// mw's server answers a probe only when the leader has heard of the session.)
-func leaseTime(timeout time.Duration) time.Duration { return timeout * 6 / 10 }
-
-// A lease knows until when the service cannot have expired a session, and when to
-// probe the service again. It reads no clock: the caller passes the time in.
-//
-// The times carry Go's monotonic reading, so that setting the clock does not move
-// them. (That reading stands still while the machine is suspended; but writes are
-// fenced in any case.)
-type lease struct {
-	timeout  time.Duration // of the session
-	patience time.Duration // with a server that does not answer a probe
-	until    time.Time
-	next     time.Time // when to send the next probe
-	sent     time.Time // of the probe that is not answered yet; zero: none
-	gaveUp   bool      // on the server that does not answer it
+	mu      sync.Mutex    // protects the fields below
+	session int64         // 0 before the first handshake
+	granted time.Duration // the session timeout; the requested timeout before the first handshake
+	until   time.Time
 }
 
-// probeEvery is the longest time between two probes, so that silence is noticed soon in a
-// long session, too. In one that may be silent for hours, as in tests in virtual time, there
-// are probesPerTimeout.
+func newSessionLease(requested time.Duration) *sessionLease {
+	return &sessionLease{renewed: make(chan struct{}, 1), granted: requested}
+}
+
+// grant starts the lease if h is the first successful handshake. It returns the previously known session ID, or 0.
+func (l *sessionLease) grant(h zkconn.Handshake) (known int64) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	known = l.session
+	if known == 0 && h.Session != 0 {
+		l.session, l.granted, l.until = h.Session, h.Timeout, h.Sent.Add(leaseDuration(h.Timeout))
+	}
+	return known
+}
+
+func (l *sessionLease) extend(until time.Time) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	l.until = until
+}
+
+func (l *sessionLease) expiry() time.Time {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	return l.until
+}
+
+func (l *sessionLease) timeout() time.Duration {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	return l.granted
+}
+
+func (l *sessionLease) id() int64 {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	return l.session
+}
+
+// name returns the session ID in ZooKeeper's format.
+func (l *sessionLease) name() string { return fmt.Sprintf("0x%x", uint64(l.id())) }
+
+// errNoAnswer is the reason for ending a session whose lease has expired.
+var errNoAnswer = errors.New("no answer from the service")
+
+// leaseDuration returns how long a session cannot expire after a successful probe was sent. The
+// leader counts the session timeout T from the last activity that was reported to it. An Apache
+// ZooKeeper follower reports activity only with its next ping, so the leader can lag by T/3 plus
+// one tick. That leaves 0.6 T. A follower of mw's server replies to a probe only after the leader
+// has registered the activity.
+func leaseDuration(timeout time.Duration) time.Duration { return timeout * 6 / 10 }
+
+// A probeSchedule decides when to probe the service, when to leave an unresponsive server, and when
+// the lease has expired. It reads no clock: the caller passes in the time.
+//
+// The times use Go's monotonic clock, so changes to the wall clock do not affect them. The
+// monotonic clock stops while the machine is suspended, but fencing still protects writes in that
+// case.
+type probeSchedule struct {
+	timeout    time.Duration // the session timeout
+	maxSilence time.Duration // how long a server may leave a probe unanswered
+	until      time.Time
+	next       time.Time // when to send the next probe
+	sent       time.Time // when the outstanding probe was sent; zero if there is none
+	abandoned  bool      // shouldReconnect has returned true for the outstanding probe
+}
+
+// probeInterval is the maximum time between probes, so that an unresponsive server is detected
+// quickly even with a long session timeout. Timeouts of hours, which tests in virtual time use, get
+// only probesPerTimeout probes.
 const (
-	probeEvery       = time.Second
+	probeInterval    = time.Second
 	probesPerTimeout = 200
 )
 
-// patienceWith returns how long a server may leave a probe unanswered before its connection
-// is given up. If there are others, one of them may answer. If not, the network may have
-// forgotten the connection, and let a new one pass; or the server has stopped for a while,
-// which a new connection does not mend: so that takes longer.
-func patienceWith(servers int, timeout time.Duration) time.Duration {
+// silenceLimit returns how long a server may leave a probe unanswered before the client reconnects.
+// With several servers the limit is short, because another server may respond. With one server it
+// is longer: reconnecting helps if the network has dropped the connection, but not if the server
+// has stalled.
+func silenceLimit(servers int, timeout time.Duration) time.Duration {
 	if servers > 1 {
 		return min(timeout/4, 2*time.Second)
 	}
 	return max(timeout/4, 5*time.Second)
 }
 
-// over reports whether the lease has passed.
-func (l *lease) over(now time.Time) bool { return !now.Before(l.until) }
+// expired reports whether the lease has expired.
+func (l *probeSchedule) expired(now time.Time) bool { return !now.Before(l.until) }
 
 // due reports whether to send a probe.
-func (l *lease) due(now time.Time) bool { return l.sent.IsZero() && !now.Before(l.next) }
+func (l *probeSchedule) due(now time.Time) bool { return l.sent.IsZero() && !now.Before(l.next) }
 
-// probing notes that a probe is sent.
-func (l *lease) probing(now time.Time) {
-	l.sent, l.gaveUp = now, false
-	l.next = now.Add(min(l.timeout/6, max(probeEvery, l.timeout/probesPerTimeout)))
+// start records that a probe was sent.
+func (l *probeSchedule) start(now time.Time) {
+	l.sent, l.abandoned = now, false
+	l.next = now.Add(min(l.timeout/6, max(probeInterval, l.timeout/probesPerTimeout)))
 }
 
-// answered notes how the probe ended.
-func (l *lease) answered(now time.Time, err error) {
+// finish records the result of the outstanding probe.
+func (l *probeSchedule) finish(now time.Time, err error) {
 	if err == nil {
-		l.until = l.sent.Add(leaseTime(l.timeout))
+		l.until = l.sent.Add(leaseDuration(l.timeout))
 	} else {
-		l.next = now.Add(min(l.timeout/24, probeEvery/4))
+		l.next = now.Add(min(l.timeout/24, probeInterval/4))
 	}
 	l.sent = time.Time{}
 }
 
-// silent reports, once per probe, that the server has not answered for so long that
-// another connection should be tried while there is time.
-func (l *lease) silent(now time.Time) bool {
-	if l.sent.IsZero() || l.gaveUp || now.Before(l.sent.Add(l.patience)) {
+// shouldReconnect reports whether the outstanding probe has exceeded maxSilence. It returns true at
+// most once per probe.
+func (l *probeSchedule) shouldReconnect(now time.Time) bool {
+	if l.sent.IsZero() || l.abandoned || now.Before(l.sent.Add(l.maxSilence)) {
 		return false
 	}
-	l.gaveUp = true
+	l.abandoned = true
 	return true
 }
 
-// wake returns when something is to be done next.
-func (l *lease) wake() time.Time {
+// nextWakeup returns the time of the next probe, reconnect or expiry, whichever is first.
+func (l *probeSchedule) nextWakeup() time.Time {
 	at := l.until
 	switch {
 	case l.sent.IsZero() && l.next.Before(at):
 		at = l.next
-	case !l.sent.IsZero() && !l.gaveUp && l.sent.Add(l.patience).Before(at):
-		at = l.sent.Add(l.patience)
+	case !l.sent.IsZero() && !l.abandoned && l.sent.Add(l.maxSilence).Before(at):
+		at = l.sent.Add(l.maxSilence)
 	}
 	return at
 }
 
-// keepLease renews the lease until the session ends, and ends the session when the
-// lease passes. Started by open.
+// keepLease renews the lease until the session ends, and ends the session if the lease expires.
+// openTransport starts it.
 //
-//	new connection -> probe at once
-//	timer          -> give the session up, probe, or leave a silent server
-//	answer         -> renew
-func (s *Session) keepLease() {
-	l := lease{timeout: s.Timeout(), patience: patienceWith(len(s.cfg.Servers), s.Timeout()), until: s.Lease()}
+//	new connection -> probe immediately
+//	timer          -> end the session, probe, or leave an unresponsive server
+//	reply          -> renew the lease
+func (t *transport) keepLease(servers int) {
+	l := probeSchedule{timeout: t.lease.timeout(), maxSilence: silenceLimit(servers, t.lease.timeout()), until: t.lease.expiry()}
 	timer := time.NewTimer(0)
 	defer timer.Stop()
 	answers := make(chan error, 1)
-	var carrier int // number of the connection that carries the probe
+	var probeConn int // number of the connection that the probe was sent on
 	for {
 		select {
-		case <-s.ctx.Done():
+		case <-t.life.ctx.Done():
 			return
-		case <-s.reconnected:
-			if _, number := s.connection(); number != carrier { // else the probe has found the connection before we heard of it
+		case <-t.conns.reconnected:
+			if _, number := t.conns.current(); number != probeConn { // otherwise a probe has already been sent on the new connection
 				l.next = time.Now()
 			}
 		case <-timer.C:
 		case err := <-answers:
-			if now := time.Now(); !l.over(now) { // if it is over, the service may have decided so before the probe came
-				l.answered(now, err)
-				s.probed(l.until, carrier, err)
+			if now := time.Now(); !l.expired(now) { // after expiry, the service may have ended the session before the probe arrived
+				l.finish(now, err)
+				if err == nil {
+					t.lease.extend(l.until)
+					t.conns.synced(probeConn)
+					signal(t.lease.renewed)
+				}
 			}
 		}
 		now := time.Now()
-		if l.over(now) {
-			s.lose(fmt.Errorf("%w for %v", errNoAnswer, leaseTime(l.timeout)))
+		if l.expired(now) {
+			t.lose(fmt.Errorf("%w for %v", errNoAnswer, leaseDuration(l.timeout)))
 			return
 		}
-		switch connected, number := s.connection(); {
+		switch connected, number := t.conns.current(); {
 		case !l.due(now):
 		case isClosed(connected):
-			carrier = number
-			l.probing(now)
-			s.spawn(func() { answers <- s.probe() })
+			probeConn = number
+			l.start(now)
+			t.life.spawn(func() { answers <- t.probe() })
 		default:
-			l.next = l.until // the next connection wakes us before that
+			l.next = l.until // the next connection wakes the loop sooner
 		}
-		if l.silent(now) {
-			s.dialer.Disconnect()
+		if l.shouldReconnect(now) {
+			t.dialer.Disconnect()
 		}
-		timer.Reset(time.Until(l.wake()))
+		timer.Reset(time.Until(l.nextWakeup()))
 	}
 }
 
-// probe asks the leader of the service for a sign. It does not wait for room among the
-// requests in flight.
-func (s *Session) probe() error {
-	_, err := s.conn.Sync("/")
-	if kind, err := translate(err); kind == sessionOver {
-		s.lose(err)
+// probe sends a Sync, which makes a round trip to the leader. It bypasses the limit on requests in
+// flight.
+func (t *transport) probe() error {
+	_, err := t.lib.Sync("/")
+	if kind, err := translate(err); kind == sessionEnded {
+		t.lose(err)
 	}
 	return err
-}
-
-// probed publishes the outcome of a probe that was sent over the connection with that
-// number.
-func (s *Session) probed(until time.Time, connection int, err error) {
-	if err != nil {
-		return
-	}
-	s.mu.Lock()
-	s.lease = until
-	s.mu.Unlock()
-	s.synced(connection)
-	signal(s.renewed)
 }

@@ -17,11 +17,12 @@ import (
 	"github.com/mwqueue/mw/coordinator"
 )
 
-// holderServers names the service to a process that is to hold a lock.
+// holderServers is the environment variable that passes the connect string to a lock-holding child
+// process.
 const holderServers = "MW_TEST_HOLDER"
 
-// holdUntilLost takes /locks/a. Then it prints the time, and whether it held the lock a
-// moment later, again and again until it no longer does.
+// holdUntilLost acquires /locks/a. It then prints a timestamp and the result of Held in a loop,
+// until Held returns false.
 func holdUntilLost(servers string) int {
 	addrs, chroot, err := coordinator.ParseServers(servers)
 	if err != nil {
@@ -46,7 +47,7 @@ func holdUntilLost(servers string) int {
 	return 0
 }
 
-// hold starts a process that holds the lock, and returns when it does.
+// hold starts a child process and returns once the process holds the lock.
 func (v service) hold(t *testing.T) (*exec.Cmd, *bufio.Scanner) {
 	t.Helper()
 	cmd := exec.Command(os.Args[0])
@@ -57,20 +58,19 @@ func (v service) hold(t *testing.T) (*exec.Cmd, *bufio.Scanner) {
 	t.Cleanup(func() { _ = cmd.Process.Kill(); _ = cmd.Wait() })
 	lines := bufio.NewScanner(out)
 	if !lines.Scan() || !strings.HasSuffix(lines.Text(), "true") {
-		t.Fatalf("the holder says %q", lines.Text())
+		t.Fatalf("the holder printed %q", lines.Text())
 	}
 	return cmd, lines
 }
 
-// The holder is stopped for longer than its session lives, and another process takes the
-// lock. When the first wakes, it must know before it does anything, though none of its
-// timers has fired yet.
-func TestHolderThatWakesKnowsAtOnceThatItLost(t *testing.T) {
+// The holder is paused until its session expires and another process acquires the lock. When the
+// holder resumes, Held must return false immediately, before any timer has fired.
+func TestPausedHolderDetectsLossImmediately(t *testing.T) {
 	v := newService(t)
 	s := v.connect(t)
 	cmd, lines := v.hold(t)
 	must(t, cmd.Process.Signal(syscall.SIGSTOP))
-	lock, err := s.Lock(within(t, 30*time.Second), "/locks/a")
+	lock, err := s.Lock(timeoutCtx(t, 30*time.Second), "/locks/a")
 	must(t, err)
 	taken := time.Now().UnixNano()
 	must(t, cmd.Process.Signal(syscall.SIGCONT))
@@ -83,18 +83,18 @@ func TestHolderThatWakesKnowsAtOnceThatItLost(t *testing.T) {
 		}
 	}
 	if claims > 0 || !lock.Held() {
-		t.Errorf("%d times the lock was claimed when it was another's", claims)
+		t.Errorf("Held returned true %d times after another session acquired the lock", claims)
 	}
 	if !strings.Contains(last, coordinator.ErrLockLost.Error()) || exists(t, s, "/late") {
 		t.Errorf("late %s", last)
 	}
 }
 
-func TestLockOfAKilledHolderGoesToTheNext(t *testing.T) {
+func TestKilledHolderReleasesLock(t *testing.T) {
 	v := newService(t)
 	s := v.connect(t)
 	cmd, _ := v.hold(t)
 	must(t, cmd.Process.Kill())
-	_, err := s.Lock(within(t, 30*time.Second), "/locks/a")
+	_, err := s.Lock(timeoutCtx(t, 30*time.Second), "/locks/a")
 	must(t, err)
 }

@@ -2,28 +2,32 @@ package coordinator
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"time"
 
 	"github.com/go-zookeeper/zk"
+
 	"github.com/mwqueue/mw/coordinator/zkconn"
 )
 
-// ask sends requests together, and waits for their answers. It returns those that have come: all of them,
-// unless there is an error. That is one of this package's, see translate: [ErrUnknownOutcome] if the
-// requests were sent and an answer was lost; the cause of ctx's or the session's end if they were not sent.
-func (s *Session) ask(ctx context.Context, call *zkconn.Call) ([]zkconn.Answer, class, error) {
+// roundTrip sends the requests of a call and waits for their replies. It returns all replies, or on
+// error the replies that have arrived.
+//
+// Errors are converted by translate. The error is [ErrUnknownOutcome] if a reply was lost. If the
+// requests were not sent, the error is the reason why ctx or the session ended.
+func (t *transport) roundTrip(ctx context.Context, call *zkconn.Call) ([]zkconn.Answer, errorClass, error) {
 	pause := readBackoff()
 	for {
-		if err := s.admit(ctx); err != nil {
+		if err := t.admit(ctx); err != nil {
 			return nil, notExecuted, err
 		}
-		if s.dialer.Send(call) {
+		if t.dialer.Send(call) {
 			break
 		}
-		<-s.inFlight // the connection has just been lost
-		if s.pause(ctx, &pause) != nil {
-			return nil, notExecuted, notSent(ctx, s)
+		<-t.inFlight // the connection was just lost
+		if t.life.backoff(ctx, &pause) != nil {
+			return nil, notExecuted, t.notSent(ctx)
 		}
 	}
 	var reason error
@@ -31,99 +35,99 @@ func (s *Session) ask(ctx context.Context, call *zkconn.Call) ([]zkconn.Answer, 
 	case <-call.Done():
 	case <-ctx.Done():
 		reason = context.Cause(ctx)
-	case <-s.ctx.Done():
-		reason = context.Cause(s.ctx)
+	case <-t.life.ctx.Done():
+		reason = context.Cause(t.life.ctx)
 	}
-	if reason != nil && !isClosed(call.Done()) { // both at once: the answer counts
-		s.spawn(func() {
+	if reason != nil && !isClosed(call.Done()) { // a reply takes precedence over a simultaneous cancellation
+		t.life.spawn(func() {
 			<-call.Done()
-			<-s.inFlight
+			<-t.inFlight
 		})
-		return nil, unknown, fmt.Errorf("%w: %w", ErrUnknownOutcome, reason)
+		return nil, outcomeUnknown, fmt.Errorf("%w: %w", ErrUnknownOutcome, reason)
 	}
-	<-s.inFlight
+	<-t.inFlight
 	if !call.Complete() {
-		kind, err := s.judge(zk.ErrConnectionClosed)
+		kind, err := t.classify(zk.ErrConnectionClosed)
 		return call.Answers(), kind, err
 	}
 	return call.Answers(), definite, nil
 }
 
-// write makes one request that changes something, once.
-func (s *Session) write(ctx context.Context, call *zkconn.Call) (zkconn.Answer, error) {
-	answers, _, err := s.ask(ctx, call)
+// write sends a call with one write request. It never retries a request that was sent.
+func (t *transport) write(ctx context.Context, call *zkconn.Call) (zkconn.Answer, error) {
+	answers, _, err := t.roundTrip(ctx, call)
 	if err != nil {
 		return zkconn.Answer{}, err
 	}
-	_, err = s.judge(codeError(answers[0].Code))
+	_, err = t.classify(codeError(answers[0].Code))
 	return answers[0], err
 }
 
-// judge translates the library's error, and ends the session if the server says that
-// it is over.
-func (s *Session) judge(err error) (class, error) {
+// classify translates a client library error. It ends the session if the server reports that the
+// session has expired or moved.
+func (t *transport) classify(err error) (errorClass, error) {
 	kind, err := translate(err)
-	if kind == sessionOver {
-		s.lose(err)
+	if kind == sessionEnded {
+		t.lose(err)
 	}
-	if err != nil && s.dialer.Killed() {
-		<-s.ctx.Done() // lose cancels it right after killing the dialer
+	if err != nil && t.dialer.Killed() {
+		<-t.life.ctx.Done() // lose cancels the context right after it kills the dialer
 	}
-	if kind == unknown && s.ctx.Err() != nil {
-		err = fmt.Errorf("%w (%w)", err, context.Cause(s.ctx))
+	if kind == outcomeUnknown && t.life.ctx.Err() != nil {
+		err = fmt.Errorf("%w (%w)", err, context.Cause(t.life.ctx))
 	}
-	if kind == notExecuted && s.ctx.Err() != nil {
-		err = context.Cause(s.ctx)
+	if kind == notExecuted && t.life.ctx.Err() != nil {
+		err = context.Cause(t.life.ctx)
 	}
 	return kind, err
 }
 
-// admit waits for a connection and for room among the requests in flight. When it
-// returns an error, nothing was sent.
-func (s *Session) admit(ctx context.Context) error {
+// admit waits for a connection and takes a slot in t.inFlight, which the caller must release. After
+// an error, no slot is held and nothing may be sent.
+func (t *transport) admit(ctx context.Context) error {
 	for {
-		if err := s.awaitConnection(ctx); err != nil {
-			return notSent(ctx, s)
+		if err := t.awaitConnection(ctx); err != nil {
+			return t.notSent(ctx)
 		}
-		if err := s.awaitRoom(ctx); err != nil {
+		if err := t.acquireSlot(ctx); err != nil {
 			return err
 		}
-		if err := s.checkLease(ctx); err != nil {
-			<-s.inFlight
+		if err := t.checkLease(ctx); err != nil {
+			<-t.inFlight
 			return err
 		}
-		if connected, _ := s.connection(); isClosed(connected) {
+		if connected, _ := t.conns.current(); isClosed(connected) {
 			return nil
 		}
-		<-s.inFlight // the connection was lost while we waited
+		<-t.inFlight // the connection was lost during the wait for a slot
 	}
 }
 
-// awaitRoom takes a place among the requests in flight.
-func (s *Session) awaitRoom(ctx context.Context) error {
+// acquireSlot takes a slot in t.inFlight, and blocks while all slots are in use.
+func (t *transport) acquireSlot(ctx context.Context) error {
 	select {
-	case s.inFlight <- struct{}{}: // nearly always, and much cheaper than the next select
+	case t.inFlight <- struct{}{}: // fast path, much cheaper than the select below
 		return nil
 	default:
 	}
 	select {
-	case s.inFlight <- struct{}{}:
+	case t.inFlight <- struct{}{}:
 		return nil
 	case <-ctx.Done():
 		return context.Cause(ctx)
-	case <-s.ctx.Done():
-		return context.Cause(s.ctx)
+	case <-t.life.ctx.Done():
+		return context.Cause(t.life.ctx)
 	}
 }
 
-// checkLease gives the session up if its lease has passed. A process that was stopped
-// and goes on may come here before any of its timers fires.
-func (s *Session) checkLease(ctx context.Context) error {
-	if !time.Now().Before(s.Lease()) {
-		s.lose(fmt.Errorf("%w for %v", errNoAnswer, leaseTime(s.Timeout())))
+// checkLease ends the session if its lease has expired, and returns an error if ctx or the session
+// has ended. A process that resumes after a pause can get here before any of its timers fires.
+func (t *transport) checkLease(ctx context.Context) error {
+	if !time.Now().Before(t.lease.expiry()) {
+		t.lose(fmt.Errorf("%w for %v", errNoAnswer, leaseDuration(t.lease.timeout())))
 	}
-	if s.ctx.Err() != nil {
-		return context.Cause(s.ctx)
+	if t.life.ctx.Err() != nil {
+		return context.Cause(t.life.ctx)
 	}
 	if ctx.Err() != nil {
 		return context.Cause(ctx)
@@ -131,16 +135,16 @@ func (s *Session) checkLease(ctx context.Context) error {
 	return nil
 }
 
-// notSent says why a request was not sent: the session has ended, or ctx has, perhaps
-// while there was no connection.
-func notSent(ctx context.Context, s *Session) error {
-	if s.ctx.Err() != nil {
-		return context.Cause(s.ctx)
+// notSent returns the error for a request that was not sent because ctx or the session ended. The
+// error wraps ErrNoServer if ctx ended while there was no connection.
+func (t *transport) notSent(ctx context.Context) error {
+	if t.life.ctx.Err() != nil {
+		return context.Cause(t.life.ctx)
 	}
-	if connected, _ := s.connection(); isClosed(connected) {
+	if connected, _ := t.conns.current(); isClosed(connected) {
 		return context.Cause(ctx)
 	}
-	return s.notConnected(ctx)
+	return t.notConnected(ctx)
 }
 
 func isClosed(c <-chan struct{}) bool {
@@ -150,4 +154,95 @@ func isClosed(c <-chan struct{}) bool {
 	default:
 		return false
 	}
+}
+
+// errOverdue means that a request got no reply although the session is still live.
+var errOverdue = errors.New("no answer in time")
+
+// libWrite sends one request through the client library. The library does not support contexts and
+// can block forever, so f runs in its own goroutine, with a deadline. f is called only while there
+// is a connection, so an earlier error guarantees that nothing was sent.
+//
+// Errors are converted by translate. The error is [ErrUnknownOutcome] if the reply was lost. If the
+// request was not sent, the error is the reason why ctx or the session ended.
+func libWrite[T any](ctx context.Context, t *transport, f func(*zk.Conn) (T, error)) (T, error) {
+	v, _, err := libCall(ctx, t, f)
+	return v, err
+}
+
+// libRead is like libWrite, but for requests without side effects. It retries until the server
+// replies, or ctx or the session ends. [ErrTryLater] is retried too.
+func libRead[T any](ctx context.Context, t *transport, f func(*zk.Conn) (T, error)) (T, error) {
+	pause := readBackoff()
+	for {
+		v, kind, err := libCall(ctx, t, f)
+		if err == nil || kind.final() {
+			return v, err
+		}
+		if t.life.backoff(ctx, &pause) != nil {
+			var none T
+			return none, t.notSent(ctx)
+		}
+	}
+}
+
+// libCall implements libWrite, and also returns the class of the error.
+func libCall[T any](ctx context.Context, t *transport, f func(*zk.Conn) (T, error)) (T, errorClass, error) {
+	var none T
+	if err := t.admit(ctx); err != nil {
+		return none, notExecuted, err
+	}
+	var v T
+	var err error
+	answered := make(chan struct{}) // closed when v and err are set
+	if !t.life.spawn(func() {
+		defer close(answered)
+		v, err = f(t.lib)
+		<-t.inFlight
+	}) {
+		return none, notExecuted, context.Cause(t.life.ctx)
+	}
+	if reason := t.awaitReply(ctx, answered); reason != nil {
+		return none, outcomeUnknown, fmt.Errorf("%w: %w", ErrUnknownOutcome, reason)
+	}
+	if kind, err := t.classify(err); err != nil {
+		return none, kind, err
+	}
+	return v, definite, nil
+}
+
+// awaitReply waits until answered is closed. Otherwise it returns the reason for giving up.
+func (t *transport) awaitReply(ctx context.Context, answered <-chan struct{}) error {
+	overdue := time.NewTimer(2 * t.lease.timeout())
+	defer overdue.Stop()
+	var reason error
+	select {
+	case <-answered:
+		return nil
+	case <-ctx.Done():
+		reason = context.Cause(ctx)
+	case <-t.life.ctx.Done():
+		reason = context.Cause(t.life.ctx)
+	case <-overdue.C:
+		reason = errOverdue
+	}
+	if isClosed(answered) { // a reply takes precedence over a simultaneous cancellation
+		return nil
+	}
+	return reason
+}
+
+// libReadPath is like libRead, but validates path, applies the chroot, and names the path in
+// errors.
+func libReadPath[T any](ctx context.Context, rd *reader, verb, path string, f func(conn *zk.Conn, abs string) (T, error)) (T, error) {
+	var none T
+	if err := checkPath(path, false); err != nil {
+		return none, fmt.Errorf("%s %s: %w", verb, path, err)
+	}
+	abs := rd.root.abs(path)
+	v, err := libRead(ctx, rd.tr, func(conn *zk.Conn) (T, error) { return f(conn, abs) })
+	if err != nil {
+		return none, fmt.Errorf("%s %s: %w", verb, path, rd.acls.explain(err, path, readRole))
+	}
+	return v, nil
 }

@@ -6,16 +6,28 @@ import (
 	"errors"
 	"math/rand/v2"
 	"time"
+
+	"github.com/mwqueue/mw/internal/ctxtime"
 )
 
-// Backoff says how long to wait before each further try: twice as long each time,
-// give or take half at random, so that clients that lost the same server do not come
-// back together. The zero value is ready. It is not safe for concurrent use.
-type Backoff struct {
-	First time.Duration // default 50 ms
-	Most  time.Duration // default 3 s
+// Insist retries write while it returns [ErrTryLater], and returns its last result. The backoff
+// grows from 50 ms to 3 s. If ctx or the session ends first, Insist returns the last error. It logs
+// one warning before the first retry.
+//
+// Insist does not retry after [ErrUnknownOutcome], because only the caller can determine whether
+// the write was executed.
+func (s *Session) Insist(ctx context.Context, write func() error) error {
+	return s.tr.insist(ctx, write)
+}
 
-	last time.Duration // without the random part; 0: Next was not called yet
+// Backoff implements exponential backoff with jitter. Each delay is twice the previous delay, ±50
+// %, so that clients that lost the same server do not reconnect simultaneously. The zero value is
+// ready to use. A Backoff is not safe for concurrent use.
+type Backoff struct {
+	First time.Duration // initial delay; default 50 ms
+	Most  time.Duration // maximum delay; default 3 s
+
+	last time.Duration // the last delay without jitter; 0 before the first call of Next
 }
 
 const (
@@ -23,37 +35,23 @@ const (
 	maxBackoff = 3 * time.Second
 )
 
-// Next returns the next pause.
+// Next returns the next delay.
 func (b *Backoff) Next() time.Duration {
 	b.last = min(max(2*b.last, cmp.Or(b.First, minBackoff)), cmp.Or(b.Most, maxBackoff))
 	return jitter(b.last)
 }
 
-// Reset makes the next pause the first.
+// Reset restarts the backoff at the initial delay.
 func (b *Backoff) Reset() { b.last = 0 }
 
-// Wait blocks for the next pause, or until ctx ends: then it returns the cause.
-func (b *Backoff) Wait(ctx context.Context) error {
-	timer := time.NewTimer(b.Next())
-	defer timer.Stop()
-	select {
-	case <-timer.C:
-		return nil
-	case <-ctx.Done():
-		return context.Cause(ctx)
-	}
-}
+// Wait sleeps for the next delay. If ctx ends first, Wait returns its cause.
+func (b *Backoff) Wait(ctx context.Context) error { return ctxtime.Sleep(ctx, b.Next()) }
 
 // jitter spreads d over ±50 %.
 func jitter(d time.Duration) time.Duration { return d/2 + rand.N(d+1) }
 
-// Insist calls write until it returns something else than [ErrTryLater], and returns
-// that. The pauses grow from 50 ms to 3 s. When ctx or the session ends first, it
-// returns the last error. The log gets one line, before the first pause.
-//
-// It does not repeat a write whose outcome is unknown: only the caller can find out
-// whether it was executed.
-func (s *Session) Insist(ctx context.Context, write func() error) error {
+// insist implements [Session.Insist].
+func (t *transport) insist(ctx context.Context, write func() error) error {
 	var pause Backoff
 	for {
 		err := write()
@@ -61,53 +59,24 @@ func (s *Session) Insist(ctx context.Context, write func() error) error {
 			return err
 		}
 		if pause.last == 0 {
-			s.log.Warn().Err(err).Msg("service takes no writes for now, still trying")
+			t.log.Warn().Err(err).Msg("service is temporarily rejecting writes, retrying")
 		}
-		if s.pause(ctx, &pause) != nil {
+		if t.life.backoff(ctx, &pause) != nil {
 			return err
 		}
 	}
 }
 
-// insist is Insist for a write that returns a value.
-func insist[T any](ctx context.Context, s *Session, write func() (T, error)) (T, error) {
+// retryWrite implements [Session.Insist] for a write that returns a value.
+func retryWrite[T any](ctx context.Context, t *transport, write func() (T, error)) (T, error) {
 	var v T
-	err := s.Insist(ctx, func() (err error) {
+	err := t.insist(ctx, func() (err error) {
 		v, err = write()
 		return err
 	})
 	return v, err
 }
 
-// pause waits for the next pause of b, or until ctx or the session ends: then it
-// returns the cause.
-func (s *Session) pause(ctx context.Context, b *Backoff) error {
-	if ctx.Err() != nil {
-		return context.Cause(ctx)
-	}
-	timer := time.NewTimer(b.Next())
-	defer timer.Stop()
-	select {
-	case <-timer.C:
-		return nil
-	case <-ctx.Done():
-		return context.Cause(ctx)
-	case <-s.ctx.Done():
-		return context.Cause(s.ctx)
-	}
-}
-
-// sleep blocks for d. It returns false if ctx has ended.
-func sleep(ctx context.Context, d time.Duration) bool {
-	if d <= 0 {
-		return ctx.Err() == nil
-	}
-	timer := time.NewTimer(d)
-	defer timer.Stop()
-	select {
-	case <-timer.C:
-		return true
-	case <-ctx.Done():
-		return false
-	}
-}
+// readBackoff returns the backoff for retried reads. The first delay is short, because the usual
+// cause is a lost connection and admit already waits for the next connection.
+func readBackoff() Backoff { return Backoff{First: time.Millisecond} }

@@ -21,7 +21,7 @@ func onFullDisk(t *testing.T) (*coordinator.Session, *waltest.Disk) {
 	disk.SetCapacity(1)
 	big := make([]byte, coordinator.MaxDataBytes)
 	for {
-		synctest.Wait() // the server finds that it has no next segment before this one is full
+		synctest.Wait() // lets the server fail to preallocate its next segment before the current segment fills up
 		_, err := s.Create(t.Context(), "/tasks/task-", big, coordinator.Sequential)
 		if errors.Is(err, coordinator.ErrTryLater) {
 			return s, disk
@@ -30,9 +30,9 @@ func onFullDisk(t *testing.T) (*coordinator.Session, *waltest.Disk) {
 	}
 }
 
-// A server whose disk is full refuses writes for a while. That must not end masters and
-// workers.
-func TestFullDiskIsWaitedOut(t *testing.T) {
+// A server with a full disk temporarily rejects writes. Campaigns and locks must keep retrying, so
+// that masters and workers do not exit.
+func TestRecipesRetryWhileDiskIsFull(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		s, disk := onFullDisk(t)
 		if _, err := s.Create(t.Context(), "/workers/w", nil, coordinator.Ephemeral); errors.Is(err, coordinator.ErrRefused) || !errors.Is(err, coordinator.ErrTryLater) {
@@ -62,7 +62,7 @@ func TestFullDiskIsWaitedOut(t *testing.T) {
 		}
 		disk.SetCapacity(0)
 		if term := <-elected; term == nil {
-			t.Error("the campaign was given up")
+			t.Error("Campaign failed, want it to retry")
 		}
 		must(t, <-locked)
 	})
@@ -85,7 +85,7 @@ func TestInsistEndsWithTheContext(t *testing.T) {
 		}
 	})
 }
-func TestPausesGrowToALimit(t *testing.T) {
+func TestBackoffGrowsToLimit(t *testing.T) {
 	b := coordinator.Backoff{First: 10 * time.Millisecond, Most: 50 * time.Millisecond}
 	about := func(want time.Duration) {
 		t.Helper()

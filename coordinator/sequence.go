@@ -3,63 +3,66 @@ package coordinator
 import (
 	"context"
 	"maps"
+	"slices"
 	"sync"
 	"time"
 
+	"github.com/mwqueue/mw/coordinator/zkconn"
+	"github.com/mwqueue/mw/internal/ctxtime"
 	"github.com/mwqueue/mw/task"
 )
 
-// Entries is what [Session.FollowSequence] sends.
+// Entries is an update that [Session.FollowSequence] sends.
 type Entries struct {
-	// Whole: Names has all the children that there were as of Stat.Pzxid, and perhaps
-	// some that came since; any other child that was known is gone. Otherwise Names has
-	// only children that came.
+	// Whole marks a full listing. Names then contains all children as of Stat.Pzxid, and possibly
+	// some newer children. Any other child has been deleted. If Whole is false, Names contains only
+	// new children.
 	Whole bool
 
-	Names  []string // in no order; the receiver owns them
-	Exists bool     // whether the directory exists; if not, there are no children
+	Names  []string // unordered; owned by the receiver
+	Exists bool     // whether the directory exists; if not, Names is empty
 
-	// Stat is that of the directory; only its Czxid unless Whole. See [Children] about
-	// a directory that was created again.
+	// Stat is the directory's Stat. Unless Whole is set, only Czxid is valid. See [Children] for
+	// how to detect a recreated directory.
 	Stat Stat
 
-	// Read has what was read of some of the names as they came, not before ReadSince: see
+	// Read holds the prefetched data of some of the children, read no earlier than ReadSince. See
 	// [Session.FollowTasksAndRead].
 	Read      map[string]Got
 	ReadSince time.Time
 }
 
-// FollowSequence sends the children of a directory that may be big, and most of whose
-// children are created as sequential znodes with that prefix: first all of them, then
-// those that come. Unlike [Session.FollowChildren], it does not list the directory at
-// each change:
+// FollowSequence watches a large directory whose children are mostly sequential znodes with the
+// given prefix. It sends a full listing first, and then incremental updates. Unlike
+// [Session.FollowChildren], it does not list the directory after every change:
 //
-//   - A sequential znode is sent as soon as it is created. A watch waits for the number
-//     that the service gives next; then the directory's Stat tells which numbers were
-//     given.
-//   - Other names, deletions and a new directory show in the Stat, too, and make a new
-//     listing. While no watch would tell of them, the Stat is read four times a second.
-//     A new name is sent within about a second. So are deletions, if there are up to
-//     5,000 children, and later if there are more: listings for deletions take at most
-//     a hundredth of the time.
-//   - After each reconnect, and about once a minute, the directory is listed.
+//   - A sequential znode is sent as soon as it is created. A watch on the next sequence number
+//     detects it, and the directory's Stat shows which numbers have been assigned.
+//   - Other names, deletions and a recreated directory also show in the Stat, and trigger a full
+//     listing. While no watch covers them, the Stat is polled four times a second. A new name is
+//     sent within about a second. The same holds for deletions with up to 5,000 children. With more
+//     children deletions take longer, because such listings use at most 1 % of the time.
+//   - The directory is also listed after each reconnect, and about once a minute.
 //
-// A directory with at most 100 children is listed at each change. Nothing is skipped:
-// what a slow receiver has not taken is merged. The channel is closed when ctx or the
-// session ends.
+// A directory with at most 100 children is listed after every change. No update is dropped: updates
+// for a slow receiver are merged. The channel is closed when ctx or the session ends.
 func (s *Session) FollowSequence(ctx context.Context, path, prefix string) <-chan Entries {
-	return s.followSequence(ctx, path, prefix, func() bool { return false })
+	return followSequence(ctx, s.awaits, path, prefix, func() bool { return false })
 }
 
-func (s *Session) followSequence(ctx context.Context, path, prefix string, reads func() bool) <-chan Entries {
-	q := &sequence{s: s, path: path, prefix: prefix, reads: reads, box: newMailbox()}
+// followSequence starts a sequenceWatch and returns its channel of updates.
+func followSequence(ctx context.Context, aw *awaiter, path, prefix string, reads func() bool) <-chan Entries {
+	q := &sequenceWatch{
+		tr: aw.tr, reader: aw.reader, awaits: aw, resync: aw.resync,
+		path: path, prefix: prefix, wantData: reads, box: newMailbox(),
+	}
 	out := make(chan Entries)
 	if err := checkPath(path+"/"+prefix, true); err != nil {
-		s.log.Error().Str("path", path).Err(err).Msg("path not followed")
+		aw.tr.log.Error().Str("path", path).Err(err).Msg("cannot follow an invalid path")
 		close(out)
 		return out
 	}
-	if !s.spawn(func() { q.deliver(ctx, out) }) {
+	if !aw.tr.life.spawn(func() { q.deliver(ctx, out) }) {
 		close(out)
 	}
 	return out
@@ -70,51 +73,54 @@ func (s *Session) FollowTasks(ctx context.Context) <-chan Entries {
 	return s.FollowSequence(ctx, task.TasksPath, task.IDPrefix)
 }
 
-// FollowTasksAndRead is [Session.FollowTasks] for a receiver that reads each task anyway: as long as reads
-// returns true, the data of most tasks that come is read by the request that finds them.
+// FollowTasksAndRead is like [Session.FollowTasks], but prefetches task data into Entries.Read.
+// While reads returns true, the request that discovers a new task usually reads its data too.
 func (s *Session) FollowTasksAndRead(ctx context.Context, reads func() bool) <-chan Entries {
-	return s.followSequence(ctx, task.TasksPath, task.IDPrefix, reads)
+	return followSequence(ctx, s.awaits, task.TasksPath, task.IDPrefix, reads)
 }
 
-// A sequence follows one directory for one receiver: run puts what it finds into box,
-// and deliver sends that on. The fields below box are run's.
-type sequence struct {
-	s            *Session
+// A sequenceWatch follows one directory of sequential znodes for one receiver. run puts updates
+// into box, and deliver forwards them. The fields after box are owned by run.
+type sequenceWatch struct {
+	tr     *transport
+	reader *reader
+	awaits *awaiter
+	resync *resyncPacer
+
 	path, prefix string
-	reads        func() bool // whether to read what comes
+	wantData     func() bool // reports whether to prefetch the data of new children
 	box          *mailbox
 
-	tally   tally
-	listed  time.Time       // when the last listing began
-	cost    time.Duration   // of it
-	changed <-chan struct{} // closed at any change of the children; nil: no watch
+	counter  childCounter
+	listedAt time.Time       // when the last listing began
+	cost     time.Duration   // cost of the last listing
+	changed  <-chan struct{} // closed when the children change; nil without a watch
 
-	lastNews time.Time // when a look last found new numbers
-	quiet    int       // looks since then without any, counted up to quietLooks
+	lastArrival time.Time // when a scan last found new sequence numbers
+	emptyScans  int       // consecutive scans that found nothing, capped at idleScans
 
-	arrival  <-chan struct{} // closed when the znode with the awaited number is created; nil: no watch
+	arrival  <-chan struct{} // closed when the znode numbered awaited is created; nil without a watch
 	awaited  task.Seq
-	noWatch  bool // no watch can be set for the next number, for now
-	sentNext bool // the znode with the number tally.next was sent already
+	noWatch  bool // the next number currently cannot be watched
+	sentNext bool // the znode numbered counter.next has already been published
 
-	pzxid  int64  // of the directory when it was last listed
-	coming coming // reads of the awaited number, if they can wait at the service
+	pzxid    int64    // the directory's Pzxid at the last listing
+	prefetch prefetch // the await for the next numbers, if the server supports awaits
 }
 
-// deliver runs the sequence and sends what it finds. It closes out when ctx or the
-// session has ended.
-func (q *sequence) deliver(ctx context.Context, out chan<- Entries) {
+// deliver starts run and forwards its updates to out. It closes out when ctx or the session ends.
+func (q *sequenceWatch) deliver(ctx context.Context, out chan<- Entries) {
 	defer close(out)
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
-	defer context.AfterFunc(q.s.ctx, cancel)()
+	defer context.AfterFunc(q.tr.life.ctx, cancel)()
 	var wg sync.WaitGroup
 	defer wg.Wait()
 	defer cancel()
 	wg.Go(func() { q.run(ctx) })
 	for {
 		select {
-		case <-q.box.full:
+		case <-q.box.ready:
 			e, ok := q.box.take()
 			if !ok {
 				continue
@@ -128,16 +134,16 @@ func (q *sequence) deliver(ctx context.Context, out chan<- Entries) {
 	}
 }
 
-// send sends e, merged with all that comes before the receiver takes it. It returns
-// false when ctx has ended.
-func (q *sequence) send(ctx context.Context, e Entries, out chan<- Entries) bool {
+// send sends e to out, and merges newer updates into e while the receiver is not ready. It returns
+// false if ctx has ended.
+func (q *sequenceWatch) send(ctx context.Context, e Entries, out chan<- Entries) bool {
 	for {
 		select {
 		case out <- e:
 			return true
-		case <-q.box.full:
+		case <-q.box.ready:
 			if more, ok := q.box.take(); ok {
-				e = e.and(more)
+				e = e.merge(more)
 			}
 		case <-ctx.Done():
 			return false
@@ -145,39 +151,39 @@ func (q *sequence) send(ctx context.Context, e Entries, out chan<- Entries) bool
 	}
 }
 
-// A mailbox holds what deliver has not taken yet, merged into one.
+// A mailbox holds the updates that deliver has not taken yet, merged into one.
 type mailbox struct {
-	full chan struct{} // signalled when something is put in
+	ready chan struct{} // signalled by put
 
-	mu   sync.Mutex // protects the field below
-	mail *Entries
+	mu      sync.Mutex // protects the field below
+	pending *Entries
 }
 
-func newMailbox() *mailbox { return &mailbox{full: make(chan struct{}, 1)} }
+func newMailbox() *mailbox { return &mailbox{ready: make(chan struct{}, 1)} }
 
 func (m *mailbox) put(e Entries) {
 	m.mu.Lock()
-	if m.mail != nil {
-		e = m.mail.and(e)
+	if m.pending != nil {
+		e = m.pending.merge(e)
 	}
-	m.mail = &e
+	m.pending = &e
 	m.mu.Unlock()
-	signal(m.full)
+	signal(m.ready)
 }
 
 func (m *mailbox) take() (e Entries, ok bool) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	if m.mail == nil {
+	if m.pending == nil {
 		return e, false
 	}
-	e, m.mail = *m.mail, nil
+	e, m.pending = *m.pending, nil
 	return e, true
 }
 
-// and merges later entries into e, which must not be used any more.
-func (e Entries) and(later Entries) Entries {
-	if len(e.Read) > 0 && e.Stat.Czxid == later.Stat.Czxid { // in another directory the same names are others' znodes
+// merge combines e with a later update. e must not be used afterwards.
+func (e Entries) merge(later Entries) Entries {
+	if len(e.Read) > 0 && e.Stat.Czxid == later.Stat.Czxid { // in a recreated directory, the same names refer to other znodes
 		maps.Copy(e.Read, later.Read)
 		later.Read, later.ReadSince = e.Read, e.ReadSince
 	}
@@ -190,4 +196,210 @@ func (e Entries) and(later Entries) Entries {
 		e.Exists, e.Stat = later.Exists, later.Stat
 	}
 	return e
+}
+
+// These constants determine how often a sequenceWatch reads its directory.
+const (
+	smallDirectory = 100 // up to this many children, every change triggers a listing
+
+	// Listings that are triggered by deletions use at most 1/listFactor of the time, because the
+	// receiver and the server each spend about as long on them. A listing for a name out of
+	// sequence is delayed by at most maxRelist.
+	listFactor = 100
+	minRelist  = 100 * time.Millisecond
+	maxRelist  = time.Second
+
+	readAhead = 4 // number of tasks that are read along with a listing
+
+	rescanDelay           = time.Millisecond       // between scans after new numbers were found
+	unwatchedScanInterval = 20 * time.Millisecond  // between scans while the next number is not watched
+	statInterval          = 250 * time.Millisecond // between scans while the child list is not watched
+	idleScans             = 4                      // empty scans before the next number is watched
+	idleTime              = time.Second            // time without new numbers before a listing that only renews the watch
+)
+
+// run alternates between listing the directory and following it incrementally. deliver starts it,
+// and it returns when ctx ends.
+func (q *sequenceWatch) run(ctx context.Context) {
+	defer func() { q.prefetch.finish() }()
+	var pause Backoff
+	for ctx.Err() == nil {
+		refreshed := q.tr.conns.refreshed()
+		err := q.list(ctx)
+		if err == nil {
+			err = q.untilNextListing(ctx, refreshed)
+		}
+		if err == nil {
+			pause.Reset()
+			continue
+		}
+		if ctx.Err() == nil {
+			q.tr.log.Warn().Str("path", q.path).Err(err).Msg("cannot read path, retrying")
+		}
+		_ = pause.Wait(ctx)
+	}
+}
+
+// list publishes all children and sets a watch on the child list.
+func (q *sequenceWatch) list(ctx context.Context) error {
+	began := time.Now()
+	_, connection := q.tr.conns.current()
+	c, fired, read, err := q.readList(ctx)
+	if err != nil {
+		return err
+	}
+	q.listedAt, q.changed = began, fired
+	q.cost = min(time.Since(began), baseReadCost+time.Duration(len(c.Names))*nameCost)
+	if _, now := q.tr.conns.current(); now != connection {
+		q.cost = 0 // the time was mostly spent reconnecting
+	}
+	q.publishList(c, read, began)
+	return nil
+}
+
+// publishList resets the counter from a full listing, and publishes the listing.
+func (q *sequenceWatch) publishList(c Children, read map[string]Got, since time.Time) {
+	q.pzxid = c.Stat.Pzxid
+	q.counter.reset(c.Stat, len(c.Names), task.NextSeqAmong(c.Stat.Cversion, c.Stat.NumChildren, q.prefix, c.Names))
+	q.emptyScans, q.noWatch, q.sentNext = idleScans, false, false
+	q.box.put(Entries{Whole: true, Names: c.Names, Exists: c.Exists, Stat: c.Stat, Read: read, ReadSince: since})
+}
+
+// readList lists the directory and sets a watch on it. A small directory is usually listed because
+// a task has arrived, so the same batch also reads the next few tasks.
+func (q *sequenceWatch) readList(ctx context.Context) (c Children, fired <-chan struct{}, read map[string]Got, err error) {
+	if q.counter.czxid == 0 || q.counter.count > smallDirectory || !q.wantData() {
+		c, fired, err = q.reader.watchChildren(ctx, q.path, watchCreation)
+		return c, fired, nil, err
+	}
+	reads := []Read{{op: zkconn.GetChildren, path: q.path, watch: true}}
+	for i := range readAhead {
+		reads = append(reads, ReadData(q.path+"/"+q.name(q.counter.next+task.Seq(i))))
+	}
+	all := make([]Got, len(reads))
+	q.reader.readAll(ctx, reads, all)
+	list := all[0]
+	if list.Err != nil {
+		c, fired, err = q.reader.watchChildren(ctx, q.path, watchCreation)
+		return c, fired, nil, err
+	}
+	read = make(map[string]Got)
+	for i, got := range all[1:] {
+		if name := q.name(q.counter.next + task.Seq(i)); got.Err == nil && slices.Contains(list.Names, name) {
+			read[name] = got
+		}
+	}
+	return Children{Names: list.Names, Exists: true, Stat: list.Stat}, list.watch.Fired(), read, nil
+}
+
+// untilNextListing follows the directory incrementally, and returns when the next full listing is
+// due.
+//
+//	small directory               -> wait for any change
+//	child created or deleted      -> scan once
+//	awaited number created        -> publish it; scan unless that covers all changes
+//	last scan found new children  -> scan again
+//	no watch is set               -> scan periodically
+//	listing due, reconnected,     -> return
+//	or resync timer
+func (q *sequenceWatch) untilNextListing(ctx context.Context, refreshed <-chan struct{}) error {
+	resync := time.NewTimer(jitter(q.resync.interval()))
+	defer resync.Stop()
+	timer := time.NewTimer(pollInterval)
+	defer timer.Stop()
+	settled := false // true if the next scan can be skipped
+	for {
+		if q.counter.count <= smallDirectory {
+			switch known, due := q.awaitList(ctx, refreshed, resync.C); {
+			case known:
+				continue
+			case due:
+				return context.Cause(ctx)
+			}
+			return q.awaitChange(ctx, refreshed, resync.C)
+		}
+		if !settled {
+			if err := q.watchNext(ctx); err != nil {
+				return err
+			}
+			if known, err := q.scan(ctx); err != nil || !known {
+				return err
+			}
+		}
+		settled = false
+		var err error
+		wake, due := q.nextWakeup()
+		timer.Reset(wake)
+		relist := true
+		select {
+		case <-timer.C:
+			relist = due
+		case <-q.changed:
+			q.changed, relist = nil, false
+			if q.prefetch.await != nil { // the prefetch usually reports the same change, so skip the scan
+				q.emptyScans, settled = idleScans-1, true
+			}
+		case <-q.arrival:
+			relist = false
+			settled, err = q.handleArrival(ctx)
+		case <-refreshed:
+		case <-resync.C:
+		case <-ctx.Done():
+			err = context.Cause(ctx)
+		}
+		if relist || err != nil {
+			return err
+		}
+	}
+}
+
+// awaitChange blocks until a small directory must be listed again.
+func (q *sequenceWatch) awaitChange(ctx context.Context, refreshed <-chan struct{}, resync <-chan time.Time) error {
+	var poll <-chan time.Time
+	if q.changed == nil {
+		timer := time.NewTimer(jitter(pollInterval))
+		defer timer.Stop()
+		poll = timer.C
+	}
+	select {
+	case <-q.changed:
+		_ = ctxtime.Sleep(ctx, time.Until(q.listedAt.Add(readInterval(q.cost))))
+	case <-refreshed:
+	case <-resync:
+	case <-poll:
+	case <-ctx.Done():
+	}
+	return context.Cause(ctx)
+}
+
+// nextWakeup returns how long to sleep unless a watch fires, and whether a listing is due after
+// that time.
+func (q *sequenceWatch) nextWakeup() (wake time.Duration, due bool) {
+	now := time.Now()
+	switch {
+	case q.emptyScans < idleScans:
+		wake = rescanDelay
+	case q.arrival == nil && !q.noWatch:
+		wake = 0
+	case q.arrival == nil:
+		wake = unwatchedScanInterval
+	case q.changed == nil:
+		wake = statInterval
+	default:
+		wake = 2 * resyncInterval
+	}
+	at := q.listedAt.Add(max(listFactor*q.cost, minRelist))
+	switch {
+	case q.counter.newNames:
+		at = q.listedAt.Add(min(max(listFactor*q.cost, minRelist), maxRelist))
+	case q.counter.outdated:
+	case q.changed == nil && q.emptyScans >= idleScans: // a listing renews the watch
+		if quiet := q.lastArrival.Add(idleTime); quiet.After(at) {
+			at = quiet
+		}
+	default:
+		return wake, false
+	}
+	left := max(at.Sub(now), 0)
+	return min(wake, left), left <= wake
 }

@@ -15,22 +15,22 @@ import (
 	"github.com/mwqueue/mw/zkserver/zktest"
 )
 
-// A roll keeps the children that the receiver of a sequence knows.
-type roll struct {
+// A childSet reconstructs a directory's children from the updates of FollowSequence.
+type childSet struct {
 	t      *testing.T
 	states <-chan coordinator.Entries
 	names  map[string]bool
 	exists bool
 	czxid  int64
-	whole  int // listings received
+	whole  int // number of full listings received
 }
 
-func followTasks(ctx context.Context, t *testing.T, s *coordinator.Session) *roll {
-	return &roll{t: t, states: s.FollowTasks(ctx), names: make(map[string]bool)}
+func followTasks(ctx context.Context, t *testing.T, s *coordinator.Session) *childSet {
+	return &childSet{t: t, states: s.FollowTasks(ctx), names: make(map[string]bool)}
 }
 
-// take receives what is ready, without waiting.
-func (r *roll) take() {
+// drain applies all available updates without waiting.
+func (r *childSet) drain() {
 	for {
 		synctest.Wait()
 		select {
@@ -38,14 +38,14 @@ func (r *roll) take() {
 			if !ok {
 				return
 			}
-			r.enter(e)
+			r.apply(e)
 		default:
 			return
 		}
 	}
 }
 
-func (r *roll) enter(e coordinator.Entries) {
+func (r *childSet) apply(e coordinator.Entries) {
 	r.t.Helper()
 	r.exists = e.Exists
 	if e.Whole {
@@ -53,18 +53,18 @@ func (r *roll) enter(e coordinator.Entries) {
 		r.czxid = e.Stat.Czxid
 		clear(r.names)
 	} else if e.Stat.Czxid != r.czxid {
-		r.t.Fatalf("additions to %d, the listing was of %d", e.Stat.Czxid, r.czxid)
+		r.t.Fatalf("got an update for directory %d after a listing of directory %d", e.Stat.Czxid, r.czxid)
 	}
 	for _, name := range e.Names {
 		if !e.Whole && r.names[name] {
-			r.t.Errorf("%s is told twice", name)
+			r.t.Errorf("%s was sent twice", name)
 		}
 		r.names[name] = true
 	}
 }
 
-// fill creates n tasks.
-func fill(t testing.TB, s *coordinator.Session, n int) {
+// createTasks creates n tasks.
+func createTasks(t testing.TB, s *coordinator.Session, n int) {
 	t.Helper()
 	for ; n > 0; n -= coordinator.MaxMultiOps {
 		var ops []coordinator.Op
@@ -76,55 +76,55 @@ func fill(t testing.TB, s *coordinator.Session, n int) {
 	}
 }
 
-// Sequential znodes are sent at once, and without listing the older ones. One listing
-// follows, which sets a watch for names out of sequence.
+// Sequential znodes are sent immediately, without listing the directory. One listing follows, which
+// sets a watch for names out of sequence.
 func TestBigDirectoryIsNotListedAtEachChange(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		cfg, _ := inMemory(t)
 		s := connect(t, cfg)
-		fill(t, s, 2000)
+		createTasks(t, s, 2000)
 		ctx, cancel := context.WithCancel(t.Context())
 		defer cancel()
 		r := followTasks(ctx, t, s)
 		time.Sleep(10 * time.Second)
-		r.take()
+		r.drain()
 		if len(r.names) != 2000 || r.whole != 1 {
 			t.Fatalf("%d names in %d listings", len(r.names), r.whole)
 		}
 		for i := range 300 {
-			made := create(t, s, "/tasks/task-", coordinator.Sequential)
-			time.Sleep(5 * time.Millisecond) // virtual: what it takes without a watch
-			r.take()
-			if name := made[len("/tasks/"):]; !r.names[name] {
-				t.Fatalf("%s, the %d., is not told", name, i)
+			created := create(t, s, "/tasks/task-", coordinator.Sequential)
+			time.Sleep(5 * time.Millisecond) // virtual time; the latency without a watch
+			r.drain()
+			if name := created[len("/tasks/"):]; !r.names[name] {
+				t.Fatalf("%s (task %d) was not sent", name, i)
 			}
 			time.Sleep(time.Duration(i) * time.Millisecond / 10)
 		}
 		if r.whole > 1 {
 			t.Errorf("%d listings for 300 tasks", r.whole-1)
 		}
-		fill(t, s, 3000) // many at once
+		createTasks(t, s, 3000) // a burst
 		time.Sleep(50 * time.Millisecond)
-		r.take()
+		r.drain()
 		if len(r.names) != 5300 {
 			t.Errorf("%d names, want 5300", len(r.names))
 		}
 		r.whole = 0
 		time.Sleep(30 * time.Second)
-		r.take()
+		r.drain()
 		if r.whole > 2 {
-			t.Errorf("%d listings while nothing happens", r.whole)
+			t.Errorf("got %d listings of an idle directory", r.whole)
 		}
 	})
 }
 
-// The service reads a new task as soon as it is created, so nobody has to ask for it.
-func TestTasksComeWithTheirData(t *testing.T) {
-	for _, others := range []int{0, 3, 300} { // a short list, and one that is not sent at each change
+// The server pushes a new task's data, so the client sends no read request.
+func TestTaskDataIsPrefetched(t *testing.T) {
+	for _, others := range []int{0, 3, 300} { // small directories, and a directory that is followed incrementally
 		synctest.Test(t, func(t *testing.T) {
 			cfg, _ := inMemory(t)
 			other := connect(t, cfg)
-			fill(t, other, others)
+			createTasks(t, other, others)
 			var asked zktest.Tally
 			cfg.Dial = asked.Through(cfg.Dial)
 			tasks := connect(t, cfg).FollowTasksAndRead(t.Context(), func() bool { return true })
@@ -135,7 +135,7 @@ func TestTasksComeWithTheirData(t *testing.T) {
 				asked.Counts()
 				path := create(t, other, "/tasks/task-", coordinator.Sequential)
 				var data []byte
-				for data == nil { // a listing may have come before
+				for data == nil { // a listing may arrive first
 					data = (<-tasks).Read[path[len("/tasks/"):]].Bytes
 				}
 				if asked := asked.Counts(); string(data) != "data" || asked[wire.OpGetData]+asked[wire.OpGetChildren2]+asked[wire.OpExists] > 0 {
@@ -146,26 +146,25 @@ func TestTasksComeWithTheirData(t *testing.T) {
 	}
 }
 
-// One task with a number far ahead, made by hand, does not make every new task cost a
-// listing.
-func TestNumberMadeByHandDoesNotMakeListings(t *testing.T) {
+// A manually created task with a far higher number must not make every new task trigger a listing.
+func TestManualNumberCausesNoListings(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		cfg, _ := inMemory(t)
 		s := connect(t, cfg)
-		fill(t, s, 1000)
+		createTasks(t, s, 1000)
 		create(t, s, "/tasks/task-2000000000", coordinator.Persistent)
 		ctx, cancel := context.WithCancel(t.Context())
 		defer cancel()
 		r := followTasks(ctx, t, s)
 		time.Sleep(10 * time.Second)
-		r.take()
+		r.drain()
 		r.whole = 0
 		for range 100 {
-			made := create(t, s, "/tasks/task-", coordinator.Sequential)
+			created := create(t, s, "/tasks/task-", coordinator.Sequential)
 			time.Sleep(100 * time.Millisecond)
-			r.take()
-			if name := made[len("/tasks/"):]; !r.names[name] {
-				t.Fatalf("%s is not told", name)
+			r.drain()
+			if name := created[len("/tasks/"):]; !r.names[name] {
+				t.Fatalf("%s was not sent", name)
 			}
 		}
 		if r.whole > 1 {
@@ -174,18 +173,18 @@ func TestNumberMadeByHandDoesNotMakeListings(t *testing.T) {
 	})
 }
 
-// A znode that was made by hand with the next number is there before that is given.
-func TestNextNumberMadeByHandIsLookedForNowAndThen(t *testing.T) {
+// A manually created znode has the next sequence number before the server assigns that number.
+func TestManualNextNumberCausesNoBusyLoop(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		cfg, _ := inMemory(t)
 		other := connect(t, cfg)
-		fill(t, other, 300)
+		createTasks(t, other, 300)
 		var asked zktest.Tally
 		cfg.Dial = asked.Through(cfg.Dial)
 		r := followTasks(t.Context(), t, connect(t, cfg))
 		time.Sleep(time.Minute)
-		r.take()
-		create(t, other, "/tasks/task-0000000301", coordinator.Persistent) // which takes number 300
+		r.drain()
+		create(t, other, "/tasks/task-0000000301", coordinator.Persistent) // consumes number 300
 		time.Sleep(10 * time.Second)
 		asked.Counts()
 		time.Sleep(10 * time.Second)
@@ -194,19 +193,19 @@ func TestNextNumberMadeByHandIsLookedForNowAndThen(t *testing.T) {
 			n += of
 		}
 		if n > 2000 {
-			t.Errorf("asked %d times in 10 s", n)
+			t.Errorf("sent %d requests in 10 s", n)
 		}
 	})
 }
 
-// Names made by hand, deletions and a new directory are noticed within a second and a
-// half, whenever they come.
+// Manually created names, deletions and a recreated directory are detected within 1.5 s, whenever
+// they occur.
 func TestChangesOutOfSequenceAreNoticed(t *testing.T) {
 	const soon = 1500 * time.Millisecond
 	synctest.Test(t, func(t *testing.T) {
 		cfg, _ := inMemory(t)
 		s := connect(t, cfg)
-		fill(t, s, 1000)
+		createTasks(t, s, 1000)
 		ctx, cancel := context.WithCancel(t.Context())
 		defer cancel()
 		r := followTasks(ctx, t, s)
@@ -215,30 +214,30 @@ func TestChangesOutOfSequenceAreNoticed(t *testing.T) {
 			create(t, s, "/tasks/task-", coordinator.Sequential)
 			time.Sleep(wait)
 			create(t, s, fmt.Sprintf("/tasks/by-hand-%d", wait), coordinator.Persistent)
-			next := create(t, s, "/tasks/task-", coordinator.Sequential) // no znode has the number between
+			next := create(t, s, "/tasks/task-", coordinator.Sequential) // the manual create consumed the previous number
 			time.Sleep(soon)
-			r.take()
+			r.drain()
 			if !r.names[fmt.Sprintf("by-hand-%d", wait)] || !r.names[next[len("/tasks/"):]] {
-				t.Errorf("after %v: a name made by hand, or the next, is not noticed", wait)
+				t.Errorf("after %v: the manual name or the next task was not sent", wait)
 			}
 			must(t, s.Delete(t.Context(), next, 0))
 			time.Sleep(soon)
-			r.take()
+			r.drain()
 			if r.names[next[len("/tasks/"):]] {
 				t.Errorf("after %v: a deletion is not noticed", wait)
 			}
 		}
-		empty(t, s)
+		deleteAllTasks(t, s)
 		must(t, s.Delete(t.Context(), "/tasks", coordinator.AnyVersion))
 		time.Sleep(soon)
-		r.take()
+		r.drain()
 		if len(r.names) > 0 || r.exists {
-			t.Errorf("%d names in a directory that is gone", len(r.names))
+			t.Errorf("%d names remain after the directory was deleted", len(r.names))
 		}
 		must(t, s.EnsureTree(t.Context()))
-		fill(t, s, 700)
+		createTasks(t, s, 700)
 		time.Sleep(soon)
-		r.take()
+		r.drain()
 		if len(r.names) != 700 || !r.exists {
 			t.Errorf("%d names in the new directory", len(r.names))
 		}
@@ -248,8 +247,7 @@ func TestChangesOutOfSequenceAreNoticed(t *testing.T) {
 	})
 }
 
-// empty deletes all tasks.
-func empty(t testing.TB, s *coordinator.Session) {
+func deleteAllTasks(t testing.TB, s *coordinator.Session) {
 	t.Helper()
 	names, _, err := s.Children(t.Context(), "/tasks")
 	must(t, err)
@@ -263,9 +261,9 @@ func empty(t testing.TB, s *coordinator.Session) {
 	}
 }
 
-// Whatever happens to the directory and the connection, the receiver soon knows the
-// children that there are.
-func TestSequenceFollowsAnything(t *testing.T) {
+// After random changes to the directory and random connection failures, the receiver converges to
+// the actual children.
+func TestSequenceConvergesUnderRandomChanges(t *testing.T) {
 	seed := rand.Uint64()
 	random := rand.New(rand.NewPCG(seed, 0))
 	synctest.Test(t, func(t *testing.T) {
@@ -287,7 +285,7 @@ func TestSequenceFollowsAnything(t *testing.T) {
 			for range random.IntN(8) {
 				switch random.IntN(12) {
 				case 0:
-					fill(t, other, random.IntN(800))
+					createTasks(t, other, random.IntN(800))
 				case 1:
 					hand++
 					create(t, other, fmt.Sprintf("/tasks/x%d", hand), coordinator.Persistent)
@@ -295,7 +293,7 @@ func TestSequenceFollowsAnything(t *testing.T) {
 					deleteSome(t, other, random)
 				case 3:
 					if random.IntN(4) == 0 {
-						empty(t, other)
+						deleteAllTasks(t, other)
 						must(t, other.Delete(t.Context(), "/tasks", coordinator.AnyVersion))
 						time.Sleep(time.Duration(random.IntN(2)) * time.Second)
 						must(t, other.EnsureTree(t.Context()))
@@ -307,7 +305,7 @@ func TestSequenceFollowsAnything(t *testing.T) {
 				case 6:
 					if random.IntN(4) == 0 {
 						if random.IntN(2) == 0 {
-							_ = s.Close() // confirmed or not
+							_ = s.Close() // may or may not be confirmed
 						} else {
 							proxy.SetMode(zktest.Silence)
 							<-s.Context().Done()
@@ -325,15 +323,15 @@ func TestSequenceFollowsAnything(t *testing.T) {
 					time.Sleep(time.Duration(random.IntN(3000)) * 100 * time.Microsecond)
 				}
 				if random.IntN(3) == 0 {
-					r.take()
+					r.drain()
 				}
 			}
 			time.Sleep(3 * time.Second)
-			r.take()
+			r.drain()
 			names, _, err := other.Children(t.Context(), "/tasks")
 			must(t, err)
 			if got := slices.Sorted(maps.Keys(r.names)); !slices.Equal(got, slices.Sorted(slices.Values(names))) {
-				t.Fatalf("seed %d, round %d: %d names told, %d there", seed, round, len(got), len(names))
+				t.Fatalf("seed %d, round %d: got %d names, want %d", seed, round, len(got), len(names))
 			}
 		}
 	})

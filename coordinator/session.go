@@ -7,60 +7,31 @@ import (
 	"net"
 	"strings"
 	"sync"
-	"sync/atomic"
 	"time"
-
-	"github.com/go-zookeeper/zk"
-	"github.com/mwqueue/mw/coordinator/zkconn"
-	"github.com/rs/zerolog"
 )
 
-// Session is one session with the service. The ephemeral znodes that it creates live
-// as long as it does, over any number of connections. A session that is lost stays
-// lost: the caller connects anew.
+// Session is one ZooKeeper session. Its ephemeral znodes live as long as the session, across any
+// number of reconnects. A lost session never recovers: the caller must call [Connect] again.
 //
-// A Session owns goroutines from [Connect] until it is closed or lost: those of the
-// client library, one that renews the lease, and some for each followed path. Its
-// methods may be called by many goroutines.
+// A Session runs goroutines from [Connect] until it is closed or lost: the client library's
+// goroutines, one that renews the lease, and some for each followed path. It is safe for concurrent
+// use.
 type Session struct {
 	cfg    Config
-	log    zerolog.Logger
-	dialer *zkconn.Dialer
-	conn   *zk.Conn
-
-	ctx    context.Context // ends when the session is given up
-	cancel context.CancelCauseFunc
-	done   chan struct{} // closed by finish when every goroutine has ended
-
-	// confirmed: the service has closed the session. Written by finish before it
-	// closes done.
-	confirmed bool
-
-	inFlight    chan struct{} // one token for each request
-	renewed     chan struct{} // see Renewed; sent to by keepLease, without waiting
-	reconnected chan struct{} // tells keepLease of a new connection; sent to without waiting
-	feeds       feeds
-	pace        pace
-	access      atomic.Pointer[access]    // never nil
-	awaitsFull  atomic.Pointer[time.Time] // see awaitsNoMore; nil: never
-
-	mu          sync.Mutex // protects the fields below
-	id          int64
-	timeout     time.Duration // as granted
-	lease       time.Time     // see Lease
-	connected   chan struct{} // closed while there is a connection; replaced when it is lost
-	connections int           // so far
-	fresh       chan struct{} // closed, and replaced, when the first Sync over a new connection is answered
-	freshConn   int           // the number of that connection
-	wg          sync.WaitGroup
-	finishing   bool // no new goroutine may start
+	life   *lifetime
+	tr     *transport
+	acls   *aclPolicy
+	access *accessManager
+	reader *reader
+	writer *writer
+	awaits *awaiter
+	feeds  *feedSet
 }
 
-// Connect opens a session. It blocks until a server grants one, or until ctx or
-// ConnectTimeout ends: then the error wraps [ErrNoServer] and names the servers and
-// what the last attempt failed with. It may return up to two seconds later than that
-// if Config.Dial ignores the end of its context, because nothing that it began goes
-// on afterwards.
+// Connect opens a session. It blocks until a server grants the session, ctx ends, or ConnectTimeout
+// expires. On failure the error wraps [ErrNoServer], and names the servers and the last connection
+// error. Connect leaves no goroutines behind, so it can return up to two seconds late if
+// Config.Dial ignores its context.
 func Connect(ctx context.Context, cfg Config) (*Session, error) {
 	cfg, err := cfg.withDefaults()
 	if err != nil {
@@ -80,187 +51,210 @@ func Connect(ctx context.Context, cfg Config) (*Session, error) {
 		if ctx.Err() != nil {
 			return nil, fmt.Errorf("connect to %s: %w", strings.Join(cfg.Servers, ","), err)
 		}
-		cfg.Log.Debug().Err(err).Msg("session not opened")
+		cfg.Log.Debug().Err(err).Msg("cannot open a session, retrying")
 		_ = pause.Wait(ctx)
 	}
 }
 
-// open tries to open one session, over as many connections as it takes.
+// open makes one attempt to open a session. The attempt can span several connections.
 func open(ctx context.Context, cfg Config) (*Session, error) {
-	s := newSession(cfg)
-	conn, events, err := zk.Connect(cfg.Servers, cfg.SessionTimeout,
-		zk.WithDialer(s.dialer.Dial), zk.WithHostProvider(s.dialer), zk.WithEventCallback(s.onEvent),
-		zk.WithLogger(silent{}), zk.WithLogInfo(false), zk.WithMaxBufferSize(maxFrameBytes))
+	tr, err := openTransport(ctx, cfg)
 	if err != nil {
 		return nil, err
 	}
-	s.conn = conn
-	go s.finish(events)
-
-	if err := s.awaitConnection(ctx); err != nil {
-		err = s.notConnected(ctx) // before Kill, which would become the dialer's last error
-		s.cancel(ErrClosed)
-		s.dialer.Kill()
-		<-s.done // so that none of our goroutines outlives the call
-		return nil, err
-	}
-	s.spawn(s.keepLease)
-	time.Sleep(zkconn.RaceDelay)
-	if err := s.followAccess(ctx); err != nil {
+	s, root := &Session{cfg: cfg, life: tr.life, tr: tr, acls: newACLPolicy(cfg.Role)}, chrootPath(cfg.Chroot)
+	s.reader = &reader{tr: tr, root: root, acls: s.acls}
+	s.writer = &writer{tr: tr, root: root, acls: s.acls, reader: s.reader}
+	s.access = &accessManager{tr: tr, acls: s.acls, reader: s.reader, writer: s.writer, identities: cfg.Identities}
+	s.awaits = &awaiter{tr: tr, reader: s.reader, resync: &resyncPacer{lease: tr.lease}}
+	s.feeds = &feedSet{tr: tr, reader: s.reader, awaits: s.awaits, resync: s.awaits.resync, byKey: make(map[feedKey]any)}
+	if err := s.access.follow(ctx); err != nil {
 		_ = s.Close()
 		return nil, err
 	}
-	s.log.Debug().Str("session", s.Name()).Msg("session opened")
+	tr.log.Debug().Str("session", s.Name()).Msg("session opened")
 	return s, nil
 }
 
-func newSession(cfg Config) *Session {
-	s := &Session{
-		cfg:         cfg,
-		log:         cfg.Log,
-		done:        make(chan struct{}),
-		inFlight:    make(chan struct{}, maxInFlight),
-		renewed:     make(chan struct{}, 1),
-		reconnected: make(chan struct{}, 1),
-		timeout:     cfg.SessionTimeout,
-		connected:   make(chan struct{}),
-		fresh:       make(chan struct{}),
-	}
-	s.access.Store(new(access))
-	s.ctx, s.cancel = context.WithCancelCause(context.Background())
-	s.dialer = zkconn.New(zkconn.Config{
-		Servers: cfg.Servers, Timeout: cfg.SessionTimeout, Dial: cfg.Dial, Log: cfg.Log, Auth: cfg.Auth, OnHandshake: s.onHandshake,
-	})
-	s.feeds.init()
-	return s
-}
-
-// notConnected says why there is no connection. ctx has ended.
-func (s *Session) notConnected(ctx context.Context) error {
-	if err := s.dialer.Err(); err != nil {
-		return fmt.Errorf("%w: %w (%w)", ErrNoServer, err, context.Cause(ctx))
-	}
-	return fmt.Errorf("%w: no answer (%w)", ErrNoServer, context.Cause(ctx))
-}
-
-// ID returns the session's number, the EphemeralOwner of what it creates.
-func (s *Session) ID() int64 {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	return s.id
-}
+// ID returns the session ID, which is the EphemeralOwner of the session's ephemeral znodes.
+func (s *Session) ID() int64 { return s.tr.lease.id() }
 
 // Timeout returns the session timeout that the server granted.
-func (s *Session) Timeout() time.Duration {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	return s.timeout
-}
+func (s *Session) Timeout() time.Duration { return s.tr.lease.timeout() }
 
-// WarnIfShort logs that the service keeps the session for less time than was asked for, if
-// so. It is for who asks for long sessions, to call once.
+// WarnIfShort logs a warning if the server granted a shorter session timeout than requested.
+// Programs that depend on a long timeout should call it once.
 func (s *Session) WarnIfShort() {
 	if granted := s.Timeout(); granted < s.cfg.SessionTimeout {
-		s.log.Warn().Stringer("asked", s.cfg.SessionTimeout).Stringer("granted", granted).
-			Msg("service allows shorter sessions only (maxSessionTimeout, tickTime): it may be away for less time before what runs is interrupted")
+		s.tr.log.Warn().Stringer("asked", s.cfg.SessionTimeout).Stringer("granted", granted).
+			Msg("server granted a shorter session timeout than requested (see maxSessionTimeout and tickTime): a shorter outage of the service will interrupt running tasks")
 	}
 }
 
-// Context ends with cause [ErrSessionLost] when the service has expired the session,
-// or may have because the lease has passed; and with [ErrClosed] after Close.
-func (s *Session) Context() context.Context { return s.ctx }
+// Context returns a context that is cancelled when the session ends. The cause is [ErrSessionLost]
+// if the session or its lease has expired, and [ErrClosed] after Close.
+func (s *Session) Context() context.Context { return s.life.ctx }
 
-// ServerAddr returns the address of the server that the session was last connected to. It
-// is nil between two connections.
-func (s *Session) ServerAddr() net.Addr { return s.dialer.RemoteAddr() }
+// ServerAddr returns the server address of the latest connection. It can be nil while the session
+// reconnects.
+func (s *Session) ServerAddr() net.Addr { return s.tr.dialer.RemoteAddr() }
 
-// LocalAddr returns our end of the latest connection: an address of this machine that most
-// likely can be reached from wherever the service can.
-func (s *Session) LocalAddr() net.Addr { return s.dialer.LocalAddr() }
+// LocalAddr returns the local address of the latest connection. Machines that can reach the service
+// can most likely reach this address too.
+func (s *Session) LocalAddr() net.Addr { return s.tr.dialer.LocalAddr() }
 
-// Lease returns the time before which the service cannot have expired the session.
-// Every answer of the service moves it on. When it passes, the session is given up.
-func (s *Session) Lease() time.Time {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	return s.lease
+// Lease returns the earliest time at which the service could expire the session. Every successful
+// probe extends the lease. When the lease expires, the session ends with [ErrSessionLost].
+func (s *Session) Lease() time.Time { return s.tr.lease.expiry() }
+
+// Renewed returns a channel that receives a value whenever the lease is extended. Unreceived values
+// are coalesced. The channel supports only one receiver.
+func (s *Session) Renewed() <-chan struct{} { return s.tr.lease.renewed }
+
+// Close ends the session, and the service immediately deletes the session's ephemeral znodes. Close
+// blocks for at most one second. It returns [ErrUnknownOutcome] if the service did not confirm the
+// close; the znodes are then deleted when the session expires. For a lost session, Close only waits
+// for the goroutines. With [Config.QuickClose], Close does not wait at all.
+func (s *Session) Close() error { return s.tr.close(s.cfg.QuickClose) }
+
+// Name returns the session ID in ZooKeeper's hexadecimal format.
+func (s *Session) Name() string { return s.tr.lease.name() }
+
+// A lifetime holds the context of a session and tracks the goroutines that end with the session.
+type lifetime struct {
+	ctx    context.Context // cancelled when the session is closed or lost
+	cancel context.CancelCauseFunc
+
+	mu      sync.Mutex // protects the fields below
+	wg      sync.WaitGroup
+	waiting bool // wait has been called, so no goroutine may start
 }
 
-// Renewed receives a value when the lease has moved on. Values that nobody receives
-// are merged into one. It serves one receiver.
-func (s *Session) Renewed() <-chan struct{} { return s.renewed }
-
-// Close ends the session at the service, which deletes its ephemeral znodes at once.
-// It blocks for a second at most. The error is [ErrUnknownOutcome] when the service
-// did not confirm; then the znodes go when the session expires there. Closing a lost
-// session only waits for its goroutines. With [Config.QuickClose] it waits for nothing.
-func (s *Session) Close() error {
-	left := s.cfg.QuickClose && s.ctx.Err() == nil && s.dialer.Leave()
-	s.cancel(ErrClosed)
-	if left {
-		return nil
-	}
-	lost := !errors.Is(context.Cause(s.ctx), ErrClosed)
-	limit := time.NewTimer(zkconn.CloseTimeout + 50*time.Millisecond)
-	defer limit.Stop()
-	select {
-	case <-s.done:
-		if s.confirmed || lost {
-			return nil
-		}
-	case <-limit.C:
-		if lost {
-			return nil
-		}
-	}
-	return fmt.Errorf("close session %s: %w", s.Name(), ErrUnknownOutcome)
+func newLifetime() *lifetime {
+	ctx, cancel := context.WithCancelCause(context.Background())
+	return &lifetime{ctx: ctx, cancel: cancel}
 }
 
-// Name returns the session's number as ZooKeeper prints it.
-func (s *Session) Name() string { return sessionName(s.ID()) }
-
-// sessionName formats a session's ID as ZooKeeper prints it.
-func sessionName(id int64) string { return fmt.Sprintf("0x%x", uint64(id)) }
-
-// lose gives the session up: nothing more is sent for it.
-func (s *Session) lose(reason error) {
-	s.dialer.Kill()
-	s.cancel(fmt.Errorf("%w: %w", ErrSessionLost, reason))
-}
-
-// finish waits for the end of the session, and then for that of its goroutines.
-// Started by open.
-func (s *Session) finish(events <-chan zk.Event) {
-	defer close(s.done)
-	<-s.ctx.Done()
-	if cause := context.Cause(s.ctx); errors.Is(cause, ErrSessionLost) {
-		s.log.Debug().Str("session", s.Name()).Err(cause).Msg("session lost") // whoever owns it says what follows
-	}
-	s.dialer.Close(s.conn)
-	for range events {
-		// The library closes events when its own goroutines have ended.
-	}
-	s.confirmed = s.dialer.Confirmed()
-	s.dialer.Kill()
-	s.mu.Lock()
-	s.finishing = true
-	s.mu.Unlock()
-	s.wg.Wait()
-}
-
-// spawn runs f in a goroutine that finish waits for. It returns false, and does not
-// run f, when finish has begun to wait.
-func (s *Session) spawn(f func()) bool {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	if s.finishing {
+// spawn runs f in a tracked goroutine. After wait has been called, spawn returns false and does not run f.
+func (l *lifetime) spawn(f func()) bool {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	if l.waiting {
 		return false
 	}
-	s.wg.Go(f)
+	l.wg.Go(f)
 	return true
 }
 
-// silent is a zk.Logger. The dialer logs what matters of the library's messages.
-type silent struct{}
+// wait blocks until all tracked goroutines have exited.
+func (l *lifetime) wait() {
+	l.mu.Lock()
+	l.waiting = true
+	l.mu.Unlock()
+	l.wg.Wait()
+}
 
-func (silent) Printf(string, ...any) {}
+// ended reports whether ctx or the session has ended.
+func (l *lifetime) ended(ctx context.Context) bool { return ctx.Err() != nil || l.ctx.Err() != nil }
+
+// mayRetry reports whether an idempotent write that returned err should be repeated. That is the case if its outcome
+// is unknown and both ctx and the session are live.
+func (l *lifetime) mayRetry(ctx context.Context, err error) bool {
+	return errors.Is(err, ErrUnknownOutcome) && !l.ended(ctx)
+}
+
+// cause returns why the session has ended or, if the session is live, why ctx has ended.
+func (l *lifetime) cause(ctx context.Context) error {
+	if l.ctx.Err() != nil {
+		return context.Cause(l.ctx)
+	}
+	return context.Cause(ctx)
+}
+
+// backoff sleeps for the next delay of b. If ctx or the session ends first, it returns the cause.
+func (l *lifetime) backoff(ctx context.Context, b *Backoff) error {
+	if ctx.Err() != nil {
+		return context.Cause(ctx)
+	}
+	timer := time.NewTimer(b.Next())
+	defer timer.Stop()
+	select {
+	case <-timer.C:
+		return nil
+	case <-ctx.Done():
+		return context.Cause(ctx)
+	case <-l.ctx.Done():
+		return context.Cause(l.ctx)
+	}
+}
+
+// Client provides a live session and replaces it when it is lost. It suits callers that own no
+// ephemeral znodes.
+type Client struct {
+	cfg        Config
+	connecting chan struct{} // semaphore, held by the caller that is connecting
+
+	mu     sync.Mutex // protects the fields below
+	s      *Session   // the latest session, which may have ended
+	closed bool
+}
+
+// NewClient returns a client. It connects at the first call of [Client.Session].
+func NewClient(cfg Config) *Client {
+	return &Client{cfg: cfg, connecting: make(chan struct{}, 1)}
+}
+
+// Session returns the live session, or connects. The session belongs to the client: do
+// not close it.
+func (c *Client) Session(ctx context.Context) (*Session, error) {
+	if s, err := c.current(); s != nil || err != nil {
+		return s, err
+	}
+	select {
+	case c.connecting <- struct{}{}:
+		defer func() { <-c.connecting }()
+	case <-ctx.Done():
+		return nil, context.Cause(ctx)
+	}
+	if s, err := c.current(); s != nil || err != nil {
+		return s, err
+	}
+	s, err := Connect(ctx, c.cfg)
+	if err != nil {
+		return nil, err
+	}
+	c.mu.Lock()
+	c.s = s
+	closed := c.closed
+	c.mu.Unlock()
+	if closed {
+		_ = s.Close()
+		return nil, ErrClosed
+	}
+	return s, nil
+}
+
+// current returns the session if it is live, and nil otherwise.
+func (c *Client) current() (*Session, error) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	switch {
+	case c.closed:
+		return nil, ErrClosed
+	case c.s != nil && c.s.life.ctx.Err() == nil:
+		return c.s, nil
+	}
+	return nil, nil
+}
+
+// Close closes the session. After that, Session returns [ErrClosed].
+func (c *Client) Close() error {
+	c.mu.Lock()
+	s := c.s
+	c.closed = true
+	c.mu.Unlock()
+	if s == nil {
+		return nil
+	}
+	return s.Close()
+}

@@ -7,20 +7,23 @@ import (
 	"fmt"
 	"maps"
 	"net"
+	"os"
 	"slices"
 	"strings"
+	"sync"
 	"sync/atomic"
 	"testing"
 	"testing/synctest"
 	"time"
 
+	"github.com/rs/zerolog"
+
 	"github.com/mwqueue/mw/coordinator"
 	"github.com/mwqueue/mw/zkserver"
 	"github.com/mwqueue/mw/zkserver/zktest"
-	"github.com/rs/zerolog"
 )
 
-// closedPort returns an address where nobody listens.
+// closedPort returns an address that refuses connections.
 func closedPort(t testing.TB) string {
 	t.Helper()
 	l, err := net.Listen("tcp", "127.0.0.1:0")
@@ -29,7 +32,7 @@ func closedPort(t testing.TB) string {
 	return l.Addr().String()
 }
 
-func TestConnectSaysWhyThereIsNoServer(t *testing.T) {
+func TestConnectReportsDialError(t *testing.T) {
 	addr := closedPort(t)
 	_, err := coordinator.Connect(t.Context(), coordinator.Config{Servers: []string{addr}, ConnectTimeout: 300 * time.Millisecond})
 	if !errors.Is(err, coordinator.ErrNoServer) || !strings.Contains(err.Error(), addr) || !strings.Contains(err.Error(), "refused") {
@@ -38,11 +41,11 @@ func TestConnectSaysWhyThereIsNoServer(t *testing.T) {
 	ctx, cancel := context.WithCancel(t.Context())
 	cancel()
 	if _, err := coordinator.Connect(ctx, coordinator.Config{Servers: []string{addr}}); !errors.Is(err, context.Canceled) {
-		t.Errorf("err = %v, want the context's, too", err)
+		t.Errorf("err = %v, want it to wrap context.Canceled", err)
 	}
 }
 
-func TestCloseEndsEphemeralsAtOnce(t *testing.T) {
+func TestCloseDeletesEphemerals(t *testing.T) {
 	v := newService(t)
 	s, other := v.connect(t), v.connect(t)
 	path := create(t, s, "/workers/w", coordinator.Ephemeral)
@@ -54,7 +57,7 @@ func TestCloseEndsEphemeralsAtOnce(t *testing.T) {
 	if took := time.Since(began); took > leeway {
 		t.Errorf("Close took %v", took)
 	}
-	if err := ended(t, s.Context()); !errors.Is(err, coordinator.ErrClosed) {
+	if err := waitCause(t, s.Context()); !errors.Is(err, coordinator.ErrClosed) {
 		t.Errorf("cause = %v, want ErrClosed", err)
 	}
 	if _, err := s.Create(t.Context(), "/workers/x", nil, 0); !errors.Is(err, coordinator.ErrClosed) || errors.Is(err, coordinator.ErrUnknownOutcome) {
@@ -63,7 +66,7 @@ func TestCloseEndsEphemeralsAtOnce(t *testing.T) {
 	must(t, s.Close())
 }
 
-func TestQuickCloseEndsEphemerals(t *testing.T) {
+func TestQuickCloseDeletesEphemerals(t *testing.T) {
 	v := newService(t)
 	other, cfg := v.connect(t), v.config()
 	cfg.QuickClose = true
@@ -94,8 +97,8 @@ func TestCloseIsBounded(t *testing.T) {
 	}
 }
 
-// A session outlives its connections: one can break without any effect on callers. The
-// log says that it broke, and that there is another.
+// A session survives broken connections without any effect on callers. Each loss and each reconnect
+// is logged.
 func TestSessionOutlivesItsConnections(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		cfg, proxy := inMemory(t)
@@ -106,19 +109,19 @@ func TestSessionOutlivesItsConnections(t *testing.T) {
 		before := s.ID()
 		for range 3 {
 			proxy.Cut()
-			if _, _, err := s.Get(within(t, time.Second), path); err != nil {
+			if _, _, err := s.Get(timeoutCtx(t, time.Second), path); err != nil {
 				t.Fatalf("a read after the cut: %v", err)
 			}
 		}
 		if s.ID() != before || s.Context().Err() != nil {
 			t.Errorf("session = %x, was %x: %v", s.ID(), before, context.Cause(s.Context()))
 		}
-		must(t, s.Close()) // it logs no more
+		must(t, s.Close()) // stops further writes to the log
 		if lost, again := strings.Count(log.String(), "connection lost"), strings.Count(log.String(), "connected again"); lost != 3 || again != 3 {
-			t.Errorf("the log tells of %d losses and %d new connections, want 3 of each:\n%s", lost, again, &log)
+			t.Errorf("logged %d losses and %d reconnects, want 3 of each:\n%s", lost, again, &log)
 		}
 		if !strings.Contains(log.String(), `"the connection ended soon after its handshake","message":"no server reached`) {
-			t.Errorf("the log does not say why the session goes on trying:\n%s", &log)
+			t.Errorf("the log lacks the reason for retrying:\n%s", &log)
 		}
 	})
 }
@@ -130,7 +133,7 @@ func TestLeaseIsRenewed(t *testing.T) {
 		if s.Timeout() != cfg.SessionTimeout {
 			t.Fatalf("granted %v, want %v", s.Timeout(), cfg.SessionTimeout)
 		}
-		<-s.Renewed() // there may be one from before
+		<-s.Renewed() // drain any earlier signal
 		last := s.Lease()
 		for range 3 {
 			select {
@@ -147,11 +150,11 @@ func TestLeaseIsRenewed(t *testing.T) {
 	})
 }
 
-// The session is given up before the service can expire it. So nobody else takes over
-// while this program still works.
+// The client ends the session before the service can expire it, so no other process takes over
+// while this process is still active.
 func TestSilenceEndsTheSessionBeforeTheServiceDoes(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		s, other, proxy := apart(t)
+		s, other, proxy := proxiedPair(t)
 		path := create(t, s, "/workers/w", coordinator.Ephemeral)
 
 		proxy.SetMode(zktest.Silence)
@@ -160,24 +163,24 @@ func TestSilenceEndsTheSessionBeforeTheServiceDoes(t *testing.T) {
 			_, err := s.Create(context.Background(), "/workers/x", nil, coordinator.Ephemeral)
 			write <- err
 		}()
-		if err := ended(t, s.Context()); !errors.Is(err, coordinator.ErrSessionLost) {
+		if err := waitCause(t, s.Context()); !errors.Is(err, coordinator.ErrSessionLost) {
 			t.Errorf("cause = %v, want ErrSessionLost", err)
 		}
 		if !exists(t, other, path) {
 			t.Error("the service has expired the session already")
 		}
 		if err := <-write; !errors.Is(err, coordinator.ErrUnknownOutcome) || !errors.Is(err, coordinator.ErrSessionLost) {
-			t.Errorf("a write on its way = %v, want ErrUnknownOutcome and ErrSessionLost", err)
+			t.Errorf("write in flight = %v, want ErrUnknownOutcome and ErrSessionLost", err)
 		}
-		must(t, other.AwaitGone(within(t, s.Timeout()), path))
+		must(t, other.AwaitGone(timeoutCtx(t, s.Timeout()), path))
 	})
 }
 
-// The library would open a new session by itself and send there what was queued for the
-// old one: 18 of 140 ephemeral creates in one measurement.
+// After an expiry, the client library opens a new session and sends the old session's queued
+// requests. In one measurement that affected 18 of 140 ephemeral creates.
 func TestNothingIsSentAfterTheEnd(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		s, other, proxy := apart(t)
+		s, other, proxy := proxiedPair(t)
 		proxy.SetMode(zktest.Silence)
 		writes := make(chan error)
 		for range 40 {
@@ -186,8 +189,8 @@ func TestNothingIsSentAfterTheEnd(t *testing.T) {
 				writes <- err
 			}()
 		}
-		_ = ended(t, s.Context())
-		proxy.Cut() // requests under way are lost
+		_ = waitCause(t, s.Context())
+		proxy.Cut() // drops the requests in flight
 		proxy.SetMode(zktest.Pass)
 		for range 40 {
 			if err := <-writes; !errors.Is(err, coordinator.ErrSessionLost) {
@@ -197,7 +200,7 @@ func TestNothingIsSentAfterTheEnd(t *testing.T) {
 		if _, err := s.Create(t.Context(), "/workers/late", nil, coordinator.Ephemeral); !errors.Is(err, coordinator.ErrSessionLost) {
 			t.Errorf("a write after the end = %v", err)
 		}
-		ctx := within(t, 2*s.Timeout())
+		ctx := timeoutCtx(t, 2*s.Timeout())
 		for state := range other.FollowChildren(ctx, "/workers") {
 			if len(state.Names) > 0 {
 				t.Fatalf("executed after the end: %q", state.Names)
@@ -209,13 +212,13 @@ func TestNothingIsSentAfterTheEnd(t *testing.T) {
 	})
 }
 
-// The answer to a create is lost. The session and the znode exist, and the error says that
-// the outcome is unknown.
+// The reply to a create is lost. The session and the znode survive, and the error is
+// ErrUnknownOutcome.
 func TestLostReplyIsUnknown(t *testing.T) {
 	v := newService(t)
 	proxy := zktest.NewProxy(t, v.addr)
 	s, other := v.via(proxy).connect(t), v.connect(t)
-	follow := other.FollowChildren(within(t, 5*time.Second), "/tasks")
+	follow := other.FollowChildren(timeoutCtx(t, 5*time.Second), "/tasks")
 	<-follow
 
 	proxy.SetMode(zktest.DropReplies)
@@ -232,14 +235,14 @@ func TestLostReplyIsUnknown(t *testing.T) {
 	if err := <-write; !errors.Is(err, coordinator.ErrUnknownOutcome) || errors.Is(err, coordinator.ErrSessionLost) {
 		t.Errorf("write = %v, want only ErrUnknownOutcome", err)
 	}
-	must(t, s.Sync(within(t, time.Second), "/"))
+	must(t, s.Sync(timeoutCtx(t, time.Second), "/"))
 	if s.Context().Err() != nil {
 		t.Error("the session is over")
 	}
 }
 
-// While there is no server, requests wait. A caller that gives up then knows that nothing
-// was done.
+// Requests wait while no server is reachable. If the caller gives up, the error guarantees that
+// nothing was executed.
 func TestCallsWaitForAServer(t *testing.T) {
 	v := newService(t)
 	proxy := zktest.NewProxy(t, v.addr)
@@ -249,9 +252,9 @@ func TestCallsWaitForAServer(t *testing.T) {
 	var path string
 	for i := 0; ; i++ {
 		path = fmt.Sprintf("/tasks/x%d", i)
-		_, err := s.Create(within(t, 20*time.Millisecond), path, nil, coordinator.Persistent)
+		_, err := s.Create(timeoutCtx(t, 20*time.Millisecond), path, nil, coordinator.Persistent)
 		if errors.Is(err, coordinator.ErrUnknownOutcome) {
-			continue // the cut was not noticed yet
+			continue // the client has not detected the cut yet
 		}
 		if !errors.Is(err, coordinator.ErrNoServer) || !errors.Is(err, context.DeadlineExceeded) {
 			t.Fatalf("write = %v, want ErrNoServer", err)
@@ -268,12 +271,12 @@ func TestCallsWaitForAServer(t *testing.T) {
 		t.Errorf("a write that waited = %v", err)
 	}
 	if exists(t, s, path) {
-		t.Error("a write that was not executed was")
+		t.Error("a write that failed with ErrNoServer was executed")
 	}
 }
 
-// The client leaves a server that hangs while the session is still safe.
-func TestSilentServerIsLeft(t *testing.T) {
+// The client leaves a hung server before the lease expires.
+func TestFailoverFromUnresponsiveServer(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		server := zktest.NewServer(t, zktest.InMemory)
 		ways := map[string]*zktest.Listener{"one:1": zktest.NewListener(), "two:1": zktest.NewListener()}
@@ -291,7 +294,7 @@ func TestSilentServerIsLeft(t *testing.T) {
 			two.SetMode(zktest.Silence)
 		}
 		began := time.Now()
-		must(t, s.Sync(within(t, 5*time.Second), "/"))
+		must(t, s.Sync(timeoutCtx(t, 5*time.Second), "/"))
 		if s.ID() != id || s.Context().Err() != nil {
 			t.Errorf("session lost: %v", context.Cause(s.Context()))
 		}
@@ -301,14 +304,14 @@ func TestSilentServerIsLeft(t *testing.T) {
 	})
 }
 
-// Peers that hang in the handshake, or speak another protocol, do not keep a client from
-// the server beside them.
-func TestBadPeersAreLeft(t *testing.T) {
+// A peer that hangs in the handshake, or uses another protocol, does not keep the client from
+// reaching a working server.
+func TestConnectSkipsBadPeers(t *testing.T) {
 	tests := []struct {
 		name string
 		peer func(net.Conn)
 	}{
-		{"says nothing", func(net.Conn) {}},
+		{"never replies", func(net.Conn) {}},
 		{"stops after the length", func(c net.Conn) { _, _ = c.Write([]byte{0, 0, 0, 37}) }},
 		{"speaks HTTP", func(c net.Conn) { _, _ = c.Write([]byte("HTTP/1.1 400 Bad Request\r\n\r\n")) }},
 		{"hangs up", func(c net.Conn) { _ = c.Close() }},
@@ -321,7 +324,7 @@ func TestBadPeersAreLeft(t *testing.T) {
 				cfg.Servers = []string{"bad:1", "good:1"}
 				var dials, bad atomic.Int32
 				cfg.Dial = func(ctx context.Context, network, addr string) (net.Conn, error) {
-					if dials.Add(1) == 1 { // whichever comes first is the bad one
+					if dials.Add(1) == 1 { // the first dial reaches the bad peer, whatever its address
 						bad.Add(1)
 						near, far := net.Pipe()
 						t.Cleanup(func() { _ = far.Close() })
@@ -344,9 +347,9 @@ func TestBadPeersAreLeft(t *testing.T) {
 	}
 }
 
-// A server that has lost its data refuses clients that have seen more. The library would
-// try for ever. Here the session is lost, without waiting for its lease, and the next one
-// works.
+// A server that has lost its data rejects clients that have seen a later zxid. The client library
+// would retry forever. The session must end without waiting for its lease, and a new session must
+// work.
 func TestServerThatLostItsData(t *testing.T) {
 	old, empty := zktest.NewServer(t), zktest.NewServer(t)
 	var now atomic.Pointer[zktest.Server]
@@ -359,15 +362,15 @@ func TestServerThatLostItsData(t *testing.T) {
 	create(t, s, "/tasks/x", coordinator.Persistent)
 	now.Store(empty)
 	old.Stop()
-	if err := ended(t, s.Context()); !errors.Is(err, coordinator.ErrSessionLost) {
+	if err := waitCause(t, s.Context()); !errors.Is(err, coordinator.ErrSessionLost) {
 		t.Errorf("cause = %v, want ErrSessionLost", err)
 	}
 	if exists(t, connect(t, cfg), "/tasks/x") {
-		t.Error("not the empty server")
+		t.Error("the new session did not connect to the empty server")
 	}
 }
 
-func TestShorterSessionThanAskedForIsSaid(t *testing.T) {
+func TestWarnIfShort(t *testing.T) {
 	server := zktest.NewServer(t, func(cfg *zkserver.Config) { cfg.MaxSessionTimeout = 10 * time.Second })
 	var log bytes.Buffer
 	for _, asked := range []time.Duration{10 * time.Second, coordinator.LongTimeout} {
@@ -377,6 +380,66 @@ func TestShorterSessionThanAskedForIsSaid(t *testing.T) {
 		must(t, s.Close())
 		if said := strings.Contains(log.String(), `"granted":"10s"`); said != (asked > 10*time.Second) {
 			t.Errorf("%v asked for: log = %s", asked, &log)
+		}
+	}
+}
+
+func TestClientSharesAndReplacesSession(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		cfg, proxy := inMemory(t)
+		client := coordinator.NewClient(cfg)
+		defer client.Close()
+
+		var wg sync.WaitGroup
+		ids := make([]int64, 8)
+		for i := range ids {
+			wg.Go(func() {
+				s, err := client.Session(t.Context())
+				if err != nil {
+					t.Error(err)
+					return
+				}
+				ids[i] = s.ID()
+			})
+		}
+		wg.Wait()
+		for _, id := range ids {
+			if id != ids[0] {
+				t.Fatalf("session IDs = %x, want all equal", ids)
+			}
+		}
+		s, err := client.Session(t.Context())
+		must(t, err)
+		proxy.SetMode(zktest.Silence)
+		_ = waitCause(t, s.Context())
+		if _, err := client.Session(timeoutCtx(t, 100*time.Millisecond)); !errors.Is(err, coordinator.ErrNoServer) {
+			t.Errorf("without a server = %v, want ErrNoServer", err)
+		}
+		proxy.SetMode(zktest.Pass)
+		again, err := client.Session(timeoutCtx(t, 5*time.Second))
+		if err != nil || again.ID() == s.ID() {
+			t.Errorf("after the loss: %v", err)
+		}
+		must(t, client.Close())
+		if _, err := client.Session(t.Context()); !errors.Is(err, coordinator.ErrClosed) {
+			t.Errorf("after Close = %v, want ErrClosed", err)
+		}
+	})
+}
+
+func TestAdvertise(t *testing.T) {
+	host, err := os.Hostname()
+	must(t, err)
+	for _, tt := range []struct{ listens, want string }{
+		{"127.0.0.1:2223", "127.0.0.1:2223"},
+		{"10.0.0.7:2223", "10.0.0.7:2223"},
+		{"0.0.0.0:2223", net.JoinHostPort(host, "2223")},
+		{"[::]:2223", net.JoinHostPort(host, "2223")},
+	} {
+		addr, err := net.ResolveTCPAddr("tcp", tt.listens)
+		must(t, err)
+		if got := coordinator.Advertise(addr); got != tt.want {
+			t.Errorf("Advertise(%s) = %s, want %s", tt.listens, got, tt.want)
 		}
 	}
 }

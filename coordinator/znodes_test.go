@@ -11,9 +11,9 @@ import (
 	"github.com/mwqueue/mw/coordinator"
 )
 
-func TestCalls(t *testing.T) {
+func TestZnodeOperations(t *testing.T) {
 	s := newService(t).connect(t)
-	ctx := within(t, 10*time.Second)
+	ctx := timeoutCtx(t, 10*time.Second)
 
 	path := create(t, s, "/tasks/x", coordinator.Persistent)
 	data, stat, err := s.Get(ctx, path)
@@ -43,9 +43,9 @@ func TestCalls(t *testing.T) {
 	}
 }
 
-func TestDefiniteAnswers(t *testing.T) {
+func TestDefiniteErrors(t *testing.T) {
 	s := newService(t).connect(t)
-	ctx := within(t, 10*time.Second)
+	ctx := timeoutCtx(t, 10*time.Second)
 	create(t, s, "/tasks/x", coordinator.Persistent)
 	create(t, s, "/tasks/x/y", coordinator.Persistent)
 	create(t, s, "/tasks/e", coordinator.Ephemeral)
@@ -62,7 +62,7 @@ func TestDefiniteAnswers(t *testing.T) {
 		{"parent is ephemeral", first(s.Create(ctx, "/tasks/e/x", nil, 0)), coordinator.ErrNoChildrenForEphemerals},
 		{"version", first(s.Set(ctx, "/tasks/x", nil, 7)), coordinator.ErrBadVersion},
 		{"version of a delete", s.Delete(ctx, "/tasks/x/y", 7), coordinator.ErrBadVersion},
-		{"children in the way", s.Delete(ctx, "/tasks/x", 0), coordinator.ErrNotEmpty},
+		{"delete with children", s.Delete(ctx, "/tasks/x", 0), coordinator.ErrNotEmpty},
 		{"path", first(s.Create(ctx, "tasks", nil, 0)), coordinator.ErrInvalidPath},
 		{"path of a read", second(s.Get(ctx, "/a/../b")), coordinator.ErrInvalidPath},
 		{"size", first(s.Create(ctx, "/big", make([]byte, coordinator.MaxDataBytes+1), 0)), coordinator.ErrTooLarge},
@@ -82,7 +82,7 @@ func second[T, U any](_ T, _ U, err error) error { return err }
 
 func TestMultiIsAllOrNothing(t *testing.T) {
 	s := newService(t).connect(t)
-	ctx := within(t, 10*time.Second)
+	ctx := timeoutCtx(t, 10*time.Second)
 	results, err := s.Multi(ctx,
 		coordinator.CreateOp("/tasks/task-", []byte("a"), coordinator.Sequential),
 		coordinator.CreateOp("/tasks/task-", []byte("b"), coordinator.Sequential),
@@ -108,16 +108,16 @@ func TestMultiIsAllOrNothing(t *testing.T) {
 		t.Errorf("err = %v, want a MultiError at 1", err)
 	}
 	if exists(t, s, "/tasks/x") {
-		t.Error("a part of the refused multi was done")
+		t.Error("the failed multi was partially applied")
 	}
 	if results, err := s.Multi(ctx); len(results) != 0 || err != nil {
 		t.Errorf("empty multi = %v, %v", results, err)
 	}
 }
 
-func TestCommitIsAMultiThatTellsItsZxid(t *testing.T) {
+func TestCommitReturnsZxid(t *testing.T) {
 	s := newService(t).connect(t)
-	ctx := within(t, 10*time.Second)
+	ctx := timeoutCtx(t, 10*time.Second)
 	create := coordinator.CreateOp("/tasks/x", nil, coordinator.Persistent)
 	zxid, err := s.Commit(ctx, coordinator.CheckOp("/assign", 0), create)
 	must(t, err)
@@ -130,11 +130,11 @@ func TestCommitIsAMultiThatTellsItsZxid(t *testing.T) {
 	}
 }
 
-// The library panics when the trailer of a multi falls on the end of its buffer. The
-// largest multi that is allowed stays far from that.
+// The client library panics if a multi's end marker falls on the end of its buffer. The largest
+// permitted multi stays well below that size.
 func TestLargestMulti(t *testing.T) {
 	s := newService(t).connect(t)
-	ctx := within(t, 10*time.Second)
+	ctx := timeoutCtx(t, 10*time.Second)
 	op := coordinator.CreateOp("/tasks/task-", nil, coordinator.Sequential)
 	many := slices.Repeat([]coordinator.Op{op}, coordinator.MaxMultiOps)
 	if results, err := s.Multi(ctx, many...); err != nil || len(results) != coordinator.MaxMultiOps {
@@ -149,13 +149,13 @@ func TestLargestMulti(t *testing.T) {
 	}
 }
 
-// A reply may be longer than the longest request that a server accepts.
+// A reply can be larger than the largest request that a server accepts.
 func TestLongListing(t *testing.T) {
 	if testing.Short() {
 		t.Skip("creates 6000 znodes")
 	}
 	s := newService(t).connect(t)
-	ctx := within(t, 20*time.Second)
+	ctx := timeoutCtx(t, 20*time.Second)
 	name := strings.Repeat("n", 220)
 	for i := range 6000 / 300 {
 		var ops []coordinator.Op
@@ -171,7 +171,7 @@ func TestLongListing(t *testing.T) {
 	}
 }
 
-func TestEnsureTreeTakesTurns(t *testing.T) {
+func TestConcurrentEnsureTree(t *testing.T) {
 	v := newService(t)
 	cfg := v.config()
 	cfg.Chroot += "/deep/er"

@@ -10,13 +10,13 @@ import (
 	"github.com/mwqueue/mw/zkserver/zktest"
 )
 
-func TestGetEachAnswersForEachPath(t *testing.T) {
+func TestGetEachReturnsOneResultPerPath(t *testing.T) {
 	s := newService(t).connect(t)
 	a, b := create(t, s, "/tasks/a", coordinator.Persistent), create(t, s, "/tasks/b", coordinator.Persistent)
 	paths := []string{a, "/tasks/no", "no path", b}
-	got := s.GetEach(within(t, 10*time.Second), paths)
+	got := s.GetEach(timeoutCtx(t, 10*time.Second), paths)
 	if len(got) != len(paths) {
-		t.Fatalf("%d answers to %d paths", len(got), len(paths))
+		t.Fatalf("got %d results for %d paths", len(got), len(paths))
 	}
 	for i, want := range []error{nil, coordinator.ErrNoNode, coordinator.ErrInvalidPath, nil} {
 		if !errors.Is(got[i].Err, want) || want == nil && (string(got[i].Bytes) != "data" || got[i].Stat.DataLength != 4) {
@@ -27,15 +27,15 @@ func TestGetEachAnswersForEachPath(t *testing.T) {
 		t.Errorf("error is %q, want %q", got, want)
 	}
 	must(t, s.Close())
-	for i, got := range s.GetEach(within(t, 10*time.Second), paths[:2]) {
+	for i, got := range s.GetEach(timeoutCtx(t, 10*time.Second), paths[:2]) {
 		if !errors.Is(got.Err, coordinator.ErrClosed) {
 			t.Errorf("%s after Close: %v", paths[i], got.Err)
 		}
 	}
 }
 
-// The connection is lost amid the answers.
-func TestGetEachOverConnectionsThatBreak(t *testing.T) {
+// The connection breaks in the middle of the replies.
+func TestGetEachRetriesAfterConnectionLoss(t *testing.T) {
 	v := newService(t)
 	proxy := zktest.NewProxy(t, v.addr)
 	s := v.via(proxy).connect(t)
@@ -45,9 +45,9 @@ func TestGetEachOverConnectionsThatBreak(t *testing.T) {
 		must(t, err)
 		paths = append(paths, path)
 	}
-	for cut := 10; cut < 4000; cut += 997 { // 40 answers have 4,100 bytes
+	for cut := 10; cut < 4000; cut += 997 { // the 40 replies total 4,100 bytes
 		proxy.CutAfter(zktest.Replies, cut)
-		for n, got := range s.GetEach(within(t, 10*time.Second), paths) {
+		for n, got := range s.GetEach(timeoutCtx(t, 10*time.Second), paths) {
 			if want := fmt.Sprint("data of ", n); got.Err != nil || string(got.Bytes) != want {
 				t.Errorf("cut after %d bytes: %q, %v, want %q", cut, got.Bytes, got.Err, want)
 			}
@@ -55,15 +55,15 @@ func TestGetEachOverConnectionsThatBreak(t *testing.T) {
 	}
 }
 
-// Who lists and writes by one session can tell whether a list shows the write.
-func TestAnswersSayWhichWritesTheyShow(t *testing.T) {
+// The zxids of a listing and a write in one session show whether the listing includes the write.
+func TestZxidOrdersReadsAndWrites(t *testing.T) {
 	s := newService(t).connect(t)
-	ctx := within(t, 10*time.Second)
+	ctx := timeoutCtx(t, 10*time.Second)
 	list := func() int64 { return s.ReadEach(ctx, []coordinator.Read{coordinator.ReadChildren("/tasks")})[0].Zxid }
 	before := list()
 	done, err := s.Multi(ctx, coordinator.CreateOp("/tasks/a", nil, coordinator.Persistent))
 	must(t, err)
 	if after := list(); before >= done[0].Zxid || after < done[0].Zxid {
-		t.Errorf("lists before and after the write %#x: %#x, %#x", done[0].Zxid, before, after)
+		t.Errorf("write zxid = %#x, but listings before and after it have %#x and %#x", done[0].Zxid, before, after)
 	}
 }

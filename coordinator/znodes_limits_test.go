@@ -43,8 +43,8 @@ func TestCheckPath(t *testing.T) {
 	}
 }
 
-// On a request over its limit the server closes the connection, and all other requests are
-// lost with it. So such a request is never sent.
+// The server closes the connection on an oversized request, which loses all other requests. The
+// client must therefore never send such a request.
 func TestSizesAreCheckedBeforeTheCall(t *testing.T) {
 	big := make([]byte, MaxDataBytes+1)
 	if err := checkData(big); !errors.Is(err, ErrTooLarge) {
@@ -66,12 +66,11 @@ func TestSizesAreCheckedBeforeTheCall(t *testing.T) {
 	}
 }
 
-// Op.Size counts no less than what the operation takes on the wire.
-func TestSizeIsNoLessThanTheWire(t *testing.T) {
+func TestOpSizeCoversEncodedSize(t *testing.T) {
 	path, data := "/"+strings.Repeat("p", 40), []byte(strings.Repeat("d", 100))
 	const header, acl = 4 + 1 + 4, 4 + 4 + 4 + len("world") + 4 + len("anyone")
 	for _, op := range []Op{CreateOp(path, data, 0), SetOp(path, data, 0), DeleteOp(path, 0), CheckOp(path, 0)} {
-		wire := header + 4 + len(path) + 4 // and version or flags
+		wire := header + 4 + len(path) + 4 // the last 4 bytes are the version or the flags
 		if op.data != nil {
 			wire += 4 + len(data)
 		}
@@ -81,5 +80,12 @@ func TestSizeIsNoLessThanTheWire(t *testing.T) {
 		if op.Size() < wire {
 			t.Errorf("%v: Size = %d, on the wire %d", op, op.Size(), wire)
 		}
+	}
+}
+
+func TestObserversHaveNoVote(t *testing.T) {
+	config := "server.1=a:1:2:participant;0.0.0.0:2181\nserver.2=b:1:2\nserver.3=c:1:2:observer;2181\nversion=100000000"
+	if n := countVoters(config); n != 2 {
+		t.Errorf("countVoters = %d, want 2", n)
 	}
 }

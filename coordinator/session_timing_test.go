@@ -21,16 +21,17 @@ import (
 	"github.com/mwqueue/mw/zkserver/zktest"
 )
 
-// inMemory starts a server and a proxy in front of it, without sockets, and returns a
-// dialer for the proxy. It is for synctest bubbles.
+// inMemory starts an in-memory server behind a proxy, for use in a synctest bubble. The returned
+// Config dials the proxy.
 func inMemory(t *testing.T) (coordinator.Config, *zktest.Proxy) {
 	t.Helper()
 	server, front := zktest.NewServer(t, zktest.InMemory), zktest.NewListener()
 	return coordinator.Config{SessionTimeout: 10 * time.Second, Dial: front.Dial}, zktest.NewMemoryProxy(t, front, server.Listener())
 }
 
-// apart returns two sessions with one server, in a bubble. The proxy is between the first and the server.
-func apart(t *testing.T) (one, two *coordinator.Session, proxy *zktest.Proxy) {
+// proxiedPair returns two sessions with one in-memory server. Only the first session goes through
+// the proxy.
+func proxiedPair(t *testing.T) (one, two *coordinator.Session, proxy *zktest.Proxy) {
 	t.Helper()
 	server, front := zktest.NewServer(t, zktest.InMemory), zktest.NewListener()
 	proxy = zktest.NewMemoryProxy(t, front, server.Listener())
@@ -40,8 +41,8 @@ func apart(t *testing.T) (one, two *coordinator.Session, proxy *zktest.Proxy) {
 	return one, connect(t, cfg), proxy
 }
 
-// A bubble fails if a goroutine is still there when its test is over.
-func TestConnectThatFailsLeavesNothing(t *testing.T) {
+// synctest fails the test if a goroutine is still running when the bubble ends.
+func TestFailedConnectLeaksNoGoroutines(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		cfg, proxy := inMemory(t)
 		proxy.SetMode(zktest.Silence)
@@ -52,7 +53,7 @@ func TestConnectThatFailsLeavesNothing(t *testing.T) {
 	})
 }
 
-func TestErrorOfAHandshakeNamesTheServerOnce(t *testing.T) {
+func TestHandshakeErrorNamesServerOnce(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		server := &net.TCPAddr{IP: net.IPv4(127, 0, 0, 1), Port: 2181}
 		for _, cause := range []error{io.EOF, &net.OpError{Op: "read", Net: "tcp", Addr: server, Err: os.ErrDeadlineExceeded}} {
@@ -78,8 +79,8 @@ type unreadable struct {
 
 func (u unreadable) Read([]byte) (int, error) { return 0, u.err }
 
-// The error says what went wrong before, not that the last attempt was aborted.
-func TestConnectThatIsGivenUpSaysWhatWentWrong(t *testing.T) {
+// The error reports the earlier dial failure, not the cancellation of the last attempt.
+func TestConnectTimeoutReportsEarlierError(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		cfg, _ := inMemory(t)
 		refused, dials := errors.New("refused"), 0
@@ -97,7 +98,7 @@ func TestConnectThatIsGivenUpSaysWhatWentWrong(t *testing.T) {
 	})
 }
 
-// Short commands pay for each.
+// Every request adds latency to short-lived commands.
 func TestSessionOpensWithFewRequests(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		var asked zktest.Tally
@@ -106,7 +107,7 @@ func TestSessionOpensWithFewRequests(t *testing.T) {
 		s, err := coordinator.Connect(t.Context(), cfg)
 		must(t, err)
 		synctest.Wait()
-		want := map[wire.Op]int{wire.OpExists: 2, wire.OpSync: 1} // /access, and whether the server keeps awaits; the lease
+		want := map[wire.Op]int{wire.OpExists: 2, wire.OpSync: 1} // Exists for /access and for await support; Sync for the lease
 		if got := asked.Counts(); !maps.Equal(got, want) {
 			t.Errorf("requests by op: %v, want %v", got, want)
 		}
@@ -114,7 +115,7 @@ func TestSessionOpensWithFewRequests(t *testing.T) {
 	})
 }
 
-func TestIdleSessionLivesOn(t *testing.T) {
+func TestIdleSessionStaysAlive(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		cfg, _ := inMemory(t)
 		s := connect(t, cfg)
@@ -128,8 +129,8 @@ func TestIdleSessionLivesOn(t *testing.T) {
 	})
 }
 
-// Silence is always noticed at the same moment: 0.6 of the session timeout after the last
-// probe that was answered was sent.
+// An unresponsive session always ends exactly 0.6 of the session timeout after the last successful
+// probe was sent.
 func TestLeaseEndsOnTime(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		cfg, proxy := inMemory(t)
@@ -140,7 +141,7 @@ func TestLeaseEndsOnTime(t *testing.T) {
 		proxy.SetMode(zktest.Silence)
 		<-s.Context().Done()
 		if late := time.Since(lease); late != 0 {
-			t.Errorf("given up %v after the lease has passed", late)
+			t.Errorf("the session ended %v after the lease expired", late)
 		}
 		if err := context.Cause(s.Context()); !errors.Is(err, coordinator.ErrSessionLost) {
 			t.Errorf("cause = %v", err)
@@ -148,8 +149,8 @@ func TestLeaseEndsOnTime(t *testing.T) {
 	})
 }
 
-// A session survives a short silence, and so does a write that is under way.
-func TestShortSilenceIsSurvived(t *testing.T) {
+// A session and a write in flight both survive a short network stall.
+func TestSessionSurvivesShortStall(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		cfg, proxy := inMemory(t)
 		s := connect(t, cfg)
@@ -173,12 +174,12 @@ func TestShortSilenceIsSurvived(t *testing.T) {
 	})
 }
 
-// The network forgets a connection, and says so to nobody. A long session outlives that: it
-// gets a new connection in time.
-func TestForgottenConnectionIsReplaced(t *testing.T) {
+// The network drops a connection without notifying either side. A session with a long timeout
+// reconnects before its lease expires.
+func TestSilentlyDroppedConnectionIsReplaced(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		back := zktest.NewServer(t, zktest.InMemory).Listener()
-		var fronts [3]*zktest.Listener // one for each connection
+		var fronts [3]*zktest.Listener // one per connection
 		var links [3]*zktest.Proxy
 		for i := range fronts {
 			fronts[i] = zktest.NewListener()
@@ -197,9 +198,9 @@ func TestForgottenConnectionIsReplaced(t *testing.T) {
 	})
 }
 
-// The only server is away for 20 seconds, and never answers the first connection after that,
-// as Apache's does when it is not ready. The session is not lost if it tries again.
-func TestHandshakeWithoutAnswerIsLeftInTime(t *testing.T) {
+// The only server is down for 20 seconds and then never replies on the first connection, like an
+// Apache ZooKeeper that is still starting. The client must retry in time to keep its session.
+func TestUnansweredHandshakeIsRetriedInTime(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		cfg, proxy := inMemory(t)
 		server, unready := cfg.Dial, zktest.NewListener()
@@ -226,9 +227,9 @@ func TestHandshakeWithoutAnswerIsLeftInTime(t *testing.T) {
 	})
 }
 
-// Two of five servers hang, as machines do that run out of memory. A session with one of
-// them is not lost if it tries the other one next.
-func TestTwoHangingServersAreLeftInTime(t *testing.T) {
+// Two of five servers hang, like machines that are out of memory. A session on one of them survives
+// even if it tries the other hung server next.
+func TestSessionSurvivesTwoHungServers(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		back := zktest.NewServer(t, zktest.InMemory).Listener()
 		cfg := coordinator.Config{SessionTimeout: 10 * time.Second}
@@ -267,7 +268,7 @@ func TestTwoHangingServersAreLeftInTime(t *testing.T) {
 	})
 }
 
-// What does not change is read about once a minute, no more often.
+// An unchanged path is read about once a minute.
 func TestFollowersResync(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		cfg, _ := inMemory(t)
@@ -279,12 +280,12 @@ func TestFollowersResync(t *testing.T) {
 			n++
 		}
 		if n < 40 || n > 120 {
-			t.Errorf("%d states in an hour of quiet", n)
+			t.Errorf("got %d states in an idle hour, want 40 to 120", n)
 		}
 	})
 }
 
-func TestCloseIsSoonOver(t *testing.T) {
+func TestCloseIsFast(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		cfg, _ := inMemory(t)
 		s := connect(t, cfg)
@@ -296,7 +297,7 @@ func TestCloseIsSoonOver(t *testing.T) {
 	})
 }
 
-func TestCloseWithoutAnAnswerTakesASecondAtMost(t *testing.T) {
+func TestUnansweredCloseTakesAtMostOneSecond(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		cfg, proxy := inMemory(t)
 		s := connect(t, cfg)
@@ -311,7 +312,7 @@ func TestCloseWithoutAnAnswerTakesASecondAtMost(t *testing.T) {
 	})
 }
 
-func TestStandbyTakesOverAtOnce(t *testing.T) {
+func TestStandbyTakesOverImmediately(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		cfg, _ := inMemory(t)
 		one, two := connect(t, cfg), connect(t, cfg)
