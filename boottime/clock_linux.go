@@ -8,21 +8,22 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// Now reads the clock, in nanoseconds.
+// Now returns the current time in nanoseconds.
 func Now() int64 {
 	var ts unix.Timespec
-	// It never blocks. An ordinary call would wake the runtime's monitor in an idle worker, at each renewal of its lease.
+	// RawSyscall is safe, because the call never blocks. Syscall would wake the runtime's sysmon
+	// thread in an idle worker at every lease renewal.
 	if _, _, errno := unix.RawSyscall(unix.SYS_CLOCK_GETTIME, unix.CLOCK_BOOTTIME, uintptr(unsafe.Pointer(&ts)), 0); errno != 0 {
-		panic("boottime: no CLOCK_BOOTTIME: " + errno.Error()) // there since Linux 2.6.39
+		panic("boottime: CLOCK_BOOTTIME is unavailable: " + errno.Error()) // available since Linux 2.6.39
 	}
 	return ts.Nano()
 }
 
-// An Alarm wakes one goroutine at a time of the clock, or at once if the machine
-// slept through it. It lives as long as its process.
+// An Alarm wakes one goroutine at an absolute time. If the machine was suspended at that time, the
+// alarm fires on resume. An Alarm has no Close method and lasts until the process exits.
 type Alarm struct{ f *os.File }
 
-// NewAlarm gives an alarm that is not set.
+// NewAlarm returns an alarm that is not set.
 func NewAlarm() (*Alarm, error) {
 	fd, err := unix.TimerfdCreate(unix.CLOCK_BOOTTIME, unix.TFD_CLOEXEC|unix.TFD_NONBLOCK)
 	if err != nil {
@@ -31,8 +32,7 @@ func NewAlarm() (*Alarm, error) {
 	return &Alarm{os.NewFile(uintptr(fd), "alarm")}, nil
 }
 
-// Set replaces the time, in nanoseconds of the clock that [Now] reads, at which the
-// alarm fires.
+// Set schedules the alarm for a time on the clock of [Now]. It replaces any earlier setting.
 func (a *Alarm) Set(at int64) error {
 	conn, err := a.f.SyscallConn()
 	if err != nil {

@@ -4,22 +4,21 @@ package boottime
 
 import "time"
 
-// Now reads the clock, in nanoseconds.
+// Now returns the current time in nanoseconds.
 func Now() int64 { return time.Now().Round(0).UnixNano() }
 
-// An Alarm wakes one goroutine at a time of the clock. It lives as long as its
-// process.
+// An Alarm wakes one goroutine at an absolute time. It has no Close method and lasts until the
+// process exits.
 type Alarm struct{ timer *time.Timer }
 
-// NewAlarm gives an alarm that is not set.
+// NewAlarm returns an alarm that is not set.
 func NewAlarm() (*Alarm, error) {
 	t := time.NewTimer(time.Hour)
 	t.Stop()
 	return &Alarm{t}, nil
 }
 
-// Set replaces the time, in nanoseconds of the clock that [Now] reads, at which the
-// alarm fires.
+// Set schedules the alarm for a time on the clock of [Now]. It replaces any earlier setting.
 func (a *Alarm) Set(at int64) error {
 	a.timer.Reset(time.Duration(at - Now()))
 	return nil

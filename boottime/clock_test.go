@@ -7,7 +7,7 @@ import (
 	"github.com/mwqueue/mw/boottime"
 )
 
-// TestAlarmFiresAtItsTime: at the one that was set last, or at once if that is over.
+// An alarm fires at the time that was set last, or immediately if that time has passed.
 func TestAlarmFiresAtItsTime(t *testing.T) {
 	a, err := boottime.NewAlarm()
 	if err != nil {
@@ -29,6 +29,6 @@ func TestAlarmFiresAtItsTime(t *testing.T) {
 		t.Fatal(err)
 	}
 	if err := a.Wait(); err != nil {
-		t.Errorf("set to what is over: %v", err)
+		t.Errorf("Wait for a past time: %v", err)
 	}
 }

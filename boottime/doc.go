@@ -1,6 +1,7 @@
-// Package boottime is a clock that every process of a machine reads alike, that
-// nobody sets, and that goes on while the machine sleeps: CLOCK_BOOTTIME of
-// clock_gettime(2). Leases that two processes agree on are measured by it.
+// Package boottime provides CLOCK_BOOTTIME; see clock_gettime(2). This clock is shared by all
+// processes of a machine, cannot be set, and keeps running during suspend. mw uses it for leases
+// between two processes. This package is part of mw's implementation and is not meant for users.
+// Its exported names are kept for compatibility.
 //
-// Elsewhere than on Linux it is the wall clock, which somebody may set.
+// On systems other than Linux, the package falls back to the wall clock, which can be set.
 package boottime

@@ -8,13 +8,13 @@ import (
 	"github.com/mwqueue/mw/task"
 )
 
-// maxOwn bounds the addresses of this machine that isOpen looks at.
-const maxOwn = 16
+// maxInterfaceAddrs limits how many local addresses listensExternally checks.
+const maxInterfaceAddrs = 16
 
-// isOpen reports whether the service, which this process reaches at a loopback address,
-// can be reached by other machines, too: then its port is taken at this machine's other
-// addresses.
-func isOpen(service net.Addr) bool {
+// listensExternally reports whether a service that this process reaches over loopback is also
+// reachable from other machines. It checks whether the service's port is in use on this machine's
+// other addresses.
+func listensExternally(service net.Addr) bool {
 	at, ok := service.(*net.TCPAddr)
 	if !ok {
 		return false
@@ -23,7 +23,7 @@ func isOpen(service net.Addr) bool {
 	if err != nil {
 		return false
 	}
-	for _, addr := range own[:min(len(own), maxOwn)] {
+	for _, addr := range own[:min(len(own), maxInterfaceAddrs)] {
 		ip, _, err := net.ParseCIDR(addr.String())
 		if err != nil || !ip.IsGlobalUnicast() {
 			continue
@@ -39,10 +39,12 @@ func isOpen(service net.Addr) bool {
 	return false
 }
 
-// Addrs returns where to look for the process that wrote the record, for a process that
-// reaches the service from the address local. A loopback address in the record means the
-// machine of a server: from elsewhere that is found under the names of the servers, each
-// "host:port". Wherever such a connection leads, only the right process has the key.
+// Addrs returns the candidate addresses of the process that wrote record. local is the caller's
+// address on its connection to the service, and servers lists the service's "host:port" addresses.
+//
+// A loopback address in the record means that the process runs on the machine of a server. A remote
+// caller therefore tries the host of each server. This is safe, because only the intended process
+// has the record's key.
 func Addrs(record task.Direct, local net.Addr, servers []string) []string {
 	_, port, err := net.SplitHostPort(record.Addr)
 	if err != nil || IsHere(record.Addr, local) {
@@ -57,9 +59,9 @@ func Addrs(record task.Direct, local net.Addr, servers []string) []string {
 	return append(addrs, record.Addr)
 }
 
-// IsHere reports whether an address "host:port" from the record of another process can mean
-// that process to one that reaches the service from the address local: a loopback address
-// means another machine's if the service is reached at another one.
+// IsHere reports whether the caller can dial addr, a "host:port" from another process's record, as
+// it is. local is the caller's address on its connection to the service. If that connection is not
+// over loopback, a loopback addr refers to another machine.
 func IsHere(addr string, local net.Addr) bool {
 	host, _, err := net.SplitHostPort(addr)
 	from, ok := local.(*net.TCPAddr)

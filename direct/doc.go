@@ -1,47 +1,51 @@
-// Package direct has the encrypted connections between mw's own processes. By them a death
-// is noticed within milliseconds, long before the session ends:
+// Package direct provides encrypted connections between mw's own processes. They detect a dead
+// process within milliseconds, long before its ZooKeeper session expires. This package is part of
+// mw's implementation and is not meant for users. Its exported names are kept for compatibility.
 //
-//	l, err := direct.Listen(session.LocalAddr(), session.ServerAddr()) // the process that may die
+//	// In the monitored process:
+//	l, err := direct.Listen(session.LocalAddr(), session.ServerAddr())
 //	…
 //	defer l.Close()
 //	l.SetInstance("w1-0a1b2c3d")
 //	registration.Direct = l.Record()
 //
-//	err := direct.AwaitDeath(ctx, registration.Direct, "w1-0a1b2c3d", tell) // another; nil: it is dead
+//	// In the monitoring process; nil means that the instance is dead:
+//	err := direct.AwaitDeath(ctx, registration.Direct, "w1-0a1b2c3d", report)
 //
-// # When an instance is dead
+// # Failure detection
 //
-//	it answers ──► its host ends the connection ──► its host refuses the next one: dead
-//	    ▲                                              │ anything else
-//	    └──────────────────────────────────────────────┘
+//	instance replies ──► its host closes the connection ──► its host refuses a reconnect: dead
+//	    ▲                                                       │ any other result
+//	    └───────────────────────────────────────────────────────┘
 //
-// The listening socket is held by everything that must be dead: [Listener.File] is for
-// the processes that run its commands. While one of them lives, a connection is accepted
-// by the kernel and answered by nobody; when the last one ends, the kernel breaks it, and
-// refuses the next. So a refusal (ECONNREFUSED) proves that all of them are gone, and that
-// their host lives.
+// Every process that belongs to the instance holds the listening socket. [Listener.File] passes it
+// to the processes that run the instance's commands. While any holder is alive, the kernel accepts
+// connections, even if no process serves them. When the last holder exits, the kernel resets those
+// connections and refuses new ones. ECONNREFUSED therefore proves that all holders have exited and
+// that their host is up.
 //
-// Nothing else is a proof. An address that never answered may lead elsewhere; silence may
-// be that of the network. Then the end of the session decides.
+// No other result is proof. An address that has never replied may belong to another host, and a
+// timeout may be a network failure. In those cases only session expiry is conclusive.
 //
-// But for one case: on the same network stack (Stack in the record) an address cannot lead
-// elsewhere. There a port is closed when somebody else can have it, whether it has answered
-// or not. So what is started again after everything on a machine was killed need not wait.
+// There is one exception. Within one network stack (Stack in the record), an address is
+// unambiguous. If the port can be bound there, the instance is dead, even if it never replied. A
+// process that restarts after all processes on its machine were killed therefore does not have to
+// wait.
 //
 // # HTTP
 //
-// The same port serves HTTP to whoever has read the record:
+// The same port serves HTTP to clients that have the record:
 //
 //	server.Serve(l.HTTP())
 //
 //	client := http.Client{Transport: direct.Transport(record, record.Addr)}
 //
-// # On the wire
+// # Protocol
 //
-//	TLS 1.3   with a key made at the start; its fingerprint is in the record
-//	◄ secret  32 characters
-//	► name    of the instance that lives in the process, and a line end
+//	TLS 1.3          the key is generated at start-up; the record has its fingerprint
+//	client ► server  the record's secret, 32 characters
+//	server ► client  the name of the current instance, and a newline
 //
-// The protocol that TLS negotiates (ALPN) says what follows: nothing more but the end of the
-// connection (mw-direct/1), or HTTP/1.1 (mw-http/1).
+// The negotiated ALPN protocol determines what follows. With mw-direct/1, the connection stays idle
+// until it is closed. With mw-http/1, it carries HTTP/1.1.
 package direct

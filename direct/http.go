@@ -12,49 +12,49 @@ import (
 )
 
 const (
-	// maxHTTP bounds the connections for HTTP at a time.
+	// maxHTTP limits concurrent HTTP connections.
 	maxHTTP = 500
 
-	// answerTime bounds how long a client waits for the beginning of an answer.
-	answerTime = 10 * time.Second
+	// responseTimeout limits how long a client waits for response headers.
+	responseTimeout = 10 * time.Second
 )
 
-// HTTP returns a listener for an HTTP server, which gets the connections of [Transport]. It
-// ends with Close of either. Without a call of HTTP such connections are refused.
+// HTTP returns a listener that accepts the connections from [Transport], for use with an HTTP
+// server. It stops when it or l is closed. Until HTTP is called, such connections are rejected.
 func (l *Listener) HTTP() net.Listener {
-	h := &httpConns{addr: l.ln.Addr(), conns: make(chan net.Conn), closed: make(chan struct{}), room: make(chan struct{}, maxHTTP)}
+	h := &httpListener{addr: l.ln.Addr(), conns: make(chan net.Conn), closed: make(chan struct{}), slots: make(chan struct{}, maxHTTP)}
 	context.AfterFunc(l.ctx, func() { _ = h.Close() })
 	l.http.Store(h)
 	return h
 }
 
-// httpConns hands the connections for HTTP to the server.
-type httpConns struct {
+// An httpListener passes authenticated connections to an HTTP server.
+type httpListener struct {
 	addr   net.Addr
-	conns  chan net.Conn // from Listener.serve to the server's Accept; closed by nobody
+	conns  chan net.Conn // sent to by Listener.serve, received by Accept; never closed
 	closed chan struct{}
 	once   sync.Once
-	room   chan struct{} // one element for each open connection
+	slots  chan struct{} // semaphore with one token per open connection
 }
 
-// add gives a connection to the server. It returns false if there are too many, or the
-// server has ended.
-func (h *httpConns) add(c net.Conn) bool {
+// add passes a connection to the server. It returns false if there are too many connections or the
+// listener is closed.
+func (h *httpListener) add(c net.Conn) bool {
 	select {
-	case h.room <- struct{}{}:
+	case h.slots <- struct{}{}:
 	default:
 		return false
 	}
 	select {
-	case h.conns <- &httpConn{Conn: c, leave: sync.OnceFunc(func() { <-h.room })}:
+	case h.conns <- &httpConn{Conn: c, release: sync.OnceFunc(func() { <-h.slots })}:
 		return true
 	case <-h.closed:
-		<-h.room
+		<-h.slots
 		return false
 	}
 }
 
-func (h *httpConns) Accept() (net.Conn, error) {
+func (h *httpListener) Accept() (net.Conn, error) {
 	select {
 	case c := <-h.conns:
 		return c, nil
@@ -63,30 +63,30 @@ func (h *httpConns) Accept() (net.Conn, error) {
 	}
 }
 
-func (h *httpConns) Close() error {
+func (h *httpListener) Close() error {
 	h.once.Do(func() { close(h.closed) })
 	return nil
 }
 
-func (h *httpConns) Addr() net.Addr { return h.addr }
+func (h *httpListener) Addr() net.Addr { return h.addr }
 
-// httpConn hides from the HTTP server that this is TLS: it would want to know the protocol.
+// httpConn hides the *tls.Conn from the HTTP server, which would reject the custom ALPN protocol.
 type httpConn struct {
 	net.Conn
-	leave func()
+	release func()
 }
 
 func (c *httpConn) Close() error {
-	c.leave()
+	c.release()
 	return c.Conn.Close()
 }
 
-// Transport returns the way for HTTP requests to the process that wrote the record, at
-// whichever of addrs it answers first; see [Addrs]. Each request has a connection of its own.
-// Its URL begins with http://localhost/, whatever the machine.
+// Transport returns an HTTP transport to the process that wrote record. It tries addrs in order;
+// see [Addrs]. Each request uses a new connection. Request URLs start with http://localhost/,
+// regardless of the target machine.
 func Transport(record task.Direct, addrs ...string) *http.Transport {
 	return &http.Transport{
-		DisableKeepAlives: true, DisableCompression: true, ResponseHeaderTimeout: answerTime,
+		DisableKeepAlives: true, DisableCompression: true, ResponseHeaderTimeout: responseTimeout,
 		DialContext: func(ctx context.Context, _, _ string) (net.Conn, error) {
 			var errs []error
 			for _, addr := range addrs {

@@ -14,8 +14,8 @@ import (
 	"github.com/mwqueue/mw/task"
 )
 
-// Only who has read the record gets an answer.
-func TestHTTPIsForWhoKnowsTheRecord(t *testing.T) {
+// Only clients that have the record get a response.
+func TestHTTPRequiresRecord(t *testing.T) {
 	l := listen(t, "w1")
 	record := l.Record()
 	get := func(record task.Direct, addrs ...string) (string, error) {
@@ -29,7 +29,7 @@ func TestHTTPIsForWhoKnowsTheRecord(t *testing.T) {
 		return string(b), err
 	}
 	if _, err := get(record, record.Addr); err == nil {
-		t.Error("answered before there is a server")
+		t.Error("got a response before HTTP was called")
 	}
 	server := &http.Server{Handler: http.HandlerFunc(func(rw http.ResponseWriter, _ *http.Request) { _, _ = io.WriteString(rw, "hello") })}
 	var serving sync.WaitGroup

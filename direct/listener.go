@@ -20,62 +20,63 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/mwqueue/mw/internal/ctxtime"
 	"github.com/mwqueue/mw/task"
 	"golang.org/x/sys/unix"
 )
 
 const (
-	// Protocols, negotiated by TLS (ALPN).
+	// These are the ALPN protocol names.
 	protocolDeath = "mw-direct/1"
 	protocolHTTP  = "mw-http/1"
 
-	// maxConns bounds the connections at a time on which nothing comes but the end. There is
-	// one for each master.
+	// maxConns limits concurrent connections, not counting established HTTP connections. Each
+	// master holds one.
 	maxConns = 100
 
-	// greetingTime bounds how long either side waits for the other's greeting.
-	greetingTime = 10 * time.Second
+	// greetingTimeout limits how long each side waits for the other side's greeting.
+	greetingTimeout = 10 * time.Second
 
-	// acceptPause is between two tries when no connection can be accepted.
-	acceptPause = 100 * time.Millisecond
+	// acceptRetryDelay is the delay after a failed Accept.
+	acceptRetryDelay = 100 * time.Millisecond
 
 	secretBytes = 16
 )
 
-// A Listener is the port at which others notice the death of this process. Its goroutines
-// end with Close.
+// A Listener is the port through which other processes detect the death of this process. Close
+// stops its goroutines.
 type Listener struct {
 	ln       *net.TCPListener
 	tls      *tls.Config
 	record   task.Direct
-	instance atomic.Pointer[string] // nil: nobody is answered yet
-	http     atomic.Pointer[httpConns]
+	instance atomic.Pointer[string] // nil until SetInstance; connections are rejected meanwhile
+	http     atomic.Pointer[httpListener]
 	watchers atomic.Int32
 
-	ctx  context.Context // ends with Close
+	ctx  context.Context // cancelled by Close
 	stop context.CancelFunc
 	wg   sync.WaitGroup
 }
 
-// Listen makes a key and a secret, takes a free port of the IP address that local has, and
-// answers there for the instance that SetInstance names. local should be the address by
-// which the process reaches the service: others reach the service, too, so most likely they
-// reach that address.
+// Listen generates a key and a secret, and listens on a free port of local's IP address. It replies
+// to connections once SetInstance has been called. local should be the local address of the
+// process's connection to the service, because the service's other clients can most likely reach
+// that address.
 //
-// If that is a loopback address, and other machines can reach the service at this machine's
-// other addresses, they can reach the port there, too; [Addrs] finds it. service is the
-// service's address; nil if the port is for this machine alone.
+// If local is a loopback address and the service also listens on this machine's other addresses,
+// Listen binds to all interfaces; see [Addrs]. service is the service's address. Pass nil to skip
+// this check.
 func Listen(local, service net.Addr) (*Listener, error) {
 	addr, ok := local.(*net.TCPAddr)
 	if !ok {
-		return nil, fmt.Errorf("direct: %v is no TCP address", local)
+		return nil, fmt.Errorf("direct: %v is not a TCP address", local)
 	}
 	config, fingerprint, err := newKey()
 	if err != nil {
 		return nil, fmt.Errorf("direct: %w", err)
 	}
 	at := &net.TCPAddr{IP: addr.IP, Zone: addr.Zone}
-	if addr.IP.IsLoopback() && isOpen(service) {
+	if addr.IP.IsLoopback() && listensExternally(service) {
 		at = &net.TCPAddr{}
 	}
 	ln, err := net.ListenTCP("tcp", at)
@@ -93,13 +94,13 @@ func Listen(local, service net.Addr) (*Listener, error) {
 	return l, nil
 }
 
-// newKey returns the configuration of a server with a new key, and its fingerprint.
+// newKey generates a key, and returns a TLS server configuration and the key's fingerprint.
 func newKey() (config *tls.Config, fingerprint string, err error) {
 	key, err := ecdsa.GenerateKey(elliptic.P256(), rand.Reader)
 	if err != nil {
 		return nil, "", err
 	}
-	// Only the key counts; the rest of the certificate is what TLS wants to see.
+	// Clients check only the key. The rest of the certificate is the minimum that TLS requires.
 	template := &x509.Certificate{SerialNumber: big.NewInt(1)}
 	der, err := x509.CreateCertificate(rand.Reader, template, template, key.Public(), key)
 	if err != nil {
@@ -120,57 +121,55 @@ func fingerprintOf(cert *x509.Certificate) string {
 	return "sha256:" + hex.EncodeToString(sum[:])
 }
 
-// Record says how others connect. It belongs into the process's znode, and into no log.
+// Record returns what other processes need to connect. Store it in the process's znode. Do not log
+// it, because it contains the secret.
 func (l *Listener) Record() task.Direct { return l.record }
 
-// SetInstance names the instance that lives in this process from now on.
+// SetInstance sets the name of the instance that this process currently runs.
 func (l *Listener) SetInstance(name string) { l.instance.Store(&name) }
 
-// Watchers returns how many processes would notice now that this one dies.
+// Watchers returns the number of processes that are currently monitoring this process.
 func (l *Listener) Watchers() int { return int(l.watchers.Load()) }
 
-// File returns a descriptor of the listening socket, for a process that must be dead, too,
-// before the port refuses connections. The caller closes it.
+// File returns a duplicate of the listening socket, to be inherited by a child process. The
+// instance counts as dead only after that process has exited too. The caller must close the file.
 func (l *Listener) File() (*os.File, error) {
 	raw, err := l.ln.SyscallConn()
 	if err != nil {
 		return nil, fmt.Errorf("direct: %w", err)
 	}
-	// Not TCPListener.File: a process that inherits that one makes the socket blocking, for
-	// all who hold it.
+	// Avoid TCPListener.File: passing its result to a child process makes the socket blocking for
+	// all holders.
 	var fd int
 	var failed error
 	err = raw.Control(func(own uintptr) { fd, failed = unix.FcntlInt(own, unix.F_DUPFD_CLOEXEC, 0) })
 	if err := errors.Join(err, failed); err != nil {
-		return nil, fmt.Errorf("direct: hand on the port: %w", err)
+		return nil, fmt.Errorf("direct: duplicate the listening socket: %w", err)
 	}
 	return os.NewFile(uintptr(fd), "port"), nil
 }
 
-// Close gives the port back and ends all connections. If another process holds the port, it
-// goes on taking connections, which nobody answers.
+// Close closes the listener and its connections. If another process still holds the socket, the
+// kernel keeps accepting connections, but they get no reply.
 func (l *Listener) Close() {
 	l.stop()
 	_ = l.ln.Close()
 	l.wg.Wait()
 }
 
-// accept takes connections until Close.
+// accept accepts connections until Close.
 func (l *Listener) accept() {
-	room := make(chan struct{}, maxConns)
+	slots := make(chan struct{}, maxConns)
 	for l.ctx.Err() == nil {
 		nc, err := l.ln.Accept()
 		if err != nil {
-			select {
-			case <-time.After(acceptPause): // there are no file descriptors left, for example
-			case <-l.ctx.Done():
-			}
+			_ = ctxtime.Sleep(l.ctx, acceptRetryDelay) // for example, the process is out of file descriptors
 			continue
 		}
 		select {
-		case room <- struct{}{}:
+		case slots <- struct{}{}:
 			l.wg.Go(func() {
-				defer func() { <-room }()
+				defer func() { <-slots }()
 				l.serve(nc)
 			})
 		default:
@@ -179,29 +178,29 @@ func (l *Listener) accept() {
 	}
 }
 
-// serve answers one connection. It holds one for [AwaitDeath] until either side ends, and
-// hands one for HTTP on.
+// serve handles one connection. It keeps a connection from [AwaitDeath] open until either side
+// closes it, and passes an HTTP connection to the HTTP listener.
 func (l *Listener) serve(nc net.Conn) {
 	detach := context.AfterFunc(l.ctx, func() { _ = nc.Close() })
-	c, err := l.welcome(nc)
+	c, err := l.authenticate(nc)
 	switch {
 	case err != nil:
 	case c.ConnectionState().NegotiatedProtocol == protocolHTTP:
 		if to := l.http.Load(); to != nil && detach() && to.add(c) {
-			return // it is the HTTP server's now
+			return // the HTTP server owns the connection
 		}
 	default:
 		l.watchers.Add(1)
-		_, _ = c.Read(make([]byte, 1)) // nothing comes but the end
+		_, _ = c.Read(make([]byte, 1)) // blocks until the connection ends
 		l.watchers.Add(-1)
 	}
 	detach()
 	_ = nc.Close()
 }
 
-// welcome hears the secret on a new connection and answers with the instance's name.
-func (l *Listener) welcome(nc net.Conn) (*tls.Conn, error) {
-	_ = nc.SetDeadline(time.Now().Add(greetingTime))
+// authenticate verifies the secret on a new connection and replies with the instance's name.
+func (l *Listener) authenticate(nc net.Conn) (*tls.Conn, error) {
+	_ = nc.SetDeadline(time.Now().Add(greetingTimeout))
 	c := tls.Server(nc, l.tls)
 	secret := make([]byte, len(l.record.Secret))
 	if _, err := io.ReadFull(c, secret); err != nil {
@@ -209,7 +208,7 @@ func (l *Listener) welcome(nc net.Conn) (*tls.Conn, error) {
 	}
 	instance := l.instance.Load()
 	if instance == nil || subtle.ConstantTimeCompare(secret, []byte(l.record.Secret)) != 1 {
-		return nil, errNotWelcome
+		return nil, errRejected
 	}
 	if _, err := io.WriteString(c, *instance+"\n"); err != nil {
 		return nil, err
@@ -217,4 +216,4 @@ func (l *Listener) welcome(nc net.Conn) (*tls.Conn, error) {
 	return c, nc.SetDeadline(time.Time{})
 }
 
-var errNotWelcome = errors.New("direct: wrong secret, or no instance yet")
+var errRejected = errors.New("direct: wrong secret, or no instance yet")

@@ -1,10 +1,10 @@
-// Package httpguard has the guards in front of every page and API that mw serves
-// over HTTP:
+// Package httpguard provides the middleware that protects all of mw's HTTP pages and APIs. This
+// package is part of mw's implementation and is not meant for users. Its exported names are kept
+// for compatibility.
 //
 //	http.Server{Handler: httpguard.LimitRequests(100, httpguard.CheckHost(routes, advertised))}
 //
-// LimitRequests bounds how much a crowd can ask for at once. CheckHost keeps web
-// pages of others from reading answers through a browser that can reach us.
+// LimitRequests limits concurrent requests. CheckHost prevents DNS rebinding attacks.
 package httpguard
 
 import (
@@ -15,42 +15,41 @@ import (
 	"strings"
 )
 
-// CheckHost passes on only requests that name this server: by an IP address, as
-// localhost, by the machine's host name, or by the host of one of addrs. Each of
-// addrs is a name or "host:port"; the first is the advertised one. Other requests
-// are answered 421.
+// CheckHost forwards only requests whose Host header refers to this server: an IP address,
+// localhost, the machine's host name, or the host of one of addrs. Each of addrs is a name or
+// "host:port", and the first is the advertised address. Other requests get status 421.
 //
-// This stops DNS rebinding: a page open in somebody's browser can make its own name
-// resolve to our address and would then read our answers as its own, but the
-// browser still sends that name as the Host.
+// This prevents DNS rebinding. A malicious web page can make its own domain resolve to this server
+// and read the responses as same-origin, but the browser still sends that domain in the Host
+// header.
 func CheckHost(next http.Handler, addrs ...string) http.Handler {
 	names := addrs
 	if name, err := os.Hostname(); err == nil {
 		names = append([]string{name}, addrs...)
 	}
-	hint := "or as localhost"
+	hint := "or localhost"
 	if len(addrs) > 0 {
-		hint = "as localhost or as " + addrs[0]
+		hint = "localhost or " + addrs[0]
 	}
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		if IsHost(r.Host, names...) {
 			next.ServeHTTP(w, r)
 			return
 		}
-		http.Error(w, fmt.Sprintf("this server is not called %.100q: ask by its IP address, %s", hostOf(r.Host), hint),
+		http.Error(w, fmt.Sprintf("unknown host name %.100q: use this server's IP address, %s", hostOf(r.Host), hint),
 			http.StatusMisdirectedRequest)
 	})
 }
 
-// IsHost reports whether a request's Host, with or without a port, is an IP
-// address, localhost or the host of one of addrs. An empty Host counts as ours: it
-// is missing only in HTTP/1.0 requests, which no browser sends.
+// IsHost reports whether a request's Host, with or without a port, is an IP address, localhost or
+// the host of one of addrs. An empty Host is accepted: only HTTP/1.0 requests omit it, and browsers
+// do not send those.
 func IsHost(host string, addrs ...string) bool {
 	if host == "" {
 		return true
 	}
 	host = hostOf(host)
-	ip, _, _ := strings.Cut(host, "%") // cut off an IPv6 zone
+	ip, _, _ := strings.Cut(host, "%") // strip an IPv6 zone
 	if net.ParseIP(ip) != nil || strings.EqualFold(host, "localhost") {
 		return true
 	}
@@ -62,7 +61,7 @@ func IsHost(host string, addrs ...string) bool {
 	return false
 }
 
-// hostOf cuts the port off an address, and the final dot off a name.
+// hostOf strips the port and any trailing dot from an address.
 func hostOf(addr string) string {
 	host, _, err := net.SplitHostPort(addr)
 	if err != nil {
@@ -74,7 +73,8 @@ func hostOf(addr string) string {
 	return strings.TrimSuffix(host, ".")
 }
 
-// LimitRequests serves at most n requests at a time and answers 503 to the rest.
+// LimitRequests serves at most n requests concurrently, and rejects further requests with status
+// 503.
 func LimitRequests(n int, next http.Handler) http.Handler {
 	slots := make(chan struct{}, n)
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
@@ -83,7 +83,7 @@ func LimitRequests(n int, next http.Handler) http.Handler {
 			defer func() { <-slots }()
 			next.ServeHTTP(w, r)
 		default:
-			http.Error(w, "too many requests at once", http.StatusServiceUnavailable)
+			http.Error(w, "too many concurrent requests", http.StatusServiceUnavailable)
 		}
 	})
 }

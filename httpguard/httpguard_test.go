@@ -10,7 +10,7 @@ import (
 	"github.com/mwqueue/mw/httpguard"
 )
 
-func ask(h http.Handler, host string) *httptest.ResponseRecorder {
+func get(h http.Handler, host string) *httptest.ResponseRecorder {
 	r := httptest.NewRequest(http.MethodGet, "/", nil)
 	r.Host = host
 	w := httptest.NewRecorder()
@@ -18,8 +18,8 @@ func ask(h http.Handler, host string) *httptest.ResponseRecorder {
 	return w
 }
 
-// A web page's own name, made to mean this machine, is not answered.
-func TestRequestsMustNameTheServer(t *testing.T) {
+// Requests for a foreign domain that resolves to this machine are rejected.
+func TestCheckHost(t *testing.T) {
 	machine, err := os.Hostname()
 	if err != nil {
 		t.Skip(err)
@@ -37,7 +37,7 @@ func TestRequestsMustNameTheServer(t *testing.T) {
 		"LOCALHOST.:2190":         http.StatusOK,
 		"box.example:2190":        http.StatusOK,
 		"box.example.":            http.StatusOK,
-		"listen.example:8080":     http.StatusOK, // as it is called by way of a tunnel
+		"listen.example:8080":     http.StatusOK, // a tunnel can change the port
 		"bare.example:1":          http.StatusOK,
 		machine:                   http.StatusOK,
 		"":                        http.StatusOK,
@@ -51,7 +51,7 @@ func TestRequestsMustNameTheServer(t *testing.T) {
 		"a]b[":                    http.StatusMisdirectedRequest,
 		strings.Repeat("x", 5000): http.StatusMisdirectedRequest,
 	} {
-		w := ask(h, host)
+		w := get(h, host)
 		if w.Code != want {
 			t.Errorf("host %.40q: %d, want %d", host, w.Code, want)
 		}
@@ -61,18 +61,18 @@ func TestRequestsMustNameTheServer(t *testing.T) {
 	}
 }
 
-func TestRequestsBeyondTheLimitAreTurnedAway(t *testing.T) {
+func TestLimitRequests(t *testing.T) {
 	var inner *httptest.ResponseRecorder
 	var h http.Handler
 	h = httpguard.LimitRequests(1, http.HandlerFunc(func(http.ResponseWriter, *http.Request) {
 		if inner == nil { // while this request is being served
-			inner = ask(h, "")
+			inner = get(h, "")
 		}
 	}))
-	if w := ask(h, ""); w.Code != http.StatusOK || inner == nil || inner.Code != http.StatusServiceUnavailable {
-		t.Errorf("the first request: %d; the one beside it: %+v", w.Code, inner)
+	if w := get(h, ""); w.Code != http.StatusOK || inner == nil || inner.Code != http.StatusServiceUnavailable {
+		t.Errorf("first request: %d; concurrent request: %+v", w.Code, inner)
 	}
-	if w := ask(h, ""); w.Code != http.StatusOK {
+	if w := get(h, ""); w.Code != http.StatusOK {
 		t.Errorf("a request after the others have ended: %d", w.Code)
 	}
 }

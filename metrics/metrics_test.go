@@ -59,7 +59,7 @@ latency_count 3
 	}
 }
 
-func TestReaderGetsTheMetricsItNames(t *testing.T) {
+func TestFilterByName(t *testing.T) {
 	h := Handler(func(_ context.Context, p *Page) {
 		for _, name := range []string{"a", "b", "c"} {
 			p.Metric(name, Gauge, "Some.")
@@ -73,7 +73,7 @@ func TestReaderGetsTheMetricsItNames(t *testing.T) {
 	}
 }
 
-func TestPageIsCompressedForWhoTakesThat(t *testing.T) {
+func TestGzipNegotiation(t *testing.T) {
 	h := Handler(func(_ context.Context, p *Page) { p.Metric("a", Gauge, "Some.") })
 	for accepts, want := range map[string]bool{"": false, "gzip": true, "deflate, gzip;q=0.5": true, "gzip;q=0, br": false, "br": false} {
 		r, w := httptest.NewRequest("GET", "/metrics", nil), httptest.NewRecorder()
@@ -94,8 +94,8 @@ func TestPageIsCompressedForWhoTakesThat(t *testing.T) {
 	}
 }
 
-// Prometheus refuses a value that comes twice.
-func TestNoQueueComesTwice(t *testing.T) {
+// Prometheus rejects duplicate series.
+func TestQueueLabelsAreUnique(t *testing.T) {
 	var s Series[int]
 	s.Get(Other, "")
 	for i := range 2 * MaxNames {
@@ -104,7 +104,7 @@ func TestNoQueueComesTwice(t *testing.T) {
 	seen := make(map[string]bool)
 	for of := range s.All() {
 		if seen[of.Queue] {
-			t.Errorf("%q comes twice", of.Queue)
+			t.Errorf("queue %q appears twice", of.Queue)
 		}
 		seen[of.Queue] = true
 	}
@@ -123,7 +123,7 @@ func TestLabelsAreBounded(t *testing.T) {
 		n++
 	}
 	if sum != 2000 || n > 2*MaxNames+1 {
-		t.Errorf("%d counted by %d pairs", sum, n)
+		t.Errorf("total = %d in %d pairs", sum, n)
 	}
 	if got := *s.Get("queue0", "name0"); got != 2 {
 		t.Errorf("the first pair has %d, want 2", got)

@@ -1,13 +1,14 @@
-// Package metrics writes what masters, workers and servers count in Prometheus' text format, and
-// bounds how many labels that can have:
+// Package metrics exposes the metrics of masters, workers and servers in the Prometheus text
+// format, and limits their label cardinality. This package is part of mw's implementation and is
+// not meant for users. Its exported names are kept for compatibility.
 //
 //	mux.Handle("GET /metrics", metrics.Handler(func(_ context.Context, p *metrics.Page) {
 //		p.Metric("mw_worker_slots", metrics.Gauge, "Slots, by what they do.")
 //		p.Value(3, "state", "busy")
 //	}))
 //
-// With Prometheus' own library a program that embeds a worker would be 4 MB larger, and each run of mw
-// would begin with a millisecond for what the library prepares.
+// The official Prometheus client library would add 4 MB to every program that embeds a worker, and
+// a millisecond of initialization to every run of mw.
 package metrics
 
 import (
@@ -18,6 +19,7 @@ import (
 	"slices"
 	"strconv"
 	"strings"
+	"time"
 )
 
 // Kind is the type of a metric.
@@ -31,18 +33,18 @@ const (
 	SummaryKind   Kind = "summary"
 )
 
-// TasksEnded is the help of mw_tasks_ended_total, which both masters and workers have: a task is counted
-// by whoever has ended it.
+// TasksEnded is the help text of mw_tasks_ended_total. Both masters and workers export that metric,
+// and each task is counted by the process that recorded its final status.
 const TasksEnded = "Tasks, and elements of arrays, that have ended, by their final status."
 
-// A Page is an answer to Prometheus. The zero Page is empty.
+// A Page is the response to one scrape. The zero Page is empty.
 type Page struct {
 	text []byte
-	name string   // of the present metric; "" if nobody asks for it
-	only []string // what the reader asks for; everything if empty
+	name string   // name of the current metric; "" if it is filtered out
+	only []string // the requested metric names; empty means all
 }
 
-// Metric begins a metric. Its values must follow before the next one begins.
+// Metric starts a metric. Add its values before starting the next metric.
 func (p *Page) Metric(name string, k Kind, help string) {
 	if p.name = name; len(p.only) > 0 && !slices.Contains(p.only, name) {
 		p.name = ""
@@ -51,10 +53,10 @@ func (p *Page) Metric(name string, k Kind, help string) {
 	p.text = append(p.text, "# HELP "+name+" "+help+"\n# TYPE "+name+" "+string(k)+"\n"...)
 }
 
-// Value adds a value of the present metric. labels are names and values by turns.
+// Value adds a sample to the current metric. labels alternates between label names and values.
 func (p *Page) Value(v float64, labels ...string) { p.value("", v, labels) }
 
-// Histogram adds a histogram of the present metric.
+// Histogram adds a histogram to the current metric.
 func (p *Page) Histogram(h *Histogram, labels ...string) {
 	sum := uint64(0)
 	with := append(labels[:len(labels):len(labels)], "le", "")
@@ -62,7 +64,7 @@ func (p *Page) Histogram(h *Histogram, labels ...string) {
 		sum += n
 		with[len(with)-1] = "+Inf"
 		if i < len(bounds) {
-			with[len(with)-1] = number(bounds[i])
+			with[len(with)-1] = formatFloat(bounds[i])
 		}
 		p.value("_bucket", float64(sum), with)
 	}
@@ -70,13 +72,13 @@ func (p *Page) Histogram(h *Histogram, labels ...string) {
 	p.value("_count", float64(sum), labels)
 }
 
-// A Quantile says below which value a part of all values lies.
+// A Quantile is one quantile of a summary: the fraction Part of all observations is at most Value.
 type Quantile struct{ Part, Value float64 }
 
-// Summary adds a summary of the present metric.
+// Summary adds a summary to the current metric.
 func (p *Page) Summary(count, sum float64, quantiles ...Quantile) {
 	for _, q := range quantiles {
-		p.value("", q.Value, []string{"quantile", number(q.Part)})
+		p.value("", q.Value, []string{"quantile", formatFloat(q.Part)})
 	}
 	p.value("_sum", sum, nil)
 	p.value("_count", count, nil)
@@ -101,13 +103,14 @@ func (p *Page) value(suffix string, v float64, labels []string) {
 	if len(labels) > 0 {
 		p.text = append(p.text, '}')
 	}
-	p.text = append(append(append(p.text, ' '), number(v)...), '\n')
+	p.text = append(append(append(p.text, ' '), formatFloat(v)...), '\n')
 }
 
-func number(v float64) string { return strconv.FormatFloat(v, 'g', -1, 64) }
+func formatFloat(v float64) string { return strconv.FormatFloat(v, 'g', -1, 64) }
 
-// Handler answers with the page that write makes for each request, compressed if the reader takes that.
-// Who asks for /metrics?name[]=a&name[]=b gets only these metrics.
+// Handler returns a handler that calls write for each request and serves the resulting page, with
+// gzip if the client accepts it. A query such as /metrics?name[]=a&name[]=b selects only the named
+// metrics.
 func Handler(write func(context.Context, *Page)) http.Handler {
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		p := Page{only: r.URL.Query()["name[]"]}
@@ -115,18 +118,18 @@ func Handler(write func(context.Context, *Page)) http.Handler {
 		w.Header().Set("Content-Type", "text/plain; version=0.0.4; charset=utf-8")
 		w.Header().Set("Vary", "Accept-Encoding")
 		to := io.Writer(w)
-		if takesGzip(r.Header) {
+		if acceptsGzip(r.Header) {
 			w.Header().Set("Content-Encoding", "gzip")
 			z := gzip.NewWriter(w)
 			defer z.Close()
 			to = z
 		}
-		_, _ = to.Write(p.text) // an error: the reader has gone
+		_, _ = to.Write(p.text) // an error means that the client has disconnected
 	})
 }
 
-// takesGzip reports whether the sender of a request takes compressed answers.
-func takesGzip(h http.Header) bool {
+// acceptsGzip reports whether a request's Accept-Encoding header permits gzip.
+func acceptsGzip(h http.Header) bool {
 	for part := range strings.SplitSeq(strings.Join(h.Values("Accept-Encoding"), ","), ",") {
 		coding, quality, _ := strings.Cut(part, ";")
 		if strings.TrimSpace(coding) == "gzip" {
@@ -135,4 +138,22 @@ func takesGzip(h http.Header) bool {
 		}
 	}
 	return false
+}
+
+// bounds are the upper bounds of a histogram's buckets, in seconds. They cover commands from 100 ms
+// to one day.
+var bounds = [...]float64{0.1, 1, 10, 60, 300, 1800, 3600, 4 * 3600, 24 * 3600}
+
+// A Histogram counts durations. The zero Histogram is empty.
+type Histogram struct {
+	counts [len(bounds) + 1]uint64
+	sum    float64 // seconds
+}
+
+// Add records one duration.
+func (h *Histogram) Add(d time.Duration) {
+	s := max(0, d.Seconds())
+	i, _ := slices.BinarySearch(bounds[:], s)
+	h.counts[i]++
+	h.sum += s
 }

@@ -8,51 +8,53 @@ import (
 )
 
 const (
-	// MaxNames bounds the pairs of a queue and a name that have values of their own.
+	// MaxNames limits how many (queue, task name) pairs get their own series.
 	MaxNames = 30
 
-	// Other is the label of what comes after these.
+	// Other is the label value for pairs beyond MaxNames.
 	Other = "other"
 )
 
-// Series has a T for each queue, and for each name of tasks in it. The first [MaxNames] pairs get one
-// of their own. After them a new name counts as [Other] in its queue, and a new queue as [Other] without a name.
-// So there are 2*MaxNames+1 at most. The zero Series is empty.
-type Series[T any] struct{ of map[Pair]*T }
+// Series holds one T per queue and task name, with bounded cardinality. The first [MaxNames] pairs
+// each get their own T. After that, a new name in a known queue is counted under the name [Other],
+// and a new queue is counted under the queue [Other] with an empty name. There are at most
+// 2*MaxNames+1 entries. The zero Series is empty.
+type Series[T any] struct{ byPair map[Pair]*T }
 
-// A Pair is what a value belongs to.
+// A Pair holds the label values of one entry in a [Series].
 type Pair struct {
 	Queue string
-	Name  string // of tasks; may be empty
+	Name  string // the task name; may be empty
 }
 
 func (p Pair) compare(q Pair) int {
 	return cmp.Or(cmp.Compare(p.Queue, q.Queue), cmp.Compare(p.Name, q.Name))
 }
 
-// Get returns the T of a pair, or the one that it shares.
+// Get returns the T for a queue and a task name. Beyond [MaxNames], the T is shared with other
+// pairs.
 func (s *Series[T]) Get(queue, name string) *T {
 	p := Pair{queue, name}
-	if v := s.of[p]; v != nil {
+	if v := s.byPair[p]; v != nil {
 		return v
 	}
-	if len(s.of) >= MaxNames {
+	if len(s.byPair) >= MaxNames {
 		p.Name = Other
 		if !s.hasQueue(queue) {
-			p = Pair{Queue: Other} // the same as of a queue with that name: who writes no names must not write it twice
+			p = Pair{Queue: Other} // merges with a real queue named "other", so metrics without a name label have no duplicates
 		}
 	}
-	if s.of == nil {
-		s.of = make(map[Pair]*T)
+	if s.byPair == nil {
+		s.byPair = make(map[Pair]*T)
 	}
-	if s.of[p] == nil {
-		s.of[p] = new(T)
+	if s.byPair[p] == nil {
+		s.byPair[p] = new(T)
 	}
-	return s.of[p]
+	return s.byPair[p]
 }
 
 func (s *Series[T]) hasQueue(queue string) bool {
-	for p := range s.of {
+	for p := range s.byPair {
 		if p.Queue == queue {
 			return true
 		}
@@ -60,11 +62,11 @@ func (s *Series[T]) hasQueue(queue string) bool {
 	return false
 }
 
-// All yields all pairs in order.
+// All yields all entries, sorted by queue and name.
 func (s *Series[T]) All() iter.Seq2[Pair, *T] {
 	return func(yield func(Pair, *T) bool) {
-		for _, p := range slices.SortedFunc(maps.Keys(s.of), Pair.compare) {
-			if !yield(p, s.of[p]) {
+		for _, p := range slices.SortedFunc(maps.Keys(s.byPair), Pair.compare) {
+			if !yield(p, s.byPair[p]) {
 				return
 			}
 		}

@@ -7,9 +7,10 @@ import (
 	"testing"
 	"time"
 
+	"go.uber.org/goleak"
+
 	"github.com/mwqueue/mw/direct"
 	"github.com/mwqueue/mw/task"
-	"go.uber.org/goleak"
 )
 
 func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
@@ -25,73 +26,73 @@ func listen(t *testing.T, instance string) *direct.Listener {
 	return l
 }
 
-// A watcher is somebody who waits for the death of an instance.
+// A watcher is a running call of AwaitDeath.
 type watcher struct {
-	told  chan error // what AwaitDeath has told
-	ended chan error // what it returned
+	reports chan error // the values passed to the callback
+	ended   chan error // the result of AwaitDeath
 }
 
-// watch waits in the background until the test ends.
+// watch runs AwaitDeath in the background until the test ends.
 func watch(t *testing.T, record task.Direct, instance string) watcher {
 	t.Helper()
 	ctx, cancel := context.WithCancel(t.Context())
-	w := watcher{told: make(chan error, 100), ended: make(chan error, 1)}
+	w := watcher{reports: make(chan error, 100), ended: make(chan error, 1)}
 	over := make(chan struct{})
 	go func() {
 		defer close(over)
-		w.ended <- direct.AwaitDeath(ctx, record, instance, func(err error) { w.told <- err })
+		w.ended <- direct.AwaitDeath(ctx, record, instance, func(err error) { w.reports <- err })
 	}()
 	t.Cleanup(func() { cancel(); <-over })
 	return w
 }
 
-// within returns what the channel has. A busy machine may take long for it.
-func within(t *testing.T, c <-chan error) error {
+// receive returns the next value from c. Its timeout is generous, for loaded machines.
+func receive(t *testing.T, c <-chan error) error {
 	t.Helper()
 	select {
 	case err := <-c:
 		return err
 	case <-time.After(time.Minute):
-		t.Fatal("waited in vain")
+		t.Fatal("timed out")
 		return nil
 	}
 }
 
-// An instance is dead when the last process that holds its port has ended.
-func TestDeathIsThatOfAllWhoHoldThePort(t *testing.T) {
+// An instance is dead only when the last process that holds its socket has exited.
+func TestInstanceIsAliveWhileSocketIsHeld(t *testing.T) {
 	l := listen(t, "w1")
 	port, err := l.File()
 	if err != nil {
 		t.Fatal(err)
 	}
 	defer port.Close()
-	guard, err := net.FileListener(port) // another process would inherit it
+	guard, err := net.FileListener(port) // stands in for a child process that inherited the socket
 	if err != nil {
 		t.Fatal(err)
 	}
 	defer guard.Close()
 	w := watch(t, l.Record(), "w1")
-	if err := within(t, w.told); err != nil {
+	if err := receive(t, w.reports); err != nil {
 		t.Fatal(err)
 	}
 	l.Close()
-	pending, err := guard.Accept() // that the first is broken was noticed; nobody answers the second
+	pending, err := guard.Accept() // the watcher's reconnect, which gets no reply
 	if err != nil {
 		t.Fatal(err)
 	}
 	select {
 	case err := <-w.ended:
-		t.Fatalf("taken for dead while its port is held: %v", err)
+		t.Fatalf("AwaitDeath = %v while the socket is still held", err)
 	default:
 	}
 	_, _, _ = guard.Close(), port.Close(), pending.Close()
-	if err := within(t, w.ended); err != nil {
+	if err := receive(t, w.ended); err != nil {
 		t.Errorf("AwaitDeath = %v", err)
 	}
 }
 
-// A port that refuses connections proves nothing unless the instance has answered there.
-func TestWhoNeverAnsweredIsNotDead(t *testing.T) {
+// A refused connection proves nothing unless the instance has replied at that address before.
+func TestUnreachedInstanceIsNotDead(t *testing.T) {
 	l := listen(t, "w1")
 	for name, record := range map[string]task.Direct{
 		"no port":      {Addr: closedPort(t)},
@@ -101,8 +102,8 @@ func TestWhoNeverAnsweredIsNotDead(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			w := watch(t, record, "w1")
-			if err := within(t, w.told); err == nil {
-				t.Error("it was taken for the instance")
+			if err := receive(t, w.reports); err == nil {
+				t.Error("the peer was accepted as the instance")
 			}
 			select {
 			case err := <-w.ended:
@@ -113,7 +114,7 @@ func TestWhoNeverAnsweredIsNotDead(t *testing.T) {
 	}
 }
 
-// closedPort is an address that refuses connections.
+// closedPort returns an address that refuses connections.
 func closedPort(t *testing.T) string {
 	t.Helper()
 	ln, err := net.Listen("tcp", "127.0.0.1:0")
@@ -124,28 +125,28 @@ func closedPort(t *testing.T) string {
 	return ln.Addr().String()
 }
 
-// Everything on a machine was killed. Who is started again never had an answer from those
-// before, and needs none.
-func TestOnTheSameStackAClosedPortIsEnough(t *testing.T) {
+// All processes on a machine were killed. A restarted process detects that the old instances are
+// dead, although it never connected to them.
+func TestFreePortProvesDeathOnSameStack(t *testing.T) {
 	l := listen(t, "w1")
 	record := l.Record()
 	l.Close()
 	if record.Stack == "" {
-		t.Skip("network stacks have no names here")
+		t.Skip("this system has no network stack ID")
 	}
-	if err := within(t, watch(t, record, "w1").ended); err != nil {
+	if err := receive(t, watch(t, record, "w1").ended); err != nil {
 		t.Errorf("AwaitDeath = %v", err)
 	}
 	record.Stack = "another"
 	w := watch(t, record, "w1")
-	if err := within(t, w.told); err == nil || len(w.ended) > 0 {
-		t.Error("a port that is closed on another machine was taken for a death")
+	if err := receive(t, w.reports); err == nil || len(w.ended) > 0 {
+		t.Error("a closed port on another machine counted as proof of death")
 	}
 }
 
-func TestNextInstanceOfTheProcessIsNotTheOneBefore(t *testing.T) {
+func TestReplacedInstance(t *testing.T) {
 	l := listen(t, "w1-2")
-	if err := within(t, watch(t, l.Record(), "w1-1").ended); !errors.Is(err, direct.ErrReplaced) {
+	if err := receive(t, watch(t, l.Record(), "w1-1").ended); !errors.Is(err, direct.ErrReplaced) {
 		t.Errorf("AwaitDeath = %v", err)
 	}
 }
