@@ -1,9 +1,13 @@
 package tree
 
-import "strings"
+import (
+	"net/netip"
+	"strconv"
+	"strings"
+)
 
-// The permissions that an [ACL] grants, as bits. Those to create and delete are checked
-// on the parent.
+// The permission bits that an [ACL] can grant. PermCreate and PermDelete are checked on the parent
+// znode.
 const (
 	PermRead   int32 = 1 << iota // read data, list children
 	PermWrite                    // set data
@@ -13,44 +17,44 @@ const (
 	PermAll    = PermRead | PermWrite | PermCreate | PermDelete | PermAdmin
 )
 
-// An ACL grants permissions to connections with an identity. A znode has a list of them,
-// which its children do not inherit.
+// An ACL grants permissions to the connections that have a given identity. Each znode has a list of
+// ACLs. Children do not inherit the list.
 type ACL struct {
 	Perms  int32
 	Scheme string // world, auth, digest, ip or x509
 	ID     string
 }
 
-// An ID is an identity of a client's connection: {"ip", "192.0.2.1"}, or {"digest",
-// "user:hash"} after a password, or {"x509", "CN=…"} with a certificate. The scheme
-// "super" may do everything.
+// An ID is one identity of a client connection: {"ip", "192.0.2.1"}, {"digest", "user:hash"} after
+// password authentication, or {"x509", "CN=…"} with a client certificate. The scheme "super" has
+// every permission.
 type ID struct{ Scheme, ID string }
 
-// maxACL is how many entries a znode's list may have. Apache ZooKeeper limits only the
-// frame, and takes quadratic time.
+// maxACL is the maximum number of entries in a znode's ACL. Apache ZooKeeper limits only the frame
+// size, and takes quadratic time on long lists.
 const maxACL = 1024
 
-// maxACLBytes bounds a list after "auth" is resolved. Without a bound, "auth" many times
-// over would become as many copies of all identities of the client.
+// maxACLBytes limits the size of an ACL after its "auth" entries are expanded. Without the limit,
+// every repeated "auth" entry would add a copy of all the client's identities.
 const maxACLBytes = 64 << 10
 
-// resolveACL returns the list to store for the one that a client sent: it replaces "auth"
-// by the client's own identities and drops duplicates. The error is ErrInvalidACL if
-// nothing is left, an entry is invalid, or the list is too long.
+// resolveACL converts an ACL sent by a client into the ACL to store. It replaces "auth" entries
+// with the client's identities and drops duplicates. It returns ErrInvalidACL if the result is
+// empty or too long, or if an entry is invalid.
 func resolveACL(acl []ACL, txn *Txn) ([]ACL, error) {
 	if len(acl) == 0 || len(acl) > maxACL || aclBytes(acl) > maxACLBytes {
 		return nil, ErrInvalidACL
 	}
-	if len(acl) == 1 && validID(txn.Rules, acl[0].Scheme, acl[0].ID) { // nearly always
+	if len(acl) == 1 && validID(txn.Rules, acl[0].Scheme, acl[0].ID) { // fast path for the common case
 		return acl, nil
 	}
-	size, done := 0, 0 // size is that of the first done entries of resolved
+	size, done := 0, 0 // size is the byte size of resolved[:done]
 	resolved := make([]ACL, 0, len(acl))
 	for _, a := range withoutDuplicates(acl) {
 		switch {
 		case a.Scheme == "auth":
 			for _, id := range txn.Auth {
-				if id.Scheme == "digest" || id.Scheme == "x509" { // identities that prove who the client is
+				if id.Scheme == "digest" || id.Scheme == "x509" { // only authenticated identities
 					resolved = append(resolved, ACL{Perms: a.Perms, Scheme: id.Scheme, ID: id.ID})
 				}
 			}
@@ -70,7 +74,7 @@ func resolveACL(acl []ACL, txn *Txn) ([]ACL, error) {
 	return resolved, nil
 }
 
-// aclBytes is about the size of a list in a snapshot.
+// aclBytes returns the approximate size of an ACL in a snapshot.
 func aclBytes(acl []ACL) int {
 	size := 0
 	for _, a := range acl {
@@ -106,9 +110,10 @@ func validID(rules Rules, scheme, id string) bool {
 	return false
 }
 
-// validName accepts what could be a distinguished name: names and values, separated by
-// commas. Apache ZooKeeper follows RFC 2253, which is stricter. This must stay as it is,
-// or logs would have another outcome; the server checks more before it proposes.
+// validName reports whether id looks like an X.509 distinguished name: name=value pairs separated
+// by commas. Apache ZooKeeper follows RFC 2253, which is stricter. This check must never change, or
+// existing logs would replay differently. The server validates more strictly before it proposes a
+// write.
 func validName(id string) bool {
 	for part := range strings.SplitSeq(strings.ReplaceAll(id, `\,`, ""), ",") {
 		name, _, ok := strings.Cut(part, "=")
@@ -119,8 +124,8 @@ func validName(id string) bool {
 	return true
 }
 
-// validDigest accepts "user:hash". As in Apache ZooKeeper the user may be empty, and
-// further colons may follow.
+// validDigest reports whether id has the form "user:hash". As in Apache ZooKeeper, the user may be
+// empty and trailing colons are ignored.
 func validDigest(id string) bool {
 	_, hash, ok := strings.Cut(strings.TrimRight(id, ":"), ":")
 	return ok && !strings.Contains(hash, ":")
@@ -163,8 +168,8 @@ func (a ACL) grantedTo(auth []ID) bool {
 	return false
 }
 
-// masked returns a copy in which the hash of a digest is "x", for clients that may read a
-// znode but not administer it (CVE-2019-0201).
+// masked returns a copy of acl with every digest hash replaced by "x". The copy is for clients that
+// may read a znode but not administer it (CVE-2019-0201).
 func masked(acl []ACL) []ACL {
 	shown := make([]ACL, len(acl))
 	for i, a := range acl {
@@ -174,4 +179,51 @@ func masked(acl []ACL) []ACL {
 		shown[i] = a
 	}
 	return shown
+}
+
+// A network is the ID of an ip ACL: an address and a prefix length.
+type network struct{ prefix netip.Prefix }
+
+// parseNetwork parses "address" or "address/bits". For IPv4 it is as lenient as Apache ZooKeeper,
+// which accepts "01.2.3.4" and "10.0.0.0/+8". Apache ZooKeeper does not support IPv6 here.
+func parseNetwork(s string) (network, bool) {
+	s, bits, cut := strings.Cut(s, "/")
+	addr, ok := parseAddr(s)
+	if !ok {
+		return network{}, false
+	}
+	n := addr.BitLen()
+	if cut {
+		var err error
+		if n, err = strconv.Atoi(bits); err != nil {
+			return network{}, false
+		}
+	}
+	prefix, err := addr.Prefix(n)
+	return network{prefix}, err == nil
+}
+
+func (n network) has(s string) bool {
+	addr, ok := parseAddr(s)
+	return ok && n.prefix.Contains(addr)
+}
+
+func parseAddr(s string) (netip.Addr, bool) {
+	if strings.Contains(s, ":") {
+		addr, err := netip.ParseAddr(s)
+		return addr.Unmap(), err == nil && addr.Zone() == ""
+	}
+	var addr [4]byte
+	parts := strings.SplitN(s, ".", 5)
+	if len(parts) != 4 {
+		return netip.Addr{}, false
+	}
+	for i, part := range parts {
+		b, err := strconv.Atoi(part)
+		if err != nil || b < 0 || b > 255 {
+			return netip.Addr{}, false
+		}
+		addr[i] = byte(b)
+	}
+	return netip.AddrFrom4(addr), true
 }

@@ -11,8 +11,8 @@ import (
 
 var open = []ACL{{PermAll, "world", "anyone"}}
 
-// filled is a tree of n znodes with 27-byte paths below one parent.
-func filled(tb testing.TB, n int) *Tree {
+// filledTree returns a tree with n znodes that have 27-byte paths and share one parent.
+func filledTree(tb testing.TB, n int) *Tree {
 	tb.Helper()
 	tr := New()
 	tr.Apply(Txn{Zxid: 1, Op: Create{Path: "/tasks", ACL: open}})
@@ -27,7 +27,7 @@ func filled(tb testing.TB, n int) *Tree {
 }
 
 func BenchmarkCreate(b *testing.B) {
-	tr, zxid := filled(b, 10_000), int64(20_000)
+	tr, zxid := filledTree(b, 10_000), int64(20_000)
 	data := make([]byte, 100)
 	b.ReportAllocs()
 	for b.Loop() {
@@ -37,7 +37,7 @@ func BenchmarkCreate(b *testing.B) {
 }
 
 func BenchmarkCreateDelete(b *testing.B) {
-	tr, zxid := filled(b, 10_000), int64(20_000)
+	tr, zxid := filledTree(b, 10_000), int64(20_000)
 	b.ReportAllocs()
 	for b.Loop() {
 		zxid++
@@ -47,7 +47,7 @@ func BenchmarkCreateDelete(b *testing.B) {
 }
 
 func BenchmarkSetData(b *testing.B) {
-	tr, zxid := filled(b, 10_000), int64(20_000)
+	tr, zxid := filledTree(b, 10_000), int64(20_000)
 	data := make([]byte, 100)
 	b.ReportAllocs()
 	for b.Loop() {
@@ -56,10 +56,10 @@ func BenchmarkSetData(b *testing.B) {
 	}
 }
 
-// BenchmarkMulti is the assignment of a task: check, check, create, and the
+// BenchmarkMulti measures a multi that resembles a task assignment: two checks and a create, plus a
 // delete that keeps the tree from growing.
 func BenchmarkMulti(b *testing.B) {
-	tr, zxid := filled(b, 10_000), int64(20_000)
+	tr, zxid := filledTree(b, 10_000), int64(20_000)
 	b.ReportAllocs()
 	for b.Loop() {
 		zxid++
@@ -73,7 +73,7 @@ func BenchmarkMulti(b *testing.B) {
 }
 
 func BenchmarkGet(b *testing.B) {
-	tr := filled(b, 10_000)
+	tr := filledTree(b, 10_000)
 	b.ReportAllocs()
 	for b.Loop() {
 		if _, _, err := tr.Get("/tasks/task-with-a-n-0000000007", nil); err != nil {
@@ -83,7 +83,7 @@ func BenchmarkGet(b *testing.B) {
 }
 
 func BenchmarkChildren(b *testing.B) {
-	tr := filled(b, 10_000)
+	tr := filledTree(b, 10_000)
 	b.ReportAllocs()
 	for b.Loop() {
 		if names, _, _ := tr.Children("/tasks", nil); len(names) != 10_000 {
@@ -93,7 +93,7 @@ func BenchmarkChildren(b *testing.B) {
 }
 
 func BenchmarkSnapshot(b *testing.B) {
-	tr := filled(b, 100_000)
+	tr := filledTree(b, 100_000)
 	b.ReportAllocs()
 	for b.Loop() {
 		tr.Capture().WriteTo(io.Discard)
@@ -101,7 +101,7 @@ func BenchmarkSnapshot(b *testing.B) {
 }
 
 func BenchmarkRead(b *testing.B) {
-	bin := snapshotOf(b, filled(b, 100_000))
+	bin := snapshotOf(b, filledTree(b, 100_000))
 	b.ReportAllocs()
 	b.SetBytes(int64(len(bin)))
 	for b.Loop() {
@@ -113,8 +113,8 @@ func BenchmarkRead(b *testing.B) {
 	}
 }
 
-// BenchmarkReadOfAMillion is a start: a million znodes of 100 bytes below
-// folders of a thousand, and no collection meanwhile.
+// BenchmarkReadOfAMillion simulates start-up. It reads a million 100-byte znodes, 1000 per parent,
+// with garbage collection off.
 func BenchmarkReadOfAMillion(b *testing.B) {
 	tr := New()
 	for dir := range 1000 {
@@ -143,24 +143,23 @@ func BenchmarkReadOfAMillion(b *testing.B) {
 	}
 }
 
-// BenchmarkCollect is one cycle of the garbage collector beside a million znodes.
+// BenchmarkCollect measures one garbage collection cycle with a million znodes in memory.
 func BenchmarkCollect(b *testing.B) {
-	tr := filled(b, 1_000_000)
+	tr := filledTree(b, 1_000_000)
 	for b.Loop() {
 		runtime.GC()
 	}
 	runtime.KeepAlive(tr)
 }
 
-// TestMemoryPerZnode holds the number in the package's design: less than 300
-// bytes for a znode besides its data.
+// TestMemoryPerZnode checks the design target of at most 300 bytes of overhead per znode.
 func TestMemoryPerZnode(t *testing.T) {
 	if testing.Short() {
 		t.Skip("fills a tree")
 	}
-	const n, data = 50_000, 112 // 100 bytes of data take 112
+	const n, data = 50_000, 112 // the allocator rounds 100 bytes up to 112
 	before := heap()
-	tr := filled(t, n)
+	tr := filledTree(t, n)
 	per := (heap()-before)/n - data
 	runtime.KeepAlive(tr)
 	t.Logf("%d bytes per znode besides its data", per)

@@ -6,13 +6,13 @@ import (
 	"github.com/cespare/xxhash/v2"
 )
 
-// The digest of a tree is the sum, modulo 2^64, of two hashes of each znode: one of its data
-// and ACL, one of its counters. A write updates a sum without reading the rest of the tree.
-// There are two hashes because a parent's counters change with every child, while its data,
-// which may be a megabyte, does not.
+// The digest of a tree is the sum, modulo 2^64, of two hashes per znode: one of its data and ACL,
+// and one of its counters. A write can update the sum without reading the rest of the tree. The
+// hashes are separate because a parent's counters change whenever a child is created or deleted,
+// and its data, up to a megabyte, should not be rehashed each time.
 
-// digestChange is what the change of a znode from old to n, either of which may be nil, adds
-// to the digest. hash is that of the path.
+// digestChange returns the amount to add to the digest when a znode changes from old to n. Either
+// may be nil. hash is the hash of the znode's path.
 func digestChange(hash uint64, old, n *node) uint64 {
 	var change uint64
 	if n != nil {
@@ -33,7 +33,8 @@ func digestChange(hash uint64, old, n *node) uint64 {
 	return change
 }
 
-// sameContent may return false for equal data in different slices. That only costs time.
+// sameContent reports whether two nodes share their ACL and data. It may return false for equal
+// data in different slices, which only causes an extra hash.
 func sameContent(a, b *node) bool {
 	if a.acl != b.acl || len(a.data) != len(b.data) || (a.data == nil) != (b.data == nil) {
 		return false
@@ -58,7 +59,7 @@ func digestCounters(hash uint64, n *node) uint64 {
 	return xxhash.Sum64(b[:])
 }
 
-// digestOfCounters is digestCounters for encoded counters.
+// digestOfCounters is like digestCounters, but takes counters that are already encoded.
 func digestOfCounters(hash uint64, counters *[countersSize]byte) uint64 {
 	var b [8 + countersSize]byte
 	binary.BigEndian.PutUint64(b[:], hash)
@@ -70,7 +71,8 @@ func digestOfCounters(hash uint64, counters *[countersSize]byte) uint64 {
 // snapshot.
 const countersSize = 1 + 6*8 + 4*4
 
-// putCounters encodes the kind, owner, zxids, times and counts, as in the package's doc.
+// putCounters encodes a node's kind, owner, zxids, times and counts in the format given in the
+// package doc.
 func putCounters(b *[countersSize]byte, n *node) {
 	wide := func(i int, v int64) { binary.BigEndian.PutUint64(b[1+8*i:], uint64(v)) }
 	narrow := func(i int, v int32) { binary.BigEndian.PutUint32(b[49+4*i:], uint32(v)) }

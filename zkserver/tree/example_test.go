@@ -6,7 +6,8 @@ import (
 	"github.com/mwqueue/mw/zkserver/tree"
 )
 
-// A master's term: the znode, and the version that fences what it writes.
+// A master starts its term by creating /master and incrementing the version of /assign, which
+// fences its later writes.
 func Example() {
 	t := tree.New()
 	open := []tree.ACL{{Perms: tree.PermAll, Scheme: "world", ID: "anyone"}}

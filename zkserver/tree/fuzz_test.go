@@ -7,7 +7,7 @@ import (
 	"unicode/utf16"
 )
 
-// A tape turns the fuzzer's bytes into operations. Past its end it reads zeros.
+// A tape decodes the fuzzer's input into operations. It yields zeros once the input is exhausted.
 type tape []byte
 
 func (b *tape) byte() byte {
@@ -79,8 +79,8 @@ func (b *tape) op(depth int) Op {
 	return nil
 }
 
-// FuzzApply: no transaction panics, a failed one leaves no trace, and what is
-// derived from the znodes stays right.
+// FuzzApply checks that no transaction panics, that a failed transaction changes nothing, and that
+// derived state stays consistent.
 func FuzzApply(f *testing.F) {
 	f.Add([]byte("\x00\x02/a\x00\x01\x00\x00\x00\x06\x02\x00\x04/a/b\x00\x01\x01\x00\x05\x02/x\xff"))
 	f.Add([]byte("\x00\x0f/zookeeper/quota\x00\x01\x00\x00\x07\x02\x01/\x00"))
@@ -103,11 +103,12 @@ func FuzzApply(f *testing.F) {
 			}
 		}
 		checkInvariants(t, tr)
-		reread(t, tr)
+		snapshotRoundTrip(t, tr)
 	})
 }
 
-// pathAsInJava is PathUtils.validatePath of Apache ZooKeeper, by UTF-16 units.
+// pathAsInJava is a port of Apache ZooKeeper's PathUtils.validatePath, which works on UTF-16 code
+// units.
 func pathAsInJava(path string) bool {
 	c := utf16.Encode([]rune(path))
 	if len(c) == 0 || c[0] != '/' {
@@ -152,8 +153,7 @@ func FuzzPath(f *testing.F) {
 	})
 }
 
-// FuzzACL: what is accepted can be evaluated, and does not change when resolved
-// again.
+// FuzzACL checks that every accepted ACL can be evaluated, and that resolving it is idempotent.
 func FuzzACL(f *testing.F) {
 	f.Add("ip", "192.0.2.0/24", "ip", "192.0.2.9")
 	f.Add("ip", "2001:db8::/32", "ip", "::ffff:192.0.2.9")
@@ -185,7 +185,7 @@ func FuzzACL(f *testing.F) {
 				t.Errorf("%q granted to %q: %v", id, authID, granted)
 			}
 		}
-		if scheme == "auth" { // an identity is the server's to make well
+		if scheme == "auth" { // identities come from the server and are not validated
 			return
 		}
 		if again, err := resolveACL(acl, &Txn{}); err != nil || len(again) != len(acl) {

@@ -15,7 +15,7 @@ type failer interface {
 	Fatalf(format string, args ...any)
 }
 
-// checkInvariants computes all that is derived from the znodes anew.
+// checkInvariants recomputes all derived state from the znodes and compares it with the tree's.
 func checkInvariants(t failer, tr *Tree) {
 	t.Helper()
 	var digest uint64
@@ -44,9 +44,9 @@ func checkInvariants(t failer, tr *Tree) {
 		case ttl:
 			counts.TTLs++
 		}
-		if of, ok := strings.CutSuffix(strings.TrimPrefix(n.path, quotaPath), "/"+quotaLimitsName); ok &&
-			of != "" && strings.HasPrefix(n.path, quotaPath+"/") {
-			quotas = append(quotas, of)
+		if target, ok := strings.CutSuffix(strings.TrimPrefix(n.path, quotaPath), "/"+quotaLimitsName); ok &&
+			target != "" && strings.HasPrefix(n.path, quotaPath+"/") {
+			quotas = append(quotas, target)
 		}
 	}
 	if tr.digest != digest || tr.counts != counts {
@@ -91,7 +91,7 @@ func checkNames(t failer, n *node, want []string) {
 	}
 }
 
-// checkSubtrees counts anew what was counted once.
+// checkSubtrees recomputes the cached subtree totals and compares them.
 func checkSubtrees(t failer, tr *Tree) {
 	t.Helper()
 	for path, s := range tr.subtrees.byPath {
@@ -104,8 +104,8 @@ func checkSubtrees(t failer, tr *Tree) {
 			t.Errorf("%d znodes and %d bytes at and below %q, want %d and %d", s.count, s.size, path, count, size)
 		}
 		parent, _, _ := split(path)
-		if s.up != tr.subtrees.byPath[parent] {
-			t.Errorf("the subtree of %q is not in that of its parent", path)
+		if s.parent != tr.subtrees.byPath[parent] {
+			t.Errorf("the cached totals of %q are not linked to the parent", path)
 		}
 		for _, name := range n.children.names() {
 			if child := tr.find(join(path, name)); child.numChildren > 0 && tr.subtrees.byPath[child.path] == nil {

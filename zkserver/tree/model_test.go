@@ -11,17 +11,17 @@ import (
 	"pgregory.net/rapid"
 )
 
-// A model is the tree as one would write it with no mind to speed: a map of
-// values that a multi copies whole.
+// A model is a naive reference implementation of the tree: a map that is copied in full for each
+// multi.
 type model map[string]modelNode
 
 type modelNode struct {
 	data    string
 	isNull  bool
 	acl     []ACL
-	session int64 // of an ephemeral
+	session int64 // owner of an ephemeral znode
 	creates int32
-	stat    Stat // but for what is counted
+	stat    Stat // without the fields that statOf computes
 }
 
 func newModel() model {
@@ -55,7 +55,8 @@ func (m model) statOf(path string) Stat {
 	return s
 }
 
-// may knows the identities of the test: super, and digests.
+// may reports whether auth has a permission on path. It supports only the schemes that the test
+// uses: world, super and digest.
 func (m model) may(path string, perm int32, auth []ID) bool {
 	for _, a := range m[path].acl {
 		if a.Perms&perm != 0 && (a.Scheme == "world" || slices.Contains(auth, ID{a.Scheme, a.ID})) {
@@ -78,11 +79,11 @@ func (m model) apply(txn Txn) Result {
 		before := maps.Clone(m)
 		r := Result{}
 		for i, op := range op.Ops {
-			one := m.one(txn, op)
+			one := m.applyOp(txn, op)
 			if one.Err != nil {
 				clear(m)
 				maps.Copy(m, before)
-				return refusedMulti(make([]Result, len(txn.Op.(Multi).Ops)), i, one.Err)
+				return failedMulti(make([]Result, len(txn.Op.(Multi).Ops)), i, one.Err)
 			}
 			r.Changes = append(r.Changes, one.Changes...)
 			one.Changes = nil
@@ -98,10 +99,10 @@ func (m model) apply(txn Txn) Result {
 		}
 		return r
 	}
-	return m.one(txn, txn.Op)
+	return m.applyOp(txn, txn.Op)
 }
 
-func (m model) one(txn Txn, op Op) Result {
+func (m model) applyOp(txn Txn, op Op) Result {
 	switch op := op.(type) {
 	case Create:
 		return m.create(txn, op)
@@ -128,7 +129,7 @@ func (m model) one(txn Txn, op Op) Result {
 func (m model) fault(txn Txn, path string, perm, version int32) error {
 	n, ok := m[path]
 	switch {
-	case !validPath(path): // has tests of its own
+	case !validPath(path): // tested separately
 		return ErrBadArguments
 	case !ok:
 		return ErrNoNode
@@ -142,7 +143,7 @@ func (m model) fault(txn Txn, path string, perm, version int32) error {
 
 func (m model) create(txn Txn, op Create) Result {
 	parent := parentOf(op.Path)
-	acl, err := resolveACL(op.ACL, &txn) // has tests of its own
+	acl, err := resolveACL(op.ACL, &txn) // tested separately
 	path := op.Path
 	p, ok := m[parent]
 	if op.Mode.sequential() {
@@ -231,9 +232,9 @@ func (m model) setACL(txn Txn, op SetACL) Result {
 	return Result{Stat: m.statOf(op.Path)}
 }
 
-// TestTreeIsLikeTheModel applies random transactions to both, and a restart
-// now and then. Few names and versions make most of them meet.
-func TestTreeIsLikeTheModel(t *testing.T) {
+// TestTreeMatchesModel applies random transactions to the tree and the model, with occasional
+// restarts from a snapshot. It uses few paths and versions, so that transactions often conflict.
+func TestTreeMatchesModel(t *testing.T) {
 	skipIfShort(t)
 	rapid.Check(t, func(t *rapid.T) {
 		tr, m := New(), newModel()
@@ -250,15 +251,15 @@ func TestTreeIsLikeTheModel(t *testing.T) {
 				t.Fatalf("%+v:\ngot  %s\nwant %s", txn, show(got), show(want))
 			}
 			if got.Err != nil && tr.Digest() != digest {
-				t.Fatalf("%+v: left something behind", txn)
+				t.Fatalf("%+v: the failed transaction changed the tree", txn)
 			}
 			if got.Err != nil && before != nil && !bytes.Equal(contentOf(t, tr), before) {
-				t.Fatalf("%+v: left something behind", txn)
+				t.Fatalf("%+v: the failed transaction changed the tree", txn)
 			}
 			m.compare(t, tr, txn.Auth)
 			checkInvariants(t, tr)
 			if rapid.IntRange(0, 19).Draw(t, "restart") == 0 {
-				tr = reread(t, tr)
+				tr = snapshotRoundTrip(t, tr)
 			}
 		}
 	})
@@ -302,7 +303,7 @@ func (m model) compare(t *rapid.T, tr *Tree, auth []ID) {
 	}
 }
 
-func reread(t failer, tr *Tree) *Tree {
+func snapshotRoundTrip(t failer, tr *Tree) *Tree {
 	t.Helper()
 	bin := snapshotOf(t, tr)
 	back, err := Read(bytes.NewReader(bin))
@@ -310,7 +311,7 @@ func reread(t failer, tr *Tree) *Tree {
 		t.Fatalf("%v", err)
 	}
 	if again := snapshotOf(t, back); !bytes.Equal(bin, again) {
-		t.Fatalf("the snapshot of the tree read is not the snapshot it was read from")
+		t.Fatalf("the snapshot changed after reading and rewriting it")
 	}
 	return back
 }

@@ -1,11 +1,11 @@
 package tree
 
-// A node is one version of a znode. It never changes once it is in the tree: a write
-// replaces it. So a snapshot only needs to copy pointers, and undoing a multi is putting
-// the old nodes back. (The names in children do change, but neither of these reads them.)
+// A node is one version of a znode. It is immutable once it is in the tree: a write replaces it
+// with a new node. A snapshot therefore only copies pointers, and a multi rolls back by restoring
+// the old nodes. The set in children is mutable, but neither snapshots nor rollbacks read it.
 //
-// The fields fill a 128-byte size class of the allocator: trees of a million znodes are
-// common.
+// The fields exactly fill the allocator's 128-byte size class, which matters in trees with a
+// million znodes.
 type node struct {
 	// path is also the key in the node's shard.
 	path string
@@ -21,23 +21,23 @@ type node struct {
 	// milliseconds, and 0 otherwise.
 	owner int64
 
-	version     int32 // writes of data
-	aversion    int32 // writes of the ACL
+	version     int32 // number of data writes
+	aversion    int32 // number of ACL writes
 	creates     int32 // children ever created: the next sequential suffix
 	numChildren int32
 
 	kind   kind
-	shared bool // path and data are in a pack; never in the tree, see shard.replace
+	shared bool // path and data point into a pack; shard.replace copies them before it stores the node
 }
 
-// A kind says what removes a znode besides a delete.
+// A kind determines when a znode is removed automatically.
 type kind uint8
 
 const (
 	persistent kind = iota
-	ephemeral       // the end of its session
-	container       // its last child going
-	ttl             // its time passing without children and writes
+	ephemeral       // removed when its session ends
+	container       // removed after its last child is deleted
+	ttl             // removed when it has no children and its TTL has passed since the last write
 	kindEnd
 )
 
@@ -48,9 +48,9 @@ type Stat struct {
 	Mzxid          int64 // zxid of the last write of data
 	Ctime          int64
 	Mtime          int64
-	Version        int32 // writes of data
-	Cversion       int32 // creates and deletes of children
-	Aversion       int32 // writes of the ACL
+	Version        int32 // number of data writes
+	Cversion       int32 // number of child creates and deletes
+	Aversion       int32 // number of ACL writes
 	EphemeralOwner int64 // session of an ephemeral znode, else 0
 	DataLength     int32
 	NumChildren    int32

@@ -2,8 +2,8 @@ package tree
 
 import "strings"
 
-// The znodes that every tree has. They cannot be deleted. Config lists the members of
-// the ensemble.
+// The built-in znodes, which every tree has and which cannot be deleted. /zookeeper/config lists
+// the members of the ensemble.
 const (
 	rootPath   = "/"
 	systemPath = "/zookeeper"
@@ -15,9 +15,9 @@ func reserved(path string) bool {
 	return path == rootPath || path == systemPath || path == configPath || path == quotaPath
 }
 
-// split returns the path of a znode's parent, and the znode's name. Like Apache ZooKeeper
-// before it looks up the parent, it only checks for a slash and for NUL; validPath checks
-// the other rules.
+// split returns the path of a znode's parent and the znode's name. It checks only that the path
+// contains a slash and no NUL, as Apache ZooKeeper does before it looks up the parent. validPath
+// checks the remaining rules.
 func split(path string) (parent, name string, ok bool) {
 	slash := strings.LastIndexByte(path, '/')
 	if slash < 0 || strings.IndexByte(path, 0) >= 0 {
@@ -37,8 +37,8 @@ func join(parent, name string) string {
 	return parent + "/" + name
 }
 
-// validPath reports whether path may name a znode: absolute, without empty,
-// "." and ".." names, without a slash at the end, and of legal characters.
+// validPath reports whether path is a valid znode path. It must be absolute, contain only legal
+// characters, and have no trailing slash and no empty, "." or ".." component.
 func validPath(path string) bool {
 	if path == rootPath {
 		return true
@@ -46,11 +46,11 @@ func validPath(path string) bool {
 	if path == "" || path[0] != '/' {
 		return false
 	}
-	name, ascii := 1, true // where the name begins; no byte needs its neighbours
+	name, ascii := 1, true // start of the current component; whether the path is ASCII so far
 	for i := 1; i < len(path); i++ {
 		switch c := path[i]; {
 		case c == '/':
-			if !validStep(path[name:i]) {
+			if !validComponent(path[name:i]) {
 				return false
 			}
 			name = i + 1
@@ -60,10 +60,10 @@ func validPath(path string) bool {
 			return false
 		}
 	}
-	return validStep(path[name:]) && (ascii || legal(path))
+	return validComponent(path[name:]) && (ascii || legal(path))
 }
 
-func validStep(name string) bool { return name != "" && name != "." && name != ".." }
+func validComponent(name string) bool { return name != "" && name != "." && name != ".." }
 
 // legal reports whether all characters of a path are legal.
 func legal(path string) bool {
@@ -75,15 +75,15 @@ func legal(path string) bool {
 	return true
 }
 
-// illegal reports whether no path may have a character. Bytes that are not UTF-8 range
-// as U+FFFD, which is illegal.
+// illegal reports whether c is forbidden in paths. Invalid UTF-8 decodes as U+FFFD, which is
+// forbidden.
 func illegal(c rune) bool {
 	switch {
-	case c <= 0x1f, 0x7f <= c && c <= 0x9f: // controls
+	case c <= 0x1f, 0x7f <= c && c <= 0x9f: // control characters
 		return true
 	case 0xd800 <= c && c <= 0xf8ff: // surrogates and private use
 		return true
-	case c >= 0xfff0: // specials and all beyond the basic plane
+	case c >= 0xfff0: // specials, and everything beyond the Basic Multilingual Plane
 		return true
 	}
 	return false

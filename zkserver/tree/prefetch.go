@@ -7,16 +7,17 @@ import (
 	"github.com/cespare/xxhash/v2"
 )
 
-// Prefetch brings the znodes at some paths into the processor's caches, for writes that follow at once. It is a read,
-// and does not keep the paths. A path may be invalid, or lead to no znode.
+// Prefetch loads the znodes at the given paths into the CPU cache, to speed up writes that follow
+// immediately. It only reads the tree and does not retain the paths. Invalid and nonexistent paths
+// are allowed.
 //
-// A write finds its znode by a chain of loads: shard, slot, node, then path and data. In a tree that is larger than
-// the caches, each of them waits for memory. Here each step is made for all paths before the next, so the waits
-// overlap. Packed znodes are left out.
+// A write locates its znode through a chain of dependent loads: shard, slot, node, then path and
+// data. If the tree is larger than the cache, each load is a cache miss. Prefetch performs each
+// step for all paths before the next step, so the misses overlap. Packed znodes are skipped.
 func (t *Tree) Prefetch(paths [][]byte) {
-	var searches [64]search // few enough for all that they load to stay in the first cache
-	for some := range slices.Chunk(paths, len(searches)) {
-		t.prefetch(some, searches[:len(some)])
+	var searches [64]search // few enough that the loaded data fits in the L1 cache
+	for batch := range slices.Chunk(paths, len(searches)) {
+		t.prefetch(batch, searches[:len(batch)])
 	}
 }
 
@@ -38,15 +39,16 @@ func (t *Tree) prefetch(paths [][]byte, searches []search) {
 	for i := range searches {
 		loaded += searches[i].loadContent()
 	}
-	runtime.KeepAlive(&loaded) // Go has no prefetch instruction, and drops loads that nothing uses
+	runtime.KeepAlive(&loaded) // Go has no prefetch instruction, and the compiler removes unused loads
 }
 
-// A search is a lookup in steps. Each step returns a sum of what it has loaded.
+// A search is a znode lookup split into steps. Each step returns a sum of the values that it
+// loaded, so that the compiler keeps the loads.
 type search struct {
 	shard *shard
 	tag   uint32
 	slot  int
-	node  *node // has the tag, so it is probably the one at the path
+	node  *node // a node with a matching tag; the path is not compared
 }
 
 func (s *search) loadShard() int {
@@ -72,7 +74,7 @@ func (s *search) loadNode() int {
 	if s.node == nil {
 		return 0
 	}
-	return len(s.node.path) + int(s.node.version) // one field of each cache line
+	return len(s.node.path) + int(s.node.version) // touch one field in each cache line of the node
 }
 
 func (s *search) loadContent() int {
@@ -80,7 +82,7 @@ func (s *search) loadContent() int {
 		return 0
 	}
 	sum := int(s.node.path[0])
-	if data := s.node.data; len(data) > 0 { // a write hashes it; the processor prefetches the rest of long data
+	if data := s.node.data; len(data) > 0 { // writes hash the data; the CPU prefetches the rest of long data by itself
 		sum += int(data[0]) + int(data[len(data)/2]) + int(data[len(data)-1])
 	}
 	return sum

@@ -6,20 +6,21 @@ import (
 	"testing"
 )
 
-// unpacked is a tree whose znodes are not packed, as in a server with so few. Each shard has many.
-func unpacked(tb testing.TB) *Tree {
-	before := leastPackAt
-	leastPackAt = 64
-	tb.Cleanup(func() { leastPackAt = before })
-	return filled(tb, unpackedZnodes)
+// unpackedTree returns a tree with many znodes per shard, but too few to trigger packing at the
+// production threshold.
+func unpackedTree(tb testing.TB) *Tree {
+	before := minPackAt
+	minPackAt = 64
+	tb.Cleanup(func() { minPackAt = before })
+	return filledTree(tb, unpackedZnodes)
 }
 
 const unpackedZnodes = 20_000
 
 func taskPath(b []byte, i int) []byte { return fmt.Appendf(b, "/tasks/task-with-a-n-%010d", i) }
 
-func TestPrefetchReachesTheNodeThatAWriteFinds(t *testing.T) {
-	tr := unpacked(t)
+func TestPrefetchFindsTheRightNode(t *testing.T) {
+	tr := unpackedTree(t)
 	for i := 0; i < unpackedZnodes; i += 3 {
 		tr.Apply(Txn{Zxid: tr.lastZxid + 1, Op: Delete{Path: string(taskPath(nil, i)), Version: -1}})
 	}
@@ -31,7 +32,7 @@ func TestPrefetchReachesTheNodeThatAWriteFinds(t *testing.T) {
 	displaced := 0
 	for i, s := range searches {
 		path := string(paths[i])
-		twin := s.node != nil && s.node.path != path && tag(s.node.path) == tag(path) // very rare
+		twin := s.node != nil && s.node.path != path && tag(s.node.path) == tag(path) // a rare tag collision
 		if want := tr.find(path); s.node != want && !twin {
 			t.Fatalf("%s: found %+v, want %+v", path, s.node, want)
 		}
@@ -49,18 +50,18 @@ func TestPrefetchTakesAnyPathsAndAllocatesNothing(t *testing.T) {
 	for i := range 200 {
 		paths = append(paths, taskPath(nil, i))
 	}
-	for _, tr := range []*Tree{New(), filled(t, 5000)} {
+	for _, tr := range []*Tree{New(), filledTree(t, 5000)} {
 		if n := testing.AllocsPerRun(1, func() { tr.Prefetch(nil); tr.Prefetch(paths) }); n != 0 {
 			t.Errorf("%v allocations", n)
 		}
 	}
 }
 
-// BenchmarkScatteredSets sets runs of 32 znodes anywhere in a tree of 20,000.
+// BenchmarkScatteredSets writes batches of 32 random znodes in a tree of 20,000.
 func BenchmarkScatteredSets(b *testing.B) {
 	for _, prefetch := range []bool{false, true} {
 		b.Run(fmt.Sprint("prefetch=", prefetch), func(b *testing.B) {
-			tr, random := unpacked(b), rand.New(rand.NewPCG(1, 1))
+			tr, random := unpackedTree(b), rand.New(rand.NewPCG(1, 1))
 			paths := make([][]byte, 32)
 			for b.Loop() {
 				for i := range paths {

@@ -7,21 +7,21 @@ import (
 	"strings"
 )
 
-// Quotas are kept as in Apache ZooKeeper (Administrator's Guide, "Quotas";
-// DataTree, StatsTrack): a client writes the limits of /a to
-// /zookeeper/quota/a/zookeeper_limits, and creates /zookeeper/quota/a/zookeeper_stats,
-// where the tree writes the usage. That changes nothing else of the znode, neither its
-// version, nor does it fire a watch.
+// Quotas work as in Apache ZooKeeper (Administrator's Guide, "Quotas"; DataTree, StatsTrack). To
+// limit /a, a client writes the limits to /zookeeper/quota/a/zookeeper_limits and creates
+// /zookeeper/quota/a/zookeeper_stats. The tree writes the usage to the stats znode. These updates
+// change only its data: they do not increment its version or trigger watches.
 const (
 	quotaLimitsName = "zookeeper_limits"
 	quotaStatsName  = "zookeeper_stats"
 )
 
-// maxTrack is how long the data of a quota znode may be: every write below the quota reads
-// and writes it.
+// maxTrack limits the data length of a quota znode, because every write under the quota parses and
+// rewrites that data.
 const maxTrack = 1 << 10
 
-// A track is the data of a quota znode: numbers by name. A missing one is -1.
+// A track is the parsed data of a quota znode, like Apache ZooKeeper's StatsTrack: a list of named
+// numbers. A missing number reads as -1.
 type track []trackField
 
 type trackField struct {
@@ -36,8 +36,8 @@ const (
 	trackHardBytes = "byteHardLimit"
 )
 
-// parseTrack reads "count=4,bytes=5=;countHardLimit=10;byteHardLimit=10", separated by any
-// mix of commas and semicolons. If a name is there twice the last one counts.
+// parseTrack parses data such as "count=4,bytes=5=;countHardLimit=10;byteHardLimit=10". Fields may
+// be separated by any mix of commas and semicolons. If a name occurs twice, the last value wins.
 func parseTrack(data []byte) (track, bool) {
 	if len(data) > maxTrack {
 		return nil, false
@@ -88,8 +88,8 @@ func (t *track) set(name string, value int64) {
 	*t = append(*t, trackField{name, value})
 }
 
-// encode writes a form that parsers of 3.4 can read, too: count, then bytes, and the
-// others by name behind an "=", at which those parsers stop.
+// encode formats the track so that ZooKeeper 3.4 can also parse it. It writes count and bytes, then
+// an "=" at which 3.4 parsers stop, then the other fields sorted by name.
 func (t track) encode() []byte {
 	var b []byte
 	b = append(b, "count="...)
@@ -112,9 +112,9 @@ func (t track) encode() []byte {
 	return b
 }
 
-// quotaZnode splits the path of a quota znode into the path that the quota is for, "" for
-// none, and the znode's name.
-func quotaZnode(path string) (of, name string, ok bool) {
+// quotaZnode splits the path of a limits or stats znode into the path that the quota applies to (""
+// for the root) and the znode's name. ok is false for any other path.
+func quotaZnode(path string) (target, name string, ok bool) {
 	below, ok := strings.CutPrefix(path, quotaPath+"/")
 	if !ok {
 		return "", "", false
@@ -127,17 +127,17 @@ func quotaZnode(path string) (of, name string, ok bool) {
 	return path[len(quotaPath) : len(path)-len(name)-1], name, true
 }
 
-// checkQuotaData refuses invalid data of a quota znode, and a quota of the root. Apache
-// ZooKeeper 3.8.0 accepts both, and cannot start any more (CVE-2026-100300).
+// checkQuotaData rejects invalid data in a quota znode, and a quota on the root. Apache ZooKeeper
+// 3.8.0 accepts both and then fails to restart (CVE-2026-100300).
 func checkQuotaData(txn *Txn, path string, data []byte) error {
 	if txn.Rules&AnyQuotaData != 0 {
 		return nil
 	}
-	of, _, ok := quotaZnode(path)
+	target, _, ok := quotaZnode(path)
 	if !ok {
 		return nil
 	}
-	if _, sound := parseTrack(data); !sound || of == "" {
+	if _, valid := parseTrack(data); !valid || target == "" {
 		return ErrBadArguments
 	}
 	return nil
@@ -145,21 +145,21 @@ func checkQuotaData(txn *Txn, path string, data []byte) error {
 
 // linkQuota and unlinkQuota update the quotas when a znode is added or removed.
 func (t *Tree) linkQuota(n *node) {
-	if of, name, ok := quotaZnode(n.path); ok && of != "" && name == quotaLimitsName {
-		t.quotas.add(of)
+	if target, name, ok := quotaZnode(n.path); ok && target != "" && name == quotaLimitsName {
+		t.quotas.add(target)
 	}
 }
 
 func (t *Tree) unlinkQuota(n *node) {
-	if of, name, ok := quotaZnode(n.path); ok && of != "" && name == quotaLimitsName {
-		t.quotas.remove(of)
+	if target, name, ok := quotaZnode(n.path); ok && target != "" && name == quotaLimitsName {
+		t.quotas.remove(target)
 	}
 }
 
-// track returns the numbers of a quota znode, or none if they are invalid, which is
-// possible only after an import.
-func (t *Tree) track(of, name string) (*node, track) {
-	n := t.find(quotaPath + of + "/" + name)
+// readQuota returns a quota's limits or stats znode and its parsed data. The track is empty if the
+// data is invalid, which can happen only after an import.
+func (t *Tree) readQuota(target, name string) (*node, track) {
+	n := t.find(quotaPath + target + "/" + name)
 	if n == nil {
 		return nil, nil
 	}
@@ -167,19 +167,19 @@ func (t *Tree) track(of, name string) (*node, track) {
 	return n, numbers
 }
 
-// allowance checks a write that adds so many bytes and znodes at path. It returns
-// ErrQuotaExceeded if that would exceed a hard limit, and notes in the result if it would
-// exceed a soft one. Earlier operations of the same multi count, too.
-func (t *Tree) allowance(txn *Txn, path string, size, count int64, r *Result) error {
+// checkQuota checks a write that adds size bytes and count znodes at path. It returns
+// ErrQuotaExceeded if the write would exceed a hard limit, and sets r.OverQuota if it would exceed
+// a soft limit. The usage includes earlier operations of the same multi.
+func (t *Tree) checkQuota(txn *Txn, path string, size, count int64, r *Result) error {
 	if txn.Rules&EnforceQuota == 0 {
 		return nil
 	}
-	of := t.quotas.longest(path)
-	if of == "" {
+	target := t.quotas.longest(path)
+	if target == "" {
 		return nil
 	}
-	_, limits := t.track(of, quotaLimitsName)
-	stats, used := t.track(of, quotaStatsName)
+	_, limits := t.readQuota(target, quotaLimitsName)
+	stats, used := t.readQuota(target, quotaStatsName)
 	if stats == nil {
 		return nil
 	}
@@ -192,7 +192,7 @@ func (t *Tree) allowance(txn *Txn, path string, size, count int64, r *Result) er
 		case limits.get(hard) >= 0 && now > limits.get(hard):
 			return ErrQuotaExceeded
 		case limits.get(hard) < 0 && now > limits.get(soft):
-			r.OverQuota = of
+			r.OverQuota = target
 		}
 		return nil
 	}
@@ -202,13 +202,13 @@ func (t *Tree) allowance(txn *Txn, path string, size, count int64, r *Result) er
 	return over(size, trackBytes, trackHardBytes)
 }
 
-// charge adds so many bytes and znodes to the usage of the quota at path.
-func (t *Tree) charge(path string, size, count int64) {
-	of := t.quotas.longest(path)
-	if of == "" {
+// addUsage adds size bytes and count znodes to the usage of the quota that covers path.
+func (t *Tree) addUsage(path string, size, count int64) {
+	target := t.quotas.longest(path)
+	if target == "" {
 		return
 	}
-	old, used := t.track(of, quotaStatsName)
+	old, used := t.readQuota(target, quotaStatsName)
 	if old == nil {
 		return
 	}
@@ -217,7 +217,7 @@ func (t *Tree) charge(path string, size, count int64) {
 	t.setTrack(old, used)
 }
 
-// setTrack changes only the data of a stats znode.
+// setTrack replaces the data of a stats znode without changing its version or timestamps.
 func (t *Tree) setTrack(old *node, numbers track) {
 	data := numbers.encode()
 	if bytes.Equal(old.data, data) {
@@ -228,21 +228,107 @@ func (t *Tree) setTrack(old *node, numbers track) {
 	t.replace(n.path, &n)
 }
 
-// recount counts the usage of a quota from the tree.
-func (t *Tree) recount(of string) {
-	n, _ := t.track(of, quotaStatsName)
+// recount recomputes a quota's usage from the tree.
+func (t *Tree) recount(target string) {
+	n, _ := t.readQuota(target, quotaStatsName)
 	if n == nil {
 		return
 	}
-	count, size := t.sizeOf(of)
+	count, size := t.sizeOf(target)
 	t.setTrack(n, track{{trackCount, count}, {trackBytes, size}})
 }
 
-// RecountQuotas counts the usage of all quotas from the tree, for snapshots of programs
-// that did not. The order is the same on all members, because the stats of one quota may
-// be below another.
+// RecountQuotas recomputes the usage of all quotas, for snapshots written by programs that did not
+// track usage. It processes quotas in sorted order so that all members get the same result: one
+// quota's stats znode may lie under another quota.
 func (t *Tree) RecountQuotas() {
-	for _, of := range slices.Sorted(slices.Values(t.quotas.all())) {
-		t.recount(of)
+	for _, target := range slices.Sorted(slices.Values(t.quotas.all())) {
+		t.recount(target)
 	}
+}
+
+// quotaPaths is a trie of the paths that have a quota, keyed by path component. Most trees have few
+// quotas, so most lookups end at the first component. The zero value is empty.
+//
+// Invariant: every trie node except the root has a path or children.
+type quotaPaths struct {
+	path     string // the quota's path, or "" if this trie node has no quota
+	children map[string]*quotaPaths
+}
+
+// firstName splits an absolute path into its first component and the rest.
+func firstName(path string) (name, rest string) {
+	if end := strings.IndexByte(path[1:], '/'); end >= 0 {
+		return path[1 : 1+end], path[1+end:]
+	}
+	return path[1:], ""
+}
+
+// add adds a valid path other than the root.
+func (q *quotaPaths) add(path string) {
+	for rest := path; rest != ""; {
+		var name string
+		name, rest = firstName(rest)
+		next := q.children[name]
+		if next == nil {
+			next = new(quotaPaths)
+			if q.children == nil {
+				q.children = make(map[string]*quotaPaths)
+			}
+			q.children[name] = next
+		}
+		q = next
+	}
+	q.path = path
+}
+
+// remove removes a path and prunes the trie nodes that become unused.
+func (q *quotaPaths) remove(path string) {
+	keep, branch := q, "" // keep.below[branch] leads only to path
+	for rest := path; rest != ""; {
+		var name string
+		name, rest = firstName(rest)
+		if branch == "" || q.path != "" || len(q.children) > 1 {
+			keep, branch = q, name
+		}
+		if q = q.children[name]; q == nil {
+			return
+		}
+	}
+	q.path = ""
+	if len(q.children) == 0 {
+		delete(keep.children, branch)
+	}
+}
+
+// longest returns the path of the innermost quota that covers a valid path, or "" if there is none.
+func (q *quotaPaths) longest(path string) string {
+	found := ""
+	for rest := path; len(rest) > 1 && len(q.children) > 0; {
+		var name string
+		name, rest = firstName(rest)
+		if q = q.children[name]; q == nil {
+			break
+		}
+		if q.path != "" {
+			found = q.path
+		}
+	}
+	return found
+}
+
+// all returns the paths, in no order.
+func (q *quotaPaths) all() []string {
+	var paths []string
+	for todo := []*quotaPaths{q}; len(todo) > 0; {
+		last := len(todo) - 1
+		q, todo = todo[last], todo[:last]
+		if q.path != "" {
+			paths = append(paths, q.path)
+		}
+		for _, next := range q.children {
+			todo = append(todo, next)
+		}
+	}
+	return paths
 }

@@ -4,12 +4,16 @@ import (
 	"bytes"
 	"fmt"
 	"math/rand/v2"
+	"slices"
+	"strings"
 	"testing"
+
+	"pgregory.net/rapid"
 )
 
-// TestQuotaStatsAreWhatIsThere makes random changes below quotas that lie in one
-// another, in multis that fail and in sessions that end, and counts.
-func TestQuotaStatsAreWhatIsThere(t *testing.T) {
+// TestQuotaUsageMatchesTree makes random changes under nested quotas, including failed multis and
+// closed sessions. It then compares the recorded usage with a full scan.
+func TestQuotaUsageMatchesTree(t *testing.T) {
 	open := []ACL{{PermAll, "world", "anyone"}}
 	for seed := range uint64(20) {
 		rnd := rand.New(rand.NewPCG(seed, 1))
@@ -48,26 +52,26 @@ func TestQuotaStatsAreWhatIsThere(t *testing.T) {
 				apply(op())
 			}
 		}
-		tr = reread(t, tr)
+		tr = snapshotRoundTrip(t, tr)
 		checkInvariants(t, tr)
 		allCount, allSize := scanBelow(tr, "/a")
 		count, size := scanBelow(tr, "/a/b")
 		checkStats(t, tr, "/a/b", count, size)
-		checkStats(t, tr, "/a", allCount-count, allSize-size) // the longest path with a quota counts
+		checkStats(t, tr, "/a", allCount-count, allSize-size) // only the innermost quota is charged
 	}
 }
 
-func checkStats(t *testing.T, tr *Tree, of string, count, size int64) {
+func checkStats(t *testing.T, tr *Tree, target string, count, size int64) {
 	t.Helper()
-	data, _, err := tr.Get(quotaPath+of+"/"+quotaStatsName, nil)
+	data, _, err := tr.Get(quotaPath+target+"/"+quotaStatsName, nil)
 	if want := fmt.Sprintf("count=%d,bytes=%d", count, size); err != nil || string(data) != want {
-		t.Errorf("stats of %s are %q, %v; want %q", of, data, err, want)
+		t.Errorf("stats of %s are %q, %v; want %q", target, data, err, want)
 	}
 }
 
-// TestRecountQuotasMakesStatsAnew is what becomes of the snapshot of a program
-// that took stats for data like any other.
-func TestRecountQuotasMakesStatsAnew(t *testing.T) {
+// TestRecountQuotasRepairsStats simulates a snapshot from a program that treated stats znodes as
+// ordinary data.
+func TestRecountQuotasRepairsStats(t *testing.T) {
 	open := []ACL{{PermAll, "world", "anyone"}}
 	tr := New()
 	for i, op := range []Op{
@@ -86,7 +90,7 @@ func TestRecountQuotasMakesStatsAnew(t *testing.T) {
 	checkInvariants(t, tr)
 }
 
-// FuzzTrack: what is written is read as the same, and does not grow.
+// FuzzTrack checks that a track survives an encode and parse round trip unchanged.
 func FuzzTrack(f *testing.F) {
 	for _, s := range []string{
 		"", "count=4,bytes=5", "count=4,bytes=5=;countHardLimit=10;byteHardLimit=10", "a=b", "=", ",", ";;", "x==", "x==4=", "count=-9223372036854775808",
@@ -109,4 +113,79 @@ func FuzzTrack(f *testing.F) {
 			}
 		}
 	})
+}
+
+// TestQuotaPathsMatchList compares the trie with a list under random changes, and checks that
+// removals leave no unused trie nodes.
+func TestQuotaPathsMatchList(t *testing.T) {
+	rapid.Check(t, func(t *rapid.T) {
+		var got quotaPaths
+		var want []string
+		paths := rapid.StringMatching(`(/(a|b|ab)){1,4}`)
+		for range rapid.IntRange(1, 40).Draw(t, "steps") {
+			path := paths.Draw(t, "path")
+			want = slices.DeleteFunc(want, func(p string) bool { return p == path })
+			if rapid.Bool().Draw(t, "add") {
+				got.add(path)
+				want = append(want, path)
+			} else {
+				got.remove(path)
+			}
+			if all := slices.Sorted(slices.Values(got.all())); !slices.Equal(all, slices.Sorted(slices.Values(want))) {
+				t.Fatalf("%q, want %q", all, want)
+			}
+			asked, longest := paths.Draw(t, "asked"), ""
+			for _, p := range want {
+				if len(p) > len(longest) && strings.HasPrefix(asked+"/", p+"/") {
+					longest = p
+				}
+			}
+			if target := got.longest(asked); target != longest {
+				t.Fatalf("%q is below %q of %q, want %q", asked, target, want, longest)
+			}
+			checkNoDeadEnds(t, &got)
+		}
+		if target := got.longest("/"); target != "" {
+			t.Errorf("the root is below %q", target)
+		}
+	})
+}
+
+func checkNoDeadEnds(t *rapid.T, q *quotaPaths) {
+	for name, next := range q.children {
+		if next.path == "" && len(next.children) == 0 {
+			t.Fatalf("%q leads nowhere", name)
+		}
+		checkNoDeadEnds(t, next)
+	}
+}
+
+// BenchmarkSetDataOfADeepZnode writes a deeply nested znode with no quota, with an unrelated quota,
+// and with a quota on a distant ancestor.
+func BenchmarkSetDataOfADeepZnode(b *testing.B) {
+	for name, target := range map[string]string{"no quota": "", "elsewhere": "/b", "above": "/a"} {
+		b.Run(name, func(b *testing.B) {
+			tr := New()
+			zxid := int64(0)
+			apply := func(op Op) {
+				zxid++
+				if r := tr.Apply(Txn{Zxid: zxid, Op: op}); r.Err != nil {
+					b.Fatal(r.Err)
+				}
+			}
+			path := ""
+			for range 1000 {
+				path += "/a"
+				apply(Create{Path: path, ACL: open})
+			}
+			if target != "" {
+				apply(Create{Path: quotaPath + target, ACL: open})
+				apply(Create{Path: quotaPath + target + "/" + quotaLimitsName, ACL: open, Data: []byte("count=9,bytes=9")})
+			}
+			b.ReportAllocs()
+			for b.Loop() {
+				apply(SetData{Path: path, Version: -1})
+			}
+		})
+	}
 }

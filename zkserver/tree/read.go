@@ -6,8 +6,8 @@ import (
 	"strings"
 )
 
-// Get returns a znode's data and stat. It needs the permission to read. The caller may
-// keep the data but must not write to it.
+// Get returns a znode's data and stat. It requires read permission. The caller may retain the data
+// but must not modify it.
 func (t *Tree) Get(path string, auth []ID) (data []byte, stat Stat, err error) {
 	n, err := t.readable(path, PermRead, auth)
 	if err != nil {
@@ -25,8 +25,8 @@ func (t *Tree) Exists(path string) (Stat, error) {
 	return n.stat(), nil
 }
 
-// Children returns a new slice with the names of a znode's children, in no order. It
-// needs the permission to read.
+// Children returns the names of a znode's children in a new, unordered slice. It requires read
+// permission.
 func (t *Tree) Children(path string, auth []ID) (names []string, stat Stat, err error) {
 	n, err := t.readable(path, PermRead, auth)
 	if err != nil {
@@ -38,19 +38,19 @@ func (t *Tree) Children(path string, auth []ID) (names []string, stat Stat, err 
 	return names, n.stat(), nil
 }
 
-// A Child is what [Tree.ChildrenSince] tells of a new child.
+// A Child is a newly created child, as returned by [Tree.ChildrenSince].
 type Child struct {
-	Index int // of its name
+	Index int // index of the child's name in the list of names
 	Data  []byte
 	Stat  Stat
 }
 
-// maxSearched is for how many children ChildrenSince looks which are new.
+// maxSearched is the maximum number of children that ChildrenSince scans for new children.
 const maxSearched = 10_000
 
-// ChildrenSince is [Tree.Children] with what there is to read of the children that were
-// created after the zxid since, the oldest first. Those that the caller may not read are left
-// out, and all of them when there are more than 10,000 children.
+// ChildrenSince is like [Tree.Children], but also returns the data and stat of the children created
+// after the zxid since, oldest first. created omits children that the caller may not read. It is
+// empty if the znode has more than 10,000 children.
 func (t *Tree) ChildrenSince(path string, since int64, auth []ID) (names []string, stat Stat, created []Child, err error) {
 	names, stat, err = t.Children(path, auth)
 	if err != nil || stat.Pzxid <= since || len(names) > maxSearched {
@@ -65,8 +65,8 @@ func (t *Tree) ChildrenSince(path string, since int64, auth []ID) (names []strin
 	return names, stat, created, nil
 }
 
-// ACL returns a znode's ACL. It needs the permission to read or to administer;
-// without the latter the hashes of digest identities are masked.
+// ACL returns a znode's ACL. It requires read or admin permission. Without admin permission, digest
+// hashes are masked.
 func (t *Tree) ACL(path string, auth []ID) ([]ACL, Stat, error) {
 	n, err := t.readable(path, PermRead|PermAdmin, auth)
 	if err != nil {
@@ -78,9 +78,9 @@ func (t *Tree) ACL(path string, auth []ID) ([]ACL, Stat, error) {
 	return slices.Clone(n.acl.acl), n.stat(), nil
 }
 
-// ChildrenNumber counts the znodes below path, at any depth. It needs the
-// permission to read path only. It takes time in proportion to the tree;
-// [Tree.CountBelow] does the same in parts.
+// ChildrenNumber counts all descendants of path. It requires read permission only on path itself.
+// Its running time is proportional to the size of the tree; [Tree.CountBelow] does the same work
+// incrementally.
 func (t *Tree) ChildrenNumber(path string, auth []ID) (int, error) {
 	n, err := t.readable(path, PermRead, auth)
 	if err != nil || n.numChildren == 0 {
@@ -93,11 +93,11 @@ func (t *Tree) ChildrenNumber(path string, auth []ID) (int, error) {
 	return count, nil
 }
 
-// Parts is how many parts a tree has for [Tree.CountBelow] and [Tree.Overdue].
+// Parts is the number of partitions that [Tree.CountBelow] and [Tree.Overdue] can scan separately.
 const Parts = shardCount
 
-// CountBelow counts the znodes below path in one part of the tree. A znode stays in the
-// same part as long as it exists.
+// CountBelow counts the descendants of path in one partition of the tree. A znode never moves to
+// another partition.
 func (t *Tree) CountBelow(path string, part int) int {
 	prefix := strings.TrimSuffix(path, "/") + "/"
 	count := 0
@@ -121,8 +121,7 @@ func (t *Tree) Ephemerals(session int64, prefix string) []string {
 	})
 }
 
-// readable returns the znode at path, if one of the permissions in perm is
-// granted to these identities.
+// readable returns the znode at path if auth has at least one of the permissions in perm.
 func (t *Tree) readable(path string, perm int32, auth []ID) (*node, error) {
 	n := t.findRead(path)
 	if n == nil {
@@ -134,7 +133,7 @@ func (t *Tree) readable(path string, perm int32, auth []ID) (*node, error) {
 	return n, nil
 }
 
-// findRead is find for reads, in which an empty path is the root's.
+// findRead is like find, but treats an empty path as the root, as read requests do.
 func (t *Tree) findRead(path string) *node {
 	if path == "" {
 		path = rootPath

@@ -13,8 +13,8 @@ import (
 	"github.com/mwqueue/mw/zkserver/tree"
 )
 
-// TestScripts tells the story of the tree. A command is one transaction with
-// the next zxid, or one read:
+// TestScripts runs the scripts in testdata/script. Each command is either a transaction with the
+// next zxid, or a read:
 //
 //	create PATH [data=D|null] [mode=MODE] [ttl=MS] [acl=A,A…] [session=N] [auth=(ID, ID…)] [changes]
 //	delete PATH [version=V]    set PATH data=D [version=V]    set-acl PATH acl=A,A… [version=V]
@@ -23,9 +23,10 @@ import (
 //	get PATH   stat PATH   ls PATH   acl PATH   count PATH   ephemerals N [prefix=P]   dump
 //	restart (by way of a snapshot)   totals
 //
-// A transaction enforces quotas unless it says rules=(…), and happens at 1000 times
-// its zxid unless it says time=MS. "changes" asks for what watches would hear. An ACL entry is scheme:id:perms
-// with perms as letters of cdrwa or a number. A path in quotes is a Go string.
+// A transaction enforces quotas unless it has rules=(…). Its time is 1000 times its zxid unless it
+// has time=MS. The argument "changes" prints the changes that would trigger watches. An ACL entry
+// is scheme:id:perms, where perms is a number or letters from cdrwa. A quoted path is a Go string
+// literal.
 func TestScripts(t *testing.T) {
 	datadriven.Walk(t, "testdata/script", func(t *testing.T, path string) {
 		s := script{tree: tree.New()}
@@ -144,7 +145,7 @@ func (s *script) answer(cmd string, line command) (string, error) {
 	return s.restart()
 }
 
-// restart replaces the tree with what comes back from its snapshot.
+// restart writes a snapshot and replaces the tree with the result of reading it.
 func (s *script) restart() (string, error) {
 	var b bytes.Buffer
 	if _, err := s.tree.Capture().WriteTo(&b); err != nil {
@@ -287,7 +288,7 @@ func (c command) auth() []tree.ID {
 	return ids
 }
 
-// rules returns those in rules=(…).
+// rules returns the rules listed in rules=(…).
 func (c command) rules() (rules tree.Rules) {
 	for _, name := range c.values("rules") {
 		rules |= map[string]tree.Rules{

@@ -8,21 +8,21 @@ import (
 	"strings"
 )
 
-// A shard has the znodes whose paths have the same hash modulo [shardCount]. Those that have
-// not changed for a while are packed: a million tasks that wait take half the memory so, and
-// the garbage collector has nothing to do with them.
+// A shard holds the znodes whose path hashes are equal modulo [shardCount]. Znodes that have not
+// changed for a while are packed. Packing halves the memory used by a million waiting tasks, and
+// the garbage collector does not scan them.
 type shard struct {
 	recent table[*node, nodePaths]
-	packed pack // znodes by their paths; see packNode
+	packed pack // packed znodes by path; see packNode
 
-	packAt int   // from how many recent znodes on the old ones among them are packed
-	since  int64 // the last zxid when that was done before: what is older is old
+	packAt       int   // size of recent that triggers the next packing pass
+	lastPackZxid int64 // zxid of the last packing pass; znodes unchanged since then are cold
 }
 
-// leastPackAt is the least packAt. In most trees no shard has as many znodes.
-var leastPackAt = 64
+// minPackAt is the minimum of shard.packAt. In most trees, no shard reaches this size.
+var minPackAt = 64
 
-// get returns the znode at path, or nil. For a packed znode each call makes a node.
+// get returns the znode at path, or nil. For a packed znode, each call allocates a new node.
 func (s *shard) get(path string, acls *packedACLs) *node {
 	if n := s.recent.get(path); n != nil {
 		return n
@@ -34,10 +34,10 @@ func (s *shard) get(path string, acls *packedACLs) *node {
 	return nil
 }
 
-// replace puts n in the place of old, which get has returned for the same path. One of them may
-// be nil. Nothing else may refer to n yet.
+// replace replaces old with n. old must be the node that get returned for the same path. Either old
+// or n may be nil. Nothing else may refer to n yet.
 func (s *shard) replace(old, n *node) {
-	if n != nil && n.shared { // or it would keep all of an old pack in memory
+	if n != nil && n.shared { // copy, or n would keep a whole chunk of the pack in memory
 		n.path, n.data, n.shared = strings.Clone(n.path), bytes.Clone(n.data), false
 	}
 	switch {
@@ -54,45 +54,48 @@ func (s *shard) replace(old, n *node) {
 	}
 }
 
-// tidy packs the old znodes, if it is time to. zxid is the last one.
-func (s *shard) tidy(zxid int64, acls *packedACLs) {
-	if s.recent.used < max(s.packAt, leastPackAt) {
+// packCold packs the znodes that have not changed since the last pass, once the shard has enough
+// unpacked znodes. zxid is the tree's last zxid.
+func (s *shard) packCold(zxid int64, acls *packedACLs) {
+	if s.recent.used < max(s.packAt, minPackAt) {
 		return
 	}
 	all := s.recent
 	s.recent = table[*node, nodePaths]{}
 	var value []byte
-	staying := 0 // of those that were there the last time: they are in use, or cannot be packed
+	staying := 0 // znodes left from the last pass: they are in use, or cannot be packed
 	for i, tag := range all.hashes {
 		if tag == 0 {
 			continue
 		}
 		n := all.slots[i]
-		if n.isPackable() && n.mzxid <= s.since && n.pzxid <= s.since && acls.number(n.acl) {
+		if n.isPackable() && n.mzxid <= s.lastPackZxid && n.pzxid <= s.lastPackZxid && acls.assignNumber(n.acl) {
 			value = packNode(value[:0], n)
 			s.packed.add(tag, n.path, value)
 			continue
 		}
 		s.recent.addTagged(tag, n)
-		if n.czxid <= s.since {
+		if n.czxid <= s.lastPackZxid {
 			staying++
 		}
 	}
-	// The more stay, the longer the wait: so those in use come to stay unpacked, and the others are not looked at too
-	// often. New ones do not count: each wait would bring more of them than the last, without end.
-	s.packAt, s.since = s.recent.used+max(staying, leastPackAt/2, 1), zxid
+	// Delay the next pass in proportion to the znodes that stayed. Znodes in use then remain
+	// unpacked, and unpackable znodes are not scanned too often. New znodes are excluded, because
+	// each longer delay would collect more of them and the delay would grow without bound.
+	s.packAt, s.lastPackZxid = s.recent.used+max(staying, minPackAt/2, 1), zxid
 }
 
-// maxPacked bounds the data of a packed znode. Memory of its own costs little for more.
+// maxPacked limits the data length of a packed znode. For larger data, the overhead of a separate
+// allocation is negligible.
 const maxPacked = 1 << 10
 
-// isPackable reports whether a packed znode has all that n has.
+// isPackable reports whether n can be packed without losing information.
 func (n *node) isPackable() bool {
 	return n.kind == persistent && n.owner == 0 && n.numChildren == 0 && n.data != nil && len(n.data) <= maxPacked
 }
 
-// packNode appends all of a packable znode but its path: the number of its ACL, its counters as
-// varints, and its data.
+// packNode appends the packed form of a znode: its ACL number, its counters as varints, and its
+// data. The path is stored separately, as the key.
 func packNode(b []byte, n *node) []byte {
 	b = append(b, n.acl.number)
 	for _, v := range [...]int64{n.czxid, n.mzxid - n.czxid, n.pzxid - n.czxid, n.ctime, n.mtime - n.ctime, int64(n.version), int64(n.aversion), int64(n.creates)} {
@@ -117,7 +120,7 @@ func unpackNode(path string, b []byte, acls *packedACLs) node {
 	return n
 }
 
-// clone returns a copy, which stays as it is while the shard changes.
+// clone returns a copy that later changes to the shard do not affect.
 func (s *shard) clone() shard {
 	c := shard{recent: s.recent, packed: s.packed.clone()}
 	c.recent.hashes, c.recent.slots = slices.Clone(s.recent.hashes), slices.Clone(s.recent.slots)

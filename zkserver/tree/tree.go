@@ -1,57 +1,60 @@
 package tree
 
 import (
+	"iter"
 	"slices"
 
 	"github.com/cespare/xxhash/v2"
 )
 
-// shardCount is how many parts the tree has. A snapshot copies one part at a time, and
-// a write never waits for more than one.
+// shardCount is the number of shards in a tree. A snapshot copies one shard at a time, so a write
+// never waits for a copy of the whole tree.
 const shardCount = 1024
 
-// A Tree holds all znodes. It is not safe for concurrent use, with two exceptions:
-// reads may run together, and a [Capture] may be written while the tree changes.
+// A Tree holds all znodes. It is not safe for concurrent use, with two exceptions: reads may run
+// concurrently with other reads, and a [Capture] may be written while the tree changes.
 type Tree struct {
-	// shards has every znode by its path, in the shard that its hash selects.
+	// shards holds every znode, partitioned by the hash of its path.
 	//
-	// Invariant: every znode but the root has a parent, which is not
-	// ephemeral and has the znode's name among its children.
+	// Invariant: every znode except the root has a parent that is not ephemeral and that lists the
+	// znode's name among its children.
 	shards [shardCount]shard
 
 	acls       aclTable
 	ephemerals map[int64]*nameSet // paths by session; no empty sets
 	quotas     quotaPaths         // see quota.go
 
-	subtrees subtrees // that were counted for quotas, see subtree.go
+	subtrees subtrees // cached totals for quotas; see quota_usage.go
 
 	lastZxid int64
 	digest   uint64
 	counts   Counts
 
-	// capture is the snapshot being taken, nil if there is none. It must have copied a
-	// shard before that changes.
+	// capture is the snapshot in progress, or nil. Each shard must be copied for it before the
+	// shard changes.
 	capture *Capture
 
-	// changes are those of the transaction that is being applied.
+	// changes collects the changes of the transaction being applied.
 	changes []Change
 
-	// undo lists what a multi has replaced so far, in order. Used while recording.
-	undo      []replaced
+	// undo is the undo log of the current multi, oldest entry first. It is written only while
+	// recording is set.
+	undo      []undoEntry
 	recording bool
 }
 
-// Counts are the sizes of a tree.
+// Counts holds the size statistics of a tree.
 type Counts struct {
 	Znodes     int
 	Ephemerals int
 	Containers int
 	TTLs       int
-	Bytes      int64 // of paths and data
+	Bytes      int64 // total length of paths and data
 }
 
-// replaced is what was at path before a write; old is nil for nothing.
-type replaced struct {
+// An undoEntry holds the node that was at path before a write. old is nil if the znode did not
+// exist.
+type undoEntry struct {
 	path string
 	old  *node
 }
@@ -91,7 +94,7 @@ func (t *Tree) Counts() Counts { return t.counts }
 // transactions depend on, except for the last zxid.
 func (t *Tree) Digest() uint64 { return t.digest }
 
-// LastZxid is that of the last transaction applied.
+// LastZxid returns the zxid of the last applied transaction.
 func (t *Tree) LastZxid() int64 { return t.lastZxid }
 
 func shardOf(hash uint64) int { return int(hash % shardCount) }
@@ -101,21 +104,20 @@ func (t *Tree) find(path string) *node {
 	return t.shards[shardOf(xxhash.Sum64String(path))].get(path, &t.acls.packed)
 }
 
-// replace puts n at path, or removes the znode there if n is nil, and updates
-// everything that is derived from the znodes. It is its own inverse: putting the old
-// node back restores everything.
+// replace stores n at path, or removes the znode at path if n is nil, and updates all derived
+// state. Calling replace again with the old node undoes the change completely.
 func (t *Tree) replace(path string, n *node) {
 	hash := xxhash.Sum64String(path)
 	shard := &t.shards[shardOf(hash)]
-	t.keepForCapture(shardOf(hash))
+	t.copyBeforeWrite(shardOf(hash))
 
 	old := shard.get(path, &t.acls.packed)
 	if t.recording {
-		t.undo = append(t.undo, replaced{path, old})
+		t.undo = append(t.undo, undoEntry{path, old})
 	}
 	t.digest += digestChange(hash, old, n)
 	shard.replace(old, n)
-	shard.tidy(t.lastZxid, &t.acls.packed)
+	shard.packCold(t.lastZxid, &t.acls.packed)
 	if n != nil {
 		t.acls.retain(n.acl)
 		t.counts.Bytes += int64(len(n.path) + len(n.data))
@@ -130,22 +132,23 @@ func (t *Tree) replace(path string, n *node) {
 	case old != nil && n == nil:
 		t.unlink(old)
 	}
-	t.keepSubtrees(path, old, n)
+	t.updateSubtrees(path, old, n)
 }
 
-// link adds a new znode to its parent's children, and lists it. The parent's record
-// already counts it.
+// link adds a new znode to its parent's children and to the indexes. The parent's numChildren must
+// already include it.
 func (t *Tree) link(n *node) {
 	t.counts.Znodes++
 	if parent, name, _ := split(n.path); name != "" {
 		t.find(parent).children.add(name)
 	}
-	t.counts.kind(n, 1)
-	t.list(n)
+	t.counts.addKind(n, 1)
+	t.index(n)
 }
 
-// list adds a new znode to the ephemerals of its session and to the quotas.
-func (t *Tree) list(n *node) {
+// index adds a new znode to the quota index and, if it is ephemeral, to its session's set of
+// ephemerals.
+func (t *Tree) index(n *node) {
 	t.linkQuota(n)
 	if n.kind != ephemeral {
 		return
@@ -163,7 +166,7 @@ func (t *Tree) unlink(n *node) {
 	if parent, name, _ := split(n.path); name != "" {
 		t.find(parent).children.remove(name)
 	}
-	t.counts.kind(n, -1)
+	t.counts.addKind(n, -1)
 	t.unlinkQuota(n)
 	if n.kind != ephemeral {
 		return
@@ -183,8 +186,8 @@ func (c *Counts) add(o Counts) {
 	c.TTLs += o.TTLs
 }
 
-// kind adds by to the count of znodes of the same kind.
-func (c *Counts) kind(n *node, by int) {
+// addKind adds by to the counter for n's kind.
+func (c *Counts) addKind(n *node, by int) {
 	switch n.kind {
 	case ephemeral:
 		c.Ephemerals += by
@@ -195,13 +198,13 @@ func (c *Counts) kind(n *node, by int) {
 	}
 }
 
-// maxUndoKept bounds the memory that waits for the next multi.
+// maxUndoKept is the largest undo log capacity that is kept for reuse by the next multi.
 const maxUndoKept = 1024
 
-// record starts to note what is replaced.
-func (t *Tree) record() { t.recording = true }
+// begin starts recording replaced nodes in the undo log.
+func (t *Tree) begin() { t.recording = true }
 
-// commit stops recording and drops the notes.
+// commit stops recording and discards the undo log.
 func (t *Tree) commit() {
 	t.recording = false
 	clear(t.undo) // for the garbage collector
@@ -211,11 +214,24 @@ func (t *Tree) commit() {
 	}
 }
 
-// rollback stops recording and puts everything back.
+// rollback stops recording and restores all replaced nodes.
 func (t *Tree) rollback() {
 	t.recording = false
 	for _, r := range slices.Backward(t.undo) {
 		t.replace(r.path, r.old)
 	}
 	t.commit()
+}
+
+// all yields every znode, in no order.
+func (t *Tree) all() iter.Seq[*node] {
+	return func(yield func(*node) bool) {
+		for i := range t.shards {
+			for n := range t.shards[i].all(&t.acls.packed) {
+				if !yield(n) {
+					return
+				}
+			}
+		}
+	}
 }

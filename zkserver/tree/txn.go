@@ -1,31 +1,32 @@
 package tree
 
-// A Txn is one write request at its place in the total order. Its outcome depends only
-// on it and the tree: applied to equal trees it has equal results and leaves equal trees.
+import "errors"
+
+// A Txn is a transaction: one write request with its position in the total order. Applying it is
+// deterministic: equal trees produce equal results and end in equal states.
 type Txn struct {
-	// Zxid is the position in the total order. The caller gives each Txn a
-	// higher one than the Txn before it.
+	// Zxid is the position in the total order. It must increase with every Txn.
 	Zxid int64
 
 	// Time is the leader's clock, in milliseconds since 1970.
 	Time int64
 
-	// Session is the client's: the owner of its ephemeral znodes, and the session that
-	// CloseSession closes.
+	// Session is the client's session. It owns the ephemeral znodes that the Txn creates, and it is
+	// the session that CloseSession closes.
 	Session int64
 
 	// Auth lists the identities of the client's connection.
 	Auth []ID
 
-	// Rules are those of the server that received the request.
+	// Rules holds the rules of the server that received the request.
 	Rules Rules
 
 	Op Op
 }
 
-// Rules are what the configuration of a server, or its version, changes about the
-// outcome of a transaction. They are part of the Txn, so that a log has the same outcome
-// when it is read with another configuration.
+// Rules are flags through which a server's configuration or version affects the outcome of a
+// transaction. They are stored in the Txn, so that a log replays identically under a different
+// configuration.
 type Rules uint8
 
 const (
@@ -33,20 +34,20 @@ const (
 	NoTTL                          // znodes with a time to live cannot be created
 	NoX509                         // ACLs cannot name x509 identities
 	AnyQuotaData                   // quota znodes may hold anything
-	EnforceQuota                   // nothing is written above a hard quota
+	EnforceQuota                   // writes that exceed a hard quota fail
 
 	AllRules = NoContainers | NoTTL | NoX509 | AnyQuotaData | EnforceQuota
 )
 
-// An Op is what a [Txn] asks for: one of [Create], [Delete], [SetData],
-// [SetACL], [Check], [Multi], [CloseSession], [Expire] and [Refused], by value.
+// An Op is the operation of a [Txn]. It is a value (not a pointer) of type [Create], [Delete],
+// [SetData], [SetConfig], [SetACL], [Check], [Multi], [CloseSession], [Expire] or [Refused].
 type Op interface{ op() }
 
-// Create creates a znode. A sequential mode appends the parent's count of creates, as
-// ten digits, to Path.
+// Create creates a znode. In a sequential mode, the parent's create counter is appended to Path as
+// ten digits.
 type Create struct {
 	Path string
-	Data []byte // nil and empty differ
+	Data []byte // nil (null) and empty data are distinct
 	ACL  []ACL
 	Mode Mode
 	TTL  int64 // milliseconds, 1 to 2^40-1; only for the TTL modes
@@ -77,47 +78,55 @@ type SetACL struct {
 	Version int32 // the expected ACL version; -1 for any
 }
 
-// Check changes nothing. It fails like a SetData of the same version, but needs the
-// permission to read instead.
+// Check verifies a znode's version without changing anything. It fails in the same cases as a
+// SetData with that version, but requires read permission instead of write permission.
 type Check struct {
 	Path    string
 	Version int32
 }
 
-// Multi does all of Ops or nothing. Multi, CloseSession and Expire cannot be among them.
+// Multi applies Ops atomically. Ops cannot contain Multi, CloseSession or Expire.
 type Multi struct{ Ops []Op }
 
 // CloseSession deletes the ephemeral znodes of the Txn's session, in the order
 // of their paths.
 type CloseSession struct{}
 
-// Expire removes a container that has lost its last child, or a TTL znode without
-// children that has not been written to for its time to live. It fails if the znode is
-// neither.
+// Expire removes a container whose last child was deleted, or a childless TTL znode that has not
+// been written within its time to live. It fails for any other znode.
 type Expire struct {
 	Path string
 
-	// Unused is how long a container may wait for its first child, in milliseconds;
-	// 0 means for ever.
+	// Unused is how long a container may wait for its first child, in milliseconds; 0 means
+	// forever.
 	Unused int64
 }
 
-// Refused stands for an operation that cannot be decoded: in its turn it fails with Err,
-// one of this package's errors.
+// Refused is a placeholder for an operation that was rejected during decoding. When applied, it
+// fails with Err, which is one of this package's errors.
 type Refused struct{ Err error }
 
-func (Create) op()       {}
-func (Delete) op()       {}
-func (SetData) op()      {}
-func (SetConfig) op()    {}
-func (SetACL) op()       {}
-func (Check) op()        {}
-func (Multi) op()        {}
-func (CloseSession) op() {}
-func (Expire) op()       {}
-func (Refused) op()      {}
+func (Create) op() {}
 
-// A Mode says how long a znode lives and whether its name is sequential.
+func (Delete) op() {}
+
+func (SetData) op() {}
+
+func (SetConfig) op() {}
+
+func (SetACL) op() {}
+
+func (Check) op() {}
+
+func (Multi) op() {}
+
+func (CloseSession) op() {}
+
+func (Expire) op() {}
+
+func (Refused) op() {}
+
+// A Mode determines a znode's lifetime and whether its name is sequential.
 type Mode uint8
 
 const (
@@ -128,7 +137,7 @@ const (
 	Container
 	PersistentTTL
 	PersistentSequentialTTL
-	ContainerSequential // Apache ZooKeeper's clients have no name for it, but its servers create it
+	ContainerSequential // unnamed in Apache ZooKeeper's clients, but supported by its servers
 	modeEnd
 )
 
@@ -142,42 +151,41 @@ func (m Mode) ephemeral() bool { return m == Ephemeral || m == EphemeralSequenti
 
 func (m Mode) ttl() bool { return m == PersistentTTL || m == PersistentSequentialTTL }
 
-// A Result is the answer to a [Txn].
+// A Result is the outcome of a [Txn].
 type Result struct {
-	// Err is nil or one of this package's errors. A multi has that of its first
-	// failing operation.
+	// Err is nil or one of this package's errors. For a multi, it is the error of the first failed
+	// operation.
 	Err error
 
-	// Path is that of the znode that a Create created.
+	// Path is the path of the znode that a Create created.
 	Path string
 
-	// Stat is that of the znode after a Create, SetData or SetACL.
+	// Stat is the znode's stat after a Create, SetData or SetACL.
 	Stat Stat
 
-	// Ops has one Result for each operation of a Multi, without Changes.
+	// Ops holds one Result per operation of a Multi. Their Changes fields are empty.
 	Ops []Result
 
-	// Changes are in the order in which watches must fire.
+	// Changes lists the changes in the order in which watches must fire.
 	Changes []Change
 
 	// OverQuota is the path whose soft quota the write exceeded, or "".
 	OverQuota string
 }
 
-// A Change is what may fire a watch.
+// A Change is a modification of the tree that may trigger watches.
 type Change struct {
 	Kind ChangeKind
 	Path string
 
-	acl *aclEntry // of the znode when it changed
+	acl *aclEntry // the znode's ACL at the time of the change
 }
 
-// Readable reports whether a connection with these identities may read the znode, by
-// the ACL at the time of the change. One that may not must get no event
-// (CVE-2024-23944).
+// Readable reports whether a connection with these identities could read the znode at the time of
+// the change. Other connections must not receive an event (CVE-2024-23944).
 func (c Change) Readable(auth []ID) bool { return c.acl == nil || c.acl.allows(PermRead, auth) }
 
-// A ChangeKind is numbered as the protocol's event types are.
+// A ChangeKind is the type of a [Change]. Its values equal the protocol's event types.
 type ChangeKind int32
 
 const (
@@ -200,3 +208,26 @@ func (k ChangeKind) String() string {
 	}
 	return "unknown change"
 }
+
+// These errors are the result of a failed operation, which leaves the tree unchanged. They are
+// never wrapped, so callers can translate them with a lookup table.
+var (
+	ErrNoNode                  = errors.New("tree: no such znode")
+	ErrNodeExists              = errors.New("tree: znode exists")
+	ErrBadVersion              = errors.New("tree: version has moved on")
+	ErrNotEmpty                = errors.New("tree: znode has children")
+	ErrNoAuth                  = errors.New("tree: not permitted")
+	ErrInvalidACL              = errors.New("tree: invalid ACL")
+	ErrNoChildrenForEphemerals = errors.New("tree: ephemeral znodes have no children")
+	ErrBadArguments            = errors.New("tree: bad arguments")
+	ErrQuotaExceeded           = errors.New("tree: above the quota")
+	ErrUnimplemented           = errors.New("tree: operation not known")
+
+	// ErrUndecodable is the error of a [Refused] operation that could not be decoded. It fails a
+	// whole multi without per-operation results, unless an earlier operation fails first.
+	ErrUndecodable = errors.New("tree: operation does not decode")
+
+	// ErrRuntimeInconsistency is the result of every operation that follows the failed operation in
+	// a multi. These operations were not attempted.
+	ErrRuntimeInconsistency = errors.New("tree: an earlier operation of the multi failed")
+)

@@ -12,9 +12,11 @@ import (
 // requestHeader is the size of a [wire.RequestHeader].
 const requestHeader = 4 + 4
 
-// Prepare returns the frame to propose for the one that a client sent, to which it may write. Where a
-// later version of this program is stricter than the first one, Prepare changes the request into one that
-// every version judges as the later one would: a command in the log must have the same outcome in all.
+// Prepare returns the frame to propose for a client's request frame, which it may modify in place.
+//
+// A command in the log must have the same outcome in every version of mw, so the validation that runs
+// when a command is applied cannot change. Where mw needs different validation, Prepare rewrites the
+// request so that every version reaches the intended outcome.
 func Prepare(frame []byte, rules tree.Rules) []byte {
 	var h wire.RequestHeader
 	d := wire.NewDecoder(frame)
@@ -30,9 +32,8 @@ func Prepare(frame []byte, rules tree.Rules) []byte {
 	return frame
 }
 
-// prepareNames overwrites invalid names in ACLs of scheme x509, because the first
-// version accepts some of them. It also refuses valid names with a comma between
-// quotes; that stays so.
+// prepareNames overwrites invalid names in x509 ACLs, because the tree's simpler check accepts some of
+// them. The tree also rejects valid names that have a comma inside quotes, and such names remain rejected.
 func prepareNames(o wire.Op, rules tree.Rules, body []byte) {
 	if rules&tree.NoX509 != 0 || !bytes.Contains(body, []byte("x509")) {
 		return
@@ -54,8 +55,8 @@ func prepareNames(o wire.Op, rules tree.Rules, body []byte) {
 	}
 }
 
-// prepareOperation reads an operation that may be part of a multi, and returns false for
-// any other.
+// prepareOperation consumes one operation of a kind that a multi may contain, and overwrites its
+// invalid x509 names. It returns false for any other kind.
 func prepareOperation(o wire.Op, d *wire.Decoder) bool {
 	switch o {
 	case wire.OpCreate, wire.OpCreate2, wire.OpCreateContainer, wire.OpCreateTTL:
@@ -74,21 +75,21 @@ func prepareOperation(o wire.Op, d *wire.Decoder) bool {
 	return false
 }
 
-// overwriteInvalidNames reads a list of ACLs.
+// overwriteInvalidNames consumes an ACL list and overwrites its invalid x509 names in place.
 func overwriteInvalidNames(d *wire.Decoder) {
 	for n := d.Int32(); n > 0 && d.Err() == nil; n-- {
 		d.Int32() // the permissions
 		scheme, id := d.Bytes(), d.Bytes()
 		if string(scheme) == "x509" && !certs.ValidName(string(id)) {
 			for i := range id {
-				id[i] = '?' // it has no "=" any more
+				id[i] = '?' // every version rejects a name without "="
 			}
 		}
 	}
 }
 
-// prepareReconfig returns the body with only the last line of each number, or nil if no number is there
-// twice: the first version refuses such a list.
+// prepareReconfig removes duplicate server IDs from a reconfig request, keeping the last line for each ID,
+// because serverlist.Reconfigure rejects duplicates. It returns the new body, or nil if there are none.
 func prepareReconfig(body []byte) []byte {
 	var q wire.ReconfigRequest
 	d := wire.NewDecoder(body)

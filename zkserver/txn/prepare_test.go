@@ -11,8 +11,8 @@ import (
 	"github.com/mwqueue/mw/zkserver/wire"
 )
 
-// named is an ACL that names somebody.
-func named(name string) []wire.ACL {
+// x509ACL returns an ACL with an x509 entry for name.
+func x509ACL(name string) []wire.ACL {
 	return []wire.ACL{{Perms: wire.PermAll, Scheme: "world", ID: "anyone"}, {Perms: wire.PermAll, Scheme: "x509", ID: name}}
 }
 
@@ -20,17 +20,17 @@ func requestFrame(op wire.Op, body wire.Record) []byte {
 	return body.Append((&wire.RequestHeader{Xid: 1, Op: op}).Append(nil))
 }
 
-// TestNameThatIsNoneIsRefusedWhereItIsTakenIn, wherever an ACL may stand, and at its
-// place among the parts of a multi.
-func TestNameThatIsNoneIsRefusedWhereItIsTakenIn(t *testing.T) {
-	create := func(name string) wire.Record { return &wire.CreateRequest{Path: "/a", ACL: named(name)} }
+// TestPrepareRejectsInvalidX509Names covers every request that can contain an ACL. In a multi, the
+// error must belong to the right operation.
+func TestPrepareRejectsInvalidX509Names(t *testing.T) {
+	create := func(name string) wire.Record { return &wire.CreateRequest{Path: "/a", ACL: x509ACL(name)} }
 	ttl := func(name string) *wire.CreateTTLRequest {
-		return &wire.CreateTTLRequest{Path: "/t", ACL: named(name), Flags: wire.FlagPersistentTTL, TTL: 1000}
+		return &wire.CreateTTLRequest{Path: "/t", ACL: x509ACL(name), Flags: wire.FlagPersistentTTL, TTL: 1000}
 	}
 	for op, body := range map[wire.Op]func(name string) wire.Record{
 		wire.OpCreate: create, wire.OpCreate2: create, wire.OpCreateContainer: create,
 		wire.OpCreateTTL: func(name string) wire.Record { return ttl(name) },
-		wire.OpSetACL:    func(name string) wire.Record { return &wire.SetACLRequest{Path: "/", ACL: named(name), Version: -1} },
+		wire.OpSetACL:    func(name string) wire.Record { return &wire.SetACLRequest{Path: "/", ACL: x509ACL(name), Version: -1} },
 		wire.OpMulti: func(name string) wire.Record {
 			return &wire.MultiRequest{Ops: []wire.MultiOp{
 				{Op: wire.OpCreate, Request: create("CN=ann")},
@@ -44,9 +44,9 @@ func TestNameThatIsNoneIsRefusedWhereItIsTakenIn(t *testing.T) {
 	} {
 		for name, want := range map[string]error{"CN=ann": nil, `CN=a\,b`: nil, "": nil, "XX=x": tree.ErrInvalidACL, "CN=a<b,O=x": tree.ErrInvalidACL} {
 			frame := requestFrame(op, body(name))
-			as := bytes.Clone(frame)
+			original := bytes.Clone(frame)
 			frame = Prepare(frame, 0)
-			if bytes.Equal(frame, as) != (want == nil) {
+			if bytes.Equal(frame, original) != (want == nil) {
 				t.Errorf("op %d, %q: proposed as %q", op, name, frame)
 			}
 			res := applyFrame(t, op, frame)
@@ -60,7 +60,7 @@ func TestNameThatIsNoneIsRefusedWhereItIsTakenIn(t *testing.T) {
 	}
 }
 
-// applyFrame is what a member of any version does with a frame.
+// applyFrame decodes and applies a frame, as a member of any version does.
 func applyFrame(t *testing.T, kind wire.Op, frame []byte) tree.Result {
 	t.Helper()
 	d := wire.NewDecoder(frame[requestHeader:])
@@ -71,9 +71,9 @@ func applyFrame(t *testing.T, kind wire.Op, frame []byte) tree.Result {
 	return tree.New().Apply(tree.Txn{Zxid: 1, Op: made.Op})
 }
 
-// TestListWithANumberTwiceIsProposedWithItsLastLine: what has been refused by all
-// programs stays so in a log.
-func TestListWithANumberTwiceIsProposedWithItsLastLine(t *testing.T) {
+// TestPrepareKeepsLastLineOfDuplicateServerID also checks that lists which every version rejects
+// are still rejected.
+func TestPrepareKeepsLastLineOfDuplicateServerID(t *testing.T) {
 	one, two, other := "server.1=a:1:2:participant;0.0.0.0:2181\n", "server.2=b:1:2:participant;0.0.0.0:2181\n", "server.1=b:1:2;2181\n"
 	for list, want := range map[string]string{
 		other + two + "version=1\n" + one:                one + two,
@@ -97,7 +97,8 @@ func TestListWithANumberTwiceIsProposedWithItsLastLine(t *testing.T) {
 	}
 }
 
-// FuzzNames: all versions refuse what this one does, and take nearly all that it takes.
+// FuzzNames checks that after Prepare the tree rejects every invalid name, and accepts every valid
+// name without quotes.
 func FuzzNames(f *testing.F) {
 	f.Add(`CN="a,b"+O=#0403616161;1.2.3=\c3`)
 	f.Fuzz(func(t *testing.T, name string) {
@@ -105,14 +106,14 @@ func FuzzNames(f *testing.F) {
 			return
 		}
 		want := certs.ValidName(name)
-		frame := Prepare(requestFrame(wire.OpSetACL, &wire.SetACLRequest{Path: "/", ACL: named(name), Version: -1}), 0)
+		frame := Prepare(requestFrame(wire.OpSetACL, &wire.SetACLRequest{Path: "/", ACL: x509ACL(name), Version: -1}), 0)
 		if res := applyFrame(t, wire.OpSetACL, frame); want != (res.Err == nil) && !(want && strings.Contains(name, `"`)) {
 			t.Errorf("%q: %v, is a name: %v", name, res.Err, want)
 		}
 	})
 }
 
-// FuzzPrepare: nothing that a client sends does harm, or is another request after it.
+// FuzzPrepare checks that Prepare never panics, changes the request header, or grows the frame.
 func FuzzPrepare(f *testing.F) {
 	f.Add(int32(wire.OpMulti), []byte("x509"))
 	f.Add(int32(wire.OpReconfig), (&wire.ReconfigRequest{NewMembers: []byte("server.1=a:1,server.1=b:1")}).Append(nil))

@@ -1,20 +1,22 @@
-// Package txn translates the writes of clients to operations of the tree, and their results to
-// the bodies of replies.
+// Package txn translates client write requests into tree operations, and their results into reply
+// bodies. This package is part of mw's implementation and is not meant for users. Its exported
+// names are kept for compatibility.
 //
-//	frame = txn.Prepare(frame, rules)          // the member that received it, before it proposes it
-//	t, code := txn.Decode(op, &body, rules)    // every member, when it is applied
+//	frame = txn.Prepare(frame, rules)          // on the receiving member, before proposing
+//	t, code := txn.Decode(op, &body, rules)    // on every member, when applying
 //	res := tree.Apply(tree.Txn{Op: t.Op, …})
-//	reply = t.AppendResult(reply, code, &res)  // the member that received it
+//	reply = t.AppendResult(reply, code, &res)  // on the receiving member
 //
-// Decode is part of the replicated state machine: its result must depend only on the bytes and
-// the rules of the command, and must be the same in every version of this program. Where a later
-// version is stricter, Prepare changes the request before it is in the log.
+// Decode is part of the replicated state machine. Its result must depend only on the command's
+// bytes and rules, and must be the same in every version of mw. Stricter validation therefore
+// belongs in Prepare, which rewrites a request before it enters the log.
 //
-// The package is pure: it has no state and does no I/O.
+// The package has no state and does no I/O.
 package txn
 
 import (
 	"bytes"
+	"slices"
 
 	"github.com/mwqueue/mw/zkserver/tree"
 	"github.com/mwqueue/mw/zkserver/wire"
@@ -25,12 +27,12 @@ type Txn struct {
 	Op tree.Op
 
 	kind  wire.Op
-	parts []wire.Op // of a multi: the kind of each operation, for the reply
+	parts []wire.Op // for a multi, the reply opcode of each operation
 }
 
-// Decode decodes the body of a write of a kind. The code is OK, or the answer to a write that
-// has no effect. The Txn shares no memory with the decoder's input, which is a whole batch of
-// the log.
+// Decode decodes the body of a write request of the given kind. If code is not OK, the write has no
+// effect and code is the reply. The Txn shares no memory with the decoder's input, which would keep
+// a whole log batch alive.
 func Decode(kind wire.Op, d *wire.Decoder, rules tree.Rules) (t Txn, code wire.Code) {
 	switch kind {
 	case wire.OpCreate, wire.OpCreate2:
@@ -50,8 +52,8 @@ func Decode(kind wire.Op, d *wire.Decoder, rules tree.Rules) (t Txn, code wire.C
 	case wire.OpMulti:
 		t, code = multi(d)
 	case wire.OpDeleteContainer:
-		// Only the server itself may do that. So say the releases of Apache ZooKeeper that
-		// fix CVE-2026-79993.
+		// Only the server may delete containers this way. This matches the Apache ZooKeeper
+		// releases that fix CVE-2026-79993.
 		code = wire.BadArguments
 	default:
 		code = wire.Unimplemented
@@ -72,8 +74,8 @@ func Path(frame []byte) []byte {
 	return nil
 }
 
-// create is for create and create2. As in Apache ZooKeeper the flag of a container
-// makes one only in a multi; otherwise it makes a persistent znode.
+// create decodes a create or create2 request. As in Apache ZooKeeper, the container flag creates a
+// container only inside a multi. Here it creates a persistent znode.
 func create(d *wire.Decoder, rules tree.Rules) (Txn, wire.Code) {
 	var q wire.CreateRequest
 	q.Decode(d)
@@ -92,8 +94,8 @@ func create(d *wire.Decoder, rules tree.Rules) (Txn, wire.Code) {
 	return Txn{Op: createOp(&q, mode)}, wire.OK
 }
 
-// createContainer makes a container whatever the flags say. Only whether the name is
-// sequential depends on them.
+// createContainer decodes a createContainer request. The znode is always a container, and the flags
+// only determine whether its name is sequential.
 func createContainer(d *wire.Decoder, rules tree.Rules) (Txn, wire.Code) {
 	var q wire.CreateRequest
 	q.Decode(d)
@@ -106,11 +108,11 @@ func createContainer(d *wire.Decoder, rules tree.Rules) (Txn, wire.Code) {
 	case wire.FlagSequential, wire.FlagEphemeralSequential:
 		return Txn{Op: createOp(&q, tree.ContainerSequential)}, wire.OK
 	}
-	return Txn{}, noMode(q.Flags, rules)
+	return Txn{}, invalidFlagsCode(q.Flags, rules)
 }
 
-// createTTL refuses flags without a TTL. So does Apache ZooKeeper, unless the TTL is
-// negative: then it stops.
+// createTTL decodes a createTTL request, and rejects flags that are not a TTL mode. Apache
+// ZooKeeper does the same, except that it stops if the TTL is negative.
 func createTTL(d *wire.Decoder) (Txn, wire.Code) {
 	var q wire.CreateTTLRequest
 	q.Decode(d)
@@ -123,8 +125,8 @@ func createTTL(d *wire.Decoder) (Txn, wire.Code) {
 	return Txn{Op: createTTLOp(&q)}, wire.OK
 }
 
-// noMode is the answer to flags that are not valid in a request.
-func noMode(flags int32, rules tree.Rules) wire.Code {
+// invalidFlagsCode returns the error code for create flags that the request does not allow.
+func invalidFlagsCode(flags int32, rules tree.Rules) wire.Code {
 	if isTTL(flags) && rules&tree.NoTTL != 0 {
 		return wire.Unimplemented
 	}
@@ -159,40 +161,40 @@ func createTTLOp(q *wire.CreateTTLRequest) tree.Create {
 func deleteNode(d *wire.Decoder) (Txn, wire.Code) {
 	var q wire.DeleteRequest
 	q.Decode(d)
-	return Txn{Op: tree.Delete(q)}, marshalled(d)
+	return Txn{Op: tree.Delete(q)}, decodeStatus(d)
 }
 
 func setData(d *wire.Decoder) (Txn, wire.Code) {
 	var q wire.SetDataRequest
 	q.Decode(d)
-	return Txn{Op: tree.SetData{Path: q.Path, Data: bytes.Clone(q.Data), Version: q.Version}}, marshalled(d)
+	return Txn{Op: tree.SetData{Path: q.Path, Data: bytes.Clone(q.Data), Version: q.Version}}, decodeStatus(d)
 }
 
 func setACL(d *wire.Decoder) (Txn, wire.Code) {
 	var q wire.SetACLRequest
 	q.Decode(d)
-	return Txn{Op: tree.SetACL{Path: q.Path, ACL: treeACL(q.ACL), Version: q.Version}}, marshalled(d)
+	return Txn{Op: tree.SetACL{Path: q.Path, ACL: treeACL(q.ACL), Version: q.Version}}, decodeStatus(d)
 }
 
 func check(d *wire.Decoder) (Txn, wire.Code) {
 	var q wire.CheckRequest
 	q.Decode(d)
-	return Txn{Op: tree.Check(q)}, marshalled(d)
+	return Txn{Op: tree.Check(q)}, decodeStatus(d)
 }
 
-// marshalled is OK if d has decoded everything.
-func marshalled(d *wire.Decoder) wire.Code {
+// decodeStatus returns MarshallingError if d has failed, and OK otherwise.
+func decodeStatus(d *wire.Decoder) wire.Code {
 	if d.Err() != nil {
 		return wire.MarshallingError
 	}
 	return wire.OK
 }
 
-// openACL is by far the most frequent ACL.
+// openACL is the most common ACL. It is shared to avoid an allocation per request.
 var openACL = []tree.ACL{{Perms: tree.PermAll, Scheme: "world", ID: "anyone"}}
 
-// treeACL returns an ACL as the tree has it. It makes a null list empty, which does not
-// matter: the tree refuses both.
+// treeACL converts an ACL to the tree's type. A null list becomes an empty list; the tree rejects
+// both.
 func treeACL(acl []wire.ACL) []tree.ACL {
 	if len(acl) == 1 && tree.ACL(acl[0]) == openACL[0] {
 		return openACL
@@ -202,4 +204,77 @@ func treeACL(acl []wire.ACL) []tree.ACL {
 		out[i] = tree.ACL(a)
 	}
 	return out
+}
+
+// maxMultiOps limits the number of operations in a multi, because reads are blocked while it is
+// applied. All members must use the same limit.
+const maxMultiOps = 10_000
+
+// usualMultiOps is the initial capacity for a multi's operations.
+const usualMultiOps = 4
+
+func multi(d *wire.Decoder) (Txn, wire.Code) {
+	ops, parts := make([]tree.Op, 0, usualMultiOps), make([]wire.Op, 0, usualMultiOps)
+	for kind, ok := d.MultiOp(); ok; kind, ok = d.MultiOp() {
+		op, name := multiPart(kind, d)
+		if len(ops) <= maxMultiOps { // operations beyond the limit are decoded but not stored
+			ops, parts = append(ops, op), append(parts, name)
+		}
+	}
+	switch {
+	case d.Err() != nil:
+		return Txn{}, wire.MarshallingError
+	case len(ops) > maxMultiOps:
+		return Txn{}, wire.BadArguments
+	case slices.Contains(ops, nil):
+		return Txn{}, wire.MarshallingError
+	}
+	return Txn{Op: tree.Multi{Ops: ops}, parts: parts}, wire.OK
+}
+
+// multiPart decodes one operation of a multi. It returns the tree operation and the opcode to use
+// in the reply. For a read, op is nil, and the caller rejects the whole multi as undecodable.
+func multiPart(kind wire.Op, d *wire.Decoder) (op tree.Op, name wire.Op) {
+	switch kind {
+	case wire.OpCreate, wire.OpCreate2, wire.OpCreateContainer:
+		var q wire.CreateRequest
+		q.Decode(d)
+		return multiCreate(&q)
+	case wire.OpCreateTTL:
+		var q wire.CreateTTLRequest
+		if q.Decode(d); isTTL(q.Flags) {
+			return createTTLOp(&q), wire.OpCreate2
+		}
+		return multiCreate(&wire.CreateRequest{Path: q.Path, Data: q.Data, ACL: q.ACL, Flags: q.Flags})
+	case wire.OpDelete:
+		var q wire.DeleteRequest
+		q.Decode(d)
+		return tree.Delete(q), kind
+	case wire.OpSetData:
+		var q wire.SetDataRequest
+		q.Decode(d)
+		return tree.SetData{Path: q.Path, Data: bytes.Clone(q.Data), Version: q.Version}, kind
+	case wire.OpCheck:
+		var q wire.CheckRequest
+		q.Decode(d)
+		return tree.Check(q), kind
+	}
+	wire.NewRequest(kind).Decode(d)
+	return nil, kind
+}
+
+// multiCreate chooses the create mode from the flags alone, as Apache ZooKeeper does (Op.create).
+// In a multi, create, create2, createContainer and createTTL are therefore equivalent. The reply
+// has the create2 format for containers and TTL znodes, and the create format otherwise.
+func multiCreate(q *wire.CreateRequest) (tree.Op, wire.Op) {
+	mode, ok := createModes[q.Flags]
+	switch {
+	case ok:
+		return createOp(q, mode), wire.OpCreate
+	case q.Flags == wire.FlagContainer:
+		return createOp(q, tree.Container), wire.OpCreate2
+	case isTTL(q.Flags):
+		return tree.Refused{Err: tree.ErrUndecodable}, wire.OpCreate2 // the request has no TTL field
+	}
+	return tree.Refused{Err: tree.ErrBadArguments}, wire.OpCreate
 }

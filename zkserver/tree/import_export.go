@@ -7,12 +7,12 @@ import (
 	"github.com/cespare/xxhash/v2"
 )
 
-// A Record is a znode with everything that the tree knows about it, for other formats than
-// that of our snapshots.
+// A Record is the complete state of one znode. It is used to import and export formats other than
+// mw's snapshots.
 type Record struct {
 	Path string
-	Data []byte // nil and empty differ
-	ACL  []ACL  // as stored, without "auth"
+	Data []byte // nil (null) and empty data are distinct
+	ACL  []ACL  // as stored, with "auth" entries already expanded
 
 	Czxid, Mzxid, Pzxid int64
 	Ctime, Mtime        int64 // milliseconds since 1970
@@ -26,17 +26,16 @@ type Record struct {
 	Owner int64
 }
 
-// kindOf and modeOf translate between the kind of a znode and the mode of its record. A
-// tree does not know whether a name was made sequential.
+// kindOf and modeOf convert between a znode's kind and its record's mode. The tree does not store
+// whether a znode was created as sequential.
 var (
 	kindOf = map[Mode]kind{Persistent: persistent, Ephemeral: ephemeral, Container: container, PersistentTTL: ttl}
 	modeOf = map[kind]Mode{persistent: Persistent, ephemeral: Ephemeral, container: Container, ttl: PersistentTTL}
 )
 
-// Load returns a tree of records, in any order, whose last transaction was zxid. It keeps
-// their data, except for the usage of quotas, which it counts. It adds the znodes that every
-// tree has. The error names an invalid record: one with a bad path, one that is there twice,
-// without a parent or below an ephemeral znode.
+// Load builds a tree from records in any order, with zxid as its last transaction. It retains the
+// records' data, recomputes quota usage, and adds any missing built-in znodes. It returns an error
+// that names the record if a path is invalid or duplicated, or if a parent is missing or ephemeral.
 func Load(zxid int64, records iter.Seq[Record]) (*Tree, error) {
 	t := newTree()
 	for r := range records {
@@ -65,7 +64,7 @@ func Load(zxid int64, records iter.Seq[Record]) (*Tree, error) {
 		return nil, fmt.Errorf("tree: load: %w", err)
 	}
 	t.RecountQuotas() // as Apache ZooKeeper does when it starts
-	t.loaded(zxid)
+	t.markLoaded(zxid)
 	return t, nil
 }
 
@@ -74,13 +73,13 @@ func (t *Tree) loadRecord(r Record) error {
 	kind, ok := kindOf[r.Mode]
 	switch {
 	case !ok:
-		return fmt.Errorf("mode %d says how a name is made", r.Mode)
+		return fmt.Errorf("mode %d is sequential or unknown", r.Mode)
 	case !validPath(r.Path):
 		return fmt.Errorf("invalid path")
 	case len(r.ACL) == 0:
 		return fmt.Errorf("no ACL")
 	case t.find(r.Path) != nil:
-		return fmt.Errorf("it is there twice")
+		return fmt.Errorf("path occurs twice")
 	}
 	n := &node{
 		path: r.Path, data: r.Data, acl: t.acls.intern(r.ACL),
@@ -92,8 +91,8 @@ func (t *Tree) loadRecord(r Record) error {
 	return nil
 }
 
-// Records yields every znode, in no order. The caller must not write to the records' data,
-// and the tree must not change meanwhile.
+// Records yields every znode in unspecified order. The caller must not modify the records' data,
+// and the tree must not change during the iteration.
 func (t *Tree) Records() iter.Seq[Record] {
 	return func(yield func(Record) bool) {
 		for n := range t.all() {

@@ -10,16 +10,16 @@ import (
 	"pgregory.net/rapid"
 )
 
-// itself is the key of a string.
-type itself struct{}
+// identityKey uses a string as its own key.
+type identityKey struct{}
 
-func (itself) key(s string) string { return s }
+func (identityKey) key(s string) string { return s }
 
-// TestTableIsAMap holds a table against a map through random changes.
-func TestTableIsAMap(t *testing.T) {
+// TestTableMatchesMap compares a table with a map under random changes.
+func TestTableMatchesMap(t *testing.T) {
 	skipIfShort(t)
 	rapid.Check(t, func(t *rapid.T) {
-		var got table[string, itself]
+		var got table[string, identityKey]
 		want := map[string]struct{}{}
 		for range rapid.IntRange(1, 300).Draw(t, "steps") {
 			key := fmt.Sprint(rapid.IntRange(0, 60).Draw(t, "key"))
@@ -52,13 +52,13 @@ func TestTableIsAMap(t *testing.T) {
 			}
 		}
 		if all := slices.Sorted(got.all()); !slices.Equal(all, slices.Sorted(maps.Keys(want))) {
-			t.Fatalf("all are %q, want %q", all, slices.Sorted(maps.Keys(want)))
+			t.Fatalf("entries = %q, want %q", all, slices.Sorted(maps.Keys(want)))
 		}
 	})
 }
 
-func TestTableGivesRoomBack(t *testing.T) {
-	var tb table[string, itself]
+func TestTableShrinks(t *testing.T) {
+	var tb table[string, identityKey]
 	for i := range 10_000 {
 		key := fmt.Sprint(i)
 		tb.put(key)
@@ -87,11 +87,10 @@ func BenchmarkTable(b *testing.B) {
 	}
 }
 
-// TestNamesThatCollideInAKnownHashDoNot: the names have equal upper bits in the
-// hash that everybody can compute.
-func TestNamesThatCollideInAKnownHashDoNot(t *testing.T) {
+// TestTableResistsHashFlooding inserts names whose unseeded xxhash values share their high bits.
+func TestTableResistsHashFlooding(t *testing.T) {
 	skipIfShort(t)
-	var tb table[string, itself]
+	var tb table[string, identityKey]
 	for i := 0; tb.used < 2000; i++ {
 		if key := fmt.Sprint(i); xxhash.Sum64String(key)>>54 == 0 {
 			tb.put(key)
@@ -109,11 +108,11 @@ func TestNamesThatCollideInAKnownHashDoNot(t *testing.T) {
 	}
 }
 
-// skipIfShort leaves a long test of one goroutine to the runs without the race
-// detector, which has nothing to see there.
+// skipIfShort skips a long single-goroutine test in short mode. Short mode is used with the race
+// detector, which cannot find anything in such a test.
 func skipIfShort(t *testing.T) {
 	t.Helper()
 	if testing.Short() {
-		t.Skip("a model on one goroutine, tested without -short")
+		t.Skip("slow single-goroutine test; runs without -short")
 	}
 }

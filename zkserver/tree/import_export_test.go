@@ -7,9 +7,9 @@ import (
 	"testing"
 )
 
-// TestLoadOfTheRecordsIsTheSameTree carries a tree with every kind of znode
-// over: digest, counts and the next sequential name are the same.
-func TestLoadOfTheRecordsIsTheSameTree(t *testing.T) {
+// TestLoadRoundTripsRecords exports and loads a tree with every kind of znode. The digest, counts
+// and next sequential name must not change.
+func TestLoadRoundTripsRecords(t *testing.T) {
 	from := New()
 	world := []ACL{{Perms: PermAll, Scheme: "world", ID: "anyone"}}
 	for i, op := range []Op{
@@ -41,22 +41,22 @@ func TestLoadOfTheRecordsIsTheSameTree(t *testing.T) {
 	}
 }
 
-func TestLoadMakesTheZnodesEveryTreeHas(t *testing.T) {
+func TestLoadAddsBuiltInZnodes(t *testing.T) {
 	to, err := Load(0, slices.Values([]Record(nil)))
 	if err != nil || to.Digest() != New().Digest() {
 		t.Errorf("an empty load: error %v, or not the tree that New makes", err)
 	}
 }
 
-func TestLoadRefusesWhatNoTreeHas(t *testing.T) {
+func TestLoadRejectsInvalidRecords(t *testing.T) {
 	world := []ACL{{Perms: PermAll, Scheme: "world", ID: "anyone"}}
 	tests := map[string][]Record{
-		"invalid path":    {{Path: "/a/", ACL: world}},
-		"no ACL":          {{Path: "/a"}},
-		"twice":           {{Path: "/a", ACL: world}, {Path: "/a", ACL: world}},
-		"no parent":       {{Path: "/a/b", ACL: world}},
-		"is ephemeral":    {{Path: "/e", ACL: world, Mode: Ephemeral, Owner: 1}, {Path: "/e/b", ACL: world}},
-		"how a name is m": {{Path: "/a", ACL: world, Mode: EphemeralSequential}},
+		"invalid path":  {{Path: "/a/", ACL: world}},
+		"no ACL":        {{Path: "/a"}},
+		"twice":         {{Path: "/a", ACL: world}, {Path: "/a", ACL: world}},
+		"no parent":     {{Path: "/a/b", ACL: world}},
+		"is ephemeral":  {{Path: "/e", ACL: world, Mode: Ephemeral, Owner: 1}, {Path: "/e/b", ACL: world}},
+		"is sequential": {{Path: "/a", ACL: world, Mode: EphemeralSequential}},
 	}
 	for _, want := range slices.Sorted(maps.Keys(tests)) {
 		if _, err := Load(0, slices.Values(tests[want])); err == nil || !strings.Contains(err.Error(), want) {

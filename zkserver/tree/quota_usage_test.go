@@ -7,8 +7,8 @@ import (
 	"testing"
 )
 
-// scanBelow counts the znodes at and below path, and their data, by looking at
-// every znode there is.
+// scanBelow returns the number and data size of the znodes at and below path, using a full scan of
+// the tree.
 func scanBelow(tr *Tree, path string) (count, size int64) {
 	for n := range tr.all() {
 		if n.path == path || strings.HasPrefix(n.path, path+"/") {
@@ -28,8 +28,8 @@ func quotaOps(rnd *rand.Rand) func() Op {
 		path := paths[rnd.IntN(len(paths))]
 		if rnd.IntN(3) == 0 {
 			name := []string{"", "/" + quotaStatsName, "/" + quotaStatsName, "/" + quotaLimitsName}[rnd.IntN(4)]
-			of := append(paths, "/zookeeper", "/zookeeper/quota", "/zookeeper/quota/a", "/none", "")[rnd.IntN(len(paths)+5)]
-			path = quotaPath + of + name
+			target := append(paths, "/zookeeper", "/zookeeper/quota", "/zookeeper/quota/a", "/none", "")[rnd.IntN(len(paths)+5)]
+			path = quotaPath + target + name
 		}
 		switch rnd.IntN(5) {
 		case 0, 1:
@@ -47,7 +47,8 @@ func quotaOps(rnd *rand.Rand) func() Op {
 	}
 }
 
-// quotaTxn is one operation or some, in one of several ways.
+// quotaTxn returns a random transaction with random rules: a single operation, a multi, or a
+// session close.
 func quotaTxn(rnd *rand.Rand, tr *Tree, op func() Op) Txn {
 	txn := Txn{Zxid: tr.LastZxid() + 1, Time: tr.LastZxid(), Session: int64(rnd.IntN(2) + 1), Op: op()}
 	txn.Rules = []Rules{0, EnforceQuota, AnyQuotaData}[rnd.IntN(3)]
@@ -63,10 +64,10 @@ func quotaTxn(rnd *rand.Rand, tr *Tree, op func() Op) Txn {
 	return txn
 }
 
-// TestQuotasComeOutAsEver: a log written by an earlier version must leave the
-// tree that it left then. The sum is of the version that counted all znodes of
-// a quota whenever its stats were created.
-func TestQuotasComeOutAsEver(t *testing.T) {
+// TestQuotaReplayIsStable checks that a log written by an earlier version still produces the same
+// tree. The expected sum comes from an implementation that rescanned the subtree whenever a stats
+// znode was created.
+func TestQuotaReplayIsStable(t *testing.T) {
 	var sum uint64
 	done := 0
 	for seed := range uint64(10) {
@@ -78,8 +79,8 @@ func TestQuotasComeOutAsEver(t *testing.T) {
 			tr.Apply(Txn{Zxid: tr.LastZxid() + 1, Op: Create{Path: quotaPath + path, ACL: []ACL{{PermAll, "world", "anyone"}}}})
 		}
 		for i := range 1000 {
-			if i == 500 { // as at a start: nothing is counted
-				tr = reread(t, tr)
+			if i == 500 { // simulate a restart, which empties the subtree cache
+				tr = snapshotRoundTrip(t, tr)
 			}
 			if r := tr.Apply(quotaTxn(rnd, tr, op)); r.Err == nil {
 				done++
@@ -89,13 +90,12 @@ func TestQuotasComeOutAsEver(t *testing.T) {
 		checkInvariants(t, tr)
 	}
 	if done != 3192 || sum != 0xab8dfbf4bcd0762e {
-		t.Errorf("%d transactions done, digests come to %#x", done, sum)
+		t.Errorf("%d transactions succeeded, digest sum is %#x", done, sum)
 	}
 }
 
-// TestQuotasAreCountedOnce: whoever creates the stats of quotas again and again,
-// in multis or not, or of quotas in one another, does not make the tree look at
-// all of its znodes each time.
+// TestQuotasAreCountedOnce checks that repeatedly creating stats znodes does not rescan the tree.
+// It covers multis and nested quotas.
 func TestQuotasAreCountedOnce(t *testing.T) {
 	const depth, each = 20, 50
 	open := []ACL{{PermAll, "world", "anyone"}}
@@ -117,7 +117,7 @@ func TestQuotasAreCountedOnce(t *testing.T) {
 			apply(create(fmt.Sprintf("%s/leaf%d", path, j)))
 		}
 	}
-	tr = reread(t, tr)
+	tr = snapshotRoundTrip(t, tr)
 	all := tr.Len()
 	for range 20 {
 		var ops []Op
@@ -131,26 +131,26 @@ func TestQuotasAreCountedOnce(t *testing.T) {
 		}
 		tr.Apply(Txn{Zxid: tr.LastZxid() + 1, Op: Multi{Ops: append(ops, remove("/none"))}})
 	}
-	for _, path := range paths { // as at a start of another program's directory
+	for _, path := range paths { // as when starting from another program's data directory
 		apply(create(quotaPath+path+"/"+quotaStatsName), create(quotaPath+path+"/"+quotaLimitsName))
 	}
 	tr.RecountQuotas()
 	if tr.subtrees.visited > all {
-		t.Errorf("%d znodes were looked at, there are %d", tr.subtrees.visited, all)
+		t.Errorf("visited %d znodes, want at most %d", tr.subtrees.visited, all)
 	}
 	checkInvariants(t, tr)
 	count, size := scanBelow(tr, "/a")
 	checkStats(t, tr, "/a", count, size)
 
-	back := reread(t, tr)
+	back := snapshotRoundTrip(t, tr)
 	back.RecountQuotas()
 	if back.subtrees.visited > all {
-		t.Errorf("at a start %d znodes were looked at, there are %d", back.subtrees.visited, all)
+		t.Errorf("visited %d znodes after a restart, want at most %d", back.subtrees.visited, all)
 	}
 }
 
-// TestTreeWithoutQuotasCountsNothing: they cost nothing where there are none, and
-// nothing is left of them when the znodes are gone.
+// TestTreeWithoutQuotasCountsNothing checks that the subtree cache is empty without quotas, and
+// after the counted znodes are deleted.
 func TestTreeWithoutQuotasCountsNothing(t *testing.T) {
 	open := []ACL{{PermAll, "world", "anyone"}}
 	tr := New()

@@ -5,39 +5,38 @@ import (
 	"iter"
 )
 
-// A table is a hash table with linear probing, for values whose keys are known elsewhere. Go's
-// map would need a second copy of each key's string header, and room for twice as many: a
-// fifth of the memory of a znode. The zero value is empty.
+// A table is a hash table with linear probing. It derives each key from its value instead of
+// storing it. A Go map would store a second string header per key and reserve up to twice the
+// space, which adds a fifth to the memory of a znode. The zero value is empty.
 //
-// Keys are hashed with a seed of this process, so that no client can choose names that
-// collide.
+// Keys are hashed with a random per-process seed, so clients cannot choose names that collide.
 type table[T any, K keysOf[T]] struct {
-	keys   K        // the keys of the values
+	keys   K        // derives the key of a value
 	hashes []uint32 // tags of the values in slots; 0 for an empty slot
 	slots  []T
 	used   int
 }
 
-// keysOf knows the keys of values.
+// keysOf derives the key of a table value.
 type keysOf[T any] interface{ key(T) string }
 
-// nodePaths are the keys of nodes.
+// nodePaths uses a node's path as its key.
 type nodePaths struct{}
 
 func (nodePaths) key(n *node) string { return n.path }
 
-const leastSlots = 8
+const minSlots = 8
 
-// seed is random, so that other processes have other hashes.
+// seed is the random hash seed of this process.
 var seed = maphash.MakeSeed()
 
-// tag is the part of a key's hash that a table keeps; it is never 0.
+// tag returns the 32 bits of a key's hash that a table stores. It never returns 0.
 func tag(key string) uint32 { return max(1, uint32(maphash.String(seed, key))) }
 
 func tagOfBytes(key []byte) uint32 { return max(1, uint32(maphash.Bytes(seed, key))) }
 
-// home is the slot where the search for a tag begins. It works for any number of slots, so
-// a table can grow by less than double.
+// home returns the slot where probing for a tag starts. The number of slots need not be a power of
+// two, so a table can grow by less than a factor of two.
 func home(tag uint32, slots int) int { return int(uint64(tag) * uint64(slots) >> 32) }
 
 func (t *table[T, K]) next(i int) int {
@@ -78,23 +77,23 @@ func (t *table[T, K]) put(v T) {
 	t.add(v)
 }
 
-// add adds v. The caller knows that its key is new.
+// add adds v, whose key must not be in the table yet.
 func (t *table[T, K]) add(v T) { t.addTagged(tag(t.keys.key(v)), v) }
 
-// addTagged is add for a key whose tag is known.
+// addTagged is like add, but takes the key's precomputed tag.
 func (t *table[T, K]) addTagged(tag uint32, v T) {
-	if t.used+1 > t.room() {
-		t.resize(len(t.slots) + max(leastSlots, len(t.slots)/2))
+	if t.used+1 > t.capacity() {
+		t.resize(len(t.slots) + max(minSlots, len(t.slots)/2))
 	}
 	t.insert(tag, v)
 	t.used++
 }
 
-// room is how many values fit before the table grows.
-func (t *table[T, K]) room() int { return len(t.slots) - len(t.slots)/8 }
+// capacity returns how many values fit before the table must grow.
+func (t *table[T, K]) capacity() int { return len(t.slots) - len(t.slots)/8 }
 
-// addNew adds v if its key, which has the tag, is new, and reports whether it was. There
-// must be room.
+// addNew adds v unless its key is already present, and reports whether it added v. tag is the key's
+// tag. The table must have spare capacity.
 func (t *table[T, K]) addNew(tag uint32, v T) bool {
 	i := home(tag, len(t.slots))
 	for ; t.hashes[i] != 0; i = t.next(i) {
@@ -107,7 +106,7 @@ func (t *table[T, K]) addNew(tag uint32, v T) bool {
 	return true
 }
 
-// insert fills the first empty slot for a tag. There must be one.
+// insert stores v in the first empty slot of the tag's probe sequence. An empty slot must exist.
 func (t *table[T, K]) insert(tag uint32, v T) {
 	i := home(tag, len(t.slots))
 	for t.hashes[i] != 0 {
@@ -116,9 +115,9 @@ func (t *table[T, K]) insert(tag uint32, v T) {
 	t.hashes[i], t.slots[i] = tag, v
 }
 
-// reserve makes room for n values in all.
+// reserve grows the table to hold a total of n values.
 func (t *table[T, K]) reserve(n int) {
-	if slots := max(leastSlots, n+n/7+1); slots > len(t.slots) {
+	if slots := max(minSlots, n+n/7+1); slots > len(t.slots) {
 		t.resize(slots)
 	}
 }
@@ -133,22 +132,22 @@ func (t *table[T, K]) resize(slots int) {
 	}
 }
 
-// remove removes the value with the key. Values behind it move up if the gap would end the
-// search for them, so the table needs no tombstones.
+// remove removes the value with the given key. It uses backward-shift deletion, so the table needs
+// no tombstones.
 func (t *table[T, K]) remove(key string) {
 	gap := t.find(key)
 	if gap < 0 {
 		return
 	}
 	t.used--
-	if t.used < len(t.slots)/8 && len(t.slots) > leastSlots {
+	if t.used < len(t.slots)/8 && len(t.slots) > minSlots {
 		t.hashes[gap] = 0
-		t.resize(max(leastSlots, len(t.slots)/4))
+		t.resize(max(minSlots, len(t.slots)/4))
 		return
 	}
 	size := len(t.slots)
 	for i := t.next(gap); t.hashes[i] != 0; i = t.next(i) {
-		// It may move to the gap unless that is before its home.
+		// The value in slot i can fill the gap unless the gap comes before its home slot.
 		if from := home(t.hashes[i], size); (i-from+size)%size >= (i-gap+size)%size {
 			t.hashes[gap], t.slots[gap] = t.hashes[i], t.slots[i]
 			gap = i

@@ -7,19 +7,21 @@ import (
 	"github.com/cespare/xxhash/v2"
 )
 
-// An aclTable has each distinct ACL list once, as long as a znode uses it. Most trees
-// have a handful.
+// An aclTable interns ACLs: it stores each distinct list once, for as long as a znode uses it. Most
+// trees have only a few distinct ACLs.
 type aclTable struct {
 	byKey  map[string]*aclEntry
-	key    []byte // for lookups without allocating
+	key    []byte // scratch buffer for allocation-free lookups
 	packed packedACLs
 }
 
-// packedACLs are the lists that packed znodes have, by their numbers. There is no number 0.
+// packedACLs maps the one-byte ACL numbers stored in packed znodes to their ACLs. Number 0 is not
+// used.
 type packedACLs [1 << 8]*aclEntry
 
-// number gives a list a number unless it has one. It reports false if none is free.
-func (p *packedACLs) number(e *aclEntry) bool {
+// assignNumber gives e a number unless it already has one. It returns false if all numbers are
+// taken.
+func (p *packedACLs) assignNumber(e *aclEntry) bool {
 	if e.number > 0 {
 		return true
 	}
@@ -30,24 +32,24 @@ func (p *packedACLs) number(e *aclEntry) bool {
 	return free > 0
 }
 
-// An aclEntry is one list. Only refs and number ever change, so a snapshot may read the rest
-// while the tree changes.
+// An aclEntry is one interned ACL. Only refs and number ever change, so a snapshot writer can read
+// the other fields while the tree changes.
 type aclEntry struct {
 	acl   []ACL
-	key   string // the list as in a snapshot
-	hash  uint64 // of key
-	world int32  // what everyone may do
+	key   string // the ACL in its snapshot encoding
+	hash  uint64 // hash of key
+	world int32  // permissions granted to everyone
 
-	// refs counts the znodes with this list. Owned by the tree.
+	// refs counts the znodes that use this ACL. Owned by the tree.
 	refs int
 
-	// number is that for packed znodes, 0 for none. Owned by the tree.
+	// number is the entry's index in packedACLs, or 0 if it has none. Owned by the tree.
 	number uint8
 }
 
 func newACLTable() aclTable { return aclTable{byKey: make(map[string]*aclEntry)} }
 
-// intern returns the entry for a list. It keeps the list.
+// intern returns the table's entry for acl, or a new entry that refers to acl without copying it.
 func (t *aclTable) intern(acl []ACL) *aclEntry {
 	t.key = appendACL(t.key[:0], acl)
 	if e, ok := t.byKey[string(t.key)]; ok {
@@ -62,8 +64,8 @@ func (t *aclTable) intern(acl []ACL) *aclEntry {
 	return e
 }
 
-// retain and release count the znodes with a list. An entry is in the table while it has
-// any.
+// retain increments the reference count of e, and release decrements it. An entry stays in the
+// table while its count is positive.
 func (t *aclTable) retain(e *aclEntry) {
 	if e.refs++; e.refs == 1 {
 		t.byKey[e.key] = e

@@ -17,36 +17,37 @@ const (
 	sectionHead = 8 + 4 + 4
 	footerSize  = 8 + 8 + 4
 
-	// minRecord is the length of the shortest record: "/" without data, with an ACL that
-	// an earlier record had.
+	// minRecord is the length of the shortest possible record: the path "/", no data, and a
+	// reference to an earlier ACL.
 	minRecord = 1 + 1 + countersSize + 1 + 1
 
-	// sectionGoal is the length from which on a section is full.
+	// sectionGoal is the size at which the encoder starts a new section.
 	sectionGoal = 128 << 10
 )
 
-// castagnoli returns the table of CRC-32C, which its first call makes.
+// castagnoli returns the CRC-32C table, which is built on first use.
 func castagnoli() *crc32.Table { return crc32.MakeTable(crc32.Castagnoli) }
 
-// A header begins a snapshot and says what the tree must be.
+// A header starts a snapshot. It holds the tree's last zxid, and the values that the decoded tree
+// must match.
 type header struct {
 	zxid   int64
 	digest uint64
 	znodes uint64
 }
 
-// WriteTo writes the snapshot: the same bytes for equal trees. It may be called once, from
-// any goroutine.
+// WriteTo writes the snapshot to w. Equal trees produce identical bytes. WriteTo may be called only
+// once, from any goroutine.
 func (c *Capture) WriteTo(w io.Writer) (int64, error) {
 	if c.written.Swap(true) {
-		return 0, errors.New("tree: write snapshot: already written or given up")
+		return 0, errors.New("tree: write snapshot: already written or discarded")
 	}
-	defer c.over.Store(true)
+	defer c.finished.Store(true)
 
 	e := encoder{w: w}
 	e.write(appendHeader(nil, c.header))
 	for shard := range c.shards {
-		nodes := c.give(shard)
+		nodes := c.drainShard(shard)
 		slices.SortFunc(nodes, func(a, b *node) int { return strings.Compare(a.path, b.path) })
 		for _, n := range nodes {
 			e.add(n)
@@ -56,7 +57,7 @@ func (c *Capture) WriteTo(w io.Writer) (int64, error) {
 			return e.written, fmt.Errorf("tree: write snapshot: %w", e.err)
 		}
 	}
-	e.write(make([]byte, sectionHead)) // no section
+	e.write(make([]byte, sectionHead)) // marks the end of the sections
 	e.write(appendFooter(nil, e.sections, e.znodes))
 	if e.err != nil {
 		return e.written, fmt.Errorf("tree: write snapshot: %w", e.err)
@@ -86,9 +87,9 @@ type encoder struct {
 	written int64
 	err     error
 
-	section  []byte // with room for its head at the front
+	section  []byte // starts with space reserved for the section header
 	records  uint32
-	acls     map[*aclEntry]uint64 // their numbers in this section
+	acls     map[*aclEntry]uint64 // ACL numbers within this section
 	sections uint64
 	znodes   uint64
 }
@@ -105,7 +106,8 @@ func (e *encoder) add(n *node) {
 	}
 }
 
-// appendRecord appends one znode. acls has the numbers of the lists used so far.
+// appendRecord appends the record of one znode. acls holds the numbers of the ACLs that the section
+// already contains.
 func appendRecord(b []byte, n *node, acls map[*aclEntry]uint64) []byte {
 	b = appendString(b, n.path)
 	var counters [countersSize]byte
@@ -139,12 +141,12 @@ func (e *encoder) flush() {
 	e.sections++
 	e.znodes += uint64(e.records)
 	e.records = 0
-	if cap(e.section) > 4*sectionGoal { // it had a huge znode
+	if cap(e.section) > 4*sectionGoal { // release a buffer that a huge znode inflated
 		e.section = nil
 	}
 }
 
-// putSectionHead fills in the first bytes of a section.
+// putSectionHead fills in the header at the start of a section.
 func putSectionHead(section []byte, records uint32) {
 	binary.BigEndian.PutUint64(section, uint64(len(section)-sectionHead))
 	binary.BigEndian.PutUint32(section[8:], records)

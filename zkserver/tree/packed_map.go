@@ -7,45 +7,45 @@ import (
 	"unsafe"
 )
 
-// A pack maps keys to values, all of which lie in few pieces of memory without pointers. So the
-// garbage collector has next to nothing to do for a million of them, and each takes little more
-// than its bytes. The zero value is empty.
+// A pack is a hash map that stores its keys and values in a few pointer-free chunks of memory. The
+// garbage collector does not scan the entries, and each entry takes little more than its own bytes.
+// The zero value is empty.
 type pack struct {
-	table[uint32, records] // where the records begin
+	table[uint32, records] // maps each key to the position of its record
 
-	size, dead int // bytes of all records, and of those that were removed
+	size, dead int // bytes in all records, and in removed records
 }
 
-// records are the pieces of a pack. For each key they have its length as a uvarint, the key, the
-// value's length as a uvarint, and the value. Nothing is ever overwritten, so whoever has read a
-// key or a value may keep it.
+// records holds the chunks of a pack. Each record is the key's length as a uvarint, the key, the
+// value's length as a uvarint, and the value. Records are never overwritten, so callers may retain
+// keys and values.
 //
-// A record begins in the piece that the upper bits of its place tell, where the lower ones do.
+// The high bits of a record's position select the chunk, and the low bits are the offset within it.
 type records [][]byte
 
 const (
-	pieceBits  = 13
-	mostPiece  = 1 << pieceBits // unless a record needs more
-	leastPiece = 1 << 8
+	chunkBits = 13
+	maxChunk  = 1 << chunkBits // a larger record gets a chunk of its own
+	minChunk  = 1 << 8
 )
 
-func (r records) from(place uint32) []byte { return r[place>>pieceBits][place%mostPiece:] }
+func (r records) from(pos uint32) []byte { return r[pos>>chunkBits][pos%maxChunk:] }
 
 // key returns the key of a record.
-func (r records) key(place uint32) string {
-	k, _ := cutField(r.from(place))
+func (r records) key(pos uint32) string {
+	k, _ := cutField(r.from(pos))
 	return unsafe.String(unsafe.SliceData(k), len(k))
 }
 
 // value returns the value of a record, and the record's length.
-func (r records) value(place uint32) (value []byte, size int) {
-	b := r.from(place)
+func (r records) value(pos uint32) (value []byte, size int) {
+	b := r.from(pos)
 	_, rest := cutField(b)
 	value, rest = cutField(rest)
 	return value, len(b) - len(rest)
 }
 
-// cutField returns the bytes behind their length, and what follows them.
+// cutField splits b into its first length-prefixed field and the remaining bytes.
 func cutField(b []byte) (field, rest []byte) {
 	size, n := uint64(b[0]), 1
 	if size >= 0x80 {
@@ -65,15 +65,15 @@ func (p *pack) get(key string) (value []byte, ok bool) {
 	return value, true
 }
 
-// add adds a key, which has the tag and is new.
+// add adds a key with the given tag. The key must not be in the pack yet.
 func (p *pack) add(tag uint32, key string, value []byte) { p.addTagged(tag, p.write(key, value)) }
 
-// write writes a record and returns its place.
+// write appends a record and returns its position.
 func (p *pack) write(key string, value []byte) uint32 {
 	need := len(key) + len(value) + 2*binary.MaxVarintLen32
 	last := len(p.keys) - 1
 	if last < 0 || len(p.keys[last])+need > cap(p.keys[last]) {
-		p.keys = append(p.keys, make([]byte, 0, max(need, min(max(leastPiece, p.size), mostPiece))))
+		p.keys = append(p.keys, make([]byte, 0, max(need, min(max(minChunk, p.size), maxChunk))))
 		last++
 	}
 	b := p.keys[last]
@@ -84,10 +84,11 @@ func (p *pack) write(key string, value []byte) uint32 {
 	b = append(b, value...)
 	p.keys[last] = b
 	p.size += len(b) - start
-	return uint32(last<<pieceBits | start)
+	return uint32(last<<chunkBits | start)
 }
 
-// drop removes a key, if it is there. When most of the records are dead it copies the others.
+// drop removes a key if it is present. It compacts the pack once half of the bytes belong to
+// removed records.
 func (p *pack) drop(key string) {
 	i := p.find(key)
 	if i < 0 {
@@ -95,7 +96,7 @@ func (p *pack) drop(key string) {
 	}
 	_, size := p.keys.value(p.slots[i])
 	p.remove(key)
-	if p.dead += size; p.dead < leastPiece || p.dead < p.size/2 {
+	if p.dead += size; p.dead < minChunk || p.dead < p.size/2 {
 		return
 	}
 	old := p.keys
@@ -111,15 +112,15 @@ func (p *pack) drop(key string) {
 // each yields all keys and values, in no order. The pack must not change meanwhile.
 func (p *pack) each() iter.Seq2[string, []byte] {
 	return func(yield func(string, []byte) bool) {
-		for place := range p.all() {
-			if value, _ := p.keys.value(place); !yield(p.keys.key(place), value) {
+		for pos := range p.all() {
+			if value, _ := p.keys.value(pos); !yield(p.keys.key(pos), value) {
 				return
 			}
 		}
 	}
 }
 
-// clone returns a copy, which stays as it is while the pack changes.
+// clone returns a copy that later changes to the pack do not affect.
 func (p *pack) clone() pack {
 	c := *p
 	c.keys, c.hashes, c.slots = slices.Clone(p.keys), slices.Clone(p.hashes), slices.Clone(p.slots)

@@ -3,25 +3,26 @@ package tree
 import "slices"
 
 const (
-	// maxFewNames is how many names a set keeps in a slice. Most parents have few children,
-	// for which a table would cost more.
+	// maxFewNames is the maximum number of names that a nameSet keeps in a slice. Most znodes have
+	// few children, and a hash table would cost them more.
 	maxFewNames = 12
 
-	// maxInOne is how many names one pack has. More are spread over manyPacks, so that no
-	// write waits while a million names move to a larger table.
-	maxInOne  = 8 << 10
-	mostInOne = 64 << 20 // bytes
-	manyPacks = 256
+	// maxPackNames is the maximum number of names in a nameSet with a single pack. Larger sets are
+	// split across manyPacks packs, so that no write has to wait while a million names are
+	// rehashed.
+	maxPackNames = 8 << 10
+	maxPackBytes = 64 << 20 // the same limit in bytes
+	manyPacks    = 256
 )
 
-// A nameSet is a set of names in no order. Its zero value is empty.
+// A nameSet is an unordered set of names. The zero value is empty.
 type nameSet struct {
 	few  []string
-	many []pack // replaces few unless it is nil; by the names' tags
-	used int    // of many
+	many []pack // if not nil, used instead of few; a name's tag selects the pack
+	used int    // number of names in many
 }
 
-// add adds a name. The caller knows that it is new.
+// add adds a name, which must not be in the set yet.
 func (s *nameSet) add(n string) {
 	if s.many == nil && len(s.few) < maxFewNames {
 		s.few = append(s.few, n)
@@ -30,7 +31,7 @@ func (s *nameSet) add(n string) {
 	s.addTagged(tag(n), n)
 }
 
-// addTagged is add for a name whose tag is known.
+// addTagged is like add, but takes the name's precomputed tag.
 func (s *nameSet) addTagged(tag uint32, n string) {
 	switch {
 	case s.many == nil && len(s.few) < maxFewNames:
@@ -38,21 +39,21 @@ func (s *nameSet) addTagged(tag uint32, n string) {
 		return
 	case s.many == nil:
 		s.spread(2 * maxFewNames)
-	case len(s.many) == 1 && (s.used >= maxInOne || s.many[0].size >= mostInOne):
-		s.spread(2 * maxInOne)
+	case len(s.many) == 1 && (s.used >= maxPackNames || s.many[0].size >= maxPackBytes):
+		s.spread(2 * maxPackNames)
 	}
 	s.pack(tag).add(tag, n, nil)
 	s.used++
 }
 
-// pack returns the one that has the names with a tag. Their order within it depends on the
-// upper bits.
+// pack returns the pack for names with the given tag. The tag's low bits select the pack, and its
+// high bits select the slot within the pack.
 func (s *nameSet) pack(tag uint32) *pack { return &s.many[tag%uint32(len(s.many))] }
 
-// spread moves the names to packs with room for n.
+// spread moves the names into new packs with a total capacity of n.
 func (s *nameSet) spread(n int) {
 	names, packs := s.names(), 1
-	if n > maxInOne {
+	if n > maxPackNames {
 		packs = manyPacks
 	}
 	*s = nameSet{many: make([]pack, packs)}
@@ -64,8 +65,8 @@ func (s *nameSet) spread(n int) {
 	}
 }
 
-// expect makes room for n names in an empty set.
-func (s *nameSet) expect(n int) {
+// reserve preallocates space for n names in an empty set.
+func (s *nameSet) reserve(n int) {
 	switch {
 	case n > maxFewNames:
 		s.spread(n)

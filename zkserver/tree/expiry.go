@@ -1,11 +1,10 @@
 package tree
 
-// Containers and TTL znodes are removed by the server: it finds those whose time is over
-// with [Tree.Overdue], and proposes an [Expire] for each. (ContainerManager in Apache
-// ZooKeeper.)
+// The server removes expired container and TTL znodes. It finds them with [Tree.Overdue] and
+// proposes an [Expire] for each. Apache ZooKeeper does this in ContainerManager.
 
-// overdue reports whether a container or TTL znode may be removed now. unused is how long
-// a container may wait for its first child, in milliseconds; 0 means for ever.
+// overdue reports whether a container or TTL znode has expired at time now. unused is how long a
+// container may wait for its first child, in milliseconds; 0 means forever.
 func (n *node) overdue(now, unused int64) bool {
 	if n.numChildren > 0 {
 		return false
@@ -19,14 +18,14 @@ func (n *node) overdue(now, unused int64) bool {
 	return false
 }
 
-// Overdue lists the znodes in one part of the tree, see [Parts], that an Expire would
-// remove now.
+// Overdue returns the paths of the expired container and TTL znodes in one partition of the tree
+// (see [Parts]). An [Expire] at time now would remove them.
 func (t *Tree) Overdue(part int, now, unused int64) []string {
 	if t.counts.Containers+t.counts.TTLs == 0 {
 		return nil
 	}
 	var paths []string
-	for n := range t.shards[part].recent.all() { // others are not packed
+	for n := range t.shards[part].recent.all() { // containers and TTL znodes are never packed
 		if n.overdue(now, unused) {
 			paths = append(paths, n.path)
 		}
@@ -34,7 +33,7 @@ func (t *Tree) Overdue(part int, now, unused int64) []string {
 	return paths
 }
 
-// expire removes a container or TTL znode if its time is still over.
+// expire removes a container or TTL znode if it is still expired.
 func (t *Tree) expire(txn *Txn, op Expire) Result {
 	n := t.find(op.Path)
 	switch {

@@ -11,12 +11,12 @@ import (
 	"pgregory.net/rapid"
 )
 
-// Even small trees have packed znodes in tests.
-func init() { leastPackAt = 1 }
+// Lower the threshold so that tests exercise packing even in small trees.
+func init() { minPackAt = 1 }
 
-// TestPackIsAMap holds a pack against a map through random changes. What was read, and copies
-// for a snapshot, stay as they were.
-func TestPackIsAMap(t *testing.T) {
+// TestPackMatchesMap compares a pack with a map under random changes. Values that were read earlier
+// must not change.
+func TestPackMatchesMap(t *testing.T) {
 	skipIfShort(t)
 	rapid.Check(t, func(t *rapid.T) {
 		var got pack
@@ -32,7 +32,7 @@ func TestPackIsAMap(t *testing.T) {
 				want[key] = value
 				read[value], _ = got.get(key)
 			}
-			if got.used != len(want) || got.size > 2*(leastPiece+300*len(want)) {
+			if got.used != len(want) || got.size > 2*(minChunk+300*len(want)) {
 				t.Fatalf("%d in %d bytes, want %d", got.used, len(got.keys), len(want))
 			}
 		}
@@ -41,7 +41,7 @@ func TestPackIsAMap(t *testing.T) {
 			all[key] = string(value)
 		}
 		if !maps.Equal(all, want) {
-			t.Fatalf("all are %q, want %q", all, want)
+			t.Fatalf("entries = %q, want %q", all, want)
 		}
 		for value, b := range read {
 			if string(b) != value {
@@ -51,14 +51,14 @@ func TestPackIsAMap(t *testing.T) {
 	})
 }
 
-// TestNameSetSpreads has sets of each form: few names, one pack, many packs.
+// TestNameSetSpreads grows a set through each representation: a slice, one pack, and many packs.
 func TestNameSetSpreads(t *testing.T) {
 	var s nameSet
 	var want []string
-	for i := range 2*maxInOne + 1 {
+	for i := range 2*maxPackNames + 1 {
 		want = append(want, fmt.Sprintf("%05d", i))
 		s.add(want[i])
-		if n := i + 1; n == maxFewNames || n == maxFewNames+1 || n == maxInOne || n == maxInOne+1 || n == 2*maxInOne {
+		if n := i + 1; n == maxFewNames || n == maxFewNames+1 || n == maxPackNames || n == maxPackNames+1 || n == 2*maxPackNames {
 			if got := slices.Sorted(slices.Values(s.names())); !slices.Equal(got, want) || s.len() != n {
 				t.Errorf("%d names, of which %d are listed, want %d", s.len(), len(got), n)
 			}
@@ -72,9 +72,9 @@ func TestNameSetSpreads(t *testing.T) {
 	}
 }
 
-// TestPackedZnodesAreTheSame packs a tree whose znodes have all kinds of counters, and more ACLs
-// than can be packed.
-func TestPackedZnodesAreTheSame(t *testing.T) {
+// TestPackingPreservesZnodes packs a tree with varied counters and with more distinct ACLs than
+// packedACLs can hold.
+func TestPackingPreservesZnodes(t *testing.T) {
 	tr := New()
 	apply := func(op Op) {
 		t.Helper()
@@ -107,8 +107,8 @@ func TestPackedZnodesAreTheSame(t *testing.T) {
 	packed := 0
 	for i := range tr.shards {
 		s := &tr.shards[i]
-		s.packAt, s.since = 0, tr.LastZxid()
-		s.tidy(tr.LastZxid(), &tr.acls.packed)
+		s.packAt, s.lastPackZxid = 0, tr.LastZxid()
+		s.packCold(tr.LastZxid(), &tr.acls.packed)
 		packed += s.packed.used
 	}
 	if packed < n*2/3 || packed >= n {
@@ -120,7 +120,7 @@ func TestPackedZnodesAreTheSame(t *testing.T) {
 		}
 	}
 	if string(snapshotOf(t, tr)) != string(before) {
-		t.Error("the snapshot is another")
+		t.Error("packing changed the snapshot")
 	}
 	checkInvariants(t, tr)
 	for i := range n {
@@ -132,9 +132,10 @@ func TestPackedZnodesAreTheSame(t *testing.T) {
 	}
 }
 
-// TestChangedZnodesKeepNoPack: a pack is much larger than a znode that was in it.
+// TestChangedZnodesKeepNoPack checks that an unpacked znode does not keep the much larger pack in
+// memory.
 func TestChangedZnodesKeepNoPack(t *testing.T) {
-	tr := filled(t, 5000)
+	tr := filledTree(t, 5000)
 	for _, ops := range [][]Op{{SetACL{Path: "/tasks/task-with-a-n-0000000007", ACL: open, Version: -1}}, {
 		SetACL{Path: "/tasks/task-with-a-n-0000000008", ACL: open, Version: -1}, Delete{Path: "/none"},
 	}} {
@@ -143,17 +144,18 @@ func TestChangedZnodesKeepNoPack(t *testing.T) {
 	for i := range tr.shards {
 		for n := range tr.shards[i].recent.all() {
 			if n.shared {
-				t.Errorf("%s is in the tree, but its memory is a pack's", n.path)
+				t.Errorf("unpacked znode %s still points into a pack", n.path)
 			}
 		}
 	}
 }
 
-// usualShard returns a shard that packs as those of a server do, and a function that writes a znode in it.
-func usualShard(t *testing.T) (s *shard, write func(path string, children int32)) {
-	was := leastPackAt
-	t.Cleanup(func() { leastPackAt = was })
-	leastPackAt = 64
+// productionShard returns a shard that uses the production packing threshold, and a function that
+// writes a znode to it.
+func productionShard(t *testing.T) (s *shard, write func(path string, children int32)) {
+	was := minPackAt
+	t.Cleanup(func() { minPackAt = was })
+	minPackAt = 64
 	s = new(shard)
 	acls, zxid := newACLTable(), int64(0)
 	acl := acls.intern(open)
@@ -164,27 +166,28 @@ func usualShard(t *testing.T) (s *shard, write func(path string, children int32)
 			n.czxid = old.czxid
 		}
 		s.replace(old, n)
-		s.tidy(zxid, &acls.packed)
+		s.packCold(zxid, &acls.packed)
 	}
 }
 
-// TestFewZnodesStayUnpackedAsTheTreeGrows has znodes that cannot be packed, as tasks that have ended are.
+// TestFewZnodesStayUnpackedAsTheTreeGrows includes znodes that cannot be packed because they have
+// children, like finished tasks.
 func TestFewZnodesStayUnpackedAsTheTreeGrows(t *testing.T) {
-	s, write := usualShard(t)
+	s, write := productionShard(t)
 	const parents = 30
 	for i := range parents {
 		write(fmt.Sprint("/parent-", i), 1)
 	}
 	for i := range 5000 {
 		write(fmt.Sprint("/", i), 0)
-		if s.recent.used > parents+2*leastPackAt {
+		if s.recent.used > parents+2*minPackAt {
 			t.Fatalf("%d of %d znodes are not packed", s.recent.used, parents+i+1)
 		}
 	}
 }
 
-func TestZnodesInUseAreNotPackedAgainAndAgain(t *testing.T) {
-	s, write := usualShard(t)
+func TestHotZnodesStayUnpacked(t *testing.T) {
+	s, write := productionShard(t)
 	const znodes = 1000
 	for i := range znodes {
 		write(fmt.Sprint("/", i), 0)

@@ -1,29 +1,29 @@
 package tree
 
-// When the stats of a quota are created, everything below it must be counted, and a client
-// may create and delete them as often as it likes. So the counts are kept, for every znode
-// with children at and below that path, and updated from then on: each znode is visited
-// once in its life, however many quotas are created above it. A tree without quotas keeps
-// nothing; with them it keeps about a hundred bytes for each znode with children.
+// Creating a quota's stats znode requires the size of the whole subtree, and clients can create and
+// delete stats znodes at will. The tree therefore caches the totals for every znode with children
+// in that subtree, and updates them incrementally. Each znode is scanned at most once, however many
+// quotas are created above it. The cache takes about 100 bytes per znode with children, and is
+// empty in a tree without quotas.
 
-// A subtree has the counts for one znode with children and everything below it.
+// A subtree holds the cached totals of a znode with children and all its descendants.
 type subtree struct {
-	up          *subtree // the parent's; nil if that is not counted
-	count, size int64    // znodes, and bytes of their data
+	parent      *subtree // the parent's totals, or nil if they are not cached
+	count, size int64    // number of znodes, and bytes of their data
 }
 
-// add adds to a subtree and to those above it.
+// add adds to the totals of a subtree and of its ancestors.
 func (s *subtree) add(count, size int64) {
-	for ; s != nil; s = s.up {
+	for ; s != nil; s = s.parent {
 		s.count += count
 		s.size += size
 	}
 }
 
-// subtrees are the counts by path.
+// subtrees caches subtree totals by path.
 type subtrees struct {
-	// Invariant: every znode in byPath has children. Those znodes below it that have
-	// children are in byPath, too.
+	// Invariant: every znode in byPath has children, and each of its descendants with children is
+	// also in byPath.
 	byPath map[string]*subtree
 
 	visited int // how many znodes were visited, for tests
@@ -45,14 +45,15 @@ func (t *Tree) sizeOf(path string) (count, size int64) {
 	return s.count, s.size
 }
 
-// countBelow counts the subtrees of a znode with children and of those below it.
+// countBelow computes and caches the subtree totals of top and of its descendants. top must have
+// children.
 func (t *Tree) countBelow(top *node) *subtree {
 	type counting struct {
-		node *node // nil if it was counted before
+		node *node // nil if the totals were already cached
 		sum  *subtree
 	}
 	begin := func(n *node, up *subtree) counting {
-		s := &subtree{up: up, count: 1, size: int64(len(n.data))}
+		s := &subtree{parent: up, count: 1, size: int64(len(n.data))}
 		t.subtrees.byPath[n.path] = s
 		return counting{n, s}
 	}
@@ -69,7 +70,7 @@ func (t *Tree) countBelow(top *node) *subtree {
 				sum.count++
 				sum.size += int64(len(child.data))
 			} else if known := t.subtrees.byPath[child.path]; known != nil {
-				known.up = sum
+				known.parent = sum
 				found = append(found, counting{nil, known})
 			} else {
 				found = append(found, begin(child, sum))
@@ -78,21 +79,21 @@ func (t *Tree) countBelow(top *node) *subtree {
 	}
 	for i := len(found) - 1; i > 0; i-- {
 		s := found[i].sum
-		s.up.count += s.count
-		s.up.size += s.size
+		s.parent.count += s.count
+		s.parent.size += s.size
 	}
 	return found[0].sum
 }
 
-// keepSubtrees updates the subtrees after the znode at path has changed from old to n,
-// either of which may be nil.
-func (t *Tree) keepSubtrees(path string, old, n *node) {
+// updateSubtrees updates the cached totals after the znode at path has changed from old to n.
+// Either may be nil.
+func (t *Tree) updateSubtrees(path string, old, n *node) {
 	if len(t.subtrees.byPath) == 0 {
 		return
 	}
 	switch {
 	case old == nil && n != nil:
-		t.subtreeAround(path).add(1, int64(len(n.data)))
+		t.parentSubtree(path).add(1, int64(len(n.data)))
 	case old != nil && n == nil:
 		parent, _, _ := split(path)
 		s := t.subtrees.byPath[parent]
@@ -110,9 +111,9 @@ func (t *Tree) keepSubtrees(path string, old, n *node) {
 	}
 }
 
-// subtreeAround returns the subtree of the parent of a new znode, if that is counted. With
-// its first child a znode is counted if its own parent is.
-func (t *Tree) subtreeAround(path string) *subtree {
+// parentSubtree returns the cached totals of a new znode's parent, or nil. If the new znode is the
+// first child and the grandparent is cached, it creates the parent's entry.
+func (t *Tree) parentSubtree(path string) *subtree {
 	parentPath, _, _ := split(path)
 	if s := t.subtrees.byPath[parentPath]; s != nil {
 		return s
@@ -123,7 +124,7 @@ func (t *Tree) subtreeAround(path string) *subtree {
 		return nil
 	}
 	parent := t.find(parentPath)
-	s := &subtree{up: up, count: 1, size: int64(len(parent.data))}
+	s := &subtree{parent: up, count: 1, size: int64(len(parent.data))}
 	t.subtrees.byPath[parent.path] = s
 	return s
 }

@@ -10,8 +10,8 @@ import (
 	"testing"
 )
 
-// grow applies n random transactions, and reports how many were done.
-func grow(tr *Tree, rnd *rand.Rand, n int) (done int) {
+// applyRandom applies n random transactions and returns how many succeeded.
+func applyRandom(tr *Tree, rnd *rand.Rand, n int) (done int) {
 	acl := []ACL{{PermAll, "world", "anyone"}}
 	for range n {
 		path := fmt.Sprintf("/n%d", rnd.IntN(3000))
@@ -36,13 +36,13 @@ func grow(tr *Tree, rnd *rand.Rand, n int) (done int) {
 	return done
 }
 
-// TestSnapshotIsTheTreeAtItsCapture lets the tree move on while the snapshot is
-// written, by a writer that is slow at random.
-func TestSnapshotIsTheTreeAtItsCapture(t *testing.T) {
+// TestSnapshotIsConsistentDuringWrites modifies the tree while a randomly stalling writer writes
+// the snapshot.
+func TestSnapshotIsConsistentDuringWrites(t *testing.T) {
 	for seed := range uint64(4) {
 		rnd := rand.New(rand.NewPCG(seed, 0))
 		tr := New()
-		grow(tr, rnd, 5000)
+		applyRandom(tr, rnd, 5000)
 		want := snapshotOf(t, tr)
 
 		var got bytes.Buffer
@@ -52,14 +52,14 @@ func TestSnapshotIsTheTreeAtItsCapture(t *testing.T) {
 		gate := make(chan struct{})
 		wg.Go(func() { _, err = c.WriteTo(&gatedWriter{w: &got, gate: gate}) })
 		for range 40 {
-			grow(tr, rnd, 100)
+			applyRandom(tr, rnd, 100)
 			select {
 			case gate <- struct{}{}:
 			default:
 			}
 		}
 		close(gate)
-		grow(tr, rnd, 5000)
+		applyRandom(tr, rnd, 5000)
 		wg.Wait()
 		if err != nil {
 			t.Fatal(err)
@@ -74,7 +74,7 @@ func TestSnapshotIsTheTreeAtItsCapture(t *testing.T) {
 	}
 }
 
-// A gatedWriter waits at every 32nd write until the test lets it go on.
+// A gatedWriter blocks on every 32nd write until the test releases it.
 type gatedWriter struct {
 	w      io.Writer
 	gate   chan struct{}
@@ -88,17 +88,17 @@ func (g *gatedWriter) Write(b []byte) (int, error) {
 	return g.w.Write(b)
 }
 
-// TestCaptureNeverWritten: the next one is right all the same, and so is the
-// first should it be written after all.
-func TestCaptureNeverWritten(t *testing.T) {
+// TestOverlappingCaptures starts a second capture before the first is written. Both snapshots must
+// be correct.
+func TestOverlappingCaptures(t *testing.T) {
 	rnd := rand.New(rand.NewPCG(1, 2))
 	tr := New()
-	grow(tr, rnd, 1000)
+	applyRandom(tr, rnd, 1000)
 	wantFirst := snapshotOf(t, tr)
 	first := tr.Capture()
-	grow(tr, rnd, 100)
+	applyRandom(tr, rnd, 100)
 	second := tr.Capture()
-	grow(tr, rnd, 1000)
+	applyRandom(tr, rnd, 1000)
 	var a, b bytes.Buffer
 	if _, err := first.WriteTo(&a); err != nil {
 		t.Fatal(err)
@@ -117,44 +117,44 @@ func TestCaptureNeverWritten(t *testing.T) {
 	}
 }
 
-// TestSnapshotOntoAFullDisk: the error is told, and the tree goes on without
-// copying for a snapshot that will not be.
+// TestSnapshotOntoAFullDisk checks that the write error is returned and that the tree stops copying
+// shards for the failed snapshot.
 func TestSnapshotOntoAFullDisk(t *testing.T) {
 	rnd := rand.New(rand.NewPCG(1, 3))
 	tr := New()
-	grow(tr, rnd, 1000)
+	applyRandom(tr, rnd, 1000)
 	full := errors.New("disk full")
 	for room := range 5 {
 		if _, err := tr.Capture().WriteTo(&fullDisk{room: room, err: full}); !errors.Is(err, full) {
 			t.Errorf("room for %d writes: error = %v", room, err)
 		}
-		grow(tr, rnd, 10)
+		applyRandom(tr, rnd, 10)
 		if tr.capture != nil {
 			t.Error("the tree still copies")
 		}
 	}
-	reread(t, tr)
+	snapshotRoundTrip(t, tr)
 }
 
-// TestDiscardedCaptureCostsNothing: it pins no znode that is replaced, and the
-// next capture copies nothing for it.
+// TestDiscardedCaptureCostsNothing checks that a discarded capture retains no replaced znodes, and
+// that the next capture copies no shards for it.
 func TestDiscardedCaptureCostsNothing(t *testing.T) {
 	rnd := rand.New(rand.NewPCG(1, 4))
 	tr := New()
-	grow(tr, rnd, 1000)
+	applyRandom(tr, rnd, 1000)
 	c := tr.Capture()
-	grow(tr, rnd, 10)
+	applyRandom(tr, rnd, 10)
 	c.Discard()
 	taken := func() (shards int) {
 		for i := range c.shards {
-			if c.shards[i].taken.Load() {
+			if c.shards[i].copied.Load() {
 				shards++
 			}
 		}
 		return shards
 	}
 	before := taken()
-	grow(tr, rnd, 100)
+	applyRandom(tr, rnd, 100)
 	if tr.capture != nil {
 		t.Error("the tree still copies")
 	}
@@ -162,12 +162,12 @@ func TestDiscardedCaptureCostsNothing(t *testing.T) {
 		t.Error(err)
 	}
 	if after := taken(); after != before {
-		t.Errorf("%d shards were copied for it, %d of them after it was given up", after, after-before)
+		t.Errorf("%d shards were copied, %d of them after Discard", after, after-before)
 	}
 	if _, err := c.WriteTo(io.Discard); err == nil {
-		t.Error("it was written all the same")
+		t.Error("WriteTo succeeded after Discard")
 	}
-	reread(t, tr)
+	snapshotRoundTrip(t, tr)
 }
 
 type fullDisk struct {
