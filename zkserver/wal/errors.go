@@ -6,53 +6,53 @@ import (
 	"syscall"
 )
 
-// These errors refuse a data directory. Nothing in it was changed.
+// These errors mean that a data directory cannot be opened. The directory was not modified.
 var (
-	// ErrLocked says that another process has the directory open.
+	// ErrLocked means that another process has the directory open.
 	ErrLocked = errors.New("wal: in use by another server")
 
-	// ErrVersion says that the directory was written in another format.
+	// ErrVersion means that the directory has an unsupported format version.
 	ErrVersion = errors.New("wal: other format")
 
-	// ErrForeign says that the directory has files in it and is not ours.
+	// ErrForeign means that the directory is not empty and is not an mw data directory.
 	ErrForeign = errors.New("wal: not a data directory")
 
-	// ErrDamaged is what every [DamageError] is.
+	// ErrDamaged matches every [DamageError] in errors.Is.
 	ErrDamaged = errors.New("wal: damaged")
 )
 
-// These errors answer one call. The log goes on.
+// These errors affect a single call. The log remains usable.
 var (
-	// ErrDiskFull says that there was no room, or no file descriptor, to
-	// prepare a segment or to write a snapshot. Nothing was written; the call may be made again.
+	// ErrDiskFull means that preparing a segment or writing a snapshot failed for lack of disk
+	// space or file descriptors. Nothing was written, and the call may be retried.
 	ErrDiskFull = errors.New("wal: disk full")
 
-	// ErrCompacted says that the entry is covered by a snapshot and gone.
+	// ErrCompacted means that the entry was removed because a snapshot covers it.
 	ErrCompacted = errors.New("wal: entry was truncated")
 
-	// ErrUnavailable says that the log does not reach that far.
+	// ErrUnavailable means that the entry is beyond the end of the log.
 	ErrUnavailable = errors.New("wal: no such entry")
 
-	// ErrTooLarge says that the entries do not fit into one group.
+	// ErrTooLarge means that the entries do not fit into one group.
 	ErrTooLarge = errors.New("wal: group too large")
 )
 
-// These errors end a log. The process must end too: what the disk holds is
-// known again only after recovery.
+// These errors are permanent: the log cannot be used again. The process must exit, because only
+// recovery can determine what is on disk.
 var (
-	// ErrFailed says that a write or sync failed, now or earlier. It is never
-	// retried: after a failed fsync the kernel may call the lost pages clean.
+	// ErrFailed means that this or an earlier write or sync failed. The operation is never retried,
+	// because the kernel may mark lost pages as clean after a failed fsync.
 	ErrFailed = errors.New("wal: write failed")
 
-	// ErrClosed says that the log was closed.
+	// ErrClosed means that the log was closed.
 	ErrClosed = errors.New("wal: closed")
 )
 
-// A DamageError names the place where a file is not what was written. It
-// never stands for a torn tail, which recovery cuts.
+// A DamageError reports corruption in a file. A torn tail is not a DamageError, because recovery
+// truncates it.
 type DamageError struct {
 	File   string // path
-	Offset int64  // of the first byte that cannot be trusted
+	Offset int64  // offset of the first byte that cannot be trusted
 	Reason string
 }
 
@@ -64,29 +64,30 @@ func (e *DamageError) Error() string {
 // Is makes errors.Is(err, ErrDamaged) true.
 func (e *DamageError) Is(target error) bool { return target == ErrDamaged }
 
-// noSpace makes the kinds of "no room" ErrDiskFull. To be out of descriptors
-// is one: nothing was written, and it goes away.
-func noSpace(err error) error {
+// wrapDiskFull wraps out-of-space errors in ErrDiskFull, and returns other errors unchanged.
+// Running out of file descriptors is treated the same way, because it is temporary and nothing was
+// written.
+func wrapDiskFull(err error) error {
 	switch {
 	case errors.Is(err, ErrDiskFull):
 		return err
 	case errors.Is(err, syscall.ENOSPC), errors.Is(err, syscall.EDQUOT):
 		return fmt.Errorf("%w: %w", ErrDiskFull, err)
 	case errors.Is(err, syscall.EMFILE), errors.Is(err, syscall.ENFILE):
-		return noDescriptor{err}
+		return fdLimitError{err}
 	}
 	return err
 }
 
-// noDescriptor is an ErrDiskFull that does not say so.
-type noDescriptor struct{ err error }
+// fdLimitError matches ErrDiskFull, but its message names the lack of file descriptors.
+type fdLimitError struct{ err error }
 
-func (e noDescriptor) Error() string   { return "wal: out of file descriptors: " + e.err.Error() }
-func (e noDescriptor) Unwrap() []error { return []error{ErrDiskFull, e.err} }
+func (e fdLimitError) Error() string   { return "wal: out of file descriptors: " + e.err.Error() }
+func (e fdLimitError) Unwrap() []error { return []error{ErrDiskFull, e.err} }
 
-// failure makes an error of the file system ErrDiskFull or ErrFailed.
-func failure(err error) error {
-	if err = noSpace(err); errors.Is(err, ErrDiskFull) {
+// classifyError wraps a file system error in ErrDiskFull or ErrFailed.
+func classifyError(err error) error {
+	if err = wrapDiskFull(err); errors.Is(err, ErrDiskFull) {
 		return err
 	}
 	return fmt.Errorf("%w: %w", ErrFailed, err)

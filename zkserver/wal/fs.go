@@ -1,39 +1,49 @@
 package wal
 
-import "io"
+import (
+	"errors"
+	"fmt"
+	"io"
+	"io/fs"
+	"os"
+	"path/filepath"
+	"strings"
 
-// FS is the part of a file system that the log needs. [OS] is the real one;
-// package waltest has one that loses power.
+	"golang.org/x/sys/unix"
+)
+
+// FS is the file system interface that the log uses. [OS] is the real implementation. Package
+// waltest provides one that simulates power failures.
 //
-// An error that means "no space" must satisfy errors.Is(err, syscall.ENOSPC)
-// or EDQUOT, and EMFILE or ENFILE for "no descriptor"; a missing file satisfies fs.ErrNotExist.
+// Errors must match these values in errors.Is: syscall.ENOSPC or EDQUOT for a full disk, EMFILE or
+// ENFILE for a lack of file descriptors, and fs.ErrNotExist for a missing file.
 type FS interface {
-	// MkdirAll makes a directory, with its parents, durably.
+	// MkdirAll durably creates a directory and its parents.
 	MkdirAll(dir string) error
 
 	// ReadDir returns the names in a directory, sorted.
 	ReadDir(dir string) ([]string, error)
 
-	// Create makes an empty file for reading and writing, or empties one.
+	// Create creates or truncates a file and opens it for reading and writing.
 	Create(name string) (File, error)
 
-	// Open opens a file that exists for reading and writing.
+	// Open opens an existing file for reading and writing.
 	Open(name string) (File, error)
 
-	// Rename replaces newname by oldname in one step.
+	// Rename atomically renames oldname to newname, replacing any existing file.
 	Rename(oldname, newname string) error
 
 	// Remove deletes a file.
 	Remove(name string) error
 
-	// OpenDir opens a directory to make the names in it durable.
+	// OpenDir opens a directory so that it can be synced.
 	OpenDir(dir string) (Dir, error)
 
-	// Free is how many bytes can still be written in a directory, about.
+	// Free returns the approximate number of bytes available in a directory.
 	Free(dir string) (int64, error)
 
-	// Lock takes the lock file, making it if need be, and holds it until
-	// Close. It fails with ErrLocked at once when another holds it.
+	// Lock creates the lock file if necessary and locks it until Close is called. It fails
+	// immediately with ErrLocked if the file is already locked.
 	Lock(name string) (io.Closer, error)
 }
 
@@ -45,6 +55,9 @@ type Dir interface {
 }
 
 // A File is an open file of an [FS].
+//
+// The method WriteSync was added after release a6edfd5. An implementation written for that release
+// must add it; calling WriteAt and then Datasync is sufficient.
 type File interface {
 	io.ReaderAt
 	io.WriterAt
@@ -53,11 +66,144 @@ type File interface {
 	// Size is the length of the file in bytes.
 	Size() (int64, error)
 
-	// Datasync returns when everything written is on the disk, and the size
-	// needed to read it back. After an error nothing is known.
+	// Datasync blocks until all written data, and the file size needed to read it, are durable.
+	// After an error, the state of the data is unknown.
 	Datasync() error
 
-	// WriteSync writes p within the present size, and returns when these bytes are on the
-	// disk. After an error nothing is known. Only one call may be under way.
+	// WriteSync writes p at off, within the current file size, and blocks until these bytes are
+	// durable. After an error, the state of the data is unknown. Calls must not overlap.
 	WriteSync(p []byte, off int64) error
+}
+
+// OS is the operating system's file system.
+var OS FS = osFS{}
+
+type osFS struct{}
+
+func (osFS) MkdirAll(dir string) error { return mkdirAll(dir, syncDir) }
+
+// mkdirAll creates a directory and its parents. It then calls sync for each directory that gained
+// an entry, deepest first.
+func mkdirAll(dir string, sync func(string) error) error {
+	var parents []string // parents of the directories to create
+	for d := filepath.Clean(dir); ; d = filepath.Dir(d) {
+		if _, err := os.Stat(d); !errors.Is(err, fs.ErrNotExist) || d == filepath.Dir(d) {
+			break
+		}
+		parents = append(parents, filepath.Dir(d))
+	}
+	if err := os.MkdirAll(dir, 0o700); err != nil {
+		return err
+	}
+	for _, d := range parents {
+		if err := sync(d); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+func (osFS) ReadDir(dir string) ([]string, error) {
+	entries, err := os.ReadDir(dir)
+	if err != nil {
+		return nil, err
+	}
+	names := make([]string, len(entries))
+	for i, e := range entries {
+		names[i] = e.Name()
+	}
+	return names, nil
+}
+
+func (osFS) Create(name string) (File, error) {
+	f, err := os.OpenFile(name, os.O_RDWR|os.O_CREATE|os.O_TRUNC, 0o600)
+	if err != nil {
+		return nil, err
+	}
+	return &osFile{File: f}, nil
+}
+
+func (osFS) Open(name string) (File, error) {
+	f, err := os.OpenFile(name, os.O_RDWR, 0)
+	if err != nil {
+		return nil, err
+	}
+	return &osFile{File: f}, nil
+}
+
+func (osFS) Rename(oldname, newname string) error { return os.Rename(oldname, newname) }
+
+func (osFS) Remove(name string) error { return os.Remove(name) }
+
+func (osFS) OpenDir(dir string) (Dir, error) {
+	d, err := os.Open(dir)
+	if err != nil {
+		return nil, err
+	}
+	return d, nil
+}
+
+func syncDir(dir string) error {
+	d, err := os.Open(dir)
+	if err != nil {
+		return err
+	}
+	defer d.Close()
+	return d.Sync()
+}
+
+// Free ignores disk quotas.
+func (osFS) Free(dir string) (int64, error) {
+	var s unix.Statfs_t
+	if err := unix.Statfs(dir, &s); err != nil {
+		return 0, &os.PathError{Op: "statfs", Path: dir, Err: err}
+	}
+	return int64(s.Bavail) * int64(s.Bsize), nil
+}
+
+// Lock uses flock(2), so the lock is released however the process exits. The file contains the
+// process ID, which is used only in error messages.
+func (osFS) Lock(name string) (io.Closer, error) {
+	f, err := os.OpenFile(name, os.O_RDWR|os.O_CREATE, 0o600)
+	if err != nil {
+		return nil, err
+	}
+	if err := unix.Flock(int(f.Fd()), unix.LOCK_EX|unix.LOCK_NB); err != nil {
+		defer f.Close()
+		if errors.Is(err, unix.EWOULDBLOCK) {
+			holder, _ := io.ReadAll(io.LimitReader(f, 32))
+			return nil, fmt.Errorf("%w (process %s)", ErrLocked, strings.TrimSpace(string(holder)))
+		}
+		return nil, fmt.Errorf("lock %s: %w", name, err)
+	}
+	if err := f.Truncate(0); err == nil {
+		fmt.Fprintln(f, os.Getpid())
+	}
+	return f, nil
+}
+
+type osFile struct {
+	*os.File
+	direct directFile // direct I/O handle for the same file
+}
+
+// WriteSync implements File.
+func (f *osFile) WriteSync(p []byte, off int64) error {
+	if done, err := f.direct.write(f.File, p, off); done {
+		return err
+	}
+	if _, err := f.WriteAt(p, off); err != nil {
+		return err
+	}
+	return f.Datasync()
+}
+
+func (f *osFile) Close() error { return errors.Join(f.direct.close(), f.File.Close()) }
+
+func (f *osFile) Size() (int64, error) {
+	info, err := f.Stat()
+	if err != nil {
+		return 0, err
+	}
+	return info.Size(), nil
 }

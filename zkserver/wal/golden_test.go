@@ -11,11 +11,10 @@ import (
 	"github.com/mwqueue/mw/zkserver/wal/waltest"
 )
 
-var update = flag.Bool("update", false, "write testdata anew: only with a new format version")
+var update = flag.Bool("update", false, "rewrite testdata; use only for a new format version")
 
-// A directory written by the first version of this format must be readable for
-// ever, and must be what is written today.
-func TestFormat1IsReadForEver(t *testing.T) {
+// A directory in format 1 must always remain readable.
+func TestFormat1StaysReadable(t *testing.T) {
 	const golden = "testdata/format1"
 	if *update {
 		writeGolden(t, golden)
@@ -32,11 +31,11 @@ func TestFormat1IsReadForEver(t *testing.T) {
 		}
 		disk.SetBytes(filepath.Join(dir, filepath.Base(name)), b)
 	}
-	l := open(t, tiny(disk))
+	l := open(t, tinyOptions(disk))
 	if !l.Recovered().Clean || string(l.Identity()) != "member 1\n" {
 		t.Errorf("recovery = %+v, identity = %q", l.Recovered(), l.Identity())
 	}
-	check(t, l, tinyEntries, 3)
+	checkEntries(t, l, tinyEntries, 3)
 	if hs := l.HardState(); hs != (wal.HardState{Term: 3, Vote: 2, Commit: tinyEntries}) {
 		t.Errorf("hard state = %+v", hs)
 	}
@@ -48,7 +47,7 @@ func TestFormat1IsReadForEver(t *testing.T) {
 
 func writeGolden(t *testing.T, golden string) {
 	disk := waltest.New(1)
-	o := tiny(disk)
+	o := tinyOptions(disk)
 	o.Identity = func() []byte { return []byte("member 1\n") }
 	l := open(t, o)
 	appendEach(t, l, 1, 3, tinyEntries)

@@ -6,15 +6,15 @@ import (
 	"sort"
 )
 
-// runSpacing is how many bytes of log a run covers at most, and so how many a read may have to
-// skip. The index takes 24 bytes per 64 KiB of log.
+// runSpacing is the number of log bytes after which the index starts a new run. It limits how much
+// a read must skip. The index takes 24 bytes per 64 KiB of log.
 const runSpacing = 64 << 10
 
-// An index knows which entries the log has, and where. It does no I/O.
+// An index is a sparse in-memory map from log entries to their terms and file positions. It does no
+// I/O.
 //
-// Entries are added in the order of the files. Adding one with an index that exists first
-// removes that entry and all after it, as raft demands: an entry that was overwritten can never
-// be read again.
+// Entries are added in file order. As Raft requires, adding an entry whose index already exists
+// first removes the old entry and all later entries. An overwritten entry can never be read again.
 type index struct {
 	base, baseTerm uint64 // the entry before the first; the term is 0 if unknown
 	last           uint64 // Invariant: last >= base
@@ -23,15 +23,15 @@ type index struct {
 	terms []termRun // ascending by first
 }
 
-// A run is a sequence of entries that follow each other in a file. It ends where the next run
+// A run is a sequence of entries that are contiguous in one file. It ends where the next run
 // begins.
 type run struct {
 	first uint64 // index of the first entry
-	place
+	position
 }
 
-// A place is where a group begins.
-type place struct {
+// A position is the location of a group in the log.
+type position struct {
 	segment uint64
 	offset  int64
 }
@@ -39,8 +39,9 @@ type place struct {
 // A termRun is a sequence of entries of one term.
 type termRun struct{ first, term uint64 }
 
-// add adds an entry, which is in the group at p. Only the first entry of a group may overwrite.
-func (x *index) add(i, term uint64, p place) error {
+// add adds an entry that is stored in the group at p. Only the first entry of a group may overwrite
+// existing entries.
+func (x *index) add(i, term uint64, p position) error {
 	if i > x.last+1 {
 		return fmt.Errorf("entry %d follows entry %d", i, x.last)
 	}
@@ -52,7 +53,7 @@ func (x *index) add(i, term uint64, p place) error {
 		x.cutFrom(i)
 	}
 	if n := len(x.runs); n == 0 || overwrites || x.runs[n-1].segment != p.segment || p.offset-x.runs[n-1].offset >= runSpacing {
-		x.runs = append(x.runs, run{first: i, place: p})
+		x.runs = append(x.runs, run{first: i, position: p})
 	}
 	if n := len(x.terms); n == 0 || x.terms[n-1].term != term {
 		x.terms = append(x.terms, termRun{first: i, term: term})
@@ -71,7 +72,7 @@ func (x *index) cutFrom(i uint64) {
 	x.terms = slices.DeleteFunc(x.terms, func(t termRun) bool { return t.first >= i })
 }
 
-// reset removes all entries. The next one follows i.
+// reset removes all entries. The next entry will have index i+1.
 func (x *index) reset(i, term uint64) {
 	*x = index{base: i, baseTerm: term, last: i}
 }
@@ -89,17 +90,17 @@ func (x *index) truncate(i, term uint64) {
 	}
 }
 
-// runOf is the position of the run that holds entry i.
+// runOf returns the index in x.runs of the run that holds entry i.
 func (x *index) runOf(i uint64) int {
 	return max(0, sort.Search(len(x.runs), func(k int) bool { return x.runs[k].first > i })-1)
 }
 
-// termOf is the position of the termRun that holds entry i.
+// termOf returns the index in x.terms of the termRun that holds entry i.
 func (x *index) termOf(i uint64) int {
 	return max(0, sort.Search(len(x.terms), func(k int) bool { return x.terms[k].first > i })-1)
 }
 
-// term returns the term of entry i, which may also be the one before the first.
+// term returns the term of entry i. i may also be x.base, the entry before the first.
 func (x *index) term(i uint64) (uint64, error) {
 	switch {
 	case i == x.base && x.baseTerm != 0, i == 0 && x.base == 0:
@@ -112,8 +113,7 @@ func (x *index) term(i uint64) (uint64, error) {
 	return x.terms[x.termOf(i)].term, nil
 }
 
-// find returns the run that holds entry i and the first entry that the run does
-// not hold.
+// find returns the run that holds entry i, and the index of the first entry after that run.
 func (x *index) find(i uint64) (run, uint64, error) {
 	if i <= x.base {
 		return run{}, 0, ErrCompacted
@@ -129,7 +129,7 @@ func (x *index) find(i uint64) (run, uint64, error) {
 	return x.runs[k], end, nil
 }
 
-// oldest is the segment of the first entry, false when there is no entry.
+// oldest returns the segment of the first entry, or false if there are no entries.
 func (x *index) oldest() (uint64, bool) {
 	if len(x.runs) == 0 {
 		return 0, false

@@ -6,19 +6,19 @@ import (
 	"testing"
 )
 
-// The index is compared with a plain list while entries are added, written
-// over and truncated at random.
+// The index is compared with a plain list while entries are randomly added, overwritten and
+// truncated.
 func TestIndexAgreesWithAList(t *testing.T) {
 	for seed := range uint64(50) {
 		rng := rand.New(rand.NewPCG(seed, 0))
 		type item struct {
 			term uint64
-			run  place // where the group with the entry begins
+			run  position // where the group with the entry begins
 		}
 		list := map[uint64]item{}
 		var x index
 		base, last, term := uint64(0), uint64(0), uint64(1)
-		p := place{segment: 1, offset: sector}
+		p := position{segment: 1, offset: sector}
 		for range 300 {
 			switch rng.IntN(10) {
 			case 0:
@@ -32,7 +32,7 @@ func TestIndexAgreesWithAList(t *testing.T) {
 					x.truncate(base, list[base].term)
 				}
 			case 2:
-				p = place{segment: p.segment + 1, offset: sector}
+				p = position{segment: p.segment + 1, offset: sector}
 			}
 			for range 1 + rng.IntN(3) {
 				last++
@@ -59,15 +59,15 @@ func TestIndexAgreesWithAList(t *testing.T) {
 	}
 }
 
-func TestIndexKnowsItsBounds(t *testing.T) {
+func TestIndexBounds(t *testing.T) {
 	var x index
 	for i := range uint64(5) {
-		if err := x.add(i+1, 3, place{1, 512}); err != nil {
+		if err := x.add(i+1, 3, position{1, 512}); err != nil {
 			t.Fatal(err)
 		}
 	}
-	if err := x.add(7, 3, place{1, 1024}); err == nil {
-		t.Error("a gap was taken")
+	if err := x.add(7, 3, position{1, 1024}); err == nil {
+		t.Error("adding an entry after a gap succeeded")
 	}
 	x.truncate(2, 3)
 	for i, want := range []error{ErrCompacted, ErrCompacted, nil, nil, nil, nil, ErrUnavailable} {

@@ -8,10 +8,10 @@ import (
 	"time"
 )
 
-// A Log is the durable log of one member, open in one process.
+// A Log is the durable log of one member. Only one process can have it open for writing.
 //
-// Append, Reset and Mark must be called from one goroutine at a time. The
-// other methods may be called from any.
+// Append, Reset and Mark must not be called concurrently. The other methods may be called from any
+// goroutine.
 type Log struct {
 	opts      Options
 	dir       *directory
@@ -19,26 +19,26 @@ type Log struct {
 
 	// Owned by the goroutine that appends.
 	out      groupWriter
-	marks    File
-	marked   uint64 // seq in the watermark file
+	markFile File
+	marked   uint64 // sequence number in the watermark file
 	markedAt time.Time
 
-	// wanted holds a token when Prepare has something to do.
+	// wanted is signaled when Prepare should be called.
 	wanted chan struct{}
-	// housekeeping is held while segment files are created or removed.
+	// housekeeping is a semaphore that is held while segment files are created or removed.
 	housekeeping chan struct{}
 
 	mu      sync.Mutex // protects the fields below
 	idx     index
 	hard    HardState
-	seq     uint64 // of the last group
+	seq     uint64 // sequence number of the last group
 	files   map[uint64]segmentFile
 	active  uint64 // number of the last segment
-	off     int64  // where its next group goes; changed only by who appends
+	off     int64  // offset of the next group; modified only by the appending goroutine
 	spares  []string
-	spareNo uint64 // of the last spare made
-	full    bool   // no spare, and no room to make one
-	err     error  // Invariant: once it is set nothing is written
+	spareNo uint64 // number of the most recently created spare
+	full    bool   // there is no spare, and no disk space to create one
+	err     error  // Invariant: nothing is written once err is set
 	closed  bool
 }
 
@@ -48,12 +48,12 @@ type segmentFile struct {
 	header
 }
 
-// Append writes hard (unless it is zero) and entries as one group, and returns when it is on
-// the disk. If the first entry exists already, the log is first truncated there. The entries
-// must have consecutive indexes. Append does not keep them.
+// Append writes hard (unless it is zero) and entries as one group, and returns once the group is
+// durable. If the first entry's index already exists, that entry and all later entries are
+// replaced. The entries must have consecutive indexes. Append does not retain them.
 //
-// ErrDiskFull and ErrTooLarge mean that nothing was written. After any other error the log must
-// be closed, and the process must end.
+// ErrDiskFull and ErrTooLarge mean that nothing was written. After any other error, the caller must
+// close the log and exit.
 func (l *Log) Append(hard HardState, entries []Entry) error {
 	if hard == (HardState{}) && len(entries) == 0 {
 		return nil
@@ -61,19 +61,19 @@ func (l *Log) Append(hard HardState, entries []Entry) error {
 	l.out.begin(l.lastSeq() + 1)
 	for i, e := range entries {
 		if e.Index != entries[0].Index+uint64(i) {
-			return fmt.Errorf("wal: append entry %d behind %d", e.Index, entries[i-1].Index)
+			return fmt.Errorf("wal: cannot append entry %d after entry %d", e.Index, entries[i-1].Index)
 		}
 		l.out.entry(e)
 	}
 	if len(entries) > 0 {
-		if err := l.follows(entries[0].Index); err != nil {
+		if err := l.checkNextIndex(entries[0].Index); err != nil {
 			return err
 		}
 	}
 	if hard != (HardState{}) {
 		l.out.hardState(hard)
 	}
-	return l.write(func(p place) error {
+	return l.write(func(p position) error {
 		for _, e := range entries {
 			if err := l.idx.add(e.Index, e.Term, p); err != nil {
 				return err
@@ -83,37 +83,37 @@ func (l *Log) Append(hard HardState, entries []Entry) error {
 	}, hard)
 }
 
-// Reset drops all entries, because a snapshot from another member has replaced them. The next
-// entry follows index, which has that term.
+// Reset drops all entries, for use when a snapshot from another member replaces them. index and
+// term identify the snapshot's last entry, and the next entry must have index+1.
 func (l *Log) Reset(hard HardState, index, term uint64) error {
 	l.out.begin(l.lastSeq() + 1)
-	l.out.mark(index, term)
+	l.out.reset(index, term)
 	if hard != (HardState{}) {
 		l.out.hardState(hard)
 	}
-	return l.write(func(place) error {
+	return l.write(func(position) error {
 		l.idx.reset(index, term)
 		return nil
 	}, hard)
 }
 
-// follows checks that an entry with this index may be written next.
-func (l *Log) follows(i uint64) error {
+// checkNextIndex returns an error unless an entry with index i may be written next.
+func (l *Log) checkNextIndex(i uint64) error {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	if i <= l.idx.base || i > l.idx.last+1 {
-		return fmt.Errorf("wal: append entry %d to a log of %d to %d", i, l.idx.base+1, l.idx.last)
+		return fmt.Errorf("wal: cannot append entry %d to a log with entries %d to %d", i, l.idx.base+1, l.idx.last)
 	}
 	return nil
 }
 
-// write writes and syncs the group in l.out. Then it calls enter, with l.mu held, to make the
-// group visible.
-func (l *Log) write(enter func(place) error, hard HardState) error {
+// write writes and syncs the group in l.out. It then calls publish with l.mu held, to make the
+// group visible to readers.
+func (l *Log) write(publish func(position) error, hard HardState) error {
 	if n := int64(l.out.bytes()); n > l.opts.MaxGroupBytes {
 		return fmt.Errorf("%w: %d bytes, limit %d", ErrTooLarge, n, l.opts.MaxGroupBytes)
 	}
-	f, err := l.room(int64(l.out.bytes()))
+	f, err := l.segmentFor(int64(l.out.bytes()))
 	if err != nil {
 		return err
 	}
@@ -123,7 +123,7 @@ func (l *Log) write(enter func(place) error, hard HardState) error {
 	}
 
 	l.mu.Lock()
-	err = enter(place{segment: f.number, offset: l.off})
+	err = publish(position{segment: f.number, offset: l.off})
 	if hard != (HardState{}) {
 		l.hard = hard
 	}
@@ -139,8 +139,9 @@ func (l *Log) write(enter func(place) error, hard HardState) error {
 	return nil
 }
 
-// room returns the active segment, or a new one if n bytes do not fit.
-func (l *Log) room(n int64) (segmentFile, error) {
+// segmentFor returns the segment for a write of n bytes. It rotates to a new segment if they do not
+// fit in the active segment.
+func (l *Log) segmentFor(n int64) (segmentFile, error) {
 	l.mu.Lock()
 	f, err := l.files[l.active], l.err
 	l.mu.Unlock()
@@ -155,7 +156,8 @@ func (l *Log) room(n int64) (segmentFile, error) {
 	return l.files[l.active], nil
 }
 
-// fail ends the log with err, unless it has ended before.
+// fail marks the log as failed with err, unless it has already failed or been closed. It returns
+// the log's permanent error.
 func (l *Log) fail(err error) error {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -171,8 +173,8 @@ func (l *Log) lastSeq() uint64 {
 	return l.seq
 }
 
-// Close writes the watermark of a proper end and releases the directory. No other call may be
-// under way.
+// Close records a clean shutdown in the watermark and releases the directory. No other call may be
+// in progress.
 func (l *Log) Close() error {
 	l.mu.Lock()
 	good, closed, seq := l.err == nil, l.closed, l.seq
@@ -188,14 +190,51 @@ func (l *Log) Close() error {
 	return errors.Join(err, l.release())
 }
 
-// release closes all files, the lock last.
+// release closes all files and then releases the lock.
 func (l *Log) release() error {
 	var errs []error
 	for _, f := range l.files {
 		errs = append(errs, f.Close())
 	}
-	if l.marks != nil {
-		errs = append(errs, l.marks.Close())
+	if l.markFile != nil {
+		errs = append(errs, l.markFile.Close())
 	}
 	return errors.Join(append(errs, l.dir.close())...)
+}
+
+// Options configures a log. The zero value of a field selects its default.
+type Options struct {
+	// Dir is the data directory. It is created if it does not exist.
+	Dir string
+
+	// FS is the file system. Default: [OS].
+	FS FS
+
+	// SegmentBytes is the size of a segment file. Segments are preallocated and zero-filled.
+	// Default: 16 MiB.
+	SegmentBytes int64
+
+	// MaxGroupBytes limits the size of one Append, and therefore the size of a torn tail. It is
+	// rounded up to whole sectors and capped at the capacity of a segment. Default: 4 MiB.
+	MaxGroupBytes int64
+
+	// SpareSegments is the number of obsolete segments to keep for recycling. Default: 4.
+	SpareSegments int
+
+	// WatermarkEvery is how often the watermark is written while the log
+	// grows. Default: 1s. A negative value means at every Append.
+	WatermarkEvery time.Duration
+
+	// Identity is called when the directory is new, and returns the caller's lines for the identity
+	// file. Each line must end with a newline. [Log.Identity] returns these lines later.
+	Identity func() []byte
+}
+
+func (o Options) withDefaults() Options {
+	o.FS = cmp.Or(o.FS, OS)
+	o.SegmentBytes = max(4<<10, int64(padded(int(cmp.Or(o.SegmentBytes, 16<<20)))))
+	o.MaxGroupBytes = min(int64(padded(int(cmp.Or(o.MaxGroupBytes, 4<<20)))), o.SegmentBytes-sector)
+	o.SpareSegments = cmp.Or(o.SpareSegments, 4)
+	o.WatermarkEvery = cmp.Or(o.WatermarkEvery, time.Second)
+	return o
 }

@@ -12,8 +12,8 @@ import (
 
 const dir = "/data"
 
-// small are options for logs whose files tests look at byte by byte.
-func small(fs wal.FS) wal.Options {
+// smallOptions returns options with segments small enough to inspect byte by byte.
+func smallOptions(fs wal.FS) wal.Options {
 	return wal.Options{Dir: dir, FS: fs, SegmentBytes: 8 << 10, MaxGroupBytes: 4 << 10, WatermarkEvery: -1}
 }
 
@@ -27,7 +27,7 @@ func open(t testing.TB, o wal.Options) *wal.Log {
 	return l
 }
 
-// entries makes n entries from index first on, of the given term.
+// entries returns n entries of the given term, starting at index first.
 func entries(first, term uint64, n int) []wal.Entry {
 	var es []wal.Entry
 	for i := range uint64(n) {
@@ -46,8 +46,8 @@ func appendEach(t testing.TB, l *wal.Log, first, term uint64, n int) {
 	}
 }
 
-// check fails unless the log holds what entries made, up to last.
-func check(t testing.TB, l *wal.Log, last, term uint64) {
+// checkEntries fails the test unless the log ends at last and matches the output of entries.
+func checkEntries(t testing.TB, l *wal.Log, last, term uint64) {
 	t.Helper()
 	if err := holds(l, last, term); err != nil {
 		t.Fatal(err)
@@ -76,17 +76,17 @@ func holds(l *wal.Log, wantLast, term uint64) error {
 
 func TestLogSurvivesReopening(t *testing.T) {
 	disk := waltest.New(1)
-	l := open(t, small(disk))
+	l := open(t, smallOptions(disk))
 	if !l.Recovered().New {
 		t.Error("a new directory is not reported as new")
 	}
 	appendEach(t, l, 1, 1, 40) // three segments
-	check(t, l, 40, 1)
+	checkEntries(t, l, 40, 1)
 	if err := l.Close(); err != nil {
 		t.Fatal(err)
 	}
-	l = open(t, small(disk))
-	check(t, l, 40, 1)
+	l = open(t, smallOptions(disk))
+	checkEntries(t, l, 40, 1)
 	if r := l.Recovered(); !r.Clean || r.Segments != 3 || r.Rewritten != "" || r.Torn != nil {
 		t.Errorf("recovery = %+v", r)
 	}
@@ -94,24 +94,24 @@ func TestLogSurvivesReopening(t *testing.T) {
 		t.Errorf("hard state = %+v", hs)
 	}
 	appendEach(t, l, 41, 1, 40)
-	check(t, l, 80, 1)
+	checkEntries(t, l, 80, 1)
 }
 
 func TestKilledProcessLosesNothing(t *testing.T) {
 	disk := waltest.New(1)
-	appendEach(t, open(t, small(disk)), 1, 1, 20)
-	l := open(t, small(disk.Kill()))
-	check(t, l, 20, 1)
+	appendEach(t, open(t, smallOptions(disk)), 1, 1, 20)
+	l := open(t, smallOptions(disk.Kill()))
+	checkEntries(t, l, 20, 1)
 	if l.Recovered().Rewritten == "" {
 		t.Error("the last segment was not rewritten")
 	}
 }
 
-// etcd issue 22442: entries that an overwrite removed came back when a
-// snapshot lay at or above the overwrite.
+// Regression test for etcd issue 22442: overwritten entries reappeared when a snapshot was at or
+// after the overwrite.
 func TestOverwrittenEntriesStayGone(t *testing.T) {
 	disk := waltest.New(1)
-	l := open(t, small(disk))
+	l := open(t, smallOptions(disk))
 	for _, es := range [][]wal.Entry{entries(1, 1, 5), entries(3, 2, 2)} {
 		if err := l.Append(wal.HardState{Term: es[0].Term}, es); err != nil {
 			t.Fatal(err)
@@ -131,6 +131,77 @@ func TestOverwrittenEntriesStayGone(t *testing.T) {
 			t.Errorf("term of 4 = %d, %v", term, err)
 		}
 		disk = disk.Kill()
-		l = open(t, small(disk))
+		l = open(t, smallOptions(disk))
 	}
+}
+
+// BenchmarkAppend measures the synced append rate for several group sizes. It is an upper bound for
+// any server that uses this log.
+func BenchmarkAppend(b *testing.B) {
+	for _, size := range []int{200, 12 << 10, 160 << 10} {
+		b.Run(fmt.Sprint(size), func(b *testing.B) {
+			l := open(b, wal.Options{Dir: b.TempDir()})
+			go func() {
+				for range l.Wanted() {
+					if l.Prepare() != nil {
+						return
+					}
+				}
+			}()
+			data := make([]byte, size)
+			next := uint64(1)
+			b.SetBytes(int64(size))
+			for b.Loop() {
+				if err := l.Append(wal.HardState{}, []wal.Entry{{Index: next, Term: 1, Data: data}}); err != nil {
+					b.Fatal(err)
+				}
+				if next%500 == 0 {
+					if err := l.Truncate(next-100, 1); err != nil {
+						b.Fatal(err)
+					}
+				}
+				next++
+			}
+		})
+	}
+}
+
+func TestTooLargeGroupIsRefusedAndHarmless(t *testing.T) {
+	l := open(t, smallOptions(waltest.New(1)))
+	e := wal.Entry{Index: 1, Term: 1, Data: make([]byte, l.MaxEntryBytes()+1)}
+	if err := l.Append(wal.HardState{Term: 1}, []wal.Entry{e}); !errors.Is(err, wal.ErrTooLarge) {
+		t.Errorf("append = %v", err)
+	}
+	e.Data = e.Data[1:]
+	if err := l.Append(wal.HardState{Term: 1}, []wal.Entry{e}); err != nil {
+		t.Error(err)
+	}
+}
+
+// The size limit applies to a group after it is padded to whole sectors.
+func TestMaxEntryBytesFitsAnyGroupLimit(t *testing.T) {
+	for _, limit := range []int64{2048, 2049, 2500, 1 << 20} {
+		o := smallOptions(waltest.New(1))
+		o.MaxGroupBytes = limit
+		l := open(t, o)
+		e := wal.Entry{Index: 1, Term: 1, Data: make([]byte, l.MaxEntryBytes())}
+		if err := l.Append(wal.HardState{Term: 1}, []wal.Entry{e}); err != nil {
+			t.Errorf("limit %d: %v", limit, err)
+		}
+	}
+}
+
+func TestMisplacedEntriesAreRefused(t *testing.T) {
+	l := open(t, smallOptions(waltest.New(1)))
+	appendEach(t, l, 1, 1, 5)
+	if err := l.Truncate(3, 1); err != nil {
+		t.Fatal(err)
+	}
+	gap := []wal.Entry{{Index: 6, Term: 1}, {Index: 8, Term: 1}}
+	for _, es := range [][]wal.Entry{entries(7, 1, 1), entries(3, 1, 1), gap} {
+		if err := l.Append(wal.HardState{}, es); err == nil {
+			t.Errorf("append of entry %d succeeded, want an error", es[0].Index)
+		}
+	}
+	checkEntries(t, l, 5, 1)
 }

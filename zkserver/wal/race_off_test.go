@@ -2,5 +2,5 @@
 
 package wal_test
 
-// everyByte is how far apart the damaged bytes are.
-const everyByte = 1
+// damageStride is the distance between the offsets that tests corrupt.
+const damageStride = 1

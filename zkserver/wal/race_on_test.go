@@ -2,6 +2,6 @@
 
 package wal_test
 
-// everyByte is how far apart the damaged bytes are. The race detector makes
-// recovery ten times slower and finds nothing new at each byte.
-const everyByte = 11
+// damageStride is the distance between the offsets that tests corrupt. The race detector makes
+// recovery ten times slower, and would find nothing more by testing every byte.
+const damageStride = 11

@@ -13,15 +13,14 @@ func (l *Log) HardState() HardState {
 	return l.hard
 }
 
-// Bounds returns the index of the entry before the first one, and that of the last: the log has
-// the entries after base, up to and including last.
+// Bounds returns the range of the log, which holds the entries base+1 through last.
 func (l *Log) Bounds() (base, last uint64) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	return l.idx.base, l.idx.last
 }
 
-// Term returns the term of an entry, or of the one before the first.
+// Term returns the term of entry i. i may also be the base returned by [Log.Bounds].
 func (l *Log) Term(i uint64) (uint64, error) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -35,7 +34,7 @@ func (l *Log) Identity() []byte {
 	return l.dir.extra
 }
 
-// Recovered returns what Open found and did.
+// Recovered returns a summary of the recovery that Open performed.
 func (l *Log) Recovered() Recovery { return l.recovered }
 
 // SegmentBytes is the size of new segments.
@@ -46,9 +45,9 @@ func (l *Log) MaxEntryBytes() int64 {
 	return l.opts.MaxGroupBytes - groupHeader - entryHeader - hardStateBytes
 }
 
-// Entries reads the entries from lo up to but not including hi, but no more than maxBytes of data
-// after the first. The caller owns them. It fails with ErrCompacted or ErrUnavailable if the log
-// does not have lo, and with a DamageError if the disk returns something else than was written.
+// Entries returns the entries in [lo, hi). It returns at least one entry, and stops before their
+// data exceeds maxBytes. The caller owns the result. Entries fails with ErrCompacted or
+// ErrUnavailable if lo is outside the log, and with a DamageError if the data on disk is corrupt.
 func (l *Log) Entries(lo, hi uint64, maxBytes int64) ([]Entry, error) {
 	var entries []Entry
 	for lo < hi {
@@ -61,8 +60,7 @@ func (l *Log) Entries(lo, hi uint64, maxBytes int64) ([]Entry, error) {
 		}
 		got, err := l.readRun(f, r, lo, min(hi, end))
 		if err != nil {
-			// A segment that was retired meanwhile may be closed already, or
-			// hold other groups.
+			// A concurrent Truncate may have closed or recycled the segment.
 			if base, _ := l.Bounds(); lo <= base {
 				return nil, ErrCompacted
 			}
@@ -80,11 +78,10 @@ func (l *Log) Entries(lo, hi uint64, maxBytes int64) ([]Entry, error) {
 	return entries, nil
 }
 
-// readRun reads the entries from lo up to but not including hi, which are in the run r of
-// segment f.
+// readRun reads the entries in [lo, hi), which must all be in run r of segment f.
 func (l *Log) readRun(f segmentFile, r run, lo, hi uint64) ([]Entry, error) {
 	var entries []Entry
-	var b []byte // read ahead, from off
+	var b []byte // read-ahead buffer, starting at off
 	next := r.first
 	for off := r.offset; next < hi; {
 		g, ok := readGroup(b, f.seed)
@@ -94,7 +91,7 @@ func (l *Log) readRun(f segmentFile, r run, lo, hi uint64) ([]Entry, error) {
 				return nil, fmt.Errorf("read segment %d: %w", f.number, err)
 			}
 			if g, ok = readGroup(b, f.seed); !ok {
-				return nil, l.damaged(f.number, off, "a group that was written is not there")
+				return nil, l.damaged(f.number, off, "a previously written group is missing or corrupt")
 			}
 		}
 		for p := g.payload; len(p) > 0; {
@@ -107,7 +104,7 @@ func (l *Log) readRun(f segmentFile, r run, lo, hi uint64) ([]Entry, error) {
 				continue
 			}
 			if rec.entry.Index != next {
-				return nil, l.damaged(f.number, off, fmt.Sprintf("entry %d in the place of %d", rec.entry.Index, next))
+				return nil, l.damaged(f.number, off, fmt.Sprintf("found entry %d, expected entry %d", rec.entry.Index, next))
 			}
 			if next >= lo {
 				entries = append(entries, rec.entry)
@@ -120,7 +117,7 @@ func (l *Log) readRun(f segmentFile, r run, lo, hi uint64) ([]Entry, error) {
 	return entries, nil
 }
 
-// readAhead reads the group at off, and more if it is small.
+// readAhead reads the whole group at off, and at least runSpacing bytes if the file has them.
 func readAhead(f segmentFile, off int64) ([]byte, error) {
 	b := make([]byte, runSpacing)
 	n, err := f.ReadAt(b, off)
@@ -144,7 +141,7 @@ func readAhead(f segmentFile, off int64) ([]byte, error) {
 	return whole[:n], nil
 }
 
-// damaged returns the error for a segment that was good at recovery.
+// damaged returns a DamageError for an offset in a segment.
 func (l *Log) damaged(number uint64, off int64, reason string) error {
 	return &DamageError{File: l.dir.file(segmentName(number)), Offset: off, Reason: reason}
 }

@@ -11,12 +11,13 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// ErrReadOnly says that the log was opened to be read only.
-var ErrReadOnly = errors.New("wal: opened to be read only")
+// ErrReadOnly means that the log was opened read-only.
+var ErrReadOnly = errors.New("wal: opened read-only")
 
-// OpenReadOnly reads the log of a directory that no server has open, by the same rules as Open.
-// It changes and creates nothing, and needs no permission to write. There may be several readers.
-// Methods that write fail with ErrReadOnly. Of the options only Dir, FS and the sizes matter.
+// OpenReadOnly opens the log of a directory that no server is using, and applies the same recovery
+// rules as Open. It modifies nothing and needs no write permission. Several readers may have the
+// log open at the same time. Methods that write fail with ErrReadOnly. Only the options Dir, FS and
+// the sizes are used.
 func OpenReadOnly(o Options) (*Log, error) {
 	o = o.withDefaults()
 	d := &directory{fs: readOnly{o.FS}, path: o.Dir}
@@ -33,7 +34,7 @@ func OpenReadOnly(o Options) (*Log, error) {
 	return l, nil
 }
 
-// ReadOnly reports whether nothing may be changed.
+// ReadOnly reports whether the log was opened with [OpenReadOnly].
 func (l *Log) ReadOnly() bool {
 	_, ok := l.dir.fs.(readOnly)
 	return ok
@@ -50,7 +51,7 @@ func (d *directory) openToRead() error {
 	if d.lock, err = d.fs.Lock(d.file(lockFile)); err != nil {
 		return err
 	}
-	if d.names, err = d.fs.OpenDir(d.path); err != nil {
+	if d.handle, err = d.fs.OpenDir(d.path); err != nil {
 		return errors.Join(err, d.lock.Close())
 	}
 	return nil
@@ -80,7 +81,7 @@ func (l *Log) recoverReadOnly() error {
 	return l.replay(segments, mark)
 }
 
-// readOnly is a file system in which nothing can be changed.
+// readOnly wraps an FS and rejects all modifications.
 type readOnly struct{ FS }
 
 func (readOnly) MkdirAll(string) error       { return ErrReadOnly }
@@ -100,8 +101,9 @@ func (r readOnly) Open(name string) (File, error) {
 	return readOnlyFile{&osFile{File: f}}, nil
 }
 
-// Lock keeps servers out, but not other readers. It creates no lock file, because the server of
-// another user could not open it; so a copy without that file is not locked.
+// Lock takes a shared lock, which excludes servers but not other readers. It does not create the
+// lock file, because a server running as another user could not open it. A directory without a lock
+// file is therefore not locked.
 func (r readOnly) Lock(name string) (io.Closer, error) {
 	if r.FS != OS {
 		return r.FS.Lock(name)
@@ -123,7 +125,7 @@ func (r readOnly) Lock(name string) (io.Closer, error) {
 	return f, nil
 }
 
-// readOnlyFile fails to write even where the file system would allow it.
+// readOnlyFile wraps a File and rejects all writes.
 type readOnlyFile struct{ File }
 
 func (readOnlyFile) WriteAt([]byte, int64) (int, error) { return 0, ErrReadOnly }

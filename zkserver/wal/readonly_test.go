@@ -7,7 +7,7 @@ import (
 	"github.com/mwqueue/mw/zkserver/wal"
 )
 
-func TestALogOpenedToReadCanBeSharedAndNotWritten(t *testing.T) {
+func TestReadOnlyLogIsSharedAndRejectsWrites(t *testing.T) {
 	o := wal.Options{Dir: t.TempDir(), SegmentBytes: 64 << 10}
 	l, err := wal.Open(o)
 	if err != nil {
@@ -17,7 +17,7 @@ func TestALogOpenedToReadCanBeSharedAndNotWritten(t *testing.T) {
 		t.Fatal(err)
 	}
 	if _, err := wal.OpenReadOnly(o); !errors.Is(err, wal.ErrLocked) {
-		t.Errorf("opened beside its writer: %v", err)
+		t.Errorf("OpenReadOnly while a writer has the log open = %v, want ErrLocked", err)
 	}
 	if err := l.Close(); err != nil {
 		t.Fatal(err)
@@ -39,6 +39,6 @@ func TestALogOpenedToReadCanBeSharedAndNotWritten(t *testing.T) {
 		}
 	}
 	if _, err := wal.Open(o); !errors.Is(err, wal.ErrLocked) {
-		t.Errorf("opened beside its readers: %v", err)
+		t.Errorf("Open while readers have the log open = %v, want ErrLocked", err)
 	}
 }

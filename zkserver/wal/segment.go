@@ -1,30 +1,32 @@
 package wal
 
 import (
+	"bytes"
 	"encoding/binary"
 	"fmt"
 	"hash/crc32"
 	"strconv"
 	"strings"
+	"unsafe"
 )
 
 const (
 	segmentMagic  = "mwlog\r\n\x00"
-	segmentHeader = 104 // bytes used of the first sector
+	segmentHeader = 104 // bytes used in the first sector
 )
 
-// A header is the first sector of a segment. It has everything that must be known about the
-// segments before it, which may be removed.
+// A header is the first sector of a segment. It includes all state that recovery needs from earlier
+// segments, so that they can be removed.
 type header struct {
-	log      uint64 // number of the data directory
-	number   uint64 // of this segment
-	size     int64  // of the file, in bytes
-	firstSeq uint64 // number of the first group
-	index    uint64 // of the entry before the first, and its term
+	logID    uint64 // ID of the log
+	number   uint64 // segment number
+	size     int64  // file size in bytes
+	firstSeq uint64 // sequence number of the first group
+	index    uint64 // index and term of the entry before the first
 	term     uint64
 	hard     HardState
-	seed     seed // of its groups, new at each use
-	used     bool // before, so that its old content follows the groups
+	seed     seed // new for each use of the file
+	recycled bool // the file is recycled, so old content follows the groups
 }
 
 func (h header) encode() []byte {
@@ -32,11 +34,11 @@ func (h header) encode() []byte {
 	b = append(b, 0, 0, 0, 0) // CRC
 	b = binary.BigEndian.AppendUint32(b, formatVersion)
 	var used uint64
-	if h.used {
+	if h.recycled {
 		used = 1
 	}
 	for _, v := range []uint64{
-		h.log, h.number, uint64(h.size), h.firstSeq, h.index, h.term,
+		h.logID, h.number, uint64(h.size), h.firstSeq, h.index, h.term,
 		h.hard.Term, h.hard.Vote, h.hard.Commit,
 		uint64(h.seed), used,
 	} {
@@ -54,9 +56,9 @@ func decodeHeader(b []byte) (header, bool) {
 	}
 	u64 := func(i int) uint64 { return binary.BigEndian.Uint64(b[16+8*i:]) }
 	return header{
-		log: u64(0), number: u64(1), size: int64(u64(2)), firstSeq: u64(3), index: u64(4), term: u64(5),
+		logID: u64(0), number: u64(1), size: int64(u64(2)), firstSeq: u64(3), index: u64(4), term: u64(5),
 		hard: HardState{Term: u64(6), Vote: u64(7), Commit: u64(8)},
-		seed: seed(u64(9)), used: u64(10) == 1,
+		seed: seed(u64(9)), recycled: u64(10) == 1,
 	}, true
 }
 
@@ -77,4 +79,47 @@ func parseNumber(name, suffix string) (uint64, bool) {
 	}
 	n, err := strconv.ParseUint(digits, 16, 64)
 	return n, err == nil && fmt.Sprintf("%016x", n) == digits
+}
+
+// fillStep is the number of bytes zero-filled between syncs. It is small, so that it does not delay
+// the log's own syncs for long.
+const fillStep = 1 << 20
+
+// directAlign is the buffer alignment for direct I/O; see O_DIRECT in open(2).
+const directAlign = 4096
+
+// zeros is an aligned buffer of zeros. It is never written, so it uses no physical memory.
+var (
+	zeroSpace [fillStep + directAlign]byte
+	zeros     = aligned(zeroSpace[:])[:fillStep]
+)
+
+// aligned returns the longest suffix of b whose address is a multiple of directAlign.
+func aligned(b []byte) []byte { return b[-uintptr(unsafe.Pointer(&b[0]))%directAlign:] }
+
+// allZero reports whether b contains only zeros. b must be at most fillStep bytes long.
+func allZero(b []byte) bool { return bytes.Equal(b, zeros[:len(b)]) }
+
+// zeroFill writes zeros to the range [from, to) and syncs the file. Like the log's appends, it
+// bypasses the page cache if possible. Otherwise every append would have to invalidate cached
+// pages.
+func zeroFill(f File, from, to int64) error {
+	if from >= to {
+		return nil
+	}
+	if _, err := f.WriteAt(zeros[:1], to-1); err != nil { // WriteSync cannot extend a file
+		return err
+	}
+	// Probe with a single sector. A disk with larger sectors rejects this direct write, as it would
+	// reject the log's appends, and all later writes use the page cache. The zeros must then be
+	// cached too, or each append would have to read its page first.
+	if err := f.WriteSync(zeros[:min(sector, to-from)], from); err != nil {
+		return err
+	}
+	for ; from < to; from += fillStep {
+		if err := f.WriteSync(zeros[:min(fillStep, to-from)], from); err != nil {
+			return err
+		}
+	}
+	return f.Datasync()
 }

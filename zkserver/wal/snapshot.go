@@ -12,14 +12,14 @@ const (
 	keepSnapshots  = 3
 )
 
-// SnapshotID names a snapshot: the last entry whose effect it holds.
+// SnapshotID identifies a snapshot by the last log entry that it includes.
 type SnapshotID struct{ Index, Term uint64 }
 
 func (id SnapshotID) name() string {
 	return fmt.Sprintf("%016x-%016x%s", id.Index, id.Term, snapshotSuffix)
 }
 
-// parseSnapshot reads the ID off a name made of it and suffix.
+// parseSnapshot parses a file name that consists of a snapshot ID and suffix.
 func parseSnapshot(name, suffix string) (id SnapshotID, ok bool) {
 	first, second, ok := strings.Cut(name, "-")
 	index, ok1 := parseNumber(first, "")
@@ -34,7 +34,7 @@ func (l *Log) File(id SnapshotID) string { return l.dir.file(id.name()) }
 func (l *Log) Snapshots() ([]SnapshotID, error) {
 	names, err := l.dir.fs.ReadDir(l.dir.path)
 	if err != nil {
-		return nil, fmt.Errorf("wal: list snapshots: %w", noSpace(err))
+		return nil, fmt.Errorf("wal: list snapshots: %w", wrapDiskFull(err))
 	}
 	var ids []SnapshotID
 	for _, name := range names {
@@ -42,34 +42,34 @@ func (l *Log) Snapshots() ([]SnapshotID, error) {
 			ids = append(ids, id)
 		}
 	}
-	slices.Reverse(ids) // names sort as numbers
+	slices.Reverse(ids) // fixed-width hex names sort numerically
 	return ids, nil
 }
 
-// DropSnapshots removes all snapshots but the newest few. It must not be
-// called while one is written. Errors are ErrDiskFull or ErrFailed.
+// DropSnapshots removes all but the newest keep snapshots. It must not be called while a snapshot
+// is being written. Errors match ErrDiskFull or ErrFailed.
 func (l *Log) DropSnapshots(keep int) error {
 	ids, err := l.Snapshots()
 	if err != nil {
-		return failure(err)
+		return classifyError(err)
 	}
 	for _, id := range ids[min(keep, len(ids)):] {
 		if err := l.dir.fs.Remove(l.File(id)); err != nil {
-			return failure(fmt.Errorf("remove snapshot: %w", err))
+			return classifyError(fmt.Errorf("remove snapshot: %w", err))
 		}
 	}
 	return nil
 }
 
-// SetAside renames a snapshot that cannot be read, so that it is not counted
-// as one to fall back to. Of such files only the last is kept.
+// SetAside quarantines an unreadable snapshot by renaming it, so that it does not count as a
+// fallback. Only the most recently quarantined file is kept.
 func (l *Log) SetAside(id SnapshotID) error {
 	err := l.dropBad()
 	if err == nil {
 		err = l.dir.fs.Rename(l.File(id), l.File(id)+badSuffix)
 	}
 	if err == nil {
-		err = l.dir.names.Sync()
+		err = l.dir.handle.Sync()
 	}
 	if err != nil {
 		return fmt.Errorf("wal: set snapshot aside: %w", err)
@@ -77,7 +77,7 @@ func (l *Log) SetAside(id SnapshotID) error {
 	return nil
 }
 
-// dropBad removes what was set aside before.
+// dropBad removes the snapshots that SetAside quarantined earlier.
 func (l *Log) dropBad() error {
 	names, err := l.dir.fs.ReadDir(l.dir.path)
 	if err != nil {

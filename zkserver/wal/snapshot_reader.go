@@ -8,18 +8,18 @@ import (
 	"io"
 )
 
-// A SnapshotReader gives back what was written, section by section, each
-// checked before any of it is given out. Every fault is a DamageError; io.EOF
-// means that the whole file was good.
+// A SnapshotReader reads a snapshot file. It verifies each section's checksum before it returns any
+// of the section's data. Corruption is reported as a DamageError, and io.EOF means that the whole
+// file was valid.
 type SnapshotReader struct {
 	name string
 	file File
-	size int64 // of the file
-	off  int64 // of the section to be read next
+	size int64 // file size
+	off  int64 // offset of the next section
 
 	meta   []byte
-	left   []byte // of the section read last
-	buf    []byte // has its data
+	unread []byte // unread data of the current section
+	buf    []byte // backing buffer of unread
 	number uint32
 	total  uint64
 	err    error
@@ -37,14 +37,14 @@ func (l *Log) OpenSnapshot(id SnapshotID) (*SnapshotReader, error) {
 		return nil, fmt.Errorf("wal: open snapshot: %w", err)
 	}
 	r := &SnapshotReader{name: l.File(id), file: f, size: size}
-	if err := r.readHeader(l.dir.log, id); err != nil {
+	if err := r.readHeader(l.dir.logID, id); err != nil {
 		f.Close()
 		return nil, err
 	}
 	return r, nil
 }
 
-// Meta returns what was passed to CreateSnapshot.
+// Meta returns the metadata that was passed to CreateSnapshot.
 func (r *SnapshotReader) Meta() []byte { return r.meta }
 
 // Close closes the file.
@@ -69,7 +69,7 @@ func (r *SnapshotReader) readHeader(log uint64, id SnapshotID) error {
 	}
 	got := SnapshotID{Index: binary.BigEndian.Uint64(b[24:]), Term: binary.BigEndian.Uint64(b[32:])}
 	if binary.BigEndian.Uint64(b[16:]) != log || got != id {
-		return r.damaged("header is of another snapshot")
+		return r.damaged("header belongs to another snapshot")
 	}
 	r.off = snapshotHeader + int64(size)
 	return nil
@@ -77,14 +77,14 @@ func (r *SnapshotReader) readHeader(log uint64, id SnapshotID) error {
 
 // Read implements io.Reader.
 func (r *SnapshotReader) Read(p []byte) (int, error) {
-	if len(r.left) == 0 && r.err == nil {
+	if len(r.unread) == 0 && r.err == nil {
 		r.nextSection()
 	}
-	if len(r.left) == 0 {
+	if len(r.unread) == 0 {
 		return 0, r.err
 	}
-	n := copy(p, r.left)
-	r.left = r.left[n:]
+	n := copy(p, r.unread)
+	r.unread = r.unread[n:]
 	return n, nil
 }
 
@@ -93,7 +93,7 @@ func (r *SnapshotReader) nextSection() {
 	if r.buf == nil {
 		r.buf = make([]byte, sectionHeader+sectionBytes)
 	}
-	b := r.buf[:max(sectionHeader, min(int64(len(r.buf)), r.size-r.off))] // one read for both
+	b := r.buf[:max(sectionHeader, min(int64(len(r.buf)), r.size-r.off))] // read the header and data together
 	if !r.fill(b, r.off) {
 		return
 	}
@@ -119,18 +119,18 @@ func (r *SnapshotReader) nextSection() {
 	r.total += uint64(size)
 	if size > 0 {
 		r.off += sectionHeader + int64(n)
-		r.left = data
+		r.unread = data
 		return
 	}
 	if end := r.off + footerBytes; binary.BigEndian.Uint64(data) != r.total || end != r.size {
 		r.off = end
-		r.damaged("does not end where it should")
+		r.damaged("length does not match the footer")
 		return
 	}
 	r.err = io.EOF
 }
 
-// fill reads all of b, which is at off, or sets r.err.
+// fill reads len(b) bytes at off. On failure, it sets r.err and returns false.
 func (r *SnapshotReader) fill(b []byte, off int64) bool {
 	n, err := r.file.ReadAt(b, off)
 	switch {
@@ -143,7 +143,7 @@ func (r *SnapshotReader) fill(b []byte, off int64) bool {
 	return r.err == nil
 }
 
-// damaged makes a DamageError at the section being read.
+// damaged sets r.err to a DamageError at the current section, and returns it.
 func (r *SnapshotReader) damaged(reason string) error {
 	r.err = &DamageError{File: r.name, Offset: r.off, Reason: reason}
 	return r.err

@@ -40,9 +40,9 @@ func readSnapshot(l *wal.Log, id wal.SnapshotID) ([]byte, error) {
 	return b, err
 }
 
-func TestSnapshotGivesBackWhatWasWritten(t *testing.T) {
+func TestSnapshotRoundTrip(t *testing.T) {
 	disk := waltest.New(1)
-	l := open(t, small(disk))
+	l := open(t, smallOptions(disk))
 	for i, size := range []int{0, 1, 256<<10 - 1, 256 << 10, 256<<10 + 1, 20 << 20} {
 		id := wal.SnapshotID{Index: uint64(i + 1), Term: 1}
 		content := bytes.Repeat([]byte("abcdefg"), size/7+1)[:size]
@@ -78,11 +78,11 @@ func TestSnapshotGivesBackWhatWasWritten(t *testing.T) {
 	}
 }
 
-// Every byte of a snapshot is damaged: reading fails and names file and
-// offset, or gives what was written. It never gives anything else.
-func TestDamagedSnapshotIsNeverTakenForGood(t *testing.T) {
+// Every byte of a snapshot is corrupted. Reading must fail with a DamageError, and must never
+// return wrong data before that.
+func TestSnapshotCorruptionIsAlwaysDetected(t *testing.T) {
 	disk := waltest.New(1)
-	l := open(t, small(disk))
+	l := open(t, smallOptions(disk))
 	id := wal.SnapshotID{Index: 1, Term: 1}
 	content := bytes.Repeat([]byte("abc"), 300)
 	writeSnapshot(t, l, id, content)
@@ -115,7 +115,7 @@ func TestDamagedSnapshotIsNeverTakenForGood(t *testing.T) {
 
 func TestAbortedSnapshotLeavesNothing(t *testing.T) {
 	disk := waltest.New(1)
-	l := open(t, small(disk))
+	l := open(t, smallOptions(disk))
 	before, _ := disk.ReadDir(dir)
 	w, err := l.CreateSnapshot(wal.SnapshotID{Index: 1, Term: 1}, nil)
 	if err != nil {

@@ -9,19 +9,18 @@ import (
 
 const (
 	snapshotMagic  = "mwsnap\r\n"
-	snapshotHeader = 48 // bytes before the meta data
+	snapshotHeader = 48 // bytes before the metadata
 	sectionHeader  = 8
-	sectionBytes   = 256 << 10 // of data, at most
+	sectionBytes   = 256 << 10 // maximum data per section
 	footerBytes    = sectionHeader + 8
 	maxMeta        = 1 << 20
 
-	// syncBytes is how much of a snapshot is written between syncs, so that
-	// the last sync is short and the log's syncs beside it are, too.
+	// syncBytes is the amount of snapshot data written between syncs. Frequent syncs keep the final
+	// sync short, and avoid delaying the log's concurrent syncs.
 	syncBytes = 1 << 20
 )
 
-// A SnapshotWriter writes one snapshot file. It must be ended by Commit or
-// Abort.
+// A SnapshotWriter writes one snapshot file. The caller must finish with Commit or Abort.
 type SnapshotWriter struct {
 	log  *Log
 	id   SnapshotID
@@ -31,23 +30,23 @@ type SnapshotWriter struct {
 	off    int64
 	synced int64
 	total  uint64
-	number uint32 // of the section being filled
+	number uint32 // number of the section being filled
 	err    error
 }
 
-// CreateSnapshot begins the snapshot of the state after entry id. meta is
-// kept for the reader. Only one may be written at a time. Errors are
-// ErrDiskFull or ErrFailed.
+// CreateSnapshot starts a snapshot of the state after entry id. Readers get meta from
+// [SnapshotReader.Meta]. Only one snapshot may be written at a time. Errors match ErrDiskFull or
+// ErrFailed.
 func (l *Log) CreateSnapshot(id SnapshotID, meta []byte) (*SnapshotWriter, error) {
 	f, err := l.dir.fs.Create(l.File(id) + tempSuffix)
 	if err != nil {
-		return nil, failure(fmt.Errorf("create snapshot: %w", err))
+		return nil, classifyError(fmt.Errorf("create snapshot: %w", err))
 	}
 	w := &SnapshotWriter{log: l, id: id, file: f, buf: make([]byte, sectionHeader, sectionHeader+sectionBytes)}
 	b := append(make([]byte, 0, snapshotHeader+len(meta)), snapshotMagic...)
 	b = append(b, 0, 0, 0, 0) // CRC
 	b = binary.BigEndian.AppendUint32(b, formatVersion)
-	b = binary.BigEndian.AppendUint64(b, l.dir.log)
+	b = binary.BigEndian.AppendUint64(b, l.dir.logID)
 	b = binary.BigEndian.AppendUint64(b, id.Index)
 	b = binary.BigEndian.AppendUint64(b, id.Term)
 	b = binary.BigEndian.AppendUint64(b, uint64(len(meta)))
@@ -57,8 +56,8 @@ func (l *Log) CreateSnapshot(id SnapshotID, meta []byte) (*SnapshotWriter, error
 	return w, w.abortOnError()
 }
 
-// Write adds to the snapshot. Its error, and every one after it, is
-// ErrDiskFull or ErrFailed.
+// Write appends p to the snapshot. Errors match ErrDiskFull or ErrFailed. After an error, all later
+// calls fail.
 func (w *SnapshotWriter) Write(p []byte) (int, error) {
 	n := len(p)
 	for len(p) > 0 && w.err == nil {
@@ -86,8 +85,8 @@ func (w *SnapshotWriter) flush() {
 	w.buf = w.buf[:sectionHeader]
 }
 
-// sealSection fills in a section's header. The CRC starts with the section's
-// number, so that sections cannot change places.
+// sealSection fills in a section's header. The CRC includes the section number, so reordered
+// sections are detected.
 func sealSection(b []byte, size, number uint32) {
 	binary.BigEndian.PutUint32(b, size)
 	binary.BigEndian.PutUint32(b[4:], sectionCRC(b[sectionHeader:], size, number))
@@ -100,8 +99,7 @@ func sectionCRC(data []byte, size, number uint32) uint32 {
 	return crc32.Update(crc32.Checksum(b[:], castagnoli()), castagnoli(), data)
 }
 
-// write puts b at the end of the file, and syncs now and then so that the
-// last sync is short and the log's syncs beside it are, too.
+// write appends b to the file, and syncs after every syncBytes.
 func (w *SnapshotWriter) write(b []byte) {
 	if w.err != nil {
 		return
@@ -126,13 +124,13 @@ func (w *SnapshotWriter) sync() {
 	w.synced = w.off
 }
 
-// fail notes what ends the snapshot: ErrDiskFull or ErrFailed.
+// fail records the error that aborts the snapshot, as ErrDiskFull or ErrFailed.
 func (w *SnapshotWriter) fail(verb string, err error) {
-	w.err = failure(fmt.Errorf("%s snapshot %s: %w", verb, w.log.File(w.id), err))
+	w.err = classifyError(fmt.Errorf("%s snapshot %s: %w", verb, w.log.File(w.id), err))
 }
 
-// Commit makes the snapshot durable, gives it its name, and removes the
-// oldest ones. It returns the size of the file.
+// Commit makes the snapshot durable under its final name, and removes old snapshots. It returns the
+// size of the file.
 func (w *SnapshotWriter) Commit() (int64, error) {
 	w.flush()
 	b := binary.BigEndian.AppendUint64(make([]byte, sectionHeader), w.total)
@@ -145,18 +143,18 @@ func (w *SnapshotWriter) Commit() (int64, error) {
 	d := w.log.dir
 	err := errors.Join(w.file.Close(), d.fs.Rename(d.file(w.id.name()+tempSuffix), d.file(w.id.name())))
 	if err == nil {
-		err = d.names.Sync()
+		err = d.handle.Sync()
 	}
 	if err != nil {
-		return 0, failure(fmt.Errorf("name snapshot: %w", err))
+		return 0, classifyError(fmt.Errorf("rename snapshot: %w", err))
 	}
 	return w.off, w.log.DropSnapshots(keepSnapshots)
 }
 
-// Abort removes what was written.
+// Abort removes the incomplete snapshot file.
 func (w *SnapshotWriter) Abort() {
 	w.file.Close()
-	w.log.dir.fs.Remove(w.log.File(w.id) + tempSuffix) // recovery would remove it, too
+	w.log.dir.fs.Remove(w.log.File(w.id) + tempSuffix) // best effort: recovery also removes it
 }
 
 func (w *SnapshotWriter) abortOnError() error {

@@ -9,11 +9,11 @@ import (
 	"time"
 )
 
-// A watermark is a group that the log must have. It is written now and then, without a sync, so
-// that recovery notices a log that lost its end without a trace.
+// A watermark identifies a group that the log must contain. It is written periodically, without a
+// sync. It lets recovery detect a log whose end was lost without leaving any visible damage.
 type watermark struct {
-	seq   uint64 // number of a group that was synced
-	clean bool   // it was the last one, and the log was closed properly
+	seq   uint64 // sequence number of a synced group
+	clean bool   // that group is the last, and the log was closed cleanly
 }
 
 const watermarkMagic = 0x6d777731
@@ -49,30 +49,30 @@ func (l *Log) openWatermark() (watermark, error) {
 	}
 	mark, ok := decodeWatermark(b)
 	l.recovered.Unmarked = !ok
-	l.marks, err = l.dir.fs.Open(name)
+	l.markFile, err = l.dir.fs.Open(name)
 	return mark, err
 }
 
-// Mark writes the watermark if the log has grown since the last time. Append does so, too; call
-// Mark while nothing is appended, to cover the newest groups.
+// Mark writes the watermark if the log has grown since it was last written. Append also does this
+// periodically. Call Mark while the log is idle, so that the watermark covers the newest groups.
 func (l *Log) Mark() error {
 	seq := l.lastSeq()
 	l.markedAt = time.Now()
 	if seq == l.marked {
 		return nil
 	}
-	if _, err := l.marks.WriteAt(watermark{seq: seq}.encode(), 0); err != nil {
+	if _, err := l.markFile.WriteAt(watermark{seq: seq}.encode(), 0); err != nil {
 		return l.fail(fmt.Errorf("write watermark: %w", err))
 	}
 	l.marked = seq
 	return nil
 }
 
-// markSynced writes a watermark and waits for the disk.
+// markSynced writes a watermark and syncs it.
 func (l *Log) markSynced(w watermark) error {
-	_, err := l.marks.WriteAt(w.encode(), 0)
+	_, err := l.markFile.WriteAt(w.encode(), 0)
 	if err == nil {
-		err = l.marks.Datasync()
+		err = l.markFile.Datasync()
 	}
 	if err != nil {
 		return fmt.Errorf("write watermark: %w", err)

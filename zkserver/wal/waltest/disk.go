@@ -1,13 +1,14 @@
-// Package waltest has a disk for tests, in memory, that loses power: it
-// forgets what was not synced, names of files included, and tears what was
-// being written at sectors of 512 bytes.
+// Package waltest provides an in-memory file system that simulates power failures for tests. A
+// power failure loses unsynced data and directory changes, and tears writes at 512-byte sector
+// boundaries. This package is part of mw's implementation and is not meant for users. Its exported
+// names are kept for compatibility.
 //
 //	d := waltest.New(seed)
 //	log, err := wal.Open(wal.Options{Dir: "/data", FS: d})
 //	…
-//	d = d.PowerCut() // what the next process finds
+//	d = d.PowerCut() // the disk as the next process sees it
 //
-// What survives is chosen by the seed alone, given the same calls.
+// The simulation is deterministic: the same seed and calls always leave the same data.
 package waltest
 
 import (
@@ -27,10 +28,10 @@ import (
 
 const sector = 512
 
-// Op is a call that changes the disk.
+// Op is a kind of file system call that can be intercepted.
 type Op string
 
-// The calls that [Disk.Inject] sees.
+// The calls that [Disk.Inject] intercepts.
 const (
 	OpCreate  Op = "create"
 	OpOpen    Op = "open"
@@ -41,16 +42,16 @@ const (
 	OpSyncDir Op = "syncdir"
 )
 
-// These errors are given to, or taken from, the function of [Disk.Inject].
+// These errors have a special meaning when the hook passed to [Disk.Inject] returns them.
 var (
-	// ErrPowerCut is what every call gets after the power was cut.
+	// ErrPowerCut is returned by calls on a disk that has lost power.
 	ErrPowerCut = errors.New("waltest: power cut")
 
-	// ErrLie makes a sync succeed without having synced.
+	// ErrLie makes a sync report success without making anything durable.
 	ErrLie = errors.New("waltest: lie")
 )
 
-// A Disk is a file system on one disk. It is safe for concurrent use.
+// A Disk is a simulated file system that implements [wal.FS]. It is safe for concurrent use.
 type Disk struct {
 	mu       sync.Mutex // protects everything below
 	rng      *rand.Rand
@@ -58,17 +59,17 @@ type Disk struct {
 	inject   func(Op, string) error
 	capacity int64 // bytes; 0 means no limit
 
-	names   map[string]*inode // as the process sees them
-	durable map[string]*inode // as they are on the disk
-	pending []nameChange      // what durable lacks, in order
+	names   map[string]*inode // the files that the process sees
+	durable map[string]*inode // the files that survive a power failure
+	pending []nameChange      // changes not yet in durable, oldest first
 	locked  map[string]bool
 }
 
-// An inode is a file, whatever its name.
+// An inode holds a file's content, independent of its name.
 type inode struct {
-	data    []byte // as the process sees it
+	data    []byte // the content that the process sees
 	durable []byte
-	writes  []write // what durable lacks, in order
+	writes  []write // writes not yet in durable, oldest first
 }
 
 type write struct {
@@ -76,7 +77,8 @@ type write struct {
 	data []byte
 }
 
-// A nameChange is a change of a directory: name now means node, or nothing.
+// A nameChange is a directory update. It removes the entry gone, and links name to node if node is
+// not nil.
 type nameChange struct {
 	dir, gone, name string
 	node            *inode
@@ -93,23 +95,23 @@ func New(seed uint64) *Disk {
 	}
 }
 
-// Inject has f called before every change. An error from f is the error of
-// the call; a sync that fails loses the data for good, as Linux does it. f
-// may block, and must not call the disk.
+// Inject installs f as a hook that runs before every [Op]. If f returns an error, the call fails
+// with that error. As on Linux, a failed sync loses the unsynced data permanently. f may block, but
+// must not call the disk's methods.
 func (d *Disk) Inject(f func(op Op, name string) error) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	d.inject = f
 }
 
-// SetCapacity limits the room for data. 0 means no limit.
+// SetCapacity limits the total size of all files. 0 means no limit.
 func (d *Disk) SetCapacity(bytes int64) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	d.capacity = bytes
 }
 
-// Used is the size of all files together.
+// Used returns the total size of all files.
 func (d *Disk) Used() int64 {
 	d.mu.Lock()
 	defer d.mu.Unlock()
@@ -124,8 +126,8 @@ func (d *Disk) usedLocked() int64 {
 	return n
 }
 
-// before runs the injected function, without the lock, and then takes the
-// lock. The caller unlocks if the error is nil.
+// before runs the injected hook without the lock, and then acquires the lock. It returns with the
+// lock held if the error is nil or ErrLie, or if op is OpSync.
 func (d *Disk) before(op Op, name string) error {
 	d.mu.Lock()
 	inject := d.inject
@@ -139,7 +141,7 @@ func (d *Disk) before(op Op, name string) error {
 		err = ErrPowerCut
 	}
 	if errors.Is(err, ErrLie) && op != OpSync && op != OpSyncDir {
-		err = nil // only a sync can lie
+		err = nil // ErrLie applies only to syncs
 	}
 	if err != nil && !errors.Is(err, ErrLie) && op != OpSync {
 		d.mu.Unlock()
@@ -148,7 +150,7 @@ func (d *Disk) before(op Op, name string) error {
 	return err
 }
 
-// MkdirAll does nothing: every directory is there.
+// MkdirAll does nothing, because every directory exists implicitly.
 func (d *Disk) MkdirAll(string) error { return nil }
 
 // ReadDir implements wal.FS.
@@ -171,7 +173,7 @@ func (d *Disk) Create(name string) (wal.File, error) {
 		return nil, err
 	}
 	defer d.mu.Unlock()
-	node := &inode{} // NB: an old file of this name is not emptied but replaced
+	node := &inode{} // NB: an existing file is replaced, not truncated
 	d.change(nameChange{dir: filepath.Dir(name), name: name, node: node})
 	return &file{disk: d, node: node, name: name}, nil
 }
@@ -287,7 +289,7 @@ type unlocker func()
 
 func (u unlocker) Close() error { u(); return nil }
 
-// Clone returns a copy, all of it durable, for tests that damage it.
+// Clone returns a copy of the disk in which all data is durable. Tests use it to inject corruption.
 func (d *Disk) Clone() *Disk {
 	d.mu.Lock()
 	defer d.mu.Unlock()
@@ -299,8 +301,8 @@ func (d *Disk) Clone() *Disk {
 	return n
 }
 
-// Bytes returns the content of a file, for tests that damage it: it may be
-// written to while nothing has the file open. It is nil for a missing file.
+// Bytes returns a file's content without copying it, or nil if the file does not exist. Tests may
+// modify the content while the file is not open.
 func (d *Disk) Bytes(name string) []byte {
 	d.mu.Lock()
 	defer d.mu.Unlock()
@@ -318,7 +320,7 @@ func (d *Disk) SetBytes(name string, b []byte) {
 	d.durable[name] = d.names[name]
 }
 
-// noSpace reports whether growing a file by n bytes is too much.
+// noSpace returns ENOSPC if growing a file by n bytes would exceed the capacity.
 func (d *Disk) noSpace(n int64) error {
 	if d.capacity > 0 && d.usedLocked()+n > d.capacity {
 		return syscall.ENOSPC

@@ -7,7 +7,7 @@ import (
 	"slices"
 )
 
-// A file is an open file. Closing it means nothing.
+// A file is an open file. Close does nothing.
 type file struct {
 	disk *Disk
 	node *inode
@@ -52,8 +52,8 @@ func (f *file) WriteAt(p []byte, off int64) (int, error) {
 	return len(p), nil
 }
 
-// Datasync implements wal.File. After an injected error the writes are gone,
-// though the process still sees them.
+// Datasync implements wal.File. After an injected error, the pending writes never become durable,
+// although the process can still read them.
 func (f *file) Datasync() error {
 	err := f.disk.before(OpSync, f.name)
 	defer f.disk.mu.Unlock()

@@ -6,13 +6,12 @@ import (
 	"slices"
 )
 
-// Kill returns the disk as the next process finds it when this one is killed:
-// everything written is there, but what was not synced still is not. The old
-// disk is dead.
+// Kill simulates killing the process, and returns the disk as the next process sees it. All written
+// data is visible, but unsynced data is still not durable. d is unusable afterwards.
 func (d *Disk) Kill() *Disk { return d.next(false) }
 
-// PowerCut returns the disk as the next process finds it after a power cut. The
-// old disk is dead.
+// PowerCut simulates a power failure, and returns the disk as the next process sees it. d is
+// unusable afterwards.
 func (d *Disk) PowerCut() *Disk { return d.next(true) }
 
 func (d *Disk) next(cut bool) *Disk {
@@ -50,8 +49,8 @@ func (d *Disk) next(cut bool) *Disk {
 	return n
 }
 
-// cutNames decides which changes of directories have reached the disk: none,
-// the first few, or any of them.
+// cutNames randomly chooses which unsynced directory changes survive a power failure: none, a
+// prefix, or an arbitrary subset.
 func (d *Disk) cutNames() {
 	mode, keep := d.rng.IntN(3), d.rng.IntN(len(d.pending)+1)
 	for i, c := range d.pending {
@@ -61,13 +60,13 @@ func (d *Disk) cutNames() {
 	}
 }
 
-// cut decides which sectors of a file have reached the disk: none, all, the
-// first few, or any of them.
+// cut returns the file after a power failure. It randomly chooses which unsynced sectors survive:
+// none, all, a prefix, or an arbitrary subset.
 func (node *inode) cut(rng *rand.Rand) *inode {
 	mode := rng.IntN(4)
 	b := slices.Clone(node.durable)
 	if mode != 0 && len(node.data) > len(b) && rng.IntN(2) == 0 {
-		b = append(b, make([]byte, len(node.data)-len(b))...) // the new size is there
+		b = append(b, make([]byte, len(node.data)-len(b))...) // the new size survived
 	}
 	sectors := 0
 	for _, w := range node.writes {

@@ -13,46 +13,46 @@ type Entry struct {
 	Data        []byte
 }
 
-// HardState is what raft must remember besides its entries. The zero value
-// means "none".
+// HardState is the Raft state that must be persisted along with the entries. The zero value means
+// "none".
 type HardState struct{ Term, Vote, Commit uint64 }
 
 const (
-	sector         = 512 // bytes, which a disk writes completely or not at all
+	sector         = 512 // bytes that a disk writes atomically
 	groupMagic     = 0x6d776731
 	groupHeader    = 24
 	entryHeader    = 1 + 1 + 8 + 8 + 4
 	hardStateBytes = 1 + 3*8
-	markBytes      = 1 + 2*8
+	resetBytes     = 1 + 2*8
 )
 
 // Kinds of records in a group.
 const (
 	kindEntry     = 1
 	kindHardState = 2
-	kindMark      = 3
+	kindReset     = 3
 )
 
-// castagnoli returns the table of CRC-32C, which its first call makes.
+// castagnoli returns the CRC-32C table, which is built on first use.
 func castagnoli() *crc32.Table { return crc32.MakeTable(crc32.Castagnoli) }
 
 // padded rounds a size up to whole sectors.
 func padded(n int) int { return (n + sector - 1) &^ (sector - 1) }
 
-// A seed marks the groups of one use of a segment. It is random and secret, so that neither the
-// data of a client nor the old content of the segment can look like a valid group.
+// A seed identifies the groups written during one use of a segment file. It is random and secret,
+// so neither client data nor the file's old content can pass for a valid group.
 type seed uint64
 
-// tag is the part of the seed that each group has in clear.
+// tag returns the half of the seed that is stored in each group's header.
 func (s seed) tag() uint32 { return uint32(s >> 32) }
 
-// checksum is a CRC that begins with the seed.
+// checksum returns the CRC of b, initialized with the low half of the seed.
 func (s seed) checksum(b []byte) uint32 { return crc32.Update(uint32(s), castagnoli(), b) }
 
 // A groupWriter builds the bytes of one group.
 type groupWriter struct{ b []byte }
 
-// begin starts a group. It reuses the memory of the last one.
+// begin starts a new group, reusing the previous group's buffer.
 func (w *groupWriter) begin(seq uint64) {
 	w.b = append(w.b[:0], make([]byte, groupHeader)...)
 	binary.BigEndian.PutUint32(w.b, groupMagic)
@@ -74,13 +74,13 @@ func (w *groupWriter) hardState(hs HardState) {
 	w.b = binary.BigEndian.AppendUint64(w.b, hs.Commit)
 }
 
-func (w *groupWriter) mark(index, term uint64) {
-	w.b = append(w.b, kindMark)
+func (w *groupWriter) reset(index, term uint64) {
+	w.b = append(w.b, kindReset)
 	w.b = binary.BigEndian.AppendUint64(w.b, index)
 	w.b = binary.BigEndian.AppendUint64(w.b, term)
 }
 
-// bytes is the room the group takes in the file.
+// bytes returns the group's size in the file, including padding.
 func (w *groupWriter) bytes() int { return padded(len(w.b)) }
 
 // end returns the finished group for a segment with this seed, padded to whole
@@ -100,11 +100,11 @@ type group struct {
 	payload []byte
 }
 
-// bytes is the room the group takes in the file.
+// bytes returns the group's size in the file, including padding.
 func (g group) bytes() int64 { return int64(padded(groupHeader + len(g.payload))) }
 
 // readGroup decodes the group at the start of b. It returns false if the group is incomplete or
-// has another seed.
+// corrupt, or was written with another seed.
 func readGroup(b []byte, s seed) (group, bool) {
 	size, seq, ok := peekGroup(b, s)
 	if !ok || uint64(len(b)) < groupHeader+uint64(size) {
@@ -125,12 +125,12 @@ func peekGroup(b []byte, s seed) (size uint32, seq uint64, ok bool) {
 	return binary.BigEndian.Uint32(b[16:]), binary.BigEndian.Uint64(b[8:]), true
 }
 
-// A record is one item of a group: the field that kind names is set.
+// A record is one item of a group. kind determines which of the other fields is set.
 type record struct {
 	kind  uint8
 	entry Entry // Data aliases the group
 	hard  HardState
-	mark  struct{ index, term uint64 }
+	reset struct{ index, term uint64 }
 }
 
 var errRecord = errors.New("malformed record")
@@ -150,9 +150,9 @@ func readRecord(b []byte) (r record, rest []byte, err error) {
 	case len(b) >= hardStateBytes && b[0] == kindHardState:
 		r.hard = HardState{Term: u64(1), Vote: u64(9), Commit: u64(17)}
 		rest = b[hardStateBytes:]
-	case len(b) >= markBytes && b[0] == kindMark:
-		r.mark.index, r.mark.term = u64(1), u64(9)
-		rest = b[markBytes:]
+	case len(b) >= resetBytes && b[0] == kindReset:
+		r.reset.index, r.reset.term = u64(1), u64(9)
+		rest = b[resetBytes:]
 	default:
 		return record{}, nil, errRecord
 	}

@@ -2,8 +2,11 @@ package wal_test
 
 import (
 	"bytes"
+	"encoding/binary"
 	"errors"
 	"fmt"
+	"hash/crc32"
+	"io"
 	"math/rand/v2"
 	"slices"
 	"strings"
@@ -13,15 +16,14 @@ import (
 	"github.com/mwqueue/mw/zkserver/wal/waltest"
 )
 
-// tiny are options for logs small enough to damage at every byte.
-func tiny(fs wal.FS) wal.Options {
+// tinyOptions returns options for a log small enough to corrupt at every byte.
+func tinyOptions(fs wal.FS) wal.Options {
 	return wal.Options{Dir: dir, FS: fs, SegmentBytes: 4 << 10, MaxGroupBytes: 2 << 10, WatermarkEvery: -1}
 }
 
 const tinyEntries = 9
 
-// tinyLog makes a log of two segments, the last group of more than one sector.
-// Its last segment was used before.
+// tinyLog writes a log of two segments whose last group spans more than one sector.
 func tinyLog(t *testing.T, o wal.Options) {
 	t.Helper()
 	l, err := wal.Open(o)
@@ -42,8 +44,8 @@ func longEntry(i uint64) wal.Entry {
 	return wal.Entry{Index: i, Term: 1, Data: bytes.Repeat([]byte{byte(i)}, 700)}
 }
 
-// tinyHolds returns how many entries the log holds, and an error unless they
-// are the first ones, exactly as written.
+// tinyHolds returns the number of entries in the log. It returns an error unless they are an exact
+// prefix of the entries that tinyLog wrote.
 func tinyHolds(l *wal.Log) (uint64, error) {
 	_, last := l.Bounds()
 	if last > tinyEntries {
@@ -62,11 +64,11 @@ func tinyHolds(l *wal.Log) (uint64, error) {
 	return last, nil
 }
 
-// damages are ways to destroy a file at an offset.
+// damages lists ways to corrupt a file at an offset.
 var damages = []struct {
 	name string
 	size int // how many bytes it touches
-	step int // how far apart it is done
+	step int // distance between the offsets to try
 	do   func(b []byte, at int) []byte
 }{
 	{"flip", 1, 1, func(b []byte, at int) []byte { b[at] ^= 0x10; return b }},
@@ -76,16 +78,16 @@ var damages = []struct {
 	{"zero to end", 1 << 20, 5, func(b []byte, at int) []byte { clear(b[at:]); return b }},
 }
 
-// Every byte of every file of a closed log is damaged in five ways. Nothing
-// may be lost, since everything was synced: the log is whole or refused.
+// Every byte of every file is corrupted in five ways. All entries were synced, so Open must either
+// recover them all or fail.
 func TestDamageNeverLosesSyncedEntries(t *testing.T) {
 	for _, stop := range []string{"closed", "killed"} {
 		t.Run(stop, func(t *testing.T) {
 			disk := waltest.New(1)
-			tinyLog(t, tiny(disk))
+			tinyLog(t, tinyOptions(disk))
 			disk = disk.Clone()
 			if stop == "closed" {
-				l := open(t, tiny(disk))
+				l := open(t, tinyOptions(disk))
 				if err := l.Close(); err != nil {
 					t.Fatal(err)
 				}
@@ -107,11 +109,11 @@ func TestDamageNeverLosesSyncedEntries(t *testing.T) {
 	}
 }
 
-// Without a watermark, damage that looks like a torn tail may cost groups, but
-// none before the damage, and none if a good group lies behind it.
+// Without a watermark, corruption that looks like a torn tail may lose groups. It must not lose
+// groups before the corruption, or any group if a valid group follows.
 func TestDamageWithoutWatermarkCutsOnlyTheTail(t *testing.T) {
 	disk := waltest.New(1)
-	o := tiny(disk)
+	o := tinyOptions(disk)
 	o.WatermarkEvery = 1 << 40
 	tinyLog(t, o)
 	disk = disk.Clone()
@@ -137,18 +139,18 @@ func TestDamageWithoutWatermarkCutsOnlyTheTail(t *testing.T) {
 	}
 }
 
-// damageEverywhere opens the log after each damage to a file. It must be
-// refused with one line that names a file, or check must be content with it.
-// The bytes damaged are passed to check.
+// damageEverywhere corrupts a file in every way at every offset, and opens the log each time.
+// Either Open must fail with a single-line error that names a file, or check must return nil. check
+// receives the corrupted byte range.
 func damageEverywhere(t *testing.T, disk *waltest.Disk, name string, check func(l *wal.Log, from, to int) error) {
 	t.Helper()
 	opened, refused := 0, 0
 	size := len(disk.Bytes(name))
 	for _, damage := range damages {
-		for at := 0; at < size; at += damage.step * everyByte {
+		for at := 0; at < size; at += damage.step * damageStride {
 			d := disk.Clone()
 			d.SetBytes(name, damage.do(d.Bytes(name), at))
-			l, err := wal.Open(tiny(d))
+			l, err := wal.Open(tinyOptions(d))
 			if err == nil {
 				opened++
 				err = check(l, at, min(size, at+damage.size))
@@ -176,12 +178,12 @@ func oneLineOfDamage(err error) error {
 	return fmt.Errorf("names no file: %q", err)
 }
 
-// A power cut tears the group that was being written. The log must be cut
-// there, and go on.
+// A power failure tears the group being written. Recovery must truncate the log there, and the log
+// must remain usable.
 func TestTornTailIsCut(t *testing.T) {
 	for torn := 1; torn < 1536; torn += 37 {
 		disk := waltest.New(1)
-		l := open(t, tiny(disk))
+		l := open(t, tinyOptions(disk))
 		appendEach(t, l, 1, 1, 3)
 		before := slices.Clone(disk.Bytes(dir + "/0000000000000001.log"))
 		if err := l.Append(wal.HardState{}, []wal.Entry{{Index: 4, Term: 1, Data: bytes.Repeat([]byte{7}, 1400)}}); err != nil {
@@ -193,11 +195,11 @@ func TestTornTailIsCut(t *testing.T) {
 
 		d := disk.Clone()
 		d.SetBytes(dir+"/0000000000000001.log", before)
-		d.SetBytes(dir+"/WATERMARK", make([]byte, 512)) // of the moment before
-		l = open(t, tiny(d))
+		d.SetBytes(dir+"/WATERMARK", make([]byte, 512)) // the watermark must not cover the torn group
+		l = open(t, tinyOptions(d))
 		_, last := l.Bounds()
 		r := l.Recovered()
-		if torn > 1445 { // all but padding
+		if torn > 1445 { // everything except padding was written
 			if last != 4 {
 				t.Fatalf("%d bytes: last = %d", torn, last)
 			}
@@ -207,7 +209,7 @@ func TestTornTailIsCut(t *testing.T) {
 			t.Fatalf("%d bytes: last = %d, torn = %+v", torn, last, r.Torn)
 		}
 		appendEach(t, l, 4, 1, 10)
-		check(t, l, 13, 1)
+		checkEntries(t, l, 13, 1)
 	}
 }
 
@@ -238,11 +240,11 @@ func TestGarbageLongerThanAGroupIsRefused(t *testing.T) {
 	}
 }
 
-// Segments are used again with their old groups in them. These are valid, but
-// neither the log's nor a sign of damage, wherever the new tail lies.
+// Recycled segments still contain old groups. Recovery must treat them neither as log data nor as
+// damage, wherever the new tail is.
 func TestOldGroupsInARecycledSegmentAreIgnored(t *testing.T) {
 	disk := waltest.New(1)
-	o := small(disk)
+	o := smallOptions(disk)
 	l := open(t, o)
 	next := uint64(1)
 	for range 300 {
@@ -256,7 +258,7 @@ func TestOldGroupsInARecycledSegmentAreIgnored(t *testing.T) {
 				t.Fatal(err)
 			}
 		}
-		copied := open(t, small(disk.Clone()))
+		copied := open(t, smallOptions(disk.Clone()))
 		if _, last := copied.Bounds(); last != next {
 			t.Fatalf("last = %d after %d", last, next)
 		}
@@ -268,4 +270,150 @@ func TestOldGroupsInARecycledSegmentAreIgnored(t *testing.T) {
 	if disk.Used() > 100<<10 {
 		t.Errorf("%d bytes used: segments were not recycled", disk.Used())
 	}
+}
+
+// forged returns data that contains a fake group header at every offset within a sector, so that
+// some headers end up sector-aligned in the log. Anyone who knows the format can build these
+// headers without the segment's seed.
+func forged(seq uint64, size uint32) []byte {
+	g := make([]byte, 24)
+	binary.BigEndian.PutUint32(g, 0x6d776731)
+	binary.BigEndian.PutUint64(g[8:], seq)
+	binary.BigEndian.PutUint32(g[16:], size)
+	binary.BigEndian.PutUint32(g[4:], crc32.Checksum(g[8:], crc32.MakeTable(crc32.Castagnoli)))
+	b := make([]byte, 512*513)
+	for at := 0; at+len(g) <= len(b); at += 513 {
+		copy(b[at:], g)
+	}
+	return b
+}
+
+// Clients control the stored data. That data must not pass for log groups when the segment is
+// recycled.
+func TestForgedGroupsAreIgnored(t *testing.T) {
+	for _, size := range []uint32{0, 200 << 10} {
+		disk := waltest.New(1)
+		o := wal.Options{Dir: dir, FS: disk, SegmentBytes: 1 << 20, WatermarkEvery: -1}
+		l := open(t, o)
+		next := uint64(1)
+		add := func(data []byte) {
+			t.Helper()
+			if err := l.Append(wal.HardState{Term: 1}, []wal.Entry{{Index: next, Term: 1, Data: data}}); err != nil {
+				t.Fatal(err)
+			}
+			next++
+		}
+		for range 12 {
+			add(forged(1<<40, size))
+		}
+		for range 2 { // advance step by step into a recycled segment
+			if err := l.Truncate(next-1, 1); err != nil {
+				t.Fatal(err)
+			}
+			for range 7 {
+				add(make([]byte, 100_000))
+				killed := o
+				killed.FS = disk.Clone()
+				copied, err := wal.Open(killed)
+				if err != nil {
+					t.Fatalf("entry %d: %v", next-1, err)
+				}
+				if _, last := copied.Bounds(); last != next-1 || copied.Recovered().Torn != nil {
+					t.Fatalf("last = %d after %d, recovery = %+v", last, next-1, copied.Recovered())
+				}
+				copied.Close()
+			}
+		}
+		if err := l.Close(); err != nil {
+			t.Fatal(err)
+		}
+		l = open(t, o)
+		if _, last := l.Bounds(); !l.Recovered().Clean || last != next-1 {
+			t.Errorf("last = %d, recovery = %+v", last, l.Recovered())
+		}
+	}
+}
+
+// A recycled segment gets a new seed, so its old groups are invalid even if their sequence numbers
+// would fit.
+func TestEachUseOfASegmentHasItsOwnSeed(t *testing.T) {
+	disk := waltest.New(1)
+	l := open(t, smallOptions(disk))
+	seeds := map[string]bool{}
+	for next := uint64(1); next < 200; next += 20 {
+		appendEach(t, l, next, 1, 20)
+		if err := l.Truncate(next+18, 1); err != nil {
+			t.Fatal(err)
+		}
+		names, _ := disk.ReadDir(dir)
+		for _, name := range names {
+			if b := disk.Bytes(dir + "/" + name); bytes.HasPrefix(b, []byte("mwlog")) {
+				seeds[string(b[24:32])+string(b[88:96])] = true // segment number and seed
+			}
+		}
+	}
+	bySeed := map[string]bool{}
+	for s := range seeds {
+		bySeed[s[8:]] = true
+	}
+	if len(seeds) < 10 || len(bySeed) != len(seeds) {
+		t.Errorf("%d seeds for %d uses", len(bySeed), len(seeds))
+	}
+}
+
+// FuzzOpen replaces one file of a data directory with arbitrary bytes. Open must either fail or
+// return a log whose entries can be read.
+func FuzzOpen(f *testing.F) {
+	id := wal.SnapshotID{Index: 2, Term: 1}
+	clean := waltest.New(1)
+	options := wal.Options{Dir: "/data", FS: clean, SegmentBytes: 8 << 10}
+	l, err := wal.Open(options)
+	if err != nil {
+		f.Fatal(err)
+	}
+	for i := range uint64(4) {
+		if err := l.Append(wal.HardState{Term: 1, Commit: i}, []wal.Entry{{Index: 1 + i, Term: 1, Data: make([]byte, 100)}}); err != nil {
+			f.Fatal(err)
+		}
+	}
+	writeSnapshot(f, l, id, []byte("content"))
+	if err := l.Mark(); err != nil {
+		f.Fatal(err)
+	}
+	snapshot := l.File(id)
+	if err := l.Close(); err != nil {
+		f.Fatal(err)
+	}
+	files := []string{"/data/IDENTITY", "/data/WATERMARK", snapshot}
+	names, err := clean.ReadDir("/data")
+	if err != nil {
+		f.Fatal(err)
+	}
+	for _, name := range names {
+		files = append(files, "/data/"+name)
+	}
+	for i, name := range files {
+		f.Add(byte(i), clean.Bytes(name))
+	}
+	f.Fuzz(func(t *testing.T, which byte, content []byte) {
+		disk := clean.Clone()
+		disk.SetBytes(files[int(which)%len(files)], content)
+		options := options
+		options.FS = disk
+		l, err := wal.Open(options)
+		if err != nil {
+			return
+		}
+		defer l.Close()
+		base, last := l.Bounds()
+		if last > base {
+			if _, err := l.Entries(base+1, last+1, 1<<20); err != nil {
+				t.Errorf("opened, but its entries cannot be read: %v", err)
+			}
+		}
+		if r, err := l.OpenSnapshot(id); err == nil {
+			_, _ = io.Copy(io.Discard, r)
+			r.Close()
+		}
+	})
 }

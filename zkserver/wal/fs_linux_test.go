@@ -5,8 +5,9 @@ import (
 	"testing"
 )
 
-// A file that has refused one direct write is slower from then on, and nothing else would show it.
-func TestZerosAreWrittenDirectlyWhereTheLogIs(t *testing.T) {
+// After one rejected direct write, a file permanently falls back to slower buffered writes. No
+// other test would detect that zeroFill causes this.
+func TestZeroFillKeepsDirectIOEnabled(t *testing.T) {
 	create := func() *osFile {
 		f, err := OS.Create(filepath.Join(t.TempDir(), "segment"))
 		if err != nil {
@@ -28,7 +29,7 @@ func TestZerosAreWrittenDirectlyWhereTheLogIs(t *testing.T) {
 		t.Fatal(err)
 	}
 	done, err := filled.direct.write(filled.File, zeros, 0)
-	if want := !written.direct.refused; err != nil || done != want {
+	if want := !written.direct.unsupported; err != nil || done != want {
 		t.Errorf("zeros are written directly: %t, %v; a group: %t", done, err, want)
 	}
 }

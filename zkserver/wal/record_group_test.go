@@ -7,14 +7,14 @@ import (
 
 const fuzzSeed = seed(0x0123456789abcdef)
 
-// FuzzGroup: whatever the bytes, decoding neither fails hard nor allocates
-// more than them, and what decodes encodes to the same group.
+// FuzzGroup checks that the decoders do not panic on any input, and that a decoded group encodes to
+// the same bytes.
 func FuzzGroup(f *testing.F) {
 	var w groupWriter
 	w.begin(7)
 	w.entry(Entry{Index: 3, Term: 2, Type: 1, Data: []byte("data")})
 	w.hardState(HardState{Term: 2, Vote: 1, Commit: 3})
-	w.mark(9, 4)
+	w.reset(9, 4)
 	f.Add(bytes.Clone(w.end(fuzzSeed)))
 	w.begin(0)
 	f.Add(bytes.Clone(w.end(fuzzSeed)))
@@ -38,8 +38,8 @@ func FuzzGroup(f *testing.F) {
 				w.entry(rec.entry)
 			case kindHardState:
 				w.hardState(rec.hard)
-			case kindMark:
-				w.mark(rec.mark.index, rec.mark.term)
+			case kindReset:
+				w.reset(rec.reset.index, rec.reset.term)
 			}
 		}
 		if got := w.end(fuzzSeed)[groupHeader:]; !bytes.HasPrefix(got, g.payload) {

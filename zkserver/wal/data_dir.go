@@ -13,7 +13,7 @@ import (
 	"strings"
 )
 
-// formatVersion is the format of everything in the directory.
+// formatVersion is the format version of all files in the data directory.
 const formatVersion = 1
 
 const (
@@ -29,45 +29,45 @@ type directory struct {
 	path string
 	lock io.Closer
 
-	names Dir // kept open, so that a sync needs no new descriptor
+	handle Dir // kept open, so that syncing the directory needs no new file descriptor
 
-	log   uint64 // random number of this directory, in every file
+	logID uint64 // random ID of this log, stored in the identity file, segments and snapshots
 	extra []byte // the caller's lines of the identity file
 }
 
 func (d *directory) file(name string) string { return filepath.Join(d.path, name) }
 
-// openDirectory creates or opens a data directory. For a new one, extra returns the caller's
-// lines of the identity file.
+// openDirectory creates or opens a data directory and locks it. For a new directory, it calls extra
+// to get the caller's lines of the identity file.
 func openDirectory(fsys FS, path string, extra func() []byte) (*directory, error) {
 	d := &directory{fs: fsys, path: path}
 	if err := fsys.MkdirAll(path); err != nil {
 		return nil, fmt.Errorf("make data directory %s: %w", path, err)
 	}
-	err := d.vet()
+	err := d.checkNotForeign()
 	if err != nil {
 		return nil, err
 	}
 	if d.lock, err = fsys.Lock(d.file(lockFile)); err != nil {
 		return nil, fmt.Errorf("data directory %s: %w", path, err)
 	}
-	if d.names, err = fsys.OpenDir(path); err != nil {
+	if d.handle, err = fsys.OpenDir(path); err != nil {
 		d.lock.Close()
 		return nil, fmt.Errorf("open data directory: %w", err)
 	}
-	if err := d.identify(extra); err != nil {
+	if err := d.loadIdentity(extra); err != nil {
 		d.close()
 		return nil, err
 	}
 	return d, nil
 }
 
-// close releases the directory, the lock last.
-func (d *directory) close() error { return errors.Join(d.names.Close(), d.lock.Close()) }
+// close closes the directory and then releases the lock.
+func (d *directory) close() error { return errors.Join(d.handle.Close(), d.lock.Close()) }
 
-// vet refuses a directory with files of other programs, before anything is written to it, even
-// the lock.
-func (d *directory) vet() error {
+// checkNotForeign rejects a directory that has no identity file but contains other programs' files.
+// It runs before anything is written, even the lock file.
+func (d *directory) checkNotForeign() error {
 	names, err := d.fs.ReadDir(d.path)
 	if err != nil {
 		return fmt.Errorf("list data directory: %w", err)
@@ -76,16 +76,16 @@ func (d *directory) vet() error {
 		return nil
 	}
 	for _, name := range names {
-		if !ours(name) && name != "lost+found" {
-			return fmt.Errorf("data directory %s: %w: it has no %s but other files, such as %s: give an empty directory, or one that mw made",
+		if !isLogFile(name) && name != "lost+found" {
+			return fmt.Errorf("data directory %s: %w: it has no %s but contains other files, such as %s; use an empty directory or one that mw created",
 				d.path, ErrForeign, identityFile, name)
 		}
 	}
 	return nil
 }
 
-// ours reports whether a file name is one of this package.
-func ours(name string) bool {
+// isLogFile reports whether name is one of the file names that this package uses.
+func isLogFile(name string) bool {
 	switch name {
 	case lockFile, identityFile, watermarkFile, listFile:
 		return true
@@ -94,17 +94,17 @@ func ours(name string) bool {
 	_, spare := parseNumber(name, spareSuffix)
 	_, snapshot := parseSnapshot(name, snapshotSuffix)
 	_, bad := parseSnapshot(name, snapshotSuffix+badSuffix)
-	return segment || spare || snapshot || bad || halfMade(name)
+	return segment || spare || snapshot || bad || isTempFile(name)
 }
 
-// halfMade reports whether a file name is one of this package for an incomplete file.
-func halfMade(name string) bool {
+// isTempFile reports whether name is the name of one of this package's incomplete files.
+func isTempFile(name string) bool {
 	name, ok := strings.CutSuffix(name, tempSuffix)
-	return ok && !strings.HasSuffix(name, tempSuffix) && ours(name)
+	return ok && !strings.HasSuffix(name, tempSuffix) && isLogFile(name)
 }
 
-// identify reads the identity file, or creates it in a new directory.
-func (d *directory) identify(extra func() []byte) error {
+// loadIdentity reads the identity file, or creates it in a new directory.
+func (d *directory) loadIdentity(extra func() []byte) error {
 	b, err := readFile(d.fs, d.file(identityFile))
 	if err == nil {
 		return d.decodeIdentity(b)
@@ -117,24 +117,25 @@ func (d *directory) identify(extra func() []byte) error {
 		return fmt.Errorf("list data directory: %w", err)
 	}
 	for _, name := range names {
-		if ours(name) && name != lockFile && !halfMade(name) {
+		if isLogFile(name) && name != lockFile && !isTempFile(name) {
 			return &DamageError{File: d.file(identityFile), Reason: "missing, but there is " + name}
 		}
 	}
-	d.log = rand.Uint64()
+	d.logID = rand.Uint64()
 	if extra != nil {
 		d.extra = extra()
 	}
 	return d.replaceFile(identityFile, d.encodeIdentity())
 }
 
-// SetIdentity replaces the caller's lines of the identity file. They are on the disk when it
-// returns nil; after an earlier power cut the file has either the old or the new lines.
+// SetIdentity atomically replaces the caller's lines of the identity file. The new lines are
+// durable once it returns nil. After a power failure during the call, the file has either the old
+// or the new lines.
 func (l *Log) SetIdentity(lines []byte) error {
 	d := *l.dir
 	d.extra = slices.Clone(lines)
 	if err := d.replaceFile(identityFile, d.encodeIdentity()); err != nil {
-		return failure(err)
+		return classifyError(err)
 	}
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -143,7 +144,7 @@ func (l *Log) SetIdentity(lines []byte) error {
 }
 
 func (d *directory) encodeIdentity() []byte {
-	b := fmt.Appendf(nil, "mw data directory, format %d\nlog %016x\n%s", formatVersion, d.log, d.extra)
+	b := fmt.Appendf(nil, "mw data directory, format %d\nlog %016x\n%s", formatVersion, d.logID, d.extra)
 	return fmt.Appendf(b, "crc32c %08x\n", crc32.Checksum(b, castagnoli()))
 }
 
@@ -161,7 +162,7 @@ func (d *directory) decodeIdentity(b []byte) error {
 	}
 	end := strings.LastIndex(rest, "crc32c ")
 	logLine, extra, _ := strings.Cut(rest[:max(end, 0)], "\n")
-	if d.log, err = strconv.ParseUint(strings.TrimPrefix(logLine, "log "), 16, 64); err != nil {
+	if d.logID, err = strconv.ParseUint(strings.TrimPrefix(logLine, "log "), 16, 64); err != nil {
 		return damaged("no log number")
 	}
 	d.extra = []byte(extra)
@@ -171,18 +172,17 @@ func (d *directory) decodeIdentity(b []byte) error {
 	return nil
 }
 
-// replaceFile writes a small file so that after a power cut either the old or the new one
-// exists, complete.
+// replaceFile atomically and durably replaces a small file.
 func (d *directory) replaceFile(name string, content []byte) error {
 	err := d.writeFile(name+tempSuffix, content)
 	if err == nil {
 		err = d.fs.Rename(d.file(name+tempSuffix), d.file(name))
 	}
 	if err == nil {
-		err = d.names.Sync()
+		err = d.handle.Sync()
 	}
 	if err != nil {
-		return fmt.Errorf("write %s: %w", d.file(name), noSpace(err))
+		return fmt.Errorf("write %s: %w", d.file(name), wrapDiskFull(err))
 	}
 	return nil
 }
@@ -208,7 +208,7 @@ func readFile(fsys FS, name string) ([]byte, error) {
 	return readAll(f, nil)
 }
 
-// readAll reads a file into b, or into new memory if b is too small.
+// readAll reads a whole file, reusing b if it is large enough.
 func readAll(f File, b []byte) ([]byte, error) {
 	size, err := f.Size()
 	if err != nil {
@@ -219,4 +219,22 @@ func readAll(f File, b []byte) ([]byte, error) {
 		return nil, err
 	}
 	return b, nil
+}
+
+// List returns the data last written by SetList, or nil.
+func (l *Log) List() ([]byte, error) {
+	b, err := readFile(l.dir.fs, l.dir.file(listFile))
+	if err != nil && !errors.Is(err, fs.ErrNotExist) {
+		return nil, fmt.Errorf("read %s: %w", l.dir.file(listFile), err)
+	}
+	return b, nil
+}
+
+// SetList atomically replaces the file LIST with b, which the log does not interpret. Versions of
+// mw that do not use the file ignore it.
+func (l *Log) SetList(b []byte) error {
+	if err := l.dir.replaceFile(listFile, b); err != nil {
+		return classifyError(err)
+	}
+	return nil
 }

@@ -35,8 +35,9 @@ func TestEachNewDirectoryIsSyncedIntoItsParent(t *testing.T) {
 	}
 }
 
-// What WriteSync writes past the page cache must be what readers see who have the old page there.
-func TestWhatWriteSyncWritesIsRead(t *testing.T) {
+// Data that WriteSync writes with direct I/O must be visible to readers, even if the old page is
+// cached.
+func TestWriteSyncIsVisibleToReads(t *testing.T) {
 	name := filepath.Join(t.TempDir(), "segment")
 	f, err := OS.Create(name)
 	if err != nil {
@@ -61,6 +62,32 @@ func TestWhatWriteSyncWritesIsRead(t *testing.T) {
 		got := make([]byte, len(want))
 		if _, err := f.ReadAt(got, 0); err != nil || !bytes.Equal(got, want) {
 			t.Fatalf("%d bytes at %d are not read as they were written: %v", size, off-size, err)
+		}
+	}
+}
+
+func TestZeroFillReplacesItsRangeAndNothingElse(t *testing.T) {
+	const before = fillStep + 5*sector // initial file size
+	for _, r := range []struct{ from, to int }{
+		{0, 2 * fillStep}, {sector, 2*fillStep + 3*sector}, {3 * sector, 4 * sector}, {100, fillStep + 200},
+		{before, before + sector}, {sector, sector},
+	} {
+		name, want := filepath.Join(t.TempDir(), "segment"), bytes.Repeat([]byte{7}, before)
+		f, err := OS.Create(name)
+		if err != nil {
+			t.Fatal(err)
+		}
+		defer f.Close()
+		if _, err := f.WriteAt(want, 0); err != nil {
+			t.Fatal(err)
+		}
+		if err := zeroFill(f, int64(r.from), int64(r.to)); err != nil {
+			t.Fatalf("%+v: %v", r, err)
+		}
+		want = append(want, make([]byte, max(0, r.to-before))...)
+		clear(want[r.from:r.to])
+		if got, err := os.ReadFile(name); err != nil || !bytes.Equal(got, want) {
+			t.Errorf("%+v: the file's %d bytes are not the %d that are wanted: %v", r, len(got), len(want), err)
 		}
 	}
 }

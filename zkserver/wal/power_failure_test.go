@@ -20,7 +20,7 @@ var (
 	seedsFlag = flag.Uint64("seeds", 150, "run the power cuts of this many seeds")
 )
 
-// eachSeed runs f for each seed, as a test of that name.
+// eachSeed runs f for each seed that the flags select, and stops at the first failure.
 func eachSeed(t *testing.T, f func(t *testing.T, seed uint64)) {
 	if *seedFlag != 0 {
 		f(t, *seedFlag)
@@ -34,20 +34,19 @@ func eachSeed(t *testing.T, f func(t *testing.T, seed uint64)) {
 	}
 }
 
-// A life is one run of a process on a log, against a model of what the log
-// must hold.
-type life struct {
+// A crashSim runs a random workload on a log across crashes, and compares the log with a model.
+type crashSim struct {
 	rng  *rand.Rand
 	disk *waltest.Disk
 	log  *wal.Log
 
-	model          // what is acknowledged
-	maybe   *model // what will be if the call under way has happened
-	snaps   map[wal.SnapshotID][]byte
-	version uint64 // makes contents differ
+	model           // the acknowledged state
+	inFlight *model // the state if the call in progress took effect
+	snaps    map[wal.SnapshotID][]byte
+	version  uint64 // makes each entry's data unique
 }
 
-// A model is what a log should hold.
+// A model is the expected content of a log.
 type model struct {
 	base    uint64 // truncated up to here; the log may hold more
 	entries []wal.Entry
@@ -61,8 +60,8 @@ func (m model) last() uint64 {
 	return m.entries[len(m.entries)-1].Index
 }
 
-// same reports how the log differs from the model.
-func (m model) same(l *wal.Log) error {
+// compare returns an error if the log differs from the model.
+func (m model) compare(l *wal.Log) error {
 	base, last := l.Bounds()
 	if last != m.last() || base > m.base {
 		return fmt.Errorf("log has %d to %d, want %d to %d", base+1, last, m.base+1, m.last())
@@ -82,8 +81,8 @@ func (m model) same(l *wal.Log) error {
 	return nil
 }
 
-// appendSome appends a few entries, sometimes over others.
-func (l *life) appendSome() error {
+// appendSome appends a few entries, which sometimes overwrite existing entries.
+func (l *crashSim) appendSome() error {
 	next := model{base: l.base, entries: slices.Clone(l.entries), hard: l.hard}
 	first := l.last() + 1
 	if keep := max(l.base, l.hard.Commit); l.rng.IntN(4) == 0 && l.last() > keep {
@@ -100,16 +99,16 @@ func (l *life) appendSome() error {
 	}
 	next.entries = append(next.entries, group...)
 	next.hard.Commit = max(next.hard.Commit, first-1)
-	l.maybe = &next
+	l.inFlight = &next
 	if err := l.log.Append(next.hard, group); err != nil {
 		return err
 	}
-	l.model, l.maybe = next, nil
+	l.model, l.inFlight = next, nil
 	return nil
 }
 
-// snapshot writes a snapshot of some entry and truncates the log before it.
-func (l *life) snapshot() error {
+// snapshot writes a snapshot at the commit index and truncates the log up to it.
+func (l *crashSim) snapshot() error {
 	if l.hard.Commit <= l.base {
 		return nil
 	}
@@ -132,9 +131,9 @@ func (l *life) snapshot() error {
 	return l.log.Truncate(id.Index, id.Term)
 }
 
-// checkSnapshots reads all snapshots there are: each must be whole, and the
-// newest one that was acknowledged must be there.
-func (l *life) checkSnapshots() error {
+// checkSnapshots checks that every snapshot is intact, and that the newest acknowledged snapshot
+// exists.
+func (l *crashSim) checkSnapshots() error {
 	ids, err := l.log.Snapshots()
 	if err != nil {
 		return err
@@ -160,19 +159,19 @@ func (l *life) checkSnapshots() error {
 	return nil
 }
 
-// live opens the log and works on it until the disk fails.
-func (l *life) live() error {
+// runUntilCrash opens and verifies the log, and then runs random operations until the disk fails.
+func (l *crashSim) runUntilCrash() error {
 	var err error
-	if l.log, err = wal.Open(small(l.disk)); err != nil {
+	if l.log, err = wal.Open(smallOptions(l.disk)); err != nil {
 		return err
 	}
-	if err := l.model.same(l.log); err != nil {
-		if l.maybe == nil || l.maybe.same(l.log) != nil {
+	if err := l.model.compare(l.log); err != nil {
+		if l.inFlight == nil || l.inFlight.compare(l.log) != nil {
 			return fmt.Errorf("after recovery: %w", err)
 		}
-		l.model = *l.maybe
+		l.model = *l.inFlight
 	}
-	l.maybe = nil
+	l.inFlight = nil
 	if err := l.checkSnapshots(); err != nil {
 		return fmt.Errorf("after recovery: %w", err)
 	}
@@ -193,9 +192,9 @@ func (l *life) live() error {
 	}
 }
 
-// run lives several times, each until the power is cut or the process killed
-// at some call that changes the disk.
-func (l *life) run(inject func(op waltest.Op, name string) error) error {
+// run simulates several process lifetimes. Each ends with a power failure or a kill at a random
+// disk operation.
+func (l *crashSim) run(inject func(op waltest.Op, name string) error) error {
 	for range 6 {
 		left := l.rng.IntN(120)
 		l.disk.Inject(func(op waltest.Op, name string) error {
@@ -204,7 +203,7 @@ func (l *life) run(inject func(op waltest.Op, name string) error) error {
 			}
 			return inject(op, name)
 		})
-		if err := l.live(); !errors.Is(err, waltest.ErrPowerCut) {
+		if err := l.runUntilCrash(); !errors.Is(err, waltest.ErrPowerCut) {
 			return err
 		}
 		if l.rng.IntN(3) == 0 {
@@ -216,8 +215,8 @@ func (l *life) run(inject func(op waltest.Op, name string) error) error {
 	return nil
 }
 
-func newLife(seed uint64) *life {
-	return &life{
+func newCrashSim(seed uint64) *crashSim {
+	return &crashSim{
 		rng: rand.New(rand.NewPCG(seed, 1)), disk: waltest.New(seed),
 		snaps: map[wal.SnapshotID][]byte{},
 	}
@@ -225,28 +224,28 @@ func newLife(seed uint64) *life {
 
 func TestPowerCutLosesNothingAcknowledged(t *testing.T) {
 	eachSeed(t, func(t *testing.T, seed uint64) {
-		if err := newLife(seed).run(func(waltest.Op, string) error { return nil }); err != nil {
+		if err := newCrashSim(seed).run(func(waltest.Op, string) error { return nil }); err != nil {
 			t.Fatalf("seed %d: %v", seed, err)
 		}
 	})
 }
 
-// The test above must be able to fail: with each kind of sync left out, some
-// seed must notice.
+// This test validates TestPowerCutLosesNothingAcknowledged: if any kind of sync is skipped, at
+// least one seed must fail.
 func TestPowerCutNoticesAMissingSync(t *testing.T) {
 	for _, planted := range []struct {
 		name string
 		op   waltest.Op
 		file string
 	}{
-		{"segment", waltest.OpSync, ".spare"}, // the name under which it was opened
+		{"segment", waltest.OpSync, ".spare"}, // a segment is opened while it is still named as a spare
 		{"rewritten segment", waltest.OpSync, ".log.tmp"},
 		{"snapshot", waltest.OpSync, ".snap.tmp"},
 		{"directory", waltest.OpSyncDir, ""},
 	} {
 		t.Run(planted.name, func(t *testing.T) {
 			for seed := range uint64(200) {
-				err := newLife(seed).run(func(op waltest.Op, name string) error {
+				err := newCrashSim(seed).run(func(op waltest.Op, name string) error {
 					if op == planted.op && strings.HasSuffix(name, planted.file) {
 						return waltest.ErrLie
 					}
@@ -257,7 +256,7 @@ func TestPowerCutNoticesAMissingSync(t *testing.T) {
 					return
 				}
 			}
-			t.Error("not noticed")
+			t.Error("no seed detected the missing sync")
 		})
 	}
 }
