@@ -2,26 +2,26 @@ package wire
 
 // The permission bits of an [ACL].
 const (
-	PermRead   int32 = 1 << iota // data and children
-	PermWrite                    // data
-	PermCreate                   // children
-	PermDelete                   // children
-	PermAdmin                    // the ACL
+	PermRead   int32 = 1 << iota // read data, list children
+	PermWrite                    // set data
+	PermCreate                   // create children
+	PermDelete                   // delete children
+	PermAdmin                    // set the ACL
 
 	PermAll = PermRead | PermWrite | PermCreate | PermDelete | PermAdmin
 )
 
 // An ACL grants permissions on one znode to one identity.
 type ACL struct {
-	Perms  int32 // sum of Perm bits
+	Perms  int32 // bitwise OR of Perm bits
 	Scheme string
 	ID     string
 }
 
 func (r *ACL) Decode(d *Decoder) {
 	r.Perms = d.Int32()
-	r.Scheme = d.likely("world")
-	r.ID = d.likely("anyone")
+	r.Scheme = d.internedString("world")
+	r.ID = d.internedString("anyone")
 }
 
 func (r *ACL) Append(b []byte) []byte {
@@ -33,7 +33,7 @@ func (r *ACL) Append(b []byte) []byte {
 // minACL is the size of the shortest ACL on the wire.
 const minACL = 4 + 4 + 4
 
-// decodeACLs reads a vector of ACLs: nil for a null one, else not nil.
+// decodeACLs reads a vector of ACLs. It returns nil for a null vector or on an error.
 func decodeACLs(d *Decoder) []ACL {
 	n := d.count(minACL)
 	if n < 0 {
@@ -73,7 +73,7 @@ func (r *ID) Append(b []byte) []byte {
 // minID is the size of the shortest ID on the wire.
 const minID = 4 + 4
 
-// A WhoAmIResponse lists the identities of the connection that asked.
+// A WhoAmIResponse lists the identities of the requesting connection.
 type WhoAmIResponse struct{ IDs []ID }
 
 func (r *WhoAmIResponse) Decode(d *Decoder) {

@@ -1,7 +1,7 @@
-// Package wire turns the bytes of ZooKeeper's client protocol into records and
-// back. It knows the whole protocol of ZooKeeper 3.8, in both directions: a
-// server decodes requests and encodes replies, a client or a test does the
-// reverse. It does no I/O but [ReadFrame].
+// Package wire encodes and decodes the records of ZooKeeper's client protocol. It covers the whole
+// protocol of ZooKeeper 3.8 in both directions, for servers and for clients. It does no I/O except
+// in [ReadFrame]. This package is part of mw's implementation and is not meant for users. Its
+// exported names are kept for compatibility.
 //
 //	frame, err := wire.ReadFrame(conn, buf, wire.MaxFrame)
 //	d := wire.NewDecoder(frame)
@@ -18,42 +18,42 @@
 //
 // # Primitives
 //
-// All integers are big-endian and signed (Apache's name for the encoding is jute).
+// All integers are big-endian and signed. Apache ZooKeeper calls this encoding jute.
 //
 //	bool     1 byte: 0 or 1
 //	int32    4 bytes
 //	int64    8 bytes
 //	buffer   int32 length, bytes; length -1 is null
-//	string   as a buffer, of UTF-8
+//	string   a buffer that holds UTF-8
 //	vector   int32 count, elements; count -1 is null
-//	record   its fields one after the other, with nothing between
+//	record   its fields in order, without padding
 //
-// Null and empty data of a znode are not the same, and stay so: nil is null. A
-// null string or vector reads as an empty one and is never written, because
-// go-zookeeper cannot read it; a null path is a fault ([ErrNull]).
+// Null and empty znode data are distinct, and a nil slice represents null. A null string or vector
+// decodes as empty. It is never encoded, because go-zookeeper cannot read it. A null path is an
+// error ([ErrNull]).
 //
 // # Frames and the handshake
 //
-// Each message is a frame: its length as an int32, which does not count itself,
-// and its content. The first frame each way is the handshake:
+// Each message is a frame: an int32 length, which excludes the length field, followed by the
+// content. The first frame in each direction is the handshake:
 //
 //	client                                     server
 //	00 00 00 2d              length 45         00 00 00 25              length 37
 //	00 00 00 00              protocol 0        00 00 00 00              protocol 0
-//	00 00 00 00 00 00 00 00  last zxid seen    00 00 17 70              timeout that holds
+//	00 00 00 00 00 00 00 00  last zxid seen    00 00 17 70              negotiated timeout
 //	00 00 17 70              timeout 6000 ms   01 00 00 15 1c 05 00 00  session id
 //	00 00 00 00 00 00 00 00  session id, or 0  00 00 00 10              password, 16 bytes
 //	00 00 00 10              password, 16 bytes   d1 5e 75 8a … 35 ac
 //	   00 00 00 00 … 00 00                     00                       not read-only
-//	00                       read-only is no
+//	00                       not read-only
 //
-// The last byte of both is left out by old clients, and by the server to them.
+// Old clients omit the last byte, and the server then omits it from its response.
 //
 // # Requests and replies
 //
-// Every later frame from the client is a [RequestHeader] and the body of its op,
-// every later one from the server a [ReplyHeader] and, if its code is [OK], the
-// body of the reply. create "/app" with data "one" for all, and its reply:
+// Every later frame from the client is a [RequestHeader] followed by the op's body. Every later
+// frame from the server is a [ReplyHeader], followed by the reply's body if the code is [OK]. This
+// request creates "/app" with the data "one" and an open ACL:
 //
 //	00 00 00 36              length 54         00 00 00 18              length 24
 //	00 00 00 01              xid 1             00 00 00 01              xid 1
@@ -66,20 +66,20 @@
 //	   00 00 00 06 anyone    id
 //	00 00 00 00              flags: persistent
 //
-// Replies come in the order of the requests. Between them come events: frames
-// with xid -1 ([XidWatch]), zxid -1 and a [WatcherEvent]. Which record belongs to
-// which op is in [NewRequest] and [NewReply].
+// Replies are sent in request order. Watch events can appear between them, as frames with xid -1
+// ([XidWatch]), zxid -1 and a [WatcherEvent]. [NewRequest] and [NewReply] map each op to its
+// records.
 //
-// A multi is a list of (header, body) with a header at the end that says done; see
+// A multi is a list of (header, body) pairs, terminated by a header with Done set. See
 // [MultiHeader] and [MultiResponse].
 //
 // # Guarantees
 //
-// Decoding does not panic and allocates only in proportion to the bytes that are
-// there, whatever lengths they claim. What decodes encodes to the same number
-// of bytes, and to the same bytes if there was no null string or vector and every
-// bool was 0 or 1. Bytes behind the end of a record are ignored, as ZooKeeper
-// does. The tests hold all of this against recordings of Apache ZooKeeper 3.8.0.
+// Decoding never panics, and it allocates memory in proportion to the actual input, regardless of
+// declared lengths. A decoded record encodes to the same number of bytes. The bytes are identical
+// if the input had no null string or vector and every bool was 0 or 1. Trailing bytes after a
+// record are ignored, as in Apache ZooKeeper. The tests verify this against recordings of Apache
+// ZooKeeper 3.8.0.
 //
-// Source: zookeeper.jute of ZooKeeper 3.8 and its Java client's bytes.
+// Sources: zookeeper.jute of ZooKeeper 3.8, and the traffic of its Java client.
 package wire

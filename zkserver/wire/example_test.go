@@ -7,7 +7,7 @@ import (
 	"github.com/mwqueue/mw/zkserver/wire"
 )
 
-// A request as a client writes it and a server reads it.
+// A client encodes a request, and a server decodes it.
 func Example() {
 	b, start := wire.BeginFrame(nil)
 	b = (&wire.RequestHeader{Xid: 1, Op: wire.OpSetData}).Append(b)
@@ -26,7 +26,7 @@ func Example() {
 	r.Decode(&d)
 	fmt.Println(h.Op, r.Path, string(r.Data), d.Err())
 
-	// A server answers a body that does not decode with a code.
+	// A server replies with an error code if the body cannot be decoded.
 	var short wire.SetDataRequest
 	fmt.Println(wire.Decode(frame[8:20], &short), "is a", wire.MarshallingError)
 

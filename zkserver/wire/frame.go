@@ -16,16 +16,16 @@ const MaxFrame = 1<<20 - 1
 // limit. The stream cannot be read any further.
 var ErrFrameSize = errors.New("wire: frame size out of range")
 
-// frameStep is how much of a frame ReadFrame makes room for before the bytes
-// before it have arrived: a length alone must not cost memory.
+// frameStep is the amount that ReadFrame initially allocates for a frame. The buffer grows only as
+// data arrives, so a large declared length alone costs little memory.
 const frameStep = 64 << 10
 
-// ReadFrame reads one frame and returns its content, without the length. It
-// uses buf's storage when the frame fits its capacity, so the result is good
-// until the caller passes buf again; keep what it returns as the next buf.
+// ReadFrame reads one frame and returns its content without the length prefix. It reuses buf if the
+// frame fits in its capacity, so the result is valid only until buf is passed in again. Callers
+// should pass the result as the next buf.
 //
-// It returns io.EOF when r ends before the frame, io.ErrUnexpectedEOF when r
-// ends inside it, and [ErrFrameSize] when the length is negative or above limit.
+// It returns io.EOF if r ends before the frame, io.ErrUnexpectedEOF if r ends inside it, and
+// [ErrFrameSize] if the length is negative or exceeds limit.
 func ReadFrame(r io.Reader, buf []byte, limit int) ([]byte, error) {
 	buf = slices.Grow(buf[:0], 4)[:4]
 	if _, err := io.ReadFull(r, buf); err != nil {
@@ -53,14 +53,49 @@ func ReadFrame(r io.Reader, buf []byte, limit int) ([]byte, error) {
 	return buf, nil
 }
 
-// BeginFrame reserves the length of a frame at the end of b. The caller appends
-// the content and calls [EndFrame] with start.
+// BeginFrame appends a placeholder for a frame's length to b. The caller appends the content and
+// then calls [EndFrame] with start.
 func BeginFrame(b []byte) (_ []byte, start int) {
 	return append(b, 0, 0, 0, 0), len(b)
 }
 
-// EndFrame writes the length of the frame that began at start and ends with b.
+// EndFrame fills in the length of the frame that extends from start to the end of b.
 func EndFrame(b []byte, start int) []byte {
 	binary.BigEndian.PutUint32(b[start:], uint32(len(b)-start-4))
 	return b
+}
+
+// A RequestHeader starts every frame a client sends after the handshake.
+type RequestHeader struct {
+	Xid int32 // chosen by the client, repeated in the reply
+	Op  Op
+}
+
+func (r *RequestHeader) Decode(d *Decoder) {
+	r.Xid = d.Int32()
+	r.Op = Op(d.Int32())
+}
+
+func (r *RequestHeader) Append(b []byte) []byte {
+	b = AppendInt32(b, r.Xid)
+	return AppendInt32(b, int32(r.Op))
+}
+
+// A ReplyHeader starts every frame a server sends after the handshake.
+type ReplyHeader struct {
+	Xid  int32
+	Zxid int64 // a write's zxid, even if it failed; for a read, the last applied zxid
+	Err  Code  // a body follows only if Err is OK
+}
+
+func (r *ReplyHeader) Decode(d *Decoder) {
+	r.Xid = d.Int32()
+	r.Zxid = d.Int64()
+	r.Err = Code(d.Int32())
+}
+
+func (r *ReplyHeader) Append(b []byte) []byte {
+	b = AppendInt32(b, r.Xid)
+	b = AppendInt64(b, r.Zxid)
+	return AppendInt32(b, int32(r.Err))
 }

@@ -32,7 +32,7 @@ func TestReadFrame(t *testing.T) {
 		{"least negative", "\x80\x00\x00\x00", "", wire.ErrFrameSize},
 		{"nothing", "", "", io.EOF},
 		{"cut in the length", "\x00\x00", "", io.ErrUnexpectedEOF},
-		{"cut behind the length", "\x00\x00\x00\x05", "", io.ErrUnexpectedEOF},
+		{"cut after the length", "\x00\x00\x00\x05", "", io.ErrUnexpectedEOF},
 		{"cut in the content", "\x00\x00\x00\x05hell", "", io.ErrUnexpectedEOF},
 	}
 	for _, tt := range tests {
@@ -47,8 +47,8 @@ func TestReadFrame(t *testing.T) {
 	}
 }
 
-// TestReadFrameLeavesTheNext: one frame is read, not a byte more.
-func TestReadFrameLeavesTheNext(t *testing.T) {
+// TestReadFrameReadsExactlyOneFrame checks that ReadFrame consumes no bytes of the next frame.
+func TestReadFrameReadsExactlyOneFrame(t *testing.T) {
 	r := strings.NewReader(frameOf("one") + frameOf("") + frameOf("three"))
 	var buf []byte
 	for _, want := range []string{"one", "", "three"} {
@@ -80,9 +80,9 @@ func TestReadFrameUsesTheBufferWhenItFits(t *testing.T) {
 	}
 }
 
-// TestReadFrameGrowsWithWhatArrives: a length of 1 MiB with nothing behind it must
-// not cost 1 MiB.
-func TestReadFrameGrowsWithWhatArrives(t *testing.T) {
+// TestReadFrameGrowsIncrementally checks that a declared length of 1 MiB without data does not
+// allocate 1 MiB.
+func TestReadFrameGrowsIncrementally(t *testing.T) {
 	content := bytes.Repeat([]byte("0123456789abcdef"), 1<<16-1)
 	in := frameOf(string(content))
 	largest := 0
@@ -94,7 +94,7 @@ func TestReadFrameGrowsWithWhatArrives(t *testing.T) {
 		t.Fatal(err)
 	}
 	if largest > 64<<10 {
-		t.Errorf("%d bytes were made room for before any arrived", largest)
+		t.Errorf("%d bytes were allocated before any data arrived", largest)
 	}
 	got, err := wire.ReadFrame(iotest.HalfReader(strings.NewReader(in)), nil, wire.MaxFrame)
 	if err != nil || !bytes.Equal(got, content) {

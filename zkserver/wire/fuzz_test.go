@@ -7,8 +7,8 @@ import (
 	"github.com/mwqueue/mw/zkserver/wire"
 )
 
-// checkDecode holds what the package promises of any input: no panic; what
-// decodes encodes to as many bytes, which decode to the same.
+// checkDecode checks the package's guarantees for arbitrary input. Decoding must not panic, a
+// decoded record must encode to the same length, and that encoding must round-trip.
 func checkDecode(t *testing.T, b []byte, first, second wire.Record) {
 	d := wire.NewDecoder(b)
 	first.Decode(&d)
@@ -61,7 +61,7 @@ func FuzzReply(f *testing.F) {
 	})
 }
 
-// FuzzOther reads b as each of the records that are no body of an op.
+// FuzzOther decodes b as each record type that is not the body of an op.
 func FuzzOther(f *testing.F) {
 	for _, fr := range recording(f) {
 		f.Add(fr.bytes)
@@ -77,8 +77,8 @@ func FuzzOther(f *testing.F) {
 	})
 }
 
-// FuzzReadFrame reads frames from a stream until it ends, and wants the stream
-// back when it writes them.
+// FuzzReadFrame reads all frames from a stream, and checks that encoding them reproduces the
+// stream.
 func FuzzReadFrame(f *testing.F) {
 	f.Add([]byte(frameOf("one") + frameOf("") + frameOf("two")))
 	f.Add([]byte("\x00\x00\x10\x01"))

@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"os"
 	"slices"
+	"strconv"
 	"strings"
 	"testing"
 
@@ -21,8 +22,8 @@ type frame struct {
 	bytes   []byte // without the length
 }
 
-// TestRecordedConversationDecodes reads every frame of the recording, writes it
-// again and wants the same bytes. Nothing may be left over.
+// TestRecordedConversationDecodes checks that every recorded frame decodes completely and encodes
+// to the same bytes.
 func TestRecordedConversationDecodes(t *testing.T) {
 	for i, m := range replay(t, recording(t)) {
 		if m.err != nil {
@@ -43,7 +44,7 @@ func TestRecordedConversationDecodes(t *testing.T) {
 
 // TestRecordingHasEveryOp fails when an op was forgotten.
 func TestRecordingHasEveryOp(t *testing.T) {
-	// These need a server or client set up for them, or are never sent.
+	// These ops need a special server or client configuration, or are never sent on their own.
 	never := []wire.Op{wire.OpSASL, wire.OpCheck, wire.OpDeleteContainer}
 
 	seen := map[string]bool{}
@@ -60,9 +61,9 @@ func TestRecordingHasEveryOp(t *testing.T) {
 	}
 }
 
-// TestStatsReadAsTheReferenceReadsThem compares each Stat, field by field, with
-// what the Java client printed.
-func TestStatsReadAsTheReferenceReadsThem(t *testing.T) {
+// TestStatsMatchJavaClient compares each decoded Stat, field by field, with the Java client's
+// output.
+func TestStatsMatchJavaClient(t *testing.T) {
 	var got []string
 	for _, m := range replay(t, recording(t)) {
 		if strings.HasPrefix(m.what, "reply ") {
@@ -71,13 +72,12 @@ func TestStatsReadAsTheReferenceReadsThem(t *testing.T) {
 			}
 		}
 	}
-	told, err := os.ReadFile("testdata/told.txt")
+	printed, err := os.ReadFile("testdata/java-stats.txt")
 	if err != nil {
 		t.Fatal(err)
 	}
-	// The replies to calls whose Stat the client does not print are
-	// between those it does.
-	for want := range strings.Lines(string(told)) {
+	// The Java client does not print every Stat, so skip replies until the next match.
+	for want := range strings.Lines(string(printed)) {
 		want = strings.TrimSpace(want)
 		i := slices.Index(got, want)
 		if i < 0 {
@@ -114,18 +114,18 @@ func statLine(s wire.Stat) string {
 		s.Czxid, s.Mzxid, s.Ctime, s.Mtime, s.Version, s.Cversion, s.Aversion, s.EphemeralOwner, s.DataLength, s.NumChildren, s.Pzxid)
 }
 
-// A message is a frame and what it holds.
+// A message is a frame with its decoded records.
 type message struct {
 	frame   frame
 	what    string // "request create", "reply create", "event", …
 	op      wire.Op
 	records []wire.Record
-	left    int // bytes behind the last record
+	left    int // trailing bytes after the last record
 	err     error
 }
 
-// replay decodes frames as the two ends would: a reply by the op of the request
-// that has its xid.
+// replay decodes frames as the client and server would. It finds a reply's op through the request
+// with the same xid.
 func replay(t testing.TB, frames []frame) []message {
 	t.Helper()
 	ops := map[string]wire.Op{} // by connection and xid
@@ -203,4 +203,64 @@ func recording(t testing.TB) []frame {
 		t.Fatal(err)
 	}
 	return frames
+}
+
+// A cut is one line of testdata/cut-3.8.0.txt. It records Apache ZooKeeper's reply to a request
+// body truncated to n bytes, for every n in [from, to].
+type cut struct {
+	op       wire.Op
+	body     []byte
+	from, to int
+	answer   string // a code, "closed" or "silent"
+}
+
+// takesNullPath lists the ops for which Apache ZooKeeper treats a null path like a nonexistent
+// path. No client sends a null path, and this package rejects it in every record.
+var takesNullPath = []wire.Op{wire.OpSetData, wire.OpSetACL, wire.OpSync, wire.OpRemoveWatches, wire.OpAddWatch}
+
+// TestTruncatedRequestsFailLikeApache checks that Decode fails exactly where Apache ZooKeeper could
+// not read the request. Apache ZooKeeper then replies with a marshalling error or, for auth, closes
+// the connection.
+func TestTruncatedRequestsFailLikeApache(t *testing.T) {
+	for _, c := range readCuts(t) {
+		faulty := c.answer == "-5" || c.answer == "closed"
+		if strings.HasPrefix(string(c.body), "\xff\xff\xff\xff") && slices.Contains(takesNullPath, c.op) {
+			faulty = true
+		}
+		for n := c.from; n <= c.to; n++ {
+			if err := wire.Decode(c.body[:n], wire.NewRequest(c.op)); faulty != (err != nil) {
+				t.Errorf("%v truncated to %d of %d bytes: %v; Apache ZooKeeper replied %s\n%x", c.op, n, len(c.body), err, c.answer, c.body[:n])
+			}
+		}
+	}
+}
+
+func readCuts(t *testing.T) []cut {
+	t.Helper()
+	file, err := os.Open("testdata/cut-3.8.0.txt")
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer file.Close()
+	number := func(s string) int {
+		n, err := strconv.Atoi(s)
+		if err != nil {
+			t.Fatal(err)
+		}
+		return n
+	}
+	var cuts []cut
+	lines := bufio.NewScanner(file)
+	for lines.Scan() {
+		f := strings.Fields(lines.Text())
+		body, err := hex.DecodeString(f[1])
+		if err != nil {
+			t.Fatal(err)
+		}
+		cuts = append(cuts, cut{op: wire.Op(number(f[0])), body: body, from: number(f[2]), to: number(f[3]), answer: f[4]})
+	}
+	if err := lines.Err(); err != nil {
+		t.Fatal(err)
+	}
+	return cuts
 }

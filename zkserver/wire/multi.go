@@ -1,6 +1,7 @@
 package wire
 
-// A MultiHeader stands before each part of a multi and, with Done, at its end.
+// A MultiHeader precedes each operation of a multi. A final header with Done set terminates the
+// multi.
 type MultiHeader struct {
 	Op   Op   // -1 at the end, and before an error in a response
 	Done bool // the end; nothing follows
@@ -22,14 +23,14 @@ func (r *MultiHeader) Append(b []byte) []byte {
 // multiEnd is the header after the last part.
 var multiEnd = MultiHeader{Op: OpError, Done: true, Err: -1}
 
-// A MultiRequest is the body of multi and multiRead. It may be empty. Decode
-// refuses ops that may stand in neither; see [MultiRequest.Fits] for the rest.
+// A MultiRequest is the body of multi and multiRead. It may be empty. Decode rejects ops that are
+// allowed in neither request. [MultiRequest.Fits] checks the ops against a specific request.
 type MultiRequest struct{ Ops []MultiOp }
 
 // A MultiOp is one request of a multi.
 type MultiOp struct {
 	Op      Op
-	Request Record // as [NewRequest] gives it for Op: *CreateRequest, *DeleteRequest, …
+	Request Record // the type that [NewRequest] returns for Op: *CreateRequest, *DeleteRequest, …
 }
 
 func (r *MultiRequest) Decode(d *Decoder) {
@@ -41,8 +42,8 @@ func (r *MultiRequest) Decode(d *Decoder) {
 	}
 }
 
-// MultiOp reads the header of the next op of a [MultiRequest], for a caller that does not
-// keep all of them. The op's request follows. ok is false at the end and after a fault.
+// MultiOp reads the header of the next op in a [MultiRequest], for callers that process ops one at
+// a time. The op's request body follows. ok is false at the end of the multi and after an error.
 func (d *Decoder) MultiOp() (op Op, ok bool) {
 	var h MultiHeader
 	h.Decode(d)
@@ -65,9 +66,9 @@ func (r *MultiRequest) Append(b []byte) []byte {
 	return multiEnd.Append(b)
 }
 
-// Fits reports whether each op of r may stand in a request of kind op: writes and
-// checks in [OpMulti], reads in [OpMultiRead]. Apache ZooKeeper answers one that
-// does not fit with [MarshallingError].
+// Fits reports whether every op of r is allowed in a request of kind op: writes and checks in
+// [OpMulti], reads in [OpMultiRead]. Apache ZooKeeper rejects other combinations with
+// [MarshallingError].
 func (r *MultiRequest) Fits(op Op) bool {
 	for _, o := range r.Ops {
 		if multiOf(o.Op) != op {
@@ -88,26 +89,25 @@ func multiOf(op Op) Op {
 	return 0
 }
 
-// A MultiResponse answers multi and multiRead, with one result for each op.
-// When one op of a multi fails the code in the reply's header is still OK, and
-// every result is an error: [OK] for the ops before the one that failed, its
-// code, and [RuntimeInconsistency] for those after it. A multiRead goes on after
-// an error.
+// A MultiResponse is the reply to multi and multiRead, with one result per op.
+//
+// If an op of a multi fails, the code in the reply header is still OK, but every result is an error
+// result. Ops before the failure have the code [OK], the failed op has its own code, and later ops
+// have [RuntimeInconsistency]. A multiRead continues after an error.
 type MultiResponse struct{ Results []MultiResult }
 
 // A MultiResult is the outcome of one op of a multi.
 type MultiResult struct {
-	// Op says what Reply is: OpCreate (also for create2), OpCreate2 (for
-	// container and TTL), OpDelete, OpSetData, OpCheck, OpGetData,
-	// OpGetChildren, or OpError.
+	// Op determines the type of Reply. It is OpCreate (also for create2), OpCreate2 (for container
+	// and TTL znodes), OpDelete, OpSetData, OpCheck, OpGetData, OpGetChildren or OpError.
 	Op Op
 
-	// Reply is as [NewReply] gives it for Op; for OpError an *ErrorResponse.
-	// Nil is the same as *Empty.
+	// Reply has the type that [NewReply] returns for Op, which is *ErrorResponse for OpError. Nil
+	// is equivalent to *Empty.
 	Reply Record
 }
 
-// Failed returns the result of an op that a failing multi answers with code.
+// Failed returns an error result with the given code, for an op of a failed multi.
 func Failed(code Code) MultiResult {
 	return MultiResult{Op: OpError, Reply: &ErrorResponse{Err: code}}
 }
@@ -145,8 +145,8 @@ func (r *MultiResponse) Append(b []byte) []byte {
 	return AppendMultiEnd(b)
 }
 
-// Append writes one result of a response, which [AppendMultiEnd] completes: for
-// who does not want to keep all of them.
+// Append encodes a single result, for callers that build a response incrementally. Call
+// [AppendMultiEnd] after the last result.
 func (r MultiResult) Append(b []byte) []byte {
 	h := MultiHeader{Op: r.Op, Err: r.Err()}
 	b = h.Append(b)
@@ -156,5 +156,5 @@ func (r MultiResult) Append(b []byte) []byte {
 	return b
 }
 
-// AppendMultiEnd writes what stands after the last result.
+// AppendMultiEnd appends the header that terminates a multi.
 func AppendMultiEnd(b []byte) []byte { return multiEnd.Append(b) }

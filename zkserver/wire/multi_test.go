@@ -7,14 +7,14 @@ import (
 	"github.com/mwqueue/mw/zkserver/wire"
 )
 
-// TestFailedMulti spells out the answer to a multi whose second of three ops
-// failed: every result is an error, in the header and again behind it.
+// TestFailedMulti checks the exact encoding of a three-op multi whose second op failed. Each
+// result's error code appears in both its header and its body.
 func TestFailedMulti(t *testing.T) {
 	r := wire.MultiResponse{Results: []wire.MultiResult{
 		wire.Failed(wire.OK), wire.Failed(wire.BadVersion), wire.Failed(wire.RuntimeInconsistency),
 	}}
 	const want = "" +
-		"\xff\xff\xff\xff\x00\x00\x00\x00\x00" + "\x00\x00\x00\x00" + // 0: was fine
+		"\xff\xff\xff\xff\x00\x00\x00\x00\x00" + "\x00\x00\x00\x00" + // 0: rolled back
 		"\xff\xff\xff\xff\x00\xff\xff\xff\x99" + "\xff\xff\xff\x99" + // -103
 		"\xff\xff\xff\xff\x00\xff\xff\xff\xfe" + "\xff\xff\xff\xfe" + // -2: not tried
 		"\xff\xff\xff\xff\x01\xff\xff\xff\xff" // the end
@@ -32,7 +32,7 @@ func TestFailedMulti(t *testing.T) {
 	}
 }
 
-// TestResultWithoutReply: delete and check have none.
+// TestResultWithoutReply covers delete and check, whose results have no body.
 func TestResultWithoutReply(t *testing.T) {
 	r := wire.MultiResponse{Results: []wire.MultiResult{{Op: wire.OpDelete}}}
 	const want = "\x00\x00\x00\x02\x00\x00\x00\x00\x00" + "\xff\xff\xff\xff\x01\xff\xff\xff\xff"
@@ -41,7 +41,7 @@ func TestResultWithoutReply(t *testing.T) {
 	}
 }
 
-// TestMultiRefusesOtherOps: also a multi in a multi, which could nest without end.
+// TestMultiRefusesOtherOps includes a nested multi, which would allow unbounded recursion.
 func TestMultiRefusesOtherOps(t *testing.T) {
 	for _, op := range []wire.Op{wire.OpMulti, wire.OpSync, wire.OpExists, wire.OpCloseSession, wire.OpError, 77} {
 		b := (&wire.MultiHeader{Op: op, Err: -1}).Append(nil)
@@ -52,7 +52,7 @@ func TestMultiRefusesOtherOps(t *testing.T) {
 	}
 }
 
-// TestReadsAndWritesDoNotMix in one multi.
+// TestReadsAndWritesDoNotMix checks that a multi cannot contain both reads and writes.
 func TestReadsAndWritesDoNotMix(t *testing.T) {
 	read, write := wire.MultiOp{Op: wire.OpGetData}, wire.MultiOp{Op: wire.OpCheck}
 	tests := []struct {
@@ -73,7 +73,7 @@ func TestReadsAndWritesDoNotMix(t *testing.T) {
 	}
 }
 
-// TestNames of what the protocol numbers.
+// TestNames checks the String methods of Op and Code.
 func TestNames(t *testing.T) {
 	for got, want := range map[string]string{
 		wire.OpGetChildren2.String():          "getChildren2",

@@ -6,21 +6,20 @@ const (
 	AddPersistentRecursive int32 = 1
 )
 
-// The kinds of watch a [RemoveWatchesRequest] names.
+// The watch types in a [RemoveWatchesRequest].
 const (
 	WatchChildren int32 = 1
 	WatchData     int32 = 2
 	WatchAny      int32 = 3
 )
 
-// A SetWatchesRequest is the body of setWatches: a client that connects anew
-// asks for its watches again. Those whose change came after RelativeZxid fire at
-// once. Its header has [XidSetWatches], or from Java clients an xid of their own
-// count.
+// A SetWatchesRequest is the body of setWatches, which a client sends to restore its watches after
+// it reconnects. Watches on znodes that changed after RelativeZxid fire immediately. The header has
+// [XidSetWatches], or an ordinary xid if a Java client sent it.
 type SetWatchesRequest struct {
 	RelativeZxid int64
-	Data         []string // set by getData, or by exists on a znode that was there
-	Exist        []string // set by exists on a znode that was not there
+	Data         []string // set by getData, or by exists on an existing znode
+	Exist        []string // set by exists on a missing znode
 	Child        []string
 }
 
@@ -38,8 +37,8 @@ func (r *SetWatchesRequest) Append(b []byte) []byte {
 	return AppendStrings(b, r.Child)
 }
 
-// A SetWatches2Request is the body of setWatches2: setWatches with the watches
-// that addWatch made.
+// A SetWatches2Request is the body of setWatches2, which extends setWatches with the persistent
+// watches set by addWatch.
 type SetWatches2Request struct {
 	SetWatchesRequest
 	Persistent          []string
@@ -58,7 +57,7 @@ func (r *SetWatches2Request) Append(b []byte) []byte {
 	return AppendStrings(b, r.PersistentRecursive)
 }
 
-// An AddWatchRequest is the body of addWatch: a watch that stays after it fired.
+// An AddWatchRequest is the body of addWatch, which sets a persistent watch.
 type AddWatchRequest struct {
 	Path string
 	Mode int32 // AddPersistent or AddPersistentRecursive
@@ -74,8 +73,8 @@ func (r *AddWatchRequest) Append(b []byte) []byte {
 	return AppendInt32(b, r.Mode)
 }
 
-// A RemoveWatchesRequest is the body of removeWatches, and of checkWatches,
-// which only asks whether there is such a watch.
+// A RemoveWatchesRequest is the body of removeWatches, and of checkWatches, which only tests
+// whether such a watch exists.
 type RemoveWatchesRequest struct {
 	Path string
 	Type int32 // WatchChildren, WatchData or WatchAny
@@ -89,4 +88,51 @@ func (r *RemoveWatchesRequest) Decode(d *Decoder) {
 func (r *RemoveWatchesRequest) Append(b []byte) []byte {
 	b = AppendString(b, r.Path)
 	return AppendInt32(b, r.Type)
+}
+
+// An EventType is the kind of change that triggered a watch.
+type EventType int32
+
+const (
+	EventNone                   EventType = -1 // only the connection's state changed
+	EventCreated                EventType = 1
+	EventDeleted                EventType = 2
+	EventDataChanged            EventType = 3
+	EventChildrenChanged        EventType = 4
+	EventDataWatchRemoved       EventType = 5
+	EventChildWatchRemoved      EventType = 6
+	EventPersistentWatchRemoved EventType = 7
+)
+
+// A KeeperState is the state of a client's connection. A server sends StateSyncConnected in every
+// event, except to clients in read-only mode.
+type KeeperState int32
+
+const (
+	StateDisconnected      KeeperState = 0
+	StateSyncConnected     KeeperState = 3
+	StateAuthFailed        KeeperState = 4
+	StateConnectedReadOnly KeeperState = 5
+	StateSASLAuthenticated KeeperState = 6
+	StateClosed            KeeperState = 7
+	StateExpired           KeeperState = -112
+)
+
+// A WatcherEvent is the body of a reply with [XidWatch], zxid -1 and code OK.
+type WatcherEvent struct {
+	Type  EventType
+	State KeeperState
+	Path  string
+}
+
+func (r *WatcherEvent) Decode(d *Decoder) {
+	r.Type = EventType(d.Int32())
+	r.State = KeeperState(d.Int32())
+	r.Path = d.String()
+}
+
+func (r *WatcherEvent) Append(b []byte) []byte {
+	b = AppendInt32(b, int32(r.Type))
+	b = AppendInt32(b, int32(r.State))
+	return AppendString(b, r.Path)
 }

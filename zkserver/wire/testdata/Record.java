@@ -6,7 +6,7 @@ import org.apache.zookeeper.admin.ZooKeeperAdmin;
 import org.apache.zookeeper.data.*;
 
 /**
- * Uses every request of Apache ZooKeeper's Java client once, and prints what the client made of
+ * Uses every request of Apache ZooKeeper's Java client once, and prints how the client decoded
  * the replies. See README.md.
  */
 public class Record {
@@ -66,7 +66,7 @@ public class Record {
         zk.getAllChildrenNumber("/");
         zk.whoAmI();
 
-        // Refusals.
+        // Errors.
         fails(() -> zk.create("/app", null, OPEN, CreateMode.PERSISTENT));
         fails(() -> zk.create("/none/child", null, OPEN, CreateMode.PERSISTENT));
         fails(() -> zk.create("/app/eph/child", null, OPEN, CreateMode.PERSISTENT));
@@ -111,7 +111,7 @@ public class Record {
         zk.removeAllWatches("/app/box", WatcherType.Children, false);
         fails(() -> zk.reconfigure("server.2=h:1:2;3", (String) null, null, -1, null));
 
-        // A second connection: setWatches2 with every kind. The recorder cuts at this path.
+        // A second connection: setWatches2 with every kind. The recorder disconnects at this path.
         zk.getData("/app/box", watch, null);
         zk.exists("/later", watch);
         zk.getChildren("/app/box", watch);
@@ -119,7 +119,7 @@ public class Record {
         again.await();
         zk.setData("/app/box", "box".getBytes(), -1);
 
-        // A third: plain setWatches.
+        // A third connection: plain setWatches.
         zk.removeAllWatches("/app", WatcherType.Any, false);
         zk.removeAllWatches("/app/m", WatcherType.Any, false);
         zk.getData("/app/box", watch, null);

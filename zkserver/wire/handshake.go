@@ -3,15 +3,15 @@ package wire
 // A ConnectRequest is the first frame a client sends. It has no header.
 type ConnectRequest struct {
 	ProtocolVersion int32 // 0
-	LastZxidSeen    int64 // newest zxid the client was ever shown
-	TimeoutMillis   int32 // wanted session timeout
+	LastZxidSeen    int64 // highest zxid that the client has seen
+	TimeoutMillis   int32 // requested session timeout
 	SessionID       int64 // 0 asks for a new session
 	Password        []byte
 
-	// HasReadOnly says that the request ends in the read-only byte. Clients
-	// older than 3.4, and some newer ones, leave it out.
+	// HasReadOnly reports whether the request ends with the read-only byte. Clients older than 3.4,
+	// and some newer clients, omit it.
 	HasReadOnly bool
-	ReadOnly    bool // the client is content with a server cut off from the others
+	ReadOnly    bool // the client accepts a server that is partitioned from the quorum
 }
 
 func (r *ConnectRequest) Decode(d *Decoder) {
@@ -32,19 +32,18 @@ func (r *ConnectRequest) Append(b []byte) []byte {
 	return appendReadOnly(b, r.HasReadOnly, r.ReadOnly)
 }
 
-// A ConnectResponse answers a [ConnectRequest]. It has no header. A refusal
-// has all fields 0 and a password of 16 zero bytes; the connection ends after
-// it.
+// A ConnectResponse is the reply to a [ConnectRequest]. It has no header. To reject a session, the
+// server sends zero in every field and a password of 16 zero bytes, and then closes the connection.
 type ConnectResponse struct {
 	ProtocolVersion int32 // 0
-	TimeoutMillis   int32 // the session timeout that holds
+	TimeoutMillis   int32 // the negotiated session timeout
 	SessionID       int64
-	Password        []byte // 16 bytes; needed to attach to the session again
+	Password        []byte // 16 bytes; required to resume the session
 
-	// HasReadOnly says that the response ends in the read-only byte. It must
-	// be as in the request: an older client takes the byte for a fault.
+	// HasReadOnly reports whether the response ends with the read-only byte. It must match the
+	// request, because older clients treat the extra byte as an error.
 	HasReadOnly bool
-	ReadOnly    bool // this server is cut off from the others
+	ReadOnly    bool // the server is partitioned from the quorum
 }
 
 func (r *ConnectResponse) Decode(d *Decoder) {

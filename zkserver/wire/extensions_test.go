@@ -7,8 +7,8 @@ import (
 	"github.com/mwqueue/mw/zkserver/wire"
 )
 
-// awaited is the frame of a read within an await.
-func awaited(op wire.Op, body wire.Record) []byte {
+// awaitRead returns the frame of one read within an await.
+func awaitRead(op wire.Op, body wire.Record) []byte {
 	b, start := wire.BeginFrame(nil)
 	h := wire.RequestHeader{Op: op}
 	return wire.EndFrame(body.Append(h.Append(b)), start)
@@ -16,7 +16,7 @@ func awaited(op wire.Op, body wire.Record) []byte {
 
 func TestReadsOfAnAwaitComeInOrder(t *testing.T) {
 	one := &wire.PathWatchRequest{Path: "/a", Watch: true}
-	reads := append(awaited(wire.OpExists, one), awaited(wire.OpWhoAmI, &wire.Empty{})...)
+	reads := append(awaitRead(wire.OpExists, one), awaitRead(wire.OpWhoAmI, &wire.Empty{})...)
 	var q wire.AwaitRequest
 	sent := wire.AwaitRequest{When: wire.AwaitData, Path: "/b", Zxid: 7, Reads: reads}
 	if err := wire.Decode(sent.Append(nil), &q); err != nil || q.When != sent.When || q.Path != "/b" || q.Zxid != 7 {
@@ -33,7 +33,7 @@ func TestReadsOfAnAwaitComeInOrder(t *testing.T) {
 }
 
 func FuzzNextRead(f *testing.F) {
-	f.Add(awaited(wire.OpExists, &wire.PathWatchRequest{Path: "/a"}))
+	f.Add(awaitRead(wire.OpExists, &wire.PathWatchRequest{Path: "/a"}))
 	f.Add([]byte("\x00\x00\x00\x07\x00\x00\x00\x00\x00\x00\x00"))
 	f.Add([]byte("\xff\xff\xff\xff"))
 	f.Fuzz(func(t *testing.T, reads []byte) {
@@ -43,7 +43,7 @@ func FuzzNextRead(f *testing.F) {
 				return
 			}
 			if len(reads) != 12+len(body)+len(rest) {
-				t.Fatalf("of %d bytes %d are a body and %d the rest", len(reads), len(body), len(rest))
+				t.Fatalf("%d input bytes produced a body of %d and a rest of %d", len(reads), len(body), len(rest))
 			}
 			reads = rest
 		}

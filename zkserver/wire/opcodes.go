@@ -5,8 +5,8 @@ import "strconv"
 // An Op is the kind of a request: the second field of every [RequestHeader].
 type Op int32
 
-// The ops of ZooKeeper 3.8. Those above 99 and below 0 do not touch the tree
-// or touch it only through the session.
+// The opcodes of ZooKeeper 3.8. Opcodes above 99 and below 0 do not modify the tree, except through
+// the session.
 const (
 	OpNotification         Op = 0
 	OpCreate               Op = 1
@@ -41,8 +41,8 @@ const (
 	OpCreateSession        Op = -10
 	OpCloseSession         Op = -11
 
-	// These are not ZooKeeper's, see [AwaitRequest] and [NewChildrenRequest]. A server
-	// has them if [OwnOpsPath] exists.
+	// These are mw's extensions; see [AwaitRequest] and [NewChildrenRequest]. A server supports
+	// them if [OwnOpsPath] exists.
 	OpAwait          Op = 0x6d77
 	OpGetNewChildren Op = 0x6d78
 
@@ -51,8 +51,8 @@ const (
 	OpError Op = -1
 )
 
-// The xids that requests of the client library itself use. A client's own
-// requests count up from 1.
+// Reserved xids for the client library's internal messages. Application requests use xids that
+// count up from 1.
 const (
 	XidWatch      int32 = -1 // replies only: the body is a [WatcherEvent]
 	XidPing       int32 = -2
@@ -98,11 +98,98 @@ var opNames = map[Op]string{
 	OpError:                "error",
 }
 
-// String returns the name ZooKeeper's documentation uses, or "op N" for a
-// number that is no op.
+// String returns the name used in ZooKeeper's documentation, or "op N" for an unknown opcode.
 func (o Op) String() string {
 	if name, ok := opNames[o]; ok {
 		return name
 	}
 	return "op " + strconv.Itoa(int(o))
+}
+
+// NewRequest returns an empty record for the body of a request of kind op, or
+// nil when a client cannot send op. Ops without a body have [Empty].
+func NewRequest(op Op) Record {
+	switch op {
+	case OpCreate, OpCreate2, OpCreateContainer:
+		return new(CreateRequest)
+	case OpCreateTTL:
+		return new(CreateTTLRequest)
+	case OpDelete:
+		return new(DeleteRequest)
+	case OpSetData:
+		return new(SetDataRequest)
+	case OpSetACL:
+		return new(SetACLRequest)
+	case OpCheck:
+		return new(CheckRequest)
+	case OpMulti, OpMultiRead:
+		return new(MultiRequest)
+	case OpExists, OpGetData, OpGetChildren, OpGetChildren2:
+		return new(PathWatchRequest)
+	case OpGetACL, OpSync, OpGetAllChildrenNumber, OpDeleteContainer:
+		return new(PathRequest)
+	case OpGetEphemerals:
+		return new(PrefixRequest)
+	case OpSetWatches:
+		return new(SetWatchesRequest)
+	case OpSetWatches2:
+		return new(SetWatches2Request)
+	case OpAddWatch:
+		return new(AddWatchRequest)
+	case OpCheckWatches, OpRemoveWatches:
+		return new(RemoveWatchesRequest)
+	case OpReconfig:
+		return new(ReconfigRequest)
+	case OpAuth:
+		return new(AuthRequest)
+	case OpSASL:
+		return new(SASLRequest)
+	case OpPing, OpCloseSession, OpWhoAmI:
+		return new(Empty)
+	case OpAwait:
+		return new(AwaitRequest)
+	case OpGetNewChildren:
+		return new(NewChildrenRequest)
+	}
+	return nil
+}
+
+// NewReply returns an empty record for the body of a successful reply to op, or nil if clients
+// cannot send op. Replies without a body use [Empty]. An await has no reply of its own, because the
+// server replies to each of its reads.
+func NewReply(op Op) Record {
+	switch op {
+	case OpCreate:
+		return new(CreateResponse)
+	case OpCreate2, OpCreateContainer, OpCreateTTL:
+		return new(Create2Response)
+	case OpExists, OpSetData, OpSetACL:
+		return new(StatResponse)
+	case OpGetData, OpReconfig:
+		return new(GetDataResponse)
+	case OpGetChildren, OpGetEphemerals:
+		return new(ChildrenResponse)
+	case OpGetChildren2:
+		return new(Children2Response)
+	case OpGetACL:
+		return new(GetACLResponse)
+	case OpSync:
+		return new(PathResponse)
+	case OpMulti, OpMultiRead:
+		return new(MultiResponse)
+	case OpGetAllChildrenNumber:
+		return new(CountResponse)
+	case OpWhoAmI:
+		return new(WhoAmIResponse)
+	case OpSASL:
+		return new(SASLResponse)
+	case OpAddWatch, OpError:
+		return new(ErrorResponse)
+	case OpGetNewChildren:
+		return new(NewChildrenResponse)
+	case OpDelete, OpCheck, OpPing, OpCloseSession, OpAuth, OpDeleteContainer,
+		OpSetWatches, OpSetWatches2, OpCheckWatches, OpRemoveWatches:
+		return new(Empty)
+	}
+	return nil
 }

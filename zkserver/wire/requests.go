@@ -1,7 +1,8 @@
 package wire
 
-// The flags of a create. OpCreate and OpCreate2 take those below FlagTTL,
-// OpCreateTTL takes the last two, OpCreateContainer looks at none.
+// The flags of a create request. OpCreate and OpCreate2 accept the flags below FlagPersistentTTL,
+// and OpCreateTTL accepts the two TTL flags. OpCreateContainer creates a container regardless of
+// the flags.
 const (
 	FlagPersistent              int32 = 0
 	FlagEphemeral               int32 = 1
@@ -40,7 +41,7 @@ type CreateTTLRequest struct {
 	Data  []byte
 	ACL   []ACL
 	Flags int32
-	TTL   int64 // milliseconds without a write or a child after which the znode goes
+	TTL   int64 // milliseconds after the last write at which a childless znode expires
 }
 
 func (r *CreateTTLRequest) Decode(d *Decoder) {
@@ -98,7 +99,7 @@ func (r *SetDataRequest) Append(b []byte) []byte {
 type SetACLRequest struct {
 	Path    string
 	ACL     []ACL
-	Version int32 // of the ACL; -1 for any
+	Version int32 // expected ACL version; -1 for any
 }
 
 func (r *SetACLRequest) Decode(d *Decoder) {
@@ -113,8 +114,8 @@ func (r *SetACLRequest) Append(b []byte) []byte {
 	return AppendInt32(b, r.Version)
 }
 
-// A CheckRequest is the body of check: a multi holding it fails unless the
-// znode exists at this version.
+// A CheckRequest is the body of check. It fails the enclosing multi unless the znode exists at this
+// version.
 type CheckRequest struct {
 	Path    string
 	Version int32 // -1 for any
@@ -130,13 +131,13 @@ func (r *CheckRequest) Append(b []byte) []byte {
 	return AppendInt32(b, r.Version)
 }
 
-// A ReconfigRequest is the body of reconfig. The texts are lines as in the
-// dynamic configuration file; nil is null: not given.
+// A ReconfigRequest is the body of reconfig. Servers are written as in the dynamic configuration
+// file. A nil field is encoded as null and means "not given".
 type ReconfigRequest struct {
 	JoiningServers []byte
 	LeavingServers []byte
-	NewMembers     []byte // not nil: the whole new membership
-	CurConfigID    int64  // version of /zookeeper/config that must still hold; -1 for any
+	NewMembers     []byte // if not nil, the complete new membership
+	CurConfigID    int64  // expected version of /zookeeper/config; -1 for any
 }
 
 func (r *ReconfigRequest) Decode(d *Decoder) {
@@ -152,3 +153,61 @@ func (r *ReconfigRequest) Append(b []byte) []byte {
 	b = AppendBytes(b, r.NewMembers)
 	return AppendInt64(b, r.CurConfigID)
 }
+
+// A PathRequest is the body of getACL, sync, getAllChildrenNumber and
+// deleteContainer.
+type PathRequest struct{ Path string }
+
+func (r *PathRequest) Decode(d *Decoder) { r.Path = d.Path() }
+
+func (r *PathRequest) Append(b []byte) []byte { return AppendString(b, r.Path) }
+
+// A PrefixRequest is the body of getEphemerals. A null prefix decodes as "".
+type PrefixRequest struct{ Prefix string }
+
+func (r *PrefixRequest) Decode(d *Decoder) { r.Prefix = d.String() }
+
+func (r *PrefixRequest) Append(b []byte) []byte { return AppendString(b, r.Prefix) }
+
+// A PathWatchRequest is the body of exists, getData, getChildren and
+// getChildren2.
+type PathWatchRequest struct {
+	Path  string
+	Watch bool // set a one-shot watch for this connection
+}
+
+func (r *PathWatchRequest) Decode(d *Decoder) {
+	r.Path = d.Path()
+	r.Watch = d.Bool()
+}
+
+func (r *PathWatchRequest) Append(b []byte) []byte {
+	b = AppendString(b, r.Path)
+	return AppendBool(b, r.Watch)
+}
+
+// An AuthRequest is the body of auth. Its header has [XidAuth].
+type AuthRequest struct {
+	Type   int32 // 0; not used
+	Scheme string
+	Auth   []byte // the credentials; "user:password" for the digest scheme
+}
+
+func (r *AuthRequest) Decode(d *Decoder) {
+	r.Type = d.Int32()
+	r.Scheme = d.String()
+	r.Auth = d.Bytes()
+}
+
+func (r *AuthRequest) Append(b []byte) []byte {
+	b = AppendInt32(b, r.Type)
+	b = AppendString(b, r.Scheme)
+	return AppendBytes(b, r.Auth)
+}
+
+// A SASLRequest is the body of sasl: one message of a SASL exchange.
+type SASLRequest struct{ Token []byte }
+
+func (r *SASLRequest) Decode(d *Decoder) { r.Token = d.Bytes() }
+
+func (r *SASLRequest) Append(b []byte) []byte { return AppendBytes(b, r.Token) }

@@ -2,32 +2,33 @@ package wire
 
 import "slices"
 
-// OwnOpsPath exists, for exists alone, on servers that have the ops which are not
-// ZooKeeper's.
+// OwnOpsPath is a virtual znode that advertises mw's protocol extensions, [OpAwait] and
+// [OpGetNewChildren]. Only an exists request can see it.
 const OwnOpsPath = "/zookeeper/mw"
 
-// What an [AwaitRequest] waits for.
+// The conditions that an [AwaitRequest] can wait for.
 const (
-	AwaitRemove   int32 = 0 // nothing: it takes back the await whose xid is in Zxid
+	AwaitRemove   int32 = 0 // cancels the await whose xid is in Zxid
 	AwaitExists   int32 = 1 // the znode exists
-	AwaitChildren int32 = 2 // the Pzxid of the znode is above Zxid, or it does not exist
-	AwaitData     int32 = 3 // the Mzxid of the znode is above Zxid, or it does not exist
-	AwaitOthers   int32 = 4 // as AwaitChildren, but it waits on when the client itself has changed them
+	AwaitChildren int32 = 2 // the znode's Pzxid is greater than Zxid, or the znode does not exist
+	AwaitData     int32 = 3 // the znode's Mzxid is greater than Zxid, or the znode does not exist
+	AwaitOthers   int32 = 4 // like AwaitChildren, but ignores the client's own changes
 )
 
-// What an [AwaitRequest] can read.
+// Limits on the reads in an [AwaitRequest].
 const (
 	MaxAwaitReads = 128
-	MaxAwaitBytes = 8 << 10 // of Reads
+	MaxAwaitBytes = 8 << 10 // maximum length of Reads
 )
 
-// An AwaitRequest is the body of await: reads that are answered at the first moment when
-// something holds. Each of them has an ordinary reply, with the await's xid.
+// An AwaitRequest is the body of await, a long-polling extension. It contains read requests that
+// the server executes as soon as a condition is true. Each read gets an ordinary reply with the
+// await's xid.
 type AwaitRequest struct {
 	When  int32
 	Path  string
 	Zxid  int64
-	Reads []byte // whole frames of requests, to the end of the body; see [NextRead]
+	Reads []byte // complete request frames, up to the end of the body; see [NextRead]
 }
 
 func (r *AwaitRequest) Decode(d *Decoder) {
@@ -44,7 +45,7 @@ func (r *AwaitRequest) Append(b []byte) []byte {
 	return append(b, r.Reads...)
 }
 
-// NextRead takes the first request off the reads of an await. Its xid means nothing.
+// NextRead splits the first request off [AwaitRequest.Reads]. The request's xid is ignored.
 func NextRead(reads []byte) (op Op, body, rest []byte, err error) {
 	d := NewDecoder(reads)
 	frame := NewDecoder(d.Bytes())
@@ -76,19 +77,19 @@ func (r *NewChildrenRequest) Append(b []byte) []byte {
 	return AppendBool(b, r.Watch)
 }
 
-// A NewChildrenResponse answers getNewChildren.
+// A NewChildrenResponse is the reply to getNewChildren.
 type NewChildrenResponse struct {
 	Children2Response
-	New []NewChild // the oldest first; some may be missing, see docs/zookeeper.md
+	New []NewChild // oldest first; may be incomplete, see docs/zookeeper.md
 }
 
-// A NewChild is what a [NewChildrenResponse] has of one child.
+// A NewChild is the data and stat of one child in a [NewChildrenResponse].
 type NewChild struct {
-	Index int32 // of its name in Children
+	Index int32 // index of the child's name in Children
 	GetDataResponse
 }
 
-// newChildSize is that of a [NewChild] without data.
+// newChildSize is the encoded size of a [NewChild] without data.
 const newChildSize = 4 + 4 + 68
 
 func (r *NewChildrenResponse) Decode(d *Decoder) {

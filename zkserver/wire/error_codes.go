@@ -10,9 +10,9 @@ type Code int32
 const (
 	OK Code = 0
 
-	// The server or the connection is at fault.
+	// Server and connection errors.
 	SystemError          Code = -1
-	RuntimeInconsistency Code = -2 // in a failed multi: not tried, an op before it failed
+	RuntimeInconsistency Code = -2 // in a multi: skipped because an earlier op failed
 	DataInconsistency    Code = -3
 	ConnectionLoss       Code = -4
 	MarshallingError     Code = -5 // the request's body does not decode
@@ -23,7 +23,7 @@ const (
 	NewConfigNoQuorum    Code = -13
 	ReconfigInProgress   Code = -14
 
-	// The request is at fault.
+	// Errors caused by the request.
 	APIError                     Code = -100
 	NoNode                       Code = -101
 	NoAuth                       Code = -102
@@ -81,7 +81,7 @@ var codeNames = map[Code]string{
 	ThrottledOp:                  "throttled",
 }
 
-// String returns a lower-case phrase, or "code N" for a number that is no code.
+// String returns a lower-case description, or "code N" for an unknown code.
 func (c Code) String() string {
 	if name, ok := codeNames[c]; ok {
 		return name
