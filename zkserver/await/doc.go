@@ -1,4 +1,6 @@
-// Package await remembers which reads wait for which znodes.
+// Package await tracks awaits: long-polling reads that the server executes when a znode meets a
+// condition. This package is part of mw's implementation and is not meant for users. Its exported
+// names are kept for compatibility.
 //
 //	t := await.NewTable()
 //	t.Add(await.Await{ID: await.ID{Conn: 7, Xid: 1}, When: await.Exists, Path: "/tasks/t1/status", Reads: …})
@@ -7,14 +9,13 @@
 //		answer(a.Conn, a.Reads)
 //	}
 //
-// A client that waits for a change with a watch hears that something has changed, and then
-// asks what. With an await it says beforehand what it will ask, and gets the answers at
-// once. An await belongs to a connection and is answered at most once: [Table.Take] removes
-// it.
+// With a watch, a client is notified of a change and then needs another round trip to read it. With
+// an await, the client sends its reads in advance and receives the results as soon as the change
+// happens. An await belongs to a connection and completes at most once: [Table.Take] removes it.
 //
-// The caller looks whether the condition holds already before it adds an await, under the
-// same hold of the lock that keeps changes out, and limits what there may be, with
-// [Table.Count] and [Table.Bytes].
+// Before it adds an await, the caller must check whether the condition is already true, in the same
+// critical section that excludes changes. The caller must also enforce limits, with [Table.Count]
+// and [Table.Bytes].
 //
-// A Table is not safe for concurrent use. It holds no clock and starts no goroutine.
+// A Table is not safe for concurrent use. It reads no clock and starts no goroutines.
 package await

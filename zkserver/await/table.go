@@ -1,45 +1,46 @@
 package await
 
-// An ID names an await.
+// An ID identifies an await.
 type ID struct {
-	Conn uint32 // the server's number for a connection
+	Conn uint32 // the server's ID for the connection
 	Xid  int32  // chosen by the client
 }
 
-// An Await is what a client will read, and when.
+// An Await is a set of pending reads and the condition that triggers them.
 type Await struct {
 	ID
 	When  Condition
 	Path  string
-	Zxid  int64  // what the client knows: only later changes count
-	Reads []byte // the requests; the table does not look at them
+	Zxid  int64  // only changes after this zxid count
+	Reads []byte // the encoded read requests; opaque to the table
 }
 
 func (a *Await) size() int { return len(a.Path) + len(a.Reads) }
 
-// A Condition says what an await waits for, in the numbers of the wire.
+// A Condition is the event that an await waits for. Its values equal the protocol's.
 type Condition int32
 
 const (
 	Exists   Condition = 1 // the znode exists
-	Children Condition = 2 // its children have changed since, or there is no such znode
-	Data     Condition = 3 // its data has changed since, or there is no such znode
-	Others   Condition = 4 // as Children, but what the client itself changes while it waits does not count
+	Children Condition = 2 // the znode's children changed after Zxid, or it does not exist
+	Data     Condition = 3 // the znode's data changed after Zxid, or it does not exist
+	Others   Condition = 4 // like Children, but ignores changes that the waiting client makes
 )
 
-// Valid reports whether there is such a condition.
+// Valid reports whether c is a known condition.
 func (c Condition) Valid() bool { return Exists <= c && c <= Others }
 
-// A State is what conditions depend on. That of a znode which does not exist is zero.
+// A State is the part of a znode's state that conditions depend on. The zero value means that the
+// znode does not exist.
 type State struct {
 	Exists bool
-	Mzxid  int64 // of the last write of data
-	Pzxid  int64 // of the last create or delete of a child
+	Mzxid  int64 // zxid of the last data write
+	Pzxid  int64 // zxid of the last child create or delete
 
-	By uint32 // the connection whose write has just brought this state; 0: none of this server
+	By uint32 // the connection whose write caused this state, or 0 if it is not on this server
 }
 
-// Holds reports whether the await is to be answered when its znode is in this state.
+// Holds reports whether the await's condition is true when its znode is in state s.
 func (a *Await) Holds(s State) bool {
 	switch {
 	case a.When == Exists:
@@ -56,14 +57,14 @@ func (a *Await) Holds(s State) bool {
 
 // A Table has the awaits of all connections.
 type Table struct {
-	byPath map[string]*entry // the oldest of each path
+	byPath map[string]*entry // the oldest await on each path
 	byConn map[uint32]*conn
 	awaits int
 	bytes  int
-	spare  *conn // the last that became empty: mostly its client waits again at once
+	spare  *conn // the last conn that became empty, kept for reuse because clients usually wait again immediately
 }
 
-// An entry is in a ring with all others of its path, in the order in which they came.
+// An entry is an element of a circular list of the awaits on one path, in arrival order.
 type entry struct {
 	Await
 	next, previous *entry
@@ -104,11 +105,11 @@ func (t *Table) Add(a Await) {
 	e.next.previous, e.previous.next = e, e
 }
 
-// Waits reports whether there are awaits on a path.
+// Waits reports whether any await is pending on path.
 func (t *Table) Waits(path string) bool { return t.byPath[path] != nil }
 
-// Take removes and returns the awaits on a path that are to be answered now that its znode
-// is in this state, the oldest first.
+// Take removes and returns the awaits on path whose condition is true in the state now, oldest
+// first.
 func (t *Table) Take(path string, now State) (due []Await) {
 	oldest := t.byPath[path]
 	if oldest == nil {
@@ -136,7 +137,7 @@ func (t *Table) Remove(id ID) bool {
 	return true
 }
 
-// remove leaves the entry's own links as they are: Take goes on from it.
+// remove unlinks e but leaves its own pointers intact, so that Take can continue iterating from it.
 func (t *Table) remove(e *entry) {
 	e.previous.next, e.next.previous = e.next, e.previous
 	switch {
@@ -175,5 +176,5 @@ func (t *Table) Count(number uint32) (n, bytes int) {
 // Len is the number of awaits.
 func (t *Table) Len() int { return t.awaits }
 
-// Bytes is the length of the paths and reads of all awaits.
+// Bytes returns the total length of the paths and reads of all awaits.
 func (t *Table) Bytes() int { return t.bytes }

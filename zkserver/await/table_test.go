@@ -6,23 +6,23 @@ import (
 	"testing"
 )
 
-func TestWhenAnAwaitIsAnswered(t *testing.T) {
+func TestConditions(t *testing.T) {
 	tests := []struct {
 		name string
 		when Condition
 		now  State
 		want bool
 	}{
-		{"exists: there is none", Exists, State{}, false},
-		{"exists: there is one", Exists, State{Exists: true}, true},
-		{"children: there is none", Children, State{}, true},
+		{"exists: znode is missing", Exists, State{}, false},
+		{"exists: znode exists", Exists, State{Exists: true}, true},
+		{"children: znode is missing", Children, State{}, true},
 		{"children: nothing new", Children, State{Exists: true, Mzxid: 9, Pzxid: 7}, false},
 		{"children: changed", Children, State{Exists: true, Pzxid: 8}, true},
-		{"others: there is none", Others, State{}, true},
-		{"others: changed by somebody", Others, State{Exists: true, Pzxid: 8}, true},
-		{"others: changed by itself", Others, State{Exists: true, Pzxid: 8, By: 3}, false},
-		{"children: changed by itself", Children, State{Exists: true, Pzxid: 8, By: 3}, true},
-		{"data: there is none", Data, State{}, true},
+		{"others: znode is missing", Others, State{}, true},
+		{"others: changed by another connection", Others, State{Exists: true, Pzxid: 8}, true},
+		{"others: changed by the same connection", Others, State{Exists: true, Pzxid: 8, By: 3}, false},
+		{"children: changed by the same connection", Children, State{Exists: true, Pzxid: 8, By: 3}, true},
+		{"data: znode is missing", Data, State{}, true},
 		{"data: nothing new", Data, State{Exists: true, Mzxid: 7, Pzxid: 9}, false},
 		{"data: written", Data, State{Exists: true, Mzxid: 8}, true},
 	}
@@ -34,7 +34,7 @@ func TestWhenAnAwaitIsAnswered(t *testing.T) {
 	}
 }
 
-func TestTakeLeavesWhatMustWaitOn(t *testing.T) {
+func TestTakeLeavesUnsatisfiedAwaits(t *testing.T) {
 	w := NewTable()
 	for xid, zxid := range []int64{5, 9, 5, 9, 5} {
 		w.Add(Await{ID: ID{1, int32(xid)}, When: Data, Path: "/a", Zxid: zxid})
@@ -56,8 +56,8 @@ func taken(w *Table, path string, mzxid int64) (xids []int32) {
 	return xids
 }
 
-// TestTableIsAList makes random changes to a table and to a plain list.
-func TestTableIsAList(t *testing.T) {
+// TestTableMatchesList compares a table with a plain list under random changes.
+func TestTableMatchesList(t *testing.T) {
 	random := rand.New(rand.NewPCG(1, 2))
 	w := NewTable()
 	var list []Await

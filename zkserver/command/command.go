@@ -1,13 +1,14 @@
-// Package command encodes what the members of an ensemble replicate: the writes of
-// clients, and what happens to sessions.
+// Package command encodes the commands that an ensemble replicates: client writes and session
+// changes. This package is part of mw's implementation and is not meant for users. Its exported
+// names are kept for compatibility.
 //
 //	c := command.Command{Kind: command.CreateSession, Session: id, Timeout: 10 * time.Second}
-//	data := c.Append(nil) // is proposed, replicated, and on each member
-//	c, err := command.Parse(data)
+//	data := c.Append(nil)         // proposed and replicated
+//	c, err := command.Parse(data) // on every member
 //
-// # The bytes
+// # Format
 //
-// Big-endian; a field in brackets stands behind its length, a uvarint:
+// Integers are big-endian. A field in brackets is prefixed with its length as a uvarint.
 //
 //	1  request         session 8B | attach 4B | [identities] | frame
 //	2  create session  session 8B | timeout 4B, in ms
@@ -19,20 +20,20 @@
 //	8  expire session  session 8B | attach 4B | term 8B
 //	9  attach session  session 8B | timeout 4B, in ms | attach 4B
 //
-// Kinds 1, 3 and 4 are only read, in logs of before the first release, whose server
-// had no other members, containers, TTL znodes or quotas.
+// Kinds 1, 3 and 4 are read but never written. They occur in logs from before release a6edfd5, when
+// the server was standalone and had no containers, TTL znodes or quotas.
 //
-// attach counts the connections that the session has had: a request, an expiry or an
-// attach that names an earlier count than the current one has no effect. Nor has an
-// expiry in any other term than its own: only the leader of that term knew that the
-// client was silent, and the next leader gives every session its full timeout.
+// attach is the session's reconnect count, which acts as a fencing token: a request, expiry or
+// attach with an outdated count has no effect. An expiry also has no effect outside its own term.
+// Only that term's leader observed the client's silence, and a new leader gives every session its
+// full timeout.
 //
-// identities are pairs of fields, scheme and id. frame is the client's request as
-// it came, xid, op and body, but for what package txn changes before. rules are
-// [tree.Rules], [ReconfigEnabled] and [OneVoter]: what the member that received the request was
-// configured to allow. The first secret counts; session passwords are made from it.
+// identities is a list of (scheme, id) field pairs. frame is the client's request (xid, op and
+// body) after txn.Prepare. rules holds [tree.Rules], [ReconfigEnabled] and [OneVoter], as
+// configured on the member that received the request. Session passwords are derived from the
+// secret, and only the first set secret command takes effect.
 //
-// Command is pure: nothing here has state or does I/O.
+// The package has no state and does no I/O.
 package command
 
 import (
@@ -55,28 +56,31 @@ const (
 	oldExpireSession Kind = 4
 	SetSecret        Kind = 5
 	Request          Kind = 6 // a client's write
-	ExpireNode       Kind = 7 // removes an empty container or an old TTL znode
+	ExpireNode       Kind = 7 // removes an expired container or TTL znode
 	ExpireSession    Kind = 8 // ends the session of a silent client
 	AttachSession    Kind = 9 // moves a session to another connection
 
 	latestKind = AttachSession
 )
 
-// Version is the latest version of commands, their rules and snapshots that this
-// program supports: see [ensemble.Config]. During a rolling upgrade members of two
-// versions live together. So whatever a version adds is proposed with that version
-// ([ensemble.Proposal].Version), and snapshots are written as the version of the last
-// batch has them. The outcome of what exists already must never change, because logs
-// hold commands of all versions: a request that is to be judged differently needs a
-// rule, or is changed before it is proposed (package txn).
+// Version is the newest version of commands, rules and snapshots that this program supports; see
+// [ensemble.Config].
+//
+// During a rolling upgrade, members of two versions run together. A command that uses a new feature
+// must therefore be proposed with the version that added it ([ensemble.Proposal].Version).
+// Snapshots are written in the format of the last batch's version.
+//
+// The outcome of an existing command must never change, because logs contain commands of all
+// versions. To treat a request differently, add a rule, or rewrite the request before it is
+// proposed (package txn).
 //
 //	1   kinds up to AttachSession, [tree.AllRules] and ReconfigEnabled,
 //	    snapshot format 2
 //	2   OneVoter
 const Version = 2
 
-// These are rules beside those of the tree. OneVoter lets a reconfig leave a single member
-// with a vote.
+// These rules extend the tree's rules. ReconfigEnabled allows reconfig requests. OneVoter allows a
+// reconfig to leave only one voting member.
 const (
 	ReconfigEnabled tree.Rules = 1 << 7
 	OneVoter        tree.Rules = 1 << 6
@@ -84,7 +88,7 @@ const (
 	allRules = tree.AllRules | ReconfigEnabled | OneVoter
 )
 
-// Needed is the version that commands with these rules need.
+// Needed returns the minimum version for a command with these rules.
 func Needed(rules tree.Rules) uint8 {
 	if rules&OneVoter != 0 {
 		return 2
@@ -92,18 +96,18 @@ func Needed(rules tree.Rules) uint8 {
 	return 1
 }
 
-// oldRules are those by which the server of oldRequest answered.
+// oldRules are the implicit rules of commands of kind oldRequest.
 const oldRules = tree.NoContainers | tree.NoTTL | tree.NoX509 | tree.AnyQuotaData
 
-// A Command is one entry of the log. Which fields matter depends on its Kind.
+// A Command is one entry of the log. Its Kind determines which fields are used.
 type Command struct {
 	Kind    Kind
 	Session session.ID
 	Attach  uint32        // Request, ExpireSession, AttachSession
 	Timeout time.Duration // CreateSession, AttachSession
 
-	Term      uint64 // ExpireSession; 0 for any
-	AnyAttach bool   // AttachSession: whatever the count is
+	Term      uint64 // ExpireSession; 0 matches any term
+	AnyAttach bool   // AttachSession; skip the check of Attach
 
 	Identities []byte     // Request; see AppendIdentities
 	Frame      []byte     // Request
@@ -113,7 +117,7 @@ type Command struct {
 	Node   tree.Expire // ExpireNode
 }
 
-// Append appends the bytes of the command.
+// Append appends the encoded command to b.
 func (c Command) Append(b []byte) []byte {
 	b = append(b, byte(c.Kind))
 	switch c.Kind {
@@ -142,12 +146,12 @@ func (c Command) Append(b []byte) []byte {
 	return b
 }
 
-var errGarbled = errors.New("zkserver: command in the log does not decode")
+var errMalformed = errors.New("zkserver: malformed command in the log")
 
-// Parse returns the command in b, whose storage it shares.
+// Parse decodes the command in b. The result's byte slices alias b.
 func Parse(b []byte) (Command, error) {
 	if len(b) == 0 {
-		return Command{}, errGarbled
+		return Command{}, errMalformed
 	}
 	c := Command{Kind: Kind(b[0])}
 	if c.Kind > latestKind {
@@ -162,7 +166,7 @@ func Parse(b []byte) (Command, error) {
 		c.Node = tree.Expire{Unused: int64(binary.BigEndian.Uint64(b)), Path: string(b[8:])}
 		return c, nil
 	case len(b) < 8+4, c.Kind < oldRequest:
-		return Command{}, errGarbled
+		return Command{}, errMalformed
 	}
 	c.Session = session.ID(binary.BigEndian.Uint64(b))
 	word := binary.BigEndian.Uint32(b[8:])
@@ -187,19 +191,19 @@ func Parse(b []byte) (Command, error) {
 	case c.Kind == AttachSession && len(b) >= 4:
 		c.Attach = binary.BigEndian.Uint32(b)
 	case c.Kind == ExpireSession, c.Kind == AttachSession:
-		return Command{}, errGarbled
+		return Command{}, errMalformed
 	}
 	if c.Kind == Request {
 		var ok bool
 		if c.Identities, c.Frame, ok = cutField(b); !ok {
-			return Command{}, errGarbled
+			return Command{}, errMalformed
 		}
 	}
 	return c, nil
 }
 
-// Check says why a command cannot be applied by this program. A leader refuses
-// such a command, because a member of a later version may have sent it.
+// Check returns an error if this program cannot apply the command in b. The leader uses it to
+// reject such commands, which a member with a newer version may have sent.
 func Check(b []byte) error {
 	c, err := Parse(b)
 	if err != nil || c.Kind != Request {
@@ -212,7 +216,7 @@ func Check(b []byte) error {
 	return err
 }
 
-// appendField appends v behind its length.
+// appendField appends v with a uvarint length prefix.
 func appendField(b, v []byte) []byte {
 	b = binary.AppendUvarint(b, uint64(len(v)))
 	return append(b, v...)
@@ -237,17 +241,17 @@ func AppendIdentities(b []byte, ids []tree.ID) []byte {
 	return b
 }
 
-// ParseIdentities reads what AppendIdentities wrote.
+// ParseIdentities decodes the output of [AppendIdentities].
 func ParseIdentities(b []byte) ([]tree.ID, error) {
 	var ids []tree.ID
 	for len(b) > 0 {
 		scheme, rest, ok := cutField(b)
 		if !ok {
-			return nil, errGarbled
+			return nil, errMalformed
 		}
 		id, rest, ok := cutField(rest)
 		if !ok {
-			return nil, errGarbled
+			return nil, errMalformed
 		}
 		ids = append(ids, tree.ID{Scheme: string(scheme), ID: string(id)})
 		b = rest

@@ -10,8 +10,8 @@ import (
 	"github.com/mwqueue/mw/zkserver/tree"
 )
 
-// TestCommandsAreWrittenAndRead has the bytes of each kind: logs are made of them.
-func TestCommandsAreWrittenAndRead(t *testing.T) {
+// TestCommandEncoding pins the encoding of each kind, because existing logs depend on it.
+func TestCommandEncoding(t *testing.T) {
 	tests := []struct {
 		name  string
 		cmd   Command
@@ -35,21 +35,21 @@ func TestCommandsAreWrittenAndRead(t *testing.T) {
 	}
 }
 
-// TestRequestsOfTheFirstVersionKeepItsRules: that had no containers, TTL znodes
-// and quotas, and answered requests so.
-func TestRequestsOfTheFirstVersionKeepItsRules(t *testing.T) {
+// TestLegacyRequestGetsLegacyRules checks that kind 1 replays without containers, TTL znodes and
+// quotas.
+func TestLegacyRequestGetsLegacyRules(t *testing.T) {
 	checkCommand(t, "01"+"0000000000000002"+"00000003"+"026162"+"78797a",
 		Command{Kind: Request, Session: 2, Attach: 3, Rules: oldRules, Identities: []byte("ab"), Frame: []byte("xyz")})
 }
 
-// TestExpiriesOfTheFirstVersionHoldInAnyTerm: it knew of one member only.
-func TestExpiriesOfTheFirstVersionHoldInAnyTerm(t *testing.T) {
+// TestLegacyExpiryMatchesAnyTerm covers kind 4, which standalone servers wrote without a term.
+func TestLegacyExpiryMatchesAnyTerm(t *testing.T) {
 	checkCommand(t, "04"+"0000000000000002"+"00000003", Command{Kind: ExpireSession, Session: 2, Attach: 3})
 }
 
-// TestAttachesOfTheFirstVersionHoldWhateverTheCount: no other member could have
-// one under way.
-func TestAttachesOfTheFirstVersionHoldWhateverTheCount(t *testing.T) {
+// TestLegacyAttachMatchesAnyCount covers kind 3. Standalone servers wrote it, so no competing
+// attach could be in flight.
+func TestLegacyAttachMatchesAnyCount(t *testing.T) {
 	checkCommand(t, "03"+"0000000000000002"+"0000ea60", Command{Kind: AttachSession, Session: 2, Timeout: time.Minute, AnyAttach: true})
 }
 
@@ -83,8 +83,9 @@ func FuzzCommand(f *testing.F) {
 	})
 }
 
-// TestCommandsOfLaterVersionsAreNotDecodable, nor are those that nobody wrote.
-func TestCommandsOfLaterVersionsAreNotDecodable(t *testing.T) {
+// TestCheckRejectsNewerAndMalformedCommands covers unknown kinds, unknown rules and invalid
+// encodings.
+func TestCheckRejectsNewerAndMalformedCommands(t *testing.T) {
 	good := Command{Kind: Request, Session: 2, Rules: tree.AllRules | ReconfigEnabled, Frame: []byte("xyz")}
 	later, garbled := good, good
 	later.Rules, garbled.Identities = tree.AllRules+1, []byte{9}

@@ -10,19 +10,19 @@ import (
 	"github.com/mwqueue/mw/zkserver/wire"
 )
 
-// ErrNotNumber says that a reconfig names a leaving server by something else than a
-// number.
-var ErrNotNumber = errors.New("one that is to leave is no number")
+// ErrNotNumber means that a reconfig identifies a leaving server by something other than its
+// numeric ID.
+var ErrNotNumber = errors.New("the ID of a leaving server is not a number")
 
-// Reconfigure returns what a reconfig makes of a list. At least minVoters members must have
-// a vote: as at Apache ZooKeeper 2, or 1 if standaloneEnabled is false. The error is
-// [ErrInvalid] or [ErrNotNumber].
+// Reconfigure applies a reconfig request to a member list and returns the new list. The new list
+// must have at least minVoters voting members. Apache ZooKeeper requires 2, or 1 if
+// standaloneEnabled is false. The error is [ErrInvalid] or [ErrNotNumber].
 func Reconfigure(list []ensemble.Member, q wire.ReconfigRequest, minVoters int) ([]ensemble.Member, error) {
 	var err error
 	if q.NewMembers != nil {
-		list, err = replace(q.NewMembers)
+		list, err = parseList(q.NewMembers)
 	} else {
-		list, err = change(slices.Clone(list), string(q.LeavingServers), string(q.JoiningServers))
+		list, err = applyIncremental(slices.Clone(list), string(q.LeavingServers), string(q.JoiningServers))
 	}
 	if err != nil {
 		return nil, err
@@ -47,8 +47,8 @@ func Reconfigure(list []ensemble.Member, q wire.ReconfigRequest, minVoters int) 
 	return list, nil
 }
 
-// replace reads a whole list. No number may be in it twice: see [KeepLast].
-func replace(text []byte) ([]ensemble.Member, error) {
+// parseList parses a complete member list. It rejects duplicate server IDs; see [KeepLast].
+func parseList(text []byte) ([]ensemble.Member, error) {
 	var list []ensemble.Member
 	for line := range lines(text) {
 		m, _, err := parse(line)
@@ -60,8 +60,8 @@ func replace(text []byte) ([]ensemble.Member, error) {
 	return list, nil
 }
 
-// change takes the leaving servers off a list, and adds the joining ones.
-func change(list []ensemble.Member, leaving, joining string) ([]ensemble.Member, error) {
+// applyIncremental removes the leaving servers from list and adds the joining servers.
+func applyIncremental(list []ensemble.Member, leaving, joining string) ([]ensemble.Member, error) {
 	remove := func(number int) {
 		list = slices.DeleteFunc(list, func(m ensemble.Member) bool { return m.Number == number })
 	}
@@ -75,8 +75,9 @@ func change(list []ensemble.Member, leaving, joining string) ([]ensemble.Member,
 	}
 	for text := range strings.FieldsFuncSeq(joining, comma) {
 		m, hasClient, err := parse(strings.TrimSpace(text))
-		// Apache ZooKeeper wants three ports of a server that joins. Here members
-		// of the first list may have only one, and may be changed.
+		// Apache ZooKeeper requires a client port for every joining server. mw also lets an
+		// existing member be changed without one, because initial members may have only a single
+		// port.
 		if err != nil || !hasClient && index(list, m.Number) < 0 {
 			return nil, ErrInvalid
 		}
@@ -90,25 +91,26 @@ func index(list []ensemble.Member, number int) int {
 	return slices.IndexFunc(list, func(m ensemble.Member) bool { return m.Number == number })
 }
 
-// KeepLast returns a whole list with only the last line of each number, as Apache
-// ZooKeeper reads it, or nil if no number is in it twice or a line is invalid.
+// KeepLast removes duplicate server IDs from a complete member list. Like Apache ZooKeeper, it
+// keeps the last line for each ID. It returns nil if there are no duplicates or if a line is
+// invalid.
 func KeepLast(text []byte) []byte {
 	last := make(map[int]string)
 	var numbers []int
-	twice := false
+	duplicate := false
 	for line := range lines(text) {
 		m, _, err := parse(line)
 		if err != nil {
 			return nil
 		}
 		if _, ok := last[m.Number]; ok {
-			twice = true
+			duplicate = true
 		} else {
 			numbers = append(numbers, m.Number)
 		}
 		last[m.Number] = line
 	}
-	if !twice {
+	if !duplicate {
 		return nil
 	}
 	var kept []byte

@@ -1,14 +1,14 @@
-// Package serverlist reads and writes the members of an ensemble as Apache ZooKeeper
-// does in /zookeeper/config, and works out what a reconfig makes of them:
+// Package serverlist parses and formats an ensemble's member list as Apache ZooKeeper stores it in
+// /zookeeper/config, and applies reconfig requests to it. This package is part of mw's
+// implementation and is not meant for users. Its exported names are kept for compatibility.
 //
 //	server.1=zk1:2888:3888:participant;0.0.0.0:2181
 //	server.2=zk2:2888:3888:observer;0.0.0.0:2181
 //	version=100000003
 //
-// Members decide by it, at their own time, whether a reconfig in the log is valid and
-// what it leads to. So for the same input its functions must give the same result in
-// every version. Package zoocfg reads such lines from configuration files, where that
-// does not matter.
+// Each member uses this package independently to validate and apply a reconfig from the log. Its
+// functions must therefore return the same result for the same input in every version. Package
+// zoocfg parses similar lines in configuration files, where that constraint does not apply.
 package serverlist
 
 import (
@@ -25,18 +25,18 @@ import (
 // A Member is one of the servers of an ensemble.
 type Member struct {
 	Number  int    // from 0 to 255, as in "server.N" and "myid"
-	Address string // host:port where the other members reach it
+	Address string // host:port for connections from other members
 
-	// Observer says that it keeps and serves the state, and has no vote.
+	// Observer is true if the member replicates the state and serves clients, but does not vote.
 	Observer bool
 
-	// The rest is only shown in the list: the second port of a server.N line, which
-	// is not used here, and host:port for clients.
+	// The remaining fields are only displayed in the list. ElectionPort is the second port of a
+	// server.N line, which mw does not use. Client is the host:port for clients.
 	ElectionPort int
 	Client       string
 }
 
-// Spec is the member as Apache ZooKeeper writes it behind "server.N=".
+// Spec formats the member as Apache ZooKeeper does after "server.N=".
 func (m Member) Spec() string {
 	s := m.Address
 	if m.ElectionPort != 0 {
@@ -53,13 +53,13 @@ func (m Member) Spec() string {
 	return s
 }
 
-// Entry is the member as the ensemble keeps it.
+// Entry converts m to the type that package ensemble stores.
 func Entry(m Member) ensemble.Member {
 	return ensemble.Member{Number: m.Number, Address: m.Address, Observer: m.Observer, Spec: m.Spec()}
 }
 
-// Text writes a list as Apache ZooKeeper does (QuorumMaj.toString), without the
-// version.
+// Text formats a member list as Apache ZooKeeper does (QuorumMaj.toString), without the version
+// line.
 func Text(members []ensemble.Member) string {
 	var b strings.Builder
 	for _, m := range members {
@@ -72,7 +72,7 @@ func Text(members []ensemble.Member) string {
 	return b.String()
 }
 
-// Version is the version at the end of a list, or -1.
+// Version returns the version at the end of a member list, or -1 if it is missing or invalid.
 func Version(list []byte) int64 {
 	_, hex, _ := strings.Cut(string(list), "version=")
 	v, err := strconv.ParseInt(hex, 16, 64)
@@ -82,10 +82,10 @@ func Version(list []byte) int64 {
 	return v
 }
 
-// ErrInvalid says that a list cannot be read, or cannot be that of an ensemble.
-var ErrInvalid = errors.New("no such members can be")
+// ErrInvalid means that a member list cannot be parsed, or does not describe a valid ensemble.
+var ErrInvalid = errors.New("invalid member list")
 
-// lines yields the lines of a list that have a member.
+// lines yields the member lines of a list. It skips blank lines and the version line.
 func lines(text []byte) iter.Seq[string] {
 	return func(yield func(string) bool) {
 		for line := range strings.FieldsFuncSeq(string(text), func(c rune) bool { return c == ',' || c == '\n' || c == '\r' }) {
@@ -116,7 +116,7 @@ func parse(text string) (entry ensemble.Member, hasClient bool, err error) {
 	case "participant":
 		server = strings.TrimSuffix(server, ":"+role)
 	}
-	if m.Address = server; !isAddress(server) { // one without the second port comes from --member
+	if m.Address = server; !isAddress(server) { // only members from --member lack the second port
 		i := max(0, strings.LastIndexByte(server, ':'))
 		m.Address = server[:i]
 		if m.ElectionPort, ok = parsePort(strings.TrimPrefix(server[i:], ":")); !ok || !isAddress(m.Address) {
@@ -145,8 +145,8 @@ func isAddress(s string) bool {
 	return err == nil && ok && host != ""
 }
 
-// endpoints are where a member listens, as far as its entry says so: no two members
-// may share one. Client ports on all addresses are not compared.
+// endpoints returns the listen addresses in a member's entry. No two members may share an address.
+// Client ports on a wildcard address are omitted.
 func endpoints(m ensemble.Member) []string {
 	server, client, _ := strings.Cut(m.Spec, ";")
 	all := []string{m.Address}

@@ -7,8 +7,8 @@ import (
 	"github.com/mwqueue/mw/zkserver/wire"
 )
 
-func TestReconfigMakesAListOfMembers(t *testing.T) {
-	now := []ensemble.Member{
+func TestReconfigure(t *testing.T) {
+	current := []ensemble.Member{
 		{Number: 1, Address: "a:1", Spec: "a:1:2:participant;0.0.0.0:2181"},
 		{Number: 2, Address: "b:1", Spec: "b:1:2:participant;0.0.0.0:2181"},
 		{Number: 3, Address: "c:1", Spec: "c:1:2:observer", Observer: true},
@@ -19,19 +19,19 @@ func TestReconfigMakesAListOfMembers(t *testing.T) {
 		joining, leaving, wanted string
 		want                     string // "" for bad arguments
 	}{
-		{name: "one joins", joining: "server.4=d:1:2;2182", want: one + two + three + "server.4=d:1:2:participant;0.0.0.0:2182\n"},
-		{name: "one leaves", leaving: "3", want: one + two},
-		{name: "an observer gets a vote", joining: "server.3=c:1:2:participant;c:2181", want: one + two + "server.3=c:1:2:participant;c:2181\n"},
-		{name: "one takes the place of another", joining: "server.4=[::1]:1:2;2182", leaving: "2", want: one + three + "server.4=[::1]:1:2:participant;0.0.0.0:2182\n"},
+		{name: "a server joins", joining: "server.4=d:1:2;2182", want: one + two + three + "server.4=d:1:2:participant;0.0.0.0:2182\n"},
+		{name: "a server leaves", leaving: "3", want: one + two},
+		{name: "an observer becomes a voter", joining: "server.3=c:1:2:participant;c:2181", want: one + two + "server.3=c:1:2:participant;c:2181\n"},
+		{name: "a server replaces another", joining: "server.4=[::1]:1:2;2182", leaving: "2", want: one + three + "server.4=[::1]:1:2:participant;0.0.0.0:2182\n"},
 		{name: "a whole list", wanted: "server.1=a:1:2;2181,server.2=b:1:2:participant;0.0.0.0:2181", want: one + two},
 		{name: "a list with a version", wanted: "server.1=a:1:2;2181\nserver.2=b:1:2;2181\nversion=100\n", want: one + two},
-		{name: "none that joins has a port for clients", joining: "server.4=d:1:2"},
+		{name: "joining server without a client port", joining: "server.4=d:1:2"},
 		{name: "too few voters", leaving: "2"},
-		{name: "no number", leaving: "x"},
+		{name: "non-numeric ID", leaving: "x"},
 		{name: "no ports", joining: "server.4=d;2182"},
-		{name: "a port of another", joining: "server.4=a:1:9;2182"},
-		{name: "a number too large", joining: "server.256=d:1:2;2182"},
-		{name: "a number twice", wanted: "server.1=a:1:2;2181,server.1=b:1:2;2181,server.2=c:1:2;2181"},
+		{name: "port used by another member", joining: "server.4=a:1:9;2182"},
+		{name: "ID too large", joining: "server.256=d:1:2;2182"},
+		{name: "duplicate ID", wanted: "server.1=a:1:2;2181,server.1=b:1:2;2181,server.2=c:1:2;2181"},
 		{name: "a group", wanted: "group.1=1:2"},
 		{name: "nothing", wanted: " "},
 	}
@@ -41,7 +41,7 @@ func TestReconfigMakesAListOfMembers(t *testing.T) {
 			q.NewMembers = []byte(tt.wanted)
 		}
 		got := ""
-		if list, err := Reconfigure(now, q, 2); err == nil {
+		if list, err := Reconfigure(current, q, 2); err == nil {
 			got = Text(list)
 		}
 		if got != tt.want {
@@ -50,10 +50,10 @@ func TestReconfigMakesAListOfMembers(t *testing.T) {
 	}
 }
 
-func TestOneVoterIsEnoughWhereThatIsAllowed(t *testing.T) {
-	now := []ensemble.Member{{Number: 1, Address: "a:1"}, {Number: 2, Address: "b:1"}}
+func TestReconfigureAllowsOneVoterIfConfigured(t *testing.T) {
+	current := []ensemble.Member{{Number: 1, Address: "a:1"}, {Number: 2, Address: "b:1"}}
 	for leaving, want := range map[string]string{"2": "server.1=a:1:participant\n", "1,2": ""} {
-		list, err := Reconfigure(now, wire.ReconfigRequest{LeavingServers: []byte(leaving)}, 1)
+		list, err := Reconfigure(current, wire.ReconfigRequest{LeavingServers: []byte(leaving)}, 1)
 		if got := Text(list); got != want || (err == nil) != (want != "") {
 			t.Errorf("without %s: %q, %v, want %q", leaving, got, err, want)
 		}

@@ -1,47 +1,46 @@
-// Package session has the sessions of clients, and which clients are alive. The two are
-// kept apart.
+// Package session tracks client sessions and, separately, their liveness. This package is part of
+// mw's implementation and is not meant for users. Its exported names are kept for compatibility.
 //
-// A [Table] is what all members of an ensemble agree on: which sessions exist,
-// with what timeout, and how often each was attached to. It changes only by
-// applying what is replicated, and is part of every snapshot.
+// A [Table] is replicated state: which sessions exist, their timeouts, and how often each has
+// reconnected. It changes only when replicated commands are applied, and it is part of every
+// snapshot.
 //
 //	t := session.NewTable(secret)
 //	t.Create(id, 5*time.Second)
-//	s, ok := t.Attach(id, 10*time.Second) // the client is back, on another connection
+//	s, ok := t.Attach(id, 10*time.Second) // the client reconnected
 //	t.Remove(id)
 //
-// [Liveness] is the memory of one member: when it last heard from which client. It is not
-// replicated. A new leader gives every session its full timeout, because nobody knows what
-// the old one had heard.
+// [Liveness] is local to one member and is not replicated. It records when each client was last
+// active. A new leader gives every session its full timeout, because it lacks the old leader's
+// records.
 //
 //	l := session.NewLiveness()
 //	l.Lead(term, t, now)
 //	l.Report(term, report, now) // from a follower
 //	term, expired := l.Expire(now, t, lastHeard) // propose to close them
 //
-// It keeps the deadlines in a [Tracker]. Nothing here reads a clock or starts a goroutine. Only
-// Liveness is safe for concurrent use.
+// Liveness keeps the deadlines in a [Tracker]. The package reads no clock and starts no goroutines.
+// Only Liveness is safe for concurrent use.
 //
 // # Passwords
 //
-// A client that comes back proves with a password that the session is its own.
-// Passwords are not stored: each is the first 16 bytes of the HMAC-SHA256 of the session's id
-// (8 bytes, big-endian) with the ensemble's secret, which is in the table. Compare them in
-// constant time.
+// A reconnecting client proves ownership of its session with a password. Passwords are not stored.
+// A password is the first 16 bytes of the HMAC-SHA256 of the session ID (8 bytes, big-endian),
+// keyed with the ensemble's secret from the table. Compare passwords in constant time.
 //
 // # Reports
 //
-// A follower reports to the leader which sessions it has heard from:
+// A follower periodically reports its active sessions to the leader:
 //
-//	version 1B = 1 | for each session: id 8B | uvarint ms since it was heard from
+//	version 1B = 1 | for each session: id 8B | uvarint ms since its last activity
 //
-// A report may be lost; the next one repeats it. Integers are big-endian.
+// A report may be lost, and the next report then repeats its content. Integers are big-endian.
 //
 // # Snapshots
 //
-// [Table.Append] writes, with integers big-endian,
+// [Table.Append] writes this format, with big-endian integers:
 //
 //	"mw sess" | version 1B = 1 | secret length 4B | secret | sessions 8B
 //	per session, by id:  id 8B | timeout in ns 8B | attach 4B
-//	crc 4B: CRC-32C of all before it
+//	crc 4B: CRC-32C of all preceding bytes
 package session

@@ -1,63 +1,65 @@
 package session
 
 import (
+	"encoding/binary"
 	"maps"
 	"sync"
 	"time"
 )
 
-// Liveness is what one member remembers of when clients were heard from. While the
-// member leads it has a [Tracker] with the time of every session; while it follows
-// it has only what it still has to report to the leader. Its methods may be called
-// from any goroutine.
+// Liveness is one member's record of when clients were last active. On the leader, it tracks the
+// deadline of every session in a [Tracker]. On a follower, it holds only activity that must still
+// be reported to the leader. It is safe for concurrent use.
 type Liveness struct {
 	mu sync.Mutex // protects the fields below
 
-	// term is the one in which this member leads, 0 while it follows.
+	// term is the term in which this member leads, or 0 on a follower.
 	//
-	// Invariant: while it is not 0, tracker has the sessions of the table, except
-	// those whose expiry is proposed.
+	// Invariant: while term is not 0, tracker contains every session of the table, except for
+	// sessions whose expiry has been proposed.
 	term    uint64
 	tracker *Tracker
 
-	// expiring has the sessions whose expiry was proposed in term, and when, until
-	// they are attached to again. A session that is gone stays for keepExpiring: a
-	// member that has not applied the expiry yet may still report it.
+	// expiring records when each session's expiry was proposed in this term. An entry is removed
+	// when the session reattaches. The entry of an ended session is kept for keepExpiring, because
+	// a member that has not applied the expiry yet may still report the session.
 	expiring map[ID]time.Time
 
-	// disconnected has the sessions whose connection to this member ended while it
-	// followed, and when they were last heard from.
+	// disconnected holds the last activity of sessions whose connection to this member closed while
+	// it was a follower.
 	disconnected map[ID]time.Time
 
-	// reports of other members that Overdue has not read yet, and their size.
+	// reports holds the followers' reports that Overdue has not processed yet, and reportBytes is
+	// their total size.
 	reports     []report
 	reportBytes int
 }
 
 type report struct {
-	term  uint64
-	heard time.Time
-	b     []byte
+	term     uint64
+	received time.Time
+	b        []byte
 }
 
 const (
-	// maxReports bounds the reports that wait for Overdue, in bytes.
+	// maxReports limits the total size of unprocessed reports, in bytes.
 	maxReports = 16 << 20
 
-	// keepExpiring is longer than a report may be under way.
+	// keepExpiring is how long ended sessions stay in Liveness.expiring. It exceeds the time that a
+	// report can be in flight.
 	keepExpiring = time.Minute
 
-	// maxAge is how long a session lives at most without being heard from.
+	// maxAge is the longest time that a session can survive without activity.
 	maxAge = time.Hour
 )
 
-// NewLiveness returns the memory of a member that follows.
+// NewLiveness returns a Liveness in the follower state.
 func NewLiveness() *Liveness {
 	return &Liveness{tracker: NewTracker(), expiring: make(map[ID]time.Time), disconnected: make(map[ID]time.Time)}
 }
 
-// Lead begins a term as leader: each session of t has its full timeout from from on.
-// In a term that has already begun it does nothing.
+// Lead starts a term as leader. Every session in t gets its full timeout, starting at from. Lead
+// does nothing if that term has already started.
 func (l *Liveness) Lead(term uint64, t *Table, from time.Time) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -72,7 +74,7 @@ func (l *Liveness) Lead(term uint64, t *Table, from time.Time) {
 	}
 }
 
-// Follow forgets everything that a leader knows.
+// Follow switches to the follower state and discards the leader's deadlines.
 func (l *Liveness) Follow() {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -89,7 +91,7 @@ func (l *Liveness) Term() uint64 {
 	return l.term
 }
 
-// Start gives a session its full timeout from now on.
+// Start gives a session its full timeout, starting at now. It does nothing on a follower.
 func (l *Liveness) Start(id ID, timeout time.Duration, now time.Time) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -99,7 +101,7 @@ func (l *Liveness) Start(id ID, timeout time.Duration, now time.Time) {
 	}
 }
 
-// Remove forgets a session that has ended.
+// Remove stops tracking a session that has ended.
 func (l *Liveness) Remove(id ID) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -107,8 +109,8 @@ func (l *Liveness) Remove(id ID) {
 	delete(l.disconnected, id)
 }
 
-// Disconnected notes that a session's connection to this member has ended, and when
-// it was last heard from.
+// Disconnected records that a session's connection to this member has closed. heard is the time of
+// its last activity.
 func (l *Liveness) Disconnected(id ID, heard time.Time) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -119,9 +121,8 @@ func (l *Liveness) Disconnected(id ID, heard time.Time) {
 	}
 }
 
-// DisconnectedSince lists the sessions that disconnected and were heard from at
-// since or later, for the report to the leader. It forgets the others, of which the
-// leader has heard.
+// DisconnectedSince returns the disconnected sessions that were active at or after since, for the
+// report to the leader. It discards older entries, which the leader has already received.
 func (l *Liveness) DisconnectedSince(since, now time.Time) (list []Heard) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -135,10 +136,10 @@ func (l *Liveness) DisconnectedSince(since, now time.Time) (list []Heard) {
 	return list
 }
 
-// Report takes a follower's report, made by [EncodeReports], that was sent to the
-// leader of a term. It returns false if the follower must report again: there are
-// too many reports, or this one has a session whose expiry is already proposed. The
-// other sessions in it count all the same.
+// Report accepts a follower's report, encoded by [EncodeReports] and addressed to the leader of
+// term. It returns false if the follower must report again: either too many reports are queued, or
+// the report includes a session whose expiry has already been proposed. In the second case, the
+// report's other sessions are still refreshed.
 func (l *Liveness) Report(term uint64, b []byte, now time.Time) bool {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -149,37 +150,37 @@ func (l *Liveness) Report(term uint64, b []byte, now time.Time) bool {
 	l.reportBytes += len(b)
 	ok := true
 	if len(l.expiring) > 0 {
-		decodeReport(b, func(h Heard) { ok = ok && !l.expires(term, h.ID) })
+		decodeReport(b, func(h Heard) { ok = ok && !l.expiringLocked(term, h.ID) })
 	}
 	return ok
 }
 
-// readReports tells the tracker what the followers have heard. l.mu is locked.
-func (l *Liveness) readReports() {
+// readReportsLocked applies the queued reports to the tracker.
+func (l *Liveness) readReportsLocked() {
 	for _, r := range l.reports {
 		if r.term == l.term {
-			decodeReport(r.b, func(h Heard) { l.tracker.Touch(h.ID, r.heard.Add(-h.Age)) })
+			decodeReport(r.b, func(h Heard) { l.tracker.Touch(h.ID, r.received.Add(-h.Age)) })
 		}
 	}
 	l.reports, l.reportBytes = nil, 0
 }
 
-// Overdue returns the sessions of t that nobody has heard from for their timeout.
-// lastHeard says when a session was heard from on a connection of this member; ok is
-// false if it has none here.
+// Overdue returns the sessions in t that have been inactive for longer than their timeout. The
+// callback lastHeard returns a session's last activity on this member, or false if the session is
+// not connected here.
 func (l *Liveness) Overdue(now time.Time, t *Table, lastHeard func(ID) (at time.Time, ok bool)) []Session {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	return l.overdue(now, t, lastHeard)
+	return l.overdueLocked(now, t, lastHeard)
 }
 
-// Expire returns what [Liveness.Overdue] does, and the term in which to expire them.
-// From then on they count as expiring. One that is attached to before its expiry is
-// applied is started anew.
+// Expire returns the same sessions as [Liveness.Overdue], and the term in which to propose their
+// expiry. It marks them as expiring. A session that reattaches before its expiry is applied gets a
+// new timeout.
 func (l *Liveness) Expire(now time.Time, t *Table, lastHeard func(ID) (at time.Time, ok bool)) (term uint64, sessions []Session) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	sessions = l.overdue(now, t, lastHeard)
+	sessions = l.overdueLocked(now, t, lastHeard)
 	for _, s := range sessions {
 		l.tracker.Remove(s.ID)
 		l.expiring[s.ID] = now
@@ -191,8 +192,8 @@ func (l *Liveness) Expire(now time.Time, t *Table, lastHeard func(ID) (at time.T
 	return l.term, sessions
 }
 
-func (l *Liveness) overdue(now time.Time, t *Table, lastHeard func(ID) (time.Time, bool)) (sessions []Session) {
-	l.readReports()
+func (l *Liveness) overdueLocked(now time.Time, t *Table, lastHeard func(ID) (time.Time, bool)) (sessions []Session) {
+	l.readReportsLocked()
 	for id := range l.tracker.Expired(now) {
 		s, exists := t.Get(id)
 		if !exists {
@@ -208,36 +209,78 @@ func (l *Liveness) overdue(now time.Time, t *Table, lastHeard func(ID) (time.Tim
 	return sessions
 }
 
-// Expiring reports whether this member, as the leader of the term, has proposed the
-// expiry of a session that has not been attached to since.
+// Expiring reports whether this member, as the leader of term, has proposed the session's expiry
+// and the session has not reattached since.
 func (l *Liveness) Expiring(term uint64, id ID) bool {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	return l.expires(term, id)
+	return l.expiringLocked(term, id)
 }
 
-func (l *Liveness) expires(term uint64, id ID) bool {
+func (l *Liveness) expiringLocked(term uint64, id ID) bool {
 	_, ok := l.expiring[id]
 	return ok && l.term == term
 }
 
-// Deadline is when a session is overdue, as far as the leader knows.
+// Deadline returns the time at which a session becomes overdue, based on the activity reported so
+// far.
 func (l *Liveness) Deadline(id ID) (time.Time, bool) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	return l.tracker.Deadline(id)
 }
 
-// Next is the earliest deadline of a session that was not overdue yet.
+// Next returns the earliest deadline among the sessions that have not been found overdue yet.
 func (l *Liveness) Next() (time.Time, bool) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	return l.tracker.Next()
 }
 
-// RegrantAll gives every session its full timeout from now on.
+// RegrantAll restarts the timeout of every session at now.
 func (l *Liveness) RegrantAll(now time.Time) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	l.tracker.RegrantAll(now)
+}
+
+// Heard is an activity record: the session was last active at most Age ago.
+type Heard struct {
+	ID  ID
+	Age time.Duration
+}
+
+// reportVersion is the first byte of a report. The package doc describes the format.
+const reportVersion = 1
+
+// EncodeReports encodes list as reports of at most limit bytes each. It returns at least one
+// report, even for an empty list.
+func EncodeReports(list []Heard, limit int) (reports [][]byte) {
+	b := []byte{reportVersion}
+	for _, h := range list {
+		if len(b)+8+binary.MaxVarintLen64 > limit {
+			reports = append(reports, b)
+			b = []byte{reportVersion}
+		}
+		b = binary.BigEndian.AppendUint64(b, uint64(h.ID))
+		b = binary.AppendUvarint(b, uint64(h.Age.Milliseconds()))
+	}
+	return append(reports, b)
+}
+
+// decodeReport calls yield for each session in a report, and stops at the first malformed entry. It
+// ignores reports with an unknown version.
+func decodeReport(b []byte, yield func(Heard)) {
+	if len(b) == 0 || b[0] != reportVersion {
+		return
+	}
+	for b = b[1:]; len(b) > 8; {
+		id := ID(binary.BigEndian.Uint64(b))
+		ms, n := binary.Uvarint(b[8:])
+		if n <= 0 || ms > uint64(maxAge.Milliseconds()) {
+			return
+		}
+		yield(Heard{id, time.Duration(ms) * time.Millisecond})
+		b = b[8+n:]
+	}
 }

@@ -13,7 +13,7 @@ func decoded(reports ...[]byte) (list []Heard) {
 	return list
 }
 
-func TestReportsSayWhoWasHeardAndWhen(t *testing.T) {
+func TestReportsRoundTrip(t *testing.T) {
 	want := []Heard{{1, 0}, {-2, time.Second}, {3, 200 * time.Millisecond}}
 	for _, limit := range []int{19, 40, 1000} {
 		reports := EncodeReports(want, limit)
@@ -27,7 +27,7 @@ func TestReportsSayWhoWasHeardAndWhen(t *testing.T) {
 		}
 	}
 	if got := EncodeReports(nil, 100); len(got) != 1 {
-		t.Errorf("%d reports of nobody, want one", len(got))
+		t.Errorf("got %d reports for an empty list, want 1", len(got))
 	}
 }
 
@@ -41,8 +41,8 @@ func FuzzReport(f *testing.F) {
 	})
 }
 
-// A member that has not applied the end of a session yet may still report it.
-func TestSessionsAreExpiringForAWhileAfterTheirEnd(t *testing.T) {
+// A member that has not applied a session's expiry yet may still report the session.
+func TestEndedSessionsStayMarkedAsExpiring(t *testing.T) {
 	now := time.Unix(1000, 0)
 	table, l := NewTable(nil), NewLiveness()
 	table.Create(1, time.Second)

@@ -17,21 +17,20 @@ const (
 	magic      = "mw sess\x01" // the last byte is the format's version
 	recordSize = 8 + 8 + 4
 
-	// maxSecret is more than any secret is long.
+	// maxSecret is the longest secret that ReadTable accepts. Real secrets are much shorter.
 	maxSecret = 1024
 )
 
-// castagnoli returns the table of CRC-32C, which its first call makes.
+// castagnoli returns the CRC-32C table, which is built on first use.
 func castagnoli() *crc32.Table { return crc32.MakeTable(crc32.Castagnoli) }
 
-// A Capture is a table as it was at one moment.
+// A Capture is a point-in-time copy of a Table.
 type Capture struct {
 	secret   []byte
 	sessions []Session
 }
 
-// Capture copies the table, and leaves the work of encoding it for later, when
-// the table may go on.
+// Capture copies the table, so that it can be encoded later while the table changes.
 func (t *Table) Capture() Capture {
 	c := Capture{secret: t.secret, sessions: make([]Session, 0, len(t.sessions))}
 	for _, s := range t.sessions {
@@ -40,11 +39,10 @@ func (t *Table) Capture() Capture {
 	return c
 }
 
-// Append appends the table as it goes into a snapshot: the same bytes for equal
-// tables.
+// Append appends the table's snapshot encoding to b. Equal tables produce identical bytes.
 func (t *Table) Append(b []byte) []byte { return t.Capture().Append(b) }
 
-// Append is Append of the table that was captured.
+// Append appends the captured table to b, in the format of [Table.Append].
 func (t Capture) Append(b []byte) []byte {
 	slices.SortFunc(t.sessions, func(a, b Session) int { return cmp.Compare(a.ID, b.ID) })
 	start := len(b)
@@ -60,8 +58,8 @@ func (t Capture) Append(b []byte) []byte {
 	return binary.BigEndian.AppendUint32(b, crc32.Checksum(b[start:], castagnoli()))
 }
 
-// ReadTable reads exactly what Append wrote, and nothing after it. It takes
-// memory in proportion to what r gives.
+// ReadTable decodes the output of [Table.Append], and does not consume any input after it. Memory
+// use is proportional to the bytes actually read.
 func ReadTable(r io.Reader) (*Table, error) {
 	d := decoder{r: r, sum: crc32.New(castagnoli())}
 	t, err := d.table()
@@ -83,11 +81,11 @@ func (d *decoder) table() (*Table, error) {
 		return nil, err
 	}
 	if string(head[:len(magic)]) != magic {
-		return nil, errors.New("not a table of sessions, or of another version")
+		return nil, errors.New("not a session table, or an unsupported version")
 	}
 	size := binary.BigEndian.Uint32(head[len(magic):])
 	if size > maxSecret {
-		return nil, fmt.Errorf("secret of %d bytes", size)
+		return nil, fmt.Errorf("secret of %d bytes is too long", size)
 	}
 	secret := make([]byte, size)
 	if err := d.fill(secret); err != nil {
@@ -123,7 +121,7 @@ func (d *decoder) sessions(t *Table) error {
 			Attach:  binary.BigEndian.Uint32(b[16:]),
 		}
 		if _, ok := t.sessions[s.ID]; ok {
-			return fmt.Errorf("session %#x is there twice", uint64(s.ID))
+			return fmt.Errorf("session %#x occurs twice", uint64(s.ID))
 		}
 		t.sessions[s.ID] = s
 	}

@@ -11,7 +11,7 @@ import (
 	"time"
 )
 
-// An ID names a session. It is never 0.
+// An ID identifies a session. It is never 0.
 type ID int64
 
 // A Session is the replicated part of a client's session.
@@ -24,14 +24,14 @@ type Session struct {
 	Attach uint32
 }
 
-// A Table has the sessions that exist.
+// A Table is the replicated set of sessions.
 type Table struct {
 	secret   []byte
 	sessions map[ID]Session
 }
 
-// NewTable returns a table without sessions. Passwords are made from secret, which it copies;
-// with an empty one anybody can make them.
+// NewTable returns an empty table with a copy of secret, from which passwords are derived. With an
+// empty secret, anyone can compute the passwords.
 func NewTable(secret []byte) *Table {
 	return &Table{secret: slices.Clone(secret), sessions: make(map[ID]Session)}
 }
@@ -74,14 +74,14 @@ func (t *Table) Remove(id ID) bool {
 // Len is the number of sessions.
 func (t *Table) Len() int { return len(t.sessions) }
 
-// All yields the sessions, by id.
+// All yields the sessions in ID order.
 func (t *Table) All() iter.Seq[Session] {
 	return slices.Values(slices.SortedFunc(maps.Values(t.sessions), func(a, b Session) int {
 		return cmp.Compare(a.ID, b.ID)
 	}))
 }
 
-// passwordSize is what the protocol has room for.
+// passwordSize is the password length that the protocol defines.
 const passwordSize = 16
 
 // Password returns the password of a session, whether it exists or not.

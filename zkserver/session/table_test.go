@@ -10,7 +10,7 @@ import (
 	"time"
 )
 
-func TestALifeInTheTable(t *testing.T) {
+func TestTableSessionLifeCycle(t *testing.T) {
 	table := NewTable([]byte("secret"))
 	if !table.Create(7, 5*time.Second) || table.Create(7, time.Minute) {
 		t.Error("an id can be created twice, or not at all")
@@ -35,8 +35,9 @@ func TestALifeInTheTable(t *testing.T) {
 	}
 }
 
-// TestPasswordsStay: clients hold theirs across any update of the servers.
-func TestPasswordsStay(t *testing.T) {
+// TestPasswordsAreStable pins the password derivation, because clients keep their passwords across
+// server upgrades.
+func TestPasswordsAreStable(t *testing.T) {
 	const want = "596260b03446b869230084ab26995da4"
 	table := NewTable([]byte("secret"))
 	if got := hex.EncodeToString(table.Password(0x0100000000000007)); got != want {
@@ -77,11 +78,11 @@ func TestSnapshotOfTable(t *testing.T) {
 		t.Error("the secret was lost")
 	}
 	if !bytes.Equal(back.Append(nil), table.Append(nil)) {
-		t.Error("the snapshot of the table read is another")
+		t.Error("the snapshot changed after reading and rewriting it")
 	}
 }
 
-func TestReadTableRefusesEveryDamage(t *testing.T) {
+func TestReadTableDetectsAllCorruption(t *testing.T) {
 	bin := smallTable().Append(nil)
 	for i := range bin {
 		if _, err := ReadTable(bytes.NewReader(bin[:i])); err == nil {
@@ -109,13 +110,13 @@ func FuzzReadTable(f *testing.F) {
 	})
 }
 
-func TestCaptureIsOfOneMoment(t *testing.T) {
+func TestCaptureIgnoresLaterChanges(t *testing.T) {
 	table := smallTable()
 	want := table.Append(nil)
 	c := table.Capture()
 	table.Remove(3)
 	table.Create(9, time.Second)
 	if !bytes.Equal(c.Append(nil), want) {
-		t.Error("a capture shows what came after it")
+		t.Error("the capture includes later changes")
 	}
 }

@@ -8,19 +8,18 @@ import (
 	"time"
 )
 
-// A Tracker has the deadline of each session. The caller passes the time in, so the same calls
-// always have the same results.
+// A Tracker tracks the deadline of each session. The caller passes in the time, so its behavior is
+// deterministic.
 //
-// Clients are heard from far more often than sessions expire, so Touch costs only a map lookup.
-// The queue is corrected when the deadline that it has for a session comes up, once per
-// timeout.
+// Client activity is far more frequent than expiry, so Touch costs only a map lookup. The heap is
+// updated lazily, when a session's stale deadline reaches the top. That happens once per timeout.
 //
 // A Tracker is not safe for concurrent use; [Liveness] guards it.
 type Tracker struct {
 	sessions map[ID]*tracked
 
-	// queue has the sessions that are not overdue, ordered by look; overdue has the rest.
-	queue   queue
+	// queue holds the sessions that are not overdue, ordered by checkAt. overdue holds the rest.
+	queue   deadlineHeap
 	overdue []*tracked
 }
 
@@ -28,21 +27,21 @@ type Tracker struct {
 type tracked struct {
 	id       ID
 	timeout  time.Duration
-	deadline time.Time // overdue from then on; never moves back
+	deadline time.Time // when the session becomes overdue; never decreases
 
-	// look is when to check the session next.
+	// checkAt is the session's key in the heap: the time at which to check its deadline next.
 	//
-	// Invariant: never after deadline.
-	look time.Time
+	// Invariant: checkAt is never after deadline.
+	checkAt time.Time
 
-	late  bool // it is in overdue, at index; else in queue, at index
-	index int
+	overdue bool // index refers to Tracker.overdue if set, and to Tracker.queue otherwise
+	index   int
 }
 
 // NewTracker returns a Tracker without sessions.
 func NewTracker() *Tracker { return &Tracker{sessions: make(map[ID]*tracked)} }
 
-// Add gives a session, new or not, its full timeout from now on.
+// Add starts or restarts a session's timeout at now.
 func (t *Tracker) Add(id ID, timeout time.Duration, now time.Time) {
 	t.Remove(id)
 	s := &tracked{id: id, timeout: timeout, deadline: now.Add(timeout)}
@@ -50,8 +49,9 @@ func (t *Tracker) Add(id ID, timeout time.Duration, now time.Time) {
 	t.enqueue(s)
 }
 
-// Touch notes that a session was heard from at a time, which may be in the past: the latest
-// counts. It reports whether the session is tracked. An overdue session may then no longer be.
+// Touch records that a session was active at the given time, which may be in the past. It only ever
+// extends the deadline, and it can revive an overdue session. It reports whether the session is
+// tracked.
 func (t *Tracker) Touch(id ID, now time.Time) bool {
 	s := t.sessions[id]
 	if s == nil {
@@ -59,7 +59,7 @@ func (t *Tracker) Touch(id ID, now time.Time) bool {
 	}
 	if deadline := now.Add(s.timeout); deadline.After(s.deadline) {
 		s.deadline = deadline
-		if s.late {
+		if s.overdue {
 			t.dequeue(s)
 			t.enqueue(s)
 		}
@@ -67,7 +67,7 @@ func (t *Tracker) Touch(id ID, now time.Time) bool {
 	return true
 }
 
-// Remove forgets a session, if it is tracked.
+// Remove stops tracking a session. It ignores unknown sessions.
 func (t *Tracker) Remove(id ID) {
 	if s := t.sessions[id]; s != nil {
 		t.dequeue(s)
@@ -75,7 +75,7 @@ func (t *Tracker) Remove(id ID) {
 	}
 }
 
-// Deadline is when a session is overdue, and whether it is tracked.
+// Deadline returns the time at which a session becomes overdue, or false if it is not tracked.
 func (t *Tracker) Deadline(id ID) (time.Time, bool) {
 	s := t.sessions[id]
 	if s == nil {
@@ -87,9 +87,9 @@ func (t *Tracker) Deadline(id ID) (time.Time, bool) {
 // Len is the number of sessions.
 func (t *Tracker) Len() int { return len(t.sessions) }
 
-// Expired yields the sessions whose deadline is not after now, the longest
-// overdue first. They stay tracked, and are yielded again, until they are
-// removed or heard from. The caller may do either while it ranges.
+// Expired yields the sessions whose deadline is at or before now, earliest deadline first. They
+// remain tracked, and later calls yield them again until they are removed or touched. The caller
+// may call Remove and Touch during the iteration.
 func (t *Tracker) Expired(now time.Time) iter.Seq[ID] {
 	for {
 		s := t.first()
@@ -97,7 +97,7 @@ func (t *Tracker) Expired(now time.Time) iter.Seq[ID] {
 			break
 		}
 		t.dequeue(s)
-		s.late, s.index = true, len(t.overdue)
+		s.overdue, s.index = true, len(t.overdue)
 		t.overdue = append(t.overdue, s)
 	}
 	late := slices.Clone(t.overdue)
@@ -121,41 +121,41 @@ func (t *Tracker) Next() (time.Time, bool) {
 	return s.deadline, true
 }
 
-// RegrantAll gives every session its full timeout from now on, for example after this process
-// was stopped and could not hear from clients.
+// RegrantAll restarts the timeout of every session at now. Use it after this process was paused and
+// could not receive from clients.
 func (t *Tracker) RegrantAll(now time.Time) {
 	t.queue = append(t.queue, t.overdue...)
 	t.overdue = nil
 	for i, s := range t.queue {
 		s.deadline = now.Add(s.timeout)
-		s.look = s.deadline
-		s.late, s.index = false, i
+		s.checkAt = s.deadline
+		s.overdue, s.index = false, i
 	}
 	heap.Init(&t.queue)
 }
 
-// first returns the session in the queue with the earliest deadline, or nil. It first moves
-// those whose deadline has changed since they were queued.
+// first returns the queued session with the earliest deadline, or nil. It first repositions any
+// sessions at the top of the heap whose deadline has moved.
 func (t *Tracker) first() *tracked {
 	for len(t.queue) > 0 {
 		s := t.queue[0]
-		if s.look.Equal(s.deadline) {
+		if s.checkAt.Equal(s.deadline) {
 			return s
 		}
-		s.look = s.deadline
+		s.checkAt = s.deadline
 		heap.Fix(&t.queue, 0)
 	}
 	return nil
 }
 
 func (t *Tracker) enqueue(s *tracked) {
-	s.late, s.look = false, s.deadline
+	s.overdue, s.checkAt = false, s.deadline
 	heap.Push(&t.queue, s)
 }
 
 // dequeue removes a session from queue or overdue.
 func (t *Tracker) dequeue(s *tracked) {
-	if !s.late {
+	if !s.overdue {
 		heap.Remove(&t.queue, s.index)
 		return
 	}
@@ -171,4 +171,31 @@ func compareDeadlines(a, b *tracked) int {
 		return c
 	}
 	return cmp.Compare(a.id, b.id)
+}
+
+// A deadlineHeap is a min-heap of sessions ordered by checkAt.
+type deadlineHeap []*tracked
+
+func (q deadlineHeap) Len() int { return len(q) }
+
+func (q deadlineHeap) Less(i, j int) bool { return q[i].checkAt.Before(q[j].checkAt) }
+
+func (q deadlineHeap) Swap(i, j int) {
+	q[i], q[j] = q[j], q[i]
+	q[i].index, q[j].index = i, j
+}
+
+// Push and Pop are for container/heap.
+func (q *deadlineHeap) Push(x any) {
+	s := x.(*tracked)
+	s.index = len(*q)
+	*q = append(*q, s)
+}
+
+func (q *deadlineHeap) Pop() any {
+	last := len(*q) - 1
+	s := (*q)[last]
+	(*q)[last] = nil
+	*q = (*q)[:last]
+	return s
 }

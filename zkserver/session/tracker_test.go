@@ -17,7 +17,7 @@ func at(seconds float64) time.Time {
 
 func expired(k *Tracker, now time.Time) []ID { return slices.Collect(k.Expired(now)) }
 
-// TestASilentSessionExpires tells the tracker's story from top to bottom.
+// TestASilentSessionExpires walks through the life cycle of tracked sessions.
 func TestASilentSessionExpires(t *testing.T) {
 	k := NewTracker()
 	k.Add(1, 5*time.Second, at(0))
@@ -37,10 +37,10 @@ func TestASilentSessionExpires(t *testing.T) {
 	next("at first", at(5))
 	expect("just before the deadline", at(4.999))
 	k.Touch(1, at(4))
-	next("heard from", at(9))
+	next("after a touch", at(9))
 	expect("at the old deadline", at(5))
 	k.Touch(1, at(3))
-	expect("heard of an earlier sign of life", at(8.999))
+	expect("after a touch with an earlier time", at(8.999))
 	expect("at the deadline", at(9), 1)
 	expect("still", at(9.5), 1)
 	next("while one is overdue", at(10))
@@ -48,19 +48,20 @@ func TestASilentSessionExpires(t *testing.T) {
 	if !k.Touch(1, at(8)) {
 		t.Error("an overdue session is not tracked")
 	}
-	expect("heard from in time after all", at(12), 2)
-	next("heard from in time after all", at(13))
+	expect("overdue session revived by a touch", at(12), 2)
+	next("overdue session revived by a touch", at(13))
 	k.Remove(2)
 	expect("removed", at(12))
 	k.Add(1, 20*time.Second, at(12))
-	next("added anew", at(32))
+	next("added again", at(32))
 	k.Remove(1)
 	if _, ok := k.Next(); ok || k.Len() != 0 || k.Touch(1, at(12)) {
 		t.Error("a removed session is tracked")
 	}
 }
 
-// TestRegrant: whoever could not be heard gets the full time.
+// TestRegrant checks that RegrantAll gives every session, even an overdue session, its full
+// timeout.
 func TestRegrant(t *testing.T) {
 	k := NewTracker()
 	k.Add(1, 5*time.Second, at(0))
@@ -78,7 +79,7 @@ func TestRegrant(t *testing.T) {
 	}
 }
 
-// TestChangeWhileRanging: closing a session while its like are yielded.
+// TestChangeWhileRanging removes and touches sessions while iterating over Expired.
 func TestChangeWhileRanging(t *testing.T) {
 	k := NewTracker()
 	for id := range ID(10) {
@@ -98,8 +99,8 @@ func TestChangeWhileRanging(t *testing.T) {
 	}
 }
 
-// TestTrackerIsLikeTheModel compares with a map of deadlines.
-func TestTrackerIsLikeTheModel(t *testing.T) {
+// TestTrackerMatchesModel compares a Tracker with a map of deadlines.
+func TestTrackerMatchesModel(t *testing.T) {
 	type life struct {
 		timeout  time.Duration
 		deadline time.Time
@@ -153,8 +154,7 @@ func TestTrackerIsLikeTheModel(t *testing.T) {
 	})
 }
 
-// BenchmarkTouch is 100,000 sessions heard from in turn, with a look at who is
-// overdue for every 1,000.
+// BenchmarkTouch touches 100,000 sessions in turn, and calls Expired after every 1,000 touches.
 func BenchmarkTouch(b *testing.B) {
 	const n = 100_000
 	k := NewTracker()
@@ -166,7 +166,7 @@ func BenchmarkTouch(b *testing.B) {
 	i := 0
 	for b.Loop() {
 		i++
-		now = now.Add(30 * time.Microsecond) // each every 3 s
+		now = now.Add(30 * time.Microsecond) // each session is touched every 3 s
 		k.Touch(ID(i%n), now)
 		if i%1000 == 0 {
 			for id := range k.Expired(now) {

@@ -1,17 +1,17 @@
-// Package snapshot writes and reads the replicated state of a server: what the log's
-// snapshots hold, and backups.
+// Package snapshot encodes and decodes a server's replicated state. Log snapshots and backups both
+// use this encoding. This package is part of mw's implementation and is not meant for users. Its
+// exported names are kept for compatibility.
 //
 //	_, err := state.Capture().WriteTo(w)
 //	state, err := snapshot.Read(r)
 //
-// # The bytes
+// # Format
 //
 //	version 1B = 2 | keyed 1B | term 8B | zxid 8B | sessions | tree
 //
-// with the sessions as [session.Table.Append] and the tree as [tree.Capture.WriteTo]
-// write them. keyed is 1 once the secret of the sessions' passwords is set. Integers
-// are big-endian. In version 1 the usage of quotas was not counted; it is when such a
-// snapshot is read.
+// [session.Table.Append] encodes the sessions, and [tree.Capture.WriteTo] encodes the tree. keyed
+// is 1 once the secret for session passwords has been set. Integers are big-endian. Version 1 did
+// not track quota usage, so [Read] recomputes it for such snapshots.
 package snapshot
 
 import (
@@ -29,23 +29,23 @@ const (
 	headSize        = 1 + 1 + 8 + 8
 )
 
-// A State is everything that members replicate, at one zxid.
+// A State is the complete replicated state at one zxid.
 type State struct {
-	Keyed    bool   // Sessions has its secret
-	Term     uint64 // of the last batch
-	Zxid     int64  // of the last write
+	Keyed    bool   // the secret in Sessions has been set
+	Term     uint64 // term of the last batch
+	Zxid     int64  // zxid of the last write
 	Sessions *session.Table
 	Tree     *tree.Tree
 }
 
-// A Capture is a State at one moment, while it is being written.
+// A Capture is a point-in-time view of a State that can be written in the background.
 type Capture struct {
 	head     []byte
 	sessions session.Capture
 	tree     *tree.Capture
 }
 
-// Capture begins to write the state. The tree may be changed as soon as it returns.
+// Capture starts a snapshot of the state. The state may be modified as soon as Capture returns.
 func (s State) Capture() Capture {
 	b := make([]byte, 0, headSize)
 	b = append(b, version, 0)
@@ -57,7 +57,7 @@ func (s State) Capture() Capture {
 	return Capture{head: b, sessions: s.Sessions.Capture(), tree: s.Tree.Capture()}
 }
 
-// WriteTo writes the state. It must be called once, unless Discard is.
+// WriteTo writes the state to w. The caller must call either WriteTo or Discard, exactly once.
 func (c Capture) WriteTo(w io.Writer) (int64, error) {
 	n, err := w.Write(c.sessions.Append(c.head))
 	if err != nil {
@@ -68,17 +68,17 @@ func (c Capture) WriteTo(w io.Writer) (int64, error) {
 	return int64(n) + m, err
 }
 
-// Discard drops the capture: the tree need not keep its old nodes for it any more.
+// Discard abandons the capture, so that the tree can release the old nodes that it was keeping.
 func (c Capture) Discard() { c.tree.Discard() }
 
-// Read reads a state, and nothing beyond it.
+// Read decodes a state. It does not consume any input after the end of the state.
 func Read(r io.Reader) (State, error) {
 	var head [headSize]byte
 	if _, err := io.ReadFull(r, head[:]); err != nil {
 		return State{}, fmt.Errorf("read snapshot: %w", err)
 	}
 	if head[0] != version && head[0] != versionNoQuotas {
-		return State{}, fmt.Errorf("read snapshot: version %d, this program knows %d", head[0], version)
+		return State{}, fmt.Errorf("read snapshot: unsupported version %d; this program supports version %d", head[0], version)
 	}
 	s := State{
 		Keyed: head[1] != 0,

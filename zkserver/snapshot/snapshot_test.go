@@ -10,9 +10,9 @@ import (
 
 var openACL = []tree.ACL{{Perms: tree.PermAll, Scheme: "world", ID: "anyone"}}
 
-// TestSnapshotOfTheFirstVersionGetsItsQuotasCounted: for that version the usage of
-// quotas was data like any other.
-func TestSnapshotOfTheFirstVersionGetsItsQuotasCounted(t *testing.T) {
+// TestVersion1SnapshotRecountsQuotas covers format version 1, which treated quota usage as ordinary
+// data.
+func TestVersion1SnapshotRecountsQuotas(t *testing.T) {
 	const stats = "/zookeeper/quota/a/zookeeper_stats"
 	old := State{Tree: tree.New(), Sessions: session.NewTable(nil)}
 	for i, op := range []tree.Op{

@@ -1,4 +1,5 @@
-// Package watch remembers which connections asked to hear about which znodes.
+// Package watch tracks the watches that connections have set on znodes. This package is part of
+// mw's implementation and is not meant for users. Its exported names are kept for compatibility.
 //
 //	t := watch.NewTable()
 //	t.Add(watch.Data, "/workers/w1", conn)
@@ -7,15 +8,14 @@
 //		send(conn, …)
 //	}
 //
-// A watch belongs to a connection, not to its session: a client that reconnects sets its
-// watches again. A one-shot watch reports one change: [Table.Trigger] removes it.
+// A watch belongs to a connection, not to its session. A client that reconnects sets its watches
+// again. A one-shot watch reports one change, and [Table.Trigger] then removes it.
 //
 // # Which change fires which watch
 //
-// A client sets a data watch by reading data or by asking whether a znode
-// exists, and a child watch by listing children. An event is about one znode, and the
-// parent has an event of its own. So a delete of /a/b is two events: Deleted on /a/b,
-// ChildrenChanged on /a.
+// A client sets a data watch with getData or exists, and a child watch with getChildren. Each event
+// concerns one znode, and the parent gets a separate event. Deleting /a/b therefore produces two
+// events: Deleted on /a/b and ChildrenChanged on /a.
 //
 //	event on /a        data on /a   child on /a   persistent on /a   recursive on /a, on /
 //	Created            fires        –             fires              fires
@@ -23,24 +23,23 @@
 //	DataChanged        fires        –             fires              fires
 //	ChildrenChanged    –            fires         fires              –
 //
-// One-shot watches are removed when they fire; persistent and recursive ones stay. A
-// connection gets an event once, however many of its watches it fires.
+// One-shot watches are removed when they fire. Persistent and recursive watches remain. A
+// connection receives each event once, even if it fires several of the connection's watches.
 // (ZooKeeper Programmer's Guide, "ZooKeeper Watches".)
 //
 // # Guarantees
 //
-// A watch set by a request that saw zxid z fires for the first matching change
-// after z, and for none at or before it, if the caller reads the znode and adds
-// the watch under one hold of the lock that keeps transactions out.
+// A watch set by a request that saw zxid z fires for the first matching change after z, and never
+// for an earlier change. This requires the caller to read the znode and add the watch in one
+// critical section that excludes transactions.
 //
-// As in Apache ZooKeeper, a connection has at most one data and one child watch on a path. A
-// persistent or recursive watch is both, and the last one set replaces the previous one: a
-// read with a watch ends a persistent data watch on the same path. (ZooKeeper 3.9 keeps both,
-// ZOOKEEPER-4466.)
+// As in Apache ZooKeeper, a connection has at most one data watch and one child watch per path. A
+// persistent or recursive watch counts as both, and a new watch replaces the previous watch. A read
+// that sets a watch therefore replaces a persistent data watch on the same path. (ZooKeeper 3.9
+// keeps both; see ZOOKEEPER-4466.)
 //
-// The caller checks whether a connection may read the znode of an event (CVE-2024-23944), and
-// limits the number of watches, with [Table.Count].
+// The caller must check that a connection may read an event's znode (CVE-2024-23944), and must
+// limit the number of watches with [Table.Count].
 //
-// A Table is not safe for concurrent use. It holds no clock and starts no
-// goroutine.
+// A Table is not safe for concurrent use. It reads no clock and starts no goroutines.
 package watch

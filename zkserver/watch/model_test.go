@@ -8,7 +8,7 @@ import (
 	"pgregory.net/rapid"
 )
 
-// A model is a list of watches, looked through for every event.
+// A model is a naive reference implementation: a list of watches that is scanned for every event.
 type model []modelWatch
 
 type modelWatch struct {
@@ -25,11 +25,11 @@ func (m *model) add(kind Kind, path string, conn Conn) {
 	}
 	switch kind {
 	case Data:
-		set(false, once)
+		set(false, modeOneShot)
 	case Child:
-		set(true, once)
+		set(true, modeOneShot)
 	default:
-		mode := map[Kind]mode{Persistent: stays, PersistentRecursive: recursive}[kind]
+		mode := map[Kind]mode{Persistent: modePersistent, PersistentRecursive: modeRecursive}[kind]
 		set(false, mode)
 		set(true, mode)
 	}
@@ -44,7 +44,7 @@ func (m *model) remove(which func(modelWatch) bool) bool {
 func (m *model) trigger(ev Event) []Conn {
 	fires := func(w modelWatch) bool {
 		half := w.child && (ev.Type == Deleted || ev.Type == ChildrenChanged) || !w.child && ev.Type != ChildrenChanged
-		if w.mode == recursive {
+		if w.mode == modeRecursive {
 			below := w.path == "/" || ev.Path == w.path || strings.HasPrefix(ev.Path, w.path+"/")
 			return half && below && ev.Type != ChildrenChanged
 		}
@@ -56,7 +56,7 @@ func (m *model) trigger(ev Event) []Conn {
 			conns = append(conns, w.conn)
 		}
 	}
-	m.remove(func(w modelWatch) bool { return fires(w) && w.mode == once })
+	m.remove(func(w modelWatch) bool { return fires(w) && w.mode == modeOneShot })
 	slices.Sort(conns)
 	return slices.Compact(conns)
 }
@@ -73,7 +73,7 @@ func (m *model) counts() Counts {
 	return Counts{Conns: len(conns), Paths: len(places), Watches: len(*m)}
 }
 
-func TestTableIsLikeTheModel(t *testing.T) {
+func TestTableMatchesModel(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		w, m := NewTable(), &model{}
 		for range rapid.IntRange(1, 100).Draw(t, "steps") {
@@ -88,7 +88,7 @@ func TestTableIsLikeTheModel(t *testing.T) {
 				got := w.Remove(kind, path, conn)
 				want := m.remove(func(w modelWatch) bool {
 					of := map[Kind]bool{
-						Data: !w.child, Child: w.child, Persistent: w.mode == stays, PersistentRecursive: w.mode == recursive,
+						Data: !w.child, Child: w.child, Persistent: w.mode == modePersistent, PersistentRecursive: w.mode == modeRecursive,
 					}[kind]
 					return of && w.path == path && w.conn == conn
 				})

@@ -5,20 +5,20 @@ import (
 	"slices"
 )
 
-// A Conn is the server's number for a connection.
+// A Conn is the server's ID for a connection.
 type Conn int64
 
-// A Kind says what is watched, and for how long.
+// A Kind is the type of a watch.
 type Kind uint8
 
 const (
-	Data                Kind = iota // once: created, deleted or written
-	Child                           // once: deleted, or children came or went
-	Persistent                      // both, until removed
-	PersistentRecursive             // znodes at or below the path created, deleted or written, until removed
+	Data                Kind = iota // one-shot: the znode is created, deleted or written
+	Child                           // one-shot: the znode is deleted, or a child is created or deleted
+	Persistent                      // both of the above, until the watch is removed
+	PersistentRecursive             // any znode at or below the path is created, deleted or written; until the watch is removed
 )
 
-// An EventType says what happened, in the numbers of the wire.
+// An EventType is the kind of a change. Its values equal the protocol's event types.
 type EventType int32
 
 const (
@@ -34,29 +34,30 @@ type Event struct {
 	Path string
 }
 
-// A Table has the watches of all connections, in two halves that different events fire.
+// A Table holds the watches of all connections. Data watches and child watches are indexed
+// separately, because different events fire them.
 type Table struct {
-	data  half
-	child half
+	data  index
+	child index
 }
 
 // NewTable returns a table without watches.
-func NewTable() *Table { return &Table{data: newHalf(), child: newHalf()} }
+func NewTable() *Table { return &Table{data: newIndex(), child: newIndex()} }
 
-// Add sets a watch. It replaces an earlier one of the same connection on the same path and
-// half.
+// Add sets a watch. It replaces the connection's existing data or child watch on the same path. A
+// persistent or recursive watch replaces both.
 func (t *Table) Add(kind Kind, path string, conn Conn) {
 	switch kind {
 	case Data:
-		t.data.add(path, conn, once)
+		t.data.add(path, conn, modeOneShot)
 	case Child:
-		t.child.add(path, conn, once)
+		t.child.add(path, conn, modeOneShot)
 	case Persistent:
-		t.data.add(path, conn, stays)
-		t.child.add(path, conn, stays)
+		t.data.add(path, conn, modePersistent)
+		t.child.add(path, conn, modePersistent)
 	case PersistentRecursive:
-		t.data.add(path, conn, recursive)
-		t.child.add(path, conn, recursive)
+		t.data.add(path, conn, modeRecursive)
+		t.child.add(path, conn, modeRecursive)
 	}
 }
 
@@ -71,7 +72,7 @@ func (t *Table) Fire(ev Event) []Conn {
 		return fired
 	}
 	slices.Sort(fired)
-	return slices.Compact(fired) // once, though fired for several reasons
+	return slices.Compact(fired) // one event per connection, even if several watches fired
 }
 
 func (t *Table) trigger(ev Event) (fired []Conn) {
@@ -87,15 +88,15 @@ func (t *Table) trigger(ev Event) (fired []Conn) {
 	return fired
 }
 
-// Has reports whether the connection has a watch on this path. For Data and Child any watch
-// of that half counts, whatever its kind.
+// Has reports whether the connection has a watch of the given kind on path. Data and Child also
+// match the corresponding part of a persistent or recursive watch.
 func (t *Table) Has(kind Kind, path string, conn Conn) bool {
-	return t.each(kind, func(h *half, m mode) bool { return h.has(path, conn, m) })
+	return t.each(kind, func(h *index, m mode) bool { return h.has(path, conn, m) })
 }
 
-// Remove removes the watches that Has finds, and reports whether there were any.
+// Remove removes the watches that [Table.Has] matches, and reports whether there were any.
 func (t *Table) Remove(kind Kind, path string, conn Conn) bool {
-	return t.each(kind, func(h *half, m mode) bool {
+	return t.each(kind, func(h *index, m mode) bool {
 		if !h.has(path, conn, m) {
 			return false
 		}
@@ -104,18 +105,18 @@ func (t *Table) Remove(kind Kind, path string, conn Conn) bool {
 	})
 }
 
-// each calls do for the halves and the mode of a kind, and reports whether any call returned
-// true.
-func (t *Table) each(kind Kind, do func(h *half, m mode) bool) bool {
+// each calls do with every index that a kind covers, and with the kind's mode. It reports whether
+// any call returned true.
+func (t *Table) each(kind Kind, do func(h *index, m mode) bool) bool {
 	switch kind {
 	case Data:
 		return do(&t.data, anyMode)
 	case Child:
 		return do(&t.child, anyMode)
 	}
-	m := stays
+	m := modePersistent
 	if kind == PersistentRecursive {
-		m = recursive
+		m = modeRecursive
 	}
 	inData := do(&t.data, m)
 	return do(&t.child, m) || inData
@@ -128,21 +129,19 @@ func (t *Table) RemoveConn(conn Conn) {
 	t.child.removeConn(conn)
 }
 
-// Count is the number of a connection's watches. A persistent one counts
-// twice.
+// Count returns the number of a connection's watches. A persistent watch counts twice.
 func (t *Table) Count(conn Conn) int { return len(t.data.byConn[conn]) + len(t.child.byConn[conn]) }
 
-// Len is the number of watches. A persistent one counts twice.
+// Len returns the total number of watches. A persistent watch counts twice.
 func (t *Table) Len() int { return t.data.watches + t.child.watches }
 
-// Bytes is the length of the paths of all watches. That of a persistent one
-// counts twice.
+// Bytes returns the total length of the paths of all watches. A persistent watch counts twice.
 func (t *Table) Bytes() int { return t.data.bytes + t.child.bytes }
 
-// Counts are the sizes of a table, or of a half.
+// Counts holds size statistics for all watches, or for only the data watches.
 type Counts struct {
 	Conns   int // connections that have a watch
-	Paths   int // paths that are watched; one watched in both halves counts twice
+	Paths   int // watched paths; a path with both data and child watches counts twice
 	Watches int // a persistent or recursive watch counts twice
 }
 

@@ -7,7 +7,7 @@ import (
 	"testing"
 )
 
-// TestWhichChangeFiresWhichWatch is the table of the package doc.
+// TestWhichChangeFiresWhichWatch checks the table in the package doc.
 func TestWhichChangeFiresWhichWatch(t *testing.T) {
 	tests := []struct {
 		event                                             EventType
@@ -37,17 +37,16 @@ func TestWhichChangeFiresWhichWatch(t *testing.T) {
 			t.Errorf("event %d fires for %v, want %v", tt.event, got, want)
 		}
 		if w.Has(Data, "/a", 1) == tt.data || w.Has(Child, "/a", 2) == tt.child {
-			t.Errorf("event %d: a one-shot watch did not go when it fired, or went without", tt.event)
+			t.Errorf("event %d: a one-shot watch must be removed if and only if it fires", tt.event)
 		}
 		if !w.Has(Persistent, "/a", 3) || !w.Has(PersistentRecursive, "/a", 4) || !w.Has(PersistentRecursive, "/", 5) {
-			t.Errorf("event %d: a persistent watch went", tt.event)
+			t.Errorf("event %d: a persistent watch was removed", tt.event)
 		}
 	}
 }
 
-// TestOneEventForAConnection: wire fact 26, one session with every watch on a
-// znode that is deleted.
-func TestOneEventForAConnection(t *testing.T) {
+// TestOneEventPerConnection deletes a znode on which each connection has several matching watches.
+func TestOneEventPerConnection(t *testing.T) {
 	w := NewTable()
 	w.Add(Data, "/a/b", 1)
 	w.Add(Child, "/a/b", 1)
@@ -68,17 +67,17 @@ func TestOneEventForAConnection(t *testing.T) {
 	}
 }
 
-// TestTheLastWatchSetHolds: wire fact 28.
-func TestTheLastWatchSetHolds(t *testing.T) {
+// TestNewWatchReplacesOldWatch checks that only the most recent watch on a path applies.
+func TestNewWatchReplacesOldWatch(t *testing.T) {
 	w := NewTable()
 	w.Add(Persistent, "/a", 1)
 	w.Add(Data, "/a", 1) // ends the persistent data watch, not the child watch
-	// fires tells how many of two events in a row are heard.
-	fires := func(ev EventType) (heard int) {
+	// fires triggers an event twice and returns how many times a watch fired.
+	fires := func(ev EventType) (notified int) {
 		for range 2 {
-			heard += min(len(slices.Collect(w.Trigger(Event{ev, "/a"}))), 1)
+			notified += min(len(slices.Collect(w.Trigger(Event{ev, "/a"}))), 1)
 		}
-		return heard
+		return notified
 	}
 	if fires(DataChanged) != 1 {
 		t.Error("the data watch did not fire once")
@@ -89,11 +88,11 @@ func TestTheLastWatchSetHolds(t *testing.T) {
 	w.Add(Data, "/a", 1)
 	w.Add(Persistent, "/a", 1)
 	if fires(DataChanged) != 2 {
-		t.Error("the persistent watch did not take the one-shot watch's place")
+		t.Error("the persistent watch did not replace the one-shot watch")
 	}
 	w.Add(PersistentRecursive, "/a", 1)
 	if fires(ChildrenChanged) != 0 || fires(Created) != 2 {
-		t.Error("the recursive watch did not take the persistent watch's place")
+		t.Error("the recursive watch did not replace the persistent watch")
 	}
 }
 
@@ -121,7 +120,7 @@ func TestRemove(t *testing.T) {
 			w.Add(tt.add, "/a", 1)
 			w.Add(Data, "/a", 2)
 			if w.Remove(tt.remove, "/a", 3) || w.Remove(tt.remove, "/b", 1) {
-				t.Error("removed what is not there")
+				t.Error("removed a watch that does not exist")
 			}
 			if got := w.Has(tt.remove, "/a", 1); got != tt.removed {
 				t.Errorf("has = %v, want %v", got, tt.removed)
@@ -133,31 +132,31 @@ func TestRemove(t *testing.T) {
 				t.Errorf("left = %d, want %d", got, tt.leftover)
 			}
 			if w.Count(2) != 1 {
-				t.Error("another connection's watch went")
+				t.Error("another connection's watch was removed")
 			}
 		})
 	}
 }
 
-// TestTriggerWhileRanging: events of a multi come one after another, and who
-// hears of one may be closed for it.
+// TestTriggerWhileRanging modifies the table while iterating. The server does this when it closes a
+// connection while it delivers the events of a multi.
 func TestTriggerWhileRanging(t *testing.T) {
 	w := NewTable()
 	for conn := range Conn(20) {
 		w.Add(Data, "/a", conn)
 		w.Add(Child, "/", conn)
 	}
-	heard := 0
+	notified := 0
 	for conn := range w.Trigger(Event{Created, "/a"}) {
-		heard++
+		notified++
 		w.RemoveConn(conn)
 		w.Add(Data, "/a", conn)
 		for range w.Trigger(Event{ChildrenChanged, "/nosuch"}) {
-			t.Error("heard of nothing")
+			t.Error("a watch fired for an unwatched path")
 		}
 	}
-	if heard != 20 || w.Counts() != (Counts{Conns: 20, Paths: 1, Watches: 20}) {
-		t.Errorf("heard %d, left %+v", heard, w.Counts())
+	if notified != 20 || w.Counts() != (Counts{Conns: 20, Paths: 1, Watches: 20}) {
+		t.Errorf("heard %d, left %+v", notified, w.Counts())
 	}
 	if w.DataCounts() != w.Counts() {
 		t.Errorf("data watches = %+v, want %+v", w.DataCounts(), w.Counts())
@@ -192,7 +191,7 @@ func BenchmarkTriggerNobody(b *testing.B) {
 	}
 }
 
-// What is left of a table that was large is all there.
+// Shrinking the map must preserve the remaining watches.
 func TestTableShrinksWhenAConnectionLeaves(t *testing.T) {
 	w := NewTable()
 	for i := range 5000 {
