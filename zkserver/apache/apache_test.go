@@ -17,10 +17,9 @@ import (
 	"github.com/mwqueue/mw/zkserver/wire"
 )
 
-// The files in testdata were written by Apache ZooKeeper 3.8.0 while zkCli.sh
-// made /a with two sequential children, of which the first was deleted, a
-// container /c, /t with 100 s to live, an ephemeral /e, /p that all may read,
-// and /q for digest u; /a was set last.
+// golden holds files written by Apache ZooKeeper 3.8.0. zkCli.sh created /a with two sequential
+// children and deleted the first child. It then created a container /c, /t with a TTL of 100 s, an
+// ephemeral /e, a world-readable /p, and /q for the digest user u. Finally it set the data of /a.
 const golden = "testdata"
 
 func read(t *testing.T, dir string) *apache.State {
@@ -32,7 +31,7 @@ func read(t *testing.T, dir string) *apache.State {
 	return s
 }
 
-func TestReadGivesWhatTheServerHad(t *testing.T) {
+func TestReadGoldenFiles(t *testing.T) {
 	s := read(t, golden)
 	want := []string{"/", "/a", "/a/s-0000000001", "/c", "/e", "/p", "/q", "/t", "/zookeeper", "/zookeeper/config", "/zookeeper/quota"}
 	if got := slices.Sorted(maps.Keys(s.Znodes)); !slices.Equal(got, want) {
@@ -53,7 +52,7 @@ func TestReadGivesWhatTheServerHad(t *testing.T) {
 	}
 }
 
-func TestAStateGoesThroughOurTreeAndBackUnchanged(t *testing.T) {
+func TestStateRoundTripsThroughTree(t *testing.T) {
 	s := read(t, golden)
 	if n := s.DropEphemerals(); n != 1 {
 		t.Errorf("%d ephemerals dropped, want 1", n)
@@ -67,7 +66,7 @@ func TestAStateGoesThroughOurTreeAndBackUnchanged(t *testing.T) {
 		t.Errorf("wrote %s, want %s", name, want)
 	}
 	if _, err := apache.Write(dir, s); err == nil {
-		t.Error("wrote beside a snapshot")
+		t.Error("Write succeeded in a directory that already has a snapshot")
 	}
 	first, err := read(t, dir).Tree()
 	if err != nil {
@@ -82,7 +81,7 @@ func TestAStateGoesThroughOurTreeAndBackUnchanged(t *testing.T) {
 		t.Fatal(err)
 	}
 	if first.Digest() != second.Digest() {
-		t.Error("the tree changed on the way")
+		t.Error("the tree changed in the round trip")
 	}
 	if z := second.LastZxid(); z != 0x20000000c {
 		t.Errorf("the server's zxid was 0x20000000c, and came back as %#x", z)
@@ -90,11 +89,12 @@ func TestAStateGoesThroughOurTreeAndBackUnchanged(t *testing.T) {
 	r := second.Apply(tree.Txn{Zxid: 0x20000000d, Op: tree.Create{
 		Path: "/a/s-", Mode: tree.PersistentSequential, ACL: []tree.ACL{{Perms: 31, Scheme: "world", ID: "anyone"}}}})
 	if r.Path != "/a/s-0000000002" {
-		t.Errorf("the sequence goes on with %q, %v", r.Path, r.Err)
+		t.Errorf("next sequential path = %q, %v", r.Path, r.Err)
 	}
 }
 
-// copyOf returns a directory with the golden files, one of them changed.
+// copyOf copies the golden files to a new directory, and applies change to the named file. If
+// change returns nil, the file is omitted.
 func copyOf(t *testing.T, name string, change func([]byte) []byte) string {
 	t.Helper()
 	dir := t.TempDir()
@@ -115,7 +115,7 @@ func copyOf(t *testing.T, name string, change func([]byte) []byte) string {
 	return dir
 }
 
-func TestSchemesThatAreUnknownHereAreCountedInOneWarning(t *testing.T) {
+func TestUnknownSchemesProduceOneWarning(t *testing.T) {
 	s := read(t, golden)
 	for _, path := range []string{"/a", "/p"} {
 		s.Znodes[path].ACL = []wire.ACL{{Perms: 31, Scheme: "sasl", ID: "u"}, {Perms: 1, Scheme: "sasl", ID: "v"}}
@@ -150,8 +150,8 @@ func TestACompressedSnapshotIsRead(t *testing.T) {
 	}
 }
 
-// TestSnapshotsWithoutALogAreRefused: nearly always the log is in another
-// directory, and has what was acknowledged last.
+// TestSnapshotsWithoutALogAreRefused guards against data loss: the log is usually in another
+// directory and holds the newest acknowledged writes.
 func TestSnapshotsWithoutALogAreRefused(t *testing.T) {
 	dir := copyOf(t, "log.1", func([]byte) []byte { return nil })
 	if _, err := apache.Read(dir, ""); !errors.Is(err, apache.ErrNoLog) || !strings.Contains(err.Error(), "snapshot.0") {
@@ -161,16 +161,16 @@ func TestSnapshotsWithoutALogAreRefused(t *testing.T) {
 		t.Errorf("the snapshot alone: %v, %v", s, err)
 	}
 	if s, err := apache.Read(dir, golden); err != nil || s.Zxid != 11 {
-		t.Errorf("with the log of elsewhere: %v, %v", s, err)
+		t.Errorf("with a separate dataLogDir: %v, %v", s, err)
 	}
 	if _, err := apache.ReadSnapshot(golden); err == nil || !strings.Contains(err.Error(), "log.1") {
-		t.Errorf("the log passed over: %v", err)
+		t.Errorf("ReadSnapshot in a directory with a log: %v", err)
 	}
 }
 
-// TestALogThatEndsBeforeTheSnapshotIsPointedOut: it was left behind when the
-// server got a dataLogDir.
-func TestALogThatEndsBeforeTheSnapshotIsPointedOut(t *testing.T) {
+// TestLogEndingBeforeSnapshotWarns simulates a stale log that was left behind when the server was
+// given a dataLogDir.
+func TestLogEndingBeforeSnapshotWarns(t *testing.T) {
 	s := read(t, golden)
 	s.Zxid = 0x20
 	dir := t.TempDir()
@@ -186,7 +186,7 @@ func TestALogThatEndsBeforeTheSnapshotIsPointedOut(t *testing.T) {
 	}
 }
 
-func TestADirectoryWithoutATreeIsNamed(t *testing.T) {
+func TestEmptyDirectoryErrorNamesIt(t *testing.T) {
 	dir := t.TempDir()
 	if _, err := apache.Read(dir, ""); err == nil || !strings.Contains(err.Error(), dir) {
 		t.Errorf("error %v", err)

@@ -7,8 +7,8 @@ import (
 	"testing"
 )
 
-// FuzzRead reads any bytes as a snapshot and as a log after it: no panic, no
-// memory beyond what is there, and a tree only if it is one.
+// FuzzRead reads arbitrary bytes as a snapshot and a log. Reading must not panic or allocate much
+// more than the input's size.
 func FuzzRead(f *testing.F) {
 	log, err := os.ReadFile(filepath.Join("testdata", versionDir, "log.1"))
 	if err != nil {
@@ -25,7 +25,7 @@ func FuzzRead(f *testing.F) {
 		if s.err != nil {
 			state = empty()
 		}
-		if (&follower{replayer: newReplayer(state)}).readFrom(bytes.NewReader(log), "log") == nil && state.check() == nil && state.checkACLs() == nil {
+		if (&logReader{replayer: newReplayer(state)}).readFrom(bytes.NewReader(log), "log") == nil && state.check() == nil && state.checkACLs() == nil {
 			_, _ = state.Tree()
 		}
 	})

@@ -1,13 +1,16 @@
 package apache_test
 
 import (
+	"bytes"
 	"flag"
 	"fmt"
+	"net"
 	"path/filepath"
 	"slices"
 	"strings"
 	"sync"
 	"testing"
+	"time"
 
 	"github.com/google/go-cmp/cmp"
 	"golang.org/x/sync/errgroup"
@@ -20,27 +23,26 @@ import (
 	"github.com/mwqueue/mw/zkserver/zktest"
 )
 
-// roundTripZnodes is how large the tree is that goes over and back. By hand:
-// 100,000.
-var roundTripZnodes = flag.Int("apache.znodes", 20_000, "znodes of the tree that goes over and back")
+// roundTripZnodes is the size of the tree in the round-trip test. Use 100,000 for manual runs.
+var roundTripZnodes = flag.Int("apache.znodes", 20_000, "number of znodes in the round-trip test")
 
-// A shown is what a client sees of a znode.
-type shown struct {
+// A znodeView is a znode as a client sees it.
+type znodeView struct {
 	Data string
 	ACL  []wire.ACL
 	Stat wire.Stat
 }
 
-// TestInteropATreeComesFromApacheZooKeeperAndGoesBack makes a tree there,
-// imports its files while it runs, compares all that clients see, exports it to
-// a new Apache ZooKeeper, and compares again.
-func TestInteropATreeComesFromApacheZooKeeperAndGoesBack(t *testing.T) {
+// TestInteropImportExportRoundTrip builds a tree in Apache ZooKeeper, and imports its files while
+// it is running. It then exports the tree to a new Apache ZooKeeper. After each step, clients must
+// see the same tree.
+func TestInteropImportExportRoundTrip(t *testing.T) {
 	reference.Need(t)
 	from := t.TempDir()
 	first := reference.Start(t, "dataDir="+from, "snapCount=20000")
-	c := dialed(t, first.Addr())
-	grow(t, c)
-	want := survey(t, c)
+	c := dial(t, first.Addr())
+	populate(t, c)
+	want := readTree(t, c)
 	if len(want) < *roundTripZnodes {
 		t.Fatalf("%d znodes, want %d", len(want), *roundTripZnodes)
 	}
@@ -61,9 +63,9 @@ func TestInteropATreeComesFromApacheZooKeeperAndGoesBack(t *testing.T) {
 		t.Fatal(err)
 	}
 	server := zktest.NewServer(t, func(cfg *zkserver.Config) { cfg.Dir = ours })
-	here := dialed(t, server.Addr())
-	compare(t, "imported", survey(t, here), want)
-	goOn(t, here)
+	here := dial(t, server.Addr())
+	compare(t, "imported", readTree(t, here), want)
+	checkSequences(t, here)
 
 	state, err = apache.Read(from, "")
 	if err != nil {
@@ -78,12 +80,12 @@ func TestInteropATreeComesFromApacheZooKeeperAndGoesBack(t *testing.T) {
 		t.Fatal(err)
 	}
 	second := reference.Start(t, "dataDir="+back)
-	there := dialed(t, second.Addr())
-	compare(t, "exported", survey(t, there), want)
-	goOn(t, there)
+	existing := dial(t, second.Addr())
+	compare(t, "exported", readTree(t, existing), want)
+	checkSequences(t, existing)
 }
 
-func dialed(t *testing.T, addr string) *client.Client {
+func dial(t *testing.T, addr string) *client.Client {
 	t.Helper()
 	c, err := client.Dial(t.Context(), client.Config{Servers: []string{addr}})
 	if err != nil {
@@ -96,8 +98,8 @@ func dialed(t *testing.T, addr string) *client.Client {
 	return c
 }
 
-// grow makes a tree with every kind of znode, ACL and counter.
-func grow(t *testing.T, c *client.Client) {
+// populate creates a tree with every kind of znode, ACL and counter.
+func populate(t *testing.T, c *client.Client) {
 	t.Helper()
 	ctx := t.Context()
 	mine := []wire.ACL{{Perms: wire.PermAll, Scheme: "auth"}, {Perms: wire.PermRead, Scheme: "world", ID: "anyone"}}
@@ -134,7 +136,7 @@ func grow(t *testing.T, c *client.Client) {
 		_, err = c.SetACL(ctx, fmt.Sprintf("%s/n%04d", path, 5), mine, 0)
 		must(err)
 	}
-	for i := range 200 { // as many as were deleted
+	for i := range 200 { // replace the znodes deleted above
 		_, err := c.Create(ctx, fmt.Sprintf("/x%d", i), []byte{}, wire.FlagPersistent, client.OpenACL)
 		must(err)
 	}
@@ -146,20 +148,20 @@ func grow(t *testing.T, c *client.Client) {
 	must(err)
 }
 
-// goOn checks that sequences go on where they were.
-func goOn(t *testing.T, c *client.Client) {
+// checkSequences checks that sequential counters continue from their old values.
+func checkSequences(t *testing.T, c *client.Client) {
 	t.Helper()
 	for _, dir := range []string{"/d000", "/d010"} {
 		got, err := c.Create(t.Context(), dir+"/s-", nil, wire.FlagSequential, client.OpenACL)
 		if want := dir + "/s-0000001000"; err != nil || got != want {
-			t.Errorf("the sequence goes on with %q, %v, want %q", got, err, want)
+			t.Errorf("next sequential path = %q, %v, want %q", got, err, want)
 		}
 	}
 }
 
-// survey reads the whole tree but for what the servers keep for themselves and
-// the ephemeral znode, which does not come along.
-func survey(t *testing.T, c *client.Client) map[string]shown {
+// readTree reads the whole tree, except for /zookeeper and for /x0, whose ephemeral child is not
+// migrated.
+func readTree(t *testing.T, c *client.Client) map[string]znodeView {
 	t.Helper()
 	paths := []string{"/"}
 	list := func(dir, prefix string) {
@@ -178,7 +180,7 @@ func survey(t *testing.T, c *client.Client) map[string]shown {
 			list(dir, dir+"/")
 		}
 	}
-	all := make(map[string]shown, len(paths))
+	all := make(map[string]znodeView, len(paths))
 	var mu sync.Mutex
 	var g errgroup.Group
 	g.SetLimit(64)
@@ -188,7 +190,7 @@ func survey(t *testing.T, c *client.Client) map[string]shown {
 			if err != nil {
 				return fmt.Errorf("get %s: %w", path, err)
 			}
-			z := shown{Data: string(data), Stat: stat}
+			z := znodeView{Data: string(data), Stat: stat}
 			if z.ACL, _, err = c.GetACL(t.Context(), path); err != nil {
 				return fmt.Errorf("ACL of %s: %w", path, err)
 			}
@@ -204,7 +206,7 @@ func survey(t *testing.T, c *client.Client) map[string]shown {
 	return all
 }
 
-func compare(t *testing.T, what string, got, want map[string]shown) {
+func compare(t *testing.T, what string, got, want map[string]znodeView) {
 	t.Helper()
 	wrong := 0
 	for path, w := range want {
@@ -217,4 +219,76 @@ func compare(t *testing.T, what string, got, want map[string]shown) {
 	if len(got) != len(want) || wrong > 0 {
 		t.Errorf("%s: %d znodes, want %d; %d differ", what, len(got), len(want), wrong)
 	}
+}
+
+// TestInteropExportPreservesLastZxid exports a server whose last writes only created sessions and
+// did not change the tree. Apache ZooKeeper, started from the export, must accept a client that has
+// seen those zxids.
+func TestInteropExportPreservesLastZxid(t *testing.T) {
+	reference.Need(t)
+	ours := zktest.NewServer(t)
+	dial(t, ours.Addr()) // keep the session open, because closing it would write to the tree
+	var raw bytes.Buffer
+	ours.Stop()
+	if err := zkserver.BackupDir(t.Context(), ours.Dir(), &raw); err != nil {
+		t.Fatal(err)
+	}
+	b, err := zkserver.ReadBackup(&raw)
+	if err != nil {
+		t.Fatal(err)
+	}
+	if b.Zxid <= b.Tree.LastZxid() {
+		t.Fatalf("test setup: zxid %#x is not newer than the tree's %#x", b.Zxid, b.Tree.LastZxid())
+	}
+	dir := t.TempDir()
+	if _, err := apache.Write(dir, apache.FromTree(b.Tree, b.Zxid)); err != nil {
+		t.Fatal(err)
+	}
+	if s := read(t, dir); s.Zxid != b.Zxid || len(s.Warnings) > 0 {
+		t.Errorf("zxid %#x comes back as %#x, warnings %q", b.Zxid, s.Zxid, s.Warnings)
+	}
+	theirs := reference.Start(t, "dataDir="+dir)
+	if !accepts(t, theirs.Addr(), b.Zxid) {
+		t.Errorf("a client that has seen %#x is turned away\n%s", b.Zxid, theirs.Log())
+	}
+	if accepts(t, theirs.Addr(), b.Zxid+1<<32) {
+		t.Error("a client with a future zxid was accepted, so the test proves nothing")
+	}
+	// Apache ZooKeeper must be able to write its own files next to the exported files.
+	if _, err := dial(t, theirs.Addr()).Create(t.Context(), "/there", nil, wire.FlagPersistent, client.OpenACL); err != nil {
+		t.Fatal(err)
+	}
+	theirs.Restart()
+	if s := read(t, dir); s.Znodes["/there"] == nil || len(s.Warnings) > 0 {
+		t.Errorf("%d znodes, warnings %q", len(s.Znodes), s.Warnings)
+	}
+	if _, _, err := dial(t, theirs.Addr()).Get(t.Context(), "/there", false); err != nil {
+		t.Error(err)
+	}
+}
+
+// accepts reports whether a server gives a session to a client that has seen a
+// zxid.
+func accepts(t *testing.T, addr string, seen int64) bool {
+	t.Helper()
+	nc, err := net.Dial("tcp", addr)
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer nc.Close()
+	if err := nc.SetDeadline(time.Now().Add(30 * time.Second)); err != nil {
+		t.Fatal(err)
+	}
+	hello := wire.ConnectRequest{LastZxidSeen: seen, TimeoutMillis: 10_000, Password: make([]byte, 16)}
+	if _, err := nc.Write(wire.AppendBytes(nil, hello.Append(nil))); err != nil {
+		t.Fatal(err)
+	}
+	body, err := wire.ReadFrame(nc, nil, 1<<20)
+	if err != nil {
+		return false
+	}
+	var answer wire.ConnectResponse
+	d := wire.NewDecoder(body)
+	answer.Decode(&d)
+	return d.Err() == nil && answer.SessionID != 0
 }

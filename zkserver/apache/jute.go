@@ -11,11 +11,12 @@ import (
 	"github.com/mwqueue/mw/zkserver/wire"
 )
 
-// maxBuffer bounds a buffer or string. Few installations raise jute.maxbuffer above a few MiB, and memory
-// is only taken as bytes arrive.
+// maxBuffer limits the length of a buffer or string. It is generous, because few installations
+// raise jute.maxbuffer above a few MiB, and large buffers are allocated only as data arrives.
 const maxBuffer = 1 << 30
 
-// A stream reads jute records and keeps their checksum. After the first error it reads zeros.
+// A stream reads jute records and computes their checksum. After the first error, all reads return
+// zero values.
 type stream struct {
 	r   *bufio.Reader
 	sum hash.Hash32
@@ -37,7 +38,7 @@ func (s *stream) fill(b []byte) {
 	s.off += int64(n)
 	s.sum.Write(b[:n])
 	if err != nil {
-		s.err = short(err)
+		s.err = noEOF(err)
 		clear(b)
 	}
 }
@@ -52,14 +53,15 @@ func (s *stream) int64() int64 {
 	return int64(binary.BigEndian.Uint64(s.buf[:8]))
 }
 
-// bytes reads a buffer: nil only for a null one. The memory it takes is proportional to what it reads.
+// bytes reads a buffer, and returns nil for a null buffer. Memory use is proportional to the bytes
+// actually read.
 func (s *stream) bytes() []byte {
 	n := s.int32()
 	switch {
 	case s.err != nil || n == -1:
 		return nil
 	case n < 0 || n > maxBuffer:
-		s.err = fmt.Errorf("%w: a length of %d", ErrDamaged, n)
+		s.err = fmt.Errorf("%w: invalid length %d", ErrDamaged, n)
 		return nil
 	case n > 1<<20:
 		return s.long(int64(n))
@@ -100,7 +102,7 @@ func (s *stream) acl() []wire.ACL {
 	return acl
 }
 
-func short(err error) error {
+func noEOF(err error) error {
 	if err == io.EOF {
 		return io.ErrUnexpectedEOF
 	}

@@ -13,22 +13,22 @@ import (
 	"strings"
 )
 
-// versionDir is the folder of both kinds of files (ZooKeeper 3.x).
+// versionDir is the subdirectory that holds snapshots and logs in ZooKeeper 3.x.
 const versionDir = "version-2"
 
-// A file is one of the files, with the zxid in its name.
+// A file is a snapshot or log file, with the zxid from its name.
 type file struct {
 	path string
 	zxid int64
 }
 
-// ErrNoLog says that there are snapshots but no log. Nearly always the log is elsewhere, in the dataLogDir,
-// and has the newest writes.
+// ErrNoLog means that there are snapshots but no log. Usually the log is in a separate dataLogDir,
+// and it holds the newest writes.
 var ErrNoLog = errors.New("apache: no log")
 
-// Read returns the tree of a data directory: dataDir, and dataLogDir where it is
-// another ("" for the same). Both may include the folder version-2 or not. For snapshots alone the error is
-// ErrNoLog: see [ReadSnapshot].
+// Read returns the state stored in dataDir and dataLogDir. dataLogDir is "" if the log is in
+// dataDir. Either path may include the subdirectory version-2. If there are snapshots but no log,
+// Read returns ErrNoLog; see [ReadSnapshot].
 func Read(dataDir, dataLogDir string) (*State, error) {
 	snapshots, err := list(dataDir, "snapshot.")
 	if err != nil {
@@ -39,17 +39,17 @@ func Read(dataDir, dataLogDir string) (*State, error) {
 		return nil, err
 	}
 	if len(snapshots)+len(logs) == 0 {
-		return nil, fmt.Errorf("%s holds no snapshot.* and no log.* of Apache ZooKeeper (looked there and in its %s)", dataDir, versionDir)
+		return nil, fmt.Errorf("found no Apache ZooKeeper snapshot.* or log.* files in %s or its subdirectory %s", dataDir, versionDir)
 	}
 	if len(logs) == 0 {
-		return nil, fmt.Errorf("%w: %s holds no log.*, but %s is there, and the log has what was written after it",
+		return nil, fmt.Errorf("%w: %s has no log.* files, so any writes after %s would be lost",
 			ErrNoLog, cmp.Or(dataLogDir, dataDir), snapshots[len(snapshots)-1].path)
 	}
-	state, passed, err := newest(snapshots, logs)
+	state, skipped, err := readNewestSnapshot(snapshots, logs)
 	if err != nil {
 		return nil, err
 	}
-	if err := state.readLogs(logs, passed); err != nil {
+	if err := state.readLogs(logs, skipped); err != nil {
 		return nil, err
 	}
 	return state.finish()
@@ -63,52 +63,53 @@ func ReadSnapshot(dataDir string) (*State, error) {
 		return nil, err
 	}
 	if len(logs) > 0 {
-		return nil, fmt.Errorf("%s is there: it must be read, too", logs[0].path)
+		return nil, fmt.Errorf("%s exists and must be read too", logs[0].path)
 	}
 	snapshots, err := list(dataDir, "snapshot.")
 	if err != nil {
 		return nil, err
 	}
 	if len(snapshots) == 0 {
-		return nil, fmt.Errorf("%s holds no snapshot.* of Apache ZooKeeper (looked there and in its %s)", dataDir, versionDir)
+		return nil, fmt.Errorf("found no Apache ZooKeeper snapshot.* files in %s or its subdirectory %s", dataDir, versionDir)
 	}
-	state, passed, err := newest(snapshots, nil)
-	if err := cmp.Or(err, irreplaceable(passed)); err != nil {
+	state, skipped, err := readNewestSnapshot(snapshots, nil)
+	if err := cmp.Or(err, unreachedSnapshotError(skipped)); err != nil {
 		return nil, err
 	}
 	return state.finish()
 }
 
-// finish checks the complete state.
+// finish validates the state after the snapshot and the logs have been read.
 func (s *State) finish() (*State, error) {
-	// A snapshot may have parts that are later than its name says, and without
-	// their log nothing else tells.
+	// A fuzzy snapshot may include changes that are newer than the zxid in its name. Without their
+	// log, only the znodes reveal this.
 	for _, z := range s.Znodes {
 		s.Zxid = max(s.Zxid, z.Czxid, z.Mzxid, z.Pzxid)
 	}
-	s.warnOfSchemes()
+	s.warnUnknownSchemes()
 	return s, cmp.Or(s.check(), s.checkACLs())
 }
 
-// newest reads the newest good snapshot. Its zxid is that of its name; parts of it may be newer. passed
-// has what is wrong with the newer ones, by their zxids.
-func newest(snapshots, logs []file) (state *State, passed map[int64]error, err error) {
+// readNewestSnapshot reads the newest valid snapshot. The state's zxid comes from the file name,
+// although parts of the state may be newer. skipped holds the errors of newer, corrupt snapshots by
+// zxid.
+func readNewestSnapshot(snapshots, logs []file) (state *State, skipped map[int64]error, err error) {
 	var bad []error
-	passed = make(map[int64]error)
+	skipped = make(map[int64]error)
 	for _, f := range slices.Backward(snapshots) {
 		state, err := readSnapshot(f.path)
 		if err == nil {
 			state.Zxid = f.zxid
 			for _, err := range bad {
-				state.Warnings = append(state.Warnings, fmt.Sprintf("passed over for an older snapshot: %v", err))
+				state.Warnings = append(state.Warnings, fmt.Sprintf("using an older snapshot instead: %v", err))
 			}
-			delete(passed, f.zxid)
-			return state, passed, nil
+			delete(skipped, f.zxid)
+			return state, skipped, nil
 		}
 		if !errors.Is(err, ErrDamaged) {
 			return nil, nil, err
 		}
-		bad, passed[f.zxid] = append(bad, err), err
+		bad, skipped[f.zxid] = append(bad, err), err
 	}
 	if len(bad) > 0 {
 		return nil, nil, errors.Join(bad...)
@@ -119,9 +120,10 @@ func newest(snapshots, logs []file) (state *State, passed map[int64]error, err e
 	return empty(), nil, nil
 }
 
-// readLogs applies what the logs have beyond the snapshot. They must lead through each damaged
-// snapshot in passed, which is not sure: a member that was sent a snapshot has no log of what led to it.
-func (s *State) readLogs(logs []file, passed map[int64]error) error {
+// readLogs applies the transactions that follow the snapshot. The log must reach the zxid of each
+// corrupt snapshot in skipped. It may not: a member that received a snapshot from the leader has no
+// log of the transactions in it.
+func (s *State) readLogs(logs []file, skipped map[int64]error) error {
 	snapshot := s.Zxid
 	first := 0
 	for i, f := range logs {
@@ -129,16 +131,16 @@ func (s *State) readLogs(logs []file, passed map[int64]error) error {
 			first = i
 		}
 	}
-	f := follower{replayer: newReplayer(s), last: s.Zxid, unreached: passed}
+	f := logReader{replayer: newReplayer(s), last: s.Zxid, unreached: skipped}
 	for i, log := range logs {
 		if i < first {
 			continue
 		}
 		if err := f.readLog(log.path); err != nil {
-			return errors.Join(irreplaceable(f.unreached), err)
+			return errors.Join(unreachedSnapshotError(f.unreached), err)
 		}
 	}
-	if err := irreplaceable(f.unreached); err != nil {
+	if err := unreachedSnapshotError(f.unreached); err != nil {
 		return err
 	}
 	if end := max(f.end, logs[len(logs)-1].zxid); end < snapshot {
@@ -147,16 +149,17 @@ func (s *State) readLogs(logs []file, passed map[int64]error) error {
 	return nil
 }
 
-// irreplaceable gives the error for the oldest of some damaged snapshots that no log leads to, or nil.
-func irreplaceable(damaged map[int64]error) error {
+// unreachedSnapshotError returns an error for the oldest of the corrupt snapshots that the log did
+// not reach, or nil if damaged is empty.
+func unreachedSnapshotError(damaged map[int64]error) error {
 	if len(damaged) == 0 {
 		return nil
 	}
 	oldest := slices.Min(slices.Collect(maps.Keys(damaged)))
-	return fmt.Errorf("%w; this snapshot may have had writes that are in no log: move the file away to do without them", damaged[oldest])
+	return fmt.Errorf("%w; this snapshot may contain writes that are in no log: move the file away to continue without them", damaged[oldest])
 }
 
-// list returns the files with a prefix, by zxid.
+// list returns the files in dir whose names start with prefix, sorted by zxid.
 func list(dir, prefix string) ([]file, error) {
 	if sub := filepath.Join(dir, versionDir); isDir(sub) {
 		dir = sub

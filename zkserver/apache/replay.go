@@ -17,22 +17,19 @@ type txnHeader struct {
 	op         wire.Op
 }
 
-// opError is the type of a transaction that failed: it has a zxid and no effect.
-const opError wire.Op = -1
-
 // decodeHeader reads the header of a transaction.
 func decodeHeader(d *wire.Decoder) (txnHeader, error) {
 	h := txnHeader{session: d.Int64(), cxid: d.Int32(), zxid: d.Int64(), time: d.Int64(), op: wire.Op(d.Int32())}
 	return h, d.Err()
 }
 
-// A replayer applies the log to a state. Transactions that the snapshot has in part are applied again, with
-// the same outcome.
+// A replayer applies log transactions to a state. Replay is idempotent, because a fuzzy snapshot
+// may already include parts of a transaction.
 type replayer struct {
 	*State
 	owned   map[int64]map[string]bool // ephemeral paths by session
-	unknown wire.Op                   // an unknown type of transaction that was found, or 0
-	err     error                     // of a part of a multi
+	unknown wire.Op                   // an unknown transaction type that was encountered, or 0
+	err     error                     // decoding error in an operation of a multi
 }
 
 func newReplayer(s *State) *replayer {
@@ -60,7 +57,7 @@ func (s *replayer) replay(h txnHeader, d *wire.Decoder) error {
 		return fmt.Errorf("%w: transaction %#x: %w", ErrDamaged, h.zxid, err)
 	}
 	if s.unknown != 0 {
-		return fmt.Errorf("transaction %#x: type %d is not known here: the files are of a later ZooKeeper", h.zxid, s.unknown)
+		return fmt.Errorf("transaction %#x has the unknown type %d: the files were written by a newer ZooKeeper", h.zxid, s.unknown)
 	}
 	s.Zxid = h.zxid
 	return nil
@@ -72,7 +69,7 @@ func (s *replayer) apply(h txnHeader, d *wire.Decoder) {
 		z := created(h, d)
 		owned := d.Bool()
 		creates := int32(-1)
-		if d.Len() >= 4 { // not in the logs of 3.3
+		if d.Len() >= 4 { // absent in logs from ZooKeeper 3.3
 			creates = d.Int32()
 		}
 		if owned {
@@ -106,7 +103,7 @@ func (s *replayer) apply(h txnHeader, d *wire.Decoder) {
 		s.Sessions[h.session] = d.Int32()
 	case wire.OpCloseSession:
 		s.closeSession(h)
-	case wire.OpCheck, opError:
+	case wire.OpCheck, wire.OpError: // a check or a failed transaction has a zxid, but no effect
 	default:
 		s.unknown = h.op
 	}
@@ -119,11 +116,11 @@ func created(h txnHeader, d *wire.Decoder) *Znode {
 	}
 }
 
-// create adds a znode unless the snapshot has it, and updates the parent's counts unless the snapshot has
-// newer ones.
+// create adds a znode unless the snapshot already has it. It updates the parent's counters unless
+// the snapshot has newer values.
 func (s *replayer) create(z *Znode, creates int32, d *wire.Decoder) {
 	parent := s.Znodes[parentOf(z.Path)]
-	if d.Err() != nil || parent == nil || z.Path == "/" { // it was deleted before the snapshot got to it
+	if d.Err() != nil || parent == nil || z.Path == "/" { // the parent was deleted before the snapshot reached it
 		return
 	}
 	if creates == -1 {
@@ -132,12 +129,12 @@ func (s *replayer) create(z *Znode, creates int32, d *wire.Decoder) {
 	if creates > parent.Creates {
 		parent.Creates, parent.Pzxid = creates, z.Czxid
 	}
-	switch there := s.Znodes[z.Path]; {
-	case there == nil:
+	switch existing := s.Znodes[z.Path]; {
+	case existing == nil:
 		s.Znodes[z.Path] = z
 		s.own(z)
-	case there.noACL:
-		there.ACL, there.noACL = z.ACL, false
+	case existing.noACL:
+		existing.ACL, existing.noACL = z.ACL, false
 	}
 }
 
@@ -153,8 +150,8 @@ func (s *replayer) remove(path string, zxid int64) {
 	}
 }
 
-// applyMulti applies all parts, or none if one of them failed. Then the log has an error in place of that
-// part, or of all.
+// applyMulti applies all operations of a multi, or none if the multi failed. In a failed multi, the
+// log has an error record in place of one or all operations.
 func (s *replayer) applyMulti(h txnHeader, d *wire.Decoder) {
 	type part struct {
 		op   wire.Op
@@ -167,7 +164,7 @@ func (s *replayer) applyMulti(h txnHeader, d *wire.Decoder) {
 		if d.Err() != nil {
 			return
 		}
-		failed = failed || p.op == opError
+		failed = failed || p.op == wire.OpError
 		parts = append(parts, p)
 	}
 	for _, p := range parts {
@@ -187,8 +184,8 @@ func (s *replayer) applyMulti(h txnHeader, d *wire.Decoder) {
 	}
 }
 
-// closeSession deletes the ephemeral znodes of a session. The tree knows them even if the log does not list
-// them.
+// closeSession deletes a session and its ephemeral znodes. It finds them in the state, because the
+// log does not always list them.
 func (s *replayer) closeSession(h txnHeader) {
 	for path := range s.owned[h.session] {
 		s.remove(path, h.zxid)
@@ -197,7 +194,7 @@ func (s *replayer) closeSession(h txnHeader) {
 	delete(s.Sessions, h.session)
 }
 
-// decodeACL reads a list; null is the open one.
+// decodeACL reads an ACL list. A null list means the open ACL.
 func decodeACL(d *wire.Decoder) []wire.ACL {
 	n := d.Int32()
 	if n < 0 {

@@ -3,14 +3,16 @@ package apache
 import (
 	"errors"
 	"fmt"
+	"iter"
 	"maps"
 	"slices"
 	"strings"
 
+	"github.com/mwqueue/mw/zkserver/tree"
 	"github.com/mwqueue/mw/zkserver/wire"
 )
 
-// ErrDamaged says that a file is damaged. The error that wraps it names the file and, if it is known, the
+// ErrDamaged means that a file is corrupt. The wrapping error names the file and, if known, the
 // offset.
 var ErrDamaged = errors.New("apache: damaged")
 
@@ -22,14 +24,14 @@ type State struct {
 	// Sessions has the timeouts in milliseconds of the sessions alive at Zxid.
 	Sessions map[int64]int32
 
-	// Warnings say what was ignored, a line each.
+	// Warnings describes the data that was skipped, with one line per warning.
 	Warnings []string
 }
 
-// A Znode is a znode as the files have it.
+// A Znode is a znode as stored in Apache ZooKeeper's files.
 type Znode struct {
 	Path string
-	Data []byte // nil and empty differ
+	Data []byte // nil (null) and empty data are distinct
 	ACL  []wire.ACL
 
 	Czxid, Mzxid, Pzxid int64
@@ -39,22 +41,22 @@ type Znode struct {
 
 	Lifetime Lifetime
 	Session  int64 // the owner of an ephemeral znode
-	TTL      int64 // milliseconds, of a znode with a time to live
+	TTL      int64 // time to live of a TTL znode, in milliseconds
 
-	noACL bool // the snapshot lacks the ACL: the log must have it
+	noACL bool // the snapshot lacks the ACL, so the log must provide it
 }
 
-// A Lifetime says what removes a znode besides a delete.
+// A Lifetime determines when a znode is removed automatically.
 type Lifetime uint8
 
 const (
 	Persistent Lifetime = iota
-	Ephemeral           // the end of its session
-	Container           // its last child going
-	TTL                 // its time passing without children and writes
+	Ephemeral           // removed when its session ends
+	Container           // removed after its last child is deleted
+	TTL                 // removed when it has no children and its TTL has passed since the last write
 )
 
-// The owner field says the lifetime, too (EphemeralType.java).
+// The stored owner field also encodes the lifetime (EphemeralType.java).
 const (
 	containerOwner = -1 << 63
 	ttlMark        = 0xff00 << 48
@@ -62,7 +64,7 @@ const (
 	maxTTL         = 1<<40 - 1
 )
 
-// setOwner reads the owner field.
+// setOwner decodes the stored owner field into Lifetime, Session and TTL.
 func (z *Znode) setOwner(owner int64) {
 	z.Lifetime, z.Session, z.TTL = Persistent, 0, 0
 	switch {
@@ -76,7 +78,7 @@ func (z *Znode) setOwner(owner int64) {
 	}
 }
 
-// owner returns the owner field.
+// owner encodes Lifetime, Session and TTL as the stored owner field.
 func (z *Znode) owner() int64 {
 	switch z.Lifetime {
 	case Container:
@@ -107,8 +109,8 @@ func openACL() []wire.ACL {
 	return []wire.ACL{{Perms: wire.PermAll, Scheme: "world", ID: "anyone"}}
 }
 
-// DropEphemerals removes the ephemeral znodes and the sessions, which another server cannot continue. Their
-// parents' counts of creates stay.
+// DropEphemerals removes the sessions, which another server cannot resume, and their ephemeral
+// znodes. The parents' create counters do not change.
 func (s *State) DropEphemerals() (dropped int) {
 	for path, z := range s.Znodes {
 		if z.Lifetime == Ephemeral {
@@ -140,8 +142,9 @@ func (s *State) checkACLs() error {
 	return nil
 }
 
-// warnOfSchemes warns of ACLs with schemes that this server does not have: sasl, and those of plug-ins.
-func (s *State) warnOfSchemes() {
+// warnUnknownSchemes adds a warning if ACLs use schemes that mw does not support, such as sasl or
+// plug-in schemes.
+func (s *State) warnUnknownSchemes() {
 	known := []string{"world", "digest", "ip", "x509", "auth"}
 	counts := map[string]int{}
 	for _, z := range s.Znodes {
@@ -164,5 +167,59 @@ func (s *State) warnOfSchemes() {
 	if len(each) > most {
 		each = append(each[:most], "…")
 	}
-	s.Warnings = append(s.Warnings, "nobody can have what ACLs give by these schemes, which are unknown here (znodes): "+strings.Join(each, ", "))
+	s.Warnings = append(s.Warnings, "ACL entries with these unsupported schemes grant no access (number of znodes): "+strings.Join(each, ", "))
+}
+
+// modes maps lifetimes to the modes of package tree.
+var modes = map[Lifetime]tree.Mode{
+	Persistent: tree.Persistent, Ephemeral: tree.Ephemeral, Container: tree.Container, TTL: tree.PersistentTTL,
+}
+
+// Tree converts the state to a [tree.Tree]. The state must not be used afterwards.
+func (s *State) Tree() (*tree.Tree, error) { return tree.Load(s.Zxid, s.records()) }
+
+func (s *State) records() iter.Seq[tree.Record] {
+	return func(yield func(tree.Record) bool) {
+		for _, z := range s.Znodes {
+			r := tree.Record{
+				Path: z.Path, Data: z.Data, Mode: modes[z.Lifetime], Owner: z.Session + z.TTL, // at most one of them is nonzero
+				Czxid: z.Czxid, Mzxid: z.Mzxid, Pzxid: z.Pzxid, Ctime: z.Ctime, Mtime: z.Mtime,
+				Version: z.Version, Aversion: z.Aversion, Creates: z.Creates,
+			}
+			for _, a := range z.ACL {
+				r.ACL = append(r.ACL, tree.ACL(a))
+			}
+			if !yield(r) {
+				return
+			}
+		}
+	}
+}
+
+// FromTree converts a tree to a State without sessions. The tree must not change while the state is
+// in use. zxid is the server's last zxid, which can be newer than the tree's. It must be preserved,
+// because a server rejects clients that have seen a newer zxid than its own.
+func FromTree(t *tree.Tree, zxid int64) *State {
+	s := newState()
+	s.Zxid = max(zxid, t.LastZxid())
+	for r := range t.Records() {
+		z := &Znode{
+			Path: r.Path, Data: r.Data,
+			Czxid: r.Czxid, Mzxid: r.Mzxid, Pzxid: r.Pzxid, Ctime: r.Ctime, Mtime: r.Mtime,
+			Version: r.Version, Aversion: r.Aversion, Creates: r.Creates,
+		}
+		switch r.Mode {
+		case tree.Ephemeral:
+			z.Lifetime, z.Session = Ephemeral, r.Owner
+		case tree.PersistentTTL:
+			z.Lifetime, z.TTL = TTL, r.Owner
+		case tree.Container:
+			z.Lifetime = Container
+		}
+		for _, a := range r.ACL {
+			z.ACL = append(z.ACL, wire.ACL(a))
+		}
+		s.Znodes[r.Path] = z
+	}
+	return s
 }

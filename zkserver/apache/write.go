@@ -11,26 +11,26 @@ import (
 	"os"
 	"path/filepath"
 	"slices"
-	"strings"
 
 	"github.com/mwqueue/mw/zkserver/wire"
 )
 
-// Write creates a data directory with one snapshot of the state, from which Apache ZooKeeper can start, and
-// returns the snapshot's name. An empty log shows that no transactions are missing: see [ErrNoLog]. dir must
-// not have a tree yet. A file gets its name when it is complete and on disk, the snapshot last.
+// Write creates a data directory from which Apache ZooKeeper can start, and returns the name of the
+// snapshot file. It also writes an empty log to show that no transactions are missing; see
+// [ErrNoLog]. dir must not contain snapshots or logs yet. Each file is written atomically and
+// durably, and the snapshot is written last.
 func Write(dir string, s *State) (name string, err error) {
 	dir = filepath.Join(dir, versionDir)
 	if err := os.MkdirAll(dir, 0o755); err != nil {
 		return "", err
 	}
 	for _, prefix := range []string{"snapshot.", "log."} {
-		there, err := list(dir, prefix)
+		existing, err := list(dir, prefix)
 		if err != nil {
 			return "", err
 		}
-		if len(there) > 0 {
-			return "", fmt.Errorf("%s is there already: give an empty directory", there[0].path)
+		if len(existing) > 0 {
+			return "", fmt.Errorf("%s already exists: use an empty directory", existing[0].path)
 		}
 	}
 	log := filepath.Join(dir, fmt.Sprintf("log.%x", s.Zxid))
@@ -44,7 +44,7 @@ func Write(dir string, s *State) (name string, err error) {
 	return name, nil
 }
 
-// writeFile writes a file under another name and renames it when it is on disk.
+// writeFile atomically and durably creates a file with the content that fill writes.
 func writeFile(name string, fill func(io.Writer) error) error {
 	f, err := os.Create(name + ".tmp")
 	if err != nil {
@@ -64,22 +64,23 @@ func writeFile(name string, fill func(io.Writer) error) error {
 	return errors.Join(d.Sync(), d.Close())
 }
 
-// writeLogHeader writes the header of a log, and nothing else: the reader takes that for an empty log
-// (FileTxnIterator.next).
+// writeLogHeader writes only the header of a log file. Apache ZooKeeper reads such a file as an
+// empty log (FileTxnIterator.next).
 func writeLogHeader(w io.Writer) error {
 	_, err := w.Write(fileHeader(logMagic))
 	return err
 }
 
-// fileHeader is the header of either kind of file, with the database id -1, which is never checked.
+// fileHeader returns the header of a snapshot or log file. The database ID is -1, and readers never
+// check it.
 func fileHeader(magic string) []byte {
 	b := append([]byte(nil), magic...)
 	b = binary.BigEndian.AppendUint32(b, fileVersion)
 	return wire.AppendInt64(b, -1)
 }
 
-// writeSnapshot writes the format in the package's doc, without the digest, which a server adds to its next
-// snapshot.
+// writeSnapshot writes a snapshot in the format given in the package doc. It omits the digest,
+// which Apache ZooKeeper adds to its next snapshot.
 func writeSnapshot(dst io.Writer, s *State) error {
 	sum := adler32.New()
 	w := bufio.NewWriterSize(io.MultiWriter(dst, sum), 1<<20)
@@ -90,7 +91,8 @@ func writeSnapshot(dst io.Writer, s *State) error {
 	}
 	numbers, b := appendACLs(b, s)
 	w.Write(b)
-	for _, path := range slices.SortedFunc(maps.Keys(s.Znodes), parentsFirst) {
+	// Lexical order puts parents before their children, as Apache ZooKeeper requires.
+	for _, path := range slices.Sorted(maps.Keys(s.Znodes)) {
 		b = appendZnode(b[:0], s.Znodes[path], numbers)
 		w.Write(b)
 	}
@@ -102,15 +104,12 @@ func writeSnapshot(dst io.Writer, s *State) error {
 	return err
 }
 
-// parentsFirst orders parents before their children, as the reader needs it: a path sorts before those that
-// begin with it.
-func parentsFirst(a, b string) int { return strings.Compare(a, b) }
-
-// appendACLs numbers the lists from 1 and writes them.
+// appendACLs numbers the distinct ACLs from 1 and appends the ACL table. It returns the numbers by
+// aclKey.
 func appendACLs(b []byte, s *State) (map[string]int64, []byte) {
 	numbers := map[string]int64{}
 	var lists []byte
-	for _, path := range slices.SortedFunc(maps.Keys(s.Znodes), parentsFirst) {
+	for _, path := range slices.Sorted(maps.Keys(s.Znodes)) {
 		key := aclKey(s.Znodes[path].ACL)
 		if numbers[key] == 0 {
 			numbers[key] = int64(len(numbers) + 1)
@@ -121,7 +120,7 @@ func appendACLs(b []byte, s *State) (map[string]int64, []byte) {
 	return numbers, append(b, lists...)
 }
 
-// aclKey is the encoded list.
+// aclKey returns the encoding of an ACL list, for use as a map key.
 func aclKey(acl []wire.ACL) string {
 	b := wire.AppendInt32(nil, int32(len(acl)))
 	for i := range acl {

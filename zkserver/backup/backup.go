@@ -1,14 +1,15 @@
-// Package backup writes and reads backup files, and creates a data directory from
-// one. A server with that directory continues from the backup.
+// Package backup writes and reads backup files, and restores them to a data directory from which a
+// server can start. This package is part of mw's implementation and is not meant for users. Its
+// exported names are kept for compatibility.
 //
 //	b, err := backup.Read(file)
 //	err = b.Restore("data")
 //
-// # The bytes
+// # Format
 //
-// A backup is the replicated state at one zxid, as package snapshot writes it:
+// A backup holds the replicated state at one zxid, as encoded by package snapshot:
 //
-//	"mw back" | version 1B = 1 | time 8B, ms | snapshot | CRC-32C 4B of all before
+//	"mw back" | version 1B = 1 | time 8B, ms | snapshot | CRC-32C 4B of all preceding bytes
 //
 // Integers are big-endian.
 package backup
@@ -25,7 +26,6 @@ import (
 	"slices"
 	"time"
 
-	"github.com/mwqueue/mw/zkserver/session"
 	"github.com/mwqueue/mw/zkserver/snapshot"
 	"github.com/mwqueue/mw/zkserver/tree"
 )
@@ -35,14 +35,14 @@ const (
 	headSize = len(magic) + 8
 )
 
-// castagnoli returns the table of CRC-32C, which its first call makes.
+// castagnoli returns the CRC-32C table, which is built on first use.
 func castagnoli() *crc32.Table { return crc32.MakeTable(crc32.Castagnoli) }
 
-// ErrInvalid says that something is not a backup, or that it is damaged.
-var ErrInvalid = errors.New("zkserver: not a good backup")
+// ErrInvalid means that a file is not a backup, or is corrupt.
+var ErrInvalid = errors.New("zkserver: invalid backup")
 
-// Write writes a backup whose last transaction was at ms since 1970. writeState
-// writes the state. It fails when ctx ends.
+// Write writes a backup to w. ms is the time of the last transaction, in milliseconds since 1970.
+// The callback writeState writes the encoded state. Write fails if ctx is canceled.
 func Write(ctx context.Context, w io.Writer, ms int64, writeState func(io.Writer) error) error {
 	w = contextWriter{ctx, w}
 	sum := crc32.New(castagnoli())
@@ -58,7 +58,7 @@ func Write(ctx context.Context, w io.Writer, ms int64, writeState func(io.Writer
 	return err
 }
 
-// A contextWriter fails when its context ends.
+// A contextWriter is a writer that fails once its context is done.
 type contextWriter struct {
 	ctx context.Context
 	w   io.Writer
@@ -73,22 +73,24 @@ func (w contextWriter) Write(p []byte) (int, error) {
 
 // A Backup is the content of a backup file.
 type Backup struct {
-	Time time.Time  // of its last transaction, by the server's clock
-	Zxid int64      // of its last transaction
+	Time time.Time  // time of the last transaction, by the server's clock
+	Zxid int64      // zxid of the last transaction
 	Tree *tree.Tree // must not be changed
 
 	state snapshot.State
 }
 
-// Sessions is how many sessions were alive.
+// Sessions returns the number of sessions in the backup.
 func (b *Backup) Sessions() int { return b.state.Sessions.Len() }
 
-// epochsAhead is more than a service can begin between a backup and its loss.
+// epochsAhead is the number of epochs that EndSessions skips. It exceeds the number of epochs that
+// an ensemble can start between a backup and a restore.
 const epochsAhead = 1 << 16
 
-// EndSessions removes all sessions, with their ephemeral znodes, and moves the zxid ahead of
-// all that clients may have seen since the backup. They find their sessions expired, and start over:
-// one that went on would take the znodes of the restored tree for those that it knows.
+// EndSessions removes all sessions and their ephemeral znodes. It also advances the zxid beyond any
+// zxid that clients may have seen since the backup. Reconnecting clients then get a session expiry
+// and start over. Otherwise a client would continue with state that does not match the restored
+// tree.
 func (b *Backup) EndSessions() {
 	zxid := (b.Zxid>>32 + epochsAhead) << 32
 	for _, s := range slices.Collect(b.state.Sessions.All()) {
@@ -99,16 +101,16 @@ func (b *Backup) EndSessions() {
 	b.Zxid, b.state.Zxid = zxid, zxid
 }
 
-// Read reads and checks a whole backup, and holds all of it in memory. The error
-// wraps [ErrInvalid] if it is damaged.
+// Read reads a whole backup into memory and verifies it. If the backup is corrupt, the error wraps
+// [ErrInvalid].
 func Read(r io.Reader) (*Backup, error) {
 	in := summingReader{r: r, sum: crc32.New(castagnoli())}
 	var head [headSize]byte
 	if _, err := io.ReadFull(&in, head[:]); err != nil || !bytes.HasPrefix(head[:], []byte(magic[:len(magic)-1])) {
-		return nil, fmt.Errorf("%w: the file is not from mw server backup", ErrInvalid)
+		return nil, fmt.Errorf("%w: the file was not created by mw server backup", ErrInvalid)
 	}
 	if v := head[len(magic)-1]; v != magic[len(magic)-1] {
-		return nil, fmt.Errorf("%w: format version %d, this program knows %d", ErrInvalid, v, magic[len(magic)-1])
+		return nil, fmt.Errorf("%w: unsupported format version %d; this program supports version %d", ErrInvalid, v, magic[len(magic)-1])
 	}
 	state, err := snapshot.Read(&in)
 	if err != nil {
@@ -123,7 +125,7 @@ func Read(r io.Reader) (*Backup, error) {
 	return &Backup{Time: time.UnixMilli(ms), Zxid: state.Zxid, Tree: state.Tree, state: state}, nil
 }
 
-// A summingReader keeps the checksum of what was read.
+// A summingReader computes a checksum of the bytes read through it.
 type summingReader struct {
 	r   io.Reader
 	sum hash.Hash32
@@ -133,17 +135,4 @@ func (s *summingReader) Read(p []byte) (int, error) {
 	n, err := s.r.Read(p)
 	s.sum.Write(p[:n])
 	return n, err
-}
-
-// Restore creates a data directory with the state of the backup, sessions included:
-// those whose clients do not come back expire. dir must not exist, or be empty but
-// for lost+found. No server starts on a directory that was only half written.
-func (b *Backup) Restore(dir string) error {
-	return createDir(dir, b.Time.UnixMilli(), b.state)
-}
-
-// Import creates a data directory with a tree, its last zxid and no sessions, as
-// [Backup.Restore] does. The caller must not use the tree afterwards.
-func Import(dir string, t *tree.Tree) error {
-	return createDir(dir, time.Now().UnixMilli(), snapshot.State{Zxid: t.LastZxid(), Sessions: session.NewTable(nil), Tree: t})
 }

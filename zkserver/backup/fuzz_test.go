@@ -12,8 +12,8 @@ import (
 	"github.com/mwqueue/mw/zkserver/tree"
 )
 
-// FuzzRead: a backup that is read is the same when it is written again. The test
-// corrects the checksums of the fuzzer's input, or nearly all of it would end there.
+// FuzzRead checks that every accepted backup survives a round trip. It appends a valid checksum to
+// the input, because nearly all inputs would otherwise fail that check.
 func FuzzRead(f *testing.F) {
 	for _, data := range [][]byte{nil, {1, 2, 3}} {
 		state := snapshot.State{Term: 1, Zxid: 9, Sessions: session.NewTable(nil), Tree: tree.New()}

@@ -13,9 +13,9 @@ import (
 	"github.com/mwqueue/mw/zkserver/wire"
 )
 
-// fuzzyDir is a directory with the golden log and a snapshot.0 that was begun
-// before its transactions and ended after them, so that the number of /q's ACL is
-// not among the lists. log says whether /q's making is in the log.
+// fuzzyDir returns a directory with a fuzzy snapshot that started before the golden transactions
+// and ended after them. The snapshot's ACL table therefore lacks the ACL of /q. If log is true, the
+// directory also has the golden log, which creates /q.
 func fuzzyDir(t *testing.T, log bool) string {
 	t.Helper()
 	s, err := Read("testdata", "")
@@ -52,7 +52,7 @@ func fuzzyDir(t *testing.T, log bool) string {
 	return dir
 }
 
-func TestTheLogSaysTheACLOfAZnodeThatCameDuringTheSnapshot(t *testing.T) {
+func TestLogProvidesACLMissingFromFuzzySnapshot(t *testing.T) {
 	s, err := Read(fuzzyDir(t, true), "")
 	if err != nil {
 		t.Fatal(err)
@@ -61,6 +61,6 @@ func TestTheLogSaysTheACLOfAZnodeThatCameDuringTheSnapshot(t *testing.T) {
 		t.Errorf("ACL of /q: %v", acl)
 	}
 	if _, err := Read(fuzzyDir(t, false), ""); !errors.Is(err, ErrDamaged) || !strings.Contains(err.Error(), `the ACL of "/q"`) {
-		t.Errorf("an ACL that is nowhere: %v", err)
+		t.Errorf("ACL in neither the snapshot nor the log: %v", err)
 	}
 }

@@ -8,20 +8,36 @@ import (
 	"path/filepath"
 	"slices"
 	"strings"
+	"time"
 
 	"github.com/mwqueue/mw/zkserver/ensemble"
+	"github.com/mwqueue/mw/zkserver/session"
 	"github.com/mwqueue/mw/zkserver/snapshot"
+	"github.com/mwqueue/mw/zkserver/tree"
 )
 
+// Restore creates a data directory with the backup's state, including its sessions. Sessions whose
+// clients do not reconnect expire as usual. dir must not exist, or must be empty except for
+// lost+found. A server refuses to start on a partially written directory.
+func (b *Backup) Restore(dir string) error {
+	return createDir(dir, b.Time.UnixMilli(), b.state)
+}
+
+// Import is like [Backup.Restore], but creates the data directory from a tree and its last zxid,
+// without sessions. The caller must not use the tree afterwards.
+func Import(dir string, t *tree.Tree) error {
+	return createDir(dir, time.Now().UnixMilli(), snapshot.State{Zxid: t.LastZxid(), Sessions: session.NewTable(nil), Tree: t})
+}
+
 const (
-	identityName = "IDENTITY" // no server starts on a directory without this file: see package wal
+	identityName = "IDENTITY" // a server refuses a non-empty directory without this file; see package wal
 	partPrefix   = ".part-"
 )
 
-// createDir creates a data directory. A new one is written beside its final name
-// and renamed, so that it exists either whole or not at all. An existing one may be
-// a mount point, which cannot be replaced and may be the only place with enough
-// room: there the files are moved in, the identity last.
+// createDir atomically creates a data directory. A new directory is written under a temporary name
+// and then renamed. An existing directory may be a mount point, which cannot be replaced and may be
+// the only place with enough space. In that case the files are staged in a subdirectory and then
+// moved up, with the identity file last.
 func createDir(dir string, ms int64, state snapshot.State) error {
 	dir = filepath.Clean(dir)
 	exists, err := checkEmpty(dir)
@@ -39,7 +55,7 @@ func createDir(dir string, ms int64, state snapshot.State) error {
 	if err != nil {
 		return fmt.Errorf("zkserver: %w", err)
 	}
-	// The term of a new log, so that the next one begins a new epoch.
+	// Use the term of a new log, so that the next term starts a new epoch.
 	state.Term = 1
 	err = ensemble.Seed(ensemble.Config{Dir: part}, ms, state.Capture())
 	switch {
@@ -52,7 +68,7 @@ func createDir(dir string, ms int64, state snapshot.State) error {
 	if err != nil {
 		return errors.Join(fmt.Errorf("zkserver: %w", err), os.RemoveAll(part))
 	}
-	return syncNames(parent)
+	return syncDir(parent)
 }
 
 // checkEmpty reports whether a directory exists, and refuses one that is not empty.
@@ -75,13 +91,14 @@ func checkEmpty(dir string) (exists bool, err error) {
 	case len(names) == 0:
 		return true, nil
 	case slices.ContainsFunc(names, partial) && !slices.Contains(names, identityName):
-		return true, fmt.Errorf("zkserver: %s is not empty: filling it was broken off: remove what is in it, with .part-*, and try again", dir)
+		return true, fmt.Errorf("zkserver: %s is not empty: an earlier restore or import was interrupted; remove its contents, including .part-*, and try again", dir)
 	}
-	return true, fmt.Errorf("zkserver: %s is not empty: give a new directory", dir)
+	return true, fmt.Errorf("zkserver: %s is not empty: use a new directory", dir)
 }
 
-// moveInto moves the files of part, a directory in dir, to dir, and removes part.
-// While part exists no server starts there. On an error it takes the files back out.
+// moveInto moves the files from part, a subdirectory of dir, into dir, and then removes part. The
+// identity file is moved last, so a server cannot start on an incomplete directory. On an error,
+// moveInto removes the files that it has moved.
 func moveInto(dir, part string) (err error) {
 	entries, err := os.ReadDir(part)
 	if err != nil {
@@ -109,20 +126,20 @@ func moveInto(dir, part string) (err error) {
 			}
 		}
 	}
-	if err := syncNames(dir); err != nil {
+	if err := syncDir(dir); err != nil {
 		return err
 	}
 	if err := move(identityName); err != nil {
 		return err
 	}
-	if err := syncNames(dir); err != nil {
+	if err := syncDir(dir); err != nil {
 		return err
 	}
 	return os.Remove(part)
 }
 
-// syncNames makes the names in a directory durable.
-func syncNames(dir string) error {
+// syncDir makes a directory's entries durable.
+func syncDir(dir string) error {
 	d, err := os.Open(dir)
 	if err != nil {
 		return fmt.Errorf("zkserver: %w", err)

@@ -16,8 +16,8 @@ const (
 	fileVersion   = 2
 )
 
-// readSnapshot reads a snapshot file whole. The error wraps ErrDamaged when
-// another snapshot may be better.
+// readSnapshot reads a whole snapshot file. The error wraps ErrDamaged if the caller should try an
+// older snapshot.
 func readSnapshot(path string) (*State, error) {
 	f, err := os.Open(path)
 	if err != nil {
@@ -27,7 +27,7 @@ func readSnapshot(path string) (*State, error) {
 	var r io.Reader = f
 	switch {
 	case strings.HasSuffix(path, ".snappy"):
-		return nil, fmt.Errorf("%w: %s: compressed with snappy: set snapshot.compression.method to gz or nothing there and let it write another", ErrDamaged, path)
+		return nil, fmt.Errorf("%w: %s: snappy compression is not supported: unset snapshot.compression.method or set it to gz, and let Apache ZooKeeper write a new snapshot", ErrDamaged, path)
 	case strings.HasSuffix(path, ".gz"):
 		if r, err = gzip.NewReader(f); err != nil {
 			return nil, fmt.Errorf("%w: %s: %w", ErrDamaged, path, err)
@@ -69,7 +69,7 @@ func (s *stream) snapshot() *State {
 		}
 		s.znode(state, path, acls)
 	}
-	s.seal()
+	s.verifyChecksum()
 	return state
 }
 
@@ -78,7 +78,7 @@ func (s *stream) fileHeader(magic string) {
 	s.fill(head[:])
 	version, _ := s.int32(), s.int64()
 	if s.err == nil && (string(head[:]) != magic || version != fileVersion) {
-		s.err = fmt.Errorf("does not begin as a file of Apache ZooKeeper 3.x (%s, version %d)", magic, fileVersion)
+		s.err = fmt.Errorf("missing the header of an Apache ZooKeeper 3.x file (%s, version %d)", magic, fileVersion)
 	}
 }
 
@@ -92,21 +92,21 @@ func (s *stream) znode(state *State, path string, acls map[int64][]wire.ACL) {
 	if path == "" {
 		z.Path = "/"
 	}
-	// The lists are written before the znodes: one that came between the two has
-	// a number that is not among them.
+	// The ACL table is written before the znodes. A znode that was created in between may have an
+	// ACL number that the table lacks.
 	var known bool
 	z.ACL, known = acls[number]
 	z.noACL = !known
 	if state.Znodes[z.Path] != nil && s.err == nil {
-		s.err = fmt.Errorf("%q is there twice", z.Path)
+		s.err = fmt.Errorf("%q occurs twice", z.Path)
 	}
 	state.Znodes[z.Path] = z
 }
 
-// seal checks the sum of all that was read.
-func (s *stream) seal() {
+// verifyChecksum reads the snapshot's checksum and compares it with the bytes read so far.
+func (s *stream) verifyChecksum() {
 	sum := int64(s.sum.Sum32())
 	if want, end := s.int64(), s.string(); s.err == nil && (sum != want || end != "/") {
-		s.err = fmt.Errorf("the checksum is %#x, the file says %#x", sum, want)
+		s.err = fmt.Errorf("the checksum is %#x, but the file has %#x", sum, want)
 	}
 }

@@ -13,19 +13,19 @@ import (
 	"github.com/mwqueue/mw/zkserver/wire"
 )
 
-// A follower applies the transactions of the log files in order.
-type follower struct {
+// A logReader reads log files and applies their transactions in order.
+type logReader struct {
 	*replayer
 	last      int64           // the newest zxid in the log or the snapshot
 	end       int64           // the newest zxid in the log
-	broken    string          // where a file broke off since the last transaction; "" if none did
-	unreached map[int64]error // damaged snapshots, by zxid, until the log has that transaction
+	broken    string          // describes a break in a file since the last transaction, or ""
+	unreached map[int64]error // errors of corrupt snapshots whose zxid the log has not reached yet
 }
 
-// readLog applies the transactions of a log file that the state does not have. The last one may be
-// incomplete even if there are later files, because a server that was killed continues in a new one. A gap
-// would be noticed there.
-func (f *follower) readLog(path string) error {
+// readLog applies the transactions of a log file that are newer than the state. The last
+// transaction may be incomplete even if later files exist, because a killed server continues in a
+// new file. Any resulting gap is detected in the next file.
+func (f *logReader) readLog(path string) error {
 	file, err := os.Open(path)
 	if err != nil {
 		return err
@@ -34,11 +34,11 @@ func (f *follower) readLog(path string) error {
 	return f.readFrom(file, path)
 }
 
-func (f *follower) readFrom(r io.ReadSeeker, path string) error {
+func (f *logReader) readFrom(r io.ReadSeeker, path string) error {
 	s := newStream(r)
 	s.fileHeader(logMagic)
 	if errors.Is(s.err, io.ErrUnexpectedEOF) {
-		f.Warnings = append(f.Warnings, fmt.Sprintf("%s: empty: passed over", path))
+		f.Warnings = append(f.Warnings, fmt.Sprintf("%s: skipped because it is empty", path))
 		return nil
 	}
 	for s.err == nil {
@@ -46,13 +46,13 @@ func (f *follower) readFrom(r io.ReadSeeker, path string) error {
 		record := s.transaction()
 		switch {
 		case s.err == nil && record != nil:
-			if err := f.take(record); err != nil {
+			if err := f.applyRecord(record); err != nil {
 				return fmt.Errorf("%s: offset %d: %w", path, start, err)
 			}
 		case s.err == nil && s.restIsZero():
 			return nil
 		case s.err == nil, errors.Is(s.err, io.ErrUnexpectedEOF), s.restIsZero():
-			return f.warnOfRest(r, path, start, s.err != nil)
+			return f.warnSkippedTail(r, path, start, s.err != nil)
 		default:
 			return fmt.Errorf("%w: %s: offset %d: %w", ErrDamaged, path, start, s.err)
 		}
@@ -60,10 +60,11 @@ func (f *follower) readFrom(r io.ReadSeeker, path string) error {
 	return fmt.Errorf("%w: %s: offset %d: %w", ErrDamaged, path, s.off, s.err)
 }
 
-// warnOfRest says what is left out of a log that breaks off at start: with a transaction that is cut
-// short, or else with zeros. That is no error even if whole transactions follow: a power cut can leave
-// such a file, and Apache ZooKeeper goes on from the break (FileTxnIterator.next).
-func (f *follower) warnOfRest(r io.ReadSeeker, path string, start int64, cut bool) error {
+// warnSkippedTail adds a warning about the data that is skipped after a log breaks off at offset
+// start. cut is true for a truncated transaction, and false for a run of zeros. A break is not an
+// error, even if complete transactions follow. A power failure can leave such a file, and Apache
+// ZooKeeper also stops reading the file at the break (FileTxnIterator.next).
+func (f *logReader) warnSkippedTail(r io.ReadSeeker, path string, start int64, cut bool) error {
 	if _, err := r.Seek(start, io.SeekStart); err != nil {
 		return err
 	}
@@ -71,23 +72,23 @@ func (f *follower) warnOfRest(r io.ReadSeeker, path string, start int64, cut boo
 	if err != nil {
 		return err
 	}
-	const damaged = "Unless the server runs or has lost power, the file is damaged and those writes were acknowledged: import the data of another member"
+	const damaged = "Unless the server is running or lost power, the file is damaged and those writes were acknowledged: import the data of another member"
 	var what string
 	switch zxid := lastZxidIn(rest); {
 	case zxid > f.end:
-		what = fmt.Sprintf("the log breaks off, and what follows, up to transaction %#x, is left out. %s", zxid, damaged)
+		what = fmt.Sprintf("the log breaks off; the rest, up to transaction %#x, is skipped. %s", zxid, damaged)
 	case cut:
-		what = "a transaction is cut short: it was never acknowledged, and is left out"
+		what = "skipped a truncated transaction, which was never acknowledged"
 	default:
-		what = "the log breaks off, and what follows is left out. " + damaged
+		what = "the log breaks off; the rest is skipped. " + damaged
 	}
 	f.broken = fmt.Sprintf("%s breaks off at offset %d", path, start)
 	f.Warnings = append(f.Warnings, fmt.Sprintf("%s: offset %d: %s", path, start, what))
 	return nil
 }
 
-// lastZxidIn gives the zxid of the last thing in b that is framed like a transaction, or 0. It
-// computes no checksums, so that the time is linear whatever b is.
+// lastZxidIn returns the zxid of the last byte sequence in b that is framed like a transaction, or
+// 0. It verifies no checksums, so it runs in linear time on any input.
 func lastZxidIn(b []byte) (zxid int64) {
 	const head, zxidAt, least = 8 + 4, 8 + 4, 8 + 4 + 8 + 8 + 4 // see doc.go
 	for ; len(b) > head+least; b = b[1:] {
@@ -101,8 +102,8 @@ func lastZxidIn(b []byte) (zxid int64) {
 	return zxid
 }
 
-// transaction reads one record. nil without an error means the end of the log: that of the file, or the
-// first zeros.
+// transaction reads one transaction record. It returns nil without setting s.err at the end of the
+// log, which is the end of the file or the start of the zero padding.
 func (s *stream) transaction() []byte {
 	if _, err := s.r.Peek(1); err == io.EOF {
 		return nil
@@ -119,17 +120,17 @@ func (s *stream) transaction() []byte {
 		return nil
 	}
 	if got := int64(adler32.Checksum(record)); got != sum {
-		s.err = fmt.Errorf("the checksum is %#x, the file says %#x", got, sum)
+		s.err = fmt.Errorf("the checksum is %#x, but the file has %#x", got, sum)
 		return nil
 	}
 	s.fill(s.buf[:1])
 	if s.err == nil && s.buf[0] != 'B' {
-		s.err = errors.New("a transaction does not end as it should")
+		s.err = errors.New("a transaction lacks its end marker")
 	}
 	return record
 }
 
-// restIsZero reports whether the rest of the file is as it was allocated, with zeros.
+// restIsZero reports whether the rest of the file is zero padding.
 func (s *stream) restIsZero() bool {
 	for {
 		b, err := s.r.ReadByte()
@@ -139,21 +140,21 @@ func (s *stream) restIsZero() bool {
 	}
 }
 
-// take applies a transaction unless the state has it.
-func (f *follower) take(record []byte) error {
+// applyRecord applies a transaction unless the state already includes it.
+func (f *logReader) applyRecord(record []byte) error {
 	d := wire.NewDecoder(record)
 	h, err := decodeHeader(&d)
 	if err != nil {
 		return fmt.Errorf("%w: %w", ErrDamaged, err)
 	}
-	why := cmp.Or(f.broken, "is a log file gone, or in another dataLogDir?")
+	why := cmp.Or(f.broken, "is a log file missing, or in another dataLogDir?")
 	f.end, f.broken = h.zxid, ""
 	delete(f.unreached, h.zxid)
 	if h.zxid <= f.last {
 		return nil
 	}
 	if beginsEpoch := h.zxid>>32 > f.last>>32 && uint32(h.zxid) <= 1; h.zxid != f.last+1 && !beginsEpoch {
-		return fmt.Errorf("%w: transaction %#x follows %#x: the ones between are missing; %s", ErrDamaged, h.zxid, f.last, why)
+		return fmt.Errorf("%w: transaction %#x follows %#x: the transactions in between are missing; %s", ErrDamaged, h.zxid, f.last, why)
 	}
 	f.last = h.zxid
 	return f.replay(h, &d)

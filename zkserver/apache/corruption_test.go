@@ -15,8 +15,8 @@ import (
 	"github.com/mwqueue/mw/zkserver/apache"
 )
 
-// TestALogThatIsCutGivesAPrefix cuts the log at every length.
-func TestALogThatIsCutGivesAPrefix(t *testing.T) {
+// TestTruncatedLogYieldsPrefix truncates the log at every length.
+func TestTruncatedLogYieldsPrefix(t *testing.T) {
 	whole := read(t, golden)
 	size := 0
 	copyOf(t, "log.1", func(b []byte) []byte { size = len(b); return b })
@@ -36,9 +36,9 @@ func TestALogThatIsCutGivesAPrefix(t *testing.T) {
 	}
 }
 
-// TestAByteThatChangedIsNotTakenForData flips every byte of both files: the
-// outcome is an error, or a state without the transactions that were hit.
-func TestAByteThatChangedIsNotTakenForData(t *testing.T) {
+// TestCorruptByteNeverYieldsWrongData corrupts every byte of both files. Read must fail, or return
+// a state without the affected transactions.
+func TestCorruptByteNeverYieldsWrongData(t *testing.T) {
 	whole := read(t, golden)
 	for _, name := range []string{"log.1", "snapshot.0"} {
 		size := 0
@@ -52,7 +52,8 @@ func TestAByteThatChangedIsNotTakenForData(t *testing.T) {
 	}
 }
 
-// offsets gives where the transactions of a log begin, and where the last one ends.
+// offsets returns the start offset of each transaction in a log, followed by the end offset of the
+// last transaction.
 func offsets(log []byte) []int {
 	at := []int{16}
 	for o := at[0]; o+12 < len(log); at = append(at, o) {
@@ -65,18 +66,19 @@ func offsets(log []byte) []int {
 	return at
 }
 
-// Damage in the middle of a log can look like its end. What follows was acknowledged.
-func TestTransactionsBehindDamageAreNotLeftOutInSilence(t *testing.T) {
+// Corruption in the middle of a log can look like its end, although the following transactions were
+// acknowledged.
+func TestSkippedTransactionsProduceWarning(t *testing.T) {
 	log, err := os.ReadFile(filepath.Join(golden, "version-2", "log.1"))
 	if err != nil {
 		t.Fatal(err)
 	}
 	at := offsets(log)
 	for name, damage := range map[string]func(transaction []byte){
-		"zeros for its head":           func(b []byte) { clear(b[:12]) },
-		"zeros for all of it":          func(b []byte) { clear(b) },
-		"a length into the last zeros": func(b []byte) { b[10] ^= 0x10 },
-		"a length beyond the file":     func(b []byte) { b[8] ^= 1 },
+		"zeroed header":                   func(b []byte) { clear(b[:12]) },
+		"zeroed transaction":              func(b []byte) { clear(b) },
+		"length reaches into the padding": func(b []byte) { b[10] ^= 0x10 },
+		"a length beyond the file":        func(b []byte) { b[8] ^= 1 },
 	} {
 		for i := range len(at) - 2 {
 			s, err := apache.Read(copyOf(t, "log.1", func(b []byte) []byte {
@@ -86,7 +88,7 @@ func TestTransactionsBehindDamageAreNotLeftOutInSilence(t *testing.T) {
 			if err != nil {
 				t.Fatalf("%s, transaction %d: %v", name, i+1, err)
 			}
-			want := fmt.Sprintf("offset %d: the log breaks off, and what follows, up to transaction 0xb, is left out", at[i])
+			want := fmt.Sprintf("offset %d: the log breaks off; the rest, up to transaction 0xb, is skipped", at[i])
 			if s.Zxid != int64(i) || len(s.Warnings) != 1 || !strings.Contains(s.Warnings[0], want) {
 				t.Errorf("%s, transaction %d: zxid %#x, warnings %q", name, i+1, s.Zxid, s.Warnings)
 			}
@@ -117,7 +119,7 @@ func TestDamageNamesFileAndOffset(t *testing.T) {
 	}
 }
 
-func TestAnOlderSnapshotStandsInForADamagedOne(t *testing.T) {
+func TestFallsBackToOlderSnapshot(t *testing.T) {
 	dir := copyOf(t, "", nil)
 	if err := os.WriteFile(filepath.Join(dir, "snapshot.5"), []byte("ZKSN junk"), 0o600); err != nil {
 		t.Fatal(err)
@@ -127,8 +129,8 @@ func TestAnOlderSnapshotStandsInForADamagedOne(t *testing.T) {
 	}
 }
 
-// A member that was sent a snapshot has no log of what led to it.
-func TestNoOlderSnapshotStandsInForOneThatTheLogDoesNotReach(t *testing.T) {
+// A member that received a snapshot from the leader has no log of the transactions in it.
+func TestNoFallbackIfLogDoesNotReachCorruptSnapshot(t *testing.T) {
 	for _, name := range []string{"snapshot.c", "snapshot.200000000"} {
 		dir := copyOf(t, "", nil)
 		if err := os.WriteFile(filepath.Join(dir, name), []byte("ZKSN junk"), 0o600); err != nil {
@@ -140,7 +142,7 @@ func TestNoOlderSnapshotStandsInForOneThatTheLogDoesNotReach(t *testing.T) {
 	}
 }
 
-func TestTheDamagedSnapshotIsNamedBesideAGapOrWithoutALog(t *testing.T) {
+func TestGapOrMissingLogErrorNamesCorruptSnapshot(t *testing.T) {
 	for _, c := range []struct {
 		name string
 		log  func([]byte) []byte
@@ -160,7 +162,7 @@ func TestTheDamagedSnapshotIsNamedBesideAGapOrWithoutALog(t *testing.T) {
 	}
 }
 
-func TestAGapNamesTheLogThatBrokeOffBeforeIt(t *testing.T) {
+func TestGapErrorNamesBrokenLog(t *testing.T) {
 	var later []byte
 	dir := copyOf(t, "log.1", func(b []byte) []byte {
 		at := offsets(b)
@@ -176,7 +178,7 @@ func TestAGapNamesTheLogThatBrokeOffBeforeIt(t *testing.T) {
 	}
 }
 
-func TestZerosBeforeTheLastTransactionAreNoCut(t *testing.T) {
+func TestZeroedLastHeaderIsReportedAsDamage(t *testing.T) {
 	s := read(t, copyOf(t, "log.1", func(b []byte) []byte {
 		at := offsets(b)
 		clear(b[at[len(at)-2]:][:12])
@@ -187,7 +189,7 @@ func TestZerosBeforeTheLastTransactionAreNoCut(t *testing.T) {
 	}
 }
 
-func TestALogFileThatIsMissingIsNoticed(t *testing.T) {
+func TestMissingTransactionIsDetected(t *testing.T) {
 	dir := copyOf(t, "log.1", func([]byte) []byte { return nil })
 	b, err := os.ReadFile(filepath.Join(golden, "version-2", "log.1"))
 	if err != nil {
@@ -205,9 +207,9 @@ func TestALogFileThatIsMissingIsNoticed(t *testing.T) {
 	}
 }
 
-// TestATransactionCutShortMayBeFollowedByANewFile: the server was killed and
-// began one. If the cut took what was acknowledged, that is noticed.
-func TestATransactionCutShortMayBeFollowedByANewFile(t *testing.T) {
+// TestTruncatedLogMayBeFollowedByNewFile simulates a server that was killed and started a new log
+// file. Read must fail if the truncation lost an acknowledged transaction.
+func TestTruncatedLogMayBeFollowedByNewFile(t *testing.T) {
 	b, err := os.ReadFile(filepath.Join(golden, "version-2", "log.1"))
 	if err != nil {
 		t.Fatal(err)
