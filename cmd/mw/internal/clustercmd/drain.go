@@ -2,12 +2,11 @@ package clustercmd
 
 import (
 	"fmt"
-	"slices"
 
 	"github.com/mwqueue/mw/cmd/mw/internal/cmdline"
 	"github.com/mwqueue/mw/cmd/mw/internal/connect"
 	"github.com/mwqueue/mw/cmd/mw/internal/console"
-	"github.com/mwqueue/mw/submit"
+	"github.com/mwqueue/mw/internal/ops"
 	"github.com/mwqueue/mw/task"
 	"github.com/urfave/cli/v2"
 )
@@ -41,10 +40,10 @@ Examples:
 			}
 			workers, err := drain(c, d)
 			for _, w := range workers {
-				if n := len(w.Assigned); n > 0 {
-					console.Notef("%s finishes what it has; tasks left: %d", w.Instance, n)
+				if w.Tasks > 0 {
+					console.Notef("%s finishes what it has; tasks left: %d", w.Instance, w.Tasks)
 				}
-				if d.HandBack > 0 && !slices.Contains(w.Knows, task.WordDrain) {
+				if w.IgnoresDeadline {
 					console.Notef("%s is of an earlier version, which knows no deadline: its tasks end by themselves", w.Instance)
 				}
 			}
@@ -68,7 +67,7 @@ func UndrainCommand() *cli.Command {
 }
 
 // drain writes what people ask of the worker that the argument names.
-func drain(c *cli.Context, d task.Drain) ([]submit.Worker, error) {
+func drain(c *cli.Context, d task.Drain) ([]ops.DrainResult, error) {
 	switch {
 	case !c.Args().Present():
 		return nil, cmdline.Usagef(c, "which worker? \"mw workers\" lists them")

@@ -7,7 +7,7 @@ import (
 
 	"github.com/mwqueue/mw/cmd/mw/internal/cmdline"
 	"github.com/mwqueue/mw/cmd/mw/internal/connect"
-	"github.com/mwqueue/mw/submit"
+	"github.com/mwqueue/mw/internal/ops"
 	"github.com/mwqueue/mw/task"
 	"github.com/urfave/cli/v2"
 )
@@ -54,7 +54,7 @@ Examples:
 					if err != nil {
 						return cmdline.Usagef(c, "%v", err)
 					}
-					return changeLimit(c, 2, func(client *submit.Client, name string) error { return client.SetLimit(c.Context, name, l) })
+					return changeLimit(c, 2, func(client ops.Queue, name string) error { return client.SetLimit(c.Context, name, l) })
 				},
 			},
 			{
@@ -65,7 +65,7 @@ Examples:
 					if !c.Args().Present() {
 						return cmdline.Usagef(c, "which limit?")
 					}
-					return changeLimit(c, 1, func(client *submit.Client, name string) error { return client.RemoveLimit(c.Context, name) })
+					return changeLimit(c, 1, func(client ops.Queue, name string) error { return client.RemoveLimit(c.Context, name) })
 				},
 			},
 		},
@@ -74,7 +74,7 @@ Examples:
 }
 
 // changeLimit changes the limit that the first of so many arguments names, and lists all.
-func changeLimit(c *cli.Context, arguments int, change func(client *submit.Client, name string) error) error {
+func changeLimit(c *cli.Context, arguments int, change func(client ops.Queue, name string) error) error {
 	name := c.Args().First()
 	if c.NArg() > arguments {
 		return cmdline.Usagef(c, "%s takes one limit, got %q, too", c.Command.Name, c.Args().Get(arguments))
@@ -105,7 +105,7 @@ func listLimits(c *cli.Context) error {
 	return printLimits(c, client)
 }
 
-func printLimits(c *cli.Context, client *submit.Client) error {
+func printLimits(c *cli.Context, client ops.Queue) error {
 	limits, counted, err := client.Limits(c.Context)
 	if err != nil {
 		return err
@@ -115,12 +115,9 @@ func printLimits(c *cli.Context, client *submit.Client) error {
 	}
 	rows := make([]limitJSON, len(limits))
 	for i, l := range limits {
-		rows[i] = limitJSON{Name: l.Name, Limit: l.Limit.String(), Most: l.Most, Starts: l.Starts, Per: l.Per, By: l.By}
+		rows[i] = limitJSON{Name: l.Name, Limit: l.Text, Most: l.Most, Starts: l.Starts, Per: l.Per, By: l.By, Next: l.NextStart}
 		if counted {
 			rows[i].Used = &limits[i].Used
-		}
-		if l.Used >= l.Starts && l.Next.After(time.Now()) {
-			rows[i].Next = l.Next
 		}
 	}
 	return cmdline.Listing[limitJSON]{

@@ -8,7 +8,7 @@ import (
 	"github.com/mwqueue/mw/cmd/mw/internal/cmdline"
 	"github.com/mwqueue/mw/cmd/mw/internal/connect"
 	"github.com/mwqueue/mw/cmd/mw/internal/console"
-	"github.com/mwqueue/mw/submit"
+	"github.com/mwqueue/mw/internal/ops"
 	"github.com/mwqueue/mw/task"
 	"github.com/urfave/cli/v2"
 )
@@ -64,36 +64,30 @@ func queueSwitch(name, usage string, paused bool) *cli.Command {
 		Description: "Then lists the queues. See \"mw help queue\".",
 		Flags:       cmdline.GlobalFlags(),
 		Action: func(c *cli.Context) error {
-			return changeQueue(c, func(q *task.Queue) { q.Paused = paused })
+			return changeQueue(c, ops.QueueUpdate{Paused: &paused})
 		},
 	}
 }
 
 func setQueue(c *cli.Context) error {
-	weight, limit := c.Int("weight"), c.Int("limit")
-	switch {
-	case !c.IsSet("weight") && !c.IsSet("limit"):
-		return cmdline.Usagef(c, "what is to be set? Give --weight or --limit")
-	case c.IsSet("weight") && (weight < 1 || weight > task.MaxWeight):
-		return cmdline.Usagef(c, "--weight is %d, must be from 1 to %d", weight, task.MaxWeight)
-	case limit < 0:
-		return cmdline.Usagef(c, "--limit is %d, must not be negative", limit)
+	var u ops.QueueUpdate
+	if c.IsSet("weight") {
+		u.Weight = new(c.Int("weight"))
 	}
-	return changeQueue(c, func(q *task.Queue) {
-		if c.IsSet("weight") {
-			q.Weight = weight
-		}
-		if q.Weight == 1 {
-			q.Weight = 0 // as without
-		}
-		if c.IsSet("limit") {
-			q.Most = limit
-		}
-	})
+	if c.IsSet("limit") {
+		u.Limit = new(c.Int("limit"))
+	}
+	if u == (ops.QueueUpdate{}) {
+		return cmdline.Usagef(c, "what is to be set? Give --weight or --limit")
+	}
+	if err := u.Validate(); err != nil {
+		return cmdline.Usagef(c, "--%v", err) // The error starts with the name of the setting.
+	}
+	return changeQueue(c, u)
 }
 
 // changeQueue changes the settings of the queue that the argument names, and lists all.
-func changeQueue(c *cli.Context, change func(*task.Queue)) error {
+func changeQueue(c *cli.Context, change ops.QueueUpdate) error {
 	switch err := task.CheckQueue(c.Args().First()); {
 	case !c.Args().Present():
 		return cmdline.Usagef(c, "which queue?")
@@ -115,14 +109,14 @@ func changeQueue(c *cli.Context, change func(*task.Queue)) error {
 			return err
 		}
 	}
-	if _, err := client.SetQueue(c.Context, c.Args().First(), change); err != nil {
+	if _, err := client.UpdateQueue(c.Context, c.Args().First(), change); err != nil {
 		return err
 	}
 	return printQueues(c, client)
 }
 
 // noteUnknownQueue says so if nothing names the queue of the argument, which may be mistyped.
-func noteUnknownQueue(c *cli.Context, client *submit.Client) error {
+func noteUnknownQueue(c *cli.Context, client ops.Queue) error {
 	queues, counted, err := client.Queues(c.Context)
 	if err != nil || !counted {
 		return err
@@ -151,14 +145,14 @@ func listQueues(c *cli.Context) error {
 	return printQueues(c, client)
 }
 
-func printQueues(c *cli.Context, client *submit.Client) error {
+func printQueues(c *cli.Context, client ops.Queue) error {
 	queues, counted, err := client.Queues(c.Context)
 	if err != nil {
 		return err
 	}
 	rows := make([]queueJSON, len(queues))
 	for i, q := range queues {
-		rows[i] = queueJSON{Name: q.Name, Paused: q.Paused, Weight: q.Share(), Limit: q.Most}
+		rows[i] = queueJSON{Name: q.Name, state: q.State, Paused: q.Paused, Weight: q.EffectiveWeight, Limit: q.Most}
 		if counted {
 			rows[i].Assigned, rows[i].Waiting = &q.Assigned, &q.Waiting
 		}
@@ -170,17 +164,14 @@ func printQueues(c *cli.Context, client *submit.Client) error {
 		Rows:   rows,
 		Header: []string{"QUEUE", "STATE", "WEIGHT", "LIMIT", "ASSIGNED", "WAITING"},
 		Cells: func(q queueJSON) []string {
-			state, limit, assigned, waiting := "open", "none", "?", "?"
-			if q.Paused {
-				state = "paused"
-			}
+			limit, assigned, waiting := "none", "?", "?"
 			if q.Limit > 0 {
 				limit = strconv.Itoa(q.Limit)
 			}
 			if counted {
 				assigned, waiting = strconv.Itoa(*q.Assigned), strconv.Itoa(*q.Waiting)
 			}
-			return []string{q.Name, state, strconv.Itoa(q.Weight), limit, assigned, waiting}
+			return []string{q.Name, q.state, strconv.Itoa(q.Weight), limit, assigned, waiting}
 		},
 		ID:   func(q queueJSON) string { return q.Name },
 		JSON: func(q queueJSON) any { return q },
@@ -195,6 +186,8 @@ type queueJSON struct {
 	Limit    int    `json:"limit,omitempty"`    // 0: none
 	Assigned *int   `json:"assigned,omitempty"` // missing: the master did not say
 	Waiting  *int   `json:"waiting,omitempty"`
+
+	state string
 }
 
 // noteUncounted says why there are question marks in a table.

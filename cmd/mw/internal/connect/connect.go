@@ -16,6 +16,7 @@ import (
 
 	"github.com/mwqueue/mw/cmd/mw/internal/cmdline"
 	"github.com/mwqueue/mw/coordinator"
+	"github.com/mwqueue/mw/internal/ops"
 	"github.com/mwqueue/mw/submit"
 	"github.com/rs/zerolog"
 	"github.com/urfave/cli/v2"
@@ -116,7 +117,7 @@ func QuietConfig(c *cli.Context) (cfg coordinator.Config, connected func(), err 
 }
 
 // OpenClient connects a client; the caller closes it.
-func OpenClient(c *cli.Context) (*submit.Client, error) {
+func OpenClient(c *cli.Context) (ops.Queue, error) {
 	cfg, connected, err := QuietConfig(c)
 	if err != nil {
 		return nil, err
@@ -131,12 +132,12 @@ func OpenClient(c *cli.Context) (*submit.Client, error) {
 		return nil, err
 	}
 	connected()
-	return client, nil
+	return ops.Direct{Client: client}, nil
 }
 
 // OpenForListing is OpenClient for a command that takes no arguments, and lists something as --output
 // says.
-func OpenForListing(c *cli.Context) (*submit.Client, error) {
+func OpenForListing(c *cli.Context) (ops.Queue, error) {
 	if err := cmp.Or(cmdline.NoArguments(c), cmdline.CheckOutput(c)); err != nil {
 		return nil, err
 	}

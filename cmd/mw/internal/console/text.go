@@ -12,8 +12,8 @@ import (
 	"time"
 	"unicode"
 
+	"github.com/mwqueue/mw/internal/textwidth"
 	"golang.org/x/term"
-	"golang.org/x/text/width"
 )
 
 // Sanitize makes text of a znode, which anybody may have written, safe for a
@@ -58,29 +58,10 @@ func TruncateMiddle(text string, n int) string {
 	return string(all[:n-10]) + "…" + string(all[len(all)-9:])
 }
 
-func TruncateLine(line string, most int) string {
-	used, end := 0, 0 // end: how much of the line leaves a column for the dots
-	for i, r := range line {
-		if used < most {
-			end = i
-		}
-		if used += columns(r); used > most {
-			return line[:end] + "…"
-		}
-	}
+// TruncateLine shortens line to the given number of terminal columns.
+func TruncateLine(line string, columns int) string {
+	line, _ = textwidth.Truncate(line, columns)
 	return line
-}
-
-// columns returns how many columns of a terminal a character takes: two for Chinese,
-// Japanese, Korean and emoji.
-func columns(r rune) int {
-	switch kind := width.LookupRune(r).Kind(); {
-	case unicode.In(r, unicode.Mn, unicode.Me):
-		return 0
-	case kind == width.EastAsianWide, kind == width.EastAsianFullwidth:
-		return 2
-	}
-	return 1
 }
 
 // Width returns how many columns w has, 0 if it is no terminal.

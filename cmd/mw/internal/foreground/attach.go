@@ -16,6 +16,7 @@ import (
 	"github.com/mwqueue/mw/cmd/mw/internal/cmdline"
 	"github.com/mwqueue/mw/cmd/mw/internal/console"
 	"github.com/mwqueue/mw/cmd/mw/internal/view"
+	"github.com/mwqueue/mw/internal/ops"
 	"github.com/mwqueue/mw/submit"
 	"github.com/mwqueue/mw/task"
 )
@@ -25,7 +26,7 @@ import (
 // output any more. ctx must not end with a signal. stop says which task it is.
 func Attach(ctx context.Context, signals chan os.Signal, stop *Canceller, follow bool) error {
 	return AttachWith(ctx, signals, stop, follow, func(ctx context.Context, stdout, stderr io.Writer) (submit.Result, error) {
-		return outcome(ctx, stop.Handle, follow, stdout, stderr)
+		return outcome(ctx, stop.Client, stop.Task, follow, stdout, stderr)
 	})
 }
 
@@ -39,7 +40,7 @@ func AttachWith(ctx context.Context, signals chan os.Signal, stop *Canceller, ea
 	if early { // else the task has ended when we write
 		stdout.Signals, stderr.Signals = signals, signals
 	}
-	go HintPendingReason(ctx, stop.Client, stop.Handle.ID()) // ends with ctx
+	go HintPendingReason(ctx, stop.Client, stop.Task.ID) // ends with ctx
 	stop.answered = make(chan struct{})
 	go stop.run(ctx, signals, leave) // ends with ctx
 
@@ -96,35 +97,29 @@ func endsWith(ctx context.Context, write func() error) error {
 }
 
 // outcome waits for the result and has all output written when it returns.
-func outcome(ctx context.Context, h *submit.Handle, follow bool, stdout, stderr io.Writer) (submit.Result, error) {
-	hide := showProgress(ctx, h)
+func outcome(ctx context.Context, client ops.Queue, ref ops.Ref, follow bool, stdout, stderr io.Writer) (submit.Result, error) {
+	hide := showProgress(ctx, client, ref)
 	defer hide()
 	if follow {
-		r, err := h.Follow(ctx, submit.Follower{Stdout: stdout, Stderr: stderr, Unreachable: WarnUnreachable, Attempt: func(n int, worker string) {
+		r, err := client.Follow(ctx, ref, submit.Follower{Stdout: stdout, Stderr: stderr, Unreachable: WarnUnreachable, Attempt: func(n int, worker string) {
 			if n > 1 {
-				console.Notef("attempt %d of %s, on %s", n, h.ID(), worker)
+				console.Notef("attempt %d of %s, on %s", n, ref.ID, worker)
 			}
 		}})
 		return r, ReportPartial(err)
 	}
-	r, err := h.Wait(ctx)
+	r, err := client.Wait(ctx, ref)
 	if hide(); err != nil {
 		return r, err
 	}
-	return r, copyOutputs(ctx, h, r, stdout, stderr)
+	return r, ReportPartial(readOutputs(ctx, client, ref, r, stdout, stderr))
 }
 
-// copyOutputs writes what an ended task has printed. It returns ErrIncomplete if a part is
-// gone.
-func copyOutputs(ctx context.Context, h *submit.Handle, r submit.Result, stdout, stderr io.Writer) error {
-	return ReportPartial(readOutputs(ctx, h, r, stdout, stderr))
-}
-
-// readOutputs is copyOutputs, and leaves it to the caller to say with [ReportPartial] what is missing.
-func readOutputs(ctx context.Context, h *submit.Handle, r submit.Result, stdout, stderr io.Writer) error {
+// readOutputs writes the output of a finished task. The caller passes the error to [ReportPartial].
+func readOutputs(ctx context.Context, client ops.Queue, ref ops.Ref, r submit.Result, stdout, stderr io.Writer) error {
 	return errors.Join(
-		h.Output(ctx, r, submit.Stdout, stdout),
-		h.Output(ctx, r, submit.Stderr, stderr))
+		client.Output(ctx, ref, r, submit.Stdout, stdout),
+		client.Output(ctx, ref, r, submit.Stderr, stderr))
 }
 
 // WarnUnreachable says why nothing comes of a task that is followed.
@@ -172,7 +167,7 @@ func ReportPartial(err error) error {
 // is printed, as a line.
 func AttachHandler(ctx context.Context, signals chan os.Signal, stop *Canceller, follow bool) error {
 	return AttachWith(ctx, signals, stop, follow, func(ctx context.Context, stdout, stderr io.Writer) (submit.Result, error) {
-		r, err := outcome(ctx, stop.Handle, follow, stdout, stderr)
+		r, err := outcome(ctx, stop.Client, stop.Task, follow, stdout, stderr)
 		if err == nil {
 			err = printResult(r, stdout)
 		}

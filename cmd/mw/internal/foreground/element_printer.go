@@ -4,16 +4,14 @@ import (
 	"bytes"
 	"context"
 	"errors"
-	"fmt"
 	"io"
-	"slices"
 	"strings"
 	"time"
 
 	"github.com/mwqueue/mw/cmd/mw/internal/cmdline"
 	"github.com/mwqueue/mw/cmd/mw/internal/console"
 	"github.com/mwqueue/mw/cmd/mw/internal/interrupt"
-	"github.com/mwqueue/mw/cmd/mw/internal/view"
+	"github.com/mwqueue/mw/internal/ops"
 	"github.com/mwqueue/mw/submit"
 	"github.com/mwqueue/mw/task/array"
 )
@@ -29,28 +27,25 @@ const (
 
 // An ElementPrinter prints what the elements of an array have printed, each as a whole.
 type ElementPrinter struct {
-	Array          *submit.Array
+	Client         ops.Queue
+	Elements       ops.Selection
 	Stdout, Stderr io.Writer
 
 	Ordered    bool // in the order of the elements
 	Tag        bool // each line begins with the element's value
 	ShowValues bool // failures are said with the element's value
 
-	Progress *array.Progress
-	next     int           // ordered: the first element that was not printed
-	missing  []array.Range // nobody had their outputs, in any order
-	partial  int           // elements of which a part of the output is gone
-	Named    int           // elements that failed and were named
-	silent   bool          // it was said that a worker does not answer
+	missing []array.Range // nobody had their outputs, in any order
+	partial int           // elements of which a part of the output is gone
+	Named   int           // elements that failed and were named
+	silent  bool          // it was said that a worker does not answer
 }
 
 // Follow prints elements as they end, and returns when the array has.
 func (p *ElementPrinter) Follow(ctx context.Context) (submit.Result, error) {
-	r, err := p.Array.Follow(ctx, func(progress *array.Progress, some []array.Range) error {
-		if p.Progress = progress; p.Ordered {
-			some = p.ended()
-		}
-		return p.Print(ctx, some)
+	r, err := p.Client.FollowElements(ctx, p.Elements, p.Ordered, func(finished ops.Selection) error {
+		p.Elements = finished
+		return p.Print(ctx)
 	})
 	if err != nil {
 		return r, err
@@ -59,13 +54,12 @@ func (p *ElementPrinter) Follow(ctx context.Context) (submit.Result, error) {
 		if !interrupt.Sleep(ctx, time.Second) {
 			return r, context.Cause(ctx)
 		}
-		some, before := p.missing, CountElements(p.missing)
-		p.missing = nil
-		slices.SortFunc(some, func(a, b array.Range) int { return a.First - b.First })
-		if err := p.Print(ctx, some); err != nil {
+		before := ops.Count(p.missing)
+		p.Elements.Ranges, p.missing = ops.MergeRanges(p.missing), nil
+		if err := p.Print(ctx); err != nil {
 			return r, err
 		}
-		if CountElements(p.missing) < before { // who reads us may have taken long
+		if ops.Count(p.missing) < before { // who reads us may have taken long
 			until = time.Now().Add(outputPatience)
 		}
 	}
@@ -74,7 +68,7 @@ func (p *ElementPrinter) Follow(ctx context.Context) (submit.Result, error) {
 
 // ReportMissing says how many outputs are gone, and returns ErrIncomplete then.
 func (p *ElementPrinter) ReportMissing() error {
-	n := CountElements(p.missing)
+	n := ops.Count(p.missing)
 	if n > 0 {
 		console.Notef("the outputs of %d elements are gone: no worker that answers has them", n)
 	}
@@ -87,34 +81,9 @@ func (p *ElementPrinter) ReportMissing() error {
 	return nil
 }
 
-// CountElements returns how many elements are in the ranges.
-func CountElements(some []array.Range) (n int) {
-	for _, r := range some {
-		n += r.Len()
-	}
-	return n
-}
-
-// ended returns the elements from the next one on of which all have ended.
-func (p *ElementPrinter) ended() (some []array.Range) {
-	end := p.Array.Spec.Array.Count
-	for open := range p.Progress.Ranges(p.next, func(l array.Letter) bool { return !l.Ended() }) {
-		end = open.First
-		break
-	}
-	for r := range p.Progress.Ranges(p.next, func(l array.Letter) bool { return l.Ended() && l != array.NotChosen }) {
-		if r.First >= end {
-			break
-		}
-		some = append(some, array.Range{First: r.First, Last: min(r.Last, end-1)})
-	}
-	p.next = end
-	return some
-}
-
 // Print prints the outputs of elements, and notes whose are missing.
-func (p *ElementPrinter) Print(ctx context.Context, some []array.Range) error {
-	missing, err := p.Array.Outputs(ctx, some, func(e submit.Element, stdout, stderr io.Reader) error {
+func (p *ElementPrinter) Print(ctx context.Context) error {
+	missing, err := p.Client.ElementOutputs(ctx, p.Elements, func(e ops.ElementOutput, stdout, stderr io.Reader) error {
 		return p.printOne(ctx, e, stdout, stderr)
 	})
 	if failed, ok := errors.AsType[*writeError](err); ok {
@@ -123,13 +92,7 @@ func (p *ElementPrinter) Print(ctx context.Context, some []array.Range) error {
 	if ctx.Err() != nil {
 		return context.Cause(ctx)
 	}
-	for _, r := range missing {
-		for i := r.First; i <= r.Last; i++ {
-			if l := p.Progress.At(i); l == array.Done || l == array.Failed || l == array.TimedOut { // the others may never have run
-				p.missing = append(p.missing, array.Range{First: i, Last: i})
-			}
-		}
-	}
+	p.missing = append(p.missing, missing...)
 	if err != nil && !p.silent {
 		p.silent = true
 		console.Notef("%s", cmdline.ErrorText(firstOf(err)))
@@ -146,15 +109,15 @@ func firstOf(err error) error {
 // A writeError is that of our own output.
 type writeError struct{ error }
 
-func (p *ElementPrinter) printOne(ctx context.Context, e submit.Element, stdout, stderr io.Reader) error {
+func (p *ElementPrinter) printOne(ctx context.Context, e ops.ElementOutput, stdout, stderr io.Reader) error {
 	var value string
-	named := p.Named <= MaxNamed && p.Progress.At(e.Position).Failure()
+	named := p.Named <= MaxNamed && e.Failed
 	if p.Tag || p.ShowValues && named {
-		data, err := p.Array.Value(ctx, e.Position)
+		text, err := p.Client.ElementValue(ctx, p.Elements, e.Position)
 		if err != nil {
 			return &writeError{err}
 		}
-		value = console.Abbreviate(view.ValueText(p.Array, data, e.Position), 400)
+		value = console.Abbreviate(text, 400)
 	}
 	to, errs := p.Stdout, p.Stderr
 	if p.Tag {
@@ -186,8 +149,7 @@ func (p *ElementPrinter) printOne(ctx context.Context, e submit.Element, stdout,
 		console.Notef("more have failed")
 		return nil
 	}
-	n, _ := p.Array.ID().Seq()
-	text := fmt.Sprintf("%d.%d %s", n, p.Array.Spec.Array.Number(e.Position), e.How())
+	text := p.Elements.ElementName(e.Position) + " " + e.How()
 	if e.Error != "" {
 		text += " (" + console.Abbreviate(e.Error, 400) + ")"
 	}

@@ -5,14 +5,13 @@ import (
 	"errors"
 	"fmt"
 	"io"
-	"slices"
 	"strings"
 	"testing"
 
 	"github.com/mwqueue/mw/cmd/mw/internal/cmdline"
+	"github.com/mwqueue/mw/internal/ops"
 	"github.com/mwqueue/mw/submit"
 	"github.com/mwqueue/mw/task"
-	"github.com/mwqueue/mw/task/array"
 )
 
 func TestOneWorkerThatHasGoneIsSaidOnce(t *testing.T) {
@@ -29,31 +28,11 @@ func TestOutputsOfElementsThatAreCut(t *testing.T) {
 		kept, gone int64
 		cut        bool
 	}{{kept: 3}, {kept: 4, cut: true}, {kept: 3, gone: 1, cut: true}} {
-		p := ElementPrinter{Progress: array.NewProgress(1), Stdout: io.Discard, Stderr: io.Discard}
-		e := submit.Element{Attempt: task.Attempt{StdoutBytes: tt.kept}, Gone: tt.gone}
+		p := ElementPrinter{Stdout: io.Discard, Stderr: io.Discard}
+		e := ops.ElementOutput{Element: submit.Element{Attempt: task.Attempt{StdoutBytes: tt.kept}, Gone: tt.gone}}
 		err := p.printOne(t.Context(), e, strings.NewReader("abc"), strings.NewReader(""))
 		if missing := p.ReportMissing(); err != nil || (missing != nil) != tt.cut {
 			t.Errorf("%+v: %v, %v", tt, err, missing)
-		}
-	}
-}
-
-// All before the first that has not ended have their turn, and each once.
-func TestOrderedElements(t *testing.T) {
-	p := ElementPrinter{Array: &submit.Array{Spec: task.Spec{Array: &task.Array{Count: 10}}}, Progress: array.NewProgress(10)}
-	for _, step := range []struct {
-		letters string
-		want    []array.Range
-	}{
-		{".d-d......", nil},
-		{"fd-d.d..--", []array.Range{{First: 0, Last: 1}, {First: 3, Last: 3}}},
-		{"fd-d.ddd--", nil},
-		{"fd-ddddd--", []array.Range{{First: 4, Last: 7}}},
-		{"fd-ddddd--", nil},
-	} {
-		p.Progress.Join(0, array.Letters(step.letters))
-		if got := p.ended(); !slices.Equal(got, step.want) {
-			t.Errorf("after %s it is the turn of %v, want %v", step.letters, got, step.want)
 		}
 	}
 }

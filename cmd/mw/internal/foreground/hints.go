@@ -14,7 +14,7 @@ import (
 	"github.com/mwqueue/mw/cmd/mw/internal/console"
 	"github.com/mwqueue/mw/cmd/mw/internal/interrupt"
 	"github.com/mwqueue/mw/cmd/mw/internal/view"
-	"github.com/mwqueue/mw/submit"
+	"github.com/mwqueue/mw/internal/ops"
 	"github.com/mwqueue/mw/task"
 )
 
@@ -23,18 +23,18 @@ const HintDelay = 2 * time.Second
 
 // HintPendingReason says once what keeps tasks waiting, if something does and ctx
 // has not ended by then.
-func HintPendingReason(ctx context.Context, client *submit.Client, ids ...task.ID) {
+func HintPendingReason(ctx context.Context, client ops.Queue, ids ...task.ID) {
 	if !interrupt.Sleep(ctx, HintDelay) {
 		return
 	}
-	if r, err := client.WaitsFor(ctx, ids...); r.Text != "" && err == nil && ctx.Err() == nil {
-		console.Notef("%s", view.ReasonText(r))
+	if r, err := client.PendingReason(ctx, ids...); r.Text != "" && err == nil && ctx.Err() == nil {
+		console.Notef("%s", view.ReasonText(r, time.Now()))
 	}
 }
 
 // HintNoMaster says what becomes of a cancel when nobody is there to carry
 // it out.
-func HintNoMaster(ctx context.Context, client *submit.Client, then string) {
+func HintNoMaster(ctx context.Context, client ops.Queue, then string) {
 	leads, err := client.Leads(ctx)
 	if err == nil && !leads && ctx.Err() == nil {
 		console.Notef("no master leads: %s", then)

@@ -13,6 +13,7 @@ import (
 	"github.com/mwqueue/mw/cmd/mw/internal/cmdline"
 	"github.com/mwqueue/mw/cmd/mw/internal/console"
 	"github.com/mwqueue/mw/cmd/mw/internal/interrupt"
+	"github.com/mwqueue/mw/internal/ops"
 	"github.com/mwqueue/mw/submit"
 	"github.com/mwqueue/mw/task"
 	"github.com/urfave/cli/v2"
@@ -33,8 +34,8 @@ const ShutdownTimeout = 5 * time.Second
 // Canceller is what signals do to a command that attends a task: the first
 // cancels the task, a second Ctrl-C leaves it.
 type Canceller struct {
-	Client *submit.Client
-	Handle *submit.Handle
+	Client ops.Queue
+	Task   ops.Ref
 	Joined bool // another submit created the task, so our signals are not for it
 
 	first    atomic.Pointer[syscall.Signal] // that came; nil: none did
@@ -58,12 +59,12 @@ func (s *Canceller) run(ctx context.Context, signals <-chan os.Signal, leave con
 	then := "the cancel is queued until one does"
 	switch sig {
 	case syscall.SIGPIPE:
-		console.Notef("nobody reads the output any more: cancelling %s, for %s at most", s.Handle.ID(), ShutdownTimeout)
+		console.Notef("nobody reads the output any more: cancelling %s, for %s at most", s.Task.ID, ShutdownTimeout)
 	case syscall.SIGTERM, syscall.SIGHUP, syscall.SIGQUIT:
-		console.Notef("cancelling %s, for %s at most", s.Handle.ID(), ShutdownTimeout)
+		console.Notef("cancelling %s, for %s at most", s.Task.ID, ShutdownTimeout)
 	default:
 		then += "; Ctrl-C again leaves now"
-		console.Notef("cancelling %s; Ctrl-C again leaves it as it is", s.Handle.ID())
+		console.Notef("cancelling %s; Ctrl-C again leaves it as it is", s.Task.ID)
 	}
 	go s.cancel(ctx)                     // ends with ctx or the master's answer
 	go HintNoMaster(ctx, s.Client, then) // ends with ctx or the service's answer
@@ -104,14 +105,13 @@ func impatience(ctx context.Context, first os.Signal, signals <-chan os.Signal, 
 
 // cancel asks for the task's end. That it has come is seen by who waits for it.
 func (s *Canceller) cancel(ctx context.Context) {
-	request, err := s.Handle.RequestCancel(ctx)
+	request, err := s.Client.RequestCancel(ctx, s.Task)
 	if err == nil {
-		id := request.ID()
-		s.request.Store(&id)
+		s.request.Store(&request.ID)
 	}
 	close(s.answered)
 	if err == nil {
-		err = s.Handle.AwaitCancel(ctx, request)
+		err = s.Client.AwaitCancel(ctx, s.Task, request)
 	}
 	s.over.Store(err == nil || errors.Is(err, submit.ErrFinal))
 	if err != nil && ctx.Err() == nil && !errors.Is(err, submit.ErrFinal) {
@@ -129,7 +129,7 @@ func (s *Canceller) code() int {
 
 // leftBehind says what becomes of the task when the waiting ended with cause.
 func (s *Canceller) leftBehind(cause error) string {
-	id, request := s.Handle.ID(), s.request.Load()
+	id, request := s.Task.ID, s.request.Load()
 	switch {
 	case s.Joined:
 		return fmt.Sprintf("%s goes on, as another submit created it: \"mw cancel %[1]s\" ends it", id)

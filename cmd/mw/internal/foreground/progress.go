@@ -9,6 +9,7 @@ import (
 
 	"github.com/mwqueue/mw/cmd/mw/internal/console"
 	"github.com/mwqueue/mw/cmd/mw/internal/interrupt"
+	"github.com/mwqueue/mw/internal/ops"
 	"github.com/mwqueue/mw/submit"
 	"github.com/mwqueue/mw/task"
 	"github.com/mwqueue/mw/task/array"
@@ -21,7 +22,7 @@ const (
 )
 
 // showProgress shows on a terminal, where bars are, how far a command says it is, until the caller calls hide.
-func showProgress(ctx context.Context, h *submit.Handle) (hide func()) {
+func showProgress(ctx context.Context, client ops.Queue, ref ops.Ref) (hide func()) {
 	if !console.CanShowProgress() {
 		return func() {}
 	}
@@ -30,7 +31,7 @@ func showProgress(ctx context.Context, h *submit.Handle) (hide func()) {
 	looking.Go(func() { // ends with ctx
 		for pause := progressPause; interrupt.Sleep(ctx, pause); {
 			began := time.Now()
-			if p, err := h.Progress(ctx); err == nil {
+			if p, err := client.Progress(ctx, ref); err == nil {
 				console.StatusLine.Set(progressBar(p, console.StatusLineWidth()))
 				pause = progressPause
 			} else {
@@ -57,16 +58,16 @@ func progressBar(p task.Progress, columns int) string {
 // A WaitProgress says how far tasks are that are waited for. Each element of an array counts like a task. Its
 // methods may be called from any goroutine.
 type WaitProgress struct {
-	client *submit.Client
+	client ops.Queue
 
-	mu      sync.Mutex                // protects the fields below
-	ended   console.Progress          // those that have ended
-	open    map[task.ID]*submit.Array // the others; nil: it is no array, or not known yet
-	unknown []task.ID                 // they may be arrays
+	mu      sync.Mutex                 // protects the fields below
+	ended   console.Progress           // those that have ended
+	open    map[task.ID]*ops.Selection // the others; nil: it is no array, or not known yet
+	unknown []task.ID                  // they may be arrays
 }
 
-func NewWaitProgress(client *submit.Client, ids []task.ID) *WaitProgress {
-	c := &WaitProgress{client: client, open: make(map[task.ID]*submit.Array, len(ids))}
+func NewWaitProgress(client ops.Queue, ids []task.ID) *WaitProgress {
+	c := &WaitProgress{client: client, open: make(map[task.ID]*ops.Selection, len(ids))}
 	for _, id := range ids {
 		c.begin(id, true)
 	}
@@ -87,8 +88,8 @@ func (c *WaitProgress) begin(id task.ID, isArray bool) {
 func (c *WaitProgress) Show(ctx context.Context) (hide func()) {
 	if console.CanShowProgress() && len(c.open) == 1 {
 		for id := range c.open {
-			if _, err := c.client.Array(ctx, id); errors.Is(err, submit.ErrNoArray) {
-				return showProgress(ctx, c.client.Handle(id))
+			if _, err := c.client.Select(ctx, id); errors.Is(err, submit.ErrNoArray) {
+				return showProgress(ctx, c.client, ops.Ref{ID: id})
 			}
 		}
 	}
@@ -121,7 +122,7 @@ func (c *WaitProgress) read(ctx context.Context) (console.Progress, error) {
 	c.mu.Lock()
 	t := c.ended
 	var ids []task.ID
-	var arrays []*submit.Array
+	var arrays []*ops.Selection
 	for id, a := range c.open {
 		if ids = append(ids, id); a != nil {
 			arrays = append(arrays, a)
@@ -130,7 +131,7 @@ func (c *WaitProgress) read(ctx context.Context) (console.Progress, error) {
 	c.mu.Unlock()
 	t.All += len(ids) - len(arrays)
 	for _, a := range arrays {
-		counts, err := a.Counts(ctx)
+		counts, err := c.client.ElementCounts(ctx, *a)
 		if err != nil {
 			return t, err
 		}
@@ -149,7 +150,7 @@ func (c *WaitProgress) findArrays(ctx context.Context) error {
 	if len(unknown) == 0 {
 		return nil
 	}
-	tasks, err := c.client.Specs(ctx, unknown)
+	tasks, err := c.client.Lookup(ctx, unknown)
 	if err != nil {
 		return err
 	}
@@ -157,13 +158,13 @@ func (c *WaitProgress) findArrays(ctx context.Context) error {
 		if t.Spec.Array == nil {
 			continue
 		}
-		a, err := c.client.Array(ctx, t.ID)
+		a, err := c.client.Select(ctx, t.ID)
 		if err != nil {
 			return err
 		}
 		c.mu.Lock()
 		if _, open := c.open[t.ID]; open {
-			c.open[t.ID] = a
+			c.open[t.ID] = &a
 		}
 		c.mu.Unlock()
 	}
@@ -173,12 +174,13 @@ func (c *WaitProgress) findArrays(ctx context.Context) error {
 	return nil
 }
 
-// ArrayProgress returns how far an array is.
-func ArrayProgress(ctx context.Context, a *submit.Array) (console.Progress, error) {
-	c, err := a.Counts(ctx)
+// ArrayProgress returns the current progress of an array.
+func ArrayProgress(ctx context.Context, client ops.Queue, a ops.Selection) (p console.Progress, err error) {
+	counts, err := client.ElementCounts(ctx, a)
 	if err != nil {
-		return console.Progress{}, err
+		return p, err
 	}
-	running, err := a.Running(ctx)
-	return console.Progress{All: c.All(), Done: c.Done, Failed: c.Failures(), Other: c.Cancelled + c.Skipped, Running: running}, err
+	p.Add(counts)
+	p.Running, err = client.Running(ctx, []task.ID{a.ID})
+	return p, err
 }

@@ -2,9 +2,11 @@ package foreground
 
 import (
 	"testing"
+	"time"
 
 	"github.com/mwqueue/mw/cmd/mw/internal/console"
 	"github.com/mwqueue/mw/cmd/mw/internal/view"
+	"github.com/mwqueue/mw/internal/ops"
 	"github.com/mwqueue/mw/submit"
 	"github.com/mwqueue/mw/task"
 	"github.com/mwqueue/mw/task/array"
@@ -24,7 +26,7 @@ func TestListsSayHowFarTasksAre(t *testing.T) {
 		{submit.Task{Elements: &array.Counts{Done: 10}}, "[10 of 10 done] "}, // the history has no more
 	}
 	for _, tt := range tests {
-		if got := view.ProgressText(tt.of); got != tt.want {
+		if got := view.ProgressText(ops.NewTask(tt.of, time.Now())); got != tt.want {
 			t.Errorf("got %q, want %q", got, tt.want)
 		}
 	}

@@ -6,9 +6,9 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"maps"
 	"os"
 	"slices"
-	"strings"
 	"sync"
 	"sync/atomic"
 	"syscall"
@@ -16,6 +16,7 @@ import (
 	"github.com/mwqueue/mw/cmd/mw/internal/cmdline"
 	"github.com/mwqueue/mw/cmd/mw/internal/console"
 	"github.com/mwqueue/mw/cmd/mw/internal/interrupt"
+	"github.com/mwqueue/mw/internal/ops"
 	"github.com/mwqueue/mw/submit"
 	"github.com/mwqueue/mw/task"
 	"golang.org/x/sync/errgroup"
@@ -31,7 +32,7 @@ const (
 // outputs are fetched at a time, and printed one after the other. A signal, or that nobody reads
 // us, cancels those that have not ended.
 type group struct {
-	client *submit.Client
+	client ops.Queue
 	end    context.CancelCauseFunc // ends the context of all when nobody reads us
 	group  errgroup.Group
 	hint   sync.Once
@@ -44,7 +45,7 @@ type group struct {
 	fetching chan struct{} // one token for each task whose output is fetched
 
 	mu   sync.Mutex // protects the fields below
-	open map[*submit.Handle]bool
+	open map[ops.Ref]bool
 	last chan struct{} // closed when the last task that has a turn was printed
 
 	// These belong to the task whose turn it is.
@@ -54,10 +55,10 @@ type group struct {
 	stdout, stderr *console.PipeWriter
 }
 
-func NewGroup(client *submit.Client, end context.CancelCauseFunc) *group {
+func NewGroup(client ops.Queue, end context.CancelCauseFunc) *group {
 	c := &group{
 		client: client, end: end, fetching: make(chan struct{}, outputsAtOnce),
-		open: make(map[*submit.Handle]bool), last: make(chan struct{}),
+		open: make(map[ops.Ref]bool), last: make(chan struct{}),
 		stdout: &console.PipeWriter{W: console.AboveStatusLine(os.Stdout)}, stderr: &console.PipeWriter{W: console.AboveStatusLine(os.Stderr)},
 		left: NewWaitProgress(client, nil),
 	}
@@ -67,26 +68,26 @@ func NewGroup(client *submit.Client, end context.CancelCauseFunc) *group {
 }
 
 // Expect has a task cancelled with the others also before it is attended.
-func (c *group) Expect(h *submit.Handle) {
+func (c *group) Expect(ref ops.Ref) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	c.open[h] = true
+	c.open[ref] = true
 }
 
 // Attach begins to wait for a task, which people know by what it is called. When there are too many, it
 // first waits until one has ended. The task's turn to print comes after those before it, for which earlier
 // calls have returned these channels.
-func (c *group) Attach(ctx context.Context, h *submit.Handle, spec task.Spec, called string, before ...<-chan struct{}) (ended <-chan struct{}) {
+func (c *group) Attach(ctx context.Context, ref ops.Ref, spec task.Spec, called string, before ...<-chan struct{}) (ended <-chan struct{}) {
 	called = console.Abbreviate(called, 60) // all of it may be long, and there are many
 	spec = task.Spec{Shell: console.Abbreviate(spec.Shell, 60), Dir: spec.Dir, Handler: spec.Handler, Array: spec.Array}
-	c.left.begin(h.ID(), spec.Array != nil)
+	c.left.begin(ref.ID, spec.Array != nil)
 	c.hint.Do(func() {
-		go HintPendingReason(ctx, c.client, h.ID()) // ends with ctx
+		go HintPendingReason(ctx, c.client, ref.ID) // ends with ctx
 		c.hide = console.ShowProgress(ctx, c.left.read)
 	})
 	hasTurn := make(chan struct{})
 	c.group.Go(func() error {
-		r, err := h.Wait(ctx)
+		r, err := c.client.Wait(ctx, ref)
 		if err == nil {
 			c.left.End(r)
 		}
@@ -95,14 +96,14 @@ func (c *group) Attach(ctx context.Context, h *submit.Handle, spec task.Spec, ca
 		}
 		c.fetching <- struct{}{} // before its turn is given, or those after it could take all
 		defer func() { <-c.fetching }()
-		turn, printed := c.takeTurn(ctx, h)
+		turn, printed := c.takeTurn(ctx, ref)
 		close(hasTurn)
 		if turn == nil {
 			return nil // wait cancels it
 		}
 		defer close(printed)
 		if err == nil {
-			err = c.print(ctx, h, r, turn, spec)
+			err = c.print(ctx, ref, r, turn, spec)
 		}
 		<-turn
 		switch {
@@ -134,27 +135,28 @@ func (c *group) Attach(ctx context.Context, h *submit.Handle, spec task.Spec, ca
 
 // takeTurn gives a task that has ended its turn to print, after those that have one. turn is
 // closed when it has come; the caller closes printed. Both are nil if ctx has ended.
-func (c *group) takeTurn(ctx context.Context, h *submit.Handle) (turn <-chan struct{}, printed chan<- struct{}) {
+func (c *group) takeTurn(ctx context.Context, ref ops.Ref) (turn <-chan struct{}, printed chan<- struct{}) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	if ctx.Err() != nil {
 		return nil, nil
 	}
-	delete(c.open, h)
+	delete(c.open, ref)
 	before, mine := c.last, make(chan struct{})
 	c.last = mine
 	return before, mine
 }
 
 // print fetches what a task has printed, and prints it when it is its turn.
-func (c *group) print(ctx context.Context, h *submit.Handle, r submit.Result, turn <-chan struct{}, spec task.Spec) error {
+func (c *group) print(ctx context.Context, ref ops.Ref, r submit.Result, turn <-chan struct{}, spec task.Spec) error {
 	err := console.WithLineWriters(c.stdout, c.stderr, func(stdout, stderr io.Writer) error {
 		early := &ahead{turn: turn}
 		stdout, stderr = early.writer(stdout), early.writer(stderr)
 		var err error
 		if spec.Array != nil {
-			err = c.printElements(ctx, h, stdout, stderr)
-		} else if err = readOutputs(ctx, h, r, stdout, stderr); err == nil && spec.Handler != "" {
+			p := ElementPrinter{Client: c.client, Elements: ops.Selection{Ref: ref}, Stdout: stdout, Stderr: stderr, Ordered: true}
+			_, err = p.Follow(ctx)
+		} else if err = readOutputs(ctx, c.client, ref, r, stdout, stderr); err == nil && spec.Handler != "" {
 			err = printResult(r, stdout)
 		}
 		if unwritten := early.release(); unwritten != nil {
@@ -166,16 +168,6 @@ func (c *group) print(ctx context.Context, h *submit.Handle, r submit.Result, tu
 	if c.stdout.Broken || c.stderr.Broken {
 		c.end(interrupt.Signal(syscall.SIGPIPE))
 	}
-	return err
-}
-
-// printElements prints what the elements of an array have printed.
-func (c *group) printElements(ctx context.Context, h *submit.Handle, stdout, stderr io.Writer) error {
-	a, err := c.client.Array(ctx, h.ID())
-	if err != nil {
-		return err
-	}
-	_, err = (&ElementPrinter{Array: a, Stdout: stdout, Stderr: stderr, Ordered: true}).Follow(ctx)
 	return err
 }
 
@@ -218,18 +210,14 @@ func (c *group) cancel(sig interrupt.Signal) {
 		ctx, stop = context.WithTimeout(ctx, ShutdownTimeout)
 		defer stop()
 	}
-	handles := make([]*submit.Handle, 0, len(c.open))
-	for h := range c.open {
-		handles = append(handles, h)
-	}
-	slices.SortFunc(handles, func(a, b *submit.Handle) int { return strings.Compare(string(b.ID()), string(a.ID())) })
-	requests := make([]*submit.Handle, len(handles))
+	refs := slices.SortedFunc(maps.Keys(c.open), func(a, b ops.Ref) int { return cmp.Compare(b.ID, a.ID) })
+	requests := make([]ops.Ref, len(refs))
 	var asking errgroup.Group
 	asking.SetLimit(cancelsAtOnce)
 	var left atomic.Int64
-	for i, h := range handles {
+	for i, ref := range refs {
 		asking.Go(func() (err error) {
-			if requests[i], err = h.RequestCancel(ctx); err != nil && !errors.Is(err, submit.ErrFinal) {
+			if requests[i], err = c.client.RequestCancel(ctx, ref); err != nil && !errors.Is(err, submit.ErrFinal) {
 				left.Add(1)
 			}
 			return nil
@@ -237,7 +225,7 @@ func (c *group) cancel(sig interrupt.Signal) {
 	}
 	_ = asking.Wait()
 	for i, request := range requests {
-		if request != nil && handles[i].AwaitCancel(ctx, request) != nil && ctx.Err() != nil {
+		if request.ID != "" && c.client.AwaitCancel(ctx, refs[i], request) != nil && ctx.Err() != nil {
 			left.Add(1)
 		}
 	}

@@ -1,6 +1,7 @@
 package submitcmd
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"slices"
@@ -11,6 +12,7 @@ import (
 	"github.com/mwqueue/mw/cmd/mw/internal/console"
 	"github.com/mwqueue/mw/cmd/mw/internal/foreground"
 	"github.com/mwqueue/mw/cmd/mw/internal/view"
+	"github.com/mwqueue/mw/internal/ops"
 	"github.com/mwqueue/mw/submit"
 	"github.com/mwqueue/mw/task"
 	"github.com/urfave/cli/v2"
@@ -66,7 +68,7 @@ task has not ended, nothing is submitted, and the exit code is 1.`,
 }
 
 // openSchedule connects for the schedule that the argument names. The caller closes the client.
-func openSchedule(c *cli.Context) (name string, client *submit.Client, err error) {
+func openSchedule(c *cli.Context) (name string, client ops.Queue, err error) {
 	name = c.Args().First()
 	switch err := task.CheckSchedule(name); {
 	case name == "":
@@ -97,7 +99,7 @@ func runSchedule(c *cli.Context) error {
 		return err
 	}
 	defer client.Close()
-	h, err := client.RunSchedule(c.Context, name)
+	ref, err := client.RunSchedule(c.Context, name)
 	if running, ok := errors.AsType[*submit.RunningError](err); ok {
 		console.Notef("%s of %s has not ended: nothing was submitted", running.Task, name)
 		return cmdline.Exit(1)
@@ -105,7 +107,7 @@ func runSchedule(c *cli.Context) error {
 	if err != nil {
 		return noSchedule(err, name)
 	}
-	return foreground.Detach(c, h)
+	return foreground.Detach(c, ref)
 }
 
 func removeSchedule(c *cli.Context) error {
@@ -134,118 +136,81 @@ func listSchedules(c *cli.Context) error {
 }
 
 // printSchedule lists one schedule.
-func printSchedule(c *cli.Context, client *submit.Client, name string) error {
+func printSchedule(c *cli.Context, client ops.Queue, name string) error {
 	s, err := client.Schedule(c.Context, name)
 	if err != nil {
 		return noSchedule(err, name)
 	}
 	foreground.HintNoMaster(c.Context, client, idleSchedules)
-	return scheduleListing([]submit.Schedule{s}, time.Now()).Print(c)
+	return scheduleListing([]ops.Schedule{s}, time.Now()).Print(c)
 }
 
 // idleSchedules is what becomes of schedules while no master leads.
 const idleSchedules = "schedules make no tasks until one does (mw master)"
 
-func scheduleListing(all []submit.Schedule, now time.Time) cmdline.Listing[submit.Schedule] {
-	return cmdline.Listing[submit.Schedule]{
+func scheduleListing(all []ops.Schedule, now time.Time) cmdline.Listing[ops.Schedule] {
+	return cmdline.Listing[ops.Schedule]{
 		Rows:   all,
 		Header: []string{"NAME", "TIMES", "ZONE", "TASK", "LAST", "NEXT", "COMMAND"},
-		Cells: func(s submit.Schedule) []string {
-			return []string{s.Name, console.Abbreviate(s.Cron, 40), s.Zone, lastTask(s), lastText(s, now), nextText(s, now), console.Abbreviate(scheduledCommand(s), 400)}
+		Cells: func(s ops.Schedule) []string {
+			return []string{s.Name, console.Abbreviate(s.Cron, 40), s.Zone, lastTask(s), lastText(s, now), nextText(s, now), console.Abbreviate(cmp.Or(brokenText(s), s.Command), 400)}
 		},
-		ID:       func(s submit.Schedule) string { return s.Name },
-		JSON:     func(s submit.Schedule) any { return newScheduleJSON(s) },
+		ID:       func(s ops.Schedule) string { return s.Name },
+		JSON:     func(s ops.Schedule) any { return newScheduleJSON(s) },
 		Truncate: true,
 	}
 }
 
 // lastTask names the last task as people type it; "" if there is none.
-func lastTask(s submit.Schedule) string {
-	if s.Last.ID == "" {
+func lastTask(s ops.Schedule) string {
+	if s.Task == nil {
 		return ""
 	}
-	return s.Last.ID.Short()
+	return s.Task.ID.Short()
 }
 
 // lastText says what became of the last task.
-func lastText(s submit.Schedule, now time.Time) string {
-	t := s.Last
+func lastText(s ops.Schedule, now time.Time) string {
+	t := s.Task
 	switch {
 	case s.Error != "":
 		return "not made"
-	case t.ID == "":
+	case t == nil:
 		return ""
 	case t.Ended.IsZero():
-		return view.StateText(t, now)
+		return view.StateText(*t, now)
 	}
 	return t.State + " " + console.FormatAge(t.Ended, now) + " ago"
 }
 
-// nextText says when the next task comes, or why none does.
-func nextText(s submit.Schedule, now time.Time) string {
+// nextText formats the time until the schedule's next run, or its state if no run is due.
+func nextText(s ops.Schedule, now time.Time) string {
 	switch {
-	case s.Err != nil:
-		return "broken"
-	case s.Paused:
-		return "paused"
-	case len(s.Next) == 0:
-		return "never"
+	case !s.PausedUntil.IsZero():
+		return s.State + ", in " + console.FormatUntil(s.Next[0], now)
+	case s.State != ops.ScheduleActive:
+		return s.State
 	case !s.Next[0].After(now):
 		return "now"
 	}
-	next := "in " + console.FormatUntil(s.Next[0], now)
-	if pauseEnds(s, now) {
-		return "paused, " + next
-	}
-	return next
+	return "in " + console.FormatUntil(s.Next[0], now)
 }
 
-// pauseEnds reports whether the schedule has a pause that ends by itself, at its last time.
-func pauseEnds(s submit.Schedule, now time.Time) bool {
-	return !s.Paused && s.Schedule.Last.After(now.Add(time.Minute)) // the service's clock may be ahead a little
-}
+// brokenText returns why the schedule is invalid, or "" if it is valid.
+func brokenText(s ops.Schedule) string { return cmdline.ErrorText(errors.New(s.Broken)) }
 
-// scheduledCommand shows what a schedule runs; of one that is broken, why it is.
-func scheduledCommand(s submit.Schedule) string {
-	if s.Err != nil {
-		return cmdline.ErrorText(s.Err)
-	}
-	spec, _ := task.ParseSpec([]byte(s.Spec)) // it is valid
-	return view.SpecCommand(spec)
-}
-
-// scheduleJSON is a schedule as JSON shows it.
+// scheduleJSON is the JSON output for a schedule.
 type scheduleJSON struct {
-	Name    string         `json:"name"`
-	Cron    string         `json:"cron"`
-	Zone    string         `json:"zone,omitempty"`
-	Overlap string         `json:"overlap,omitempty"`
-	Missed  string         `json:"missed,omitempty"`
-	Paused  bool           `json:"paused"`
-	Broken  string         `json:"broken,omitempty"` // why it can make no tasks
-	Next    []time.Time    `json:"next"`
-	Last    time.Time      `json:"last,omitzero"`    // the last time that it has dealt with
-	Skipped time.Time      `json:"skipped,omitzero"` // the last one at which it made no task
-	Error   string         `json:"error,omitempty"`  // why it could make none at the last one
-	Task    *view.TaskJSON `json:"task,omitempty"`   // the last one
-	Spec    view.SpecJSON  `json:"spec"`
+	ops.ScheduleStatus
+	Task *view.TaskJSON `json:"task,omitempty"` // The most recent task.
+	Spec view.SpecJSON  `json:"spec"`
 }
 
-func newScheduleJSON(s submit.Schedule) scheduleJSON {
-	spec, _ := task.ParseSpec([]byte(s.Spec))
-	j := scheduleJSON{
-		Name: s.Name, Cron: s.Cron, Zone: s.Zone, Overlap: s.Overlap, Missed: s.Missed, Paused: s.Paused, Next: []time.Time{},
-		Last: s.Schedule.Last.UTC(), Skipped: s.Skipped.UTC(), Error: s.Error, Spec: view.NewSpecJSON(spec, false),
-	}
-	if s.Err != nil {
-		j.Broken = cmdline.ErrorText(s.Err)
-	}
-	for _, at := range s.Next {
-		j.Next = append(j.Next, at.UTC())
-	}
-	if s.Last.ID != "" {
-		last := view.NewTaskJSON(s.Last, false)
-		j.Task = &last
+func newScheduleJSON(s ops.Schedule) scheduleJSON {
+	j := scheduleJSON{ScheduleStatus: s.ScheduleStatus, Spec: view.NewSpecJSON(s.Spec, false)}
+	j.Broken = brokenText(s)
+	if s.Task != nil {
+		j.Task = new(view.NewTaskJSON(*s.Task, false))
 	}
 	return j
 }

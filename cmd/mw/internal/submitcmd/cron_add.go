@@ -13,6 +13,7 @@ import (
 	"github.com/mwqueue/mw/cmd/mw/internal/cmdline"
 	"github.com/mwqueue/mw/cmd/mw/internal/connect"
 	"github.com/mwqueue/mw/cmd/mw/internal/console"
+	"github.com/mwqueue/mw/internal/ops"
 	"github.com/mwqueue/mw/submit"
 	"github.com/mwqueue/mw/task"
 	"github.com/mwqueue/mw/task/timetable"
@@ -90,19 +91,12 @@ func addSchedule(c *cli.Context) error {
 		return err
 	}
 	defer client.Close()
-	before, exists, err := client.SetSchedule(c.Context, first.name, func(s *task.Schedule, _ bool) error {
-		if s.Cron == schedule.Cron && s.Zone == schedule.Zone || s.Last.After(time.Now()) { // the latter is a pause
-			schedule.Last = s.Last
-		}
-		schedule.Paused, schedule.Task = s.Paused, s.Task
-		*s = schedule
-		return nil
-	})
+	before, err := client.PutSchedule(c.Context, first.name, schedule)
 	if err != nil {
 		return err
 	}
-	if exists && (before.Cron != schedule.Cron || before.Zone != schedule.Zone || before.Spec != schedule.Spec) {
-		console.Notef("replaces a schedule of that name: %s %s", strings.TrimSpace(before.Cron+" "+before.Zone), scheduledCommand(submit.Schedule{Schedule: before}))
+	if before != nil {
+		console.Notef("replaces a schedule of that name: %s %s", strings.TrimSpace(before.Cron+" "+before.Zone), before.Command)
 	}
 	spec, _ := task.ParseSpec([]byte(schedule.Spec)) // it is valid
 	if err := noteUnoffered(c.Context, client, spec.Needs); err != nil {
@@ -112,7 +106,7 @@ func addSchedule(c *cli.Context) error {
 }
 
 // noteUnoffered says what of needs nobody has: tasks that come at night would wait for it unseen.
-func noteUnoffered(ctx context.Context, client *submit.Client, needs task.Amounts) error {
+func noteUnoffered(ctx context.Context, client ops.Queue, needs task.Amounts) error {
 	if len(needs) == 0 {
 		return nil
 	}
@@ -125,8 +119,8 @@ func noteUnoffered(ctx context.Context, client *submit.Client, needs task.Amount
 		return err
 	}
 	for _, name := range slices.Sorted(maps.Keys(needs)) {
-		limited := slices.ContainsFunc(limits, func(l task.LimitState) bool { return l.Name == name })
-		offered := slices.ContainsFunc(workers, func(w submit.Worker) bool { return w.Offers[name] > 0 })
+		limited := slices.ContainsFunc(limits, func(l ops.Limit) bool { return l.Name == name })
+		offered := slices.ContainsFunc(workers, func(w ops.Worker) bool { return w.Offers[name] > 0 })
 		if name != task.CPUs && !limited && !offered {
 			console.Notef("no worker offers %s and no limit has that name: the tasks will wait for it (mw worker --offer, mw limit set)", name)
 		}
@@ -235,30 +229,25 @@ func retimeSchedule(c *cli.Context, first cronWords) error {
 		return err
 	}
 	defer client.Close()
-	before, _, err := client.SetSchedule(c.Context, first.name, func(s *task.Schedule, exists bool) error {
-		if !exists {
-			return submit.ErrNoSchedule
-		}
-		times, err := parseTimes(c, first, s.Zone)
-		if err != nil {
-			return err
-		}
-		if (s.Cron != times.Cron || s.Zone != times.Zone) && !s.Last.After(time.Now()) { // else a pause goes on
-			s.Last = time.Time{}
-		}
-		s.Cron, s.Zone = times.Cron, times.Zone
-		if c.IsSet("overlap") {
-			s.Overlap = times.Overlap
-		}
-		if c.IsSet("missed") {
-			s.Missed = times.Missed
-		}
-		return s.Validate()
-	})
-	switch {
-	case errors.Is(err, submit.ErrNoSchedule):
+	before, err := client.Schedule(c.Context, first.name)
+	if errors.Is(err, submit.ErrNoSchedule) {
 		return cmdline.Usagef(c, "there is no schedule %q: a new one needs a command", first.name)
-	case err != nil:
+	}
+	if err != nil {
+		return err
+	}
+	times, err := parseTimes(c, first, before.Zone)
+	if err != nil {
+		return err
+	}
+	timing := ops.Timing{Cron: times.Cron, Zone: times.Zone}
+	if c.IsSet("overlap") {
+		timing.Overlap = &times.Overlap
+	}
+	if c.IsSet("missed") {
+		timing.Missed = &times.Missed
+	}
+	if err := client.Reschedule(c.Context, first.name, timing); err != nil {
 		return err
 	}
 	console.Notef("%s keeps its command and flags; its times were %s", first.name, strings.TrimSpace(before.Cron+" "+before.Zone))

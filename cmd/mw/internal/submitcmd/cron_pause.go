@@ -1,11 +1,8 @@
 package submitcmd
 
 import (
-	"time"
-
 	"github.com/mwqueue/mw/cmd/mw/internal/cmdline"
-	"github.com/mwqueue/mw/submit"
-	"github.com/mwqueue/mw/task"
+	"github.com/mwqueue/mw/internal/ops"
 	"github.com/urfave/cli/v2"
 )
 
@@ -26,11 +23,7 @@ Examples:
 			if c.IsSet("for") && length <= 0 {
 				return cmdline.Usagef(c, "--for is %s, must be more than 0", length)
 			}
-			return switchSchedule(c, func(s *task.Schedule) {
-				if s.Paused = length == 0; !s.Paused {
-					s.Last = time.Now().Add(length) // as if all times until then were dealt with
-				}
-			})
+			return switchSchedule(c, func(client ops.Queue, name string) error { return client.PauseSchedule(c.Context, name, length) })
 		}),
 	}
 }
@@ -41,31 +34,19 @@ func cronResumeCommand() *cli.Command {
 		Description: "Times that come during a pause are left out. See \"mw help cron\".",
 		Flags:       cmdline.GlobalFlags(),
 		Action: cmdline.FlagsAfterName(func(c *cli.Context) error {
-			return switchSchedule(c, func(s *task.Schedule) {
-				if s.Paused || s.Last.After(time.Now()) {
-					s.Last = time.Time{} // nothing was missed
-				}
-				s.Paused = false
-			})
+			return switchSchedule(c, func(client ops.Queue, name string) error { return client.ResumeSchedule(c.Context, name) })
 		}),
 	}
 }
 
 // switchSchedule changes the schedule that the argument names, and lists it.
-func switchSchedule(c *cli.Context, change func(*task.Schedule)) error {
+func switchSchedule(c *cli.Context, change func(client ops.Queue, name string) error) error {
 	name, client, err := openSchedule(c)
 	if err != nil {
 		return err
 	}
 	defer client.Close()
-	_, _, err = client.SetSchedule(c.Context, name, func(s *task.Schedule, exists bool) error {
-		if !exists {
-			return submit.ErrNoSchedule
-		}
-		change(s)
-		return nil
-	})
-	if err != nil {
+	if err := change(client, name); err != nil {
 		return noSchedule(err, name)
 	}
 	return printSchedule(c, client, name)

@@ -13,8 +13,8 @@ import (
 	"github.com/mwqueue/mw/cmd/mw/internal/console"
 	"github.com/mwqueue/mw/cmd/mw/internal/foreground"
 	"github.com/mwqueue/mw/cmd/mw/internal/view"
+	"github.com/mwqueue/mw/internal/ops"
 	"github.com/mwqueue/mw/jobscript"
-	"github.com/mwqueue/mw/submit"
 	"github.com/mwqueue/mw/task"
 	"github.com/urfave/cli/v2"
 )
@@ -35,7 +35,7 @@ func cronShowCommand() *cli.Command {
 			case err != nil:
 				return noSchedule(err, name)
 			case !cmdline.IsTableOutput(c):
-				return scheduleListing([]submit.Schedule{s}, time.Now()).Print(c)
+				return scheduleListing([]ops.Schedule{s}, time.Now()).Print(c)
 			}
 			foreground.HintNoMaster(c.Context, client, idleSchedules)
 			return showSchedule(c, s, time.Now())
@@ -44,7 +44,7 @@ func cronShowCommand() *cli.Command {
 }
 
 // showSchedule prints all about a schedule.
-func showSchedule(c *cli.Context, s submit.Schedule, now time.Time) error {
+func showSchedule(c *cli.Context, s ops.Schedule, now time.Time) error {
 	tw := tabwriter.NewWriter(c.App.Writer, 0, 0, 2, ' ', 0)
 	field := func(name, value string) {
 		if value != "" {
@@ -53,24 +53,21 @@ func showSchedule(c *cli.Context, s submit.Schedule, now time.Time) error {
 	}
 	field("name", s.Name)
 	field("times", strings.TrimSpace(s.Cron+" "+s.Zone))
-	if s.Err != nil {
-		field("broken", console.Abbreviate(cmdline.ErrorText(s.Err), 400))
-	}
+	field("broken", console.Abbreviate(brokenText(s), 400))
 	switch {
 	case s.Paused:
 		field("state", "paused")
-	case pauseEnds(s, now):
-		field("state", "paused until "+zonedText(s, s.Schedule.Last))
+	case !s.PausedUntil.IsZero():
+		field("state", "paused until "+zonedText(s, s.PausedUntil))
 	}
-	spec, _ := task.ParseSpec([]byte(s.Spec))
-	field("command", console.Abbreviate(view.SpecCommand(spec), 400))
-	if err := specFields(spec, field); err != nil {
+	field("command", console.Abbreviate(s.Command, 400))
+	if err := specFields(s.Spec, field); err != nil {
 		return err
 	}
 	field("overlap", cmp.Or(s.Overlap, "both run"))
 	field("missed", strings.ReplaceAll(cmp.Or(s.Missed, task.MissedRunOnce), "_", "-"))
-	if s.Last.ID != "" {
-		field("last task", fmt.Sprintf("%s, %s", s.Last.ID, lastText(s, now)))
+	if s.Task != nil {
+		field("last task", fmt.Sprintf("%s, %s", s.Task.ID, lastText(s, now)))
 	}
 	if !s.Skipped.IsZero() {
 		field("left out", zonedText(s, s.Skipped))
@@ -96,8 +93,8 @@ func specFields(spec task.Spec, field func(name, value string)) error {
 	if spec.Retries > 0 {
 		field("retries", strconv.Itoa(spec.Retries))
 	}
-	field("on success", view.HookText(submit.Task{}, spec.OnSuccess))
-	field("on failure", view.HookText(submit.Task{}, spec.OnFailure))
+	field("on success", view.HookText(ops.Task{}, spec.OnSuccess))
+	field("on failure", view.HookText(ops.Task{}, spec.OnFailure))
 	spec.Shell, spec.Argv, spec.Dir, spec.Requires = "", nil, "", nil
 	spec.Queue, spec.Needs, spec.On, spec.Retries, spec.OnSuccess, spec.OnFailure = "", nil, nil, 0, nil, nil
 	rest, err := json.Marshal(view.NewSpecJSON(spec, false))
@@ -108,7 +105,7 @@ func specFields(spec task.Spec, field func(name, value string)) error {
 }
 
 // zonedText shows a time by the clocks of a schedule.
-func zonedText(s submit.Schedule, at time.Time) string {
+func zonedText(s ops.Schedule, at time.Time) string {
 	if zone, err := time.LoadLocation(s.Zone); err == nil && s.Zone != "" {
 		at = at.In(zone)
 	} else {

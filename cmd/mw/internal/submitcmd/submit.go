@@ -18,6 +18,7 @@ import (
 	"github.com/mwqueue/mw/cmd/mw/internal/connect"
 	"github.com/mwqueue/mw/cmd/mw/internal/console"
 	"github.com/mwqueue/mw/cmd/mw/internal/foreground"
+	"github.com/mwqueue/mw/internal/ops"
 	"github.com/mwqueue/mw/submit"
 	"github.com/mwqueue/mw/task"
 	"github.com/urfave/cli/v2"
@@ -163,9 +164,9 @@ func submitTask(c *cli.Context) error {
 	}
 	attended := &foreground.Canceller{Client: client}
 	if c.IsSet("unique") {
-		attended.Handle, attended.Joined, err = submitUnique(ctx, client, spec)
+		attended.Task, attended.Joined, err = submitUnique(ctx, client, spec)
 	} else {
-		attended.Handle, err = foreground.Submit(ctx, client, spec)
+		attended.Task, err = foreground.Submit(ctx, client, spec)
 	}
 	switch {
 	case err != nil:
@@ -174,7 +175,7 @@ func submitTask(c *cli.Context) error {
 		if !attended.Joined {
 			noteStart(spec)
 		}
-		return foreground.Detach(c, attended.Handle)
+		return foreground.Detach(c, attended.Task)
 	}
 	return attendSubmitted(ctx, signals, attended, spec, c.Bool("follow"))
 }
@@ -335,37 +336,37 @@ func manyWords(c *cli.Context, args []string) error {
 //
 // The error is a [submit.KeyUsedError] if the other has ended and still has the key, as tasks
 // that were given it with --key do.
-func submitUnique(ctx context.Context, client *submit.Client, spec task.Spec) (h *submit.Handle, joined bool, err error) {
+func submitUnique(ctx context.Context, client ops.Queue, spec task.Spec) (ref ops.Ref, joined bool, err error) {
 	for ended := task.ID(""); ; {
-		h, err := foreground.Submit(ctx, client, spec)
+		ref, err := foreground.Submit(ctx, client, spec)
 		if unknown, ok := errors.AsType[*submit.UnknownError](err); ok && unknown.Repeatable() {
-			return nil, false, cmdline.WithHint(err, "the same command once more finds the task, if it is there and has not ended")
+			return ops.Ref{}, false, cmdline.WithHint(err, "the same command once more finds the task, if it is there and has not ended")
 		}
 		used, taken := errors.AsType[*submit.KeyUsedError](err)
 		if !taken {
-			if err == nil && h.Joined() {
-				console.Notef("%s with this key still %s; nothing new was submitted", h.ID(), doing(ctx, client, h.ID()))
-				return h, true, nil
+			if err == nil && ref.Joined {
+				console.Notef("%s with this key still %s; nothing new was submitted", ref.ID, doing(ctx, client, ref.ID))
+				return ref, true, nil
 			}
-			return h, false, err
+			return ref, false, err
 		}
-		h = client.Handle(used.Task)
-		switch _, err := h.Result(ctx); {
+		ref = ops.Ref{ID: used.Task}
+		switch _, err := client.Result(ctx, ref); {
 		case errors.Is(err, submit.ErrNotEnded):
-			console.Notef("%s with this key still %s, with another command or other flags; nothing new was submitted", h.ID(), doing(ctx, client, h.ID()))
-			return h, true, nil
+			console.Notef("%s with this key still %s, with another command or other flags; nothing new was submitted", ref.ID, doing(ctx, client, ref.ID))
+			return ref, true, nil
 		case err != nil && !errors.Is(err, submit.ErrNoTask):
-			return nil, false, err
+			return ops.Ref{}, false, err
 		case ended == used.Task:
-			return nil, false, used
+			return ops.Ref{}, false, used
 		}
 		ended = used.Task // since we looked, perhaps: then its key is free now
 	}
 }
 
 // doing says in one word what a task that has not ended does.
-func doing(ctx context.Context, client *submit.Client, id task.ID) string {
-	if t, _, err := client.Task(ctx, id); err == nil && (t.State == submit.StateWaiting || t.State == submit.StateHeld) {
+func doing(ctx context.Context, client ops.Queue, id task.ID) string {
+	if t, err := client.Describe(ctx, id, ops.Lookups{}); err == nil && t.Group == ops.GroupWaiting {
 		return "waits"
 	}
 	return "runs"

@@ -13,6 +13,7 @@ import (
 	"github.com/mwqueue/mw/cmd/mw/internal/foreground"
 	"github.com/mwqueue/mw/cmd/mw/internal/view"
 	"github.com/mwqueue/mw/coordinator"
+	"github.com/mwqueue/mw/internal/ops"
 	"github.com/mwqueue/mw/submit"
 	"github.com/mwqueue/mw/task"
 	"github.com/mwqueue/mw/task/array"
@@ -86,30 +87,30 @@ func readElements(c *cli.Context, spec *task.Spec, a task.Array, columns []strin
 
 // submitArray submits an array, and attends it unless --detach is given. A signal ends c.Context
 // before it is there, and cancels it after that.
-func submitArray(c *cli.Context, client *submit.Client, signals chan os.Signal, spec task.Spec, e submit.Elements) error {
+func submitArray(c *cli.Context, client ops.Queue, signals chan os.Signal, spec task.Spec, e submit.Elements) error {
 	a, err := client.SubmitArray(c.Context, spec, e)
 	switch {
-	case err != nil && a != nil:
-		return cmdline.WithHint(err, "not all of it is there, so nothing runs: \"mw cancel %s\" ends it", a.ID())
+	case err != nil && a.ID != "":
+		return cmdline.WithHint(err, "not all of it is there, so nothing runs: \"mw cancel %s\" ends it", a.ID)
 	case errors.Is(err, coordinator.ErrUnknownOutcome):
 		return cmdline.WithHint(err, `"mw ps" shows whether it is there; without all of its values it does not run`)
 	case err != nil:
 		return err
 	case c.Bool("detach"):
-		if !a.Joined() {
+		if !a.Joined {
 			noteStart(spec)
 		}
-		return foreground.Detach(c, a.Handle)
+		return foreground.Detach(c, a.Ref)
 	}
-	if a.Joined() {
-		console.Notef("%s with this key is there already; nothing new was submitted", a.ID())
+	if a.Joined {
+		console.Notef("%s with this key is there already; nothing new was submitted", a.ID)
 	}
-	p := &foreground.ElementPrinter{Array: a, Ordered: c.Bool("ordered"), Tag: c.Bool("tag"), ShowValues: len(spec.Array.Values) > 0}
+	p := &foreground.ElementPrinter{Client: client, Elements: a, Ordered: c.Bool("ordered"), Tag: c.Bool("tag"), ShowValues: len(spec.Array.Values) > 0}
 	began := time.Now()
-	attended := &foreground.Canceller{Client: client, Handle: a.Handle, Joined: a.Joined() && spec.Unique}
+	attended := &foreground.Canceller{Client: client, Task: a.Ref, Joined: a.Joined && spec.Unique}
 	return foreground.AttachWith(context.WithoutCancel(c.Context), signals, attended, true, func(ctx context.Context, stdout, stderr io.Writer) (submit.Result, error) {
 		p.Stdout, p.Stderr = stdout, stderr
-		hide := console.ShowProgress(ctx, func(ctx context.Context) (console.Progress, error) { return foreground.ArrayProgress(ctx, a) })
+		hide := console.ShowProgress(ctx, func(ctx context.Context) (console.Progress, error) { return foreground.ArrayProgress(ctx, client, a) })
 		r, err := p.Follow(ctx)
 		hide()
 		if text := summary(r, time.Since(began)); text != "" && (err == nil || errors.Is(err, foreground.ErrIncomplete)) {

@@ -18,6 +18,7 @@ import (
 	"github.com/mwqueue/mw/cmd/mw/internal/foreground"
 	"github.com/mwqueue/mw/cmd/mw/internal/interrupt"
 	"github.com/mwqueue/mw/internal/lazyregexp"
+	"github.com/mwqueue/mw/internal/ops"
 	"github.com/mwqueue/mw/submit"
 	"github.com/mwqueue/mw/task"
 	"github.com/mwqueue/mw/taskfile"
@@ -88,19 +89,19 @@ func submitFile(c *cli.Context) error {
 			return inFile(c, name, file.Tasks[i], err)
 		}
 	}
-	handles, err := client.SubmitTogether(c.Context, file.Key, members)
+	refs, err := client.SubmitTogether(c.Context, file.Key, members)
 	if err != nil {
 		return notTogether(c, file.Key, err)
 	}
 	if c.Bool("detach") {
-		return handOverAll(c, file, handles)
+		return handOverAll(c, file, refs)
 	}
-	if h := handles[0]; len(handles) == 1 && members[0].Spec.Array == nil {
-		attended := &foreground.Canceller{Client: client, Handle: h, Joined: h.Joined() && members[0].Spec.Unique}
+	if ref := refs[0]; len(refs) == 1 && members[0].Spec.Array == nil {
+		attended := &foreground.Canceller{Client: client, Task: ref, Joined: ref.Joined && members[0].Spec.Unique}
 		return attendSubmitted(c.Context, signals, attended, members[0].Spec, false)
 	}
 	signal.Stop(signals) // c.Context ends with the first, the next kills
-	return attendAll(c.Context, client, members, handles)
+	return attendAll(c.Context, client, members, refs)
 }
 
 // readFile reads a file of tasks.
@@ -236,11 +237,11 @@ func notTogether(c *cli.Context, key string, err error) error {
 }
 
 // handOverAll prints the IDs of tasks that go on without us, and their names.
-func handOverAll(c *cli.Context, file *taskfile.File, handles []*submit.Handle) error {
+func handOverAll(c *cli.Context, file *taskfile.File, refs []ops.Ref) error {
 	defer console.IgnoreBrokenPipe()()
-	for i, h := range handles {
-		if _, err := fmt.Fprintln(c.App.Writer, h.ID(), file.Tasks[i].Name); err != nil {
-			return cmdline.WithHint(err, "all %d tasks are submitted and go on; \"mw ps\" lists them", len(handles))
+	for i, ref := range refs {
+		if _, err := fmt.Fprintln(c.App.Writer, ref.ID, file.Tasks[i].Name); err != nil {
+			return cmdline.WithHint(err, "all %d tasks are submitted and go on; \"mw ps\" lists them", len(refs))
 		}
 	}
 	if sig, ok := errors.AsType[interrupt.Signal](context.Cause(c.Context)); ok {
@@ -252,29 +253,29 @@ func handOverAll(c *cli.Context, file *taskfile.File, handles []*submit.Handle) 
 
 // attendAll waits for tasks in the foreground. Their outputs become ours as they end, and the exit code is
 // that of the first that failed. A signal, which ends ctx, cancels them.
-func attendAll(ctx context.Context, client *submit.Client, members []submit.Member, handles []*submit.Handle) error {
+func attendAll(ctx context.Context, client ops.Queue, members []submit.Member, refs []ops.Ref) error {
 	ctx, end := context.WithCancelCause(ctx)
 	defer end(nil)
 	defer console.IgnoreBrokenPipe()()
 	all := foreground.NewGroup(client, end)
 	all.PassesCode = true
-	for i, h := range handles {
-		if !h.Joined() || !members[i].Spec.Unique { // else our signals are not for it
-			all.Expect(h)
+	for i, ref := range refs {
+		if !ref.Joined || !members[i].Spec.Unique { // else our signals are not for it
+			all.Expect(ref)
 		}
 	}
-	order := make([]int, len(handles)) // each task after those that it comes after
+	order := make([]int, len(refs)) // each task after those that it comes after
 	for i := range order {
 		order[i] = i
 	}
-	slices.SortFunc(order, func(i, j int) int { return task.CompareIDs(handles[i].ID(), handles[j].ID()) })
-	ended := make([]<-chan struct{}, len(handles))
+	slices.SortFunc(order, func(i, j int) int { return task.CompareIDs(refs[i].ID, refs[j].ID) })
+	ended := make([]<-chan struct{}, len(refs))
 	for _, i := range order {
 		var before []<-chan struct{}
 		for _, a := range members[i].After {
 			before = append(before, ended[a.Member])
 		}
-		ended[i] = all.Attach(ctx, handles[i], members[i].Spec, members[i].Name, before...)
+		ended[i] = all.Attach(ctx, refs[i], members[i].Spec, members[i].Name, before...)
 	}
 	return cmdline.Exit(all.Wait(ctx))
 }

@@ -16,7 +16,7 @@ import (
 	"github.com/mwqueue/mw/cmd/mw/internal/console"
 	"github.com/mwqueue/mw/cmd/mw/internal/foreground"
 	"github.com/mwqueue/mw/cmd/mw/internal/interrupt"
-	"github.com/mwqueue/mw/submit"
+	"github.com/mwqueue/mw/internal/ops"
 	"github.com/mwqueue/mw/task"
 	"github.com/urfave/cli/v2"
 	"golang.org/x/term"
@@ -32,7 +32,7 @@ const (
 
 // submitLines submits a task like spec for each line of stdin, as soon as it comes, and
 // attends them or prints their ids. ctx ends with a signal.
-func submitLines(ctx context.Context, c *cli.Context, client *submit.Client, spec task.Spec) error {
+func submitLines(ctx context.Context, c *cli.Context, client ops.Queue, spec task.Spec) error {
 	if term.IsTerminal(int(os.Stdin.Fd())) {
 		console.Notef("each line runs as a task; Ctrl-D ends the list")
 	}
@@ -53,16 +53,16 @@ func submitLines(ctx context.Context, c *cli.Context, client *submit.Client, spe
 		if c.IsSet("handler") {
 			specs, some.err = calls(strings.TrimSpace(c.String("handler")), specs, some.err)
 		}
-		handles, err := submitSoon(ctx, client, specs)
-		for i, h := range handles {
-			if h == nil {
+		refs, err := submitSoon(ctx, client, specs)
+		for i, ref := range refs {
+			if ref.ID == "" {
 				continue
 			}
 			count++
 			if !c.Bool("detach") {
-				all.Expect(h)
-				all.Attach(ctx, h, specs[i], cmp.Or(specs[i].Shell, string(specs[i].Payload)))
-			} else if _, wrong := fmt.Fprintln(c.App.Writer, h.ID()); wrong != nil {
+				all.Expect(ref)
+				all.Attach(ctx, ref, specs[i], cmp.Or(specs[i].Shell, string(specs[i].Payload)))
+			} else if _, wrong := fmt.Fprintln(c.App.Writer, ref.ID); wrong != nil {
 				err = errors.Join(err, wrong)
 			}
 		}
@@ -83,7 +83,7 @@ func submitLines(ctx context.Context, c *cli.Context, client *submit.Client, spe
 }
 
 // submitSoon submits tasks, also while ctx ends: what is begun is known soon after.
-func submitSoon(ctx context.Context, client *submit.Client, specs []task.Spec) ([]*submit.Handle, error) {
+func submitSoon(ctx context.Context, client ops.Queue, specs []task.Spec) ([]ops.Ref, error) {
 	patient, end := context.WithCancelCause(context.WithoutCancel(ctx))
 	defer end(nil)
 	defer context.AfterFunc(ctx, func() {

@@ -17,6 +17,7 @@ import (
 	"github.com/mwqueue/mw/cmd/mw/internal/cmdline"
 	"github.com/mwqueue/mw/cmd/mw/internal/console"
 	"github.com/mwqueue/mw/internal/lazyregexp"
+	"github.com/mwqueue/mw/internal/ops"
 	"github.com/mwqueue/mw/jobscript"
 	"github.com/mwqueue/mw/submit"
 	"github.com/mwqueue/mw/task"
@@ -172,7 +173,7 @@ func (s *sentScript) completeJob(c *cli.Context, spec *task.Spec, e submit.Eleme
 }
 
 // awaitNamesakes has a singleton come after the tasks of its name that have not ended.
-func (s *sentScript) awaitNamesakes(ctx context.Context, client *submit.Client, spec *task.Spec) error {
+func (s *sentScript) awaitNamesakes(ctx context.Context, client ops.Queue, spec *task.Spec) error {
 	if s == nil || s.job == nil || !s.job.Singleton {
 		return nil
 	}

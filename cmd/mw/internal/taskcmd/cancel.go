@@ -11,6 +11,7 @@ import (
 	"github.com/mwqueue/mw/cmd/mw/internal/foreground"
 	"github.com/mwqueue/mw/cmd/mw/internal/interrupt"
 	"github.com/mwqueue/mw/coordinator"
+	"github.com/mwqueue/mw/internal/ops"
 	"github.com/mwqueue/mw/submit"
 	"github.com/mwqueue/mw/task"
 	"github.com/urfave/cli/v2"
@@ -38,7 +39,7 @@ Examples:
    mw cancel --state waiting --name conv`,
 		Flags: append(sel.flags(), cmdline.ServiceFlags()...),
 		Action: func(c *cli.Context) error {
-			if named, err := forElements(c, func(_ *submit.Client, e chosenElements) error { return e.cancel(c) }); named {
+			if named, err := forElements(c, func(e chosenElements) error { return e.cancel(c) }); named {
 				return err
 			}
 			chosen, client, err := sel.open(c)
@@ -46,85 +47,45 @@ Examples:
 				return err
 			}
 			defer client.Close()
-			_, err = askMaster(c, client, chosen, "cancel", client.CancelMany)
+			_, err = control(c, client, ops.Cancel, chosen.Targets)
 			return err
 		},
 	}
 }
 
-// askMaster asks the master to do something about each of the chosen tasks, and returns those
-// about which it was done. verb is for people.
-func askMaster(
-	c *cli.Context, client *submit.Client, chosen selection, verb string,
-	ask func(context.Context, []task.ID, func(task.ID, error)) error,
-) (done []task.ID, err error) {
+// control applies an action to the tasks. It prints and returns the IDs for which the action succeeded.
+func control(c *cli.Context, client ops.Queue, action ops.Action, targets ops.Targets) (done []task.ID, err error) {
 	waiting, stop := context.WithCancel(c.Context)
 	defer stop()
-	go func() { // ends with waiting
+	go func() { // Ends with waiting.
 		if interrupt.Sleep(waiting, foreground.HintDelay) {
-			foreground.HintNoMaster(waiting, client, "the "+verb+" waits until one does (mw master)")
+			foreground.HintNoMaster(waiting, client, "the "+string(action)+" waits until one does (mw master)")
 		}
 	}()
-	ids := chosen.ids
-	a := answers{c: c, matched: chosen.matched, several: len(ids) > 1}
-	if !chosen.matched {
-		ids = unendedOf(c.Context, client, ids, a.take)
-	}
-	if a.failed != nil {
-		return nil, a.failed
-	}
-	err = ask(c.Context, ids, a.take)
+	code := 0
+	var fatal error // The error of the only task, or an interruption.
+	err = client.Control(c.Context, action, targets, func(id task.ID, err error) {
+		switch {
+		case err == nil:
+			done = append(done, id)
+			fmt.Fprintln(c.App.Writer, id)
+		case errors.Is(err, submit.ErrFinal):
+			console.Notef("%s has ended already", id)
+			code = max(code, 1)
+		case len(targets.IDs) > 1 && c.Context.Err() == nil:
+			console.Notef("%s", cmdline.ErrorText(err))
+			code = max(code, cmdline.ExitCode(err))
+		case fatal == nil:
+			fatal = err
+		}
+	})
 	switch {
 	case errors.Is(err, coordinator.ErrUnknownOutcome):
-		return a.done, cmdline.WithHint(err, `"mw ps" shows for which tasks it was done; it does no harm to %s the rest again`, verb)
+		return done, cmdline.WithHint(err, `"mw ps" shows for which tasks it was done; it does no harm to %s the rest again`, action)
 	case err != nil:
-		return a.done, err
-	case a.failed != nil && c.Context.Err() != nil:
-		console.Notef("the %s goes on without this command", verb)
+		return done, err
+	case errors.Is(fatal, ops.ErrUnconfirmed):
+		console.Notef("the %s goes on without this command", action)
 	}
-	return a.done, cmp.Or(a.failed, cmdline.Exit(a.code))
-}
-
-// answers says what became of each task.
-type answers struct {
-	c       *cli.Context
-	matched bool // a filter chose the tasks, not a person
-	several bool
-
-	done   []task.ID
-	code   int
-	failed error // of the only task, or that we were interrupted
-}
-
-func (a *answers) take(id task.ID, err error) {
-	switch {
-	case err == nil:
-		a.done = append(a.done, id)
-		fmt.Fprintln(a.c.App.Writer, id)
-	case errors.Is(err, submit.ErrFinal) && a.matched: // it was faster
-	case errors.Is(err, submit.ErrFinal):
-		console.Notef("%s has ended already", id)
-		a.code = max(a.code, 1)
-	case a.several && a.c.Context.Err() == nil: // the others have their turn all the same
-		console.Notef("%s", cmdline.ErrorText(err))
-		a.code = max(a.code, cmdline.ExitCode(err))
-	case a.failed == nil:
-		a.failed = err
-	}
-}
-
-// unendedOf returns the tasks that have not ended, and answers for the others at once:
-// without a master, nobody else would.
-func unendedOf(ctx context.Context, client *submit.Client, ids []task.ID, answered func(task.ID, error)) (left []task.ID) {
-	for _, id := range ids {
-		switch _, err := client.Handle(id).Result(ctx); {
-		case errors.Is(err, submit.ErrNotEnded):
-			left = append(left, id)
-		case err == nil:
-			answered(id, submit.ErrFinal)
-		default:
-			answered(id, err)
-		}
-	}
-	return left
+	return done, cmp.Or(fatal, cmdline.Exit(code))
 }

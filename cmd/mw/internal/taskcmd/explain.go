@@ -10,7 +10,7 @@ import (
 	"github.com/mwqueue/mw/cmd/mw/internal/cmdline"
 	"github.com/mwqueue/mw/cmd/mw/internal/console"
 	"github.com/mwqueue/mw/cmd/mw/internal/view"
-	"github.com/mwqueue/mw/submit"
+	"github.com/mwqueue/mw/internal/ops"
 	"github.com/mwqueue/mw/task"
 	"github.com/urfave/cli/v2"
 )
@@ -37,7 +37,7 @@ Examples:
 				return err
 			}
 			defer client.Close()
-			o, err := client.Outlook(c.Context, ids[0])
+			o, err := client.Explain(c.Context, ids[0])
 			if err != nil {
 				return err
 			}
@@ -61,61 +61,16 @@ type explanation struct {
 	Reasons []string        `json:"reasons"`          // what counts most first
 	Before  *int            `json:"before,omitempty"` // tasks of its queue that go first; missing: not known
 	Next    []task.ID       `json:"next,omitempty"`   // the first few of these
-	Workers []workerWhyJSON `json:"workers,omitempty"`
+	Workers []ops.WorkerFit `json:"workers,omitempty"`
 }
 
-type workerWhyJSON struct {
-	Instance string `json:"instance"`
-	Why      string `json:"why,omitempty"` // it does not take the task now; missing: it could
-}
-
-// explain puts an outlook into words.
-func explain(o submit.Outlook, now time.Time) explanation {
-	t := o.Task
-	e := explanation{ID: string(t.ID), State: t.State, Reasons: []string{}}
-	if t.Running {
-		e.State = submit.StateRunning
+// explain formats the reasons of e.
+func explain(e ops.Explanation, now time.Time) explanation {
+	out := explanation{ID: string(e.ID), State: e.Phase, Before: e.Before, Next: e.Ahead, Workers: e.Workers}
+	for _, r := range e.Reasons {
+		out.Reasons = append(out.Reasons, view.ReasonText(r, now))
 	}
-	switch {
-	case view.IsMisnamed(t):
-		e.Reasons = append(e.Reasons, view.MisnamedText)
-		return e
-	case t.State == string(task.StatusDone):
-		e.Reasons = append(e.Reasons, fmt.Sprintf("it ended %s ago (mw logs %s)", console.FormatAge(t.Ended, now), t.ID.Short()))
-		return e
-	case !t.Ended.IsZero():
-		e.Reasons = append(e.Reasons, fmt.Sprintf("it ended %s ago (mw status %s, mw retry %[2]s)", console.FormatAge(t.Ended, now), t.ID.Short()))
-		return e
-	case t.Spec.Array != nil && (t.Running || t.State == submit.StateAssigned):
-		e.Reasons = append(e.Reasons, fmt.Sprintf("its elements run as slots become free (mw status %s)", t.ID.Short()))
-		return e
-	case t.Running:
-		e.Reasons = append(e.Reasons, "it runs on "+t.Worker)
-		return e
-	case t.State == submit.StateAssigned:
-		e.Reasons = append(e.Reasons, "it waits for the next free slot of "+t.Worker)
-		return e
-	case t.State == submit.StateCancelling:
-		e.Reasons = append(e.Reasons, "it was cancelled, and "+t.Worker+" ends its command")
-		return e
-	}
-	for _, r := range o.Reasons(now) {
-		e.Reasons = append(e.Reasons, view.ReasonText(r))
-	}
-	switch {
-	case len(e.Reasons) > 0:
-	case o.Before > 0:
-		e.Reasons = append(e.Reasons, "it starts when those before it have")
-	default:
-		e.Reasons = append(e.Reasons, "nothing keeps it: it starts in a moment")
-	}
-	if o.Before >= 0 {
-		e.Before, e.Next = &o.Before, o.Next
-	}
-	for _, w := range o.Workers {
-		e.Workers = append(e.Workers, workerWhyJSON{w.Instance, o.WhyNot(w)})
-	}
-	return e
+	return out
 }
 
 // beforeText says which tasks go before one that waits: "7 of its queue: 13, 14, 15, 16, 17, …".

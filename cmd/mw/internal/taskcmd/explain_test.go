@@ -1,12 +1,11 @@
 package taskcmd
 
 import (
-	"slices"
 	"strings"
 	"testing"
 	"time"
 
-	"github.com/mwqueue/mw/cmd/mw/internal/view"
+	"github.com/mwqueue/mw/internal/ops"
 	"github.com/mwqueue/mw/submit"
 	"github.com/mwqueue/mw/task"
 )
@@ -38,7 +37,7 @@ why    its elements run as slots become free (mw status 42)
 `},
 		{submit.Task{State: submit.StateWaiting}, 2, []task.ID{"task-0000000040", "task-0000000041"}, `id         task-0000000042
 state      waiting
-why        it starts when those before it have
+why        it starts after the tasks ahead of it
 before it  2 of its queue: 40, 41
 
 w1-0a0a0a0a  it has room
@@ -52,25 +51,11 @@ w1-0a0a0a0a  it has room
 	} {
 		tt.task.ID = "task-0000000042"
 		var text strings.Builder
-		if err := explain(submit.Outlook{Task: tt.task, Leads: true, Before: tt.before, Next: tt.next, Workers: []submit.Worker{w1}}, now).print(&text); err != nil {
+		if err := explain(ops.NewExplanation(submit.Outlook{Task: tt.task, Leads: true, Before: tt.before, Next: tt.next, Workers: []submit.Worker{w1}}, now), now).print(&text); err != nil {
 			t.Fatal(err)
 		}
 		if got := text.String(); got != tt.want {
 			t.Errorf("got:\n%s\nwant:\n%s", got, tt.want)
-		}
-	}
-}
-
-// A znode that somebody has made by hand may have a name that no master takes for a task's.
-func TestMisnamedTasksAreSaidToNeverRun(t *testing.T) {
-	for id, want := range map[task.ID]string{"task-9999999": "misnamed", "task-00000000050": "misnamed", "task-0000000060": "waiting", "task--2147483648": "waiting"} {
-		made := submit.Task{ID: id, State: submit.StateWaiting}
-		if got := view.StateText(made, time.Now()); got != want {
-			t.Errorf("%s is %s, want %s", id, got, want)
-		}
-		why := explain(submit.Outlook{Task: made}, time.Now()).Reasons
-		if said := slices.Equal(why, []string{view.MisnamedText}); said != (want == "misnamed") {
-			t.Errorf("%s: %q", id, why)
 		}
 	}
 }

@@ -10,6 +10,7 @@ import (
 	"github.com/mwqueue/mw/cmd/mw/internal/cmdline"
 	"github.com/mwqueue/mw/cmd/mw/internal/console"
 	"github.com/mwqueue/mw/cmd/mw/internal/view"
+	"github.com/mwqueue/mw/internal/ops"
 	"github.com/mwqueue/mw/submit"
 	"github.com/urfave/cli/v2"
 )
@@ -48,20 +49,19 @@ Examples:
 				return err
 			}
 			defer client.Close()
-			t, attempts, err := client.Task(c.Context, ids[0])
+			t, err := client.Describe(c.Context, ids[0], ops.Lookups{})
 			if err != nil {
 				return err
 			}
-			r, err := withFiles(t, attempts, c.Int("attempt"))
+			r, err := withFiles(t, c.Int("attempt"))
 			if err != nil {
 				return err
 			}
-			h := client.Handle(ids[0])
 			if dir := c.String("directory"); dir != "" {
-				return saveFiles(c, h, r, dir)
+				return saveFiles(c, client, r, dir)
 			}
 			var files []submit.File
-			err = h.Files(c.Context, r, func(f submit.File) error {
+			err = client.Files(c.Context, r, func(f submit.File) error {
 				if !f.Mode.IsDir() {
 					files = append(files, f)
 				}
@@ -76,9 +76,9 @@ Examples:
 }
 
 // withFiles returns the attempt with that number, or with 0 the last one that has left files.
-func withFiles(t submit.Task, attempts []submit.Attempt, number int) (submit.Result, error) {
+func withFiles(t ops.Details, number int) (submit.Result, error) {
 	r := submit.Result{ID: t.ID, Ended: t.Ended}
-	for _, a := range attempts {
+	for _, a := range t.Runs {
 		if a.Number == number || number == 0 && (a.Files > 0 || r.Attempts == 0) {
 			r.Attempts, r.Last = a.Number, a.Attempt
 		}
@@ -94,9 +94,9 @@ func withFiles(t submit.Task, attempts []submit.Attempt, number int) (submit.Res
 	return r, fmt.Errorf("%s has left no files", t.ID)
 }
 
-func saveFiles(c *cli.Context, h *submit.Handle, r submit.Result, dir string) error {
+func saveFiles(c *cli.Context, client ops.Queue, r submit.Result, dir string) error {
 	n := 0
-	err := h.SaveFiles(c.Context, r, dir, c.Bool("overwrite"), func(f submit.File, why error) {
+	err := client.SaveFiles(c.Context, r, dir, c.Bool("overwrite"), func(f submit.File, why error) {
 		if why != nil {
 			console.Notef("%s is left out: %v: %s", f.Path, why, f.Link)
 			return

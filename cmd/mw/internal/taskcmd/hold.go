@@ -5,6 +5,7 @@ import (
 
 	"github.com/mwqueue/mw/cmd/mw/internal/cmdline"
 	"github.com/mwqueue/mw/cmd/mw/internal/console"
+	"github.com/mwqueue/mw/internal/ops"
 	"github.com/mwqueue/mw/submit"
 	"github.com/urfave/cli/v2"
 )
@@ -37,7 +38,7 @@ Examples:
 				return err
 			}
 			defer client.Close()
-			held, err := askMaster(c, client, chosen, "hold", client.HoldMany)
+			held, err := control(c, client, ops.Hold, chosen.Targets)
 			if len(held) == 0 || c.Context.Err() != nil {
 				return err
 			}
@@ -47,7 +48,7 @@ Examples:
 			}
 			slices.Sort(held)
 			for _, w := range workers {
-				for _, id := range w.Assigned {
+				for _, id := range w.Tasks {
 					if _, found := slices.BinarySearch(held, id); found {
 						console.Notef("%s is with %s already, and goes on there", id, w.Instance)
 					}
@@ -83,7 +84,7 @@ Examples:
 				return err
 			}
 			defer client.Close()
-			_, err = askMaster(c, client, chosen, "release", client.ReleaseMany)
+			_, err = control(c, client, ops.Release, chosen.Targets)
 			return err
 		},
 	}

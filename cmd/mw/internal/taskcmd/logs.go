@@ -9,6 +9,7 @@ import (
 	"github.com/mwqueue/mw/cmd/mw/internal/cmdline"
 	"github.com/mwqueue/mw/cmd/mw/internal/console"
 	"github.com/mwqueue/mw/cmd/mw/internal/foreground"
+	"github.com/mwqueue/mw/internal/ops"
 	"github.com/mwqueue/mw/submit"
 	"github.com/mwqueue/mw/task"
 	"github.com/urfave/cli/v2"
@@ -59,7 +60,7 @@ Examples:
 			if c.Bool("stderr") {
 				stream = submit.Stderr
 			}
-			if named, err := forElements(c, func(_ *submit.Client, e chosenElements) error {
+			if named, err := forElements(c, func(e chosenElements) error {
 				return tailed(c, func() error { return e.logs(c, stream) })
 			}); named {
 				return err
@@ -72,15 +73,15 @@ Examples:
 			show := func(id task.ID) error {
 				return tailed(c, func() error {
 					if wanted {
-						return foreground.ReportPartial(client.Handle(id).AttemptOutput(c.Context, number, stream, c.App.Writer))
+						return foreground.ReportPartial(client.AttemptOutput(c.Context, id, number, stream, c.App.Writer))
 					}
 					return showLogs(c, client, id, stream)
 				})
 			}
-			if !chosen.matched {
-				return show(chosen.ids[0])
+			if !chosen.Matched {
+				return show(chosen.IDs[0])
 			}
-			return forEach(c, chosen.ids, func(id task.ID) error {
+			return forEach(c, chosen.IDs, func(id task.ID) error {
 				console.Notef("output of %s:", id)
 				return show(id)
 			})
@@ -88,42 +89,42 @@ Examples:
 	}
 }
 
-func showLogs(c *cli.Context, client *submit.Client, id task.ID, stream submit.Stream) error {
-	if e, err := allElements(c, client, id); err == nil {
-		return e.logs(c, stream)
+func showLogs(c *cli.Context, client ops.Queue, id task.ID, stream submit.Stream) error {
+	if s, err := client.Select(c.Context, id); err == nil {
+		return chosenElements{s, client}.logs(c, stream)
 	} else if !errors.Is(err, submit.ErrNoArray) && !errors.Is(err, submit.ErrNoTask) {
 		return err
 	}
 	if c.Bool("tag") {
 		return cmdline.Usagef(c, "--tag is about the elements of an array, and %s is one command", id)
 	}
-	h := client.Handle(id)
-	r, err := h.Result(c.Context)
+	ref := ops.Ref{ID: id}
+	r, err := client.Result(c.Context, ref)
 	switch {
 	case err == nil:
-		err := h.Output(c.Context, r, stream, c.App.Writer)
+		err := client.Output(c.Context, ref, r, stream, c.App.Writer)
 		if stream == submit.Stdout && r.Last.StderrBytes > 0 && console.Width(c.App.Writer) > 0 {
-			console.Notef("there is more on its stderr: mw logs --stderr %s", h.ID().Short())
+			console.Notef("there is more on its stderr: mw logs --stderr %s", id.Short())
 		}
 		return foreground.ReportPartial(err)
 	case !errors.Is(err, submit.ErrNotEnded):
 		return err
 	case !c.Bool("follow"):
-		started, err := h.Peek(c.Context, stream, c.App.Writer)
+		started, err := client.Peek(c.Context, id, stream, c.App.Writer)
 		if err == nil && !started {
-			console.Notef("%s has not started", h.ID())
+			console.Notef("%s has not started", id)
 		}
 		return err
 	}
 	f := submit.Follower{Stdout: io.Discard, Stderr: io.Discard, Unreachable: foreground.WarnUnreachable, Attempt: func(n int, worker string) {
-		console.Notef("attempt %d of %s, on %s", n, h.ID(), worker)
+		console.Notef("attempt %d of %s, on %s", n, id, worker)
 	}}
 	if stream == submit.Stdout {
 		f.Stdout = c.App.Writer
 	} else {
 		f.Stderr = c.App.Writer
 	}
-	_, err = h.Follow(c.Context, f)
+	_, err = client.Follow(c.Context, ref, f)
 	return foreground.ReportPartial(err)
 }
 

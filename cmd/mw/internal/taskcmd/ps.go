@@ -12,6 +12,7 @@ import (
 	"github.com/mwqueue/mw/cmd/mw/internal/connect"
 	"github.com/mwqueue/mw/cmd/mw/internal/console"
 	"github.com/mwqueue/mw/cmd/mw/internal/view"
+	"github.com/mwqueue/mw/internal/ops"
 	"github.com/mwqueue/mw/submit"
 	"github.com/mwqueue/mw/task"
 	"github.com/urfave/cli/v2"
@@ -82,7 +83,7 @@ Examples:
 				q.Brief = cmdline.Global(c, "output") == "id"
 				return taskListing(nil, c.Bool("env")).PrintAll(c, client.All(c.Context, q))
 			}
-			l, err := client.Tasks(c.Context, q)
+			l, err := client.List(c.Context, q)
 			if err != nil {
 				return err
 			}
@@ -96,7 +97,7 @@ Examples:
 }
 
 // leftOut says what a listing may lack, and what to do about it if that helps.
-func leftOut(q submit.Query, l submit.Listing) string {
+func leftOut(q submit.Query, l ops.TaskList) string {
 	switch {
 	case len(q.States) == 0 && q.Name == "" && q.Queue == "":
 		return fmt.Sprintf("%d listed, the newest of %d tasks and those assigned; -n lists more", len(l.Tasks), l.Total)
@@ -106,24 +107,24 @@ func leftOut(q submit.Query, l submit.Listing) string {
 	return fmt.Sprintf("%d listed, all that match among the newest %d of %d tasks; older ones were not looked at", len(l.Tasks), l.Read, l.Total)
 }
 
-func taskListing(tasks []submit.Task, env bool) cmdline.Listing[submit.Task] {
-	now, open := time.Now(), view.Unfinished(tasks)
-	return cmdline.Listing[submit.Task]{
+func taskListing(tasks []ops.Task, env bool) cmdline.Listing[ops.Task] {
+	now := time.Now()
+	return cmdline.Listing[ops.Task]{
 		Rows:   tasks,
 		Header: []string{"ID", "STATE", "EXIT", "ATTEMPTS", "QUEUE", "WORKER", "AGE", "COMMAND"},
-		Cells: func(t submit.Task) []string {
+		Cells: func(t ops.Task) []string {
 			attempts := ""
 			if t.Attempts > 1 {
 				attempts = strconv.Itoa(t.Attempts)
 			}
 			return []string{
-				string(t.ID), console.Abbreviate(view.BlockedText(t, open, view.StateText(t, now)), 20), view.ExitText(t), attempts, t.Spec.Queue, t.Worker,
-				console.FormatAge(t.Submitted, now), view.ProgressText(t) + console.Abbreviate(view.TaskCommand(t), 400),
+				string(t.ID), console.Abbreviate(view.StateText(t, now), 20), view.ExitText(t.Exit), attempts, t.Spec.Queue, t.Worker,
+				console.FormatAge(t.Submitted, now), view.ProgressText(t) + console.Abbreviate(t.Command, 400),
 			}
 		},
 		Optional: []string{"ATTEMPTS", "QUEUE"},
-		ID:       func(t submit.Task) string { return string(t.ID) },
-		JSON:     func(t submit.Task) any { return view.NewTaskJSON(t, env) },
+		ID:       func(t ops.Task) string { return string(t.ID) },
+		JSON:     func(t ops.Task) any { return view.NewTaskJSON(t, env) },
 
 		Truncate: true, // "mw status" has all of a long command
 	}

@@ -3,27 +3,28 @@ package taskcmd
 import (
 	"testing"
 
+	"github.com/mwqueue/mw/internal/ops"
 	"github.com/mwqueue/mw/submit"
 )
 
 func TestWhatAListingLacksIsSaid(t *testing.T) {
-	tasks := func(n int) []submit.Task { return make([]submit.Task, n) }
+	tasks := func(n int) []ops.Task { return make([]ops.Task, n) }
 	tests := []struct {
 		name    string
 		query   submit.Query
-		listing submit.Listing
+		listing ops.TaskList
 		want    string
 	}{
 		{
-			name: "the newest", query: submit.Query{Limit: 50}, listing: submit.Listing{Tasks: tasks(52), Total: 9000, Read: 52},
+			name: "the newest", query: submit.Query{Limit: 50}, listing: ops.TaskList{Tasks: tasks(52), Total: 9000, Read: 52},
 			want: "52 listed, the newest of 9000 tasks and those assigned; -n lists more",
 		},
 		{
-			name: "more match", query: submit.Query{Limit: 10, States: []string{"failed"}}, listing: submit.Listing{Tasks: tasks(10), Total: 9000, Read: 256},
+			name: "more match", query: submit.Query{Limit: 10, States: []string{"failed"}}, listing: ops.TaskList{Tasks: tasks(10), Total: 9000, Read: 256},
 			want: "10 listed, the newest that match; -n lists more",
 		},
 		{
-			name: "older ones may match", query: submit.Query{Limit: 100_000, Name: "n"}, listing: submit.Listing{Tasks: tasks(3), Total: 9000, Read: 5000},
+			name: "older ones may match", query: submit.Query{Limit: 100_000, Name: "n"}, listing: ops.TaskList{Tasks: tasks(3), Total: 9000, Read: 5000},
 			want: "3 listed, all that match among the newest 5000 of 9000 tasks; older ones were not looked at",
 		},
 	}

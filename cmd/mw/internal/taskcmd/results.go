@@ -4,11 +4,9 @@ import (
 	"cmp"
 	"context"
 	"encoding/csv"
-	"encoding/json"
 	"errors"
 	"fmt"
 	"iter"
-	"math"
 	"slices"
 	"strconv"
 	"strings"
@@ -17,6 +15,7 @@ import (
 	"github.com/mwqueue/mw/cmd/mw/internal/console"
 	"github.com/mwqueue/mw/cmd/mw/internal/foreground"
 	"github.com/mwqueue/mw/cmd/mw/internal/view"
+	"github.com/mwqueue/mw/internal/ops"
 	"github.com/mwqueue/mw/submit"
 	"github.com/mwqueue/mw/task"
 	"github.com/mwqueue/mw/task/array"
@@ -58,7 +57,7 @@ Examples:
 			if c.NArg() > 1 {
 				return cmdline.Usagef(c, "results takes one id, got %q too", c.Args().Get(1))
 			}
-			if named, err := forElements(c, func(_ *submit.Client, e chosenElements) error { return e.results(c, format) }); named {
+			if named, err := forElements(c, func(e chosenElements) error { return e.results(c, format) }); named {
 				return err
 			}
 			chosen, client, err := sel.open(c)
@@ -66,39 +65,34 @@ Examples:
 				return err
 			}
 			defer client.Close()
-			if len(chosen.ids) > 1 && c.String("output") != "" {
-				return cmdline.Usagef(c, "--output is about the elements of one task, and %d match", len(chosen.ids))
+			if len(chosen.IDs) > 1 && c.String("output") != "" {
+				return cmdline.Usagef(c, "--output is about the elements of one task, and %d match", len(chosen.IDs))
 			}
 			show := func(id task.ID) error { return showResults(c, client, id, format) }
-			if !chosen.matched {
-				return show(chosen.ids[0])
+			if !chosen.Matched {
+				return show(chosen.IDs[0])
 			}
-			return forEach(c, chosen.ids, show)
+			return forEach(c, chosen.IDs, show)
 		},
 	}
 }
 
-func showResults(c *cli.Context, client *submit.Client, id task.ID, format string) error {
-	if e, err := allElements(c, client, id); err == nil {
-		return e.results(c, format)
+func showResults(c *cli.Context, client ops.Queue, id task.ID, format string) error {
+	if s, err := client.Select(c.Context, id); err == nil {
+		return chosenElements{s, client}.results(c, format)
 	} else if !errors.Is(err, submit.ErrNoArray) && !errors.Is(err, submit.ErrNoTask) {
 		return err
 	}
 	if c.String("output") != "" {
 		return cmdline.Usagef(c, "%s is one command, so its result is printed as it is: leave out --output", id)
 	}
-	r, err := client.Handle(id).Result(c.Context)
-	switch {
-	case errors.Is(err, submit.ErrNotEnded):
-		return &cmdline.Failure{Err: fmt.Errorf("%s has not ended", id), Code: 1}
-	case err != nil:
-		return err
-	case len(r.Last.Elements) > 0:
-		return &cmdline.Failure{Err: fmt.Errorf("%s ended long ago, and its elements are not kept any more", id), Code: 1}
-	case r.Last.ResultBytes > 0:
-		return fmt.Errorf("the result of %s had %d bytes, and the history keeps only short ones", id, r.Last.ResultBytes)
+	result, err := client.ResultValue(c.Context, id)
+	if errors.Is(err, submit.ErrNotEnded) || errors.Is(err, ops.ErrElementsGone) {
+		return &cmdline.Failure{Err: err, Code: 1}
 	}
-	_, err = c.App.Writer.Write(r.Last.Result)
+	if err == nil {
+		_, err = c.App.Writer.Write(result)
+	}
 	return err
 }
 
@@ -108,18 +102,6 @@ var resultFormats = []string{"table", "csv", "tsv", "json", "jsonl", "id"}
 // maxTableRows is how many elements a table for people has: its columns are as wide as their widest cells, so all
 // of it is in memory.
 const maxTableRows = 1000
-
-// resultRow is an element as "mw results" shows it.
-type resultRow struct {
-	ID      string          `json:"id"`
-	Element int             `json:"element"`
-	Value   json.RawMessage `json:"value,omitempty"`
-	State   string          `json:"state"`
-	Exit    *int            `json:"exit,omitempty"`
-	Seconds *float64        `json:"seconds,omitempty"`
-	Worker  string          `json:"worker,omitempty"`
-	Result  task.Tail       `json:"result,omitempty"`
-}
 
 // results prints a row for each of the elements.
 func (e chosenElements) results(c *cli.Context, format string) error {
@@ -135,7 +117,7 @@ func (e chosenElements) results(c *cli.Context, format string) error {
 	case "table":
 		err = r.table(c)
 	default:
-		l := cmdline.Listing[resultRow]{ID: func(r resultRow) string { return r.ID }, JSON: func(r resultRow) any { return r }}
+		l := cmdline.Listing[ops.ElementResult]{ID: func(r ops.ElementResult) string { return r.ID }, JSON: func(r ops.ElementResult) any { return r }}
 		err = l.PrintAs(c, format, r.all(c.Context))
 	}
 	if err != nil {
@@ -162,11 +144,14 @@ type rowReader struct {
 var errEnough = errors.New("enough")
 
 // all yields each row as it comes. An error is the last.
-func (r *rowReader) all(ctx context.Context) iter.Seq2[resultRow, error] {
-	return func(yield func(resultRow, error) bool) {
+func (r *rowReader) all(ctx context.Context) iter.Seq2[ops.ElementResult, error] {
+	return func(yield func(ops.ElementResult, error) bool) {
 		stopped := false
-		err := r.Rows(ctx, r.progress, r.some, func(row submit.Row) error {
-			if stopped = !yield(r.row(row), nil); stopped {
+		err := r.client.ElementResults(ctx, r.Selection, func(row ops.ElementResult) error {
+			if row.RecordMissing() {
+				r.unknown++
+			}
+			if stopped = !yield(row, nil); stopped {
 				return errEnough
 			}
 			return nil
@@ -176,29 +161,14 @@ func (r *rowReader) all(ctx context.Context) iter.Seq2[resultRow, error] {
 		case errors.Is(err, submit.ErrNoRecords):
 			r.unasked = err
 		default:
-			yield(resultRow{}, err)
+			yield(ops.ElementResult{}, err)
 		}
 	}
 }
 
-func (r *rowReader) row(from submit.Row) resultRow {
-	row := resultRow{
-		ID: r.name(array.Range{First: from.Position, Last: from.Position}), Element: r.Spec.Array.Number(from.Position),
-		Value: from.Value, State: cmp.Or(string(from.Status), submit.StateWaiting), Result: from.Result,
-	}
-	switch last := from.Record; {
-	case last != nil:
-		row.Exit, row.Worker = view.ExitCode(*last), last.Worker
-		row.Seconds = new(math.Round(last.Ended.Sub(last.Started).Seconds()*1000) / 1000)
-	case from.Status == task.StatusDone, from.Status == task.StatusFailed, from.Status == task.StatusTimedOut:
-		r.unknown++
-	}
-	return row
-}
-
-// cells returns the row as cells with their names. If a column of the values is called like one of ours, that
+// resultCells returns the row as cells with their names. If a column of the values is called like one of ours, that
 // has mw_ before its name.
-func (r resultRow) cells() (names, cells []string, err error) {
+func resultCells(r ops.ElementResult) (names, cells []string, err error) {
 	names, cells, err = array.Columns(r.Value)
 	own := []string{"element", "state", "exit", "seconds", "worker", "result"}
 	for i, name := range own {
@@ -206,26 +176,23 @@ func (r resultRow) cells() (names, cells []string, err error) {
 			own[i] = "mw_" + name
 		}
 	}
-	exit, seconds := "", ""
-	if r.Exit != nil {
-		exit = strconv.Itoa(*r.Exit)
-	}
+	seconds := ""
 	if r.Seconds != nil {
 		seconds = strconv.FormatFloat(*r.Seconds, 'f', 3, 64)
 	}
 	names = slices.Concat(own[:1], names, own[1:])
-	cells = slices.Concat([]string{strconv.Itoa(r.Element)}, cells, []string{r.State, exit, seconds, r.Worker, strings.TrimRight(string(r.Result), "\r\n")})
+	cells = slices.Concat([]string{strconv.Itoa(r.Element)}, cells, []string{r.State, view.ExitText(r.Exit), seconds, r.Worker, strings.TrimRight(string(r.Result), "\r\n")})
 	return names, cells, err
 }
 
 // cellsOf yields the names of the columns, and then the cells of each row. All rows have the columns of the first.
-func cellsOf(rows iter.Seq2[resultRow, error]) iter.Seq2[[]string, error] {
+func cellsOf(rows iter.Seq2[ops.ElementResult, error]) iter.Seq2[[]string, error] {
 	return func(yield func([]string, error) bool) {
 		var columns []string
 		for r, err := range rows {
 			var names, cells []string
 			if err == nil {
-				names, cells, err = r.cells()
+				names, cells, err = resultCells(r)
 			}
 			switch {
 			case err != nil:
@@ -275,14 +242,8 @@ func asTexts(cells []string) []string {
 
 // table prints the first rows for people.
 func (r *rowReader) table(c *cli.Context) error {
-	all, left := foreground.CountElements(r.some), maxTableRows
-	for i, some := range r.some {
-		if r.some[i].Last = min(some.Last, some.First+left-1); some.Len() >= left {
-			r.some = r.some[:i+1]
-			break
-		}
-		left -= some.Len()
-	}
+	all := ops.Count(r.Ranges)
+	r.Selection = r.Head(maxTableRows)
 	l := cmdline.Listing[[]string]{Cells: func(cells []string) []string { return cells }, Truncate: true}
 	for cells, err := range cellsOf(r.all(c.Context)) {
 		switch {

@@ -14,6 +14,7 @@ import (
 	"github.com/mwqueue/mw/cmd/mw/internal/connect"
 	"github.com/mwqueue/mw/cmd/mw/internal/console"
 	"github.com/mwqueue/mw/cmd/mw/internal/view"
+	"github.com/mwqueue/mw/internal/ops"
 	"github.com/mwqueue/mw/submit"
 	"github.com/mwqueue/mw/task"
 	"github.com/urfave/cli/v2"
@@ -65,21 +66,20 @@ const filterCategory = "In place of IDs, for all tasks that match"
 
 // A selection is the tasks that a command is for.
 type selection struct {
-	ids     []task.ID           // as they were given, or those that match, the newest first
-	matched bool                // filters chose them, and there may be none
+	ops.Targets
 	retried map[task.ID]task.ID // what those that match were submitted again as, if they were
 }
 
 // open connects for the tasks that the arguments name, or that the filters match. The caller
 // closes the client.
-func (s selector) open(c *cli.Context) (selection, *submit.Client, error) {
+func (s selector) open(c *cli.Context) (selection, ops.Queue, error) {
 	if len(c.StringSlice("state")) == 0 && !c.IsSet("name") && !c.IsSet("queue") && !c.Bool("all") {
 		most := 0
 		if s.one {
 			most = 1
 		}
 		ids, client, err := openTasks(c, most)
-		return selection{ids: ids}, client, err
+		return selection{Targets: ops.Targets{IDs: ids}}, client, err
 	}
 	if c.Args().Present() {
 		return selection{}, nil, cmdline.Usagef(c, "give ids or filters, not both: got %q too", c.Args().First())
@@ -102,13 +102,13 @@ func (s selector) open(c *cli.Context) (selection, *submit.Client, error) {
 	if err != nil {
 		return selection{}, nil, err
 	}
-	chosen := selection{matched: true, retried: make(map[task.ID]task.ID)}
+	chosen := selection{Targets: ops.Targets{Matched: true}, retried: make(map[task.ID]task.ID)}
 	for t, err := range client.All(c.Context, q) {
 		if err != nil {
 			client.Close()
 			return selection{}, nil, err
 		}
-		chosen.ids = append(chosen.ids, t.ID)
+		chosen.IDs = append(chosen.IDs, t.ID)
 		if t.RetriedAs != "" {
 			chosen.retried[t.ID] = t.RetriedAs
 		}
@@ -117,7 +117,7 @@ func (s selector) open(c *cli.Context) (selection, *submit.Client, error) {
 	if !c.Bool("yes") && term.IsTerminal(int(os.Stdin.Fd())) && term.IsTerminal(int(os.Stderr.Fd())) {
 		person = os.Stdin
 	}
-	if err := s.confirm(c.Context, len(chosen.ids), person); err != nil {
+	if err := s.confirm(c.Context, len(chosen.IDs), person); err != nil {
 		client.Close()
 		return selection{}, nil, err
 	}

@@ -1,7 +1,6 @@
 package taskcmd
 
 import (
-	"context"
 	"encoding/json"
 	"fmt"
 	"io"
@@ -15,8 +14,8 @@ import (
 	"github.com/mwqueue/mw/cmd/mw/internal/connect"
 	"github.com/mwqueue/mw/cmd/mw/internal/console"
 	"github.com/mwqueue/mw/cmd/mw/internal/view"
+	"github.com/mwqueue/mw/internal/ops"
 	"github.com/mwqueue/mw/jobscript"
-	"github.com/mwqueue/mw/submit"
 	"github.com/mwqueue/mw/task"
 	"github.com/urfave/cli/v2"
 )
@@ -43,7 +42,7 @@ Examples:
 			if err := cmdline.CheckOutput(c); err != nil {
 				return err
 			}
-			if named, err := forElements(c, func(_ *submit.Client, e chosenElements) error { return e.status(c) }); named {
+			if named, err := forElements(c, func(e chosenElements) error { return e.status(c) }); named {
 				return err
 			}
 			chosen, client, err := sel.open(c)
@@ -51,88 +50,65 @@ Examples:
 				return err
 			}
 			defer client.Close()
-			if !chosen.matched {
-				return showStatus(c, client, chosen.ids[0], client.Retry)
+			if !chosen.Matched {
+				return showStatus(c, client, chosen, chosen.IDs[0])
 			}
-			if cmdline.IsTableOutput(c) && len(chosen.ids) > maxStatuses {
+			if cmdline.IsTableOutput(c) && len(chosen.IDs) > maxStatuses {
 				return summarize(c, client)
 			}
-			retry := func(_ context.Context, id task.ID) (task.ID, error) { return chosen.retried[id], nil }
 			after := false
-			return forEach(c, chosen.ids, func(id task.ID) error {
+			return forEach(c, chosen.IDs, func(id task.ID) error {
 				if after && cmdline.IsTableOutput(c) {
 					fmt.Fprintln(c.App.Writer)
 				}
 				after = true
-				return showStatus(c, client, id, retry)
+				return showStatus(c, client, chosen, id)
 			})
 		},
 	}
 }
 
-// showStatus prints all about a task. retry says what it was submitted again as.
-func showStatus(c *cli.Context, client *submit.Client, id task.ID, retry func(context.Context, task.ID) (task.ID, error)) error {
-	t, attempts, err := client.Task(c.Context, id)
+// showStatus prints the details of one of the chosen tasks.
+func showStatus(c *cli.Context, client ops.Queue, chosen selection, id task.ID) error {
+	script := c.Bool("script")
+	t, err := client.Describe(c.Context, id, ops.Lookups{Retry: !script && !chosen.Matched, Pending: !script})
 	if err != nil {
 		return err
 	}
-	if c.Bool("script") {
-		return printScript(c, t)
+	if script {
+		return printScript(c, t.Task)
 	}
-	cur, err := findCurrent(c.Context, client, t)
-	if err != nil {
-		return err
+	if chosen.Matched && t.Group != ops.GroupDone { // The listing has already found the retry.
+		t.RetriedAs = chosen.retried[id]
 	}
-	if !t.Ended.IsZero() && t.State != string(task.StatusDone) {
-		if t.RetriedAs, err = retry(c.Context, t.ID); err != nil {
-			return err
-		}
-	}
-	why, before, err := whyWaits(c.Context, client, t)
-	if err != nil {
-		return err
-	}
-	failures, err := findFailures(c, client, t)
+	failures, err := findFailures(c, client, t.Task)
 	if err != nil {
 		return err
 	}
 	switch cmdline.Global(c, "output") {
 	case "json", "jsonl":
-		j := newStatusJSON(t, attempts, cur, c.Bool("env"))
-		j.Failures = failures.json()
-		j.Why = why
-		return json.NewEncoder(c.App.Writer).Encode(j)
+		return json.NewEncoder(c.App.Writer).Encode(statusJSON{view.NewTaskJSON(t.Task, c.Bool("env")), t.Runs, t.Current, failures, mainReason(t), t.Hook})
 	case "id":
 		_, err := fmt.Fprintln(c.App.Writer, t.ID)
 		return err
 	}
-	if err := printStatus(c.App.Writer, t, attempts, cur, why, before, c.Bool("env")); err != nil {
+	if err := printStatus(c.App.Writer, t, c.Bool("env")); err != nil || failures == nil {
 		return err
 	}
-	return failures.print(c)
+	return printElementFailures(c, id, failures)
 }
 
-// current is the attempt that a worker has now.
-type current struct {
-	submit.Current
-	running bool // it has a slot there
-}
-
-// findCurrent returns the attempt that a worker has now, nil when none has one.
-func findCurrent(ctx context.Context, client *submit.Client, t submit.Task) (*current, error) {
-	if t.State != submit.StateAssigned && t.State != submit.StateCancelling {
-		return nil, nil
+// mainReason formats the most important reason why the task is waiting, if there is any.
+func mainReason(t ops.Details) string {
+	if len(t.Reasons) == 0 {
+		return ""
 	}
-	cur, err := client.Handle(t.ID).Current(ctx)
-	if err != nil || cur.Worker == "" {
-		return nil, err
-	}
-	return &current{Current: cur, running: t.Running || t.State == submit.StateCancelling}, nil
+	return view.ReasonText(t.Reasons[0], time.Now())
 }
 
 // openTasks connects for the tasks that the arguments name, at most n of them unless
 // that is 0. The caller closes the client.
-func openTasks(c *cli.Context, n int) ([]task.ID, *submit.Client, error) {
+func openTasks(c *cli.Context, n int) ([]task.ID, ops.Queue, error) {
 	ids, err := taskIDs(c, n)
 	if err != nil {
 		return nil, nil, err
@@ -200,7 +176,7 @@ func notAnID(c *cli.Context, arg string) error {
 	return &cmdline.Failure{Err: fmt.Errorf("%q is no task id: want 42, task-0000000042 or key=K", arg), Code: cmdline.ExitUsage, Hint: hint}
 }
 
-func printStatus(w io.Writer, t submit.Task, attempts []submit.Attempt, cur *current, why, before string, env bool) error {
+func printStatus(w io.Writer, t ops.Details, env bool) error {
 	tw := tabwriter.NewWriter(w, 0, 0, 2, ' ', 0)
 	field := func(name, value string) {
 		if value != "" {
@@ -208,15 +184,13 @@ func printStatus(w io.Writer, t submit.Task, attempts []submit.Attempt, cur *cur
 		}
 	}
 	field("id", string(t.ID))
-	state := t.State
-	if t.Running {
-		state = submit.StateRunning
+	field("state", console.Abbreviate(t.Phase, 60))
+	field("why", mainReason(t))
+	if t.Before != nil && *t.Before > 0 {
+		field("before it", beforeText(*t.Before, t.Ahead))
 	}
-	field("state", console.Abbreviate(state, 60))
-	field("why", why)
-	field("before it", before)
-	field("elements", view.ElementsText(t))
-	field("command", console.Abbreviate(view.TaskCommand(t), 400))
+	field("elements", view.ElementsText(t.Task))
+	field("command", console.Abbreviate(t.Command, 400))
 	field("dir", console.Abbreviate(t.Spec.Dir, 400))
 	if n := len(t.Spec.Stdin); n > 0 {
 		name := "stdin"
@@ -242,23 +216,21 @@ func printStatus(w io.Writer, t submit.Task, attempts []submit.Attempt, cur *cur
 	}
 	field("submitted", when(t.Submitted))
 	field("ended", when(t.Ended))
-	if at := t.Starts(); !at.IsZero() {
-		field("starts", when(at))
-	}
+	field("starts", when(t.Starts))
 	if t.Ended.IsZero() {
 		field("expires", when(t.Spec.Expires(t.Submitted)))
 	}
 	field("retried as", string(t.RetriedAs))
-	field("on success", view.HookText(t, t.Spec.OnSuccess))
-	field("on failure", view.HookText(t, t.Spec.OnFailure))
+	field("on success", view.HookText(t.Task, t.Spec.OnSuccess))
+	field("on failure", view.HookText(t.Task, t.Spec.OnFailure))
 	field("hook of", string(t.Spec.HookOf))
-	for _, a := range attempts {
+	for _, a := range t.Runs {
 		field("attempt "+strconv.Itoa(a.Number), attemptText(a.Attempt))
 	}
-	if n := len(attempts); n > 0 {
-		field("result", console.Abbreviate(string(attempts[n-1].Result), 400))
+	if n := len(t.Runs); n > 0 {
+		field("result", console.Abbreviate(string(t.Runs[n-1].Result), 400))
 	}
-	if cur != nil {
+	if cur := t.Current; cur != nil {
 		field("attempt "+strconv.Itoa(cur.Number), currentText(*cur, time.Now()))
 	}
 	if p := t.Progress; p != nil {
@@ -268,28 +240,6 @@ func printStatus(w io.Writer, t submit.Task, attempts []submit.Attempt, cur *cur
 		field("runs again", fmt.Sprintf("in %s, at %s", console.FormatUntil(t.Again, now), when(t.Again)))
 	}
 	return tw.Flush()
-}
-
-// whyWaits says why a task waits, and which go before it. Both are "" if it does not wait, or will
-// run in a moment.
-func whyWaits(ctx context.Context, client *submit.Client, t submit.Task) (why, before string, err error) {
-	if t.State != submit.StateWaiting && t.State != submit.StateHeld {
-		return "", "", nil
-	}
-	if view.IsMisnamed(t) {
-		return view.MisnamedText, "", nil
-	}
-	o, err := client.Outlook(ctx, t.ID)
-	if err != nil {
-		return "", "", err
-	}
-	if reasons := o.Reasons(time.Now()); len(reasons) > 0 {
-		why = view.ReasonText(reasons[0])
-	}
-	if o.Before > 0 {
-		before = beforeText(o.Before, o.Next)
-	}
-	return why, before, nil
 }
 
 func when(t time.Time) string {
@@ -318,12 +268,12 @@ func attemptText(a task.Attempt) string {
 }
 
 // currentText tells the attempt that a worker has in one line.
-func currentText(cur current, now time.Time) string {
+func currentText(cur ops.CurrentRun, now time.Time) string {
 	if at := cur.Cancelled; !at.IsZero() {
 		return fmt.Sprintf("being ended by %s, cancelled %s ago, at %s", cur.Worker, console.FormatAge(at, now), when(at))
 	}
 	text := "assigned to " + cur.Worker
-	if cur.running {
+	if cur.Running {
 		text = "running on " + cur.Worker + ", assigned"
 	}
 	return fmt.Sprintf("%s %s ago, at %s", text, console.FormatAge(cur.Assigned, now), when(cur.Assigned))
@@ -332,42 +282,17 @@ func currentText(cur current, now time.Time) string {
 // statusJSON is a task with its attempts as JSON shows it.
 type statusJSON struct {
 	view.TaskJSON
-	Runs    []attemptJSON `json:"runs"`              // one for each finished attempt
-	Current *currentJSON  `json:"current,omitempty"` // the one that a worker has now
+	Runs    []ops.Run       `json:"runs"`              // one for each finished attempt
+	Current *ops.CurrentRun `json:"current,omitempty"` // the one that a worker has now
 
-	Failures *failuresJSON `json:"failures,omitempty"` // of an array's elements
+	Failures *ops.Failures `json:"failures,omitempty"` // of an array's elements
 
 	Why  string  `json:"why,omitempty"`  // it waits, in words
 	Hook task.ID `json:"hook,omitempty"` // that its end has submitted
 }
 
-type currentJSON struct {
-	Number    int       `json:"attempt"`
-	Worker    string    `json:"worker"`
-	Assigned  time.Time `json:"assigned,omitzero"`
-	Cancelled time.Time `json:"cancelled,omitzero"` // in place of assigned, while the worker ends it
-	Running   bool      `json:"running"`            // false: it waits for a slot there
-}
-
-type attemptJSON struct {
-	Number int `json:"attempt"`
-	task.Attempt
-	Exit *int `json:"exit,omitempty"` // in place of the record's, see exited
-}
-
-func newStatusJSON(t submit.Task, attempts []submit.Attempt, cur *current, env bool) statusJSON {
-	j := statusJSON{TaskJSON: view.NewTaskJSON(t, env), Runs: []attemptJSON{}, Hook: t.Hook}
-	for _, a := range attempts {
-		j.Runs = append(j.Runs, attemptJSON{Number: a.Number, Attempt: a.Attempt, Exit: view.ExitCode(a.Attempt)})
-	}
-	if cur != nil {
-		j.Current = &currentJSON{Number: cur.Number, Worker: cur.Worker, Assigned: cur.Assigned.UTC(), Cancelled: cur.Cancelled.UTC(), Running: cur.running}
-	}
-	return j
-}
-
 // printScript prints the script that a task runs, as it was sent.
-func printScript(c *cli.Context, t submit.Task) error {
+func printScript(c *cli.Context, t ops.Task) error {
 	if t.SpecGone {
 		return fmt.Errorf("submit: %s: the history does not keep commands of more than 2 KiB", t.ID)
 	}

@@ -13,6 +13,7 @@ import (
 	"github.com/mwqueue/mw/cmd/mw/internal/cmdline"
 	"github.com/mwqueue/mw/cmd/mw/internal/console"
 	"github.com/mwqueue/mw/cmd/mw/internal/view"
+	"github.com/mwqueue/mw/internal/ops"
 	"github.com/mwqueue/mw/submit"
 	"github.com/mwqueue/mw/task"
 	"github.com/mwqueue/mw/task/array"
@@ -39,7 +40,7 @@ type digest struct {
 }
 
 // summarize shows how many of the tasks that match are in which state, and the commonest failures.
-func summarize(c *cli.Context, client *submit.Client) error {
+func summarize(c *cli.Context, client ops.Queue) error {
 	q, err := parseFilters(c, view.States)
 	if err != nil {
 		return err
@@ -55,16 +56,13 @@ func summarize(c *cli.Context, client *submit.Client) error {
 	return d.print(c)
 }
 
-func (d *digest) add(t submit.Task) {
-	state := t.State
-	switch {
-	case t.Running:
-		state = submit.StateRunning
-	case t.Retried():
-		state = submit.StateRetried
+func (d *digest) add(t ops.Task) {
+	if t.Group == ops.GroupRetried {
+		d.states[submit.StateRetried]++
+	} else {
+		d.states[t.Phase]++
 	}
-	d.states[state]++
-	if t.Ended.IsZero() || t.Retried() || !task.Status(t.State).IsFailure() {
+	if t.Group != ops.GroupFailed {
 		return
 	}
 	d.failed++
@@ -155,57 +153,34 @@ func typedFilters(c *cli.Context) (text string) {
 	return cmp.Or(text, " --all")
 }
 
-// foundFailures is why elements of an array have failed; nil: none has, or the task is no array.
-type foundFailures struct {
-	submit.Failures
-	a *submit.Array
-}
-
-// findFailures asks the workers. What they do not answer is said.
-func findFailures(c *cli.Context, client *submit.Client, t submit.Task) (*foundFailures, error) {
+// findFailures returns why elements of an array failed, or nil if there are no such failures. It
+// prints a warning if a worker cannot be reached.
+func findFailures(c *cli.Context, client ops.Queue, t ops.Task) (*ops.Failures, error) {
 	if t.Elements == nil || t.Elements.Failures() == 0 || cmdline.Global(c, "output") == "id" {
 		return nil, nil
 	}
-	a, err := client.Array(c.Context, t.ID)
-	if errors.Is(err, submit.ErrNoTask) { // of an old one only the counts are left
+	f, err := client.ElementFailures(c.Context, t.ID)
+	switch {
+	case f == nil && errors.Is(err, submit.ErrNoTask): // The history keeps only an array's counts.
 		return nil, nil
-	}
-	if err != nil {
-		return nil, err
-	}
-	f, err := a.Failures(c.Context)
-	if err != nil && c.Context.Err() != nil {
-		return nil, err
-	}
-	if err != nil {
+	case err != nil && f != nil && c.Context.Err() == nil:
 		console.Notef("%s", cmdline.ErrorText(err))
+		return f, nil
 	}
-	return &foundFailures{f, a}, nil
+	return f, err
 }
 
-const (
-	// maxRanges is how many elements or ranges of them are named for one way to fail, and maxRangesJSON for programs.
-	maxRanges, maxRangesJSON = 5, 1000
-)
-
-// names returns elements as people write them, and whether these are all of them.
-func (f *foundFailures) names(of submit.Failure, most int) (names []string, all bool) {
-	e := chosenElements{Array: f.a}
-	for _, r := range of.Elements[:min(len(of.Elements), most)] {
-		names = append(names, e.name(r))
-	}
-	return names, len(of.Elements) <= most
-}
-
-// elements returns the first elements as one word, which commands take, and whether these are all of them.
-func (f *foundFailures) elements(of submit.Failure) (text string, all bool) {
-	names, all := f.names(of, maxRanges)
-	for i := range names {
-		if i > 0 { // the first has the task
-			names[i] = names[i][strings.IndexByte(names[i], '.')+1:]
+// firstRanges joins the first few ranges of a group into one argument, such as 42.1,5-9. It also
+// reports whether the argument covers the whole group.
+func firstRanges(g ops.FailureGroup) (text string, all bool) {
+	const maxRanges = 5
+	for i, name := range g.Elements[:min(len(g.Elements), maxRanges)] {
+		if i > 0 { // Only the first range has the task ID.
+			name = "," + name[strings.IndexByte(name, '.')+1:]
 		}
+		text += name
 	}
-	return strings.Join(names, ","), all
+	return text, len(g.Elements) <= maxRanges
 }
 
 // firstNames returns as many of the names as have room in a column.
@@ -220,34 +195,6 @@ func firstNames(text string, all bool) string {
 		}
 	}
 	return text + ",…"
-}
-
-// failureRow is one way to fail.
-type failureRow struct {
-	Count    int      `json:"count"`
-	How      string   `json:"how"`
-	Exit     int      `json:"exit,omitempty"`
-	Text     string   `json:"text,omitempty"` // the last line on stderr; {} stands for the element's value
-	Elements []string `json:"elements"`       // the first 1,000 ranges
-}
-
-type failuresJSON struct {
-	Failed int          `json:"failed"` // elements
-	Looked int          `json:"looked"` // at so many of them
-	Ways   []failureRow `json:"ways"`   // the commonest first, at most 100
-	Others int          `json:"others"` // of those that were looked at, so many failed in further ways
-}
-
-func (f *foundFailures) json() *failuresJSON {
-	if f == nil {
-		return nil
-	}
-	j := &failuresJSON{Failed: f.Failed, Looked: f.Looked, Others: f.Others}
-	for _, way := range f.Ways {
-		names, _ := f.names(way, maxRangesJSON)
-		j.Ways = append(j.Ways, failureRow{way.Count(), way.How, way.Exit, way.Text, names})
-	}
-	return j
 }
 
 // failedAlike are tasks, or elements, that have failed in the same way.
@@ -275,15 +222,12 @@ func printFailures(c *cli.Context, which string, rows []failedAlike) error {
 	}.Print(c)
 }
 
-// print shows a table of the ways to fail, and what runs the elements again.
-func (f *foundFailures) print(c *cli.Context) error {
-	if f == nil {
-		return nil
-	}
+// printElementFailures prints the failure groups of an array, and the command that retries them.
+func printElementFailures(c *cli.Context, id task.ID, f *ops.Failures) error {
 	out := c.App.Writer
 	var rows []failedAlike
 	for _, way := range f.Ways {
-		rows = append(rows, failedAlike{way.Count(), way.How, firstNames(f.elements(way)), way.Text})
+		rows = append(rows, failedAlike{way.Count, way.How, firstNames(firstRanges(way)), way.Text})
 	}
 	if err := printFailures(c, "ELEMENTS", rows); err != nil {
 		return err
@@ -298,9 +242,9 @@ func (f *foundFailures) print(c *cli.Context) error {
 	case f.Looked < f.Failed:
 		fmt.Fprintf(out, "this is what workers know of %d of the %d that failed\n", f.Looked, f.Failed)
 	}
-	hint := fmt.Sprintf("\"mw retry %s.failed\" runs them again", f.a.ID().Short())
+	hint := fmt.Sprintf("\"mw retry %s.failed\" runs them again", id.Short())
 	if len(f.Ways) > 1 {
-		if text, all := f.elements(f.Ways[0]); all {
+		if text, all := firstRanges(f.Ways[0]); all {
 			hint += fmt.Sprintf(", \"mw retry %s\" only the first", text)
 		}
 	}

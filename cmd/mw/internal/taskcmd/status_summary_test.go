@@ -5,21 +5,23 @@ import (
 	"testing"
 	"time"
 
+	"github.com/mwqueue/mw/internal/ops"
 	"github.com/mwqueue/mw/submit"
 	"github.com/mwqueue/mw/task"
 )
 
 func TestTasksThatFailAlikeAreOneLine(t *testing.T) {
 	d := digest{states: make(map[string]int), ways: make(map[string]*failedAlike)}
+	add := func(t submit.Task) { d.add(ops.NewTask(t, time.Now())) }
 	for i := range 10 {
-		d.add(submit.Task{
+		add(submit.Task{
 			ID: task.Seq(i).TaskID(), State: "failed", Ended: time.Now(), Spec: task.Spec{Shell: fmt.Sprintf("convert '%d.png' out", i)},
 			Last: task.Attempt{Outcome: task.OutcomeFailed, Exit: 1, Stderr: task.Tail(fmt.Sprintf("hm\nconvert: %d.png: bad header\n", i))},
 		})
 	}
-	d.add(submit.Task{ID: "task-0000000010", State: "failed", Ended: time.Now(), RetriedAs: "task-0000000012"})
-	d.add(submit.Task{ID: "task-0000000011", State: "done", Ended: time.Now()})
-	d.add(submit.Task{ID: "task-0000000012", State: "assigned", Running: true})
+	add(submit.Task{ID: "task-0000000010", State: "failed", Ended: time.Now(), RetriedAs: "task-0000000012"})
+	add(submit.Task{ID: "task-0000000011", State: "done", Ended: time.Now()})
+	add(submit.Task{ID: "task-0000000012", State: "assigned", Running: true})
 	if got, want := fmt.Sprint(d.states), "map[done:1 failed:10 retried:1 running:1]"; got != want {
 		t.Errorf("states = %s, want %s", got, want)
 	}

@@ -10,6 +10,7 @@ import (
 	"github.com/mwqueue/mw/cmd/mw/internal/cmdline"
 	"github.com/mwqueue/mw/cmd/mw/internal/console"
 	"github.com/mwqueue/mw/cmd/mw/internal/view"
+	"github.com/mwqueue/mw/internal/ops"
 	"github.com/mwqueue/mw/submit"
 	"github.com/mwqueue/mw/task"
 )
@@ -33,11 +34,15 @@ func TestNothingOfAZnodeCommandsTheTerminal(t *testing.T) {
 		print func(*strings.Builder) error
 		lines int
 	}{
-		{name: "ps", lines: 2, print: func(b *strings.Builder) error { return taskListing([]submit.Task{listed}, false).Table(b) }},
-		{name: "workers", lines: 2, print: func(b *strings.Builder) error { return view.WorkerListing([]submit.Worker{worker}).Table(b) }},
+		{name: "ps", lines: 2, print: func(b *strings.Builder) error {
+			return taskListing([]ops.Task{ops.NewTask(listed, now)}, false).Table(b)
+		}},
+		{name: "workers", lines: 2, print: func(b *strings.Builder) error {
+			return view.WorkerListing([]ops.Worker{ops.NewWorker(worker)}).Table(b)
+		}},
 		{name: "status", lines: 9, print: func(b *strings.Builder) error {
-			cur := &current{Current: submit.Current{Number: 2, Worker: evil, Assigned: now}, running: true}
-			return printStatus(b, listed, []submit.Attempt{{Number: 1, Attempt: attempt}}, cur, "", "", true)
+			cur := &ops.CurrentRun{Number: 2, Worker: evil, Assigned: now, Running: true}
+			return printStatus(b, ops.Details{Task: ops.NewTask(listed, now), Runs: []ops.Run{{Number: 1, Attempt: attempt}}, Current: cur}, true)
 		}},
 		{name: "an error", lines: 1, print: func(b *strings.Builder) error {
 			cmdline.ReportError(b, t.Context(), errors.New("x: "+evil))
@@ -61,7 +66,7 @@ func TestNothingOfAZnodeCommandsTheTerminal(t *testing.T) {
 }
 
 func TestAttemptsAreShownWhereThereWasMoreThanOne(t *testing.T) {
-	tasks := []submit.Task{{ID: "task-0000000001", Attempts: 1}, {ID: "task-0000000002", Attempts: 1}}
+	tasks := []ops.Task{{TaskStatus: ops.TaskStatus{ID: "task-0000000001", Attempts: 1}}, {TaskStatus: ops.TaskStatus{ID: "task-0000000002", Attempts: 1}}}
 	for _, several := range []bool{false, true} {
 		if several {
 			tasks[0].Attempts = 17
@@ -85,7 +90,7 @@ func TestTimesAreShownWithTheirZone(t *testing.T) {
 	}
 }
 
-// An attempt that was cancelled or lost did not exit, least of all with 0.
+// An attempt that was interrupted, lost, or cancelled before its command exited has no exit code.
 func TestJSONHasAnExitCodeOnlyOfWhatExited(t *testing.T) {
 	tests := []struct {
 		last  task.Attempt
@@ -97,14 +102,15 @@ func TestJSONHasAnExitCodeOnlyOfWhatExited(t *testing.T) {
 		{last: task.Attempt{Outcome: task.OutcomeFailed, Error: "of a handler"}, state: task.StatusFailed},
 		{last: task.Attempt{Outcome: task.OutcomeTimedOut, Exit: 143}, state: task.StatusTimedOut, want: `"exit":143`},
 		{last: task.Attempt{Outcome: task.OutcomeCancelled}, state: task.StatusCancelled},
+		{last: task.Attempt{Outcome: task.OutcomeCancelled, Exit: 7}, state: task.StatusCancelled, want: `"exit":7`},
 		{last: task.Attempt{Outcome: task.OutcomeInterrupted, Exit: 143}, state: task.StatusCancelled},
 		{last: task.Attempt{Outcome: task.OutcomeLost}, state: task.StatusDead},
 		{state: task.StatusCancelled},
 	}
 	for _, tt := range tests {
 		listed := submit.Task{ID: "task-0000000000", State: string(tt.state), Attempts: 1, Ended: time.Now(), Last: tt.last}
-		attempts := []submit.Attempt{{Number: 1, Attempt: tt.last}}
-		for _, v := range []any{view.NewTaskJSON(listed, false), newStatusJSON(listed, attempts, nil, false).Runs} {
+		run := ops.NewRun(submit.Attempt{Number: 1, Attempt: tt.last})
+		for _, v := range []any{view.NewTaskJSON(ops.NewTask(listed, time.Now()), false), run} {
 			text, err := json.Marshal(v)
 			if err != nil {
 				t.Fatal(err)

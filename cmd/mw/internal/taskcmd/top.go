@@ -15,6 +15,7 @@ import (
 	"github.com/mwqueue/mw/cmd/mw/internal/console"
 	"github.com/mwqueue/mw/cmd/mw/internal/interrupt"
 	"github.com/mwqueue/mw/cmd/mw/internal/view"
+	"github.com/mwqueue/mw/internal/ops"
 	"github.com/mwqueue/mw/submit"
 	"github.com/mwqueue/mw/task"
 	"github.com/mwqueue/mw/top"
@@ -94,13 +95,13 @@ const (
 
 // A watched is the queue that "mw top" shows.
 type watched struct {
-	client  *submit.Client
-	monitor *submit.Monitor
+	client  ops.Queue
+	monitor ops.Monitor
 	servers string
 	looked  bool
 }
 
-func newWatched(client *submit.Client, servers string) *watched {
+func newWatched(client ops.Queue, servers string) *watched {
 	return &watched{client: client, monitor: client.Monitor(), servers: servers}
 }
 
@@ -150,7 +151,7 @@ const topPatience = 10 * time.Second
 func (w *watched) look(ctx context.Context) (top.Data, error) {
 	ctx, cancel := context.WithTimeoutCause(ctx, topPatience, fmt.Errorf("no answer within %s", topPatience))
 	defer cancel()
-	o, err := w.monitor.Look(ctx)
+	o, err := w.monitor(ctx)
 	if err != nil {
 		return top.Data{}, fmt.Errorf("%s", cmdline.ErrorText(err))
 	}
@@ -160,14 +161,13 @@ func (w *watched) look(ctx context.Context) (top.Data, error) {
 	return d, nil
 }
 
-func topData(o submit.Overview, servers string, now time.Time) top.Data {
+func topData(o ops.Overview, servers string, now time.Time) top.Data {
 	d := top.Data{Title: "mw top   " + servers + "   " + now.Format("15:04:05"), Sheets: make([]top.Rows, topQueues+1)}
 	if !o.Leads {
 		d.Title += "   no master leads: nothing starts (mw master)"
 	}
-	open := view.Unfinished(o.Tasks)
 	for _, t := range o.Tasks {
-		sheet, row := topTask(t, open, now)
+		sheet, row := topTask(t, now)
 		d.Sheets[sheet].All = append(d.Sheets[sheet].All, row)
 		if sheet == topFailed {
 			d.Sheets[topEnded].All = append(d.Sheets[topEnded].All, row)
@@ -176,7 +176,7 @@ func topData(o submit.Overview, servers string, now time.Time) top.Data {
 	d.Meter.Name = "slots"
 	for _, worker := range o.Workers {
 		d.Meter.All += worker.Slots
-		d.Meter.Used += min(worker.Slots, len(worker.Assigned))
+		d.Meter.Used += min(worker.Slots, len(worker.Tasks))
 		d.Sheets[topWorkers].All = append(d.Sheets[topWorkers].All, topWorker(worker, now))
 	}
 	waiting := &d.Sheets[topWaiting]
@@ -194,7 +194,7 @@ func topData(o submit.Overview, servers string, now time.Time) top.Data {
 }
 
 // topRates says how many tasks end.
-func topRates(o submit.Overview) []string {
+func topRates(o ops.Overview) []string {
 	failed := fmt.Sprint(o.Failed)
 	if o.Unread > 0 {
 		failed = "at least " + failed
@@ -207,9 +207,9 @@ func topRates(o submit.Overview) []string {
 }
 
 // topTask returns a task as a row, and of which table.
-func topTask(t submit.Task, open map[task.ID]bool, now time.Time) (sheet int, row top.Row) {
+func topTask(t ops.Task, now time.Time) (sheet int, row top.Row) {
 	n, _ := t.ID.Seq()
-	row = top.Row{ID: string(t.ID), Name: "task " + t.ID.Short(), About: view.TaskCommand(t), Words: t.Spec.QueueName() + " " + t.Worker}
+	row = top.Row{ID: string(t.ID), Name: "task " + t.ID.Short(), About: t.Command, Words: t.Spec.QueueName() + " " + t.Worker}
 	text := func(text string) { row.Cells = append(row.Cells, top.Cell{Text: text}) }
 	number := func(text string, order float64) { row.Cells = append(row.Cells, top.Cell{Text: text, Order: order}) }
 	since := func(at time.Time) { number(console.FormatAge(at, now), now.Sub(at).Seconds()) }
@@ -222,11 +222,11 @@ func topTask(t submit.Task, open map[task.ID]bool, now time.Time) (sheet int, ro
 			tries = strconv.Itoa(t.Attempts)
 		}
 		sheet = topEnded
-		if task.Status(t.State).IsFailure() && !t.Retried() {
+		if t.Group == ops.GroupFailed {
 			sheet, row.Bad = topFailed, true
 		}
 		text(state)
-		text(view.ExitText(t))
+		text(view.ExitText(t.Exit))
 		since(t.Ended)
 		if d := t.Last.Ended.Sub(t.Last.Started); t.Last.Started.IsZero() || d < 0 {
 			text("")
@@ -241,7 +241,7 @@ func topTask(t submit.Task, open map[task.ID]bool, now time.Time) (sheet int, ro
 	case t.Attempts > 0:
 		tries = strconv.Itoa(t.Attempts + 1)
 	}
-	if t.State == submit.StateAssigned || t.State == submit.StateCancelling {
+	if t.Group == ops.GroupActive {
 		text(strings.TrimPrefix(state, submit.StateRunning))
 		began := t.Assigned
 		if t.Progress != nil && !t.Progress.Started.IsZero() {
@@ -272,7 +272,7 @@ func topTask(t submit.Task, open map[task.ID]bool, now time.Time) (sheet int, ro
 		}
 		return topRunning, row
 	}
-	text(view.BlockedText(t, open, state))
+	text(state)
 	since(t.Submitted)
 	priority := ""
 	if t.Spec.Priority != 0 {
@@ -286,7 +286,7 @@ func topTask(t submit.Task, open map[task.ID]bool, now time.Time) (sheet int, ro
 }
 
 // topProgress returns which part of a task is done, if that is known.
-func topProgress(t submit.Task) (part float64, said bool) {
+func topProgress(t ops.Task) (part float64, said bool) {
 	switch {
 	case t.Elements != nil && t.Elements.All() > 0:
 		return 1 - float64(t.Elements.Left)/float64(t.Elements.All()), true
@@ -302,34 +302,31 @@ func gauge(part float64, columns int) string {
 	return "[" + strings.Repeat("=", n) + strings.Repeat(" ", columns-n) + "]"
 }
 
-func topWorker(w submit.Worker, now time.Time) top.Row {
+func topWorker(w ops.Worker, now time.Time) top.Row {
 	used := 0.0
 	if w.Slots > 0 {
-		used = min(1, float64(len(w.Assigned))/float64(w.Slots))
+		used = min(1, float64(len(w.Tasks))/float64(w.Slots))
 	}
 	host := w.Host
 	if host == task.InstanceName(w.Instance) {
 		host = ""
 	}
 	age := top.Cell{}
-	if w.Alive {
+	if w.State != ops.WorkerGone {
 		age = top.Cell{Text: console.FormatAge(w.Since, now), Order: now.Sub(w.Since).Seconds()}
 	}
 	return top.Row{
-		ID: w.Instance, Name: "worker " + w.Instance, Bad: !w.Alive,
+		ID: w.Instance, Name: "worker " + w.Instance, Bad: w.State == ops.WorkerGone,
 		Cells: []top.Cell{
-			{Text: w.Instance}, {Text: view.WorkerState(w)}, {Text: strconv.Itoa(len(w.Assigned)), Order: float64(len(w.Assigned))},
+			{Text: w.Instance}, {Text: w.State}, {Text: strconv.Itoa(len(w.Tasks)), Order: float64(len(w.Tasks))},
 			{Text: strconv.Itoa(w.Slots), Order: float64(w.Slots)}, {Text: gauge(used, 10), Order: used}, age,
 			{Text: host}, {Text: strings.Join(w.Queues, " ")}, {Text: console.FormatPairs(w.Labels)}, {Text: w.Offers.String()},
 		},
 	}
 }
 
-func topQueue(q task.QueueState, counted bool) top.Row {
-	state, limit := "open", top.Cell{Text: "none"}
-	if q.Paused {
-		state = "paused"
-	}
+func topQueue(q ops.QueueInfo, counted bool) top.Row {
+	limit := top.Cell{Text: "none"}
 	if q.Most > 0 {
 		limit = top.Cell{Text: strconv.Itoa(q.Most), Order: float64(q.Most)}
 	}
@@ -341,6 +338,6 @@ func topQueue(q task.QueueState, counted bool) top.Row {
 	}
 	return top.Row{
 		ID: q.Name, Name: "queue " + q.Name,
-		Cells: []top.Cell{{Text: q.Name}, {Text: state}, count(q.Assigned), count(q.Waiting), limit, {Text: strconv.Itoa(q.Share()), Order: float64(q.Share())}},
+		Cells: []top.Cell{{Text: q.Name}, {Text: q.State}, count(q.Assigned), count(q.Waiting), limit, {Text: strconv.Itoa(q.EffectiveWeight), Order: float64(q.EffectiveWeight)}},
 	}
 }

@@ -9,6 +9,7 @@ import (
 
 	"github.com/mwqueue/mw/cmd/mw/internal/cmdline"
 	"github.com/mwqueue/mw/cmd/mw/internal/console"
+	"github.com/mwqueue/mw/internal/ops"
 	"github.com/mwqueue/mw/submit"
 	"github.com/mwqueue/mw/task"
 	"github.com/mwqueue/mw/top"
@@ -57,15 +58,16 @@ func (w *watched) queueActions() []top.Action {
 // output copies what the task prints, until it has ended.
 func (w *watched) output(ctx context.Context, row top.Row, to io.Writer) error {
 	id := task.ID(row.ID)
-	if _, err := w.client.Array(ctx, id); !errors.Is(err, submit.ErrNoArray) {
-		if err != nil {
-			return err
-		}
+	t, err := w.client.Describe(ctx, id, ops.Lookups{})
+	if err != nil {
+		return err
+	}
+	if t.Spec.Array != nil || t.Elements != nil {
 		_, err = fmt.Fprintf(to, "It has many elements: \"mw logs %s\" prints what all have printed, \"mw status %[1]s\" how they ended.\n", id.Short())
 		return err
 	}
 	stdout, stderr := &console.LineWriter{W: to}, &console.LineWriter{W: to} // they meet on one page
-	r, err := w.client.Handle(id).Follow(ctx, submit.Follower{Stdout: stdout, Stderr: stderr, Attempt: func(n int, worker string) {
+	r, err := w.client.Follow(ctx, ops.Ref{ID: id}, submit.Follower{Stdout: stdout, Stderr: stderr, Attempt: func(n int, worker string) {
 		if n > 1 {
 			fmt.Fprintf(to, "--- attempt %d, on %s\n", n, worker)
 		}
@@ -79,7 +81,7 @@ func (w *watched) output(ctx context.Context, row top.Row, to io.Writer) error {
 
 // why says what keeps the task waiting.
 func (w *watched) why(ctx context.Context, row top.Row, to io.Writer) error {
-	o, err := w.client.Outlook(ctx, task.ID(row.ID))
+	o, err := w.client.Explain(ctx, task.ID(row.ID))
 	if err != nil {
 		return err
 	}
@@ -88,23 +90,15 @@ func (w *watched) why(ctx context.Context, row top.Row, to io.Writer) error {
 
 // status tells all about the task, as "mw status" does.
 func (w *watched) status(ctx context.Context, row top.Row, to io.Writer) error {
-	t, attempts, err := w.client.Task(ctx, task.ID(row.ID))
+	t, err := w.client.Describe(ctx, task.ID(row.ID), ops.Lookups{Retry: true, Pending: true})
 	if err != nil {
 		return err
 	}
-	cur, err := findCurrent(ctx, w.client, t)
-	if err != nil {
-		return err
-	}
-	why, before, err := whyWaits(ctx, w.client, t)
-	if err != nil {
-		return err
-	}
-	return printStatus(to, t, attempts, cur, why, before, false)
+	return printStatus(to, t, false)
 }
 
 func (w *watched) cancel(ctx context.Context, row top.Row, to io.Writer) error {
-	err := w.client.Handle(task.ID(row.ID)).Cancel(ctx)
+	err := ops.ControlOne(ctx, w.client, ops.Cancel, task.ID(row.ID))
 	if errors.Is(err, submit.ErrFinal) {
 		return fmt.Errorf("%s has ended already", row.Name)
 	}
@@ -117,25 +111,11 @@ func (w *watched) cancel(ctx context.Context, row top.Row, to io.Writer) error {
 
 // retry submits the command again, as a new task.
 func (w *watched) retry(ctx context.Context, row top.Row, to io.Writer) error {
-	t, _, err := w.client.Task(ctx, task.ID(row.ID))
+	retry, err := ops.RetryOne(ctx, w.client, task.ID(row.ID))
 	if err != nil {
 		return err
 	}
-	if t.Spec.Array != nil {
-		return fmt.Errorf("it has many elements: \"mw retry %s.failed\" repeats those that failed", t.ID.Short())
-	}
-	spec, err := again(t)
-	if err == nil {
-		err = renewAfter(ctx, w.client, &spec, nil)
-	}
-	if err != nil {
-		return err
-	}
-	h, err := w.client.Submit(ctx, spec)
-	if err != nil {
-		return err
-	}
-	_, err = fmt.Fprintf(to, "%s runs again as task %s", row.Name, h.ID().Short())
+	_, err = fmt.Fprintf(to, "%s runs again as task %s", row.Name, retry.ID.Short())
 	return err
 }
 
@@ -147,7 +127,7 @@ func (w *watched) drain(on bool) func(context.Context, top.Row, io.Writer) error
 		}
 		text := "gets tasks again"
 		if on {
-			text = fmt.Sprintf("gets no more tasks; tasks left: %d", len(workers[0].Assigned))
+			text = fmt.Sprintf("gets no more tasks; tasks left: %d", workers[0].Tasks)
 		}
 		_, err = fmt.Fprintf(to, "%s %s", row.Name, text)
 		return err
@@ -156,15 +136,11 @@ func (w *watched) drain(on bool) func(context.Context, top.Row, io.Writer) error
 
 func (w *watched) pause(on bool) func(context.Context, top.Row, io.Writer) error {
 	return func(ctx context.Context, row top.Row, to io.Writer) error {
-		_, err := w.client.SetQueue(ctx, row.ID, func(q *task.Queue) { q.Paused = on })
+		q, err := w.client.UpdateQueue(ctx, row.ID, ops.QueueUpdate{Paused: &on})
 		if err != nil {
 			return err
 		}
-		state := "open"
-		if on {
-			state = "paused"
-		}
-		_, err = fmt.Fprintf(to, "%s is %s", row.Name, state)
+		_, err = fmt.Fprintf(to, "%s is %s", row.Name, q.State)
 		return err
 	}
 }

@@ -6,6 +6,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/mwqueue/mw/internal/ops"
 	"github.com/mwqueue/mw/submit"
 	"github.com/mwqueue/mw/task"
 	"github.com/mwqueue/mw/top"
@@ -17,7 +18,7 @@ func TestTopGoesFromAQueueAndAWorkerToTheirTasks(t *testing.T) {
 	const worker = "render-machine-17.example.com-0a1b2c3d"
 	now := time.Now()
 	s := top.NewScreen((&watched{}).sheets())
-	s.Set(topData(submit.Overview{
+	s.Set(topData(ops.NewOverview(submit.Overview{
 		Leads: true, Counted: true,
 		Tasks: []submit.Task{
 			{ID: "task-0000000002", State: submit.StateWaiting, Submitted: now, Spec: task.Spec{Shell: "echo waits"}},
@@ -25,7 +26,7 @@ func TestTopGoesFromAQueueAndAWorkerToTheirTasks(t *testing.T) {
 		},
 		Workers: []submit.Worker{{Instance: worker, Alive: true, Since: now}},
 		Queues:  []task.QueueState{{Name: task.DefaultQueue, Waiting: 1, Assigned: 1}},
-	}, "", now))
+	}, now), "", now))
 	for _, tt := range []struct{ sheet, want string }{{"6", "echo waits"}, {"5", "echo runs"}} {
 		s.Press(top.Key(tt.sheet))
 		s.Press(top.KeyEnter)

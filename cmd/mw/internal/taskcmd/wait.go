@@ -12,8 +12,9 @@ import (
 	"github.com/mwqueue/mw/cmd/mw/internal/console"
 	"github.com/mwqueue/mw/cmd/mw/internal/foreground"
 	"github.com/mwqueue/mw/cmd/mw/internal/view"
+	"github.com/mwqueue/mw/internal/ops"
 	"github.com/mwqueue/mw/submit"
-	"github.com/mwqueue/mw/task/array"
+	"github.com/mwqueue/mw/task"
 	"github.com/urfave/cli/v2"
 	"golang.org/x/sync/errgroup"
 )
@@ -53,7 +54,7 @@ Examples:
 				ctx, cancel = context.WithTimeoutCause(ctx, d, timeout)
 				defer cancel()
 			}
-			if named, err := forElements(c, func(_ *submit.Client, e chosenElements) error { return e.wait(ctx, c) }); named {
+			if named, err := forElements(c, func(e chosenElements) error { return e.wait(ctx, c) }); named {
 				return err
 			}
 			chosen, client, err := sel.open(c)
@@ -61,20 +62,16 @@ Examples:
 				return err
 			}
 			defer client.Close()
-			ids := chosen.ids
-			if chosen.matched {
+			ids := chosen.IDs
+			if chosen.Matched {
 				slices.Reverse(ids) // the oldest end first
 			}
 			waiting, stop := context.WithCancel(ctx)
 			defer stop()
 			go foreground.HintPendingReason(waiting, client, ids...) // ends with waiting
-			handles := make([]*submit.Handle, len(ids))
-			for i, id := range ids {
-				handles[i] = client.Handle(id)
-			}
 			left := foreground.NewWaitProgress(client, ids)
 			defer left.Show(waiting)()
-			return waitAll(ctx, c, handles, left, chosen.matched || len(ids) > 1)
+			return waitAll(ctx, c, client, ids, left, chosen.Matched || len(ids) > 1)
 		},
 	}
 }
@@ -85,7 +82,7 @@ const maxWaits = 10_000
 
 // waitAll prints each result as it comes and ends with the exit code of the only task, or that
 // of several.
-func waitAll(ctx context.Context, c *cli.Context, handles []*submit.Handle, left *foreground.WaitProgress, several bool) error {
+func waitAll(ctx context.Context, c *cli.Context, client ops.Queue, ids []task.ID, left *foreground.WaitProgress, several bool) error {
 	var (
 		g      errgroup.Group
 		mu     sync.Mutex // protects the codes and what is printed
@@ -94,9 +91,9 @@ func waitAll(ctx context.Context, c *cli.Context, handles []*submit.Handle, left
 	)
 	g.SetLimit(maxWaits)
 	out := console.AboveStatusLine(c.App.Writer)
-	for _, h := range handles {
+	for _, id := range ids {
 		g.Go(func() error {
-			r, err := h.Wait(ctx)
+			r, err := client.Wait(ctx, ops.Ref{ID: id})
 			mu.Lock()
 			defer mu.Unlock()
 			if err != nil && ctx.Err() == nil && several { // said now: the others may take hours
@@ -134,56 +131,39 @@ func waitAll(ctx context.Context, c *cli.Context, handles []*submit.Handle, left
 	return cmdline.Exit(code)
 }
 
-// errAllEnded ends the following of an array of which only some elements are waited for.
-var errAllEnded = errors.New("all that were waited for have ended")
-
 // wait prints the number and the final state of each of the elements as soon as it has ended.
 func (e chosenElements) wait(ctx context.Context, c *cli.Context) error {
-	wanted := make([]bool, e.Spec.Array.Count) // by position: there may be ten million
-	for _, r := range e.some {
-		for position := r.First; position <= r.Last; position++ {
-			wanted[position] = true
-		}
-	}
 	var mu sync.Mutex // protects t
-	t := console.Progress{All: foreground.CountElements(e.some)}
+	t := console.Progress{All: ops.Count(e.Ranges)}
 	hide := console.ShowProgress(ctx, func(context.Context) (console.Progress, error) {
 		mu.Lock()
 		defer mu.Unlock()
 		return t, nil
 	})
 	defer hide()
-	_, err := e.Follow(ctx, func(progress *array.Progress, some []array.Range) error {
+	err := e.client.WaitElements(ctx, e.Selection, func(spans []ops.Span) error {
 		mu.Lock()
 		defer mu.Unlock()
 		out := bufio.NewWriter(console.AboveStatusLine(c.App.Writer))
-		for _, r := range some {
-			for position := r.First; position <= r.Last; position++ {
-				if !wanted[position] {
-					continue
-				}
-				wanted[position] = false
-				l := progress.At(position)
-				switch {
-				case l == array.Done:
-					t.Done++
-				case l.Failure():
-					t.Failed++
-				default:
-					t.Other++
-				}
-				fmt.Fprintf(out, "%s  %s\n", e.name(array.Range{First: position, Last: position}), l.Status())
+		for _, s := range spans {
+			switch {
+			case s.Status == task.StatusDone:
+				t.Done += s.Len()
+			case s.Status.IsFailure():
+				t.Failed += s.Len()
+			default:
+				t.Other += s.Len()
+			}
+			for position := s.First; position <= s.Last; position++ {
+				fmt.Fprintf(out, "%s  %s\n", e.ElementName(position), s.Status)
 			}
 		}
-		if err := out.Flush(); err != nil || t.Ended() < t.All {
-			return err
-		}
-		return errAllEnded
+		return out.Flush()
 	})
-	if f, ok := errors.AsType[*cmdline.Failure](context.Cause(ctx)); ok && err != nil && !errors.Is(err, errAllEnded) {
+	if f, ok := errors.AsType[*cmdline.Failure](context.Cause(ctx)); ok && err != nil {
 		return f
 	}
-	if err != nil && !errors.Is(err, errAllEnded) {
+	if err != nil {
 		return err
 	}
 	if t.Done < t.All {

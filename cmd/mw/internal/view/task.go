@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/mwqueue/mw/cmd/mw/internal/console"
+	"github.com/mwqueue/mw/internal/ops"
 	"github.com/mwqueue/mw/jobscript"
 	"github.com/mwqueue/mw/submit"
 	"github.com/mwqueue/mw/task"
@@ -23,105 +24,48 @@ var States = []string{
 	submit.StateRetried, submit.StateUnreadable,
 }
 
-// StateText is the state for people: of what a worker has, whether it runs, and of what has
-// failed and waits, for how long.
-func StateText(t submit.Task, now time.Time) string {
-	switch {
-	case IsMisnamed(t):
-		return "misnamed"
-	case t.Again.After(now):
-		return "again in " + console.FormatUntil(t.Again, now)
-	case t.State == submit.StateWaiting && t.Starts().After(now):
-		return "starts in " + console.FormatUntil(t.Starts(), now)
-	case t.Running:
-		return submit.StateRunning
-	case t.Retried():
-		n, _ := t.RetriedAs.Seq()
-		return fmt.Sprintf("%s as %d", submit.StateRetried, n)
+// StateText returns the task's label, followed by a countdown if the task is delayed.
+func StateText(t ops.Task, now time.Time) string {
+	if t.Next.IsZero() {
+		return t.Label
 	}
-	return t.State
+	return t.Label + " in " + console.FormatUntil(t.Next, now)
 }
 
-// IsMisnamed reports whether no master will run the task, as somebody made its znode by hand and with another
-// name than the service gives.
-func IsMisnamed(t submit.Task) bool {
-	_, named := task.ParseSeq(string(t.ID))
-	return !named && t.State == submit.StateWaiting
-}
-
-// MisnamedText says what is to be done about one.
-const MisnamedText = "no master runs it: its znode was made by hand, with another name than the service gives (create -s /tasks/task-)"
-
-// ExitText is the exit code of a task that ended with one.
-func ExitText(t submit.Task) string {
-	if code := ExitCode(t.Last); code != nil && !t.Ended.IsZero() {
-		return strconv.Itoa(*code)
+// ReasonText formats a pending reason and its remedy as one line.
+func ReasonText(r ops.Reason, now time.Time) string {
+	text := r.Text
+	if !r.Since.IsZero() {
+		text += " " + console.FormatAge(r.Since, now) + " ago"
 	}
-	return ""
-}
-
-// ExitCode is the exit code an attempt ended with by itself, nil if it did not:
-// a zero in the record of any other outcome means nothing.
-func ExitCode(a task.Attempt) *int {
-	switch a.Outcome {
-	case task.OutcomeDone:
-		return &a.Exit
-	case task.OutcomeFailed, task.OutcomeTimedOut:
-		if a.Exit != 0 {
-			return &a.Exit
-		}
+	if r.Remedy != "" {
+		text += " (" + r.Remedy + ")"
 	}
-	return nil
+	return text
 }
 
-// TaskCommand shows what a task runs, or has run.
-func TaskCommand(t submit.Task) string {
-	if t.SpecGone && t.Spec.Control == "" {
-		t.Spec.Shell = "(long, and not kept)"
+// ExitText formats an optional exit code.
+func ExitText(code *int) string {
+	if code == nil {
+		return ""
 	}
-	return SpecCommand(t.Spec)
+	return strconv.Itoa(*code)
 }
 
-// SpecCommand shows what a spec runs.
-func SpecCommand(s task.Spec) string { return jobscript.Text(s) }
-
-// TaskJSON is a task as JSON shows it.
+// TaskJSON is the JSON output for a task.
 type TaskJSON struct {
-	ID        string    `json:"id"`
-	State     string    `json:"state"`
-	Running   bool      `json:"running"` // it is assigned, and has a slot of its worker
-	Worker    string    `json:"worker,omitempty"`
-	Attempts  int       `json:"attempts"`
-	RetriedAs task.ID   `json:"retried_as,omitempty"`
-	Exit      *int      `json:"exit,omitempty"` // of the last attempt, if it exited and the task has ended
-	Submitted time.Time `json:"submitted"`
-	Ended     time.Time `json:"ended,omitzero"`
-	Again     time.Time `json:"again_at,omitzero"`  // when it may run again, if it waits after a failure
-	Starts    time.Time `json:"starts_at,omitzero"` // when it may start, if it waits and was submitted for a later time
-	Spec      SpecJSON  `json:"spec"`
-
-	Elements        *array.Counts `json:"elements,omitempty"`         // of an array: how many are in which state
-	ElementsRunning int           `json:"elements_running,omitempty"` // of those that are left
-
-	Progress *task.Progress `json:"progress,omitempty"` // as the attempt that runs has said with "mw report"
-
-	SpecGone bool `json:"spec_gone,omitempty"` // of the spec there is only the name and the like
+	ops.TaskStatus
+	Spec SpecJSON `json:"spec"`
 }
 
-func NewTaskJSON(t submit.Task, env bool) TaskJSON {
-	j := TaskJSON{
-		ID: string(t.ID), State: t.State, Running: t.Running, Worker: t.Worker, Attempts: t.Attempts, RetriedAs: t.RetriedAs,
-		Submitted: t.Submitted.UTC(), Again: t.Again.UTC(), Starts: t.Starts().UTC(), Spec: NewSpecJSON(t.Spec, env), SpecGone: t.SpecGone, Elements: t.Elements, ElementsRunning: t.ElementsRunning, Progress: t.Progress,
-	}
-	if !t.Ended.IsZero() {
-		j.Ended, j.Exit = t.Ended.UTC(), ExitCode(t.Last)
-	}
-	return j
+// NewTaskJSON returns the JSON output for t. It includes the values of environment variables only if env is set.
+func NewTaskJSON(t ops.Task, env bool) TaskJSON {
+	return TaskJSON{t.TaskStatus, NewSpecJSON(t.Spec, env)}
 }
 
 // ProgressText is what stands before the command in lists: how many elements of an array are in which state, or how
 // far a task says it is.
-func ProgressText(t submit.Task) string {
+func ProgressText(t ops.Task) string {
 	switch {
 	case t.Spec.Array != nil || t.Elements != nil:
 		return "[" + ElementsText(t) + "] "
@@ -132,7 +76,7 @@ func ProgressText(t submit.Task) string {
 }
 
 // ElementsText says how an array stands, "" if the task is none.
-func ElementsText(t submit.Task) string {
+func ElementsText(t ops.Task) string {
 	var text string
 	switch {
 	case t.Elements != nil:
@@ -166,15 +110,6 @@ func CountsText(c array.Counts) string {
 	return text
 }
 
-// ValueText is the value of an element as people know it: the words that it is for a command.
-func ValueText(a *submit.Array, value []byte, position int) string {
-	one, err := array.Fill(task.Spec{Argv: []string{"{}"}, Array: a.Spec.Array}, position, value)
-	if err != nil {
-		return ""
-	}
-	return strings.Join(one.Argv, " ")
-}
-
 func FileCountText(n int) string {
 	if n == 1 {
 		return "1 file"
@@ -193,35 +128,12 @@ func DependenciesText(after []task.After) string {
 
 var endingWords = map[task.Ending]string{task.IfAny: "ended", task.IfFailed: "failed"}
 
-// Unfinished returns those of a listing that have not ended.
-func Unfinished(listed []submit.Task) map[task.ID]bool {
-	open := make(map[task.ID]bool)
-	for _, t := range listed {
-		open[t.ID] = t.Ended.IsZero()
-	}
-	return open
-}
-
-// BlockedText returns the state of a task that waits for one of those to end, as "after 41", and
-// else text.
-func BlockedText(t submit.Task, open map[task.ID]bool, text string) string {
-	if text != submit.StateWaiting || t.Attempts > 0 {
-		return text
-	}
-	for _, a := range t.Spec.After {
-		if open[a.Task] {
-			return "after " + a.Task.Short()
-		}
-	}
-	return text
-}
-
 // HookText says what a hook runs, and as which task it was submitted.
-func HookText(t submit.Task, hook *task.Spec) string {
+func HookText(t ops.Task, hook *task.Spec) string {
 	if hook == nil {
 		return ""
 	}
-	text := console.Abbreviate(SpecCommand(*hook), 400)
+	text := console.Abbreviate(jobscript.Text(*hook), 400)
 	if t.Hook != "" && (hook == t.Spec.OnSuccess) == (t.State == string(task.StatusDone)) {
 		text = fmt.Sprintf("%s: %s", t.Hook, text)
 	}

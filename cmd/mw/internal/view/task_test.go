@@ -2,8 +2,11 @@ package view
 
 import (
 	"testing"
+	"time"
 
 	"github.com/mwqueue/mw/cmd/mw/internal/console"
+	"github.com/mwqueue/mw/internal/ops"
+	"github.com/mwqueue/mw/submit"
 	"github.com/mwqueue/mw/task"
 )
 
@@ -20,8 +23,26 @@ func TestCommandLinesAreShownOnOneLine(t *testing.T) {
 		{spec: task.Spec{Shell: "\x1b[31mred and long, longer, longest"}, want: " [31mred and long, longer, lo…"},
 	}
 	for _, tt := range tests {
-		if got := console.Abbreviate(SpecCommand(tt.spec), 30); got != tt.want {
+		if got := console.Abbreviate(ops.NewTask(submit.Task{Spec: tt.spec}, time.Now()).Command, 30); got != tt.want {
 			t.Errorf("shown as %q, want %q", got, tt.want)
+		}
+	}
+}
+
+func TestReasonNamesTheCommandThatHelps(t *testing.T) {
+	for _, tt := range []struct {
+		r    submit.Reason
+		want string
+	}{
+		{submit.Reason{}, ""},
+		{submit.Reason{Obstacle: submit.Limited, Text: "waits for license"}, "waits for license (mw limit)"},
+		{submit.Reason{Obstacle: submit.QueuePaused, Text: "queue gpu is paused", Queue: "gpu"}, "queue gpu is paused (mw queue resume gpu)"},
+		{submit.Reason{Obstacle: submit.BacksOff, Text: "backs off"}, "backs off"},
+		{submit.Reason{Obstacle: submit.Behind, Text: "waits for 41", Task: "task-0000000041"}, "waits for 41 (mw explain 41)"},
+		{submit.Reason{Obstacle: submit.NoWorker, Text: "all are drained", Worker: "w1-0a0a0a0a"}, "all are drained (mw undrain w1-0a0a0a0a)"},
+	} {
+		if got := ReasonText(ops.NewReason(tt.r), time.Now()); got != tt.want {
+			t.Errorf("%+v is %q in words, want %q", tt.r, got, tt.want)
 		}
 	}
 }
