@@ -40,7 +40,7 @@ Examples:
 				Name: "ls", Usage: "list the limits", UsageText: "mw limit ls [flags]",
 				Description: "Is \"mw limit\" without a command. See \"mw help limit\".",
 				Flags:       cmdline.GlobalFlags(),
-				Action:      listLimits,
+				Action:      connect.ListAction(printLimits),
 			},
 			{
 				Name: "set", Usage: "set a limit", UsageText: "mw limit set [flags] NAME N|N/s|N/m|N/h|N/d",
@@ -69,7 +69,7 @@ Examples:
 				},
 			},
 		},
-		Action: listLimits,
+		Action: connect.ListAction(printLimits),
 	}
 }
 
@@ -93,15 +93,6 @@ func changeLimit(c *cli.Context, arguments int, change func(client ops.Queue, na
 	if err := change(client, name); err != nil {
 		return err
 	}
-	return printLimits(c, client)
-}
-
-func listLimits(c *cli.Context) error {
-	client, err := connect.OpenForListing(c)
-	if err != nil {
-		return err
-	}
-	defer client.Close()
 	return printLimits(c, client)
 }
 

@@ -40,7 +40,7 @@ Examples:
 				Name: "ls", Usage: "list the queues", UsageText: "mw queue ls [flags]",
 				Description: "Is \"mw queue\" without a command. See \"mw help queue\".",
 				Flags:       cmdline.GlobalFlags(),
-				Action:      listQueues,
+				Action:      connect.ListAction(printQueues),
 			},
 			{
 				Name: "set", Usage: "set the share and the limit of a queue", UsageText: "mw queue set NAME [flags]",
@@ -54,7 +54,7 @@ Examples:
 			queueSwitch("pause", "start nothing more of a queue", true),
 			queueSwitch("resume", "go on with a paused queue", false),
 		},
-		Action: listQueues,
+		Action: connect.ListAction(printQueues),
 	}
 }
 
@@ -134,15 +134,6 @@ func noteUnknownQueue(c *cli.Context, client ops.Queue) error {
 	}
 	console.Notef("%s", text)
 	return nil
-}
-
-func listQueues(c *cli.Context) error {
-	client, err := connect.OpenForListing(c)
-	if err != nil {
-		return err
-	}
-	defer client.Close()
-	return printQueues(c, client)
 }
 
 func printQueues(c *cli.Context, client ops.Queue) error {

@@ -6,6 +6,7 @@ import (
 	"github.com/mwqueue/mw/cmd/mw/internal/cmdline"
 	"github.com/mwqueue/mw/cmd/mw/internal/connect"
 	"github.com/mwqueue/mw/cmd/mw/internal/view"
+	"github.com/mwqueue/mw/internal/ops"
 	"github.com/urfave/cli/v2"
 )
 
@@ -28,17 +29,12 @@ Examples:
    mw workers
    mw workers -o json | jq '.[] | {name, tasks}'`,
 		Flags: cmdline.GlobalFlags(),
-		Action: func(c *cli.Context) error {
-			client, err := connect.OpenForListing(c)
-			if err != nil {
-				return err
-			}
-			defer client.Close()
+		Action: connect.ListAction(func(c *cli.Context, client ops.Queue) error {
 			workers, err := client.Workers(c.Context)
 			if err != nil {
 				return err
 			}
 			return view.WorkerListing(workers).Print(c)
-		},
+		}),
 	}
 }

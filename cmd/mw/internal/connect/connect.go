@@ -135,13 +135,24 @@ func OpenClient(c *cli.Context) (ops.Queue, error) {
 	return ops.Direct{Client: client}, nil
 }
 
-// OpenForListing is OpenClient for a command that takes no arguments, and lists something as --output
-// says.
-func OpenForListing(c *cli.Context) (ops.Queue, error) {
-	if err := cmp.Or(cmdline.NoArguments(c), cmdline.CheckOutput(c)); err != nil {
-		return nil, err
+// ListAction returns the action of a command that takes no arguments and prints a list.
+func ListAction(list func(*cli.Context, ops.Queue) error) cli.ActionFunc {
+	return func(c *cli.Context) error {
+		if err := cmp.Or(cmdline.NoArguments(c), cmdline.CheckOutput(c)); err != nil {
+			return err
+		}
+		return WithClient(c, func(client ops.Queue) error { return list(c, client) })
 	}
-	return OpenClient(c)
+}
+
+// WithClient connects to the queue, calls do, and closes the connection.
+func WithClient(c *cli.Context, do func(ops.Queue) error) error {
+	client, err := OpenClient(c)
+	if err != nil {
+		return err
+	}
+	defer client.Close()
+	return do(client)
 }
 
 // Env is what a command of mw needs in its environment to reach the service that c names.

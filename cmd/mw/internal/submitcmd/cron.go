@@ -43,7 +43,7 @@ Examples:
 				Name: "ls", Usage: "list the schedules", UsageText: "mw cron ls [flags]",
 				Description: "Is \"mw cron\" without a command. See \"mw help cron\".",
 				Flags:       cmdline.GlobalFlags(),
-				Action:      listSchedules,
+				Action:      connect.ListAction(listSchedules),
 			},
 			cronAddCommand(),
 			cronShowCommand(),
@@ -63,68 +63,50 @@ task has not ended, nothing is submitted, and the exit code is 1.`,
 				Action:      removeSchedule,
 			},
 		},
-		Action: listSchedules,
+		Action: connect.ListAction(listSchedules),
 	}
 }
 
-// openSchedule connects for the schedule that the argument names. The caller closes the client.
-func openSchedule(c *cli.Context) (name string, client ops.Queue, err error) {
-	name = c.Args().First()
+// withSchedule connects to the queue and calls do with the schedule name from the command line.
+func withSchedule(c *cli.Context, do func(client ops.Queue, name string) error) error {
+	name := c.Args().First()
 	switch err := task.CheckSchedule(name); {
 	case name == "":
-		return "", nil, cmdline.Usagef(c, "which schedule?")
+		return cmdline.Usagef(c, "which schedule?")
 	case c.NArg() > 1:
-		return "", nil, cmdline.Usagef(c, "%s takes one schedule, got %q and %q", c.Command.Name, name, c.Args().Get(1))
+		return cmdline.Usagef(c, "%s takes one schedule, got %q and %q", c.Command.Name, name, c.Args().Get(1))
 	case err != nil:
-		return "", nil, cmdline.Usagef(c, "%v", err)
+		return cmdline.Usagef(c, "%v", err)
 	}
 	if err := cmdline.CheckOutput(c); err != nil {
-		return "", nil, err
-	}
-	client, err = connect.OpenClient(c)
-	return name, client, err
-}
-
-// noSchedule says what to do about a schedule that is not there; other errors stay.
-func noSchedule(err error, name string) error {
-	if !errors.Is(err, submit.ErrNoSchedule) {
 		return err
 	}
-	return &cmdline.Failure{Err: fmt.Errorf("there is no schedule %q", name), Code: cmdline.ExitFailed, Hint: `"mw cron" lists them`}
-}
-
-func runSchedule(c *cli.Context) error {
-	name, client, err := openSchedule(c)
-	if err != nil {
-		return err
+	err := connect.WithClient(c, func(client ops.Queue) error { return do(client, name) })
+	if errors.Is(err, submit.ErrNoSchedule) {
+		return cmdline.WithHint(fmt.Errorf("there is no schedule %q", name), `"mw cron" lists them`)
 	}
-	defer client.Close()
-	ref, err := client.RunSchedule(c.Context, name)
-	if running, ok := errors.AsType[*submit.RunningError](err); ok {
-		console.Notef("%s of %s has not ended: nothing was submitted", running.Task, name)
-		return cmdline.Exit(1)
-	}
-	if err != nil {
-		return noSchedule(err, name)
-	}
-	return foreground.Detach(c, ref)
+	return err
 }
 
 func removeSchedule(c *cli.Context) error {
-	name, client, err := openSchedule(c)
-	if err != nil {
-		return err
-	}
-	defer client.Close()
-	return noSchedule(client.DeleteSchedule(c.Context, name), name)
+	return withSchedule(c, func(client ops.Queue, name string) error { return client.DeleteSchedule(c.Context, name) })
 }
 
-func listSchedules(c *cli.Context) error {
-	client, err := connect.OpenForListing(c)
-	if err != nil {
-		return err
-	}
-	defer client.Close()
+func runSchedule(c *cli.Context) error {
+	return withSchedule(c, func(client ops.Queue, name string) error {
+		ref, err := client.RunSchedule(c.Context, name)
+		if running, ok := errors.AsType[*submit.RunningError](err); ok {
+			console.Notef("%s of %s has not ended: nothing was submitted", running.Task, name)
+			return cmdline.Exit(1)
+		}
+		if err != nil {
+			return err
+		}
+		return foreground.Detach(c, ref)
+	})
+}
+
+func listSchedules(c *cli.Context, client ops.Queue) error {
 	all, err := client.Schedules(c.Context)
 	if err != nil {
 		return err
@@ -139,7 +121,7 @@ func listSchedules(c *cli.Context) error {
 func printSchedule(c *cli.Context, client ops.Queue, name string) error {
 	s, err := client.Schedule(c.Context, name)
 	if err != nil {
-		return noSchedule(err, name)
+		return err
 	}
 	foreground.HintNoMaster(c.Context, client, idleSchedules)
 	return scheduleListing([]ops.Schedule{s}, time.Now()).Print(c)

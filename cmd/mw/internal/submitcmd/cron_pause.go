@@ -41,13 +41,10 @@ func cronResumeCommand() *cli.Command {
 
 // switchSchedule changes the schedule that the argument names, and lists it.
 func switchSchedule(c *cli.Context, change func(client ops.Queue, name string) error) error {
-	name, client, err := openSchedule(c)
-	if err != nil {
-		return err
-	}
-	defer client.Close()
-	if err := change(client, name); err != nil {
-		return noSchedule(err, name)
-	}
-	return printSchedule(c, client, name)
+	return withSchedule(c, func(client ops.Queue, name string) error {
+		if err := change(client, name); err != nil {
+			return err
+		}
+		return printSchedule(c, client, name)
+	})
 }

@@ -25,20 +25,17 @@ func cronShowCommand() *cli.Command {
 		Description: "In JSON it is as in the list of \"mw cron ls\", but with five times.",
 		Flags:       cmdline.GlobalFlags(),
 		Action: cmdline.FlagsAfterName(func(c *cli.Context) error {
-			name, client, err := openSchedule(c)
-			if err != nil {
-				return err
-			}
-			defer client.Close()
-			s, err := client.Schedule(c.Context, name)
-			switch {
-			case err != nil:
-				return noSchedule(err, name)
-			case !cmdline.IsTableOutput(c):
-				return scheduleListing([]ops.Schedule{s}, time.Now()).Print(c)
-			}
-			foreground.HintNoMaster(c.Context, client, idleSchedules)
-			return showSchedule(c, s, time.Now())
+			return withSchedule(c, func(client ops.Queue, name string) error {
+				s, err := client.Schedule(c.Context, name)
+				switch {
+				case err != nil:
+					return err
+				case !cmdline.IsTableOutput(c):
+					return scheduleListing([]ops.Schedule{s}, time.Now()).Print(c)
+				}
+				foreground.HintNoMaster(c.Context, client, idleSchedules)
+				return showSchedule(c, s, time.Now())
+			})
 		}),
 	}
 }

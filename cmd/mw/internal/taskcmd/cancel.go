@@ -39,16 +39,10 @@ Examples:
    mw cancel --state waiting --name conv`,
 		Flags: append(sel.flags(), cmdline.ServiceFlags()...),
 		Action: func(c *cli.Context) error {
-			if named, err := forElements(c, func(e chosenElements) error { return e.cancel(c) }); named {
+			return sel.run(c, func(e chosenElements) error { return e.cancel(c) }, func(client ops.Queue, chosen selection) error {
+				_, err := control(c, client, ops.Cancel, chosen.Targets)
 				return err
-			}
-			chosen, client, err := sel.open(c)
-			if err != nil {
-				return err
-			}
-			defer client.Close()
-			_, err = control(c, client, ops.Cancel, chosen.Targets)
-			return err
+			})
 		},
 	}
 }

@@ -5,7 +5,6 @@ import (
 	"errors"
 	"fmt"
 	"io"
-	"slices"
 	"strings"
 	"time"
 
@@ -31,26 +30,23 @@ type chosenElements struct {
 }
 
 // forElements calls do for the elements of each array of which the arguments name some, as 42.7, 42.1,5,10-20 or
-// 42.failed. named is false if they name tasks.
-func forElements(c *cli.Context, do func(chosenElements) error) (named bool, err error) {
+// 42.failed.
+func forElements(c *cli.Context, do func(chosenElements) error) error {
 	args := c.Args().Slice()
-	if !slices.ContainsFunc(args, array.IsSelection) {
-		return false, nil
-	}
 	selected := make(map[task.ID][]array.Selection)
 	var ids []task.ID // in the order in which they were named
 	for i, arg := range args {
 		if i > 0 && strings.HasPrefix(arg, "-") {
-			return true, cmdline.Usagef(c, "%q comes after an id: flags go before the ids", arg)
+			return cmdline.Usagef(c, "%q comes after an id: flags go before the ids", arg)
 		}
 		if !array.IsSelection(arg) {
-			return true, cmdline.Usagef(c, "%q is a task, and others are elements: give one kind at a time", arg)
+			return cmdline.Usagef(c, "%q is a task, and others are elements: give one kind at a time", arg)
 		}
 		of, some, _ := strings.Cut(arg, ".")
 		for some := range strings.SplitSeq(some, ",") {
 			s, err := array.ParseSelection(of + "." + some)
 			if err != nil {
-				return true, cmdline.Usagef(c, "%q names no elements: want 42.7, 42.1,5,10-20 or 42.failed", arg)
+				return cmdline.Usagef(c, "%q names no elements: want 42.7, 42.1,5,10-20 or 42.failed", arg)
 			}
 			if selected[s.Task] == nil {
 				ids = append(ids, s.Task)
@@ -60,14 +56,14 @@ func forElements(c *cli.Context, do func(chosenElements) error) (named bool, err
 	}
 	client, err := connect.OpenClient(c)
 	if err != nil {
-		return true, err
+		return err
 	}
 	defer client.Close()
 	code := 0
 	for _, id := range ids {
 		s, err := client.Select(c.Context, id, selected[id]...)
 		if errors.Is(err, ops.ErrNoElements) {
-			return true, &cmdline.Failure{Err: err, Code: 1}
+			return &cmdline.Failure{Err: err, Code: 1}
 		}
 		if err == nil {
 			err = do(chosenElements{s, client})
@@ -75,10 +71,10 @@ func forElements(c *cli.Context, do func(chosenElements) error) (named bool, err
 		if f, ok := errors.AsType[*cmdline.Failure](err); ok && f.Err == nil { // it was said what is wrong
 			code = max(code, f.Code)
 		} else if err != nil {
-			return true, err
+			return err
 		}
 	}
-	return true, cmdline.Exit(code)
+	return cmdline.Exit(code)
 }
 
 // logs prints what the elements have printed, in their order.

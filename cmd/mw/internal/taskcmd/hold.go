@@ -33,28 +33,25 @@ Examples:
    mw ps --state held`,
 		Flags: append(sel.flags(), cmdline.ServiceFlags()...),
 		Action: func(c *cli.Context) error {
-			chosen, client, err := sel.open(c)
-			if err != nil {
-				return err
-			}
-			defer client.Close()
-			held, err := control(c, client, ops.Hold, chosen.Targets)
-			if len(held) == 0 || c.Context.Err() != nil {
-				return err
-			}
-			workers, listed := client.Workers(c.Context)
-			if listed != nil {
-				return err // the tasks are held all the same
-			}
-			slices.Sort(held)
-			for _, w := range workers {
-				for _, id := range w.Tasks {
-					if _, found := slices.BinarySearch(held, id); found {
-						console.Notef("%s is with %s already, and goes on there", id, w.Instance)
+			return sel.run(c, nil, func(client ops.Queue, chosen selection) error {
+				held, err := control(c, client, ops.Hold, chosen.Targets)
+				if len(held) == 0 || c.Context.Err() != nil {
+					return err
+				}
+				workers, listed := client.Workers(c.Context)
+				if listed != nil {
+					return err // the tasks are held all the same
+				}
+				slices.Sort(held)
+				for _, w := range workers {
+					for _, id := range w.Tasks {
+						if _, found := slices.BinarySearch(held, id); found {
+							console.Notef("%s is with %s already, and goes on there", id, w.Instance)
+						}
 					}
 				}
-			}
-			return err
+				return err
+			})
 		},
 	}
 }
@@ -79,13 +76,10 @@ Examples:
    mw release --all`,
 		Flags: append(sel.flags(), cmdline.ServiceFlags()...),
 		Action: func(c *cli.Context) error {
-			chosen, client, err := sel.open(c)
-			if err != nil {
+			return sel.run(c, nil, func(client ops.Queue, chosen selection) error {
+				_, err := control(c, client, ops.Release, chosen.Targets)
 				return err
-			}
-			defer client.Close()
-			_, err = control(c, client, ops.Release, chosen.Targets)
-			return err
+			})
 		},
 	}
 }

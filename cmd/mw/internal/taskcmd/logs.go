@@ -60,30 +60,24 @@ Examples:
 			if c.Bool("stderr") {
 				stream = submit.Stderr
 			}
-			if named, err := forElements(c, func(e chosenElements) error {
+			return sel.run(c, func(e chosenElements) error {
 				return tailed(c, func() error { return e.logs(c, stream) })
-			}); named {
-				return err
-			}
-			chosen, client, err := sel.open(c)
-			if err != nil {
-				return err
-			}
-			defer client.Close()
-			show := func(id task.ID) error {
-				return tailed(c, func() error {
-					if wanted {
-						return foreground.ReportPartial(client.AttemptOutput(c.Context, id, number, stream, c.App.Writer))
-					}
-					return showLogs(c, client, id, stream)
+			}, func(client ops.Queue, chosen selection) error {
+				show := func(id task.ID) error {
+					return tailed(c, func() error {
+						if wanted {
+							return foreground.ReportPartial(client.AttemptOutput(c.Context, id, number, stream, c.App.Writer))
+						}
+						return showLogs(c, client, id, stream)
+					})
+				}
+				if !chosen.Matched {
+					return show(chosen.IDs[0])
+				}
+				return forEach(c, chosen.IDs, func(id task.ID) error {
+					console.Notef("output of %s:", id)
+					return show(id)
 				})
-			}
-			if !chosen.Matched {
-				return show(chosen.IDs[0])
-			}
-			return forEach(c, chosen.IDs, func(id task.ID) error {
-				console.Notef("output of %s:", id)
-				return show(id)
 			})
 		},
 	}

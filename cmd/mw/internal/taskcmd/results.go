@@ -57,22 +57,16 @@ Examples:
 			if c.NArg() > 1 {
 				return cmdline.Usagef(c, "results takes one id, got %q too", c.Args().Get(1))
 			}
-			if named, err := forElements(c, func(e chosenElements) error { return e.results(c, format) }); named {
-				return err
-			}
-			chosen, client, err := sel.open(c)
-			if err != nil {
-				return err
-			}
-			defer client.Close()
-			if len(chosen.IDs) > 1 && c.String("output") != "" {
-				return cmdline.Usagef(c, "--output is about the elements of one task, and %d match", len(chosen.IDs))
-			}
-			show := func(id task.ID) error { return showResults(c, client, id, format) }
-			if !chosen.Matched {
-				return show(chosen.IDs[0])
-			}
-			return forEach(c, chosen.IDs, show)
+			return sel.run(c, func(e chosenElements) error { return e.results(c, format) }, func(client ops.Queue, chosen selection) error {
+				if len(chosen.IDs) > 1 && c.String("output") != "" {
+					return cmdline.Usagef(c, "--output is about the elements of one task, and %d match", len(chosen.IDs))
+				}
+				show := func(id task.ID) error { return showResults(c, client, id, format) }
+				if !chosen.Matched {
+					return show(chosen.IDs[0])
+				}
+				return forEach(c, chosen.IDs, show)
+			})
 		},
 	}
 }

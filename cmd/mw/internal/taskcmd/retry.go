@@ -41,18 +41,12 @@ Examples:
    mw retry --state failed --name conv`,
 		Flags: append(sel.flags(), cmdline.ServiceFlags()...),
 		Action: func(c *cli.Context) error {
-			if named, err := forElements(c, func(e chosenElements) error { return e.retry(c) }); named {
-				return err
-			}
-			chosen, client, err := sel.open(c)
-			if err != nil {
-				return err
-			}
-			defer client.Close()
-			if chosen.Matched {
-				return retryMatched(c, client, chosen.Targets)
-			}
-			return retryNamed(c, client, chosen.Targets)
+			return sel.run(c, func(e chosenElements) error { return e.retry(c) }, func(client ops.Queue, chosen selection) error {
+				if chosen.Matched {
+					return retryMatched(c, client, chosen.Targets)
+				}
+				return retryNamed(c, client, chosen.Targets)
+			})
 		},
 	}
 }

@@ -17,6 +17,7 @@ import (
 	"github.com/mwqueue/mw/internal/ops"
 	"github.com/mwqueue/mw/submit"
 	"github.com/mwqueue/mw/task"
+	"github.com/mwqueue/mw/task/array"
 	"github.com/urfave/cli/v2"
 	"golang.org/x/term"
 )
@@ -68,6 +69,20 @@ const filterCategory = "In place of IDs, for all tasks that match"
 type selection struct {
 	ops.Targets
 	retried map[task.ID]task.ID // what those that match were submitted again as, if they were
+}
+
+// run executes a command for its arguments or filters. It calls onElements for each array whose
+// elements the arguments name. Otherwise it calls onTasks once. onElements may be nil.
+func (s selector) run(c *cli.Context, onElements func(chosenElements) error, onTasks func(ops.Queue, selection) error) error {
+	if onElements != nil && slices.ContainsFunc(c.Args().Slice(), array.IsSelection) {
+		return forElements(c, onElements)
+	}
+	chosen, client, err := s.open(c)
+	if err != nil {
+		return err
+	}
+	defer client.Close()
+	return onTasks(client, chosen)
 }
 
 // open connects for the tasks that the arguments name, or that the filters match. The caller

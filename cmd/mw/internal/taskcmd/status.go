@@ -42,27 +42,21 @@ Examples:
 			if err := cmdline.CheckOutput(c); err != nil {
 				return err
 			}
-			if named, err := forElements(c, func(e chosenElements) error { return e.status(c) }); named {
-				return err
-			}
-			chosen, client, err := sel.open(c)
-			if err != nil {
-				return err
-			}
-			defer client.Close()
-			if !chosen.Matched {
-				return showStatus(c, client, chosen, chosen.IDs[0])
-			}
-			if cmdline.IsTableOutput(c) && len(chosen.IDs) > maxStatuses {
-				return summarize(c, client)
-			}
-			after := false
-			return forEach(c, chosen.IDs, func(id task.ID) error {
-				if after && cmdline.IsTableOutput(c) {
-					fmt.Fprintln(c.App.Writer)
+			return sel.run(c, func(e chosenElements) error { return e.status(c) }, func(client ops.Queue, chosen selection) error {
+				if !chosen.Matched {
+					return showStatus(c, client, chosen, chosen.IDs[0])
 				}
-				after = true
-				return showStatus(c, client, chosen, id)
+				if cmdline.IsTableOutput(c) && len(chosen.IDs) > maxStatuses {
+					return summarize(c, client)
+				}
+				after := false
+				return forEach(c, chosen.IDs, func(id task.ID) error {
+					if after && cmdline.IsTableOutput(c) {
+						fmt.Fprintln(c.App.Writer)
+					}
+					after = true
+					return showStatus(c, client, chosen, id)
+				})
 			})
 		},
 	}

@@ -54,24 +54,18 @@ Examples:
 				ctx, cancel = context.WithTimeoutCause(ctx, d, timeout)
 				defer cancel()
 			}
-			if named, err := forElements(c, func(e chosenElements) error { return e.wait(ctx, c) }); named {
-				return err
-			}
-			chosen, client, err := sel.open(c)
-			if err != nil {
-				return err
-			}
-			defer client.Close()
-			ids := chosen.IDs
-			if chosen.Matched {
-				slices.Reverse(ids) // the oldest end first
-			}
-			waiting, stop := context.WithCancel(ctx)
-			defer stop()
-			go foreground.HintPendingReason(waiting, client, ids...) // ends with waiting
-			left := foreground.NewWaitProgress(client, ids)
-			defer left.Show(waiting)()
-			return waitAll(ctx, c, client, ids, left, chosen.Matched || len(ids) > 1)
+			return sel.run(c, func(e chosenElements) error { return e.wait(ctx, c) }, func(client ops.Queue, chosen selection) error {
+				ids := chosen.IDs
+				if chosen.Matched {
+					slices.Reverse(ids) // the oldest end first
+				}
+				waiting, stop := context.WithCancel(ctx)
+				defer stop()
+				go foreground.HintPendingReason(waiting, client, ids...) // ends with waiting
+				left := foreground.NewWaitProgress(client, ids)
+				defer left.Show(waiting)()
+				return waitAll(ctx, c, client, ids, left, chosen.Matched || len(ids) > 1)
+			})
 		},
 	}
 }
