@@ -13,17 +13,18 @@ import (
 	"github.com/mwqueue/mw/task/array"
 )
 
-// An Array is one task with many elements, each of which runs by itself: a million of them cost the service little
-// more than one task.
+// An Array is a submitted job array: one task with many elements, which run independently. A
+// million elements cost the server little more than one task.
 type Array[A, R any] struct {
 	kind  *Kind[A, R]
 	array *submit.Array
 }
 
-// SubmitArray submits one task that runs the handler for each of args, up to ten million times. Options are for each
-// element: [Timeout] and [Retry], for example. The result of an element may have 1 KiB when it is encoded.
+// SubmitArray submits a job array that runs the handler once for each element of args, up to ten
+// million. Options such as [Timeout] and [Retry] apply to each element. An element's encoded result
+// is limited to 1 KiB.
 //
-// It returns when the service has all of it on disk; nothing runs before.
+// SubmitArray returns when the whole array is stored durably. No element starts earlier.
 func (k *Kind[A, R]) SubmitArray(ctx context.Context, c *Client, args []A, options ...Option) (*Array[A, R], error) {
 	var values array.Values
 	var err error
@@ -37,7 +38,7 @@ func (k *Kind[A, R]) SubmitArray(ctx context.Context, c *Client, args []A, optio
 		return nil, fmt.Errorf("mw: submit %s: %w", k.name, err)
 	}
 	blocks, firsts := values.Blocks()
-	spec, err := k.fill(settings{spec: task.Spec{Array: &task.Array{Count: len(args), Values: firsts}}}, options)
+	spec, err := k.buildSpec(settings{spec: task.Spec{Array: &task.Array{Count: len(args), Values: firsts}}}, options)
 	if err != nil {
 		return nil, err
 	}
@@ -48,7 +49,7 @@ func (k *Kind[A, R]) SubmitArray(ctx context.Context, c *Client, args []A, optio
 	return &Array[A, R]{k, submitted}, nil
 }
 
-// Array returns an array that was submitted before, by its ID.
+// Array looks up a previously submitted array by its ID.
 func (k *Kind[A, R]) Array(ctx context.Context, c *Client, id string) (*Array[A, R], error) {
 	parsed, err := task.ParseID(id)
 	if err != nil {
@@ -61,10 +62,11 @@ func (k *Kind[A, R]) Array(ctx context.Context, c *Client, id string) (*Array[A,
 	return &Array[A, R]{k, found}, nil
 }
 
-// ID returns what people and [Kind.Array] find the array by: "task-0000000042".
+// ID returns the array's task ID, such as "task-0000000042". [Kind.Array] and the mw command accept
+// it.
 func (a *Array[A, R]) ID() string { return string(a.array.ID()) }
 
-// Progress returns how many elements have ended, and how many there are.
+// Progress returns the number of finished elements and the total number of elements.
 func (a *Array[A, R]) Progress(ctx context.Context) (ended, all int, err error) {
 	all = a.array.Spec.Array.Count
 	counts, err := a.array.Counts(ctx)
@@ -74,8 +76,8 @@ func (a *Array[A, R]) Progress(ctx context.Context) (ended, all int, err error) 
 	return all - counts.Left, all, nil
 }
 
-// Cancel ends the elements that have not ended, and returns when that is on record. The error wraps [ErrEnded] if
-// there are none.
+// Cancel cancels all unfinished elements and waits until the cancellation is recorded. The error
+// wraps [ErrEnded] if all elements had already finished.
 func (a *Array[A, R]) Cancel(ctx context.Context) error {
 	if err := a.array.Cancel(ctx); err != nil {
 		return fmt.Errorf("mw: %w", err)
@@ -83,8 +85,9 @@ func (a *Array[A, R]) Cancel(ctx context.Context) error {
 	return nil
 }
 
-// Results waits until all elements have ended, and returns what they have returned, in their order. The error of an
-// element that is not done is a [*TaskError], and others follow. Any other error comes last.
+// Results waits until all elements have finished, and then yields their results in order. An
+// element that did not succeed yields a [*TaskError], and the iteration continues. Any other error
+// ends the iteration.
 func (a *Array[A, R]) Results(ctx context.Context) iter.Seq2[R, error] {
 	return func(yield func(R, error) bool) {
 		var none R
@@ -101,21 +104,22 @@ func (a *Array[A, R]) Results(ctx context.Context) iter.Seq2[R, error] {
 		all := []array.Range{{First: 0, Last: a.array.Spec.Array.Count - 1}}
 		err = a.array.Rows(ctx, progress, all, func(r submit.Row) error {
 			if !yield(a.result(r)) {
-				return errEnough
+				return errStopIteration
 			}
 			return nil
 		})
-		// Workers that are gone have the errors of elements, and nothing else that is not in the tree.
-		if err != nil && !errors.Is(err, errEnough) && !errors.Is(err, submit.ErrNoRecords) {
+		// ErrNoRecords means that some workers are gone. Their error messages are lost, but the
+		// elements' states and stored results were yielded.
+		if err != nil && !errors.Is(err, errStopIteration) && !errors.Is(err, submit.ErrNoRecords) {
 			fail(err)
 		}
 	}
 }
 
-// errEnough: who ranges over results wants no more.
-var errEnough = errors.New("mw: enough")
+// errStopIteration stops reading rows when the caller breaks out of the loop over results.
+var errStopIteration = errors.New("mw: iteration stopped")
 
-// result returns what an element has returned.
+// result returns an element's decoded result, or a [*TaskError].
 func (a *Array[A, R]) result(r submit.Row) (result R, err error) {
 	last := task.Attempt{Result: r.Result}
 	if r.Record != nil {
@@ -129,7 +133,7 @@ func (a *Array[A, R]) result(r submit.Row) (result R, err error) {
 		}
 	}
 	if r.Record == nil && len(last.Result) == 0 {
-		err = errors.New("its worker had the result, and is gone: the service keeps 16 MiB of an array's results")
+		err = errors.New("the result was lost with its worker: the server stores only 16 MiB of an array's results")
 	}
 	if err = cmp.Or(err, decodeResult(a.kind.codec, last, &result)); err != nil {
 		return result, &TaskError{Kind: a.kind.name, ID: id, Status: Done, Message: err.Error()}

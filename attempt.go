@@ -12,62 +12,68 @@ import (
 	"github.com/mwqueue/mw/worker"
 )
 
-// These errors say why the context of a handler has ended: context.Cause returns one of them. The handler should
-// return soon then; nothing else can stop it.
+// These errors are the possible values of context.Cause for a handler's context. A handler must
+// return promptly when its context is cancelled, because the worker has no other way to stop it.
 var (
-	// ErrCancelled: somebody has cancelled the task.
+	// ErrCancelled means that the task was cancelled.
 	ErrCancelled = errors.New("mw: the task was cancelled")
 
-	// ErrTimedOut: the task has taken longer than its [Timeout], or [Expire], allows.
+	// ErrTimedOut means that the task exceeded its [Timeout] or its [Expire] limit.
 	ErrTimedOut = errors.New("mw: the task has timed out")
 
-	// ErrStopping: the worker stops, and its grace is over. The task runs again elsewhere.
-	ErrStopping = errors.New("mw: the worker stops")
+	// ErrStopping means that the worker is shutting down and its grace period is over. The task
+	// will run again on another worker.
+	ErrStopping = errors.New("mw: the worker is shutting down")
 
-	// ErrLost: the worker has lost its connection for so long that the task may start elsewhere soon, or
-	// it was given to another one.
-	ErrLost = errors.New("mw: the task may be another worker's soon")
+	// ErrLost means that the task was reassigned, or that the worker has been disconnected for so
+	// long that the task may soon start on another worker.
+	ErrLost = errors.New("mw: the worker has lost its claim on the task")
 )
 
-// Permanent returns an error for a handler to return: no other attempt would do better, so the task fails, however
-// many retries it has left. It is nil if err is.
+// Permanent marks a handler's error as not retryable: the task fails even if it has retries left.
+// Permanent returns nil if err is nil.
 func Permanent(err error) error { return worker.Permanent(err) }
 
-// RetryAfter returns an error for a handler to return: if the task has retries left, the next one comes after d.
-// It is nil if err is.
+// RetryAfter wraps a handler's error so that the next retry starts after d, instead of after the
+// usual backoff. It has no effect if the task has no retries left. RetryAfter returns nil if err is
+// nil.
 func RetryAfter(d time.Duration, err error) error { return worker.RetryAfter(d, err) }
 
-// Snooze returns an error for a handler to return: the task cannot be done yet, and runs again after d. That is no
-// failure, and a task without retries runs again, too.
+// Snooze returns an error with which a handler postpones its task: the task runs again after d.
+// Snoozing is not a failure and does not use up a retry, so it also works for tasks without
+// retries.
 func Snooze(d time.Duration) error { return worker.Snooze(d) }
 
-// ErrSnoozed: a handler returned [Snooze]. [Middleware] that counts failures leaves that out.
+// ErrSnoozed matches the errors that [Snooze] returns. [Middleware] that counts failures should
+// ignore them.
 var ErrSnoozed = worker.ErrSnoozed
 
-// Report says how far the task of a handler is: the part that is done, from 0 to 1, and a text for people. The last
-// report shows in "mw ps" and in [Status]. It costs next to nothing, however often it is called.
+// Report publishes a running task's progress. ctx is the handler's context, part is the completed
+// fraction from 0 to 1, and text is a description for people. The latest report appears in "mw ps"
+// and in [Status]. Report is cheap enough to call in a tight loop.
 func Report(ctx context.Context, part float64, text string) { worker.Report(ctx, part, text) }
 
-// Info is what a handler knows about the task that it runs.
+// Info describes the task attempt that a handler is running. See [FromContext].
 type Info struct {
-	ID      string // "task-0000000042", of an [Array]'s element "task-0000000042.7"
-	Kind    string // the name of it
-	Attempt int    // from 1
+	ID      string // "task-0000000042", or "task-0000000042.7" for an [Array] element
+	Kind    string // the name passed to [Define]
+	Attempt int    // the attempt number, starting at 1
 
-	// Key is the same in all attempts of a task, and no other task has it: [Key] or [Unique], or a new
-	// UUID. Others that are to do something once may want it.
+	// Key is the task's idempotency key: the value of [Key] or [Unique], or else a generated UUID.
+	// It is the same in every attempt, so a handler can pass it to other services to deduplicate
+	// requests.
 	Key string
 
-	// Fence is greater in each later attempt, of whatever task. Who remembers the greatest that it has seen can refuse
-	// an attempt that does not know yet that it is over.
+	// Fence is a fencing token that increases with every attempt, across all tasks. A service that
+	// remembers the highest token it has seen can reject writes from a stale attempt.
 	Fence int64
 
-	Worker   string    // the registration that runs it
-	Deadline time.Time // when its context ends; zero: that has no deadline
+	Worker   string    // the worker instance that runs the attempt
+	Deadline time.Time // the deadline of the handler's context; zero if there is none
 }
 
-// FromContext returns what is known about the task that a handler runs, given its context or one made of
-// that. For others, it is zero.
+// FromContext returns the [Info] of the running attempt. ctx must be a handler's context or derived
+// from it; for any other context, FromContext returns the zero Info.
 func FromContext(ctx context.Context) Info {
 	if a, ok := ctx.Value(attemptKey{}).(*attempt); ok {
 		return a.info
@@ -77,27 +83,27 @@ func FromContext(ctx context.Context) Info {
 
 type attemptKey struct{}
 
-// attempt is one run of a handler.
+// An attempt holds the input and output of one run of a handler.
 type attempt struct {
-	info    Info
-	payload json.RawMessage
-	result  []byte // encoded
-	most    int    // bytes of that
+	info      Info
+	payload   json.RawMessage
+	result    []byte // the encoded result
+	maxResult int    // size limit for result, in bytes
 }
 
 func newAttempt(kind string, t worker.Task) *attempt {
-	a := &attempt{payload: t.Payload, most: MaxResult, info: Info{
+	a := &attempt{payload: t.Payload, maxResult: MaxResult, info: Info{
 		ID: string(t.ID), Kind: kind, Attempt: t.Attempt, Key: t.Key, Fence: t.Fence, Worker: t.Worker, Deadline: t.Deadline,
 	}}
 	if t.Array {
 		a.info.ID += "." + strconv.Itoa(t.Index)
-		a.most = array.MaxResult
+		a.maxResult = array.MaxResult
 	}
 	return a
 }
 
-// causeOf returns why a handler's context has ended, given what the worker says.
-func causeOf(cause error, t worker.Task) error {
+// publicCause translates a cancellation cause of package worker into one of this package's errors.
+func publicCause(cause error, t worker.Task) error {
 	switch {
 	case errors.Is(cause, worker.ErrTimedOut), errors.Is(cause, worker.ErrExpired):
 		return ErrTimedOut
@@ -109,40 +115,44 @@ func causeOf(cause error, t worker.Task) error {
 	return ErrStopping
 }
 
-// attemptContext is the context of a handler. It ends when the worker's does, with one of our causes.
+// An attemptContext is a handler's context. It is cancelled together with the context from package
+// worker, with a cause from publicCause.
 type attemptContext struct {
 	context.Context
-	task worker.Task
-	end  context.CancelCauseFunc
+	task   worker.Task
+	cancel context.CancelCauseFunc
 }
 
-// Err is strict: it looks at the clock, so that after a stop of the process it does not say for a moment that all
-// is well.
+// Err also checks the worker's lease against the clock. Otherwise, after a pause of the process,
+// Err would return nil until the timers catch up.
 func (c attemptContext) Err() error {
 	if c.Context.Err() == nil && !c.task.Held() {
-		c.end(ErrLost)
+		c.cancel(ErrLost)
 	}
 	return c.Context.Err()
 }
 
-// newContext returns the context of a handler, given the worker's. The caller calls stop in the end.
-func newContext(ctx context.Context, t worker.Task, a *attempt) (own attemptContext, stop func()) {
-	inner, end := context.WithCancelCause(context.WithValue(context.WithoutCancel(ctx), attemptKey{}, a))
-	forget := context.AfterFunc(ctx, func() {
-		if cause := causeOf(context.Cause(ctx), t); cause != ErrTimedOut { // else the deadline below ends it
-			end(cause)
+// newAttemptContext derives a handler's context from the context that package worker provides. The
+// caller must call stop when the handler has returned.
+func newAttemptContext(ctx context.Context, t worker.Task, a *attempt) (handlerCtx attemptContext, stop func()) {
+	inner, cancel := context.WithCancelCause(context.WithValue(context.WithoutCancel(ctx), attemptKey{}, a))
+	stopAfterFunc := context.AfterFunc(ctx, func() {
+		if cause := publicCause(context.Cause(ctx), t); cause != ErrTimedOut { // the deadline below handles timeouts
+			cancel(cause)
 		}
 	})
-	timed := func() {}
+	cancelDeadline := func() {}
 	if !t.Deadline.IsZero() {
-		inner, timed = context.WithDeadlineCause(inner, t.Deadline, ErrTimedOut)
+		inner, cancelDeadline = context.WithDeadlineCause(inner, t.Deadline, ErrTimedOut)
 	}
-	return attemptContext{inner, t, end}, func() {
-		if context.Cause(inner) == ErrTimedOut { // the worker's timer is about to fire, too, and counts
+	return attemptContext{inner, t, cancel}, func() {
+		// Wait for the worker's own timer, which decides whether the attempt is recorded as timed
+		// out.
+		if context.Cause(inner) == ErrTimedOut {
 			<-ctx.Done()
 		}
-		forget()
-		timed()
-		end(nil)
+		stopAfterFunc()
+		cancelDeadline()
+		cancel(nil)
 	}
 }

@@ -14,8 +14,8 @@ import (
 	"golang.org/x/sync/errgroup"
 )
 
-// BenchmarkTasks runs tasks that return their argument, through this package and through those below it:
-// from the submit until a client has all results.
+// BenchmarkTasks measures no-op tasks from submit to result, once through this package and once
+// through packages submit and worker.
 func BenchmarkTasks(b *testing.B) {
 	const slots = 16
 	b.Run("mw", func(b *testing.B) {
@@ -31,7 +31,7 @@ func BenchmarkTasks(b *testing.B) {
 			return waits, err
 		})
 	})
-	b.Run("below", func(b *testing.B) {
+	b.Run("low-level", func(b *testing.B) {
 		service := coordinator.Config{Servers: []string{os.Getenv("MW_SERVERS")}}
 		w, err := worker.New(worker.Config{Coordinator: service, Dir: b.TempDir(), Slots: slots, Handlers: map[string]worker.Handler{
 			"below": func(_ context.Context, t worker.Task) ([]byte, error) { return nil, t.SetResult(t.Payload) },

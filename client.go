@@ -2,11 +2,9 @@ package mw
 
 import (
 	"cmp"
-	"context"
 	"crypto/tls"
 	"fmt"
 	"log/slog"
-	"net"
 	"net/http"
 	"os"
 	"reflect"
@@ -17,30 +15,34 @@ import (
 	"github.com/rs/zerolog"
 )
 
-// ClientConfig says how to reach the service. The zero value of a field means its default.
+// ClientConfig configures a [Client]. The zero value of a field selects its default.
 type ClientConfig struct {
-	// Servers are the addresses of some or all members of the service: "host:port,host:port". A path
-	// behind them is where the queue is: "host:port/mw". Default: what the environment variable
-	// MW_SERVERS says, else the access file, else 127.0.0.1:2181.
+	// Servers lists some or all coordination servers, as "host:port,host:port". An optional path at
+	// the end is the queue's root znode (chroot): "host:port/mw". Default: the environment variable
+	// MW_SERVERS, then the servers in the access file, then 127.0.0.1:2181.
 	Servers string
 
-	// Access names the file that "mw access issue" made for this machine. It has the keys for
-	// connections, and may be replaced at any time. "none": no file. Default: the first that
-	// access.Find finds, unless TLS or Coordinator says how to reach the service.
+	// Access is the path of the access file that "mw access issue" created for this machine. The
+	// file holds the client's credentials and may be replaced while the program runs. The value
+	// "none" disables access files. Default: the file that [access.Find] returns, unless TLS,
+	// Coordinator.Dial or Coordinator.Servers is set.
 	Access string
 
-	// TLS, if not nil, is what connections are made with, in place of the access file's keys.
+	// TLS, if not nil, configures TLS for connections to the servers. It overrides the certificates
+	// in the access file.
 	TLS *tls.Config
 
-	// Log gets what an operator would want to know. Default: [slog.Default], and only warnings, such as that no
-	// server can be reached.
+	// Log receives the client's log messages. Default: [slog.Default], limited to warnings and
+	// errors.
 	Log *slog.Logger
 
-	// Coordinator is for what else there is to say about connections, such as how to dial. Its Servers
-	// count if there are any; the other fields here come before those in it.
+	// Coordinator holds advanced connection settings, such as a custom dialer. The other fields of
+	// ClientConfig take precedence over it. Coordinator.Servers, if set, replaces the default of
+	// Servers.
 	Coordinator coordinator.Config
 
-	// HTTP asks workers how far tasks are, if they take no direct connections. Default: a client of its own.
+	// HTTP is used to fetch progress from workers that do not accept direct connections. Default: a
+	// private HTTP client.
 	HTTP *http.Client
 }
 
@@ -66,7 +68,7 @@ func (c ClientConfig) coordinator() (coordinator.Config, error) {
 		}
 	}
 	if c.TLS != nil {
-		cfg.Dial = dialTLS(c.TLS)
+		cfg.Dial = (&tls.Dialer{Config: c.TLS}).DialContext
 	}
 	if file != nil && (cfg.Dial == nil || file.Identity == access.Digest) {
 		current := file.Follow()
@@ -80,7 +82,7 @@ func (c ClientConfig) coordinator() (coordinator.Config, error) {
 	return cfg, nil
 }
 
-// accessFile reads the file that Access means, nil if there is none.
+// accessFile reads the access file that the configuration selects. It returns nil if there is none.
 func (c ClientConfig) accessFile() (*access.File, error) {
 	path := c.Access
 	if path == "" {
@@ -102,21 +104,15 @@ func (c ClientConfig) accessFile() (*access.File, error) {
 	return file, nil
 }
 
-// dialTLS opens connections over TLS, and checks that the certificate is that of the server, unless cfg names
-// another.
-func dialTLS(cfg *tls.Config) func(ctx context.Context, network, addr string) (net.Conn, error) {
-	return (&tls.Dialer{Config: cfg}).DialContext
-}
-
-// A Client is a program's connection to the queue. It is safe for concurrent use, and goes on by itself
-// when the service was away.
+// A Client is a connection to the queue. It is safe for concurrent use, and it reconnects
+// automatically.
 type Client struct {
 	coordinator coordinator.Config
 	tasks       *submit.Client
 }
 
-// Open makes a client. It does not connect: the first call does, and waits for the service until its
-// context ends.
+// Open returns a new client without connecting. The first call that needs the server connects, and
+// retries until its context is done.
 func Open(cfg ClientConfig) (*Client, error) {
 	service, err := cfg.coordinator()
 	if err != nil {
@@ -129,5 +125,6 @@ func Open(cfg ClientConfig) (*Client, error) {
 	return &Client{coordinator: service, tasks: tasks}, nil
 }
 
-// Close ends the connection. Calls under way return an error. Workers of the client go on.
+// Close closes the connection, and calls in progress return an error. Workers that were configured
+// with the client keep running.
 func (c *Client) Close() error { return c.tasks.Close() }

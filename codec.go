@@ -7,24 +7,26 @@ import (
 	"github.com/mwqueue/mw/task"
 )
 
-// MaxResult is how many bytes a result may have when it is encoded; that of an [Array]'s element 1 KiB. What is longer
-// belongs into a store of yours: return its place there.
+// MaxResult is the maximum size of an encoded result, in bytes. The limit for an [Array] element is
+// 1 KiB. Store larger results elsewhere and return a reference to them.
 const MaxResult = task.MaxResult
 
-// A Codec turns arguments and results into bytes, and back. Its methods are called by many goroutines.
+// A Codec encodes and decodes arguments and results. It must be safe for concurrent use. See
+// [Encoding].
 type Codec interface {
 	Marshal(v any) ([]byte, error)
 	Unmarshal(data []byte, v any) error
 }
 
-// jsonCodec is that of kinds without another.
+// jsonCodec is the default codec.
 type jsonCodec struct{}
 
 func (jsonCodec) Marshal(v any) ([]byte, error) { return json.Marshal(v) }
 
 func (jsonCodec) Unmarshal(data []byte, v any) error { return json.Unmarshal(data, v) }
 
-// encodeArgs returns arguments as a payload. That is JSON: what another codec makes is a text in base64.
+// encodeArgs encodes arguments as a task payload. A payload is always JSON, so the output of any
+// other codec becomes a base64 string.
 func encodeArgs(c Codec, args any) (json.RawMessage, error) {
 	data, err := c.Marshal(args)
 	if _, isJSON := c.(jsonCodec); !isJSON && err == nil {
@@ -37,7 +39,7 @@ func encodeArgs(c Codec, args any) (json.RawMessage, error) {
 }
 
 func decodeArgs(c Codec, payload json.RawMessage, args any) error {
-	if len(payload) == 0 { // somebody submitted none
+	if len(payload) == 0 { // the task was submitted without arguments
 		return nil
 	}
 	data := []byte(payload)
@@ -54,24 +56,24 @@ func decodeArgs(c Codec, payload json.RawMessage, args any) error {
 	return nil
 }
 
-func encodeResult(c Codec, result any, most int) ([]byte, error) {
+func encodeResult(c Codec, result any, limit int) ([]byte, error) {
 	data, err := c.Marshal(result)
 	switch {
 	case err != nil:
 		return nil, fmt.Errorf("result: %w", err)
-	case len(data) > most:
-		return nil, fmt.Errorf("result: it has %d bytes, at most %d: put it into a store of yours, and return its place there", len(data), most)
+	case len(data) > limit:
+		return nil, fmt.Errorf("result: %d bytes exceed the limit of %d: store the result elsewhere and return a reference", len(data), limit)
 	}
 	return data, nil
 }
 
-// decodeResult reads what an attempt has left: its result, or what it has printed if that was no
-// handler of this package.
+// decodeResult decodes an attempt's result. If the attempt has no result, it decodes the standard
+// output instead, which is how handlers outside this package return values.
 func decodeResult(c Codec, a task.Attempt, result any) error {
 	data := []byte(a.Result)
 	switch {
 	case a.ResultBytes > len(data):
-		return fmt.Errorf("result: it had %d bytes, and of tasks that ended long ago only short ones are kept", a.ResultBytes)
+		return fmt.Errorf("result: the result of %d bytes was discarded: the history keeps only short results", a.ResultBytes)
 	case len(data) == 0 && a.StdoutBytes == int64(len(a.Stdout)):
 		data = a.Stdout
 	}

@@ -1,67 +1,80 @@
-// Package mw runs Go functions as tasks, on whatever machine has time for them.
+// Package mw is the Go client and worker library of mw, a distributed task queue. It runs typed
+// Go functions as background tasks, with retries, timeouts, priorities and schedules.
+//
+// Define each kind of task once, with its argument type, result type and default options:
 //
 //	var Resize = mw.Define[Args, Thumb]("image:resize", mw.Timeout(time.Minute), mw.Retry(8, mw.Backoff{}))
 //
-// A worker handles them:
+// A worker process registers a handler for the kind and runs a [Worker]:
 //
 //	c, err := mw.Open(mw.ClientConfig{Servers: "127.0.0.1:2181"})
 //	mux := mw.NewMux()
 //	Resize.Handle(mux, func(ctx context.Context, a Args) (Thumb, error) { … })
 //	err = mw.NewWorker(mw.WorkerConfig{Client: c, Mux: mux}).Run(ctx)
 //
-// Any program submits them, and may wait for what they return:
+// Any program can submit a task and wait for its result:
 //
 //	t, err := Resize.Submit(ctx, c, Args{Image: "cat.png"})
 //	thumb, err := t.Wait(ctx)
 //
-// Both need a service and a master, and no database: "mw dev" starts them on one machine.
+// Clients and workers need a coordination server ("mw server" or Apache ZooKeeper), which stores
+// the tasks, and a master, which assigns them to workers. They need no database. For development,
+// "mw dev" runs a server and a master on one machine.
 //
 // # Guarantees
 //
-//   - Each accepted task reaches one recorded end, whatever process dies.
-//   - It may run more than once. Only the attempt that is current can record its end.
-//   - The context of a handler ends, with [ErrLost], before its task can start elsewhere.
-//   - What a handler returns is in the service, whether its worker lives or not: up to [MaxResult].
-//   - Submitting twice with the same [Key] makes one task.
+//   - Every accepted task reaches exactly one recorded final state, even if processes crash.
+//   - A task runs at least once, so handlers should be idempotent. See also [AtMostOnce].
+//   - Only the current attempt of a task can record its outcome.
+//   - A handler's context is cancelled with [ErrLost] before its task can start on another worker.
+//   - A task's result, up to [MaxResult] bytes, is stored on the server and outlives the worker.
+//   - Submitting twice with the same idempotency [Key] creates one task.
 //
-// After a stop of its process, too, a handler that asks ctx.Err() first does nothing late. Should the process stop
-// right then, only who is written to can know: pass it [Info].Fence, and have it refuse a lower number than it
-// has seen.
+// # Errors and retries
 //
-// # What a handler returns
+// The error that a handler returns decides what happens to its task:
 //
-//	nil                 the task is done
-//	an error, a panic   it failed: tried again as Retry says
-//	Permanent(err)      it failed for good
-//	RetryAfter(d, err)  it failed: tried again after d
-//	Snooze(d)           it cannot be done yet: runs again after d, which counts for nothing
+//	Handler returns      Effect
+//	nil                  The task is done.
+//	an error, or panics  The attempt fails. The task is retried if it has retries left.
+//	Permanent(err)       The task fails without further retries.
+//	RetryAfter(d, err)   The attempt fails. The next retry, if any, starts after d.
+//	Snooze(d)            The task runs again after d, without using up a retry.
 //
-// # Changes
+// Tasks have no retries unless they are given the [Retry] option.
 //
-// Arguments and results are JSON, unless the kind has another [Encoding]. Workers and clients of different
-// versions work together as long as they agree on the fields that both have: a new field is
-// zero in old tasks, and one that is gone is passed over.
+// # Fencing
 //
-// To rename a kind of task, handle both names until no task has the old one:
+// A worker process may be paused for so long that its task moves to another worker. When the
+// process resumes, ctx.Err() immediately returns an error, so a handler should check it before
+// each side effect. A pause can still come between the check and the side effect. To be safe
+// from that too, send the fencing token [Info].Fence with each write, and have the receiver
+// reject tokens that are lower than the highest token it has seen.
+//
+// # Changing a kind of task
+//
+// Arguments and results are encoded as JSON, unless the kind has another [Encoding]. Clients and
+// workers of different versions work together if they agree on the fields that both have. A new
+// field is zero in old tasks, and a removed field is ignored.
+//
+// To rename a kind, handle both names until no task has the old name:
 //
 //	Resize.Handle(mux, resize)
-//	mw.Define[Args, Thumb]("resize").Handle(mux, resize) // its name of before
+//	mw.Define[Args, Thumb]("resize").Handle(mux, resize) // the old name
 //
-// # Where to read
+// # More features
 //
-//	client.go    connecting
-//	kind.go      a kind of task: defined, handled, submitted
-//	options.go   how a task runs
-//	task.go      a task that was submitted
-//	array.go     a million tasks in one
-//	schedule.go  tasks that are submitted at certain times
-//	mux.go       who handles what, and what all handlers have in common
-//	worker.go    running them
-//	attempt.go   what a handler knows, and decides
-//	codec.go     arguments and results as bytes
-//	log.go       slog
+//   - Batches and job arrays: [Kind.SubmitMany], [Kind.SubmitArray]
+//   - Delayed and recurring tasks: [In], [At], [Kind.Schedule]
+//   - Dependencies and resource requirements: [Spec]
+//   - Progress and status: [Report], [Task.Status], [Kind.Tasks]
+//   - Middleware for logging, metrics and tracing: [Mux.Use]
 //
-// The packages below do the work, and can be used by themselves: submit and worker for tasks of any sort,
-// commands, too; local for a whole queue in one process; coordinator for locks and elections.
-// What is in the service is for programs in any language: docs/tree.md.
+// # Related packages
+//
+// Package [github.com/mwqueue/mw/mwtest] tests handlers in virtual time, and
+// [github.com/mwqueue/mw/local] embeds a whole queue in one process.
+// [github.com/mwqueue/mw/submit] and [github.com/mwqueue/mw/worker] are the lower-level client and
+// worker, which also handle shell commands. [github.com/mwqueue/mw/coordinator] provides locks and
+// leader election. For programs in other languages, docs/tree.md specifies the stored data.
 package mw

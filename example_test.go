@@ -23,7 +23,7 @@ import (
 	"github.com/mwqueue/mw/task"
 )
 
-// This is the example of README.md, word for word.
+// README.md quotes the following declarations verbatim.
 
 type Greeting struct{ Name string }
 
@@ -49,7 +49,7 @@ func greet(ctx context.Context, client *mw.Client) error {
 }
 
 func Example() {
-	client, err := mw.Open(mw.ClientConfig{}) // where $MW_SERVERS says, or 127.0.0.1:2181
+	client, err := mw.Open(mw.ClientConfig{}) // connects to $MW_SERVERS, or else to 127.0.0.1:2181
 	if err != nil {
 		log.Fatal(err)
 	}
@@ -76,7 +76,7 @@ type Thumb struct {
 	Width, Height int
 }
 
-// Resize has options for all of its tasks; Submit may add some for one.
+// Resize has default options for all its tasks. Submit can add options for a single task.
 var Resize = mw.Define[Image, Thumb]("image:resize",
 	mw.Queue("media"), mw.Timeout(time.Minute), mw.Expire(24*time.Hour),
 	mw.Retry(8, mw.Backoff{First: time.Second, Max: time.Hour}))
@@ -108,7 +108,7 @@ func ExampleKind_Submit() {
 	// {small-cat.png 64 48} <nil>
 }
 
-// Those that failed are found, and tried again.
+// This example lists the failed tasks and retries them.
 func ExampleKind_Tasks() {
 	defer serve(resizer())()
 	submitted, err := Resize.SubmitMany(ctx, client, []Image{{"a.png"}, {""}, {"b.png"}})
@@ -147,7 +147,7 @@ func ExampleKind_Tasks() {
 	// true
 }
 
-// A web server knows a task by the ID in a request.
+// A web server looks up a task by the ID in a request.
 func ExampleKind_Task() {
 	t, err := Resize.Task(client, "2000000000")
 	if err != nil {
@@ -166,7 +166,7 @@ func ExampleKind_Task() {
 	// Output: 404 image:resize has no task-2000000000
 }
 
-// A program that may have submitted a task already submits it again, with the same key.
+// An idempotency key makes it safe to repeat a submit.
 func ExampleKey() {
 	var charge = mw.Define[int, string]("charge", mw.AtMostOnce())
 	at := time.Now().Add(time.Hour)
@@ -182,7 +182,8 @@ func ExampleKey() {
 	_, err = first.Retry(ctx)
 	fmt.Println(errors.Is(err, mw.ErrNotEnded))
 
-	// If the context has ended before the service has answered, the task may be there all the same.
+	// If the context ends before the server replies, the task may or may not exist. This context
+	// ends before the request is sent.
 	ended, cancel := context.WithCancel(ctx)
 	cancel()
 	_, err = charge.Submit(ended, client, 100, mw.Key("order-2"))
@@ -194,7 +195,7 @@ func ExampleKey() {
 	// true false
 }
 
-// What there is no option for is in the spec.
+// Settings that have no option, such as resource requirements, are set in the spec.
 func ExampleSpec() {
 	var train = mw.Define[string, string]("train", mw.Spec(func(s *task.Spec) { s.Needs = task.Amounts{task.GPUs: 2} }))
 	t, err := train.Submit(ctx, client, "model")
@@ -203,7 +204,7 @@ func ExampleSpec() {
 		return
 	}
 	status, err := t.Status(ctx)
-	fmt.Println(status.State, err) // for a worker with two GPUs
+	fmt.Println(status.State, err) // the task waits for a worker with two GPUs
 	// Output: waiting <nil>
 }
 
@@ -213,17 +214,17 @@ func ExampleState() {
 		case mw.Waiting, mw.Held:
 			return "has not started"
 		case mw.Running, mw.Cancelling:
-			return "is under way"
+			return "is running"
 		case mw.Done:
 			return "is done"
 		case mw.Cancelled, mw.Retried:
-			return "is nobody's concern any more"
+			return "needs no attention"
 		case mw.Failed, mw.TimedOut, mw.Expired:
-			return "went wrong"
+			return "failed"
 		case mw.Dead, mw.Lost, mw.Skipped:
-			return "went wrong elsewhere"
+			return "failed because of its worker or a dependency"
 		}
-		return string(s) // of a later version
+		return string(s) // a state that a later version added
 	}
 	t, err := Resize.Submit(ctx, client, Image{"cat.png"}, mw.In(time.Hour))
 	if err != nil {
@@ -235,7 +236,7 @@ func ExampleState() {
 	// Output: has not started <nil>
 }
 
-// A task each night, whichever programs run then.
+// The master submits a task every night at 03:00 UTC.
 func ExampleKind_Schedule() {
 	var night mw.Times = mw.Cron("0 3 * * *", time.UTC)
 	fmt.Println(Resize.Schedule(ctx, client, "nightly", night, Image{"cat.png"}, mw.NoOverlap()))
@@ -247,13 +248,13 @@ func ExampleKind_Schedule() {
 	// true
 }
 
-// A worker that ends when the program is told to.
+// This worker shuts down gracefully on SIGINT or SIGTERM.
 func ExampleWorker() {
 	ctx, stop := signal.NotifyContext(ctx, os.Interrupt, syscall.SIGTERM)
 	defer stop()
 	c, err := mw.Open(mw.ClientConfig{
-		Servers: os.Getenv("MW_SERVERS"), // that is the default,
-		Access:  os.Getenv("MW_ACCESS"),  // and this, too
+		Servers: os.Getenv("MW_SERVERS"), // also the default
+		Access:  os.Getenv("MW_ACCESS"),  // also the default
 		Log:     slog.New(slog.NewTextHandler(os.Stderr, &slog.HandlerOptions{Level: slog.LevelWarn})),
 	})
 	if err != nil {
@@ -261,7 +262,7 @@ func ExampleWorker() {
 		return
 	}
 	defer c.Close()
-	time.AfterFunc(50*time.Millisecond, stop) // somebody presses Ctrl-C
+	time.AfterFunc(50*time.Millisecond, stop) // simulates Ctrl-C
 	worker := mw.NewWorker(mw.WorkerConfig{
 		Client: c, Mux: resizer(),
 		Slots: 20, Queues: []string{"media"}, Grace: 30 * time.Second,
@@ -270,12 +271,12 @@ func ExampleWorker() {
 	// Output: <nil>
 }
 
-// A handler that cannot do its task yet.
+// A handler postpones its task until the input is available.
 func ExampleSnooze() {
 	var summary = mw.Define[string, string]("summary")
 	mux := mw.NewMux()
 	summary.Handle(mux, func(ctx context.Context, day string) (string, error) {
-		if mw.FromContext(ctx).Attempt < 3 { // the data of that day is not there
+		if mw.FromContext(ctx).Attempt < 3 { // the day's data has not arrived yet
 			return "", mw.Snooze(10 * time.Millisecond)
 		}
 		return "summary of " + day, nil
@@ -291,7 +292,7 @@ func ExampleSnooze() {
 	// Output: summary of monday <nil>
 }
 
-// A server said how long to wait. Later it says that there is no such page.
+// A handler honors a server's Retry-After header, and gives up on a 404.
 func ExampleRetryAfter() {
 	var fetch = mw.Define[string, int]("fetch", mw.Retry(5, mw.Backoff{First: time.Minute, Max: time.Hour}))
 	mux := mw.NewMux()
@@ -317,12 +318,11 @@ func ExampleRetryAfter() {
 
 var failures = expvar.NewMap("failures")
 
-// timed is a middleware: it runs around every handler. This one takes the time, counts failures, and does not let a
-// panic be tried again.
+// timed is middleware that measures each attempt, counts failures, and makes panics permanent.
 var timed mw.Middleware = func(ctx context.Context, t mw.Info, next mw.Next) error {
 	began := time.Now()
 	err := next(ctx)
-	_ = time.Since(began) // for a histogram with the label t.Kind
+	_ = time.Since(began) // record this in a histogram, labelled with t.Kind
 	if err != nil && !errors.Is(err, mw.ErrSnoozed) {
 		failures.Add(t.Kind, 1)
 	}
@@ -351,7 +351,7 @@ func ExampleMux_Use() {
 	// Output: divide: runtime error: integer divide by zero
 }
 
-// A handler that runs for long says how far it is, and returns when its context ends.
+// A long-running handler reports its progress, and returns when its context is cancelled.
 func ExampleReport() {
 	var scan = mw.Define[int, int]("scan", mw.Timeout(time.Hour))
 	half := make(chan bool)
@@ -365,8 +365,8 @@ func ExampleReport() {
 			}
 			if ctx.Err() != nil {
 				switch cause := context.Cause(ctx); cause {
-				case mw.ErrCancelled, mw.ErrTimedOut: // nobody wants the rest
-				case mw.ErrStopping, mw.ErrLost: // the task runs again elsewhere, and could go on from here
+				case mw.ErrCancelled, mw.ErrTimedOut: // the remaining work is not needed
+				case mw.ErrStopping, mw.ErrLost: // the task will run again; save a checkpoint here
 				}
 				return page, context.Cause(ctx)
 			}
@@ -382,7 +382,7 @@ func ExampleReport() {
 	}
 	<-half
 	part, text, err := task.Progress(ctx)
-	for part == 0 && err == nil { // a moment after the first report there is something to tell
+	for part == 0 && err == nil { // reports become visible after a short delay
 		time.Sleep(10 * time.Millisecond)
 		part, text, err = task.Progress(ctx)
 	}
@@ -400,8 +400,8 @@ func ExampleReport() {
 	// true true
 }
 
-// A kind without results, submitted many times under one key: a program that does not know how far it has come
-// submits all again.
+// These tasks have no result. They are submitted twice with the same idempotency key, and each runs
+// once.
 func ExampleKind_Do() {
 	var welcome = mw.Define[string, mw.None]("mail:welcome")
 	sent := make(chan string, 4)
@@ -432,7 +432,7 @@ func ExampleKind_Do() {
 	// 2 mails
 }
 
-// Gob is a codec for kinds whose programs are all in Go.
+// Gob is a codec for kinds that only Go programs use.
 type Gob struct{}
 
 func (Gob) Marshal(v any) ([]byte, error) {
@@ -446,7 +446,7 @@ func (Gob) Unmarshal(data []byte, v any) error {
 }
 
 func ExampleCodec() {
-	var sum = mw.Define[[]complex128, complex128]("sum", mw.Encoding(Gob{})) // JSON has no such numbers
+	var sum = mw.Define[[]complex128, complex128]("sum", mw.Encoding(Gob{})) // JSON cannot encode complex numbers
 	mux := mw.NewMux()
 	sum.Handle(mux, func(_ context.Context, all []complex128) (total complex128, _ error) {
 		for _, n := range all {
@@ -465,12 +465,12 @@ func ExampleCodec() {
 	// Output: (1+2i) <nil>
 }
 
-// A result that is too long belongs elsewhere: the handler returns its place there.
+// A handler stores a large result elsewhere and returns a reference to it.
 func ExampleMaxResult() {
 	var render = mw.Define[int, string]("render")
 	mux := mw.NewMux()
 	render.Handle(mux, func(_ context.Context, bytes int) (string, error) {
-		if image := strings.Repeat("x", bytes); len(image) < mw.MaxResult-2 { // in quotes
+		if image := strings.Repeat("x", bytes); len(image) < mw.MaxResult-2 { // JSON adds two quotes
 			return image, nil
 		}
 		return "s3://renders/1", nil
@@ -486,13 +486,13 @@ func ExampleMaxResult() {
 	// Output: s3://renders/1 <nil>
 }
 
-// Many tasks in one, and the sum of their results.
+// This example runs a job array and sums its results.
 func ExampleArray() {
 	var square = mw.Define[int, int]("square", mw.Retry(2, mw.Backoff{}))
 	mux := mw.NewMux()
 	square.Handle(mux, func(ctx context.Context, n int) (int, error) {
 		if n == 13 {
-			return 0, mw.Permanent(errors.New("not that one"))
+			return 0, mw.Permanent(errors.New("unlucky number"))
 		}
 		return n * n, nil
 	})
@@ -520,7 +520,7 @@ func ExampleArray() {
 		sum += n
 	}
 	fmt.Println(sum)
-	same, err := square.Array(ctx, client, batch.ID()) // by another program
+	same, err := square.Array(ctx, client, batch.ID()) // another program can find the array by its ID
 	if err != nil {
 		fmt.Println(err)
 		return
@@ -528,13 +528,13 @@ func ExampleArray() {
 	fmt.Println(same.Progress(ctx))
 	fmt.Println(errors.Is(same.Cancel(ctx), mw.ErrEnded))
 	// Output:
-	// not that one
+	// unlucky number
 	// 338181
 	// 100 100 <nil>
 	// true
 }
 
-// This is the program of docs/migrate.md, word for word.
+// docs/migrate.md quotes the following declarations verbatim.
 
 type Mail struct{ To string }
 
@@ -558,7 +558,7 @@ func send(_ context.Context, m Mail) error {
 
 func ExampleNone() {
 	defer inBackground(func(ctx context.Context) error { return sendMails(ctx, client) })()
-	if err := signUp(ctx, client, "ann@example.com"); err != nil { // the mail goes out in a minute
+	if err := signUp(ctx, client, "ann@example.com"); err != nil { // the mail is sent in a minute
 		fmt.Println(err)
 	}
 	t, err := Welcome.Submit(ctx, client, Mail{To: "bob@example.com"})
@@ -573,7 +573,7 @@ func ExampleNone() {
 	// <nil>
 }
 
-// This is the test in docs/go.md, word for word.
+// docs/go.md quotes the following test verbatim.
 
 func TestThumbnailsAreTriedAgain(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {

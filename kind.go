@@ -10,15 +10,19 @@ import (
 	"github.com/mwqueue/mw/task"
 )
 
-// A Kind is a kind of task: it takes an A, and returns an R. Programs that submit tasks and workers that
-// handle them share it.
+// A Kind is a type of task, with arguments of type A and a result of type R. Programs that submit
+// tasks and workers that run them share the same definition.
 type Kind[A, R any] struct {
 	name string
 	settings
-	err error // what is wrong with the definition: every use says so
+	err error // set if the definition is invalid; every use of the kind returns it
 }
 
-// Define defines a kind of task. Its name is what workers know it by, and people.
+// Define returns a kind of task. The name routes tasks to their handler, and the mw command
+// displays it. The options are the defaults for every task of the kind.
+//
+// If the name or an option is invalid, the error is returned when a task is submitted or a worker
+// is run.
 func Define[A, R any](name string, options ...Option) *Kind[A, R] {
 	k := &Kind[A, R]{name: name, settings: settings{codec: jsonCodec{}}}
 	err := k.apply(options)
@@ -35,8 +39,8 @@ func Define[A, R any](name string, options ...Option) *Kind[A, R] {
 // Name returns the name that the kind was defined with.
 func (k *Kind[A, R]) Name() string { return k.name }
 
-// Handle has workers with that mux run handle for each task of the kind. What follows an error is said in the
-// package's documentation.
+// Handle registers handle in mux as the handler for tasks of this kind. The package documentation
+// describes the effect of the errors that a handler returns.
 func (k *Kind[A, R]) Handle(mux *Mux, handle func(ctx context.Context, args A) (R, error)) {
 	mux.add(k.name, k.err, func(ctx context.Context, a *attempt) error {
 		var args A
@@ -47,24 +51,25 @@ func (k *Kind[A, R]) Handle(mux *Mux, handle func(ctx context.Context, args A) (
 		if err != nil {
 			return err
 		}
-		if a.result, err = encodeResult(k.codec, result, a.most); err != nil {
+		if a.result, err = encodeResult(k.codec, result, a.maxResult); err != nil {
 			return Permanent(err)
 		}
 		return nil
 	})
 }
 
-// None is what kinds return whose tasks have no result: Define[Mail, mw.None]("mail"). See [Kind.Do].
+// None is the result type for tasks that have no result, as in Define[Mail, mw.None]("mail"). See
+// [Kind.Do].
 type None struct{}
 
-// Do is [Kind.Handle] for a function that has no result.
+// Do is like [Kind.Handle], for a function that returns no result.
 func (k *Kind[A, R]) Do(mux *Mux, do func(ctx context.Context, args A) error) {
 	k.Handle(mux, func(ctx context.Context, args A) (none R, err error) { return none, do(ctx, args) })
 }
 
-// Submit puts a task into the queue, and returns when the service has it on disk. It keeps trying until ctx
-// ends, and however often it tries, it makes one task. The error wraps [ErrUnknown] if ctx
-// ended before it was known whether the task is there.
+// Submit enqueues a task and returns when it is stored durably. Submit retries until ctx is done,
+// and its retries never create a duplicate. The error wraps [ErrUnknown] if ctx ended while the
+// outcome was still unknown.
 func (k *Kind[A, R]) Submit(ctx context.Context, c *Client, args A, options ...Option) (*Task[A, R], error) {
 	spec, err := k.specOf(args, options, settings{})
 	if err != nil {
@@ -77,9 +82,12 @@ func (k *Kind[A, R]) Submit(ctx context.Context, c *Client, args A, options ...O
 	return &Task[A, R]{kind: k, c: c, handle: h}, nil
 }
 
-// SubmitMany is Submit for many tasks, about a hundred in each transaction. The tasks are in the order of args.
-// If there is an error, those that were not made, or not for certain, are nil. With a [Key], each task has that and its
-// position in args: "import-7/0", "import-7/1" and so on, so that all can be submitted again.
+// SubmitMany submits one task for each element of args, in batches of about 100 per transaction. It
+// returns the tasks in the order of args. After an error, the entries are nil for tasks that were
+// not created or whose outcome is unknown.
+//
+// With the [Key] option, each task's key is that key plus the task's index: "import-7/0",
+// "import-7/1" and so on. This makes the whole call safe to repeat.
 func (k *Kind[A, R]) SubmitMany(ctx context.Context, c *Client, args []A, options ...Option) ([]*Task[A, R], error) {
 	specs := make([]task.Spec, len(args))
 	for i, a := range args {
@@ -104,23 +112,24 @@ func (k *Kind[A, R]) SubmitMany(ctx context.Context, c *Client, args []A, option
 	return tasks, err
 }
 
-// specOf returns the spec of one task. with has what it belongs to: a schedule, if that is not nil.
-func (k *Kind[A, R]) specOf(args A, options []Option, with settings) (task.Spec, error) {
+// specOf returns the spec of one task. base.schedule is set if a schedule will submit the task.
+func (k *Kind[A, R]) specOf(args A, options []Option, base settings) (task.Spec, error) {
 	payload, err := encodeArgs(k.codec, args)
 	if err != nil {
 		return task.Spec{}, fmt.Errorf("mw: submit %s: %w", k.name, err)
 	}
-	with.spec.Payload = payload
-	return k.fill(with, options)
+	base.spec.Payload = payload
+	return k.buildSpec(base, options)
 }
 
-// fill returns the spec that has a payload or an array already, with all that the kind and the options say.
-func (k *Kind[A, R]) fill(with settings, options []Option) (task.Spec, error) {
+// buildSpec applies the kind's options and then the given options to base, which holds the payload
+// or the array.
+func (k *Kind[A, R]) buildSpec(base settings, options []Option) (task.Spec, error) {
 	if k.err != nil {
 		return task.Spec{}, k.err
 	}
-	one := settings{spec: own(k.spec), schedule: with.schedule}
-	one.spec.Payload, one.spec.Array = with.spec.Payload, with.spec.Array
+	one := settings{spec: cloneSpec(k.spec), schedule: base.schedule}
+	one.spec.Payload, one.spec.Array = base.spec.Payload, base.spec.Array
 	if err := one.apply(options); err != nil {
 		return task.Spec{}, fmt.Errorf("mw: submit %s: %w", k.name, err)
 	}
@@ -128,18 +137,20 @@ func (k *Kind[A, R]) fill(with settings, options []Option) (task.Spec, error) {
 	return one.spec, nil
 }
 
-// Task returns a task that was submitted before, by its ID, "task-0000000042" or "42". Whether it is there shows
-// when it is used: for a task of another kind, too, errors wrap [ErrNoTask].
+// Task returns a handle for a previously submitted task. The ID may be "task-0000000042" or "42".
+// Task does not contact the server: if the task does not exist or has another kind, the handle's
+// methods return errors that wrap [ErrNoTask].
 func (k *Kind[A, R]) Task(c *Client, id string) (*Task[A, R], error) {
 	parsed, err := task.ParseID(id)
 	if err != nil {
 		return nil, fmt.Errorf("mw: %w", err)
 	}
-	return &Task[A, R]{kind: k, c: c, handle: c.tasks.Handle(parsed), named: true}, nil
+	return &Task[A, R]{kind: k, c: c, handle: c.tasks.Handle(parsed), fromID: true}, nil
 }
 
-// Tasks returns the tasks of the kind that are in one of the states, or all, the newest first. Ended ones are
-// there as long as the history has them, 30 days by default. An error comes last.
+// Tasks yields the tasks of this kind that are in one of the given states, newest first. Without
+// states, it yields all tasks of the kind. Finished tasks are included while they are in the
+// history, 30 days by default. An error ends the iteration.
 func (k *Kind[A, R]) Tasks(ctx context.Context, c *Client, states ...State) iter.Seq2[*Task[A, R], error] {
 	q := submit.Query{Name: k.name, NoControl: true}
 	for _, s := range states {
@@ -154,12 +165,12 @@ func (k *Kind[A, R]) Tasks(ctx context.Context, c *Client, states ...State) iter
 				yield(nil, fmt.Errorf("mw: tasks of %s: %w", k.name, err))
 				return
 			}
-			if t.Spec.Handler != k.name && !t.SpecGone { // a command with that name
+			if t.Spec.Handler != k.name && !t.SpecGone { // a shell command that has the same name
 				continue
 			}
 			found := &Task[A, R]{kind: k, c: c, handle: c.tasks.Handle(t.ID)}
 			if !t.Ended.IsZero() {
-				found.ended = &t
+				found.final = &t
 			}
 			if !yield(found, nil) {
 				return

@@ -10,24 +10,24 @@ import (
 	"github.com/rs/zerolog"
 )
 
-// toSlog returns a logger for the packages below whose events go to l. Whether l takes debug events is
-// asked once: there are two for each task.
+// toSlog returns a zerolog logger that forwards its events to l. It checks only once whether l has
+// debug logging enabled, to avoid encoding two debug events per task in vain.
 func toSlog(l *slog.Logger) zerolog.Logger {
-	least := zerolog.InfoLevel
+	minLevel := zerolog.InfoLevel
 	if l.Enabled(context.Background(), slog.LevelDebug) {
-		least = zerolog.DebugLevel
+		minLevel = zerolog.DebugLevel
 	}
-	return zerolog.New(slogWriter{l.Handler()}).Level(least)
+	return zerolog.New(slogWriter{l.Handler()}).Level(minLevel)
 }
 
-// slogWriter takes events as zerolog encodes them.
-type slogWriter struct{ to slog.Handler }
+// A slogWriter decodes zerolog's JSON events and passes them to a [slog.Handler].
+type slogWriter struct{ handler slog.Handler }
 
 func (w slogWriter) Write(event []byte) (int, error) { return w.WriteLevel(zerolog.InfoLevel, event) }
 
 func (w slogWriter) WriteLevel(level zerolog.Level, event []byte) (int, error) {
 	ctx, to := context.Background(), slogLevel(level)
-	if !w.to.Enabled(ctx, to) {
+	if !w.handler.Enabled(ctx, to) {
 		return len(event), nil
 	}
 	message, attrs, err := parseEvent(event)
@@ -36,7 +36,7 @@ func (w slogWriter) WriteLevel(level zerolog.Level, event []byte) (int, error) {
 	}
 	r := slog.NewRecord(time.Now(), to, message, 0)
 	r.AddAttrs(attrs...)
-	return len(event), w.to.Handle(ctx, r)
+	return len(event), w.handler.Handle(ctx, r)
 }
 
 func slogLevel(level zerolog.Level) slog.Level {
@@ -51,10 +51,10 @@ func slogLevel(level zerolog.Level) slog.Level {
 	return slog.LevelInfo
 }
 
-// parseEvent reads the fields of an event, a JSON object, in their order.
+// parseEvent decodes a zerolog event, which is a JSON object, and keeps the order of its fields.
 func parseEvent(event []byte) (message string, attrs []slog.Attr, err error) {
 	d := json.NewDecoder(bytes.NewReader(event))
-	if _, err := d.Token(); err != nil { // the brace
+	if _, err := d.Token(); err != nil { // the opening brace
 		return "", nil, err
 	}
 	for d.More() {

@@ -11,25 +11,27 @@ import (
 	"github.com/mwqueue/mw/worker"
 )
 
-// A Mux says which kinds of task a worker handles, and how.
+// A Mux maps kinds of task to their handlers. Register handlers and middleware before the worker
+// starts.
 type Mux struct {
 	mu         sync.Mutex // protects the fields below
 	handlers   map[string]func(context.Context, *attempt) error
 	middleware []Middleware
-	errs       []error // what is wrong with it: the worker says so
+	errs       []error // registration errors, which [Worker.Run] returns
 }
 
-// NewMux returns a Mux without handlers; see [Kind.Handle].
+// NewMux returns an empty Mux. Add handlers with [Kind.Handle].
 func NewMux() *Mux { return &Mux{handlers: make(map[string]func(context.Context, *attempt) error)} }
 
-// Middleware is what runs around each handler. It calls next, with its own context or one made of that, and
-// returns what that returned, or something else. A panic of the handler comes as an error, a [*PanicError].
+// Middleware wraps every run of a handler. It should call next with ctx or a context derived from
+// it, and it may replace the returned error. If the handler panics, next returns a [*PanicError].
 type Middleware func(ctx context.Context, t Info, next Next) error
 
-// Next runs the next Middleware, or the handler.
+// Next calls the next [Middleware] in the chain, or finally the handler.
 type Next func(ctx context.Context) error
 
-// Use adds middleware around all handlers, also those that were there before. The first runs first.
+// Use adds middleware to all handlers, including handlers that are already registered. The
+// middleware that is added first is the outermost.
 func (m *Mux) Use(middleware ...Middleware) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
@@ -39,7 +41,7 @@ func (m *Mux) Use(middleware ...Middleware) {
 func (m *Mux) add(kind string, err error, handle func(context.Context, *attempt) error) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	if _, there := m.handlers[kind]; there && err == nil {
+	if _, exists := m.handlers[kind]; exists && err == nil {
 		err = fmt.Errorf("mw: %s has two handlers", kind)
 	}
 	if err != nil {
@@ -48,8 +50,8 @@ func (m *Mux) add(kind string, err error, handle func(context.Context, *attempt)
 	m.handlers[kind] = handle
 }
 
-// forWorker returns the handlers as a worker takes them.
-func (m *Mux) forWorker() (map[string]worker.Handler, error) {
+// workerHandlers returns the handlers in the form that package worker expects.
+func (m *Mux) workerHandlers() (map[string]worker.Handler, error) {
 	if m == nil {
 		return nil, errors.New("mw: the worker has no Mux")
 	}
@@ -60,21 +62,21 @@ func (m *Mux) forWorker() (map[string]worker.Handler, error) {
 	}
 	handlers := make(map[string]worker.Handler, len(m.handlers))
 	for kind, handle := range m.handlers {
-		handlers[kind] = handler(kind, handle, slices.Clone(m.middleware))
+		handlers[kind] = wrapHandler(kind, handle, slices.Clone(m.middleware))
 	}
 	return handlers, errors.Join(m.errs...)
 }
 
-// handler makes attempts with handle, middleware around it.
-func handler(kind string, handle func(context.Context, *attempt) error, middleware []Middleware) worker.Handler {
+// wrapHandler wraps handle in the middleware and adapts it to a [worker.Handler].
+func wrapHandler(kind string, handle func(context.Context, *attempt) error, middleware []Middleware) worker.Handler {
 	return func(ctx context.Context, t worker.Task) ([]byte, error) {
 		a := newAttempt(kind, t)
-		ctx, stop := newContext(ctx, t, a)
+		ctx, stop := newAttemptContext(ctx, t, a)
 		defer stop()
-		next := Next(func(ctx context.Context) error { return caught(ctx, a, handle) })
-		for _, around := range slices.Backward(middleware) {
+		next := Next(func(ctx context.Context) error { return callWithRecover(ctx, a, handle) })
+		for _, wrap := range slices.Backward(middleware) {
 			inner := next
-			next = func(ctx context.Context) error { return around(ctx, a.info, inner) }
+			next = func(ctx context.Context) error { return wrap(ctx, a.info, inner) }
 		}
 		if err := next(ctx); err != nil {
 			return nil, err
@@ -83,11 +85,11 @@ func handler(kind string, handle func(context.Context, *attempt) error, middlewa
 	}
 }
 
-// A PanicError is what a handler panicked with, and where.
+// A PanicError holds the value and the stack trace of a handler's panic.
 type PanicError = worker.PanicError
 
-// caught calls handle, and returns a panic as an error.
-func caught(ctx context.Context, a *attempt, handle func(context.Context, *attempt) error) (err error) {
+// callWithRecover calls handle and converts a panic into a [*PanicError].
+func callWithRecover(ctx context.Context, a *attempt, handle func(context.Context, *attempt) error) (err error) {
 	defer func() {
 		if v := recover(); v != nil {
 			err = &PanicError{Value: v, Stack: debug.Stack()}

@@ -8,7 +8,8 @@ import (
 	"github.com/mwqueue/mw/worker"
 )
 
-// BenchmarkHandler is what the package adds to each attempt: arguments, result, context and middleware.
+// BenchmarkHandler measures this package's overhead per attempt: encoding, the context and
+// middleware.
 func BenchmarkHandler(b *testing.B) {
 	type args struct {
 		File          string
@@ -17,7 +18,7 @@ func BenchmarkHandler(b *testing.B) {
 	mux := NewMux()
 	Define[args, int]("area").Handle(mux, func(ctx context.Context, a args) (int, error) { return a.Width * a.Height, ctx.Err() })
 	mux.Use(func(ctx context.Context, _ Info, next Next) error { return next(ctx) })
-	handlers, err := mux.forWorker()
+	handlers, err := mux.workerHandlers()
 	if err != nil {
 		b.Fatal(err)
 	}

@@ -10,54 +10,57 @@ import (
 	"github.com/mwqueue/mw/task"
 )
 
-// Times are when a schedule submits its tasks.
+// Times specifies when a schedule submits tasks. Create it with [Cron].
 type Times struct {
 	cron string
 	zone *time.Location
 }
 
-// Cron returns the times at which a cron expression comes true by the clocks of a zone: "0 3 * * *" is each night at
-// three, "@every 90s" every ninety seconds. The zone must have a name that masters know, too:
-// time.UTC, or what time.LoadLocation returns.
+// Cron returns the times that match a cron expression in a time zone. For example, "0 3 * * *" is
+// every day at 03:00, and "@every 90s" is every 90 seconds. Masters look the zone up by name, so
+// use time.UTC or a result of time.LoadLocation, not time.Local.
 func Cron(expression string, zone *time.Location) Times { return Times{expression, zone} }
 
-// NoOverlap is for [Kind.Schedule]: a time passes without a task while the last one has not ended.
+// NoOverlap makes a schedule skip a run while its previous task is unfinished. It is valid only in
+// [Kind.Schedule].
 func NoOverlap() Option {
 	return Option{func(s *settings) error {
 		if s.schedule == nil {
-			return errors.New("NoOverlap is for schedules")
+			return errors.New("NoOverlap is valid only in Schedule")
 		}
 		s.schedule.Overlap = task.OverlapSkip
 		return nil
 	}}
 }
 
-// ErrNoSchedule: there is no schedule with that name.
+// ErrNoSchedule means that no schedule has the given name.
 var ErrNoSchedule = submit.ErrNoSchedule
 
-// Schedule has the master submit a task at those times, from now on, whichever programs run. A schedule with that name
-// is replaced; if it has the same times it does not start anew, so a program may say this each time that it
-// starts. "mw cron" shows schedules, pauses and deletes them.
+// Schedule creates or replaces the named schedule for a recurring task. The master submits the
+// tasks, so the calling program does not have to keep running.
+//
+// Replacing a schedule keeps its position if the times are unchanged, so a program can call
+// Schedule at every start. Use "mw cron" to list, pause and delete schedules.
 func (k *Kind[A, R]) Schedule(ctx context.Context, c *Client, name string, times Times, args A, options ...Option) error {
-	made := task.Schedule{Cron: times.cron}
-	spec, err := k.specOf(args, options, settings{schedule: &made})
+	schedule := task.Schedule{Cron: times.cron}
+	spec, err := k.specOf(args, options, settings{schedule: &schedule})
 	if err != nil {
 		return err
 	}
 	if times.zone != nil {
-		made.Zone = times.zone.String()
+		schedule.Zone = times.zone.String()
 	}
-	if made.Zone == time.Local.String() {
-		return fmt.Errorf("mw: schedule %s: the local time differs between machines: name its zone, with time.LoadLocation", name)
+	if schedule.Zone == time.Local.String() {
+		return fmt.Errorf("mw: schedule %s: time.Local differs between machines: use time.LoadLocation to name a time zone", name)
 	}
-	made.Spec = task.InlineSpec(spec.WithRequires().Encode())
+	schedule.Spec = task.InlineSpec(spec.WithRequires().Encode())
 	_, _, err = c.tasks.SetSchedule(ctx, name, func(s *task.Schedule, _ bool) error {
-		now := made
-		if s.Cron == now.Cron && s.Zone == now.Zone {
-			now.Last = s.Last
+		updated := schedule
+		if s.Cron == updated.Cron && s.Zone == updated.Zone {
+			updated.Last = s.Last
 		}
-		now.Paused, now.Task = s.Paused, s.Task
-		*s = now
+		updated.Paused, updated.Task = s.Paused, s.Task
+		*s = updated
 		return nil
 	})
 	if err != nil {
@@ -66,8 +69,8 @@ func (k *Kind[A, R]) Schedule(ctx context.Context, c *Client, name string, times
 	return nil
 }
 
-// DeleteSchedule deletes a schedule; the tasks that it has submitted go on. The error wraps [ErrNoSchedule] if
-// there is none.
+// DeleteSchedule deletes a schedule. Tasks that the schedule has already submitted are not
+// affected. The error wraps [ErrNoSchedule] if the schedule does not exist.
 func (c *Client) DeleteSchedule(ctx context.Context, name string) error {
 	if err := c.tasks.DeleteSchedule(ctx, name); err != nil {
 		return fmt.Errorf("mw: %w", err)

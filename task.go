@@ -11,68 +11,67 @@ import (
 	"github.com/mwqueue/mw/task"
 )
 
-// A State is how a task stands, or how it has ended.
+// A State is the current or final state of a task.
 type State string
 
-// The states. A task is Running when a worker has it. It ends as Dead when too many workers died with it, as
-// Lost when it was not to run again after its worker was gone, as Expired when its time was over, and as Skipped
-// when another one, after which it was to start, has failed.
-//
-// Retried is only to ask for: the task has failed, and was submitted again. It is not among those that Failed
-// asks for.
+// These are the states of a task. The first four are the states of an unfinished task.
 const (
-	Waiting    State = submit.StateWaiting
-	Held       State = submit.StateHeld
-	Running    State = submit.StateRunning
-	Cancelling State = submit.StateCancelling
+	Waiting    State = submit.StateWaiting    // not assigned to a worker yet
+	Held       State = submit.StateHeld       // cannot start until it is released
+	Running    State = submit.StateRunning    // assigned to a worker
+	Cancelling State = submit.StateCancelling // cancelled, but its handler may still be running
 
-	Done      State = State(task.StatusDone)
-	Failed    State = State(task.StatusFailed)
-	TimedOut  State = State(task.StatusTimedOut)
-	Cancelled State = State(task.StatusCancelled)
-	Dead      State = State(task.StatusDead)
-	Lost      State = State(task.StatusLost)
-	Expired   State = State(task.StatusExpired)
-	Skipped   State = State(task.StatusSkipped)
-	Retried   State = submit.StateRetried
+	Done      State = State(task.StatusDone)      // succeeded
+	Failed    State = State(task.StatusFailed)    // the last attempt returned an error
+	TimedOut  State = State(task.StatusTimedOut)  // the last attempt exceeded its [Timeout]
+	Cancelled State = State(task.StatusCancelled) // cancelled on request
+	Dead      State = State(task.StatusDead)      // too many workers crashed while running it
+	Lost      State = State(task.StatusLost)      // an [AtMostOnce] task whose worker crashed or shut down
+	Expired   State = State(task.StatusExpired)   // exceeded its [Expire] limit
+	Skipped   State = State(task.StatusSkipped)   // a dependency did not end as required
+
+	// Retried is only a filter for [Kind.Tasks]. It selects tasks that failed and were submitted
+	// again, which the filter Failed leaves out.
+	Retried State = submit.StateRetried
 )
 
-// These errors are about one task.
+// These errors concern a single task. Test for them with [errors.Is].
 var (
-	// ErrNoTask: there is no such task, or it ended so long ago that nothing is known of it.
+	// ErrNoTask means that the task does not exist, or has been removed from the history.
 	ErrNoTask = submit.ErrNoTask
 
-	// ErrEnded: the task had ended before it could be cancelled.
+	// ErrEnded means that the task finished before it could be cancelled.
 	ErrEnded = submit.ErrFinal
 
-	// ErrNotEnded: the task has not ended, so it cannot be submitted again.
+	// ErrNotEnded means that the task cannot be retried because it has not finished.
 	ErrNotEnded = submit.ErrNotEnded
 
-	// ErrKeyUsed: a task with other arguments or options has the [Key].
+	// ErrKeyUsed means that the [Key] belongs to a task with different arguments or options.
 	ErrKeyUsed = submit.ErrKeyUsed
 
-	// ErrUnknown: the context ended before it was known whether a task was submitted. Submitting it again with
-	// the same [Key] makes no second one.
+	// ErrUnknown means that the context ended during a submit, so the task may or may not exist.
+	// Submitting again with the same [Key] is safe.
 	ErrUnknown = coordinator.ErrUnknownOutcome
 )
 
-// A Task is one that was submitted. It is safe for concurrent use.
+// A Task is a handle for a submitted task. It is safe for concurrent use.
 type Task[A, R any] struct {
 	kind   *Kind[A, R]
 	c      *Client
 	handle *submit.Handle
-	ended  *submit.Task // as it was listed; nil: it was not, or had not ended
-	named  bool         // by somebody who had its ID: it may be of another kind
+	final  *submit.Task // the final record, if [Kind.Tasks] listed the task as finished
+	fromID bool         // created from an ID by [Kind.Task], so the task may have another kind
 }
 
-// ID returns what people and [Kind.Task] find the task by: "task-0000000042".
+// ID returns the task's ID, such as "task-0000000042". [Kind.Task] and the mw command accept it.
 func (t *Task[A, R]) ID() string { return string(t.handle.ID()) }
 
-// Found reports whether Submit has made no task, as there was one with the same [Key].
+// Found reports whether Submit returned an existing task with the same [Key] instead of creating
+// one.
 func (t *Task[A, R]) Found() bool { return t.handle.Joined() }
 
-// Wait waits until the task has ended, through whatever happens to the service meanwhile, and returns what its
-// handler has returned. If the task did not end as [Done], the error is a [*TaskError].
+// Wait blocks until the task has finished and returns its result. It keeps waiting through server
+// outages and failovers. If the final state is not [Done], the error is a [*TaskError].
 func (t *Task[A, R]) Wait(ctx context.Context) (result R, err error) {
 	if err := t.checkKind(ctx); err != nil {
 		return result, err
@@ -93,14 +92,14 @@ func (t *Task[A, R]) Wait(ctx context.Context) (result R, err error) {
 	return result, nil
 }
 
-// A TaskError says how a task ended that is not done.
+// A TaskError describes a task that did not succeed.
 type TaskError struct {
 	Kind     string
 	ID       string
 	Status   State
-	Attempts int    // how many there were
-	Message  string // the error of the last one
-	Stack    string // where that panicked; empty: it did not
+	Attempts int    // the number of attempts
+	Message  string // the last attempt's error message
+	Stack    string // the last attempt's stack trace, if it panicked
 }
 
 func (e *TaskError) Error() string {
@@ -114,8 +113,8 @@ func (e *TaskError) Error() string {
 	return text
 }
 
-// Cancel ends the task, and returns when that is on record: then its handler has returned. The error wraps
-// [ErrEnded] if it had ended before.
+// Cancel cancels the task and waits until the cancellation is recorded. By then, a running handler
+// has returned. The error wraps [ErrEnded] if the task had already finished.
 func (t *Task[A, R]) Cancel(ctx context.Context) error {
 	if err := t.checkKind(ctx); err != nil {
 		return err
@@ -126,44 +125,46 @@ func (t *Task[A, R]) Cancel(ctx context.Context) error {
 	return nil
 }
 
-// Status is what is known of a task. As JSON it can go to a web page.
+// Status is a snapshot of a task's state and progress. It has JSON tags, so that a web server can
+// return it directly.
 type Status struct {
 	State    State  `json:"state"`
-	Attempts int    `json:"attempts"`          // how many have ended
-	Worker   string `json:"worker,omitempty"`  // that has the task, or had it last
-	Message  string `json:"message,omitempty"` // the error of the last attempt
+	Attempts int    `json:"attempts"`          // the number of finished attempts
+	Worker   string `json:"worker,omitempty"`  // the current or most recent worker
+	Message  string `json:"message,omitempty"` // the last attempt's error message
 
-	// Part is how much is done of a task that runs, from 0 to 1, and Text what its handler says of that; see [Report].
+	// Part is the completed fraction, from 0 to 1, and Text describes the progress. The handler
+	// sets both with [Report].
 	Part float64 `json:"part"`
 	Text string  `json:"text,omitempty"`
 
-	// By the service's clock; zero: that has not happened, or will not.
+	// These times come from the server's clock. A time is zero if it does not apply yet.
 	Submitted time.Time `json:"submitted,omitzero"`
 	Ended     time.Time `json:"ended,omitzero"`
-	Next      time.Time `json:"next,omitzero"` // when a task that waits can start
+	Next      time.Time `json:"next,omitzero"` // the earliest start of a waiting task
 }
 
-// Status returns how the task stands now.
+// Status returns the task's current status.
 func (t *Task[A, R]) Status(ctx context.Context) (Status, error) {
-	now, err := t.read(ctx)
+	current, err := t.read(ctx)
 	if err != nil {
 		return Status{}, err
 	}
 	s := Status{
-		State: State(now.State), Attempts: now.Attempts, Worker: now.Worker, Message: now.Last.Error,
-		Submitted: now.Submitted, Ended: now.Ended, Next: now.Again,
+		State: State(current.State), Attempts: current.Attempts, Worker: current.Worker, Message: current.Last.Error,
+		Submitted: current.Submitted, Ended: current.Ended, Next: current.Again,
 	}
-	if now.State == submit.StateAssigned {
+	if current.State == submit.StateAssigned {
 		s.State = Running
 	}
 	switch {
-	case now.State == string(Done):
+	case current.State == string(Done):
 		s.Part = 1
-	case now.Progress != nil:
-		s.Part, s.Text = now.Progress.Part, now.Progress.Text
+	case current.Progress != nil:
+		s.Part, s.Text = current.Progress.Part, current.Progress.Text
 	}
 	if s.Next.IsZero() {
-		s.Next = now.Starts()
+		s.Next = current.Starts()
 	}
 	return s, nil
 }
@@ -174,14 +175,15 @@ func (t *Task[A, R]) Progress(ctx context.Context) (part float64, text string, e
 	return s.Part, s.Text, err
 }
 
-// Args returns the arguments that the task was submitted with. After an hour those of up to 2 KiB are kept.
+// Args returns the arguments that the task was submitted with. A finished task moves to the history
+// after an hour by default, and the history keeps only arguments of up to 2 KiB.
 func (t *Task[A, R]) Args(ctx context.Context) (args A, err error) {
-	now, err := t.read(ctx)
-	if err == nil && now.SpecGone {
-		err = errors.New("its arguments were too long to be kept")
+	current, err := t.read(ctx)
+	if err == nil && current.SpecGone {
+		err = errors.New("the arguments were discarded: the history keeps only short arguments")
 	}
 	if err == nil {
-		err = decodeArgs(t.kind.codec, now.Spec.Payload, &args)
+		err = decodeArgs(t.kind.codec, current.Spec.Payload, &args)
 	}
 	if err != nil {
 		return args, fmt.Errorf("mw: %s %s: %w", t.kind.name, t.ID(), err)
@@ -189,42 +191,43 @@ func (t *Task[A, R]) Args(ctx context.Context) (args A, err error) {
 	return args, nil
 }
 
-// read reads the task, unless it is known how it ended.
+// read fetches the task from the server, unless its final record is cached.
 func (t *Task[A, R]) read(ctx context.Context) (submit.Task, error) {
-	if t.ended != nil {
-		return *t.ended, nil
+	if t.final != nil {
+		return *t.final, nil
 	}
-	now, _, err := t.c.tasks.Task(ctx, t.handle.ID())
+	current, _, err := t.c.tasks.Task(ctx, t.handle.ID())
 	if err != nil {
-		return now, fmt.Errorf("mw: %w", err)
+		return current, fmt.Errorf("mw: %w", err)
 	}
-	kind := now.Spec.Handler
-	if now.SpecGone {
-		kind = now.Spec.Name
+	kind := current.Spec.Handler
+	if current.SpecGone {
+		kind = current.Spec.Name
 	}
-	if t.named && kind != t.kind.name {
-		return now, fmt.Errorf("mw: %s is no %s: %w", t.ID(), t.kind.name, ErrNoTask)
+	if t.fromID && kind != t.kind.name {
+		return current, fmt.Errorf("mw: %s is not of kind %s: %w", t.ID(), t.kind.name, ErrNoTask)
 	}
-	return now, nil
+	return current, nil
 }
 
-// checkKind returns an error unless the task is of the kind.
+// checkKind returns an error if the task has another kind than its handle.
 func (t *Task[A, R]) checkKind(ctx context.Context) error {
-	if !t.named {
+	if !t.fromID {
 		return nil
 	}
 	_, err := t.read(ctx)
 	return err
 }
 
-// Retry submits the task again, with its arguments and options but without its [Key], and returns the new one.
+// Retry submits a finished task again and returns the new task. The new task has the same arguments
+// and options, but no [Key]. The error wraps [ErrNotEnded] if the task has not finished.
 func (t *Task[A, R]) Retry(ctx context.Context) (*Task[A, R], error) {
-	now, err := t.read(ctx)
+	current, err := t.read(ctx)
 	if err != nil {
 		return nil, err
 	}
-	spec, err := now.Repeat()
-	if now.Ended.IsZero() {
+	spec, err := current.Repeat()
+	if current.Ended.IsZero() {
 		err = ErrNotEnded
 	}
 	if err != nil {

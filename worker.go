@@ -15,47 +15,51 @@ import (
 	"github.com/mwqueue/mw/worker"
 )
 
-// WorkerConfig says how to run a worker. The zero value of a field means its default.
+// WorkerConfig configures a [Worker]. The zero value of a field selects its default.
 type WorkerConfig struct {
-	// Client says where the queue is. The worker has a connection of its own. Required.
+	// Client supplies the connection settings. The worker opens its own connection. Required.
 	Client *Client
 
-	// Mux says which tasks the worker runs. Required.
+	// Mux holds the worker's handlers. Required.
 	Mux *Mux
 
-	// Slots is how many tasks run at once. Default: runtime.GOMAXPROCS(0).
+	// Slots is the maximum number of tasks that run concurrently. Default: runtime.GOMAXPROCS(0).
 	Slots int
 
-	// Queues are those whose tasks the worker takes. Default: all.
+	// Queues limits the worker to tasks from these queues. Default: all queues.
 	Queues []string
 
-	// Grace is how long running tasks may go on after the context of [Worker.Run] has ended. Then their own
-	// contexts end, with [ErrStopping], and they run again elsewhere. Default: 30 s.
+	// Grace is the graceful shutdown period: how long running tasks may continue after the context
+	// of [Worker.Run] is done. After that, their contexts are cancelled with [ErrStopping], and the
+	// tasks run again on another worker. Default: 30 seconds.
 	Grace time.Duration
 
-	// Log gets what an operator would want to know. Default: that of the Client.
+	// Log receives the worker's log messages. Default: the Client's logger.
 	Log *slog.Logger
 
-	// Worker is for what else there is to say, such as what the worker offers to tasks, or its Name. The
-	// other fields here come before those in it. Its Dir is by default one in the user's cache directory.
+	// Worker holds advanced settings, such as the worker's name, labels and resources. The other
+	// fields of WorkerConfig take precedence over it. Worker.Dir defaults to a directory in the
+	// user's cache directory.
 	Worker worker.Config
 }
 
-// A Worker runs tasks.
+// A Worker receives tasks from the master and runs their handlers.
 type Worker struct{ cfg WorkerConfig }
 
-// NewWorker returns a worker that waits for [Worker.Run].
+// NewWorker returns a worker. Start it with [Worker.Run].
 func NewWorker(cfg WorkerConfig) *Worker { return &Worker{cfg} }
 
-// Run runs tasks until ctx ends. Then it takes no more, and returns nil when those that run have ended and are on
-// record, or gone on for longer than the Grace. It waits for the service when that is away; an error says
-// that the worker cannot run.
+// Run runs tasks until ctx is done, and then shuts down gracefully. It stops accepting tasks, and
+// returns nil when the running tasks have finished and are recorded, or have been interrupted at
+// the end of the grace period.
+//
+// Run keeps waiting through server outages. It returns an error only if the worker cannot run.
 func (w *Worker) Run(ctx context.Context) error {
 	cfg, err := w.config()
 	if err != nil {
 		return err
 	}
-	inner, remove, err := open(cfg)
+	inner, remove, err := openWorker(cfg)
 	if err != nil {
 		return fmt.Errorf("mw: %w", err)
 	}
@@ -63,21 +67,21 @@ func (w *Worker) Run(ctx context.Context) error {
 	drain := make(chan struct{})
 	working, stop := context.WithCancelCause(context.WithoutCancel(ctx))
 	defer stop(nil)
-	var ending sync.WaitGroup
-	defer ending.Wait()
-	over := make(chan struct{})
-	defer close(over)
-	ending.Go(func() {
+	var wg sync.WaitGroup
+	defer wg.Wait()
+	done := make(chan struct{})
+	defer close(done)
+	wg.Go(func() {
 		select {
 		case <-ctx.Done():
-		case <-over:
+		case <-done:
 			return
 		}
 		close(drain)
 		select {
 		case <-time.After(cmp.Or(w.cfg.Grace, 30*time.Second)):
 			stop(ErrStopping)
-		case <-over:
+		case <-done:
 		}
 	})
 	if err := inner.Run(working, drain); err != nil && !errors.Is(err, ErrStopping) {
@@ -86,18 +90,18 @@ func (w *Worker) Run(ctx context.Context) error {
 	return nil
 }
 
-// open makes the worker below. One without a directory gets the first that no other process uses among those that
-// this user's workers have, and so what the last one there has left. Where there can be none, it gets a temporary one, which
-// remove removes.
-func open(cfg worker.Config) (inner *worker.Worker, remove func(), err error) {
+// openWorker creates the underlying worker. If cfg.Dir is empty, it uses the first directory
+// mw/worker-N in the user's cache directory that no other process has locked, so a restarted worker
+// finds its earlier data. If that fails, it uses a temporary directory, which remove deletes.
+func openWorker(cfg worker.Config) (inner *worker.Worker, remove func(), err error) {
 	remove = func() {}
 	if cfg.Dir != "" {
 		inner, err = worker.New(cfg)
 		return inner, remove, err
 	}
 	if cache, err := os.UserCacheDir(); err == nil {
-		const most = 1000 // workers on a machine
-		for n := range most {
+		const maxWorkers = 1000 // per machine and user
+		for n := range maxWorkers {
 			cfg.Dir = filepath.Join(cache, "mw", "worker-"+strconv.Itoa(n+1))
 			inner, err := worker.New(cfg)
 			if err == nil {
@@ -118,22 +122,24 @@ func open(cfg worker.Config) (inner *worker.Worker, remove func(), err error) {
 	return inner, remove, err
 }
 
-// config returns what the worker below gets.
+// config returns the configuration of the underlying worker.
 func (w *Worker) config() (worker.Config, error) {
 	cfg := w.cfg.Worker
 	if w.cfg.Client == nil {
 		return cfg, errors.New("mw: the worker has no Client")
 	}
 	var err error
-	if cfg.Handlers, err = w.cfg.Mux.forWorker(); err != nil {
+	if cfg.Handlers, err = w.cfg.Mux.workerHandlers(); err != nil {
 		return cfg, err
 	}
-	cfg.Coordinator, cfg.Leave = w.cfg.Client.coordinator, true // what handlers return is in the service
+	// Results are on the server, so the worker need not stay to serve them.
+	cfg.Coordinator, cfg.Leave = w.cfg.Client.coordinator, true
 	if w.cfg.Log != nil {
 		cfg.Coordinator.Log = toSlog(w.cfg.Log)
 	}
 	cfg.Log = cfg.Coordinator.Log
-	cfg.Coordinator.Log = cfg.Log.With().Str("role", "worker").Logger() // the client tells of its own connection
+	// Distinguishes the worker's connection from the client's.
+	cfg.Coordinator.Log = cfg.Log.With().Str("role", "worker").Logger()
 	cfg.Slots = cmp.Or(w.cfg.Slots, cfg.Slots)
 	if w.cfg.Queues != nil {
 		cfg.Queues = w.cfg.Queues

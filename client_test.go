@@ -1,14 +1,12 @@
 package mw_test
 
 import (
-	"bytes"
 	"context"
 	"crypto/tls"
 	"crypto/x509"
 	"errors"
 	"io"
 	"io/fs"
-	"log/slog"
 	"net"
 	"os"
 	"path/filepath"
@@ -18,12 +16,13 @@ import (
 
 	"github.com/mwqueue/mw"
 	"github.com/mwqueue/mw/access"
+	"github.com/mwqueue/mw/submit"
 	"github.com/mwqueue/mw/task"
 	"github.com/mwqueue/mw/zkserver/certs/certstest"
 )
 
-// What is wrong with a program shows where it is used, in words that say what to do.
-func TestMistakesAreSaidWhereTheyCount(t *testing.T) {
+// A mistake in a definition or a configuration is reported by the first call that uses it.
+func TestInvalidDefinitionsAndConfigs(t *testing.T) {
 	client, err := mw.Open(mw.ClientConfig{})
 	if err != nil {
 		t.Fatal(err)
@@ -52,7 +51,7 @@ func TestMistakesAreSaidWhereTheyCount(t *testing.T) {
 		{"bad definition, handled", run(bad), `define "bad": task: spec: timeout is negative`},
 		{"no name", submit(mw.Define[int, int]("")), "empty"},
 		{"bad option", submit(good, mw.Priority(101)), "priority is 101, must be from -100 to 100"},
-		{"encoding of one task", submit(good, mw.Encoding(Gob{})), "belongs into its Define"},
+		{"encoding of one task", submit(good, mw.Encoding(Gob{})), "valid only in Define"},
 		{"two handlers", run(good, good), "good has two handlers"},
 		{"no handler", run(), "no handlers"},
 		{"no mux", mw.NewWorker(mw.WorkerConfig{Client: client}).Run(ctx), "no Mux"},
@@ -68,48 +67,85 @@ func TestMistakesAreSaidWhereTheyCount(t *testing.T) {
 	}
 }
 
-// The log has each event once, with the address of the service, as the program's other events are.
-func TestLogOfAWorker(t *testing.T) {
-	var log bytes.Buffer
+// A task's options add to the kind's options and do not affect the next task.
+func TestTaskOptionsDoNotModifyKind(t *testing.T) {
 	inBubble(t, func(b bubble) {
-		ctx, stop := context.WithCancel(b.ctx)
-		logger := slog.New(slog.NewTextHandler(&log, nil)).With("app", "shop")
-		b.work(ctx, mw.WorkerConfig{Log: logger, Mux: handled(func(ctx context.Context, _ int) (int, error) {
-			if mw.FromContext(ctx).Attempt == 1 {
-				return 0, mw.Snooze(time.Second)
+		kind := mw.Define[int, int]("kind", mw.Spec(func(s *task.Spec) { s.On = map[string]string{"disk": "ssd"} }))
+		far := mw.Spec(func(s *task.Spec) { s.On["room"] = "far" })
+		tasks, err := submit.Open(submit.Config{Coordinator: b.coordinatorConfig(b.server.Dial)})
+		if err != nil {
+			b.Fatal(err)
+		}
+		defer tasks.Close()
+		for n, options := range [][]mw.Option{{far}, nil} {
+			one, err := kind.Submit(b.ctx, b.client, n, options...)
+			if err != nil {
+				b.Fatal(err)
 			}
-			return 0, errors.New("no")
-		})})
-		if _, err := b.submit().Wait(b.ctx); err == nil {
-			b.Error("the task is done")
+			got, _, err := tasks.Task(b.ctx, task.ID(one.ID()))
+			if want := 1 + len(options); err != nil || len(got.Spec.On) != want {
+				b.Errorf("task %d needs %v, %v; want %d labels", n, got.Spec.On, err, want)
+			}
 		}
-		stop()
-		time.Sleep(time.Minute)
 	})
-	for _, want := range []string{
-		`level=INFO msg="worker joined" app=shop worker=`, " peer=", `msg="worker left"`,
-		`level=WARN msg="handler failed" app=shop task=task-0000000000 handler=count attempt=2 err=no`,
-	} {
-		if strings.Count(log.String(), want) != 1 {
-			t.Errorf("not one %s in the log:\n%s", want, &log)
-		}
-	}
 }
 
-// overTLS makes an address that leads over TLS to the service of the examples.
-func overTLS(t *testing.T, cfg *tls.Config) string {
+// A shell command may have the same name as a kind.
+func TestTasksOmitsCommandsWithSameName(t *testing.T) {
+	inBubble(t, func(b bubble) {
+		tasks, err := submit.Open(submit.Config{Coordinator: b.coordinatorConfig(b.server.Dial)})
+		if err != nil {
+			b.Fatal(err)
+		}
+		defer tasks.Close()
+		if _, err := tasks.Submit(b.ctx, task.Spec{Name: count.Name(), Shell: "true"}); err != nil {
+			b.Fatal(err)
+		}
+		want := b.submit().ID()
+		for found, err := range count.Tasks(b.ctx, b.client) {
+			if err != nil || found.ID() != want {
+				b.Errorf("found %v, %v; want only %s", found, err, want)
+			}
+		}
+	})
+}
+
+// A caller that has only an ID, for example from a request, cannot read or cancel a task of another
+// kind.
+func TestTaskOfAnotherKindIsNotFound(t *testing.T) {
+	inBubble(t, func(b bubble) {
+		id := b.submit().ID()
+		other, err := mw.Define[int, int]("other").Task(b.client, id)
+		if err != nil {
+			b.Fatal(err)
+		}
+		_, statusErr := other.Status(b.ctx)
+		_, waitErr := other.Wait(b.ctx)
+		for _, err := range []error{statusErr, waitErr, other.Cancel(b.ctx)} {
+			if !errors.Is(err, mw.ErrNoTask) {
+				b.Errorf("got %v, want ErrNoTask", err)
+			}
+		}
+		if same, err := count.Task(b.client, id); err != nil || same.Cancel(b.ctx) != nil {
+			b.Error("the task's own kind cannot cancel it")
+		}
+	})
+}
+
+// startTLSProxy starts a TLS proxy in front of the examples' server, and returns its address.
+func startTLSProxy(t *testing.T, cfg *tls.Config) string {
 	front, err := tls.Listen("tcp", "127.0.0.1:0", cfg)
 	if err != nil {
 		t.Fatal(err)
 	}
 	t.Cleanup(func() { front.Close() })
-	go func() { // ends with front
+	go func() { // exits when front is closed
 		for {
 			secure, err := front.Accept()
 			if err != nil {
 				return
 			}
-			go func() { // ends with the connection
+			go func() { // exits when the connection is closed
 				defer secure.Close()
 				plain, err := net.Dial("tcp", os.Getenv("MW_SERVERS"))
 				if err != nil {
@@ -124,15 +160,14 @@ func overTLS(t *testing.T, cfg *tls.Config) string {
 	return front.Addr().String()
 }
 
-// A client over TLS checks that the certificate is the server's.
-func TestClientOverTLS(t *testing.T) {
+func TestClientVerifiesServerCertificate(t *testing.T) {
 	ca := certstest.NewIssuer(t, "ca")
-	addr := overTLS(t, &tls.Config{Certificates: []tls.Certificate{ca.Issue(t, certstest.Server("server"))}})
+	addr := startTLSProxy(t, &tls.Config{Certificates: []tls.Certificate{ca.Issue(t, certstest.Server("server"))}})
 	for _, tt := range []struct {
 		name  string
 		trust *x509.CertPool
 		ok    bool
-	}{{"its CA", ca.Pool(), true}, {"another one", certstest.NewIssuer(t, "other").Pool(), false}} {
+	}{{"the server's CA", ca.Pool(), true}, {"another CA", certstest.NewIssuer(t, "other").Pool(), false}} {
 		client, err := mw.Open(mw.ClientConfig{Servers: addr, TLS: &tls.Config{RootCAs: tt.trust}})
 		if err != nil {
 			t.Fatal(err)
@@ -150,7 +185,7 @@ func TestClientOverTLS(t *testing.T) {
 	}
 }
 
-// One file is all that a client needs on another machine.
+// An access file is the only credential that a client needs.
 func TestClientWithAnAccessFile(t *testing.T) {
 	authority, err := access.New("zk1", access.X509)
 	if err != nil {
@@ -170,7 +205,7 @@ func TestClientWithAnAccessFile(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	addr := overTLS(t, &tls.Config{Certificates: []tls.Certificate{server}, ClientAuth: tls.RequireAnyClientCert})
+	addr := startTLSProxy(t, &tls.Config{Certificates: []tls.Certificate{server}, ClientAuth: tls.RequireAnyClientCert})
 	client, err := mw.Open(mw.ClientConfig{Servers: addr, Access: filepath.Join(dir, "client")})
 	if err != nil {
 		t.Fatal(err)
@@ -180,6 +215,6 @@ func TestClientWithAnAccessFile(t *testing.T) {
 		t.Error(err)
 	}
 	if _, err := mw.Open(mw.ClientConfig{Access: filepath.Join(dir, "lost")}); !errors.Is(err, fs.ErrNotExist) {
-		t.Errorf("a file that is not there: %v", err)
+		t.Errorf("missing access file: got %v, want fs.ErrNotExist", err)
 	}
 }

@@ -1,110 +1,32 @@
 package mw_test
 
 import (
+	"bytes"
 	"context"
 	"errors"
 	"fmt"
-	"net"
+	"log/slog"
 	"slices"
 	"strings"
-	"sync"
 	"testing"
 	"testing/synctest"
 	"time"
 
 	"github.com/mwqueue/mw"
-	"github.com/mwqueue/mw/coordinator"
-	"github.com/mwqueue/mw/master"
-	"github.com/mwqueue/mw/worker"
+	"github.com/mwqueue/mw/mwtest"
 	"github.com/mwqueue/mw/zkserver/zktest"
 )
 
-// bubble is a queue in virtual time and in memory: a service, a master, and what a test adds.
-type bubble struct {
-	*testing.T
-	server *zktest.Server
-	client *mw.Client
-	ctx    context.Context // ends with the test, and with it what runs
-	wg     *sync.WaitGroup
-}
-
-func inBubble(t *testing.T, test func(b bubble)) {
-	synctest.Test(t, func(t *testing.T) {
-		server := zktest.NewServer(t, zktest.InMemory)
-		ctx, stop := context.WithCancel(t.Context())
-		b := bubble{t, server, nil, ctx, new(sync.WaitGroup)}
-		b.client = b.open(server.Dial)
-		m, err := master.New(master.Config{Coordinator: b.service(server.Dial), Listener: zktest.NewListener()})
-		if err != nil {
-			t.Fatal(err)
-		}
-		var leads sync.WaitGroup
-		leading, resign := context.WithCancel(t.Context())
-		leads.Go(func() { _ = m.Run(leading) })
-		defer leads.Wait()
-		defer resign()
-		defer b.client.Close()
-		defer b.wg.Wait()
-		defer stop()
-		test(b)
-	})
-}
-
-type dial = func(ctx context.Context, network, addr string) (net.Conn, error)
-
-func (b bubble) service(dial dial) coordinator.Config {
-	return coordinator.Config{Servers: []string{b.server.Addr()}, Dial: dial, SessionTimeout: 10 * time.Second}
-}
-
-func (b bubble) open(dial dial) *mw.Client {
-	b.Helper()
-	c, err := mw.Open(mw.ClientConfig{Coordinator: b.service(dial)})
-	if err != nil {
-		b.Fatal(err)
-	}
-	return c
-}
-
-// work runs a worker until ctx ends.
-func (b bubble) work(ctx context.Context, cfg mw.WorkerConfig) {
-	cfg.Worker = worker.Config{Listener: zktest.NewListener(), Dir: b.TempDir()}
-	if cfg.Client == nil {
-		cfg.Client = b.client
-	}
-	b.wg.Go(func() {
-		if err := mw.NewWorker(cfg).Run(ctx); err != nil {
-			b.Error(err)
-		}
-	})
-}
-
-func (b bubble) submit(options ...mw.Option) *mw.Task[int, int] {
-	b.Helper()
-	t, err := count.Submit(b.ctx, b.client, 1, options...)
-	if err != nil {
-		b.Fatal(err)
-	}
-	return t
-}
-
-var count = mw.Define[int, int]("count")
-
-// handled returns a Mux with that handler.
-func handled(handle func(context.Context, int) (int, error)) *mw.Mux {
-	mux := mw.NewMux()
-	count.Handle(mux, handle)
-	return mux
-}
-
-// The connection of a worker falls silent. Its handler's context has ended when the task starts elsewhere.
-func TestHandlerOfALostWorkerEndsBeforeItsTaskStartsElsewhere(t *testing.T) {
+// A worker's connection goes silent. Its handler's context must be cancelled before the task starts
+// on another worker.
+func TestLostWorkerCancelsHandlerBeforeReassignment(t *testing.T) {
 	inBubble(t, func(b bubble) {
 		front := zktest.NewListener()
 		link := zktest.NewMemoryProxy(b, front, b.server.Listener())
 		lost := b.open(front.Dial)
 		defer lost.Close()
 		began, ended := make(chan bool), make(chan error, 1)
-		b.work(b.ctx, mw.WorkerConfig{Client: lost, Mux: handled(func(ctx context.Context, _ int) (int, error) {
+		b.runWorker(b.ctx, mw.WorkerConfig{Client: lost, Mux: countMux(func(ctx context.Context, _ int) (int, error) {
 			began <- true
 			<-ctx.Done()
 			ended <- context.Cause(ctx)
@@ -114,14 +36,14 @@ func TestHandlerOfALostWorkerEndsBeforeItsTaskStartsElsewhere(t *testing.T) {
 		<-began
 		silent := time.Now()
 		link.SetMode(zktest.Silence)
-		b.work(b.ctx, mw.WorkerConfig{Mux: handled(func(ctx context.Context, _ int) (int, error) {
+		b.runWorker(b.ctx, mw.WorkerConfig{Mux: countMux(func(ctx context.Context, _ int) (int, error) {
 			select {
 			case cause := <-ended:
 				if !errors.Is(cause, mw.ErrLost) {
 					b.Errorf("the handler's context ended with %v, want %v", cause, mw.ErrLost)
 				}
 			default:
-				b.Error("the task runs elsewhere, and its first handler's context has not ended")
+				b.Error("the task started on another worker before the first handler's context was cancelled")
 			}
 			return mw.FromContext(ctx).Attempt, nil
 		})})
@@ -129,20 +51,20 @@ func TestHandlerOfALostWorkerEndsBeforeItsTaskStartsElsewhere(t *testing.T) {
 			b.Errorf("attempt %d, %v; want the second", attempt, err)
 		}
 		if took := time.Since(silent); took < 6*time.Second || took > 15*time.Second {
-			b.Errorf("it was done after %v", took)
+			b.Errorf("the task finished after %v, want 6s to 15s", took)
 		}
 		link.SetMode(zktest.Pass)
 	})
 }
 
-// Why a handler's context has ended, and what becomes of its task.
-func TestCauseOfTheEndOfAHandler(t *testing.T) {
+// Each way of interrupting a handler has its own context cause and task state.
+func TestHandlerContextCause(t *testing.T) {
 	tests := []struct {
 		name    string
 		options []mw.Option
 		end     func(b bubble, task *mw.Task[int, int], stop func()) error
 		cause   error
-		err     error // of the context
+		err     error // the expected ctx.Err()
 		want    mw.State
 	}{
 		{name: "timeout", options: []mw.Option{mw.Timeout(time.Minute)}, cause: mw.ErrTimedOut, err: context.DeadlineExceeded, want: mw.TimedOut},
@@ -161,7 +83,7 @@ func TestCauseOfTheEndOfAHandler(t *testing.T) {
 				ctx, stop := context.WithCancel(b.ctx)
 				defer stop()
 				began, ended := make(chan bool), make(chan error, 1)
-				b.work(ctx, mw.WorkerConfig{Grace: time.Minute, Mux: handled(func(ctx context.Context, _ int) (int, error) {
+				b.runWorker(ctx, mw.WorkerConfig{Grace: time.Minute, Mux: countMux(func(ctx context.Context, _ int) (int, error) {
 					began <- true
 					<-ctx.Done()
 					ended <- context.Cause(ctx)
@@ -187,12 +109,12 @@ func TestCauseOfTheEndOfAHandler(t *testing.T) {
 	}
 }
 
-// A retry with an hour of backoff, one that the handler asks for, and a snooze, in virtual time.
-func TestHandlerSaysWhenItsTaskRunsAgain(t *testing.T) {
+// A task snoozes, retries with backoff, retries after a requested delay, and fails permanently.
+func TestHandlerErrorsControlRetries(t *testing.T) {
 	inBubble(t, func(b bubble) {
 		var at []time.Duration
 		start := time.Now()
-		b.work(b.ctx, mw.WorkerConfig{Mux: handled(func(ctx context.Context, _ int) (int, error) {
+		b.runWorker(b.ctx, mw.WorkerConfig{Mux: countMux(func(ctx context.Context, _ int) (int, error) {
 			at = append(at, time.Since(start))
 			switch attempt := mw.FromContext(ctx).Attempt; attempt {
 			case 1:
@@ -209,23 +131,23 @@ func TestHandlerSaysWhenItsTaskRunsAgain(t *testing.T) {
 		_, err := task.Wait(b.ctx)
 		failed, ok := errors.AsType[*mw.TaskError](err)
 		if !ok || failed.Status != mw.Failed || failed.Attempts != 4 || failed.Message != "never" {
-			b.Errorf("the error is %+v", err)
+			b.Errorf("got error %+v, want a permanent failure after 4 attempts", err)
 		}
 		after := func(n int) time.Duration { return (at[n] - at[n-1]).Round(time.Second) }
 		if len(at) != 4 || after(1) != 10*time.Minute || after(2) < 45*time.Second || after(2) > time.Minute || after(3) != time.Minute {
-			b.Errorf("it ran after %v", at)
+			b.Errorf("attempts started at %v", at)
 		}
 	})
 }
 
-// Middleware sees what the handler returned, its panic too, and what the task is; the error of an attempt is
-// in the end that of the task.
-func TestMiddlewareSeesHowHandlersEnd(t *testing.T) {
+// Middleware sees the task's Info and the handler's error or panic. The last attempt's error
+// becomes the task's error.
+func TestMiddlewareSeesHandlerErrors(t *testing.T) {
 	tests := []struct {
 		name   string
 		args   int
 		handle func(context.Context, int) (int, error)
-		err    string // "": none
+		err    string // empty if the handler succeeds
 		stack  bool
 	}{
 		{name: "done", handle: func(_ context.Context, n int) (int, error) { return n + 1, nil }},
@@ -235,13 +157,13 @@ func TestMiddlewareSeesHowHandlersEnd(t *testing.T) {
 	for _, tt := range tests {
 		t.Run(tt.name, func(t *testing.T) {
 			inBubble(t, func(b bubble) {
-				mux := handled(tt.handle)
+				mux := countMux(tt.handle)
 				var order []string
 				mux.Use(func(ctx context.Context, t mw.Info, next mw.Next) error {
 					err := next(ctx)
 					order = append(order, "outer")
 					if t != mw.FromContext(ctx) || t.Kind != "count" || t.Key != "k" || t.Attempt != 1 || t.Fence == 0 || t.Deadline.IsZero() {
-						b.Errorf("the task is %+v", t)
+						b.Errorf("unexpected Info %+v", t)
 					}
 					if (err != nil) != (tt.err != "") || err != nil && err.Error() != tt.err {
 						b.Errorf("the handler returned %v, want %q", err, tt.err)
@@ -251,10 +173,10 @@ func TestMiddlewareSeesHowHandlersEnd(t *testing.T) {
 					defer func() { order = append(order, "inner") }()
 					return next(ctx)
 				})
-				b.work(b.ctx, mw.WorkerConfig{Mux: mux})
+				b.runWorker(b.ctx, mw.WorkerConfig{Mux: mux})
 				result, err := b.submit(mw.Key("k"), mw.Timeout(time.Minute)).Wait(b.ctx)
 				failed, ok := errors.AsType[*mw.TaskError](err)
-				if ok != (tt.err != "") || ok && (failed.Message != tt.err || strings.Contains(failed.Stack, "virtual_test.go") != tt.stack) {
+				if ok != (tt.err != "") || ok && (failed.Message != tt.err || strings.Contains(failed.Stack, "worker_test.go") != tt.stack) {
 					b.Errorf("the task's error is %+v, want %q", failed, tt.err)
 				}
 				if !ok && (err != nil || result != 2) {
@@ -268,13 +190,13 @@ func TestMiddlewareSeesHowHandlersEnd(t *testing.T) {
 	}
 }
 
-func TestLongResultIsRefusedWithTheWayOut(t *testing.T) {
+func TestOversizedResultFailsPermanently(t *testing.T) {
 	inBubble(t, func(b bubble) {
 		long := mw.Define[int, string]("long", mw.Retry(3, mw.Backoff{}))
 		mux := mw.NewMux()
 		long.Handle(mux, func(_ context.Context, n int) (string, error) { return strings.Repeat("x", n), nil })
-		b.work(b.ctx, mw.WorkerConfig{Mux: mux})
-		for _, n := range []int{mw.MaxResult - 2, mw.MaxResult - 1} { // in quotes
+		b.runWorker(b.ctx, mw.WorkerConfig{Mux: mux})
+		for _, n := range []int{mw.MaxResult - 2, mw.MaxResult - 1} { // JSON adds two quotes
 			task, err := long.Submit(b.ctx, b.client, n)
 			if err != nil {
 				b.Fatal(err)
@@ -284,39 +206,76 @@ func TestLongResultIsRefusedWithTheWayOut(t *testing.T) {
 			switch {
 			case n+2 <= mw.MaxResult && (err != nil || len(result) != n):
 				b.Errorf("%d bytes: %d came back, %v", n, len(result), err)
-			case n+2 > mw.MaxResult && (!refused || failed.Attempts != 1 || !strings.Contains(failed.Message, "put it into a store")):
+			case n+2 > mw.MaxResult && (!refused || failed.Attempts != 1 || !strings.Contains(failed.Message, "store the result elsewhere")):
 				b.Errorf("%d bytes: %v", n, err)
 			}
 		}
 	})
 }
 
-// Who has only an ID, from a request for example, can neither read nor cancel tasks of another kind with it.
-func TestTaskOfAnotherKindIsNoTask(t *testing.T) {
-	inBubble(t, func(b bubble) {
-		id := b.submit().ID()
-		other, err := mw.Define[int, int]("other").Task(b.client, id)
-		if err != nil {
-			b.Fatal(err)
-		}
-		_, statusErr := other.Status(b.ctx)
-		_, waitErr := other.Wait(b.ctx)
-		for _, err := range []error{statusErr, waitErr, other.Cancel(b.ctx)} {
-			if !errors.Is(err, mw.ErrNoTask) {
-				b.Errorf("the error is %v", err)
-			}
-		}
-		if same, err := count.Task(b.client, id); err != nil || same.Cancel(b.ctx) != nil {
-			b.Error("its own kind cannot cancel it")
-		}
-	})
-}
-
 func TestErrSnoozed(t *testing.T) {
 	if !errors.Is(fmt.Errorf("not yet: %w", mw.Snooze(time.Second)), mw.ErrSnoozed) {
-		t.Error("a Snooze is not found")
+		t.Error("a wrapped Snooze does not match ErrSnoozed")
 	}
 	if errors.Is(mw.RetryAfter(time.Second, errors.New("no")), mw.ErrSnoozed) {
-		t.Error("a RetryAfter is taken for a Snooze")
+		t.Error("RetryAfter matches ErrSnoozed")
 	}
+}
+
+// The worker logs each event once, through the program's slog logger and with its attributes.
+func TestWorkerLogsToSlog(t *testing.T) {
+	var log bytes.Buffer
+	inBubble(t, func(b bubble) {
+		ctx, stop := context.WithCancel(b.ctx)
+		logger := slog.New(slog.NewTextHandler(&log, nil)).With("app", "shop")
+		b.runWorker(ctx, mw.WorkerConfig{Log: logger, Mux: countMux(func(ctx context.Context, _ int) (int, error) {
+			if mw.FromContext(ctx).Attempt == 1 {
+				return 0, mw.Snooze(time.Second)
+			}
+			return 0, errors.New("no")
+		})})
+		if _, err := b.submit().Wait(b.ctx); err == nil {
+			b.Error("the task succeeded, want a failure")
+		}
+		stop()
+		time.Sleep(time.Minute)
+	})
+	for _, want := range []string{
+		`level=INFO msg="worker joined" app=shop worker=`, " peer=", `msg="worker left"`,
+		`level=WARN msg="handler failed" app=shop task=task-0000000000 handler=count attempt=2 err=no`,
+	} {
+		if strings.Count(log.String(), want) != 1 {
+			t.Errorf("want exactly one %s in the log:\n%s", want, &log)
+		}
+	}
+}
+
+// lengthCodec encodes the number n as n bytes. Like protobuf for an empty message, it encodes 0 as
+// no bytes.
+type lengthCodec struct{}
+
+func (lengthCodec) Marshal(v any) ([]byte, error) { return make([]byte, v.(int)), nil }
+
+func (lengthCodec) Unmarshal(data []byte, v any) error {
+	*v.(*int) = len(data)
+	return nil
+}
+
+func TestElementsMayHaveEmptyResults(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		kind, mux := mw.Define[int, int]("bare", mw.Encoding(lengthCodec{})), mw.NewMux()
+		kind.Handle(mux, func(_ context.Context, n int) (int, error) { return n, nil })
+		q := mwtest.New(t, mux)
+		all, err := kind.SubmitArray(t.Context(), q.Client(), []int{1, 0, 2})
+		if err != nil {
+			t.Fatal(err)
+		}
+		want := []int{1, 0, 2}
+		for n, err := range all.Results(t.Context()) {
+			if err != nil || n != want[0] {
+				t.Errorf("result %d, %v; want %d", n, err, want[0])
+			}
+			want = want[1:]
+		}
+	})
 }
