@@ -1,37 +1,42 @@
-// Package compat holds this version of mw to what released versions promised.
-// What worked with the release of commit [Released] works with today's code:
+// Package compat tests the working tree for compatibility with mw's releases.
+// This package is part of mw's implementation and is not meant for users. Its exported names are kept for compatibility.
 //
-//	compat/api       programs that import our packages compile
-//	compat/program   a module of its own, which uses them as others do, works
-//	commandlines.txt in testdata: every command, flag and variable of mw is taken,
-//	                 which a test of cmd/mw checks
-//	server, member   in testdata: what a server stored, alone and as one of three,
-//	                 is read by today's
-//	queue            in testdata: of a queue that was killed with tasks in every state,
-//	                 today's master and worker end what had not ended
-//	operators.txt    in testdata: metrics, lines of four-letter words and fields of the
-//	                 AdminServer's commands are there
+// # Recordings
 //
-// Servers, masters, workers and clients of the release, which the tests build from the
-// history, work beside today's: all pairs, takeovers both ways, and an upgrade of one
-// process after the other.
+// The directory testdata/RELEASE holds files that were written by that release's own code. The
+// tests check the working tree against them:
+//
+//	api.txt           exported Go names of every importable package; see compat/api
+//	commandlines.txt  commands, flags and environment variables; checked by a test of cmd/mw
+//	interfaces.txt    JSON fields, exit codes, HTTP routes, and metrics of masters and workers
+//	operators.txt     the server's metrics, four-letter words and AdminServer fields
+//	server, member    data directories of a standalone server and of an ensemble member
+//	queue             a queue that was killed with tasks in every state
+//	features          a queue with arrays, idempotency keys, history, schedules and limits
+//	worker            the data directory of that queue's worker
+//	access            access files and their authority, with keys that exist only for these tests
+//
+// The recordings pin names and data. They do not pin sentences that are meant for people.
+//
+// The directory program is a separate module that uses mw's packages as a user's program would.
+//
+// # Mixed versions
+//
+// Other tests build a release from the Git history and run its servers, masters, workers and
+// clients together with those of the working tree. A build takes long, so "make test" covers
+// only the latest release, and "make interop" covers the earlier ones.
 //
 // # What is promised
 //
-// Programs may import the packages that compat/api has a file for. Every exported
-// name in them stays, with its type; what moves elsewhere leaves an alias. Not
-// promised are literals of structs without field names, and comparing structs that
-// happen to be comparable. The other packages below zkserver are the server's own
-// parts, exported only for each other: programs rely on what the server stores and
-// says, not on them.
+// Every exported name outside internal/, cmd/ and examples/ keeps its type, and every constant
+// keeps its value. A type may move if it leaves an alias. An interface that programs can
+// implement does not gain methods. Structs may gain fields, so struct literals without field
+// names and comparisons of structs are not covered.
 //
-// # The next release
+// # Recording a release
 //
-// Set [Released] to its commit, add packages that programs may import since to the list in
-// record/api.go, and have everything written down again:
+// Append the release's commit to the list of releases in cluster_test.go, empty
+// api/additions.txt, and run:
 //
-//	go generate ./compat
+//	go test -count=1 ./compat ./compat/api -record COMMIT
 package compat
-
-//go:generate go run ./record
-//go:generate go test . -count=1 -write

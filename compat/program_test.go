@@ -10,26 +10,18 @@ import (
 	"github.com/mwqueue/mw/compat"
 )
 
-// TestProgramOfAnotherModule compiles and runs the module in the folder program, which
-// was written for the release, with today's packages; with -write, with those of the
-// release, to show that it was.
-func TestProgramOfAnotherModule(t *testing.T) {
+// TestExternalModuleWorks runs the tests of the module in the directory program against the
+// working tree. With -record it runs them against the release, to prove that they pass there.
+func TestExternalModuleWorks(t *testing.T) {
 	t.Parallel()
 	run := exec.Command("go", "test", "-count=1", "./...")
-	run.Dir, run.Env = "program", append(os.Environ(), "MW_PROGRAM="+today, "MW_ACCESS=none")
-	if *write {
+	run.Dir, run.Env = "program", append(os.Environ(), "MW_PROGRAM="+current, "MW_ACCESS=none")
+	if recording() {
 		source, workspace := t.TempDir(), filepath.Join(t.TempDir(), "go.work")
-		if err := compat.Extract(compat.Released, source); err != nil {
-			t.Fatal(err)
-		}
-		program, err := filepath.Abs("program")
-		if err != nil {
-			t.Fatal(err)
-		}
-		if err := os.WriteFile(workspace, fmt.Appendf(nil, "go 1.26.0\n\nuse (\n\t%s\n\t%s\n)\n", program, source), 0o600); err != nil {
-			t.Fatal(err)
-		}
-		run.Env = append(run.Env, "GOWORK="+workspace, "MW_PROGRAM="+released(t))
+		check(t, compat.Extract(*record, source))
+		program := must(filepath.Abs("program"))(t)
+		check(t, os.WriteFile(workspace, fmt.Appendf(nil, "go 1.26.0\n\nuse (\n\t%s\n\t%s\n)\n", program, source), 0o600))
+		run.Env = append(run.Env, "GOWORK="+workspace, "MW_PROGRAM="+binaryOf(t, *record))
 	}
 	if out, err := run.CombinedOutput(); err != nil {
 		t.Errorf("%v\n%s", err, out)

@@ -10,22 +10,22 @@ import (
 	"strings"
 )
 
-// Released is the commit of the last release, whose promises this package keeps.
+// Released is the commit of the oldest release that mw stays compatible with.
 const Released = "a6edfd5"
 
-// Extract writes the files of a commit of this repository into dir. It needs the
-// history, which a shallow clone does not have.
+// Extract writes the files of a commit of this repository into dir. It fails in a shallow
+// clone that lacks the commit.
 func Extract(commit, dir string) error {
 	root, err := Root()
 	if err != nil {
 		return err
 	}
 	archive := exec.Command("git", "-C", root, "archive", commit)
-	var said bytes.Buffer
-	archive.Stderr = &said
+	var stderr bytes.Buffer
+	archive.Stderr = &stderr
 	files, err := archive.Output()
 	if err != nil {
-		return fmt.Errorf("compat: the history has no commit %s (git fetch --unshallow gets it): %w: %s", commit, err, &said)
+		return fmt.Errorf("compat: commit %s is not in the Git history (run git fetch --unshallow): %w: %s", commit, err, &stderr)
 	}
 	unpack := exec.Command("tar", "-x", "-C", dir)
 	unpack.Stdin = bytes.NewReader(files)
@@ -35,8 +35,7 @@ func Extract(commit, dir string) error {
 	return nil
 }
 
-// Root is the folder of this repository, the nearest above the working directory
-// that has the module's go.mod.
+// Root returns the root directory of this repository. The working directory must be inside it.
 func Root() (string, error) {
 	out, err := exec.Command("go", "list", "-m", "-f", "{{.Dir}}", "github.com/mwqueue/mw").Output()
 	if err != nil {
@@ -45,7 +44,8 @@ func Root() (string, error) {
 	return strings.TrimSpace(string(out)), nil
 }
 
-// Program builds the mw program of a commit, once: it is kept in Go's build cache.
+// Program returns the path of the mw binary of a commit. The first call builds the binary and
+// stores it in Go's build cache directory.
 func Program(commit string) (string, error) {
 	cache, err := exec.Command("go", "env", "GOCACHE").Output()
 	if err != nil {
@@ -67,14 +67,19 @@ func Program(commit string) (string, error) {
 	return program, build(source, program, commit)
 }
 
-// build compiles the program and gives it its name last, so that two tests may
-// do so at once.
+// build compiles the mw binary. It renames the finished file into place, so that concurrent
+// builds are safe.
+//
+// Build time matters more than the binary's speed. Dependencies are compiled with the Makefile's
+// flags, so they come from the build cache. The release's own packages are compiled without
+// optimization or debug information.
 func build(source, program, commit string) error {
-	fresh := fmt.Sprintf("%s.%d", program, os.Getpid())
-	compile := exec.Command("go", "build", "-buildvcs=false", "-trimpath", "-ldflags", "-X main.version="+commit, "-o", fresh, "./cmd/mw")
-	compile.Dir, compile.Env = source, append(os.Environ(), "GOGC=400") // a fifth faster
+	temp := fmt.Sprintf("%s.%d", program, os.Getpid())
+	compile := exec.Command("go", "build", "-buildvcs=false", "-trimpath", "-gcflags", "./...=-N -l -dwarf=false",
+		"-ldflags", "-s -w -X main.version="+commit, "-o", temp, "./cmd/mw")
+	compile.Dir, compile.Env = source, append(os.Environ(), "GOGC=400") // compiles about 20% faster
 	if out, err := compile.CombinedOutput(); err != nil {
 		return fmt.Errorf("compat: build %s: %w: %s", commit, err, out)
 	}
-	return os.Rename(fresh, program)
+	return os.Rename(temp, program)
 }

@@ -24,9 +24,8 @@ func connect(t *testing.T, addr string) *coordinator.Session {
 	return s
 }
 
-// TestLeaderOfAService elects one of two by an election of its own, as services do that
-// are no masters.
-func TestLeaderOfAService(t *testing.T) {
+// A service other than the master can use the election, and a deposed leader cannot write.
+func TestLeaderElection(t *testing.T) {
 	server, ctx := zktest.NewServer(t), t.Context()
 	one, two := connect(t, server.Addr()), connect(t, server.Addr())
 	first, err := one.Campaign(ctx, "one:80")
@@ -39,7 +38,7 @@ func TestLeaderOfAService(t *testing.T) {
 		elected <- term
 	}()
 	if _, err := first.Multi(ctx, coordinator.CreateOp("/assign/one", nil, coordinator.Persistent)); err != nil {
-		t.Errorf("a write of the leader: %v", err)
+		t.Errorf("write by the leader: %v", err)
 	}
 	if err := first.Resign(ctx); err != nil {
 		t.Fatal(err)
@@ -49,7 +48,7 @@ func TestLeaderOfAService(t *testing.T) {
 		t.Errorf("the second term is %+v", second)
 	}
 	if _, err := first.Multi(ctx, coordinator.DeleteOp("/assign/one", coordinator.AnyVersion)); !errors.Is(err, coordinator.ErrTermEnded) {
-		t.Errorf("a write of who led before: %v", err)
+		t.Errorf("write by the deposed leader: got %v, want ErrTermEnded", err)
 	}
 }
 
@@ -61,14 +60,14 @@ func TestLocksAndGroups(t *testing.T) {
 		t.Fatal(err)
 	}
 	if _, err := two.Acquire(ctx, coordinator.LockRequest{Path: "/locks/backup", NoWait: true}); !errors.Is(err, coordinator.ErrLockHeld) {
-		t.Errorf("the lock of another: %v", err)
+		t.Errorf("lock that is already held: got %v, want ErrLockHeld", err)
 	}
 	if err := lock.Unlock(ctx); err != nil {
 		t.Fatal(err)
 	}
 	again, err := two.Lock(ctx, "/locks/backup")
 	if err != nil || again.Fence() <= lock.Fence() || !again.Held() {
-		t.Errorf("the lock of the next: %+v, %v", again, err)
+		t.Errorf("lock after its release: %+v, %v", again, err)
 	}
 
 	members := two.FollowMembers(ctx, "/servers")
@@ -87,14 +86,14 @@ func TestLocksAndGroups(t *testing.T) {
 	}
 }
 
-// TestFollowersThroughACut sees the last state also when the network failed meanwhile.
-func TestFollowersThroughACut(t *testing.T) {
+// Watches deliver the latest state even if the connection is cut while the state changes.
+func TestWatchesSurviveDisconnect(t *testing.T) {
 	server, ctx := zktest.NewServer(t), t.Context()
 	proxy := zktest.NewProxy(t, server.Addr())
 	follower, writer := connect(t, proxy.Addr()), connect(t, server.Addr())
 	data, children := follower.FollowData(ctx, "/config"), follower.FollowChildren(ctx, "/config")
 	if d, c := <-data, <-children; d.Exists || c.Exists {
-		t.Errorf("at first: %v, %v", d, c)
+		t.Errorf("initial state: %v, %v", d, c)
 	}
 	proxy.Cut()
 	for _, path := range []string{"/config", "/config/a"} {
@@ -120,8 +119,8 @@ func TestFollowersThroughACut(t *testing.T) {
 	}
 }
 
-// TestWorkerOfItsOwn plays the worker without package worker.
-func TestWorkerOfItsOwn(t *testing.T) {
+// A program can act as a worker by writing the znodes itself, without package worker.
+func TestCustomWorker(t *testing.T) {
 	server, ctx := zktest.NewServer(t), t.Context()
 	s := connect(t, server.Addr())
 	if err := s.EnsureTree(ctx); err != nil {

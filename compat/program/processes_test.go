@@ -11,8 +11,8 @@ import (
 	"github.com/mwqueue/mw/submit"
 )
 
-// TestProcessesThatAreKilled is how a program tests that its tasks survive their worker.
-func TestProcessesThatAreKilled(t *testing.T) {
+// A program can use package mwtest to check that its tasks survive a worker crash.
+func TestTaskSurvivesKilledWorker(t *testing.T) {
 	c, err := mwtest.Start(mwtest.Config{Binary: os.Getenv("MW_PROGRAM"), Dir: t.TempDir(), SessionTimeout: time.Second})
 	if err != nil {
 		t.Fatal(err)
@@ -56,7 +56,7 @@ func TestProcessesThatAreKilled(t *testing.T) {
 	}
 }
 
-func TestQueueOfOneProcess(t *testing.T) {
+func TestEmbeddedQueue(t *testing.T) {
 	q, err := local.Open(local.Config{Dir: t.TempDir(), Masters: 2, Workers: 2, Slots: 2, Guard: []string{os.Args[0], "guard"}})
 	if err != nil {
 		t.Fatal(err)

@@ -1,6 +1,6 @@
-// Package program_test uses mw as programs of others do, each package in its turn. It
-// was written for the release that package compat names, and must not be changed to
-// go with a later one.
+// Package program_test uses each of mw's public packages as a user's program would. It was
+// written for a6edfd5. Do not adapt it to later changes: a failure here means that such a change
+// breaks existing programs.
 package program_test
 
 import (
@@ -24,7 +24,7 @@ import (
 )
 
 func TestMain(m *testing.M) {
-	if len(os.Args) == 2 && os.Args[1] == "guard" { // of the workers below
+	if len(os.Args) == 2 && os.Args[1] == "guard" { // the tests' workers start this binary as their task supervisor
 		os.Exit(worker.RunGuard(os.Stdin, os.Stdout))
 	}
 	os.Exit(m.Run())
@@ -55,7 +55,7 @@ func startQueue(t *testing.T) *queue {
 		Guard: []string{os.Args[0], "guard"}, StopGrace: time.Second, Version: "1",
 		Handlers: map[string]worker.Handler{"shout": func(_ context.Context, task worker.Task) ([]byte, error) {
 			if task.Attempt != 1 || task.Fence <= 0 || task.Name != "loud" {
-				return nil, errors.New("no such task was submitted")
+				return nil, errors.New("unexpected task")
 			}
 			return bytes.ToUpper(task.Payload), nil
 		}},
@@ -72,7 +72,7 @@ func startQueue(t *testing.T) *queue {
 	return q
 }
 
-// background runs a role until the test ends.
+// background calls run in a goroutine until the test ends.
 func background(t *testing.T, run func(context.Context) error) {
 	ctx, stop := context.WithCancel(context.Background())
 	done := make(chan struct{})
@@ -104,15 +104,15 @@ func TestSubmit(t *testing.T) {
 		t.Errorf("output = %q, %v", &out, err)
 	}
 	if err := h.Cancel(ctx); !errors.Is(err, submit.ErrFinal) {
-		t.Errorf("cancel of what has ended: %v", err)
+		t.Errorf("cancel of a finished task: %v", err)
 	}
 	_, err = q.client.Submit(ctx, coordinator.Spec{Shell: "another", Key: "once"})
 	var used *submit.KeyUsedError
 	if !errors.As(err, &used) || used.Task != h.ID() || !errors.Is(err, submit.ErrKeyUsed) {
-		t.Errorf("submit of another task with the key: %v", err)
+		t.Errorf("submit of a different task with the same key: %v", err)
 	}
 	if _, err := q.client.Handle("task-0000000999").Wait(ctx); !errors.Is(err, submit.ErrNoTask) {
-		t.Errorf("wait for no task: %v", err)
+		t.Errorf("wait for a missing task: %v", err)
 	}
 }
 
@@ -141,8 +141,8 @@ func TestSubmitManyToAHandler(t *testing.T) {
 	}
 }
 
-// TestFollowAndCancel reads what a task prints while it runs, by the client and over
-// HTTP, and cancels it.
+// The output of a running task can be followed through the client and over HTTP, until the task
+// is cancelled.
 func TestFollowAndCancel(t *testing.T) {
 	q, ctx := startQueue(t), t.Context()
 	h, err := q.client.Submit(ctx, coordinator.Spec{Argv: []string{"sh", "-c", "echo begun; exec sleep 60"}, Timeout: coordinator.Duration(time.Minute)})
@@ -174,11 +174,11 @@ func TestFollowAndCancel(t *testing.T) {
 		t.Errorf("result = %+v", r)
 	}
 	if rest, err := io.ReadAll(over); err != nil || len(rest) != 0 {
-		t.Errorf("after its end: %q, %v", rest, err)
+		t.Errorf("output after the cancellation: %q, %v", rest, err)
 	}
 }
 
-// TestBoardOverHTTP asks a master as dashboards and probes do.
+// Dashboards and health checks can query the master over HTTP.
 func TestBoardOverHTTP(t *testing.T) {
 	q, ctx := startQueue(t), t.Context()
 	h, err := q.client.Submit(ctx, coordinator.Spec{Shell: "true"})

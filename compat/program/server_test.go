@@ -11,8 +11,8 @@ import (
 	"github.com/mwqueue/mw/zkshell"
 )
 
-// TestClientOfAnEnsemble goes on when the leader is gone.
-func TestClientOfAnEnsemble(t *testing.T) {
+// A client keeps its session and its watches when the leader stops.
+func TestClientSurvivesLeaderLoss(t *testing.T) {
 	e, ctx := zktest.NewEnsemble(t, 3, func(cfg *zkserver.Config) { cfg.MaxConns = 100 }), t.Context()
 	events := make(chan wire.WatcherEvent, 10)
 	c, err := client.Dial(ctx, client.Config{Servers: e.Addrs(), OnEvent: func(event wire.WatcherEvent) { events <- event }})
@@ -27,7 +27,7 @@ func TestClientOfAnEnsemble(t *testing.T) {
 		t.Errorf("get = %q, %v", data, err)
 	}
 	e.Leader().Stop()
-	for { // the connection may have been to that one
+	for { // retry, because the client may have been connected to the leader
 		_, err := c.Set(ctx, "/app", []byte("two"), -1)
 		if err == nil {
 			break
@@ -36,7 +36,7 @@ func TestClientOfAnEnsemble(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	for event := range events { // of the connection, too
+	for event := range events { // connection events arrive here too
 		if event.Path == "/app" {
 			break
 		}
@@ -45,9 +45,9 @@ func TestClientOfAnEnsemble(t *testing.T) {
 
 func TestShell(t *testing.T) {
 	server, ctx := zktest.NewServer(t), t.Context()
-	var out, wrong strings.Builder
+	var out, stderr strings.Builder
 	sh := zkshell.New(zkshell.Config{
-		Servers: server.Addr(), Out: &out, Err: &wrong,
+		Servers: server.Addr(), Out: &out, Err: &stderr,
 		Resolve: func(servers string) (client.Config, error) { return client.Config{Servers: []string{servers}}, nil },
 	})
 	defer sh.Close()
@@ -55,9 +55,9 @@ func TestShell(t *testing.T) {
 		t.Fatal(err)
 	}
 	if code, err := sh.Script(ctx, strings.NewReader("create /a 'some data'\nget /a\n")); code != 0 || err != nil {
-		t.Errorf("script: %d, %v, %s", code, err, &wrong)
+		t.Errorf("script: %d, %v, %s", code, err, &stderr)
 	}
 	if out.String() != "Created /a\nsome data\n" {
-		t.Errorf("answers: %q", &out)
+		t.Errorf("output: %q", &out)
 	}
 }

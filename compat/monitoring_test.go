@@ -6,28 +6,22 @@ import (
 	"io"
 	"net"
 	"net/http"
-	"os"
 	"regexp"
-	"slices"
 	"strings"
 	"testing"
 
 	"github.com/mwqueue/mw/mwtest"
 )
 
-// TestOperatorsFindWhatTheyWatch asks a server as monitoring does. Nothing may be
-// missing that the release had: metrics, lines of four-letter words, fields of the
-// AdminServer's commands.
-func TestOperatorsFindWhatTheyWatch(t *testing.T) {
-	t.Parallel()
-	program := today
-	if *write {
-		program = released(t)
-	}
+func TestServerMonitoringIsKept(t *testing.T) { forEachRecording(t, releases, testServerMonitoring) }
+
+// testServerMonitoring queries a server as a monitoring system would. The server must still have
+// the release's metrics, lines of four-letter words, and fields of AdminServer commands.
+func testServerMonitoring(t *testing.T, r recorded) {
 	admin, metrics := must(mwtest.HoldAddress())(t), must(mwtest.HoldAddress())(t)
 	defer admin.Release()
 	defer metrics.Release()
-	c := start(t, mwtest.Config{Binary: program, ServerFlags: []string{
+	c := start(t, mwtest.Config{Binary: r.binary(t), ServerFlags: []string{
 		"--words", "*", "--admin", admin.String(), "--metrics", metrics.String(),
 	}})
 
@@ -36,10 +30,13 @@ func TestOperatorsFindWhatTheyWatch(t *testing.T) {
 		return err == nil && nc.Close() == nil
 	})
 
-	found := regexp.MustCompile(`(?m)^# TYPE .*`).FindAllString(get(t, metrics, "/metrics"), -1)
+	found := make(nameSet)
+	for _, line := range metricType.FindAllString(get(t, metrics, "/metrics"), -1) {
+		found.add(line)
+	}
 	for _, word := range []string{"conf", "envi", "mntr", "ruok", "srvr", "wchs"} {
 		for line := range strings.Lines(fourLetterWord(t, c.Servers(), word)) {
-			found = append(found, word+" "+regexp.MustCompile(`^[^\t:=\n]*`).FindString(line))
+			found.add(word, regexp.MustCompile(`^[^\t:=\n]*`).FindString(line))
 		}
 	}
 	for _, command := range regexp.MustCompile(`/commands/\w+`).FindAllString(get(t, admin, "/commands"), -1) {
@@ -48,21 +45,16 @@ func TestOperatorsFindWhatTheyWatch(t *testing.T) {
 			t.Fatalf("%s: %v", command, err)
 		}
 		for name := range fields {
-			found = append(found, command+" "+name)
+			found.add(command, name)
 		}
 	}
 
-	slices.Sort(found)
-	if *write {
-		compare(t, "operators.txt", strings.Join(slices.Compact(found), "\n")+"\n")
-		return
-	}
-	for line := range strings.Lines(string(must(os.ReadFile(stored("operators.txt")))(t))) {
-		if line = strings.TrimSpace(line); !slices.Contains(found, line) {
-			t.Errorf("missing: %s", line)
-		}
+	for _, name := range r.missingNames(t, "operators.txt", found) {
+		t.Errorf("missing: %s", name)
 	}
 }
+
+var metricType = regexp.MustCompile(`(?m)^# TYPE .*`)
 
 func get(t *testing.T, at *mwtest.Address, path string) string {
 	t.Helper()

@@ -1,0 +1,244 @@
+package compat_test
+
+import (
+	"bytes"
+	"context"
+	"encoding/json"
+	"flag"
+	"fmt"
+	"maps"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"slices"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/google/go-cmp/cmp"
+	"github.com/mwqueue/mw/compat"
+	"github.com/mwqueue/mw/mwtest"
+	"github.com/mwqueue/mw/zkserver/client"
+)
+
+var record = flag.String("record", "", "run the release `COMMIT` and write its recordings to testdata")
+
+// recording reports whether the tests write testdata instead of checking against it.
+func recording() bool { return *record != "" }
+
+// A recorded is the name of a release, whose recordings are in testdata.
+type recorded string
+
+// forEachRecording runs a test in parallel for each of the releases. With -record, it runs the
+// test only for the release that is being recorded.
+func forEachRecording(t *testing.T, releases []string, test func(*testing.T, recorded)) {
+	t.Parallel()
+	for _, release := range releases {
+		if !recording() || release == *record {
+			t.Run(release, func(t *testing.T) {
+				t.Parallel()
+				test(t, recorded(release))
+			})
+		}
+	}
+}
+
+// binary returns the binary under test: the release's with -record, otherwise the working tree's.
+func (r recorded) binary(t *testing.T) string {
+	t.Helper()
+	if recording() {
+		return binaryOf(t, string(r))
+	}
+	return current
+}
+
+func (r recorded) path(name string) string { return filepath.Join("testdata", string(r), name) }
+
+func (r recorded) lines(t *testing.T, name string) []string {
+	t.Helper()
+	return strings.Split(string(must(os.ReadFile(r.path(name)))(t)), "\n")
+}
+
+func (r recorded) write(t *testing.T, name, text string) {
+	t.Helper()
+	check(t, os.MkdirAll(filepath.Dir(r.path(name)), 0o755))
+	check(t, os.WriteFile(r.path(name), []byte(text), 0o644))
+}
+
+// TestRecordCommandLines has the release list its commands, flags and environment variables. The
+// same test of cmd/mw that writes the list also checks the working tree against it.
+func TestRecordCommandLines(t *testing.T) {
+	if !recording() {
+		t.Skip("runs only with -record")
+	}
+	r, source := recorded(*record), t.TempDir()
+	check(t, compat.Extract(*record, source))
+	r.write(t, "commandlines.txt", "")
+	list := exec.Command("go", "test", "-vet=off", "-run", "^TestReleasedCommandLines", "./cmd/mw",
+		"-offered", must(filepath.Abs(r.path("commandlines.txt")))(t))
+	list.Dir = source
+	if out, err := list.CombinedOutput(); err != nil {
+		t.Fatalf("%v\n%s", err, out)
+	}
+}
+
+// segmentSize is the preallocated size of a log segment. The copies in testdata omit the trailing zeros.
+const segmentSize = 16 << 20
+
+// packServer copies a server's data directory to testdata.
+func (r recorded) packServer(t *testing.T, dir, name string) {
+	t.Helper()
+	r.pack(t, dir, name, "*.log", "*.snap", "IDENTITY", "WATERMARK")
+}
+
+// pack copies the regular files in dir that match the patterns to testdata.
+func (r recorded) pack(t *testing.T, dir, name string, patterns ...string) {
+	t.Helper()
+	check(t, os.RemoveAll(r.path(name)))
+	for _, pattern := range patterns {
+		for _, file := range must(filepath.Glob(filepath.Join(dir, pattern)))(t) {
+			if !must(os.Lstat(file))(t).Mode().IsRegular() {
+				continue
+			}
+			content := must(os.ReadFile(file))(t)
+			if pattern == "*.log" {
+				content = bytes.TrimRight(content, "\x00")
+			}
+			r.write(t, filepath.Join(name, must(filepath.Rel(dir, file))(t)), string(content))
+		}
+	}
+}
+
+// unpack copies a directory from testdata to dir, and restores the size of its log segments.
+func (r recorded) unpack(t *testing.T, name, dir string) {
+	t.Helper()
+	check(t, os.CopyFS(dir, os.DirFS(r.path(name))))
+	for _, file := range must(filepath.Glob(filepath.Join(dir, "*.log")))(t) {
+		check(t, os.Truncate(file, segmentSize))
+	}
+}
+
+// resume starts the binary under test as a server, on a copy of a recorded data directory.
+func (r recorded) resume(t *testing.T, name string, cfg mwtest.Config) *mwtest.Cluster {
+	t.Helper()
+	if cfg.Dir == "" {
+		cfg.Dir = t.TempDir()
+	}
+	cfg.Binary = r.binary(t)
+	r.unpack(t, name, filepath.Join(cfg.Dir, "server"))
+	return start(t, cfg)
+}
+
+// compare fails the test if got differs from a recording. With -record, it writes the recording.
+func (r recorded) compare(t *testing.T, name, got string) {
+	t.Helper()
+	if recording() {
+		r.write(t, name, got)
+	} else if diff := cmp.Diff(r.lines(t, name), strings.Split(got, "\n")); diff != "" {
+		t.Errorf("%s differs (-recorded +got):\n%s", r.path(name), diff)
+	}
+}
+
+// compareJSON is like compare for lines of JSON. Objects may have more fields than were recorded.
+func (r recorded) compareJSON(t *testing.T, name, got string) {
+	t.Helper()
+	if recording() {
+		r.write(t, name, got)
+		return
+	}
+	wantLines, gotLines := r.lines(t, name), strings.Split(got, "\n")
+	if len(wantLines) != len(gotLines) {
+		t.Fatalf("%s: got %d lines, want %d:\n%s", r.path(name), len(gotLines), len(wantLines), got)
+	}
+	for i := range wantLines {
+		if wantLines[i] == "" {
+			continue
+		}
+		var want, got any
+		check(t, json.Unmarshal([]byte(wantLines[i]), &want))
+		check(t, json.Unmarshal([]byte(gotLines[i]), &got))
+		if diff := firstDifference(want, got); diff != "" {
+			t.Errorf("%s:%d: %s\n%s", r.path(name), i+1, diff, gotLines[i])
+		}
+	}
+}
+
+// firstDifference describes the first part of the JSON value want that got lacks. It returns ""
+// if got includes all of want.
+func firstDifference(want, got any) string {
+	switch want := want.(type) {
+	case map[string]any:
+		got, _ := got.(map[string]any)
+		for _, key := range slices.Sorted(maps.Keys(want)) {
+			if _, ok := got[key]; !ok {
+				return key + " is missing"
+			}
+			if diff := firstDifference(want[key], got[key]); diff != "" {
+				return key + ": " + diff
+			}
+		}
+		return ""
+	case []any:
+		got, _ := got.([]any)
+		if len(want) != len(got) {
+			return fmt.Sprintf("got %d elements, want %d", len(got), len(want))
+		}
+		for i := range want {
+			if diff := firstDifference(want[i], got[i]); diff != "" {
+				return diff
+			}
+		}
+		return ""
+	}
+	if want != got {
+		return fmt.Sprintf("got %v, want %v", got, want)
+	}
+	return ""
+}
+
+// A nameSet holds the names that scripts and dashboards can depend on, such as metrics and JSON fields.
+type nameSet map[string]bool
+
+func (s nameSet) add(words ...any) { s[strings.TrimSpace(fmt.Sprintln(words...))] = true }
+
+// missingNames returns the lines of a recording that are not in got. With -record, it writes the
+// recording.
+func (r recorded) missingNames(t *testing.T, name string, got nameSet) []string {
+	t.Helper()
+	if recording() {
+		r.write(t, name, strings.Join(slices.Sorted(maps.Keys(got)), "\n")+"\n")
+	}
+	return slices.DeleteFunc(r.lines(t, name), func(line string) bool { return line == "" || got[strings.TrimSpace(line)] })
+}
+
+// dumpTree returns a server's whole tree, with one line per znode.
+func dumpTree(t *testing.T, addr string) string {
+	t.Helper()
+	ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
+	defer cancel()
+	c := must(client.Dial(ctx, client.Config{Servers: []string{addr}}))(t)
+	defer c.Close()
+	check(t, c.AddAuth(ctx, "digest", []byte("ann:secret")))
+	var lines strings.Builder
+	var dump func(path string)
+	dump = func(path string) {
+		data, stat, err := c.Get(ctx, path, false)
+		if err != nil {
+			t.Fatalf("get %s: %v", path, err)
+		}
+		acl, _, err := c.GetACL(ctx, path)
+		if err != nil {
+			t.Fatalf("get ACL of %s: %v", path, err)
+		}
+		fmt.Fprintf(&lines, "%s %q %+v %v\n", path, data, stat, acl)
+		names, _, err := c.Children(ctx, path, false)
+		if err != nil {
+			t.Fatalf("list %s: %v", path, err)
+		}
+		for _, name := range slices.Sorted(slices.Values(names)) {
+			dump(strings.TrimSuffix(path, "/") + "/" + name)
+		}
+	}
+	dump("/")
+	return lines.String()
+}
