@@ -14,16 +14,16 @@ import (
 	"github.com/urfave/cli/v2"
 )
 
-var offered = flag.String("offered", "", "write to `FILE` a command line for each command, flag and variable there is")
+var offered = flag.String("offered", "", "write a command line for each command, flag and environment variable to `FILE`")
 
-// TestReleasedCommandLinesAreTaken types a line for each command, flag and variable
-// that a release had. compat/record writes the lists, with -offered.
-func TestReleasedCommandLinesAreTaken(t *testing.T) {
+// Every command, flag and environment variable of a release must still be accepted. The tests of
+// package compat record a release's list by running this test with -offered.
+func TestReleasedCommandLinesAreAccepted(t *testing.T) {
 	if testing.Short() {
-		t.Skip("takes long under the race detector, and starts no goroutine; make test reads the command lines")
+		t.Skip("slow under the race detector, and starts no goroutines")
 	}
 	if *offered != "" {
-		if err := os.WriteFile(*offered, []byte(strings.Join(offers(), "\n")+"\n"), 0o644); err != nil {
+		if err := os.WriteFile(*offered, []byte(strings.Join(allCommandLines(), "\n")+"\n"), 0o644); err != nil {
 			t.Fatal(err)
 		}
 		return
@@ -32,25 +32,30 @@ func TestReleasedCommandLinesAreTaken(t *testing.T) {
 	if err != nil || len(lists) == 0 {
 		t.Fatalf("no lists of command lines: %v", err)
 	}
+	checked := make(map[string]bool) // most lines are in several releases
 	for _, list := range lists {
 		text, err := os.ReadFile(list)
 		if err != nil {
 			t.Fatal(err)
 		}
 		for line := range strings.Lines(string(text)) {
-			if err := take(t, strings.Fields(line)); err != "" {
-				t.Errorf("%s\n%s", strings.TrimSpace(line), err)
+			if checked[line] {
+				continue
+			}
+			checked[line] = true
+			if problem := parseProblem(t, strings.Fields(line)); problem != "" {
+				t.Errorf("%s\n%s", strings.TrimSpace(line), problem)
 			}
 		}
 	}
 }
 
-// offers is a command line for each command, each name of a flag, and each variable.
-func offers() (lines []string) {
+// allCommandLines returns a command line for each command, flag name and environment variable.
+func allCommandLines() (lines []string) {
 	add := func(command string, flags []cli.Flag) {
 		lines = append(lines, command)
 		for _, f := range flags {
-			value := sample(f)
+			value := sampleValue(f)
 			for _, name := range f.Names() {
 				lines = append(lines, command+" -"+strings.Repeat("-", min(1, len(name)-1))+name+value)
 			}
@@ -75,8 +80,8 @@ func offers() (lines []string) {
 	return lines
 }
 
-// sample is a value that a flag takes.
-func sample(f cli.Flag) string {
+// sampleValue returns a valid value for a flag, with its separator.
+func sampleValue(f cli.Flag) string {
 	switch cmdline.UnwrapFlag(f).(type) {
 	case *cli.BoolFlag:
 		return "=true"
@@ -86,9 +91,9 @@ func sample(f cli.Flag) string {
 	return " 1"
 }
 
-// take has the command line parse words, which begin with a variable or with mw, and
-// says what is wrong.
-func take(t *testing.T, words []string) (wrong string) {
+// parseProblem parses a command line without running the command. It describes the problem, or
+// returns "". The first word is "mw", or the assignment of an environment variable.
+func parseProblem(t *testing.T, words []string) (problem string) {
 	variable, value, isSet := strings.Cut(words[0], "=")
 	if isSet {
 		t.Setenv(variable, value)
@@ -97,11 +102,11 @@ func take(t *testing.T, words []string) (wrong string) {
 	}
 	app := newApp()
 	app.Writer = io.Discard
-	wrong = "nothing is done"
+	problem = "no command ran"
 	app.Action = func(c *cli.Context) error {
-		wrong = ""
-		if isSet && !sets(c, variable, value) {
-			wrong = "the variable sets nothing"
+		problem = ""
+		if isSet && !setsFlag(c, variable, value) {
+			problem = "the variable sets no flag"
 		}
 		return nil
 	}
@@ -114,11 +119,11 @@ func take(t *testing.T, words []string) (wrong string) {
 	if last := words[len(words)-1]; strings.HasPrefix(last, "--help") || strings.HasPrefix(last, "-h") {
 		return ""
 	}
-	return wrong
+	return problem
 }
 
-// sets reports whether a variable, which is the only one, has set a flag.
-func sets(c *cli.Context, variable, value string) bool {
+// setsFlag reports whether an environment variable has set a flag. No other variable may be set.
+func setsFlag(c *cli.Context, variable, value string) bool {
 	name := strings.ToLower(strings.ReplaceAll(strings.TrimPrefix(variable, "MW_"), "_", "-"))
 	return value != "" && cmdline.Global(c, name) == value || slices.ContainsFunc(c.Command.Flags, func(f cli.Flag) bool {
 		return c.IsSet(f.Names()[0])
