@@ -33,10 +33,10 @@ func NewApp(p Program, commands ...*cli.Command) *cli.App {
 		Commands:                  commands,
 		Metadata:                  map[string]any{programKey: p},
 		OnUsageError:              OnUsageError,
-		ExitErrHandler:            func(*cli.Context, error) {}, // else cli exits by itself
-		HideHelpCommand:           true,                         // ours is among the commands
+		ExitErrHandler:            func(*cli.Context, error) {}, // otherwise cli calls os.Exit
+		HideHelpCommand:           true,                         // mw has its own help command
 		HideVersion:               true,
-		DisableSliceFlagSeparator: true, // --env A=1,2 is one variable
+		DisableSliceFlagSeparator: true, // "--env A=1,2" is a single value
 	}
 }
 
@@ -55,16 +55,15 @@ func Version(c *cli.Context) string { return programOf(c).Version() }
 
 func programOf(c *cli.Context) Program { return c.App.Metadata[programKey].(Program) }
 
-// SetUpCommand gives a command what all commands have: the same manners about
-// mistyped flags, the same help, and a variable MW_COMMAND_FLAG for each flag
-// that has none.
+// SetUpCommand applies mw's conventions to a command and its subcommands: usage error messages, the
+// help template, and an environment variable MW_COMMAND_FLAG for each flag.
 func SetUpCommand(c *cli.Command, prefix string) {
-	c.HideHelpCommand = true // "mw submit help" submits "help"
+	c.HideHelpCommand = true // "mw submit help" must submit the command "help"
 	c.OnUsageError = OnUsageError
 	c.CustomHelpTemplate = CommandHelp
 	prefix += "_" + EnvName(c.Name)
 	for i, f := range c.Flags {
-		nameVariable(f, prefix+"_"+EnvName(flagNames(f)[0]))
+		bindEnvVar(f, prefix+"_"+EnvName(flagNames(f)[0]))
 		if d, ok := f.(*cli.DurationFlag); ok {
 			c.Flags[i] = DurationFlag{d}
 		}
@@ -80,9 +79,8 @@ func EnvName(name string) string {
 	return strings.ToUpper(strings.ReplaceAll(name, "-", "_"))
 }
 
-// nameVariable lets a flag be given by a variable. Global flags that are
-// repeated after the command keep the one they have.
-func nameVariable(f cli.Flag, name string) {
+// bindEnvVar binds a flag to an environment variable. Global flags keep their global variable.
+func bindEnvVar(f cli.Flag, name string) {
 	if IsGlobal(f) {
 		return
 	}
@@ -103,14 +101,13 @@ func nameVariable(f cli.Flag, name string) {
 	}
 }
 
-// emptyMark ends the name of a variable that is set but empty. No variable has a name
-// with it, so that cli finds none, and [FlagHelp] removes it.
+// emptyMark is appended to the name of a variable that is set but empty. No real variable name
+// contains it, so cli treats the variable as unset. [FlagHelp] strips the mark.
 const emptyMark = "="
 
-// unlessEmpty returns the name under which cli looks a variable up. For cli an empty
-// variable is a value; for us it is not set, because "MW_SERVER_DATA=" in a unit or a
-// compose file means that nobody filled the line in. An empty MW_ZK_HISTORY is a value:
-// it says that no history is kept.
+// unlessEmpty returns the variable name that cli should look up. cli treats an empty variable as a
+// value, but mw treats it as unset, because "MW_SERVER_DATA=" in a unit or compose file is usually
+// an unfilled template. The exception is MW_ZK_HISTORY, where an empty value disables the history.
 func unlessEmpty(name string) string {
 	if value, set := os.LookupEnv(name); set && value == "" && name != "MW_ZK_HISTORY" {
 		return name + emptyMark
@@ -131,11 +128,11 @@ Commands:{{range .VisibleCommands}}
 {{with $group.Name}}{{.}}:{{else}}Flags:{{end}}
 {{list $group.Flags $own}}{{end}}{{with globals .VisibleFlags}}
 
-Global flags, which "mw --help" explains:
+Global flags (see "mw --help"):
 {{.}}{{end}}
 `
 
-// CommandName names the command as people type it after "mw".
+// CommandName returns the command's name as typed after "mw", such as "cron add".
 func CommandName(c *cli.Context) string {
 	return strings.TrimPrefix(c.Command.HelpName, "mw ")
 }

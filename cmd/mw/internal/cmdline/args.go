@@ -13,18 +13,19 @@ import (
 
 type lineKey struct{}
 
-// Argv returns the whole command line that runs: as it was typed, or as a command has [Rerun] run it again.
+// Argv returns the complete command line, either as typed or as passed to [Rerun].
 func Argv(c *cli.Context) []string {
 	line, _ := c.Context.Value(lineKey{}).([]string)
 	return line
 }
 
-// NormalizeArgs rewrites short flags that carry their value, as -n1, or stand together, as -sn,
-// for the package cli, which takes only -n 1 and -s -n. Flags behind IDs go before them. What
-// follows the flags of another command stays as it is.
+// NormalizeArgs rewrites a command line into the form that urfave/cli accepts. It splits attached
+// values (-n1 becomes -n 1) and combined short flags (-sn becomes -s -n), and it moves flags that
+// follow task IDs in front of the IDs. Other positional arguments, and everything after them, are
+// left unchanged.
 func NormalizeArgs(app *cli.App, argv []string) []string {
 	line, rest := argv[:1:1], argv[1:]
-	var command string // of mw, not of another command
+	var command string // the top-level command, not a subcommand
 	var ids []string
 	var at *cli.Command
 	commands, flags := app.Commands, app.Flags
@@ -48,7 +49,7 @@ func NormalizeArgs(app *cli.App, argv []string) []string {
 			break
 		}
 		if len(commands) == 0 && isHelp(word) {
-			return append(line, word) // cli would look for help about the next word
+			return append(line, word) // otherwise cli would treat the next word as a help topic
 		}
 		words, wants := SplitShortFlags(flags, word)
 		line, rest = append(line, words...), rest[1:]
@@ -56,17 +57,18 @@ func NormalizeArgs(app *cli.App, argv []string) []string {
 			line, rest = append(line, rest[0]), rest[1:]
 		}
 	}
-	if at != nil && helpBehind(at, line, rest) {
+	if at != nil && hasTrailingHelp(at, line, rest) {
 		return append(line, "--help")
 	}
 	return slices.Concat(line, ids, rest)
 }
 
-// idCommands take nothing but the IDs of tasks, none of which looks like a flag.
+// idCommands lists the commands whose only arguments are task IDs. An ID never looks like a flag,
+// so flags may appear anywhere.
 var idCommands = []string{"status", "explain", "wait", "logs", "results", "result", "cancel", "retry", "hold", "release"}
 
-// SplitShortFlags makes "-s", "-n", "1" of "-sn1"; any other word comes back alone. The last
-// flag wants the next word if that is its value.
+// SplitShortFlags splits "-sn1" into "-s", "-n" and "1". Any other word is returned unchanged.
+// wants reports whether the last flag takes the next word as its value.
 func SplitShortFlags(flags []cli.Flag, word string) (words []string, wants bool) {
 	name, _, closed := strings.Cut(strings.TrimPrefix(word[1:], "-"), "=")
 	if len(name) < 2 || word[1] == '-' || FlagByName(flags, name) != nil {
@@ -89,30 +91,32 @@ func SplitShortFlags(flags []cli.Flag, word string) (words []string, wants bool)
 	return words, false
 }
 
-// AfterDoubleDash reports whether args, the end of argv, came after a "--".
+// AfterDoubleDash reports whether args, a suffix of argv, directly follows "--".
 func AfterDoubleDash(argv, args []string) bool {
 	i := len(argv) - len(args) - 1
 	return i >= 0 && argv[i] == "--"
 }
 
-// FlagsMovedKey marks the context of a command line whose flags stood after the
-// name, and were put before it.
+// FlagsMovedKey is a context key that marks a rerun whose trailing flags have been moved in front
+// of the arguments. It prevents a second rerun.
 type FlagsMovedKey struct{}
 
-// FlagsAfterName lets flags follow the name that a command takes, as in: mw cron pause nightly --for 7d.
+// FlagsAfterName allows flags after a command's single name argument, as in "mw cron pause nightly
+// --for 7d".
 func FlagsAfterName(action cli.ActionFunc) cli.ActionFunc {
-	return flagsBehind(action, func([]string) int { return 1 })
+	return allowTrailingFlags(action, func([]string) int { return 1 })
 }
 
-// FlagsAfterNames lets flags follow all the names that a command takes.
+// FlagsAfterNames allows flags after any number of name arguments.
 func FlagsAfterNames(action cli.ActionFunc) cli.ActionFunc {
-	return flagsBehind(action, func(words []string) int {
+	return allowTrailingFlags(action, func(words []string) int {
 		return slices.IndexFunc(words, func(word string) bool { return strings.HasPrefix(word, "-") })
 	})
 }
 
-// flagsBehind lets flags follow so many of the words.
-func flagsBehind(action cli.ActionFunc, count func(words []string) int) cli.ActionFunc {
+// allowTrailingFlags allows flags after the first count(words) arguments, by rerunning the command
+// with the flags moved to the front.
+func allowTrailingFlags(action cli.ActionFunc, count func(words []string) int) cli.ActionFunc {
 	return func(c *cli.Context) error {
 		words := c.Args().Slice()
 		n := count(words)
@@ -124,8 +128,9 @@ func flagsBehind(action cli.ActionFunc, count func(words []string) int) cli.Acti
 	}
 }
 
-// FlagsFirst returns a command line in which the flags that stand after an argument come
-// before it, or nil if there are none: "remove 2 --servers X" must not ask another service.
+// FlagsFirst returns the command line with trailing flags moved in front of the arguments, or nil
+// if there are no trailing flags. Otherwise "remove 2 --servers X" would ignore the flag and change
+// the wrong ensemble.
 func FlagsFirst(c *cli.Context) []string {
 	var flags, rest []string
 	args := c.Args().Slice()
@@ -147,7 +152,7 @@ func FlagsFirst(c *cli.Context) []string {
 			continue
 		}
 		if i++; i == len(args) {
-			return append([]string{c.Command.Name}, flags...) // which says that the last one needs a value
+			return append([]string{c.Command.Name}, flags...) // cli then reports that the last flag lacks a value
 		}
 		flags = append(flags, args[i])
 	}
@@ -163,8 +168,8 @@ func FlagsFirst(c *cli.Context) []string {
 	return slices.Concat(line, flags, []string{"--"}, rest)
 }
 
-// MisplacedFlag returns the first flag behind the name of a program that c has, too; "" if there is none. Short ones
-// do not count: most programs have some.
+// MisplacedFlag returns the first long flag in a program's arguments that is also a flag of the mw
+// command, or "". Short flags are ignored, because most programs have some.
 func MisplacedFlag(c *cli.Context, program []string) string {
 	for _, word := range program[min(1, len(program)):] {
 		name, _, _ := strings.Cut(strings.TrimPrefix(word, "--"), "=")
@@ -175,15 +180,17 @@ func MisplacedFlag(c *cli.Context, program []string) string {
 	return ""
 }
 
-// WarnMisplacedFlag says where flags of c go, if one stands behind the program, and no "--" before that.
+// WarnMisplacedFlag prints a warning if a program's arguments contain a flag that was probably
+// meant for mw.
 func WarnMisplacedFlag(c *cli.Context, program []string) {
 	if flag := MisplacedFlag(c, program); flag != "" {
-		console.Notef(`%s goes to %s: flags of "mw %s" come before the command, and -- behind them says that this is meant`, flag, console.Abbreviate(program[0], 40), CommandName(c))
+		console.Notef(`%s is passed to %s; flags for "mw %s" go before the command. Put -- before the command to silence this warning`, flag, console.Abbreviate(program[0], 40), CommandName(c))
 	}
 }
 
-// givesScript reports whether the command line names a script, also if it is mistyped.
-func givesScript(c *cli.Context) bool {
+// hasScriptFlag reports whether the raw command line contains --script. It works even if flag
+// parsing failed.
+func hasScriptFlag(c *cli.Context) bool {
 	return FlagByName(c.Command.Flags, "script") != nil && slices.ContainsFunc(Argv(c), isScriptFlag)
 }
 

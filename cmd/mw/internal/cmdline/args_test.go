@@ -2,7 +2,7 @@ package cmdline
 
 import "testing"
 
-func TestDashesTellAProgramFromALine(t *testing.T) {
+func TestAfterDoubleDash(t *testing.T) {
 	tests := []struct {
 		argv []string
 		args int

@@ -16,8 +16,8 @@ var (
 	days        = lazyregexp.New(`[0-9.]+d`)
 )
 
-// ParseDuration reads a duration as people write it: for [time.ParseDuration], with days
-// too, as 1d12h, or as a plain number of seconds, as sleep and flock take it.
+// ParseDuration is [time.ParseDuration] with two extensions: days, as in 1d12h, and a plain number
+// of seconds, as sleep and flock accept.
 func ParseDuration(text string) (time.Duration, error) {
 	if plainNumber().MatchString(text) {
 		text += "s"
@@ -31,12 +31,12 @@ func ParseDuration(text string) (time.Duration, error) {
 	}))
 }
 
-// A DurationFlag is a flag of the package cli that is read by ParseDuration.
+// A DurationFlag is a cli flag whose value is parsed by ParseDuration.
 type DurationFlag struct{ *cli.DurationFlag }
 
 func (f DurationFlag) String() string { return FlagHelp(f) }
 
-// Apply adds the flag to set, with the value of its variable.
+// Apply adds the flag to set and initializes it from its environment variable.
 func (f DurationFlag) Apply(set *flag.FlagSet) error {
 	value := durationValue(f.Value)
 	for _, name := range f.EnvVars {
@@ -44,7 +44,7 @@ func (f DurationFlag) Apply(set *flag.FlagSet) error {
 		if text == "" {
 			continue
 		}
-		if err := value.Set(text); err != nil { // in the words of cli, for mistyped
+		if err := value.Set(text); err != nil { // uses cli's wording, which usageErrors matches
 			return fmt.Errorf("could not parse %q as duration value from environment variable %q for flag %s: %w", text, name, f.Name, err)
 		}
 		f.HasBeenSet = true
@@ -55,7 +55,7 @@ func (f DurationFlag) Apply(set *flag.FlagSet) error {
 	return nil
 }
 
-// durationValue is what a DurationFlag is set to. Its text is for [cli.Context.Duration].
+// durationValue is the flag.Value of a DurationFlag. [cli.Context.Duration] parses its String form.
 type durationValue time.Duration
 
 func (v *durationValue) String() string { return time.Duration(*v).String() }
@@ -66,7 +66,7 @@ func (v *durationValue) Set(text string) error {
 	return err
 }
 
-// DurationArg is a duration without the units that say nothing: 10m, not 10m0s.
+// DurationArg formats a duration without trailing zero units: 10m instead of 10m0s.
 func DurationArg(d time.Duration) string { return zeroUnits().ReplaceAllString(d.String(), "$1") }
 
 var zeroUnits = lazyregexp.New(`([hm])0[ms](0s)?$`)

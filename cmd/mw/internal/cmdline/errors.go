@@ -18,21 +18,21 @@ import (
 	"github.com/urfave/cli/v2"
 )
 
-// Exit codes of mw itself. A task's own code is passed on.
+// These are mw's own exit codes. A task's exit code is passed through unchanged.
 const (
-	ExitUsage       = 64  // mistyped
-	ExitNoServer    = 69  // no server could be reached, or it has no such chroot
-	ExitUnknown     = 75  // it is not known whether it was done
-	ExitDenied      = 77  // not permitted
-	ExitTimedOut    = 124 // --timeout passed
-	ExitFailed      = 125 // mw failed
-	ExitNotFound    = 127 // the worker has no such program
-	exitInterrupted = 130 // stopped, as by Ctrl-C; a signal has 128 and its number
+	ExitUsage       = 64  // invalid command line
+	ExitNoServer    = 69  // no server is reachable, or the chroot does not exist
+	ExitUnknown     = 75  // the outcome of the operation is unknown
+	ExitDenied      = 77  // permission denied
+	ExitTimedOut    = 124 // --timeout expired
+	ExitFailed      = 125 // mw itself failed
+	ExitNotFound    = 127 // the program does not exist on the worker
+	exitInterrupted = 130 // interrupted; a known signal n gives 128+n
 )
 
-// A Failure is an error with the exit code and the hint that go with it.
+// A Failure is an error with an exit code and an optional hint for the user.
 type Failure struct {
-	Err  error // nil: nothing is left to be said
+	Err  error // nil means exit without printing anything
 	Code int
 	Hint string
 }
@@ -46,7 +46,7 @@ func (f *Failure) Error() string {
 
 func (f *Failure) Unwrap() error { return f.Err }
 
-// Exit ends the program with code and says nothing.
+// Exit returns an error that makes mw exit silently with code. It returns nil for code 0.
 func Exit(code int) error {
 	if code == 0 {
 		return nil
@@ -54,19 +54,19 @@ func Exit(code int) error {
 	return &Failure{Code: code}
 }
 
-// Usagef says what was mistyped. The hint is where the command's help is.
+// Usagef returns a usage error whose hint points to the command's help.
 func Usagef(c *cli.Context, format string, args ...any) error {
 	return &Failure{Err: fmt.Errorf(format, args...), Code: ExitUsage, Hint: HelpHint(c)}
 }
 
 func HelpHint(c *cli.Context) string {
 	if c == nil || c.Command == nil || c.Command.Name == "" || c.Command.Name == c.App.Name {
-		return `"mw help" lists the commands`
+		return `run "mw help" to list the commands`
 	}
-	return fmt.Sprintf("%q shows how", c.Command.HelpName+" --help")
+	return fmt.Sprintf("see %q", c.Command.HelpName+" --help")
 }
 
-// WithHint adds to err what to do about it.
+// WithHint attaches a suggested remedy to err. It returns nil if err is nil.
 func WithHint(err error, format string, args ...any) error {
 	if err == nil {
 		return nil
@@ -74,7 +74,7 @@ func WithHint(err error, format string, args ...any) error {
 	return &Failure{Err: err, Code: ExitCode(err), Hint: fmt.Sprintf(format, args...)}
 }
 
-// ReportError prints err as one line, and a hint as another, and returns the exit status.
+// ReportError prints err on one line and its hint on a second line, and returns the exit code.
 func ReportError(w io.Writer, ctx context.Context, err error) int {
 	if err == nil {
 		return 0
@@ -94,8 +94,7 @@ func ReportError(w io.Writer, ctx context.Context, err error) int {
 	return ExitCode(err)
 }
 
-// interrupted returns the exit code for an error that only says that a signal has come, and
-// 0 for others.
+// interrupted returns the exit code if err was caused only by a signal, and 0 otherwise.
 func interrupted(ctx context.Context, err error) int {
 	if errors.Is(err, coordinator.ErrUnknownOutcome) {
 		return 0
@@ -113,8 +112,8 @@ func interrupted(ctx context.Context, err error) int {
 	return exitInterrupted
 }
 
-// ErrorText shows err as a plain line and without the package names that
-// tell a developer, not a user, where it comes from.
+// ErrorText formats err as one sanitized line. It removes package prefixes such as "submit:", which
+// mean nothing to users.
 func ErrorText(err error) string {
 	parts := strings.Split(console.Sanitize(strings.Join(strings.Fields(err.Error()), " ")), ": ")
 	return strings.Join(slices.DeleteFunc(parts, func(part string) bool {
@@ -127,13 +126,14 @@ var packages = []string{
 	"top", "access", "zkserver", "certs", "ensemble", "tcp", "wal", "apache", "client", "zkbench",
 }
 
-// ExitCode is the first match of a table, so it reads from the special to the general.
+// ExitCode returns the exit code for err. The first matching row of the table wins, so specific
+// errors come before general ones.
 func ExitCode(err error) int {
 	if f, ok := errors.AsType[*Failure](err); ok {
 		return f.Code
 	}
 	if _, ok := errors.AsType[cli.ExitCoder](err); ok {
-		return ExitUsage // only the cli package makes these, of mistyped commands
+		return ExitUsage // only cli creates these errors, for unknown commands
 	}
 	for _, row := range []struct {
 		err  error

@@ -16,7 +16,7 @@ func FlagByName(flags []cli.Flag, name string) cli.Flag {
 	return UnwrapFlag(flags[i])
 }
 
-// FindFlag finds a flag of the command or of those above it, nil if there is none.
+// FindFlag returns the named flag of the current command or of a parent command, or nil.
 func FindFlag(c *cli.Context, name string) cli.Flag {
 	for _, at := range c.Lineage() {
 		if at.Command == nil {
@@ -47,7 +47,7 @@ func OwnFlags(flags []cli.Flag) []cli.Flag {
 	return slices.DeleteFunc(slices.Clone(flags), IsGlobal)
 }
 
-// FlagHelp shows a flag as "--name, -n VALUE", a tab, and what it is for.
+// FlagHelp formats a flag for the help: "--name, -n VALUE", a tab, and the description.
 func FlagHelp(f cli.Flag) string {
 	doc, ok := f.(cli.DocGenerationFlag)
 	if !ok {
@@ -79,16 +79,17 @@ func FlagHelp(f cli.Flag) string {
 	return strings.Join(names, ", ") + value + "\t" + usage
 }
 
-// A namedFlag is a flag that has its names ready. Flags of cli make theirs anew whenever they are asked, with a
-// regular expression, and before cli runs a command it asks them as often as the square of their number.
+// A namedFlag caches a flag's names. cli recomputes them with a regular expression on every call,
+// and makes a quadratic number of calls before it runs a command.
 //
-// NB: cli does not see whether such a flag is Required, nor its Action. Ours have neither.
+// NB: the wrapper hides a flag's Required and Action fields from cli. mw uses neither.
 type namedFlag struct {
 	shownFlag
 	names []string
 }
 
-// A shownFlag is a flag of cli without its category, by which cli would sort the flags at each start.
+// A shownFlag is a cli flag without its category method. cli would otherwise sort the flags by
+// category at every start.
 type shownFlag interface {
 	cli.DocGenerationFlag
 	cli.VisibleFlag
@@ -96,7 +97,8 @@ type shownFlag interface {
 
 func (f *namedFlag) Names() []string { return f.names }
 
-// CacheFlagNames makes a namedFlag of each flag that is no list: cli has to find out by itself what a list is.
+// CacheFlagNames wraps each flag in a namedFlag. List flags stay unwrapped, because cli recognizes
+// them by type.
 func CacheFlagNames(flags []cli.Flag) []cli.Flag {
 	for i, f := range flags {
 		if shown, ok := f.(shownFlag); ok && !IsListFlag(f) {
@@ -106,7 +108,7 @@ func CacheFlagNames(flags []cli.Flag) []cli.Flag {
 	return flags
 }
 
-// UnwrapFlag returns the flag of which a namedFlag was made. Its type says what value it takes.
+// UnwrapFlag returns the flag inside a namedFlag, so that callers can inspect its type.
 func UnwrapFlag(f cli.Flag) cli.Flag {
 	if n, ok := f.(*namedFlag); ok {
 		return n.shownFlag
@@ -114,7 +116,7 @@ func UnwrapFlag(f cli.Flag) cli.Flag {
 	return f
 }
 
-// flagNames is f.Names(), without the regular expression.
+// flagNames returns the same result as f.Names(), without running a regular expression.
 func flagNames(f cli.Flag) []string {
 	switch f := f.(type) {
 	case *cli.StringFlag:
@@ -129,14 +131,14 @@ func flagNames(f cli.Flag) []string {
 	return f.Names()
 }
 
-// A ListFlag is a flag that may be given many times, by its name and by a short
-// one in any order. Of a slice flag with an alias cli takes only one of the
-// names in a command line, and copies what it got by way of JSON, which changes
-// what is not UTF-8. So it is two flags, of one list.
+// A ListFlag is a repeatable flag whose long and short names can be mixed on one command line.
+// cli's own slice flag rejects that, and it copies values through JSON, which corrupts invalid
+// UTF-8. The short name is therefore registered as a second, hidden flag that appends to the same
+// list.
 type ListFlag struct {
 	*cli.StringSliceFlag
-	names []string // its only one, ready as that of a namedFlag
-	Short string   // for the help; "" if it has none
+	names []string // the flag's single name, cached as in namedFlag
+	Short string   // the short name to show in the help, or ""
 }
 
 func newListFlag(f *cli.StringSliceFlag, short string) ListFlag {
@@ -147,7 +149,7 @@ func (f ListFlag) String() string { return FlagHelp(f) }
 
 func (f ListFlag) Names() []string { return f.names }
 
-// splitLists makes a ListFlag of each slice flag, and a hidden one of its alias if it has one.
+// splitLists converts each slice flag to a ListFlag, and adds a hidden ListFlag for its alias.
 func splitLists(flags []cli.Flag) []cli.Flag {
 	var hidden []cli.Flag
 	for i, f := range flags {

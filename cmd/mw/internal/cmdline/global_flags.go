@@ -9,45 +9,44 @@ import (
 	"github.com/urfave/cli/v2"
 )
 
-// The global flags may stand before the command or after it; after it wins.
-// Those before it carry the variables and defaults, those after it repeat
-// them in the help only, so that a flag before the command still wins over a
-// variable.
+// GlobalFlags returns the flags that are accepted both before and after the command. A flag after
+// the command overrides a flag before it, and both override the environment variable. [Global]
+// applies this order.
 
 func GlobalFlags() []cli.Flag {
 	return append(ServiceFlags(), OutputFlag())
 }
 
-// ServiceFlags are for commands that talk to the service.
+// ServiceFlags returns the global flags of commands that connect to ZooKeeper.
 func ServiceFlags() []cli.Flag {
 	return slices.Concat([]cli.Flag{
-		&cli.StringFlag{Name: "servers", Usage: "use the service at `HOST:PORT,…/CHROOT` [$MW_SERVERS]", DefaultText: "those of the access file, else 127.0.0.1:2181"},
+		&cli.StringFlag{Name: "servers", Usage: "connect to the servers at `HOST:PORT,…/CHROOT` [$MW_SERVERS]", DefaultText: "from the access file, or 127.0.0.1:2181"},
 		AccessFlag(),
-		&cli.StringFlag{Name: "session-timeout", Usage: "count as dead after `D` without contact [$MW_SESSION_TIMEOUT]", DefaultText: "40s for master, worker, submit and wait; else 5s"},
-		&cli.StringFlag{Name: "connect-timeout", Usage: "give up when no server answers within `D` at the start; 0: never [$MW_CONNECT_TIMEOUT]", DefaultText: "4s; 1m for masters and workers of several servers"},
+		&cli.StringFlag{Name: "session-timeout", Usage: "ZooKeeper session timeout: this process is considered dead after `D` without contact [$MW_SESSION_TIMEOUT]", DefaultText: "40s for master, worker, submit and wait; otherwise 5s"},
+		&cli.StringFlag{Name: "connect-timeout", Usage: "fail if the first connection takes longer than `D`; 0 waits forever [$MW_CONNECT_TIMEOUT]", DefaultText: "4s; 1m for a master or worker with several servers"},
 	}, TLSFlags(), LogFlags())
 }
 
 func LogFlags() []cli.Flag {
 	return []cli.Flag{
-		&cli.StringFlag{Name: "log-level", Usage: "log what is at least `LEVEL`, to stderr: debug, info, warn, error [$MW_LOG_LEVEL]", DefaultText: "info for server, master and worker; else warn"},
-		&cli.StringFlag{Name: "log-format", Usage: "log as `FORMAT`: console, or json (durations in ms) [$MW_LOG_FORMAT]", DefaultText: "console"},
+		&cli.StringFlag{Name: "log-level", Usage: "minimum log `LEVEL`: debug, info, warn or error; logs go to stderr [$MW_LOG_LEVEL]", DefaultText: "info for server, master and worker; otherwise warn"},
+		&cli.StringFlag{Name: "log-format", Usage: "log `FORMAT`: console or json (durations in ms) [$MW_LOG_FORMAT]", DefaultText: "console"},
 	}
 }
 
 func OutputFlag() cli.Flag {
-	return &cli.StringFlag{Name: "output", Aliases: []string{"o"}, Usage: "print `FORMAT`: table, json, jsonl or id [$MW_OUTPUT]", DefaultText: "table"}
+	return &cli.StringFlag{Name: "output", Aliases: []string{"o"}, Usage: "output `FORMAT`: table, json, jsonl or id [$MW_OUTPUT]", DefaultText: "table"}
 }
 
-// IsGlobal reports whether f is a global flag, and not one of a command's own that
-// has the name of one: "mw server" has a --tls-ca for its clients.
+// IsGlobal reports whether f is a global flag. A command's own flag may have the same name: "mw
+// server --tls-ca" verifies clients, not servers.
 func IsGlobal(f cli.Flag) bool {
 	usage, ok := globalUsages()[flagNames(f)[0]]
 	return ok && usage == FlagUsage(f)
 }
 
-// globalUsages has the usage of each global flag by its name. It is worked out once, as it
-// takes long: each start of mw asks for every flag there is.
+// globalUsages maps each global flag's name to its description. It is computed once, because
+// IsGlobal is called for every flag at start-up.
 var globalUsages = sync.OnceValue(func() map[string]string {
 	usages := make(map[string]string)
 	for _, f := range GlobalFlags() {
@@ -63,8 +62,8 @@ func FlagUsage(f cli.Flag) string {
 	return ""
 }
 
-// Global returns a global flag's value: after the command, before it, from
-// its variable, or "".
+// Global returns the value of a global flag. It checks the flag after the command, the flag before
+// the command and the environment variable, in that order, and returns "" if none is set.
 func Global(c *cli.Context, name string) string {
 	if at := GlobalContext(c, name); at != nil {
 		return at.String(name)
@@ -72,7 +71,7 @@ func Global(c *cli.Context, name string) string {
 	return os.Getenv("MW_" + EnvName(name))
 }
 
-// GlobalContext finds where in the command line a global flag is given, or nil.
+// GlobalContext returns the innermost context in which a global flag is set, or nil.
 func GlobalContext(c *cli.Context, name string) *cli.Context {
 	for _, at := range c.Lineage() {
 		if at.Command == nil || !at.IsSet(name) {
@@ -86,7 +85,7 @@ func GlobalContext(c *cli.Context, name string) *cli.Context {
 	return nil
 }
 
-// GlobalDuration is global for a duration, with its default.
+// GlobalDuration returns a global flag's value as a duration, or def if the flag is not set.
 func GlobalDuration(c *cli.Context, name string, def time.Duration) (time.Duration, error) {
 	text := Global(c, name)
 	if text == "" {
@@ -94,22 +93,22 @@ func GlobalDuration(c *cli.Context, name string, def time.Duration) (time.Durati
 	}
 	d, err := ParseDuration(text)
 	if err != nil || d < 0 {
-		return 0, Usagef(c, "--%s: %q is no duration like 30s or 3d", name, text)
+		return 0, Usagef(c, "--%s: %q is not a duration such as 30s or 3d", name, text)
 	}
 	return d, nil
 }
 
 func AccessFlag() cli.Flag {
-	return &cli.StringFlag{Name: "access", Usage: "this machine's access `FILE`, which \"mw access\" makes; none: use none [$MW_ACCESS]", DefaultText: "~/.config/mw/access, else /etc/mw/access"}
+	return &cli.StringFlag{Name: "access", Usage: "access `FILE` with this machine's credentials (see \"mw access\"), or none [$MW_ACCESS]", DefaultText: "~/.config/mw/access, then /etc/mw/access"}
 }
 
-// TLSFlags are for commands that talk to servers over TLS. They are global; those
-// of "mw server" with these names are for the other side.
+// TLSFlags returns the global flags that configure TLS as a client. "mw server" has flags with the
+// same names for the server side.
 func TLSFlags() []cli.Flag {
 	return []cli.Flag{
-		&cli.BoolFlag{Name: "tls", Usage: "use TLS; accept server certificates of the system's CAs [$MW_TLS]"},
-		&cli.StringFlag{Name: "tls-ca", Usage: "use TLS; accept server certificates of the CAs in the PEM `FILE` [$MW_TLS_CA]"},
-		&cli.StringFlag{Name: "tls-cert", Usage: "client certificate, a PEM `FILE`; read again at each connection [$MW_TLS_CERT]"},
-		&cli.StringFlag{Name: "tls-key", Usage: "`FILE` with the key of --tls-cert [$MW_TLS_KEY]", DefaultText: "the same file"},
+		&cli.BoolFlag{Name: "tls", Usage: "use TLS and verify servers against the system's CAs [$MW_TLS]"},
+		&cli.StringFlag{Name: "tls-ca", Usage: "use TLS and verify servers against the CAs in this PEM `FILE` [$MW_TLS_CA]"},
+		&cli.StringFlag{Name: "tls-cert", Usage: "PEM `FILE` with the client certificate; reloaded for each connection [$MW_TLS_CERT]"},
+		&cli.StringFlag{Name: "tls-key", Usage: "PEM `FILE` with the private key for --tls-cert [$MW_TLS_KEY]", DefaultText: "the certificate's file"},
 	}
 }

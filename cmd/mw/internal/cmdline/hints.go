@@ -16,19 +16,19 @@ import (
 	"github.com/mwqueue/mw/worker"
 )
 
-// HintFor is what to do about err, if we know.
+// HintFor returns a suggested remedy for err, or "".
 func HintFor(err error) string {
 	if f, ok := errors.AsType[*Failure](err); ok && f.Hint != "" {
 		return f.Hint
 	}
 	if u, ok := errors.AsType[*submit.UnknownError](err); ok {
 		if !u.Repeatable() {
-			return "the task may have run and been deleted since: check what it has done before you submit it again"
+			return "the task may have run and then been deleted; check its effects before you submit it again"
 		}
-		return fmt.Sprintf("repeat the command with --key %s while finished tasks are kept: it finds the task if there is one", u.Key)
+		return fmt.Sprintf("repeat the command with --key %s: if the task was created and is still retained, mw reuses it", u.Key)
 	}
 	if k, ok := errors.AsType[*submit.KeyUsedError](err); ok {
-		return fmt.Sprintf("a key stands for one task, with its command and all its flags: \"mw status %s\" shows that one", k.Task)
+		return fmt.Sprintf("an idempotency key identifies one task, including its command and flags; see \"mw status %s\"", k.Task)
 	}
 	if _, ok := errors.AsType[*submit.UnreachableError](err); ok {
 		return ListenHint
@@ -38,32 +38,32 @@ func HintFor(err error) string {
 	}
 	switch {
 	case errors.Is(err, coordinator.ErrNoServer) && WasConnected(err) && errors.Is(err, os.ErrDeadlineExceeded):
-		return `somebody listens there, but does not answer: the server is paused or overloaded, or another program has the port`
+		return `the port is open but does not respond: the server is paused or overloaded, or another program uses the port`
 	case errors.Is(err, coordinator.ErrNoServer) && WasConnected(err):
 		return RejectedHint()
 	case errors.Is(err, coordinator.ErrNoServer):
-		return `start one with "mw dev" (all in one process) or "mw server", or name yours with --servers`
+		return `start a server with "mw dev" (all in one process) or "mw server", or select yours with --servers`
 	case errors.Is(err, submit.ErrNoQueue):
-		return `the first "mw master" or "mw worker" with these --servers makes it; commands for tasks do not, as it may be mistyped`
+		return `check --servers for a typo; the chroot is created when the first "mw master" or "mw worker" starts`
 	case errors.Is(err, coordinator.ErrTooLarge):
-		return "a task takes half a megabyte with its flags: put long input in a file"
+		return "a task, including its flags, is limited to half a megabyte; put long input in a file"
 	case errors.Is(err, syscall.EADDRINUSE):
-		return "--listen 127.0.0.1:0 takes a free port"
+		return "use --listen 127.0.0.1:0 to pick a free port"
 	case errors.Is(err, worker.ErrInUse):
-		return "each worker on a machine needs a --name of its own, or a --data; one that is stopping finishes its tasks first"
+		return "give each worker on a machine its own --name or --data; a stopping worker keeps its directory until its tasks finish"
 	case errors.Is(err, submit.ErrGone):
-		return "it may have run: check what it has done before you submit it again"
+		return "the task may have run; check its effects before you submit it again"
 	case errors.Is(err, submit.ErrNoTask):
-		return `"mw ps" lists the tasks; finished ones are there for 30 days, unless "mw master" was told otherwise`
+		return `"mw ps" lists the tasks; by default, finished tasks are kept for 30 days`
 	case errors.Is(err, submit.ErrNoWorker):
-		return `"mw workers" lists them`
+		return `"mw workers" lists the workers`
 	case errors.Is(err, submit.ErrNoLimit):
-		return `"mw limit" lists them`
+		return `"mw limit" lists the limits`
 	}
 	return ""
 }
 
-// WasConnected reports whether err came after a connection was made.
+// WasConnected reports whether err occurred after the TCP connection was established.
 func WasConnected(err error) bool {
 	if op, ok := errors.AsType[*net.OpError](err); ok {
 		return op.Op != "dial"
@@ -71,51 +71,51 @@ func WasConnected(err error) bool {
 	return errors.Is(err, io.EOF)
 }
 
-// ListenHint is what makes a worker's output readable from elsewhere.
-const ListenHint = "if that worker has died, its tasks run elsewhere within a minute; else let connections from here to that address through, or start the worker with --listen HOST:PORT where it can be reached"
+// ListenHint is the remedy for a worker that clients cannot reach.
+const ListenHint = "if the worker has died, its tasks are reassigned within a minute; otherwise allow connections to that address, or start the worker with a reachable --listen HOST:PORT"
 
-// TLSHint is what to do about a connection that was not made for the sake of TLS.
+// TLSHint returns the remedy for a failed TLS handshake, or "".
 func TLSHint(err error) string {
 	if hint := AccessHint(err); hint != "" {
 		return hint
 	}
 	if errors.Is(err, access.ErrRefused) {
-		return "servers take clients whose certificates come from a CA of theirs: show yours with --tls-cert and --tls-key"
+		return "the servers require a client certificate from their CA; pass it with --tls-cert and --tls-key"
 	}
 	if _, ok := errors.AsType[x509.HostnameError](err); ok {
-		return "name servers as their certificates do"
+		return "use the server names that are in the servers' certificates"
 	}
 	if _, ok := errors.AsType[*tls.CertificateVerificationError](err); ok {
-		return "--tls-ca names the file with the CA that the servers' certificates come from"
+		return "pass the CA that issued the servers' certificates with --tls-ca"
 	}
 	if errors.Is(err, access.ErrNoTLS) {
-		return "that is no port for TLS: name the one that is, or leave --tls, --tls-ca and --tls-cert away"
+		return "this port does not use TLS; connect to the TLS port, or remove --tls, --tls-ca and --tls-cert"
 	}
 	return ""
 }
 
-// RejectedHint is about a server that hangs up on a connection without TLS.
+// RejectedHint returns the remedy for a server that closes a plaintext connection.
 func RejectedHint() string {
 	if path := access.Hidden(); path != "" {
-		return fmt.Sprintf(`somebody listens there, but takes no clients without an access file, and you may not read %s: try sudo, or have "mw access issue --role client" make one for you`, path)
+		return fmt.Sprintf(`the server requires an access file, and you cannot read %s; use sudo, or get your own file from "mw access issue --role client"`, path)
 	}
-	return `somebody listens there, but takes no clients, or none without an access file ("mw access --help"): "mw doctor" finds out why`
+	return `the server closed the connection: it is not ready, or it requires an access file (see "mw access --help"); run "mw doctor" for a diagnosis`
 }
 
-// AccessHint is what to do about a connection that was not made with an access file.
+// AccessHint returns the remedy for a connection that failed because of an access file, or "".
 func AccessHint(err error) string {
 	if _, ok := errors.AsType[*access.FileError](err); !ok {
 		return ""
 	}
-	const another = `"mw access issue", where the servers' authority is, makes another file for this machine`
+	const another = `run "mw access issue" on the machine that has the certificate authority to get a new file`
 	if invalid, ok := errors.AsType[x509.CertificateInvalidError](err); ok && invalid.Reason == x509.Expired {
-		return "the time of a server's access file is up, or the clocks are apart"
+		return "a server's access file has expired, or the machines' clocks differ"
 	}
 	switch {
 	case errors.Is(err, access.ErrNoTLS):
-		return "--access none, or MW_ACCESS=none, uses no file and no TLS"
+		return "use --access none or MW_ACCESS=none to connect without an access file and without TLS"
 	case errors.Is(err, access.ErrRefused):
-		return "this file has expired, or is not from the authority of the servers: " + another
+		return "the access file has expired or belongs to another cluster; " + another
 	}
 	return another
 }

@@ -10,7 +10,7 @@ import (
 	"github.com/urfave/cli/v2"
 )
 
-// ReadPairs reads a flag that is given as K=V, once for each K.
+// ReadPairs parses a repeatable K=V flag into a map.
 func ReadPairs(c *cli.Context, flag string) (pairs map[string]string, err error) {
 	for _, pair := range c.StringSlice(flag) {
 		k, v, ok := strings.Cut(pair, "=")
@@ -22,20 +22,20 @@ func ReadPairs(c *cli.Context, flag string) (pairs map[string]string, err error)
 			if flag == "need" || flag == "offer" {
 				form = "NAME=N"
 			}
-			return nil, Usagef(c, "--%s %q is not %s", flag, pair, form)
+			return nil, Usagef(c, "--%s %q must have the form %s", flag, pair, form)
 		}
 		if pairs == nil {
 			pairs = make(map[string]string)
 		}
 		if old, ok := pairs[k]; ok && old != v && flag != "label" {
-			return nil, Usagef(c, "--%s has %s twice: %q and %q", flag, k, old, v)
+			return nil, Usagef(c, "--%s sets %s twice: %q and %q", flag, k, old, v)
 		}
 		pairs[k] = v
 	}
 	return pairs, nil
 }
 
-// ParseAmounts reads what ReadPairs has found.
+// ParseAmounts converts the result of ReadPairs into resource amounts.
 func ParseAmounts(c *cli.Context, flag string, pairs map[string]string) (amounts task.Amounts, err error) {
 	for name, text := range pairs {
 		if amounts == nil {
@@ -48,7 +48,8 @@ func ParseAmounts(c *cli.Context, flag string, pairs map[string]string) (amounts
 	return amounts, nil
 }
 
-// ParseAmount reads how much of a name is meant: of memory a size, of anything else a number.
+// ParseAmount parses the amount of the named resource: a size such as 8G for memory, and an integer
+// for any other resource.
 func ParseAmount(name, text string) (int64, error) {
 	digits, unit := text, int64(1)
 	if name == task.Memory {

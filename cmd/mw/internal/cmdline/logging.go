@@ -12,35 +12,36 @@ import (
 )
 
 func init() {
-	zerolog.TimeFieldFormat = time.RFC3339Nano // else seconds
+	zerolog.TimeFieldFormat = time.RFC3339Nano // the default precision is one second
 	zerolog.ErrorFieldName = "err"
 }
 
-// NewLogger writes to stderr from the given level up, or from def.
+// NewLogger returns a logger that writes to stderr. Its level is --log-level, or def if that flag
+// is not set.
 func NewLogger(c *cli.Context, def zerolog.Level) (zerolog.Logger, error) {
 	level := def
 	if text := Global(c, "log-level"); text != "" {
 		var err error
 		if level, err = zerolog.ParseLevel(text); err != nil {
-			return zerolog.Logger{}, Usagef(c, "--log-level: %q is none of debug, info, warn, error", text)
+			return zerolog.Logger{}, Usagef(c, "--log-level: %q is not one of debug, info, warn, error", text)
 		}
 	}
 	switch format := Global(c, "log-format"); format {
 	case "", "console":
 		w := zerolog.ConsoleWriter{
-			Out: console.AboveStatusLine(os.Stderr), TimeFormat: "15:04:05.000", NoColor: !term.IsTerminal(int(os.Stderr.Fd())), FormatPrepare: showTook,
+			Out: console.AboveStatusLine(os.Stderr), TimeFormat: "15:04:05.000", NoColor: !term.IsTerminal(int(os.Stderr.Fd())), FormatPrepare: formatTook,
 		}
 		return zerolog.New(w).Level(level).With().Timestamp().Logger(), nil
 	case "json":
 		return zerolog.New(console.AboveStatusLine(os.Stderr)).Level(level).With().Timestamp().Logger(), nil
 	default:
-		return zerolog.Logger{}, Usagef(c, "--log-format: %q is neither console nor json", format)
+		return zerolog.Logger{}, Usagef(c, "--log-format: %q is not one of console, json", format)
 	}
 }
 
-// showTook gives the duration in a log line its unit, for people. JSON has
+// formatTook adds a unit to the "took" field of a console log line. JSON logs keep plain
 // milliseconds.
-func showTook(line map[string]any) error {
+func formatTook(line map[string]any) error {
 	number, ok := line["took"].(json.Number)
 	if !ok {
 		return nil
@@ -52,8 +53,8 @@ func showTook(line map[string]any) error {
 	return err
 }
 
-// Notifier says what a role has to say to who stops it: in a plain line, or in the
-// log where that is JSON, and nothing else belongs on stderr.
+// Notifier returns a function that prints shutdown notices for a long-running command. With
+// --log-format json the notices become log lines, so that stderr stays valid JSON.
 func Notifier(c *cli.Context, log zerolog.Logger) func(string) {
 	if Global(c, "log-format") == "json" {
 		return func(text string) { log.Info().Msg(text) }

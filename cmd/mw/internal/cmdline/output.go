@@ -15,19 +15,19 @@ import (
 	"github.com/urfave/cli/v2"
 )
 
-// A Listing is rows that can be shown in each of the output formats.
+// A Listing is a list of rows that can be printed in every output format.
 type Listing[T any] struct {
 	Rows   []T
 	Header []string
-	Cells  func(T) []string // one for each of header
+	Cells  func(T) []string // returns one cell per Header column
 	ID     func(T) string
-	JSON   func(T) any // what JSON shows of a row; fields are only ever added
+	JSON   func(T) any // returns the row's JSON form; released fields must stay
 
-	Truncate bool     // a terminal shows one line for each row, cut at its edge
-	Optional []string // columns to show only if some row has something there; the first gives way in a narrow terminal
+	Truncate bool     // on a terminal, truncate each row to the terminal's width
+	Optional []string // columns that are hidden when empty; the first is also dropped on a narrow terminal
 }
 
-// Print writes the listing as --output says.
+// Print writes the listing in the format selected by --output.
 func (l Listing[T]) Print(c *cli.Context) error {
 	if IsTableOutput(c) {
 		return l.Table(c.App.Writer)
@@ -41,13 +41,13 @@ func (l Listing[T]) Print(c *cli.Context) error {
 	})
 }
 
-// PrintAll writes rows for programs, each as it comes, in place of the listing's own. What was
-// written before an error stays.
+// PrintAll streams rows, instead of l.Rows, in the machine-readable format selected by --output.
+// Rows that were written before an error remain in the output.
 func (l Listing[T]) PrintAll(c *cli.Context, rows iter.Seq2[T, error]) error {
 	return l.PrintAs(c, Global(c, "output"), rows)
 }
 
-// PrintAs is printAll in that format.
+// PrintAs is like PrintAll with an explicit format.
 func (l Listing[T]) PrintAs(c *cli.Context, format string, rows iter.Seq2[T, error]) (err error) {
 	w := bufio.NewWriter(c.App.Writer)
 	defer func() { err = cmp.Or(err, w.Flush()) }()
@@ -80,7 +80,7 @@ func (l Listing[T]) PrintAs(c *cli.Context, format string, rows iter.Seq2[T, err
 		toTerminal := console.Width(c.App.Writer) > 0
 		write = func(r T) error {
 			id := l.ID(r)
-			if toTerminal { // a file, for example, can have any name
+			if toTerminal { // an ID can be a file name, which may contain control characters
 				id = console.Sanitize(id)
 			}
 			_, err := fmt.Fprintln(w, id)
@@ -100,7 +100,7 @@ func (l Listing[T]) PrintAs(c *cli.Context, format string, rows iter.Seq2[T, err
 	return nil
 }
 
-// marshalIndented returns v as WriteJSON writes it in a list.
+// marshalIndented encodes v with the indentation of a list item in WriteJSON's output.
 func marshalIndented(v any) (string, error) {
 	var text strings.Builder
 	enc := json.NewEncoder(&text)
@@ -109,7 +109,7 @@ func marshalIndented(v any) (string, error) {
 	return strings.TrimSuffix(text.String(), "\n"), err
 }
 
-// WriteJSON writes v as --output json does.
+// WriteJSON writes v as indented JSON, the format of --output json.
 func WriteJSON(w io.Writer, v any) error {
 	enc := json.NewEncoder(w)
 	enc.SetIndent("", "  ")
@@ -125,10 +125,12 @@ func (l Listing[T]) Table(w io.Writer) error {
 	return err
 }
 
-// lastRoom is how many columns of a terminal the last column gets before the first rare one does.
-const lastRoom = 16
+// minLastColumn is the width that the last column needs. If it would get less, the first optional
+// column is dropped.
+const minLastColumn = 16
 
-// text returns the table for a terminal of that many columns; with 0 nothing is cut.
+// text formats the table for a terminal that is most columns wide. If most is 0, nothing is
+// truncated.
 func (l Listing[T]) text(most int) string {
 	lines := [][]string{l.Header}
 	for _, r := range l.Rows {
@@ -146,7 +148,7 @@ func (l Listing[T]) text(most int) string {
 		return text
 	}
 	last := strings.Index(text, "  "+l.Header[len(l.Header)-1])
-	if i := slices.Index(lines[0], l.Optional[0]); i >= 0 && last+2 > most-lastRoom {
+	if i := slices.Index(lines[0], l.Optional[0]); i >= 0 && last+2 > most-minLastColumn {
 		dropColumn(lines, i)
 		text = align(lines, most)
 	}
@@ -159,29 +161,29 @@ func dropColumn(lines [][]string, i int) {
 	}
 }
 
-// align puts the cells below each other.
+// align pads the cells into columns.
 func align(lines [][]string, most int) string {
 	var text strings.Builder
 	tw := tabwriter.NewWriter(&text, 0, 0, 2, ' ', 0)
 	for _, cells := range lines {
 		for i := range cells {
 			if cells[i] = console.Sanitize(cells[i]); most > 0 && i < len(cells)-1 {
-				cells[i] = console.TruncateMiddle(cells[i], max(20, most/5)) // so that there is room for the last
+				cells[i] = console.TruncateMiddle(cells[i], max(20, most/5)) // leave space for the last column
 			}
 		}
 		fmt.Fprintln(tw, strings.Join(cells, "\t"))
 	}
-	_ = tw.Flush() // into memory
+	_ = tw.Flush() // writing to memory cannot fail
 	return text.String()
 }
 
-// IsTableOutput reports whether the output is a table, and not for programs.
+// IsTableOutput reports whether --output selects the human-readable table.
 func IsTableOutput(c *cli.Context) bool {
 	format := Global(c, "output")
 	return format == "" || format == "table"
 }
 
-// CheckOutput refuses an unknown --output before anything is done.
+// CheckOutput validates --output, so that a command can fail before it has any effect.
 func CheckOutput(c *cli.Context) error {
 	switch format := Global(c, "output"); format {
 	case "", "table", "json", "jsonl", "id":
@@ -192,5 +194,5 @@ func CheckOutput(c *cli.Context) error {
 }
 
 func badOutput(c *cli.Context, format string) error {
-	return Usagef(c, "--output: %q is none of table, json, jsonl, id", format)
+	return Usagef(c, "--output: %q is not one of table, json, jsonl, id", format)
 }

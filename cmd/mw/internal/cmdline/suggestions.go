@@ -10,20 +10,21 @@ import (
 	"github.com/xrash/smetrics"
 )
 
-// DidYouMean goes on from a hint with the command that word is elsewhere, or whose name is much like it, if there is one.
+// DidYouMean returns a suffix for a hint that suggests the command that word probably means, or "".
 func DidYouMean(commands []*cli.Command, word string) string {
 	var names []string
 	for _, c := range commands {
 		names = append(names, c.Name)
 	}
-	if meant := cmp.Or(byHabit(word, names), below(commands, word), ClosestName(word, names)); meant != "" {
+	if meant := cmp.Or(suggestFrom(CommandSuggestions, word, names), findSubcommand(commands, word), ClosestName(word, names)); meant != "" {
 		return fmt.Sprintf(": did you mean %q?", meant)
 	}
 	return ""
 }
 
-// below gives "server backup" for "backup", or "" unless exactly one of the commands has such a subcommand.
-func below(commands []*cli.Command, word string) string {
+// findSubcommand returns the full name of a subcommand, such as "server backup" for "backup". It
+// returns "" unless exactly one command has that subcommand.
+func findSubcommand(commands []*cli.Command, word string) string {
 	var found []string
 	for _, c := range commands {
 		if slices.ContainsFunc(c.Subcommands, func(sub *cli.Command) bool { return sub.Name == word }) {
@@ -36,23 +37,24 @@ func below(commands []*cli.Command, word string) string {
 	return found[0]
 }
 
-// ClosestName returns the name that word was probably meant to be, "" if it is like none.
-// cli has suggestions of its own, which always name something: "help" for "top".
+// ClosestName returns the name that word is probably a misspelling of, or "" if no name is similar
+// enough. cli's own suggestions have no threshold, so they would offer "help" for "top".
 func ClosestName(word string, names []string) string {
 	if plural := strings.TrimSuffix(word, "y") + "ies"; slices.Contains(names, plural) {
-		return plural // --retry looks more like --retry-on than like --retries
+		return plural // by string distance, --retry is closer to --retry-on than to --retries
 	}
-	best, most := "", 0.88 // 1 is the same word
+	best, most := "", 0.88 // a similarity of 1 means identical
 	for _, name := range names {
-		if alike := smetrics.JaroWinkler(word, name, 0.7, 4); alike > most {
-			best, most = name, alike
+		if similarity := smetrics.JaroWinkler(word, name, 0.7, 4); similarity > most {
+			best, most = name, similarity
 		}
 	}
 	return best
 }
 
-// CommandSuggestions has the commands for words that people type from habit, after Slurm, cron, GNU parallel and others.
-// Of several the first counts that is there: "mw list" is ps, "mw cron list" is ls.
+// CommandSuggestions maps command names from Slurm, cron, GNU parallel and other tools to mw's
+// commands. If a value lists several commands, the first one that exists is used: "mw list"
+// suggests ps, and "mw cron list" suggests ls.
 var CommandSuggestions = map[string]string{
 	"list": "ls ps", "ls": "ps", "jobs": "ps", "tasks": "ps", "squeue": "ps", "sacct": "ps", "qstat": "ps", "atq": "ps",
 	"run": "submit", "exec": "submit", "add": "submit", "sbatch": "submit", "srun": "submit", "qsub": "submit", "at": "submit", "batch": "submit",
@@ -65,9 +67,20 @@ var CommandSuggestions = map[string]string{
 	"init": "new", "create": "new add submit", "make": "issue", "revoke": "rotate", "login": "access", "auth": "access", "cert": "access",
 }
 
-// byHabit returns which of the commands called names somebody means who types word, "" if that is not known.
-func byHabit(word string, names []string) string {
-	for name := range strings.FieldsSeq(CommandSuggestions[strings.ToLower(word)]) {
+// FlagSuggestions maps flag names from sbatch, Celery, asynq and other tools to mw's flags. If a
+// value lists several flags, the first one that the command has is used.
+var FlagSuggestions = map[string]string{
+	"partition": "queue", "job-name": "name", "time": "timeout", "cpus-per-task": "cpus", "dependency": "after",
+	"export": "env", "chdir": "dir", "licenses": "need", "begin": "at",
+	"max-retries": "retries", "max-retry": "retries", "max-attempts": "retries", "retry-delay": "backoff",
+	"delay": "in", "countdown": "in", "eta": "at", "time-limit": "timeout", "expires": "expire", "memory": "mem",
+	"depends-on": "after", "cwd": "dir", "workdir": "dir", "idempotency-key": "key",
+	"timezone": "zone", "time-zone": "zone", "tz": "zone", "concurrency": "slots jobs",
+}
+
+// suggestFrom returns the first of table's suggestions for word that is among names, or "".
+func suggestFrom(table map[string]string, word string, names []string) string {
+	for name := range strings.FieldsSeq(table[strings.ToLower(word)]) {
 		if slices.Contains(names, name) {
 			return name
 		}

@@ -2,8 +2,8 @@ package cmdline
 
 import "testing"
 
-func TestAPluralIsNearerThanALongerName(t *testing.T) {
+func TestPluralIsPreferredSuggestion(t *testing.T) {
 	if got := ClosestName("retry", []string{"retry-on", "retries"}); got != "retries" {
-		t.Errorf("for --retry it is --%s, want --retries", got)
+		t.Errorf("the suggestion for --retry is --%s, want --retries", got)
 	}
 }

@@ -9,17 +9,17 @@ import (
 	"github.com/urfave/cli/v2"
 )
 
-// helpBehind reports whether --help stands among a command's arguments and asks about the command, not
-// about a program that it runs: "mw drain w1 --help", but not "mw lock db make --help". before is
-// the command line up to the arguments.
-func helpBehind(c *cli.Command, before, arguments []string) bool {
+// hasTrailingHelp reports whether a command's arguments contain a --help that is meant for mw
+// rather than for a program that mw runs. That is true for "mw drain w1 --help" and false for "mw
+// lock db make --help". before is the part of the command line that precedes the arguments.
+func hasTrailingHelp(c *cli.Command, before, arguments []string) bool {
 	if end := slices.Index(arguments, "--"); end >= 0 {
 		arguments = arguments[:end]
 	}
 	if c.Hidden || len(c.Subcommands) > 0 || !slices.ContainsFunc(arguments, isHelp) {
 		return false
 	}
-	if c.Name == "zk" { // which may write -h into a znode
+	if c.Name == "zk" { // "-h" could be a znode's data
 		return slices.Contains(arguments, "--help")
 	}
 	t := ParseUsage(strings.TrimPrefix(cmp.Or(c.HelpName, c.Name), "mw "), c.UsageText)
@@ -42,12 +42,12 @@ func helpBehind(c *cli.Command, before, arguments []string) bool {
 		rest = rest[1:]
 	}
 	switch {
-	case c.Name == "lock" || script || !slices.Contains(rest, "--help"): // -h is for du, sort and others
+	case c.Name == "lock" || script || !slices.Contains(rest, "--help"): // du, sort and others have their own -h
 		return false
 	case c.Name == "each":
 		return !slices.ContainsFunc(rest, func(word string) bool { return strings.HasPrefix(word, ":::") })
 	}
-	return true // these take a program only behind "--"
+	return true // these commands accept a program only after "--"
 }
 
 func isHelp(word string) bool { return word == "--help" || word == "-h" }

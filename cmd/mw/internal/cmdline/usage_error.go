@@ -3,83 +3,82 @@ package cmdline
 import (
 	"fmt"
 	"regexp"
+	"slices"
 	"strings"
 
 	"github.com/mwqueue/mw/internal/lazyregexp"
 	"github.com/urfave/cli/v2"
 )
 
-// OnUsageError says in one line of our own words what was wrong with the flags.
-// The libraries have only their text to tell it.
+// OnUsageError rewrites a flag parsing error as a one-line message in mw's style. The libraries
+// return untyped errors, so it matches their text.
 func OnUsageError(c *cli.Context, err error, _ bool) error {
-	for _, m := range mistyped {
+	for _, m := range usageErrors {
 		if found := m.pattern().FindStringSubmatch(err.Error()); found != nil {
-			return Usagef(c, "%s", m.say(c, found[1:]))
+			return Usagef(c, "%s", m.message(c, found[1:]))
 		}
 	}
 	return Usagef(c, "%s", ErrorText(err))
 }
 
-// mistyped is what the packages flag (parseOne, failf) and cli (Apply of each
-// kind of flag, normalizeFlag) say, and what we make of it.
-var mistyped = []struct {
+// usageErrors maps the error texts of package flag (parseOne, failf) and of cli (each flag's Apply,
+// normalizeFlag) to mw's messages.
+var usageErrors = []struct {
 	pattern func() *regexp.Regexp
-	say     func(c *cli.Context, found []string) string
+	message func(c *cli.Context, found []string) string
 }{
 	{lazyregexp.New(`^flag provided but not defined: -(.*)$`), func(c *cli.Context, f []string) string {
-		if ours := ofSbatch[f[0]]; FlagByName(c.Command.Flags, ours) != nil {
-			text := fmt.Sprintf("there is no flag %s: what it is for sbatch is %s here", FlagWithDashes(f[0]), FlagWithDashes(ours))
-			if givesScript(c) {
-				text += ", and arguments of the script come after --"
-			}
-			return text
-		}
-		if givesScript(c) {
-			return fmt.Sprintf("there is no flag %s: arguments of the script that begin with a dash come after --", FlagWithDashes(f[0]))
-		}
-		if c.Command.Name == "ps" && (f[0] == "a" || f[0] == "all") {
-			return fmt.Sprintf("there is no flag %s: ps lists what has ended, too, and older tasks with -n 1000", FlagWithDashes(f[0]))
-		}
-		var names []string
-		for _, known := range c.Command.Flags {
-			names = append(names, known.Names()[0])
-		}
-		if near := ClosestName(f[0], names); near != "" {
-			return fmt.Sprintf("there is no flag %s: did you mean %s?", FlagWithDashes(f[0]), FlagWithDashes(near))
-		}
-		return "there is no flag " + FlagWithDashes(f[0])
+		return unknownFlag(c, f[0])
 	}},
 	{lazyregexp.New(`^bad flag syntax: (.*)$`), func(_ *cli.Context, f []string) string {
-		return "there is no flag " + f[0]
+		return "unknown flag " + f[0]
 	}},
 	{lazyregexp.New(`^flag needs an argument: -(.*)$`), func(_ *cli.Context, f []string) string {
 		return FlagWithDashes(f[0]) + " needs a value"
 	}},
 	{lazyregexp.New(`(?s)^invalid (?:boolean )?value "(.*)" for (?:flag )?-([^ ]+): (.*)$`), func(c *cli.Context, f []string) string {
-		return fmt.Sprintf("%s: %s", FlagWithDashes(f[1]), noValue(c, f[1], f[0], f[2]))
+		return fmt.Sprintf("%s: %s", FlagWithDashes(f[1]), invalidValue(c, f[1], f[0], f[2]))
 	}},
 	{lazyregexp.New(`(?s)^could not parse "(.*)" as .* value from environment variable "([^"]+)" for flag ([^ ]+): (.*)$`), func(c *cli.Context, f []string) string {
-		return fmt.Sprintf("%s: %s", f[1], noValue(c, f[2], f[0], f[3]))
+		return fmt.Sprintf("%s: %s", f[1], invalidValue(c, f[2], f[0], f[3]))
 	}},
 	{lazyregexp.New(`^Cannot use two forms of the same flag: ([^ ]+) ([^ ]+)$`), func(_ *cli.Context, f []string) string {
-		return fmt.Sprintf("%s and %s are the same flag: give one", FlagWithDashes(f[0]), FlagWithDashes(f[1]))
+		return fmt.Sprintf("%s and %s are the same flag; use only one", FlagWithDashes(f[0]), FlagWithDashes(f[1]))
 	}},
 }
 
-// ofSbatch has the flags for what people type from habit. Package jobscript understands all of them, in scripts.
-var ofSbatch = map[string]string{
-	"partition": "queue", "job-name": "name", "time": "timeout", "cpus-per-task": "cpus", "dependency": "after",
-	"export": "env", "chdir": "dir", "licenses": "need", "begin": "at",
+// unknownFlag returns the message for a flag that the command does not have. It suggests mw's
+// equivalent of another tool's flag, or a flag with a similar spelling.
+func unknownFlag(c *cli.Context, name string) string {
+	text := "unknown flag " + FlagWithDashes(name)
+	var names []string
+	for _, known := range c.Command.Flags {
+		names = append(names, known.Names()[0])
+	}
+	equivalent, similar := suggestFrom(FlagSuggestions, name, names), ClosestName(name, names)
+	switch {
+	case equivalent != "" && hasScriptFlag(c):
+		return fmt.Sprintf("%s; use %s, or put the script's own arguments after --", text, FlagWithDashes(equivalent))
+	case equivalent != "":
+		return fmt.Sprintf("%s; use %s", text, FlagWithDashes(equivalent))
+	case hasScriptFlag(c):
+		return text + "; put script arguments that start with a dash after --"
+	case c.Command.Name == "ps" && (name == "a" || name == "all"):
+		return text + "; ps already lists finished tasks, and -n 1000 shows older ones"
+	case similar != "":
+		return fmt.Sprintf("%s; did you mean %s?", text, FlagWithDashes(similar))
+	}
+	return text
 }
 
-// FlagWithDashes is a flag as it is typed.
+// FlagWithDashes returns a flag's name with its dashes: -n or --name.
 func FlagWithDashes(name string) string {
 	name = strings.TrimPrefix(name, "-")
 	return "--"[:min(len(name), 2)] + name
 }
 
-// noValue says why a text, quoted already, is no value of a flag.
-func noValue(c *cli.Context, flag, text, why string) string {
+// invalidValue explains why text is not a valid value for a flag. text is already escaped.
+func invalidValue(c *cli.Context, flag, text, why string) string {
 	kind := "value"
 	switch FindFlag(c, flag).(type) {
 	case *cli.IntFlag, *cli.Int64Flag:
@@ -88,30 +87,32 @@ func noValue(c *cli.Context, flag, text, why string) string {
 			return fmt.Sprintf(`"%s" is out of range`, text)
 		}
 	case DurationFlag:
-		kind = "duration like 30s or 3d"
+		kind = "duration such as 30s or 3d"
 	case *cli.BoolFlag:
 		return fmt.Sprintf(`"%s" is neither true nor false`, text)
 	}
-	return fmt.Sprintf(`"%s" is no %s`, text, kind)
+	return fmt.Sprintf(`"%s" is not a %s`, text, kind)
 }
 
-// NoArguments refuses words after a command that takes none. After one that has
-// subcommands the word was meant to be one of them.
+// NoArguments returns a usage error if the command has arguments. If the command has subcommands,
+// the first argument is reported as an unknown subcommand.
 func NoArguments(c *cli.Context) error {
 	word := c.Args().First()
 	switch {
 	case word == "":
 		return nil
+	case c.Command.Name == "worker" && slices.Contains([]string{"list", "ls", "ps", "status"}, word):
+		return &Failure{Err: fmt.Errorf("worker takes no arguments, got %q", word), Code: ExitUsage, Hint: `"mw workers" lists the workers`}
 	case len(c.Command.Subcommands) == 0:
 		return Usagef(c, "%s takes no arguments, got %q", c.Command.Name, word)
 	}
 	return &Failure{
-		Err:  fmt.Errorf("%s has no command %q", c.Command.HelpName, word),
+		Err:  fmt.Errorf("%s has no subcommand %q", c.Command.HelpName, word),
 		Code: ExitUsage,
 		Hint: HelpHint(c) + DidYouMean(c.Command.Subcommands, word),
 	}
 }
 
 func NoSuchCommand(name string) *Failure {
-	return &Failure{Err: fmt.Errorf("there is no command %q", name), Code: ExitUsage, Hint: HelpHint(nil)}
+	return &Failure{Err: fmt.Errorf("unknown command %q", name), Code: ExitUsage, Hint: HelpHint(nil)}
 }

@@ -16,8 +16,8 @@ import (
 	"github.com/urfave/cli/v2"
 )
 
-// AccessFile reads the file that --access names, or the first where they belong. Without one
-// the path is "" and the file nil.
+// AccessFile reads the access file named by --access, or the first one in the default locations. If
+// there is none, it returns an empty path and a nil file.
 func AccessFile(c *cli.Context) (path string, file *access.File, err error) {
 	named := cmdline.Global(c, "access")
 	if named == access.None {
@@ -31,37 +31,39 @@ func AccessFile(c *cli.Context) (path string, file *access.File, err error) {
 	file, err = access.Read(path)
 	switch {
 	case errors.Is(err, fs.ErrPermission):
-		return path, nil, cmdline.WithHint(err, "it is another user's; --access none goes without a file")
+		return path, nil, cmdline.WithHint(err, "the file belongs to another user; use --access none to connect without it")
 	case errors.Is(err, fs.ErrNotExist):
-		hint := `"mw access issue" makes one, where the authority is`
+		hint := `create it with "mw access issue" on the machine that has the certificate authority`
 		if os.Getenv("MW_ACCESS") == named {
-			hint = "MW_ACCESS names it; " + hint
+			hint = "the path comes from MW_ACCESS; " + hint
 		}
 		return path, nil, &cmdline.Failure{Err: err, Code: cmdline.ExitUsage, Hint: hint}
 	case err != nil:
-		return path, nil, &cmdline.Failure{Err: err, Code: cmdline.ExitUsage, Hint: "--access none goes without a file"}
+		return path, nil, &cmdline.Failure{Err: err, Code: cmdline.ExitUsage, Hint: "use --access none to connect without an access file"}
 	}
 	return path, file, nil
 }
 
-// RequiredRole is what the processes that do the work need; what others may do the service says.
+// RequiredRole maps the master and worker commands to the role that their access file must have.
+// For other commands, the servers' ACLs decide what is permitted.
 var RequiredRole = map[string]task.Role{"master": task.RoleMaster, "worker": task.RoleWorker}
 
-// configureDial says how connections are made: as flags say of TLS, else as the file does, if there is one.
+// configureDial sets up TLS and authentication in cfg. The TLS flags take precedence over the
+// access file.
 func configureDial(c *cli.Context, cfg *coordinator.Config, path string, file *access.File) error {
-	dial, said, err := TLSDialer(c)
+	dial, explicit, err := TLSDialer(c)
 	cfg.Dial = dial
-	if file == nil || err != nil || said && file.Identity == access.X509 {
+	if file == nil || err != nil || explicit && file.Identity == access.X509 {
 		return err
 	}
 	if needed := RequiredRole[c.Command.Name]; needed != 0 && !file.Role.Permits(needed) {
 		return &cmdline.Failure{
-			Err:  fmt.Errorf("%s is a %s's, and %q needs a %s's", path, file.Role, c.Command.HelpName, needed),
-			Code: cmdline.ExitDenied, Hint: fmt.Sprintf(`"mw access issue --role %s %s" makes one, where the authority is`, needed, cmp.Or(file.Name, "NAME")),
+			Err:  fmt.Errorf("%s has the role %s, but %q needs the role %s", path, file.Role, c.Command.HelpName, needed),
+			Code: cmdline.ExitDenied, Hint: fmt.Sprintf(`run "mw access issue --role %s %s" on the machine that has the certificate authority`, needed, cmp.Or(file.Name, "NAME")),
 		}
 	}
 	if access.OpenToOthers(path) {
-		console.Notef("warning: other users of this machine can read %s, and do what it permits: chmod 600 %[1]s", path)
+		console.Notef("warning: other users of this machine can read the credentials in %s; run chmod 600 %[1]s", path)
 	}
 	current := file.Follow()
 	cfg.Role, cfg.Identities, cfg.Auth = file.Role, file.Identities, current.User
@@ -76,16 +78,17 @@ func configureDial(c *cli.Context, cfg *coordinator.Config, path string, file *a
 	return nil
 }
 
-// UsesTLS reports whether connections are made over TLS.
+// UsesTLS reports whether the command connects over TLS.
 func UsesTLS(c *cli.Context) bool {
-	if dial, said, _ := TLSDialer(c); said {
+	if dial, explicit, _ := TLSDialer(c); explicit {
 		return dial != nil
 	}
 	_, file, _ := AccessFile(c)
 	return file != nil && file.Identity == access.X509
 }
 
-// serversOf is where the service is: as the flag says, else the file, else on this machine.
+// serversOf returns the connect string: --servers, or else the access file's servers, or else
+// 127.0.0.1:2181.
 func serversOf(c *cli.Context, file *access.File) string {
 	text := cmdline.Global(c, "servers")
 	if text == "" && file != nil {
@@ -94,14 +97,14 @@ func serversOf(c *cli.Context, file *access.File) string {
 	return cmp.Or(text, "127.0.0.1:2181")
 }
 
-// Servers is serversOf for those who only show it, after a connection was made or tried.
+// Servers returns the connect string for use in messages. It ignores errors in the access file.
 func Servers(c *cli.Context) string {
 	_, file, _ := AccessFile(c)
 	return serversOf(c, file)
 }
 
-// KeyFile is the file with the key by which this process shows who it is, or "". isAccess: it is an access
-// file.
+// KeyFile returns the path of the file that holds this process's private key, or "". isAccess
+// reports whether it is an access file.
 func KeyFile(c *cli.Context) (path string, isAccess bool) {
 	if key := cmdline.Global(c, "tls-key"); key != "" {
 		return key, false
@@ -109,6 +112,6 @@ func KeyFile(c *cli.Context) (path string, isAccess bool) {
 	if cert := cmdline.Global(c, "tls-cert"); cert != "" {
 		return cert, false
 	}
-	path, _, _ = AccessFile(c) // what is wrong with it, connecting says
+	path, _, _ = AccessFile(c) // errors are reported when the command connects
 	return path, path != ""
 }

@@ -22,7 +22,7 @@ import (
 	"github.com/urfave/cli/v2"
 )
 
-// Config says how to reach the service.
+// Config builds the ZooKeeper connection settings from the global flags and the access file.
 func Config(c *cli.Context, log zerolog.Logger) (coordinator.Config, error) {
 	cfg := coordinator.Config{Log: log}
 	path, file, err := AccessFile(c)
@@ -36,7 +36,7 @@ func Config(c *cli.Context, log zerolog.Logger) (coordinator.Config, error) {
 		return cfg, err
 	}
 	if cfg.Dial != nil {
-		cfg.Dial = refusalsOf(c, len(cfg.Servers)).through(cfg.Dial)
+		cfg.Dial = handshakeErrorsOf(c, len(cfg.Servers)).wrap(cfg.Dial)
 	}
 	cfg.SessionTimeout, err = cmdline.GlobalDuration(c, "session-timeout", defaultTimeout(c))
 	if err == nil && (cfg.SessionTimeout < 100*time.Millisecond || cfg.SessionTimeout > 24*time.Hour) {
@@ -45,8 +45,8 @@ func Config(c *cli.Context, log zerolog.Logger) (coordinator.Config, error) {
 	return cfg, err
 }
 
-// defaultTimeout is how long a session lives without contact if nobody says. What works or
-// waits for long outlasts a restart of the service.
+// defaultTimeout returns the default session timeout. Long-running commands get a timeout that
+// outlasts a server restart.
 func defaultTimeout(c *cli.Context) time.Duration {
 	if slices.Contains([]string{"master", "worker", "submit", "wait"}, c.Command.Name) {
 		return coordinator.LongTimeout
@@ -54,8 +54,9 @@ func defaultTimeout(c *cli.Context) time.Duration {
 	return 5 * time.Second
 }
 
-// DefaultConnectTimeout is how long the first connection may take if nobody says. Masters and workers are often
-// started together with several new servers, which take a while to be a service.
+// DefaultConnectTimeout returns the default time limit for the first connection. It is longer for a
+// master or worker with several servers, because they are often started together and a new ensemble
+// needs time to form.
 func DefaultConnectTimeout(c *cli.Context) time.Duration {
 	if RequiredRole[c.Command.Name] != 0 && strings.Contains(Servers(c), ",") {
 		return time.Minute
@@ -63,21 +64,22 @@ func DefaultConnectTimeout(c *cli.Context) time.Duration {
 	return 4 * time.Second
 }
 
-// WithTimeout bounds how long the first connection may take, and ends it before when waiting is in vain.
+// WithTimeout calls connect with the --connect-timeout deadline. It fails earlier if every server
+// has failed the TLS handshake because of a certificate.
 func WithTimeout(c *cli.Context, connect func(context.Context) error) error {
-	patience, err := cmdline.GlobalDuration(c, "connect-timeout", DefaultConnectTimeout(c))
+	timeout, err := cmdline.GlobalDuration(c, "connect-timeout", DefaultConnectTimeout(c))
 	if err != nil {
 		return err
 	}
-	if patience == 0 {
+	if timeout == 0 {
 		return connect(c.Context)
 	}
-	ctx, cancel := context.WithTimeoutCause(c.Context, patience, fmt.Errorf("gave up after %s", patience))
+	ctx, cancel := context.WithTimeoutCause(c.Context, timeout, fmt.Errorf("gave up after %s", timeout))
 	defer cancel()
 	ctx, giveUp := context.WithCancelCause(ctx)
 	defer giveUp(nil)
-	if r, ok := c.Context.Value(refusalsKey{}).(*refusals); ok {
-		defer context.AfterFunc(r.all, func() { giveUp(errors.New("waiting does not help")) })()
+	if r, ok := c.Context.Value(handshakeErrorsKey{}).(*handshakeErrors); ok {
+		defer context.AfterFunc(r.hopeless, func() { giveUp(errors.New("retrying cannot succeed")) })()
 	}
 	err = connect(ctx)
 	if err != nil && c.Context.Err() == nil && ctx.Err() != nil && !errors.Is(err, coordinator.ErrNoServer) {
@@ -87,18 +89,18 @@ func WithTimeout(c *cli.Context, connect func(context.Context) error) error {
 		path, file, _ := AccessFile(c)
 		switch {
 		case strings.Contains(Servers(c), ","):
-			// err is of the last one tried, which says little of the others
-			err = cmdline.WithHint(err, `"mw doctor" finds out why, for each of the servers`)
+			// err describes only the last server that was tried.
+			err = cmdline.WithHint(err, `run "mw doctor" to diagnose each server`)
 		case !cmdline.WasConnected(err) && file != nil && file.Servers != "" && cmdline.Global(c, "servers") == "":
-			err = cmdline.WithHint(err, "%s names this server; --access none uses a queue on this machine", path)
+			err = cmdline.WithHint(err, "this address comes from %s; use --access none for a local queue", path)
 		}
 	}
 	return ExplainMissingTLS(c, err)
 }
 
-// QuietConfig is service for a command that needs a server at once. That there is
-// none is said once, in its error, and not logged besides; after connected is
-// called, that the one we had is gone is worth a warning while we wait for it.
+// QuietConfig is like Config but suppresses log output until connected is called. A failed first
+// connection is then reported once, as the command's error, while a later disconnect is still
+// logged as a warning.
 func QuietConfig(c *cli.Context) (cfg coordinator.Config, connected func(), err error) {
 	log, err := cmdline.NewLogger(c, zerolog.WarnLevel)
 	if err != nil {
@@ -116,7 +118,7 @@ func QuietConfig(c *cli.Context) (cfg coordinator.Config, connected func(), err 
 	return cfg, func() { reached.Store(true) }, err
 }
 
-// OpenClient connects a client; the caller closes it.
+// OpenClient returns a connected client. The caller must close it.
 func OpenClient(c *cli.Context) (ops.Queue, error) {
 	cfg, connected, err := QuietConfig(c)
 	if err != nil {
@@ -155,7 +157,8 @@ func WithClient(c *cli.Context, do func(ops.Queue) error) error {
 	return do(client)
 }
 
-// Env is what a command of mw needs in its environment to reach the service that c names.
+// Env returns the environment variables with which a child mw process connects to the same servers
+// as this command.
 func Env(c *cli.Context) (env []string) {
 	for _, name := range []string{"servers", "tls", "tls-ca", "tls-cert", "tls-key"} {
 		value := cmdline.Global(c, name)
@@ -164,7 +167,7 @@ func Env(c *cli.Context) (env []string) {
 		}
 		if name == "tls" {
 			value = ""
-			if asked, err := tlsAsked(c); err == nil && asked != nil {
+			if asked, err := tlsFlag(c); err == nil && asked != nil {
 				value = strconv.FormatBool(*asked)
 			}
 		} else if path, err := filepath.Abs(value); err == nil && value != "" && name != "servers" {

@@ -19,13 +19,13 @@ import (
 	"github.com/urfave/cli/v2"
 )
 
-// A Dialer opens connections.
+// A Dialer opens a connection to a server.
 type Dialer func(ctx context.Context, network, addr string) (net.Conn, error)
 
-// TLSDialer opens connections as the flags say, over TLS. It is nil when they say nothing of
-// TLS, or that there is to be none; said tells these apart.
-func TLSDialer(c *cli.Context) (dial Dialer, said bool, err error) {
-	asked, err := tlsAsked(c)
+// TLSDialer returns a TLS dialer configured by the flags. dial is nil if TLS is not configured or
+// is disabled with --tls=false. explicit reports whether any TLS flag was set.
+func TLSDialer(c *cli.Context) (dial Dialer, explicit bool, err error) {
+	asked, err := tlsFlag(c)
 	f := PEMFiles{CA: cmdline.Global(c, "tls-ca"), Cert: cmdline.Global(c, "tls-cert"), key: cmdline.Global(c, "tls-key")}
 	switch {
 	case err != nil:
@@ -35,19 +35,19 @@ func TLSDialer(c *cli.Context) (dial Dialer, said bool, err error) {
 	case asked != nil && !*asked:
 		return nil, true, nil
 	case f.Cert == "" && f.key != "":
-		return nil, true, cmdline.Usagef(c, "--tls-key goes with --tls-cert")
+		return nil, true, cmdline.Usagef(c, "--tls-key requires --tls-cert")
 	}
-	if _, err := f.config(); err != nil { // now, rather than at each connection
+	if _, err := f.config(); err != nil { // report unreadable files immediately, not at each connection
 		if errors.Is(err, fs.ErrPermission) {
 			return nil, true, err
 		}
-		return nil, true, &cmdline.Failure{Err: err, Code: cmdline.ExitUsage, Hint: "--tls-ca, --tls-cert and --tls-key name PEM files; without --tls-key the key is in that of --tls-cert"}
+		return nil, true, &cmdline.Failure{Err: err, Code: cmdline.ExitUsage, Hint: "--tls-ca, --tls-cert and --tls-key take PEM files; without --tls-key, the certificate's file must contain the key"}
 	}
 	return f.Dial, true, nil
 }
 
-// tlsAsked is what --tls says, or nil.
-func tlsAsked(c *cli.Context) (*bool, error) {
+// tlsFlag returns the value of --tls or MW_TLS, or nil if neither is set.
+func tlsFlag(c *cli.Context) (*bool, error) {
 	if at := cmdline.GlobalContext(c, "tls"); at != nil {
 		return new(at.Bool("tls")), nil
 	}
@@ -62,11 +62,11 @@ func tlsAsked(c *cli.Context) (*bool, error) {
 	return &on, nil
 }
 
-// PEMFiles are what a client reads to speak TLS. Without a CA it is this machine's
-// CAs that count, without a certificate it shows none.
+// PEMFiles names a client's TLS files. If CA is empty, the system's CAs are used. If Cert is empty,
+// the client presents no certificate.
 type PEMFiles struct{ CA, Cert, key string }
 
-// config reads the files.
+// config loads the files into a TLS configuration.
 func (f PEMFiles) config() (*tls.Config, error) {
 	cfg := new(tls.Config)
 	var err error
@@ -87,8 +87,8 @@ func (f PEMFiles) config() (*tls.Config, error) {
 	return cfg, err
 }
 
-// Dial connects, and checks that the certificate is that of the host in addr. The
-// files are read each time: certificates are renewed while programs run.
+// Dial connects and verifies the server's certificate against the host in addr. It reloads the
+// files on every call, so that renewed certificates take effect without a restart.
 func (f PEMFiles) Dial(ctx context.Context, network, addr string) (net.Conn, error) {
 	cfg, err := f.config()
 	if err != nil {
@@ -100,7 +100,8 @@ func (f PEMFiles) Dial(ctx context.Context, network, addr string) (net.Conn, err
 	return access.Connect(ctx, network, addr, cfg)
 }
 
-// ExplainMissingTLS adds to the error of a connection without TLS, if that is so, that a server speaks nothing else.
+// ExplainMissingTLS adds a hint to the error of a plaintext connection if a server accepts only
+// TLS.
 func ExplainMissingTLS(c *cli.Context, err error) error {
 	if !errors.Is(err, coordinator.ErrNoServer) && cmdline.ExitCode(err) != cmdline.ExitNoServer {
 		return err
@@ -110,7 +111,7 @@ func ExplainMissingTLS(c *cli.Context, err error) error {
 	if configureDial(c, &cfg, "", file) != nil || cfg.Dial != nil {
 		return err
 	}
-	ctx, cancel := context.WithTimeout(c.Context, time.Second) // for all of them
+	ctx, cancel := context.WithTimeout(c.Context, time.Second) // one deadline for all servers
 	defer cancel()
 	servers, _, parseErr := coordinator.ParseServers(serversOf(c, file))
 	if parseErr != nil || !slices.ContainsFunc(servers, func(addr string) bool { return doctor.SpeaksTLS(ctx, addr) }) {
@@ -119,5 +120,5 @@ func ExplainMissingTLS(c *cli.Context, err error) error {
 	if access.Hidden() != "" {
 		return cmdline.WithHint(err, "%s", cmdline.RejectedHint())
 	}
-	return cmdline.WithHint(err, `the servers take encrypted connections alone: "mw access issue", where their authority is, makes the access file that this machine needs`)
+	return cmdline.WithHint(err, `the servers accept only TLS connections; get an access file for this machine from "mw access issue" on the machine that has the certificate authority`)
 }

@@ -11,26 +11,27 @@ import (
 	"github.com/urfave/cli/v2"
 )
 
-// refusals notices that waiting for a service is in vain: no server takes our certificate, or none shows one
-// that we take.
-type refusals struct {
-	all    context.Context // ends when the last of the servers is tried again in vain
-	inVain context.CancelFunc
+// handshakeErrors tracks which servers failed the TLS handshake because of a certificate, either
+// ours or theirs. Once all servers have failed, waiting for the connect timeout is pointless.
+type handshakeErrors struct {
+	hopeless context.Context // cancelled at the first retry after all servers have failed
+	giveUp   context.CancelFunc
 
 	mu      sync.Mutex // protects the fields below
 	servers int
-	by      map[string]bool // the addresses of those that it is so with
+	failed  map[string]bool // the addresses of the servers that failed
 }
 
-type refusalsKey struct{}
+type handshakeErrorsKey struct{}
 
-// refusalsOf returns those of the command. They are made when it first asks for them, for so many servers.
-func refusalsOf(c *cli.Context, servers int) *refusals {
-	r, ok := c.Context.Value(refusalsKey{}).(*refusals)
+// handshakeErrorsOf returns the command's tracker, creating it on first use, and sets the number of
+// servers.
+func handshakeErrorsOf(c *cli.Context, servers int) *handshakeErrors {
+	r, ok := c.Context.Value(handshakeErrorsKey{}).(*handshakeErrors)
 	if !ok {
-		r = &refusals{by: make(map[string]bool)}
-		r.all, r.inVain = context.WithCancel(context.Background())
-		c.Context = context.WithValue(c.Context, refusalsKey{}, r)
+		r = &handshakeErrors{failed: make(map[string]bool)}
+		r.hopeless, r.giveUp = context.WithCancel(context.Background())
+		c.Context = context.WithValue(c.Context, handshakeErrorsKey{}, r)
 	}
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -38,56 +39,57 @@ func refusalsOf(c *cli.Context, servers int) *refusals {
 	return r
 }
 
-// through listens to the connections that dial makes.
+// wrap returns a dialer that records the certificate errors of dial.
 //
-// NB: it is at the next attempt that all is known to be in vain. By then whoever connects has heard why, and says so.
-func (r *refusals) through(dial Dialer) Dialer {
+// NB: the tracker gives up only on the next dial. By then the caller has received the certificate
+// error and can report it.
+func (r *handshakeErrors) wrap(dial Dialer) Dialer {
 	return func(ctx context.Context, network, addr string) (net.Conn, error) {
-		if r.ofAll() {
-			r.inVain()
+		if r.allFailed() {
+			r.giveUp()
 		}
 		nc, err := dial(ctx, network, addr)
 		if err != nil {
-			r.heard(addr, err)
+			r.record(addr, err)
 			return nil, err
 		}
-		return &heardConn{nc, r, addr}, nil
+		return &trackedConn{nc, r, addr}, nil
 	}
 }
 
-func (r *refusals) ofAll() bool {
+func (r *handshakeErrors) allFailed() bool {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	return len(r.by) >= r.servers
+	return len(r.failed) >= r.servers
 }
 
-// heard notes why a server was left.
-func (r *refusals) heard(addr string, err error) {
+// record stores whether a server's latest failure was a certificate error.
+func (r *handshakeErrors) record(addr string, err error) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	if aboutCertificate(err) {
-		r.by[addr] = true
+	if isCertificateError(err) {
+		r.failed[addr] = true
 	} else {
-		delete(r.by, addr)
+		delete(r.failed, addr)
 	}
 }
 
-func aboutCertificate(err error) bool {
+func isCertificateError(err error) bool {
 	_, wrong := errors.AsType[*tls.CertificateVerificationError](err)
 	return wrong || errors.Is(err, access.ErrRefused) || errors.Is(err, access.ErrStranger) || errors.Is(err, access.ErrExpired)
 }
 
-// A heardConn hears of refusals that come after the handshake, as they do in TLS 1.3.
-type heardConn struct {
+// A trackedConn records certificate errors that arrive after the handshake, as they do in TLS 1.3.
+type trackedConn struct {
 	net.Conn
-	r    *refusals
+	r    *handshakeErrors
 	addr string
 }
 
-func (c *heardConn) Read(b []byte) (int, error) {
+func (c *trackedConn) Read(b []byte) (int, error) {
 	n, err := c.Conn.Read(b)
-	if err != nil && aboutCertificate(err) {
-		c.r.heard(c.addr, err)
+	if err != nil && isCertificateError(err) {
+		c.r.record(c.addr, err)
 	}
 	return n, err
 }

@@ -11,18 +11,19 @@ import (
 	"github.com/urfave/cli/v2"
 )
 
-// refusedLater is a connection that a server ends because of our certificate, once it is asked something.
+// refusedLater is a connection whose server rejects the client certificate at the first read.
 type refusedLater struct{ net.Conn }
 
 func (refusedLater) Read([]byte) (int, error) { return 0, access.ErrRefused }
 
-// Nobody waits for --connect-timeout when all servers have refused a certificate, and not only some.
-func TestWrongCertificateIsSaidAtOnce(t *testing.T) {
+// The connect timeout is cut short when all servers have rejected a certificate, but not when only
+// some have.
+func TestCertificateErrorsFailFast(t *testing.T) {
 	c := cli.NewContext(nil, nil, &cli.Context{Context: t.Context()})
-	r := refusalsOf(c, 2)
+	r := handshakeErrorsOf(c, 2)
 	down := errors.New("connection refused")
 	answers := map[string]error{"a": access.ErrStranger, "b": down}
-	dial := r.through(func(_ context.Context, _, addr string) (net.Conn, error) {
+	dial := r.wrap(func(_ context.Context, _, addr string) (net.Conn, error) {
 		if err := answers[addr]; err != nil {
 			return nil, err
 		}
@@ -36,15 +37,15 @@ func TestWrongCertificateIsSaidAtOnce(t *testing.T) {
 		}
 	}
 	for _, addr := range []string{"a", "b", "a", "b"} {
-		if try(addr); r.all.Err() != nil {
-			t.Fatal("given up while one server is only down")
+		if try(addr); r.hopeless.Err() != nil {
+			t.Fatal("gave up although one server is merely down")
 		}
 	}
 	answers["b"] = nil
-	if try("b"); r.all.Err() != nil {
-		t.Error("given up before anybody has heard why")
+	if try("b"); r.hopeless.Err() != nil {
+		t.Error("gave up before the caller received the certificate error")
 	}
-	if try("a"); r.all.Err() == nil {
-		t.Error("both have refused it, and are tried on")
+	if try("a"); r.hopeless.Err() == nil {
+		t.Error("did not give up after both servers rejected the certificate")
 	}
 }

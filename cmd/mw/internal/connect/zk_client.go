@@ -12,8 +12,8 @@ import (
 	"github.com/urfave/cli/v2"
 )
 
-// ZKClientConfig says how to reach servers, or with "" those of the flags, which it
-// returns as text too.
+// ZKClientConfig returns the settings for zkserver/client, and the connect string that they use. If
+// servers is empty, the global flags select the servers.
 func ZKClientConfig(c *cli.Context, log zerolog.Logger, servers string) (string, client.Config, error) {
 	cfg, err := Config(c, log)
 	if err != nil {
@@ -27,12 +27,12 @@ func ZKClientConfig(c *cli.Context, log zerolog.Logger, servers string) (string,
 	return servers, ZKClientConfigFrom(cfg), nil
 }
 
-// ZKClientConfigFrom says the same to the other client.
+// ZKClientConfigFrom converts a coordinator configuration to a configuration for zkserver/client.
 func ZKClientConfigFrom(cfg coordinator.Config) client.Config {
 	return client.Config{Servers: cfg.Servers, Chroot: cfg.Chroot, SessionTimeout: cfg.SessionTimeout, Dial: cfg.Dial, Auth: cfg.Auth, Log: cfg.Log}
 }
 
-// UnreachableError says why no server could be reached, and no more.
+// UnreachableError shortens a zkserver/client connection error to its cause.
 func UnreachableError(err error) error {
 	if _, why, ok := strings.Cut(err.Error(), client.ErrNotConnected.Error()+": "); ok && errors.Is(err, coordinator.ErrNoServer) {
 		return &cmdline.Failure{Err: fmt.Errorf("%w: %s", coordinator.ErrNoServer, why), Code: cmdline.ExitCode(err), Hint: cmdline.HintFor(err)}

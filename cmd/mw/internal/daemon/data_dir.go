@@ -10,13 +10,13 @@ import (
 	"github.com/urfave/cli/v2"
 )
 
-// DataFlag names the directory of a role's data, which the command uses as usage says.
+// DataFlag returns the --data flag of a command whose default directory is $MW_DATA/name.
 func DataFlag(name, usage string) cli.Flag {
 	return &cli.StringFlag{Name: "data", Usage: usage, DefaultText: filepath.Join("$MW_DATA", name)}
 }
 
-// DataDir is where this process keeps its data: --data, else its own folder
-// below MW_DATA, which is by default mw below the user's state directory.
+// DataDir returns the process's data directory: --data if it is set, and $MW_DATA/name otherwise.
+// MW_DATA defaults to "mw" in the user's XDG state directory.
 func DataDir(c *cli.Context, name string) (string, error) {
 	if dir := c.String("data"); dir != "" {
 		return filepath.Abs(dir)
@@ -28,15 +28,15 @@ func DataDir(c *cli.Context, name string) (string, error) {
 			state = filepath.Join(home, ".local", "state")
 		}
 		if state == "" {
-			return "", &cmdline.Failure{Err: errors.New("there is no home directory to keep data in"), Code: cmdline.ExitUsage, Hint: "say where with --data DIR"}
+			return "", &cmdline.Failure{Err: errors.New("cannot choose a data directory, because there is no home directory"), Code: cmdline.ExitUsage, Hint: "set one with --data DIR"}
 		}
 		base = filepath.Join(state, "mw")
 	}
 	return filepath.Abs(filepath.Join(base, name))
 }
 
-// WorkerDir is where the worker keeps its data. Commands that run as another user run there, too, and cannot pass
-// through root's home.
+// WorkerDir returns the worker's data directory. With --run-as the default is under /var/lib,
+// because commands run in that directory and other users cannot traverse root's home.
 func WorkerDir(c *cli.Context, cfg worker.Config) (string, error) {
 	if cfg.RunAs != "" && c.String("data") == "" && os.Getenv("MW_DATA") == "" {
 		return "/var/lib/mw-worker-" + cfg.Name, nil

@@ -17,43 +17,45 @@ import (
 )
 
 func InsecureFlag() cli.Flag {
-	return &cli.BoolFlag{Name: "insecure", Usage: "allow addresses that other machines can reach, without TLS"}
+	return &cli.BoolFlag{Name: "insecure", Usage: "allow listening on non-loopback addresses without TLS"}
 }
 
-// CheckListen holds the rule about addresses: loopback, or --insecure, said
-// loudly, because whoever reaches the tree runs commands on every worker.
+// CheckListen rejects a non-loopback listen address unless --insecure is set, in which case it
+// prints a warning. danger describes what an unauthenticated client could do.
 func CheckListen(c *cli.Context, addr, danger string) error {
 	host, _, err := net.SplitHostPort(addr)
 	if err != nil {
-		return cmdline.Usagef(c, "--listen: %q is no address like 127.0.0.1:2181", addr)
+		return cmdline.Usagef(c, "--listen: %q is not an address such as 127.0.0.1:2181", addr)
 	}
 	if IsLoopback(host) {
 		return nil
 	}
 	if !c.Bool("insecure") {
 		return &cmdline.Failure{
-			Err:  fmt.Errorf("--listen %s can be reached from other machines, and there is neither TLS nor authentication: %s", addr, danger),
+			Err:  fmt.Errorf("--listen %s is reachable from other machines without TLS or authentication: %s", addr, danger),
 			Code: cmdline.ExitUsage,
-			Hint: "listen on 127.0.0.1, or add --insecure if the network is closed",
+			Hint: "listen on 127.0.0.1, or add --insecure on a trusted network",
 		}
 	}
-	console.Notef("WARNING: %s can be reached from other machines, without TLS or authentication: %s", addr, danger)
+	console.Notef("WARNING: %s is reachable from other machines without TLS or authentication: %s", addr, danger)
 	return nil
 }
 
-// IsLoopback reports whether host is this machine only. An empty host is every
-// address, and a name may be any.
+// IsLoopback reports whether host is "localhost" or a loopback IP address. An empty host means all
+// interfaces, and any other name could resolve to anything.
 func IsLoopback(host string) bool {
 	ip := net.ParseIP(host)
 	return host == "localhost" || ip != nil && ip.IsLoopback()
 }
 
-// BindRetryTimeout is how long a process that was killed may keep its ports and directories: kill(2) returns before the
-// process has ended, and the kernel frees its memory before it closes its files.
+// BindRetryTimeout is how long a killed process may still hold its ports and directory locks.
+// kill(2) returns before the process has exited, and the kernel frees the process's memory before
+// it closes its files.
 const BindRetryTimeout = time.Second
 
-// RetryBind calls open, and again for up to BindRetryTimeout while a port or a directory is in use. So a start
-// right after "kill -9" succeeds. When open fails, it must have released all that it took.
+// RetryBind calls open and retries for up to BindRetryTimeout while a port or directory is in use,
+// so that a restart right after "kill -9" succeeds. If open fails, it must release everything that
+// it acquired.
 func RetryBind[C, T any](open func(C) (T, error), cfg C) (T, error) {
 	for end := time.Now().Add(BindRetryTimeout); ; time.Sleep(BindRetryTimeout / 20) {
 		opened, err := open(cfg)

@@ -24,7 +24,8 @@ func TestLoopbackIsThisMachineOnly(t *testing.T) {
 	}
 }
 
-// A server that was started right after "kill -9" of the last one ended with "address already in use".
+// A server that starts right after "kill -9" of its predecessor must not fail with "address already
+// in use".
 func TestStartWaitsForAKilledPredecessor(t *testing.T) {
 	tests := []struct {
 		name          string
@@ -32,11 +33,11 @@ func TestStartWaitsForAKilledPredecessor(t *testing.T) {
 		lasts, within time.Duration
 		want          error
 	}{
-		{name: "nothing in the way"},
+		{name: "no conflict"},
 		{name: "port", err: syscall.EADDRINUSE, lasts: 10 * time.Millisecond, within: 50 * time.Millisecond},
 		{name: "server's directory", err: wal.ErrLocked, lasts: time.Second, within: time.Second},
 		{name: "worker's directory", err: worker.ErrInUse, lasts: time.Second, within: time.Second},
-		{name: "a process that lives", err: syscall.EADDRINUSE, lasts: time.Hour, within: time.Second, want: syscall.EADDRINUSE},
+		{name: "held by a live process", err: syscall.EADDRINUSE, lasts: time.Hour, within: time.Second, want: syscall.EADDRINUSE},
 		{name: "another error", err: fs.ErrPermission, lasts: time.Hour, want: fs.ErrPermission},
 	}
 	for _, tt := range tests {

@@ -16,36 +16,36 @@ import (
 	"github.com/rs/zerolog"
 )
 
-// Closing a session waits a second for the answer.
-func TestServiceThatIsSlowToConfirmIsReached(t *testing.T) {
+// Closing a session times out after one second. The connectivity check must still succeed.
+func TestSlowSessionCloseIsNotAnError(t *testing.T) {
 	t.Parallel()
 	proxy := zktest.NewProxy(t, zktest.NewServer(t).Addr())
 	proxy.SetDelay(600*time.Millisecond, 600*time.Millisecond)
 	cfg := coordinator.Config{Servers: []string{proxy.Addr()}, SessionTimeout: 40 * time.Second}
-	if err := visit(t.Context(), cfg, func(*coordinator.Session) error { return nil }); err != nil {
+	if err := withSession(t.Context(), cfg, func(*coordinator.Session) error { return nil }); err != nil {
 		t.Error(err)
 	}
 }
 
-// farAway is a connection to this machine that seems to lead to another.
-type farAway struct{ net.Conn }
+// remoteConn is a loopback connection that reports a remote peer address.
+type remoteConn struct{ net.Conn }
 
-func (farAway) RemoteAddr() net.Addr {
+func (remoteConn) RemoteAddr() net.Addr {
 	return &net.TCPAddr{IP: net.IPv4(192, 0, 2, 1), Port: 2181}
 }
 
-// Not parallel: urfave/cli writes to variables of its own.
-func TestRolesWarnOfAServiceThatIsOpenToAll(t *testing.T) {
+// This test cannot run in parallel, because urfave/cli modifies package variables.
+func TestWarnsAboutUnsecuredQueue(t *testing.T) {
 	for _, tt := range []struct {
 		name  string
 		far   bool
-		acl   string // of /tasks; "" when there is none yet
+		acl   string // the ACL of /tasks, or "" if /tasks does not exist
 		role  task.Role
 		warns int
 	}{
 		{name: "other machine, no tasks yet", far: true, warns: 1},
 		{name: "other machine, open to all", far: true, acl: "world:anyone:cdrwa", warns: 1},
-		{name: "other machine, only to be read by all", far: true, acl: "world:anyone:r,ip:127.0.0.1:cdrwa"},
+		{name: "other machine, world-readable", far: true, acl: "world:anyone:r,ip:127.0.0.1:cdrwa"},
 		{name: "loopback"},
 		{name: "loopback, open to all", acl: "world:anyone:cdrwa"},
 		{name: "with an access file, open to all", role: task.RoleWorker, acl: "world:anyone:cdrwa", warns: 1},
@@ -63,12 +63,12 @@ func TestRolesWarnOfAServiceThatIsOpenToAll(t *testing.T) {
 			cfg.Dial = func(ctx context.Context, network, addr string) (net.Conn, error) {
 				nc, err := new(net.Dialer).DialContext(ctx, network, addr)
 				if err == nil && tt.far {
-					nc = farAway{nc}
+					nc = remoteConn{nc}
 				}
 				return nc, err
 			}
 			var log strings.Builder
-			err := visit(t.Context(), cfg, func(s *coordinator.Session) error {
+			err := withSession(t.Context(), cfg, func(s *coordinator.Session) error {
 				warnIfOpen(t.Context(), s, tt.role, false, zerolog.New(&log))
 				return nil
 			})

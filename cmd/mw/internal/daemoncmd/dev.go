@@ -20,22 +20,24 @@ import (
 func DevCommand() *cli.Command {
 	return &cli.Command{
 		Name:      "dev",
-		Usage:     "run a whole queue in one process, to try things out",
+		Usage:     "run a complete queue in one process, for development",
 		UsageText: "mw dev [flags]",
-		Description: `Starts a server, two masters and some workers, and prints what to type in
-another terminal. Ctrl-C, or the end of the terminal, ends all of it; commands
-have 10 seconds to end, or until Ctrl-C comes again. Without --data everything
-is forgotten then.
+		Description: `Starts a server, two masters and several workers, and prints commands to try in
+another terminal.
+
+Ctrl-C or closing the terminal stops everything. Running commands get 10 seconds
+to exit; a second Ctrl-C kills them. Without --data, all tasks are discarded on
+exit.
 
 Examples:
    mw dev
    mw dev --workers 5 --slots 2 --data ~/mw-dev
-   mw dev --listen 127.0.0.1:0     beside another server`,
+   mw dev --listen 127.0.0.1:0     use a free port if 2181 is taken`,
 		Flags: append([]cli.Flag{
 			&cli.IntFlag{Name: "workers", Value: 3, Usage: "run `N` workers"},
 			&cli.IntFlag{Name: "slots", Value: 2, Usage: "give each worker `N` slots"},
-			&cli.StringFlag{Name: "data", Usage: "keep data in `DIR`", DefaultText: "a temporary directory, removed at the end"},
-			&cli.StringFlag{Name: "listen", Value: "127.0.0.1:2181", Usage: "serve on `ADDR`; port 0 picks a free one"},
+			&cli.StringFlag{Name: "data", Usage: "store data in `DIR`", DefaultText: "a temporary directory, removed on exit"},
+			&cli.StringFlag{Name: "listen", Value: "127.0.0.1:2181", Usage: "listen on `ADDR`; port 0 picks a free port"},
 			daemon.InsecureFlag(),
 		}, cmdline.LogFlags()...),
 		Action: func(c *cli.Context) (err error) {
@@ -60,23 +62,23 @@ Examples:
 					page = address
 					return
 				}
-				console.Notef("the next browser takes %s", address)
+				console.Notef("next web UI sign-in link: %s", address)
 			}
 			q, err := daemon.RetryBind(local.Open, cfg)
 			if err != nil {
-				return cmdline.WithHint(err, "--listen 127.0.0.1:0 takes a free port, --data another directory")
+				return cmdline.WithHint(err, "use --listen 127.0.0.1:0 for a free port, or --data for another directory")
 			}
-			tell := cmdline.Notifier(c, cfg.Log.Level(zerolog.InfoLevel))
-			quiet := context.AfterFunc(ctx, func() { tell("stopping: commands have 10s to end; Ctrl-C again kills") })
+			notify := cmdline.Notifier(c, cfg.Log.Level(zerolog.InfoLevel))
+			quiet := context.AfterFunc(ctx, func() { notify("stopping: commands have 10s to exit; press Ctrl-C again to kill them") })
 			defer quiet()
-			file, _ := access.Find() // whatever is wrong with it: nobody here uses it
+			file, _ := access.Find() // errors do not matter, because mw dev does not use the file
 			printDev(c.App.Writer, cfg, q.Coordinator().Servers[0], page, file)
 			ran := make(chan error, 1)
-			go func() { ran <- q.Run(ctx) }() // ends with ctx, or the program
+			go func() { ran <- q.Run(ctx) }() // returns when ctx is done
 			select {
 			case err := <-ran:
 				return interrupt.IgnoreCancellation(ctx, err)
-			case sig := <-interrupt.Second(ctx): // the commands are killed when the program ends
+			case sig := <-interrupt.Second(ctx): // the supervisor kills the commands when this process exits
 				return cmdline.Exit(128 + int(sig))
 			}
 		},
@@ -95,7 +97,7 @@ func devConfig(c *cli.Context) (local.Config, error) {
 			return cfg, cmdline.Usagef(c, "--%s is %d, must be at least 1", name, n)
 		}
 	}
-	err := daemon.CheckListen(c, cfg.Listen, "anyone there can run commands here")
+	err := daemon.CheckListen(c, cfg.Listen, "anyone who connects can run commands on this machine")
 	if err != nil {
 		return cfg, err
 	}
@@ -111,26 +113,26 @@ func devConfig(c *cli.Context) (local.Config, error) {
 	return cfg, err
 }
 
-// printDev says what runs and what to type. file is this machine's access file, which is
-// not for this queue.
+// printDev prints the start-up summary and commands to try. file is this machine's access file,
+// which clients must be configured to ignore.
 func printDev(w io.Writer, cfg local.Config, addr, page, file string) {
 	fmt.Fprintf(w, "server    %s\n", addr)
-	fmt.Fprintf(w, "masters   %d: one leads, one stands by\n", cfg.Masters)
+	fmt.Fprintf(w, "masters   %d: one active, one standby\n", cfg.Masters)
 	fmt.Fprintf(w, "workers   %d with %d slots each\n", cfg.Workers, cfg.Slots)
 	fmt.Fprintf(w, "data      %s\n", cfg.Dir)
-	fmt.Fprintf(w, "page      %s\n\nIn another terminal:\n", page)
+	fmt.Fprintf(w, "web UI    %s\n\nIn another terminal:\n", page)
 	if addr != "127.0.0.1:2181" {
 		fmt.Fprintf(w, "   export MW_SERVERS=%s\n", addr)
 	}
 	if file != "" {
-		fmt.Fprintf(w, "   export MW_ACCESS=none        else commands use %s\n", file)
+		fmt.Fprintf(w, "   export MW_ACCESS=none        otherwise commands use %s\n", file)
 	}
 	fmt.Fprint(w, `   mw submit 'echo hello from $MW_WORKER'
    mw submit --detach 'sleep 30; echo done'
    mw ps
    mw workers
-   mw doctor                    when something is wrong
+   mw doctor                    diagnose problems
 
-Ctrl-C here ends all of it.
+Press Ctrl-C here to stop everything.
 `)
 }

@@ -11,11 +11,12 @@ import (
 func GuardCommand() *cli.Command {
 	return &cli.Command{
 		Name:      "guard",
-		Usage:     "run commands that end with their owner; started by mw worker and mw lock",
+		Usage:     "supervise commands; used internally by mw worker and mw lock",
 		UsageText: "mw guard [PROGRAM ARGV…]",
-		Description: `Without arguments it runs the commands of a worker: it reads what to run from
-stdin and reports on stdout. A worker starts two, the second for when it and the
-first are killed. With arguments it runs one program, under a lock.`,
+		Description: `Without arguments, supervises a worker's commands: it reads requests from stdin
+and reports on stdout. A worker starts two guards, so that the second can clean
+up if the worker and the first are both killed. With arguments, runs one program
+for mw lock.`,
 		Hidden:          true,
 		SkipFlagParsing: true,
 		Action: func(c *cli.Context) error {
@@ -23,7 +24,7 @@ first are killed. With arguments it runs one program, under a lock.`,
 			case 0:
 				return cmdline.Exit(guard.Run(os.Stdin, os.Stdout))
 			case 1:
-				return cmdline.Usagef(c, "guard is started by mw worker and mw lock, not by hand")
+				return cmdline.Usagef(c, "guard is an internal command of mw worker and mw lock")
 			}
 			return cmdline.Exit(guard.RunForeground(c.Args().First(), c.Args().Tail()))
 		},

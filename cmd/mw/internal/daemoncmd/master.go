@@ -20,29 +20,32 @@ import (
 func MasterCommand() *cli.Command {
 	return &cli.Command{
 		Name:      "master",
-		Usage:     "assign tasks to workers; one of several leads",
+		Usage:     "run a master, which assigns tasks to workers",
 		UsageText: "mw master [flags]",
-		Description: `One master leads, the others take over when it stops or its session ends. The
-leader assigns waiting tasks to workers with free slots, by priority and age,
-moves the tasks of workers that died, carries out cancels, and moves finished
-tasks into the history, where all commands find them.
+		Description: `The active master assigns waiting tasks to workers by priority and age. It also
+reassigns the tasks of dead workers, processes cancellations, and moves finished
+tasks to the history.
 
-Logs the address of its page, which shows tasks, workers and queues in a
-browser. The key in it works once; then the next one is logged.
+For high availability, run several masters. They elect a leader, and a standby
+takes over when the leader stops or dies.
 
-Keeps nothing on disk. SIGTERM, SIGHUP and Ctrl-C hand over and end it.
+Each master serves the web UI and logs a sign-in link for it. A link works once;
+the master then logs a new one.
+
+A master stores nothing on disk. On SIGTERM, SIGHUP or Ctrl-C it hands over to a
+standby and exits.
 
 Examples:
    mw master & mw master &
    mw master --retention 24h --retain-tasks 50000`,
 		Flags: append([]cli.Flag{
-			&cli.StringFlag{Name: "listen", Value: "127.0.0.1:0", Usage: "serve the page, health and counts over HTTP on `ADDR`; port 0 picks a free one"},
-			&cli.DurationFlag{Name: "retention", Value: time.Hour, Usage: "move finished tasks into the history after `D`"},
-			&cli.IntFlag{Name: "retain-tasks", Value: 10_000, Usage: "move them sooner when there are more than `N`, the oldest first"},
-			&cli.DurationFlag{Name: "history", Value: 30 * 24 * time.Hour, Usage: "keep the history for `D`; 0: delete finished tasks", DefaultText: "30d"},
-			&cli.IntFlag{Name: "history-tasks", Value: 100_000, Usage: "keep `N` tasks in the history, the newest"},
-			&cli.IntFlag{Name: "history-bytes", Value: 64 << 20, Usage: "keep at most `N` bytes of it, which servers hold in memory"},
-			&cli.IntFlag{Name: "max-lost", Value: 5, Usage: "give a task up as dead after `N` workers died while they ran it; from the third on, only if nothing else ran there"},
+			&cli.StringFlag{Name: "listen", Value: "127.0.0.1:0", Usage: "serve the web UI, health check and metrics on `ADDR`; port 0 picks a free port"},
+			&cli.DurationFlag{Name: "retention", Value: time.Hour, Usage: "move finished tasks to the history after `D`"},
+			&cli.IntFlag{Name: "retain-tasks", Value: 10_000, Usage: "move the oldest finished tasks to the history early if there are more than `N`"},
+			&cli.DurationFlag{Name: "history", Value: 30 * 24 * time.Hour, Usage: "keep tasks in the history for `D`; 0 disables the history", DefaultText: "30d"},
+			&cli.IntFlag{Name: "history-tasks", Value: 100_000, Usage: "keep at most `N` tasks in the history"},
+			&cli.IntFlag{Name: "history-bytes", Value: 64 << 20, Usage: "limit the history to `N` bytes; servers keep it in memory"},
+			&cli.IntFlag{Name: "max-lost", Value: 5, Usage: "mark a task as dead after `N` workers died while running it; after two deaths, only deaths while it ran alone count"},
 			metricsFlag(),
 			daemon.InsecureFlag(),
 		}, cmdline.ServiceFlags()...),
@@ -63,13 +66,13 @@ Examples:
 				return err
 			}
 			defer stopMetrics()
-			page, err := servePage(m, cfg) // logs its address, so it comes after what may fail
+			page, err := servePage(m, cfg) // last, because it logs the sign-in link
 			if err != nil {
 				return err
 			}
 			defer page.Close()
 			c.Context = ctx
-			if err := reachable(c, cfg.Coordinator); err != nil {
+			if err := checkConnectivity(c, cfg.Coordinator); err != nil {
 				return interrupt.IgnoreCancellation(ctx, err)
 			}
 			return interrupt.IgnoreCancellation(ctx, m.Run(ctx))
@@ -92,7 +95,7 @@ func MasterConfig(c *cli.Context) (master.Config, error) {
 	if err := cmdline.NoArguments(c); err != nil {
 		return cfg, err
 	}
-	if err := daemon.CheckListen(c, cfg.Listen, "anyone there can see what the master does"); err != nil {
+	if err := daemon.CheckListen(c, cfg.Listen, "anyone who connects can see the master's status"); err != nil {
 		return cfg, err
 	}
 	for _, name := range []string{"retain-tasks", "history-tasks", "history-bytes", "max-lost"} {
@@ -107,7 +110,7 @@ func MasterConfig(c *cli.Context) (master.Config, error) {
 	case cfg.History < 0:
 		return cfg, cmdline.Usagef(c, "--history is %s, must not be negative", cfg.History)
 	case cfg.History == 0:
-		cfg.History = -1 // none
+		cfg.History = -1 // a negative value disables the history
 	}
 	var err error
 	if cfg.Log, err = cmdline.NewLogger(c, zerolog.InfoLevel); err != nil {
@@ -118,13 +121,13 @@ func MasterConfig(c *cli.Context) (master.Config, error) {
 	return cfg, err
 }
 
-// servePage has the master serve the page, and logs the address that opens it, with its key.
+// servePage enables the master's web UI and logs its one-time sign-in link.
 func servePage(m *master.Master, cfg master.Config) (*web.Page, error) {
 	page, err := web.New(web.Config{
 		Board:       m.View,
 		Coordinator: cfg.Coordinator,
 		Addr:        coordinator.Advertise(m.Addr()),
-		Tell:        func(address string) { cfg.Log.Info().Str("addr", address).Msg("page, for one browser") },
+		Tell:        func(address string) { cfg.Log.Info().Str("addr", address).Msg("web UI sign-in link") },
 		Log:         cfg.Log,
 	})
 	if err == nil {

@@ -14,14 +14,14 @@ import (
 )
 
 func metricsFlag() cli.Flag {
-	return &cli.StringFlag{Name: "metrics", Usage: "serve /metrics, for Prometheus, and nothing else on `ADDR`, too"}
+	return &cli.StringFlag{Name: "metrics", Usage: "also serve Prometheus metrics at /metrics on `ADDR`"}
 }
 
-// metricsRequests bounds the requests for metrics that are served at a time.
+// metricsRequests is the maximum number of concurrent metrics requests.
 const metricsRequests = 10
 
-// serveMetrics serves metrics at --metrics, if that is given, until stop is called. They say how tasks and
-// queues are called, and nothing that could harm.
+// serveMetrics serves metrics on the --metrics address, if it is set, until stop is called. The
+// metrics expose the names of queues and tasks, but nothing more sensitive.
 func serveMetrics(c *cli.Context, metrics http.Handler) (stop func(), err error) {
 	addr := c.String("metrics")
 	if addr == "" {
@@ -29,18 +29,18 @@ func serveMetrics(c *cli.Context, metrics http.Handler) (stop func(), err error)
 	}
 	host, _, err := net.SplitHostPort(addr)
 	if err != nil {
-		return nil, cmdline.Usagef(c, "--metrics: %q is no address like 127.0.0.1:9101", addr)
+		return nil, cmdline.Usagef(c, "--metrics: %q is not an address such as 127.0.0.1:9101", addr)
 	}
 	if !daemon.IsLoopback(host) && !c.Bool("insecure") {
 		return nil, &cmdline.Failure{
-			Err:  errors.New("--metrics " + addr + " can be reached from other machines, which see there the names of queues and tasks"),
+			Err:  errors.New("--metrics " + addr + " is reachable from other machines and would expose the names of queues and tasks"),
 			Code: cmdline.ExitUsage,
-			Hint: "use 127.0.0.1, or add --insecure if the network is closed",
+			Hint: "use 127.0.0.1, or add --insecure on a trusted network",
 		}
 	}
 	l, err := daemon.RetryBind(func(addr string) (net.Listener, error) { return net.Listen("tcp", addr) }, addr)
 	if err != nil {
-		return nil, cmdline.WithHint(fmt.Errorf("--metrics: %w", err), "give --metrics an address of this machine with a free port")
+		return nil, cmdline.WithHint(fmt.Errorf("--metrics: %w", err), "set --metrics to a local address with a free port")
 	}
 	mux := http.NewServeMux()
 	mux.Handle("GET /metrics", metrics)
@@ -48,6 +48,6 @@ func serveMetrics(c *cli.Context, metrics http.Handler) (stop func(), err error)
 		Handler:     httpguard.LimitRequests(metricsRequests, httpguard.CheckHost(mux, addr)),
 		ReadTimeout: 5 * time.Second, WriteTimeout: 10 * time.Second, IdleTimeout: 2 * time.Minute, MaxHeaderBytes: 16 << 10,
 	}
-	go func() { _ = server.Serve(l) }() // ends with Close
+	go func() { _ = server.Serve(l) }() // returns after Close
 	return func() { server.Close() }, nil
 }

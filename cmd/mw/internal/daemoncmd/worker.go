@@ -28,45 +28,46 @@ import (
 func WorkerCommand() *cli.Command {
 	return &cli.Command{
 		Name:      "worker",
-		Usage:     "run tasks on this machine",
+		Usage:     "run a worker, which executes tasks on this machine",
 		UsageText: "mw worker [flags]",
-		Description: `Runs the tasks assigned to it, as many at once as it has slots, and records how
-they end.
+		Description: `Runs the tasks that the master assigns to it, up to --slots at a time, and
+records their outcomes.
 
-Commands see PATH, HOME, LANG, USER and TMPDIR of the worker, the task's own
-variables, and MW_TASK_ID, MW_ATTEMPT, MW_FENCE, MW_WORKER, MW_QUEUE, MW_RESULT,
-MW_REPORT, MW_NAME (if the task has a name), MW_AFTER (if it comes after others)
-and MW_DEADLINE (if it has a --timeout or --expire).
-They end when the worker does, even by kill -9, before their tasks start
-elsewhere.
+A command inherits PATH, HOME, LANG, USER and TMPDIR from the worker. It also
+gets the task's own variables, MW_TASK_ID, MW_ATTEMPT, MW_FENCE, MW_WORKER,
+MW_QUEUE, MW_RESULT and MW_REPORT. MW_NAME is set if the task has a name,
+MW_AFTER if it has dependencies, and MW_DEADLINE with --timeout or --expire.
 
-The first SIGTERM, SIGHUP or Ctrl-C drains the worker: it finishes what runs,
-hands the rest back and ends. The second, half a second later or more, stops
-its commands, which run again elsewhere.
+If the worker dies, even by kill -9, its commands are killed before their tasks
+restart on another worker.
+
+The first SIGTERM, SIGHUP or Ctrl-C starts a graceful shutdown: the worker
+finishes its running tasks, hands back the others and exits. A second signal, at
+least half a second later, stops the running tasks, which are then reassigned.
 
 Examples:
    mw worker
    mw worker --name build1 --slots 8 --label disk=ssd
    mw worker --queue gpu,default
    mw worker --handler resize=./resize.py    for "mw submit --handler resize"
-   sudo mw worker --run-as mw                commands cannot read its key`,
+   sudo mw worker --run-as mw                hide the worker's key from tasks`,
 		Flags: append([]cli.Flag{
-			&cli.StringFlag{Name: "name", Usage: "`NAME` of the worker (default: the host's name)"},
-			&cli.IntFlag{Name: "slots", Value: runtime.GOMAXPROCS(0), DefaultText: "one per CPU", Usage: "run `N` tasks at once"},
-			&cli.StringSliceFlag{Name: "queue", Usage: "take only tasks of the queue `NAME`; repeatable, or separated by commas", DefaultText: "all queues"},
-			&cli.StringSliceFlag{Name: "label", Usage: "take tasks that ask for the label `K=V`, too; repeatable. arch and os are there by themselves"},
-			&cli.StringSliceFlag{Name: "offer", Usage: "have `NAME=N` for tasks that need it, such as license=2, and of gpus also their numbers, as gpus=0,1,3; repeatable", DefaultText: "mem and gpus, what there is"},
-			&cli.StringSliceFlag{Name: "handler", Usage: "`NAME=PROGRAM`: tasks for the handler NAME run the program, which reads their arguments from stdin and prints the result; repeatable"},
-			&cli.StringFlag{Name: "run-as", Usage: "run commands as `USER`, or USER:GROUP, who can read neither the worker's data nor its keys; the worker must be root's", DefaultText: "as the worker's user"},
-			daemon.DataFlag("worker-NAME", "keep data in `DIR`"),
-			&cli.StringFlag{Name: "listen", Value: "127.0.0.1:0", Usage: "also serve output over plain HTTP on `ADDR`; port 0 picks a free one"},
-			&cli.Int64Flag{Name: "output-limit", DefaultText: "all", Usage: "keep only the first `N` bytes of each output; the task's record has the last 16 KiB"},
-			&cli.Int64Flag{Name: "output-total", Value: 1 << 30, Usage: "use `N` bytes of disk for the output of all tasks; the oldest goes first"},
-			&cli.DurationFlag{Name: "output-age", Value: 24 * time.Hour, Usage: "remove output `D` after its attempt has ended"},
-			&cli.StringFlag{Name: "keep", Usage: "keep output in `DIR`, which the machines share: each worker serves it, also when this machine is gone"},
+			&cli.StringFlag{Name: "name", Usage: "`NAME` of the worker (default: the host name)"},
+			&cli.IntFlag{Name: "slots", Value: runtime.GOMAXPROCS(0), DefaultText: "one per CPU", Usage: "run up to `N` tasks concurrently"},
+			&cli.StringSliceFlag{Name: "queue", Usage: "accept only tasks from the queue `NAME`; repeatable or comma-separated", DefaultText: "all queues"},
+			&cli.StringSliceFlag{Name: "label", Usage: "set the label `K=V`, which tasks select with --on; repeatable. arch and os are set automatically"},
+			&cli.StringSliceFlag{Name: "offer", Usage: "offer the resource `NAME=N`, such as license=2; list specific GPUs as gpus=0,1,3; repeatable", DefaultText: "the detected mem and gpus"},
+			&cli.StringSliceFlag{Name: "handler", Usage: "register a handler as `NAME=PROGRAM`; the program reads the task's arguments from stdin and prints the result; repeatable"},
+			&cli.StringFlag{Name: "run-as", Usage: "run commands as `USER` or USER:GROUP, without access to the worker's data and keys; requires root", DefaultText: "the worker's user"},
+			daemon.DataFlag("worker-NAME", "store data in `DIR`"),
+			&cli.StringFlag{Name: "listen", Value: "127.0.0.1:0", Usage: "also serve task output over plain HTTP on `ADDR`; port 0 picks a free port"},
+			&cli.Int64Flag{Name: "output-limit", DefaultText: "all", Usage: "keep only the first `N` bytes of each output; the task's record still has the last 16 KiB"},
+			&cli.Int64Flag{Name: "output-total", Value: 1 << 30, Usage: "use at most `N` bytes of disk for all output; the oldest output is deleted first"},
+			&cli.DurationFlag{Name: "output-age", Value: 24 * time.Hour, Usage: "delete output `D` after its attempt finished"},
+			&cli.StringFlag{Name: "keep", Usage: "store output in the shared directory `DIR`, so that other workers can serve it if this machine is gone"},
 			&cli.DurationFlag{Name: "grace", Value: 10 * time.Second, Usage: "wait `D` between SIGTERM and SIGKILL when a command is stopped"},
 			metricsFlag(),
-			&cli.StringFlag{Name: "traces", Usage: "tell the OpenTelemetry collector at `URL` of tasks that have a TRACEPARENT, such as http://127.0.0.1:4318"},
+			&cli.StringFlag{Name: "traces", Usage: "export spans of tasks that have a TRACEPARENT to the OpenTelemetry collector at `URL`, such as http://127.0.0.1:4318"},
 			daemon.InsecureFlag(),
 		}, cmdline.ServiceFlags()...),
 		Action: func(c *cli.Context) error {
@@ -83,13 +84,13 @@ Examples:
 			if err != nil {
 				return err
 			}
-			machine.ShareProcessors() // after its slots were counted by all of them
+			machine.ShareProcessors() // lowers GOMAXPROCS, so it must come after the default for --slots is computed
 			stopMetrics, err := serveMetrics(c, w.Metrics())
 			if err != nil {
 				return err
 			}
 			defer stopMetrics()
-			if err := reachable(c, cfg.Coordinator); err != nil {
+			if err := checkConnectivity(c, cfg.Coordinator); err != nil {
 				return interrupt.IgnoreCancellation(c.Context, err)
 			}
 			return runWorker(context.WithoutCancel(c.Context), signals, w, cmdline.Notifier(c, cfg.Log))
@@ -136,11 +137,11 @@ func WorkerConfig(c *cli.Context) (worker.Config, error) {
 	}
 	if cfg.Name == "" {
 		if cfg.Name, err = os.Hostname(); err != nil {
-			return cfg, fmt.Errorf("find the host's name: %w", err)
+			return cfg, fmt.Errorf("get the host name: %w", err)
 		}
 	}
 	if strings.ContainsAny(cfg.Name, "/\x00") || cfg.Name == "." || cfg.Name == ".." {
-		return cfg, cmdline.Usagef(c, "--name %q cannot name a znode", cfg.Name)
+		return cfg, cmdline.Usagef(c, "--name %q is not a valid znode name", cfg.Name)
 	}
 	if cfg.Dir, err = daemon.WorkerDir(c, cfg); err != nil {
 		return cfg, err
@@ -156,7 +157,7 @@ func WorkerConfig(c *cli.Context) (worker.Config, error) {
 	return cfg, err
 }
 
-// checkWorkerFlags checks the flags whose values say by themselves whether they are valid.
+// checkWorkerFlags validates the flags that can be checked without any I/O.
 func checkWorkerFlags(c *cli.Context) error {
 	if c.Int("slots") < 1 {
 		return cmdline.Usagef(c, "--slots is %d, must be at least 1", c.Int("slots"))
@@ -171,7 +172,7 @@ func checkWorkerFlags(c *cli.Context) error {
 			return cmdline.Usagef(c, "--%s is %s, must be more than 0", name, d)
 		}
 	}
-	if err := daemon.CheckListen(c, c.String("listen"), "anyone there can read what tasks print"); err != nil {
+	if err := daemon.CheckListen(c, c.String("listen"), "anyone who connects can read task output"); err != nil {
 		return err
 	}
 	if url := c.String("traces"); url != "" {
@@ -182,30 +183,30 @@ func checkWorkerFlags(c *cli.Context) error {
 	return nil
 }
 
-// runWorker runs w until it has drained, which the first signal asks for; the
-// second stops it, the third kills it. tell says so. ctx must not end with a signal.
-func runWorker(ctx context.Context, signals chan os.Signal, w *worker.Worker, tell func(string)) error {
+// runWorker runs w until it stops. The first signal drains the worker, the second stops its tasks,
+// and the third kills the process. notify reports each step. ctx must not be cancelled by signals.
+func runWorker(ctx context.Context, signals chan os.Signal, w *worker.Worker, notify func(string)) error {
 	ctx, stop := context.WithCancel(ctx)
 	defer stop()
 	drain := make(chan struct{})
-	go func() { // ends with ctx
+	go func() { // returns when ctx is done
 		if interrupt.Wait(ctx, signals) == nil {
 			return
 		}
-		tell("draining: no more tasks, waiting for those that run; again stops them")
+		notify("draining: waiting for running tasks; send the signal again to stop them")
 		close(drain)
 		if interrupt.WaitForNext(ctx, signals) == nil {
 			return
 		}
-		tell("stopping what runs; again kills")
+		notify("stopping running tasks; send the signal again to kill them")
 		interrupt.RestoreDefaultSoon(signals)
 		stop()
 	}()
 	return interrupt.IgnoreCancellation(ctx, w.Run(ctx, drain))
 }
 
-// readOffers reads what a worker has for its tasks. The GPUs are nil if their numbers are not
-// given: gpus=2 says only how many, gpus=0 is none.
+// readOffers parses --offer. gpus lists GPU IDs if the flag names them. It is nil for a plain count
+// such as gpus=2, and empty for gpus=0.
 func readOffers(c *cli.Context) (offers task.Amounts, gpus []string, err error) {
 	const flag = "offer"
 	pairs, err := cmdline.ReadPairs(c, flag)
@@ -217,7 +218,7 @@ func readOffers(c *cli.Context) (offers task.Amounts, gpus []string, err error) 
 		gpus = []string{}
 		for id := range strings.SplitSeq(text, ",") {
 			if id = strings.TrimSpace(id); id == "" {
-				return nil, nil, cmdline.Usagef(c, "--%s: gpus is %q, want how many, or their numbers with commas between", flag, text)
+				return nil, nil, cmdline.Usagef(c, "--%s: gpus is %q, want a count or a comma-separated list of GPU IDs", flag, text)
 			}
 			gpus = append(gpus, id)
 		}
@@ -229,36 +230,36 @@ func readOffers(c *cli.Context) (offers task.Amounts, gpus []string, err error) 
 		return nil, nil, err
 	}
 	if _, ok := offers[task.CPUs]; ok {
-		return nil, nil, cmdline.Usagef(c, "what a worker offers of cpus are its --slots")
+		return nil, nil, cmdline.Usagef(c, "cpus cannot be set with --offer; use --slots")
 	}
 	return offers, gpus, nil
 }
 
-// readPrograms returns the paths of the programs that are to be handlers, by their names.
+// readPrograms parses --handler and returns the absolute program path for each handler name.
 func readPrograms(c *cli.Context) (map[string]string, error) {
 	programs := make(map[string]string)
 	for _, pair := range c.StringSlice("handler") {
 		name, program, ok := strings.Cut(pair, "=")
 		if !ok || name == "" || program == "" {
-			return nil, cmdline.Usagef(c, "--handler %q is not NAME=PROGRAM", pair)
+			return nil, cmdline.Usagef(c, "--handler %q must have the form NAME=PROGRAM", pair)
 		}
 		if _, twice := programs[name]; twice {
-			return nil, cmdline.Usagef(c, "--handler has %s twice", name)
+			return nil, cmdline.Usagef(c, "--handler sets %s twice", name)
 		}
 		path, err := exec.LookPath(program)
 		if err == nil {
 			path, err = filepath.Abs(path)
 		}
 		if err != nil {
-			return nil, noProgram(name, program, err)
+			return nil, handlerProgramError(name, program, err)
 		}
 		programs[name] = path
 	}
 	return programs, nil
 }
 
-// noProgram says why a program cannot be a handler, and what to do.
-func noProgram(name, program string, err error) error {
+// handlerProgramError explains why a program cannot be used as a handler, with a hint.
+func handlerProgramError(name, program string, err error) error {
 	f := &cmdline.Failure{Code: cmdline.ExitUsage}
 	if wrapped, ok := errors.AsType[*exec.Error](err); ok {
 		err = wrapped.Err
@@ -270,9 +271,9 @@ func noProgram(name, program string, err error) error {
 	_, here := exec.LookPath("./" + program)
 	switch {
 	case errors.Is(err, exec.ErrNotFound) && here == nil:
-		f.Hint = fmt.Sprintf("it is in this directory: --handler %s=./%s", name, program)
+		f.Hint = fmt.Sprintf("the program is in the current directory; use --handler %s=./%s", name, program)
 	case strings.Contains(program, " "):
-		f.Hint = "a handler is a program without arguments: write a script with the whole command"
+		f.Hint = "a handler program cannot have arguments; wrap the command in a script"
 	case errors.Is(err, exec.ErrDot):
 		f.Hint = fmt.Sprintf("--handler %s=./%s", name, program)
 	case errors.Is(err, fs.ErrPermission):

@@ -9,14 +9,17 @@ import (
 	"os/signal"
 	"syscall"
 	"time"
+
+	"github.com/mwqueue/mw/internal/ctxtime"
 )
 
-// DuplicateWindow is how soon after a signal another one is no second word but the
-// same one heard twice: timeout(1) sends its signal to us, and at once again to
-// our process group; a shell and the system may both send a hangup.
+// DuplicateWindow is the period after a signal in which another signal counts as a duplicate.
+// timeout(1) signals the process and then its process group, and both a shell and the kernel may
+// send SIGHUP.
 const DuplicateWindow = 500 * time.Millisecond
 
-// WaitForNext is arrived for the next signal after one that came just now.
+// WaitForNext waits for the next signal that is not a duplicate. Call it immediately after
+// receiving a signal. It returns nil if ctx is done first.
 func WaitForNext(ctx context.Context, signals <-chan os.Signal) os.Signal {
 	first := time.Now()
 	for {
@@ -27,28 +30,28 @@ func WaitForNext(ctx context.Context, signals <-chan os.Signal) os.Signal {
 	}
 }
 
-// RestoreDefaultSoon lets signals kill that were heard so far, but not the one again that
-// came just now.
+// RestoreDefaultSoon stops relaying signals after DuplicateWindow, so that a further signal kills
+// the process but a duplicate does not.
 func RestoreDefaultSoon(signals chan<- os.Signal) {
 	time.AfterFunc(DuplicateWindow, func() { signal.Stop(signals) })
 }
 
-// A Signal is the signal that ended a context, as its cause.
+// A Signal is an error that names a signal. It is used as the cause of a context's cancellation.
 type Signal syscall.Signal
 
 func (s Signal) Error() string { return syscall.Signal(s).String() + " signal received" }
 
-// Code is what a program exits with that the signal ended.
+// Code returns the conventional exit code for the signal: 128 plus its number.
 func (s Signal) Code() int { return 128 + int(s) }
 
-// NotifyContext is a context that ends with the first of the signals, of which
-// its cause, a [Signal], tells. Soon after that they kill. The caller calls
-// stop when it has no more use for the context.
+// NotifyContext returns a context that is cancelled by the first of the given signals, with a
+// [Signal] as its cause. A later signal kills the process. The caller must call stop to release the
+// context.
 func NotifyContext(parent context.Context, which ...os.Signal) (ctx context.Context, stop context.CancelFunc) {
 	ctx, end := context.WithCancelCause(parent)
 	signals := make(chan os.Signal, 1)
 	signal.Notify(signals, which...)
-	go func() { // ends with ctx
+	go func() { // returns when ctx is done
 		sig, _ := Wait(ctx, signals).(syscall.Signal)
 		if sig != 0 {
 			RestoreDefaultSoon(signals)
@@ -61,11 +64,11 @@ func NotifyContext(parent context.Context, which ...os.Signal) (ctx context.Cont
 	}
 }
 
-// Second sends the signal that comes after the one that has ended ctx, for those who have
-// something to remove before they end. One more kills.
+// Second returns a channel that receives the next signal after ctx was cancelled. Commands use it
+// to clean up before a forced exit. A third signal kills the process.
 func Second(ctx context.Context) <-chan syscall.Signal {
 	second := make(chan syscall.Signal, 1)
-	context.AfterFunc(ctx, func() { // ends with the program
+	context.AfterFunc(ctx, func() { // may block until the process exits
 		signals := Notify()
 		sig, _ := WaitForNext(context.Background(), signals).(syscall.Signal)
 		signal.Stop(signals)
@@ -74,8 +77,7 @@ func Second(ctx context.Context) <-chan syscall.Signal {
 	return second
 }
 
-// NotifyHangup adds SIGHUP, the end of the terminal, to what is heard, unless it
-// is ignored: nohup(1) asks for that.
+// NotifyHangup also relays SIGHUP to signals, unless SIGHUP is ignored, as it is under nohup(1).
 func NotifyHangup(signals chan os.Signal) chan os.Signal {
 	if !signal.Ignored(syscall.SIGHUP) {
 		signal.Notify(signals, syscall.SIGHUP)
@@ -83,14 +85,14 @@ func NotifyHangup(signals chan os.Signal) chan os.Signal {
 	return signals
 }
 
-// HangupContext is ctx, ended also by SIGHUP, after patience, unless that is ignored: what
-// ends is not to be killed in the middle of it. Further ones do nothing, as a shell and
-// the system may both send one. The caller calls stop at the end.
-func HangupContext(ctx context.Context, patience time.Duration) (_ context.Context, stop context.CancelFunc) {
+// HangupContext returns a copy of ctx that is also cancelled delay after SIGHUP, unless SIGHUP is
+// ignored. Further hangups have no effect, because both a shell and the kernel may send one and the
+// second must not interrupt the shutdown. The caller must call stop.
+func HangupContext(ctx context.Context, delay time.Duration) (_ context.Context, stop context.CancelFunc) {
 	ctx, end := context.WithCancelCause(ctx)
 	signals := NotifyHangup(make(chan os.Signal, 1))
-	go func() { // ends with ctx
-		if Wait(ctx, signals) != nil && Sleep(ctx, patience) {
+	go func() { // returns when ctx is done
+		if Wait(ctx, signals) != nil && Sleep(ctx, delay) {
 			end(Signal(syscall.SIGHUP))
 		}
 	}()
@@ -100,16 +102,15 @@ func HangupContext(ctx context.Context, patience time.Duration) (_ context.Conte
 	}
 }
 
-// Notify collects signals for a command that does more with them than to end,
-// beside the context of main, which ends with the first. The caller calls
-// signal.Stop.
+// Notify returns a channel that receives SIGINT and SIGTERM. It is for commands that need more than
+// the main context, which the first signal cancels. The caller must call signal.Stop.
 func Notify() chan os.Signal {
 	signals := make(chan os.Signal, 2)
 	signal.Notify(signals, os.Interrupt, syscall.SIGTERM)
 	return signals
 }
 
-// Wait waits for a signal; it is nil when ctx ended first.
+// Wait returns the next signal, or nil if ctx is done first.
 func Wait(ctx context.Context, signals <-chan os.Signal) os.Signal {
 	select {
 	case sig := <-signals:
@@ -119,23 +120,16 @@ func Wait(ctx context.Context, signals <-chan os.Signal) os.Signal {
 	}
 }
 
-// Sleep waits for d; it is false when ctx ended first.
-func Sleep(ctx context.Context, d time.Duration) bool {
-	select {
-	case <-ctx.Done():
-		return false
-	case <-time.After(d):
-		return true
-	}
-}
+// Sleep waits for d and reports whether ctx is still active.
+func Sleep(ctx context.Context, d time.Duration) bool { return ctxtime.Sleep(ctx, d) == nil }
 
-// IsCancellation reports whether err only says that ctx has ended.
+// IsCancellation reports whether err was caused by the cancellation of ctx.
 func IsCancellation(ctx context.Context, err error) bool {
 	return ctx.Err() != nil && (errors.Is(err, ctx.Err()) || errors.Is(err, context.Cause(ctx)))
 }
 
-// IgnoreCancellation is what a role's command returns of what its Run returned: being told
-// to stop is no failure.
+// IgnoreCancellation returns nil if err was caused by the cancellation of ctx, and err otherwise.
+// Long-running commands use it so that a requested shutdown exits with 0.
 func IgnoreCancellation(ctx context.Context, err error) error {
 	if err != nil && IsCancellation(ctx, err) {
 		return nil

@@ -7,13 +7,13 @@ import (
 	"testing"
 	"testing/synctest"
 	"time"
+
+	"github.com/mwqueue/mw/internal/testenv"
 )
 
-// The end of its terminal drains a worker, unless nohup was asked for.
-func TestHangupIsHeardUnlessIgnored(t *testing.T) {
-	if signal.Ignored(syscall.SIGHUP) {
-		t.Skip("not tested: SIGHUP is ignored here")
-	}
+// SIGHUP is relayed, unless the process runs under nohup.
+func TestHangupIsRelayedUnlessIgnored(t *testing.T) {
+	testenv.Reset()
 	signals := NotifyHangup(make(chan os.Signal, 1))
 	if err := syscall.Kill(os.Getpid(), syscall.SIGHUP); err != nil {
 		t.Fatal(err)
@@ -21,7 +21,7 @@ func TestHangupIsHeardUnlessIgnored(t *testing.T) {
 	select {
 	case <-signals:
 	case <-time.After(10 * time.Second):
-		t.Error("a hangup is not heard")
+		t.Error("SIGHUP was not relayed")
 	}
 	signal.Stop(signals)
 
@@ -29,11 +29,11 @@ func TestHangupIsHeardUnlessIgnored(t *testing.T) {
 	defer signal.Reset(syscall.SIGHUP)
 	NotifyHangup(signals)
 	if !signal.Ignored(syscall.SIGHUP) {
-		t.Error("an ignored hangup is heard")
+		t.Error("NotifyHangup re-enabled an ignored SIGHUP")
 	}
 }
 
-func TestASignalHeardTwiceIsOne(t *testing.T) {
+func TestDuplicateSignalIsIgnored(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		signals := make(chan os.Signal, 2)
 		signals <- syscall.SIGTERM
