@@ -18,20 +18,20 @@ import (
 	"github.com/urfave/cli/v2"
 )
 
-// minSegment is the smallest log file, if there is no need for a larger one.
+// minSegment is the minimum size of a log segment.
 const minSegment = 5 << 20
 
-// Config makes the server's configuration of the flags and the zoo.cfg.
+// Config builds the server's configuration from the flags, the zoo.cfg and the access file.
 func Config(c *cli.Context) (cfg zkserver.Config, err error) {
 	s, err := serverSettings(c)
 	if err != nil {
 		return cfg, err
 	}
-	cfg = s.plain()
+	cfg = s.baseConfig()
 	if cfg.TLS, err = s.tlsConfig(c); err != nil {
 		return cfg, err
 	}
-	cfg.TLS.Operators = s.closes(&cfg.TLS)
+	cfg.TLS.Operators = s.requiresAccessFile(&cfg.TLS)
 	cfg.X509 = cfg.TLS.Listen != "" || cfg.TLS.Unify
 	if cfg.Listen, err = s.listenAddr(c, &cfg.TLS); err != nil {
 		return cfg, err
@@ -47,17 +47,17 @@ func Config(c *cli.Context) (cfg zkserver.Config, err error) {
 	} else {
 		cfg.Dir, err = s.zooData()
 	}
-	s.vetWords(c)
+	s.warnUnknownWords(c)
 	s.warn()
-	s.sayOpen()
+	s.warnExposures()
 	if err == nil {
-		s.sayAccess(&cfg)
+		s.printAccessSummary(&cfg)
 	}
 	return cfg, err
 }
 
-// plain translates what needs no decision.
-func (s *settings) plain() zkserver.Config {
+// baseConfig copies the settings that map directly to server options.
+func (s *settings) baseConfig() zkserver.Config {
 	cfg := zkserver.Config{
 		Tick: s.TickTime, MinSessionTimeout: s.MinSessionTimeout, MaxSessionTimeout: s.MaxSessionTimeout,
 		MaxConns: s.MaxConns, MaxConnsPerAddr: s.MaxClientConns, MaxFrame: s.MaxBuffer,
@@ -72,12 +72,12 @@ func (s *settings) plain() zkserver.Config {
 	if s.EnforceAuth {
 		cfg.EnforceAuth = s.AuthSchemes
 	}
-	least := max(minSegment, int64(s.MaxBuffer)+1<<20) // takes the largest request
+	least := max(minSegment, int64(s.MaxBuffer)+1<<20) // a segment must hold the largest request
 	if cfg.SegmentBytes = s.PreAllocBytes; s.PreAllocBytes > 0 && s.PreAllocBytes < least {
 		cfg.SegmentBytes = least
 		s.Warnings = append(s.Warnings, zoocfg.Warning{
 			File: s.from(), Key: "preAllocSize",
-			Text: fmt.Sprintf("is too small for the largest request: log files have %d KiB", least>>10),
+			Text: fmt.Sprintf("is too small for the largest request; using log segments of %d KiB", least>>10),
 		})
 	}
 	if s.Given("maxCnxns") && s.MaxConns == 0 {
@@ -85,26 +85,26 @@ func (s *settings) plain() zkserver.Config {
 	}
 	switch {
 	case s.name == "" && !s.Given("maxClientCnxns"):
-		cfg.MaxConnsPerAddr = 0 // the server's own default
+		cfg.MaxConnsPerAddr = 0 // use mw's default
 	case s.MaxClientConns == 0:
 		cfg.MaxConnsPerAddr = math.MaxInt32
 	}
 	return cfg
 }
 
-// listenAddr is where clients are served without TLS.
+// listenAddr returns the address for plaintext clients, or "" if the server accepts only TLS.
 func (s *settings) listenAddr(c *cli.Context, t *zkserver.TLS) (string, error) {
 	switch {
 	case s.access != nil && s.access.clients != "":
 		if t.Unify {
-			return s.access.clients, nil // sayAccess says what that means
+			return s.access.clients, nil // printAccessSummary warns about this mode
 		}
 		t.Only = true
 		return "", nil
 	case c.IsSet("listen"):
-		return c.String("listen"), s.mayListen(c, c.String("listen"))
+		return c.String("listen"), s.checkListen(c, c.String("listen"))
 	case s.name == "" && t.Listen != "" && !s.Given("clientPort"):
-		t.Only = true // who asks for TLS alone gets no more
+		t.Only = true // only a TLS address was requested
 		return "", nil
 	case s.ClientPort == 0:
 		t.Only = true
@@ -113,11 +113,11 @@ func (s *settings) listenAddr(c *cli.Context, t *zkserver.TLS) (string, error) {
 		return joinPort("127.0.0.1", s.ClientPort), nil
 	}
 	addr := joinPort(s.ClientAddress, s.ClientPort)
-	return addr, s.mayOpen(c, s.ClientAddress, "clientPort", s.ClientPort, "clientPortAddress=127.0.0.1")
+	return addr, s.checkConfiguredAddr(c, s.ClientAddress, "clientPort", s.ClientPort, "clientPortAddress=127.0.0.1")
 }
 
-// tlsConfig says how to serve over TLS. An address on which clients need a
-// certificate may be any.
+// tlsConfig returns the TLS settings for clients. A non-loopback address is allowed without
+// --insecure if clients must present a certificate.
 func (s *settings) tlsConfig(c *cli.Context) (zkserver.TLS, error) {
 	t := zkserver.TLS{Unify: s.PortUnification, Listen: c.String("tls-listen")}
 	if s.access != nil && !t.Unify {
@@ -128,7 +128,7 @@ func (s *settings) tlsConfig(c *cli.Context) (zkserver.TLS, error) {
 	}
 	if t.Listen == "" && !t.Unify {
 		if c.IsSet("tls-cert") || c.IsSet("tls-key") || c.IsSet("tls-ca") {
-			return t, cmdline.Usagef(c, "--tls-cert, --tls-key and --tls-ca go with --tls-listen")
+			return t, cmdline.Usagef(c, "--tls-cert, --tls-key and --tls-ca require --tls-listen")
 		}
 		return t, nil
 	}
@@ -144,32 +144,33 @@ func (s *settings) tlsConfig(c *cli.Context) (zkserver.TLS, error) {
 	}[s.TLS.ClientAuth]
 	var err error
 	if t.CipherSuites, err = cipherSuites(s.TLS.CipherSuites); err != nil {
-		return t, badFile(fmt.Errorf("%s: ssl.ciphersuites: %w", s.from(), err))
+		return t, configError(fmt.Errorf("%s: ssl.ciphersuites: %w", s.from(), err))
 	}
-	t.MinVersion, t.MaxVersion = versions(s.TLS.Protocols)
+	t.MinVersion, t.MaxVersion = tlsVersionRange(s.TLS.Protocols)
 	if t.Listen == "" || t.ClientAuth == tls.RequireAndVerifyClientCert {
 		return t, nil
 	}
 	host, _, err := net.SplitHostPort(t.Listen)
 	if err != nil {
-		return t, cmdline.Usagef(c, "--tls-listen: %q is no address like 127.0.0.1:2281", t.Listen)
+		return t, cmdline.Usagef(c, "--tls-listen: %q is not an address such as 127.0.0.1:2281", t.Listen)
 	}
-	if daemon.IsLoopback(host) || s.opens("TLS at "+t.Listen, true) {
+	if daemon.IsLoopback(host) || s.allowExposure("TLS at "+t.Listen, true) {
 		return t, nil
 	}
 	if !c.Bool("insecure") {
 		return t, &cmdline.Failure{
-			Err:  fmt.Errorf("%s can be reached from other machines, and clients need no certificate there: %s", t.Listen, danger),
+			Err:  fmt.Errorf("%s is reachable from other machines and does not require client certificates: %s", t.Listen, danger),
 			Code: cmdline.ExitUsage,
-			Hint: "say whose certificates to take, with --tls-ca or ssl.trustStore.location and ssl.clientAuth=need, or add --insecure",
+			Hint: "require client certificates with --tls-ca, or with ssl.trustStore.location and ssl.clientAuth=need; or add --insecure",
 		}
 	}
-	console.Notef("WARNING: %s can be reached from other machines, and clients need no certificate there: %s", t.Listen, danger)
+	console.Notef("WARNING: %s is reachable from other machines and does not require client certificates: %s", t.Listen, danger)
 	return t, nil
 }
 
-// versions are the bounds of what is listed; zero for the defaults.
-func versions(names []string) (low, high uint16) {
+// tlsVersionRange returns the lowest and highest of the named TLS versions. Zero selects Go's
+// default.
+func tlsVersionRange(names []string) (low, high uint16) {
 	for _, name := range names {
 		v := map[string]uint16{"TLSv1.2": tls.VersionTLS12, "TLSv1.3": tls.VersionTLS13}[name]
 		if low == 0 || v < low {
@@ -180,7 +181,8 @@ func versions(names []string) (low, high uint16) {
 	return low, high
 }
 
-// cipherSuites finds suites by their names. Those of TLS 1.3 are always on.
+// cipherSuites maps cipher suite names to IDs. TLS 1.3 suites are accepted but omitted, because Go
+// always enables them.
 func cipherSuites(names []string) (ids []uint16, err error) {
 	for _, name := range names {
 		i := slices.IndexFunc(tls.CipherSuites(), func(s *tls.CipherSuite) bool { return s.Name == name })
@@ -189,7 +191,7 @@ func cipherSuites(names []string) (ids []uint16, err error) {
 			for _, s := range tls.CipherSuites() {
 				known = append(known, s.Name)
 			}
-			return nil, fmt.Errorf("%q is not known, or broken; known are %s", name, strings.Join(known, ", "))
+			return nil, fmt.Errorf("%q is unknown or insecure; supported suites are %s", name, strings.Join(known, ", "))
 		}
 		if s := tls.CipherSuites()[i]; slices.Contains(s.SupportedVersions, tls.VersionTLS12) {
 			ids = append(ids, s.ID)
@@ -198,22 +200,23 @@ func cipherSuites(names []string) (ids []uint16, err error) {
 	return ids, nil
 }
 
-// operators says where to tell what over HTTP.
+// operators returns the HTTP addresses of the AdminServer and the metrics endpoint.
 func (s *settings) operators(c *cli.Context) (zkserver.Operators, error) {
 	o := zkserver.Operators{Admin: c.String("admin"), AdminPath: s.Admin.URL, Metrics: c.String("metrics"), ProcessMetrics: s.Metrics.Process, Idle: s.Admin.Idle}
 	for _, flag := range []string{"admin", "metrics"} {
 		if addr := c.String(flag); addr != "" {
 			host, _, err := net.SplitHostPort(addr)
 			if err != nil {
-				return o, cmdline.Usagef(c, "--%s: %q is no address like 127.0.0.1:8080", flag, addr)
+				return o, cmdline.Usagef(c, "--%s: %q is not an address such as 127.0.0.1:8080", flag, addr)
 			}
-			if err := s.openToOperators(c, "--"+flag+" "+addr, "--"+flag+" "+addr, host); err != nil {
+			if err := s.checkAdminAddr(c, "--"+flag+" "+addr, "--"+flag+" "+addr, host); err != nil {
 				return o, err
 			}
 		}
 	}
 	var err error
-	o.AdminMayFail, o.MetricsMayFail = o.Admin == "", o.Metrics == "" // only who asks by flag depends on it
+	// A bind failure is fatal only if a flag requested the address.
+	o.AdminMayFail, o.MetricsMayFail = o.Admin == "", o.Metrics == ""
 	if o.Admin == "" && s.Admin.Enabled {
 		o.Admin, err = s.operatorAddr(c, "AdminServer", "admin.serverAddress", s.Admin.Address, s.Admin.Port)
 	}
@@ -223,13 +226,13 @@ func (s *settings) operators(c *cli.Context) (zkserver.Operators, error) {
 	return o, err
 }
 
-// vetWords warns of words that nobody answers.
-func (s *settings) vetWords(c *cli.Context) {
+// warnUnknownWords warns about whitelisted four-letter words that the server does not implement.
+func (s *settings) warnUnknownWords(c *cli.Context) {
 	key := "4lw.commands.whitelist"
 	if c.IsSet("words") {
 		key = "--words"
 	}
 	if _, unknown := operators.NewWhitelist(s.Words); len(unknown) > 0 {
-		console.Notef("warning: %s: %s cannot be answered here", key, strings.Join(unknown, ", "))
+		console.Notef("warning: %s: this server does not implement %s", key, strings.Join(unknown, ", "))
 	}
 }

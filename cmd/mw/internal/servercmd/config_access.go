@@ -22,25 +22,25 @@ import (
 	"github.com/urfave/cli/v2"
 )
 
-// A server's access file says all that a server must know: who the members are and where
-// clients find them, the certificate and key for all connections, and whom to trust, which
-// is who has a file of the same authority. Flags beat it, each its own part.
+// A server's access file is a complete configuration. It lists the members and their client
+// addresses, holds the certificate and private key for all connections, and names the certificate
+// authority to trust. Each flag overrides only the part that it configures.
 
-// An accessList is the access file of this server.
-type accessList struct {
+// A serverAccess is this server's parsed access file.
+type serverAccess struct {
 	path string
 	*access.File
-	servers []zoocfg.Server // of the list, by number
+	servers []zoocfg.Server // the listed servers, sorted by member ID
 
-	// clients is the address for clients, or "" if flags say which.
+	// clients is the client address, or "" if flags set it.
 	clients string
 
-	// closed says that all clients must have a file.
+	// closed is true if every client must have an access file.
 	closed bool
 }
 
-// useAccess takes from this machine's access file what flags do not say. Without a file,
-// or with one of another role, the server is as its flags say.
+// useAccess fills in the settings that no flag has set from this machine's access file. If there is
+// no file with the server role, only the flags apply.
 func (s *settings) useAccess(c *cli.Context) error {
 	path, file, err := connect.AccessFile(c)
 	switch {
@@ -52,30 +52,32 @@ func (s *settings) useAccess(c *cli.Context) error {
 	if err := file.CheckTime(time.Now()); err != nil {
 		return &cmdline.Failure{Err: err, Code: cmdline.ExitUsage, Hint: cmdline.AccessHint(err)}
 	}
-	a := &accessList{path: path, File: file}
+	a := &serverAccess{path: path, File: file}
 	if a.servers, err = memberList(file); err != nil {
-		return badFile(fmt.Errorf("%s: servers: %w", path, err))
+		return configError(fmt.Errorf("%s: servers: %w", path, err))
 	}
 	s.access, s.Servers = a, a.servers
-	s.secure(c)
-	return s.place(c)
+	s.useAccessForTLS(c)
+	return s.locateSelf(c)
 }
 
-// refuseRole is about a file with which no server can prove that it is one.
+// refuseRole handles an access file that lacks the server role. That is an error if --access named
+// the file, and a notice otherwise.
 func (s *settings) refuseRole(c *cli.Context, path string, file *access.File) error {
 	if cmdline.GlobalContext(c, "access") != nil {
 		return &cmdline.Failure{
-			Err:  fmt.Errorf("%s is a %s's, and clients trust only servers that have a server's", path, file.Role),
+			Err:  fmt.Errorf("%s has the role %s, but clients trust only servers with the role server", path, file.Role),
 			Code: cmdline.ExitUsage,
-			Hint: `"mw access issue --role server" makes files for servers; --access none does without`,
+			Hint: `create a file with "mw access issue --role server", or use --access none`,
 		}
 	}
-	console.Notef("%s is a %s's: this server goes without, and commands reach it with --access none", path, file.Role)
+	console.Notef("%s has the role %s, so this server ignores it; connect with --access none", path, file.Role)
 	return nil
 }
 
-// secure takes the file as certificate, key and CA, where flags name no others.
-func (s *settings) secure(c *cli.Context) {
+// useAccessForTLS uses the access file as the certificate, private key and CA, unless flags or
+// zoo.cfg keys name other files.
+func (s *settings) useAccessForTLS(c *cli.Context) {
 	open := c.Bool("insecure")
 	if !c.IsSet("tls-cert") && !c.IsSet("tls-ca") && !s.Given("ssl.keyStore.location") {
 		s.TLS.KeyStore, s.TLS.TrustStore = s.access.path, s.access.path
@@ -86,8 +88,8 @@ func (s *settings) secure(c *cli.Context) {
 	}
 }
 
-// trustServers lets who has a server's file do everything, and whoever may connect ask how
-// the server is.
+// trustServers makes holders of the server role super users, and enables reconfiguration and the
+// mntr command. Explicit settings take precedence.
 func (s *settings) trustServers(c *cli.Context) {
 	if !s.Given("X509AuthenticationProvider.superUser") {
 		s.X509SuperUser = "CN=mw-" + task.RoleServer.String()
@@ -100,15 +102,15 @@ func (s *settings) trustServers(c *cli.Context) {
 	}
 }
 
-// place finds out which of the servers this one is, and so where it listens.
-func (s *settings) place(c *cli.Context) error {
+// locateSelf finds this server in the access file's list and derives its listen addresses.
+func (s *settings) locateSelf(c *cli.Context) error {
 	a := s.access
 	self, err := a.self(c)
 	switch {
 	case c.IsSet("listen") && !c.IsSet("tls-listen"):
 		a.clients = c.String("listen")
 		if _, _, err := net.SplitHostPort(a.clients); err != nil {
-			return cmdline.Usagef(c, "--listen: %q is no address like 127.0.0.1:2181", a.clients)
+			return cmdline.Usagef(c, "--listen: %q is not an address such as 127.0.0.1:2181", a.clients)
 		}
 	case c.IsSet("tls-listen") || s.Given("clientPort") || s.Given("secureClientPort"):
 	case err != nil:
@@ -118,15 +120,15 @@ func (s *settings) place(c *cli.Context) error {
 	}
 	s.PortUnification = s.PortUnification || a.clients != "" && c.Bool("insecure")
 	if c.IsSet("member") || len(a.servers) < 2 {
-		return nil // flags say who the members are, or there is one server
+		return nil // the flags list the members, or the server is standalone
 	}
 	s.id, s.ListenOnAll = self.ID, self.host() == ""
 	return err
 }
 
-// closes notes whether all clients must have a file. Then so must who asks for metrics or
-// the AdminServer from another machine.
-func (s *settings) closes(t *zkserver.TLS) bool {
+// requiresAccessFile records and reports whether every client must have an access file. If so,
+// remote requests for metrics and the AdminServer need one as well.
+func (s *settings) requiresAccessFile(t *zkserver.TLS) bool {
 	if s.access == nil {
 		return false
 	}
@@ -134,8 +136,8 @@ func (s *settings) closes(t *zkserver.TLS) bool {
 	return s.access.closed
 }
 
-// sayAccess says what is encrypted, and who is let in.
-func (s *settings) sayAccess(cfg *zkserver.Config) {
+// printAccessSummary prints which connections are encrypted and which clients are accepted.
+func (s *settings) printAccessSummary(cfg *zkserver.Config) {
 	if s.access == nil || cfg.TLS.CA != s.access.path {
 		return
 	}
@@ -145,27 +147,27 @@ func (s *settings) sayAccess(cfg *zkserver.Config) {
 	}
 	whose := "connections"
 	if len(cfg.Ensemble.Members) > 0 && s.PeerTLS.TrustStore != s.access.path {
-		whose += " of clients"
+		whose += " from clients"
 	}
 	switch {
 	case cfg.TLS.Unify || cfg.Ensemble.TLS.TakePlain:
-		console.Notef("WARNING: %sBy --insecure, who has no access file is let in, too, and without encryption: %s. Leave it away once all machines have their files", who, danger)
+		console.Notef("WARNING: %sBecause of --insecure, unencrypted clients without an access file are also accepted: %s. Remove the flag once all machines have access files", who, danger)
 	case !cfg.TLS.Only:
-		console.Notef("%sAll %s are encrypted and need an access file of the same authority, except those at %s", who, whose, cfg.Listen)
+		console.Notef("%sAll %s are encrypted and require an access file from the same authority, except at %s", who, whose, cfg.Listen)
 	default:
-		console.Notef("%sAll %s are encrypted and need an access file of the same authority", who, whose)
+		console.Notef("%sAll %s are encrypted and require an access file from the same authority", who, whose)
 	}
 }
 
-// peerOffset is how far above the port for clients that for the other members is: 2888
-// for 2181, as everybody has it with ZooKeeper.
+// peerOffset is the distance from the client port to the peer port. It gives ZooKeeper's customary
+// 2888 for 2181.
 const peerOffset = 2888 - 2181
 
-// electionOffset is the same for the port that a line of /zookeeper/config must have,
-// and nobody uses here.
+// electionOffset is the distance from the client port to the election port. mw does not use that
+// port, but a line in /zookeeper/config must contain one.
 const electionOffset = 3888 - 2181
 
-// memberList has the servers of a file as members.
+// memberList converts the servers in an access file to ensemble members.
 func memberList(file *access.File) ([]zoocfg.Server, error) {
 	if file.Servers == "" {
 		return nil, nil
@@ -189,7 +191,7 @@ func memberList(file *access.File) ([]zoocfg.Server, error) {
 			return nil, err
 		}
 		if most := 1<<16 - 1 - electionOffset; port > most && len(numbered) > 1 {
-			return nil, fmt.Errorf("%s: the port must be at most %d, since those for members are above it", m.Address, most)
+			return nil, fmt.Errorf("%s: the port must be at most %d, because the peer ports are derived from it", m.Address, most)
 		}
 		list = append(list, zoocfg.Server{
 			ID: m.Number, Addresses: []zoocfg.Address{{Host: host, Port: port + peerOffset, ElectionPort: port + electionOffset}}, ClientPort: port,
@@ -199,11 +201,11 @@ func memberList(file *access.File) ([]zoocfg.Server, error) {
 	return list, nil
 }
 
-// A listedServer is one of the list in an access file.
+// A listedServer is one of the servers in an access file.
 type listedServer struct{ zoocfg.Server }
 
-// host is where it listens: on all addresses of its machine, unless the list has one that
-// no other machine can reach.
+// host returns the host to listen on: the listed address if it is a loopback address, and otherwise
+// "" for all interfaces.
 func (l listedServer) host() string {
 	if len(l.Addresses) > 0 && daemon.IsLoopback(l.Addresses[0].Host) {
 		return l.Addresses[0].Host
@@ -211,14 +213,14 @@ func (l listedServer) host() string {
 	return ""
 }
 
-// self is the server that this machine is: the one that --id names, or whose host the file
-// is for.
-func (a *accessList) self(c *cli.Context) (listedServer, error) {
+// self returns this machine's entry in the list. It is the entry selected by --id, or the entry
+// whose host matches the access file.
+func (a *serverAccess) self(c *cli.Context) (listedServer, error) {
 	if c.IsSet("id") && !c.IsSet("member") && len(a.servers) > 1 {
 		if i := slices.IndexFunc(a.servers, func(one zoocfg.Server) bool { return one.ID == c.Int("id") }); i >= 0 {
 			return listedServer{a.servers[i]}, nil
 		}
-		return listedServer{}, cmdline.Usagef(c, "--id is %d, but in %s the servers are %s", c.Int("id"), a.path, numbersOf(a.servers))
+		return listedServer{}, cmdline.Usagef(c, "--id is %d, but %s lists the servers %s", c.Int("id"), a.path, formatServers(a.servers))
 	}
 	found, err := a.ofThisMachine()
 	switch {
@@ -229,24 +231,24 @@ func (a *accessList) self(c *cli.Context) (listedServer, error) {
 	case len(a.servers) == 0 || c.IsSet("member"):
 		return listedServer{zoocfg.Server{ClientPort: 2181}}, nil
 	case len(found) > 1:
-		return listedServer{}, cmdline.Usagef(c, "%s lists %d servers on %s: say which one this is with --id N: %s", a.path, len(found), a.Name, numbersOf(found))
+		return listedServer{}, cmdline.Usagef(c, "%s lists %d servers on %s; select this one with --id N: %s", a.path, len(found), a.Name, formatServers(found))
 	}
 	return listedServer{}, &cmdline.Failure{
-		Err:  fmt.Errorf("%s is for %s, which is not among its servers, %s", a.path, a.Name, a.Servers),
+		Err:  fmt.Errorf("%s was issued for %s, which is not one of its servers: %s", a.path, a.Name, a.Servers),
 		Code: cmdline.ExitUsage,
-		Hint: "take the file that was made for this machine, or correct the line \"servers:\" in the files of all servers alike",
+		Hint: "use the file that was issued for this machine, or fix the \"servers:\" line in every server's file",
 	}
 }
 
-// ofThisMachine returns the servers whose host is the name of the file or, if there are
-// none, a further name or address in its certificate.
-func (a *accessList) ofThisMachine() ([]zoocfg.Server, error) {
+// ofThisMachine returns the servers whose host is the access file's name. If there are none, it
+// matches the other names and IP addresses in the file's certificate.
+func (a *serverAccess) ofThisMachine() ([]zoocfg.Server, error) {
 	if found := serversOn(a.servers, a.Name); len(found) > 0 {
 		return found, nil
 	}
 	pair, err := certs.ReadKeyPair(a.path, a.path)
 	if err != nil {
-		return nil, badFile(err)
+		return nil, configError(err)
 	}
 	hosts := slices.Clone(pair.Leaf.DNSNames)
 	for _, ip := range pair.Leaf.IPAddresses {
@@ -255,7 +257,7 @@ func (a *accessList) ofThisMachine() ([]zoocfg.Server, error) {
 	return serversOn(a.servers, hosts...), nil
 }
 
-// serversOn returns the servers with one of the hosts.
+// serversOn returns the servers that run on any of the hosts.
 func serversOn(servers []zoocfg.Server, hosts ...string) (found []zoocfg.Server) {
 	for _, one := range servers {
 		if slices.ContainsFunc(hosts, func(host string) bool { return sameHost(host, one.Addresses[0].Host) }) {
@@ -265,8 +267,8 @@ func serversOn(servers []zoocfg.Server, hosts ...string) (found []zoocfg.Server)
 	return found
 }
 
-// numbersOf is "1=zk1:2181, 2=zk2:2181".
-func numbersOf(servers []zoocfg.Server) string {
+// formatServers formats servers as "1=zk1:2181, 2=zk2:2181".
+func formatServers(servers []zoocfg.Server) string {
 	var parts []string
 	for _, one := range servers {
 		parts = append(parts, fmt.Sprintf("%d=%s", one.ID, joinPort(one.Addresses[0].Host, one.ClientPort)))

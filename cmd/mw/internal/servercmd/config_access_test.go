@@ -23,7 +23,7 @@ import (
 	"github.com/rs/zerolog"
 )
 
-// accessFileOf makes an access file, which the commands of the test find.
+// accessFileOf issues an access file from a new authority and points MW_ACCESS at it.
 func accessFileOf(t *testing.T, servers string, q access.Request) string {
 	t.Helper()
 	authority, err := access.New(servers, access.X509)
@@ -50,8 +50,8 @@ func issueFile(t *testing.T, authority *access.Authority, q access.Request) stri
 	return path
 }
 
-// describeServer is what matters here of a configuration, on one line. FILE is the access
-// file.
+// describeServer summarizes a configuration's addresses and certificates on one line. The access
+// file's path is replaced by FILE.
 func describeServer(cfg zkserver.Config, file string) string {
 	var parts []string
 	add := func(format string, args ...any) { parts = append(parts, fmt.Sprintf(format, args...)) }
@@ -80,7 +80,7 @@ func describeServer(cfg zkserver.Config, file string) string {
 	return strings.ReplaceAll(strings.Join(parts, " "), file, "FILE")
 }
 
-func TestAServersFileSaysAllThatItMustKnow(t *testing.T) {
+func TestAccessFileConfiguresServer(t *testing.T) {
 	const three = "zk1:2181,zk2:2181,zk3:2181/mw"
 	const members = "of 1=zk1:2888 2=zk2:2888 3=zk3:2888 by FILE and FILE"
 	tests := []struct {
@@ -94,7 +94,7 @@ func TestAServersFileSaysAllThatItMustKnow(t *testing.T) {
 		{"alone", "zk1:2300", "zk1", nil, "TLS at :2300 by FILE and FILE"},
 		{"no list", "", "zk1", nil, "TLS at :2181 by FILE and FILE"},
 		{"on one machine", "127.0.0.1:2181,127.0.0.1:2182", "127.0.0.1", []string{"--id", "2"}, "TLS at 127.0.0.1:2182 by FILE and FILE member 2 at 127.0.0.1:2889 of 1=127.0.0.1:2888 2=127.0.0.1:2889 by FILE and FILE"},
-		{"on the way to TLS", three, "zk2", []string{"--insecure"}, "either at :2181 by FILE and FILE member 2 at :2888 " + members + " or plain"},
+		{"migrating to TLS", three, "zk2", []string{"--insecure"}, "either at :2181 by FILE and FILE member 2 at :2888 " + members + " or plain"},
 		{"another address", three, "zk2", []string{"--listen", "10.0.0.2:2181"}, "TLS at 10.0.0.2:2181 by FILE and FILE member 2 at :2888 " + members},
 		{"another address for TLS", three, "zk2", []string{"--tls-listen", ":2281"}, "TLS at :2281 by FILE and FILE member 2 at :2888 " + members},
 		{"plain clients of this machine", three, "zk2", []string{"--tls-listen", ":2281", "--listen", "127.0.0.1:2181"}, "plain at 127.0.0.1:2181 TLS at :2281 by FILE and FILE member 2 at :2888 " + members},
@@ -119,7 +119,8 @@ func TestAServersFileSaysAllThatItMustKnow(t *testing.T) {
 	}
 }
 
-// A server that is gone must not change the numbers of the others, to which their data belongs.
+// Removing a server must not renumber the other members, because each data directory belongs to a
+// member ID.
 func TestMembersKeepTheirNumbersWhenTheListChanges(t *testing.T) {
 	authority, err := access.New("zk1:2181,zk2:2181,zk3:2181", access.X509)
 	if err != nil {
@@ -134,7 +135,7 @@ func TestMembersKeepTheirNumbersWhenTheListChanges(t *testing.T) {
 	}
 }
 
-func TestAFileThatIsNotForThisServerIsRefused(t *testing.T) {
+func TestUnusableAccessFileIsRejected(t *testing.T) {
 	const three = "zk1:2181,zk2:2181,zk3:2181"
 	tests := []struct {
 		want    string
@@ -142,12 +143,12 @@ func TestAFileThatIsNotForThisServerIsRefused(t *testing.T) {
 		q       access.Request
 		args    []string
 	}{
-		{"zk9.access is for zk9, which is not among its servers, zk1:2181,", three, access.Request{Role: task.RoleServer, Name: "zk9"}, nil},
-		{"lists 2 servers on 127.0.0.1: say which one this is with --id N: 1=127.0.0.1:1, 2=127.0.0.1:2", "127.0.0.1:1,127.0.0.1:2", access.Request{Role: task.RoleServer, Name: "127.0.0.1"}, nil},
+		{"zk9.access was issued for zk9, which is not one of its servers: zk1:2181,", three, access.Request{Role: task.RoleServer, Name: "zk9"}, nil},
+		{"lists 2 servers on 127.0.0.1; select this one with --id N: 1=127.0.0.1:1, 2=127.0.0.1:2", "127.0.0.1:1,127.0.0.1:2", access.Request{Role: task.RoleServer, Name: "127.0.0.1"}, nil},
 		{"--id is 4, but", three, access.Request{Role: task.RoleServer, Name: "zk1"}, []string{"--id", "4"}},
 		{"this file has expired", three, access.Request{Role: task.RoleServer, Name: "zk1", Until: time.Now().Add(-time.Hour)}, nil},
-		{"--listen: \"x\" is no address", three, access.Request{Role: task.RoleServer, Name: "zk1"}, []string{"--listen", "x"}},
-		{"can be reached from other machines", three, access.Request{Role: task.RoleServer, Name: "zk1"}, []string{"--set", "clientPort=2181", "--metrics", ":7000"}},
+		{"--listen: \"x\" is not an address", three, access.Request{Role: task.RoleServer, Name: "zk1"}, []string{"--listen", "x"}},
+		{"is reachable from other machines", three, access.Request{Role: task.RoleServer, Name: "zk1"}, []string{"--set", "clientPort=2181", "--metrics", ":7000"}},
 		{"the port must be at most", "zk1:65000,zk2:65000", access.Request{Role: task.RoleServer, Name: "zk1"}, nil},
 	}
 	for _, tt := range tests {
@@ -158,37 +159,37 @@ func TestAFileThatIsNotForThisServerIsRefused(t *testing.T) {
 	}
 }
 
-// A worker's file must not make a server that others would send their tasks to.
-func TestAFileOfAnotherRoleIsNoServers(t *testing.T) {
+// A worker's access file must not let its holder run a server that clients trust.
+func TestAccessFileOfOtherRoleIsIgnored(t *testing.T) {
 	file := accessFileOf(t, "zk1:2181,w1:2181", access.Request{Role: task.RoleWorker, Name: "w1"})
 	cfg, err := configure(t, "--data", t.TempDir())
 	if got := describeServer(cfg, file); err != nil || got != "plain at 127.0.0.1:2181" {
 		t.Errorf("with a worker's file: %s, %v", got, err)
 	}
-	if _, err := configure(t, "--access", file, "--data", t.TempDir()); err == nil || !strings.Contains(err.Error(), "is a worker's") {
+	if _, err := configure(t, "--access", file, "--data", t.TempDir()); err == nil || !strings.Contains(err.Error(), "has the role worker") {
 		t.Errorf("with a worker's file that is named: %v", err)
 	}
 }
 
-// A fleet is an ensemble of three whose members know nothing but their access files, in a
-// bubble.
-type fleet struct {
+// An accessEnsemble is an in-memory ensemble of three members that are configured only by their
+// access files. It runs in a synctest bubble.
+type accessEnsemble struct {
 	*testing.T
 	*zktest.Ensemble
 	authority *access.Authority
 	dir       string
-	listeners []*zktest.Listener // for clients
+	listeners []*zktest.Listener // the client listeners
 	logs      [3]bytes.Buffer
 }
 
-// newFleet starts the members, each with the file of its name. Where files has another one
-// for a member, that is its file.
-func newFleet(t *testing.T, files map[string]string) *fleet {
+// newAccessEnsemble starts the members with their own access files. files optionally maps a
+// member's name to a different file for its peer connections.
+func newAccessEnsemble(t *testing.T, files map[string]string) *accessEnsemble {
 	authority, err := access.New("zk1,zk2,zk3", access.X509)
 	if err != nil {
 		t.Fatal(err)
 	}
-	f := &fleet{T: t, authority: authority, dir: t.TempDir()}
+	f := &accessEnsemble{T: t, authority: authority, dir: t.TempDir()}
 	f.issue()
 	f.Ensemble = zktest.NewEnsemble(t, 3, zktest.InMemory, func(cfg *zkserver.Config) {
 		i := len(f.listeners)
@@ -210,10 +211,10 @@ func newFleet(t *testing.T, files map[string]string) *fleet {
 	return f
 }
 
-func (f *fleet) path(name string) string { return filepath.Join(f.dir, name) }
+func (f *accessEnsemble) path(name string) string { return filepath.Join(f.dir, name) }
 
-// issue makes all files anew, in their places.
-func (f *fleet) issue() {
+// issue writes new access files for all servers and clients.
+func (f *accessEnsemble) issue() {
 	f.Helper()
 	for name, role := range map[string]task.Role{"zk1": task.RoleServer, "zk2": task.RoleServer, "zk3": task.RoleServer, "w1": task.RoleWorker, "ann": task.RoleClient} {
 		text, err := f.authority.Issue(access.Request{Role: role, Name: name, Until: time.Now().AddDate(10, 0, 0)})
@@ -226,8 +227,8 @@ func (f *fleet) issue() {
 	}
 }
 
-// dial opens a connection to a member, as commands do that have the file.
-func (f *fleet) dial(ctx context.Context, member int, file string) (net.Conn, error) {
+// dial opens a TLS connection to a member with the named access file.
+func (f *accessEnsemble) dial(ctx context.Context, member int, file string) (net.Conn, error) {
 	own, err := access.Read(f.path(file))
 	if err != nil {
 		return nil, err
@@ -239,8 +240,8 @@ func (f *fleet) dial(ctx context.Context, member int, file string) (net.Conn, er
 	return tls.Client(nc, own.TLS()), nil
 }
 
-// connect opens a session at member 1.
-func (f *fleet) connect(file string) (*client.Client, error) {
+// connect opens a session on member 1.
+func (f *accessEnsemble) connect(file string) (*client.Client, error) {
 	ctx, cancel := context.WithTimeout(f.Context(), 20*time.Second)
 	defer cancel()
 	return client.Dial(ctx, client.Config{Servers: []string{"zk1:2181"}, SessionTimeout: 10 * time.Second, Dial: func(ctx context.Context, _, _ string) (net.Conn, error) {
@@ -248,8 +249,8 @@ func (f *fleet) connect(file string) (*client.Client, error) {
 	}})
 }
 
-// session is connect, and ends with the test.
-func (f *fleet) session(file string) *client.Client {
+// session is like connect, but fails the test on error and closes the session when the test ends.
+func (f *accessEnsemble) session(file string) *client.Client {
 	f.Helper()
 	c, err := f.connect(file)
 	if err != nil {
@@ -259,9 +260,9 @@ func (f *fleet) session(file string) *client.Client {
 	return c
 }
 
-func TestThreeFilesAreAnEnsemble(t *testing.T) {
+func TestEnsembleFromAccessFiles(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		f := newFleet(t, nil)
+		f := newAccessEnsemble(t, nil)
 		f.Leader()
 		ann, zk2 := f.session("ann"), f.session("zk2")
 		if _, err := ann.Create(t.Context(), "/a", nil, wire.FlagPersistent, client.OpenACL); err != nil {
@@ -277,12 +278,12 @@ func TestThreeFilesAreAnEnsemble(t *testing.T) {
 	})
 }
 
-func TestFilesAreReplacedWhileServersRun(t *testing.T) {
+func TestKeyRotationWhileServersRun(t *testing.T) {
 	if testing.Short() {
 		t.Skip("six restarts take long under the race detector")
 	}
 	synctest.Test(t, func(t *testing.T) {
-		f := newFleet(t, nil)
+		f := newAccessEnsemble(t, nil)
 		f.Leader()
 		ann := f.session("ann")
 		old, err := os.ReadFile(f.path("ann"))
@@ -294,7 +295,7 @@ func TestFilesAreReplacedWhileServersRun(t *testing.T) {
 		}
 		for _, step := range []struct {
 			change func() error
-			old    bool // whether files from before count
+			old    bool // whether files from before the rotation are still accepted
 		}{{f.authority.Rotate, true}, {f.authority.Finish, false}} {
 			if err := step.change(); err != nil {
 				t.Fatal(err)
@@ -310,7 +311,7 @@ func TestFilesAreReplacedWhileServersRun(t *testing.T) {
 			} else if err == nil {
 				c.Close()
 			}
-			for i, s := range f.Servers() { // connections between members are made anew
+			for i, s := range f.Servers() { // force new connections between the members
 				s.Stop()
 				f.listeners[i].Reopen()
 				s.Restart()
@@ -320,15 +321,16 @@ func TestFilesAreReplacedWhileServersRun(t *testing.T) {
 	})
 }
 
-// A worker's file must neither make a server that clients trust nor a member.
-func TestAWorkersFileServesNobody(t *testing.T) {
+// A worker's access file cannot be used to impersonate a server, either to clients or to other
+// members.
+func TestWorkerFileCannotImpersonateServer(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		f := newFleet(t, map[string]string{"zk3": "w1"})
-		f.session("ann") // two serve
+		f := newAccessEnsemble(t, map[string]string{"zk3": "w1"})
+		f.session("ann") // the other two members form a quorum
 		synctest.Wait()
 		for i := range 2 {
 			if log := f.logs[i].String(); !strings.Contains(log, "member 3: its certificate, of CN=mw-worker, is no good") {
-				t.Errorf("member %d logs nothing of it:\n%s", i+1, log)
+				t.Errorf("member %d did not log the rejected certificate:\n%s", i+1, log)
 			}
 		}
 		l := zktest.NewListener()

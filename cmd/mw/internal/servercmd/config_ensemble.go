@@ -20,7 +20,7 @@ import (
 	"github.com/urfave/cli/v2"
 )
 
-// memberFlags reads the members from flags, which beat those of the file.
+// memberFlags applies the --member and --peer-* flags, which override the configuration files.
 func (s *settings) memberFlags(c *cli.Context) error {
 	for flag, field := range map[string]*string{"peer-cert": &s.PeerTLS.KeyStore, "peer-ca": &s.PeerTLS.TrustStore} {
 		if c.IsSet(flag) {
@@ -29,7 +29,7 @@ func (s *settings) memberFlags(c *cli.Context) error {
 	}
 	switch cert, key, ca := c.IsSet("peer-cert"), c.IsSet("peer-key"), c.IsSet("peer-ca"); {
 	case key && !cert, (cert || ca) && (s.PeerTLS.KeyStore == "" || s.PeerTLS.TrustStore == ""):
-		return cmdline.Usagef(c, "--peer-cert and --peer-ca go together, and --peer-key with them")
+		return cmdline.Usagef(c, "--peer-cert and --peer-ca must be used together, and --peer-key requires both")
 	}
 	if !c.IsSet("member") {
 		return nil
@@ -42,28 +42,28 @@ func (s *settings) memberFlags(c *cli.Context) error {
 		}
 		i, found := slices.BinarySearchFunc(s.Servers, m, func(a, b zoocfg.Server) int { return cmp.Compare(a.ID, b.ID) })
 		if found {
-			return cmdline.Usagef(c, "--member: %d is there twice: each member has its own number", m.ID)
+			return cmdline.Usagef(c, "--member: ID %d is used twice; each member needs its own ID", m.ID)
 		}
 		s.Servers = slices.Insert(s.Servers, i, m)
 	}
 	return nil
 }
 
-// several reports whether this server is one of an ensemble.
-func (s *settings) several(c *cli.Context) bool {
+// isEnsemble reports whether this server is a member of an ensemble.
+func (s *settings) isEnsemble(c *cli.Context) bool {
 	return len(s.Servers) > 1 || len(s.Servers) == 1 && !s.Standalone || c.IsSet("member")
 }
 
-// findSelf finds out which of the members this is, and what its line says.
+// findSelf determines this server's member ID and applies the settings from its server.N line.
 func (s *settings) findSelf(c *cli.Context) error {
-	if !s.several(c) {
+	if !s.isEnsemble(c) {
 		for _, flag := range []string{"id", "join", "peer-listen", "peer-cert"} {
 			if c.IsSet(flag) {
-				return cmdline.Usagef(c, "--%s goes with --member, or with server.N lines in --config", flag)
+				return cmdline.Usagef(c, "--%s requires --member, or server.N lines in --config", flag)
 			}
 		}
 		if !s.ownData(c) && s.DataDir != "" {
-			_, err := s.readID(false) // a single server needs none, but no nonsense either
+			_, err := s.readID(false) // a standalone server needs no myid file, but an invalid one is an error
 			return err
 		}
 		return nil
@@ -72,29 +72,29 @@ func (s *settings) findSelf(c *cli.Context) error {
 	switch {
 	case c.IsSet("id"):
 		s.id = c.Int("id")
-	case s.id != 0: // by the access file
+	case s.id != 0: // set from the access file
 	case s.DataDir != "":
 		s.id, err = s.readID(true)
 	default:
-		return cmdline.Usagef(c, "--member: which of the members is this one? Say it with --id N")
+		return cmdline.Usagef(c, "--member requires --id N to identify this server")
 	}
 	if err != nil {
 		return err
 	}
-	return s.takePart(c)
+	return s.applyMemberLine(c)
 }
 
-func (s *settings) takePart(c *cli.Context) error {
+func (s *settings) applyMemberLine(c *cli.Context) error {
 	if err := s.TakePart(s.from(), s.id); err != nil {
 		if c.IsSet("id") && c.IsSet("member") {
-			return cmdline.Usagef(c, "--id is %d, which is not one of the members: add --member %d=HOST:PORT, on all members alike", s.id, s.id)
+			return cmdline.Usagef(c, "--id %d is not one of the members; add --member %d=HOST:PORT on every member", s.id, s.id)
 		}
-		return badFile(err)
+		return configError(err)
 	}
 	return nil
 }
 
-// readID reads the file that says which of the servers this is.
+// readID reads this server's member ID from the myid file.
 func (s *settings) readID(needed bool) (int, error) {
 	name := filepath.Join(s.DataDir, "myid")
 	text, err := os.ReadFile(name)
@@ -102,23 +102,23 @@ func (s *settings) readID(needed bool) (int, error) {
 		if !needed {
 			return 0, nil
 		}
-		return 0, badFile(fmt.Errorf("%s lists %d servers, but there is no file %s to say which one this is: write its number there, or give it with --id", s.from(), len(s.Servers), name))
+		return 0, configError(fmt.Errorf("%s lists %d servers, but %s is missing; write this server's ID to that file, or pass --id", s.from(), len(s.Servers), name))
 	}
 	if err != nil {
-		return 0, badFile(err)
+		return 0, configError(err)
 	}
 	id, err := zoocfg.ParseID(name, text)
-	return id, badFile(err)
+	return id, configError(err)
 }
 
-// ensemble says with which others the server is to run.
+// ensemble returns the ensemble configuration. It is empty for a standalone server.
 func (s *settings) ensemble(c *cli.Context) (e zkserver.Ensemble, err error) {
-	if !s.several(c) {
+	if !s.isEnsemble(c) {
 		return e, nil
 	}
 	e.Number, e.Join, e.InitLimit, e.SyncLimit = s.id, c.Bool("join"), s.InitLimit, s.SyncLimit
 	if e.Join && len(s.Servers) < 2 {
-		return e, cmdline.Usagef(c, "--join: which servers run already? Name one of them with --member N=HOST:PORT, too")
+		return e, cmdline.Usagef(c, "--join also needs a running server: add --member N=HOST:PORT for one of them")
 	}
 	if e.TLS, err = s.peerTLS(c); err != nil {
 		return e, err
@@ -126,7 +126,7 @@ func (s *settings) ensemble(c *cli.Context) (e zkserver.Ensemble, err error) {
 	for _, m := range s.Servers {
 		a := m.Addresses[0]
 		if len(m.Addresses) > 1 {
-			s.Warnings = append(s.Warnings, zoocfg.Warning{File: s.from(), Key: fmt.Sprintf("server.%d", m.ID), Text: "has several addresses: the first one counts"})
+			s.Warnings = append(s.Warnings, zoocfg.Warning{File: s.from(), Key: fmt.Sprintf("server.%d", m.ID), Text: "has several addresses; only the first is used"})
 		}
 		member := zkserver.Member{Number: m.ID, Address: joinPort(a.Host, a.Port), ElectionPort: a.ElectionPort, Observer: m.Observer}
 		if m.ClientPort != 0 {
@@ -136,24 +136,24 @@ func (s *settings) ensemble(c *cli.Context) (e zkserver.Ensemble, err error) {
 		if m.ID == s.id {
 			e.Listen = s.peerListen(c, m)
 		}
-		if err := s.peersMayMeet(c, fmt.Sprintf("member %d", m.ID), a.Host); err != nil {
+		if err := s.checkPeerSecurity(c, fmt.Sprintf("member %d", m.ID), a.Host); err != nil {
 			return e, err
 		}
 	}
 	host, _, err := net.SplitHostPort(e.Listen)
 	if err != nil {
-		return e, cmdline.Usagef(c, "--peer-listen: %q is no address like 0.0.0.0:2888", e.Listen)
+		return e, cmdline.Usagef(c, "--peer-listen: %q is not an address such as 0.0.0.0:2888", e.Listen)
 	}
-	if !e.Join { // else these are not all
-		s.describeMembers()
+	if !e.Join { // with --join, the member list is incomplete
+		s.warnAboutMembers()
 	}
-	if !daemon.IsLoopback(host) && !s.peersKnown() && s.opens("members at "+e.Listen, true) {
+	if !daemon.IsLoopback(host) && !s.peersAuthenticated() && s.allowExposure("members at "+e.Listen, true) {
 		return e, nil
 	}
-	return e, s.peersMayMeet(c, "this member listens where", host)
+	return e, s.checkPeerSecurity(c, "this member's listen address", host)
 }
 
-// peerListen is where this member listens for the others.
+// peerListen returns the address on which this member listens for its peers.
 func (s *settings) peerListen(c *cli.Context, self zoocfg.Server) string {
 	own := self.Addresses[0]
 	switch {
@@ -165,9 +165,8 @@ func (s *settings) peerListen(c *cli.Context, self zoocfg.Server) string {
 	return joinPort(own.Host, own.Port)
 }
 
-// unreachable reports whether members on other machines could not connect to the address
-// that this one's own line has: it is the loopback's, by itself or because /etc/hosts has
-// the machine's name so.
+// unreachable reports whether this member's own address resolves only to loopback although some
+// peers are remote. That happens when /etc/hosts maps the machine's name to a loopback address.
 func (s *settings) unreachable(ctx context.Context, self zoocfg.Server) bool {
 	elsewhere := func(m zoocfg.Server) bool { return m.ID != self.ID && !daemon.IsLoopback(m.Addresses[0].Host) }
 	if !slices.ContainsFunc(s.Servers, elsewhere) {
@@ -179,8 +178,8 @@ func (s *settings) unreachable(ctx context.Context, self zoocfg.Server) bool {
 	return err == nil && !slices.ContainsFunc(addrs, func(a string) bool { return !daemon.IsLoopback(a) })
 }
 
-// describeMembers warns of what is not as it may be meant.
-func (s *settings) describeMembers() {
+// warnAboutMembers adds warnings about likely mistakes in the member list.
+func (s *settings) warnAboutMembers() {
 	warn := func(key, format string, args ...any) {
 		s.Warnings = append(s.Warnings, zoocfg.Warning{File: s.from(), Key: key, Text: fmt.Sprintf(format, args...)})
 	}
@@ -192,14 +191,14 @@ func (s *settings) describeMembers() {
 		observer = observer || m.ID == s.id && m.Observer
 	}
 	if voters%2 == 0 && voters > 0 {
-		warn(fmt.Sprintf("%d voters", voters), "survive the loss of %d, as %d would: an odd number is better", (voters-1)/2, voters-1)
+		warn(fmt.Sprintf("%d voters", voters), "tolerate %d failures, the same as %d would; use an odd number", (voters-1)/2, voters-1)
 	}
 	if s.PeerType == "observer" && !observer {
-		warn("peerType", "is observer, but server.%d is not: the line of the server counts, so add :observer to it", s.id)
+		warn("peerType", "is observer, but server.%d is not; the server line takes precedence, so add :observer to it", s.id)
 	}
 }
 
-// peerTLS says how members know each other.
+// peerTLS returns the TLS settings for connections between members.
 func (s *settings) peerTLS(c *cli.Context) (t zkserver.PeerTLS, err error) {
 	p := &s.PeerTLS
 	if !p.On && !p.Unify {
@@ -211,24 +210,24 @@ func (s *settings) peerTLS(c *cli.Context) (t zkserver.PeerTLS, err error) {
 	}
 	for _, file := range []string{t.Cert, t.CA} {
 		if err := zoocfg.Store(file); err != nil {
-			return t, badFile(err)
+			return t, configError(err)
 		}
 	}
 	return t, nil
 }
 
-// peersKnown reports whether all members show certificates.
-func (s *settings) peersKnown() bool { return s.PeerTLS.On && !s.PeerTLS.Unify }
+// peersAuthenticated reports whether all peers must present certificates.
+func (s *settings) peersAuthenticated() bool { return s.PeerTLS.On && !s.PeerTLS.Unify }
 
-// peersMayMeet holds the rule that members speak to each other on this machine
-// only, or over TLS, or by --insecure, or as a zoo.cfg says.
-func (s *settings) peersMayMeet(c *cli.Context, who, host string) error {
-	if daemon.IsLoopback(host) || c.Bool("insecure") || s.name != "" || s.peersKnown() {
+// checkPeerSecurity rejects a non-loopback peer address, unless peers use TLS, --insecure is set,
+// or the configuration comes from a zoo.cfg.
+func (s *settings) checkPeerSecurity(c *cli.Context, who, host string) error {
+	if daemon.IsLoopback(host) || c.Bool("insecure") || s.name != "" || s.peersAuthenticated() {
 		return nil
 	}
 	return &cmdline.Failure{
-		Err:  fmt.Errorf("%s: %s is on the network, and members would speak to each other there without TLS: who reaches that port may write anything", who, cmp.Or(host, "all addresses")),
+		Err:  fmt.Errorf("%s: %s is on the network, and members would communicate without TLS: anyone who reaches that port can modify all data", who, cmp.Or(host, "all addresses")),
 		Code: cmdline.ExitUsage,
-		Hint: "give each member a certificate with --peer-cert and --peer-ca, or sslQuorum=true and ssl.quorum.keyStore.location and trustStore.location, or add --insecure if the network is closed",
+		Hint: "give each member a certificate with --peer-cert and --peer-ca (or sslQuorum=true, ssl.quorum.keyStore.location and ssl.quorum.trustStore.location), or add --insecure on a trusted network",
 	}
 }

@@ -14,60 +14,62 @@ import (
 	"github.com/urfave/cli/v2"
 )
 
-// Flags open no address to other machines without TLS, unless --insecure is one of
-// them. A zoo.cfg may: it opens what it opens for Apache ZooKeeper, and one line says
-// who can reach what.
+// Flags never expose an address to other machines without TLS, unless --insecure is set. A zoo.cfg
+// exposes the same addresses as it would for Apache ZooKeeper, and the server prints one warning
+// that lists them.
 
-// danger is what an open address means.
-const danger = "anyone there can run commands on every worker"
+// danger describes the risk of an unauthenticated address.
+const danger = "anyone who connects can run commands on every worker"
 
-// An opening is an address that other machines can reach without a certificate.
-type opening struct {
+// An exposure is an address that other machines can reach without a certificate.
+type exposure struct {
 	what   string
-	writes bool // and write the data there
+	writes bool // whether data can be modified through this address
 }
 
-// opens notes an opening, and reports whether a zoo.cfg allows it.
-func (s *settings) opens(what string, writes bool) bool {
+// allowExposure reports whether a zoo.cfg is in use, which permits unauthenticated addresses. If
+// so, it records the address for the warning.
+func (s *settings) allowExposure(what string, writes bool) bool {
 	if s.name == "" {
 		return false
 	}
-	s.open = append(s.open, opening{what, writes})
+	s.exposures = append(s.exposures, exposure{what, writes})
 	return true
 }
 
-// openToClients reports whether other machines can write the data.
+// openToClients reports whether other machines can modify data without a certificate.
 func (s *settings) openToClients() bool {
-	return slices.ContainsFunc(s.open, func(o opening) bool { return o.writes })
+	return slices.ContainsFunc(s.exposures, func(o exposure) bool { return o.writes })
 }
 
-// sayOpen says who can reach the server, if that is more than this machine.
-func (s *settings) sayOpen() {
-	if len(s.open) == 0 {
+// warnExposures prints a warning that lists the unauthenticated addresses, if there are any.
+func (s *settings) warnExposures() {
+	if len(s.exposures) == 0 {
 		return
 	}
 	var all []string
-	for _, o := range s.open {
+	for _, o := range s.exposures {
 		all = append(all, o.what)
 	}
-	then := "anyone there can look into the tree"
+	then := "anyone who connects can read the tree"
 	if s.openToClients() {
 		then = danger
 	}
-	console.Notef("warning: %s: other machines need no certificate for %s: %s", s.name, strings.Join(all, ", "), then)
+	console.Notef("warning: %s: other machines can connect without a certificate to %s: %s", s.name, strings.Join(all, ", "), then)
 }
 
-// mayListen holds the rule for --listen.
-func (s *settings) mayListen(c *cli.Context, addr string) error {
+// checkListen applies the exposure rule to --listen.
+func (s *settings) checkListen(c *cli.Context, addr string) error {
 	host, _, err := net.SplitHostPort(addr)
-	if err == nil && !daemon.IsLoopback(host) && s.opens("clients' port "+addr, true) {
+	if err == nil && !daemon.IsLoopback(host) && s.allowExposure("clients' port "+addr, true) {
 		return nil
 	}
 	return daemon.CheckListen(c, addr, danger)
 }
 
-// mayOpen holds the rule for the address of a key.
-func (s *settings) mayOpen(c *cli.Context, host, key string, port int, closed string) error {
+// checkConfiguredAddr applies the exposure rule to an address that comes from a zoo.cfg key. closed
+// is the setting to suggest instead.
+func (s *settings) checkConfiguredAddr(c *cli.Context, host, key string, port int, closed string) error {
 	if daemon.IsLoopback(host) {
 		return nil
 	}
@@ -76,39 +78,39 @@ func (s *settings) mayOpen(c *cli.Context, host, key string, port int, closed st
 		where = "all addresses"
 	}
 	switch {
-	case s.opens(fmt.Sprintf("%s %d on %s", key, port, where), true):
+	case s.allowExposure(fmt.Sprintf("%s %d on %s", key, port, where), true):
 		return nil
 	case !c.Bool("insecure"):
 		return &cmdline.Failure{
-			Err:  fmt.Errorf("%s: %s %d on %s can be reached from other machines, and there is neither TLS nor authentication: %s", s.from(), key, port, where, danger),
+			Err:  fmt.Errorf("%s: %s %d on %s is reachable from other machines without TLS or authentication: %s", s.from(), key, port, where, danger),
 			Code: cmdline.ExitUsage,
-			Hint: "set " + closed + ", or add --insecure if the network is closed",
+			Hint: "set " + closed + ", or add --insecure on a trusted network",
 		}
 	}
-	console.Notef("WARNING: %s %d on %s can be reached from other machines, without TLS or authentication: %s", key, port, where, danger)
+	console.Notef("WARNING: %s %d on %s is reachable from other machines without TLS or authentication: %s", key, port, where, danger)
 	return nil
 }
 
 func joinPort(host string, port int) string { return net.JoinHostPort(host, strconv.Itoa(port)) }
 
-// operatorAddr is an address for operators. When the key has none, Apache ZooKeeper
-// takes all addresses. Here that is so if other machines can reach more than that
-// anyway, or with --insecure; else it is this machine.
+// operatorAddr returns the address of the AdminServer or the metrics endpoint. If no host is
+// configured, Apache ZooKeeper listens on all interfaces. mw does the same only with --insecure or
+// if the client port is already exposed; otherwise it listens on loopback.
 func (s *settings) operatorAddr(c *cli.Context, what, key, host string, port int) (string, error) {
 	if host == "" && !c.Bool("insecure") && !s.openToClients() {
 		host = "127.0.0.1"
 	}
 	addr := joinPort(host, port)
-	return addr, s.openToOperators(c, s.from()+": "+key, what+" at "+addr, host)
+	return addr, s.checkAdminAddr(c, s.from()+": "+key, what+" at "+addr, host)
 }
 
-func (s *settings) openToOperators(c *cli.Context, given, what, host string) error {
-	if daemon.IsLoopback(host) || s.opens(what, false) || c.Bool("insecure") || s.access != nil && s.access.closed {
+func (s *settings) checkAdminAddr(c *cli.Context, given, what, host string) error {
+	if daemon.IsLoopback(host) || s.allowExposure(what, false) || c.Bool("insecure") || s.access != nil && s.access.closed {
 		return nil
 	}
 	return &cmdline.Failure{
-		Err:  errors.New(given + " can be reached from other machines, which may look into the tree and reset counts there"),
+		Err:  errors.New(given + " is reachable from other machines, which could read the tree and reset statistics"),
 		Code: cmdline.ExitUsage,
-		Hint: "use 127.0.0.1, or add --insecure if the network is closed",
+		Hint: "use 127.0.0.1, or add --insecure on a trusted network",
 	}
 }

@@ -16,11 +16,11 @@ import (
 	"github.com/urfave/cli/v2"
 )
 
-// configure gives the configuration that a command line of "mw server" makes.
+// configure returns the configuration that "mw server" builds from args.
 func configure(t *testing.T, args ...string) (cfg zkserver.Config, err error) {
 	t.Helper()
 	if os.Getenv("MW_ACCESS") == "" {
-		t.Setenv("MW_ACCESS", "none") // and not the developer's own
+		t.Setenv("MW_ACCESS", "none") // ignore the developer's own access file
 	}
 	app := cmdline.NewApp(cmdline.Program{}, ServerCommand())
 	for _, c := range app.Commands {
@@ -37,7 +37,7 @@ func configure(t *testing.T, args ...string) (cfg zkserver.Config, err error) {
 	return cfg, err
 }
 
-func TestAServerWithoutFlagsHasTheDefaultsOfMw(t *testing.T) {
+func TestDefaultConfig(t *testing.T) {
 	dir := t.TempDir()
 	got, err := configure(t, "--data", dir)
 	if err != nil {
@@ -53,7 +53,7 @@ func TestAServerWithoutFlagsHasTheDefaultsOfMw(t *testing.T) {
 	}
 }
 
-func TestAZooCfgBecomesAConfiguration(t *testing.T) {
+func TestConfigFromZooCfg(t *testing.T) {
 	dir := t.TempDir()
 	file := filepath.Join(dir, "zoo.cfg")
 	text := "dataDir=" + dir + `
@@ -98,7 +98,7 @@ metricsProvider.className=PrometheusMetricsProvider
 	}
 }
 
-func TestLinearizableReadsAreAskedForByFileVariableOrFlag(t *testing.T) {
+func TestLinearizableReadsPrecedence(t *testing.T) {
 	file := filepath.Join(t.TempDir(), "zoo.cfg")
 	text := "clientPort=2182\nclientPortAddress=127.0.0.1\ndataDir=" + filepath.Dir(file) + "\nlinearizableReads=true\n"
 	if err := os.WriteFile(file, []byte(text), 0o600); err != nil {
@@ -150,11 +150,11 @@ func TestTLSByFlags(t *testing.T) {
 		want string
 		args []string
 	}{
-		{"clients need no certificate there", []string{"--tls-listen", ":2281", "--tls-cert", "s.pem"}},
+		{"does not require client certificates", []string{"--tls-listen", ":2281", "--tls-cert", "s.pem"}},
 		{"--tls-listen needs --tls-cert", []string{"--tls-listen", ":2281"}},
-		{"go with --tls-listen", []string{"--tls-cert", "s.pem"}},
+		{"require --tls-listen", []string{"--tls-cert", "s.pem"}},
 		{"s.jks is no PEM file", []string{"--tls-listen", ":2281", "--tls-cert", "s.jks"}},
-		{`"NULL" is not known`, []string{"--tls-listen", "127.0.0.1:0", "--tls-cert", "s.pem", "--set", "ssl.ciphersuites=NULL"}},
+		{`"NULL" is unknown`, []string{"--tls-listen", "127.0.0.1:0", "--tls-cert", "s.pem", "--set", "ssl.ciphersuites=NULL"}},
 	}
 	for _, tt := range tests {
 		if _, err := configure(t, append(tt.args, data)...); err == nil || !strings.Contains(err.Error(), tt.want) || cmdline.ExitCode(err) != cmdline.ExitUsage {
@@ -163,7 +163,7 @@ func TestTLSByFlags(t *testing.T) {
 	}
 }
 
-func TestKeysWithoutAFileSayWhereTheServerIsAndItsData(t *testing.T) {
+func TestSetConfiguresPortAndDataDir(t *testing.T) {
 	dir, own := t.TempDir(), t.TempDir()
 	t.Setenv("MW_DATA", own)
 	tests := []struct {
@@ -173,9 +173,9 @@ func TestKeysWithoutAFileSayWhereTheServerIsAndItsData(t *testing.T) {
 	}{
 		{"nothing", nil, "127.0.0.1:2181", filepath.Join(own, "server")},
 		{"port", []string{"--set", "clientPort=2300"}, "127.0.0.1:2300", filepath.Join(own, "server")},
-		{"flags beat it", []string{"--set", "clientPort=2300", "--listen", "127.0.0.1:2400"}, "127.0.0.1:2400", filepath.Join(own, "server")},
+		{"--listen overrides the port", []string{"--set", "clientPort=2300", "--listen", "127.0.0.1:2400"}, "127.0.0.1:2400", filepath.Join(own, "server")},
 		{"data", []string{"--set", "dataDir=" + dir}, "127.0.0.1:2181", filepath.Join(dir, "mw")},
-		{"the flag beats it", []string{"--set", "dataDir=" + dir, "--data", own}, "127.0.0.1:2181", own},
+		{"--data overrides dataDir", []string{"--set", "dataDir=" + dir, "--data", own}, "127.0.0.1:2181", own},
 		{"port beside TLS", []string{"--set", "clientPort=2300", "--tls-listen", "127.0.0.1:2281", "--tls-cert", "s.pem"}, "127.0.0.1:2300", filepath.Join(own, "server")},
 	}
 	for _, tt := range tests {
@@ -189,14 +189,14 @@ func TestKeysWithoutAFileSayWhereTheServerIsAndItsData(t *testing.T) {
 	}
 }
 
-func TestErrorsAboutKeysWithoutAFileNameTheFlag(t *testing.T) {
+func TestSetErrorsNameTheFlag(t *testing.T) {
 	data := "--data=" + t.TempDir()
 	tests := []struct {
 		want string
 		args []string
 	}{
-		{"--set: admin.serverAddress can be reached", []string{"--set", "admin.enableServer=true", "--set", "admin.serverAddress=0.0.0.0"}},
-		{"--set: clientPort 2181 on 0.0.0.0 can be reached", []string{"--set", "clientPortAddress=0.0.0.0"}},
+		{"--set: admin.serverAddress is reachable", []string{"--set", "admin.enableServer=true", "--set", "admin.serverAddress=0.0.0.0"}},
+		{"--set: clientPort 2181 on 0.0.0.0 is reachable", []string{"--set", "clientPortAddress=0.0.0.0"}},
 		{"--set: ssl.ciphersuites: ", []string{"--tls-listen", "127.0.0.1:0", "--tls-cert", "s.pem", "--set", "ssl.ciphersuites=NULL"}},
 		{"--set: secureClientPort is set, but no certificate", []string{"--set", "secureClientPort=2281"}},
 	}
@@ -207,7 +207,7 @@ func TestErrorsAboutKeysWithoutAFileNameTheFlag(t *testing.T) {
 	}
 }
 
-func TestObserversOfFlagsAndOfAZooCfgHaveNoVote(t *testing.T) {
+func TestObserverConfig(t *testing.T) {
 	dir := t.TempDir()
 	file := filepath.Join(dir, "zoo.cfg")
 	text := "dataDir=" + dir + "\nclientPort=2181\nclientPortAddress=127.0.0.1\nserver.1=127.0.0.1:1:2\nserver.2=127.0.0.1:3:4:observer;2182\n"
@@ -228,7 +228,7 @@ func TestObserversOfFlagsAndOfAZooCfgHaveNoVote(t *testing.T) {
 	}
 }
 
-func TestAZooCfgOpensWhatItOpensForApacheZooKeeper(t *testing.T) {
+func TestZooCfgExposesSameAddressesAsApache(t *testing.T) {
 	tests := []struct {
 		name, text             string
 		args                   []string
@@ -262,9 +262,9 @@ func TestAZooCfgOpensWhatItOpensForApacheZooKeeper(t *testing.T) {
 	}
 }
 
-// With an empty variable for --data, or --data "$UNSET", a server used to start with an empty tree in a new
-// place, beside the daemon.DataDir of its zoo.cfg.
-func TestAnEmptyVariableLeavesTheDataWhereItWas(t *testing.T) {
+// An empty MW_SERVER_DATA or --data "$UNSET" must not make the server ignore its dataDir and start
+// with an empty tree elsewhere.
+func TestEmptyDataFlagKeepsDataDir(t *testing.T) {
 	dir := t.TempDir()
 	file := filepath.Join(dir, "zoo.cfg")
 	if err := os.WriteFile(file, []byte("dataDir="+dir+"\nclientPort=2181\nclientPortAddress=127.0.0.1\nadmin.enableServer=false\n"), 0o600); err != nil {

@@ -15,20 +15,19 @@ import (
 	"github.com/urfave/cli/v2"
 )
 
-// settings are what the server is told: by a zoo.cfg or, without one, by the
-// defaults of mw, and then by flags.
+// settings is the server's merged configuration: a zoo.cfg or mw's defaults, overridden by flags.
 type settings struct {
 	zoocfg.Config
-	name string // of the file; "" without one
-	text string // of the file
-	keys bool   // keys were given by --set
-	id   int    // of this server, if there are others
-	open []opening
+	name      string // the path of the zoo.cfg, or ""
+	text      string // the contents of the zoo.cfg
+	keys      bool   // true if --set was used
+	id        int    // this server's member ID in an ensemble
+	exposures []exposure
 
-	access *accessList // nil without one, and with a zoo.cfg, which says everything itself
+	access *serverAccess // nil if there is no access file or a zoo.cfg is used
 }
 
-// serverSettings reads the file and the flags that stand for keys of it.
+// serverSettings reads the zoo.cfg and applies the flags that correspond to its keys.
 func serverSettings(c *cli.Context) (*settings, error) {
 	s := &settings{name: c.String("config"), keys: len(c.StringSlice("set")) > 0}
 	var err error
@@ -40,15 +39,15 @@ func serverSettings(c *cli.Context) (*settings, error) {
 		s.Admin.Enabled, s.TTLNodes = false, true
 	}
 	if err != nil {
-		return nil, badFile(err)
+		return nil, configError(err)
 	}
 	for _, one := range c.StringSlice("set") {
 		key, value, ok := strings.Cut(one, "=")
 		if !ok || key == "" {
-			return nil, cmdline.Usagef(c, "--set: %q is not KEY=VALUE", one)
+			return nil, cmdline.Usagef(c, "--set: %q must have the form KEY=VALUE", one)
 		}
 		if err := s.Set("--set", key, value); err != nil {
-			return nil, badFile(err)
+			return nil, configError(err)
 		}
 	}
 	if c.IsSet("words") {
@@ -56,7 +55,7 @@ func serverSettings(c *cli.Context) (*settings, error) {
 			return nil, err
 		}
 	} else if s.name != "" {
-		// Apache ZooKeeper answers them whatever the list says: its programs need them.
+		// Apache ZooKeeper always allows these words, because its own scripts need them.
 		s.Words = append(s.Words, "srvr")
 		if s.ReadOnly {
 			s.Words = append(s.Words, "isro")
@@ -76,19 +75,19 @@ func serverSettings(c *cli.Context) (*settings, error) {
 		}
 	}
 	if s.name == "" && !s.Given("ssl.clientAuth") && s.TLS.TrustStore == "" {
-		s.TLS.ClientAuth = "none" // by flags, a CA is what asks for certificates
+		s.TLS.ClientAuth = "none" // without a zoo.cfg, only --tls-ca enables client certificates
 	}
 	if err := s.memberFlags(c); err != nil {
 		return nil, err
 	}
 	if err := s.check(c); err != nil {
-		s.warn() // a key that is missing may be there, misspelt
+		s.warn() // the warnings may reveal that a missing key is only misspelled
 		return nil, err
 	}
 	return s, nil
 }
 
-// submitcmd.readFile reads the zoo.cfg and what it refers to.
+// readFile reads the zoo.cfg and its dynamic configuration file.
 func (s *settings) readFile() error {
 	text, err := os.ReadFile(s.name)
 	if err != nil {
@@ -107,7 +106,7 @@ func (s *settings) readFile() error {
 	return s.ParseServers(s.DynamicFile, text)
 }
 
-// check says what is missing or wrong with all that was given.
+// check validates the merged settings.
 func (s *settings) check(c *cli.Context) error {
 	if err := s.findSelf(c); err != nil {
 		return err
@@ -116,26 +115,26 @@ func (s *settings) check(c *cli.Context) error {
 		s.ClientPort = 2181
 	}
 	if s.ownData(c) && s.DataDir == "" {
-		s.DataDir = "-" // which nobody reads
+		s.DataDir = "-" // a placeholder that passes validation and is never used
 	}
 	if err := s.Check(s.from()); err != nil {
-		return badFile(err)
+		return configError(err)
 	}
 	for _, file := range []string{s.TLS.KeyStore, s.TLS.TrustStore} {
 		if err := zoocfg.Store(file); err != nil {
-			return badFile(err)
+			return configError(err)
 		}
 	}
 	return nil
 }
 
-// ownData reports whether the data is where --data or mw's own default says, and
-// not where a daemon.DataDir does.
+// ownData reports whether the data directory comes from --data or mw's default, rather than from
+// the dataDir key.
 func (s *settings) ownData(c *cli.Context) bool {
 	return c.String("data") != "" || s.name == "" && !s.Given("dataDir") && !s.Given("dataLogDir")
 }
 
-// from is where the keys come from, for errors that name no line.
+// from names the source of the settings, for error messages that have no line number.
 func (s *settings) from() string {
 	switch {
 	case s.name != "":
@@ -148,15 +147,16 @@ func (s *settings) from() string {
 	return "flags"
 }
 
-// warn names the keys without effect.
+// warn prints the collected warnings, such as keys that have no effect.
 func (s *settings) warn() {
 	for _, w := range s.Warnings {
 		console.Notef("warning: %s", w)
 	}
 }
 
-// badFile is an error in a configuration.
-func badFile(err error) error {
+// configError gives a configuration error the usage exit code. Permission errors keep their own
+// code.
+func configError(err error) error {
 	if err == nil {
 		return nil
 	}
@@ -166,8 +166,8 @@ func badFile(err error) error {
 	return &cmdline.Failure{Err: err, Code: cmdline.ExitUsage}
 }
 
-// zooData is where the data of a server with a zoo.cfg is: in a folder of its
-// own, so that Apache ZooKeeper's version-2 beside it stays as it is.
+// zooData returns the data directory of a server that has a dataDir. It is a separate subdirectory,
+// so that Apache ZooKeeper's version-2 directory stays untouched.
 func (s *settings) zooData() (string, error) {
 	logs := s.DataLogDir
 	if logs == "" {
@@ -176,7 +176,7 @@ func (s *settings) zooData() (string, error) {
 	if s.NoCreate {
 		for _, dir := range []string{s.DataDir, logs} {
 			if _, err := os.Stat(dir); err != nil {
-				return "", badFile(fmt.Errorf("%s: dataDir: %w, and datadir.autocreate=false forbids to make it", s.from(), err))
+				return "", configError(fmt.Errorf("%s: dataDir: %w, and datadir.autocreate=false prevents creating it", s.from(), err))
 			}
 		}
 	}
@@ -186,9 +186,9 @@ func (s *settings) zooData() (string, error) {
 		return "", err
 	}
 	if logs != s.DataDir {
-		s.Warnings = append(s.Warnings, zoocfg.Warning{File: s.from(), Key: "dataLogDir", Text: "has snapshots as well as the log, in " + dir + "; dataDir has myid alone"})
+		s.Warnings = append(s.Warnings, zoocfg.Warning{File: s.from(), Key: "dataLogDir", Text: "holds both the log and the snapshots, in " + dir + "; dataDir holds only myid"})
 	}
-	if err := s.sameData(dir); err != nil {
+	if err := s.checkDataLocation(dir); err != nil {
 		return "", err
 	}
 	if exists(filepath.Join(dir, "IDENTITY")) {
@@ -197,7 +197,7 @@ func (s *settings) zooData() (string, error) {
 	for _, of := range []string{s.DataDir, logs} {
 		if hasApacheData(filepath.Join(of, "version-2")) {
 			return "", &cmdline.Failure{
-				Err:  fmt.Errorf("%s has the data of Apache ZooKeeper, and %s has none of ours yet", filepath.Join(of, "version-2"), dir),
+				Err:  fmt.Errorf("%s contains Apache ZooKeeper's data, which has not been imported into %s", filepath.Join(of, "version-2"), dir),
 				Code: cmdline.ExitUsage,
 				Hint: importHint(s.DataDir, logs, dir),
 			}
@@ -206,29 +206,30 @@ func (s *settings) zooData() (string, error) {
 	return dir, nil
 }
 
-// DataFolder is ours in the daemon.DataDir of a zoo.cfg.
+// DataFolder is the name of mw's subdirectory in the dataDir of a zoo.cfg.
 const DataFolder = "mw"
 
-// whereFile is in daemon.DataDir when the data is elsewhere, and says where: a dataLogDir
-// that is changed must not make a server forget its data.
+// whereFile is a file in dataDir that records the data's location if dataLogDir moved it. It keeps
+// a server from starting empty after dataLogDir is changed.
 const whereFile = "mw.where"
 
-// sameData refuses to start with other data than before, and notes where it is.
-func (s *settings) sameData(dir string) error {
+// checkDataLocation fails if the data directory differs from the previous start, and records the
+// directory for the next start.
+func (s *settings) checkDataLocation(dir string) error {
 	note := filepath.Join(s.DataDir, whereFile)
 	at, err := os.ReadFile(note)
 	before := strings.TrimSpace(string(at))
 	if errors.Is(err, fs.ErrNotExist) {
 		before, err = filepath.Abs(filepath.Join(s.DataDir, DataFolder))
 		if err == nil && !exists(filepath.Join(before, "IDENTITY")) {
-			before = dir // nowhere yet
+			before = dir // there is no data yet
 		}
 	}
 	if err != nil {
 		return err
 	}
 	if before != dir {
-		return badFile(fmt.Errorf("%s: the data is in %s, but dataLogDir says %s: set it back, or move the folder there and remove %s", s.from(), before, dir, note))
+		return configError(fmt.Errorf("%s: the data is in %s, but dataLogDir points to %s; restore the setting, or move the directory and remove %s", s.from(), before, dir, note))
 	}
 	if within, err := filepath.Abs(filepath.Join(s.DataDir, DataFolder)); err != nil || within == dir {
 		return err
@@ -239,7 +240,7 @@ func (s *settings) sameData(dir string) error {
 	return os.WriteFile(note, []byte(dir+"\n"), 0o600)
 }
 
-// hasApacheData reports whether a version-2 folder has snapshots or logs.
+// hasApacheData reports whether a version-2 directory contains snapshots or logs.
 func hasApacheData(dir string) bool {
 	entries, err := os.ReadDir(dir)
 	if err != nil {
@@ -258,7 +259,7 @@ func importHint(data, logs, dir string) string {
 	if logs != data {
 		from = "--log-dir " + logs + " "
 	}
-	return fmt.Sprintf("mw server import --data %s %s%s brings it along; or set dataDir to a new directory", dir, from, data)
+	return fmt.Sprintf("import it with mw server import --data %s %s%s, or set dataDir to a new directory", dir, from, data)
 }
 
 func exists(name string) bool {

@@ -27,31 +27,31 @@ import (
 func DoctorCommand() *cli.Command {
 	return &cli.Command{
 		Name:      "doctor",
-		Usage:     "say what is wrong with the queue, or will be",
+		Usage:     "diagnose problems with the cluster",
 		UsageText: "mw doctor [flags]",
-		Description: `Asks the servers, the active master and the workers, and looks at this machine.
-Says what is wrong or at risk, the most urgent first, and what to do about it.
-It changes nothing.
+		Description: `Checks the servers, the active master, the workers and this machine. Prints
+problems and risks, most urgent first, each with a remedy. Changes nothing.
 
-Each line begins with the name of the check that found it. --verbose also lists
-those that found nothing.
+Each line starts with the name of its check. --verbose also lists the checks
+that passed.
 
-Exits 0 if nothing is wrong, 1 if something is, 69 if no server lets it in.
+Exits with 0 if there are no findings, 1 if there are findings, and 69 if it
+cannot connect to any server.
 
 Examples:
    mw doctor
-   mw doctor --ignore members,standby     where one of each is enough
+   mw doctor --ignore members,standby     accept a single server and master
    mw doctor -o json | jq -r '.findings[].text'`,
 		Flags: append([]cli.Flag{
-			&cli.StringSliceFlag{Name: "ignore", Usage: "leave out what the check `NAME` finds; repeatable, or separated by commas"},
-			&cli.BoolFlag{Name: "verbose", Aliases: []string{"v"}, Usage: "also list the checks that found nothing, and those that could not look"},
+			&cli.StringSliceFlag{Name: "ignore", Usage: "ignore the findings of the check `NAME`; repeatable or comma-separated"},
+			&cli.BoolFlag{Name: "verbose", Aliases: []string{"v"}, Usage: "also list the checks that passed or could not run"},
 		}, cmdline.GlobalFlags()...),
 		Action: runDoctor,
 	}
 }
 
-// doctorTime bounds how long the doctor looks, whoever does not answer.
-const doctorTime = 15 * time.Second
+// doctorTimeout bounds the whole diagnosis, even if some processes do not respond.
+const doctorTimeout = 15 * time.Second
 
 func runDoctor(c *cli.Context) error {
 	if err := cmp.Or(cmdline.NoArguments(c), cmdline.CheckOutput(c)); err != nil {
@@ -61,7 +61,7 @@ func runDoctor(c *cli.Context) error {
 	if err != nil {
 		return err
 	}
-	ctx, cancel := context.WithTimeout(c.Context, doctorTime)
+	ctx, cancel := context.WithTimeout(c.Context, doctorTimeout)
 	defer cancel()
 	cfg, err := doctorConfig(ctx, c)
 	if err != nil {
@@ -74,7 +74,7 @@ func runDoctor(c *cli.Context) error {
 	report := doctor.Examine(facts)
 	report.Findings = slices.DeleteFunc(report.Findings, func(f doctor.Finding) bool { return slices.Contains(ignored, f.Check) })
 	for i, f := range report.Findings {
-		report.Findings[i].Text = cmdline.ErrorText(errors.New(f.Text)) // some end with an error
+		report.Findings[i].Text = cmdline.ErrorText(errors.New(f.Text)) // a finding may end with a wrapped error
 	}
 	if err := printDoctor(c, report); err != nil {
 		return err
@@ -88,7 +88,8 @@ func runDoctor(c *cli.Context) error {
 	return nil
 }
 
-// doctorConfig asks the servers what they are, if there is nothing wrong with the file that lets us in.
+// doctorConfig collects the doctor's inputs. It queries the servers only if the access file is
+// usable.
 func doctorConfig(ctx context.Context, c *cli.Context) (doctor.Config, error) {
 	key, isAccess := connect.KeyFile(c)
 	cfg := doctor.Config{Keys: slices.Compact(slices.Sorted(slices.Values(append(keyPlaces(), key)))), Access: isAccess}
@@ -101,16 +102,16 @@ func doctorConfig(ctx context.Context, c *cli.Context) (doctor.Config, error) {
 		return cfg, err
 	}
 	if cmdline.Global(c, "session-timeout") == "" {
-		at.SessionTimeout = coordinator.LongTimeout // as masters and workers ask for
+		at.SessionTimeout = coordinator.LongTimeout // the timeout that masters and workers request
 	}
-	if at.ConnectTimeout, err = cmdline.GlobalDuration(c, "connect-timeout", statusTime); err != nil {
+	if at.ConnectTimeout, err = cmdline.GlobalDuration(c, "connect-timeout", statusTimeout); err != nil {
 		return cfg, err
 	}
-	cfg.Coordinator, cfg.Servers, cfg.Encrypted = at, askForDoctor(ctx, at), connect.UsesTLS(c)
+	cfg.Coordinator, cfg.Servers, cfg.Encrypted = at, queryServersForDoctor(ctx, at), connect.UsesTLS(c)
 	return cfg, nil
 }
 
-// readIgnored returns the checks of --ignore.
+// readIgnored parses and validates the check names in --ignore.
 func readIgnored(c *cli.Context) (ignored []string, err error) {
 	var names []string
 	for _, check := range doctor.Checks() {
@@ -119,7 +120,7 @@ func readIgnored(c *cli.Context) (ignored []string, err error) {
 	for _, list := range c.StringSlice("ignore") {
 		for name := range strings.SplitSeq(list, ",") {
 			if !slices.Contains(names, name) {
-				return nil, cmdline.Usagef(c, "--ignore: there is no check %q, but %s", name, strings.Join(names, ", "))
+				return nil, cmdline.Usagef(c, "--ignore: unknown check %q; the checks are %s", name, strings.Join(names, ", "))
 			}
 			ignored = append(ignored, name)
 		}
@@ -127,14 +128,14 @@ func readIgnored(c *cli.Context) (ignored []string, err error) {
 	return ignored, nil
 }
 
-// askForDoctor asks the servers what they are.
-func askForDoctor(ctx context.Context, cfg coordinator.Config) []doctor.Server {
+// queryServersForDoctor queries the status of every server and converts it to the doctor's form.
+func queryServersForDoctor(ctx context.Context, cfg coordinator.Config) []doctor.Server {
 	dial := connect.Dialer(cfg.Dial)
 	if dial == nil {
 		dial = new(net.Dialer).DialContext
 	}
 	var servers []doctor.Server
-	for _, m := range askAll(ctx, dial, cfg.Servers).Servers {
+	for _, m := range queryAll(ctx, dial, cfg.Servers).Servers {
 		s := doctor.Server{Addr: m.Server, SameAs: m.SameAs, Err: m.err}
 		s.At, _ = netip.ParseAddrPort(m.at)
 		switch {
@@ -143,7 +144,7 @@ func askForDoctor(ctx context.Context, cfg coordinator.Config) []doctor.Server {
 			if m.Behind != nil {
 				s.Behind = *m.Behind
 			}
-		case errors.Is(m.err, errMute): // it serves
+		case errors.Is(m.err, errSrvrDisabled): // the server is running; it only has srvr disabled
 			s.Err = nil
 		case errors.Is(m.err, errNotServing):
 			s.Err = doctor.ErrNotReady
@@ -157,11 +158,11 @@ func askForDoctor(ctx context.Context, cfg coordinator.Config) []doctor.Server {
 	return servers
 }
 
-// reportJSON is a report as JSON shows it. Fields are only ever added.
+// reportJSON is the JSON form of a report. Released fields must stay.
 type reportJSON struct {
 	Findings []doctor.Finding `json:"findings"`
-	Good     []doctor.Check   `json:"good"`    // what found nothing
-	Unknown  []doctor.Check   `json:"unknown"` // what could not look
+	Good     []doctor.Check   `json:"good"`    // the checks that passed
+	Unknown  []doctor.Check   `json:"unknown"` // the checks that could not run
 }
 
 func printDoctor(c *cli.Context, r doctor.Report) error {
@@ -187,10 +188,12 @@ func printDoctor(c *cli.Context, r doctor.Report) error {
 	return err
 }
 
-// maxAlike is how many findings of one check the text has: a hundred workers may have been started alike.
-const maxAlike = 5
+// maxPerCheck limits the findings that are printed per check, because a hundred workers may have
+// the same problem.
+const maxPerCheck = 5
 
-// reportText is the findings of a report for people, in lines of that width; 0: of any.
+// reportText formats the findings as text, wrapped to width columns. A width of 0 disables
+// wrapping.
 func reportText(r doctor.Report, verbose bool, width int) string {
 	column := 0
 	for _, check := range doctor.Checks() {
@@ -208,14 +211,14 @@ func reportText(r doctor.Report, verbose bool, width int) string {
 		}
 		b.WriteString(line + "\n")
 	}
-	alike := make(map[string]int) // by check
+	perCheck := make(map[string]int) // the number of findings per check
 	for i, f := range r.Findings {
-		if alike[f.Check]++; alike[f.Check] <= maxAlike {
+		if perCheck[f.Check]++; perCheck[f.Check] <= maxPerCheck {
 			row(f.Check, f.Text)
 			row("", "→ "+f.Do)
 		}
-		if last := i+1 == len(r.Findings) || r.Findings[i+1].Check != f.Check; last && alike[f.Check] > maxAlike {
-			row(f.Check, fmt.Sprintf("… %d more like these (-o json)", alike[f.Check]-maxAlike))
+		if last := i+1 == len(r.Findings) || r.Findings[i+1].Check != f.Check; last && perCheck[f.Check] > maxPerCheck {
+			row(f.Check, fmt.Sprintf("… %d more like these (-o json)", perCheck[f.Check]-maxPerCheck))
 		}
 	}
 	if verbose {
@@ -223,13 +226,13 @@ func reportText(r doctor.Report, verbose bool, width int) string {
 			row(check.Name, "good: "+check.Text)
 		}
 		for _, check := range r.Unknown {
-			row(check.Name, "not known whether "+check.Text)
+			row(check.Name, "could not check whether "+check.Text)
 		}
 	}
 	return b.String()
 }
 
-// summaryText counts, and names who was asked.
+// summaryText returns the summary line with the counts and the servers that were checked.
 func summaryText(r doctor.Report, servers string) string {
 	count := func(n int, what string) string {
 		if n != 1 {
@@ -237,18 +240,19 @@ func summaryText(r doctor.Report, servers string) string {
 		}
 		return fmt.Sprint(n, " ", what)
 	}
-	text := "nothing is wrong"
-	if n := len(r.Findings); n > 0 || len(r.Unknown) > len(r.Good) { // that one was ignored
+	text := "no problems found"
+	// if most checks could not run, do not claim that all is well.
+	if n := len(r.Findings); n > 0 || len(r.Unknown) > len(r.Good) {
 		text = count(n, "finding")
 	}
-	text += fmt.Sprintf(" at %s: %s found nothing", servers, count(len(r.Good), "check"))
+	text += fmt.Sprintf(" at %s: %s passed", servers, count(len(r.Good), "check"))
 	if n := len(r.Unknown); n > 0 {
-		text += fmt.Sprintf(", %d could not look", n)
+		text += fmt.Sprintf(", %d could not run", n)
 	}
 	return text
 }
 
-// keyPlaces are the files of this machine that may have keys, beside that.
+// keyPlaces returns the default locations of files that contain private keys.
 func keyPlaces() []string {
 	places := []string{"/etc/mw/access"}
 	if dir := access.ConfigDir(); dir != "" {

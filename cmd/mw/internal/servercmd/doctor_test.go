@@ -7,14 +7,14 @@ import (
 	"github.com/mwqueue/mw/doctor"
 )
 
-func TestAHundredWorkersAlikeTakeFewLines(t *testing.T) {
+func TestRepeatedFindingsAreCollapsed(t *testing.T) {
 	var r doctor.Report
 	for range 100 {
 		r.Findings = append(r.Findings, doctor.Finding{Check: "files", Text: "w may open only 3", Do: "ulimit -n"})
 	}
 	r.Findings = append(r.Findings, doctor.Finding{Check: "paused", Text: "queue a is paused", Do: "mw queue resume a"})
 	text := reportText(r, false, 0)
-	if n := strings.Count(text, "\n"); n != 2*maxAlike+1+2 || !strings.Contains(text, "… 95 more like these (-o json)\npaused ") {
+	if n := strings.Count(text, "\n"); n != 2*maxPerCheck+1+2 || !strings.Contains(text, "… 95 more like these (-o json)\npaused ") {
 		t.Errorf("%d lines:\n%s", n, text)
 	}
 }

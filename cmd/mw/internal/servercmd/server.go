@@ -31,7 +31,7 @@ import (
 func ServerCommand() *cli.Command {
 	return &cli.Command{
 		Name:        "server",
-		Usage:       "run the coordination server, which is compatible with ZooKeeper",
+		Usage:       "run the ZooKeeper-compatible coordination server",
 		UsageText:   "mw server [flags]\n   mw server --config zoo.cfg [flags]\n   mw server --id N --member 1=HOST:PORT --member 2=HOST:PORT … [flags]",
 		Description: serverDescription,
 		Flags:       serverFlags(),
@@ -48,75 +48,74 @@ func ServerCommand() *cli.Command {
 	}
 }
 
-const serverDescription = `Serves mw and any ZooKeeper client. Prints its address once it listens. What it
-has acknowledged is on disk, below --data: it may be killed at any time.
+const serverDescription = `Serves mw and any ZooKeeper client, and prints its address once it is listening.
+Every acknowledged write is on disk under --data, so the server is safe to kill.
 
-Instead of Apache ZooKeeper:
-   --config reads a zoo.cfg. Keys that have no effect here are named, with what
-   happens instead. Flags beat the file, and so does --set, which also takes the
-   names of Java's system properties. The data is kept in the folder mw of
-   dataDir (or dataLogDir); "mw server import" fills it from Apache's data.
+Replacing Apache ZooKeeper:
+   --config reads a zoo.cfg and warns about keys that have no effect. Flags and
+   --set override the file; --set also accepts Java system property names. Data
+   is stored in the subdirectory mw of dataDir (or dataLogDir). Use
+   "mw server import" to convert Apache ZooKeeper's data.
 
-Access:
-   Whoever can reach the server can run commands on every worker. So it listens
-   on this machine only, unless this machine has a server's access file, which
-   "mw access" makes. Then flags are not needed: the file says who the members
-   are, all connections are encrypted, and others need a file, too. --insecure
-   also lets in who has none, while a running cluster gets its files.
-   Without a file other addresses need client certificates (--tls-listen with
-   --tls-ca), or --insecure in a closed network. A zoo.cfg opens the same
-   addresses as for Apache ZooKeeper; one line then says who can reach what.
+Security:
+   Any client of the server can run commands on every worker, so by default the
+   server listens only on loopback. With a server access file (see "mw access"),
+   it needs no flags: the file lists the members, all connections use mTLS, and
+   clients need their own access files. While you migrate a running cluster,
+   --insecure also accepts clients without a file.
+   Without an access file, other addresses require client certificates
+   (--tls-listen with --tls-ca), or --insecure on a trusted network. A zoo.cfg
+   exposes the same addresses as in Apache ZooKeeper, with a warning.
 
 Ensembles:
-   Three, five or seven servers go on as long as more than half of them run.
-   Access files list them. Or give each the same --member flags and its own
-   --id, or server.N lines and myid as for Apache ZooKeeper. With --member,
-   those on different machines need certificates (--peer-cert, --peer-ca), or
-   --insecure. To change the members, edit the list for all and start one server
-   after the other. Or add a server that was started with --join: see "mw help
-   server members".
+   An ensemble of three, five or seven servers is available while a majority is
+   running. List the members in access files, with identical --member flags and
+   a different --id each, or with server.N lines and myid files. With --member,
+   servers on different machines need --peer-cert and --peer-ca, or --insecure.
+   To change the members, edit the list everywhere and restart the servers one
+   at a time, or see "mw help server members".
 
 Reads:
-   A read may lack what another member has just acknowledged, unless the client
-   syncs first, as with Apache ZooKeeper. --linearizable-reads asks the leader
-   before each read.
+   As in Apache ZooKeeper, a read may miss a write that another member has just
+   acknowledged, unless the client calls sync first. --linearizable-reads checks
+   with the leader before each read.
 
 Examples:
-   mw server                        for this machine, or as its access file says
+   mw server                        on loopback, or as set by the access file
    mw server --config /etc/zookeeper/zoo.cfg
-   mw server --listen 0.0.0.0:2181 --insecure     in a closed network
+   mw server --listen 0.0.0.0:2181 --insecure     on a trusted network
    mw server --tls-listen :2281 --tls-cert s.pem --tls-ca ca.pem
    mw server --id 1 --member 1=zk1:2888,2=zk2:2888,3=zk3:2888 \
              --peer-cert zk1.pem --peer-ca ca.pem
    mw server status`
 
-// The flags of a server are shown in groups, those of none first.
+// These are the headings under which the help groups the server's flags.
 const (
 	ensembleFlags  = "Flags for ensembles"
 	peerTLSFlags   = "Flags for TLS between members"
 	clientTLSFlags = "Flags for TLS with clients"
-	operatorFlags  = "Flags for operators"
+	operatorFlags  = "Flags for monitoring"
 )
 
 func serverFlags() []cli.Flag {
 	return append([]cli.Flag{
-		&cli.StringFlag{Name: "config", Usage: "read a zoo.cfg, Apache ZooKeeper's configuration, from `FILE`"},
-		&cli.StringSliceFlag{Name: "set", Aliases: []string{"D"}, Usage: "set a key of zoo.cfg, `KEY=VALUE`; repeatable"},
-		&cli.StringFlag{Name: "listen", Usage: "serve on `ADDR`; port 0 picks a free one", DefaultText: "127.0.0.1:2181"},
-		daemon.DataFlag("server", "keep data in `DIR`"),
-		&cli.StringSliceFlag{Name: "member", Category: ensembleFlags, Usage: "a member of the ensemble, `N=HOST:PORT`; repeatable, or separated by commas"},
-		&cli.IntFlag{Name: "id", Category: ensembleFlags, Usage: "be member number `N`", DefaultText: "that in dataDir/myid"},
-		&cli.BoolFlag{Name: "join", Category: ensembleFlags, Usage: "join a running ensemble; --member names this server and any other"},
+		&cli.StringFlag{Name: "config", Usage: "read the configuration from `FILE`, in Apache ZooKeeper's zoo.cfg format"},
+		&cli.StringSliceFlag{Name: "set", Aliases: []string{"D"}, Usage: "set a zoo.cfg key as `KEY=VALUE`; repeatable"},
+		&cli.StringFlag{Name: "listen", Usage: "listen on `ADDR`; port 0 picks a free port", DefaultText: "127.0.0.1:2181"},
+		daemon.DataFlag("server", "store data in `DIR`"),
+		&cli.StringSliceFlag{Name: "member", Category: ensembleFlags, Usage: "an ensemble member as `N=HOST:PORT`; repeatable or comma-separated"},
+		&cli.IntFlag{Name: "id", Category: ensembleFlags, Usage: "this server's member ID `N`", DefaultText: "from dataDir/myid"},
+		&cli.BoolFlag{Name: "join", Category: ensembleFlags, Usage: "join a running ensemble; --member must list this server and one running member"},
 		&cli.StringFlag{Name: "peer-listen", Category: ensembleFlags, Usage: "listen for the other members on `ADDR`", DefaultText: "this member's address"},
-		&cli.StringFlag{Name: "peer-cert", Category: peerTLSFlags, Usage: "use TLS between members; this member's certificate, a PEM `FILE`"},
-		&cli.StringFlag{Name: "peer-key", Category: peerTLSFlags, Usage: "`FILE` with the key of --peer-cert", DefaultText: "the same file"},
-		&cli.StringFlag{Name: "peer-ca", Category: peerTLSFlags, Usage: "accept members' certificates of the CAs in `FILE`"},
-		&cli.BoolFlag{Name: "linearizable-reads", Usage: "let reads show all that any member has acknowledged before"},
-		&cli.StringFlag{Name: "tls-listen", Category: clientTLSFlags, Usage: "serve over TLS on `ADDR`"},
-		&cli.StringFlag{Name: "tls-cert", Category: clientTLSFlags, Usage: "server certificate, a PEM `FILE`; read again when it changes"},
-		&cli.StringFlag{Name: "tls-key", Category: clientTLSFlags, Usage: "`FILE` with the key of --tls-cert", DefaultText: "the same file"},
-		&cli.StringFlag{Name: "tls-ca", Category: clientTLSFlags, Usage: "require client certificates of the CAs in `FILE`"},
-		&cli.StringFlag{Name: "words", Category: operatorFlags, Usage: "answer the four-letter words in `LIST`, separated by commas; * for all", DefaultText: "srvr"},
+		&cli.StringFlag{Name: "peer-cert", Category: peerTLSFlags, Usage: "PEM `FILE` with this member's certificate; enables TLS between members"},
+		&cli.StringFlag{Name: "peer-key", Category: peerTLSFlags, Usage: "PEM `FILE` with the private key for --peer-cert", DefaultText: "the certificate's file"},
+		&cli.StringFlag{Name: "peer-ca", Category: peerTLSFlags, Usage: "verify members against the CAs in `FILE`"},
+		&cli.BoolFlag{Name: "linearizable-reads", Usage: "make every read reflect all writes that any member has acknowledged"},
+		&cli.StringFlag{Name: "tls-listen", Category: clientTLSFlags, Usage: "accept TLS clients on `ADDR`"},
+		&cli.StringFlag{Name: "tls-cert", Category: clientTLSFlags, Usage: "PEM `FILE` with the server certificate; reloaded when it changes"},
+		&cli.StringFlag{Name: "tls-key", Category: clientTLSFlags, Usage: "PEM `FILE` with the private key for --tls-cert", DefaultText: "the certificate's file"},
+		&cli.StringFlag{Name: "tls-ca", Category: clientTLSFlags, Usage: "require client certificates issued by the CAs in `FILE`"},
+		&cli.StringFlag{Name: "words", Category: operatorFlags, Usage: "enable the four-letter words in the comma-separated `LIST`; * enables all", DefaultText: "srvr"},
 		&cli.StringFlag{Name: "admin", Category: operatorFlags, Usage: "serve the AdminServer's /commands on `ADDR`"},
 		&cli.StringFlag{Name: "metrics", Category: operatorFlags, Usage: "serve Prometheus /metrics on `ADDR`"},
 		cmdline.AccessFlag(),
@@ -140,45 +139,45 @@ func runServer(c *cli.Context) error {
 	machine.CalmRuntime(len(cfg.Ensemble.Members) == 0)
 	s, err := daemon.RetryBind(zkserver.Open, cfg)
 	if errors.Is(err, zkserver.ErrMemberDirectory) {
-		return cmdline.WithHint(err, "list the members again; or, if the others have ended for good, \"mw server standalone --data %s\" makes it serve alone what it has", cfg.Dir)
+		return cmdline.WithHint(err, "restore the member list; if the other members are permanently gone, \"mw server standalone --data %s\" converts this member to a standalone server", cfg.Dir)
 	}
 	if errors.Is(err, zkserver.ErrOtherMember) {
-		return cmdline.WithHint(err, "a server keeps its number: correct --id and --member, or the line \"members:\" in the access files of all servers")
+		return cmdline.WithHint(err, "a server's member ID cannot change; fix --id and --member, or the \"members:\" line in every server's access file")
 	}
 	if file, ok := errors.AsType[*fs.PathError](err); ok && errors.Is(err, fs.ErrPermission) && strings.HasPrefix(file.Path, cfg.Dir) {
-		return cmdline.WithHint(err, "the data has to belong to the user that runs the server; after a restore as root: chown -R USER %s", cfg.Dir)
+		return cmdline.WithHint(err, "the user that runs the server must own the data; after a restore as root, run chown -R USER %s", cfg.Dir)
 	}
 	if err != nil {
 		return portHint(err)
 	}
 	printServer(c, s, &cfg)
-	if _, file, _ := connect.AccessFile(c); cfg.TLS.Operators && file != nil { // all clients must have one, too
+	if _, file, _ := connect.AccessFile(c); cfg.TLS.Operators && file != nil { // access files are required for all clients
 		ctx, cancel := context.WithCancel(c.Context)
 		var making sync.WaitGroup
 		defer making.Wait()
 		defer cancel()
-		making.Go(func() { makeQueue(ctx, file, s.TLSAddr().String(), log) })
+		making.Go(func() { initQueue(ctx, file, s.TLSAddr().String(), log) })
 	}
 	return interrupt.IgnoreCancellation(c.Context, s.Run(c.Context))
 }
 
-// portHint says what to do about an address of operators that is in use.
+// portHint adds a remedy if the AdminServer, peer or metrics port is in use.
 func portHint(err error) error {
 	if !errors.Is(err, syscall.EADDRINUSE) {
 		return err
 	}
 	switch text := cmdline.ErrorText(err); {
 	case strings.HasPrefix(text, "AdminServer: "):
-		return cmdline.WithHint(err, "give it another with --admin ADDR or admin.serverPort=N, or none with admin.enableServer=false")
+		return cmdline.WithHint(err, "choose another port with --admin ADDR or admin.serverPort=N, or set admin.enableServer=false")
 	case strings.HasPrefix(text, "member "):
-		return cmdline.WithHint(err, "give it another with --peer-listen ADDR, or set that of this member's line")
+		return cmdline.WithHint(err, "choose another port with --peer-listen ADDR, or in this member's entry in the member list")
 	case strings.HasPrefix(text, "metrics: "):
-		return cmdline.WithHint(err, "give them another with --metrics ADDR or metricsProvider.httpPort=N")
+		return cmdline.WithHint(err, "choose another port with --metrics ADDR or metricsProvider.httpPort=N")
 	}
 	return err
 }
 
-// printServer says where the server is.
+// printServer prints the server's listen addresses.
 func printServer(c *cli.Context, s *zkserver.Server, cfg *zkserver.Config) {
 	w := c.App.Writer
 	if !cfg.TLS.Only {
@@ -202,25 +201,27 @@ func operatorURL(cfg *zkserver.Config, addr net.Addr) string {
 	return "http://" + addr.String()
 }
 
-// makeQueue makes the queue of a new service, whose server at addr has the file. Until somebody does, the root of
-// the tree is open, and a viewer could make a queue in which it has every role. In an ensemble it waits
-// for the other members. If it fails, the first master makes the queue.
-func makeQueue(ctx context.Context, file *access.File, addr string, log zerolog.Logger) {
+// initQueue creates the queue's znodes, with their ACLs, on a new server that has an access file.
+// Until they exist, the root is world-writable, so a viewer could create the queue and grant itself
+// every role. In an ensemble, initQueue waits for a quorum. If it fails, the first master creates
+// the znodes.
+func initQueue(ctx context.Context, file *access.File, addr string, log zerolog.Logger) {
 	_, chroot, err := coordinator.ParseServers(cmp.Or(file.Servers, addr))
 	made := false
 	if err == nil {
-		made, err = makeFirst(ctx, coordinator.Config{Servers: []string{addr}, Dial: file.Dial, Role: file.Role, Identities: file.Identities}, chroot)
+		made, err = createIfEmpty(ctx, coordinator.Config{Servers: []string{addr}, Dial: file.Dial, Role: file.Role, Identities: file.Identities}, chroot)
 	}
 	switch {
 	case made:
-		log.Info().Str("path", cmp.Or(chroot, "/")).Msg("made a queue, closed to all without an access file")
+		log.Info().Str("path", cmp.Or(chroot, "/")).Msg("created the queue; only clients with an access file can use it")
 	case err != nil && ctx.Err() == nil:
-		log.Warn().Err(err).Msg("the queue is not made: start a master soon, because until then a viewer could make it, and do everything in it")
+		log.Warn().Err(err).Msg("could not create the queue; start a master soon, because until then a viewer could create it and gain full control")
 	}
 }
 
-// makeFirst makes the queue unless there are znodes already: of a queue, or of other programs.
-func makeFirst(ctx context.Context, cfg coordinator.Config, chroot string) (made bool, err error) {
+// createIfEmpty creates the queue's znodes, unless the tree already has znodes of a queue or of
+// another program.
+func createIfEmpty(ctx context.Context, cfg coordinator.Config, chroot string) (made bool, err error) {
 	s, err := coordinator.Connect(ctx, cfg)
 	if err != nil {
 		return false, err

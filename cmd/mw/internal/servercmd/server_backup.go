@@ -18,13 +18,14 @@ import (
 func serverBackupCommand() *cli.Command {
 	return &cli.Command{
 		Name:      "backup",
-		Usage:     "write the tree to a file, also while the server runs",
+		Usage:     "back up a running or stopped server to a file",
 		UsageText: "mw server backup [--data DIR] FILE",
-		Description: `Backs up the server on this machine whose data is in --data, running or stopped,
-as the user that runs it. Of an ensemble any running member will do; a stopped
-one gives what is on its disk. FILE must not exist; - is stdout. The backup is
-the tree at one moment, with its sessions, and is checked before it gets its
-name.
+		Description: `Backs up the local server whose data is in --data. Run this command as the user
+that runs the server. In an ensemble, any running member gives a current backup;
+a stopped member gives the state on its disk.
+
+FILE must not exist; - writes to stdout. The backup is a consistent snapshot of
+the znodes and sessions. It is verified before it is renamed to FILE.
 
 Examples:
    mw server backup /backup/mw-$(date +%F)
@@ -36,10 +37,10 @@ Examples:
 				return err
 			}
 			if file == "-" {
-				return whereData(c, backUp(c, dir, c.App.Writer))
+				return withDataHint(c, backUp(c, dir, c.App.Writer))
 			}
 			var b *zkserver.Backup
-			err = writeWhole(file, func(f *os.File) error {
+			err = writeAtomically(file, func(f *os.File) error {
 				if err := backUp(c, dir, f); err != nil {
 					return err
 				}
@@ -50,7 +51,7 @@ Examples:
 				return err
 			})
 			if err != nil {
-				return whereData(c, err)
+				return withDataHint(c, err)
 			}
 			_, err = fmt.Fprintf(c.App.Writer, "%s: %s\n", file, describe(b))
 			return err
@@ -58,16 +59,16 @@ Examples:
 	}
 }
 
-// whereData adds what to type to the error that there is no server's data where it is by default.
-func whereData(c *cli.Context, err error) error {
+// withDataHint adds a hint about --data if the default data directory does not exist.
+func withDataHint(c *cli.Context, err error) error {
 	if errors.Is(err, fs.ErrNotExist) && !c.IsSet("data") {
-		return cmdline.WithHint(err, `--data names the directory that "mw server --data" has`)
+		return cmdline.WithHint(err, `pass the directory that "mw server" uses with --data`)
 	}
 	return err
 }
 
-// backUp asks the server that runs on the directory, or reads the directory
-// when none does.
+// backUp requests a backup from the server that is running on dir. If no server is running, it
+// reads the directory directly.
 func backUp(c *cli.Context, dir string, w io.Writer) error {
 	if err := zkserver.BackupRunning(c.Context, dir, w); !errors.Is(err, zkserver.ErrNoControl) {
 		return err
@@ -75,7 +76,7 @@ func backUp(c *cli.Context, dir string, w io.Writer) error {
 	if err := zkserver.BackupDir(c.Context, dir, w); err != nil {
 		return err
 	}
-	// An error, such as that a server has started meanwhile, leaves the backup good.
+	// The backup is valid even if this read fails, for example because a server has just started.
 	if end, err := zkserver.ReadLogEnd(dir); err == nil && end.Member {
 		fmt.Fprintf(c.App.ErrWriter, "mw: warning: this member is stopped, and its log ends in term %d at entry %d: "+
 			"a member with a higher term, or the same term and a higher entry, may have later writes\n", end.Term, end.Index)
@@ -87,12 +88,13 @@ func describe(b *zkserver.Backup) string {
 	return fmt.Sprintf("%d znodes, %d sessions, zxid %#x", b.Tree.Len(), b.Sessions(), b.Zxid)
 }
 
-// writeWhole makes a new file that is there whole, and on disk, or not at all.
-func writeWhole(name string, fill func(*os.File) error) error {
+// writeAtomically creates a file that is either complete and durable, or absent. It fails if the
+// file exists.
+func writeAtomically(name string, fill func(*os.File) error) error {
 	if _, err := os.Lstat(name); err == nil {
-		return fmt.Errorf("%s is there already", name)
+		return fmt.Errorf("%s already exists", name)
 	}
-	// One that is left over must not keep the next from being made.
+	// Use a random name, so that a leftover temporary file cannot block the next backup.
 	f, err := os.CreateTemp(filepath.Dir(name), "."+filepath.Base(name)+".part-*")
 	if err != nil {
 		return err
@@ -101,25 +103,26 @@ func writeWhole(name string, fill func(*os.File) error) error {
 	if err := errors.Join(fill(f), f.Sync(), f.Close()); err != nil {
 		return err
 	}
-	if err := giveName(f.Name(), name, os.Link); err != nil {
+	if err := renameNoReplace(f.Name(), name, os.Link); err != nil {
 		return err
 	}
-	return syncNames(filepath.Dir(name))
+	return syncDir(filepath.Dir(name))
 }
 
-// giveName gives a file its name and replaces nothing: by a link, or where the
-// file system knows none, by a rename over an empty file of our own.
-func giveName(from, name string, link func(from, name string) error) error {
+// renameNoReplace gives a file its final name without overwriting an existing file. It uses a hard
+// link. If the file system has no links, it creates the target exclusively and renames the file
+// over it.
+func renameNoReplace(from, name string, link func(from, name string) error) error {
 	err := link(from, name)
 	if err == nil {
 		return nil
 	}
 	if errors.Is(err, fs.ErrExist) {
-		return fmt.Errorf("%s is there already", name)
+		return fmt.Errorf("%s already exists", name)
 	}
 	f, err := os.OpenFile(name, os.O_WRONLY|os.O_CREATE|os.O_EXCL, 0o600)
 	if errors.Is(err, fs.ErrExist) {
-		return fmt.Errorf("%s is there already", name)
+		return fmt.Errorf("%s already exists", name)
 	}
 	if err == nil {
 		err = f.Close()
@@ -133,8 +136,8 @@ func giveName(from, name string, link func(from, name string) error) error {
 	return nil
 }
 
-// syncNames makes the names in a directory durable, where the file system can.
-func syncNames(dir string) error {
+// syncDir syncs a directory, if the file system supports that.
+func syncDir(dir string) error {
 	d, err := os.Open(dir)
 	if err != nil {
 		return err
@@ -146,7 +149,7 @@ func syncNames(dir string) error {
 	return errors.Join(err, d.Close())
 }
 
-// argumentAndData gives the only argument and the server's data directory.
+// argumentAndData returns the command's single argument and the server's data directory.
 func argumentAndData(c *cli.Context, name string) (arg, dir string, err error) {
 	if arg, err = oneArgument(c, name); err != nil {
 		return "", "", err
@@ -155,7 +158,8 @@ func argumentAndData(c *cli.Context, name string) (arg, dir string, err error) {
 	return arg, dir, err
 }
 
-// oneArgument gives the only argument, which help calls name.
+// oneArgument returns the command's single argument. name is the argument's name in the error
+// message.
 func oneArgument(c *cli.Context, name string) (string, error) {
 	if c.NArg() != 1 {
 		return "", cmdline.Usagef(c, "%s takes one %s, got %d arguments", c.Command.Name, name, c.NArg())

@@ -8,9 +8,9 @@ import (
 	"testing"
 )
 
-// TestABackupGetsItsNameWhereThereAreNoLinks, as on vfat and some network file
-// systems, and replaces nothing.
-func TestABackupGetsItsNameWhereThereAreNoLinks(t *testing.T) {
+// renameNoReplace works on file systems without hard links, such as vfat, and never overwrites a
+// file.
+func TestRenameNoReplaceWithoutHardLinks(t *testing.T) {
 	dir := t.TempDir()
 	from, name := filepath.Join(dir, "from"), filepath.Join(dir, "name")
 	none := func(string, string) error { return errors.ErrUnsupported }
@@ -18,13 +18,13 @@ func TestABackupGetsItsNameWhereThereAreNoLinks(t *testing.T) {
 		if err := os.WriteFile(from, []byte("whole"), 0o600); err != nil {
 			t.Fatal(err)
 		}
-		if err := giveName(from, name, link); err != nil {
+		if err := renameNoReplace(from, name, link); err != nil {
 			t.Fatal(err)
 		}
 		if b, err := os.ReadFile(name); err != nil || string(b) != "whole" {
 			t.Errorf("%q, %v", b, err)
 		}
-		if err := giveName(from, name, link); err == nil || !strings.Contains(err.Error(), "is there already") {
+		if err := renameNoReplace(from, name, link); err == nil || !strings.Contains(err.Error(), "already exists") {
 			t.Errorf("over a file that is there: %v", err)
 		}
 		if err := os.Remove(name); err != nil {
@@ -33,19 +33,19 @@ func TestABackupGetsItsNameWhereThereAreNoLinks(t *testing.T) {
 	}
 }
 
-// TestABackupThatWasBrokenOffDoesNotKeepTheNextFromBeingMade nor does one that
-// fails leave anything.
-func TestABackupThatWasBrokenOffDoesNotKeepTheNextFromBeingMade(t *testing.T) {
+// A leftover temporary file does not block the next backup, and a failed backup leaves no file
+// behind.
+func TestInterruptedBackupDoesNotBlockNext(t *testing.T) {
 	dir := t.TempDir()
 	name := filepath.Join(dir, "b")
 	if err := os.WriteFile(name+".part", nil, 0o600); err != nil {
 		t.Fatal(err)
 	}
 	broken := errors.New("broken off")
-	if err := writeWhole(name, func(*os.File) error { return broken }); !errors.Is(err, broken) {
+	if err := writeAtomically(name, func(*os.File) error { return broken }); !errors.Is(err, broken) {
 		t.Errorf("error %v", err)
 	}
-	if err := writeWhole(name, func(f *os.File) error { _, err := f.WriteString("x"); return err }); err != nil {
+	if err := writeAtomically(name, func(f *os.File) error { _, err := f.WriteString("x"); return err }); err != nil {
 		t.Error(err)
 	}
 	entries, err := os.ReadDir(dir)

@@ -14,14 +14,15 @@ import (
 func serverExportCommand() *cli.Command {
 	return &cli.Command{
 		Name:      "export",
-		Usage:     "make a data directory for Apache ZooKeeper",
+		Usage:     "export the data for Apache ZooKeeper",
 		UsageText: "mw server export [--data DIR | --backup FILE] DATADIR",
-		Description: `Writes a snapshot from which Apache ZooKeeper 3.5 or later starts, if DATADIR is
-its dataDir. The tree is that of the server with its data in --data, running or
-stopped, or of a backup. Znodes keep their data, ACLs, versions, times, zxids
-and sequence counters; sessions and ephemeral znodes are left out. Znodes with a
-time to live need extendedTypesEnabled=true there. Give every member of an
-ensemble the same snapshot.
+		Description: `Writes a snapshot to DATADIR, which Apache ZooKeeper 3.5 or later can use as its
+dataDir. The source is the running or stopped server in --data, or a backup.
+
+Znodes keep their data, ACLs, versions, timestamps, zxids and sequence counters.
+Sessions and ephemeral znodes are omitted. TTL znodes require
+extendedTypesEnabled=true in Apache ZooKeeper. Copy the same snapshot to every
+member of an ensemble.
 
 Examples:
    mw server export /var/lib/zookeeper
@@ -45,7 +46,7 @@ Examples:
 			if err != nil {
 				return err
 			}
-			_, err = fmt.Fprintf(c.App.Writer, "%s: %d znodes, zxid %#x; %d ephemeral ones left out\n", name, len(state.Znodes), state.Zxid, dropped)
+			_, err = fmt.Fprintf(c.App.Writer, "%s: %d znodes, zxid %#x; %d ephemeral znodes omitted\n", name, len(state.Znodes), state.Zxid, dropped)
 			return err
 		},
 	}
@@ -61,7 +62,7 @@ func treeToExport(c *cli.Context) (*zkserver.Backup, error) {
 	}
 	var raw bytes.Buffer
 	if err := backUp(c, dir, &raw); err != nil {
-		return nil, whereData(c, err)
+		return nil, withDataHint(c, err)
 	}
 	return zkserver.ReadBackup(&raw)
 }

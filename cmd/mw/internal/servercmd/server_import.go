@@ -20,40 +20,40 @@ import (
 func serverImportCommand() *cli.Command {
 	return &cli.Command{
 		Name:      "import",
-		Usage:     "make a data directory from that of an Apache ZooKeeper",
+		Usage:     "import Apache ZooKeeper's data",
 		UsageText: "mw server import [--data DIR] [--log-dir DIR | --no-log] DATADIR",
-		Description: `Makes a data directory, which must be new or empty, from DATADIR, the dataDir of
-an Apache ZooKeeper 3.x. Stop that server first. DATADIR is only read. Znodes
-keep their data, ACLs, versions, times, zxids and sequence counters; sessions
-and ephemeral znodes are left out.
+		Description: `Converts DATADIR, the dataDir of Apache ZooKeeper 3.x, into a new or empty mw
+data directory. Stop the ZooKeeper server first. DATADIR is not modified.
 
-An ensemble: see which server leads, stop the followers, and then the leader.
-Import the leader's data for the member with the lowest number, and give the
-others empty directories.
+Znodes keep their data, ACLs, versions, timestamps, zxids and sequence counters.
+Sessions and ephemeral znodes are omitted.
 
-If zoo.cfg has a dataLogDir, name it with --log-dir. Snapshots without a log are
-refused, because the log has the last writes; --no-log imports them all the
-same.
+For an ensemble, stop the followers first and the leader last. Import the
+leader's data on the member with the lowest ID, and start the other members with
+empty directories.
+
+If zoo.cfg sets dataLogDir, pass it with --log-dir. The log holds the latest
+writes, so importing snapshots without a log requires --no-log.
 
 Examples:
    mw server import /var/lib/zookeeper
    mw server import --log-dir /disk2/zookeeper /disk1/zookeeper`,
 		Flags: append([]cli.Flag{
 			&cli.StringFlag{Name: "log-dir", Usage: "read the log from `DIR`, the server's dataLogDir", DefaultText: "DATADIR"},
-			&cli.BoolFlag{Name: "no-log", Usage: "there is no log; lose what was written after the last snapshot"},
-			daemon.DataFlag("server", "keep data in `DIR`"),
+			&cli.BoolFlag{Name: "no-log", Usage: "import without the log, losing all writes after the last snapshot"},
+			daemon.DataFlag("server", "store data in `DIR`"),
 		}, cmdline.LogFlags()...),
 		Action: func(c *cli.Context) error {
 			from, dir, err := argumentAndData(c, "DATADIR")
 			if err != nil {
 				return err
 			}
-			if id := whoHasLogOpen(cmp.Or(c.String("log-dir"), from)); id != "" {
-				console.Notef("warning: process %s has the log of %s open. If that is the server, what it writes from now on is not taken along: stop it, and import again", id, from)
+			if id := processWithLogOpen(cmp.Or(c.String("log-dir"), from)); id != "" {
+				console.Notef("warning: process %s has the log of %s open. If it is the ZooKeeper server, its later writes are not imported; stop it and import again", id, from)
 			}
 			state, err := readApache(c, from)
 			if errors.Is(err, apache.ErrDamaged) {
-				return cmdline.WithHint(err, "of an ensemble, import the data of another member")
+				return cmdline.WithHint(err, "in an ensemble, import another member's data")
 			}
 			if err != nil {
 				return err
@@ -69,30 +69,31 @@ Examples:
 			if err := zkserver.Import(dir, t); err != nil {
 				return err
 			}
-			_, err = fmt.Fprintf(c.App.Writer, "%s: %d znodes, zxid %#x; %d ephemeral ones left out\n", dir, t.Len(), t.LastZxid(), dropped)
+			_, err = fmt.Fprintf(c.App.Writer, "%s: %d znodes, zxid %#x; %d ephemeral znodes omitted\n", dir, t.Len(), t.LastZxid(), dropped)
 			return err
 		},
 	}
 }
 
-// readApache reads the files that the flags name.
+// readApache reads Apache ZooKeeper's snapshot and, unless --no-log is set, its log.
 func readApache(c *cli.Context, from string) (*apache.State, error) {
 	if c.Bool("no-log") {
 		if c.IsSet("log-dir") {
-			return nil, cmdline.Usagef(c, "--log-dir and --no-log exclude each other")
+			return nil, cmdline.Usagef(c, "--log-dir and --no-log are mutually exclusive")
 		}
 		return apache.ReadSnapshot(from)
 	}
 	state, err := apache.Read(from, c.String("log-dir"))
 	if errors.Is(err, apache.ErrNoLog) {
-		err = cmdline.WithHint(err, "name the server's dataLogDir with --log-dir DIR; --no-log if the log is lost")
+		err = cmdline.WithHint(err, "pass the server's dataLogDir with --log-dir DIR, or use --no-log if the log is lost")
 	}
 	return state, err
 }
 
-// whoHasLogOpen returns the ID of a process that has a log of Apache ZooKeeper in dir open, as its server has
-// while it runs, in a container, too. It is "" if there is none, or none that we may see; outside of Linux always.
-func whoHasLogOpen(dir string) string {
+// processWithLogOpen returns the ID of a process that has one of Apache ZooKeeper's logs in dir
+// open, as a running server does, even in a container. It returns "" if no such process is visible,
+// and always on systems other than Linux.
+func processWithLogOpen(dir string) string {
 	const prefix = "log."
 	dir = filepath.Join(dir, "version-2")
 	entries, _ := os.ReadDir(dir)

@@ -7,7 +7,7 @@ import (
 	"testing"
 )
 
-func TestAServerThatStillWritesIsSeen(t *testing.T) {
+func TestDetectsOpenApacheLog(t *testing.T) {
 	dir := t.TempDir()
 	if err := os.Mkdir(filepath.Join(dir, "version-2"), 0o700); err != nil {
 		t.Fatal(err)
@@ -16,11 +16,11 @@ func TestAServerThatStillWritesIsSeen(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	if got, want := whoHasLogOpen(dir), strconv.Itoa(os.Getpid()); got != want {
+	if got, want := processWithLogOpen(dir), strconv.Itoa(os.Getpid()); got != want {
 		t.Errorf("process %q has it open, want %s", got, want)
 	}
 	log.Close()
-	if got := whoHasLogOpen(dir); got != "" {
+	if got := processWithLogOpen(dir); got != "" {
 		t.Errorf("process %s has a closed log open", got)
 	}
 }

@@ -23,24 +23,24 @@ func serverMembersCommand() *cli.Command {
 		Name:      "members",
 		Usage:     "list and change the members of an ensemble",
 		UsageText: "mw server members [list]\n   mw server members add|remove|promote [flags] MEMBER…",
-		Description: `Lists the members of an ensemble, of mw or of Apache ZooKeeper, and the version
-of the list. STATE is leader, follower or observer, or a dash for a member that
-does not answer; stderr says why.
+		Description: `Lists the members of an mw or Apache ZooKeeper ensemble, and the version of the
+member list. STATE is leader, follower or observer. A dash means that the member
+did not respond; the reason is printed to stderr.
 
-add, remove and promote change the members while the service goes on. A server's
-access file permits it. Without access files they need the super user's password
-in --auth, and servers with a superDigest and reconfigEnabled=true. More than
-half of the new members must run.
+add, remove and promote change the members without downtime. They require a
+server's access file. Without access files, pass the super user's password with
+--auth; the servers need superDigest and reconfigEnabled=true. A majority of the
+new member list must be running.
 
-To add a server, start it with --join, itself and any one member. With an access
-file that lists it, "mw server --join" is enough:
+To add a server, start it with --join and list itself and one running member.
+If its access file lists it, "mw server --join" is enough:
    mw server --id 4 --member 4=zk4:2888,1=zk1:2888 --join
    mw server members add --auth super:secret '4=zk4:2888:3888;2181'
-It gets the data, then its vote. A removed member serves its clients until it is
-stopped; stop it before another server gets its number.
+The new server first catches up and then becomes a voter. A removed member keeps
+serving its clients until you stop it. Stop it before you reuse its ID.
 
-Exit codes: 64 there can be no such members; 75 it is not known whether they
-have changed; 77 not permitted; 125 refused, and nothing has changed.
+Exit codes: 64 invalid member list; 75 outcome unknown; 77 not permitted; 125
+rejected, and nothing changed.
 
 Examples:
    mw server members
@@ -51,13 +51,13 @@ Examples:
 		Subcommands: []*cli.Command{
 			{
 				Name: "list", Usage: "list the members", UsageText: "mw server members list [flags]",
-				Description: "Is \"mw server members\" without a command. See \"mw help server members\".",
+				Description: "Same as \"mw server members\". See \"mw help server members\".",
 				Flags:       append(membersFlags(), cmdline.OutputFlag()),
 				Action:      listMembers,
 			},
-			membersChange("add", "'N=HOST:PORT:PORT[:observer];CLIENTPORT'", "add members, or change the address of some", addMembers),
+			membersChange("add", "'N=HOST:PORT:PORT[:observer];CLIENTPORT'", "add members, or change their addresses", addMembers),
 			membersChange("remove", "N", "remove members", removeMembers),
-			membersChange("promote", "N", "give observers a vote", promoteMembers),
+			membersChange("promote", "N", "turn observers into voters", promoteMembers),
 		},
 		Action: listMembers,
 	}
@@ -72,15 +72,15 @@ func listMembers(c *cli.Context) error {
 
 func membersFlags() []cli.Flag {
 	return append([]cli.Flag{
-		&cli.StringFlag{Name: "auth", Usage: "log in as `USER:PASSWORD` (scheme digest)"},
+		&cli.StringFlag{Name: "auth", Usage: "authenticate as `USER:PASSWORD` with the digest scheme"},
 	}, cmdline.ServiceFlags()...)
 }
 
-// membersChange is the command of one kind of change; plan makes the request of
-// the arguments and of what there is.
-func membersChange(name, argument, usage string, plan func(c *cli.Context, now membership) (*wire.ReconfigRequest, error)) *cli.Command {
+// membersChange returns the subcommand for one kind of membership change. plan builds the reconfig
+// request from the arguments and the current members.
+func membersChange(name, argument, usage string, plan func(c *cli.Context, current membership) (*wire.ReconfigRequest, error)) *cli.Command {
 	return &cli.Command{
-		Description: "Then lists the members. See \"mw help server members\".",
+		Description: "Prints the new member list. See \"mw help server members\".",
 		Name:        name, Usage: usage, UsageText: fmt.Sprintf("mw server members %s [flags] %s…", name, argument),
 		Flags: append(membersFlags(), cmdline.OutputFlag()),
 		Action: func(c *cli.Context) error {
@@ -90,77 +90,75 @@ func membersChange(name, argument, usage string, plan func(c *cli.Context, now m
 			if !c.Args().Present() {
 				return cmdline.Usagef(c, "%s takes at least one %s", name, argument)
 			}
-			return withMembers(c, func(now membership) (*wire.ReconfigRequest, error) { return plan(c, now) })
+			return withMembers(c, func(current membership) (*wire.ReconfigRequest, error) { return plan(c, current) })
 		},
 	}
 }
 
-func addMembers(c *cli.Context, now membership) (*wire.ReconfigRequest, error) {
+func addMembers(c *cli.Context, current membership) (*wire.ReconfigRequest, error) {
 	var joining []string
 	for _, text := range c.Args().Slice() {
 		m, err := zoocfg.ParseMember(text)
 		if err != nil {
-			return nil, cmdline.Usagef(c, "%q must be N=HOST:PORT:PORT;CLIENTPORT, as 4=zk4:2888:3888;2181, or with :observer before the ;", text)
+			return nil, cmdline.Usagef(c, "%q must be N=HOST:PORT:PORT;CLIENTPORT, such as 4=zk4:2888:3888;2181, optionally with :observer before the semicolon", text)
 		}
 		if m.ClientPort == 0 || m.Addresses[0].ElectionPort == 0 {
-			return nil, cmdline.Usagef(c, "%q must name three ports, as 4=zk4:2888:3888;2181: for data, for elections and for clients", text)
+			return nil, cmdline.Usagef(c, "%q must have a peer port, an election port and a client port, such as 4=zk4:2888:3888;2181", text)
 		}
-		if owner, addr, shared := now.owns(m); shared {
-			return nil, cmdline.Usagef(c, "%q: %s is member %d's: each has its own address", text, addr, owner)
+		if owner, addr, shared := current.addressConflict(m); shared {
+			return nil, cmdline.Usagef(c, "%q: %s already belongs to member %d", text, addr, owner)
 		}
 		joining = append(joining, "server."+text)
 	}
 	return &wire.ReconfigRequest{JoiningServers: []byte(strings.Join(joining, ",")), CurConfigID: -1}, nil
 }
 
-func removeMembers(c *cli.Context, now membership) (*wire.ReconfigRequest, error) {
-	leaving, err := now.named(c)
+func removeMembers(c *cli.Context, current membership) (*wire.ReconfigRequest, error) {
+	leaving, err := current.named(c)
 	if err != nil {
 		return nil, err
 	}
 	left := 0
-	for _, one := range now.Members {
+	for _, one := range current.Members {
 		if one.Role != "observer" && !slices.Contains(leaving, one) {
 			left++
 		}
 	}
 	if left == 0 {
-		return nil, cmdline.Usagef(c, "none of those left would have a vote")
+		return nil, cmdline.Usagef(c, "the ensemble would have no voters left")
 	}
 	return &wire.ReconfigRequest{LeavingServers: []byte(strings.Join(c.Args().Slice(), ",")), CurConfigID: -1}, nil
 }
 
-func promoteMembers(c *cli.Context, now membership) (*wire.ReconfigRequest, error) {
-	members, err := now.named(c)
+func promoteMembers(c *cli.Context, current membership) (*wire.ReconfigRequest, error) {
+	members, err := current.named(c)
 	if err != nil {
 		return nil, err
 	}
 	var joining []string
 	for _, m := range members {
 		if m.Role != "observer" {
-			return nil, cmdline.Usagef(c, "member %d has a vote already", m.Number)
+			return nil, cmdline.Usagef(c, "member %d is already a voter", m.Number)
 		}
 		joining = append(joining, fmt.Sprintf("server.%d=%s", m.Number, strings.Replace(m.spec, ":observer", ":participant", 1)))
 	}
-	return &wire.ReconfigRequest{JoiningServers: []byte(strings.Join(joining, ",")), CurConfigID: now.version}, nil
+	return &wire.ReconfigRequest{JoiningServers: []byte(strings.Join(joining, ",")), CurConfigID: current.version}, nil
 }
 
-// changeTime is how long a change of the members may take: a new one is given all
-// of the state first.
-const changeTime = 5 * time.Minute
+// changeTimeout bounds a membership change, which includes sending the full state to a new member.
+const changeTimeout = 5 * time.Minute
 
-// configPath is where the members are, outside any chroot.
+// configPath is the znode that lists the members. It is outside any chroot.
 const configPath = "/zookeeper/config"
 
-// silence is what is asked for as the session timeout while members change. Servers
-// grant what they have at most.
-const silence = time.Minute
+// reconfigSessionTimeout is the session timeout that is requested for a membership change. Servers
+// may grant less.
+const reconfigSessionTimeout = time.Minute
 
-// A membersPlan makes the request for a change of what there is.
-type membersPlan func(now membership) (*wire.ReconfigRequest, error)
+// A membersPlan builds a reconfig request from the current members.
+type membersPlan func(current membership) (*wire.ReconfigRequest, error)
 
-// withMembers reads the members, makes the change that plan says, if any, and
-// shows what they are then.
+// withMembers reads the member list, applies plan if it is not nil, and prints the resulting list.
 func withMembers(c *cli.Context, plan membersPlan) error {
 	if err := cmdline.CheckOutput(c); err != nil {
 		return err
@@ -179,23 +177,23 @@ func withMembers(c *cli.Context, plan membersPlan) error {
 		return err
 	}
 	defer cl.Close()
-	ctx, cancel := context.WithTimeoutCause(c.Context, changeTime, errors.New("the members have not changed for a long time: the servers' logs say what is waited for"))
+	ctx, cancel := context.WithTimeoutCause(c.Context, changeTimeout, errors.New("the membership change timed out; the servers' logs show what it is waiting for"))
 	defer cancel()
 	data, _, err := cl.Get(ctx, configPath, false)
 	if err != nil {
 		return fmt.Errorf("%s: %w", configPath, err)
 	}
-	now, err := parseMembership(string(data))
+	current, err := parseMembership(string(data))
 	if err != nil {
 		return err
 	}
 	if plan != nil {
-		if now, err = now.change(ctx, c, cfg, cl, plan); err != nil {
+		if current, err = current.change(ctx, c, cfg, cl, plan); err != nil {
 			return err
 		}
 	}
-	notes := now.askStates(c.Context, cfg)
-	if err := now.print(c); err != nil {
+	notes := current.queryStates(c.Context, cfg)
+	if err := current.print(c); err != nil {
 		return err
 	}
 	for _, text := range notes {
@@ -204,21 +202,21 @@ func withMembers(c *cli.Context, plan membersPlan) error {
 	return nil
 }
 
-// change makes the change that plan says and returns what the members are then. A
-// server answers nothing else on the connection of a change meanwhile: it has one of
-// its own, to the server that cl has found, which may be silent for long.
+// change applies plan and returns the new member list. A server does not respond on a connection
+// while that connection's reconfig is pending. change therefore opens a second connection to cl's
+// server, with a long session timeout.
 func (m membership) change(ctx context.Context, c *cli.Context, cfg client.Config, cl *client.Client, plan membersPlan) (membership, error) {
 	if len(m.Members) == 0 {
 		return m, &cmdline.Failure{
-			Err:  errors.New("the server stands alone: it has no members to change"),
-			Code: cmdline.ExitFailed, Hint: "start it with --id N --member N=HOST:PORT, then others can be added: \"mw help server members\" shows how",
+			Err:  errors.New("the server is standalone, so it has no members to change"),
+			Code: cmdline.ExitFailed, Hint: "restart it with --id N --member N=HOST:PORT before you add members; see \"mw help server members\"",
 		}
 	}
 	q, err := plan(m)
 	if err != nil {
 		return m, err
 	}
-	cfg.Servers, cfg.SessionTimeout = []string{cl.Session().Server}, max(cfg.SessionTimeout, silence)
+	cfg.Servers, cfg.SessionTimeout = []string{cl.Session().Server}, max(cfg.SessionTimeout, reconfigSessionTimeout)
 	changing, err := dialMembers(c, cfg)
 	if err != nil {
 		return m, err
@@ -226,12 +224,12 @@ func (m membership) change(ctx context.Context, c *cli.Context, cfg client.Confi
 	defer changing.Close()
 	data, _, err := changing.Reconfig(ctx, *q)
 	if err != nil {
-		return m, notChanged(c, err)
+		return m, reconfigError(c, err)
 	}
 	return parseMembership(string(data))
 }
 
-// authUser is what --auth says, behind the subcommand or before it.
+// authUser returns the value of --auth, which may come before or after the subcommand.
 func authUser(c *cli.Context) string {
 	for _, c := range c.Lineage() {
 		if c.IsSet("auth") {
@@ -241,7 +239,7 @@ func authUser(c *cli.Context) string {
 	return ""
 }
 
-// dialMembers connects as the user that the flags name.
+// dialMembers connects and authenticates with --auth, if it is set.
 func dialMembers(c *cli.Context, cfg client.Config) (cl *client.Client, err error) {
 	if err := connect.WithTimeout(c, func(ctx context.Context) (err error) { cl, err = client.Dial(ctx, cfg); return err }); err != nil {
 		return nil, connect.UnreachableError(err)
@@ -254,8 +252,8 @@ func dialMembers(c *cli.Context, cfg client.Config) (cl *client.Client, err erro
 	return cl, nil
 }
 
-// outcomeUnknown reports whether a change that failed may have been made all the
-// same: what was sent was not answered, or by a server that could not tell.
+// outcomeUnknown reports whether a failed change may still have been applied, because the reply was
+// lost or the server could not determine the result.
 func outcomeUnknown(err error) bool {
 	if answer, ok := errors.AsType[*client.Error](err); ok {
 		return answer.Code == wire.ConnectionLoss || answer.Code == wire.OperationTimeout || answer.Code == wire.SessionExpired
@@ -264,39 +262,40 @@ func outcomeUnknown(err error) bool {
 		errors.Is(err, client.ErrSessionExpired) || errors.Is(err, client.ErrClosed)
 }
 
-// notChanged says why, and what to do.
-func notChanged(c *cli.Context, err error) error {
+// reconfigError converts the error of a reconfig request to a message with an exit code and a
+// remedy.
+func reconfigError(c *cli.Context, err error) error {
 	if outcomeUnknown(err) {
 		return &cmdline.Failure{
-			Err:  fmt.Errorf("it is not known whether the members have changed: %w", err),
-			Code: cmdline.ExitUnknown, Hint: `"mw server members" shows what they are; the same command may be given again`,
+			Err:  fmt.Errorf("the outcome of the membership change is unknown: %w", err),
+			Code: cmdline.ExitUnknown, Hint: `check with "mw server members"; it is safe to repeat the command`,
 		}
 	}
-	failed := fmt.Errorf("members are as they were: %w", err)
+	failed := fmt.Errorf("the members were not changed: %w", err)
 	switch client.CodeOf(err) {
 	case wire.NoAuth:
-		hint := "do it with a server's access file, or say who may with --auth super:PASSWORD; the servers need its superDigest"
+		hint := "use a server's access file, or pass --auth super:PASSWORD and configure superDigest on the servers"
 		if user, _, _ := strings.Cut(authUser(c), ":"); user != "" {
-			hint = fmt.Sprintf("%s with that password may not do it: the servers' superDigest, or the ACL of %s, says who may", user, configPath)
+			hint = fmt.Sprintf("%s is not authorized with this password; check the servers' superDigest and the ACL of %s", user, configPath)
 		}
 		return &cmdline.Failure{Err: failed, Code: cmdline.ExitDenied, Hint: hint}
 	case wire.ReconfigDisabled:
 		return cmdline.WithHint(failed, "start the servers with --set reconfigEnabled=true")
 	case wire.Unimplemented:
-		return cmdline.WithHint(failed, "the server stands alone, or is of a kind that cannot change its members")
+		return cmdline.WithHint(failed, "the server is standalone or does not support reconfiguration")
 	case wire.NewConfigNoQuorum:
-		return cmdline.WithHint(failed, "more than half of those there will be must run and reach the leader, and each new one that is there get the data in time")
+		return cmdline.WithHint(failed, "a majority of the new member list must be running and connected to the leader, and each running new member must catch up in time")
 	case wire.ReconfigInProgress:
-		return cmdline.WithHint(failed, "another change is under way: try again when it is done")
+		return cmdline.WithHint(failed, "another change is in progress; try again when it has finished")
 	case wire.BadArguments:
-		const votes = "two or more must have a vote, or one if all servers have standaloneEnabled=false"
-		hint := "no address may be given twice, to one member or to two, and " + votes
+		const votes = "at least two members must be voters, or one if all servers have standaloneEnabled=false"
+		hint := "every address must be unique, and " + votes
 		if c.Command.Name == "remove" {
-			hint = "\"mw server standalone\" lets the last one serve alone; in an ensemble " + votes
+			hint = "use \"mw server standalone\" for the last member; in an ensemble, " + votes
 		}
 		return &cmdline.Failure{Err: failed, Code: cmdline.ExitUsage, Hint: hint}
 	case wire.BadVersion:
-		return cmdline.WithHint(failed, "somebody else has changed them meanwhile: look, and try again")
+		return cmdline.WithHint(failed, "the member list was changed concurrently; check it and try again")
 	}
 	return failed
 }

@@ -22,13 +22,13 @@ import (
 	"github.com/urfave/cli/v2"
 )
 
-// A membership is what /zookeeper/config says.
+// A membership is the parsed content of /zookeeper/config.
 type membership struct {
 	Version string         `json:"version"`
 	Members []listedMember `json:"members"`
 
 	version int64
-	asked   bool // what state they are in
+	queried bool // true once the members' states have been queried
 }
 
 type listedMember struct {
@@ -36,12 +36,12 @@ type listedMember struct {
 	Address string `json:"address"`
 	Role    string `json:"role"`
 	Client  string `json:"client,omitempty"`
-	State   string `json:"state,omitempty"` // leader, follower or observer, if it says so
+	State   string `json:"state,omitempty"` // leader, follower or observer; "" if the member did not respond
 
-	spec string // what stands behind "server.N="
+	spec string // the text after "server.N="
 }
 
-// parseMembership reads the lines of /zookeeper/config.
+// parseMembership parses the content of /zookeeper/config.
 func parseMembership(text string) (m membership, err error) {
 	for line := range strings.Lines(text) {
 		key, value, _ := strings.Cut(strings.TrimSpace(line), "=")
@@ -72,12 +72,12 @@ func parseMembership(text string) (m membership, err error) {
 	return m, nil
 }
 
-// named are the members that the arguments name by their numbers.
+// named returns the members whose IDs are the command's arguments.
 func (m membership) named(c *cli.Context) (found []listedMember, err error) {
 	for _, text := range c.Args().Slice() {
 		i := slices.IndexFunc(m.Members, func(one listedMember) bool { return strconv.Itoa(one.Number) == text })
 		if i < 0 {
-			return nil, cmdline.Usagef(c, "there is no member %q: there are %s", text, strings.Join(m.numbers(), ", "))
+			return nil, cmdline.Usagef(c, "unknown member %q; the members are %s", text, strings.Join(m.numbers(), ", "))
 		}
 		found = append(found, m.Members[i])
 	}
@@ -92,8 +92,8 @@ func (m membership) numbers() []string {
 	return all
 }
 
-// owns finds the member that has an address already which another is to get.
-func (m membership) owns(other zoocfg.Server) (number int, addr string, found bool) {
+// addressConflict returns an existing member that already uses one of other's addresses.
+func (m membership) addressConflict(other zoocfg.Server) (number int, addr string, found bool) {
 	a := other.Addresses[0]
 	wanted := []string{joinPort(a.Host, a.Port), joinPort(a.Host, a.ElectionPort)}
 	if other.ClientPort != 0 {
@@ -101,10 +101,10 @@ func (m membership) owns(other zoocfg.Server) (number int, addr string, found bo
 	}
 	for _, one := range m.Members {
 		if one.Number == other.ID {
-			continue // which may move
+			continue // a member may keep or change its own addresses
 		}
 		for _, addr := range wanted {
-			if addr == one.Address || addr == one.Client && !onAll(addr) {
+			if addr == one.Address || addr == one.Client && !isWildcard(addr) {
 				return one.Number, addr, true
 			}
 		}
@@ -132,18 +132,18 @@ func (m membership) print(c *cli.Context) error {
 		return nil
 	}
 	if len(m.Members) == 0 {
-		console.Notef("the server stands alone: it has no members")
+		console.Notef("the server is standalone, so it has no members")
 		return nil
 	}
 	tw := tabwriter.NewWriter(w, 0, 0, 2, ' ', 0)
 	head := "MEMBER\tADDRESS\tROLE\tCLIENTS"
-	if m.asked {
+	if m.queried {
 		head += "\tSTATE"
 	}
 	fmt.Fprintln(tw, head)
 	for _, one := range m.Members {
 		fmt.Fprintf(tw, "%d\t%s\t%s\t%s", one.Number, one.Address, one.Role, cmp.Or(one.Client, "-"))
-		if m.asked {
+		if m.queried {
 			fmt.Fprintf(tw, "\t%s", cmp.Or(one.State, "-"))
 		}
 		fmt.Fprintln(tw)
@@ -155,55 +155,55 @@ func (m membership) print(c *cli.Context) error {
 	return err
 }
 
-// statesTime is how long the members may take to say what they are: the list is
-// known without.
-const statesTime = 2 * time.Second
+// statesTimeout bounds the queries for member states. It is short, because the list is useful
+// without them.
+const statesTimeout = 2 * time.Second
 
-// An answer is what a server says that it is.
-type answer struct {
-	server string // where it was asked
-	number int    // of the member, -1 if it is not known
-	state  string // "" if it said nothing
-	voters *int64 // how many servers have a vote, if it answers mntr
-	why    error  // why it said nothing
+// A stateReply is one server's response to a state query.
+type stateReply struct {
+	server string // the address that was queried
+	number int    // the member ID, or -1 if unknown
+	state  string // "" if the server did not respond
+	voters *int64 // the number of voters; nil if mntr is disabled
+	err    error  // the error if the server did not respond
 }
 
-// askStates asks each member what it is, where the list says that it serves clients.
-// Where it does not, those servers are asked that the client is configured with. All
-// are asked at the same time. It returns what the table has no place for.
-func (m *membership) askStates(ctx context.Context, cfg client.Config) (notes []string) {
-	m.asked = true
-	ctx, cancel := context.WithTimeout(ctx, statesTime)
+// queryStates concurrently queries the state of each member at its client address. If a member has
+// no client address in the list, the configured servers are queried as well. It returns notes to
+// print below the table.
+func (m *membership) queryStates(ctx context.Context, cfg client.Config) (notes []string) {
+	m.queried = true
+	ctx, cancel := context.WithTimeout(ctx, statesTimeout)
 	defer cancel()
 	if cfg.Dial == nil {
 		cfg.Dial = new(net.Dialer).DialContext
 	}
-	var answers []answer
+	var answers []stateReply
 	listed, hidden := []string(nil), false
 	for _, one := range m.Members {
 		if addr := one.clientAddress(); addr != "" {
 			listed = append(listed, addr)
-			answers = append(answers, answer{server: addr, number: one.Number})
+			answers = append(answers, stateReply{server: addr, number: one.Number})
 		} else {
 			hidden = true
 		}
 	}
 	for _, addr := range cfg.Servers {
 		if hidden && !slices.Contains(listed, addr) {
-			answers = append(answers, answer{server: addr, number: -1})
+			answers = append(answers, stateReply{server: addr, number: -1})
 		}
 	}
 	var wg sync.WaitGroup
 	for i := range answers {
-		wg.Go(func() { answers[i].ask(ctx, cfg) })
+		wg.Go(func() { answers[i].query(ctx, cfg) })
 	}
 	wg.Wait()
-	return append(m.take(answers), m.compareVoters(answers)...)
+	return append(m.applyReplies(answers), m.compareVoters(answers)...)
 }
 
-// take notes what the members said, and returns what is to be said of the others.
-func (m *membership) take(answers []answer) (silent []string) {
-	stranger := false // one that is silent, and may be any member
+// applyReplies stores the members' states and returns a note for each server that did not respond.
+func (m *membership) applyReplies(answers []stateReply) (silent []string) {
+	unidentified := false // true if an unidentified server, which could be any member, did not respond
 	for _, a := range answers {
 		if i := slices.IndexFunc(m.Members, func(one listedMember) bool { return one.Number == a.number }); i >= 0 && a.state != "" {
 			m.Members[i].State = a.state
@@ -211,24 +211,24 @@ func (m *membership) take(answers []answer) (silent []string) {
 		switch {
 		case a.state != "":
 		case a.number >= 0:
-			silent = append(silent, fmt.Sprintf("member %d says nothing of itself at %s: %s", a.number, a.server, a.reason()))
+			silent = append(silent, fmt.Sprintf("member %d did not respond at %s: %s", a.number, a.server, a.reason()))
 		default:
-			stranger = true
-			silent = append(silent, fmt.Sprintf("%s says nothing of itself: %s", a.server, a.reason()))
+			unidentified = true
+			silent = append(silent, fmt.Sprintf("%s did not respond: %s", a.server, a.reason()))
 		}
 	}
 	for _, one := range m.Members {
-		if one.State == "" && one.clientAddress() == "" && !stranger {
-			silent = append(silent, fmt.Sprintf("member %d is not asked, as the list does not say where it serves clients: name it in --servers", one.Number))
+		if one.State == "" && one.clientAddress() == "" && !unidentified {
+			silent = append(silent, fmt.Sprintf("member %d was not queried, because the list has no client address for it; add it to --servers", one.Number))
 		}
 	}
 	return silent
 }
 
-// compareVoters returns a note while the votes are not those of the list: who stops servers by
-// the list may leave the others without a quorum. A member for which they are is enough, as the
-// others may only be slower to learn of it.
-func (m *membership) compareVoters(answers []answer) (notes []string) {
+// compareVoters returns a note if the servers report a different number of voters than the list
+// has. An operator who stops servers according to the list could then break the quorum. One server
+// that agrees with the list is enough, because the others may just be lagging.
+func (m *membership) compareVoters(answers []stateReply) (notes []string) {
 	listed := int64(0)
 	for _, one := range m.Members {
 		if one.Role != "observer" {
@@ -241,39 +241,39 @@ func (m *membership) compareVoters(answers []answer) (notes []string) {
 		case *a.voters == listed:
 			return nil
 		default:
-			notes = []string{fmt.Sprintf("the change to these members is not over: %d servers have a vote, and more than half of them must run", *a.voters)}
+			notes = []string{fmt.Sprintf("the membership change is still in progress: there are %d voters, and a majority of them must keep running", *a.voters)}
 		}
 	}
 	return notes
 }
 
-// reason is why a server says nothing, without its address.
-func (a *answer) reason() string {
-	if op, ok := errors.AsType[*net.OpError](a.why); ok {
+// reason returns the text of the query's error, without the server's address.
+func (a *stateReply) reason() string {
+	if op, ok := errors.AsType[*net.OpError](a.err); ok {
 		return op.Err.Error()
 	}
-	return cmdline.ErrorText(a.why)
+	return cmdline.ErrorText(a.err)
 }
 
-// ask asks a server for its state and, if that is not known, who it is. The first
-// byte of a session's id is the number of the server that has opened it, as at
-// Apache ZooKeeper (SessionTrackerImpl.initializeNextSessionId).
-func (a *answer) ask(ctx context.Context, cfg client.Config) {
-	if a.why = a.askState(ctx, cfg.Dial); a.why != nil || a.number >= 0 {
+// query fetches a server's state and, if necessary, its member ID. As in Apache ZooKeeper
+// (SessionTrackerImpl.initializeNextSessionId), the first byte of a session ID is the ID of the
+// server that created the session.
+func (a *stateReply) query(ctx context.Context, cfg client.Config) {
+	if a.err = a.queryState(ctx, cfg.Dial); a.err != nil || a.number >= 0 {
 		return
 	}
 	cfg.Servers = []string{a.server}
 	cl, err := client.Dial(ctx, cfg)
 	if err != nil {
-		a.state, a.why = "", err
+		a.state, a.err = "", err
 		return
 	}
 	a.number = int(uint64(cl.Session().ID) >> 56)
 	cl.Close()
 }
 
-// askState asks a server what it is.
-func (a *answer) askState(ctx context.Context, dial connect.Dialer) error {
+// queryState fetches a server's mode and voter count with srvr and mntr.
+func (a *stateReply) queryState(ctx context.Context, dial connect.Dialer) error {
 	text, err := SendFourLetterWord(ctx, dial, a.server, "srvr")
 	if err != nil {
 		return err
@@ -289,21 +289,21 @@ func (a *answer) askState(ctx context.Context, dial connect.Dialer) error {
 	return nil
 }
 
-// clientAddress is where clients reach a member, or "" if it is not known. One that
-// serves on all addresses is where the other members reach it.
+// clientAddress returns the address at which clients reach a member, or "" if it is unknown. A
+// wildcard host is replaced by the host of the member's peer address.
 func (m listedMember) clientAddress() string {
 	host, port, err := net.SplitHostPort(m.Client)
 	if err != nil {
 		return ""
 	}
-	if onAll(m.Client) {
+	if isWildcard(m.Client) {
 		host, _, _ = net.SplitHostPort(m.Address)
 	}
 	return net.JoinHostPort(host, port)
 }
 
-// onAll reports whether an address stands for all of a machine's.
-func onAll(addr string) bool {
+// isWildcard reports whether an address means all interfaces.
+func isWildcard(addr string) bool {
 	host, _, _ := net.SplitHostPort(addr)
 	ip := net.ParseIP(host)
 	return host == "" || ip != nil && ip.IsUnspecified()

@@ -15,8 +15,8 @@ import (
 	"github.com/mwqueue/mw/zkserver/wire"
 )
 
-// The text is what Apache ZooKeeper 3.8.0 has in /zookeeper/config.
-func TestMembersAreReadFromTheConfigurationInTheTree(t *testing.T) {
+// The input was recorded from /zookeeper/config of Apache ZooKeeper 3.8.0.
+func TestParseMembership(t *testing.T) {
 	text := "server.2=127.0.0.1:2889:3889:observer;[::1]:2182\nserver.1=127.0.0.1:2888:3888:participant;0.0.0.0:2181\nversion=10000000a"
 	got, err := parseMembership(text)
 	if err != nil {
@@ -39,7 +39,7 @@ func TestMembersAreReadFromTheConfigurationInTheTree(t *testing.T) {
 	}
 }
 
-func TestWhetherMembersHaveChangedIsUnknownAfterALostAnswer(t *testing.T) {
+func TestLostReconfigReplyIsUnknownOutcome(t *testing.T) {
 	for _, tt := range []struct {
 		err     error
 		unknown bool
@@ -57,27 +57,27 @@ func TestWhetherMembersHaveChangedIsUnknownAfterALostAnswer(t *testing.T) {
 	}
 }
 
-// A server that is not there used to be called again and again until the time was over.
-func TestMembersThatAreGoneDelayNobody(t *testing.T) {
-	gone, err := mwtest.HoldAddress() // nobody listens there
+// A refused connection is reported immediately and is not retried until the timeout.
+func TestDownMemberFailsFast(t *testing.T) {
+	gone, err := mwtest.HoldAddress() // a closed port
 	if err != nil {
 		t.Fatal(err)
 	}
 	defer gone.Release()
 	m := membership{Members: []listedMember{{Number: 1, Address: "127.0.0.1:1"}}}
 	start := time.Now()
-	silent := m.askStates(t.Context(), client.Config{Servers: []string{gone.String()}})
-	if want := gone.String() + " says nothing of itself: connect: connection refused"; len(silent) != 1 || silent[0] != want {
-		t.Errorf("it says %q, want %q", silent, want)
+	silent := m.queryStates(t.Context(), client.Config{Servers: []string{gone.String()}})
+	if want := gone.String() + " did not respond: connect: connection refused"; len(silent) != 1 || silent[0] != want {
+		t.Errorf("notes = %q, want %q", silent, want)
 	}
-	if took := time.Since(start); took > statesTime/2 {
+	if took := time.Since(start); took > statesTimeout/2 {
 		t.Errorf("a refused connection took %v", took)
 	}
 }
 
-// They used to be asked one kind after the other, each with a time of its own.
-func TestSilentMembersAreAskedAtTheSameTime(t *testing.T) {
-	l, err := net.Listen("tcp", "127.0.0.1:0") // it never accepts
+// All members are queried concurrently, under one shared timeout.
+func TestMembersAreQueriedConcurrently(t *testing.T) {
+	l, err := net.Listen("tcp", "127.0.0.1:0") // never accepts
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -89,28 +89,28 @@ func TestSilentMembersAreAskedAtTheSameTime(t *testing.T) {
 	}}
 	ctx, cancel := context.WithTimeout(t.Context(), 100*time.Millisecond)
 	defer cancel()
-	silent := strings.Join(m.askStates(ctx, client.Config{Servers: []string{l.Addr().String()}}), "\n")
-	for _, want := range []string{"member 1 says nothing", "member 2 says nothing", "member 3 is not asked", "i/o timeout"} {
+	silent := strings.Join(m.queryStates(ctx, client.Config{Servers: []string{l.Addr().String()}}), "\n")
+	for _, want := range []string{"member 1 did not respond", "member 2 did not respond", "member 3 was not queried", "i/o timeout"} {
 		if !strings.Contains(silent, want) {
-			t.Errorf("it says %q, want %q", silent, want)
+			t.Errorf("notes = %q, want %q", silent, want)
 		}
 	}
 }
 
-func TestMembersSayWhenTheVotesAreNotThoseOfTheList(t *testing.T) {
+func TestNoteAboutUnfinishedMembershipChange(t *testing.T) {
 	m := membership{Members: []listedMember{{Number: 1}, {Number: 2}, {Number: 3}, {Number: 4, Role: "observer"}}}
-	said := func(voters ...int64) string {
-		var answers []answer
+	notes := func(voters ...int64) string {
+		var answers []stateReply
 		for i := range voters {
-			answers = append(answers, answer{voters: &voters[i]})
+			answers = append(answers, stateReply{voters: &voters[i]})
 		}
-		return strings.Join(m.compareVoters(append(answers, answer{})), "\n")
+		return strings.Join(m.compareVoters(append(answers, stateReply{})), "\n")
 	}
-	want := "the change to these members is not over: 5 servers have a vote, and more than half of them must run"
-	if got := said(5, 5); got != want {
-		t.Errorf("it says %q, want %q", got, want)
+	want := "the membership change is still in progress: there are 5 voters, and a majority of them must keep running"
+	if got := notes(5, 5); got != want {
+		t.Errorf("notes = %q, want %q", got, want)
 	}
-	if got := said() + said(3) + said(5, 3, 5); got != "" {
-		t.Errorf("after the change it says %q", got)
+	if got := notes() + notes(3) + notes(5, 3, 5); got != "" {
+		t.Errorf("notes after the change = %q, want none", got)
 	}
 }

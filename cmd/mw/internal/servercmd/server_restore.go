@@ -15,24 +15,26 @@ import (
 func serverRestoreCommand() *cli.Command {
 	return &cli.Command{
 		Name:      "restore",
-		Usage:     "make a data directory from a backup",
+		Usage:     "restore a backup into a new data directory",
 		UsageText: "mw server restore [--data DIR] FILE",
-		Description: `Makes a data directory, which must be new or empty, from a backup; - is stdin. A
-server started on it goes on where the backup was taken. Clients find that their
-sessions have expired, and start over; masters and workers do so by themselves.
-With --sessions their sessions go on: for a backup of a server that was stopped.
+		Description: `Creates a data directory from a backup. The directory must be new or empty.
+FILE may be - for stdin.
 
-An ensemble: restore the member with the lowest number, give the others empty
-directories, and start all. Never restore one member beside others that run, nor
-put back an older copy of its directory. Start it with an empty one: the others
-give it their data.
+A server that starts on the directory continues from the time of the backup. All
+sessions are expired; masters and workers reconnect automatically. --sessions
+keeps the sessions; use it only for a backup of a stopped server.
+
+For an ensemble, restore the member with the lowest ID, give the other members
+empty directories, and start all of them. Never restore one member while others
+are running, and never put back an old copy of its directory. Start that member
+with an empty directory instead; it then catches up from the others.
 
 Examples:
    mw server restore --data /var/lib/mw/new /backup/mw-2026-11-22
    mw server --data /var/lib/mw/new`,
 		Flags: append([]cli.Flag{
-			daemon.DataFlag("server", "keep data in `DIR`"),
-			&cli.BoolFlag{Name: "sessions", Usage: "keep the sessions, too: no client has seen later writes"},
+			daemon.DataFlag("server", "store data in `DIR`"),
+			&cli.BoolFlag{Name: "sessions", Usage: "keep the sessions; safe only if no client has seen writes after the backup"},
 		}, cmdline.LogFlags()...),
 		Action: func(c *cli.Context) error {
 			file, dir, err := argumentAndData(c, "FILE")

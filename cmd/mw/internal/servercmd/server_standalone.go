@@ -12,20 +12,20 @@ import (
 func serverStandaloneCommand() *cli.Command {
 	return &cli.Command{
 		Name:      "standalone",
-		Usage:     "let a member's data be served by one server alone",
+		Usage:     "convert an ensemble member to a standalone server",
 		UsageText: "mw server standalone [--data DIR]",
-		Description: `Makes the data directory of a stopped member that of a server that runs alone,
-with every write that is on this member's disk. Writes that only the others had
-are gone. The directory as it was is kept beside it, as DIR.member.
+		Description: `Converts the data directory of a stopped member for use by a standalone server.
+It keeps every write on this member's disk; writes that only other members had
+are lost. The original directory is saved as DIR.member.
 
-It is for the last member of an ensemble whose others have ended for good. If
-they go on, there are two services with different data. While more than half of
-the members run, use "mw server members remove". If several are left, "mw server
-backup" of each, stopped, shows which has the last writes.
+Use this command only if the other members are permanently gone. If they keep
+running, you get two services with different data. While a majority is running,
+use "mw server members remove" instead. If several members are left, stop them
+and run "mw server backup" on each to see which has the latest writes.
 
 Example:
    mw server standalone --data /var/lib/zookeeper/mw`,
-		Flags: append([]cli.Flag{daemon.DataFlag("server", "change the data directory `DIR`")}, cmdline.LogFlags()...),
+		Flags: append([]cli.Flag{daemon.DataFlag("server", "convert the data directory `DIR`")}, cmdline.LogFlags()...),
 		Action: func(c *cli.Context) error {
 			if err := cmdline.NoArguments(c); err != nil {
 				return err
@@ -36,9 +36,9 @@ Example:
 			}
 			b, kept, err := zkserver.MakeStandalone(c.Context, dir)
 			if err != nil {
-				return whereData(c, err)
+				return withDataHint(c, err)
 			}
-			_, err = fmt.Fprintf(c.App.Writer, "%s: %s\n%s: the member's directory as it was\n", dir, describe(b), kept)
+			_, err = fmt.Fprintf(c.App.Writer, "%s: %s\n%s: the original member directory\n", dir, describe(b), kept)
 			return err
 		},
 	}

@@ -28,19 +28,20 @@ func serverStatusCommand() *cli.Command {
 		Name:      "status",
 		Usage:     "show the state of servers",
 		UsageText: "mw server status [--server HOST:PORT]\n   mw server status --servers HOST:PORT,…",
-		Description: `Asks each of the --servers, of mw or of Apache ZooKeeper, with the four-letter
-words srvr and mntr. Several servers have a line each: BEHIND is how many writes
-the leader has and this one has not. Sessions, watches, data and term are shown
-if the server allows mntr (--words of "mw server").
+		Description: `Queries mw or Apache ZooKeeper servers with the four-letter words srvr and mntr.
+With several servers, prints one line per server. BEHIND is the number of writes
+by which a server trails the leader. Sessions, watches, data size and term are
+shown only if the server enables mntr (see --words of "mw server").
 
-Exits 69 if none of them leads, 125 if one of several stands alone.
+Exits with 69 if there is no leader, and with 125 if one of several servers is
+standalone.
 
 Examples:
    mw server status
    mw server status --servers zk1:2181,zk2:2181,zk3:2181
    mw server status --server zk2:2181 -o json`,
 		Flags: slices.Concat([]cli.Flag{
-			&cli.StringFlag{Name: "server", Usage: "ask only the server at `HOST:PORT`", DefaultText: "those of --servers"},
+			&cli.StringFlag{Name: "server", Usage: "query only the server at `HOST:PORT`", DefaultText: "all of --servers"},
 			cmdline.ServiceFlags()[0], cmdline.AccessFlag(),
 		}, cmdline.TLSFlags(), []cli.Flag{cmdline.OutputFlag()}, cmdline.LogFlags()),
 		Action: func(c *cli.Context) error {
@@ -63,7 +64,7 @@ Examples:
 				dial = cfg.Dial
 			}
 			if len(addrs) > 1 {
-				return connect.ExplainMissingTLS(c, askAll(c.Context, dial, addrs).print(c))
+				return connect.ExplainMissingTLS(c, queryAll(c.Context, dial, addrs).print(c))
 			}
 			st, err := QueryStatus(c.Context, dial, addrs[0])
 			if err != nil {
@@ -74,19 +75,19 @@ Examples:
 	}
 }
 
-// statusAddrs are the servers to ask: the one that --server names, or all.
+// statusAddrs returns the servers to query: --server if it is set, and otherwise all.
 func statusAddrs(c *cli.Context, all []string) ([]string, error) {
 	if addr := c.String("server"); addr != "" {
 		if _, _, err := net.SplitHostPort(addr); err != nil {
-			return nil, cmdline.Usagef(c, "--server: %q is no address like 127.0.0.1:2181", addr)
+			return nil, cmdline.Usagef(c, "--server: %q is not an address such as 127.0.0.1:2181", addr)
 		}
 		return []string{addr}, nil
 	}
 	return all, nil
 }
 
-// serverStatus is what a server tells. Fields are only ever added. Those that
-// are nil it did not tell.
+// serverStatus holds a server's responses to srvr and mntr. A nil field was not reported. Released
+// JSON fields must stay.
 type serverStatus struct {
 	Server      string       `json:"server"`
 	Mode        string       `json:"mode"`
@@ -105,8 +106,8 @@ type serverStatus struct {
 	OpenFiles   *int64       `json:"openFiles,omitempty"`
 	UptimeMilli *int64       `json:"uptimeMillis,omitempty"`
 
-	// Of a member of an ensemble. Lag is how many log entries each member is not
-	// known to have, by number; the leader alone tells it.
+	// The following fields apply to ensemble members. Lag maps each member ID to the number of log
+	// entries that the member has not acknowledged; only the leader reports it.
 	Term   *int64           `json:"term,omitempty"`
 	Leader *int64           `json:"leader,omitempty"`
 	Voters *int64           `json:"voters,omitempty"`
@@ -120,16 +121,16 @@ type latencyRange struct {
 	Max float64 `json:"max"`
 }
 
-// statusTime is how long a server may take to answer.
-const statusTime = 4 * time.Second
+// statusTimeout bounds one four-letter word query.
+const statusTimeout = 4 * time.Second
 
-// wordTime is how soon most servers answer a word.
-const wordTime = 500 * time.Millisecond
+// nudgeDelay is how long to wait for a response before sending an extra byte.
+const nudgeDelay = 500 * time.Millisecond
 
-// maxWordAnswer bounds what is read of an answer.
+// maxWordAnswer is the maximum size of a response, in bytes.
 const maxWordAnswer = 1 << 20
 
-// QueryStatus asks for srvr and, if that is allowed, mntr.
+// QueryStatus queries a server with srvr and, if the server allows it, mntr.
 func QueryStatus(ctx context.Context, dial connect.Dialer, addr string) (*serverStatus, error) {
 	text, err := SendFourLetterWord(ctx, dial, addr, "srvr")
 	if err != nil {
@@ -146,7 +147,7 @@ func QueryStatus(ctx context.Context, dial connect.Dialer, addr string) (*server
 }
 
 func SendFourLetterWord(ctx context.Context, dial connect.Dialer, addr, word string) (string, error) {
-	ctx, cancel := context.WithTimeout(ctx, statusTime)
+	ctx, cancel := context.WithTimeout(ctx, statusTimeout)
 	defer cancel()
 	nc, err := dial(ctx, "tcp", addr)
 	if err != nil {
@@ -158,29 +159,29 @@ func SendFourLetterWord(ctx context.Context, dial connect.Dialer, addr, word str
 	if _, err := io.WriteString(nc, word); err != nil {
 		return "", err
 	}
-	// Who speaks TLS alone waits for a fifth byte before it hangs up.
-	more := time.AfterFunc(wordTime, func() { _, _ = io.WriteString(nc, "\n") })
+	// A TLS-only port waits for a fifth byte before it closes the connection.
+	more := time.AfterFunc(nudgeDelay, func() { _, _ = io.WriteString(nc, "\n") })
 	defer more.Stop()
 	b, err := io.ReadAll(io.LimitReader(nc, maxWordAnswer))
 	switch {
 	case len(b) == 0 && err == nil:
-		err = fmt.Errorf("%s: %w", addr, io.EOF) // it hung up
-	case len(b) > 0 && errors.Is(err, syscall.ECONNRESET): // it did not read that byte
+		err = fmt.Errorf("%s: %w", addr, io.EOF) // the server closed the connection
+	case len(b) > 0 && errors.Is(err, syscall.ECONNRESET): // the server closed the connection without reading the extra byte
 		err = nil
 	}
 	return string(b), err
 }
 
-// These servers run, and say so.
+// These errors mean that the server is running but did not report its status.
 var (
-	errMute       = errors.New("the server does not answer srvr: its whitelist of four-letter words leaves it out")
-	errNotServing = errors.New("it does not serve: it is starting, has no quorum, or is no member any more")
+	errSrvrDisabled = errors.New("srvr is not in the server's whitelist of four-letter words")
+	errNotServing   = errors.New("not serving clients: the server is starting, has no quorum, or was removed from the ensemble")
 )
 
-// parseServer reads the answer to srvr.
+// parseServer parses the response to srvr.
 func (st *serverStatus) parseServer(text string) error {
 	if strings.Contains(text, "is not in the whitelist") {
-		return errMute
+		return errSrvrDisabled
 	}
 	if strings.Contains(text, "not currently serving requests") {
 		return errNotServing
@@ -212,12 +213,12 @@ func (st *serverStatus) parseServer(text string) error {
 		}
 	}
 	if !found {
-		return fmt.Errorf("it is no ZooKeeper server, or not serving: it answers %q", console.Abbreviate(text, 60))
+		return fmt.Errorf("not a running ZooKeeper server: the response was %q", console.Abbreviate(text, 60))
 	}
 	return nil
 }
 
-// parseMonitor reads the answer to mntr.
+// parseMonitor parses the response to mntr.
 func (st *serverStatus) parseMonitor(text string) {
 	rows := map[string]**int64{
 		"zk_global_sessions": &st.Sessions, "zk_ephemerals_count": &st.Ephemerals, "zk_watch_count": &st.Watches,
@@ -255,17 +256,17 @@ func (st *serverStatus) print(c *cli.Context) error {
 	}
 	tw := tabwriter.NewWriter(w, 0, 0, 2, ' ', 0)
 	row := func(name string, value any) { fmt.Fprintf(tw, "%s\t%v\n", name, value) }
-	told := func(name string, value *int64) {
+	optional := func(name string, value *int64) {
 		if value != nil {
 			row(name, *value)
 		}
 	}
 	row("server", st.Server)
 	row("mode", st.Mode)
-	told("term", st.Term)
-	told("leader", st.Leader)
-	told("voters", st.Voters)
-	told("synced followers", st.Synced)
+	optional("term", st.Term)
+	optional("leader", st.Leader)
+	optional("voters", st.Voters)
+	optional("synced followers", st.Synced)
 	for _, member := range slices.Sorted(maps.Keys(st.Lag)) {
 		row("lag of "+member, st.Lag[member])
 	}
@@ -275,15 +276,15 @@ func (st *serverStatus) print(c *cli.Context) error {
 	}
 	row("zxid", st.Zxid)
 	row("connections", st.Connections)
-	told("sessions", st.Sessions)
+	optional("sessions", st.Sessions)
 	row("znodes", st.Znodes)
-	told("ephemerals", st.Ephemerals)
-	told("watches", st.Watches)
-	told("data bytes", st.DataBytes)
+	optional("ephemerals", st.Ephemerals)
+	optional("watches", st.Watches)
+	optional("data bytes", st.DataBytes)
 	row("outstanding", st.Outstanding)
 	row("latency", fmt.Sprintf("min %gms, avg %gms, max %gms", st.Latency.Min, st.Latency.Avg, st.Latency.Max))
 	if st.UptimeMilli == nil {
-		console.Notef("hint: %s", muteHint)
+		console.Notef("hint: %s", mntrHint)
 	}
 	return tw.Flush()
 }

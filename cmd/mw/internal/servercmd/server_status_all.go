@@ -19,35 +19,34 @@ import (
 	"github.com/urfave/cli/v2"
 )
 
-// serviceStatus is what several servers tell, of which each is asked. Fields are
-// only ever added.
+// serviceStatus is the combined status of several servers. Released JSON fields must stay.
 type serviceStatus struct {
-	Leader  string         `json:"leader"`  // "" for none
-	Serving int            `json:"serving"` // how many serve, each counted once
+	Leader  string         `json:"leader"`  // "" if there is no leader
+	Serving int            `json:"serving"` // the number of distinct servers that serve clients
 	Quorum  *int64         `json:"quorum,omitempty"`
 	Servers []memberStatus `json:"servers"`
 }
 
 type memberStatus struct {
-	*serverStatus        // nil if it does not serve
+	*serverStatus        // nil if the server is not serving
 	Server        string `json:"server"`
-	Behind        *int64 `json:"behind,omitempty"` // writes that the leader has and it has not
+	Behind        *int64 `json:"behind,omitempty"` // the number of writes by which the server trails the leader
 	Error         string `json:"error,omitempty"`
-	SameAs        string `json:"sameAs,omitempty"` // this is another name of that server
+	SameAs        string `json:"sameAs,omitempty"` // set if this address is an alias of an earlier server
 
-	at  string // the address that was called
-	err error  // as in Error
+	at  string // the resolved IP address and port
+	err error  // the error behind the Error field
 }
 
-// askAll asks all servers at the same time.
-func askAll(ctx context.Context, dial connect.Dialer, addrs []string) *serviceStatus {
+// queryAll queries all servers concurrently.
+func queryAll(ctx context.Context, dial connect.Dialer, addrs []string) *serviceStatus {
 	all := &serviceStatus{Servers: make([]memberStatus, len(addrs))}
 	var wg sync.WaitGroup
 	for i, addr := range addrs {
 		m := &all.Servers[i]
 		m.Server = addr
 		wg.Go(func() {
-			st, err := QueryStatus(ctx, noting(dial, &m.at), addr)
+			st, err := QueryStatus(ctx, recordingDialer(dial, &m.at), addr)
 			if err != nil {
 				m.err = err
 				m.Error = strings.TrimPrefix(cmdline.ErrorText(err), addr+": ")
@@ -57,13 +56,13 @@ func askAll(ctx context.Context, dial connect.Dialer, addrs []string) *serviceSt
 		})
 	}
 	wg.Wait()
-	all.findSame()
+	all.markAliases()
 	all.compare()
 	return all
 }
 
-// noting is dial and notes the address that a name stands for.
-func noting(dial connect.Dialer, at *string) connect.Dialer {
+// recordingDialer wraps dial and stores the resolved remote address in *at.
+func recordingDialer(dial connect.Dialer, at *string) connect.Dialer {
 	return func(ctx context.Context, network, addr string) (net.Conn, error) {
 		nc, err := dial(ctx, network, addr)
 		if err == nil {
@@ -73,8 +72,8 @@ func noting(dial connect.Dialer, at *string) connect.Dialer {
 	}
 }
 
-// findSame finds the names of servers that have a name before.
-func (all *serviceStatus) findSame() {
+// markAliases marks each server whose resolved address equals an earlier server's.
+func (all *serviceStatus) markAliases() {
 	for i := range all.Servers {
 		m := &all.Servers[i]
 		first := slices.IndexFunc(all.Servers, func(o memberStatus) bool { return o.at == m.at })
@@ -84,7 +83,7 @@ func (all *serviceStatus) findSame() {
 	}
 }
 
-// compare finds the leader and how far the others are behind.
+// compare finds the leader and computes how far each other server is behind.
 func (all *serviceStatus) compare() {
 	var newest int64
 	for _, m := range all.Servers {
@@ -103,7 +102,7 @@ func (all *serviceStatus) compare() {
 	}
 	for i := range all.Servers {
 		m := &all.Servers[i]
-		// In another epoch the counts do not compare.
+		// Zxids from different epochs cannot be subtracted.
 		if at := position(m.serverStatus); m.serverStatus != nil && at>>32 == newest>>32 {
 			m.Behind = new(max(newest-at, 0))
 		}
@@ -117,13 +116,14 @@ func position(st *serverStatus) int64 {
 	return st.position()
 }
 
-// position is the zxid as a number.
+// position returns the zxid as a number.
 func (st *serverStatus) position() int64 {
 	n, _ := strconv.ParseInt(strings.TrimPrefix(st.Zxid, "0x"), 16, 64)
 	return n
 }
 
-// print shows one server a line, and then whether there is a service.
+// print prints one line per server. It returns an error unless the servers form one working
+// service.
 func (all *serviceStatus) print(c *cli.Context) error {
 	w := c.App.Writer
 	switch cmdline.Global(c, "output") {
@@ -163,34 +163,34 @@ func (all *serviceStatus) print(c *cli.Context) error {
 	return all.problem()
 }
 
-// explain says on stderr what the table has no place for.
+// explain prints errors and hints that do not fit in the table to stderr.
 func (all *serviceStatus) explain() {
-	mute, foreign := false, false
+	noMntr, foreign := false, false
 	for _, m := range all.Servers {
 		switch {
 		case m.SameAs != "":
-			console.Notef("%s and %s are one server", m.SameAs, m.Server)
+			console.Notef("%s and %s are the same server", m.SameAs, m.Server)
 		case m.serverStatus == nil:
 			console.Notef("%s: %s", m.Server, m.Error)
 		default:
-			mute = mute || m.UptimeMilli == nil
+			noMntr = noMntr || m.UptimeMilli == nil
 			foreign = foreign || m.UptimeMilli != nil && m.Term == nil && m.Mode != "standalone"
 		}
 	}
-	if mute {
-		console.Notef("hint: %s", muteHint)
+	if noMntr {
+		console.Notef("hint: %s", mntrHint)
 	}
 	if foreign {
-		console.Notef("hint: only mw's servers tell a term")
+		console.Notef("hint: only mw servers report a term")
 	}
 }
 
-// muteHint is about servers that answer srvr alone.
-const muteHint = "a server tells its term and uptime when it is started with --words srvr,mntr"
+// mntrHint is shown for servers that have mntr disabled.
+const mntrHint = "start the server with --words srvr,mntr to see its term and uptime"
 
-// problem says why the servers are not one service, or nil.
+// problem returns an error unless the servers form one working service.
 func (all *serviceStatus) problem() error {
-	named := 0 // how many servers there are names of
+	named := 0 // the number of distinct servers
 	for _, m := range all.Servers {
 		if m.SameAs == "" {
 			named++
@@ -202,9 +202,9 @@ func (all *serviceStatus) problem() error {
 				return nil
 			}
 			return &cmdline.Failure{
-				Err:  fmt.Errorf("%s stands alone: clients that are given the others too would see different trees, unless those are names of the same server", m.Server),
+				Err:  fmt.Errorf("%s is standalone: unless the other addresses belong to the same server, clients would see different trees", m.Server),
 				Code: cmdline.ExitFailed,
-				Hint: "start each server with the list of all, by --member or server.N lines",
+				Hint: "start each server with the full member list, using --member or server.N lines",
 			}
 		}
 	}
@@ -212,13 +212,13 @@ func (all *serviceStatus) problem() error {
 		return nil
 	}
 	return &cmdline.Failure{
-		Err:  fmt.Errorf("%d of %d servers serve, and none of them leads", all.Serving, named),
+		Err:  fmt.Errorf("%d of %d servers are serving, and there is no leader", all.Serving, named),
 		Code: cmdline.ExitNoServer,
-		Hint: "more than half of the members must run and reach each other: their logs say what they miss",
+		Hint: "a majority of the members must be running and connected to each other; check their logs",
 	}
 }
 
-// number shows a number that may not be known.
+// number formats an optional number, with "-" for nil.
 func number(n *int64) string {
 	if n == nil {
 		return "-"

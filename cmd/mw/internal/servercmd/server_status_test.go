@@ -11,12 +11,11 @@ import (
 	"github.com/mwqueue/mw/zkserver/zktest"
 )
 
-// Two names of a server that stands alone used to be called two servers with
-// different trees.
+// Two addresses of one standalone server must not be reported as two servers with different trees.
 func TestTwoNamesOfAServerAreOneServer(t *testing.T) {
 	addr := zktest.NewServer(t).Addr()
 	_, port, _ := net.SplitHostPort(addr)
-	all := askAll(t.Context(), new(net.Dialer).DialContext, []string{addr, "localhost:" + port})
+	all := queryAll(t.Context(), new(net.Dialer).DialContext, []string{addr, "localhost:" + port})
 	if all.Serving != 1 || all.Servers[1].SameAs != addr {
 		t.Errorf("%d servers serve, the second is %+v", all.Serving, all.Servers[1])
 	}
@@ -24,14 +23,14 @@ func TestTwoNamesOfAServerAreOneServer(t *testing.T) {
 		t.Error(err)
 	}
 	other := zktest.NewServer(t).Addr()
-	all = askAll(t.Context(), new(net.Dialer).DialContext, []string{addr, other})
+	all = queryAll(t.Context(), new(net.Dialer).DialContext, []string{addr, other})
 	if all.Serving != 2 || all.problem() == nil {
-		t.Errorf("two servers that stand alone are %d servers without a problem", all.Serving)
+		t.Errorf("two standalone servers: Serving = %d, or no problem was reported", all.Serving)
 	}
 }
 
-// The answers are those of Apache ZooKeeper 3.8.0 and of a stranger.
-func TestStatusReadsWhatServersAnswer(t *testing.T) {
+// The inputs are responses of Apache ZooKeeper 3.8.0 and of an HTTP server.
+func TestParseStatusResponses(t *testing.T) {
 	var st serverStatus
 	text := "Zookeeper version: 3.8.0-abc, built on 2024-12-29 17:54 UTC\nLatency min/avg/max: 0/2.6111/18\nReceived: 20\nSent: 22\nConnections: 3\nOutstanding: 0\nZxid: 0x7\nMode: standalone\nNode count: 10\n"
 	if err := st.parseServer(text); err != nil {
@@ -47,8 +46,8 @@ func TestStatusReadsWhatServersAnswer(t *testing.T) {
 		t.Error(diff)
 	}
 	for answer, want := range map[string]string{
-		"srvr is not executed because it is not in the whitelist.\n": "its whitelist of four-letter words leaves it out",
-		"HTTP/1.1 400 Bad Request\r\n":                               `it answers "HTTP/1.1 400 Bad Request  "`,
+		"srvr is not executed because it is not in the whitelist.\n": "not in the server's whitelist",
+		"HTTP/1.1 400 Bad Request\r\n":                               `the response was "HTTP/1.1 400 Bad Request  "`,
 	} {
 		if err := new(serverStatus).parseServer(answer); err == nil || !strings.Contains(err.Error(), want) {
 			t.Errorf("%q: %v, want %q", answer, err, want)

@@ -24,83 +24,87 @@ import (
 	"github.com/urfave/cli/v2"
 )
 
-// locksPath has the locks that are given by a name.
+// locksPath is the parent znode of locks whose name is not an absolute path.
 const locksPath = "/locks/"
 
-// waitingHint is how long mw lock waits before it says who holds the lock.
+// waitingHint is how long mw lock waits before it prints the lock's holder.
 const waitingHint = 2 * time.Second
 
 func LockCommand() *cli.Command {
 	return &cli.Command{
 		Name:        "lock",
-		Usage:       "run a command while holding a lock",
+		Usage:       "run a command while holding a distributed lock",
 		UsageText:   "mw lock NAME [flags] -- PROGRAM [ARGUMENT]…",
 		Description: lockHelp,
 		Flags: append([]cli.Flag{
-			&cli.BoolFlag{Name: "nowait", Aliases: []string{"n"}, Usage: "do not wait for a lock that another holds"},
-			&cli.DurationFlag{Name: "timeout", Aliases: []string{"w"}, Usage: "wait for the lock `D` at most", DefaultText: "none"},
-			&cli.BoolFlag{Name: "shared", Aliases: []string{"s"}, Usage: "share the lock with others that do"},
-			&cli.IntFlag{Name: "conflict-exit-code", Aliases: []string{"E"}, Value: cmdline.ExitTimedOut, Usage: "exit with `N` if the lock was not to be had"},
+			&cli.BoolFlag{Name: "nowait", Aliases: []string{"n"}, Usage: "fail immediately if the lock is held"},
+			&cli.DurationFlag{Name: "timeout", Aliases: []string{"w"}, Usage: "wait at most `D` for the lock", DefaultText: "none"},
+			&cli.BoolFlag{Name: "shared", Aliases: []string{"s"}, Usage: "take a shared (read) lock"},
+			&cli.IntFlag{Name: "conflict-exit-code", Aliases: []string{"E"}, Value: cmdline.ExitTimedOut, Usage: "exit with `N` if the lock could not be acquired"},
 		}, cmdline.ServiceFlags()...),
 		Action: runLock,
 	}
 }
 
-const lockHelp = `Waits for the lock, runs the program here, with this terminal and environment,
-and releases the lock when the program has ended. Exits with its code, 128+n if
-signal n ended it, 126 or 127 if it could not be started.
+const lockHelp = `Waits for the lock, runs the program on this machine with the current terminal
+and environment, and releases the lock when the program exits.
 
-Contenders on all machines get the lock in the order they came. NAME stands for
-the znode /locks/NAME, or for itself if it begins with /. Locks taken with
---shared are held side by side.
+Contenders on all machines get the lock in arrival order. The lock is the znode
+/locks/NAME, or NAME itself if it starts with a slash. Several processes can
+hold a --shared lock at the same time.
 
-Exits 124, or what -E says, if the lock was not to be had: --timeout passed, or
-another holds it and --nowait was given. 125: the lock was lost and the program
-was ended, or mw failed. 69: no server.
+If the lock is about to be lost, the program gets SIGTERM. The program and its
+descendants then get SIGKILL before another contender can take the lock, even if
+mw lock itself is paused or killed. Background processes that the program leaves
+behind are also killed.
 
-Before the lock can be given to another, the program gets SIGTERM, and then,
-with all that it has started, SIGKILL; also when mw lock is paused or killed.
-What it leaves behind in the background is killed, too. MW_LOCK is the name of
-the lock, MW_FENCE a number that grows from holder to holder.
+The program gets the lock's name in MW_LOCK and a fencing token in MW_FENCE. The
+token increases with each new holder.
 
-SIGINT, SIGTERM, SIGHUP, SIGQUIT, SIGUSR1 and SIGUSR2 are passed on to the
-program. Ctrl-Z loses the lock. Write "sudo mw lock x -- job", not "mw lock x --
-sudo job": a process of another user cannot be ended.
+SIGINT, SIGTERM, SIGHUP, SIGQUIT, SIGUSR1 and SIGUSR2 are forwarded to the
+program. Suspending it with Ctrl-Z loses the lock. Write "sudo mw lock x -- job"
+rather than "mw lock x -- sudo job", because mw cannot kill another user's
+process.
+
+Exit codes: the program's own code, or 128+n if signal n killed it; 126 or 127
+if it could not start; 124 (or the value of -E) if the lock was not acquired;
+125 if the lock was lost or mw failed; 69 if no server is reachable.
 
 Examples:
    mw lock backup -- ./backup.sh
-   mw lock deploy --nowait -- make deploy      not now if somebody does already
+   mw lock deploy --nowait -- make deploy      fail if a deploy is in progress
    mw lock db --timeout 30 -- psql -f migrate.sql
-   mw lock data --shared -- ./report.sh        beside other reports
-   mw lock nightly -n -E 0 -- ./nightly.sh     in cron on each host: one runs it`
+   mw lock data --shared -- ./report.sh        run alongside other reports
+   mw lock nightly -n -E 0 -- ./nightly.sh     in every host's cron; one runs it`
 
-// lockWords is a command line after the flags: NAME [flags] [--] PROGRAM…
-type lockWords struct {
+// lockArgs holds the parsed arguments of mw lock: NAME [flags] [--] PROGRAM…
+type lockArgs struct {
 	name  string
-	flags []string // those after the name
+	flags []string // the flags that follow the name
 	argv  []string
 }
 
-// parseLockWords splits the words. Flags after the name end with "--".
-func parseLockWords(words []string) (w lockWords, problem string) {
+// parseLockArgs parses the arguments of mw lock. Flags after the name must be terminated by "--".
+// If the arguments are invalid, problem is the message for the user.
+func parseLockArgs(words []string) (w lockArgs, problem string) {
 	if len(words) == 0 {
-		return w, "which lock?"
+		return w, "missing lock name"
 	}
 	w.name, w.argv = words[0], words[1:]
 	if len(w.argv) > 0 && strings.HasPrefix(w.argv[0], "-") {
 		end := slices.Index(w.argv, "--")
 		if end < 0 {
-			return w, fmt.Sprintf("%q is no program: the program and its arguments stand after --", w.argv[0])
+			return w, fmt.Sprintf("%q is not a program; put the program and its arguments after --", w.argv[0])
 		}
 		w.flags, w.argv = w.argv[:end], w.argv[end+1:]
 	}
 	switch {
 	case w.name == "" || strings.HasSuffix(w.name, "/"):
-		return w, fmt.Sprintf("%q names no lock", w.name)
+		return w, fmt.Sprintf("%q is not a valid lock name", w.name)
 	case coordinator.CheckPath(lockPath(w.name)) != nil:
-		return w, fmt.Sprintf("%q cannot name a znode", w.name)
+		return w, fmt.Sprintf("%q is not a valid znode name", w.name)
 	case len(w.argv) == 0:
-		return w, fmt.Sprintf("what is to run under the lock %q?", w.name)
+		return w, fmt.Sprintf("missing program to run under the lock %q", w.name)
 	}
 	return w, ""
 }
@@ -109,15 +113,15 @@ func runLock(c *cli.Context) error {
 	words := c.Args().Slice()
 	moved := c.Context.Value(cmdline.FlagsMovedKey{}) != nil
 	if !moved && cmdline.AfterDoubleDash(cmdline.Argv(c), words) && !slices.Contains(words, "--") {
-		return cmdline.Usagef(c, "which lock? Its name stands before --")
+		return cmdline.Usagef(c, "missing lock name; put it before --")
 	}
-	w, problem := parseLockWords(words)
+	w, problem := parseLockArgs(words)
 	if problem != "" {
 		return cmdline.Usagef(c, "%s", problem)
 	}
 	switch {
 	case moved && words[1] != "--":
-		return cmdline.Usagef(c, "%q is no flag", words[0])
+		return cmdline.Usagef(c, "%q is not a flag", words[0])
 	case len(w.flags) > 0:
 		line := slices.Concat(cmdline.Argv(c)[:len(cmdline.Argv(c))-len(words)], w.flags, []string{w.name, "--"}, w.argv)
 		return cmdline.Rerun(context.WithValue(c.Context, cmdline.FlagsMovedKey{}, true), c, line)
@@ -138,7 +142,8 @@ func runLock(c *cli.Context) error {
 	return lockAndRun(c, w, file)
 }
 
-// notRunnable says, as shells do, that a program cannot be found or executed.
+// notRunnable returns a shell-style error for a program that is missing (exit code 127) or cannot
+// be executed (126).
 func notRunnable(name string, err error) error {
 	if errors.Is(err, exec.ErrNotFound) || errors.Is(err, fs.ErrNotExist) {
 		return &cmdline.Failure{Err: fmt.Errorf("%s: command not found", name), Code: 127}
@@ -149,15 +154,16 @@ func notRunnable(name string, err error) error {
 	return &cmdline.Failure{Err: fmt.Errorf("%s: %w", name, err), Code: 126}
 }
 
-func lockAndRun(c *cli.Context, w lockWords, file string) error {
+func lockAndRun(c *cli.Context, w lockArgs, file string) error {
 	signals := make(chan os.Signal, 16)
-	signal.Notify(signals, guard.ForegroundSignals()...) // from before we hold the lock, so that no signal kills us while we do
+	// Registered before locking, so that a signal cannot kill mw while it holds the lock.
+	signal.Notify(signals, guard.ForegroundSignals()...)
 	defer signal.Stop(signals)
 	s, err := openSession(c)
 	if err != nil {
 		return err
 	}
-	defer s.Close() // which releases the lock, and does not wait long for the service
+	defer s.Close() // closing the session releases the lock
 
 	r := coordinator.LockRequest{Path: lockPath(w.name), Shared: c.Bool("shared"), NoWait: c.Bool("nowait"), Note: lockNote()}
 	lock, err := acquireLock(c, s, r)
@@ -170,8 +176,8 @@ func lockAndRun(c *cli.Context, w lockWords, file string) error {
 	case errors.Is(err, errUnkillable):
 		return &cmdline.Failure{Err: fmt.Errorf("lock %s: %w", w.name, err), Code: cmdline.ExitFailed}
 	case err != nil:
-		return &cmdline.Failure{Err: fmt.Errorf("lock %s: the command was ended: %w", w.name, err), Code: cmdline.ExitFailed}
-	case end.Errno == syscall.ENOENT: // exec.LookPath has found the file
+		return &cmdline.Failure{Err: fmt.Errorf("lock %s: the command was terminated: %w", w.name, err), Code: cmdline.ExitFailed}
+	case end.Errno == syscall.ENOENT: // the file exists, so its interpreter is missing
 		return &cmdline.Failure{Err: fmt.Errorf("%s: %w", w.argv[0], guard.ErrNoInterpreter), Code: 127}
 	case end.Errno != 0:
 		return notRunnable(w.argv[0], end.Errno)
@@ -181,7 +187,7 @@ func lockAndRun(c *cli.Context, w lockWords, file string) error {
 	return cmdline.Exit(end.Code)
 }
 
-// openSession connects; the caller closes it.
+// openSession opens a ZooKeeper session. The caller must close it.
 func openSession(c *cli.Context) (s *coordinator.Session, err error) {
 	cfg, connected, err := connect.QuietConfig(c)
 	if err != nil {
@@ -204,13 +210,13 @@ func lockPath(name string) string {
 	return locksPath + name
 }
 
-// lockNote tells others who holds the lock, or waits for it.
+// lockNote returns the host name and process ID that other contenders see for this process.
 func lockNote() []byte {
 	host, _ := os.Hostname()
 	return fmt.Appendf(nil, "%s, process %d", host, os.Getpid())
 }
 
-// acquireLock waits for the lock until a signal comes or --timeout passes.
+// acquireLock waits for the lock. It gives up on a signal or when --timeout expires.
 func acquireLock(c *cli.Context, s *coordinator.Session, r coordinator.LockRequest) (*coordinator.Lock, error) {
 	signaled, stop := interrupt.NotifyContext(c.Context, guard.ForegroundSignals()...)
 	defer stop()
@@ -236,13 +242,14 @@ func acquireLock(c *cli.Context, s *coordinator.Session, r coordinator.LockReque
 	return nil, err
 }
 
-// heldBy says who holds a lock, if the service answers within a second.
+// heldBy describes the lock's holder and queue. It falls back to a generic text if the server does
+// not respond within a second.
 func heldBy(ctx context.Context, s *coordinator.Session, path string) string {
 	ctx, cancel := context.WithTimeout(ctx, time.Second)
 	defer cancel()
 	queue, err := s.Contenders(ctx, path)
 	if err != nil || len(queue) == 0 {
-		return "held by another"
+		return "held by another process"
 	}
 	who := "another"
 	if text, _, err := s.Get(ctx, path+"/"+queue[0].Name); err == nil && len(text) > 0 {
@@ -260,22 +267,22 @@ func heldBy(ctx context.Context, s *coordinator.Session, path string) string {
 	return fmt.Sprintf("held by %s; in the queue: %d", who, waiting)
 }
 
-// A command under a lock may run for 0.6 of the session timeout after the last answer of
-// the service: the session's lease. Another can get the lock when all of it has passed.
+// A command may run until the session's lease ends, which is 0.6 of the session timeout after the
+// server's last reply. Another contender can get the lock only after the full session timeout.
 
-// lockWarning is how long before that the command is asked to end: a quarter of the
-// lease, so that it survives a silence of the service of 0.45 of the timeout.
+// lockWarning returns how long before the end of the lease the command gets SIGTERM. It is a
+// quarter of the lease, so the command survives a server outage of 0.45 of the session timeout.
 func lockWarning(timeout time.Duration) time.Duration { return timeout * 3 / 20 }
 
-// lockSlack is how long after that the guard may take to report that everything is
-// dead. One that is stopped does not, and is killed.
+// lockSlack returns how long after the end of the lease the guard may take to confirm that all
+// processes are dead. A guard that misses this deadline, for example because it is suspended, is
+// killed.
 func lockSlack(timeout time.Duration) time.Duration { return min(500*time.Millisecond, timeout/10) }
 
 var errUnkillable = fmt.Errorf("%w without the lock", guard.ErrUnkillable)
 
-// runUnder runs a command under a lock. It returns how the command ended, when
-// everything that it started has ended, too. The error says why it was ended before
-// its time.
+// runUnder runs a command while the lock is held. It returns the command's exit status after all of
+// its descendants have exited. If the command was terminated early, the error gives the reason.
 func runUnder(s *coordinator.Session, lock *coordinator.Lock, signals <-chan os.Signal, command guard.Request) (guard.End, error) {
 	argv, err := daemon.GuardArgv()
 	if err != nil {
@@ -302,13 +309,14 @@ func runUnder(s *coordinator.Session, lock *coordinator.Lock, signals <-chan os.
 			if end.GuardDied {
 				end.Unkillable = !guard.KillDescendants(lock.Context())
 			}
-			return end, whyEnded(end, lock)
+			return end, terminationCause(end, lock)
 		}
 	}
 }
 
-// whyEnded says why the command was ended before its time, nil if it was not.
-func whyEnded(end guard.End, lock *coordinator.Lock) error {
+// terminationCause returns the reason why the command was terminated early, or nil if it exited on
+// its own.
+func terminationCause(end guard.End, lock *coordinator.Lock) error {
 	switch {
 	case end.Errno != 0:
 		return nil
@@ -319,9 +327,9 @@ func whyEnded(end guard.End, lock *coordinator.Lock) error {
 	case lock.Context().Err() != nil:
 		return context.Cause(lock.Context())
 	case end.GuardDied:
-		return errors.New("the guard of the command died")
+		return errors.New("the command's supervisor died")
 	case end.Revoked:
-		return coordinator.ErrSessionLost // before the service says so
+		return coordinator.ErrSessionLost // the lease ended before the server expired the session
 	}
-	return errors.New("the service did not answer, and the session was about to be lost")
+	return errors.New("the server stopped responding, and the session was about to expire")
 }

@@ -6,7 +6,7 @@ import (
 	"time"
 )
 
-func TestLockWordsAreTakenApart(t *testing.T) {
+func TestParseLockArgs(t *testing.T) {
 	tests := []struct {
 		words   []string
 		flags   []string
@@ -25,7 +25,7 @@ func TestLockWordsAreTakenApart(t *testing.T) {
 		{problem: true},
 	}
 	for _, tt := range tests {
-		w, problem := parseLockWords(tt.words)
+		w, problem := parseLockArgs(tt.words)
 		if tt.problem != (problem != "") {
 			t.Errorf("%q: problem = %q", tt.words, problem)
 		}
@@ -35,9 +35,9 @@ func TestLockWordsAreTakenApart(t *testing.T) {
 	}
 }
 
-// A guard that is stopped is killed well before the lock is another's, however
-// short the session is. The lock ends after 0.6 of its timeout.
-func TestAGuardThatIsStoppedIsKilledInTime(t *testing.T) {
+// For any session timeout, a suspended guard is killed well before another contender can get the
+// lock. The lease ends at 0.6 of the timeout.
+func TestSuspendedGuardIsKilledInTime(t *testing.T) {
 	for _, timeout := range []time.Duration{100 * time.Millisecond, time.Second, 1250 * time.Millisecond, 5 * time.Second, time.Minute} {
 		if killed := timeout*6/10 + lockSlack(timeout); killed > timeout*7/10 || lockSlack(timeout) > 500*time.Millisecond {
 			t.Errorf("with a session of %v it is killed after %v", timeout, killed)

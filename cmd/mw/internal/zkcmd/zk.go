@@ -24,13 +24,16 @@ import (
 func ZkCommand() *cli.Command {
 	return &cli.Command{
 		Name:      "zk",
-		Usage:     "read and change the tree, with zkCli's commands",
+		Usage:     "inspect and edit znodes with zkCli's commands",
 		UsageText: "mw zk [flags] [COMMAND [ARGUMENTS]]",
-		Description: `With a command, runs it and exits as zkCli.sh does: 1 when the server refused
-it, 127 when there is no such command. Without one, starts a shell with history
-and Tab, or reads a script from stdin. "help" lists the commands. Ephemeral
-znodes and watches end with the shell. Where roles have their rights, znodes
-that are created without an ACL get the one that the queue gives them.
+		Description: `With a command, runs it and exits like zkCli.sh: 1 if the server rejected the
+command, 127 if the command is unknown. Without a command, starts an interactive
+shell with history and tab completion, or reads a script from stdin. Type "help"
+to list the commands.
+
+Ephemeral znodes and watches last until the shell exits. If the cluster enforces
+access control, a znode that is created without an ACL gets the queue's ACL for
+its path.
 
 Examples:
    mw zk
@@ -39,7 +42,7 @@ Examples:
    mw zk get -s /config
    mw zk --servers zk1:2181,zk2:2181/app < script`,
 		Flags: append([]cli.Flag{
-			&cli.StringFlag{Name: "history", Usage: "keep the shell's history in `FILE`; \"\" for none", DefaultText: "mw/zk_history in the user's state directory"},
+			&cli.StringFlag{Name: "history", Usage: "store the shell's history in `FILE`; \"\" disables it", DefaultText: "mw/zk_history in the user's state directory"},
 		}, cmdline.ServiceFlags()...),
 		Action: runZK,
 	}
@@ -54,14 +57,14 @@ func runZK(c *cli.Context) error {
 	if err != nil {
 		return err
 	}
-	person := !c.Args().Present() && term.IsTerminal(int(os.Stdin.Fd())) && term.IsTerminal(int(os.Stdout.Fd()))
+	interactive := !c.Args().Present() && term.IsTerminal(int(os.Stdin.Fd())) && term.IsTerminal(int(os.Stdout.Fd()))
 	sh := zkshell.New(zkshell.Config{
 		Servers: servers,
 		Resolve: func(servers string) (client.Config, error) {
 			_, cfg, err := connect.ZKClientConfig(c, log, servers)
 			return cfg, err
 		},
-		Out: c.App.Writer, Err: os.Stderr, Interactive: person,
+		Out: c.App.Writer, Err: os.Stderr, Interactive: interactive,
 		Version: "mw " + cmdline.Version(c), ReadFile: os.ReadFile, ACL: acl.Of,
 	})
 	defer sh.Close()
@@ -73,14 +76,14 @@ func runZK(c *cli.Context) error {
 	switch {
 	case c.Args().Present():
 		return zkExit(c, sh.Do(c.Context, c.Args().Slice()), nil)
-	case person:
+	case interactive:
 		return interactZK(c, sh)
 	}
 	code, err := sh.Script(c.Context, os.Stdin)
 	return zkExit(c, code, err)
 }
 
-// zkExit ends the program with the shell's exit code, unless there is an error.
+// zkExit returns err or the cancellation cause, and otherwise exits with the shell's exit code.
 func zkExit(c *cli.Context, code int, err error) error {
 	if err == nil {
 		err = context.Cause(c.Context)
@@ -91,7 +94,7 @@ func zkExit(c *cli.Context, code int, err error) error {
 	return cmdline.Exit(code)
 }
 
-// interactZK gives the shell the terminal that this program runs in.
+// interactZK runs the shell interactively on this process's terminal.
 func interactZK(c *cli.Context, sh *zkshell.Shell) error {
 	in := int(os.Stdin.Fd())
 	t := zkshell.Terminal{
@@ -105,7 +108,7 @@ func interactZK(c *cli.Context, sh *zkshell.Shell) error {
 	if name := historyFile(c); name != "" {
 		h, err := openHistory(name)
 		if err != nil {
-			console.Notef("history is not kept: %v", err)
+			console.Notef("cannot save the history: %v", err)
 		} else {
 			defer h.Close()
 			t.History = h
@@ -115,25 +118,25 @@ func interactZK(c *cli.Context, sh *zkshell.Shell) error {
 	return zkExit(c, code, err)
 }
 
-// terminal is what a person types at and sees.
+// terminal combines stdin and stdout into an io.ReadWriter.
 type terminal struct{}
 
 func (terminal) Read(b []byte) (int, error) { return os.Stdin.Read(b) }
 
 func (terminal) Write(b []byte) (int, error) { return os.Stdout.Write(b) }
 
-// A history is what was typed at `mw zk`, in memory and in a file that it is
-// appended to. It is a term.History.
+// A history is the command history of mw zk. It is kept in memory and appended to a file. It
+// implements term.History.
 type history struct {
 	lines []string // oldest first
 	file  *os.File // nil after a write has failed
 }
 
-// keptHistory is how many lines a history begins with; the file may hold twice that.
+// keptHistory is the number of lines that are loaded at start-up. The file may grow to twice that
+// length.
 const keptHistory = 1000
 
-// openHistory reads a history file, makes it if it is missing, and cuts one that has
-// become long.
+// openHistory loads a history file. It creates a missing file and truncates a long one.
 func openHistory(name string) (*history, error) {
 	if err := os.MkdirAll(filepath.Dir(name), 0o700); err != nil {
 		return nil, err
@@ -155,7 +158,7 @@ func openHistory(name string) (*history, error) {
 	return h, err
 }
 
-// replaceFile changes a file's content in one step: another shell may be reading it.
+// replaceFile replaces a file atomically, because another shell may be reading it.
 func replaceFile(name, content string) error {
 	tmp := fmt.Sprintf("%s.%d", name, os.Getpid())
 	if err := os.WriteFile(tmp, []byte(content), 0o600); err != nil {
@@ -164,8 +167,8 @@ func replaceFile(name, content string) error {
 	return os.Rename(tmp, name)
 }
 
-// Add remembers a line. Passwords it keeps only in memory, and the line before not
-// twice.
+// Add appends a line, unless it repeats the previous line. addauth lines contain passwords, so they
+// are not written to the file.
 func (h *history) Add(line string) {
 	words := strings.Fields(line)
 	if len(words) == 0 || len(h.lines) > 0 && h.lines[len(h.lines)-1] == line {
@@ -183,7 +186,7 @@ func (h *history) Add(line string) {
 	}
 }
 
-// Len and At count from the newest.
+// Len returns the number of lines. At indexes them from the newest.
 func (h *history) Len() int { return len(h.lines) }
 
 func (h *history) At(i int) string { return h.lines[len(h.lines)-1-i] }
@@ -195,8 +198,7 @@ func (h *history) Close() {
 	}
 }
 
-// historyFile is where lines are kept: the flag, or in the state directory of the
-// XDG Base Directory Specification.
+// historyFile returns the history's path: --history, or a file in the XDG state directory.
 func historyFile(c *cli.Context) string {
 	if c.IsSet("history") {
 		return c.String("history")

@@ -8,7 +8,7 @@ import (
 	"testing"
 )
 
-func TestHistoryIsKeptButForPasswords(t *testing.T) {
+func TestHistoryOmitsPasswords(t *testing.T) {
 	name := filepath.Join(t.TempDir(), "state", "zk_history")
 	h := opened(t, name)
 	for _, line := range []string{"ls /", "ls /", "addauth digest me:secret", "", "get /x"} {
@@ -25,11 +25,11 @@ func TestHistoryIsKeptButForPasswords(t *testing.T) {
 	}
 	info, err := os.Stat(name)
 	if err != nil || info.Mode().Perm() != 0o600 {
-		t.Errorf("mode = %v, %v, want only for its owner", info.Mode(), err)
+		t.Errorf("mode = %v, %v; want 0600", info.Mode(), err)
 	}
 }
 
-func TestLongHistoryIsCut(t *testing.T) {
+func TestLongHistoryIsTruncated(t *testing.T) {
 	name := filepath.Join(t.TempDir(), "zk_history")
 	h := opened(t, name)
 	for i := range 2*keptHistory + 5 {
