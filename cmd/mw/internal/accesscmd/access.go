@@ -13,22 +13,24 @@ import (
 func AccessCommand() *cli.Command {
 	return &cli.Command{
 		Name:      "access",
-		Usage:     "make the one file that lets a machine take part",
+		Usage:     "issue and rotate credentials",
 		UsageText: "mw access [show]\n   mw access new SERVERS\n   mw access issue --role ROLE NAME…\n   mw access ls|renew|rotate|enforce",
-		Description: `Each machine gets one file. It says where the servers are and what the machine
-may do, and has the keys for encrypted connections. Commands take the first that
-there is: --access FILE, $MW_ACCESS, ~/.config/mw/access, /etc/mw/access.
+		Description: `Each machine gets one access file. It lists the servers, sets the machine's
+role, and holds the keys for mTLS. Commands use the first of: --access FILE,
+$MW_ACCESS, ~/.config/mw/access, /etc/mw/access.
 
-"mw access new" makes an authority. It makes these files, and stays where it is:
-who has it may do everything. ROLE is server, master, worker, client or viewer;
-each may do what those behind it may.
+"mw access new" creates a certificate authority, which issues the access files.
+Keep the authority's file private: it grants full control of the cluster.
+
+The roles are server, master, worker, client and viewer. Each role includes the
+permissions of the roles after it.
 
 Examples:
    mw access new zk1,zk2,zk3
    mw access issue --role server             zk1.access zk2.access zk3.access
    mw access issue --role worker w1 w2       w1.access w2.access
    scp w1.access w1:.config/mw/access
-   mw access                                 what the file of this machine says`,
+   mw access                                 show this machine's access file`,
 		Flags: []cli.Flag{cmdline.AccessFlag(), cmdline.OutputFlag()},
 		Subcommands: []*cli.Command{
 			accessShowCommand(), accessNewCommand(), accessIssueCommand(), accessLsCommand(), accessRenewCommand(), accessRotateCommand(), accessEnforceCommand(),
@@ -43,7 +45,7 @@ Examples:
 }
 
 func authorityFlag() cli.Flag {
-	return &cli.StringFlag{Name: "authority", Usage: "the authority's `FILE`", DefaultText: "~/.config/mw/authority"}
+	return &cli.StringFlag{Name: "authority", Usage: "the certificate authority's `FILE`", DefaultText: "~/.config/mw/authority"}
 }
 
 func authorityPath(c *cli.Context) (string, error) {
@@ -52,7 +54,7 @@ func authorityPath(c *cli.Context) (string, error) {
 	}
 	dir := access.ConfigDir()
 	if dir == "" {
-		return "", &cmdline.Failure{Err: errors.New("there is no home directory with an authority"), Code: cmdline.ExitUsage, Hint: "say where it is with --authority FILE"}
+		return "", &cmdline.Failure{Err: errors.New("cannot locate the authority, because there is no home directory"), Code: cmdline.ExitUsage, Hint: "pass its path with --authority FILE"}
 	}
 	return filepath.Join(dir, "authority"), nil
 }

@@ -23,29 +23,31 @@ import (
 func accessEnforceCommand() *cli.Command {
 	return &cli.Command{
 		Name:      "enforce",
-		Usage:     "close a running queue to all without an access file",
+		Usage:     "require access files on an existing queue",
 		UsageText: "mw access enforce [flags]",
-		Description: `From then on the service permits each machine what its role may do, and others
-nothing. The queue goes on meanwhile. Needed once, for a queue that was there
-before the access files, and after "mw access rotate" where files have
-passwords. A new queue is closed from the start.
+		Description: `Sets ACLs so that each machine can do only what its role permits, and clients
+without an access file are rejected. The queue keeps running.
 
-To move a running queue without a stop:
-   1. restart the servers with their files, as "mw server --insecure"
-   2. restart masters and workers with theirs, and give clients theirs
-   3. mw access enforce
-   4. restart the servers without --insecure
-With passwords, of "mw access new --digest", 2 and 3 are enough.
+Run this once for a queue that was created without access files. With password
+files (--digest), also run it after "mw access rotate". A queue that is created
+with access files enforces them from the start.
 
-Runs where the authority is, or with the access file of a server. Identities
-that you have added to /access stay.
+To migrate a running queue without downtime:
+   1. Restart the servers with their access files and --insecure.
+   2. Restart masters and workers with their files. Give clients their files.
+   3. Run "mw access enforce".
+   4. Restart the servers without --insecure.
+With password files, only steps 2 and 3 are needed.
+
+Run it on the machine that has the authority, or with a server's access file.
+Identities that you added to /access are kept.
 
 Examples:
    mw access enforce
-   mw access enforce --undo      everybody may do everything again`,
+   mw access enforce --undo      remove all restrictions`,
 		Flags: append([]cli.Flag{
-			&cli.BoolFlag{Name: "undo", Usage: "open the queue to everybody again"},
-			&cli.BoolFlag{Name: "yes", Aliases: []string{"y"}, Usage: "go on though masters or workers have no access file"},
+			&cli.BoolFlag{Name: "undo", Usage: "remove all access restrictions from the queue"},
+			&cli.BoolFlag{Name: "yes", Aliases: []string{"y"}, Usage: "continue even if some masters or workers have no access file"},
 			authorityFlag(),
 		}, cmdline.ServiceFlags()...),
 		Action: func(c *cli.Context) error {
@@ -56,23 +58,23 @@ Examples:
 			if err != nil {
 				return err
 			}
-			return reached(c, cfg, func(q acl.Queue) error {
-				if file.Formerly != "" { // the service may know no other yet
+			return withQueue(c, cfg, func(q acl.Queue) error {
+				if file.Formerly != "" { // during a rotation, the ACLs may list only the old password
 					if err := q.Client.AddAuth(c.Context, access.Digest, []byte(file.Formerly)); err != nil {
 						return err
 					}
 				}
 				if c.Bool("undo") {
-					return openQueue(c, q)
+					return removeACLs(c, q)
 				}
-				return closeQueue(c, q, file.Identities)
+				return enforceACLs(c, q, file.Identities)
 			})
 		},
 	}
 }
 
-// serverIdentity says how to reach the service as a server: with this machine's file, if it is a
-// server's, else with one that the authority makes for the moment.
+// serverIdentity returns connection settings with the server role. It uses this machine's access
+// file if that has the role, and otherwise issues a temporary file from the authority.
 func serverIdentity(c *cli.Context) (coordinator.Config, *access.File, error) {
 	path, file, err := connect.AccessFile(c)
 	if err != nil {
@@ -88,13 +90,13 @@ func serverIdentity(c *cli.Context) (coordinator.Config, *access.File, error) {
 	}
 	authority, err := access.OpenAuthority(at)
 	if errors.Is(err, fs.ErrNotExist) {
-		have := "there is no access file here"
+		have := "this machine has no access file"
 		if file != nil {
-			have = fmt.Sprintf("%s is a %s's", path, file.Role)
+			have = fmt.Sprintf("%s has the role %s", path, file.Role)
 		}
 		return cfg, nil, &cmdline.Failure{
-			Err:  fmt.Errorf("%w: it takes the authority or a server's access file; %s, and %s is not there", coordinator.ErrNoAuth, have, at),
-			Code: cmdline.ExitDenied, Hint: `run it where "mw access new" was run, or name the authority's file with --authority`,
+			Err:  fmt.Errorf("%w: this requires the authority or a server's access file; %s, and %s does not exist", coordinator.ErrNoAuth, have, at),
+			Code: cmdline.ExitDenied, Hint: `run it on the machine where you ran "mw access new", or pass --authority FILE`,
 		}
 	}
 	if err != nil {
@@ -113,12 +115,12 @@ func serverIdentity(c *cli.Context) (coordinator.Config, *access.File, error) {
 		return cfg, file, nil
 	}
 	cfg.Auth = func() (scheme, secret string) { return access.Digest, file.User }
-	cfg.Dial, _, err = connect.TLSDialer(c) // and not as another authority's file says
+	cfg.Dial, _, err = connect.TLSDialer(c) // ignore the local access file, which may belong to another authority
 	return cfg, file, err
 }
 
-// reached calls do with a connection that has the identity of a server.
-func reached(c *cli.Context, cfg coordinator.Config, do func(acl.Queue) error) error {
+// withQueue connects with cfg, calls do, and adds hints to common errors.
+func withQueue(c *cli.Context, cfg coordinator.Config, do func(acl.Queue) error) error {
 	whole := connect.ZKClientConfigFrom(cfg)
 	whole.Chroot = ""
 	var conn *client.Client
@@ -127,7 +129,7 @@ func reached(c *cli.Context, cfg coordinator.Config, do func(acl.Queue) error) e
 		return err
 	})
 	if errors.Is(err, access.ErrNoTLS) {
-		return cmdline.WithHint(err, `first restart the servers with their access files, as "mw server --insecure", then masters, workers and clients with theirs`)
+		return cmdline.WithHint(err, `first restart the servers with their access files and --insecure; then restart masters, workers and clients with their files`)
 	}
 	if err != nil {
 		return err
@@ -136,56 +138,56 @@ func reached(c *cli.Context, cfg coordinator.Config, do func(acl.Queue) error) e
 	err = do(acl.Queue{Client: conn, Chroot: cfg.Chroot})
 	switch {
 	case errors.Is(err, acl.ErrNoQueue):
-		return &cmdline.Failure{Err: fmt.Errorf("%w at %s", err, strings.Join(cfg.Servers, ",")+cfg.Chroot), Code: cmdline.ExitNoServer, Hint: `a new one is closed from the start: "mw master" makes it, with its access file`}
+		return &cmdline.Failure{Err: fmt.Errorf("%w at %s", err, strings.Join(cfg.Servers, ",")+cfg.Chroot), Code: cmdline.ExitNoServer, Hint: `there is nothing to migrate: start "mw master" with its access file, and the new queue enforces access from the start`}
 	case errors.Is(err, acl.ErrNotServer):
-		return &cmdline.Failure{Err: err, Code: cmdline.ExitDenied, Hint: "the servers take certificates of another authority, or connections without any"}
+		return &cmdline.Failure{Err: err, Code: cmdline.ExitDenied, Hint: "the servers trust a different authority, or do not check client certificates"}
 	case client.CodeOf(err) == wire.NoAuth:
-		return &cmdline.Failure{Err: fmt.Errorf("%w: %w", coordinator.ErrNoAuth, err), Code: cmdline.ExitDenied, Hint: "the queue belongs to another authority, whose server can change that"}
+		return &cmdline.Failure{Err: fmt.Errorf("%w: %w", coordinator.ErrNoAuth, err), Code: cmdline.ExitDenied, Hint: "the queue belongs to a different authority; use one of that authority's server files"}
 	}
 	return err
 }
 
-func closeQueue(c *cli.Context, q acl.Queue, ids task.Identities) error {
-	strangers, err := q.Strangers(c.Context)
+func enforceACLs(c *cli.Context, q acl.Queue, ids task.Identities) error {
+	unauthenticated, err := q.Strangers(c.Context)
 	if err != nil {
 		return err
 	}
-	if len(strangers) > 0 && !c.Bool("yes") {
+	if len(unauthenticated) > 0 && !c.Bool("yes") {
 		return &cmdline.Failure{
-			Err:  fmt.Errorf("%s would be locked out, having no access file", aFew(strangers)),
-			Code: cmdline.ExitFailed, Hint: "restart each with its file, wait for those that are ending, and repeat this; --yes goes on all the same, as for certificates that /access names",
+			Err:  fmt.Errorf("%s would be locked out without an access file", abbreviateList(unauthenticated)),
+			Code: cmdline.ExitFailed, Hint: "restart them with access files, wait for stopping processes to exit, and try again; use --yes if they have certificates that are listed in /access",
 		}
 	}
 	var last acl.Pass
 	began := time.Now()
 	q.Passed = func(p acl.Pass) {
-		if last = p; p.Changed > 0 && time.Since(began) > 3*time.Second { // there are many
-			console.Notef("closed %d of %d znodes, looking again for what has come meanwhile", p.Changed, p.Seen)
+		if last = p; p.Changed > 0 && time.Since(began) > 3*time.Second { // report progress only for large trees
+			console.Notef("secured %d of %d znodes; scanning again for new znodes", p.Changed, p.Seen)
 		}
 	}
 	if err := q.Close(c.Context, ids); err != nil {
 		return err
 	}
 	if len(last.Others) > 0 {
-		console.Notef("warning: other programs use this service (%s), so / stays open, and whoever reaches it can become the queue's master: give the queue a path of its own, as in --servers HOST:PORT/mw", aFew(last.Others))
+		console.Notef("warning: other programs use these servers (%s), so / stays open and any client could become the queue's master; give the queue its own chroot, as in --servers HOST:PORT/mw", abbreviateList(last.Others))
 	}
 	if last.Changed > 0 {
-		console.Notef("warning: some programs go on creating znodes that are open to everybody (%d in the last moment): have them set ACLs, as docs/tree.md says, and repeat this", last.Changed)
+		console.Notef("warning: some programs are still creating world-writable znodes (%d in the last pass); make them set the ACLs described in docs/tree.md, and run this command again", last.Changed)
 	}
-	fmt.Fprintf(c.App.Writer, "closed to all without an access file: %d znodes\n", last.Seen)
+	fmt.Fprintf(c.App.Writer, "access files are enforced on %d znodes\n", last.Seen)
 	return nil
 }
 
-func openQueue(c *cli.Context, q acl.Queue) error {
+func removeACLs(c *cli.Context, q acl.Queue) error {
 	if err := q.Open(c.Context); err != nil {
 		return err
 	}
-	fmt.Fprintln(c.App.Writer, "open: whoever reaches the servers may do everything")
+	fmt.Fprintln(c.App.Writer, "access control is off: any client that reaches the servers has full control")
 	return nil
 }
 
-// aFew lists the first of the names, and how many more there are.
-func aFew(names []string) string {
+// abbreviateList joins the first five names and appends the number of remaining names.
+func abbreviateList(names []string) string {
 	const most = 5
 	if len(names) <= most {
 		return strings.Join(names, ", ")

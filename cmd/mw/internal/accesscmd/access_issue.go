@@ -19,21 +19,23 @@ import (
 
 func accessIssueCommand() *cli.Command {
 	return &cli.Command{
-		Name: "issue", Usage: "make files for machines", UsageText: "mw access issue [flags] --role ROLE NAME…",
-		Description: `Writes NAME.access for each NAME, and prints what it has written. Copy each to
-its machine, as ~/.config/mw/access or, for services, /etc/mw/access, and delete
-it here. Servers have the names that "mw access new" was given; without a NAME
-all of them get files. See "mw help access".
+		Name: "issue", Usage: "issue access files", UsageText: "mw access issue [flags] --role ROLE NAME…",
+		Description: `Writes NAME.access for each NAME and prints the file names. Copy each file to
+its machine as ~/.config/mw/access, or as /etc/mw/access for system services,
+and delete the local copy.
+
+Server names must match those given to "mw access new". Without a NAME,
+--role server issues files for all servers. See "mw help access".
 
 Examples:
    mw access issue --role worker w1 w2 w3
    mw access issue --role client -o - ann |
      ssh ann 'umask 77; mkdir -p .config/mw; cat > .config/mw/access'`,
 		Flags: []cli.Flag{
-			&cli.StringFlag{Name: "role", Usage: "what the machines may do, `ROLE`: server, master, worker, client or viewer"},
-			&cli.StringFlag{Name: "out", Aliases: []string{"o"}, Usage: "write into `DIR`; with - to stdout", DefaultText: "this directory"},
-			&cli.StringSliceFlag{Name: "host", Usage: "another `NAME` or address of the machine, for clients that check names"},
-			&cli.IntFlag{Name: "days", Usage: "valid for `N` days", Value: 3650},
+			&cli.StringFlag{Name: "role", Usage: "the machines' `ROLE`: server, master, worker, client or viewer"},
+			&cli.StringFlag{Name: "out", Aliases: []string{"o"}, Usage: "write the files to `DIR`; - writes to stdout", DefaultText: "the current directory"},
+			&cli.StringSliceFlag{Name: "host", Usage: "add a host `NAME` or IP address to the certificate, for clients that verify host names"},
+			&cli.IntFlag{Name: "days", Usage: "make the files valid for `N` days", Value: 3650},
 			authorityFlag(),
 		},
 		Action: cmdline.FlagsAfterNames(issueAccess),
@@ -42,7 +44,7 @@ Examples:
 
 func issueAccess(c *cli.Context) error {
 	if c.String("role") == "" {
-		return cmdline.Usagef(c, "what may they do? Say --role server, master, worker, client or viewer")
+		return cmdline.Usagef(c, "missing --role: choose server, master, worker, client or viewer")
 	}
 	role, err := task.ParseRole(c.String("role"))
 	if err != nil {
@@ -57,7 +59,7 @@ func issueAccess(c *cli.Context) error {
 	}
 	var made []accessText
 	err = access.Update(path, func(a *access.Authority) error {
-		names, err := machines(c, a, role)
+		names, err := holderNames(c, a, role)
 		if err != nil {
 			return err
 		}
@@ -68,7 +70,7 @@ func issueAccess(c *cli.Context) error {
 			}
 			made = append(made, accessText{name, text})
 		}
-		return vacant(c.String("out"), made)
+		return prepareOutputDir(c.String("out"), made)
 	})
 	if err != nil {
 		return noAuthority(path, err)
@@ -76,8 +78,8 @@ func issueAccess(c *cli.Context) error {
 	return writeAccess(c, c.String("out"), made)
 }
 
-// machines are for whom files are to be made: the arguments, or all servers.
-func machines(c *cli.Context, a *access.Authority, role task.Role) ([]string, error) {
+// holderNames returns the names to issue files for: the arguments, or all servers.
+func holderNames(c *cli.Context, a *access.Authority, role task.Role) ([]string, error) {
 	names := c.Args().Slice()
 	servers, _, err := coordinator.ParseServers(a.Servers)
 	if err != nil {
@@ -88,26 +90,26 @@ func machines(c *cli.Context, a *access.Authority, role task.Role) ([]string, er
 	case len(names) == 0 && role == task.RoleServer:
 		names = hosts
 	case len(names) == 0:
-		return nil, cmdline.Usagef(c, "for which machines? Give their names")
+		return nil, cmdline.Usagef(c, "missing machine names")
 	}
 	if c.String("out") == "-" && len(names) > 1 {
-		return nil, cmdline.Usagef(c, "--out - prints one file, and not %d", len(names))
+		return nil, cmdline.Usagef(c, "--out - can print only one file, not %d", len(names))
 	}
 	if len(c.StringSlice("host")) > 0 && len(names) > 1 {
-		return nil, cmdline.Usagef(c, "--host belongs to one machine: make the files one by one")
+		return nil, cmdline.Usagef(c, "--host applies to a single machine; issue the files one at a time")
 	}
 	for i, name := range names {
 		if slices.Contains(names[:i], name) {
-			return nil, cmdline.Usagef(c, "%s is there twice", name)
+			return nil, cmdline.Usagef(c, "%s is listed twice", name)
 		}
 		if role == task.RoleServer && !slices.Contains(hosts, name) {
-			console.Notef("%s is not among the servers that the files name, %s: others will not look for it there", name, a.Servers)
+			console.Notef("%s is not in the authority's server list (%s), so clients will not connect to it", name, a.Servers)
 		}
 	}
 	return names, nil
 }
 
-// accessText is the file for a machine.
+// accessText is the name and content of an issued access file.
 type accessText struct {
 	name string
 	text []byte
@@ -115,8 +117,8 @@ type accessText struct {
 
 func (t accessText) path(dir string) string { return filepath.Join(dir, t.name+".access") }
 
-// vacant makes the directory if there is none, and refuses to write over files.
-func vacant(dir string, files []accessText) error {
+// prepareOutputDir creates dir if necessary. It fails if any of the files already exists.
+func prepareOutputDir(dir string, files []accessText) error {
 	if dir == "-" {
 		return nil
 	}
@@ -125,13 +127,13 @@ func vacant(dir string, files []accessText) error {
 	}
 	for _, f := range files {
 		if _, err := os.Lstat(f.path(dir)); err == nil {
-			return &cmdline.Failure{Err: fmt.Errorf("%s exists", f.path(dir)), Code: cmdline.ExitUsage, Hint: "remove it, or name another directory with --out DIR"}
+			return &cmdline.Failure{Err: fmt.Errorf("%s exists", f.path(dir)), Code: cmdline.ExitUsage, Hint: "remove it, or choose another directory with --out DIR"}
 		}
 	}
 	return nil
 }
 
-// writeAccess writes the files, which only their owner can read, and prints their names.
+// writeAccess writes the files with mode 0600 and prints their paths.
 func writeAccess(c *cli.Context, dir string, files []accessText) error {
 	for _, f := range files {
 		if dir == "-" {

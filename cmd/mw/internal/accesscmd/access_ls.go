@@ -11,14 +11,14 @@ import (
 
 func accessLsCommand() *cli.Command {
 	return &cli.Command{
-		Name: "ls", Usage: "list the files that were made", UsageText: "mw access ls [flags]",
-		Description: "As the authority remembers them. See \"mw help access\".",
+		Name: "ls", Usage: "list the issued access files", UsageText: "mw access ls [flags]",
+		Description: "Lists the files recorded by the authority. See \"mw help access\".",
 		Flags:       []cli.Flag{authorityFlag(), cmdline.OutputFlag()},
 		Action:      listAccess,
 	}
 }
 
-// issuedJSON is a file that was made, as JSON shows it. Fields are only ever added.
+// issuedJSON is the JSON form of an issued access file. Released fields must stay.
 type issuedJSON struct {
 	Name  string    `json:"name"`
 	Role  string    `json:"role"`

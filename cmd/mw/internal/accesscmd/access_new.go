@@ -19,16 +19,16 @@ import (
 
 func accessNewCommand() *cli.Command {
 	return &cli.Command{
-		Name: "new", Usage: "make an authority", UsageText: "mw access new [flags] SERVERS",
-		Description: `SERVERS are all servers, as zk1,zk2,zk3 or zk1:2181,zk2:2181/mw, by the names
-with which the other machines reach them. See "mw help access".
+		Name: "new", Usage: "create a certificate authority", UsageText: "mw access new [flags] SERVERS",
+		Description: `SERVERS lists all servers by the names that other machines use to reach them,
+such as zk1,zk2,zk3 or zk1:2181,zk2:2181/mw. See "mw help access".
 
 Examples:
    mw access new zk1,zk2,zk3
-   mw access new zk1:2281/mw           another port, and a path for this queue`,
+   mw access new zk1:2281/mw           a custom port and a chroot`,
 		Flags: []cli.Flag{
 			authorityFlag(),
-			&cli.BoolFlag{Name: "digest", Usage: "for an Apache ZooKeeper that does not use certificates of ours: files have passwords"},
+			&cli.BoolFlag{Name: "digest", Usage: "issue passwords instead of certificates, for an Apache ZooKeeper that does not trust mw's authority"},
 		},
 		Action: cmdline.FlagsAfterName(newAuthority),
 	}
@@ -36,7 +36,7 @@ Examples:
 
 func newAuthority(c *cli.Context) error {
 	if c.NArg() != 1 {
-		return cmdline.Usagef(c, "where are the servers? Give their names in one word, such as zk1,zk2,zk3")
+		return cmdline.Usagef(c, "expected one comma-separated list of servers, such as zk1,zk2,zk3")
 	}
 	servers, chroot, err := coordinator.ParseServers(c.Args().First())
 	if err != nil {
@@ -50,7 +50,7 @@ func newAuthority(c *cli.Context) error {
 		if err != nil {
 			return err
 		}
-		return &cmdline.Failure{Err: fmt.Errorf("there is an authority: %s", path), Code: cmdline.ExitUsage, Hint: `"mw access issue" makes files with it; --authority FILE makes another`}
+		return &cmdline.Failure{Err: fmt.Errorf("an authority already exists: %s", path), Code: cmdline.ExitUsage, Hint: `use it with "mw access issue", or create another with --authority FILE`}
 	}
 	identity := access.X509
 	if c.Bool("digest") {
@@ -69,19 +69,20 @@ func newAuthority(c *cli.Context) error {
 	if _, err := fmt.Fprintln(c.App.Writer, path); err != nil {
 		return err
 	}
-	console.Notef("this file can make files for every role: leave it here, and keep a copy in a safe place")
+	console.Notef("this file can issue credentials for every role; keep it private and back it up")
 	if identity == access.X509 {
-		console.Notef("next: mw access issue --role server     makes files for %s", strings.Join(hostsOf(servers), ", "))
+		console.Notef("next: mw access issue --role server     issues files for %s", strings.Join(hostsOf(servers), ", "))
 	}
-	console.Notef("then: mw access issue --role worker NAME…, and so on for master, client and viewer")
-	console.Notef("if the queue runs already, \"mw help access enforce\" says how it goes on meanwhile")
+	console.Notef("then: mw access issue --role worker NAME…, and likewise for master, client and viewer")
+	console.Notef("to migrate a queue that is already running, see \"mw help access enforce\"")
 	return nil
 }
 
-// hostsOf are the hosts of addresses, each once: several servers on one machine share its file.
+// hostsOf returns the distinct hosts of the addresses. Servers on the same host share an access
+// file.
 func hostsOf(servers []string) (hosts []string) {
 	for _, server := range servers {
-		host, _, _ := net.SplitHostPort(server) // ParseServers has made them
+		host, _, _ := net.SplitHostPort(server) // ParseServers has validated the address
 		if !slices.Contains(hosts, host) {
 			hosts = append(hosts, host)
 		}

@@ -18,17 +18,19 @@ import (
 
 func accessRenewCommand() *cli.Command {
 	return &cli.Command{
-		Name: "renew", Usage: "make all files anew, as for another list of servers", UsageText: "mw access renew [--servers SERVERS] [--days N] [flags]",
-		Description: `Makes a new file for each machine that has one, in a new directory. Old ones
-work, too. Copied to their machines, new keys count from the next connection on.
-Another list of servers does when a process is restarted, as do all new files in
-units of systemd.
+		Name: "renew", Usage: "reissue all access files, for example with new servers", UsageText: "mw access renew [--servers SERVERS] [--days N] [flags]",
+		Description: `Reissues the access file of every machine into a new directory. The old files
+remain valid.
+
+After you copy a file to its machine, the new keys take effect at the next
+connection. A changed server list takes effect when the process restarts. The
+systemd units need a restart for any new file.
 
 Examples:
    mw access renew --servers zk1,zk2,zk3,zk4,zk5
    mw access renew --days 3650`,
 		Flags: append([]cli.Flag{
-			&cli.StringFlag{Name: "servers", Usage: "the files name these `SERVERS`", DefaultText: "as before"},
+			&cli.StringFlag{Name: "servers", Usage: "list these `SERVERS` in the new files", DefaultText: "unchanged"},
 		}, renewFlags("renewed")...),
 		Action: func(c *cli.Context) error {
 			if err := cmdline.NoArguments(c); err != nil {
@@ -49,17 +51,17 @@ Examples:
 	}
 }
 
-// renewFlags are for commands that make all files anew.
+// renewFlags returns the flags of the commands that reissue all access files.
 func renewFlags(dir string) []cli.Flag {
 	return []cli.Flag{
-		&cli.StringFlag{Name: "out", Aliases: []string{"o"}, Usage: "write into the new directory `DIR`", DefaultText: dir},
-		&cli.StringSliceFlag{Name: "without", Usage: "make no file for the machine `NAME` any more"},
-		&cli.IntFlag{Name: "days", Usage: "valid for `N` days from now", DefaultText: "until the same day as before"},
+		&cli.StringFlag{Name: "out", Aliases: []string{"o"}, Usage: "write the files to the new directory `DIR`", DefaultText: dir},
+		&cli.StringSliceFlag{Name: "without", Usage: "stop issuing files for the machine `NAME`"},
+		&cli.IntFlag{Name: "days", Usage: "make the files valid for `N` days from now", DefaultText: "keep each expiry date"},
 		authorityFlag(),
 	}
 }
 
-// renewAccess changes the authority, and writes the file of each machine anew.
+// renewAccess applies change to the authority and reissues every access file into dir.
 func renewAccess(c *cli.Context, dir string, change func(*access.Authority) error) error {
 	path, err := authorityPath(c)
 	if err != nil {
@@ -75,38 +77,38 @@ func renewAccess(c *cli.Context, dir string, change func(*access.Authority) erro
 	err = access.Update(path, func(a *access.Authority) error {
 		for _, name := range c.StringSlice("without") {
 			if !a.Forget(name) {
-				return cmdline.Usagef(c, `--without: no file was made for %q; "mw access ls" lists them`, name)
+				return cmdline.Usagef(c, `--without: no file was issued for %q; see "mw access ls"`, name)
 			}
 		}
 		if err := change(a); err != nil {
 			return err
 		}
-		files, err := allAnew(c, a)
+		files, err := reissueAll(c, a)
 		if err != nil {
 			return err
 		}
 		if err := os.Mkdir(dir, 0o700); err != nil {
-			return cmdline.WithHint(err, "--out names another directory")
+			return cmdline.WithHint(err, "choose another directory with --out")
 		}
 		made = true
-		return writeAccess(c, dir, files) // before the authority: who has no files can do this again
+		return writeAccess(c, dir, files) // before the authority is saved, so that a failure can be retried
 	})
 	if err != nil && made {
-		os.RemoveAll(dir) // they are of no authority
+		os.RemoveAll(dir) // the files do not match the saved authority
 	}
 	return noAuthority(path, err)
 }
 
-// noAuthority says what to do where there is none at path.
+// noAuthority adds a hint to err if there is no authority at path.
 func noAuthority(path string, err error) error {
 	if _, missing := os.Stat(path); err != nil && errors.Is(missing, fs.ErrNotExist) {
-		return cmdline.WithHint(err, `"mw access new" makes an authority; if you have one on another machine, do this there`)
+		return cmdline.WithHint(err, `create an authority with "mw access new", or run this command on the machine that has it`)
 	}
 	return err
 }
 
-// allAnew makes files for all who have some, but for those whose time was up.
-func allAnew(c *cli.Context, a *access.Authority) (files []accessText, err error) {
+// reissueAll issues a new access file to every holder, except those whose file has expired.
+func reissueAll(c *cli.Context, a *access.Authority) (files []accessText, err error) {
 	now := time.Now()
 	issued := a.Issued()
 	for _, r := range issued {
@@ -114,7 +116,7 @@ func allAnew(c *cli.Context, a *access.Authority) (files []accessText, err error
 			r.Until = now.AddDate(0, 0, c.Int("days"))
 		}
 		if r.Until.Before(now) {
-			console.Notef("no file for %s, a %s: the one it has expired on %s. --days makes new ones", r.Name, r.Role, r.Until.Format(time.DateOnly))
+			console.Notef("skipping %s (%s): its file expired on %s; use --days to renew it", r.Name, r.Role, r.Until.Format(time.DateOnly))
 			continue
 		}
 		text, err := a.Issue(r)

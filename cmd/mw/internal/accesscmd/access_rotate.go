@@ -9,20 +9,20 @@ import (
 
 func accessRotateCommand() *cli.Command {
 	return &cli.Command{
-		Name: "rotate", Usage: "replace all keys, as after the loss of a file", UsageText: "mw access rotate [flags]\n   mw access rotate --finish [flags]",
-		Description: `Makes a new key for the authority, and a new file for each machine that has one,
-in a new directory. Copy each to its machine, in the place of the old one.
-Nothing stops meanwhile: old and new files work beside each other, and processes
-take a new file without a restart.
+		Name: "rotate", Usage: "rotate all keys, for example after a file was lost", UsageText: "mw access rotate [flags]\n   mw access rotate --finish [flags]",
+		Description: `Creates a new authority key and reissues every access file into a new directory.
+Copy each file to its machine, replacing the old file. There is no downtime: old
+and new files work together, and processes reload their files automatically.
 
-Once all machines have theirs, --finish makes files that refuse the old ones.
-Copy these, too, servers first: what was lost or stolen is worth nothing then.
+When all machines have their new files, run --finish. It issues a second set of
+files that no longer trust the old key. Copy these as well, to the servers
+first. Lost or stolen files are then useless.
 
 Examples:
    mw access rotate --without laptop7
    mw access rotate --finish`,
 		Flags: append([]cli.Flag{
-			&cli.BoolFlag{Name: "finish", Usage: "the second round: refuse the files from before the first"},
+			&cli.BoolFlag{Name: "finish", Usage: "finish the rotation: stop trusting files from before it"},
 		}, renewFlags("rotated, or finished")...),
 		Action: func(c *cli.Context) error {
 			if err := cmdline.NoArguments(c); err != nil {
@@ -35,7 +35,7 @@ Examples:
 			err := renewAccess(c, "rotated", func(a *access.Authority) error {
 				digest = a.Identity == access.Digest
 				if a.Rotating() {
-					return &cmdline.Failure{Err: a.Rotate(), Code: cmdline.ExitUsage, Hint: `"mw access rotate --finish" ends that; "mw access renew" makes the files of this round again`}
+					return &cmdline.Failure{Err: a.Rotate(), Code: cmdline.ExitUsage, Hint: `finish it with "mw access rotate --finish", or reissue this round's files with "mw access renew"`}
 				}
 				return a.Rotate()
 			})
@@ -43,10 +43,10 @@ Examples:
 			case err != nil:
 				return err
 			case digest:
-				path, _ := authorityPath(c) // named, as a server's access file here may have the passwords of before
-				console.Notef("next: mw access enforce --authority %s, so that the service knows the new passwords; then copy each file to its machine", path)
+				path, _ := authorityPath(c) // name the authority, because a local server file may have the old passwords
+				console.Notef("next: run mw access enforce --authority %s to enable the new passwords; then copy each file to its machine", path)
 			default:
-				console.Notef("next: copy each to its machine, in the place of the old one")
+				console.Notef("next: copy each file to its machine, replacing the old file")
 			}
 			console.Notef("then: mw access rotate --finish")
 			return nil
@@ -54,11 +54,12 @@ Examples:
 	}
 }
 
-// finishRotation makes files that refuse those from before the rotation. Passwords are refused by the service.
+// finishRotation issues files that no longer trust the old key. With passwords, it only updates the
+// authority; "mw access enforce" then revokes the old passwords.
 func finishRotation(c *cli.Context) error {
 	finish := func(a *access.Authority) error {
 		if !a.Rotating() {
-			return &cmdline.Failure{Err: a.Finish(), Code: cmdline.ExitUsage, Hint: `"mw access rotate" begins`}
+			return &cmdline.Failure{Err: a.Finish(), Code: cmdline.ExitUsage, Hint: `start a rotation with "mw access rotate"`}
 		}
 		return a.Finish()
 	}
@@ -74,12 +75,12 @@ func finishRotation(c *cli.Context) error {
 		if err := access.Update(path, finish); err != nil {
 			return err
 		}
-		console.Notef("next: mw access enforce --authority %s, which ends the old passwords", path)
+		console.Notef("next: run mw access enforce --authority %s to revoke the old passwords", path)
 		return nil
 	}
 	if err := renewAccess(c, "finished", finish); err != nil {
 		return err
 	}
-	console.Notef("next: copy each to its machine, servers first")
+	console.Notef("next: copy each file to its machine, to the servers first")
 	return nil
 }

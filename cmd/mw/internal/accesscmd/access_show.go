@@ -16,26 +16,26 @@ import (
 
 func accessShowCommand() *cli.Command {
 	return &cli.Command{
-		Name: "show", Usage: "show what a file permits, and until when", UsageText: "mw access show [FILE]",
-		Description: "Without FILE it is the one that commands use here. It shows no secret.\n\nExample:\n   mw access show w1.access",
+		Name: "show", Usage: "show an access file's role, servers and expiry", UsageText: "mw access show [FILE]",
+		Description: "Without FILE, shows this machine's access file. Secrets are never printed.\n\nExample:\n   mw access show w1.access",
 		Flags:       []cli.Flag{cmdline.AccessFlag(), cmdline.OutputFlag()},
 		Action:      showAccess,
 	}
 }
 
-// accessJSON is an access file as JSON shows it. Fields are only ever added.
+// accessJSON is the JSON form of an access file. Released fields must stay.
 type accessJSON struct {
 	File     string    `json:"file"`
 	Role     string    `json:"role"`
 	Name     string    `json:"name"`
 	Servers  string    `json:"servers"`
 	Identity string    `json:"identity"`       // x509 or digest
-	Until    time.Time `json:"until,omitzero"` // missing: for ever
+	Until    time.Time `json:"until,omitzero"` // omitted if the file never expires
 }
 
 func showAccess(c *cli.Context) error {
 	if c.NArg() > 1 {
-		return cmdline.Usagef(c, "show takes one file, got %q, too", c.Args().Get(1))
+		return cmdline.Usagef(c, "show takes one file, got an extra argument %q", c.Args().Get(1))
 	}
 	if err := cmdline.CheckOutput(c); err != nil {
 		return err
@@ -49,7 +49,7 @@ func showAccess(c *cli.Context) error {
 		return err
 	}
 	if file == nil {
-		return &cmdline.Failure{Err: errors.New("this machine has no access file"), Code: cmdline.ExitFailed, Hint: `a queue on one machine needs none; "mw access --help" says how several get theirs`}
+		return &cmdline.Failure{Err: errors.New("this machine has no access file"), Code: cmdline.ExitFailed, Hint: `a single-machine queue does not need one; for a cluster, see "mw access --help"`}
 	}
 	shown := accessJSON{path, file.Role.String(), file.Name, file.Servers, file.Identity, file.Expires}
 	switch cmdline.Global(c, "output") {
@@ -61,7 +61,7 @@ func showAccess(c *cli.Context) error {
 	}
 	tw := tabwriter.NewWriter(c.App.Writer, 0, 0, 2, ' ', 0)
 	for _, row := range [][2]string{
-		{"file", shown.File}, {"role", shown.Role}, {"name", shown.Name}, {"servers", cmp.Or(shown.Servers, "as commands say")},
+		{"file", shown.File}, {"role", shown.Role}, {"name", shown.Name}, {"servers", cmp.Or(shown.Servers, "not set")},
 		{"identity", shown.Identity}, {"until", untilText(file.Expires)},
 	} {
 		fmt.Fprintf(tw, "%s\t%s\n", row[0], console.Sanitize(row[1]))
@@ -71,11 +71,11 @@ func showAccess(c *cli.Context) error {
 
 func untilText(end time.Time) string {
 	if end.IsZero() {
-		return "for ever"
+		return "no expiry"
 	}
 	text := end.UTC().Format(time.DateOnly)
 	if left := time.Until(end); left > 0 {
 		return fmt.Sprintf("%s, %d days from now", text, (left+24*time.Hour-1)/(24*time.Hour))
 	}
-	return text + ", which has passed"
+	return text + ", expired"
 }

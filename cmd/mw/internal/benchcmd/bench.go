@@ -21,10 +21,10 @@ import (
 func BenchCommand() *cli.Command {
 	return &cli.Command{
 		Name:      "bench",
-		Usage:     "measure mw on this machine",
+		Usage:     "benchmark mw on this machine",
 		UsageText: "mw bench queue|server|ensemble|soak [flags]",
-		Description: `Starts what it measures and needs no server. "server" and "ensemble" also start
-Apache ZooKeeper, from Debian's package zookeeper, unless --alone is given.
+		Description: `Each benchmark starts its own servers. "server" and "ensemble" also start Apache
+ZooKeeper from Debian's zookeeper package, unless you pass --alone.
 
 Examples:
    mw bench queue
@@ -34,7 +34,7 @@ Examples:
 			if err := cmdline.NoArguments(c); err != nil {
 				return err
 			}
-			return cmdline.Usagef(c, "bench needs to know what to measure: queue, server, ensemble or soak")
+			return cmdline.Usagef(c, "choose a benchmark: queue, server, ensemble or soak")
 		},
 	}
 }
@@ -42,26 +42,25 @@ Examples:
 func benchQueueCommand() *cli.Command {
 	return &cli.Command{
 		Name:      "queue",
-		Usage:     "measure the queue: tasks a second, latency",
+		Usage:     "measure the queue's throughput and latency",
 		UsageText: "mw bench queue [flags]",
-		Description: `Starts a server, a master, workers and a client in this process, which speak TCP
-with each other; the server syncs every write to disk. Measures tasks a second,
-for Go functions that do nothing and for /bin/true, and the time from submit to
-result when the queue is idle and when it is busy. For comparison it measures
-what the machine does without a queue: a sync of the disk, processes a second.
+		Description: `Runs a server, a master, workers and a client in one process, connected over
+TCP. The server syncs every write to disk.
 
-All of it is measured with an empty tree and with finished tasks in it, as in a
-queue that has run for a while.
+Measures the throughput of no-op Go handlers and of /bin/true, and the latency
+from submit to result on an idle and on a busy queue. Each is measured on an
+empty queue and on a queue that holds finished tasks. For comparison, it also
+measures the machine's raw fsync latency and fork/exec rate.
 
 Examples:
    mw bench queue
    mw bench queue --retained 0 --tasks 50000 --data /var/lib/mw`,
 		Flags: append([]cli.Flag{
-			&cli.IntFlag{Name: "tasks", Value: 10_000, Usage: "run `N` tasks that do nothing, and a fifth as many commands"},
-			&cli.IntFlag{Name: "retained", Value: 10_000, Usage: "measure again with `N` finished tasks in the tree; 0: only once"},
+			&cli.IntFlag{Name: "tasks", Value: 10_000, Usage: "run `N` no-op tasks, and one fifth as many commands"},
+			&cli.IntFlag{Name: "retained", Value: 10_000, Usage: "repeat with `N` finished tasks in the queue; 0 skips this"},
 			&cli.IntFlag{Name: "workers", Value: 2, Usage: "run `N` workers"},
 			&cli.IntFlag{Name: "slots", Value: 8, Usage: "give each worker `N` slots"},
-			&cli.StringFlag{Name: "data", Usage: "keep data below `DIR`, and so measure its disk", DefaultText: "the temporary directory"},
+			&cli.StringFlag{Name: "data", Usage: "store data under `DIR`, to measure that disk", DefaultText: "the temporary directory"},
 			cmdline.OutputFlag(),
 		}, cmdline.LogFlags()...),
 		Action: func(c *cli.Context) error {
@@ -112,8 +111,7 @@ func benchConfig(c *cli.Context) (bench.Config, error) {
 	return cfg, err
 }
 
-// printBench writes what was measured as a table: on an empty tree, with
-// finished tasks, and how.
+// printBench prints the report as a table with one column per run and a description of each row.
 func printBench(w io.Writer, r bench.Report) error {
 	tw := tabwriter.NewWriter(w, 0, 0, 2, ' ', 0)
 	row := func(cells ...string) { fmt.Fprintln(tw, strings.Join(cells, "\t")) }

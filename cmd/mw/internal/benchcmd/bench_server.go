@@ -15,7 +15,7 @@ import (
 	"github.com/urfave/cli/v2"
 )
 
-// benchRows are the names that "mw bench server --only" takes.
+// benchRows lists the values of "mw bench server --only".
 var benchRows = []string{"create", "set", "get", "exists", "children", "mix", "multi", "connect", "watch", "snapshot", "start", "tree"}
 
 func benchServerCommand() *cli.Command {
@@ -23,20 +23,22 @@ func benchServerCommand() *cli.Command {
 		Name:      "server",
 		Usage:     "compare the server with Apache ZooKeeper",
 		UsageText: "mw bench server [flags]",
-		Description: `Runs this server and Apache ZooKeeper in turns, sends both the same requests,
-and prints medians and ratios: requests a second, latency and the server's CPU
-time for each operation with different numbers of connections × requests in
-flight; new sessions; one change that thousands watch; writes during snapshots;
-start and memory with a large tree. Takes half an hour.
+		Description: `Runs mw's server and Apache ZooKeeper alternately with the same requests, and
+prints medians and ratios. A full run takes about half an hour.
+
+For each operation it measures throughput, latency and server CPU time with
+several combinations of connections × requests in flight. It also measures
+session creation, a watch with thousands of watchers, writes during snapshots,
+and start-up time and memory with a large tree.
 
 Examples:
    mw bench server
    mw bench server --only set,get --rounds 5
    mw bench server --alone -o json`,
 		Flags: peerFlags(benchRows,
-			&cli.IntFlag{Name: "in-flight", Value: 128, Usage: "leave out the shapes with more than `N` requests in flight on a connection; they have 1, 64 or 128"},
-			&cli.IntFlag{Name: "znodes", Value: 1_000_000, Usage: "size of the large tree; snapshots are measured with a fifth of `N`"},
-			&cli.IntFlag{Name: "watchers", Value: 10_000, Usage: "let `N` connections watch the same znode"},
+			&cli.IntFlag{Name: "in-flight", Value: 128, Usage: "skip rows with more than `N` requests in flight per connection; rows use 1, 64 or 128"},
+			&cli.IntFlag{Name: "znodes", Value: 1_000_000, Usage: "use `N` znodes for the large tree; snapshots use one fifth of that"},
+			&cli.IntFlag{Name: "watchers", Value: 10_000, Usage: "watch one znode from `N` connections"},
 		),
 		Action: func(c *cli.Context) error {
 			cfg, err := peerConfig(c, benchRows, "in-flight", "znodes", "watchers")
@@ -44,7 +46,7 @@ Examples:
 				return err
 			}
 			cfg.InFlight, cfg.Znodes, cfg.Watchers = c.Int("in-flight"), c.Int("znodes"), c.Int("watchers")
-			r, err := zkbench.Run(c.Context, cfg, sayStep)
+			r, err := zkbench.Run(c.Context, cfg, printStep)
 			if err != nil {
 				return err
 			}
@@ -56,13 +58,14 @@ Examples:
 func benchEnsembleCommand() *cli.Command {
 	return &cli.Command{
 		Name:      "ensemble",
-		Usage:     "compare three servers with three of Apache ZooKeeper",
+		Usage:     "compare a three-server ensemble with Apache ZooKeeper",
 		UsageText: "mw bench ensemble [flags]",
-		Description: `Runs three of this server and three of Apache ZooKeeper in turns, sends both the
-same requests, and prints medians and ratios: writes through all members, reads
-from the followers. Then it kills the leader (kill -9), and stops it (SIGTERM),
-again and again, and measures for how long no write is acknowledged and what
-clients of the leader and of another member lose. Takes 12 minutes.
+		Description: `Runs three-server ensembles of mw and Apache ZooKeeper alternately with the same
+requests, and prints medians and ratios. A full run takes about 12 minutes.
+
+It measures writes through all members and reads from followers. It then
+repeatedly kills (kill -9) and stops (SIGTERM) the leader, and measures the time
+without acknowledged writes and the effect on clients of each member.
 
 Examples:
    mw bench ensemble
@@ -77,7 +80,7 @@ Examples:
 			if err != nil {
 				return err
 			}
-			r, err := zkbench.RunEnsemble(c.Context, zkbench.EnsembleConfig{Config: cfg, Kills: c.Int("kills"), Stops: c.Int("stops")}, sayStep)
+			r, err := zkbench.RunEnsemble(c.Context, zkbench.EnsembleConfig{Config: cfg, Kills: c.Int("kills"), Stops: c.Int("stops")}, printStep)
 			if err != nil {
 				return err
 			}
@@ -86,23 +89,24 @@ Examples:
 	}
 }
 
-// peerFlags are the flags of the benchmarks that hold our servers beside Apache
-// ZooKeeper's, with those of one benchmark in their midst.
+// peerFlags returns the flags shared by the comparisons with Apache ZooKeeper, with one benchmark's
+// own flags inserted.
 func peerFlags(rows []string, own ...cli.Flag) []cli.Flag {
 	return slices.Concat([]cli.Flag{
 		&cli.StringFlag{Name: "only", Usage: "measure only `NAMES`, separated by commas: " + strings.Join(rows, " ")},
 		&cli.IntFlag{Name: "rounds", Value: 3, Usage: "measure each row `N` times"},
-		&cli.DurationFlag{Name: "time", Value: 2 * time.Second, Usage: "measure each row for `D` in a round"},
-		&cli.IntFlag{Name: "tries", Value: 1, Usage: "measure a round of an operation up to `N` times while the host of a virtual machine withholds processor time; the quietest counts"},
-		&cli.DurationFlag{Name: "warm-up", Value: 20 * time.Second, Usage: "keep Apache ZooKeeper busy for `D` before each row of an operation, as a JVM is slow at first; 0 for none"},
+		&cli.DurationFlag{Name: "time", Value: 2 * time.Second, Usage: "measure each row for `D` per round"},
+		&cli.IntFlag{Name: "tries", Value: 1, Usage: "repeat a round up to `N` times if the virtual machine has CPU steal, and keep the round with the least"},
+		&cli.DurationFlag{Name: "warm-up", Value: 20 * time.Second, Usage: "warm up Apache ZooKeeper's JVM for `D` before each row; 0 disables the warm-up"},
 	}, own, []cli.Flag{
 		&cli.BoolFlag{Name: "alone", Usage: "do not run Apache ZooKeeper"},
-		&cli.StringFlag{Name: "data", Usage: "keep data below `DIR`, and so measure its disk", DefaultText: "the temporary directory"},
+		&cli.StringFlag{Name: "data", Usage: "store data under `DIR`, to measure that disk", DefaultText: "the temporary directory"},
 		cmdline.OutputFlag(),
 	}, cmdline.LogFlags())
 }
 
-// peerConfig reads the flags of peerFlags. Those named in counts must be above 0.
+// peerConfig reads and validates the flags from peerFlags. The flags named in counts must be
+// positive.
 func peerConfig(c *cli.Context, rows []string, counts ...string) (zkbench.Config, error) {
 	cfg := zkbench.Config{Rounds: c.Int("rounds"), Tries: c.Int("tries"), Time: c.Duration("time"), Alone: c.Bool("alone"), Dir: c.String("data")}
 	if err := cmdline.NoArguments(c); err != nil {
@@ -119,13 +123,13 @@ func peerConfig(c *cli.Context, rows []string, counts ...string) (zkbench.Config
 	if cfg.WarmUp = c.Duration("warm-up"); cfg.WarmUp < 0 {
 		return cfg, cmdline.Usagef(c, "--warm-up is %v, must not be negative", cfg.WarmUp)
 	}
-	cfg.WarmUp = cmp.Or(cfg.WarmUp, -1) // 0 would be the default
+	cfg.WarmUp = cmp.Or(cfg.WarmUp, -1) // 0 would select the default
 	if only := c.String("only"); only != "" {
 		cfg.Rows = strings.Split(only, ",")
 	}
 	for _, name := range cfg.Rows {
 		if !slices.Contains(rows, name) {
-			return cfg, cmdline.Usagef(c, "--only has no %q; there are %s", name, strings.Join(rows, ", "))
+			return cfg, cmdline.Usagef(c, "--only: unknown name %q; choose from %s", name, strings.Join(rows, ", "))
 		}
 	}
 	if err := cmdline.CheckOutput(c); err != nil {
@@ -136,7 +140,7 @@ func peerConfig(c *cli.Context, rows []string, counts ...string) (zkbench.Config
 	return cfg, err
 }
 
-// printReport shows what was measured.
+// printReport prints a report as text or JSON.
 func printReport(c *cli.Context, r interface{ Print(w io.Writer) error }) error {
 	switch cmdline.Global(c, "output") {
 	case "json", "jsonl":
@@ -145,5 +149,5 @@ func printReport(c *cli.Context, r interface{ Print(w io.Writer) error }) error 
 	return r.Print(c.App.Writer)
 }
 
-// sayStep tells on stderr what is being measured.
-func sayStep(step string) { console.Notef("%s…", step) }
+// printStep prints the current benchmark step to stderr.
+func printStep(step string) { console.Notef("%s…", step) }

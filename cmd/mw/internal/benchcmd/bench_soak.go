@@ -18,16 +18,17 @@ import (
 func benchSoakCommand() *cli.Command {
 	return &cli.Command{
 		Name:      "soak",
-		Usage:     "run a mixed load for hours and check that nothing grows",
+		Usage:     "run a long mixed load and check for resource leaks",
 		UsageText: "mw bench soak [flags]",
-		Description: `Sends the server reads, watches, writes, creates, deletes, and sessions that
-come and go, at a fixed rate. The size of the tree stays the same. Every minute
-it prints requests a second, latency, and the server's memory, open files and
-data directory. At the end it says whether they were steady, and exits 1 if not.
-The first quarter of the time does not count.
+		Description: `Sends reads, watches, writes, creates, deletes and short-lived sessions to a
+server at a fixed rate, keeping the tree's size constant. Every minute it prints
+throughput, latency, and the server's memory, open files and disk usage.
 
-With --servers it uses servers that run already, in a folder that it removes
-again, and does not know their memory and files.
+At the end it reports whether these values were stable, ignoring the first
+quarter of the run. It exits with 1 if they were not.
+
+With --servers it tests running servers, under a temporary znode. Their memory
+and files are not measured.
 
 Examples:
    mw bench soak
@@ -38,7 +39,7 @@ Examples:
 			&cli.IntFlag{Name: "rate", Value: 2000, Usage: "send `N` requests a second"},
 			&cli.IntFlag{Name: "conns", Value: 32, Usage: "use `N` connections"},
 			&cli.StringFlag{Name: "servers", Usage: "use the servers at `HOST:PORT,…` instead of starting one"},
-			&cli.StringFlag{Name: "data", Usage: "keep data below `DIR`", DefaultText: "the temporary directory"},
+			&cli.StringFlag{Name: "data", Usage: "store data under `DIR`", DefaultText: "the temporary directory"},
 			cmdline.OutputFlag(),
 		}, cmdline.LogFlags()...),
 		Action: soakAction,
@@ -51,21 +52,21 @@ func soakAction(c *cli.Context) error {
 		return err
 	}
 	out := c.App.Writer
-	tell := func(s zkbench.Sample) { printSample(out, s) }
+	report := func(s zkbench.Sample) { printSample(out, s) }
 	format := cmdline.Global(c, "output")
 	if format == "json" || format == "jsonl" {
 		lines := json.NewEncoder(out)
-		tell = func(s zkbench.Sample) { _ = lines.Encode(s) }
+		report = func(s zkbench.Sample) { _ = lines.Encode(s) }
 	} else {
 		fmt.Fprintln(out, sampleHead)
 	}
-	samples, err := zkbench.Soak(c.Context, cfg, tell)
+	samples, err := zkbench.Soak(c.Context, cfg, report)
 	if err != nil {
 		return err
 	}
 	v, ok := zkbench.Judge(samples)
 	if !ok {
-		console.Notef("%d samples are too few to say whether it is steady", len(samples))
+		console.Notef("%d samples are too few to judge stability", len(samples))
 		return nil
 	}
 	if format == "json" || format == "jsonl" {
@@ -74,7 +75,7 @@ func soakAction(c *cli.Context) error {
 		_, err = fmt.Fprintln(out, strings.Join(v.Reasons, "\n"))
 	}
 	if err == nil && !v.Steady {
-		err = &cmdline.Failure{Err: errors.New("the server does not stay as it is"), Code: 1}
+		err = &cmdline.Failure{Err: errors.New("the server's resource use is not stable"), Code: 1}
 	}
 	return err
 }
@@ -92,7 +93,7 @@ func soakConfig(c *cli.Context) (zkbench.SoakConfig, error) {
 		}
 	}
 	if cfg.Every < 10*time.Millisecond || cfg.Time < cfg.Every {
-		return cfg, cmdline.Usagef(c, "--time is %v and --every %v: every must be at least 10ms, and time no less", cfg.Time, cfg.Every)
+		return cfg, cmdline.Usagef(c, "--time is %v and --every is %v; --every must be at least 10ms and at most --time", cfg.Time, cfg.Every)
 	}
 	if servers := c.String("servers"); servers != "" {
 		cfg.Servers = strings.Split(servers, ",")

@@ -11,9 +11,9 @@ import (
 	"github.com/urfave/cli/v2"
 )
 
-// A Command is what a shell knows of a command.
+// A Command holds the data that a completion script needs about one command.
 type Command struct {
-	path     string // "cron add"; "" for mw itself
+	path     string // such as "cron add"; "" for mw itself
 	usage    string
 	commands []*cli.Command
 	flags    []typedFlag
@@ -50,12 +50,12 @@ func CommandNames(commands []*cli.Command) (names []string) {
 	return names
 }
 
-// A typedFlag is what a shell knows of a flag.
+// A typedFlag holds the data that a completion script needs about one flag.
 type typedFlag struct {
-	names   []string // --output and -o
-	usage   string   // in a few words
-	value   string   // what its value is called, or "" if it takes none
-	words   []string // the values that there are, if they are few
+	names   []string // such as --output and -o
+	usage   string   // a short description
+	value   string   // the placeholder for the flag's value, or "" if it takes none
+	words   []string // the allowed values, if the usage text lists them
 	repeats bool
 }
 
@@ -78,7 +78,7 @@ func typedFlags(flags []cli.Flag) (all []typedFlag) {
 
 var clauseEnd = lazyregexp.New(`[:;(\[]|\. |$`)
 
-// inBrief is the first clause of a usage.
+// inBrief returns the first clause of a flag's usage text.
 func inBrief(usage string) string {
 	return strings.TrimRight(usage[:clauseEnd().FindStringIndex(usage)[0]], " ,")
 }
@@ -88,7 +88,8 @@ var (
 	fewWords = lazyregexp.New(`^(?:, [^:;]*)?(?:: | is )([a-z-]+(?:, (?:or )?[a-z-]+)*(?: or [a-z-]+)?)(?:[;.]|$| \[)`)
 )
 
-// valuesOf finds the values that a usage lists behind their name: "print FORMAT: table, json or id".
+// valuesOf extracts the values that a usage text lists after the placeholder, as in "output FORMAT:
+// table, json or id".
 func valuesOf(usage, value string) []string {
 	if value == "STATE" {
 		return view.States

@@ -22,7 +22,6 @@ import (
 	"github.com/mwqueue/mw/cmd/mw/internal/daemon"
 	"github.com/mwqueue/mw/cmd/mw/internal/interrupt"
 	"github.com/mwqueue/mw/coordinator"
-	"github.com/mwqueue/mw/machine"
 	"github.com/mwqueue/mw/zkserver"
 	"github.com/rs/zerolog"
 	"github.com/urfave/cli/v2"
@@ -136,7 +135,6 @@ func runServer(c *cli.Context) error {
 		return err
 	}
 	cfg.Log = log
-	machine.CalmRuntime(len(cfg.Ensemble.Members) == 0)
 	s, err := daemon.RetryBind(zkserver.Open, cfg)
 	if errors.Is(err, zkserver.ErrMemberDirectory) {
 		return cmdline.WithHint(err, "restore the member list; if the other members are permanently gone, \"mw server standalone --data %s\" converts this member to a standalone server", cfg.Dir)
