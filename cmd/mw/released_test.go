@@ -23,7 +23,7 @@ func TestReleasedCommandLinesAreAccepted(t *testing.T) {
 		t.Skip("slow under the race detector, and starts no goroutines")
 	}
 	if *offered != "" {
-		if err := os.WriteFile(*offered, []byte(strings.Join(allCommandLines(), "\n")+"\n"), 0o644); err != nil {
+		if err := os.WriteFile(*offered, []byte(strings.Join(offers(), "\n")+"\n"), 0o644); err != nil {
 			t.Fatal(err)
 		}
 		return
@@ -43,15 +43,15 @@ func TestReleasedCommandLinesAreAccepted(t *testing.T) {
 				continue
 			}
 			checked[line] = true
-			if problem := parseProblem(t, strings.Fields(line)); problem != "" {
+			if problem := take(t, strings.Fields(line)); problem != "" {
 				t.Errorf("%s\n%s", strings.TrimSpace(line), problem)
 			}
 		}
 	}
 }
 
-// allCommandLines returns a command line for each command, flag name and environment variable.
-func allCommandLines() (lines []string) {
+// offers returns a command line for each command, flag name and environment variable.
+func offers() (lines []string) {
 	add := func(command string, flags []cli.Flag) {
 		lines = append(lines, command)
 		for _, f := range flags {
@@ -91,9 +91,9 @@ func sampleValue(f cli.Flag) string {
 	return " 1"
 }
 
-// parseProblem parses a command line without running the command. It describes the problem, or
+// take parses a command line without running the command. It describes the problem, or
 // returns "". The first word is "mw", or the assignment of an environment variable.
-func parseProblem(t *testing.T, words []string) (problem string) {
+func take(t *testing.T, words []string) (problem string) {
 	variable, value, isSet := strings.Cut(words[0], "=")
 	if isSet {
 		t.Setenv(variable, value)
@@ -102,11 +102,11 @@ func parseProblem(t *testing.T, words []string) (problem string) {
 	}
 	app := newApp()
 	app.Writer = io.Discard
-	problem = "no command ran"
+	problem = "nothing is done"
 	app.Action = func(c *cli.Context) error {
 		problem = ""
 		if isSet && !setsFlag(c, variable, value) {
-			problem = "the variable sets no flag"
+			problem = "the variable sets nothing"
 		}
 		return nil
 	}
