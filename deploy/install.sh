@@ -25,7 +25,10 @@ fi
 install -d "$root/bin" "$share/doc/mw/docs/pictures" "$share/doc/mw/deploy" "$share/bash-completion/completions" "$share/zsh/site-functions" "$share/fish/vendor_completions.d"
 install -m 755 "$1" "$root/bin/mw"
 install -m 644 "$here/../LICENSE" "$here/../CHANGELOG.md" "$here/../README.md" "$share/doc/mw"
-install -m 644 "$here"/../docs/*.md "$share/doc/mw/docs" # "mw doctor" refers to these pages
+(cd "$here/.." && find docs -name '*.md') | while read -r page; do # "mw doctor" refers to these pages
+	install -d "$share/doc/mw/${page%/*}"
+	install -m 644 "$here/../$page" "$share/doc/mw/$page"
+done
 install -m 644 "$here"/../docs/pictures/*.png "$share/doc/mw/docs/pictures"
 install -m 644 "$here"/README.md "$here"/*.yaml "$here"/*.yml "$here"/dashboard.json "$here"/zoo.cfg "$share/doc/mw/deploy"
 mw=${MW:-$root/bin/mw}

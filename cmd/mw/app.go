@@ -17,7 +17,7 @@ import (
 	"github.com/urfave/cli/v2"
 )
 
-// A builder makes the command that it names.
+// A builder constructs one top-level command on demand.
 type builder struct {
 	name  string
 	build func() *cli.Command
@@ -63,11 +63,12 @@ func builders() []builder {
 	}
 }
 
-// newApp is the whole command line.
+// newApp returns the application with all commands.
 func newApp() *cli.App { return appOf(builders()) }
 
-// appFor is as much of the command line as argv needs. All commands take longer to build than most take to run, so that
-// only the one is built with which argv begins. A line that begins otherwise may be about any of them, as may "help".
+// appFor returns an application with only the commands that argv needs. Building all commands takes
+// longer than running most of them, so only the command named by the first argument is built.
+// "help" and any other first argument need all commands.
 func appFor(argv []string) *cli.App {
 	all := builders()
 	i := slices.IndexFunc(all, func(b builder) bool { return len(argv) > 1 && argv[1] == b.name && b.name != "help" })
@@ -90,7 +91,7 @@ func appOf(builders []builder) *cli.App {
 	return app
 }
 
-// noCommand is what mw does without a command it knows.
+// noCommand handles a command line that has no command, or an unknown one.
 func noCommand(c *cli.Context) error {
 	name := c.Args().First()
 	if name == "" && c.Bool(versionFlag.Name) {

@@ -12,7 +12,7 @@ import (
 	"github.com/urfave/cli/v2"
 )
 
-func TestOnlyTheCommandIsBuiltThatIsCalled(t *testing.T) {
+func TestAppBuildsOnlyRequestedCommand(t *testing.T) {
 	all := completion.CommandNames(newApp().Commands)
 	for i, b := range builders() {
 		if b.name != all[i] {
@@ -29,7 +29,7 @@ func TestOnlyTheCommandIsBuiltThatIsCalled(t *testing.T) {
 		{"mw --help", all},
 		{"mw help ps", all},
 		{"mw --output json ps", all},
-		{"mw result 7", all}, // another name of results
+		{"mw result 7", all}, // an alias of results
 		{"mw sumbit true", all},
 	}
 	for _, tt := range tests {
@@ -45,7 +45,7 @@ func TestEveryFlagHasAVariable(t *testing.T) {
 		for _, c := range commands {
 			for _, f := range c.Flags {
 				if shown, ok := f.(cli.VisibleFlag); ok && !shown.IsVisible() {
-					continue // the short name of another
+					continue // the hidden short form of a list flag
 				}
 				doc, ok := f.(cli.DocGenerationFlag)
 				if !ok || !cmdline.IsGlobal(f) && len(doc.GetEnvVars()) != 1 {
@@ -61,21 +61,21 @@ func TestEveryFlagHasAVariable(t *testing.T) {
 	walk("mw", newApp().Commands)
 }
 
-func TestNoVariableIsOneThatTasksSee(t *testing.T) {
+func TestFlagVariablesDoNotClashWithTaskVariables(t *testing.T) {
 	seen := []string{"MW_TASK_ID", "MW_ATTEMPT", "MW_FENCE", "MW_WORKER", "MW_QUEUE", "MW_RESULT", "MW_REPORT", "MW_AFTER", "MW_DEADLINE", "MW_SLOT", "MW_DATA"}
 	for _, c := range newApp().Commands {
 		for _, f := range c.Flags {
 			for _, name := range f.(cli.DocGenerationFlag).GetEnvVars() {
 				if slices.Contains(seen, name) {
-					t.Errorf("--%s of %s is read from %s, which a task has", f.Names()[0], c.Name, name)
+					t.Errorf("--%s of %s is read from %s, which is set in every task", f.Names()[0], c.Name, name)
 				}
 			}
 		}
 	}
 }
 
-// Not parallel: urfave/cli writes to variables of its own.
-func TestRolesWaitForSeveralServers(t *testing.T) {
+// This test cannot run in parallel, because urfave/cli modifies package variables.
+func TestDefaultConnectTimeout(t *testing.T) {
 	for line, want := range map[string]time.Duration{
 		"mw worker --servers zk1":     4 * time.Second,
 		"mw worker --servers zk1,zk2": time.Minute,

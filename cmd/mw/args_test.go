@@ -9,7 +9,7 @@ import (
 	"github.com/mwqueue/mw/cmd/mw/internal/cmdline"
 )
 
-func TestShortFlagsMayCarryTheirValue(t *testing.T) {
+func TestNormalizeShortFlags(t *testing.T) {
 	for line, want := range map[string]string{
 		"mw ps -n1":                           "mw ps -n 1",
 		"mw -ojson ps -sfailed -n1 -oid":      "mw -o json ps -s failed -n 1 -o id",
@@ -35,12 +35,12 @@ func TestShortFlagsMayCarryTheirValue(t *testing.T) {
 		"mw submit --timeout 1 --key -df -df": "mw submit --timeout 1 --key -df -d -f",
 	} {
 		if got := strings.Join(cmdline.NormalizeArgs(newApp(), strings.Fields(line)), " "); got != want {
-			t.Errorf("%s\nis read as  %s\nand not as  %s", line, got, want)
+			t.Errorf("NormalizeArgs(%s)\n got %s\nwant %s", line, got, want)
 		}
 	}
 }
 
-func TestHelpBehindArgumentsExplainsEachCommand(t *testing.T) {
+func TestTrailingHelpWorksForEveryCommand(t *testing.T) {
 	app := newApp()
 	for _, c := range everyCommand(app.Commands) {
 		if c.Hidden || len(c.Subcommands) > 0 {
@@ -50,7 +50,7 @@ func TestHelpBehindArgumentsExplainsEachCommand(t *testing.T) {
 		for _, arguments := range []string{"--help", "x --help", "x y --help", "x --help y"} {
 			words := strings.Fields(strings.TrimSuffix(want, "--help") + arguments)
 			if c.Name == "lock" && arguments == "x y --help" {
-				continue // the program's
+				continue // this --help belongs to the program
 			}
 			if got := strings.Join(cmdline.NormalizeArgs(app, words), " "); got != want {
 				t.Errorf("%q: %s", words, got)
@@ -59,7 +59,7 @@ func TestHelpBehindArgumentsExplainsEachCommand(t *testing.T) {
 	}
 }
 
-func TestHelpOfProgramsIsTheirs(t *testing.T) {
+func TestProgramKeepsItsHelpFlag(t *testing.T) {
 	for line, help := range map[string]bool{
 		"mw submit -- ls --help":             false,
 		"mw submit --script job.sh a --help": false,
@@ -77,7 +77,7 @@ func TestHelpOfProgramsIsTheirs(t *testing.T) {
 		"mw cron add a @daily -- ls --help":  false,
 		"mw cron add a @daily --zone UTC -h": true,
 		"mw drain --deadline 3 w1 --help":    true,
-		"mw server nonsense --help":          false, // there is no such command, which is said
+		"mw server nonsense --help":          false, // an unknown command is reported instead
 		"mw nonsense --help":                 false,
 	} {
 		words := strings.Fields(line)

@@ -10,7 +10,7 @@ import (
 	"github.com/mwqueue/mw/cmd/mw/internal/daemon"
 )
 
-func TestEveryRoleWaitsBeforeItGivesUpAPort(t *testing.T) {
+func TestDaemonsRetryBind(t *testing.T) {
 	t.Parallel()
 	for _, line := range []string{"server --listen", "dev --listen", "master --listen", "master --metrics", "worker --listen", "worker --metrics"} {
 		t.Run(line, func(t *testing.T) {

@@ -11,10 +11,10 @@ import (
 func completionCommand() *cli.Command {
 	return &cli.Command{
 		Name:      "completion",
-		Usage:     "print what makes a shell complete commands and flags",
+		Usage:     "print a shell completion script",
 		UsageText: "mw completion bash|zsh|fish",
-		Description: `Packages and "make install" install this already. Elsewhere a line in a file
-that the shell reads at its start does it.
+		Description: `The packages and "make install" already install the completion scripts.
+Otherwise, add one of these lines to your shell's start-up file.
 
 Examples:
    source <(mw completion bash)      in ~/.bashrc

@@ -11,10 +11,11 @@ import (
 	"github.com/mwqueue/mw/cmd/mw/internal/completion"
 )
 
-// What shells offer for the last word of a line. Bash takes "=" and ":" for words of their own.
+// completed lists command lines and the expected completions of their last word. bash splits words
+// at "=" and ":".
 var completed = []struct {
 	line string
-	want string // among what is offered, or all of it after "only "
+	want string // one expected candidate, or the complete list after "only "
 }{
 	{"mw su", "only submit"},
 	{"mw submit --de", "only --detach"},
@@ -33,7 +34,7 @@ var completed = []struct {
 	{"mw cancel ", "only "},
 }
 
-// shellOffers runs a shell in a directory with a file, and has it complete each line.
+// shellOffers runs a shell's completion for each line in completed and checks the candidates.
 func shellOffers(t *testing.T, script string, argv ...string) {
 	t.Helper()
 	shell, err := exec.LookPath(argv[0])
@@ -89,7 +90,7 @@ for line in $argv
 end`)
 }
 
-// What zsh offers takes a terminal to see.
+// zsh's completion needs a terminal, so only the script's syntax is checked.
 func TestZshReadsItsCompletion(t *testing.T) {
 	shell, err := exec.LookPath("zsh")
 	if err != nil {

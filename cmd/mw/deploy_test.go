@@ -2,7 +2,9 @@ package main
 
 import (
 	"bytes"
+	"cmp"
 	"errors"
+	"io"
 	"maps"
 	"os"
 	"os/exec"
@@ -11,18 +13,20 @@ import (
 	"slices"
 	"strings"
 	"testing"
+	"time"
+
+	"github.com/urfave/cli/v2"
+	"go.yaml.in/yaml/v3"
 
 	"github.com/mwqueue/mw/cmd/mw/internal/daemoncmd"
 	"github.com/mwqueue/mw/cmd/mw/internal/servercmd"
 	"github.com/mwqueue/mw/coordinator"
 	"github.com/mwqueue/mw/worker"
 	"github.com/mwqueue/mw/zkserver"
-	"github.com/urfave/cli/v2"
 )
 
-// TestTheSamplesOfDeployAreTaken reads each command line of deploy, with its variables,
-// as mw does when it starts.
-func TestTheSamplesOfDeployAreTaken(t *testing.T) {
+// Every command line in the deploy samples, with its variables, yields a valid configuration.
+func TestDeploySamplesAreValid(t *testing.T) {
 	variables := knownVariables()
 	roles := map[string]int{}
 	for _, p := range deployments(t) {
@@ -30,7 +34,7 @@ func TestTheSamplesOfDeployAreTaken(t *testing.T) {
 		t.Run(filepath.Base(p.file)+"/"+p.args[0], func(t *testing.T) {
 			for name, value := range p.env {
 				if !slices.Contains(variables, name) {
-					t.Errorf("mw knows no variable %s", name)
+					t.Errorf("unknown variable %s", name)
 				}
 				t.Setenv(name, value)
 			}
@@ -42,7 +46,7 @@ func TestTheSamplesOfDeployAreTaken(t *testing.T) {
 				return
 			}
 			if p.env["MW_CONNECT_TIMEOUT"] != "0" {
-				t.Error("ends when the service is not there yet: want MW_CONNECT_TIMEOUT=0")
+				t.Error("would exit if the servers start later; want MW_CONNECT_TIMEOUT=0")
 			}
 			if len(service.Servers) == 0 {
 				t.Error("no servers")
@@ -57,7 +61,7 @@ func TestTheSamplesOfDeployAreTaken(t *testing.T) {
 	}
 }
 
-// knownVariables are those of all flags, and the one for data.
+// knownVariables returns the environment variables of all flags, plus MW_DATA.
 func knownVariables() []string {
 	names := []string{"MW_DATA"}
 	for _, line := range offers() {
@@ -68,7 +72,7 @@ func knownVariables() []string {
 	return names
 }
 
-// start does what the command line does, up to the configuration.
+// start parses the process's command line and builds its configuration, without running it.
 func (p deployed) start(t *testing.T) (server zkserver.Config, service coordinator.Config, w worker.Config) {
 	t.Helper()
 	app := newApp()
@@ -95,8 +99,8 @@ func (p deployed) start(t *testing.T) (server zkserver.Config, service coordinat
 	return server, service, w
 }
 
-// All files name one image, by a tag: without one Kubernetes pulls it at each start, also
-// one that was built on the node.
+// All samples use the same tagged image. Without a tag, Kubernetes would pull the image at every
+// start, even if it was built on the node.
 func TestDeployNamesOneImage(t *testing.T) {
 	image := regexp.MustCompile(`(?:image:|docker build .* -t) (\S+)`)
 	for _, name := range []string{"Dockerfile", "README.md", "compose.yaml", "kubernetes.yaml"} {
@@ -112,15 +116,15 @@ func TestDeployNamesOneImage(t *testing.T) {
 	}
 }
 
-// systemd stops a service when one of its processes is killed because memory is short.
+// By default, systemd stops the whole service when the OOM killer kills one of its processes.
 func TestACommandOutOfMemoryLeavesTheWorkerRunning(t *testing.T) {
 	if !strings.Contains(string(readDeployed(t, "mw-worker.service")), "\nOOMPolicy=continue\n") {
 		t.Error("mw-worker.service lacks OOMPolicy=continue")
 	}
 }
 
-// TestSystemdTakesTheUnits has systemd read the units, with a program that is there.
-func TestSystemdTakesTheUnits(t *testing.T) {
+// systemd-analyze accepts the units. The program's path is replaced by a file that exists.
+func TestSystemdAcceptsUnits(t *testing.T) {
 	analyze, err := exec.LookPath("systemd-analyze")
 	if err != nil {
 		t.Skip("no systemd here")
@@ -140,5 +144,188 @@ func TestSystemdTakesTheUnits(t *testing.T) {
 	}
 	if out, err := exec.CommandContext(t.Context(), analyze, args...).CombinedOutput(); err != nil || len(out) > 0 {
 		t.Errorf("systemd-analyze verify: %v\n%s", err, out)
+	}
+}
+
+// A deployed is a process that one of the samples in deploy starts.
+type deployed struct {
+	file string
+	args []string          // the arguments, without "mw"
+	env  map[string]string // the variables that the sample sets
+	stop time.Duration     // the time between SIGTERM and SIGKILL
+}
+
+// deployments returns the processes of all samples in deploy.
+func deployments(t *testing.T) []deployed {
+	t.Helper()
+	all := []deployed{{file: "zoo.cfg", args: []string{"server", "--config", deployFile("zoo.cfg"), "--id", "1", "--data", t.TempDir()}}}
+	return slices.Concat(all, units(t), composed(t), pods(t))
+}
+
+func deployFile(name string) string { return filepath.Join("..", "..", "deploy", name) }
+
+func readDeployed(t *testing.T, name string) []byte {
+	t.Helper()
+	text, err := os.ReadFile(deployFile(name))
+	if err != nil {
+		t.Fatal(err)
+	}
+	return text
+}
+
+// units returns the processes of the systemd units.
+func units(t *testing.T) (all []deployed) {
+	t.Helper()
+	for _, role := range []string{"server", "master", "worker"} {
+		p := deployed{file: "mw-" + role + ".service", env: map[string]string{}, stop: 90 * time.Second}
+		for line := range strings.Lines(string(readDeployed(t, p.file))) {
+			key, value, _ := strings.Cut(strings.TrimSpace(line), "=")
+			switch key {
+			case "ExecStart":
+				p.args = strings.Fields(value)[1:]
+			case "Environment":
+				for _, one := range strings.Fields(value) {
+					name, value, _ := strings.Cut(one, "=")
+					p.env[name] = value
+				}
+			case "TimeoutStopSec":
+				p.stop = parseDuration(t, strings.Replace(value, "min", "m", 1))
+			}
+		}
+		all = append(all, p)
+	}
+	return all
+}
+
+func parseDuration(t *testing.T, text string) time.Duration {
+	t.Helper()
+	d, err := time.ParseDuration(text)
+	if err != nil {
+		t.Fatal(err)
+	}
+	return d
+}
+
+// composed returns the services of compose.yaml, each with its access file.
+func composed(t *testing.T) (all []deployed) {
+	t.Helper()
+	var file struct {
+		Services map[string]struct {
+			Command     []string
+			Environment map[string]string
+			Hostname    string
+			Secrets     []struct{ Source, Target string }
+			Stop        string `yaml:"stop_grace_period"`
+		}
+		Secrets map[string]struct{ File string }
+	}
+	if err := yaml.Unmarshal(readDeployed(t, "compose.yaml"), &file); err != nil {
+		t.Fatal(err)
+	}
+	dir := issued(t, "compose.yaml")
+	for name, s := range file.Services {
+		env := maps.Clone(s.Environment)
+		if len(s.Secrets) != 1 || s.Secrets[0].Target != "/etc/mw/access" {
+			t.Errorf("compose.yaml: %s has the secrets %v, want an access file", name, s.Secrets)
+			continue
+		}
+		env["MW_ACCESS"] = filepath.Join(dir, file.Secrets[s.Secrets[0].Source].File)
+		all = append(all, deployed{"compose.yaml", s.Command, env, parseDuration(t, cmp.Or(s.Stop, "10s"))})
+		if s.Command[0] == "server" && s.Hostname != name {
+			t.Errorf("compose.yaml: the host name of %s is %q, want the service name", name, s.Hostname)
+		}
+	}
+	return all
+}
+
+// issued runs the "mw access" commands in a sample's header comment, and returns the directory with
+// the resulting files.
+func issued(t *testing.T, sample string) (dir string) {
+	t.Helper()
+	dir = t.TempDir()
+	for _, command := range regexp.MustCompile(`(?m)^# +mw (access .*)$`).FindAllSubmatch(readDeployed(t, sample), -1) {
+		argv := strings.Fields(strings.Replace(string(command[1]), " --authority authority", "", 1))
+		argv = slices.Concat([]string{"mw"}, argv[:2], []string{"--authority", filepath.Join(dir, "authority")}, argv[2:])
+		if argv[2] == "issue" {
+			argv = slices.Insert(argv, 3, "--out", dir)
+		}
+		app := newApp()
+		app.Writer = io.Discard
+		if err := app.Run(argv); err != nil {
+			t.Fatalf("%s: %s: %v", sample, command[1], err)
+		}
+	}
+	return dir
+}
+
+// A manifest holds the fields of a Kubernetes object that these tests check.
+type manifest struct {
+	Kind     string
+	Metadata struct{ Name string }
+	Spec     struct {
+		Ports    []struct{ Port int }
+		Template struct {
+			Spec struct {
+				Stop    int `yaml:"terminationGracePeriodSeconds"`
+				Volumes []struct {
+					Secret struct {
+						Name string `yaml:"secretName"`
+					}
+				}
+				Containers []struct {
+					Args  []string
+					Ports []struct {
+						Port int `yaml:"containerPort"`
+					}
+					Env []struct{ Name, Value string }
+				}
+			}
+		}
+	}
+}
+
+// pods returns the containers of kubernetes.yaml, each with its access file.
+func pods(t *testing.T) (all []deployed) {
+	t.Helper()
+	dir := issued(t, "kubernetes.yaml")
+	var offered, used []int // the ports of services and of containers
+	for _, m := range manifests(t) {
+		for _, port := range m.Spec.Ports {
+			offered = append(offered, port.Port)
+		}
+		pod := m.Spec.Template.Spec
+		for _, c := range pod.Containers {
+			for _, port := range c.Ports {
+				used = append(used, port.Port)
+			}
+			role := strings.TrimPrefix(pod.Volumes[0].Secret.Name, "mw-")
+			env := map[string]string{"MW_ACCESS": filepath.Join(dir, role+".access")}
+			for _, e := range c.Env {
+				if e.Name == "MW_ACCESS" { // each server has its own access file
+					e.Value = filepath.Join(dir, filepath.Base(strings.Replace(e.Value, "$(POD)", m.Metadata.Name+"-2", 1)))
+				}
+				if strings.HasPrefix(e.Name, "MW_") {
+					env[e.Name] = e.Value
+				}
+			}
+			all = append(all, deployed{"kubernetes.yaml", c.Args, env, time.Duration(cmp.Or(pod.Stop, 30)) * time.Second})
+		}
+	}
+	if !slices.Equal(offered, used) {
+		t.Errorf("kubernetes.yaml: services have the ports %v, pods use %v", offered, used)
+	}
+	return all
+}
+
+func manifests(t *testing.T) (all []manifest) {
+	t.Helper()
+	for d := yaml.NewDecoder(bytes.NewReader(readDeployed(t, "kubernetes.yaml"))); ; {
+		var m manifest
+		if err := d.Decode(&m); errors.Is(err, io.EOF) {
+			return all
+		} else if err != nil {
+			t.Fatal(err)
+		}
+		all = append(all, m)
 	}
 }

@@ -14,10 +14,10 @@ import (
 func helpCommand() *cli.Command {
 	return &cli.Command{
 		Name:        "help",
-		Usage:       "explain mw or a command",
+		Usage:       "show help for mw or a command",
 		UsageText:   "mw help [COMMAND]",
 		Description: "The same as \"mw COMMAND --help\".",
-		Flags:       []cli.Flag{&cli.StringFlag{Name: "man", Usage: "write all of it as man pages into `DIR`, such as ~/.local/share/man/man1"}},
+		Flags:       []cli.Flag{&cli.StringFlag{Name: "man", Usage: "write man pages for all commands to `DIR`, such as ~/.local/share/man/man1"}},
 		Action: func(c *cli.Context) error {
 			if dir := c.String("man"); dir != "" {
 				return writeManPages(newApp(), dir)
@@ -34,29 +34,29 @@ func helpCommand() *cli.Command {
 				at, commands = commands[i], commands[i].Subcommands
 			}
 			shown := *at
-			shown.Flags = append(slices.Clip(at.Flags), cli.HelpFlag) // as cli does with a command that it runs
+			shown.Flags = append(slices.Clip(at.Flags), cli.HelpFlag) // cli adds this flag only to the command that it runs
 			printHelp(c.App.Writer, cmdline.CommandHelp, &shown)
 			return nil
 		},
 	}
 }
 
-// printHelp writes a help page. Pages of commands explain the command's own flags
-// and only name the global ones, which stand on the page of mw.
+// printHelp renders a help page. A command's page describes its own flags and lists the global
+// flags by name only.
 func printHelp(w io.Writer, page string, of any) {
 	cli.HelpPrinterCustom(w, page, of, map[string]any{"own": cmdline.OwnFlags, "globals": globalNames, "groups": grouped, "list": flagList, "commands": commandList})
 }
 
-// pageWidth is how wide help is.
+// pageWidth is the width of help pages, in columns.
 const pageWidth = 80
 
-// A flagGroup is flags of one category, under its name; "" for those of none.
+// A flagGroup holds the flags of one category. Name is "" for uncategorized flags.
 type flagGroup struct {
 	Name  string
 	Flags []cli.Flag
 }
 
-// grouped puts flags of one category together, in the order of their first ones.
+// grouped groups flags by category, in order of first appearance.
 func grouped(flags []cli.Flag) (groups []flagGroup) {
 	for _, f := range flags {
 		name := ""
@@ -72,17 +72,18 @@ func grouped(flags []cli.Flag) (groups []flagGroup) {
 	return groups
 }
 
-// commandThemes is the order of commands on the page of mw. Those that it does not name come last.
+// commandThemes groups and orders the commands in mw's help. Commands that are not listed go into
+// the last group.
 var commandThemes = []struct{ title, names string }{
 	{"Run commands", "submit each cron lock"},
-	{"See what became of them", "ps top status explain events wait logs results files"},
-	{"Step in", "cancel retry hold release"},
-	{"Share workers", "workers drain undrain queue limit"},
-	{"Start the processes", "dev server master worker access"},
+	{"Inspect tasks", "ps top status explain events wait logs results files"},
+	{"Control tasks", "cancel retry hold release"},
+	{"Manage workers, queues and limits", "workers drain undrain queue limit"},
+	{"Run a cluster", "dev server master worker access"},
 	{"More", "doctor zk bench completion version help"},
 }
 
-// commandList shows the commands of mw by theme.
+// commandList formats the commands, grouped by commandThemes.
 func commandList(commands []*cli.Command) string {
 	column := 0
 	themes := make([][]*cli.Command, len(commandThemes))
@@ -109,8 +110,8 @@ func commandList(commands []*cli.Command) string {
 	return strings.TrimSuffix(b.String(), "\n")
 }
 
-// flagList shows flags, one below the other, with what they are for beside them in
-// a column that begins alike for all of a page.
+// flagList formats flags with their descriptions. The description column is aligned across all
+// flags of the page.
 func flagList(flags, page []cli.Flag) string {
 	const indent = "   "
 	column := 0
@@ -135,7 +136,7 @@ func flagList(flags, page []cli.Flag) string {
 	return strings.TrimSuffix(b.String(), "\n")
 }
 
-// globalNames lists the global flags among flags, in lines of a page's width.
+// globalNames lists the names of the global flags among flags, wrapped to the page width.
 func globalNames(flags []cli.Flag) string {
 	text, line := "", ""
 	for _, f := range flags {
@@ -154,23 +155,23 @@ func globalNames(flags []cli.Flag) string {
 	return text + "  " + line
 }
 
-// firstHelp is what mw says when it is given nothing to do: it has to fit beside what is on
-// the screen.
+// firstHelp is printed when mw runs without arguments. It is short, so that it does not scroll the
+// screen.
 const firstHelp = `mw - a distributed task queue
 
 Start here:
-   mw dev                    server, masters and workers in one process
-   mw submit 'echo hello'    in another terminal: runs it on some worker
-   mw ps                     lists the tasks: what waits, runs, or has ended
+   mw dev                    run a server, masters and workers in one process
+   mw submit 'echo hello'    in another terminal: run a command on a worker
+   mw ps                     list waiting, running and finished tasks
 
-Then: mw status, logs, wait, cancel and retry for a task; mw workers.
+Next: mw status, logs, wait, cancel and retry for tasks; mw workers for workers.
 
-"mw help" lists all commands, flags and exit codes; "mw COMMAND --help"
-explains a command.
+"mw help" lists all commands, flags and exit codes. "mw COMMAND --help"
+describes one command.
 `
 
-const aboutApp = `Clients submit commands, a master assigns them to workers, workers run them and
-record the outcome. No accepted task is lost, whichever process dies.
+const aboutApp = `Clients submit commands, a master assigns them to workers, and workers run them
+and record the outcome. No accepted task is lost if any process dies.
 `
 
 const appHelp = `mw - {{.Usage}}
@@ -186,16 +187,16 @@ Global flags, before the command or after it:
 ` + appNotes
 
 const appNotes = `Start here:
-   mw dev                    server, masters and workers in one process
+   mw dev                    run a server, masters and workers in one process
    mw submit 'echo hello'    in another terminal
    mw ps
 
-"mw COMMAND --help" explains a command. Each flag can also be set by a variable:
---slots of "mw worker" by MW_WORKER_SLOTS. Flags win over variables. D is a
-duration, as 500ms, 1h30m or 3d; a number alone is seconds.
+"mw COMMAND --help" describes a command. Every flag has an environment variable,
+such as MW_WORKER_SLOTS for "mw worker --slots". Flags override variables. D is
+a duration such as 500ms, 1h30m or 3d; a plain number means seconds.
 
-Exit codes: 0 done; 1 to 123 the task's own; 64 mistyped; 69 no server, or it
-does not have the chroot; 75 nobody knows whether it was done, and stderr says
-what to do; 77 not permitted; 124 timed out; 125 mw failed; 126 command not
-executable; 127 not found; 128+n ended by signal n.
+Exit codes: 0 success; 1 to 123 the task's own exit code; 64 usage error; 69 no
+server is reachable, or the chroot does not exist; 75 outcome unknown (see the
+hint on stderr); 77 not permitted; 124 timed out; 125 mw failed; 126 command not
+executable; 127 command not found; 128+n killed by signal n.
 `

@@ -20,21 +20,20 @@ import (
 	"github.com/mwqueue/mw/zkserver/zktest"
 )
 
-// underLock is what the commands of these tests do. Each takes a lock of the file
-// system, too, by which it finds out that it is not alone, and starts a process
-// that leaves its session and its parent and holds that as well. TERM does nothing
-// to it but to be noted.
+// underLock is the shell command that these tests run under mw lock. It also takes a file lock, to
+// detect a second holder, and starts a daemonized child that inherits the file lock. It records
+// SIGTERM and SIGINT but does not exit.
 const underLock = `exec 9>>alone; flock -n 9 || echo "two at once" >> faults
 trap 'echo TERM >> signals' TERM; trap 'echo INT >> signals' INT
 (setsid sleep 600 &) ; echo $MW_FENCE >> fences; echo $PPID > guard
 while :; do sleep 0.02; done`
 
-// lockTest runs mw lock as real processes.
+// A lockTest runs mw lock as real processes.
 type lockTest struct {
 	t    *testing.T
-	mw   string // the program
-	dir  string // where the commands run
-	addr string // of the service
+	mw   string // the path of the mw binary
+	dir  string // the commands' working directory
+	addr string // the connect string
 }
 
 func newLockTest(t *testing.T, addr string) *lockTest {
@@ -57,16 +56,16 @@ func newLockTest(t *testing.T, addr string) *lockTest {
 	return l
 }
 
-// A lockRun is one mw lock.
+// A lockRun is one mw lock process.
 type lockRun struct {
 	*exec.Cmd
 	t      *testing.T
-	stderr bytes.Buffer  // read once ended is closed
-	ended  chan struct{} // closed when it has ended
+	stderr bytes.Buffer  // safe to read after ended is closed
+	ended  chan struct{} // closed when the process exits
 }
 
-// start runs underLock through the service at addr. It is killed with the test,
-// and its guard kills the rest.
+// start runs underLock against the server at addr. When the test ends, the process is killed, and
+// its guard kills the descendants.
 func (l *lockTest) start(addr, timeout string) *lockRun {
 	l.t.Helper()
 	r := &lockRun{
@@ -79,7 +78,7 @@ func (l *lockTest) start(addr, timeout string) *lockRun {
 	if err := r.Start(); err != nil {
 		l.t.Fatal(err)
 	}
-	go func() { // ends with the process
+	go func() { // returns when the process exits
 		defer close(r.ended)
 		_ = r.Wait()
 	}()
@@ -87,8 +86,8 @@ func (l *lockTest) start(addr, timeout string) *lockRun {
 	return r
 }
 
-// begin is start, and returns when the command runs. On a machine that is busy a
-// short session may be lost before.
+// begin is like start, but waits until the command is running. It retries, because a short session
+// can expire early on a busy machine.
 func (l *lockTest) begin(addr, timeout string) *lockRun {
 	l.t.Helper()
 	r := l.start(addr, timeout)
@@ -106,7 +105,7 @@ func (l *lockTest) begin(addr, timeout string) *lockRun {
 	return nil
 }
 
-// code waits for the end and returns the exit code.
+// code waits for the process to exit and returns its exit code.
 func (r *lockRun) code() int {
 	r.t.Helper()
 	select {
@@ -117,13 +116,13 @@ func (r *lockRun) code() int {
 	return r.ProcessState.ExitCode()
 }
 
-// read returns the lines of a file of the commands.
+// read returns the words in a file that the commands wrote.
 func (l *lockTest) read(name string) []string {
 	text, _ := os.ReadFile(filepath.Join(l.dir, name))
 	return strings.Fields(string(text))
 }
 
-// await waits until a file has so many words, which it returns.
+// await waits until a file has at least n words, and returns them.
 func (l *lockTest) await(name string, n int) []string {
 	l.t.Helper()
 	for end := time.Now().Add(time.Minute); time.Now().Before(end); <-time.After(5 * time.Millisecond) {
@@ -135,19 +134,19 @@ func (l *lockTest) await(name string, n int) []string {
 	return nil
 }
 
-// guard returns the process of the guard of the command that runs.
+// guard returns the guard process of the running command.
 func (l *lockTest) guard() *os.Process {
 	l.t.Helper()
 	pid, err := strconv.Atoi(l.await("guard", 1)[0])
 	if err != nil {
 		l.t.Fatal(err)
 	}
-	p, _ := os.FindProcess(pid) // does not fail on Unix
+	p, _ := os.FindProcess(pid) // never fails on Unix
 	return p
 }
 
-// next has another run the command, and ends it when it has begun. Its fence is
-// greater, and nobody else was there.
+// next starts another contender and kills it once its command runs. It checks that the fencing
+// token increased and that no two commands overlapped.
 func (l *lockTest) next() {
 	l.t.Helper()
 	before := l.read("fences")
@@ -194,7 +193,7 @@ func twoNeverRun(t *testing.T, service func(*testing.T) string) {
 		_ = r.Process.Signal(syscall.SIGSTOP)
 		l.next()
 		_ = r.Process.Signal(syscall.SIGCONT)
-		if code := r.code(); code != cmdline.ExitFailed || !strings.Contains(r.stderr.String(), "mw: lock job: the command was ended: ") {
+		if code := r.code(); code != cmdline.ExitFailed || !strings.Contains(r.stderr.String(), "mw: lock job: the command was terminated: ") {
 			t.Errorf("exit code %d: %s", code, &r.stderr)
 		}
 	})
@@ -212,7 +211,7 @@ func twoNeverRun(t *testing.T, service func(*testing.T) string) {
 		proxy, chroot := l.proxy()
 		r := l.begin(proxy.Addr()+chroot, "2s")
 		proxy.SetMode(zktest.Silence)
-		l.await("signals", 1) // it is asked to end while there is time
+		l.await("signals", 1) // the command gets SIGTERM before the lease ends
 		l.next()
 		if code := r.code(); code != cmdline.ExitFailed {
 			t.Errorf("exit code %d: %s", code, &r.stderr)
@@ -232,7 +231,7 @@ func twoNeverRun(t *testing.T, service func(*testing.T) string) {
 	t.Run("znode deleted", func(t *testing.T) {
 		l := newLockTest(t, service(t))
 		r := l.begin(l.addr, "20s")
-		l.deletePlaces()
+		l.deleteLockZnode()
 		if code := r.code(); code != cmdline.ExitFailed || !strings.Contains(r.stderr.String(), "lock lost") {
 			t.Errorf("exit code %d: %s", code, &r.stderr)
 		}
@@ -240,7 +239,7 @@ func twoNeverRun(t *testing.T, service func(*testing.T) string) {
 	})
 }
 
-// proxy stands between a command and the service.
+// proxy starts a fault proxy in front of the server.
 func (l *lockTest) proxy() (p *zktest.Proxy, chroot string) {
 	host, rest, found := strings.Cut(l.addr, "/")
 	if found {
@@ -249,8 +248,8 @@ func (l *lockTest) proxy() (p *zktest.Proxy, chroot string) {
 	return zktest.NewProxy(l.t, host), chroot
 }
 
-// deletePlaces does what an operator may do, by mistake.
-func (l *lockTest) deletePlaces() {
+// deleteLockZnode deletes the lock holder's znode, as an operator might by mistake.
+func (l *lockTest) deleteLockZnode() {
 	l.t.Helper()
 	servers, chroot, err := coordinator.ParseServers(l.addr)
 	if err != nil {
@@ -272,9 +271,9 @@ func (l *lockTest) deletePlaces() {
 	}
 }
 
-// Ctrl-C at a terminal is for all of us: the command has it already. A signal for
-// mw lock alone is passed on.
-func TestSignalsComeToACommandOnce(t *testing.T) {
+// A command receives each signal exactly once. Ctrl-C already reaches the whole process group, so
+// it is not forwarded. A signal sent only to mw lock is forwarded.
+func TestLockDeliversEachSignalOnce(t *testing.T) {
 	l := newLockTest(t, zktest.NewServer(t).Addr())
 	r := l.begin(l.addr, "20s")
 	_ = syscall.Kill(-r.Process.Pid, syscall.SIGINT)
@@ -287,8 +286,9 @@ func TestSignalsComeToACommandOnce(t *testing.T) {
 	}
 }
 
-// What has become root cannot be killed by a user, who is told so.
-func TestACommandThatBecameAnotherUserIsNotWaitedFor(t *testing.T) {
+// An unprivileged mw lock cannot kill a command that has become root. It reports that instead of
+// waiting.
+func TestLockReportsUnkillableCommand(t *testing.T) {
 	setpriv, err := os.ReadFile("/usr/bin/setpriv")
 	if os.Getuid() != 0 || err != nil {
 		t.Skip("not tested: needs root, and setpriv")
@@ -328,7 +328,7 @@ func TestACommandThatBecameAnotherUserIsNotWaitedFor(t *testing.T) {
 	_, _ = io.WriteString(stdin, "now\n")
 	rest, _ := io.ReadAll(stdout)
 	if string(rest) != "over\n" {
-		t.Errorf("the command said %q, want that it is over", rest)
+		t.Errorf("the command printed %q, want \"over\"", rest)
 	}
 	_ = cmd.Wait()
 	if state.ExitCode() != cmdline.ExitFailed || !strings.Contains(stderr.String(), "mw: lock job: the command, or what it started, has become another user and cannot be killed") {

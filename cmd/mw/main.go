@@ -42,27 +42,26 @@ import (
 
 func main() { exitAfter(run) }
 
-// run is main with an exit status, so that deferred calls are made.
+// run runs the program and returns its exit code, so that deferred calls run before os.Exit.
 func run() int {
 	ctx, stop := interrupt.NotifyContext(context.Background(), os.Interrupt, syscall.SIGTERM)
 	defer stop()
 	return cmdline.ReportError(os.Stderr, ctx, runLine(ctx, os.Args))
 }
 
-// As process 1 of a container, mw is given each process there whose parent has ended,
-// and must reap it. It must not reap the children that it has started itself, as
-// somebody else waits for them. The kernel tells them apart: orphans belong to the first
-// thread, other children to the thread that has started them. So main keeps the first
-// thread to itself and starts nothing on it.
+// As PID 1 in a container, mw inherits every orphaned process and must reap it. It must not reap
+// its own children, because os/exec waits for them. The kernel attaches orphans to the main thread,
+// and other children to the thread that started them. So main locks the main thread and never
+// starts a process on it.
 
 func init() {
 	if os.Getpid() == 1 {
-		runtime.LockOSThread() // gives main the first thread
+		runtime.LockOSThread() // pins main to the main thread
 	}
 }
 
-// exitAfter ends the program with the exit status that run returns. Process 1 reaps
-// orphans meanwhile.
+// exitAfter calls run and exits with its result. If mw is PID 1, it reaps orphans while run
+// executes.
 func exitAfter(run func() int) {
 	if os.Getpid() != 1 {
 		os.Exit(run())

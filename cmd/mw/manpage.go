@@ -12,7 +12,7 @@ import (
 	"github.com/urfave/cli/v2"
 )
 
-// writeManPages writes mw(1), and one page for each command that is not hidden, as mw-cron-add.1.
+// writeManPages writes mw.1 and one page per visible command, such as mw-cron-add.1.
 func writeManPages(app *cli.App, dir string) error {
 	if err := os.MkdirAll(dir, 0o755); err != nil {
 		return err
@@ -34,7 +34,7 @@ func addManPages(pages map[string]string, commands []*cli.Command) {
 	}
 }
 
-// manName is how "man" knows a command.
+// manName returns the name of a command's man page, such as mw-cron-add.
 func manName(c *cli.Command) string {
 	return strings.ReplaceAll(cmp.Or(c.HelpName, "mw "+c.Name), " ", "-")
 }
@@ -65,14 +65,14 @@ func commandManPage(c *cli.Command) string {
 	}
 	if names := globalNames(flags); names != "" {
 		p.section("Global flags")
-		p.text("mw(1) explains them.\n\n" + names)
+		p.text("See mw(1).\n\n" + names)
 	}
 	p.section("See also")
 	p.text("mw(1)")
 	return p.String()
 }
 
-// A manPage is text for man, in the macros of man(7).
+// A manPage builds a man page with the macros of man(7).
 type manPage struct{ strings.Builder }
 
 func (p *manPage) begin(name, usage, synopsis string) {
@@ -91,7 +91,7 @@ func (p *manPage) section(title string) {
 	fmt.Fprintf(p, ".SH \"%s\"\n", strings.ToUpper(title))
 }
 
-// text fills paragraphs and leaves indented lines as they are.
+// text appends help text. Paragraphs are reflowed, and indented lines are kept verbatim.
 func (p *manPage) text(text string) {
 	filled := true
 	for line := range strings.Lines(text) {
@@ -131,7 +131,7 @@ func (p *manPage) flags(flags []cli.Flag) {
 	}
 }
 
-// roff is a line of text as it stands.
+// roff escapes a line so that roff prints it literally.
 func roff(line string) string {
 	line = strings.NewReplacer(`\`, `\e`, "-", `\-`).Replace(line)
 	if strings.HasPrefix(line, ".") || strings.HasPrefix(line, "'") {

@@ -14,7 +14,7 @@ func TestEachCommandHasAManPage(t *testing.T) {
 	}
 	tests := []struct{ page, has string }{
 		{"mw.1", "\\fBmw\\-submit\\fR(1)\nrun a command on some worker\n"},
-		{"mw.1", "Exit codes: 0 done;"},
+		{"mw.1", "Exit codes: 0 success;"},
 		{"mw-submit.1", ".SH \"NAME\"\nmw-submit \\- run a command on some worker\n"},
 		{"mw-submit.1", "\\fB\\-\\-detach, \\-d\\fR\nprint the task's ID"},
 		{"mw-server-members-add.1", "mw server members add [flags]"},

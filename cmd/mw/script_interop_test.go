@@ -22,24 +22,24 @@ import (
 	"golang.org/x/sync/errgroup"
 )
 
-// apacheVariable is set for scripts that run on Apache ZooKeeper: there, "mw server" and
-// "mw dev" start no server.
+// apacheVariable is set for scripts that run on Apache ZooKeeper. In those scripts, "mw server" and
+// "mw dev" do not start a server.
 const apacheVariable = "MW_TEST_APACHE"
 
-// notOnApache lists the scripts with one server that end it, or have it for themselves.
+// notOnApache lists the single-server scripts that stop their server or need it exclusively.
 var notOnApache = []string{"chroot.txt", "lock.txt", "terminate.txt", "zk.txt"}
 
-// filesVariable names the directory with the access files of these scripts, one for each role.
+// filesVariable names the directory that holds one access file per role for these scripts.
 const filesVariable = "MW_TEST_ACCESS_FILES"
 
-// What the queue promises in testdata/script holds on Apache ZooKeeper, too, where each command has
-// only the role that it needs. Each script has a tree of its own there, below a znode with its name.
+// The queue's scripts also pass on Apache ZooKeeper, with each command running under the lowest
+// role that it needs. Each script gets its own chroot.
 func TestInteropScriptsOnApacheZooKeeper(t *testing.T) {
 	reference.Need(t)
 	runScriptsAt(t, reference.Start(t, "maxClientCnxns=0").Addr())
 }
 
-// runScriptsAt runs the scripts of the queue on a service.
+// runScriptsAt runs the queue's scripts against the server at the given address.
 func runScriptsAt(t *testing.T, apache string) {
 	files := &roleTest{TB: t, dir: t.TempDir()}
 	files.issue(access.Digest)
@@ -58,7 +58,7 @@ func runScriptsAt(t *testing.T, apache string) {
 	p.Setup = func(env *testscript.Env) error {
 		env.Setenv(apacheVariable, apache)
 		env.Setenv(filesVariable, files.dir)
-		env.Setenv("HOME", files.dir) // for commands that call mw
+		env.Setenv("HOME", files.dir) // for tasks that call mw
 		return setup(env)
 	}
 	p.Cmds["free"] = func(ts *testscript.TestScript, neg bool, args []string) {
@@ -70,7 +70,7 @@ func runScriptsAt(t *testing.T, apache string) {
 	testscript.Run(t, p)
 }
 
-// queueScripts returns the scripts that need one server and nothing else of it.
+// queueScripts returns the scripts that start exactly one server and do not administer it.
 func queueScripts(t *testing.T) []string {
 	t.Helper()
 	all, err := filepath.Glob("testdata/script/*.txt")
@@ -95,7 +95,7 @@ func queueScripts(t *testing.T) []string {
 	return files
 }
 
-// mwOnApache is the program mw in such a script.
+// mwOnApache replaces main in scripts that run on Apache ZooKeeper.
 func mwOnApache() {
 	if len(os.Args) > 1 && (os.Args[1] == "server" || os.Args[1] == "dev") {
 		exitAfter(func() int {
@@ -112,10 +112,10 @@ func fileOfRole(role task.Role) string {
 	return filepath.Join(os.Getenv(filesVariable), role.String()+".access")
 }
 
-// viewing are the command lines that change nothing.
+// viewing matches the read-only command lines.
 var viewing = regexp.MustCompile(`^((ps|status|explain|events|wait|logs|results|files|workers|doctor|top|report) |(queue|limit|cron) (ls |show |-|$))`)
 
-// roleOf returns the least role with which a command line does all it is for.
+// roleOf returns the lowest role that a command line needs.
 func roleOf(args []string) task.Role {
 	command := strings.Join(args, " ") + " "
 	switch {
@@ -124,14 +124,15 @@ func roleOf(args []string) task.Role {
 	case strings.HasPrefix(command, "worker "):
 		return task.RoleWorker
 	case strings.HasPrefix(command, "zk "):
-		return task.RoleServer // here it does what others could do, too
+		return task.RoleServer // scripts use mw zk to act as any role
 	case viewing.MatchString(command):
 		return task.RoleViewer
 	}
 	return task.RoleClient
 }
 
-// rolesOfDev runs what "mw dev" has beside its server, or for "mw server" nothing, until ctx ends.
+// rolesOfDev runs the master and workers of "mw dev" until ctx is done. For "mw server" it only
+// waits.
 func rolesOfDev(ctx context.Context, args []string) error {
 	value := func(flag, unset string) string {
 		for i, arg := range args[:len(args)-1] {

@@ -7,22 +7,22 @@ import (
 	"net"
 	"os"
 	"os/exec"
-	"os/signal"
 	"path/filepath"
 	"regexp"
 	"strconv"
-	"syscall"
 	"testing"
 	"time"
 
+	"github.com/mwqueue/mw/internal/testenv"
 	"github.com/mwqueue/mw/mwtest"
 	"github.com/rogpeppe/go-internal/testscript"
 )
 
 func TestMain(m *testing.M) {
-	// Made-up names must not resolve, whatever the network calls its machines. Those of /etc/hosts still do.
+	testenv.Reset()
+	// Disable DNS, so that made-up host names never resolve. Names in /etc/hosts still do.
 	net.DefaultResolver = &net.Resolver{PreferGo: true, Dial: func(context.Context, string, string) (net.Conn, error) {
-		return nil, errors.New("tests ask no name server")
+		return nil, errors.New("DNS is disabled in tests")
 	}}
 	mw := main
 	if os.Getenv(apacheVariable) != "" {
@@ -31,13 +31,13 @@ func TestMain(m *testing.M) {
 	testscript.Main(m, map[string]func(){"mw": mw, "container": container, "children": startChildren})
 }
 
-// TestScript runs testdata/script, which is what the command line promises:
-// real processes, ports, files and signals.
+// TestScript runs the scripts in testdata/script, which specify the CLI's behavior with real
+// processes, ports, files and signals.
 func TestScript(t *testing.T) {
 	testscript.Run(t, scripts("testdata/script"))
 }
 
-// scripts says how the scripts of a folder are run.
+// scripts returns the testscript parameters for a directory of scripts.
 func scripts(dir string) testscript.Params {
 	return testscript.Params{
 		Dir: dir,
@@ -47,18 +47,16 @@ func scripts(dir string) testscript.Params {
 				return err
 			}
 			env.Setenv("EXAMPLES", examples)
-			env.Setenv("MW_CONNECT_TIMEOUT", "1m") // a server in the background may start slowly
-			env.Setenv("MW_ACCESS", "none")        // and not that of this machine
+			env.Setenv("MW_CONNECT_TIMEOUT", "1m") // a background server may start slowly
+			env.Setenv("MW_ACCESS", "none")        // ignore this machine's access file
 			env.Setenv("MW_DATA", env.WorkDir+"/data")
 			env.Setenv("TMPDIR", env.WorkDir)
 			env.Setenv("TMP", env.WorkDir)
-			env.Setenv("GORACE", "atexit_sleep_ms=0") // or each command takes a second longer under the race detector
+			env.Setenv("GORACE", "atexit_sleep_ms=0") // otherwise the race detector delays each exit by a second
 			return nil
 		},
 		Condition: func(name string) (bool, error) {
 			switch name {
-			case "hangup":
-				return !signal.Ignored(syscall.SIGHUP), nil // under nohup what is started here ignores it, too
 			case "container":
 				return inContainer("true").Run() == nil, nil
 			case "network":
@@ -75,20 +73,21 @@ func scripts(dir string) testscript.Params {
 	}
 }
 
-// exits runs a command and checks its exit code: exits CODE COMMAND…
+// exits implements the script command "exits CODE COMMAND…", which runs a command and checks its
+// exit code.
 func exits(ts *testscript.TestScript, neg bool, args []string) {
 	if neg || len(args) < 2 {
 		ts.Fatalf("usage: exits CODE COMMAND…")
 	}
 	want, err := strconv.Atoi(args[0])
 	ts.Check(err)
-	if got := run1(ts, args[1:]); got != want {
+	if got := exitCodeOf(ts, args[1:]); got != want {
 		ts.Fatalf("%v exited %d, want %d", args[1:], got, want)
 	}
 }
 
-// run1 runs a command and returns its exit code.
-func run1(ts *testscript.TestScript, args []string) int {
+// exitCodeOf runs a command and returns its exit code.
+func exitCodeOf(ts *testscript.TestScript, args []string) int {
 	err := ts.Exec(args[0], args[1:]...)
 	if exit, ok := errors.AsType[*exec.ExitError](err); ok {
 		return exit.ExitCode()
@@ -97,8 +96,8 @@ func run1(ts *testscript.TestScript, args []string) int {
 	return 0
 }
 
-// free sets a variable to an address on which nobody listens, and keeps it from
-// others until the script ends: free VARIABLE.
+// free implements the script command "free VARIABLE". It sets the variable to an unused address
+// that stays reserved until the script ends.
 func free(ts *testscript.TestScript, neg bool, args []string) {
 	if neg || len(args) != 1 {
 		ts.Fatalf("usage: free VARIABLE")
@@ -109,8 +108,8 @@ func free(ts *testscript.TestScript, neg bool, args []string) {
 	ts.Setenv(args[0], a.String())
 }
 
-// eventually runs a command until what it prints matches a pattern, for at
-// most a minute: eventually PATTERN COMMAND…
+// eventually implements the script command "eventually PATTERN COMMAND…". It reruns the command
+// until its output matches, for at most a minute.
 func eventually(ts *testscript.TestScript, neg bool, args []string) {
 	if neg || len(args) < 2 {
 		ts.Fatalf("usage: eventually PATTERN COMMAND…")
@@ -119,12 +118,12 @@ func eventually(ts *testscript.TestScript, neg bool, args []string) {
 	ts.Check(err)
 	end := time.Now().Add(time.Minute)
 	for {
-		run1(ts, args[1:])
+		exitCodeOf(ts, args[1:])
 		if pattern.MatchString(ts.ReadFile("stdout")) {
 			return
 		}
 		if time.Now().After(end) {
-			ts.Fatalf("%v prints nothing like %s after a minute", args[1:], args[0])
+			ts.Fatalf("the output of %v did not match %s within a minute", args[1:], args[0])
 		}
 		<-time.After(50 * time.Millisecond)
 	}

@@ -10,8 +10,9 @@ import (
 	"github.com/mwqueue/mw/zkserver"
 )
 
-// When a write is acknowledged, more than half of the members have it in their logs, but none has
-// written yet that it is committed. Each of them keeps it, in a backup and when it goes on alone.
+// When a write is acknowledged, it is in a majority's logs, but no member has recorded it as
+// committed yet. A killed member must still keep the write, both in a backup and when it is made
+// standalone.
 func TestKilledMembersKeepTheLastAcknowledgedWrite(t *testing.T) {
 	t.Parallel()
 	two := []int{1, 2}

@@ -9,7 +9,7 @@ import (
 	"github.com/urfave/cli/v2"
 )
 
-func TestWordsFromElsewhereFindTheirCommand(t *testing.T) {
+func TestCommandSuggestions(t *testing.T) {
 	commands := newApp().VisibleCommands()
 	for line, want := range map[string]string{
 		"kill": "cancel", "squeue": "ps", "sbatch": "submit", "list": "ps", "parallel": "each", "stop": "cancel", "sumbit": "submit", "foo": "",
@@ -26,8 +26,8 @@ func TestWordsFromElsewhereFindTheirCommand(t *testing.T) {
 	}
 }
 
-// A command that has been renamed, or a word that has become one, would be a wrong hint.
-func TestHabitsAreOfCommands(t *testing.T) {
+// Every suggestion must name an existing command or flag, and must not shadow a real command.
+func TestSuggestionsExist(t *testing.T) {
 	var names, top []string
 	for _, c := range newApp().VisibleCommands() {
 		top = append(top, c.Name)
@@ -46,10 +46,45 @@ func TestHabitsAreOfCommands(t *testing.T) {
 			}
 		}
 	}
+
+	var flags []cli.Flag
+	for _, c := range everyCommand(newApp().Commands) {
+		flags = append(flags, c.Flags...)
+	}
+	for guess, suggested := range cmdline.FlagSuggestions {
+		for name := range strings.FieldsSeq(suggested) {
+			if cmdline.FlagByName(flags, name) == nil {
+				t.Errorf("--%s: there is no flag --%s", guess, name)
+			}
+		}
+	}
 }
 
-// A short word that is no command was answered with: did you mean "help"?
-func TestOnlyAWordThatIsNearIsSuggested(t *testing.T) {
+func TestCommonGuessesGetAHint(t *testing.T) {
+	for line, want := range map[string]string{
+		"submit --max-retries 3 true":         "use --retries",
+		"submit --delay 5 true":               "use --in",
+		"submit --countdown 5 true":           "use --in",
+		"submit --depends-on 1 true":          "use --after",
+		"submit --cwd /tmp true":              "use --dir",
+		"submit --idempotency-key k true":     "use --key",
+		"cron add --timezone UTC a @daily ls": "use --zone",
+		"cron add a @daily --timezone UTC ls": "use --zone",
+		"worker --concurrency 4":              "use --slots",
+		"each --concurrency 4 echo ::: a":     "use --jobs",
+		"worker list":                         `"mw workers"`,
+		"cron list":                           `did you mean "ls"`,
+	} {
+		var stderr strings.Builder
+		err := runLine(t.Context(), strings.Fields("mw --access none --servers 127.0.0.1:1 "+line))
+		if code := cmdline.ReportError(&stderr, t.Context(), err); code != cmdline.ExitUsage || !strings.Contains(stderr.String(), want) {
+			t.Errorf("mw %s: exit code %d, %q; want a usage error with %s", line, code, &stderr, want)
+		}
+	}
+}
+
+// A word that resembles no command gets no suggestion.
+func TestOnlySimilarWordsAreSuggested(t *testing.T) {
 	var names []string
 	for _, c := range newApp().VisibleCommands() {
 		names = append(names, c.Name)

@@ -11,15 +11,15 @@ import (
 	"github.com/urfave/cli/v2"
 )
 
-// release is the version that this source is, by semver. The Makefile reads it here, and the newest
-// section of CHANGELOG.md has its name.
+// release is the semantic version of this source tree. The Makefile reads it, and it must match the
+// newest version in CHANGELOG.md.
 const release = "1.0.0"
 
 // version is set by the linker; see the Makefile.
 var version string
 
-// programVersion is the release, as 1.0.0. Built from a commit that is not the release itself, it
-// names that, as 1.0.0+ga30d644f0c1b or 1.0.0+ga30d644f0c1b.dirty.
+// programVersion returns the version, such as 1.0.0. A build from any other commit than the release
+// includes the commit, as in 1.0.0+ga30d644f0c1b or 1.0.0+ga30d644f0c1b.dirty.
 func programVersion() string {
 	if version != "" {
 		return version
@@ -33,8 +33,8 @@ func programVersion() string {
 
 var pseudoVersion = lazyregexp.New(`\d{14}-([0-9a-f]{12})(\+dirty)?$`)
 
-// versionOf says the same from what "go install" and "go build" note of the module: a tag, as
-// v1.0.0, or for other commits a pseudo-version, as v1.0.1-0.20261224104457-a30d644f0c1b+dirty.
+// versionOf converts the module version that the go command embeds to mw's format. The input is a
+// tag such as v1.0.0, or a pseudo-version such as v1.0.1-0.20261224104457-a30d644f0c1b+dirty.
 func versionOf(module string) string {
 	if commit := pseudoVersion().FindStringSubmatch(module); commit != nil {
 		if commit[2] != "" {
@@ -53,7 +53,7 @@ func versionCommand() *cli.Command {
 		Name:        "version",
 		Usage:       "print the version",
 		UsageText:   "mw version [-o json]",
-		Description: "Prints the version of mw, of Go, and the platform.",
+		Description: "Prints mw's version, the Go version and the platform.",
 		Flags:       []cli.Flag{cmdline.OutputFlag()},
 		Action: func(c *cli.Context) error {
 			if err := cmdline.NoArguments(c); err != nil {
@@ -67,7 +67,7 @@ func versionCommand() *cli.Command {
 	}
 }
 
-// versionFlag is for those who type it out of habit.
+// versionFlag makes "mw --version" an alias of "mw version".
 var versionFlag = &cli.BoolFlag{Name: "version", Usage: "print the version"}
 
 func printVersion(c *cli.Context) error {

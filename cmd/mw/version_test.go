@@ -22,7 +22,7 @@ func TestVersionNamesTheCommitUnlessItIsTheRelease(t *testing.T) {
 	}
 }
 
-// The newest section that has a version is that of this source.
+// The changelog's newest version matches the release constant.
 func TestChangelogHasTheRelease(t *testing.T) {
 	text, err := os.ReadFile(filepath.Join("..", "..", "CHANGELOG.md"))
 	if err != nil {

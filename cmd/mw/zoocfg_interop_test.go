@@ -18,11 +18,11 @@ import (
 	"github.com/mwqueue/mw/zkserver/reference"
 )
 
-// zooCfgs are files as people have them. DATA is a directory; ports are replaced by
-// free ones.
+// zooCfgs are realistic zoo.cfg files. DATA is replaced by a directory, and the ports by free
+// ports.
 var zooCfgs = []struct {
 	name, text, myid string
-	refused          string // what mw says when neither server starts
+	refused          string // mw's error message, if both servers reject the file
 }{
 	{name: "the sample", text: `# The number of milliseconds of each tick
 tickTime=2000
@@ -88,7 +88,7 @@ readonlymode.enabled=false
 	{name: "with a myid that is none", myid: "zk1\n", text: "dataDir=DATA\nclientPort=2181\n", refused: `it says "zk1", must be a number`},
 }
 
-// vendorCfg is what a distribution with a form for every key writes.
+// vendorCfg is a zoo.cfg from a management tool that writes every key.
 const vendorCfg = `tickTime=2000
 initLimit=10
 syncLimit=5
@@ -147,7 +147,7 @@ serverCnxnFactory=org.apache.zookeeper.server.NIOServerCnxnFactory
 server.1=localhost:2888:3888
 `
 
-// writeZooCfg writes a file of zooCfgs with an address for clients.
+// writeZooCfg writes one of zooCfgs to disk and returns its path and client address.
 func writeZooCfg(t *testing.T, text, myid string) (file, addr string) {
 	t.Helper()
 	dir := t.TempDir()
@@ -174,16 +174,16 @@ func writeZooCfg(t *testing.T, text, myid string) (file, addr string) {
 	return file, addr
 }
 
-// A started server is mw server with a zoo.cfg.
-type started struct {
+// A zooCfgServer is an mw server process that was started with a zoo.cfg.
+type zooCfgServer struct {
 	addr  string
-	said  logFile // its stderr
+	log   logFile // the server's stderr
 	ended chan struct{}
 	stop  func()
 	kill  func()
 }
 
-// A logFile is the path of a file that prints as what is in it by now.
+// A logFile is a path whose String method returns the file's current content.
 type logFile string
 
 func (f logFile) String() string {
@@ -194,15 +194,15 @@ func (f logFile) String() string {
 	return string(b)
 }
 
-// startZooCfg runs mw server with a file, until it is stopped or the test ends.
-func startZooCfg(t *testing.T, file, addr string) *started {
+// startZooCfg runs mw server with a zoo.cfg until it is stopped or the test ends.
+func startZooCfg(t *testing.T, file, addr string) *zooCfgServer {
 	t.Helper()
 	log, err := os.Create(filepath.Join(t.TempDir(), "log"))
 	if err != nil {
 		t.Fatal(err)
 	}
 	defer log.Close()
-	s := &started{addr: addr, said: logFile(log.Name()), ended: make(chan struct{})}
+	s := &zooCfgServer{addr: addr, log: logFile(log.Name()), ended: make(chan struct{})}
 	cmd := exec.Command("mw", "server", "--config", file)
 	cmd.Stderr = log
 	if err := cmd.Start(); err != nil {
@@ -215,8 +215,8 @@ func startZooCfg(t *testing.T, file, addr string) *started {
 	return s
 }
 
-// serves waits until the server serves, or has ended.
-func (s *started) serves(t *testing.T) bool {
+// serves waits until the server serves clients or exits, and reports whether it serves.
+func (s *zooCfgServer) serves(t *testing.T) bool {
 	t.Helper()
 	for deadline := time.After(time.Minute); ; {
 		if _, err := servercmd.QueryStatus(t.Context(), new(net.Dialer).DialContext, s.addr); err == nil {
@@ -227,27 +227,27 @@ func (s *started) serves(t *testing.T) bool {
 			return false
 		case <-deadline:
 			s.stop()
-			t.Fatalf("neither serves nor ends after a minute\n%s", s.said)
+			t.Fatalf("the server neither served nor exited within a minute\n%s", s.log)
 		case <-time.After(20 * time.Millisecond):
 		}
 	}
 }
 
-func TestZooCfgsAsPeopleHaveThemStart(t *testing.T) {
+func TestRealisticZooCfgsStart(t *testing.T) {
 	for _, tt := range zooCfgs {
 		t.Run(tt.name, func(t *testing.T) {
 			file, addr := writeZooCfg(t, tt.text, tt.myid)
 			s := startZooCfg(t, file, addr)
 			serves := s.serves(t)
 			s.stop()
-			if serves != (tt.refused == "") || !strings.Contains(s.said.String(), tt.refused) {
-				t.Errorf("serves: %v, and says %q; want %q", serves, s.said, tt.refused)
+			if serves != (tt.refused == "") || !strings.Contains(s.log.String(), tt.refused) {
+				t.Errorf("serves = %v, log = %q; want %q", serves, s.log, tt.refused)
 			}
 		})
 	}
 }
 
-// Apache ZooKeeper starts with the same files, and lets the same machines in.
+// mw and Apache ZooKeeper accept the same files and listen on the same interfaces.
 func TestInteropZooCfgsStartBothServersOrNone(t *testing.T) {
 	reference.Need(t)
 	for _, tt := range zooCfgs {
@@ -265,14 +265,14 @@ func TestInteropZooCfgsStartBothServersOrNone(t *testing.T) {
 			ours, oursOpen := mw.serves(t), listensEverywhere(t, addr)
 			mw.stop()
 			if ours != theirs || oursOpen != theirsOpen {
-				t.Errorf("serves: mw %v, Apache ZooKeeper %v; lets other machines in: %v, %v; mw says\n%s", ours, theirs, oursOpen, theirsOpen, mw.said)
+				t.Errorf("serves: mw %v, Apache ZooKeeper %v; listens on all interfaces: %v, %v; mw logged:\n%s", ours, theirs, oursOpen, theirsOpen, mw.log)
 			}
 		})
 	}
 }
 
-// threeOnOneMachine writes the tutorial's files for an ensemble to try out. They say
-// nothing of the AdminServer, so that all three want port 8080.
+// threeOnOneMachine writes the ZooKeeper tutorial's files for a local ensemble. They do not
+// configure the AdminServer, so all three servers try to bind port 8080.
 func threeOnOneMachine(t *testing.T) (files, addrs []string) {
 	t.Helper()
 	text := "tickTime=2000\ninitLimit=5\nsyncLimit=2\n"
@@ -300,9 +300,9 @@ func portOf(addr string) string {
 	return port
 }
 
-func TestThreeMembersOnOneMachineShareItWithoutAnAdminServerEach(t *testing.T) {
+func TestAdminPortConflictIsNotFatal(t *testing.T) {
 	files, addrs := threeOnOneMachine(t)
-	var members []*started
+	var members []*zooCfgServer
 	for i, file := range files {
 		members = append(members, startZooCfg(t, file, addrs[i]))
 	}
@@ -314,10 +314,10 @@ func TestThreeMembersOnOneMachineShareItWithoutAnAdminServerEach(t *testing.T) {
 	}
 	for _, m := range members {
 		m.stop()
-		without += strings.Count(m.said.String(), "no AdminServer: give it another port with admin.serverPort")
+		without += strings.Count(m.log.String(), "no AdminServer: give it another port with admin.serverPort")
 	}
 	if without < 2 {
-		t.Errorf("%d of 3 members say that they have no AdminServer, want 2", without)
+		t.Errorf("%d of 3 members logged that they have no AdminServer, want 2", without)
 	}
 }
 
@@ -335,12 +335,13 @@ func TestInteropThreeMembersOnOneMachineServe(t *testing.T) {
 	}
 }
 
-// A member that is alone from the start says so in the words, with read-only mode and
-// without.
+// A member that has never had a quorum answers the four-letter words like Apache ZooKeeper, with
+// and without read-only mode.
 func TestInteropAMemberWithoutAFirstQuorumAnswersWords(t *testing.T) {
 	reference.Need(t)
 	for _, readOnly := range []bool{true, false} {
-		t.Setenv("SERVER_JVMFLAGS", fmt.Sprintf("-Dreadonlymode.enabled=%v", readOnly)) // the line of the file has no effect there
+		// Apache ZooKeeper ignores this key in zoo.cfg.
+		t.Setenv("SERVER_JVMFLAGS", fmt.Sprintf("-Dreadonlymode.enabled=%v", readOnly))
 		files, addrs := threeOnOneMachine(t)
 		for _, file := range files {
 			f, err := os.OpenFile(file, os.O_APPEND|os.O_WRONLY, 0)
@@ -351,17 +352,17 @@ func TestInteropAMemberWithoutAFirstQuorumAnswersWords(t *testing.T) {
 			f.Close()
 		}
 		reference.LaunchFile(t, files[0], addrs[0])
-		want := wordsOfOneAlone(t, addrs[0], readOnly)
+		want := wordsWithoutQuorum(t, addrs[0], readOnly)
 		startZooCfg(t, files[1], addrs[1])
-		if diff := cmp.Diff(want, wordsOfOneAlone(t, addrs[1], readOnly)); diff != "" {
+		if diff := cmp.Diff(want, wordsWithoutQuorum(t, addrs[1], readOnly)); diff != "" {
 			t.Errorf("read-only mode %v (-theirs +ours): %s", readOnly, diff)
 		}
 	}
 }
 
-// wordsOfOneAlone waits until a server is in read-only mode, or has just started, and asks
-// words whose answers are the same on all servers then.
-func wordsOfOneAlone(t *testing.T, addr string, readOnly bool) map[string]string {
+// wordsWithoutQuorum waits until a lone member has started or entered read-only mode. It returns
+// the member's responses to the four-letter words that are deterministic in that state.
+func wordsWithoutQuorum(t *testing.T, addr string, readOnly bool) map[string]string {
 	t.Helper()
 	ask := func(word string) string {
 		text, _ := servercmd.SendFourLetterWord(t.Context(), new(net.Dialer).DialContext, addr, word)
@@ -385,9 +386,9 @@ func wordsOfOneAlone(t *testing.T, addr string, readOnly bool) map[string]string
 	return answers
 }
 
-// listensEverywhere reports whether something listens on the port of addr on all
-// addresses of this machine, by the kernel's table: a line has the own address and
-// port and those of the other side, in hexadecimal, and 0A for a listener.
+// listensEverywhere reports whether a socket listens on addr's port on all interfaces. It reads
+// /proc/net/tcp, where each line has the local and remote address in hexadecimal, and state 0A
+// means listening.
 func listensEverywhere(t *testing.T, addr string) bool {
 	t.Helper()
 	port, err := strconv.Atoi(portOf(addr))

@@ -5,10 +5,10 @@ import (
 	"testing"
 )
 
-// TestEmptyVariablesAreNotSet sets the variable of each flag of each command to nothing.
+// An environment variable that is set to the empty string does not set its flag.
 func TestEmptyVariablesAreNotSet(t *testing.T) {
 	if testing.Short() {
-		t.Skip("takes long under the race detector, and starts no goroutine")
+		t.Skip("slow under the race detector, and starts no goroutines")
 	}
 	variables := 0
 	for _, line := range offers() {
@@ -20,7 +20,7 @@ func TestEmptyVariablesAreNotSet(t *testing.T) {
 		_, command, _ := strings.Cut(rest, " ")
 		want := "the variable sets nothing"
 		if variable == "MW_ZK_HISTORY" {
-			want = "" // empty means nowhere
+			want = "" // an empty value disables the history
 		}
 		if got := take(t, strings.Fields(variable+"= "+command)); got != want {
 			t.Errorf("%s= %s: %q, want %q", variable, command, got, want)

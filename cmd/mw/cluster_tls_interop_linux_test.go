@@ -16,9 +16,10 @@ import (
 	"github.com/mwqueue/mw/zkserver/reference"
 )
 
-// elevenMachines makes machines that share nothing but a network: the ten of docs/operating.md, and
-// that of whoever sets them up. Each has its own /etc, /root and /var/lib, and ssh and scp reach them all.
-// When stdin ends, the script does there what SETUP says, then what USE says. All that was started ends with it.
+// elevenMachines is a script that simulates the ten machines of the deployment guide and an
+// administrator's machine. Each machine has its own network namespace, /etc, /root and /var/lib,
+// and is reachable with ssh and scp. When stdin closes, the script runs $SETUP and then $USE on the
+// administrator's machine. All processes end with the script.
 const elevenMachines = `
 set -e
 mount -t tmpfs -o mode=755 none /run
@@ -69,7 +70,8 @@ ssh me "$SETUP" >&2
 ssh me "$USE"
 `
 
-// useCluster sends words through all that carries any from one machine to another, and one past it.
+// useCluster sends a marker word through every channel between machines, and one word over plain
+// UDP as a control.
 const useCluster = `
 set -e
 echo open-word > /dev/udp/10.0.0.2/9
@@ -85,8 +87,8 @@ mw zk getAcl /tasks | grep world || mw workers -o id | wc -l
 mw server status | grep -c -e leader -e follower
 `
 
-// used is what useCluster prints.
-const used = `argument-word variable-word
+// useClusterOutput is the expected output of useCluster.
+const useClusterOutput = `argument-word variable-word
 stdin-word
 result-word
 file-word
@@ -95,12 +97,12 @@ file-word
 3
 `
 
-// TestInteropTenMachinesWithOneAccessFileEach types what docs/operating.md says about three servers, two
-// masters and five workers, each on a machine of its own, and looks at every packet between them.
+// This test follows the deployment guide to set up three servers, two masters and five workers on
+// separate machines. It captures all packets to check that they are encrypted.
 func TestInteropTenMachinesWithOneAccessFileEach(t *testing.T) {
 	reference.Interop(t)
 	if os.Getuid() != 0 {
-		t.Skip("not tested: processes on different machines, for which this must run as root")
+		t.Skip("requires root; not tested: processes on different machines")
 	}
 	reference.Install(t, "/usr/sbin/ip", "iproute2")
 	mw, err := exec.LookPath("mw")
@@ -112,7 +114,7 @@ func TestInteropTenMachinesWithOneAccessFileEach(t *testing.T) {
 		t.Fatal(err)
 	}
 	cmd := exec.CommandContext(t.Context(), "unshare", "--net", "--mount", "--pid", "--fork", "--kill-child", "--mount-proc",
-		"timeout", "50", "bash", "-c", elevenMachines) // also when this test is killed
+		"timeout", "50", "bash", "-c", elevenMachines) // the timeout applies even if this test is killed
 	cmd.Env = append(os.Environ(), "MW="+mw, "SETUP="+sections(string(page))["Set up a cluster"], "USE="+useCluster)
 	var log bytes.Buffer
 	cmd.Stderr = &log
@@ -129,26 +131,26 @@ func TestInteropTenMachinesWithOneAccessFileEach(t *testing.T) {
 	}
 	out := bufio.NewReader(stdout)
 	if line, err := out.ReadString('\n'); line != "ready\n" {
-		t.Fatalf("make machines: %q, %v\n%s", line, err, log.Bytes()) // the context ends them
+		t.Fatalf("make machines: %q, %v\n%s", line, err, log.Bytes()) // the context kills the machines
 	}
 	packets := capturePackets(t, cmd.Process.Pid)
 	stdin.Close()
 	got, readErr := io.ReadAll(out)
 	frames := packets.stop(t)
-	if err := cmp.Or(readErr, cmd.Wait()); err != nil || string(got) != used {
-		t.Fatalf("printed\n%s%v, want\n%s\n%s", got, err, used, log.Bytes())
+	if err := cmp.Or(readErr, cmd.Wait()); err != nil || string(got) != useClusterOutput {
+		t.Fatalf("printed\n%s%v, want\n%s\n%s", got, err, useClusterOutput, log.Bytes())
 	}
 	checkEncrypted(t, frames)
 }
 
-// checkEncrypted fails unless all connections begin as TLS does, and no packet has a word of useCluster but
-// the one that nothing encrypts.
+// checkEncrypted checks that every connection starts with a TLS handshake, and that the control
+// word is the only marker visible in the packets.
 func checkEncrypted(t *testing.T, frames [][]byte) {
 	t.Helper()
 	sent := streams(t, frames)
 	ports := make(map[uint16]int)
 	for d, data := range sent {
-		if !bytes.HasPrefix(data, []byte{22, 3}) { // a record of TLS, with a handshake
+		if !bytes.HasPrefix(data, []byte{22, 3}) { // a TLS handshake record
 			t.Errorf("%s to %s begins with %q", d.from, d.to, data[:min(len(data), 40)])
 		}
 		ports[d.to.Port()]++
@@ -164,7 +166,7 @@ func checkEncrypted(t *testing.T, frames [][]byte) {
 		}
 	}
 	if got := slices.Collect(maps.Keys(seen)); !slices.Equal(got, []string{"open-word"}) {
-		t.Errorf("in packets are the words %q, want only that which was sent past TLS", got)
+		t.Errorf("the packets contain the words %q, want only the unencrypted control word", got)
 	}
 	t.Logf("%d packets, %d connections", len(frames), len(sent)/2)
 }

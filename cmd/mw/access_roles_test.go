@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"net"
+	"net/http"
 	"os"
 	"os/exec"
 	"path/filepath"
@@ -20,15 +21,16 @@ import (
 	"github.com/mwqueue/mw/coordinator"
 	"github.com/mwqueue/mw/mwtest"
 	"github.com/mwqueue/mw/task"
+	"github.com/mwqueue/mw/zkserver/reference"
 )
 
-// roleActions says which role one needs at least to do what. ROLE stands in the arguments for the one that tries,
-// and so for something that is its own: it was made for it before.
+// roleActions lists the lowest role that may perform each action. ROLE in the arguments is replaced
+// by the acting role's name, so that each role works on its own prepared objects.
 var roleActions = []struct {
 	what  string
 	least task.Role
 	args  string
-	until string // of what goes on until it is stopped: what it prints once it is permitted
+	until string // for a long-running command, the output that shows that it was permitted
 }{
 	{"list tasks, workers, queues", task.RoleViewer, "ps", ""},
 	{"see a task", task.RoleViewer, "status 0", ""},
@@ -50,15 +52,15 @@ var roleActions = []struct {
 	{"change who may do what", task.RoleServer, "access enforce --yes", ""},
 }
 
-// roleTest is a queue with an access file for each role.
+// A roleTest is a queue with one access file per role.
 type roleTest struct {
 	testing.TB
 	dir     string
-	servers string // for those who have a file
-	plain   string // for strangers
+	servers string // the address for clients with an access file
+	plain   string // the address for clients without one
 }
 
-// command runs mw with the file of a role, 0: without any.
+// command returns an mw command that uses a role's access file. Role 0 uses no file.
 func (r *roleTest) command(ctx context.Context, role task.Role, args ...string) *exec.Cmd {
 	cmd := exec.CommandContext(ctx, "mw", args...)
 	servers, file := r.plain, access.None
@@ -71,7 +73,7 @@ func (r *roleTest) command(ctx context.Context, role task.Role, args ...string) 
 	return cmd
 }
 
-// must runs mw, which has to succeed, and returns what it prints.
+// must runs mw, fails the test on error, and returns the output.
 func (r *roleTest) must(role task.Role, args ...string) string {
 	r.Helper()
 	out, err := r.command(r.Context(), role, args...).CombinedOutput()
@@ -81,11 +83,12 @@ func (r *roleTest) must(role task.Role, args ...string) string {
 	return string(out)
 }
 
-// serve runs mw until the test ends, and returns the group that matches in what it prints.
+// serve runs mw until the test ends. It waits for output that matches until, and returns the last
+// capture group.
 func (r *roleTest) serve(role task.Role, until string, args ...string) string {
 	r.Helper()
 	cmd := r.command(context.Background(), role, args...)
-	out := &awaited{pattern: regexp.MustCompile(until), found: make(chan string, 1)}
+	out := &outputWatcher{pattern: regexp.MustCompile(until), found: make(chan string, 1)}
 	cmd.Stdout, cmd.Stderr = out, out
 	if err := cmd.Start(); err != nil {
 		r.Fatal(err)
@@ -97,43 +100,43 @@ func (r *roleTest) serve(role task.Role, until string, args ...string) string {
 	case group := <-out.found:
 		return group
 	case <-ended:
-		r.Fatalf("mw %s as %s has ended:\n%s", strings.Join(args, " "), role, out)
+		r.Fatalf("mw %s as %s exited:\n%s", strings.Join(args, " "), role, out)
 	case <-time.After(30 * time.Second):
-		r.Fatalf("mw %s as %s does not say %q:\n%s", strings.Join(args, " "), role, until, out)
+		r.Fatalf("mw %s as %s did not print %q:\n%s", strings.Join(args, " "), role, until, out)
 	}
 	return ""
 }
 
-// awaited is an output in which something is to be found.
-type awaited struct {
+// An outputWatcher collects a process's output and signals the first match of a pattern.
+type outputWatcher struct {
 	pattern *regexp.Regexp
-	found   chan string // gets the last group of the first match
+	found   chan string // receives the last capture group of the first match
 
 	mu   sync.Mutex
 	text bytes.Buffer
 }
 
-func (a *awaited) Write(b []byte) (int, error) {
+func (a *outputWatcher) Write(b []byte) (int, error) {
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	a.text.Write(b)
 	if m := a.pattern.FindSubmatch(a.text.Bytes()); m != nil {
 		select {
 		case a.found <- string(m[len(m)-1]):
-			a.pattern = regexp.MustCompile(`\z.`) // nothing more
+			a.pattern = regexp.MustCompile(`\z.`) // never matches again
 		default:
 		}
 	}
 	return len(b), nil
 }
 
-func (a *awaited) String() string {
+func (a *outputWatcher) String() string {
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	return a.text.String()
 }
 
-// issue makes an access file for each role.
+// issue writes an access file for each role.
 func (r *roleTest) issue(identity string) {
 	r.Helper()
 	authority, err := access.New("127.0.0.1", identity)
@@ -151,7 +154,8 @@ func (r *roleTest) issue(identity string) {
 	}
 }
 
-// permits runs a row as a role. It fails the test if neither is clear: permitted, or refused as people can understand.
+// permits reports whether a role may run a command. A denial must have exit code 77 and a clear
+// message; any other failure fails the test.
 func (r *roleTest) permits(role task.Role, args, until string) bool {
 	ctx, cancel := context.WithTimeout(r.Context(), 30*time.Second)
 	defer cancel()
@@ -160,10 +164,10 @@ func (r *roleTest) permits(role task.Role, args, until string) bool {
 		name = "stranger"
 	}
 	cmd := r.command(ctx, role, strings.Fields(strings.NewReplacer("ROLE", name, "DIR", r.dir).Replace(args))...)
-	out := &awaited{pattern: regexp.MustCompile(until), found: make(chan string, 1)}
+	out := &outputWatcher{pattern: regexp.MustCompile(until), found: make(chan string, 1)}
 	cmd.Stdout, cmd.Stderr = out, out
 	if until != "" {
-		go func() { // ends with ctx
+		go func() { // returns when ctx is done
 			select {
 			case <-out.found:
 				cancel()
@@ -176,30 +180,31 @@ func (r *roleTest) permits(role task.Role, args, until string) bool {
 		return true
 	}
 	exited, ok := errors.AsType[*exec.ExitError](err)
-	told := strings.Contains(out.String(), "not permitted: ") || strings.Contains(out.String(), " needs a ")
+	explained := strings.Contains(out.String(), "not permitted: ") || strings.Contains(out.String(), " needs the role ")
 	if args[:2] == "zk" {
-		told = strings.Contains(out.String(), "Insufficient permission")
+		explained = strings.Contains(out.String(), "Insufficient permission")
 	}
-	if !ok || exited.ExitCode() != cmdline.ExitDenied && args[:2] != "zk" || !told {
+	if !ok || exited.ExitCode() != cmdline.ExitDenied && args[:2] != "zk" || !explained {
 		r.Errorf("mw %s as %s: %v\n%s", args, name, err, out)
 	}
 	return false
 }
 
-// try holds the table against a queue that is closed. Without all, only the least role that may do something, and
-// the one before it, which may not, try it: each other one may do what those before it may.
+// try checks roleActions against a queue that enforces access. If all is false, it tries only the
+// lowest permitted role and the role below it, because each role includes the lower roles'
+// permissions.
 func (r *roleTest) try(all bool) {
 	roles := []task.Role{0, task.RoleViewer, task.RoleClient, task.RoleWorker, task.RoleMaster, task.RoleServer}
 	var wg sync.WaitGroup
-	turns := make(chan struct{}, 8)
+	slots := make(chan struct{}, 8)
 	for _, row := range roleActions {
 		for _, role := range roles {
 			if !all && role != row.least && role != row.least-1 {
 				continue
 			}
 			wg.Go(func() {
-				turns <- struct{}{}
-				defer func() { <-turns }()
+				slots <- struct{}{}
+				defer func() { <-slots }()
 				if got, want := r.permits(role, row.args, row.until), role.Permits(row.least); got != want {
 					r.Errorf("%s: permitted to a %s: %v, want %v", row.what, role, got, want)
 				}
@@ -209,7 +214,7 @@ func (r *roleTest) try(all bool) {
 	wg.Wait()
 }
 
-// prepare makes what the rows of the table are about.
+// prepare creates the objects that roleActions refers to.
 func (r *roleTest) prepare() {
 	r.serve(task.RoleMaster, "elected", "master")
 	r.serve(task.RoleWorker, "worker joined", "worker", "--name", "w1")
@@ -253,9 +258,9 @@ func (r *roleTest) connect(role task.Role) *coordinator.Session {
 	return s
 }
 
-func TestRolesMayDoWhatTheTableSays(t *testing.T) { tryRolesHere(t, false) }
+func TestRolePermissions(t *testing.T) { tryRolesHere(t, false) }
 
-// tryRolesHere holds the table against mw server.
+// tryRolesHere checks roleActions against mw's server.
 func tryRolesHere(t *testing.T, all bool) {
 	t.Parallel()
 	r := &roleTest{TB: t, dir: t.TempDir()}
@@ -276,7 +281,7 @@ func tryRolesHere(t *testing.T, all bool) {
 	r.try(all)
 }
 
-// reopen opens the queue and closes it again while it works: no task may fail.
+// reopen disables and re-enables access control while tasks run. No task may fail.
 func (r *roleTest) reopen() {
 	work := r.command(r.Context(), task.RoleClient, "submit", "-")
 	work.Stdin = strings.NewReader(strings.Repeat("echo done\n", 100))
@@ -290,5 +295,67 @@ func (r *roleTest) reopen() {
 	r.must(task.RoleServer, "access", "enforce")
 	if err := work.Wait(); err != nil || out.String() != strings.Repeat("done\n", 100) {
 		r.Errorf("%v\n%s", err, &out)
+	}
+}
+
+// The process that creates the queue's znodes sets their ACLs, so a viewer that connects before the
+// first master must not be able to create them. Clients without an access file cannot read output,
+// even on the worker's machine.
+func TestNewServerEnforcesAccessBeforeFirstMaster(t *testing.T) {
+	t.Parallel()
+	r := &roleTest{TB: t, dir: t.TempDir()}
+	r.issue(access.X509)
+	r.servers = r.serve(task.RoleServer, `(?s)TLS on (\S+).*created the queue`, "server", "--listen", "127.0.0.1:0")
+	for _, args := range []string{"zk create /x", "zk create /tasks/x", "zk set /access {}", "submit --detach true"} {
+		if r.permits(task.RoleViewer, args, "") {
+			t.Errorf("a viewer may mw %s", args)
+		}
+	}
+	r.serve(task.RoleMaster, "elected", "master")
+	worker := r.serve(task.RoleWorker, `worker joined.* addr=(\S+)`, "worker", "--name", "w1")
+	r.must(task.RoleClient, "submit", "echo secret")
+	if got := r.must(task.RoleViewer, "logs", "0"); got != "secret\n" {
+		t.Errorf("a viewer reads %q", got)
+	}
+	response, err := http.Get("http://" + worker + "/output/task-0000000000/1/stdout")
+	if err != nil {
+		t.Fatal(err)
+	}
+	_ = response.Body.Close()
+	if response.StatusCode != http.StatusNotFound {
+		t.Errorf("a request without an access file returned %s", response.Status)
+	}
+}
+
+// Every role tries every action. "make test" tries only the two roles at each action's boundary.
+func TestInteropAllRolesOnOurServer(t *testing.T) {
+	if os.Getenv("MW_INTEROP") == "" {
+		t.Skip("slow; run make interop")
+	}
+	tryRolesHere(t, true)
+}
+
+// Apache ZooKeeper can use a server's access file as its key store and trust store.
+func TestInteropRolesOnApacheZooKeeper(t *testing.T) {
+	reference.Need(t)
+	for _, identity := range []string{access.X509, access.Digest} {
+		t.Run(identity, func(t *testing.T) {
+			t.Parallel()
+			r := &roleTest{TB: t, dir: t.TempDir()}
+			r.issue(identity)
+			if identity == access.Digest {
+				r.plain = reference.Start(t).Addr()
+				r.servers = r.plain
+			} else {
+				r.servers = reference.FreeAddr(t)
+				_, port, _ := net.SplitHostPort(r.servers)
+				file := filepath.Join(r.dir, "server.access")
+				r.plain = reference.Start(t, "secureClientPort="+port, "secureClientPortAddress=127.0.0.1",
+					"serverCnxnFactory=org.apache.zookeeper.server.NettyServerCnxnFactory",
+					"ssl.keyStore.location="+file, "ssl.keyStore.type=PEM", "ssl.trustStore.location="+file, "ssl.trustStore.type=PEM", "ssl.clientAuth=need").Addr()
+			}
+			r.prepare()
+			r.try(identity == access.X509)
+		})
 	}
 }

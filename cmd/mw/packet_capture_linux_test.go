@@ -16,30 +16,31 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// A capture has all packets of a network of our own.
+// A capture collects all packets in a network namespace that the test created.
 type capture struct {
 	socket *os.File
 	wg     sync.WaitGroup
 	frames [][]byte
 }
 
-// capturePackets collects what crosses the network that the process is in, until it is stopped.
+// capturePackets starts capturing packets in the network namespace of process pid.
 func capturePackets(t *testing.T, pid int) *capture {
 	t.Helper()
 	opened := make(chan error)
 	c := new(capture)
 	go func() {
-		runtime.LockOSThread() // and never unlocked: the thread ends, as no other goroutine may use it
+		runtime.LockOSThread() // never unlocked, so the thread is discarded after it changes namespace
 		opened <- c.open(pid)
 	}()
 	if err := <-opened; err != nil {
 		t.Fatalf("capture packets: %v", err)
 	}
-	c.wg.Go(func() { c.read(c.socket.Read) }) // until stop sets a deadline
+	c.wg.Go(func() { c.read(c.socket.Read) }) // returns when stop sets a deadline
 	return c
 }
 
-// open takes the thread into the network. The socket stays there.
+// open moves the current thread into the namespace and opens a packet socket, which stays in that
+// namespace.
 func (c *capture) open(pid int) error {
 	network, err := os.Open(fmt.Sprintf("/proc/%d/ns/net", pid))
 	if err != nil {
@@ -63,7 +64,7 @@ func (c *capture) read(next func([]byte) (int, error)) {
 	for {
 		n, err := next(buffer)
 		switch {
-		case errors.Is(err, unix.ENETDOWN): // a machine's link has gone; the others are there
+		case errors.Is(err, unix.ENETDOWN): // one machine's link went down; keep reading
 		case err != nil:
 			return
 		default:
@@ -72,7 +73,7 @@ func (c *capture) read(next func([]byte) (int, error)) {
 	}
 }
 
-// stop returns the packets. None may have been missed.
+// stop ends the capture and returns the packets. It fails the test if any were dropped.
 func (c *capture) stop(t *testing.T) [][]byte {
 	t.Helper()
 	defer c.socket.Close()
@@ -85,7 +86,8 @@ func (c *capture) stop(t *testing.T) [][]byte {
 		t.Fatal(err)
 	}
 	if err := raw.Control(func(fd uintptr) {
-		// On a busy machine the reader lags. Packets overtake each other, so to leave out the last would leave gaps.
+		// Drain the socket, because the reader lags on a busy machine. Packets are reordered, so
+		// skipping the last ones would leave gaps in the streams.
 		c.read(func(b []byte) (int, error) { return unix.Read(int(fd), b) })
 		if stats, err := unix.GetsockoptTpacketStats(int(fd), unix.SOL_PACKET, unix.PACKET_STATISTICS); err != nil || stats.Drops != 0 {
 			t.Errorf("missed packets: %+v, %v", stats, err)
@@ -96,21 +98,21 @@ func (c *capture) stop(t *testing.T) [][]byte {
 	return c.frames
 }
 
-// A direction is one of the two of a TCP connection.
+// A direction identifies one direction of a TCP connection.
 type direction struct{ from, to netip.AddrPort }
 
-// A segment is part of what was sent in one direction, by its place there.
+// A segment is a TCP payload and its offset in the stream.
 type segment struct {
 	at   uint32
 	data []byte
 }
 
-// streams puts together what TCP connections have carried in each direction.
+// streams reassembles the bytes that were sent in each direction of each TCP connection.
 func streams(t *testing.T, frames [][]byte) map[direction][]byte {
 	t.Helper()
 	first := make(map[direction]uint32)
 	segments := make(map[direction][]segment)
-	acknowledged := make(map[direction]uint32) // how many bytes have arrived
+	acknowledged := make(map[direction]uint32) // the number of bytes that the receiver acknowledged
 	for _, frame := range frames {
 		const ethernet, syn, ack = 14, 2, 16
 		if len(frame) < ethernet+40 || binary.BigEndian.Uint16(frame[12:]) != unix.ETH_P_IP || frame[ethernet+9] != unix.IPPROTO_TCP {
@@ -145,9 +147,9 @@ func streams(t *testing.T, frames [][]byte) map[direction][]byte {
 				t.Fatalf("%s to %s: byte %d has arrived, but was not seen", d.from, d.to, len(all))
 			}
 			if int(part.at) > len(all) {
-				break // the network has lost a packet, and the machine was gone before it sent that again
+				break // a packet was lost, and the sender exited before retransmitting it
 			}
-			if known := len(all) - int(part.at); known < len(part.data) { // each crosses two links
+			if known := len(all) - int(part.at); known < len(part.data) { // each packet is captured twice, once per link
 				all = append(all, part.data[known:]...)
 			}
 		}

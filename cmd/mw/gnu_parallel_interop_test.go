@@ -10,14 +10,15 @@ import (
 	"testing"
 
 	"github.com/google/go-cmp/cmp"
+	"github.com/rogpeppe/go-internal/txtar"
+
 	"github.com/mwqueue/mw/mwtest"
 	"github.com/mwqueue/mw/zkserver/reference"
-	"github.com/rogpeppe/go-internal/txtar"
 )
 
-// TestInteropParallelOfTheManual types both columns of docs/moving.md, "From GNU parallel": they
-// print and write the same. The files are those of the page's script.
-func TestInteropParallelOfTheManual(t *testing.T) {
+// This test runs both columns of the manual's table "From GNU parallel" and compares their output
+// and files. The input files come from the page's script.
+func TestInteropManualMatchesGNUParallel(t *testing.T) {
 	reference.Interop(t)
 	reference.Install(t, "/usr/bin/parallel", "parallel")
 	page, err := os.ReadFile(filepath.Join("..", "..", "docs", "moving.md"))
@@ -49,7 +50,8 @@ func TestInteropParallelOfTheManual(t *testing.T) {
 	}
 	defer func() { _ = dev.Process.Kill(); _ = dev.Wait() }()
 
-	// typed runs a line beside the files, and returns what it prints and writes, sorted: both run several at once.
+	// typed runs a line in a directory with the input files. It returns the output and the written
+	// files, sorted, because both tools run jobs concurrently.
 	typed := func(line string) []string {
 		dir := t.TempDir()
 		for _, f := range script.Files {
@@ -72,7 +74,7 @@ func TestInteropParallelOfTheManual(t *testing.T) {
 	rows := regexp.MustCompile("(?m)^\\| `([^`]*)` \\| `([^`]*\\bmw [a-z][^`]*)` \\|$").FindAllStringSubmatch(strings.ReplaceAll(section, `\|`, "|"), -1)
 	for _, row := range rows {
 		if strings.HasPrefix(row[1], "-") {
-			continue // a flag, and what there is in its place
+			continue // this row maps a flag, not a command
 		}
 		if diff := cmp.Diff(typed(row[1]), typed(row[2])); diff != "" {
 			t.Errorf("%s (-) and %s (+):\n%s", row[1], row[2], diff)

@@ -7,8 +7,8 @@ import (
 	"os/signal"
 )
 
-// container is a program that runs its arguments as process 1 of a PID namespace, as a
-// container does. An interrupt kills all in it.
+// container is a test program that runs its arguments as PID 1 of a new PID namespace. SIGINT kills
+// everything in the namespace.
 func container() {
 	signals := make(chan os.Signal, 1)
 	signal.Notify(signals, os.Interrupt)
@@ -30,8 +30,8 @@ func inContainer(argv ...string) *exec.Cmd {
 	return exec.Command("unshare", append([]string{"--pid", "--fork", "--mount-proc", "--kill-child"}, argv...)...)
 }
 
-// startChildren is a program that loses no exit status of its children. The script
-// orphans.txt runs it as process 1.
+// startChildren is a test program that checks that reaping orphans does not steal its own
+// children's exit statuses. The script orphans.txt runs it as PID 1.
 func startChildren() {
 	exitAfter(func() int {
 		for range 100 {

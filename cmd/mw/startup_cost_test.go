@@ -8,13 +8,13 @@ import (
 	"testing"
 )
 
-// Whatever mw is asked to do, each package that it links first prepares what it will need. People wait for that in every
-// short command, so no package may prepare much: what is costly can be made when it is first used.
+// Every run of mw executes the initializers of all linked packages, which delays short commands.
+// Expensive values must therefore be built lazily.
 func TestNoPackageTakesLongToStart(t *testing.T) {
 	const most = 400 // allocations
 	known := map[string]int{
-		"github.com/gdamore/encoding":        1200, // of the library for terminals
-		"github.com/russross/blackfriday/v2": 1000, // not in the mw that make builds: urfave_cli_no_docs leaves it out
+		"github.com/gdamore/encoding":        1200, // a dependency of the terminal library
+		"github.com/russross/blackfriday/v2": 1000, // excluded from release builds by the urfave_cli_no_docs tag
 	}
 	cmd := exec.Command("mw", "version")
 	cmd.Env = append(os.Environ(), "GODEBUG=inittrace=1")
@@ -24,7 +24,7 @@ func TestNoPackageTakesLongToStart(t *testing.T) {
 	}
 	inits := regexp.MustCompile(`(?m)^init (\S+) .* (\d+) allocs$`).FindAllSubmatch(out, -1)
 	if len(inits) < 20 {
-		t.Fatalf("mw tells of %d packages: %s", len(inits), out)
+		t.Fatalf("the init trace lists only %d packages: %s", len(inits), out)
 	}
 	for _, init := range inits {
 		name := string(init[1])

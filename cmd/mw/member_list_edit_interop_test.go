@@ -18,19 +18,20 @@ import (
 	"github.com/mwqueue/mw/zkserver/wire"
 )
 
-// editedMembers are servers on one machine, with a zoo.cfg each whose list people edit.
+// editedMembers is an ensemble on one machine whose membership is changed by editing each server's
+// zoo.cfg.
 type editedMembers struct {
 	t       *testing.T
 	apache  bool
 	members []*editedMember
-	longest time.Duration // from the end of a server, or of several, to service again
+	longest time.Duration // the longest time from stopping servers until they served again
 }
 
 type editedMember struct {
-	line, dir, file, addr string // line is server.N in the files
+	line, dir, file, addr string // line is the member's server.N line
 	serves                func() bool
 	stop, kill            func()
-	said                  func() string // Apache ZooKeeper says nothing
+	log                   func() string // the server's log; empty for Apache ZooKeeper
 }
 
 func newEditedMembers(t *testing.T, apache bool) *editedMembers {
@@ -53,8 +54,8 @@ func (e *editedMembers) put(file, text string) {
 	}
 }
 
-// edit writes a list into the files of some members, by number. mistakes replaces some text
-// in them.
+// edit writes the member list into the zoo.cfg of each member in files. mistakes holds pairs of old
+// and new text to replace in the list.
 func (e *editedMembers) edit(list, files []int, mistakes ...string) {
 	e.t.Helper()
 	lines := ""
@@ -75,10 +76,10 @@ func (e *editedMembers) start(numbers ...int) {
 		m := e.members[n-1]
 		if e.apache {
 			s := reference.LaunchFile(e.t, m.file, m.addr)
-			m.serves, m.stop, m.kill, m.said = s.Serves, s.Kill, s.Kill, s.Log
+			m.serves, m.stop, m.kill, m.log = s.Serves, s.Kill, s.Kill, s.Log
 		} else {
 			s := startZooCfg(e.t, m.file, m.addr)
-			m.serves, m.stop, m.kill, m.said = func() bool { return s.serves(e.t) }, s.stop, s.kill, s.said.String
+			m.serves, m.stop, m.kill, m.log = func() bool { return s.serves(e.t) }, s.stop, s.kill, s.log.String
 		}
 	}
 }
@@ -93,12 +94,12 @@ func (e *editedMembers) await(numbers ...int) {
 	e.t.Helper()
 	for _, n := range numbers {
 		if m := e.members[n-1]; !m.serves() {
-			e.t.Fatalf("member %d has ended:\n%s", n, m.said())
+			e.t.Fatalf("member %d exited:\n%s", n, m.log())
 		}
 	}
 }
 
-// restart starts one member after the other anew, each when the one before serves.
+// restart performs a rolling restart of the given members.
 func (e *editedMembers) restart(numbers ...int) {
 	e.t.Helper()
 	for _, n := range numbers {
@@ -106,15 +107,15 @@ func (e *editedMembers) restart(numbers ...int) {
 	}
 }
 
-// interrupt notes how long it takes to end servers and have service again.
+// interrupt runs do, which stops and restarts servers, and records its duration.
 func (e *editedMembers) interrupt(do func()) {
 	begin := time.Now()
 	do()
 	e.longest = max(e.longest, time.Since(begin))
 }
 
-// awaitVoters waits until the members have so many voters, of which some are down, and the
-// leader has all others for a majority.
+// awaitVoters waits until the leader reports want voters and is in sync with all of them, except
+// for down.
 func (e *editedMembers) awaitVoters(want, down int64) {
 	e.t.Helper()
 	var voters, synced int64
@@ -122,7 +123,8 @@ func (e *editedMembers) awaitVoters(want, down int64) {
 		for _, m := range e.members {
 			if st, err := servercmd.QueryStatus(e.t.Context(), new(net.Dialer).DialContext, m.addr); err == nil && st.Mode == "leader" && st.Voters != nil && st.Synced != nil {
 				voters, synced = *st.Voters, *st.Synced
-				if others := want - 1 - down; voters == want && (synced == others || e.apache && synced > others) { // there they count off the list, too
+				// Apache ZooKeeper also counts followers that are not in the list.
+				if others := want - 1 - down; voters == want && (synced == others || e.apache && synced > others) {
 					return
 				}
 			}
@@ -131,7 +133,7 @@ func (e *editedMembers) awaitVoters(want, down int64) {
 	e.t.Fatalf("a leader with %d of %d voters for a minute, want %d of %d", synced+1, voters, want-down, want)
 }
 
-// A steadyWriter makes one znode after the other, and notes the longest time without one.
+// A steadyWriter creates znodes in a loop and records the longest gap between successful writes.
 type steadyWriter struct {
 	t       *testing.T
 	servers []string
@@ -142,7 +144,7 @@ type steadyWriter struct {
 	ended   chan struct{}
 }
 
-// mustServe waits until the members take a write.
+// mustServe waits until the ensemble accepts a write.
 func (e *editedMembers) mustServe() {
 	e.t.Helper()
 	e.firstWrite().client.Close()
@@ -179,7 +181,7 @@ func (e *editedMembers) writer() *steadyWriter {
 	return w
 }
 
-// write tries until the znode is there or ctx has ended.
+// write retries until the znode exists or ctx is done.
 func (w *steadyWriter) write(ctx context.Context, path string) bool {
 	for ctx.Err() == nil {
 		once, cancel := context.WithTimeout(ctx, time.Second)
@@ -202,8 +204,8 @@ func (w *steadyWriter) write(ctx context.Context, path string) bool {
 	return false
 }
 
-// end stops the writer, and checks that nothing is lost and that it never waited for longer
-// than a server took to start again.
+// end stops the writer. It checks that no acknowledged write was lost, and that no gap was much
+// longer than a restart.
 func (w *steadyWriter) end(longest time.Duration) {
 	w.t.Helper()
 	w.cancel()
@@ -227,13 +229,13 @@ func (w *steadyWriter) end(longest time.Duration) {
 		}
 	}
 	w.t.Logf("%d writes, at most %v without one; a restart took up to %v", len(w.written), w.gap, longest)
-	if w.gap > longest+2*time.Second { // a client may try a server in vain before it finds the one that serves
+	if w.gap > longest+2*time.Second { // a client may try a stopped server first
 		w.t.Errorf("%v without service; a restart took %v at most", w.gap, longest)
 	}
 }
 
-// People go from three members to five and back, by editing the list in all files and
-// starting one server after the other. This is how Apache ZooKeeper takes it.
+// Apache ZooKeeper can grow from three members to five and shrink back by editing every zoo.cfg and
+// doing a rolling restart. This test documents that reference behavior.
 func TestInteropMembersFollowEditedLists(t *testing.T) {
 	t.Parallel()
 	reference.Need(t)
@@ -252,10 +254,10 @@ func TestInteropMembersFollowEditedLists(t *testing.T) {
 	e.restart(three...)
 	e.awaitVoters(3, 0)
 	e.stop(4, 5, 2)
-	e.mustServe() // with two of three
+	e.mustServe() // two of three members are running
 }
 
-// The same with mw, down to one member and up again, while a client writes.
+// mw follows edited member lists, down to one member and back up, without losing a client's writes.
 func TestInteropNoWriteIsLostWhileListsAreEdited(t *testing.T) {
 	t.Parallel()
 	reference.Interop(t)
@@ -275,15 +277,15 @@ func TestInteropNoWriteIsLostWhileListsAreEdited(t *testing.T) {
 	e.restart(three...)
 	e.awaitVoters(3, 0)
 	e.stop(4, 5, 3)
-	e.mustServe() // with two of three
+	e.mustServe() // two of three members are running
 
 	e.edit(one, one)
 	data := filepath.Join(e.members[0].dir, servercmd.DataFolder)
 	e.interrupt(func() {
 		e.stop(2, 1)
 		e.start(1)
-		if m := e.members[0]; m.serves() || !strings.Contains(m.said(), "mw server standalone --data "+data) {
-			t.Fatalf("a member without the others says\n%s", m.said())
+		if m := e.members[0]; m.serves() || !strings.Contains(m.log(), "mw server standalone --data "+data) {
+			t.Fatalf("a member that lost its peers logged:\n%s", m.log())
 		}
 		if out, err := exec.Command("mw", "server", "standalone", "--data", data).CombinedOutput(); err != nil {
 			t.Fatalf("%v: %s", err, out)
@@ -309,8 +311,8 @@ func TestInteropNoWriteIsLostWhileListsAreEdited(t *testing.T) {
 	w.end(e.longest)
 }
 
-// A member that is down is no hindrance. Lists that differ, are old or have a mistake change
-// nothing, and the logs say why.
+// A member that is down does not block a change. Conflicting, outdated or mistyped lists change
+// nothing, and the logs explain why.
 func TestInteropListsThatDifferChangeNothing(t *testing.T) {
 	t.Parallel()
 	reference.Interop(t)
@@ -323,20 +325,20 @@ func TestInteropListsThatDifferChangeNothing(t *testing.T) {
 		e.await(three...)
 		return e
 	}
-	// says waits until one of some members has said what it makes of the lists.
-	says := func(t *testing.T, e *editedMembers, want string, numbers ...int) {
+	// awaitLog waits until one of the members has logged want.
+	awaitLog := func(t *testing.T, e *editedMembers, want string, numbers ...int) {
 		t.Helper()
-		said := ""
+		text := ""
 		for deadline := time.Now().Add(time.Minute); time.Now().Before(deadline); <-time.After(20 * time.Millisecond) {
-			said = ""
+			text = ""
 			for _, n := range numbers {
-				said += e.members[n-1].said()
+				text += e.members[n-1].log()
 			}
-			if strings.Contains(said, want) {
+			if strings.Contains(text, want) {
 				return
 			}
 		}
-		t.Errorf("members %v do not say %q:\n%s", numbers, want, said)
+		t.Errorf("members %v did not log %q:\n%s", numbers, want, text)
 	}
 	t.Run("one member is down", func(t *testing.T) {
 		e := begin(t)
@@ -353,14 +355,14 @@ func TestInteropListsThatDifferChangeNothing(t *testing.T) {
 		e.edit(four, []int{1})
 		e.edit([]int{1, 2, 3, 5}, []int{2})
 		e.restart(1, 2)
-		says(t, e, "members were started with different new lists", 1, 2, 3)
+		awaitLog(t, e, "members were started with different new lists", 1, 2, 3)
 		e.awaitVoters(3, 0)
 	})
 	t.Run("a reconfig that the files do not know of", func(t *testing.T) {
 		e := begin(t)
 		e.edit(four, []int{4})
 		e.start(4)
-		for status := 75; status == 75; { // then the same command may be given again
+		for status := 75; status == 75; { // 75 means that the outcome is unknown, so the command can be repeated
 			add := exec.Command("mw", "server", "members", "add", "--servers", e.members[0].addr, "--auth", "super:secret",
 				strings.TrimPrefix(strings.TrimSpace(e.members[3].line), "server.")+";"+e.members[3].addr)
 			out, err := add.CombinedOutput()
@@ -371,7 +373,7 @@ func TestInteropListsThatDifferChangeNothing(t *testing.T) {
 		e.awaitVoters(4, 0)
 		e.restart(three...)
 		for _, n := range three {
-			says(t, e, "which stay as they are", n)
+			awaitLog(t, e, "which stay as they are", n)
 		}
 		e.awaitVoters(4, 0)
 	})
@@ -382,10 +384,10 @@ func TestInteropListsThatDifferChangeNothing(t *testing.T) {
 		e.restart(1)
 		e.stop(2)
 		e.start(2)
-		if m := e.members[1]; m.serves() || !strings.Contains(m.said(), "server.4") {
-			t.Errorf("a server starts with a line that is none:\n%s", m.said())
+		if m := e.members[1]; m.serves() || !strings.Contains(m.log(), "server.4") {
+			t.Errorf("a server started with an invalid line:\n%s", m.log())
 		}
-		says(t, e, "has 14, not members of the ensemble", 1)
+		awaitLog(t, e, "has 14, not members of the ensemble", 1)
 		e.awaitVoters(3, 1)
 	})
 }

@@ -10,8 +10,9 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/mwqueue/mw/cmd/mw/internal/cmdline"
 	"github.com/urfave/cli/v2"
+
+	"github.com/mwqueue/mw/cmd/mw/internal/cmdline"
 )
 
 var offered = flag.String("offered", "", "write a command line for each command, flag and environment variable to `FILE`")

@@ -2,6 +2,8 @@ package main
 
 import (
 	"errors"
+	"flag"
+	"fmt"
 	"go/build"
 	"io"
 	"io/fs"
@@ -13,17 +15,18 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/urfave/cli/v2"
+
 	"github.com/mwqueue/mw/cmd/mw/internal/cmdline"
 	"github.com/mwqueue/mw/cmd/mw/internal/submitcmd"
 	"github.com/mwqueue/mw/task"
-	"github.com/urfave/cli/v2"
 )
 
-// What the manual, help and samples tell people to type is taken by the command line.
-// TestManual runs what can be run.
-func TestEveryDocumentedCommandLineIsTaken(t *testing.T) {
+// Every command line in the manual, the help and the samples must parse. TestManual also runs the
+// commands that can be run.
+func TestDocumentedCommandLinesParse(t *testing.T) {
 	if testing.Short() {
-		t.Skip("takes long under the race detector, and starts no goroutine; make test reads the command lines")
+		t.Skip("slow under the race detector, and starts no goroutines")
 	}
 	samples, err := filepath.Glob(filepath.Join("..", "..", "deploy", "[^R]*"))
 	if err != nil {
@@ -42,18 +45,18 @@ func TestEveryDocumentedCommandLineIsTaken(t *testing.T) {
 		if filepath.Ext(name) == ".md" {
 			code = strings.Join(slices.Collect(maps.Values(sections(code))), "")
 		}
-		total += typeAll(t, name, code)
+		total += parseAll(t, name, code)
 	}
 	for _, c := range everyCommand(newApp().Commands) {
 		_, examples, _ := strings.Cut(c.Description, "Example")
-		total += typeAll(t, c.Name, examples)
+		total += parseAll(t, c.Name, examples)
 	}
 	if total < 80 {
 		t.Errorf("only %d command lines found", total)
 	}
 }
 
-// What is called a flag in a document is one.
+// Every flag that a document mentions must exist.
 func TestEveryDocumentedFlagExists(t *testing.T) {
 	known := map[string]bool{"--": true, "--help": true}
 	for _, f := range newApp().Flags {
@@ -66,7 +69,7 @@ func TestEveryDocumentedFlagExists(t *testing.T) {
 	}
 	flag := regexp.MustCompile("[ `(]--[a-z-]*")
 	foreign := regexp.MustCompile("(?m)^(#SBATCH|sudo|sha256sum|docker) .*$")
-	moving := regexp.MustCompile(`(?m)^\| .*? \| `) // what other programs are told stands first there
+	moving := regexp.MustCompile(`(?m)^\| .*? \| `) // the first column shows other programs' flags
 	others := []string{"CHANGELOG.md", "deploy/compose.yaml"}
 	for i := range others {
 		others[i] = filepath.Join("..", "..", others[i])
@@ -95,26 +98,30 @@ func everyCommand(commands []*cli.Command) (all []*cli.Command) {
 	return all
 }
 
-// pages are README.md, the manual and what deploy says of itself.
+// pages returns the paths of the manual's pages, the READMEs and CONTRIBUTING.md.
 func pages(t *testing.T) []string {
 	t.Helper()
 	root := filepath.Join("..", "..")
-	found, err := filepath.Glob(filepath.Join(root, "docs", "*.md"))
-	if err != nil || len(found) == 0 {
-		t.Fatalf("%d pages below docs: %v", len(found), err)
+	var found []string
+	for _, pattern := range []string{"docs/*.md", "docs/*/*.md", "README.md", "CONTRIBUTING.md", "deploy/README.md"} {
+		matches, err := filepath.Glob(filepath.Join(root, pattern))
+		if err != nil || len(matches) == 0 {
+			t.Fatalf("no page matches %s: %v", pattern, err)
+		}
+		found = append(found, matches...)
 	}
-	return append(found, filepath.Join(root, "README.md"), filepath.Join(root, "deploy", "README.md"))
+	return found
 }
 
-// typeAll types each line of text that calls mw, and counts them.
-func typeAll(t *testing.T, where, text string) (n int) {
+// parseAll parses every mw command line in text and returns their number.
+func parseAll(t *testing.T, where, text string) (n int) {
 	t.Helper()
 	call := regexp.MustCompile(`(?m)(?:^[ #]*|\$\(|[/;] ?|exec zk1 |args )mw ([a-z].*)$`)
 	for _, found := range call.FindAllStringSubmatch(strings.ReplaceAll(text, "\\\n", ""), -1) {
 		line := strings.NewReplacer("$ADMIN", "", "$id", "1", "…", "").Replace(found[1])
 		for part := range strings.SplitSeq(line, " & bin/mw ") {
 			n++
-			if err := typeLine(shellWords(part)); err != nil {
+			if err := parseLine(shellWords(part)); err != nil {
 				t.Errorf("%s: mw %s: %s", where, part, cmdline.ErrorText(err))
 			}
 		}
@@ -122,8 +129,8 @@ func typeAll(t *testing.T, where, text string) (n int) {
 	return n
 }
 
-// typeLine has the command line parse words, and does nothing.
-func typeLine(words []string) error {
+// parseLine parses an mw command line without running the command.
+func parseLine(words []string) error {
 	argv := append([]string{"mw"}, words...)
 	app := newApp()
 	app.Writer = io.Discard
@@ -143,8 +150,8 @@ func typeLine(words []string) error {
 	return app.Run(argv)
 }
 
-// shellWords takes the first command of a line apart, as a shell would: up to what
-// ends it, or two spaces, behind which help has a remark.
+// shellWords splits the first command of a line into words, as a shell would. It stops at a shell
+// operator or at two spaces, which start a remark in help texts.
 func shellWords(line string) (words []string) {
 	line, _, _ = strings.Cut(line, " 2>")
 	word := regexp.MustCompile(`^ ?('[^']*'|"[^"]*"|[^ '"|&<>#;)]+)`)
@@ -158,8 +165,8 @@ func shellWords(line string) (words []string) {
 	}
 }
 
-// The Go of the manual is that of an example, which is compiled and run.
-func TestGoOfTheManualIsAnExample(t *testing.T) {
+// Every Go snippet in the manual is copied from an example, which is compiled and run.
+func TestManualGoSnippetsAreExamples(t *testing.T) {
 	var examples []byte
 	names, err := filepath.Glob(filepath.Join("..", "..", "example*_test.go"))
 	if err != nil {
@@ -180,16 +187,16 @@ func TestGoOfTheManualIsAnExample(t *testing.T) {
 		}
 		for _, found := range block.FindAllStringSubmatch(string(text), -1) {
 			if !strings.Contains(string(examples), found[1]) {
-				t.Errorf("%s has Go that is in no example_test.go:\n%s", name, found[1])
+				t.Errorf("%s has Go code that is not in example_test.go:\n%s", name, found[1])
 			}
 		}
 	}
 }
 
-// A link leads to a file that is there, and to a heading that is in it.
-func TestLinksOfTheManualLeadSomewhere(t *testing.T) {
+// Every relative link in the manual points to an existing file and heading.
+func TestManualLinksResolve(t *testing.T) {
 	if testing.Short() {
-		t.Skip("takes long under the race detector, and starts no goroutine")
+		t.Skip("slow under the race detector, and starts no goroutines")
 	}
 	link := regexp.MustCompile(`\]\(([^)#:"]*)(?:#([^)]*))?\)`)
 	heading := regexp.MustCompile(`(?m)^#+ (.*)$`)
@@ -205,7 +212,7 @@ func TestLinksOfTheManualLeadSomewhere(t *testing.T) {
 				to = filepath.Join(filepath.Dir(name), found[1])
 			}
 			if info, err := os.Stat(to); err == nil && info.IsDir() {
-				continue // a folder has no headings
+				continue // a directory has no headings
 			}
 			target, err := os.ReadFile(to)
 			if err != nil {
@@ -223,7 +230,7 @@ func TestLinksOfTheManualLeadSomewhere(t *testing.T) {
 	}
 }
 
-// docs/code.md names every package that is not part of a test.
+// The code map in the manual lists every package, except test helpers.
 func TestEveryPackageIsInTheManual(t *testing.T) {
 	root := filepath.Join("..", "..")
 	page, err := os.ReadFile(filepath.Join(root, "docs", "code.md"))
@@ -248,8 +255,8 @@ func TestEveryPackageIsInTheManual(t *testing.T) {
 	}
 }
 
-// What docs/trouble.md says that mw says is in the code.
-func TestTroubleIsWhatMwSays(t *testing.T) {
+// Every message that the troubleshooting page quotes exists in the code.
+func TestTroubleshootingQuotesRealMessages(t *testing.T) {
 	page, err := os.ReadFile(filepath.Join("..", "..", "docs", "trouble.md"))
 	if err != nil {
 		t.Fatal(err)
@@ -267,18 +274,19 @@ func TestTroubleIsWhatMwSays(t *testing.T) {
 		t.Fatal(err)
 	}
 	said := regexp.MustCompile(`%[.0-9]*[a-z]`).ReplaceAllString(code.String(), "…")
-	others := []string{"connection refused", "address already in use", "No such file or directory", "not found", "$NAME"} // the system's and the shell's
+	// Messages of the system and the shell.
+	others := []string{"connection refused", "address already in use", "No such file or directory", "not found", "$NAME"}
 	for _, row := range regexp.MustCompile("(?m)^\\| ([^|]*`[^|]*) \\|").FindAllStringSubmatch(string(page), -1) {
 		for _, found := range regexp.MustCompile("`([^`]*)`").FindAllStringSubmatch(row[1], -1) {
 			if text := strings.Trim(found[1], " …"); !slices.Contains(others, text) && !strings.Contains(said, text) {
-				t.Errorf("docs/trouble.md: nothing in the code says %q", text)
+				t.Errorf("docs/trouble.md: the code has no message %q", text)
 			}
 		}
 	}
 }
 
-// docs/access.md says of each action of TestRolesMayDoWhatTheTableSays which roles it is permitted to.
-func TestRolesOfTheManual(t *testing.T) {
+// The permission table in the manual matches roleActions.
+func TestManualPermissionTable(t *testing.T) {
 	page, err := os.ReadFile(filepath.Join("..", "..", "docs", "access.md"))
 	if err != nil {
 		t.Fatal(err)
@@ -289,5 +297,69 @@ func TestRolesOfTheManual(t *testing.T) {
 		if row == nil || string(row[1]) != want {
 			t.Errorf("docs/access.md has %q for %q, want %q", row, action.what, want)
 		}
+	}
+}
+
+var update = flag.Bool("update", false, "regenerate the command reference")
+
+// The command reference in the manual matches the program's commands and flags.
+func TestCommandsPage(t *testing.T) {
+	name := filepath.Join("..", "..", "docs", "commands.md")
+	page, err := os.ReadFile(name)
+	if err != nil {
+		t.Fatal(err)
+	}
+	marker := "TestCommandsPage -update -->\n"
+	head, _, found := strings.Cut(string(page), marker)
+	if !found {
+		t.Fatalf("%s has no line that ends with %s", name, marker)
+	}
+	want := head + marker + commandsReference()
+	if *update {
+		if err := os.WriteFile(name, []byte(want), 0o644); err != nil {
+			t.Fatal(err)
+		}
+	} else if string(page) != want {
+		t.Errorf("%s is out of date: run this test with -update", name)
+	}
+}
+
+func commandsReference() string {
+	var b strings.Builder
+	app := newApp()
+	b.WriteString("\n## Global flags\n\n")
+	flagTable(&b, append(cmdline.GlobalFlags(), versionFlag))
+	for _, c := range everyCommand(app.Commands) {
+		if c.Hidden {
+			continue
+		}
+		title := c.HelpName
+		if title == "" {
+			title = "mw " + c.Name
+		}
+		usage := regexp.MustCompile(`\n +`).ReplaceAllString(c.UsageText, "\n")
+		fmt.Fprintf(&b, "\n## %s\n\n%s.\n\n```\n%s\n```\n", title, strings.ToUpper(c.Usage[:1])+c.Usage[1:], usage)
+		for _, group := range grouped(cmdline.OwnFlags(cmdline.VisibleFlags(c.Flags))) {
+			b.WriteString("\n")
+			if group.Name != "" {
+				b.WriteString(group.Name + ":\n\n")
+			}
+			flagTable(&b, group.Flags)
+		}
+	}
+	return b.String()
+}
+
+func flagTable(b *strings.Builder, flags []cli.Flag) {
+	variable := regexp.MustCompile(` \[\$(\w+)\]`)
+	b.WriteString("| flag | variable | |\n|---|---|---|\n")
+	for _, f := range flags {
+		name, usage, _ := strings.Cut(cmdline.FlagHelp(f), "\t")
+		env := ""
+		if found := variable.FindStringSubmatch(usage); found != nil {
+			env = "`" + found[1] + "`"
+		}
+		usage = strings.ReplaceAll(variable.ReplaceAllString(usage, ""), "|", `\|`)
+		fmt.Fprintf(b, "| `%s` | %s | %s |\n", name, env, usage)
 	}
 }

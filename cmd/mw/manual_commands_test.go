@@ -16,28 +16,27 @@ import (
 	"github.com/rogpeppe/go-internal/testscript"
 )
 
-// TestManual types what README.md and the pages below docs tell people to type.
-// Each page has a script in testdata/manual, which begins with its name and goes
-// through its sections:
+// TestManual runs the commands in README.md and the manual. Each page has a script in
+// testdata/manual with the page's base name. The scripts use these commands:
 //
-//	page FILE              the page
-//	instead OLD NEW        from here on, use the address or directory NEW where the page says OLD
-//	queue                  start a new queue, and send all that follows there
-//	end                    end what was started so far
-//	section HEADING        run the sh blocks of that section, in one shell, and the commands in columns headed mw
-//	unrun HEADING REASON   they cannot be run here: only their flags are checked
+//	page FILE              select the page
+//	instead OLD NEW        from here on, replace the address or directory OLD with NEW
+//	queue                  start a new queue for the following commands
+//	end                    stop all processes started so far
+//	section HEADING        run the section's sh blocks, and table cells in a column "mw", in one shell
+//	unrun HEADING REASON   mark a section that cannot run here; only its flags are checked
 //
-// A command must exit with 0, or with N if its line says "exits N". Servers, masters
-// and workers go on in the background until the script ends.
+// A command must exit with 0, or with N if its line has a comment that contains "exits N". Servers,
+// masters and workers run in the background until the script ends.
 func TestManual(t *testing.T) {
 	if runtime.GOOS == "darwin" {
-		t.Skip("its bash knows no BASHPID")
+		t.Skip("macOS's bash has no BASHPID")
 	}
 	params := scripts("testdata/manual")
 	params.Cmds["page"] = func(ts *testscript.TestScript, _ bool, args []string) {
 		ts.Setenv("PAGE", filepath.Join(repository(ts), args[0]))
 		ts.Check(os.WriteFile(ts.MkAbs("prelude.sh"), []byte(prelude), 0o600))
-		ts.Defer(func() { stopRoles(ts) })
+		ts.Defer(func() { stopBackground(ts) })
 	}
 	params.Cmds["instead"] = func(ts *testscript.TestScript, _ bool, args []string) {
 		ts.Setenv("INSTEAD", ts.Getenv("INSTEAD")+args[0]+"\n"+args[1]+"\n")
@@ -46,21 +45,21 @@ func TestManual(t *testing.T) {
 		free(ts, false, []string{"MW_SERVERS"})
 		ts.Check(bash(ts, "-c", "mw dev --listen $MW_SERVERS"))
 	}
-	params.Cmds["end"] = func(ts *testscript.TestScript, _ bool, _ []string) { stopRoles(ts) }
+	params.Cmds["end"] = func(ts *testscript.TestScript, _ bool, _ []string) { stopBackground(ts) }
 	params.Cmds["section"] = runSection
 	params.Cmds["unrun"] = func(*testscript.TestScript, bool, []string) {}
 	testscript.Run(t, params)
 }
 
-// repository is the top of the working copy; a script runs in a directory of its own.
+// repository returns the root of the repository. Scripts run in their own temporary directories.
 func repository(ts *testscript.TestScript) string {
 	here, err := os.Getwd()
 	ts.Check(err)
 	return filepath.Join(here, "..", "..")
 }
 
-// prelude stands before the commands of a section. It puts what does not end by itself
-// in the background, and notes who is there and which line failed.
+// prelude is sourced before each section's commands. It runs long-lived commands in the background,
+// records their process IDs, and records the lines that fail.
 const prelude = `
 unset BASH_ENV
 set -o pipefail
@@ -76,11 +75,11 @@ mw() {
 	esac
 }
 curl() { slowly curl --silent --fail "$@"; }
-slowly() { # as a person would, who types after the servers have started
+slowly() { # retry while the servers are starting
 	for _ in {1..100}; do command "$@" && return; sleep 0.2; done
 	command "$@"
 }
-kill() { # what the page kills is not missed
+kill() { # a process that the page kills is not an error
 	sed -i "/^${!#}\$/d" "$WORK/pids"
 	command kill "$@"
 }
@@ -109,25 +108,25 @@ func runSection(ts *testscript.TestScript, _ bool, args []string) {
 	failed, readErr := os.ReadFile(codes)
 	ts.Check(readErr)
 	if err != nil && len(failed) == 0 {
-		ts.Fatalf("%s: %v", args[0], err) // the shell did not understand it
+		ts.Fatalf("%s: %v", args[0], err) // a shell syntax error
 	}
 	for i, line := range strings.Split(code, "\n") {
 		got, want := exitOf(i+1, failed), "0"
-		if said := exitsWith.FindStringSubmatch(line); said != nil {
-			want = said[1]
+		if text := exitsWith.FindStringSubmatch(line); text != nil {
+			want = text[1]
 		}
 		if got != want {
 			ts.Fatalf("%s\nexits %s, want %s (%v); the roles logged:\n%s", line, got, want, err, rolesLog(ts))
 		}
 	}
-	if slices.ContainsFunc(roles(ts), hasEnded) {
-		ts.Fatalf("a server, master or worker ended:\n%s", rolesLog(ts))
+	if slices.ContainsFunc(backgroundPIDs(ts), hasExited) {
+		ts.Fatalf("a server, master or worker exited:\n%s", rolesLog(ts))
 	}
 }
 
 var exitsWith = regexp.MustCompile(`#.*\bexits (\d+)`)
 
-// exitOf is the exit code of the command in a line, as the trap of the prelude noted it.
+// exitOf returns the exit code of the command on a line, as recorded by the prelude's trap.
 func exitOf(line int, failed []byte) string {
 	found := regexp.MustCompile(fmt.Sprintf(`(?m)^%d (\d+)$`, line)).FindSubmatch(failed)
 	if found == nil {
@@ -141,8 +140,8 @@ var (
 	inCell       = regexp.MustCompile("^`([^`]*\\bmw [^`]*)`$")
 )
 
-// sections maps the headings of a page to the commands below them, up to the next heading: those in sh
-// blocks, and those in tables that have a column mw.
+// sections maps each heading of a page to the commands below it. Commands come from sh blocks and
+// from table columns whose header is "mw".
 func sections(page string) map[string]string {
 	found := make(map[string]string)
 	heading, fence, column := "", "", 0
@@ -172,9 +171,9 @@ func sections(page string) map[string]string {
 	return found
 }
 
-// roles are the processes in the background.
-func roles(ts *testscript.TestScript) (pids []int) {
-	text, _ := os.ReadFile(ts.MkAbs("pids")) // none if no role was started
+// backgroundPIDs returns the process IDs of the background processes.
+func backgroundPIDs(ts *testscript.TestScript) (pids []int) {
+	text, _ := os.ReadFile(ts.MkAbs("pids")) // the file is missing if none was started
 	for word := range strings.FieldsSeq(string(text)) {
 		pid, err := strconv.Atoi(word)
 		ts.Check(err)
@@ -188,27 +187,27 @@ func rolesLog(ts *testscript.TestScript) string {
 	return string(text)
 }
 
-// stopRoles kills what the page has left running, which loses nothing, and waits for its end.
-func stopRoles(ts *testscript.TestScript) {
-	pids := roles(ts)
+// stopBackground kills the background processes and waits for them to exit.
+func stopBackground(ts *testscript.TestScript) {
+	pids := backgroundPIDs(ts)
 	for _, pid := range pids {
 		_ = syscall.Kill(pid, syscall.SIGKILL)
 	}
 	for _, pid := range pids {
-		for end := time.Now().Add(10 * time.Second); !hasEnded(pid) && time.Now().Before(end); {
+		for end := time.Now().Add(10 * time.Second); !hasExited(pid) && time.Now().Before(end); {
 			<-time.After(5 * time.Millisecond)
 		}
 	}
 	_ = os.Remove(ts.MkAbs("pids"))
 }
 
-// hasEnded reports whether a process is no more, or waits only for whoever inherited it.
-func hasEnded(pid int) bool {
-	stat, _ := os.ReadFile(fmt.Sprintf("/proc/%d/stat", pid)) // not on every system
+// hasExited reports whether a process is gone or is a zombie.
+func hasExited(pid int) bool {
+	stat, _ := os.ReadFile(fmt.Sprintf("/proc/%d/stat", pid)) // not every system has /proc
 	return syscall.Kill(pid, 0) != nil || strings.Contains(string(stat), ") Z ")
 }
 
-// Every section with commands stands in the script of its page.
+// Every section that has commands must appear in its page's script.
 func TestEveryCommandOfTheManualIsRunOrNamed(t *testing.T) {
 	for _, page := range pages(t) {
 		text, err := os.ReadFile(page)
@@ -223,7 +222,7 @@ func TestEveryCommandOfTheManualIsRunOrNamed(t *testing.T) {
 		for heading := range sections(string(text)) {
 			quoted := "'" + strings.ReplaceAll(heading, "'", "''") + "'"
 			if !regexp.MustCompile(`(?m)^(section|unrun) ` + regexp.QuoteMeta(quoted)).Match(script) {
-				t.Errorf("%s: no line of testdata/manual/%s.txt says section or unrun %s", page, name, quoted)
+				t.Errorf("%s: testdata/manual/%s.txt has no section or unrun line for %s", page, name, quoted)
 			}
 		}
 	}

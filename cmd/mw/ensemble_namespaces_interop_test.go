@@ -10,9 +10,8 @@ import (
 	"github.com/mwqueue/mw/zkserver/reference"
 )
 
-// threeMachines starts three members on a network of their own, each with its own loopback
-// and one address, and prints what they say they are. The shell and all that it starts
-// live in namespaces that end with it.
+// threeMachines is a script that starts three members in separate network namespaces and prints
+// their modes. All processes end with the script.
 const threeMachines = `
 set -e
 mount -t tmpfs none /run
@@ -42,13 +41,12 @@ done
 echo $modes
 `
 
-// TestInteropMembersThatListThemselvesByALocalAddress: in Docker and Kubernetes each member's
-// own line has 0.0.0.0 in the place of its name. With 127.0.0.1 Apache ZooKeeper's members do
-// not find each other; ours do.
+// In Docker and Kubernetes, each member's own server line has 0.0.0.0 instead of its name, and the
+// ensemble must still form. mw also accepts 127.0.0.1 there, which Apache ZooKeeper does not.
 func TestInteropMembersThatListThemselvesByALocalAddress(t *testing.T) {
 	reference.Need(t)
 	if os.Getuid() != 0 {
-		t.Skip("not tested: members on different machines, for which this must run as root")
+		t.Skip("requires root; not tested: members on different machines")
 	}
 	reference.Install(t, "/usr/sbin/ip", "iproute2")
 	mw, err := exec.LookPath("mw")
@@ -74,7 +72,7 @@ func TestInteropMembersThatListThemselvesByALocalAddress(t *testing.T) {
 			out, err := cmd.CombinedOutput()
 			if got := strings.TrimSpace(string(out)); err != nil || got != "follower follower leader" {
 				log, _ := os.ReadFile(dir + "/1.out")
-				t.Errorf("the members are %q, %v; the first says\n%s", got, err, log)
+				t.Errorf("the members' modes are %q, %v; member 1 logged:\n%s", got, err, log)
 			}
 		})
 	}
