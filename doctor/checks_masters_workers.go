@@ -47,7 +47,7 @@ func findUnwatchedWorkers(f *Facts) (found []Finding, known bool) {
 		if *w.Answer.Watchers == 0 {
 			found = append(found, Finding{
 				About: w.Instance, Text: fmt.Sprintf("no master has a connection to %s: if it dies, its tasks wait for %s", w.Instance, shortDuration(f.Queue.Granted)),
-				Do: "allow the masters' machines to connect to the worker's machine; see docs/disaster.md",
+				Do: "allow the masters' machines to connect to the worker's machine; see docs/operations/disaster-recovery.md",
 			})
 		}
 	}
@@ -141,7 +141,7 @@ func findUnreachableWorkers(f *Facts) (found []Finding, known bool) {
 		if w.Answer.Err != nil && !errors.Is(w.Answer.Err, submit.ErrNotAsked) {
 			found = append(found, Finding{
 				About: w.Instance, Text: fmt.Sprintf("%s does not answer from here, so its outputs cannot be read: %s", w.Instance, shortReason(w.Answer.Err)),
-				Do: "allow connections from this machine (see the ports in docs/operating.md), or run mw logs on a machine that can reach the worker",
+				Do: "allow connections from this machine (see the ports in docs/operations/deployment.md), or run mw logs on a machine that can reach the worker",
 			})
 		}
 	}
@@ -207,7 +207,7 @@ func findUnenforcedMemory(f *Facts) (found []Finding, known bool) {
 	if len(free) > 0 {
 		found = append(found, Finding{
 			About: free[0], Text: fmt.Sprintf("%s not enforcing memory limits: tasks with --mem, such as task %s, can use more than they request", namesAre(free), f.Queue.Recent[asks].ID.Short()),
-			Do: "run the workers as systemd units with Delegate=memory; see docs/operating.md",
+			Do: "run the workers as systemd units with Delegate=memory; see docs/operations/deployment.md",
 		})
 	}
 	return found, true

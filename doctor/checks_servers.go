@@ -131,7 +131,7 @@ func findFewMembers(f *Facts) (found []Finding, known bool) {
 	case voters == 0:
 		return nil, false
 	case voters == 1 && f.isOnSeveralMachines():
-		found = append(found, Finding{Text: "there is only one server: the whole cluster stops while its machine is down", Do: "run three servers; see docs/ensembles.md"})
+		found = append(found, Finding{Text: "there is only one server: the whole cluster stops while its machine is down", Do: "run three servers; see docs/operations/ensembles.md"})
 	case voters > 1 && voters%2 == 0:
 		found = append(found, Finding{
 			Text: fmt.Sprintf("%d voting servers tolerate no more failures than %d", voters, voters-1), Do: "add or remove one server with mw server members",

@@ -88,15 +88,15 @@ func TestInteropAlertsFireForTheirCauses(t *testing.T) {
 	if out, err := exec.Command("/usr/bin/promtool", "test", "rules", file).CombinedOutput(); err != nil {
 		t.Errorf("%v\n%s", err, out)
 	}
-	anchors := strings.ToLower(strings.ReplaceAll(string(must(os.ReadFile("../docs/monitoring.md"))(t)), " ", "-"))
+	anchors := strings.ToLower(strings.ReplaceAll(string(must(os.ReadFile("../docs/operations/monitoring.md"))(t)), " ", "-"))
 	for _, rule := range strings.Split(text, "- alert: ")[1:] {
 		name, _, _ := strings.Cut(rule, "\n")
 		if !slices.ContainsFunc(alertCases, func(c alertCase) bool { return c.alert == name }) {
 			t.Errorf("no test case triggers %s", name)
 		}
-		link := regexp.MustCompile(`runbook_url: .*/docs/monitoring.md#(.*)`).FindStringSubmatch(rule)
+		link := regexp.MustCompile(`runbook_url: .*/docs/operations/monitoring.md#(.*)`).FindStringSubmatch(rule)
 		if len(link) == 0 || !strings.Contains(anchors, "\n###-"+link[1]+"\n") {
-			t.Errorf("%s: docs/monitoring.md has no section for the link %q", name, link)
+			t.Errorf("%s: docs/operations/monitoring.md has no section for the link %q", name, link)
 		}
 	}
 }

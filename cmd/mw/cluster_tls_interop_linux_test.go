@@ -109,7 +109,7 @@ func TestInteropTenMachinesWithOneAccessFileEach(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	page, err := os.ReadFile(filepath.Join("..", "..", "docs", "operating.md"))
+	page, err := os.ReadFile(filepath.Join("..", "..", "docs", "operations", "deployment.md"))
 	if err != nil {
 		t.Fatal(err)
 	}

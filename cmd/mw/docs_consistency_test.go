@@ -80,7 +80,7 @@ func TestEveryDocumentedFlagExists(t *testing.T) {
 			t.Fatal(err)
 		}
 		ours := foreign.ReplaceAllString(string(text), "")
-		if filepath.Base(name) == "moving.md" {
+		if filepath.Base(name) == "from-cron-parallel-slurm.md" {
 			ours = moving.ReplaceAllString(ours, " ")
 		}
 		for _, found := range flag.FindAllString(ours, -1) {
@@ -233,7 +233,7 @@ func TestManualLinksResolve(t *testing.T) {
 // The code map in the manual lists every package, except test helpers.
 func TestEveryPackageIsInTheManual(t *testing.T) {
 	root := filepath.Join("..", "..")
-	page, err := os.ReadFile(filepath.Join(root, "docs", "code.md"))
+	page, err := os.ReadFile(filepath.Join(root, "docs", "internals", "code-map.md"))
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -246,7 +246,7 @@ func TestEveryPackageIsInTheManual(t *testing.T) {
 			return filepath.SkipDir
 		}
 		if p, err := build.ImportDir(path, 0); err == nil && !strings.HasSuffix(p.Name, "test") && !strings.Contains(string(page), "`"+filepath.ToSlash(folder)+"`") {
-			t.Errorf("docs/code.md does not name the package %s", folder)
+			t.Errorf("docs/internals/code-map.md does not name the package %s", folder)
 		}
 		return nil
 	})
@@ -257,7 +257,7 @@ func TestEveryPackageIsInTheManual(t *testing.T) {
 
 // Every message that the troubleshooting page quotes exists in the code.
 func TestTroubleshootingQuotesRealMessages(t *testing.T) {
-	page, err := os.ReadFile(filepath.Join("..", "..", "docs", "trouble.md"))
+	page, err := os.ReadFile(filepath.Join("..", "..", "docs", "operations", "troubleshooting.md"))
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -279,7 +279,7 @@ func TestTroubleshootingQuotesRealMessages(t *testing.T) {
 	for _, row := range regexp.MustCompile("(?m)^\\| ([^|]*`[^|]*) \\|").FindAllStringSubmatch(string(page), -1) {
 		for _, found := range regexp.MustCompile("`([^`]*)`").FindAllStringSubmatch(row[1], -1) {
 			if text := strings.Trim(found[1], " …"); !slices.Contains(others, text) && !strings.Contains(said, text) {
-				t.Errorf("docs/trouble.md: the code has no message %q", text)
+				t.Errorf("docs/operations/troubleshooting.md: the code has no message %q", text)
 			}
 		}
 	}
@@ -287,7 +287,7 @@ func TestTroubleshootingQuotesRealMessages(t *testing.T) {
 
 // The permission table in the manual matches roleActions.
 func TestManualPermissionTable(t *testing.T) {
-	page, err := os.ReadFile(filepath.Join("..", "..", "docs", "access.md"))
+	page, err := os.ReadFile(filepath.Join("..", "..", "docs", "operations", "security.md"))
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -295,7 +295,7 @@ func TestManualPermissionTable(t *testing.T) {
 		row := regexp.MustCompile(`(?m)^\|[^|]*\b` + regexp.QuoteMeta(action.what) + `\b[^|]*\|(.*)$`).FindSubmatch(page)
 		want := strings.Repeat(" |", int(action.least)-1) + strings.Repeat(" yes |", int(task.RoleServer-action.least)+1)
 		if row == nil || string(row[1]) != want {
-			t.Errorf("docs/access.md has %q for %q, want %q", row, action.what, want)
+			t.Errorf("docs/operations/security.md has %q for %q, want %q", row, action.what, want)
 		}
 	}
 }
@@ -304,7 +304,7 @@ var update = flag.Bool("update", false, "regenerate the command reference")
 
 // The command reference in the manual matches the program's commands and flags.
 func TestCommandsPage(t *testing.T) {
-	name := filepath.Join("..", "..", "docs", "commands.md")
+	name := filepath.Join("..", "..", "docs", "reference", "cli.md")
 	page, err := os.ReadFile(name)
 	if err != nil {
 		t.Fatal(err)

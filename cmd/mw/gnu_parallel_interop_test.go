@@ -21,11 +21,11 @@ import (
 func TestInteropManualMatchesGNUParallel(t *testing.T) {
 	reference.Interop(t)
 	reference.Install(t, "/usr/bin/parallel", "parallel")
-	page, err := os.ReadFile(filepath.Join("..", "..", "docs", "moving.md"))
+	page, err := os.ReadFile(filepath.Join("..", "..", "docs", "guides", "from-cron-parallel-slurm.md"))
 	if err != nil {
 		t.Fatal(err)
 	}
-	script, err := txtar.ParseFile(filepath.Join("testdata", "manual", "moving.txt"))
+	script, err := txtar.ParseFile(filepath.Join("testdata", "manual", "from-cron-parallel-slurm.txt"))
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -215,8 +215,8 @@ func TestEveryCommandOfTheManualIsRunOrNamed(t *testing.T) {
 			t.Fatal(err)
 		}
 		name := strings.TrimSuffix(strings.ToLower(filepath.Base(page)), ".md")
-		if filepath.Base(filepath.Dir(page)) == "deploy" {
-			name = "deploy"
+		if dir := filepath.Base(filepath.Dir(page)); name == "readme" && dir != ".." {
+			name = dir // deploy/README.md and docs/README.md
 		}
 		script, _ := os.ReadFile(filepath.Join("testdata", "manual", name+".txt"))
 		for heading := range sections(string(text)) {

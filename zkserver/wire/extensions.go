@@ -80,7 +80,7 @@ func (r *NewChildrenRequest) Append(b []byte) []byte {
 // A NewChildrenResponse is the reply to getNewChildren.
 type NewChildrenResponse struct {
 	Children2Response
-	New []NewChild // oldest first; may be incomplete, see docs/zookeeper.md
+	New []NewChild // oldest first; may be incomplete, see docs/operations/from-zookeeper.md
 }
 
 // A NewChild is the data and stat of one child in a [NewChildrenResponse].
