@@ -20,8 +20,8 @@ type sessionLease struct {
 	until   time.Time
 }
 
-func newSessionLease(requested time.Duration) *sessionLease {
-	return &sessionLease{renewed: make(chan struct{}, 1), granted: requested}
+func (l *sessionLease) init(requested time.Duration) {
+	l.renewed, l.granted = make(chan struct{}, 1), requested
 }
 
 // grant starts the lease if h is the first successful handshake. It returns the previously known session ID, or 0.

@@ -18,7 +18,8 @@ import (
 // use.
 type Session struct {
 	cfg    Config
-	life   *lifetime
+	life   lifetime
+	lease  sessionLease
 	tr     *transport
 	acls   *aclPolicy
 	access *accessManager
@@ -58,11 +59,15 @@ func Connect(ctx context.Context, cfg Config) (*Session, error) {
 
 // open makes one attempt to open a session. The attempt can span several connections.
 func open(ctx context.Context, cfg Config) (*Session, error) {
-	tr, err := openTransport(ctx, cfg)
+	s := &Session{cfg: cfg, acls: newACLPolicy(cfg.Role)}
+	s.life.init()
+	s.lease.init(cfg.SessionTimeout)
+	tr, err := openTransport(ctx, cfg, &s.life, &s.lease)
 	if err != nil {
 		return nil, err
 	}
-	s, root := &Session{cfg: cfg, life: tr.life, tr: tr, acls: newACLPolicy(cfg.Role)}, chrootPath(cfg.Chroot)
+	root := chrootPath(cfg.Chroot)
+	s.tr = tr
 	s.reader = &reader{tr: tr, root: root, acls: s.acls}
 	s.writer = &writer{tr: tr, root: root, acls: s.acls, reader: s.reader}
 	s.access = &accessManager{tr: tr, acls: s.acls, reader: s.reader, writer: s.writer, identities: cfg.Identities}
@@ -77,10 +82,10 @@ func open(ctx context.Context, cfg Config) (*Session, error) {
 }
 
 // ID returns the session ID, which is the EphemeralOwner of the session's ephemeral znodes.
-func (s *Session) ID() int64 { return s.tr.lease.id() }
+func (s *Session) ID() int64 { return s.lease.id() }
 
 // Timeout returns the session timeout that the server granted.
-func (s *Session) Timeout() time.Duration { return s.tr.lease.timeout() }
+func (s *Session) Timeout() time.Duration { return s.lease.timeout() }
 
 // WarnIfShort logs a warning if the server granted a shorter session timeout than requested.
 // Programs that depend on a long timeout should call it once.
@@ -105,11 +110,11 @@ func (s *Session) LocalAddr() net.Addr { return s.tr.dialer.LocalAddr() }
 
 // Lease returns the earliest time at which the service could expire the session. Every successful
 // probe extends the lease. When the lease expires, the session ends with [ErrSessionLost].
-func (s *Session) Lease() time.Time { return s.tr.lease.expiry() }
+func (s *Session) Lease() time.Time { return s.lease.expiry() }
 
 // Renewed returns a channel that receives a value whenever the lease is extended. Unreceived values
 // are coalesced. The channel supports only one receiver.
-func (s *Session) Renewed() <-chan struct{} { return s.tr.lease.renewed }
+func (s *Session) Renewed() <-chan struct{} { return s.lease.renewed }
 
 // Close ends the session, and the service immediately deletes the session's ephemeral znodes. Close
 // blocks for at most one second. It returns [ErrUnknownOutcome] if the service did not confirm the
@@ -118,7 +123,7 @@ func (s *Session) Renewed() <-chan struct{} { return s.tr.lease.renewed }
 func (s *Session) Close() error { return s.tr.close(s.cfg.QuickClose) }
 
 // Name returns the session ID in ZooKeeper's hexadecimal format.
-func (s *Session) Name() string { return s.tr.lease.name() }
+func (s *Session) Name() string { return s.lease.name() }
 
 // A lifetime holds the context of a session and tracks the goroutines that end with the session.
 type lifetime struct {
@@ -130,10 +135,7 @@ type lifetime struct {
 	waiting bool // wait has been called, so no goroutine may start
 }
 
-func newLifetime() *lifetime {
-	ctx, cancel := context.WithCancelCause(context.Background())
-	return &lifetime{ctx: ctx, cancel: cancel}
-}
+func (l *lifetime) init() { l.ctx, l.cancel = context.WithCancelCause(context.Background()) }
 
 // spawn runs f in a tracked goroutine. After wait has been called, spawn returns false and does not run f.
 func (l *lifetime) spawn(f func()) bool {

@@ -443,3 +443,11 @@ func TestAdvertise(t *testing.T) {
 		}
 	}
 }
+
+// Tests in other packages use the zero Session as a session whose lease has expired.
+func TestZeroSessionHasNoLease(t *testing.T) {
+	var s coordinator.Session
+	if !s.Lease().IsZero() || s.ID() != 0 || s.Timeout() != 0 || s.Context() != nil {
+		t.Errorf("got lease %v, ID %d, timeout %v, context %v, want zero values", s.Lease(), s.ID(), s.Timeout(), s.Context())
+	}
+}

@@ -30,9 +30,9 @@ type transport struct {
 }
 
 // openTransport connects to a server and starts renewing the lease. If it fails, it leaves no goroutines behind.
-func openTransport(ctx context.Context, cfg Config) (*transport, error) {
+func openTransport(ctx context.Context, cfg Config, life *lifetime, lease *sessionLease) (*transport, error) {
 	t := &transport{
-		log: cfg.Log, life: newLifetime(), conns: newConnTracker(), lease: newSessionLease(cfg.SessionTimeout),
+		log: cfg.Log, life: life, conns: newConnTracker(), lease: lease,
 		inFlight: make(chan struct{}, maxInFlight), done: make(chan struct{}),
 	}
 	t.dialer = zkconn.New(zkconn.Config{
