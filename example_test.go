@@ -534,7 +534,7 @@ func ExampleArray() {
 	// true
 }
 
-// docs/migrate.md quotes the following declarations verbatim.
+// docs/guides/from-asynq-river.md quotes the following declarations verbatim.
 
 type Mail struct{ To string }
 
@@ -573,7 +573,7 @@ func ExampleNone() {
 	// <nil>
 }
 
-// docs/go.md quotes the following test verbatim.
+// docs/guides/go-library.md quotes the following test verbatim.
 
 func TestThumbnailsAreTriedAgain(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
