@@ -6,70 +6,70 @@ import (
 	"strings"
 )
 
-// A command is one that is done with a connection. Those of the shell itself, like
-// history, are in [Shell.own].
+// A command is a shell command that needs a connection. Built-in commands such as history are
+// handled by [Shell.runBuiltin].
 type command struct {
 	name, usage string
 	opts        options
-	needs       int // arguments, the name included
+	minArgs     int // minimum number of arguments, including the command name
 
-	// raw commands look at no options.
+	// raw disables option parsing.
 	raw bool
 
-	// old says how the command was once written: with the watch, or the version,
-	// after the path.
-	old string
+	// deprecatedUsage is the syntax of older zkCli versions, with a watch flag or a version after
+	// the path.
+	deprecatedUsage string
 
-	run func(ctx context.Context, k *call) error
+	run func(ctx context.Context, inv *invocation) error
 }
 
-func flag(name, about string) option  { return option{name: name, about: about} }
-func value(name, about string) option { return option{name: name, about: about, hasValue: true} }
+func flag(name, about string) option  { return option{name: name, description: about} }
+func value(name, about string) option { return option{name: name, description: about, hasValue: true} }
 
 func flags(all ...option) options { return options{all: all} }
 
-// commands are the commands of zkCli 3.8 in the order of their names.
+// commands lists the commands of zkCli 3.8. It must stay sorted by name for findCommand.
 var commands = []command{
 	{name: "addWatch", usage: "[-m mode] path # optional mode is one of [PERSISTENT, PERSISTENT_RECURSIVE] - default is PERSISTENT_RECURSIVE",
 		opts: flags(value("m", "")), run: addWatch},
-	{name: "addauth", usage: "scheme auth", needs: 2, run: addAuth},
+	{name: "addauth", usage: "scheme auth", minArgs: 2, run: addAuth},
 	{name: "close", raw: true, run: closeSession},
 	{name: "config", usage: "[-c] [-w] [-s]", run: showConfig,
 		opts: flags(flag("s", "stats"), flag("w", "watch"), flag("c", "client connection string"))},
-	{name: "create", usage: "[-s] [-e] [-c] [-t ttl] path [data] [acl]", needs: 2, run: create,
+	{name: "create", usage: "[-s] [-e] [-c] [-t ttl] path [data] [acl]", minArgs: 2, run: create,
 		opts: flags(flag("e", "ephemeral"), flag("s", "sequential"), flag("c", "container"), value("t", "ttl"))},
-	{name: "delete", usage: "[-v version] path", needs: 2, old: "path [version]", run: deleteOne, opts: flags(value("v", "version"))},
-	{name: "deleteall", usage: "path [-b batch size]", needs: 2, run: deleteAll, opts: flags(value("b", "batch size"))},
-	{name: "delquota", usage: "[-n|-b|-N|-B] path", needs: 2, run: delQuota, opts: options{oneOf: true, all: quotaFlags(false)}},
-	{name: "get", usage: "[-s] [-w] path", needs: 2, old: "path [watch]", run: get, opts: flags(flag("s", "stats"), flag("w", "watch"))},
-	{name: "getAcl", usage: "[-s] path", needs: 2, run: getACL, opts: flags(flag("s", "stats"))},
-	{name: "getAllChildrenNumber", usage: "path", needs: 2, run: allChildrenNumber},
+	{name: "delete", usage: "[-v version] path", minArgs: 2, deprecatedUsage: "path [version]", run: deleteOne, opts: flags(value("v", "version"))},
+	{name: "deleteall", usage: "path [-b batch size]", minArgs: 2, run: deleteAll, opts: flags(value("b", "batch size"))},
+	{name: "delquota", usage: "[-n|-b|-N|-B] path", minArgs: 2, run: delQuota, opts: options{oneOf: true, all: quotaFlags(false)}},
+	{name: "get", usage: "[-s] [-w] path", minArgs: 2, deprecatedUsage: "path [watch]", run: get, opts: flags(flag("s", "stats"), flag("w", "watch"))},
+	{name: "getAcl", usage: "[-s] path", minArgs: 2, run: getACL, opts: flags(flag("s", "stats"))},
+	{name: "getAllChildrenNumber", usage: "path", minArgs: 2, run: allChildrenNumber},
 	{name: "getEphemerals", usage: "path", run: ephemerals},
-	{name: "listquota", usage: "path", needs: 2, run: listQuota},
-	{name: "ls", usage: "[-s] [-w] [-R] path", needs: 2, old: "path [watch]", run: list,
+	{name: "listquota", usage: "path", minArgs: 2, run: listQuota},
+	{name: "ls", usage: "[-s] [-w] [-R] path", minArgs: 2, deprecatedUsage: "path [watch]", run: list,
 		opts: flags(flag("?", "help"), flag("R", "recurse"), flag("s", "stat"), flag("w", "watch"))},
 	{name: "reconfig", usage: "[-s] [-v version] [[-file path] | [-members serverID=host:port1:port2;port3[,...]*]] | [-add serverId=host:port1:port2;port3[,...]]* [-remove serverId[,...]*]",
 		run: reconfig, opts: flags(flag("s", "stats"), value("v", ""), value("file", ""), value("members", ""), value("add", ""), value("remove", ""))},
-	{name: "removewatches", usage: "path [-c|-d|-a] [-l]", needs: 2, run: removeWatches,
+	{name: "removewatches", usage: "path [-c|-d|-a] [-l]", minArgs: 2, run: removeWatches,
 		opts: flags(flag("c", ""), flag("d", ""), flag("a", ""), flag("l", ""))},
-	{name: "set", usage: "[-s] [-v version] path data", needs: 3, run: set, opts: flags(flag("s", "stats"), value("v", "version"))},
-	{name: "setAcl", usage: "[-s] [-v version] [-R] path acl", needs: 3, run: setACL,
+	{name: "set", usage: "[-s] [-v version] path data", minArgs: 3, run: set, opts: flags(flag("s", "stats"), value("v", "version"))},
+	{name: "setAcl", usage: "[-s] [-v version] [-R] path acl", minArgs: 3, run: setACL,
 		opts: flags(flag("s", "stats"), value("v", "version"), flag("R", "recursive"))},
-	{name: "setquota", usage: "-n|-b|-N|-B val path", needs: 2, run: setQuota, opts: options{oneOf: true, required: true, all: quotaFlags(true)}},
-	{name: "stat", usage: "[-w] path", needs: 2, old: "path [watch]", run: stat, opts: flags(flag("w", "watch"))},
-	{name: "sync", usage: "path", needs: 2, run: syncPath},
+	{name: "setquota", usage: "-n|-b|-N|-B val path", minArgs: 2, run: setQuota, opts: options{oneOf: true, required: true, all: quotaFlags(true)}},
+	{name: "stat", usage: "[-w] path", minArgs: 2, deprecatedUsage: "path [watch]", run: stat, opts: flags(flag("w", "watch"))},
+	{name: "sync", usage: "path", minArgs: 2, run: syncPath},
 	{name: "version", run: version},
 	{name: "whoami", raw: true, run: whoAmI},
 }
 
-// aliases are names of earlier releases.
+// aliases maps the command names of older zkCli versions to their replacements.
 var aliases = map[string]string{"rmr": "deleteall"}
 
-// shellUsage are the commands of the shell itself.
-var shellUsage = map[string]string{"connect": "host:port", "history": "", "printwatches": "on|off", "quit": "", "redo": "cmdno"}
+// builtinUsage maps each built-in command to its argument syntax.
+var builtinUsage = map[string]string{"connect": "host:port", "history": "", "printwatches": "on|off", "quit": "", "redo": "cmdno"}
 
-// find returns the command called name.
-func find(name string) (command, bool) {
+// findCommand looks up a command by name.
+func findCommand(name string) (command, bool) {
 	i, ok := slices.BinarySearchFunc(commands, name, func(c command, name string) int { return strings.Compare(c.name, name) })
 	if !ok {
 		return command{}, false
@@ -77,10 +77,10 @@ func find(name string) (command, bool) {
 	return commands[i], true
 }
 
-// names returns every command's name, sorted.
-func names() []string {
+// commandNames returns the sorted names of all commands, including built-in commands.
+func commandNames() []string {
 	all := []string{"help"}
-	for name := range shellUsage {
+	for name := range builtinUsage {
 		all = append(all, name)
 	}
 	for _, c := range commands {
@@ -90,13 +90,13 @@ func names() []string {
 	return all
 }
 
-// Usage lists the commands, as zkCli does when it is given one it does not know.
+// Usage returns the list of commands that zkCli prints for an unknown command.
 func Usage() string {
-	lines := make([]string, 0, len(commands)+len(shellUsage))
+	lines := make([]string, 0, len(commands)+len(builtinUsage))
 	for _, c := range commands {
 		lines = append(lines, "\t"+c.name+" "+c.usage+"\n")
 	}
-	for name, usage := range shellUsage {
+	for name, usage := range builtinUsage {
 		lines = append(lines, "\t"+name+" "+usage+"\n")
 	}
 	slices.SortFunc(lines, func(a, b string) int {

@@ -1,35 +1,35 @@
-// Package zkshell is the shell of ZooKeeper: it reads a line such as
-// "create -s /a/b- data", does it, and prints what zkCli.sh of Apache ZooKeeper 3.8
-// would print, to the letter, so that habits, scripts and documentation carry over.
+// Package zkshell implements a ZooKeeper command-line shell. It executes lines such as "create -s
+// /a/b- data" and prints exactly what zkCli.sh of Apache ZooKeeper 3.8 prints, so that existing
+// scripts and documentation keep working. This package is part of mw's implementation and is not
+// meant for users. Its exported names are kept for compatibility.
 //
 //	sh := zkshell.New(zkshell.Config{Servers: "127.0.0.1:2181", Resolve: resolve, Out: os.Stdout, Err: os.Stderr})
 //	defer sh.Close()
 //	if err := sh.Connect(ctx); err != nil { … }
 //	code := sh.Do(ctx, []string{"ls", "/"})  // one command
-//	code, err := sh.Script(ctx, os.Stdin)    // a line each
-//	code, err := sh.Interact(ctx, terminal)  // a person: editing, history, completion
+//	code, err := sh.Script(ctx, os.Stdin)    // one command per line
+//	code, err := sh.Interact(ctx, terminal)  // line editing, history and completion
 //
-// # From line to answer
+// # How a line is executed
 //
-//	line ──Split──> words ──options.parse──> options and arguments ──command.run──> lines
+//	line ──Split──> words ──options.parse──> options and arguments ──command.run──> output
 //
-// All but run is pure: parse.go and options.go (which behaves as Apache's
-// commons-cli, with its error texts), path.go, acl.go, statstrack.go, format.go,
-// complete.go. A command's run asks the server through the call it is given, which
-// checks paths and turns codes into zkCli's sentences.
+// Only command.run does I/O. Option parsing imitates Apache Commons CLI, including its error
+// messages. A command reaches the server through an invocation, which validates paths and converts
+// result codes to zkCli's messages.
 //
-// # Where it differs from zkCli.sh 3.8.0, on purpose
+// # Deliberate differences from zkCli.sh 3.8.0
 //
-//   - What makes zkCli.sh end with a Java stack trace (a version that is no number, a
-//     bad path of addWatch) is an error line here, and the shell goes on.
-//   - A line of which nothing can be read, like a lone quote, makes zkCli.sh do the
-//     line before it again; here it is an error.
-//   - "help" lists the commands and is no error; "rmr" is deleteall with a warning.
-//   - "Created …" is an answer and goes to stdout, as every other answer does.
-//   - Without a terminal there is no banner, and events of the connection itself go
-//     to stderr: stdout has only answers and what watches saw.
-//   - addauth waits for the server's word. The session ends with the shell, not
-//     by its timeout.
+//   - Input that crashes zkCli.sh with a Java stack trace, such as a non-numeric version or an
+//     invalid addWatch path, prints an error, and the shell continues.
+//   - A line without any word, such as a single quote character, is an error. zkCli.sh repeats the
+//     previous line.
+//   - "help" lists the commands and succeeds. "rmr" runs deleteall and prints a warning.
+//   - "Created …" is printed to stdout, like every other result.
+//   - Without a terminal there is no banner, and connection events go to stderr. Stdout contains
+//     only results and watch events.
+//   - addauth waits for the server's reply.
+//   - The session is closed when the shell exits, instead of being left to expire.
 //
-// Source: zkCli.sh of Debian's zookeeper 3.8.0, tried command by command.
+// Source: zkCli.sh from Debian's zookeeper 3.8.0, compared command by command.
 package zkshell

@@ -8,7 +8,7 @@ import (
 	"github.com/mwqueue/mw/zkserver/wire"
 )
 
-// formatStat is zkCli's block of a znode's stat, with times in loc.
+// formatStat formats a znode's stat like zkCli, with times in loc.
 func formatStat(s wire.Stat, loc *time.Location) string {
 	var b strings.Builder
 	fmt.Fprintf(&b, "cZxid = 0x%x\n", uint64(s.Czxid))
@@ -25,16 +25,16 @@ func formatStat(s wire.Stat, loc *time.Location) string {
 	return b.String()
 }
 
-// formatTime shows milliseconds since 1970 as Java's Date does.
+// formatTime formats Unix milliseconds like Java's Date.toString.
 func formatTime(millis int64, loc *time.Location) string {
 	return time.UnixMilli(millis).In(loc).Format("Mon Jan 02 15:04:05 MST 2006")
 }
 
-// formatList shows names as Java shows a list.
+// formatList formats names like a Java list.
 func formatList(names []string) string { return "[" + strings.Join(names, ", ") + "]\n" }
 
-// formatData shows a znode's data: null as such, and bytes that are no UTF-8 as the
-// replacement character.
+// formatData formats a znode's data. It prints nil as "null" and replaces invalid UTF-8 with
+// U+FFFD.
 func formatData(data []byte) string {
 	if data == nil {
 		return "null\n"
@@ -63,7 +63,7 @@ var stateNames = map[wire.KeeperState]string{
 	wire.StateClosed:            "Closed",
 }
 
-// formatEvent is what zkCli prints when a watch fires.
+// formatEvent formats a watch event like zkCli.
 func formatEvent(e wire.WatcherEvent) string {
 	path := e.Path
 	if e.Type == wire.EventNone {

@@ -9,7 +9,7 @@ import (
 	"github.com/mwqueue/mw/zkserver/wire"
 )
 
-func TestStatIsZkClisBlock(t *testing.T) {
+func TestFormatStat(t *testing.T) {
 	got := formatStat(wire.Stat{
 		Czxid: 0x1d, Mzxid: 0x2e, Ctime: 1_795_355_563_123, Mtime: 0, Version: 1, Cversion: -1, Aversion: 2,
 		EphemeralOwner: -0x6fff_ffff_ffff_ffff, DataLength: 3, NumChildren: 4, Pzxid: 0x3f,
@@ -31,7 +31,7 @@ numChildren = 4
 	}
 }
 
-func TestEventsReadAsZkClis(t *testing.T) {
+func TestFormatEvent(t *testing.T) {
 	tests := []struct {
 		event wire.WatcherEvent
 		want  string
@@ -46,7 +46,7 @@ func TestEventsReadAsZkClis(t *testing.T) {
 	}
 }
 
-func TestDataIsShownAsText(t *testing.T) {
+func TestFormatData(t *testing.T) {
 	for data, want := range map[string]string{"": "\n", "ünï": "ünï\n", "a\xffb": "a\uFFFDb\n"} {
 		if got := formatData([]byte(data)); got != want {
 			t.Errorf("%q is shown as %q, want %q", data, got, want)
@@ -57,17 +57,17 @@ func TestDataIsShownAsText(t *testing.T) {
 	}
 }
 
-func TestRefusalsAreZkClisSentences(t *testing.T) {
+func TestKeeperErrorMessages(t *testing.T) {
 	tests := []struct {
-		r    refusal
+		r    keeperError
 		want string
 	}{
-		{refusal{wire.NodeExists, "/x"}, "Node already exists: /x"},
-		{refusal{wire.InvalidACL, noPath}, "Acl is not valid : null"},
-		{refusal{wire.Unimplemented, "/x"}, "KeeperErrorCode = Unimplemented for /x"},
-		{refusal{wire.ReconfigDisabled, ""}, "KeeperErrorCode = Reconfig is disabled"},
-		{refusal{-999, "/x"}, "KeeperErrorCode = Unknown error -999 for /x"},
-		{refusal{wire.ReconfigInProgress, ""}, "Another reconfiguration is in progress -- concurrent reconfigs not supported (yet)"},
+		{keeperError{wire.NodeExists, "/x"}, "Node already exists: /x"},
+		{keeperError{wire.InvalidACL, noPath}, "Acl is not valid : null"},
+		{keeperError{wire.Unimplemented, "/x"}, "KeeperErrorCode = Unimplemented for /x"},
+		{keeperError{wire.ReconfigDisabled, ""}, "KeeperErrorCode = Reconfig is disabled"},
+		{keeperError{-999, "/x"}, "KeeperErrorCode = Unknown error -999 for /x"},
+		{keeperError{wire.ReconfigInProgress, ""}, "Another reconfiguration is in progress -- concurrent reconfigs not supported (yet)"},
 	}
 	for _, tt := range tests {
 		if got := tt.r.Error(); got != tt.want {
@@ -76,7 +76,7 @@ func TestRefusalsAreZkClisSentences(t *testing.T) {
 	}
 }
 
-func TestACLsAreReadAndShown(t *testing.T) {
+func TestParseAndFormatACL(t *testing.T) {
 	var warn strings.Builder
 	acl := parseACL("world:anyone:rwx,bad,digest:a:b:c:cdrwa", &warn)
 	want := []wire.ACL{
@@ -94,14 +94,14 @@ func TestACLsAreReadAndShown(t *testing.T) {
 	}
 }
 
-func TestStatsTrackKeepsTheReferencesForm(t *testing.T) {
+func TestStatsTrackMatchesApacheFormat(t *testing.T) {
 	const text = "count=-1,bytes=100=;byteHardLimit=1;countHardLimit=7"
 	track := parseTrack(text)
 	if got := track.String(); got != text {
 		t.Errorf("%s is written as %s", text, got)
 	}
 	if got := parseTrack("count=5,bytes=6").String(); got != "count=5,bytes=6" {
-		t.Errorf("an old one is written as %s", got)
+		t.Errorf("the old format is written as %s", got)
 	}
 	for _, junk := range []string{"", "x", "count=", "count=x;;==", ",;="} {
 		if got := parseTrack(junk).get(trackCount); got != -1 {
@@ -116,13 +116,13 @@ func TestStatsTrackKeepsTheReferencesForm(t *testing.T) {
 	}
 }
 
-func TestConnectStringNamesClientPorts(t *testing.T) {
+func TestConnectString(t *testing.T) {
 	config := "server.1=a:2888:3888:participant;a:2181\nserver.2=b:2888:3888:participant;2182\nversion=100000000\n"
 	if got, want := connectString(config), "100000000 a:2181,0.0.0.0:2182"; got != want {
 		t.Errorf("got %q, want %q", got, want)
 	}
 	if got := connectString(""); got != " " {
-		t.Errorf("of nothing = %q, want a space", got)
+		t.Errorf("connectString of an empty config = %q, want a space", got)
 	}
 }
 
@@ -145,9 +145,9 @@ func TestTabCompletes(t *testing.T) {
 		{"get /none/x", "/none/x", nil},
 	}
 	for _, tt := range tests {
-		_, with, candidates := complete(tt.before, func(parent string) []string { return slices.Clone(tree[parent]) })
-		if with != tt.want || !slices.Equal(candidates, tt.candidates) {
-			t.Errorf("complete(%q) = %q %q, want %q %q", tt.before, with, candidates, tt.want, tt.candidates)
+		_, replacement, candidates := complete(tt.before, func(parent string) []string { return slices.Clone(tree[parent]) })
+		if replacement != tt.want || !slices.Equal(candidates, tt.candidates) {
+			t.Errorf("complete(%q) = %q %q, want %q %q", tt.before, replacement, candidates, tt.want, tt.candidates)
 		}
 	}
 }

@@ -15,15 +15,14 @@ import (
 	"github.com/mwqueue/mw/zkserver/zktest"
 )
 
-// The script is made to come out alike whenever it is run: all it does is below /it,
-// which it deletes.
+// script is repeatable: it works only under /it, and deletes that subtree.
 //
 //go:embed testdata/interop.zk
 var script string
 
-// The same commands through zkCli.sh and through our shell print the same lines, on
-// Apache ZooKeeper and on our server.
-func TestInteropShellPrintsWhatZkCliPrints(t *testing.T) {
+// zkCli.sh and this shell print the same output for the same commands, against both Apache
+// ZooKeeper and mw's server.
+func TestInteropOutputMatchesZkCli(t *testing.T) {
 	if n := strings.Count(script, "\n"); n < 80 {
 		t.Fatalf("the script has only %d commands", n)
 	}
@@ -37,9 +36,9 @@ func TestInteropShellPrintsWhatZkCliPrints(t *testing.T) {
 	} {
 		t.Run(server.name, func(t *testing.T) {
 			addr := server.start(t)
-			theirs, theirEvents := lines(zkCli(t, addr, script))
+			theirs, theirEvents := splitOutput(zkCli(t, addr, script))
 			text, _ := run(t, addr, script)
-			ours, ourEvents := lines(text)
+			ours, ourEvents := splitOutput(text)
 			if diff := cmp.Diff(theirs, ours); diff != "" {
 				t.Errorf("lines (-zkCli.sh +ours):\n%s", diff)
 			}
@@ -50,7 +49,7 @@ func TestInteropShellPrintsWhatZkCliPrints(t *testing.T) {
 	}
 }
 
-// zkCli does a script with zkCli.sh and returns what it prints.
+// zkCli runs a script with zkCli.sh and returns its output.
 func zkCli(t *testing.T, addr, script string) string {
 	t.Helper()
 	var out bytes.Buffer
@@ -69,7 +68,7 @@ func zkCli(t *testing.T, addr, script string) string {
 }
 
 var (
-	// noise is what the JVM, the banner and the state of the connection add.
+	// noise matches lines from the JVM, the banner and event headers.
 	noise = regexp.MustCompile(`^(SLF4J: .*|Connecting to .*|Welcome to ZooKeeper!|JLine support is .*|WATCHER::|)$`)
 
 	// Numbers and times that differ from run to run.
@@ -77,10 +76,10 @@ var (
 	times = regexp.MustCompile(`^([cm]time) = .*`)
 )
 
-// lines takes an output apart into answers and events, without what is noise or
-// differs each time. zkCli.sh prints events from a thread of its own, so only their
-// order among themselves is compared.
-func lines(output string) (answers, events []string) {
+// splitOutput splits shell output into results and watch events. It drops noise and masks values
+// that differ between runs. Events are returned separately because zkCli.sh prints them from
+// another thread, so their position among the results varies.
+func splitOutput(output string) (answers, events []string) {
 	for line := range strings.Lines(output) {
 		line = strings.TrimSuffix(line, "\n")
 		switch {
@@ -95,8 +94,8 @@ func lines(output string) (answers, events []string) {
 	return answers, sortRemoved(events)
 }
 
-// sortRemoved sorts the events of one removewatches, which come in the order of a
-// Java hash table.
+// sortRemoved sorts the events caused by one removewatches command, which zkCli prints in hash
+// table order.
 func sortRemoved(events []string) []string {
 	for i := range events {
 		for j := i; j > 0 && strings.Contains(events[j], "WatchRemoved") && strings.Contains(events[j-1], "WatchRemoved") && events[j] < events[j-1]; j-- {

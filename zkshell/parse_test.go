@@ -7,8 +7,7 @@ import (
 	"testing"
 )
 
-// The rules are zkCli's own: see doc.go.
-func TestLinesAreSplitAsZkCliDoes(t *testing.T) {
+func TestSplit(t *testing.T) {
 	tests := []struct {
 		line string
 		want []string
@@ -35,11 +34,11 @@ func TestLinesAreSplitAsZkCliDoes(t *testing.T) {
 	}
 }
 
-func TestOptionsAreReadAsCommonsCLIDoes(t *testing.T) {
-	get, _ := find("get")
-	set, _ := find("set")
-	quota, _ := find("setquota")
-	reconf, _ := find("reconfig")
+func TestParseOptions(t *testing.T) {
+	get, _ := findCommand("get")
+	set, _ := findCommand("set")
+	quota, _ := findCommand("setquota")
+	reconf, _ := findCommand("reconfig")
 	tests := []struct {
 		name string
 		opts options
@@ -94,7 +93,7 @@ func TestOptionsAreReadAsCommonsCLIDoes(t *testing.T) {
 	}
 }
 
-func TestPathsAreRefusedBeforeTheyAreSent(t *testing.T) {
+func TestCheckPath(t *testing.T) {
 	tests := []struct{ path, want string }{
 		{"/", ""},
 		{"/a/b.c/..d/e..", ""},
@@ -128,12 +127,12 @@ func text(err error) string {
 
 func TestCommandsAreSortedByName(t *testing.T) {
 	if !slices.IsSortedFunc(commands, func(a, b command) int { return strings.Compare(a.name, b.name) }) {
-		t.Error("find would not find them all")
+		t.Error("commands is not sorted, which breaks the binary search in findCommand")
 	}
 }
 
-func TestCreateRefusesWhatCannotBe(t *testing.T) {
-	c, _ := find("create")
+func TestParseCreateMode(t *testing.T) {
+	c, _ := findCommand("create")
 	tests := []struct{ line, want string }{
 		{"create -c -e /a", "-c cannot be combined with -s or -e. Containers cannot be ephemeral or sequential."},
 		{"create -t x /a", "-t argument must be a long value"},
@@ -147,20 +146,20 @@ func TestCreateRefusesWhatCannotBe(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		if _, err := creationOf(p); text(err) != tt.want {
+		if _, err := parseCreateMode(p); text(err) != tt.want {
 			t.Errorf("%s: %v, want %s", tt.line, err, tt.want)
 		}
 	}
 	for line, want := range map[string]int32{"create /a": 0, "create -e /a": 1, "create -s /a": 2, "create -se /a": 3, "create -t 9 /a": 5, "create -s -t 9 /a": 6} {
 		p, _ := c.opts.parse(Split(line))
-		if m, err := creationOf(p); err != nil || m.flags != want {
+		if m, err := parseCreateMode(p); err != nil || m.flags != want {
 			t.Errorf("%s: flags %d, %v, want %d", line, m.flags, err, want)
 		}
 	}
 }
 
-// FuzzLine holds that no line makes the parsers panic, and that each error is a line
-// to print.
+// FuzzLine checks that no input makes the parsers panic, and that every path error is a
+// commandError.
 func FuzzLine(f *testing.F) {
 	for _, line := range []string{`create -s -v=1 /a "x y"`, `setquota -n -1 "`, "reconfig -file x -v", "ls -? -- -", "get /a\x00/../😀"} {
 		f.Add(line)
@@ -169,7 +168,7 @@ func FuzzLine(f *testing.F) {
 		words := Split(line)
 		for _, w := range words {
 			err := checkPath(w)
-			if _, ok := errors.AsType[*failure](err); err != nil && !ok {
+			if _, ok := errors.AsType[*commandError](err); err != nil && !ok {
 				t.Errorf("%q: %v", w, err)
 			}
 			parseTrack(w)

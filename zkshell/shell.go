@@ -1,11 +1,13 @@
 package zkshell
 
 import (
+	"bufio"
 	"context"
 	"errors"
 	"fmt"
 	"io"
 	"strconv"
+	"strings"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -14,49 +16,49 @@ import (
 	"github.com/mwqueue/mw/zkserver/wire"
 )
 
-// A Config says how to run a shell. The zero value of a field means its default.
+// Config configures a [Shell]. The zero value of a field selects its default.
 type Config struct {
-	// Servers is what the shell connects to first, as Resolve understands it.
+	// Servers is the initial connection string. It is passed to Resolve.
 	Servers string
 
-	// Resolve says how to reach servers; the argument of connect goes through it
-	// too. The shell sets OnEvent. There must be one.
+	// Resolve converts a connection string, from Servers or from the connect command, to a client
+	// configuration. The shell overwrites its OnEvent field. Resolve is required.
 	Resolve func(servers string) (client.Config, error)
 
-	// Out gets answers and what watches saw, Err the rest. Both are written to from
-	// several goroutines, one at a time. There must be both.
+	// Out receives results and watch events, and Err receives everything else. Both are required.
+	// Several goroutines write to them, but never concurrently.
 	Out, Err io.Writer
 
-	// Interactive shows events of the connection on Out, as zkCli does; otherwise
-	// they go to Err, and those of a normal beginning and end nowhere.
+	// Interactive prints connection events to Out, as zkCli does. Otherwise they go to Err, except
+	// for the initial connect and the final close, which are not printed.
 	Interactive bool
 
-	// Version is what the command version says.
+	// Version is printed by the version command.
 	Version string
 
-	// ReadFile reads the file of reconfig. Default: there are no files.
+	// ReadFile reads the file named by reconfig -file. Default: every read fails.
 	ReadFile func(name string) ([]byte, error)
 
-	// ACL returns the ACL of a znode that is created without one. Default: anyone may do everything.
+	// ACL returns the ACL for a create command that specifies no ACL. Default: [client.OpenACL].
 	ACL func(ctx context.Context, c *client.Client, path string) []wire.ACL
 
-	// Location is where the times of a stat are shown. Default: time.Local.
+	// Location is the time zone for the times in a stat. Default: time.Local.
 	Location *time.Location
 }
 
-// A Shell does commands, one at a time. Its methods are for one goroutine.
+// A Shell executes commands one at a time. It is not safe for concurrent use.
 type Shell struct {
 	cfg Config
-	out *lockedWriter // Config.Out, until a terminal takes its place
+	out *lockedWriter // writes to Config.Out, or to the terminal during Interact
 	err *lockedWriter
 
 	servers string
 	c       *client.Client
 
-	lines map[int]string // what was typed, by number
-	count int            // of lines
-	code  int            // of the last command
-	quit  bool
+	history map[int]string // command history, by line number
+	count   int            // number of lines executed
+	code    int            // exit code of the last command
+	quit    bool
 
 	printWatches atomic.Bool
 }
@@ -75,14 +77,14 @@ func New(cfg Config) *Shell {
 	output := new(sync.Mutex)
 	s := &Shell{
 		cfg: cfg, out: &lockedWriter{mu: output, w: cfg.Out}, err: &lockedWriter{mu: output, w: cfg.Err},
-		servers: cfg.Servers, lines: make(map[int]string),
+		servers: cfg.Servers, history: make(map[int]string),
 	}
 	s.printWatches.Store(true)
 	return s
 }
 
-// Connect starts a session with [Config.Servers] and waits for it. When ctx ends
-// first the error is [client.ErrNotConnected].
+// Connect opens a session with [Config.Servers] and waits until it is established. It returns
+// [client.ErrNotConnected] if ctx is done first.
 func (s *Shell) Connect(ctx context.Context) error {
 	if err := s.open(s.servers); err != nil {
 		return err
@@ -90,20 +92,20 @@ func (s *Shell) Connect(ctx context.Context) error {
 	return s.c.Wait(ctx)
 }
 
-// open leaves the session there is and starts one with servers. It does not wait.
+// open closes the current session and starts connecting to servers in the background.
 func (s *Shell) open(servers string) error {
 	cfg, err := s.cfg.Resolve(servers)
 	if err != nil {
 		return err
 	}
 	s.Close()
-	first := true // of the events of the connection, which come from one goroutine
+	first := true // needs no lock: connection events come from one goroutine
 	cfg.OnEvent = func(e wire.WatcherEvent) {
 		if e.Type != wire.EventNone {
-			s.heard(e, false)
+			s.printEvent(e, false)
 			return
 		}
-		s.heard(e, first)
+		s.printEvent(e, first)
 		first = false
 	}
 	c, err := client.New(cfg)
@@ -111,7 +113,7 @@ func (s *Shell) open(servers string) error {
 		return err
 	}
 	s.servers, s.c = servers, c
-	go c.Run(context.Background()) // ends with Close
+	go c.Run(context.Background()) // stopped by Close
 	return nil
 }
 
@@ -122,8 +124,8 @@ func (s *Shell) Close() {
 	}
 }
 
-// heard prints an event. It is called by the client's goroutine.
-func (s *Shell) heard(e wire.WatcherEvent, first bool) {
+// printEvent prints a watch or connection event. It runs on the client's goroutine.
+func (s *Shell) printEvent(e wire.WatcherEvent, first bool) {
 	switch {
 	case !s.printWatches.Load():
 	case e.Type != wire.EventNone || s.cfg.Interactive:
@@ -133,35 +135,35 @@ func (s *Shell) heard(e wire.WatcherEvent, first bool) {
 	}
 }
 
-// Do does one command and returns its exit code.
+// Do executes one command and returns its exit code.
 func (s *Shell) Do(ctx context.Context, words []string) int {
 	s.code = 0
-	if err := s.command(ctx, words); err != nil {
-		s.failed(ctx, err)
+	if err := s.dispatch(ctx, words); err != nil {
+		s.reportError(ctx, err)
 	}
 	return s.code
 }
 
-// Execute does a line, which gets a number in the history, and returns the exit
-// code. An empty line is nothing.
+// Execute adds line to the history, executes it and returns its exit code. An empty line is
+// ignored.
 func (s *Shell) Execute(ctx context.Context, line string) int {
 	if line == "" {
 		return s.code
 	}
-	s.lines[s.count] = line
+	s.history[s.count] = line
 	s.Do(ctx, Split(line))
 	s.count++
-	delete(s.lines, s.count-keptLines)
+	delete(s.history, s.count-maxHistory)
 	return s.code
 }
 
-// keptLines is how many lines redo can reach back.
-const keptLines = 10_000
+// maxHistory is the number of lines that are kept for redo.
+const maxHistory = 10_000
 
-// failed prints why a command was not done.
-func (s *Shell) failed(ctx context.Context, err error) {
+// reportError sets the exit code for err, and prints err unless ctx is done.
+func (s *Shell) reportError(ctx context.Context, err error) {
 	s.code = exitFailed
-	if f, ok := errors.AsType[*failure](err); ok {
+	if f, ok := errors.AsType[*commandError](err); ok {
 		s.code = f.code
 	}
 	if ctx.Err() == nil {
@@ -169,8 +171,8 @@ func (s *Shell) failed(ctx context.Context, err error) {
 	}
 }
 
-// command finds the command of words and does it.
-func (s *Shell) command(ctx context.Context, words []string) error {
+// dispatch looks up the command named by words[0] and executes it.
+func (s *Shell) dispatch(ctx context.Context, words []string) error {
 	if len(words) == 0 {
 		io.WriteString(s.err, Usage())
 		return failf("No command entered")
@@ -184,13 +186,13 @@ func (s *Shell) command(ctx context.Context, words []string) error {
 		fmt.Fprintf(s.err, "The command '%s' has been deprecated. Please use '%s' instead.\n", name, now)
 		name = now
 	}
-	cmd, ok := find(name)
-	if _, own := shellUsage[name]; !ok && !own {
+	cmd, ok := findCommand(name)
+	if _, own := builtinUsage[name]; !ok && !own {
 		io.WriteString(s.err, Usage())
-		return &failure{text: "Command not found: Command not found " + name, code: exitNotFound}
+		return &commandError{text: "Command not found: Command not found " + name, code: exitNotFound}
 	}
 	if !ok {
-		if err := s.own(ctx, name, words[1:]); err != nil || s.quit {
+		if err := s.runBuiltin(ctx, name, words[1:]); err != nil || s.quit {
 			return err
 		}
 	}
@@ -201,21 +203,21 @@ func (s *Shell) command(ctx context.Context, words []string) error {
 	if !ok {
 		return nil
 	}
-	k, err := newCall(cmd, words, s.c, s.cfg, s.out, s.err)
+	inv, err := newInvocation(cmd, words, s.c, s.cfg, s.out, s.err)
 	if err != nil {
 		return err
 	}
-	return cmd.run(ctx, k)
+	return cmd.run(ctx, inv)
 }
 
-// own does a command of the shell itself.
-func (s *Shell) own(ctx context.Context, name string, args []string) error {
+// runBuiltin executes a built-in command, which sends no request.
+func (s *Shell) runBuiltin(ctx context.Context, name string, args []string) error {
 	switch name {
 	case "quit":
 		s.quit = true
 	case "history":
 		for i := max(0, s.count-10); i <= s.count; i++ {
-			fmt.Fprintf(s.out, "%d - %s\n", i, s.lines[i])
+			fmt.Fprintf(s.out, "%d - %s\n", i, s.history[i])
 		}
 	case "redo":
 		if len(args) > 0 {
@@ -239,13 +241,13 @@ func (s *Shell) own(ctx context.Context, name string, args []string) error {
 	return nil
 }
 
-// redo does a line again. The history then shows that line in place of the redo.
+// redo executes a line from the history again. That line replaces the redo command in the history.
 func (s *Shell) redo(ctx context.Context, number string) error {
 	i, err := strconv.ParseInt(number, 0, 32)
 	if err != nil {
 		return failf("redo needs the number of a command, got %q", number)
 	}
-	line, ok := s.lines[int(i)]
+	line, ok := s.history[int(i)]
 	if !ok || int(i) >= s.count {
 		return failf("Command index out of range")
 	}
@@ -253,14 +255,14 @@ func (s *Shell) redo(ctx context.Context, number string) error {
 	if len(words) > 0 && words[0] == "redo" {
 		return failf("No redoing redos")
 	}
-	s.lines[s.count] = line
+	s.history[s.count] = line
 	s.Do(ctx, words)
 	return nil
 }
 
-// A lockedWriter is written to by one goroutine at a time.
+// A lockedWriter serializes writes to an underlying writer.
 type lockedWriter struct {
-	mu *sync.Mutex // protects w and what is behind it; shared with other writers
+	mu *sync.Mutex // protects w and serializes writes; shared by the shell's two writers
 	w  io.Writer
 }
 
@@ -270,9 +272,46 @@ func (w *lockedWriter) Write(b []byte) (int, error) {
 	return w.w.Write(b)
 }
 
-// redirect makes w the writer from now on.
+// redirect replaces the underlying writer.
 func (w *lockedWriter) redirect(to io.Writer) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	w.w = to
+}
+
+// maxLine is the maximum length of a script line. It exceeds the size limit of a znode.
+const maxLine = 4 << 20
+
+// Script executes the lines of r until EOF, a quit command, or the cancellation of ctx. Like zkCli,
+// it returns the exit code of the last command. The error reports a failed read or the
+// cancellation, not a failed command.
+func (s *Shell) Script(ctx context.Context, r io.Reader) (int, error) {
+	lines := make(chan string)
+	done := make(chan error, 1)
+	go func() { // exits at the end of r, or with the process if r blocks forever
+		in := bufio.NewScanner(r)
+		in.Buffer(nil, maxLine)
+		for in.Scan() {
+			select {
+			case lines <- strings.TrimSuffix(in.Text(), "\r"):
+			case <-ctx.Done():
+				return
+			}
+		}
+		done <- in.Err()
+	}()
+	for !s.quit {
+		select {
+		case line := <-lines:
+			s.Execute(ctx, line)
+		case err := <-done:
+			if err != nil {
+				err = fmt.Errorf("read script: %w", err)
+			}
+			return s.code, err
+		case <-ctx.Done():
+			return s.code, context.Cause(ctx)
+		}
+	}
+	return s.code, nil
 }

@@ -16,7 +16,7 @@ import (
 	"github.com/mwqueue/mw/zkshell"
 )
 
-// open starts a shell of the server at addr that prints everything to out.
+// open returns a shell that is connected to addr and prints all output to out.
 func open(t testing.TB, addr string, out io.Writer, change ...func(*zkshell.Config)) *zkshell.Shell {
 	t.Helper()
 	cfg := zkshell.Config{Servers: addr, Resolve: resolve, Out: out, Err: out, Version: "test", Location: time.UTC}
@@ -40,7 +40,7 @@ func resolve(servers string) (client.Config, error) {
 	return client.Config{Servers: strings.Split(servers, ",")}, nil
 }
 
-// run does a script on a shell of its own and returns what it prints and its code.
+// run executes a script in a new shell and returns the output and the exit code.
 func run(t testing.TB, addr, script string) (string, int) {
 	t.Helper()
 	var out bytes.Buffer
@@ -53,8 +53,7 @@ func run(t testing.TB, addr, script string) (string, int) {
 	return out.String(), code
 }
 
-// The tree by hand, as the README tells it.
-func TestAStoryOfTheTree(t *testing.T) {
+func TestBasicCommands(t *testing.T) {
 	s := zktest.NewServer(t)
 	got, code := run(t, s.Addr(), `create /app "one two"
 create /app
@@ -148,14 +147,14 @@ Not connected
 	}
 }
 
-func TestOneCommandsExitCodes(t *testing.T) {
+func TestExitCodes(t *testing.T) {
 	s := zktest.NewServer(t)
 	var out, errs bytes.Buffer
 	sh := open(t, s.Addr(), &out, func(cfg *zkshell.Config) { cfg.Err = &errs })
 	tests := []struct {
 		words     string
 		code      int
-		out, errs string // begin with
+		out, errs string // expected prefixes
 	}{
 		{"create /x", 0, "Created /x\n", ""},
 		{"create /x", 1, "", "Node already exists: /x\n"},
@@ -179,7 +178,7 @@ func TestOneCommandsExitCodes(t *testing.T) {
 	}
 }
 
-func TestNoServerIsSaid(t *testing.T) {
+func TestConnectFailsWithoutServer(t *testing.T) {
 	s := zktest.NewServer(t)
 	s.Stop()
 	sh := zkshell.New(zkshell.Config{Servers: s.Addr(), Resolve: resolve, Out: io.Discard, Err: io.Discard})
@@ -191,7 +190,7 @@ func TestNoServerIsSaid(t *testing.T) {
 	}
 }
 
-// A screen collects what a terminal shows.
+// A screen is a fake terminal that records its output.
 type screen struct {
 	io.Reader
 	mu   sync.Mutex // protects the fields below
@@ -208,8 +207,8 @@ func (s *screen) Write(b []byte) (int, error) {
 	return len(b), nil
 }
 
-// shows waits until the screen has shown what matches.
-func (s *screen) shows(t *testing.T, pattern string) {
+// waitFor waits until the screen's output matches pattern.
+func (s *screen) waitFor(t *testing.T, pattern string) {
 	t.Helper()
 	re := regexp.MustCompile(pattern)
 	deadline := time.After(30 * time.Second)
@@ -228,9 +227,9 @@ func (s *screen) shows(t *testing.T, pattern string) {
 	}
 }
 
-// A person types, uses Tab and the arrow keys, sees a watch fire at the prompt, and
-// leaves with Ctrl-D.
-func TestAPersonAtATerminal(t *testing.T) {
+// A user types commands, uses Tab and the arrow keys, sees a watch fire at the prompt, and exits
+// with Ctrl-D.
+func TestInteractiveSession(t *testing.T) {
 	s := zktest.NewServer(t)
 	keys, typed := io.Pipe()
 	scr := &screen{Reader: keys, more: make(chan struct{})}
@@ -244,7 +243,7 @@ func TestAPersonAtATerminal(t *testing.T) {
 			Size:       func() (int, int, error) { return 120, 40, nil },
 		})
 		if err != nil || raw != 0 {
-			t.Errorf("interact = %v, %d times raw", err, raw)
+			t.Errorf("Interact = %v with %d unrestored raw modes", err, raw)
 		}
 		done <- code
 	}()
@@ -254,27 +253,27 @@ func TestAPersonAtATerminal(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	scr.shows(t, `(?s)state:SyncConnected type:None path:null.*\[zk: \S+\(CONNECTED\) 0\] `)
+	scr.waitFor(t, `(?s)state:SyncConnected type:None path:null.*\[zk: \S+\(CONNECTED\) 0\] `)
 	press("creat\t /apple red\r")
-	scr.shows(t, `Created /apple\r\n.*\(CONNECTED\) 1\] `)
+	scr.waitFor(t, `Created /apple\r\n.*\(CONNECTED\) 1\] `)
 	press("get -w /ap\t\r")
-	scr.shows(t, `get -w /apple`)
-	scr.shows(t, `(?s)\(CONNECTED\) 2\] `)
+	scr.waitFor(t, `get -w /apple`)
+	scr.waitFor(t, `(?s)\(CONNECTED\) 2\] `)
 	other := open(t, s.Addr(), io.Discard)
 	other.Do(t.Context(), []string{"set", "/apple", "\x1b[31mred"})
-	scr.shows(t, `(?s)NodeDataChanged path:/apple\r\n.*\(CONNECTED\) 2\] `)
-	press("\x1b[A\r") // up
-	scr.shows(t, "\uFFFD\\[31mred")
+	scr.waitFor(t, `(?s)NodeDataChanged path:/apple\r\n.*\(CONNECTED\) 2\] `)
+	press("\x1b[A\r") // up arrow
+	scr.waitFor(t, "\uFFFD\\[31mred")
 	press("delete /no\r")
-	scr.shows(t, `Node does not exist: /no`)
+	scr.waitFor(t, `Node does not exist: /no`)
 	press("\x04")
 	if code := <-done; code != 1 {
 		t.Errorf("exit code = %d, want the last command's", code)
 	}
 }
 
-// A signal at the prompt: the terminal is given back though nobody presses a key.
-func TestTerminalIsGivenBackAtTheEnd(t *testing.T) {
+// Cancelling the context at the prompt restores the terminal without a key press.
+func TestCancelRestoresTerminal(t *testing.T) {
 	s := zktest.NewServer(t)
 	keys, typed := io.Pipe()
 	defer typed.Close()
@@ -290,9 +289,9 @@ func TestTerminalIsGivenBackAtTheEnd(t *testing.T) {
 		})
 		done <- err
 	}()
-	scr.shows(t, `\(CONNECTED\) 0\] `)
+	scr.waitFor(t, `\(CONNECTED\) 0\] `)
 	cancel()
 	if err := <-done; !errors.Is(err, context.Canceled) || raw != 0 {
-		t.Errorf("interact = %v, %d times raw", err, raw)
+		t.Errorf("Interact = %v with %d unrestored raw modes", err, raw)
 	}
 }

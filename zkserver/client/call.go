@@ -10,33 +10,35 @@ import (
 	"github.com/mwqueue/mw/zkserver/wire"
 )
 
-// A Call is one request and its reply. From [Client.Send] until Done it belongs to the client;
-// afterwards the caller may send it again.
+// A Call is one request and its reply. The client owns the Call from [Client.Send] until Done is
+// called. After that, the caller may send it again.
 type Call struct {
 	Op      wire.Op
-	Request wire.Record // encoded by Send; nil is an empty body
+	Request wire.Record // Request is encoded by Send. Nil means an empty body.
 
-	// Reply is filled in if the code is OK; nil ignores the body. Its byte slices are valid
-	// until Done returns.
+	// Reply receives the decoded body if the result code is OK. If Reply is nil, the body is
+	// ignored. Byte slices in Reply are valid only until Done returns.
 	Reply wire.Record
 
-	// Done is called once, by the goroutine that reads the connection. It must
-	// not block, but may call [Client.TrySend].
+	// Done is called once, on the goroutine that reads the connection. It must not block, but it
+	// may call [Client.TrySend].
 	Done func(*Call)
 
-	Header wire.ReplyHeader // of the reply; Header.Err is the server's answer
-	Err    error            // there was no reply: [ErrConnectionLost] or what ended the client; or it does not decode
+	Header wire.ReplyHeader // Header is the reply's header. Header.Err is the server's result code.
+	// Err is set if no usable reply arrived. It is [ErrConnectionLost], the error that stopped the
+	// client, or a decoding error.
+	Err error
 
 	xid int32
 
-	// watch is the watch that the request sets or removes. Send takes it from Request; whether it
-	// counts depends on the server's answer.
-	watch watchAsked
+	// watch is the watch that the request sets or removes. Send extracts it from Request. The
+	// server's result code determines whether the change takes effect.
+	watch watchChange
 
-	// state is abandoned when Do no longer waits, and taken when the reader delivers: the first
-	// of the two wins.
-	state atomic.Int32
-	own   bool // the byte slices of Reply stay valid after Done
+	// state resolves the race between the read loop, which sets callDelivering, and a cancelled Do,
+	// which sets callAbandoned. The first change wins.
+	state    atomic.Int32
+	copyBody bool // copy the body, so that byte slices in Reply stay valid after Done
 }
 
 const (
@@ -45,9 +47,9 @@ const (
 	callAbandoned
 )
 
-// Send queues call and returns before it is answered. It waits while there is no
-// connection or too many calls are in flight, until ctx ends; an error means that
-// Done will not be called.
+// Send queues call and returns without waiting for the reply. It blocks while the client is
+// disconnected or too many calls are in flight, until ctx is done. If Send returns an error, Done
+// is not called.
 func (c *Client) Send(ctx context.Context, call *Call) error {
 	select {
 	case c.slots <- struct{}{}:
@@ -61,8 +63,8 @@ func (c *Client) Send(ctx context.Context, call *Call) error {
 		}
 	}
 	for {
-		changed := c.changes()
-		if l := c.link.Load(); l != nil && l.queue(call) {
+		changed := c.connChanged()
+		if cn := c.conn.Load(); cn != nil && cn.queue(call) {
 			return nil
 		}
 		select {
@@ -77,27 +79,29 @@ func (c *Client) Send(ctx context.Context, call *Call) error {
 	}
 }
 
-// TrySend is Send without waiting: it returns false if the call cannot be queued at once. Done may
-// call it.
+// TrySend is a non-blocking Send. It returns false if the call cannot be queued immediately. It is
+// safe to call from a Done callback.
 func (c *Client) TrySend(call *Call) bool {
 	select {
 	case c.slots <- struct{}{}:
 	default:
 		return false
 	}
-	if l := c.link.Load(); l != nil && l.queue(call) {
+	if cn := c.conn.Load(); cn != nil && cn.queue(call) {
 		return true
 	}
 	<-c.slots
 	return false
 }
 
-// Do sends a request and waits for its reply, which it decodes into reply unless
-// that is nil. A code other than OK is an *[Error]. If ctx ends first the error is
-// [ErrNotConnected], when nothing was sent, or [ErrNotFinished]; reply is then not written any more.
+// Do sends a request, waits for the reply, and decodes it into reply unless reply is nil. A result
+// code other than OK is returned as an *[Error].
+//
+// If ctx is done first, Do returns [ErrNotConnected] if the request was never sent, and
+// [ErrNotFinished] otherwise. In both cases, reply is not modified later.
 func (c *Client) Do(ctx context.Context, op wire.Op, request, reply wire.Record) (wire.ReplyHeader, error) {
 	done := make(chan struct{})
-	call := &Call{Op: op, Request: request, Reply: reply, Done: func(*Call) { close(done) }, own: true}
+	call := &Call{Op: op, Request: request, Reply: reply, Done: func(*Call) { close(done) }, copyBody: true}
 	if err := c.Send(ctx, call); err != nil {
 		return wire.ReplyHeader{}, err
 	}
@@ -118,16 +122,16 @@ func (c *Client) Do(ctx context.Context, op wire.Op, request, reply wire.Record)
 	return call.Header, nil
 }
 
-// deliver finishes a call with its reply. It is called by the read loop.
+// deliver completes a call with its reply. It runs on the read loop.
 func (c *Client) deliver(call *Call, h wire.ReplyHeader, body []byte) {
-	c.noteWatch(call, h.Err)
+	c.updateWatches(call, h.Err)
 	if !call.state.CompareAndSwap(callWaiting, callDelivering) {
 		<-c.slots
 		return
 	}
 	call.Header, call.Err = h, nil
 	if h.Err == wire.OK && call.Reply != nil {
-		if call.own {
+		if call.copyBody {
 			body = bytes.Clone(body)
 		}
 		if err := wire.Decode(body, call.Reply); err != nil {
@@ -137,7 +141,7 @@ func (c *Client) deliver(call *Call, h wire.ReplyHeader, body []byte) {
 	c.finish(call)
 }
 
-// fail finishes a call without a reply.
+// fail completes a call with err instead of a reply.
 func (c *Client) fail(call *Call, err error) {
 	if !call.state.CompareAndSwap(callWaiting, callDelivering) {
 		<-c.slots
@@ -147,22 +151,23 @@ func (c *Client) fail(call *Call, err error) {
 	c.finish(call)
 }
 
-// finish frees the call's slot first, so that Done can send again at once.
+// finish releases the call's slot and then calls Done, so that Done can send again immediately.
 func (c *Client) finish(call *Call) {
 	<-c.slots
 	call.state.Store(callWaiting)
 	call.Done(call)
 }
 
-// notConnected is the error of a call that found no connection.
+// notConnected returns [ErrNotConnected], wrapped with the last connection error or else the cause
+// of ctx.
 func (c *Client) notConnected(ctx context.Context) error {
 	c.mu.Lock()
-	why := c.lastErr
+	cause := c.lastErr
 	c.mu.Unlock()
-	if why == nil {
-		why = context.Cause(ctx)
+	if cause == nil {
+		cause = context.Cause(ctx)
 	}
-	return fmt.Errorf("%w: %w", ErrNotConnected, why)
+	return fmt.Errorf("%w: %w", ErrNotConnected, cause)
 }
 
 // withPath adds the path to an *Error.

@@ -10,43 +10,43 @@ import (
 	"github.com/mwqueue/mw/zkserver/wire"
 )
 
-// A Client is one session. Its methods may be called from any goroutine.
+// A Client is one ZooKeeper session. It is safe for concurrent use.
 type Client struct {
 	cfg   Config
-	slots chan struct{} // one for each call in flight
-	link  atomic.Pointer[link]
+	slots chan struct{} // semaphore with one element per call in flight
+	conn  atomic.Pointer[connection]
 	xid   atomic.Int32
-	zxid  atomic.Int64 // newest zxid that a reply has had
+	zxid  atomic.Int64 // newest zxid received in a reply
 
-	// closeSent is set by Close before it ends the session: then the connection may end.
+	// closeSent is set before Close sends closeSession. A lost connection is expected from then on.
 	closeSent atomic.Bool
 
-	// closing is closed by Close: Run ends.
+	// closing is closed by Close to stop Run.
 	closing   chan struct{}
 	closeOnce sync.Once
 
-	// ended is closed when Run has returned; endErr is set before that.
+	// ended is closed when Run returns, after endErr has been set.
 	ended  chan struct{}
 	endErr error
 
 	mu      sync.Mutex    // protects the fields below
-	changed chan struct{} // closed and replaced when link changes
-	lastErr error         // why there is no connection; nil while there is one
+	changed chan struct{} // closed and replaced whenever the connection changes
+	lastErr error         // last connection error; nil while connected
 	session Session
 	watches watches
-	auths   []wire.AuthRequest // sent again on each connection
+	auths   []wire.AuthRequest // credentials to resend on every new connection
 }
 
-// A Session is what a server has granted.
+// A Session describes the session that a server has granted.
 type Session struct {
 	ID       int64
-	Password []byte        // needed to attach to the session again
-	Timeout  time.Duration // the session's, as the server set it
-	Server   string        // the address of the current or last connection
-	ReadOnly bool          // that server has no leader
+	Password []byte        // needed to resume the session
+	Timeout  time.Duration // negotiated session timeout
+	Server   string        // address of the current or last server
+	ReadOnly bool          // the server is in read-only mode because it has no leader
 }
 
-// New returns a client that does nothing until [Client.Run].
+// New returns a client. It does not connect until [Client.Run] is called.
 func New(cfg Config) (*Client, error) {
 	cfg, err := cfg.withDefaults()
 	if err != nil {
@@ -62,15 +62,17 @@ func New(cfg Config) (*Client, error) {
 	}, nil
 }
 
-// Dial runs a new client in a goroutine and waits until it has a session. The
-// caller must Close it. ctx bounds only the waiting; when it ends first the error is
-// [ErrNotConnected], with why the last attempt failed.
+// Dial creates a client, runs it in a goroutine and waits until it has a session. The caller must
+// close the client.
+//
+// ctx limits only the wait. If ctx is done first, Dial returns [ErrNotConnected], wrapped with the
+// error of the last connection attempt.
 func Dial(ctx context.Context, cfg Config) (*Client, error) {
 	c, err := New(cfg)
 	if err != nil {
 		return nil, err
 	}
-	go c.Run(context.Background()) // ends with Close
+	go c.Run(context.Background()) // stopped by Close
 	if err := c.Wait(ctx); err != nil {
 		c.Close()
 		return nil, err
@@ -78,12 +80,12 @@ func Dial(ctx context.Context, cfg Config) (*Client, error) {
 	return c, nil
 }
 
-// Wait waits until the client is connected. It returns [ErrNotConnected] when ctx
-// ends first, and what ended the client when that has ended.
+// Wait blocks until the client is connected. It returns [ErrNotConnected] if ctx is done first. If
+// the client has stopped, Wait returns the error that stopped it.
 func (c *Client) Wait(ctx context.Context) error {
 	for {
-		changed := c.changes()
-		if c.link.Load() != nil {
+		changed := c.connChanged()
+		if c.conn.Load() != nil {
 			return nil
 		}
 		select {
@@ -96,14 +98,14 @@ func (c *Client) Wait(ctx context.Context) error {
 	}
 }
 
-// Run keeps the session alive until ctx ends, [Client.Close] is called, or the
-// session has ended. It returns context.Cause(ctx), [ErrClosed], [ErrSessionExpired]
-// or [ErrAuthFailed]. A session whose Run was ended by ctx lives until it expires.
-// Run must be called once.
+// Run keeps the session alive until ctx is done, [Client.Close] is called, or the session ends. It
+// returns context.Cause(ctx), [ErrClosed], [ErrSessionExpired] or [ErrAuthFailed]. Cancelling ctx
+// does not close the session: it stays on the server until it expires. Run must be called exactly
+// once.
 func (c *Client) Run(ctx context.Context) error {
 	ctx, cancel := context.WithCancelCause(ctx)
 	var wg sync.WaitGroup
-	wg.Go(func() { // ends with ctx, by Close or below
+	wg.Go(func() { // exits when Close is called or ctx is cancelled
 		select {
 		case <-c.closing:
 			cancel(ErrClosed)
@@ -116,30 +118,30 @@ func (c *Client) Run(ctx context.Context) error {
 	c.mu.Lock()
 	c.endErr = err
 	c.mu.Unlock()
-	if state, ok := lastState[err]; ok {
+	if state, ok := finalState[err]; ok {
 		c.cfg.OnEvent(wire.WatcherEvent{Type: wire.EventNone, State: state})
 	}
 	close(c.ended)
 	return err
 }
 
-// lastState is the last event of a client, by the cause of its end.
-var lastState = map[error]wire.KeeperState{
+// finalState maps the error that stopped a client to the state in its final event.
+var finalState = map[error]wire.KeeperState{
 	ErrClosed:         wire.StateClosed,
 	ErrSessionExpired: wire.StateExpired,
 	ErrAuthFailed:     wire.StateAuthFailed,
 }
 
-// Close ends the session, its ephemeral znodes with it, and the client. It waits at
-// most a third of the session timeout for the server's answer, and until Run has
-// returned, so it must not be called from Done or OnEvent, nor without a Run.
+// Close closes the session, which deletes its ephemeral znodes, and stops the client. It waits up
+// to a third of the session timeout for the server's reply, and then until Run has returned. Close
+// therefore deadlocks if it is called from Done or OnEvent, or if Run is never called.
 func (c *Client) Close() error {
 	c.closeSent.Store(true)
-	if c.link.Load() != nil {
+	if c.conn.Load() != nil {
 		ctx, cancel := context.WithTimeout(context.Background(), c.cfg.SessionTimeout/3)
 		defer cancel()
 		if _, err := c.Do(ctx, wire.OpCloseSession, nil, nil); err != nil {
-			c.cfg.Log.Debug().Err(err).Msg("session not closed, it will expire")
+			c.cfg.Log.Debug().Err(err).Msg("could not close the session; it will expire")
 		}
 	}
 	c.closeOnce.Do(func() { close(c.closing) })
@@ -147,41 +149,42 @@ func (c *Client) Close() error {
 	return nil
 }
 
-// Session returns what the server granted last; ID 0 before that.
+// Session returns the result of the latest handshake. Its ID is 0 before the first handshake.
 func (c *Client) Session() Session {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	return c.session
 }
 
-// Connected reports whether there is a connection now.
-func (c *Client) Connected() bool { return c.link.Load() != nil }
+// Connected reports whether the client currently has a connection.
+func (c *Client) Connected() bool { return c.conn.Load() != nil }
 
-// Err returns what ended the client, or nil.
+// Err returns the error that stopped the client, or nil if it has not stopped.
 func (c *Client) Err() error {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	return c.endErr
 }
 
-// changes returns a channel that is closed at the next change of the connection.
-func (c *Client) changes() <-chan struct{} {
+// connChanged returns a channel that is closed when the client next connects or disconnects.
+func (c *Client) connChanged() <-chan struct{} {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	return c.changed
 }
 
-// setLink publishes a connection, or with nil and a reason that there is none.
-func (c *Client) setLink(l *link, why error) {
+// setConn publishes the current connection. After a disconnect, cn is nil and cause is the reason.
+func (c *Client) setConn(cn *connection, cause error) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	c.lastErr = why
-	c.link.Store(l)
+	c.lastErr = cause
+	c.conn.Store(cn)
 	close(c.changed)
 	c.changed = make(chan struct{})
 }
 
-// nextXid counts from 1 and never gives the xids the protocol reserves.
+// nextXid returns the next request ID. IDs are positive, because the protocol reserves negative
+// values.
 func (c *Client) nextXid() int32 {
 	for {
 		if x := c.xid.Add(1); x > 0 {
@@ -191,9 +194,9 @@ func (c *Client) nextXid() int32 {
 	}
 }
 
-// showed remembers the newest zxid of the replies.
-func (c *Client) showed(zxid int64) {
-	if zxid > c.zxid.Load() { // only the read loop writes
+// observeZxid records zxid if it is the newest so far.
+func (c *Client) observeZxid(zxid int64) {
+	if zxid > c.zxid.Load() { // no race: the read loop is the only writer
 		c.zxid.Store(zxid)
 	}
 }

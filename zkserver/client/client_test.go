@@ -17,27 +17,27 @@ import (
 
 // ZooKeeper Programmer's Guide, "Watches": a client sees the event before it sees
 // the new data. So an event precedes the reply of the write that caused it.
-func TestEventComesBeforeTheReplyOfItsWrite(t *testing.T) {
+func TestEventPrecedesWriteReply(t *testing.T) {
 	c, h := open(t)
 	ctx := t.Context()
 	_, err := c.Exists(ctx, "/a", true)
 	wantCode(t, err, wire.NoNode)
 	_, err = c.Create(ctx, "/a", nil, wire.FlagPersistent, client.OpenACL)
 	must(t, err)
-	want := []wire.WatcherEvent{none(wire.StateSyncConnected), event(wire.EventCreated, "/a")}
+	want := []wire.WatcherEvent{stateEvent(wire.StateSyncConnected), event(wire.EventCreated, "/a")}
 	if diff := cmp.Diff(want, h.wait(t, 1)); diff != "" {
 		t.Errorf("events when create had returned (-want +got):\n%s", diff)
 	}
 }
 
-// A watch survives its connection: what changed meanwhile is heard on the next
-// one, and a watch that had fired before is not heard again.
-func TestWatchesAreSetAgainOnANewConnection(t *testing.T) {
+// After a reconnect, watches fire for changes made while the client was disconnected, and
+// persistent watches keep firing.
+func TestWatchesRestoredAfterReconnect(t *testing.T) {
 	s := zktest.NewServer(t)
 	other := dial(t, client.Config{Servers: []string{s.Addr()}})
 	proxy := zktest.NewProxy(t, s.Addr())
-	h := new(heard)
-	c := dial(t, client.Config{Servers: []string{proxy.Addr()}, OnEvent: h.on})
+	h := new(eventRecorder)
+	c := dial(t, client.Config{Servers: []string{proxy.Addr()}, OnEvent: h.record})
 	ctx := t.Context()
 	for _, path := range []string{"/data", "/child", "/tree", "/pers"} {
 		_, err := c.Create(ctx, path, nil, wire.FlagPersistent, client.OpenACL)
@@ -71,7 +71,7 @@ func TestWatchesAreSetAgainOnANewConnection(t *testing.T) {
 	}
 	for _, e := range got[3:] {
 		if !want[e] {
-			t.Errorf("heard %+v after the reconnect", e)
+			t.Errorf("unexpected event %+v after the reconnect", e)
 		}
 		delete(want, e)
 	}
@@ -89,12 +89,12 @@ func TestWatchesAreSetAgainOnANewConnection(t *testing.T) {
 	}
 }
 
-func TestIdentitiesAreGivenToANewConnection(t *testing.T) {
+func TestCredentialsResentAfterReconnect(t *testing.T) {
 	s := zktest.NewServer(t)
 	proxy := zktest.NewProxy(t, s.Addr())
-	h := new(heard)
+	h := new(eventRecorder)
 	eve := func() (string, string) { return "digest", "eve:secret" }
-	c := dial(t, client.Config{Servers: []string{proxy.Addr()}, OnEvent: h.on, Auth: eve})
+	c := dial(t, client.Config{Servers: []string{proxy.Addr()}, OnEvent: h.record, Auth: eve})
 	ctx := t.Context()
 	must(t, c.AddAuth(ctx, "digest", []byte("ann:secret")))
 	_, err := c.Create(ctx, "/mine", []byte("x"), wire.FlagPersistent, []wire.ACL{{Perms: wire.PermAll, Scheme: "auth"}})
@@ -105,19 +105,20 @@ func TestIdentitiesAreGivenToANewConnection(t *testing.T) {
 	if must(t, err); string(data) != "x" {
 		t.Errorf("get = %q", data)
 	}
-	must(t, c.AddAuth(ctx, "digest", []byte("bob:secret"))) // its reply is told from the first one's
+	// Its reply must not be confused with the replies to the resent credentials.
+	must(t, c.AddAuth(ctx, "digest", []byte("bob:secret")))
 	who, err := c.WhoAmI(ctx)
 	if must(t, err); len(who) != 4 || who[1].ID != "eve" || who[2].ID != "ann" {
-		t.Errorf("the server knows the connection as %v, want its address, eve, ann and bob", who)
+		t.Errorf("identities = %v, want the IP address, eve, ann and bob", who)
 	}
 }
 
-func TestRefusedIdentityEndsTheClient(t *testing.T) {
+func TestAuthFailureStopsClient(t *testing.T) {
 	c, h := open(t)
 	if err := c.AddAuth(t.Context(), "nonsense", nil); !errors.Is(err, client.ErrAuthFailed) {
 		t.Errorf("add auth = %v, want %v", err, client.ErrAuthFailed)
 	}
-	if got := h.wait(t, 2)[1]; got != none(wire.StateAuthFailed) {
+	if got := h.wait(t, 2)[1]; got != stateEvent(wire.StateAuthFailed) {
 		t.Errorf("heard %+v", got)
 	}
 	if _, _, err := c.Get(t.Context(), "/", false); !errors.Is(err, client.ErrAuthFailed) {
@@ -127,17 +128,17 @@ func TestRefusedIdentityEndsTheClient(t *testing.T) {
 
 func TestCloseEndsTheSession(t *testing.T) {
 	s := zktest.NewServer(t)
-	h := new(heard)
-	c := dial(t, client.Config{Servers: []string{s.Addr()}, OnEvent: h.on})
+	h := new(eventRecorder)
+	c := dial(t, client.Config{Servers: []string{s.Addr()}, OnEvent: h.record})
 	other := dial(t, client.Config{Servers: []string{s.Addr()}})
 	_, err := c.Create(t.Context(), "/e", nil, wire.FlagEphemeral, client.OpenACL)
 	must(t, err)
 	must(t, c.Close())
 	must(t, c.Close())
 	if _, err := other.Exists(t.Context(), "/e", false); client.CodeOf(err) != wire.NoNode {
-		t.Errorf("the ephemeral znode of a closed session: %v", err)
+		t.Errorf("Exists on a closed session's ephemeral znode = %v, want NoNode", err)
 	}
-	if diff := cmp.Diff([]wire.WatcherEvent{none(wire.StateSyncConnected), none(wire.StateClosed)}, h.wait(t, 2)); diff != "" {
+	if diff := cmp.Diff([]wire.WatcherEvent{stateEvent(wire.StateSyncConnected), stateEvent(wire.StateClosed)}, h.wait(t, 2)); diff != "" {
 		t.Errorf("events (-want +got):\n%s", diff)
 	}
 	if _, err := c.Exists(t.Context(), "/e", false); !errors.Is(err, client.ErrClosed) {
@@ -145,33 +146,33 @@ func TestCloseEndsTheSession(t *testing.T) {
 	}
 }
 
-func TestNobodyAnswersTheDial(t *testing.T) {
+func TestDialAndConfigErrors(t *testing.T) {
 	s := zktest.NewServer(t)
 	s.Stop()
 	ctx, cancel := context.WithTimeout(t.Context(), 200*time.Millisecond)
 	defer cancel()
 	_, err := client.Dial(ctx, client.Config{Servers: []string{s.Addr()}})
 	if !errors.Is(err, client.ErrNotConnected) || !strings.Contains(err.Error(), "connection refused") {
-		t.Errorf("dial = %v, want why", err)
+		t.Errorf("Dial = %v, want ErrNotConnected with the cause", err)
 	}
 	if _, err := client.New(client.Config{}); err == nil {
-		t.Error("a config without servers was taken")
+		t.Error("New accepted a config without servers")
 	}
 	if _, err := client.New(client.Config{Servers: []string{"a:1"}, Chroot: "x"}); err == nil {
-		t.Error("a chroot without a slash was taken")
+		t.Error("New accepted a chroot without a leading slash")
 	}
 }
 
-// Minutes without a request pass, and the session lives by its pings; then the
-// network falls silent: calls in flight are lost, waiting ones are told why, and
-// a server that has let the session expire ends the client.
-func TestSessionLivesByPingsAndExpiresInSilence(t *testing.T) {
+// Pings keep an idle session alive. When the network goes silent, calls in flight fail with
+// ErrConnectionLost and new calls fail with ErrNotConnected. The client stops when the server
+// reports that the session has expired.
+func TestSessionKeepAliveAndExpiry(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		s := zktest.NewServer(t, zktest.InMemory)
 		front := zktest.NewListener()
 		proxy := zktest.NewMemoryProxy(t, front, s.Listener())
-		h := new(heard)
-		c, err := client.New(client.Config{Servers: []string{"a:1"}, Dial: front.Dial, OnEvent: h.on, SessionTimeout: 6 * time.Second})
+		h := new(eventRecorder)
+		c, err := client.New(client.Config{Servers: []string{"a:1"}, Dial: front.Dial, OnEvent: h.record, SessionTimeout: 6 * time.Second})
 		must(t, err)
 		ended := make(chan error, 1)
 		go func() { ended <- c.Run(t.Context()) }()
@@ -187,7 +188,7 @@ func TestSessionLivesByPingsAndExpiresInSilence(t *testing.T) {
 		proxy.SetMode(zktest.Silence)
 		short, cancel := context.WithTimeout(t.Context(), time.Second)
 		if _, err := c.Exists(short, "/", false); !errors.Is(err, client.ErrNotFinished) {
-			t.Errorf("exists with a second's patience = %v, want %v", err, client.ErrNotFinished)
+			t.Errorf("Exists with a 1s timeout = %v, want %v", err, client.ErrNotFinished)
 		}
 		cancel()
 		if _, err := c.Exists(t.Context(), "/", false); !errors.Is(err, client.ErrConnectionLost) {
@@ -204,19 +205,18 @@ func TestSessionLivesByPingsAndExpiresInSilence(t *testing.T) {
 			t.Errorf("run = %v, want %v", err, client.ErrSessionExpired)
 		}
 		events := h.wait(t, 3)
-		if last := events[len(events)-1]; last != none(wire.StateExpired) {
-			t.Errorf("heard last %+v", last)
+		if last := events[len(events)-1]; last != stateEvent(wire.StateExpired) {
+			t.Errorf("last event = %+v, want Expired", last)
 		}
 	})
 }
 
-// A server that takes a session and then hangs up, again and again, is not asked
-// without a pause.
-func TestServerThatHangsUpIsNotFlooded(t *testing.T) {
+// The client backs off from a server that keeps closing the connection right after the handshake.
+func TestReconnectBacksOff(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		ln := zktest.NewListener()
 		var dials atomic.Int32
-		go func() { // ends with ln
+		go func() { // exits when ln is closed
 			for {
 				nc, err := ln.Accept()
 				if err != nil {

@@ -12,50 +12,52 @@ import (
 	"github.com/rs/zerolog"
 )
 
-// OpenACL lets everyone do everything.
+// OpenACL grants all permissions to everyone.
 var OpenACL = []wire.ACL{{Perms: wire.PermAll, Scheme: "world", ID: "anyone"}}
 
-// A Config says how to reach a server. The zero value of a field means its default.
+// Config configures a [Client]. The zero value of a field selects its default.
 type Config struct {
-	// Servers are tried in turn, each as "host:port". There must be one.
+	// Servers lists the "host:port" addresses to try in turn. At least one is required.
 	Servers []string
 
-	// Chroot is prepended to every path of the methods named after an op, and removed from the
-	// paths of events and answers. [Client.Send] and [Client.Do] have full paths. Default: none.
+	// Chroot is prepended to the paths passed to operation methods such as [Client.Get], and
+	// stripped from the paths in events and results. [Client.Send] and [Client.Do] use full paths.
+	// Default: none.
 	Chroot string
 
-	// SessionTimeout is asked of the server, which may answer another. Default: 10 s.
+	// SessionTimeout is the requested session timeout. The server may grant a different value.
+	// Default: 10 s.
 	SessionTimeout time.Duration
 
-	// ReadOnly accepts a server without a leader, which may have stale data.
+	// ReadOnly allows connecting to a server that has no leader and may serve stale data.
 	ReadOnly bool
 
-	// MaxInFlight is how many requests may be unanswered; Send waits while there are as many.
-	// Default: 1000, the default limit of servers (globalOutstandingLimit).
+	// MaxInFlight is the maximum number of unanswered requests. Send blocks at this limit. Default:
+	// 1000, which is the server's default globalOutstandingLimit.
 	MaxInFlight int
 
-	// MaxReply bounds a frame from the server, in bytes. Default: 64 MiB.
+	// MaxReply is the maximum size of a frame from the server, in bytes. Default: 64 MiB.
 	MaxReply int
 
-	// OnEvent is called for watches that fired and, with type [wire.EventNone], for changes of the
-	// connection: SyncConnected or ConnectedReadOnly, Disconnected, Expired, AuthFailed, and Closed
-	// after [Client.Close]. It must not block. Default: events are dropped.
+	// OnEvent is called for every watch event. It is also called, with type [wire.EventNone], when
+	// the connection state changes to SyncConnected, ConnectedReadOnly, Disconnected, Expired,
+	// AuthFailed or Closed. It must not block. Default: events are dropped.
 	OnEvent func(wire.WatcherEvent)
 
 	// Dial connects to a server. Default: TCP.
 	Dial func(ctx context.Context, network, address string) (net.Conn, error)
 
-	// Auth returns the scheme and the secret of an identity that each connection proves, "digest" and
-	// "user:password", or "". Default: none.
+	// Auth returns the credentials to send on every new connection, for example "digest" and
+	// "user:password". An empty scheme means no credentials. Default: none.
 	Auth func() (scheme, secret string)
 
-	// Log gets what an operator would want to know. The zero Logger is silent.
+	// Log receives connection diagnostics. The zero Logger is silent.
 	Log zerolog.Logger
 }
 
 func (c Config) withDefaults() (Config, error) {
 	if len(c.Servers) == 0 {
-		return c, errors.New("client: config names no server")
+		return c, errors.New("client: Config.Servers is empty")
 	}
 	if c.Chroot == "/" {
 		c.Chroot = ""

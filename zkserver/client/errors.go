@@ -7,32 +7,32 @@ import (
 	"github.com/mwqueue/mw/zkserver/wire"
 )
 
-// These errors end a client. Every later call returns the same one.
+// These errors stop the client. Every later call returns the same error.
 var (
 	ErrClosed         = errors.New("client: closed")
 	ErrSessionExpired = errors.New("client: session expired")
 	ErrAuthFailed     = errors.New("client: authentication failed")
 )
 
-// These errors answer one call. The client goes on.
+// These errors fail a single call. The client keeps running.
 var (
-	// ErrConnectionLost says that the connection ended before the reply came:
-	// whether the request was done is not known.
+	// ErrConnectionLost means that the connection was lost before the reply arrived. The request
+	// may or may not have been applied.
 	ErrConnectionLost = errors.New("client: connection lost")
 
-	// ErrNotConnected says that the context ended before there was a connection:
-	// the request was not sent. It comes wrapped with why the last attempt failed.
+	// ErrNotConnected means that the context was done before a connection was available, so the
+	// request was not sent. It is wrapped together with the error of the last connection attempt.
 	ErrNotConnected = errors.New("client: not connected")
 
-	// ErrNotFinished says that the context ended before the reply came: whether
-	// the request was done is not known.
+	// ErrNotFinished means that the context was done before the reply arrived. The request may or
+	// may not have been applied.
 	ErrNotFinished = errors.New("client: no reply in time")
 )
 
 // An Error is a reply whose code is not OK.
 type Error struct {
 	Op   wire.Op
-	Path string // as the caller gave it; "" when the request has none
+	Path string // path as passed by the caller; empty if the request has no path
 	Code wire.Code
 }
 
@@ -43,9 +43,9 @@ func (e *Error) Error() string {
 	return fmt.Sprintf("client: %v %s: %v", e.Op, e.Path, e.Code)
 }
 
-// CodeOf returns the code a server answered with, [wire.OK] for nil, and the code
-// that Apache's client gives the errors of this package. Anything else is a
-// [wire.SystemError].
+// CodeOf converts err to a ZooKeeper result code. It returns [wire.OK] for nil and the server's
+// code for an *[Error]. For this package's sentinel errors, it returns the code that Apache's
+// client would use. Any other error is a [wire.SystemError].
 func CodeOf(err error) wire.Code {
 	if err == nil {
 		return wire.OK

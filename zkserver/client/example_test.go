@@ -11,7 +11,7 @@ import (
 	"github.com/mwqueue/mw/zkserver/wire"
 )
 
-// A session: a znode is made, read with a watch, and changed.
+// This example creates a znode, reads it with a watch, and changes it.
 func Example() {
 	addr, stop := startServer()
 	defer stop()
@@ -59,7 +59,7 @@ func startServer() (addr string, stop func()) {
 	}
 	ctx, cancel := context.WithCancel(context.Background())
 	ended := make(chan error)
-	go func() { ended <- server.Run(ctx) }() // ends with cancel
+	go func() { ended <- server.Run(ctx) }() // stopped by cancel
 	return server.Addr().String(), func() {
 		cancel()
 		<-ended

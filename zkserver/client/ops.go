@@ -7,120 +7,122 @@ import (
 	"github.com/mwqueue/mw/zkserver/wire"
 )
 
-// The methods of this file are one op each. Paths are below the chroot. An answer
-// other than OK is an *[Error]; see [Client.Do] for the other errors.
+// Each exported method in this file performs one ZooKeeper operation. Paths are relative to the
+// chroot. A result code other than OK is returned as an *[Error]. See [Client.Do] for other errors.
 
-// on makes a request about one path.
-func (c *Client) on(ctx context.Context, op wire.Op, path string, request, reply wire.Record) error {
+// doPath calls Do and adds path to a resulting *[Error].
+func (c *Client) doPath(ctx context.Context, op wire.Op, path string, request, reply wire.Record) error {
 	_, err := c.Do(ctx, op, request, reply)
 	return withPath(err, path)
 }
 
-// Create creates a znode and returns its path, which for a sequential one has a
-// suffix. flags is one of wire.Flag…; containers and TTLs have methods of their own.
+// Create creates a znode and returns its path, including the suffix of a sequential znode. flags is
+// one of the wire.Flag constants. For containers and TTL znodes, use [Client.CreateContainer] and
+// [Client.CreateTTL].
 func (c *Client) Create(ctx context.Context, path string, data []byte, flags int32, acl []wire.ACL) (string, error) {
 	var r wire.CreateResponse
-	err := c.on(ctx, wire.OpCreate, path, &wire.CreateRequest{Path: c.whole(path), Data: data, ACL: acl, Flags: flags}, &r)
-	return c.shown(r.Path), err
+	err := c.doPath(ctx, wire.OpCreate, path, &wire.CreateRequest{Path: c.serverPath(path), Data: data, ACL: acl, Flags: flags}, &r)
+	return c.clientPath(r.Path), err
 }
 
-// Create2 is Create that returns the stat too.
+// Create2 is like Create, but also returns the new znode's stat.
 func (c *Client) Create2(ctx context.Context, path string, data []byte, flags int32, acl []wire.ACL) (string, wire.Stat, error) {
 	var r wire.Create2Response
-	err := c.on(ctx, wire.OpCreate2, path, &wire.CreateRequest{Path: c.whole(path), Data: data, ACL: acl, Flags: flags}, &r)
-	return c.shown(r.Path), r.Stat, err
+	err := c.doPath(ctx, wire.OpCreate2, path, &wire.CreateRequest{Path: c.serverPath(path), Data: data, ACL: acl, Flags: flags}, &r)
+	return c.clientPath(r.Path), r.Stat, err
 }
 
-// CreateContainer creates a znode that the server removes some time after its last child.
+// CreateContainer creates a container znode. The server deletes a container some time after its
+// last child is deleted.
 func (c *Client) CreateContainer(ctx context.Context, path string, data []byte, acl []wire.ACL) (string, wire.Stat, error) {
 	var r wire.Create2Response
-	q := wire.CreateRequest{Path: c.whole(path), Data: data, ACL: acl, Flags: wire.FlagContainer}
-	err := c.on(ctx, wire.OpCreateContainer, path, &q, &r)
-	return c.shown(r.Path), r.Stat, err
+	q := wire.CreateRequest{Path: c.serverPath(path), Data: data, ACL: acl, Flags: wire.FlagContainer}
+	err := c.doPath(ctx, wire.OpCreateContainer, path, &q, &r)
+	return c.clientPath(r.Path), r.Stat, err
 }
 
-// CreateTTL creates a znode that the server removes when it has had neither a child nor a write for ttl
-// milliseconds. flags is one of the two with TTL.
+// CreateTTL creates a znode that the server deletes once it has no children and has not been
+// modified for ttl milliseconds. flags must be [wire.FlagPersistentTTL] or
+// [wire.FlagPersistentSequentialTTL].
 func (c *Client) CreateTTL(ctx context.Context, path string, data []byte, flags int32, acl []wire.ACL, ttl int64) (string, wire.Stat, error) {
 	var r wire.Create2Response
-	q := wire.CreateTTLRequest{Path: c.whole(path), Data: data, ACL: acl, Flags: flags, TTL: ttl}
-	err := c.on(ctx, wire.OpCreateTTL, path, &q, &r)
-	return c.shown(r.Path), r.Stat, err
+	q := wire.CreateTTLRequest{Path: c.serverPath(path), Data: data, ACL: acl, Flags: flags, TTL: ttl}
+	err := c.doPath(ctx, wire.OpCreateTTL, path, &q, &r)
+	return c.clientPath(r.Path), r.Stat, err
 }
 
-// Delete removes a znode without children. version -1 is any.
+// Delete deletes a znode that has no children. Version -1 matches any version.
 func (c *Client) Delete(ctx context.Context, path string, version int32) error {
-	return c.on(ctx, wire.OpDelete, path, &wire.DeleteRequest{Path: c.whole(path), Version: version}, nil)
+	return c.doPath(ctx, wire.OpDelete, path, &wire.DeleteRequest{Path: c.serverPath(path), Version: version}, nil)
 }
 
-// Exists returns the stat of a znode. With watch, OnEvent is called once for its creation, deletion or
-// change, even if it does not exist now.
+// Exists returns a znode's stat. If watch is true, OnEvent is called once when the znode is
+// created, changed or deleted. The watch is set even if the znode does not exist.
 func (c *Client) Exists(ctx context.Context, path string, watch bool) (wire.Stat, error) {
 	var r wire.StatResponse
-	err := c.on(ctx, wire.OpExists, path, &wire.PathWatchRequest{Path: c.whole(path), Watch: watch}, &r)
+	err := c.doPath(ctx, wire.OpExists, path, &wire.PathWatchRequest{Path: c.serverPath(path), Watch: watch}, &r)
 	return r.Stat, err
 }
 
-// Get returns a znode's data, nil if it is null, and stat.
+// Get returns a znode's data and stat. Null data is returned as nil.
 func (c *Client) Get(ctx context.Context, path string, watch bool) ([]byte, wire.Stat, error) {
 	var r wire.GetDataResponse
-	err := c.on(ctx, wire.OpGetData, path, &wire.PathWatchRequest{Path: c.whole(path), Watch: watch}, &r)
+	err := c.doPath(ctx, wire.OpGetData, path, &wire.PathWatchRequest{Path: c.serverPath(path), Watch: watch}, &r)
 	return r.Data, r.Stat, err
 }
 
-// Set writes a znode's data. version -1 is any.
+// Set replaces a znode's data. Version -1 matches any version.
 func (c *Client) Set(ctx context.Context, path string, data []byte, version int32) (wire.Stat, error) {
 	var r wire.StatResponse
-	err := c.on(ctx, wire.OpSetData, path, &wire.SetDataRequest{Path: c.whole(path), Data: data, Version: version}, &r)
+	err := c.doPath(ctx, wire.OpSetData, path, &wire.SetDataRequest{Path: c.serverPath(path), Data: data, Version: version}, &r)
 	return r.Stat, err
 }
 
 // GetACL returns a znode's ACL.
 func (c *Client) GetACL(ctx context.Context, path string) ([]wire.ACL, wire.Stat, error) {
 	var r wire.GetACLResponse
-	err := c.on(ctx, wire.OpGetACL, path, &wire.PathRequest{Path: c.whole(path)}, &r)
+	err := c.doPath(ctx, wire.OpGetACL, path, &wire.PathRequest{Path: c.serverPath(path)}, &r)
 	return r.ACL, r.Stat, err
 }
 
-// SetACL replaces a znode's ACL. version is the ACL's, -1 for any.
+// SetACL replaces a znode's ACL. version is the expected ACL version, or -1 to match any.
 func (c *Client) SetACL(ctx context.Context, path string, acl []wire.ACL, version int32) (wire.Stat, error) {
 	var r wire.StatResponse
-	err := c.on(ctx, wire.OpSetACL, path, &wire.SetACLRequest{Path: c.whole(path), ACL: acl, Version: version}, &r)
+	err := c.doPath(ctx, wire.OpSetACL, path, &wire.SetACLRequest{Path: c.serverPath(path), ACL: acl, Version: version}, &r)
 	return r.Stat, err
 }
 
 // Children returns the names of a znode's children, in no order.
 func (c *Client) Children(ctx context.Context, path string, watch bool) ([]string, wire.Stat, error) {
 	var r wire.Children2Response
-	err := c.on(ctx, wire.OpGetChildren2, path, &wire.PathWatchRequest{Path: c.whole(path), Watch: watch}, &r)
+	err := c.doPath(ctx, wire.OpGetChildren2, path, &wire.PathWatchRequest{Path: c.serverPath(path), Watch: watch}, &r)
 	return r.Children, r.Stat, err
 }
 
 // AllChildrenNumber returns how many znodes there are below path.
 func (c *Client) AllChildrenNumber(ctx context.Context, path string) (int, error) {
 	var r wire.CountResponse
-	err := c.on(ctx, wire.OpGetAllChildrenNumber, path, &wire.PathRequest{Path: c.whole(path)}, &r)
+	err := c.doPath(ctx, wire.OpGetAllChildrenNumber, path, &wire.PathRequest{Path: c.serverPath(path)}, &r)
 	return int(r.Count), err
 }
 
-// Ephemerals returns the paths of this session's ephemeral znodes that begin with
-// prefix.
+// Ephemerals returns the paths of this session's ephemeral znodes that start with prefix.
 func (c *Client) Ephemerals(ctx context.Context, prefix string) ([]string, error) {
 	var r wire.ChildrenResponse
-	err := c.on(ctx, wire.OpGetEphemerals, prefix, &wire.PathRequest{Path: c.whole(prefix)}, &r)
+	err := c.doPath(ctx, wire.OpGetEphemerals, prefix, &wire.PathRequest{Path: c.serverPath(prefix)}, &r)
 	for i := range r.Children {
-		r.Children[i] = c.shown(r.Children[i])
+		r.Children[i] = c.clientPath(r.Children[i])
 	}
 	return r.Children, err
 }
 
-// Sync returns when the server has seen every write that was done before.
+// Sync waits until the connected server has applied every write that was committed before the call.
 func (c *Client) Sync(ctx context.Context, path string) error {
-	return c.on(ctx, wire.OpSync, path, &wire.PathRequest{Path: c.whole(path)}, new(wire.PathResponse))
+	return c.doPath(ctx, wire.OpSync, path, &wire.PathRequest{Path: c.serverPath(path)}, new(wire.PathResponse))
 }
 
-// Multi does all of ops or none. When one fails the error is an *[Error] with its op,
-// path and code, and every result is an error (see [wire.MultiResponse]).
+// Multi applies ops atomically. If an operation fails, Multi returns an *[Error] with that
+// operation's type, path and code, and every result is an error (see [wire.MultiResponse]).
 func (c *Client) Multi(ctx context.Context, ops ...wire.MultiOp) ([]wire.MultiResult, error) {
 	r, err := c.multi(ctx, wire.OpMulti, ops)
 	for i, res := range r {
@@ -131,7 +133,8 @@ func (c *Client) Multi(ctx context.Context, ops ...wire.MultiOp) ([]wire.MultiRe
 	return r, err
 }
 
-// MultiRead does several getData and getChildren; each has its own result.
+// MultiRead performs several getData and getChildren operations in one request. Each succeeds or
+// fails independently.
 func (c *Client) MultiRead(ctx context.Context, ops ...wire.MultiOp) ([]wire.MultiResult, error) {
 	return c.multi(ctx, wire.OpMultiRead, ops)
 }
@@ -139,7 +142,7 @@ func (c *Client) MultiRead(ctx context.Context, ops ...wire.MultiOp) ([]wire.Mul
 func (c *Client) multi(ctx context.Context, op wire.Op, ops []wire.MultiOp) ([]wire.MultiResult, error) {
 	q := wire.MultiRequest{Ops: make([]wire.MultiOp, len(ops))}
 	for i, o := range ops {
-		q.Ops[i] = wire.MultiOp{Op: o.Op, Request: c.wholeRecord(o.Request)}
+		q.Ops[i] = wire.MultiOp{Op: o.Op, Request: c.withChroot(o.Request)}
 	}
 	var r wire.MultiResponse
 	if _, err := c.Do(ctx, op, &q, &r); err != nil {
@@ -148,20 +151,20 @@ func (c *Client) multi(ctx context.Context, op wire.Op, ops []wire.MultiOp) ([]w
 	for _, res := range r.Results {
 		switch reply := res.Reply.(type) {
 		case *wire.CreateResponse:
-			reply.Path = c.shown(reply.Path)
+			reply.Path = c.clientPath(reply.Path)
 		case *wire.Create2Response:
-			reply.Path = c.shown(reply.Path)
+			reply.Path = c.clientPath(reply.Path)
 		}
 	}
 	return r.Results, nil
 }
 
-// AddAuth gives the connection an identity, and every later connection of the
-// session. A refusal ends the client with [ErrAuthFailed].
+// AddAuth authenticates the current connection and every later connection of the session. If the
+// server rejects the credentials, the client stops with [ErrAuthFailed].
 func (c *Client) AddAuth(ctx context.Context, scheme string, auth []byte) error {
 	_, err := c.Do(ctx, wire.OpAuth, &wire.AuthRequest{Scheme: scheme, Auth: bytes.Clone(auth)}, nil)
 	if CodeOf(err) == wire.AuthFailed {
-		select { // so that the next call finds the client at its end
+		select { // wait for the client to stop, so that the next call fails with the same error
 		case <-c.ended:
 		case <-ctx.Done():
 		}
@@ -177,27 +180,30 @@ func (c *Client) WhoAmI(ctx context.Context) ([]wire.ID, error) {
 	return r.IDs, err
 }
 
-// AddWatch sets a watch that stays when it fires: mode is one of wire.AddPersistent….
+// AddWatch sets a persistent watch, which stays registered after it fires. mode is
+// [wire.AddPersistent] or [wire.AddPersistentRecursive].
 func (c *Client) AddWatch(ctx context.Context, path string, mode int32) error {
-	return c.on(ctx, wire.OpAddWatch, path, &wire.AddWatchRequest{Path: c.whole(path), Mode: mode}, new(wire.ErrorResponse))
+	return c.doPath(ctx, wire.OpAddWatch, path, &wire.AddWatchRequest{Path: c.serverPath(path), Mode: mode}, new(wire.ErrorResponse))
 }
 
-// RemoveWatches removes the watches of a kind, one of wire.Watch…. OnEvent is called for each.
+// RemoveWatches removes the watches of the given kind, one of the wire.Watch constants. OnEvent is
+// called for each removed watch.
 func (c *Client) RemoveWatches(ctx context.Context, path string, kind int32) error {
-	return c.on(ctx, wire.OpRemoveWatches, path, &wire.RemoveWatchesRequest{Path: c.whole(path), Type: kind}, nil)
+	return c.doPath(ctx, wire.OpRemoveWatches, path, &wire.RemoveWatchesRequest{Path: c.serverPath(path), Type: kind}, nil)
 }
 
-// CheckWatches answers [wire.NoWatcher] when the server has no watch of that kind.
+// CheckWatches fails with code [wire.NoWatcher] if the server has no watch of the given kind on
+// path.
 func (c *Client) CheckWatches(ctx context.Context, path string, kind int32) error {
-	return c.on(ctx, wire.OpCheckWatches, path, &wire.RemoveWatchesRequest{Path: c.whole(path), Type: kind}, nil)
+	return c.doPath(ctx, wire.OpCheckWatches, path, &wire.RemoveWatchesRequest{Path: c.serverPath(path), Type: kind}, nil)
 }
 
-// Watching reports whether the client itself knows of a watch that RemoveWatches of
-// that kind would remove.
+// Watching reports whether the client has registered a watch of the given kind on path. It sends no
+// request.
 func (c *Client) Watching(path string, kind int32) bool {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	return c.watches.has(c.whole(path), kind)
+	return c.watches.has(c.serverPath(path), kind)
 }
 
 // Reconfig changes the members of the ensemble and returns the new configuration.
@@ -207,11 +213,30 @@ func (c *Client) Reconfig(ctx context.Context, q wire.ReconfigRequest) ([]byte, 
 	return r.Data, r.Stat, err
 }
 
-// ForgetWatches removes watches of a kind without a request, so that the next connection does not set
-// them again. OnEvent is called for each, possibly at the same time as by the read loop.
+// ForgetWatches removes watches of the given kind locally, so that they are not restored after a
+// reconnect. It calls OnEvent for each removed watch, possibly concurrently with the read loop.
 func (c *Client) ForgetWatches(path string, kind int32) {
 	c.mu.Lock()
-	gone := c.watches.remove(c.whole(path), kind)
+	removed := c.watches.remove(c.serverPath(path), kind)
 	c.mu.Unlock()
-	c.removed(c.whole(path), gone)
+	c.notifyRemoved(c.serverPath(path), removed)
+}
+
+// pathOf returns the path in a multi operation's request.
+func pathOf(r wire.Record) string {
+	switch r := r.(type) {
+	case *wire.CreateRequest:
+		return r.Path
+	case *wire.CreateTTLRequest:
+		return r.Path
+	case *wire.DeleteRequest:
+		return r.Path
+	case *wire.SetDataRequest:
+		return r.Path
+	case *wire.CheckRequest:
+		return r.Path
+	case *wire.PathWatchRequest:
+		return r.Path
+	}
+	return ""
 }

@@ -11,8 +11,7 @@ import (
 	"github.com/mwqueue/mw/zkserver/zktest"
 )
 
-// Every method that is an op, asked of a server.
-func TestEveryOpIsAnswered(t *testing.T) {
+func TestOperations(t *testing.T) {
 	c, _ := open(t)
 	ctx := t.Context()
 
@@ -63,7 +62,7 @@ func TestEveryOpIsAnswered(t *testing.T) {
 	must(t, c.Delete(ctx, "/app/s-0000000000", -1))
 	_, _, err = c.Reconfig(ctx, wire.ReconfigRequest{CurConfigID: -1})
 	if err == nil {
-		t.Error("reconfig of a standalone server was done")
+		t.Error("Reconfig succeeded on a standalone server")
 	}
 }
 
@@ -74,7 +73,7 @@ func wantOKOr(t *testing.T, err error, code wire.Code) {
 	}
 }
 
-func TestACLsFollowTheIdentity(t *testing.T) {
+func TestAuthACLUsesClientIdentity(t *testing.T) {
 	c, _ := open(t)
 	ctx := t.Context()
 	must(t, c.AddAuth(ctx, "digest", []byte("ann:secret")))
@@ -84,7 +83,7 @@ func TestACLsFollowTheIdentity(t *testing.T) {
 	got, _, err := c.GetACL(ctx, "/mine")
 	must(t, err)
 	if len(got) != 1 || got[0].Scheme != "digest" {
-		t.Errorf("acl = %+v, want one of digest", got)
+		t.Errorf("ACL = %+v, want one digest entry", got)
 	}
 	_, err = c.SetACL(ctx, "/mine", client.OpenACL, 0)
 	must(t, err)
@@ -113,7 +112,7 @@ func TestMultiIsAllOrNothing(t *testing.T) {
 	_, err = c.Multi(ctx, create("/c"), create("/a"))
 	e, ok := errors.AsType[*client.Error](err)
 	if !ok || *e != (client.Error{Op: wire.OpCreate, Path: "/a", Code: wire.NodeExists}) {
-		t.Errorf("multi = %v, want that /a exists", err)
+		t.Errorf("Multi = %v, want NodeExists for /a", err)
 	}
 	_, err = c.Exists(ctx, "/c", false)
 	wantCode(t, err, wire.NoNode)
@@ -131,17 +130,17 @@ func TestMultiIsAllOrNothing(t *testing.T) {
 	}
 }
 
-// A chroot is added to what is asked, multis included, and taken off answers and
-// events.
-func TestChrootIsInvisible(t *testing.T) {
+// The chroot is prepended to request paths, including those in a multi, and stripped from results
+// and events.
+func TestChrootIsTransparent(t *testing.T) {
 	s := zktest.NewServer(t)
 	outer := dial(t, client.Config{Servers: []string{s.Addr()}})
 	ctx := t.Context()
 	_, err := outer.Create(ctx, "/apps", nil, wire.FlagPersistent, client.OpenACL)
 	must(t, err)
 
-	h := new(heard)
-	c := dial(t, client.Config{Servers: []string{s.Addr()}, Chroot: "/apps", OnEvent: h.on})
+	h := new(eventRecorder)
+	c := dial(t, client.Config{Servers: []string{s.Addr()}, Chroot: "/apps", OnEvent: h.record})
 	_, _, err = c.Children(ctx, "/", true)
 	must(t, err)
 	path, err := c.Create(ctx, "/x", nil, wire.FlagEphemeral, client.OpenACL)
@@ -162,7 +161,7 @@ func TestChrootIsInvisible(t *testing.T) {
 	if must(t, err); !slices.Equal(names, []string{"x", "y"}) {
 		t.Errorf("children of the chroot = %q", names)
 	}
-	want := []wire.WatcherEvent{none(wire.StateSyncConnected), event(wire.EventChildrenChanged, "/")}
+	want := []wire.WatcherEvent{stateEvent(wire.StateSyncConnected), event(wire.EventChildrenChanged, "/")}
 	if diff := cmp.Diff(want, h.wait(t, 2)); diff != "" {
 		t.Errorf("events (-want +got):\n%s", diff)
 	}

@@ -7,36 +7,37 @@ import (
 	"math/rand/v2"
 	"time"
 
+	"github.com/mwqueue/mw/internal/ctxtime"
 	"github.com/mwqueue/mw/internal/socket"
 	"github.com/mwqueue/mw/zkserver/wire"
 )
 
-// After all servers were tried in vain there is a pause, which grows from the first to the
-// second.
+// The client backs off after it has tried every server without success. The backoff doubles from
+// minBackoff to maxBackoff.
 const (
-	minPause = 50 * time.Millisecond
-	maxPause = time.Second
+	minBackoff = 50 * time.Millisecond
+	maxBackoff = time.Second
 )
 
-// stayConnected connects again and again until the session is over or ctx ends.
+// stayConnected keeps reconnecting until the session ends or ctx is done.
 func (c *Client) stayConnected(ctx context.Context) error {
 	servers := append([]string(nil), c.cfg.Servers...)
 	rand.Shuffle(len(servers), func(i, j int) { servers[i], servers[j] = servers[j], servers[i] })
-	pause := minPause
+	backoff := minBackoff
 	for i := 0; ; i++ {
 		if i > 0 && i%len(servers) == 0 {
-			wait(ctx, pause/2+rand.N(pause/2))
-			pause = min(2*pause, maxPause)
+			_ = ctxtime.Sleep(ctx, backoff/2+rand.N(backoff/2)) // ctx is checked below
+			backoff = min(2*backoff, maxBackoff)
 		}
 		if ctx.Err() != nil {
 			return context.Cause(ctx)
 		}
-		l, err := c.attach(ctx, servers[i%len(servers)])
+		cn, err := c.connect(ctx, servers[i%len(servers)])
 		if err == nil {
 			since := time.Now()
-			err = c.serve(ctx, l)
-			if time.Since(since) > maxPause { // a shorter one counts as a failed attempt
-				pause, i = minPause, -1
+			err = c.serve(ctx, cn)
+			if time.Since(since) > maxBackoff { // a short-lived connection counts as a failed attempt
+				backoff, i = minBackoff, -1
 			}
 		}
 		switch {
@@ -49,16 +50,16 @@ func (c *Client) stayConnected(ctx context.Context) error {
 		case ctx.Err() != nil:
 			return context.Cause(ctx)
 		}
-		c.setLink(nil, err)
+		c.setConn(nil, err)
 		c.cfg.Log.Debug().Err(err).Str("addr", servers[max(i, 0)%len(servers)]).Msg("no connection")
 	}
 }
 
-// attach connects to one server and does the handshake. Each of the two may take a third of the
-// session timeout, so that there is time for another server.
-func (c *Client) attach(ctx context.Context, addr string) (*link, error) {
-	patience := c.cfg.SessionTimeout / 3
-	dialCtx, cancel := context.WithTimeout(ctx, patience)
+// connect dials one server and performs the handshake. Each step is limited to a third of the
+// session timeout, which leaves time to try another server.
+func (c *Client) connect(ctx context.Context, addr string) (*connection, error) {
+	timeout := c.cfg.SessionTimeout / 3
+	dialCtx, cancel := context.WithTimeout(ctx, timeout)
 	defer cancel()
 	nc, err := c.cfg.Dial(dialCtx, "tcp", addr)
 	if err != nil {
@@ -67,9 +68,9 @@ func (c *Client) attach(ctx context.Context, addr string) (*link, error) {
 	nc = socket.Quick(nc)
 	stop := context.AfterFunc(ctx, func() { nc.Close() })
 	defer stop()
-	l := newLink(c, nc)
-	nc.SetDeadline(time.Now().Add(patience))
-	answer, err := l.shakeHands()
+	cn := newConnection(c, nc)
+	nc.SetDeadline(time.Now().Add(timeout))
+	answer, err := cn.handshake()
 	if err != nil {
 		nc.Close()
 		return nil, fmt.Errorf("connect to %s: %w", addr, err)
@@ -81,45 +82,46 @@ func (c *Client) attach(ctx context.Context, addr string) (*link, error) {
 		ID: answer.SessionID, Password: answer.Password, Server: addr, ReadOnly: answer.ReadOnly,
 		Timeout: time.Duration(answer.TimeoutMillis) * time.Millisecond,
 	}
-	l.timeout = c.session.Timeout
+	cn.timeout = c.session.Timeout
 	if c.cfg.Auth != nil {
 		if scheme, secret := c.cfg.Auth(); scheme != "" {
-			l.append(wire.XidAuth, wire.OpAuth, &wire.AuthRequest{Scheme: scheme, Auth: []byte(secret)})
-			l.auths = append(l.auths, nil)
+			cn.append(wire.XidAuth, wire.OpAuth, &wire.AuthRequest{Scheme: scheme, Auth: []byte(secret)})
+			cn.auths = append(cn.auths, nil)
 		}
 	}
 	for i := range c.auths {
-		l.append(wire.XidAuth, wire.OpAuth, &c.auths[i])
-		l.auths = append(l.auths, nil)
+		cn.append(wire.XidAuth, wire.OpAuth, &c.auths[i])
+		cn.auths = append(cn.auths, nil)
 	}
-	for _, r := range c.watches.requests(c.zxid.Load()) {
-		l.append(wire.XidSetWatches, r.op, r.body)
+	for _, r := range c.watches.restoreRequests(c.zxid.Load()) {
+		cn.append(wire.XidSetWatches, r.op, r.body)
 	}
-	return l, nil
+	return cn, nil
 }
 
-// serve sends requests on l until it ends, and returns the cause.
-func (c *Client) serve(ctx context.Context, l *link) error {
+// serve uses cn for requests until the connection fails, and returns the cause.
+func (c *Client) serve(ctx context.Context, cn *connection) error {
 	state := wire.StateSyncConnected
 	if c.Session().ReadOnly {
 		state = wire.StateConnectedReadOnly
 	}
 	c.cfg.OnEvent(wire.WatcherEvent{Type: wire.EventNone, State: state})
-	c.setLink(l, nil)
-	err := l.run(ctx)
-	c.setLink(nil, err)
-	l.failAll(ErrConnectionLost)
+	c.setConn(cn, nil)
+	err := cn.run(ctx)
+	c.setConn(nil, err)
+	cn.failAll(ErrConnectionLost)
 	if !errors.Is(err, ErrAuthFailed) && !c.closeSent.Load() {
 		c.cfg.OnEvent(wire.WatcherEvent{Type: wire.EventNone, State: wire.StateDisconnected})
 	}
 	return err
 }
 
-func wait(ctx context.Context, d time.Duration) {
-	timer := time.NewTimer(d)
-	defer timer.Stop()
-	select {
-	case <-timer.C:
-	case <-ctx.Done():
+// rememberAuth stores credentials that the server has accepted, so that they are resent after a
+// reconnect.
+func (c *Client) rememberAuth(call *Call, code wire.Code) {
+	if r, ok := call.Request.(*wire.AuthRequest); ok && code == wire.OK {
+		c.mu.Lock()
+		c.auths = append(c.auths, *r)
+		c.mu.Unlock()
 	}
 }

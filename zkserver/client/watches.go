@@ -6,7 +6,7 @@ import (
 	"github.com/mwqueue/mw/zkserver/wire"
 )
 
-// watches are those of this session, by the server's paths. The client's mutex guards them.
+// watches holds a session's registered watches, keyed by full server path. Client.mu guards it.
 type watches struct{ data, exist, child, persistent, recursive map[string]struct{} }
 
 func newWatches() watches {
@@ -16,33 +16,33 @@ func newWatches() watches {
 	}
 }
 
-// A watchAsked is how a call changes the watches when it is answered.
-type watchAsked struct {
-	op   wire.Op // 0: nothing
+// A watchChange is the watch that a call adds or removes once the server has replied.
+type watchChange struct {
+	op   wire.Op // 0 if the call changes no watch
 	path string
-	kind int32 // mode of addWatch, type of removeWatches
+	kind int32 // mode for addWatch, watcher type for removeWatches
 }
 
-// watchOf returns the watchAsked of a call's request.
-func watchOf(call *Call) watchAsked {
+// watchChangeOf extracts the watch change from a call's request.
+func watchChangeOf(call *Call) watchChange {
 	switch r := call.Request.(type) {
 	case *wire.PathWatchRequest:
 		if r.Watch {
-			return watchAsked{op: call.Op, path: r.Path}
+			return watchChange{op: call.Op, path: r.Path}
 		}
 	case *wire.AddWatchRequest:
-		return watchAsked{op: call.Op, path: r.Path, kind: r.Mode}
+		return watchChange{op: call.Op, path: r.Path, kind: r.Mode}
 	case *wire.RemoveWatchesRequest:
 		if call.Op == wire.OpRemoveWatches {
-			return watchAsked{op: call.Op, path: r.Path, kind: r.Type}
+			return watchChange{op: call.Op, path: r.Path, kind: r.Type}
 		}
 	}
-	return watchAsked{}
+	return watchChange{}
 }
 
-// answered changes the watches after the server's answer to a call, and returns the kinds of watch that
-// it has removed.
-func (w *watches) answered(a watchAsked, code wire.Code) []wire.EventType {
+// apply performs a watch change, given the server's result code. It returns an event type for each
+// kind of watch that was removed.
+func (w *watches) apply(a watchChange, code wire.Code) []wire.EventType {
 	if a.op == wire.OpExists && code == wire.NoNode {
 		w.exist[a.path] = struct{}{}
 	}
@@ -87,7 +87,7 @@ func (w *watches) has(path string, kind int32) bool {
 }
 
 // remove removes the watches of a kind on a path, and returns an event type for each kind that existed.
-func (w *watches) remove(path string, kind int32) (gone []wire.EventType) {
+func (w *watches) remove(path string, kind int32) (removed []wire.EventType) {
 	drop := func(event wire.EventType, sets ...map[string]struct{}) {
 		found := false
 		for _, set := range sets {
@@ -96,7 +96,7 @@ func (w *watches) remove(path string, kind int32) (gone []wire.EventType) {
 			found = found || ok
 		}
 		if found {
-			gone = append(gone, event)
+			removed = append(removed, event)
 		}
 	}
 	if kind != wire.WatchData {
@@ -108,16 +108,16 @@ func (w *watches) remove(path string, kind int32) (gone []wire.EventType) {
 	if kind == wire.WatchAny {
 		drop(wire.EventPersistentWatchRemoved, w.persistent, w.recursive)
 	}
-	return gone
+	return removed
 }
 
-// fired removes the one-shot watches that e fires, and reports whether there was any watch for e.
-func (w *watches) fired(e wire.WatcherEvent) (heard bool) {
+// trigger removes the one-shot watches that e fires, and reports whether any watch matched e.
+func (w *watches) trigger(e wire.WatcherEvent) (matched bool) {
 	take := func(sets ...map[string]struct{}) {
 		for _, set := range sets {
 			_, ok := set[e.Path]
 			delete(set, e.Path)
-			heard = heard || ok
+			matched = matched || ok
 		}
 	}
 	switch e.Type {
@@ -130,11 +130,11 @@ func (w *watches) fired(e wire.WatcherEvent) (heard bool) {
 	default:
 		return true
 	}
-	return heard || w.persists(e.Path)
+	return matched || w.hasPersistent(e.Path)
 }
 
-// persists reports whether there is a watch of addWatch for path.
-func (w *watches) persists(path string) bool {
+// hasPersistent reports whether a persistent or recursive watch covers path.
+func (w *watches) hasPersistent(path string) bool {
 	if _, ok := w.persistent[path]; ok {
 		return true
 	}
@@ -155,20 +155,21 @@ func (w *watches) persists(path string) bool {
 	return false
 }
 
-// A resetRequest is one setWatches or setWatches2.
-type resetRequest struct {
+// A restoreRequest is one setWatches or setWatches2 request.
+type restoreRequest struct {
 	op   wire.Op
 	body wire.Record
 }
 
-// resetBytes bounds the paths of one setWatches, so that the frame stays far from
-// the server's limit. It is what Apache's client takes.
-const resetBytes = 128 << 10
+// maxRestoreBytes limits the total size of the paths in one setWatches request, to stay well below
+// the server's frame limit. Apache's client uses the same value.
+const maxRestoreBytes = 128 << 10
 
-// requests returns what tells a new connection of all watches: setWatches2 only
-// where it is needed, because servers before 3.6 do not know it.
-func (w *watches) requests(zxid int64) []resetRequest {
-	var all []resetRequest
+// restoreRequests returns the requests that register all watches on a new connection. It uses
+// setWatches2 only for persistent watches, because servers before 3.6 do not support that
+// operation.
+func (w *watches) restoreRequests(zxid int64) []restoreRequest {
+	var all []restoreRequest
 	chunk := &wire.SetWatches2Request{}
 	size := 0
 	flush := func() {
@@ -177,16 +178,16 @@ func (w *watches) requests(zxid int64) []resetRequest {
 		}
 		chunk.RelativeZxid = zxid
 		if len(chunk.Persistent)+len(chunk.PersistentRecursive) > 0 {
-			all = append(all, resetRequest{wire.OpSetWatches2, chunk})
+			all = append(all, restoreRequest{wire.OpSetWatches2, chunk})
 		} else {
-			all = append(all, resetRequest{wire.OpSetWatches, &chunk.SetWatchesRequest})
+			all = append(all, restoreRequest{wire.OpSetWatches, &chunk.SetWatchesRequest})
 		}
 		chunk, size = &wire.SetWatches2Request{}, 0
 	}
 	fill := func(set map[string]struct{}, list func() *[]string) {
 		for path := range set {
 			*list() = append(*list(), path)
-			if size += 4 + len(path); size >= resetBytes {
+			if size += 4 + len(path); size >= maxRestoreBytes {
 				flush()
 			}
 		}
@@ -198,4 +199,35 @@ func (w *watches) requests(zxid int64) []resetRequest {
 	fill(w.recursive, func() *[]string { return &chunk.PersistentRecursive })
 	flush()
 	return all
+}
+
+// updateWatches applies the watch change of an answered call. The read loop calls it before Done.
+func (c *Client) updateWatches(call *Call, code wire.Code) {
+	a := call.watch
+	if a.op == 0 {
+		return
+	}
+	c.mu.Lock()
+	removed := c.watches.apply(a, code)
+	c.mu.Unlock()
+	c.notifyRemoved(a.path, removed)
+}
+
+// notifyRemoved calls OnEvent for each type of removed watch, as Apache's client does.
+func (c *Client) notifyRemoved(path string, removed []wire.EventType) {
+	for _, t := range removed {
+		c.cfg.OnEvent(wire.WatcherEvent{Type: t, State: wire.StateSyncConnected, Path: c.clientPath(path)})
+	}
+}
+
+// dispatchEvent passes a watch event to OnEvent. It drops events that match no registered watch.
+func (c *Client) dispatchEvent(e wire.WatcherEvent) {
+	c.mu.Lock()
+	matched := c.watches.trigger(e)
+	c.mu.Unlock()
+	if !matched {
+		return
+	}
+	e.Path = c.clientPath(e.Path)
+	c.cfg.OnEvent(e)
 }

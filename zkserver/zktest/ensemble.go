@@ -13,16 +13,16 @@ import (
 	"github.com/mwqueue/mw/zkserver/wal/waltest"
 )
 
-// An Ensemble is several coordination servers in the test's process that form one service. Each is
-// a [Server] that can be stopped and restarted. Only the goroutine of the test may call its methods.
+// An Ensemble is a replicated group of servers in the test process. Each member is a [Server] that
+// can be stopped and restarted. Its methods must be called from the test's goroutine.
 type Ensemble struct {
 	t       testing.TB
 	servers []*Server
 }
 
-// NewEnsemble starts n servers that form one service, and stops them when the test ends. Options are
-// those of [NewServer] and are applied to each server. It does not wait for a leader: clients do, and
-// so does [Ensemble.Leader].
+// NewEnsemble starts an ensemble of n servers and stops it when the test ends. The options are the
+// same as for [NewServer], and apply to each server. NewEnsemble does not wait for a leader to be
+// elected. Use [Ensemble.Leader] for that, or just connect a client.
 func NewEnsemble(t testing.TB, n int, options ...func(*zkserver.Config)) *Ensemble {
 	t.Helper()
 	e := &Ensemble{t: t}
@@ -30,7 +30,7 @@ func NewEnsemble(t testing.TB, n int, options ...func(*zkserver.Config)) *Ensemb
 	for i := range n {
 		s := newServer(t, options)
 		if d, ok := s.cfg.FS.(*waltest.Disk); ok && i > 0 && d == e.servers[0].cfg.FS {
-			t.Fatal("zktest: start ensemble: all servers have the same disk: the option must make one at each call")
+			t.Fatal("zktest: start ensemble: the servers share one disk; the option must create a new disk on each call")
 		}
 		s.openPeers(i + 1)
 		members = append(members, zkserver.Member{Number: i + 1, Address: s.peers.Addr().String()})
@@ -44,7 +44,7 @@ func NewEnsemble(t testing.TB, n int, options ...func(*zkserver.Config)) *Ensemb
 	return e
 }
 
-// openPeers listens for the other members.
+// openPeers opens the listener for connections from other members.
 func (s *Server) openPeers(number int) {
 	s.t.Helper()
 	if s.Listener() != nil {
@@ -61,7 +61,8 @@ func (s *Server) openPeers(number int) {
 	s.peers = p
 }
 
-// dialPeer connects one member to another. After a reconfig that may be none of the servers.
+// dialPeer connects one member to another. After a reconfig, the target may not be one of e's
+// servers.
 func (e *Ensemble) dialPeer(ctx context.Context, to zkserver.Member) (net.Conn, error) {
 	if _, bubble := e.servers[0].peers.(*Listener); bubble {
 		for _, s := range e.servers {
@@ -75,10 +76,10 @@ func (e *Ensemble) dialPeer(ctx context.Context, to zkserver.Member) (net.Conn, 
 	return d.DialContext(ctx, "tcp", to.Address)
 }
 
-// Servers returns the servers: the first is member 1.
+// Servers returns the servers in order of their member numbers, which start at 1.
 func (e *Ensemble) Servers() []*Server { return e.servers }
 
-// Addrs returns where the servers listen for clients, each as "host:port".
+// Addrs returns the servers' client addresses as "host:port".
 func (e *Ensemble) Addrs() []string {
 	var addrs []string
 	for _, s := range e.servers {
@@ -90,25 +91,26 @@ func (e *Ensemble) Addrs() []string {
 // Addr returns the connection string: the addresses, separated by commas.
 func (e *Ensemble) Addr() string { return strings.Join(e.Addrs(), ",") }
 
-// leaderTime bounds the wait for a leader, which takes a second or less unless the machine is very
-// busy.
-const leaderTime = time.Minute
+// leaderTimeout limits the wait for a leader. An election takes at most a second unless the machine
+// is very busy.
+const leaderTimeout = time.Minute
 
-// Leader waits until one of the running servers leads and all others follow it, and returns it. It
+// Leader waits until all running servers are serving under one leader, and returns that leader. It
 // fails the test after a minute.
 func (e *Ensemble) Leader() *Server {
 	e.t.Helper()
-	for end := time.Now().Add(leaderTime); ; <-time.After(5 * time.Millisecond) {
+	for end := time.Now().Add(leaderTimeout); ; <-time.After(5 * time.Millisecond) {
 		if s := e.leader(); s != nil {
 			return s
 		}
 		if time.Now().After(end) {
-			e.t.Fatalf("zktest: no leader within %v: %s", leaderTime, e.modes())
+			e.t.Fatalf("zktest: no leader within %v: %s", leaderTimeout, e.modes())
 		}
 	}
 }
 
-// leader is the one that all running servers agree on, or nil.
+// leader returns the leader if all running servers are serving and exactly one leads. Otherwise it
+// returns nil.
 func (e *Ensemble) leader() (leader *Server) {
 	for _, s := range e.servers {
 		if s.run == nil {
@@ -118,7 +120,7 @@ func (e *Ensemble) leader() (leader *Server) {
 		case !r.Serving:
 			return nil
 		case r.Mode == "leader" && leader != nil:
-			return nil // one of them does not know yet
+			return nil // a deposed leader has not stepped down yet
 		case r.Mode == "leader":
 			leader = s
 		}

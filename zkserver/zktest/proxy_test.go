@@ -18,7 +18,7 @@ import (
 
 func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
 
-// echo answers every byte with the same byte until ln closes.
+// echo runs an echo server on ln until the test ends.
 func echo(t *testing.T, ln net.Listener) {
 	go func() {
 		for {
@@ -35,7 +35,7 @@ func echo(t *testing.T, ln net.Listener) {
 	t.Cleanup(func() { ln.Close() })
 }
 
-// inBubble runs f with a proxy in front of an echo, all in memory.
+// inBubble runs f in a synctest bubble, with an in-memory proxy in front of an echo server.
 func inBubble(t *testing.T, f func(t *testing.T, p *zktest.Proxy, dial func() net.Conn)) {
 	synctest.Test(t, func(t *testing.T) {
 		front, back := zktest.NewListener(), zktest.NewListener()
@@ -52,8 +52,8 @@ func inBubble(t *testing.T, f func(t *testing.T, p *zktest.Proxy, dial func() ne
 	})
 }
 
-// expect reads from c and wants exactly want, then nothing more for an hour,
-// or, if end, the end of the connection.
+// expect checks that c delivers exactly want. After that, c must be closed if end is true, and must
+// otherwise stay silent for an hour.
 func expect(t *testing.T, c net.Conn, want string, end bool) {
 	t.Helper()
 	c.SetReadDeadline(time.Now().Add(time.Hour))
@@ -65,7 +65,7 @@ func expect(t *testing.T, c net.Conn, want string, end bool) {
 	}
 	var timeout net.Error
 	if silent := errors.As(err, &timeout) && timeout.Timeout(); silent == end {
-		t.Errorf("after %q: %v, want the end: %v", got.String(), err, end)
+		t.Errorf("after %q: got %v, want closed = %v", got.String(), err, end)
 	}
 }
 
@@ -96,7 +96,7 @@ func TestSilenceHoldsBytesBack(t *testing.T) {
 
 		p.SetMode(zktest.Silence)
 		send(old, "b")
-		fresh := dial() // accepted all the same
+		fresh := dial() // still accepted
 		send(fresh, "c")
 		expect(t, old, "", false)
 		expect(t, fresh, "", false)
@@ -107,7 +107,7 @@ func TestSilenceHoldsBytesBack(t *testing.T) {
 	})
 }
 
-func TestRefuseLeavesOldConnections(t *testing.T) {
+func TestRefuseKeepsExistingConnections(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		front, back := zktest.NewListener(), zktest.NewListener()
 		echo(t, back)
@@ -133,7 +133,7 @@ func TestRefuseLeavesOldConnections(t *testing.T) {
 	})
 }
 
-func TestDropRepliesEndsTheConnectionThatLostOne(t *testing.T) {
+func TestDropRepliesClosesAffectedConnections(t *testing.T) {
 	inBubble(t, func(t *testing.T, p *zktest.Proxy, dial func() net.Conn) {
 		victim, idle := dial(), dial()
 		p.SetMode(zktest.DropReplies)
@@ -172,7 +172,7 @@ func TestCutAfterCountsBytes(t *testing.T) {
 				c := dial()
 				send(c, text)
 				switch {
-				case n == len(text): // the cut waits for the next byte
+				case n == len(text): // only the next byte triggers the cut
 					expect(t, c, text, false)
 					send(c, "x")
 					expect(t, c, "", true)
@@ -181,7 +181,7 @@ func TestCutAfterCountsBytes(t *testing.T) {
 				default: // the echo of the request's first part may be cut off
 					expectEnd(t, c)
 				}
-				c = dial() // once only
+				c = dial() // CutAfter triggers only once
 				send(c, text)
 				expect(t, c, text, false)
 			})
@@ -193,7 +193,7 @@ func expectEnd(t *testing.T, c net.Conn) {
 	t.Helper()
 	c.SetReadDeadline(time.Now().Add(time.Hour))
 	if _, err := io.Copy(io.Discard, c); err != nil && errors.Is(err, os.ErrDeadlineExceeded) {
-		t.Errorf("the connection goes on")
+		t.Errorf("the connection is still open")
 	}
 }
 
@@ -207,7 +207,7 @@ func TestDelayHoldsEachChunk(t *testing.T) {
 			t.Fatal(err)
 		}
 		if took := time.Since(start); took != 2*time.Second {
-			t.Errorf("there and back took %v, want 2s", took)
+			t.Errorf("round trip took %v, want 2s", took)
 		}
 	})
 }
@@ -240,7 +240,7 @@ func TestDelaysAreTheSameForTheSameSeed(t *testing.T) {
 	}
 }
 
-// TestProxyOverTCP does on sockets what the bubbles above cannot show.
+// TestProxyOverTCP covers real sockets, which synctest bubbles cannot use.
 func TestProxyOverTCP(t *testing.T) {
 	ln, err := net.Listen("tcp", "127.0.0.1:0")
 	if err != nil {
@@ -277,8 +277,8 @@ func TestProxyOverTCP(t *testing.T) {
 	defer c.Close()
 	p.Cut()
 	p.SetMode(zktest.Silence)
-	p.Close() // with a connection held back
+	p.Close() // must return even though a connection is being held back
 	if _, err := net.Dial("tcp", p.Addr()); err == nil {
-		t.Error("dial after Close went through")
+		t.Error("dial succeeded after Close")
 	}
 }

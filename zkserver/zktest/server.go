@@ -3,6 +3,7 @@ package zktest
 import (
 	"context"
 	"net"
+	"sync"
 	"sync/atomic"
 	"testing"
 
@@ -10,30 +11,30 @@ import (
 	"github.com/mwqueue/mw/zkserver/wal/waltest"
 )
 
-// A Server is a coordination server in the test's process, on a free port of the loopback or in memory.
-// Only the goroutine of the test may call its methods.
+// A Server is a coordination server in the test process. It listens on a free loopback port or in
+// memory. Its methods must be called from the test's goroutine.
 type Server struct {
 	t   testing.TB
 	cfg zkserver.Config
 	ln  endpoint
 	run *run // nil while stopped
 
-	peers endpoint // for the other members of an [Ensemble]; nil for none
+	peers endpoint // listener for other [Ensemble] members; nil if standalone
 }
 
-// A run lasts from a start of the server to its stop.
+// A run holds the state of a Server from one start to the next stop.
 type run struct {
 	server   *zkserver.Server
-	conns    *tracker
-	peers    *tracker           // nil for none
-	stopping atomic.Bool        // errors of the server are expected
-	cancel   context.CancelFunc // ends the server's context
+	conns    *trackingListener
+	peers    *trackingListener  // nil if standalone
+	stopping atomic.Bool        // suppresses errors from the server during a stop
+	cancel   context.CancelFunc // stops the server
 	done     chan struct{}      // closed when the server's Run has returned
 }
 
-// NewServer starts a server with a temporary directory, and stops it when the test ends. Each option may
-// change its configuration first: [InMemory] and [OnDisk] are options, and so is any such function of the
-// test.
+// NewServer starts a server with a temporary data directory, and stops it when the test ends.
+// Options modify the configuration before the start. Use [InMemory], [OnDisk] or your own
+// functions.
 func NewServer(t testing.TB, options ...func(*zkserver.Config)) *Server {
 	t.Helper()
 	s := newServer(t, options)
@@ -68,8 +69,8 @@ func newServer(t testing.TB, options []func(*zkserver.Config)) *Server {
 	return s
 }
 
-// InMemory is an option for synctest bubbles: the server listens on a [Listener] and, unless another
-// option sets a disk, keeps its data in memory.
+// InMemory is an option for synctest bubbles. It makes the server listen on a [Listener] and keep
+// its data on a simulated disk, unless another option sets a disk.
 func InMemory(cfg *zkserver.Config) {
 	cfg.Listener = NewListener()
 	if cfg.FS == nil {
@@ -77,21 +78,22 @@ func InMemory(cfg *zkserver.Config) {
 	}
 }
 
-// OnDisk returns an option that keeps the server's data on d, which the test can let fail. It allows
-// [Server.PowerCut].
+// OnDisk returns an option that stores the server's data on the simulated disk d, so that the test
+// can inject disk faults and call [Server.PowerCut].
 func OnDisk(d *waltest.Disk) func(*zkserver.Config) {
 	return func(cfg *zkserver.Config) {
 		cfg.FS, cfg.Dir = d, "/data"
 		if cfg.SegmentBytes == 0 {
-			cfg.SegmentBytes = 1 << 20 // two are allocated, here in memory
+			cfg.SegmentBytes = 1 << 20 // keep it small: the log preallocates two segments, which are held in memory
 		}
 	}
 }
 
-// Addr returns where the server listens, as "host:port". A restart does not change it.
+// Addr returns the server's client address as "host:port". The address stays the same across
+// restarts.
 func (s *Server) Addr() string { return s.ln.Addr().String() }
 
-// Listener returns the listener of a server that is [InMemory], and nil for one on a TCP port.
+// Listener returns the listener of an [InMemory] server. It returns nil if the server uses TCP.
 func (s *Server) Listener() *Listener {
 	l, _ := s.ln.(*Listener)
 	return l
@@ -100,7 +102,7 @@ func (s *Server) Listener() *Listener {
 // Dir returns the server's data directory.
 func (s *Server) Dir() string { return s.cfg.Dir }
 
-// Dial connects to the server, whatever the address says.
+// Dial connects to the server and ignores the address argument.
 func (s *Server) Dial(ctx context.Context, network, address string) (net.Conn, error) {
 	if l := s.Listener(); l != nil {
 		return l.Dial(ctx, network, address)
@@ -109,24 +111,25 @@ func (s *Server) Dial(ctx context.Context, network, address string) (net.Conn, e
 	return d.DialContext(ctx, "tcp", s.Addr())
 }
 
-// Stop stops the server as abruptly as a part of a process can be. It closes the connections first, so
-// that no client gets a notice. A disk in memory then accepts no byte more, as after kill -9; on a real one
-// the server may finish what it was writing. From then on connections are refused.
+// Stop simulates a crash, as closely as is possible within a process. It closes all connections
+// first, so that clients get no notice. A simulated disk stops accepting writes immediately, as
+// after kill -9. On a real disk, a write in progress may complete. New connections are refused
+// until Restart.
 //
-// Stop does nothing if the server is stopped.
+// Stop does nothing if the server is already stopped.
 func (s *Server) Stop() {
 	s.t.Helper()
-	s.end((*waltest.Disk).Kill)
+	s.stop((*waltest.Disk).Kill)
 }
 
-// PowerCut is Stop, but the disk also loses what was not synced. The server must have been created with
-// [OnDisk] or [InMemory].
+// PowerCut is like Stop, but the disk also loses all unsynced data. The server must have been
+// created with [OnDisk] or [InMemory].
 func (s *Server) PowerCut() {
 	s.t.Helper()
 	if _, ok := s.cfg.FS.(*waltest.Disk); !ok {
 		s.t.Fatal("zktest: cut the power: the server is not on a waltest.Disk")
 	}
-	s.end((*waltest.Disk).PowerCut)
+	s.stop((*waltest.Disk).PowerCut)
 }
 
 // Restart stops the server if it is running, and starts it with the same data and address.
@@ -146,11 +149,11 @@ func (s *Server) Restart() {
 
 func (s *Server) start() {
 	s.t.Helper()
-	r := &run{conns: newTracker(s.ln), done: make(chan struct{})}
+	r := &run{conns: newTrackingListener(s.ln), done: make(chan struct{})}
 	cfg := s.cfg
 	cfg.Listener = r.conns
 	if s.peers != nil {
-		r.peers = newTracker(s.peers)
+		r.peers = newTrackingListener(s.peers)
 		cfg.Ensemble.Listener = r.peers
 	}
 	server, err := zkserver.Open(cfg)
@@ -160,7 +163,7 @@ func (s *Server) start() {
 	r.server = server
 	ctx, cancel := context.WithCancel(context.Background())
 	r.cancel = cancel
-	go func() { // ends with cancel
+	go func() { // stopped by cancel
 		defer close(r.done)
 		if err := server.Run(ctx); err != nil && !r.stopping.Load() {
 			s.t.Errorf("zktest: server: %v", err)
@@ -169,8 +172,9 @@ func (s *Server) start() {
 	s.run = r
 }
 
-// end ends the run. after returns the disk for the next one.
-func (s *Server) end(after func(*waltest.Disk) *waltest.Disk) {
+// stop ends the current run. If the disk is simulated, crash is applied to it and returns the disk
+// for the next run.
+func (s *Server) stop(crash func(*waltest.Disk) *waltest.Disk) {
 	if s.run == nil {
 		return
 	}
@@ -180,9 +184,73 @@ func (s *Server) end(after func(*waltest.Disk) *waltest.Disk) {
 		s.run.peers.cut()
 	}
 	if d, ok := s.cfg.FS.(*waltest.Disk); ok {
-		s.cfg.FS = after(d)
+		s.cfg.FS = crash(d)
 	}
 	s.run.cancel()
 	<-s.run.done
 	s.run = nil
+}
+
+// A trackingListener is a listener that can close all connections that it has accepted. It closes
+// the underlying listener only once, so that a late Close by a stopped server does not affect the
+// restarted server.
+type trackingListener struct {
+	net.Listener
+
+	closing sync.Once
+	err     error // result of closing the underlying listener
+
+	mu    sync.Mutex // protects the fields below
+	conns map[*trackedConn]struct{}
+	isCut bool
+}
+
+func newTrackingListener(ln net.Listener) *trackingListener {
+	return &trackingListener{Listener: ln, conns: map[*trackedConn]struct{}{}}
+}
+
+func (t *trackingListener) Accept() (net.Conn, error) {
+	nc, err := t.Listener.Accept()
+	if err != nil {
+		return nil, err
+	}
+	c := &trackedConn{Conn: nc, t: t}
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	if t.isCut {
+		nc.Close()
+		return nil, net.ErrClosed
+	}
+	t.conns[c] = struct{}{}
+	return c, nil
+}
+
+func (t *trackingListener) Close() error {
+	t.closing.Do(func() { t.err = t.Listener.Close() })
+	return t.err
+}
+
+// cut closes the listener and every connection.
+func (t *trackingListener) cut() {
+	t.Close()
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	t.isCut = true
+	for c := range t.conns {
+		c.Conn.Close()
+	}
+	clear(t.conns)
+}
+
+// A trackedConn removes itself from its trackingListener when it is closed.
+type trackedConn struct {
+	net.Conn
+	t *trackingListener
+}
+
+func (c *trackedConn) Close() error {
+	c.t.mu.Lock()
+	delete(c.t.conns, c)
+	c.t.mu.Unlock()
+	return c.Conn.Close()
 }

@@ -12,8 +12,7 @@ import (
 	"github.com/mwqueue/mw/zkserver/zktest"
 )
 
-// connect opens a session of the go-zookeeper client through dial, and closes it
-// with the test.
+// connect opens a go-zookeeper session through dial, and closes it when the test ends.
 func connect(t *testing.T, addr string, dial zk.Dialer, timeout time.Duration) (*zk.Conn, <-chan zk.Event) {
 	t.Helper()
 	conn, events, err := zk.Connect([]string{addr}, timeout, zk.WithDialer(dial), zk.WithLogInfo(false), zk.WithLogger(silent{}))
@@ -44,8 +43,8 @@ func waitState(t *testing.T, events <-chan zk.Event, want zk.State) {
 	}
 }
 
-// TestServerKeepsWhatItAcknowledged over a restart, on the same address.
-func TestServerKeepsWhatItAcknowledged(t *testing.T) {
+// Acknowledged writes and the address survive a restart.
+func TestRestartKeepsAcknowledgedWrites(t *testing.T) {
 	server := zktest.NewServer(t)
 	addr := server.Addr()
 	conn, events := connect(t, addr, net.DialTimeout, 10*time.Second)
@@ -54,7 +53,7 @@ func TestServerKeepsWhatItAcknowledged(t *testing.T) {
 	}
 	server.Stop()
 	waitState(t, events, zk.StateDisconnected)
-	server.Stop() // does nothing
+	server.Stop() // a second Stop does nothing
 
 	server.Restart()
 	waitState(t, events, zk.StateHasSession)
@@ -67,9 +66,9 @@ func TestServerKeepsWhatItAcknowledged(t *testing.T) {
 	}
 }
 
-// TestClientRunsInABubble: the go-zookeeper client and the server live in one
-// synctest bubble, where an idle hour takes no time.
-func TestClientRunsInABubble(t *testing.T) {
+// The go-zookeeper client and the server can share a synctest bubble, where an idle hour takes no
+// real time.
+func TestClientRunsInSynctest(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		server := zktest.NewServer(t, zktest.InMemory)
 		listener := server.Listener()
@@ -78,16 +77,16 @@ func TestClientRunsInABubble(t *testing.T) {
 			t.Fatal(err)
 		}
 		id := conn.SessionID()
-		time.Sleep(time.Hour) // pings
+		time.Sleep(time.Hour) // pings keep the session alive
 		if exists, _, err := conn.Exists("/alive"); err != nil || !exists || conn.SessionID() != id {
 			t.Errorf("after an hour: exists %v, %v, session %x, was %x", exists, err, conn.SessionID(), id)
 		}
 	})
 }
 
-// TestSilentClientExpiresInABubble: what a session owned is gone after its
-// timeout, and another client hears of it.
-func TestSilentClientExpiresInABubble(t *testing.T) {
+// A silent session's ephemeral znodes are deleted after its timeout, and another client's watch
+// fires.
+func TestSilentClientExpires(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		const timeout = 10 * time.Second
 		server := zktest.NewServer(t, zktest.InMemory)
@@ -107,8 +106,7 @@ func TestSilentClientExpiresInABubble(t *testing.T) {
 		if e := <-gone; e.Type != zk.EventNodeDeleted {
 			t.Errorf("event %v, want deleted", e.Type)
 		}
-		// The last the server heard may have been up to a third of the
-		// timeout before.
+		// The last ping may have arrived up to a third of the timeout before the silence began.
 		if took := time.Since(start); took < timeout/2 || took > timeout+500*time.Millisecond {
 			t.Errorf("expired after %v of silence, want %v at most", took, timeout)
 		}
@@ -116,8 +114,7 @@ func TestSilentClientExpiresInABubble(t *testing.T) {
 	})
 }
 
-// TestPowerCutKeepsWhatWasAcknowledged: what a client was told is on the disk.
-func TestPowerCutKeepsWhatWasAcknowledged(t *testing.T) {
+func TestPowerCutKeepsAcknowledgedWrites(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		server := zktest.NewServer(t, zktest.InMemory)
 		conn, events := connect(t, server.Addr(), server.Listener().DialTimeout, 10*time.Second)
@@ -131,19 +128,19 @@ func TestPowerCutKeepsWhatWasAcknowledged(t *testing.T) {
 			waitState(t, events, zk.StateHasSession)
 		}
 		names, _, err := conn.Children("/")
-		if err != nil || len(names) != 4 { // and /zookeeper
+		if err != nil || len(names) != 4 { // includes /zookeeper
 			t.Errorf("after three power cuts: %v, %v; want three names and zookeeper", names, err)
 		}
 	})
 }
 
-// TestStoppedServerRefuses connections until it is started again.
+// A stopped server refuses connections until it is restarted.
 func TestStoppedServerRefuses(t *testing.T) {
 	server := zktest.NewServer(t)
 	server.Stop()
 	if c, err := server.Dial(t.Context(), "", ""); err == nil {
 		c.Close()
-		t.Error("dial went through")
+		t.Error("dial succeeded on a stopped server")
 	} else if !errors.As(err, new(*net.OpError)) {
 		t.Errorf("dial: %v, want a refusal", err)
 	}

@@ -14,9 +14,10 @@ import (
 	"github.com/mwqueue/mw/zkserver/wire"
 )
 
-// replying returns a link over TCP whose loops do not run, after a reply whose Done has queued a request. The
-// function closes it, and returns what the server has got.
-func replying(t *testing.T) (*link, func() []byte) {
+// connWithQueuedRequest returns a TCP connection whose loops are not running. It has just delivered
+// a reply whose Done callback queued another request. The returned function closes the connection
+// and returns the bytes that the server side received.
+func connWithQueuedRequest(t *testing.T) (*connection, func() []byte) {
 	t.Helper()
 	check := func(err error) {
 		t.Helper()
@@ -35,22 +36,22 @@ func replying(t *testing.T) (*link, func() []byte) {
 	t.Cleanup(func() { _ = far.Close() })
 	c, err := New(Config{Servers: []string{"a:1"}})
 	check(err)
-	l := newLink(c, socket.Quick(near))
-	l.timeout = time.Minute
-	c.link.Store(l)
+	cn := newConnection(c, socket.Quick(near))
+	cn.timeout = time.Minute
+	c.conn.Store(cn)
 
 	call := &Call{Op: wire.OpSync, Request: &wire.PathRequest{Path: "/"}, Done: func(call *Call) { c.TrySend(call) }}
 	check(c.Send(t.Context(), call))
-	<-l.wake
-	l.beginWrite(nil, false)
-	l.endWrite()
-	l.beginWrite(nil, true) // a tick: nothing was written since
+	<-cn.wake
+	cn.beginWrite(nil, false)
+	cn.endWrite()
+	cn.beginWrite(nil, true) // simulate a tick, which resets the wrote flag
 	reply := wire.ReplyHeader{Xid: call.xid}
-	check(l.receive(reply.Append(nil)))
-	if len(l.out) == 0 || len(l.wake) > 0 {
-		t.Fatalf("%d bytes are queued, with %d wake-ups", len(l.out), len(l.wake))
+	check(cn.receive(reply.Append(nil)))
+	if len(cn.out) == 0 || len(cn.wake) > 0 {
+		t.Fatalf("%d bytes are queued, with %d wake-ups", len(cn.out), len(cn.wake))
 	}
-	return l, func() []byte {
+	return cn, func() []byte {
 		check(near.Close())
 		got, err := io.ReadAll(far)
 		check(err)
@@ -59,48 +60,48 @@ func replying(t *testing.T) (*link, func() []byte) {
 }
 
 func TestReadLoopWritesBeforeItReadsAgain(t *testing.T) {
-	l, arrived := replying(t)
-	want := bytes.Clone(l.out)
-	_, _ = deadlineReader{l}.Read(nil)
-	if got := arrived(); !bytes.Equal(got, want) || len(l.wake) > 0 {
-		t.Errorf("the server has %x, with %d wake-ups; want %x and none", got, len(l.wake), want)
+	cn, arrived := connWithQueuedRequest(t)
+	want := bytes.Clone(cn.out)
+	_, _ = deadlineReader{cn}.Read(nil)
+	if got := arrived(); !bytes.Equal(got, want) || len(cn.wake) > 0 {
+		t.Errorf("server received %x with %d wake-ups, want %x and none", got, len(cn.wake), want)
 	}
-	if out := l.beginWrite(nil, true); len(out) > 0 {
+	if out := cn.beginWrite(nil, true); len(out) > 0 {
 		t.Errorf("the next tick writes %x, want no ping", out)
 	}
-	if out := l.beginWrite(nil, true); len(out) == 0 {
+	if out := cn.beginWrite(nil, true); len(out) == 0 {
 		t.Error("no ping after two ticks without a write")
 	}
 }
 
 func TestReadLoopDoesNotOvertakeTheWriteLoop(t *testing.T) {
-	l, arrived := replying(t)
-	l.writing = true
-	l.flush()
-	if got := arrived(); len(got) > 0 || len(l.out) == 0 || len(l.wake) == 0 {
-		t.Errorf("the server has %x, %d bytes wait, with %d wake-ups", got, len(l.out), len(l.wake))
+	cn, arrived := connWithQueuedRequest(t)
+	cn.writing = true
+	cn.flush()
+	if got := arrived(); len(got) > 0 || len(cn.out) == 0 || len(cn.wake) == 0 {
+		t.Errorf("server received %x with %d bytes queued and %d wake-ups, want the write left to writeLoop", got, len(cn.out), len(cn.wake))
 	}
 }
 
-func TestSilenceIsCountedFromTheLastRead(t *testing.T) {
+func TestReadDeadlineFollowsLastRead(t *testing.T) {
 	const timeout = 30 * time.Second
 	for _, pause := range []time.Duration{0, time.Microsecond, time.Millisecond, timeout / 100, timeout / 50, timeout / 2} {
 		synctest.Test(t, func(t *testing.T) {
 			near, far := net.Pipe()
 			defer near.Close()
-			l := &link{nc: near, timeout: timeout}
-			r := deadlineReader{l}
+			cn := &connection{nc: near, timeout: timeout}
+			r := deadlineReader{cn}
 			first := time.Now().Add(timeout * 2 / 3)
 			go func() {
 				for range 500 {
 					time.Sleep(pause)
-					_, _ = far.Write([]byte{0}) // the reader counts them
+					_, _ = far.Write([]byte{0}) // the reader notices a failed write
 				}
 			}()
 			if _, err := io.ReadFull(r, make([]byte, 500)); err != nil {
 				t.Fatalf("with pauses of %v: %v", pause, err)
 			}
-			if moved, want := !l.readDeadline.Equal(first), 499*pause > timeout/100; moved != want {
+			if moved, want := !cn.readDeadline.Equal(first), 499*pause > timeout/100; moved != want {
 				t.Errorf("with pauses of %v the deadline has moved: %t, want %t", pause, moved, want)
 			}
 			began := time.Now()

@@ -12,8 +12,8 @@ import (
 	"github.com/mwqueue/mw/zkserver/zktest"
 )
 
-// Send keeps to MaxInFlight, and Done is called in the order of Send.
-func TestSendsAreAnsweredInTheirOrder(t *testing.T) {
+// Send respects MaxInFlight, and Done is called in the order of Send.
+func TestRepliesArriveInSendOrder(t *testing.T) {
 	s := zktest.NewServer(t)
 	c := dial(t, client.Config{Servers: []string{s.Addr()}, MaxInFlight: 16})
 	const n = 500
@@ -31,7 +31,7 @@ func TestSendsAreAnsweredInTheirOrder(t *testing.T) {
 	for i := range n {
 		call := <-done
 		if got, want := call.Reply.(*wire.CreateResponse).Path, fmt.Sprintf("/n%d", i); got != want || call.Err != nil {
-			t.Fatalf("answer %d is of %q (%v), want %q", i, got, call.Err, want)
+			t.Fatalf("reply %d is for %q (%v), want %q", i, got, call.Err, want)
 		}
 		if call.Header.Zxid <= last {
 			t.Fatalf("zxid %d after %d", call.Header.Zxid, last)
@@ -40,7 +40,8 @@ func TestSendsAreAnsweredInTheirOrder(t *testing.T) {
 	}
 }
 
-// A call whose connection ends is answered once, with that; the next goes through.
+// Calls in flight fail with ErrConnectionLost when the connection is cut, and the next call
+// succeeds.
 func TestCallsInFlightAreLostWithTheConnection(t *testing.T) {
 	s := zktest.NewServer(t)
 	proxy := zktest.NewProxy(t, s.Addr())
@@ -63,9 +64,9 @@ func TestCallsInFlightAreLostWithTheConnection(t *testing.T) {
 	must(t, c.Sync(t.Context(), "/"))
 }
 
-// Connections end in the middle of a frame, a hundred calls in flight: each is answered once, and
-// what was answered OK was done.
-func TestEveryCallIsAnsweredOnceWhateverHappens(t *testing.T) {
+// Connections are cut in the middle of a frame with 100 calls in flight. Every call completes
+// exactly once, and every acknowledged write was applied.
+func TestCallsCompleteOnceAcrossDisconnects(t *testing.T) {
 	s := zktest.NewServer(t)
 	proxy := zktest.NewProxy(t, s.Addr())
 	c := dial(t, client.Config{Servers: []string{proxy.Addr()}, MaxInFlight: 100})
@@ -81,7 +82,7 @@ func TestEveryCallIsAnsweredOnceWhateverHappens(t *testing.T) {
 		}
 		must(t, c.Send(t.Context(), &client.Call{
 			Op: wire.OpSetData, Request: &wire.SetDataRequest{Path: "/n", Version: -1}, Reply: new(wire.StatResponse),
-			Done: func(call *client.Call) { // one at a time
+			Done: func(call *client.Call) { // callbacks never run concurrently
 				answers[i]++
 				switch {
 				case call.Err == nil && call.Header.Err == wire.OK:
@@ -117,10 +118,10 @@ func TestTrySendNeverWaits(t *testing.T) {
 		return &client.Call{Op: wire.OpSync, Request: &wire.PathRequest{Path: "/"}, Done: func(call *client.Call) { done <- call.Err }}
 	}
 	if !c.TrySend(call()) {
-		t.Fatal("the first call was not taken")
+		t.Fatal("TrySend rejected the first call")
 	}
 	if c.TrySend(call()) {
-		t.Fatal("a call more than may be in flight was taken")
+		t.Fatal("TrySend accepted a call beyond MaxInFlight")
 	}
 	ctx, cancel := context.WithCancel(t.Context())
 	cancel()
@@ -131,15 +132,15 @@ func TestTrySendNeverWaits(t *testing.T) {
 	must(t, <-done)
 }
 
-// BenchmarkSend is a loop that sends again from Done, with 128 in flight. The
-// allocations that it shows are the server's, which runs in the same process.
+// BenchmarkSend keeps 128 calls in flight by resending from Done. The reported allocations come
+// from the server, which runs in the same process.
 func BenchmarkSend(b *testing.B) {
 	s := zktest.NewServer(b)
 	c := dial(b, client.Config{Servers: []string{s.Addr()}})
 	const inFlight = 128
 	left := make(chan struct{}, inFlight)
 	b.ReportAllocs()
-	n := 0 // only Done touches it after the first sends
+	n := 0 // accessed only by Done callbacks
 	calls := make([]client.Call, inFlight)
 	for i := range calls {
 		calls[i] = client.Call{
@@ -159,17 +160,17 @@ func BenchmarkSend(b *testing.B) {
 	}
 }
 
-// The read loop writes what Done sends, and the write loop what the socket does not take at once. No frame may come
-// between the two parts, whoever sends meanwhile.
-func TestWhatDoneSendsArrivesWholeAndInOrder(t *testing.T) {
+// The read loop writes requests sent from Done, and leaves the rest of a partial write to the write
+// loop. A frame from a concurrent sender must not end up between the two parts.
+func TestPartialWritesKeepFrameOrder(t *testing.T) {
 	c, _ := open(t)
 	ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
 	defer cancel()
 	_, err := c.Create(ctx, "/n", nil, wire.FlagPersistent, client.OpenACL)
 	must(t, err)
-	const rounds, atOnce = 2, 12 // together more than a socket's buffer holds
+	const rounds, atOnce = 2, 12 // one round exceeds the socket buffer
 	answers := make(chan *client.Call, rounds*atOnce)
-	version := int32(0) // the read loop's
+	version := int32(0) // accessed only by the read loop
 	var round func(*client.Call)
 	round = func(*client.Call) {
 		for i := 0; i < atOnce && version < rounds*atOnce; i++ {

@@ -7,14 +7,14 @@ import (
 	"syscall"
 )
 
-// A port is a TCP port on the loopback that stays reserved while nobody listens on it: between Close
-// and Reopen connections are refused, and no other process can take it.
+// A port is a loopback TCP listener that keeps its port reserved while it is closed. Between Close
+// and Reopen, connections are refused and no other process can take the port.
 type port struct {
 	addr *net.TCPAddr
 
 	mu   sync.Mutex // protects the fields below
 	ln   net.Listener
-	hold int // a socket that is bound but does not listen, or -1
+	hold int // bound, non-listening socket that reserves the port, or -1
 }
 
 // openPort listens on a free port.
@@ -39,7 +39,7 @@ func (p *port) Accept() (net.Conn, error) {
 	return ln.Accept()
 }
 
-// Close stops listening and keeps the port.
+// Close stops listening but keeps the port reserved.
 func (p *port) Close() error {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -48,7 +48,7 @@ func (p *port) Close() error {
 	}
 	err := p.ln.Close()
 	p.ln = nil
-	p.hold, _ = bindOnly(p.addr) // if it fails, another process could take the port
+	p.hold, _ = bindOnly(p.addr) // best effort: on failure, the port is not reserved
 	return err
 }
 

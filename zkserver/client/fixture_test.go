@@ -11,14 +11,14 @@ import (
 	"github.com/mwqueue/mw/zkserver/zktest"
 )
 
-// A heard is what OnEvent was told, in order.
-type heard struct {
+// An eventRecorder records the events passed to OnEvent, in order.
+type eventRecorder struct {
 	mu     sync.Mutex // protects the fields below
 	events []wire.WatcherEvent
 	more   chan struct{} // closed and replaced by each event
 }
 
-func (h *heard) on(e wire.WatcherEvent) {
+func (h *eventRecorder) record(e wire.WatcherEvent) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	h.events = append(h.events, e)
@@ -28,8 +28,8 @@ func (h *heard) on(e wire.WatcherEvent) {
 	h.more = make(chan struct{})
 }
 
-// next waits for the event after the n-th.
-func (h *heard) wait(t testing.TB, n int) []wire.WatcherEvent {
+// wait waits until at least n events have been recorded, and returns all of them.
+func (h *eventRecorder) wait(t testing.TB, n int) []wire.WatcherEvent {
 	t.Helper()
 	deadline := time.After(30 * time.Second)
 	for {
@@ -46,12 +46,12 @@ func (h *heard) wait(t testing.TB, n int) []wire.WatcherEvent {
 		select {
 		case <-more:
 		case <-deadline:
-			t.Fatalf("heard %+v, want %d events", events, n)
+			t.Fatalf("got events %+v, want %d events", events, n)
 		}
 	}
 }
 
-// dial opens a client that is closed with the test.
+// dial opens a client that is closed when the test ends.
 func dial(t testing.TB, cfg client.Config) *client.Client {
 	t.Helper()
 	ctx, cancel := context.WithTimeout(t.Context(), 30*time.Second)
@@ -64,12 +64,12 @@ func dial(t testing.TB, cfg client.Config) *client.Client {
 	return c
 }
 
-// open starts a server and a client of it.
-func open(t testing.TB) (*client.Client, *heard) {
+// open starts a server and connects a client to it.
+func open(t testing.TB) (*client.Client, *eventRecorder) {
 	t.Helper()
-	h := new(heard)
+	h := new(eventRecorder)
 	s := zktest.NewServer(t)
-	return dial(t, client.Config{Servers: []string{s.Addr()}, OnEvent: h.on}), h
+	return dial(t, client.Config{Servers: []string{s.Addr()}, OnEvent: h.record}), h
 }
 
 func must(t testing.TB, err error) {
@@ -79,7 +79,7 @@ func must(t testing.TB, err error) {
 	}
 }
 
-// wantCode fails unless err is the server's answer code.
+// wantCode fails the test unless err has the given result code.
 func wantCode(t testing.TB, err error, code wire.Code) {
 	t.Helper()
 	if got := client.CodeOf(err); got != code {
@@ -87,7 +87,7 @@ func wantCode(t testing.TB, err error, code wire.Code) {
 	}
 }
 
-func none(state wire.KeeperState) wire.WatcherEvent {
+func stateEvent(state wire.KeeperState) wire.WatcherEvent {
 	return wire.WatcherEvent{Type: wire.EventNone, State: state}
 }
 

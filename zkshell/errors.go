@@ -8,51 +8,51 @@ import (
 	"github.com/mwqueue/mw/zkserver/wire"
 )
 
-// Exit codes, as zkCli's.
+// These exit codes match zkCli's.
 const (
 	exitFailed   = 1
-	exitNotFound = 127 // there is no such command
+	exitNotFound = 127 // unknown command
 )
 
-// A failure is why a command was not done: a line for the user, and an exit code.
-type failure struct {
+// A commandError is a failed command's message and exit code.
+type commandError struct {
 	text string
 	code int
 }
 
-func (f *failure) Error() string { return f.text }
+func (f *commandError) Error() string { return f.text }
 
 func failf(format string, args ...any) error {
-	return &failure{text: fmt.Sprintf(format, args...), code: exitFailed}
+	return &commandError{text: fmt.Sprintf(format, args...), code: exitFailed}
 }
 
-// A refusal is a code that the server answered, about a path. path is "null" where
-// zkCli has none.
-type refusal struct {
+// A keeperError is a ZooKeeper result code with the affected path, like Apache's KeeperException.
+// The path is "null" where zkCli has no path.
+type keeperError struct {
 	code wire.Code
 	path string
 }
 
-// refused turns an error of the client into a refusal.
-func refused(err error, path string) error {
+// toKeeperError converts a client error to a keeperError. It returns nil for nil.
+func toKeeperError(err error, path string) error {
 	if err == nil {
 		return nil
 	}
-	return &refusal{code: client.CodeOf(err), path: path}
+	return &keeperError{code: client.CodeOf(err), path: path}
 }
 
-// is reports whether err is a refusal with code.
-func is(err error, code wire.Code) bool {
-	r, ok := errors.AsType[*refusal](err)
+// hasCode reports whether err is a keeperError with the given code.
+func hasCode(err error, code wire.Code) bool {
+	r, ok := errors.AsType[*keeperError](err)
 	return ok && r.code == code
 }
 
-// noPath is how zkCli shows that an error is about no path.
+// noPath is what zkCli prints in place of a missing path.
 const noPath = "null"
 
-// sentences are the codes that zkCli has a text of its own for. Those that end
-// with a colon and a space go on with the path.
-var sentences = map[wire.Code]string{
+// errorPrefixes holds the codes for which zkCli has its own message. The path is appended to each
+// prefix.
+var errorPrefixes = map[wire.Code]string{
 	wire.NoNode:                  "Node does not exist: ",
 	wire.NoChildrenForEphemerals: "Ephemerals cannot have children: ",
 	wire.NodeExists:              "Node already exists: ",
@@ -65,22 +65,23 @@ var sentences = map[wire.Code]string{
 	wire.QuotaExceeded:           "Quota has exceeded : ",
 }
 
-// Error is the line zkCli prints.
-func (r *refusal) Error() string {
+// Error returns the message that zkCli prints.
+func (r *keeperError) Error() string {
 	switch r.code {
 	case wire.ReconfigInProgress:
 		return "Another reconfiguration is in progress -- concurrent reconfigs not supported (yet)"
 	case wire.NewConfigNoQuorum:
 		return "No quorum of new config is connected and up-to-date with the leader of last committed config - try invoking reconfiguration after new servers are connected and synced"
 	}
-	if text, ok := sentences[r.code]; ok {
+	if text, ok := errorPrefixes[r.code]; ok {
 		return text + r.path
 	}
-	return r.plain()
+	return r.exceptionText()
 }
 
-// plain is the text of Apache's exception, which zkCli shows in places.
-func (r *refusal) plain() string {
+// exceptionText returns the message of Apache's KeeperException, which some zkCli commands print
+// directly.
+func (r *keeperError) exceptionText() string {
 	text := "KeeperErrorCode = " + keeperName(r.code)
 	if r.path == "" || r.path == noPath {
 		return text

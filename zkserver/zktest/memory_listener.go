@@ -10,23 +10,25 @@ import (
 	"time"
 )
 
-// A Listener is a net.Listener in memory, over net.Pipe. With it a server and its clients can run in
-// a synctest bubble, where sockets do not work. It must be created in the bubble.
+// A Listener is an in-memory net.Listener based on net.Pipe. It lets a server and its clients run
+// in a synctest bubble, where sockets do not work. It must be created inside the bubble.
 //
-// A pipe has no buffer: a write returns when the other end has read it.
+// Pipes are unbuffered: a write blocks until the other end has read the data.
 type Listener struct {
 	addr   *net.TCPAddr
-	conns  chan net.Conn // from Dial to Accept; never closed
-	dialed atomic.Uint32 // numbers the clients' ports
+	conns  chan net.Conn // sent by Dial, received by Accept; never closed
+	dialed atomic.Uint32 // counter for client port numbers
 
 	mu     sync.Mutex // protects the fields below
 	open   bool
 	closed chan struct{} // closed by Close, replaced by Reopen
 }
 
-// NewListener returns an open Listener. Its address, 192.0.2.1:2181, is only for logs: clients connect
-// with Dial. Some networks do have that address. A worker or master that listens here advertises it, so give
-// their clients an HTTP client that dials in memory, too.
+// NewListener returns an open Listener. Clients connect with [Listener.Dial].
+//
+// The listener's address, 192.0.2.1:2181, is only a label, but some real networks use it. A worker
+// or master on this listener advertises the address, so its clients also need an HTTP client that
+// dials in memory.
 func NewListener() *Listener {
 	return &Listener{
 		addr:   &net.TCPAddr{IP: net.IPv4(192, 0, 2, 1), Port: 2181},
@@ -36,31 +38,31 @@ func NewListener() *Listener {
 	}
 }
 
-// Addr returns that address.
+// Addr returns the listener's placeholder address.
 func (l *Listener) Addr() net.Addr { return l.addr }
 
 // Accept waits for a Dial. It returns net.ErrClosed after Close.
 func (l *Listener) Accept() (net.Conn, error) {
-	closed := l.closing()
+	closed := l.closedChan()
 	select {
 	case <-closed:
-		return nil, l.fault("accept", net.ErrClosed)
+		return nil, l.opError("accept", net.ErrClosed)
 	default:
 	}
 	select {
 	case c := <-l.conns:
 		return c, nil
 	case <-closed:
-		return nil, l.fault("accept", net.ErrClosed)
+		return nil, l.opError("accept", net.ErrClosed)
 	}
 }
 
-// Close refuses further connections. Accepted ones stay open.
+// Close makes the listener refuse new connections. Accepted connections stay open.
 func (l *Listener) Close() error {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	if !l.open {
-		return l.fault("close", net.ErrClosed)
+		return l.opError("close", net.ErrClosed)
 	}
 	l.open = false
 	close(l.closed)
@@ -78,13 +80,13 @@ func (l *Listener) Reopen() error {
 	return nil
 }
 
-// Dial connects to the Listener, whatever the network and address. It waits until the connection is
-// accepted or ctx ends. While the Listener is closed the error wraps syscall.ECONNREFUSED.
+// Dial connects to the Listener and ignores network and address. It blocks until the connection is
+// accepted or ctx is done. If the Listener is closed, the error wraps syscall.ECONNREFUSED.
 func (l *Listener) Dial(ctx context.Context, network, address string) (net.Conn, error) {
-	closed := l.closing()
+	closed := l.closedChan()
 	select {
 	case <-closed:
-		return nil, l.fault("dial", syscall.ECONNREFUSED)
+		return nil, l.opError("dial", syscall.ECONNREFUSED)
 	default:
 	}
 	client, server := net.Pipe()
@@ -93,9 +95,9 @@ func (l *Listener) Dial(ctx context.Context, network, address string) (net.Conn,
 	case l.conns <- pipeConn{server, l.addr, from}:
 		return pipeConn{client, pipeAddr{from}, l.addr}, nil
 	case <-closed:
-		return nil, l.fault("dial", syscall.ECONNREFUSED)
+		return nil, l.opError("dial", syscall.ECONNREFUSED)
 	case <-ctx.Done():
-		return nil, l.fault("dial", context.Cause(ctx))
+		return nil, l.opError("dial", context.Cause(ctx))
 	}
 }
 
@@ -106,26 +108,28 @@ func (l *Listener) DialTimeout(network, address string, timeout time.Duration) (
 	return l.Dial(ctx, network, address)
 }
 
-// closing returns the channel that Close closes, or has closed.
-func (l *Listener) closing() <-chan struct{} {
+// closedChan returns a channel that is closed while the Listener is closed.
+func (l *Listener) closedChan() <-chan struct{} {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	return l.closed
 }
 
-func (l *Listener) fault(op string, err error) error {
+func (l *Listener) opError(op string, err error) error {
 	return &net.OpError{Op: op, Net: "pipe", Addr: l.addr, Err: fmt.Errorf("zktest: %w", err)}
 }
 
-// A pipeConn is one end of a pipe. It has TCP addresses for code that needs one: limits, the ip scheme
-// and logs.
+// A pipeConn is one end of a pipe. It reports TCP addresses, which connection limits, the ip ACL
+// scheme and logs need.
 type pipeConn struct {
 	net.Conn
 	local, remote net.Addr
 }
 
-func (c pipeConn) LocalAddr() net.Addr  { return c.local }
+func (c pipeConn) LocalAddr() net.Addr { return c.local }
+
 func (c pipeConn) RemoteAddr() net.Addr { return c.remote }
 
-// pipeAddr is the address of a client. It is no *net.TCPAddr, so nobody tries to listen there.
+// pipeAddr is a client's local address. It is deliberately not a *net.TCPAddr, so that no code
+// tries to listen on it.
 type pipeAddr struct{ *net.TCPAddr }
