@@ -1,4 +1,6 @@
-// Package admin is the former name of package operators.
+// Package admin forwards to package operators, and keeps the import path of release a6edfd5
+// working. This package is part of mw's implementation and is not meant for users. Its exported
+// names are kept for compatibility.
 //
 // Deprecated: use [github.com/mwqueue/mw/zkserver/operators].
 package admin
@@ -36,23 +38,35 @@ const (
 	NeedEnv      = operators.NeedEnv
 )
 
+// CheckHost calls [operators.CheckHost].
+//
 // Deprecated: use [operators.CheckHost].
 func CheckHost(to http.Handler, addr string) http.Handler { return operators.CheckHost(to, addr) }
 
+// Handler calls [operators.Handler].
+//
 // Deprecated: use [operators.Handler].
 func Handler(src Source, path string) http.Handler { return operators.Handler(src, path) }
 
+// MetricsHandler calls [operators.MetricsHandler].
+//
 // Deprecated: use [operators.MetricsHandler].
 func MetricsHandler(src Source, process bool) http.Handler {
 	return operators.MetricsHandler(src, process)
 }
 
+// IsCostly calls [operators.IsCostly].
+//
 // Deprecated: use [operators.IsCostly].
 func IsCostly(s string) bool { return operators.IsCostly(s) }
 
+// IsWord calls [operators.IsWord].
+//
 // Deprecated: use [operators.IsWord].
 func IsWord(s string) bool { return operators.IsWord(s) }
 
+// NewWhitelist calls [operators.NewWhitelist].
+//
 // Deprecated: use [operators.NewWhitelist].
 func NewWhitelist(list []string) (w Whitelist, unknown []string) {
 	return operators.NewWhitelist(list)

@@ -1,5 +1,6 @@
-// Package certs reads certificates for TLS from PEM files, reads them again when the files change,
-// and translates their subjects to the names that ACLs have.
+// Package certs loads TLS certificates from PEM files, reloads them when the files change, and
+// converts certificate subjects to the names used in x509 ACLs. This package is part of mw's
+// implementation and is not meant for users. Its exported names are kept for compatibility.
 //
 //	r, err := certs.Open(certs.Files{Cert: "s.pem", Key: "s.pem", CA: "ca.pem"}, &tls.Config{}, log)
 //	if err != nil {
@@ -7,6 +8,6 @@
 //	}
 //	conn := tls.Server(nc, r.Server())
 //
-// A server keeps a [Reloader], which checks the files when a client connects. A client reads them
-// for each connection: [ReadKeyPair], [ReadCAs]. Nothing here starts a goroutine.
+// A server uses a [Reloader], which checks the files when a client connects. A client calls
+// [ReadKeyPair] and [ReadCAs] for each connection. The package starts no goroutines.
 package certs

@@ -10,8 +10,8 @@ import (
 	"strings"
 )
 
-// ReadKeyPair reads certificates, the own one first, and their key from PEM files,
-// which may be one. The error says what to do about a file of another kind.
+// ReadKeyPair loads a certificate chain (leaf first) and its private key from PEM files. Both may
+// be in the same file. If the key file has another format, the error explains how to convert it.
 func ReadKeyPair(certFile, keyFile string) (tls.Certificate, error) {
 	cert, err := os.ReadFile(certFile)
 	if err != nil {
@@ -21,7 +21,7 @@ func ReadKeyPair(certFile, keyFile string) (tls.Certificate, error) {
 	if err != nil {
 		return tls.Certificate{}, fmt.Errorf("certs: %w", err)
 	}
-	if err := vetKey(keyFile, key); err != nil {
+	if err := checkKeyFile(keyFile, key); err != nil {
 		return tls.Certificate{}, err
 	}
 	pair, err := tls.X509KeyPair(cert, key)
@@ -31,8 +31,7 @@ func ReadKeyPair(certFile, keyFile string) (tls.Certificate, error) {
 	return pair, nil
 }
 
-// ReadCAs reads the certificates that others must come from, from a PEM file, as
-// ReadKeyPair does.
+// ReadCAs loads trusted CA certificates from a PEM file.
 func ReadCAs(file string) (*x509.CertPool, error) {
 	text, err := os.ReadFile(file)
 	if err != nil {
@@ -40,29 +39,30 @@ func ReadCAs(file string) (*x509.CertPool, error) {
 	}
 	pool := x509.NewCertPool()
 	if !pool.AppendCertsFromPEM(text) {
-		return nil, fmt.Errorf("certs: CA %s: %s", file, noPEM(text, "certificate"))
+		return nil, fmt.Errorf("certs: CA %s: %s", file, describeNonPEM(text, "certificate"))
 	}
 	return pool, nil
 }
 
-// vetKey says what is wrong with a key file where package tls would only say
-// that it does not parse.
-func vetKey(name string, text []byte) error {
+// checkKeyFile detects encrypted and non-PEM key files, for which crypto/tls would only report a
+// parse error.
+func checkKeyFile(name string, text []byte) error {
 	found := false
 	for block, rest := pem.Decode(text); block != nil; block, rest = pem.Decode(rest) {
 		found = found || strings.HasSuffix(block.Type, "PRIVATE KEY")
 		if strings.Contains(block.Type, "ENCRYPTED") || strings.Contains(block.Headers["Proc-Type"], "ENCRYPTED") {
-			return fmt.Errorf("certs: key %s has a password: take it off with openssl pkey -in %s -out NEW", name, name)
+			return fmt.Errorf("certs: key %s has a password: remove it with openssl pkey -in %s -out NEW", name, name)
 		}
 	}
 	if !found {
-		return fmt.Errorf("certs: key %s: %s", name, noPEM(text, "key"))
+		return fmt.Errorf("certs: key %s: %s", name, describeNonPEM(text, "key"))
 	}
 	return nil
 }
 
-// noPEM says what a file is that has no PEM block of the kind wanted.
-func noPEM(text []byte, wanted string) string {
+// describeNonPEM explains why a file has no PEM block of the wanted type, and how to convert it if
+// the format is recognized.
+func describeNonPEM(text []byte, wanted string) string {
 	switch {
 	case bytes.HasPrefix(text, []byte{0xfe, 0xed, 0xfe, 0xed}):
 		return "it is a Java key store, must be PEM: keytool -importkeystore -deststoretype PKCS12 and openssl pkcs12 -nodes convert it"

@@ -10,87 +10,84 @@ import (
 	"github.com/rs/zerolog"
 )
 
-// lookPeriod is how long a change of the files may go unnoticed. They are looked
-// at when a connection is made, so nothing runs for it.
-const lookPeriod = time.Second
+// checkInterval is the minimum time between checks for changed files. Checks are triggered by
+// connections, not by a background goroutine.
+const checkInterval = time.Second
 
-// Files name what one end of TLS is configured with, in PEM form.
+// Files names the PEM files for one side of a TLS connection.
 type Files struct {
-	// Cert has the end's certificates, its own first, and Key its key; they may
-	// be one file.
+	// Cert contains the certificate chain, leaf first, and Key contains the private key. They may
+	// be the same file.
 	Cert, Key string
 
-	// CA has the certificates that those of the other end must come from; "" for
-	// none.
+	// CA contains the CAs that are trusted to sign the peer's certificate. It may be empty.
 	CA string
 }
 
-// A Reloader has the certificates in use. They follow the files: as long as what
-// is in them is no good, what was read before stays in use. Its methods may be
-// called from any goroutine.
+// A Reloader holds a TLS configuration and reloads it when the certificate files change. If the new
+// files are invalid, the previous certificates stay in use. It is safe for concurrent use.
 type Reloader struct {
 	files Files
 	base  *tls.Config
 	log   zerolog.Logger
 
-	mu      sync.Mutex // protects the fields below
-	config  *tls.Config
-	stamps  [3]stamp // of Cert, Key and CA when config, or what failed, was read
-	checked time.Time
+	mu       sync.Mutex // protects the fields below
+	config   *tls.Config
+	versions [3]fileVersion // versions of Cert, Key and CA at the last load attempt
+	checked  time.Time
 }
 
-// A stamp tells versions of a file apart.
-type stamp struct {
+// A fileVersion identifies a version of a file by its modification time and size.
+type fileVersion struct {
 	modified time.Time
 	size     int64
 }
 
-func stampOf(name string) stamp {
+func versionOf(name string) fileVersion {
 	info, err := os.Stat(name)
 	if err != nil {
-		return stamp{}
+		return fileVersion{}
 	}
-	return stamp{info.ModTime(), info.Size()}
+	return fileVersion{info.ModTime(), info.Size()}
 }
 
-// Open reads the files for the first time. What is to be said of TLS beside the
-// certificates is in base, which must not be changed after.
+// Open loads the files and returns a Reloader. base provides the remaining TLS settings, and must
+// not be modified afterwards.
 func Open(files Files, base *tls.Config, log zerolog.Logger) (*Reloader, error) {
 	r := &Reloader{files: files, base: base, log: log, checked: time.Now()}
-	r.stamps = r.look()
+	r.versions = r.statFiles()
 	var err error
-	r.config, err = r.read()
+	r.config, err = r.load()
 	return r, err
 }
 
-func (r *Reloader) look() [3]stamp {
-	return [3]stamp{stampOf(r.files.Cert), stampOf(r.files.Key), stampOf(r.files.CA)}
+func (r *Reloader) statFiles() [3]fileVersion {
+	return [3]fileVersion{versionOf(r.files.Cert), versionOf(r.files.Key), versionOf(r.files.CA)}
 }
 
-// Server is what the handshakes of a server begin with: each has the certificates
-// of its time.
+// Server returns a server configuration that uses the current certificates for each handshake.
 func (r *Reloader) Server() *tls.Config {
 	return &tls.Config{GetConfigForClient: func(*tls.ClientHelloInfo) (*tls.Config, error) { return r.Current(time.Now()), nil }}
 }
 
-// Current is what the files have; while they change it may be what they had. The
-// certificates of CA are its ClientCAs. It belongs to the Reloader: clone it to
-// change it.
+// Current returns the configuration from the files, which may lag a change by up to a second. Its
+// ClientCAs field holds the certificates from Files.CA. The result is shared, so clone it before
+// modifying it.
 func (r *Reloader) Current(now time.Time) *tls.Config {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	if now.Sub(r.checked) < lookPeriod {
+	if now.Sub(r.checked) < checkInterval {
 		return r.config
 	}
 	r.checked = now
-	stamps := r.look()
-	if stamps == r.stamps {
+	versions := r.statFiles()
+	if versions == r.versions {
 		return r.config
 	}
-	r.stamps = stamps
-	config, err := r.read()
+	r.versions = versions
+	config, err := r.load()
 	if err != nil {
-		r.log.Warn().Err(err).Msg("changed certificates are no good, those before stay in use")
+		r.log.Warn().Err(err).Msg("changed certificates are invalid; keeping the previous certificates")
 		return r.config
 	}
 	r.config = config
@@ -98,8 +95,8 @@ func (r *Reloader) Current(now time.Time) *tls.Config {
 	return r.config
 }
 
-// read makes a configuration of the files.
-func (r *Reloader) read() (*tls.Config, error) {
+// load builds a TLS configuration from the files.
+func (r *Reloader) load() (*tls.Config, error) {
 	pair, err := ReadKeyPair(r.files.Cert, r.files.Key)
 	if err != nil {
 		return nil, err
@@ -114,8 +111,8 @@ func (r *Reloader) read() (*tls.Config, error) {
 	return config, nil
 }
 
-// CheckClient says why a client that is connected would be refused by now, with these CAs. One
-// whose certificate was never verified is not.
+// CheckClient verifies an established client's certificate again, against cas at time now. It
+// returns nil for a client whose certificate was not verified during the handshake.
 func CheckClient(client tls.ConnectionState, cas *x509.CertPool, now time.Time) error {
 	if len(client.VerifiedChains) == 0 {
 		return nil

@@ -13,7 +13,7 @@ import (
 	"github.com/mwqueue/mw/zkserver/certs/certstest"
 )
 
-func TestCertificatesFollowTheirFiles(t *testing.T) {
+func TestReloaderPicksUpChangedFiles(t *testing.T) {
 	name := filepath.Join(t.TempDir(), "server.pem")
 	version := 0
 	write := func(text []byte) {
@@ -21,7 +21,7 @@ func TestCertificatesFollowTheirFiles(t *testing.T) {
 		if err := os.WriteFile(name, text, 0o600); err != nil {
 			t.Fatal(err)
 		}
-		version++ // a file system may be too coarse to tell two writes apart
+		version++ // set distinct times, because file timestamps can be coarse
 		at := time.Unix(int64(1_000_000+version), 0)
 		if err := os.Chtimes(name, at, at); err != nil {
 			t.Fatal(err)
@@ -37,24 +37,24 @@ func TestCertificatesFollowTheirFiles(t *testing.T) {
 	now := time.Now()
 	serving := func(want string) {
 		t.Helper()
-		now = now.Add(lookPeriod)
+		now = now.Add(checkInterval)
 		leaf, err := x509.ParseCertificate(k.Current(now).Certificates[0].Certificate[0])
 		if err != nil {
 			t.Fatal(err)
 		}
 		if got := leaf.Subject.CommonName; got != want {
-			t.Errorf("the certificate of %s is served, want that of %s", got, want)
+			t.Errorf("serving the certificate of %s, want %s", got, want)
 		}
 	}
 	serving("one")
 	write([]byte("half a file"))
 	serving("one")
-	serving("one") // and it is not read again and again
+	serving("one") // a second check keeps the previous certificate too
 	os.Remove(name)
 	serving("one")
 	write(issue("two"))
-	now = now.Add(-lookPeriod / 2)
-	serving("one") // too early to look
-	now = now.Add(lookPeriod / 2)
+	now = now.Add(-checkInterval / 2)
+	serving("one") // checkInterval has not elapsed yet
+	now = now.Add(checkInterval / 2)
 	serving("two")
 }

@@ -1,17 +1,20 @@
-// Package gctune sets the garbage collector of a process whose heap is one large,
-// long-lived data tree. By default the heap may grow by as much again as is live
-// before it is collected: that would double the memory of a large tree, and collect
-// a small one all the time. Here the room to grow goes by size, and for a small heap
-// by how fast it is used up: a quiet process stays small, and writes to memory that
-// it has used before, which is faster than to ask the kernel for more.
+// Package gctune tunes the garbage collector for a process whose heap is one large, long-lived data
+// tree. This package is part of mw's implementation and is not meant for users. Its exported names
+// are kept for compatibility.
 //
-//	gc := gctune.Pause() // nothing of a snapshot that is loaded becomes garbage
-//	defer gc.Stop()      // sets what was set before
+// By default, Go collects when the heap has grown by 100% of its live size. That doubles the memory
+// of a large tree, and collects a small tree constantly. This package sets the headroom, which is
+// the heap growth allowed between collections. For a large heap, the headroom depends on the live
+// size. For a small heap, it depends on the allocation rate. An idle process therefore stays small
+// and reuses its memory, which is faster than requesting new pages from the kernel.
+//
+//	gc := gctune.Pause() // loading a snapshot produces no garbage
+//	defer gc.Stop()      // restores the previous settings
 //	…
 //	gc.Start()
 //
-// The settings are those of the whole process, so a program must not have two
-// Tuners at a time. No goroutine is started: the runtime calls after each collection.
+// The settings are process-wide, so only one Tuner may be active at a time. The package starts no
+// goroutine: the runtime runs a cleanup callback after each collection.
 package gctune
 
 import (
@@ -23,36 +26,38 @@ import (
 )
 
 const (
-	// The room is the bytes that may be allocated between two collections: what lasts for roomTime, within these bounds.
-	leastRoom = 2 << 20
-	mostRoom  = 32 << 20
-	roomTime  = time.Second / 2
+	// The headroom is the number of bytes that may be allocated between two collections. It is
+	// sized to last for targetInterval at the current allocation rate, within minHeadroom and
+	// maxHeadroom.
+	minHeadroom    = 2 << 20
+	maxHeadroom    = 32 << 20
+	targetInterval = time.Second / 2
 
-	firstRoom   = 4 << 20 // before anything is known of the rate
-	roomPercent = 50      // of the live heap, if that is more than any of these
+	initialHeadroom = 4 << 20 // used until the allocation rate is known
+	headroomPercent = 50      // minimum headroom as a percentage of the live heap; overrides maxHeadroom
 )
 
 // A Tuner sets GOGC after each collection.
 type Tuner struct {
-	before int   // GOGC, to be restored
-	limit  int64 // on memory, to be restored
+	oldPercent int   // previous GOGC, restored by Stop
+	oldLimit   int64 // previous memory limit, restored after the first collection
 
-	mu        sync.Mutex // held while setting; protects the fields below
+	mu        sync.Mutex // protects the fields below and serializes changes to the runtime's settings
 	stopped   bool
-	last      time.Time // of the last collection, or of the start
-	allocated uint64    // bytes until then
-	room      uint64    // given then
+	last      time.Time // time of the last collection, or of Start
+	allocated uint64    // total bytes allocated as of last
+	headroom  uint64    // headroom chosen at that time
 }
 
-// Pause switches the collector off until [Tuner.Start].
+// Pause disables the garbage collector until [Tuner.Start].
 func Pause() *Tuner {
-	return &Tuner{before: debug.SetGCPercent(-1), limit: debug.SetMemoryLimit(-1)}
+	return &Tuner{oldPercent: debug.SetGCPercent(-1), oldLimit: debug.SetMemoryLimit(-1)}
 }
 
-// Start ends the pause. It does not collect at once, when clients are waiting for
-// the server and the log has yet to be applied, but when the first room has been
-// allocated. How much is live is only known after a collection, so the first one is
-// triggered by a limit on all memory.
+// Start enables the garbage collector again. It does not collect immediately, because clients are
+// waiting and the log still has to be replayed. The first collection runs after the initial
+// headroom has been allocated. The live heap size is unknown until then, so a temporary memory
+// limit triggers that collection instead of GOGC.
 func (t *Tuner) Start() {
 	t.mu.Lock()
 	defer t.mu.Unlock()
@@ -61,13 +66,13 @@ func (t *Tuner) Start() {
 		{Name: "/gc/heap/allocs:bytes"},
 	}
 	metrics.Read(m)
-	t.last, t.allocated, t.room = time.Now(), m[3].Value.Uint64(), leastRoom
+	t.last, t.allocated, t.headroom = time.Now(), m[3].Value.Uint64(), minHeadroom
 	objects, held := m[0].Value.Uint64(), m[1].Value.Uint64()-m[2].Value.Uint64()
-	debug.SetMemoryLimit(min(t.limit, int64(held+max(firstRoom, objects/100*roomPercent))))
+	debug.SetMemoryLimit(min(t.oldLimit, int64(held+max(initialHeadroom, objects/100*headroomPercent))))
 	t.adjustAfterNext()
 }
 
-// Stop restores the settings. A nil Tuner has none.
+// Stop restores the previous settings. It is safe to call on a nil Tuner.
 func (t *Tuner) Stop() {
 	if t == nil {
 		return
@@ -76,13 +81,13 @@ func (t *Tuner) Stop() {
 	defer t.mu.Unlock()
 	if !t.stopped {
 		t.stopped = true
-		debug.SetMemoryLimit(t.limit)
-		debug.SetGCPercent(t.before)
+		debug.SetMemoryLimit(t.oldLimit)
+		debug.SetGCPercent(t.oldPercent)
 	}
 }
 
-// adjustAfterNext calls adjust after the next collection, and again after each
-// that follows: a collection cleans up the object that nobody holds.
+// adjustAfterNext arranges for adjust to run after every collection until the Tuner is stopped. It
+// attaches a cleanup to an unreachable object, which the next collection frees.
 func (t *Tuner) adjustAfterNext() {
 	runtime.AddCleanup(new([16]byte), func(t *Tuner) {
 		if t.adjust() {
@@ -91,8 +96,7 @@ func (t *Tuner) adjustAfterNext() {
 	}, t)
 }
 
-// adjust sets GOGC for the heap as it is now. It reports false once the Tuner is
-// stopped.
+// adjust sets GOGC for the current heap. It returns false if the Tuner is stopped.
 func (t *Tuner) adjust() bool {
 	t.mu.Lock()
 	defer t.mu.Unlock()
@@ -102,22 +106,23 @@ func (t *Tuner) adjust() bool {
 	m := []metrics.Sample{{Name: "/gc/heap/live:bytes"}, {Name: "/gc/heap/allocs:bytes"}}
 	metrics.Read(m)
 	now, live, allocated := time.Now(), m[0].Value.Uint64(), m[1].Value.Uint64()
-	t.last, t.allocated, t.room = now, allocated, nextRoom(t.room, allocated-t.allocated, now.Sub(t.last))
-	debug.SetGCPercent(percentFor(live, t.room))
-	debug.SetMemoryLimit(t.limit)
+	t.last, t.allocated, t.headroom = now, allocated, nextHeadroom(t.headroom, allocated-t.allocated, now.Sub(t.last))
+	debug.SetGCPercent(percentFor(live, t.headroom))
+	debug.SetMemoryLimit(t.oldLimit)
 	return true
 }
 
-// nextRoom returns the room after so many bytes were allocated in that time. It is at most twice the last: a short burst,
-// such as the start, says little.
-func nextRoom(last, bytes uint64, took time.Duration) uint64 {
-	lasting := float64(bytes) * float64(roomTime) / float64(max(took, 1))
-	return max(leastRoom, min(uint64(min(lasting, mostRoom)), 2*last))
+// nextHeadroom returns the new headroom, given the previous headroom and the bytes allocated during
+// took. The headroom at most doubles, so that a short burst such as startup has little effect.
+func nextHeadroom(last, bytes uint64, took time.Duration) uint64 {
+	lasting := float64(bytes) * float64(targetInterval) / float64(max(took, 1))
+	return max(minHeadroom, min(uint64(min(lasting, maxHeadroom)), 2*last))
 }
 
-// percentFor returns the GOGC that gives room to a heap of which so many bytes are live.
-func percentFor(live, room uint64) int {
-	// The runtime never collects below GOGC percent of 4 MiB: heapMinimum in runtime/mgcpacer.go.
-	most := (live + room) * 100 / (4 << 20)
-	return max(roomPercent, int(min(most, room*100/max(live, 1))))
+// percentFor returns the GOGC value that gives a heap with the given live size the given headroom.
+func percentFor(live, headroom uint64) int {
+	// The runtime never collects a heap smaller than GOGC percent of 4 MiB (heapMinimum in the
+	// runtime's pacer), so cap GOGC accordingly.
+	most := (live + headroom) * 100 / (4 << 20)
+	return max(headroomPercent, int(min(most, headroom*100/max(live, 1))))
 }

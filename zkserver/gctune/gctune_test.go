@@ -7,7 +7,7 @@ import (
 	"time"
 )
 
-func TestRoomForTheCollectorGoesBySize(t *testing.T) {
+func TestGOGCDependsOnLiveHeap(t *testing.T) {
 	for _, tt := range []struct {
 		live, room uint64 // MiB
 		want       int
@@ -15,12 +15,12 @@ func TestRoomForTheCollectorGoesBySize(t *testing.T) {
 		{0, 32, 800}, {1, 32, 825}, {8, 32, 400}, {32, 32, 100}, {64, 32, 50}, {4 << 10, 32, 50}, {0, 2, 50}, {1, 2, 75}, {2, 2, 100}, {8, 2, 50},
 	} {
 		if got := percentFor(tt.live<<20, tt.room<<20); got != tt.want {
-			t.Errorf("%d MiB live, room for %d: %d percent, want %d", tt.live, tt.room, got, tt.want)
+			t.Errorf("%d MiB live, %d MiB headroom: GOGC = %d, want %d", tt.live, tt.room, got, tt.want)
 		}
 	}
 }
 
-func TestRoomForTheCollectorGoesByRate(t *testing.T) {
+func TestHeadroomDependsOnAllocationRate(t *testing.T) {
 	for _, tt := range []struct {
 		last, allocated uint64 // MiB
 		took            time.Duration
@@ -28,15 +28,15 @@ func TestRoomForTheCollectorGoesByRate(t *testing.T) {
 	}{
 		{32, 32, time.Minute, 2}, {32, 32, 2 * time.Second, 8}, {32, 32, time.Millisecond, 32}, {2, 2, time.Millisecond, 4}, {4, 4, 0, 8},
 	} {
-		if got := nextRoom(tt.last<<20, tt.allocated<<20, tt.took); got != tt.want<<20 {
-			t.Errorf("%+v: room for %d bytes", tt, got)
+		if got := nextHeadroom(tt.last<<20, tt.allocated<<20, tt.took); got != tt.want<<20 {
+			t.Errorf("%+v: headroom = %d bytes", tt, got)
 		}
 	}
 }
 
-// TestTheCollectorIsSetAfterEachCollection changes the process's setting, as a
-// server does that has the process for itself, and puts it back.
-func TestTheCollectorIsSetAfterEachCollection(t *testing.T) {
+// This test changes the process-wide GOGC, as a dedicated server process does, and then restores
+// it.
+func TestGOGCIsSetAfterEachCollection(t *testing.T) {
 	was := debug.SetGCPercent(100)
 	defer debug.SetGCPercent(was)
 	c := Pause()
@@ -44,7 +44,7 @@ func TestTheCollectorIsSetAfterEachCollection(t *testing.T) {
 	for round := range 2 {
 		debug.SetGCPercent(77)
 		deadline := time.Now().Add(30 * time.Second)
-		for percent() == 77 { // cleanups run on a goroutine of their own
+		for percent() == 77 { // cleanups run on a separate goroutine
 			if time.Now().After(deadline) {
 				t.Fatalf("round %d: nothing was set after a collection", round)
 			}
@@ -53,13 +53,13 @@ func TestTheCollectorIsSetAfterEachCollection(t *testing.T) {
 	}
 	c.Stop()
 	if got := percent(); got != 100 {
-		t.Errorf("%d percent in the end, want 100 as before", got)
+		t.Errorf("GOGC after Stop = %d, want 100", got)
 	}
 }
 
-// TestTheFirstCollectionWaitsForWhatIsAllocated: none is made at the start, one
-// when the room is used up, and from then on a limit that was set holds alone.
-func TestTheFirstCollectionWaitsForWhatIsAllocated(t *testing.T) {
+// Start does not collect. The first collection runs when the initial headroom is used up, and then
+// the original memory limit is restored.
+func TestFirstCollectionWaitsForHeadroom(t *testing.T) {
 	const limit = 1 << 40
 	defer debug.SetGCPercent(debug.SetGCPercent(100))
 	defer debug.SetMemoryLimit(debug.SetMemoryLimit(limit))
@@ -81,16 +81,16 @@ func TestTheFirstCollectionWaitsForWhatIsAllocated(t *testing.T) {
 		}
 		garbage = make([]byte, 1<<20)
 	}
-	if allocated < firstRoom>>20/2 { // the runtime stays a little below a limit
+	if allocated < initialHeadroom>>20/2 { // the runtime stays a little below a limit
 		t.Errorf("a collection after %d MiB", allocated)
 	}
-	for debug.SetMemoryLimit(-1) != limit { // a cleanup's goroutine sets it, after the room
+	for debug.SetMemoryLimit(-1) != limit { // a cleanup goroutine restores the limit after it sets GOGC
 		if time.Now().After(deadline) {
 			t.Fatalf("limit %d after a collection", debug.SetMemoryLimit(-1))
 		}
 		runtime.Gosched()
 	}
-	if got := percent(); got < roomPercent {
+	if got := percent(); got < headroomPercent {
 		t.Errorf("%d percent after a collection", got)
 	}
 }
@@ -103,7 +103,7 @@ func collections() uint32 {
 	return m.NumGC
 }
 
-// percent reads the setting.
+// percent returns the current GOGC.
 func percent() int {
 	p := debug.SetGCPercent(100)
 	debug.SetGCPercent(p)

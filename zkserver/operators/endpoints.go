@@ -16,31 +16,28 @@ import (
 	"golang.org/x/sync/errgroup"
 )
 
-// Config says where the server answers operators over HTTP, beside the
-// four-letter words on the client port. An empty address is not served.
+// Config configures the HTTP endpoints for administration and monitoring. An empty address disables
+// its endpoint.
 type Config struct {
-	// Admin is the address of the AdminServer, and AdminPath where its
-	// commands are. Default: /commands.
+	// Admin is the AdminServer's listen address. AdminPath is the URL path of its commands, by
+	// default /commands.
 	Admin     string
 	AdminPath string
 
-	// Metrics is the address that Prometheus scrapes, at /metrics. It may be the
-	// same as Admin. With ProcessMetrics there are metrics of the process and of
-	// the Go runtime, too.
+	// Metrics is the listen address for Prometheus, which scrapes /metrics. It may equal Admin.
+	// ProcessMetrics adds process and Go runtime metrics.
 	Metrics        string
 	ProcessMetrics bool
 
-	// AdminMayFail and MetricsMayFail let the server go on without an address that it
-	// cannot have, because another program has it for example. Default: that is an error.
+	// AdminMayFail and MetricsMayFail turn a failure to listen, such as a port in use, into a
+	// warning. The server then runs without that endpoint.
 	AdminMayFail   bool
 	MetricsMayFail bool
 
-	// Idle is how long a connection may be kept without a request. Default:
-	// 30s.
+	// Idle is the idle timeout of HTTP connections. Default: 30s.
 	Idle time.Duration
 
-	// TLS is for addresses that other machines can reach. Default: they are served
-	// without TLS, too.
+	// TLS is used on non-loopback addresses. If it is nil, all addresses serve plain HTTP.
 	TLS *tls.Config
 }
 
@@ -61,14 +58,14 @@ func (c Config) WithDefaults() Config {
 	return c
 }
 
-// maxConns is how many HTTP connections each address accepts. They take file
-// descriptors, which the clients and the log need.
+// maxConns limits the HTTP connections per address, to leave file descriptors for clients and the
+// log.
 const maxConns = 64
 
-// requestTime is how long a request may take to arrive.
-const requestTime = 5 * time.Second
+// readTimeout limits the time to read an HTTP request.
+const readTimeout = 5 * time.Second
 
-// MaxFiles is how many file descriptors the addresses may use.
+// MaxFiles returns the maximum number of file descriptors that the endpoints' connections can use.
 func (c Config) MaxFiles() int {
 	n := 0
 	for _, addr := range []string{c.Admin, c.Metrics} {
@@ -79,10 +76,10 @@ func (c Config) MaxFiles() int {
 	return n
 }
 
-// Endpoints are the HTTP servers of a [Config]. They listen from [Listen] on, and
-// answer while [Endpoints.Serve] runs.
+// Endpoints are the HTTP servers of a [Config]. [Listen] binds their addresses, and
+// [Endpoints.Serve] handles requests.
 type Endpoints struct {
-	Admin, Metrics net.Addr // nil when not configured, or not to be had
+	Admin, Metrics net.Addr // bound addresses; nil if disabled or unavailable
 
 	log     zerolog.Logger
 	cfg     Config
@@ -94,8 +91,8 @@ type endpoint struct {
 	server   *http.Server
 }
 
-// Listen opens the addresses. Trouble with single connections goes to noisy,
-// which should be rate-limited, and everything else to log.
+// Listen binds the configured addresses. Errors on individual connections are logged to noisy,
+// which should be rate-limited. Everything else is logged to log.
 func Listen(c Config, src Source, log, noisy zerolog.Logger) (*Endpoints, error) {
 	e := &Endpoints{log: log, cfg: c}
 	errorLog := httpErrors(noisy)
@@ -106,7 +103,7 @@ func Listen(c Config, src Source, log, noisy zerolog.Logger) (*Endpoints, error)
 		if e.Admin, err = e.listen(c.Admin, CheckHost(mux, c.Admin), errorLog); err != nil && !c.AdminMayFail {
 			return nil, fmt.Errorf("AdminServer: %w", err)
 		}
-		e.without(err, "no AdminServer: give it another port with admin.serverPort, or none with admin.enableServer=false")
+		e.warnIfUnavailable(err, "no AdminServer: choose another port with admin.serverPort, or disable it with admin.enableServer=false")
 	}
 	if c.Metrics == "" {
 		return e, nil
@@ -120,12 +117,12 @@ func Listen(c Config, src Source, log, noisy zerolog.Logger) (*Endpoints, error)
 	if e.Metrics, err = e.listen(c.Metrics, metrics, errorLog); err != nil && !c.MetricsMayFail {
 		return nil, errors.Join(fmt.Errorf("metrics: %w", err), e.Close())
 	}
-	e.without(err, "no metrics: give them another port with metricsProvider.httpPort")
+	e.warnIfUnavailable(err, "no metrics: choose another port with metricsProvider.httpPort")
 	return e, nil
 }
 
-// without warns of an address that the server goes on without.
-func (e *Endpoints) without(err error, text string) {
+// warnIfUnavailable logs a warning if an optional endpoint could not be bound.
+func (e *Endpoints) warnIfUnavailable(err error, text string) {
 	if err != nil {
 		e.log.Warn().Err(err).Msg(text)
 	}
@@ -142,8 +139,8 @@ func (e *Endpoints) listen(addr string, h http.Handler, errorLog *log.Logger) (n
 	}
 	e.servers = append(e.servers, endpoint{l, &http.Server{
 		Handler:           h,
-		ReadHeaderTimeout: requestTime,
-		ReadTimeout:       requestTime,
+		ReadHeaderTimeout: readTimeout,
+		ReadTimeout:       readTimeout,
 		WriteTimeout:      30 * time.Second,
 		IdleTimeout:       e.cfg.Idle,
 		MaxHeaderBytes:    16 << 10,
@@ -152,8 +149,8 @@ func (e *Endpoints) listen(addr string, h http.Handler, errorLog *log.Logger) (n
 	return l.Addr(), nil
 }
 
-// Serve answers requests until ctx ends. Clients of the service do not depend on
-// it: when an endpoint fails, Serve logs that and the others go on.
+// Serve handles requests until ctx is done. If an endpoint fails, Serve logs the error and keeps
+// the other endpoints running, because ZooKeeper clients do not depend on them.
 func (e *Endpoints) Serve(ctx context.Context) {
 	var g errgroup.Group
 	for _, one := range e.servers {
@@ -161,7 +158,7 @@ func (e *Endpoints) Serve(ctx context.Context) {
 		g.Go(func() error {
 			defer stop()
 			if err := one.server.Serve(one.listener); !errors.Is(err, http.ErrServerClosed) && ctx.Err() == nil {
-				e.log.Error().Err(err).Stringer("addr", one.listener.Addr()).Msg("no more answers to operators")
+				e.log.Error().Err(err).Stringer("addr", one.listener.Addr()).Msg("admin or metrics endpoint failed")
 			}
 			return nil
 		})
@@ -169,7 +166,7 @@ func (e *Endpoints) Serve(ctx context.Context) {
 	g.Wait()
 }
 
-// Close closes the listeners. A nil Endpoints has none.
+// Close closes the listeners. It is safe to call on a nil Endpoints.
 func (e *Endpoints) Close() error {
 	if e == nil {
 		return nil
@@ -181,8 +178,8 @@ func (e *Endpoints) Close() error {
 	return errors.Join(errs...)
 }
 
-// A limitedListener closes new connections at once while it has as many as it
-// may have. (netutil.LimitListener would let them wait.)
+// A limitedListener closes new connections immediately while it is at its limit.
+// netutil.LimitListener would make them wait instead.
 type limitedListener struct {
 	net.Listener
 	slots chan struct{} // one token per open connection
@@ -192,7 +189,7 @@ func limitConns(l net.Listener, most int) net.Listener {
 	return &limitedListener{l, make(chan struct{}, most)}
 }
 
-// Accept returns the next connection for which there is a slot.
+// Accept returns the next connection that is within the limit.
 func (l *limitedListener) Accept() (net.Conn, error) {
 	for {
 		nc, err := l.Listener.Accept()
@@ -208,7 +205,7 @@ func (l *limitedListener) Accept() (net.Conn, error) {
 	}
 }
 
-// A limitedConn gives its slot back when it is closed.
+// A limitedConn releases its slot when it is closed.
 type limitedConn struct {
 	net.Conn
 	release func()
@@ -219,13 +216,13 @@ func (c *limitedConn) Close() error {
 	return c.Conn.Close()
 }
 
-// httpErrors is the error log of an HTTP server, which by default writes plain
+// httpErrors adapts l for http.Server.ErrorLog. Without it, the HTTP server writes unstructured
 // lines to stderr.
 func httpErrors(l zerolog.Logger) *log.Logger { return log.New(httpLog{l}, "", 0) }
 
 type httpLog struct{ log zerolog.Logger }
 
 func (h httpLog) Write(b []byte) (int, error) {
-	h.log.Warn().Str("err", strings.TrimSpace(string(b))).Msg("trouble with an http connection")
+	h.log.Warn().Str("err", strings.TrimSpace(string(b))).Msg("HTTP connection error")
 	return len(b), nil
 }

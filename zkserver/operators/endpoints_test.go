@@ -8,7 +8,7 @@ import (
 	"github.com/rs/zerolog"
 )
 
-func TestTroubleOverHTTPIsLoggedLikeAllElse(t *testing.T) {
+func TestHTTPErrorsUseStructuredLog(t *testing.T) {
 	var log bytes.Buffer
 	httpErrors(zerolog.New(&log)).Print("http: Accept error: too many open files; retrying in 5ms")
 	if want := `{"level":"warn","err":"http: Accept error: too many open files; retrying in 5ms",`; !strings.HasPrefix(log.String(), want) {
@@ -24,7 +24,7 @@ func TestTroubleOverHTTPIsLoggedLikeAllElse(t *testing.T) {
 	}
 }
 
-func TestAnAddressInUseIsAWarningWhereItMayFail(t *testing.T) {
+func TestOptionalEndpointInUseIsAWarning(t *testing.T) {
 	taken, err := Listen(Config{Admin: "127.0.0.1:0"}, sample(), zerolog.Nop(), zerolog.Nop())
 	if err != nil {
 		t.Fatal(err)
@@ -34,7 +34,7 @@ func TestAnAddressInUseIsAWarningWhereItMayFail(t *testing.T) {
 	var log bytes.Buffer
 	e, err := Listen(Config{Admin: addr, AdminMayFail: true, Metrics: addr, MetricsMayFail: true}, sample(), zerolog.New(&log), zerolog.Nop())
 	if err != nil || e.Admin != nil || e.Metrics != nil {
-		t.Errorf("AdminServer at %v, metrics at %v, %v; want none of them", e.Admin, e.Metrics, err)
+		t.Errorf("AdminServer at %v, metrics at %v, error %v; want all nil", e.Admin, e.Metrics, err)
 	}
 	if text := log.String(); !strings.Contains(text, "no AdminServer: ") || !strings.Contains(text, "address already in use") {
 		t.Errorf("log is %q", text)

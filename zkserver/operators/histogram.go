@@ -7,27 +7,28 @@ import (
 	"time"
 )
 
-// A Histogram counts durations. [Histogram.Add] costs two atomic additions and two
-// loads, so it can stand in the path of every request. The zero value is empty.
+// A Histogram records durations without locking. [Histogram.Add] costs two atomic additions and two
+// loads, which is cheap enough for every request. The zero value is empty.
 //
-// Its buckets are in microseconds, four to each power of two, so a quantile is off by an
-// eighth at most. (HdrHistogram needs a lock to be shared, with which a record takes twice
-// as long, and more than three times the memory for the same error: see BenchmarkHistogram.)
+// Buckets are in microseconds, with four buckets per power of two, so a quantile's error is at most
+// 12.5%. HdrHistogram would need a lock, which doubles the time per sample, and over three times
+// the memory for the same error. See BenchmarkHistogram.
 type Histogram struct {
 	counts [histogramBuckets]atomic.Int64
 	sum    atomic.Int64 // ns
 	max    atomic.Int64 // ns
-	min    atomic.Int64 // ns, plus 1; 0 while there is none
-	_      [40]byte     // its neighbour is another processor's
+	min    atomic.Int64 // ns plus 1; 0 if there are no samples
+	_      [40]byte     // padding against false sharing with the next histogram
 }
 
-// histogramBuckets reach to over two minutes; what is longer is in the last.
+// histogramBuckets is enough for durations of over two minutes. Longer durations fall into the last
+// bucket.
 const histogramBuckets = 108
 
-// Add counts one duration.
+// Add records one duration.
 func (h *Histogram) Add(d time.Duration) { h.AddN(d, 1) }
 
-// AddN counts a duration n times.
+// AddN records a duration n times.
 func (h *Histogram) AddN(d time.Duration, n int) {
 	d = max(d, 0)
 	h.counts[bucketOf(d)].Add(int64(n))
@@ -49,7 +50,7 @@ func bucketOf(d time.Duration) int {
 	return min((exp-1)*4+int(v>>(exp-2))&3, histogramBuckets-1)
 }
 
-// bucketStart is the least number of microseconds in a bucket.
+// bucketStart returns the lower bound of bucket i, in microseconds.
 func bucketStart(i int) float64 {
 	if i < 4 {
 		return float64(i)
@@ -57,10 +58,10 @@ func bucketStart(i int) float64 {
 	return math.Ldexp(float64(4+i%4), i/4-1)
 }
 
-// Summary sums up the histogram, in milliseconds.
+// Summary returns the histogram's statistics, in milliseconds.
 func (h *Histogram) Summary() Summary { return summarize(h) }
 
-// reset empties the histogram. What is added meanwhile may be lost in part.
+// reset empties the histogram. Concurrent samples may be partly lost.
 func (h *Histogram) reset() {
 	for i := range h.counts {
 		h.counts[i].Store(0)
@@ -70,10 +71,10 @@ func (h *Histogram) reset() {
 	h.min.Store(0)
 }
 
-// quantiles are those that somebody asks for: mntr and Prometheus.
+// quantiles lists every quantile that mntr or Prometheus reports.
 var quantiles = []float64{0.5, 0.9, 0.95, 0.99, 0.999}
 
-// summarize sums up some histograms as one, in milliseconds.
+// summarize merges histograms and returns their statistics, in milliseconds.
 func summarize(all ...*Histogram) Summary {
 	var counts [histogramBuckets]int64
 	var s Summary
@@ -100,7 +101,8 @@ func summarize(all ...*Histogram) Summary {
 	return s
 }
 
-// quantile is in the middle of the bucket where that part of all is reached.
+// quantile returns the midpoint, in milliseconds, of the bucket that contains the given quantile.
+// The result is clamped to the observed minimum and maximum.
 func quantile(counts *[histogramBuckets]int64, total int64, part, least, most float64) float64 {
 	rank := int64(math.Ceil(part * float64(total)))
 	for i, n := range counts {

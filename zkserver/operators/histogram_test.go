@@ -6,7 +6,7 @@ import (
 	"time"
 )
 
-func TestBucketsFollowEachOther(t *testing.T) {
+func TestBucketsAreContiguous(t *testing.T) {
 	for i := range histogramBuckets - 1 {
 		low, next := bucketStart(i), bucketStart(i+1)
 		if next <= low {
@@ -23,7 +23,7 @@ func TestBucketsFollowEachOther(t *testing.T) {
 	}
 }
 
-func TestQuantilesAreOffByAnEighthAtMost(t *testing.T) {
+func TestQuantileErrorIsBounded(t *testing.T) {
 	var low, high Histogram
 	for i := 1; i <= 1000; i++ {
 		h := &low
@@ -46,7 +46,7 @@ func TestQuantilesAreOffByAnEighthAtMost(t *testing.T) {
 	if s := summarize(&low, &high); s.Count != 0 || s.Min != 0 || s.Max != 0 || s.At(0.5) != 0 {
 		t.Errorf("after a reset: %+v", s)
 	}
-	low.Add(-time.Second) // a clock that was set back
+	low.Add(-time.Second) // the clock was set back
 	if s := summarize(&low); s.Count != 1 || s.Min != 0 {
 		t.Errorf("a negative duration: %+v", s)
 	}

@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"iter"
 	"math"
+	"strconv"
 )
 
 // A metric is one value of mntr. Its value is an int64, a float64 or a string.
@@ -13,8 +14,8 @@ type metric struct {
 	value any
 }
 
-// rows yields the rows of mntr, in the order of Apache ZooKeeper.
-func rows(r *Report) iter.Seq[metric] {
+// mntrRows yields the rows of mntr, in the same order as Apache ZooKeeper.
+func mntrRows(r *Report) iter.Seq[metric] {
 	return func(yield func(metric) bool) {
 		for _, g := range gaugesOf(r) {
 			if v := g.value(r); v != nil && !yield(metric{g.name, v}) {
@@ -37,7 +38,7 @@ func rows(r *Report) iter.Seq[metric] {
 }
 
 func writeMonitor(b *bufio.Writer, r *Report) {
-	for m := range rows(r) {
+	for m := range mntrRows(r) {
 		if x, ok := m.value.(float64); ok {
 			m.value = decimal(x)
 		}
@@ -45,7 +46,7 @@ func writeMonitor(b *bufio.Writer, r *Report) {
 	}
 }
 
-// percentiles are those of mntr, with their names there.
+// percentiles lists the quantiles that mntr reports, with their name prefixes.
 var percentiles = []struct {
 	name string
 	part float64
@@ -53,12 +54,12 @@ var percentiles = []struct {
 
 func yieldSummary(yield func(metric) bool, name string, s Summary, quantiles bool) bool {
 	ok := yield(metric{"avg_" + name, math.Round(s.Avg()*1e4) / 1e4}) &&
-		yield(metric{"min_" + name, whole(s.Min)}) &&
-		yield(metric{"max_" + name, whole(s.Max)}) &&
-		yield(metric{"cnt_" + name, whole(s.Count)}) &&
-		yield(metric{"sum_" + name, whole(s.Sum)})
+		yield(metric{"min_" + name, roundMillis(s.Min)}) &&
+		yield(metric{"max_" + name, roundMillis(s.Max)}) &&
+		yield(metric{"cnt_" + name, roundMillis(s.Count)}) &&
+		yield(metric{"sum_" + name, roundMillis(s.Sum)})
 	for i := 0; ok && quantiles && i < len(percentiles); i++ {
-		ok = yield(metric{percentiles[i].name + "_" + name, whole(s.At(percentiles[i].part))})
+		ok = yield(metric{percentiles[i].name + "_" + name, roundMillis(s.At(percentiles[i].part))})
 	}
 	return ok
 }
@@ -99,7 +100,7 @@ func summary(r *Report, name string) Summary {
 	return r.Summaries[name]
 }
 
-// A gauge is a metric with a single value, nil if that is not known.
+// A gauge is a metric with a single value. Its value function returns nil if the value is unknown.
 type gauge struct {
 	name  string
 	value func(*Report) any
@@ -131,37 +132,37 @@ var gauges = []gauge{
 	{"connection_drop_probability", func(*Report) any { return 0.0 }},
 	{"watch_count", func(r *Report) any { return int64(r.WatchCount) }},
 	{"auth_failed_count", func(r *Report) any { return r.Counters["auth_failed_count"] }},
-	{"min_latency", func(r *Report) any { return whole(r.Latency.Min) }},
+	{"min_latency", func(r *Report) any { return roundMillis(r.Latency.Min) }},
 	{"max_file_descriptor_count", func(r *Report) any { return fileCount(r.MaxFiles) }},
 	{"approximate_data_size", func(r *Report) any { return r.DataBytes }},
 	{"open_file_descriptor_count", func(r *Report) any { return fileCount(r.OpenFiles) }},
 	{"local_sessions", zero},
 	{"uptime", func(r *Report) any { return r.Uptime.Milliseconds() }},
-	{"max_latency", func(r *Report) any { return whole(r.Latency.Max) }},
+	{"max_latency", func(r *Report) any { return roundMillis(r.Latency.Max) }},
 	{"outstanding_tls_handshake", func(r *Report) any { return r.Counters["outstanding_tls_handshake"] }},
 	{"min_client_response_size", func(r *Report) any { return r.MinOut }},
 	{"non_mtls_local_conn_count", zero},
 }
 
-// unmeasured are metrics of something that happens here, too, but cannot be measured in one place.
-// They are left out, because 0 would be wrong. So are read_per_namespace and write_per_namespace,
-// which have a row for each path below the root that a client ever asked for: their memory would
-// have no bound.
+// unmeasured lists metrics for work that this server performs but cannot measure in one place. They
+// are omitted because 0 would be wrong. read_per_namespace and write_per_namespace are omitted too:
+// they need a row for every top-level path that was ever requested, so their memory use is
+// unbounded.
 var unmeasured = map[string]bool{
-	// The thread of Apache ZooKeeper that writes the log measures the time for each request.
-	// Here the log writes a group of requests at once; fsynctime has the time of the groups.
+	// Apache ZooKeeper times the log write of each request. This server writes requests in groups,
+	// and fsynctime reports the time per group.
 	"sync_process_time": true,
 
-	// Before Apache ZooKeeper proposes the end of a session it looks up the ephemeral znodes.
-	// Here that is part of applying it.
+	// Apache ZooKeeper looks up a session's ephemeral znodes before it proposes closing the
+	// session. This server does so while it applies the close.
 	"close_session_prep_time": true,
 
-	// Closing a socket does not wait here, and often the goroutine that applies writes does
-	// it: reading the clock would take longer than the close.
+	// Closing a socket does not block here, and often happens on the apply goroutine. Reading the
+	// clock would take longer than the close.
 	"socket_closing_time": true,
 }
 
-// The names below are those of Apache ZooKeeper, in its order.
+// counters, basicSummaries and summaries list Apache ZooKeeper's metric names, in its order.
 
 var counters = []string{
 	"proposal_count", "watch_bytes", "outstanding_changes_removed", "throttled_ops", "stale_requests_dropped",
@@ -200,4 +201,84 @@ var summaries = []string{
 	"write_final_proc_time_ms", "proposal_ack_creation_latency", "proposal_latency", "om_proposal_process_time_ms",
 	"sync_processor_queue_and_flush_time_ms", "propagation_latency", "server_write_committed_time_ms",
 	"sync_processor_queue_time_ms", "sync_processor_queue_flush_time_ms", "write_commitproc_time_ms",
+}
+
+// isLeader reports whether the server is the leader of an ensemble.
+func (r *Report) isLeader() bool { return r.Quorum != nil && r.Mode == "leader" }
+
+// peerState returns Apache ZooKeeper's peer_state value for a server mode.
+func peerState(mode string) string {
+	switch mode {
+	case "leader":
+		return "leading - broadcast"
+	case "observer":
+		return "observing - broadcast"
+	case "read-only":
+		return "looking"
+	}
+	return "following - broadcast"
+}
+
+// Every member reports quorumGauges, and only the leader reports leaderGauges. Both are in Apache
+// ZooKeeper's order.
+var (
+	quorumGauges = []gauge{
+		{"quorum_size", func(r *Report) any { return int64(r.Quorum.Voters) }},
+		{"peer_state", func(r *Report) any { return peerState(r.Mode) }},
+	}
+	leaderGauges = []gauge{
+		{"min_proposal_size", func(r *Report) any { return r.Quorum.Proposals.Min }},
+		{"max_proposal_size", func(r *Report) any { return r.Quorum.Proposals.Max }},
+		{"last_proposal_size", func(r *Report) any { return r.Quorum.Proposals.Last }},
+		{"synced_followers", func(r *Report) any { return r.Quorum.synced(isFollower) }},
+		{"synced_non_voting_followers", func(r *Report) any { return r.Quorum.synced(isNonVoting) }},
+		{"synced_observers", func(r *Report) any { return r.Quorum.synced(isObserver) }},
+		{"learners", func(r *Report) any { return r.Quorum.synced(isLearner) }},
+		{"pending_syncs", func(r *Report) any { return int64(r.Quorum.PendingSync) }},
+		{"leader_uptime", func(r *Report) any { return r.Quorum.Uptime.Milliseconds() }},
+	}
+	// raftGauges do not exist in Apache ZooKeeper.
+	raftGauges = []gauge{
+		{"raft_term", func(r *Report) any { return int64(r.Quorum.Term) }},
+		{"raft_leader", func(r *Report) any { return int64(r.Quorum.Leader) }},
+		{"raft_commit", func(r *Report) any { return int64(r.Quorum.Commit) }},
+		{"raft_applied", func(r *Report) any { return int64(r.Quorum.Applied) }},
+	}
+)
+
+// gaugesOf lists the gauges of a server, which depend on its role.
+func gaugesOf(r *Report) []gauge {
+	all := gauges
+	if r.Quorum == nil {
+		return all
+	}
+	all = append(all[:len(all):len(all)], quorumGauges...)
+	if r.isLeader() {
+		all = append(all, leaderGauges...)
+	}
+	all = append(all, raftGauges...)
+	for _, m := range r.Quorum.Members {
+		active := int64(0)
+		if m.Active {
+			active = 1
+		}
+		name := "member_" + strconv.Itoa(m.Number)
+		all = append(all,
+			gauge{name + "_active", func(*Report) any { return active }},
+			gauge{name + "_lag", func(*Report) any { return int64(m.Lag) }})
+	}
+	return all
+}
+
+// unmeasuredInEnsemble lists metrics of Apache's replication protocol. This server replicates
+// differently and does not measure them, so an ensemble omits them instead of reporting 0.
+var unmeasuredInEnsemble = map[string]bool{
+	"quorum_ack_latency": true, "proposal_latency": true, "proposal_ack_creation_latency": true, "commit_propagation_latency": true,
+	"om_proposal_process_time_ms": true, "om_commit_process_time_ms": true, "proposal_process_time": true, "commit_process_time": true,
+	"follower_sync_time": true, "observer_sync_time": true, "diff_count": true, "inflight_snap_count": true, "inflight_diff_count": true,
+}
+
+// measured reports whether the named metric is included in the output.
+func (r *Report) measured(name string) bool {
+	return !unmeasured[name] && (r.Quorum == nil || !unmeasuredInEnsemble[name])
 }

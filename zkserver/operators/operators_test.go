@@ -16,21 +16,21 @@ import (
 	"github.com/google/go-cmp/cmp"
 )
 
-// A fixed source always reports the same, and counts resets.
-type fixed struct {
+// A fakeSource returns a fixed report and counts resets.
+type fakeSource struct {
 	Report_       Report
 	server, conns int
 	needed        Need
 }
 
-func (f *fixed) Report(n Need) Report { f.needed |= n; return f.Report_ }
-func (f *fixed) ResetServer()         { f.server++ }
-func (f *fixed) ResetConns()          { f.conns++ }
+func (f *fakeSource) Report(n Need) Report { f.needed |= n; return f.Report_ }
+func (f *fakeSource) ResetServer()         { f.server++ }
+func (f *fakeSource) ResetConns()          { f.conns++ }
 
 var at = time.Date(2026, 11, 22, 13, 41, 22, 0, time.UTC)
 
-func sample() *fixed {
-	return &fixed{Report_: Report{
+func sample() *fakeSource {
+	return &fakeSource{Report_: Report{
 		Version: "3.8.0-mw, built on 01/01/2026 00:00 UTC", Mode: "standalone", Serving: true, Uptime: 75623 * time.Millisecond,
 		Zxid: 7, Znodes: 10, Ephemerals: 3, DataBytes: 67, Alive: 2,
 		Open: 3, Outstanding: 0, Received: 20, Sent: 22, BytesIn: 625, BytesOut: 628, LastOut: 16, MinOut: 16, MaxOut: 88,
@@ -57,7 +57,7 @@ func sample() *fixed {
 	}}
 }
 
-func say1(t *testing.T, src Source, name string) string {
+func sendWord(t *testing.T, src Source, name string) string {
 	t.Helper()
 	w, _ := NewWhitelist([]string{"*"})
 	var b bytes.Buffer
@@ -67,9 +67,9 @@ func say1(t *testing.T, src Source, name string) string {
 	return b.String()
 }
 
-// wordsToTheLetter are what Apache ZooKeeper 3.8.0 printed in the state of sample, but
-// for the version and the order of lines that come out of Java's hash tables.
-var wordsToTheLetter = map[string]string{
+// apacheOutput is what Apache ZooKeeper 3.8.0 printed in the state that sample describes. Only the
+// version and the order of lines from Java's hash tables are adjusted.
+var apacheOutput = map[string]string{
 	"ruok": "imok",
 	"isro": "rw",
 	"srvr": `Zookeeper version: 3.8.0-mw, built on 01/01/2026 00:00 UTC
@@ -142,16 +142,16 @@ Connections Sets (1)/(2):
 	"gtmk": "gtmk is not executed because it is not in the whitelist.\n",
 }
 
-func TestWordsAreToTheLetter(t *testing.T) {
-	for name, want := range wordsToTheLetter {
-		if diff := cmp.Diff(want, say1(t, sample(), name)); diff != "" {
+func TestWordsMatchApache(t *testing.T) {
+	for name, want := range apacheOutput {
+		if diff := cmp.Diff(want, sendWord(t, sample(), name)); diff != "" {
 			t.Errorf("%s: %s", name, diff)
 		}
 	}
 }
 
-func TestMonitorHasTheReferencesLines(t *testing.T) {
-	got := say1(t, sample(), "mntr")
+func TestMntrMatchesApache(t *testing.T) {
+	got := sendWord(t, sample(), "mntr")
 	for _, want := range []string{
 		"zk_version\t3.8.0-mw, built on 01/01/2026 00:00 UTC", "zk_server_state\tstandalone", "zk_avg_latency\t2.6111",
 		"zk_watch_count\t5", "zk_auth_failed_count\t1", "zk_connection_drop_probability\t0.0", "zk_max_file_descriptor_count\t20000",
@@ -165,7 +165,7 @@ func TestMonitorHasTheReferencesLines(t *testing.T) {
 	if line := regexp.MustCompile(`^zk_[a-z0-9_]+\t\S.*$`); got != "" {
 		for l := range strings.Lines(got) {
 			if !line.MatchString(strings.TrimSuffix(l, "\n")) {
-				t.Errorf("line %q is not of the form", l)
+				t.Errorf("malformed line %q", l)
 			}
 		}
 	}
@@ -174,7 +174,7 @@ func TestMonitorHasTheReferencesLines(t *testing.T) {
 	}
 }
 
-func TestOnlyWordsOfTheWhitelistAreAnswered(t *testing.T) {
+func TestWhitelist(t *testing.T) {
 	w, unknown := NewWhitelist([]string{"srvr", "isro", "gtmk", "nope"})
 	if diff := cmp.Diff([]string{"gtmk", "nope"}, unknown); diff != "" {
 		t.Error(diff)
@@ -187,36 +187,36 @@ func TestOnlyWordsOfTheWhitelistAreAnswered(t *testing.T) {
 	}
 	for _, s := range []string{"srvr", "mntr", "stmk"} {
 		if !IsWord(s) {
-			t.Errorf("%s is no word", s)
+			t.Errorf("IsWord(%q) = false, want true", s)
 		}
 	}
 	if IsWord("\x00\x00\x00\x2d") || IsWord("help") {
-		t.Error("what is no word is taken for one")
+		t.Error("IsWord accepted something that is not a four-letter word")
 	}
 }
 
-func TestWhileItRecoversAServerSaysSo(t *testing.T) {
+func TestWordsWhileNotServing(t *testing.T) {
 	src := sample()
 	src.Report_.Serving = false
-	if got := say1(t, src, "srvr"); got != "This ZooKeeper instance is not currently serving requests\n" {
+	if got := sendWord(t, src, "srvr"); got != "This ZooKeeper instance is not currently serving requests\n" {
 		t.Errorf("srvr: %q", got)
 	}
-	if got := say1(t, src, "ruok"); got != "imok" {
+	if got := sendWord(t, src, "ruok"); got != "imok" {
 		t.Errorf("ruok: %q", got)
 	}
 }
 
-func TestWordsAskForNoMoreThanTheyNeed(t *testing.T) {
+func TestCheapWordsSkipExpensiveParts(t *testing.T) {
 	src := sample()
 	for _, name := range []string{"srvr", "mntr", "ruok", "isro", "wchs"} {
-		say1(t, src, name)
+		sendWord(t, src, name)
 	}
 	if src.needed != 0 {
-		t.Errorf("parts %b were asked for", src.needed)
+		t.Errorf("cheap words requested the expensive parts %b", src.needed)
 	}
 }
 
-// get asks the AdminServer.
+// get sends a GET request to the AdminServer handler and returns the status and body.
 func get(t *testing.T, src Source, path string) (int, string) {
 	t.Helper()
 	w := httptest.NewRecorder()
@@ -224,8 +224,8 @@ func get(t *testing.T, src Source, path string) (int, string) {
 	return w.Code, w.Body.String()
 }
 
-// The fields are those that Apache ZooKeeper 3.8.0 answered, in its order.
-func TestCommandsHaveTheReferencesFields(t *testing.T) {
+// The fields and their order were recorded from Apache ZooKeeper 3.8.0.
+func TestCommandFieldsMatchApache(t *testing.T) {
 	tests := map[string]string{
 		"configuration":         "client_port data_dir data_log_dir tick_time max_client_cnxns min_session_timeout max_session_timeout server_id client_port_listen_backlog command error",
 		"connections":           "connections secure_connections command error",
@@ -278,7 +278,7 @@ func topFields(t *testing.T, body string) (names []string) {
 	return names
 }
 
-func TestCommandsAnswerByTheirWordsToo(t *testing.T) {
+func TestCommandAliases(t *testing.T) {
 	src := sample()
 	for word, name := range map[string]string{"srvr": "server_stats", "mntr": "monitor", "cons": "connections", "srst": "stat_reset", "crst": "connection_stat_reset"} {
 		_, body := get(t, src, "/commands/"+word)
@@ -298,7 +298,7 @@ func TestSecretsAreNotShown(t *testing.T) {
 	}
 }
 
-func TestSecureConnectionsStandApart(t *testing.T) {
+func TestSecureConnectionsAreListedSeparately(t *testing.T) {
 	_, body := get(t, sample(), "/commands/connections")
 	var got struct {
 		Connections, Secure_connections []map[string]any
@@ -324,7 +324,7 @@ func TestOtherPathsAndMethodsAreRefused(t *testing.T) {
 	}
 }
 
-func TestPrometheusHasTheReferencesNames(t *testing.T) {
+func TestPrometheusNamesMatchApache(t *testing.T) {
 	w := httptest.NewRecorder()
 	MetricsHandler(sample(), true).ServeHTTP(w, httptest.NewRequest("GET", "/metrics", nil))
 	for _, want := range []string{
@@ -339,14 +339,14 @@ func TestPrometheusHasTheReferencesNames(t *testing.T) {
 	w = httptest.NewRecorder()
 	MetricsHandler(sample(), false).ServeHTTP(w, httptest.NewRequest("GET", "/metrics", nil))
 	if strings.Contains(w.Body.String(), "go_goroutines") {
-		t.Error("metrics of the process are there, though not asked for")
+		t.Error("got process metrics although they are disabled")
 	}
 }
 
-// Dashboards for programs in Go have the names that Prometheus' client library gives.
-func TestPrometheusHasTheNamesOfPrograms(t *testing.T) {
+// Dashboards for Go programs rely on the metric names of the Prometheus client library.
+func TestPrometheusHasStandardGoMetrics(t *testing.T) {
 	w := httptest.NewRecorder()
-	MetricsHandler(&fixed{}, true).ServeHTTP(w, httptest.NewRequest("GET", "/metrics", nil))
+	MetricsHandler(&fakeSource{}, true).ServeHTTP(w, httptest.NewRequest("GET", "/metrics", nil))
 	want := strings.Fields(`
 		go_gc_duration_seconds:summary go_gc_gogc_percent:gauge go_gc_gomemlimit_bytes:gauge go_goroutines:gauge go_info:gauge
 		go_memstats_alloc_bytes:gauge go_memstats_alloc_bytes_total:counter go_memstats_buck_hash_sys_bytes:gauge
@@ -381,9 +381,9 @@ func TestPrometheusHasTheNamesOfPrograms(t *testing.T) {
 	}
 }
 
-func TestRequestsAtATimeAreLimited(t *testing.T) {
+func TestConcurrentRequestsAreLimited(t *testing.T) {
 	began, end := make(chan struct{}), make(chan struct{})
-	h := limited(http.HandlerFunc(func(http.ResponseWriter, *http.Request) {
+	h := limitConcurrency(http.HandlerFunc(func(http.ResponseWriter, *http.Request) {
 		began <- struct{}{}
 		<-end
 	}))
@@ -395,20 +395,20 @@ func TestRequestsAtATimeAreLimited(t *testing.T) {
 	w := httptest.NewRecorder()
 	h.ServeHTTP(w, httptest.NewRequest("GET", "/metrics", nil))
 	if w.Code != http.StatusServiceUnavailable {
-		t.Errorf("one more gets %d, want 503", w.Code)
+		t.Errorf("request over the limit: status %d, want 503", w.Code)
 	}
 	close(end)
 	all.Wait()
 }
 
-func TestBytesOfTheNetworkAreFound(t *testing.T) {
-	received, sent := octets("TcpExt: A InOctets\nTcpExt: 1 2\nIpExt: InNoRoutes InOctets OutOctets InMcastOctets\nIpExt: 0 300 400 5\nMPTcpExt: OutOctets\nMPTcpExt: 6\n")
+func TestParseNetstat(t *testing.T) {
+	received, sent := parseNetstat("TcpExt: A InOctets\nTcpExt: 1 2\nIpExt: InNoRoutes InOctets OutOctets InMcastOctets\nIpExt: 0 300 400 5\nMPTcpExt: OutOctets\nMPTcpExt: 6\n")
 	if received != 300 || sent != 400 {
 		t.Errorf("received %v, sent %v, want 300 and 400", received, sent)
 	}
 }
 
-func TestNumbersLookAsJavasDo(t *testing.T) {
+func TestDecimalMatchesJava(t *testing.T) {
 	for x, want := range map[float64]string{0: "0.0", 2.61111: "2.6111", 1: "1.0", 0.5: "0.5", 1234567.25: "1234567.25"} {
 		if got := decimal(x); got != want {
 			t.Errorf("%v is written %s, want %s", x, got, want)

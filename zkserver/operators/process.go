@@ -9,27 +9,29 @@ import (
 	"runtime/debug"
 	"strings"
 	"syscall"
+
+	"golang.org/x/sys/unix"
 )
 
-// Version is what clients and operators are told: that of the protocol. The form of
-// the date is the one that go-zookeeper parses.
+// Version is the ZooKeeper version that the server reports. Its date format is the one that
+// go-zookeeper can parse.
 const Version = "3.8.0-mw, built on 01/01/2026 00:00 UTC"
 
-// AddProcess fills in what the operating system and the Go runtime know, as far as
-// need says. It goes by the report's Settings.
+// AddProcess fills in the process and runtime fields that need selects. r.Settings must already be
+// set.
 func (r *Report) AddProcess(need Need) {
 	r.OpenFiles, r.MaxFiles = fileCounts()
 	if need&NeedSizes != 0 {
 		r.DataDirSize = dirSize(r.Settings.DataDir)
-		r.LogDirSize = r.DataDirSize // it is the same directory
+		r.LogDirSize = r.DataDirSize // the log is stored in the data directory
 	}
 	if need&NeedEnv != 0 {
 		r.Env = processEnv()
 	}
 }
 
-// fileCounts returns how many files this process has open and how many it may
-// have; -1 where the system does not say.
+// fileCounts returns the number of open file descriptors and their limit. An unavailable value is
+// -1.
 func fileCounts() (open, limit int64) {
 	open, limit = -1, -1
 	d, err := os.Open("/proc/self/fd")
@@ -38,7 +40,7 @@ func fileCounts() (open, limit int64) {
 	}
 	if err == nil {
 		if names, err := d.Readdirnames(-1); err == nil {
-			open = int64(len(names)) - 1 // without d
+			open = int64(len(names)) - 1 // exclude d itself
 		}
 		d.Close()
 	}
@@ -63,7 +65,8 @@ func dirSize(dir string) (size int64) {
 	return size
 }
 
-// processEnv has the keys of Apache ZooKeeper. Those about Java are about Go here.
+// processEnv returns the output of envi, with Apache ZooKeeper's keys. The java.* keys describe the
+// Go runtime.
 func processEnv() []Pair {
 	var mem runtime.MemStats
 	runtime.ReadMemStats(&mem)
@@ -96,4 +99,14 @@ func processEnv() []Pair {
 		{Key: "os.memory.max", Value: mib(uint64(debug.SetMemoryLimit(-1)))},
 		{Key: "os.memory.total", Value: mib(mem.Sys - mem.HeapReleased)},
 	}
+}
+
+// diskSpace returns the size of the file system that contains dir and the space available to this
+// process, in bytes.
+func diskSpace(dir string) (size, available float64, ok bool) {
+	var s unix.Statfs_t
+	if unix.Statfs(dir, &s) != nil {
+		return 0, 0, false
+	}
+	return float64(s.Blocks) * float64(s.Bsize), float64(s.Bavail) * float64(s.Bsize), true
 }

@@ -2,57 +2,58 @@ package operators
 
 import "time"
 
-// A Need says which costly parts a Report must have.
+// A Need is a bit mask that selects the expensive parts of a [Report].
 type Need uint8
 
 const (
-	NeedConns    Need = 1 << iota // Conns
-	NeedWatches                   // Watches
-	NeedSessions                  // Sessions
-	NeedSizes                     // DataDirSize, LogDirSize
-	NeedEnv                       // Env
+	NeedConns    Need = 1 << iota // selects Report.Conns
+	NeedWatches                   // selects Report.Watches
+	NeedSessions                  // selects Report.Sessions
+	NeedSizes                     // selects Report.DataDirSize and Report.LogDirSize
+	NeedEnv                       // selects Report.Env
 )
 
-// A Source is a server that reports about itself. Its methods may be called from any goroutine.
+// A Source provides a server's status and statistics. It must be safe for concurrent use.
 type Source interface {
-	// Report describes the server at one moment, with the parts in need.
+	// Report returns the server's current status, including the parts that need selects.
 	Report(need Need) Report
 
-	// ResetServer sets the server's counts and latencies to zero.
+	// ResetServer resets the server-wide counters and latencies.
 	ResetServer()
 
-	// ResetConns does so for each connection.
+	// ResetConns resets the counters and latencies of every connection.
 	ResetConns()
 }
 
-// A Report describes a server.
+// A Report is a snapshot of a server's status and statistics.
 type Report struct {
-	Version  string // as "3.8.0-mw, built on 01/02/2026 15:04 UTC"
+	Version  string // for example "3.8.0-mw, built on 01/02/2026 15:04 UTC"
 	Mode     string // standalone, leader, follower, observer, read-only
 	ReadOnly bool
-	Serving  bool // false while it recovers
+	Serving  bool // false during recovery
 	Uptime   time.Duration
 
 	Zxid       int64
 	Znodes     int
 	Ephemerals int
-	DataBytes  int64 // of paths and data
-	Alive      int   // sessions
+	DataBytes  int64 // total size of all paths and data
+	Alive      int   // number of live sessions
 
-	// Open connections, all and those over TLS, and their unanswered requests.
+	// Open counts all open connections, and OpenTLS the subset that uses TLS. Outstanding counts
+	// their unanswered requests.
 	Open, OpenTLS int
 	Outstanding   int
 
-	// Since the start or the last ResetServer: requests and replies, their bytes, and the
-	// sizes of the last, smallest and largest reply.
+	// The following fields cover the time since startup or the last ResetServer. They count
+	// requests and replies, their bytes, and the sizes of the last, smallest and largest reply.
 	Received, Sent           int64
 	BytesIn, BytesOut        int64
-	LastOut, MinOut, MaxOut  int64 // -1 while there is none
+	LastOut, MinOut, MaxOut  int64 // -1 before the first reply
 	Latency                  Summary
 	ReadLatency, UpdateDelay Summary
 
-	// WatchCount are all watches. DataWatches are those that reads of data and existence
-	// set, on DataPaths, by DataWatched connections.
+	// WatchCount counts all watches. DataWatches counts the watches set by getData and exists.
+	// DataPaths and DataWatched count the paths and the connections that have such watches.
 	WatchCount             int
 	DataWatches            int
 	DataPaths, DataWatched int
@@ -60,70 +61,72 @@ type Report struct {
 
 	OpenFiles, MaxFiles int64 // -1 when not known
 
-	// Counters and Summaries are the measured metrics that are not above, by
-	// Apache ZooKeeper's names without zk_.
+	// Counters and Summaries hold the remaining metrics, keyed by Apache ZooKeeper's names without
+	// the zk_ prefix.
 	Counters  map[string]int64
 	Summaries map[string]Summary
 
-	// The newest snapshot: its last write, and when it was taken. Zero if this process has
-	// neither read nor taken one.
+	// SnapshotZxid and SnapshotTime are the last zxid and the creation time of the newest snapshot.
+	// They are zero if this process has neither loaded nor taken a snapshot.
 	SnapshotZxid int64
 	SnapshotTime time.Time
 
 	Settings Settings
-	Quorum   *Quorum // nil when the server is alone
+	Quorum   *Quorum // nil for a standalone server
 
-	// These need a Need.
-	Conns                   []Conn    // by number
+	// The following fields are filled in only if a [Need] selects them.
+	Conns                   []Conn    // sorted by connection number
 	Watches                 []Watch   // data watches
-	Sessions                []Session // by id
+	Sessions                []Session // sorted by ID
 	DataDirSize, LogDirSize int64
 	Env                     []Pair
 }
 
-// A Quorum is what a member of an ensemble knows of it.
+// A Quorum is one member's view of its ensemble.
 type Quorum struct {
-	Number  int // of this member
-	Voters  int // servers whose votes count, be they listed or not
+	Number  int // this member's number
+	Voters  int // number of voting servers, whether or not the configuration lists them
 	Term    uint64
-	Leader  int    // number of the leader, -1 when there is none
-	Host    string // of the leader
-	Commit  uint64 // last entry of the log that is known to be committed
-	Applied uint64 // last entry that is applied here
+	Leader  int    // the leader's number, or -1 if there is no leader
+	Host    string // the leader's host
+	Commit  uint64 // index of the last log entry known to be committed
+	Applied uint64 // index of the last log entry applied on this member
 	Config  []string
-	Version int64 // of Config, the lines of the members
+	Version int64 // version of Config, which holds the server.N lines
 
 	InitLimit, SyncLimit      int // in ticks
 	QuorumPort, ElectionPort  int
-	NoLeader                  Summary // how long there was none, each time
+	NoLeader                  Summary // durations of the periods without a leader
 	Proposals                 Sizes
-	ProposalCount, AckedCount int64 // commands applied while leading, and while not
+	ProposalCount, AckedCount int64 // commands applied as leader, and as follower or observer
 
-	// Only the leader knows the rest.
-	Uptime      time.Duration // as leader
+	// The remaining fields are set only on the leader.
+	Uptime      time.Duration // time as leader
 	Members     []Member
 	PendingSync int
 }
 
-// Sizes are of commands, in bytes; -1 when there was none.
+// Sizes holds the last, smallest and largest command size in bytes. The values are -1 before the
+// first command.
 type Sizes struct{ Last, Min, Max int64 }
 
-// A Member is a member of the ensemble, as the leader knows it.
+// A Member is the leader's view of one ensemble member.
 type Member struct {
 	Number   int
 	Observer bool
-	Votes    bool   // neither an observer, nor removed, nor still catching up
-	Active   bool   // the leader has just heard from it
-	Lag      uint64 // committed entries that it is not known to have
+	Votes    bool   // false for observers, removed members and members that are still catching up
+	Active   bool   // the leader has recently received a message from the member
+	Lag      uint64 // number of committed entries that the member has not acknowledged
 }
 
-// The kinds of learners, in Apache ZooKeeper's words.
+// These predicates classify members with Apache ZooKeeper's terms.
+
 func isFollower(m Member) bool  { return m.Votes }
 func isObserver(m Member) bool  { return m.Observer }
 func isNonVoting(m Member) bool { return !m.Votes && !m.Observer }
 func isLearner(Member) bool     { return true }
 
-// synced counts the other active members of a kind.
+// synced counts the active members that match kind, excluding this member.
 func (q *Quorum) synced(kind func(Member) bool) (n int64) {
 	for _, m := range q.Members {
 		if m.Active && kind(m) && m.Number != q.Number {
@@ -135,21 +138,21 @@ func (q *Quorum) synced(kind func(Member) bool) (n int64) {
 
 // Settings are the configuration of a server.
 type Settings struct {
-	ClientPort, SecureClientPort         int // -1: none
+	ClientPort, SecureClientPort         int // -1 if disabled
 	DataDir, LogDir                      string
 	Tick                                 time.Duration
 	MaxClientConns                       int
 	MinSessionTimeout, MaxSessionTimeout time.Duration
-	Backlog                              int // -1: the system's
+	Backlog                              int // -1 for the system default
 	ServerID                             int
 	File                                 string // text of zoo.cfg without its secrets, or ""
 }
 
-// A Conn is one connection.
+// A Conn holds the statistics of one client connection.
 type Conn struct {
 	Addr        string // host:port of the client
 	TLS         bool
-	Session     int64 // 0 before the handshake, and while a word is answered
+	Session     int64 // 0 before the handshake, and for four-letter word connections
 	Outstanding int
 	Received    int64
 	Sent        int64
@@ -157,10 +160,10 @@ type Conn struct {
 	LastOp        string
 	Established   time.Time
 	Timeout       time.Duration
-	LastXid       int32 // of the client's own requests; 0 before the first
+	LastXid       int32 // last xid chosen by the client; 0 before the first request
 	LastZxid      int64
-	LastReply     time.Duration // since the server started
-	Expires       time.Time     // unless it is heard from
+	LastReply     time.Duration // time of the last reply, relative to the server's start
+	Expires       time.Time     // time at which the connection expires if it stays silent
 	Last          time.Duration // latency of the last request
 	Min, Avg, Max time.Duration
 }
@@ -171,25 +174,27 @@ type Watch struct {
 	Path    string
 }
 
-// A Session is one that has not ended.
+// A Session describes a live session.
 type Session struct {
 	ID         int64
-	Expires    time.Time // unless it is heard from
+	Expires    time.Time // time at which the session expires if it stays silent
 	Ephemerals []string
 }
 
-// A Pair is a line of the environment.
+// A Pair is one key and value in the output of envi.
 type Pair struct{ Key, Value string }
 
-// A Summary is of durations in milliseconds, unless its name says otherwise.
+// A Summary holds the statistics of a series of samples. Samples are durations in milliseconds,
+// unless the metric's name indicates another unit.
 type Summary struct {
 	Count, Sum, Min, Max float64
 
-	// Quantiles are empty if there are none.
+	// Quantiles is empty if no quantiles were computed.
 	Quantiles []Quantile
 }
 
-// A Quantile is the value that a part of all values, from 0 to 1, do not exceed.
+// A Quantile is one point of a distribution: the fraction Part (0 to 1) of all samples is at most
+// Value.
 type Quantile struct{ Part, Value float64 }
 
 // Avg is the mean, 0 if there are no values.

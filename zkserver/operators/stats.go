@@ -1,85 +1,82 @@
 package operators
 
 import (
+	"iter"
 	"sync"
 	"sync/atomic"
 	"time"
 )
 
-// Stats are the figures that a server counts as it works, and that belong to no
-// single connection. The zero value is ready. Fields and methods may be used from
-// any goroutine.
+// Stats holds the server-wide metrics. The zero value is ready to use. Its fields and methods are
+// safe for concurrent use.
 type Stats struct {
 	reads  [readShards]Histogram
-	Writes Histogram // from the request to its reply
+	Writes Histogram // latency from a write request to its reply
 
-	// Propagation is from when the leader got a command to when it was applied
-	// here.
+	// Propagation is the time from the leader's receipt of a command until this member applies it.
 	Propagation Histogram
 
 	Fsyncs    Histogram
-	SlowSyncs atomic.Int64 // those that took longer than the threshold
-	Snapshots Histogram    // writing them
+	SlowSyncs atomic.Int64 // number of fsyncs that exceeded the warning threshold
+	Snapshots Histogram    // time to write a snapshot
 
-	// Of the start: loading the snapshot, then how many commands of the log were
-	// applied after it, and the time that took, in ns.
+	// Startup metrics. Load is the time to load the snapshot. Replayed is the number of log
+	// commands applied after it, and Replay is the time that took, in ns.
 	Load             Histogram
 	Replayed, Replay atomic.Int64
 
 	AuthFailed      atomic.Int64
 	Connects        atomic.Int64 // connect requests
-	Rejected        atomic.Int64 // connections above a limit
+	Rejected        atomic.Int64 // connections rejected by a connection limit
 	Sessionless     atomic.Int64 // connections that sent no connect request in time
-	LargeRejected   atomic.Int64 // requests above the largest size
+	LargeRejected   atomic.Int64 // requests rejected for exceeding the size limit
 	SessionsExpired atomic.Int64
 
-	// TLS handshakes: those under way, those that failed, and those of them that
-	// ran out of time.
+	// TLS handshakes. Handshakes counts those in progress, BadHandshakes counts failures, and
+	// LateHandshakes counts the failures that were timeouts.
 	Handshakes, BadHandshakes, LateHandshakes atomic.Int64
 
-	// Of an ensemble.
-	NoLeader  Histogram // how long there was no leader, each time
+	// Ensemble metrics.
+	NoLeader  Histogram // durations of the periods without a leader
 	Proposals Proposals
 
-	notified [4]Histogram // by kind of event: see Notified
+	notified [4]Histogram // watchers per event, indexed by event type; see Notified
 
-	snapshotZxid, snapshotTime atomic.Int64 // of the newest; time in ms since 1970, 0 for none
+	snapshotZxid, snapshotTime atomic.Int64 // newest snapshot; the time is in Unix ms, or 0 if there is no snapshot
 
 	mu     sync.Mutex // protects the fields below
-	closed Sums       // of connections that are gone, and of what crst reset
-	base   Totals     // subtracted: the sums at the last srst
+	closed Sums       // totals of closed connections, plus totals that crst has reset
+	base   Totals     // totals at the last srst, which reports subtract
 }
 
-// readShards is how many histograms share the reads, so that processors do not
-// contend for one.
+// readShards is the number of read latency histograms. Sharding reduces contention between CPUs.
 const readShards = 4
 
-// Read counts a read of the connection with that number, which took so long.
+// Read records the latency of a read. The connection number selects the shard.
 func (s *Stats) Read(conn uint32, took time.Duration) { s.reads[conn%readShards].Add(took) }
 
-// Notified counts an event of a kind from 1, created, deleted, data changed and
-// children changed, that went to so many connections.
+// Notified records that a watch event was sent to conns connections. kind is 1 for created, 2 for
+// deleted, 3 for data changed and 4 for children changed.
 func (s *Stats) Notified(kind, conns int) {
-	s.notified[kind-1].Add(time.Duration(conns) * time.Millisecond) // a summary is in ms
+	s.notified[kind-1].Add(time.Duration(conns) * time.Millisecond) // stored as ms, so that the summary shows the count
 }
 
-// Snapshot notes the last write in the newest snapshot, and when that was taken.
+// Snapshot records the last zxid and the creation time of the newest snapshot.
 func (s *Stats) Snapshot(zxid int64, taken time.Time) {
 	s.snapshotZxid.Store(zxid)
 	s.snapshotTime.Store(taken.UnixMilli())
 }
 
-// ConnClosed keeps the totals of a connection that is closed, or whose own counts
-// are reset, and the sizes of its replies.
+// ConnClosed preserves the totals and reply sizes of a connection that is being closed or reset.
 func (s *Stats) ConnClosed(totals Totals, t *Tally) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.closed.Add(totals, t)
 }
 
-// AddClosed completes the sums of the open connections with those of connections
-// that are gone, and takes off what was counted before the last [Stats.Reset]. No
-// connection may close between the first [Sums.Add] and this.
+// AddClosed adds the totals of closed connections to open, and subtracts the totals at the last
+// [Stats.Reset]. The caller must prevent connections from closing between its first [Sums.Add] and
+// this call.
 func (s *Stats) AddClosed(open *Sums) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -88,7 +85,7 @@ func (s *Stats) AddClosed(open *Sums) {
 	open.addSizes(s.closed.replySizes)
 }
 
-// Reset sets everything to zero. sums are those of all connections.
+// Reset resets the statistics. sums must hold the current totals of all connections.
 func (s *Stats) Reset(sums *Sums) {
 	s.mu.Lock()
 	s.base.add(sums.Totals)
@@ -110,7 +107,8 @@ func (s *Stats) Reset(sums *Sums) {
 	}
 }
 
-// AddStats fills in what the server has counted. sums are those of all connections.
+// AddStats copies the server's metrics into r. sums must hold the current totals of all
+// connections.
 func (r *Report) AddStats(s *Stats, sums *Sums) {
 	r.Received, r.Sent, r.BytesIn, r.BytesOut = sums.Received, sums.Sent, sums.BytesIn, sums.BytesOut
 	r.LastOut, r.MinOut, r.MaxOut = sums.sizes()
@@ -130,7 +128,7 @@ func (r *Report) AddStats(s *Stats, sums *Sums) {
 	r.Counters = s.counters(int64(r.Summaries["snapshottime"].Count))
 }
 
-// summaries are those that have no field of a Report, by Apache ZooKeeper's names.
+// summaries returns the value of Report.Summaries, keyed by Apache ZooKeeper's metric names.
 func (s *Stats) summaries() map[string]Summary {
 	load, replayed := summarize(&s.Load), s.Replayed.Load()
 	return map[string]Summary{
@@ -145,13 +143,13 @@ func (s *Stats) summaries() map[string]Summary {
 		"node_changed_watch_count":  summarize(&s.notified[2]),
 		"node_children_watch_count": summarize(&s.notified[3]),
 
-		"startup_txns_loaded":    once(float64(replayed), replayed),
-		"startup_txns_load_time": once(float64(s.Replay.Load())/1e6, replayed),
+		"startup_txns_loaded":    singleSample(float64(replayed), replayed),
+		"startup_txns_load_time": singleSample(float64(s.Replay.Load())/1e6, replayed),
 	}
 }
 
-// once is a summary of one value, or of none when nothing was counted.
-func once(v float64, counted int64) Summary {
+// singleSample returns a summary with the single sample v, or an empty summary if counted is 0.
+func singleSample(v float64, counted int64) Summary {
 	if counted == 0 {
 		return Summary{}
 	}
@@ -172,4 +170,60 @@ func (s *Stats) counters(snapshots int64) map[string]int64 {
 		"fsync_threshold_exceed_count":    s.SlowSyncs.Load(),
 		"snap_count":                      snapshots,
 	}
+}
+
+// Proposals counts the commands that an ensemble member applies. While the member is the leader, it
+// also tracks their sizes. The zero value is ready to use, and it is safe for concurrent use.
+type Proposals struct {
+	leading atomic.Bool
+	since   atomic.Int64 // Unix time in ns of the last change of leading
+
+	led, followed atomic.Int64
+
+	mu    sync.Mutex // protects sizes
+	sizes Sizes      // each size is stored plus 1, so that 0 means no sample
+}
+
+// Lead records whether the member is the leader.
+func (p *Proposals) Lead(leading bool) {
+	if p.leading.Swap(leading) != leading {
+		p.since.Store(time.Now().UnixNano())
+	}
+}
+
+// LeaderUptime returns how long the member has been the leader.
+func (p *Proposals) LeaderUptime() time.Duration { return time.Since(time.Unix(0, p.since.Load())) }
+
+// Add counts n commands. sizes yields the size of each.
+func (p *Proposals) Add(n int, sizes iter.Seq[int]) {
+	if !p.leading.Load() {
+		p.followed.Add(int64(n))
+		return
+	}
+	p.led.Add(int64(n))
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	for size := range sizes {
+		n := int64(size) + 1
+		p.sizes.Last, p.sizes.Max = n, max(p.sizes.Max, n)
+		if p.sizes.Min == 0 || n < p.sizes.Min {
+			p.sizes.Min = n
+		}
+	}
+}
+
+// Describe copies the proposal counts and sizes to q.
+func (p *Proposals) Describe(q *Quorum) {
+	q.ProposalCount, q.AckedCount = p.led.Load(), p.followed.Load()
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	q.Proposals = Sizes{Last: p.sizes.Last - 1, Min: p.sizes.Min - 1, Max: p.sizes.Max - 1}
+}
+
+func (p *Proposals) reset() {
+	p.led.Store(0)
+	p.followed.Store(0)
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	p.sizes = Sizes{}
 }

@@ -1,5 +1,6 @@
-// Package peers connects a member to the others of its ensemble: it listens at an
-// address whose name may resolve only later, and adds TLS to the transport.
+// Package peers sets up the connections between ensemble members. It provides a listener for host
+// names that may not resolve yet, and adds TLS to the transport. This package is part of mw's
+// implementation and is not meant for users. Its exported names are kept for compatibility.
 //
 //	l, err := peers.Listen("zk1:2888", log)
 //	cfg := tcp.Config{Listener: l, …}
@@ -19,9 +20,9 @@ import (
 // retryInterval is how long to wait between attempts to resolve a name.
 const retryInterval = time.Second
 
-// Listen listens at an address for the other members. If its name does not resolve
-// yet, as in a cluster where names come with the machines, Listen succeeds all the
-// same, and Accept listens as soon as it does.
+// Listen listens on addr for connections from other members. It succeeds even if the host name does
+// not resolve yet, which happens in clusters that create DNS records after a machine starts. Accept
+// then binds the address as soon as the name resolves.
 func Listen(addr string, log zerolog.Logger) (net.Listener, error) {
 	l, err := net.Listen("tcp", addr)
 	if _, unresolved := errors.AsType[*net.DNSError](err); unresolved {
@@ -34,8 +35,8 @@ func Listen(addr string, log zerolog.Logger) (net.Listener, error) {
 	return l, err
 }
 
-// A retryListener listens as soon as its name resolves. One goroutine may accept
-// while another closes it.
+// A retryListener binds its address as soon as the host name resolves. Close may be called
+// concurrently with Accept.
 type retryListener struct {
 	addr string
 	log  zerolog.Logger

@@ -18,30 +18,30 @@ import (
 	"github.com/mwqueue/mw/zkserver/ensemble/tcp"
 )
 
-// TLS says how the members of an ensemble speak TLS to each other, version 1.3 and
-// with certificates on both ends. With the zero value they do not.
+// TLS configures mutual TLS 1.3 between ensemble members. The zero value disables TLS.
 type TLS struct {
-	// Cert and Key are PEM files with this member's certificates, its own first,
-	// and its key; they may be one file. CA has the certificates of the authorities
-	// that must have issued those of the other members. Changed files are read again;
-	// while they are invalid, the previous certificates stay in use.
+	// Cert and Key are PEM files with this member's certificate chain (leaf first) and private key.
+	// They may be the same file. CA contains the CAs that are trusted to sign the other members'
+	// certificates. Changed files are reloaded. If they are invalid, the previous certificates stay
+	// in use.
 	Cert, Key, CA string
 
-	// AnyName accepts certificates that are not for the host in the Address of the
-	// member that shows them.
+	// AnyName disables host name verification against the member's Address.
 	AnyName bool
 
-	// TakePlain accepts members that do not speak TLS, and DialPlain connects without
-	// it to those that do not take it. An ensemble moves to TLS without a pause when
-	// its members are restarted one by one with both, and then with neither. Where
-	// plain connections are allowed, a certificate that is no good is only warned of.
+	// TakePlain accepts plaintext connections from members. DialPlain falls back to plaintext if a
+	// TLS handshake fails. Where plaintext is allowed, an invalid certificate only causes a
+	// warning.
+	//
+	// To enable TLS without downtime, do one rolling restart with both fields set, and another with
+	// neither.
 	TakePlain, DialPlain bool
 }
 
 // On reports whether TLS is configured.
 func (t TLS) On() bool { return t.Cert != "" }
 
-// Check says what is missing in the configuration.
+// Check returns an error if only some of Cert, Key and CA are set.
 func (t TLS) Check() error {
 	switch {
 	case !t.On() && t.Key == "" && t.CA == "":
@@ -51,12 +51,12 @@ func (t TLS) Check() error {
 	return nil
 }
 
-// handshakeTime bounds a handshake with a member that this one dialed.
-const handshakeTime = 5 * time.Second
+// handshakeTimeout limits the TLS handshake of an outgoing connection.
+const handshakeTimeout = 5 * time.Second
 
-// Secure makes a transport speak TLS. A member with a missing or wrong certificate
-// may still say which number it claims to have, so that the logs of both ends can name
-// it.
+// Secure adds TLS to a transport configuration. An incoming certificate is verified only after the
+// peer has sent its member number, so that both sides can name the member when they log a
+// rejection.
 func (t TLS) Secure(cfg *tcp.Config, log zerolog.Logger) error {
 	files := certs.Files{Cert: t.Cert, Key: t.Key, CA: t.CA}
 	r, err := certs.Open(files, &tls.Config{ClientAuth: tls.RequestClientCert, MinVersion: tls.VersionTLS13}, log)
@@ -73,35 +73,35 @@ func (t TLS) Secure(cfg *tcp.Config, log zerolog.Logger) error {
 	return nil
 }
 
-// A verifier has the certificates of this member, and verifies those of others.
+// A verifier holds this member's certificates and verifies the certificates of other members.
 type verifier struct {
 	cfg   TLS
 	certs *certs.Reloader
 	log   zerolog.Logger
 }
 
-// accepting is the configuration for members that dialed this one.
-func (v *verifier) accepting() *tls.Config {
+// serverConfig returns the TLS configuration for incoming connections.
+func (v *verifier) serverConfig() *tls.Config {
 	current := func(*tls.ClientHelloInfo) (*tls.Config, error) {
 		c := v.certs.Current(time.Now()).Clone()
-		c.ClientCAs = nil // verify comes later, when the member has said who it is
+		c.ClientCAs = nil // verify checks the certificate later, once the peer has sent its member number
 		c.SessionTicketsDisabled = true
 		return c, nil
 	}
 	return &tls.Config{GetConfigForClient: current}
 }
 
-// A dial connects to a member.
-type dial = func(context.Context, ensemble.Member) (net.Conn, error)
+// A dialFunc connects to a member.
+type dialFunc = func(context.Context, ensemble.Member) (net.Conn, error)
 
 // dialer adds TLS to the connections that dial makes.
-func (v *verifier) dialer(dial dial) dial {
+func (v *verifier) dialer(dial dialFunc) dialFunc {
 	return func(ctx context.Context, to ensemble.Member) (net.Conn, error) {
 		nc, err := dial(ctx, to)
 		if err != nil {
 			return nil, err
 		}
-		secure, err := v.shake(ctx, nc)
+		secure, err := v.handshake(ctx, nc)
 		switch {
 		case err != nil && v.cfg.DialPlain && ctx.Err() == nil:
 			nc.Close()
@@ -109,92 +109,94 @@ func (v *verifier) dialer(dial dial) dial {
 		case err != nil:
 			nc.Close()
 			return nil, fmt.Errorf("%w: is member %d configured for TLS, too?", err, to.Number)
-		case v.cfg.DialPlain: // then the certificate keeps nobody out
-			return &judgedConn{Conn: secure, verifier: v}, nil
+		case v.cfg.DialPlain: // plaintext is allowed, so rejecting a certificate would add no security
+			return &verifiedConn{Conn: secure, verifier: v}, nil
 		}
-		if err := v.judge(to, secure); err != nil {
+		if err := v.checkCertificate(to, secure); err != nil {
 			nc.Close()
 			return nil, err
 		}
-		return &judgedConn{Conn: secure, verifier: v}, nil
+		return &verifiedConn{Conn: secure, verifier: v}, nil
 	}
 }
 
-// shake does the TLS handshake with a member that this one dialed. It does not verify
-// the certificate: judge does, which knows the member's address.
-func (v *verifier) shake(ctx context.Context, nc net.Conn) (*tls.Conn, error) {
+// handshake performs the TLS handshake of an outgoing connection. It skips certificate
+// verification: the caller uses checkCertificate, which has the member's address.
+func (v *verifier) handshake(ctx context.Context, nc net.Conn) (*tls.Conn, error) {
 	c := v.certs.Current(time.Now()).Clone()
 	c.RootCAs, c.ClientCAs = c.ClientCAs, nil
 	c.InsecureSkipVerify = true
-	ctx, cancel := context.WithTimeout(ctx, handshakeTime)
+	ctx, cancel := context.WithTimeout(ctx, handshakeTimeout)
 	defer cancel()
 	secure := tls.Client(nc, c)
 	return secure, secure.HandshakeContext(ctx)
 }
 
-// verify says why a connection with a member must end: it has no TLS, or a certificate
-// that is no good. Where plain connections are allowed there is no such reason.
+// verify returns an error if a member's connection is plaintext or has an invalid certificate. If
+// plaintext is allowed in the connection's direction, it always returns nil.
 func (v *verifier) verify(m ensemble.Member, c net.Conn) error {
-	plain := v.cfg.DialPlain // for connections that this member dialed
+	plain := v.cfg.DialPlain // outgoing connection, unless it is an acceptedConn
 	if accepted, ok := c.(*acceptedConn); ok {
 		c, plain = accepted.inner, v.cfg.TakePlain
 	}
-	secure, ok := c.(*judgedConn)
+	secure, ok := c.(*verifiedConn)
 	switch {
 	case !ok && plain:
 		return nil
 	case !ok:
-		return errors.New("it does not speak TLS")
+		return errors.New("it does not use TLS")
 	}
 	known := v.certs.Current(time.Now())
-	err := v.judge(m, secure.Conn)
+	err := v.checkCertificate(m, secure.Conn)
 	if err != nil && plain {
-		v.log.Warn().Int("member", m.Number).Err(err).Msg("member will be refused once members must speak TLS")
+		v.log.Warn().Int("member", m.Number).Err(err).Msg("member's certificate is invalid; it will be rejected once TLS is required")
 		return nil
 	}
 	if err == nil && !plain {
-		secure.good.Store(&judgement{m, known})
+		secure.verified.Store(&verification{m, known})
 	}
 	return err
 }
 
-// A judgedConn ends when this member's certificates have changed, and that of the other end is not good any
-// more. It notices that when it reads; both ends are sent something every few seconds.
-type judgedConn struct {
+// A verifiedConn is a TLS connection that verifies the peer's certificate again whenever the local
+// certificate files change. The check runs in Read, which is frequent enough because both sides
+// receive data every few seconds.
+type verifiedConn struct {
 	*tls.Conn
 	verifier *verifier
-	good     atomic.Pointer[judgement] // nil until verify, and where plain connections are allowed
+	verified atomic.Pointer[verification] // nil before verify, and if plaintext is allowed
 }
 
-// A judgement is that a member's certificate was good with the certificates that this one had.
-type judgement struct {
+// A verification records that a member's certificate was valid under a particular TLS
+// configuration.
+type verification struct {
 	member ensemble.Member
-	with   *tls.Config
+	config *tls.Config
 }
 
 // Read implements net.Conn.
-func (c *judgedConn) Read(p []byte) (int, error) {
+func (c *verifiedConn) Read(p []byte) (int, error) {
 	n, err := c.Conn.Read(p)
-	good := c.good.Load()
+	good := c.verified.Load()
 	if err != nil || good == nil {
 		return n, err
 	}
 	current := c.verifier.certs.Current(time.Now())
-	if current == good.with {
+	if current == good.config {
 		return n, nil
 	}
-	if err := c.verifier.judge(good.member, c.Conn); err != nil {
+	if err := c.verifier.checkCertificate(good.member, c.Conn); err != nil {
 		return 0, err
 	}
-	c.good.Store(&judgement{good.member, current})
+	c.verified.Store(&verification{good.member, current})
 	return n, nil
 }
 
-// judge says what is wrong with the certificate of the member at the other end.
-func (v *verifier) judge(m ensemble.Member, secure *tls.Conn) error {
+// checkCertificate verifies the peer's certificate chain and, unless AnyName is set, its host name.
+func (v *verifier) checkCertificate(m ensemble.Member, secure *tls.Conn) error {
 	chain := secure.ConnectionState().PeerCertificates
 	if len(chain) == 0 {
-		return errors.New("it shows no certificate")
+		return errors.New("it presented no certificate")
 	}
 	options := x509.VerifyOptions{
 		Roots: v.certs.Current(time.Now()).ClientCAs, Intermediates: x509.NewCertPool(),
@@ -209,17 +211,18 @@ func (v *verifier) judge(m ensemble.Member, secure *tls.Conn) error {
 		}
 		options.DNSName = host
 	}
-	// A member is client and server. KeyUsages would accept a certificate for either.
+	// A member is both client and server. Verify each usage separately, because Verify accepts a
+	// certificate that has any one of KeyUsages.
 	for _, usage := range []x509.ExtKeyUsage{x509.ExtKeyUsageServerAuth, x509.ExtKeyUsageClientAuth} {
 		options.KeyUsages = []x509.ExtKeyUsage{usage}
 		if _, err := chain[0].Verify(options); err != nil {
-			return fmt.Errorf("its certificate, of %s, is no good: %w", chain[0].Subject, err)
+			return fmt.Errorf("its certificate (%s) is invalid: %w", chain[0].Subject, err)
 		}
 	}
 	return nil
 }
 
-// A tlsListener accepts connections with TLS and without it.
+// A tlsListener accepts both TLS and plaintext connections.
 type tlsListener struct {
 	net.Listener
 	verifier *verifier
@@ -234,8 +237,8 @@ func (l tlsListener) Accept() (net.Conn, error) {
 	return &acceptedConn{Conn: nc, verifier: l.verifier}, nil
 }
 
-// An acceptedConn speaks TLS if the other end does, which its first byte shows. The
-// transport refuses a plain one when the member has said who it is.
+// An acceptedConn is an incoming connection that detects TLS from its first byte. If plaintext is
+// not allowed, the transport rejects the connection after the peer has sent its member number.
 type acceptedConn struct {
 	net.Conn
 	verifier *verifier
@@ -244,12 +247,12 @@ type acceptedConn struct {
 	inner net.Conn // set by once
 }
 
-// sniff reads the first byte. The TLS handshake is part of the first Read. An error
-// is returned again by that Read.
+// sniff reads the first byte and sets inner. It ignores read errors, because the following Read
+// returns them again. That Read also performs the TLS handshake.
 func (c *acceptedConn) sniff() {
 	var isTLS bool
 	if c.inner, isTLS, _ = certs.SniffTLS(c.Conn); isTLS {
-		c.inner = &judgedConn{Conn: tls.Server(c.inner, c.verifier.accepting()), verifier: c.verifier}
+		c.inner = &verifiedConn{Conn: tls.Server(c.inner, c.verifier.serverConfig()), verifier: c.verifier}
 	}
 }
 

@@ -19,8 +19,8 @@ import (
 	"github.com/mwqueue/mw/zkserver/ensemble"
 )
 
-// TestPlainIsTakenOnTheEndThatMay: on the way to TLS each end has a switch.
-func TestPlainIsTakenOnTheEndThatMay(t *testing.T) {
+// DialPlain and TakePlain each allow plaintext in only one direction.
+func TestPlaintextIsAllowedPerDirection(t *testing.T) {
 	plain, other := net.Pipe()
 	defer plain.Close()
 	defer other.Close()
@@ -35,17 +35,17 @@ func TestPlainIsTakenOnTheEndThatMay(t *testing.T) {
 	} {
 		p := &verifier{cfg: tt.cfg}
 		if got := p.verify(m, plain) == nil; got != tt.dialed {
-			t.Errorf("%+v: dialed without TLS: %v", tt.cfg, got)
+			t.Errorf("%+v: outgoing plaintext allowed = %v", tt.cfg, got)
 		}
 		if got := p.verify(m, &acceptedConn{Conn: plain, verifier: p, inner: plain}) == nil; got != tt.came {
-			t.Errorf("%+v: came without TLS: %v", tt.cfg, got)
+			t.Errorf("%+v: incoming plaintext allowed = %v", tt.cfg, got)
 		}
 	}
 }
 
-// TestAWorkersCertificateIsNoMembers: it is a client's alone. Where members without any
-// certificate are taken, it is only warned of.
-func TestAWorkersCertificateIsNoMembers(t *testing.T) {
+// A worker's certificate allows only client authentication, so it is not valid for a member. If
+// plaintext is allowed, it only causes a warning.
+func TestWorkerCertificateIsRejected(t *testing.T) {
 	ca := certstest.NewIssuer(t, "ca")
 	member := ca.Issue(t, certstest.Named("member"))
 	worker := ca.Issue(t, x509.Certificate{Subject: pkix.Name{CommonName: "worker"}, ExtKeyUsage: []x509.ExtKeyUsage{x509.ExtKeyUsageClientAuth}})
@@ -57,12 +57,12 @@ func TestAWorkersCertificateIsNoMembers(t *testing.T) {
 		name  string
 		shown tls.Certificate
 		cfg   TLS
-		want  string // in the error; "" for none
+		want  string // substring of the expected error; empty for success
 		warns bool
 	}{
 		{"member", member, TLS{}, "", false},
-		{"worker", worker, TLS{}, "its certificate, of CN=worker, is no good", false},
-		{"worker, while plain ones are taken", worker, TLS{TakePlain: true}, "", true},
+		{"worker", worker, TLS{}, "its certificate (CN=worker) is invalid", false},
+		{"worker with plaintext allowed", worker, TLS{TakePlain: true}, "", true},
 	} {
 		tt.cfg.Cert, tt.cfg.Key, tt.cfg.CA, tt.cfg.AnyName = file, file, file, true
 		r, err := certs.Open(certs.Files{Cert: file, Key: file, CA: file}, &tls.Config{ClientAuth: tls.RequestClientCert, MinVersion: tls.VersionTLS13}, zerolog.Nop())
@@ -88,8 +88,9 @@ func TestAWorkersCertificateIsNoMembers(t *testing.T) {
 	}
 }
 
-// TestAMemberLosesItsConnectionWhenItsCAIsNotTrustedAnyMore: keys are replaced because somebody else may have one.
-func TestAMemberLosesItsConnectionWhenItsCAIsNotTrustedAnyMore(t *testing.T) {
+// Removing a CA closes established connections that depend on it, because its key may be
+// compromised.
+func TestRemovingCAClosesConnections(t *testing.T) {
 	t.Parallel()
 	before, after := certstest.NewIssuer(t, "before"), certstest.NewIssuer(t, "after")
 	own, cas := filepath.Join(t.TempDir(), "own.pem"), filepath.Join(t.TempDir(), "cas.pem")
@@ -111,7 +112,7 @@ func TestAMemberLosesItsConnectionWhenItsCAIsNotTrustedAnyMore(t *testing.T) {
 		near, far := net.Pipe()
 		t.Cleanup(func() { near.Close(); far.Close() })
 		member := tls.Client(far, &tls.Config{InsecureSkipVerify: true, Certificates: []tls.Certificate{ca.Issue(t, certstest.Named("member"))}})
-		go func() { // until near is closed
+		go func() { // exits when near is closed
 			for err := error(nil); err == nil; <-time.After(10 * time.Millisecond) {
 				_, err = member.Write([]byte("x"))
 			}
@@ -130,7 +131,7 @@ func TestAMemberLosesItsConnectionWhenItsCAIsNotTrustedAnyMore(t *testing.T) {
 	for err == nil {
 		_, err = lost.Read(make([]byte, 1))
 	}
-	if !strings.Contains(err.Error(), "its certificate, of CN=member, is no good") {
+	if !strings.Contains(err.Error(), "its certificate (CN=member) is invalid") {
 		t.Errorf("the member with the old certificate: %v", err)
 	}
 	if _, err := kept.Read(make([]byte, 1)); err != nil {

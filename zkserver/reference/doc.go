@@ -1,15 +1,15 @@
-// Package reference runs Apache ZooKeeper from Debian's package, as the reference
-// that our server is held against.
+// Package reference runs Apache ZooKeeper from its Debian package, as the reference implementation
+// for compatibility tests. This package is part of mw's implementation and is not meant for users.
+// Its exported names are kept for compatibility.
 //
-//	reference.Need(t) // installs it with apt-get when it is not there
+//	reference.Need(t) // installs ZooKeeper with apt-get if it is missing
 //	ref := reference.Start(t)
 //	conn, err := net.Dial("tcp", ref.Addr())
 //
-// An ensemble of three is
+// To start an ensemble of three and kill its leader:
 //
 //	ref := reference.StartEnsemble(t, 3)
 //	ref.Leader(t).Kill()
 //
-// It is for tests that run only with MW_INTEROP set; without it they skip and say
-// what was left out.
+// These tests run only if MW_INTEROP is set, and are skipped otherwise.
 package reference

@@ -8,13 +8,13 @@ import (
 	"time"
 )
 
-// An Ensemble is several Apache ZooKeepers that are one service.
+// An Ensemble is a replicated group of Apache ZooKeeper servers.
 type Ensemble struct {
 	Servers []*Server // member N is Servers[N-1]
 }
 
-// StartEnsemble starts an ensemble of n servers, each as [Start] does, and waits
-// until all of them serve.
+// StartEnsemble starts n servers, configured as by [Start], and waits until all of them are
+// serving.
 func StartEnsemble(t testing.TB, n int, lines ...string) *Ensemble {
 	t.Helper()
 	lines = append([]string{"initLimit=20", "syncLimit=10"}, lines...)
@@ -24,7 +24,7 @@ func StartEnsemble(t testing.TB, n int, lines ...string) *Ensemble {
 	e := &Ensemble{}
 	for number := range n {
 		s := newServer(t, lines...)
-		s.number(number + 1)
+		s.writeMyID(number + 1)
 		s.launch()
 		e.Servers = append(e.Servers, s)
 	}
@@ -34,7 +34,7 @@ func StartEnsemble(t testing.TB, n int, lines ...string) *Ensemble {
 	return e
 }
 
-// Connect returns the addresses of all members, with commas.
+// Connect returns the connection string: all client addresses, separated by commas.
 func (e *Ensemble) Connect() string {
 	var all []string
 	for _, s := range e.Servers {
@@ -43,7 +43,7 @@ func (e *Ensemble) Connect() string {
 	return strings.Join(all, ",")
 }
 
-// Leader waits until there is one among those that run, and returns it.
+// Leader waits until a running server is the leader, and returns that server.
 func (e *Ensemble) Leader(t testing.TB) *Server {
 	t.Helper()
 	for deadline := time.Now().Add(startTimeout); time.Now().Before(deadline); time.Sleep(20 * time.Millisecond) {

@@ -10,64 +10,65 @@ import (
 	"testing"
 )
 
-// installing serialises apt-get within the process, which updates the lists once.
+// installing serializes apt-get within the process. updated makes apt-get update run only once.
 var (
 	installing sync.Mutex
 	updated    sync.Once
 )
 
-// Interop skips the test unless MW_INTEROP is set: what follows needs programs
-// of others, and may install them.
+// Interop skips the test unless MW_INTEROP is set. Tests call it before they use or install
+// third-party programs.
 func Interop(t testing.TB) {
 	t.Helper()
 	if os.Getenv("MW_INTEROP") == "" {
-		t.Skip("MW_INTEROP is not set (make interop sets it); not tested: programs of others")
+		t.Skip("MW_INTEROP is not set (make interop sets it); not tested: third-party programs")
 	}
 }
 
-// Need makes sure that Apache ZooKeeper is installed, or skips as [Interop] does.
+// Need installs Apache ZooKeeper if necessary. Like [Interop], it skips the test unless MW_INTEROP
+// is set.
 func Need(t testing.TB) {
 	t.Helper()
 	Interop(t)
 	Install(t, ServerScript, "zookeeper", "default-jre-headless")
 }
 
-// Install installs Debian packages with apt-get unless file, which may be a pattern of
-// [filepath.Glob], is there already. It fails the test when it is not there in the end.
-// None of the services in the packages is started.
+// Install installs Debian packages with apt-get, unless file already exists. file may be a
+// [filepath.Glob] pattern. Install fails the test if file is still missing afterwards. It does not
+// start the packages' services.
 func Install(t testing.TB, file string, packages ...string) {
 	t.Helper()
 	installing.Lock()
 	defer installing.Unlock()
-	if isThere(file) {
+	if exists(file) {
 		return
 	}
 	defer lockInstalling(t)()
-	if isThere(file) {
-		return // by another process, meanwhile
+	if exists(file) {
+		return // another process installed it while this one waited for the lock
 	}
 	defer denyServices(t)()
 	updated.Do(func() { apt(t, "update") })
 	apt(t, append([]string{"install", "-y", "--no-install-recommends"}, packages...)...)
-	if !isThere(file) {
+	if !exists(file) {
 		t.Fatalf("reference: install %s: still no %s", strings.Join(packages, " "), file)
 	}
 }
 
-func isThere(pattern string) bool {
+func exists(pattern string) bool {
 	found, err := filepath.Glob(pattern)
 	return err == nil && len(found) > 0
 }
 
-// policy is what Debian asks whether a package may start a service: see invoke-rc.d(8).
-// denyAll says no.
+// Debian runs the policy script to decide whether a package may start a service; see
+// invoke-rc.d(8). denyAll is a policy script that always refuses.
 const (
 	policy  = "/usr/sbin/policy-rc.d"
 	denyAll = "#!/bin/sh\nexit 101\n"
 )
 
-// denyServices keeps packages from starting services until allow is called. Where the
-// machine has a policy of its own, that one decides.
+// denyServices prevents packages from starting services until allow is called. It leaves a
+// machine's own policy script in place.
 func denyServices(t testing.TB) (allow func()) {
 	t.Helper()
 	if text, err := os.ReadFile(policy); err == nil && string(text) != denyAll {
@@ -79,8 +80,8 @@ func denyServices(t testing.TB) (allow func()) {
 	return func() { os.Remove(policy) }
 }
 
-// lockInstalling waits for the tests of other packages that install something:
-// apt-get update does not wait for its own lock.
+// lockInstalling takes a file lock that serializes installs across test processes. It is needed
+// because apt-get update fails instead of waiting for apt's own lock.
 func lockInstalling(t testing.TB) (unlock func()) {
 	t.Helper()
 	f, err := os.OpenFile(filepath.Join(os.TempDir(), "mw-interop-install.lock"), os.O_CREATE|os.O_RDWR, 0o600)

@@ -15,26 +15,25 @@ import (
 	"time"
 )
 
-// ServerScript is where Debian's package puts the program that starts the server,
-// and Shell where it puts zkCli.sh.
+// ServerScript and Shell are the paths of zkServer.sh and zkCli.sh in Debian's package.
 const (
 	ServerScript = "/usr/share/zookeeper/bin/zkServer.sh"
 	Shell        = "/usr/share/zookeeper/bin/zkCli.sh"
 )
 
-// JVMFlags let a JVM that lives for seconds start with less than half the work. They
-// are for JVMFLAGS, which both programs take.
+// JVMFlags more than halves the startup cost of a short-lived JVM. Pass it in the JVMFLAGS
+// variable, which both scripts read.
 const JVMFlags = "-XX:+UseSerialGC -XX:TieredStopAtLevel=1 -Xshare:auto"
 
-// SuperDigest is the super user of the servers that Start starts: the digest of
-// "super:secret", as zookeeper.DigestAuthenticationProvider.superDigest has it.
+// SuperDigest is the superuser digest of the servers that this package starts. The credentials are
+// "super:secret".
 const SuperDigest = "super:lK75jTNcA+U9vtVEw5vB51mj/w4="
 
-// startTimeout bounds the start of a JVM on a machine that is busy.
+// startTimeout limits the wait for a JVM to start, and allows for a busy machine.
 const startTimeout = 90 * time.Second
 
-// A Server is one Apache ZooKeeper, standalone or of an [Ensemble], on a port of
-// the loopback.
+// A Server is one Apache ZooKeeper process on a loopback port, either standalone or part of an
+// [Ensemble].
 type Server struct {
 	t    testing.TB
 	addr string
@@ -42,19 +41,20 @@ type Server struct {
 	dir  string
 	cmd  *exec.Cmd
 
-	// netty is set for a server with NettyServerCnxnFactory, which TLS takes:
-	// Debian's program does not find Netty by itself.
+	// netty is set if the server uses NettyServerCnxnFactory, which TLS requires. Debian's script
+	// does not put Netty on the class path.
 	netty bool
 
-	// classes are flags that say where the JVM finds them. Default: sharedClasses.
+	// classes holds the JVM flags for class loading. Default: the result of classSharingFlags.
 	classes string
 }
 
-// Start starts a server on a temporary directory and stops it when the test ends.
-// Its tick is 500 ms, sessions may be 1 s to 10 min, TTL znodes are on, nothing is
-// synced to the disk, and containers and TTL znodes are not deleted by themselves.
-// Each line is added to its zoo.cfg; clientPortAddress puts it on another address than the
-// loopback. It must run with [Need] done.
+// Start starts a server with a temporary directory and stops it when the test ends. Call [Need]
+// first.
+//
+// The tick is 500 ms, and session timeouts may range from 1 s to 10 min. TTL znodes are enabled,
+// but containers and TTL znodes are not cleaned up automatically. Fsync is disabled. The given
+// lines are appended to zoo.cfg. A clientPortAddress line replaces the default loopback address.
 func Start(t testing.TB, lines ...string) *Server {
 	t.Helper()
 	s := newServer(t, lines...)
@@ -62,8 +62,8 @@ func Start(t testing.TB, lines ...string) *Server {
 	return s
 }
 
-// LaunchFile starts a server with the zoo.cfg at path as it is, which lets clients in
-// at addr. [Server.Serves] waits for it.
+// LaunchFile starts a server with the unmodified zoo.cfg at path. addr must be the client address
+// that the file configures. Use [Server.Serves] to wait for startup.
 func LaunchFile(t testing.TB, path, addr string) *Server {
 	t.Helper()
 	s := &Server{t: t, dir: t.TempDir(), cfg: path, addr: addr}
@@ -72,28 +72,30 @@ func LaunchFile(t testing.TB, path, addr string) *Server {
 	return s
 }
 
-// Serves waits until the server serves, or has ended: then [Server.Log] says why.
+// Serves waits until the server is serving and returns true. It returns false if the process exits,
+// and [Server.Log] then has the reason.
 func (s *Server) Serves() bool {
 	s.t.Helper()
 	for deadline := time.Now().Add(startTimeout); time.Now().Before(deadline); time.Sleep(50 * time.Millisecond) {
 		switch {
 		case s.Mode() != "":
 			return true
-		case s.ended():
+		case s.exited():
 			return false
 		}
 	}
-	s.t.Fatalf("reference: neither serves nor ends after %v\n%s", startTimeout, s.Log())
+	s.t.Fatalf("reference: server is neither serving nor has it exited after %v\n%s", startTimeout, s.Log())
 	return false
 }
 
-// ended reports whether the process has ended, without waiting for it.
-func (s *Server) ended() bool {
+// exited reports whether the process has exited, without reaping it.
+func (s *Server) exited() bool {
 	stat, err := os.ReadFile(fmt.Sprintf("/proc/%d/stat", s.cmd.Process.Pid))
 	return err != nil || strings.Contains(string(stat), ") Z ")
 }
 
-// newServer writes what a server needs to start. It is stopped when the test ends.
+// newServer writes a server's configuration but does not start it. The server is killed when the
+// test ends.
 func newServer(t testing.TB, lines ...string) *Server {
 	t.Helper()
 	s := &Server{t: t, dir: t.TempDir()}
@@ -104,7 +106,7 @@ func newServer(t testing.TB, lines ...string) *Server {
 		"admin.enableServer=false\nmaxClientCnxns=0\nmaxSessionTimeout=600000\n4lw.commands.whitelist=*\n"+
 		"autopurge.purgeInterval=0\n", s.dir, port)
 	for _, l := range lines {
-		text += l + "\n" // the last line of several with one key counts
+		text += l + "\n" // a later line overrides an earlier line with the same key
 		if host, ok := strings.CutPrefix(l, "clientPortAddress="); ok {
 			s.addr = net.JoinHostPort(host, port)
 		}
@@ -117,8 +119,8 @@ func newServer(t testing.TB, lines ...string) *Server {
 	return s
 }
 
-// number makes the server member n of an ensemble.
-func (s *Server) number(n int) {
+// writeMyID writes the myid file that makes the server member n of an ensemble.
+func (s *Server) writeMyID(n int) {
 	s.t.Helper()
 	data := filepath.Join(s.dir, "data")
 	if err := os.MkdirAll(data, 0o700); err != nil {
@@ -132,44 +134,43 @@ func (s *Server) number(n int) {
 // Addr returns where the server listens, as "host:port".
 func (s *Server) Addr() string { return s.addr }
 
-// Restart ends the server, if it has not ended by itself, and starts it anew on
-// its data.
+// Restart kills the server if it is running, and starts it again with the same data.
 func (s *Server) Restart() {
 	s.t.Helper()
 	s.Kill()
 	s.run()
 }
 
-// Kill ends the server as kill -9 does. A server that has ended is left alone.
+// Kill kills the server with SIGKILL. It does nothing if the server is not running.
 func (s *Server) Kill() {
 	if s.cmd == nil {
 		return
 	}
 	syscall.Kill(-s.cmd.Process.Pid, syscall.SIGKILL)
-	s.cmd.Wait() // always "killed"
+	s.cmd.Wait() // the error is always "killed"
 	s.cmd = nil
 }
 
-// Pause stops the server's process as SIGSTOP does, until resume is called.
+// Pause suspends the server with SIGSTOP until resume is called.
 func (s *Server) Pause() (resume func()) {
 	pid := s.cmd.Process.Pid
 	syscall.Kill(-pid, syscall.SIGSTOP)
 	return func() { syscall.Kill(-pid, syscall.SIGCONT) }
 }
 
-// Waiting returns how many requests of clients the server has not answered.
+// Waiting returns the server's number of outstanding client requests.
 func (s *Server) Waiting() int {
 	n := 0
-	for line := range strings.Lines(s.word("srvr")) {
+	for line := range strings.Lines(s.fourLetterWord("srvr")) {
 		fmt.Sscanf(line, "Outstanding: %d", &n)
 	}
 	return n
 }
 
-// Mode returns what the server says it is: "standalone", "leader", "follower",
-// or "" while it does not serve.
+// Mode returns the mode that srvr reports, such as "standalone", "leader" or "follower". It returns
+// "" while the server is not serving.
 func (s *Server) Mode() string {
-	for line := range strings.Lines(s.word("srvr")) {
+	for line := range strings.Lines(s.fourLetterWord("srvr")) {
 		if mode, ok := strings.CutPrefix(line, "Mode: "); ok {
 			return strings.TrimSpace(mode)
 		}
@@ -177,7 +178,7 @@ func (s *Server) Mode() string {
 	return ""
 }
 
-// Log returns the end of what the server logged.
+// Log returns the last 4000 bytes of the server's output.
 func (s *Server) Log() string {
 	b, _ := os.ReadFile(filepath.Join(s.dir, "out"))
 	return string(b[max(0, len(b)-4000):])
@@ -194,7 +195,7 @@ func (s *Server) run() {
 func (s *Server) launch() {
 	s.t.Helper()
 	if s.classes == "" && !s.netty {
-		s.classes = sharedClasses(s.t)
+		s.classes = classSharingFlags(s.t)
 	}
 	out, err := os.OpenFile(filepath.Join(s.dir, "out"), os.O_CREATE|os.O_WRONLY|os.O_APPEND, 0o600)
 	if err != nil {
@@ -212,7 +213,8 @@ func (s *Server) launch() {
 	s.cmd = cmd
 }
 
-// nettyFlag lets the server find Netty, which Debian has in parts.
+// nettyFlag returns the JVM flag that adds Debian's Netty JARs to the class path, if the server
+// needs them.
 func (s *Server) nettyFlag() string {
 	if !s.netty {
 		return ""
@@ -221,7 +223,8 @@ func (s *Server) nettyFlag() string {
 	return " -Xbootclasspath/a:" + strings.Join(parts, ":")
 }
 
-// await waits until the server serves: it listens before it does.
+// await waits until the server is serving. An open port is not enough, because the server listens
+// before it serves.
 func (s *Server) await() {
 	s.t.Helper()
 	for deadline := time.Now().Add(startTimeout); ; {
@@ -235,8 +238,8 @@ func (s *Server) await() {
 	}
 }
 
-// word returns the answer to a four-letter word, or what came of it.
-func (s *Server) word(w string) string {
+// fourLetterWord sends w and returns the response, which is partial or empty after an error.
+func (s *Server) fourLetterWord(w string) string {
 	nc, err := net.Dial("tcp", s.addr)
 	if err != nil {
 		return ""
@@ -253,9 +256,8 @@ var nextPort atomic.Int32
 
 func init() { nextPort.Store(10_000 + rand.Int32N(20_000)) }
 
-// FreeAddr returns an address of the loopback that was free a moment ago. It is
-// below those that the system gives out by itself, so that nobody gets it while a
-// server that was killed is started again.
+// FreeAddr returns a loopback address that was free a moment ago. Its port is below the ephemeral
+// range, so the kernel cannot assign it to another socket while a killed server restarts.
 func FreeAddr(t testing.TB) string {
 	t.Helper()
 	for range 100 {

@@ -5,51 +5,49 @@ import (
 	"time"
 )
 
-// Config is the content of a zoo.cfg. Parse fills in Apache ZooKeeper's defaults where a
-// comment has one; elsewhere the zero value means that the key is not set.
+// Config is a parsed zoo.cfg. Where a field's comment gives a default, Parse fills in that value,
+// which matches Apache ZooKeeper. For other fields, the zero value means that the key is not set.
 type Config struct {
 	// DataDir holds snapshots, myid and, if DataLogDir is empty, the log.
 	DataDir    string
 	DataLogDir string
 
-	// NoCreate: it is an error if the data directory does not exist.
+	// NoCreate makes a missing data directory an error.
 	NoCreate bool
 
-	// ClientPort is 0 for none: then there is a SecureClientPort. ClientAddress is a host
-	// without a port; empty means all addresses.
+	// ClientPort is 0 if the server only has a SecureClientPort. ClientAddress is a host without a
+	// port. If it is empty, the server listens on all addresses.
 	ClientPort          int
 	ClientAddress       string
 	SecureClientPort    int
 	SecureClientAddress string
 
-	// PortUnification lets clients speak TLS on the client port, too.
+	// PortUnification also accepts TLS connections on the plain client port.
 	PortUnification bool
 
-	// TickTime is the unit of session time. Default: 3s.
+	// TickTime is the base unit for session timeouts. Default: 3s.
 	TickTime time.Duration
 
-	// Session timeouts. 0: 2 and 20 ticks.
+	// MinSessionTimeout and MaxSessionTimeout bound the session timeout. Zero means 2 and 20 ticks,
+	// respectively.
 	MinSessionTimeout, MaxSessionTimeout time.Duration
 
-	// MaxClientConns bounds the connections from one address. 0: no bound.
-	// Default: 60.
+	// MaxClientConns limits the connections from one IP address. Zero means no limit. Default: 60.
 	MaxClientConns int
 
-	// MaxConns bounds all connections. 0: the server's own bound.
+	// MaxConns limits the total number of connections. Zero selects the server's default.
 	MaxConns int
 
-	// SnapCount and SnapBytes are how many writes, and how many bytes of log, there may be
-	// between snapshots. PreAllocBytes is by how much log files grow. 0: the server's
-	// default.
+	// SnapCount and SnapBytes limit the number of writes and the log size between snapshots.
+	// PreAllocBytes is the increment by which log files grow. Zero selects the server's default.
 	SnapCount     int64
 	SnapBytes     int64
 	PreAllocBytes int64
 
-	// MaxBuffer is the largest request in bytes. 0: 1 MiB - 1.
+	// MaxBuffer is the maximum request size in bytes. Zero means 1 MiB - 1.
 	MaxBuffer int
 
-	// FsyncWarning is how long a sync of the log may take before there is a warning.
-	// Default: 1s.
+	// FsyncWarning is the fsync duration above which the server logs a warning. Default: 1s.
 	FsyncWarning time.Duration
 
 	// Words is the whitelist of four-letter words; "*" stands for all.
@@ -60,53 +58,53 @@ type Config struct {
 	Metrics Metrics
 	TLS     TLS
 
-	// SuperDigest is "super:" and a hash from
-	// DigestAuthenticationProvider.generateDigest. X509SuperUser is a distinguished name.
+	// SuperDigest and X509SuperUser identify the superuser. SuperDigest is "super:" followed by a
+	// hash from DigestAuthenticationProvider.generateDigest. X509SuperUser is a distinguished name.
 	SuperDigest   string
 	X509SuperUser string
 
-	// EnforceAuth refuses clients that have no identity of one of AuthSchemes.
+	// EnforceAuth rejects clients that have not authenticated with one of AuthSchemes.
 	EnforceAuth bool
 	AuthSchemes []string
 
-	// SkipACL lets every client do everything.
+	// SkipACL disables all ACL checks.
 	SkipACL bool
 
-	// TTLNodes allows znodes with a time to live. ContainerCheck is how often the server
-	// looks for empty containers and expired znodes, ContainersPerMinute how many it may
-	// delete, and NeverUsedContainer how long a container without children may wait for the
-	// first (0: for ever). 0 for the others: the server's default.
+	// TTLNodes enables TTL znodes. ContainerCheck is the interval between scans for empty
+	// containers and expired znodes, and ContainersPerMinute limits the deletion rate. For both,
+	// zero selects the server's default. NeverUsedContainer is the age at which a container that
+	// never had a child is deleted. Zero means never.
 	TTLNodes            bool
 	ContainerCheck      time.Duration
 	ContainersPerMinute int
 	NeverUsedContainer  time.Duration
 
-	// EnforceQuota refuses writes above a hard quota. Reconfig allows clients to change the
-	// members of an ensemble.
+	// EnforceQuota rejects writes that exceed a hard quota. Reconfig allows clients to change the
+	// ensemble's membership.
 	EnforceQuota bool
 	Reconfig     bool
 
-	// Servers are the members, ordered by number; a single server may have one or none.
-	// DynamicFile is the path of another file with members.
+	// Servers lists the members, sorted by ID. A standalone server has at most one entry.
+	// DynamicFile is the path of a separate file that lists the members.
 	Servers     []Server
 	DynamicFile string
 
-	// The following matter only to an ensemble.
-	InitLimit, SyncLimit int               // in ticks; only shown to operators
+	// The following fields apply only to an ensemble.
+	InitLimit, SyncLimit int               // in ticks; reported by conf but otherwise unused
 	PeerType             string            // participant or observer; empty: not set
-	Standalone           bool              // a single server.N line means a server alone; default: true
+	Standalone           bool              // a single server.N line means standalone mode; default: true
 	ListenOnAll          bool              // listen for members on all addresses
 	ReadOnly             bool              // serve read-only clients without a quorum
 	Linearizable         bool              // linearizable reads
-	PeerTLS              PeerTLS           // between members
-	Groups               map[string]string // "group.1" and "weight.1" to their values
+	PeerTLS              PeerTLS           // TLS between members
+	Groups               map[string]string // values of keys such as "group.1" and "weight.1"
 
 	Warnings []Warning
 
-	seen map[string]int // line of each key
+	seen map[string]int // line number of each key that was set
 }
 
-// Admin says how to serve the AdminServer's commands over HTTP.
+// Admin configures the AdminServer, which serves commands over HTTP.
 type Admin struct {
 	Enabled bool   // default: true
 	Address string // empty: not set
@@ -115,43 +113,43 @@ type Admin struct {
 	Idle    time.Duration
 }
 
-// Metrics says how to serve metrics to Prometheus.
+// Metrics configures the Prometheus endpoint.
 type Metrics struct {
 	Prometheus bool   // default: false
 	Address    string // empty: not set
 	Port       int    // default: 7000
-	Process    bool   // and those of the process; default: true
+	Process    bool   // include process and runtime metrics; default: true
 }
 
-// TLS says how to serve clients over TLS. Files are PEM.
+// TLS configures TLS for client connections. The files must be in PEM format.
 type TLS struct {
-	// KeyStore has the server's certificates and its key; TrustStore the authorities for
-	// the certificates of clients.
+	// KeyStore contains the server's certificate chain and private key. TrustStore contains the CAs
+	// for client certificates.
 	KeyStore, TrustStore string
 
 	// ClientAuth is none, want or need. Default: need.
 	ClientAuth string
 
-	// Protocols are the allowed versions, like TLSv1.2, and CipherSuites the names in the
-	// RFCs. Empty: the server's default.
+	// Protocols lists the allowed versions, such as TLSv1.2. CipherSuites lists the allowed suites
+	// by their RFC names. An empty list selects the server's default.
 	Protocols    []string
 	CipherSuites []string
 }
 
-// PeerTLS says how members speak TLS to each other. Files are PEM.
+// PeerTLS configures TLS between ensemble members. The files must be in PEM format.
 type PeerTLS struct {
-	// On turns TLS on; with Unify members without it are accepted, too.
+	// On enables TLS. Unify accepts both TLS and plaintext connections from members.
 	On, Unify bool
 
-	// KeyStore has this member's certificates and its key; TrustStore the authorities for
-	// the certificates of the others.
+	// KeyStore contains this member's certificate chain and private key. TrustStore contains the
+	// CAs for the other members' certificates.
 	KeyStore, TrustStore string
 
-	// AnyName: the names in certificates need not be the hosts of the server.N lines.
+	// AnyName disables host name verification against the server.N lines.
 	AnyName bool
 }
 
-// A Warning says that a key has another effect than in Apache ZooKeeper, or none.
+// A Warning reports a key that has no effect, or a different effect than in Apache ZooKeeper.
 type Warning struct {
 	File string
 	Line int // 0 when the key is not from a file
@@ -159,18 +157,18 @@ type Warning struct {
 	Text string
 }
 
-func (w Warning) String() string { return place(w.File, w.Line) + w.Key + " " + w.Text }
+func (w Warning) String() string { return location(w.File, w.Line) + w.Key + " " + w.Text }
 
-// An Error says which key is wrong, where, and what to do.
+// An Error reports an invalid configuration, with its location and a remedy.
 type Error struct {
 	File string
 	Line int // 0 when the whole file is wrong, or the key is not from a file
 	Text string
 }
 
-func (e *Error) Error() string { return place(e.File, e.Line) + e.Text }
+func (e *Error) Error() string { return location(e.File, e.Line) + e.Text }
 
-func place(file string, line int) string {
+func location(file string, line int) string {
 	if line == 0 {
 		return file + ": "
 	}

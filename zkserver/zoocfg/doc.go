@@ -1,4 +1,5 @@
-// Package zoocfg reads zoo.cfg, the configuration file of Apache ZooKeeper.
+// Package zoocfg parses zoo.cfg, the configuration file of Apache ZooKeeper. This package is part
+// of mw's implementation and is not meant for users. Its exported names are kept for compatibility.
 //
 //	cfg, err := zoocfg.Parse("zoo.cfg", text)
 //	if err != nil {
@@ -8,24 +9,23 @@
 //		log.Print(w) // zoo.cfg:9: maxResponseCacheSize has no effect: replies are not cached
 //	}
 //
-// The file is a Java properties file: key=value, one to a line, with the
-// comments, continuation lines and escapes of java.util.Properties. Every key
-// of the ZooKeeper 3.8 Administrator's Guide is known, by its name in the file and by that of its
-// Java system property, with or without the prefix "zookeeper.". So [Config.Set] accepts the
-// settings that an installation has in SERVER_JVMFLAGS, too.
+// The file uses the syntax of java.util.Properties, including comments, continuation lines and
+// escapes. Every key in the ZooKeeper 3.8 Administrator's Guide is recognized, both by its name in
+// the file and by the name of its Java system property, with or without the prefix "zookeeper.".
+// [Config.Set] therefore also accepts the settings from an installation's SERVER_JVMFLAGS.
 //
-// # What a key does
+// # Kinds of keys
 //
-//   - It sets a field of [Config]: it is honoured. So are keys that matter only to an ensemble,
+//   - Supported keys set a field of [Config]. They include keys that only matter in an ensemble,
 //     such as initLimit.
-//   - Only this server has it: linearizableReads.
-//   - It has no effect here: there is one [Warning], which says what the server does instead,
-//     unless that is what the key asks for.
-//   - It is an [Error], because ignoring it would make the server less safe than the file says:
-//     certificate revocation lists, for example.
-//   - It is unknown: there is a warning.
+//   - Extension keys exist only in this server: linearizableReads.
+//   - Ignored keys produce a [Warning] that describes what the server does instead. There is no
+//     warning if the value matches the server's behavior.
+//   - Rejected keys produce an [Error], because ignoring them would make the server less secure
+//     than the file specifies. Certificate revocation lists are an example.
+//   - Unknown keys produce a warning.
 //
-// The keys are in tables, in honoured.go and ignored.go.
+// The tables are in keys_supported.go and keys_ignored.go.
 //
-// Parse does no I/O. It never panics, and uses memory in proportion to the text.
+// Parse does no I/O and never panics. Its memory use is proportional to the input.
 package zoocfg

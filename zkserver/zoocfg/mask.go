@@ -2,8 +2,8 @@ package zoocfg
 
 import "strings"
 
-// Mask returns the text of a zoo.cfg with stars instead of the values of secret keys, which it
-// knows by their names. It masks them in comments, too: the key may once have been set, or will be.
+// Mask returns the text of a zoo.cfg with secret values replaced by asterisks. It recognizes
+// secrets by their key names. It also masks commented-out keys, which may hold real secrets.
 func Mask(text string) string {
 	lines := linesOf(text)
 	var shown []string

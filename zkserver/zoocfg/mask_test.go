@@ -25,13 +25,14 @@ func TestMaskHidesSecretsHoweverTheyAreWritten(t *testing.T) {
 	}
 }
 
-// What a masked file has of secrets is stars, and the rest is as it was.
+// FuzzMask checks that Mask replaces secret values and leaves all other properties unchanged.
 func FuzzMask(f *testing.F) {
 	f.Add(sample)
 	f.Add("superDigest \\\n super:hush\n#a\\\nb=c\\")
 	f.Fuzz(func(t *testing.T, text string) {
 		if strings.Contains(text, "\\") {
-			// A key may have any sign escaped, and is shown as it reads.
+			// Mask prints secret keys unescaped, so input with escapes may not round-trip. Only
+			// check for panics.
 			Mask(text)
 			return
 		}

@@ -7,7 +7,7 @@ import (
 	"github.com/google/go-cmp/cmp"
 )
 
-func TestMembersAsFlagsHaveThemNeedOnePortAlone(t *testing.T) {
+func TestParseMember(t *testing.T) {
 	tests := []struct {
 		text string
 		want Server
@@ -26,12 +26,12 @@ func TestMembersAsFlagsHaveThemNeedOnePortAlone(t *testing.T) {
 	}
 	for _, bad := range []string{"", "1", "zk1:2888", "-1=a:1", "256=a:1", "x=a:1", "1=a", "1=:2888", "1=a:0"} {
 		if s, err := ParseMember(bad); err == nil {
-			t.Errorf("%q is taken as %+v", bad, s)
+			t.Errorf("%q was accepted as %+v", bad, s)
 		}
 	}
 }
 
-func TestAServerServesClientsWhereItsLineSays(t *testing.T) {
+func TestClientAddressFromServerLine(t *testing.T) {
 	tests := []struct {
 		text    string
 		id      int
@@ -57,22 +57,22 @@ func TestAServerServesClientsWhereItsLineSays(t *testing.T) {
 	}
 }
 
-func TestKeysOfTLSBetweenMembers(t *testing.T) {
+func TestQuorumTLSKeys(t *testing.T) {
 	c := parse(t, "dataDir=/d\nclientPort=1\nsslQuorum=true\nportUnification=true\nssl.quorum.keyStore.location=a.pem\nssl.quorum.trustStore.location=ca.pem\n"+
 		"ssl.quorum.hostnameVerification=false\nssl.quorum.enabledProtocols=TLSv1.2\nssl.quorum.clientAuth=need")
 	want := PeerTLS{On: true, Unify: true, KeyStore: "a.pem", TrustStore: "ca.pem", AnyName: true}
 	if diff := cmp.Diff(want, c.PeerTLS); diff != "" {
 		t.Error(diff)
 	}
-	if len(c.Warnings) != 1 || !strings.Contains(c.Warnings[0].String(), "enabledProtocols has no effect: members speak TLS 1.3") {
+	if len(c.Warnings) != 1 || !strings.Contains(c.Warnings[0].String(), "enabledProtocols has no effect: members use TLS 1.3") {
 		t.Errorf("warnings %v", c.Warnings)
 	}
 	if err := c.Check("zoo.cfg"); err != nil {
 		t.Error(err)
 	}
 	for text, want := range map[string]string{
-		"ssl.quorum.crl=true":         "revocation lists are not looked at",
-		"quorum.auth.enableSasl=true": "there is no SASL: members know each other by certificates",
+		"ssl.quorum.crl=true":         "revocation lists are not checked",
+		"quorum.auth.enableSasl=true": "there is no SASL: members authenticate each other with certificates",
 		"ssl.quorum.keyStore.type=x":  "must be PEM",
 	} {
 		if _, err := Parse("zoo.cfg", []byte(text)); err == nil || !strings.Contains(err.Error(), want) {

@@ -8,7 +8,8 @@ import (
 	"strings"
 )
 
-// Parse reads the text of a zoo.cfg. Errors and warnings have the name. An error is an *[Error].
+// Parse parses the text of a zoo.cfg. name is the file name for errors and warnings. A non-nil
+// error is an *[Error].
 func Parse(name string, text []byte) (Config, error) {
 	c := defaults()
 	if err := checkEncoding(name, text); err != nil {
@@ -22,7 +23,8 @@ func Parse(name string, text []byte) (Config, error) {
 	return c, nil
 }
 
-// ParseServers adds the members of a dynamic configuration file, which may have no other keys.
+// ParseServers adds the members from a dynamic configuration file. Keys other than server.N,
+// group.N, weight.N and version are errors.
 func (c *Config) ParseServers(name string, text []byte) error {
 	if err := checkEncoding(name, text); err != nil {
 		return err
@@ -42,24 +44,25 @@ func (c *Config) ParseServers(name string, text []byte) error {
 	return nil
 }
 
-// Set sets one key, by its name in the file or that of its system property, as if it were last in
-// the file. from is the source that errors and warnings name.
+// Set sets one key, overriding the file. key is the name in the file or the name of the system
+// property. from names the setting's source in errors and warnings.
 func (c *Config) Set(from, key, value string) error {
 	return c.set(from, 0, strings.TrimSpace(key), strings.TrimSpace(value))
 }
 
-// Check returns what is missing when all keys are set.
+// Check validates the complete configuration and fills in derived defaults. Call it after all keys
+// are set.
 func (c *Config) Check(name string) error {
 	if s := c.Servers; len(s) == 1 && c.ClientPort == 0 && s[0].ClientPort != 0 {
 		c.ClientPort, c.ClientAddress = s[0].ClientPort, s[0].ClientAddress
 	}
-	c.waive(name)
+	c.dropUnusable(name)
 	fail := func(format string, args ...any) error { return &Error{File: name, Text: fmt.Sprintf(format, args...)} }
 	switch {
 	case c.EnforceAuth && len(c.AuthSchemes) == 0:
-		return fail("enforce.auth.enabled is true, but by which schemes are clients to authenticate? Add enforce.auth.schemes=digest, or ip or x509")
+		return fail("enforce.auth.enabled is true, but enforce.auth.schemes is not set: add enforce.auth.schemes=digest, ip or x509")
 	case c.EnforceAuth && slices.ContainsFunc(c.AuthSchemes, unknownScheme):
-		return fail("enforce.auth.schemes is %s, must be some of digest, ip and x509: there is no SASL, and Java classes cannot be run here", strings.Join(c.AuthSchemes, ","))
+		return fail("enforce.auth.schemes is %s, must list only digest, ip and x509: there is no SASL, and Java classes cannot be run here", strings.Join(c.AuthSchemes, ","))
 	case c.DataDir == "":
 		return fail("dataDir is not set: add dataDir=/path/to/a/directory")
 	case c.ClientPort == 0 && c.SecureClientPort == 0:
@@ -67,9 +70,9 @@ func (c *Config) Check(name string) error {
 	case c.SecureClientPort != 0 && c.TLS.KeyStore == "":
 		return fail("secureClientPort is set, but no certificate: add ssl.keyStore.location=/path/to/server.pem")
 	case (c.PeerTLS.On || c.PeerTLS.Unify) && (c.PeerTLS.KeyStore == "" || c.PeerTLS.TrustStore == ""):
-		return fail("members are to speak TLS, but with what certificates? Add ssl.quorum.keyStore.location=/path/to/this-server.pem and ssl.quorum.trustStore.location=/path/to/ca.pem")
+		return fail("TLS between members is enabled, but certificates are missing: add ssl.quorum.keyStore.location=/path/to/this-server.pem and ssl.quorum.trustStore.location=/path/to/ca.pem")
 	case c.TLS.KeyStore != "" && c.TLS.ClientAuth != "none" && c.TLS.TrustStore == "":
-		return fail("ssl.clientAuth is %s, but nothing says whose client certificates to take: add ssl.trustStore.location=/path/to/ca.pem, or ssl.clientAuth=none", c.TLS.ClientAuth)
+		return fail("ssl.clientAuth is %s, but no CA for client certificates is set: add ssl.trustStore.location=/path/to/ca.pem, or ssl.clientAuth=none", c.TLS.ClientAuth)
 	}
 	low, high := c.MinSessionTimeout, c.MaxSessionTimeout
 	if low == 0 {
@@ -87,13 +90,13 @@ func (c *Config) Check(name string) error {
 
 func unknownScheme(s string) bool { return s != "digest" && s != "ip" && s != "x509" }
 
-// waive names what cannot be had as it is set, and does without.
-func (c *Config) waive(name string) {
+// dropUnusable clears settings that cannot take effect, and adds a warning for each.
+func (c *Config) dropUnusable(name string) {
 	warn := func(key, text string) {
 		c.Warnings = append(c.Warnings, Warning{File: name, Key: key, Text: text})
 	}
 	if len(c.Groups) > 0 {
-		warn(slices.Min(slices.Collect(maps.Keys(c.Groups))), "has no effect, as all group and weight lines: each server has one vote, also one of weight 0 unless its line ends in :observer, and more than half of them must run")
+		warn(slices.Min(slices.Collect(maps.Keys(c.Groups))), "has no effect, like all group and weight lines: every server except an observer has one vote, even with weight 0, and a majority must be running")
 		c.Groups = nil
 	}
 	if c.PortUnification && c.TLS.KeyStore == "" {
@@ -112,15 +115,15 @@ func (c *Config) set(file string, line int, name, value string) error {
 	warn := func(format string, args ...any) {
 		c.Warnings = append(c.Warnings, Warning{File: file, Line: line, Key: name, Text: fmt.Sprintf(format, args...)})
 	}
-	k, ok := find(name)
+	k, ok := findKey(name)
 	if !ok {
 		warn("is not known and has no effect: check its spelling")
 		return nil
 	}
-	if first, twice := c.seen[k.name]; twice && line > 0 && !k.many {
-		warn("was already set on line %d: this one counts", first)
+	if first, twice := c.seen[k.name]; twice && line > 0 && !k.repeatable {
+		warn("was already set on line %d: the last value is used", first)
 	}
-	if !k.many {
+	if !k.repeatable {
 		c.seen[k.name] = line
 	}
 	switch {
@@ -129,19 +132,19 @@ func (c *Config) set(file string, line int, name, value string) error {
 		if err != nil && strings.Contains(value, "#") {
 			err = fmt.Errorf("%w; a comment needs a line of its own", err)
 		}
-		remark, remarked := errors.AsType[remark](err)
+		remark, remarked := errors.AsType[adjustedValue](err)
 		_, wrong := errors.AsType[malformed](err)
-		switch lenient := line > 0 && !slices.Contains(strict, k.name); {
+		switch lenient := line > 0 && !slices.Contains(strictKeys, k.name); {
 		case err == nil, lenient && value == "":
 		case remarked:
 			warn("%s", string(remark))
 		case lenient && wrong:
-			warn("is %q, %v: the default counts", value, err)
+			warn("is %q, %v: using the default", value, err)
 		default:
 			return &Error{File: file, Line: line, Text: fmt.Sprintf("%s is %q, %v", name, value, err)}
 		}
-	case k.agrees(value), value == "":
-	case k.refused:
+	case k.matchesBehavior(value), value == "":
+	case k.rejected:
 		return &Error{File: file, Line: line, Text: fmt.Sprintf("%s=%s cannot be honoured: %s", name, value, k.instead)}
 	default:
 		warn("has no effect: %s", k.instead)

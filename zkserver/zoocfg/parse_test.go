@@ -91,20 +91,20 @@ authProvider.1=org.apache.zookeeper.server.auth.X509AuthenticationProvider
 	}
 }
 
-func TestKeysWithoutEffectAreNamedOnce(t *testing.T) {
+func TestWarnings(t *testing.T) {
 	tests := []struct{ text, want string }{
-		{"maxResponseCacheSize=400", "zoo.cfg:1: maxResponseCacheSize has no effect: replies are not cached: to make them is as cheap"},
-		{"zookeeper.skipACL=true", "zoo.cfg:1: zookeeper.skipACL is true, and ACLs are checked: only yes means that they are not"},
+		{"maxResponseCacheSize=400", "zoo.cfg:1: maxResponseCacheSize has no effect: replies are not cached, because encoding them is just as fast"},
+		{"zookeeper.skipACL=true", "zoo.cfg:1: zookeeper.skipACL is true, but ACLs are still checked: only the value yes disables them"},
 		{"skipACL=yes", ""},
 		{"skipACL=no\nforceSync=yes\nclientPortListenBacklog=-1\nleaderServes=yes", ""},
 		{"\n\nclientPrt=2181", "zoo.cfg:3: clientPrt is not known and has no effect: check its spelling"},
-		{"tickTime=1\ntickTime=2", "zoo.cfg:2: tickTime was already set on line 1: this one counts"},
-		{"authProvider.1=com.acme.Provider", "zoo.cfg:1: authProvider.1 has no effect: the schemes are world, auth, digest, ip and x509, and classes for others cannot be run here"},
-		{"server.1=a:1:2\nserver.1=b:1:2", "zoo.cfg:2: server.1 was already set: this one counts. Each server has its own number"},
-		{"admin.enableServer=maybe", `zoo.cfg:1: admin.enableServer is "maybe", must be true or false: the default counts`},
-		{"snapCount=100k", `zoo.cfg:1: snapCount is "100k", must be a number from 2 to 1099511627776: the default counts`},
+		{"tickTime=1\ntickTime=2", "zoo.cfg:2: tickTime was already set on line 1: the last value is used"},
+		{"authProvider.1=com.acme.Provider", "zoo.cfg:1: authProvider.1 has no effect: only the schemes world, auth, digest, ip and x509 are supported, and Java classes cannot be run here"},
+		{"server.1=a:1:2\nserver.1=b:1:2", "zoo.cfg:2: server.1 was already set: the last value is used. Each server needs its own number"},
+		{"admin.enableServer=maybe", `zoo.cfg:1: admin.enableServer is "maybe", must be true or false: using the default`},
+		{"snapCount=100k", `zoo.cfg:1: snapCount is "100k", must be a number from 2 to 1099511627776: using the default`},
 		{"snapCount=\nmaxCnxns=\nssl.clientAuth=\nsuperDigest=\nadmin.commandURL=\nautopurge.snapRetainCount=\nadmin.serverPort=", ""},
-		{"connection_throttle_tokens=9", "zoo.cfg:1: connection_throttle_tokens has no effect: connections are bounded by maxCnxns and maxClientCnxns, and not slowed down"},
+		{"connection_throttle_tokens=9", "zoo.cfg:1: connection_throttle_tokens has no effect: connections are limited by maxCnxns and maxClientCnxns, and are not throttled"},
 	}
 	for _, tt := range tests {
 		c := parse(t, tt.text)
@@ -118,7 +118,7 @@ func TestKeysWithoutEffectAreNamedOnce(t *testing.T) {
 	}
 }
 
-func TestErrorsNameTheLineAndWhatToDo(t *testing.T) {
+func TestErrorsIncludeLineAndRemedy(t *testing.T) {
 	tests := []struct{ text, want string }{
 		{"a=b\ntickTime=2s", `zoo.cfg:2: tickTime is "2s", must be a number of milliseconds from 1 to 31536000000`},
 		{"clientPort=70000", `zoo.cfg:1: clientPort is "70000", must be a port from 0 to 65535`},
@@ -127,7 +127,7 @@ func TestErrorsNameTheLineAndWhatToDo(t *testing.T) {
 		{"tickTime=", `zoo.cfg:1: tickTime is "", must be a number of milliseconds`},
 		{"peerType=", `zoo.cfg:1: peerType is "", must be one of`},
 		{"ssl.keyStore.type=JKS", `zoo.cfg:1: ssl.keyStore.type is "JKS", and only PEM files can be read: convert it: keytool`},
-		{"ssl.crl=true", "zoo.cfg:1: ssl.crl=true cannot be honoured: revocation lists are not looked at: remove the line"},
+		{"ssl.crl=true", "zoo.cfg:1: ssl.crl=true cannot be honoured: revocation lists are not checked: remove the line"},
 		{"ssl.protocol=TLSv1.1", `zoo.cfg:1: ssl.protocol is "TLSv1.1", but TLS 1.0 and 1.1 are broken: use TLSv1.2`},
 		{"electionAlg=1", `zoo.cfg:1: electionAlg is "1", must be 3`},
 		{"server.x=a:1:2", "zoo.cfg:1: server.x must have a number after the dot, as server.1"},
@@ -143,7 +143,7 @@ func TestErrorsNameTheLineAndWhatToDo(t *testing.T) {
 	}
 }
 
-func TestCheckSaysWhatIsMissing(t *testing.T) {
+func TestCheckReportsMissingKeys(t *testing.T) {
 	tests := []struct{ text, want string }{
 		{"clientPort=2181", "zoo.cfg: dataDir is not set: add dataDir="},
 		{"dataDir=/d", "zoo.cfg: neither clientPort nor secureClientPort is set: add clientPort=2181"},
@@ -158,8 +158,8 @@ func TestCheckSaysWhatIsMissing(t *testing.T) {
 		{"dataDir=/d\nserver.1=a:1:2;2181", ""},
 		{"dataDir=/d\nclientPort=1\nserver.1=a:1:2\nserver.2=b:1:2\ngroup.1=1:2\nweight.1=3", ""},
 		{"dataDir=/d\nclientPort=1\nclient.portUnification=true", ""},
-		{"dataDir=/d\nclientPort=1\nenforce.auth.enabled=true", "by which schemes are clients to authenticate"},
-		{"dataDir=/d\nclientPort=1\nenforce.auth.enabled=true\nenforce.auth.schemes=digest,sasl", "enforce.auth.schemes is digest,sasl, must be some of digest, ip and x509"},
+		{"dataDir=/d\nclientPort=1\nenforce.auth.enabled=true", "enforce.auth.schemes is not set"},
+		{"dataDir=/d\nclientPort=1\nenforce.auth.enabled=true\nenforce.auth.schemes=digest,sasl", "enforce.auth.schemes is digest,sasl, must list only digest, ip and x509"},
 		{"dataDir=/d\nclientPort=1\nenforce.auth.enabled=true\nenforce.auth.schemes=digest, x509", ""},
 		{"dataDir=/d\nclientPort=1\nenforce.auth.schemes=sasl", ""},
 		{"dataDir=/d\nclientPort=1\nserver.1=a:1:2\nserver.2=b:1:2", ""},
@@ -195,7 +195,7 @@ func TestServerLines(t *testing.T) {
 	}
 	for _, bad := range []string{"", "a", "a:1", "a:0:2", ":1:2", "a:1:2:x", "[x]:1:2", "a:1:2;", "a:1:2;b", "a:1:2|", "a:1:2:observer:5"} {
 		if s, err := parseServer(bad, 2); err == nil {
-			t.Errorf("%q is taken as %+v", bad, s)
+			t.Errorf("%q was accepted as %+v", bad, s)
 		}
 	}
 }
@@ -223,13 +223,13 @@ func TestMyIDIsANumber(t *testing.T) {
 	if _, err := ParseID("myid", []byte("\xff\xfe3\x00\r\x00\n\x00")); err == nil || err.Error() != "myid: it is UTF-16: save it as UTF-8" {
 		t.Errorf("in UTF-16: %v", err)
 	}
-	if _, err := ParseID("d/myid", []byte("one")); err == nil || err.Error() != `d/myid: it says "one", must be a number from 0 to 255 and nothing else` {
+	if _, err := ParseID("d/myid", []byte("one")); err == nil || err.Error() != `d/myid: contains "one", must be a number from 0 to 255 and nothing else` {
 		t.Errorf("one: %v", err)
 	}
 }
 
-// What java.util.Properties makes of these was tried with Java 17.
-func TestPropertiesAreReadAsJavaReadsThem(t *testing.T) {
+// The expected results were checked against java.util.Properties in Java 17.
+func TestPropertiesMatchJava(t *testing.T) {
 	tests := []struct {
 		text string
 		want []property
@@ -251,14 +251,14 @@ func TestPropertiesAreReadAsJavaReadsThem(t *testing.T) {
 	}
 }
 
-// Every row says what becomes of its key, and no two have the same name.
+// Every key has either a setter or an explanation, and no name appears twice.
 func TestTablesAreComplete(t *testing.T) {
 	names := make(map[string]bool)
-	for _, k := range append(append([]key(nil), honoured...), ignored...) {
+	for _, k := range append(append([]key(nil), supportedKeys...), ignoredKeys...) {
 		if (k.set == nil) == (k.instead == "") {
-			t.Errorf("%s is both honoured and not, or neither", k.name)
+			t.Errorf("%s must have exactly one of set and instead", k.name)
 		}
-		for _, name := range append([]string{k.name}, k.other...) {
+		for _, name := range append([]string{k.name}, k.aliases...) {
 			if names[name] {
 				t.Errorf("%s is in the tables twice", name)
 			}
@@ -267,7 +267,7 @@ func TestTablesAreComplete(t *testing.T) {
 	}
 }
 
-func TestAddedKeysBeatTheFile(t *testing.T) {
+func TestSetOverridesFile(t *testing.T) {
 	c := parse(t, sample)
 	if err := c.Set("-D", "zookeeper.tickTime", " 100 "); err != nil {
 		t.Fatal(err)
@@ -289,7 +289,7 @@ func TestJavaKeyStoresAreRefusedWithAHint(t *testing.T) {
 	}
 }
 
-func TestMaxBufferIsReadAsJavaReadsIt(t *testing.T) {
+func TestMaxBufferFormats(t *testing.T) {
 	tests := []struct {
 		value string
 		want  int // 0: the default
@@ -301,9 +301,9 @@ func TestMaxBufferIsReadAsJavaReadsIt(t *testing.T) {
 		{"04000000", 1 << 20, ""},
 		{"10485760", 10 << 20, ""},
 		{"0x4000000", 64 << 20, ""},
-		{"104857600", maxBuffer, "zoo.cfg:1: jute.maxbuffer is 104857600, and requests may have 67108864 bytes at most: that is what counts"},
+		{"104857600", maxBuffer, "zoo.cfg:1: jute.maxbuffer is 104857600, which is above the maximum: using 67108864 bytes"},
 		{"0x3effff", 0x3effff, ""},
-		{"0x7fffffff", maxBuffer, "zoo.cfg:1: jute.maxbuffer is 0x7fffffff, and requests"},
+		{"0x7fffffff", maxBuffer, "zoo.cfg:1: jute.maxbuffer is 0x7fffffff, which is above"},
 		{"", 0, ""},
 	}
 	for _, tt := range tests {
@@ -317,16 +317,16 @@ func TestMaxBufferIsReadAsJavaReadsIt(t *testing.T) {
 	}
 	for _, bad := range []string{"512", "-0x200000", "0b1111111111111", "1_000_000", "0x", "0xffffffff"} {
 		c := parse(t, "jute.maxbuffer="+bad)
-		if c.MaxBuffer != 0 || len(c.Warnings) != 1 || !strings.Contains(c.Warnings[0].String(), "must be a number of bytes from 1024 to 67108864: the default counts") {
+		if c.MaxBuffer != 0 || len(c.Warnings) != 1 || !strings.Contains(c.Warnings[0].String(), "must be a number of bytes from 1024 to 67108864: using the default") {
 			t.Errorf("%s is %d, and warns %v", bad, c.MaxBuffer, c.Warnings)
 		}
 		if err := c.Set("--set", "jute.maxbuffer", bad); err == nil {
-			t.Errorf("%s is taken from a flag", bad)
+			t.Errorf("Set accepted %s", bad)
 		}
 	}
 }
 
-func TestFormsThatApacheZooKeeperTakes(t *testing.T) {
+func TestLenientFormsAcceptedByApache(t *testing.T) {
 	c := parse(t, `
 dataDir=/d
 clientPort=2181
@@ -363,4 +363,34 @@ client.portUnification=true
 	if diff := cmp.Diff([]string{"server.1", "group.1", "client.portUnification"}, warned); diff != "" {
 		t.Error(diff)
 	}
+}
+
+// FuzzParse checks that every input is either accepted or rejected with the file name. Each line
+// may produce at most two warnings: one for its key, and one for being a duplicate.
+func FuzzParse(f *testing.F) {
+	f.Add(sample)
+	f.Add("server.1=a:1:2:observer;[::1]:3\ngroup.1=1:2\nweight.1=0")
+	f.Add("4lw.commands.whitelist=a,\\\n b\nssl.enabledProtocols=TLSv1.3,TLSv1.2")
+	f.Add("\ufeffa\\u0020b : c\\\\\r\n!x\r#y\n= z")
+	f.Fuzz(func(t *testing.T, text string) {
+		c, err := Parse("zoo.cfg", []byte(text))
+		if err != nil {
+			if !strings.HasPrefix(err.Error(), "zoo.cfg:") {
+				t.Errorf("the error does not name the file: %v", err)
+			}
+			return
+		}
+		lines := 1 + strings.Count(text, "\n") + strings.Count(text, "\r")
+		if len(c.Warnings) > 2*lines {
+			t.Errorf("%d warnings for %d lines", len(c.Warnings), lines)
+		}
+		for _, w := range c.Warnings {
+			if w.Line < 1 || w.Line > lines {
+				t.Errorf("warning %v has an invalid line number", w)
+			}
+		}
+		c.Check("zoo.cfg")
+		c.ParseServers("zoo.cfg.dynamic", []byte(text))
+		ParseID("myid", []byte(text))
+	})
 }

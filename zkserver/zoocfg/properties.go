@@ -9,13 +9,13 @@ import (
 
 // A property is one key=value of a Java properties file.
 type property struct {
-	line       int // on which it starts, from 1
+	line       int // first line, counted from 1
 	key, value string
 }
 
-// properties splits a file as java.util.Properties.load does. It skips blank lines and those that
-// begin with # or !. A line that ends in an odd number of backslashes continues in the next one. A
-// key ends at the first =, : or blank. Unlike in Java an invalid \u is kept as it is.
+// properties parses text like java.util.Properties.load. It skips blank lines and lines that start
+// with # or !. A line that ends in an odd number of backslashes continues on the next line. A key
+// ends at the first =, : or whitespace. Unlike Java, it keeps an invalid \u escape unchanged.
 func properties(text string) []property {
 	var all []property
 	for _, s := range spans(text) {
@@ -24,7 +24,7 @@ func properties(text string) []property {
 	return all
 }
 
-// A span is a property and the last of its lines.
+// A span is a property together with the number of its last line.
 type span struct {
 	property
 	last int
@@ -60,7 +60,8 @@ func linesOf(text string) []string {
 	return strings.Split(strings.NewReplacer("\r\n", "\n", "\r", "\n").Replace(text), "\n")
 }
 
-// checkEncoding refuses UTF-16, which PowerShell's > writes. No key would be found in it.
+// checkEncoding rejects UTF-16, which PowerShell's > operator writes. No key would be recognized in
+// such a file.
 func checkEncoding(name string, text []byte) error {
 	if bytes.HasPrefix(text, []byte{0xff, 0xfe}) || bytes.HasPrefix(text, []byte{0xfe, 0xff}) {
 		return &Error{File: name, Text: "it is UTF-16: save it as UTF-8"}
@@ -77,7 +78,7 @@ func continued(line string) bool {
 	return (len(line)-len(strings.TrimRight(line, `\`)))%2 == 1
 }
 
-// cut splits a line at the first separator without a backslash before it.
+// cut splits a line at the first unescaped separator.
 func cut(line string) (key, value string) {
 	end := 0
 	for end < len(line) && !strings.ContainsRune("=:"+blanks, rune(line[end])) {

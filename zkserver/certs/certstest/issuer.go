@@ -1,3 +1,13 @@
+// Package certstest creates CAs and certificates for tests. This package is part of mw's
+// implementation and is not meant for users. Its exported names are kept for compatibility.
+//
+//	ca := certstest.NewIssuer(t, "ca")
+//	server := ca.Issue(t, certstest.Server("server"))
+//	cfg := &tls.Config{Certificates: []tls.Certificate{server}, ClientCAs: ca.Pool()}
+//	os.WriteFile("server.pem", certstest.PEM(t, server), 0o600)
+//
+// Certificates are valid for 24 hours, starting an hour ago. By default they allow both client and
+// server authentication.
 package certstest
 
 import (
@@ -14,12 +24,12 @@ import (
 	"time"
 )
 
-// T is what ends a test: a testing.TB, or the TestScript of a script.
+// T is the part of testing.TB that this package needs. A testscript.TestScript also implements it.
 type T interface {
 	Fatalf(format string, args ...any)
 }
 
-// An Issuer signs certificates: a CA.
+// An Issuer is a certificate authority (CA).
 type Issuer struct {
 	Cert *x509.Certificate
 
@@ -27,7 +37,7 @@ type Issuer struct {
 	serial atomic.Int64
 }
 
-// NewIssuer makes a CA of that common name, which signs itself.
+// NewIssuer creates a self-signed CA with the given common name.
 func NewIssuer(t T, name string) *Issuer {
 	i := &Issuer{}
 	template := x509.Certificate{Subject: pkix.Name{CommonName: name}, IsCA: true, BasicConstraintsValid: true, KeyUsage: x509.KeyUsageCertSign}
@@ -36,9 +46,8 @@ func NewIssuer(t T, name string) *Issuer {
 	return i
 }
 
-// Issue makes a certificate with a key of its own. The template says whose it is,
-// for which addresses and names, and what for if it is not for both ends of a
-// connection; the rest is filled in.
+// Issue creates a certificate with a new private key. The template provides the subject, addresses
+// and DNS names, and optionally restricts ExtKeyUsage. Issue fills in the other fields.
 func (i *Issuer) Issue(t T, template x509.Certificate) tls.Certificate {
 	template.KeyUsage = x509.KeyUsageDigitalSignature
 	if template.ExtKeyUsage == nil {
@@ -47,11 +56,12 @@ func (i *Issuer) Issue(t T, template x509.Certificate) tls.Certificate {
 	return i.sign(t, template)
 }
 
-// sign makes a certificate. The issuer's own comes first.
+// sign creates a key and a certificate. If the issuer has no certificate yet, the result is
+// self-signed.
 func (i *Issuer) sign(t T, template x509.Certificate) tls.Certificate {
 	key, err := ecdsa.GenerateKey(elliptic.P256(), rand.Reader)
 	if err != nil {
-		t.Fatalf("certstest: make a key: %v", err)
+		t.Fatalf("certstest: generate key: %v", err)
 	}
 	template.SerialNumber = big.NewInt(i.serial.Add(1))
 	template.NotBefore = time.Now().Add(-time.Hour)
@@ -66,39 +76,39 @@ func (i *Issuer) sign(t T, template x509.Certificate) tls.Certificate {
 	}
 	leaf, err := x509.ParseCertificate(der)
 	if err != nil {
-		t.Fatalf("certstest: read what was signed: %v", err)
+		t.Fatalf("certstest: parse certificate: %v", err)
 	}
 	return tls.Certificate{Certificate: [][]byte{der}, PrivateKey: key, Leaf: leaf}
 }
 
-// Pool has the issuer alone.
+// Pool returns a pool that contains only the issuer's certificate.
 func (i *Issuer) Pool() *x509.CertPool {
 	pool := x509.NewCertPool()
 	pool.AddCert(i.Cert)
 	return pool
 }
 
-// PEM is the issuer's certificate as a file has it.
+// PEM returns the issuer's certificate in PEM format.
 func (i *Issuer) PEM() []byte {
 	return pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE", Bytes: i.Cert.Raw})
 }
 
-// PEM is a certificate and its key in one text, as a file has them.
+// PEM returns a certificate followed by its private key, in PEM format.
 func PEM(t T, c tls.Certificate) []byte {
 	secret, err := x509.MarshalPKCS8PrivateKey(c.PrivateKey)
 	if err != nil {
-		t.Fatalf("certstest: write a key: %v", err)
+		t.Fatalf("certstest: marshal key: %v", err)
 	}
 	text := pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE", Bytes: c.Leaf.Raw})
 	return append(text, pem.EncodeToMemory(&pem.Block{Type: "PRIVATE KEY", Bytes: secret})...)
 }
 
-// Named is the template of a certificate with that common name.
+// Named returns a certificate template with the given common name.
 func Named(name string) x509.Certificate {
 	return x509.Certificate{Subject: pkix.Name{CommonName: name}}
 }
 
-// Server is the template of one that is good for 127.0.0.1, too.
+// Server is like [Named], but the template is also valid for 127.0.0.1.
 func Server(name string) x509.Certificate {
 	c := Named(name)
 	c.IPAddresses = []net.IP{net.IPv4(127, 0, 0, 1)}

@@ -9,24 +9,24 @@ import (
 	"time"
 )
 
-// maxBuffer is the largest possible jute.maxbuffer, because a request is written to the log in
-// one piece.
+// maxBuffer is the upper limit for jute.maxbuffer, because each request is written to the log as a
+// single record.
 const maxBuffer = 64 << 20
 
-// ours are the keys that only this server has. Apache ZooKeeper ignores them.
-var ours = []key{
+// extensionKeys lists the keys that only this server supports. Apache ZooKeeper ignores them.
+var extensionKeys = []key{
 	{name: "linearizableReads", set: boolean(func(c *Config) *bool { return &c.Linearizable })},
 }
 
-// honoured are the keys that have the same effect as in Apache ZooKeeper, in the order of the
-// Administrator's Guide.
-var honoured = []key{
+// supportedKeys lists the keys that have the same effect as in Apache ZooKeeper, in the order of
+// the Administrator's Guide.
+var supportedKeys = []key{
 	{name: "clientPort", set: number(func(c *Config) *int { return &c.ClientPort }, 0, 65535, "a port")},
 	{name: "secureClientPort", set: number(func(c *Config) *int { return &c.SecureClientPort }, 0, 65535, "a port")},
 	{name: "dataDir", set: directory(func(c *Config) *string { return &c.DataDir })},
 	{name: "dataLogDir", set: directory(func(c *Config) *string { return &c.DataLogDir })},
 	{name: "datadir.autocreate", set: func(c *Config, v string) error {
-		return boolean(func(c *Config) *bool { return &c.NoCreate })(c, opposite(v))
+		return boolean(func(c *Config) *bool { return &c.NoCreate })(c, negate(v))
 	}},
 	{name: "tickTime", set: millis(func(c *Config) *time.Duration { return &c.TickTime }, 1)},
 	{name: "preAllocSize", set: scaled(func(c *Config) *int64 { return &c.PreAllocBytes }, 1<<10, 1, 1<<21, "a number of KiB")},
@@ -54,11 +54,11 @@ var honoured = []key{
 	{name: "syncLimit", set: number(func(c *Config) *int { return &c.SyncLimit }, 1, 1<<30, "a number of ticks")},
 	{name: "electionAlg", set: func(_ *Config, v string) error {
 		if v != "3" {
-			return errors.New("must be 3, the only one there is since ZooKeeper 3.6: remove the line")
+			return errors.New("must be 3, the only algorithm since ZooKeeper 3.6: remove the line")
 		}
 		return nil
 	}},
-	{name: "peerType", set: only(func(c *Config) *string { return &c.PeerType }, "participant", "observer")},
+	{name: "peerType", set: oneOf(func(c *Config) *string { return &c.PeerType }, "participant", "observer")},
 	{name: "standaloneEnabled", set: boolean(func(c *Config) *bool { return &c.Standalone })},
 	{name: "quorumListenOnAllIPs", set: boolean(func(c *Config) *bool { return &c.ListenOnAll })},
 	{name: "readonlymode.enabled", set: boolean(func(c *Config) *bool { return &c.ReadOnly })},
@@ -69,14 +69,14 @@ var honoured = []key{
 	{name: "ssl.quorum.trustStore.location", set: text(func(c *Config) *string { return &c.PeerTLS.TrustStore })},
 	{name: "ssl.quorum.trustStore.type", set: storeType},
 	{name: "ssl.quorum.hostnameVerification", set: func(c *Config, v string) error {
-		return boolean(func(c *Config) *bool { return &c.PeerTLS.AnyName })(c, opposite(v))
+		return boolean(func(c *Config) *bool { return &c.PeerTLS.AnyName })(c, negate(v))
 	}},
 	{name: "dynamicConfigFile", set: text(func(c *Config) *string { return &c.DynamicFile })},
 	{name: "enforceQuota", set: boolean(func(c *Config) *bool { return &c.EnforceQuota })},
 	{name: "reconfigEnabled", set: boolean(func(c *Config) *bool { return &c.Reconfig })},
 	{name: "4lw.commands.whitelist", set: list(func(c *Config) *[]string { return &c.Words })},
 
-	{name: "DigestAuthenticationProvider.superDigest", other: []string{"superDigest"}, set: setSuperDigest},
+	{name: "DigestAuthenticationProvider.superDigest", aliases: []string{"superDigest"}, set: setSuperDigest},
 	{name: "X509AuthenticationProvider.superUser", set: text(func(c *Config) *string { return &c.X509SuperUser })},
 	{name: "enforce.auth.enabled", set: boolean(func(c *Config) *bool { return &c.EnforceAuth })},
 	{name: "enforce.auth.schemes", set: list(func(c *Config) *[]string { return &c.AuthSchemes })},
@@ -84,7 +84,7 @@ var honoured = []key{
 	{name: "ssl.keyStore.type", set: storeType},
 	{name: "ssl.trustStore.location", set: text(func(c *Config) *string { return &c.TLS.TrustStore })},
 	{name: "ssl.trustStore.type", set: storeType},
-	{name: "ssl.clientAuth", set: only(func(c *Config) *string { return &c.TLS.ClientAuth }, "none", "want", "need")},
+	{name: "ssl.clientAuth", set: oneOf(func(c *Config) *string { return &c.TLS.ClientAuth }, "none", "want", "need")},
 	{name: "ssl.protocol", set: func(c *Config, v string) error {
 		if len(c.TLS.Protocols) > 0 && c.Given("ssl.enabledProtocols") {
 			return nil
@@ -99,7 +99,7 @@ var honoured = []key{
 	{name: "skipACL", set: func(c *Config, v string) error {
 		c.SkipACL = v == "yes"
 		if on, _ := parseBool(v); on && !c.SkipACL {
-			return remark("is " + v + ", and ACLs are checked: only yes means that they are not")
+			return adjustedValue("is " + v + ", but ACLs are still checked: only the value yes disables them")
 		}
 		return nil
 	}},
@@ -133,8 +133,8 @@ var honoured = []key{
 	{name: "metricsProvider.exportJvmInfo", set: boolean(func(c *Config) *bool { return &c.Metrics.Process })},
 }
 
-// opposite turns true into false and the other way round.
-func opposite(v string) string {
+// negate inverts a boolean value. It returns other values unchanged.
+func negate(v string) string {
 	on, err := parseBool(v)
 	if err != nil {
 		return v
@@ -163,8 +163,8 @@ func sessionTimeout(field func(*Config) *time.Duration) func(*Config, string) er
 	}
 }
 
-// setMaxBuffer accepts the numbers of Java's Integer.getInteger, among them hexadecimal ones. If
-// the value is too large it sets the largest possible one and returns a remark.
+// setMaxBuffer accepts the number formats of Java's Integer.getInteger, including hexadecimal. It
+// clamps a value above maxBuffer and returns an adjustedValue warning.
 func setMaxBuffer(c *Config, v string) error {
 	n, err := decodeInt(v)
 	if err != nil || n < 1<<10 {
@@ -172,12 +172,12 @@ func setMaxBuffer(c *Config, v string) error {
 	}
 	c.MaxBuffer = int(min(n, maxBuffer))
 	if n > maxBuffer {
-		return remark(fmt.Sprintf("is %s, and requests may have %d bytes at most: that is what counts", v, maxBuffer))
+		return adjustedValue(fmt.Sprintf("is %s, which is above the maximum: using %d bytes", v, maxBuffer))
 	}
 	return nil
 }
 
-// decodeInt reads a number of 32 bits as java.lang.Integer.decode does.
+// decodeInt parses a 32-bit integer like java.lang.Integer.decode.
 func decodeInt(v string) (int64, error) {
 	digits := strings.TrimPrefix(v, "+")
 	for _, prefix := range []string{"0x", "0X", "#"} {
@@ -199,24 +199,25 @@ func setSuperDigest(c *Config, v string) error {
 	return nil
 }
 
-// convert says how to convert a Java key store to PEM.
-const convert = "convert it: keytool -importkeystore -srckeystore FILE -destkeystore store.p12 -deststoretype PKCS12, then openssl pkcs12 -in store.p12 -nodes -out store.pem"
+// convertHint explains how to convert a Java key store to PEM.
+const convertHint = "convert it: keytool -importkeystore -srckeystore FILE -destkeystore store.p12 -deststoretype PKCS12, then openssl pkcs12 -in store.p12 -nodes -out store.pem"
 
 func storeType(_ *Config, v string) error {
 	switch strings.ToUpper(v) {
 	case "", "PEM":
 		return nil
 	case "JKS", "PKCS12", "BCFKS":
-		return fmt.Errorf("and only PEM files can be read: %s", convert)
+		return fmt.Errorf("and only PEM files can be read: %s", convertHint)
 	}
 	return errors.New("must be PEM")
 }
 
-// Store returns what is wrong with the file name of a key or trust store, or nil.
+// Store validates the file name of a key store or trust store. It returns an error if the extension
+// indicates a format other than PEM.
 func Store(file string) error {
 	switch strings.ToLower(filepath.Ext(file)) {
 	case ".jks", ".p12", ".pfx", ".bcfks":
-		return fmt.Errorf("%s is no PEM file, and only those can be read: %s", file, strings.ReplaceAll(convert, "FILE", file))
+		return fmt.Errorf("%s is not a PEM file, and only PEM is supported: %s", file, strings.ReplaceAll(convertHint, "FILE", file))
 	}
 	return nil
 }
@@ -229,9 +230,9 @@ func protocols(c *Config, v string) error {
 		case "TLSv1.2", "TLSv1.3":
 			names = append(names, name)
 		case "TLSv1", "TLSv1.1":
-			return errors.New("but TLS 1.0 and 1.1 are broken: use TLSv1.2, TLSv1.3 or both with a comma between")
+			return errors.New("but TLS 1.0 and 1.1 are broken: use TLSv1.2, TLSv1.3 or both, separated by a comma")
 		default:
-			return errors.New("must be TLSv1.2, TLSv1.3 or both with a comma between")
+			return errors.New("must be TLSv1.2, TLSv1.3 or both, separated by a comma")
 		}
 	}
 	c.TLS.Protocols = names

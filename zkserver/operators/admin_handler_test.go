@@ -5,7 +5,7 @@ import (
 	"testing"
 )
 
-func TestRequestsForOtherNamesAreRefused(t *testing.T) {
+func TestUnknownHostIsRejected(t *testing.T) {
 	h := CheckHost(Handler(sample(), "/commands"), "zk1.example.com:8080")
 	for host, want := range map[string]int{
 		"127.0.0.1:8080": 200, "127.0.0.1": 200, "[::1]:8080": 200, "[::1]": 200, "[fe80::1%25eth0]:8080": 200, "localhost:8080": 200, "LOCALHOST.": 200,
@@ -22,7 +22,7 @@ func TestRequestsForOtherNamesAreRefused(t *testing.T) {
 	}
 }
 
-func TestPagesOfOthersResetNothing(t *testing.T) {
+func TestCrossOriginResetIsRejected(t *testing.T) {
 	for _, name := range []string{"stat_reset", "srst", "connection_stat_reset", "crst"} {
 		for from, want := range map[string]int{"": 200, "none": 200, "same-origin": 200, "cross-site": 403, "same-site": 403} {
 			src := sample()
@@ -37,7 +37,7 @@ func TestPagesOfOthersResetNothing(t *testing.T) {
 	}
 }
 
-// Who only looks whether there is an answer resets nothing.
+// HEAD requests, as sent by health checks, must not reset statistics.
 func TestHeadResetsNothing(t *testing.T) {
 	for name, want := range map[string]int{"stat_reset": 405, "srst": 405, "connection_stat_reset": 405, "crst": 405, "stats": 200, "ruok": 200} {
 		src, w := sample(), httptest.NewRecorder()

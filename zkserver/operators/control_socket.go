@@ -14,16 +14,16 @@ import (
 	"github.com/rs/zerolog"
 )
 
-// controlName is the socket in the data directory through which programs of the
-// same user on this machine ask the running server. It needs no other protection:
-// whoever may write to the directory can do anything to the server anyway.
+// controlName is the name of the control socket in the data directory. Local programs of the same
+// user reach the running server through it. It needs no authentication, because anyone who can
+// write to the directory already controls the server.
 const controlName = "CONTROL"
 
-// MaxControlConns is how many connections the control socket accepts.
+// MaxControlConns is the maximum number of concurrent connections to the control socket.
 const MaxControlConns = 16
 
-// ServeControl answers requests on the control socket of a data directory until
-// ctx ends. The error says why there is no such socket, or why it broke.
+// ServeControl serves h on the control socket in dir until ctx is done. It returns an error if the
+// socket cannot be created or fails.
 func ServeControl(ctx context.Context, dir string, h http.Handler, noisy zerolog.Logger) error {
 	l, err := listenControl(dir)
 	if err != nil {
@@ -31,7 +31,7 @@ func ServeControl(ctx context.Context, dir string, h http.Handler, noisy zerolog
 	}
 	server := &http.Server{
 		Handler:           h,
-		ReadHeaderTimeout: requestTime,
+		ReadHeaderTimeout: readTimeout,
 		IdleTimeout:       30 * time.Second,
 		BaseContext:       func(net.Listener) context.Context { return ctx },
 		ErrorLog:          httpErrors(noisy),
@@ -44,8 +44,8 @@ func ServeControl(ctx context.Context, dir string, h http.Handler, noisy zerolog
 	return nil
 }
 
-// ControlClient returns a client whose requests, to any host, go to the server
-// that runs on a data directory.
+// ControlClient returns an HTTP client that sends every request to the control socket in dir,
+// whatever the URL's host.
 func ControlClient(dir string) *http.Client {
 	dial := func(ctx context.Context, _, _ string) (net.Conn, error) {
 		path, done, err := controlPath(dir)
@@ -58,10 +58,9 @@ func ControlClient(dir string) *http.Client {
 	return &http.Client{Transport: &http.Transport{DialContext: dial, DisableKeepAlives: true}}
 }
 
-// listenControl replaces the socket of a server that was killed: the directory
-// is locked, so no live server is behind it. The socket is created in a directory
-// that only this user can enter, and moved out with its permissions set: at its
-// final name nobody else can ever connect.
+// listenControl creates the control socket. An existing socket is stale and is replaced, because
+// the caller holds the directory lock. The socket is created in a private directory, restricted to
+// its owner and then renamed into place, so other users never have a chance to connect.
 func listenControl(dir string) (net.Listener, error) {
 	temp := filepath.Join(dir, controlName+".new")
 	if err := os.RemoveAll(temp); err != nil {
@@ -80,7 +79,7 @@ func listenControl(dir string) (net.Listener, error) {
 	if err != nil {
 		return nil, err
 	}
-	l.SetUnlinkOnClose(false) // the socket is about to move
+	l.SetUnlinkOnClose(false) // the socket is renamed below
 	err = os.Chmod(filepath.Join(temp, controlName), 0o600)
 	if err == nil {
 		err = os.Rename(filepath.Join(temp, controlName), filepath.Join(dir, controlName))
@@ -91,8 +90,8 @@ func listenControl(dir string) (net.Listener, error) {
 	return l, nil
 }
 
-// controlPath returns a path of the socket in dir that fits into a socket
-// address, however long dir is. It is valid until done is called.
+// controlPath returns a path to the control socket in dir. On Linux, the path fits into a socket
+// address even if dir is long. It is valid until done is called.
 func controlPath(dir string) (path string, done func() error, err error) {
 	path = filepath.Join(dir, controlName)
 	if len(path) < 100 || runtime.GOOS != "linux" {

@@ -8,7 +8,7 @@ import (
 	"testing"
 )
 
-// jar has the classes of Debian's package, and those that it needs by reference.
+// jar is the ZooKeeper JAR in Debian's package. Its manifest references its dependencies.
 const jar = "/usr/share/java/zookeeper.jar"
 
 var (
@@ -16,10 +16,11 @@ var (
 	archiveFlags string
 )
 
-// sharedClasses gives the flags with which a JVM maps the server's classes from a file, which
-// takes a third off the work of a start. The first call on a machine makes the file, in the
-// cache of the user. A JVM that cannot use it does without, and so does a user without a cache.
-func sharedClasses(t testing.TB) string {
+// classSharingFlags returns the JVM flags that load the server's classes from a class data sharing
+// archive, which cuts the CPU time of startup by a third. The first call on a machine creates the
+// archive in the user's cache directory. The archive is optional: without a cache directory the
+// result is empty, and a JVM ignores an archive that it cannot use.
+func classSharingFlags(t testing.TB) string {
 	t.Helper()
 	archiving.Do(func() {
 		cache, err := os.UserCacheDir()
@@ -28,14 +29,14 @@ func sharedClasses(t testing.TB) string {
 		}
 		file := filepath.Join(cache, "mw-interop", "zookeeper.jsa")
 		defer lockInstalling(t)()
-		if isThere(file) || archiveClasses(t, file) {
+		if exists(file) || archiveClasses(t, file) {
 			archiveFlags = " -cp " + jar + " -XX:SharedArchiveFile=" + file
 		}
 	})
 	return archiveFlags
 }
 
-// archiveClasses runs a server that writes down its classes when it ends.
+// archiveClasses starts and stops a server that dumps its loaded classes to file on exit.
 func archiveClasses(t testing.TB, file string) (ok bool) {
 	t.Helper()
 	if os.MkdirAll(filepath.Dir(file), 0o700) != nil {
@@ -43,12 +44,12 @@ func archiveClasses(t testing.TB, file string) (ok bool) {
 	}
 	part := file + ".part"
 	s := newServer(t, "initLimit=20", "syncLimit=10", "standaloneEnabled=false", "server.1=127.0.0.1:"+freePort(t)+":"+freePort(t))
-	s.number(1)
+	s.writeMyID(1)
 	s.classes = " -cp " + jar + " -XX:+IgnoreUnrecognizedVMOptions -XX:ArchiveClassesAtExit=" + part
 	s.launch()
 	s.await()
 	s.cmd.Process.Signal(syscall.SIGTERM)
-	s.cmd.Wait() // always "terminated"
+	s.cmd.Wait() // the error is always "terminated"
 	s.cmd = nil
 	return os.Rename(part, file) == nil
 }

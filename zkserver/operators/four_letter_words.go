@@ -8,29 +8,29 @@ import (
 	"slices"
 )
 
-// A word is a four-letter word, which a client sends instead of a handshake and which is answered
-// in text. (ZooKeeper Administrator's Guide, "The Four Letter Words".)
+// A word describes a four-letter word command. A client sends the word instead of a handshake and
+// receives a text response. See the ZooKeeper Administrator's Guide, "The Four Letter Words".
 type word struct {
 	need  Need
 	write func(*bufio.Writer, *Report)
-	reset func(Source) // before the answer
+	reset func(Source) // called before the report is taken
 
-	always bool // answered also while the server does not serve clients
+	always bool // also available while the server is not serving clients
 }
 
 var words = map[string]word{
 	"conf": {write: writeConf, need: NeedSizes},
 	"cons": {write: writeCons, need: NeedConns},
-	"crst": {write: say("Connection stats reset.\n"), reset: Source.ResetConns},
+	"crst": {write: literal("Connection stats reset.\n"), reset: Source.ResetConns},
 	"dirs": {write: writeDirs, need: NeedSizes},
 	"dump": {write: writeDump, need: NeedSessions | NeedConns},
 	"envi": {write: writeEnvi, need: NeedEnv, always: true},
-	"hash": {write: say("")}, // digests of the tree, which Apache ZooKeeper has off
+	"hash": {write: literal("")}, // tree digests; empty, as in Apache ZooKeeper with digests disabled
 	"isro": {write: writeReadOnly, always: true},
-	"lead": {write: say(""), always: true}, // of an ensemble
+	"lead": {write: literal(""), always: true}, // an ensemble command; always empty here
 	"mntr": {write: writeMonitor},
-	"ruok": {write: say("imok"), always: true},
-	"srst": {write: say("Server stats reset.\n"), reset: Source.ResetServer},
+	"ruok": {write: literal("imok"), always: true},
+	"srst": {write: literal("Server stats reset.\n"), reset: Source.ResetServer},
 	"srvr": {write: writeServer},
 	"stat": {write: writeStat, need: NeedConns},
 	"wchc": {write: writeWatchesBySession, need: NeedWatches},
@@ -38,25 +38,25 @@ var words = map[string]word{
 	"wchs": {write: writeWatchSummary},
 }
 
-// unsupported are words of Apache ZooKeeper that Write cannot answer.
+// unsupported lists the Apache ZooKeeper words that are recognized but always rejected.
 var unsupported = []string{"gtmk", "stmk"}
 
-// IsWord reports whether the first bytes of a connection are a four-letter word, even one that is
-// refused.
+// IsWord reports whether s, the first four bytes of a connection, is a four-letter word. It
+// includes unsupported words.
 func IsWord(s string) bool {
 	_, ok := words[s]
 	return ok || slices.Contains(unsupported, s)
 }
 
-// IsCostly reports whether the answer to a word grows with the number of connections, sessions or
+// IsCostly reports whether the response to a word grows with the number of connections, sessions or
 // watches.
 func IsCostly(s string) bool { return words[s].need&(NeedConns|NeedWatches|NeedSessions) != 0 }
 
-// A Whitelist is the set of words that are answered.
+// A Whitelist is the set of enabled four-letter words.
 type Whitelist map[string]bool
 
-// NewWhitelist returns a whitelist of words, in which "*" stands for all, and the words that do not
-// exist.
+// NewWhitelist builds a whitelist from list, in which "*" enables all words. It also returns the
+// entries that are not supported words.
 func NewWhitelist(list []string) (w Whitelist, unknown []string) {
 	w = make(Whitelist)
 	for _, s := range list {
@@ -74,25 +74,24 @@ func NewWhitelist(list []string) (w Whitelist, unknown []string) {
 	return w, unknown
 }
 
-// maxCostly is how many costly words are answered at a time: some list all watches,
-// and the client may be slow to read.
+// maxCostly limits concurrent responses to costly words. Such a response can list every watch, and
+// the client may read it slowly.
 const maxCostly = 4
 
 // Words answers four-letter words for a server.
 type Words struct {
 	allowed Whitelist
-	slots   chan struct{} // one token for each costly answer under way
+	slots   chan struct{} // semaphore for costly responses in progress
 }
 
-// NewWords returns the Words that answers those of a list, as [NewWhitelist] has
-// it.
+// NewWords returns a Words that enables the words in list. See [NewWhitelist] for the syntax.
 func NewWords(list []string) *Words {
 	allowed, _ := NewWhitelist(list)
 	return &Words{allowed: allowed, slots: make(chan struct{}, maxCostly)}
 }
 
-// Answer answers a word, or says that it is not in the whitelist. A costly one may
-// have to wait, but no longer than until done is closed.
+// Answer is like [Whitelist.Write], but limits the number of concurrent costly responses. It waits
+// for a free slot, and returns net.ErrClosed if done is closed first.
 func (w *Words) Answer(to io.Writer, name string, src Source, done <-chan struct{}) error {
 	if IsCostly(name) {
 		select {
@@ -105,7 +104,7 @@ func (w *Words) Answer(to io.Writer, name string, src Source, done <-chan struct
 	return w.allowed.Write(to, name, src)
 }
 
-// Write answers a word, or says that it is not in the whitelist.
+// Write writes the response to the named word, or a refusal if the word is not in the whitelist.
 func (w Whitelist) Write(to io.Writer, name string, src Source) error {
 	b := bufio.NewWriterSize(to, 16<<10)
 	if word, ok := words[name]; ok && w[name] {

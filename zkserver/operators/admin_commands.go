@@ -1,65 +1,67 @@
 package operators
 
 import (
+	"bytes"
+	"encoding/json"
 	"math"
 	"strconv"
+	"strings"
 	"time"
 )
 
-// A command is one of the AdminServer's. (ZooKeeper Administrator's Guide, "The
-// AdminServer".)
+// A command is an AdminServer command. See the ZooKeeper Administrator's Guide, "The AdminServer".
 type command struct {
-	name  string
-	other []string // among them the four-letter word
-	need  Need
-	reset func(Source)
-	run   func(*Report) object
+	name    string
+	aliases []string // alternative names, including the four-letter word
+	need    Need
+	reset   func(Source)
+	run     func(*Report) object
 
-	ensemble string // the error from a server alone; "" if it answers like a member
+	standaloneError string // error that a standalone server returns; empty if the command also works standalone
 }
 
 var commands = []command{
-	{name: "configuration", other: []string{"conf", "config"}, run: configuration},
-	{name: "connection_stat_reset", other: []string{"crst"}, reset: Source.ResetConns, run: empty},
-	{name: "connections", other: []string{"cons"}, need: NeedConns, run: connections},
+	{name: "configuration", aliases: []string{"conf", "config"}, run: configuration},
+	{name: "connection_stat_reset", aliases: []string{"crst"}, reset: Source.ResetConns, run: empty},
+	{name: "connections", aliases: []string{"cons"}, need: NeedConns, run: connections},
 	{name: "dirs", need: NeedSizes, run: dirs},
 	{name: "dump", need: NeedSessions, run: dump},
-	{name: "environment", other: []string{"env", "envi"}, need: NeedEnv, run: environment},
-	{name: "hash", run: fields(field{"digests", []int{}})},
-	{name: "initial_configuration", other: []string{"icfg"}, run: initialConfiguration},
-	{name: "is_read_only", other: []string{"isro"}, run: readOnly},
-	{name: "last_snapshot", other: []string{"lsnp"}, run: lastSnapshot},
-	{name: "leader", other: []string{"lead"}, run: leader, ensemble: "server is not initialized"},
-	{name: "monitor", other: []string{"mntr"}, run: monitor},
-	{name: "observer_connection_stat_reset", other: []string{"orst"}, run: empty},
-	{name: "observers", other: []string{"obsr"}, run: fields(field{"synced_observers", 0}, field{"observers", []int{}})},
+	{name: "environment", aliases: []string{"env", "envi"}, need: NeedEnv, run: environment},
+	{name: "hash", run: constant(field{"digests", []int{}})},
+	{name: "initial_configuration", aliases: []string{"icfg"}, run: initialConfiguration},
+	{name: "is_read_only", aliases: []string{"isro"}, run: readOnly},
+	{name: "last_snapshot", aliases: []string{"lsnp"}, run: lastSnapshot},
+	{name: "leader", aliases: []string{"lead"}, run: leader, standaloneError: "server is not initialized"},
+	{name: "monitor", aliases: []string{"mntr"}, run: monitor},
+	{name: "observer_connection_stat_reset", aliases: []string{"orst"}, run: empty},
+	{name: "observers", aliases: []string{"obsr"}, run: constant(field{"synced_observers", 0}, field{"observers", []int{}})},
 	{name: "ruok", run: empty},
-	{name: "server_stats", other: []string{"srvr"}, need: NeedSizes, run: serverStats},
-	{name: "stat_reset", other: []string{"srst"}, reset: Source.ResetServer, run: empty},
-	{name: "stats", other: []string{"stat"}, need: NeedConns | NeedSizes, run: stats},
-	{name: "system_properties", other: []string{"sysp"}, run: empty},
+	{name: "server_stats", aliases: []string{"srvr"}, need: NeedSizes, run: serverStats},
+	{name: "stat_reset", aliases: []string{"srst"}, reset: Source.ResetServer, run: empty},
+	{name: "stats", aliases: []string{"stat"}, need: NeedConns | NeedSizes, run: stats},
+	{name: "system_properties", aliases: []string{"sysp"}, run: empty},
 	{name: "voting_view", run: votingView},
-	{name: "watch_summary", other: []string{"wchs"}, run: watchSummary},
-	{name: "watches", other: []string{"wchc"}, need: NeedWatches, run: watchesOfSessions},
-	{name: "watches_by_path", other: []string{"wchp"}, need: NeedWatches, run: watchesOfPaths},
+	{name: "watch_summary", aliases: []string{"wchs"}, run: watchSummary},
+	{name: "watches", aliases: []string{"wchc"}, need: NeedWatches, run: watchesOfSessions},
+	{name: "watches_by_path", aliases: []string{"wchp"}, need: NeedWatches, run: watchesOfPaths},
 	{name: "zabstate", run: zabState},
 }
 
-var commandOf = make(map[string]*command)
+var commandByName = make(map[string]*command)
 
 func init() {
 	for i := range commands {
 		c := &commands[i]
-		commandOf[c.name] = c
-		for _, name := range c.other {
-			commandOf[name] = c
+		commandByName[c.name] = c
+		for _, name := range c.aliases {
+			commandByName[name] = c
 		}
 	}
 }
 
-// run runs a command.
-func run(name string, src Source) object {
-	c, ok := commandOf[name]
+// runCommand executes the named AdminServer command and returns its JSON response.
+func runCommand(name string, src Source) object {
+	c, ok := commandByName[name]
 	if !ok {
 		return object{{"command", name}, {"error", "Unknown command: " + name}}
 	}
@@ -70,16 +72,16 @@ func run(name string, src Source) object {
 	if !r.Serving && c.name != "ruok" {
 		return object{{"command", c.name}, {"error", "This ZooKeeper instance is not currently serving requests"}}
 	}
-	if c.ensemble != "" && r.Quorum == nil {
-		return object{{"error", c.ensemble}, {"command", c.name}}
+	if c.standaloneError != "" && r.Quorum == nil {
+		return object{{"error", c.standaloneError}, {"command", c.name}}
 	}
 	return append(c.run(&r), field{"command", c.name}, field{"error", nil})
 }
 
 func empty(*Report) object { return object{} }
 
-// fields returns a command that always answers the same.
-func fields(all ...field) func(*Report) object {
+// constant returns a command function that always responds with the given fields.
+func constant(all ...field) func(*Report) object {
 	return func(*Report) object { return append(object{}, all...) }
 }
 
@@ -187,7 +189,7 @@ func lastSnapshot(r *Report) object {
 
 func monitor(r *Report) object {
 	var o object
-	for m := range rows(r) {
+	for m := range mntrRows(r) {
 		o = append(o, field(m))
 	}
 	return o
@@ -210,8 +212,8 @@ func serverStats(r *Report) object {
 			{"last_processed_zxid", r.Zxid},
 			{"outstanding_requests", r.Outstanding},
 			{"avg_latency", math.Round(r.Latency.Avg()*1e4) / 1e4},
-			{"max_latency", whole(r.Latency.Max)},
-			{"min_latency", whole(r.Latency.Min)},
+			{"max_latency", roundMillis(r.Latency.Max)},
+			{"min_latency", roundMillis(r.Latency.Min)},
 			{"num_alive_client_connections", r.Open},
 			{"uptime", r.Uptime.Milliseconds()},
 			{"auth_failed_count", r.Counters["auth_failed_count"]},
@@ -254,4 +256,62 @@ func watchesOfPaths(r *Report) object {
 		o = append(o, field{g[0].Path, ids})
 	}
 	return object{{"path_to_session_ids", o}}
+}
+
+// An object is a JSON object whose fields keep their order.
+type object []field
+
+type field struct {
+	name  string
+	value any
+}
+
+// MarshalJSON writes the fields.
+func (o object) MarshalJSON() ([]byte, error) {
+	var b bytes.Buffer
+	b.WriteByte('{')
+	for i, f := range o {
+		if i > 0 {
+			b.WriteByte(',')
+		}
+		name, err := json.Marshal(f.name)
+		if err != nil {
+			return nil, err
+		}
+		value, err := json.Marshal(f.value)
+		if err != nil {
+			return nil, err
+		}
+		b.Write(name)
+		b.WriteByte(':')
+		b.Write(value)
+	}
+	b.WriteByte('}')
+	return b.Bytes(), nil
+}
+
+// leader implements the AdminServer command "leader".
+func leader(r *Report) object {
+	return object{{"is_leader", r.isLeader()}, {"leader_id", r.Quorum.Leader}, {"leader_ip", r.Quorum.Host}}
+}
+
+// votingView implements the AdminServer command "voting_view".
+func votingView(r *Report) object {
+	members := object{}
+	if r.Quorum == nil {
+		return object{{"current_config", members}}
+	}
+	for _, line := range r.Quorum.Config {
+		name, spec, _ := strings.Cut(strings.TrimPrefix(line, "server."), "=")
+		members = append(members, field{name, spec})
+	}
+	return object{{"current_config", members}}
+}
+
+// zabState implements the AdminServer command "zabstate".
+func zabState(r *Report) object {
+	if r.Quorum == nil {
+		return object{{"voting", false}, {"zabstate", ""}}
+	}
+	return object{{"voting", r.Mode != "observer"}, {"zabstate", "broadcast"}}
 }

@@ -9,13 +9,13 @@ import (
 	"testing"
 )
 
-func TestControlSocketIsThisUsersAlone(t *testing.T) {
+func TestControlSocketIsPrivate(t *testing.T) {
 	dir := t.TempDir()
-	if runtime.GOOS == "linux" { // elsewhere a socket's address must be short
+	if runtime.GOOS == "linux" { // only Linux supports long socket paths
 		dir = filepath.Join(dir, strings.Repeat("long", 40))
 	}
-	// What servers that were killed have left: one in the middle of this, and one
-	// behind its socket.
+	// Leftovers of killed servers: a temporary directory from an interrupted listenControl, and a
+	// stale socket.
 	if err := os.MkdirAll(filepath.Join(dir, controlName+".new", controlName), 0o755); err != nil {
 		t.Fatal(err)
 	}

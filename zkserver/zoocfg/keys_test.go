@@ -5,8 +5,8 @@ import (
 	"testing"
 )
 
-// guide are the keys of the ZooKeeper 3.8 Administrator's Guide, in its order,
-// by the names in the file and by those of the system properties.
+// guide lists the keys and system properties of the ZooKeeper 3.8 Administrator's Guide, in its
+// order.
 const guide = `clientPort secureClientPort observerMasterPort dataDir tickTime dataLogDir globalOutstandingLimit preAllocSize snapCount
 commitLogCount snapSizeLimitInKb txnLogSizeLimitInKb maxCnxns maxClientCnxns clientPortAddress minSessionTimeout maxSessionTimeout
 fsync.warningthresholdms maxResponseCacheSize maxGetChildrenResponseCacheSize autopurge.snapRetainCount autopurge.purgeInterval syncEnabled
@@ -46,10 +46,10 @@ metricsProvider.numWorkerThreads metricsProvider.maxQueueSize metricsProvider.wo
 quorum.auth.enableSasl quorum.auth.learnerRequireSasl quorum.auth.serverRequireSasl quorum.auth.learner.saslLoginContext
 quorum.auth.server.saslLoginContext quorum.auth.kerberos.servicePrincipal quorum.cnxn.threads.size`
 
-func TestEveryKeyOfTheGuideIsKnown(t *testing.T) {
+func TestAllDocumentedKeysAreRecognized(t *testing.T) {
 	for name := range strings.FieldsSeq(guide) {
 		for _, prefix := range []string{"", "zookeeper."} {
-			if _, ok := find(prefix + name); !ok {
+			if _, ok := findKey(prefix + name); !ok {
 				t.Errorf("%s is not known", prefix+name)
 			}
 		}

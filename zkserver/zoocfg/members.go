@@ -16,16 +16,16 @@ type Server struct {
 	Addresses []Address // at least one
 	Observer  bool
 
-	// ClientAddress and ClientPort are where it serves clients; 0: not set.
+	// ClientAddress and ClientPort are the member's address for clients. They are zero if not set.
 	ClientAddress string
 	ClientPort    int
 }
 
-// An Address is where the other members reach one.
+// An Address is a member's address for traffic within the ensemble.
 type Address struct {
 	Host         string
-	Port         int // where the other members reach this one
-	ElectionPort int // used by Apache ZooKeeper, not here. 0: not set
+	Port         int // quorum port
+	ElectionPort int // only used by Apache ZooKeeper; 0 if not set
 }
 
 // setMember sets server.N, group.N and weight.N.
@@ -59,11 +59,11 @@ func (c *Config) setMember(file string, line int, name, value string) error {
 		return nil
 	}
 	c.Servers[i] = s
-	c.Warnings = append(c.Warnings, Warning{File: file, Line: line, Key: name, Text: "was already set: this one counts. Each server has its own number"})
+	c.Warnings = append(c.Warnings, Warning{File: file, Line: line, Key: name, Text: "was already set: the last value is used. Each server needs its own number"})
 	return nil
 }
 
-// ParseMember reads a member as "N=HOST:PORT", optionally with the rest of a server.N line.
+// ParseMember parses "N=HOST:PORT", optionally followed by the remaining fields of a server.N line.
 func ParseMember(text string) (Server, error) {
 	number, value, _ := strings.Cut(text, "=")
 	id, err := strconv.Atoi(strings.TrimSpace(number))
@@ -82,7 +82,8 @@ var errMember = errors.New("must be N=HOST:PORT, with N from 0 to 255")
 
 var errServer = errors.New("must be HOST:PORT:ELECTIONPORT[:participant|observer][;[ADDRESS:]CLIENTPORT]")
 
-// parseServer reads the value of a server.N line, which must have at least that many ports:
+// parseServer parses the value of a server.N line. ports is the minimum number of ports per
+// address.
 //
 //	host:port:port[:role][|host:port:port…][;[address:]port]
 func parseServer(v string, ports int) (Server, error) {
@@ -145,8 +146,9 @@ func parsePort(s string) (int, bool) {
 	return int(n), err == nil && n > 0
 }
 
-// TakePart makes the configuration that of server id, which must be one of Servers. The address
-// for clients is that of its line.
+// TakePart selects the member with the given ID as this server, and adopts the client address from
+// its server.N line. It returns an error if Servers has no such member, or if that line conflicts
+// with clientPort.
 func (c *Config) TakePart(name string, id int) error {
 	i := slices.IndexFunc(c.Servers, func(s Server) bool { return s.ID == id })
 	if i < 0 {
@@ -154,7 +156,7 @@ func (c *Config) TakePart(name string, id int) error {
 		for _, s := range c.Servers {
 			ids = append(ids, strconv.Itoa(s.ID))
 		}
-		return &Error{File: name, Text: fmt.Sprintf("this server's number is %d, but the servers are %s: set myid, or --id, to the one whose line has this machine", id, strings.Join(ids, ", "))}
+		return &Error{File: name, Text: fmt.Sprintf("this server's number is %d, but the servers are %s: set myid or --id to the number in this machine's server.N line", id, strings.Join(ids, ", "))}
 	}
 	s := c.Servers[i]
 	if s.ClientPort != 0 && c.ClientPort != 0 && c.Given("clientPort") && s.ClientPort != c.ClientPort {
@@ -169,7 +171,7 @@ func (c *Config) TakePart(name string, id int) error {
 	return nil
 }
 
-// ParseID reads a myid file, of which the first line counts. The error has the name.
+// ParseID parses the first line of a myid file. name is the file name for errors.
 func ParseID(name string, text []byte) (int, error) {
 	if err := checkEncoding(name, text); err != nil {
 		return 0, err
@@ -177,7 +179,7 @@ func ParseID(name string, text []byte) (int, error) {
 	s := strings.TrimSpace(linesOf(string(text))[0])
 	id, err := strconv.Atoi(s)
 	if err != nil || id < 0 || id > 255 {
-		return 0, &Error{File: name, Text: fmt.Sprintf("it says %q, must be a number from 0 to 255 and nothing else", s[:min(len(s), 40)])}
+		return 0, &Error{File: name, Text: fmt.Sprintf("contains %q, must be a number from 0 to 255 and nothing else", s[:min(len(s), 40)])}
 	}
 	return id, nil
 }

@@ -10,55 +10,55 @@ import (
 	"time"
 )
 
-// A key is a row of the tables.
+// A key describes one configuration key and how it is handled.
 type key struct {
-	name  string   // in the file
-	other []string // names of its system property, if they are not "zookeeper." and name
+	name    string   // name in zoo.cfg
+	aliases []string // system property names that differ from "zookeeper." + name
 
-	// set sets the field of the key. Its error completes a sentence with the key and its
-	// value: "must be …". A remark is a warning instead, with the key alone.
+	// set parses the value and stores it. An error text follows the key and the value in the
+	// message, so it reads like "must be …". An adjustedValue error becomes a warning, and follows
+	// only the key.
 	set func(*Config, string) error
 
-	// instead says what the server does if set is nil: it completes "has no effect:". same
-	// are the values that ask for just that.
-	instead string
-	same    []string
+	// If set is nil, instead describes what the server does. It follows "has no effect:" in the
+	// warning. equivalent lists the values that match that behavior, which cause no warning.
+	instead    string
+	equivalent []string
 
-	refused bool // the key is an error; instead says what to do
-	many    bool // may be given more than once
-	members bool // see setMember
+	rejected   bool // report an error instead of a warning; instead includes the remedy
+	repeatable bool // the key may appear more than once
+	members    bool // the key is handled by setMember
 }
 
-// A remark says that a key was set, but to another value.
-type remark string
+// An adjustedValue is a warning that a key took effect with a different value than requested.
+type adjustedValue string
 
-func (r remark) Error() string { return string(r) }
+func (r adjustedValue) Error() string { return string(r) }
 
-// A malformed value is no number, or neither true nor false, where there should be one. It says what
-// must be there.
+// A malformed error reports an invalid number or boolean. Its text describes the expected value.
 type malformed string
 
 func (m malformed) Error() string { return string(m) }
 
-// strict are the keys with which Apache ZooKeeper does not start when their value is malformed or
-// empty. With the others it does, and the default counts. (QuorumPeerConfig.parseProperties.)
-var strict = []string{
+// strictKeys lists the keys whose malformed or empty value stops Apache ZooKeeper from starting.
+// For other keys, it falls back to the default. See QuorumPeerConfig.parseProperties.
+var strictKeys = []string{
 	"dataDir", "dataLogDir", "electionAlg", "peerType", "metricsProvider.className",
 	"clientPort", "secureClientPort", "tickTime", "maxClientCnxns", "minSessionTimeout", "maxSessionTimeout", "initLimit", "syncLimit",
 	"standaloneEnabled", "reconfigEnabled", "quorumListenOnAllIPs", "sslQuorum", "portUnification",
 }
 
-// agrees reports whether a value asks for what the server does anyway.
-func (k *key) agrees(value string) bool {
-	return slices.ContainsFunc(k.same, func(s string) bool { return strings.EqualFold(s, value) })
+// matchesBehavior reports whether value requests what the server does anyway.
+func (k *key) matchesBehavior(value string) bool {
+	return slices.ContainsFunc(k.equivalent, func(s string) bool { return strings.EqualFold(s, value) })
 }
 
-// keys returns the rows by each of their names.
+// keys returns an index of all keys by name and alias.
 var keys = sync.OnceValue(func() map[string]*key {
 	all := make(map[string]*key)
-	for _, rows := range [][]key{honoured, ours, ignored, ignoredOfPeers()} {
+	for _, rows := range [][]key{supportedKeys, extensionKeys, ignoredKeys, ignoredQuorumKeys()} {
 		for i := range rows {
-			for _, name := range append([]string{rows[i].name}, rows[i].other...) {
+			for _, name := range append([]string{rows[i].name}, rows[i].aliases...) {
 				all[name] = &rows[i]
 			}
 		}
@@ -66,32 +66,32 @@ var keys = sync.OnceValue(func() map[string]*key {
 	return all
 })
 
-// families has the rows of names that continue after a dot.
-var families = []key{
-	{name: "server.", many: true, members: true, set: nothing},
-	{name: "group.", many: true, members: true, set: nothing},
-	{name: "weight.", many: true, members: true, set: nothing},
-	{name: "authProvider.", many: true, instead: "the schemes are world, auth, digest, ip and x509, and classes for others cannot be run here", same: []string{
+// prefixKeys lists the keys that have a variable suffix, such as server.1.
+var prefixKeys = []key{
+	{name: "server.", repeatable: true, members: true, set: setNothing},
+	{name: "group.", repeatable: true, members: true, set: setNothing},
+	{name: "weight.", repeatable: true, members: true, set: setNothing},
+	{name: "authProvider.", repeatable: true, instead: "only the schemes world, auth, digest, ip and x509 are supported, and Java classes cannot be run here", equivalent: []string{
 		"org.apache.zookeeper.server.auth.DigestAuthenticationProvider", "org.apache.zookeeper.server.auth.IPAuthenticationProvider",
 		"org.apache.zookeeper.server.auth.X509AuthenticationProvider"}},
 }
 
-func nothing(*Config, string) error { return nil }
+func setNothing(*Config, string) error { return nil }
 
-func find(name string) (*key, bool) {
+func findKey(name string) (*key, bool) {
 	name = strings.TrimPrefix(name, "zookeeper.")
 	if k, ok := keys()[name]; ok {
 		return k, true
 	}
-	for i := range families {
-		if strings.HasPrefix(name, families[i].name) {
-			return &families[i], true
+	for i := range prefixKeys {
+		if strings.HasPrefix(name, prefixKeys[i].name) {
+			return &prefixKeys[i], true
 		}
 	}
 	return nil, false
 }
 
-// The functions below return setters.
+// The functions below build values for key.set.
 
 func text(field func(*Config) *string) func(*Config, string) error {
 	return func(c *Config, v string) error {
@@ -100,8 +100,8 @@ func text(field func(*Config) *string) func(*Config, string) error {
 	}
 }
 
-// host sets an address without a port. An IPv6 one may be in brackets. An empty one is the loopback
-// address, as it is for Java, and not all addresses.
+// host returns a setter for an address without a port. An IPv6 address may be in brackets. As in
+// Java, an empty value means the loopback address, not all addresses.
 func host(field func(*Config) *string) func(*Config, string) error {
 	return func(c *Config, v string) error {
 		if bare := strings.TrimSuffix(strings.TrimPrefix(v, "["), "]"); strings.Contains(bare, ":") {
@@ -112,7 +112,7 @@ func host(field func(*Config) *string) func(*Config, string) error {
 	}
 }
 
-// limit is number for a bound that a negative value takes away, as 0 does.
+// limit returns a setter for a limit. A negative value disables the limit, like 0.
 func limit(field func(*Config) *int) func(*Config, string) error {
 	return func(c *Config, v string) error {
 		if n, err := strconv.ParseInt(v, 10, 32); err == nil && n < 0 {
@@ -126,7 +126,8 @@ func number[T int | int64](field func(*Config) *T, low, high int64, what string)
 	return scaled(field, 1, low, high, what)
 }
 
-// scaled is number for a field in another unit.
+// scaled returns a setter for an integer between low and high, which is stored multiplied by
+// factor.
 func scaled[T int | int64](field func(*Config) *T, factor, low, high int64, what string) func(*Config, string) error {
 	return func(c *Config, v string) error {
 		n, err := strconv.ParseInt(v, 10, 64)
@@ -138,7 +139,7 @@ func scaled[T int | int64](field func(*Config) *T, factor, low, high int64, what
 	}
 }
 
-// millis sets a duration given in milliseconds.
+// millis returns a setter for a duration in milliseconds.
 func millis(field func(*Config) *time.Duration, low int64) func(*Config, string) error {
 	const high = 24 * 60 * 60 * 1000 * 365
 	return func(c *Config, v string) error {
@@ -171,7 +172,7 @@ func parseBool(v string) (bool, error) {
 	return false, malformed("must be true or false")
 }
 
-// list sets the words between commas.
+// list returns a setter for a comma-separated list.
 func list(field func(*Config) *[]string) func(*Config, string) error {
 	return func(c *Config, v string) error {
 		*field(c) = nil
@@ -184,8 +185,8 @@ func list(field func(*Config) *[]string) func(*Config, string) error {
 	}
 }
 
-// only accepts one of some values.
-func only(field func(*Config) *string, values ...string) func(*Config, string) error {
+// oneOf returns a setter that accepts only the given values, ignoring case.
+func oneOf(field func(*Config) *string, values ...string) func(*Config, string) error {
 	return func(c *Config, v string) error {
 		i := slices.IndexFunc(values, func(s string) bool { return strings.EqualFold(s, v) })
 		if i < 0 {

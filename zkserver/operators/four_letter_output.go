@@ -12,9 +12,10 @@ import (
 	"time"
 )
 
-// What the four-letter words answer, to the letter as Apache ZooKeeper does.
+// The functions in this file format the output of the four-letter words exactly as Apache ZooKeeper
+// does.
 
-func say(text string) func(*bufio.Writer, *Report) {
+func literal(text string) func(*bufio.Writer, *Report) {
 	return func(b *bufio.Writer, _ *Report) { b.WriteString(text) }
 }
 
@@ -54,17 +55,17 @@ func writeStat(b *bufio.Writer, r *Report) {
 
 func writeTotals(b *bufio.Writer, r *Report) {
 	l := r.Latency
-	fmt.Fprintf(b, "Latency min/avg/max: %d/%s/%d\n", whole(l.Min), decimal(l.Avg()), whole(l.Max))
+	fmt.Fprintf(b, "Latency min/avg/max: %d/%s/%d\n", roundMillis(l.Min), decimal(l.Avg()), roundMillis(l.Max))
 	fmt.Fprintf(b, "Received: %d\nSent: %d\nConnections: %d\nOutstanding: %d\n", r.Received, r.Sent, r.Open, r.Outstanding)
 	fmt.Fprintf(b, "Zxid: 0x%x\nMode: %s\nNode count: %d\n", uint64(r.Zxid), r.Mode, r.Znodes)
-	if r.leads() {
+	if r.isLeader() {
 		p := r.Quorum.Proposals
 		fmt.Fprintf(b, "Proposal sizes last/min/max: %d/%d/%d\n", p.Last, p.Min, p.Max)
 	}
 }
 
-// whole rounds milliseconds.
-func whole(ms float64) int64 { return int64(math.Round(ms)) }
+// roundMillis rounds to whole milliseconds.
+func roundMillis(ms float64) int64 { return int64(math.Round(ms)) }
 
 // decimal formats a number with one to four decimals, like a rounded double in Java.
 func decimal(x float64) string {
@@ -79,7 +80,8 @@ func writeConn(b *bufio.Writer, c *Conn) {
 	fmt.Fprintf(b, " /%s[%d](queued=%d,recved=%d,sent=%d", c.Addr, c.interest(), c.Outstanding, c.Received, c.Sent)
 }
 
-// interest is what Apache ZooKeeper's event loop waits for on a connection: 1 means input.
+// interest imitates the NIO interest set that Apache ZooKeeper prints for a connection. 1 means
+// OP_READ.
 func (c *Conn) interest() int {
 	if c.Session == 0 {
 		return 0
@@ -157,15 +159,15 @@ func writeDump(b *bufio.Writer, r *Report) {
 // javaDate is the format of java.util.Date.
 const javaDate = "Mon Jan 02 15:04:05 MST 2006"
 
-// byExpiry groups what expires in the same second, the soonest first. (The
-// reference has buckets of a tick.)
+// byExpiry groups elements by the second in which they expire, earliest first. Apache ZooKeeper
+// groups by tick instead.
 func byExpiry[T any](all []T, expires func(T) time.Time) [][]T {
 	all = slices.Clone(all)
 	slices.SortStableFunc(all, func(a, b T) int { return cmp.Compare(expires(a).Unix(), expires(b).Unix()) })
 	return slices.Collect(chunks(all, func(a, b T) bool { return expires(a).Unix() == expires(b).Unix() }))
 }
 
-// chunks splits a slice into runs of elements that are the same.
+// chunks splits a slice into runs of consecutive equivalent elements.
 func chunks[T any](all []T, same func(a, b T) bool) iter.Seq[[]T] {
 	return func(yield func([]T) bool) {
 		for len(all) > 0 {
@@ -219,4 +221,24 @@ func watchesByPath(all []Watch) [][]Watch {
 		return cmp.Or(cmp.Compare(a.Path, b.Path), cmp.Compare(a.Session, b.Session))
 	})
 	return slices.Collect(chunks(all, func(a, b Watch) bool { return a.Path == b.Path }))
+}
+
+// writeMembership writes the ensemble section of the conf output.
+func writeMembership(b *bufio.Writer, r *Report) {
+	q := r.Quorum
+	fmt.Fprintf(b, "initLimit=%d\nsyncLimit=%d\nelectionAlg=3\nelectionPort=%d\nquorumPort=%d\npeerType=%d\n",
+		q.InitLimit, q.SyncLimit, q.ElectionPort, q.QuorumPort, peerType(r))
+	b.WriteString("membership: \n")
+	for _, line := range q.Config {
+		fmt.Fprintln(b, line)
+	}
+	fmt.Fprintf(b, "version=%x", q.Version)
+}
+
+// peerType is 0 for a participant and 1 for an observer.
+func peerType(r *Report) int {
+	if r.Mode == "observer" {
+		return 1
+	}
+	return 0
 }

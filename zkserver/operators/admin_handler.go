@@ -1,0 +1,132 @@
+package operators
+
+import (
+	"encoding/json"
+	"fmt"
+	"net"
+	"net/http"
+	"os"
+	"strings"
+)
+
+// maxRequests limits concurrent HTTP requests. Excess requests get status 503.
+const maxRequests = 8
+
+// limitConcurrency wraps a handler so that it serves at most maxRequests requests at a time.
+func limitConcurrency(to http.Handler) http.Handler {
+	slots := make(chan struct{}, maxRequests)
+	return http.HandlerFunc(func(w http.ResponseWriter, q *http.Request) {
+		select {
+		case slots <- struct{}{}:
+			defer func() { <-slots }()
+			to.ServeHTTP(w, q)
+		default:
+			http.Error(w, fmt.Sprintf("too many concurrent requests (limit %d): try again later", maxRequests), http.StatusServiceUnavailable)
+		}
+	})
+}
+
+// Handler serves the AdminServer's commands under path, for example /commands.
+func Handler(src Source, path string) http.Handler {
+	return limitConcurrency(http.HandlerFunc(func(w http.ResponseWriter, q *http.Request) {
+		name, below := strings.CutPrefix(q.URL.Path, path)
+		switch {
+		case !below || name != "" && name[0] != '/' || strings.Contains(strings.TrimPrefix(name, "/"), "/"):
+			http.NotFound(w, q)
+			return
+		case q.Method != http.MethodGet && q.Method != http.MethodHead:
+			w.Header().Set("Allow", "GET, HEAD")
+			http.Error(w, "AdminServer commands require GET", http.StatusMethodNotAllowed)
+			return
+		}
+		if name = strings.TrimPrefix(name, "/"); name == "" {
+			writeIndex(w, path)
+			return
+		}
+		if c := commandByName[name]; c != nil && c.reset != nil && !mayReset(w, q) {
+			return
+		}
+		b, err := json.MarshalIndent(runCommand(name, src), "", "  ")
+		if err != nil {
+			http.Error(w, err.Error(), http.StatusInternalServerError)
+			return
+		}
+		w.Header().Set("Content-Type", "application/json")
+		w.Write(append(b, '\n'))
+	}))
+}
+
+// mayReset reports whether a request may reset statistics, and writes an error response if not. It
+// rejects cross-origin requests, and HEAD requests, which health checks send. HEAD must be safe
+// (RFC 9110, section 9.2.1), although Apache ZooKeeper does reset on HEAD.
+func mayReset(w http.ResponseWriter, q *http.Request) bool {
+	switch {
+	case isCrossOrigin(q):
+		http.Error(w, "cross-origin requests may not reset statistics", http.StatusForbidden)
+	case q.Method != http.MethodGet:
+		w.Header().Set("Allow", "GET")
+		http.Error(w, "a reset requires GET", http.StatusMethodNotAllowed)
+	default:
+		return true
+	}
+	return false
+}
+
+// writeIndex lists the commands, as links.
+func writeIndex(w http.ResponseWriter, path string) {
+	w.Header().Set("Content-Type", "text/html; charset=utf-8")
+	for _, c := range commands {
+		fmt.Fprintf(w, "<a href=\"%s/%s\">%s</a>\n<br/>\n", path, c.name, c.name)
+	}
+}
+
+// CheckHost rejects requests with status 421 unless their Host header names this machine. It
+// accepts IP addresses, localhost, the machine's host name, and the host of the listen address
+// addr.
+//
+// This prevents DNS rebinding. A web page can make its own domain resolve to this server in order
+// to read the responses, but the browser still sends that domain in the Host header.
+func CheckHost(to http.Handler, addr string) http.Handler {
+	host, _, _ := net.SplitHostPort(addr)
+	machine, _ := os.Hostname()
+	return http.HandlerFunc(func(w http.ResponseWriter, q *http.Request) {
+		if !isAllowedHost(q.Host, machine, host) {
+			http.Error(w, fmt.Sprintf("unknown host name %.100q: use the server's IP address, or set that name in admin.serverAddress or --admin", q.Host), http.StatusMisdirectedRequest)
+			return
+		}
+		to.ServeHTTP(w, q)
+	})
+}
+
+// isAllowedHost reports whether a Host header, with or without a port, is an IP address, localhost
+// or one of names. An empty header is allowed: only HTTP/1.0 clients omit it, and browsers never
+// do.
+func isAllowedHost(header string, names ...string) bool {
+	if header == "" {
+		return true
+	}
+	host, _, err := net.SplitHostPort(header)
+	if err != nil {
+		host = strings.TrimSuffix(strings.TrimPrefix(header, "["), "]")
+	}
+	host = strings.TrimSuffix(host, ".")
+	if ip, _, _ := strings.Cut(host, "%"); net.ParseIP(ip) != nil {
+		return true
+	}
+	for _, name := range append(names, "localhost") {
+		if name != "" && strings.EqualFold(host, strings.TrimSuffix(name, ".")) {
+			return true
+		}
+	}
+	return false
+}
+
+// isCrossOrigin reports whether a browser sent the request on behalf of another origin. Browsers
+// send Sec-Fetch-Site to servers on their own machine.
+func isCrossOrigin(q *http.Request) bool {
+	switch q.Header.Get("Sec-Fetch-Site") {
+	case "", "none", "same-origin":
+		return false
+	}
+	return true
+}
