@@ -2,18 +2,19 @@ package difftest
 
 import (
 	"fmt"
+	"slices"
 	"strings"
 )
 
-// A Mismatch is the first place where two servers told clients different things.
+// A Mismatch is the first difference between two servers' responses.
 type Mismatch struct {
 	Stream    Stream
-	Reference Line   // what Apache ZooKeeper said; its Text is "" for nothing
-	Ours      Line   // what our server said
-	Context   []Line // what both said in the step before that
+	Reference Line   // Apache ZooKeeper's line; its Text is empty if the line is missing
+	Ours      Line   // the line from mw's server
+	Context   []Line // up to five matching lines before the mismatch
 }
 
-// Compare returns the first mismatch of what the two servers said, or nil.
+// Compare returns the first mismatch between two servers' lines, or nil if they are equal.
 func Compare(s Stream, reference, ours []Line) *Mismatch {
 	for i := range max(len(reference), len(ours)) {
 		m := &Mismatch{Stream: s}
@@ -32,14 +33,59 @@ func Compare(s Stream, reference, ours []Line) *Mismatch {
 	return nil
 }
 
-// String shows the stream and what was said.
+// String formats the stream, the preceding lines and the mismatch.
 func (m *Mismatch) String() string {
 	var b strings.Builder
-	fmt.Fprintf(&b, "%v  said alike before:\n", m.Stream)
+	fmt.Fprintf(&b, "%v  preceding matching lines:\n", m.Stream)
 	for _, l := range m.Context {
 		fmt.Fprintf(&b, "    step %d %s\n", l.Step, short(l.String()))
 	}
 	fmt.Fprintf(&b, "  reference: step %d %s\n", m.Reference.Step, short(m.Reference.String()))
 	fmt.Fprintf(&b, "  ours:      step %d %s\n", m.Ours.Step, short(m.Ours.String()))
 	return b.String()
+}
+
+// Shrink minimizes a failing stream by removing steps and requests while fails still returns true.
+// It calls fails at most budget times.
+func Shrink(s Stream, budget int, fails func(Stream) bool) Stream {
+	try := func(steps []Step) bool {
+		if budget <= 0 {
+			return false
+		}
+		budget--
+		return fails(Stream{Seed: s.Seed, Steps: steps})
+	}
+	s.Steps = slices.Clone(s.Steps)
+	for {
+		before := s.Len() + len(s.Steps)
+		s.Steps = dropEach(s.Steps, try)
+		for i := range s.Steps {
+			s.Steps[i].Requests = dropEach(s.Steps[i].Requests, func(q []Request) bool {
+				if len(q) == 0 {
+					return false
+				}
+				steps := slices.Clone(s.Steps)
+				steps[i].Requests = q
+				return try(steps)
+			})
+		}
+		if after := s.Len() + len(s.Steps); after == before || budget <= 0 {
+			return s
+		}
+	}
+}
+
+// dropEach removes ranges from v, longest first, and keeps each removal for which ok returns true.
+func dropEach[T any](v []T, ok func([]T) bool) []T {
+	for size := len(v); size > 0; size /= 2 {
+		for at := 0; at < len(v); {
+			without := slices.Concat(v[:at], v[min(at+size, len(v)):])
+			if len(without) < len(v) && ok(without) {
+				v = without
+			} else {
+				at += size
+			}
+		}
+	}
+	return v
 }

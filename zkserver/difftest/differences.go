@@ -7,118 +7,118 @@ import (
 	"github.com/mwqueue/mw/zkserver/wire"
 )
 
-// A Difference between the servers that is meant, or that no client can rely on. It
-// is kept out of the streams, or evened out before lines are compared.
+// A Difference is a known difference between the servers that is either intended or irrelevant to
+// clients. Streams avoid it, or it is normalized away before the comparison.
 type Difference struct {
 	Reason string
-	How    string // the code that does it
+	How    string // the code that avoids or normalizes the difference
 }
 
-// Differences is the whole list.
+// Differences lists all known differences.
 var Differences = []Difference{
 	{
-		Reason: "in paths that no znode has, Apache ZooKeeper garbles characters above U+FFFF and bytes that are not UTF-8",
-		How:    "answers.path",
+		Reason: "in paths of nonexistent znodes, Apache ZooKeeper garbles characters above U+FFFF and invalid UTF-8",
+		How:    "normalizer.path",
 	},
 	{
-		Reason: "a createTTL with a mode that is not of TTL and a bad TTL stops Apache ZooKeeper, as a server",
-		How:    "tame, strayTTL",
+		Reason: "a createTTL with a non-TTL mode and an invalid TTL crashes Apache ZooKeeper",
+		How:    "sanitizeTTL, containsCreateTTL",
 	},
 	{
-		Reason: "a check on its own that succeeds is never answered by Apache ZooKeeper",
+		Reason: "Apache ZooKeeper never answers a successful check outside a multi",
 		How:    "generator: check only within a multi",
 	},
 	{
-		Reason: "a stranger with a wrong password cuts off the session's connection at Apache ZooKeeper",
+		Reason: "a handshake with a wrong password makes Apache ZooKeeper close the session's existing connection",
 		How:    "run.connect cuts it first",
 	},
 	{
-		Reason: "setWatches tells of a znode that the client may not read",
+		Reason: "setWatches can trigger events for a znode that the client may not read",
 		How:    "generator.paths",
 	},
 	{
-		Reason: "a null path is refused by us in every request; Apache ZooKeeper lets some have it, to no use",
+		Reason: "mw rejects a null path in every request; Apache ZooKeeper accepts it in some, with no useful effect",
 		How:    "takesNullPath, generator.damage",
 	},
 	{
-		Reason: "auth, sasl and unknown ops are answered by Apache ZooKeeper before requests that were sent earlier",
-		How:    "alone",
+		Reason: "Apache ZooKeeper answers auth, sasl and unknown ops ahead of earlier requests",
+		How:    "answeredOutOfOrder",
 	},
 	{
-		Reason: "checkWatches tells anyone, at Apache ZooKeeper, whether anyone watches; here whether the connection that asks does",
-		How:    "answers.reply",
+		Reason: "checkWatches considers the watches of all connections in Apache ZooKeeper, but only the caller's in mw",
+		How:    "normalizer.reply",
 	},
 	{
-		Reason: "ACLs of scheme ip take IPv6 addresses here",
+		Reason: "mw accepts IPv6 addresses in ACLs of scheme ip",
 		How:    "generator.grant",
 	},
 	{
-		Reason: "a comma between quotes in the name of an ACL of scheme x509 is refused here, since logs have been written by that rule",
+		Reason: "mw rejects a quoted comma in the name of an x509 ACL, because existing logs were written under that rule",
 		How:    "generator.name",
 	},
 	{
-		Reason: "what is no quota is refused here as the data of a quota; Apache ZooKeeper takes it and then fails",
+		Reason: "mw rejects malformed quota data; Apache ZooKeeper accepts it and fails later",
 		How:    "generator.dataOf, generator.damage",
 	},
 	{
-		Reason: "a createContainer with a mode of ephemerals is one, at Apache ZooKeeper, while it is in flight",
-		How:    "tameContainer",
+		Reason: "Apache ZooKeeper treats a createContainer with an ephemeral mode as ephemeral while it is in flight",
+		How:    "sanitizeContainer",
 	},
 	{
-		Reason: "a reconfig that cannot be read takes no zxid at Apache ZooKeeper",
+		Reason: "a malformed reconfig consumes no zxid in Apache ZooKeeper",
 		How:    "generator.damage",
 	},
 	{
-		Reason: "a null string in a list, of ids or paths, reads as an empty one here, and a count below -1 as -1; Apache ZooKeeper refuses the one and takes the other for 0",
-		How:    "strayLengths",
+		Reason: "in a list of IDs or paths, mw reads a null string as empty and a count below -1 as -1; Apache ZooKeeper rejects the string and reads the count as 0",
+		How:    "badLengths",
 	},
 	{
-		Reason: "a setACL does not hold yet for what is in flight behind it at Apache ZooKeeper (its list of outstanding changes has the old one)",
+		Reason: "in Apache ZooKeeper, a setACL does not apply to requests pipelined behind it, because its outstanding changes keep the old ACL",
 		How:    "generator.batch ends with it",
 	},
 	{
-		Reason: "a multi with a TTL mode in a part that has no TTL is refused, but what its parts would have done holds for what is in flight behind it at Apache ZooKeeper",
+		Reason: "a multi with a TTL mode in a create without a TTL is rejected, but Apache ZooKeeper shows its effects to requests pipelined behind it",
 		How:    "generator.batch ends with it",
 	},
 	{
-		Reason: "what the parts of a multi before a part do counts for its quota here; Apache ZooKeeper holds each part, and what is in flight behind a write, against the tree as it was, and so lets both go above a hard limit",
+		Reason: "mw counts a multi's earlier operations against a quota; Apache ZooKeeper checks each operation and each pipelined write against the committed tree, so both can exceed a hard limit",
 		How:    "Guarded: generator.multi has one part, generator.batch one request",
 	},
 	{
-		Reason: "children, a connection's identities and the ephemerals of a session that ends come in the order of a hash table",
-		How:    "answers.names, answers.record, run.sortEvents",
+		Reason: "children, a connection's identities and a closed session's ephemerals are in hash table order",
+		How:    "normalizer.names, normalizer.record, run.sortEvents",
 	},
 }
 
-// tame changes a createTTL that would stop the server of Apache.
-func tame(r *wire.CreateTTLRequest) {
+// sanitizeTTL fixes a createTTL request that would crash Apache ZooKeeper.
+func sanitizeTTL(r *wire.CreateTTLRequest) {
 	ttlMode := r.Flags == wire.FlagPersistentTTL || r.Flags == wire.FlagPersistentSequentialTTL
 	if !ttlMode && (r.TTL <= 0 || r.TTL >= 1<<40) {
 		r.TTL = 3_600_000
 	}
 }
 
-// tameContainer changes a createContainer that Apache ZooKeeper might take for an
-// ephemeral.
-func tameContainer(op wire.Op, r *wire.CreateRequest) {
+// sanitizeContainer fixes a createContainer request that Apache ZooKeeper might treat as ephemeral.
+func sanitizeContainer(op wire.Op, r *wire.CreateRequest) {
 	if op == wire.OpCreateContainer && r.Flags&1 != 0 {
 		r.Flags = wire.FlagContainer
 	}
 }
 
-// strayTTL reports whether damage to q might make such a createTTL of it.
-func strayTTL(q *Request) bool {
+// containsCreateTTL reports whether q is or may contain a createTTL. Corrupting such a request
+// could crash Apache ZooKeeper.
+func containsCreateTTL(q *Request) bool {
 	return q.Op == wire.OpCreateTTL || q.Op == wire.OpMulti && bytes.Contains(q.Body, []byte{0, 0, 0, byte(wire.OpCreateTTL)})
 }
 
-// takesNullPath reports whether Apache ZooKeeper lets op have a null path.
+// takesNullPath reports whether Apache ZooKeeper accepts a null path for op.
 func takesNullPath(op wire.Op) bool {
 	return slices.Contains([]wire.Op{wire.OpSetData, wire.OpSetACL, wire.OpSync, wire.OpRemoveWatches, wire.OpCheckWatches,
 		wire.OpAddWatch, wire.OpGetEphemerals}, op)
 }
 
-// strayLengths are what a length somewhere in the body of op is damaged with.
-func strayLengths(op wire.Op) []uint32 {
+// badLengths returns the values that may overwrite a length field in a request of type op.
+func badLengths(op wire.Op) []uint32 {
 	switch op {
 	case wire.OpSetWatches, wire.OpSetWatches2:
 		return []uint32{0x7fff_ffff, 0}
@@ -128,8 +128,8 @@ func strayLengths(op wire.Op) []uint32 {
 	return []uint32{0xffff_ffff, 0xffff_fffe, 0x7fff_ffff, 0}
 }
 
-// leavesChanges reports whether q is a multi that Apache ZooKeeper does not undo for
-// what is in flight behind it.
+// leavesChanges reports whether q is a failing multi whose effects Apache ZooKeeper still shows to
+// requests pipelined behind it.
 func leavesChanges(q *Request) bool {
 	var m wire.MultiRequest
 	if q.Op != wire.OpMulti || wire.Decode(q.Body, &m) != nil {

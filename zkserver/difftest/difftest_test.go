@@ -17,26 +17,26 @@ import (
 )
 
 var (
-	seeds    = flag.Int("diff.seeds", 200, "how many seeds to run")
-	requests = flag.Int("diff.requests", 20_000, "how many requests in all, over the seeds")
-	seed     = flag.Uint64("diff.seed", 1, "the first seed")
-	lanes    = flag.Int("diff.pairs", 2, "how many pairs of servers share the seeds")
-	follower = flag.Int("diff.follower", 20, "of how many seeds one is run on a follower of three servers of ours, too; 0: of none")
-	guarded  = flag.Int("diff.guarded", 20, "of how many seeds one is run with enforced quotas and the super user, too; 0: of none")
-	secure   = flag.Int("diff.secure", 20, "of how many seeds one is run over TLS with certificates, too; 0: of none")
-	keepOn   = flag.Int("diff.mismatches", 1, "how many mismatches to shrink and print before giving up")
+	seeds         = flag.Int("diff.seeds", 200, "number of seeds to run")
+	requests      = flag.Int("diff.requests", 20_000, "total number of requests across all seeds")
+	seed          = flag.Uint64("diff.seed", 1, "the first seed")
+	pairs         = flag.Int("diff.pairs", 2, "number of server pairs that share the seeds")
+	follower      = flag.Int("diff.follower", 20, "also run every n-th seed on a follower in a three-member ensemble; 0 disables this")
+	guarded       = flag.Int("diff.guarded", 20, "also run every n-th seed with enforced quotas and a superuser; 0 disables this")
+	secure        = flag.Int("diff.secure", 20, "also run every n-th seed over TLS with client certificates; 0 disables this")
+	maxMismatches = flag.Int("diff.mismatches", 1, "number of mismatches to shrink and print before stopping")
 )
 
-// A pair is the two servers, and how many runs they have had.
+// A pair is an Apache ZooKeeper server and an mw server under comparison.
 type pair struct {
 	t         *testing.T
 	reference difftest.Server
 	ours      difftest.Server
 	runs      int
-	log       func() string // the end of what Apache ZooKeeper logged
+	log       func() string // returns the tail of Apache ZooKeeper's log
 }
 
-// run sends s to both at the same time.
+// run executes s on both servers concurrently and compares the results.
 func (p *pair) run(s difftest.Stream) (*difftest.Mismatch, error) {
 	p.runs++
 	root := fmt.Sprintf("/s%06d", p.runs)
@@ -55,7 +55,7 @@ func (p *pair) run(s difftest.Stream) (*difftest.Mismatch, error) {
 	return difftest.Compare(s, theirs, ours), nil
 }
 
-// shrink returns the mismatch of the least stream that still shows m.
+// shrink minimizes the stream of m, and returns the mismatch of the minimized stream.
 func (p *pair) shrink(m *difftest.Mismatch) *difftest.Mismatch {
 	deadline := time.Now().Add(30 * time.Second)
 	difftest.Shrink(m.Stream, 2000, func(s difftest.Stream) bool {
@@ -72,41 +72,41 @@ func (p *pair) shrink(m *difftest.Mismatch) *difftest.Mismatch {
 	return m
 }
 
-// TestInteropDifferential wants our server to say what Apache ZooKeeper says. Most of
-// its time goes by waiting, so that several pairs of servers share the seeds.
+// TestInteropDifferential checks that mw's server responds like Apache ZooKeeper. It spends most of
+// its time waiting, so several pairs of servers share the seeds.
 func TestInteropDifferential(t *testing.T) {
 	reference.Need(t)
-	for n := range *lanes {
+	for n := range *pairs {
 		t.Run(fmt.Sprint("pair", n), func(t *testing.T) {
 			t.Parallel()
-			newPair(t, startOurs(t, 1)).lane(difftest.Plain, n, *lanes)
+			newPair(t, startOurs(t, 1)).runSeeds(difftest.Plain, n, *pairs)
 		})
 	}
 	if *follower > 0 {
 		t.Run("follower", func(t *testing.T) {
 			t.Parallel()
-			newPair(t, startOurs(t, 3)).lane(difftest.Member, 0, *follower)
+			newPair(t, startOurs(t, 3)).runSeeds(difftest.Member, 0, *follower)
 		})
 	}
-	if *guarded > 0 || *secure > 0 { // one pair for both: it takes seconds to start Apache ZooKeeper
+	if *guarded > 0 || *secure > 0 { // share one pair, because starting Apache ZooKeeper takes seconds
 		t.Run("guarded and secure", func(t *testing.T) {
 			t.Parallel()
 			p := newSecurePair(t, "enforceQuota=true")
-			p.lane(difftest.Guarded, 0, *guarded)
-			p.lane(difftest.Secure, min(1, *secure), *secure)
+			p.runSeeds(difftest.Guarded, 0, *guarded)
+			p.runSeeds(difftest.Secure, min(1, *secure), *secure)
 		})
 	}
 }
 
-// newPair starts Apache ZooKeeper beside a server of ours. Each line is added to the
-// reference's zoo.cfg.
+// newPair starts Apache ZooKeeper and pairs it with the mw server at the address ours. The lines
+// are appended to Apache's zoo.cfg.
 func newPair(t *testing.T, ours string, lines ...string) *pair {
 	t.Helper()
 	r := reference.Start(t, lines...)
 	return &pair{t: t, reference: difftest.Server{Addr: r.Addr()}, ours: difftest.Server{Addr: ours}, log: r.Log}
 }
 
-// newSecurePair is newPair for servers that enforce quotas, have super users and TLS.
+// newSecurePair is like newPair, but both servers have enforced quotas, a superuser and TLS.
 func newSecurePair(t *testing.T, lines ...string) *pair {
 	t.Helper()
 	c := makeCerts(t)
@@ -115,7 +115,7 @@ func newSecurePair(t *testing.T, lines ...string) *pair {
 	p := newPair(t, ours.Addr, append(c.lines(secure), lines...)...)
 	p.reference.Secure, p.reference.TLS = secure, c.config
 	p.ours = ours
-	for deadline := time.Now().Add(time.Minute); ; { // it serves others before it listens for TLS
+	for deadline := time.Now().Add(time.Minute); ; { // Apache serves its plaintext port before it opens the TLS port
 		nc, err := net.Dial("tcp", secure)
 		if err == nil {
 			nc.Close()
@@ -128,8 +128,8 @@ func newSecurePair(t *testing.T, lines ...string) *pair {
 	}
 }
 
-// startOurs returns the address of a server of ours, alone or a follower of several,
-// which waits for no disk, as Apache ZooKeeper does not.
+// startOurs starts members mw servers, and returns the address of the standalone server or of a
+// follower. They use in-memory disks, because the reference server runs without fsync too.
 func startOurs(t *testing.T, members int, more ...func(*zkserver.Config)) string {
 	options := append([]func(*zkserver.Config){func(c *zkserver.Config) {
 		zktest.OnDisk(waltest.New(1))(c)
@@ -145,8 +145,8 @@ func startOurs(t *testing.T, members int, more ...func(*zkserver.Config)) string
 	return e.Servers()[i].Addr()
 }
 
-// lane runs every seed that is its own, from the n-th on.
-func (p *pair) lane(profile difftest.Profile, n, step int) {
+// runSeeds runs the seeds at offsets n, n+step, n+2*step, and so on.
+func (p *pair) runSeeds(profile difftest.Profile, n, step int) {
 	if step == 0 {
 		return
 	}
@@ -164,7 +164,7 @@ func (p *pair) lane(profile difftest.Profile, n, step int) {
 			continue
 		}
 		t.Errorf("mismatch at seed %d:\n%v", s.Seed, p.shrink(m))
-		if found++; found >= *keepOn {
+		if found++; found >= *maxMismatches {
 			break
 		}
 	}

@@ -6,52 +6,50 @@ import (
 	"github.com/mwqueue/mw/zkserver/wire"
 )
 
-// users are the digest identities that clients take.
+// users lists the digest credentials that clients authenticate with.
 var users = []string{"alice:a", "bob:b"}
 
-// superUser is the super user of package reference.
+// superUser is the credential that matches reference.SuperDigest.
 const superUser = "super:secret"
 
-// A Profile says how the servers are configured that a stream is for, and so what
-// its requests are about.
+// A Profile selects the server configuration that a stream targets, which determines its mix of
+// requests.
 type Profile int
 
 const (
 	// Plain is for servers with default settings.
 	Plain Profile = iota
 
-	// Guarded is for servers that enforce quotas and have the super user of package
-	// reference. One request in six is about a quota, one auth in three is the super
-	// user's. Requests are in flight one at a time: Apache ZooKeeper holds quotas
-	// against what is in its tree, not against what is on its way there.
+	// Guarded is for servers that enforce quotas and use reference.SuperDigest. One request in six
+	// concerns a quota, and one auth request in three is for the superuser. Requests are not
+	// pipelined, because Apache ZooKeeper checks quotas only against committed writes.
 	Guarded
 
-	// Member is for one of several servers, held against a server alone: it has
-	// members in /zookeeper/config, so that no request is about that.
+	// Member is for comparing an ensemble member with a standalone server. It avoids
+	// /zookeeper/config, which differs between them.
 	Member
 
-	// Secure is for servers with TLS, see [Server]. Most connections are over it, with
-	// certificates; ACLs name these, and one request in six asks who the client is or
-	// what it may do. No quota has a hard limit.
+	// Secure is for servers with TLS; see [Server]. Most connections use client certificates, and
+	// ACLs refer to their subjects. One request in six concerns the client's identity or
+	// permissions. Quotas have no hard limits.
 	Secure
 )
 
-// A generator makes the steps of one seed. It remembers which znodes may be there,
-// so that most requests find one: the name space is small, and a stream that only
-// sees NoNode shows little.
+// A generator produces the steps for one seed. It tracks which znodes probably exist and targets
+// those, because a stream that only gets NoNode errors tests little.
 type generator struct {
-	profile Profile
-	rng     *rand.Rand
-	known   []string        // paths that may exist, Root first
-	closed  map[string]bool // paths of znodes that not everybody may be able to read
-	expired bool
-	xid     int32
-	steps   []Step
+	profile    Profile
+	rng        *rand.Rand
+	known      []string        // paths that may exist, Root first
+	restricted map[string]bool // paths whose ACL may deny reading to some clients
+	expired    bool
+	xid        int32
+	steps      []Step
 }
 
-// Generate returns the stream of a seed: always the same one, of about n requests.
+// Generate returns a stream of about n requests. The same arguments always produce the same stream.
 func Generate(p Profile, seed uint64, n int) Stream {
-	g := &generator{profile: p, rng: rand.New(rand.NewPCG(seed, 1)), known: []string{Root}, closed: map[string]bool{}}
+	g := &generator{profile: p, rng: rand.New(rand.NewPCG(seed, 1)), known: []string{Root}, restricted: map[string]bool{}}
 	for i := range clients - 1 {
 		g.steps = append(g.steps, Step{Client: i, Do: Connect, Connect: hello, As: g.person()})
 	}
@@ -71,12 +69,12 @@ func Generate(p Profile, seed uint64, n int) Stream {
 	return Stream{Seed: seed, Steps: g.steps}
 }
 
-// expiryEvery is how many seeds have one in which a session expires: it takes
-// seconds.
+// expiryEvery is the interval between seeds that include a session expiry. Expiries are rare
+// because each takes seconds.
 const expiryEvery = 100
 
-// expire lets a session with two ephemerals expire. Its timeout is long enough for
-// a machine that is busy.
+// expire adds steps that let a session with two ephemeral znodes expire. The session's timeout
+// allows for a busy machine.
 func (g *generator) expire() {
 	g.expired = true
 	short := hello
@@ -92,7 +90,7 @@ func (g *generator) expire() {
 
 var hello = wire.ConnectRequest{TimeoutMillis: 60_000, HasReadOnly: true}
 
-// start makes a few znodes to begin with.
+// start adds steps that create the initial znodes.
 func (g *generator) start() {
 	for _, p := range []string{Root + "/a", Root + "/b", Root + "/a/a"} {
 		g.learn(p, openACL)
@@ -101,8 +99,8 @@ func (g *generator) start() {
 	}
 }
 
-// batch returns requests that are in flight together. Those that Apache ZooKeeper
-// answers out of order stand alone, those after which it closes stand last.
+// batch returns requests to be pipelined. A request that Apache ZooKeeper answers out of order gets
+// its own batch. A request that closes the connection is the last in its batch.
 func (g *generator) batch() []Request {
 	n := 1
 	if g.profile != Guarded && g.chance(40) {
@@ -111,14 +109,14 @@ func (g *generator) batch() []Request {
 	var b []Request
 	for len(b) < n {
 		q := g.next()
-		if alone(q.Op) {
+		if answeredOutOfOrder(q.Op) {
 			if len(b) == 0 {
 				return []Request{q}
 			}
 			continue
 		}
 		b = append(b, q)
-		if q.ends() || q.Op == wire.OpSetACL || leavesChanges(&q) { // see Differences
+		if q.closesConn() || q.Op == wire.OpSetACL || leavesChanges(&q) { // see Differences
 			break
 		}
 	}
@@ -174,7 +172,7 @@ func (g *generator) request(op wire.Op, rec wire.Record) Request {
 	return q
 }
 
-// chance is true in percent of 100 cases.
+// chance returns true with the given probability in percent.
 func (g *generator) chance(percent int) bool { return g.rng.IntN(100) < percent }
 
 func pick[T any](g *generator, of ...T) T { return of[g.rng.IntN(len(of))] }

@@ -1,7 +1,9 @@
 package difftest
 
 import (
+	"context"
 	"fmt"
+	"net"
 	"slices"
 	"strings"
 	"sync"
@@ -9,19 +11,19 @@ import (
 	"time"
 
 	"github.com/mwqueue/mw/zkserver"
+	zkclient "github.com/mwqueue/mw/zkserver/client"
 	"github.com/mwqueue/mw/zkserver/reference"
 	"github.com/mwqueue/mw/zkserver/wire"
 	"github.com/mwqueue/mw/zkserver/zktest"
 )
 
-// reconfigCases are what may be asked, what is wrong with it, and then changes that
-// the members carry out. None takes the leader off: Apache ZooKeeper then drops its
-// clients.
+// reconfigCases lists invalid requests, followed by a sequence of membership changes. No case
+// removes the leader, because Apache ZooKeeper would disconnect its clients.
 var reconfigCases = []reconfigCase{
-	{name: "leaving is no number", leaving: "x", from: -1},
-	{name: "joining is no line", joining: "4", from: -1},
+	{name: "leaving ID is not a number", leaving: "x", from: -1},
+	{name: "joining line is malformed", joining: "4", from: -1},
 	{name: "joining without a client port", joining: "server.4=127.0.0.1:1:2", from: -1},
-	{name: "joining with a port of another", joining: "server.4=127.0.0.1:7:7;7", from: -1},
+	{name: "joining with duplicate ports", joining: "server.4=127.0.0.1:7:7;7", from: -1},
 	{name: "leaving is too large a number", leaving: "99999999999999999999", from: -1},
 	{name: "an unknown role", joining: "server.4=127.0.0.1:1:2:king;3", from: -1},
 	{name: "a wrong version", leaving: "3", from: 77},
@@ -37,44 +39,44 @@ var reconfigCases = []reconfigCase{
 	{name: "the observer moves", joining: "{3 elsewhere}", from: -1},
 	{name: "and becomes a voter where it was", joining: "{3}", from: -1},
 	{name: "a voter leaves", leaving: "<3>", from: -1},
-	{name: "it has left", leaving: "<3>", from: -1},
-	{name: "it comes back", joining: "{3}", from: -1},
-	{name: "one joins that is not there", joining: "server.4=127.0.0.1:31:32;33", from: -1},
-	{name: "it moves", joining: "server.4=127.0.0.1:34:35:participant;127.0.0.1:36", from: -1},
+	{name: "removing a removed member", leaving: "<3>", from: -1},
+	{name: "the removed member rejoins", joining: "{3}", from: -1},
+	{name: "an unreachable member joins", joining: "server.4=127.0.0.1:31:32;33", from: -1},
+	{name: "the unreachable member changes its address", joining: "server.4=127.0.0.1:34:35:participant;127.0.0.1:36", from: -1},
 	{name: "a voter leaves meanwhile", leaving: "<2>", from: -1},
 	{name: "and comes back, and the other becomes an observer", joining: "{2},server.4=127.0.0.1:34:35:observer;33", from: -1},
-	{name: "it leaves without having come", leaving: "4", from: -1},
-	{name: "it is not in a list", full: "{2},{1}", from: -1},
-	{name: "it is in the next as an observer", full: "{1},{3 observer},{2}", from: -1},
-	{name: "and all are as they were", full: "{1},{2},{3}", from: -1},
+	{name: "the unreachable member leaves", leaving: "4", from: -1},
+	{name: "a full list omits a member", full: "{2},{1}", from: -1},
+	{name: "a full list adds it as an observer", full: "{1},{3 observer},{2}", from: -1},
+	{name: "a full list restores the original members", full: "{1},{2},{3}", from: -1},
 }
 
-// noQuorum asks for members of whom most are not there.
+// noQuorum requests a membership in which most voters are unreachable.
 var noQuorum = reconfigCase{joining: "server.4=127.0.0.1:31:32;33,server.5=127.0.0.1:34:35;36", leaving: "<2>", from: -1}
 
-// TestInteropReconfigIsAnsweredAlike: what may be asked of three members, what is
-// wrong with it, and what they then are. That it is off by default the streams of
-// requests compare, see [Generate].
-func TestInteropReconfigIsAnsweredAlike(t *testing.T) {
+// TestInteropReconfigMatchesApache compares the results of valid and invalid reconfig requests on
+// three members. The random streams from [Generate] cover the default, in which reconfig is
+// disabled.
+func TestInteropReconfigMatchesApache(t *testing.T) {
 	reference.Need(t)
 	t.Parallel()
 	ours := zktest.NewEnsemble(t, 3, func(c *zkserver.Config) {
 		c.ReconfigEnabled, c.SuperDigest = true, reference.SuperDigest
 	})
 	theirs := reference.StartEnsemble(t, 3, "reconfigEnabled=true")
-	var their, our [2]*changer
+	var their, our [2]*reconfigClient
 	for i := range their {
-		their[i], our[i] = changerOfTheirs(t, theirs), changerOfOurs(t, ours)
+		their[i], our[i] = apacheReconfigClient(t, theirs), mwReconfigClient(t, ours)
 	}
 	check := func(r reconfigCase) {
 		t.Helper()
-		if a, b := askConnected(their[0], r), our[0].ask(r); a != b {
-			t.Errorf("%s: %q, at Apache ZooKeeper %q", r.name, b, a)
+		if a, b := reconfigWithRetry(their[0], r), our[0].reconfig(r); a != b {
+			t.Errorf("%s: got %q, Apache ZooKeeper gave %q", r.name, b, a)
 		} else {
 			t.Logf("%s: %q", r.name, a)
 		}
 	}
-	check(reconfigCase{name: "by anybody", leaving: "<3>", from: -1})
+	check(reconfigCase{name: "without authentication", leaving: "<3>", from: -1})
 	for _, c := range slices.Concat(their[:], our[:]) {
 		if err := c.AddAuth(t.Context(), "digest", []byte("super:secret")); err != nil {
 			t.Fatal(err)
@@ -84,55 +86,56 @@ func TestInteropReconfigIsAnsweredAlike(t *testing.T) {
 		check(r)
 	}
 
-	// Of two at once one is refused. Here the other waits for members that never
-	// come, there for members that sleep.
-	answer := their[0].ask(noQuorum)
+	// One of two concurrent reconfigs is rejected. To keep the other in progress, mw's request adds
+	// unreachable members, and Apache's followers are paused.
+	answer := their[0].reconfig(noQuorum)
 	leader := theirs.Leader(t)
 	var wg sync.WaitGroup
 	for _, s := range theirs.Servers {
 		if s != leader {
 			resume := s.Pause()
-			wg.Go(func() { awaitWaiting(leader, 2); resume() })
+			wg.Go(func() { awaitOutstanding(leader, 2); resume() })
 		}
 	}
-	wg.Go(func() { two(t, their, reconfigCase{leaving: "<3>", from: -1}, "{1} {2}") })
-	two(t, our, noQuorum, answer)
+	wg.Go(func() { reconfigConcurrently(t, their, reconfigCase{leaving: "<3>", from: -1}, "{1} {2}") })
+	reconfigConcurrently(t, our, noQuorum, answer)
 	wg.Wait()
 }
 
-// askConnected asks Apache ZooKeeper, and again for a while when it has no quorum: there
-// a member whose role has just changed connects anew, and is missed until it has. On a busy
-// machine the leader may step down for that, and closes its connections.
-func askConnected(c *changer, r reconfigCase) string {
+// reconfigWithRetry sends a request to Apache ZooKeeper, and retries for a while if it reports no
+// quorum or disconnects. In Apache ZooKeeper, a member whose role has changed reconnects, and does
+// not count toward the quorum in the meantime. On a busy machine, that can make the leader step
+// down and close its connections.
+func reconfigWithRetry(c *reconfigClient, r reconfigCase) string {
 	again := []string{wire.NewConfigNoQuorum.String(), wire.ConnectionLoss.String()}
 	for end := time.Now().Add(10 * time.Second); ; <-time.After(100 * time.Millisecond) {
-		if answer := c.ask(r); !slices.Contains(again, answer) || time.Now().After(end) {
+		if answer := c.reconfig(r); !slices.Contains(again, answer) || time.Now().After(end) {
 			return answer
 		}
 	}
 }
 
-func changerOfTheirs(t *testing.T, e *reference.Ensemble) *changer {
+func apacheReconfigClient(t *testing.T, e *reference.Ensemble) *reconfigClient {
 	leader := e.Leader(t)
-	return newChanger(t, leader.Addr(), slices.Index(e.Servers, leader)+1, func(line string, number int) string {
-		return line + ";" + e.Servers[number-1].Addr() // clientPort is not in their lists
+	return newReconfigClient(t, leader.Addr(), slices.Index(e.Servers, leader)+1, func(line string, number int) string {
+		return line + ";" + e.Servers[number-1].Addr() // Apache's member lines omit the client port
 	})
 }
 
-func changerOfOurs(t *testing.T, e *zktest.Ensemble) *changer {
+func mwReconfigClient(t *testing.T, e *zktest.Ensemble) *reconfigClient {
 	leader := e.Leader()
-	return newChanger(t, leader.Addr(), slices.Index(e.Servers(), leader)+1, func(line string, number int) string {
+	return newReconfigClient(t, leader.Addr(), slices.Index(e.Servers(), leader)+1, func(line string, number int) string {
 		return strings.Replace(line, ":participant", fmt.Sprintf(":%d:participant;%s", 10+number, e.Addrs()[number-1]), 1)
 	})
 }
 
-// two sends a request over both connections: one of them is told that the other is
-// being carried out, which has the answer that is wanted.
-func two(t *testing.T, changers [2]*changer, r reconfigCase, want string) {
+// reconfigConcurrently sends r over both connections. One request must fail with
+// ReconfigInProgress, and the other must return want.
+func reconfigConcurrently(t *testing.T, changers [2]*reconfigClient, r reconfigCase, want string) {
 	var answers [2]string
 	var wg sync.WaitGroup
 	for i, c := range changers {
-		wg.Go(func() { answers[i] = c.ask(r) })
+		wg.Go(func() { answers[i] = c.reconfig(r) })
 	}
 	wg.Wait()
 	busy := wire.ReconfigInProgress.String()
@@ -140,13 +143,179 @@ func two(t *testing.T, changers [2]*changer, r reconfigCase, want string) {
 		slices.Reverse(answers[:])
 	}
 	if answers != [2]string{want, busy} {
-		t.Errorf("two at once: %q, want %q and %q", answers, want, busy)
+		t.Errorf("concurrent reconfigs = %q, want %q and %q", answers, want, busy)
 	}
 }
 
-// awaitWaiting waits until so many requests wait at the server, or a while.
-func awaitWaiting(s *reference.Server, n int) {
+// awaitOutstanding waits up to two seconds until the server has n outstanding requests.
+func awaitOutstanding(s *reference.Server, n int) {
 	for end := time.Now().Add(2 * time.Second); s.Waiting() < n && time.Now().Before(end); {
 		<-time.After(10 * time.Millisecond)
 	}
+}
+
+// With standaloneEnabled=false, an observer can join a single member, and one of two members can
+// leave.
+func TestInteropOneVoterIsEnoughWithoutStandalone(t *testing.T) {
+	reference.Need(t)
+	t.Parallel()
+	const observer = "server.3=127.0.0.1:31:32:observer;127.0.0.1:33"
+	for _, test := range []struct {
+		name    string
+		members int
+		request wire.ReconfigRequest
+	}{
+		{"an observer joins one", 1, wire.ReconfigRequest{JoiningServers: []byte(observer), CurConfigID: -1}},
+		{"one of two leaves", 2, wire.ReconfigRequest{CurConfigID: -1}},
+		{"both leave", 2, wire.ReconfigRequest{LeavingServers: []byte("1,2"), CurConfigID: -1}},
+	} {
+		t.Run(test.name, func(t *testing.T) {
+			t.Parallel()
+			theirs := reference.StartEnsemble(t, test.members, "reconfigEnabled=true", "standaloneEnabled=false")
+			ours := zktest.NewEnsemble(t, test.members, func(c *zkserver.Config) {
+				c.ReconfigEnabled, c.SuperDigest, c.OneVoter = true, reference.SuperDigest, true
+			})
+			their, our := 1, 1
+			for i, s := range theirs.Servers {
+				if s == theirs.Leader(t) {
+					their = i + 1
+				}
+			}
+			for i, s := range ours.Servers() {
+				if s == ours.Leader() {
+					our = i + 1
+				}
+			}
+			want := reconfigOnce(t, theirs.Servers[their-1].Addr(), their, test.request)
+			got := ""
+			// Retry until all members have announced that they support this kind of change.
+			for end := time.Now().Add(20 * time.Second); got != want && time.Now().Before(end); <-time.After(100 * time.Millisecond) {
+				got = reconfigOnce(t, ours.Servers()[our-1].Addr(), our, test.request)
+			}
+			if got != want {
+				t.Errorf("got %q, Apache ZooKeeper gave %q", got, want)
+			}
+			t.Logf("%q", got)
+		})
+	}
+}
+
+// reconfigOnce sends q to the leader, whose member number is given. If q is empty, it removes the
+// other member of a two-member ensemble.
+func reconfigOnce(t *testing.T, addr string, leader int, q wire.ReconfigRequest) string {
+	t.Helper()
+	ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
+	defer cancel()
+	client, err := zkclient.Dial(ctx, zkclient.Config{Servers: []string{addr}, SessionTimeout: 30 * time.Second})
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer client.Close()
+	if err := client.AddAuth(ctx, "digest", []byte("super:secret")); err != nil {
+		t.Fatal(err)
+	}
+	if q.JoiningServers == nil && q.LeavingServers == nil {
+		q.LeavingServers = fmt.Append(nil, 3-leader)
+	}
+	data, _, err := client.Reconfig(ctx, q)
+	if err != nil {
+		return zkclient.CodeOf(err).String()
+	}
+	return fmt.Sprintf("%d members, %d without a vote", strings.Count(string(data), "server."), strings.Count(string(data), ":observer"))
+}
+
+// A reconfigClient sends reconfig requests to a three-member ensemble. It refers to the leader as
+// member 1, and to the followers as 2 and 3.
+type reconfigClient struct {
+	*zkclient.Client
+	t     *testing.T
+	names []placeholder
+}
+
+// A placeholder maps an ensemble-specific string to a name that is the same for every ensemble.
+type placeholder struct{ own, name string }
+
+// newReconfigClient connects to the leader, whose member number is given. spec converts a line from
+// /zookeeper/config to the three-port form that reconfig requires.
+func newReconfigClient(t *testing.T, addr string, leader int, spec func(line string, number int) string) *reconfigClient {
+	t.Helper()
+	ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
+	defer cancel()
+	client, err := zkclient.Dial(ctx, zkclient.Config{Servers: []string{addr}, SessionTimeout: 30 * time.Second})
+	if err != nil {
+		t.Fatal(err)
+	}
+	t.Cleanup(func() { client.Close() })
+	data, _, err := client.Get(ctx, "/zookeeper/config", false)
+	if err != nil {
+		t.Fatal(err)
+	}
+	c := &reconfigClient{Client: client, t: t}
+	_, elsewhere, _ := net.SplitHostPort(reference.FreeAddr(t))
+	next := 2
+	for line := range strings.Lines(string(data)) {
+		line = strings.TrimSpace(line)
+		var number int
+		if _, err := fmt.Sscanf(line, "server.%d=", &number); err != nil {
+			continue
+		}
+		name := 1
+		if number != leader {
+			name, next = next, next+1
+		}
+		full := spec(line, number)
+		c.names = append(c.names,
+			placeholder{fmt.Sprintf("%d", number), fmt.Sprintf("<%d>", name)},
+			placeholder{full, fmt.Sprintf("{%d}", name)}, placeholder{line, fmt.Sprintf("{%d}", name)},
+			placeholder{strings.Replace(full, ":participant", ":observer", 1), fmt.Sprintf("{%d observer}", name)},
+			placeholder{full[:strings.LastIndexByte(full, ':')+1] + elsewhere, fmt.Sprintf("{%d elsewhere}", name)})
+	}
+	if next != 4 {
+		t.Fatalf("not three members with the leader %d: %q", leader, data)
+	}
+	return c
+}
+
+// A reconfigCase is one reconfig request. In requests and results, {N} stands for the line of
+// member N, and <N> for its number.
+type reconfigCase struct {
+	name                   string
+	joining, leaving, full string
+	from                   int64
+}
+
+// reconfig sends the request and returns either the error code or the new member list.
+func (c *reconfigClient) reconfig(r reconfigCase) string {
+	fill := func(text string) []byte {
+		for _, n := range c.names {
+			text = strings.ReplaceAll(text, n.name, n.own)
+		}
+		if text == "" {
+			return nil
+		}
+		return []byte(text)
+	}
+	ctx, cancel := context.WithTimeout(c.t.Context(), time.Minute)
+	defer cancel()
+	data, stat, err := c.Reconfig(ctx, wire.ReconfigRequest{JoiningServers: fill(r.joining), LeavingServers: fill(r.leaving), NewMembers: fill(r.full), CurConfigID: r.from})
+	if err != nil {
+		return zkclient.CodeOf(err).String()
+	}
+	members, ok := strings.CutSuffix(string(data), fmt.Sprintf("version=%x", stat.Mzxid))
+	if !ok {
+		return fmt.Sprintf("version is not the zxid %x: %q", stat.Mzxid, data)
+	}
+	return c.withPlaceholders(members)
+}
+
+// withPlaceholders replaces member lines with their placeholders and sorts them.
+func (c *reconfigClient) withPlaceholders(members string) string {
+	lines := strings.Split(strings.TrimSpace(members), "\n")
+	for i, line := range lines {
+		if at := slices.IndexFunc(c.names, func(n placeholder) bool { return n.own == line }); at >= 0 {
+			lines[i] = c.names[at].name
+		}
+	}
+	slices.Sort(lines)
+	return strings.Join(lines, " ")
 }

@@ -10,19 +10,19 @@ import (
 	"github.com/mwqueue/mw/zkserver/wire"
 )
 
-// clients bounds the numbers of clients in a stream.
+// clients is the number of clients in a stream.
 const clients = 4
 
-// A run is one stream sent to one server.
+// A run is the execution of one stream against one server.
 type run struct {
-	answers
+	normalizer
 
-	server  Server
-	step    int
-	clients [clients]client
-	met     []session     // all sessions of the run, oldest first
-	closing [clients]bool // a session may have ended since the client was last answered
-	lines   []Line
+	server      Server
+	step        int
+	clients     [clients]client
+	allSessions []session     // all sessions of the run, oldest first
+	closing     [clients]bool // per client: a session may have ended since its last reply
+	lines       []Line
 }
 
 type client struct {
@@ -31,16 +31,16 @@ type client struct {
 }
 
 type session struct {
-	id       int64 // 0: none
+	id       int64 // 0 if there is no session
 	password []byte
 }
 
-// Run sends s to a server and returns all that it answered. Paths of
-// the stream go below root, which is as long as [Root] and new to the server. It
-// leaves nothing behind but znodes that nobody may delete.
+// Run executes s against a server and returns the normalized responses. root replaces [Root] in the
+// stream's paths. It must have the same length and must not exist yet. Run deletes its znodes
+// afterwards, unless their ACLs prevent that.
 func Run(server Server, root string, s Stream) ([]Line, error) {
-	r := &run{server: server, answers: answers{root: root, sessions: map[int64]string{}}}
-	k, err := openKeeper(r)
+	r := &run{server: server, normalizer: normalizer{root: root, sessions: map[int64]string{}}}
+	k, err := openJanitor(r)
 	if err != nil {
 		return nil, err
 	}
@@ -77,11 +77,11 @@ func (r *run) do(s *Step) error {
 	return nil
 }
 
-// awaitExpiry asks the server for its sessions until id is not one of them.
+// awaitExpiry polls the server's dump output until session id is gone.
 func (r *run) awaitExpiry(id int64) error {
 	r.closing = [clients]bool{true, true, true, true}
-	for deadline := time.Now().Add(patience); ; time.Sleep(20 * time.Millisecond) {
-		sessions, err := word(r.server.Addr, "dump")
+	for deadline := time.Now().Add(replyTimeout); ; time.Sleep(20 * time.Millisecond) {
+		sessions, err := fourLetterWord(r.server.Addr, "dump")
 		if err != nil {
 			return err
 		}
@@ -89,14 +89,14 @@ func (r *run) awaitExpiry(id int64) error {
 			return nil
 		}
 		if time.Now().After(deadline) {
-			return fmt.Errorf("difftest: session %#x lives on:\n%s", id, sessions)
+			return fmt.Errorf("difftest: session %#x did not expire:\n%s", id, sessions)
 		}
 	}
 }
 
-// connect opens a connection. Those that have the session already are read to
-// where they stand before, so that no event is lost with them, and to their end
-// after.
+// connect executes a Connect step. If other connections hold the requested session, it flushes them
+// first, so that no events are lost. After the handshake, it reads them until the server closes
+// them.
 func (r *run) connect(s *Step) error {
 	q, want := s.Connect, session{}
 	q.SessionID, q.Password = 0, make([]byte, 16)
@@ -136,7 +136,7 @@ func (r *run) connect(s *Step) error {
 		return err
 	}
 	c.conn = nc
-	if !r.greet(s, &q) { // the session was not even looked at: who has it keeps it
+	if !r.handshake(s, &q) { // rejected before the session lookup, so existing connections are unaffected
 		c.conn = old
 		return nil
 	}
@@ -150,9 +150,9 @@ func (r *run) connect(s *Step) error {
 	return nil
 }
 
-// greet shakes hands on the client's new connection. It is false when the server has
-// closed that without an answer.
-func (r *run) greet(s *Step, q *wire.ConnectRequest) bool {
+// handshake performs and records the handshake on the client's new connection. It returns false if
+// the server closed the connection without a response.
+func (r *run) handshake(s *Step, q *wire.ConnectRequest) bool {
 	c := &r.clients[s.Client]
 	a, rest, ok := c.conn.handshake(q, s.Junk)
 	if !ok {
@@ -163,7 +163,7 @@ func (r *run) greet(s *Step, q *wire.ConnectRequest) bool {
 	if a.SessionID != 0 {
 		if _, known := r.sessions[a.SessionID]; !known {
 			r.sessions[a.SessionID] = fmt.Sprintf("s%d", len(r.sessions))
-			r.met = append(r.met, session{a.SessionID, a.Password})
+			r.allSessions = append(r.allSessions, session{a.SessionID, a.Password})
 		}
 		c.session = session{a.SessionID, a.Password}
 	}
@@ -176,8 +176,7 @@ func (r *run) greet(s *Step, q *wire.ConnectRequest) bool {
 	return true
 }
 
-// send writes the requests at once and reads until all are answered or the
-// connection ends.
+// send writes the requests in one batch, and reads until all are answered or the connection closes.
 func (r *run) send(n int, requests []Request) {
 	c := &r.clients[n]
 	var b []byte
@@ -195,7 +194,7 @@ func (r *run) send(n int, requests []Request) {
 			c.drop()
 			return
 		}
-		if r.frame(n, &requests[i], f) {
+		if r.recordFrame(n, &requests[i], f) {
 			i++
 		}
 	}
@@ -205,7 +204,7 @@ func (r *run) send(n int, requests []Request) {
 		return
 	}
 	for i := range requests {
-		if requests[i].ends() {
+		if requests[i].closesConn() {
 			r.readToEnd(n, c.conn)
 			c.conn = nil
 			return
@@ -213,13 +212,13 @@ func (r *run) send(n int, requests []Request) {
 	}
 }
 
-// ends reports whether a server closes the connection after its answer to q.
-func (q *Request) ends() bool {
+// closesConn reports whether the server closes the connection after it answers q.
+func (q *Request) closesConn() bool {
 	return q.Op == wire.OpCloseSession || wire.NewRequest(q.Op) == nil
 }
 
-// frame records what client n was told, and reports whether it was a reply.
-func (r *run) frame(n int, q *Request, f []byte) bool {
+// recordFrame records a frame that client n received, and reports whether it was a reply.
+func (r *run) recordFrame(n int, q *Request, f []byte) bool {
 	d := wire.NewDecoder(f)
 	var h wire.ReplyHeader
 	h.Decode(&d)
@@ -232,14 +231,14 @@ func (r *run) frame(n int, q *Request, f []byte) bool {
 		r.sortEvents(n)
 	}
 	r.closing[n] = false
-	// The request as it was sent, for its path.
+	// Use the request as it was sent, with the run's actual paths.
 	sent := Request{Xid: q.Xid, Op: q.Op, Body: q.frame(r.root, r.base)[12:]}
 	r.add(n, q.Op, h.Err, fmt.Sprintf("%v %s", q.Op, r.reply(&sent, h, &d)))
 	return true
 }
 
-// sortEvents sorts the events that client n has just been told. The ephemerals of a
-// session go in one write, and Apache ZooKeeper tells of them in the order of a hash table.
+// sortEvents sorts the events that client n has just received. A closed session's ephemeral znodes
+// are deleted in one transaction, and Apache ZooKeeper reports them in hash table order.
 func (r *run) sortEvents(n int) {
 	from := len(r.lines)
 	for from > 0 && r.lines[from-1].Client == n && r.lines[from-1].Step == r.step && r.lines[from-1].isEvent {
@@ -257,21 +256,21 @@ func (r *run) add(n int, op wire.Op, code wire.Code, text string) {
 
 var ping = []Request{{Xid: wire.XidPing, Op: wire.OpPing}}
 
-// flush reads what client n was told so far.
+// flush sends a ping to collect client n's pending events.
 func (r *run) flush(n int) {
 	if r.clients[n].conn != nil {
 		r.send(n, ping)
 	}
 }
 
-// readToEnd reads what comes on a connection that the server should close.
+// readToEnd records frames until the server closes the connection or the read times out.
 func (r *run) readToEnd(n int, c *conn) {
 	for {
 		f, ok := c.read()
 		if !ok {
 			break
 		}
-		r.frame(n, &Request{Op: wire.OpError}, f)
+		r.recordFrame(n, &Request{Op: wire.OpError}, f)
 	}
 	r.add(n, wire.OpNotification, 0, c.ended)
 	c.close()
@@ -284,8 +283,7 @@ func (c *client) drop() {
 	c.conn = nil
 }
 
-// finish reads what all clients were told and closes all sessions, each on a
-// connection of its own.
+// finish collects all pending events, and then closes each session over a new connection.
 func (r *run) finish() error {
 	for i := range r.clients {
 		r.flush(i)
@@ -293,7 +291,7 @@ func (r *run) finish() error {
 	for i := range r.clients {
 		r.clients[i].drop()
 	}
-	for _, s := range r.met {
+	for _, s := range r.allSessions {
 		r.clients[0].session = s
 		if err := r.connect(&Step{Attach: KnownSession, Connect: wire.ConnectRequest{TimeoutMillis: 60_000}}); err != nil {
 			return err

@@ -4,31 +4,37 @@ import (
 	"crypto/tls"
 	"crypto/x509/pkix"
 	"encoding/asn1"
+	"errors"
 	"fmt"
+	"io"
 	"net"
+	"os"
+	"slices"
 	"time"
+
+	"github.com/mwqueue/mw/zkserver/wire"
 )
 
-// A Server is where one of the servers under test is reached.
+// A Server holds the addresses of a server under test.
 type Server struct {
-	Addr string // "host:port" of connections without TLS
+	Addr string // plaintext address, as "host:port"
 
-	// Secure is the same for TLS, "" for a server that has none; one that does
-	// has [SuperPerson] as its super user. TLS is the client's side of a connection
-	// with the certificate of a [Person], and with none for [Nobody].
+	// Secure is the TLS address, or "" if the server has none. A server with TLS must have
+	// [SuperPerson] as its superuser. TLS returns the client configuration for the named [Person],
+	// or a configuration without a certificate for [Nobody].
 	Secure string
 	TLS    func(person string) *tls.Config
 }
 
-// Nobody, in the place of a [Person], is TLS without a certificate of the client's.
+// Nobody is the pseudo-[Person] that connects over TLS without a client certificate.
 const Nobody = "nobody"
 
-// SuperPerson is the one who may do everything.
+// SuperPerson is the name of the [Person] that is the superuser.
 const SuperPerson = "root"
 
-// dial connects as a person, "" for a connection without TLS.
+// dial connects over TLS as person. If person is empty, it connects without TLS.
 func (s Server) dial(person string) (*conn, error) {
-	dialer := &net.Dialer{Timeout: patience}
+	dialer := &net.Dialer{Timeout: replyTimeout}
 	if person == "" {
 		nc, err := dialer.Dial("tcp", s.Addr)
 		if err != nil {
@@ -44,9 +50,9 @@ func (s Server) dial(person string) (*conn, error) {
 	return &conn{nc: nc}, nil
 }
 
-// keeperPerson is as whom the keeper connects: as one who may do everything, if
-// there is.
-func (s Server) keeperPerson() string {
+// janitorPerson returns the janitor's identity: the superuser if the server has TLS, and otherwise
+// "".
+func (s Server) janitorPerson() string {
 	if s.Secure == "" {
 		return ""
 	}
@@ -56,12 +62,12 @@ func (s Server) keeperPerson() string {
 // A Person is a client with a certificate.
 type Person struct {
 	Name    string
-	Subject pkix.RDNSequence // of the certificate
-	ID      string           // the same, as an ACL of scheme x509 names it
+	Subject pkix.RDNSequence // the certificate's subject
+	ID      string           // the subject as it appears in an x509 ACL
 }
 
-// People are all of them. Their names have what makes names hard: parts with
-// several attributes, characters that are escaped, attributes without a keyword.
+// People lists the test identities. Their names cover the hard cases: multi-valued RDNs, escaped
+// characters, and attributes without a keyword.
 var People = []Person{
 	{Name: "ann", Subject: pkix.RDNSequence{{{Type: commonName, Value: "ann"}}}, ID: "CN=ann"},
 	{Name: "bob", ID: `CN=bob+UID=b7,OU=ops,O=Example\, Inc.,C=DE`, Subject: pkix.RDNSequence{
@@ -83,3 +89,76 @@ var (
 	userID       = asn1.ObjectIdentifier{0, 9, 2342, 19200300, 100, 1, 1}
 	email        = asn1.ObjectIdentifier{1, 2, 840, 113549, 1, 9, 1}
 )
+
+// replyTimeout limits the wait for a server. Each unanswered request costs this much time, so
+// streams must rarely contain such requests.
+const replyTimeout = 20 * time.Second
+
+// maxReply is the maximum reply size. It is large enough to list the children of the root.
+const maxReply = 64 << 20
+
+// A conn is one connection to a server under test.
+type conn struct {
+	nc    net.Conn
+	ended string // reason that no more frames can be read, or ""
+}
+
+// write sends b. It ignores errors, because the next read detects a closed connection.
+func (c *conn) write(b []byte) {
+	c.nc.SetWriteDeadline(time.Now().Add(replyTimeout))
+	c.nc.Write(b)
+}
+
+// read returns the next frame. On a timeout or disconnect, it sets c.ended and returns false.
+func (c *conn) read() ([]byte, bool) {
+	if c.ended != "" {
+		return nil, false
+	}
+	c.nc.SetReadDeadline(time.Now().Add(replyTimeout))
+	b, err := wire.ReadFrame(c.nc, nil, maxReply)
+	switch {
+	case err == nil:
+		return slices.Clip(b), true
+	case errors.Is(err, os.ErrDeadlineExceeded):
+		c.ended = "silent"
+	default:
+		c.ended = "closed"
+	}
+	return nil, false
+}
+
+// fourLetterWord sends w to the server and returns the response.
+func fourLetterWord(addr, w string) (string, error) {
+	nc, err := net.DialTimeout("tcp", addr, replyTimeout)
+	if err != nil {
+		return "", fmt.Errorf("difftest: ask %s: %w", w, err)
+	}
+	defer nc.Close()
+	nc.SetDeadline(time.Now().Add(replyTimeout))
+	if _, err := io.WriteString(nc, w); err != nil {
+		return "", fmt.Errorf("difftest: ask %s: %w", w, err)
+	}
+	b, err := io.ReadAll(nc)
+	if err != nil {
+		return "", fmt.Errorf("difftest: ask %s: %w", w, err)
+	}
+	return string(b), nil
+}
+
+func (c *conn) close() { c.nc.Close() }
+
+// handshake sends q followed by junk. It returns the response and any trailing bytes, or false if
+// no valid response arrived.
+func (c *conn) handshake(q *wire.ConnectRequest, junk []byte) (*wire.ConnectResponse, []byte, bool) {
+	b, start := wire.BeginFrame(nil)
+	b = q.Append(b)
+	c.write(wire.EndFrame(append(b, junk...), start))
+	b, ok := c.read()
+	if !ok {
+		return nil, nil, false
+	}
+	var r wire.ConnectResponse
+	d := wire.NewDecoder(b)
+	r.Decode(&d)
+	return &r, d.Rest(), d.Err() == nil
+}

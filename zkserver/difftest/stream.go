@@ -8,27 +8,27 @@ import (
 	"github.com/mwqueue/mw/zkserver/wire"
 )
 
-// A Stream is what the clients of one seed do, step after step. A step begins when
-// the one before has been answered.
+// A Stream is the sequence of client actions for one seed. Each step starts after the previous step
+// has been answered.
 type Stream struct {
 	Seed  uint64
 	Steps []Step
 }
 
-// A Step is one thing that one client does. Clients have small numbers; each has a
-// connection or not, and remembers the last session it was given.
+// A Step is one action by one client. Clients are numbered from 0. Each has at most one connection,
+// and remembers its last session.
 type Step struct {
 	Client int
 	Do     Action
 
-	// For Connect.
-	Connect wire.ConnectRequest // session id and password are filled in by Attach
+	// The following fields apply to a Connect step.
+	Connect wire.ConnectRequest // the session ID and password are filled in according to Attach
 	Attach  Attach
-	Of      int    // whose session is attached to
-	Junk    []byte // behind the connect request
-	As      string // the [Person] who connects, over TLS; "": without TLS
+	Of      int    // client whose session is requested
+	Junk    []byte // bytes appended to the connect request
+	As      string // name of the [Person] for a TLS connection; empty for plaintext
 
-	// For Send: all of them in flight at the same time.
+	// Requests are the pipelined requests of a Send step.
 	Requests []Request
 }
 
@@ -36,42 +36,41 @@ type Step struct {
 type Action int
 
 const (
-	Connect Action = iota // on a connection of its own, in place of the one before
-	Drop                  // cut the connection; the session goes on
-	Send                  // requests on the connection
-	Expire                // cut the connection, and wait until the session is no more
+	Connect Action = iota // open a new connection, replacing the client's previous connection
+	Drop                  // close the connection but keep the session
+	Send                  // send requests on the connection
+	Expire                // close the connection and wait for the session to expire
 )
 
-// An Attach is the session that a Connect asks for.
+// An Attach selects the session that a Connect step requests.
 type Attach int
 
 const (
 	NewSession    Attach = iota
-	KnownSession         // the one Of was given last, with its password
-	WrongPassword        // the same with another password
-	NoSuchSession        // an id that nobody was given
+	KnownSession         // the last session of client Of, with the correct password
+	WrongPassword        // the last session of client Of, with a wrong password
+	NoSuchSession        // a session ID that was never issued
 )
 
-// A Request is one frame. Body may be anything. Two marks in it are replaced
-// before it is sent: [Root] by the path that the run has for itself, and a
-// number made by [zxidMark] by that zxid.
+// A Request is one request frame. Body may be arbitrary bytes. Two placeholders in Body are
+// substituted before it is sent: [Root] becomes the run's root path, and a value from [zxidMark]
+// becomes a zxid relative to the run.
 type Request struct {
 	Xid  int32
 	Op   wire.Op
 	Body []byte
 }
 
-// Root is the path that a stream's paths begin with. Each run puts in its place a
-// path of its own of the same length, and back in what it is answered.
+// Root is the placeholder that a stream's paths start with. Each run substitutes its own root path,
+// which has the same length, and reverses the substitution in responses.
 const Root = "/s000000"
 
-// zxidMark stands in a body for the zxid that comes delta after the one at which
-// the run began.
+// zxidMark returns the placeholder for the run's starting zxid plus delta.
 func zxidMark(delta int64) int64 { return markedZxid + delta }
 
 const markedZxid = 0x7ead_face_0000_8000
 
-// frame returns r as it is sent by a run under root that began at zxid base.
+// frame encodes r for a run with the given root path and starting zxid.
 func (r *Request) frame(root string, base int64) []byte {
 	b, start := wire.BeginFrame(nil)
 	b = (&wire.RequestHeader{Xid: r.Xid, Op: r.Op}).Append(b)
@@ -137,7 +136,7 @@ func (a Attach) text(of int) string {
 	return "new session"
 }
 
-// String shows the header and the body, decoded if it is whole.
+// String formats the header and the body. A malformed body is printed in hex.
 func (r *Request) String() string {
 	rec := wire.NewRequest(r.Op)
 	d := wire.NewDecoder(r.Body)
@@ -157,5 +156,91 @@ func (r *Request) String() string {
 	return fmt.Sprintf("xid %d %v %s", r.Xid, r.Op, short(text))
 }
 
-// short makes text fit a line: the run's path is ~.
+// short abbreviates [Root] as ~.
 func short(text string) string { return strings.ReplaceAll(text, Root, "~") }
+
+// showRequest formats a request body for humans.
+func showRequest(rec wire.Record) string {
+	switch q := rec.(type) {
+	case *wire.CreateRequest:
+		return fmt.Sprintf("%q data %s acl %s flags %d", q.Path, showData(q.Data), showACLs(q.ACL), q.Flags)
+	case *wire.CreateTTLRequest:
+		return fmt.Sprintf("%q data %s acl %s flags %d ttl %d", q.Path, showData(q.Data), showACLs(q.ACL), q.Flags, q.TTL)
+	case *wire.SetDataRequest:
+		return fmt.Sprintf("%q data %s version %d", q.Path, showData(q.Data), q.Version)
+	case *wire.SetACLRequest:
+		return fmt.Sprintf("%q acl %s version %d", q.Path, showACLs(q.ACL), q.Version)
+	case *wire.AuthRequest:
+		return fmt.Sprintf("%q %s", q.Scheme, showData(q.Auth))
+	case *wire.PathRequest:
+		return fmt.Sprintf("%q", q.Path)
+	case *wire.PathWatchRequest:
+		return fmt.Sprintf("%q watch %v", q.Path, q.Watch)
+	case *wire.SetWatchesRequest:
+		return showWatches(q)
+	case *wire.SetWatches2Request:
+		return fmt.Sprintf("%s persistent %s recursive %s", showWatches(&q.SetWatchesRequest), showVector(q.Persistent), showVector(q.PersistentRecursive))
+	case *wire.MultiRequest:
+		parts := make([]string, len(q.Ops))
+		for i, o := range q.Ops {
+			parts[i] = fmt.Sprintf("%v %s", o.Op, showRequest(o.Request))
+		}
+		return "[" + strings.Join(parts, " | ") + "]"
+	}
+	return strings.TrimPrefix(fmt.Sprintf("%+v", rec), "&")
+}
+
+func showPerson(person string) string {
+	if person == "" {
+		return ""
+	}
+	return " over TLS as " + person
+}
+
+func showConnect(q *wire.ConnectRequest, junk []byte) string {
+	text := fmt.Sprintf("protocol %d timeout %d seen %+d", q.ProtocolVersion, q.TimeoutMillis, q.LastZxidSeen)
+	if q.HasReadOnly {
+		text += fmt.Sprintf(" read-only %v", q.ReadOnly)
+	}
+	if len(junk) > 0 {
+		text += fmt.Sprintf(" junk %x", junk)
+	}
+	return text
+}
+
+func showWatches(q *wire.SetWatchesRequest) string {
+	zxid := fmt.Sprint(q.RelativeZxid)
+	if q.RelativeZxid>>16 == markedZxid>>16 {
+		zxid = fmt.Sprintf("%+d", q.RelativeZxid-markedZxid)
+	}
+	return fmt.Sprintf("since %s data %s exist %s child %s", zxid, showVector(q.Data), showVector(q.Exist), showVector(q.Child))
+}
+
+func showVector(v []string) string {
+	if v == nil {
+		return "null"
+	}
+	return fmt.Sprintf("%q", v)
+}
+
+// showData formats znode data. It distinguishes null from empty, and truncates long data.
+func showData(b []byte) string {
+	switch {
+	case b == nil:
+		return "null"
+	case len(b) > 200:
+		return fmt.Sprintf("%d bytes %.40q…", len(b), b)
+	}
+	return fmt.Sprintf("%q", b)
+}
+
+func showACLs(acl []wire.ACL) string {
+	if acl == nil {
+		return "null"
+	}
+	parts := make([]string, len(acl))
+	for i, a := range acl {
+		parts[i] = fmt.Sprintf("%d %s:%s", a.Perms, a.Scheme, a.ID)
+	}
+	return fmt.Sprintf("%q", parts)
+}

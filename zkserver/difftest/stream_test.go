@@ -17,18 +17,18 @@ import (
 func TestSeedAlwaysGivesTheSameStream(t *testing.T) {
 	one, two := difftest.Generate(difftest.Plain, 7, 200), difftest.Generate(difftest.Plain, 7, 200)
 	if one.String() != two.String() {
-		t.Error("one seed, two streams")
+		t.Error("the same seed produced different streams")
 	}
 	if n := one.Len(); n < 200 || n > 220 {
 		t.Errorf("%d requests, want about 200", n)
 	}
 	if difftest.Generate(difftest.Plain, 8, 200).String() == one.String() {
-		t.Error("two seeds, one stream")
+		t.Error("different seeds produced the same stream")
 	}
 }
 
-// TestServerAgreesWithItself: nothing that is each server's own affair is left in
-// the lines.
+// Two mw servers produce identical lines, which shows that normalization removes all
+// server-specific values.
 func TestServerAgreesWithItself(t *testing.T) {
 	c := makeCerts(t)
 	var servers [2]difftest.Server
@@ -41,7 +41,7 @@ func TestServerAgreesWithItself(t *testing.T) {
 		var lines [2][]difftest.Line
 		for i, server := range servers {
 			var err error
-			// The second server has had another run more.
+			// Use a different root on each server, to check that the root is normalized.
 			if lines[i], err = difftest.Run(server, difftest.Root[:len(difftest.Root)-2]+string([]byte{'a' + byte(seed), '0' + byte(i)}), s); err != nil {
 				t.Fatal(err)
 			}
@@ -52,8 +52,8 @@ func TestServerAgreesWithItself(t *testing.T) {
 	}
 }
 
-// TestGuardedStreamsMeetQuotas: they are of no use if quotas never refuse anything.
-func TestGuardedStreamsMeetQuotas(t *testing.T) {
+// Guarded streams are only useful if they actually exceed quotas.
+func TestGuardedStreamsExceedQuotas(t *testing.T) {
 	addr := zktest.NewServer(t, zktest.OnDisk(waltest.New(1)), func(c *zkserver.Config) {
 		c.MaxSessionTimeout, c.EnforceQuotas, c.SuperDigest = 10*time.Minute, true, reference.SuperDigest
 	}).Addr()
@@ -94,9 +94,8 @@ func TestCompareNamesTheFirstDifference(t *testing.T) {
 	}
 }
 
-// TestShrinkKeepsWhatFails: two requests that only fail together are all that is
-// left of a long stream.
-func TestShrinkKeepsWhatFails(t *testing.T) {
+// If two requests fail only in combination, Shrink reduces a long stream to exactly those two.
+func TestShrinkMinimizesStream(t *testing.T) {
 	s := difftest.Generate(difftest.Plain, 3, 300)
 	set := func(s difftest.Stream, xid int32) bool {
 		for _, step := range s.Steps {
@@ -110,7 +109,7 @@ func TestShrinkKeepsWhatFails(t *testing.T) {
 	}
 	fails := func(s difftest.Stream) bool { return set(s, 1) && set(s, 3) }
 	if !fails(s) {
-		t.Fatal("the stream has not the requests to begin with")
+		t.Fatal("the generated stream lacks the two requests")
 	}
 	before := s.String()
 	least := difftest.Shrink(s, 5000, fails)
@@ -118,7 +117,7 @@ func TestShrinkKeepsWhatFails(t *testing.T) {
 		t.Errorf("shrunk to\n%v", least)
 	}
 	if s.String() != before {
-		t.Error("the stream that was passed has changed")
+		t.Error("Shrink modified its argument")
 	}
 }
 

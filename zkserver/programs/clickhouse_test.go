@@ -39,7 +39,7 @@ const clickhouseUsers = `<yandex>
 </yandex>
 `
 
-// A clickhouse is a server with a replica of the table visits.
+// A clickhouse is a ClickHouse server that holds a replica of the table "visits".
 type clickhouse struct {
 	t    *testing.T
 	name string
@@ -51,29 +51,29 @@ func startClickHouse(t *testing.T, name, servers string) clickhouse {
 	reference.Install(t, "/usr/sbin/clickhouse-server", "clickhouse-server")
 	dir := t.TempDir()
 	addr := reference.FreeAddr(t)
-	write(t, dir, "users.xml", clickhouseUsers)
-	config := write(t, dir, "config.xml", fmt.Sprintf(clickhouseConfig, port(addr), port(reference.FreeAddr(t)), port(reference.FreeAddr(t)), dir, name, documented(t, "ClickHouse", servers)))
+	writeFile(t, dir, "users.xml", clickhouseUsers)
+	config := writeFile(t, dir, "config.xml", fmt.Sprintf(clickhouseConfig, port(addr), port(reference.FreeAddr(t)), port(reference.FreeAddr(t)), dir, name, documentedConfig(t, "ClickHouse", servers)))
 	start(t, dir, "clickhouse-"+name, "/usr/sbin/clickhouse-server", "--config-file="+config)
 	c := clickhouse{t, name, "http://" + addr + "/"}
-	c.does(`CREATE TABLE visits (day Date, page String) ENGINE = ReplicatedMergeTree('/clickhouse/tables/visits', '{replica}') PARTITION BY day ORDER BY page`)
+	c.exec(`CREATE TABLE visits (day Date, page String) ENGINE = ReplicatedMergeTree('/clickhouse/tables/visits', '{replica}') PARTITION BY day ORDER BY page`)
 	return c
 }
 
-// does runs a statement as soon as the server can.
-func (c clickhouse) does(statement string) {
+// exec runs a statement, retrying until it succeeds.
+func (c clickhouse) exec(statement string) {
 	c.t.Helper()
-	until(c.t, c.name+": "+statement, func() error {
-		_, err := ask(c.url, statement)
+	eventually(c.t, c.name+": "+statement, func() error {
+		_, err := httpRequest(c.url, statement)
 		return err
 	})
 }
 
-// has wants the table to have these pages.
-func (c clickhouse) has(pages ...string) {
+// awaitPages waits until the table contains exactly these pages.
+func (c clickhouse) awaitPages(pages ...string) {
 	c.t.Helper()
 	want := strings.Join(pages, "\n") + "\n"
-	until(c.t, fmt.Sprint(c.name, " has ", pages), func() error {
-		got, err := ask(c.url, "SELECT page FROM visits ORDER BY page")
+	eventually(c.t, fmt.Sprint(c.name, " has ", pages), func() error {
+		got, err := httpRequest(c.url, "SELECT page FROM visits ORDER BY page")
 		if err == nil && got != want {
 			err = fmt.Errorf("the table has %q, want %q", got, want)
 		}
@@ -89,11 +89,11 @@ func port(addr string) string {
 func TestInteropClickHouseReplicates(t *testing.T) {
 	reference.Interop(t)
 	t.Parallel()
-	service := ensemble(t)
+	service := startEnsemble(t)
 	a, b := startClickHouse(t, "a", service.Servers()), startClickHouse(t, "b", service.Servers())
-	a.does("INSERT INTO visits VALUES ('2026-01-01', 'home')")
-	b.has("home")
+	a.exec("INSERT INTO visits VALUES ('2026-01-01', 'home')")
+	b.awaitPages("home")
 	killEach(t, service)
-	b.does("INSERT INTO visits VALUES ('2026-01-01', 'news')")
-	a.has("home", "news")
+	b.exec("INSERT INTO visits VALUES ('2026-01-01', 'news')")
+	a.awaitPages("home", "news")
 }

@@ -1,11 +1,12 @@
-// Package programs runs programs that people run on ZooKeeper against our server, and
-// wants them to do their job. Their configuration is that of docs/works-with.md.
+// Package programs tests third-party applications that depend on ZooKeeper against mw's server,
+// using the configurations in docs/works-with.md. This package is part of mw's implementation and
+// is not meant for users. Its exported names are kept for compatibility.
 //
-//	patroni      a cluster of PostgreSQL, which elects its leader
-//	clickhouse   a replicated table on two servers
-//	prometheus   targets that register themselves
+//	patroni      a PostgreSQL cluster with leader election
+//	clickhouse   a table replicated across two servers
+//	prometheus   service discovery of self-registering targets
 //
-// They come from Debian's packages, and do their job while the members of an ensemble are
-// killed one after the other. The service below them also moves from Apache ZooKeeper to
-// ours and back, with the commands of the manual.
+// The applications come from Debian packages. They must keep working while the ensemble's members
+// are killed one by one. One test also migrates their data from Apache ZooKeeper to mw and back,
+// with the commands from the manual.
 package programs

@@ -41,10 +41,10 @@ postgresql:
   parameters: {unix_socket_directories: '', fsync: off}
 `
 
-// A patroni is one PostgreSQL of a cluster, with the program that runs it.
+// A patroni is one cluster node: a Patroni process and the PostgreSQL server that it manages.
 type patroni struct {
 	*program
-	api, sql string // addresses
+	api, sql string // addresses of the REST API and of PostgreSQL
 	dir, bin string
 	config   string
 }
@@ -55,16 +55,16 @@ func startPatroni(t *testing.T, name, servers string) *patroni {
 	reference.Install(t, "/usr/lib/postgresql/*/bin/postgres", "postgresql")
 	versions, _ := filepath.Glob("/usr/lib/postgresql/*/bin")
 	p := &patroni{api: reference.FreeAddr(t), sql: reference.FreeAddr(t), dir: t.TempDir(), bin: slices.Max(versions)}
-	p.config = write(t, p.dir, "patroni.yml", fmt.Sprintf(patroniConfig, name, p.api, p.sql, p.dir, p.bin)+documented(t, "Patroni", servers))
-	giveToPostgres(t, p.dir)
+	p.config = writeFile(t, p.dir, "patroni.yml", fmt.Sprintf(patroniConfig, name, p.api, p.sql, p.dir, p.bin)+documentedConfig(t, "Patroni", servers))
+	chownToPostgres(t, p.dir)
 	t.Cleanup(p.crash)
 	p.program = start(t, p.dir, name, "/usr/bin/patroni", p.config)
 	return p
 }
 
-// giveToPostgres gives the directory to the user postgres if root runs the test:
-// PostgreSQL refuses root.
-func giveToPostgres(t *testing.T, dir string) {
+// chownToPostgres makes the user postgres the owner of dir if the test runs as root, because
+// PostgreSQL refuses to run as root.
+func chownToPostgres(t *testing.T, dir string) {
 	t.Helper()
 	if os.Getuid() != 0 {
 		return
@@ -83,31 +83,31 @@ func giveToPostgres(t *testing.T, dir string) {
 	}
 }
 
-// crash ends Patroni and its PostgreSQL, as when their machine fails.
+// crash kills Patroni and its PostgreSQL, to simulate a machine failure.
 func (p *patroni) crash() {
 	if p.program != nil {
 		p.kill()
 	}
 	text, err := os.ReadFile(p.dir + "/data/postmaster.pid")
 	if err != nil {
-		return // none is running
+		return // PostgreSQL is not running
 	}
 	first, _, _ := strings.Cut(string(text), "\n")
 	pid, err := strconv.Atoi(first)
 	in := fmt.Sprintf("/proc/%d/cwd", pid)
 	if at, _ := os.Readlink(in); err != nil || at != p.dir+"/data" {
-		return // it has ended
+		return // the PID file is stale
 	}
-	syscall.Kill(pid, syscall.SIGQUIT) // takes its children along
-	until(p.t, p.name+": PostgreSQL has ended", func() error {
+	syscall.Kill(pid, syscall.SIGQUIT) // also stops its child processes
+	eventually(p.t, p.name+": PostgreSQL has ended", func() error {
 		if _, err := os.Readlink(in); err == nil {
-			return fmt.Errorf("process %d runs", pid)
+			return fmt.Errorf("process %d is still running", pid)
 		}
 		return nil
 	})
 }
 
-// ctl tells the cluster what to do, and waits until it does.
+// ctl runs a patronictl command and waits until it has taken effect.
 func (p *patroni) ctl(what string) {
 	p.t.Helper()
 	if out, err := exec.CommandContext(p.t.Context(), "/usr/bin/patronictl", "-c", p.config, what, "--wait").CombinedOutput(); err != nil {
@@ -115,31 +115,31 @@ func (p *patroni) ctl(what string) {
 	}
 }
 
-// logs waits until Patroni has logged this.
-func (p *patroni) logs(text string) {
+// awaitLog waits until Patroni's log contains text.
+func (p *patroni) awaitLog(text string) {
 	p.t.Helper()
-	until(p.t, p.name+" logs "+text, func() error {
+	eventually(p.t, p.name+" logs "+text, func() error {
 		log, err := os.ReadFile(filepath.Join(p.dir, p.name+".log"))
 		if err == nil && !strings.Contains(string(log), text) {
-			err = errors.New("it does not")
+			err = errors.New("not in the log")
 		}
 		return err
 	})
 }
 
-// is waits until the member has a role: leader or replica.
-func (p *patroni) is(role string) {
+// awaitRole waits until the node has the given role, "leader" or "replica".
+func (p *patroni) awaitRole(role string) {
 	p.t.Helper()
-	until(p.t, p.name+" is "+role, func() error {
-		_, err := ask("http://"+p.api+"/"+role, "")
+	eventually(p.t, p.name+" is "+role, func() error {
+		_, err := httpRequest("http://"+p.api+"/"+role, "")
 		return err
 	})
 }
 
-// does runs a statement as soon as PostgreSQL can, and wants it to print this.
-func (p *patroni) does(statement, want string) {
+// exec runs a statement, retrying until it succeeds and prints want.
+func (p *patroni) exec(statement, want string) {
 	p.t.Helper()
-	until(p.t, p.name+": "+statement, func() error {
+	eventually(p.t, p.name+": "+statement, func() error {
 		cmd := exec.CommandContext(p.t.Context(), p.bin+"/psql", "-Atq", "-c", statement, "postgres://postgres:secret@"+p.sql+"/postgres")
 		out, err := cmd.CombinedOutput()
 		if got := strings.TrimSpace(string(out)); err != nil || got != want {
@@ -152,19 +152,19 @@ func (p *patroni) does(statement, want string) {
 func TestInteropPatroniFailsOver(t *testing.T) {
 	reference.Interop(t)
 	t.Parallel()
-	service := ensemble(t)
+	service := startEnsemble(t)
 	first := startPatroni(t, "first", service.Servers())
-	first.is("leader")
+	first.awaitRole("leader")
 	second := startPatroni(t, "second", service.Servers())
-	second.is("replica")
-	first.does("CREATE TABLE visits AS SELECT 'home' AS page", "")
+	second.awaitRole("replica")
+	first.exec("CREATE TABLE visits AS SELECT 'home' AS page", "")
 
 	killEach(t, service)
-	first.is("leader")
-	first.does("INSERT INTO visits VALUES ('news')", "")
-	second.does("SELECT count(*) FROM visits", "2")
+	first.awaitRole("leader")
+	first.exec("INSERT INTO visits VALUES ('news')", "")
+	second.exec("SELECT count(*) FROM visits", "2")
 
 	first.crash()
-	second.is("leader")
-	second.does("INSERT INTO visits VALUES ('shop') RETURNING page", "shop")
+	second.awaitRole("leader")
+	second.exec("INSERT INTO visits VALUES ('shop') RETURNING page", "shop")
 }

@@ -16,7 +16,7 @@ import (
 	"github.com/mwqueue/mw/zkserver/wire"
 )
 
-// A prometheus is a server of its own.
+// A prometheus is a Prometheus server that the test has started.
 type prometheus struct {
 	t    *testing.T
 	addr string
@@ -27,16 +27,16 @@ func startPrometheus(t *testing.T, servers string) prometheus {
 	reference.Install(t, "/usr/bin/prometheus", "prometheus")
 	p := prometheus{t, reference.FreeAddr(t)}
 	dir := t.TempDir()
-	config := write(t, dir, "prometheus.yml", "global: {scrape_interval: 1s}\n"+documented(t, "Prometheus", servers))
+	config := writeFile(t, dir, "prometheus.yml", "global: {scrape_interval: 1s}\n"+documentedConfig(t, "Prometheus", servers))
 	start(t, dir, "prometheus", "/usr/bin/prometheus", "--config.file="+config, "--storage.tsdb.path="+dir+"/data", "--web.listen-address="+p.addr)
 	return p
 }
 
-// finds wants Prometheus to have scraped these targets, and no others.
-func (p prometheus) finds(what string, targets ...string) {
+// awaitTargets waits until Prometheus has scraped exactly these targets.
+func (p prometheus) awaitTargets(what string, targets ...string) {
 	p.t.Helper()
-	until(p.t, what, func() error {
-		text, err := ask("http://"+p.addr+"/api/v1/targets?state=active", "")
+	eventually(p.t, what, func() error {
+		text, err := httpRequest("http://"+p.addr+"/api/v1/targets?state=active", "")
 		if err != nil {
 			return err
 		}
@@ -66,14 +66,14 @@ func (p prometheus) finds(what string, targets ...string) {
 	})
 }
 
-// A target is a service that Prometheus can scrape.
+// newTarget starts an HTTP service for Prometheus to scrape, and returns its address.
 func newTarget(t *testing.T) (addr string) {
 	s := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) { io.WriteString(w, "requests_total 1\n") }))
 	t.Cleanup(s.Close)
 	return s.Listener.Addr().String()
 }
 
-// register makes an ephemeral znode for a target: it is gone when the client is.
+// register announces a target with an ephemeral znode, which disappears when c is closed.
 func register(t *testing.T, c *client.Client, target string) {
 	t.Helper()
 	for _, parent := range []string{"/services", "/services/web"} {
@@ -91,17 +91,17 @@ func register(t *testing.T, c *client.Client, target string) {
 func TestInteropPrometheusFindsTargets(t *testing.T) {
 	reference.Interop(t)
 	t.Parallel()
-	service := ensemble(t)
+	service := startEnsemble(t)
 	stays, goes := dial(t, service.Servers()), dial(t, service.Servers())
 	defer stays.Close()
 	first, second := newTarget(t), newTarget(t)
 	register(t, stays, first)
 
 	p := startPrometheus(t, service.Servers())
-	p.finds("the first target is found", first)
+	p.awaitTargets("the first target is found", first)
 	register(t, goes, second)
-	p.finds("the second target is found", first, second)
+	p.awaitTargets("the second target is found", first, second)
 	killEach(t, service)
 	goes.Close()
-	p.finds("after all members were killed in turn, the second is lost", first)
+	p.awaitTargets("after all members were killed in turn, the second is lost", first)
 }

@@ -1,39 +1,36 @@
-// Package zkbench holds this server against Apache ZooKeeper: the same requests
-// from the same client to both, in turns, in one run on one machine.
+// Package zkbench benchmarks mw's server against Apache ZooKeeper. The same client sends the same
+// requests to both servers alternately, in one run on one machine. This package is part of mw's
+// implementation and is not meant for users. Its exported names are kept for compatibility.
 //
 //	report, err := zkbench.Run(ctx, zkbench.Config{Program: "bin/mw"}, progress)
 //
-// Each row is measured in several rounds. In a round both servers are measured
-// right after each other, and who is first alternates. What is shown is the
-// median of each and the ratio of the medians: absolute figures tell more about
-// the machine than about the servers.
+// Each row of the report is measured in several rounds. A round measures both servers back to back,
+// and their order alternates between rounds. The report shows each server's median and the ratio of
+// the medians, because absolute numbers depend more on the machine than on the server.
 //
-// Both run as processes with their own default settings: every write is synced
-// before it is acknowledged, Apache ZooKeeper is that of Debian's package with
-// its default heap, and limits on connections, which would end the measurement,
-// are lifted. The client is this process, which takes its share of the same
-// CPUs. That makes ratios smaller than the servers' own.
+// Both servers run as separate processes with their default settings, so every write is synced
+// before it is acknowledged. Only the connection limits are raised. Apache ZooKeeper comes from
+// Debian's package and uses its default heap size. The client runs in this process and competes for
+// the same CPUs, so the ratios understate the difference between the servers.
 //
-// # What a row is
+// # Rows
 //
-// A row is an operation and a shape, connections × requests in flight on each,
-// in a closed loop: the next request leaves when an answer comes. Values have
-// 100 bytes, except in a multi of 100, where it is 100 creates. "mix" is nine
-// gets to a set. A JVM is slow at first, so before each such row Apache ZooKeeper
-// does the operation for [Config].WarmUp, on 64 connections, and deletes what it creates.
-// Then both servers do a round that does not count.
+// A row is an operation and a shape. A shape is the number of connections × the number of requests
+// in flight on each. The load is a closed loop: each reply triggers the next request. Values are
+// 100 bytes long. A "multi" contains 100 creates, and "mix" sends nine gets per set.
 //
-// Two pairs of rows show what a snapshot does to the latency of who writes
-// meanwhile: the same requests beside a tree of a fifth of the large one's znodes,
-// to servers that are told to take a snapshot after every few writes, and so write
-// one after the other all the time, and to servers that are told to take none.
-// Whose snapshots take less time writes more of them in a row, and the client has
-// to share the processors with them.
+// A JVM starts slowly, so before each row Apache ZooKeeper runs the operation for [Config].WarmUp
+// on 64 connections. The warm-up deletes the znodes that it creates. Both servers then run one
+// unmeasured round.
+//
+// Two pairs of rows show how snapshots affect write latency. They use a tree with a fifth of
+// [Config].Znodes, and compare servers that take snapshots continuously with servers that take
+// none. A server with faster snapshots writes more of them, and the client competes with them for
+// CPU time.
 //
 // # Ensembles
 //
-// [RunEnsemble] measures three servers of each, with connections to all members
-// for writes and to the followers for reads, and the loss of a leader: a client of
-// another member and one of the leader write one value after the other, and connect
-// again at once when they have to.
+// [RunEnsemble] measures ensembles of three servers. Writes go to all members, and reads go to the
+// followers. It also measures leader failover with two clients that write sequentially and
+// reconnect immediately: one is connected to a follower, and the other to the leader.
 package zkbench

@@ -9,11 +9,12 @@ import (
 	"sync"
 	"time"
 
+	"github.com/mwqueue/mw/internal/ctxtime"
 	"github.com/mwqueue/mw/zkserver/client"
 	"github.com/mwqueue/mw/zkserver/wire"
 )
 
-// failovers takes the leaders of both ensembles away, again and again.
+// failovers repeatedly kills or stops the leader of each ensemble, and records the outages.
 func (b *ensembleBench) failovers(ctx context.Context, r *EnsembleReport) error {
 	for _, f := range []struct {
 		row, what string
@@ -32,8 +33,8 @@ func (b *ensembleBench) failovers(ctx context.Context, r *EnsembleReport) error 
 			return err
 		}
 		results, own := make([]Failover, len(ensembles)), make([]Failover, len(ensembles))
-		err = b.turns(ctx, f.times, ensembles, func(i int, e *ensemble) error {
-			others, leaders, err := e.lose(ctx, f.end)
+		err = b.alternate(ctx, f.times, ensembles, func(i int, e *ensemble) error {
+			others, leaders, err := e.failOver(ctx, f.end)
 			if err != nil {
 				return err
 			}
@@ -50,8 +51,8 @@ func (b *ensembleBench) failovers(ctx context.Context, r *EnsembleReport) error 
 	return nil
 }
 
-// turns calls f for each ensemble so many times; who is first alternates.
-func (b *ensembleBench) turns(ctx context.Context, times int, ensembles []*ensemble, f func(int, *ensemble) error) error {
+// alternate calls f the given number of times for each ensemble, rotating the order in each round.
+func (b *ensembleBench) alternate(ctx context.Context, times int, ensembles []*ensemble, f func(int, *ensemble) error) error {
 	for round := range times {
 		for i := range ensembles {
 			which := (i + round) % len(ensembles)
@@ -73,20 +74,20 @@ func (f *Failover) add(what string, e *ensemble, o outage, took time.Duration) {
 	f.Connections += o.connections
 }
 
-// An outage is what a client saw of the end of the leader.
+// An outage is the effect of a leader loss on one client.
 type outage struct {
-	next    time.Duration // until a write was acknowledged that began when the leader was gone
-	longest time.Duration // between two acknowledgements meanwhile
+	next    time.Duration // time from the signal until a write that started after the leader's exit was acknowledged
+	longest time.Duration // longest gap between two acknowledgements in that period
 
-	requests, connections int // lost
+	requests, connections int // number of lost requests and connections
 }
 
-// steady is how long a client writes before the leader ends.
-const steady = 300 * time.Millisecond
+// settleTime is how long the clients write before the leader is stopped.
+const settleTime = 300 * time.Millisecond
 
-// lose ends the leader while two clients write, one through another member and one
-// through the leader itself, and starts it again. It gives what the two saw.
-func (e *ensemble) lose(ctx context.Context, end func(*server)) (other, own outage, err error) {
+// failOver calls end on the leader while two clients are writing, and then restarts it. It returns
+// the outages of the follower's client (other) and the leader's client (own).
+func (e *ensemble) failOver(ctx context.Context, end func(*server)) (other, own outage, err error) {
 	leader, others, err := e.roles(ctx)
 	if err != nil {
 		return other, own, err
@@ -99,13 +100,13 @@ func (e *ensemble) lose(ctx context.Context, end func(*server)) (other, own outa
 		}
 		defer writers[i].close()
 	}
-	wait(ctx, steady)
-	before := [2]seen{writers[0].state(), writers[1].state()}
+	_ = ctxtime.Sleep(ctx, settleTime)
+	before := [2]writerCounts{writers[0].state(), writers[1].state()}
 	began := time.Now()
 	end(leader)
 	gone := time.Now()
 	for i, o := range []*outage{&other, &own} {
-		if *o, err = writers[i].recovered(ctx, before[i], began, gone); err != nil {
+		if *o, err = writers[i].awaitRecovery(ctx, before[i], began, gone); err != nil {
 			return other, own, fmt.Errorf("%v without its leader: %w", e, err)
 		}
 		writers[i].close()
@@ -114,47 +115,47 @@ func (e *ensemble) lose(ctx context.Context, end func(*server)) (other, own outa
 	return other, own, err
 }
 
-// A writer writes one value after the other, and when its connection ends makes
-// another at once.
+// A writer is a client that writes sequentially and reconnects immediately when it loses its
+// connection.
 type writer struct {
-	client *client.Client
-	stop   context.CancelFunc
-	once   sync.Once
-	done   chan struct{} // closed by run
-	news   chan struct{} // has a token when there was an acknowledgement, or the end
+	client  *client.Client
+	stop    context.CancelFunc
+	once    sync.Once
+	done    chan struct{} // closed by run
+	updated chan struct{} // signaled after an acknowledgement or a fatal error
 
-	mu   sync.Mutex // protects the fields below
-	seen seen
-	acks []ack
-	err  error // what ended it
+	mu     sync.Mutex // protects the fields below
+	counts writerCounts
+	acks   []ack
+	err    error // fatal error that stopped the writer
 }
 
-// seen is what has happened to a writer.
-type seen struct{ lost, connections int }
+// writerCounts counts a writer's lost requests and established connections.
+type writerCounts struct{ lost, connections int }
 
-// An ack is a write that was acknowledged.
+// An ack holds the start and end time of an acknowledged write.
 type ack struct{ began, ended time.Time }
 
-// How soon a writer connects again: so many attempts without the pauses of the
-// client, and so long between two, for a server that refuses at once.
+// A writer bypasses the client's backoff by repeating its server list dialAttempts times. It waits
+// dialInterval between attempts instead, in case a server refuses immediately.
 const (
-	attempts = 1000
-	again    = 5 * time.Millisecond
+	dialAttempts = 1000
+	dialInterval = 5 * time.Millisecond
 )
 
-// newWriter writes to the znode at path through the first address, and when that is
-// lost through any of addrs.
+// newWriter starts a writer for the znode at path. It connects to first initially, and to any of
+// addrs after a disconnect.
 func newWriter(ctx context.Context, path, first string, addrs []string) (*writer, error) {
-	w := &writer{done: make(chan struct{}), news: make(chan struct{}, 1)}
-	var dialed bool // by the client's one goroutine
+	w := &writer{done: make(chan struct{}), updated: make(chan struct{}, 1)}
+	var dialed bool // needs no lock: the client dials from one goroutine
 	var d net.Dialer
 	c, err := client.Dial(ctx, client.Config{
-		Servers: slices.Repeat(addrs, attempts),
+		Servers: slices.Repeat(addrs, dialAttempts),
 		Dial: func(ctx context.Context, network, addr string) (net.Conn, error) {
 			if !dialed {
 				dialed, addr = true, first
 			} else {
-				wait(ctx, again)
+				_ = ctxtime.Sleep(ctx, dialInterval)
 			}
 			return d.DialContext(ctx, network, addr)
 		},
@@ -169,14 +170,14 @@ func newWriter(ctx context.Context, path, first string, addrs []string) (*writer
 		return nil, err
 	}
 	ctx, w.stop = context.WithCancel(ctx)
-	go w.run(ctx, path) // ends with close
+	go w.run(ctx, path) // stopped by close
 	return w, nil
 }
 
 func (w *writer) event(e wire.WatcherEvent) {
 	if e.Type == wire.EventNone && e.State == wire.StateSyncConnected {
 		w.mu.Lock()
-		w.seen.connections++
+		w.counts.connections++
 		w.mu.Unlock()
 	}
 }
@@ -191,14 +192,14 @@ func (w *writer) run(ctx context.Context, path string) {
 		case err == nil:
 			w.acks = append(w.acks, ack{began, time.Now()})
 		case errors.Is(err, client.ErrConnectionLost):
-			w.seen.lost++
+			w.counts.lost++
 		default:
 			w.err = err
 		}
 		w.mu.Unlock()
 		if !errors.Is(err, client.ErrConnectionLost) {
 			select {
-			case w.news <- struct{}{}:
+			case w.updated <- struct{}{}:
 			default:
 			}
 			if err != nil {
@@ -216,24 +217,25 @@ func (w *writer) close() {
 	})
 }
 
-func (w *writer) state() seen {
+func (w *writer) state() writerCounts {
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	return w.seen
+	return w.counts
 }
 
-// recovered waits for the acknowledgement of a write that began after gone.
-func (w *writer) recovered(ctx context.Context, before seen, began, gone time.Time) (outage, error) {
+// awaitRecovery waits until a write that started after gone is acknowledged, and returns the
+// outage.
+func (w *writer) awaitRecovery(ctx context.Context, before writerCounts, began, gone time.Time) (outage, error) {
 	ctx, cancel := context.WithTimeout(ctx, time.Minute)
 	defer cancel()
 	for {
 		select {
 		case <-ctx.Done():
 			return outage{}, fmt.Errorf("no write was acknowledged: %w", context.Cause(ctx))
-		case <-w.news:
+		case <-w.updated:
 		}
 		w.mu.Lock()
-		acks, now, err := w.acks, w.seen, w.err
+		acks, now, err := w.acks, w.counts, w.err
 		w.mu.Unlock()
 		if err != nil {
 			return outage{}, err
@@ -247,8 +249,8 @@ func (w *writer) recovered(ctx context.Context, before seen, began, gone time.Ti
 	}
 }
 
-// outageOf finds what the acknowledgements, in order, tell of the time from began
-// on. One of them is of a write that began after gone.
+// outageOf computes the outage that starts at began from acks, which are in order. At least one
+// write must have started after gone.
 func outageOf(acks []ack, began, gone time.Time) outage {
 	var o outage
 	for i, a := range acks {

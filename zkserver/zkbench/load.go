@@ -15,30 +15,29 @@ import (
 	"github.com/mwqueue/mw/zkserver/wire"
 )
 
-// A shape is how many connections there are and how many requests each has in
-// flight.
+// A shape is a number of connections and the number of requests in flight on each.
 type shape struct{ conns, inFlight int }
 
 func (s shape) String() string { return fmt.Sprintf("%d×%d", s.conns, s.inFlight) }
 
 var shapes = []shape{{1, 1}, {16, 1}, {64, 1}, {8, 64}, {32, 128}}
 
-// A target is what a load is put on.
+// A target is a server or a group of servers under load.
 type target interface {
-	addrs() []string // the connections go to each in turn
+	addrs() []string // connections are spread over these addresses round-robin
 	usage() (usage, error)
 	String() string
 }
 
-// A load is a closed loop on a target.
+// A load is a closed-loop workload on a target.
 type load struct {
 	op    operation
 	shape shape
 	conns []*client.Client
-	round int // makes paths of their own for each round
+	round int // gives each round its own paths
 }
 
-// openLoad connects and prepares what the operation needs.
+// openLoad opens the connections and creates the znodes that op needs.
 func openLoad(ctx context.Context, s target, op operation, sh shape, round int) (*load, error) {
 	l := &load{op: op, shape: sh, round: round}
 	g, dialing := errgroup.WithContext(ctx)
@@ -63,7 +62,7 @@ func openLoad(ctx context.Context, s target, op operation, sh shape, round int) 
 	return l, nil
 }
 
-// dir is the folder of one connection.
+// dir returns the parent znode that one connection works under.
 func (l *load) dir(conn int) string {
 	return fmt.Sprintf("/%s-%dx%d-%d-%d", l.op.name, l.shape.conns, l.shape.inFlight, l.round, conn)
 }
@@ -78,17 +77,17 @@ func (l *load) close() {
 	wg.Wait()
 }
 
-// A sample is what one measurement gave.
+// A sample is the result of one measurement.
 type sample struct {
 	perSecond float64
 	p50, p99  time.Duration
 	worst     time.Duration
-	cpu       time.Duration // the server's, for all requests
+	cpu       time.Duration // server CPU time for all requests
 	requests  int
-	stolen    float64 // percent of the processor time, by the host
+	stolen    float64 // CPU steal time in percent
 }
 
-// run keeps all connections busy for a while.
+// run applies the load for duration d and returns the result.
 func (l *load) run(ctx context.Context, s target, d time.Duration) (sample, error) {
 	before, err := s.usage()
 	if err != nil {
@@ -124,30 +123,30 @@ func (l *load) run(ctx context.Context, s target, d time.Duration) (sample, erro
 	}, nil
 }
 
-// newLatencies returns a histogram of nanoseconds, up to an hour, with an error of 1 %.
+// newLatencies returns a histogram for latencies in nanoseconds, up to an hour, with 1% precision.
 func newLatencies() *hdrhistogram.Histogram { return hdrhistogram.New(1, int64(time.Hour), 2) }
 
-// A loop sends on one connection: a request for each answer. Its fields are the
-// read loop's of the client, once it has begun.
+// A loop drives one connection in a closed loop: each reply triggers the next request. Its callback
+// runs on the client's read loop.
 type loop struct {
 	client *client.Client
 	stop   *atomic.Bool
 	next   func() (wire.Op, wire.Record, wire.Record)
 
 	took   *hdrhistogram.Histogram
-	left   int // requests without an answer
+	left   int // number of requests in flight
 	err    error
 	mu     sync.Mutex // protects left, err and next
 	finish chan struct{}
 }
 
-// A request is one of those in flight, used again and again.
+// A request is a reusable in-flight call with its send time.
 type request struct {
 	client.Call
 	sent time.Time
 }
 
-// run begins the requests and waits for the last answer.
+// run sends the first inFlight requests and waits until the loop has stopped and drained.
 func (l *loop) run(ctx context.Context, inFlight int) error {
 	l.finish = make(chan struct{})
 	l.left = inFlight
@@ -170,7 +169,7 @@ func (l *loop) run(ctx context.Context, inFlight int) error {
 	}
 }
 
-// done takes an answer and sends the next request.
+// done records a reply and sends the next request.
 func (l *loop) done(r *request) {
 	l.mu.Lock()
 	defer l.mu.Unlock()

@@ -8,43 +8,43 @@ import (
 	"github.com/mwqueue/mw/zkserver/wire"
 )
 
-// value is what znodes hold.
+// value is the data that the benchmark writes to znodes.
 var value = make([]byte, 100)
 
-// An operation is what the requests of a row are.
+// An operation defines the requests of a benchmark row.
 type operation struct {
 	name string
 
-	// write says that each request is a write, whose CPU time is shown.
+	// write is true if every request is a write.
 	write bool
 
-	// prepare makes a connection's folder.
+	// prepare creates the znodes that one connection needs under dir.
 	prepare func(ctx context.Context, c *client.Client, dir string) error
 
-	// requests returns a source of the requests of one connection.
+	// requests returns a generator of one connection's requests.
 	requests func(dir string) func() (wire.Op, wire.Record, wire.Record)
 }
 
-// keys is how many znodes a connection reads and writes.
+// keys is the number of znodes that each connection reads and writes.
 const keys = 100
 
 var operations = []operation{
-	{"create", true, folder, creates},
-	{"set", true, folderWithKeys, sets},
-	{"get", false, folderWithKeys, gets},
-	{"exists", false, folderWithKeys, existences},
-	{"children", false, folderWithKeys, listings},
-	{"mix", false, folderWithKeys, mixes},
-	{"multi", true, folder, multis},
+	{"create", true, createDir, creates},
+	{"set", true, createDirWithKeys, sets},
+	{"get", false, createDirWithKeys, gets},
+	{"exists", false, createDirWithKeys, existences},
+	{"children", false, createDirWithKeys, listings},
+	{"mix", false, createDirWithKeys, mixes},
+	{"multi", true, createDir, multis},
 }
 
-func folder(ctx context.Context, c *client.Client, dir string) error {
+func createDir(ctx context.Context, c *client.Client, dir string) error {
 	_, err := c.Create(ctx, dir, nil, wire.FlagPersistent, client.OpenACL)
 	return err
 }
 
-func folderWithKeys(ctx context.Context, c *client.Client, dir string) error {
-	if err := folder(ctx, c, dir); err != nil {
+func createDirWithKeys(ctx context.Context, c *client.Client, dir string) error {
+	if err := createDir(ctx, c, dir); err != nil {
 		return err
 	}
 	var ops []wire.MultiOp
@@ -57,7 +57,7 @@ func folderWithKeys(ctx context.Context, c *client.Client, dir string) error {
 
 func key(dir string, i int) string { return dir + "/" + strconv.Itoa(i%keys) }
 
-// paths returns the keys of a folder in turn.
+// paths returns a function that cycles through the keys under dir.
 func paths(dir string) func() string {
 	all := make([]string, keys)
 	for i := range all {
@@ -67,8 +67,8 @@ func paths(dir string) func() string {
 	return func() string { i++; return all[i%keys] }
 }
 
-// The records are new for each request: Send encodes them, but another request
-// of the same source may be asked for before that.
+// The generators below allocate a new record for each request, because a generator may be called
+// again before Send has encoded the previous record.
 
 func creates(dir string) func() (wire.Op, wire.Record, wire.Record) {
 	n := 0
@@ -103,7 +103,7 @@ func reads(op wire.Op, path func() string) func() (wire.Op, wire.Record, wire.Re
 	}
 }
 
-// mixes returns nine gets to a set.
+// mixes generates nine gets per set.
 func mixes(dir string) func() (wire.Op, wire.Record, wire.Record) {
 	get, set, n := gets(dir), sets(dir), 0
 	return func() (wire.Op, wire.Record, wire.Record) {
@@ -114,7 +114,7 @@ func mixes(dir string) func() (wire.Op, wire.Record, wire.Record) {
 	}
 }
 
-// multis returns multis of 100 creates.
+// multis generates multis of 100 creates each.
 func multis(dir string) func() (wire.Op, wire.Record, wire.Record) {
 	n := 0
 	return func() (wire.Op, wire.Record, wire.Record) {

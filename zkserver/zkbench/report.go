@@ -11,18 +11,18 @@ import (
 	"github.com/mwqueue/mw/internal/steal"
 )
 
-// A Report is what was measured. In pairs, ours is first and Apache ZooKeeper's,
-// unless it was left out, second.
+// A Report holds the results of a benchmark. In each slice of per-server values, mw comes first.
+// Apache ZooKeeper comes second, if it was measured.
 type Report struct {
 	Rounds  int           `json:"rounds"`
-	Tries   int           `json:"tries"` // of a round, at most
+	Tries   int           `json:"tries"` // maximum attempts per round
 	Time    time.Duration `json:"time_ns"`
-	WarmUp  time.Duration `json:"warm_up_ns"` // of Apache ZooKeeper
+	WarmUp  time.Duration `json:"warm_up_ns"` // Apache ZooKeeper's warm-up time
 	Rows    []Row         `json:"rows"`
 	Figures []Figure      `json:"figures"`
 }
 
-// A Row is one operation in one shape: medians over the rounds.
+// A Row holds the results for one operation and shape. Each value is the median across rounds.
 type Row struct {
 	Operation string          `json:"operation"`
 	Shape     string          `json:"shape"`
@@ -30,15 +30,16 @@ type Row struct {
 	P50       []time.Duration `json:"p50_ns"`
 	P99       []time.Duration `json:"p99_ns"`
 
-	// CPU is what the server took per 1,000,000 requests; for a multi, per
-	// 1,000,000 of its creates.
+	// CPU is the server's CPU time per 1,000,000 requests. For multi, it is per 1,000,000 creates.
 	CPU []time.Duration `json:"cpu_ns"`
 
-	// Stolen is the percentage of the processor time that the host of a virtual machine has withheld.
+	// Stolen is the CPU steal time in percent: the time that a virtual machine's host gave to other
+	// guests.
 	Stolen []float64 `json:"stolen_percent"`
 }
 
-// A Figure is one number of both, a median over the rounds.
+// A Figure is a single-valued measurement, such as startup time, with each server's median across
+// rounds.
 type Figure struct {
 	Name      string    `json:"name"`
 	Unit      string    `json:"unit"`
@@ -81,8 +82,8 @@ func median[S any, T cmp.Ordered](all []S, of func(S) T) T {
 	return values[len(values)/2]
 }
 
-// Ratio says how many times better ours is: 2 is twice as many requests a
-// second, or half the time or memory. It is 0 without the other.
+// Ratio returns the factor by which mw is better than Apache ZooKeeper. For example, 2 means twice
+// the throughput, or half the time or memory. It returns 0 if either value is missing.
 func (f Figure) Ratio() float64 {
 	if len(f.Values) < 2 || f.Values[0] == 0 || f.Values[1] == 0 {
 		return 0
@@ -93,7 +94,7 @@ func (f Figure) Ratio() float64 {
 	return f.Values[0] / f.Values[1]
 }
 
-// Ratio is that of the requests a second.
+// Ratio returns mw's throughput divided by Apache ZooKeeper's.
 func (r Row) Ratio() float64 { return Figure{Values: r.PerSecond}.Ratio() }
 
 // Print writes the report as two tables.
@@ -125,7 +126,7 @@ func (r *Report) Print(w io.Writer) error {
 	return err
 }
 
-// method says how a row's figures came about.
+// method describes how the numbers were measured.
 func (r *Report) method() string {
 	method := fmt.Sprintf("medians of %d rounds, %v each", r.Rounds, r.Time)
 	if r.Rounds == 1 {
@@ -146,7 +147,7 @@ func (r *Report) mostStolen() (most float64) {
 	return most
 }
 
-// cell shows one of a pair, or nothing when it was not measured.
+// cell formats one server's value, or returns "-" if that server was not measured.
 func cell[T any](pair []T, i int, show func(T) string) string {
 	if i >= len(pair) {
 		return "-"

@@ -1,17 +1,89 @@
 package zkbench
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
+	"os"
 	"slices"
 	"time"
 
 	"github.com/mwqueue/mw/internal/steal"
 )
 
-// Run measures everything the config asks for. progress is told what is being
-// done. It takes the machine for itself for several minutes.
+// Config configures a benchmark. The zero value of a field selects its default.
+type Config struct {
+	// Program is the path of the mw binary, which is run as "mw server". It is required.
+	Program string
+
+	// Apache is the path of Apache ZooKeeper's zkServer.sh. Default: the path in Debian's package.
+	Apache string
+
+	// Alone measures only mw's server, so the report has no ratios.
+	Alone bool
+
+	// Rounds is the number of measurements per row and server. Default: 3.
+	Rounds int
+
+	// Time is the duration of one measurement. Default: 2s.
+	Time time.Duration
+
+	// Tries is the maximum number of attempts per round. A round is repeated if CPU steal time
+	// exceeds 2%, and the attempt with the least steal time is used. Default: 1.
+	Tries int
+
+	// InFlight makes [Run] skip shapes with more than this number of requests in flight per
+	// connection. Default: no limit.
+	InFlight int
+
+	// WarmUp is the duration of Apache ZooKeeper's warm-up before each throughput row. A negative
+	// value disables the warm-up. Default: 20s.
+	WarmUp time.Duration
+
+	// Znodes is the size of the large tree. A negative value skips the measurements that use it.
+	// Default: 1,000,000.
+	Znodes int
+
+	// Watchers is the number of connections in the watch fan-out measurement. A negative value
+	// skips that measurement. Default: 10,000.
+	Watchers int
+
+	// Rows restricts the run to the named operations. Default: all.
+	Rows []string
+
+	// Dir is the parent of the servers' data directories, and should be on the disk under test.
+	// Default: the system's temporary directory. The data is removed afterwards.
+	Dir string
+}
+
+// debianServer is the path of zkServer.sh in Debian's zookeeper package.
+const debianServer = "/usr/share/zookeeper/bin/zkServer.sh"
+
+func (c Config) withDefaults() (Config, error) {
+	if c.Program == "" {
+		return c, fmt.Errorf("zkbench: no program to measure")
+	}
+	if c.Rounds < 0 || c.Time < 0 {
+		return c, fmt.Errorf("zkbench: %d rounds of %v: neither may be negative", c.Rounds, c.Time)
+	}
+	c.Apache = cmp.Or(c.Apache, debianServer)
+	c.Rounds = cmp.Or(c.Rounds, 3)
+	c.Tries = max(c.Tries, 1)
+	c.Time = cmp.Or(c.Time, 2*time.Second)
+	c.WarmUp = cmp.Or(c.WarmUp, 20*time.Second)
+	c.Znodes = cmp.Or(c.Znodes, 1_000_000)
+	c.Watchers = cmp.Or(c.Watchers, 10_000)
+	if !c.Alone {
+		if _, err := os.Stat(c.Apache); err != nil {
+			return c, fmt.Errorf("zkbench: Apache ZooKeeper is not installed (%w): install Debian's package zookeeper, or measure without it", err)
+		}
+	}
+	return c, nil
+}
+
+// Run runs the measurements that cfg selects, and calls progress with a description of each step.
+// It saturates the machine for several minutes.
 func Run(ctx context.Context, cfg Config, progress func(string)) (*Report, error) {
 	cfg, err := cfg.withDefaults()
 	if err != nil {
@@ -22,7 +94,7 @@ func Run(ctx context.Context, cfg Config, progress func(string)) (*Report, error
 		b.kinds = b.kinds[:1]
 	}
 	r := &Report{Rounds: cfg.Rounds, Tries: cfg.Tries, Time: cfg.Time, WarmUp: max(cfg.WarmUp, 0)}
-	for _, step := range []func(context.Context, *Report) error{b.throughput, b.connecting, b.fanOut, b.snapshots, b.starting, b.largeTree} {
+	for _, step := range []func(context.Context, *Report) error{b.throughput, b.sessionRate, b.fanOut, b.snapshots, b.coldStart, b.largeTree} {
 		if err := step(ctx, r); err != nil {
 			return r, fmt.Errorf("zkbench: %w", err)
 		}
@@ -36,7 +108,7 @@ type bench struct {
 	kinds    []kind
 }
 
-// wanted reports whether rows of this name are asked for.
+// wanted reports whether Config.Rows selects the named measurement.
 func (b *bench) wanted(name string) bool {
 	return len(b.cfg.Rows) == 0 || slices.Contains(b.cfg.Rows, name)
 }
@@ -52,7 +124,7 @@ func (b *bench) throughput(ctx context.Context, r *Report) error {
 				continue
 			}
 			if op.name == "multi" && sh.inFlight > 64 {
-				continue // hundreds of megabytes in flight measure something else
+				continue // this would put hundreds of megabytes in flight and measure buffering instead
 			}
 			b.progress(fmt.Sprintf("%s %v", op.name, sh))
 			row, err := b.row(ctx, op, sh)
@@ -65,8 +137,8 @@ func (b *bench) throughput(ctx context.Context, r *Report) error {
 	return nil
 }
 
-// row measures one operation in one shape, on servers of its own: a tree that
-// other rows have grown would be part of what is measured.
+// row measures one operation and shape. It starts fresh servers, so that znodes from earlier rows
+// cannot affect the result.
 func (b *bench) row(ctx context.Context, op operation, sh shape) (Row, error) {
 	servers, err := b.startAll(ctx)
 	if err != nil {
@@ -85,11 +157,10 @@ func (b *bench) row(ctx context.Context, op operation, sh shape) (Row, error) {
 	return newRow(op, sh, samples), nil
 }
 
-// rounds measures an operation on servers in turns, and gives the samples of
-// each.
+// rounds measures an operation on the servers alternately, and returns each server's samples.
 func (b *bench) rounds(ctx context.Context, servers []*server, op operation, sh shape) ([][]sample, error) {
 	samples := make([][]sample, len(servers))
-	for round := -1; round < b.cfg.Rounds; round++ { // the first one does not count
+	for round := -1; round < b.cfg.Rounds; round++ { // round -1 is an unmeasured warm-up
 		for i := range servers {
 			which := (i + round + 1) % len(servers)
 			got, err := measureRound(ctx, b.cfg, servers[which], op, sh, round)
@@ -104,8 +175,8 @@ func (b *bench) rounds(ctx context.Context, servers []*server, op operation, sh 
 	return samples, nil
 }
 
-// measureRound measures one round, as often as the config allows if the machine is not quiet. Round -1 does
-// not count, and has one try.
+// measureRound measures one round, and retries up to Config.Tries times if CPU steal time is high.
+// Round -1 is a warm-up and is never retried.
 func measureRound(ctx context.Context, cfg Config, s target, op operation, sh shape, round int) (sample, error) {
 	if round < 0 {
 		return measure(ctx, s, op, sh, 0, cfg.Time)
@@ -145,9 +216,9 @@ func removeAll(servers []*server) {
 	}
 }
 
-// each measures one figure on both servers in turns, each time on a server that
-// was just started, and adds its row.
-func (b *bench) each(ctx context.Context, r *Report, name, unit string, lowIsGood bool, rounds int, f func(*server) (float64, error)) error {
+// measureFigure calls f on both kinds of server alternately, with a fresh server for each call, and
+// adds the resulting Figure to r.
+func (b *bench) measureFigure(ctx context.Context, r *Report, name, unit string, lowIsGood bool, rounds int, f func(*server) (float64, error)) error {
 	b.progress(name)
 	values := make([][]float64, len(b.kinds))
 	for round := range rounds {

@@ -11,20 +11,19 @@ import (
 	"time"
 )
 
-// Both servers count their snapshots, and one that has written so little takes
-// another as soon as the last is finished.
+// These settings enable mntr, which reports snapshot counts. With snapshotsOn, snapCount is so low
+// that a server starts a new snapshot as soon as the previous one is finished.
 var (
 	snapshotsOn  = []string{"4lw.commands.whitelist=mntr", "snapCount=50"}
 	snapshotsOff = []string{"4lw.commands.whitelist=mntr", "snapCount=1000000000", "snapSizeLimitInKb=1000000000"}
 )
 
-// snapshotShape leaves the servers time between requests: with full queues a
-// snapshot takes throughput, but is not seen in the latency.
+// snapshotShape leaves the servers some idle time. Under saturation, a snapshot reduces throughput
+// but its effect on latency is hidden.
 var snapshotShape = shape{16, 1}
 
-// snapshots measures what a snapshot does to those who write meanwhile: creates
-// and sets beside a large tree, on servers that write a snapshot after the other,
-// and on servers that write none. All are measured in turns.
+// snapshots measures how snapshots of a large tree affect concurrent creates and sets. It
+// alternates between servers that take snapshots continuously and servers that take none.
 func (b *bench) snapshots(ctx context.Context, r *Report) error {
 	if !b.wanted("snapshot") || b.cfg.Znodes < 0 {
 		return nil
@@ -41,18 +40,18 @@ func (b *bench) snapshots(ctx context.Context, r *Report) error {
 		servers = append(servers, pair...)
 	}
 	for _, s := range servers {
-		if err := grow(ctx, s, n); err != nil {
+		if err := buildTree(ctx, s, n); err != nil {
 			return fmt.Errorf("grow a tree on %s: %w", s.kind.name, err)
 		}
 	}
-	return b.besideSnapshots(ctx, r, servers, n)
+	return b.measureWithSnapshots(ctx, r, servers, n)
 }
 
-// besideSnapshots measures on servers that take no snapshots, one of each kind,
-// and as many that do.
-func (b *bench) besideSnapshots(ctx context.Context, r *Report, servers []*server, n int) error {
+// measureWithSnapshots runs the snapshot measurement. The first half of servers takes no snapshots,
+// and the second half takes them continuously. Each half has one server of each kind.
+func (b *bench) measureWithSnapshots(ctx context.Context, r *Report, servers []*server, n int) error {
 	kinds := len(b.kinds)
-	began, err := written(ctx, servers[kinds:])
+	began, err := snapshotCounts(ctx, servers[kinds:])
 	if err != nil {
 		return err
 	}
@@ -70,7 +69,7 @@ func (b *bench) besideSnapshots(ctx context.Context, r *Report, servers []*serve
 		op.name = name + ", snapshots"
 		r.Rows = append(r.Rows, newRow(op, snapshotShape, samples[kinds:]))
 	}
-	ended, err := written(ctx, servers[kinds:])
+	ended, err := snapshotCounts(ctx, servers[kinds:])
 	if err != nil {
 		return err
 	}
@@ -78,19 +77,18 @@ func (b *bench) besideSnapshots(ctx context.Context, r *Report, servers []*serve
 	for i := range each {
 		each[i] = []float64{(ended[i].took - began[i].took).Seconds() / max(1, ended[i].count-began[i].count)}
 	}
-	// 0 when none was written: the rows then show nothing.
+	// The figure is 0 if no snapshot was written. In that case, the snapshot rows are meaningless.
 	r.Figures = append(r.Figures, newFigure(fmt.Sprintf("a snapshot of %d znodes beside writes", n), "s", true, each))
 	return nil
 }
 
-// A snapshotCount is how many snapshots a server has written, and the time that
-// it took.
+// A snapshotCount is the number of snapshots that a server has written, and their total duration.
 type snapshotCount struct {
 	count float64
 	took  time.Duration
 }
 
-func written(ctx context.Context, servers []*server) ([]snapshotCount, error) {
+func snapshotCounts(ctx context.Context, servers []*server) ([]snapshotCount, error) {
 	var all []snapshotCount
 	for _, s := range servers {
 		values, err := monitor(ctx, s.addr())
@@ -105,7 +103,7 @@ func written(ctx context.Context, servers []*server) ([]snapshotCount, error) {
 	return all, nil
 }
 
-// monitor asks mntr and gives the numbers in its answer.
+// monitor sends mntr and returns the numeric values in the response.
 func monitor(ctx context.Context, addr string) (map[string]float64, error) {
 	nc, err := new(net.Dialer).DialContext(ctx, "tcp", addr)
 	if err != nil {
@@ -121,7 +119,7 @@ func monitor(ctx context.Context, addr string) (map[string]float64, error) {
 	return parseMonitor(nc)
 }
 
-// parseMonitor reads lines of a name, a tab and a value.
+// parseMonitor parses tab-separated names and values, and skips non-numeric values.
 func parseMonitor(r io.Reader) (map[string]float64, error) {
 	values := make(map[string]float64)
 	lines := bufio.NewScanner(r)

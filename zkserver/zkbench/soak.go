@@ -15,27 +15,27 @@ import (
 	"golang.org/x/sync/errgroup"
 )
 
-// SoakConfig says how to soak a server. The zero value of a field means its
-// default.
+// SoakConfig configures a soak test. The zero value of a field selects its default.
 type SoakConfig struct {
-	// Program is the mw to run as "mw server". Must be set without Servers.
+	// Program is the path of the mw binary, which is run as "mw server". It is required unless
+	// Servers is set.
 	Program string
 
-	// Servers are soaked in place of one of its own, each as "host:port". Then
-	// nothing is known of memory and files. What the soak makes there is below
-	// /soak-<pid>, and is removed at its end.
+	// Servers lists existing servers to test, as "host:port", instead of starting a server. Memory
+	// and files are then not measured. The test works under /soak-<pid> and removes that subtree at
+	// the end.
 	Servers []string
 
-	// Time is how long, Every how often there is a sample. Default: 1h; 1m.
+	// Time is the test's duration, and Every is the sampling interval. Defaults: 1h and 1m.
 	Time, Every time.Duration
 
-	// Rate is how many requests there are a second, from Conns connections. A
-	// request that is due when the one before it is not answered waits, and its
-	// time runs. Default: 2000; 32.
+	// Rate is the total number of requests per second, spread over Conns connections. Latency is
+	// measured from a request's scheduled time, so it includes any wait for the previous reply.
+	// Defaults: 2000 and 32.
 	Rate, Conns int
 
-	// Dir takes the server's data. Default: a temporary directory, which is
-	// removed.
+	// Dir is the parent of the server's data directory. Default: the system's temporary directory.
+	// The data is removed afterwards.
 	Dir string
 }
 
@@ -48,38 +48,39 @@ func (c SoakConfig) withDefaults() (SoakConfig, error) {
 	case c.Program == "" && len(c.Servers) == 0:
 		return c, errors.New("zkbench: no program and no servers to soak")
 	case c.Time < 0 || c.Every < 0 || c.Rate < 0 || c.Conns < 0:
-		return c, errors.New("zkbench: nothing of a soak may be negative")
+		return c, errors.New("zkbench: soak settings must not be negative")
 	}
 	return c, nil
 }
 
-// A Sample is what happened since the one before.
+// A Sample holds the measurements of one interval of a soak test.
 type Sample struct {
-	At        time.Duration `json:"at"` // since the beginning
+	At        time.Duration `json:"at"` // time since the start of the test
 	PerSecond float64       `json:"per_second"`
 	P50       time.Duration `json:"p50"`
 	P99       time.Duration `json:"p99"`
-	Events    int64         `json:"events"`   // of watches
-	Sessions  int64         `json:"sessions"` // begun
+	Events    int64         `json:"events"`   // watch events received
+	Sessions  int64         `json:"sessions"` // sessions opened
 
-	// Of the server, at the end of the time; 0 when it is not ours.
+	// The following fields describe the server at the end of the interval. They are 0 if
+	// SoakConfig.Servers is set.
 	Resident  int64 `json:"resident"` // bytes
 	OpenFiles int   `json:"open_files"`
 	DataBytes int64 `json:"data_bytes"`
 	DataFiles int   `json:"data_files"`
 }
 
-// Soak runs a mixed load at a fixed rate and tells each sample. What the load
-// makes it removes, so that the tree's size stays as it is. The error is that of
-// a request, or of the server.
-func Soak(ctx context.Context, cfg SoakConfig, tell func(Sample)) ([]Sample, error) {
+// Soak runs a mixed workload at a fixed rate and passes each sample to report. The workload deletes
+// what it creates, so the tree's size is stable. Soak returns an error if a request fails or the
+// server exits.
+func Soak(ctx context.Context, cfg SoakConfig, report func(Sample)) ([]Sample, error) {
 	cfg, err := cfg.withDefaults()
 	if err != nil {
 		return nil, err
 	}
 	var own *server
 	if len(cfg.Servers) == 0 {
-		own, err = startServer(ctx, soaked, Config{Program: cfg.Program, Dir: cfg.Dir})
+		own, err = startServer(ctx, soakServer, Config{Program: cfg.Program, Dir: cfg.Dir})
 		if err != nil {
 			return nil, fmt.Errorf("zkbench: %w", err)
 		}
@@ -99,7 +100,7 @@ func Soak(ctx context.Context, cfg SoakConfig, tell func(Sample)) ([]Sample, err
 	g.Go(func() error {
 		defer stop()
 		var err error
-		samples, err = l.watch(running, own, tell)
+		samples, err = l.collectSamples(running, own, report)
 		return err
 	})
 	if err := g.Wait(); err != nil {
@@ -108,43 +109,43 @@ func Soak(ctx context.Context, cfg SoakConfig, tell func(Sample)) ([]Sample, err
 	return samples, nil
 }
 
-// soaked is our server with a log that is short, so that the coming and going of
-// its files is seen many times in an hour.
-var soaked = kind{"mw", func(s *server) *exec.Cmd {
+// soakServer is mw's server with small log files and frequent snapshots, so that an hour covers
+// many log rotations.
+var soakServer = kind{"mw", func(s *server) *exec.Cmd {
 	text := fmt.Sprintf("dataDir=%s\nclientPort=%s\nclientPortAddress=127.0.0.1\nadmin.enableServer=false\ntickTime=500\n"+
 		"preAllocSize=4096\nsnapSizeLimitInKb=32768\n", filepath.Join(s.dir, "data"), s.port)
 	file := filepath.Join(s.dir, "zoo.cfg")
-	_ = os.WriteFile(file, []byte(text), 0o600) // the server says what is wrong
+	_ = os.WriteFile(file, []byte(text), 0o600) // a failure surfaces when the server starts
 	return exec.Command(s.cfg.Program, "server", "--config", file, "--log-level", "warn")
 }}
 
-// watch takes samples until the time is over.
-func (l *soak) watch(ctx context.Context, own *server, tell func(Sample)) (samples []Sample, err error) {
+// collectSamples takes samples until the test's time is up.
+func (l *soak) collectSamples(ctx context.Context, own *server, report func(Sample)) (samples []Sample, err error) {
 	began, last := time.Now(), time.Now()
 	tick := time.NewTicker(l.cfg.Every)
 	defer tick.Stop()
 	for time.Since(began) < l.cfg.Time {
 		select {
 		case <-ctx.Done():
-			return samples, nil // run, or the caller, says why
+			return samples, nil // run or the caller reports the cause
 		case <-tick.C:
 		}
 		s := l.sample(time.Since(last))
 		last = time.Now()
 		s.At = last.Sub(began)
 		if own != nil {
-			if err := own.look(&s); err != nil {
+			if err := own.inspect(&s); err != nil {
 				return samples, err
 			}
 		}
 		samples = append(samples, s)
-		tell(s)
+		report(s)
 	}
 	return samples, nil
 }
 
-// look fills in what is known of a server of our own.
-func (s *server) look(sample *Sample) error {
+// inspect fills in the server's memory use, open files and data directory size.
+func (s *server) inspect(sample *Sample) error {
 	u, err := s.usage()
 	if err != nil {
 		return err
@@ -162,11 +163,11 @@ func (s *server) look(sample *Sample) error {
 	}
 	return filepath.WalkDir(filepath.Join(s.dir, "data"), func(_ string, d fs.DirEntry, err error) error {
 		if err != nil || d.IsDir() {
-			return ignoreGone(err)
+			return ignoreNotExist(err)
 		}
 		info, err := d.Info()
 		if err != nil {
-			return ignoreGone(err)
+			return ignoreNotExist(err)
 		}
 		sample.DataFiles++
 		sample.DataBytes += info.Size()
@@ -174,8 +175,8 @@ func (s *server) look(sample *Sample) error {
 	})
 }
 
-// ignoreGone leaves out files that are removed while they are counted.
-func ignoreGone(err error) error {
+// ignoreNotExist ignores the error for a file that was removed during the walk.
+func ignoreNotExist(err error) error {
 	if errors.Is(err, fs.ErrNotExist) {
 		return nil
 	}

@@ -15,12 +15,13 @@ import (
 	"github.com/HdrHistogram/hdrhistogram-go"
 	"golang.org/x/sync/errgroup"
 
+	"github.com/mwqueue/mw/internal/ctxtime"
 	"github.com/mwqueue/mw/zkserver/client"
 	"github.com/mwqueue/mw/zkserver/wire"
 )
 
-// A soak is the load: clients that do everything a client can do, in random order, each in a folder
-// of its own.
+// A soak is the workload of a soak test. Its clients perform a random mix of operations, each under
+// its own parent znode.
 type soak struct {
 	cfg     SoakConfig
 	root    string
@@ -30,21 +31,21 @@ type soak struct {
 	sessions atomic.Int64
 
 	mu   sync.Mutex              // protects took
-	took *hdrhistogram.Histogram // since the last sample
+	took *hdrhistogram.Histogram // latencies since the last sample
 }
 
-// A soakClient is one connection. Only its own goroutine uses it.
+// A soakClient is one connection of a soak test. It is used by only one goroutine.
 type soakClient struct {
-	soak   *soak
-	client *client.Client
-	dir    string
-	random *rand.Rand
-	made   []string // znodes to be deleted again, oldest first
-	next   int      // name of the next
+	soak    *soak
+	client  *client.Client
+	dir     string
+	random  *rand.Rand
+	created []string // created znodes that are not deleted yet, oldest first
+	next    int      // counter for unique znode names
 }
 
-// maxMade is how many znodes a client has created and not deleted yet.
-const maxMade = 50
+// maxCreated limits the znodes that a client has created but not yet deleted.
+const maxCreated = 50
 
 func openSoak(ctx context.Context, cfg SoakConfig) (*soak, error) {
 	l := &soak{cfg: cfg, root: fmt.Sprintf("/soak-%d", os.Getpid()), took: newLatencies()}
@@ -57,10 +58,10 @@ func openSoak(ctx context.Context, cfg SoakConfig) (*soak, error) {
 		h := &soakClient{soak: l, client: c, dir: l.root + "/" + strconv.Itoa(i), random: rand.New(rand.NewPCG(uint64(i), 1))}
 		l.clients = append(l.clients, h)
 		if i == 0 {
-			err = folder(ctx, c, l.root)
+			err = createDir(ctx, c, l.root)
 		}
 		if err == nil {
-			err = folderWithKeys(ctx, c, h.dir)
+			err = createDirWithKeys(ctx, c, h.dir)
 		}
 		if err != nil {
 			l.close()
@@ -70,11 +71,11 @@ func openSoak(ctx context.Context, cfg SoakConfig) (*soak, error) {
 	return l, nil
 }
 
-// dialTime is how long a session may take.
-const dialTime = 30 * time.Second
+// dialTimeout limits the time to establish a session.
+const dialTimeout = 30 * time.Second
 
 func (l *soak) dial(ctx context.Context) (*client.Client, error) {
-	ctx, cancel := context.WithTimeoutCause(ctx, dialTime, errors.New("no session within "+dialTime.String()))
+	ctx, cancel := context.WithTimeoutCause(ctx, dialTimeout, errors.New("no session within "+dialTimeout.String()))
 	defer cancel()
 	l.sessions.Add(1)
 	return client.Dial(ctx, client.Config{Servers: l.cfg.Servers, SessionTimeout: 10 * time.Second,
@@ -85,7 +86,7 @@ func (l *soak) dial(ctx context.Context) (*client.Client, error) {
 		}})
 }
 
-// close removes what was made, as far as it can be, and ends the connections.
+// close deletes the test's znodes on a best-effort basis, and closes the connections.
 func (l *soak) close() {
 	ctx, cancel := context.WithTimeout(context.Background(), 30*time.Second)
 	defer cancel()
@@ -104,7 +105,7 @@ func (l *soak) close() {
 	}
 }
 
-// run keeps the rate until ctx ends, which is no error.
+// run sends requests at the configured rate. It returns nil when ctx is done.
 func (l *soak) run(ctx context.Context) error {
 	g, running := errgroup.WithContext(ctx)
 	period := time.Duration(float64(time.Second) * float64(l.cfg.Conns) / float64(l.cfg.Rate))
@@ -113,7 +114,7 @@ func (l *soak) run(ctx context.Context) error {
 		due := began.Add(period * time.Duration(i) / time.Duration(len(l.clients)))
 		g.Go(func() error {
 			for ; ; due = due.Add(period) {
-				if !until(running, due) {
+				if ctxtime.Sleep(running, time.Until(due)) != nil {
 					return nil
 				}
 				if err := h.step(running); err != nil && running.Err() == nil {
@@ -126,29 +127,13 @@ func (l *soak) run(ctx context.Context) error {
 	return g.Wait()
 }
 
-// until waits until a time, and reports false when ctx ends before.
-func until(ctx context.Context, due time.Time) bool {
-	wait := time.Until(due)
-	if wait <= 0 {
-		return ctx.Err() == nil
-	}
-	t := time.NewTimer(wait)
-	defer t.Stop()
-	select {
-	case <-ctx.Done():
-		return false
-	case <-t.C:
-		return true
-	}
-}
-
 func (l *soak) add(took time.Duration) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	l.took.RecordValue(int64(took))
 }
 
-// sample takes what was counted in the time since the last.
+// sample returns the statistics since the previous sample, and resets them.
 func (l *soak) sample(since time.Duration) Sample {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -161,7 +146,7 @@ func (l *soak) sample(since time.Duration) Sample {
 	return s
 }
 
-// step does one random operation, mostly a read.
+// step performs one random operation. Most operations are reads.
 func (h *soakClient) step(ctx context.Context) (err error) {
 	path := key(h.dir, h.random.IntN(keys))
 	watch := h.random.IntN(10) == 0
@@ -184,18 +169,18 @@ func (h *soakClient) step(ctx context.Context) (err error) {
 	return err
 }
 
-// createOrDelete creates a znode, or deletes the oldest that it created.
+// createOrDelete either creates a znode or deletes the client's oldest created znode.
 func (h *soakClient) createOrDelete(ctx context.Context) error {
-	if len(h.made) == maxMade || len(h.made) > 0 && h.random.IntN(2) == 0 {
-		path := h.made[0]
-		h.made = h.made[:copy(h.made, h.made[1:])]
+	if len(h.created) == maxCreated || len(h.created) > 0 && h.random.IntN(2) == 0 {
+		path := h.created[0]
+		h.created = h.created[:copy(h.created, h.created[1:])]
 		return h.client.Delete(ctx, path, -1)
 	}
 	flags := []int32{wire.FlagPersistent, wire.FlagEphemeral, wire.FlagSequential}[h.random.IntN(3)]
 	h.next++
 	path, err := h.client.Create(ctx, h.dir+"/n"+strconv.Itoa(h.next)+"-", value, flags, client.OpenACL)
 	if err == nil {
-		h.made = append(h.made, path)
+		h.created = append(h.created, path)
 	}
 	return err
 }
@@ -211,8 +196,8 @@ func (h *soakClient) shortSession(ctx context.Context) error {
 	return errors.Join(err, c.Close())
 }
 
-// abandonSession creates a session with an ephemeral znode, and only closes the connection: the
-// session must expire.
+// abandonSession creates a session with an ephemeral znode, and drops the connection without
+// closing the session. The server must expire the session.
 func (h *soakClient) abandonSession() error {
 	h.soak.sessions.Add(1)
 	nc, err := net.DialTimeout("tcp", h.soak.cfg.Servers[0], fanOutTimeout)
@@ -221,11 +206,11 @@ func (h *soakClient) abandonSession() error {
 	}
 	defer nc.Close()
 	w := newWatcherOn(nc)
-	if _, err := w.ask(&wire.ConnectRequest{TimeoutMillis: 2_000, Password: make([]byte, 16)}); err != nil {
+	if _, err := w.roundTrip(&wire.ConnectRequest{TimeoutMillis: 2_000, Password: make([]byte, 16)}); err != nil {
 		return err
 	}
 	h.next++
-	_, err = w.ask(&wire.RequestHeader{Xid: 1, Op: wire.OpCreate},
+	_, err = w.roundTrip(&wire.RequestHeader{Xid: 1, Op: wire.OpCreate},
 		&wire.CreateRequest{Path: h.dir + "/v" + strconv.Itoa(h.next), Data: value, ACL: client.OpenACL, Flags: wire.FlagEphemeral})
 	return err
 }

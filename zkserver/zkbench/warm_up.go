@@ -9,15 +9,15 @@ import (
 	"github.com/mwqueue/mw/zkserver/wire"
 )
 
-// warmUp keeps Apache ZooKeeper busy for a while, and does nothing to our server. A JVM
-// compiles what it has run often enough, and with few processors that takes long: on two,
-// Apache does a third of its sets in the first second, and all of them after about ten.
+// warmUp runs op against Apache ZooKeeper for duration d, and does nothing for mw's server. The JIT
+// compiler needs this time, especially with few CPUs. On two CPUs, Apache reaches a third of its
+// set throughput in the first second, and its full throughput after about ten.
 func warmUp(ctx context.Context, s target, op operation, d time.Duration, progress func(string)) error {
 	if s.String() != apache.name || d < 0 {
 		return nil
 	}
 	progress(fmt.Sprintf("warming Apache ZooKeeper up for %v", d))
-	// A tree that only one of the servers has would be part of what is measured.
+	// Leave no znodes behind: a tree that only one server has would skew the comparison.
 	switch op.name {
 	case "create":
 		op.requests = createsAndDeletes

@@ -9,15 +9,16 @@ import (
 	"github.com/mwqueue/mw/zkserver/zktest"
 )
 
-// A namedServer is a server in this process that passes for one of a kind.
+// A namedServer is an in-process server that poses as the named kind.
 type namedServer struct{ name, addr string }
 
 func (s namedServer) addrs() []string       { return []string{s.addr} }
 func (s namedServer) usage() (usage, error) { return usage{}, nil }
 func (s namedServer) String() string        { return s.name }
 
-// warmed warms a new server up, and gives how many folders that has made, and how many znodes in them.
-func warmed(t *testing.T, name string, op operation, d time.Duration) (folders, znodes int) {
+// warmUpNewServer warms up a new server. It returns the number of top-level znodes created, and the
+// number of their children.
+func warmUpNewServer(t *testing.T, name string, op operation, d time.Duration) (folders, znodes int) {
 	s := namedServer{name, zktest.NewServer(t).Addr()}
 	if err := warmUp(t.Context(), s, op, d, func(string) {}); err != nil {
 		t.Fatal(err)
@@ -42,11 +43,11 @@ func warmed(t *testing.T, name string, op operation, d time.Duration) (folders, 
 }
 
 func TestOnlyApacheIsWarmedUp(t *testing.T) {
-	if folders, _ := warmed(t, ours.name, operations[0], time.Millisecond); folders > 0 {
-		t.Error("our server is warmed up")
+	if folders, _ := warmUpNewServer(t, ours.name, operations[0], time.Millisecond); folders > 0 {
+		t.Error("mw's server was warmed up")
 	}
-	if folders, _ := warmed(t, apache.name, operations[0], -1); folders > 0 {
-		t.Error("Apache is warmed up for a negative time")
+	if folders, _ := warmUpNewServer(t, apache.name, operations[0], -1); folders > 0 {
+		t.Error("Apache was warmed up despite a negative duration")
 	}
 }
 
@@ -55,7 +56,7 @@ func TestAWarmUpDoesNotGrowTheTree(t *testing.T) {
 		if op.name != "create" && op.name != "multi" {
 			continue
 		}
-		if folders, znodes := warmed(t, apache.name, op, 20*time.Millisecond); folders != 64 || znodes > folders {
+		if folders, znodes := warmUpNewServer(t, apache.name, op, 20*time.Millisecond); folders != 64 || znodes > folders {
 			t.Errorf("%s: %d znodes in %d folders, want at most one in each of 64", op.name, znodes, folders)
 		}
 	}

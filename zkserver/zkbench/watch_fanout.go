@@ -14,15 +14,15 @@ import (
 	"github.com/mwqueue/mw/zkserver/wire"
 )
 
-// fanOut measures one change that many connections hear of: from the request
-// to the last event. The watchers are bare connections, since thousands of
-// clients would be measured rather than the server.
+// fanOut measures watch fan-out: the time from one write request until the last watcher receives
+// its event. The watchers are raw connections, because thousands of full clients would dominate the
+// measurement.
 func (b *bench) fanOut(ctx context.Context, r *Report) error {
 	if !b.wanted("watch") || b.cfg.Watchers < 0 {
 		return nil
 	}
 	name := fmt.Sprintf("one change to %d watchers", b.cfg.Watchers)
-	return b.each(ctx, r, name, "s", true, 1, func(s *server) (float64, error) {
+	return b.measureFigure(ctx, r, name, "s", true, 1, func(s *server) (float64, error) {
 		return fanOut(ctx, s, b.cfg.Watchers, b.cfg.Rounds)
 	})
 }
@@ -54,7 +54,7 @@ func fanOut(ctx context.Context, s *server, watchers, rounds int) (float64, erro
 		return 0, fmt.Errorf("%d watchers: %w (each takes a file descriptor here and in the server)", watchers, err)
 	}
 	var took []float64
-	for range rounds + 1 { // the first one warms up
+	for range rounds + 1 { // the first round is a warm-up
 		d, err := fire(ctx, c, all)
 		if err != nil {
 			return 0, err
@@ -64,8 +64,8 @@ func fanOut(ctx context.Context, s *server, watchers, rounds int) (float64, erro
 	return median(took[1:], func(v float64) float64 { return v }), nil
 }
 
-// fire sets a watch on every connection, makes a change, and waits until all
-// have heard of it.
+// fire sets a watch on every connection, changes the znode, and returns the time until all events
+// have arrived.
 func fire(ctx context.Context, c *client.Client, all []*watcher) (time.Duration, error) {
 	g := new(errgroup.Group)
 	g.SetLimit(64)
@@ -78,8 +78,8 @@ func fire(ctx context.Context, c *client.Client, all []*watcher) (time.Duration,
 	var heard sync.WaitGroup
 	errs := make(chan error, 1)
 	for _, w := range all {
-		heard.Go(func() { // ends with the event, or with the connection's deadline
-			if err := w.hear(); err != nil {
+		heard.Go(func() { // exits on the event or at the connection's deadline
+			if err := w.awaitEvent(); err != nil {
 				select {
 				case errs <- err:
 				default:
@@ -101,14 +101,14 @@ func fire(ctx context.Context, c *client.Client, all []*watcher) (time.Duration,
 	}
 }
 
-// A watcher is a bare connection with a session.
+// A watcher is a raw connection with a session.
 type watcher struct {
 	nc  net.Conn
 	in  *bufio.Reader
 	buf []byte
 }
 
-// fanOutTimeout bounds everything a watcher waits for.
+// fanOutTimeout limits each wait of a watcher.
 const fanOutTimeout = time.Minute
 
 func newWatcher(addr string) (*watcher, error) {
@@ -117,7 +117,7 @@ func newWatcher(addr string) (*watcher, error) {
 		return nil, err
 	}
 	w := newWatcherOn(nc)
-	_, err = w.ask(&wire.ConnectRequest{TimeoutMillis: 40_000, Password: make([]byte, 16)})
+	_, err = w.roundTrip(&wire.ConnectRequest{TimeoutMillis: 40_000, Password: make([]byte, 16)})
 	if err != nil {
 		nc.Close()
 		return nil, err
@@ -127,8 +127,8 @@ func newWatcher(addr string) (*watcher, error) {
 
 func newWatcherOn(nc net.Conn) *watcher { return &watcher{nc: nc, in: bufio.NewReaderSize(nc, 512)} }
 
-// ask sends records as one frame and reads the answer.
-func (w *watcher) ask(records ...wire.Record) ([]byte, error) {
+// roundTrip sends records as one frame and reads the reply.
+func (w *watcher) roundTrip(records ...wire.Record) ([]byte, error) {
 	b, start := wire.BeginFrame(nil)
 	for _, r := range records {
 		b = r.Append(b)
@@ -150,11 +150,11 @@ func (w *watcher) read() (frame []byte, err error) {
 }
 
 func (w *watcher) watch() error {
-	_, err := w.ask(&wire.RequestHeader{Xid: 1, Op: wire.OpExists}, &wire.PathWatchRequest{Path: "/watched", Watch: true})
+	_, err := w.roundTrip(&wire.RequestHeader{Xid: 1, Op: wire.OpExists}, &wire.PathWatchRequest{Path: "/watched", Watch: true})
 	return err
 }
 
-func (w *watcher) hear() error {
+func (w *watcher) awaitEvent() error {
 	_, err := w.read()
 	return err
 }

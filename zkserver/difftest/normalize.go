@@ -10,24 +10,23 @@ import (
 	"github.com/mwqueue/mw/zkserver/wire"
 )
 
-// answers turns what one server sent in one run into lines that two servers can
-// be compared by: what must be equal stays, what is each server's own affair
-// (times, session ids, where zxids start) is told relative to the run.
-type answers struct {
-	root     string               // what the run has in place of Root
-	base     int64                // zxid at which the run began
-	began    time.Time            // by our clock; the servers share it
-	sessions map[int64]string     // names of the sessions of the run
-	was      map[string]wire.Stat // znodes that other runs change, as they were
-	below    map[string]int32     // and how many znodes were below them
+// A normalizer converts one server's responses in one run to comparable text. It expresses
+// server-specific values, such as times, session IDs and zxids, relative to the run.
+type normalizer struct {
+	root          string               // the run's replacement for Root
+	base          int64                // zxid at the start of the run
+	began         time.Time            // start of the run; the servers run on the same clock
+	sessions      map[int64]string     // names of the run's sessions, by ID
+	initialStats  map[string]wire.Stat // stats of the shared znodes at the start of the run
+	initialCounts map[string]int32     // descendant counts of the shared znodes at the start of the run
 }
 
-// A Line is one thing that one client was told.
+// A Line is one normalized reply, event or disconnect that a client observed.
 type Line struct {
-	Step   int // which step read it
+	Step   int // index of the step that read the line
 	Client int
-	Op     wire.Op   // of the request it answers; OpNotification when it answers none
-	Code   wire.Code // of the reply
+	Op     wire.Op   // operation of the request; OpNotification if the line is not a reply
+	Code   wire.Code // result code of the reply
 	Text   string
 
 	isEvent bool
@@ -35,15 +34,15 @@ type Line struct {
 
 func (l Line) String() string { return fmt.Sprintf("client %d  %s", l.Client, l.Text) }
 
-// event returns the text of a frame that is no reply.
-func (a *answers) event(h wire.ReplyHeader, d *wire.Decoder) string {
+// event formats a watch event.
+func (a *normalizer) event(h wire.ReplyHeader, d *wire.Decoder) string {
 	var e wire.WatcherEvent
 	e.Decode(d)
-	return fmt.Sprintf("event %d state %d %q zxid %d code %d%s", e.Type, e.State, a.path(e.Path), h.Zxid, h.Err, a.rest(d))
+	return fmt.Sprintf("event %d state %d %q zxid %d code %d%s", e.Type, e.State, a.path(e.Path), h.Zxid, h.Err, a.trailer(d))
 }
 
-// reply returns the text of the frame that answers q.
-func (a *answers) reply(q *Request, h wire.ReplyHeader, d *wire.Decoder) string {
+// reply formats the reply to q.
+func (a *normalizer) reply(q *Request, h wire.ReplyHeader, d *wire.Decoder) string {
 	code := h.Err.String()
 	if q.Op == wire.OpCheckWatches && (h.Err == wire.OK || h.Err == wire.NoWatcher) { // see Differences
 		code = "watched or not"
@@ -51,20 +50,21 @@ func (a *answers) reply(q *Request, h wire.ReplyHeader, d *wire.Decoder) string 
 	text := fmt.Sprintf("xid %d %s zxid %s", h.Xid, code, a.zxid(h.Zxid))
 	rec := wire.NewReply(q.Op)
 	if h.Err == wire.OK && rec != nil {
-		asked := wire.NewRequest(q.Op)
-		wire.Decode(q.Body, asked)
+		req := wire.NewRequest(q.Op)
+		wire.Decode(q.Body, req)
 		body := d.Rest()
 		rec.Decode(d)
 		if d.Err() != nil {
 			return fmt.Sprintf("%s, a body that does not decode: %x", text, body)
 		}
-		text += a.record(asked, rec)
+		text += a.record(req, rec)
 	}
-	return text + a.rest(d)
+	return text + a.trailer(d)
 }
 
-// rest returns what a frame has behind its end.
-func (a *answers) rest(d *wire.Decoder) string {
+// trailer describes a frame that is truncated or has trailing bytes. It returns "" for a
+// well-formed frame.
+func (a *normalizer) trailer(d *wire.Decoder) string {
 	if d.Err() != nil {
 		return ", cut short"
 	}
@@ -74,9 +74,9 @@ func (a *answers) rest(d *wire.Decoder) string {
 	return ""
 }
 
-// record returns the text of rec, the answer to asked.
-func (a *answers) record(asked, rec wire.Record) string {
-	of := pathOf(asked)
+// record formats the reply body rec. req is the corresponding request.
+func (a *normalizer) record(req, rec wire.Record) string {
+	of := pathOf(req)
 	switch r := rec.(type) {
 	case *wire.CreateResponse:
 		return fmt.Sprintf(" %q", a.path(r.Path))
@@ -91,13 +91,13 @@ func (a *answers) record(asked, rec wire.Record) string {
 	case *wire.Children2Response:
 		return fmt.Sprintf(" %q%s", a.names(of, r.Children), a.stat(of, &r.Stat))
 	case *wire.GetACLResponse:
-		return fmt.Sprintf(" acl %s%s", showACLs(ordered(r.ACL)), a.stat(of, &r.Stat))
+		return fmt.Sprintf(" acl %s%s", showACLs(sortACL(r.ACL)), a.stat(of, &r.Stat))
 	case *wire.PathResponse:
 		return fmt.Sprintf(" %q", a.path(r.Path))
 	case *wire.CountResponse:
-		return fmt.Sprintf(" count %d", r.Count-a.below[clean(of)])
+		return fmt.Sprintf(" count %d", r.Count-a.initialCounts[clean(of)])
 	case *wire.MultiResponse:
-		return a.multi(asked, r)
+		return a.multi(req, r)
 	case *wire.WhoAmIResponse:
 		ids := slices.SortedFunc(slices.Values(r.IDs), func(a, b wire.ID) int {
 			return cmp.Or(cmp.Compare(a.Scheme, b.Scheme), cmp.Compare(a.ID, b.ID))
@@ -111,9 +111,9 @@ func (a *answers) record(asked, rec wire.Record) string {
 	return strings.TrimPrefix(fmt.Sprintf(" %+v", rec), "&")
 }
 
-// ordered sorts the ids of an ACL where they have the same permissions: those that
-// took the place of "auth" come in the order of a hash table.
-func ordered(acl []wire.ACL) []wire.ACL {
+// sortACL sorts each run of ACL entries with equal permissions. Apache ZooKeeper expands the "auth"
+// scheme in hash table order.
+func sortACL(acl []wire.ACL) []wire.ACL {
 	for i := 0; i < len(acl); {
 		end := i
 		for end < len(acl) && acl[end].Perms == acl[i].Perms {
@@ -127,8 +127,8 @@ func ordered(acl []wire.ACL) []wire.ACL {
 	return acl
 }
 
-func (a *answers) multi(asked wire.Record, r *wire.MultiResponse) string {
-	m, _ := asked.(*wire.MultiRequest)
+func (a *normalizer) multi(req wire.Record, r *wire.MultiResponse) string {
+	m, _ := req.(*wire.MultiRequest)
 	var b strings.Builder
 	for i, res := range r.Results {
 		var part wire.Record
@@ -140,11 +140,11 @@ func (a *answers) multi(asked wire.Record, r *wire.MultiResponse) string {
 	return b.String()
 }
 
-// names sorts children, which have no order, and drops those that other runs left.
-func (a *answers) names(of string, names []string) []string {
+// names sorts a list of children, and drops those that belong to other runs.
+func (a *normalizer) names(of string, names []string) []string {
 	shown := []string{}
 	for _, n := range names {
-		if _, others := a.was[clean(of)]; others && !strings.HasPrefix("/"+n, a.root) && !slices.Contains(system, n) {
+		if _, others := a.initialStats[clean(of)]; others && !strings.HasPrefix("/"+n, a.root) && !slices.Contains(systemNames, n) {
 			continue
 		}
 		shown = append(shown, a.path(n))
@@ -153,18 +153,18 @@ func (a *answers) names(of string, names []string) []string {
 	return shown
 }
 
-// system are names that every tree has.
-var system = []string{"zookeeper", "quota", "config"}
+// systemNames lists the znode names that exist in every tree.
+var systemNames = []string{"zookeeper", "quota", "config"}
 
-// stat returns the text of s, which path has.
-func (a *answers) stat(path string, s *wire.Stat) string {
-	was := a.was[clean(path)]
+// stat formats s, the stat of the znode at path.
+func (a *normalizer) stat(path string, s *wire.Stat) string {
+	was := a.initialStats[clean(path)]
 	times := "t"
 	now := time.Now()
 	for _, t := range []struct{ zxid, millis int64 }{{s.Czxid, s.Ctime}, {s.Mzxid, s.Mtime}} {
 		at := time.UnixMilli(t.millis)
 		switch {
-		case t.zxid <= a.base: // of another run
+		case t.zxid <= a.base: // written before this run
 		case at.Before(a.began.Add(-time.Second)) || at.After(now.Add(time.Second)):
 			times = fmt.Sprintf("time %v", at)
 		}
@@ -181,7 +181,7 @@ func (a *answers) stat(path string, s *wire.Stat) string {
 		a.session(s.EphemeralOwner), s.DataLength, s.NumChildren-was.NumChildren)
 }
 
-func (a *answers) zxid(z int64) string {
+func (a *normalizer) zxid(z int64) string {
 	switch {
 	case z <= 0:
 		return fmt.Sprint(z)
@@ -191,15 +191,16 @@ func (a *answers) zxid(z int64) string {
 	return fmt.Sprintf("%+d", z-a.base)
 }
 
-func (a *answers) session(id int64) string {
+func (a *normalizer) session(id int64) string {
 	if name, ok := a.sessions[id]; ok {
 		return name
 	}
 	return fmt.Sprintf("%#x", id)
 }
 
-// path puts the mark in place of the run's path, of its name alone too.
-func (a *answers) path(p string) string {
+// path normalizes p. It replaces the run's root with [Root], with or without the leading slash, and
+// collapses characters that Java garbles.
+func (a *normalizer) path(p string) string {
 	p = strings.ReplaceAll(strings.ReplaceAll(p, a.root, Root), a.root[1:], Root[1:])
 	p = strings.Map(func(r rune) rune {
 		if r > 0xffff {
@@ -213,11 +214,11 @@ func (a *answers) path(p string) string {
 	return p
 }
 
-// garbled is what Java makes of bytes that it cannot read. How many of them, is its
-// own affair.
+// garbled is the replacement character that Java substitutes for undecodable bytes. The number of
+// substitutions is not compared.
 const garbled = "\ufffd"
 
-// pathOf returns the path that a request is about, or "".
+// pathOf returns a request's path, or "" if it has none.
 func pathOf(rec wire.Record) string {
 	switch q := rec.(type) {
 	case *wire.CreateRequest:
@@ -236,7 +237,7 @@ func pathOf(rec wire.Record) string {
 	return ""
 }
 
-// clean returns the path that the servers take path for.
+// clean maps the empty path to "/", as both servers do.
 func clean(path string) string {
 	if path == "" {
 		return "/"

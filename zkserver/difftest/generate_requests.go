@@ -8,8 +8,8 @@ import (
 	"github.com/mwqueue/mw/zkserver/wire"
 )
 
-// kinds are the requests of a stream and how often each comes, in parts of their sum.
-var kinds = []struct {
+// requestKinds lists the request generators with their relative frequencies.
+var requestKinds = []struct {
 	weight int
 	make   func(*generator) Request
 }{
@@ -30,13 +30,13 @@ var kinds = []struct {
 	{12, (*generator).rare},
 }
 
-// alone reports whether nothing else may be in flight with op: Apache ZooKeeper
-// answers it as soon as it reads it, before what was sent earlier.
-func alone(op wire.Op) bool {
+// answeredOutOfOrder reports whether Apache ZooKeeper answers op ahead of earlier requests. Such a
+// request must not be pipelined.
+func answeredOutOfOrder(op wire.Op) bool {
 	return op == wire.OpAuth || op == wire.OpSASL || wire.NewRequest(op) == nil
 }
 
-// next returns a request, now and then with bytes that a client would not send.
+// next returns a random request, which is occasionally corrupted.
 func (g *generator) next() Request {
 	if g.profile == Guarded && g.chance(16) {
 		return g.hardQuota()
@@ -45,11 +45,11 @@ func (g *generator) next() Request {
 		return g.secure()
 	}
 	sum := 0
-	for _, k := range kinds {
+	for _, k := range requestKinds {
 		sum += k.weight
 	}
 	at := g.rng.IntN(sum)
-	for _, k := range kinds {
+	for _, k := range requestKinds {
 		if at -= k.weight; at < 0 {
 			q := k.make(g)
 			if g.chance(4) {
@@ -64,7 +64,7 @@ func (g *generator) next() Request {
 func (g *generator) create() Request {
 	op := pick(g, wire.OpCreate, wire.OpCreate, wire.OpCreate2, wire.OpCreate2, wire.OpCreateContainer)
 	r := g.createRecord()
-	tameContainer(op, r)
+	sanitizeContainer(op, r)
 	return g.request(op, r)
 }
 
@@ -73,7 +73,7 @@ func (g *generator) createRecord() *wire.CreateRequest {
 	r.Data = g.dataOf(r.Path)
 	switch r.Flags {
 	case wire.FlagSequential, wire.FlagEphemeralSequential:
-		if !strings.HasPrefix(r.Path, Root+"/") { // the numbers of other runs
+		if !strings.HasPrefix(r.Path, Root+"/") { // outside the root, sequence numbers depend on other runs
 			r.Flags -= wire.FlagSequential
 			return r
 		}
@@ -108,11 +108,11 @@ func (g *generator) createTTLRecord() *wire.CreateTTLRequest {
 	if g.chance(80) {
 		r.Flags = pick(g, wire.FlagPersistentTTL, wire.FlagPersistentSequentialTTL)
 	}
-	tame(r)
+	sanitizeTTL(r)
 	return r
 }
 
-// ttl returns edges of what a TTL may be: 1 ms to 40 bits of them.
+// ttl returns an ordinary TTL or a boundary value. Valid TTLs range from 1 to 2^40-1 ms.
 func (g *generator) ttl() int64 {
 	if g.chance(60) {
 		return pick[int64](g, 3_600_000, 86_400_000)
@@ -124,7 +124,7 @@ func (g *generator) delete() Request { return g.request(wire.OpDelete, g.deleteR
 
 func (g *generator) deleteRecord() *wire.DeleteRequest {
 	r := &wire.DeleteRequest{Path: g.path(), Version: g.version()}
-	if r.Path == "/zookeeper/config" { // it would be gone for all runs
+	if r.Path == "/zookeeper/config" { // deleting it would affect later runs
 		r.Path = Root
 	}
 	return r
@@ -140,12 +140,12 @@ func (g *generator) setDataRecord() *wire.SetDataRequest {
 func (g *generator) setACL() Request {
 	r := &wire.SetACLRequest{Path: g.path(), ACL: g.acl(), Version: g.version()}
 	for _, p := range shared {
-		if clean(r.Path) == p { // other runs need it
+		if clean(r.Path) == p { // later runs need access to it
 			r.ACL = openACL
 		}
 	}
 	if !slices.Equal(r.ACL, openACL) {
-		g.closed[r.Path] = true
+		g.restricted[r.Path] = true
 	}
 	return g.request(wire.OpSetACL, r)
 }
@@ -213,7 +213,7 @@ func (g *generator) quota() Request {
 	return g.request(wire.OpDelete, &wire.DeleteRequest{Path: path, Version: -1})
 }
 
-// hardQuota returns a request on a quota of the run's root or of a znode below.
+// hardQuota returns a request for a quota with hard limits, on the run's root or a descendant.
 func (g *generator) hardQuota() Request {
 	at := "/zookeeper/quota" + Root + pick(g, "", "", "/a", "/b", "/a/a")
 	q := wire.MultiRequest{Ops: []wire.MultiOp{
@@ -221,7 +221,7 @@ func (g *generator) hardQuota() Request {
 		{Op: wire.OpCreate, Request: &wire.CreateRequest{Path: at + "/zookeeper_stats", Data: []byte("count=1,bytes=1"), ACL: openACL}},
 	}}
 	switch k := g.rng.IntN(100); {
-	case k < 35: // as setquota does, but for the folders
+	case k < 35: // create the quota's parent znode
 		return g.request(wire.OpCreate, &wire.CreateRequest{Path: at, ACL: openACL, Data: g.limits()})
 	case k < 70:
 		return g.request(wire.OpMulti, &q)
@@ -233,13 +233,13 @@ func (g *generator) hardQuota() Request {
 	return g.request(wire.OpDelete, &wire.DeleteRequest{Path: at + pick(g, "/zookeeper_limits", "/zookeeper_stats"), Version: -1})
 }
 
-// limits returns what a quota may say: numbers that a run comes to.
+// limits returns quota data with limits that a run can reach.
 func (g *generator) limits() []byte {
 	return fmt.Appendf(nil, "count=%d,bytes=%d=;byteHardLimit=%d;countHardLimit=%d",
 		pick(g, -1, -1, 2), pick(g, -1, -1, 10), pick(g, -1, -1, 5, 20, 100, 1000), pick(g, -1, 0, 2, 4, 8))
 }
 
-// rare returns what clients seldom or never send.
+// rare returns a request that real clients rarely or never send.
 func (g *generator) rare() Request {
 	switch g.rng.IntN(8) {
 	case 0:
@@ -254,4 +254,80 @@ func (g *generator) rare() Request {
 		return g.request(wire.OpPing, &wire.Empty{})
 	}
 	return g.request(wire.OpWhoAmI, &wire.Empty{})
+}
+
+// multi returns a multi request. About half of these requests fail.
+func (g *generator) multi() Request {
+	var m wire.MultiRequest
+	most := 4
+	if g.profile == Guarded { // see Differences
+		most = 1
+	}
+	for range g.rng.IntN(most + 1) {
+		m.Ops = append(m.Ops, g.part())
+	}
+	q := g.request(wire.OpMulti, &m)
+	if g.chance(6) {
+		g.malformMulti(&q, &m)
+	}
+	return q
+}
+
+// part returns one op of a multi.
+func (g *generator) part() wire.MultiOp {
+	switch k := g.rng.IntN(100); {
+	case k < 40:
+		op, r := pick(g, wire.OpCreate, wire.OpCreate, wire.OpCreate2, wire.OpCreateContainer), g.createRecord()
+		sanitizeContainer(op, r)
+		return wire.MultiOp{Op: op, Request: r}
+	case k < 46:
+		return wire.MultiOp{Op: wire.OpCreateTTL, Request: g.createTTLRecord()}
+	case k < 62:
+		return wire.MultiOp{Op: wire.OpDelete, Request: g.deleteRecord()}
+	case k < 82:
+		return wire.MultiOp{Op: wire.OpSetData, Request: g.setDataRecord()}
+	}
+	v := g.version()
+	if g.chance(50) {
+		v = -1
+	}
+	return wire.MultiOp{Op: wire.OpCheck, Request: &wire.CheckRequest{Path: g.path(), Version: v}}
+}
+
+// multiRead returns a multiRead request, whose operations fail independently.
+func (g *generator) multiRead() Request {
+	var m wire.MultiRequest
+	for range g.rng.IntN(4) {
+		m.Ops = append(m.Ops, wire.MultiOp{
+			Op:      pick(g, wire.OpGetData, wire.OpGetChildren),
+			Request: &wire.PathWatchRequest{Path: g.path(), Watch: g.chance(30)},
+		})
+	}
+	return g.request(wire.OpMultiRead, &m)
+}
+
+// malformMulti turns q into an invalid multi request.
+func (g *generator) malformMulti(q *Request, m *wire.MultiRequest) {
+	whole := m.Append(nil)
+	open, end := slices.Clip(whole[:len(whole)-9]), whole[len(whole)-9:]
+	switch g.rng.IntN(6) {
+	case 0: // no terminator
+		q.Body = open
+	case 1: // a nested multi
+		h := wire.MultiHeader{Op: wire.OpMulti, Err: -1}
+		q.Body = append(h.Append(open), whole...)
+	case 2: // an op that is not allowed in a multi
+		h := wire.MultiHeader{Op: pick(g, wire.OpExists, wire.OpSetACL, wire.OpSync, wire.OpPing, wire.Op(77), wire.OpCloseSession), Err: -1}
+		r := wire.PathWatchRequest{Path: g.path()}
+		q.Body = append(r.Append(h.Append(open)), end...)
+	case 3: // a read among writes
+		h := wire.MultiHeader{Op: wire.OpGetData, Err: -1}
+		r := wire.PathWatchRequest{Path: g.path()}
+		q.Body = append(r.Append(h.Append(open)), end...)
+	case 4: // a terminator with unusual fields
+		h := wire.MultiHeader{Op: wire.OpCreate, Done: true, Err: 5}
+		q.Body = h.Append(open)
+	case 5: // writes in a multiRead
+		q.Op = wire.OpMultiRead
+	}
 }

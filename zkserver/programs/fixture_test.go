@@ -19,14 +19,14 @@ import (
 	"github.com/mwqueue/mw/zkserver/client"
 )
 
-// A program is a process of somebody else's, which ends with its test.
+// A program is an external process that is killed when its test ends.
 type program struct {
 	t    *testing.T
 	name string
 	cmd  *exec.Cmd
 }
 
-// start runs argv in dir as the user that owns it, and logs to a file there.
+// start runs argv in dir as the directory's owner, with output to a log file in dir.
 func start(t *testing.T, dir, name string, argv ...string) *program {
 	t.Helper()
 	log, err := os.Create(filepath.Join(dir, name+".log"))
@@ -50,7 +50,7 @@ func start(t *testing.T, dir, name string, argv ...string) *program {
 	return p
 }
 
-// owner returns whom a directory belongs to, or nil if that is who runs the test.
+// owner returns the credentials of the owner of dir, or nil if that is the current user.
 func owner(t *testing.T, dir string) *syscall.Credential {
 	t.Helper()
 	info, err := os.Stat(dir)
@@ -64,34 +64,35 @@ func owner(t *testing.T, dir string) *syscall.Credential {
 	return &syscall.Credential{Uid: stat.Uid, Gid: stat.Gid}
 }
 
-// kill ends the program and what it has started in its group, as kill -9 does.
+// kill sends SIGKILL to the program's process group and waits for the program to exit.
 func (p *program) kill() {
 	if p.cmd.ProcessState != nil {
 		return
 	}
 	syscall.Kill(-p.cmd.Process.Pid, syscall.SIGKILL)
-	p.cmd.Wait() // always "killed"
+	p.cmd.Wait() // the error is always "killed"
 }
 
-// until waits for is to return no error, and fails the test with the last one.
-func until(t *testing.T, what string, is func() error) {
+// eventually retries check until it returns nil. After 90 seconds, it fails the test with the last
+// error.
+func eventually(t *testing.T, what string, check func() error) {
 	t.Helper()
 	began := time.Now()
 	for {
-		err := is()
+		err := check()
 		if err == nil {
 			t.Logf("%s: after %v", what, time.Since(began).Round(100*time.Millisecond))
 			return
 		}
 		if time.Since(began) > 90*time.Second {
-			t.Fatalf("%s: not after %v: %v", what, time.Since(began).Round(time.Second), err)
+			t.Fatalf("%s: still failing after %v: %v", what, time.Since(began).Round(time.Second), err)
 		}
-		time.Sleep(50 * time.Millisecond) // a real process: real time
+		time.Sleep(50 * time.Millisecond) // external processes cannot use virtual time
 	}
 }
 
-// write puts text into a file of dir.
-func write(t *testing.T, dir, name, text string) string {
+// writeFile writes text to a file in dir and returns its path.
+func writeFile(t *testing.T, dir, name, text string) string {
 	t.Helper()
 	path := filepath.Join(dir, name)
 	if err := os.WriteFile(path, []byte(text), 0o644); err != nil {
@@ -100,9 +101,9 @@ func write(t *testing.T, dir, name, text string) string {
 	return path
 }
 
-// documented returns the configuration that the manual has for a program, with these
-// servers in it.
-func documented(t *testing.T, program, servers string) string {
+// documentedConfig returns a program's configuration from docs/works-with.md, with the example
+// addresses replaced by servers.
+func documentedConfig(t *testing.T, program, servers string) string {
 	t.Helper()
 	page, err := os.ReadFile("../../docs/works-with.md")
 	if err != nil {
@@ -110,7 +111,7 @@ func documented(t *testing.T, program, servers string) string {
 	}
 	_, section, _ := strings.Cut(string(page), "\n## "+program+"\n")
 	_, code, _ := strings.Cut(section, "```")
-	_, code, _ = strings.Cut(code, "\n") // the language
+	_, code, _ = strings.Cut(code, "\n") // skip the code block's language tag
 	code, _, found := strings.Cut(code, "```")
 	if !found {
 		t.Fatalf("docs/works-with.md has no configuration of %s", program)
@@ -126,8 +127,9 @@ func documented(t *testing.T, program, servers string) string {
 	return code
 }
 
-// ask returns the answer of an HTTP server to a GET, or to a POST if there is a body.
-func ask(url, body string) (string, error) {
+// httpRequest sends a GET request, or a POST request if body is not empty, and returns the response
+// body.
+func httpRequest(url, body string) (string, error) {
 	method := http.MethodGet
 	if body != "" {
 		method = http.MethodPost
@@ -150,8 +152,8 @@ func ask(url, body string) (string, error) {
 	return string(b), err
 }
 
-// ensemble starts three servers of ours.
-func ensemble(t *testing.T) *mwtest.Cluster {
+// startEnsemble starts an ensemble of three mw servers.
+func startEnsemble(t *testing.T) *mwtest.Cluster {
 	t.Helper()
 	c, err := mwtest.Start(mwtest.Config{Dir: t.TempDir(), Members: 3})
 	if err != nil {
@@ -161,15 +163,14 @@ func ensemble(t *testing.T) *mwtest.Cluster {
 	return c
 }
 
-// killEach kills each member and starts it again before the next, so that every client
-// has lost its own.
+// killEach kills and restarts the members one at a time, so that every client loses its connection.
 func killEach(t *testing.T, c *mwtest.Cluster) {
 	t.Helper()
 	for _, m := range c.Members() {
 		if err := m.Kill(); err != nil {
 			t.Fatal(err)
 		}
-		time.Sleep(500 * time.Millisecond) // so that the others have to go on without it
+		time.Sleep(500 * time.Millisecond) // force the other members to run without this member for a while
 		if err := m.Start(); err != nil {
 			t.Fatal(err)
 		}
@@ -177,7 +178,7 @@ func killEach(t *testing.T, c *mwtest.Cluster) {
 	}
 }
 
-// dial waits until a server serves, and returns a client.
+// dial returns a connected client, waiting up to a minute for a server.
 func dial(t *testing.T, servers string) *client.Client {
 	t.Helper()
 	ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
@@ -187,4 +188,12 @@ func dial(t *testing.T, servers string) *client.Client {
 		t.Fatal(err)
 	}
 	return c
+}
+
+// waitForSuccess waits for the program to exit, and fails the test on a non-zero status.
+func (p *program) waitForSuccess() {
+	p.t.Helper()
+	if err := p.cmd.Wait(); err != nil {
+		p.t.Fatalf("%s: %v", p.name, err)
+	}
 }

@@ -16,7 +16,7 @@ import (
 	"github.com/mwqueue/mw/zkserver/client"
 )
 
-// A kind is one of the two servers.
+// A kind describes how to launch a server implementation: mw or Apache ZooKeeper.
 type kind struct {
 	name  string
 	start func(s *server) *exec.Cmd
@@ -35,21 +35,22 @@ var (
 		lines := append([]string{"dataDir=" + filepath.Join(s.dir, "data"), "clientPort=" + s.port, "clientPortAddress=127.0.0.1",
 			"admin.enableServer=false", "maxClientCnxns=0", ""}, s.settings...)
 		file := filepath.Join(s.dir, "zoo.cfg")
-		_ = os.WriteFile(file, []byte(strings.Join(lines, "\n")), 0o600) // the server says what is wrong
+		_ = os.WriteFile(file, []byte(strings.Join(lines, "\n")), 0o600) // a failure surfaces when the server starts
 		cmd := exec.Command(s.cfg.Apache, "start-foreground", file)
 		cmd.Env = append(os.Environ(), "ZOO_LOG_DIR="+s.dir)
 		return cmd
 	}}
 )
 
-// program is our program. It goes by its flags alone, and not by an access file of this machine.
+// program returns a command that runs mw with args. It disables access files, so that the machine's
+// configuration cannot affect the benchmark.
 func (s *server) program(args ...string) *exec.Cmd {
 	cmd := exec.Command(s.cfg.Program, args...)
 	cmd.Env = append(os.Environ(), "MW_ACCESS=none")
 	return cmd
 }
 
-// A server is one process, or group of processes, that serves.
+// A server is a running server process with its process group.
 type server struct {
 	kind kind
 	cfg  Config
@@ -57,12 +58,12 @@ type server struct {
 	port string
 	cmd  *exec.Cmd
 
-	// settings are lines of a zoo.cfg that both kinds understand.
+	// settings are extra zoo.cfg lines that both kinds support.
 	settings []string
 }
 
-// startServer starts a server on a new directory, with settings if there are
-// any, and waits until it answers.
+// startServer starts a server with a new data directory and the given settings, and waits until it
+// responds.
 func startServer(ctx context.Context, k kind, cfg Config, settings ...string) (*server, error) {
 	dir, err := os.MkdirTemp(cfg.Dir, "zkbench-"+k.name+"-")
 	if err != nil {
@@ -89,11 +90,13 @@ func freePort() (string, error) {
 	return port, err
 }
 
-func (s *server) addr() string    { return "127.0.0.1:" + s.port }
-func (s *server) addrs() []string { return []string{s.addr()} }
-func (s *server) String() string  { return s.kind.name }
+func (s *server) addr() string { return "127.0.0.1:" + s.port }
 
-// start runs the process and gives the time to the first answer to a request.
+func (s *server) addrs() []string { return []string{s.addr()} }
+
+func (s *server) String() string { return s.kind.name }
+
+// start starts the process and returns the time until it answers its first request.
 func (s *server) start(ctx context.Context) (time.Duration, error) {
 	s.cmd = s.kind.start(s)
 	out, err := os.OpenFile(filepath.Join(s.dir, "out"), os.O_CREATE|os.O_WRONLY|os.O_APPEND, 0o600)
@@ -109,16 +112,16 @@ func (s *server) start(ctx context.Context) (time.Duration, error) {
 	}
 	ctx, cancel := context.WithTimeout(ctx, 2*time.Minute)
 	defer cancel()
-	if err := s.answer(ctx); err != nil {
+	if err := s.awaitReady(ctx); err != nil {
 		text, _ := os.ReadFile(filepath.Join(s.dir, "out"))
 		return 0, fmt.Errorf("%s does not answer: %w\n%s", s.kind.name, err, text[max(0, len(text)-2000):])
 	}
 	return time.Since(began), nil
 }
 
-// answer waits for an answer to a read.
-func (s *server) answer(ctx context.Context) error {
-	for ; ctx.Err() == nil; time.Sleep(2 * time.Millisecond) { // not a test: real time is what is measured
+// awaitReady polls until the server answers a read.
+func (s *server) awaitReady(ctx context.Context) error {
+	for ; ctx.Err() == nil; time.Sleep(2 * time.Millisecond) { // poll often, because the startup time is being measured
 		nc, err := net.Dial("tcp", s.addr())
 		if err != nil {
 			continue
@@ -137,14 +140,14 @@ func (s *server) answer(ctx context.Context) error {
 	return context.Cause(ctx)
 }
 
-// stop ends the process as an operator would.
+// stop sends SIGTERM and waits for the process to exit. After 20 seconds, it sends SIGKILL.
 func (s *server) stop() {
 	if s.cmd == nil || s.cmd.Process == nil {
 		return
 	}
 	_ = syscall.Kill(-s.cmd.Process.Pid, syscall.SIGTERM)
 	done := make(chan struct{})
-	go func() { _ = s.cmd.Wait(); close(done) }() // ends with the process
+	go func() { _ = s.cmd.Wait(); close(done) }() // exits with the process
 	select {
 	case <-done:
 	case <-time.After(20 * time.Second):
@@ -160,18 +163,18 @@ func (s *server) remove() error {
 	return os.RemoveAll(s.dir)
 }
 
-// usage is what the processes of a server take.
+// usage is the resource usage of a server's processes.
 type usage struct {
-	cpu      time.Duration // user and system, since they started
+	cpu      time.Duration // user plus system time since the start
 	resident int64         // bytes
 }
 
-// usage adds up the process group: the script that starts Apache ZooKeeper may
-// be a process of its own.
+// usage sums the usage of the whole process group, because the script that starts Apache ZooKeeper
+// may be a separate process.
 func (s *server) usage() (usage, error) {
 	procs, err := os.ReadDir("/proc")
 	if err != nil {
-		return usage{}, fmt.Errorf("CPU and memory of a process are known on Linux only: %w", err)
+		return usage{}, fmt.Errorf("CPU and memory usage can only be measured on Linux: %w", err)
 	}
 	var sum usage
 	for _, p := range procs {
@@ -186,8 +189,8 @@ func (s *server) usage() (usage, error) {
 		if err != nil {
 			continue
 		}
-		// Behind the name in parentheses: state is field 3, utime 14, stime 15
-		// (in ticks of 1/100 s), rss 24 (in pages); see proc(5).
+		// Parse the fields after the parenthesized command name. In the numbering of proc(5), state
+		// is field 3, utime and stime are 14 and 15 (in 1/100 s), and rss is 24 (in pages).
 		fields := strings.Fields(string(stat[strings.LastIndexByte(string(stat), ')')+1:]))
 		if len(fields) < 22 {
 			continue
@@ -200,4 +203,11 @@ func (s *server) usage() (usage, error) {
 		sum.resident += number(24) * int64(os.Getpagesize())
 	}
 	return sum, nil
+}
+
+// kill sends SIGKILL to the process group and waits for the process to exit.
+func (s *server) kill() {
+	_ = syscall.Kill(-s.cmd.Process.Pid, syscall.SIGKILL)
+	_ = s.cmd.Wait() // the error is always "killed"
+	s.cmd = nil
 }

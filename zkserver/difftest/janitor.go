@@ -8,12 +8,12 @@ import (
 	"github.com/mwqueue/mw/zkserver/wire"
 )
 
-// keeperClient is the keeper's number in lines.
-const keeperClient = -1
+// janitorClient is the janitor's client number in a [Line].
+const janitorClient = -1
 
-// A keeper is the client that prepares a run, looks at all that is left when it is
-// over, and deletes it.
-type keeper struct {
+// A janitor is the client that sets up a run. After the run, it records the remaining znodes and
+// deletes them.
+type janitor struct {
 	r    *run
 	conn *conn
 	xid  int32
@@ -21,18 +21,18 @@ type keeper struct {
 
 var openACL = []wire.ACL{{Perms: wire.PermAll, Scheme: "world", ID: "anyone"}}
 
-// shared are the znodes that every run changes.
+// shared lists the znodes outside a run's root that every run can change.
 var shared = []string{"/", "/zookeeper", "/zookeeper/quota", "/zookeeper/config"}
 
-// openKeeper connects, makes the run's root and notes how the tree stands.
-func openKeeper(r *run) (*keeper, error) {
-	nc, err := r.server.dial(r.server.keeperPerson())
+// openJanitor connects, creates the run's root, and records the initial state of the shared znodes.
+func openJanitor(r *run) (*janitor, error) {
+	nc, err := r.server.dial(r.server.janitorPerson())
 	if err != nil {
 		return nil, err
 	}
-	k := &keeper{r: r, conn: nc}
+	k := &janitor{r: r, conn: nc}
 	if a, _, ok := nc.handshake(&wire.ConnectRequest{TimeoutMillis: 60_000, Password: make([]byte, 16)}, nil); !ok || a.SessionID == 0 {
-		return nil, fmt.Errorf("difftest: open keeper: no session")
+		return nil, fmt.Errorf("difftest: open janitor: no session")
 	}
 	for _, who := range users {
 		if _, _, err := k.call(wire.OpAuth, &wire.AuthRequest{Scheme: "digest", Auth: []byte(who)}); err != nil {
@@ -47,34 +47,34 @@ func openKeeper(r *run) (*keeper, error) {
 		return nil, fmt.Errorf("difftest: make %s: %v", r.root, h.Err)
 	}
 	for _, p := range shared[:3] {
-		if err := k.ask(wire.OpSetData, &wire.SetDataRequest{Path: p, Version: -1}, new(wire.StatResponse)); err != nil {
+		if err := k.query(wire.OpSetData, &wire.SetDataRequest{Path: p, Version: -1}, new(wire.StatResponse)); err != nil {
 			return nil, err
 		}
 	}
 	r.base, r.began = h.Zxid+3, time.Now()
-	r.was, r.below = map[string]wire.Stat{}, map[string]int32{}
+	r.initialStats, r.initialCounts = map[string]wire.Stat{}, map[string]int32{}
 	for _, p := range shared {
 		var stat wire.StatResponse
 		var count wire.CountResponse
-		if err := k.ask(wire.OpExists, &wire.PathWatchRequest{Path: p}, &stat); err != nil {
+		if err := k.query(wire.OpExists, &wire.PathWatchRequest{Path: p}, &stat); err != nil {
 			return nil, err
 		}
-		if err := k.ask(wire.OpGetAllChildrenNumber, &wire.PathRequest{Path: p}, &count); err != nil {
+		if err := k.query(wire.OpGetAllChildrenNumber, &wire.PathRequest{Path: p}, &count); err != nil {
 			return nil, err
 		}
-		r.was[p], r.below[p] = stat.Stat, count.Count
+		r.initialStats[p], r.initialCounts[p] = stat.Stat, count.Count
 	}
 	return k, nil
 }
 
 // call sends one request and returns its answer.
-func (k *keeper) call(op wire.Op, rec wire.Record) (wire.ReplyHeader, wire.Decoder, error) {
+func (k *janitor) call(op wire.Op, rec wire.Record) (wire.ReplyHeader, wire.Decoder, error) {
 	k.xid++
 	q := Request{Xid: k.xid, Op: op, Body: rec.Append(nil)}
 	k.conn.write(q.frame(Root, 0))
 	f, ok := k.conn.read()
 	if !ok {
-		return wire.ReplyHeader{}, wire.Decoder{}, fmt.Errorf("difftest: keeper's %v: connection %s", op, k.conn.ended)
+		return wire.ReplyHeader{}, wire.Decoder{}, fmt.Errorf("difftest: janitor's %v: connection %s", op, k.conn.ended)
 	}
 	d := wire.NewDecoder(f)
 	var h wire.ReplyHeader
@@ -82,21 +82,21 @@ func (k *keeper) call(op wire.Op, rec wire.Record) (wire.ReplyHeader, wire.Decod
 	return h, d, d.Err()
 }
 
-// ask is call for a request that must be answered in full.
-func (k *keeper) ask(op wire.Op, rec, into wire.Record) error {
+// query is like call, but requires success and decodes the reply.
+func (k *janitor) query(op wire.Op, rec, into wire.Record) error {
 	h, d, err := k.call(op, rec)
 	if err != nil {
 		return err
 	}
 	if h.Err != wire.OK {
-		return fmt.Errorf("difftest: keeper's %v: %v", op, h.Err)
+		return fmt.Errorf("difftest: janitor's %v: %v", op, h.Err)
 	}
 	into.Decode(&d)
 	return d.Err()
 }
 
 // finish records every znode that is left, deletes them and closes the session.
-func (k *keeper) finish() error {
+func (k *janitor) finish() error {
 	for _, top := range []string{k.r.root, "/zookeeper/quota" + k.r.root, "/zookeeper" + k.r.root} {
 		if err := k.sweep(top); err != nil {
 			return err
@@ -106,8 +106,8 @@ func (k *keeper) finish() error {
 	return err
 }
 
-// sweep records path and all below it, then deletes it.
-func (k *keeper) sweep(path string) error {
+// sweep records and then deletes the subtree at path.
+func (k *janitor) sweep(path string) error {
 	children, err := k.record(path)
 	if err != nil {
 		return err
@@ -121,8 +121,8 @@ func (k *keeper) sweep(path string) error {
 	return err
 }
 
-// record adds what path holds to the lines, and returns its children.
-func (k *keeper) record(path string) ([]string, error) {
+// record adds the data, ACL and children of path to the run's lines, and returns the children.
+func (k *janitor) record(path string) ([]string, error) {
 	var names []string
 	for _, op := range []wire.Op{wire.OpGetData, wire.OpGetACL, wire.OpGetChildren2} {
 		var rec wire.Record = &wire.PathWatchRequest{Path: path}
@@ -135,7 +135,7 @@ func (k *keeper) record(path string) ([]string, error) {
 		}
 		h.Xid, h.Zxid = 0, 0
 		text := k.r.reply(&Request{Op: op, Body: rec.Append(nil)}, h, &d)
-		k.r.add(keeperClient, op, h.Err, fmt.Sprintf("at the end %s has %v %s", k.r.path(path), op, text))
+		k.r.add(janitorClient, op, h.Err, fmt.Sprintf("at the end %s has %v %s", k.r.path(path), op, text))
 		if h.Err == wire.NoNode {
 			return nil, nil
 		}
@@ -146,9 +146,9 @@ func (k *keeper) record(path string) ([]string, error) {
 	return names, nil
 }
 
-func (k *keeper) childrenOf(path string) []string {
+func (k *janitor) childrenOf(path string) []string {
 	var r wire.ChildrenResponse
-	k.ask(wire.OpGetChildren, &wire.PathWatchRequest{Path: path}, &r)
+	k.query(wire.OpGetChildren, &wire.PathWatchRequest{Path: path}, &r)
 	slices.Sort(r.Children)
 	return r.Children
 }

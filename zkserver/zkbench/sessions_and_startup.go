@@ -12,16 +12,15 @@ import (
 	"github.com/mwqueue/mw/zkserver/wire"
 )
 
-// connecting measures new sessions: a connection, the handshake, a
-// closeSession, from 16 sides.
-func (b *bench) connecting(ctx context.Context, r *Report) error {
+// sessionRate measures how many sessions per second 16 concurrent clients can open and close.
+func (b *bench) sessionRate(ctx context.Context, r *Report) error {
 	if !b.wanted("connect") {
 		return nil
 	}
 	const sides = 16
-	return b.each(ctx, r, "sessions made and closed", "1/s", false, b.cfg.Rounds, func(s *server) (float64, error) {
+	return b.measureFigure(ctx, r, "sessions made and closed", "1/s", false, b.cfg.Rounds, func(s *server) (float64, error) {
 		rate := 0.0
-		for _, d := range []time.Duration{b.cfg.Time, b.cfg.Time} { // the first one warms up
+		for _, d := range []time.Duration{b.cfg.Time, b.cfg.Time} { // the first pass is a warm-up
 			counts := make([]int, sides)
 			g, ctx := errgroup.WithContext(ctx)
 			began := time.Now()
@@ -53,12 +52,12 @@ func (b *bench) connecting(ctx context.Context, r *Report) error {
 	})
 }
 
-// starting measures a start on an empty directory, to the first answer.
-func (b *bench) starting(ctx context.Context, r *Report) error {
+// coldStart measures the time from a start with an empty data directory to the first reply.
+func (b *bench) coldStart(ctx context.Context, r *Report) error {
 	if !b.wanted("start") {
 		return nil
 	}
-	return b.each(ctx, r, "cold start to the first answer", "s", true, b.cfg.Rounds, func(s *server) (float64, error) {
+	return b.measureFigure(ctx, r, "cold start to the first answer", "s", true, b.cfg.Rounds, func(s *server) (float64, error) {
 		if err := s.remove(); err != nil {
 			return 0, err
 		}
@@ -70,7 +69,8 @@ func (b *bench) starting(ctx context.Context, r *Report) error {
 	})
 }
 
-// largeTree measures what many znodes take, and a start with them.
+// largeTree measures the time to build a large tree, its memory use, and the time to restart with
+// it.
 func (b *bench) largeTree(ctx context.Context, r *Report) error {
 	if !b.wanted("tree") || b.cfg.Znodes < 0 {
 		return nil
@@ -88,7 +88,7 @@ func (b *bench) largeTree(ctx context.Context, r *Report) error {
 		err = func() error {
 			defer s.remove()
 			began := time.Now()
-			if err := grow(ctx, s, n); err != nil {
+			if err := buildTree(ctx, s, n); err != nil {
 				return fmt.Errorf("grow a tree on %s: %w", k.name, err)
 			}
 			grown[i] = append(grown[i], time.Since(began).Seconds())
@@ -118,8 +118,8 @@ func (b *bench) largeTree(ctx context.Context, r *Report) error {
 	return nil
 }
 
-// grow makes n znodes below folders of 1000, from 8 connections.
-func grow(ctx context.Context, s *server, n int) error {
+// buildTree creates n znodes in groups of 1000 per parent, using 8 connections.
+func buildTree(ctx context.Context, s *server, n int) error {
 	g, ctx := errgroup.WithContext(ctx)
 	const sides = 8
 	for side := range sides {
@@ -131,7 +131,7 @@ func grow(ctx context.Context, s *server, n int) error {
 			defer c.Close()
 			for dir := side; dir < n/1000; dir += sides {
 				path := fmt.Sprintf("/tree-%04d", dir)
-				if err := folder(ctx, c, path); err != nil {
+				if err := createDir(ctx, c, path); err != nil {
 					return err
 				}
 				for batch := range 10 {

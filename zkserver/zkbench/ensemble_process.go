@@ -12,57 +12,59 @@ import (
 	"path/filepath"
 	"strings"
 	"sync/atomic"
-	"syscall"
 	"time"
 
 	"golang.org/x/sync/errgroup"
+
+	"github.com/mwqueue/mw/internal/ctxtime"
 )
 
-// members is the size of an ensemble.
-const members = 3
+// ensembleSize is the number of servers in an ensemble.
+const ensembleSize = 3
 
-// An ensemble is three servers of one kind that are one service.
+// An ensemble is a replicated group of three servers of the same kind.
 type ensemble struct {
 	kind    kind
 	members []*server
 }
 
-// A place is where a member meets its clients and the others.
-type place struct{ client, peer, election string } // ports
+// memberPorts holds the ports of one member.
+type memberPorts struct{ client, peer, election string }
 
-// ensembleKinds start a member of an ensemble: that of the number, from 1.
-var ensembleKinds = []func(number int, places []place) kind{oursOfThree, apacheOfThree}
+// ensembleKinds lists, for mw and Apache ZooKeeper, the function that returns the launcher of a
+// member. Members are numbered from 1.
+var ensembleKinds = []func(number int, ports []memberPorts) kind{mwMember, apacheMember}
 
-func oursOfThree(number int, places []place) kind {
+func mwMember(number int, ports []memberPorts) kind {
 	return kind{ours.name, func(s *server) *exec.Cmd {
 		args := []string{"server", "--id", fmt.Sprint(number), "--data", filepath.Join(s.dir, "data"), "--listen", s.addr(), "--log-level", "info",
 			"--set", "maxCnxns=20000", "--set", "maxClientCnxns=20000"}
-		for i, p := range places {
+		for i, p := range ports {
 			args = append(args, "--member", fmt.Sprintf("%d=127.0.0.1:%s", i+1, p.peer))
 		}
 		return s.program(args...)
 	}}
 }
 
-// apacheOfThree takes the limits from Debian's own zoo.cfg.
-func apacheOfThree(number int, places []place) kind {
+// apacheMember uses the tick and limits from Debian's default zoo.cfg.
+func apacheMember(number int, ports []memberPorts) kind {
 	return kind{apache.name, func(s *server) *exec.Cmd {
 		s.settings = []string{"tickTime=2000", "initLimit=10", "syncLimit=5", "4lw.commands.whitelist=srvr"}
-		for i, p := range places {
+		for i, p := range ports {
 			s.settings = append(s.settings, fmt.Sprintf("server.%d=127.0.0.1:%s:%s", i+1, p.peer, p.election))
 		}
 		data := filepath.Join(s.dir, "data")
-		_ = os.MkdirAll(data, 0o700) // the server says what is wrong
+		_ = os.MkdirAll(data, 0o700) // a failure surfaces when the server starts
 		_ = os.WriteFile(filepath.Join(data, "myid"), fmt.Append(nil, number), 0o600)
 		return apache.start(s)
 	}}
 }
 
-// startEnsemble starts three servers and waits until all of them answer.
-func startEnsemble(ctx context.Context, kind func(int, []place) kind, cfg Config) (*ensemble, error) {
-	places := make([]place, members)
-	for i := range places {
-		for _, port := range []*string{&places[i].client, &places[i].peer, &places[i].election} {
+// startEnsemble starts three servers and waits until all of them respond.
+func startEnsemble(ctx context.Context, kind func(int, []memberPorts) kind, cfg Config) (*ensemble, error) {
+	ports := make([]memberPorts, ensembleSize)
+	for i := range ports {
+		for _, port := range []*string{&ports[i].client, &ports[i].peer, &ports[i].election} {
 			var err error
 			if *port, err = lowPort(); err != nil {
 				return nil, err
@@ -71,8 +73,8 @@ func startEnsemble(ctx context.Context, kind func(int, []place) kind, cfg Config
 	}
 	e := &ensemble{}
 	g, starting := errgroup.WithContext(ctx)
-	for i, p := range places {
-		k := kind(i+1, places)
+	for i, p := range ports {
+		k := kind(i+1, ports)
 		dir, err := os.MkdirTemp(cfg.Dir, fmt.Sprintf("zkbench-%s-%d-", k.name, i+1))
 		if err != nil {
 			return nil, errors.Join(err, e.remove())
@@ -92,8 +94,8 @@ var nextPort atomic.Int32
 
 func init() { nextPort.Store(10_000 + rand.Int32N(20_000)) }
 
-// lowPort finds a free port below those that the system gives out by itself, so
-// that nobody gets it while a member that was killed is started again.
+// lowPort returns a free port below the ephemeral range, so that the kernel cannot assign it to
+// another socket while a killed member restarts.
 func lowPort() (string, error) {
 	var err error
 	for range 100 {
@@ -116,7 +118,7 @@ func (e *ensemble) addrs() []string {
 	return all
 }
 
-// usage is that of all members.
+// usage returns the combined resource usage of all members.
 func (e *ensemble) usage() (usage, error) {
 	var sum usage
 	for _, s := range e.members {
@@ -138,11 +140,11 @@ func (e *ensemble) remove() error {
 	return errors.Join(errs...)
 }
 
-// roles waits until there is a leader and everybody else follows it.
+// roles waits until one member is the leader and all others are followers, and returns them.
 func (e *ensemble) roles(ctx context.Context) (leader *server, followers []*server, err error) {
 	ctx, cancel := context.WithTimeout(ctx, 2*time.Minute)
 	defer cancel()
-	for ; ctx.Err() == nil; wait(ctx, 20*time.Millisecond) {
+	for ; ctx.Err() == nil; _ = ctxtime.Sleep(ctx, 20*time.Millisecond) {
 		leader, followers = nil, nil
 		for _, s := range e.members {
 			switch mode(ctx, s.addr()) {
@@ -159,7 +161,7 @@ func (e *ensemble) roles(ctx context.Context) (leader *server, followers []*serv
 	return nil, nil, fmt.Errorf("%v has no leader with followers: %w", e, context.Cause(ctx))
 }
 
-// mode is what a server says that it is, or "".
+// mode returns the mode that a server reports in srvr, or "" on failure.
 func mode(ctx context.Context, addr string) string {
 	var d net.Dialer
 	c, err := d.DialContext(ctx, "tcp", addr)
@@ -168,7 +170,7 @@ func mode(ctx context.Context, addr string) string {
 	}
 	defer c.Close()
 	_ = c.SetDeadline(time.Now().Add(time.Second))
-	_, _ = io.WriteString(c, "srvr") // an error shows in what is read
+	_, _ = io.WriteString(c, "srvr") // a failed write results in an empty response
 	b, _ := io.ReadAll(c)
 	for line := range strings.Lines(string(b)) {
 		if m, ok := strings.CutPrefix(line, "Mode: "); ok {
@@ -178,25 +180,10 @@ func mode(ctx context.Context, addr string) string {
 	return ""
 }
 
-// The followers of an ensemble are a target of their own.
+// followers is a target that sends requests only to an ensemble's followers.
 type followers struct {
 	*ensemble
 	all []*server
 }
 
 func (f followers) addrs() []string { return (&ensemble{members: f.all}).addrs() }
-
-// kill ends the process as kill -9 does, and returns when it is gone.
-func (s *server) kill() {
-	_ = syscall.Kill(-s.cmd.Process.Pid, syscall.SIGKILL)
-	_ = s.cmd.Wait() // always "killed"
-	s.cmd = nil
-}
-
-// wait waits, or until ctx ends.
-func wait(ctx context.Context, d time.Duration) {
-	select {
-	case <-ctx.Done():
-	case <-time.After(d):
-	}
-}

@@ -14,12 +14,12 @@ import (
 	"github.com/mwqueue/mw/zkserver/difftest"
 )
 
-// certs are the certificates of servers and of people, all from one issuer.
+// certs holds the server and client certificates, all signed by one CA.
 type certs struct {
 	issuer *certstest.Issuer
 	people map[string]tls.Certificate
 
-	caFile, serverFile string // PEM; the latter has the key, too
+	caFile, serverFile string // PEM files; serverFile includes the private key
 }
 
 func makeCerts(t *testing.T) *certs {
@@ -42,7 +42,7 @@ func makeCerts(t *testing.T) *certs {
 	return c
 }
 
-// config is the client's side of a connection.
+// config returns the TLS client configuration for person.
 func (c *certs) config(person string) *tls.Config {
 	cfg := &tls.Config{RootCAs: c.issuer.Pool()}
 	if person != difftest.Nobody {
@@ -51,8 +51,8 @@ func (c *certs) config(person string) *tls.Config {
 	return cfg
 }
 
-// startSecure starts a server of ours that takes certificates and does not insist on
-// them, with the options of startOurs.
+// startSecure is like startOurs, but the server also has a TLS port with optional client
+// certificates.
 func (c *certs) startSecure(t *testing.T, more ...func(*zkserver.Config)) difftest.Server {
 	t.Helper()
 	ln, err := net.Listen("tcp", "127.0.0.1:0")
@@ -66,7 +66,8 @@ func (c *certs) startSecure(t *testing.T, more ...func(*zkserver.Config)) diffte
 	return difftest.Server{Addr: plain, Secure: ln.Addr().String(), TLS: c.config}
 }
 
-// lines are what makes a reference like that, listening for TLS at addr.
+// lines returns the zoo.cfg lines that give Apache ZooKeeper the same TLS setup as startSecure,
+// listening on addr.
 func (c *certs) lines(addr string) []string {
 	host, port, _ := net.SplitHostPort(addr)
 	return []string{

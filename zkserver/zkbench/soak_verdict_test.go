@@ -6,15 +6,15 @@ import (
 	"time"
 )
 
-func TestVerdictNamesWhatGrows(t *testing.T) {
+func TestJudgeReportsGrowingMetric(t *testing.T) {
 	tests := []struct {
 		name   string
 		change func(i int, s *Sample)
-		want   string // what is not steady
+		want   string // prefix of the reason that must be unstable
 	}{
 		{name: "nothing", change: func(int, *Sample) {}},
 		{name: "a sawtooth of files", change: func(i int, s *Sample) { s.DataFiles = 8 + i%5; s.DataBytes = int64(100+20*(i%5)) << 20 }},
-		{name: "a start that grows", change: func(i int, s *Sample) { s.Resident = int64(min(20+2*i, 50)) << 20 }},
+		{name: "growth during warm-up", change: func(i int, s *Sample) { s.Resident = int64(min(20+2*i, 50)) << 20 }},
 		{name: "memory", change: func(i int, s *Sample) { s.Resident = int64(100+i) << 20 }, want: "resident memory"},
 		{name: "open files", change: func(i int, s *Sample) { s.OpenFiles = 50 + i }, want: "open files"},
 		{name: "data", change: func(i int, s *Sample) { s.DataBytes = int64(100+3*i) << 20 }, want: "size of the data"},
@@ -50,9 +50,9 @@ func TestVerdictNamesWhatGrows(t *testing.T) {
 
 func TestFewSamplesGiveNoVerdict(t *testing.T) {
 	if _, ok := Judge(make([]Sample, 9)); ok {
-		t.Error("nine samples are enough")
+		t.Error("got a verdict from nine samples")
 	}
 	if _, ok := Judge(nil); ok {
-		t.Error("none is enough")
+		t.Error("got a verdict from no samples")
 	}
 }

@@ -2,6 +2,8 @@ package difftest
 
 import (
 	"bytes"
+	"crypto/sha1"
+	"encoding/base64"
 	"encoding/binary"
 	"slices"
 	"strings"
@@ -9,13 +11,13 @@ import (
 	"github.com/mwqueue/mw/zkserver/wire"
 )
 
-// learn notes that path may exist from now on, with an ACL.
+// learn records that path may exist with the given ACL.
 func (g *generator) learn(path string, acl []wire.ACL) {
 	if !strings.Contains(path, Root) {
-		return // what would be made below it would stay for other runs
+		return // children outside the run's root would leak into later runs
 	}
 	if !slices.Equal(acl, openACL) {
-		g.closed[path] = true
+		g.restricted[path] = true
 	}
 	if len(g.known) < 14 {
 		g.known = append(g.known, path)
@@ -24,7 +26,7 @@ func (g *generator) learn(path string, acl []wire.ACL) {
 	}
 }
 
-// path returns one that most likely exists.
+// path returns a path that probably exists.
 func (g *generator) path() string {
 	switch k := g.rng.IntN(100); {
 	case k < 84:
@@ -42,7 +44,7 @@ func (g *generator) path() string {
 		"/zookeeper/quota"+Root+"/zookeeper_limits", "/zookeeper/quota"+Root+"/zookeeper_stats", "/zookeeper"+Root)
 }
 
-// newPath returns one to create: most likely its parent exists.
+// newPath returns a path for a create request. Its parent probably exists.
 func (g *generator) newPath() string {
 	switch k := g.rng.IntN(100); {
 	case k < 80:
@@ -53,7 +55,9 @@ func (g *generator) newPath() string {
 		return g.badPath()
 	}
 	config := "/zookeeper/config"
-	if g.profile == Member { // its version is -1 there, and what a sequential one beside it has is told from that
+	// On a member, the config znode has version -1, which would skew the comparison for a
+	// sequential sibling.
+	if g.profile == Member {
 		config = "/zookeeper"
 	}
 	return pick(g, "/zookeeper", config, "/zookeeper/quota", "/zookeeper/quota"+Root, "/zookeeper"+Root, config+Root)
@@ -67,19 +71,19 @@ func (g *generator) child() string {
 	return parent + "/" + pick(g, "a", "b", "c", "d")
 }
 
-// badPath returns one that is no path, or hardly.
+// badPath returns an invalid or borderline path.
 func (g *generator) badPath() string {
 	return pick(g, g.known...) + pick(g, "/", "//a", "/.", "/..", "/./a", "/a/../b", "/...", "/a.", "/\x00", "/a\x00b", "/\x01", "/\x1f",
 		"/ ", "/\x7f", "/\u0080", "/\u009f", "/\u00a0", "/é", "/\ud7ff", "/\ue000", "/\uf8ff", "/\uf900", "/\uffef", "/\ufff0", "/\uffff", "/😀",
 		"/"+strings.Repeat("long", 80), "x", "\x00", "/\t", "/zookeeper", "/\u2028")
 }
 
-// paths returns a vector for setWatches, of znodes that everybody may read: see
-// [Differences].
+// paths returns a list of paths for setWatches. It includes only znodes that every client may read;
+// see [Differences].
 func (g *generator) paths() []string {
 	var v []string
 	for range g.rng.IntN(3) {
-		if p := g.path(); !g.closed[p] {
+		if p := g.path(); !g.restricted[p] {
 			v = append(v, p)
 		}
 	}
@@ -100,7 +104,7 @@ func (g *generator) data() []byte {
 	return bytes.Repeat([]byte("D"), 100_000)
 }
 
-// dataOf returns data for path: for what the servers themselves read, what they can.
+// dataOf returns data for path. Quota znodes get well-formed data, because the servers parse it.
 func (g *generator) dataOf(path string) []byte {
 	if strings.HasPrefix(path, "/zookeeper/quota/") {
 		return g.quotaData()
@@ -125,7 +129,7 @@ func (g *generator) version() int32 {
 	return pick[int32](g, -2, 99, -1<<31, 1<<31-1)
 }
 
-// acl returns an open one most of the time.
+// acl returns a random ACL, usually the open ACL.
 func (g *generator) acl() []wire.ACL {
 	switch k := g.rng.IntN(100); {
 	case k < 70:
@@ -145,7 +149,7 @@ func (g *generator) acl() []wire.ACL {
 	return v
 }
 
-// grant returns one entry of an ACL. The digests are those of the users.
+// grant returns a random ACL entry. Its valid digests match the credentials in users.
 func (g *generator) grant() wire.ACL {
 	a := wire.ACL{Perms: wire.PermAll, Scheme: "world", ID: "anyone"}
 	if g.chance(60) {
@@ -174,32 +178,32 @@ func (g *generator) grant() wire.ACL {
 	return a
 }
 
-// damage makes the body what no client sends: cut, with a length that is null,
-// negative or too long, or with bytes behind its end.
+// damage corrupts the body of q. It truncates the body, appends bytes, or overwrites a length with
+// a null, negative or excessive value.
 func (g *generator) damage(q *Request) {
-	if len(q.Body) < 4 || strayTTL(q) {
+	if len(q.Body) < 4 || containsCreateTTL(q) {
 		return
 	}
 	if bytes.Contains(q.Body, []byte("/zookeeper/quota/")) || q.Op == wire.OpReconfig {
 		return
 	}
 	if r, ok := wire.NewRequest(q.Op).(*wire.CreateRequest); ok && wire.Decode(q.Body, r) == nil {
-		g.closed[r.Path] = true // the damage may be to the ACL
+		g.restricted[r.Path] = true // the corruption may hit the ACL
 	}
 	switch g.rng.IntN(4) {
 	case 0:
 		q.Body = q.Body[:g.rng.IntN(len(q.Body))]
 	case 1:
 		q.Body = append(q.Body, "junk"...)
-	case 2: // the first length, of the path as a rule
-		if isSetWatches(q.Op) { // a zxid, and not in terms of the run
+	case 2: // corrupt the first length, usually the path's
+		if isSetWatches(q.Op) { // these start with a zxid placeholder, which must stay intact
 			return
 		}
 		binary.BigEndian.PutUint32(q.Body, pick[uint32](g, 0xffff_fffe, 0x7fff_ffff, 0x8000_0000, 3, 0))
 		if !takesNullPath(q.Op) && g.chance(50) {
 			binary.BigEndian.PutUint32(q.Body, 0xffff_ffff)
 		}
-	case 3: // any four bytes, of a length as a rule
+	case 3: // corrupt four bytes anywhere, preferably a length
 		at := g.rng.IntN(len(q.Body) - 3)
 		if isSetWatches(q.Op) && at < 8 {
 			return
@@ -210,8 +214,56 @@ func (g *generator) damage(q *Request) {
 		if at == 0 && takesNullPath(q.Op) {
 			return
 		}
-		binary.BigEndian.PutUint32(q.Body[at:], pick(g, strayLengths(q.Op)...))
+		binary.BigEndian.PutUint32(q.Body[at:], pick(g, badLengths(q.Op)...))
 	}
 }
 
 func isSetWatches(op wire.Op) bool { return op == wire.OpSetWatches || op == wire.OpSetWatches2 }
+
+// person picks the identity for a new connection.
+func (g *generator) person() string {
+	if g.profile != Secure {
+		return ""
+	}
+	switch k := g.rng.IntN(100); {
+	case k < 20:
+		return ""
+	case k < 30:
+		return Nobody
+	case k < 35:
+		return SuperPerson
+	}
+	return People[g.rng.IntN(len(People)-1)].Name
+}
+
+// secure returns a request that concerns the client's identity or permissions.
+func (g *generator) secure() Request {
+	switch k := g.rng.IntN(100); {
+	case k < 20:
+		return g.request(wire.OpWhoAmI, &wire.Empty{})
+	case k < 45:
+		return g.request(wire.OpGetACL, &wire.PathRequest{Path: g.path()})
+	case k < 80:
+		return g.setACL()
+	}
+	auth := pick(g, nil, []byte{}, []byte("CN=ann"), []byte("x"))
+	return g.request(wire.OpAuth, &wire.AuthRequest{Scheme: "x509", Auth: auth})
+}
+
+// name returns an ID for an x509 ACL: a known client's name, an unknown name or a malformed name.
+func (g *generator) name() string {
+	if g.chance(70) {
+		return pick(g, People...).ID
+	}
+	return pick(g, "", "CN=nobody", "cn=ann", "CN=ann,O=x", "CN=ann, O=x", " CN = ann ", "CN=", "CN", "=ann", "ann", ",", "CN=ann,", ",CN=ann",
+		"CN=ann+", "CN=ann+O=x", "CN=a;O=b", `CN=a\,b`, `CN=a\`, `CN=a\xb`, `CN=a\c3\a4`, `CN="a; b"`, `CN="a`, `CN="a" b`, `CN="a\"b" `, `CN=a"b`, `CN=a\c`, "CN=a=b", "CN=a<b", "CN=#0403616161",
+		"CN=#04", "CN=#xy", "CN=#", "CN=#04036161", "CN=#048103616161", "CN=#04820003616161", "CN=#0480610000",
+		"1.2.3=x", "OID.1.2.3=x", "1=x", "1..2=x", "9.9.9=x", "2.999=x", "3.1=x", "1.40=x", "XX=x", "S=x", "ST=x", "T=x", "EMAILADDRESS=a@b", "E=a@b", "DC=x", "UID=x",
+		"SERIALNUMBER=1", "IP=1.2.3.4", "CN=ä", "CN=a\nb", "O=x,\nCN=a", "CN=a\x00")
+}
+
+// digest returns the hash part of the digest identity for "user:password".
+func digest(userPassword string) string {
+	sum := sha1.Sum([]byte(userPassword))
+	return base64.StdEncoding.EncodeToString(sum[:])
+}

@@ -12,20 +12,20 @@ import (
 	"time"
 )
 
-// EnsembleConfig says what to measure of ensembles of three. Of [Config], Znodes
-// and Watchers are not used, and Rows has names of [EnsembleRows].
+// EnsembleConfig configures a benchmark of three-member ensembles. It ignores Znodes and Watchers
+// in [Config], and Rows takes names from [EnsembleRows].
 type EnsembleConfig struct {
 	Config
 
-	// Kills is how often the leader is killed, and Stops how often it is asked to
-	// end, of each ensemble. Default: 30 and 10.
+	// Kills and Stops are the number of times that each ensemble's leader receives SIGKILL and
+	// SIGTERM. Defaults: 30 and 10.
 	Kills, Stops int
 }
 
-// EnsembleRows are the names that [EnsembleConfig].Rows may have.
+// EnsembleRows lists the valid names for [EnsembleConfig].Rows.
 var EnsembleRows = []string{"create", "set", "get", "kill", "stop"}
 
-// An EnsembleReport is what was measured of ensembles.
+// An EnsembleReport holds the results of [RunEnsemble].
 type EnsembleReport struct {
 	Report
 	Failovers []Failover `json:"failovers"`
@@ -33,10 +33,9 @@ type EnsembleReport struct {
 
 var ensembleShapes = []shape{{64, 1}, {8, 64}}
 
-// RunEnsemble measures ensembles of three of both kinds: creates and sets with
-// connections to all members, reads with connections to the followers, and how long
-// no write is acknowledged when the leader is killed, or is asked to end. progress
-// is told what is being done.
+// RunEnsemble benchmarks three-member ensembles of both servers. It measures creates and sets on
+// all members, reads on the followers, and the write outage after the leader is killed or stopped.
+// It calls progress with a description of each step.
 func RunEnsemble(ctx context.Context, cfg EnsembleConfig, progress func(string)) (*EnsembleReport, error) {
 	var err error
 	if cfg.Config, err = cfg.Config.withDefaults(); err != nil {
@@ -59,7 +58,7 @@ func RunEnsemble(ctx context.Context, cfg EnsembleConfig, progress func(string))
 type ensembleBench struct {
 	cfg      EnsembleConfig
 	progress func(string)
-	kinds    []func(int, []place) kind
+	kinds    []func(int, []memberPorts) kind
 }
 
 func (b *ensembleBench) wanted(name string) bool {
@@ -84,7 +83,7 @@ func (b *ensembleBench) throughput(ctx context.Context, r *EnsembleReport) error
 	return nil
 }
 
-// row measures an operation on ensembles of its own.
+// row measures one operation and shape on freshly started ensembles.
 func (b *ensembleBench) row(ctx context.Context, op operation, sh shape) (Row, error) {
 	ensembles, err := b.startAll(ctx)
 	if err != nil {
@@ -92,7 +91,7 @@ func (b *ensembleBench) row(ctx context.Context, op operation, sh shape) (Row, e
 	}
 	defer removeEnsembles(ensembles)
 	for _, e := range ensembles {
-		on, err := where(ctx, e, op)
+		on, err := targetFor(ctx, e, op)
 		if err != nil {
 			return Row{}, err
 		}
@@ -101,10 +100,10 @@ func (b *ensembleBench) row(ctx context.Context, op operation, sh shape) (Row, e
 		}
 	}
 	samples := make([][]sample, len(ensembles))
-	for round := -1; round < b.cfg.Rounds; round++ { // the first one does not count
+	for round := -1; round < b.cfg.Rounds; round++ { // round -1 is an unmeasured warm-up
 		for i := range ensembles {
 			which := (i + round + 1) % len(ensembles)
-			on, err := where(ctx, ensembles[which], op)
+			on, err := targetFor(ctx, ensembles[which], op)
 			if err != nil {
 				return Row{}, err
 			}
@@ -124,8 +123,9 @@ func (b *ensembleBench) row(ctx context.Context, op operation, sh shape) (Row, e
 	return row, nil
 }
 
-// where is what an operation is measured on: all members, or, a read, the followers.
-func where(ctx context.Context, e *ensemble, op operation) (target, error) {
+// targetFor returns the members that op is measured on: all members for a write, and the followers
+// for a read.
+func targetFor(ctx context.Context, e *ensemble, op operation) (target, error) {
 	_, others, err := e.roles(ctx)
 	if err != nil || op.write {
 		return e, err
@@ -174,25 +174,25 @@ func (r *EnsembleReport) Print(w io.Writer) error {
 		return err
 	}
 	_, err := fmt.Fprintln(w, "\n"+strings.TrimSpace(`
-killed: from kill -9 of the leader to the next acknowledged write of a client of another member
-stopped: the longest time without an acknowledged write, from SIGTERM to the leader until it has ended
-its own client: the same of a client of the leader, which has to find another member`))
+killed: time from kill -9 of the leader to the next acknowledged write of a follower's client
+stopped: the longest gap between acknowledged writes, from SIGTERM until the leader has exited
+its own client: the same measurement for the leader's client, which must reconnect to another member`))
 	return err
 }
 
-// A Failover is how one of the servers took the loss of its leader.
+// A Failover holds one server's results for one kind of leader loss.
 type Failover struct {
-	What   string          `json:"what"` // "killed" or "stopped", and whose client it is, if of the leader
+	What   string          `json:"what"` // "killed" or "stopped", with ", its own client" appended for the leader's client
 	Server string          `json:"server"`
-	Took   []time.Duration `json:"took_ns"` // of each
+	Took   []time.Duration `json:"took_ns"` // duration of each outage
 
-	// What the client lost in all of them: requests that ended with their connection,
-	// and connections. Its session it must not lose.
+	// Requests and Connections count the requests and connections that the client lost across all
+	// failovers. Losing the session fails the benchmark.
 	Requests    int `json:"requests_lost"`
 	Connections int `json:"connections_lost"`
 }
 
-// Median is that of Took.
+// Median returns the median of Took.
 func (f Failover) Median() time.Duration {
 	return median(f.Took, func(d time.Duration) time.Duration { return d })
 }
