@@ -17,32 +17,32 @@ import (
 	"github.com/mwqueue/mw/zkserver/storm/history"
 )
 
-// sessionTimeout is what clients ask for: longer than most faults, and shorter
-// than some.
+// sessionTimeout is the clients' session timeout. Most faults are shorter, and some are longer.
 const sessionTimeout = 4 * time.Second
 
 var openACL = zk.WorldACL(zk.PermAll)
 
-// A client notes all that it does through go-zookeeper. It is for one goroutine.
+// A client wraps a go-zookeeper connection and records every operation. It is not safe for
+// concurrent use.
 type client struct {
 	name string
 	rec  *history.Recorder
 	rng  *rand.Rand
 	conn *zk.Conn
 
-	connects atomic.Int64 // counts connections
-	dialed   atomic.Int64 // when the last was begun
-	session  atomic.Int64 // the last that was known
-	lost     atomic.Bool  // reaches nobody any more
+	connects atomic.Int64 // number of connections established
+	dialed   atomic.Int64 // start time of the last dial
+	session  atomic.Int64 // last known session ID
+	cutOff   atomic.Bool  // makes every dial fail
 	current  atomic.Pointer[net.Conn]
-	refused  *atomic.Int64 // counts writes for which a full disk had no room
-	written  int           // values so far
+	refused  *atomic.Int64 // counts writes that were rejected because of a full disk
+	written  int           // counter for unique values
 
-	// linearizable says that the servers' reads are, without a sync.
+	// linearizable is true if the servers' reads are linearizable without a sync.
 	linearizable bool
 }
 
-// connect makes a client of the servers at addrs.
+// connect returns a client for the servers at addrs.
 func connect(t testing.TB, rec *history.Recorder, name string, rng *rand.Rand, addrs []string) *client {
 	t.Helper()
 	c := &client{name: name, rec: rec, rng: rng, refused: new(atomic.Int64)}
@@ -53,9 +53,9 @@ func connect(t testing.TB, rec *history.Recorder, name string, rng *rand.Rand, a
 // open opens a session.
 func (c *client) open(t testing.TB, addrs []string) {
 	t.Helper()
-	c.lost.Store(false)
+	c.cutOff.Store(false)
 	var opened atomic.Pointer[zk.Conn]
-	conn, _, err := zk.Connect(addrs, sessionTimeout, zk.WithDialer(c.dial), zk.WithLogger(quiet{}), zk.WithLogInfo(false),
+	conn, _, err := zk.Connect(addrs, sessionTimeout, zk.WithDialer(c.dial), zk.WithLogger(quietLogger{}), zk.WithLogInfo(false),
 		zk.WithEventCallback(func(e zk.Event) {
 			switch e.State {
 			case zk.StateConnected:
@@ -76,19 +76,19 @@ func (c *client) open(t testing.TB, addrs []string) {
 	c.conn = conn
 }
 
-// attached notes that the session goes on on a new connection, or begins.
+// attached records that the session was created or resumed on a new connection.
 func (c *client) attached(session int64) {
 	c.rec.Add(history.Op{Client: c.name, Kind: history.Attached, Session: session, Begin: c.dialed.Load(), End: now(), Code: history.OK})
 }
 
-type quiet struct{}
+type quietLogger struct{}
 
-func (quiet) Printf(string, ...any) {}
+func (quietLogger) Printf(string, ...any) {}
 
-// dial is the library's, with a deadline for every read: on its own it waits for a
-// server that says nothing in the handshake for up to 6.67 session timeouts.
+// dial is a go-zookeeper dialer that caps every read deadline. Without the cap, the library waits
+// up to 6.67 session timeouts for a handshake response.
 func (c *client) dial(network, addr string, _ time.Duration) (net.Conn, error) {
-	if c.lost.Load() {
+	if c.cutOff.Load() {
 		return nil, errors.New("the client is cut off")
 	}
 	c.dialed.Store(now())
@@ -96,40 +96,42 @@ func (c *client) dial(network, addr string, _ time.Duration) (net.Conn, error) {
 	if err != nil {
 		return nil, err
 	}
-	nc = &guarded{nc}
+	nc = &deadlineCappedConn{nc}
 	c.current.Store(&nc)
 	return nc, nil
 }
 
-type guarded struct{ net.Conn }
+type deadlineCappedConn struct{ net.Conn }
 
-func (g *guarded) SetReadDeadline(at time.Time) error {
+func (g *deadlineCappedConn) SetReadDeadline(at time.Time) error {
 	if limit := time.Now().Add(sessionTimeout * 2 / 3); at.IsZero() || at.After(limit) {
 		at = limit
 	}
 	return g.Conn.SetReadDeadline(at)
 }
 
-// vanish cuts the client off for ever: its session is not closed, and expires.
+// vanish disconnects the client permanently without closing its session, so that the session
+// expires.
 func (c *client) vanish() {
-	c.lost.Store(true)
+	c.cutOff.Store(true)
 	if nc := c.current.Load(); nc != nil {
 		(*nc).Close()
 	}
 	c.conn.Close()
 }
 
-// now is CLOCK_MONOTONIC.
+// now returns CLOCK_MONOTONIC in nanoseconds.
 func now() int64 {
 	var ts unix.Timespec
 	unix.ClockGettime(unix.CLOCK_MONOTONIC, &ts)
 	return ts.Nano()
 }
 
-// fullDiskError is the library's for OperationTimeout, which it has no name for.
+// fullDiskError is go-zookeeper's text for OperationTimeout, the code that a server with a full
+// disk returns.
 const fullDiskError = "unknown error: -7"
 
-// do carries out an operation and notes it, unless it certainly never happened.
+// do performs an operation and records it, unless it certainly had no effect.
 func (c *client) do(o history.Op, call func(o *history.Op) error) history.Op {
 	session, connects := c.conn.SessionID(), c.connects.Load()
 	o.Client, o.Begin = c.name, now()
@@ -152,10 +154,10 @@ func (c *client) do(o history.Op, call func(o *history.Op) error) history.Op {
 	case errors.Is(err, zk.ErrBadVersion):
 		o.Code = history.BadVersion
 	case errors.Is(err, zk.ErrNoServer), errors.Is(err, zk.ErrSessionExpired), errors.Is(err, zk.ErrSessionMoved):
-		return o // was not done
+		return o // certainly not applied
 	case err.Error() == fullDiskError:
 		c.refused.Add(1)
-		return o // nor was this
+		return o // certainly not applied
 	default:
 		o.Code, o.End = history.Unknown, 0
 	}
@@ -191,7 +193,7 @@ func (c *client) delete(path string) history.Op {
 	})
 }
 
-// read gets a znode, after a sync if it is to be a Read and needs one.
+// read gets a znode. For kind Read, it syncs first unless reads are linearizable.
 func (c *client) read(kind history.Kind, path string) history.Op {
 	return c.do(history.Op{Kind: kind, Path: path}, func(o *history.Op) error {
 		if kind == history.Read && !c.linearizable {
@@ -207,7 +209,7 @@ func (c *client) read(kind history.Kind, path string) history.Op {
 	})
 }
 
-// list syncs, if that is needed, and lists the children.
+// list lists a znode's children. It syncs first unless reads are linearizable.
 func (c *client) list(path string) history.Op {
 	return c.do(history.Op{Kind: history.List, Path: path}, func(o *history.Op) error {
 		if !c.linearizable {
@@ -238,7 +240,7 @@ func (c *client) ephemeral(path string) history.Op {
 	})
 }
 
-// watch sets a watch for the next change of a znode, which may not be there.
+// watch sets an exists watch on path. It also reports whether the request was answered.
 func (c *client) watch(path string) (<-chan zk.Event, bool) {
 	var events <-chan zk.Event
 	o := c.do(history.Op{Kind: history.Armed, Path: path}, func(o *history.Op) error {
@@ -255,9 +257,9 @@ func (c *client) watch(path string) (<-chan zk.Event, bool) {
 	return events, o.Answered()
 }
 
-// looksAt reads a watched znode, and reports whether the event has come. It is
-// noted before what was read.
-func (c *client) looksAt(path string, events <-chan zk.Event) bool {
+// peekWatched reads a watched znode and reports whether the watch has fired. If so, it records the
+// event before the read.
+func (c *client) peekWatched(path string, events <-chan zk.Event) bool {
 	session, connects := c.conn.SessionID(), c.connects.Load()
 	o := history.Op{Client: c.name, Kind: history.Peek, Path: path, Begin: now()}
 	data, stat, err := c.conn.Get(path)

@@ -1,22 +1,23 @@
-// Package storm runs ensembles of real server processes, does to them whatever
-// happens to machines and networks, and checks what the clients saw: see package
-// history.
+// Package storm is the server's chaos test. It runs ensembles of real server processes, injects
+// random process, disk and network faults, and checks the clients' operations with package history.
+// This package is part of mw's implementation and is not meant for users. Its exported names are
+// kept for compatibility.
 //
 //	make storm FAULTS=200 SEED=7
 //
-// Between every two members, in each direction, and between the clients and each
-// member stands a proxy: each member's list of addresses points at its own ones. So
-// bytes can be held back in one direction or both, be late, or connections be
-// reset. Processes are killed, stopped and continued, and started again; a disk
-// becomes full, where file systems can be mounted, or loses all that is on it. That
-// a disk hangs is simulated: see sim_test.go of package zkserver.
+// All traffic passes through proxies: there is one for each ordered pair of members, and one
+// between the clients and each member. Every member's configuration points at its own proxies. The
+// test can therefore block traffic in one or both directions, delay it, or reset connections. It
+// also kills, suspends and restarts processes, wipes data directories, and fills disks if it can
+// mount file systems. A hanging disk is covered by the simulation tests of package zkserver
+// instead.
 //
-// The clients are those of go-zookeeper and of kazoo: they write, read, wait for
-// events, and own ephemeral znodes. With an odd seed the servers have linearizable
-// reads, and no client syncs. After the last fault all members must come to
-// hold the same, down to the zxids and times of each znode.
+// The clients use go-zookeeper and kazoo. They write, read, wait for watch events, and hold
+// ephemeral znodes. With an odd seed, the servers use linearizable reads and the clients do not
+// call sync. After the last fault, all members must converge to the same tree, including each
+// znode's zxids and times.
 //
-// The same is done to Apache ZooKeeper, to see that the checks find nothing where
-// nothing is wrong. Faults come from a seed; what the processes make of them is
-// the machine's to decide, so that a run with the same seed is alike, not equal.
+// The test can also run against Apache ZooKeeper, to show that the checks have no false positives.
+// The seed determines the faults but not the scheduling of the processes, so runs with the same
+// seed are similar but not identical.
 package storm

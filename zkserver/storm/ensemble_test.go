@@ -15,28 +15,28 @@ import (
 // A member is one server of an ensemble.
 type member struct {
 	process
-	number int
-	dir    string   // for its data
-	client string   // where it takes clients
-	peers  []string // where it takes other members: as many as its product wants
-	door   *link    // for clients
-	disk   *disk    // nil if it is like any other
+	number      int
+	dir         string   // data directory
+	client      string   // listen address for clients
+	peers       []string // listen addresses for other members; the count depends on the product
+	clientProxy *proxy   // proxy through which clients connect
+	disk        *disk    // nil if the member has no dedicated file system
 }
 
-// An ensemble is several members with a network between them. Site 0 of the
-// network is that of the clients; a member's is its number.
+// An ensemble is a group of members and the simulated network between them. In that network, node 0
+// stands for all clients, and every other node is the member with that number.
 type ensemble struct {
 	t       testing.TB
 	product product
 	members []*member
-	wires   map[[2]int]*wire   // from, to
-	links   map[[2]int][]*link // from, to: one for each address in peers
+	wires   map[[2]int]*wire    // keyed by {from, to}
+	proxies map[[2]int][]*proxy // keyed by {from, to}; one proxy per address in peers
 }
 
-// newEnsemble makes members, of which none runs.
+// newEnsemble sets up n members and their proxies, but does not start the members.
 func newEnsemble(t testing.TB, p product, n int) *ensemble {
 	t.Helper()
-	e := &ensemble{t: t, product: p, wires: map[[2]int]*wire{}, links: map[[2]int][]*link{}}
+	e := &ensemble{t: t, product: p, wires: map[[2]int]*wire{}, proxies: map[[2]int][]*proxy{}}
 	home := t.TempDir()
 	for from := range n + 1 {
 		for to := range n + 1 {
@@ -52,7 +52,7 @@ func newEnsemble(t testing.TB, p product, n int) *ensemble {
 			m.peers = append(m.peers, freeAddr(t))
 		}
 		m.process = process{t: t, name: fmt.Sprintf("member %d", number), log: filepath.Join(home, fmt.Sprintf("%d.log", number))}
-		m.door = newLink(t, m.client, e.wires[[2]int{0, number}], e.wires[[2]int{number, 0}])
+		m.clientProxy = newProxy(t, m.client, e.wires[[2]int{0, number}], e.wires[[2]int{number, 0}])
 		e.members = append(e.members, m)
 	}
 	for _, from := range e.members {
@@ -60,13 +60,13 @@ func newEnsemble(t testing.TB, p product, n int) *ensemble {
 			if from == to {
 				continue
 			}
-			way := [2]int{from.number, to.number}
+			route := [2]int{from.number, to.number}
 			for _, addr := range to.peers {
-				e.links[way] = append(e.links[way], newLink(t, addr, e.wires[way], e.wires[[2]int{way[1], way[0]}]))
+				e.proxies[route] = append(e.proxies[route], newProxy(t, addr, e.wires[route], e.wires[[2]int{route[1], route[0]}]))
 			}
 		}
 	}
-	e.giveDisks(t)
+	e.mountDisks(t)
 	for _, m := range e.members {
 		m.command = p.prepare(t, e, m)
 		t.Cleanup(m.kill)
@@ -79,13 +79,14 @@ func newEnsemble(t testing.TB, p product, n int) *ensemble {
 	return e
 }
 
-// seenBy are the addresses at which one member finds another, or itself.
-func (e *ensemble) seenBy(m, other *member) []string {
+// peerAddrs returns the addresses that m uses for other. These are proxies, unless other is m
+// itself.
+func (e *ensemble) peerAddrs(m, other *member) []string {
 	if m == other {
 		return m.peers
 	}
 	var all []string
-	for _, l := range e.links[[2]int{m.number, other.number}] {
+	for _, l := range e.proxies[[2]int{m.number, other.number}] {
 		all = append(all, l.addr())
 	}
 	return all
@@ -97,23 +98,23 @@ func (e *ensemble) start() {
 	}
 }
 
-// doors are the addresses for clients.
-func (e *ensemble) doors() []string {
+// clientAddrs returns the addresses of the client proxies.
+func (e *ensemble) clientAddrs() []string {
 	var all []string
 	for _, m := range e.members {
-		all = append(all, m.door.addr())
+		all = append(all, m.clientProxy.addr())
 	}
 	return all
 }
 
-// mend ends what was done to the network.
-func (e *ensemble) mend() {
+// healNetwork removes all network faults.
+func (e *ensemble) healNetwork() {
 	for _, w := range e.wires {
 		w.set(false, 0)
 	}
 }
 
-// leader is the member that says it leads, or nil.
+// leader returns a running member that reports itself as the leader, or nil.
 func (e *ensemble) leader() *member {
 	for _, m := range e.members {
 		if m.running() && !m.stopped && m.mode() == "leader" {
@@ -123,10 +124,9 @@ func (e *ensemble) leader() *member {
 	return nil
 }
 
-// mode is "leader" or "follower"; "" while the member has no quorum, or does not
-// run.
+// mode returns "leader" or "follower". It returns "" if the member has no quorum or is not running.
 func (m *member) mode() string {
-	for line := range strings.Lines(m.word("srvr")) {
+	for line := range strings.Lines(m.fourLetterWord("srvr")) {
 		if mode, ok := strings.CutPrefix(line, "Mode: "); ok {
 			return strings.TrimSpace(mode)
 		}
@@ -134,8 +134,8 @@ func (m *member) mode() string {
 	return ""
 }
 
-// word asks a four-letter word, past the proxies.
-func (m *member) word(word string) string {
+// fourLetterWord sends a four-letter word directly to the member, bypassing the proxies.
+func (m *member) fourLetterWord(word string) string {
 	nc, err := net.DialTimeout("tcp", m.client, time.Second)
 	if err != nil {
 		return ""
@@ -147,19 +147,19 @@ func (m *member) word(word string) string {
 	return string(b)
 }
 
-// await waits until what is to be is.
-func await(t testing.TB, limit time.Duration, what string, is func() bool) {
+// await waits until cond returns true, and fails the test if that takes longer than limit.
+func await(t testing.TB, limit time.Duration, what string, cond func() bool) {
 	t.Helper()
-	if !within(limit, is) {
-		t.Fatalf("not within %v: %s", limit, what)
+	if !within(limit, cond) {
+		t.Fatalf("timed out after %v waiting for: %s", limit, what)
 	}
 }
 
-// within reports whether something comes about in time.
-func within(limit time.Duration, is func() bool) bool {
+// within polls cond and reports whether it returns true within limit.
+func within(limit time.Duration, cond func() bool) bool {
 	again := time.NewTicker(20 * time.Millisecond)
 	defer again.Stop()
-	for deadline := time.Now().Add(limit); !is(); <-again.C {
+	for deadline := time.Now().Add(limit); !cond(); <-again.C {
 		if time.Now().After(deadline) {
 			return false
 		}
@@ -167,8 +167,8 @@ func within(limit time.Duration, is func() bool) bool {
 	return true
 }
 
-// freeAddr finds an address on which nobody listens. Its port is not one that the
-// system gives to connections, so that it stays free while a member is dead.
+// freeAddr returns an unused loopback address. Its port is below the ephemeral range, so it stays
+// free while a member is down.
 func freeAddr(t testing.TB) string {
 	t.Helper()
 	for range 1000 {

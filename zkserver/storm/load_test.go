@@ -1,18 +1,24 @@
 package storm
 
 import (
+	"bytes"
 	"context"
 	"fmt"
 	"math/rand/v2"
+	"os/exec"
+	"strings"
 	"sync"
 	"sync/atomic"
+	"syscall"
 	"testing"
 	"time"
 
+	"github.com/mwqueue/mw/internal/ctxtime"
+	"github.com/mwqueue/mw/zkserver/reference"
 	"github.com/mwqueue/mw/zkserver/storm/history"
 )
 
-// Where the clients work.
+// These are the parent znodes of the workload.
 const (
 	registers  = "/registers"
 	sequences  = "/sequences"
@@ -21,35 +27,35 @@ const (
 
 var roots = []string{registers, sequences, ephemerals}
 
-// A load is all clients together.
+// A load is the workload: all clients and their shared history.
 type load struct {
 	t     testing.TB
 	addrs []string
 	seed  uint64
 
-	linearizable bool // so are the servers' reads, without a sync
+	linearizable bool // the servers' reads are linearizable without a sync
 	rec          history.Recorder
 	all          sync.WaitGroup
 	stop         context.CancelFunc
 
-	refused    atomic.Int64 // writes, for a full disk
-	operations atomic.Int64 // on registers
-	acked      atomic.Int64 // writes
-	quietest   atomic.Int64 // ns, the longest time without an acknowledged write
-	lastAck    atomic.Int64 // of now
+	refused    atomic.Int64 // writes rejected because of a full disk
+	operations atomic.Int64 // number of operations on registers
+	acked      atomic.Int64 // number of acknowledged writes
+	longestGap atomic.Int64 // longest time without an acknowledged write, in ns
+	lastAck    atomic.Int64 // time of the last acknowledged write, on the monotonic clock
 }
 
-// registerUse is how many operations there are on one register, more or less: the
-// search for an order of them must not take long.
-const registerUse = 40
+// opsPerRegister is the approximate number of operations on each register. It is small to keep the
+// linearizability check fast.
+const opsPerRegister = 40
 
-// register picks one of those in use.
+// register picks one of the three registers that are currently in use.
 func (l *load) register(rng *rand.Rand) string {
-	n := l.operations.Add(1) / (3 * registerUse)
+	n := l.operations.Add(1) / (3 * opsPerRegister)
 	return fmt.Sprintf("%s/%d", registers, 3*n+rng.Int64N(3))
 }
 
-// startLoad starts the clients of servers whose reads are linearizable or not.
+// startLoad starts the clients. linearizable must match the servers' read mode.
 func startLoad(t testing.TB, seed uint64, addrs []string, linearizable bool) *load {
 	t.Helper()
 	l := &load{t: t, addrs: addrs, seed: seed, linearizable: linearizable}
@@ -78,21 +84,16 @@ func startLoad(t testing.TB, seed uint64, addrs []string, linearizable bool) *lo
 	return l
 }
 
-// end stops the clients and returns what they saw.
-func (l *load) end() []history.Op {
+// finish stops the clients and returns their history.
+func (l *load) finish() []history.Op {
 	l.stop()
 	l.all.Wait()
 	return l.rec.Ops()
 }
 
-// pause is that of a client between two operations.
+// pause sleeps for a random time up to longest, or until ctx is done.
 func (c *client) pause(ctx context.Context, longest time.Duration) {
-	timer := time.NewTimer(time.Duration(c.rng.Int64N(int64(longest))))
-	defer timer.Stop()
-	select {
-	case <-timer.C:
-	case <-ctx.Done():
-	}
+	_ = ctxtime.Sleep(ctx, time.Duration(c.rng.Int64N(int64(longest))))
 }
 
 func (l *load) writer(ctx context.Context, c *client) {
@@ -119,14 +120,14 @@ func (l *load) writer(ctx context.Context, c *client) {
 	}
 }
 
-// acknowledged keeps count.
+// acknowledged counts a successful write and updates the longest gap between writes.
 func (l *load) acknowledged() {
 	l.acked.Add(1)
 	at := now()
 	quiet := at - l.lastAck.Swap(at)
 	for {
-		longest := l.quietest.Load()
-		if quiet <= longest || l.quietest.CompareAndSwap(longest, quiet) {
+		longest := l.longestGap.Load()
+		if quiet <= longest || l.longestGap.CompareAndSwap(longest, quiet) {
 			return
 		}
 	}
@@ -150,14 +151,14 @@ func (l *load) sequencer(ctx context.Context, c *client) {
 	}
 }
 
-// owner holds ephemeral znodes, one after the other, and ends its sessions in all
-// the ways there are.
+// owner repeatedly creates an ephemeral znode and holds it for a while. It then deletes the znode,
+// closes the session, or lets the session expire.
 func (l *load) owner(ctx context.Context, c *client) {
 	for life := 0; ctx.Err() == nil; life++ {
 		path := fmt.Sprintf("%s/%s-%d", ephemerals, c.name, life)
 		c.ephemeral(path)
 		for range 10 + c.rng.IntN(60) {
-			c.read(history.Read, path) // which says that the session lives
+			c.read(history.Read, path) // proves that the session is still alive
 			c.pause(ctx, 100*time.Millisecond)
 			if ctx.Err() != nil {
 				return
@@ -188,7 +189,7 @@ func (l *load) watcher(ctx context.Context, c *client) {
 		path := l.register(c.rng)
 		events, ok := c.watch(path)
 		for range 30 {
-			if !ok || ctx.Err() != nil || c.looksAt(path, events) {
+			if !ok || ctx.Err() != nil || c.peekWatched(path, events) {
 				break
 			}
 			c.pause(ctx, 10*time.Millisecond)
@@ -197,11 +198,70 @@ func (l *load) watcher(ctx context.Context, c *client) {
 	}
 }
 
-// bulk makes the log grow, so that a disk that is full is noticed. It is not noted.
+// bulk writes large values to grow the log, so that a full disk has an effect. Its writes are not
+// recorded.
 func (l *load) bulk(ctx context.Context, c *client) {
 	data := make([]byte, 16<<10)
 	for ctx.Err() == nil {
 		c.conn.Set(sequences, data, -1)
 		c.pause(ctx, 50*time.Millisecond)
 	}
+}
+
+// kazooClients is a Python process whose kazoo clients run alongside the Go clients.
+type kazooClients struct {
+	cmd       *exec.Cmd
+	out, err  bytes.Buffer
+	stop      context.CancelFunc
+	stdinDone chan struct{} // closed when the goroutine that writes to stdin has exited
+}
+
+// startKazoo starts the Python clients, and keeps sending them the current register group on stdin.
+func (l *load) startKazoo(t testing.TB) *kazooClients {
+	t.Helper()
+	reference.Install(t, "/usr/lib/python3/dist-packages/kazoo/client.py", "python3-kazoo")
+	ctx, stop := context.WithCancel(t.Context())
+	p := &kazooClients{stop: stop, stdinDone: make(chan struct{})}
+	p.cmd = exec.Command("/usr/bin/python3", "testdata/clients.py", strings.Join(l.addrs, ","), "kazoo", fmt.Sprint(l.seed), map[bool]string{false: "sync", true: "linearizable"}[l.linearizable])
+	p.cmd.Stdout, p.cmd.Stderr = &p.out, &p.err
+	p.cmd.SysProcAttr = &syscall.SysProcAttr{Setpgid: true}
+	in, err := p.cmd.StdinPipe()
+	if err != nil {
+		t.Fatal(err)
+	}
+	if err := p.cmd.Start(); err != nil {
+		t.Fatal(err)
+	}
+	go func() { // exits when ctx is cancelled
+		defer close(p.stdinDone)
+		defer in.Close()
+		again := time.NewTicker(20 * time.Millisecond)
+		defer again.Stop()
+		for {
+			fmt.Fprintln(in, l.operations.Load()/(3*opsPerRegister))
+			select {
+			case <-again.C:
+			case <-ctx.Done():
+				return
+			}
+		}
+	}()
+	return p
+}
+
+// finish stops the Python clients and adds their operations to the history.
+func (p *kazooClients) finish(t testing.TB, l *load) {
+	t.Helper()
+	p.stop()
+	<-p.stdinDone
+	kill := time.AfterFunc(time.Minute, func() { syscall.Kill(-p.cmd.Process.Pid, syscall.SIGKILL) })
+	defer kill.Stop()
+	if err := p.cmd.Wait(); err != nil {
+		t.Errorf("kazoo: %v\n%s", err, p.err.String())
+	}
+	before := len(l.rec.Ops())
+	if err := l.rec.Read(&p.out); err != nil {
+		t.Error(err)
+	}
+	t.Logf("%d operations by kazoo", len(l.rec.Ops())-before)
 }

@@ -11,24 +11,23 @@ import (
 	"time"
 )
 
-// A process is that of one member, through all its lives. Its methods are for one
-// goroutine.
+// A process manages one member's server process across restarts. It is not safe for concurrent use.
 type process struct {
 	t       testing.TB
 	name    string
-	log     string // file
+	log     string // path of the log file
 	command func() *exec.Cmd
 
 	cmd     *exec.Cmd
-	over    chan struct{} // closed when cmd has ended
-	stopped bool          // by SIGSTOP
+	exited  chan struct{} // closed when cmd has exited
+	stopped bool          // suspended by SIGSTOP
 
 	mu       sync.Mutex // protects the fields below
-	expected bool       // that it ends
-	ends     []string   // of its own accord
+	expected bool       // the test has asked the process to exit
+	crashes  []string   // descriptions of unexpected exits
 }
 
-// start starts the process, in a group of its own.
+// start starts the process in its own process group, unless it is already running.
 func (p *process) start() {
 	p.t.Helper()
 	if p.running() {
@@ -46,13 +45,13 @@ func (p *process) start() {
 	if err := cmd.Start(); err != nil {
 		p.t.Fatal(err)
 	}
-	p.cmd, p.over, p.stopped = cmd, over, false
+	p.cmd, p.exited, p.stopped = cmd, over, false
 	p.expect(false)
-	go func() { // ends with the process
+	go func() { // exits with the process
 		err := cmd.Wait()
 		p.mu.Lock()
 		if !p.expected {
-			p.ends = append(p.ends, fmt.Sprintf("%s ended by itself: %v", p.name, err))
+			p.crashes = append(p.crashes, fmt.Sprintf("%s exited unexpectedly: %v", p.name, err))
 		}
 		p.mu.Unlock()
 		close(over)
@@ -65,11 +64,11 @@ func (p *process) expect(end bool) {
 	p.expected = end
 }
 
-// ended says when the process has ended and nobody had asked it to.
-func (p *process) ended() []string {
+// unexpectedExits describes each time that the process exited without being asked to.
+func (p *process) unexpectedExits() []string {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	return p.ends
+	return p.crashes
 }
 
 func (p *process) running() bool {
@@ -77,17 +76,17 @@ func (p *process) running() bool {
 		return false
 	}
 	select {
-	case <-p.over:
+	case <-p.exited:
 		return false
 	default:
 		return true
 	}
 }
 
-// kill is kill -9, and waits for the end.
+// kill sends SIGKILL and waits for the process to exit.
 func (p *process) kill() { p.end(syscall.SIGKILL) }
 
-// terminate asks it to end, and kills it if it does not.
+// terminate sends SIGTERM and waits. After 30 seconds, it fails the test and sends SIGKILL.
 func (p *process) terminate() { p.end(syscall.SIGTERM) }
 
 func (p *process) end(sig syscall.Signal) {
@@ -100,15 +99,15 @@ func (p *process) end(sig syscall.Signal) {
 	late := time.NewTimer(30 * time.Second)
 	defer late.Stop()
 	select {
-	case <-p.over:
+	case <-p.exited:
 	case <-late.C:
 		p.t.Errorf("%s has not ended 30 s after %v", p.name, sig)
 		p.signal(syscall.SIGKILL)
-		<-p.over
+		<-p.exited
 	}
 }
 
-// stop is SIGSTOP, and cont lets it go on.
+// stop suspends the process with SIGSTOP until cont is called.
 func (p *process) stop() {
 	if p.running() {
 		p.signal(syscall.SIGSTOP)
@@ -124,10 +123,10 @@ func (p *process) cont() {
 }
 
 func (p *process) signal(sig syscall.Signal) {
-	syscall.Kill(-p.cmd.Process.Pid, sig) // it may have ended
+	syscall.Kill(-p.cmd.Process.Pid, sig) // fails harmlessly if the process has exited
 }
 
-// tail is the end of its log.
+// tail returns the last lines of the process's log.
 func (p *process) tail(lines int) string {
 	b, _ := os.ReadFile(p.log)
 	all := strings.Split(strings.TrimSpace(string(b)), "\n")

@@ -13,37 +13,37 @@ import (
 	"github.com/mwqueue/mw/zkserver/reference"
 )
 
-// A product is a server that can be one of several.
+// A product is a server implementation under test: mw or Apache ZooKeeper.
 type product interface {
-	// ports is how many addresses a member has for the others.
+	// ports returns the number of ports that a member needs for traffic with other members.
 	ports() int
 
-	// prepare writes what a member needs and returns how it is started.
+	// prepare writes a member's configuration and returns a function that builds its command.
 	prepare(t testing.TB, e *ensemble, m *member) func() *exec.Cmd
 
-	// alike reports whether a path must be the same on all members. Each has other
-	// addresses for the rest.
-	alike(path string) bool
+	// mustMatch reports whether the znode at path must be identical on all members. A znode that
+	// holds the member list may differ, because each member uses its own proxies.
+	mustMatch(path string) bool
 
-	// survives reports whether a member may be done this to.
-	survives(k kind) bool
+	// survives reports whether the product is expected to tolerate fault k.
+	survives(k faultKind) bool
 }
 
-// ours is mw server.
-type ours struct{ linearizable bool }
+// mwServer is the product "mw server".
+type mwServer struct{ linearizable bool }
 
-func (ours) ports() int { return 1 }
+func (mwServer) ports() int { return 1 }
 
-func (o ours) prepare(t testing.TB, e *ensemble, m *member) func() *exec.Cmd {
+func (o mwServer) prepare(t testing.TB, e *ensemble, m *member) func() *exec.Cmd {
 	args := []string{"server", "--id", fmt.Sprint(m.number), "--listen", m.client, "--data", m.dir, "--words", "*",
-		// Small files of the log, and snapshots often: so a disk that is full is soon
-		// noticed, and who was away is given a snapshot.
+		// Use small log files and frequent snapshots. A full disk then has an effect quickly, and a
+		// member that was down needs a snapshot to catch up.
 		"--set", "preAllocSize=128", "--set", "jute.maxbuffer=65536", "--set", "snapCount=300"}
 	if o.linearizable {
 		args = append(args, "--linearizable-reads")
 	}
 	for _, other := range e.members {
-		args = append(args, "--member", fmt.Sprintf("%d=%s", other.number, e.seenBy(m, other)[0]))
+		args = append(args, "--member", fmt.Sprintf("%d=%s", other.number, e.peerAddrs(m, other)[0]))
 	}
 	program := build(t)
 	return func() *exec.Cmd {
@@ -53,11 +53,11 @@ func (o ours) prepare(t testing.TB, e *ensemble, m *member) func() *exec.Cmd {
 	}
 }
 
-func (ours) alike(string) bool { return true }
+func (mwServer) mustMatch(string) bool { return true }
 
-func (ours) survives(kind) bool { return true }
+func (mwServer) survives(faultKind) bool { return true }
 
-// build builds mw as it is now, once.
+// build returns the path of an mw binary, which is built from the working tree on first use.
 func build(t testing.TB) string {
 	t.Helper()
 	program, err := built()
@@ -77,7 +77,7 @@ var built = sync.OnceValues(func() (string, error) {
 	return program, nil
 })
 
-// scratch is a directory for the whole run.
+// scratch is a temporary directory that all tests share.
 var scratch string
 
 func TestMain(m *testing.M) {
@@ -92,18 +92,18 @@ func TestMain(m *testing.M) {
 	os.Exit(status)
 }
 
-// theirs is Apache ZooKeeper.
-type theirs struct{}
+// apacheServer is the product Apache ZooKeeper.
+type apacheServer struct{}
 
-func (theirs) ports() int { return 2 }
+func (apacheServer) ports() int { return 2 }
 
-func (theirs) prepare(t testing.TB, e *ensemble, m *member) func() *exec.Cmd {
+func (apacheServer) prepare(t testing.TB, e *ensemble, m *member) func() *exec.Cmd {
 	var cfg strings.Builder
 	_, port, _ := net.SplitHostPort(m.client)
 	fmt.Fprintf(&cfg, "tickTime=500\ninitLimit=20\nsyncLimit=6\ndataDir=%s\nclientPort=%s\nclientPortAddress=127.0.0.1\n", m.dir, port)
 	fmt.Fprint(&cfg, "admin.enableServer=false\n4lw.commands.whitelist=*\nmaxClientCnxns=0\nautopurge.purgeInterval=0\n")
 	for _, other := range e.members {
-		seen := e.seenBy(m, other)
+		seen := e.peerAddrs(m, other)
 		_, election, _ := net.SplitHostPort(seen[1])
 		fmt.Fprintf(&cfg, "server.%d=%s:%s\n", other.number, seen[0], election)
 	}
@@ -120,8 +120,8 @@ func (theirs) prepare(t testing.TB, e *ensemble, m *member) func() *exec.Cmd {
 	}
 }
 
-func (theirs) alike(path string) bool { return path != "/zookeeper/config" }
+func (apacheServer) mustMatch(path string) bool { return path != "/zookeeper/config" }
 
-// It ends when its disk is full, and takes a member with an empty directory for the
-// one that it was.
-func (theirs) survives(k kind) bool { return k != fullDisk && k != wiped }
+// survives excludes two faults. Apache ZooKeeper exits when its disk is full, and lets a wiped
+// member vote as if it still had its data.
+func (apacheServer) survives(k faultKind) bool { return k != fullDisk && k != wiped }

@@ -13,53 +13,55 @@ import (
 )
 
 var (
-	faults  = flag.Int("storm.faults", 8, "do this many faults to ours")
-	theirsN = flag.Int("storm.reference", 0, "do this many faults to Apache ZooKeeper; 0: none, and no story")
-	seed    = flag.Uint64("storm.seed", 0, "where the faults come from; 0: one is drawn")
-	members = flag.Int("storm.members", 3, "how many servers there are")
-	python  = flag.Bool("storm.kazoo", false, "let clients of kazoo work, too")
-	only    = flag.String("storm.only", "", "do only faults of this kind")
-	keep    = flag.String("storm.keep", "", "write histories, and logs of servers, to this directory")
+	faults          = flag.Int("storm.faults", 8, "number of faults to inject into mw's servers")
+	referenceFaults = flag.Int("storm.reference", 0, "number of faults to inject into Apache ZooKeeper; 0 skips all tests against it")
+	seed            = flag.Uint64("storm.seed", 0, "seed for the faults; 0 picks a random seed")
+	members         = flag.Int("storm.members", 3, "number of servers")
+	python          = flag.Bool("storm.kazoo", false, "also run kazoo clients")
+	only            = flag.String("storm.only", "", "inject only this kind of fault")
+	keep            = flag.String("storm.keep", "", "save histories and server logs in this directory")
 )
 
-// Three servers keep what they promise, whatever happens to them.
+// TestStorm checks that an ensemble keeps its consistency guarantees under random faults.
 func TestStorm(t *testing.T) {
 	if testing.Short() {
 		t.Skip("not in short mode: real processes, and a client library that races")
 	}
 	t.Parallel()
-	under(t, ours{}, *faults, *python)
+	runChaos(t, mwServer{}, *faults, *python)
 }
 
-// The same with clients of Python, which are installed.
+// TestInteropStormWithKazoo is like TestStorm, but also installs and runs Python clients.
 func TestInteropStormWithKazoo(t *testing.T) {
 	reference.Interop(t)
-	under(t, ours{}, *faults/2, true)
+	runChaos(t, mwServer{}, *faults/2, true)
 }
 
-// That nothing is found here shows that what is found above is ours.
+// TestInteropStormOnReference validates the checks: they must report no violations for Apache
+// ZooKeeper.
 func TestInteropStormOnReference(t *testing.T) {
 	needReference(t)
-	under(t, theirs{}, *theirsN, true)
+	runChaos(t, apacheServer{}, *referenceFaults, true)
 }
 
-// needReference skips what takes a minute and shows only that the checks are right.
+// needReference skips the test unless -storm.reference is set. These tests take a minute and only
+// validate the checks.
 func needReference(t *testing.T) {
 	t.Helper()
-	if *theirsN == 0 {
+	if *referenceFaults == 0 {
 		t.Skip("-storm.reference is 0: not tested: that the checks find nothing on Apache ZooKeeper")
 	}
 	reference.Need(t)
 }
 
-// under runs a load under faults and checks what came of it.
-func under(t *testing.T, p product, faults int, kazoo bool) {
+// runChaos runs the workload while it injects faults, and then checks the history.
+func runChaos(t *testing.T, p product, faults int, kazoo bool) {
 	from := *seed
 	if from == 0 {
 		from = rand.Uint64N(1e6) + 1
 	}
 	linearizable := false
-	if own, ok := p.(ours); ok { // with every second seed
+	if own, ok := p.(mwServer); ok { // odd seeds use linearizable reads
 		linearizable = from%2 == 1
 		own.linearizable = linearizable
 		p = own
@@ -70,40 +72,41 @@ func under(t *testing.T, p product, faults int, kazoo bool) {
 	await(t, 3*time.Minute, "a leader", func() bool { return e.leader() != nil })
 
 	began := time.Now()
-	l := startLoad(t, from, e.doors(), linearizable)
-	var beside *pythons
+	l := startLoad(t, from, e.clientAddrs(), linearizable)
+	var kazooProcess *kazooClients
 	if kazoo {
-		beside = l.startKazoo(t)
+		kazooProcess = l.startKazoo(t)
 	}
-	s := &storm{ensemble: e, rng: rand.New(rand.NewPCG(from, 99)), log: t.Logf, hits: map[kind]int{}, load: l}
-	s.rage(faults)
-	e.mend()
-	l.end()
+	s := &storm{ensemble: e, rng: rand.New(rand.NewPCG(from, 99)), log: t.Logf, hits: map[faultKind]int{}, load: l}
+	s.run(faults)
+	e.healNetwork()
+	l.finish()
 	if kazoo {
-		beside.end(t, l)
+		kazooProcess.finish(t, l)
 	}
-	raged := time.Since(began)
-	e.endure(t, l)
+	elapsed := time.Since(began)
+	e.checkConvergence(t, l)
 	ops := l.rec.Ops()
 	e.report(t, ops)
-	t.Logf("%d faults in %v: %v", faults, raged.Round(time.Second), s.hits)
+	t.Logf("%d faults in %v: %v", faults, elapsed.Round(time.Second), s.hits)
 	t.Logf("%d operations, %d writes acknowledged, longest time without one %v",
-		len(ops), l.acked.Load(), time.Duration(l.quietest.Load()).Round(time.Millisecond))
+		len(ops), l.acked.Load(), time.Duration(l.longestGap.Load()).Round(time.Millisecond))
 	if s.hits[fullDisk] > 0 {
 		t.Logf("%d writes refused by full disks", l.refused.Load())
 	}
-	count(t, ops)
+	logOpCounts(t, ops)
 }
 
-// report says what is wrong with a history, and keeps what may explain it.
+// report fails the test for each violation and unexpected exit. With -storm.keep, it also saves the
+// history and the server logs.
 func (e *ensemble) report(t *testing.T, ops []history.Op) {
 	t.Helper()
 	for _, v := range history.Check(ops) {
 		t.Error(v)
 	}
-	if _, own := e.product.(ours); own {
+	if _, own := e.product.(mwServer); own {
 		for _, m := range e.members {
-			for _, end := range m.ended() {
+			for _, end := range m.unexpectedExits() {
 				t.Errorf("%s\n%s", end, m.tail(10))
 			}
 		}
@@ -125,9 +128,8 @@ func (e *ensemble) report(t *testing.T, ops []history.Op) {
 	}
 }
 
-// count logs how many operations there were of each kind, with how many had no
-// answer.
-func count(t *testing.T, ops []history.Op) {
+// logOpCounts logs the number of operations of each kind, and how many were unanswered.
+func logOpCounts(t *testing.T, ops []history.Op) {
 	kinds, lost := map[history.Kind]int{}, map[history.Kind]int{}
 	for i := range ops {
 		kinds[ops[i].Kind]++
@@ -135,5 +137,5 @@ func count(t *testing.T, ops []history.Op) {
 			lost[ops[i].Kind]++
 		}
 	}
-	t.Logf("of each kind %v, without answer %v", kinds, lost)
+	t.Logf("operations by kind: %v; unanswered: %v", kinds, lost)
 }

@@ -1,19 +1,21 @@
-// Package suites runs the client libraries of other languages, and the recipes
-// written with them, against our server and against Apache ZooKeeper. Each program
-// below testdata does a list of checks and says how each went; a check must go
-// alike on both. What is in them:
+// Package suites runs third-party client libraries and their recipes against both mw's server and
+// Apache ZooKeeper. This package is part of mw's implementation and is not meant for users. Its
+// exported names are kept for compatibility.
 //
-//	kazoo    Python: python3-kazoo of Debian
-//	curator  Java: libcurator-recipes-java of Debian, and the client below it
-//	c        libzookeeper_mt of Debian
-//	node     node-zookeeper-client of npm
-//	gozk     the tests of the module github.com/go-zookeeper/zk itself
+// Each program in testdata runs a list of checks and prints their results. Every check must have
+// the same result on both servers.
 //
-// All but the last also run with the addresses of three members, of which one is killed and
-// started again every few seconds; -suites.churn=3 does so with all of them, several
-// times, on both.
+//	kazoo    Python: Debian's python3-kazoo
+//	curator  Java: Debian's libcurator-recipes-java, and Apache's Java client
+//	c        C: Debian's libzookeeper_mt
+//	node     JavaScript: node-zookeeper-client from npm
+//	gozk     Go: the test suite of github.com/go-zookeeper/zk
 //
-// The last start servers of their own, by a script that runs ours. What they say
-// on Apache ZooKeeper 3.8.0 is in testdata/gozk/reference.txt, because it takes two
-// minutes to find out; -suites.gozk does.
+// The kazoo and C programs also run against a three-member ensemble in which one member is killed
+// and restarted every few seconds. With -suites.churn=3, every program except gozk does so three
+// times, on both servers.
+//
+// The gozk tests start their own servers through zkServer.sh, which is replaced by a script that
+// runs mw. Running them on Apache ZooKeeper 3.8.0 takes two minutes, so those results are stored in
+// testdata/gozk/reference.txt. Use -suites.gozk to record them again.
 package suites

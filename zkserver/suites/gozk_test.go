@@ -18,16 +18,16 @@ import (
 	"github.com/mwqueue/mw/zkserver/reference"
 )
 
-var recordGozk = flag.Bool("suites.gozk", false, "run go-zookeeper's tests on Apache ZooKeeper and write down how they went")
+var recordGozk = flag.Bool("suites.gozk", false, "run go-zookeeper's tests against Apache ZooKeeper and record the results")
 
-// gozkTests are those tests of go-zookeeper that need one server: with the others below
-// they are all that need any.
+// gozkTests lists the go-zookeeper tests that need one server. Together with the two lists below,
+// it covers all tests that need a server.
 var gozkTests = []string{"StateChanges", "Create", "CreateTTL", "CreateContainer", "OpsAfterCloseDontDeadlock", "Multi",
 	"IfAuthdataSurvivesReconnect", "MultiFailures", "GetSetACL", "Auth", "Children", "ChildWatch",
 	"SetWatchers", "ExpiringWatch", "SlowServer", "MaxBufferSize", "Lock", "MultiLevelLock", "WaitForClose", "BadSession", "DNSHostProviderCreate"}
 
-// gozkEnsembleTests need three, and gozkLongTests, too, and wait for half as long as all
-// others take.
+// gozkEnsembleTests and gozkLongTests need three servers. gozkLongTests take half as long as all
+// the others together, so they get their own process.
 var (
 	gozkEnsembleTests = []string{"BasicCluster", "ClientClusterFailover", "RecurringReAuthHang", "DNSHostProviderReconnect", "IncrementalReconfig", "Reconfig"}
 	gozkLongTests     = []string{"NoQuorum"}
@@ -35,17 +35,17 @@ var (
 
 const gozkReference = "testdata/gozk/reference.txt"
 
-// gozkChanges are what the module's tests are not left as they are in, by file. They ask
-// srvr whether the server has started, and cannot read what any release since 3.5
-// answers; and they take a port at random, which may be taken.
-var gozkChanges = []struct{ file, was, is string }{
+// gozkPatches lists the changes to go-zookeeper's test helpers. The original helpers cannot parse
+// the srvr output of ZooKeeper 3.5 or later, which they use to detect startup. They also pick
+// random ports that may be in use.
+var gozkPatches = []struct{ file, was, is string }{
 	{"server_help_test.go", "_, ok := FLWSrvr(serverAddrs, time.Second)", "ok := serves(serverAddrs[0])"},
 	{"server_help_test.go", "startPort := int(rand.Int31n(6000) + 10000)", "startPort := freePort()"},
 	{"server_help_test.go", "\t\"math/rand\"\n", ""},
 }
 
-// gozk builds the tests of the module, with [gozkChanges]. Then it runs them on our
-// server, a process for each test.
+// gozk builds go-zookeeper's tests with [gozkPatches], runs them against mw's server, and compares
+// the results with the recorded reference.
 func gozk(t *testing.T) {
 	work := t.TempDir()
 	tests := buildGozk(t, work)
@@ -62,39 +62,39 @@ func gozk(t *testing.T) {
 	must(t, "../..", "go", "build", "-o", mw, "./cmd/mw")
 	began := time.Now()
 	ours := runGozk(t, work, tests, "ours", "exec "+mw+ourGozkFlags)
-	if less := theirs.missed(ours); len(less) > 0 { // they wait for things to happen, on a machine that may be busy
-		t.Logf("once more: %s", strings.Join(less, " "))
+	if less := theirs.missed(ours); len(less) > 0 { // retry once: the tests are timing-sensitive, and the machine may be busy
+		t.Logf("retrying: %s", strings.Join(less, " "))
 		again := runGozkTests(t, work, tests, filepath.Join(work, "ours"), topLevel(less))
 		ours.names, ours.raw = append(ours.names, again.names...), again.raw
 		for _, name := range again.names {
-			delete(ours.why, name)
+			delete(ours.reasons, name)
 		}
-		maps.Copy(ours.why, again.why)
+		maps.Copy(ours.reasons, again.reasons)
 	}
 	for _, name := range theirs.missed(ours) {
-		t.Errorf("%s passes on Apache ZooKeeper; on ours %s\n%s", name, ours.why[name], ours.raw)
+		t.Errorf("%s passes on Apache ZooKeeper; on ours %s\n%s", name, ours.reasons[name], ours.raw)
 	}
-	t.Logf("%d of %d tests pass on Apache ZooKeeper, %v", len(theirs.names)-len(theirs.why), len(theirs.names), time.Since(began).Round(time.Second/10))
+	t.Logf("%d of %d tests pass on Apache ZooKeeper, %v", len(theirs.names)-len(theirs.reasons), len(theirs.names), time.Since(began).Round(time.Second/10))
 }
 
-// ourGozkFlags are what our server gets for the configuration file that a test names,
-// and for what it asks of the Java machine: its super user, whom Reconfig needs.
+// ourGozkFlags translates the arguments of zkServer.sh to mw's. It passes on the configuration
+// file, and takes the superuser that the Reconfig test needs from the JVM flags.
 const ourGozkFlags = ` server --config "$2" --set extendedTypesEnabled=true \
 	--set "superDigest=$(echo "$SERVER_JVMFLAGS" | sed 's/.*superDigest=\([^ ]*\).*/\1/')" \
 	--listen "127.0.0.1:$(sed -n s/^clientPort=//p "$2")"
 `
 
-// missed returns the tests that pass on Apache ZooKeeper, o, and not on ours.
+// missed returns the tests that passed in o, Apache ZooKeeper's results, but not in ours.
 func (o outcomes) missed(ours outcomes) []string {
 	return slices.DeleteFunc(slices.Clone(o.names), func(name string) bool {
-		_, failedThere := o.why[name]
-		_, failedHere := ours.why[name]
+		_, failedThere := o.reasons[name]
+		_, failedHere := ours.reasons[name]
 		return failedThere || !failedHere && slices.Contains(ours.names, name)
 	})
 }
 
-// topLevel returns the names, as in gozkTests, of the tests that have those within
-// them, each once.
+// topLevel maps test and subtest names to distinct top-level names, in the form that gozkTests
+// uses.
 func topLevel(names []string) []string {
 	var top []string
 	for _, name := range names {
@@ -106,7 +106,7 @@ func topLevel(names []string) []string {
 	return top
 }
 
-// buildGozk returns the program of the module's tests.
+// buildGozk builds go-zookeeper's patched test binary and returns its path.
 func buildGozk(t *testing.T, work string) string {
 	t.Helper()
 	out, err := exec.Command("go", "list", "-m", "-f", "{{.Dir}}", "github.com/go-zookeeper/zk").Output()
@@ -116,14 +116,14 @@ func buildGozk(t *testing.T, work string) string {
 	dir := filepath.Join(work, "zk")
 	must(t, "", "cp", "-r", strings.TrimSpace(string(out)), dir)
 	must(t, "", "chmod", "-R", "u+w", dir)
-	for _, c := range gozkChanges {
+	for _, c := range gozkPatches {
 		file := filepath.Join(dir, c.file)
 		b, err := os.ReadFile(file)
 		if err != nil {
 			t.Fatal(err)
 		}
 		if !strings.Contains(string(b), c.was) {
-			t.Fatalf("%s is not as it was: no %q", file, c.was)
+			t.Fatalf("cannot patch %s: it does not contain %q", file, c.was)
 		}
 		if err := os.WriteFile(file, []byte(strings.Replace(string(b), c.was, c.is, 1)), 0o600); err != nil {
 			t.Fatal(err)
@@ -137,8 +137,8 @@ func buildGozk(t *testing.T, work string) string {
 	return program
 }
 
-// servesSource is added to the module's tests: whether a server has started, and a
-// port for one.
+// servesSource is added to go-zookeeper's tests. It defines the functions that gozkPatches refers
+// to.
 const servesSource = `package zk
 
 import (
@@ -162,8 +162,8 @@ func serves(addr string) bool {
 	return strings.Contains(string(b), "Mode: ")
 }
 
-// freePort is the first of nine, for three servers, below those that the system gives
-// out by itself.
+// freePort returns the first of nine consecutive free ports, enough for three servers.
+// The ports are below the ephemeral range.
 func freePort() int {
 	for {
 		first := 10000 + rand.Intn(20000)
@@ -183,7 +183,7 @@ func freePort() int {
 }
 `
 
-// runGozk runs the tests with a zkServer.sh of the given text.
+// runGozk runs all the tests, with script as the body of zkServer.sh.
 func runGozk(t *testing.T, work, program, name, script string) outcomes {
 	t.Helper()
 	bin := filepath.Join(work, name)
@@ -193,7 +193,7 @@ func runGozk(t *testing.T, work, program, name, script string) outcomes {
 	if err := os.WriteFile(filepath.Join(bin, "zkServer.sh"), []byte("#!/bin/sh\n"+script), 0o700); err != nil {
 		t.Fatal(err)
 	}
-	half := len(gozkTests) * 3 / 5 // about as long as the rest
+	half := len(gozkTests) * 3 / 5 // splits the tests into two groups of about equal duration
 	parts := [][]string{gozkTests[:half], gozkTests[half:], gozkEnsembleTests, gozkLongTests}
 	outs := make([]outcomes, len(parts))
 	var wg sync.WaitGroup
@@ -201,31 +201,31 @@ func runGozk(t *testing.T, work, program, name, script string) outcomes {
 		wg.Go(func() { outs[i] = runGozkTests(t, work, program, bin, tests) })
 	}
 	wg.Wait()
-	all := outcomes{why: map[string]string{}}
+	all := outcomes{reasons: map[string]string{}}
 	for _, o := range outs {
 		all.names, all.raw = append(all.names, o.names...), all.raw+o.raw
-		maps.Copy(all.why, o.why)
+		maps.Copy(all.reasons, o.reasons)
 	}
 	return all
 }
 
-// runGozkTests runs some of the tests, one after the other.
+// runGozkTests runs the named tests sequentially, in one process.
 func runGozkTests(t *testing.T, work, program, bin string, tests []string) outcomes {
 	ctx, cancel := context.WithTimeout(t.Context(), suiteTimeout)
 	defer cancel()
 	cmd := exec.CommandContext(ctx, program, "-test.v", "-test.run", "^TestIntegration_("+strings.Join(tests, "|")+")$")
 	cmd.Env = append(os.Environ(), "ZOOKEEPER_BIN_PATH="+bin, "ZK_VERSION=3.8.0")
 	cmd.Dir = filepath.Join(work, "zk")
-	cmd.SysProcAttr = &syscall.SysProcAttr{Setpgid: true} // with its servers
+	cmd.SysProcAttr = &syscall.SysProcAttr{Setpgid: true} // a process group, so that Cancel also kills the servers
 	cmd.Cancel = func() error { return syscall.Kill(-cmd.Process.Pid, syscall.SIGKILL) }
 	cmd.WaitDelay = 5 * time.Second
-	out, _ := cmd.CombinedOutput() // that some fail is part of the outcome
+	out, _ := cmd.CombinedOutput() // test failures are parsed from the output
 	return parseGozk(string(out))
 }
 
-// parseGozk reads lines "--- PASS: NAME (1.00s)", also of tests within tests.
+// parseGozk parses lines such as "--- PASS: NAME (1.00s)", including those of subtests.
 func parseGozk(text string) outcomes {
-	o := outcomes{why: map[string]string{}, raw: text}
+	o := outcomes{reasons: map[string]string{}, raw: text}
 	for line := range strings.Lines(text) {
 		f := strings.Fields(line)
 		if len(f) != 4 || f[0] != "---" || f[1] != "PASS:" && f[1] != "FAIL:" {
@@ -233,19 +233,19 @@ func parseGozk(text string) outcomes {
 		}
 		o.names = append(o.names, f[2])
 		if f[1] == "FAIL:" {
-			o.why[f[2]] = "it failed"
+			o.reasons[f[2]] = "it failed"
 		}
 	}
 	return o
 }
 
-// record writes down how the tests went on Apache ZooKeeper.
+// record saves Apache ZooKeeper's results as the reference.
 func record(t *testing.T, o outcomes) {
 	t.Helper()
 	var b strings.Builder
 	for _, name := range o.names {
 		verdict := "ok"
-		if _, failed := o.why[name]; failed {
+		if _, failed := o.reasons[name]; failed {
 			verdict = "FAIL"
 		}
 		fmt.Fprintln(&b, verdict, name)

@@ -7,6 +7,7 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
+	"slices"
 	"strings"
 	"sync"
 	"testing"
@@ -17,11 +18,11 @@ import (
 	"github.com/mwqueue/mw/zkserver/zktest"
 )
 
-// suiteTimeout bounds one run of one program.
+// suiteTimeout limits one run of one program.
 const suiteTimeout = 2 * time.Minute
 
-// programs are what is run on both servers. prepare returns a command that takes an
-// address and a path.
+// programs lists the client programs. prepare installs or builds a program, and returns a command
+// that takes a server address and a root path as arguments.
 var programs = []struct {
 	name    string
 	prepare func(t *testing.T) []string
@@ -32,8 +33,8 @@ var programs = []struct {
 	{"node", node},
 }
 
-// TestInteropSuites wants every check of every program to go on our server as it
-// goes on Apache ZooKeeper.
+// TestInteropSuites checks that every client program gets the same results from mw's server as from
+// Apache ZooKeeper.
 func TestInteropSuites(t *testing.T) {
 	reference.Need(t)
 	reference := reference.Start(t)
@@ -41,7 +42,7 @@ func TestInteropSuites(t *testing.T) {
 		c.MaxSessionTimeout = 10 * time.Minute
 		c.Words = []string{"*"}
 	})
-	t.Run("clients", func(t *testing.T) { // ends when all are done
+	t.Run("clients", func(t *testing.T) { // returns after all parallel subtests have finished
 		for _, p := range programs {
 			t.Run(p.name, func(t *testing.T) {
 				t.Parallel()
@@ -56,9 +57,8 @@ func TestInteropSuites(t *testing.T) {
 	})
 }
 
-// compare runs the command on both servers at the same time. The checks wait for
-// things to happen on a machine that may be busy: one that goes otherwise on ours
-// must do so four times.
+// compare runs the command against both servers concurrently. The checks are timing-sensitive, so
+// the test fails only if the results differ in four consecutive attempts.
 func compare(t *testing.T, command []string, reference, ours string) {
 	var differ []string
 	for try := range 4 {
@@ -102,7 +102,7 @@ func run(t *testing.T, command []string, addr, path string) outcomes {
 	return o
 }
 
-// must runs a command that prepares a program.
+// must runs a setup command and fails the test if it fails.
 func must(t *testing.T, dir string, command ...string) {
 	t.Helper()
 	cmd := exec.CommandContext(t.Context(), command[0], command[1:]...)
@@ -170,4 +170,61 @@ func node(t *testing.T) []string {
 	}
 	must(t, dir, "npm", "install", "--prefer-offline", "--no-audit", "--no-fund", "--no-package-lock")
 	return []string{"node", filepath.Join(dir, "suite.js")}
+}
+
+// outcomes holds the results that a program printed for its checks.
+type outcomes struct {
+	names   []string          // all checks, in the order they ran
+	reasons map[string]string // reason for each failed check
+	raw     string
+	err     error // the program's exit error
+}
+
+// parseOutcomes parses lines of the form "ok NAME" and "FAIL NAME REASON".
+func parseOutcomes(text string) outcomes {
+	o := outcomes{reasons: map[string]string{}, raw: text}
+	for line := range strings.Lines(text) {
+		verdict, rest, _ := strings.Cut(strings.TrimSpace(line), " ")
+		name, why, _ := strings.Cut(rest, " ")
+		switch verdict {
+		case "FAIL":
+			o.reasons[name] = "it failed: " + why
+			fallthrough
+		case "ok":
+			o.names = append(o.names, name)
+		}
+	}
+	return o
+}
+
+// differ describes the checks whose results differ between o, Apache ZooKeeper's results, and ours.
+func (o outcomes) differ(ours outcomes) []string {
+	var d []string
+	for _, name := range o.names {
+		theirs, failedThere := o.reasons[name]
+		our, failedHere := ours.reasons[name]
+		switch {
+		case !slices.Contains(ours.names, name):
+			d = append(d, fmt.Sprintf("%s did not run on ours; the end of its output: %s", name, ours.raw[max(0, len(ours.raw)-500):]))
+		case failedHere && !failedThere:
+			d = append(d, fmt.Sprintf("%s passes on Apache ZooKeeper; on ours %s", name, our))
+		case failedThere && !failedHere:
+			d = append(d, fmt.Sprintf("%s passes on ours; on Apache ZooKeeper %s", name, theirs))
+		}
+	}
+	return d
+}
+
+func TestOutcomesDifferWhereOneSideFails(t *testing.T) {
+	theirs := parseOutcomes("ok a\nnoise\nFAIL b was 1\nok c\nok d\n")
+	ours := parseOutcomes("ok a\nok b\nFAIL c is 2\n")
+	got := theirs.differ(ours)
+	for i, want := range []string{"b passes on ours", "c passes on Apache", "d did not run"} {
+		if i >= len(got) || !strings.HasPrefix(got[i], want) {
+			t.Errorf("difference %d of %q, want %q", i, got, want)
+		}
+	}
+	if d := theirs.differ(theirs); len(d) != 0 {
+		t.Errorf("differs from itself: %q", d)
+	}
 }

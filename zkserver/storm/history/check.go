@@ -2,20 +2,20 @@ package history
 
 import "fmt"
 
-// A Violation is something that the service must not do.
+// A Violation is a breach of a consistency guarantee.
 type Violation struct {
-	Check string // its name in the package's doc
+	Check string // name of the check, as listed in the package documentation
 	Text  string
 }
 
-// Error is the check and the text.
+// Error returns the check's name and the description.
 func (v Violation) Error() string { return v.Check + ": " + v.Text }
 
 func violation(check, format string, args ...any) Violation {
 	return Violation{check, fmt.Sprintf(format, args...)}
 }
 
-// Check returns all that is wrong with a history.
+// Check runs all checks on a history and returns the violations.
 func Check(ops []Op) []Violation {
 	var all []Violation
 	for _, check := range []func([]Op) []Violation{Registers, Zxids, Sessions, Sequences, Ephemerals, Remains, Lives, Leases, Watches} {

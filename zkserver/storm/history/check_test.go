@@ -8,8 +8,8 @@ import (
 	"github.com/google/go-cmp/cmp"
 )
 
-// Each row is a history with what is wrong with it.
-func TestCheckFindsWhatIsWrong(t *testing.T) {
+// Each case is a history and the check that it violates, if any.
+func TestCheckReportsViolations(t *testing.T) {
 	create := Op{Kind: Create, Path: "/k", Value: "a", Code: OK, Begin: 1, End: 2}
 	set := func(value string, version int32, zxid, begin, end int64) Op {
 		return Op{Client: "w", Session: 1, Kind: Set, Path: "/k", Value: value, Expect: -1, Version: version, Zxid: zxid, Code: OK, Begin: begin, End: end}
@@ -39,19 +39,19 @@ func TestCheckFindsWhatIsWrong(t *testing.T) {
 	tests := []struct {
 		name string
 		ops  []Op
-		want string // check, "" for none
+		want string // name of the violated check, or ""
 	}{
-		{"one after the other", []Op{create, set("b", 1, 10, 3, 4), read("b", 1, 10, 5, 6)}, ""},
+		{"sequential operations", []Op{create, set("b", 1, 10, 3, 4), read("b", 1, 10, 5, 6)}, ""},
 		{"an acknowledged write is lost", []Op{create, set("b", 1, 10, 3, 4), read("a", 0, 5, 5, 6)}, "registers"},
 		{"an acknowledged write is done twice", []Op{create, set("b", 1, 10, 3, 4), read("b", 2, 11, 5, 6)}, "registers"},
-		{"a read while a write is under way", []Op{create, set("b", 1, 10, 3, 9), read("a", 0, 5, 5, 6), read("b", 1, 10, 7, 8)}, ""},
+		{"a read concurrent with a write", []Op{create, set("b", 1, 10, 3, 9), read("a", 0, 5, 5, 6), read("b", 1, 10, 7, 8)}, ""},
 		{"reads go back", []Op{create, set("b", 1, 10, 3, 9), read("b", 1, 10, 5, 6), of(read("a", 0, 5, 7, 8), 9)}, "registers"},
 		{"a write without answer was done", []Op{create, lost(set("b", 0, 0, 3, 0)), read("b", 1, 10, 5, 6)}, ""},
 		{"a write without answer was not done", []Op{create, lost(set("b", 0, 0, 3, 0)), read("a", 0, 5, 5, 6)}, ""},
 		{"a write without answer is done and undone", []Op{create, lost(set("b", 0, 0, 3, 0)), read("b", 1, 10, 5, 6), of(read("a", 0, 5, 7, 8), 9)}, "registers"},
 		{"a version is checked", []Op{create, {Kind: Set, Path: "/k", Value: "b", Expect: 3, Code: BadVersion, Begin: 3, End: 4}}, ""},
 		{"a version is not checked", []Op{create, {Kind: Set, Path: "/k", Value: "b", Expect: 3, Version: 1, Code: OK, Begin: 3, End: 4}}, "registers"},
-		{"deleted, and there", []Op{create, {Kind: Delete, Path: "/k", Expect: -1, Code: OK, Begin: 3, End: 4}, read("a", 0, 5, 5, 6)}, "registers"},
+		{"a deleted znode is read", []Op{create, {Kind: Delete, Path: "/k", Expect: -1, Code: OK, Begin: 3, End: 4}, read("a", 0, 5, 5, 6)}, "registers"},
 
 		{"zxids go back", []Op{
 			{Kind: Set, Path: "/x", Expect: -1, Code: OK, Zxid: 20, Begin: 1, End: 2, Version: 1},
@@ -76,22 +76,22 @@ func TestCheckFindsWhatIsWrong(t *testing.T) {
 		{"a session that was silent expires", []Op{alive, {Kind: Expired, Session: 7, Number: 100, Code: OK, Begin: 110, End: 110}}, ""},
 		{"a session expires early", []Op{alive, {Kind: Expired, Session: 7, Number: 100, Code: OK, Begin: 80, End: 80}}, "lives"},
 
-		{"a session expires in the time that a sync promised", []Op{attached, read7(50, 60), over(140)}, "leases"},
-		{"a session expires in the time that it was attached for", []Op{attached, over(90)}, "leases"},
+		{"a session expires during the lease from a sync", []Op{attached, read7(50, 60), over(140)}, "leases"},
+		{"a session expires during the lease from attaching", []Op{attached, over(90)}, "leases"},
 		{"a session expires when its time is over", []Op{attached, read7(50, 60), over(150)}, ""},
-		{"a sync that was answered too late promises nothing", []Op{attached, read7(50, 101), read7(110, 120), over(130)}, ""},
-		{"what it promises when the session is attached again", []Op{attached, read7(50, 101), as(of(at(attached, 105, 106), 7), Attached), read7(110, 120), over(190)}, "leases"},
+		{"a late sync does not renew the lease", []Op{attached, read7(50, 101), read7(110, 120), over(130)}, ""},
+		{"attaching again starts a new lease", []Op{attached, read7(50, 101), as(of(at(attached, 105, 106), 7), Attached), read7(110, 120), over(190)}, "leases"},
 
 		{"an ephemeral is there after the end of its session", []Op{owned, over(90), list7(91, 92)}, "remains"},
 		{"an ephemeral is there while its session ends", []Op{owned, over(90), list7(89, 92)}, ""},
 		{"an ephemeral without answer is there after its session was closed", []Op{lost(owned), as(over(90), Closed), list7(91, 92)}, "remains"},
 
-		{"a session that was silent speaks again while it expires", []Op{
+		{"a silent session resumes while it expires", []Op{
 			{Kind: Set, Session: 7, Path: "/other", Expect: -1, Code: NoNode, Begin: 10, End: 11},
 			{Kind: Set, Session: 7, Path: "/other", Expect: -1, Code: NoNode, Begin: 200, End: 201},
 			{Kind: Expired, Session: 7, Number: 100, Code: OK, Begin: 210, End: 210},
 		}, ""},
-		{"a session that was silent speaks again, for long", []Op{
+		{"a silent session resumes long before it expires", []Op{
 			{Kind: Set, Session: 7, Path: "/other", Expect: -1, Code: NoNode, Begin: 10, End: 11},
 			{Kind: Set, Session: 7, Path: "/other", Expect: -1, Code: NoNode, Begin: 200, End: 201},
 			{Kind: Set, Session: 7, Path: "/other", Expect: -1, Code: NoNode, Begin: 250, End: 251},
@@ -107,7 +107,7 @@ func TestCheckFindsWhatIsWrong(t *testing.T) {
 			var got []string
 			for _, v := range Check(tt.ops) {
 				if tt.want == "zxids" && v.Check == "registers" {
-					continue // these znodes were never made
+					continue // the history has no creates for these paths
 				}
 				if tt.ops[0].Kind != Create && v.Check == "registers" {
 					continue
@@ -121,7 +121,7 @@ func TestCheckFindsWhatIsWrong(t *testing.T) {
 	}
 }
 
-func TestHistoryIsReadAsItWasWritten(t *testing.T) {
+func TestHistoryRoundTrip(t *testing.T) {
 	want := []Op{
 		{Client: "a", Session: -1 << 60, Conn: 3, Kind: Read, Path: "/k", Begin: 1, End: 2, Code: OK, Value: "v", Expect: -1, Version: 7, Zxid: 1 << 40},
 		{Client: "b", Kind: Set, Path: "/k", Begin: 3},

@@ -1,54 +1,55 @@
-// Package history checks what the clients of a coordination service saw, whatever
-// the service is and whatever was done to its servers meanwhile.
+// Package history checks the recorded operations of a coordination service's clients for
+// consistency violations. It is independent of the server implementation and of the injected
+// faults. This package is part of mw's implementation and is not meant for users. Its exported
+// names are kept for compatibility.
 //
 //	var ops []history.Op
-//	… // each client notes what it did and what came of it
+//	… // each client records its operations and their results
 //	for _, v := range history.Check(ops) {
 //		t.Error(v)
 //	}
 //
-// # What is written down
+// # Operations
 //
-// One [Op] for each thing a client did, with when it began and ended. An operation
-// whose outcome is not known has no end: it may have been done at any later time,
-// or never.
+// An [Op] records one client operation with its start and end time. An operation with an unknown
+// outcome has no end time: it may take effect at any later time, or never.
 //
-//	create set delete    of a path by name, which is a register: its value is the
-//	                     one that its last write gave it
-//	read                 a sync and then a get, on one session; or a get alone, of
-//	                     a server whose reads are linearizable
-//	peek                 a get alone: what the client's member has
-//	sequential           a create whose name the service completes
-//	ephemeral            a create that ends with the session
-//	list                 a sync and then the names of the ephemeral znodes
-//	armed event          a watch was set, and what it was for has come
-//	attached closed      the client was given its session, or had it on another
-//	                     connection; it ended it
-//	expired              the client was told that its session is over
+//	create set delete    writes to a path, which is modeled as a register
+//	read                 a sync followed by a get on the same session, or only
+//	                     a get if the server's reads are linearizable
+//	peek                 a get without a sync, which may be stale
+//	sequential           a create of a sequential znode
+//	ephemeral            a create of an ephemeral znode
+//	list                 a sync followed by a listing of the ephemeral znodes
+//	armed                a watch was set
+//	event                a watch fired
+//	attached             a session was created, or resumed on a new connection
+//	closed               the client closed its session
+//	expired              the client learned that its session had expired
 //
-// An Op is one line of JSON, so that programs in other languages can write their
-// part. Times are of CLOCK_MONOTONIC, which all processes of a machine share.
+// An Op is encoded as one line of JSON, so that clients in other languages can contribute to a
+// history. Times come from CLOCK_MONOTONIC, which all processes on a machine share.
 //
-// # What must hold
+// # Checks
 //
-//	registers   writes and reads of each path are linearizable (package porcupine):
-//	            so no acknowledged write is lost, done twice or undone, and no read
-//	            is older than a write that was acknowledged before it began
-//	zxids       writes of any two paths have zxids in the order they were made
-//	sessions    what a session is shown never goes back, and its own writes are
-//	            in it; on whatever member, and without a sync
-//	sequences   names are unique, and in the order of the calls
-//	ephemerals  a znode is there while its session lives
-//	remains     and never after
-//	lives       a session does not expire before its timeout has passed since its
-//	            last answered write, unless it had been silent for so long before; a
-//	            quarter of it may be missing, since what a client says to a member
-//	            that dies then is known to nobody else
-//	leases      a session does not expire before all of its timeout has passed
-//	            since it was attached, or since a sync was sent that was answered
-//	            before the time of the one before was over
-//	watches     the event comes before any answer that shows the change
+//	registers   The writes and reads of each path are linearizable (checked with
+//	            porcupine). No acknowledged write is lost, duplicated or undone,
+//	            and no read misses a write that was acknowledged before it began.
+//	zxids       The zxids of writes follow real-time order, across all paths.
+//	sessions    A session's reads are monotonic and include its own writes, on
+//	            any member and without a sync.
+//	sequences   Sequence numbers are unique and follow real-time order.
+//	ephemerals  An ephemeral znode exists while its session is alive.
+//	remains     An ephemeral znode does not outlive its session.
+//	lives       A session does not expire within three quarters of its timeout
+//	            after an acknowledged write, unless it had been silent for that
+//	            long before. The slack covers activity that only a crashed
+//	            member had seen.
+//	leases      A session does not expire within its full timeout after it was
+//	            attached. A sync renews this lease if it is answered before the
+//	            current lease ends.
+//	watches     A watch event arrives before any reply that shows the change.
 //
-// That what is there at the end is the same on all members, is all that was made,
-// and has no ephemeral znode in it, is for who has the members.
+// The final state is not checked here. The caller, which has access to the servers, must verify
+// that all members hold the same complete tree and no ephemeral znodes.
 package history

@@ -8,10 +8,10 @@ import (
 	"sync"
 )
 
-// A Kind says what a client did.
+// A Kind is the type of an operation.
 type Kind string
 
-// The package's doc says what they are.
+// The package documentation describes these kinds.
 const (
 	Create     Kind = "create"
 	Set        Kind = "set"
@@ -28,11 +28,11 @@ const (
 	Expired    Kind = "expired"
 )
 
-// A Code is what the service answered.
+// A Code is the result of an operation.
 type Code string
 
-// Unknown says that there was no answer: the operation was done, or will be, or
-// never is.
+// Unknown means that no reply arrived. The operation may have taken effect, may take effect later,
+// or may never take effect.
 const (
 	OK         Code = "ok"
 	NoNode     Code = "nonode"
@@ -41,30 +41,30 @@ const (
 	Unknown    Code = ""
 )
 
-// An Op is one thing that a client did.
+// An Op is one recorded client operation.
 type Op struct {
 	Client  string `json:"client"`
-	Session int64  `json:"session"`        // 0: not known
-	Conn    int    `json:"conn,omitempty"` // counts the client's connections; 0: not known
+	Session int64  `json:"session"`        // 0 if unknown
+	Conn    int    `json:"conn,omitempty"` // number of the client's connection; 0 if unknown
 	Kind    Kind   `json:"kind"`
 	Path    string `json:"path"`
 
-	// Begin and End are in ns. End is not used while Code is Unknown.
+	// Begin and End are in nanoseconds. End is ignored if Code is Unknown.
 	Begin int64 `json:"begin"`
 	End   int64 `json:"end,omitempty"`
 	Code  Code  `json:"code,omitempty"`
 
-	// Value is what was written or read. Expect is the version that a write
-	// wanted, -1 for any; Version is that of the znode in the answer.
+	// Value is the data that was written or read. Expect is the version that a write required, or
+	// -1 for any. Version is the znode's version in the reply.
 	Value   string `json:"value,omitempty"`
 	Expect  int32  `json:"expect"`
 	Version int32  `json:"version"`
 
-	// Zxid is the mzxid in the answer, 0 if it was not told.
+	// Zxid is the mzxid in the reply, or 0 if the reply had none.
 	Zxid int64 `json:"zxid,omitempty"`
 
-	// Number is that of a sequential name, or the timeout in ns of a session that
-	// expired; Names are those of a list.
+	// Number is the sequence number for Sequential, and the session timeout in ns for Expired.
+	// Names holds the result of a List.
 	Number int64    `json:"number,omitempty"`
 	Names  []string `json:"names,omitempty"`
 }
@@ -72,7 +72,7 @@ type Op struct {
 // Answered reports whether the outcome is known.
 func (o *Op) Answered() bool { return o.Code != Unknown }
 
-// String is the operation as a person wants to read it.
+// String formats the operation for humans.
 func (o *Op) String() string {
 	answer := string(o.Code)
 	if !o.Answered() {
@@ -82,29 +82,29 @@ func (o *Op) String() string {
 		o.Client, o.Kind, o.Path, o.Value, o.Expect, answer, o.Version, o.Zxid, uint64(o.Session), o.Begin, o.End)
 }
 
-// A Recorder gathers the operations of many clients. The zero value is ready. It
-// is safe for concurrent use. What one goroutine adds stays in its order.
+// A Recorder collects the operations of many clients. The zero value is ready to use. It is safe
+// for concurrent use, and preserves the order of each goroutine's operations.
 type Recorder struct {
 	mu  sync.Mutex // protects ops
 	ops []Op
 }
 
-// Add notes an operation.
+// Add records an operation.
 func (r *Recorder) Add(o Op) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	r.ops = append(r.ops, o)
 }
 
-// Ops are all operations so far.
+// Ops returns all operations recorded so far.
 func (r *Recorder) Ops() []Op {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	return r.ops[:len(r.ops):len(r.ops)]
 }
 
-// Read adds what another program wrote, one Op of JSON a line. A last line that
-// is cut off, because the program was killed, does not count.
+// Read adds operations from a stream with one JSON-encoded Op per line. It ignores an incomplete
+// last line, which a killed program may leave behind.
 func (r *Recorder) Read(from io.Reader) error {
 	lines := bufio.NewReader(from)
 	for {
@@ -123,7 +123,7 @@ func (r *Recorder) Read(from io.Reader) error {
 	}
 }
 
-// Write writes operations as Read reads them.
+// Write encodes operations in the format that [Recorder.Read] accepts.
 func Write(w io.Writer, ops []Op) error {
 	b := bufio.NewWriter(w)
 	e := json.NewEncoder(b)

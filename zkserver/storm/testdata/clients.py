@@ -1,7 +1,7 @@
-"""Clients of kazoo that note what they do as package history reads it.
+"""Runs kazoo clients and prints their operations in the format of package history.
 
-Run as: clients.py HOST:PORT,... NAME SEED READS, which are "linearizable" or need a "sync". Each line on standard input is the number of the group of registers to work
-on; its end is the end of the program. Each line on standard output is an operation.
+Run as: clients.py HOST:PORT,... NAME SEED READS, where READS is "linearizable" or "sync". Each input line is the number of
+the register group to work on. The program exits at EOF. Each output line is one operation.
 """
 import json
 import logging
@@ -71,7 +71,7 @@ class Client:
             op["code"] = "badversion"
         except KazooException:
             pass
-        except Exception:  # its queues raise their own
+        except Exception:  # kazoo's queues raise their own exception types
             pass
         if "code" in op:
             op["end"] = time.monotonic_ns()
@@ -134,7 +134,7 @@ class Client:
             peek = self.read("peek", path)
             changed = peek.get("code") != armed["code"] or peek.get("zxid", 0) != armed.get("zxid", 0)
             if "code" in peek and changed:
-                came.wait(5)  # another thread brings it
+                came.wait(5)  # another thread delivers the event
             if came.is_set():
                 note(dict(client=self.name, kind="event", path=path, session=0, begin=peek["begin"], expect=0, version=0))
             if "code" in peek:

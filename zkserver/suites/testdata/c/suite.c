@@ -1,4 +1,4 @@
-/* The operations of libzookeeper_mt, each a check by itself.
+/* Tests the operations of libzookeeper_mt. Each check is independent.
  *
  * Run as: suite HOST:PORT PATH, where PATH does not exist. Prints "ok NAME" or "FAIL NAME REASON" for each check. */
 #include <pthread.h>
@@ -19,7 +19,7 @@ static int fail(int line, const char *what, int got) {
 }
 #define WANT(expr, want) do { int got_ = (expr); if (got_ != (want)) return fail(__LINE__, #expr, got_); } while (0)
 
-/* at returns a path below the check's root, good until the eighth call after. */
+/* at returns a path under the check's root. The buffer is reused after eight calls. */
 static const char *at(const char *name) {
     static char ring[8][512];
     static int i;
@@ -28,7 +28,7 @@ static const char *at(const char *name) {
     return p;
 }
 
-/* A seen is what a watcher was told. */
+/* A seen records the events that a watcher has received. */
 typedef struct {
     pthread_mutex_t mu;
     pthread_cond_t changed;
@@ -59,7 +59,7 @@ static void watcher(zhandle_t *zh, int type, int state, const char *path, void *
     pthread_mutex_unlock(&s->mu);
 }
 
-/* until waits for *what to be at least n, 10 seconds at most, and returns it. */
+/* until waits up to 10 seconds for *what to reach n, and returns its value. */
 static int until(seen *s, int *what, int n) {
     struct timespec end;
     clock_gettime(CLOCK_REALTIME, &end);
@@ -197,7 +197,7 @@ static void text_done(int rc, const char *value, const void *data) {
     voided(rc, data);
 }
 
-/* fresh has zh see what other clients were told before, perhaps by other members. */
+/* fresh syncs zh, so that it sees the writes that any member has acknowledged. */
 static int fresh(zhandle_t *zh) {
     seen s;
     init_seen(&s);
@@ -266,7 +266,7 @@ static int check_ephemerals_end(zhandle_t *zh) {
     return 0;
 }
 
-/* The same session from another handle, as a client does that comes back. */
+/* Resume a session from another handle, as a reconnecting client does. */
 static int check_attach_again(zhandle_t *zh) {
     seen s1, s2;
     struct Stat stat;
@@ -277,9 +277,9 @@ static int check_attach_again(zhandle_t *zh) {
     zhandle_t *two = open_for(&s2, &id, 4000);
     WANT(two != NULL, 1);
     WANT(zoo_client_id(two)->client_id == id.client_id, 1);
-    /* The first handle wants its session back all the time, so that either may be
-       without a connection at any moment, and either may close it, or neither: then
-       it expires. */
+    /* The first handle keeps reclaiming the session, so either handle may be disconnected
+       at any moment. Either may succeed in closing the session; if neither does, the
+       session expires. */
     int rc = ZCONNECTIONLOSS;
     for (int i = 0; i < 1000 && rc == ZCONNECTIONLOSS; i++) {
         rc = zoo_exists(two, at(""), 0, &stat);
@@ -299,7 +299,7 @@ static int check_attach_again(zhandle_t *zh) {
     return 0;
 }
 
-/* The lock recipe: the lowest number holds it, the next watches the one before. */
+/* The lock recipe: the lowest sequence number holds the lock, and each waiter watches its predecessor. */
 static int check_lock(zhandle_t *zh) {
     seen s, turn;
     char mine[512], theirs[512];

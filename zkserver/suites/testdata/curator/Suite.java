@@ -71,8 +71,8 @@ import org.apache.zookeeper.data.Stat;
 import org.apache.zookeeper.server.auth.DigestAuthenticationProvider;
 
 /**
- * The recipes of Curator and the operations of ZooKeeper's Java client, each a check by
- * itself. Run as: Suite HOST:PORT PATH, where PATH does not
+ * Tests Curator's recipes and the operations of ZooKeeper's Java client. Each check is
+ * independent. Run as: Suite HOST:PORT PATH, where PATH does not
  * exist. Prints "ok NAME" or "FAIL NAME REASON" for each check.
  */
 public class Suite {
@@ -671,7 +671,7 @@ public class Suite {
         }
     }
 
-    /** Passes bytes between a client and the server until it is cut, then anew. */
+    /** A TCP proxy between a client and the server, whose connections can be cut. */
     static class Relay {
         final ServerSocket server = new ServerSocket(0, 50, InetAddress.getByName("127.0.0.1"));
         final List<Socket> open = Collections.synchronizedList(new ArrayList<>());
@@ -692,14 +692,14 @@ public class Suite {
             });
         }
 
-        /** A connection to one of the members that run, or null. */
+        /** Returns a connection to a running member, or null. */
         static Socket any(String[] members) {
             for (String member : members) {
                 String[] at = member.split(":");
                 try {
                     return new Socket(at[0], Integer.parseInt(at[1]));
                 } catch (IOException e) {
-                    // the next one may run
+                    // try the next member
                 }
             }
             return null;

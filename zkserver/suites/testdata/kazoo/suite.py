@@ -1,4 +1,4 @@
-"""The recipes and basic operations of kazoo, each a check by itself.
+"""Tests the recipes and basic operations of kazoo. Each check is independent.
 
 Run as: suite.py HOST:PORT PATH, where PATH does not exist. Prints "ok NAME" or "FAIL NAME REASON" for each check.
 """
@@ -51,7 +51,7 @@ def stop(*clients):
 
 
 def fresh(*clients):
-    """Has clients see what others were told before, perhaps by other members."""
+    """Syncs the clients, so that they see the writes that any member has acknowledged."""
     for zk in clients:
         zk.sync("/")
 
@@ -272,7 +272,7 @@ def reconnect_keeps_the_session(zk, root):
 @check
 def expired_session_is_lost(zk, root):
     zk.ensure_path(root)
-    # Both know one member only: with another to turn to, the first client may be back before the thief has ended the session.
+    # Both clients use a single member. Otherwise the first could reconnect elsewhere before the second has closed the session.
     one = hosts.split(",")[0]
     other, states = client(one), queue.Queue()
     other.create(root + "/e", ephemeral=True)
@@ -554,7 +554,7 @@ def main():
         try:
             f(zk, root)
             print("ok", f.__name__, flush=True)
-        except Exception as e:  # each check by itself
+        except Exception as e:  # a failed check must not stop the others
             at = traceback.extract_tb(e.__traceback__)[-1]
             print("FAIL", f.__name__, "%s %s at line %s" % (type(e).__name__, str(e).replace("\n", " "), at.lineno), flush=True)
     zk.delete(top, recursive=True)

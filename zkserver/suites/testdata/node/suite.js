@@ -1,4 +1,4 @@
-// The operations of node-zookeeper-client and recipes on them, each a check by itself.
+// Tests the operations of node-zookeeper-client, and recipes built on them. Each check is independent.
 //
 // Run as: suite.js HOST:PORT PATH, where PATH does not exist. Prints "ok NAME" or "FAIL NAME REASON" for each check.
 'use strict';
@@ -17,7 +17,7 @@ function connect(to) {
   });
 }
 
-// call makes a promise of a method with a callback.
+// call wraps a callback-style method in a promise.
 function call(c, method, ...args) {
   return new Promise((done, failed) => {
     c[method](...args, (err, ...results) => (err ? failed(err) : done(results.length > 1 ? results : results[0])));
@@ -34,7 +34,7 @@ async function fails(code, promise) {
   assert.fail('no error ' + code);
 }
 
-// watched returns a watcher and a promise of its event.
+// watched returns a watcher and a promise for its event.
 function watched() {
   let got;
   const event = new Promise((done) => { got = done; });
@@ -109,7 +109,7 @@ const checks = {
     await call(c, 'mkdirp', root);
     const open = new Set(), members = hosts.split(',');
     const relay = net.createServer((s) => {
-      members.push(members.shift()); // one that does not run is another's turn next time
+      members.push(members.shift()); // rotate, so that the next attempt skips a member that is down
       const [host, port] = members[0].split(':');
       const up = net.connect(port, host);
       for (const [from, to] of [[s, up], [up, s]]) {

@@ -1,11 +1,11 @@
 #!/bin/bash
-# What a person does at zkCli.sh, each step a check by itself.
+# Tests a typical zkCli.sh session. Each command is one check.
 #
 # Run as: suite.sh ZKCLI HOST:PORT,... PATH, where PATH does not exist. Prints "ok NAME" or "FAIL NAME REASON" for each
-# check. A person whose connection was lost tries again, and takes it that the first try may have been done.
+# check. A command is retried after a lost connection, so the patterns also accept that the first attempt took effect.
 zkcli=$1 hosts=$2 top=$3
 
-# check NAME WANT COMMAND...: one of the lines printed matches WANT.
+# check NAME WANT COMMAND...: passes if a line of the output matches WANT.
 check() {
 	local name=$1 want=$2 out
 	shift 2

@@ -9,87 +9,88 @@ import (
 	"github.com/mwqueue/mw/zkserver/storm/history"
 )
 
-// The classic story: five servers, started one by one, of which any two may die.
+// Five servers start one by one, and the ensemble tolerates the loss of any two.
 func TestFiveServers(t *testing.T) {
 	if testing.Short() {
 		t.Skip("not in short mode: real processes")
 	}
 	t.Parallel()
-	fiveServers(t, ours{})
+	fiveServers(t, mwServer{})
 }
 
 func TestInteropFiveServersOnReference(t *testing.T) {
 	needReference(t)
-	fiveServers(t, theirs{})
+	fiveServers(t, apacheServer{})
 }
 
-// A story is an ensemble with a client that writes.
-type story struct {
+// A scenario is an ensemble with one writing client.
+type scenario struct {
 	*ensemble
 	t      *testing.T
 	load   load
 	client *client
 
-	parents int // of roots, that are there
+	parents int // number of entries in roots that have been created
 	writes  int
 }
 
 func fiveServers(t *testing.T, p product) {
-	s := &story{ensemble: newEnsemble(t, p, 5), t: t}
-	s.client = connect(t, &s.load.rec, "writer", rand.New(rand.NewPCG(1, 1)), s.doors())
+	s := &scenario{ensemble: newEnsemble(t, p, 5), t: t}
+	s.client = connect(t, &s.load.rec, "writer", rand.New(rand.NewPCG(1, 1)), s.clientAddrs())
 	defer s.client.conn.Close()
 
 	for i, m := range s.members {
 		m.start()
 		if i < 2 {
-			s.noService(fmt.Sprintf("%d of five have been started", i+1))
+			s.requireUnavailable(fmt.Sprintf("%d of five have been started", i+1))
 			continue
 		}
-		s.service(fmt.Sprintf("%d of five have been started", i+1))
-		s.oneLeads(i)
+		s.requireAvailable(fmt.Sprintf("%d of five have been started", i+1))
+		s.awaitRoles(i)
 	}
 	for i := range 3 {
 		s.leader().kill()
 		if i < 2 {
-			s.service(fmt.Sprintf("%d of five are dead", i+1))
-			s.oneLeads(3 - i)
+			s.requireAvailable(fmt.Sprintf("%d of five are dead", i+1))
+			s.awaitRoles(3 - i)
 		}
 	}
-	s.noService("three of five are dead")
+	s.requireUnavailable("three of five are dead")
 	s.start()
-	s.service("all are back")
-	s.oneLeads(4)
+	s.requireAvailable("all are back")
+	s.awaitRoles(4)
 
 	for range 2 {
-		s.olderDoesNotLead()
+		s.checkStaleMemberDoesNotLead()
 	}
 	s.client.conn.Close()
-	s.endure(t, &s.load)
+	s.checkConvergence(t, &s.load)
 	for _, v := range history.Check(s.load.rec.Ops()) {
 		t.Error(v)
 	}
 	t.Logf("%d writes", s.writes)
 }
 
-// service wants a write to be acknowledged.
-func (s *story) service(when string) {
+// requireAvailable waits until a write succeeds.
+func (s *scenario) requireAvailable(when string) {
 	s.t.Helper()
-	await(s.t, time.Minute, "service when "+when, s.write)
+	await(s.t, time.Minute, "a successful write when "+when, s.write)
 }
 
-// noService wants none to be, for some time.
-func (s *story) noService(when string) {
+// requireUnavailable checks that no write succeeds for two seconds, and that there is no leader.
+func (s *scenario) requireUnavailable(when string) {
 	s.t.Helper()
 	if within(2*time.Second, s.write) {
-		s.t.Fatalf("service when %s", when)
+		s.t.Fatalf("a write succeeded when %s", when)
 	}
 	if l := s.leader(); l != nil {
 		s.t.Fatalf("%s leads when %s", l.name, when)
 	}
 }
 
-// write makes znodes, some of which may come about later, and changes one.
-func (s *story) write() bool {
+// write creates and then updates a new znode, and reports whether both succeeded. A failed request
+// may still take effect later.
+func (s *scenario) write() bool {
 	for ; s.parents < len(roots); s.parents++ {
 		if code := s.client.create(roots[s.parents]).Code; code != history.OK && code != history.Exists {
 			return false
@@ -100,8 +101,8 @@ func (s *story) write() bool {
 	return s.client.create(path).Code == history.OK && s.client.set(path, 0).Code == history.OK
 }
 
-// oneLeads waits until one member leads and so many follow.
-func (s *story) oneLeads(following int) {
+// awaitRoles waits until there is one leader with the given number of followers.
+func (s *scenario) awaitRoles(following int) {
 	s.t.Helper()
 	var modes map[string]int
 	if !within(time.Minute, func() bool {
@@ -117,9 +118,10 @@ func (s *story) oneLeads(following int) {
 	}
 }
 
-// olderDoesNotLead kills a follower, and after more writes all others. It must not
-// lead when it is started first, and then two of those that know more.
-func (s *story) olderDoesNotLead() {
+// checkStaleMemberDoesNotLead kills a follower, writes more data, and kills the other members. It
+// then restarts the stale follower first, followed by two up-to-date members. The stale member must
+// not become the leader.
+func (s *scenario) checkStaleMemberDoesNotLead() {
 	s.t.Helper()
 	var old *member
 	for _, m := range s.members {
@@ -129,7 +131,7 @@ func (s *story) olderDoesNotLead() {
 	}
 	old.kill()
 	for range 20 {
-		s.service("one of five is dead")
+		s.requireAvailable("one of five is dead")
 	}
 	for _, m := range s.members {
 		m.kill()
@@ -143,16 +145,16 @@ func (s *story) olderDoesNotLead() {
 			}
 		}
 	}
-	s.service("three are back")
+	s.requireAvailable("three are back")
 	if s.leader() == old {
 		s.t.Errorf("%s, with older data, leads", old.name)
 	}
 	s.start()
-	s.oneLeads(4)
+	s.awaitRoles(4)
 }
 
-// running counts the members that run.
-func (s *story) running() int {
+// running returns the number of running members.
+func (s *scenario) running() int {
 	n := 0
 	for _, m := range s.members {
 		if m.running() {

@@ -11,11 +11,10 @@ import (
 	"github.com/anishathalye/porcupine"
 )
 
-// searchTime bounds the search for an order of one path's operations. A path has a
-// few dozen of them.
-const searchTime = time.Minute
+// checkTimeout limits the linearizability check of one path. A path has a few dozen operations.
+const checkTimeout = time.Minute
 
-// A register is a path as its operations see it.
+// A register is the model of one znode's state.
 type register struct {
 	exists  bool
 	value   string
@@ -25,7 +24,7 @@ type register struct {
 // Registers checks that the operations on each path are linearizable.
 func Registers(ops []Op) []Violation {
 	paths := map[string][]porcupine.Operation{}
-	owned := map[string]bool{} // ephemeral, and so deleted by others than those who note it
+	owned := map[string]bool{} // ephemeral paths are skipped, because their deletion by the server is not recorded
 	for i := range ops {
 		if ops[i].Kind == Ephemeral {
 			owned[ops[i].Path] = true
@@ -52,18 +51,18 @@ func Registers(ops []Op) []Violation {
 	}
 	var bad []Violation
 	for _, path := range slices.Sorted(maps.Keys(paths)) {
-		switch porcupine.CheckOperationsTimeout(registerModel, paths[path], searchTime) {
+		switch porcupine.CheckOperationsTimeout(registerModel, paths[path], checkTimeout) {
 		case porcupine.Illegal:
-			bad = append(bad, violation("registers", "%s is not linearizable:\n%s", path, list(paths[path])))
+			bad = append(bad, violation("registers", "%s is not linearizable:\n%s", path, formatHistory(paths[path])))
 		case porcupine.Unknown:
-			bad = append(bad, violation("registers", "%s: not decided in %v, %d operations", path, searchTime, len(paths[path])))
+			bad = append(bad, violation("registers", "%s: not decided in %v, %d operations", path, checkTimeout, len(paths[path])))
 		}
 	}
 	return bad
 }
 
-// list is a path's history, for a person.
-func list(history []porcupine.Operation) string {
+// formatHistory formats one path's operations in order of their start times.
+func formatHistory(history []porcupine.Operation) string {
 	slices.SortFunc(history, func(a, b porcupine.Operation) int { return int(a.Call - b.Call) })
 	var b strings.Builder
 	for _, o := range history {
@@ -79,11 +78,11 @@ var registerModel = porcupine.Model{
 	},
 }
 
-// step reports whether an operation can have had its answer in this state, and
-// what the state is after it. One without answer can always be the last of all,
-// which is as if it had never been done.
+// step reports whether the operation's result is possible in state r, and returns the next state.
+// An unanswered operation is always possible. The checker can order it last, which models that it
+// never took effect.
 func (r register) step(o *Op) (bool, register) {
-	after, code := r.do(o)
+	after, code := r.apply(o)
 	switch {
 	case !o.Answered():
 		return true, after
@@ -97,8 +96,8 @@ func (r register) step(o *Op) (bool, register) {
 	return true, after
 }
 
-// do is what a znode does.
-func (r register) do(o *Op) (after register, c Code) {
+// apply returns the state and the result code after o is applied to r.
+func (r register) apply(o *Op) (after register, c Code) {
 	switch {
 	case o.Kind == Create && r.exists:
 		return r, Exists

@@ -15,20 +15,20 @@ import (
 	"github.com/mwqueue/mw/zkserver/storm/history"
 )
 
-// A znode is all that clients can see of one.
+// A znode is the state of a znode that clients can observe.
 type znode struct {
 	data string
 	stat zk.Stat
 	acl  string
 }
 
-// walk reads all that one member holds, past the proxies and after a sync.
-func walk(m *member) (map[string]znode, error) {
-	conn, events, err := zk.Connect([]string{m.client}, 10*time.Second, zk.WithLogger(quiet{}))
+// readTree reads a member's whole tree after a sync, bypassing the proxies.
+func readTree(m *member) (map[string]znode, error) {
+	conn, events, err := zk.Connect([]string{m.client}, 10*time.Second, zk.WithLogger(quietLogger{}))
 	if err != nil {
 		return nil, err
 	}
-	go func() { // ends with the connection
+	go func() { // exits when the connection is closed
 		for range events {
 		}
 	}()
@@ -62,27 +62,27 @@ func walk(m *member) (map[string]znode, error) {
 	return found, look("/")
 }
 
-// walkAll reads all members at the same time.
-func (e *ensemble) walkAll() ([]map[string]znode, error) {
+// readTrees reads the trees of all members concurrently.
+func (e *ensemble) readTrees() ([]map[string]znode, error) {
 	all := make([]map[string]znode, len(e.members))
 	var g errgroup.Group
 	for i, m := range e.members {
 		g.Go(func() (err error) {
-			all[i], err = walk(m)
+			all[i], err = readTree(m)
 			return err
 		})
 	}
 	return all, g.Wait()
 }
 
-// endure waits until every member serves again and no session of the clients is
-// left, wants all members alike, and reads the registers for the last time.
-func (e *ensemble) endure(t testing.TB, l *load) {
+// checkConvergence waits until every member is serving and all ephemeral znodes are gone. It then
+// checks that all members have the same tree, and records a final read of each register.
+func (e *ensemble) checkConvergence(t testing.TB, l *load) {
 	t.Helper()
 	for _, m := range e.members {
 		await(t, 2*time.Minute, m.name+" serves again", func() bool { return m.mode() != "" })
 	}
-	last := connect(t, &l.rec, "last", nil, e.doors())
+	last := connect(t, &l.rec, "last", nil, e.clientAddrs())
 	defer last.conn.Close()
 	await(t, time.Minute, "no ephemeral znode is left", func() bool {
 		o := last.list(ephemerals)
@@ -91,21 +91,21 @@ func (e *ensemble) endure(t testing.TB, l *load) {
 	last.conn.Close()
 
 	begin := now()
-	trees, err := e.walkAll()
+	trees, err := e.readTrees()
 	if err != nil {
 		t.Fatal(err)
 	}
 	end := now()
 	for i, tree := range trees {
-		for _, d := range differences(trees[0], tree, e.product.alike) {
+		for _, d := range differences(trees[0], tree, e.product.mustMatch) {
 			t.Errorf("%s and %s differ: %s", e.members[0].name, e.members[i].name, d)
 		}
-		e.readLast(l, tree, begin, end)
+		e.recordFinalReads(l, tree, begin, end)
 	}
 }
 
-// readLast notes what a member holds in the end of all registers there were.
-func (e *ensemble) readLast(l *load, tree map[string]znode, begin, end int64) {
+// recordFinalReads adds one read of every register to the history, with the values from tree.
+func (e *ensemble) recordFinalReads(l *load, tree map[string]znode, begin, end int64) {
 	paths := map[string]bool{}
 	for _, o := range l.rec.Ops() {
 		if strings.HasPrefix(o.Path, registers+"/") {
@@ -121,7 +121,7 @@ func (e *ensemble) readLast(l *load, tree map[string]znode, begin, end int64) {
 	}
 }
 
-// differences says where two members hold different things, the first few.
+// differences describes the first five differences between two trees.
 func differences(a, b map[string]znode, alike func(path string) bool) []string {
 	var d []string
 	both := maps.Clone(a)
