@@ -18,30 +18,32 @@ import (
 	"github.com/urfave/cli/v2"
 )
 
+// CronCommand returns the "mw cron" command.
 func CronCommand() *cli.Command {
 	return &cli.Command{
 		Name:  "cron",
-		Usage: "run commands at certain times, again and again",
+		Usage: "manage recurring tasks (cron schedules)",
 		UsageText: "mw cron [ls]\n   mw cron add NAME 'TIMES' [flags] -- PROGRAM [ARGUMENT]…\n   mw cron add NAME 'TIMES' [flags] 'COMMAND LINE'\n" +
 			"   mw cron add NAME 'TIMES'\n   mw cron show|pause|resume|run|rm NAME",
-		Description: `At each of its times, a schedule submits a task: "mw ps --name NAME" lists them.
-Schedules are kept by the service and followed by whichever master leads. Each
-time makes one task, also when another master takes over.
+		Description: `A schedule submits a task at each scheduled time. "mw ps --name NAME" lists
+these tasks. Schedules are stored in the coordination service and run by the
+active master. Each time produces exactly one task, even during a failover.
 
-TASK is the last task, LAST what became of it, NEXT when the next one comes.
+In the list, TASK is the most recent task, LAST is that task's state, and NEXT
+is the time until the next run.
 
 Examples:
    mw cron add nightly '0 3 * * *' --retries 2 --overlap skip -- /opt/backup.sh
    mw cron
-   mw logs 42                             what TASK 42 has printed
-   mw cron run nightly                    now, beside its times
+   mw logs 42                             print the output of TASK 42
+   mw cron run nightly                    start an extra run immediately
    mw cron pause nightly --for 7d
    mw ps --name nightly --state failed`,
 		Flags: cmdline.GlobalFlags(),
 		Subcommands: []*cli.Command{
 			{
 				Name: "ls", Usage: "list the schedules", UsageText: "mw cron ls [flags]",
-				Description: "Is \"mw cron\" without a command. See \"mw help cron\".",
+				Description: "This is the same as \"mw cron\" without a subcommand. See \"mw help cron\".",
 				Flags:       cmdline.GlobalFlags(),
 				Action:      connect.ListAction(listSchedules),
 			},
@@ -50,15 +52,15 @@ Examples:
 			cronPauseCommand(),
 			cronResumeCommand(),
 			{
-				Name: "run", Usage: "submit a task of a schedule now, and print its ID", UsageText: "mw cron run [flags] NAME",
-				Description: `The times of the schedule stay as they are. If it has an --overlap and its last
-task has not ended, nothing is submitted, and the exit code is 1.`,
+				Name: "run", Usage: "run a schedule immediately and print the task's ID", UsageText: "mw cron run [flags] NAME",
+				Description: `The scheduled times are not affected. If the schedule has an --overlap rule and
+its previous task has not finished, nothing is submitted and the exit code is 1.`,
 				Flags:  cmdline.ServiceFlags(),
 				Action: cmdline.FlagsAfterName(runSchedule),
 			},
 			{
 				Name: "rm", Usage: "delete a schedule", UsageText: "mw cron rm [flags] NAME",
-				Description: "Tasks that it has submitted go on.",
+				Description: "Tasks that the schedule has already submitted are not cancelled.",
 				Flags:       cmdline.ServiceFlags(),
 				Action:      removeSchedule,
 			},
@@ -72,7 +74,7 @@ func withSchedule(c *cli.Context, do func(client ops.Queue, name string) error) 
 	name := c.Args().First()
 	switch err := task.CheckSchedule(name); {
 	case name == "":
-		return cmdline.Usagef(c, "which schedule?")
+		return cmdline.Usagef(c, "missing schedule name")
 	case c.NArg() > 1:
 		return cmdline.Usagef(c, "%s takes one schedule, got %q and %q", c.Command.Name, name, c.Args().Get(1))
 	case err != nil:
@@ -83,7 +85,7 @@ func withSchedule(c *cli.Context, do func(client ops.Queue, name string) error) 
 	}
 	err := connect.WithClient(c, func(client ops.Queue) error { return do(client, name) })
 	if errors.Is(err, submit.ErrNoSchedule) {
-		return cmdline.WithHint(fmt.Errorf("there is no schedule %q", name), `"mw cron" lists them`)
+		return cmdline.WithHint(fmt.Errorf("there is no schedule %q", name), `"mw cron" lists the schedules`)
 	}
 	return err
 }
@@ -96,7 +98,7 @@ func runSchedule(c *cli.Context) error {
 	return withSchedule(c, func(client ops.Queue, name string) error {
 		ref, err := client.RunSchedule(c.Context, name)
 		if running, ok := errors.AsType[*submit.RunningError](err); ok {
-			console.Notef("%s of %s has not ended: nothing was submitted", running.Task, name)
+			console.Notef("%s of schedule %s has not finished; nothing was submitted", running.Task, name)
 			return cmdline.Exit(1)
 		}
 		if err != nil {
@@ -117,7 +119,7 @@ func listSchedules(c *cli.Context, client ops.Queue) error {
 	return scheduleListing(all, time.Now()).Print(c)
 }
 
-// printSchedule lists one schedule.
+// printSchedule prints the named schedule as a one-row listing.
 func printSchedule(c *cli.Context, client ops.Queue, name string) error {
 	s, err := client.Schedule(c.Context, name)
 	if err != nil {
@@ -127,8 +129,8 @@ func printSchedule(c *cli.Context, client ops.Queue, name string) error {
 	return scheduleListing([]ops.Schedule{s}, time.Now()).Print(c)
 }
 
-// idleSchedules is what becomes of schedules while no master leads.
-const idleSchedules = "schedules make no tasks until one does (mw master)"
+// idleSchedules describes the effect on schedules when there is no active master.
+const idleSchedules = "schedules submit no tasks until a master is started (mw master)"
 
 func scheduleListing(all []ops.Schedule, now time.Time) cmdline.Listing[ops.Schedule] {
 	return cmdline.Listing[ops.Schedule]{
@@ -143,7 +145,7 @@ func scheduleListing(all []ops.Schedule, now time.Time) cmdline.Listing[ops.Sche
 	}
 }
 
-// lastTask names the last task as people type it; "" if there is none.
+// lastTask returns the short ID of the schedule's most recent task, or "" if there is none.
 func lastTask(s ops.Schedule) string {
 	if s.Task == nil {
 		return ""
@@ -151,12 +153,12 @@ func lastTask(s ops.Schedule) string {
 	return s.Task.ID.Short()
 }
 
-// lastText says what became of the last task.
+// lastText formats the state of the schedule's most recent task.
 func lastText(s ops.Schedule, now time.Time) string {
 	t := s.Task
 	switch {
 	case s.Error != "":
-		return "not made"
+		return "not submitted"
 	case t == nil:
 		return ""
 	case t.Ended.IsZero():
@@ -197,8 +199,8 @@ func newScheduleJSON(s ops.Schedule) scheduleJSON {
 	return j
 }
 
-// scheduleFlags are those of "mw submit" that make sense for many tasks.
+// scheduleFlags returns the flags of "mw submit" that also apply to a recurring task.
 func scheduleFlags() []cli.Flag {
-	one := []string{"file", "dry-run", "schema", "array", "ordered", "tag", "max-fails", "detach", "follow", "stdin", "name", "key", "key-for", "unique", "at", "in", "after", "after-any", "after-failed"}
-	return slices.DeleteFunc(SubmitCommand().Flags, func(f cli.Flag) bool { return slices.Contains(one, f.Names()[0]) })
+	excluded := []string{"file", "dry-run", "schema", "array", "ordered", "tag", "max-fails", "detach", "follow", "stdin", "name", "key", "key-for", "unique", "at", "in", "after", "after-any", "after-failed"}
+	return slices.DeleteFunc(SubmitCommand().Flags, func(f cli.Flag) bool { return slices.Contains(excluded, f.Names()[0]) })
 }

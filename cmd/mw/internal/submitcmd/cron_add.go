@@ -21,66 +21,66 @@ import (
 )
 
 func cronAddCommand() *cli.Command {
-	const theme = "Times"
+	const category = "Times"
 	return &cli.Command{
-		Name: "add", Usage: "make a schedule, replace it, or change its times",
+		Name: "add", Usage: "create or replace a schedule, or change its times",
 		UsageText: "mw cron add NAME 'TIMES' [flags] -- PROGRAM [ARGUMENT]…\n   mw cron add NAME 'TIMES' [flags] 'COMMAND LINE'\n" +
 			"   mw cron add NAME 'TIMES' [--zone ZONE] [--overlap RULE] [--missed RULE]",
-		Description: `TIMES are minute, hour, day of the month, month and day of the week, as in a
-crontab: '0 3 * * *' is every night at 3:00, '*/10 8-17 * * MON-FRI' every ten
-minutes on working days. A sixth field in front is the seconds. L is the last
-day of the month, and MON#1 its first Monday. @hourly, @daily, @weekly, @monthly
-and @yearly work, and @every 90s.
+		Description: `TIMES is a cron expression: minute, hour, day of month, month and day of week.
+'0 3 * * *' runs every night at 3:00, and '*/10 8-17 * * MON-FRI' runs every ten
+minutes during working hours. An optional sixth field, placed first, sets the
+seconds. L is the last day of the month, and MON#1 is the first Monday. You can
+also use @hourly, @daily, @weekly, @monthly, @yearly and intervals: @every 90s.
 
-When clocks change, a time that they skip comes right after it, and one that
-they show twice comes once, as with cron(8). With a star in the minutes or hours
-the clocks count as they are.
+Daylight saving time is handled as in cron(8). A run in the skipped hour starts
+right after the change, and a run in the repeated hour happens only once.
+Expressions with * in the minute or hour field simply follow the clock.
 
-A schedule that has the name already is replaced, which is said. Without a
-command it gets other times, and keeps its command and all its flags. All flags
-of "mw submit" that make sense for many tasks work, too.
+If a schedule named NAME exists, it is replaced and a notice is printed. If you
+give no command, only the times change; the command and its flags are kept. The
+flags of "mw submit" that apply to a recurring task are accepted too.
 
 Examples:
    mw cron add nightly '0 3 * * *' --overlap skip --retries 2 --need tape \
       --on-failure 'mw logs --stderr $MW_ENDED_ID | mail ops' -- /opt/backup.sh
-   mw cron add nightly '30 4 * * *'       the same, but at 4:30
+   mw cron add nightly '30 4 * * *'       move the same schedule to 4:30
    mw cron add report '30 7 * * MON' --zone Europe/Berlin 'make | mail boss'
    mw cron add poll '@every 90s' --expire 80s -- ./poll`,
 		Flags: append([]cli.Flag{
-			&cli.StringFlag{Category: theme, Name: "zone", Usage: "by the clocks of `ZONE`, such as Europe/Berlin", DefaultText: "that of this machine"},
-			&cli.StringFlag{Category: theme, Name: "overlap", Usage: "if the last task has not ended: `RULE` is skip (leave that time out), queue (start when it has) or replace (cancel it first)", DefaultText: "both run"},
-			&cli.StringFlag{Category: theme, Name: "missed", Usage: "what to do for times at which no master led: `RULE` is run-once (one task for all of them) or skip", DefaultText: "run-once"},
+			&cli.StringFlag{Category: category, Name: "zone", Usage: "interpret TIMES in the time zone `ZONE`, such as Europe/Berlin", DefaultText: "this machine's time zone"},
+			&cli.StringFlag{Category: category, Name: "overlap", Usage: "what to do if the previous task has not finished: `RULE` is skip (omit this run), queue (start after that task) or replace (cancel that task first)", DefaultText: "both run"},
+			&cli.StringFlag{Category: category, Name: "missed", Usage: "how to handle runs that were missed while no master was active: `RULE` is run-once (submit one task for all missed runs) or skip", DefaultText: "run-once"},
 		}, scheduleFlags()...),
 		Action: addSchedule,
 	}
 }
 
-// cronWords are the name and the times in front of the flags of "mw cron add". They are taken out
-// of the command line, so that what is left is like that of "mw submit".
-type cronWords struct{ name, times string }
+// cronArgs holds the NAME and TIMES arguments of "mw cron add". They are removed from the command
+// line so that the rest can be parsed like the arguments of "mw submit".
+type cronArgs struct{ name, times string }
 
 func addSchedule(c *cli.Context) error {
-	first, ok := c.Context.Value(cronWords{}).(cronWords)
+	first, ok := c.Context.Value(cronArgs{}).(cronArgs)
 	if !ok {
 		words := c.Args().Slice()
-		if len(words) > 2 && words[1] == "@every" { // without quotes
+		if len(words) > 2 && words[1] == "@every" { // "@every 90s" was typed without quotes.
 			words = slices.Concat(words[:1], []string{words[1] + " " + words[2]}, words[3:])
 		}
 		if len(words) < 2 || strings.HasPrefix(words[1], "-") {
-			return cmdline.Usagef(c, "add needs a name and times, as in: mw cron add nightly '0 3 * * *' -- PROGRAM")
+			return cmdline.Usagef(c, "add needs a name and a cron expression, as in: mw cron add nightly '0 3 * * *' -- PROGRAM")
 		}
 		if len(strings.Fields(words[1])) < 2 && !strings.HasPrefix(words[1], "@") {
-			return cmdline.Usagef(c, "%q is not all of TIMES: put the five fields into one pair of quotes, as '0 3 * * *'", words[1])
+			return cmdline.Usagef(c, "%q is not a complete cron expression: quote all five fields together, as in '0 3 * * *'", words[1])
 		}
-		first = cronWords{words[0], words[1]}
+		first = cronArgs{words[0], words[1]}
 		line := slices.Concat(cmdline.Argv(c)[:len(cmdline.Argv(c))-c.NArg()], words[2:])
-		return cmdline.Rerun(context.WithValue(c.Context, cronWords{}, first), c, line)
+		return cmdline.Rerun(context.WithValue(c.Context, cronArgs{}, first), c, line)
 	}
 	if c.IsSet("script") && scriptOf(c) == nil {
 		return submitScript(c)
 	}
 	if c.NArg() == 0 && !c.IsSet("handler") {
-		return retimeSchedule(c, first)
+		return reschedule(c, first)
 	}
 	schedule, err := parseSchedule(c, first)
 	if err != nil {
@@ -96,17 +96,18 @@ func addSchedule(c *cli.Context) error {
 		return err
 	}
 	if before != nil {
-		console.Notef("replaces a schedule of that name: %s %s", strings.TrimSpace(before.Cron+" "+before.Zone), before.Command)
+		console.Notef("replaced the existing schedule: %s %s", strings.TrimSpace(before.Cron+" "+before.Zone), before.Command)
 	}
-	spec, _ := task.ParseSpec([]byte(schedule.Spec)) // it is valid
-	if err := noteUnoffered(c.Context, client, spec.Needs); err != nil {
+	spec, _ := task.ParseSpec([]byte(schedule.Spec)) // parseSchedule has validated the spec.
+	if err := warnUnavailableResources(c.Context, client, spec.Needs); err != nil {
 		return err
 	}
 	return printSchedule(c, client, first.name)
 }
 
-// noteUnoffered says what of needs nobody has: tasks that come at night would wait for it unseen.
-func noteUnoffered(ctx context.Context, client ops.Queue, needs task.Amounts) error {
+// warnUnavailableResources warns about each required resource that no worker or limit provides.
+// Without the warning, scheduled tasks could wait for the resource unnoticed.
+func warnUnavailableResources(ctx context.Context, client ops.Queue, needs task.Amounts) error {
 	if len(needs) == 0 {
 		return nil
 	}
@@ -122,14 +123,14 @@ func noteUnoffered(ctx context.Context, client ops.Queue, needs task.Amounts) er
 		limited := slices.ContainsFunc(limits, func(l ops.Limit) bool { return l.Name == name })
 		offered := slices.ContainsFunc(workers, func(w ops.Worker) bool { return w.Offers[name] > 0 })
 		if name != task.CPUs && !limited && !offered {
-			console.Notef("no worker offers %s and no limit has that name: the tasks will wait for it (mw worker --offer, mw limit set)", name)
+			console.Notef("no worker offers %s and no limit has that name, so the tasks will wait (see mw worker --offer, mw limit set)", name)
 		}
 	}
 	return nil
 }
 
-// parseSchedule makes a schedule of the command line.
-func parseSchedule(c *cli.Context, first cronWords) (task.Schedule, error) {
+// parseSchedule builds a schedule from the command line.
+func parseSchedule(c *cli.Context, first cronArgs) (task.Schedule, error) {
 	s, err := parseTimes(c, first, "")
 	if err != nil {
 		return s, err
@@ -139,16 +140,16 @@ func parseSchedule(c *cli.Context, first cronWords) (task.Schedule, error) {
 		return s, err
 	}
 	if spec.Shell == fromStdin {
-		return s, cmdline.Usagef(c, "- is no command")
+		return s, cmdline.Usagef(c, "a schedule cannot read commands from stdin (-)")
 	}
 	if script := scriptOf(c); script != nil {
 		if script.job != nil && script.job.Singleton {
-			return s, cmdline.Usagef(c, "%s waits for tasks of its name: the schedule does that with --overlap queue", script.Name)
+			return s, cmdline.Usagef(c, "%s uses --dependency=singleton; for a schedule, use --overlap queue instead", script.Name)
 		}
 		if err := script.complete(c, &spec, submit.Elements{}); err != nil {
 			return s, err
 		}
-		spec.Name = "" // it is the schedule's
+		spec.Name = "" // Tasks are named after the schedule.
 	}
 	s.Spec = task.Inline(spec.WithRequires().Encode())
 	if err := s.Validate(); err != nil {
@@ -157,9 +158,9 @@ func parseSchedule(c *cli.Context, first cronWords) (task.Schedule, error) {
 	return s, nil
 }
 
-// parseTimes makes a schedule without tasks of the command line. Without --zone, its times are by
-// the clocks of that zone, or of this machine if it is "".
-func parseTimes(c *cli.Context, first cronWords, zone string) (s task.Schedule, err error) {
+// parseTimes builds a schedule without a spec from the command line. The time zone is --zone if
+// given, otherwise zone, otherwise this machine's time zone.
+func parseTimes(c *cli.Context, first cronArgs, zone string) (s task.Schedule, err error) {
 	if err := task.CheckSchedule(first.name); err != nil {
 		return s, cmdline.Usagef(c, "%v", err)
 	}
@@ -169,7 +170,7 @@ func parseTimes(c *cli.Context, first cronWords, zone string) (s task.Schedule, 
 	}
 	if s.Zone == "" && !strings.HasPrefix(s.Cron, "@every ") {
 		if s.Zone = localZone(); s.Zone == "" {
-			return s, cmdline.Usagef(c, "this machine does not say which time zone it is in: give --zone, such as Europe/Berlin")
+			return s, cmdline.Usagef(c, "cannot determine this machine's time zone: pass --zone, such as Europe/Berlin")
 		}
 	}
 	table, err := timetable.Parse(s.Cron, s.Zone)
@@ -177,22 +178,22 @@ func parseTimes(c *cli.Context, first cronWords, zone string) (s task.Schedule, 
 		return s, cmdline.Usagef(c, "%v", err)
 	}
 	if table.Next(time.Now()).IsZero() {
-		return s, cmdline.Usagef(c, "%q never comes", s.Cron)
+		return s, cmdline.Usagef(c, "%q does not match any future time", s.Cron)
 	}
 	switch missed := c.String("missed"); missed {
 	case "", "run-once":
 	case task.MissedSkip:
 		s.Missed = missed
 	default:
-		return s, cmdline.Usagef(c, "--missed: %q is neither run-once nor skip", missed)
+		return s, cmdline.Usagef(c, "--missed: got %q, want run-once or skip", missed)
 	}
 	if !slices.Contains([]string{"", task.OverlapSkip, task.OverlapQueue, task.OverlapReplace}, s.Overlap) {
-		return s, cmdline.Usagef(c, "--overlap: %q is none of skip, queue, replace", s.Overlap)
+		return s, cmdline.Usagef(c, "--overlap: got %q, want skip, queue or replace", s.Overlap)
 	}
 	return s, nil
 }
 
-// localZone names the time zone of this machine, "" if it cannot be found out.
+// localZone returns the name of this machine's time zone, or "" if it cannot be determined.
 func localZone() string {
 	if name := strings.TrimPrefix(os.Getenv("TZ"), ":"); name != "" {
 		if _, err := time.LoadLocation(name); err == nil {
@@ -215,13 +216,13 @@ func localZone() string {
 	return ""
 }
 
-// retimeSchedule gives a schedule other times, and the rules about them that are given. Its
-// command, with all its flags, stays.
-func retimeSchedule(c *cli.Context, first cronWords) error {
-	if name := commandFlag(c); name != "" {
-		return cmdline.Usagef(c, "--%s needs a command: only --zone, --overlap and --missed can be changed without", name)
+// reschedule changes the times of an existing schedule, and its --overlap and --missed rules if
+// given. The schedule keeps its command and task flags.
+func reschedule(c *cli.Context, first cronArgs) error {
+	if name := firstTaskFlag(c); name != "" {
+		return cmdline.Usagef(c, "--%s needs a command; without a command, only --zone, --overlap and --missed can be changed", name)
 	}
-	if _, err := parseTimes(c, first, "UTC"); err != nil { // before we connect
+	if _, err := parseTimes(c, first, "UTC"); err != nil { // Validate before connecting.
 		return err
 	}
 	client, err := connect.OpenClient(c)
@@ -231,7 +232,7 @@ func retimeSchedule(c *cli.Context, first cronWords) error {
 	defer client.Close()
 	before, err := client.Schedule(c.Context, first.name)
 	if errors.Is(err, submit.ErrNoSchedule) {
-		return cmdline.Usagef(c, "there is no schedule %q: a new one needs a command", first.name)
+		return cmdline.Usagef(c, "there is no schedule %q; to create it, give a command", first.name)
 	}
 	if err != nil {
 		return err
@@ -250,12 +251,13 @@ func retimeSchedule(c *cli.Context, first cronWords) error {
 	if err := client.Reschedule(c.Context, first.name, timing); err != nil {
 		return err
 	}
-	console.Notef("%s keeps its command and flags; its times were %s", first.name, strings.TrimSpace(before.Cron+" "+before.Zone))
+	console.Notef("rescheduled %s, keeping its command and flags; the previous times were %s", first.name, strings.TrimSpace(before.Cron+" "+before.Zone))
 	return printSchedule(c, client, first.name)
 }
 
-// commandFlag names a flag on the command line that is about the command; "" if there is none.
-func commandFlag(c *cli.Context) string {
+// firstTaskFlag returns the name of a flag on the command line that configures the task rather than
+// the schedule, or "" if there is none.
+func firstTaskFlag(c *cli.Context) string {
 	others := cmdline.ServiceFlags()
 	for _, f := range scheduleFlags() {
 		name := f.Names()[0]

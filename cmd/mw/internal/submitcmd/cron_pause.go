@@ -8,39 +8,41 @@ import (
 
 func cronPauseCommand() *cli.Command {
 	return &cli.Command{
-		Name: "pause", Usage: "submit nothing more for a schedule", UsageText: "mw cron pause [flags] NAME",
-		Description: `Times that come during a pause are left out. It ends with "mw cron resume", or
-by itself after --for. "mw cron run" works meanwhile.
+		Name: "pause", Usage: "pause a schedule", UsageText: "mw cron pause [flags] NAME",
+		Description: `Runs that fall due during the pause are skipped. The pause lasts until you run
+"mw cron resume", or until --for has elapsed. "mw cron run" still works on a
+paused schedule.
 
 Examples:
    mw cron pause nightly
    mw cron pause nightly --for 7d`,
 		Flags: append([]cli.Flag{
-			&cli.DurationFlag{Name: "for", Usage: "go on by itself after `D`", DefaultText: "wait for mw cron resume"},
+			&cli.DurationFlag{Name: "for", Usage: "resume automatically after `D`", DefaultText: "wait for mw cron resume"},
 		}, cmdline.GlobalFlags()...),
 		Action: cmdline.FlagsAfterName(func(c *cli.Context) error {
 			length := c.Duration("for")
 			if c.IsSet("for") && length <= 0 {
-				return cmdline.Usagef(c, "--for is %s, must be more than 0", length)
+				return cmdline.Usagef(c, "--for is %s, must be greater than 0", length)
 			}
-			return switchSchedule(c, func(client ops.Queue, name string) error { return client.PauseSchedule(c.Context, name, length) })
+			return updateSchedule(c, func(client ops.Queue, name string) error { return client.PauseSchedule(c.Context, name, length) })
 		}),
 	}
 }
 
 func cronResumeCommand() *cli.Command {
 	return &cli.Command{
-		Name: "resume", Usage: "go on with a paused schedule", UsageText: "mw cron resume [flags] NAME",
-		Description: "Times that come during a pause are left out. See \"mw help cron\".",
+		Name: "resume", Usage: "resume a paused schedule", UsageText: "mw cron resume [flags] NAME",
+		Description: "Runs that fell due during the pause are skipped. See \"mw help cron\".",
 		Flags:       cmdline.GlobalFlags(),
 		Action: cmdline.FlagsAfterName(func(c *cli.Context) error {
-			return switchSchedule(c, func(client ops.Queue, name string) error { return client.ResumeSchedule(c.Context, name) })
+			return updateSchedule(c, func(client ops.Queue, name string) error { return client.ResumeSchedule(c.Context, name) })
 		}),
 	}
 }
 
-// switchSchedule changes the schedule that the argument names, and lists it.
-func switchSchedule(c *cli.Context, change func(client ops.Queue, name string) error) error {
+// updateSchedule applies change to the schedule named on the command line, then prints the
+// schedule.
+func updateSchedule(c *cli.Context, change func(client ops.Queue, name string) error) error {
 	return withSchedule(c, func(client ops.Queue, name string) error {
 		if err := change(client, name); err != nil {
 			return err

@@ -21,8 +21,8 @@ import (
 
 func cronShowCommand() *cli.Command {
 	return &cli.Command{
-		Name: "show", Usage: "show a schedule, with its next times", UsageText: "mw cron show [flags] NAME",
-		Description: "In JSON it is as in the list of \"mw cron ls\", but with five times.",
+		Name: "show", Usage: "show a schedule and its next run times", UsageText: "mw cron show [flags] NAME",
+		Description: "The JSON output matches \"mw cron ls\", but includes the next five run times.",
 		Flags:       cmdline.GlobalFlags(),
 		Action: cmdline.FlagsAfterName(func(c *cli.Context) error {
 			return withSchedule(c, func(client ops.Queue, name string) error {
@@ -40,7 +40,7 @@ func cronShowCommand() *cli.Command {
 	}
 }
 
-// showSchedule prints all about a schedule.
+// showSchedule prints the details of a schedule.
 func showSchedule(c *cli.Context, s ops.Schedule, now time.Time) error {
 	tw := tabwriter.NewWriter(c.App.Writer, 0, 0, 2, ' ', 0)
 	field := func(name, value string) {
@@ -67,7 +67,7 @@ func showSchedule(c *cli.Context, s ops.Schedule, now time.Time) error {
 		field("last task", fmt.Sprintf("%s, %s", s.Task.ID, lastText(s, now)))
 	}
 	if !s.Skipped.IsZero() {
-		field("left out", zonedText(s, s.Skipped))
+		field("last skipped", zonedText(s, s.Skipped))
 	}
 	field("error", console.Abbreviate(s.Error, 400))
 	for _, at := range s.Next {
@@ -76,8 +76,8 @@ func showSchedule(c *cli.Context, s ops.Schedule, now time.Time) error {
 	return tw.Flush()
 }
 
-// specFields shows what a spec has beside its command: what most people set by name, and the rest
-// as JSON.
+// specFields prints the settings of a spec other than its command. Common settings get their own
+// rows, and the rest are printed as JSON.
 func specFields(spec task.Spec, field func(name, value string)) error {
 	field("dir", console.Abbreviate(spec.Dir, 400))
 	if _, ok := jobscript.Command(spec.Argv); ok {
@@ -101,7 +101,7 @@ func specFields(spec task.Spec, field func(name, value string)) error {
 	return err
 }
 
-// zonedText shows a time by the clocks of a schedule.
+// zonedText formats a time in the schedule's time zone.
 func zonedText(s ops.Schedule, at time.Time) string {
 	if zone, err := time.LoadLocation(s.Zone); err == nil && s.Zone != "" {
 		at = at.In(zone)

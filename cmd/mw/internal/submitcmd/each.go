@@ -22,26 +22,31 @@ import (
 	"golang.org/x/term"
 )
 
+// EachCommand returns the "mw each" command.
 func EachCommand() *cli.Command {
 	return &cli.Command{
 		Name:  "each",
 		Usage: "run a command for each file, line or row",
 		UsageText: "mw each [flags] PROGRAM [ARGUMENT]… ::: VALUE…\n   mw each [flags] 'COMMAND LINE' ::: VALUE…\n" +
 			"   mw each [flags] PROGRAM [ARGUMENT]… < FILE\n   mw each [flags] --script FILE [ARGUMENT]… ::: VALUE…\n   mw each [flags] --handler NAME ::: VALUE…",
-		Description: `Runs the command once for each value, on all workers, and in this directory,
-which they must have, too. Without ::: each line of stdin is a value. A value is
-one argument, whatever is in it, and comes last if it is not put in place:
+		Description: `Runs the command once per value, in parallel on all workers, as a job array. The
+working directory is the current directory, which must also exist on the
+workers. Without :::, each line of stdin is a value.
+
+Values are never split into several arguments. If the command contains none of
+these placeholders, the value is appended to it:
 
    {}   in/a.png    {.}   in/a     {/}  a.png    {//}  in    {/.}  a
-   {#}  1, 2, …     {2}   the second value, {lr} that of the column lr
+   {#}  1, 2, …     {2}   the second value       {lr}  the column named lr
 
-Several ::: make all combinations, :::+ takes a value with each of those before,
-:::: and ::::+ read them from files. It is what GNU parallel does, but for words
-that a shell would understand: quote the whole line for these.
+Several ::: lists produce all combinations (a parameter sweep). :::+ pairs its
+values with the preceding list instead. :::: and ::::+ read values from files.
+This is the syntax of GNU parallel, with one difference: to use shell operators
+such as | or >, you must quote the whole command line.
 
-All values are one task, of which 42.7 is an element. Prints the output of each
-as a whole when it has ended. Exits 0 if all are done, else 1. Ctrl-C cancels
-all.
+The array is a single task, and 42.7 identifies one element of task 42. Each
+element's output is printed in one piece when the element finishes. The exit
+code is 0 if all elements succeed, otherwise 1. Ctrl-C cancels the whole array.
 
 Examples:
    mw each gzip ::: *.log
@@ -54,25 +59,25 @@ Examples:
 	}
 }
 
-// eachFlags are those of "mw submit" but for a few that are about one command, and where values come
-// from.
+// eachFlags returns the flags of "mw each": the value sources, followed by the flags of "mw submit"
+// that apply to an array.
 func eachFlags() []cli.Flag {
-	const theme = "Values"
-	one := []string{"follow", "array", "file", "dry-run", "schema"}
-	likeSubmit := slices.DeleteFunc(SubmitCommand().Flags, func(f cli.Flag) bool { return slices.Contains(one, f.Names()[0]) })
+	const category = "Values"
+	excluded := []string{"follow", "array", "file", "dry-run", "schema"}
+	likeSubmit := slices.DeleteFunc(SubmitCommand().Flags, func(f cli.Flag) bool { return slices.Contains(excluded, f.Names()[0]) })
 	if dir, ok := cmdline.FlagByName(likeSubmit, "dir").(*cli.StringFlag); ok {
-		dir.Usage = "run in `DIR`, an absolute path on the workers' machines (default: this directory)"
+		dir.Usage = "use `DIR`, an absolute path on the workers, as the working directory (default: the current directory)"
 	}
 	if handler, ok := cmdline.FlagByName(likeSubmit, "handler").(*cli.StringFlag); ok {
-		handler.Usage = "call the function or program that workers have as `NAME`, with the value as its argument"
+		handler.Usage = "call the handler that workers registered as `NAME`, with the value as its argument"
 	}
 	return append([]cli.Flag{
-		&cli.StringSliceFlag{Category: theme, KeepSpace: true, Name: "arg-file", Aliases: []string{"a"}, Usage: "each line of `FILE` is a value; several files make all combinations"},
-		&cli.StringFlag{Category: theme, Name: "rows", Usage: "each row of `FILE` is for one run: CSV, TSV or JSON Lines, with the names of the columns first"},
-		&cli.StringSliceFlag{Category: theme, KeepSpace: true, Name: "var", Usage: "`NAME=VALUES` as in lr=0.01,0.02 or seed=1-20; several make all combinations"},
-		&cli.BoolFlag{Category: theme, Name: "null", Aliases: []string{"0"}, Usage: "values in files and stdin end with a NUL byte, as after \"find -print0\""},
-		&cli.BoolFlag{Category: theme, Name: "dry-run", Usage: "print the commands, and run none"},
-		&cli.IntFlag{Category: theme, Name: "jobs", Aliases: []string{"j"}, Usage: "run `N` at once at most, on all workers together", DefaultText: "as many as there are slots"},
+		&cli.StringSliceFlag{Category: category, KeepSpace: true, Name: "arg-file", Aliases: []string{"a"}, Usage: "read values from `FILE`, one per line; several files produce all combinations"},
+		&cli.StringFlag{Category: category, Name: "rows", Usage: "run once per row of `FILE`, which is CSV or TSV with a header row, or JSON Lines"},
+		&cli.StringSliceFlag{Category: category, KeepSpace: true, Name: "var", Usage: "define a parameter as `NAME=VALUES`, such as lr=0.01,0.02 or seed=1-20; several parameters produce all combinations"},
+		&cli.BoolFlag{Category: category, Name: "null", Aliases: []string{"0"}, Usage: "split files and stdin at NUL bytes instead of newlines, as for \"find -print0\""},
+		&cli.BoolFlag{Category: category, Name: "dry-run", Usage: "print the commands without running them"},
+		&cli.IntFlag{Category: category, Name: "jobs", Aliases: []string{"j"}, Usage: "run at most `N` elements concurrently across all workers (a concurrency limit)", DefaultText: "no limit"},
 	}, likeSubmit...)
 }
 
@@ -104,10 +109,10 @@ func runEach(c *cli.Context) error {
 		return cmdline.Usagef(c, "%v", err)
 	}
 	if n := table.Blank(); n > 0 {
-		console.Notef("empty lines are no values: %d left out", n)
+		console.Notef("empty lines skipped: %d", n)
 	}
 	a.Together = c.Int("jobs")
-	if err := readElements(c, &spec, a, table.Columns); err != nil {
+	if err := applyArray(c, &spec, a, table.Columns); err != nil {
 		return err
 	}
 	if err := script.complete(c, &spec, submit.Elements{}); err != nil {
@@ -121,14 +126,14 @@ func runEach(c *cli.Context) error {
 		return err
 	}
 	defer client.Close()
-	if err := cmp.Or(readAfter(c, client, &spec), script.awaitNamesakes(c.Context, client, &spec)); err != nil {
+	if err := cmp.Or(resolveDependencies(c, client, &spec), script.addSingletonDependencies(c.Context, client, &spec)); err != nil {
 		return err
 	}
 	return submitArray(c, client, signals, spec, submit.Elements{Values: blocks})
 }
 
-// parseEach makes a spec of the flags and arguments, with the command as it was typed; argv is the whole
-// command line.
+// parseEach builds a spec from the flags and arguments, leaving the placeholders in the command as
+// typed. argv is the whole command line.
 func parseEach(c *cli.Context, argv []string) (spec task.Spec, inputs []values.Input, err error) {
 	args := c.Args().Slice()
 	words, inputs, err := values.SplitArgs(args)
@@ -136,38 +141,38 @@ func parseEach(c *cli.Context, argv []string) (spec task.Spec, inputs []values.I
 	case err != nil:
 		return spec, nil, cmdline.Usagef(c, "%v", err)
 	case c.IsSet("handler") && len(words) > 0:
-		return spec, nil, cmdline.Usagef(c, "a handler gets the value itself: %q has no place", words[0])
+		return spec, nil, cmdline.Usagef(c, "unexpected argument %q: a handler receives only the value", words[0])
 	case len(words) == 0 && !c.IsSet("handler"):
-		return spec, nil, &cmdline.Failure{Err: errors.New("each needs a command"), Code: cmdline.ExitUsage, Hint: "if the values are commands themselves: mw submit --here - < FILE"}
+		return spec, nil, &cmdline.Failure{Err: errors.New("each needs a command"), Code: cmdline.ExitUsage, Hint: "to run each line of a file as a command: mw submit --here - < FILE"}
 	case c.Int("jobs") < 0 || c.IsSet("jobs") && c.Int("jobs") == 0:
 		return spec, nil, cmdline.Usagef(c, "--jobs is %d, must be at least 1", c.Int("jobs"))
 	}
 	piped := len(inputs) == 0 && len(c.StringSlice("arg-file"))+len(c.StringSlice("var")) == 0 && !c.IsSet("rows")
 	if piped && c.Bool("stdin") {
-		return spec, nil, cmdline.Usagef(c, "the values come from stdin, so there is nothing left for --stdin")
+		return spec, nil, cmdline.Usagef(c, "--stdin cannot be used when the values are read from stdin")
 	}
 	line := argv[:len(argv)-len(args)]
 	if len(words) > 1 && !cmdline.AfterDoubleDash(argv, args) {
 		if flag := cmdline.MisplacedFlag(c, words); flag != "" && piped {
 			return spec, nil, &cmdline.Failure{
-				Err: fmt.Errorf("%s stands behind the command, and there are no values", flag), Code: cmdline.ExitUsage,
-				Hint: fmt.Sprintf("flags of \"mw each\" go before the command. If it is for %s: mw each -- %s", console.Abbreviate(words[0], 40), console.Abbreviate(strings.Join(words, " "), 60)),
+				Err: fmt.Errorf("%s comes after the command, and no values were given", flag), Code: cmdline.ExitUsage,
+				Hint: fmt.Sprintf("flags of \"mw each\" go before the command. To pass the flag to %s: mw each -- %s", console.Abbreviate(words[0], 40), console.Abbreviate(strings.Join(words, " "), 60)),
 			}
 		}
 		cmdline.WarnMisplacedFlag(c, words)
-		if i := slices.IndexFunc(words, isOperator); i > 0 {
+		if i := slices.IndexFunc(words, isShellOperator); i > 0 {
 			return spec, nil, &cmdline.Failure{
-				Err: errors.New("a shell is to understand " + words[i]), Code: cmdline.ExitUsage,
+				Err: errors.New("the command contains the shell operator " + words[i]), Code: cmdline.ExitUsage,
 				Hint: "quote the whole line, or put -- before a program and its arguments: mw each '" + console.Abbreviate(strings.Join(words, " "), 60) + "'",
 			}
 		}
 		line = append(slices.Clone(line), "--")
 	}
-	if spec, err = parseWords(c, slices.Concat(line, words), words); err != nil {
+	if spec, err = parseSpecArgs(c, slices.Concat(line, words), words); err != nil {
 		return spec, nil, err
 	}
 	if spec.Shell == fromStdin {
-		return spec, nil, cmdline.Usagef(c, "- is no command: without ::: each reads the values from stdin")
+		return spec, nil, cmdline.Usagef(c, "- is not a command; to read the values from stdin, omit :::")
 	}
 	if spec.Dir == "" {
 		spec.Dir, err = os.Getwd()
@@ -175,12 +180,13 @@ func parseEach(c *cli.Context, argv []string) (spec task.Spec, inputs []values.I
 	return spec, inputs, err
 }
 
-// isOperator reports whether a word means something only to a shell.
-func isOperator(word string) bool {
+// isShellOperator reports whether word is a shell operator, such as a pipe or a redirection.
+func isShellOperator(word string) bool {
 	return slices.Contains([]string{"|", "||", "&&", "&", ";", ">", ">>", "<", "2>", "2>&1"}, word)
 }
 
-// readTable makes a table of all that values come from. The caller calls closeFiles.
+// readTable combines all value sources into one table. The caller must call closeFiles, even after
+// an error.
 func readTable(c *cli.Context, inputs []values.Input) (t *values.Table, closeFiles func(), err error) {
 	var open []io.Closer
 	closeFiles = func() {
@@ -191,7 +197,7 @@ func readTable(c *cli.Context, inputs []values.Input) (t *values.Table, closeFil
 	read := func(name string) (io.Reader, error) {
 		if name == fromStdin {
 			if term.IsTerminal(int(os.Stdin.Fd())) {
-				console.Notef("each line is a value; Ctrl-D ends the list")
+				console.Notef("enter one value per line; press Ctrl-D to finish")
 			}
 			return os.Stdin, nil
 		}
@@ -247,13 +253,14 @@ func readTable(c *cli.Context, inputs []values.Input) (t *values.Table, closeFil
 	return values.Cross(tables...), closeFiles, nil
 }
 
-// pack is [values.Pack], and ends with ctx: stdin may be a terminal.
+// pack calls [values.Pack], but returns early if ctx is cancelled, because reading from a terminal
+// can block indefinitely.
 func pack(ctx context.Context, t *values.Table) (a task.Array, blocks [][]byte, err error) {
 	packed := make(chan struct{})
 	var read task.Array
 	var data [][]byte
 	var failed error
-	go func() { // ends with the input, or with the program
+	go func() { // Runs until the input ends or the process exits.
 		defer close(packed)
 		read, data, failed = values.Pack(t)
 	}()

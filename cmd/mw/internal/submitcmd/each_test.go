@@ -14,9 +14,9 @@ import (
 	"github.com/urfave/cli/v2"
 )
 
-// whatEachRuns types words after "mw each", and returns a line for each command that would run: its words
-// by |, or that of a shell.
-func whatEachRuns(t *testing.T, words ...string) (lines []string, err error) {
+// eachCommands parses words as the arguments of "mw each" and returns one line per command that
+// would run. A line is either the argv joined with "|", or "sh: " and a shell command.
+func eachCommands(t *testing.T, words ...string) (lines []string, err error) {
 	t.Helper()
 	argv := append([]string{"mw", "each"}, words...)
 	app := cmdline.NewApp(cmdline.Program{}, EachCommand())
@@ -39,11 +39,11 @@ func whatEachRuns(t *testing.T, words ...string) (lines []string, err error) {
 			if err != nil {
 				return err
 			}
-			if err := readElements(c, &spec, a, table.Columns); err != nil {
+			if err := applyArray(c, &spec, a, table.Columns); err != nil {
 				return err
 			}
 			if dir, err := os.Getwd(); err != nil || spec.Dir != dir {
-				t.Errorf("it runs in %q, want %q", spec.Dir, dir)
+				t.Errorf("working directory = %q, want %q", spec.Dir, dir)
 			}
 			elements, err := array.ParseValues(blocks[0])
 			for i, value := range elements {
@@ -64,7 +64,7 @@ func whatEachRuns(t *testing.T, words ...string) (lines []string, err error) {
 	return lines, err
 }
 
-func TestWhatEachRuns(t *testing.T) {
+func TestEachExpandsValues(t *testing.T) {
 	dir := t.TempDir()
 	file := func(name, text string) string {
 		path := filepath.Join(dir, name)
@@ -90,15 +90,15 @@ func TestWhatEachRuns(t *testing.T) {
 		{words: []string{"--rows", runs, "--", "x", "{lr}", "{seed}"}, want: []string{"x|0,1|7", "x|0,2|8"}},
 		{words: []string{"--var", "lr=0.1,0.2", "--var", "n=1-2", "--", "x", "{lr}{n}"}, want: []string{"x|0.11", "x|0.12", "x|0.21", "x|0.22"}},
 		{words: []string{":::", "a"}, err: "each needs a command"},
-		{words: []string{"x", "{}", "|", "wc", ":::", "a"}, err: "a shell is to understand |"},
+		{words: []string{"x", "{}", "|", "wc", ":::", "a"}, err: "the command contains the shell operator |"},
 		{words: []string{"-j", "0", "x", ":::", "a"}, err: "--jobs is 0"},
 		{words: []string{"x", "{3}", ":::", "a"}, err: "an element has 1 of these values"},
 		{words: []string{"x", "y", "::::", filepath.Join(dir, "none")}, err: "no such file"},
-		{words: []string{"--stdin", "x"}, err: "nothing left for --stdin"},
+		{words: []string{"--stdin", "x"}, err: "--stdin cannot be used"},
 		{words: []string{"x", ":::"}, err: "there are no values"},
 	}
 	for _, tt := range tests {
-		got, err := whatEachRuns(t, tt.words...)
+		got, err := eachCommands(t, tt.words...)
 		if diff := cmp.Diff(tt.want, got); diff != "" || (err != nil) != (tt.err != "") || err != nil && !strings.Contains(err.Error(), tt.err) {
 			t.Errorf("mw each %q: %v, want %q\n%s", tt.words, err, tt.err, diff)
 		}

@@ -10,24 +10,25 @@ import (
 	"github.com/urfave/cli/v2"
 )
 
-// afterEndings has the flags of "mw submit" that name earlier tasks, and how those have to end.
-var afterEndings = []struct {
+// dependencyConditions maps each dependency flag to the outcome that it requires of the dependency.
+var dependencyConditions = []struct {
 	flag string
 	ends task.Ending
 }{{"after", task.IfDone}, {"after-any", task.IfAny}, {"after-failed", task.IfFailed}}
 
-func afterFlags() []cli.Flag {
-	const theme = "After other tasks"
+func dependencyFlags() []cli.Flag {
+	const category = "Dependencies"
 	return []cli.Flag{
-		&cli.StringSliceFlag{Category: theme, Name: "after", Usage: "start when these `TASKS` are done: IDs with commas between them, key=K, or name=NAME for all of that name; repeatable"},
-		&cli.StringSliceFlag{Category: theme, Name: "after-any", Usage: "start when these `TASKS` have ended, however"},
-		&cli.StringSliceFlag{Category: theme, Name: "after-failed", Usage: "start when these `TASKS` have failed, which does not mean cancelled"},
+		&cli.StringSliceFlag{Category: category, Name: "after", Usage: "start after these `TASKS` have succeeded; give comma-separated IDs, key=K, or name=NAME for all tasks with that name; repeatable"},
+		&cli.StringSliceFlag{Category: category, Name: "after-any", Usage: "start after these `TASKS` have finished, whatever their outcome"},
+		&cli.StringSliceFlag{Category: category, Name: "after-failed", Usage: "start after these `TASKS` have failed; a cancelled task does not count as failed"},
 	}
 }
 
-// parseAfter reads afterFlags. A key or a name may have commas.
-func parseAfter(c *cli.Context) (all []ops.Dependency, err error) {
-	for _, f := range afterEndings {
+// parseDependencies parses the flags of dependencyFlags. Only lists of IDs are split at commas,
+// because a key or name may contain commas.
+func parseDependencies(c *cli.Context) (all []ops.Dependency, err error) {
+	for _, f := range dependencyConditions {
 		for _, text := range c.StringSlice(f.flag) {
 			e := ops.Dependency{Source: "--" + f.flag, After: task.After{If: f.ends}}
 			switch kind, value, _ := strings.Cut(text, "="); {
@@ -42,7 +43,7 @@ func parseAfter(c *cli.Context) (all []ops.Dependency, err error) {
 			}
 			for _, id := range strings.Split(text, ",") {
 				if e.Task, err = task.ParseID(strings.TrimSpace(id)); err != nil {
-					return nil, cmdline.Usagef(c, "%s: %q is no task: want 42, task-0000000042, key=K or name=NAME", e.Source, id)
+					return nil, cmdline.Usagef(c, "%s: invalid task %q: want 42, task-0000000042, key=K or name=NAME", e.Source, id)
 				}
 				all = append(all, e)
 			}
@@ -51,9 +52,9 @@ func parseAfter(c *cli.Context) (all []ops.Dependency, err error) {
 	return all, nil
 }
 
-// readAfter puts into the spec the tasks that afterFlags name now.
-func readAfter(c *cli.Context, client ops.Queue, spec *task.Spec) error {
-	all, err := parseAfter(c)
+// resolveDependencies resolves the dependency flags to task IDs and stores them in spec.
+func resolveDependencies(c *cli.Context, client ops.Queue, spec *task.Spec) error {
+	all, err := parseDependencies(c)
 	if err != nil || len(all) == 0 {
 		return err
 	}

@@ -11,7 +11,8 @@ import (
 	"github.com/urfave/cli/v2"
 )
 
-// readHandler makes a spec call the handler of --handler: args are what that gets, as JSON.
+// readHandler makes spec call the handler named by --handler. args holds the handler's JSON
+// payload, if any.
 func readHandler(c *cli.Context, spec *task.Spec, args []string) error {
 	spec.Handler = strings.TrimSpace(c.String("handler"))
 	switch {
@@ -20,33 +21,34 @@ func readHandler(c *cli.Context, spec *task.Spec, args []string) error {
 	case scriptOf(c) != nil:
 		return cmdline.Usagef(c, "give --handler or --script, not both")
 	case c.Bool("stdin"):
-		return cmdline.Usagef(c, `--stdin is for commands: a handler gets what follows its name, as "$(cat FILE)"`)
+		return cmdline.Usagef(c, `--stdin cannot be used with --handler; pass the input as the JSON argument instead, as in "$(cat FILE)"`)
 	case len(args) == 0:
 		return nil
 	case len(args) == 1 && json.Valid([]byte(args[0])):
 		spec.Payload = json.RawMessage(args[0])
 		return nil
-	case len(args) == 1 && args[0] == fromStdin: // see calls
+	case len(args) == 1 && args[0] == fromStdin: // toHandlerCalls converts each line later.
 		spec.Handler, spec.Shell = "", fromStdin
 		return nil
 	}
 	if len(args) > 1 && json.Valid([]byte(args[0])) && strings.HasPrefix(args[1], "-") {
-		return cmdline.Usagef(c, "%q comes after the arguments of the handler: flags go before them", args[1])
+		return cmdline.Usagef(c, "%q comes after the handler's argument; put flags before the argument", args[1])
 	}
 	text, _ := json.Marshal(strings.Join(args, " "))
 	return &cmdline.Failure{
-		Err:  fmt.Errorf("%s is not JSON, which the arguments of a handler are", console.Abbreviate(strings.Join(args, " "), 60)),
+		Err:  fmt.Errorf("the handler's argument must be JSON, got %s", console.Abbreviate(strings.Join(args, " "), 60)),
 		Code: cmdline.ExitUsage,
-		Hint: fmt.Sprintf(`'{"width": 100}', or a text: '%s'`, console.Abbreviate(string(text), 60)),
+		Hint: fmt.Sprintf(`pass an object such as '{"width": 100}', or a JSON string: '%s'`, console.Abbreviate(string(text), 60)),
 	}
 }
 
-// calls makes specs call the handler whose commands are lines of JSON from stdin. It returns those before the
-// first line that is something else, and what is wrong with that; or err.
-func calls(handler string, specs []task.Spec, err error) ([]task.Spec, error) {
+// toHandlerCalls converts specs whose Shell field holds a JSON line from stdin into calls of
+// handler. At the first invalid line, it returns the preceding specs and a usage error. Otherwise
+// it returns all specs and passes err through.
+func toHandlerCalls(handler string, specs []task.Spec, err error) ([]task.Spec, error) {
 	for i, spec := range specs {
 		if !json.Valid([]byte(spec.Shell)) {
-			return specs[:i], &cmdline.Failure{Err: fmt.Errorf("%s is not JSON, which the arguments of a handler are", console.Abbreviate(spec.Shell, 60)), Code: cmdline.ExitUsage}
+			return specs[:i], &cmdline.Failure{Err: fmt.Errorf("the handler's argument must be JSON, got %s", console.Abbreviate(spec.Shell, 60)), Code: cmdline.ExitUsage}
 		}
 		specs[i].Handler, specs[i].Payload, specs[i].Shell = handler, json.RawMessage(spec.Shell), ""
 	}

@@ -10,23 +10,22 @@ import (
 	"github.com/urfave/cli/v2"
 )
 
-// policyFlags are the flags of "mw submit" about how long a command may take, and what
-// follows when it fails.
+// policyFlags returns the flags for a task's start time, timeouts and retry policy.
 func policyFlags() []cli.Flag {
-	const theme = "Time and failures"
-	return append(startFlags(theme), []cli.Flag{
-		&cli.DurationFlag{Category: theme, Name: "timeout", Usage: "end the command after `D`", DefaultText: "none"},
-		&cli.DurationFlag{Category: theme, Name: "expire", Usage: "end the task `D` after it was submitted, or after its time if it is for later, whether it runs, waits or was never started", DefaultText: "never"},
-		&cli.IntFlag{Category: theme, Name: "retries", Usage: "after a failure or a timeout try again, `N` times at most; exit code 75 asks for a try that does not count"},
-		&cli.StringFlag{Category: theme, Name: "backoff", Usage: "wait `D..D` before the next try: twice as long each time, from the first to the last", DefaultText: "1s..10m"},
-		&cli.StringFlag{Category: theme, Name: "retry-on", Usage: "try again only after these exit `CODES`, as 1,130-140; 124 is a timeout", DefaultText: "all but 0"},
-		&cli.StringFlag{Category: theme, Name: "fail-on", Usage: "never try again after these exit `CODES`"},
-		&cli.BoolFlag{Category: theme, Name: "at-most-once", Usage: "never run it a second time: if its worker dies or is stopped meanwhile, the task ends as lost"},
-		&cli.DurationFlag{Category: theme, Name: "grace", Usage: "when the command has to end, wait `D` between SIGTERM and SIGKILL, an hour at most", DefaultText: "what \"mw worker --grace\" says"},
+	const category = "Timing and retries"
+	return append(startFlags(category), []cli.Flag{
+		&cli.DurationFlag{Category: category, Name: "timeout", Usage: "stop an attempt that runs longer than `D`", DefaultText: "none"},
+		&cli.DurationFlag{Category: category, Name: "expire", Usage: "set a deadline of `D` after submission, or after the start time of a delayed task; applies to both waiting and running tasks", DefaultText: "never"},
+		&cli.IntFlag{Category: category, Name: "retries", Usage: "retry up to `N` times after a failure or timeout; exit code 75 requests a retry that is not counted"},
+		&cli.StringFlag{Category: category, Name: "backoff", Usage: "exponential backoff range `D..D`: the delay between retries starts at the first value and doubles up to the second", DefaultText: "1s..10m"},
+		&cli.StringFlag{Category: category, Name: "retry-on", Usage: "retry only on these exit `CODES`, such as 1,130-140; 124 means a timeout", DefaultText: "any nonzero code"},
+		&cli.StringFlag{Category: category, Name: "fail-on", Usage: "never retry on these exit `CODES`"},
+		&cli.BoolFlag{Category: category, Name: "at-most-once", Usage: "never run the task twice; if its worker dies or is stopped during the run, the task's final state is lost"},
+		&cli.DurationFlag{Category: category, Name: "grace", Usage: "when stopping the command, wait `D` between SIGTERM and SIGKILL; at most 1h", DefaultText: "the value of \"mw worker --grace\""},
 	}...)
 }
 
-// readPolicy puts into the spec what policyFlags say.
+// readPolicy validates the timeout and retry flags and stores them in spec.
 func readPolicy(c *cli.Context, spec *task.Spec) error {
 	spec.Timeout = task.Duration(c.Duration("timeout"))
 	if spec.Timeout < 0 {
@@ -41,7 +40,7 @@ func readPolicy(c *cli.Context, spec *task.Spec) error {
 	}
 	spec.Retries = c.Int("retries")
 	if spec.AtMostOnce && spec.Retries > 0 {
-		return cmdline.Usagef(c, "what runs --at-most-once has no --retries")
+		return cmdline.Usagef(c, "--at-most-once cannot be combined with --retries")
 	}
 	if spec.Retries < 0 || spec.Retries > task.MaxRetries {
 		return cmdline.Usagef(c, "--retries is %d, must be from 0 to %d", spec.Retries, task.MaxRetries)
@@ -49,7 +48,7 @@ func readPolicy(c *cli.Context, spec *task.Spec) error {
 	if spec.Retries == 0 {
 		for _, name := range []string{"backoff", "retry-on", "fail-on"} {
 			if c.IsSet(name) && os.Getenv("MW_SUBMIT_"+cmdline.EnvName(name)) == "" {
-				return cmdline.Usagef(c, "--%s says how to try again, and there are no --retries", name)
+				return cmdline.Usagef(c, "--%s requires --retries", name)
 			}
 		}
 		return nil
@@ -58,7 +57,7 @@ func readPolicy(c *cli.Context, spec *task.Spec) error {
 	return readBackoff(c, &spec.Backoff)
 }
 
-// readExitCodes takes a list apart; the spec checks its parts.
+// readExitCodes splits a comma-separated flag value. [task.Spec.Validate] checks the items later.
 func readExitCodes(c *cli.Context, flag string) task.ExitCodes {
 	if c.String(flag) == "" {
 		return nil
@@ -78,29 +77,29 @@ func readBackoff(c *cli.Context, b *task.Backoff) error {
 	first, err1 := cmdline.ParseDuration(from)
 	most, err2 := cmdline.ParseDuration(to)
 	if err1 != nil || err2 != nil || first < time.Millisecond || most < first {
-		return cmdline.Usagef(c, "--backoff: %q is neither a range like 1s..10m nor a time like 30s", text)
+		return cmdline.Usagef(c, "--backoff: got %q, want a range such as 1s..10m or a duration such as 30s", text)
 	}
 	*b = task.Backoff{First: task.Duration(first), Most: task.Duration(most)}
 	return nil
 }
 
-// hookFlags are the flags of "mw submit" about what follows the end of a task.
+// hookFlags returns the flags for hooks, which are commands submitted when a task finishes.
 func hookFlags() []cli.Flag {
-	const theme = "When it has ended"
+	const category = "Hooks"
 	return []cli.Flag{
-		&cli.StringFlag{Category: theme, Name: "on-failure", Usage: "then submit `CMD` if the task has failed for good; it finds MW_ENDED_ID, _NAME, _STATE, _EXIT and _ATTEMPTS"},
-		&cli.StringFlag{Category: theme, Name: "on-success", Usage: "submit `CMD` if the task is done"},
+		&cli.StringFlag{Category: category, Name: "on-failure", Usage: "submit `CMD` if the task fails and has no retries left; the hook gets the environment variables MW_ENDED_ID, _NAME, _STATE, _EXIT and _ATTEMPTS"},
+		&cli.StringFlag{Category: category, Name: "on-success", Usage: "submit `CMD` if the task succeeds"},
 	}
 }
 
-// readHooks puts into the spec what hookFlags say.
+// readHooks validates the hook flags and stores them in spec.
 func readHooks(c *cli.Context, spec *task.Spec) error {
 	for name, hook := range map[string]**task.Spec{"on-failure": &spec.OnFailure, "on-success": &spec.OnSuccess} {
 		if !c.IsSet(name) {
 			continue
 		}
 		*hook = &task.Spec{Shell: c.String(name)}
-		spellOut(*hook)
+		escapeInvalidUTF8(*hook)
 		if err := (*hook).Validate(); err != nil {
 			return cmdline.Usagef(c, "--%s: %v", name, err)
 		}

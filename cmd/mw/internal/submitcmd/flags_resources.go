@@ -8,20 +8,20 @@ import (
 	"github.com/urfave/cli/v2"
 )
 
-// needsFlags are the flags of "mw submit" about the worker that the task needs.
-func needsFlags() []cli.Flag {
-	const theme = "Where it runs"
+// resourceFlags returns the flags for a task's resource requirements and worker labels.
+func resourceFlags() []cli.Flag {
+	const category = "Resources and placement"
 	return []cli.Flag{
-		&cli.IntFlag{Category: theme, Name: "cpus", Usage: "take `N` slots of the worker", DefaultText: "1"},
-		&cli.StringFlag{Category: theme, Name: "mem", Usage: "have `SIZE` of the worker's memory, such as 8G, for this task. What uses more is killed, where the worker may do that (mw workers)"},
-		&cli.IntFlag{Category: theme, Name: "gpus", Usage: "have `N` of the worker's GPUs for this task, which finds their numbers in CUDA_VISIBLE_DEVICES or ROCR_VISIBLE_DEVICES", DefaultText: "none"},
-		&cli.StringSliceFlag{Category: theme, Name: "need", Usage: "have `NAME=N` of what the worker offers, or of a limit (mw limit), for this task; NAME alone is one; repeatable"},
-		&cli.StringSliceFlag{Category: theme, Name: "on", Usage: "only on workers with the label `K=V`, such as arch=arm64; repeatable"},
+		&cli.IntFlag{Category: category, Name: "cpus", Usage: "reserve `N` of the worker's slots", DefaultText: "1"},
+		&cli.StringFlag{Category: category, Name: "mem", Usage: "reserve `SIZE` of the worker's memory, such as 8G; workers that enforce memory limits kill a task that uses more (see mw workers)"},
+		&cli.IntFlag{Category: category, Name: "gpus", Usage: "reserve `N` of the worker's GPUs; their indexes are passed in CUDA_VISIBLE_DEVICES or ROCR_VISIBLE_DEVICES", DefaultText: "none"},
+		&cli.StringSliceFlag{Category: category, Name: "need", Usage: "reserve `NAME=N` units of a worker resource, concurrency limit or rate limit (see mw limit); NAME alone means 1; repeatable"},
+		&cli.StringSliceFlag{Category: category, Name: "on", Usage: "run only on workers with the label `K=V`, such as arch=arm64; repeatable"},
 	}
 }
 
-// readNeeds puts into the spec what needsFlags say.
-func readNeeds(c *cli.Context, spec *task.Spec) (err error) {
+// readResources validates the resource and label flags and stores them in spec.
+func readResources(c *cli.Context, spec *task.Spec) (err error) {
 	if spec.On, err = cmdline.ReadPairs(c, "on"); err != nil {
 		return err
 	}
@@ -29,7 +29,7 @@ func readNeeds(c *cli.Context, spec *task.Spec) (err error) {
 		return err
 	}
 	for flag, name := range map[string]string{"cpus": task.CPUs, "mem": task.Memory, "gpus": task.GPUs} {
-		if !c.IsSet(flag) || flag == "gpus" && c.Int(flag) == 0 { // none, whatever the variable says
+		if !c.IsSet(flag) || flag == "gpus" && c.Int(flag) == 0 { // --gpus 0 overrides the environment variable.
 			continue
 		}
 		text := c.String(flag)
@@ -51,7 +51,7 @@ func readNeeds(c *cli.Context, spec *task.Spec) (err error) {
 	return nil
 }
 
-// readAmounts reads a flag that is given as NAME=N, once for each name.
+// readAmounts parses a repeatable NAME=N flag.
 func readAmounts(c *cli.Context, flag string) (task.Amounts, error) {
 	pairs, err := cmdline.ReadPairs(c, flag)
 	if err != nil {

@@ -11,15 +11,15 @@ import (
 	"github.com/urfave/cli/v2"
 )
 
-// startFlags are the flags of "mw submit" about when the task starts.
-func startFlags(theme string) []cli.Flag {
+// startFlags returns the flags that delay a task's start, in the given help category.
+func startFlags(category string) []cli.Flag {
 	return []cli.Flag{
-		&cli.StringFlag{Category: theme, Name: "at", Usage: "do not start before `TIME`, as 03:00, 'tomorrow 3:00' or '2027-01-05 03:00', in this machine's time zone", DefaultText: "at once"},
-		&cli.DurationFlag{Category: theme, Name: "in", Usage: "do not start before `D` has passed", DefaultText: "at once"},
+		&cli.StringFlag{Category: category, Name: "at", Usage: "delay the start until `TIME`, such as 03:00, 'tomorrow 3:00' or '2027-01-05 03:00', in this machine's time zone", DefaultText: "no delay"},
+		&cli.DurationFlag{Category: category, Name: "in", Usage: "delay the start by `D`", DefaultText: "no delay"},
 	}
 }
 
-// readStart puts into the spec what startFlags say.
+// readStart validates --at and --in and stores them in spec.
 func readStart(c *cli.Context, spec *task.Spec) (err error) {
 	if spec.Delay = task.Duration(c.Duration("in")); spec.Delay < 0 {
 		return cmdline.Usagef(c, "--in is %s, must not be negative", c.Duration("in"))
@@ -36,18 +36,19 @@ func readStart(c *cli.Context, spec *task.Spec) (err error) {
 	return nil
 }
 
-// These are the forms of a time that people can give. A fraction may follow the seconds.
+// These are the time layouts that --at accepts. The seconds may have a fractional part.
 var (
-	instants = []string{time.RFC3339, "2006-01-02T15:04Z07:00", "2006-01-02 15:04:05Z07:00", "2006-01-02 15:04:05 Z07:00"}
-	dates    = []string{"2006-01-02 15:04:05", "2006-01-02 15:04", "2006-01-02T15:04:05", "2006-01-02T15:04", time.DateOnly}
-	clocks   = []string{"15:04:05", "15:04"}
+	zonedLayouts = []string{time.RFC3339, "2006-01-02T15:04Z07:00", "2006-01-02 15:04:05Z07:00", "2006-01-02 15:04:05 Z07:00"}
+	dateLayouts  = []string{"2006-01-02 15:04:05", "2006-01-02 15:04", "2006-01-02T15:04:05", "2006-01-02T15:04", time.DateOnly}
+	clockLayouts = []string{"15:04:05", "15:04"}
 )
 
-// lateBy is how long ago a time may be that has a date: it may come from a slow script.
-const lateBy = time.Minute
+// pastTolerance is how far in the past an absolute start time may be. It allows for a slow script
+// that computed the time a moment ago.
+const pastTolerance = time.Minute
 
-// readTime reads a time to come, in the zone of now unless it names one. A time of day without a
-// date is the next such.
+// readTime parses a future time. Unless text has a UTC offset, it is interpreted in the time zone
+// of now. A time of day without a date means its next occurrence.
 func readTime(text string, now time.Time) (at time.Time, err error) {
 	plain := strings.ToUpper(strings.Join(strings.Fields(text), " "))
 	for days, name := range []string{"TODAY ", "TOMORROW "} {
@@ -55,26 +56,26 @@ func readTime(text string, now time.Time) (at time.Time, err error) {
 			plain = now.AddDate(0, 0, days).Format(time.DateOnly) + " " + clock
 		}
 	}
-	if clock, ok := parseAny(clocks, plain); ok {
+	if clock, ok := parseAny(clockLayouts, plain); ok {
 		year, month, day := now.Date()
 		wall := clock.AddDate(year, int(month)-1, day-1)
-		if at, err = onClocks(wall, now.Location()); err == nil && at.Before(now) {
-			at, err = onClocks(wall.AddDate(0, 0, 1), now.Location())
+		if at, err = inZone(wall, now.Location()); err == nil && at.Before(now) {
+			at, err = inZone(wall.AddDate(0, 0, 1), now.Location())
 		}
 		return at, err
 	}
-	at, ok := parseAny(instants, plain)
+	at, ok := parseAny(zonedLayouts, plain)
 	if !ok {
-		wall, ok := parseAny(dates, plain)
+		wall, ok := parseAny(dateLayouts, plain)
 		if !ok {
-			return at, fmt.Errorf("%q is no time: want one like 03:00, 'tomorrow 3:00' or '2027-01-05 03:00'", text)
+			return at, fmt.Errorf("invalid time %q: use a form such as 03:00, 'tomorrow 3:00' or '2027-01-05 03:00'", text)
 		}
-		if at, err = onClocks(wall, now.Location()); err != nil {
+		if at, err = inZone(wall, now.Location()); err != nil {
 			return at, err
 		}
 	}
-	if now.Sub(at) > lateBy {
-		return at, fmt.Errorf("%s has passed", timeText(at))
+	if now.Sub(at) > pastTolerance {
+		return at, fmt.Errorf("%s is in the past", timeText(at))
 	}
 	return at, nil
 }
@@ -88,26 +89,27 @@ func parseAny(forms []string, text string) (time.Time, bool) {
 	return time.Time{}, false
 }
 
-// onClocks returns when the clocks of a zone show what wall does.
-func onClocks(wall time.Time, zone *time.Location) (time.Time, error) {
+// inZone returns the instant in zone that has the same date and time of day as wall. It fails if
+// daylight saving time skips that time.
+func inZone(wall time.Time, zone *time.Location) (time.Time, error) {
 	year, month, day := wall.Date()
 	hour, minute, second := wall.Clock()
 	at := time.Date(year, month, day, hour, minute, second, 0, zone)
 	if at.Format(time.DateTime) != wall.Format(time.DateTime) {
-		return at, fmt.Errorf("there is no %s: the clocks go forward then", wall.Format("15:04 on 2006-01-02"))
+		return at, fmt.Errorf("%s does not exist because of daylight saving time", wall.Format("15:04 on 2006-01-02"))
 	}
 	return at, nil
 }
 
-// timeText shows a time in this machine's zone, which it names.
+// timeText formats t in the local time zone, including the UTC offset.
 func timeText(t time.Time) string { return t.Local().Format("2006-01-02 15:04:05 -07:00") }
 
-// startText says when a task starts.
+// startText formats a start time and the time remaining until then.
 func startText(at, now time.Time) string {
 	return fmt.Sprintf("%s, in %s", timeText(at), console.FormatUntil(at, now))
 }
 
-// noteStart says when what is submitted now will start, if that is later.
+// noteStart prints the start time of a newly submitted task if the task is delayed.
 func noteStart(spec task.Spec) {
 	now := time.Now()
 	if at := spec.Starts(now); at.After(now) {

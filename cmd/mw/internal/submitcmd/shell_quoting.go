@@ -9,11 +9,12 @@ import (
 	"github.com/mwqueue/mw/task"
 )
 
-// A task is JSON, which has no bytes that are not UTF-8, but names of files do. Where a
-// command has some, the shell on the worker puts them in.
+// Specs are stored as JSON, which can only hold valid UTF-8, but file names may contain arbitrary
+// bytes. Such bytes are written as printf escapes, which the shell on the worker expands.
 
-// spellOut makes a command that is not UTF-8 a line for sh that is, and runs the same.
-func spellOut(spec *task.Spec) {
+// escapeInvalidUTF8 rewrites a command that contains invalid UTF-8 as an equivalent sh command line
+// that is valid UTF-8. Other commands are left unchanged.
+func escapeInvalidUTF8(spec *task.Spec) {
 	argv := spec.Argv
 	if spec.Shell != "" {
 		argv = []string{"sh", "-c", spec.Shell}
@@ -23,14 +24,14 @@ func spellOut(spec *task.Spec) {
 	}
 	spec.Argv, spec.Shell = nil, "exec"
 	for _, word := range argv {
-		spec.Shell += " " + shellWord(word)
+		spec.Shell += " " + shellQuote(word)
 	}
 }
 
 var plainWord = lazyregexp.New(`^[\w./:=,@%+-]+$`)
 
-// shellWord is a word as sh takes it, with bytes that are not UTF-8 in octal.
-func shellWord(word string) string {
+// shellQuote quotes word for sh. Invalid UTF-8 bytes become octal printf escapes.
+func shellQuote(word string) string {
 	if plainWord().MatchString(word) {
 		return word
 	}
@@ -49,5 +50,5 @@ func shellWord(word string) string {
 		word = word[n:]
 	}
 	b.WriteString("'")
-	return strings.ReplaceAll(b.String(), `')"''"$(printf '`, "") // one printf for neighbours
+	return strings.ReplaceAll(b.String(), `')"''"$(printf '`, "") // Merge adjacent printf calls.
 }

@@ -8,7 +8,7 @@ import (
 	"github.com/mwqueue/mw/task"
 )
 
-func TestCommandsThatAreNotUTF8RunAsTheyAre(t *testing.T) {
+func TestEscapeInvalidUTF8(t *testing.T) {
 	var bytes strings.Builder
 	for b := 1; b < 256; b++ {
 		bytes.WriteByte(byte(b))
@@ -20,7 +20,7 @@ func TestCommandsThatAreNotUTF8RunAsTheyAre(t *testing.T) {
 		"a line":    {Shell: "printf '%s' '" + strings.ReplaceAll(want, "'", `'\''`) + "'"},
 	} {
 		t.Run(name, func(t *testing.T) {
-			spellOut(&spec)
+			escapeInvalidUTF8(&spec)
 			if err := spec.Validate(); err != nil {
 				t.Fatal(err)
 			}
@@ -30,7 +30,7 @@ func TestCommandsThatAreNotUTF8RunAsTheyAre(t *testing.T) {
 		})
 	}
 	plain := task.Spec{Argv: []string{"echo", "ü"}}
-	if spellOut(&plain); len(plain.Argv) != 2 || plain.Shell != "" {
-		t.Errorf("what is UTF-8 became %+v", plain)
+	if escapeInvalidUTF8(&plain); len(plain.Argv) != 2 || plain.Shell != "" {
+		t.Errorf("valid UTF-8 command was changed to %+v", plain)
 	}
 }

@@ -25,6 +25,7 @@ import (
 	"golang.org/x/term"
 )
 
+// SubmitCommand returns the "mw submit" command.
 func SubmitCommand() *cli.Command {
 	return &cli.Command{
 		Name:        "submit",
@@ -32,78 +33,80 @@ func SubmitCommand() *cli.Command {
 		UsageText:   "mw submit [flags] 'COMMAND LINE'\n   mw submit [flags] -- PROGRAM [ARGUMENT]…\n   mw submit [flags] --script FILE [ARGUMENT]…\n   mw submit [flags] --handler NAME [JSON]\n   mw submit [flags] - < FILE",
 		Description: submitHelp,
 		Flags: slices.Concat([]cli.Flag{
-			&cli.BoolFlag{Name: "detach", Aliases: []string{"d"}, Usage: "print the task's ID and return at once"},
-			&cli.BoolFlag{Name: "follow", Aliases: []string{"f"}, Usage: "print the output while the command runs"},
-			&cli.StringFlag{Name: "name", Usage: "`NAME` of the task, for people and \"mw ps --name\""},
-			&cli.StringSliceFlag{Name: "env", Aliases: []string{"e"}, KeepSpace: true, Usage: "set a variable of the command, `K=V`; K alone takes the value it has here; repeatable"},
-			&cli.StringFlag{Name: "dir", Usage: "run in `DIR`, an absolute path on the worker's machine (default: a scratch directory)"},
-			&cli.BoolFlag{Name: "here", Usage: "run in this directory, which the worker must have, too"},
-			&cli.BoolFlag{Name: "stdin", Usage: "send stdin to the command, 256 KiB at most"},
-			&cli.StringFlag{Name: "script", Usage: "send `FILE` and run it in this directory, by its #! line and with the arguments; lines with #MW at its top are flags, and those with #SBATCH are understood"},
-			&cli.StringFlag{Name: "handler", Usage: "call the function or program that workers have as `NAME`, with arguments in JSON"},
-			&cli.StringFlag{Name: "queue", Usage: "put the task into the queue `NAME`: only workers that serve it run the task", DefaultText: task.DefaultQueue},
-			&cli.IntFlag{Name: "priority", Usage: "what is urgent goes first: `N` from -100 to 100, where one more counts like a day of waiting", DefaultText: "0"},
-			&cli.BoolFlag{Name: "hold", Usage: "do not start the task before \"mw release\""},
-			&cli.StringFlag{Name: "key", Usage: "run once for the key `K`: if the task is there already, answer for that one; exit code 64 if a different task has the key"},
-			&cli.DurationFlag{Name: "key-for", Usage: "the key can be used again `D` after the task has ended; 0: at once", DefaultText: "when the history forgets the task"},
-			&cli.StringFlag{Name: "unique", Usage: "submit nothing while a task with the key `K` waits or runs, whatever its command: answer for that one"},
-		}, afterFlags(), needsFlags(), policyFlags(), hookFlags(), arrayFlags(), fileFlags(), cmdline.ServiceFlags()),
+			&cli.BoolFlag{Name: "detach", Aliases: []string{"d"}, Usage: "print the task's ID and exit without waiting"},
+			&cli.BoolFlag{Name: "follow", Aliases: []string{"f"}, Usage: "stream the output while the command runs"},
+			&cli.StringFlag{Name: "name", Usage: "label the task with `NAME`, for listings and \"mw ps --name\""},
+			&cli.StringSliceFlag{Name: "env", Aliases: []string{"e"}, KeepSpace: true, Usage: "set the environment variable `K=V`; K alone copies the value from this shell; repeatable"},
+			&cli.StringFlag{Name: "dir", Usage: "use `DIR`, an absolute path on the worker, as the working directory (default: a scratch directory)"},
+			&cli.BoolFlag{Name: "here", Usage: "use the current directory as the working directory; it must also exist on the worker"},
+			&cli.BoolFlag{Name: "stdin", Usage: "send stdin to the command, up to 256 KiB"},
+			&cli.StringFlag{Name: "script", Usage: "upload the script `FILE` and run it in the current directory with the given arguments; #MW and #SBATCH lines at its top set flags"},
+			&cli.StringFlag{Name: "handler", Usage: "call the handler (a function or program) that workers registered as `NAME`, with a JSON argument"},
+			&cli.StringFlag{Name: "queue", Usage: "submit to the queue `NAME`; only workers that serve this queue run the task", DefaultText: task.DefaultQueue},
+			&cli.IntFlag{Name: "priority", Usage: "set the priority to `N`, from -100 to 100; higher runs first, and each point is worth one day of waiting", DefaultText: "0"},
+			&cli.BoolFlag{Name: "hold", Usage: "hold the task until you run \"mw release\""},
+			&cli.StringFlag{Name: "key", Usage: "use `K` as an idempotency key: repeating the submit returns the existing task; exits 64 if a different task has the key"},
+			&cli.DurationFlag{Name: "key-for", Usage: "allow the idempotency key to be reused `D` after the task finishes; 0 means immediately", DefaultText: "when the task leaves the history"},
+			&cli.StringFlag{Name: "unique", Usage: "deduplicate by the key `K`: if a waiting or running task has this key, use that task instead, even if its command differs"},
+		}, dependencyFlags(), resourceFlags(), policyFlags(), hookFlags(), arrayFlags(), fileFlags(), cmdline.ServiceFlags()),
 		Action: submitTask,
 	}
 }
 
-const submitHelp = `A single string is run by sh -c on the worker. Words after -- are a program and
-its arguments, run without a shell. The command does not inherit this shell's
-environment, directory or stdin: use --env, --here and --stdin.
+const submitHelp = `A single string is run with sh -c on the worker. Arguments after -- are run as a
+program, without a shell. The command does not inherit this shell's environment
+variables, working directory or stdin; use --env, --here and --stdin for these.
 
-With - each line of stdin is the command line of a task, or what a --handler
-gets. They run side by side, at most 2,000 at a time; the output of each comes
-as a whole when it has ended, and the exit code is 0 if all are done, else 1.
-Ctrl-C cancels all. --detach submits them all at once and prints their IDs.
+mw submit waits for the task, prints its stdout and stderr, and exits with the
+command's exit code: 0 to 123, 126, 127, or 128+n for signal n. If the command
+itself exits 124 or 125, mw submit exits 123, because these codes are reserved.
+Exit code 124 means that --timeout or --expire was reached. Exit code 125 means
+that the task was cancelled, skipped (for example, a dependency failed), dead
+(its workers kept dying) or lost (see --at-most-once).
 
---script sends the file itself: what is changed in it later does not matter. It
-runs by its #! line, and lines as "#MW --mem 8G --retries 2" at its top are
-flags; those of the command line win. Scripts for Slurm run as they are, and
-stderr says which of their #SBATCH lines are ignored. With --detach, mw submit
-returns at once, as sbatch does.
+Output of any length is printed in full. If part of it is permanently lost,
+mw submit reports that on stderr and exits with a nonzero code.
 
---file takes several tasks from a file, as --dry-run prints one: all of them
-run, or none. The exit code is that of the first that failed. --detach prints
-the ID and the name of each.
+With - as the command, each line of stdin becomes a task. The line is a command
+line, or the JSON argument for --handler. Up to 2,000 tasks run in parallel, and
+each task's output is printed in one piece when the task finishes. The exit code
+is 0 if all tasks succeed, otherwise 1. Ctrl-C cancels all tasks. With --detach,
+all tasks are submitted immediately and their IDs are printed.
 
-Waits for the end of the task, prints what it wrote to stdout and stderr, and
-exits with its code: 0 to 123, 126, 127, or 128+n for signal n; its own 124 and
-125 become 123. 124 means that --timeout or --expire passed, 125 that the task
-was cancelled, skipped (a task of --after has failed, say), is dead (its workers
-kept dying) or lost (--at-most-once).
+--script uploads a copy of the file, so later edits do not affect the task. The
+#! line selects the interpreter. Lines such as "#MW --mem 8G --retries 2" at the
+top set flags, which the command line overrides. Slurm scripts run unchanged,
+and any ignored #SBATCH lines are listed on stderr. Add --detach to return
+immediately, as sbatch does.
 
-Ctrl-C cancels the task, waits until its command is dead and exits 130. A second
-Ctrl-C leaves the task as it is; so does the first if --unique found the task of
-another submit. After SIGTERM, SIGQUIT or the end of the terminal mw submit
-cancels the task, waits for 5 seconds at most and exits with 128+n for signal n.
+--file submits a workflow: a set of tasks with dependencies (a DAG). Either all
+tasks are submitted or none. --dry-run shows the file format. The exit code
+comes from the first task that fails. --detach prints each task's ID and name.
 
-Once the ID is known the task is on disk and will run, at least once. If an
-answer of the server is lost, mw submit checks whether the task is there before
-it tries again. When it cannot find out, it exits 75 and names the --key with
-which to repeat it.
+Ctrl-C cancels the task, waits for the command to stop, and exits 130. A second
+Ctrl-C exits without waiting. If --unique matched an existing task, Ctrl-C exits
+without cancelling it. On SIGTERM, SIGQUIT or SIGHUP, mw submit cancels the
+task, waits up to 5 seconds, and exits with 128+n for signal n.
 
-Prints outputs of any length as a whole. If a part is gone for good, stderr says
-so, and the exit code is not 0.
+Once a task has an ID, it is stored on disk and will run at least once. If the
+server's reply is lost, mw submit checks whether the task exists before it
+retries. If the outcome remains unknown, it exits 75 and prints the idempotency
+key (--key) with which you can safely repeat the command.
 
 Examples:
-   mw submit 'echo hi; exit 3'             prints hi, exits 3
-   mw submit -- convert in.png out.jpg     no shell in between
-   mw submit --follow 'make test'          shows the output as it comes
-   id=$(mw submit --detach 'sleep 60')     prints the ID and returns
-   mw submit --stdin sort < names.txt      the command reads the file
-   mw submit --script job.sh a.csv         sends the script, runs it here
-   mw submit --handler resize '{"width":100}'    calls "mw worker --handler"
-   mw submit --file build.yaml             several tasks, all of them or none
-   mw submit --here --retries 5 ./fetch.sh    tries again if it fails
-   ls *.png | sed 's/.*/optipng "&"/' | mw submit --here -    a task each
-   mw submit --after 41,42 'cat $MW_AFTER/*'    when both are done
-   mw submit --here --key nightly-2026-11-22 ./backup.sh    runs once
-   mw submit --here --unique sync ./sync.sh    not while another one runs`
+   mw submit 'echo hi; exit 3'             print hi and exit 3
+   mw submit -- convert in.png out.jpg     run without a shell
+   mw submit --follow 'make test'          stream the output
+   id=$(mw submit --detach 'sleep 60')     print the ID without waiting
+   mw submit --stdin sort < names.txt      send a file as stdin
+   mw submit --script job.sh a.csv         upload a script and run it
+   mw submit --handler resize '{"width":100}'    call a worker's handler
+   mw submit --file build.yaml             submit a workflow
+   mw submit --here --retries 5 ./fetch.sh    retry on failure
+   ls *.png | sed 's/.*/optipng "&"/' | mw submit --here -    one task per line
+   mw submit --after 41,42 'cat $MW_AFTER/*'    run after both succeed
+   mw submit --here --key nightly-2026-11-22 ./backup.sh    run only once
+   mw submit --here --unique sync ./sync.sh    avoid a concurrent duplicate`
 
 func submitTask(c *cli.Context) error {
 	script := scriptOf(c)
@@ -121,7 +124,7 @@ func submitTask(c *cli.Context) error {
 		return err
 	}
 	typed := spec
-	numbers, err := readNumbers(c, &spec)
+	numbers, err := readArray(c, &spec)
 	if err != nil {
 		return err
 	}
@@ -134,7 +137,7 @@ func submitTask(c *cli.Context) error {
 			return err
 		}
 	case spec.Shell != fromStdin:
-		hintAtStdin()
+		hintUnusedStdin()
 	}
 	if c.Bool("dry-run") {
 		typed.Name, typed.Dir, typed.Env, typed.Stdin = spec.Name, spec.Dir, spec.Env, spec.Stdin
@@ -149,7 +152,7 @@ func submitTask(c *cli.Context) error {
 		return err
 	}
 	defer client.Close()
-	if err := cmp.Or(readAfter(c, client, &spec), script.awaitNamesakes(ctx, client, &spec)); err != nil {
+	if err := cmp.Or(resolveDependencies(c, client, &spec), script.addSingletonDependencies(ctx, client, &spec)); err != nil {
 		return err
 	}
 	if spec.Array != nil {
@@ -159,34 +162,35 @@ func submitTask(c *cli.Context) error {
 		if detach {
 			noteStart(spec)
 		}
-		signal.Stop(signals) // ctx ends with the first, the next kills
+		signal.Stop(signals) // The first signal cancels ctx; the second kills the process.
 		return submitLines(ctx, c, client, spec)
 	}
-	attended := &foreground.Canceller{Client: client}
+	canceller := &foreground.Canceller{Client: client}
 	if c.IsSet("unique") {
-		attended.Task, attended.Joined, err = submitUnique(ctx, client, spec)
+		canceller.Task, canceller.Joined, err = submitUnique(ctx, client, spec)
 	} else {
-		attended.Task, err = foreground.Submit(ctx, client, spec)
+		canceller.Task, err = foreground.Submit(ctx, client, spec)
 	}
 	switch {
 	case err != nil:
 		return err
 	case detach:
-		if !attended.Joined {
+		if !canceller.Joined {
 			noteStart(spec)
 		}
-		return foreground.Detach(c, attended.Task)
+		return foreground.Detach(c, canceller.Task)
 	}
-	return attendSubmitted(ctx, signals, attended, spec, c.Bool("follow"))
+	return attachSubmitted(ctx, signals, canceller, spec, c.Bool("follow"))
 }
 
-// attendSubmitted attends a task that was submitted with that spec. ctx may have ended with a signal.
-func attendSubmitted(ctx context.Context, signals chan os.Signal, attended *foreground.Canceller, spec task.Spec, follow bool) error {
+// attachSubmitted waits in the foreground for a task that was submitted with spec. A signal may
+// already have cancelled ctx.
+func attachSubmitted(ctx context.Context, signals chan os.Signal, canceller *foreground.Canceller, spec task.Spec, follow bool) error {
 	wait := foreground.Attach
 	if spec.Handler != "" {
 		wait = foreground.AttachHandler
 	}
-	err := wait(context.WithoutCancel(ctx), signals, attended, follow)
+	err := wait(context.WithoutCancel(ctx), signals, canceller, follow)
 	if f, ok := errors.AsType[*cmdline.Failure](err); ok && f.Err == nil {
 		if text := foreground.WorkdirHint(spec, f.Code); text != "" {
 			console.Notef("%s", text)
@@ -195,13 +199,14 @@ func attendSubmitted(ctx context.Context, signals chan os.Signal, attended *fore
 	return err
 }
 
-// ParseSpec makes a spec of the flags and arguments; argv is the whole command line.
+// ParseSpec builds a spec from the flags and arguments of c. argv is the whole command line.
 func ParseSpec(c *cli.Context, argv []string) (task.Spec, error) {
-	return parseWords(c, argv, c.Args().Slice())
+	return parseSpecArgs(c, argv, c.Args().Slice())
 }
 
-// parseWords is ParseSpec with other arguments, with which argv ends, too.
-func parseWords(c *cli.Context, argv, args []string) (task.Spec, error) {
+// parseSpecArgs is like [ParseSpec], but takes the positional arguments explicitly. args must be a
+// suffix of argv.
+func parseSpecArgs(c *cli.Context, argv, args []string) (task.Spec, error) {
 	spec := task.Spec{
 		Key:  c.String("key"),
 		Name: c.String("name"),
@@ -219,19 +224,19 @@ func parseWords(c *cli.Context, argv, args []string) (task.Spec, error) {
 	}
 	switch {
 	case c.IsSet("key") && c.IsSet("unique"):
-		return spec, cmdline.Usagef(c, "give --key or --unique, not both: a --key is kept after the task has ended")
+		return spec, cmdline.Usagef(c, "give --key or --unique, not both; --key still applies after the task has finished, and --unique does not")
 	case c.IsSet("unique") && spec.Key == "":
 		return spec, cmdline.Usagef(c, "--unique (or MW_SUBMIT_UNIQUE) is empty")
 	case c.IsSet("key-for") && c.IsSet("unique") && os.Getenv("MW_SUBMIT_KEY_FOR") == "":
-		return spec, cmdline.Usagef(c, "--key-for is for --key: what is --unique is so until it has ended")
+		return spec, cmdline.Usagef(c, "--key-for cannot be used with --unique, whose key is released when the task finishes")
 	case c.IsSet("key") && spec.Key == "":
 		return spec, cmdline.Usagef(c, "--key (or MW_SUBMIT_KEY) is empty")
 	case c.IsSet("key-for") && spec.Key == "" && os.Getenv("MW_SUBMIT_KEY_FOR") == "":
-		return spec, cmdline.Usagef(c, "--key-for says how long a key holds, and there is no --key")
+		return spec, cmdline.Usagef(c, "--key-for requires --key")
 	case spec.KeyFor < 0:
 		return spec, cmdline.Usagef(c, "--key-for is %s, must not be negative", c.Duration("key-for"))
 	case c.Bool("detach") && c.Bool("follow"):
-		return spec, cmdline.Usagef(c, "--detach waits for nothing, so there is nothing to --follow")
+		return spec, cmdline.Usagef(c, "--follow cannot be combined with --detach")
 	case c.Bool("here") && spec.Dir != "":
 		return spec, cmdline.Usagef(c, "give --here or --dir, not both")
 	case c.Bool("here"):
@@ -250,22 +255,22 @@ func parseWords(c *cli.Context, argv, args []string) (task.Spec, error) {
 	case cmdline.AfterDoubleDash(argv, args):
 		spec.Argv = args
 	case len(args) > 1:
-		return spec, manyWords(c, args)
+		return spec, tooManyArgsError(c, args)
 	case args[0] == fromStdin && (spec.Key != "" || c.Bool("follow")):
-		return spec, cmdline.Usagef(c, "--key, --unique and --follow are for one task, and - submits many")
+		return spec, cmdline.Usagef(c, "--key, --unique and --follow apply to a single task and cannot be used with - (one task per line)")
 	case args[0] == fromStdin && c.Bool("stdin"):
-		return spec, cmdline.Usagef(c, "- reads the commands from stdin, so there is nothing left for --stdin")
+		return spec, cmdline.Usagef(c, "--stdin cannot be used when the commands are read from stdin (-)")
 	default:
 		spec.Shell = args[0]
 	}
 	if spec.Handler == "" && strings.TrimSpace(args[0]) == "" {
-		return spec, cmdline.Usagef(c, "%s needs a command, got an empty one", cmdline.CommandName(c))
+		return spec, cmdline.Usagef(c, "%s needs a command, got an empty string", cmdline.CommandName(c))
 	}
-	spellOut(&spec)
-	if err := cmp.Or(readPolicy(c, &spec), readHooks(c, &spec), readNeeds(c, &spec), readStart(c, &spec)); err != nil {
+	escapeInvalidUTF8(&spec)
+	if err := cmp.Or(readPolicy(c, &spec), readHooks(c, &spec), readResources(c, &spec), readStart(c, &spec)); err != nil {
 		return spec, err
 	}
-	if _, err := parseAfter(c); err != nil {
+	if _, err := parseDependencies(c); err != nil {
 		return spec, err
 	}
 	if c.IsSet("queue") {
@@ -273,13 +278,13 @@ func parseWords(c *cli.Context, argv, args []string) (task.Spec, error) {
 			return spec, cmdline.Usagef(c, "--queue: %v", err)
 		}
 		if spec.Queue == task.DefaultQueue {
-			spec.Queue = "" // the same task, also for its key
+			spec.Queue = "" // Normalize, so that the spec still matches its idempotency key.
 		}
 	}
 	if spec.Priority != spec.Urgency() {
 		return spec, cmdline.Usagef(c, "--priority is %d, must be from %d to %d", spec.Priority, -task.MaxPriority, task.MaxPriority)
 	}
-	if err := readVariables(c, &spec); err != nil {
+	if err := readEnv(c, &spec); err != nil {
 		return spec, err
 	}
 	if err := spec.Validate(); err != nil {
@@ -288,20 +293,20 @@ func parseWords(c *cli.Context, argv, args []string) (task.Spec, error) {
 	return spec, nil
 }
 
-// readVariables puts into the spec what --env says.
-func readVariables(c *cli.Context, spec *task.Spec) error {
+// readEnv validates the --env flags and stores them in spec.
+func readEnv(c *cli.Context, spec *task.Spec) error {
 	for _, pair := range c.StringSlice("env") {
 		if !utf8.ValidString(pair) {
-			return cmdline.Usagef(c, "--env %q is not UTF-8", pair)
+			return cmdline.Usagef(c, "--env %q is not valid UTF-8", pair)
 		}
 		name, value, ok := strings.Cut(pair, "=")
 		name = strings.TrimSpace(name)
 		if name == "" {
-			return cmdline.Usagef(c, "--env %q has no name", pair)
+			return cmdline.Usagef(c, "--env %q has no variable name", pair)
 		}
 		if !ok {
 			if value, ok = os.LookupEnv(name); !ok {
-				return cmdline.Usagef(c, "--env %s: there is no such variable here", name)
+				return cmdline.Usagef(c, "--env %s: this environment variable is not set", name)
 			}
 		}
 		if spec.Env == nil {
@@ -312,18 +317,19 @@ func readVariables(c *cli.Context, spec *task.Spec) error {
 	return nil
 }
 
-// manyWords says what to type instead of words without "--".
-func manyWords(c *cli.Context, args []string) error {
-	f := &cmdline.Failure{Err: fmt.Errorf("%s takes one string, got %d words", cmdline.CommandName(c), len(args)), Code: cmdline.ExitUsage}
+// tooManyArgsError returns the usage error for several arguments without "--". Its hint shows the
+// corrected command.
+func tooManyArgsError(c *cli.Context, args []string) error {
+	f := &cmdline.Failure{Err: fmt.Errorf("%s takes the command as one string, got %d arguments", cmdline.CommandName(c), len(args)), Code: cmdline.ExitUsage}
 	if strings.HasPrefix(args[1], "-") && args[1] != "--" {
-		f.Hint = "flags go before the command, or put -- before a program and its arguments"
+		f.Hint = "put flags before the command, or put -- before a program and its arguments"
 	} else {
 		line := console.Abbreviate(strings.Join(args[:2], " "), 60)
 		if len(args) > 2 {
 			line += " …"
 		}
 		typed := cmdline.CommandName(c)
-		if first, ok := c.Context.Value(cronWords{}).(cronWords); ok {
+		if first, ok := c.Context.Value(cronArgs{}).(cronArgs); ok {
 			typed += fmt.Sprintf(" %s '%s'", first.name, first.times)
 		}
 		f.Hint = fmt.Sprintf("mw %s -- %s, or quote it for a shell: mw %[1]s '%[2]s'", typed, line)
@@ -331,21 +337,22 @@ func manyWords(c *cli.Context, args []string) error {
 	return f
 }
 
-// submitUnique is foreground.Submit for a task that is not to be there twice. If another one has its
-// key, whatever that runs, it returns that one as joined, and says so.
+// submitUnique implements --unique on top of [foreground.Submit]. If an unfinished task has the
+// same key, submitUnique prints a notice and returns that task with joined set, even if its command
+// differs.
 //
-// The error is a [submit.KeyUsedError] if the other has ended and still has the key, as tasks
-// that were given it with --key do.
+// The error is a [submit.KeyUsedError] if a finished task still holds the key, which happens if
+// that task was submitted with --key.
 func submitUnique(ctx context.Context, client ops.Queue, spec task.Spec) (ref ops.Ref, joined bool, err error) {
 	for ended := task.ID(""); ; {
 		ref, err := foreground.Submit(ctx, client, spec)
 		if unknown, ok := errors.AsType[*submit.UnknownError](err); ok && unknown.Repeatable() {
-			return ops.Ref{}, false, cmdline.WithHint(err, "the same command once more finds the task, if it is there and has not ended")
+			return ops.Ref{}, false, cmdline.WithHint(err, "repeat the command; if the task was submitted and has not finished, no duplicate is created")
 		}
 		used, taken := errors.AsType[*submit.KeyUsedError](err)
 		if !taken {
 			if err == nil && ref.Joined {
-				console.Notef("%s with this key still %s; nothing new was submitted", ref.ID, doing(ctx, client, ref.ID))
+				console.Notef("%s with this key is still %s; nothing new was submitted", ref.ID, activity(ctx, client, ref.ID))
 				return ref, true, nil
 			}
 			return ref, false, err
@@ -353,34 +360,34 @@ func submitUnique(ctx context.Context, client ops.Queue, spec task.Spec) (ref op
 		ref = ops.Ref{ID: used.Task}
 		switch _, err := client.Result(ctx, ref); {
 		case errors.Is(err, submit.ErrNotEnded):
-			console.Notef("%s with this key still %s, with another command or other flags; nothing new was submitted", ref.ID, doing(ctx, client, ref.ID))
+			console.Notef("%s with this key is still %s, with a different command or flags; nothing new was submitted", ref.ID, activity(ctx, client, ref.ID))
 			return ref, true, nil
 		case err != nil && !errors.Is(err, submit.ErrNoTask):
 			return ops.Ref{}, false, err
 		case ended == used.Task:
 			return ops.Ref{}, false, used
 		}
-		ended = used.Task // since we looked, perhaps: then its key is free now
+		ended = used.Task // The task may have just finished and released its key, so try again.
 	}
 }
 
-// doing says in one word what a task that has not ended does.
-func doing(ctx context.Context, client ops.Queue, id task.ID) string {
+// activity returns "waiting" or "running" for an unfinished task.
+func activity(ctx context.Context, client ops.Queue, id task.ID) string {
 	if t, err := client.Describe(ctx, id, ops.Lookups{}); err == nil && t.Group == ops.GroupWaiting {
-		return "waits"
+		return "waiting"
 	}
-	return "runs"
+	return "running"
 }
 
-// readStdin reads what a command is to have as its stdin. It waits for the end of ours, or
-// of ctx.
+// readStdin reads this process's stdin for use as a task's stdin. It blocks until EOF or until ctx
+// is cancelled.
 func readStdin(ctx context.Context) (task.Stdin, error) {
 	if term.IsTerminal(int(os.Stdin.Fd())) {
-		console.Notef("what you type is for the command; Ctrl-D ends it")
+		console.Notef("enter the command's input; press Ctrl-D to finish")
 	}
 	var data []byte
 	read := make(chan error, 1)
-	go func() { // ends with stdin, or the program
+	go func() { // Runs until stdin ends or the process exits.
 		var err error
 		data, err = io.ReadAll(io.LimitReader(os.Stdin, task.MaxStdin+1))
 		read <- err
@@ -395,22 +402,23 @@ func readStdin(ctx context.Context) (task.Stdin, error) {
 	}
 	if len(data) > task.MaxStdin {
 		return nil, &cmdline.Failure{
-			Err:  fmt.Errorf("stdin is longer than the %d KiB that a task can have", task.MaxStdin>>10),
+			Err:  fmt.Errorf("stdin exceeds the limit of %d KiB per task", task.MaxStdin>>10),
 			Code: cmdline.ExitUsage,
-			Hint: "put it into a file that the worker can read, and its name into the command: mw submit 'sort < /srv/names.txt'",
+			Hint: "put the data in a file that the worker can read: mw submit 'sort < /srv/names.txt'",
 		}
 	}
 	return data, nil
 }
 
-// hintAtStdin says that a file that somebody gives us as stdin is not read. In a loop as
-// "while read" the shell has read a part of it, and it is not for us.
-func hintAtStdin() {
+// hintUnusedStdin prints a hint if stdin is redirected from a file but --stdin was not given. It
+// prints nothing if the file is partly read, because the file then belongs to an enclosing "while
+// read" loop.
+func hintUnusedStdin() {
 	info, err := os.Stdin.Stat()
 	if err != nil || !info.Mode().IsRegular() || info.Size() == 0 {
 		return
 	}
 	if at, err := os.Stdin.Seek(0, io.SeekCurrent); err == nil && at == 0 {
-		console.Notef("hint: the command does not get this stdin; --stdin sends it")
+		console.Notef("hint: stdin is not sent to the command; add --stdin to send it")
 	}
 }

@@ -21,55 +21,56 @@ import (
 	"github.com/urfave/cli/v2"
 )
 
-const arrayTheme = "Many at once"
+const arrayCategory = "Job arrays"
 
-// arrayFlags are the flags of "mw submit" about a task for each of many numbers.
+// arrayFlags returns the flags of "mw submit" for job arrays.
 func arrayFlags() []cli.Flag {
 	return append([]cli.Flag{
-		&cli.StringFlag{Category: arrayTheme, Name: "array", Usage: "run the command once for each of the `NUMBERS` 1-1000, 0-99:10 (every tenth), 1,5,9-12 or 1-1000%8 (8 at once); it finds its own in MW_INDEX and in place of {}"},
+		&cli.StringFlag{Category: arrayCategory, Name: "array", Usage: "submit a job array with one element for each of the `NUMBERS`, such as 1-1000, 0-99:10 (step 10), 1,5,9-12 or 1-1000%8 (8 at a time); the number replaces {} and is set in MW_INDEX"},
 	}, elementFlags()...)
 }
 
-// elementFlags say what to do with the elements of an array.
+// elementFlags returns the flags that control the output and failure handling of array elements.
 func elementFlags() []cli.Flag {
 	return []cli.Flag{
-		&cli.BoolFlag{Category: arrayTheme, Name: "ordered", Aliases: []string{"k"}, Usage: "print the outputs in the order of the elements, not in that in which these end"},
-		&cli.BoolFlag{Category: arrayTheme, Name: "tag", Usage: "begin each line of output with the value that it is about, and a tab"},
-		&cli.IntFlag{Category: arrayTheme, Name: "max-fails", Usage: "cancel the rest once `N` have failed", DefaultText: "never"},
+		&cli.BoolFlag{Category: arrayCategory, Name: "ordered", Aliases: []string{"k"}, Usage: "print outputs in element order instead of completion order"},
+		&cli.BoolFlag{Category: arrayCategory, Name: "tag", Usage: "prefix each output line with the element's value and a tab"},
+		&cli.IntFlag{Category: arrayCategory, Name: "max-fails", Usage: "cancel the remaining elements after `N` have failed", DefaultText: "never"},
 	}
 }
 
-// readNumbers puts into the spec what --array says, and returns what runs of it.
-func readNumbers(c *cli.Context, spec *task.Spec) (e submit.Elements, err error) {
+// readArray parses --array into spec and returns the selected elements.
+func readArray(c *cli.Context, spec *task.Spec) (e submit.Elements, err error) {
 	if !c.IsSet("array") {
 		for _, f := range elementFlags() {
 			if name := f.Names()[0]; c.IsSet(name) && os.Getenv("MW_SUBMIT_"+cmdline.EnvName(name)) == "" {
-				return e, cmdline.Usagef(c, "--%s is about an --array, and there is none", name)
+				return e, cmdline.Usagef(c, "--%s requires --array", name)
 			}
 		}
 		return e, nil
 	}
 	if spec.Shell == fromStdin {
-		return e, cmdline.Usagef(c, "- submits a task for each line, and --array one for each number: give one of them")
+		return e, cmdline.Usagef(c, "--array cannot be used with - (one task per line)")
 	}
 	if c.Bool("follow") {
-		return e, cmdline.Usagef(c, "--follow is for one command: outputs of an --array come as each element ends")
+		return e, cmdline.Usagef(c, "--follow cannot be used with --array; each element's output is printed when the element finishes")
 	}
 	a, chosen, err := values.ParseNumbers(c.String("array"))
 	if err != nil {
 		return e, cmdline.Usagef(c, "--array: %v", err)
 	}
 	e.Chosen = chosen
-	return e, readElements(c, spec, a, nil)
+	return e, applyArray(c, spec, a, nil)
 }
 
-// readElements makes the spec one of an array whose elements have values in these columns.
-func readElements(c *cli.Context, spec *task.Spec, a task.Array, columns []string) (err error) {
+// applyArray turns spec into the job array a, and validates the command's placeholders against the
+// given value columns.
+func applyArray(c *cli.Context, spec *task.Spec, a task.Array, columns []string) (err error) {
 	if a.MaxFails = c.Int("max-fails"); a.MaxFails < 0 {
 		return cmdline.Usagef(c, "--max-fails is %d, must be at least 1", a.MaxFails)
 	}
 	switch {
-	case spec.Handler != "": // without arguments it gets the value
+	case spec.Handler != "": // A handler without a payload receives the value.
 	case len(spec.Argv) > 0:
 		spec.Argv, err = values.FitArgv(spec.Argv, columns)
 	default:
@@ -85,15 +86,15 @@ func readElements(c *cli.Context, spec *task.Spec, a task.Array, columns []strin
 	return nil
 }
 
-// submitArray submits an array, and attends it unless --detach is given. A signal ends c.Context
-// before it is there, and cancels it after that.
+// submitArray submits a job array and, unless --detach is given, waits for it in the foreground. A
+// signal during submission cancels c.Context; a later signal cancels the array.
 func submitArray(c *cli.Context, client ops.Queue, signals chan os.Signal, spec task.Spec, e submit.Elements) error {
 	a, err := client.SubmitArray(c.Context, spec, e)
 	switch {
 	case err != nil && a.ID != "":
-		return cmdline.WithHint(err, "not all of it is there, so nothing runs: \"mw cancel %s\" ends it", a.ID)
+		return cmdline.WithHint(err, "the array was only partly submitted and will not run; cancel it with \"mw cancel %s\"", a.ID)
 	case errors.Is(err, coordinator.ErrUnknownOutcome):
-		return cmdline.WithHint(err, `"mw ps" shows whether it is there; without all of its values it does not run`)
+		return cmdline.WithHint(err, `check "mw ps" to see whether the array was submitted; it will not run unless all its values were stored`)
 	case err != nil:
 		return err
 	case c.Bool("detach"):
@@ -103,25 +104,26 @@ func submitArray(c *cli.Context, client ops.Queue, signals chan os.Signal, spec 
 		return foreground.Detach(c, a.Ref)
 	}
 	if a.Joined {
-		console.Notef("%s with this key is there already; nothing new was submitted", a.ID)
+		console.Notef("%s with this key already exists; nothing new was submitted", a.ID)
 	}
 	p := &foreground.ElementPrinter{Client: client, Elements: a, Ordered: c.Bool("ordered"), Tag: c.Bool("tag"), ShowValues: len(spec.Array.Values) > 0}
 	began := time.Now()
-	attended := &foreground.Canceller{Client: client, Task: a.Ref, Joined: a.Joined && spec.Unique}
-	return foreground.AttachWith(context.WithoutCancel(c.Context), signals, attended, true, func(ctx context.Context, stdout, stderr io.Writer) (submit.Result, error) {
+	canceller := &foreground.Canceller{Client: client, Task: a.Ref, Joined: a.Joined && spec.Unique}
+	return foreground.AttachWith(context.WithoutCancel(c.Context), signals, canceller, true, func(ctx context.Context, stdout, stderr io.Writer) (submit.Result, error) {
 		p.Stdout, p.Stderr = stdout, stderr
 		hide := console.ShowProgress(ctx, func(ctx context.Context) (console.Progress, error) { return foreground.ArrayProgress(ctx, client, a) })
 		r, err := p.Follow(ctx)
 		hide()
-		if text := summary(r, time.Since(began)); text != "" && (err == nil || errors.Is(err, foreground.ErrIncomplete)) {
+		if text := arraySummary(r, time.Since(began)); text != "" && (err == nil || errors.Is(err, foreground.ErrIncomplete)) {
 			console.Notef("%s", text)
 		}
 		return r, err
 	})
 }
 
-// summary is what is said at the end of an array; "" if no element had its turn: then the result says why.
-func summary(r submit.Result, after time.Duration) string {
+// arraySummary returns the line that is printed when an array finishes. It returns "" if no element
+// was started, because the result itself then gives the reason.
+func arraySummary(r submit.Result, after time.Duration) string {
 	counts := array.ParseCounts(r.Last.Elements)
 	if counts.All() == 0 {
 		return ""
@@ -129,7 +131,7 @@ func summary(r submit.Result, after time.Duration) string {
 	text := fmt.Sprintf("%s after %s", view.CountsText(counts), console.FormatDuration(after))
 	if counts.Failures() > 0 {
 		n, _ := r.ID.Seq()
-		text += fmt.Sprintf(": \"mw status %d\" shows why, \"mw retry %[1]d.failed\" runs them again", n)
+		text += fmt.Sprintf(": \"mw status %d\" shows why, \"mw retry %[1]d.failed\" retries the failed elements", n)
 	}
 	return text
 }

@@ -19,22 +19,23 @@ import (
 	"github.com/urfave/cli/v2"
 )
 
-// printTask prints as a file what the flags of c would submit. typed is that, with the command as it was typed.
+// printTask implements --dry-run: it prints the task as a workflow file. typed is the task's spec
+// with the command as the user typed it.
 func printTask(c *cli.Context, typed task.Spec) error {
 	t, format, file := fileTask{flags: c, typed: typed}, taskFormat(), &taskfile.File{}
 	add := func(name string) { file.Tasks = append(file.Tasks, t.resolved(format, name)) }
 	switch {
 	case typed.Shell == fromStdin:
-		for some := range readLines(c.Context, os.Stdin) {
-			specs, err := some.specs(typed), some.err
+		for batch := range readLines(c.Context, os.Stdin) {
+			specs, err := batch.specs(typed), batch.err
 			if c.IsSet("handler") {
-				specs, err = calls(strings.TrimSpace(c.String("handler")), specs, err)
+				specs, err = toHandlerCalls(strings.TrimSpace(c.String("handler")), specs, err)
 			}
 			for _, t.typed = range specs {
 				add(fmt.Sprintf("line %d", len(file.Tasks)+1))
 			}
 			if len(file.Tasks) > taskfile.MaxTasks {
-				err = cmdline.Usagef(c, "a file has at most %d tasks, and stdin has more lines", taskfile.MaxTasks)
+				err = cmdline.Usagef(c, "stdin has too many lines: a workflow file holds at most %d tasks", taskfile.MaxTasks)
 			}
 			if err != nil {
 				return err
@@ -56,8 +57,8 @@ func printFile(c *cli.Context, format taskfile.Format, file *taskfile.File) erro
 	return err
 }
 
-// resolved returns the task as a file says it that means the same anywhere and at any time: what the
-// environment, the directory and the clock add is in it.
+// resolved returns the task as a self-contained workflow file entry. Values that depend on the
+// environment, the working directory or the current time are written out explicitly.
 func (t fileTask) resolved(format taskfile.Format, name string) taskfile.Task {
 	r := taskfile.Task{Name: name, Shell: t.typed.Shell, Argv: t.typed.Argv, Payload: t.typed.Payload}
 	for _, v := range flagValues(t.flags, format) {
@@ -91,7 +92,7 @@ func (t fileTask) resolved(format taskfile.Format, name string) taskfile.Task {
 	return r
 }
 
-// printCommands prints what the elements of an array would run, each as a line for a shell.
+// printCommands prints the shell command line of each array element.
 func printCommands(to io.Writer, spec task.Spec, blocks [][]byte) error {
 	out := bufio.NewWriter(to)
 	position := 0
@@ -114,8 +115,8 @@ func printCommands(to io.Writer, spec task.Spec, blocks [][]byte) error {
 	return out.Flush()
 }
 
-// shellLine is the command of an element as people would type it. Its values stand in it, not the variables
-// that [array.Fill] puts there.
+// shellLine formats an element's command as a user would type it. Values are inlined in place of
+// the variables that [array.Fill] inserts.
 func shellLine(one task.Spec) string {
 	switch {
 	case one.Handler != "":
@@ -127,14 +128,14 @@ func shellLine(one task.Spec) string {
 		}
 		words = slices.Clone(words)
 		for i, word := range words {
-			words[i] = shellWord(word)
+			words[i] = shellQuote(word)
 		}
 		return strings.Join(words, " ")
 	}
 	return valueVariable().ReplaceAllStringFunc(one.Shell, func(found string) string {
 		value := one.Env[strings.Trim(found, `"${}`)]
 		if strings.HasPrefix(found, `"`) {
-			return shellWord(value)
+			return shellQuote(value)
 		}
 		return strings.NewReplacer(`\`, `\\`, `"`, `\"`, "$", `\$`, "`", "\\`").Replace(value)
 	})

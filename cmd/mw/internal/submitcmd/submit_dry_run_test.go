@@ -9,7 +9,8 @@ import (
 	"github.com/mwqueue/mw/task/array"
 )
 
-// What --dry-run prints does the same in a shell as what runs.
+// Running the line printed by --dry-run in a shell must have the same effect as running the
+// element.
 func TestDryRunPrintsWhatRuns(t *testing.T) {
 	value, _ := json.Marshal("a 'b' \"c\" $HOME `id` \\")
 	for _, spec := range []task.Spec{

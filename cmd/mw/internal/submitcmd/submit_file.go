@@ -25,33 +25,34 @@ import (
 	"github.com/urfave/cli/v2"
 )
 
-// fileFlags are the flags of "mw submit" about files of tasks.
+// fileFlags returns the flags of "mw submit" for workflow files.
 func fileFlags() []cli.Flag {
-	const theme = "Files of tasks"
+	const category = "Workflows"
 	return []cli.Flag{
-		&cli.StringFlag{Category: theme, Name: "file", Usage: "submit the tasks of `FILE`, in YAML or JSON: all of them run, or none; - is stdin"},
-		&cli.BoolFlag{Category: theme, Name: "dry-run", Usage: "submit nothing, and print as such a file what would be"},
-		&cli.BoolFlag{Category: theme, Name: "schema", Usage: "print the JSON Schema of such files, for editors"},
+		&cli.StringFlag{Category: category, Name: "file", Usage: "submit the workflow in `FILE` (YAML or JSON) atomically, either all tasks or none; - reads stdin"},
+		&cli.BoolFlag{Category: category, Name: "dry-run", Usage: "print the tasks as a workflow file instead of submitting them"},
+		&cli.BoolFlag{Category: category, Name: "schema", Usage: "print the JSON Schema of workflow files, for use in editors"},
 	}
 }
 
-// withFile are the flags that make sense beside --file, and are not global.
-var withFile = []string{"file", "key", "detach", "dry-run"}
+// flagsAllowedWithFile lists the non-global flags that can be combined with --file.
+var flagsAllowedWithFile = []string{"file", "key", "detach", "dry-run"}
 
-// submitFile submits the tasks of a file, and attends them unless --detach is given.
+// submitFile submits the tasks of a workflow file and, unless --detach is given, waits for them in
+// the foreground.
 func submitFile(c *cli.Context) error {
 	if c.Args().Present() {
-		return cmdline.Usagef(c, "--file has the commands, so there is no place for %q", console.Abbreviate(c.Args().First(), 60))
+		return cmdline.Usagef(c, "unexpected argument %q: with --file, the commands come from the workflow file", console.Abbreviate(c.Args().First(), 60))
 	}
 	for _, f := range c.Command.Flags {
 		name := f.Names()[0]
-		if !c.IsSet(name) || cmdline.IsGlobal(f) || slices.Contains(withFile, name) || os.Getenv("MW_SUBMIT_"+cmdline.EnvName(name)) != "" {
+		if !c.IsSet(name) || cmdline.IsGlobal(f) || slices.Contains(flagsAllowedWithFile, name) || os.Getenv("MW_SUBMIT_"+cmdline.EnvName(name)) != "" {
 			continue
 		}
-		if slices.Contains(aboutTheCall, name) {
-			return cmdline.Usagef(c, "--%s is for one command, and --file has its own", name)
+		if slices.Contains(invocationFlags, name) {
+			return cmdline.Usagef(c, "--%s cannot be used with --file", name)
 		}
-		return cmdline.Usagef(c, "--%s is for one command: write it into the file, for a task or under defaults", name)
+		return cmdline.Usagef(c, "--%s cannot be used with --file; set it in the workflow file, on a task or under defaults", name)
 	}
 	name, format := c.String("file"), taskFormat()
 	file, err := readFile(c, format, name)
@@ -60,11 +61,11 @@ func submitFile(c *cli.Context) error {
 	}
 	isDry := c.Bool("dry-run")
 	members := make([]submit.Member, len(file.Tasks))
-	waiting := make(map[int]*cli.Context) // flags of those that come after earlier tasks
+	waiting := make(map[int]*cli.Context) // flags of the tasks that depend on existing tasks
 	for i, t := range file.Tasks {
 		parsed, err := parseTask(c, t)
 		if err != nil {
-			return inFile(c, name, t, err)
+			return fileError(c, name, t, err)
 		}
 		if isDry {
 			file.Tasks[i] = parsed.resolved(format, t.Name)
@@ -85,26 +86,26 @@ func submitFile(c *cli.Context) error {
 	}
 	defer client.Close()
 	for i, flags := range waiting {
-		if err := readAfter(flags, client, &members[i].Spec); err != nil {
-			return inFile(c, name, file.Tasks[i], err)
+		if err := resolveDependencies(flags, client, &members[i].Spec); err != nil {
+			return fileError(c, name, file.Tasks[i], err)
 		}
 	}
 	refs, err := client.SubmitTogether(c.Context, file.Key, members)
 	if err != nil {
-		return notTogether(c, file.Key, err)
+		return withWorkflowHint(c, file.Key, err)
 	}
 	if c.Bool("detach") {
-		return handOverAll(c, file, refs)
+		return detachAll(c, file, refs)
 	}
 	if ref := refs[0]; len(refs) == 1 && members[0].Spec.Array == nil {
-		attended := &foreground.Canceller{Client: client, Task: ref, Joined: ref.Joined && members[0].Spec.Unique}
-		return attendSubmitted(c.Context, signals, attended, members[0].Spec, false)
+		canceller := &foreground.Canceller{Client: client, Task: ref, Joined: ref.Joined && members[0].Spec.Unique}
+		return attachSubmitted(c.Context, signals, canceller, members[0].Spec, false)
 	}
-	signal.Stop(signals) // c.Context ends with the first, the next kills
-	return attendAll(c.Context, client, members, refs)
+	signal.Stop(signals) // The first signal cancels c.Context; the second kills the process.
+	return attachAll(c.Context, client, members, refs)
 }
 
-// readFile reads a file of tasks.
+// readFile reads and parses a workflow file. The name "-" means stdin.
 func readFile(c *cli.Context, format taskfile.Format, name string) (*taskfile.File, error) {
 	from := os.Stdin
 	if name != fromStdin {
@@ -121,32 +122,32 @@ func readFile(c *cli.Context, format taskfile.Format, name string) (*taskfile.Fi
 	}
 	file, err := format.Parse(data)
 	if err != nil && bytes.HasPrefix(data, []byte("#!")) {
-		return nil, &cmdline.Failure{Err: fmt.Errorf("%s is a script, and no file of tasks", name), Code: cmdline.ExitUsage, Hint: "mw submit --script " + name}
+		return nil, &cmdline.Failure{Err: fmt.Errorf("%s is a script, not a workflow file", name), Code: cmdline.ExitUsage, Hint: "mw submit --script " + name}
 	}
 	if err != nil {
-		return nil, cmdline.Usagef(c, "%s", place(name, err))
+		return nil, cmdline.Usagef(c, "%s", withFileName(name, err))
 	}
 	return file, nil
 }
 
-// place puts the name of a file before an error about it.
-func place(name string, err error) string {
+// withFileName prefixes the text of err with the file name.
+func withFileName(name string, err error) string {
 	if e, ok := errors.AsType[*taskfile.Error](err); ok && e.Line == 0 {
 		return fmt.Sprintf("%s: %v", name, err)
 	}
 	return fmt.Sprintf("%s:%v", name, err)
 }
 
-// A fileTask is a task of a file, and what that is as flags.
+// A fileTask is a task from a workflow file, with the equivalent flags and the resulting spec.
 type fileTask struct {
 	taskfile.Task
 	flags    *cli.Context
-	typed    task.Spec // with the command as it was written
+	typed    task.Spec // spec before array placeholders are processed
 	spec     task.Spec
 	elements submit.Elements
 }
 
-// parseTask reads a task of a file as if its fields were flags.
+// parseTask parses a task from a workflow file by treating its fields as flags of "mw submit".
 func parseTask(c *cli.Context, t taskfile.Task) (fileTask, error) {
 	ft := fileTask{Task: t}
 	var stdin task.Stdin
@@ -171,7 +172,7 @@ func parseTask(c *cli.Context, t taskfile.Task) (fileTask, error) {
 	} else if t.Payload != nil {
 		words = append(words, string(t.Payload))
 	}
-	if ft.spec, err = parseWords(ft.flags, words, words[1:]); err != nil {
+	if ft.spec, err = parseSpecArgs(ft.flags, words, words[1:]); err != nil {
 		return ft, err
 	}
 	ft.spec.Stdin = stdin
@@ -179,21 +180,21 @@ func parseTask(c *cli.Context, t taskfile.Task) (fileTask, error) {
 		ft.spec.Name = t.Name
 	}
 	_, hasKey := t.Value("key")
-	if _, isUnique := t.Value("unique"); !hasKey && !isUnique { // a variable may name the key of the file
+	if _, isUnique := t.Value("unique"); !hasKey && !isUnique { // A key from the environment belongs to the whole workflow.
 		ft.spec.Key, ft.spec.Unique, ft.spec.KeyFor = "", false, 0
 	}
 	ft.typed = ft.spec
-	if ft.elements, err = readNumbers(ft.flags, &ft.spec); err == nil {
+	if ft.elements, err = readArray(ft.flags, &ft.spec); err == nil {
 		err = ft.spec.Validate()
 	}
 	return ft, err
 }
 
-// member returns the task as it is submitted with the others.
+// member returns the task as a member of an atomic group submit.
 func (t fileTask) member() submit.Member {
 	m := submit.Member{Name: t.Name, Spec: t.spec, Elements: t.elements}
 	for _, l := range t.After {
-		for _, f := range afterEndings {
+		for _, f := range dependencyConditions {
 			if f.flag == l.Field {
 				m.After = append(m.After, submit.MemberAfter{Member: l.Task, If: f.ends})
 			}
@@ -204,8 +205,9 @@ func (t fileTask) member() submit.Member {
 
 var flagInText = lazyregexp.New(`--([a-z][a-z-]+)`)
 
-// inFile says where in a file stands what an error is about, and calls flags fields.
-func inFile(c *cli.Context, name string, t taskfile.Task, err error) error {
+// fileError adds the position in the workflow file to an error about task t. In usage errors, it
+// also rewrites flag names (--retries) as field names (retries).
+func fileError(c *cli.Context, name string, t taskfile.Task, err error) error {
 	f, ok := errors.AsType[*cmdline.Failure](err)
 	if !ok || f.Code != cmdline.ExitUsage {
 		return fmt.Errorf("%s: %s: %w", name, t.Name, err)
@@ -217,17 +219,17 @@ func inFile(c *cli.Context, name string, t taskfile.Task, err error) error {
 			break
 		}
 	}
-	return cmdline.Usagef(c, "%s", place(name, &taskfile.Error{Place: at, Text: fmt.Sprintf("%s: %s", t.Name, flagInText().ReplaceAllString(text, "$1"))}))
+	return cmdline.Usagef(c, "%s", withFileName(name, &taskfile.Error{Place: at, Text: fmt.Sprintf("%s: %s", t.Name, flagInText().ReplaceAllString(text, "$1"))}))
 }
 
-// notTogether says what to do when tasks were not submitted.
-func notTogether(c *cli.Context, key string, err error) error {
-	const again = "none of the tasks runs before the same command, once more, has submitted all"
+// withWorkflowHint adds recovery advice to the error of a failed workflow submit.
+func withWorkflowHint(c *cli.Context, key string, err error) error {
+	const again = "repeat the same command to complete the submit; no task runs until all are submitted"
 	switch {
 	case errors.Is(err, submit.ErrKeyUsed):
-		return cmdline.WithHint(err, "a --key stands for what the file says, and that was different then")
+		return cmdline.WithHint(err, "this --key was already used for a workflow with different contents")
 	case errors.Is(err, submit.ErrNotStarted):
-		return cmdline.WithHint(err, "take another --key")
+		return cmdline.WithHint(err, "use a different --key")
 	case key != "" && c.Context.Err() != nil:
 		console.Notef(again)
 	case key != "":
@@ -236,35 +238,36 @@ func notTogether(c *cli.Context, key string, err error) error {
 	return err
 }
 
-// handOverAll prints the IDs of tasks that go on without us, and their names.
-func handOverAll(c *cli.Context, file *taskfile.File, refs []ops.Ref) error {
+// detachAll prints the ID and name of each submitted task, for --detach.
+func detachAll(c *cli.Context, file *taskfile.File, refs []ops.Ref) error {
 	defer console.IgnoreBrokenPipe()()
 	for i, ref := range refs {
 		if _, err := fmt.Fprintln(c.App.Writer, ref.ID, file.Tasks[i].Name); err != nil {
-			return cmdline.WithHint(err, "all %d tasks are submitted and go on; \"mw ps\" lists them", len(refs))
+			return cmdline.WithHint(err, "all %d tasks were submitted and will run; \"mw ps\" lists them", len(refs))
 		}
 	}
 	if sig, ok := errors.AsType[interrupt.Signal](context.Cause(c.Context)); ok {
-		console.Notef("the tasks are submitted and go on: \"mw cancel\" ends them")
+		console.Notef("the tasks were submitted and will run; use \"mw cancel\" to stop them")
 		return cmdline.Exit(sig.Code())
 	}
 	return nil
 }
 
-// attendAll waits for tasks in the foreground. Their outputs become ours as they end, and the exit code is
-// that of the first that failed. A signal, which ends ctx, cancels them.
-func attendAll(ctx context.Context, client ops.Queue, members []submit.Member, refs []ops.Ref) error {
+// attachAll waits for a workflow's tasks in the foreground and prints each task's output when the
+// task finishes. The exit code comes from the first task that fails. A signal cancels ctx, and with
+// it the tasks.
+func attachAll(ctx context.Context, client ops.Queue, members []submit.Member, refs []ops.Ref) error {
 	ctx, end := context.WithCancelCause(ctx)
 	defer end(nil)
 	defer console.IgnoreBrokenPipe()()
 	all := foreground.NewGroup(client, end)
 	all.PassesCode = true
 	for i, ref := range refs {
-		if !ref.Joined || !members[i].Spec.Unique { // else our signals are not for it
+		if !ref.Joined || !members[i].Spec.Unique { // A signal must not cancel a task that --unique matched.
 			all.Expect(ref)
 		}
 	}
-	order := make([]int, len(refs)) // each task after those that it comes after
+	order := make([]int, len(refs)) // topological order: dependencies have lower IDs
 	for i := range order {
 		order[i] = i
 	}

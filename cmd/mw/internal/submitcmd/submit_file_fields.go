@@ -12,22 +12,24 @@ import (
 	"github.com/urfave/cli/v2"
 )
 
-// A task of a file has a field for each flag of "mw submit" that says something about a task, with the
-// same name. So what the flags can say and refuse, the fields can, too.
+// Each flag of "mw submit" that configures a task has a workflow file field with the same name.
+// Fields are parsed as flags, so both share the same features and validation.
 
-// aboutTheCall are the other flags: they say what this call of "mw submit" does.
-var aboutTheCall = []string{"detach", "follow", "ordered", "tag", "script", "file", "dry-run", "schema"}
+// invocationFlags lists the flags that control "mw submit" itself rather than the task. They have
+// no workflow file field.
+var invocationFlags = []string{"detach", "follow", "ordered", "tag", "script", "file", "dry-run", "schema"}
 
-// fieldKinds has the fields whose values look otherwise than those of their flags.
+// fieldKinds lists the workflow file fields whose value syntax differs from the corresponding flag.
 var fieldKinds = map[string]taskfile.Kind{
 	"env": taskfile.Pairs, "need": taskfile.Pairs, "on": taskfile.Pairs,
 	"after": taskfile.Tasks, "after-any": taskfile.Tasks, "after-failed": taskfile.Tasks,
-	"array": taskfile.List, "retry-on": taskfile.List, "fail-on": taskfile.List, // with commas between them
-	"stdin": taskfile.Text, // what the command reads
+	"array": taskfile.List, "retry-on": taskfile.List, "fail-on": taskfile.List, // comma-separated in the flag
+	"stdin": taskfile.Text, // the input itself, whereas the flag is a boolean
 }
 
-// Defaults of a file give way to what a task says itself, see [taskfile.Field]; so do lines of a script to
-// the command line.
+// fieldUnless maps a field to the conflicting fields that suppress its default, and fieldWith maps
+// a field to the field that it requires; see [taskfile.Field]. fieldUnless also decides which
+// command-line flags override a script's directives.
 var (
 	fieldUnless = map[string][]string{
 		"here": {"dir"}, "dir": {"here"}, "at": {"in"}, "in": {"at"}, "retries": {"at-most-once"}, "at-most-once": {"retries"},
@@ -36,12 +38,13 @@ var (
 	fieldWith = map[string]string{"backoff": "retries", "retry-on": "retries", "fail-on": "retries", "key-for": "key", "max-fails": "array"}
 )
 
-// taskFormat is what a task in a file can have.
+// taskFormat returns the fields that a task in a workflow file can have.
 func taskFormat() taskfile.Format {
 	format := taskfile.Format{Nearest: cmdline.ClosestName}
 	for _, f := range newSubmitCommand().Flags {
 		name := f.Names()[0]
-		if cmdline.IsGlobal(f) || slices.Contains(aboutTheCall, name) || len(name) == 1 { // a short name of a list
+		// A one-letter name is the alias of a list flag.
+		if cmdline.IsGlobal(f) || slices.Contains(invocationFlags, name) || len(name) == 1 {
 			continue
 		}
 		field := taskfile.Field{Name: name, About: strings.ReplaceAll(cmdline.FlagUsage(f), "`", ""), Unless: fieldUnless[name], With: fieldWith[name], Calls: name == "handler"}
@@ -61,15 +64,15 @@ func taskFormat() taskfile.Format {
 	return format
 }
 
-// newSubmitCommand is "mw submit" as it is before anything is parsed.
+// newSubmitCommand returns a fresh "mw submit" command whose flags have not been parsed.
 func newSubmitCommand() *cli.Command {
 	command := SubmitCommand()
 	cmdline.SetUpCommand(command, "MW")
 	return command
 }
 
-// withFlags returns a context like that of a "mw submit" to which these flags were given, and no others.
-// Their variables count as ever.
+// withFlags returns the context that "mw submit" would have if it were run with exactly the given
+// flags. The flags' environment variables still apply.
 func withFlags(c *cli.Context, values []taskfile.Value) (with *cli.Context, err error) {
 	line := []string{cmdline.CommandName(c)}
 	for _, v := range values {
@@ -81,7 +84,8 @@ func withFlags(c *cli.Context, values []taskfile.Value) (with *cli.Context, err 
 	submit := &cli.App{
 		HelpName: c.Command.HelpName, Flags: newSubmitCommand().Flags, HideHelp: true, HideVersion: true, DisableSliceFlagSeparator: true,
 		Writer: io.Discard, OnUsageError: cmdline.OnUsageError, ExitErrHandler: func(*cli.Context, error) {},
-		Before: func(c *cli.Context) error { with = c; return parsed }, // what cli does after that takes long
+		// Abort after parsing, because the rest of cli's setup is slow.
+		Before: func(c *cli.Context) error { with = c; return parsed },
 	}
 	if err = submit.RunContext(c.Context, line); !errors.Is(err, parsed) {
 		return nil, err
@@ -89,7 +93,7 @@ func withFlags(c *cli.Context, values []taskfile.Value) (with *cli.Context, err 
 	return with, nil
 }
 
-// flagValues returns what the flags of a context say, as fields.
+// flagValues converts the flags that are set in c to workflow file fields.
 func flagValues(c *cli.Context, format taskfile.Format) (values []taskfile.Value) {
 	for _, f := range format.Fields {
 		if !c.IsSet(f.Name) {

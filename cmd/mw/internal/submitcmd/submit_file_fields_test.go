@@ -14,8 +14,9 @@ import (
 	"github.com/urfave/cli/v2"
 )
 
-// A file of tasks can say what flags of "mw submit" can, and nothing else; the manual has all of it.
-func TestEveryFlagAboutATaskIsAField(t *testing.T) {
+// Workflow file fields correspond exactly to the task flags of "mw submit", and the manual
+// documents every field.
+func TestEveryTaskFlagIsAWorkflowField(t *testing.T) {
 	var flags []string
 	for _, f := range cmdline.OwnFlags(SubmitCommand().Flags) {
 		flags = append(flags, f.Names()[0])
@@ -24,11 +25,11 @@ func TestEveryFlagAboutATaskIsAField(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	fields := aboutTheCall
+	fields := invocationFlags
 	for _, f := range taskFormat().Fields {
 		fields = append(fields, f.Name)
 		if !strings.Contains(string(page), "`"+f.Name+"`") {
-			t.Errorf("docs/files.md says nothing about %s", f.Name)
+			t.Errorf("docs/files.md does not mention %s", f.Name)
 		}
 	}
 	slices.Sort(flags)
@@ -38,10 +39,10 @@ func TestEveryFlagAboutATaskIsAField(t *testing.T) {
 	}
 }
 
-// What each flag says comes out of a file again as it was.
-func TestFlagsBecomeFieldsAndFlagsAgain(t *testing.T) {
+// Every flag survives a round trip through --dry-run and a workflow file.
+func TestFlagsRoundTripThroughWorkflowFile(t *testing.T) {
 	t.Setenv("HERE", "a=b, c")
-	said := []string{"name", "here", "stdin"} // of which something else becomes, or nothing
+	covered := []string{"name", "here", "stdin"} // These flags do not map to a field of the same name here.
 	for _, line := range [][]string{
 		{
 			"--name", "all of it", "--env", "HERE", "--env", "NO=no", "--dir", "/tmp", "--queue", "night", "--priority", "-3", "--hold", "--key", "k", "--key-for", "2h",
@@ -62,7 +63,7 @@ func TestFlagsBecomeFieldsAndFlagsAgain(t *testing.T) {
 		command := app.Command("submit")
 		command.Action = func(c *cli.Context) (err error) {
 			if want, err = ParseSpec(c, argv); err == nil {
-				_, err = readNumbers(c, &want)
+				_, err = readArray(c, &want)
 			}
 			return err
 		}
@@ -80,18 +81,18 @@ func TestFlagsBecomeFieldsAndFlagsAgain(t *testing.T) {
 			t.Fatalf("%s%v", printed.String(), err)
 		}
 		if diff := cmp.Diff(want, again.spec); diff != "" {
-			t.Errorf("%s\nis another task: %s", printed.String(), diff)
+			t.Errorf("%s\nparses to a different task: %s", printed.String(), diff)
 		}
 		data, err := taskFormat().Encode(&taskfile.File{Tasks: []taskfile.Task{again.resolved(taskFormat(), again.Name)}})
 		if err != nil || string(data) != printed.String() {
 			t.Errorf("%v, got\n%swant\n%s", err, data, printed.String())
 		}
 		for _, v := range file.Tasks[0].Values {
-			said = append(said, v.Field)
+			covered = append(covered, v.Field)
 		}
 	}
 	for _, f := range taskFormat().Fields {
-		if !slices.Contains(said, f.Name) {
+		if !slices.Contains(covered, f.Name) {
 			t.Errorf("%s is not tested", f.Name)
 		}
 	}

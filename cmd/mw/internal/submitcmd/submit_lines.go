@@ -23,37 +23,37 @@ import (
 )
 
 const (
-	fromStdin   = "-"            // the command line that stands for those on stdin
-	linesAtOnce = 100            // submitted together, in one transaction
-	maxLine     = 128<<10 - 1    // bytes: Linux starts no shell with a longer line
-	readAhead   = 64 << 10       // bytes of stdin
-	byteOrder   = "\xef\xbb\xbf" // that some editors put before the first line
+	fromStdin     = "-"            // argument that means "read from stdin"
+	maxBatchLines = 100            // maximum lines submitted in one transaction
+	maxLine       = 128<<10 - 1    // bytes; Linux's limit for a single argument
+	readAhead     = 64 << 10       // size of the stdin buffer in bytes
+	byteOrderMark = "\xef\xbb\xbf" // UTF-8 byte order mark, written by some editors
 )
 
-// submitLines submits a task like spec for each line of stdin, as soon as it comes, and
-// attends them or prints their ids. ctx ends with a signal.
+// submitLines submits one task per line of stdin as the lines arrive, using spec as a template. It
+// then waits for the tasks, or prints their IDs with --detach. A signal cancels ctx.
 func submitLines(ctx context.Context, c *cli.Context, client ops.Queue, spec task.Spec) error {
 	if term.IsTerminal(int(os.Stdin.Fd())) {
-		console.Notef("each line runs as a task; Ctrl-D ends the list")
+		console.Notef("enter one command per line; press Ctrl-D to finish")
 	}
 	ctx, end := context.WithCancelCause(ctx)
 	defer end(nil)
 	defer console.IgnoreBrokenPipe()()
 	all, count, code := foreground.NewGroup(client, end), 0, 0
 	for read := readLines(ctx, os.Stdin); ; {
-		var some lines
+		var batch lineBatch
 		select {
-		case some = <-read:
+		case batch = <-read:
 		case <-ctx.Done():
 		}
-		if len(some.lines) == 0 && some.err == nil {
+		if len(batch.lines) == 0 && batch.err == nil {
 			break
 		}
-		specs := some.specs(spec)
+		specs := batch.specs(spec)
 		if c.IsSet("handler") {
-			specs, some.err = calls(strings.TrimSpace(c.String("handler")), specs, some.err)
+			specs, batch.err = toHandlerCalls(strings.TrimSpace(c.String("handler")), specs, batch.err)
 		}
-		refs, err := submitSoon(ctx, client, specs)
+		refs, err := submitWithGrace(ctx, client, specs)
 		for i, ref := range refs {
 			if ref.ID == "" {
 				continue
@@ -62,67 +62,69 @@ func submitLines(ctx context.Context, c *cli.Context, client ops.Queue, spec tas
 			if !c.Bool("detach") {
 				all.Expect(ref)
 				all.Attach(ctx, ref, specs[i], cmp.Or(specs[i].Shell, string(specs[i].Payload)))
-			} else if _, wrong := fmt.Fprintln(c.App.Writer, ref.ID); wrong != nil {
-				err = errors.Join(err, wrong)
+			} else if _, writeErr := fmt.Fprintln(c.App.Writer, ref.ID); writeErr != nil {
+				err = errors.Join(err, writeErr)
 			}
 		}
 		if err == nil {
-			err = some.err
+			err = batch.err
 		}
 		if err != nil {
-			code = cmdline.ReportError(os.Stderr, ctx, cmdline.WithHint(err, "lines submitted before that: %d; \"mw ps\" lists their tasks", count))
+			code = cmdline.ReportError(os.Stderr, ctx, cmdline.WithHint(err, "lines submitted before the error: %d; \"mw ps\" lists their tasks", count))
 			break
 		}
 	}
 	sig, stopped := errors.AsType[interrupt.Signal](context.Cause(ctx))
 	if stopped && c.Bool("detach") {
-		console.Notef("%d tasks are submitted and go on", count)
+		console.Notef("%d tasks were submitted and will run", count)
 		return cmdline.Exit(sig.Code())
 	}
 	return cmdline.Exit(max(code, all.Wait(ctx)))
 }
 
-// submitSoon submits tasks, also while ctx ends: what is begun is known soon after.
-func submitSoon(ctx context.Context, client ops.Queue, specs []task.Spec) ([]ops.Ref, error) {
-	patient, end := context.WithCancelCause(context.WithoutCancel(ctx))
+// submitWithGrace submits a batch of tasks. If ctx is cancelled, the request gets
+// [foreground.ShutdownTimeout] to complete, so that its outcome is usually known.
+func submitWithGrace(ctx context.Context, client ops.Queue, specs []task.Spec) ([]ops.Ref, error) {
+	graceCtx, end := context.WithCancelCause(context.WithoutCancel(ctx))
 	defer end(nil)
 	defer context.AfterFunc(ctx, func() {
 		time.AfterFunc(foreground.ShutdownTimeout, func() { end(context.Cause(ctx)) })
 	})()
-	return client.SubmitMany(patient, specs)
+	return client.SubmitMany(graceCtx, specs)
 }
 
-// Lines are command lines that were read together, and why there are no more.
-type lines struct {
+// A lineBatch holds command lines that were read together.
+type lineBatch struct {
 	lines []string
-	err   error // nil: there are more, or it was the end
+	err   error // read error that followed the lines; nil at EOF
 }
 
-// specs are like a spec, one for each line.
-func (l lines) specs(like task.Spec) []task.Spec {
+// specs returns one copy of the template spec per line, with the line as its command.
+func (l lineBatch) specs(template task.Spec) []task.Spec {
 	specs := make([]task.Spec, len(l.lines))
 	for i, line := range l.lines {
-		like.Argv, like.Shell = nil, line
-		specs[i] = like
-		spellOut(&specs[i])
+		template.Argv, template.Shell = nil, line
+		specs[i] = template
+		escapeInvalidUTF8(&specs[i])
 	}
 	return specs
 }
 
-// readLines reads command lines as they come, until ctx ends.
-func readLines(ctx context.Context, from io.Reader) <-chan lines {
-	all := make(chan lines) // closed after the last
-	go func() {             // ends with from, with ctx, or with the program
+// readLines sends batches of command lines on the returned channel as they arrive, until the input
+// ends or ctx is cancelled.
+func readLines(ctx context.Context, from io.Reader) <-chan lineBatch {
+	all := make(chan lineBatch) // closed after the last batch
+	go func() {                 // Runs until the input ends, ctx is cancelled or the process exits.
 		defer close(all)
 		r := lineReader{r: bufio.NewReaderSize(from, readAhead)}
 		for {
-			some, err := r.next()
+			batch, err := r.next()
 			ended := err != nil
 			if errors.Is(err, io.EOF) {
 				err = nil
 			}
 			select {
-			case all <- lines{some, err}:
+			case all <- lineBatch{batch, err}:
 			case <-ctx.Done():
 				return
 			}
@@ -134,17 +136,16 @@ func readLines(ctx context.Context, from io.Reader) <-chan lines {
 	return all
 }
 
-// A lineReader finds command lines in a file as people write it: it leaves out blank
-// lines, and takes line ends of Windows.
+// A lineReader reads command lines. It skips blank lines and accepts Windows line endings.
 type lineReader struct {
 	r      *bufio.Reader
-	number int // of the last line that was read, from 1
+	number int // number of the last line read, starting at 1
 }
 
-// next waits for a line and returns it with those that came with it. The error, io.EOF at
-// the end, is about what follows them.
+// next blocks until a line is available, and returns it along with any further buffered lines. The
+// returned lines are valid even if err is not nil. At the end of the input, err is io.EOF.
 func (l *lineReader) next() (lines []string, err error) {
-	for len(lines) == 0 || len(lines) < linesAtOnce && l.hasLine() {
+	for len(lines) == 0 || len(lines) < maxBatchLines && l.hasLine() {
 		line, err := l.read()
 		if err != nil {
 			return lines, err
@@ -156,13 +157,13 @@ func (l *lineReader) next() (lines []string, err error) {
 	return lines, nil
 }
 
-// hasLine reports whether another line is there without waiting.
+// hasLine reports whether a complete line is buffered.
 func (l *lineReader) hasLine() bool {
-	there, _ := l.r.Peek(l.r.Buffered())
-	return bytes.IndexByte(there, '\n') >= 0
+	buffered, _ := l.r.Peek(l.r.Buffered())
+	return bytes.IndexByte(buffered, '\n') >= 0
 }
 
-// read returns a line without its end.
+// read returns the next line without its line ending.
 func (l *lineReader) read() (string, error) {
 	l.number++
 	var line []byte
@@ -172,20 +173,20 @@ func (l *lineReader) read() (string, error) {
 		text := strings.TrimSuffix(strings.TrimSuffix(string(line), "\n"), "\r")
 		switch {
 		case len(text) > maxLine:
-			return "", l.refuse("is longer than 128 KiB: put it into a script")
+			return "", l.lineError("is longer than 128 KiB; put the command in a script")
 		case errors.Is(err, bufio.ErrBufferFull):
 			continue
 		case err != nil && (len(line) == 0 || !errors.Is(err, io.EOF)):
 			return "", err
 		case strings.Contains(text, "\x00"):
-			return "", l.refuse("has a NUL byte: lines end with a newline")
+			return "", l.lineError("contains a NUL byte; separate commands with newlines")
 		case l.number == 1:
-			text = strings.TrimPrefix(text, byteOrder)
+			text = strings.TrimPrefix(text, byteOrderMark)
 		}
 		return text, nil
 	}
 }
 
-func (l *lineReader) refuse(why string) error {
+func (l *lineReader) lineError(why string) error {
 	return &cmdline.Failure{Err: fmt.Errorf("line %d of stdin %s", l.number, why), Code: cmdline.ExitUsage}
 }

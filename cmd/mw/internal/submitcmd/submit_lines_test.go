@@ -10,7 +10,7 @@ import (
 	"testing"
 )
 
-func TestCommandLinesAreReadAsPeopleWriteThem(t *testing.T) {
+func TestLineReader(t *testing.T) {
 	long := strings.Repeat("x", maxLine)
 	for _, tt := range []struct {
 		name, text string
@@ -18,21 +18,21 @@ func TestCommandLinesAreReadAsPeopleWriteThem(t *testing.T) {
 		err        string
 	}{
 		{name: "nothing"},
-		{name: "the last has no end", text: "a\nb", want: []string{"a", "b"}},
+		{name: "no final newline", text: "a\nb", want: []string{"a", "b"}},
 		{name: "blank lines", text: "\n  \na\n\t\n\nb\n\n", want: []string{"a", "b"}},
 		{name: "Windows", text: "\xef\xbb\xbfa b\r\n\r\nc\r\n", want: []string{"a b", "c"}},
-		{name: "blanks and bytes stay", text: " a \n\xfe\n", want: []string{" a ", "\xfe"}},
-		{name: "as long as can be", text: long + "\r\nb", want: []string{long, "b"}},
-		{name: "too long", text: "a\n" + long + "x\nb\n", want: []string{"a"}, err: "line 2 of stdin is longer than 128 KiB: put it into a script"},
-		{name: "NUL", text: "a\n\nb\x00c\x00", want: []string{"a"}, err: "line 3 of stdin has a NUL byte: lines end with a newline"},
+		{name: "spaces and invalid UTF-8 are kept", text: " a \n\xfe\n", want: []string{" a ", "\xfe"}},
+		{name: "maximum length", text: long + "\r\nb", want: []string{long, "b"}},
+		{name: "too long", text: "a\n" + long + "x\nb\n", want: []string{"a"}, err: "line 2 of stdin is longer than 128 KiB; put the command in a script"},
+		{name: "NUL", text: "a\n\nb\x00c\x00", want: []string{"a"}, err: "line 3 of stdin contains a NUL byte; separate commands with newlines"},
 	} {
 		r := lineReader{r: bufio.NewReader(strings.NewReader(tt.text))}
 		var got []string
 		var err error
 		for err == nil {
-			var some []string
-			some, err = r.next()
-			got = append(got, some...)
+			var batch []string
+			batch, err = r.next()
+			got = append(got, batch...)
 		}
 		if errors.Is(err, io.EOF) {
 			err = errors.New("")
@@ -43,13 +43,13 @@ func TestCommandLinesAreReadAsPeopleWriteThem(t *testing.T) {
 	}
 }
 
-func TestLinesThatCameTogetherAreSubmittedTogether(t *testing.T) {
+func TestBufferedLinesAreBatched(t *testing.T) {
 	from, to := io.Pipe()
 	r := lineReader{r: bufio.NewReaderSize(from, readAhead)}
-	for _, tt := range []struct{ written, read int }{{1, 1}, {3, 3}, {linesAtOnce + 5, linesAtOnce}} {
+	for _, tt := range []struct{ written, read int }{{1, 1}, {3, 3}, {maxBatchLines + 5, maxBatchLines}} {
 		go fmt.Fprint(to, strings.Repeat("true\n", tt.written))
 		if lines, err := r.next(); len(lines) != tt.read || err != nil {
-			t.Errorf("of %d lines read %d, want %d: %v", tt.written, len(lines), tt.read, err)
+			t.Errorf("wrote %d lines, read %d, want %d: %v", tt.written, len(lines), tt.read, err)
 		}
 	}
 }

@@ -24,35 +24,36 @@ import (
 	"github.com/urfave/cli/v2"
 )
 
-// A sentScript is the file of "mw submit --script". Its lines become flags, and its text the stdin of
-// a command: with these the command line is run again.
-type sentScript struct {
+// A batchScript is the file passed to "mw submit --script". Its directives become flags, and its
+// text becomes the task's stdin. The command line is then run again with those flags added.
+type batchScript struct {
 	jobscript.Script
 	job    *jobscript.Job // nil without #SBATCH lines
 	caller jobscript.Caller
-	flags  []jobscript.Flag // from its lines
+	flags  []jobscript.Flag // flags from the #MW and #SBATCH directives
 }
 
 type scriptKey struct{}
 
-// scriptOf returns the script with which the command line is run again, nil if it is not.
-func scriptOf(c *cli.Context) *sentScript {
-	s, _ := c.Context.Value(scriptKey{}).(*sentScript)
+// scriptOf returns the script if submitScript is rerunning the command line, and nil otherwise.
+func scriptOf(c *cli.Context) *batchScript {
+	s, _ := c.Context.Value(scriptKey{}).(*batchScript)
 	return s
 }
 
-// submitScript runs the command line again, with what the script says in place of its name.
+// submitScript reads the --script file and reruns the command line with the script's flags and
+// command added.
 func submitScript(c *cli.Context) error {
 	file := c.String("script")
 	if c.Bool("stdin") {
-		return cmdline.Usagef(c, "--script takes the place of --stdin: let the script read a file")
+		return cmdline.Usagef(c, "--stdin cannot be used with --script; have the script read its input from a file")
 	}
 	text, err := readScript(c, file)
 	if err != nil {
 		return err
 	}
-	s := &sentScript{}
-	if s.caller, err = whoCalls(); err != nil {
+	s := &batchScript{}
+	if s.caller, err = currentCaller(); err != nil {
 		return err
 	}
 	if s.Script, err = jobscript.Read(file, text); err == nil {
@@ -96,15 +97,15 @@ func readScript(c *cli.Context, file string) ([]byte, error) {
 	}
 	if len(text) > task.MaxStdin {
 		return nil, &cmdline.Failure{
-			Err:  fmt.Errorf("%s is longer than the %d KiB that a task can have", file, task.MaxStdin>>10),
+			Err:  fmt.Errorf("%s exceeds the limit of %d KiB per task", file, task.MaxStdin>>10),
 			Code: cmdline.ExitUsage,
-			Hint: "leave it where it is, if the workers have it, too: mw submit --here -- ./" + filepath.Base(file),
+			Hint: "if the workers can read the file, run it in place: mw submit --here -- ./" + filepath.Base(file),
 		}
 	}
 	return text, nil
 }
 
-func whoCalls() (caller jobscript.Caller, err error) {
+func currentCaller() (caller jobscript.Caller, err error) {
 	if caller.Dir, err = os.Getwd(); err != nil {
 		return caller, fmt.Errorf("--script: %w", err)
 	}
@@ -115,8 +116,9 @@ func whoCalls() (caller jobscript.Caller, err error) {
 	return caller, nil
 }
 
-// locate says where a flag stands that was refused, if it was the script that gave it.
-func (s *sentScript) locate(file string, err error) error {
+// locate adds the file name and line number to a usage error about a flag that came from the
+// script.
+func (s *batchScript) locate(file string, err error) error {
 	f, ok := errors.AsType[*cmdline.Failure](err)
 	if !ok || f.Err == nil || f.Code != cmdline.ExitUsage {
 		return err
@@ -129,16 +131,17 @@ func (s *sentScript) locate(file string, err error) error {
 	return err
 }
 
-// complete puts into the spec what no flag says.
-func (s *sentScript) complete(c *cli.Context, spec *task.Spec, e submit.Elements) error {
+// complete fills in the parts of spec that come from the script rather than from flags: stdin, the
+// default name and working directory, and the Slurm environment. It does nothing if s is nil.
+func (s *batchScript) complete(c *cli.Context, spec *task.Spec, e submit.Elements) error {
 	if s == nil {
 		return nil
 	}
 	spec.Stdin = s.Text
 	spec.Name = cmp.Or(spec.Name, s.Name)
 	spec.Dir = cmp.Or(spec.Dir, s.caller.Dir)
-	for _, doubt := range s.Doubts {
-		console.Notef("%s %s", s.Name, doubt)
+	for _, warning := range s.Doubts {
+		console.Notef("%s %s", s.Name, warning)
 	}
 	if s.job != nil {
 		s.completeJob(c, spec, e)
@@ -149,8 +152,9 @@ func (s *sentScript) complete(c *cli.Context, spec *task.Spec, e submit.Elements
 	return nil
 }
 
-// completeJob gives the script the environment that sbatch would, and says what else is different.
-func (s *sentScript) completeJob(c *cli.Context, spec *task.Spec, e submit.Elements) {
+// completeJob sets the environment variables that sbatch would set, and prints notices about
+// differences from Slurm.
+func (s *batchScript) completeJob(c *cli.Context, spec *task.Spec, e submit.Elements) {
 	elements := 0
 	for _, r := range e.Chosen {
 		elements += r.Len()
@@ -165,15 +169,16 @@ func (s *sentScript) completeJob(c *cli.Context, spec *task.Spec, e submit.Eleme
 	maps.Copy(env, spec.Env)
 	spec.Env = env
 	if len(s.job.Ignored) > 0 {
-		console.Notef("%s: ignored, as nothing here stands for them: %s", s.Name, console.Abbreviate(strings.Join(s.job.Ignored, ", "), 400))
+		console.Notef("%s: ignored unsupported #SBATCH options: %s", s.Name, console.Abbreviate(strings.Join(s.job.Ignored, ", "), 400))
 	}
 	if s.job.Output != "" && !c.Bool("detach") {
-		console.Notef("the output goes into %s, on the machine that runs the script", console.Abbreviate(s.job.Output, 200))
+		console.Notef("the output is written to %s on the worker that runs the script", console.Abbreviate(s.job.Output, 200))
 	}
 }
 
-// awaitNamesakes has a singleton come after the tasks of its name that have not ended.
-func (s *sentScript) awaitNamesakes(ctx context.Context, client ops.Queue, spec *task.Spec) error {
+// addSingletonDependencies implements Slurm's --dependency=singleton: the task depends on all
+// unfinished tasks with the same name.
+func (s *batchScript) addSingletonDependencies(ctx context.Context, client ops.Queue, spec *task.Spec) error {
 	if s == nil || s.job == nil || !s.job.Singleton {
 		return nil
 	}
@@ -188,9 +193,9 @@ func (s *sentScript) awaitNamesakes(ctx context.Context, client ops.Queue, spec 
 	return nil
 }
 
-// readFlags makes flags of the lines with #MW and of the job, but for those that have to give way: to
-// the command line, and those of the job to the #MW lines.
-func (s *sentScript) readFlags(c *cli.Context) error {
+// readFlags converts the script's directives to flags, omitting those that are overridden. The
+// command line overrides #MW directives, which override #SBATCH directives.
+func (s *batchScript) readFlags(c *cli.Context) error {
 	own, err := lineFlags(c, s.Lines)
 	if err != nil {
 		return err
@@ -203,7 +208,7 @@ func (s *sentScript) readFlags(c *cli.Context) error {
 			continue
 		}
 		for _, value := range c.StringSlice(name) {
-			taken[settles(name, value)] = true
+			taken[overrideKey(name, value)] = true
 		}
 		delete(taken, "")
 	}
@@ -211,11 +216,11 @@ func (s *sentScript) readFlags(c *cli.Context) error {
 		var added []string
 		for _, f := range flags {
 			if f.Name == "name" && cmdline.FlagByName(c.Command.Flags, "name") == nil {
-				continue // the tasks of a schedule have its name
+				continue // A schedule's tasks are named after the schedule.
 			}
 			what := f.Name
 			if cmdline.IsListFlag(cmdline.FlagByName(c.Command.Flags, f.Name)) {
-				what = settles(f.Name, f.Value)
+				what = overrideKey(f.Name, f.Value)
 			}
 			if taken[what] || slices.ContainsFunc(fieldUnless[f.Name], func(name string) bool { return taken[name] }) {
 				continue
@@ -229,14 +234,15 @@ func (s *sentScript) readFlags(c *cli.Context) error {
 	}
 	add(own)
 	if s.job != nil {
-		add(exported(s.job.Export))
+		add(exportFlags(s.job.Export))
 		add(s.job.Flags)
 	}
 	return nil
 }
 
-// settles names what a value of a repeatable flag decides: K of K=V. Others only add something.
-func settles(name, value string) string {
+// overrideKey identifies the setting that one K=V value of a repeatable flag controls, such as "env
+// K". It returns "" for flags whose values accumulate and never override each other.
+func overrideKey(name, value string) string {
 	if !slices.Contains([]string{"env", "need", "on"}, name) {
 		return ""
 	}
@@ -244,15 +250,15 @@ func settles(name, value string) string {
 	return name + " " + k
 }
 
-// lineFlags reads flags of "mw submit" as they are typed.
+// lineFlags parses #MW directives, which use the flag syntax of "mw submit".
 func lineFlags(c *cli.Context, lines []jobscript.Line) (flags []jobscript.Flag, err error) {
 	for _, line := range lines {
 		for words := line.Words; len(words) > 0; {
-			var some []jobscript.Flag
-			if some, words, err = nextFlags(c, words); err != nil {
+			var batch []jobscript.Flag
+			if batch, words, err = nextFlags(c, words); err != nil {
 				return nil, fmt.Errorf("line %d: %w", line.Number, err)
 			}
-			for _, f := range some {
+			for _, f := range batch {
 				f.Line = line.Number
 				flags = append(flags, f)
 			}
@@ -261,12 +267,13 @@ func lineFlags(c *cli.Context, lines []jobscript.Line) (flags []jobscript.Flag, 
 	return flags, nil
 }
 
-// nextFlags reads the flags in the first of words, of which -dn1 has two, and the value that follows.
+// nextFlags parses the first word, and the following word if it is the flag's value. One word can
+// hold several short flags, as in -dn1.
 func nextFlags(c *cli.Context, words []string) (flags []jobscript.Flag, rest []string, err error) {
 	known := c.Command.Flags
 	word, rest := words[0], words[1:]
 	if len(word) < 2 || word[0] != '-' || word == "--" {
-		return nil, nil, fmt.Errorf("%q is no flag of \"mw submit\"", word)
+		return nil, nil, fmt.Errorf("%q is not a flag of \"mw submit\"", word)
 	}
 	spread, wants := cmdline.SplitShortFlags(known, word)
 	if wants && len(rest) > 0 {
@@ -288,14 +295,15 @@ func nextFlags(c *cli.Context, words []string) (flags []jobscript.Flag, rest []s
 			value, spread = spread[0], spread[1:]
 		}
 		if name = longName(known, f); slices.Contains([]string{"script", "stdin", "file", "handler", "schema", "help"}, name) {
-			return nil, nil, fmt.Errorf("--%s has no place in a script", name)
+			return nil, nil, fmt.Errorf("--%s cannot be set in a script", name)
 		}
 		flags = append(flags, jobscript.Flag{Name: name, Value: value})
 	}
 	return flags, rest, nil
 }
 
-// longName names a flag, also one that is there as the short name of a list.
+// longName returns the long name of f. It also resolves the separate flag that serves as a list
+// flag's short alias.
 func longName(flags []cli.Flag, f cli.Flag) string {
 	name := f.Names()[0]
 	for _, other := range flags {
@@ -306,8 +314,9 @@ func longName(flags []cli.Flag, f cli.Flag) string {
 	return name
 }
 
-// exported makes flags of variables that sbatch would pass on. Those that are not set here it leaves out.
-func exported(names []string) (flags []jobscript.Flag) {
+// exportFlags converts the variables listed in sbatch's --export option to --env flags. Names that
+// are not set in this environment are skipped.
+func exportFlags(names []string) (flags []jobscript.Flag) {
 	for _, pair := range names {
 		if _, ok := os.LookupEnv(pair); ok || strings.Contains(pair, "=") {
 			flags = append(flags, jobscript.Flag{Name: "env", Value: pair})
@@ -316,31 +325,34 @@ func exported(names []string) (flags []jobscript.Flag) {
 	return flags
 }
 
-// addShellEnv adds variables of this shell to env, and says which ones a script may miss.
-func (s *sentScript) addShellEnv(env map[string]string, environ []string, given map[string]string) {
-	shell := s.sortShellEnv(environ, given)
+// addShellEnv copies this shell's environment variables to env, and prints a notice about the
+// variables that were withheld.
+func (s *batchScript) addShellEnv(env map[string]string, environ []string, given map[string]string) {
+	shell := s.classifyShellEnv(environ, given)
 	maps.Copy(env, shell.sent)
 	if names := shell.secret; len(names) > 0 {
-		console.Notef("not sent, as everybody who reads the queue could see them: %s; --env %s sends it all the same", console.Abbreviate(strings.Join(names, ", "), 200), names[0])
+		console.Notef("environment variables not sent because they look secret and anyone who can read the queue would see them: %s; use --env %s to send one anyway", console.Abbreviate(strings.Join(names, ", "), 200), names[0])
 	}
-	if names := shell.left; len(names) > 0 {
-		console.Notef("not sent, as %s does not name them: %s; --env %s sends one, #SBATCH --export=ALL all", s.Name, console.Abbreviate(strings.Join(names, ", "), 200), names[0])
+	if names := shell.unused; len(names) > 0 {
+		console.Notef("environment variables not sent because %s does not mention them: %s; use --env %s to send one, or #SBATCH --export=ALL to send all", s.Name, console.Abbreviate(strings.Join(names, ", "), 200), names[0])
 	}
 }
 
-// A shellEnv says what becomes of the variables of a shell. Those of the login are nowhere in it.
+// A shellEnv divides a shell's environment variables into sent and withheld variables. Login
+// session variables are omitted entirely.
 type shellEnv struct {
-	sent         map[string]string
-	secret, left []string // names of those that stay here, sorted
+	sent           map[string]string
+	secret, unused []string // sorted names of the withheld variables
 }
 
-// sortShellEnv decides which variables go with the task. sbatch sends all, but here everybody who reads the
-// queue can see them: so what looks like a secret stays here, and unless the script says --export=ALL, so
-// does what it hardly needs. What was given with --env is not asked for.
-func (s *sentScript) sortShellEnv(environ []string, given map[string]string) shellEnv {
+// classifyShellEnv decides which environment variables are sent with the task. sbatch sends all of
+// them, but in mw anyone who can read the queue can see them. Variables that look secret are
+// therefore withheld. Unless the script has --export=ALL, variables that it is unlikely to need are
+// withheld too. Variables in given (from --env) are skipped.
+func (s *batchScript) classifyShellEnv(environ []string, given map[string]string) shellEnv {
 	named := make(map[string]bool)
 	if !s.job.All {
-		for _, word := range aName().FindAll(s.Text, -1) {
+		for _, word := range identifierPattern().FindAll(s.Text, -1) {
 			named[string(word)] = true
 		}
 	}
@@ -349,36 +361,37 @@ func (s *sentScript) sortShellEnv(environ []string, given map[string]string) she
 		name, value, _ := strings.Cut(pair, "=")
 		_, known := given[name]
 		switch {
-		case known || name == "" || ofSession().MatchString(name) || !utf8.ValidString(pair):
+		case known || name == "" || sessionVars().MatchString(name) || !utf8.ValidString(pair):
 		case looksSecret().MatchString(name), hasPassword().MatchString(value):
 			shell.secret = append(shell.secret, name)
-		case s.job.All, named[name], ofPrograms().MatchString(name):
+		case s.job.All, named[name], toolchainVars().MatchString(name):
 			shell.sent[name] = value
 		default:
-			shell.left = append(shell.left, name)
+			shell.unused = append(shell.unused, name)
 		}
 	}
 	slices.Sort(shell.secret)
-	slices.Sort(shell.left)
+	slices.Sort(shell.unused)
 	return shell
 }
 
-// aName finds what can be the name of a variable in a script, in whatever language.
-var aName = lazyregexp.New(`[A-Za-z_][A-Za-z0-9_]*`)
+// identifierPattern matches anything in a script that could be a variable name, in any language.
+var identifierPattern = lazyregexp.New(`[A-Za-z_][A-Za-z0-9_]*`)
 
-// ofPrograms are variables by which programs and libraries are found and run: of modules, conda and
-// virtual environments, compilers, threads and MPI.
-var ofPrograms = lazyregexp.New(`^(\w*PATH|\w+_(HOME|ROOT|DIR|PREFIX)|LANG|LANGUAGE|LC_\w+|TZ|CC|CXX|FC|F77|` +
+// toolchainVars matches environment variables that locate or configure programs and libraries:
+// environment modules, conda, virtual environments, compilers, threading and MPI.
+var toolchainVars = lazyregexp.New(`^(\w*PATH|\w+_(HOME|ROOT|DIR|PREFIX)|LANG|LANGUAGE|LC_\w+|TZ|CC|CXX|FC|F77|` +
 	`VIRTUAL_ENV|_?(CONDA|MAMBA|CE)_\w+|PYTHON\w+|R_LIBS\w*|PERL5LIB|JULIA_\w+|` +
 	`BASH_ENV|BASH_FUNC_.*|MODULE\w*|LOADEDMODULES|_LMFILES_\w*|(__)?LMOD_\w+|_ModuleTable\w*|EB(ROOT|VERSION|DEVEL)\w+|SPACK_\w+|` +
 	`(OMP|GOMP|KMP|MKL|OPENBLAS|BLIS|NUMEXPR|OMPI|I_MPI|MPICH|UCX|FI|NCCL|CUDA|ROCR|HIP)_\w+)$`)
 
-// ofSession are variables that say who is logged in, where and how, or what mw itself says.
-var ofSession = lazyregexp.New(`^(PWD|OLDPWD|SHLVL|_|HOME|USER|LOGNAME|SHELL|MAIL|HOSTNAME|TMPDIR|TERM.*|COLORTERM|COLUMNS|LINES|DISPLAY|WINDOWID|XAUTHORITY|` +
+// sessionVars matches environment variables that describe the login session, or that mw sets
+// itself.
+var sessionVars = lazyregexp.New(`^(PWD|OLDPWD|SHLVL|_|HOME|USER|LOGNAME|SHELL|MAIL|HOSTNAME|TMPDIR|TERM.*|COLORTERM|COLUMNS|LINES|DISPLAY|WINDOWID|XAUTHORITY|` +
 	`WAYLAND_DISPLAY|LS_COLORS|LESS(OPEN|CLOSE)|EDITOR|VISUAL|PAGER|PS\d|PROMPT.*|HIST.*|TMUX.*|STY|(SSH|XDG|DBUS|GPG|MW|SLURM)_.*)$`)
 
-// looksSecret are names of variables whose values are not for everybody.
+// looksSecret matches the names of environment variables that are likely to hold secrets.
 var looksSecret = lazyregexp.New(`(?i)TOKEN|SECRET|PASSW|PASSPHRASE|CREDENTIAL|API_?KEY|ACCESS_?KEY|PRIVATE|COOKIE|(^|_)(PASS|KEY|PAT|AUTH|PW|PWD)$`)
 
-// hasPassword finds addresses such as postgres://ada:pw@db/x.
+// hasPassword matches URLs that contain a password, such as postgres://ada:pw@db/x.
 var hasPassword = lazyregexp.New(`://[^/@\s]*:[^/@\s]+@`)

@@ -13,10 +13,10 @@ import (
 	"github.com/urfave/cli/v2"
 )
 
-// flagsOf returns the flags that a script adds to a command line of "mw submit".
+// flagsOf returns the flags that a script adds to the given "mw submit" arguments.
 func flagsOf(t *testing.T, script string, typed ...string) (flags []string, err error) {
 	t.Helper()
-	s := &sentScript{}
+	s := &batchScript{}
 	if s.Script, err = jobscript.Read("job.sh", []byte(script)); err != nil {
 		t.Fatal(err)
 	}
@@ -34,7 +34,7 @@ func flagsOf(t *testing.T, script string, typed ...string) (flags []string, err 
 	return flags, err
 }
 
-func TestCommandLineWinsOverScript(t *testing.T) {
+func TestCommandLineOverridesScript(t *testing.T) {
 	const script = `#!/bin/sh
 #SBATCH --mem=1G --time=5 --chdir=out --begin=noon --array=1-3
 #SBATCH --export=ALL,A=slurm,B=slurm
@@ -57,14 +57,14 @@ func TestCommandLineWinsOverScript(t *testing.T) {
 	}
 }
 
-func TestScriptHasFlagsOfSubmit(t *testing.T) {
+func TestScriptDirectivesAreValidated(t *testing.T) {
 	for line, want := range map[string]string{
 		"--retrys 3":   "line 2: there is no flag --retrys: did you mean --retries?",
 		"--name":       "line 2: --name needs a value",
-		"train.py":     `line 2: "train.py" is no flag of "mw submit"`,
-		"--name a b":   `line 2: "b" is no flag of "mw submit"`,
-		"--script x":   "line 2: --script has no place in a script",
-		"--here --":    `line 2: "--" is no flag of "mw submit"`,
+		"train.py":     `line 2: "train.py" is not a flag of "mw submit"`,
+		"--name a b":   `line 2: "b" is not a flag of "mw submit"`,
+		"--script x":   "line 2: --script cannot be set in a script",
+		"--here --":    `line 2: "--" is not a flag of "mw submit"`,
 		"--servers=x ": "",
 	} {
 		_, err := flagsOf(t, "#!/bin/sh\n#MW "+line+"\n")
@@ -74,8 +74,8 @@ func TestScriptHasFlagsOfSubmit(t *testing.T) {
 	}
 }
 
-// What stands for lines of Slurm is taken by "mw submit".
-func TestSlurmsFlagsAreTaken(t *testing.T) {
+// "mw submit" accepts all flags that #SBATCH directives are translated to.
+func TestTranslatedSlurmFlagsAreAccepted(t *testing.T) {
 	files, err := filepath.Glob("../../../../jobscript/testdata/*.sh")
 	if err != nil || len(files) < 8 {
 		t.Fatalf("%d scripts, %v", len(files), err)
@@ -85,7 +85,7 @@ func TestSlurmsFlagsAreTaken(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		if filepath.Base(file) == "mpi.sh" { // refused
+		if filepath.Base(file) == "mpi.sh" { // This script is rejected on purpose.
 			continue
 		}
 		flags, err := flagsOf(t, string(text))
@@ -109,8 +109,9 @@ func parseSubmit(args []string) error {
 	return cmdline.NewApp(cmdline.Program{}, command).Run(argv)
 }
 
-// A task can be read by others than its author, so it has no variable that the script hardly needs.
-func TestSlurmScriptGetsPartOfTheShell(t *testing.T) {
+// Other users can read a task, so environment variables that the script is unlikely to need are
+// withheld.
+func TestSlurmScriptEnvironmentIsFiltered(t *testing.T) {
 	environ := []string{
 		"PATH=/opt/bin", "LD_LIBRARY_PATH=/opt/lib", "CUDA_HOME=/opt/cuda", "CONDA_PREFIX=/env", "VIRTUAL_ENV=/venv", "OMP_NUM_THREADS=4", "BASH_FUNC_module%%=() { :; }",
 		"LR=0.1", "CUSTOMER=x", "HOME=/home/ada", "SSH_TTY=/dev/pts/1", "GIVEN=shell", "HF_TOKEN=x", "DB_PASS=x", "DB=postgres://ada:pw@db/x",
@@ -120,7 +121,7 @@ func TestSlurmScriptGetsPartOfTheShell(t *testing.T) {
 		{"#SBATCH --export=ALL\n", "BASH_FUNC_module%% CONDA_PREFIX CUDA_HOME CUSTOMER LD_LIBRARY_PATH LR OMP_NUM_THREADS PATH VIRTUAL_ENV", ""},
 	}
 	for _, tt := range tests {
-		s := &sentScript{}
+		s := &batchScript{}
 		var err error
 		if s.Script, err = jobscript.Read("job.sh", []byte("#!/bin/sh\n#SBATCH -t 1\n"+tt.export+"./train --lr=$LR --db=$DB $HF_TOKEN\n")); err == nil {
 			s.job, err = s.Slurm(jobscript.Caller{})
@@ -128,10 +129,10 @@ func TestSlurmScriptGetsPartOfTheShell(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		got := s.sortShellEnv(environ, map[string]string{"GIVEN": "flag"})
+		got := s.classifyShellEnv(environ, map[string]string{"GIVEN": "flag"})
 		sent := strings.Join(slices.Sorted(maps.Keys(got.sent)), " ")
-		if secret := strings.Join(got.secret, " "); sent != tt.sent || strings.Join(got.left, " ") != tt.left || secret != "DB DB_PASS HF_TOKEN" {
-			t.Errorf("%q: sent %s, want %s; left %s; secret %s", tt.export, sent, tt.sent, got.left, secret)
+		if secret := strings.Join(got.secret, " "); sent != tt.sent || strings.Join(got.unused, " ") != tt.left || secret != "DB DB_PASS HF_TOKEN" {
+			t.Errorf("%q: sent %s, want %s; left %s; secret %s", tt.export, sent, tt.sent, got.unused, secret)
 		}
 	}
 }
