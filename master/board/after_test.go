@@ -134,7 +134,7 @@ func TestTasksRunAfterOthers(t *testing.T) {
 			for id, status := range want {
 				s.wantStatus(t, id, status)
 			}
-			if o := &s.b.order; len(o.successors) != 1 || len(o.predecessors) != 1 {
+			if o := &s.b.deps; len(o.successors) != 1 || len(o.predecessors) != 1 {
 				t.Errorf("%d units and %d before them are kept in mind, want those of the one that is held", len(o.successors), len(o.predecessors))
 			}
 		})
@@ -176,7 +176,7 @@ func TestPredecessorsStayForTheirSuccessors(t *testing.T) {
 	s.wantStatus(t, late, "done")
 	s.clock = s.clock.Add(2 * simLimits.Retention)
 	s.settle()
-	if s.tasks[before] != nil || len(s.b.order.predecessors) > 0 {
+	if s.tasks[before] != nil || len(s.b.deps.predecessors) > 0 {
 		t.Errorf("%d stays in the tree", before)
 	}
 }
@@ -189,16 +189,16 @@ func TestPredecessorsHaveTheirRetentionInTheNextTerm(t *testing.T) {
 	before := s.submit(simTask{})
 	behind := s.submit(simTask{after: after("", before), hold: hold{held: true}})
 	s.finishAll()
-	s.clock = s.clock.Add(2 * readingTime)
+	s.clock = s.clock.Add(2 * graphLoadTime)
 	s.settle() // its turn to go into the history, if nothing were behind it
 	s.begin()
 	s.releaseAll()
 	s.finishAll()
-	s.clock = s.clock.Add(2 * readingTime)
+	s.clock = s.clock.Add(2 * graphLoadTime)
 	s.settle()
 	s.wantStatus(t, behind, "done")
 	if s.tasks[before] == nil {
-		t.Errorf("%d went into the history %v after its end", before, 4*readingTime)
+		t.Errorf("%d went into the history %v after its end", before, 4*graphLoadTime)
 	}
 }
 
@@ -269,12 +269,12 @@ func TestManyTasksAfterOthers(t *testing.T) {
 			b.TasksListed(names, 1)
 			b.Lead(now, nil)
 			began, skipped, asked := time.Now(), 0, 0
-			for b.count[ended] < tt.count {
+			for b.units.count[ended] < tt.count {
 				b.Tick(now)
 				for _, q := range b.Questions() {
 					asked++
 					a := Answer{}
-					if q.Unit.Task == 1 && b.classes.all[unread].waits == 1 { // the others wait for it by then
+					if q.Unit.Task == 1 && b.classes.all[unread].pending == 1 { // the others wait for it by then
 						a = Answer{Ended: true, Status: task.StatusFailed, Since: now}
 					} else if q.Unit.Task > 1 {
 						a.Spec.After = after("", tt.before(q.Unit.Task))
@@ -338,6 +338,6 @@ func TestTasksGoOnWhilePredecessorsAreRead(t *testing.T) {
 		s.step()
 	}
 	if s.workerWith(id) == "" {
-		t.Errorf("%d are still to be read, and nothing else is", len(s.b.order.unasked))
+		t.Errorf("%d are still to be read, and nothing else is", len(s.b.deps.unread))
 	}
 }

@@ -1,6 +1,8 @@
 package board
 
 import (
+	"fmt"
+	"iter"
 	"maps"
 	"slices"
 	"time"
@@ -10,174 +12,262 @@ import (
 	"github.com/mwqueue/mw/task/array"
 )
 
-// An array waits in the line of its class as long as it has elements to give out. So what goes
-// first, and what it needs, is decided for it as for any unit. Each time it gets a slot, that is
-// for the next range of its elements, a unit of its own: see ranges.go.
+// An arrayTable tracks the job arrays that are in progress.
 //
-// Which elements there are is read when the turn of the array comes, or if it has begun before, and
-// read again at the end, or when anything went another way than was expected: the tree is right.
+// An array stays in its class's ready queue while it has elements to assign, so it is ordered and placed
+// like any other task. Each slot that it wins goes to its next range of elements, which is a unit of its own.
+//
+// The element states are read when the array reaches the head of its queue, or at once if it has already
+// begun. ZooKeeper is the source of truth: the states are read again after any unexpected result, and
+// before the array ends.
+type arrayTable struct {
+	clock *clock
+	units *unitTable
+	ready *readySet
 
-// running is an array that has begun, or is about to.
-type running struct {
-	*arrays.Array // nil: it has to be read
-
-	reading  uint32 // numbers the times it was read
-	asked    bool   // the question is open, or next to be asked
-	parked   time.Time
-	missing  int       // so many znodes the client has not created yet
-	others   int       // and so many were there that are no parts
-	since    time.Time // when one came last
-	together int
-	gave     time.Time // when a worker was given elements last; zero: not in this term
-
-	units     int // ranges that workers have, or are being assigned
-	assigning int // of these, the latter
-	moving    int // other moves about its elements
-	requests  []ending
-	expired   bool      // in this term there has been a request because its time is over
-	touched   bool      // something has happened
-	due       time.Time // it is to be looked at again; zero: no need
+	byTask map[task.Seq]*activeArray
+	sizes  map[task.Seq]int // the element count of every unfinished array
+	unread []Unit           // arrays whose element states must be read; entries may be stale
 }
 
-// ending is a request to end some of an array's elements.
-type ending struct {
-	unit      Unit
-	letter    array.Letter
-	directive Unit // who asked for it; zero: nobody
-	since     int  // see arrays.Array.IsSaved
-	told      bool // the workers that have some of them
-	sending   bool
+// An activeArray is an array that has begun or is about to begin.
+type activeArray struct {
+	*arrays.Array // the element states; nil if they must be read
+
+	generation   uint32    // incremented by each read of the element states
+	beingRead    bool      // a read is queued or in flight
+	parkedUntil  time.Time // no read starts before this time
+	missing      int       // znodes that the client has yet to create
+	others       int       // children other than worker reports, when missing was counted
+	progressAt   time.Time // when missing last changed
+	maxRanges    int       // the spec's limit on concurrently running elements; 0 means unlimited
+	lastAssigned time.Time // when a range was last assigned in this term
+
+	ranges      int // ranges that are assigned or being assigned
+	assigning   int // ranges that are being assigned
+	moving      int // other moves in flight for the array's elements
+	endRequests []endRequest
+	expired     bool      // an end request for expiry has been made in this term
+	dirty       bool      // the next round must process the array
+	due         time.Time // when to process the array again; zero if there is no need
 }
 
-// Saving is what a move writes of an array's elements.
+// Saving holds the element states that a SaveElements move writes.
 type Saving = arrays.Write
 
-// array returns what is known of the array that a unit is, or is of. It is added if need be.
-func (b *Board) array(u Unit) *running {
-	a := b.arrays[u.Task]
+// allElements returns a range that covers every possible element of u's task.
+func allElements(u Unit) Unit { return Unit{u.Task, 0, task.MaxElements} }
+
+// get returns the array to which u belongs, creating the entry if necessary.
+func (t *arrayTable) get(u Unit) *activeArray {
+	a := t.byTask[u.Task]
 	if a == nil {
-		a = &running{}
-		b.arrays[u.Task] = a
+		a = &activeArray{}
+		t.byTask[u.Task] = a
 	}
 	return a
 }
 
-// touch has an array looked at in the next round.
-func (b *Board) touch(u Unit) *running {
-	a := b.array(u)
-	a.touched = true
+// markDirty is like get, and also makes the next round process the array.
+func (t *arrayTable) markDirty(u Unit) *activeArray {
+	a := t.get(u)
+	a.dirty = true
 	return a
 }
 
-// resetArrays is for a new term, or the end of one: only what the lists of the workers say is kept.
-func (b *Board) resetArrays() {
-	for u, r := range b.units.ranges {
-		if r.lists == 0 {
-			b.units.delete(u)
-			b.arrays[u.Task].units--
+// invalidate discards the element states, so that they are read again.
+func (a *activeArray) invalidate() { a.Array, a.dirty = nil, true }
+
+// reset runs at the start and end of a term. It keeps only the ranges that workers hold.
+func (t *arrayTable) reset() {
+	t.unread = nil
+	for u, r := range t.units.ranges {
+		if r.holders == 0 {
+			t.units.delete(u)
+			t.byTask[u.Task].ranges--
 			continue
 		}
-		r.question, r.urgent, r.read, r.refusals, r.logged, r.state = 0, false, 0, 0, false, assigned
-		b.countIn(r, 1)
+		r.question, r.urgent, r.readAt, r.failures, r.logged, r.state = 0, false, 0, 0, false, assigned
+		t.units.addToCounts(r, 1)
 	}
-	for task, a := range b.arrays {
-		if a.units == 0 {
-			delete(b.arrays, task)
+	for seq, a := range t.byTask {
+		if a.ranges == 0 {
+			delete(t.byTask, seq)
 			continue
 		}
-		*a = running{units: a.units, touched: true}
+		*a = activeArray{ranges: a.ranges, dirty: true}
 	}
 }
 
-// tendArrays does what there is to do about the elements of arrays, but for assigning them.
-func (p *planner) tendArrays() {
-	b := p.b
-	if len(b.arrays) == 0 {
-		return
-	}
-	var touched []task.Seq
-	for seq, a := range b.arrays {
-		if at := b.alarmOf(a); a.touched || !at.IsZero() && !b.now.Before(at) {
-			a.touched = true
-			touched = append(touched, seq)
-		}
-	}
-	slices.Sort(touched)
-	for _, seq := range touched {
-		if p.budget <= 0 {
-			return // the others stay touched
-		}
-		b.arrays[seq].touched, b.arrays[seq].due = false, time.Time{}
-		p.tend(Unit{Task: seq}, b.arrays[seq])
+// rangeRemoved counts a range as gone. A standby tracks an array only while it has assigned ranges.
+func (t *arrayTable) rangeRemoved(u Unit, leading bool) {
+	if a := t.markDirty(u); !leading && a.ranges == 1 {
+		delete(t.byTask, u.Task)
+	} else {
+		a.ranges--
 	}
 }
 
-// alarmOf returns when an array has to be looked at again, the zero time if there is no need: an answer
-// or an outcome will come.
-func (b *Board) alarmOf(a *running) (at time.Time) {
-	soonest := func(next time.Time) {
+// dirtyArrays returns the arrays that are dirty or whose alarm is due, oldest first.
+func (t *arrayTable) dirtyArrays() (dirty []task.Seq) {
+	for seq, a := range t.byTask {
+		if at := t.alarmOf(a); a.dirty || !at.IsZero() && !t.clock.now.Before(at) {
+			a.dirty = true
+			dirty = append(dirty, seq)
+		}
+	}
+	slices.Sort(dirty)
+	return dirty
+}
+
+// alarmOf returns when an array must be processed again. It returns the zero time if only the result of a
+// read or move can change the array.
+func (t *arrayTable) alarmOf(a *activeArray) (at time.Time) {
+	earliest := func(next time.Time) {
 		if !next.IsZero() && (at.IsZero() || next.Before(at)) {
 			at = next
 		}
 	}
-	soonest(a.due)
-	if a.Array == nil && !a.asked {
-		soonest(a.parked)
+	earliest(a.due)
+	if a.Array == nil && !a.beingRead {
+		earliest(a.parkedUntil)
 	}
 	if a.Array != nil && a.moving == 0 {
 		if next := a.Alarm(); !next.IsZero() {
-			soonest(b.now.Add(next.Sub(b.serviceNow())))
+			earliest(t.clock.local(next))
 		}
 	}
 	return at
 }
 
-// wakeForArrays asks for a Tick when one has to be looked at.
-func (b *Board) wakeForArrays() {
-	for _, a := range b.arrays {
-		if a.touched {
-			b.wakeAt(b.now)
-		} else if at := b.alarmOf(a); !at.IsZero() {
-			b.wakeAt(at)
+// setAlarm requests a Tick for the earliest array that must be processed.
+func (t *arrayTable) setAlarm() {
+	for _, a := range t.byTask {
+		if a.dirty {
+			t.clock.wakeAt(t.clock.now)
+		} else if at := t.alarmOf(a); !at.IsZero() {
+			t.clock.wakeAt(at)
 		}
 	}
 }
 
-// tend does so for one array.
-func (p *planner) tend(u Unit, a *running) {
+// updateQueue adds an array to its ready queue if it has elements to assign, and removes it otherwise.
+func (t *arrayTable) updateQueue(u Unit, r *record, a *activeArray) {
+	if r.state != waiting && r.state != dispatched {
+		return
+	}
+	hasNext := a.hasNext()
+	if r.state == waiting && (!hasNext || uint16(a.Alone()) != r.deaths) { // a new death count may select the other queue
+		t.units.setState(r, dispatched)
+	}
+	if hasNext && r.state == dispatched {
+		r.deaths = uint16(a.Alone())
+		t.units.setState(r, waiting)
+		t.ready.add(u, r)
+		t.ready.sort() // the current round is using the queues
+	}
+}
+
+// hasNext reports whether another range of the array may be assigned.
+func (a *activeArray) hasNext() bool {
+	hasUnsentOrder := slices.ContainsFunc(a.endRequests, func(e endRequest) bool { return !e.sent })
+	return !hasUnsentOrder && (a.maxRanges == 0 || a.ranges < a.maxRanges) && a.HasNext()
+}
+
+// suspend takes an unreadable array out of its ready queue, so that it does not block other tasks, and
+// delays its next read.
+func (t *arrayTable) suspend(r *record, a *activeArray) {
+	if r.state == waiting {
+		t.units.setState(r, dispatched)
+	}
+	a.parkedUntil = t.clock.now.Add(parkTime)
+}
+
+// saveEnded handles the result of a SaveElements move.
+func (t *arrayTable) saveEnded(u Unit, result Result) {
+	a := t.markDirty(u)
+	a.moving = max(0, a.moving-1)
+	switch {
+	case a.Array == nil:
+	case result == Done:
+		a.Written(t.clock.serviceNow())
+	default:
+		a.invalidate()
+		a.parkedUntil = t.clock.now.Add(workerPause)
+	}
+}
+
+// nextRead returns the next read of an array's element states.
+func (t *arrayTable) nextRead(workers *workerTable) (Question, bool) {
+	for len(t.unread) > 0 {
+		u := shift(&t.unread)
+		if a := t.byTask[u.Task]; a == nil || !a.beingRead {
+			continue
+		}
+		q := Question{Unit: u, Read: Elements}
+		for _, w := range workers.sorted() {
+			for v := range w.assigned {
+				if v.Task == u.Task && v.IsRange() {
+					q.Owing = append(q.Owing, Owing{w.name, v})
+				}
+			}
+		}
+		return q, true
+	}
+	return Question{}, false
+}
+
+// advanceArrays plans all moves for arrays except assignments.
+func (p *planner) advanceArrays() {
+	t := &p.b.arrays
+	if len(t.byTask) == 0 {
+		return
+	}
+	for _, seq := range t.dirtyArrays() {
+		if p.budget <= 0 {
+			return // the remaining arrays stay dirty
+		}
+		a := t.byTask[seq]
+		a.dirty, a.due = false, time.Time{}
+		p.advanceArray(Unit{Task: seq}, a)
+	}
+}
+
+// advanceArray loads, saves, cancels or ends one array, as its state requires.
+func (p *planner) advanceArray(u Unit, a *activeArray) {
 	b := p.b
 	r := b.units.get(u)
-	if r == nil || r.state == ended || r.state == deleted {
-		if a.units == 0 {
-			delete(b.arrays, u.Task)
+	if r == nil || r.isFinal() {
+		if a.ranges == 0 {
+			delete(b.arrays.byTask, u.Task)
 		}
 		return
 	}
 	if a.Array == nil {
-		p.read(u, r, a)
+		p.loadElements(u, r, a)
 		return
 	}
-	a.Resume(b.serviceNow())
+	a.Resume(b.clock.serviceNow())
 	if a.TooManyFailed() {
-		a.request(ending{unit: allOf(u), letter: array.Cancelled})
+		a.addEndRequest(endRequest{unit: allElements(u), letter: array.Cancelled})
 	}
-	p.carryOutEndings(u, a)
+	p.executeEndRequests(a)
 	if a.moving == 0 {
-		if w := a.Write(b.serviceNow()); w != nil {
+		if w := a.Write(b.clock.serviceNow()); w != nil {
 			a.moving++
 			p.add(Move{Kind: SaveElements, Unit: u, Saving: w})
 		}
 	}
-	b.placeArray(u, r, a)
-	if a.units+a.moving+len(a.requests) > 0 || !a.IsIdle() || r.state == moving || r.state == unclear || r.state == parked {
+	b.arrays.updateQueue(u, r, a)
+	if a.ranges+a.moving+len(a.endRequests) > 0 || !a.IsIdle() || r.state == moving || r.state == unresolved || r.state == parked {
 		return
 	}
 	if !a.IsOver() {
-		if a.IsFresh() { // so it would be the same
-			a.parked = b.now.Add(parkTime)
+		if a.IsFresh() { // an immediate read would return the same states
+			a.parkedUntil = b.clock.now.Add(parkTime)
 		}
-		a.readAgain()
-		p.read(u, r, a)
+		a.invalidate()
+		p.loadElements(u, r, a)
 		return
 	}
 	counts := a.Counts()
@@ -186,44 +276,115 @@ func (p *planner) tend(u Unit, a *running) {
 	p.add(m)
 }
 
-// allOf returns all elements that an array may have as a unit.
-func allOf(u Unit) Unit { return Unit{u.Task, 0, task.MaxElements} }
+// incompleteTimeout is how long a client may take between creating two znodes of an array.
+const incompleteTimeout = 10 * time.Minute
 
-// elementsSaved: the tree has how elements stand, or somebody has changed it.
-func (b *Board) elementsSaved(m Move, result Result) {
-	a := b.touch(m.Unit)
-	a.moving = max(0, a.moving-1)
-	switch {
-	case a.Array == nil:
-	case result == Done:
-		a.Written(b.serviceNow())
+// loadElements queues a read of an array's element states, unless the read has to wait. It fails an array
+// whose client has stopped creating its znodes.
+func (p *planner) loadElements(u Unit, r *record, a *activeArray) {
+	switch now := p.b.clock.now; {
+	case a.missing > 0 && !now.Before(a.progressAt.Add(incompleteTimeout)) && (r.state == waiting || r.state == dispatched):
+		p.add(Move{
+			Kind: Refuse, Unit: u, Attempt: int(r.attempts) + 1,
+			Why: fmt.Sprintf("the client has not created %d znodes of the array within %v of the others", a.missing, incompleteTimeout),
+		})
+	case a.beingRead || a.assigning+a.moving > 0: // the result marks the array dirty
+	case now.Before(a.parkedUntil):
 	default:
-		a.readAgain()
-		a.parked = b.now.Add(workerPause)
+		a.beingRead, a.parkedUntil = true, time.Time{}
+		p.b.arrays.unread = append(p.b.arrays.unread, u)
 	}
 }
 
-// arrayEnded: an array has ended, or is gone. What workers have of it means nothing any more, and
-// who asked to end elements gets an answer.
-func (b *Board) arrayEnded(u Unit) {
-	a := b.arrays[u.Task]
-	if !u.IsRange() {
-		delete(b.sizes, u.Task)
+// elementsRead handles the read of an array's element states.
+func (b *Board) elementsRead(u Unit, answer Answer) {
+	a, r := b.arrays.byTask[u.Task], b.units.get(u)
+	if a == nil || !a.beingRead {
+		return // the question is from an earlier term
 	}
-	if a == nil || u.IsRange() {
+	a.beingRead, a.dirty = false, true
+	err := answer.Err
+	switch {
+	case r == nil || r.isFinal():
+		return
+	case answer.Ended || answer.Deleted || err == nil && answer.Spec.Array == nil: // a read of the task itself handles these
+		a.parkedUntil = b.clock.now.Add(parkTime)
+		b.reads.addUrgent(Question{Unit: u})
+		return
+	case err == nil && answer.Elements.Missing > 0:
+		if a.progressAt.IsZero() || a.missing != answer.Elements.Missing {
+			a.progressAt = b.clock.now
+		}
+		a.missing, a.others = answer.Elements.Missing, answer.Elements.Others
+		b.arrays.suspend(r, a) // PartsRead resumes it early if more znodes appear
+		a.generation++
+		return
+	}
+	if err == nil {
+		a.Array, err = arrays.New(answer.Spec, answer.Elements, b.clock.serviceNow())
+	}
+	if err != nil {
+		b.arrays.suspend(r, a)
+		b.events.add(News{Kind: TaskParked, Task: u.ID(), Why: err.Error()})
+		return
+	}
+	a.generation++
+	a.missing, a.maxRanges = 0, answer.Spec.Array.Together
+	for i := range a.endRequests { // reapply them, because their effects may not have been saved
+		e := &a.endRequests[i]
+		a.End(e.unit.Elements(), e.letter)
+		e.sent, e.saves = false, a.Saves()
+	}
+	b.specs.put(u, answer.Inline, true)
+}
+
+// arrayEnded cleans up after a finished or removed task if it is an array. Its assigned ranges become
+// obsolete, and pending requests to cancel elements are decided again.
+func (b *Board) arrayEnded(u Unit) {
+	if u.IsRange() {
+		return
+	}
+	delete(b.arrays.sizes, u.Task)
+	a := b.arrays.byTask[u.Task]
+	if a == nil {
 		return
 	}
 	for _, w := range b.workers.sorted() {
 		for _, v := range slices.SortedFunc(maps.Keys(w.assigned), Unit.compare) {
 			if v.Task == u.Task && v.IsRange() {
-				b.obsolete = append(b.obsolete, assignmentOf{v, w.name})
+				b.workers.markObsolete(w, v)
 			}
 		}
 	}
-	for _, e := range a.requests {
-		b.requestAgain(e)
+	for _, e := range a.endRequests {
+		b.directives.retryEndRequest(e)
 	}
-	if a.Array, a.requests, a.touched = nil, nil, true; a.units == 0 {
-		delete(b.arrays, u.Task)
+	if a.Array, a.endRequests, a.dirty = nil, nil, true; a.ranges == 0 {
+		delete(b.arrays.byTask, u.Task)
+	}
+}
+
+// Arrays yields the arrays whose children the caller must watch, each with a generation number. The number
+// changes whenever the array is read again, which invalidates earlier results of the watch.
+func (b *Board) Arrays() iter.Seq2[Unit, uint32] {
+	return func(yield func(Unit, uint32) bool) {
+		for seq, a := range b.arrays.byTask {
+			if (a.Array != nil || a.missing > 0) && !yield(Unit{Task: seq}, a.generation) {
+				return
+			}
+		}
+	}
+}
+
+// PartsRead reports the worker reports (parts) of an array. reading is the generation from [Board.Arrays].
+// others is the number of the array's other children; a change shows that the client is still creating them.
+func (b *Board) PartsRead(u Unit, reading uint32, parts []arrays.Part, others int) {
+	switch a := b.arrays.byTask[u.Task]; {
+	case a == nil || a.generation != reading:
+	case a.Array != nil:
+		a.Reported(parts)
+		a.dirty = a.dirty || len(parts) > 0
+	case a.missing > 0 && others != a.others:
+		a.parkedUntil, a.dirty = time.Time{}, true
 	}
 }

@@ -392,7 +392,7 @@ func (s *arraySim) step() {
 		s.work()
 		if s.rng.IntN(300) == 0 {
 			from := uint32(s.rng.IntN(s.spec.Array.Count))
-			s.b.touch(Unit{Task: 1}).request(ending{unit: Unit{1, from, from + 10}, letter: array.Cancelled})
+			s.b.arrays.markDirty(Unit{Task: 1}).addEndRequest(endRequest{unit: Unit{1, from, from + 10}, letter: array.Cancelled})
 		}
 	case 6:
 		s.tell()
@@ -414,7 +414,7 @@ func TestElementsAreInOnePlace(t *testing.T) {
 		s := newArraySim(t, seed)
 		for n := 0; s.status == ""; n++ {
 			if s.step(); n == 100_000 {
-				t.Fatalf("seed %d: no end: %+v", seed, s.b.arrays[1])
+				t.Fatalf("seed %d: no end: %+v", seed, s.b.arrays.byTask[1])
 			}
 		}
 		c := array.ParseCounts(s.counts)

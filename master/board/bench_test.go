@@ -46,7 +46,7 @@ func benchmarkTask(b *testing.B, tasks, classes, workers int) {
 		for _, m := range board.Moves(96) {
 			board.MoveEnded(m, Done)
 			if m.Kind == Assign {
-				zxid := board.worker(m.To).zxid
+				zxid := board.workers.get(m.To).zxid
 				board.AssignmentsListed(m.To, []string{string(m.Unit.ID())}, zxid)
 				board.AssignmentsListed(m.To, nil, zxid)
 			}
@@ -67,7 +67,7 @@ func benchmarkTask(b *testing.B, tasks, classes, workers int) {
 		}
 		return ended
 	}
-	for board.classes.all[unread].waits > 0 {
+	for board.classes.all[unread].pending > 0 {
 		round()
 	}
 	next := task.Seq(tasks)

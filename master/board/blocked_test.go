@@ -32,12 +32,12 @@ func TestClassesThatCannotBePlacedCostLittle(t *testing.T) {
 		s.report("w1", id, "done", "done")
 		s.settle()
 	}
-	before := s.b.looks
+	before := s.b.ready.unblockChecks
 	for range 20 {
 		run(s.submit(simTask{}))
 	}
 	run(first)
-	if got := s.b.looks - before; got < needy || got > 21*2*needy {
+	if got := s.b.ready.unblockChecks - before; got < needy || got > 21*2*needy {
 		t.Errorf("while 21 tasks ran, a worker was looked at %d times for classes that were blocked, want at most %d", got, 21*2*needy)
 	}
 }

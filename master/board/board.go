@@ -1,297 +1,267 @@
 package board
 
 import (
-	"container/heap"
 	"time"
 
 	"github.com/mwqueue/mw/task"
 )
 
-// A Board is what a master knows of the tree, and what it makes of it. See the
-// package's doc for who calls what.
+// A Board is the scheduler. It holds a master's view of the state in ZooKeeper, and plans reads
+// and writes from that view. The package documentation shows the calling sequence.
 //
-// A Board is not safe for concurrent use; the loop of the master's role owns it.
+// A Board is not safe for concurrent use; the master's loop owns it.
 type Board struct {
-	limits  Limits
-	leading bool
+	leading  bool
+	ledSince time.Time        // start of the current term
+	roots    map[string]int64 // the creation zxid of each root znode
+	replaced bool             // a root znode was deleted, and possibly recreated
 
-	began   time.Time // when the board was made
-	service time.Time // the same moment by the service's clock; known in a term
-	now     time.Time // as of the last Tick
-	led     time.Time // when the term began for the board
-	alarm   time.Time // the earliest time at which something has to be decided anew; zero: none
-	retries schedule  // units that wait for a time
-	later   later     // units that failed, and may not run yet
-	expiry  later     // when units end that have not ended before
+	clock       clock
+	events      eventLog
+	queues      queueTable
+	limits      limitTable
+	classes     classTable
+	units       unitTable
+	ready       readySet
+	workers     workerTable
+	reads       readQueue
+	timers      timers
+	deps        dependencies
+	directives  directives
+	arrays      arrayTable
+	recovery    lossRecovery
+	unrunnable  unrunnableUnits
+	quarantine  quarantine
+	reservation reservation
+	retention   retention
+	throughput  throughput
+	specs       specCache
 
-	units   records
-	count   [stateCount]int
-	classes classes
-	workers workers
-
-	rooms      []capacity // that workers had when classes were placed last, see [worker].room
-	spareRooms []capacity // memory for the next
-	spareMoves []Move     // memory in which moves are collected: they are large
-
-	sharing uint32 // counts the rounds in which queues shared free slots
-	looks   int    // how often a worker was looked at for a blocked class; for tests
-
-	// The newest listings. An older one is not news.
-	listing                            uint32 // numbers those of /tasks
-	tasksZxid, workersZxid, assignZxid int64
-	queuesZxid                         int64
-	foreign                            int              // names under /tasks that are no task IDs
-	roots                              map[string]int64 // the creation zxid of each root
-	replaced                           bool             // a root was deleted, perhaps made again
-
-	// What is to be asked, and what is to be done. An entry may be out of date: before it
-	// is used the unit's state is checked.
-	lastQuestion  uint32 // numbers the questions
-	open          int    // questions that have no answer yet
-	openLost      int    // of them, those about units of dead workers
-	urgent        []Question
-	orphans       []Question // the same about units of workers that have died
-	orphansSorted bool       // the oldest unit first
-	unclear       []Question
-	arrivals      []span
-	lastWaited    bool // the last unit that was read for the first time had not ended
-	backlog       *backlog
-	unchecked     []Unit // wait, as far as the standby knew; they may have ended before the term
-	round         round  // of a standby
-
-	lost         []lostUnit        // units of dead workers
-	diedOn       map[Unit][]string // with which workers a unit was lost
-	holds        map[Unit]hold     // of the units that are held, or have the znode that says whether
-	unrunnable   []Unit            // wait, but can only be ended, see isUnrunnable
-	expired      []Unit            // waited when their time was over
-	obsolete     []assignmentOf    // assignments to remove
-	directives   []request
-	awaiting     map[Unit][]request // for the end of a unit that its worker was told to end
-	arrays       map[task.Seq]*running
-	sizes        map[task.Seq]int // of the arrays that have not ended, in elements
-	unreadArrays []Unit           // their elements are to be read
-	suspects     suspects
-	reserved     reservation
-	retention    retention
-	pulse        pulse
-	order        order
-	specs        specs
-
-	knew        []string // words in a spec's Requires that a master of this or an earlier term understood
-	parksLogged int      // in this term
-	news        []News
+	moveBuffer []Move // reused between rounds, because moves are large
 }
 
-// Limits are the numbers of a master's configuration that the board decides by.
+// Limits is the part of a master's configuration that the scheduler uses.
 type Limits struct {
-	Retention time.Duration // how long an ended task keeps its znodes
-	Retain    int           // how many do
-	MaxLost   int           // with how many workers a task may be lost before it is dead
-	Knows     []string      // what the master understands in a spec's Requires
+	Retention time.Duration // how long a finished task keeps its znodes
+	Retain    int           // how many finished tasks keep their znodes
+	MaxLost   int           // how many workers may die with a task before the task is declared dead
+	Knows     []string      // the capabilities that the master supports in a spec's Requires
 }
 
-// New returns the board of a standby that knows nothing yet.
+// New returns an empty board in standby mode.
 func New(l Limits, now time.Time) *Board {
-	return &Board{
-		limits:   l,
-		began:    now.Add(-1), // so that clock is never 0
-		now:      now,
-		classes:  newClasses(l.Knows),
-		workers:  workers{byName: make(map[string]*worker)},
-		diedOn:   make(map[Unit][]string),
-		holds:    make(map[Unit]hold),
-		order:    newOrder(),
-		awaiting: make(map[Unit][]request),
-		backlog:  new(backlog),
-		arrays:   make(map[task.Seq]*running),
-		sizes:    make(map[task.Seq]int),
-		roots:    make(map[string]int64),
-	}
+	b := &Board{roots: make(map[string]int64), clock: clock{start: now.Add(-1), now: now}}
+	c, units, workers := &b.clock, &b.units, &b.workers
+	b.queues = newQueueTable(c)
+	b.limits = limitTable{clock: c, byName: make(map[string]*limit)}
+	b.classes = newClassTable(&b.queues, &b.limits, l.Knows)
+	b.units = unitTable{clock: c, classes: &b.classes}
+	b.ready = readySet{units: units, classes: &b.classes}
+	b.workers = workerTable{clock: c, events: &b.events, units: units, classes: &b.classes, byName: make(map[string]*worker)}
+	b.reads = readQueue{clock: c, units: units, classes: &b.classes, ready: &b.ready, workers: workers, backlog: new(backlog)}
+	b.timers = timers{clock: c, units: units}
+	b.deps = dependencies{clock: c, units: units, successors: make(map[Unit]*successor), predecessors: make(map[Unit]*predecessor)}
+	b.directives = directives{units: units, awaiting: make(map[Unit][]controlRequest), holds: make(map[Unit]hold)}
+	b.arrays = arrayTable{clock: c, units: units, ready: &b.ready, byTask: make(map[task.Seq]*activeArray), sizes: make(map[task.Seq]int)}
+	b.recovery = lossRecovery{diedOn: make(map[Unit][]string)}
+	b.unrunnable = unrunnableUnits{classes: &b.classes, maxLost: l.MaxLost}
+	b.retention = retention{clock: c, events: &b.events, units: units, deps: &b.deps, maxAge: l.Retention, maxCount: l.Retain}
+	return b
 }
 
-// Lead begins a term. Before it, the assignments and the workers must have been told as
-// they are since the term began. What others may have changed before is not trusted: each
-// unit is read once more before it is assigned. service is the time by the service's clock.
-// knew has the words in a spec's Requires that a master of this or an earlier term
-// understood.
+// Lead starts a term. The caller must first report the workers and their assignments as read
+// after the term began. Earlier reads of units are not trusted: every unit is read again before it
+// is assigned. service is the current time on ZooKeeper's clock. knew lists the capabilities that
+// the master of this or any earlier term supported.
 func (b *Board) Lead(service time.Time, knew []string) {
-	b.leading, b.knew, b.led = true, knew, b.now
-	b.service = service.Add(-b.clock())
+	b.leading, b.unrunnable.everSupported, b.ledSince = true, knew, b.clock.now
+	b.clock.serviceStart = service.Add(-b.clock.elapsed())
 	b.reset()
 	for _, w := range b.workers.sorted() {
 		if !w.alive {
-			if w.fell == 0 { // before this master was there
-				b.workerFell(w)
+			if w.diedAt == 0 { // it died before this master started
+				b.workers.recordDeath(w)
 			}
-			b.readUnitsOfDead(w)
+			b.reads.addOrphans(w)
 		}
 		for u := range w.assigned {
-			if r := b.units.get(u.whole()); r != nil && (r.state == ended || r.state == deleted) {
-				b.obsolete = append(b.obsolete, assignmentOf{u, w.name})
+			if r := b.units.get(u.whole()); r != nil && r.isFinal() {
+				b.workers.markObsolete(w, u)
 			}
 		}
 	}
 }
 
-// StandBy ends a term: nothing of what it was doing goes on.
+// StandBy ends the term and abandons all of its pending work.
 func (b *Board) StandBy() {
 	b.leading = false
 	b.reset()
-	b.round = round{due: true}
+	b.reads.warmup = warmup{due: true}
 }
 
-// reset puts each unit where the lists of the workers say it is.
+// reset discards the state of a term, and derives each unit's state from the workers' listings.
 func (b *Board) reset() {
-	b.classes.empty()
-	b.classes.limits.forget()
-	b.retries, b.suspects, b.reserved, b.parksLogged, b.specs = nil, suspects{}, reservation{}, 0, specs{}
-	b.urgent, b.orphans, b.unclear, b.arrivals, b.unchecked = nil, nil, nil, nil, nil
-	b.lost, b.unrunnable, b.expired, b.obsolete, b.directives, b.unreadArrays = nil, nil, nil, nil, nil, nil
-	clear(b.awaiting)
-	clear(b.holds)
+	b.ready.reset()
+	b.limits.reset()
+	b.directives.reset()
+	b.timers.retries, b.timers.expired, b.recovery.lost, b.unrunnable.pending, b.workers.obsolete = nil, nil, nil, nil, nil
+	b.quarantine, b.reservation, b.specs, b.events.parksLogged = quarantine{}, reservation{}, specCache{}, 0
 	for _, w := range b.workers.sorted() {
-		b.resetWorker(w)
-	}
-	b.count = [stateCount]int{}
-	for u, r := range b.units.all() {
-		r.question, r.urgent, r.refusals, r.logged = 0, false, 0, false
-		if r.state != ended && r.state != deleted {
-			if r.state == directive || len(b.unknownWords(r)) > 0 || b.classes.all[r.class].isArray {
-				r.class = unread // what it asks of the master is not kept, nor which elements have ended
+		w.reset()
+		for u, a := range w.assigned {
+			if a.stage == creating || a.listing != w.listing {
+				b.removeAssignment(w, u)
 			}
-			r.read, r.isNew = 0, false
+		}
+	}
+	b.reads.reset(b.resetUnits())
+	b.arrays.reset()
+	b.workers.recountAssigned()
+	b.deps.reset(b.retention.add)
+	b.retention.reset()
+}
+
+// resetUnits resets the records of all tasks. In a term, it returns the unassigned tasks that were
+// read before the term and may have finished since.
+func (b *Board) resetUnits() (unchecked []Unit) {
+	b.units.count = [stateCount]int{}
+	for u, r := range b.units.all() {
+		r.question, r.urgent, r.failures, r.logged = 0, false, 0, false
+		if !r.isFinal() {
+			if r.state == directive || len(b.unrunnable.unsupported(r)) > 0 || b.classes.of(r).isArray {
+				r.class = unread // forces a new read: requests and element states do not outlive a term
+			}
+			r.readAt, r.isNew = 0, false
 			switch {
-			case r.lists > 0:
+			case r.holders > 0:
 				r.state = assigned
-			case r.state == held && r.class != unread: // it is read anew, see nextUnchecked
-			case r.state == behind && r.class != unread:
+			case r.state == held && r.class != unread: // see readQueue.nextUnchecked
+			case r.state == awaitingDeps && r.class != unread:
 			case r.state != delayed:
 				r.state = waiting
-				b.join(u, r)
+				b.ready.add(u, r)
 			}
-			if r.lists == 0 && b.leading && r.class != unread {
-				b.unchecked = append(b.unchecked, u)
+			if r.holders == 0 && b.leading && r.class != unread {
+				unchecked = append(unchecked, u)
 			}
 		}
-		b.countIn(r, 1)
+		b.units.addToCounts(r, 1)
 	}
-	b.resetArrays()
-	b.recountAssigned()
-	unread := &b.classes.all[unread].waiting
-	if b.classes.sort(); len(unread.units) > 0 {
-		b.arrivals = []span{{unread.first(), unread.at(len(unread.units) - 1)}}
-	}
-	b.backlog = newBacklog(b.arrivals, b.clock())
-	b.resetOrder()
-	b.retention.reset(&b.units)
+	return unchecked
 }
 
-// Tick tells the time, before a round of facts, questions and moves.
+// Tick sets the current time and fires due timers. Call it at the start of every round.
 func (b *Board) Tick(now time.Time) {
-	b.now, b.alarm = now, time.Time{}
-	if b.clock() > pulseAfter {
-		b.pulse.tick(now, b.count[waiting]+b.count[unclear])
+	b.clock.now, b.clock.alarm = now, time.Time{}
+	if b.clock.elapsed() > throughputWarmup {
+		b.throughput.tick(now, b.units.count[waiting]+b.units.count[unresolved])
 	}
-	b.resume()
-	b.expire()
-	for len(b.retries) > 0 && b.retries[0].at <= b.clock() {
-		a := heap.Pop(&b.retries).(appointment)
-		switch r := b.units.get(a.unit); {
-		case r == nil || r.state != a.state: // it has gone on meanwhile
-		case r.state == parked:
-			b.readAnew(a.unit, r, "")
-		case r.state == ended: // it could not go into the history
-			b.retention.add(overdue(a.unit))
+	for u, r := range b.timers.dueDelays {
+		r.readAt = 0
+		b.enqueue(u, r)
+	}
+	if b.leading {
+		b.timers.collectExpired()
+	}
+	for u, r := range b.timers.dueRetries {
+		switch r.state {
+		case parked:
+			b.reread(u, r, "")
+		case ended: // moving it to the history failed
+			b.retention.add(overdue(u))
 		}
 	}
 }
 
-// Alarm is when the board wants the next Tick at the latest; zero: never.
+// Alarm returns the latest time for the next [Board.Tick], or the zero time if none is needed.
 func (b *Board) Alarm() time.Time {
-	if len(b.retries) > 0 {
-		b.wakeAt(b.began.Add(b.retries[0].at))
+	b.timers.setAlarm(b.leading)
+	return b.clock.alarm
+}
+
+// IsCalm reports whether a change in a worker's assignments would have no immediate consequence:
+// no unit is waiting for a slot, for a dependency or for the master.
+func (b *Board) IsCalm() bool {
+	count := &b.units.count
+	examined := count[waiting] - b.classes.all[unread].ready // unread units may get a slot as soon as they are read
+	return examined == 0 && count[awaitingDeps] == 0 && count[directive] == 0 && len(b.arrays.byTask) == 0
+}
+
+// Every round visits all workers. The interval between rounds grows with the number of workers,
+// so that the cost per task does not.
+const (
+	roundTimePerWorker = time.Microsecond
+	minRoundTime       = 100 * time.Microsecond // a shorter interval is not worth a timer
+	maxRoundTime       = 10 * time.Millisecond
+)
+
+// RoundTime returns the minimum interval between two scheduling rounds.
+func (b *Board) RoundTime() time.Duration {
+	d := time.Duration(len(b.workers.byName)) * roundTimePerWorker
+	if d < minRoundTime {
+		return 0
 	}
-	b.wakeFor(b.later)
-	if b.mayExpire() {
-		b.wakeFor(b.expiry)
+	return min(d, maxRoundTime)
+}
+
+// maxBusyTime caps the result of [Board.BusyFor].
+const maxBusyTime = 25 * time.Millisecond
+
+// BusyFor estimates how long a worker needs to finish half of its prefetched units.
+func (b *Board) BusyFor(name string) time.Duration {
+	w := b.workers.byName[name]
+	if w == nil || !w.alive {
+		return 0
 	}
-	return b.alarm
-}
-
-// wakeAt asks for a Tick at that time at the latest.
-func (b *Board) wakeAt(at time.Time) {
-	if b.alarm.IsZero() || at.Before(b.alarm) {
-		b.alarm = at
+	half := float64(len(w.assigned)-w.reg.Slots) / 2
+	if half < 1 {
+		return 0
 	}
+	return time.Duration(min(half/w.rate.at(b.clock.now)*float64(time.Second), float64(maxBusyTime)))
 }
 
-// clock is the time since the board was made; never 0.
-func (b *Board) clock() time.Duration { return b.now.Sub(b.began) }
-
-// serviceNow is the time by the service's clock, by which znodes are stamped. It goes
-// on evenly whatever is done to the clocks. Before its first term a board takes its own
-// clock for it.
-func (b *Board) serviceNow() time.Time {
-	if b.service.IsZero() {
-		return b.now
-	}
-	return b.service.Add(b.clock())
-}
-
-// schedule is a heap of units that wait for a time, the soonest first. What is to be
-// done then follows from the unit's state, see [Board.Tick]. If that has changed meanwhile,
-// it is nothing.
-type schedule []appointment
-
-type appointment struct {
-	at    time.Duration // as Board.clock
-	unit  Unit
-	state state
-}
-
-func (s schedule) Len() int           { return len(s) }
-func (s schedule) Less(i, j int) bool { return s[i].at < s[j].at }
-func (s schedule) Swap(i, j int)      { s[i], s[j] = s[j], s[i] }
-func (s *schedule) Push(a any)        { *s = append(*s, a.(appointment)) }
-func (s *schedule) Pop() any {
-	last := len(*s) - 1
-	a := (*s)[last]
-	*s = (*s)[:last]
-	return a
-}
-
-// retryAfter has the unit dealt with after that time, if it is still in its present state.
-func (b *Board) retryAfter(u Unit, r *record, after time.Duration) {
-	heap.Push(&b.retries, appointment{b.clock() + after, u, r.state})
-}
-
-// News is something that an operator may want to know.
+// News is a scheduler event that the master logs.
 type News struct {
 	Kind   NewsKind
 	Worker string
-	Task   task.ID // TaskNotDeleted, TaskParked
-	Why    string  // TaskParked
-	Count  int     // WorkerLeft: how many tasks it had
-	Died   bool    // WorkerLeft: it has not ended by itself. Unknown if it had no tasks and its session has expired: false
-	Tally  Tally   // TasksMoved
+	Task   task.ID // set for TaskNotDeleted and TaskParked
+	Why    string  // the cause of TaskParked
+	Count  int     // for WorkerLeft, the number of tasks that the worker had
+	Died   bool    // for WorkerLeft, whether the exit was abnormal; false if an idle worker's session expired
+	Tally  Tally   // set for TasksMoved
 }
 
-// NewsKind says what has happened.
+// NewsKind is the type of a scheduler event.
 type NewsKind uint8
 
-// The kinds of news.
+// The event types.
 const (
 	WorkerJoined   NewsKind = iota
-	WorkerLeft              // its registration is gone
-	TasksMoved              // all that a dead worker had
-	WorkerRefuses           // nothing can be assigned to it
-	TaskNotDeleted          // it cannot go into the history
-	TaskParked              // something about it is refused; tried again later
+	WorkerLeft              // the worker's registration is gone
+	TasksMoved              // all tasks of a dead worker have been recovered
+	WorkerRefuses           // ZooKeeper rejects assignments to the worker
+	TaskNotDeleted          // the task cannot be moved to the history
+	TaskParked              // a read or write for the task failed and will be retried
 )
 
-// TakeNews returns the news since the last call.
+// TakeNews returns the events since the last call.
 func (b *Board) TakeNews() []News {
-	news := b.news
-	b.news = nil
+	news := b.events.pending
+	b.events.pending = nil
 	return news
+}
+
+// An eventLog buffers events until the master takes them.
+type eventLog struct {
+	pending     []News
+	parksLogged int // TaskParked events in this term
+}
+
+func (l *eventLog) add(n News) { l.pending = append(l.pending, n) }
+
+// shift removes and returns the first element of a non-empty FIFO queue.
+func shift[T any](queue *[]T) T {
+	first := (*queue)[0]
+	*queue = (*queue)[1:]
+	return first
 }

@@ -119,7 +119,7 @@ func TestBoardAssignsEveryTaskAndNoneTwice(t *testing.T) {
 				s.follow(rapid.SampledFrom(s.lists()).Draw(t, "list"))
 			},
 			"come": func(t *rapid.T) { // some of what is new is told without a listing
-				if s.told["tasks"] != nil || s.b.listing == 0 {
+				if s.told["tasks"] != nil || s.b.units.listing == 0 {
 					t.Skip("a listing is under way")
 				}
 				var names []string
@@ -134,7 +134,7 @@ func TestBoardAssignsEveryTaskAndNoneTwice(t *testing.T) {
 				s.clock = s.clock.Add(1)
 				read, since := []ReadTask(nil), s.clock
 				for id, node := range s.tasks {
-					if len(node.attempts) == 0 && node.status == "" && !node.hold.said {
+					if len(node.attempts) == 0 && node.status == "" && !node.hold.hasZnode {
 						read = append(read, ReadTask{Unit{Task: id}, s.answer(Question{Unit: Unit{Task: id}, Read: SpecFirst})})
 					}
 				}
@@ -207,7 +207,7 @@ func TestBoardAssignsEveryTaskAndNoneTwice(t *testing.T) {
 		s.finishAll()
 		for id, task := range s.tasks {
 			if task.status == "" {
-				t.Fatalf("%d was never finished: %q; board %+v, counts %v", id, task.attempts, s.b.units.get(Unit{Task: id}), s.b.count)
+				t.Fatalf("%d was never finished: %q; board %+v, counts %v", id, task.attempts, s.b.units.get(Unit{Task: id}), s.b.units.count)
 			}
 		}
 		for w := range s.dead {
@@ -256,7 +256,7 @@ func (s *sim) consistent() {
 	assigned, ofClass := make(map[*queue]int), make(map[*class]int)
 	for _, w := range s.b.workers.byName {
 		for u, a := range w.assigned {
-			c := s.b.classOf(u)
+			c := s.b.units.classOf(u)
 			ofClass[c]++
 			assigned[c.queue]++
 			if a.stage != creating {
@@ -265,43 +265,43 @@ func (s *sim) consistent() {
 		}
 	}
 	for _, w := range s.b.workers.byName {
-		if known := s.b.countUse(w); w.use != nil {
-			w.use = nil
-			if counted := s.b.countUse(w); !reflect.DeepEqual(known, counted) {
+		if known := s.b.workers.sumUsage(w); w.usage != nil {
+			w.usage = nil
+			if counted := s.b.workers.sumUsage(w); !reflect.DeepEqual(known, counted) {
 				s.t.Fatalf("%s: use is %+v, taken for %+v", w.name, counted, known)
 			}
 		}
 	}
 	for u, r := range s.b.units.all() {
 		count[r.state]++
-		if r.class == unread && r.waits() {
+		if r.class == unread && r.countsAsWaiting() {
 			unreadSpecs++
 		}
-		if int(r.lists) != lists[u] {
-			s.t.Fatalf("%v is in %d lists, counted %d", u, lists[u], r.lists)
+		if int(r.holders) != lists[u] {
+			s.t.Fatalf("%v is in %d lists, counted %d", u, lists[u], r.holders)
 		}
-		if r.state == waiting && r.lists > 0 {
+		if r.state == waiting && r.holders > 0 {
 			s.t.Fatalf("%v waits, but is assigned", u)
 		}
 		if node := s.tasks[u.Task]; r.state == ended && node != nil && r.status.String() != node.status {
 			s.t.Fatalf("%v ended as %q, known as %q", u, node.status, r.status)
 		}
 	}
-	if waits := s.b.classes.all[unread].waits; count != s.b.count || unreadSpecs != waits {
-		s.t.Fatalf("counts are %v and %d, kept %v and %d", count, unreadSpecs, s.b.count, waits)
+	if waits := s.b.classes.all[unread].pending; count != s.b.units.count || unreadSpecs != waits {
+		s.t.Fatalf("counts are %v and %d, kept %v and %d", count, unreadSpecs, s.b.units.count, waits)
 	}
-	for name, q := range s.b.classes.queues {
+	for name, q := range s.b.queues.byName {
 		if q.assigned != assigned[q] {
 			s.t.Fatalf("%d units of queue %q are assigned, counted %d", assigned[q], name, q.assigned)
 		}
 	}
 	for _, c := range s.b.classes.all {
 		if c.assigned != ofClass[c] {
-			s.t.Fatalf("%d units of class %+v are assigned, counted %d", ofClass[c], c.traits, c.assigned)
+			s.t.Fatalf("%d units of class %+v are assigned, counted %d", ofClass[c], c.classKey, c.assigned)
 		}
 	}
-	if asking := len(s.questions) + len(s.answers); asking != s.b.open {
-		s.t.Fatalf("%d questions under way, counted %d", asking, s.b.open)
+	if asking := len(s.questions) + len(s.answers); asking != s.b.reads.inFlight {
+		s.t.Fatalf("%d questions under way, counted %d", asking, s.b.reads.inFlight)
 	}
 }
 
@@ -345,7 +345,7 @@ func TestParkedTasksAreToldOnceAndNotAll(t *testing.T) {
 	s := newSim(t)
 	s.begin()
 	s.register("w1")
-	ids := make([]seq, 2*parksLoggedMax)
+	ids := make([]seq, 2*maxParksLogged)
 	for n := range ids {
 		ids[n] = s.submit(simTask{})
 	}
@@ -361,8 +361,8 @@ func TestParkedTasksAreToldOnceAndNotAll(t *testing.T) {
 			}
 		}
 	}
-	if len(told) != parksLoggedMax {
-		t.Errorf("%d tasks are told, want %d", len(told), parksLoggedMax)
+	if len(told) != maxParksLogged {
+		t.Errorf("%d tasks are told, want %d", len(told), maxParksLogged)
 	}
 	for id, times := range told {
 		if times != 1 {

@@ -1,82 +1,97 @@
 package board
 
 import (
+	"math"
 	"slices"
+	"time"
 
 	"github.com/mwqueue/mw/internal/placement"
 	"github.com/mwqueue/mw/task"
 )
 
-// capacity is what one worker can be given now.
+// A capacity describes what one worker can still be assigned in the current round.
 type capacity struct {
-	worker     string             // the instance
-	of         *worker            // the same
-	reg        *task.Registration // what it says about itself
-	free       int                // slots that run nothing
-	ahead      int                // units it may hold beyond its slots, waiting for one
-	load       int                // slots that its units take, and those beyond its slots
-	left       task.Amounts       // of what it offers, that none of its units needs
-	hasSuspect bool               // which has to be alone
-	reserved   *class             // for one unit of which a part is kept; nil: none
-	empty      bool               // to be looked at as if it had no units
+	worker      string // owner.name
+	owner       *worker
+	reg         *task.Registration
+	free        int          // free slots
+	prefetch    int          // units that may be assigned in excess of the slots
+	load        int          // occupied slots, including prefetched units
+	left        task.Amounts // unclaimed resources
+	hasSuspect  bool         // the worker runs a suspect in isolation
+	reserved    *class       // part of the worker is reserved for a unit of this class; may be nil
+	assumeEmpty bool         // hasRoom ignores resource usage
 }
 
-func (c *capacity) some() bool { return c.free > 0 || c.ahead > 0 }
+// isAvailable reports whether the worker can be assigned any unit.
+func (c *capacity) isAvailable() bool { return c.free > 0 || c.prefetch > 0 }
 
-// take counts a unit of that class. It uses free slots if there are any.
+// take deducts one unit of the class, using free slots before prefetch capacity.
 func (c *capacity) take(of *class) {
 	slots := of.demand.Slots()
 	c.load += slots
 	if c.free > 0 {
 		c.free = max(0, c.free-slots)
 	} else {
-		c.ahead--
+		c.prefetch--
 	}
 	if slots > 1 {
-		c.ahead = 0
+		c.prefetch = 0
 	}
 	c.left = c.left.Less(of.demand.Needs)
 }
 
-// hasRoom reports whether a unit of that class fits in now. What needs something is not assigned
-// ahead: it would keep that from others while it waits for a slot.
+// hasRoom reports whether a unit of the class fits. Units that need resources are never prefetched,
+// because they would hold the resources while waiting for a slot.
 func (c *capacity) hasRoom(of *class) bool {
 	if c.reserved != nil && c.reserved != of {
 		return c.hasRoomBeside(c.reserved.demand, of.demand)
 	}
-	if c.empty || len(of.demand.Needs) == 0 {
-		return c.some()
+	if c.assumeEmpty || len(of.demand.Needs) == 0 {
+		return c.isAvailable()
 	}
 	return placement.Fits(of.demand, c.free, c.left)
 }
 
-// canRun reports whether the worker can run units of that class, when it has room.
+// hasRoomBeside reports whether other fits without using any of the reserved capacity.
+func (c *capacity) hasRoomBeside(reserved, other task.Demand) bool {
+	slots := reserved.Slots()
+	if !c.left.Covers(reserved.Needs) {
+		slots-- // the task that releases the missing resources also releases a slot
+	}
+	return other.Slots() <= c.free-slots && c.left.Less(reserved.Needs).Covers(other.Needs)
+}
+
+// hasMoreThan reports whether a class that did not fit into d might fit into c.
+func (c *capacity) hasMoreThan(d *capacity) bool {
+	return c.free > d.free || c.prefetch > d.prefetch || c.reserved != d.reserved || !d.left.Covers(c.left)
+}
+
+// canRun reports whether the worker is eligible for the class, regardless of its load.
 func (c *capacity) canRun(of *class) bool {
-	r := placement.Requirements{Queue: of.in, Demand: of.demand, Capabilities: of.requires, IsArray: of.isArray, HoldsLimit: of.holds()}
+	r := placement.Requirements{Queue: of.queueName, Demand: of.demand, Capabilities: of.requires, IsArray: of.isArray, HoldsLimit: of.holdsLimit()}
 	return r.MetBy(c.reg)
 }
 
-// someCanRun reports whether there is a worker for units of that class, with room or not.
-// While there are no workers, plain ones count on the first that comes.
-func someCanRun(all []capacity, of *class) bool {
+// anyCanRun reports whether the class may start and some worker is eligible for it. If there are no
+// workers, a class that requires no capabilities is assumed to suit the first worker that joins.
+func anyCanRun(all []capacity, of *class) bool {
 	if len(all) == 0 {
 		return len(of.requires) == 0
 	}
 	return of.mayStart() && slices.ContainsFunc(all, func(c capacity) bool { return c.canRun(of) })
 }
 
-// roomier orders workers for the next unit: most free slots first; then, when no slot
-// is free, most room ahead.
-func (c *capacity) roomier(d *capacity) bool {
+// isBetter ranks workers by free slots, or by prefetch capacity if neither has a free slot.
+func (c *capacity) isBetter(d *capacity) bool {
 	if c.free > 0 || d.free > 0 {
 		return c.free > d.free
 	}
-	return c.ahead > d.ahead
+	return c.prefetch > d.prefetch
 }
 
-// choose returns the index of the worker that gets one unit of that class, -1 if none
-// can: the roomiest, and between equals the first. A worker for which avoid is true is
-// taken only when no other has room.
+// choose returns the index of the best worker for a unit of the class, or -1 if none can take it. The
+// lower index wins a tie. A worker for which avoid returns true is chosen only as a last resort.
 func choose(all []capacity, of *class, avoid func(worker string) bool) int {
 	best, avoided := -1, -1
 	if !of.mayStart() {
@@ -84,7 +99,7 @@ func choose(all []capacity, of *class, avoid func(worker string) bool) int {
 	}
 	for i := range all {
 		c := &all[i]
-		if best >= 0 && !c.roomier(&all[best]) { // first, for it takes the least time
+		if best >= 0 && !c.isBetter(&all[best]) { // the cheapest check comes first
 			continue
 		}
 		if !c.hasRoom(of) || !c.canRun(of) {
@@ -94,7 +109,7 @@ func choose(all []capacity, of *class, avoid func(worker string) bool) int {
 		if avoid != nil && avoid(c.worker) {
 			slot = &avoided
 		}
-		if *slot < 0 || c.roomier(&all[*slot]) {
+		if *slot < 0 || c.isBetter(&all[*slot]) {
 			*slot = i
 		}
 	}
@@ -104,117 +119,128 @@ func choose(all []capacity, of *class, avoid func(worker string) bool) int {
 	return best
 }
 
-// capacities returns what each worker can be given now, by name. A worker that is
-// paused, or takes no more, is not among them. The next call uses the memory again, unless
-// [planner.keepRooms] has kept it.
-func (b *Board) capacities() []capacity {
-	all := b.spareRooms[:0]
-	for _, w := range b.workers.sorted() {
-		if !w.alive || !w.hasList || !w.registered || w.reg.Draining {
+// capacities returns the capacity of every worker that accepts units, sorted by name. The worker named
+// by emptying gets no free slots. The next call reuses the slice, unless it is passed to saveCapacities.
+func (t *workerTable) capacities(emptying string) []capacity {
+	all := t.spareCapacities[:0]
+	for _, w := range t.sorted() {
+		if !w.alive || !w.hasList || !w.registered || w.reg.Draining || t.clock.waitUntil(w.pausedUntil) {
 			continue
 		}
-		if b.now.Before(w.pausedUntil) {
-			b.wakeAt(w.pausedUntil)
-			continue
-		}
-		use := b.useOf(w)
-		c := capacity{worker: w.name, of: w, reg: &w.reg, load: use.Slots, left: use.Left, hasSuspect: b.hasSuspect(w)}
-		if !c.hasSuspect && w.name != b.suspects.emptying && !use.unread {
-			prefetched, ahead := max(0, c.load-w.reg.Slots), 0
-			if !w.byHand && !use.MultiSlot {
-				ahead = w.rate.ahead(b.now)
+		u := t.usageOf(w)
+		c := capacity{worker: w.name, owner: w, reg: &w.reg, load: u.Slots, left: u.Left, hasSuspect: t.hasSuspect(w)}
+		if !c.hasSuspect && w.name != emptying && !u.incomplete {
+			prefetched, target := max(0, c.load-w.reg.Slots), 0
+			if !w.manual && !u.MultiSlot { // a worker counts a multi-slot unit as one slot, and would start prefetched units beside it
+				target = w.rate.prefetch(t.clock.now)
 			}
-			c.free, c.ahead = use.FreeSlots(&w.reg), max(0, ahead-prefetched)
-			if c.ahead < ahead/aheadParts && c.free == 0 {
-				c.ahead = 0
+			c.free, c.prefetch = u.FreeSlots(&w.reg), max(0, target-prefetched)
+			if c.prefetch < target/prefetchBatches && c.free == 0 {
+				c.prefetch = 0
 			}
 		}
 		all = append(all, c)
 	}
-	b.spareRooms = all
+	t.spareCapacities = all
 	return all
 }
 
-// use is what the units of a worker take of it.
-type use struct {
-	placement.Usage
-	unread bool // what one of them takes will be known in a moment
+// saveCapacities stores the capacities that remain after a round in worker.lastCapacity.
+func (t *workerTable) saveCapacities(all []capacity) {
+	for _, w := range t.sorted() {
+		w.lastCapacity = nil
+	}
+	for i := range all {
+		all[i].owner.lastCapacity = &all[i]
+	}
+	t.savedCapacities, t.spareCapacities = all, t.savedCapacities // no worker points into the old buffer
 }
 
-// useOf returns it. What a command needs that was taken away and has not ended is not known, so
-// nothing is left until then.
-func (b *Board) useOf(w *worker) use {
-	u := use{Usage: placement.NewUsage(&w.reg, len(w.assigned))}
-	if b.classes.needy || b.classes.queues[""].assigned > 0 {
-		u = b.countUse(w)
+// usage is the part of a worker that its units occupy.
+type usage struct {
+	placement.Usage
+	incomplete bool // the spec of some unit has yet to be read
+}
+
+// usageOf returns a worker's usage, including commands that it is still stopping.
+func (t *workerTable) usageOf(w *worker) usage {
+	u := usage{Usage: placement.NewUsage(&w.reg, len(w.assigned))}
+	if t.classes.hasNeeds || t.classes.hasUnreadAssigned() {
+		u = t.sumUsage(w)
 	}
-	u.AddStopping(b.slotsStopping(w))
+	u.AddStopping(t.slotsStopping(w))
 	return u
 }
 
-// countUse counts what the assigned units take, unless that is known from last time.
-func (b *Board) countUse(w *worker) use {
-	if w.use != nil && w.useAsOf == b.classes.changes {
-		return *w.use
+// sumUsage adds up the demands of a worker's units, and caches the result.
+func (t *workerTable) sumUsage(w *worker) usage {
+	if w.usage != nil && w.usageVersion == t.classes.usageVersion {
+		return *w.usage
 	}
-	u := use{Usage: placement.NewUsage(&w.reg, len(w.assigned))}
+	u := usage{Usage: placement.NewUsage(&w.reg, len(w.assigned))}
 	allRead := true
 	for unit := range w.assigned {
-		r := b.units.get(unit)
-		if r == nil {
-			continue
+		if r := t.units.get(unit); r != nil {
+			allRead = allRead && r.class != unread
+			u.incomplete = u.incomplete || r.hasUnknownUsage()
+			u.AddNeeds(t.classes.of(r).demand)
 		}
-		allRead = allRead && r.class != unread
-		u.unread = u.unread || r.class == unread && (r.state == assigned || r.state == moving)
-		u.AddNeeds(b.classes.all[r.class].demand)
 	}
-	if w.use, w.useAsOf = nil, b.classes.changes; allRead {
-		w.use = &u
+	if w.usage, w.usageVersion = nil, t.classes.usageVersion; allRead {
+		w.usage = &u
 	}
 	return u
 }
 
-// askAboutAssigned has the assigned units read whose class is not known: an earlier term assigned
-// them, or a person. Until then their workers are given nothing.
-func (b *Board) askAboutAssigned() {
-	if b.classes.queues[""].assigned == 0 {
+// Prefetching assigns units in excess of a worker's slots, so that a slot does not sit idle for a round
+// trip after each very short task.
+const (
+	prefetchWindow  = 100 * time.Millisecond // a worker prefetches what it is expected to complete in this time
+	maxPrefetch     = 2000                   // units per worker
+	prefetchBatches = 4                      // a busy worker is refilled in batches of at least 1/prefetchBatches of its target
+	rateDecay       = 250 * time.Millisecond // time constant of the completion rate
+	maxRaisedRate   = 100_000                // raiseRate does not exceed this many completions per second
+)
+
+// A rate is an exponential moving average of completions per second.
+type rate struct {
+	value   float64 // as of updated
+	updated time.Time
+}
+
+// add counts one completion.
+func (r *rate) add(now time.Time) {
+	r.value = r.at(now) + 1/rateDecay.Seconds()
+	r.updated = now
+}
+
+// at returns the rate at the given time. Without completions, it decays to zero.
+func (r *rate) at(now time.Time) float64 {
+	age := now.Sub(r.updated).Seconds()
+	return r.value * math.Exp(-max(0, age)/rateDecay.Seconds())
+}
+
+// prefetch returns the expected number of completions within prefetchWindow.
+func (r *rate) prefetch(now time.Time) int {
+	if now.Sub(r.updated) > time.Minute { // fast path: in a large cluster, this applies to most workers
+		return 0
+	}
+	return int(min(r.at(now)*prefetchWindow.Seconds(), maxPrefetch))
+}
+
+// raiseRate doubles the prefetch rate of a worker that has run out of work. gone is the number of units
+// that its latest listing lost, and left is the number that remain.
+//
+// A worker cannot complete more than it is assigned, so its completions alone never show spare
+// capacity. If it has finished most of its units and has a free slot while units are waiting, then the
+// master is the bottleneck. The doubling stops once the worker stays busy between two listings.
+func (t *workerTable) raiseRate(w *worker, gone, left int) {
+	if t.units.count[waiting] == 0 {
 		return
 	}
-	for _, w := range b.workers.sorted() {
-		if !w.alive {
-			continue
-		}
-		for u, a := range w.assigned {
-			if r := b.units.get(u); r != nil && r.class == unread && r.state == assigned && a.stage != creating && a.stage != missing && !r.beingRead() {
-				b.askSoon(Question{Unit: u, Worker: w.name})
-			}
-		}
+	now := t.clock.now
+	if n := w.rate.prefetch(now); n > 0 && gone >= w.reg.Slots+n/2 && left < w.reg.Slots {
+		current := w.rate.at(now)
+		w.rate = rate{value: max(current, min(2*current, maxRaisedRate)), updated: now}
 	}
-}
-
-// WorkerView is one instance, dead or alive.
-type WorkerView struct {
-	Worker  string  `json:"worker"`
-	Name    string  `json:"name,omitempty"`
-	Addr    string  `json:"addr,omitempty"`
-	Alive   bool    `json:"alive"`
-	Ready   bool    `json:"ready"`             // has a list under /assign
-	Drained bool    `json:"drained,omitempty"` // somebody wants it to get no more tasks
-	Slots   int     `json:"slots"`
-	Load    int     `json:"load"`  // tasks assigned to it, or being stopped by it
-	Ahead   int     `json:"ahead"` // how many more than its slots it may have now
-	Rate    float64 `json:"rate"`  // completions per second, recently
-}
-
-// Workers returns all workers, by name.
-func (b *Board) Workers() []WorkerView {
-	out := make([]WorkerView, 0, len(b.workers.byName))
-	for _, w := range b.workers.sorted() {
-		out = append(out, WorkerView{
-			Worker: w.name, Name: w.reg.Name, Addr: w.reg.Addr,
-			Alive: w.alive, Ready: w.hasList, Drained: w.drained, Slots: w.reg.Slots,
-			Load: len(w.assigned) + b.slotsStopping(w), Ahead: w.rate.ahead(b.now), Rate: w.completed.now(b.now),
-		})
-	}
-	return out
 }

@@ -37,7 +37,7 @@ func TestClassesTakeTurns(t *testing.T) {
 					c.priority = int8(test.priority)
 				}
 				if n == test.unknown && n > 0 {
-					c.unknown = []string{"time travel"}
+					c.unsupported = []string{"time travel"}
 				}
 				for _, s := range numbers {
 					u := Unit{Task: s}
@@ -48,8 +48,8 @@ func TestClassesTakeTurns(t *testing.T) {
 				b.classes.all = append(b.classes.all, c)
 			}
 			var got []seq
-			for ts := b.turns(b.classes.all[plain:], others); len(ts) > 0; ts = b.placed(ts) {
-				got = append(got, ts[0].line.first().Task)
+			for ts := b.ready.candidates(b.classes.all[plain:], regularQueue); len(ts) > 0; ts = b.ready.advance(ts) {
+				got = append(got, ts[0].units.first().Task)
 			}
 			if !slices.Equal(got, test.want) {
 				t.Errorf("order = %v, want %v", got, test.want)
@@ -194,15 +194,15 @@ func TestClassesThatNoUnitIsInAreFreed(t *testing.T) {
 	s.begin()
 	s.register("w1")
 	kept := s.submit(simTask{requires: []string{"a"}})
-	for n := range 3 * manyClasses {
+	for n := range 3 * compactThreshold {
 		s.submit(simTask{requires: []string{fmt.Sprint("typo", n)}}) // fails at once
 		if n%10 == 0 {
 			s.step()
 			s.clock = s.clock.Add(time.Second)
 		}
 	}
-	if got := len(s.b.classes.all); got > 2*manyClasses {
-		t.Errorf("%d classes, want at most %d", got, 2*manyClasses)
+	if got := len(s.b.classes.all); got > 2*compactThreshold {
+		t.Errorf("%d classes, want at most %d", got, 2*compactThreshold)
 	}
 	s.knows["w2"] = []string{"a", "b"}
 	s.register("w2")

@@ -230,7 +230,7 @@ func TestTaskIsTakenOffTheDeadOneOfTwoWorkers(t *testing.T) {
 	s.hear()
 	s.kill("w1")
 	s.hear()
-	s.b.askSoon(Question{Unit: Unit{Task: id}, Worker: "w2"})
+	s.b.reads.addUrgent(Question{Unit: Unit{Task: id}, Worker: "w2"})
 	s.untilIdle()
 	if len(s.assign) != 1 || s.workerWith(id) != "w2" {
 		t.Errorf("/assign = %v, want the task with w2 alone", s.assign)

@@ -7,17 +7,73 @@ import (
 	"github.com/mwqueue/mw/task"
 )
 
-// request is a task that asks something of the master.
-type request struct {
-	unit   Unit
-	verb   string
-	target task.ID
-	sought bool // the target was read although no listing had it
-	awaits bool // the target's end: it is in Board.awaiting
+// directives holds the control requests that the master has yet to complete, and the hold state of units.
+type directives struct {
+	units *unitTable
+
+	pending  []controlRequest          // entries may be stale
+	awaiting map[Unit][]controlRequest // cancellations that wait for a worker to stop their target
+	holds    map[Unit]hold             // units that are held or have a hold znode
 }
 
-// verb returns what a directive asked for that moves of that kind carry out, "" if they carry
-// out none that would have to be tried again.
+// A controlRequest is a directive: a task that asks the master to cancel, hold or release another task.
+type controlRequest struct {
+	unit     Unit
+	verb     string
+	target   task.ID
+	lookedUp bool // a read of the target was queued because no listing contained it
+	awaiting bool // the request waits for its target to stop, and is not in directives.pending
+}
+
+// A hold keeps a unit out of the ready queues until it is released. A running attempt continues; the hold
+// applies if the unit waits again. Holds are stored in ZooKeeper (see [task.HeldPath]), and a new master
+// reads them along with the units.
+type hold struct {
+	held     bool
+	hasZnode bool // the state comes from a hold znode, not only from the spec
+}
+
+func (ds *directives) reset() {
+	ds.pending = nil
+	clear(ds.awaiting)
+	clear(ds.holds)
+}
+
+func (ds *directives) setHold(u Unit, h hold) {
+	if h == (hold{}) {
+		delete(ds.holds, u)
+		return
+	}
+	ds.holds[u] = h
+}
+
+// add queues a request. r is the record of the request's own task.
+func (ds *directives) add(d controlRequest, r *record) {
+	ds.units.setState(r, directive)
+	ds.pending = append(ds.pending, d)
+}
+
+// retry requeues the request behind a move that has not completed it.
+func (ds *directives) retry(m Move) {
+	if r := ds.units.get(m.Directive); r != nil {
+		ds.add(controlRequest{unit: m.Directive, verb: m.Kind.verb(), target: m.Unit.ID()}, r)
+	}
+}
+
+// retryEndRequest requeues the request to cancel elements of an array that has ended in the meantime.
+func (ds *directives) retryEndRequest(e endRequest) {
+	if r := ds.units.get(e.directive); r != nil && r.state == directive {
+		ds.pending = append(ds.pending, controlRequest{unit: e.directive, verb: task.ControlCancel, target: task.ID(e.unit.Name())})
+	}
+}
+
+// targetStopped requeues the requests that were waiting for a cancelled unit to leave its worker.
+func (ds *directives) targetStopped(u Unit) {
+	ds.pending = append(ds.pending, ds.awaiting[u]...)
+	delete(ds.awaiting, u)
+}
+
+// verb returns the control verb that moves of this kind execute on a target, or "".
 func (k Kind) verb() string {
 	switch k {
 	case Cancel, CancelRunning:
@@ -30,13 +86,13 @@ func (k Kind) verb() string {
 	return ""
 }
 
-// carryOutDirectives carries out what is asked of the master, in the order it was asked.
-// What must wait for an answer about its target stays.
-func (p *planner) carryOutDirectives() {
-	b := p.b
-	slices.SortFunc(b.directives, func(x, y request) int { return x.unit.compare(y.unit) })
-	todo := b.directives
-	b.directives = nil
+// executeDirectives plans moves for the pending requests, in submission order. A request whose target
+// must be read first stays pending.
+func (p *planner) executeDirectives() {
+	b, ds := p.b, &p.b.directives
+	slices.SortFunc(ds.pending, func(x, y controlRequest) int { return x.unit.compare(y.unit) })
+	todo := ds.pending
+	ds.pending = nil
 	for _, d := range todo {
 		r := b.units.get(d.unit)
 		if r == nil || r.state != directive {
@@ -44,126 +100,107 @@ func (p *planner) carryOutDirectives() {
 		}
 		m, ready := Move{}, false
 		if p.budget > 0 {
-			m, ready = b.decide(&d)
+			m, ready = b.directiveMove(&d)
 		}
-		if !ready {
-			if !d.awaits {
-				b.directives = append(b.directives, d)
-			}
-			continue
+		if ready {
+			p.add(m)
+			b.units.setState(r, moving)
+		} else if !d.awaiting {
+			ds.pending = append(ds.pending, d)
 		}
-		p.add(m)
-		b.setState(r, moving)
 	}
 }
 
-// decide returns the move that carries out a directive, once it can be known.
-func (b *Board) decide(d *request) (m Move, ready bool) {
-	no := func(format string, args ...any) (Move, bool) {
+// directiveMove returns the move that executes or rejects a request. ready is false if it is too early to decide.
+func (b *Board) directiveMove(d *controlRequest) (m Move, ready bool) {
+	refuse := func(format string, args ...any) (Move, bool) {
 		return Move{Kind: Refuse, Unit: d.unit, Attempt: 1, Why: fmt.Sprintf(format, args...)}, true
 	}
-	if d.verb == task.ControlStart { // it was released
+	if d.verb == task.ControlStart { // a start request completes as soon as it is released
 		return Move{Kind: Confirm, Unit: d.unit}, true
 	}
 	if !slices.Contains([]string{task.ControlCancel, task.ControlHold, task.ControlRelease}, d.verb) {
-		return no("the master knows no %.40q", d.verb)
+		return refuse("the master knows no %.40q", d.verb)
 	}
 	elements, ok := ParseUnit(string(d.target))
 	u := elements.whole()
 	r := b.units.get(u)
+	isCancel := d.verb == task.ControlCancel
 	switch {
-	case ok && r == nil && !d.sought: // a task made by hand may be told later than what was made after it
-		d.sought = true
-		b.setState(b.add(u), unclear)
-		b.unclear = append(b.unclear, Question{Unit: u})
+	case ok && r == nil && !d.lookedUp: // a task created by hand may be reported later than younger tasks
+		d.lookedUp = true
+		b.reads.resolve(Question{Unit: u}, b.add(u))
 		return Move{}, false
 	case !ok || r == nil || r.state == deleted:
-		return no("there is no task %.40q", string(d.target))
-	case r.state == ended && r.status == statusOf(task.StatusCancelled) && d.verb == task.ControlCancel:
+		return refuse("there is no task %.40q", string(d.target))
+	case r.state == ended && r.status == statusOf(task.StatusCancelled) && isCancel:
 		return Move{Kind: Confirm, Unit: d.unit}, true
 	case r.state == ended:
-		return no("%s is %s already", d.target, r.status)
+		return refuse("%s is %s already", d.target, r.status)
 	case r.state == directive || u == d.unit:
-		return no("%s is a directive itself", d.target)
-	case d.verb == task.ControlCancel && b.classes.all[r.class].isArray && (elements.IsRange() || b.arrays[u.Task] != nil):
+		return refuse("%s is a directive itself", d.target)
+	case isCancel && b.classes.of(r).isArray && (elements.IsRange() || b.arrays.byTask[u.Task] != nil):
 		if !elements.IsRange() {
-			elements = allOf(u)
+			elements = allElements(u)
 		}
-		b.endElements(d, elements)
+		d.awaiting = true
+		b.arrays.cancelElements(elements, d.unit)
 		return Move{}, false
 	case elements.IsRange() && r.class != unread:
-		return no("%s has no elements to %s", u.ID(), d.verb)
-	case r.state == spread: // to hold or release it; its elements that run go on
-	case r.state != waiting && r.state != assigned && r.state != delayed && r.state != held && r.state != behind:
-		return Move{}, false // something is under way about it
+		return refuse("%s has no elements to %s", u.ID(), d.verb)
+	case r.state == dispatched: // hold or release an array; its running elements continue
+	case !r.isPending() && r.state != assigned:
+		return Move{}, false // a read or move of the target is outstanding
 	}
-	w := b.workerWith(u, r)
-	isCancel := d.verb == task.ControlCancel
+	w := b.workers.holderOf(u, r)
 	if isCancel && w != nil && w.assigned[u].cancelled {
-		b.awaiting[u] = append(b.awaiting[u], *d)
-		d.awaits = true
+		b.directives.awaiting[u] = append(b.directives.awaiting[u], *d)
+		d.awaiting = true
 		return Move{}, false
 	}
-	if r.read == 0 || isCancel && !b.isFresh(r) { // a unit that an earlier term assigned may not have been read
+	if r.readAt == 0 || isCancel && !b.units.isFresh(r) { // a unit assigned in an earlier term may be unread
 		if !r.beingRead() {
 			q := Question{Unit: u}
 			if w != nil {
 				q.Worker = w.name
 			}
-			b.askSoon(q)
+			b.reads.addUrgent(q)
 		}
 		return Move{}, false
 	}
 	switch d.verb {
 	case task.ControlHold:
-		return Move{Kind: Hold, Unit: u, HoldSaid: b.holds[u].said, Directive: d.unit}, true
+		return Move{Kind: Hold, Unit: u, HoldSaid: b.directives.holds[u].hasZnode, Directive: d.unit}, true
 	case task.ControlRelease:
-		return Move{Kind: Release, Unit: u, HoldSaid: b.holds[u].said, Directive: d.unit}, true
+		return Move{Kind: Release, Unit: u, HoldSaid: b.directives.holds[u].hasZnode, Directive: d.unit}, true
 	}
 	m = Move{Kind: Cancel, Unit: u, Attempt: int(r.attempts) + 1, Directive: d.unit}
 	if w == nil {
 		return m, true
 	}
-	if m.From = w.name; (w.alive || b.isHeldBack(w, u)) && w.reg.Cancels {
+	if m.From = w.name; (w.alive || b.workers.mustAwaitSession(w, u)) && w.reg.Cancels {
 		m.Kind = CancelRunning
 	}
 	return m, w.registered || !w.alive
 }
 
-// workerWith returns the worker that has a unit, nil if none has it.
-func (b *Board) workerWith(u Unit, r *record) *worker {
-	for w := range b.workersWith(u, r) {
-		return w
-	}
-	return nil
-}
-
-// cancelSent: the worker has been told to end a unit.
+// cancelSent handles a successful CancelRunning move. The request completes once the unit has stopped.
 func (b *Board) cancelSent(m Move, r *record) {
-	w := b.worker(m.From)
-	a, ok := w.assigned[m.Unit]
-	if !ok { // it has done so already
-		b.readAnew(m.Unit, r, "")
-	} else {
+	w := b.workers.get(m.From)
+	if a, ok := w.assigned[m.Unit]; ok {
 		a.cancelled = true
 		w.assigned[m.Unit] = a
-		b.setState(r, assigned)
-		b.readIfLost(m.Unit, r)
+		b.units.setState(r, assigned)
+		b.reads.addIfOrphaned(m.Unit, r)
+	} else { // the worker has already stopped the unit
+		b.reread(m.Unit, r, "")
 	}
-	b.directiveAgain(m)
+	b.directives.retry(m)
 }
 
-// cancelledLeft: a unit that was cancelled has left its worker. What it is then decides
-// about the directives that await that.
-func (b *Board) cancelledLeft(u Unit) {
-	b.directives = append(b.directives, b.awaiting[u]...)
-	delete(b.awaiting, u)
-}
-
-// directiveAgain: a directive was not carried out, or waits for the worker. What its target is then decides.
-func (b *Board) directiveAgain(m Move) {
-	if r := b.units.get(m.Directive); r != nil {
-		b.setState(r, directive)
-		b.directives = append(b.directives, request{unit: m.Directive, verb: m.Kind.verb(), target: m.Unit.ID()})
+// directiveDone records that a move has completed the request u.
+func (b *Board) directiveDone(u Unit) {
+	if r := b.units.get(u); r != nil {
+		b.end(u, r, task.StatusDone, b.clock.serviceNow())
 	}
 }

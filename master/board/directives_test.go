@@ -109,12 +109,12 @@ func TestDirectiveIsNotForgottenAmongManyListings(t *testing.T) {
 	s.begin()
 	target := s.submit(simTask{})
 	c := s.submit(simTask{control: "cancel", target: target})
-	for range 3 * arrivalsMax {
+	for range 3 * maxArrivals {
 		s.submit(simTask{})
 		s.hear()
 	}
-	if got := len(s.b.arrivals); got > arrivalsMax {
-		t.Errorf("%d listings remembered, want at most %d", got, arrivalsMax)
+	if got := len(s.b.reads.arrivals); got > maxArrivals {
+		t.Errorf("%d listings remembered, want at most %d", got, maxArrivals)
 	}
 	s.untilIdle()
 	s.wantStatus(t, c, "done")

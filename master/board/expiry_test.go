@@ -86,20 +86,20 @@ func TestOverdueTaskEndsSoonAfterASetback(t *testing.T) {
 func TestOverdueArrayEndsOnASlowService(t *testing.T) {
 	for _, cancel := range []bool{false, true} {
 		s, whole := newArraySim(t, 1), Unit{Task: 1}
-		s.b.expires(whole, s.now.Add(10*time.Second))
+		s.b.timers.expireAt(whole, s.now.Add(10*time.Second))
 		for round := 0; s.status == ""; round++ {
 			if round == 100 {
-				t.Fatalf("cancel %t: no end: %+v", cancel, s.b.arrays[1])
+				t.Fatalf("cancel %t: no end: %+v", cancel, s.b.arrays.byTask[1])
 			}
 			s.hear()
 			s.ask()
 			questions, moves := s.questions, s.moves
 			s.questions, s.moves = nil, nil
 			if cancel && s.counts != nil && len(questions) > 0 && questions[0].Read == Elements {
-				s.b.touch(whole).request(ending{unit: allOf(whole), letter: array.Cancelled})
+				s.b.arrays.markDirty(whole).addEndRequest(endRequest{unit: allElements(whole), letter: array.Cancelled})
 				cancel = false
 			}
-			s.now = s.now.Add(2 * expiryAgain)
+			s.now = s.now.Add(2 * expiryRecheck)
 			s.ask()
 			for _, q := range questions {
 				s.b.Answered(q, s.answer(q))
@@ -132,17 +132,17 @@ func TestOverdueTasksDoNotPileUpWhileNothingIsWritten(t *testing.T) {
 		s.clock = s.clock.Add(time.Hour)
 		s.b.Tick(s.clock)
 	}
-	if alarm := s.b.Alarm(); len(s.b.expired) != 1 || !alarm.IsZero() && !alarm.After(s.clock) {
-		t.Errorf("%d are to be ended, want 1; at %v the alarm is for %v", len(s.b.expired), s.clock, alarm)
+	if alarm := s.b.Alarm(); len(s.b.timers.expired) != 1 || !alarm.IsZero() && !alarm.After(s.clock) {
+		t.Errorf("%d are to be ended, want 1; at %v the alarm is for %v", len(s.b.timers.expired), s.clock, alarm)
 	}
 }
 
 func TestExpiriesOfTasksThatAreGoneAreForgotten(t *testing.T) {
 	s := newSim(t)
-	for range 3 * expiryTidied {
-		s.b.expires(Unit{Task: 1}, s.clock)
+	for range 3 * expiryCompactSize {
+		s.b.timers.expireAt(Unit{Task: 1}, s.clock)
 	}
-	if got := len(s.b.expiry); got > expiryTidied {
-		t.Errorf("%d are kept, want at most %d", got, expiryTidied)
+	if got := len(s.b.timers.expiry); got > expiryCompactSize {
+		t.Errorf("%d are kept, want at most %d", got, expiryCompactSize)
 	}
 }

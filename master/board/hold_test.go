@@ -60,7 +60,7 @@ func TestReleaseBeforeATakeoverCounts(t *testing.T) {
 	id := s.submit(simTask{hold: hold{held: true}})
 	s.untilIdle()
 	s.b.StandBy()
-	s.tasks[id].hold = hold{said: true}
+	s.tasks[id].hold = hold{hasZnode: true}
 	s.begin()
 	s.register("w1")
 	s.finishAll()
@@ -109,7 +109,7 @@ func TestHoldOfARunningTask(t *testing.T) {
 func TestHoldOfWhatAnEarlierTermReleased(t *testing.T) {
 	s := newSim(t)
 	s.begin()
-	id := s.submit(simTask{hold: hold{said: true}})
+	id := s.submit(simTask{hold: hold{hasZnode: true}})
 	s.submit(simTask{}) // beside it; what is alone is read
 	s.register("w1")
 	s.untilIdle()

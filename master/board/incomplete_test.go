@@ -15,11 +15,11 @@ func TestArrayThatWasCompletedMeanwhileIsReadAtOnce(t *testing.T) {
 		others int // below the task, by the first listing
 		waits  bool
 	}{{"nothing new", 1, true}, {"one more", 2, false}} {
-		a := &running{reading: 1, missing: 1, others: 1, parked: parked}
-		b := &Board{arrays: map[task.Seq]*running{7: a}}
+		a := &activeArray{generation: 1, missing: 1, others: 1, parkedUntil: parked}
+		b := &Board{arrays: arrayTable{byTask: map[task.Seq]*activeArray{7: a}}}
 		b.PartsRead(Unit{Task: 7}, 1, nil, tt.others)
-		if a.parked.IsZero() == tt.waits || a.touched == tt.waits {
-			t.Errorf("%s: waits until %v, touched %v", tt.name, a.parked, a.touched)
+		if a.parkedUntil.IsZero() == tt.waits || a.dirty == tt.waits {
+			t.Errorf("%s: waits until %v, touched %v", tt.name, a.parkedUntil, a.dirty)
 		}
 	}
 }

@@ -12,7 +12,7 @@ import (
 // list need not be read before half of them should be done.
 func TestBusyWorkerGetsManyTogether(t *testing.T) {
 	b, now := boardWithIdleWorker()
-	w := b.worker("w")
+	w := b.workers.get("w")
 	next := task.Seq(0)
 	assign := func() (n int) {
 		for range 200 {
@@ -24,7 +24,7 @@ func TestBusyWorkerGetsManyTogether(t *testing.T) {
 				b.Answered(q, Answer{Inline: "true", Ended: q.Worker != "", Status: task.StatusDone})
 			}
 		}
-		w.rate = rate{value: 1000.5, at: now}
+		w.rate = rate{value: 1000.5, updated: now}
 		for _, m := range b.Moves(1000) {
 			b.MoveEnded(m, Done)
 			n++
@@ -34,7 +34,7 @@ func TestBusyWorkerGetsManyTogether(t *testing.T) {
 	if n := assign(); n != 110 {
 		t.Fatalf("%d are assigned to an idle worker, want 110", n)
 	}
-	if d := b.BusyFor("w"); d != busyMost {
+	if d := b.BusyFor("w"); d != maxBusyTime {
 		t.Errorf("with 100 ahead it is busy for %v", d)
 	}
 	list := func(n int) (names []string) {
@@ -68,7 +68,7 @@ func TestRoundsAreLessFrequentWhereThereAreManyWorkers(t *testing.T) {
 	}{{2, 0}, {99, 0}, {1000, time.Millisecond}, {20_000, 10 * time.Millisecond}} {
 		b := New(Limits{}, time.Now())
 		for i := range tt.workers {
-			b.worker(strconv.Itoa(i))
+			b.workers.get(strconv.Itoa(i))
 		}
 		if got := b.RoundTime(); got != tt.want {
 			t.Errorf("with %d workers a round may begin after %v, want %v", tt.workers, got, tt.want)

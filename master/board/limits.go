@@ -8,106 +8,113 @@ import (
 	"github.com/mwqueue/mw/task"
 )
 
-// limits are the names of which the whole cluster has only so many, or so many starts in a time.
+// A limitTable enforces the cluster-wide concurrency limits and rate limits.
 //
-// What is in use follows from the lists of all workers, so a new master counts the same. What was
-// started lately is in the tree, too: who assigns writes that in the same transaction.
-type limits struct {
-	byName   map[string]*limit
-	listed   []string // the names in the last listing
-	zxid     int64    // of that listing
-	starting int      // moves under way that count as starts. Until they have ended there are no others
+// Both kinds survive a failover. The usage of a concurrency limit is derived from the workers'
+// assignments. The recent starts of a rate limit are written in the same transaction as each assignment.
+type limitTable struct {
+	clock *clock
+
+	byName        map[string]*limit
+	listed        []string // the latest listing of /limits
+	zxid          int64    // zxid of that listing
+	movesInFlight int      // rate-limited moves in flight; later rounds add none until all have completed
 }
 
-// limit is what the board knows of one of them.
+// A limit is a rate limit if Starts is positive, and a concurrency limit otherwise.
+//
+// A rate limit is a sliding window, not an average: each start counts for the length of the window,
+// measured from when the write was confirmed.
 type limit struct {
 	name string
 	task.Limit
-	zxid int64 // of the settings
+	zxid int64 // zxid of the settings
 
-	left   int64 // what may be taken now; below 0 after the limit was lowered
-	kept   keeping
-	recent []starts // that count yet, the oldest first
-	sent   int64    // starts that are under way
+	left     int64 // the available amount; negative after the limit was lowered
+	reserved limitReservation
+	recent   []startBucket // starts within the window, oldest first
+	inFlight int64         // starts whose writes are not confirmed yet
 }
 
-// starts are some at one time.
-type starts struct {
-	at time.Duration // as Board.clock
+// A startBucket counts the starts at one point in time.
+type startBucket struct {
+	at time.Duration // a clock.elapsed value
 	n  int64
 }
 
-// A claim is what each unit of a class takes of a limit.
+// A claim is the amount of a limit that each unit of a class takes.
 type claim struct {
 	*limit
-	n     int64
-	first bool // the class goes before the one for which something is kept
+	n        int64
+	outranks bool // the class precedes the holder of the limit's reservation, so it may use the reserved amount
 }
 
-// LimitsListed tells all names under /limits. A zxid of 0 says that there is no /limits.
+// LimitsListed reports the children of /limits. A zxid of 0 means that /limits does not exist.
 func (b *Board) LimitsListed(names []string, zxid int64) {
-	ls := &b.classes.limits
-	if zxid != 0 && zxid < ls.zxid {
+	t := &b.limits
+	if zxid != 0 && zxid < t.zxid {
 		return
 	}
-	ls.listed, ls.zxid = names, max(ls.zxid, zxid)
-	for name := range ls.byName {
+	t.listed, t.zxid = names, max(t.zxid, zxid)
+	for name := range t.byName {
 		if !slices.Contains(names, name) {
-			delete(ls.byName, name)
-			b.classes.partAll()
+			delete(t.byName, name)
+			b.limitsChanged()
 		}
 	}
 }
 
-// LimitSet tells a limit, as it was written at that zxid.
+// LimitSet reports the settings of a limit, as written at zxid.
 func (b *Board) LimitSet(name string, settings task.Limit, zxid int64) {
-	ls := &b.classes.limits
-	l := ls.byName[name]
+	t := &b.limits
+	l := t.byName[name]
 	if l == nil {
-		if zxid <= ls.zxid && !slices.Contains(ls.listed, name) || task.CheckLimit(name) != nil {
-			return // it was deleted since; or it says nothing
+		if zxid <= t.zxid && !slices.Contains(t.listed, name) || task.CheckLimit(name) != nil {
+			return // the limit was deleted since, or its name is invalid
 		}
 		l = &limit{name: name}
-		ls.byName[name] = l
-		b.classes.partAll()
+		t.byName[name] = l
+		b.limitsChanged()
 	}
 	if zxid < l.zxid {
 		return
 	}
-	if (settings.Starts == 0) != (l.Starts == 0) { // other workers may take what needs it, see class.holds
-		b.classes.partAll()
+	if (settings.Starts == 0) != (l.Starts == 0) { // the kind affects which workers are eligible; see class.holdsLimit
+		b.limitsChanged()
 	}
 	l.Limit, l.zxid = settings, zxid
 }
 
-// part finds out what units of a class take from limits. The rest they need of their worker.
-func (cs *classes) part(c *class) {
-	own, taken := c.whole.Part(func(name string) bool { return cs.limits.byName[name] != nil })
+// limitsChanged re-evaluates all classes after a limit was added, was removed or changed its kind.
+func (b *Board) limitsChanged() {
+	b.classes.splitDemands()
+	b.ready.unblockAll()
+}
+
+// reset clears everything but the limits' settings. Until the next round counts the usage, all limits
+// appear unused, so that waiting units are read ahead.
+func (t *limitTable) reset() {
+	t.movesInFlight = 0
+	for _, l := range t.byName {
+		l.left, l.reserved, l.recent, l.inFlight = l.Most+l.Starts, limitReservation{}, nil, 0
+	}
+}
+
+// splitDemand divides a class's demand into claims on limits and the demand on the worker.
+func (t *limitTable) splitDemand(c *class) {
+	own, taken := c.fullDemand.Part(func(name string) bool { return t.byName[name] != nil })
 	c.demand, c.claims = own, nil
 	for name, n := range taken {
-		c.claims = append(c.claims, claim{limit: cs.limits.byName[name], n: n})
+		c.claims = append(c.claims, claim{limit: t.byName[name], n: n})
 	}
 }
 
-// partAll does so for all classes. Those that no worker could take have their turn again.
-func (cs *classes) partAll() {
-	cs.changes++
-	for _, c := range cs.all {
-		cs.part(c)
-	}
-	for _, c := range cs.blocked {
-		c.blocked, c.hopeless = false, false
-		cs.reopen(c)
-	}
-	cs.blocked = nil
-}
-
-// mayTake reports whether the limits leave enough for one more unit of the class.
-func (c *class) mayTake() bool {
+// fitsLimits reports whether the limits allow one more unit of the class.
+func (c *class) fitsLimits() bool {
 	for _, k := range c.claims {
 		left := k.left
-		if k.kept.class != c && !k.first {
-			left -= k.kept.n
+		if k.reserved.class != c && !k.outranks {
+			left -= k.reserved.n
 		}
 		if k.n > left {
 			return false
@@ -116,8 +123,8 @@ func (c *class) mayTake() bool {
 	return true
 }
 
-// take counts that n units more of the class have what they take.
-func (c *class) take(n int64) {
+// acquireLimits charges n units of the class to its concurrency limits. A negative n releases them.
+func (c *class) acquireLimits(n int64) {
 	for _, k := range c.claims {
 		if k.Starts == 0 {
 			k.left -= n * k.n
@@ -125,92 +132,253 @@ func (c *class) take(n int64) {
 	}
 }
 
-// holds reports whether units of the class have something of a limit for as long as they run.
-func (c *class) holds() bool {
+// holdsLimit reports whether units of the class hold part of a concurrency limit while they run.
+func (c *class) holdsLimit() bool {
 	return slices.ContainsFunc(c.claims, func(k claim) bool { return k.Starts == 0 })
 }
 
-// shareLimits finds out what is left of each limit, before anything is assigned.
-func (p *planner) shareLimits() {
-	b := p.b
-	ls := &b.classes.limits
-	if len(ls.byName) == 0 {
+// maxStarts returns how many elements of the class the rate limits allow to start. It is at least 1.
+func (c *class) maxStarts() int {
+	most := int64(task.MaxElements)
+	for _, k := range c.claims {
+		if k.Starts > 0 && k.n > 0 {
+			most = min(most, k.left/k.n)
+		}
+	}
+	return int(max(most, 1))
+}
+
+// recount computes the available amount of each limit at the start of a round. While the usage of
+// some assigned unit is unknown, no concurrency limit has anything available.
+func (t *limitTable) recount(classes []*class, usageUnknown bool) {
+	for _, l := range t.byName {
+		if l.left = l.Most; l.Starts > 0 {
+			l.left = t.startsLeft(l)
+		}
+	}
+	for _, c := range classes {
+		c.acquireLimits(int64(c.assigned))
+	}
+	for _, l := range t.byName {
+		if usageUnknown && l.Starts == 0 {
+			l.left = min(l.left, 0)
+		}
+	}
+}
+
+// startsLeft returns how many starts a rate limit allows in this round.
+func (t *limitTable) startsLeft(l *limit) int64 {
+	left := l.Starts - l.countStarts(t.clock.elapsed())
+	if len(l.recent) > 0 {
+		t.clock.wakeAt(t.clock.start.Add(l.recent[0].at + time.Duration(l.Per) + time.Millisecond))
+	}
+	if t.movesInFlight > 0 {
+		return min(left, 0)
+	}
+	return left
+}
+
+// countStarts drops the starts that have left the window, and counts the others.
+func (l *limit) countStarts(now time.Duration) int64 {
+	for len(l.recent) > 0 && now-l.recent[0].at > time.Duration(l.Per) {
+		l.recent = l.recent[1:]
+	}
+	n := l.inFlight
+	for _, s := range l.recent {
+		n += s.n
+	}
+	return n
+}
+
+// startBuckets is the resolution of a rate limit's window. If the limit allows more starts than this,
+// each start time is rounded up to the end of its bucket.
+const startBuckets = 32
+
+// addStarts records n starts.
+func (l *limit) addStarts(n int64, at time.Duration) {
+	if width := time.Duration(l.Per) / startBuckets; l.Starts > startBuckets {
+		at = (at/width + 1) * width
+	}
+	if last := len(l.recent) - 1; last >= 0 && l.recent[last].at >= at {
+		l.recent[last].n += n
 		return
 	}
-	for _, l := range ls.byName {
-		if l.left = l.Most; l.Starts > 0 {
-			l.left = b.startsLeft(l)
+	l.recent = append(l.recent, startBucket{at, n})
+}
+
+// starts returns the number of starts that the unit counts as.
+func (u Unit) starts() int64 {
+	if u.IsRange() {
+		return int64(u.Elements().Len())
+	}
+	return 1
+}
+
+// acquire charges a move that assigns a unit of class c to the limits. If a rate limit applies, it
+// sets m.Starts, so that the move also persists the recent starts.
+func (t *limitTable) acquire(m *Move, c *class) {
+	c.acquireLimits(1)
+	for _, k := range c.claims {
+		if k.Starts > 0 {
+			k.left -= k.n * m.Unit.starts()
+			k.inFlight += k.n * m.Unit.starts()
+			m.Starts = t.encodeStarts()
 		}
 	}
-	for _, c := range b.classes.all {
-		c.take(int64(c.assigned))
+	if m.Starts != nil {
+		t.movesInFlight++
 	}
-	if b.someUnread() {
-		for _, l := range ls.byName {
-			if l.Starts == 0 {
-				l.left = min(l.left, 0)
+}
+
+// encodeStarts encodes the recent and in-flight starts of all rate limits as a [task.Started].
+func (t *limitTable) encodeStarts() []byte {
+	all, now := task.Started{Recent: make(map[string][]task.Start)}, t.clock.elapsed()
+	for name, l := range t.byName {
+		for _, s := range l.recent {
+			all.Recent[name] = append(all.Recent[name], task.Start{Ago: task.Duration(max(0, now-s.at)), N: s.n})
+		}
+		if l.inFlight > 0 {
+			all.Recent[name] = append(all.Recent[name], task.Start{N: l.inFlight})
+		}
+	}
+	return all.Encode()
+}
+
+// moveEnded handles the result of a rate-limited move for a unit of class c. The starts enter the
+// window only when all such moves have completed, because the writes may have been slow.
+func (t *limitTable) moveEnded(u Unit, c *class, result Result) {
+	if t.movesInFlight == 0 {
+		return
+	}
+	if result != Done {
+		for _, k := range c.claims {
+			k.inFlight = max(0, k.inFlight-k.n*u.starts())
+		}
+	}
+	if t.movesInFlight--; t.movesInFlight > 0 {
+		return
+	}
+	for _, l := range t.byName {
+		if l.inFlight > 0 {
+			l.addStarts(l.inFlight, t.clock.elapsed())
+			l.inFlight = 0
+		}
+	}
+}
+
+// StartsRead gives a new leader the rate-limit state that an earlier term persisted. written is the
+// time of that write on ZooKeeper's clock.
+func (b *Board) StartsRead(all task.Started, written time.Time) {
+	at := b.clock.elapsed() - max(0, b.clock.serviceNow().Sub(written))
+	for name, list := range all.Recent {
+		l := b.limits.byName[name]
+		if l == nil || l.Starts == 0 {
+			continue
+		}
+		for _, s := range list {
+			if s.N > 0 && s.Ago >= 0 {
+				l.addStarts(s.N, at-time.Duration(s.Ago))
 			}
 		}
 	}
-	p.keepLimits()
 }
 
-func (b *Board) classOf(u Unit) *class {
-	if r := b.units.get(u); r != nil {
-		return b.classes.all[r.class]
-	}
-	return b.classes.all[unread]
+// A limitReservation reserves part of a limit for the next unit, so that smaller units cannot starve
+// it. The unit may also be waiting for something else, so the reservation times out. It then pauses
+// for the same duration, and is renewed with twice the timeout.
+type limitReservation struct {
+	class   *class // the unit's class; nil if nothing is reserved
+	n       int64
+	unit    Unit
+	since   time.Duration // a clock.elapsed value
+	timeout time.Duration
 }
 
-// someUnread reports whether some worker has a unit of which will be known in a moment what it
-// takes: an earlier term assigned it, or a person.
-func (b *Board) someUnread() bool {
-	if b.classes.queues[""].assigned == 0 {
-		return false
-	}
-	for _, w := range b.workers.byName {
-		for u := range w.assigned {
-			if r := b.units.get(u); r != nil && r.class == unread && (r.state == assigned || r.state == moving) {
-				return true
+// updateReservations reserves part of each limit for the first unit in scheduling order that could
+// starve. Classes that precede that unit may still use the reserved amount.
+func (t *limitTable) updateReservations(ready *readySet, workers []capacity) {
+	var claimants []candidate
+	holder := make(map[*limit]candidate)
+	for _, c := range ready.classes.all[plain:] {
+		if len(c.claims) == 0 || len(c.unsupported) > 0 {
+			continue
+		}
+		for _, q := range []*readyQueue{&c.waiting, &c.suspects} {
+			if ready.trim(q) {
+				claimants = append(claimants, ready.candidate(c, q))
 			}
 		}
 	}
-	return false
-}
-
-// isHeldBack reports whether a unit of a dead worker has to wait for the end of the worker's
-// session: it has something of a limit, and of that there must not be more in use whatever made us
-// believe that the worker died.
-func (b *Board) isHeldBack(w *worker, u Unit) bool {
-	return w.died && w.inWorkers && b.classOf(u).holds()
-}
-
-// someHeldBack reports whether the worker has, or may have, such units. Then its registration
-// stays: without it, nobody would know when the session ends.
-func (b *Board) someHeldBack(w *worker) bool {
-	if len(b.classes.limits.byName) == 0 {
-		return false
-	}
-	for u := range w.assigned {
-		if c := b.classOf(u); c.holds() || c == b.classes.all[unread] {
-			return true
+	for _, c := range claimants {
+		if !ready.units.isStarving(c.units.first()) || !c.needsLimitReservation(workers) {
+			continue
+		}
+		for _, k := range c.claims {
+			if old, ok := holder[k.limit]; !ok || c.before(old) {
+				holder[k.limit] = c
+			}
 		}
 	}
-	return false
+	for _, l := range t.byName {
+		if c, ok := holder[l]; ok {
+			l.reserveFor(c, t.clock)
+		} else {
+			l.reserved = limitReservation{}
+		}
+	}
+	for _, c := range claimants {
+		for i := range c.claims {
+			c.claims[i].outranks = false
+		}
+	}
+	for _, c := range claimants { // a class appears twice if both of its queues have units
+		for i, k := range c.claims {
+			c.claims[i].outranks = k.outranks || k.reserved.class != nil && c.before(holder[k.limit])
+		}
+	}
 }
 
-// Limits returns the limits, by name.
+// needsLimitReservation reports whether smaller units could starve the class: it needs several
+// resources or more than one of a resource, and it could run if the limits had enough available.
+func (c *class) needsLimitReservation(workers []capacity) bool {
+	needsOne := c.claims[0].n <= 1 && len(c.fullDemand.Needs)+len(c.fullDemand.On) == 1
+	exceedsLimit := func(k claim) bool { return k.n > max(k.Most, k.Starts) }
+	if needsOne || slices.ContainsFunc(c.claims, exceedsLimit) {
+		return false
+	}
+	return c.queue.isOpen() && slices.ContainsFunc(workers, func(w capacity) bool { return w.canRun(c) })
+}
+
+// reserveFor starts, continues or pauses the reservation for the candidate's first unit.
+func (l *limit) reserveFor(c candidate, clock *clock) {
+	r, now, u := &l.reserved, clock.elapsed(), c.units.first()
+	if r.timeout == 0 || r.unit != u {
+		*r = limitReservation{unit: u, since: now, timeout: reserveAfter}
+	}
+	end := r.since + r.timeout
+	if now >= end+r.timeout {
+		r.since, r.timeout = now, min(2*r.timeout, maxReserveTimeout)
+		end = r.since + r.timeout
+	}
+	r.class, r.n = c.class, c.claims[slices.IndexFunc(c.claims, func(k claim) bool { return k.limit == l })].n
+	if now >= end {
+		r.class, r.n, end = nil, 0, end+r.timeout
+	}
+	clock.wakeAt(clock.start.Add(end))
+}
+
+// Limits returns the state of all cluster-wide limits, sorted by name.
 func (b *Board) Limits() []task.LimitState {
-	states := []task.LimitState{}
-	for _, l := range b.classes.limits.byName {
+	states, now := []task.LimitState{}, b.clock.elapsed()
+	for _, l := range b.limits.byName {
 		s := task.LimitState{Name: l.name, Limit: l.Limit}
-		if l.kept.class != nil {
-			s.Kept, s.KeptFor = l.kept.n, l.kept.unit.ID()
+		if l.reserved.class != nil {
+			s.Kept, s.KeptFor = l.reserved.n, l.reserved.unit.ID()
 		}
 		if l.Starts == 0 {
-			s.Used, s.By = b.usersOf(l)
-		} else if s.Used = l.countStarts(b.clock()); len(l.recent) > 0 {
-			s.Next = b.serviceNow().Add(l.recent[0].at + time.Duration(l.Per) - b.clock())
+			s.Used, s.By = b.workers.usersOf(l)
+		} else if s.Used = l.countStarts(now); len(l.recent) > 0 {
+			s.Next = b.clock.serviceNow().Add(l.recent[0].at + time.Duration(l.Per) - now)
 		}
 		states = append(states, s)
 	}
@@ -218,15 +386,15 @@ func (b *Board) Limits() []task.LimitState {
 	return states
 }
 
-// usersMax bounds how many tasks are named that have something of a limit.
-const usersMax = 100
+// maxListedUsers caps the number of tasks that are listed as users of a limit.
+const maxListedUsers = 100
 
-// usersOf returns how much of a limit is in use, and by whom, the oldest first.
-func (b *Board) usersOf(l *limit) (used int64, by []task.ID) {
+// usersOf returns the amount of a concurrency limit that is in use, and its users, oldest first.
+func (t *workerTable) usersOf(l *limit) (used int64, by []task.ID) {
 	var units []Unit
-	for _, w := range b.workers.byName {
+	for _, w := range t.byName {
 		for u := range w.assigned {
-			for _, k := range b.classOf(u).claims {
+			for _, k := range t.units.classOf(u).claims {
 				if k.limit == l {
 					used += k.n
 					units = append(units, u)
@@ -236,7 +404,7 @@ func (b *Board) usersOf(l *limit) (used int64, by []task.ID) {
 	}
 	slices.SortFunc(units, Unit.compare)
 	for _, u := range slices.Compact(units) {
-		if len(by) < usersMax {
+		if len(by) < maxListedUsers {
 			by = append(by, u.ID())
 		}
 	}

@@ -109,7 +109,7 @@ func (s *sim) endSessions() {
 // checkClaims is what must hold of the moves as far as the board knows the limits.
 func (s *sim) checkClaims(moves []Move) {
 	s.t.Helper()
-	l := s.b.classes.limits.byName["seat"]
+	l := s.b.limits.byName["seat"]
 	if l == nil {
 		return
 	}
@@ -132,8 +132,8 @@ func (s *sim) checkClaims(moves []Move) {
 // limitsLeave reports whether the limits leave enough for a task, if nothing is kept for others.
 func (s *sim) limitsLeave(node *simTask) bool {
 	n := node.needs["seat"]
-	l := s.b.classes.limits.byName["seat"]
-	return n == 0 || s.seats()+n+l.kept.n <= l.Most
+	l := s.b.limits.byName["seat"]
+	return n == 0 || s.seats()+n+l.reserved.n <= l.Most
 }
 
 func (s *sim) assignedIDs() (ids []seq) {

@@ -11,9 +11,9 @@ import (
 func TestLineKeepsTheOrder(t *testing.T) {
 	skipIfShort(t)
 	rapid.Check(t, func(t *rapid.T) {
-		var l line
+		var l readyQueue
 		var model []seq
-		never := func(Unit, *line) bool { return false }
+		never := func(Unit, *readyQueue) bool { return false }
 		t.Repeat(map[string]func(*rapid.T){
 			"join": func(t *rapid.T) {
 				for _, s := range rapid.SliceOfN(rapid.Uint32Range(0, 50), 1, 5).Draw(t, "tasks") {
@@ -51,7 +51,7 @@ func TestLineKeepsTheOrder(t *testing.T) {
 }
 
 func TestLineReadsWhatIsAddedBeforeTheCursor(t *testing.T) {
-	l := line{units: []seq{10, 20, 30}}
+	l := readyQueue{units: []seq{10, 20, 30}}
 	l.next(3)
 	l.next(3)
 	l.add(Unit{Task: 15})

@@ -19,11 +19,11 @@ func loaded(n int, spec func(int) task.Spec) *Board {
 	}
 	b.TasksListed(names, 1)
 	b.Lead(now, nil)
-	for b.classes.all[unread].waits > 0 {
+	for b.classes.all[unread].pending > 0 {
 		now = now.Add(time.Microsecond)
 		b.Tick(now)
 		for _, q := range b.Questions() {
-			b.Answered(q, Answer{Spec: spec(int(q.Unit.Task)), Submitted: b.service.Add(-time.Minute)})
+			b.Answered(q, Answer{Spec: spec(int(q.Unit.Task)), Submitted: b.clock.serviceStart.Add(-time.Minute)})
 		}
 	}
 	return b

@@ -3,86 +3,82 @@ package board
 import (
 	"time"
 
-	"github.com/mwqueue/mw/internal/placement"
 	"github.com/mwqueue/mw/task"
 	"github.com/mwqueue/mw/task/array"
 )
 
-// A Move is one thing to do to the tree: a few changes that are made together or not
-// at all.
+// A Move is one planned action: a few writes to ZooKeeper that are applied atomically.
 type Move struct {
 	Kind    Kind
 	Unit    Unit
 	From    string      // the worker whose assignment is deleted
-	To      string      // the worker that is assigned the unit
-	Attempt int         // Assign: the attempt to come; else the one that has ended
-	Lost    int         // with To: how many attempts were lost before, if the worker wants to know
-	Waited  int64       // with To: for how many seconds the task had waited, if this is its first attempt
-	Spec    task.Inline // with To: the task's spec, so that the worker need not read it; may be missing
+	To      string      // the worker to which the unit is assigned
+	Attempt int         // for Assign, the upcoming attempt; otherwise the attempt that ended
+	Lost    int         // if To is set and supports start marks, the number of earlier lost attempts
+	Waited  int64       // if To is set and this is the first attempt, the task's waiting time in seconds
+	Spec    task.Inline // if To is set, the task's spec, which saves the worker a read; optional
 
-	// Outcome is how the attempt ended whose worker died. Empty: it was not started, and
-	// the next one has its number. The assignment is deleted at that Version, as it was
-	// read.
+	// Outcome is the outcome of the attempt whose worker died. It is empty if the attempt never started;
+	// the next attempt then reuses its number.
 	Outcome task.Outcome
-	Charged int // that many attempts count against the task's retries; this one does not
-	Deaths  int // that many workers died with the task, with this one
-	Version int32
+	Charged int   // attempts that count against the task's retries; this attempt does not
+	Deaths  int   // workers that died with the task, including this one
+	Version int32 // the znode version at which From's assignment is deleted
 
-	Starts []byte // with To: the starts that limits count from then on, see [task.Started]
+	Starts []byte // if To is set, the rate-limit state to persist; see [task.Started]
 
-	Letters array.Letters // Assign: how the elements of a range stood, as in [array.Owed]
-	Saving  *Saving       // SaveElements: what to write
-	Workers []string      // EndElements: they get the order to end the elements that are the Unit
-	Counts  []byte        // EndArray: see [task.Attempt].Elements
+	Letters array.Letters // for Assign of a range, the state codes of its elements; see [array.Owed]
+	Saving  *Saving       // for SaveElements, the data to write
+	Workers []string      // for EndElements, the workers that are ordered to end the elements in Unit
+	Counts  []byte        // for EndArray; see [task.Attempt].Elements
 
-	Directive Unit        // Cancel, CancelRunning, Hold, Release: who asked for it; all but CancelRunning write its status, too
-	HoldSaid  bool        // Hold, Release: there is a znode already that says whether the unit is held
-	Renamed   bool        // From's assignment has the name that CancelRunning gives it
-	Status    task.Status // Retire: how the task ended, if the board knows. EndArray: its final state
-	Ended     time.Time   // with Status: when, by the service's clock
-	Because   Unit        // Skip: the unit that ended in the wrong way
-	Zxid      int64       // with To, in a move that was carried out: of that write, if it is known
-	Why       string      // Refuse, Skip: for people. In a move that failed: what the service said
+	Directive Unit        // the request behind Cancel, CancelRunning, Hold or Release; all but CancelRunning complete it
+	HoldSaid  bool        // for Hold and Release, whether the unit's hold znode exists
+	Renamed   bool        // From's assignment has been renamed by CancelRunning
+	Status    task.Status // the final status: for EndArray, and for Retire if it is known
+	Ended     time.Time   // when the task reached Status, on ZooKeeper's clock
+	Because   Unit        // for Skip, the dependency whose condition was not met
+	Zxid      int64       // in a completed move with To, the zxid of the write; 0 if unknown
+	Why       string      // for Refuse and Skip, a message for users; in a failed move, ZooKeeper's error
 }
 
-// Kind says what a move does.
+// Kind is the type of a move.
 type Kind uint8
 
-// The kinds of moves. The package master draws what each writes.
+// The types of moves. The documentation of package master lists the writes of each.
 const (
-	Assign        Kind = iota // a waiting unit to a worker
-	Reassign                  // from a dead worker to another
-	Requeue                   // from a dead worker to its line: nobody has room, or it has to run alone
-	EndDead                   // it was lost too often; it waits, or is with a dead worker
-	EndLost                   // it is with a dead worker, and must not run again
-	EndExpired                // it waits, and its time is over
-	Unassign                  // an assignment that has no meaning any more
-	RemoveList                // the empty list of a dead worker
-	Deregister                // a worker that died before its session has ended
-	Cancel                    // by directive, a unit that waits, or whose worker knows no cancels
-	CancelRunning             // by directive: the worker that has the unit is to end it, and to report that
-	CancelLost                // a worker died that was to end the unit
-	Confirm                   // a directive to cancel what is cancelled
-	Refuse                    // a directive that cannot be carried out, or a task that nobody here understands
-	Hold                      // by directive: the unit is not assigned until it is released
-	Release                   // by directive
-	Skip                      // it comes after a unit that ended in the wrong way
-	SaveElements              // how the elements of an array stand, and what workers have reported goes
-	EndElements               // workers are to end elements, whatever ranges they have them in
-	EndArray                  // all elements have ended
-	Retire                    // a task that ended long enough ago: it goes into the history
-	TrimHistory               // what is too old in the history is deleted
+	Assign        Kind = iota // assign a waiting unit to a worker
+	Reassign                  // move a unit from a dead worker to another worker
+	Requeue                   // return a dead worker's unit to its ready queue
+	EndDead                   // end a unit with which too many workers have died
+	EndLost                   // end a dead worker's at-most-once unit
+	EndExpired                // end an unassigned unit whose deadline has passed
+	Unassign                  // delete an obsolete assignment
+	RemoveList                // delete a dead worker's empty assignment list
+	Deregister                // delete a dead worker's registration before its session expires
+	Cancel                    // cancel a unit that is unassigned, or whose worker does not support CancelRunning
+	CancelRunning             // order a worker to stop a unit and report the cancellation
+	CancelLost                // complete a cancellation whose worker died
+	Confirm                   // complete a directive that needs no further action
+	Refuse                    // fail a directive that cannot be executed, or a task that cannot be run
+	Hold                      // keep a unit from being assigned until it is released
+	Release                   // release a held unit
+	Skip                      // skip a unit because a dependency's condition was not met
+	SaveElements              // persist an array's element states and delete the merged worker reports
+	EndElements               // order workers to end array elements, in whichever ranges they hold them
+	EndArray                  // end an array whose elements have all finished
+	Retire                    // move a finished task to the history
+	TrimHistory               // delete expired history entries
 )
 
-// kindNames are part of GET /api/board.
+// kindNames appear in GET /api/board, so they must not change.
 var kindNames = [...]string{
 	Assign: "assign", Reassign: "reassign", Requeue: "queue again", EndDead: "dead", EndLost: "lost", EndExpired: "expired", Unassign: "drop",
 	RemoveList: "dismiss", Deregister: "deregister", Cancel: "cancel", CancelRunning: "cancel running", CancelLost: "cancel", Confirm: "confirm", Refuse: "refuse",
 	Hold: "hold", Release: "release", Skip: "skip", SaveElements: "save elements", EndElements: "end elements", EndArray: "end array", Retire: "forget", TrimHistory: "trim history",
 }
 
-// Ending returns the final state that such a move gives a unit for which the master has no
-// other use. It is empty for kinds that do something else.
+// Ending returns the final status that EndDead, EndLost or EndExpired writes. It is empty for other kinds.
 func (k Kind) Ending() task.Status {
 	switch k {
 	case EndDead:
@@ -95,18 +91,18 @@ func (k Kind) Ending() task.Status {
 	return ""
 }
 
-// String names the kind for people.
+// String returns the kind's display name.
 func (k Kind) String() string { return kindNames[k] }
 
-// HasUnit reports whether the moves of that kind are about a unit.
+// HasUnit reports whether moves of this kind refer to a unit.
 func (k Kind) HasUnit() bool { return k != RemoveList && k != Deregister && k != TrimHistory }
 
-// FollowsDeath reports whether the moves of that kind are made because a worker has died.
+// FollowsDeath reports whether moves of this kind are part of worker-loss recovery.
 func (k Kind) FollowsDeath() bool {
 	return k == Reassign || k == Requeue || k == EndDead || k == EndLost || k == CancelLost || k == Deregister
 }
 
-// Cost returns about how many changes to the tree the move takes.
+// Cost estimates the number of ZooKeeper operations in the move.
 func (m Move) Cost() int {
 	switch m.Kind {
 	case SaveElements:
@@ -121,166 +117,153 @@ func (m Move) Cost() int {
 	return 2
 }
 
-// Moves returns what to do now, the most pressing first, up to about that cost. Each
-// move has to be carried out or not, and [Board.MoveEnded] told which.
-func (b *Board) Moves(cost int) []Move {
-	b.classes.sort()
-	p := planner{b: b, budget: cost, moves: b.spareMoves}
-	if b.count[waiting]+b.count[directive]+len(b.lost)+len(b.arrays) > 0 { // else nothing needs a worker
-		p.capacities = b.capacities()
-	}
-	p.shareLimits()
-	p.carryOutDirectives()
-	p.tendArrays()
-	p.takeFromDead()
-	p.endUnrunnable()
-	p.endExpired()
-	p.skip()
-	p.assignSuspects()
-	p.reserve()
-	p.assignWaiting()
-	p.unassign()
-	p.removeLists()
-	b.wakeForArrays()
-	moves := append([]Move(nil), p.moves...)
-	clear(p.moves)
-	b.spareMoves = p.moves[:0]
-	return moves
+// Result is the result of executing a move.
+type Result uint8
+
+// The results of a move.
+const (
+	Done          Result = iota
+	WorkerMissing        // the target worker is not registered, or has no assignment list
+	WorkerUnfit          // ZooKeeper rejects new children of the target worker's assignment list
+	Outdated             // the move was planned from stale state
+	Refused              // ZooKeeper rejected the move for another reason
+	Kept                 // for Retire, the task is an array, which keeps its znodes until its history entry expires
+)
+
+// An Outcome pairs a move with its result, for [Board.MoveEnded].
+type Outcome struct {
+	Move   Move
+	Result Result
 }
 
-// planner collects the moves of one call.
-type planner struct {
-	b          *Board
-	capacities []capacity // less what the moves take
-	budget     int
-	moves      []Move
+// Outcomes pairs each move with the same result. If why is not nil, its text is stored in each move's Why.
+func Outcomes(moves []Move, r Result, why error) []Outcome {
+	out := make([]Outcome, len(moves))
+	for i, m := range moves {
+		if why != nil {
+			m.Why = why.Error()
+		}
+		out[i] = Outcome{m, r}
+	}
+	return out
 }
 
-// add makes a move. Until its outcome is told the unit is moving, and the worker it
-// goes to has a place less.
-func (p *planner) add(m Move) {
-	p.moves = append(p.moves, m)
-	p.budget -= m.Cost()
-	if r := p.b.units.get(m.Unit); r != nil && m.Kind != Unassign && m.Kind != SaveElements && m.Kind != EndElements && m.Kind.HasUnit() {
-		p.b.setState(r, moving)
+// BlamesWorker reports whether the target worker caused the failure. Such a failure does not count
+// against the unit.
+func (r Result) BlamesWorker() bool { return r == WorkerMissing || r == WorkerUnfit }
+
+// maxMoveFailures is the number of consecutive failed moves after which a unit is parked.
+const maxMoveFailures = 5
+
+// MoveEnded reports the result of a move.
+func (b *Board) MoveEnded(m Move, result Result) {
+	r := b.units.get(m.Unit)
+	if m.Starts != nil {
+		b.limits.moveEnded(m.Unit, b.units.classOf(m.Unit), result)
 	}
+	switch {
+	case m.Kind == RemoveList:
+		if w := b.workers.byName[m.From]; w != nil && result == Done {
+			w.hasList = false
+			b.workers.removeIfGone(w)
+		}
+	case m.Kind == Deregister: // the next listing of /workers reflects the result
+	case m.Kind == TrimHistory:
+		b.retention.inFlight--
+	case m.Kind == Unassign:
+		b.unassigned(m, r, result)
+	case m.Kind == SaveElements:
+		b.arrays.saveEnded(m.Unit, result)
+	case m.Kind == EndElements:
+		b.arrays.ordersSent(m, result, &b.workers)
+	case m.Unit.IsRange():
+		b.rangeMoved(m, r, result)
+	case r == nil: // cannot happen: a moving unit is never removed
+	case result == Done:
+		r.failures = 0
+		b.moveDone(m, r)
+	default:
+		b.moveFailed(m, r, result)
+	}
+}
+
+func (b *Board) moveDone(m Move, r *record) {
+	end := func(s task.Status) { b.end(m.Unit, r, s, b.clock.serviceNow()) }
+	switch m.Kind {
+	case Assign:
+		b.assignmentCreated(&m, r)
+	case Reassign:
+		b.unitRecovered(m, r)
+		b.assignmentCreated(&m, r)
+	case Requeue:
+		b.unitRecovered(m, r)
+		b.requeue(m.Unit, r)
+	case EndDead, EndLost, EndExpired:
+		if m.From != "" {
+			b.unitRecovered(m, r)
+		}
+		end(m.Kind.Ending())
+	case Cancel:
+		if m.From != "" {
+			r.attempts++
+			b.removeAssignment(b.workers.get(m.From), m.Unit)
+			b.workers.unitCancelled(m.From)
+		}
+		end(task.StatusCancelled)
+		b.directiveDone(m.Directive)
+	case CancelRunning:
+		b.cancelSent(m, r)
+	case CancelLost:
+		r.attempts++
+		b.removeAssignment(b.workers.get(m.From), m.Unit)
+		end(task.StatusCancelled)
+	case Confirm:
+		end(task.StatusDone)
+	case Refuse:
+		r.attempts = uint32(m.Attempt)
+		end(task.StatusFailed)
+	case Skip:
+		r.attempts = uint32(m.Attempt)
+		end(task.StatusSkipped)
+	case Hold, Release:
+		b.directives.setHold(m.Unit, hold{held: m.Kind == Hold, hasZnode: true})
+		b.reread(m.Unit, r, "") // the read determines the unit's next state
+		b.directiveDone(m.Directive)
+	case EndArray:
+		r.attempts = uint32(m.Attempt)
+		end(m.Status)
+	case Retire:
+		b.retention.inFlight--
+		b.units.setState(r, deleted)
+		if r.listing != b.units.listing && r.holders == 0 {
+			b.remove(m.Unit, r)
+		}
+	}
+}
+
+// moveFailed rolls back a move. The unit is read again, unless the failure was unrelated to its state.
+func (b *Board) moveFailed(m Move, r *record, result Result) {
 	if m.To != "" {
-		p.b.assignmentSent(m.To, m.Unit)
-	}
-}
-
-// assignWaiting assigns the units of all classes, by turns those of each queue, and each class
-// strictly the oldest first. A class whose oldest cannot be placed now does not hold up the
-// others. What is being read does, for the moment that takes.
-func (p *planner) assignWaiting() {
-	b := p.b
-	if p.budget <= 0 || !p.someRoom() {
-		return
-	}
-	p.reopen()
-	defer p.keepRooms()
-	first := b.oldestUnread()
-	ss := b.shares(b.turns(b.withOthers(), others))
-	for p.budget > 0 && p.someRoom() {
-		s := ss.next()
-		if s == nil {
-			return
-		}
-		c, u := s.turns[0], s.turns[0].line.first()
-		if c.priority <= 0 && first != nil && first.compare(u) < 0 {
-			return
-		}
-		if c.isArray && !p.isReady(u, b.units.get(u)) {
-			s.turns = s.turns[1:] // for the moment that it takes to read it
-			continue
-		}
-		i := choose(p.capacities, c.class, b.workersToAvoid(u, ""))
-		if i < 0 || c.isArray && p.capacities[i].free == 0 {
-			if i < 0 && c.mayStart() {
-				p.block(c.class)
-			}
-			s.turns = s.turns[1:]
-			continue
-		}
-		r := b.units.get(u)
-		if !b.isFresh(r) {
-			if !r.beingRead() { // it was fresh when the cursor passed
-				c.line.cursor = 0
-				b.askSoon(Question{Unit: u, Read: b.firstReading(r), soon: true})
-			}
-			return
-		}
-		p.assign(u, r, i)
-		s.turns, s.usage = b.placed(s.turns), s.queue.usage(b.clock())
-	}
-}
-
-// keepSlotFor has nothing assigned ahead to workers that lack only a slot for a unit of that class.
-// What needs something waits for a free slot, and there would be none while others queue for it.
-// What needs more than others do has [planner.reserve] for that.
-func (p *planner) keepSlotFor(of *class) {
-	if len(of.demand.Needs) == 0 || of.demand.Slots() > 1 {
-		return
-	}
-	for i := range p.capacities {
-		if c := &p.capacities[i]; c.ahead > 0 && c.canRun(of) && c.left.Covers(of.demand.Needs) {
-			c.ahead = 0
+		w := b.workers.get(m.To)
+		b.removeAssignment(w, m.Unit)
+		if result.BlamesWorker() {
+			b.workers.pause(w, result)
 		}
 	}
-}
-
-func (p *planner) someRoom() bool {
-	for i := range p.capacities {
-		if p.capacities[i].some() {
-			return true
-		}
+	if m.Kind.verb() != "" {
+		b.directives.retry(m)
 	}
-	return false
-}
-
-// assign gives a unit to a worker, by its index in capacities.
-func (p *planner) assign(u Unit, r *record, i int) {
-	if p.b.classes.all[r.class].isArray {
-		p.assignElements(u, r, i)
-		return
-	}
-	m := Move{Kind: Assign, Unit: u, Attempt: int(r.attempts) + 1, Spec: p.b.specs.of[u]}
-	p.b.specs.drop(u)
-	p.send(&m, i, int(r.lost))
-	p.add(m)
-}
-
-// send has a move go to a worker. A suspect has the worker for itself.
-func (p *planner) send(m *Move, i, lost int) {
-	c, of := &p.capacities[i], p.b.classes.all[p.b.units.get(m.Unit).class]
-	c.take(of)
-	p.served(c, of)
-	m.To = c.worker
-	if m.Attempt <= 1 {
-		m.Waited = int64(p.b.waited(m.Unit.whole()) / time.Second)
-	}
-	p.takeLimits(m)
-	w := c.of
-	if w.reg.Marks {
-		m.Lost = lost
-	}
-	if placement.IsSuspect(lost) {
-		c.free, c.ahead, c.hasSuspect = 0, 0, true
-		p.b.suspectAssigned(w, m.Unit)
-	}
-}
-
-// unassign deletes assignments of units that have ended, are deleted, or are with
-// another worker.
-func (p *planner) unassign() {
-	b := p.b
-	for p.budget > 0 && len(b.obsolete) > 0 {
-		n := b.obsolete[0]
-		b.obsolete = b.obsolete[1:]
-		if w := b.workers.byName[n.worker]; w != nil {
-			if a, ok := w.assigned[n.unit]; ok && a.stage != creating {
-				p.add(Move{Kind: Unassign, Unit: n.unit, From: n.worker, Renamed: a.cancelled})
-			}
-		}
+	switch {
+	case m.Kind == Retire:
+		b.retireFailed(m, r, result)
+	case result.BlamesWorker() && m.Kind == Assign:
+		b.requeue(m.Unit, r)
+	case result.BlamesWorker():
+		b.reread(m.Unit, r, m.To)
+	case result == Refused || r.failures >= maxMoveFailures:
+		b.park(m.Unit, r, m.Why)
+	default:
+		r.failures++
+		b.reread(m.Unit, r, m.To)
 	}
 }

@@ -80,7 +80,7 @@ func TestNoTaskWaitsThatCouldRun(t *testing.T) {
 	forRandomQueues(t, 8000, func(s *sim, r *rand.Rand) {
 		for s.settle(); ; s.settle() {
 			s.checkNoneWaitsInVain()
-			if s.b.count[assigned] == 0 {
+			if s.b.units.count[assigned] == 0 {
 				return
 			}
 			for s.reportSome(r) == 0 {
@@ -92,8 +92,8 @@ func TestNoTaskWaitsThatCouldRun(t *testing.T) {
 // settle steps until the board has read and done what it can.
 func (s *sim) settle() {
 	for n, quiet := 0, 0; n < 10 && quiet < 2; n++ {
-		zxid, asked := s.zxid, s.b.lastQuestion
-		if s.step(); zxid == s.zxid && asked == s.b.lastQuestion {
+		zxid, asked := s.zxid, s.b.reads.lastID
+		if s.step(); zxid == s.zxid && asked == s.b.reads.lastID {
 			quiet++
 		} else {
 			quiet = 0
@@ -130,7 +130,7 @@ func (s *sim) checkNoneWaitsInVain() {
 		for w := range s.assign {
 			reg, spec := s.registration(w), node.spec()
 			free, left, _ := s.room(w)
-			if d := s.own(node); d.Slots() <= free && left.Covers(d.Needs) && (w != s.b.reserved.worker || s.b.reserved.class == nil) && reg.Serves(node.queue) && len(spec.Unknown(reg.Knows)) == 0 && d.MetBy(&reg) {
+			if d := s.own(node); d.Slots() <= free && left.Covers(d.Needs) && (w != s.b.reservation.worker || s.b.reservation.class == nil) && reg.Serves(node.queue) && len(spec.Unknown(reg.Knows)) == 0 && d.MetBy(&reg) {
 				s.t.Fatalf("%d of queue %q waits, and %s has room", id, node.queue, w)
 			}
 		}
@@ -264,8 +264,8 @@ func coldStart(t *testing.T, kindOf func(int) int) {
 	s.hear()
 	s.begin()
 	read := 0
-	for began := s.clock; len(s.assign["w"]) == 0 || read < samples; s.clock = s.clock.Add(time.Millisecond) {
-		if took := s.clock.Sub(began); took > backlogTime+10*time.Millisecond {
+	for began := s.clock; len(s.assign["w"]) == 0 || read < backlogSamples; s.clock = s.clock.Add(time.Millisecond) {
+		if took := s.clock.Sub(began); took > backlogBlockTime+10*time.Millisecond {
 			t.Fatalf("nothing is assigned after %v, and %d tasks were read", took, read)
 		}
 		s.play()
@@ -301,7 +301,7 @@ func TestColdStartOnABusyMachineBeginsWithTheOldest(t *testing.T) {
 	s.begin()
 	read := 0
 	for ; len(s.sent) == 0; s.clock = s.clock.Add(time.Millisecond) {
-		if read > 2*samples {
+		if read > 2*backlogSamples {
 			t.Fatalf("nothing is assigned after %d tasks were read", read)
 		}
 		s.play()

@@ -12,15 +12,15 @@ func TestTheLastHourIsCountedByMinutes(t *testing.T) {
 	b := New(Limits{}, start)
 	at := func(minutes int) time.Time { return start.Add(time.Duration(minutes) * time.Minute) }
 	assignedOne := &record{state: assigned}
-	b.pulse.ended(assignedOne, task.StatusDone, at(-100)) // too long ago, whatever comes later
-	b.pulse.tick(at(0), 7)
-	b.pulse.tick(at(0), 3)
-	b.pulse.ended(assignedOne, task.StatusDone, at(0))
-	b.pulse.ended(assignedOne, task.StatusCancelled, at(0))
-	b.pulse.ended(assignedOne, task.StatusFailed, at(1))
-	b.pulse.ended(&record{state: moving}, task.StatusDone, at(1)) // a request to the master
-	b.pulse.tick(at(5), 0)
-	b.now = at(5)
+	b.throughput.ended(assignedOne, task.StatusDone, at(-100)) // too long ago, whatever comes later
+	b.throughput.tick(at(0), 7)
+	b.throughput.tick(at(0), 3)
+	b.throughput.ended(assignedOne, task.StatusDone, at(0))
+	b.throughput.ended(assignedOne, task.StatusCancelled, at(0))
+	b.throughput.ended(assignedOne, task.StatusFailed, at(1))
+	b.throughput.ended(&record{state: moving}, task.StatusDone, at(1)) // a request to the master
+	b.throughput.tick(at(5), 0)
+	b.clock.now = at(5)
 	all := b.Minutes()
 	if len(all) != 60 || !all[59].At.Equal(at(5).Truncate(time.Minute)) {
 		t.Fatalf("%d minutes, the last at %v", len(all), all[len(all)-1].At)
@@ -32,11 +32,11 @@ func TestTheLastHourIsCountedByMinutes(t *testing.T) {
 			t.Errorf("minute %d: %+v, want %+v", minute, got, want)
 		}
 	}
-	b.now = at(59)
+	b.clock.now = at(59)
 	if first := b.Minutes()[0]; first.Done != 1 {
 		t.Errorf("after 59 minutes the first is %+v", first)
 	}
-	b.now = at(60)
+	b.clock.now = at(60)
 	if first := b.Minutes()[0]; first.Done != 0 || first.Failed != 1 {
 		t.Errorf("after an hour the first is %+v", first)
 	}

@@ -66,7 +66,7 @@ func boardWithBusyWorker(tasks task.Seq, perSecond float64) (b *Board, names []s
 			b.Answered(q, Answer{Inline: "true"})
 		}
 	}
-	b.worker("w").rate = rate{value: perSecond, at: now}
+	b.workers.get("w").rate = rate{value: perSecond, updated: now}
 	for _, m := range b.Moves(1000) {
 		m.Zxid = 2
 		b.MoveEnded(m, Done)

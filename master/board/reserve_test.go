@@ -134,7 +134,7 @@ func TestPauseAfterReservationLasts(t *testing.T) {
 	s.settle()
 	held := s.submit(simTask{})
 	s.settle()
-	if other, worker := s.b.reservedFor(Unit{Task: held}); other.Task != wide || worker != "w" {
+	if other, worker := s.b.reservation.blocker(s.b.units.classOf(Unit{Task: held}), &s.b.ready, &s.b.workers); other.Task != wide || worker != "w" {
 		t.Errorf("%d waits for %v on %q, want %d on w", held, other, worker, wide)
 	}
 	s.clock = s.clock.Add(reserveAfter)
@@ -145,7 +145,7 @@ func TestPauseAfterReservationLasts(t *testing.T) {
 	s.drained["w"] = false
 	small := s.submit(simTask{})
 	s.settle()
-	if other, _ := s.b.reservedFor(Unit{Task: small}); s.tasks[small].ran != 1 {
+	if other, _ := s.b.reservation.blocker(s.b.units.classOf(Unit{Task: small}), &s.b.ready, &s.b.workers); s.tasks[small].ran != 1 {
 		t.Errorf("the worker is reserved for %v again during the pause", other)
 	}
 }

@@ -8,26 +8,35 @@ import (
 	"github.com/mwqueue/mw/task"
 )
 
-// retention is the units that have ended, in the order in which they go into the history.
+// retention decides when finished tasks move to the history.
 type retention struct {
-	order  []endedUnit // oldest first; some may be gone already
-	going  int         // moves that are being carried out
-	trim   time.Time   // when the history is to be looked through next; zero: soon
-	paused time.Time   // nothing goes before
-	logged bool        // the log says that some cannot be moved
+	clock    *clock
+	events   *eventLog
+	units    *unitTable
+	deps     *dependencies
+	maxAge   time.Duration // see Limits.Retention
+	maxCount int           // see Limits.Retain
 
-	kept map[Unit]int64 // arrays that stay until the history deletes them, or the term ends, with since as in endedUnit
+	order       []endedUnit // finished tasks by end time; entries may be stale
+	inFlight    int         // moves without a result
+	nextTrim    time.Time   // when to trim the history; zero if not scheduled yet
+	pausedUntil time.Time   // no task moves before this time
+	logged      bool        // a TaskNotDeleted event has been emitted in this term
+
+	// keptArrays holds the end times of arrays that keep their znodes until the history deletes them. It is
+	// cleared when the term ends.
+	keptArrays map[Unit]int64
 }
 
 type endedUnit struct {
-	since int64 // milliseconds of the service's clock
+	since int64 // end time in Unix milliseconds on ZooKeeper's clock; 0 means overdue
 	unit  Unit
 }
 
-// overdue is a unit that is to go at once.
+// overdue returns an entry that is due immediately.
 func overdue(u Unit) endedUnit { return endedUnit{unit: u} }
 
-// add puts one in at its place, which is nearly always the end.
+// add inserts a finished task in order of end time, which is nearly always at the end.
 func (rt *retention) add(e endedUnit) {
 	at := len(rt.order)
 	if at > 0 && rt.order[at-1].since > e.since {
@@ -36,15 +45,14 @@ func (rt *retention) add(e endedUnit) {
 	rt.order = slices.Insert(rt.order, at, e)
 }
 
-// reset is for a new term, or the end of one. Units that were on their way are not in the
-// order; all of them are overdue.
-func (rt *retention) reset(units *records) {
-	rt.going, rt.trim, rt.paused, rt.logged, rt.kept = 0, time.Time{}, time.Time{}, false, make(map[Unit]int64)
+// reset runs at the start and end of a term. Finished tasks that had already left rt.order become overdue.
+func (rt *retention) reset() {
+	rt.inFlight, rt.nextTrim, rt.pausedUntil, rt.logged, rt.keptArrays = 0, time.Time{}, time.Time{}, false, make(map[Unit]int64)
 	known := make(map[Unit]bool, len(rt.order))
 	for _, e := range rt.order {
 		known[e.unit] = true
 	}
-	for u, r := range units.all() {
+	for u, r := range rt.units.all() {
 		if r.state == ended && !known[u] {
 			rt.add(overdue(u))
 		}
@@ -52,133 +60,125 @@ func (rt *retention) reset(units *records) {
 }
 
 const (
-	// keepAtLeast is how long an ended task stays however many there are, so that those
-	// who wait for it can read how it ended.
-	keepAtLeast = 5 * time.Second
+	// minRetention is how long a finished task stays regardless of the count limit, so that waiting clients
+	// can read its status.
+	minRetention = 5 * time.Second
 
-	// historyMoves is how many tasks go into the history together, with a multi for each of its
-	// znodes. More would take the service's time for too long, and fewer write the same znode
-	// again and again. For the latter reason none goes before a part of the limits is exceeded:
-	// a fortieth of the number, or a sixtieth of the time.
-	historyMoves = 1000
-	numberPart   = 40
-	timePart     = 60
+	// retireBatch is the maximum number of tasks that move to the history together, with one multi per
+	// history znode. Larger batches would occupy ZooKeeper for too long, and smaller batches would rewrite
+	// the same znode repeatedly. To fill batches, retention starts only once the count limit is exceeded by
+	// 1/countSlack, or the age limit by 1/ageSlack.
+	retireBatch = 1000
+	countSlack  = 40
+	ageSlack    = 60
 
-	// While busyTasks end within keepAtLeast, the history waits, for it takes a part of the
-	// service's time, but not for more than busyExtra tasks beyond the limit.
+	// The cluster counts as busy while busyTasks tasks finish within minRetention. Retention then yields
+	// ZooKeeper's capacity to the tasks, until the count limit is exceeded by busyExtra.
 	busyTasks = 1000
 	busyExtra = 10_000
 
-	// trimAfter and trimEvery say when the history is looked through for what is too old:
-	// after the begin of a term, and from then on.
+	// The history is trimmed trimAfter the start of a term, and then at intervals of trimEvery.
 	trimAfter = time.Minute
 	trimEvery = time.Hour
 
-	// historyPause is how long nothing goes after a refusal, and how long that task is left
-	// alone. For the latter it doubles each time, up to historyDoublings times.
-	historyPause     = 5 * time.Second
-	historyDoublings = 9
+	// retirePause is how long retention pauses after a rejected move. It is also the rejected task's initial
+	// retry delay, which doubles up to maxRetireDoublings times.
+	retirePause        = 5 * time.Second
+	maxRetireDoublings = 9
 )
 
-// Outgoing returns which tasks go into the history now. There are none while earlier ones
-// are on their way: they can wait.
-func (b *Board) Outgoing() []Move {
-	rt := &b.retention
-	if rt.going > 0 {
+// Outgoing returns the Retire and TrimHistory moves that are due. It returns none while earlier ones are
+// in flight.
+func (b *Board) Outgoing() []Move { return b.retention.dueMoves() }
+
+func (rt *retention) dueMoves() (out []Move) {
+	c := rt.clock
+	if rt.inFlight > 0 || c.waitUntil(rt.pausedUntil) {
 		return nil
 	}
-	if b.now.Before(rt.paused) {
-		b.wakeAt(rt.paused)
-		return nil
+	if rt.nextTrim.IsZero() {
+		rt.nextTrim = c.now.Add(trimAfter)
 	}
-	var out []Move
-	if rt.trim.IsZero() {
-		rt.trim = b.now.Add(trimAfter)
-	}
-	if !b.now.Before(rt.trim) {
-		rt.trim = b.now.Add(trimEvery)
+	if !c.now.Before(rt.nextTrim) {
+		rt.nextTrim = c.now.Add(trimEvery)
 		out = append(out, Move{Kind: TrimHistory})
 	}
-	b.wakeAt(rt.trim)
-	tooMany := b.tooMany()
-	grace := b.limits.Retention / timePart // for the first; the others go with it
-	for len(out) < historyMoves && len(rt.order) > 0 && !b.mayBeNamed() {
+	c.wakeAt(rt.nextTrim)
+	excess := rt.excess()
+	slack := rt.maxAge / ageSlack // applies only to the first task of a batch
+	for len(out) < retireBatch && len(rt.order) > 0 && !rt.deps.isIncomplete() {
 		e := rt.order[0]
-		r := b.units.get(e.unit)
-		if r != nil && r.state == ended && !b.keepFor(e) {
-			keep := b.limits.Retention + grace
-			if tooMany > 0 {
-				keep = min(keep, keepAtLeast)
+		if r := rt.units.get(e.unit); r != nil && r.state == ended && !rt.deps.pin(e) {
+			keep := rt.maxAge + slack
+			if excess > 0 {
+				keep = min(keep, minRetention)
 			}
-			if rest := keep - b.serviceNow().Sub(time.UnixMilli(e.since)); rest > 0 {
-				b.wakeAt(b.now.Add(rest))
+			if rest := keep - c.serviceNow().Sub(time.UnixMilli(e.since)); rest > 0 {
+				c.wakeAt(c.now.Add(rest))
 				break
 			}
-			b.setState(r, moving)
+			rt.units.setState(r, moving)
 			m := Move{Kind: Retire, Unit: e.unit}
 			if e.since != 0 {
 				m.Status, m.Ended = statuses[r.status], time.UnixMilli(e.since)
 			}
 			out = append(out, m)
-			grace = 0
-			tooMany--
+			slack = 0
+			excess--
 		}
 		rt.order = rt.order[1:]
 	}
-	rt.going = len(out)
+	rt.inFlight = len(out)
 	return out
 }
 
-// tooMany returns how many tasks are to go because of their number.
-func (b *Board) tooMany() int {
-	n := b.count[ended] - b.order.kept - len(b.retention.kept) - b.limits.Retain
-	if n < max(1, b.limits.Retain/numberPart) {
+// excess returns how many tasks must move to the history because of the count limit.
+func (rt *retention) excess() int {
+	n := rt.units.count[ended] - rt.deps.pinned - len(rt.keptArrays) - rt.maxCount
+	if n < max(1, rt.maxCount/countSlack) {
 		return 0
 	}
-	if rest := b.retention.busyFor(b.serviceNow()); rest > 0 && n < busyExtra {
-		b.wakeAt(b.now.Add(rest))
+	if rest := rt.busyFor(); rest > 0 && n < busyExtra {
+		rt.clock.wakeAt(rt.clock.now.Add(rest))
 		return 0
 	}
 	return n
 }
 
-// busyFor returns for how long the queue counts as busy if nothing else ends.
-func (rt *retention) busyFor(now time.Time) time.Duration {
+// busyFor returns how much longer the cluster counts as busy if no further task finishes.
+func (rt *retention) busyFor() time.Duration {
 	if len(rt.order) < busyTasks {
 		return 0
 	}
-	return keepAtLeast - now.Sub(time.UnixMilli(rt.order[len(rt.order)-busyTasks].since))
+	return minRetention - rt.clock.serviceNow().Sub(time.UnixMilli(rt.order[len(rt.order)-busyTasks].since))
 }
 
-// retired: the task is in the history.
-func (b *Board) retired(u Unit, r *record) {
-	b.retention.going--
-	b.setState(r, deleted)
-	if r.listing != b.listing && r.lists == 0 {
-		b.remove(u, r)
+// backOff pauses retention after ZooKeeper rejected a Retire move, and returns the task's retry delay.
+func (rt *retention) backOff(u Unit, r *record) time.Duration {
+	rt.pausedUntil = rt.clock.now.Add(retirePause)
+	delay := retirePause << min(r.failures, maxRetireDoublings)
+	r.failures = min(r.failures+1, maxRetireDoublings)
+	if !rt.logged {
+		rt.logged = true
+		rt.events.add(News{Kind: TaskNotDeleted, Task: u.ID()})
 	}
+	return delay
 }
 
-// notRetired: somebody has changed the task meanwhile, or it is refused.
-func (b *Board) notRetired(m Move, r *record, result Result) {
+// retireFailed handles a Retire move that did not delete the task.
+func (b *Board) retireFailed(m Move, r *record, result Result) {
 	u := m.Unit
-	b.retention.going--
-	if result == Outdated && r.refusals < refusalsMax {
-		r.refusals++
-		b.readAnew(u, r, "") // perhaps it has no status any more
+	b.retention.inFlight--
+	if result == Outdated && r.failures < maxMoveFailures {
+		r.failures++
+		b.reread(u, r, "") // its status may have been deleted
 		return
 	}
-	b.setState(r, ended)
-	b.settle(u, task.Status(r.status.String())) // those that were read meanwhile
+	b.units.setState(r, ended)
+	b.deps.resolve(u, task.Status(r.status.String()), b.enqueue) // for successors that were read during the move
 	if result == Kept {
-		b.retention.kept[u] = m.Ended.UnixMilli()
+		b.retention.keptArrays[u] = m.Ended.UnixMilli()
 		return
 	}
-	b.retention.paused = b.now.Add(historyPause)
-	b.retryAfter(u, r, historyPause<<min(r.refusals, historyDoublings))
-	r.refusals = min(r.refusals+1, historyDoublings)
-	if !b.retention.logged {
-		b.retention.logged = true
-		b.news = append(b.news, News{Kind: TaskNotDeleted, Task: u.ID()})
-	}
+	b.timers.retryAfter(u, r, b.retention.backOff(u, r))
 }

@@ -8,7 +8,7 @@ import (
 
 func TestRetentionByCountAndByAge(t *testing.T) {
 	s := newSim(t)
-	s.b.limits.Retain, s.b.limits.Retention = 10, time.Hour
+	s.b.retention.maxCount, s.b.retention.maxAge = 10, time.Hour
 	s.begin()
 	s.register("w1")
 	s.slots = 1
@@ -37,7 +37,7 @@ func TestRetentionByCountAndByAge(t *testing.T) {
 // A few tasks too many, or a few minutes too old, stay until more can go together.
 func TestTasksGoIntoTheHistoryTogether(t *testing.T) {
 	s := newSim(t)
-	s.b.limits.Retain, s.b.limits.Retention = 400, time.Hour
+	s.b.retention.maxCount, s.b.retention.maxAge = 400, time.Hour
 	s.begin()
 	going := func() (n int) {
 		s.play()
@@ -84,16 +84,16 @@ func TestHistoryWaitsWhileTheQueueIsBusy(t *testing.T) {
 		{"few too many", 10_249, time.Minute, 0},
 		{"too many", 10_250, time.Minute, 250},
 		{"busy", 19_999, time.Second, 0},
-		{"busy until just now", 19_999, keepAtLeast, 9_999},
+		{"busy until just now", 19_999, minRetention, 9_999},
 		{"busy for long", 20_000, time.Second, 10_000},
 	}
 	for _, tt := range tests {
 		t.Run(tt.name, func(t *testing.T) {
 			b := newSim(t).b
-			b.limits.Retain = 10_000
-			b.count[ended] = tt.ended
-			b.retention.order = slices.Repeat([]endedUnit{{since: b.serviceNow().Add(-tt.ago).UnixMilli()}}, busyTasks)
-			if got := b.tooMany(); got != tt.want {
+			b.retention.maxCount = 10_000
+			b.units.count[ended] = tt.ended
+			b.retention.order = slices.Repeat([]endedUnit{{since: b.clock.serviceNow().Add(-tt.ago).UnixMilli()}}, busyTasks)
+			if got := b.retention.excess(); got != tt.want {
 				t.Errorf("%d tasks are too many, want %d", got, tt.want)
 			}
 		})
@@ -123,7 +123,7 @@ func TestHistoryIsTrimmed(t *testing.T) {
 // Somebody else's ACLs keep the master from deleting some tasks.
 func TestRetiringIsTriedAgain(t *testing.T) {
 	s := newSim(t)
-	s.b.limits.Retention = time.Minute
+	s.b.retention.maxAge = time.Minute
 	s.begin()
 	for range 2 {
 		s.kept[s.submit(simTask{status: "done", since: s.clock, attempts: []string{"done"}})] = true

@@ -70,7 +70,7 @@ func (s *sim) follow(which string) {
 
 // tell tells what was read. Registrations are told with the list of workers.
 func (s *sim) tell(which string) {
-	if name, ok := strings.CutPrefix(which, "assign/"); ok && !s.b.worker(name).hasList {
+	if name, ok := strings.CutPrefix(which, "assign/"); ok && !s.b.workers.get(name).hasList {
 		return // the follower of /assign has not told of it yet
 	}
 	if is := s.told[which]; is != nil {
@@ -129,7 +129,7 @@ func (s *sim) check(moves []Move) {
 			if w.drained {
 				s.t.Fatalf("%+v: the worker is drained", m)
 			}
-			most := w.reg.Slots + w.rate.ahead(s.b.now)
+			most := w.reg.Slots + w.rate.prefetch(s.b.clock.now)
 			load := len(s.assign[m.To])
 			for _, o := range slices.Concat(s.sent, moves) {
 				if o.To == m.To {
@@ -154,15 +154,15 @@ func (s *sim) check(moves []Move) {
 	s.checkBlocked()
 	s.checkClaims(moves)
 	isBacklog := func(u Unit) bool {
-		return u.compare(s.b.backlog.last) <= 0 && s.b.backlog.isOver(s.b.clock())
+		return u.compare(s.b.reads.backlog.last) <= 0 && s.b.reads.backlog.isOver(s.b.clock.elapsed())
 	}
 	for u, r := range s.b.units.all() {
 		if r.state == waiting && !r.isSuspect() && (u.Task < newest[r.class] || r.class == unread && u.Task < youngest && !isBacklog(u)) {
 			s.t.Fatalf("%v waits although a younger one was assigned: %v", u, newest)
 		}
 	}
-	if s.b.open > MaxQuestions {
-		s.t.Fatalf("%d questions under way", s.b.open)
+	if s.b.reads.inFlight > MaxQuestions {
+		s.t.Fatalf("%d questions under way", s.b.reads.inFlight)
 	}
 }
 
@@ -185,7 +185,7 @@ func (s *sim) checkQueues(moves []Move) {
 		if m.To == "" {
 			continue
 		}
-		q := s.b.classes.queues.get(s.tasks[m.Unit.Task].spec().QueueName())
+		q := s.b.queues.get(s.tasks[m.Unit.Task].spec().QueueName())
 		if m.Kind == Assign {
 			has[q.name]++
 		}
@@ -267,18 +267,18 @@ func (s *sim) wantStatus(t testing.TB, id seq, want string) {
 // checkBlocked is what must hold of the classes that get no turn: no worker has room for one.
 func (s *sim) checkBlocked() {
 	s.t.Helper()
-	rooms := s.b.capacities()
+	rooms := s.b.workers.capacities(s.b.quarantine.emptying)
 	for _, c := range s.b.classes.all[plain:] {
 		if !c.blocked || !c.mayStart() {
 			continue
 		}
 		for _, w := range s.b.workers.byName {
-			if w.room == nil {
+			if w.lastCapacity == nil {
 				continue
 			}
 			i := slices.IndexFunc(rooms, func(r capacity) bool { return r.worker == w.name })
-			if i >= 0 && !rooms[i].hasMoreThan(w.room) && rooms[i].reserved == nil && rooms[i].hasRoom(c) && rooms[i].canRun(c) {
-				s.t.Fatalf("class %+v is blocked, and %+v has room, which had %+v", c.traits, rooms[i], *w.room)
+			if i >= 0 && !rooms[i].hasMoreThan(w.lastCapacity) && rooms[i].reserved == nil && rooms[i].hasRoom(c) && rooms[i].canRun(c) {
+				s.t.Fatalf("class %+v is blocked, and %+v has room, which had %+v", c.classKey, rooms[i], *w.lastCapacity)
 			}
 		}
 	}

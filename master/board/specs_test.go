@@ -37,8 +37,8 @@ func TestAssignmentsCarryTheSpecAlsoOfTasksThatHaveWaited(t *testing.T) {
 			t.Fatalf("%v of %v carries the spec %q", m.Kind, m.Unit.ID(), m.Spec)
 		}
 	}
-	if b.specs.bytes != 0 || len(b.specs.of) != 0 {
-		t.Errorf("%d specs of %d bytes are kept", len(b.specs.of), b.specs.bytes)
+	if b.specs.bytes != 0 || len(b.specs.byUnit) != 0 {
+		t.Errorf("%d specs of %d bytes are kept", len(b.specs.byUnit), b.specs.bytes)
 	}
 }
 
@@ -80,16 +80,16 @@ func TestAssignmentsCarryTheSpecAlsoOfTasksTakenFromDeadWorkers(t *testing.T) {
 }
 
 func TestSpecsKeptAreBounded(t *testing.T) {
-	var s specs
+	var s specCache
 	spec := task.Inline(strings.Repeat("x", 2000))
 	for n := range task.Seq(30_000) {
-		s.keep(Unit{Task: n}, spec, false)
+		s.put(Unit{Task: n}, spec, false)
 	}
 	background := s.bytes
 	for n := range task.Seq(30_000) {
-		s.keep(Unit{Task: 50_000 + n}, spec, true)
+		s.put(Unit{Task: 50_000 + n}, spec, true)
 	}
-	if background > specsBytes+3000 || s.bytes > 2*specsBytes+3000 || s.of[Unit{Task: 79_999}] == "" {
+	if background > specCacheBytes+3000 || s.bytes > 2*specCacheBytes+3000 || s.byUnit[Unit{Task: 79_999}] == "" {
 		t.Errorf("%d bytes of what waits, %d with what is assigned soon", background, s.bytes)
 	}
 }

@@ -24,13 +24,13 @@ func TestStandbyLearnsWhatIsFinal(t *testing.T) {
 		}
 		s.clock = s.clock.Add(20 * time.Millisecond)
 	}
-	if got := s.b.count[ended]; got != 500 {
+	if got := s.b.units.count[ended]; got != 500 {
 		t.Errorf("the standby knows %d final tasks, want 500", got)
 	}
-	if n := s.b.classes.all[unread].waits; n > 0 {
+	if n := s.b.classes.all[unread].pending; n > 0 {
 		t.Errorf("the standby has not read the specs of %d tasks", n)
 	}
-	if most := 500 + 1000 + 20*(roundWaiting+maxBackground); questions > most {
+	if most := 500 + 1000 + 20*(warmupWaiting+backgroundThreshold); questions > most {
 		t.Errorf("%d questions, want at most %d", questions, most)
 	}
 	s.begin()

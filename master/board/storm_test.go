@@ -20,7 +20,7 @@ func stormy(t testing.TB, workers, slots int) *sim {
 	for range workers * slots {
 		s.submit(simTask{})
 	}
-	for s.b.count[assigned] < workers*slots {
+	for s.b.units.count[assigned] < workers*slots {
 		s.step()
 	}
 	for range workers * slots / 2 {
@@ -104,7 +104,7 @@ func TestStormsMakeNoSuspects(t *testing.T) {
 			most += s.slots
 		}
 	}
-	if got := s.b.count[assigned]; got != most {
+	if got := s.b.units.count[assigned]; got != most {
 		t.Errorf("%d tasks run, want %d", got, most)
 	}
 	for u, r := range s.b.units.all() {

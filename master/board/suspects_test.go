@@ -145,7 +145,7 @@ func TestSuspectBesideLongTasksGetsItsTurn(t *testing.T) {
 	suspect := s.submit(lostBy("a", "b"))
 	since := make(map[seq]time.Time)
 	for range 600 {
-		for s.b.count[waiting] < 3 {
+		for s.b.units.count[waiting] < 3 {
 			s.submit(simTask{})
 			s.step()
 		}
@@ -189,7 +189,7 @@ func TestSuspectStaysAloneAcrossTerms(t *testing.T) {
 		t.Errorf("w1 has %d tasks, want the suspect alone", got)
 	}
 	s.finishAll()
-	if got := s.b.count[ended]; got != 2 {
+	if got := s.b.units.count[ended]; got != 2 {
 		t.Errorf("%d tasks are final, want 2", got)
 	}
 }
@@ -200,7 +200,7 @@ func TestPoisonEndsDeadAndNoInnocentDoes(t *testing.T) {
 	skipIfShort(t)
 	rapid.Check(t, func(t *rapid.T) {
 		s := newSim(t)
-		s.b.limits.MaxLost = 5
+		s.b.unrunnable.maxLost = 5
 		s.begin()
 		s.slots = rapid.IntRange(1, 4).Draw(t, "slots")
 		poison := make(map[seq]bool)
@@ -218,7 +218,7 @@ func TestPoisonEndsDeadAndNoInnocentDoes(t *testing.T) {
 		workers := rapid.IntRange(1, 4).Draw(t, "workers")
 		for round := 0; s.open() > 0; round++ {
 			if round > 5000 {
-				t.Fatalf("%d tasks are open: %v", s.open(), s.b.count)
+				t.Fatalf("%d tasks are open: %v", s.open(), s.b.units.count)
 			}
 			spawn(workers)
 			if rapid.IntRange(0, 3).Draw(t, "heard") > 0 {
@@ -236,7 +236,7 @@ func TestPoisonEndsDeadAndNoInnocentDoes(t *testing.T) {
 			if poison[id] {
 				want = "dead"
 			}
-			if task.status != want || task.lost() > s.b.limits.MaxLost {
+			if task.status != want || task.lost() > s.b.unrunnable.maxLost {
 				t.Fatalf("%d ended %q, want %q, after %q", id, task.status, want, task.attempts)
 			}
 		}
@@ -318,7 +318,7 @@ func TestAnotherWorkerIsDrainedWhenTheOneThatIsDies(t *testing.T) {
 	for range 3 {
 		s.step()
 	}
-	first := s.b.suspects.emptying
+	first := s.b.quarantine.emptying
 	if first == "" {
 		t.Fatal("no worker is drained")
 	}
@@ -326,11 +326,11 @@ func TestAnotherWorkerIsDrainedWhenTheOneThatIsDies(t *testing.T) {
 	s.kill(first)
 	s.list("workers")(s.b)
 	s.b.Moves(batchCost)
-	if now := s.b.suspects.emptying; now == first || now == "" {
+	if now := s.b.quarantine.emptying; now == first || now == "" {
 		t.Errorf("%q is drained, want the other than %q, which is dead", now, first)
 	}
-	if s.b.suspects.patience != 0 || !w.othersDueUntil.IsZero() {
-		t.Errorf("patience is %v and the dead one rests until %v, want neither", s.b.suspects.patience, w.othersDueUntil)
+	if s.b.quarantine.timeout != 0 || !w.noSuspectsUntil.IsZero() {
+		t.Errorf("patience is %v and the dead one rests until %v, want neither", s.b.quarantine.timeout, w.noSuspectsUntil)
 	}
 }
 
@@ -416,7 +416,7 @@ func TestSuspectAfterManyKindsOfTasks(t *testing.T) {
 	cs := &s.b.classes
 	cs.free = append(cs.free, classID(len(cs.all)))
 	cs.all = append(cs.all, new(class))
-	s.b.workers.byName["w1"].othersDueUntil = s.clock.Add(time.Hour) // if any wait
+	s.b.workers.byName["w1"].noSuspectsUntil = s.clock.Add(time.Hour) // if any wait
 	id := s.submit(lostBy("a", "b"))
 	s.settle()
 	if got := s.workerWith(id); got != "w1" {

@@ -24,7 +24,7 @@ func TestTasksStartTogetherOrNotAtAll(t *testing.T) {
 		}, "done", "done"},
 		{"released before a takeover", func(s *sim, start seq) {
 			s.b.StandBy()
-			s.tasks[start].hold = hold{said: true}
+			s.tasks[start].hold = hold{hasZnode: true}
 			s.begin()
 		}, "done", "done"},
 		{"not yet", func(*sim, seq) {}, "", ""},

@@ -348,12 +348,12 @@ func (tr *simTree) execute(m Move, term int) Result {
 		node.status, node.since = "done", tr.clock
 		tr.change()
 	case Hold, Release:
-		if order := tr.tasks[m.Directive.Task]; node == nil || node.hold.said != m.HoldSaid || order.status != "" {
+		if order := tr.tasks[m.Directive.Task]; node == nil || node.hold.hasZnode != m.HoldSaid || order.status != "" {
 			return Outdated
 		} else {
 			order.status, order.since = "done", tr.clock
 		}
-		node.hold = hold{held: m.Kind == Hold, said: true}
+		node.hold = hold{held: m.Kind == Hold, hasZnode: true}
 		tr.change()
 	case Skip:
 		return tr.skip(m, node)
@@ -500,7 +500,7 @@ func (tr *simTree) answer(q Question) Answer {
 	case q.Read == StatusOnly, q.Read == EndOnly:
 		return Answer{}
 	}
-	a := Answer{Attempts: len(node.attempts), Charged: node.charged, NotBefore: node.notBefore, Spec: node.spec(), Submitted: node.born, Held: node.hold.held, HoldSaid: node.hold.said}
+	a := Answer{Attempts: len(node.attempts), Charged: node.charged, NotBefore: node.notBefore, Spec: node.spec(), Submitted: node.born, Held: node.hold.held, HoldSaid: node.hold.hasZnode}
 	for _, outcome := range node.attempts {
 		var w string
 		if n, _ := fmt.Sscanf(outcome, "lost by %s", &w); n == 1 {

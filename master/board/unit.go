@@ -13,19 +13,18 @@ import (
 	"github.com/mwqueue/mw/task/array"
 )
 
-// A Unit is what is assigned, run, reported and lost: a task, or a range of an array's elements.
+// A Unit is what the scheduler assigns to a worker: a task, or a range of an array's elements.
 type Unit struct {
 	Task task.Seq
 
-	// From and To are the positions of a range's elements, To that after the last one. A unit with
-	// a To of 0 is the task as a whole.
+	// From and To are the half-open range of element positions. If To is 0, the unit is the whole task.
 	From, To uint32
 }
 
-// unitOf returns the unit of a range of elements.
+// unitOf converts a range of elements to a Unit.
 func unitOf(u array.Unit) Unit { return Unit{u.Task, uint32(u.First), uint32(u.Last + 1)} }
 
-// ParseUnit reads a unit from the name of its assignment.
+// ParseUnit parses the name of an assignment znode.
 func ParseUnit(name string) (Unit, bool) {
 	if s, ok := task.ParseSeq(name); ok {
 		return Unit{Task: s}, true
@@ -37,16 +36,16 @@ func ParseUnit(name string) (Unit, bool) {
 // IsRange reports whether the unit is a range of elements.
 func (u Unit) IsRange() bool { return u.To > 0 }
 
-// Elements returns the range of elements that the unit is.
+// Elements returns the unit's range of elements.
 func (u Unit) Elements() array.Range { return array.Range{First: int(u.From), Last: int(u.To) - 1} }
 
-// whole returns the unit's task.
+// whole returns the unit for the whole task.
 func (u Unit) whole() Unit { return Unit{Task: u.Task} }
 
 // ID returns the ID of the unit's task.
 func (u Unit) ID() task.ID { return u.Task.TaskID() }
 
-// Name returns the name of the unit's assignment.
+// Name returns the name of the unit's assignment znode.
 func (u Unit) Name() string {
 	if u.IsRange() {
 		return array.Unit{Task: u.Task, Range: u.Elements()}.Name()
@@ -54,60 +53,74 @@ func (u Unit) Name() string {
 	return string(u.ID())
 }
 
-// compare orders units by age, the oldest first.
+// compare orders units by age, oldest first.
 func (u Unit) compare(v Unit) int {
 	return cmp.Or(cmp.Compare(u.Task, v.Task), cmp.Compare(u.From, v.From), cmp.Compare(u.To, v.To))
 }
 
-// state says where a unit is. The picture is in the package's doc.
+// state is a unit's scheduling state. The package documentation has the state diagram.
 type state uint8
 
 const (
-	waiting   state = iota // for a worker, in the line of its class
-	moving                 // a move about it is being carried out
-	assigned               // in the list of a worker
-	unclear                // no longer in that list: ended, or handed back?
-	directive              // for the master itself to carry out
-	delayed                // it may not run yet; see later
-	held                   // until somebody releases it; see hold.go
-	behind                 // others have to end before; see after.go
-	spread                 // an array of which workers have all elements that can run now; see arrays.go
-	parked                 // its reads or moves are refused; tried again later
-	ended                  // has a status; stays until it goes into the history
-	deleted                // its znode is gone; stays until /tasks is listed without it
+	waiting      state = iota // in its class's ready queue
+	moving                    // a move for the unit is in flight
+	assigned                  // assigned to a worker
+	unresolved                // the assignment is gone; a read will show whether the unit finished
+	directive                 // a control request that the master has yet to execute
+	delayed                   // waiting for its start time or retry backoff
+	held                      // waiting to be released
+	awaitingDeps              // waiting for its dependencies to finish
+	dispatched                // an array whose runnable elements are all assigned
+	parked                    // a read or move failed; the unit is retried later
+	ended                     // has a final status, and has not moved to the history yet
+	deleted                   // the znode is gone; the record stays until a listing of /tasks omits it
 	stateCount
 )
 
-// record is what the board remembers of one unit. It takes 32 bytes and has no
-// pointer, for there may be a million. The spec is not kept.
+// A record is the scheduler's state for one unit. There may be a million records, so a record takes
+// 32 bytes, contains no pointers and does not include the spec.
 type record struct {
-	read     time.Duration // when the tree was last read about it in this term, as Board.clock; 0: not yet
-	listing  uint32        // the last listing of /tasks that had it; 0: none
-	question uint32        // the open question about it; 0: none
-	attempts uint32        // how many there were when it was last read
-	lost     uint16        // of these, ended by the death of a worker
-	lists    uint16        // how many workers have it in their lists
-	class    classID       // unread until its spec has been read
+	readAt   time.Duration // clock.elapsed at the last read in this term; 0 if there was none
+	listing  uint32        // the last listing of /tasks that contained the unit; 0 if none did
+	question uint32        // ID of the read in flight; 0 if there is none
+	attempts uint32        // number of attempts at the last read
+	deaths   uint16        // number of attempts that ended in the worker's death
+	holders  uint16        // number of workers that have an assignment for the unit
+	class    classID       // unread until the spec has been read
 	state    state
-	status   status // ended: how
-	refusals uint8  // of its moves, since one was carried out
-	isNew    bool   // listed since the term began, so most likely nobody has touched it
-	urgent   bool   // a question about it is among the urgent ones
-	logged   bool   // the log says that it was parked
+	status   status // the final status, if state is ended
+	failures uint8  // consecutive failed moves
+	isNew    bool   // first listed in this term, so it has probably never run
+	urgent   bool   // an urgent read is queued
+	logged   bool   // a TaskParked event has been emitted
 }
 
-// isSuspect reports whether the unit has to run alone.
-func (r *record) isSuspect() bool { return placement.IsSuspect(int(r.lost)) }
+// isSuspect reports whether the unit must run in isolation.
+func (r *record) isSuspect() bool { return placement.IsSuspect(int(r.deaths)) }
 
-// waits reports whether the unit waits, or may wait, for a worker or its time.
-func (r *record) waits() bool {
-	return r.state == waiting || r.state == unclear || r.state == delayed || r.state == behind
+// isFinal reports whether the unit has finished or been deleted.
+func (r *record) isFinal() bool { return r.state == ended || r.state == deleted }
+
+// isPending reports whether the unit is known to be waiting for a worker, a time, a release or a
+// dependency.
+func (r *record) isPending() bool {
+	return r.state == waiting || r.state == delayed || r.state == held || r.state == awaitingDeps
 }
 
-// beingRead reports whether a question about the unit is open, or next to be asked.
+// countsAsWaiting reports whether the unit is included in its class's count of waiting units.
+func (r *record) countsAsWaiting() bool {
+	return r.state == waiting || r.state == unresolved || r.state == delayed || r.state == awaitingDeps
+}
+
+// hasUnknownUsage reports whether the unit occupies a worker although its spec has not been read.
+func (r *record) hasUnknownUsage() bool {
+	return r.class == unread && (r.state == assigned || r.state == moving)
+}
+
+// beingRead reports whether a read of the unit is in flight or queued as urgent.
 func (r *record) beingRead() bool { return r.question != 0 || r.urgent }
 
-// status is the final state of a task in one byte; 0 is one that somebody made up.
+// status encodes a task's final status in one byte. 0 stands for an unrecognized status.
 type status uint8
 
 var statuses = [...]task.Status{
@@ -117,61 +130,95 @@ var statuses = [...]task.Status{
 
 func statusOf(s task.Status) status { return status(max(0, slices.Index(statuses[:], s))) }
 
-// String says what the task is, for people.
+// String returns the name of the status, or "final" if it is unrecognized.
 func (s status) String() string { return cmp.Or(string(statuses[s]), "final") }
 
-// Counts says how many tasks are in which state.
-type Counts struct {
-	Waiting    int `json:"waiting"`    // for a worker
-	Unexamined int `json:"unexamined"` // of these: not yet read
-	Assigned   int `json:"assigned"`   // to workers; of arrays, ranges of their elements
-	Cancelling int `json:"cancelling"` // of these: their workers are ending them
-	Moving     int `json:"moving"`     // a write about them is under way
-	Delayed    int `json:"delayed"`    // they are to start, or to be tried again, at a later time
-	Held       int `json:"held"`       // until somebody releases them
-	Behind     int `json:"behind"`     // others have to end before them
-	Directives int `json:"directives"` // for the master to carry out
-	Parked     int `json:"parked"`     // the service refuses what is to be done about them
-	Spread     int `json:"spread"`     // arrays of which workers have all elements that can run now
-	Final      int `json:"final"`
-	Foreign    int `json:"foreign"` // znodes under /tasks whose names are no task IDs
+// A unitTable holds the records of all units. It keeps the counts per state and per class in step
+// with the records.
+type unitTable struct {
+	clock   *clock
+	classes *classTable
+
+	recordStore
+	count [stateCount]int
+
+	listing uint32 // sequence number of the latest listing of /tasks
+	zxid    int64  // zxid of that listing
+	foreign int    // children of /tasks that are not task IDs
 }
 
-// Counts returns how many tasks are in which state.
-func (b *Board) Counts() Counts {
-	cancelling := 0
-	for _, w := range b.workers.byName {
-		for _, a := range w.assigned {
-			if a.cancelled {
-				cancelling++
-			}
-		}
+// setState changes a unit's state and invalidates any read of the unit that is in flight.
+func (t *unitTable) setState(r *record, s state) {
+	t.addToCounts(r, -1)
+	r.state, r.question = s, 0
+	t.addToCounts(r, 1)
+}
+
+// markRead records that the unit has just been read, and moves it to the given class.
+func (t *unitTable) markRead(r *record, id classID) {
+	t.addToCounts(r, -1)
+	now := t.clock.elapsed()
+	t.classes.moveAssigned(r.class, id, int(r.holders), now)
+	r.readAt, r.class = now, id
+	t.addToCounts(r, 1)
+}
+
+// addToCounts adds a unit to the counts if n is 1, and removes it if n is -1.
+func (t *unitTable) addToCounts(r *record, n int) {
+	t.count[r.state] += n
+	if r.countsAsWaiting() {
+		t.classes.of(r).pending += n
 	}
-	return Counts{
-		Cancelling: cancelling,
-		Waiting:    b.count[waiting] + b.count[unclear],
-		Unexamined: b.classes.all[unread].waits,
-		Assigned:   b.count[assigned],
-		Moving:     b.count[moving],
-		Delayed:    b.count[delayed],
-		Held:       b.count[held],
-		Behind:     b.count[behind],
-		Directives: b.count[directive],
-		Parked:     b.count[parked],
-		Spread:     b.count[spread],
-		Final:      b.count[ended],
-		Foreign:    b.foreign,
+	if r.state == waiting {
+		t.classes.of(r).ready += n
 	}
 }
 
-// records holds the records by unit. The numbers of the tasks that are in the tree
-// at a time lie close together, so they are kept in pages: fast to look up, which is
-// done for every name of every listing, and without pointers for the garbage
-// collector to follow.
-type records struct {
+// classOf returns a unit's class, or the unread class if the unit has no record.
+func (t *unitTable) classOf(u Unit) *class {
+	if r := t.get(u); r != nil {
+		return t.classes.of(r)
+	}
+	return t.classes.all[unread]
+}
+
+// isFinal reports whether the unit has finished, has been deleted or has no record.
+func (t *unitTable) isFinal(u Unit) bool {
+	r := t.get(u)
+	return r == nil || r.isFinal()
+}
+
+// freshFor is how long a read of a waiting unit stays valid. A waiting unit changes only if its
+// status is written by hand. Such a write is detected if it precedes the assignment by this long.
+const freshFor = 10 * time.Second
+
+// isFresh reports whether the unit was read recently enough to be assigned.
+func (t *unitTable) isFresh(r *record) bool {
+	return r.readAt != 0 && t.clock.elapsed()-r.readAt <= freshFor
+}
+
+// waited returns how long a task has been eligible to start, in whole seconds. It returns 0 if the
+// spec has not been read.
+func (t *unitTable) waited(u Unit) time.Duration {
+	since := int64(*t.submitted(u))
+	if since == 0 {
+		return 0
+	}
+	return time.Duration(max(0, t.clock.serviceNow().Unix()-since)) * time.Second
+}
+
+// isStarving reports whether a task has waited long enough to get a reservation.
+func (t *unitTable) isStarving(u Unit) bool {
+	return t.clock.serviceNow().Sub(time.Unix(int64(*t.submitted(u)), 0)) >= reserveAfter
+}
+
+// A recordStore maps units to records. Live tasks have nearly consecutive numbers, so their records
+// are stored in pages. That makes the lookup for each name in a listing fast, and leaves few pointers
+// for the garbage collector to scan.
+type recordStore struct {
 	pages  map[task.Seq]*page
-	n      int              // in pages
-	ranges map[Unit]*record // of arrays' elements
+	n      int              // number of records in pages
+	ranges map[Unit]*record // records of element ranges
 }
 
 const pageSize = 256
@@ -179,14 +226,13 @@ const pageSize = 256
 type page struct {
 	records   [pageSize]record
 	names     [pageSize]uint32      // see nameHash
-	submitted [pageSize]uint32      // when, or when it may start, in seconds by the service's clock; 0: not read yet
-	has       [pageSize / 64]uint64 // a bit for each
+	submitted [pageSize]uint32      // see recordStore.submitted
+	has       [pageSize / 64]uint64 // bitmap of the records in use
 	n         int
 }
 
-// get returns the unit's record, nil if there is none. The pointer is good until the
-// record is deleted.
-func (rs *records) get(u Unit) *record {
+// get returns the unit's record, or nil. The pointer is valid until the record is deleted.
+func (rs *recordStore) get(u Unit) *record {
 	if u.IsRange() {
 		return rs.ranges[u]
 	}
@@ -197,8 +243,8 @@ func (rs *records) get(u Unit) *record {
 	return &p.records[u.Task%pageSize]
 }
 
-// add makes the record of a unit that has none.
-func (rs *records) add(u Unit) *record {
+// add creates a record. The unit must not have one yet.
+func (rs *recordStore) add(u Unit) *record {
 	if u.IsRange() {
 		if rs.ranges == nil {
 			rs.ranges = make(map[Unit]*record)
@@ -221,16 +267,17 @@ func (rs *records) add(u Unit) *record {
 	return &p.records[u.Task%pageSize]
 }
 
-// name returns the hash of the name of a unit that has a record.
-func (rs *records) name(u Unit) *uint32 { return &rs.pages[u.Task/pageSize].names[u.Task%pageSize] }
+// name returns a pointer to the hash of the task's name. The task must have a record.
+func (rs *recordStore) name(u Unit) *uint32 { return &rs.pages[u.Task/pageSize].names[u.Task%pageSize] }
 
-// submitted returns when a unit that has a record was submitted, or may start if that is later.
-func (rs *records) submitted(u Unit) *uint32 {
+// submitted returns a pointer to the later of the task's submit time and start time, in Unix seconds
+// on ZooKeeper's clock. The value is 0 until the spec is read. The task must have a record.
+func (rs *recordStore) submitted(u Unit) *uint32 {
 	return &rs.pages[u.Task/pageSize].submitted[u.Task%pageSize]
 }
 
-// delete removes the record of a unit that has one.
-func (rs *records) delete(u Unit) {
+// delete removes the unit's record, which must exist.
+func (rs *recordStore) delete(u Unit) {
 	if u.IsRange() {
 		delete(rs.ranges, u)
 		return
@@ -244,9 +291,9 @@ func (rs *records) delete(u Unit) {
 	}
 }
 
-// named yields the units that may have a name with that hash, the oldest first: it was not read
-// of some. It looks at all names, which takes 5 ms for a million.
-func (rs *records) named(hash uint32) iter.Seq2[Unit, *record] {
+// named yields the tasks whose name has the given hash or has not been read, oldest first. It scans
+// all tasks, which takes 5 ms per million.
+func (rs *recordStore) named(hash uint32) iter.Seq2[Unit, *record] {
 	return func(yield func(Unit, *record) bool) {
 		for _, at := range slices.Sorted(maps.Keys(rs.pages)) {
 			p := rs.pages[at]
@@ -262,8 +309,8 @@ func (rs *records) named(hash uint32) iter.Seq2[Unit, *record] {
 	}
 }
 
-// lastBelow returns the highest number below that one that a task has.
-func (rs *records) lastBelow(below task.Seq) (last task.Seq, ok bool) {
+// lastBelow returns the highest task number that is less than below.
+func (rs *recordStore) lastBelow(below task.Seq) (last task.Seq, ok bool) {
 	for at, p := range rs.pages {
 		if first := at * pageSize; first >= below || ok && first < last/pageSize*pageSize {
 			continue
@@ -277,9 +324,8 @@ func (rs *records) lastBelow(below task.Seq) (last task.Seq, ok bool) {
 	return last, ok
 }
 
-// all yields the tasks with their records, the oldest first. The one it has just
-// yielded may be deleted.
-func (rs *records) all() iter.Seq2[Unit, *record] {
+// all yields the tasks and their records, oldest first. The caller may delete the current record.
+func (rs *recordStore) all() iter.Seq2[Unit, *record] {
 	return func(yield func(Unit, *record) bool) {
 		for _, at := range slices.Sorted(maps.Keys(rs.pages)) {
 			p := rs.pages[at]

@@ -13,7 +13,7 @@ import (
 func TestRecordsAreAMapInOrder(t *testing.T) {
 	skipIfShort(t)
 	rapid.Check(t, func(t *rapid.T) {
-		var rs records
+		var rs recordStore
 		model := make(map[Unit]uint32)
 		anySeq := rapid.OneOf(rapid.Uint32Range(0, 300), rapid.Uint32Range(1<<31-300, 1<<31+300))
 		t.Repeat(map[string]func(*rapid.T){

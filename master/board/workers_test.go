@@ -146,12 +146,12 @@ func TestCancelledTaskCountsNoLongerThanAMoment(t *testing.T) {
 func TestAWorkerThatDrainsIsGivenNothing(t *testing.T) {
 	b := New(simLimits, time.Unix(1000, 0))
 	for _, name := range []string{"w1", "w2"} {
-		w := b.worker(name)
+		w := b.workers.get(name)
 		w.alive, w.hasList = true, true
 	}
 	b.WorkerRegistered("w1", []byte(`{"slots":8,"draining":true}`))
 	b.WorkerRegistered("w2", []byte(`{"slots":1}`))
-	if got := b.capacities(); len(got) != 1 || got[0].worker != "w2" {
+	if got := b.workers.capacities(b.quarantine.emptying); len(got) != 1 || got[0].worker != "w2" {
 		t.Errorf("rooms are %v, want that of w2 only", got)
 	}
 }
@@ -159,7 +159,7 @@ func TestAWorkerThatDrainsIsGivenNothing(t *testing.T) {
 // People drain a worker, and it stays drained whatever it says of itself.
 func TestDrainedWorkerIsGivenNothing(t *testing.T) {
 	b := New(simLimits, time.Unix(1000, 0))
-	w := b.worker("w1")
+	w := b.workers.get("w1")
 	w.alive, w.hasList = true, true
 	reg := []byte(`{"slots":8}`)
 	b.WorkerRegistered("w1", reg)
@@ -170,7 +170,7 @@ func TestDrainedWorkerIsGivenNothing(t *testing.T) {
 	}{{true, 5, 0}, {false, 4, 0}, {false, 6, 1}} { // the second is older
 		b.WorkerDrained("w1", step.drained, step.zxid)
 		b.WorkerRegistered("w1", reg)
-		if got := len(b.capacities()); got != step.want {
+		if got := len(b.workers.capacities(b.quarantine.emptying)); got != step.want {
 			t.Errorf("after %+v %d workers can be given tasks", step, got)
 		}
 	}
@@ -183,6 +183,6 @@ func TestRegistrationAfterAListingWithoutTheWorkerIsForgotten(t *testing.T) {
 	s.b.WorkerRegistered("w1", []byte("{}"))
 	s.list("workers")(s.b) // the same list, told by the other
 	if len(s.b.workers.byName) > 0 {
-		t.Errorf("workers = %v, want none", s.b.workers)
+		t.Errorf("workers = %v, want none", s.b.workers.byName)
 	}
 }

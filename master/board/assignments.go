@@ -1,0 +1,207 @@
+package board
+
+// An assignment is the scheduler's view of one unit on one worker.
+type assignment struct {
+	listing    uint32 // the last listing that contained the assignment
+	since      uint32 // the last listing before the assignment entered its stage
+	stage      stage
+	prefetched bool  // assigned in excess of the worker's slots
+	cancelled  bool  // the worker has been ordered to stop the unit
+	zxid       int64 // the creation zxid; 0 if unknown
+}
+
+// A stage tracks how far an assignment has been confirmed.
+//
+//	creating ─► created ─► listed ─► gone
+//	               └► missing ─┘
+type stage uint8
+
+const (
+	creating stage = iota // the move is in flight
+	created               // the move succeeded, but no listing has contained the assignment yet
+	listed                // a listing has contained the assignment
+	missing               // a later listing omitted the assignment, so it is being read
+)
+
+// An assignmentKey identifies the assignment of a unit to a worker.
+type assignmentKey struct {
+	unit   Unit
+	worker string
+}
+
+// beginAssignment counts a unit against a worker while the move that assigns it is in flight.
+func (t *workerTable) beginAssignment(name string, u Unit) {
+	w := t.get(name)
+	if _, ok := w.assigned[u]; !ok {
+		t.countAssigned(w, t.units.get(u), 1)
+	}
+	w.assigned[u] = assignment{since: w.listing, stage: creating, prefetched: len(w.assigned)+t.slotsStopping(w) >= w.reg.Slots}
+}
+
+// isMissing reports whether the question is about an assignment in the missing stage.
+func (t *workerTable) isMissing(q Question) bool {
+	w := t.byName[q.Worker]
+	return w != nil && w.assigned[q.Unit].stage == missing
+}
+
+// assignmentFound handles a listed assignment that this board did not create.
+func (b *Board) assignmentFound(w *worker, u Unit) {
+	r := b.units.get(u)
+	if r == nil {
+		r = b.add(u)
+	}
+	r.holders++
+	b.workers.countAssigned(w, r, 1)
+	w.seenAlive = true // only live workers are assigned units
+	if r.isPending() || r.state == unresolved || r.state == directive || r.state == parked {
+		b.units.setState(r, assigned)
+	}
+	switch whole := b.units.get(u.whole()); {
+	case whole != nil && whole.isFinal():
+		b.workers.markObsolete(w, u)
+	case !w.alive:
+		b.reads.addUrgent(Question{Unit: u, Worker: w.name})
+	}
+}
+
+// assignmentCreated handles a successful move that assigned a unit. A listing that arrived in the
+// meantime may already contain the unit, or may postdate its completion.
+func (b *Board) assignmentCreated(m *Move, r *record) {
+	b.units.setState(r, assigned)
+	w, u := b.workers.get(m.To), m.Unit
+	a, ok := w.assigned[u]
+	if !ok || a.stage != creating {
+		return
+	}
+	r.holders++
+	w.refused = 0
+	a.stage, a.zxid = created, m.Zxid
+	relisted := w.listing != a.since
+	if relisted && a.listing == w.listing {
+		a.stage = listed
+	}
+	w.assigned[u] = a
+	if relisted && a.stage == created {
+		b.assignmentUnlisted(w, u)
+	}
+	if !w.alive {
+		b.reads.addUrgent(Question{Unit: u, Worker: w.name})
+	}
+}
+
+// assignmentUnlisted handles a created assignment that neither the latest nor any earlier listing
+// contains. Either the listing predates the assignment, or the unit has already left the worker.
+func (b *Board) assignmentUnlisted(w *worker, u Unit) {
+	switch zxid := w.assigned[u].zxid; {
+	case zxid == 0:
+		b.reads.verifyAssignment(w, u)
+	case w.zxid >= zxid:
+		b.assignmentGone(w, u)
+	}
+}
+
+// missingAssignmentRead handles the read of a missing assignment. It reports whether the assignment
+// turned out to be gone.
+func (b *Board) missingAssignmentRead(q Question, exists bool) (gone bool) {
+	if !b.workers.isMissing(q) {
+		return false
+	}
+	w := b.workers.byName[q.Worker]
+	a := w.assigned[q.Unit]
+	switch {
+	case !exists:
+		b.removeAssignment(w, q.Unit)
+		return true
+	case a.since != w.listing: // another listing has omitted it in the meantime
+		b.reads.verifyAssignment(w, q.Unit)
+	default:
+		a.stage = created // a later listing will contain it
+		w.assigned[q.Unit] = a
+	}
+	return false
+}
+
+// assignmentReappeared handles an assignment that was gone and has been recreated by hand.
+func (b *Board) assignmentReappeared(q Question, r *record) {
+	w := b.workers.get(q.Worker)
+	if _, ok := w.assigned[q.Unit]; !ok {
+		b.workers.countAssigned(w, r, 1)
+	}
+	w.assigned[q.Unit] = assignment{stage: created}
+	r.holders++
+	b.units.setState(r, assigned)
+	b.reads.verifyAssignment(w, q.Unit)
+	if !w.alive {
+		b.reads.addUrgent(Question{Unit: q.Unit, Worker: q.Worker})
+	}
+}
+
+// assignmentGone removes an assignment whose znode has disappeared, and queues a read of the unit.
+func (b *Board) assignmentGone(w *worker, u Unit) {
+	a := w.assigned[u]
+	r := b.removeAssignment(w, u)
+	if r != nil && r.holders == 0 && r.state == assigned {
+		b.reads.resolve(Question{Unit: u, Worker: w.name, prefetched: a.prefetched}, r)
+	}
+}
+
+// removeAssignment removes a unit from a worker, and returns the unit's record.
+func (b *Board) removeAssignment(w *worker, u Unit) *record {
+	r := b.units.get(u)
+	a, ok := w.assigned[u]
+	if !ok {
+		b.workers.finishRecovery(w) // the listing without the unit may have arrived before the move's result
+		return r
+	}
+	delete(w.assigned, u)
+	if r != nil {
+		b.workers.countAssigned(w, r, -1)
+	}
+	w.endIsolation(u, b.clock.now)
+	if a.cancelled {
+		b.directives.targetStopped(u)
+	}
+	if a.stage != creating && r != nil {
+		r.holders--
+		if r.holders == 0 && r.listing != b.units.listing && r.isFinal() {
+			b.remove(u, r) // the latest listing of /tasks omits it too
+		}
+	}
+	if u.IsRange() && r != nil && r.holders == 0 && r.state != moving {
+		b.removeRange(u, r)
+	}
+	b.workers.finishRecovery(w)
+	return r
+}
+
+// unassignObsolete deletes the assignments of units that have finished, have been deleted or are also
+// assigned to another worker.
+func (p *planner) unassignObsolete() {
+	t := &p.b.workers
+	for p.budget > 0 && len(t.obsolete) > 0 {
+		k := shift(&t.obsolete)
+		if w := t.byName[k.worker]; w != nil {
+			if a, ok := w.assigned[k.unit]; ok && a.stage != creating {
+				p.add(Move{Kind: Unassign, Unit: k.unit, From: k.worker, Renamed: a.cancelled})
+			}
+		}
+	}
+}
+
+// unassigned handles the result of an Unassign move.
+func (b *Board) unassigned(m Move, r *record, result Result) {
+	w := b.workers.byName[m.From]
+	switch {
+	case w == nil:
+	case m.Unit.IsRange() && m.Renamed: // the znode was an order to end elements
+		delete(w.orders, m.Unit)
+		b.arrays.markDirty(m.Unit)
+	case result == Refused: // the assignment stays until the next term
+	case r != nil && r.state == assigned && r.holders == 1:
+		b.assignmentGone(w, m.Unit)
+	default:
+		if r := b.removeAssignment(w, m.Unit); r != nil && r.state == assigned {
+			b.reads.addIfOrphaned(m.Unit, r)
+		}
+	}
+}

@@ -1,0 +1,268 @@
+package board
+
+import (
+	"cmp"
+	"slices"
+	"time"
+
+	"github.com/mwqueue/mw/task"
+)
+
+// dependencies is the graph of dependencies between tasks (see task.Spec.After). A successor stays out of
+// the ready queues until its predecessors have finished. Their final statuses are stored in their own znodes
+// or in the history, so every master reaches the same decision. While a successor is unfinished, its
+// predecessors are pinned: they do not move to the history, because the successor may need their results.
+//
+// A task can only depend on older tasks, so the graph has no cycles. An edge costs a few dozen bytes.
+type dependencies struct {
+	clock *clock
+	units *unitTable
+
+	successors   map[Unit]*successor   // unfinished tasks that have dependencies
+	predecessors map[Unit]*predecessor // the tasks that they depend on
+
+	skips       []Unit    // successors that can never run; entries may be stale
+	unread      []Unit    // unlisted predecessors that must be looked up
+	pausedUntil time.Time // no lookup starts before this time
+	termStart   time.Time
+	pinned      int // number of predecessors with isPinned set
+}
+
+// A successor is a task that has dependencies.
+type successor struct {
+	after     []Unit
+	remaining int // number of dependencies that have not finished
+
+	// If the task can never run, because is the responsible dependency and why is the message for users.
+	because Unit
+	why     string
+}
+
+// A predecessor is a task that other tasks depend on.
+type predecessor struct {
+	refs    int         // number of successors
+	waiters []condition // successors that are waiting for it to finish
+
+	// If the task has no znodes, isGone is true, and status is its status in the history, or "" if it has none.
+	isGone bool
+	status task.Status
+
+	// If the task is due for the history but still has successors, isPinned is true. since is as in [endedUnit].
+	isPinned bool
+	since    int64
+}
+
+// A condition is the way in which a predecessor must finish for the successor unit to run.
+type condition struct {
+	unit Unit
+	ends task.Ending
+}
+
+// reset rebuilds the work lists at the start or end of a term, and passes all pinned tasks to unpin. Known
+// final statuses stay valid.
+func (d *dependencies) reset(unpin func(endedUnit)) {
+	d.skips, d.unread, d.pausedUntil, d.pinned, d.termStart = nil, nil, time.Time{}, 0, d.clock.now
+	for u, s := range d.successors {
+		if s.why != "" {
+			d.skips = append(d.skips, u)
+		}
+	}
+	for u, p := range d.predecessors {
+		if p.isPinned {
+			unpin(endedUnit{p.since, u})
+		}
+		p.isPinned = false
+		if r := d.units.get(u); len(p.waiters) > 0 && (r == nil || r.state == deleted) {
+			d.unread = append(d.unread, u)
+		}
+	}
+	slices.SortFunc(d.skips, Unit.compare)
+	slices.SortFunc(d.unread, Unit.compare)
+}
+
+// add records a task's dependencies. It is idempotent.
+func (d *dependencies) add(u Unit, after []task.After) {
+	if len(after) == 0 || d.successors[u] != nil {
+		return
+	}
+	s := &successor{after: make([]Unit, 0, len(after))}
+	d.successors[u] = s
+	for _, a := range after {
+		seq, _ := task.ParseSeq(string(a.Task)) // the spec has been validated
+		before, c := Unit{Task: seq}, condition{u, cmp.Or(a.If, task.IfDone)}
+		if before.compare(u) >= 0 {
+			d.evaluate(c, before, "")
+			continue
+		}
+		s.after = append(s.after, before)
+		p := d.predecessors[before]
+		if p == nil {
+			p = &predecessor{}
+			d.predecessors[before] = p
+		}
+		p.refs++
+		switch r := d.units.get(before); {
+		case r != nil && r.state == ended:
+			d.evaluate(c, before, task.Status(r.status.String()))
+		case p.isGone:
+			d.evaluate(c, before, p.status)
+		default:
+			if len(p.waiters) == 0 && (r == nil || r.state == deleted) {
+				d.unread = append(d.unread, before)
+			}
+			p.waiters = append(p.waiters, c)
+			s.remaining++
+		}
+	}
+}
+
+// evaluate checks a condition against the predecessor's final status. It reports whether this is the
+// successor's first unmet condition, in which case the successor is queued to be skipped.
+func (d *dependencies) evaluate(c condition, before Unit, status task.Status) (newlyUnmet bool) {
+	s := d.successors[c.unit]
+	if s == nil || s.why != "" || c.ends.MetBy(status) {
+		return false
+	}
+	s.because, s.why = before, task.After{Task: before.ID(), If: c.ends}.Unmet(status)
+	d.skips = append(d.skips, c.unit)
+	return true
+}
+
+// resolve propagates a task's final status to its successors, and calls unblock for each successor that has
+// no dependencies left. Skips propagate along IfDone edges before they are written, so a long chain is
+// skipped in one step.
+func (d *dependencies) resolve(u Unit, status task.Status, unblock func(Unit, *record)) {
+	type end struct {
+		unit      Unit
+		status    task.Status
+		predicted bool // the task will be skipped, unless it is cancelled or expires first
+	}
+	for todo := []end{{unit: u, status: status}}; len(todo) > 0; todo = todo[1:] {
+		e := todo[0]
+		p := d.predecessors[e.unit]
+		if p == nil {
+			continue
+		}
+		waiters := p.waiters
+		p.waiters = nil
+		for _, c := range waiters {
+			switch s := d.successors[c.unit]; {
+			case s == nil: // the successor has finished
+			case e.predicted && c.ends != task.IfDone:
+				p.waiters = append(p.waiters, c)
+			case d.evaluate(c, e.unit, e.status):
+				todo = append(todo, end{c.unit, task.StatusSkipped, true})
+			case s.why == "":
+				s.remaining--
+				if r := d.units.get(c.unit); s.remaining == 0 && r.state == awaitingDeps {
+					unblock(c.unit, r)
+				}
+			}
+		}
+	}
+}
+
+// blocks reports whether a task has unfinished dependencies or can never run. In the second case it also
+// queues the task to be skipped. A task that has had an attempt is never blocked.
+func (d *dependencies) blocks(u Unit, r *record) bool {
+	s := d.successors[u]
+	if s == nil || r.attempts > 0 || s.remaining == 0 && s.why == "" {
+		return false
+	}
+	if s.why != "" {
+		d.skips = append(d.skips, u)
+	}
+	return true
+}
+
+// remove deletes the dependencies of a finished or removed task. It calls unpin for each pinned
+// predecessor that has no successors left.
+func (d *dependencies) remove(u Unit, unpin func(endedUnit)) {
+	s := d.successors[u]
+	if s == nil {
+		return
+	}
+	delete(d.successors, u)
+	for _, before := range s.after {
+		p := d.predecessors[before]
+		if p.refs--; p.refs > 0 {
+			continue
+		}
+		delete(d.predecessors, before)
+		if p.isPinned {
+			d.pinned--
+			unpin(endedUnit{p.since, before})
+		}
+	}
+}
+
+// pin reports whether a finished task has successors, and if so pins it until they have finished.
+func (d *dependencies) pin(e endedUnit) bool {
+	p := d.predecessors[e.unit]
+	if p == nil {
+		return false
+	}
+	if !p.isPinned {
+		d.pinned++
+	}
+	p.isPinned, p.since = true, e.since
+	return true
+}
+
+// graphLoadTime is the longest time after the start of a term for which unread tasks block retention.
+const graphLoadTime = time.Minute
+
+// isIncomplete reports whether unread tasks may still turn out to depend on finished tasks.
+func (d *dependencies) isIncomplete() bool {
+	return d.units.classes.all[unread].pending != 0 && d.clock.waitUntil(d.termStart.Add(graphLoadTime))
+}
+
+// searchHistory queues a lookup of a task that has disappeared from /tasks, if successors are waiting for it.
+func (d *dependencies) searchHistory(u Unit) {
+	if p := d.predecessors[u]; p != nil && len(p.waiters) > 0 {
+		d.unread = append(d.unread, u)
+	}
+}
+
+// nextRead returns the next lookup of an unlisted predecessor.
+func (d *dependencies) nextRead() (Question, bool) {
+	if len(d.unread) > 0 && d.clock.waitUntil(d.pausedUntil) {
+		return Question{}, false
+	}
+	for len(d.unread) > 0 {
+		u := shift(&d.unread)
+		if p := d.predecessors[u]; p != nil && len(p.waiters) > 0 {
+			return Question{Unit: u, Read: EndOnly}, true
+		}
+	}
+	return Question{}, false
+}
+
+// dependencyRead handles the lookup of an unlisted predecessor.
+func (b *Board) dependencyRead(u Unit, a Answer) {
+	d := &b.deps
+	switch p, r := d.predecessors[u], b.units.get(u); {
+	case p == nil:
+	case a.Err != nil, !a.Ended && !a.Deleted && r != nil && r.state == deleted: // the latter was recreated by hand
+		d.unread, d.pausedUntil = append(d.unread, u), b.clock.now.Add(parkTime)
+	case a.Ended || a.Deleted:
+		p.isGone, p.status = true, ""
+		if a.Ended {
+			p.status = cmp.Or(a.Status, task.Status(status(0).String()))
+		}
+		d.resolve(u, p.status, b.enqueue)
+	case r == nil: // the task exists, but has not been listed yet
+		b.reads.resolve(Question{Unit: u}, b.add(u))
+	}
+}
+
+// skipDependents skips the tasks that have an unmet dependency.
+func (p *planner) skipDependents() {
+	d := &p.b.deps
+	for p.budget > 0 && len(d.skips) > 0 {
+		u := shift(&d.skips)
+		if r, s := p.b.units.get(u), d.successors[u]; r != nil && s != nil && r.isPending() && r.state != waiting && r.attempts == 0 {
+			p.add(Move{Kind: Skip, Unit: u, Attempt: 1, Because: s.because, Why: s.why})
+		}
+	}
+}

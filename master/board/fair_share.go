@@ -1,0 +1,241 @@
+package board
+
+import (
+	"cmp"
+	"maps"
+	"math"
+	"slices"
+	"time"
+
+	"github.com/mwqueue/mw/task"
+)
+
+// A queue is a named task queue, with its settings and its recent usage.
+type queue struct {
+	name string
+	task.Queue
+	zxid   int64 // zxid of the settings; 0 if the queue has none
+	listed bool  // the queue was in the last listing of /queues
+
+	assigned    int           // assignments, including those being created
+	recent      float64       // exponential moving average of assigned, as of updatedAt
+	updatedAt   time.Duration // a clock.elapsed value
+	waitedRound uint32        // the last fair-share round in which the queue had waiting units
+
+	unknown *queue // see queueTable.unknown
+}
+
+// isOpen reports whether another unit of the queue may start. Assigned units with unread specs count
+// against the concurrency limit of every queue.
+func (q *queue) isOpen() bool {
+	return !q.Paused && (q.Most == 0 || q.assigned+q.unknown.assigned < q.Most)
+}
+
+const (
+	// usageDecay is the time constant of a queue's average usage. The average makes queues alternate
+	// when there are fewer slots than queues.
+	usageDecay = time.Minute
+
+	// currentUsageWeight is the weight of a queue's current assignments beside its average. It is
+	// large enough that slots that become free together are shared among the queues.
+	currentUsageWeight = 1. / 8
+)
+
+// usage returns the queue's recent and current usage, divided by its weight.
+func (q *queue) usage(now time.Duration) float64 {
+	return (q.average(now) + currentUsageWeight*float64(q.assigned)) / float64(q.Share())
+}
+
+// average returns the moving average of the number of assigned units.
+func (q *queue) average(now time.Duration) float64 {
+	n := float64(q.assigned)
+	return n + (q.recent-n)*math.Exp(-float64(now-q.updatedAt)/float64(usageDecay))
+}
+
+// add counts n new assignments. n may be negative.
+func (q *queue) add(n int, now time.Duration) {
+	q.recent, q.updatedAt = q.average(now), now
+	q.assigned += n
+}
+
+// addExisting counts n assignments as if they had existed for a long time.
+func (q *queue) addExisting(n int, now time.Duration) {
+	q.add(n, now)
+	q.recent = max(0, q.recent+float64(n))
+}
+
+// A queueTable holds the queues that have settings or units, and shares slots fairly among them.
+type queueTable struct {
+	clock *clock
+
+	byName  map[string]*queue
+	unknown *queue // the pseudo-queue "", which holds the units with unread specs
+	zxid    int64  // zxid of the latest listing of /queues
+	round   uint32 // counts fair-share rounds
+}
+
+func newQueueTable(c *clock) queueTable {
+	unknown := new(queue)
+	unknown.unknown = unknown
+	return queueTable{clock: c, byName: map[string]*queue{"": unknown}, unknown: unknown}
+}
+
+// get returns the named queue, creating it if necessary.
+func (t *queueTable) get(name string) *queue {
+	q := t.byName[name]
+	if q == nil {
+		q = &queue{name: name, unknown: t.unknown}
+		t.byName[name] = q
+	}
+	return q
+}
+
+// resetUsage clears the usage of all queues.
+func (t *queueTable) resetUsage() {
+	t.round = 1
+	for _, q := range t.byName {
+		q.assigned, q.recent, q.updatedAt, q.waitedRound = 0, 0, t.clock.elapsed(), 0
+	}
+}
+
+// removeUnused removes the queues that have no settings and no assignments, and are not in used.
+func (t *queueTable) removeUnused(used map[*queue]bool) {
+	maps.DeleteFunc(t.byName, func(_ string, q *queue) bool {
+		return !used[q] && q.name != task.DefaultQueue && q.assigned == 0 && q.zxid == 0 && !q.listed && q != t.unknown
+	})
+}
+
+// QueuesListed reports the children of /queues, which are the queues that have settings. A zxid of 0
+// means that /queues does not exist.
+func (b *Board) QueuesListed(names []string, zxid int64) {
+	t := &b.queues
+	if zxid != 0 && zxid < t.zxid {
+		return
+	}
+	t.zxid = max(t.zxid, zxid)
+	for _, name := range names {
+		t.get(name).listed = true
+	}
+	for name, q := range t.byName {
+		if q.listed && !slices.Contains(names, name) {
+			q.listed, q.zxid, q.Queue = false, 0, task.Queue{}
+		}
+	}
+}
+
+// QueueSet reports the settings of a queue, as written at zxid.
+func (b *Board) QueueSet(name string, settings task.Queue, zxid int64) {
+	q := b.queues.get(name)
+	if zxid < q.zxid || !q.listed && zxid <= b.queues.zxid { // stale, or the znode was deleted since
+		return
+	}
+	q.Queue, q.zxid, q.listed = settings, zxid, true
+}
+
+// A share holds one queue's candidates during a scheduling round.
+type share struct {
+	queue      *queue
+	candidates []candidate
+	usage      float64 // cached queue.usage
+}
+
+type shares []share
+
+// groupByQueue groups candidates by queue, keeping their order. It omits paused queues.
+func groupByQueue(cs []candidate) (ss shares) {
+	if len(cs) > 0 && !cs[0].queue.Paused && !slices.ContainsFunc(cs, func(c candidate) bool { return c.queue != cs[0].queue }) {
+		return shares{{queue: cs[0].queue, candidates: cs}}
+	}
+	index := make(map[*queue]int)
+	for _, c := range cs {
+		if c.queue.Paused {
+			continue
+		}
+		i, ok := index[c.queue]
+		if !ok {
+			i, ss = len(ss), append(ss, share{queue: c.queue})
+			index[c.queue] = i
+		}
+		ss[i].candidates = append(ss[i].candidates, c)
+	}
+	return ss
+}
+
+// startRound starts a fair-share round. A queue that had no waiting units in the previous round is
+// raised to the lowest usage among the queues that did, so that being idle earns no credit.
+func (t *queueTable) startRound(cs []candidate) shares {
+	ss, now := groupByQueue(cs), t.clock.elapsed()
+	t.round++
+	level := math.Inf(1)
+	for _, s := range ss {
+		if s.queue.waitedRound == t.round-1 {
+			level = min(level, s.queue.average(now)/float64(s.queue.Share()))
+		}
+	}
+	for i := range ss {
+		q := ss[i].queue
+		if q.waitedRound != t.round-1 && !math.IsInf(level, 1) {
+			q.recent, q.updatedAt = max(q.average(now), level*float64(q.Share())), now
+		}
+		q.waitedRound, ss[i].usage = t.round, q.usage(now)
+	}
+	return ss
+}
+
+// markWaiting counts the queues of blocked classes as waiting in this round, so that they earn credit
+// for the slots that they do not get.
+func (t *queueTable) markWaiting(blocked []*class) {
+	if len(t.byName) <= 2 { // only the unknown and default queues exist
+		return
+	}
+	for _, c := range blocked {
+		if len(c.waiting.units) > 0 {
+			c.queue.waitedRound = t.round
+		}
+	}
+}
+
+// next returns the share with the lowest usage, which gets the next free slot. The order of the first
+// candidates breaks ties. It returns nil if no candidates remain.
+func (ss shares) next() *share {
+	var best *share
+	for i := range ss {
+		s := &ss[i]
+		if len(s.candidates) > 0 && (best == nil || s.usage < best.usage || s.usage == best.usage && s.candidates[0].before(best.candidates[0])) {
+			best = s
+		}
+	}
+	return best
+}
+
+// Queues returns the default queue and every queue that has settings, unfinished units or a worker
+// that names it, sorted by name. The counts omit units whose specs have not been read.
+func (b *Board) Queues() []task.QueueState {
+	waiting := make(map[*queue]int)
+	for _, c := range b.classes.all[plain:] {
+		if c.queue != nil {
+			waiting[c.queue] += c.pending
+		}
+	}
+	served := make(map[string]bool)
+	for _, w := range b.workers.sorted() {
+		for _, name := range w.reg.Queues {
+			served[name] = w.alive || served[name]
+		}
+	}
+	states := []task.QueueState{}
+	for name, q := range b.queues.byName {
+		if name == "" || name != task.DefaultQueue && q.zxid == 0 && q.assigned+waiting[q] == 0 && !served[name] {
+			continue
+		}
+		delete(served, name)
+		states = append(states, task.QueueState{Name: name, Queue: q.Queue, Waiting: waiting[q], Assigned: q.assigned})
+	}
+	for name, alive := range served { // queues that only appear in registrations
+		if alive {
+			states = append(states, task.QueueState{Name: name})
+		}
+	}
+	slices.SortFunc(states, func(p, q task.QueueState) int { return cmp.Compare(p.Name, q.Name) })
+	return states
+}

@@ -1,0 +1,236 @@
+package board
+
+import (
+	"time"
+
+	"github.com/mwqueue/mw/task"
+)
+
+// RootListed reports the creation zxid of a root znode whose children were listed, or 0 if the root
+// does not exist. A recreated root invalidates the whole board, because task numbers restart at 0;
+// see [Board.Replaced].
+func (b *Board) RootListed(root string, czxid int64) {
+	known := b.roots[root]
+	b.replaced = b.replaced || known != 0 && known != czxid
+	b.roots[root] = czxid
+}
+
+// Replaced reports whether a root znode was deleted or recreated. If so, the caller must discard the
+// board and create a new one.
+func (b *Board) Replaced() bool { return b.replaced }
+
+// TasksListed reports all children of /tasks. It ignores a listing that is older than the last one.
+func (b *Board) TasksListed(names []string, zxid int64) {
+	t := &b.units
+	if zxid < t.zxid {
+		return
+	}
+	isFirst := t.listing == 0
+	t.zxid, t.foreign = zxid, 0
+	t.listing++
+	if b.addTasks(names, !isFirst) >= t.n {
+		return
+	}
+	for u, r := range t.all() { // remove unlisted units, unless an assignment or a move refers to them
+		if r.listing != t.listing && r.listing != 0 && r.holders == 0 && r.state != moving {
+			b.remove(u, r)
+		}
+	}
+}
+
+// TasksAdded reports children of /tasks that were created since the last listing. A name may have
+// been reported before, but must not have been deleted since.
+func (b *Board) TasksAdded(names []string) { b.addTasks(names, true) }
+
+// A ReadTask is a new task together with the answer that a [SpecFirst] question would get.
+type ReadTask struct {
+	Unit   Unit
+	Answer Answer
+}
+
+// TasksRead reports tasks that were read on arrival, no earlier than since. This saves a question
+// for each task that has not been read otherwise.
+func (b *Board) TasksRead(read []ReadTask, since time.Time) {
+	if !b.leading || !since.After(b.ledSince) {
+		return // an earlier master may have assigned the tasks after they were read
+	}
+	for i := range read {
+		u := read[i].Unit
+		if r := b.units.get(u); r != nil && r.state == waiting && r.class == unread && r.readAt == 0 && r.question == 0 {
+			b.reads.lastUnfinished = true
+			b.unfinishedRead(Question{Unit: u, Read: SpecFirst}, r, read[i].Answer)
+		}
+	}
+}
+
+// addTasks adds names from the latest listing or newer, and returns the number of valid task IDs among
+// them. isNew means that unknown tasks have just been created.
+func (b *Board) addTasks(names []string, isNew bool) (tasks int) {
+	var arrived span
+	added := 0
+	for _, name := range names {
+		s, ok := task.ParseSeq(name)
+		if !ok {
+			b.units.foreign++
+			continue
+		}
+		u := Unit{Task: s}
+		r := b.units.get(u)
+		if r == nil {
+			r = b.add(u)
+			r.isNew = isNew
+			b.ready.add(u, r)
+			if added == 0 {
+				arrived = span{u, u}
+			}
+			arrived.include(u)
+			added++
+		}
+		r.listing = b.units.listing
+		tasks++
+	}
+	if added > 0 {
+		b.reads.addArrivals(arrived)
+	}
+	return tasks
+}
+
+// StatusCreated reports that an array, or a task assigned to a live worker, has a status znode. A
+// manual worker may write the status without deleting the assignment.
+func (b *Board) StatusCreated(u Unit) {
+	if r := b.units.get(u); r != nil && (r.state == assigned || b.classes.of(r).isArray && (r.state == waiting || r.state == dispatched)) {
+		b.reads.addUrgent(Question{Unit: u})
+	}
+}
+
+// WorkersListed reports all children of /workers. A listed worker counts as alive unless
+// [Board.WorkerDied] was called for it.
+func (b *Board) WorkersListed(names []string, zxid int64) {
+	if zxid < b.workers.workersZxid {
+		return
+	}
+	b.workers.workersZxid = zxid
+	present := make(map[string]bool, len(names))
+	for _, name := range names {
+		present[name] = true
+		w := b.workers.get(name)
+		w.inWorkers = true
+		if !w.alive && !w.died {
+			w.alive, w.seenAlive, w.diedAt, w.massFailure = true, true, 0, false
+			b.events.add(News{Kind: WorkerJoined, Worker: name})
+		}
+	}
+	for name, w := range b.workers.byName {
+		if present[name] {
+			continue
+		}
+		w.inWorkers = false
+		b.workerLeft(w)
+		b.workers.removeIfGone(w) // also covers a registration that was reported after the worker had left
+	}
+}
+
+// WorkerDied reports that a registered worker's process and commands are dead, although its session
+// may not have expired yet. The worker's units are recovered, and its registration is deleted together
+// with the first of them. That deletion stops the worker if it is in fact still running.
+func (b *Board) WorkerDied(name string) {
+	if w := b.workers.byName[name]; w != nil && w.inWorkers {
+		w.died = true
+		b.workerLeft(w)
+	}
+}
+
+// workerLeft marks a worker as dead and starts the recovery of its units. It is idempotent.
+func (b *Board) workerLeft(w *worker) {
+	if !w.alive {
+		return
+	}
+	w.alive = false
+	b.events.add(News{Kind: WorkerLeft, Worker: w.name, Count: len(w.assigned), Died: w.died || len(w.assigned) > 0})
+	b.workers.recordDeath(w)
+	b.reads.addOrphans(w)
+}
+
+// WorkerRegistered reports the data of a worker's registration. Data that is not a JSON object marks
+// a manual worker.
+func (b *Board) WorkerRegistered(name string, data []byte) { b.workers.get(name).register(data) }
+
+// WorkerDrained reports whether an operator has drained a worker, as written at zxid. The worker must
+// have been reported with [Board.AssignListed] first.
+func (b *Board) WorkerDrained(name string, drained bool, zxid int64) {
+	if w := b.workers.byName[name]; w != nil && zxid >= w.drainZxid {
+		w.drained, w.drainZxid = drained, zxid
+		w.reg.Draining = w.leaving || drained
+	}
+}
+
+// AssignListed reports all children of /assign. Only a worker with such a znode can be assigned units.
+func (b *Board) AssignListed(names []string, zxid int64) {
+	if zxid < b.workers.assignZxid {
+		return
+	}
+	b.workers.assignZxid = zxid
+	present := make(map[string]bool, len(names))
+	for _, name := range names {
+		present[name] = true
+		b.workers.get(name).hasList = true
+	}
+	for name, w := range b.workers.byName {
+		if w.hasList && !present[name] {
+			w.hasList = false
+			b.AssignmentsListed(name, nil, w.zxid)
+			b.workers.removeIfGone(w)
+		}
+	}
+}
+
+// AssignmentsListed reports all children of /assign/<name> as of zxid.
+//
+// A unit that disappears from the listing was either completed or handed back; a read determines which.
+// If a newly assigned unit has never been listed, then either the listing predates the assignment or
+// the unit has already left. The assignment's creation zxid decides this. If that zxid is unknown, the
+// assignment is read, and counts as present until then.
+func (b *Board) AssignmentsListed(name string, names []string, zxid int64) {
+	w := b.workers.get(name)
+	if zxid < w.zxid {
+		return
+	}
+	w.zxid = zxid
+	w.listing++
+	w.foreign, w.removalTried = 0, false
+	b.reads.warmup.due = true
+	orders := make(map[Unit]bool)
+	for _, name := range names {
+		name, cancelled := task.CutCancel(name)
+		u, ok := ParseUnit(name)
+		if !ok {
+			w.foreign++
+			continue
+		}
+		if cancelled && u.IsRange() {
+			orders[u] = true
+			continue
+		}
+		a, ok := w.assigned[u]
+		if !ok {
+			b.assignmentFound(w, u)
+		}
+		if !ok || a.stage != creating {
+			a.stage = listed
+		}
+		a.listing, a.cancelled = w.listing, a.cancelled || cancelled
+		w.assigned[u] = a
+	}
+	b.arrays.ordersListed(w, orders)
+	had := len(w.assigned)
+	for u, a := range w.assigned {
+		switch {
+		case a.listing == w.listing:
+		case a.stage == listed:
+			b.assignmentGone(w, u)
+		case a.stage == created:
+			b.assignmentUnlisted(w, u)
+		}
+	}
+	b.workers.raiseRate(w, had-len(w.assigned), len(names))
+}

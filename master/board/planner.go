@@ -1,0 +1,204 @@
+package board
+
+import (
+	"time"
+
+	"github.com/mwqueue/mw/internal/placement"
+	"github.com/mwqueue/mw/task"
+)
+
+// Moves runs one scheduling round and returns its moves, most urgent first. Their total [Move.Cost] is
+// limited to about cost. The caller must report the result of each move to [Board.MoveEnded].
+func (b *Board) Moves(cost int) []Move {
+	b.ready.sort()
+	p := planner{b: b, budget: cost, moves: b.moveBuffer}
+	if b.units.count[waiting]+b.units.count[directive]+len(b.recovery.lost)+len(b.arrays.byTask) > 0 { // otherwise nothing needs a worker
+		p.capacities = b.workers.capacities(b.quarantine.emptying)
+	}
+	if len(b.limits.byName) > 0 {
+		b.limits.recount(b.classes.all, b.workers.hasUnknownUsage())
+		b.limits.updateReservations(&b.ready, p.capacities)
+	}
+	p.executeDirectives()
+	p.advanceArrays()
+	p.recoverLost()
+	p.endUnrunnable()
+	p.endExpired()
+	p.skipDependents()
+	p.assignSuspects()
+	if b.classes.hasNeeds {
+		b.reservation.update(&b.clock, &b.ready, p.capacities, b.quarantine.emptying)
+	}
+	p.assignWaiting()
+	p.unassignObsolete()
+	p.cleanUpDeadWorkers()
+	b.arrays.setAlarm()
+	moves := append([]Move(nil), p.moves...)
+	clear(p.moves)
+	b.moveBuffer = p.moves[:0]
+	return moves
+}
+
+// A planner collects the moves of one scheduling round.
+type planner struct {
+	b          *Board
+	capacities []capacity // reduced by each planned assignment
+	budget     int        // the remaining cost
+	moves      []Move
+}
+
+// add plans a move. Until its result arrives, the unit is moving and counts against the target worker.
+func (p *planner) add(m Move) {
+	p.moves = append(p.moves, m)
+	p.budget -= m.Cost()
+	if r := p.b.units.get(m.Unit); r != nil && m.Kind != Unassign && m.Kind != SaveElements && m.Kind != EndElements && m.Kind.HasUnit() {
+		p.b.units.setState(r, moving)
+	}
+	if m.To != "" {
+		p.b.workers.beginAssignment(m.To, m.Unit)
+	}
+}
+
+// assignWaiting assigns waiting units, by fair share across queues and strictly oldest first within a
+// class. A class that cannot be placed does not block others. A unit that is being read does, briefly.
+func (p *planner) assignWaiting() {
+	b := p.b
+	if p.budget <= 0 || !p.anyAvailable() {
+		return
+	}
+	b.ready.unblock(p.capacities)
+	defer func() {
+		b.workers.saveCapacities(p.capacities)
+		b.queues.markWaiting(b.ready.blocked)
+	}()
+	oldestUnread, anyUnread := b.reads.oldestUnread()
+	ss := b.queues.startRound(b.ready.candidates(b.ready.activeClasses(), regularQueue))
+	for p.budget > 0 && p.anyAvailable() {
+		s := ss.next()
+		if s == nil {
+			return
+		}
+		c, u := s.candidates[0], s.candidates[0].units.first()
+		if c.priority <= 0 && anyUnread && oldestUnread.compare(u) < 0 {
+			return
+		}
+		if c.isArray && !p.prepareArray(u, b.units.get(u)) {
+			s.candidates = s.candidates[1:] // skipped while its elements are being read
+			continue
+		}
+		i := choose(p.capacities, c.class, b.recovery.workersToAvoid(u, ""))
+		if i < 0 || c.isArray && p.capacities[i].free == 0 {
+			if i < 0 && c.mayStart() {
+				b.ready.block(c.class, p.capacities)
+				p.stopPrefetchFor(c.class)
+			}
+			s.candidates = s.candidates[1:]
+			continue
+		}
+		r := b.units.get(u)
+		if !b.units.isFresh(r) {
+			if !r.beingRead() { // it was still fresh when the read-ahead cursor passed it
+				c.units.cursor = 0
+				b.reads.addUrgent(Question{Unit: u, Read: b.reads.strategy(r), soon: true})
+			}
+			return
+		}
+		p.assign(u, r, i)
+		s.candidates, s.usage = b.ready.advance(s.candidates), s.queue.usage(b.clock.elapsed())
+	}
+}
+
+// stopPrefetchFor disables prefetching on the workers that lack only a slot for a unit of the class. A unit
+// with resource requirements needs a free slot, and prefetched units would take every slot first.
+// Multi-slot units rely on a [reservation] instead.
+func (p *planner) stopPrefetchFor(of *class) {
+	if len(of.demand.Needs) == 0 || of.demand.Slots() > 1 {
+		return
+	}
+	for i := range p.capacities {
+		if c := &p.capacities[i]; c.prefetch > 0 && c.canRun(of) && c.left.Covers(of.demand.Needs) {
+			c.prefetch = 0
+		}
+	}
+}
+
+func (p *planner) anyAvailable() bool {
+	for i := range p.capacities {
+		if p.capacities[i].isAvailable() {
+			return true
+		}
+	}
+	return false
+}
+
+// assign plans the assignment of a unit to the worker at p.capacities[i].
+func (p *planner) assign(u Unit, r *record, i int) {
+	if p.b.classes.of(r).isArray {
+		p.assignElements(u, r, i)
+		return
+	}
+	m := Move{Kind: Assign, Unit: u, Attempt: int(r.attempts) + 1, Spec: p.b.specs.byUnit[u]}
+	p.b.specs.drop(u)
+	p.bind(&m, i, int(r.deaths))
+	p.add(m)
+}
+
+// bind directs a move to the worker at p.capacities[i], and deducts the unit from that capacity and from
+// the limits. A suspect takes the whole worker.
+func (p *planner) bind(m *Move, i, deaths int) {
+	b := p.b
+	c, of := &p.capacities[i], b.units.classOf(m.Unit)
+	c.take(of)
+	if c.reserved == of {
+		b.reservation = reservation{} // c.reserved stays set, so that the next round detects the added capacity
+	}
+	m.To = c.worker
+	if m.Attempt <= 1 {
+		m.Waited = int64(b.units.waited(m.Unit.whole()) / time.Second)
+	}
+	b.limits.acquire(m, of)
+	if c.reg.Marks {
+		m.Lost = deaths
+	}
+	if placement.IsSuspect(deaths) {
+		c.free, c.prefetch, c.hasSuspect = 0, 0, true
+		b.quarantine.beginIsolation(c.owner, m.Unit, b.clock.now)
+	}
+}
+
+// A specCache holds the specs of waiting units, so that assignments can embed them and save the workers a
+// read. Any entry may be evicted.
+type specCache struct {
+	byUnit map[Unit]task.Inline
+	bytes  int
+}
+
+const (
+	// specCacheBytes is the size of the cache, enough for 100,000 typical specs. Units that are about to be
+	// assigned may fill it to twice this size.
+	specCacheBytes = 16 << 20
+
+	// specOverhead is the memory that a cache entry takes in addition to the spec.
+	specOverhead = 80
+)
+
+// put caches a spec. soon means that the unit is about to be assigned. A full cache is cleared entirely,
+// because most of its units may not be assigned for a long time.
+func (s *specCache) put(u Unit, spec task.Inline, soon bool) {
+	if spec == "" || s.bytes >= specCacheBytes && !soon {
+		return
+	}
+	if s.byUnit == nil || s.bytes >= 2*specCacheBytes {
+		*s = specCache{byUnit: make(map[Unit]task.Inline)}
+	}
+	s.drop(u)
+	s.byUnit[u] = spec
+	s.bytes += specOverhead + len(spec)
+}
+
+func (s *specCache) drop(u Unit) {
+	if spec, ok := s.byUnit[u]; ok {
+		delete(s.byUnit, u)
+		s.bytes -= specOverhead + len(spec)
+	}
+}

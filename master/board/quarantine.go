@@ -1,0 +1,182 @@
+package board
+
+import (
+	"math"
+	"slices"
+	"time"
+
+	"github.com/mwqueue/mw/internal/placement"
+)
+
+// A quarantine isolates suspected poison tasks. A suspect is a unit with which at least task.SuspectLost
+// workers have died. It waits for an idle worker, and that worker gets no other unit until the suspect
+// has left, so that the suspect cannot take other tasks down with it.
+//
+// Neither suspects nor other units starve:
+//   - One worker at a time is emptied for a suspect, by assigning it nothing. If that times out, the
+//     next attempt has twice the timeout.
+//   - After a worker has run a suspect or was emptied in vain, it prefers other units for the same duration.
+//   - At most half of the workers run suspects, unless there is only one worker.
+type quarantine struct {
+	emptying string        // the worker that is being emptied, or ""
+	unit     Unit          // the suspect that is waiting for that worker
+	since    time.Time     // when the emptying began
+	timeout  time.Duration // how long the emptying may take; 0 means firstEmptyTimeout
+}
+
+const firstEmptyTimeout = 10 * time.Second
+
+// assignSuspects assigns waiting suspects, oldest first within each class. A suspect that has to wait
+// does not block other classes. A worker is emptied only for the first suspect that has to wait.
+func (p *planner) assignSuspects() {
+	b, q := p.b, &p.b.quarantine
+	cs := b.ready.candidates(b.ready.suspectClasses(), suspectQueue)
+	anyWaiting := false
+	for p.budget > 0 && len(cs) > 0 {
+		c, u := cs[0], cs[0].units.first()
+		if !anyCanRun(p.capacities, c.class) {
+			cs = cs[1:]
+			continue
+		}
+		if r := b.units.get(u); b.units.isFresh(r) { // otherwise it is being read; see readQueue.addSuspects
+			avoid := b.recovery.workersToAvoid(u, "")
+			if i := q.chooseIdle(c.class, p.capacities, avoid, &b.ready, &b.clock); i >= 0 {
+				p.assign(u, r, i)
+				cs = b.ready.advance(cs)
+				continue
+			}
+			if !anyWaiting {
+				q.emptyWorker(c, p.capacities, avoid, &b.ready, &b.clock)
+			}
+		}
+		anyWaiting = true
+		cs = cs[1:]
+	}
+	if len(cs) == 0 && !anyWaiting {
+		*q = quarantine{timeout: q.timeout}
+	}
+}
+
+// chooseIdle returns the index of an idle worker for a suspect of the class, or -1.
+func (q *quarantine) chooseIdle(of *class, workers []capacity, avoid func(string) bool, ready *readySet, clock *clock) int {
+	if !mayIsolateMore(workers) {
+		return -1
+	}
+	idle := slices.Clone(workers)
+	for i, c := range idle {
+		idle[i].free, idle[i].prefetch, idle[i].assumeEmpty = 0, 0, true
+		if placement.CanIsolate(c.load) && !q.prefersOthers(&c, ready, clock) {
+			idle[i].free = 1
+		}
+	}
+	return choose(idle, of, avoid)
+}
+
+// mayIsolateMore reports whether one more worker may run a suspect.
+func mayIsolateMore(workers []capacity) bool {
+	isolated := 0
+	for _, c := range workers {
+		if c.hasSuspect {
+			isolated++
+		}
+	}
+	return isolated < placement.MaxIsolated(len(workers))
+}
+
+// prefersOthers reports whether the worker is in its cool-down after a suspect, and other units that it
+// can run are waiting.
+func (q *quarantine) prefersOthers(c *capacity, ready *readySet, clock *clock) bool {
+	until := c.owner.noSuspectsUntil
+	isWaiting := func(of *class) bool { return of.mayStart() && c.canRun(of) && ready.trim(&of.waiting) }
+	if c.worker == q.emptying || !clock.now.Before(until) || !slices.ContainsFunc(ready.classes.all, isWaiting) {
+		return false
+	}
+	clock.wakeAt(until)
+	return true
+}
+
+// emptyWorker stops assignments to the least loaded eligible worker, for the candidate's first suspect.
+// It picks another worker if the current one has timed out, has died or is not eligible for this suspect.
+func (q *quarantine) emptyWorker(suspect candidate, workers []capacity, avoid func(string) bool, ready *readySet, clock *clock) {
+	if !mayIsolateMore(workers) {
+		q.emptying = ""
+		return
+	}
+	if q.emptying != "" {
+		i := slices.IndexFunc(workers, func(c capacity) bool { return c.worker == q.emptying })
+		if i >= 0 && suspect.mayStart() && workers[i].canRun(suspect.class) { // otherwise the timeout does not apply
+			timeout := max(q.timeout, firstEmptyTimeout)
+			if clock.waitUntil(q.since.Add(timeout)) {
+				return
+			}
+			workers[i].owner.noSuspectsUntil = clock.now.Add(clock.now.Sub(q.since))
+			q.timeout = min(2*timeout, maxReserveTimeout)
+		}
+		q.emptying = ""
+	}
+	byLoad := slices.Clone(workers)
+	for i, c := range byLoad {
+		byLoad[i].free, byLoad[i].prefetch, byLoad[i].assumeEmpty = 0, 0, true
+		if !c.hasSuspect && c.load > 0 && !q.prefersOthers(&c, ready, clock) {
+			byLoad[i].free = math.MaxInt32 - c.load
+		}
+	}
+	i := choose(byLoad, suspect.class, avoid)
+	if i < 0 {
+		return
+	}
+	q.emptying, q.unit, q.since = workers[i].worker, suspect.units.first(), clock.now
+	workers[i].free, workers[i].prefetch = 0, 0
+	clock.wakeAt(q.since.Add(max(q.timeout, firstEmptyTimeout)))
+}
+
+// blocker returns the waiting suspect and the worker that is being emptied for it, if a unit of class of
+// would fit on that worker. Otherwise the worker is "".
+func (q *quarantine) blocker(of *class, workers *workerTable) (suspect Unit, worker string) {
+	w := workers.byName[q.emptying]
+	if w == nil {
+		return Unit{}, ""
+	}
+	u := workers.usageOf(w)
+	if c := (capacity{reg: &w.reg, free: u.FreeSlots(&w.reg), left: u.Left}); !c.canRun(of) || !c.hasRoom(of) {
+		return Unit{}, ""
+	}
+	return q.unit, w.name
+}
+
+// beginIsolation records that a suspect has been assigned to the worker.
+func (q *quarantine) beginIsolation(w *worker, u Unit, now time.Time) {
+	w.suspect, w.suspectSince = u, now
+	if q.emptying == w.name {
+		w.suspectSince, q.emptying, q.timeout = q.since, "", 0
+	}
+}
+
+// endIsolation starts the worker's cool-down if the departing unit u is its suspect.
+func (w *worker) endIsolation(u Unit, now time.Time) {
+	if !w.suspectSince.IsZero() && w.suspect == u {
+		w.noSuspectsUntil, w.suspectSince = now.Add(now.Sub(w.suspectSince)), time.Time{}
+	}
+}
+
+// hasSuspect reports whether the worker's only unit is, or may be, a suspect.
+func (t *workerTable) hasSuspect(w *worker) bool {
+	u, r := t.onlyUnit(w)
+	return r != nil && (r.isSuspect() || w.mayBeSuspect(u, r))
+}
+
+// onlyUnit returns the worker's unit if it has exactly one. Otherwise the record is nil.
+func (t *workerTable) onlyUnit(w *worker) (Unit, *record) {
+	if len(w.assigned) == 1 {
+		for u := range w.assigned {
+			return u, t.units.get(u)
+		}
+	}
+	return Unit{}, nil
+}
+
+// mayBeSuspect reports whether the worker's only unit must be read to rule out that it is a suspect.
+// That applies to units that were assigned in an earlier term or by hand.
+func (w *worker) mayBeSuspect(u Unit, r *record) bool {
+	return r.readAt == 0 && r.state == assigned && w.assigned[u].stage != creating && w.alive && w.reg.Slots > 1
+}

@@ -1,0 +1,407 @@
+package board
+
+import (
+	"cmp"
+	"slices"
+	"time"
+
+	"github.com/mwqueue/mw/master/arrays"
+	"github.com/mwqueue/mw/task"
+	"github.com/mwqueue/mw/task/array"
+)
+
+// A Question is a request to read the state of one unit. The read must start after the question was
+// returned by [Board.Questions].
+type Question struct {
+	Unit   Unit
+	Worker string  // if set, also check whether this worker has an assignment for the unit
+	Read   Reading // which znodes to read
+	Owing  []Owing // for Elements, the array's ranges that are assigned to workers
+
+	id         uint32   // sequence number
+	prefetched bool     // the unit was assigned in excess of the worker's slots
+	soon       bool     // the unit is about to be assigned
+	orphan     bool     // Worker is dead
+	backlog    *backlog // the backlog for which the unit is read, or nil
+}
+
+// Owing is an assigned range of elements, together with its worker.
+type Owing struct {
+	Worker string
+	Unit   Unit
+}
+
+// Reading is a read strategy. It selects the znodes that most likely answer a question with the fewest reads.
+type Reading uint8
+
+// The read strategies.
+const (
+	StatusFirst Reading = iota // the unit has probably finished: read its status, then continue as SpecFirst
+	SpecFirst                  // the unit is probably waiting: read its spec, then its attempts if there are any
+	StatusOnly                 // read only whether the unit has finished
+	EndOnly                    // like StatusOnly, but also search the history; the unit may have no record
+	Elements                   // read the states of an array's elements
+)
+
+// An Answer is the result of a read. If Err, Deleted or Ended is set, the groups of fields after it
+// are meaningless.
+type Answer struct {
+	Err     error // the read failed
+	Deleted bool  // the task does not exist
+
+	Ended  bool
+	Status task.Status // the final status, if Ended
+	Since  time.Time   // when the task ended, on ZooKeeper's clock
+
+	Assigned   bool            // the question's worker has an assignment for the unit
+	Assignment task.Assignment // the assignment's data
+	Version    int32           // the assignment's znode version
+	Cancelled  bool            // the worker has been ordered to stop the unit
+	Owed       array.Owed      // for a range, the elements that the worker has not reported
+
+	Spec      task.Spec   // zero if the spec cannot be parsed; the worker reports that error
+	Inline    task.Inline // the spec as it is embedded in an assignment
+	Submitted time.Time   // on ZooKeeper's clock
+	Attempts  int         // the number of the last attempt
+	Charged   int         // attempts that count against the task's retries
+	NotBefore time.Time   // earliest start on ZooKeeper's clock; zero means immediately
+	Deaths    int         // how many workers died with the task
+	LostWith  []string    // those workers, or the most recent of them
+	Held      bool        // the task is held until it is released
+	HoldSaid  bool        // the task has a hold znode
+	Begun     bool        // the task is an array, and some elements have run or were cancelled
+
+	Elements arrays.Found // set if the question's Read is Elements
+}
+
+const (
+	// MaxQuestions is the maximum number of reads in flight.
+	MaxQuestions = 512
+
+	// Up to backgroundBatch low-priority reads start whenever fewer than backgroundThreshold reads are in flight.
+	backgroundThreshold = 8
+	backgroundBatch     = 64
+
+	// readAhead is how many waiting units are read before there is capacity for them. They are spread over
+	// the ready queues, with at least minReadAhead per queue.
+	readAhead    = 256
+	minReadAhead = 16
+)
+
+// Questions returns the reads to start. The caller must pass each result to [Board.Answered].
+func (b *Board) Questions() []Question {
+	rq := &b.reads
+	b.ready.sort()
+	if !b.leading {
+		b.dropLeaderWork()
+		return rq.nextWarmup()
+	}
+	rq.addSuspects(b.quarantine.emptying)
+	rq.addUnreadAssigned()
+	ahead := rq.newWindow()
+	var out []Question
+	for rq.inFlight < MaxQuestions {
+		q, ok := b.nextQuestion(&ahead)
+		if !ok {
+			break
+		}
+		out = append(out, rq.start(q))
+	}
+	return rq.appendBackground(out)
+}
+
+// nextQuestion picks the next read: first urgent reads, then array elements, then the cold-start backlog.
+// After those, it alternates between units that are about to be assigned, units that have left a worker,
+// and dependencies.
+func (b *Board) nextQuestion(ahead *window) (Question, bool) {
+	rq := &b.reads
+	if q, ok := rq.nextUrgent(); ok {
+		return q, true
+	}
+	if q, ok := b.arrays.nextRead(&b.workers); ok {
+		return q, true
+	}
+	if q, ok := rq.nextOfBacklog(b.retention.order); ok {
+		return q, true
+	}
+	if rq.lastID%4 == 1 {
+		if q, ok := b.deps.nextRead(); ok {
+			return q, true
+		}
+	}
+	if rq.lastID%2 == 0 {
+		if q, ok := rq.nextWaiting(ahead); ok {
+			return q, true
+		}
+	}
+	if q, ok := rq.nextUnresolved(); ok {
+		return q, true
+	}
+	if q, ok := rq.nextWaiting(ahead); ok {
+		return q, true
+	}
+	return b.deps.nextRead()
+}
+
+// dropLeaderWork discards the pending work that only a leader performs. On a standby, units that have left
+// a worker go back to their ready queues until they are known to have finished.
+func (b *Board) dropLeaderWork() {
+	b.reads.urgent, b.reads.orphans, b.workers.obsolete = nil, nil, nil
+	b.recovery.lost, b.unrunnable.pending, b.directives.pending = nil, nil, nil
+	for _, q := range b.reads.unresolved {
+		if r := b.units.get(q.Unit); r != nil && r.state == unresolved {
+			r.readAt = 0 // it may have failed and be in retry backoff
+			b.requeue(q.Unit, r)
+		}
+	}
+	b.reads.unresolved = nil
+	b.deps.skips, b.deps.unread = nil, nil // dependencies.reset rebuilds both for a leader
+	b.ready.sort()
+	for _, c := range b.classes.all {
+		b.ready.trim(&c.waiting)
+	}
+}
+
+// A readQueue decides which units to read next, and tracks the reads in flight. Its entries may be stale,
+// so a unit's state is checked when its entry is taken.
+type readQueue struct {
+	clock   *clock
+	units   *unitTable
+	classes *classTable
+	ready   *readySet
+	workers *workerTable
+
+	lastID          uint32 // ID of the latest question
+	inFlight        int    // questions without an answer
+	orphansInFlight int    // the part of inFlight that concerns dead workers
+	lastUnfinished  bool   // the latest unit that was read for the first time had not finished
+
+	urgent        []Question
+	orphans       []Question // urgent reads of dead workers' units
+	orphansSorted bool       // orphans is sorted, oldest unit first
+	unresolved    []Question // unresolved units and missing assignments
+	arrivals      []span     // unread units, grouped by listing, newest group last
+	unchecked     []Unit     // units that were read on standby and may have finished before the term
+	backlog       *backlog
+	warmup        warmup
+}
+
+// reset discards all queued reads, and makes the unread units the backlog. Reads in flight stay counted.
+func (rq *readQueue) reset(unchecked []Unit) {
+	rq.urgent, rq.orphans, rq.unresolved, rq.arrivals, rq.unchecked = nil, nil, nil, nil, unchecked
+	rq.backlog = new(backlog)
+	rq.ready.sort()
+	if q := rq.ready.unread(); len(q.units) > 0 {
+		all := span{q.first(), q.at(len(q.units) - 1)}
+		rq.arrivals, rq.backlog = []span{all}, newBacklog(all, rq.clock.elapsed())
+	}
+}
+
+// start numbers a question and counts it as in flight. It supersedes earlier questions about the unit.
+func (rq *readQueue) start(q Question) Question {
+	rq.lastID++
+	rq.inFlight++
+	if w := rq.workers.byName[q.Worker]; w != nil && !w.alive {
+		q.orphan = true
+		rq.orphansInFlight++
+	}
+	q.id = rq.lastID
+	if q.Read != EndOnly && q.Read != Elements {
+		rq.units.get(q.Unit).question = q.id
+	}
+	return q
+}
+
+// finish counts a question as answered.
+func (rq *readQueue) finish(q Question) {
+	rq.inFlight--
+	if q.orphan {
+		rq.orphansInFlight--
+	}
+	if q.backlog != nil {
+		q.backlog.inFlight--
+	}
+}
+
+// addUrgent queues a read ahead of all non-urgent reads.
+func (rq *readQueue) addUrgent(q Question) {
+	if r := rq.units.get(q.Unit); r != nil {
+		r.urgent = true
+		rq.urgent = append(rq.urgent, q)
+	}
+}
+
+// resolve marks a unit as unresolved and queues a read of its state.
+func (rq *readQueue) resolve(q Question, r *record) {
+	rq.units.setState(r, unresolved)
+	rq.unresolved = append(rq.unresolved, q)
+}
+
+// verifyAssignment marks an assignment as missing and queues a read that checks whether it exists.
+func (rq *readQueue) verifyAssignment(w *worker, u Unit) {
+	a := w.assigned[u]
+	a.stage, a.since = missing, w.listing
+	w.assigned[u] = a
+	rq.unresolved = append(rq.unresolved, Question{Unit: u, Worker: w.name, prefetched: a.prefetched})
+}
+
+// addOrphans queues reads of a dead worker's units. If many workers die at once, the oldest of all their
+// units are read, and therefore recovered, first.
+func (rq *readQueue) addOrphans(w *worker) {
+	for u, a := range w.assigned {
+		if r := rq.units.get(u); r != nil && a.stage != creating {
+			r.urgent = true
+			rq.orphans = append(rq.orphans, Question{Unit: u, Worker: w.name})
+		}
+	}
+	rq.orphansSorted = false
+}
+
+// addIfOrphaned queues a read for each dead worker that holds the unit. Only the answer to the latest
+// question about a unit is used, so call it again after each of those workers has been handled.
+func (rq *readQueue) addIfOrphaned(u Unit, r *record) {
+	for w := range rq.workers.holdersOf(u, r) {
+		if !w.alive {
+			rq.addUrgent(Question{Unit: u, Worker: w.name})
+		}
+	}
+}
+
+// addUnreadAssigned queues reads of assigned units with unread specs, which were assigned in an earlier
+// term or by hand. Their workers get no units until the specs are read.
+func (rq *readQueue) addUnreadAssigned() {
+	if !rq.classes.hasUnreadAssigned() {
+		return
+	}
+	for _, w := range rq.workers.sorted() {
+		if !w.alive {
+			continue
+		}
+		for u, a := range w.assigned {
+			if r := rq.units.get(u); r != nil && r.class == unread && r.state == assigned && a.stage != creating && a.stage != missing && !r.beingRead() {
+				rq.addUrgent(Question{Unit: u, Worker: w.name})
+			}
+		}
+	}
+}
+
+// addSuspects queues reads of assigned units that may be suspects, and of the next waiting suspect of each
+// class. emptying is the worker that is being emptied for a suspect.
+func (rq *readQueue) addSuspects(emptying string) {
+	for _, w := range rq.workers.sorted() {
+		if u, r := rq.workers.onlyUnit(w); r != nil && !r.beingRead() && w.mayBeSuspect(u, r) {
+			rq.addUrgent(Question{Unit: u, Worker: w.name})
+		}
+	}
+	var all []capacity
+	for _, c := range rq.ready.suspectClasses() {
+		if all == nil {
+			all = rq.workers.capacities(emptying)
+		}
+		u := c.suspects.first()
+		if r := rq.units.get(u); anyCanRun(all, c) && !r.beingRead() && !rq.units.isFresh(r) {
+			rq.addUrgent(Question{Unit: u})
+		}
+	}
+}
+
+// nextUrgent returns the next urgent read, or else the read of the oldest unit of a dead worker.
+func (rq *readQueue) nextUrgent() (Question, bool) {
+	if q, ok := rq.takeUrgent(&rq.urgent); ok {
+		return q, true
+	}
+	if !rq.orphansSorted {
+		slices.SortFunc(rq.orphans, func(p, q Question) int {
+			return cmp.Or(p.Unit.compare(q.Unit), cmp.Compare(p.Worker, q.Worker))
+		})
+		rq.orphansSorted = true
+	}
+	return rq.takeUrgent(&rq.orphans)
+}
+
+// takeUrgent removes and returns the first entry of an urgent list that is not stale.
+func (rq *readQueue) takeUrgent(list *[]Question) (Question, bool) {
+	for len(*list) > 0 {
+		q := shift(list)
+		if r := rq.units.get(q.Unit); r != nil {
+			r.urgent = false
+			if r.state != moving && r.state != deleted {
+				return q, true
+			}
+		}
+	}
+	return Question{}, false
+}
+
+func (rq *readQueue) nextUnresolved() (Question, bool) {
+	for len(rq.unresolved) > 0 {
+		q := shift(&rq.unresolved)
+		if r := rq.units.get(q.Unit); r != nil && (r.state == unresolved || r.state == assigned && rq.workers.isMissing(q)) {
+			return q, true
+		}
+	}
+	return Question{}, false
+}
+
+// A window limits how far each ready queue is read ahead.
+type window struct {
+	unread, others int      // the limits for the queue of unread units, and for each other queue
+	classes        []*class // classes that remain to be read, starting with the unread class
+}
+
+// newWindow spreads the workers' free capacity, plus readAhead, over the ready queues.
+func (rq *readQueue) newWindow() window {
+	units := readAhead
+	for _, w := range rq.workers.sorted() {
+		if c := w.lastCapacity; c != nil {
+			units += c.free + c.prefetch
+		}
+	}
+	w := window{classes: []*class{rq.classes.all[unread]}}
+	for _, c := range rq.ready.activeClasses() {
+		if c.mayStart() {
+			w.classes = append(w.classes, c)
+		}
+	}
+	w.unread, w.others = units, max(units/max(1, len(w.classes)-1), minReadAhead)
+	if q := rq.ready.unread(); rq.ready.trim(q) {
+		for _, c := range w.classes[1:] {
+			w.unread -= c.waiting.olderThan(q.first()) // these units are assigned first
+		}
+	}
+	return w
+}
+
+// nextWaiting returns a read of the next unit within the window.
+func (rq *readQueue) nextWaiting(ahead *window) (Question, bool) {
+	for ; len(ahead.classes) > 0; ahead.classes = ahead.classes[1:] {
+		q, limit := &ahead.classes[0].waiting, ahead.others
+		if q == rq.ready.unread() {
+			limit = ahead.unread
+		}
+		for u, ok := q.next(limit); ok; u, ok = q.next(limit) {
+			if r := rq.readable(u, q); r != nil && !rq.units.isFresh(r) {
+				return Question{Unit: u, Read: rq.strategy(r), soon: true}, true
+			}
+		}
+	}
+	return Question{}, false
+}
+
+// readable returns the record of an entry of q, or nil if the entry is stale or a read is in flight.
+func (rq *readQueue) readable(u Unit, q *readyQueue) *record {
+	if r := rq.units.get(u); !rq.ready.isStale(u, q) && r.question == 0 {
+		return r
+	}
+	return nil
+}
+
+// strategy chooses how to read a waiting unit. It returns StatusFirst for an old, unread unit if the
+// previous such unit had finished. Neighboring tasks tend to be in the same state, and a correct guess
+// takes only one read.
+func (rq *readQueue) strategy(r *record) Reading {
+	if r.isNew || r.class != unread || rq.lastUnfinished {
+		return SpecFirst
+	}
+	return StatusFirst
+}

@@ -1,0 +1,323 @@
+package board
+
+import (
+	"cmp"
+	"slices"
+	"time"
+
+	"github.com/cespare/xxhash/v2"
+	"github.com/mwqueue/mw/task"
+)
+
+// Counts holds the number of tasks in each state.
+type Counts struct {
+	Waiting    int `json:"waiting"`    // waiting for a worker
+	Unexamined int `json:"unexamined"` // the part of Waiting whose spec has not been read
+	Assigned   int `json:"assigned"`   // assigned to a worker; each range of an array counts once
+	Cancelling int `json:"cancelling"` // the part of Assigned that workers are stopping
+	Moving     int `json:"moving"`     // a write is in flight
+	Delayed    int `json:"delayed"`    // waiting for a start time or a retry backoff
+	Held       int `json:"held"`       // waiting to be released
+	Behind     int `json:"behind"`     // blocked by dependencies
+	Directives int `json:"directives"` // pending control requests
+	Parked     int `json:"parked"`     // ZooKeeper rejected a read or write, which will be retried
+	Spread     int `json:"spread"`     // arrays whose runnable elements are all assigned
+	Final      int `json:"final"`
+	Foreign    int `json:"foreign"` // children of /tasks that are not task IDs
+}
+
+// Counts returns the number of tasks in each state.
+func (b *Board) Counts() Counts {
+	cancelling := 0
+	for _, w := range b.workers.byName {
+		for _, a := range w.assigned {
+			if a.cancelled {
+				cancelling++
+			}
+		}
+	}
+	count := &b.units.count
+	return Counts{
+		Cancelling: cancelling,
+		Waiting:    count[waiting] + count[unresolved],
+		Unexamined: b.classes.all[unread].pending,
+		Assigned:   count[assigned],
+		Moving:     count[moving],
+		Delayed:    count[delayed],
+		Held:       count[held],
+		Behind:     count[awaitingDeps],
+		Directives: count[directive],
+		Parked:     count[parked],
+		Spread:     count[dispatched],
+		Final:      count[ended],
+		Foreign:    b.units.foreign,
+	}
+}
+
+// WorkerView describes one worker instance, dead or alive.
+type WorkerView struct {
+	Worker  string  `json:"worker"`
+	Name    string  `json:"name,omitempty"`
+	Addr    string  `json:"addr,omitempty"`
+	Alive   bool    `json:"alive"`
+	Ready   bool    `json:"ready"`             // has an assignment list under /assign
+	Drained bool    `json:"drained,omitempty"` // drained by an operator
+	Slots   int     `json:"slots"`
+	Load    int     `json:"load"`  // units that are assigned or being stopped
+	Ahead   int     `json:"ahead"` // the current prefetch limit
+	Rate    float64 `json:"rate"`  // recent completions per second
+}
+
+// Workers returns all workers, sorted by name.
+func (b *Board) Workers() []WorkerView {
+	out, now := make([]WorkerView, 0, len(b.workers.byName)), b.clock.now
+	for _, w := range b.workers.sorted() {
+		out = append(out, WorkerView{
+			Worker: w.name, Name: w.reg.Name, Addr: w.reg.Addr,
+			Alive: w.alive, Ready: w.hasList, Drained: w.drained, Slots: w.reg.Slots,
+			Load: len(w.assigned) + b.workers.slotsStopping(w), Ahead: w.rate.prefetch(now), Rate: w.completed.at(now),
+		})
+	}
+	return out
+}
+
+// Alive returns the number of live workers that accept tasks, and the number that are draining or drained.
+func (b *Board) Alive() (taking, drained int) {
+	for _, w := range b.workers.byName {
+		switch {
+		case !w.alive:
+		case w.reg.Draining:
+			drained++
+		default:
+			taking++
+		}
+	}
+	return taking, drained
+}
+
+// Load describes the waiting and assigned work of one queue.
+type Load struct {
+	Queue    string
+	Paused   bool
+	Waiting  int           // tasks and array elements that are ready to start
+	Oldest   time.Duration // the longest waiting time among them, in whole seconds
+	Assigned int           // assigned units
+}
+
+// maxArraysCounted caps the number of waiting arrays whose elements [Board.Loads] counts. Each further array
+// counts as one element, because inspecting 100,000 arrays would block the master for 0.1 s.
+const maxArraysCounted = 2000
+
+// Loads returns the load of the default queue and of every queue that has settings, ready units or assigned
+// units, sorted by name. It visits every class and some arrays, but no other tasks. The counts omit units
+// whose specs have not been read.
+func (b *Board) Loads() []Load {
+	b.ready.sort()
+	budget := maxArraysCounted
+	byQueue := make(map[*queue]*Load, len(b.queues.byName))
+	for name, q := range b.queues.byName {
+		if name != "" {
+			byQueue[q] = &Load{Queue: name, Paused: q.Paused, Assigned: q.assigned}
+		}
+	}
+	for _, c := range b.classes.all[plain:] {
+		l := byQueue[c.queue]
+		if l == nil || c.ready == 0 {
+			continue
+		}
+		for _, q := range []*readyQueue{&c.waiting, &c.suspects} {
+			switch {
+			case !b.ready.trim(q):
+			case c.isArray:
+				n := min(budget, len(q.units))
+				b.arrays.addLoad(l, q, n)
+				budget -= n
+			default:
+				l.Oldest = max(l.Oldest, b.units.waited(q.first()))
+			}
+		}
+		if !c.isArray {
+			l.Waiting += c.ready
+		}
+	}
+	loads := []Load{}
+	for q, l := range byQueue {
+		if q.name == task.DefaultQueue || q.zxid != 0 || l.Waiting+l.Assigned > 0 {
+			loads = append(loads, *l)
+		}
+	}
+	slices.SortFunc(loads, func(k, l Load) int { return cmp.Compare(k.Queue, l.Queue) })
+	return loads
+}
+
+// addLoad adds the waiting elements of the first n arrays in q to l, and one element for each other array.
+// An array's waiting time restarts at each assignment, because an array can run for days without being late.
+func (t *arrayTable) addLoad(l *Load, q *readyQueue, n int) {
+	l.Waiting += len(q.units) - n
+	for i := range n {
+		u := q.at(i)
+		if t.ready.isStale(u, q) {
+			continue
+		}
+		waited := t.units.waited(u)
+		if a := t.byTask[u.Task]; a == nil || a.Array == nil {
+			l.Waiting += t.sizes[u.Task]
+		} else {
+			l.Waiting += a.Waiting()
+			if !a.lastAssigned.IsZero() {
+				waited = min(waited, t.clock.now.Sub(a.lastAssigned))
+			}
+		}
+		l.Oldest = max(l.Oldest, waited)
+	}
+}
+
+// QueueOf returns the name of a unit's queue, or "" if it is unknown.
+func (b *Board) QueueOf(u Unit) string {
+	if q := b.units.classOf(u).queue; q != nil {
+		return q.name
+	}
+	return ""
+}
+
+// nameHash hashes a task name. The board stores only these four bytes per task, because it may hold a
+// million tasks. The hash is never 0, which stands for an unread name.
+func nameHash(name string) uint32 { return uint32(xxhash.Sum64String(name)) | 1 }
+
+// Named returns the tasks that may have the given name. below must be a recent upper bound on the task
+// numbers; only tasks that were created by hand may exceed it.
+func (b *Board) Named(name string, below task.Seq) task.Named {
+	if b.units.listing == 0 {
+		return task.Named{}
+	}
+	n := task.Named{Tree: b.roots[task.TasksPath]}
+	if last, ok := b.units.lastBelow(below); ok {
+		n.Next = last + 1
+	}
+	for u, r := range b.units.named(nameHash(name)) {
+		if r.state != deleted {
+			n.Tasks = append(n.Tasks, u.Task)
+		}
+	}
+	return n
+}
+
+// Ends returns the tasks that have finished since the given time on ZooKeeper's clock. It scans all tasks,
+// which takes 5 ms per million.
+func (b *Board) Ends(since time.Time) task.Ends {
+	e := task.Ends{Tree: b.roots[task.TasksPath], Settled: b.leading && b.units.listing > 0 && len(b.reads.unchecked) == 0}
+	earlier := make(map[Unit]bool) // tasks known to have finished before since
+	for _, x := range b.retention.order {
+		earlier[x.unit] = x.since != 0 && x.since < since.UnixMilli()
+	}
+	for u, ended := range b.retention.keptArrays {
+		earlier[u] = ended < since.UnixMilli()
+	}
+	for u, p := range b.deps.predecessors {
+		if p.isPinned {
+			earlier[u] = p.since != 0 && p.since < since.UnixMilli()
+		}
+	}
+	for u, r := range b.units.all() {
+		switch {
+		case r.state == ended && !earlier[u]:
+			e.Ended = append(e.Ended, u.Task)
+		case r.isFinal():
+		case r.state == waiting && r.class == unread && !r.isNew:
+			e.Settled = false
+			return e
+		case r.question != 0 || r.state == moving || r.state == assigned || r.state == unresolved || r.state == dispatched:
+			e.Open = append(e.Open, u.Task)
+		}
+	}
+	return e
+}
+
+// A Minute holds one minute of the throughput history. Counts from before the board was created also
+// include control requests, because finished requests look like other tasks.
+type Minute struct {
+	At      time.Time `json:"at"`      // the start of the minute
+	Waiting int       `json:"waiting"` // the peak number of waiting tasks
+	Done    int       `json:"done"`    // tasks that succeeded
+	Failed  int       `json:"failed"`  // tasks whose final status is a failure
+}
+
+const (
+	// throughputMinutes is the length of the throughput history.
+	throughputMinutes = 60
+
+	// throughputWarmup is how long a new board does not record waiting tasks. Until the first reads
+	// complete, finished tasks appear to be waiting.
+	throughputWarmup = 10 * time.Second
+)
+
+// throughput is a ring buffer of per-minute counters that are updated as events occur.
+type throughput struct {
+	ring        [throughputMinutes]minuteCounts
+	lastWaiting int // waiting tasks at the last tick
+}
+
+type minuteCounts struct {
+	number       int64 // minutes since the Unix epoch
+	done, failed int
+	peakWaiting  int // -1 if the minute had no tick
+	lastWaiting  int // waiting tasks at the minute's last tick
+}
+
+// minute returns the counters for the given time, or nil if the time is too far in the past.
+func (t *throughput) minute(at time.Time) *minuteCounts {
+	number := at.Unix() / 60
+	if number < 0 {
+		return nil
+	}
+	m := &t.ring[number%throughputMinutes]
+	if m.number > number {
+		return nil
+	}
+	if m.number < number {
+		*m = minuteCounts{number: number, peakWaiting: -1}
+	}
+	return m
+}
+
+// tick records the number of waiting tasks, which is assumed to stay constant until the next tick.
+func (t *throughput) tick(now time.Time, waiting int) {
+	if m := t.minute(now); m != nil {
+		if m.peakWaiting < 0 {
+			m.peakWaiting = t.lastWaiting
+		}
+		m.peakWaiting, m.lastWaiting = max(m.peakWaiting, waiting), waiting
+	}
+	t.lastWaiting = waiting
+}
+
+// ended counts a finished task. It ignores control requests.
+func (t *throughput) ended(r *record, s task.Status, since time.Time) {
+	if r.state == moving && r.class == unread {
+		return
+	}
+	switch m := t.minute(since); {
+	case m == nil:
+	case s == task.StatusDone:
+		m.done++
+	case s.IsFailure():
+		m.failed++
+	}
+}
+
+// Minutes returns the throughput history of the last hour, oldest minute first.
+func (b *Board) Minutes() []Minute {
+	last := b.clock.now.Unix() / 60
+	minutes, waiting := make([]Minute, 0, throughputMinutes), 0
+	for number := last - throughputMinutes + 1; number <= last; number++ {
+		out := Minute{At: time.Unix(number*60, 0).UTC(), Waiting: waiting}
+		if m := b.throughput.ring[max(0, number)%throughputMinutes]; m.number == number {
+			out.Done, out.Failed = m.done, m.failed
+			if m.peakWaiting >= 0 {
+				out.Waiting, waiting = m.peakWaiting, m.lastWaiting
+			}
+		}
+		minutes = append(minutes, out)
+	}
+	return minutes
+}

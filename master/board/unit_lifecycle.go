@@ -1,0 +1,304 @@
+package board
+
+import (
+	"math"
+	"slices"
+	"time"
+
+	"github.com/mwqueue/mw/task"
+)
+
+// Answered reports the result of a read.
+func (b *Board) Answered(q Question, a Answer) {
+	b.reads.finish(q)
+	switch q.Read {
+	case EndOnly:
+		b.dependencyRead(q.Unit, a)
+		return
+	case Elements:
+		b.elementsRead(q.Unit, a)
+		return
+	}
+	r := b.units.get(q.Unit)
+	if r == nil {
+		return
+	}
+	isLatest := r.question == q.id
+	if isLatest {
+		r.question = 0
+	}
+	if q.Unit.IsRange() {
+		b.rangeRead(q, r, a, isLatest)
+		return
+	}
+	wasMissing := b.workers.isMissing(q)
+	if b.missingAssignmentRead(q, a.Err != nil || a.Assigned) && r.holders == 0 && r.state == assigned {
+		b.units.setState(r, unresolved)
+		isLatest = true
+	}
+	if r.class == unread && q.Read != StatusOnly && a.Err == nil {
+		b.reads.lastUnfinished = !a.Ended && !a.Deleted
+	}
+	switch {
+	case r.state == moving: // the move's result decides the next state
+	case a.Deleted:
+		b.units.setState(r, deleted)
+		b.workers.unassignAll(q.Unit, r)
+		if r.holders == 0 && r.listing == 0 {
+			b.remove(q.Unit, r)
+		}
+	case a.Ended:
+		if r.state != ended && q.Worker != "" {
+			r.attempts++
+			b.workers.unitCompleted(q.Worker)
+		}
+		b.end(q.Unit, r, a.Status, a.Since)
+	case !isLatest: // superseded by a later question or a state change
+	case a.Err != nil:
+		if !wasMissing { // otherwise the next listing triggers another read
+			b.park(q.Unit, r, a.Err.Error())
+		}
+	case q.Read == StatusOnly:
+		b.reads.warmup.waiting++
+	default:
+		if b.unfinishedRead(q, r, a); r.state != delayed && r.state != held && r.state != awaitingDeps {
+			b.reads.warmup.waiting++
+		}
+	}
+}
+
+// unfinishedRead handles the read of a task that has no final status.
+func (b *Board) unfinishedRead(q Question, r *record, a Answer) {
+	u := q.Unit
+	handedBack := r.state == unresolved && r.readAt != 0 && int(r.attempts) == a.Attempts
+	oldQueue := b.ready.queueOf(r)
+	if !b.updateRecord(u, r, &a) {
+		b.park(u, r, "too many distinct combinations of queue, priority and requirements")
+		return
+	}
+	switch r.state {
+	case assigned:
+		b.assignedRead(q, r, a)
+	case unresolved:
+		if a.Assigned {
+			b.assignmentReappeared(q, r)
+			return
+		}
+		if handedBack {
+			b.workers.unitHandedBack(q.Worker, q.prefetched)
+		}
+		b.route(u, r, &a)
+	case held:
+		if !a.Held {
+			b.route(u, r, &a)
+		}
+	case waiting:
+		if a.Spec.Control != "" || b.ready.queueOf(r) != oldQueue || b.unrunnable.includes(r) || a.Held || b.clock.isFuture(a.NotBefore) || b.deps.blocks(u, r) {
+			b.route(u, r, &a)
+		}
+	}
+	if r.state == waiting && b.leading {
+		b.specs.put(u, a.Inline, q.soon)
+	}
+}
+
+// updateRecord passes a task's spec and attempts to all components. It fails if no class ID is free.
+func (b *Board) updateRecord(u Unit, r *record, a *Answer) bool {
+	if b.classes.compact(&b.units.recordStore, b.clock.elapsed()) {
+		b.ready.dropFreedClasses()
+	}
+	id, ok := b.classes.intern(a.Spec)
+	if !ok {
+		return false
+	}
+	if a.Spec.Expire > 0 && r.class == unread {
+		b.timers.expireAt(u, a.Spec.Expires(a.Submitted))
+	}
+	b.units.markRead(r, id)
+	if a.Spec.Array != nil {
+		b.arrays.sizes[u.Task] = a.Spec.Array.Count
+	}
+	*b.units.name(u) = nameHash(a.Spec.Name)
+	*b.units.submitted(u) = uint32(min(max(0, a.Spec.Starts(a.Submitted).Unix()), math.MaxUint32))
+	r.attempts = uint32(min(a.Attempts, math.MaxInt32))
+	r.deaths = uint16(min(a.Deaths, math.MaxUint16))
+	if len(a.LostWith) > 0 {
+		b.recovery.diedOn[u] = a.LostWith
+	}
+	if a.Begun && b.leading {
+		if active := b.arrays.markDirty(u); active.Array != nil {
+			r.deaths = uint16(active.Alone())
+		}
+	}
+	b.directives.setHold(u, hold{held: a.Held, hasZnode: a.HoldSaid})
+	b.deps.add(u, a.Spec.Before())
+	return true
+}
+
+// route passes a task that was just read to the directives, the delay timers or its ready queue.
+func (b *Board) route(u Unit, r *record, a *Answer) {
+	switch s := &a.Spec; {
+	case s.Control != "" && !(s.Control == task.ControlStart && a.Held):
+		b.directives.add(controlRequest{unit: u, verb: s.Control, target: s.Task}, r)
+	case b.clock.isFuture(a.NotBefore) && !a.Held && !b.unrunnable.includes(r):
+		b.timers.delay(u, r, a.NotBefore)
+	default:
+		b.enqueue(u, r)
+	}
+}
+
+// enqueue adds a unit to its ready queue, unless it is held or blocked by dependencies.
+func (b *Board) enqueue(u Unit, r *record) {
+	isBlocked := b.deps.blocks(u, r)
+	switch {
+	case b.unrunnable.includes(r):
+		b.unrunnable.pending = append(b.unrunnable.pending, u)
+	case b.directives.holds[u].held:
+		b.units.setState(r, held)
+		return
+	case isBlocked:
+		b.units.setState(r, awaitingDeps)
+		return
+	}
+	b.units.setState(r, waiting)
+	b.ready.add(u, r)
+}
+
+// requeue enqueues a unit again, unless some worker still holds it.
+func (b *Board) requeue(u Unit, r *record) {
+	if r.holders > 0 {
+		b.units.setState(r, assigned)
+		return
+	}
+	b.enqueue(u, r)
+}
+
+// reread forces a new read of an unfinished unit before anything else happens to it. If alsoWith is set,
+// the read also checks for an assignment to that worker.
+func (b *Board) reread(u Unit, r *record, alsoWith string) {
+	r.readAt = 0
+	if r.holders == 0 {
+		b.reads.resolve(Question{Unit: u, Worker: alsoWith}, r)
+		return
+	}
+	b.units.setState(r, assigned)
+	b.reads.addIfOrphaned(u, r)
+}
+
+const (
+	// parkTime is the retry delay after ZooKeeper has rejected a read or move.
+	parkTime = 15 * time.Second
+
+	// maxParksLogged caps the number of parked units that are logged per term.
+	maxParksLogged = 100
+)
+
+// park sets a unit aside for parkTime. Each unit is logged at most once per term.
+func (b *Board) park(u Unit, r *record, why string) {
+	if r.isFinal() {
+		return
+	}
+	if !r.logged && b.events.parksLogged < maxParksLogged {
+		r.logged = true
+		b.events.parksLogged++
+		b.events.add(News{Kind: TaskParked, Task: u.ID(), Why: why})
+	}
+	b.units.setState(r, parked)
+	b.timers.retryAfter(u, r, parkTime)
+}
+
+// end records that a task reached a final status at the given time on ZooKeeper's clock. It is idempotent.
+func (b *Board) end(u Unit, r *record, s task.Status, since time.Time) {
+	if r.state == ended {
+		return
+	}
+	b.throughput.ended(r, s, since)
+	b.units.setState(r, ended)
+	r.status = statusOf(s)
+	b.retention.add(endedUnit{since: since.UnixMilli(), unit: u})
+	b.workers.unassignAll(u, r)
+	b.release(u)
+	b.deps.resolve(u, task.Status(r.status.String()), b.enqueue)
+}
+
+// add creates the record of a unit, initially in the waiting state.
+func (b *Board) add(u Unit) *record {
+	r := b.units.add(u)
+	if u.IsRange() {
+		if whole := b.units.get(u.whole()); whole != nil {
+			r.class = whole.class
+		}
+		b.arrays.markDirty(u).ranges++
+	}
+	b.units.addToCounts(r, 1)
+	return r
+}
+
+// remove deletes the record of a unit.
+func (b *Board) remove(u Unit, r *record) {
+	b.units.addToCounts(r, -1)
+	b.units.delete(u)
+	if u.IsRange() {
+		b.arrays.rangeRemoved(u, b.leading)
+		return
+	}
+	b.release(u)
+	delete(b.retention.keptArrays, u)
+	b.deps.searchHistory(u)
+}
+
+// release frees the state that the components keep for a task until it finishes or is removed.
+func (b *Board) release(u Unit) {
+	b.specs.drop(u)
+	delete(b.recovery.diedOn, u)
+	delete(b.directives.holds, u)
+	b.arrayEnded(u)
+	b.deps.remove(u, b.retention.add)
+}
+
+// unrunnableUnits identifies and queues the units that must be ended instead of assigned.
+type unrunnableUnits struct {
+	classes       *classTable
+	maxLost       int      // see Limits.MaxLost
+	everSupported []string // capabilities that the master of this or an earlier term supported
+
+	pending []Unit // entries may be stale
+}
+
+// includes reports whether the unit must be ended instead of assigned.
+func (s *unrunnableUnits) includes(r *record) bool {
+	return s.isExhausted(r) || len(s.unsupported(r)) > 0
+}
+
+// isExhausted reports whether too many workers have died with the unit, or its attempt numbers are used up.
+func (s *unrunnableUnits) isExhausted(r *record) bool {
+	return int(r.deaths) >= s.maxLost || r.attempts >= task.MaxAttempts
+}
+
+// unsupported returns the unit's required capabilities that no master has ever supported. If only an
+// earlier master supported a capability, the unit waits for such a master to return.
+func (s *unrunnableUnits) unsupported(r *record) (capabilities []string) {
+	for _, c := range s.classes.of(r).unsupported {
+		if !slices.Contains(s.everSupported, c) {
+			capabilities = append(capabilities, c)
+		}
+	}
+	return capabilities
+}
+
+// endUnrunnable ends the waiting units that are exhausted or require an unsupported capability.
+func (p *planner) endUnrunnable() {
+	s := &p.b.unrunnable
+	for p.budget > 0 && len(s.pending) > 0 {
+		u := shift(&s.pending)
+		switch r := p.b.units.get(u); {
+		case r == nil || r.state != waiting:
+		case s.isExhausted(r): // the workers themselves recorded the lost attempts
+			p.add(Move{Kind: EndDead, Unit: u})
+		default:
+			if unknown := s.unsupported(r); len(unknown) > 0 {
+				p.add(Move{Kind: Refuse, Unit: u, Attempt: int(r.attempts) + 1, Deaths: int(r.deaths), Why: task.UnknownText("the master", unknown)})
+			}
+		}
+	}
+}

@@ -1,0 +1,291 @@
+package board
+
+import (
+	"slices"
+	"time"
+
+	"github.com/mwqueue/mw/task"
+	"github.com/mwqueue/mw/task/array"
+)
+
+// lossRecovery tracks the units of dead workers.
+type lossRecovery struct {
+	lost   []lostUnit        // units that have been read and await recovery; entries may be stale
+	diedOn map[Unit][]string // the workers that died with each unit
+}
+
+// A lostUnit is a unit that is assigned to a dead worker.
+type lostUnit struct {
+	assignmentKey
+	assignment task.Assignment
+	version    int32      // the assignment's znode version
+	charged    int        // earlier attempts that count against the task's retries
+	cancelled  bool       // the worker had been ordered to stop the unit
+	once       bool       // the task runs at most once
+	owed       array.Owed // for a range, the elements that the worker did not report
+}
+
+// outcome returns the outcome of the attempt whose worker died. It is lost if the death counts against the
+// task, interrupted if it does not, and "" if the attempt never started.
+func (l lostUnit) outcome() task.Outcome {
+	switch {
+	case l.once && l.assignment.Started == 0: // workers mark at-most-once tasks before starting them
+		return ""
+	case l.assignment.Charged():
+		return task.OutcomeLost
+	case l.assignment.Started != 0:
+		return task.OutcomeInterrupted
+	}
+	return ""
+}
+
+// charge counts an attempt that ended with its worker's death.
+func (r *record) charge(o task.Outcome) {
+	if o != "" {
+		r.attempts++
+	}
+	if o == task.OutcomeLost {
+		r.deaths++
+	}
+}
+
+// workersToAvoid returns a predicate for the workers that get the unit only as a last resort, or nil if
+// there are none. It matches the workers that died with the unit, the worker also, and other instances with
+// the same names, which probably run on the same machines.
+func (lr *lossRecovery) workersToAvoid(u Unit, also string) func(worker string) bool {
+	dead := lr.diedOn[u]
+	if also != "" {
+		dead = append(slices.Clip(dead), also)
+	}
+	if len(dead) == 0 {
+		return nil
+	}
+	return func(worker string) bool {
+		return slices.ContainsFunc(dead, func(w string) bool { return task.InstanceName(w) == task.InstanceName(worker) })
+	}
+}
+
+// A mass failure is the death of many workers at about the same time, as in a power or network outage. It
+// is weak evidence against their tasks, and thousands of suspects would have to run in isolation. A mass
+// failure therefore does not count against a task's first attempts. It does count against later attempts,
+// because the tasks may be the cause after all.
+const (
+	massFailureWindow  = 10 * time.Second
+	massFailureWorkers = 8 // minimum number of dead workers; they must also be a quarter of all workers
+)
+
+// recordDeath records the time of a worker's death, and detects a mass failure.
+func (t *workerTable) recordDeath(w *worker) {
+	now := t.clock.elapsed()
+	w.diedAt = now
+	var dead []*worker
+	alive := 0
+	for _, o := range t.sorted() {
+		switch {
+		case o.alive:
+			alive++
+		case len(o.assigned) > 0 && o.diedAt != 0 && now-o.diedAt <= massFailureWindow:
+			dead = append(dead, o)
+		}
+	}
+	if len(dead) < massFailureWorkers || 4*len(dead) < alive+len(dead) {
+		return
+	}
+	for _, o := range dead {
+		o.massFailure = true
+	}
+}
+
+// excuse downgrades a lost attempt to interrupted if it was an early attempt in a mass failure.
+func (w *worker) excuse(r *record, o task.Outcome) task.Outcome {
+	if o == task.OutcomeLost && w.massFailure && r.attempts < task.SuspectLost {
+		return task.OutcomeInterrupted
+	}
+	return o
+}
+
+// mustAwaitSession reports whether a dead worker's unit cannot be recovered until the worker's session
+// expires. That applies to units that hold a concurrency limit: the limit must hold even if the worker was
+// wrongly declared dead.
+func (t *workerTable) mustAwaitSession(w *worker, u Unit) bool {
+	return w.died && w.inWorkers && t.units.classOf(u).holdsLimit()
+}
+
+// mayHoldLimit reports whether any of the worker's units holds, or may hold, a concurrency limit. If so, the
+// registration must stay, because only its disappearance shows that the session has expired.
+func (t *workerTable) mayHoldLimit(w *worker) bool {
+	if len(t.classes.limits.byName) == 0 {
+		return false
+	}
+	for u := range w.assigned {
+		if c := t.units.classOf(u); c.holdsLimit() || c == t.classes.all[unread] {
+			return true
+		}
+	}
+	return false
+}
+
+// finishRecovery emits the TasksMoved event once a dead worker has no units left.
+func (t *workerTable) finishRecovery(w *worker) {
+	if w.alive || len(w.assigned) > 0 {
+		return
+	}
+	if w.tally != (Tally{}) {
+		t.events.add(News{Kind: TasksMoved, Worker: w.name, Tally: w.tally})
+		w.tally = Tally{}
+	}
+	t.removeIfGone(w)
+}
+
+// assignedRead handles the read of an assigned task. Usually the question's worker is dead. If it is not,
+// another worker that holds the task may be.
+func (b *Board) assignedRead(q Question, r *record, a Answer) {
+	w := b.workers.byName[q.Worker]
+	isLost := false
+	if w != nil && !w.alive {
+		_, isLost = w.assigned[q.Unit]
+	}
+	switch {
+	case !isLost:
+		if r.holders > 1 {
+			b.reads.addIfOrphaned(q.Unit, r)
+		}
+	case !a.Assigned:
+		b.assignmentGone(w, q.Unit)
+	case r.holders > 1 || a.Spec.Control != "":
+		b.workers.markObsolete(w, q.Unit)
+	default:
+		b.recovery.lost = append(b.recovery.lost, lostUnit{
+			assignmentKey: assignmentKey{q.Unit, q.Worker}, assignment: a.Assignment, version: a.Version,
+			charged: a.Charged, cancelled: a.Cancelled, once: a.Spec.AtMostOnce,
+		})
+	}
+}
+
+// recoveryBatch is the number of lost units at which recovery starts without waiting for further reads.
+const recoveryBatch = 16
+
+// recoverLost plans moves for the units of dead workers. They precede waiting units, because they are
+// older. Recovery waits for the reads in flight, since an early write would only delay the last unit.
+func (p *planner) recoverLost() {
+	b, lr := p.b, &p.b.recovery
+	if b.reads.orphansInFlight > 0 && len(lr.lost) < recoveryBatch {
+		return
+	}
+	var deferred []lostUnit
+	slices.SortFunc(lr.lost, func(x, y lostUnit) int { return x.unit.compare(y.unit) })
+	for p.budget > 0 && len(lr.lost) > 0 {
+		l := shift(&lr.lost)
+		r, w := b.units.get(l.unit), b.workers.byName[l.worker]
+		if r == nil || r.state != assigned || w == nil || w.alive {
+			continue
+		}
+		switch a, ok := w.assigned[l.unit]; {
+		case !ok || a.stage == creating:
+		case b.workers.mustAwaitSession(w, l.unit):
+			deferred = append(deferred, l)
+		case l.unit.IsRange():
+			if !p.recoverRange(l, w) {
+				deferred = append(deferred, l)
+			}
+		default:
+			p.deregister(w)
+			p.add(p.recoverTask(l, w, r))
+		}
+	}
+	lr.lost = append(deferred, lr.lost...)
+}
+
+// deregister deletes the registration of a worker that was found dead before its session expired.
+func (p *planner) deregister(w *worker) {
+	if w.died && w.inWorkers && !w.deregistered && !p.b.workers.mayHoldLimit(w) {
+		w.deregistered = true
+		p.add(Move{Kind: Deregister, From: w.name})
+	}
+}
+
+// recoverTask returns the move that reassigns, requeues or ends one task of the dead worker w.
+func (p *planner) recoverTask(l lostUnit, w *worker, r *record) Move {
+	b := p.b
+	m := Move{Kind: Requeue, Unit: l.unit, From: l.worker, Attempt: int(r.attempts) + 1, Charged: l.charged, Version: l.version}
+	if l.cancelled {
+		m.Kind, m.Deaths, m.Renamed = CancelLost, int(r.deaths), true
+		return m
+	}
+	m.Outcome = w.excuse(r, l.outcome())
+	after := *r
+	after.charge(m.Outcome)
+	m.Deaths = int(after.deaths)
+	switch {
+	case l.once && m.Outcome != "":
+		m.Kind = EndLost
+	case b.unrunnable.isExhausted(&after):
+		m.Kind = EndDead
+	case after.isSuspect() || b.directives.holds[l.unit].held:
+	default:
+		c := b.classes.of(r)
+		c.acquireLimits(-1) // the task's share of the limits moves with it
+		if i := choose(p.capacities, c, b.recovery.workersToAvoid(l.unit, l.worker)); i >= 0 {
+			m.Kind, m.Spec = Reassign, l.assignment.Spec
+			p.bind(&m, i, m.Deaths)
+		} else {
+			c.acquireLimits(1)
+		}
+	}
+	if m.Kind == Requeue {
+		b.specs.put(l.unit, l.assignment.Spec, true) // for the next assignment
+	}
+	return m
+}
+
+// unitRecovered handles a successful move that took a task from a dead worker.
+func (b *Board) unitRecovered(m Move, r *record) {
+	r.charge(m.Outcome)
+	if m.Outcome == task.OutcomeLost {
+		b.recovery.diedOn[m.Unit] = append(b.recovery.diedOn[m.Unit], m.From)
+	}
+	w := b.workers.get(m.From)
+	switch m.Kind {
+	case Reassign:
+		w.tally.Reassigned++
+	case Requeue:
+		w.tally.Queued++
+	case EndDead, EndLost:
+		w.tally.Dead++
+	}
+	b.removeAssignment(w, m.Unit)
+}
+
+// registrationGrace is how long an assignment list may exist before its worker has registered.
+const registrationGrace = time.Minute
+
+// cleanUpDeadWorkers deletes the znodes of dead workers that have no units left.
+func (p *planner) cleanUpDeadWorkers() {
+	clock := &p.b.clock
+	for _, w := range p.b.workers.sorted() {
+		if p.budget <= 0 {
+			return
+		}
+		if len(w.assigned) == 0 {
+			p.deregister(w)
+			p.removeOrders(w)
+		}
+		if w.alive || !w.hasList || w.listing == 0 || len(w.assigned)+len(w.orders)+w.foreign > 0 || w.removalTried {
+			continue
+		}
+		if w.seenAlive || !clock.waitUntil(clock.start.Add(w.firstSeen+registrationGrace)) {
+			w.removalTried = true
+			p.add(Move{Kind: RemoveList, From: w.name})
+		}
+	}
+}
+
+// removeOrders deletes a dead worker's orders to end array elements.
+func (p *planner) removeOrders(w *worker) {
+	for u := range w.orders {
+		if !w.alive && p.budget > 0 {
+			delete(w.orders, u) // if the move fails, the next listing restores the entry
+			p.add(Move{Kind: Unassign, Unit: u, From: w.name, Renamed: true})
+		}
+	}
+}
