@@ -13,8 +13,8 @@ import (
 	"github.com/mwqueue/mw/task/array"
 )
 
-// arraySim is one array in a tree of its own, with workers that report, hand back and die, and with
-// answers, outcomes and lists that come late and in any order.
+// arraySim simulates one array and workers that report, hand back elements and die. Read results,
+// move results and listings arrive late and in any order.
 type arraySim struct {
 	t       *testing.T
 	rng     *rand.Rand
@@ -22,8 +22,8 @@ type arraySim struct {
 	now     time.Time
 	zxid    int64
 	spec    task.Spec
-	workers map[string]bool // false: it has died
-	next    int             // names workers
+	workers map[string]bool // false if the worker has died
+	next    int             // counter for worker names
 	lists   map[string]map[Unit]*simRange
 	changed map[string]int64
 	told    map[string]int64
@@ -31,16 +31,16 @@ type arraySim struct {
 	part    int
 	blocks  map[int][]byte
 	counts  []byte
-	final   map[int]array.Letter // as workers have reported it
+	final   map[int]array.Letter // final states that workers have reported
 	ran     map[int]int
-	killed  map[int]int // elements that were owed by a worker when it died
+	killed  map[int]int // how often a worker died while holding each element
 	status  task.Status
-	orders  map[string]map[Unit]bool // to end elements, by worker
+	orders  map[string]map[Unit]bool // orders to end elements, by worker
 
 	moves     []Move
-	outcomes  []Outcome // that were not told yet
+	outcomes  []Outcome // not yet reported to the board
 	questions []Question
-	owed      map[uint32][]array.Range // by question: as read first
+	owed      map[uint32][]array.Range // the unreported ranges when each question was asked
 }
 
 type simRange struct {
@@ -77,21 +77,21 @@ func (s *arraySim) register() {
 	s.change(name)
 }
 
-// lead begins a term: no earlier move is carried out any more.
+// lead starts a new term, which discards all pending moves.
 func (s *arraySim) lead() {
 	for _, q := range s.questions {
 		s.b.Answered(q, Answer{Err: fmt.Errorf("the term has ended")})
 	}
 	s.moves, s.outcomes, s.questions = nil, nil, nil
 	s.b.StandBy()
-	clear(s.told) // a new leader lists all
-	s.hear()
+	clear(s.told) // a new leader lists everything again
+	s.deliverListings()
 	s.b.Tick(s.now)
 	s.b.Lead(s.now, nil)
 }
 
-// hear tells all lists that have changed.
-func (s *arraySim) hear() {
+// deliverListings reports all changed listings to the board.
+func (s *arraySim) deliverListings() {
 	for _, list := range slices.Sorted(maps.Keys(s.changed)) {
 		if s.told[list] == s.changed[list] {
 			continue
@@ -124,8 +124,9 @@ func (s *arraySim) hear() {
 	}
 }
 
-// ask has the board decide and ask. What workers owe is read at once, the rest later.
-func (s *arraySim) ask() {
+// runRound runs one scheduling round. The assigned ranges are read immediately, and everything else
+// later.
+func (s *arraySim) runRound() {
 	s.b.Tick(s.now)
 	s.moves = append(s.moves, s.b.Moves(96)...)
 	for _, q := range s.b.Questions() {
@@ -152,7 +153,7 @@ func (s *arraySim) answer(q Question) Answer {
 	return a
 }
 
-// execute is what the service does with a move.
+// execute applies a move as ZooKeeper would.
 func (s *arraySim) execute(m Move) Result {
 	s.t.Helper()
 	switch m.Kind {
@@ -175,7 +176,7 @@ func (s *arraySim) execute(m Move) Result {
 		for _, p := range m.Saving.Parts {
 			i := slices.IndexFunc(s.parts, func(q arrays.Part) bool { return q.Name == p.Name })
 			if i < 0 {
-				s.t.Fatalf("%s is folded twice", p.Name)
+				s.t.Fatalf("%s is merged twice", p.Name)
 			}
 			s.parts = slices.Delete(s.parts, i, i+1)
 		}
@@ -225,7 +226,8 @@ func (s *arraySim) execute(m Move) Result {
 	return Done
 }
 
-// checkFree is the heart of it: an element that is assigned is nowhere else, and has not ended.
+// checkFree checks the main invariant: a newly assigned element is unfinished, and no other worker
+// holds it.
 func (s *arraySim) checkFree(m Move) {
 	s.t.Helper()
 	p := array.NewProgress(s.spec.Array.Count)
@@ -244,7 +246,7 @@ func (s *arraySim) checkFree(m Move) {
 			if l.Ended() {
 				continue
 			}
-			if now := p.At(position); now != l && now != array.Cancelled { // an order will follow
+			if now := p.At(position); now != l && now != array.Cancelled { // an order to end a cancelled element follows
 				s.t.Fatalf("%s goes to %s with element %d as %c, which is %c", m.Unit.Name(), m.To, position, l, now)
 			}
 			for w, list := range s.lists {
@@ -258,7 +260,7 @@ func (s *arraySim) checkFree(m Move) {
 	}
 }
 
-// work has a worker go on with one of its ranges, and perhaps report.
+// work makes one worker run some elements of a range and report them.
 func (s *arraySim) work() {
 	for _, w := range slices.Sorted(maps.Keys(s.lists)) {
 		for _, u := range slices.SortedFunc(maps.Keys(s.lists[w]), Unit.compare) {
@@ -278,7 +280,7 @@ func (s *arraySim) work() {
 						l, again = array.Again(charged+1), task.Duration(time.Second)
 					}
 				}
-				if s.rng.IntN(40) == 0 { // it dies while that runs
+				if s.rng.IntN(40) == 0 { // the worker dies while the element runs
 					s.die(w)
 					return
 				}
@@ -294,8 +296,8 @@ func (s *arraySim) work() {
 	}
 }
 
-// obey has the workers end elements, and delete the orders for which nothing is left to do.
-func (s *arraySim) obey() {
+// executeOrders makes the workers cancel the ordered elements and delete completed orders.
+func (s *arraySim) executeOrders() {
 	for w, orders := range s.orders {
 		for o := range orders {
 			overlaps := false
@@ -351,8 +353,8 @@ func (s *arraySim) die(w string) {
 	s.register()
 }
 
-// tell has the board hear of what workers have reported.
-func (s *arraySim) tell() {
+// deliverReports passes the workers' reports to the board.
+func (s *arraySim) deliverReports() {
 	for u, reading := range s.b.Arrays() {
 		s.b.PartsRead(u, reading, slices.Clone(s.parts), 0)
 	}
@@ -371,9 +373,9 @@ func take[T any](rng *rand.Rand, from *[]T) (x T, ok bool) {
 func (s *arraySim) step() {
 	switch s.rng.IntN(8) {
 	case 0:
-		s.hear()
+		s.deliverListings()
 	case 1, 2:
-		s.ask()
+		s.runRound()
 	case 3:
 		if q, ok := take(s.rng, &s.questions); ok {
 			s.b.Answered(q, s.answer(q))
@@ -388,14 +390,14 @@ func (s *arraySim) step() {
 			s.outcomes = append(s.outcomes, o)
 		}
 	case 5:
-		s.obey()
+		s.executeOrders()
 		s.work()
 		if s.rng.IntN(300) == 0 {
 			from := uint32(s.rng.IntN(s.spec.Array.Count))
 			s.b.arrays.markDirty(Unit{Task: 1}).addEndRequest(endRequest{unit: Unit{1, from, from + 10}, letter: array.Cancelled})
 		}
 	case 6:
-		s.tell()
+		s.deliverReports()
 	case 7:
 		s.now = s.now.Add(time.Duration(s.rng.IntN(300)) * time.Millisecond)
 		if s.rng.IntN(100) == 0 {
@@ -404,8 +406,8 @@ func (s *arraySim) step() {
 	}
 }
 
-// Each element is recorded once, none is lost, and no two workers have one at a time.
-func TestElementsAreInOnePlace(t *testing.T) {
+// Each element is recorded exactly once, and is never held by two workers at a time.
+func TestElementsAreNeverLostOrDuplicated(t *testing.T) {
 	seeds := uint64(300)
 	if testing.Short() {
 		seeds = 50
@@ -414,7 +416,7 @@ func TestElementsAreInOnePlace(t *testing.T) {
 		s := newArraySim(t, seed)
 		for n := 0; s.status == ""; n++ {
 			if s.step(); n == 100_000 {
-				t.Fatalf("seed %d: no end: %+v", seed, s.b.arrays.byTask[1])
+				t.Fatalf("seed %d: the array never ends: %+v", seed, s.b.arrays.byTask[1])
 			}
 		}
 		c := array.ParseCounts(s.counts)
@@ -429,6 +431,24 @@ func TestElementsAreInOnePlace(t *testing.T) {
 			if n > most {
 				t.Fatalf("seed %d: element %d ran %d times, at most %d", seed, position, n, most)
 			}
+		}
+	}
+}
+
+// The client creates the remaining znodes of an array after the master's read, but before the
+// master starts watching.
+func TestArrayThatWasCompletedMeanwhileIsReadAtOnce(t *testing.T) {
+	parked := time.Now().Add(parkTime)
+	for _, tt := range []struct {
+		name   string
+		others int // children of the task in the first listing
+		waits  bool
+	}{{"nothing new", 1, true}, {"one more", 2, false}} {
+		a := &activeArray{generation: 1, missing: 1, others: 1, parkedUntil: parked}
+		b := &Board{arrays: arrayTable{byTask: map[task.Seq]*activeArray{7: a}}}
+		b.PartsRead(Unit{Task: 7}, 1, nil, tt.others)
+		if a.parkedUntil.IsZero() == tt.waits || a.dirty == tt.waits {
+			t.Errorf("%s: parked until %v, dirty %v", tt.name, a.parkedUntil, a.dirty)
 		}
 	}
 }

@@ -8,8 +8,8 @@ import (
 	"github.com/mwqueue/mw/task"
 )
 
-// What one task costs the loop of the master from its listing to its end, while many
-// others wait that no worker can run.
+// BenchmarkTaskAmongManyThatWait measures the scheduler's cost for one task, from listing to
+// completion, while many unplaceable tasks are waiting.
 func BenchmarkTaskAmongManyThatWait(b *testing.B) {
 	for _, size := range []struct{ tasks, classes, workers int }{
 		{0, 1, 1}, {100_000, 1, 1}, {100_000, 200, 1}, {1_000_000, 1, 1}, {0, 1, 1000}, {100_000, 10_000, 1000},
@@ -39,7 +39,7 @@ func benchmarkTask(b *testing.B, tasks, classes, workers int) {
 	}
 	board.TasksListed(names, 1)
 	board.Lead(now, nil)
-	// round carries out and answers everything, and has the worker report at once.
+	// round executes all moves and reads. Workers complete their tasks immediately.
 	round := func() (ended int) {
 		now = now.Add(time.Millisecond)
 		board.Tick(now)

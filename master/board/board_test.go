@@ -12,17 +12,16 @@ import (
 	"pgregory.net/rapid"
 )
 
-// Whatever happens in whatever order, however late the board hears of it: no
-// task is lost, assigned twice at a time, or assigned after its end. What must
-// hold at every move is checked where the move is made (sim.check) and where it
-// is carried out (simTree.execute).
+// For any order of events and any delay in reporting them, no task is lost, assigned to two
+// workers, or assigned after it has finished. sim.check verifies each move when it is planned, and
+// simTree.execute when it is applied.
 func TestBoardAssignsEveryTaskAndNoneTwice(t *testing.T) {
 	skipIfShort(t)
 	rapid.Check(t, func(t *rapid.T) {
 		s := newSim(t)
 		s.setLimit("seat", task.Limit{Most: 2})
 		s.setLimit("api", simRate)
-		s.begin()
+		s.startTerm()
 		workers := 0
 		pickWorker := func(t *rapid.T) string {
 			names := slices.Sorted(maps.Keys(s.workers))
@@ -42,7 +41,7 @@ func TestBoardAssignsEveryTaskAndNoneTwice(t *testing.T) {
 			"submit": func(t *rapid.T) {
 				for range rapid.IntRange(1, 4).Draw(t, "n") {
 					s.submit(simTask{
-						requires: words(t), once: rapid.IntRange(0, 9).Draw(t, "once") == 0,
+						requires: randomCapabilities(t), once: rapid.IntRange(0, 9).Draw(t, "once") == 0,
 						expire: time.Duration(rapid.SampledFrom([]int{0, 0, 0, 1, 30, 300}).Draw(t, "expire")) * time.Second,
 						hold:   hold{held: rapid.IntRange(0, 9).Draw(t, "held") == 0},
 						needs:  rapid.SampledFrom([]task.Amounts{nil, nil, nil, {"license": 1}, {"cpus": 2}, {"cpus": 2, "license": 2}, {"seat": 1}, {"seat": 2}, {"api": 1}, {"api": 2, "seat": 1}}).Draw(t, "needs"),
@@ -67,7 +66,7 @@ func TestBoardAssignsEveryTaskAndNoneTwice(t *testing.T) {
 			"join": func(t *rapid.T) {
 				workers++
 				w := fmt.Sprintf("w%d", workers)
-				s.knows[w] = words(t)
+				s.knows[w] = randomCapabilities(t)
 				if rapid.Bool().Draw(t, "serves one queue") {
 					s.serves[w] = []string{queueName(t)}
 				}
@@ -76,7 +75,7 @@ func TestBoardAssignsEveryTaskAndNoneTwice(t *testing.T) {
 				s.register(w)
 			},
 			"kill": func(t *rapid.T) { s.kill(pickWorker(t)) },
-			"die": func(t *rapid.T) { // and be missed at once
+			"die": func(t *rapid.T) { // the death is detected before the session expires
 				w := pickWorker(t)
 				if known := s.b.workers.byName[w]; known == nil || !known.inWorkers {
 					t.Skip("not known yet")
@@ -107,7 +106,7 @@ func TestBoardAssignsEveryTaskAndNoneTwice(t *testing.T) {
 				w := pickWorker(t)
 				s.report(w, pickTask(t, w), "interrupted", "")
 			},
-			"lose": func(t *rapid.T) { // the worker lives, but says that the attempt is lost
+			"lose": func(t *rapid.T) { // a live worker reports the attempt as lost
 				w := pickWorker(t)
 				s.report(w, pickTask(t, w), "lost by "+w, "")
 			},
@@ -116,11 +115,11 @@ func TestBoardAssignsEveryTaskAndNoneTwice(t *testing.T) {
 				s.report(w, pickTask(t, w), "", "")
 			},
 			"read": func(t *rapid.T) {
-				s.follow(rapid.SampledFrom(s.lists()).Draw(t, "list"))
+				s.relist(rapid.SampledFrom(s.lists()).Draw(t, "list"))
 			},
-			"come": func(t *rapid.T) { // some of what is new is told without a listing
-				if s.told["tasks"] != nil || s.b.units.listing == 0 {
-					t.Skip("a listing is under way")
+			"come": func(t *rapid.T) { // report some new tasks without a listing
+				if s.undelivered["tasks"] != nil || s.b.units.listing == 0 {
+					t.Skip("a listing is pending")
 				}
 				var names []string
 				for _, id := range slices.Sorted(maps.Keys(s.tasks)) {
@@ -130,7 +129,7 @@ func TestBoardAssignsEveryTaskAndNoneTwice(t *testing.T) {
 				}
 				s.b.TasksAdded(names)
 			},
-			"read what comes": func(t *rapid.T) {
+			"read new tasks": func(t *rapid.T) {
 				s.clock = s.clock.Add(1)
 				read, since := []ReadTask(nil), s.clock
 				for id, node := range s.tasks {
@@ -138,21 +137,21 @@ func TestBoardAssignsEveryTaskAndNoneTwice(t *testing.T) {
 						read = append(read, ReadTask{Unit{Task: id}, s.answer(Question{Unit: Unit{Task: id}, Read: SpecFirst})})
 					}
 				}
-				s.came = append(s.came, func(b *Board) { b.TasksRead(read, since) })
+				s.newTaskReads = append(s.newTaskReads, func(b *Board) { b.TasksRead(read, since) })
 			},
-			"tell what was read": func(t *rapid.T) {
-				if tell, ok := takeAny(t, &s.came); ok {
+			"deliver new tasks": func(t *rapid.T) {
+				if tell, ok := takeAny(t, &s.newTaskReads); ok {
 					tell(s.b)
 				}
 			},
 			"tell": func(t *rapid.T) {
-				if len(s.told) == 0 {
+				if len(s.undelivered) == 0 {
 					t.Skip("nothing read")
 				}
-				s.tell(rapid.SampledFrom(slices.Sorted(maps.Keys(s.told))).Draw(t, "list"))
+				s.deliver(rapid.SampledFrom(slices.Sorted(maps.Keys(s.undelivered))).Draw(t, "list"))
 			},
-			"hear": func(t *rapid.T) { s.hear() },
-			"play": func(t *rapid.T) { s.play() },
+			"hear": func(t *rapid.T) { s.deliverListings() },
+			"play": func(t *rapid.T) { s.runRound() },
 			"look": func(t *rapid.T) {
 				if q, ok := takeAny(t, &s.questions); ok {
 					s.answers = append(s.answers, readAnswer{q, s.answer(q)})
@@ -180,15 +179,15 @@ func TestBoardAssignsEveryTaskAndNoneTwice(t *testing.T) {
 			"time": func(t *rapid.T) {
 				s.clock = s.clock.Add(time.Duration(rapid.Int64Range(1, 20_000).Draw(t, "ms")) * time.Millisecond)
 			},
-			"new term": func(t *rapid.T) { s.begin() },
+			"new term": func(t *rapid.T) { s.startTerm() },
 			"stand by": func(t *rapid.T) {
 				s.sent, s.outcomes = nil, nil
 				s.b.StandBy()
 				s.b.Tick(s.clock)
 				s.questions = append(s.questions, s.b.Questions()...)
-				s.begin()
+				s.startTerm()
 			},
-			"": func(t *rapid.T) { s.consistent() },
+			"": func(t *rapid.T) { s.checkInvariants() },
 		}
 		for _, often := range []string{"play", "look", "answer", "execute", "outcome", "read", "tell", "report"} {
 			actions[often+" more"], actions[often+" most"] = actions[often], actions[often]
@@ -226,17 +225,17 @@ func TestBoardAssignsEveryTaskAndNoneTwice(t *testing.T) {
 	})
 }
 
-// words are what a task requires or a worker knows, which is most often nothing.
-func words(t *rapid.T) []string {
+// randomCapabilities draws the capabilities of a task or worker. Most draws are empty.
+func randomCapabilities(t *rapid.T) []string {
 	return rapid.SampledFrom([][]string{nil, nil, nil, {"a"}, {"a", "b"}}).Draw(t, "words")
 }
 
-// queueName is most often that of the default queue.
+// queueName draws a queue name, with a bias toward the default queue.
 func queueName(t *rapid.T) string {
 	return rapid.SampledFrom([]string{task.DefaultQueue, task.DefaultQueue, "gpu", "web"}).Draw(t, "queue")
 }
 
-// takeAny removes any one element, to have things happen out of order.
+// takeAny removes and returns a random element, so that events happen out of order.
 func takeAny[T any](t *rapid.T, list *[]T) (v T, ok bool) {
 	if len(*list) == 0 {
 		return v, false
@@ -247,8 +246,8 @@ func takeAny[T any](t *rapid.T, list *[]T) (v T, ok bool) {
 	return v, true
 }
 
-// consistent is what must hold of a board at any time.
-func (s *sim) consistent() {
+// checkInvariants compares the board's counters and caches with values computed from scratch.
+func (s *sim) checkInvariants() {
 	s.t.Helper()
 	var count [stateCount]int
 	unreadSpecs := 0
@@ -268,7 +267,7 @@ func (s *sim) consistent() {
 		if known := s.b.workers.sumUsage(w); w.usage != nil {
 			w.usage = nil
 			if counted := s.b.workers.sumUsage(w); !reflect.DeepEqual(known, counted) {
-				s.t.Fatalf("%s: use is %+v, taken for %+v", w.name, counted, known)
+				s.t.Fatalf("%s: usage is %+v, but cached as %+v", w.name, counted, known)
 			}
 		}
 	}
@@ -288,7 +287,7 @@ func (s *sim) consistent() {
 		}
 	}
 	if waits := s.b.classes.all[unread].pending; count != s.b.units.count || unreadSpecs != waits {
-		s.t.Fatalf("counts are %v and %d, kept %v and %d", count, unreadSpecs, s.b.units.count, waits)
+		s.t.Fatalf("counts are %v and %d, but cached as %v and %d", count, unreadSpecs, s.b.units.count, waits)
 	}
 	for name, q := range s.b.queues.byName {
 		if q.assigned != assigned[q] {
@@ -301,13 +300,13 @@ func (s *sim) consistent() {
 		}
 	}
 	if asking := len(s.questions) + len(s.answers); asking != s.b.reads.inFlight {
-		s.t.Fatalf("%d questions under way, counted %d", asking, s.b.reads.inFlight)
+		s.t.Fatalf("%d questions are in flight, counted %d", asking, s.b.reads.inFlight)
 	}
 }
 
 func TestListingAgainMakesNoMoves(t *testing.T) {
 	s := newSim(t)
-	s.begin()
+	s.startTerm()
 	s.register("w1")
 	for range 5 {
 		s.submit(simTask{})
@@ -327,9 +326,9 @@ func TestListingAgainMakesNoMoves(t *testing.T) {
 	}
 }
 
-func TestOlderListingThanTheLastIsNotNews(t *testing.T) {
+func TestOlderListingIsIgnored(t *testing.T) {
 	s := newSim(t)
-	s.begin()
+	s.startTerm()
 	s.register("w1")
 	old := s.list("workers")
 	s.kill("w1")
@@ -340,16 +339,16 @@ func TestOlderListingThanTheLastIsNotNews(t *testing.T) {
 	}
 }
 
-// Something is refused again and again, about more tasks than a log should list.
-func TestParkedTasksAreToldOnceAndNotAll(t *testing.T) {
+// Tasks are parked repeatedly, and there are more of them than the log should list.
+func TestParkedTaskEventsAreBounded(t *testing.T) {
 	s := newSim(t)
-	s.begin()
+	s.startTerm()
 	s.register("w1")
 	ids := make([]seq, 2*maxParksLogged)
 	for n := range ids {
 		ids[n] = s.submit(simTask{})
 	}
-	s.hear()
+	s.deliverListings()
 	told := make(map[task.ID]int)
 	for range 3 {
 		for _, id := range ids {
@@ -362,20 +361,19 @@ func TestParkedTasksAreToldOnceAndNotAll(t *testing.T) {
 		}
 	}
 	if len(told) != maxParksLogged {
-		t.Errorf("%d tasks are told, want %d", len(told), maxParksLogged)
+		t.Errorf("%d tasks were logged, want %d", len(told), maxParksLogged)
 	}
 	for id, times := range told {
 		if times != 1 {
-			t.Errorf("%s is told %d times", id, times)
+			t.Errorf("%s was logged %d times, want once", id, times)
 		}
 	}
 }
 
-// skipIfShort leaves a long test of one goroutine to the runs without the race
-// detector, which has nothing to see there.
+// skipIfShort skips a long single-goroutine test under -short, which the race detector runs use.
 func skipIfShort(t *testing.T) {
 	t.Helper()
 	if testing.Short() {
-		t.Skip("a model on one goroutine, tested without -short")
+		t.Skip("long single-goroutine test; runs without -short")
 	}
 }

@@ -10,23 +10,23 @@ import (
 	"github.com/mwqueue/mw/task"
 )
 
-// Each row has classes by the numbers of the units that wait in them. A number is also the
-// hour at which the unit was submitted.
-func TestClassesTakeTurns(t *testing.T) {
+// Each case lists the task numbers that wait in each class. A task's number is also the hour of its
+// submission.
+func TestCandidateOrder(t *testing.T) {
 	for _, test := range []struct {
 		name     string
 		waiting  [][]seq
-		unknown  int // a class that this master must not assign; 0: none
-		priority int // of the first class
+		unknown  int // index of a class that this master does not support; 0 means none
+		priority int // priority of the first class
 		want     []seq
 	}{
 		{name: "nothing waits", waiting: [][]seq{nil, nil}},
 		{name: "one class", waiting: [][]seq{{3, 4}}, want: []seq{3, 4}},
 		{name: "by age", waiting: [][]seq{{3, 6}, nil, {1, 2, 5, 7}, {4}}, want: []seq{1, 2, 3, 4, 5, 6, 7}},
-		{name: "without what must not be assigned", waiting: [][]seq{{3, 6}, {1, 2}, {4}}, unknown: 1, want: []seq{3, 4, 6}},
+		{name: "omits an unsupported class", waiting: [][]seq{{3, 6}, {1, 2}, {4}}, unknown: 1, want: []seq{3, 4, 6}},
 		{name: "urgent", waiting: [][]seq{{50, 60}, {1, 55}}, priority: 3, want: []seq{50, 60, 1, 55}},
-		{name: "a level is a day", waiting: [][]seq{{30, 60}, {5, 7, 40}}, priority: 1, want: []seq{5, 30, 7, 60, 40}},
-		{name: "can wait", waiting: [][]seq{{1, 2}, {24, 25, 26}}, priority: -1, want: []seq{24, 1, 25, 2, 26}},
+		{name: "one priority level equals one day", waiting: [][]seq{{30, 60}, {5, 7, 40}}, priority: 1, want: []seq{5, 30, 7, 60, 40}},
+		{name: "low priority", waiting: [][]seq{{1, 2}, {24, 25, 26}}, priority: -1, want: []seq{24, 1, 25, 2, 26}},
 	} {
 		t.Run(test.name, func(t *testing.T) {
 			b := New(simLimits, time.Unix(0, 0))
@@ -58,11 +58,11 @@ func TestClassesTakeTurns(t *testing.T) {
 	}
 }
 
-// An urgent task waits neither for older ones nor for those that nobody has read yet.
+// A high-priority task overtakes older tasks, including unread tasks.
 func TestUrgentTaskOvertakes(t *testing.T) {
 	s := newSim(t)
 	s.slots = 1
-	s.begin()
+	s.startTerm()
 	s.register("w1")
 	first := s.submit(simTask{})
 	s.untilIdle()
@@ -80,10 +80,10 @@ func TestUrgentTaskOvertakes(t *testing.T) {
 	}
 }
 
-// Many tasks that no worker can run are before one that some can.
-func TestClassThatCannotBePlacedHoldsUpNoOther(t *testing.T) {
+// Many unplaceable tasks precede the tasks that can be placed.
+func TestUnplaceableClassDoesNotBlockOthers(t *testing.T) {
 	s := newSim(t)
-	s.begin()
+	s.startTerm()
 	for range 3 * readAhead {
 		s.submit(simTask{requires: []string{"a"}})
 		s.submit(simTask{requires: []string{"b", "a"}})
@@ -104,10 +104,10 @@ func TestClassThatCannotBePlacedHoldsUpNoOther(t *testing.T) {
 	}
 }
 
-// Workers of the first release do not say what they know.
+// Workers of a6edfd5 do not register their capabilities.
 func TestWorkersServeTheQueuesThatTheyName(t *testing.T) {
 	s := newSim(t)
-	s.begin()
+	s.startTerm()
 	gpu := task.Spec{Queue: "gpu"}.WithRequires().Requires
 	s.serves["gpu"], s.serves["web"], s.serves["plain"] = []string{"gpu"}, []string{"web"}, []string{task.DefaultQueue}
 	s.knows["gpu"], s.knows["web"] = gpu, gpu
@@ -134,14 +134,14 @@ func TestWorkersServeTheQueuesThatTheyName(t *testing.T) {
 	for _, q := range s.b.Queues() {
 		names = append(names, q.Name)
 	}
-	if !slices.Contains(names, "web") { // nothing is in it, but it has a worker
+	if !slices.Contains(names, "web") { // the queue is empty, but a worker serves it
 		t.Errorf("queues = %q, want web among them", names)
 	}
 }
 
-func TestWhatNoMasterKnowsFailsInWords(t *testing.T) {
+func TestUnsupportedCapabilityFailsTask(t *testing.T) {
 	s := newSim(t)
-	s.begin()
+	s.startTerm()
 	s.register("w1")
 	strange := s.submit(simTask{requires: []string{"a", "time travel"}})
 	s.untilIdle()
@@ -151,10 +151,10 @@ func TestWhatNoMasterKnowsFailsInWords(t *testing.T) {
 	}
 }
 
-func TestWhatAnEarlierMasterKnewWaitsForIt(t *testing.T) {
+func TestTaskWaitsForCapabilityOfEarlierMaster(t *testing.T) {
 	s := newSim(t)
 	s.knew = []string{"time travel"}
-	s.begin()
+	s.startTerm()
 	s.knows["w1"] = s.knew
 	s.register("w1")
 	id := s.submit(simTask{requires: s.knew})
@@ -162,17 +162,18 @@ func TestWhatAnEarlierMasterKnewWaitsForIt(t *testing.T) {
 	if got := s.tasks[id]; got.status != "" || got.ran != 0 {
 		t.Errorf("status %q, ran %d times, want it to wait", got.status, got.ran)
 	}
-	s.knew = nil // which no master does
-	s.begin()
+	s.knew = nil // real masters never shrink this list
+	s.startTerm()
 	s.untilIdle()
 	s.wantStatus(t, id, "failed")
 }
 
-// What waits for another master is older than what this one can assign.
-func TestWhatWaitsForAnotherMasterDoesNotSlowReading(t *testing.T) {
+// Tasks that wait for a master with more capabilities are older than the tasks that this master can
+// assign.
+func TestUnsupportedTasksDoNotShrinkReadAhead(t *testing.T) {
 	s := newSim(t)
 	s.knew = []string{"time travel"}
-	s.begin()
+	s.startTerm()
 	s.register("w1")
 	for range 2 * readAhead {
 		s.submit(simTask{requires: s.knew})
@@ -181,21 +182,21 @@ func TestWhatWaitsForAnotherMasterDoesNotSlowReading(t *testing.T) {
 	for range MaxQuestions {
 		s.submit(simTask{})
 	}
-	s.hear()
-	s.play()
+	s.deliverListings()
+	s.runRound()
 	if got := len(s.questions); got < readAhead {
 		t.Errorf("%d new tasks are read at a time, want at least %d", got, readAhead)
 	}
 }
 
-// Many tasks have traits that no other task has.
-func TestClassesThatNoUnitIsInAreFreed(t *testing.T) {
+// Thousands of tasks each have a class of their own.
+func TestUnusedClassesAreFreed(t *testing.T) {
 	s := newSim(t)
-	s.begin()
+	s.startTerm()
 	s.register("w1")
 	kept := s.submit(simTask{requires: []string{"a"}})
 	for n := range 3 * compactThreshold {
-		s.submit(simTask{requires: []string{fmt.Sprint("typo", n)}}) // fails at once
+		s.submit(simTask{requires: []string{fmt.Sprint("typo", n)}}) // fails immediately
 		if n%10 == 0 {
 			s.step()
 			s.clock = s.clock.Add(time.Second)

@@ -1,15 +1,18 @@
 package board
 
 import (
+	"maps"
 	"slices"
 	"testing"
 	"time"
+
+	"github.com/mwqueue/mw/task"
 )
 
 func TestCancelOfWaitingHeldFinalAndUnknownTask(t *testing.T) {
 	s := newSim(t)
 	s.slots = 1
-	s.begin()
+	s.startTerm()
 	s.register("w1")
 	heldTask := s.submit(simTask{})
 	waitingTask := s.submit(simTask{})
@@ -36,12 +39,12 @@ func TestCancelOfWaitingHeldFinalAndUnknownTask(t *testing.T) {
 	}
 }
 
-// Cancelled means over: a worker that knows how ends the unit, and the directive is carried
-// out when it has, whoever is master then.
-func TestCancelledUnitIsItsWorkersUntilItHasEnded(t *testing.T) {
+// If the worker supports cancellation, the request completes only after the worker has stopped the
+// task, also across a failover.
+func TestCancelledUnitStaysAssignedUntilStopped(t *testing.T) {
 	tests := []struct {
 		name          string
-		then          func(s *sim, id seq) // after the worker was told
+		then          func(s *sim, id seq) // runs after the worker has received the order
 		status, order string
 		attempts      []string
 	}{
@@ -50,7 +53,7 @@ func TestCancelledUnitIsItsWorkersUntilItHasEnded(t *testing.T) {
 		{"its worker dies", func(s *sim, _ seq) { s.kill("w1") }, "cancelled", "done", []string{"cancelled"}},
 		{"in another term", func(s *sim, id seq) {
 			s.b.StandBy()
-			s.begin()
+			s.startTerm()
 			s.untilIdle()
 			s.report("w1", id, "cancelled", "cancelled")
 		}, "cancelled", "done", []string{"cancelled"}},
@@ -58,13 +61,13 @@ func TestCancelledUnitIsItsWorkersUntilItHasEnded(t *testing.T) {
 			s.kill("w1")
 			s.b = New(simLimits, s.clock)
 			clear(s.read)
-			s.begin()
+			s.startTerm()
 		}, "cancelled", "done", []string{"cancelled"}},
 	}
 	for _, tt := range tests {
 		t.Run(tt.name, func(t *testing.T) {
 			s := newSim(t)
-			s.begin()
+			s.startTerm()
 			s.cancels["w1"], s.cancels["w2"] = true, true
 			s.register("w1")
 			id := s.submit(simTask{})
@@ -88,10 +91,10 @@ func TestCancelledUnitIsItsWorkersUntilItHasEnded(t *testing.T) {
 	}
 }
 
-// A directive is found behind any number of waiting tasks.
+// A cancel request is executed even if thousands of older tasks are waiting.
 func TestCancelDoesNotWaitForTheQueue(t *testing.T) {
 	s := newSim(t)
-	s.begin()
+	s.startTerm()
 	for range 3000 {
 		s.submit(simTask{})
 	}
@@ -103,15 +106,15 @@ func TestCancelDoesNotWaitForTheQueue(t *testing.T) {
 	s.wantStatus(t, target, "cancelled")
 }
 
-// The listings come faster than anything is read.
+// Listings arrive faster than reads complete.
 func TestDirectiveIsNotForgottenAmongManyListings(t *testing.T) {
 	s := newSim(t)
-	s.begin()
+	s.startTerm()
 	target := s.submit(simTask{})
 	c := s.submit(simTask{control: "cancel", target: target})
 	for range 3 * maxArrivals {
 		s.submit(simTask{})
-		s.hear()
+		s.deliverListings()
 	}
 	if got := len(s.b.reads.arrivals); got > maxArrivals {
 		t.Errorf("%d listings remembered, want at most %d", got, maxArrivals)
@@ -120,18 +123,18 @@ func TestDirectiveIsNotForgottenAmongManyListings(t *testing.T) {
 	s.wantStatus(t, c, "done")
 }
 
-// Of a big /tasks only what is new is told at first, in the order of the numbers:
-// a task whose number a person chose comes later.
-func TestCancelOfATaskThatNoListingHadYet(t *testing.T) {
+// If /tasks is large, new tasks are discovered by sequence number. A task with a hand-picked number
+// is reported later.
+func TestCancelOfUnlistedTask(t *testing.T) {
 	s := newSim(t)
-	s.begin()
-	s.hear()
+	s.startTerm()
+	s.deliverListings()
 	const chosen = seq(4711)
 	s.tasks[chosen] = &simTask{}
 	c := s.submit(simTask{control: "cancel", target: chosen})
 	s.b.TasksAdded([]string{string(c.TaskID())})
 	for range 10 {
-		s.play()
+		s.runRound()
 		for _, q := range s.questions {
 			s.b.Answered(q, s.answer(q))
 		}
@@ -144,24 +147,24 @@ func TestCancelOfATaskThatNoListingHadYet(t *testing.T) {
 	s.wantStatus(t, chosen, "cancelled")
 }
 
-// Many cancels at once have targets that must all be looked up first.
-func TestManyCancelsAskOnceAboutEachTarget(t *testing.T) {
+// Many cancel requests arrive together, and all of their targets must be read first.
+func TestManyCancelsReadEachTargetOnce(t *testing.T) {
 	s := newSim(t)
 	s.slots = 1000
-	s.begin()
+	s.startTerm()
 	s.register("w1")
 	const tasks = 500
 	for range tasks {
 		s.submit(simTask{})
 	}
 	s.untilIdle()
-	s.clock = s.clock.Add(time.Hour / 2) // what is known of them is not fresh
+	s.clock = s.clock.Add(time.Hour / 2) // the earlier reads are stale
 	for target := range seq(tasks) {
 		s.submit(simTask{control: "cancel", target: target + 1})
 	}
 	asked := 0
 	for range 200 {
-		s.play()
+		s.runRound()
 		asked += len(s.questions)
 		s.step()
 	}
@@ -171,4 +174,132 @@ func TestManyCancelsAskOnceAboutEachTarget(t *testing.T) {
 	if most := 2 * tasks; asked > most {
 		t.Errorf("%d questions about %d cancels and as many targets, want at most %d", asked, tasks, most)
 	}
+}
+
+// releaseAll submits a release request for every held task.
+func (s *sim) releaseAll() {
+	for _, id := range slices.Sorted(maps.Keys(s.tasks)) {
+		if s.tasks[id].hold.held {
+			s.submit(simTask{control: task.ControlRelease, target: id})
+		}
+	}
+}
+
+// A held task is not assigned until it is released, also across a failover.
+func TestHeldTaskWaitsForItsRelease(t *testing.T) {
+	tests := []struct {
+		name string
+		then func(s *sim)
+	}{
+		{"one master", func(*sim) {}},
+		{"a standby takes over", func(s *sim) { s.b.StandBy(); s.startTerm() }},
+		{"a master starts cold", func(s *sim) { s.b = New(simLimits, s.clock); clear(s.read); s.startTerm() }},
+	}
+	for _, tt := range tests {
+		t.Run(tt.name, func(t *testing.T) {
+			s := newSim(t)
+			s.startTerm()
+			submitted := s.submit(simTask{hold: hold{held: true}})
+			waits := s.submit(simTask{})
+			s.submit(simTask{control: task.ControlHold, target: waits})
+			free := s.submit(simTask{})
+			s.untilIdle()
+			tt.then(s)
+			s.register("w1")
+			s.finishAll()
+			s.wantStatus(t, submitted, "")
+			s.wantStatus(t, waits, "")
+			s.wantStatus(t, free, "done")
+			if c := s.b.Counts(); c.Held != 2 || c.Waiting != 0 {
+				t.Errorf("counts = %+v, want two held and none waiting", c)
+			}
+			s.releaseAll()
+			s.finishAll()
+			s.wantStatus(t, submitted, "done")
+			s.wantStatus(t, waits, "done")
+		})
+	}
+}
+
+// A standby has read a task as held. The leader then releases the task and fails.
+func TestReleaseBeforeATakeoverCounts(t *testing.T) {
+	s := newSim(t)
+	s.startTerm()
+	id := s.submit(simTask{hold: hold{held: true}})
+	s.untilIdle()
+	s.b.StandBy()
+	s.tasks[id].hold = hold{hasZnode: true}
+	s.startTerm()
+	s.register("w1")
+	s.finishAll()
+	s.wantStatus(t, id, "done")
+}
+
+// A hold does not stop a running task. It applies if the task has to run again.
+func TestHoldOfARunningTask(t *testing.T) {
+	tests := []struct {
+		name   string
+		then   func(s *sim, id seq)
+		status string // the status before the release
+	}{
+		{"it ends", func(s *sim, id seq) { s.report("w1", id, "done", "done") }, "done"},
+		{"it is interrupted", func(s *sim, id seq) { s.report("w1", id, "interrupted", "") }, ""},
+		{"its worker dies", func(s *sim, _ seq) { s.kill("w1") }, ""},
+	}
+	for _, tt := range tests {
+		t.Run(tt.name, func(t *testing.T) {
+			s := newSim(t)
+			s.startTerm()
+			s.register("w1")
+			id := s.submit(simTask{})
+			s.untilIdle()
+			s.register("w2")
+			order := s.submit(simTask{control: task.ControlHold, target: id})
+			s.untilIdle()
+			s.wantStatus(t, order, "done")
+			if w := s.workerWith(id); w != "w1" {
+				t.Fatalf("the task is assigned to %q, want w1", w)
+			}
+			tt.then(s, id)
+			s.finishAll()
+			s.wantStatus(t, id, tt.status)
+			s.releaseAll()
+			s.finishAll()
+			if s.tasks[id].status != "done" {
+				t.Errorf("status after the release = %q, want done", s.tasks[id].status)
+			}
+		})
+	}
+}
+
+// A new master has not read the running tasks. It can still hold one, even if that task already has
+// a hold znode.
+func TestHoldOfTaskReleasedInEarlierTerm(t *testing.T) {
+	s := newSim(t)
+	s.startTerm()
+	id := s.submit(simTask{hold: hold{hasZnode: true}})
+	s.submit(simTask{}) // a second task, because a worker's only task is always read
+	s.register("w1")
+	s.untilIdle()
+	s.b.StandBy()
+	s.startTerm()
+	order := s.submit(simTask{control: task.ControlHold, target: id})
+	s.settle()
+	s.wantStatus(t, order, "done")
+	if !s.tasks[id].hold.held || s.workerWith(id) != "w1" {
+		t.Errorf("held: %v, with %q; want it held, with w1", s.tasks[id].hold.held, s.workerWith(id))
+	}
+}
+
+// A held task can be cancelled, and a finished task cannot be held.
+func TestHeldTaskIsCancelled(t *testing.T) {
+	s := newSim(t)
+	s.startTerm()
+	id := s.submit(simTask{hold: hold{held: true}})
+	s.submit(simTask{control: task.ControlCancel, target: id})
+	s.untilIdle()
+	s.wantStatus(t, id, "cancelled")
+	late := s.submit(simTask{control: task.ControlHold, target: id})
+	s.untilIdle()
+	s.wantStatus(t, late, "failed")
 }

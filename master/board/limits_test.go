@@ -9,13 +9,13 @@ import (
 	"github.com/mwqueue/mw/task"
 )
 
-// simLimited is what the tree has of limits, and what the sim remembers to check them.
+// simLimited holds the simulated znodes of limits, and the history that is needed to check them.
 type simLimited struct {
 	nodes   map[string]limitNode
 	started task.Started
-	written time.Time            // started, last
-	starts  []time.Time          // that the limit of starts counts
-	died    map[string]time.Time // when the process of a worker died
+	written time.Time            // when started was last written
+	starts  []time.Time          // all starts that count against the rate limit
+	died    map[string]time.Time // when each worker's process died
 }
 
 type limitNode struct {
@@ -23,7 +23,8 @@ type limitNode struct {
 	zxid int64
 }
 
-// simSeats is the highest limit of "seat", and simRate the one of "api", in all tests.
+// simSeats is the highest value of the concurrency limit "seat" in any test. simRate is the rate
+// limit "api".
 const simSeats = 3
 
 var simRate = task.Limit{Starts: 3, Per: task.Duration(10 * time.Second)}
@@ -37,7 +38,7 @@ func (tr *simTree) setLimit(name string, l task.Limit) {
 	tr.limited.nodes[name] = limitNode{l, tr.zxid}
 }
 
-func (l simLimited) list(zxid int64) fact {
+func (l simLimited) list(zxid int64) update {
 	nodes := maps.Clone(l.nodes)
 	return func(b *Board) {
 		b.LimitsListed(slices.Collect(maps.Keys(nodes)), zxid)
@@ -47,13 +48,13 @@ func (l simLimited) list(zxid int64) fact {
 	}
 }
 
-// own is what a task needs of its worker.
-func (tr *simTree) own(node *simTask) task.Demand {
+// workerDemand returns a task's demand without the cluster-wide limits.
+func (tr *simTree) workerDemand(node *simTask) task.Demand {
 	own, _ := node.spec().Demand().Part(func(name string) bool { _, ok := tr.limited.nodes[name]; return ok })
 	return own
 }
 
-// seats returns how many are in use, as the lists of all workers say.
+// seats returns the number of seats that assigned tasks hold.
 func (tr *simTree) seats() (n int64) {
 	for _, held := range tr.assign {
 		for id := range held {
@@ -63,7 +64,7 @@ func (tr *simTree) seats() (n int64) {
 	return n
 }
 
-// checkLimits is what must hold after an assignment, whatever term made it.
+// checkLimits checks that an assignment violates no limit, across all terms.
 func (tr *simTree) checkLimits(m Move) {
 	tr.t.Helper()
 	node := tr.tasks[m.Unit.Task]
@@ -71,7 +72,7 @@ func (tr *simTree) checkLimits(m Move) {
 		tr.t.Fatalf("%+v: %d seats are in use", m, n)
 	}
 	if node.needs["seat"] > 0 && !tr.cancels[m.To] {
-		tr.t.Fatalf("%+v: nobody will know when it has left its seat", m)
+		tr.t.Fatalf("%+v: the worker does not support limits", m)
 	}
 	if node.needs["api"] == 0 {
 		return
@@ -86,7 +87,7 @@ func (tr *simTree) checkLimits(m Move) {
 	}
 }
 
-// checkTaken is what must hold when a unit leaves a worker by a move: its seat is free then.
+// checkTaken checks that no move frees a seat while the worker's session is alive.
 func (tr *simTree) checkTaken(m Move) {
 	tr.t.Helper()
 	if node := tr.tasks[m.Unit.Task]; m.From != "" && m.Kind.HasUnit() && m.Kind != CancelRunning && m.Kind != Unassign &&
@@ -95,7 +96,8 @@ func (tr *simTree) checkTaken(m Move) {
 	}
 }
 
-// endSessions ends those of dead workers that have a seat. Others are deregistered.
+// endSessions expires the sessions of dead workers that hold a seat. The board deregisters other
+// dead workers itself.
 func (s *sim) endSessions() {
 	for w, at := range s.limited.died {
 		if s.workers[w] && s.clock.Sub(at) >= 40*time.Second && slices.ContainsFunc(slices.Collect(maps.Keys(s.assign[w])), func(id seq) bool {
@@ -106,7 +108,7 @@ func (s *sim) endSessions() {
 	}
 }
 
-// checkClaims is what must hold of the moves as far as the board knows the limits.
+// checkClaims checks the planned moves against the limits that the board has received.
 func (s *sim) checkClaims(moves []Move) {
 	s.t.Helper()
 	l := s.b.limits.byName["seat"]
@@ -129,8 +131,8 @@ func (s *sim) checkClaims(moves []Move) {
 	}
 }
 
-// limitsLeave reports whether the limits leave enough for a task, if nothing is kept for others.
-func (s *sim) limitsLeave(node *simTask) bool {
+// limitsAllow reports whether enough unreserved seats are free for a task.
+func (s *sim) limitsAllow(node *simTask) bool {
 	n := node.needs["seat"]
 	l := s.b.limits.byName["seat"]
 	return n == 0 || s.seats()+n+l.reserved.n <= l.Most
@@ -150,7 +152,7 @@ func limitedSim(t *testing.T, limits map[string]task.Limit, workers ...string) *
 	for name, l := range limits {
 		s.setLimit(name, l)
 	}
-	s.begin()
+	s.startTerm()
 	for _, w := range workers {
 		s.cancels[w] = true
 		s.register(w)
@@ -158,9 +160,9 @@ func limitedSim(t *testing.T, limits map[string]task.Limit, workers ...string) *
 	return s
 }
 
-// Small tasks take each seat that becomes free. One that needs all of them runs all the same, and
-// what needs none never waits.
-func TestLimitDoesNotStarveWhatNeedsMuch(t *testing.T) {
+// Small tasks take every seat that becomes free. A task that needs all seats still runs, and tasks
+// that need no seat never wait.
+func TestLimitDoesNotStarveLargeTask(t *testing.T) {
 	s := limitedSim(t, map[string]task.Limit{"seat": {Most: 3}}, "w")
 	for range 3 {
 		s.submit(simTask{needs: task.Amounts{"seat": 1}})
@@ -170,13 +172,13 @@ func TestLimitDoesNotStarveWhatNeedsMuch(t *testing.T) {
 	began := s.clock
 	for n := 0; s.tasks[big].ran == 0; n++ {
 		if n > 200 {
-			t.Fatal("it never runs")
+			t.Fatal("the large task never runs")
 		}
 		s.submit(simTask{needs: task.Amounts{"seat": 1}})
 		free := s.submit(simTask{})
 		s.settle()
 		if s.tasks[free].ran == 0 {
-			t.Fatalf("after %v a task waits that needs no seat", s.clock.Sub(began))
+			t.Fatalf("after %v, a task that needs no seat is waiting", s.clock.Sub(began))
 		}
 		s.report("w", free, "done", "done")
 		if ids := s.assignedIDs(); n%3 == 0 && len(ids) > 0 && ids[0] != free {
@@ -189,8 +191,8 @@ func TestLimitDoesNotStarveWhatNeedsMuch(t *testing.T) {
 	}
 }
 
-// A worker that seems to be dead may live. Its seats are free when its session has ended, and what
-// needs none runs elsewhere at once.
+// A worker that appears dead may be alive. Its seats are freed only when its session expires, but
+// its other tasks are reassigned immediately.
 func TestSeatOfADeadWorkerIsTakenUntilItsSessionEnds(t *testing.T) {
 	s := limitedSim(t, map[string]task.Limit{"seat": {Most: 1}}, "w1")
 	seated, plain := s.submit(simTask{needs: task.Amounts{"seat": 1}}), s.submit(simTask{})
@@ -205,7 +207,7 @@ func TestSeatOfADeadWorkerIsTakenUntilItsSessionEnds(t *testing.T) {
 		t.Fatalf("the plain task is on %q, the seated one on %q, and the next ran %d times", s.workerWith(plain), s.workerWith(seated), s.tasks[next].ran)
 	}
 	s.b.StandBy()
-	s.begin() // a new master waits as well
+	s.startTerm() // a new master also waits for the session
 	s.settle()
 	if got := s.workerWith(seated); got != "w1" {
 		t.Fatalf("after a takeover it is on %q", got)
@@ -217,7 +219,8 @@ func TestSeatOfADeadWorkerIsTakenUntilItsSessionEnds(t *testing.T) {
 	}
 }
 
-// Each term knows the starts of the one before: simTree checks that there are never too many.
+// Each term inherits the recent starts of the previous term. simTree checks that the rate limit
+// always holds.
 func TestTakeoverGivesNoSecondBurst(t *testing.T) {
 	s := limitedSim(t, map[string]task.Limit{"api": simRate}, "w1", "w2")
 	for range 8 {
@@ -228,16 +231,17 @@ func TestTakeoverGivesNoSecondBurst(t *testing.T) {
 		if want := min(8, 3*(1+second/10)); second%10 != 0 && len(s.limited.starts) != want {
 			t.Fatalf("after %d s there were %d starts, want %d", second, len(s.limited.starts), want)
 		}
-		s.b = New(simLimits, s.clock) // a new master, started cold
+		s.b = New(simLimits, s.clock) // a cold start
 		clear(s.read)
-		s.hear()
-		s.begin()
-		s.hear()
+		s.deliverListings()
+		s.startTerm()
+		s.deliverListings()
 		s.clock = s.clock.Add(time.Second)
 	}
 }
 
-// A limit that is lowered stops nothing, and nothing more starts until enough has ended.
+// Lowering a limit stops no running task. New tasks start only when the usage is below the new
+// limit.
 func TestLoweredLimit(t *testing.T) {
 	s := limitedSim(t, map[string]task.Limit{"seat": {Most: 3}}, "w")
 	for range 4 {
@@ -257,9 +261,9 @@ func TestLoweredLimit(t *testing.T) {
 	}
 }
 
-// A master that was started cold does not know yet what the tasks need that workers have. Until it
-// does, nothing more is taken.
-func TestNewMasterCountsWhatAllWorkersHave(t *testing.T) {
+// After a cold start, the master has not read the specs of assigned tasks. It hands out no part of
+// a concurrency limit until it has.
+func TestNewMasterCountsLimitUsageFirst(t *testing.T) {
 	s := limitedSim(t, map[string]task.Limit{"seat": {Most: 1}}, "w1", "w2")
 	seated := s.submit(simTask{needs: task.Amounts{"seat": 1}})
 	s.settle()
@@ -268,10 +272,10 @@ func TestNewMasterCountsWhatAllWorkersHave(t *testing.T) {
 	s.list("tasks")(s.b)
 	s.list("assign")(s.b)
 	s.list("limits")(s.b)
-	s.begin()
-	s.tell("workers")
+	s.startTerm()
+	s.deliver("workers")
 	for range 20 {
-		s.play()
+		s.runRound()
 		var late []Question
 		for _, q := range s.questions {
 			if q.Unit.Task == seated {
@@ -282,25 +286,24 @@ func TestNewMasterCountsWhatAllWorkersHave(t *testing.T) {
 		}
 		s.questions = late
 		if len(s.sent) > 0 {
-			t.Fatalf("%d is assigned, and nobody has asked what %d needs: %+v", next, seated, s.sent)
+			t.Fatalf("%d was assigned before the spec of %d was read: %+v", next, seated, s.sent)
 		}
 	}
 }
 
-// A task that can never have what it needs keeps nothing from others.
-func TestWhatNeedsMoreThanTheLimitKeepsNothing(t *testing.T) {
+// A task that needs more than a limit's total gets no reservation.
+func TestOversizedTaskGetsNoLimitReservation(t *testing.T) {
 	s := limitedSim(t, map[string]task.Limit{"seat": {Most: 1}, "desk": {Most: 1}}, "w")
 	s.submit(simTask{needs: task.Amounts{"seat": 2, "desk": 1}})
 	s.clock = s.clock.Add(reserveAfter + time.Second)
 	free := s.submit(simTask{needs: task.Amounts{"desk": 1}})
 	s.settle()
 	if s.tasks[free].ran != 1 {
-		t.Errorf("what needs a desk ran %d times, want once", s.tasks[free].ran)
+		t.Errorf("the task that needs a desk ran %d times, want once", s.tasks[free].ran)
 	}
 }
 
-// Somebody removes a limit while tasks have all of it, and makes it again. Meanwhile the name is
-// what workers offer.
+// A fully used limit is deleted and recreated. In between, its name refers to a worker resource.
 func TestLimitThatIsRemovedWhileItIsInUse(t *testing.T) {
 	s := limitedSim(t, map[string]task.Limit{"seat": {Most: 2}}, "w1")
 	needsOne := simTask{needs: task.Amounts{"seat": 1}}
@@ -323,12 +326,12 @@ func TestLimitThatIsRemovedWhileItIsInUse(t *testing.T) {
 	want(second, third)
 }
 
-// A worker of an earlier version gets nothing of which there are only so many. When the limit
-// becomes one of starts, it does.
-func TestLimitThatBecomesOneOfStarts(t *testing.T) {
+// A worker without support for concurrency limits gets no task that needs one. It gets the task
+// once the limit becomes a rate limit.
+func TestConcurrencyLimitBecomesRateLimit(t *testing.T) {
 	s := newSim(t)
 	s.setLimit("api", task.Limit{Most: 2})
-	s.begin()
+	s.startTerm()
 	s.register("w1")
 	id := s.submit(simTask{needs: task.Amounts{"api": 1}})
 	s.settle()

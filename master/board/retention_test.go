@@ -9,7 +9,7 @@ import (
 func TestRetentionByCountAndByAge(t *testing.T) {
 	s := newSim(t)
 	s.b.retention.maxCount, s.b.retention.maxAge = 10, time.Hour
-	s.begin()
+	s.startTerm()
 	s.register("w1")
 	s.slots = 1
 	for range 40 {
@@ -34,13 +34,13 @@ func TestRetentionByCountAndByAge(t *testing.T) {
 	}
 }
 
-// A few tasks too many, or a few minutes too old, stay until more can go together.
+// Tasks that slightly exceed the count or age limit stay until they can move in a batch.
 func TestTasksGoIntoTheHistoryTogether(t *testing.T) {
 	s := newSim(t)
 	s.b.retention.maxCount, s.b.retention.maxAge = 400, time.Hour
-	s.begin()
+	s.startTerm()
 	going := func() (n int) {
-		s.play()
+		s.runRound()
 		for _, m := range s.sent {
 			if m.Kind == Retire {
 				n++
@@ -73,12 +73,12 @@ func TestTasksGoIntoTheHistoryTogether(t *testing.T) {
 	}
 }
 
-// Of a burst of tasks the history takes nothing before it is over, unless they are very many.
+// Retention waits for the end of a burst, unless the count limit is far exceeded.
 func TestHistoryWaitsWhileTheQueueIsBusy(t *testing.T) {
 	tests := []struct {
 		name  string
-		ended int           // units that have
-		ago   time.Duration // since the last thousand have
+		ended int           // number of finished tasks
+		ago   time.Duration // time since the latest thousand finished
 		want  int
 	}{
 		{"few too many", 10_249, time.Minute, 0},
@@ -94,19 +94,19 @@ func TestHistoryWaitsWhileTheQueueIsBusy(t *testing.T) {
 			b.units.count[ended] = tt.ended
 			b.retention.order = slices.Repeat([]endedUnit{{since: b.clock.serviceNow().Add(-tt.ago).UnixMilli()}}, busyTasks)
 			if got := b.retention.excess(); got != tt.want {
-				t.Errorf("%d tasks are too many, want %d", got, tt.want)
+				t.Errorf("excess = %d, want %d", got, tt.want)
 			}
 		})
 	}
 }
 
-// The history is looked through once an hour, also if nothing ends.
+// The history is trimmed hourly, even if no task finishes.
 func TestHistoryIsTrimmed(t *testing.T) {
 	s := newSim(t)
-	s.begin()
+	s.startTerm()
 	trims := 0
 	for range 5 * 60 {
-		s.play()
+		s.runRound()
 		for _, m := range s.sent {
 			if m.Kind == TrimHistory {
 				trims++
@@ -120,13 +120,13 @@ func TestHistoryIsTrimmed(t *testing.T) {
 	}
 }
 
-// Somebody else's ACLs keep the master from deleting some tasks.
+// ACLs prevent the master from deleting some tasks.
 func TestRetiringIsTriedAgain(t *testing.T) {
 	s := newSim(t)
 	s.b.retention.maxAge = time.Minute
-	s.begin()
+	s.startTerm()
 	for range 2 {
-		s.kept[s.submit(simTask{status: "done", since: s.clock, attempts: []string{"done"}})] = true
+		s.undeletable[s.submit(simTask{status: "done", since: s.clock, attempts: []string{"done"}})] = true
 	}
 	for range 50 {
 		s.submit(simTask{status: "done", since: s.clock, attempts: []string{"done"}})
@@ -137,7 +137,7 @@ func TestRetiringIsTriedAgain(t *testing.T) {
 	}
 	tries := 0
 	for range 3600 {
-		s.play()
+		s.runRound()
 		for _, m := range s.sent {
 			if m.Kind == Retire {
 				tries++
@@ -156,9 +156,9 @@ func TestRetiringIsTriedAgain(t *testing.T) {
 		}
 	}
 	if news != 1 {
-		t.Errorf("%d news of tasks that cannot be deleted, want one", news)
+		t.Errorf("got %d TaskNotDeleted events, want 1", news)
 	}
-	clear(s.kept)
+	clear(s.undeletable)
 	for range 20 {
 		s.untilIdle()
 	}
@@ -167,28 +167,29 @@ func TestRetiringIsTriedAgain(t *testing.T) {
 	}
 }
 
-// A term ends while a task is on its way.
-func TestRetiringGoesOnInTheNextTerm(t *testing.T) {
+// A term ends while a Retire move is in flight.
+func TestRetiringContinuesInNextTerm(t *testing.T) {
 	s := newSim(t)
-	s.begin()
+	s.startTerm()
 	s.submit(simTask{status: "done", since: s.clock, attempts: []string{"done"}})
 	s.untilIdle()
 	s.clock = s.clock.Add(2 * time.Hour)
-	s.play()
+	s.runRound()
 	if len(s.sent) == 0 {
-		t.Fatal("nothing is on its way")
+		t.Fatal("no Retire move is in flight")
 	}
-	s.begin()
+	s.startTerm()
 	s.untilIdle()
 	if got := len(s.tasks); got != 0 {
 		t.Errorf("%d tasks stay", got)
 	}
 }
 
-// A person deletes the status of a task that is to go: it waits again.
+// If the status of a finished task is deleted by hand, the task waits again instead of moving to
+// the history.
 func TestTaskWhoseStatusWasDeletedWaitsAgain(t *testing.T) {
 	s := newSim(t)
-	s.begin()
+	s.startTerm()
 	id := s.submit(simTask{status: "done", since: s.clock})
 	s.untilIdle()
 	s.tasks[id].status = ""
@@ -199,10 +200,10 @@ func TestTaskWhoseStatusWasDeletedWaitsAgain(t *testing.T) {
 	}
 }
 
-// It used to go when the time came at which it would have been read again.
+// The stale retry timer of a parked task must not move the finished task to the history early.
 func TestParkedTaskThatHasEndedStaysForTheRetention(t *testing.T) {
 	s := newSim(t)
-	s.begin()
+	s.startTerm()
 	id := s.submit(simTask{})
 	s.untilIdle()
 	u := Unit{Task: id}
@@ -212,11 +213,11 @@ func TestParkedTaskThatHasEndedStaysForTheRetention(t *testing.T) {
 	s.clock = s.clock.Add(2 * parkTime)
 	s.untilIdle()
 	if s.tasks[id] == nil {
-		t.Error("it has gone into the history at once")
+		t.Error("the task moved to the history immediately")
 	}
 	s.clock = s.clock.Add(2 * simLimits.Retention)
 	s.untilIdle()
 	if s.tasks[id] != nil {
-		t.Error("it stays for ever")
+		t.Error("the task never moved to the history")
 	}
 }

@@ -10,26 +10,25 @@ import (
 	"github.com/mwqueue/mw/task"
 )
 
-// sim is a board with its surroundings: what was asked and not answered yet,
-// what was sent and not carried out yet, what was listed and not told yet.
+// sim drives a board against a simTree. It holds the reads, moves and listings that are in flight.
 type sim struct {
 	*simTree
-	b         *Board
-	questions []Question
-	answers   []readAnswer
-	came      []fact // what was read of tasks as they came
-	sent      []Move
-	outcomes  []outcome
-	told      map[string]fact  // the newest reading of each list
-	read      map[string]int64 // the zxid as of which each list was read last
-	knew      []string
-	stopping  map[string]int  // what each worker says
-	drained   map[string]bool // by people
+	b            *Board
+	questions    []Question
+	answers      []readAnswer
+	newTaskReads []update // pending TasksRead calls
+	sent         []Move
+	outcomes     []outcome
+	undelivered  map[string]update // the latest undelivered listing of each path
+	read         map[string]int64  // the zxid at which each path was last listed
+	knew         []string
+	stopping     map[string]int  // the Stopping count that each worker registers
+	drained      map[string]bool // workers that an operator has drained
 }
 
 type (
 	seq        = task.Seq
-	fact       = func(*Board)
+	update     = func(*Board)
 	readAnswer struct {
 		question Question
 		answer   Answer
@@ -40,7 +39,7 @@ type (
 	}
 )
 
-// batchCost is how many operations the sim asks for at a time.
+// batchCost is the cost budget of each simulated round.
 const batchCost = 96
 
 const suspectLost = task.SuspectLost
@@ -55,27 +54,27 @@ func newSim(t interface {
 	tr.t, tr.slots = t, 2
 	return &sim{
 		simTree: tr, b: New(simLimits, tr.clock),
-		drained: make(map[string]bool), told: make(map[string]fact), read: make(map[string]int64),
+		drained: make(map[string]bool), undelivered: make(map[string]update), read: make(map[string]int64),
 	}
 }
 
-// follow reads a list if it has changed since it was read last, as a follower
-// does whose watch has fired.
-func (s *sim) follow(which string) {
+// relist lists a path again if it has changed, as if its watch had fired.
+func (s *sim) relist(which string) {
 	if s.read[which] < s.changed[which] {
 		s.read[which] = s.changed[which]
-		s.told[which] = s.list(which)
+		s.undelivered[which] = s.list(which)
 	}
 }
 
-// tell tells what was read. Registrations are told with the list of workers.
-func (s *sim) tell(which string) {
+// deliver reports a pending listing to the board. The listing of workers includes their
+// registrations.
+func (s *sim) deliver(which string) {
 	if name, ok := strings.CutPrefix(which, "assign/"); ok && !s.b.workers.get(name).hasList {
-		return // the follower of /assign has not told of it yet
+		return // the listing of /assign has not contained the worker yet
 	}
-	if is := s.told[which]; is != nil {
+	if is := s.undelivered[which]; is != nil {
 		is(s.b)
-		delete(s.told, which)
+		delete(s.undelivered, which)
 	}
 	if which == "workers" {
 		for name := range s.b.workers.byName {
@@ -87,8 +86,8 @@ func (s *sim) tell(which string) {
 	}
 }
 
-// begin is a new term, after which no write of an earlier one is executed.
-func (s *sim) begin() {
+// startTerm starts a new term, which discards all pending moves.
+func (s *sim) startTerm() {
 	s.term++
 	s.sent, s.outcomes = nil, nil
 	for _, which := range s.lists() {
@@ -102,8 +101,8 @@ func (s *sim) begin() {
 	s.b.StartsRead(s.limited.started, s.limited.written)
 }
 
-// play has the board make its moves, if it leads, and ask its questions.
-func (s *sim) play() {
+// runRound runs one round: it collects the board's moves, if it leads, and its questions.
+func (s *sim) runRound() {
 	s.t.Helper()
 	s.b.Tick(s.clock)
 	if s.b.leading {
@@ -115,7 +114,7 @@ func (s *sim) play() {
 	s.questions = append(s.questions, s.b.Questions()...)
 }
 
-// check is what must hold of the moves of one call.
+// check verifies the moves of one round.
 func (s *sim) check(moves []Move) {
 	s.t.Helper()
 	newest := make(map[classID]seq)
@@ -137,12 +136,12 @@ func (s *sim) check(moves []Move) {
 				}
 			}
 			if load > most {
-				s.t.Fatalf("%+v: it has %d then, at most %d", m, load, most)
+				s.t.Fatalf("%+v: the worker would hold %d units, want at most %d", m, load, most)
 			}
 		}
 		if r := s.b.units.get(m.Unit); m.Kind == Assign && !r.isSuspect() {
 			if m.Unit.Task < newest[r.class] {
-				s.t.Fatalf("%+v: after the younger %d", m, newest[r.class])
+				s.t.Fatalf("%+v: assigned after the younger task %d", m, newest[r.class])
 			}
 			newest[r.class] = m.Unit.Task
 			if s.tasks[m.Unit.Task].priority <= 0 {
@@ -162,12 +161,12 @@ func (s *sim) check(moves []Move) {
 		}
 	}
 	if s.b.reads.inFlight > MaxQuestions {
-		s.t.Fatalf("%d questions under way", s.b.reads.inFlight)
+		s.t.Fatalf("%d questions are in flight", s.b.reads.inFlight)
 	}
 }
 
-// checkQueues is what must hold of the moves as far as the board knows the settings: nothing
-// of a paused queue starts, and no queue has more than its limit, wherever.
+// checkQueues checks the planned moves against the queue settings that the board has received: a
+// paused queue starts nothing, and no queue exceeds its concurrency limit.
 func (s *sim) checkQueues(moves []Move) {
 	s.t.Helper()
 	has := make(map[string]int)
@@ -195,16 +194,16 @@ func (s *sim) checkQueues(moves []Move) {
 	}
 }
 
-// die ends a worker's process. The board hears of that before its session ends.
+// die kills a worker's process, and reports the death to the board before the session expires.
 func (s *sim) die(w string) {
 	s.dead[w], s.limited.died[w] = true, s.clock
 	s.b.WorkerDied(w)
 }
 
-// step carries out everything that is under way, once.
+// step runs one round and completes all pending reads, moves and listings.
 func (s *sim) step() {
 	s.endSessions()
-	s.play()
+	s.runRound()
 	for _, q := range s.questions {
 		s.b.Answered(q, s.answer(q))
 	}
@@ -220,27 +219,27 @@ func (s *sim) step() {
 		s.b.MoveEnded(o.move, o.result)
 	}
 	s.questions, s.answers, s.sent, s.outcomes = nil, nil, nil, nil
-	s.hear()
+	s.deliverListings()
 }
 
-// hear tells all lists that have changed.
-func (s *sim) hear() {
+// deliverListings reports all changed listings to the board.
+func (s *sim) deliverListings() {
 	for _, which := range s.lists() {
-		s.follow(which)
-		s.tell(which)
+		s.relist(which)
+		s.deliver(which)
 	}
 }
 
-// untilIdle steps until the board has nothing to do.
+// untilIdle runs 200 steps of one second each, which is enough for the board to become idle.
 func (s *sim) untilIdle() {
 	s.t.Helper()
 	for range 200 {
 		s.step()
-		s.clock = s.clock.Add(time.Second) // pauses end
+		s.clock = s.clock.Add(time.Second) // lets pauses expire
 	}
 }
 
-// finishAll has the workers report everything they have as done, until nothing is to do.
+// finishAll completes every assigned task until the board is idle.
 func (s *sim) finishAll() {
 	s.t.Helper()
 	for range 200 {
@@ -264,7 +263,7 @@ func (s *sim) wantStatus(t testing.TB, id seq, want string) {
 	}
 }
 
-// checkBlocked is what must hold of the classes that get no turn: no worker has room for one.
+// checkBlocked checks that no worker has capacity for a blocked class.
 func (s *sim) checkBlocked() {
 	s.t.Helper()
 	rooms := s.b.workers.capacities(s.b.quarantine.emptying)
@@ -278,7 +277,7 @@ func (s *sim) checkBlocked() {
 			}
 			i := slices.IndexFunc(rooms, func(r capacity) bool { return r.worker == w.name })
 			if i >= 0 && !rooms[i].hasMoreThan(w.lastCapacity) && rooms[i].reserved == nil && rooms[i].hasRoom(c) && rooms[i].canRun(c) {
-				s.t.Fatalf("class %+v is blocked, and %+v has room, which had %+v", c.classKey, rooms[i], *w.lastCapacity)
+				s.t.Fatalf("class %+v is blocked, but %+v has capacity; previous capacity: %+v", c.classKey, rooms[i], *w.lastCapacity)
 			}
 		}
 	}

@@ -9,8 +9,8 @@ import (
 	"pgregory.net/rapid"
 )
 
-// Records against a map.
-func TestRecordsAreAMapInOrder(t *testing.T) {
+// The test compares a recordStore with a map.
+func TestRecordStoreMatchesMap(t *testing.T) {
 	skipIfShort(t)
 	rapid.Check(t, func(t *rapid.T) {
 		var rs recordStore
@@ -62,7 +62,7 @@ func TestRecordsAreAMapInOrder(t *testing.T) {
 	})
 }
 
-func TestTaskIsSmall(t *testing.T) {
+func TestRecordSize(t *testing.T) {
 	if size := unsafe.Sizeof(record{}); size > 32 {
 		t.Errorf("a task takes %d bytes", size)
 	}

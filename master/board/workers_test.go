@@ -1,19 +1,20 @@
 package board
 
 import (
+	"slices"
 	"testing"
 	"time"
 )
 
 func TestHandedBackTaskDoesNotPingPong(t *testing.T) {
 	s := newSim(t)
-	s.begin()
+	s.startTerm()
 	s.register("w1")
 	id := s.submit(simTask{})
 	for range 3 {
 		s.step()
 	}
-	for range 1000 { // 10 s of a worker that takes nothing
+	for range 1000 { // for 10 s, the worker hands back everything
 		s.report("w1", id, "", "")
 		s.step()
 		s.clock = s.clock.Add(10 * time.Millisecond)
@@ -23,11 +24,11 @@ func TestHandedBackTaskDoesNotPingPong(t *testing.T) {
 	}
 }
 
-// A worker whose list takes no assignments looks like the freest of all.
-func TestWorkerThatNothingCanBeAssignedToHoldsUpNoTask(t *testing.T) {
+// A worker whose assignments are rejected always appears to have the most free slots.
+func TestUnfitWorkerDoesNotBlockTasks(t *testing.T) {
 	s := newSim(t)
 	s.slots = 100
-	s.begin()
+	s.startTerm()
 	s.register("bad")
 	s.unfit["bad"] = true
 	s.untilIdle()
@@ -39,7 +40,7 @@ func TestWorkerThatNothingCanBeAssignedToHoldsUpNoTask(t *testing.T) {
 		s.step()
 	}
 	if got := len(s.assign["w1"]); got != 2 {
-		t.Fatalf("w1 has %d tasks after 10 rounds without a moment's time, want 2", got)
+		t.Fatalf("w1 has %d tasks after 10 rounds in which no time passed, want 2", got)
 	}
 	s.register("w2")
 	s.kill("w1")
@@ -56,7 +57,7 @@ func TestWorkerThatNothingCanBeAssignedToHoldsUpNoTask(t *testing.T) {
 		}
 	}
 	if refusals != 1 {
-		t.Errorf("%d news of a worker that refuses, want one", refusals)
+		t.Errorf("got %d WorkerRefuses events, want 1", refusals)
 	}
 	s.unfit["bad"] = false
 	for range 10 {
@@ -64,34 +65,33 @@ func TestWorkerThatNothingCanBeAssignedToHoldsUpNoTask(t *testing.T) {
 	}
 	s.untilIdle()
 	if len(s.assign["bad"]) == 0 {
-		t.Error("a worker that was mended is given nothing")
+		t.Error("the repaired worker gets no tasks")
 	}
 }
 
-// A list under /assign may be there before its worker is registered.
+// A worker's assignment list may exist before its registration.
 func TestListOfUnknownWorkerIsNotRemovedAtOnce(t *testing.T) {
 	s := newSim(t)
-	s.begin()
+	s.startTerm()
 	s.register("w1")
 	delete(s.workers, "w1")
 	for range 10 {
 		s.step()
 	}
 	if s.assign["w1"] == nil {
-		t.Error("removed at once")
+		t.Error("the list was removed immediately")
 	}
 	s.untilIdle() // 200 s
 	if s.assign["w1"] != nil {
-		t.Error("stays for ever")
+		t.Error("the list was never removed")
 	}
 }
 
-// A command takes ten seconds to stop, with which the worker hands back what it
-// has no slot for.
+// A cancelled command takes ten seconds to stop. Its slot stays occupied for that long.
 func TestCancelledTaskCountsUntilItIsStopped(t *testing.T) {
 	s := newSim(t)
 	s.slots, s.stopping = 1, make(map[string]int)
-	s.begin()
+	s.startTerm()
 	s.register("w1")
 	first := s.submit(simTask{})
 	s.untilIdle()
@@ -103,7 +103,7 @@ func TestCancelledTaskCountsUntilItIsStopped(t *testing.T) {
 	}
 	pass := func(until time.Duration) {
 		for s.clock.Before(cancelled.Add(until)) {
-			s.tell("workers")
+			s.deliver("workers")
 			s.step()
 			s.clock = s.clock.Add(10 * time.Millisecond)
 			if s.workerWith(second) != "" {
@@ -115,18 +115,18 @@ func TestCancelledTaskCountsUntilItIsStopped(t *testing.T) {
 	s.stopping["w1"] = 1
 	pass(10 * time.Second)
 	s.stopping["w1"] = 0
-	s.tell("workers")
+	s.deliver("workers")
 	s.step()
 	if got := s.workerWith(second); got != "w1" {
 		t.Errorf("after the slot was free, %q has the next task, want w1", got)
 	}
 }
 
-// Most commands stop at once, and a worker made by hand says nothing.
-func TestCancelledTaskCountsNoLongerThanAMoment(t *testing.T) {
+// Most commands stop immediately, and a manual worker never registers that it is stopping one.
+func TestCancelledTaskFreesSlotAfterGracePeriod(t *testing.T) {
 	s := newSim(t)
 	s.slots = 1
-	s.begin()
+	s.startTerm()
 	s.register("w1")
 	first := s.submit(simTask{})
 	s.untilIdle()
@@ -142,7 +142,7 @@ func TestCancelledTaskCountsNoLongerThanAMoment(t *testing.T) {
 	}
 }
 
-// A worker that says that it drains would only hand back what it is given.
+// A draining worker would hand back every new task.
 func TestAWorkerThatDrainsIsGivenNothing(t *testing.T) {
 	b := New(simLimits, time.Unix(1000, 0))
 	for _, name := range []string{"w1", "w2"} {
@@ -152,11 +152,11 @@ func TestAWorkerThatDrainsIsGivenNothing(t *testing.T) {
 	b.WorkerRegistered("w1", []byte(`{"slots":8,"draining":true}`))
 	b.WorkerRegistered("w2", []byte(`{"slots":1}`))
 	if got := b.workers.capacities(b.quarantine.emptying); len(got) != 1 || got[0].worker != "w2" {
-		t.Errorf("rooms are %v, want that of w2 only", got)
+		t.Errorf("capacities = %v, want only w2", got)
 	}
 }
 
-// People drain a worker, and it stays drained whatever it says of itself.
+// A worker that an operator has drained stays drained, regardless of its registration.
 func TestDrainedWorkerIsGivenNothing(t *testing.T) {
 	b := New(simLimits, time.Unix(1000, 0))
 	w := b.workers.get("w1")
@@ -167,7 +167,7 @@ func TestDrainedWorkerIsGivenNothing(t *testing.T) {
 		drained bool
 		zxid    int64
 		want    int
-	}{{true, 5, 0}, {false, 4, 0}, {false, 6, 1}} { // the second is older
+	}{{true, 5, 0}, {false, 4, 0}, {false, 6, 1}} { // the second update is stale
 		b.WorkerDrained("w1", step.drained, step.zxid)
 		b.WorkerRegistered("w1", reg)
 		if got := len(b.workers.capacities(b.quarantine.emptying)); got != step.want {
@@ -176,13 +176,48 @@ func TestDrainedWorkerIsGivenNothing(t *testing.T) {
 	}
 }
 
-// A term lists the workers itself, of which the follower of /workers does not know.
-func TestRegistrationAfterAListingWithoutTheWorkerIsForgotten(t *testing.T) {
+// A new term lists the workers itself. The watch on /workers may then report a registration of a
+// worker that has already left.
+func TestStaleRegistrationIsRemoved(t *testing.T) {
 	s := newSim(t)
-	s.begin()
+	s.startTerm()
 	s.b.WorkerRegistered("w1", []byte("{}"))
-	s.list("workers")(s.b) // the same list, told by the other
+	s.list("workers")(s.b) // the same listing, reported by the watch
 	if len(s.b.workers.byName) > 0 {
 		t.Errorf("workers = %v, want none", s.b.workers.byName)
+	}
+}
+
+func TestManualWorkerWritesOnlyStatus(t *testing.T) {
+	s := newSim(t)
+	s.startTerm()
+	s.register("w1")
+	s.list("workers")(s.b)
+	s.list("assign")(s.b)
+	s.b.WorkerRegistered("w1", []byte("w1:2224"))
+	s.list("tasks")(s.b)
+	first, second := s.submit(simTask{}), s.submit(simTask{})
+	manual := func() {
+		for range 10 {
+			s.step()
+			s.b.WorkerRegistered("w1", []byte("w1:2224"))
+		}
+	}
+	s.slots = 1
+	manual()
+	if got := s.workerWith(first); got != "w1" {
+		t.Fatalf("the first task is with %q", got)
+	}
+	if got := slices.Collect(s.b.ByHand()); !slices.Equal(got, []Unit{{Task: first}}) {
+		t.Fatalf("ByHand = %v, want %d", got, first)
+	}
+	s.tasks[first].status, s.tasks[first].since = "done", s.clock
+	s.b.StatusCreated(Unit{Task: first})
+	manual()
+	if _, still := s.assign["w1"][first]; still {
+		t.Error("the finished task is still assigned")
+	}
+	if got := s.workerWith(second); got != "w1" {
+		t.Errorf("the second task is with %q, want w1", got)
 	}
 }

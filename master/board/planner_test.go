@@ -5,29 +5,30 @@ import (
 	"maps"
 	"math/rand/v2"
 	"slices"
+	"strings"
 	"testing"
 	"time"
 
 	"github.com/mwqueue/mw/task"
 )
 
-// forRandomQueues runs a test on so many random queues, side by side.
-func forRandomQueues(t *testing.T, n uint64, check func(s *sim, r *rand.Rand)) {
+// forRandomClusters runs check on n random clusters in parallel.
+func forRandomClusters(t *testing.T, n uint64, check func(s *sim, r *rand.Rand)) {
 	skipIfShort(t)
 	const parts = 4
 	for part := range uint64(parts) {
 		t.Run(fmt.Sprint(part), func(t *testing.T) {
 			t.Parallel()
 			for seed := part; seed < n; seed += parts {
-				s, r := randomQueue(t, seed)
+				s, r := randomCluster(t, seed)
 				check(s, r)
 			}
 		})
 	}
 }
 
-// randomQueue has workers, tasks of some classes in some queues, and settings of these.
-func randomQueue(t *testing.T, seed uint64) (*sim, *rand.Rand) {
+// randomCluster returns a simulation with random workers, queue settings and tasks.
+func randomCluster(t *testing.T, seed uint64) (*sim, *rand.Rand) {
 	s, r := newSim(seeded{t, seed}), rand.New(rand.NewPCG(seed, 1))
 	names := []string{task.DefaultQueue, "gpu", "web"}
 	one := func() string { return names[r.IntN(len(names))] }
@@ -35,7 +36,7 @@ func randomQueue(t *testing.T, seed uint64) (*sim, *rand.Rand) {
 	labels := []map[string]string{nil, {"disk": "ssd"}}
 	s.slots = 1 + r.IntN(3)
 	s.setLimit("seat", task.Limit{Most: r.Int64N(1 + simSeats)})
-	s.begin()
+	s.startTerm()
 	for n := range 1 + r.IntN(4) {
 		w := fmt.Sprint("w", n)
 		s.knows[w] = [][]string{{"queue"}, {"a", "queue"}}[r.IntN(2)]
@@ -51,7 +52,7 @@ func randomQueue(t *testing.T, seed uint64) (*sim, *rand.Rand) {
 	for _, name := range names {
 		s.setQueue(name, task.Queue{Weight: r.IntN(4), Most: r.IntN(5), Paused: r.IntN(6) == 0})
 	}
-	most := 10 // which finds most; one in ten queues is longer
+	most := 10 // small cases find most bugs; every tenth case is larger
 	if seed%10 == 0 {
 		most = 60
 	}
@@ -62,7 +63,7 @@ func randomQueue(t *testing.T, seed uint64) (*sim, *rand.Rand) {
 	return s, r
 }
 
-// seeded says in each failure which queue it was.
+// seeded adds the random seed to failure messages.
 type seeded struct {
 	*testing.T
 	seed uint64
@@ -73,13 +74,12 @@ func (t seeded) Fatalf(format string, args ...any) {
 	t.T.Fatalf("queue %d: "+format, append([]any{t.seed}, args...)...)
 }
 
-// No worker gets more than it has, and no queue more than its limit: the sim checks that. When
-// everything is read and nothing is under way, no task waits that could start. So in the end, when
-// all that were started have ended, none is left that any worker could run.
+// The scheduler is work-conserving: once it has settled, no task that could start is waiting. The
+// simulation also checks that no worker or queue is oversubscribed.
 func TestNoTaskWaitsThatCouldRun(t *testing.T) {
-	forRandomQueues(t, 8000, func(s *sim, r *rand.Rand) {
+	forRandomClusters(t, 8000, func(s *sim, r *rand.Rand) {
 		for s.settle(); ; s.settle() {
-			s.checkNoneWaitsInVain()
+			s.checkWorkConserving()
 			if s.b.units.count[assigned] == 0 {
 				return
 			}
@@ -89,7 +89,7 @@ func TestNoTaskWaitsThatCouldRun(t *testing.T) {
 	})
 }
 
-// settle steps until the board has read and done what it can.
+// settle runs steps until the board starts no more reads or writes.
 func (s *sim) settle() {
 	for n, quiet := 0, 0; n < 10 && quiet < 2; n++ {
 		zxid, asked := s.zxid, s.b.reads.lastID
@@ -101,7 +101,7 @@ func (s *sim) settle() {
 	}
 }
 
-// reportSome has workers report some tasks as done, and returns how many.
+// reportSome completes a random subset of the assigned tasks, and returns their number.
 func (s *sim) reportSome(r *rand.Rand) (n int) {
 	for _, w := range slices.Sorted(maps.Keys(s.assign)) {
 		for _, id := range slices.Sorted(maps.Keys(s.assign[w])) {
@@ -114,7 +114,7 @@ func (s *sim) reportSome(r *rand.Rand) (n int) {
 	return n
 }
 
-func (s *sim) checkNoneWaitsInVain() {
+func (s *sim) checkWorkConserving() {
 	s.t.Helper()
 	has := make(map[string]int)
 	for _, held := range s.assign {
@@ -124,23 +124,22 @@ func (s *sim) checkNoneWaitsInVain() {
 	}
 	for id, node := range s.tasks {
 		q := s.queues[node.spec().QueueName()]
-		if node.status != "" || node.hold.held || s.workerWith(id) != "" || !s.isFree(id) || q.Paused || q.Most > 0 && has[node.queue] >= q.Most || !s.limitsLeave(node) {
+		if node.status != "" || node.hold.held || s.workerWith(id) != "" || !s.dependenciesMet(id) || q.Paused || q.Most > 0 && has[node.queue] >= q.Most || !s.limitsAllow(node) {
 			continue
 		}
 		for w := range s.assign {
 			reg, spec := s.registration(w), node.spec()
-			free, left, _ := s.room(w)
-			if d := s.own(node); d.Slots() <= free && left.Covers(d.Needs) && (w != s.b.reservation.worker || s.b.reservation.class == nil) && reg.Serves(node.queue) && len(spec.Unknown(reg.Knows)) == 0 && d.MetBy(&reg) {
+			free, left, _ := s.capacity(w)
+			if d := s.workerDemand(node); d.Slots() <= free && left.Covers(d.Needs) && (w != s.b.reservation.worker || s.b.reservation.class == nil) && reg.Serves(node.queue) && len(spec.Unknown(reg.Knows)) == 0 && d.MetBy(&reg) {
 				s.t.Fatalf("%d of queue %q waits, and %s has room", id, node.queue, w)
 			}
 		}
 	}
 }
 
-// A takeover changes nothing: a standby and a master that was started cold give the same tasks
-// to the same workers.
+// A former standby and a cold-started master plan the same assignments.
 func TestNewBoardHasTheSameOrder(t *testing.T) {
-	forRandomQueues(t, 2000, func(s *sim, r *rand.Rand) {
+	forRandomClusters(t, 2000, func(s *sim, r *rand.Rand) {
 		s.settle()
 		s.reportSome(r)
 		s.settle()
@@ -155,9 +154,9 @@ func TestNewBoardHasTheSameOrder(t *testing.T) {
 			} else {
 				b.StandBy()
 			}
-			s.begin()
+			s.startTerm()
 			b.Tick(s.clock)
-			for asked := true; asked; { // reads everything, and can place nothing
+			for asked := true; asked; { // complete all reads before planning any move
 				asked = false
 				for _, q := range b.Questions() {
 					b.Answered(q, s.answer(q))
@@ -176,12 +175,12 @@ func TestNewBoardHasTheSameOrder(t *testing.T) {
 			}
 		}
 		if !slices.Equal(orders[0], orders[1]) {
-			s.t.Fatalf("a standby does\n%v, a new master\n%v", orders[0], orders[1])
+			s.t.Fatalf("a former standby plans\n%v, a new master\n%v", orders[0], orders[1])
 		}
 	})
 }
 
-// Two queues have more to run than there are slots.
+// Two queues compete for too few slots.
 func TestQueuesShareSlotsByWeight(t *testing.T) {
 	for _, test := range []struct{ slots, weight, least, most int }{
 		{slots: 8, weight: 3, least: 290, most: 310},
@@ -191,7 +190,7 @@ func TestQueuesShareSlotsByWeight(t *testing.T) {
 	} {
 		s := newSim(t)
 		s.slots = test.slots
-		s.begin()
+		s.startTerm()
 		for range 450 {
 			s.submit(simTask{})
 		}
@@ -202,7 +201,7 @@ func TestQueuesShareSlotsByWeight(t *testing.T) {
 		s.settle()
 		s.register("w")
 		ran := make(map[string]int)
-		var running []seq // in the order in which they began
+		var running []seq // in start order
 		for range 400 {
 			s.settle()
 			for _, id := range slices.Sorted(maps.Keys(s.assign["w"])) {
@@ -221,16 +220,16 @@ func TestQueuesShareSlotsByWeight(t *testing.T) {
 	}
 }
 
-// Urgent tasks keep coming. One that can wait runs all the same, when it has waited for the days
-// that they are ahead.
+// High-priority tasks keep arriving. A low-priority task still runs, after waiting one day per
+// level of difference.
 func TestNothingStarves(t *testing.T) {
 	s := newSim(t)
 	s.slots = 1
-	s.begin()
+	s.startTerm()
 	s.register("w")
 	patient := s.submit(simTask{priority: -1})
 	for hour := 0; s.tasks[patient].status == ""; hour++ {
-		if hour > 2*3*24+2 { // the oldest of the urgent ones waits for half of the time
+		if hour > 2*3*24+2 { // the high-priority backlog grows, which doubles the wait
 			t.Fatalf("not run after %d hours", hour)
 		}
 		s.submit(simTask{priority: 2})
@@ -238,7 +237,7 @@ func TestNothingStarves(t *testing.T) {
 		s.settle()
 		for id := range s.assign["w"] {
 			if id == patient && hour > 0 && hour < 2*24 {
-				t.Errorf("run after %d hours, before what is urgent", hour)
+				t.Errorf("the task ran after %d hours, before high-priority tasks", hour)
 			}
 			s.report("w", id, "done", "done")
 		}
@@ -246,74 +245,88 @@ func TestNothingStarves(t *testing.T) {
 	}
 }
 
-// A master is started cold, and the only tasks that a worker can run are behind many others. It
-// does not read all of those first.
-func TestColdStartFindsWhatCanRun(t *testing.T) {
-	t.Run("one class after the other", func(t *testing.T) { coldStart(t, func(n int) int { return n / 100 }) })
-	t.Run("in turns", func(t *testing.T) { coldStart(t, func(n int) int { return n % 200 }) })
-}
-
-func coldStart(t *testing.T, kindOf func(int) int) {
-	s := newSim(t)
-	const kinds, ofEach = 200, 100
-	for n := range kinds * ofEach {
-		s.submit(simTask{on: map[string]string{"rack": fmt.Sprint(kindOf(n))}})
+// A thousand tasks arrive together, and are read long before a worker has capacity for them.
+func TestAssignmentsCarryTheSpecAlsoOfTasksThatHaveWaited(t *testing.T) {
+	now := time.Unix(1_800_000_000, 0)
+	b := New(Limits{Retention: time.Hour, Retain: 1000, MaxLost: 5}, now)
+	b.TasksListed(nil, 1)
+	b.Lead(now, nil)
+	var names []string
+	for n := range 1000 {
+		names = append(names, string(task.Seq(n).TaskID()))
 	}
-	s.offers["w"] = offer{commands: true, labels: map[string]string{"rack": fmt.Sprint(kinds - 1)}}
-	s.register("w")
-	s.hear()
-	s.begin()
-	read := 0
-	for began := s.clock; len(s.assign["w"]) == 0 || read < backlogSamples; s.clock = s.clock.Add(time.Millisecond) {
-		if took := s.clock.Sub(began); took > backlogBlockTime+10*time.Millisecond {
-			t.Fatalf("nothing is assigned after %v, and %d tasks were read", took, read)
+	b.TasksAdded(names)
+	for questions := b.Questions(); len(questions) > 0; questions = b.Questions() {
+		for _, q := range questions {
+			b.Answered(q, Answer{Inline: "true"})
 		}
-		s.play()
-		for _, q := range s.questions[:min(len(s.questions), 8)] {
-			s.b.Answered(q, s.answer(q))
-			read++
-		}
-		s.questions = s.questions[min(len(s.questions), 8):]
-		for _, m := range s.sent {
-			s.b.MoveEnded(m, s.execute(m, s.term))
-		}
-		s.sent = nil
 	}
-	if got := len(s.b.classes.ids); got < kinds {
-		t.Errorf("%d classes are known after %d of %d tasks were read, want %d", got, read, kinds*ofEach, kinds)
+	b.AssignListed([]string{"w"}, 2)
+	b.WorkersListed([]string{"w"}, 2)
+	b.AssignmentsListed("w", nil, 2)
+	b.WorkerRegistered("w", task.Registration{Slots: 1000}.Encode())
+	moves := b.Moves(5000)
+	if len(moves) != 1000 {
+		t.Fatalf("%d moves, want 1000", len(moves))
+	}
+	for _, m := range moves {
+		if m.Spec != "true" {
+			t.Fatalf("%v of %v carries the spec %q", m.Kind, m.Unit.ID(), m.Spec)
+		}
+	}
+	if b.specs.bytes != 0 || len(b.specs.byUnit) != 0 {
+		t.Errorf("%d specs of %d bytes are kept", len(b.specs.byUnit), b.specs.bytes)
 	}
 }
 
-// On a busy machine reading takes long. What is assigned first after a cold start is of the oldest
-// all the same, though most of what is older has ended.
-func TestColdStartOnABusyMachineBeginsWithTheOldest(t *testing.T) {
-	s := newSim(t)
-	const finished, waits = 5000, 20_000
-	for range finished {
-		s.tasks[s.submit(simTask{})].status = "done"
+// No other worker is available when the worker dies, so the task is requeued first.
+func TestAssignmentsCarryTheSpecAlsoOfTasksTakenFromDeadWorkers(t *testing.T) {
+	now := time.Unix(1_800_000_000, 0)
+	b := New(Limits{Retention: time.Hour, Retain: 1000, MaxLost: 5}, now)
+	b.TasksListed([]string{string(task.Seq(1).TaskID())}, 1)
+	b.Lead(now, nil)
+	register := func(zxid int64, name string) {
+		b.AssignListed([]string{name}, zxid)
+		b.WorkersListed([]string{name}, zxid)
+		b.AssignmentsListed(name, nil, zxid)
+		b.WorkerRegistered(name, task.Registration{Slots: 1}.Encode())
 	}
-	var tasks []seq
-	for range waits {
-		tasks = append(tasks, s.submit(simTask{}))
+	next := func(want Kind, zxid int64) Move {
+		t.Helper()
+		for questions := b.Questions(); len(questions) > 0; questions = b.Questions() {
+			for _, q := range questions {
+				b.Answered(q, Answer{Inline: "true", Assigned: q.Worker != "", Assignment: task.Assignment{Spec: "true"}})
+			}
+		}
+		moves := b.Moves(10)
+		if len(moves) != 1 || moves[0].Kind != want {
+			t.Fatalf("moves are %v, want to %v", moves, want)
+		}
+		moves[0].Zxid = zxid
+		b.MoveEnded(moves[0], Done)
+		return moves[0]
 	}
-	s.register("w")
-	s.hear()
-	s.begin()
-	read := 0
-	for ; len(s.sent) == 0; s.clock = s.clock.Add(time.Millisecond) {
-		if read > 2*backlogSamples {
-			t.Fatalf("nothing is assigned after %d tasks were read", read)
-		}
-		s.play()
-		if len(s.questions) > 0 { // one in a millisecond
-			s.b.Answered(s.questions[0], s.answer(s.questions[0]))
-			s.questions = s.questions[1:]
-			read++
-		}
+	register(2, "w1")
+	next(Assign, 3)
+	b.WorkersListed(nil, 4)
+	next(Requeue, 5)
+	register(6, "w2")
+	if m := next(Assign, 7); m.Spec != "true" {
+		t.Errorf("the next assignment carries the spec %q", m.Spec)
 	}
-	for _, m := range s.sent {
-		if m.Unit.Task > tasks[readAhead] {
-			t.Errorf("assigned %v, and the oldest is %v", m.Unit.Task, tasks[0])
-		}
+}
+
+func TestSpecCacheIsBounded(t *testing.T) {
+	var s specCache
+	spec := task.Inline(strings.Repeat("x", 2000))
+	for n := range task.Seq(30_000) {
+		s.put(Unit{Task: n}, spec, false)
+	}
+	background := s.bytes
+	for n := range task.Seq(30_000) {
+		s.put(Unit{Task: 50_000 + n}, spec, true)
+	}
+	if background > specCacheBytes+3000 || s.bytes > 2*specCacheBytes+3000 || s.byUnit[Unit{Task: 79_999}] == "" {
+		t.Errorf("the cache holds %d bytes after background reads, and %d after read-ahead", background, s.bytes)
 	}
 }

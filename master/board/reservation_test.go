@@ -9,10 +9,11 @@ import (
 	"github.com/mwqueue/mw/task"
 )
 
-// Small tasks keep coming, and one slot is free at a time. What takes both runs all the same.
-func TestWideUnitIsNotStarved(t *testing.T) {
+// Small tasks keep arriving, and only one slot is free at a time. A task that needs both slots
+// still runs.
+func TestMultiSlotUnitIsNotStarved(t *testing.T) {
 	s := newSim(t)
-	s.begin()
+	s.startTerm()
 	s.register("w")
 	s.submit(simTask{})
 	s.submit(simTask{})
@@ -21,7 +22,7 @@ func TestWideUnitIsNotStarved(t *testing.T) {
 	began := s.clock
 	for n := 0; s.tasks[wide].ran == 0; n++ {
 		if n > 100 {
-			t.Fatal("it never runs")
+			t.Fatal("the large task never runs")
 		}
 		s.submit(simTask{})
 		s.settle()
@@ -32,16 +33,16 @@ func TestWideUnitIsNotStarved(t *testing.T) {
 		s.clock = s.clock.Add(time.Second)
 	}
 	if took := s.clock.Sub(began); took < reserveAfter || took > reserveAfter+5*time.Second {
-		t.Errorf("it runs after %v, want %v and a little", took, reserveAfter)
+		t.Errorf("the large task ran after %v, want slightly more than %v", took, reserveAfter)
 	}
 }
 
-// Short tasks are assigned before a slot is free. What needs a license is not, and gets one of the
-// next slots all the same.
-func TestShortTasksLeaveASlotForNeeds(t *testing.T) {
+// Short tasks are prefetched, but a task that needs a license is not. That task still gets one of
+// the next free slots.
+func TestPrefetchDoesNotStarveTaskWithResources(t *testing.T) {
 	s := newSim(t)
 	s.offers["w"] = offer{commands: true, amounts: task.Amounts{"license": 1}}
-	s.begin()
+	s.startTerm()
 	s.register("w")
 	for range 20 {
 		s.submit(simTask{})
@@ -58,13 +59,13 @@ func TestShortTasksLeaveASlotForNeeds(t *testing.T) {
 		s.report("w", slices.Sorted(maps.Keys(s.assign["w"]))[0], "done", "done")
 		s.clock = s.clock.Add(time.Millisecond)
 	}
-	t.Errorf("it waits while younger ones run: %d are with the worker", len(s.assign["w"]))
+	t.Errorf("the task is starved by younger tasks; the worker holds %d", len(s.assign["w"]))
 }
 
-// A worker is not kept for ever from what could run at once.
-func TestReservationIsGivenUp(t *testing.T) {
+// A reservation times out, so that it does not block runnable tasks forever.
+func TestReservationTimesOut(t *testing.T) {
 	s := newSim(t)
-	s.begin()
+	s.startTerm()
 	s.register("w")
 	s.submit(simTask{}) // never ends
 	s.settle()
@@ -83,14 +84,14 @@ func TestReservationIsGivenUp(t *testing.T) {
 	}
 }
 
-// Small tasks keep coming, and there is a slot for each. One that needs much of something else
-// runs all the same, and others have what it leaves meanwhile.
-func TestWhatNeedsMuchIsNotStarved(t *testing.T) {
+// Small tasks keep arriving, and slots are plentiful. A task that needs all of another resource
+// still runs, and tasks that do not need that resource never wait.
+func TestLargeResourceRequestIsNotStarved(t *testing.T) {
 	for _, name := range []string{task.Memory, "license"} {
 		s := newSim(t)
 		s.slots = 8
 		s.offers["w"] = offer{commands: true, amounts: task.Amounts{name: 4}}
-		s.begin()
+		s.startTerm()
 		s.register("w")
 		small := simTask{needs: task.Amounts{name: 1}}
 		for range 4 {
@@ -101,13 +102,13 @@ func TestWhatNeedsMuchIsNotStarved(t *testing.T) {
 		began := s.clock
 		for n := 0; s.tasks[large].ran == 0; n++ {
 			if n > 100 {
-				t.Fatalf("%s: it never runs", name)
+				t.Fatalf("%s: the large task never runs", name)
 			}
 			s.submit(small)
 			other := s.submit(simTask{})
 			s.settle()
 			if s.tasks[other].ran == 0 {
-				t.Fatalf("%s: after %v, what needs none of it waits", name, s.clock.Sub(began))
+				t.Fatalf("%s: after %v, a task without requirements is waiting", name, s.clock.Sub(began))
 			}
 			s.report("w", other, "done", "done")
 			if held := slices.Sorted(maps.Keys(s.assign["w"])); len(held) > 0 {
@@ -117,15 +118,15 @@ func TestWhatNeedsMuchIsNotStarved(t *testing.T) {
 			s.clock = s.clock.Add(time.Second)
 		}
 		if took := s.clock.Sub(began); took < reserveAfter || took > reserveAfter+6*time.Second {
-			t.Errorf("%s: it runs after %v, want %v and a little", name, took, reserveAfter)
+			t.Errorf("%s: the large task ran after %v, want slightly more than %v", name, took, reserveAfter)
 		}
 	}
 }
 
-// After a reservation was in vain there is a pause, also if no worker could have the task for a moment.
+// The pause after a timed-out reservation continues even if the worker is briefly unavailable.
 func TestPauseAfterReservationLasts(t *testing.T) {
 	s := newSim(t)
-	s.begin()
+	s.startTerm()
 	s.register("w")
 	s.submit(simTask{}) // never ends
 	s.settle()
@@ -138,7 +139,7 @@ func TestPauseAfterReservationLasts(t *testing.T) {
 		t.Errorf("%d waits for %v on %q, want %d on w", held, other, worker, wide)
 	}
 	s.clock = s.clock.Add(reserveAfter)
-	s.settle() // given up: the small one runs
+	s.settle() // the reservation times out, and the small task runs
 	s.drained["w"] = true
 	s.settle()
 	s.report("w", held, "done", "done")

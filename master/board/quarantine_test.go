@@ -7,11 +7,12 @@ import (
 	"testing"
 	"time"
 
-	"github.com/mwqueue/mw/task"
 	"pgregory.net/rapid"
+
+	"github.com/mwqueue/mw/task"
 )
 
-// lostBy makes a task that was lost so often.
+// lostBy returns a task with one lost attempt for each of the workers.
 func lostBy(workers ...string) simTask {
 	var task simTask
 	for _, w := range workers {
@@ -22,14 +23,14 @@ func lostBy(workers ...string) simTask {
 
 func TestFirstLossIsChargedAndLaterOnesWhenStarted(t *testing.T) {
 	s := newSim(t)
-	s.begin()
+	s.startTerm()
 	id := s.submit(simTask{})
 	for n, started := range []bool{false, false, false, true, false, false} {
 		w := fmt.Sprintf("w%d", n)
 		s.register(w)
 		s.untilIdle()
 		if got := s.workerWith(id); got != w {
-			t.Fatalf("after %d deaths %q has it, want %s", n, got, w)
+			t.Fatalf("after %d deaths the task is assigned to %q, want %s", n, got, w)
 		}
 		if started {
 			s.start(w, id)
@@ -45,11 +46,11 @@ func TestFirstLossIsChargedAndLaterOnesWhenStarted(t *testing.T) {
 	}
 }
 
-// A person may put something beside a suspect.
+// Another task can be assigned by hand to a suspect's worker.
 func TestSuspectThatWasNotAloneIsNotCharged(t *testing.T) {
 	s := newSim(t)
 	s.byHand = true
-	s.begin()
+	s.startTerm()
 	id := s.submit(lostBy("w1", "w2"))
 	s.register("w3")
 	s.untilIdle()
@@ -61,28 +62,29 @@ func TestSuspectThatWasNotAloneIsNotCharged(t *testing.T) {
 	}
 }
 
-func TestSuspectsRunAloneAndNobodyWaitsForEver(t *testing.T) {
+func TestSuspectsAreIsolatedWithoutStarvation(t *testing.T) {
 	skipIfShort(t)
 	for _, workers := range []int{1, 2, 5} {
 		t.Run(fmt.Sprint(workers), func(t *testing.T) { testSuspectsAmongOthers(t, workers) })
 	}
 }
 
-// There is always more to do of both kinds than can be done.
+// testSuspectsAmongOthers keeps a backlog of both suspects and regular tasks, and checks that both
+// make progress.
 func testSuspectsAmongOthers(t *testing.T, workers int) {
 	s := newSim(t)
-	s.begin()
+	s.startTerm()
 	for n := range workers {
 		s.register(fmt.Sprintf("w%d", n))
 	}
-	for range 200 * workers { // older than all the others
+	for range 200 * workers { // older than all regular tasks
 		s.submit(lostBy("a", "b"))
 	}
 	const rounds = 3000
-	var ended [2]int // healthy ones, suspects
+	var ended [2]int // finished regular tasks and suspects
 	left := make(map[seq]time.Time)
 	for range rounds {
-		s.backlog(5)
+		s.fillBacklog(5)
 		s.step()
 		hosts := 0
 		for w, held := range s.assign {
@@ -97,7 +99,7 @@ func testSuspectsAmongOthers(t *testing.T, workers int) {
 				switch {
 				case !running:
 					left[id] = s.clock.Add(time.Duration(1+id%7) * time.Second)
-				case s.clock.After(due) && !over: // one at a time, so that no worker is without load by chance
+				case s.clock.After(due) && !over: // one at a time, so that no worker becomes idle by chance
 					s.report(w, id, "done", "done")
 					ended[kind]++
 					over = true
@@ -109,7 +111,7 @@ func testSuspectsAmongOthers(t *testing.T, workers int) {
 		}
 		s.clock = s.clock.Add(250 * time.Millisecond)
 	}
-	seconds := rounds / 4 // a task takes four on average
+	seconds := rounds / 4 // a task takes four seconds on average
 	if least := seconds * workers / 4 / 3; ended[0] < least {
 		t.Errorf("%d others ended in %d s, want %d", ended[0], seconds, least)
 	}
@@ -118,8 +120,8 @@ func testSuspectsAmongOthers(t *testing.T, workers int) {
 	}
 }
 
-// backlog submits tasks until so many of either kind wait, suspects and others.
-func (s *sim) backlog(n int) {
+// fillBacklog submits tasks until n suspects and n regular tasks are waiting.
+func (s *sim) fillBacklog(n int) {
 	var waits [2]int
 	for id, task := range s.tasks {
 		if task.status == "" && s.workerWith(id) == "" {
@@ -134,10 +136,10 @@ func (s *sim) backlog(n int) {
 	}
 }
 
-// The slots of the only worker end their long tasks at different times.
+// The only worker runs long tasks that never finish at the same time.
 func TestSuspectBesideLongTasksGetsItsTurn(t *testing.T) {
 	s := newSim(t)
-	s.begin()
+	s.startTerm()
 	s.register("w1")
 	s.submit(simTask{})
 	s.submit(simTask{})
@@ -170,21 +172,21 @@ func TestSuspectBesideLongTasksGetsItsTurn(t *testing.T) {
 	t.Error("not assigned in 600 s")
 }
 
-// A new master finds a suspect with a worker that has room for more.
+// A new master finds a suspect on a worker that has free slots.
 func TestSuspectStaysAloneAcrossTerms(t *testing.T) {
 	s := newSim(t)
-	s.begin()
+	s.startTerm()
 	s.register("w1")
 	s.submit(lostBy("a", "b"))
 	s.untilIdle()
 	s.submit(simTask{})
 	s.b = New(simLimits, s.clock)
-	s.begin()
+	s.startTerm()
 	for _, which := range s.lists() {
-		s.told[which] = s.list(which)
-		s.tell(which)
+		s.undelivered[which] = s.list(which)
+		s.deliver(which)
 	}
-	s.untilIdle() // simTree.give sees to it
+	s.untilIdle() // simTree.assignTask checks the isolation
 	if got := len(s.assign["w1"]); got != 1 {
 		t.Errorf("w1 has %d tasks, want the suspect alone", got)
 	}
@@ -194,14 +196,14 @@ func TestSuspectStaysAloneAcrossTerms(t *testing.T) {
 	}
 }
 
-// Some commands kill their worker as soon as they are started. Whatever the
-// order of things, they end as dead, and what ran beside them does not.
-func TestPoisonEndsDeadAndNoInnocentDoes(t *testing.T) {
+// Some tasks kill their worker as soon as they start. In any order of events, they end as dead and
+// all other tasks succeed.
+func TestOnlyPoisonTasksEndDead(t *testing.T) {
 	skipIfShort(t)
 	rapid.Check(t, func(t *rapid.T) {
 		s := newSim(t)
 		s.b.unrunnable.maxLost = 5
-		s.begin()
+		s.startTerm()
 		s.slots = rapid.IntRange(1, 4).Draw(t, "slots")
 		poison := make(map[seq]bool)
 		for range rapid.IntRange(1, 30).Draw(t, "tasks") {
@@ -216,16 +218,16 @@ func TestPoisonEndsDeadAndNoInnocentDoes(t *testing.T) {
 			}
 		}
 		workers := rapid.IntRange(1, 4).Draw(t, "workers")
-		for round := 0; s.open() > 0; round++ {
+		for round := 0; s.unfinished() > 0; round++ {
 			if round > 5000 {
-				t.Fatalf("%d tasks are open: %v", s.open(), s.b.units.count)
+				t.Fatalf("%d tasks are open: %v", s.unfinished(), s.b.units.count)
 			}
 			spawn(workers)
 			if rapid.IntRange(0, 3).Draw(t, "heard") > 0 {
 				s.step()
 			}
 			if rapid.IntRange(0, 40).Draw(t, "term") == 0 {
-				s.begin()
+				s.startTerm()
 			}
 			w := rapid.SampledFrom(slices.Sorted(maps.Keys(s.workers))).Draw(t, "worker")
 			s.workSome(t, w, poison)
@@ -243,8 +245,8 @@ func TestPoisonEndsDeadAndNoInnocentDoes(t *testing.T) {
 	})
 }
 
-// open counts the tasks that are not final.
-func (s *sim) open() (n int) {
+// unfinished returns the number of tasks without a final status.
+func (s *sim) unfinished() (n int) {
 	for _, task := range s.tasks {
 		if task.status == "" {
 			n++
@@ -253,8 +255,8 @@ func (s *sim) open() (n int) {
 	return n
 }
 
-// workSome has a worker start what it has slots for, or end what it has
-// started.
+// workSome makes a worker complete some running tasks, and start tasks in its free slots. Starting
+// a poison task kills the worker.
 func (s *sim) workSome(t *rapid.T, w string, poison map[seq]bool) {
 	ids := slices.Sorted(maps.Keys(s.assign[w]))
 	for _, id := range ids {
@@ -281,9 +283,9 @@ func (s *sim) workSome(t *rapid.T, w string, poison map[seq]bool) {
 	}
 }
 
-// A new term knows nothing of the task that each of many workers has, and can
-// ask about some of them at a time only.
-func TestTakeoverAsksOnceAboutTheOnlyTaskOfAWorker(t *testing.T) {
+// After a takeover, each of many workers has one unread task. There are more of them than can be
+// read at once.
+func TestTakeoverReadsEachSoleTaskOnce(t *testing.T) {
 	s := newSim(t)
 	const workers = 1000
 	for n := range workers {
@@ -291,11 +293,11 @@ func TestTakeoverAsksOnceAboutTheOnlyTaskOfAWorker(t *testing.T) {
 		s.register(w)
 		s.assign[w][s.submit(simTask{})] = task.Assignment{Attempt: 1}
 	}
-	s.begin()
-	s.hear()
+	s.startTerm()
+	s.deliverListings()
 	asked := 0
 	for range 100 {
-		s.play()
+		s.runRound()
 		asked += len(s.questions)
 		s.step()
 	}
@@ -304,10 +306,10 @@ func TestTakeoverAsksOnceAboutTheOnlyTaskOfAWorker(t *testing.T) {
 	}
 }
 
-// The worker that is being emptied for a suspect dies. Its tasks are still being read.
-func TestAnotherWorkerIsDrainedWhenTheOneThatIsDies(t *testing.T) {
+// The worker that is being emptied for a suspect dies, and its tasks have not been read yet.
+func TestAnotherWorkerIsEmptiedWhenFirstDies(t *testing.T) {
 	s := newSim(t)
-	s.begin()
+	s.startTerm()
 	s.register("w1")
 	s.register("w2")
 	for range 2 * s.slots {
@@ -320,24 +322,24 @@ func TestAnotherWorkerIsDrainedWhenTheOneThatIsDies(t *testing.T) {
 	}
 	first := s.b.quarantine.emptying
 	if first == "" {
-		t.Fatal("no worker is drained")
+		t.Fatal("no worker is being emptied")
 	}
 	w := s.b.workers.byName[first]
 	s.kill(first)
 	s.list("workers")(s.b)
 	s.b.Moves(batchCost)
 	if now := s.b.quarantine.emptying; now == first || now == "" {
-		t.Errorf("%q is drained, want the other than %q, which is dead", now, first)
+		t.Errorf("%q is being emptied, want the worker other than the dead %q", now, first)
 	}
 	if s.b.quarantine.timeout != 0 || !w.noSuspectsUntil.IsZero() {
-		t.Errorf("patience is %v and the dead one rests until %v, want neither", s.b.quarantine.timeout, w.noSuspectsUntil)
+		t.Errorf("timeout = %v and the dead worker's cool-down ends at %v, want both zero", s.b.quarantine.timeout, w.noSuspectsUntil)
 	}
 }
 
-// Who waits beside a worker that is being emptied hears for which suspect that is.
+// The position of a task that waits for a worker that is being emptied names the suspect.
 func TestPlaceNamesTheSuspectForWhichAWorkerIsEmptied(t *testing.T) {
 	s := newSim(t)
-	s.begin()
+	s.startTerm()
 	s.register("w")
 	s.submit(simTask{})
 	long := s.submit(simTask{})
@@ -352,10 +354,10 @@ func TestPlaceNamesTheSuspectForWhichAWorkerIsEmptied(t *testing.T) {
 	}
 }
 
-// Of two workers, one is busy for long and the only one that can run the oldest suspect.
-func TestSuspectOfOneClassHoldsUpNoOther(t *testing.T) {
+// The only worker that is eligible for the oldest suspect stays busy. Another worker is idle.
+func TestSuspectDoesNotBlockOtherClasses(t *testing.T) {
 	s := newSim(t)
-	s.begin()
+	s.startTerm()
 	s.knows["w1"] = []string{"a"}
 	s.register("w1")
 	s.submit(simTask{requires: []string{"a"}})
@@ -372,11 +374,11 @@ func TestSuspectOfOneClassHoldsUpNoOther(t *testing.T) {
 	}
 }
 
-// One of two workers is the only one that can run a class, of which there is always more
-// than it can do; the other has room.
+// Only one of two workers is eligible for a class, and it is overloaded. The other worker has
+// capacity.
 func TestSuspectGetsItsTurnWhereItsClassIsBlocked(t *testing.T) {
 	s := newSim(t)
-	s.begin()
+	s.startTerm()
 	s.knows["w1"] = []string{"a"}
 	s.register("w1")
 	s.register("w2")
@@ -407,16 +409,16 @@ func TestSuspectGetsItsTurnWhereItsClassIsBlocked(t *testing.T) {
 	t.Error("not assigned in 300 s")
 }
 
-// There were many kinds of tasks, and those that are gone have left free places among the classes.
-func TestSuspectAfterManyKindsOfTasks(t *testing.T) {
+// Compaction has left free entries in the class table.
+func TestSuspectWithFreedClasses(t *testing.T) {
 	s := newSim(t)
-	s.begin()
+	s.startTerm()
 	s.register("w1")
 	s.untilIdle()
 	cs := &s.b.classes
 	cs.free = append(cs.free, classID(len(cs.all)))
 	cs.all = append(cs.all, new(class))
-	s.b.workers.byName["w1"].noSuspectsUntil = s.clock.Add(time.Hour) // if any wait
+	s.b.workers.byName["w1"].noSuspectsUntil = s.clock.Add(time.Hour) // the cool-down applies only if other tasks are waiting
 	id := s.submit(lostBy("a", "b"))
 	s.settle()
 	if got := s.workerWith(id); got != "w1" {

@@ -10,16 +10,18 @@ import (
 	"github.com/mwqueue/mw/task"
 )
 
-// endOf returns how a task has ended, "" if it is nowhere. It is not ok if it has not.
+// endOf returns a task's final status, or "" if the task does not exist. ok is false if the task is
+// unfinished.
 func (tr *simTree) endOf(id seq) (s task.Status, ok bool) {
 	if node := tr.tasks[id]; node != nil {
 		return task.Status(node.status), node.status != ""
 	}
-	return task.Status(tr.past[id]), true
+	return task.Status(tr.history[id]), true
 }
 
-// isFree reports whether all that a task comes after have ended as it wants.
-func (tr *simTree) isFree(id seq) bool {
+// dependenciesMet reports whether all of a task's dependencies have finished with the required
+// status.
+func (tr *simTree) dependenciesMet(id seq) bool {
 	return !slices.ContainsFunc(tr.tasks[id].after, func(a task.After) bool {
 		before, _ := task.ParseSeq(string(a.Task))
 		if before >= id {
@@ -30,7 +32,8 @@ func (tr *simTree) isFree(id seq) bool {
 	})
 }
 
-// isDoomed reports whether a task can never run, given that those which cannot will be skipped.
+// isDoomed reports whether a task can never run, assuming that all other doomed tasks will be
+// skipped.
 func (tr *simTree) isDoomed(id seq) bool {
 	node := tr.tasks[id]
 	return node != nil && len(node.attempts) == 0 && slices.ContainsFunc(node.after, func(a task.After) bool {
@@ -61,7 +64,7 @@ func (tr *simTree) skip(m Move, node *simTask) Result {
 	return Done
 }
 
-// after is for tasks that come after those.
+// after returns dependencies on the given tasks, all with the same condition.
 func after(ends task.Ending, ids ...seq) (all []task.After) {
 	for _, id := range ids {
 		all = append(all, task.After{Task: id.TaskID(), If: ends})
@@ -69,11 +72,11 @@ func after(ends task.Ending, ids ...seq) (all []task.After) {
 	return all
 }
 
-// randomAfter has the next task come after none, one or two others, for a number below 100.
+// randomAfter maps a random number below 100 to zero, one or two dependencies for the next task.
 func (tr *simTree) randomAfter(n int) []task.After {
 	ends := []task.Ending{"", task.IfDone, task.IfAny, task.IfFailed}[n%4]
 	switch next := tr.next + 1; {
-	case n >= 98: // made by hand
+	case n >= 98: // an invalid dependency, as in a hand-written spec
 		return after(ends, next+seq(n-98))
 	case n >= 60 && int(next) > n-60:
 		return after(ends, next-seq(n-60))
@@ -83,21 +86,22 @@ func (tr *simTree) randomAfter(n int) []task.After {
 	return nil
 }
 
-// Whoever is master, a task waits for those before it, and is skipped if one goes the other way.
-func TestTasksRunAfterOthers(t *testing.T) {
+// A task waits for its dependencies and is skipped if a condition is not met, also across a
+// failover.
+func TestTasksWaitForDependencies(t *testing.T) {
 	tests := []struct {
 		name string
 		then func(s *sim)
 	}{
 		{"one master", func(*sim) {}},
-		{"a standby takes over", func(s *sim) { s.b.StandBy(); s.untilIdle(); s.begin() }},
-		{"a master starts cold", func(s *sim) { s.b = New(simLimits, s.clock); clear(s.read); s.begin() }},
+		{"a standby takes over", func(s *sim) { s.b.StandBy(); s.untilIdle(); s.startTerm() }},
+		{"a master starts cold", func(s *sim) { s.b = New(simLimits, s.clock); clear(s.read); s.startTerm() }},
 	}
 	for _, tt := range tests {
 		t.Run(tt.name, func(t *testing.T) {
 			s := newSim(t)
 			s.slots = 20
-			s.begin()
+			s.startTerm()
 			good, bad, dropped := s.submit(simTask{}), s.submit(simTask{}), s.submit(simTask{hold: hold{held: true}})
 			want := map[seq]string{
 				good: "done", bad: "failed", dropped: "cancelled",
@@ -109,21 +113,21 @@ func TestTasksRunAfterOthers(t *testing.T) {
 				s.submit(simTask{after: after(task.IfDone, dropped)}):                            "skipped",
 				s.submit(simTask{after: after(task.IfFailed, dropped)}):                          "skipped",
 				s.submit(simTask{after: after(task.IfAny, dropped)}):                             "done",
-				s.submit(simTask{after: after(task.IfDone, 1000)}):                               "skipped", // not there
+				s.submit(simTask{after: after(task.IfDone, 1000)}):                               "skipped", // the dependency does not exist
 				s.submit(simTask{after: after(task.IfAny, 1000)}):                                "done",
-				s.submit(simTask{after: after(task.IfDone, s.next+1)}):                           "skipped", // itself
-				s.submit(simTask{after: after(task.IfDone, s.next+2)}):                           "skipped", // a circle …
-				s.submit(simTask{after: after(task.IfDone, s.next)}):                             "skipped", // … of two
-				s.submit(simTask{after: after(task.IfAny, s.next)}):                              "done",    // behind a skipped one
-				s.submit(simTask{after: after(task.IfFailed, s.next-1)}):                         "skipped", // the same
-				s.submit(simTask{after: after("", good), hold: hold{held: true}}):                "",        // until it is released
+				s.submit(simTask{after: after(task.IfDone, s.next+1)}):                           "skipped", // depends on itself
+				s.submit(simTask{after: after(task.IfDone, s.next+2)}):                           "skipped", // first task of a cycle
+				s.submit(simTask{after: after(task.IfDone, s.next)}):                             "skipped", // second task of the cycle
+				s.submit(simTask{after: after(task.IfAny, s.next)}):                              "done",    // depends on a skipped task
+				s.submit(simTask{after: after(task.IfFailed, s.next-1)}):                         "skipped", // depends on the same skipped task
+				s.submit(simTask{after: after("", good), hold: hold{held: true}}):                "",        // held until released
 				s.submit(simTask{after: after("", bad), notBefore: s.clock.Add(24 * time.Hour)}): "skipped",
 			}
 			s.untilIdle()
 			s.register("w1")
 			s.settleAll()
 			if got := len(s.assign["w1"]); got != 4 {
-				t.Errorf("%d tasks run, want the first two and those after what is not there", got)
+				t.Errorf("%d tasks are running, want the first two and the two with missing dependencies", got)
 			}
 			tt.then(s)
 			s.settleAll()
@@ -135,23 +139,23 @@ func TestTasksRunAfterOthers(t *testing.T) {
 				s.wantStatus(t, id, status)
 			}
 			if o := &s.b.deps; len(o.successors) != 1 || len(o.predecessors) != 1 {
-				t.Errorf("%d units and %d before them are kept in mind, want those of the one that is held", len(o.successors), len(o.predecessors))
+				t.Errorf("got %d successors and %d predecessors, want one each, for the held task", len(o.successors), len(o.predecessors))
 			}
 		})
 	}
 }
 
-// settleAll steps for longer than units wait that a new master reads in the background.
+// settleAll runs enough steps for a new master to complete its background reads.
 func (s *sim) settleAll() {
 	for range 30 {
 		s.step()
 	}
 }
 
-// What others come after stays in the tree until they have ended, and no longer.
+// A finished task moves to the history only after its dependents have finished.
 func TestPredecessorsStayForTheirSuccessors(t *testing.T) {
 	s := newSim(t)
-	s.begin()
+	s.startTerm()
 	s.register("w1")
 	before, other := s.submit(simTask{}), s.submit(simTask{})
 	s.finishAll()
@@ -162,14 +166,14 @@ func TestPredecessorsStayForTheirSuccessors(t *testing.T) {
 	if s.tasks[before] == nil || s.tasks[other] != nil {
 		t.Errorf("tasks in the tree: %v, want %d and not %d", s.tasks, before, other)
 	}
-	s.b = New(simLimits, s.clock) // it must not be moved before all tasks are read, either
+	s.b = New(simLimits, s.clock) // a new master must not retire the task before it has read all specs
 	clear(s.read)
-	s.begin()
+	s.startTerm()
 	s.settle()
 	if s.tasks[before] == nil {
 		t.Errorf("a new master has moved %d into the history", before)
 	}
-	late := s.submit(simTask{after: after("", other)}) // which is in the history
+	late := s.submit(simTask{after: after("", other)}) // the dependency is in the history
 	s.releaseAll()
 	s.finishAll()
 	s.wantStatus(t, behind, "done")
@@ -181,17 +185,17 @@ func TestPredecessorsStayForTheirSuccessors(t *testing.T) {
 	}
 }
 
-// What was kept for others has its own time when they have ended, whoever leads by then.
+// A task that was pinned for its dependents still gets its full retention time after a failover.
 func TestPredecessorsHaveTheirRetentionInTheNextTerm(t *testing.T) {
 	s := newSim(t)
-	s.begin()
+	s.startTerm()
 	s.register("w1")
 	before := s.submit(simTask{})
 	behind := s.submit(simTask{after: after("", before), hold: hold{held: true}})
 	s.finishAll()
 	s.clock = s.clock.Add(2 * graphLoadTime)
-	s.settle() // its turn to go into the history, if nothing were behind it
-	s.begin()
+	s.settle() // retention reaches the task and pins it
+	s.startTerm()
 	s.releaseAll()
 	s.finishAll()
 	s.clock = s.clock.Add(2 * graphLoadTime)
@@ -202,10 +206,10 @@ func TestPredecessorsHaveTheirRetentionInTheNextTerm(t *testing.T) {
 	}
 }
 
-// Somebody deletes a task for which another waits.
+// A dependency is deleted while other tasks wait for it.
 func TestDeletedPredecessor(t *testing.T) {
 	s := newSim(t)
-	s.begin()
+	s.startTerm()
 	before := s.submit(simTask{})
 	done, over := s.submit(simTask{after: after("", before)}), s.submit(simTask{after: after(task.IfAny, before)})
 	s.untilIdle()
@@ -217,18 +221,18 @@ func TestDeletedPredecessor(t *testing.T) {
 	s.wantStatus(t, over, "done")
 }
 
-// A predecessor that the service does not let us read is asked about again.
+// A failed read of a dependency is retried.
 func TestUnreadablePredecessorIsReadLater(t *testing.T) {
 	s := newSim(t)
-	s.begin()
+	s.startTerm()
 	s.register("w1")
-	s.past[100] = "done"
+	s.history[100] = "done"
 	s.next = 200
 	id := s.submit(simTask{after: after("", 100)})
-	s.hear()
+	s.deliverListings()
 	refused := 0
 	for range 20 {
-		s.play()
+		s.runRound()
 		for _, q := range s.questions {
 			a := s.answer(q)
 			if q.Read == EndOnly && refused == 0 {
@@ -247,16 +251,16 @@ func TestUnreadablePredecessorIsReadLater(t *testing.T) {
 	s.wantStatus(t, id, "done")
 }
 
-// Many tasks behind one, and a long chain, cost no more than their number.
-func TestManyTasksAfterOthers(t *testing.T) {
+// A large fan-out and a long chain both take linear time.
+func TestLargeDependencyGraphs(t *testing.T) {
 	skipIfShort(t)
 	tests := []struct {
 		name   string
 		before func(id seq) seq
 		count  int
 	}{
-		{"behind one", func(seq) seq { return 1 }, 100_000},
-		{"in a chain", func(id seq) seq { return id - 1 }, 10_000},
+		{"fan-out", func(seq) seq { return 1 }, 100_000},
+		{"chain", func(id seq) seq { return id - 1 }, 10_000},
 	}
 	for _, tt := range tests {
 		t.Run(tt.name, func(t *testing.T) {
@@ -274,7 +278,7 @@ func TestManyTasksAfterOthers(t *testing.T) {
 				for _, q := range b.Questions() {
 					asked++
 					a := Answer{}
-					if q.Unit.Task == 1 && b.classes.all[unread].pending == 1 { // the others wait for it by then
+					if q.Unit.Task == 1 && b.classes.all[unread].pending == 1 { // all dependents have been read by now
 						a = Answer{Ended: true, Status: task.StatusFailed, Since: now}
 					} else if q.Unit.Task > 1 {
 						a.Spec.After = after("", tt.before(q.Unit.Task))
@@ -297,19 +301,19 @@ func TestManyTasksAfterOthers(t *testing.T) {
 	}
 }
 
-// The task before was on its way into the history when the one after it was read. The service
-// refused that, and nobody told the one after it.
+// Regression test: a dependent is read while its dependency is being moved to the history, and that
+// move fails. The dependent must still be unblocked.
 func TestPredecessorThatCannotGoIntoTheHistory(t *testing.T) {
 	s := newSim(t)
-	s.begin()
+	s.startTerm()
 	s.register("w1")
 	before := s.submit(simTask{status: "done", since: s.clock, attempts: []string{"done"}})
-	s.kept[before] = true
+	s.undeletable[before] = true
 	s.settle()
 	s.clock = s.clock.Add(2 * simLimits.Retention)
-	s.play()
+	s.runRound()
 	if !slices.ContainsFunc(s.sent, func(m Move) bool { return m.Kind == Retire }) {
-		t.Fatal("nothing is on its way")
+		t.Fatal("no Retire move is in flight")
 	}
 	sent := s.sent
 	s.sent = nil
@@ -320,15 +324,15 @@ func TestPredecessorThatCannotGoIntoTheHistory(t *testing.T) {
 	s.wantStatus(t, id, "done")
 }
 
-// Thousands of ended tasks are looked up in the history, and others go on meanwhile.
+// Looking up thousands of dependencies in the history does not block other tasks.
 func TestTasksGoOnWhilePredecessorsAreRead(t *testing.T) {
 	s := newSim(t)
-	s.begin()
+	s.startTerm()
 	s.register("w1")
 	s.next = 5000
 	var before []task.After
 	for id := range seq(4000) {
-		s.past[id] = "done"
+		s.history[id] = "done"
 		before = append(before, after("", id)...)
 	}
 	s.submit(simTask{after: before})
@@ -338,6 +342,49 @@ func TestTasksGoOnWhilePredecessorsAreRead(t *testing.T) {
 		s.step()
 	}
 	if s.workerWith(id) == "" {
-		t.Errorf("%d are still to be read, and nothing else is", len(s.b.deps.unread))
+		t.Errorf("the new task is not assigned while %d dependencies remain to be read", len(s.b.deps.unread))
+	}
+}
+
+// Tasks that are held with a start request run once it is released, also across a failover. If it
+// is never released, none of them runs.
+func TestTasksStartTogetherOrNotAtAll(t *testing.T) {
+	tests := []struct {
+		name        string
+		then        func(s *sim, start seq)
+		start, want string
+	}{
+		{"released", func(s *sim, start seq) { s.submit(simTask{control: task.ControlRelease, target: start}) }, "done", "done"},
+		{"released with a cold master", func(s *sim, start seq) {
+			s.b = New(simLimits, s.clock)
+			clear(s.read)
+			s.startTerm()
+			s.submit(simTask{control: task.ControlRelease, target: start})
+		}, "done", "done"},
+		{"released before a takeover", func(s *sim, start seq) {
+			s.b.StandBy()
+			s.tasks[start].hold = hold{hasZnode: true}
+			s.startTerm()
+		}, "done", "done"},
+		{"not yet", func(*sim, seq) {}, "", ""},
+		{"cancelled", func(s *sim, start seq) { s.submit(simTask{control: task.ControlCancel, target: start}) }, "cancelled", "skipped"},
+		{"never", func(s *sim, _ seq) { s.clock = s.clock.Add(2 * time.Hour) }, "expired", "skipped"},
+	}
+	for _, tt := range tests {
+		t.Run(tt.name, func(t *testing.T) {
+			s := newSim(t)
+			s.startTerm()
+			s.register("w1")
+			start := s.submit(simTask{control: task.ControlStart, hold: hold{held: true}, expire: time.Hour})
+			with := task.Spec{HeldWith: start.TaskID()}.Before()
+			first := s.submit(simTask{after: with})
+			second := s.submit(simTask{after: append(with, task.After{Task: first.TaskID(), If: task.IfDone})})
+			s.untilIdle()
+			tt.then(s, start)
+			s.finishAll()
+			s.wantStatus(t, start, tt.start)
+			s.wantStatus(t, first, tt.want)
+			s.wantStatus(t, second, tt.want)
+		})
 	}
 }

@@ -11,58 +11,57 @@ import (
 	"github.com/mwqueue/mw/task"
 )
 
-// simTree is the tree, and whoever writes to it, as far as a board can tell.
-// Reads and writes take effect when the test says so, and are told to the
-// board when it says so, later.
+// simTree simulates the znodes that a board reads, and the clients and workers that write them. The
+// test controls when reads and writes take effect, and when the board gets their results.
 type simTree struct {
 	t interface {
 		Helper()
 		Fatalf(string, ...any)
 	}
-	zxid    int64
-	term    int
-	tasks   map[seq]*simTask
-	workers map[string]bool // registered
-	dead    map[string]bool // died, and may be registered still
-	assign  map[string]map[seq]task.Assignment
-	changed map[string]int64 // the zxid of the last change of a list
-	clock   time.Time
-	next    seq
-	byHand  bool            // statuses may come out of the blue
-	running map[seq]string  // by which worker, as far as the tests say
-	kept    map[seq]bool    // final tasks that cannot be deleted
-	unfit   map[string]bool // workers to which nothing can be assigned
-	knows   map[string][]string
-	queues  map[string]queueNode
-	serves  map[string][]string // queues of the workers that do not serve all
-	slots   int                 // of each worker
-	offers  map[string]offer    // of the workers that say what they can do
-	cancels map[string]bool     // workers that end what is renamed
-	renamed map[seq]bool        // tasks that their worker is to end
-	past    map[seq]string      // the history: how tasks ended
-	limited simLimited
-	stormy  bool // many workers die together
+	zxid         int64
+	term         int
+	tasks        map[seq]*simTask
+	workers      map[string]bool // registered workers
+	dead         map[string]bool // dead workers, which may still be registered
+	assign       map[string]map[seq]task.Assignment
+	changed      map[string]int64 // the zxid of each listing's last change
+	clock        time.Time
+	next         seq
+	byHand       bool            // relaxes the checks, because the test edits znodes by hand
+	running      map[seq]string  // the worker that has started each task
+	undeletable  map[seq]bool    // finished tasks that cannot be deleted
+	unfit        map[string]bool // workers whose assignments are rejected
+	knows        map[string][]string
+	queues       map[string]queueNode
+	serves       map[string][]string // queues of workers that do not serve all queues
+	slots        int                 // slots per worker
+	offers       map[string]offer    // handlers, labels and resources of the workers that register them
+	cancels      map[string]bool     // workers that support CancelRunning
+	renamed      map[seq]bool        // tasks whose worker has been ordered to stop them
+	history      map[seq]string      // final statuses in the history
+	limited      simLimited
+	massFailures bool // the test simulates mass failures
 }
 
 type simTask struct {
-	control  string
-	target   seq
-	requires []string
-	priority int
-	queue    string
-	handler  string
-	on       map[string]string
-	needs    task.Amounts
-	born     time.Time
-	attempts []string // what became of each: "lost by w1"
-	status   string
-	since    time.Time
-	ran      int           // how often it was assigned
-	once     bool          // at most
-	expire   time.Duration // since it was born
+	control   string
+	target    seq
+	requires  []string
+	priority  int
+	queue     string
+	handler   string
+	on        map[string]string
+	needs     task.Amounts
+	submitted time.Time
+	attempts  []string // the outcome of each attempt, such as "lost by w1"
+	status    string
+	since     time.Time
+	ran       int           // number of assignments so far
+	once      bool          // the task runs at most once
+	expire    time.Duration // deadline, relative to submitted
 
 	notBefore time.Time
-	charged   int // attempts that the records charge the task with
+	charged   int // attempts that count against the retries
 	hold      hold
 	after     []task.After
 }
@@ -75,7 +74,7 @@ func (node *simTask) spec() task.Spec {
 	return s
 }
 
-// lost counts the attempts the task is charged with.
+// lost returns the number of the task's lost attempts.
 func (node *simTask) lost() (n int) {
 	for _, outcome := range node.attempts {
 		if strings.HasPrefix(outcome, "lost by ") {
@@ -90,8 +89,8 @@ func newSimTree() *simTree {
 		tasks: make(map[seq]*simTask), workers: make(map[string]bool), dead: make(map[string]bool),
 		assign: make(map[string]map[seq]task.Assignment), changed: make(map[string]int64),
 		unfit: make(map[string]bool), knows: make(map[string][]string), serves: make(map[string][]string), offers: make(map[string]offer), queues: make(map[string]queueNode), running: make(map[seq]string),
-		kept:    make(map[seq]bool),
-		cancels: make(map[string]bool), renamed: make(map[seq]bool), past: make(map[seq]string),
+		undeletable: make(map[seq]bool),
+		cancels:     make(map[string]bool), renamed: make(map[seq]bool), history: make(map[seq]string),
 		clock: time.Unix(1_800_000_000, 0), limited: newSimLimited(),
 	}
 }
@@ -105,13 +104,13 @@ func (tr *simTree) change(lists ...string) {
 
 func (tr *simTree) submit(node simTask) seq {
 	tr.next++
-	node.born = tr.clock
+	node.submitted = tr.clock
 	tr.tasks[tr.next] = &node
 	tr.change("tasks")
 	return tr.next
 }
 
-// offer is what a worker says that it can do.
+// offer holds the handlers, labels and resources that a worker registers.
 type offer struct {
 	handlers []string
 	commands bool
@@ -119,7 +118,7 @@ type offer struct {
 	amounts  task.Amounts
 }
 
-// registration is what a worker says about itself for tasks to choose it.
+// registration returns the fields of a worker's registration that affect placement.
 func (tr *simTree) registration(w string) task.Registration {
 	r := task.Registration{Slots: tr.slots, Knows: tr.knows[w], Queues: tr.serves[w], Cancels: tr.cancels[w]}
 	if o, ok := tr.offers[w]; ok {
@@ -134,7 +133,7 @@ type queueNode struct {
 	zxid int64
 }
 
-// setQueue writes the settings of a queue; without any, it deletes the znode.
+// setQueue writes a queue's settings. Zero settings delete the znode.
 func (tr *simTree) setQueue(name string, q task.Queue) {
 	tr.change("queues")
 	tr.queues[name] = queueNode{q, tr.zxid}
@@ -154,8 +153,8 @@ func (tr *simTree) kill(w string) {
 	tr.change("workers")
 }
 
-// report is the worker's one multi. An empty status hands the task back, with
-// an attempt if there is an outcome; but what is cancelled ends.
+// report simulates a worker's report transaction. A non-empty outcome records an attempt. An empty
+// status hands the task back, unless the task was cancelled or runs at most once.
 func (tr *simTree) report(w string, s seq, outcome, status string) {
 	a, ok := tr.assign[w][s]
 	if !ok || tr.dead[w] {
@@ -186,7 +185,7 @@ func (tr *simTree) report(w string, s seq, outcome, status string) {
 	tr.change("assign/" + w)
 }
 
-// fail is the report of a failure after which the task runs again, but not yet.
+// fail reports a failed attempt that is retried after the given backoff.
 func (tr *simTree) fail(w string, s seq, again time.Duration) {
 	if node := tr.tasks[s]; !tr.dead[w] && !tr.renamed[s] {
 		node.notBefore = tr.clock.Add(again)
@@ -195,7 +194,8 @@ func (tr *simTree) fail(w string, s seq, again time.Duration) {
 	tr.report(w, s, "failed", "")
 }
 
-// start has the worker start a task: it says so if the assignment tells it to.
+// start simulates a worker starting a task. It writes the start mark if the assignment requires
+// one.
 func (tr *simTree) start(w string, s seq) {
 	a, ok := tr.assign[w][s]
 	if !ok || !tr.workers[w] || tr.dead[w] || a.Started != 0 {
@@ -223,7 +223,7 @@ func (tr *simTree) workerWith(s seq) string {
 	return ""
 }
 
-// execute is what the service does with a move's multi.
+// execute applies a move as ZooKeeper would, and checks that the move is legal.
 func (tr *simTree) execute(m Move, term int) Result {
 	tr.t.Helper()
 	if term != tr.term {
@@ -244,13 +244,13 @@ func (tr *simTree) execute(m Move, term int) Result {
 		case node == nil:
 			return Outdated
 		}
-		return tr.give(m, m.Attempt)
+		return tr.assignTask(m, m.Attempt)
 	case Reassign, Requeue, EndDead, EndLost, EndExpired:
 		if m.Kind.Ending() != "" && m.From == "" {
 			if node == nil || node.status != "" {
 				return Outdated
 			}
-			if early := node.born.Add(node.expire).Sub(tr.clock); m.Kind == EndExpired && (node.expire == 0 || early > 0) {
+			if early := node.submitted.Add(node.expire).Sub(tr.clock); m.Kind == EndExpired && (node.expire == 0 || early > 0) {
 				tr.t.Fatalf("%+v: %v before its time", m, early)
 			}
 			if h := tr.workerWith(m.Unit.Task); h != "" {
@@ -270,7 +270,7 @@ func (tr *simTree) execute(m Move, term int) Result {
 		if !ok || node == nil || len(node.attempts)+1 != m.Attempt {
 			return Outdated
 		}
-		if want := (lostUnit{assignment: a, once: node.once}).outcome(); m.Outcome != want && !(tr.stormy && m.Outcome == task.OutcomeInterrupted) {
+		if want := (lostUnit{assignment: a, once: node.once}).outcome(); m.Outcome != want && !(tr.massFailures && m.Outcome == task.OutcomeInterrupted) {
 			tr.t.Fatalf("%+v: the attempt ended %q, want %q", m, m.Outcome, want)
 		}
 		if again := m.Kind == Reassign || m.Kind == Requeue; again && node.once && tr.running[m.Unit.Task] == m.From {
@@ -294,7 +294,7 @@ func (tr *simTree) execute(m Move, term int) Result {
 			node.status, node.since = string(end), tr.clock
 		}
 		if m.Kind == Reassign {
-			return tr.give(m, attempt)
+			return tr.assignTask(m, attempt)
 		}
 	case Unassign:
 		if _, ok := tr.assign[m.From][m.Unit.Task]; !ok {
@@ -326,7 +326,7 @@ func (tr *simTree) execute(m Move, term int) Result {
 			return Outdated
 		}
 		if !tr.cancels[m.From] {
-			tr.t.Fatalf("%+v: but the worker does not know that", m)
+			tr.t.Fatalf("%+v: but the worker does not support CancelRunning", m)
 		}
 		tr.renamed[m.Unit.Task] = true
 		tr.change("assign/" + m.From)
@@ -362,20 +362,20 @@ func (tr *simTree) execute(m Move, term int) Result {
 		node.attempts = append(node.attempts, "refused: "+m.Why)
 		tr.change()
 	case Retire:
-		if tr.kept[m.Unit.Task] {
+		if tr.undeletable[m.Unit.Task] {
 			return Refused
 		}
 		if node == nil || node.status == "" {
 			return Outdated
 		}
 		delete(tr.tasks, m.Unit.Task)
-		tr.past[m.Unit.Task] = node.status
+		tr.history[m.Unit.Task] = node.status
 		tr.change("tasks")
 	}
 	return Done
 }
 
-func (tr *simTree) give(m Move, attempt int) Result {
+func (tr *simTree) assignTask(m Move, attempt int) Result {
 	tr.t.Helper()
 	node := tr.tasks[m.Unit.Task]
 	if tr.assign[m.To] == nil {
@@ -399,7 +399,7 @@ func (tr *simTree) give(m Move, attempt int) Result {
 	if node.hold.held && !tr.byHand {
 		tr.t.Fatalf("%+v: but it is held", m)
 	}
-	if len(node.attempts) == 0 && !tr.isFree(m.Unit.Task) {
+	if len(node.attempts) == 0 && !tr.dependenciesMet(m.Unit.Task) {
 		tr.t.Fatalf("%+v: but it comes after %v", m, node.after)
 	}
 	if tr.renamed[m.Unit.Task] {
@@ -412,32 +412,32 @@ func (tr *simTree) give(m Move, attempt int) Result {
 	if !w.Serves(node.spec().QueueName()) {
 		tr.t.Fatalf("%+v: but the worker serves only %q", m, tr.serves[m.To])
 	}
-	if missing := tr.own(node).Missing([]task.Registration{w}); missing != "" {
+	if missing := tr.workerDemand(node).Missing([]task.Registration{w}); missing != "" {
 		tr.t.Fatalf("%+v: but %s", m, missing)
 	}
 	if lost := node.lost(); m.Lost != lost && !tr.byHand {
 		tr.t.Fatalf("%+v: %d attempts were lost", m, lost)
 	} else if beside := tr.assign[m.To]; lost >= suspectLost && len(beside) > 0 {
-		tr.t.Fatalf("%+v: a suspect goes beside %v", m, beside)
+		tr.t.Fatalf("%+v: a suspect shares its worker with %v", m, beside)
 	}
 	for beside := range tr.assign[m.To] {
 		if tr.tasks[beside].lost() >= suspectLost {
-			tr.t.Fatalf("%+v: goes beside the suspect %d", m, beside)
+			tr.t.Fatalf("%+v: shares its worker with the suspect %d", m, beside)
 		}
 	}
 	tr.assign[m.To][m.Unit.Task] = task.Assignment{Attempt: attempt, Lost: m.Lost}
 	node.ran++
-	tr.checkRoom(m.To)
+	tr.checkCapacity(m.To)
 	tr.checkLimits(m)
 	tr.change("assign/" + m.To)
 	return Done
 }
 
-// checkRoom is what must hold of a worker's units: they need no more than it offers, and if one
-// takes several slots, all have theirs.
-func (tr *simTree) checkRoom(w string) {
+// checkCapacity checks that a worker's resources are not oversubscribed. If it has a multi-slot
+// unit, neither are its slots.
+func (tr *simTree) checkCapacity(w string) {
 	tr.t.Helper()
-	free, left, wide := tr.room(w)
+	free, left, wide := tr.capacity(w)
 	if wide && free < 0 {
 		tr.t.Fatalf("%s has %d slots too few: %v", w, -free, tr.assign[w])
 	}
@@ -448,9 +448,8 @@ func (tr *simTree) checkRoom(w string) {
 	}
 }
 
-// room returns how many slots a worker has free, what is left of its offers, and whether a unit
-// takes several slots.
-func (tr *simTree) room(w string) (free int, left task.Amounts, wide bool) {
+// capacity returns a worker's free slots and resources, and whether it has a multi-slot unit.
+func (tr *simTree) capacity(w string) (free int, left task.Amounts, wide bool) {
 	free, left = tr.slots, tr.registration(w).Offers
 	for id := range tr.assign[w] {
 		d := tr.tasks[id].spec().Demand()
@@ -484,10 +483,10 @@ func (tr *simTree) cancel(m Move, node *simTask) Result {
 	return Done
 }
 
-// answer answers a question as a reader would, all at one moment.
+// answer performs a question's reads atomically.
 func (tr *simTree) answer(q Question) Answer {
 	node := tr.tasks[q.Unit.Task]
-	past, gone := tr.past[q.Unit.Task]
+	past, gone := tr.history[q.Unit.Task]
 	switch {
 	case node == nil && gone && q.Read == EndOnly:
 		return Answer{Ended: true, Status: task.Status(past)}
@@ -500,7 +499,7 @@ func (tr *simTree) answer(q Question) Answer {
 	case q.Read == StatusOnly, q.Read == EndOnly:
 		return Answer{}
 	}
-	a := Answer{Attempts: len(node.attempts), Charged: node.charged, NotBefore: node.notBefore, Spec: node.spec(), Submitted: node.born, Held: node.hold.held, HoldSaid: node.hold.hasZnode}
+	a := Answer{Attempts: len(node.attempts), Charged: node.charged, NotBefore: node.notBefore, Spec: node.spec(), Submitted: node.submitted, Held: node.hold.held, HoldSaid: node.hold.hasZnode}
 	for _, outcome := range node.attempts {
 		var w string
 		if n, _ := fmt.Sscanf(outcome, "lost by %s", &w); n == 1 {
@@ -513,8 +512,8 @@ func (tr *simTree) answer(q Question) Answer {
 	return a
 }
 
-// list reads one list and returns the fact that tells it.
-func (tr *simTree) list(which string) fact {
+// list takes a snapshot of one listing, and returns a function that reports it to a board.
+func (tr *simTree) list(which string) update {
 	zxid := tr.changed[which]
 	switch which {
 	case "tasks":
@@ -556,7 +555,7 @@ func (tr *simTree) list(which string) fact {
 	return func(b *Board) { b.AssignmentsListed(w, names, zxid) }
 }
 
-// lists names all lists there are.
+// lists returns the names of all listings.
 func (tr *simTree) lists() []string {
 	out := []string{"tasks", "workers", "assign", "queues", "limits"}
 	for _, w := range slices.Sorted(maps.Keys(tr.assign)) {

@@ -2,20 +2,23 @@ package board
 
 import (
 	"fmt"
+	"maps"
 	"slices"
 	"testing"
+	"time"
 )
 
-// The ancestor read /status on the live path never, and ran such a task again.
+// A task that finished just before its worker died must not run again, whichever listing arrives
+// first.
 func TestTaskReportedBeforeItsWorkerDiedIsNotRunAgain(t *testing.T) {
 	s := newSim(t)
-	s.begin()
+	s.startTerm()
 	s.register("w1")
 	id := s.submit(simTask{})
 	s.untilIdle()
 	s.report("w1", id, "done", "done")
 	s.kill("w1")
-	s.list("workers")(s.b) // heard before the list of its assignments
+	s.list("workers")(s.b) // the death is reported before the assignment listing
 	s.register("w2")
 	s.finishAll()
 	if got := s.tasks[id].ran; got != 1 {
@@ -23,26 +26,26 @@ func TestTaskReportedBeforeItsWorkerDiedIsNotRunAgain(t *testing.T) {
 	}
 }
 
-// A worker's process is gone and its session is not. Its registration goes in the same
-// transaction as its tasks, and it is given nothing in between.
+// A worker's process is dead, but its session has not expired. Its registration is deleted in the
+// same batch that moves its tasks.
 func TestTasksOfADeadProcessDoNotWaitForItsSession(t *testing.T) {
 	s := newSim(t)
-	s.begin()
+	s.startTerm()
 	s.register("w1")
 	first, second := s.submit(simTask{}), s.submit(simTask{})
 	s.untilIdle()
 	s.register("w2")
-	s.hear()
+	s.deliverListings()
 	s.die("w1")
-	s.play()
+	s.runRound()
 	for _, q := range s.questions {
-		if s.play(); len(s.sent) > 0 {
+		if s.runRound(); len(s.sent) > 0 {
 			t.Errorf("moves before all tasks were read: %v", s.sent)
 		}
 		s.b.Answered(q, s.answer(q))
 	}
 	s.questions = nil
-	s.play()
+	s.runRound()
 	var kinds []string
 	for _, m := range s.sent {
 		kinds = append(kinds, m.Kind.String()+" "+m.From)
@@ -56,16 +59,17 @@ func TestTasksOfADeadProcessDoNotWaitForItsSession(t *testing.T) {
 	}
 }
 
-// While others complete tasks all the time, there is always a question open about one of those.
-func TestTasksOfADeadWorkerDoNotWaitForWhatOthersComplete(t *testing.T) {
+// On a busy cluster, some read of a completed task is always in flight. Recovery must not wait for
+// those reads.
+func TestRecoveryDoesNotWaitForUnrelatedReads(t *testing.T) {
 	s := newSim(t)
-	s.begin()
+	s.startTerm()
 	s.register("w1")
 	lost := s.submit(simTask{})
 	s.untilIdle()
 	s.register("w2")
 	s.slots = 3
-	s.hear()
+	s.deliverListings()
 	other := s.submit(simTask{})
 	for range 3 {
 		s.step()
@@ -74,31 +78,31 @@ func TestTasksOfADeadWorkerDoNotWaitForWhatOthersComplete(t *testing.T) {
 		t.Fatalf("with %q and %q", s.workerWith(lost), s.workerWith(other))
 	}
 	s.report("w2", other, "done", "done")
-	s.hear()
-	s.play()
+	s.deliverListings()
+	s.runRound()
 	s.die("w1")
-	s.play()
+	s.runRound()
 	for _, q := range s.questions {
 		if q.Unit.Task == lost {
 			s.b.Answered(q, s.answer(q))
 		}
 	}
-	s.play()
+	s.runRound()
 	if !slices.ContainsFunc(s.sent, func(m Move) bool { return m.Kind == Reassign && m.Unit.Task == lost }) {
-		t.Errorf("moves = %v, none of the lost task; questions = %v", s.sent, s.questions)
+		t.Errorf("moves = %v, want a Reassign of the lost task; questions = %v", s.sent, s.questions)
 	}
 }
 
 func TestTaskWhoseWorkersDieBecomesDead(t *testing.T) {
 	s := newSim(t)
-	s.begin()
+	s.startTerm()
 	id := s.submit(simTask{})
 	for n := range simLimits.MaxLost {
 		w := fmt.Sprintf("w%d", n)
 		s.register(w)
 		s.untilIdle()
 		if got := s.workerWith(id); got != w {
-			t.Fatalf("after %d deaths %q has it, want %s", n, got, w)
+			t.Fatalf("after %d deaths the task is assigned to %q, want %s", n, got, w)
 		}
 		s.start(w, id)
 		s.kill(w)
@@ -115,10 +119,10 @@ func TestTaskWhoseWorkersDieBecomesDead(t *testing.T) {
 	}
 }
 
-// A worker whose guard was killed reports so itself.
+// A worker reports an attempt as lost when its guard process is killed.
 func TestTaskThatWorkersReportAsLostBecomesDead(t *testing.T) {
 	s := newSim(t)
-	s.begin()
+	s.startTerm()
 	s.register("w1")
 	id := s.submit(simTask{})
 	for range simLimits.MaxLost {
@@ -131,7 +135,7 @@ func TestTaskThatWorkersReportAsLostBecomesDead(t *testing.T) {
 
 func TestInterruptedAttemptsAreNotCharged(t *testing.T) {
 	s := newSim(t)
-	s.begin()
+	s.startTerm()
 	s.register("w1")
 	id := s.submit(simTask{})
 	for range 3 * simLimits.MaxLost {
@@ -144,7 +148,7 @@ func TestInterruptedAttemptsAreNotCharged(t *testing.T) {
 
 func TestTaskIsKeptAwayFromTheMachineItDiedOn(t *testing.T) {
 	s := newSim(t)
-	s.begin()
+	s.startTerm()
 	s.register("a-00000001")
 	id := s.submit(simTask{})
 	s.untilIdle()
@@ -153,13 +157,13 @@ func TestTaskIsKeptAwayFromTheMachineItDiedOn(t *testing.T) {
 	s.register("b-00000001")
 	s.untilIdle()
 	if got := s.workerWith(id); got != "b-00000001" {
-		t.Errorf("after a's death %q has it, want b", got)
+		t.Errorf("after a's death the task is assigned to %q, want b", got)
 	}
 }
 
-func TestTaskOfDeadWorkerIsQueuedAgainWhenNobodyHasRoom(t *testing.T) {
+func TestLostTaskIsRequeuedWithoutCapacity(t *testing.T) {
 	s := newSim(t)
-	s.begin()
+	s.startTerm()
 	s.register("w1")
 	id := s.submit(simTask{})
 	s.untilIdle()
@@ -176,14 +180,14 @@ func TestTaskOfDeadWorkerIsQueuedAgainWhenNobodyHasRoom(t *testing.T) {
 	s.wantStatus(t, id, "done")
 }
 
-// A person assigns a task to more workers, and all of them die: in one listing,
-// before the term, or one after the other.
+// A task is assigned by hand to several workers, and all of them die: in one listing, before the
+// term, or one by one.
 func TestTaskInTheListsOfSeveralDeadWorkersRunsAgain(t *testing.T) {
 	for _, dead := range []int{2, 3, 4} {
-		for _, when := range []string{"at once", "before the term", "by and by"} {
+		for _, when := range []string{"simultaneously", "before the term", "one by one"} {
 			t.Run(fmt.Sprintf("%d %s", dead, when), func(t *testing.T) {
 				s := newSim(t)
-				s.begin()
+				s.startTerm()
 				s.register("w1")
 				id := s.submit(simTask{})
 				s.untilIdle()
@@ -191,17 +195,17 @@ func TestTaskInTheListsOfSeveralDeadWorkersRunsAgain(t *testing.T) {
 					w := fmt.Sprintf("w%d", n)
 					s.register(w)
 					s.assign[w][id] = s.assign["w1"][id]
-					s.hear()
+					s.deliverListings()
 				}
 				for n := 1; n <= dead; n++ {
 					s.kill(fmt.Sprintf("w%d", n))
-					if when == "by and by" {
-						s.hear()
-						s.play()
+					if when == "one by one" {
+						s.deliverListings()
+						s.runRound()
 					}
 				}
 				if when == "before the term" {
-					s.begin()
+					s.startTerm()
 				}
 				s.untilIdle()
 				s.register("last")
@@ -215,11 +219,10 @@ func TestTaskInTheListsOfSeveralDeadWorkersRunsAgain(t *testing.T) {
 	}
 }
 
-// One of two workers that have a task dies, while what the task is is looked up
-// for another reason.
-func TestTaskIsTakenOffTheDeadOneOfTwoWorkers(t *testing.T) {
+// One of the two workers that hold a task dies while the task is being read for the other worker.
+func TestDuplicateAssignmentIsRemovedFromDeadWorker(t *testing.T) {
 	s := newSim(t)
-	s.begin()
+	s.startTerm()
 	s.register("w1")
 	s.register("w2")
 	id := s.submit(simTask{})
@@ -227,9 +230,9 @@ func TestTaskIsTakenOffTheDeadOneOfTwoWorkers(t *testing.T) {
 	both := s.assign[s.workerWith(id)][id]
 	s.assign["w1"][id], s.assign["w2"][id] = both, both
 	s.change("assign/w1", "assign/w2")
-	s.hear()
+	s.deliverListings()
 	s.kill("w1")
-	s.hear()
+	s.deliverListings()
 	s.b.reads.addUrgent(Question{Unit: Unit{Task: id}, Worker: "w2"})
 	s.untilIdle()
 	if len(s.assign) != 1 || s.workerWith(id) != "w2" {
@@ -237,10 +240,11 @@ func TestTaskIsTakenOffTheDeadOneOfTwoWorkers(t *testing.T) {
 	}
 }
 
-// What runs at most once says so before its start. Until then it is like any other.
+// A worker marks an at-most-once task before starting it. An unmarked task is reassigned like any
+// other.
 func TestTaskThatRunsAtMostOnceEndsWithItsWorker(t *testing.T) {
 	s := newSim(t)
-	s.begin()
+	s.startTerm()
 	s.register("w1")
 	begun, waiting := s.submit(simTask{once: true}), s.submit(simTask{once: true})
 	s.untilIdle()
@@ -251,5 +255,110 @@ func TestTaskThatRunsAtMostOnceEndsWithItsWorker(t *testing.T) {
 	s.wantStatus(t, begun, "lost")
 	if got := s.workerWith(waiting); got != "w2" || len(s.tasks[waiting].attempts) != 0 {
 		t.Errorf("the other is with %q after %q, want w2 and no attempt", got, s.tasks[waiting].attempts)
+	}
+}
+
+// saturatedSim returns a simulation that is prepared for a mass failure: all slots are occupied,
+// and more tasks are waiting.
+func saturatedSim(t testing.TB, workers, slots int) *sim {
+	s := newSim(t)
+	s.slots = slots
+	s.startTerm()
+	for n := range workers {
+		s.register(fmt.Sprint("w", n))
+	}
+	for range workers * slots {
+		s.submit(simTask{})
+	}
+	for s.b.units.count[assigned] < workers*slots {
+		s.step()
+	}
+	for range workers * slots / 2 {
+		s.submit(simTask{})
+	}
+	s.settle()
+	s.massFailures = true
+	return s
+}
+
+// killHalf kills every second worker at once, and returns their tasks, oldest first.
+func (s *sim) killHalf() (lost []seq) {
+	for n, w := range slices.Sorted(maps.Keys(s.workers)) {
+		if n%2 == 0 {
+			for _, id := range slices.Sorted(maps.Keys(s.assign[w])) {
+				s.start(w, id)
+				lost = append(lost, id)
+			}
+			s.die(w)
+		}
+	}
+	slices.Sort(lost)
+	return lost
+}
+
+// Half of the workers die at once. Their tasks are reassigned in their original order, before
+// younger tasks.
+func TestMassFailureKeepsOrder(t *testing.T) {
+	s := saturatedSim(t, 40, 5)
+	lost := s.killHalf()
+	var order []seq
+	began := make(map[seq]int)
+	for _, id := range lost {
+		began[id] = s.tasks[id].ran
+	}
+	for round := 0; len(order) < len(lost); round++ {
+		if round > 1000 {
+			t.Fatalf("%d of %d run again", len(order), len(lost))
+		}
+		s.settle()
+		var came []seq
+		for _, id := range lost {
+			if s.tasks[id].ran > began[id] && !slices.Contains(order, id) {
+				came = append(came, id)
+			}
+		}
+		order = append(order, came...)
+		for _, w := range slices.Sorted(maps.Keys(s.workers)) { // each worker completes one task
+			if held := slices.Sorted(maps.Keys(s.assign[w])); len(held) > 0 {
+				s.report(w, held[0], "done", "done")
+			}
+		}
+		s.clock = s.clock.Add(time.Second)
+	}
+	if !slices.Equal(order, lost) {
+		t.Errorf("they run again in the order %v, want %v", order, lost)
+	}
+}
+
+// Tasks that survive several mass failures do not become suspects, and still share workers.
+func TestMassFailuresCreateNoSuspects(t *testing.T) {
+	s := saturatedSim(t, 64, 2)
+	for range 2 {
+		lost := s.killHalf()
+		s.settle()
+		for _, w := range slices.Sorted(maps.Keys(s.workers)) {
+			for _, id := range slices.Sorted(maps.Keys(s.assign[w])) {
+				s.report(w, id, "done", "done") // frees capacity for the lost tasks
+			}
+		}
+		s.clock = s.clock.Add(time.Minute)
+		s.settle()
+		if got := s.tasks[lost[0]].ran; got < 2 {
+			t.Fatalf("%d ran %d times", lost[0], got)
+		}
+	}
+	most := 0
+	for w := range s.workers {
+		if !s.dead[w] {
+			most += s.slots
+		}
+	}
+	if got := s.b.units.count[assigned]; got != most {
+		t.Errorf("%d tasks run, want %d", got, most)
+	}
+	for u, r := range s.b.units.all() {
+		if r.isSuspect() {
+			t.Fatalf("%d is a suspect", u.Task)
+		}
 	}
 }

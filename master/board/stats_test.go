@@ -1,0 +1,175 @@
+package board
+
+import (
+	"fmt"
+	"slices"
+	"testing"
+	"time"
+
+	"github.com/google/go-cmp/cmp"
+
+	"github.com/mwqueue/mw/task"
+)
+
+// boardWithWaitingTasks returns a leading board with n waiting tasks that were submitted a minute
+// ago.
+func boardWithWaitingTasks(n int, spec func(int) task.Spec) *Board {
+	now := time.Unix(1_800_000_000, 5e8)
+	b := New(Limits{Retention: time.Hour, Retain: 1000, MaxLost: 5, Knows: task.Words()}, now)
+	names := make([]string, n)
+	for i := range names {
+		names[i] = string(task.Seq(i).TaskID())
+	}
+	b.TasksListed(names, 1)
+	b.Lead(now, nil)
+	for b.classes.all[unread].pending > 0 {
+		now = now.Add(time.Microsecond)
+		b.Tick(now)
+		for _, q := range b.Questions() {
+			b.Answered(q, Answer{Spec: spec(int(q.Unit.Task)), Submitted: b.clock.serviceStart.Add(-time.Minute)})
+		}
+	}
+	return b
+}
+
+func TestLoadsCountReadyTasks(t *testing.T) {
+	b := boardWithWaitingTasks(4, func(i int) task.Spec {
+		return []task.Spec{
+			{Shell: "true"}, {Shell: "true", Priority: 5},
+			{Shell: "true", Queue: "night", Array: &task.Array{Count: 1000}},
+			{Shell: "true", Queue: "night", After: []task.After{{Task: task.Seq(0).TaskID()}}},
+		}[i]
+	})
+	want := []Load{{Queue: "default", Waiting: 2, Oldest: time.Minute}, {Queue: "night", Waiting: 1000, Oldest: time.Minute}}
+	if diff := cmp.Diff(want, b.Loads()); diff != "" {
+		t.Error(diff)
+	}
+}
+
+func BenchmarkLoads(b *testing.B) {
+	for name, spec := range map[string]task.Spec{"tasks": {Shell: "true"}, "arrays": {Shell: "true", Array: &task.Array{Count: 10}}} {
+		b.Run(fmt.Sprintf("%s=100000", name), func(b *testing.B) {
+			board := boardWithWaitingTasks(100_000, func(i int) task.Spec { s := spec; s.Queue = fmt.Sprint("q", i%20); return s })
+			for b.Loop() {
+				board.Loads()
+			}
+		})
+	}
+}
+
+func TestTasksAreFoundByName(t *testing.T) {
+	now := time.Now()
+	b := New(Limits{}, now)
+	if n := b.Named("x", 10); n.Tree != 0 {
+		t.Errorf("before the first list: %+v", n)
+	}
+	names := map[task.Seq]string{1: "x", 2: "", 3: "y", 4: "x", 1000: "x"} // task 1000 was created by hand
+	var listed []string
+	for n := range names {
+		listed = append(listed, string(n.TaskID()))
+	}
+	b.RootListed(task.TasksPath, 7)
+	b.TasksListed(listed, 9)
+	b.Lead(now, nil)
+	if n := b.Named("x", 10); len(n.Tasks) != 5 {
+		t.Errorf("before they were read, %v of 5 may be called x", n.Tasks)
+	}
+	for range 10 {
+		b.Tick(now)
+		for _, q := range b.Questions() {
+			b.Answered(q, Answer{Spec: task.Spec{Shell: "true", Name: names[q.Unit.Task]}})
+		}
+	}
+	if n := b.Named("x", 10); n.Tree != 7 || n.Next != 5 || !slices.Equal(n.Tasks, []task.Seq{1, 4, 1000}) {
+		t.Errorf("x is found as %+v", n)
+	}
+	if n := b.Named("x", 2000); n.Next != 1001 {
+		t.Errorf("after task 1000 comes %d", n.Next)
+	}
+	if n := b.Named("z", 10); len(n.Tasks) > 0 {
+		t.Errorf("z is found as %+v", n)
+	}
+}
+
+// Ends filters finished tasks by end time and lists assigned tasks as open. The result is unsettled
+// until the board has read which tasks have finished.
+func TestEndsSinceATime(t *testing.T) {
+	s := newSim(t)
+	s.submit(simTask{status: "done", since: s.clock.Add(-time.Hour)})
+	s.submit(simTask{status: "failed", since: s.clock.Add(-time.Minute)})
+	since := s.clock.Add(-10 * time.Minute)
+	s.startTerm()
+	if e := s.b.Ends(since); e.Settled {
+		t.Errorf("at the beginning of a term: %+v", e)
+	}
+	s.register("w1")
+	s.slots = 1
+	for range 3 {
+		s.submit(simTask{})
+	}
+	s.untilIdle()
+	e := s.b.Ends(since)
+	if !e.Settled || !slices.Equal(e.Ended, []task.Seq{2}) || !slices.Contains(e.Open, 3) {
+		t.Errorf("ends = %+v, want 2 ended and 3 open", e)
+	}
+	s.finishAll()
+	if e := s.b.Ends(since); !slices.Equal(e.Ended, []task.Seq{2, 3, 4, 5}) || len(e.Open) > 0 {
+		t.Errorf("ends = %+v, want 2 to 5", e)
+	}
+	s.b.StandBy()
+	if e := s.b.Ends(since); e.Settled {
+		t.Errorf("on a standby: %+v", e)
+	}
+}
+
+// Ends includes finished tasks that are pinned for their dependents.
+func TestEndsIncludePinnedTasks(t *testing.T) {
+	s := newSim(t)
+	s.startTerm()
+	s.register("w1")
+	since := s.clock
+	before := s.submit(simTask{})
+	s.submit(simTask{after: after("", before), hold: hold{held: true}})
+	s.finishAll()
+	if e := s.b.Ends(since); !slices.Equal(e.Ended, []task.Seq{before}) {
+		t.Errorf("ends = %+v, want %d", e, before)
+	}
+	if e := s.b.Ends(s.clock.Add(time.Second)); len(e.Ended) > 0 {
+		t.Errorf("ends since later = %+v, want none", e)
+	}
+}
+
+func TestTheLastHourIsCountedByMinutes(t *testing.T) {
+	start := time.Date(2026, 3, 1, 12, 0, 30, 0, time.UTC)
+	b := New(Limits{}, start)
+	at := func(minutes int) time.Time { return start.Add(time.Duration(minutes) * time.Minute) }
+	assignedOne := &record{state: assigned}
+	b.throughput.ended(assignedOne, task.StatusDone, at(-100)) // outside the last hour
+	b.throughput.tick(at(0), 7)
+	b.throughput.tick(at(0), 3)
+	b.throughput.ended(assignedOne, task.StatusDone, at(0))
+	b.throughput.ended(assignedOne, task.StatusCancelled, at(0))
+	b.throughput.ended(assignedOne, task.StatusFailed, at(1))
+	b.throughput.ended(&record{state: moving}, task.StatusDone, at(1)) // a control request
+	b.throughput.tick(at(5), 0)
+	b.clock.now = at(5)
+	all := b.Minutes()
+	if len(all) != 60 || !all[59].At.Equal(at(5).Truncate(time.Minute)) {
+		t.Fatalf("%d minutes, the last at %v", len(all), all[len(all)-1].At)
+	}
+	for minute, want := range map[int]Minute{-1: {}, 0: {Waiting: 7, Done: 1}, 1: {Waiting: 3, Failed: 1}, 4: {Waiting: 3}, 5: {Waiting: 3}} {
+		got := all[54+minute]
+		want.At = got.At
+		if got != want {
+			t.Errorf("minute %d: %+v, want %+v", minute, got, want)
+		}
+	}
+	b.clock.now = at(59)
+	if first := b.Minutes()[0]; first.Done != 1 {
+		t.Errorf("after 59 minutes the first is %+v", first)
+	}
+	b.clock.now = at(60)
+	if first := b.Minutes()[0]; first.Done != 0 || first.Failed != 1 {
+		t.Errorf("after an hour the first is %+v", first)
+	}
+}
