@@ -15,11 +15,11 @@ import (
 	"golang.org/x/sync/errgroup"
 )
 
-// elementReads is how many znodes of an array are read at a time.
+// elementReads is the number of concurrent reads per array.
 const elementReads = 16
 
-// elements reads how the elements of an array stand: first what workers owe, then what they have
-// reported, then the progress. So it misses nothing that is reported meanwhile.
+// elements reads an array's element states: first the assigned ranges, then the workers' reports,
+// then the saved progress. In this order, no concurrent report is missed.
 func (r reader) elements(ctx context.Context, q board.Question) board.Answer {
 	id := q.Unit.ID()
 	data, _, err := r.s.Get(ctx, task.Path(id))
@@ -37,7 +37,7 @@ func (r reader) elements(ctx context.Context, q board.Question) board.Answer {
 		return board.Answer{Err: err}
 	}
 	a := board.Answer{Spec: spec, Inline: task.InlineSpec(data)}
-	if a.Elements.Owed, err = r.owed(ctx, q.Owing); err != nil {
+	if a.Elements.Owed, err = r.unreported(ctx, q.Owing); err != nil {
 		return board.Answer{Err: err}
 	}
 	names, _, err := r.s.Children(ctx, task.Path(id))
@@ -53,8 +53,8 @@ func (r reader) elements(ctx context.Context, q board.Question) board.Answer {
 	return a
 }
 
-// owed reads what is left of the ranges that workers have.
-func (r reader) owed(ctx context.Context, units []board.Owing) (left []array.Range, err error) {
+// unreported reads which elements of the assigned ranges have not been reported yet.
+func (r reader) unreported(ctx context.Context, units []board.Owing) (left []array.Range, err error) {
 	var mu sync.Mutex // protects left
 	g, ctx := errgroup.WithContext(ctx)
 	g.SetLimit(elementReads)
@@ -73,7 +73,7 @@ func (r reader) owed(ctx context.Context, units []board.Owing) (left []array.Ran
 	return left, g.Wait()
 }
 
-// parts reads the parts among the names that come after the one named, in the order of their numbers.
+// parts reads the worker reports among names that sort after the name after, in sequence order.
 func (r reader) parts(ctx context.Context, id task.ID, names []string, after string) ([]arrays.Part, error) {
 	var parts []arrays.Part
 	for _, name := range names {
@@ -90,13 +90,13 @@ func (r reader) parts(ctx context.Context, id task.ID, names []string, after str
 			data, stat, err := r.s.Get(ctx, task.Path(id)+"/"+p.Name)
 			if err != nil {
 				if errors.Is(err, coordinator.ErrNoNode) {
-					p.Name = "" // folded
+					p.Name = "" // already merged into the progress
 				}
 				return unlessGone(err)
 			}
 			p.Created = stat.Ctime
 			if p.Part, err = array.ParsePart(data); err != nil {
-				p.Part = array.Part{} // it is deleted with the others
+				p.Part = array.Part{} // a corrupt report is deleted along with the others
 			}
 			return nil
 		})
@@ -105,13 +105,14 @@ func (r reader) parts(ctx context.Context, id task.ID, names []string, after str
 	return slices.DeleteFunc(parts, func(p arrays.Part) bool { return p.Name == "" }), err
 }
 
-// progress reads the progress, and finds out whether the client has created all that it has to.
+// progress reads an array's saved progress and results into f, and counts the znodes that the
+// client has yet to create.
 func (r reader) progress(ctx context.Context, id task.ID, spec task.Spec, names []string, f *arrays.Found) error {
 	has := make(map[string]bool, len(names))
 	for _, name := range names {
 		has[task.Path(id)+"/"+name] = true
 	}
-	f.Others = othersAmong(names)
+	f.Others = countNonParts(names)
 	for k := range spec.Array.Values {
 		if !has[array.ValuesPath(id, k)] {
 			f.Missing++
@@ -167,49 +168,49 @@ func (r reader) progress(ctx context.Context, id task.ID, spec task.Spec, names 
 	return err
 }
 
-// following is an array whose znodes are followed.
-type following struct {
+// An arrayWatch is a running watch on an array's children.
+type arrayWatch struct {
 	reading uint32
 	cancel  context.CancelFunc
 }
 
-// followArrays follows the arrays that are under way: workers report below them. The end of ctx ends
-// all.
-func (l *leader) followArrays(ctx context.Context) {
-	there := make(map[board.Unit]bool)
+// watchArrays starts and stops watches so that exactly the active arrays are watched for worker
+// reports. Cancelling ctx stops all of them.
+func (l *leader) watchArrays(ctx context.Context) {
+	present := make(map[board.Unit]bool)
 	for u, reading := range l.b.Arrays() {
-		there[u] = true
+		present[u] = true
 		if now, ok := l.arrays[u]; ok && now.reading == reading {
 			continue
 		} else if ok {
 			now.cancel()
 		}
 		child, cancel := context.WithCancel(ctx)
-		l.arrays[u] = following{reading, cancel}
-		l.wg.Go(func() { l.followParts(child, u, reading) })
+		l.arrays[u] = arrayWatch{reading, cancel}
+		l.wg.Go(func() { l.watchParts(child, u, reading) })
 	}
 	for u, f := range l.arrays {
-		if !there[u] {
+		if !present[u] {
 			f.cancel()
 			delete(l.arrays, u)
 		}
 	}
 }
 
-// followParts tells what workers report of an array. It ends with ctx, or when the array is gone.
-func (l *leader) followParts(ctx context.Context, u board.Unit, reading uint32) {
-	f, r := &follower{s: l.s, facts: l.facts}, reader{s: l.s}
+// watchParts passes an array's worker reports to the board until ctx is done.
+func (l *leader) watchParts(ctx context.Context, u board.Unit, reading uint32) {
+	f, r := &watcher{s: l.s, updates: l.updates}, reader{s: l.s}
 	last := ""
 	for c := range l.s.FollowChildren(ctx, task.Path(u.ID())) {
 		parts, err := r.parts(ctx, u.ID(), c.Names, last)
 		if err != nil {
-			continue // ctx has ended, or the next listing tells
+			continue // ctx is done, or the next listing retries the read
 		}
 		if len(parts) > 0 {
 			last = parts[len(parts)-1].Name
 		}
-		f.tell(ctx, func(b *board.Board) {
-			b.PartsRead(u, reading, parts, othersAmong(c.Names))
+		f.send(ctx, func(b *board.Board) {
+			b.PartsRead(u, reading, parts, countNonParts(c.Names))
 			if slices.Contains(c.Names, task.StatusName) {
 				b.StatusCreated(u)
 			}
@@ -217,8 +218,8 @@ func (l *leader) followParts(ctx context.Context, u board.Unit, reading uint32) 
 	}
 }
 
-// othersAmong counts the names that are those of no parts.
-func othersAmong(names []string) (n int) {
+// countNonParts counts the names that are not worker reports.
+func countNonParts(names []string) (n int) {
 	for _, name := range names {
 		if !array.IsPart(name) {
 			n++
@@ -227,7 +228,7 @@ func othersAmong(names []string) (n int) {
 	return n
 }
 
-// saveOps writes how elements stand, and deletes what workers have reported of that.
+// saveOps returns the operations that save element states and delete the merged worker reports.
 func saveOps(id task.ID, s *board.Saving) (ops []coordinator.Op) {
 	write := func(path string, b arrays.Block) {
 		if b.IsNew {
@@ -249,7 +250,7 @@ func saveOps(id task.ID, s *board.Saving) (ops []coordinator.Op) {
 	return ops
 }
 
-// orderOps tells workers to end elements.
+// orderOps returns the operations that order workers to end elements.
 func (w writer) orderOps(m board.Move) (ops []coordinator.Op) {
 	for _, name := range m.Workers {
 		data := task.Assignment{Term: w.term.Number()}.Encode()
@@ -258,7 +259,7 @@ func (w writer) orderOps(m board.Move) (ops []coordinator.Op) {
 	return ops
 }
 
-// unitPath is the path of a unit's assignment to a worker.
+// unitPath returns the path of a unit's assignment to a worker.
 func unitPath(worker string, u board.Unit) string {
 	return task.AssignmentsPath(worker) + "/" + u.Name()
 }

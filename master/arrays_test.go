@@ -14,20 +14,21 @@ import (
 	"github.com/mwqueue/mw/task/array"
 )
 
-// elementWorker runs elements as docs/tree.md has it, and reports each unit for itself.
+// elementWorker is a fake worker that runs array elements as docs/tree.md specifies. It reports
+// each range separately.
 type elementWorker struct {
-	*handWorker
-	takes time.Duration                                    // an element
-	once  bool                                             // they are to run at most once
-	ends  func(position, charged int) (array.Letter, bool) // how; or the worker dies first
+	*fakeWorker
+	takes time.Duration                                    // duration of one element
+	once  bool                                             // elements run at most once
+	ends  func(position, charged int) (array.Letter, bool) // returns an element's outcome, or true if the worker dies
 
 	mu  sync.Mutex
-	ran map[int]int // by position, how often it has begun
+	ran map[int]int // number of starts, by position
 }
 
-func (q *queue) elementWorker(name string, slots int, takes time.Duration) *elementWorker {
+func (q *cluster) elementWorker(name string, slots int, takes time.Duration) *elementWorker {
 	reg := task.Registration{Name: name, Slots: slots, Marks: true, Cancels: true, Knows: []string{"requires", "array", "retry"}}
-	w := &elementWorker{handWorker: q.registered(name, string(reg.Encode())), takes: takes, ran: make(map[int]int)}
+	w := &elementWorker{fakeWorker: q.registered(name, string(reg.Encode())), takes: takes, ran: make(map[int]int)}
 	w.ends = func(int, int) (array.Letter, bool) { return array.Done, false }
 	return w
 }
@@ -37,7 +38,7 @@ type owes struct {
 	array.Owed
 }
 
-// work runs what it is assigned until its session ends.
+// work runs the assigned ranges until the session ends.
 func (w *elementWorker) work(ctx context.Context) {
 	has := make(map[string]bool)
 	for c := range w.s.FollowChildren(ctx, task.AssignmentsPath(w.name)) {
@@ -104,7 +105,7 @@ func (w *elementWorker) run(ctx context.Context, u array.Unit) {
 		switch {
 		case !ok && turn.More():
 			turn.Mark(1)
-			if report() { // the session may be over
+			if report() { // the session may have ended
 				return
 			}
 			continue
@@ -133,14 +134,14 @@ func (w *elementWorker) run(ctx context.Context, u array.Unit) {
 	}
 }
 
-func (q *queue) array(spec string) task.ID {
+func (q *cluster) array(spec string) task.ID {
 	path, err := q.s.Create(q.t.Context(), task.PathPrefix, []byte(spec), coordinator.Sequential)
 	q.must(err)
 	return task.ID(path[len(task.TasksPath)+1:])
 }
 
-// counts waits for the end of an array, and returns how its elements ended.
-func (q *queue) counts(id task.ID, want task.Status) array.Counts {
+// counts waits for an array to end, and returns the counts of its element states.
+func (q *cluster) counts(id task.ID, want task.Status) array.Counts {
 	q.t.Helper()
 	q.ends(id, want)
 	data, _, err := q.s.Get(q.t.Context(), task.AttemptPath(id, 1))
@@ -149,7 +150,7 @@ func (q *queue) counts(id task.ID, want task.Status) array.Counts {
 }
 
 func TestElementsRunOnceEach(t *testing.T) {
-	inBubble(t, func(q *queue, _ *victim) {
+	inBubble(t, func(q *cluster, _ *faultyLink) {
 		q.master(inMemory)
 		a, b := q.elementWorker("a", 2, 10*time.Millisecond), q.elementWorker("b", 2, 10*time.Millisecond)
 		q.background(a.work)
@@ -176,13 +177,13 @@ func TestElementsRunOnceEach(t *testing.T) {
 	})
 }
 
-// Two of the elements need another try, one fails for good, and one kills its workers.
+// Two elements need retries, one fails permanently, and one kills its workers.
 func TestElementsFailAndKill(t *testing.T) {
-	inBubble(t, func(q *queue, _ *victim) {
+	inBubble(t, func(q *cluster, _ *faultyLink) {
 		q.master(inMemory)
 		id := q.array(`{"shell":"true","retries":2,"array":{"count":300}}`)
 		var ran []*elementWorker
-		for range 7 { // one after the other: each of the first five dies
+		for range 7 { // five of these workers die
 			w := q.elementWorker("w", 2, 10*time.Millisecond)
 			w.ends = func(position, charged int) (array.Letter, bool) {
 				switch {
@@ -210,7 +211,8 @@ func TestElementsFailAndKill(t *testing.T) {
 		if got := times(77); got != 5 {
 			t.Errorf("element 77 ran %d times, and each time its worker died, want 5", got)
 		}
-		for position, want := range map[int]int{5: 3, 200: 2, 123: 1} { // and again if a worker died before it had reported that
+		// An element reruns if its worker died before reporting it.
+		for position, want := range map[int]int{5: 3, 200: 2, 123: 1} {
 			if got := times(position); got < want || got > want+5 {
 				t.Errorf("element %d ran %d times, want %d", position, got, want)
 			}
@@ -219,7 +221,7 @@ func TestElementsFailAndKill(t *testing.T) {
 }
 
 func TestElementsAreCancelled(t *testing.T) {
-	inBubble(t, func(q *queue, _ *victim) {
+	inBubble(t, func(q *cluster, _ *faultyLink) {
 		q.master(inMemory)
 		w := q.elementWorker("w", 2, 100*time.Millisecond)
 		q.background(w.work)
@@ -238,13 +240,13 @@ func TestElementsAreCancelled(t *testing.T) {
 			}
 		}
 		w.has(0)
-		q.ends(q.cancel(id+".3-4"), task.StatusDone) // it is cancelled already
+		q.ends(q.cancel(id+".3-4"), task.StatusDone) // already cancelled
 		q.ends(q.cancel("task-0000004711.3-4"), task.StatusFailed)
 	})
 }
 
-func TestArrayStopsAfterSoManyFailures(t *testing.T) {
-	inBubble(t, func(q *queue, _ *victim) {
+func TestArrayStopsAtMaxFails(t *testing.T) {
+	inBubble(t, func(q *cluster, _ *faultyLink) {
 		q.master(inMemory)
 		w := q.elementWorker("w", 2, 100*time.Millisecond)
 		w.ends = func(int, int) (array.Letter, bool) { return array.Failed, false }
@@ -253,13 +255,13 @@ func TestArrayStopsAfterSoManyFailures(t *testing.T) {
 		if c := q.counts(id, task.StatusFailed); c.Failed < 10 || c.Failed > 20 || c.Failed+c.Cancelled != 1_000_000 {
 			t.Errorf("counts = %+v", c)
 		}
-		q.children(task.TasksPath, 2) // with the hook
+		q.children(task.TasksPath, 2) // the array and its hook
 	})
 }
 
-// A master dies in the middle, and so does a worker while nobody leads.
+// The master stops in the middle of an array, and a worker dies before the next master starts.
 func TestTakeoverInTheMiddleOfAnArray(t *testing.T) {
-	inBubble(t, func(q *queue, _ *victim) {
+	inBubble(t, func(q *cluster, _ *faultyLink) {
 		first := q.master(inMemory)
 		a, b := q.elementWorker("a", 2, 10*time.Millisecond), q.elementWorker("b", 2, 10*time.Millisecond)
 		q.background(a.work)
@@ -280,13 +282,13 @@ func TestTakeoverInTheMiddleOfAnArray(t *testing.T) {
 			}
 		}
 		if twice > 20 {
-			t.Errorf("%d elements ran twice, at most 100 ms of each slot's may", twice)
+			t.Errorf("%d elements ran twice, want at most 100 ms of work per slot", twice)
 		}
 	})
 }
 
 func TestArrayWaitsForItsValues(t *testing.T) {
-	inBubble(t, func(q *queue, _ *victim) {
+	inBubble(t, func(q *cluster, _ *faultyLink) {
 		q.master(inMemory)
 		w := q.elementWorker("w", 2, 10*time.Millisecond)
 		q.background(w.work)
@@ -314,7 +316,7 @@ func TestArrayWaitsForItsValues(t *testing.T) {
 }
 
 func TestElementsThatRunAtMostOnce(t *testing.T) {
-	inBubble(t, func(q *queue, _ *victim) {
+	inBubble(t, func(q *cluster, _ *faultyLink) {
 		q.master(inMemory)
 		id := q.array(`{"shell":"true","at_most_once":true,"array":{"count":40}}`)
 		a := q.elementWorker("a", 1, 10*time.Millisecond)
@@ -336,9 +338,10 @@ func TestElementsThatRunAtMostOnce(t *testing.T) {
 	})
 }
 
-// What is held goes on with the elements that workers have. When its time is over, the others end, too.
+// A held array finishes only its assigned elements. When the array expires, its remaining elements
+// end.
 func TestArrayIsHeldAndExpires(t *testing.T) {
-	inBubble(t, func(q *queue, _ *victim) {
+	inBubble(t, func(q *cluster, _ *faultyLink) {
 		q.master(inMemory)
 		w := q.elementWorker("w", 2, 100*time.Millisecond)
 		q.background(w.work)
@@ -366,9 +369,9 @@ func TestArrayIsHeldAndExpires(t *testing.T) {
 	})
 }
 
-// Others come after the array as a whole, and a limit of starts counts its elements.
+// A rate limit counts each element as a start, and dependents wait for the whole array.
 func TestElementsCountAsStarts(t *testing.T) {
-	inBubble(t, func(q *queue, _ *victim) {
+	inBubble(t, func(q *cluster, _ *faultyLink) {
 		_, err := q.s.Create(q.t.Context(), task.LimitsPath, nil, coordinator.Persistent)
 		if err == nil || errors.Is(err, coordinator.ErrNodeExists) {
 			_, err = q.s.Create(q.t.Context(), task.LimitPath("api"), []byte("20/s"), coordinator.Persistent)

@@ -10,85 +10,83 @@ import (
 	"time"
 
 	"github.com/mwqueue/mw/coordinator"
+	"github.com/mwqueue/mw/direct"
 	"github.com/mwqueue/mw/internal/crew"
 	"github.com/mwqueue/mw/master/board"
 	"github.com/mwqueue/mw/task"
 )
 
-// candidate is a master over one session: the board, and what feeds it. It stands by and
-// leads by turns; the loop of either role owns the board.
+// A candidate is a master's state for one session: the board and its inputs. It alternates between
+// standby and leader, and the loop of the current role owns the board.
 type candidate struct {
 	m *Master
 	s *coordinator.Session
 	b *board.Board
 
-	direct  task.Direct     // where standbys notice our death
-	facts   chan fact       // from the follower; unbuffered
-	answers chan []answered // from readers; has room for all open questions
-	recent  journal         // moves carried out, for people
-	deaths  journal         // those of them because of dead workers
-	reader  reader          // of the present role
-	leads   atomic.Bool     // in a term
-	leisure leisure         // of the followers of workers' lists
+	direct    task.Direct       // the address at which standbys detect this master's death
+	updates   chan update       // from the watcher; unbuffered
+	answers   chan []readResult // from readers; buffered for all reads in flight
+	recent    journal           // recently executed moves, for display
+	deaths    journal           // the recent moves that recovered units of dead workers
+	reader    reader            // the reader for the current role
+	leads     atomic.Bool       // true during a term
+	debouncer debouncer         // delays the listing of workers' assignments
 
-	alarm   *time.Timer // fires when the board wants a tick; see setAlarm
-	alarmAt time.Time   // what it is set to; zero: it is stopped, or has fired
+	alarm   *time.Timer // fires when the board needs a Tick; see setAlarm
+	alarmAt time.Time   // the alarm's deadline; zero if it is stopped or has fired
 
-	wg   sync.WaitGroup // the follower, and what each role has started
-	crew crew.Crew      // for reads and writes; see start
+	wg   sync.WaitGroup // the watcher and all goroutines that either role starts
+	pool crew.Crew      // goroutine pool for reads and writes; see start
 }
 
-// answered is a question with its answer.
-type answered struct {
+// A readResult pairs a question with its answer.
+type readResult struct {
 	question board.Question
 	answer   board.Answer
 }
 
-// campaign stands by and leads until the session or ctx ends.
+// campaign alternates between standby and leader until the session ends or ctx is done.
 func (m *Master) campaign(ctx context.Context, s *coordinator.Session) error {
 	following, cancel := context.WithCancel(s.Context())
-	w := &candidate{
+	c := &candidate{
 		m: m, s: s,
 		b: board.New(board.Limits{
 			Retention: m.cfg.Retention, Retain: m.cfg.RetainTasks, MaxLost: m.cfg.MaxLost, Knows: task.Words(),
 		}, time.Now()),
-		facts:   make(chan fact),
-		answers: make(chan []answered, board.MaxQuestions),
-		alarm:   time.NewTimer(0), crew: crew.New(),
+		updates: make(chan update),
+		answers: make(chan []readResult, board.MaxQuestions),
+		alarm:   time.NewTimer(0), pool: crew.New(),
 	}
-	w.alarm.Stop()
-	defer w.crew.Dismiss()
-	defer w.alarm.Stop()
-	defer w.listen()() // until nothing of this candidate is alive
-	defer w.wg.Wait()
+	c.alarm.Stop()
+	defer c.pool.Dismiss()
+	defer c.alarm.Stop()
+	defer c.listen()() // closes the port last, after all goroutines of this candidate have exited
+	defer c.wg.Wait()
 	defer cancel()
 	if err := s.EnsureTree(ctx); err != nil {
 		return err
 	}
-	w.wg.Go(func() {
-		f := &follower{s: s, facts: w.facts, dead: w.workerDead, leads: &w.leads, leisure: &w.leisure}
+	c.wg.Go(func() {
+		f := &watcher{s: s, updates: c.updates, dead: c.awaitWorkerDeath, leads: &c.leads, debouncer: &c.debouncer}
 		f.run(following)
 	})
 	for {
-		term, err := w.standBy(ctx)
+		term, err := c.standBy(ctx)
 		if err != nil {
 			return err
 		}
-		if err := w.lead(ctx, term); !errors.Is(err, coordinator.ErrTermEnded) || s.Context().Err() != nil {
+		if err := c.lead(ctx, term); !errors.Is(err, coordinator.ErrTermEnded) || s.Context().Err() != nil {
 			return err
 		}
 	}
 }
 
-// standBy keeps the board up to date until the election is won.
+// standBy keeps the board up to date until this master wins the election.
 //
-//	fact            -> board
-//	answer          -> board
-//	alarm           -> board
-//	then            -> board's questions to readers
-//	elected         -> return the term
-//	another tree    -> return errReplaced
-//	ctx, session    -> return why
+//	update, answer, alarm   -> apply to the board, then start its reads
+//	elected                 -> return the term
+//	root znode replaced     -> return errReplaced
+//	ctx done, session lost  -> return the cause
 func (c *candidate) standBy(ctx context.Context) (*coordinator.Term, error) {
 	c.b.StandBy()
 	c.reader = reader{s: c.s}
@@ -99,16 +97,16 @@ func (c *candidate) standBy(ctx context.Context) (*coordinator.Term, error) {
 	elected := c.runForMaster(campaigning)
 	for {
 		c.b.Tick(time.Now())
-		c.ask(campaigning, c.b.Questions())
+		c.startReads(campaigning, c.b.Questions())
 		c.b.TakeNews()
 		c.setAlarm()
 		select {
 		case e := <-elected:
 			return c.won(ctx, e)
-		case is := <-c.facts:
-			is(c.b)
+		case apply := <-c.updates:
+			apply(c.b)
 		case some := <-c.answers:
-			c.answered(some)
+			c.applyAnswers(some)
 		case view := <-c.m.views:
 			view <- c.view(roleStandby, 0)
 		case <-c.alarm.C:
@@ -120,17 +118,17 @@ func (c *candidate) standBy(ctx context.Context) (*coordinator.Term, error) {
 	}
 }
 
-// errReplaced: what the board knows is of a tree that is gone.
-var errReplaced = fmt.Errorf("%w: the tree was deleted, perhaps made again", errNewSession)
+// errReplaced means that a root znode was deleted, which invalidates the board.
+var errReplaced = fmt.Errorf("%w: a root znode was deleted or recreated", errNewSession)
 
-// election is how a campaign ended.
+// An election is the result of a campaign.
 type election struct {
 	term *coordinator.Term
 	err  error
 }
 
-// runForMaster waits for the election in the background, or for the death of the active
-// master. The channel has room for the one result.
+// runForMaster campaigns in the background, and forces a takeover if the active master dies. The
+// returned channel is buffered and receives one result.
 func (c *candidate) runForMaster(ctx context.Context) <-chan election {
 	record := task.Term{Master: c.m.advertised, Version: c.m.cfg.Version, Role: c.m.cfg.Coordinator.Role.String(), Knows: task.Words(), Direct: c.direct}
 	elected := make(chan election, 1)
@@ -138,11 +136,11 @@ func (c *candidate) runForMaster(ctx context.Context) <-chan election {
 		term, err := c.s.CampaignAs(ctx, record)
 		elected <- election{term, err}
 	})
-	c.wg.Go(func() { c.s.DeposeDead(ctx, record, c.masterDead) })
+	c.wg.Go(func() { c.s.DeposeDead(ctx, record, c.awaitMasterDeath) })
 	return elected
 }
 
-// won returns the term of an election, unless it came too late to be used.
+// won returns the result of an election. If ctx is already done, it resigns the term instead.
 func (c *candidate) won(ctx context.Context, e election) (*coordinator.Term, error) {
 	if e.err == nil && ctx.Err() != nil {
 		c.resign(e.term)
@@ -151,44 +149,45 @@ func (c *candidate) won(ctx context.Context, e election) (*coordinator.Term, err
 	return e.term, e.err
 }
 
-// resignTime bounds how long a resignation may take. If it fails, the end of the session
-// does the same.
-const resignTime = time.Second
+// resignTimeout limits how long a resignation may take. If it fails, closing the session has the
+// same effect.
+const resignTimeout = time.Second
 
 func (c *candidate) resign(term *coordinator.Term) error {
-	ctx, cancel := context.WithTimeout(c.s.Context(), resignTime)
+	ctx, cancel := context.WithTimeout(c.s.Context(), resignTimeout)
 	defer cancel()
 	return term.Resign(ctx)
 }
 
-// askTogether is how many questions are put together at most.
-const askTogether = 128
+// readBatch is the maximum number of questions that are read in one batch.
+const readBatch = 128
 
-// ask has questions answered in the background. When ctx ends, the answers are errors.
-func (c *candidate) ask(ctx context.Context, questions []board.Question) {
+// startReads answers questions in the background. After ctx is done, the answers are errors.
+func (c *candidate) startReads(ctx context.Context, questions []board.Question) {
 	r := c.reader
-	for some := range slices.Chunk(questions, askTogether) {
+	for some := range slices.Chunk(questions, readBatch) {
 		c.start(func() { r.answerAll(ctx, some, c.answers) })
 	}
 }
 
-// start runs a read or a write in the background. campaign waits for it in the end.
+// start runs a read or write job in the background. campaign waits for all jobs before it returns.
 func (c *candidate) start(job func()) {
 	c.wg.Add(1)
-	c.crew.Go(func() {
+	c.pool.Go(func() {
 		defer c.wg.Done()
 		job()
 	})
 }
 
-func (c *candidate) answered(some []answered) {
+func (c *candidate) applyAnswers(some []readResult) {
 	for i := range some {
 		c.b.Answered(some[i].question, some[i].answer)
 	}
 	recycle(some)
 }
 
-// setAlarm sets the alarm to when the board wants a tick. In most rounds that has not changed.
+// setAlarm sets the timer to the board's next alarm. It leaves the timer alone if the deadline is
+// unchanged, which is the common case.
 func (c *candidate) setAlarm() {
 	switch at := c.b.Alarm(); {
 	case at.Equal(c.alarmAt):
@@ -201,7 +200,7 @@ func (c *candidate) setAlarm() {
 	}
 }
 
-// logStandingBy says who leads, if somebody does.
+// logStandingBy logs the current leader, if there is one.
 func (c *candidate) logStandingBy(ctx context.Context) {
 	data, stat, err := c.s.Get(ctx, task.MasterPath)
 	switch {
@@ -212,4 +211,66 @@ func (c *candidate) logStandingBy(ctx context.Context) {
 	default:
 		c.m.log.Info().Str("peer", string(data[:min(len(data), 100)])).Msg("standing by")
 	}
+}
+
+// listen opens the port for direct connections, through which standbys detect this master's death.
+// A closed port signals death, so call closePort only after all of the candidate's goroutines have
+// exited.
+func (c *candidate) listen() (closePort func()) {
+	l, err := direct.Listen(c.s.LocalAddr(), c.s.ServerAddr())
+	if err != nil {
+		c.m.log.Info().Err(err).Msg("cannot listen for direct connections: standbys detect this master's death only when its session expires")
+		return func() {}
+	}
+	l.SetInstance(c.s.Name())
+	c.direct = l.Record()
+	stop := c.serveQueries(l)
+	return func() {
+		stop()
+		l.Close()
+	}
+}
+
+// awaitWorkerDeath blocks until the worker instance is certainly dead, or ctx is done.
+func (c *candidate) awaitWorkerDeath(ctx context.Context, instance string, at task.Direct) error {
+	return c.awaitDeath(ctx, instance, at, func(err error) {
+		if err != nil {
+			c.m.workerUnreachable.Do(func() {
+				c.m.log.Warn().Str("worker", instance).Str("addr", at.Addr).Err(err).
+					Msg("worker cannot be reached directly: if it dies, its tasks wait until its session expires; further unreachable workers are not logged")
+			})
+		}
+	})
+}
+
+// awaitMasterDeath blocks until the master of the given term is certainly dead, or ctx is done.
+func (c *candidate) awaitMasterDeath(ctx context.Context, active task.Term) error {
+	if active.Direct == (task.Direct{}) {
+		return errNoDirect
+	}
+	return c.awaitDeath(ctx, active.Session, active.Direct, func(err error) {
+		if err == nil {
+			c.m.log.Info().Str("peer", active.Master).Msg("watching the active master")
+			return
+		}
+		c.m.masterUnreachable.Do(func() {
+			c.m.log.Warn().Str("peer", active.Master).Str("addr", active.Direct.Addr).Err(err).
+				Msg("active master cannot be reached directly: if it dies, the takeover waits until its session expires")
+		})
+	})
+}
+
+var (
+	errNoDirect     = errors.New("master: the active master does not accept direct connections")
+	errOtherMachine = errors.New("the peer advertises a loopback address, but runs on another machine")
+)
+
+// awaitDeath calls direct.AwaitDeath. It fails instead if the peer runs on another machine and
+// advertises a loopback address, because that address would reach the wrong machine.
+func (c *candidate) awaitDeath(ctx context.Context, instance string, at task.Direct, report func(error)) error {
+	if !direct.IsHere(at.Addr, c.s.LocalAddr()) {
+		report(errOtherMachine)
+		return errOtherMachine
+	}
+	return direct.AwaitDeath(ctx, at, instance, report)
 }

@@ -1,150 +1,151 @@
-// Package master decides which worker runs which task. Run several masters: one leads, the
-// others stand by and take over at once when it goes.
+// Package master assigns tasks to workers. Run several masters for high availability: one leads, and
+// the others stand by and take over as soon as it stops or dies.
 //
 //	m, err := master.New(master.Config{Coordinator: coordinator.Config{Servers: servers}})
 //	if err != nil {
 //		return err
 //	}
-//	return m.Run(ctx) // until ctx ends; then a standby takes over at once
+//	return m.Run(ctx) // runs until ctx is done; then a standby takes over
 //
-// # The way of a task
+// # Data flow
 //
-//	/tasks  /workers  /assign     the tree
+//	/tasks  /workers  /assign     ZooKeeper
 //	          │
-//	          ▼ lists
-//	       follower               follow.go: what changes, as facts
-//	          │ facts                                            ┌──────────┐
+//	          ▼ listings
+//	       watcher                watcher.go
+//	          │ updates                                          ┌──────────┐
 //	          ▼                                                  ▼          │
-//	        board                 board/: pure ──── questions ─► reader ────┤ answers
-//	          │ moves             who gets what                  read.go    │
+//	        board                 the scheduler ─── questions ─► reader ────┤ answers
+//	          │ moves                                            reader.go  │
 //	          ▼                                                             │
-//	        writer                write.go: many moves, one multi ──────────┘ outcomes
+//	        writer                writer.go: many moves per multi ──────────┘ results
 //	          │
 //	          ▼
 //	     /assign/<worker>/<task>
 //
-// One loop at a time owns the board: that of the standby (candidate.go) or that of the
-// leader (lead.go), which begins with takeover.go. Moves are written like this, each as a
-// whole or not at all, many in one multi (operations.go; the last two by package history).
-// Every multi begins with the check of the term:
+// The board is the pure scheduler in package [github.com/mwqueue/mw/master/board]. One loop at a time
+// owns it: the standby's loop (candidate.go) or the leader's loop (leader.go).
+//
+// Each move is atomic, and many moves share one multi. Every multi starts with a check of the term.
+// T is a task and W a worker; package history executes the last two moves:
 //
 //	Assign         check /workers/W · check /tasks/T · create /assign/W/T
-//	Reassign       check /workers/W · delete /assign/dead/T · create T's attempt, lost · create /assign/W/T
-//	Requeue        delete /assign/dead/T · create T's attempt, lost        nobody has room now, or T has to run alone
-//	EndDead        [the same] · create T's status, dead                    it was lost with too many workers
-//	EndLost        [the same] · create T's status, lost                    it must not run again
-//	EndExpired     create T's status, expired                              it waits, and its time is over
-//	Skip           create T's attempt, skipped · create T's status         a task before it ended in the wrong way
-//	Unassign       delete /assign/W/T                                      T has ended, is deleted, or with another
+//	Reassign       check /workers/W · delete /assign/dead/T · create T's attempt (lost) · create /assign/W/T
+//	Requeue        delete /assign/dead/T · create T's attempt (lost)       no capacity, or T is a suspect
+//	EndDead        [as Requeue] · create T's status (dead)                 too many workers died with T
+//	EndLost        [as Requeue] · create T's status (lost)                 T runs at most once
+//	EndExpired     create T's status (expired)                             T is unassigned at its deadline
+//	Skip           create T's attempt (skipped) · create T's status        a dependency's condition is not met
+//	Unassign       delete /assign/W/T                                      the assignment is obsolete
 //	RemoveList     delete /assign/dead
-//	Deregister     delete /workers/dead                                    its session has not ended yet
-//	Cancel         [delete /assign/W/T · create T's attempt, cancelled] · create T's status · create the directive's
-//	CancelRunning  delete /assign/W/T · create /assign/W/T.cancel          W ends the attempt and T
-//	CancelLost     delete /assign/dead/T.cancel · create T's attempt, cancelled · create T's status
-//	Confirm        create the directive's status                           T is cancelled
-//	Hold, Release  [delete T's held] · create it · create the directive's status
-//	Refuse         create T's attempt, failed · create T's status          a directive, or a task that requires what nobody knows
-//	SaveElements   delete parts of T · set or create T's progress-n, results-n, progress
-//	EndElements    create /assign/W/T.10-20.cancel for each W              W ends these elements of an array
+//	Deregister     delete /workers/dead                                    its session has not expired yet
+//	Cancel         [delete /assign/W/T · create T's attempt (cancelled)] · create T's and the request's status
+//	CancelRunning  delete /assign/W/T · create /assign/W/T.cancel          W stops T and reports it
+//	CancelLost     delete /assign/dead/T.cancel · create T's attempt (cancelled) · create T's status
+//	Confirm        create the request's status                             nothing remains to be done
+//	Hold, Release  [delete T's hold znode] · create it · create the request's status
+//	Refuse         create T's attempt (failed) · create T's status         an invalid request, or an unsupported task
+//	SaveElements   delete T's merged reports · set or create T's progress-n, results-n and progress
+//	EndElements    create /assign/W/T.10-20.cancel for each W              W ends these array elements
 //	EndArray       create T's attempt, with the counts · create T's status
-//	Retire         set /history · set or create /history/n · delete what is below T · delete T
+//	Retire         set /history · set or create /history/n · delete T's children · delete T
 //	TrimHistory    set /history · delete /history/n
 //
-// With a status that is a failure, the task's hook is created, too (hooks.go).
+// If a move ends a task that has a matching hook, the same multi creates the hook (hooks.go).
 //
-// Schedules have a loop of their own (schedules.go, schedules_follow.go), which asks package
-// [github.com/mwqueue/mw/master/schedule] what to do. Of a task that it has made, the board
-// hears as of any other.
+// Recurring schedules have their own loop (schedules.go), driven by package
+// [github.com/mwqueue/mw/master/schedule]. The board discovers their tasks like any others.
 //
-// An array is assigned as ranges of its elements, /assign/W/T.100-199. What workers report of these is
-// followed as long as the array is under way (arrays.go).
+// An array is assigned in ranges of elements, such as /assign/W/T.100-199. The master watches the
+// workers' reports while the array is active (arrays.go).
 //
-// The package has many files because each loop and each step of this way has its own.
+// # Guarantees
 //
-// # What is promised
+// No state exists only in memory. The board is built from ZooKeeper. Before a new term assigns a task,
+// it reads the task's status, its attempts and the number of workers that died with it.
 //
-// No state lives only in memory. A board is made from the tree, and a new term reads each
-// task that may not have ended once before it assigns it: does it have a status, how many
-// attempts, how many of its workers died?
+// Masters assign a task to at most one worker at a time. Within a term, the board ensures this. Across
+// terms, fencing does: a term first invalidates all writes of earlier terms, and then lists all
+// assignments. A write with an unknown outcome may still be applied later, so it ends the term.
 //
-// A task is in the list of at most one worker, as far as masters go. Within a term the
-// board sees to it. Between terms the fence does: a term first makes every write of
-// earlier terms impossible, and then lists all assignments. A write whose answer was lost
-// may still be carried out, so it ends the term.
+// Masters detect a dead worker, and standbys a dead leader, before the session expires; see package
+// [github.com/mwqueue/mw/direct].
 //
-// Masters notice that a worker has died, and a standby that the active master has, before
-// their sessions end: see package [github.com/mwqueue/mw/direct] and direct.go.
+// # Scheduling
 //
-// Queues share free slots by their weights. Within a queue, tasks are assigned the oldest
-// first, where a level of priority counts like a day, each to the worker with the most free
-// slots. A worker that completes tasks quickly is given more than it has slots, as much as it
-// should complete within 100 ms, and twice that each time it has run out of them. The tasks of
-// a worker that died go before those that wait, and away from where they died if there is a
-// choice. A task with which MaxLost workers were lost becomes "dead". Attempts that were
-// interrupted, or tasks handed back, are not counted.
+// Queues share free slots in proportion to their weights. Within a queue, the oldest task goes first,
+// where each priority level counts as one day. It goes to the worker with the most free slots. A fast
+// worker prefetches the tasks that it is expected to complete within 100 ms, and that amount doubles
+// whenever the worker runs out of work.
 //
-// A worker that dies takes all its tasks with it, whichever of them was to blame. So that
-// no task becomes dead because of another,
+// A control request is a task that the master executes itself. It is handled immediately, however many
+// tasks are waiting. If it cannot be executed, its status is "failed" and its attempt has the reason.
+// The same happens to a task that requires a capability that no master has ever supported.
 //
-//   - the first loss always counts, but later ones only if the assignment says that its
-//     command was started (see [task.Assignment]): one that was not is assigned anew, as
-//     the same attempt;
-//   - a task that was lost twice is a suspect and runs alone, on a worker that has nothing
-//     else. Only when it was alone do further losses count; otherwise the attempt is
-//     interrupted. Suspects and others share the workers by turns, see board/suspects.go;
-//   - when many workers die at once, the first two attempts are interrupted, see board/storm.go.
+// # Worker failures
 //
-// A task with a control is for the master itself. It is found at once, however many tasks
-// wait before it. If it cannot be carried out, its status is "failed" and its attempt says
-// why. So it is with a task that requires what neither this master nor an earlier one
-// knows.
+// The tasks of a dead worker go before waiting tasks, and to a different machine if possible. A task
+// becomes "dead" once MaxLost workers have died with it. Interrupted attempts and tasks that a worker
+// hands back do not count.
 //
-// Each key that a caller gave to a task has a znode. Where the client made none, as those of
-// the first release, the master does. When a task goes into the history, its key names it; when
-// the history forgets the task, the key goes. See package [github.com/mwqueue/mw/master/keys].
+// A dying worker loses all of its tasks, whichever was the cause. Three rules keep a poison task from
+// getting other tasks declared dead:
 //
-// Ended tasks keep their znodes for an hour (Retention), unless there are more than 10,000
-// (RetainTasks), but for five seconds at least. While 200 a second end, up to 10,000 more
-// stay, so that a burst has the service for itself. Then they go into the history: 256
-// of them share a znode there, so they go together where they can, and a znode is written two or
-// three times. That and the deletion of their own znodes is one multi. The history keeps them
-// for 30 days (History), and 100,000 of them (HistoryTasks, HistoryBytes). Of all this a
-// master holds the numbers of the blocks, and reads them only when the first task goes. Arrays keep
-// their znodes for these 30 days, and go earlier only if they take more than 64 MiB.
+//   - The first loss always counts. Later losses count only if the assignment shows that the command
+//     was started (see [task.Assignment]). Otherwise the task is reassigned with the same attempt number.
+//   - After two losses, a task is a suspect and runs in isolation on an otherwise idle worker. Further
+//     losses count only if it ran alone; otherwise the attempt is interrupted. Suspects and other tasks
+//     take turns on the workers.
+//   - If many workers die at once, a task's first two attempts count as interrupted.
 //
-// # Roles played by hand
+// # Idempotency keys
 //
-// A person can play every role. While somebody else holds /master, ours stands by. It
-// honours assignments that a person made, with or without data. A worker registered as
-// "host:port" has one slot and is given nothing ahead; when it writes a task's status and
-// nothing else, the master removes the assignment. A status written by hand ends a task
-// that waits. What is put below an assignment is deleted together with it.
+// Every idempotency key has a znode. The master creates it if the client did not, as with clients of
+// a6edfd5. The key records its task when the task moves to the history, and is deleted when the task
+// leaves the history. See package [github.com/mwqueue/mw/master/keys].
 //
-// # What it costs
+// # Retention
 //
-// A task costs one read before it is assigned and one after it has left its worker's list,
-// and a multi costs one write for up to 120 tasks. On its way into the history it costs
-// three more reads. A waiting or ended task takes about 45 bytes of memory. Nothing is read or
-// written while nothing happens, but for one listing of each followed path a minute. While
-// /tasks is long, only what is new in it is read, until something else changes there. What a
-// standby reads is in the doc of the board.
+// A finished task keeps its znodes for an hour (Retention). If there are more than 10,000 finished tasks
+// (RetainTasks), the oldest stay for only five seconds. While over 200 tasks finish per second, up to
+// 10,000 more stay, so that a burst has ZooKeeper to itself.
 //
-// # Over HTTP
+// Finished tasks then move to the history, where 256 tasks share a znode. They move in batches, so each
+// history znode is written two or three times. One multi writes the history and deletes the tasks' own
+// znodes. The history keeps tasks for 30 days (History), and at most 100,000 of them (HistoryTasks,
+// HistoryBytes). The master holds only the block numbers in memory, and reads them on first use. Arrays
+// keep their own znodes for those 30 days, unless together they take more than 64 MiB.
+//
+// # Manual operation
+//
+// A person with a ZooKeeper client can play every role. The master stands by while another session holds
+// /master. It respects assignments that were created by hand, with or without data. A worker registered
+// as "host:port" has one slot and no prefetch. If it writes only a task's status, the master deletes the
+// assignment. A status written by hand ends a waiting task. Children of an assignment are deleted with it.
+//
+// # Cost
+//
+// A task costs one read before it is assigned, one read after it has left its worker, and three reads
+// when it moves to the history. One multi assigns up to 120 tasks. A waiting or finished task takes about
+// 45 bytes of memory. An idle master only lists each watched path once a minute. If /tasks is large, the
+// master reads only new tasks until something else changes there. Package board describes what a standby
+// reads.
+//
+// # HTTP
 //
 //	GET /healthz      200 and the role; 503 without a session
-//	GET /api/board    a [View] as JSON: role, term, counts, workers, last moves
-//	everything else   the page of package web, if there is one: see [Master.ServePage]
+//	GET /api/board    a [View] as JSON: role, term, counts, workers, recent moves
+//	everything else   the web UI, if there is one; see [Master.ServePage]
 //
-// The request must name the server by an IP address, as localhost, by the name of
-// its machine, or by the name it listens on or is advertised by; else the answer
-// is 421.
+// The Host header must be an IP address, localhost, the machine's host name, or the name on which the
+// server listens or is advertised. Other requests get status 421.
 //
-// Clients of ours ask over direct connections, which only who may read the tree can open:
+// mw's clients send these queries over direct connections, which require read access to ZooKeeper:
 //
-//	GET /tasks?name=NAME&below=N    which tasks may have that name
-//	GET /queues                     the queues, and how many tasks each has
-//	GET /limits                     what is in use of each limit
-//	GET /place?task=N               how many tasks of its queue go before it
-//	GET /ends?since=MS              which tasks have ended since a time
-//	GET /board                      the same as /api/board, for the pages of standbys
+//	GET /tasks?name=NAME&below=N    the tasks that may have a name
+//	GET /queues                     the queues and their task counts
+//	GET /limits                     the usage of each limit
+//	GET /place?task=N               a task's position in its queue
+//	GET /ends?since=MS              the tasks that have finished since a time
+//	GET /board                      the same as /api/board, for the web UI of standbys
 package master

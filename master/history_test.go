@@ -16,8 +16,8 @@ import (
 	"github.com/mwqueue/mw/zkserver/zktest"
 )
 
-// end writes attempts and the status of tasks as their workers do.
-func (q *queue) end(s task.Status, ids ...task.ID) {
+// end writes an attempt and a status for each task, as a worker would.
+func (q *cluster) end(s task.Status, ids ...task.ID) {
 	q.t.Helper()
 	for _, id := range ids {
 		a := task.Attempt{Worker: "w1-0badcafe", Outcome: task.Outcome(s), Stdout: task.Tail("hi"), StdoutBytes: 2}
@@ -28,8 +28,9 @@ func (q *queue) end(s task.Status, ids ...task.ID) {
 	}
 }
 
-// history returns the tasks of a block, and checks the total of all blocks.
-func (q *queue) history(n task.Seq) []task.Finished {
+// history returns the tasks of history block n. It also checks the recorded total against all
+// blocks.
+func (q *cluster) history(n task.Seq) []task.Finished {
 	q.t.Helper()
 	names, _, err := q.s.Children(q.t.Context(), task.HistoryPath)
 	q.must(err)
@@ -52,22 +53,22 @@ func (q *queue) history(n task.Seq) []task.Finished {
 	data, _, err := q.s.Get(q.t.Context(), task.HistoryPath)
 	q.must(err)
 	if total := task.ParseHistoryTotal(data); total != sum {
-		q.t.Errorf("the history says that it has %+v, and has %+v", total, sum)
+		q.t.Errorf("the recorded history total is %+v, but the blocks hold %+v", total, sum)
 	}
 	return tasks
 }
 
-// forAMinute has tasks go into the history a minute after their end.
-func forAMinute(c *master.Config) { c.Retention = time.Minute }
+// retainOneMinute sets the retention time to one minute.
+func retainOneMinute(c *master.Config) { c.Retention = time.Minute }
 
-// Two masters after the first one add what has ended late.
+// Later masters add tasks that finish late to an existing history block.
 func TestTasksGoIntoTheHistory(t *testing.T) {
-	inBubble(t, func(q *queue, _ *victim) {
+	inBubble(t, func(q *cluster, _ *faultyLink) {
 		ids := q.submit(300, "echo hi")
 		q.end(task.StatusDone, ids[:200]...)
 		q.end(task.StatusFailed, ids[250:]...)
 		for range 3 {
-			m := q.master(inMemory, forAMinute)
+			m := q.master(inMemory, retainOneMinute)
 			time.Sleep(3 * time.Minute)
 			m.stop()
 			q.end(task.StatusCancelled, ids[200])
@@ -90,17 +91,18 @@ func TestTasksGoIntoTheHistory(t *testing.T) {
 	})
 }
 
-// What exceeds the limits goes, the oldest first, and everything after its time.
+// The history deletes its oldest blocks when it exceeds the size limit, and all blocks when they
+// expire.
 func TestHistoryIsBounded(t *testing.T) {
 	if testing.Short() {
 		t.Skip("an hour of virtual time takes long under the race detector")
 	}
-	inBubble(t, func(q *queue, _ *victim) {
+	inBubble(t, func(q *cluster, _ *faultyLink) {
 		for some := range slices.Chunk(q.submit(1000, "true"), task.HistoryBlock) {
 			q.end(task.StatusDone, some...)
-			time.Sleep(time.Second) // one that ended after those of the next block would come back into the history
+			time.Sleep(time.Second) // blocks must finish in order, or a late task would recreate a deleted block
 		}
-		q.master(inMemory, forAMinute, func(c *master.Config) { c.HistoryTasks, c.History = 256, 30*time.Minute })
+		q.master(inMemory, retainOneMinute, func(c *master.Config) { c.HistoryTasks, c.History = 256, 30*time.Minute })
 		time.Sleep(3 * time.Minute)
 		q.children(task.TasksPath, 0)
 		q.children(task.HistoryPath, 2)
@@ -113,9 +115,10 @@ func TestHistoryIsBounded(t *testing.T) {
 	})
 }
 
-// The elements of an array can be looked at, and run again, as long as tasks are in the history.
+// An array keeps its znodes for the history's lifetime, so that its elements can be inspected and
+// retried.
 func TestArraysKeepTheirElements(t *testing.T) {
-	inBubble(t, func(q *queue, _ *victim) {
+	inBubble(t, func(q *cluster, _ *faultyLink) {
 		id := q.array(`{"shell":"true","array":{"count":3}}`)
 		_, err := q.s.Create(q.t.Context(), array.BlockPath(id, 0), []byte("3d"), coordinator.Persistent)
 		q.must(err)
@@ -131,15 +134,15 @@ func TestArraysKeepTheirElements(t *testing.T) {
 		q.master(inMemory, forLater)
 		time.Sleep(3 * time.Minute)
 		q.worker("w1", 1).work()
-		q.submit(1, "true") // or the history is looked through once an hour
+		q.submit(1, "true") // triggers a trim, which otherwise runs only hourly
 		q.children(task.TasksPath, 0)
 	})
 }
 
 func TestHistoryCanBeOff(t *testing.T) {
-	inBubble(t, func(q *queue, _ *victim) {
+	inBubble(t, func(q *cluster, _ *faultyLink) {
 		q.end(task.StatusDone, q.submit(10, "true")...)
-		q.master(inMemory, forAMinute, func(c *master.Config) { c.History = -1 })
+		q.master(inMemory, retainOneMinute, func(c *master.Config) { c.History = -1 })
 		time.Sleep(3 * time.Minute)
 		q.children(task.TasksPath, 0)
 		if _, exists, err := q.s.Exists(q.t.Context(), task.HistoryPath); exists || err != nil {
@@ -148,18 +151,18 @@ func TestHistoryCanBeOff(t *testing.T) {
 	})
 }
 
-// A person deletes all tasks and makes /tasks again: the numbers in the history are given anew.
+// /tasks is deleted and recreated by hand, so the task numbers in the history are reused.
 func TestHistoryOfAnotherTreeIsDeleted(t *testing.T) {
-	inBubble(t, func(q *queue, _ *victim) {
+	inBubble(t, func(q *cluster, _ *faultyLink) {
 		q.end(task.StatusDone, q.submit(300, "true")...)
-		m := q.master(inMemory, forAMinute)
+		m := q.master(inMemory, retainOneMinute)
 		time.Sleep(3 * time.Minute)
 		m.stop()
 		q.history(0)
 		q.must(q.s.Delete(q.t.Context(), task.TasksPath, coordinator.AnyVersion))
 		q.must(q.s.EnsureTree(q.t.Context()))
 		q.end(task.StatusFailed, q.submit(2, "true")...)
-		q.master(inMemory, forAMinute)
+		q.master(inMemory, retainOneMinute)
 		time.Sleep(3 * time.Minute)
 		if got := q.history(0); len(got) != 2 || got[0].Status != task.StatusFailed {
 			t.Errorf("the history has %v", got)
@@ -167,9 +170,9 @@ func TestHistoryOfAnotherTreeIsDeleted(t *testing.T) {
 	})
 }
 
-// What is below a task is deleted with it, however much that is.
+// A task's children are deleted with it, however many there are.
 func TestTaskWithManyChildrenGoesIntoTheHistory(t *testing.T) {
-	inBubble(t, func(q *queue, _ *victim) {
+	inBubble(t, func(q *cluster, _ *faultyLink) {
 		id := q.submit(1, "true")[0]
 		for i := range 1200 {
 			_, err := q.s.Create(q.t.Context(), task.AttemptPath(id, i+1), []byte("interrupted"), coordinator.Persistent)
@@ -177,7 +180,7 @@ func TestTaskWithManyChildrenGoesIntoTheHistory(t *testing.T) {
 		}
 		_, err := q.s.Create(q.t.Context(), task.StatusPath(id), []byte("done"), coordinator.Persistent)
 		q.must(err)
-		q.master(inMemory, forAMinute)
+		q.master(inMemory, retainOneMinute)
 		time.Sleep(3 * time.Minute)
 		q.children(task.TasksPath, 0)
 		if got := q.history(0); len(got) != 1 || got[0].Attempts != 1200 || got[0].Last.Outcome != task.OutcomeInterrupted {
@@ -186,11 +189,10 @@ func TestTaskWithManyChildrenGoesIntoTheHistory(t *testing.T) {
 	})
 }
 
-// The connection of masters is cut in the middle of what they write: no task is lost, and
-// none is in two places.
+// The master's connection is cut during writes to the history. No task is lost or stored twice.
 func TestHistoryOfAMasterWhoseConnectionIsCut(t *testing.T) {
-	q := newQueue(t)
-	p, byProxy := q.through()
+	q := newCluster(t)
+	p, byProxy := q.proxy()
 	const n = 1000
 	ids := q.submit(n, "true")
 	for some := range len(ids) / 100 {
@@ -199,7 +201,7 @@ func TestHistoryOfAMasterWhoseConnectionIsCut(t *testing.T) {
 	q.leads(q.master(byProxy, func(c *master.Config) { c.Retention = time.Millisecond }))
 	for i := range 2 {
 		p.CutAfter(zktest.Replies, 20_000+i*9973)
-		q.await("tasks to go", func(ctx context.Context) bool {
+		q.await("tasks to move to the history", func(ctx context.Context) bool {
 			for c := range q.s.FollowChildren(ctx, task.TasksPath) {
 				if len(c.Names) <= n-(i+1)*250 {
 					return true
@@ -218,25 +220,26 @@ func TestHistoryOfAMasterWhoseConnectionIsCut(t *testing.T) {
 	}
 }
 
-// Nobody can delete a task below which a stranger has put something. The others go.
+// A task with an unexpected grandchild cannot be deleted. The other tasks still move to the
+// history.
 func TestTaskThatCannotBeDeletedStays(t *testing.T) {
-	inBubble(t, func(q *queue, _ *victim) {
+	inBubble(t, func(q *cluster, _ *faultyLink) {
 		ids := q.submit(10, "true")
 		q.end(task.StatusDone, ids...)
 		_, err := q.s.Create(q.t.Context(), task.AttemptPath(ids[4], 1)+"/more", nil, coordinator.Persistent)
 		q.must(err)
-		q.master(inMemory, forAMinute)
+		q.master(inMemory, retainOneMinute)
 		time.Sleep(3 * time.Minute)
 		q.children(task.TasksPath, 1)
 		if got := fmt.Sprint(q.history(0)); strings.Contains(got, string(ids[4])) {
-			t.Errorf("the task that is still there is in the history, too: %s", got)
+			t.Errorf("the undeletable task is also in the history: %s", got)
 		}
 	})
 }
 
-// Somebody has made /history for himself. Tasks are deleted, as before there was a history.
-func TestHistoryThatMayNotBeWritten(t *testing.T) {
-	q := newQueue(t)
+// If an ACL makes /history read-only, finished tasks are deleted instead.
+func TestReadOnlyHistory(t *testing.T) {
+	q := newCluster(t)
 	conn, _, err := zk.Connect(q.cfg.Servers, 5*time.Second, zk.WithLogInfo(false))
 	q.must(err)
 	defer conn.Close()

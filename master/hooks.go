@@ -12,32 +12,32 @@ import (
 	"golang.org/x/sync/errgroup"
 )
 
-// Where a master ends a task, it submits the task's hook in the same transaction; see
-// [task.Spec.Hook]. The board knows nothing of hooks, as few tasks end in this way: so the specs
-// are read here.
+// When the master ends a task, it submits the task's hook in the same transaction; see
+// [task.Spec.Hook]. Few tasks end this way, so the board does not track hooks, and the writer reads
+// the specs instead.
 
 const (
-	hookReads = 32 // tasks read at a time
-	maxPass   = 64 // numbers that are passed over before each hook
+	hookReads   = 32 // concurrent reads
+	maxHookSkip = 64 // maximum task numbers to skip before each hook
 )
 
-// hooks is what is created with the moves of a multi.
+// hooks holds the hook tasks to create with a batch of moves.
 type hooks struct {
 	data map[board.Unit][]byte
-	pass int // numbers to pass over before each
+	skip int // task numbers to skip before each hook
 }
 
-// hooksOf reads the hooks of the tasks that the moves end. It insists until ctx or the session
-// ends, because a task that has ended gets none.
+// hooksOf reads the hooks of the tasks that the moves end. It retries until ctx is done or the
+// session ends, because a hook cannot be created after its task has ended.
 func (w writer) hooksOf(ctx context.Context, moves []board.Move) (*hooks, error) {
-	if !slices.ContainsFunc(moves, func(m board.Move) bool { return hookedEnding(&m) != "" }) {
+	if !slices.ContainsFunc(moves, func(m board.Move) bool { return hookStatus(&m) != "" }) {
 		return &hooks{}, nil
 	}
 	data := make([][]byte, len(moves))
 	g, reading := errgroup.WithContext(ctx)
 	g.SetLimit(hookReads)
 	for i, m := range moves {
-		status := hookedEnding(&m)
+		status := hookStatus(&m)
 		if status == "" {
 			continue
 		}
@@ -63,8 +63,8 @@ func (w writer) hooksOf(ctx context.Context, moves []board.Move) (*hooks, error)
 	return h, err
 }
 
-// hookedEnding returns the final state that a move gives its task, if a hook may follow it.
-func hookedEnding(m *board.Move) task.Status {
+// hookStatus returns the final status that a move writes, or "" if the move cannot trigger a hook.
+func hookStatus(m *board.Move) task.Status {
 	switch m.Kind {
 	case board.Refuse:
 		return task.StatusFailed
@@ -74,7 +74,8 @@ func hookedEnding(m *board.Move) task.Status {
 	return m.Kind.Ending()
 }
 
-// readHook returns the data of the hook of a task that a move ends with that status.
+// readHook returns the encoded hook for a task that the move ends with the given status, or nil if
+// there is none.
 func (w writer) readHook(ctx context.Context, m board.Move, status task.Status) ([]byte, error) {
 	id := m.Unit.ID()
 	data, stat, err := w.s.Get(ctx, task.Path(id))
@@ -85,7 +86,7 @@ func (w writer) readHook(ctx context.Context, m board.Move, status task.Status) 
 	if err != nil || spec.OnSuccess == nil && spec.OnFailure == nil {
 		return nil, nil
 	}
-	if m.Outcome != "" || m.Kind == board.Refuse { // an attempt is recorded with the end
+	if m.Outcome != "" || m.Kind == board.Refuse { // the move itself records the last attempt
 		return spec.Hook(id, status, m.Attempt, task.Attempt{Outcome: m.Outcome}), nil
 	}
 	var last task.Attempt
@@ -106,7 +107,8 @@ func (w writer) readHook(ctx context.Context, m board.Move, status task.Status) 
 	return spec.Hook(id, status, n, last), nil
 }
 
-// unlessGone returns err unless it says that what was to be read is not there, or is refused.
+// unlessGone returns nil if err means that the znode is missing or cannot be accessed. Otherwise it
+// returns err.
 func unlessGone(err error) error {
 	if errors.Is(err, coordinator.ErrNoNode) || isDefinite(err) {
 		return nil
@@ -114,22 +116,22 @@ func unlessGone(err error) error {
 	return err
 }
 
-// ops returns the operations that create the hook of a task, none if it has none.
+// ops returns the operations that create a task's hook, if it has one.
 func (h *hooks) ops(u board.Unit) []coordinator.Op {
 	data := h.data[u]
 	if data == nil {
 		return nil
 	}
-	return append(coordinator.PassNumbers(task.TasksPath, h.pass), coordinator.CreateOp(task.PathPrefix, data, coordinator.Sequential))
+	return append(coordinator.PassNumbers(task.TasksPath, h.skip), coordinator.CreateOp(task.PathPrefix, data, coordinator.Sequential))
 }
 
-// refused takes in that the service has refused to create the hook of a task: a znode made by
-// hand has its number, or we may not create tasks.
+// refused handles ZooKeeper's rejection of a hook. If a hand-made znode has taken the next task
+// number, the next try skips some numbers. Otherwise the hook is dropped.
 func (h *hooks) refused(u board.Unit, err error, log zerolog.Logger) {
-	if errors.Is(err, coordinator.ErrNodeExists) && h.pass < maxPass {
-		h.pass = max(1, 2*h.pass)
+	if errors.Is(err, coordinator.ErrNodeExists) && h.skip < maxHookSkip {
+		h.skip = max(1, 2*h.skip)
 		return
 	}
-	log.Error().Str("task", string(u.ID())).Err(err).Msg("hook refused, the task ends without it")
+	log.Error().Str("task", string(u.ID())).Err(err).Msg("cannot create the hook; the task ends without it")
 	delete(h.data, u)
 }

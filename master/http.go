@@ -6,25 +6,29 @@ import (
 	"errors"
 	"fmt"
 	"net/http"
+	"strconv"
 	"sync"
 	"time"
 
+	"github.com/mwqueue/mw/direct"
 	"github.com/mwqueue/mw/httpguard"
+	"github.com/mwqueue/mw/machine"
 	"github.com/mwqueue/mw/master/board"
+	"github.com/mwqueue/mw/task"
 )
 
-// errServe: the HTTP server ended by itself.
+// errServe means that the HTTP server has failed.
 var errServe = errors.New("master: serve HTTP")
 
-// serve starts the HTTP server, which runs until it is closed. Should it end
-// before, it stops the master.
+// serve starts the HTTP server, which runs until it is closed. If the server fails, it stops the
+// master.
 func (m *Master) serve(wg *sync.WaitGroup, stop context.CancelCauseFunc) *http.Server {
 	own := http.NewServeMux()
 	own.HandleFunc("GET /healthz", m.healthz)
 	own.HandleFunc("GET /api/board", m.apiBoard)
 	own.Handle("GET /metrics", m.Metrics())
-	limited := httpguard.LimitRequests(requestsMax, own)
-	mux := http.NewServeMux() // who watches the page must not keep others from asking
+	limited := httpguard.LimitRequests(maxRequests, own)
+	mux := http.NewServeMux() // the web UI has its own request limit, so that it cannot starve these endpoints
 	mux.Handle("/healthz", limited)
 	mux.Handle("/api/board", limited)
 	mux.Handle("/metrics", limited)
@@ -48,15 +52,16 @@ func (m *Master) serve(wg *sync.WaitGroup, stop context.CancelCauseFunc) *http.S
 	return server
 }
 
-// ServePage has the master answer with page whatever it does not know itself. It must be called
-// before Run. Only requests that name this server come through; page has to bound how many it serves.
+// ServePage sets the handler for all paths that the master does not serve itself. It must be called
+// before Run. Only requests with an accepted Host header reach page. page must limit its own
+// concurrency.
 func (m *Master) ServePage(page http.Handler) { m.page = page }
 
-// requestsMax bounds the requests served at a time.
-const requestsMax = 100
+// maxRequests is the maximum number of concurrent HTTP requests.
+const maxRequests = 100
 
-// healthz answers 200 when the master has a session, and says what it is
-// doing; else 503.
+// healthz responds with the master's role. The status is 200 if the master has a session, and 503
+// otherwise.
 func (m *Master) healthz(w http.ResponseWriter, r *http.Request) {
 	v := m.View(r.Context())
 	w.Header().Set("Content-Type", "text/plain; charset=utf-8")
@@ -66,29 +71,28 @@ func (m *Master) healthz(w http.ResponseWriter, r *http.Request) {
 	fmt.Fprintln(w, v.Role)
 }
 
-// apiBoard answers with the [View].
+// apiBoard serves GET /api/board and responds with the [View].
 func (m *Master) apiBoard(w http.ResponseWriter, r *http.Request) {
 	w.Header().Set("Content-Type", "application/json")
 	enc := json.NewEncoder(w)
 	enc.SetIndent("", "  ")
-	_ = enc.Encode(m.View(r.Context())) // the reader has gone
+	_ = enc.Encode(m.View(r.Context())) // an error means that the client has disconnected
 }
 
-// The roles of a View.
+// The values of View.Role.
 const (
 	roleLeading    = "leading"
 	roleStandby    = "standby"
 	roleConnecting = "connecting"
 )
 
-// viewTime is how long the loop that owns the board may be busy before we say
-// that there is none.
-const viewTime = 2 * time.Second
+// viewTimeout is how long a request waits for the loop that owns the board.
+const viewTimeout = 2 * time.Second
 
-// View returns the queue as the master sees it. The loop that owns the board answers, from what it
-// has counted; if it does not within two seconds, or there is none, the Role is "connecting".
+// View returns a snapshot of the master's state, taken by the loop that owns the board. If that
+// loop is not running or does not respond within two seconds, the Role is "connecting".
 func (m *Master) View(ctx context.Context) View {
-	ctx, cancel := context.WithTimeout(ctx, viewTime)
+	ctx, cancel := context.WithTimeout(ctx, viewTimeout)
 	defer cancel()
 	reply := make(chan View, 1)
 	select {
@@ -97,4 +101,165 @@ func (m *Master) View(ctx context.Context) View {
 	case <-ctx.Done():
 		return View{Role: roleConnecting, Addr: m.advertised, Workers: []board.WorkerView{}, Queues: []QueueView{}, Moves: []MoveView{}, Deaths: []MoveView{}, Minutes: []MinuteView{}}
 	}
+}
+
+// serveQueries serves clients' queries about tasks, queues and limits over direct connections,
+// until stop is called.
+func (c *candidate) serveQueries(l *direct.Listener) (stop func()) {
+	mux := http.NewServeMux()
+	mux.HandleFunc("GET /tasks", c.findTasks)
+	mux.HandleFunc("GET /queues", c.listQueues)
+	mux.HandleFunc("GET /limits", c.listLimits)
+	mux.HandleFunc("GET /place", c.findPlace)
+	mux.HandleFunc("GET /ends", c.findEnds)
+	mux.HandleFunc("GET /board", c.m.apiBoard) // for the web UI of standbys
+	mux.HandleFunc("GET "+machine.Path, func(w http.ResponseWriter, _ *http.Request) {
+		_ = json.NewEncoder(w).Encode(machine.Report{Machine: machine.Here(""), Version: c.m.cfg.Version, Key: machine.KeyFileOf(c.m.cfg.KeyFile), Watchers: new(l.Watchers())})
+	})
+	server := &http.Server{
+		Handler:           httpguard.LimitRequests(maxRequests, mux),
+		ReadHeaderTimeout: 5 * time.Second,
+		WriteTimeout:      30 * time.Second,
+		IdleTimeout:       time.Minute,
+		MaxHeaderBytes:    64 << 10,
+	}
+	ended := make(chan struct{})
+	go func() { // exits when stop is called
+		defer close(ended)
+		_ = server.Serve(l.HTTP())
+	}()
+	return func() {
+		_ = server.Close()
+		<-ended
+	}
+}
+
+// findTasks serves GET /tasks?name=NAME&below=N and responds with [task.Named].
+func (c *candidate) findTasks(w http.ResponseWriter, r *http.Request) {
+	below, err := strconv.ParseUint(r.FormValue("below"), 10, 32)
+	if err != nil {
+		http.Error(w, "below must be a task number", http.StatusBadRequest)
+		return
+	}
+	c.serveFromBoard(w, r, func(b *board.Board) any { return b.Named(r.FormValue("name"), task.Seq(below)) })
+}
+
+// listQueues serves GET /queues and responds with a list of [task.QueueState].
+func (c *candidate) listQueues(w http.ResponseWriter, r *http.Request) {
+	c.serveFromBoard(w, r, func(b *board.Board) any { return b.Queues() })
+}
+
+// findPlace serves GET /place?task=N and responds with [task.Place].
+func (c *candidate) findPlace(w http.ResponseWriter, r *http.Request) {
+	n, err := strconv.ParseUint(r.FormValue("task"), 10, 32)
+	if err != nil {
+		http.Error(w, "task must be a task number", http.StatusBadRequest)
+		return
+	}
+	c.serveFromBoard(w, r, func(b *board.Board) any { return b.Place(board.Unit{Task: task.Seq(n)}) })
+}
+
+// findEnds serves GET /ends?since=MS and responds with [task.Ends].
+func (c *candidate) findEnds(w http.ResponseWriter, r *http.Request) {
+	since, err := strconv.ParseInt(r.FormValue("since"), 10, 64)
+	if err != nil {
+		http.Error(w, "since must be a time in Unix milliseconds", http.StatusBadRequest)
+		return
+	}
+	c.serveFromBoard(w, r, func(b *board.Board) any { return b.Ends(time.UnixMilli(since)) })
+}
+
+// serveFromBoard runs find on the loop that owns the board, and writes the result as JSON.
+func (c *candidate) serveFromBoard(w http.ResponseWriter, r *http.Request, find func(*board.Board) any) {
+	ctx, cancel := context.WithTimeout(r.Context(), viewTimeout)
+	defer cancel()
+	reply := make(chan any, 1)
+	select {
+	case c.updates <- func(b *board.Board) { reply <- find(b) }:
+	case <-ctx.Done():
+		http.Error(w, "busy", http.StatusServiceUnavailable)
+		return
+	}
+	w.Header().Set("Content-Type", "application/json")
+	_ = json.NewEncoder(w).Encode(<-reply) // an error means that the client has disconnected
+}
+
+// listLimits serves GET /limits and responds with a list of [task.LimitState].
+func (c *candidate) listLimits(w http.ResponseWriter, r *http.Request) {
+	c.serveFromBoard(w, r, func(b *board.Board) any { return b.Limits() })
+}
+
+// View is a snapshot of the master's state. It is the response of GET /api/board.
+type View struct {
+	Role    string       `json:"role"` // "leading", "standby" or "connecting"
+	Addr    string       `json:"addr"`
+	Term    int32        `json:"term,omitempty"`
+	Tasks   Counts       `json:"tasks"`
+	Workers []WorkerView `json:"workers"`
+	Queues  []QueueView  `json:"queues"`
+	Limits  []LimitView  `json:"limits"`
+	Moves   []MoveView   `json:"moves"`   // recent moves, newest first
+	Deaths  []MoveView   `json:"deaths"`  // recent worker-loss recovery moves, newest first
+	Minutes []MinuteView `json:"minutes"` // throughput of the last hour, oldest first
+}
+
+// Counts holds the number of tasks in each state.
+type Counts = board.Counts
+
+// WorkerView describes one worker instance, dead or alive.
+type WorkerView = board.WorkerView
+
+// QueueView describes one queue and its settings.
+type QueueView = task.QueueState
+
+// LimitView describes one cluster-wide limit and its users.
+type LimitView = task.LimitState
+
+// MinuteView holds one minute of the throughput history.
+type MinuteView = board.Minute
+
+// MoveView describes one executed scheduler action.
+type MoveView struct {
+	At      time.Time `json:"at"`
+	Kind    string    `json:"kind"`
+	Task    task.ID   `json:"task,omitempty"`
+	From    string    `json:"from,omitempty"`
+	To      string    `json:"to,omitempty"`
+	Attempt int       `json:"attempt,omitempty"`
+}
+
+// view returns a snapshot that shares no memory with the board.
+func (c *candidate) view(role string, term int32) View {
+	return View{
+		Role: role, Addr: c.m.advertised, Term: term,
+		Tasks: c.b.Counts(), Workers: c.b.Workers(), Queues: c.b.Queues(), Limits: c.b.Limits(), Moves: c.recent.views(), Deaths: c.deaths.views(), Minutes: c.b.Minutes(),
+	}
+}
+
+// A journal is a ring buffer of recent moves. The zero value is empty.
+type journal struct {
+	ring [journalSize]MoveView
+	n    int // total number of moves added
+}
+
+const journalSize = 50
+
+func (j *journal) add(at time.Time, m board.Move) {
+	v := MoveView{At: at, Kind: m.Kind.String(), From: m.From, To: m.To}
+	if m.Kind.HasUnit() {
+		v.Task = m.Unit.ID()
+	}
+	if m.Kind != board.Retire && m.Kind != board.Refuse {
+		v.Attempt = m.Attempt
+	}
+	j.ring[j.n%journalSize] = v
+	j.n++
+}
+
+func (j *journal) views() []MoveView {
+	out := make([]MoveView, 0, min(j.n, journalSize))
+	for i := j.n - 1; i >= max(0, j.n-journalSize); i-- {
+		out = append(out, j.ring[i%journalSize])
+	}
+	return out
 }

@@ -6,14 +6,17 @@ import (
 	"io"
 	"net/http"
 	"os"
+	"strings"
 	"testing"
 	"time"
 
+	"github.com/mwqueue/mw/coordinator"
 	"github.com/mwqueue/mw/master"
+	"github.com/mwqueue/mw/task"
 )
 
 func TestHTTP(t *testing.T) {
-	q := newQueue(t)
+	q := newCluster(t)
 	m := q.master()
 	w := q.worker("w1", 2)
 	q.submit(3, "true")
@@ -30,8 +33,8 @@ func TestHTTP(t *testing.T) {
 	}
 }
 
-func TestHTTPIsNotForOtherNames(t *testing.T) {
-	q := newQueue(t)
+func TestHTTPRejectsUnknownHosts(t *testing.T) {
+	q := newCluster(t)
 	m := q.master()
 	machine, err := os.Hostname()
 	q.must(err)
@@ -52,8 +55,8 @@ func TestHTTPIsNotForOtherNames(t *testing.T) {
 	}
 }
 
-// board asks a master over HTTP.
-func (q *queue) board(ctx context.Context, m *candidate) (v master.View) {
+// board fetches a master's view over HTTP.
+func (q *cluster) board(ctx context.Context, m *candidate) (v master.View) {
 	q.t.Helper()
 	req, err := http.NewRequestWithContext(ctx, http.MethodGet, "http://"+m.Addr().String()+"/api/board", nil)
 	q.must(err)
@@ -64,13 +67,13 @@ func (q *queue) board(ctx context.Context, m *candidate) (v master.View) {
 	return v
 }
 
-func (q *queue) role(m *candidate, want string) {
+func (q *cluster) role(m *candidate, want string) {
 	q.t.Helper()
 	q.view(m, want, func(v master.View) bool { return v.Role == want })
 }
 
-// view waits until a master's view is as wanted.
-func (q *queue) view(m *candidate, what string, is func(master.View) bool) (v master.View) {
+// view polls a master's view until it satisfies the predicate.
+func (q *cluster) view(m *candidate, what string, is func(master.View) bool) (v master.View) {
 	q.t.Helper()
 	q.await(what, func(ctx context.Context) bool {
 		tick := time.NewTicker(5 * time.Millisecond)
@@ -85,4 +88,56 @@ func (q *queue) view(m *candidate, what string, is func(master.View) bool) (v ma
 		return true
 	})
 	return v
+}
+
+// metrics waits until a master's metrics contain all of the given lines.
+func (q *cluster) metrics(m *candidate, lines ...string) {
+	q.t.Helper()
+	text, missing := "", ""
+	defer func() {
+		if missing != "" {
+			q.t.Logf("missing: %s, got:\n%s", missing, text)
+		}
+	}()
+	q.await("metrics", func(ctx context.Context) bool {
+		for ctx.Err() == nil {
+			resp, err := http.Get("http://" + m.Addr().String() + "/metrics")
+			q.must(err)
+			body, err := io.ReadAll(resp.Body)
+			q.must(err)
+			resp.Body.Close()
+			text, missing = string(body), ""
+			for _, line := range lines {
+				if !strings.Contains(text, "\n"+line+"\n") {
+					missing = line
+				}
+			}
+			if missing == "" {
+				return true
+			}
+			time.Sleep(10 * time.Millisecond)
+		}
+		return false
+	})
+}
+
+func TestMetrics(t *testing.T) {
+	q := newCluster(t)
+	m := q.master(func(c *master.Config) { c.MaxLost = 1 })
+	q.leads(m)
+	w := q.worker("w1", 2)
+	q.submit(3, "true")
+	w.has(2)
+	array := task.Spec{Queue: "night", Shell: "true", Array: &task.Array{Count: 1000}, Requires: []string{"array", "queue"}}
+	_, err := q.s.Create(t.Context(), task.PathPrefix, array.Encode(), coordinator.Sequential)
+	q.must(err)
+	q.metrics(m, "mw_master_leading 1", "mw_master_takeovers_total 1", `mw_workers{state="ready"} 1`,
+		`mw_queue_waiting{queue="default"} 1`, `mw_queue_assigned{queue="default"} 2`, `mw_queue_waiting{queue="night"} 1000`)
+
+	standby := q.master()
+	q.role(standby, "standby")
+	q.metrics(standby, "mw_master_leading 0", "mw_master_term 0")
+
+	w.die()
+	q.metrics(m, "mw_worker_deaths_total 1", `mw_tasks_lost_total{then="dead"} 2`, `mw_tasks_ended_total{queue="default",name="",status="dead"} 2`)
 }

@@ -12,10 +12,11 @@ import (
 	"github.com/mwqueue/mw/task"
 )
 
-// Clients of the first release raise the version of /tasks when they submit with a key, and
-// people do not even that. Their keys get znodes, and then /tasks says so.
+// Clients of a6edfd5 only increment the version of /tasks when they submit with an idempotency key,
+// and zkCli users do not even do that. The master creates the key znodes for both, and then records
+// that in /tasks.
 func TestKeysGetTheirZnodes(t *testing.T) {
-	inBubble(t, func(q *queue, _ *victim) {
+	inBubble(t, func(q *cluster, _ *faultyLink) {
 		before := q.submit(1, `{"shell":"true","key":"before"}`)
 		q.submit(500, `{"shell":"true","key":"2b2b8f0e-6a34-4c3f-9d1e-5f6a7b8c9d0e"}`)
 		m := q.master(inMemory)
@@ -25,14 +26,15 @@ func TestKeysGetTheirZnodes(t *testing.T) {
 		byHand := q.submit(1, `{"shell":"true","key":"by hand"}`)[0]
 		q.hasKey("by hand", byHand)
 
-		q.released("released")
+		q.submitLegacy("released")
 		q.awaitKeyed()
 		q.children(task.KeysPath, 3)
 
 		m.stop()
-		q.released("without a master")
-		q.must(q.s.Delete(q.t.Context(), task.Path(before[0]), coordinator.AnyVersion)) // as old masters do
-		again := q.released("before")
+		q.submitLegacy("without a master")
+		// Leaves the key behind, as masters of a6edfd5 do.
+		q.must(q.s.Delete(q.t.Context(), task.Path(before[0]), coordinator.AnyVersion))
+		again := q.submitLegacy("before")
 		q.master(inMemory)
 		q.awaitKeyed()
 		q.hasKey("before", again)
@@ -40,8 +42,8 @@ func TestKeysGetTheirZnodes(t *testing.T) {
 	})
 }
 
-// released submits with a key as clients of the first release do.
-func (q *queue) released(key string) task.ID {
+// submitLegacy submits a task with an idempotency key, as clients of a6edfd5 do.
+func (q *cluster) submitLegacy(key string) task.ID {
 	q.t.Helper()
 	data, stat, err := q.s.Get(q.t.Context(), task.TasksPath)
 	q.must(err)
@@ -52,8 +54,8 @@ func (q *queue) released(key string) task.ID {
 	return task.ID(results[1].Path[len(task.TasksPath)+1:])
 }
 
-// awaitKeyed waits until /tasks says that all keys have znodes.
-func (q *queue) awaitKeyed() {
+// awaitKeyed waits until /tasks records that all keys have znodes.
+func (q *cluster) awaitKeyed() {
 	q.t.Helper()
 	q.await("all keys", func(ctx context.Context) bool {
 		for d := range q.s.FollowData(ctx, task.TasksPath) {
@@ -65,8 +67,8 @@ func (q *queue) awaitKeyed() {
 	})
 }
 
-// hasKey waits until a key is that of the task.
-func (q *queue) hasKey(key string, id task.ID) {
+// hasKey waits until the key's znode refers to the given task.
+func (q *cluster) hasKey(key string, id task.ID) {
 	q.t.Helper()
 	q.await("the key of "+string(id), func(ctx context.Context) bool {
 		for d := range q.s.FollowData(ctx, task.KeyPath(key)) {
@@ -78,15 +80,15 @@ func (q *queue) hasKey(key string, id task.ID) {
 	})
 }
 
-// A key leads to its task for as long as the history has it.
+// An idempotency key resolves to its task for as long as the task is in the history.
 func TestKeysLastAsLongAsTheHistory(t *testing.T) {
 	if testing.Short() {
 		t.Skip("an hour of virtual time takes long under the race detector")
 	}
-	inBubble(t, func(q *queue, _ *victim) {
-		m := q.master(inMemory, forAMinute, func(c *master.Config) { c.History = 30 * time.Minute })
+	inBubble(t, func(q *cluster, _ *faultyLink) {
+		m := q.master(inMemory, retainOneMinute, func(c *master.Config) { c.History = 30 * time.Minute })
 		q.awaitKeyed()
-		together := q.withKey("together") // as today's clients do
+		together := q.withKey("together") // as current clients do
 		byHand := q.submit(1, `{"shell":"true","key":"by hand"}`)[0]
 		q.hasKey("by hand", byHand)
 		waits := q.withKey("waits")
@@ -94,7 +96,7 @@ func TestKeysLastAsLongAsTheHistory(t *testing.T) {
 		unseen := q.submit(1, `{"shell":"true","key":"unseen"}`)[0]
 		q.end(task.StatusDone, together, byHand, unseen)
 
-		q.master(inMemory, forAMinute, func(c *master.Config) { c.History = 30 * time.Minute })
+		q.master(inMemory, retainOneMinute, func(c *master.Config) { c.History = 30 * time.Minute })
 		time.Sleep(3 * time.Minute)
 		q.children(task.TasksPath, 1)
 		q.hasKey("together", together)
@@ -105,43 +107,44 @@ func TestKeysLastAsLongAsTheHistory(t *testing.T) {
 		q.children(task.KeysPath, 1)
 		q.hasKey("waits", "")
 		if _, exists, err := q.s.Exists(q.t.Context(), task.Path(waits)); !exists || err != nil {
-			t.Errorf("the task that waits is there: %v, %v", exists, err)
+			t.Errorf("the waiting task exists = %v, %v; want true", exists, err)
 		}
 	})
 }
 
-// A unique key is free again when its task has ended. The next task that gets it keeps it when
-// the one before goes into the history.
+// A unique key becomes free when its task finishes. The next task that takes the key keeps it when
+// the first task moves to the history.
 func TestKeyStaysWithTheTaskThatGotItLast(t *testing.T) {
-	inBubble(t, func(q *queue, _ *victim) {
+	inBubble(t, func(q *cluster, _ *faultyLink) {
 		before := q.withKey("again")
 		q.end(task.StatusDone, before)
 		q.must(q.s.Delete(q.t.Context(), task.KeyPath("again"), coordinator.AnyVersion))
-		q.withKey("again", coordinator.CreateOp(task.PathPrefix, []byte("true"), coordinator.Sequential)) // somebody else's, at the same time
-		q.master(inMemory, forAMinute)
+		// A concurrent submission by another client.
+		q.withKey("again", coordinator.CreateOp(task.PathPrefix, []byte("true"), coordinator.Sequential))
+		q.master(inMemory, retainOneMinute)
 		time.Sleep(3 * time.Minute)
 		q.children(task.TasksPath, 2)
 		q.hasKey("again", "")
 	})
 }
 
-func TestKeysGoWithTheirTasksWithoutAHistory(t *testing.T) {
-	inBubble(t, func(q *queue, _ *victim) {
+func TestKeysAreDeletedWithTasksWithoutHistory(t *testing.T) {
+	inBubble(t, func(q *cluster, _ *faultyLink) {
 		noHistory := func(c *master.Config) { c.History = -1 }
-		m := q.master(inMemory, forAMinute, noHistory)
+		m := q.master(inMemory, retainOneMinute, noHistory)
 		q.awaitKeyed()
-		m.stop() // the next one reads what has ended without a worker
+		m.stop() // the next master finds the finished tasks at its cold start
 		q.end(task.StatusDone, q.withKey("one"), q.withKey("two"))
-		q.master(inMemory, forAMinute, noHistory)
+		q.master(inMemory, retainOneMinute, noHistory)
 		time.Sleep(3 * time.Minute)
 		q.children(task.TasksPath, 0)
 		q.children(task.KeysPath, 0)
 	})
 }
 
-// Masters of the first release, and people, delete tasks and leave their keys.
-func TestKeysThatLeadNowhereAreSwept(t *testing.T) {
-	inBubble(t, func(q *queue, _ *victim) {
+// Masters of a6edfd5 and zkCli users delete tasks without deleting their keys.
+func TestOrphanedKeysAreSwept(t *testing.T) {
+	inBubble(t, func(q *cluster, _ *faultyLink) {
 		const many = 1100
 		stays := q.withKey("stays")
 		gone := q.withKey("gone")
@@ -162,9 +165,9 @@ func TestKeysThatLeadNowhereAreSwept(t *testing.T) {
 	})
 }
 
-// withKey creates a task and its key in one transaction, as today's clients do. before comes
-// between that and the moment at which the client has looked which number is next.
-func (q *queue) withKey(key string, before ...coordinator.Op) task.ID {
+// withKey creates a task and its key in one transaction, as current clients do. The operations in
+// before run after the client has read the next task number, and before that transaction.
+func (q *cluster) withKey(key string, before ...coordinator.Op) task.ID {
 	q.t.Helper()
 	stat, _, err := q.s.Exists(q.t.Context(), task.TasksPath)
 	q.must(err)

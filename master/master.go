@@ -1,6 +1,7 @@
 package master
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -9,39 +10,39 @@ import (
 	"sync"
 	"time"
 
-	"github.com/mwqueue/mw/coordinator"
 	"github.com/rs/zerolog"
+
+	"github.com/mwqueue/mw/coordinator"
+	"github.com/mwqueue/mw/master/history"
 )
 
-// Master is one candidate for being master. Run several: one leads, the others
-// stand by.
+// Master is one candidate in the leader election. Run several for high availability: one leads, and
+// the others stand by.
 type Master struct {
 	cfg      Config
 	log      zerolog.Logger
 	listener net.Listener
 
-	// advertised is the listener's address as others can use it: the data of
-	// /master.
+	// advertised is the listener's externally reachable address, which is published in /master.
 	advertised string
 
-	page http.Handler // see ServePage; nil: there is none
+	page http.Handler // see ServePage; may be nil
 
-	// views carries requests for the board's view from the HTTP server to
-	// whichever loop owns the board. Unbuffered; each request has room for its
-	// one answer.
+	// views carries view requests from the HTTP server to the loop that owns the board. It is
+	// unbuffered; each reply channel has room for one reply.
 	views chan chan<- View
 
-	// loads is the same for the metrics. Only a leader answers.
-	loads chan chan<- load
-	tally tally
+	// loads is like views, but for metrics. Only a leader replies.
+	loads    chan chan<- load
+	counters counters
 
-	// What is said once: that the service allows short sessions only, and that workers, or
-	// the active master, cannot be reached directly.
-	firstSession, workersSilent, masterSilent sync.Once
+	// These warnings are logged once: ZooKeeper only allows short sessions, a worker cannot be
+	// reached directly, and the active master cannot be reached directly.
+	firstSession, workerUnreachable, masterUnreachable sync.Once
 }
 
-// New takes the port of the HTTP server. The caller must call Run, which gives
-// it back. The error says which setting is wrong or what port is taken.
+// New validates the configuration and opens the HTTP port. The caller must call Run, which closes
+// the port.
 func New(cfg Config) (*Master, error) {
 	cfg, err := cfg.withDefaults()
 	if err != nil {
@@ -63,13 +64,13 @@ func New(cfg Config) (*Master, error) {
 	}, nil
 }
 
-// Addr is where the master serves HTTP.
+// Addr returns the address of the HTTP server.
 func (m *Master) Addr() net.Addr { return m.listener.Addr() }
 
-// Run campaigns, leads and stands by, over as many sessions as it takes, until
-// ctx ends. Then it finishes the writes it has begun, resigns so that a standby
-// takes over at once, and returns nil. Any other return is an error that trying
-// again would not mend. It may be called once.
+// Run takes part in leader elections until ctx is done, and reconnects whenever its session is
+// lost. When ctx is done, it finishes the writes in flight, resigns so that a standby takes over
+// immediately, and returns nil. Any error that it returns is permanent. Run may be called only
+// once.
 func (m *Master) Run(ctx context.Context) error {
 	ctx, stop := context.WithCancelCause(ctx)
 	defer stop(nil)
@@ -83,7 +84,7 @@ func (m *Master) Run(ctx context.Context) error {
 		began := time.Now()
 		s, err := coordinator.Connect(ctx, m.cfg.Coordinator)
 		if err == nil {
-			err = m.runOver(ctx, s)
+			err = m.runSession(ctx, s)
 		}
 		switch {
 		case errors.Is(context.Cause(ctx), errServe):
@@ -96,32 +97,108 @@ func (m *Master) Run(ctx context.Context) error {
 		if time.Since(began) > shortSession {
 			pause.Reset()
 		}
-		_ = pause.Wait(ctx) // ctx's end ends Connect, too
+		_ = pause.Wait(ctx) // if ctx is done, the next Connect fails
 	}
 }
 
-// shortSession is how long a session must have lasted for the next to be begun
-// after the shortest pause. Between shorter ones the pauses grow.
+// shortSession is how long a session must last to reset the reconnect backoff.
 const shortSession = 10 * time.Second
 
-// runOver runs over one session, and closes it. It returns nil when there is
-// reason to go on with another.
-func (m *Master) runOver(ctx context.Context, s *coordinator.Session) error {
+// runSession runs the master on one session, and then closes the session. It returns nil unless the
+// error is permanent.
+func (m *Master) runSession(ctx context.Context, s *coordinator.Session) error {
 	m.firstSession.Do(s.WarnIfShort)
 	err := m.campaign(ctx, s)
 	lost := s.Context().Err()
 	if closing := s.Close(); closing != nil {
-		m.log.Debug().Err(closing).Msg("session not closed")
+		m.log.Debug().Err(closing).Msg("cannot close the session")
 	}
 	switch {
 	case ctx.Err() != nil:
 		return nil
 	case lost != nil, errors.Is(err, errNewSession), errors.Is(err, coordinator.ErrTryLater):
-		m.log.Warn().Str("session", s.Name()).Err(err).Msg("session over, starting anew")
+		m.log.Warn().Str("session", s.Name()).Err(err).Msg("session over, reconnecting")
 		return nil
 	}
 	return err
 }
 
-// errNewSession asks for a new session: the state of this one is unclear.
+// errNewSession requests a new session, because the state of the current one is uncertain.
 var errNewSession = errors.New("master: session given up")
+
+// Config configures a master. The zero value of a field selects its default.
+type Config struct {
+	// Coordinator configures the connection to ZooKeeper. Its SessionTimeout defaults to
+	// [coordinator.LongTimeout].
+	Coordinator coordinator.Config
+
+	// Listen is the address of the HTTP server. The active master publishes it in /master. Default:
+	// 127.0.0.1:0, a free port.
+	Listen string
+
+	// Listener is used in place of Listen when it is not nil. The Master
+	// closes it.
+	Listener net.Listener
+
+	// Retention is how long a finished task keeps its own znodes before it moves to the history.
+	// Default: 1 h.
+	Retention time.Duration
+
+	// RetainTasks is how many finished tasks keep their own znodes. Beyond this number, the oldest
+	// move to the history early. Every task stays for a few seconds, so that clients that do not
+	// read the history can see its status. During a burst, up to 10,000 more tasks stay. Default:
+	// 10,000.
+	RetainTasks int
+
+	// History is how long finished tasks stay in the history. A negative value disables the
+	// history, so that finished tasks are deleted instead. Default: 30 days.
+	History time.Duration
+
+	// HistoryTasks and HistoryBytes limit the size of the history. Beyond either limit, the tasks
+	// with the lowest numbers are deleted, 256 at a time. Default: 100,000 tasks and 64 MiB of
+	// stored data.
+	HistoryTasks int
+	HistoryBytes int
+
+	// MaxLost is how many workers may die while running a task before the task's status becomes
+	// "dead". Default: 5.
+	MaxLost int
+
+	// KeyFile is the path of this process's private key, if it has one. "mw doctor" checks the
+	// file's expiry and permissions.
+	KeyFile string
+
+	// Version is the program version to display. Default: none.
+	Version string
+
+	// Log receives the master's log messages. The zero Logger is silent.
+	Log zerolog.Logger
+}
+
+func (c Config) withDefaults() (Config, error) {
+	switch {
+	case c.Retention < 0:
+		return Config{}, fmt.Errorf("master: retention is %v, must not be negative", c.Retention)
+	case c.RetainTasks < 0:
+		return Config{}, fmt.Errorf("master: tasks to retain is %d, must not be negative", c.RetainTasks)
+	case c.HistoryTasks < 0:
+		return Config{}, fmt.Errorf("master: tasks in the history is %d, must not be negative", c.HistoryTasks)
+	case c.HistoryBytes < 0:
+		return Config{}, fmt.Errorf("master: bytes of the history is %d, must not be negative", c.HistoryBytes)
+	case c.MaxLost < 0:
+		return Config{}, fmt.Errorf("master: lost attempts allowed is %d, must not be negative", c.MaxLost)
+	}
+	c.Coordinator.SessionTimeout = cmp.Or(c.Coordinator.SessionTimeout, coordinator.LongTimeout)
+	c.Listen = cmp.Or(c.Listen, "127.0.0.1:0")
+	c.Retention = cmp.Or(c.Retention, time.Hour)
+	c.RetainTasks = cmp.Or(c.RetainTasks, 10_000)
+	c.History = cmp.Or(c.History, 30*24*time.Hour)
+	c.HistoryTasks = cmp.Or(c.HistoryTasks, 100_000)
+	c.HistoryBytes = cmp.Or(c.HistoryBytes, 64<<20)
+	c.MaxLost = cmp.Or(c.MaxLost, 5)
+	return c, nil
+}
+
+func (c Config) history() history.Limits {
+	return history.Limits{Age: max(0, c.History), Tasks: c.HistoryTasks, Bytes: c.HistoryBytes}
+}

@@ -11,14 +11,15 @@ import (
 	"time"
 
 	"github.com/go-zookeeper/zk"
+	"github.com/rs/zerolog"
+
 	"github.com/mwqueue/mw/coordinator"
 	"github.com/mwqueue/mw/master"
 	"github.com/mwqueue/mw/task"
-	"github.com/rs/zerolog"
 )
 
 func TestTasksAreAssignedAndEnd(t *testing.T) {
-	q := newQueue(t)
+	q := newCluster(t)
 	q.master()
 	ids := q.submit(20, "true")
 	q.worker("w1", 2).work()
@@ -31,13 +32,13 @@ func TestTasksAreAssignedAndEnd(t *testing.T) {
 	}
 }
 
-// The worker need not read the task.
+// The assignment embeds the spec, so the worker does not have to read the task.
 func TestAssignmentsCarryTheSpec(t *testing.T) {
-	q := newQueue(t)
+	q := newCluster(t)
 	q.master()
 	first := q.worker("first", 1)
 	id := q.submit(1, "echo hi")[0]
-	carries := func(w *handWorker) {
+	carries := func(w *fakeWorker) {
 		t.Helper()
 		w.hasOnly(id)
 		data, _, err := q.s.Get(t.Context(), task.AssignmentPath(w.name, id))
@@ -53,7 +54,7 @@ func TestAssignmentsCarryTheSpec(t *testing.T) {
 }
 
 func TestOldestTasksAreAssignedFirst(t *testing.T) {
-	q := newQueue(t)
+	q := newCluster(t)
 	q.master()
 	ids := q.submit(10, "true")
 	got := q.worker("w1", 3).has(3)
@@ -66,7 +67,7 @@ func TestOldestTasksAreAssignedFirst(t *testing.T) {
 }
 
 func TestStandbyTakesOverAtOnceWhenTheMasterStops(t *testing.T) {
-	q := newQueue(t)
+	q := newCluster(t)
 	first := q.master()
 	q.leads(first)
 	w := q.worker("w1", 1000)
@@ -78,14 +79,14 @@ func TestStandbyTakesOverAtOnceWhenTheMasterStops(t *testing.T) {
 	q.submit(1, "true")
 	w.has(2)
 	took := time.Since(stopped)
-	t.Logf("the standby's first assignment took %v; 100 ms are promised", took)
-	if took > 10*time.Second { // a machine may be busy; whether the promise is kept is for the log
+	t.Logf("the standby's first assignment took %v; the target is 100 ms", took)
+	if took > 10*time.Second { // generous, because the machine may be busy; the log line shows the real latency
 		t.Errorf("the standby's first assignment took %v", took)
 	}
 }
 
 func TestTasksOfADeadWorkerAreReassigned(t *testing.T) {
-	q := newQueue(t)
+	q := newCluster(t)
 	q.master()
 	dead := q.worker("dead", 4)
 	ids := q.submit(4, "true")
@@ -101,9 +102,9 @@ func TestTasksOfADeadWorkerAreReassigned(t *testing.T) {
 	q.children(task.AssignPath, 1) // the dead worker's list is removed
 }
 
-// Its worker dies while no master leads; and there is none to take the task.
+// A worker dies while no master is leading, and no other worker is available at the takeover.
 func TestTasksOfAWorkerThatDiedBeforeTheTerm(t *testing.T) {
-	q := newQueue(t)
+	q := newCluster(t)
 	first := q.master()
 	dead := q.worker("dead", 1)
 	id := q.submit(1, "true")[0]
@@ -120,7 +121,7 @@ func TestTasksOfAWorkerThatDiedBeforeTheTerm(t *testing.T) {
 }
 
 func TestPoisonTaskEndsDead(t *testing.T) {
-	q := newQueue(t)
+	q := newCluster(t)
 	q.master()
 	id := q.submit(1, "kill -9 $PPID")[0]
 	for range 5 {
@@ -135,9 +136,9 @@ func TestPoisonTaskEndsDead(t *testing.T) {
 	q.children(task.AssignPath, 0)
 }
 
-// Masters read only the last attempts. These say how many workers had died before.
+// The master reads only the newest attempts, which record the number of earlier worker deaths.
 func TestDeathsBeforeManyRetriesCount(t *testing.T) {
-	q := newQueue(t)
+	q := newCluster(t)
 	id := q.submit(1, "true")[0]
 	record := task.Attempt{Outcome: task.OutcomeFailed, Again: task.Duration(time.Millisecond), Charged: 120, Deaths: 3}
 	_, err := q.s.Create(t.Context(), task.AttemptPath(id, 123), record.Encode(), coordinator.Persistent)
@@ -158,7 +159,7 @@ func TestDeathsBeforeManyRetriesCount(t *testing.T) {
 }
 
 func TestInterruptedTaskRunsAgain(t *testing.T) {
-	q := newQueue(t)
+	q := newCluster(t)
 	q.master()
 	id := q.submit(1, "true")[0]
 	w := q.worker("w1", 1)
@@ -185,7 +186,7 @@ func TestInterruptedTaskRunsAgain(t *testing.T) {
 }
 
 func TestCancel(t *testing.T) {
-	q := newQueue(t)
+	q := newCluster(t)
 	q.master()
 	ids := q.submit(2, "true")
 	w := q.worker("w1", 1)
@@ -202,10 +203,10 @@ func TestCancel(t *testing.T) {
 	}
 }
 
-// A worker that knows how ends what is cancelled itself. Until then the task is its own,
-// whoever is master.
+// A worker that supports cancellation stops the task itself. The task stays assigned until then,
+// also across a failover.
 func TestCancelWaitsForTheWorker(t *testing.T) {
-	q := newQueue(t)
+	q := newCluster(t)
 	first := q.master()
 	q.leads(first)
 	w := q.registered("w1", string(task.Registration{Name: "w1", Slots: 2, Cancels: true}.Encode()))
@@ -224,7 +225,7 @@ func TestCancelWaitsForTheWorker(t *testing.T) {
 	q.leads(second)
 	for _, path := range []string{task.StatusPath(ids[0]), task.StatusPath(requests[0])} {
 		if _, exists, err := q.s.Exists(t.Context(), path); exists || err != nil {
-			t.Errorf("%s is there before the worker has said anything (%v)", path, err)
+			t.Errorf("%s exists before the worker has reported (%v)", path, err)
 		}
 	}
 	_, err := w.s.Multi(t.Context(),
@@ -242,20 +243,19 @@ func TestCancelWaitsForTheWorker(t *testing.T) {
 }
 
 func TestFinishedTasksAreDeletedAfterTheRetention(t *testing.T) {
-	inBubble(t, func(q *queue, _ *victim) {
+	inBubble(t, func(q *cluster, _ *faultyLink) {
 		q.master(inMemory, func(c *master.Config) { c.Retention = 300 * time.Millisecond })
 		ids := q.submit(50, "true")
 		q.worker("w1", 4).work()
 		q.ends(ids[49], task.StatusDone)
-		q.cancel("task-0000004711") // a directive has other children than a task
+		q.cancel("task-0000004711") // a control request has different children than a regular task
 		q.children(task.TasksPath, 0)
 	})
 }
 
-// The finished tasks were not seen by this master before, and one has more
-// children than one multi deletes.
-func TestFinishedTasksOfOthersAreDeletedAfterTheRetention(t *testing.T) {
-	q := newQueue(t)
+// The tasks finished before this master started, and some have hundreds of children.
+func TestTasksFinishedBeforeTermAreRetired(t *testing.T) {
+	q := newCluster(t)
 	for n, id := range q.submit(3, "true") {
 		for i := range n * 100 {
 			_, err := q.s.Create(t.Context(), task.AttemptPath(id, i+1), nil, coordinator.Persistent)
@@ -268,9 +268,10 @@ func TestFinishedTasksOfOthersAreDeletedAfterTheRetention(t *testing.T) {
 	q.children(task.TasksPath, 0)
 }
 
-// A person is master, as in the book: ours stands by and carries on after.
+// A person creates /master by hand, as in the ZooKeeper book. The master stands by, and later keeps
+// the person's assignment.
 func TestHandMadeMaster(t *testing.T) {
-	q := newQueue(t)
+	q := newCluster(t)
 	person := q.connect(q.cfg)
 	_, err := person.Create(t.Context(), task.MasterPath, []byte("m1:2223"), coordinator.Ephemeral)
 	q.must(err)
@@ -287,14 +288,14 @@ func TestHandMadeMaster(t *testing.T) {
 	data, _, err := q.s.Get(t.Context(), task.AssignmentPath(w.name, ids[1]))
 	q.must(err)
 	if len(data) != 0 {
-		t.Errorf("the person's assignment was made again: %q", data)
+		t.Errorf("the manual assignment was recreated: %q", data)
 	}
 }
 
-// A person is worker, as in the book: registers as host:port, and writes only
-// the status.
+// A person acts as a worker, as in the ZooKeeper book: the registration is host:port, and only the
+// status is written.
 func TestHandMadeWorker(t *testing.T) {
-	q := newQueue(t)
+	q := newCluster(t)
 	q.master()
 	w := q.registered("person", "w1:2224")
 	ids := q.submit(3, "cmd")
@@ -306,9 +307,9 @@ func TestHandMadeWorker(t *testing.T) {
 	w.has(0)
 }
 
-// A person ends a task that waits.
+// The status of a waiting task is written by hand.
 func TestHandMadeStatusOfAWaitingTask(t *testing.T) {
-	q := newQueue(t)
+	q := newCluster(t)
 	ids := q.submit(2, "cmd")
 	_, err := q.s.Create(t.Context(), task.StatusPath(ids[0]), []byte("done"), coordinator.Persistent)
 	q.must(err)
@@ -318,9 +319,9 @@ func TestHandMadeStatusOfAWaitingTask(t *testing.T) {
 	}
 }
 
-// A status that nobody may read ends a task, too.
-func TestHandMadeStatusThatMayNotBeRead(t *testing.T) {
-	q := newQueue(t)
+// A status znode ends its task even if its ACL forbids reading it.
+func TestUnreadableStatusEndsTask(t *testing.T) {
+	q := newCluster(t)
 	ids := q.submit(2, "cmd")
 	conn, _, err := zk.Connect(q.cfg.Servers, 5*time.Second, zk.WithLogInfo(false))
 	q.must(err)
@@ -335,9 +336,9 @@ func TestHandMadeStatusThatMayNotBeRead(t *testing.T) {
 	})
 }
 
-// The worker's list under /assign comes late, and a task's znode vanishes.
-func TestRefusedMovesAreTakenApart(t *testing.T) {
-	q := newQueue(t)
+// The worker's list under /assign is created late, and one task's znode is deleted.
+func TestRejectedMoveDoesNotFailBatch(t *testing.T) {
+	q := newCluster(t)
 	q.master()
 	late := q.connect(q.cfg)
 	_, err := late.Create(t.Context(), task.WorkerPath("late"), []byte(`{"slots":50}`), coordinator.Ephemeral)
@@ -346,11 +347,11 @@ func TestRefusedMovesAreTakenApart(t *testing.T) {
 	q.must(q.s.Delete(t.Context(), task.Path(ids[7]), coordinator.AnyVersion))
 	_, err = late.Create(t.Context(), task.AssignmentsPath("late"), nil, coordinator.Persistent)
 	q.must(err)
-	(&handWorker{q: q, s: late, name: "late"}).has(49)
+	(&fakeWorker{q: q, s: late, name: "late"}).has(49)
 }
 
 func TestMasterIsDeposedByHandAndLeadsAgain(t *testing.T) {
-	q := newQueue(t)
+	q := newCluster(t)
 	m := q.master()
 	q.leads(m)
 	_, before, err := q.s.Get(t.Context(), task.AssignPath)
@@ -367,9 +368,9 @@ func TestMasterIsDeposedByHandAndLeadsAgain(t *testing.T) {
 	}
 }
 
-// Workers that were drained register anew, after they have lost their sessions.
+// Drained workers register again after losing their sessions.
 func TestWorkersThatAreDrainedFromTheStartGetNothing(t *testing.T) {
-	q := newQueue(t)
+	q := newCluster(t)
 	q.leads(q.master())
 	id := q.submit(1, "true")[0]
 	var ops []coordinator.Op
@@ -394,10 +395,10 @@ func TestConfigIsChecked(t *testing.T) {
 	}
 }
 
-// Two workers made by hand to which nothing can be assigned: the list of the
-// one is ephemeral, the name of the other leaves no room in a multi.
-func TestWorkersThatTakeNoAssignmentsHoldUpNobody(t *testing.T) {
-	q := newQueue(t)
+// Two hand-made workers cannot be assigned anything: one has an ephemeral assignment list, and the
+// other has a name that is too long for a multi.
+func TestUnfitWorkersDoNotBlockTasks(t *testing.T) {
+	q := newCluster(t)
 	q.master()
 	for name, mode := range map[string]coordinator.Mode{
 		"ephemeral":                    coordinator.Ephemeral,
@@ -415,14 +416,14 @@ func TestWorkersThatTakeNoAssignmentsHoldUpNobody(t *testing.T) {
 	for _, id := range ids {
 		q.ends(id, task.StatusDone)
 	}
-	if took := time.Since(began); took > 10*time.Second { // well under a second; a task left alone would take 15
+	if took := time.Since(began); took > 10*time.Second { // normally well under a second; a parked task would take 15 s
 		t.Errorf("took %v", took)
 	}
 }
 
-// Names like those of attempts, made by hand.
+// Hand-made children have names like attempts, but invalid numbers.
 func TestAttemptsWithAbsurdNumbers(t *testing.T) {
-	q := newQueue(t)
+	q := newCluster(t)
 	id := q.submit(1, "true")[0]
 	for _, name := range []string{"attempt-9223372036854775807", "attempt-999998", "attempt-0", "attempt--1"} {
 		_, err := q.s.Create(t.Context(), task.Path(id)+"/"+name, []byte("lost"), coordinator.Persistent)
@@ -433,9 +434,9 @@ func TestAttemptsWithAbsurdNumbers(t *testing.T) {
 	q.ends(id, task.StatusDone)
 }
 
-// The next attempt would have a number that nobody takes for one.
-func TestTaskWithTheLastAttemptThereMayBeEndsDead(t *testing.T) {
-	q := newQueue(t)
+// The next attempt's number would exceed task.MaxAttempts.
+func TestTaskAtMaxAttemptsEndsDead(t *testing.T) {
+	q := newCluster(t)
 	ids := q.submit(2, "true")
 	attempted := func(id task.ID, n int) {
 		_, err := q.s.Create(t.Context(), task.AttemptPath(id, n), []byte("interrupted"), coordinator.Persistent)
@@ -451,9 +452,9 @@ func TestTaskWithTheLastAttemptThereMayBeEndsDead(t *testing.T) {
 	q.ends(ids[1], task.StatusDead)
 }
 
-// Its worker dies with the last attempt there may be.
+// The worker dies during attempt number task.MaxAttempts.
 func TestTaskWhoseWorkerDiesWithTheLastAttemptEndsDead(t *testing.T) {
-	q := newQueue(t)
+	q := newCluster(t)
 	id := q.submit(1, "true")[0]
 	_, err := q.s.Create(t.Context(), task.AttemptPath(id, task.MaxAttempts-1), []byte("interrupted"), coordinator.Persistent)
 	q.must(err)
@@ -472,12 +473,12 @@ func TestTaskWhoseWorkerDiesWithTheLastAttemptEndsDead(t *testing.T) {
 	}
 }
 
-// A person deletes all tasks and makes /tasks again: the numbers begin anew, and
-// what the master knew of them is not true any more.
-func TestTasksDeletedAndMadeAgain(t *testing.T) {
-	q := newQueue(t)
+// /tasks is deleted and recreated by hand. Task numbers restart, so the master must discard its
+// state.
+func TestRecreatedTasksRoot(t *testing.T) {
+	q := newCluster(t)
 	m := q.master()
-	q.master() // a standby knows as much
+	q.master() // the standby has the same stale state
 	old := q.submit(3, "true")
 	w := q.worker("w1", 2)
 	for _, name := range w.has(2) {
@@ -487,7 +488,7 @@ func TestTasksDeletedAndMadeAgain(t *testing.T) {
 	q.must(w.report(t.Context(), old[2], task.OutcomeDone, task.StatusDone))
 	q.view(m, "three final tasks", func(v master.View) bool { return v.Tasks.Final == 3 })
 
-	var ops []coordinator.Op // as one, so that no listing shows the time between
+	var ops []coordinator.Op // one transaction, so that no listing shows an intermediate state
 	for _, id := range old {
 		for _, path := range []string{task.AttemptPath(id, 1), task.StatusPath(id), task.Path(id)} {
 			ops = append(ops, coordinator.DeleteOp(path, coordinator.AnyVersion))
@@ -506,10 +507,10 @@ func TestTasksDeletedAndMadeAgain(t *testing.T) {
 	}
 }
 
-// A worker whose address for direct connections leads nowhere is alive: it is given tasks.
-// That its death would be noticed late is said, and once for all such workers.
+// A worker with an unreachable direct address counts as alive and gets tasks. The master logs one
+// warning for all such workers.
 func TestWorkerThatCannotBeReachedDirectlyLives(t *testing.T) {
-	q := newQueue(t)
+	q := newCluster(t)
 	said := make(chan string, 10)
 	q.master(func(c *master.Config) {
 		c.Log = zerolog.New(io.Discard).Hook(zerolog.HookFunc(func(_ *zerolog.Event, _ zerolog.Level, msg string) {
@@ -521,21 +522,77 @@ func TestWorkerThatCannotBeReachedDirectlyLives(t *testing.T) {
 	closed, err := net.Listen("tcp", "127.0.0.1:0")
 	q.must(err)
 	q.must(closed.Close())
-	var workers []*handWorker
+	var workers []*fakeWorker
 	for _, name := range []string{"w1", "w2"} {
 		reg := task.Registration{Name: name, Slots: 1, Direct: task.Direct{Addr: closed.Addr().String()}}
 		workers = append(workers, q.registered(name, string(reg.Encode())))
 	}
 	select {
 	case <-said:
-	case <-time.After(patience):
-		t.Fatal("the log says nothing")
+	case <-time.After(waitTimeout):
+		t.Fatal("no warning was logged")
 	}
 	q.submit(2, "true")
 	for _, w := range workers {
 		w.has(1)
 	}
 	if len(said) > 0 {
-		t.Error("it is said again")
+		t.Error("the warning was logged twice")
 	}
+}
+
+// The master resolves dependencies from both /tasks and the history.
+func TestDependenciesInHistory(t *testing.T) {
+	inBubble(t, func(q *cluster, _ *faultyLink) {
+		old := q.submit(3, "true")
+		q.end(task.StatusDone, old[0])
+		q.end(task.StatusFailed, old[1])
+		q.master(inMemory, retainOneMinute)
+		time.Sleep(3 * time.Minute)
+		if gone := q.history(0); len(gone) != 2 {
+			t.Fatalf("%d tasks are in the history, want two", len(gone))
+		}
+		after := func(id task.ID) task.ID {
+			return q.submit(1, fmt.Sprintf(`{"shell":"true","after":[{"task":%q}]}`, id))[0]
+		}
+		good, bad, waits := after(old[0]), after(old[1]), after(old[2])
+		behind, nowhere := after(bad), after("task-0000001000")
+		for id, before := range map[task.ID]task.ID{bad: old[1], behind: bad, nowhere: "task-0000001000"} {
+			q.ends(id, task.StatusSkipped)
+			data, _, err := q.s.Get(q.t.Context(), task.AttemptPath(id, 1))
+			q.must(err)
+			if a := task.ParseAttempt(data); a.Outcome != task.OutcomeSkipped || a.SkippedFor != before || a.Error == "" {
+				t.Errorf("the attempt of %s is %s, want skipped because of %s", id, data, before)
+			}
+		}
+		w := q.worker("w1", 4)
+		w.has(2) // the unfinished old task, and the dependent of the successful one
+		q.must(w.report(q.t.Context(), old[2], task.OutcomeDone, task.StatusDone))
+		q.ends(old[2], task.StatusDone)
+		w.has(2)
+		q.must(w.report(q.t.Context(), good, task.OutcomeDone, task.StatusDone))
+		w.hasOnly(waits)
+	})
+}
+
+// A task with a future start time starts on time, also after a failover.
+func TestTaskStartsAtItsTimeAfterATakeover(t *testing.T) {
+	inBubble(t, func(q *cluster, _ *faultyLink) {
+		first := q.master(inMemory)
+		q.leads(first)
+		q.master(inMemory)
+		w := q.worker("w1", 3)
+		at := time.Now().Add(5 * time.Minute)
+		q.submit(1, string(task.Spec{Shell: "true", At: at}.WithRequires().Encode()))
+		q.submit(1, string(task.Spec{Shell: "true", Delay: task.Duration(10 * time.Minute)}.WithRequires().Encode()))
+		time.Sleep(time.Second)
+		first.stop()
+		for n, due := range []time.Time{at, at.Add(5 * time.Minute)} {
+			time.Sleep(time.Until(due) - time.Second)
+			w.has(n + 1)
+			if late := time.Since(due); late < 0 || late > 100*time.Millisecond {
+				t.Errorf("task %d is assigned %v after its time", n, late)
+			}
+		}
+	})
 }

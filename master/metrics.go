@@ -12,21 +12,21 @@ import (
 	"github.com/mwqueue/mw/task"
 )
 
-// tally counts what the master does, over all its terms, for Prometheus. The zero tally is ready. Its
-// methods may be called from any goroutine.
-type tally struct {
+// counters holds the master's Prometheus counters, across all terms. The zero value is ready to
+// use, and is safe for concurrent use.
+type counters struct {
 	mu        sync.Mutex // protects the fields below
-	term      int32      // 0: it does not lead
+	term      int32      // 0 while not leading
 	takeovers int
-	deaths    int                         // of workers
-	lost      board.Tally                 // tasks that these had
-	ended     metrics.Series[statusTally] // tasks that no worker has ended
+	deaths    int                          // worker deaths
+	lost      board.Tally                  // outcomes of the dead workers' tasks
+	ended     metrics.Series[statusCounts] // tasks that the master has ended itself
 }
 
-type statusTally struct{ of map[task.Status]int }
+type statusCounts struct{ of map[task.Status]int }
 
-// leads notes that a term begins. Call the function that it returns at the end.
-func (t *tally) leads(term int32) (end func()) {
+// beginTerm records the start of a term. Call the returned function when the term ends.
+func (t *counters) beginTerm(term int32) (end func()) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	t.term = term
@@ -38,8 +38,8 @@ func (t *tally) leads(term int32) (end func()) {
 	}
 }
 
-// heard counts the deaths of workers among the news.
-func (t *tally) heard(n board.News) {
+// countEvent counts the worker deaths and recovered tasks in a scheduler event.
+func (t *counters) countEvent(n board.News) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	if n.Died {
@@ -50,8 +50,8 @@ func (t *tally) heard(n board.News) {
 	t.lost.Dead += n.Tally.Dead
 }
 
-// endingOf returns the final state that a move has given a task, "" if none. An array's elements were
-// counted by the workers that ran them.
+// endingOf returns the final status that a move writes, or "". It returns "" for arrays, because
+// workers count their elements.
 func endingOf(m board.Move) task.Status {
 	switch m.Kind {
 	case board.Cancel, board.CancelLost:
@@ -64,7 +64,7 @@ func endingOf(m board.Move) task.Status {
 	return m.Kind.Ending()
 }
 
-func (t *tally) endedAs(status task.Status, queue string) {
+func (t *counters) countEnded(status task.Status, queue string) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	n := t.ended.Get(queue, "")
@@ -74,7 +74,7 @@ func (t *tally) endedAs(status task.Status, queue string) {
 	n.of[status]++
 }
 
-// load is what the board of a leader has to say.
+// load is a snapshot of a leader's board for the metrics.
 type load struct {
 	queues           []board.Load
 	workers, drained int
@@ -86,15 +86,15 @@ func (l *leader) load() load {
 	return load{l.b.Loads(), workers, drained, l.b.Counts()}
 }
 
-// Metrics answers as GET /metrics of the master does, for Prometheus: with what it has counted and, while it
-// leads, how the queues stand.
+// Metrics returns the handler of GET /metrics. It serves the master's counters in Prometheus format
+// and, while the master leads, the load of the queues.
 func (m *Master) Metrics() http.Handler {
 	return metrics.Handler(func(ctx context.Context, p *metrics.Page) {
-		term := m.tally.write(p)
+		term := m.counters.write(p)
 		if term == 0 {
 			return
 		}
-		ctx, cancel := context.WithTimeout(ctx, viewTime)
+		ctx, cancel := context.WithTimeout(ctx, viewTimeout)
 		defer cancel()
 		reply := make(chan load, 1)
 		select {
@@ -105,19 +105,19 @@ func (m *Master) Metrics() http.Handler {
 	})
 }
 
-// write returns the present term, 0 if there is none.
-func (t *tally) write(p *metrics.Page) (term int32) {
+// write writes the counters to p, and returns the current term, or 0 on a standby.
+func (t *counters) write(p *metrics.Page) (term int32) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	p.Metric("mw_master_leading", metrics.Gauge, "1 if this master leads, else 0.")
 	p.Value(float64(min(t.term, 1)))
-	p.Metric("mw_master_term", metrics.Gauge, "The number of the term that this master leads in, else 0.")
+	p.Metric("mw_master_term", metrics.Gauge, "The number of this master's current term, or 0 if it is not leading.")
 	p.Value(float64(t.term))
-	p.Metric("mw_master_takeovers_total", metrics.Counter, "How often this master began to lead.")
+	p.Metric("mw_master_takeovers_total", metrics.Counter, "Number of times this master became the leader.")
 	p.Value(float64(t.takeovers))
-	p.Metric("mw_worker_deaths_total", metrics.Counter, "Workers that died, or were lost with tasks, while this master led.")
+	p.Metric("mw_worker_deaths_total", metrics.Counter, "Workers that died or disappeared with assigned tasks while this master was leading.")
 	p.Value(float64(t.deaths))
-	p.Metric("mw_tasks_lost_total", metrics.Counter, "Tasks, and ranges of elements, that dead workers had, by what became of them.")
+	p.Metric("mw_tasks_lost_total", metrics.Counter, "Tasks and element ranges recovered from dead workers, by outcome.")
 	p.Value(float64(t.lost.Reassigned), "then", "reassigned")
 	p.Value(float64(t.lost.Queued), "then", "queued")
 	p.Value(float64(t.lost.Dead), "then", "dead")
@@ -131,10 +131,10 @@ func (t *tally) write(p *metrics.Page) (term int32) {
 }
 
 func writeLoad(p *metrics.Page, l load) {
-	p.Metric("mw_workers", metrics.Gauge, "Workers that are registered. Drained ones get no tasks.")
+	p.Metric("mw_workers", metrics.Gauge, "Registered workers. Drained workers get no tasks.")
 	p.Value(float64(l.workers), "state", "ready")
 	p.Value(float64(l.drained), "state", "drained")
-	p.Metric("mw_tasks_pending", metrics.Gauge, "Tasks that cannot start yet, or whose spec was not read yet, by why.")
+	p.Metric("mw_tasks_pending", metrics.Gauge, "Tasks that cannot start yet or whose spec has not been read, by reason.")
 	for _, of := range []struct {
 		why string
 		n   int
@@ -158,8 +158,8 @@ func writeLoad(p *metrics.Page, l load) {
 			p.Value(value(q), "queue", of.Queue)
 		}
 	}
-	each("mw_queue_waiting", "Tasks, and elements of arrays, that wait for a worker.", func(q *board.Load) float64 { return float64(q.Waiting) })
-	each("mw_queue_oldest_waiting_seconds", "How long the oldest of them has waited since it could first start; of an array, since a worker got elements of it. 0 if none waits, or the queue is paused.",
+	each("mw_queue_waiting", "Tasks and array elements that are waiting for a worker.", func(q *board.Load) float64 { return float64(q.Waiting) })
+	each("mw_queue_oldest_waiting_seconds", "Waiting time of the oldest ready task. For an array, the time since its last assignment. 0 if no task is waiting or the queue is paused.",
 		func(q *board.Load) float64 { return q.Oldest.Seconds() })
-	each("mw_queue_assigned", "Tasks, and ranges of elements, that workers have.", func(q *board.Load) float64 { return float64(q.Assigned) })
+	each("mw_queue_assigned", "Tasks and element ranges that are assigned to workers.", func(q *board.Load) float64 { return float64(q.Assigned) })
 }

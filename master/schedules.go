@@ -7,63 +7,65 @@ import (
 	"sync"
 	"time"
 
+	"github.com/rs/zerolog"
+	"golang.org/x/sync/errgroup"
+
 	"github.com/mwqueue/mw/coordinator"
 	"github.com/mwqueue/mw/master/schedule"
 	"github.com/mwqueue/mw/task"
-	"github.com/rs/zerolog"
 )
 
-// stepsMax is how many steps of schedules are carried out at a time.
-const stepsMax = 32
+// maxSteps is the maximum number of schedule steps in flight.
+const maxSteps = 32
 
-// scheduler makes the tasks of schedules, beside the board's loop, which finds them as it finds
-// all others. It lasts as long as a term.
-type scheduler struct {
+// A cronRunner creates the tasks of recurring schedules during one term. It runs independently of
+// the board, which discovers these tasks like any others.
+type cronRunner struct {
 	s    *coordinator.Session
 	term *coordinator.Term
 	log  zerolog.Logger
 
-	book  *schedule.Book
-	clock serviceClock
-	facts chan func(*schedule.Book) // from the reader of /schedules, and from steps; unbuffered
+	book    *schedule.Book
+	clock   serviceClock
+	updates chan func(*schedule.Book) // from the watch of /schedules and from finished steps; unbuffered
 }
 
-func newScheduler(s *coordinator.Session, term *coordinator.Term, log zerolog.Logger) *scheduler {
-	return &scheduler{
+func newCronRunner(s *coordinator.Session, term *coordinator.Term, log zerolog.Logger) *cronRunner {
+	return &cronRunner{
 		s: s, term: term, log: log,
-		book: schedule.New(), clock: clockAt(term.Began()), facts: make(chan func(*schedule.Book)),
+		book: schedule.New(), clock: clockAt(term.Began()), updates: make(chan func(*schedule.Book)),
 	}
 }
 
-// run returns when the term has ended, and all that it has started.
+// run returns after the term has ended and all of its goroutines have exited.
 //
-//	a schedule, the end of a step  -> book
-//	its time                       -> book's steps, each by a goroutine
-func (c *scheduler) run() {
+//	changed schedule, finished step  -> apply to the book
+//	a schedule is due                -> run the book's steps, one goroutine each
+func (c *cronRunner) run() {
 	ctx := c.term.Context()
 	var group sync.WaitGroup
 	defer group.Wait()
-	group.Go(func() { c.follow(ctx) })
+	group.Go(func() { c.watch(ctx) })
 	running := 0
 	for {
-		if c.clock.isDoubtful() && c.book.Len() > 0 {
-			c.setClock(ctx)
+		if c.clock.needsSync() && c.book.Len() > 0 {
+			c.syncClock(ctx)
 		}
-		for _, step := range c.book.Steps(c.clock.now(), stepsMax-running) {
+		for _, step := range c.book.Steps(c.clock.now(), maxSteps-running) {
 			running++
 			group.Go(func() {
-				is := c.carryOut(ctx, step)
-				c.tell(ctx, func(b *schedule.Book) { running--; is(b) })
+				apply := c.execute(ctx, step)
+				c.send(ctx, func(b *schedule.Book) { running--; apply(b) })
 			})
 		}
 		var due <-chan time.Time
-		if at := c.book.Wake(); !at.IsZero() && running < stepsMax {
+		if at := c.book.Wake(); !at.IsZero() && running < maxSteps {
 			due = time.After(at.Sub(c.clock.now()))
 		}
 		select {
-		case is := <-c.facts:
-			is(c.book)
-			c.takeRest()
+		case apply := <-c.updates:
+			apply(c.book)
+			c.drainEvents()
 		case <-due:
 		case <-ctx.Done():
 			return
@@ -71,28 +73,28 @@ func (c *scheduler) run() {
 	}
 }
 
-// takeRest takes what else has happened, so that one round deals with all of it.
-func (c *scheduler) takeRest() {
-	for range stepsMax {
+// drainEvents applies the updates that are already pending, so that one round covers all of them.
+func (c *cronRunner) drainEvents() {
+	for range maxSteps {
 		select {
-		case is := <-c.facts:
-			is(c.book)
+		case apply := <-c.updates:
+			apply(c.book)
 		default:
 			return
 		}
 	}
 }
 
-// tell blocks until the loop has taken the fact, or ctx ends.
-func (c *scheduler) tell(ctx context.Context, is func(*schedule.Book)) {
+// send blocks until the loop has received the update or ctx is done.
+func (c *cronRunner) send(ctx context.Context, apply func(*schedule.Book)) {
 	select {
-	case c.facts <- is:
+	case c.updates <- apply:
 	case <-ctx.Done():
 	}
 }
 
-// carryOut does one step, and returns what the book is to know.
-func (c *scheduler) carryOut(ctx context.Context, step schedule.Step) func(*schedule.Book) {
+// execute runs one step, and returns the update that reports its result to the book.
+func (c *cronRunner) execute(ctx context.Context, step schedule.Step) func(*schedule.Book) {
 	if step.Kind == schedule.Look {
 		ended, err := c.endOf(ctx, step.Task)
 		return func(b *schedule.Book) {
@@ -112,25 +114,25 @@ func (c *scheduler) carryOut(ctx context.Context, step schedule.Step) func(*sche
 	case schedule.Pass:
 		state, _, err = c.write(ctx, step, step.Record)
 	case schedule.Name:
-		state, made, err = c.name(ctx, step)
+		state, made, err = c.recordTask(ctx, step)
 	case schedule.Cancel:
 		request := task.Spec{Control: task.ControlCancel, Task: step.Task}
 		_, err = c.multi(ctx, coordinator.CreateOp(task.PathPrefix, request.Encode(), coordinator.Sequential))
 	}
 	return func(b *schedule.Book) {
-		if state != nil && b.Has(step.Name) { // else it was deleted since
+		if state != nil && b.Has(step.Name) { // otherwise the schedule has been deleted in the meantime
 			c.set(b, step.Name, *state)
 		}
 		b.Done(step, made, c.clock.now(), err)
 	}
 }
 
-// submit writes in one transaction that the schedule has dealt with a time, and the task for it.
-// If the service refuses the task, it writes why.
-func (c *scheduler) submit(ctx context.Context, step schedule.Step) (*schedule.State, task.ID, error) {
+// submit creates a schedule's task and records the occurrence in one transaction. If ZooKeeper
+// rejects the task, it records the error instead.
+func (c *cronRunner) submit(ctx context.Context, step schedule.Step) (*schedule.State, task.ID, error) {
 	create := coordinator.CreateOp(task.PathPrefix, step.Spec, coordinator.Sequential)
 	state, made, err := c.write(ctx, step, step.Record, create)
-	for n := 0; n < takenMost && errors.Is(err, coordinator.ErrNodeExists); n++ {
+	for n := 0; n < maxSkippedNumbers && errors.Is(err, coordinator.ErrNodeExists); n++ {
 		if err = c.skipNumber(ctx); err == nil {
 			state, made, err = c.write(ctx, step, step.Record, create)
 		}
@@ -138,25 +140,25 @@ func (c *scheduler) submit(ctx context.Context, step schedule.Step) (*schedule.S
 	if err == nil || !isDefinite(err) {
 		return state, made, err
 	}
-	c.log.Warn().Str("schedule", step.Name).Err(err).Msg("the task of a schedule cannot be made")
+	c.log.Warn().Str("schedule", step.Name).Err(err).Msg("cannot create the task of a schedule")
 	step.Record.Error = err.Error()
 	return c.write(ctx, step, step.Record)
 }
 
-// takenMost is how many numbers of tasks in a row may be taken by znodes that were made by hand.
-const takenMost = 16
+// maxSkippedNumbers is how many consecutive task numbers may be taken by hand-made znodes before
+// submit gives up.
+const maxSkippedNumbers = 16
 
-// skipNumber passes over the number of the next task. Every create below /tasks uses one up.
-func (c *scheduler) skipNumber(ctx context.Context) error {
+// skipNumber skips the next task number. Every create under /tasks consumes one number.
+func (c *cronRunner) skipNumber(ctx context.Context) error {
 	_, err := c.multi(ctx, coordinator.PassNumbers(task.TasksPath, 1)...)
 	return err
 }
 
-// write replaces the schedule if it still has the step's version, together with other operations,
-// and returns what it is then. If somebody else has changed it, or the answer was lost, that is
-// what it was read to be: what was to be done is decided anew, and the version sees to it that
-// it is not done twice.
-func (c *scheduler) write(ctx context.Context, step schedule.Step, r task.Schedule, ops ...coordinator.Op) (*schedule.State, task.ID, error) {
+// write updates a schedule at the step's version, atomically with ops, and returns the new state.
+// After a version conflict or an unknown outcome, it returns the state from a fresh read. The book
+// then decides again, and the version check prevents a duplicate task.
+func (c *cronRunner) write(ctx context.Context, step schedule.Step, r task.Schedule, ops ...coordinator.Op) (*schedule.State, task.ID, error) {
 	data := r.Update(step.Old)
 	results, err := c.multi(ctx, append([]coordinator.Op{coordinator.SetOp(task.SchedulePath(step.Name), data, step.Version)}, ops...)...)
 	switch {
@@ -177,8 +179,8 @@ func (c *scheduler) write(ctx context.Context, step schedule.Step, r task.Schedu
 	return state, "", err
 }
 
-// multi writes, and waits while the service takes no writes.
-func (c *scheduler) multi(ctx context.Context, ops ...coordinator.Op) (results []coordinator.OpResult, err error) {
+// multi executes ops within the term. It retries while ZooKeeper accepts no writes.
+func (c *cronRunner) multi(ctx context.Context, ops ...coordinator.Op) (results []coordinator.OpResult, err error) {
 	err = c.s.Insist(ctx, func() (err error) {
 		results, err = c.term.Multi(ctx, ops...)
 		return err
@@ -186,11 +188,11 @@ func (c *scheduler) multi(ctx context.Context, ops ...coordinator.Op) (results [
 	return results, err
 }
 
-// name writes into a schedule which task was created last.
-func (c *scheduler) name(ctx context.Context, step schedule.Step) (*schedule.State, task.ID, error) {
+// recordTask writes the ID of the most recently created task into its schedule.
+func (c *cronRunner) recordTask(ctx context.Context, step schedule.Step) (*schedule.State, task.ID, error) {
 	if step.Task == "" {
 		var err error
-		if step.Task, err = c.created(ctx, step.Zxid); err != nil || step.Task == "" {
+		if step.Task, err = c.findByZxid(ctx, step.Zxid); err != nil || step.Task == "" {
 			return nil, "", err
 		}
 	}
@@ -199,9 +201,9 @@ func (c *scheduler) name(ctx context.Context, step schedule.Step) (*schedule.Sta
 	return state, step.Task, err
 }
 
-// created finds the task that the transaction with that zxid created; "" if there is none, or no
-// longer. The higher a task's number, the later it was created.
-func (c *scheduler) created(ctx context.Context, zxid int64) (task.ID, error) {
+// findByZxid returns the task that was created at zxid, or "" if it does not exist. It uses binary
+// search, because creation zxids increase with task numbers.
+func (c *cronRunner) findByZxid(ctx context.Context, zxid int64) (task.ID, error) {
 	names, _, err := c.s.Children(ctx, task.TasksPath)
 	if err != nil {
 		return "", err
@@ -219,7 +221,7 @@ func (c *scheduler) created(ctx context.Context, zxid int64) (task.ID, error) {
 		switch {
 		case err != nil:
 			return "", err
-		case !exists: // deleted since
+		case !exists: // deleted since the listing
 			ids = append(ids[:middle], ids[middle+1:]...)
 		case stat.Czxid == zxid:
 			return ids[middle], nil
@@ -232,8 +234,9 @@ func (c *scheduler) created(ctx context.Context, zxid int64) (task.ID, error) {
 	return "", nil
 }
 
-// endOf returns when a task ended; zero if it has not. One that is gone has ended long ago.
-func (c *scheduler) endOf(ctx context.Context, id task.ID) (time.Time, error) {
+// endOf returns when a task finished, or the zero time if it has not. A deleted task counts as
+// finished long ago.
+func (c *cronRunner) endOf(ctx context.Context, id task.ID) (time.Time, error) {
 	stat, exists, err := c.s.Exists(ctx, task.StatusPath(id))
 	if err != nil || exists {
 		return stat.Ctime, err
@@ -245,13 +248,130 @@ func (c *scheduler) endOf(ctx context.Context, id task.ID) (time.Time, error) {
 	return time.Unix(0, 0), nil
 }
 
-// set takes what a schedule is now. That it can make no tasks is logged, as often as it changes.
-func (c *scheduler) set(b *schedule.Book, name string, s schedule.State) {
+// set passes a schedule's state to the book. An invalid schedule is logged once per change.
+func (c *cronRunner) set(b *schedule.Book, name string, s schedule.State) {
 	if err := b.Set(name, s); err != nil {
-		c.log.Warn().Str("schedule", name).Err(err).Msg("schedule cannot be followed")
+		c.log.Warn().Str("schedule", name).Err(err).Msg("schedule is invalid and creates no tasks")
 	}
 }
 
 func stateOf(data []byte, stat coordinator.Stat) *schedule.State {
 	return &schedule.State{Data: data, Version: stat.Version, Zxid: stat.Mzxid, Changed: stat.Mtime}
+}
+
+// readAllAfter is the age at which all schedules are read again. /schedules is listed about once a
+// minute.
+const readAllAfter = 50 * time.Second
+
+// watch keeps the book up to date until ctx is done. There may be thousands of schedules, so it
+// watches only /schedules, where clients write the name of each schedule that they change. Other
+// changes are detected within a minute.
+func (c *cronRunner) watch(ctx context.Context) {
+	lists, changes := c.s.FollowChildren(ctx, task.SchedulesPath), c.s.FollowData(ctx, task.SchedulesPath)
+	version := (<-changes).Stat.Version // read before the first listing, so that no later change is missed
+	known := make(map[string]bool)
+	var readAll time.Time
+	for {
+		var read []string
+		select {
+		case list, ok := <-lists:
+			if !ok {
+				return
+			}
+			all := time.Since(readAll) > readAllAfter
+			present := make(map[string]bool, len(list.Names))
+			for _, name := range list.Names[:min(len(list.Names), task.MaxSchedules)] {
+				present[name] = true
+				if all || !known[name] {
+					read = append(read, name)
+				}
+			}
+			for name := range known {
+				if !present[name] {
+					c.send(ctx, func(b *schedule.Book) { b.Remove(name) })
+				}
+			}
+			if known = present; all {
+				readAll = time.Now()
+			}
+		case change, ok := <-changes:
+			if !ok {
+				return
+			}
+			name := string(change.Bytes)
+			switch missed := change.Stat.Version - version; {
+			case missed == 1 && known[name]:
+				read = []string{name}
+			case missed > 1:
+				for name := range known {
+					read = append(read, name)
+				}
+			}
+			version = change.Stat.Version
+		}
+		if err := c.readEach(ctx, read); err != nil && ctx.Err() == nil {
+			c.log.Warn().Err(err).Msg("cannot read the schedules; retrying within a minute")
+			readAll = time.Time{}
+		}
+	}
+}
+
+// readEach reads the named schedules and passes them to the book.
+func (c *cronRunner) readEach(ctx context.Context, names []string) error {
+	var group errgroup.Group
+	group.SetLimit(maxSteps)
+	for _, name := range names {
+		group.Go(func() error {
+			state, err := c.read(ctx, name)
+			if err == nil && state != nil {
+				c.send(ctx, func(b *schedule.Book) { c.set(b, name, *state) })
+			}
+			return err
+		})
+	}
+	return group.Wait()
+}
+
+// read returns a schedule's current state, or nil if it is missing or inaccessible.
+func (c *cronRunner) read(ctx context.Context, name string) (*schedule.State, error) {
+	data, stat, err := c.s.Get(ctx, task.SchedulePath(name))
+	switch {
+	case errors.Is(err, coordinator.ErrNoNode), errors.Is(err, coordinator.ErrNoAuth):
+		return nil, nil
+	case err != nil:
+		return nil, err
+	}
+	return stateOf(data, stat), nil
+}
+
+// A serviceClock estimates ZooKeeper's clock from the timestamp of one of this master's writes.
+type serviceClock struct {
+	service, local time.Time // the same instant on both clocks
+	synced         bool      // the estimate comes from syncClock
+}
+
+func clockAt(service time.Time) serviceClock {
+	return serviceClock{service: service, local: time.Now()}
+}
+
+func (c *serviceClock) now() time.Time { return c.service.Add(time.Since(c.local)) }
+
+// maxClockAge is how long the drift between the two clocks is assumed to be negligible.
+const maxClockAge = time.Hour
+
+// needsSync reports whether the estimate is unreliable: it was never synchronized, it is too old,
+// or the local wall clock has jumped because it was set or the machine was suspended.
+func (c *serviceClock) needsSync() bool {
+	monotonic, wall := time.Since(c.local), time.Now().Round(0).Sub(c.local.Round(0))
+	return !c.synced || monotonic > maxClockAge || (monotonic-wall).Abs() > time.Second
+}
+
+// syncClock reads ZooKeeper's time from the timestamp of a write that has no other effect.
+func (c *cronRunner) syncClock(ctx context.Context) {
+	now := c.clock.now()
+	if results, err := c.multi(ctx, coordinator.SetOp(task.SchedulesPath, nil, coordinator.AnyVersion)); err == nil {
+		now = results[0].Stat.Mtime
+	}
+	c.clock = clockAt(now)
+	c.clock.synced = true
 }

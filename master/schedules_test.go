@@ -10,15 +10,15 @@ import (
 	"github.com/mwqueue/mw/zkserver/zktest"
 )
 
-// schedule makes a schedule as people do by hand.
-func (q *queue) schedule(name, data string) {
+// schedule creates a schedule's znode directly.
+func (q *cluster) schedule(name, data string) {
 	q.t.Helper()
 	_, err := q.s.Create(q.t.Context(), task.SchedulePath(name), []byte(data), coordinator.Persistent)
 	q.must(err)
 }
 
 // scheduled returns the record of a schedule.
-func (q *queue) scheduled(name string) task.Schedule {
+func (q *cluster) scheduled(name string) task.Schedule {
 	q.t.Helper()
 	data, _, err := q.s.Get(q.t.Context(), task.SchedulePath(name))
 	q.must(err)
@@ -27,8 +27,8 @@ func (q *queue) scheduled(name string) task.Schedule {
 	return r
 }
 
-// times returns when the tasks were created, in seconds after a time.
-func (q *queue) times(since time.Time) (at []int) {
+// times returns the creation time of each task, in seconds after since.
+func (q *cluster) times(since time.Time) (at []int) {
 	q.t.Helper()
 	names, _, err := q.s.Children(q.t.Context(), task.TasksPath)
 	q.must(err)
@@ -41,8 +41,8 @@ func (q *queue) times(since time.Time) (at []int) {
 	return at
 }
 
-func TestScheduleMakesTasksWhoeverLeads(t *testing.T) {
-	inBubble(t, func(q *queue, link *victim) {
+func TestScheduleSurvivesFailover(t *testing.T) {
+	inBubble(t, func(q *cluster, link *faultyLink) {
 		began := time.Now()
 		first := link.master(inMemory)
 		q.leads(first)
@@ -67,9 +67,9 @@ func TestScheduleMakesTasksWhoeverLeads(t *testing.T) {
 	})
 }
 
-// A master that has lost the service does not make the task that its successor makes.
+// A partitioned master does not duplicate the tasks that its successor creates.
 func TestScheduleOfAMasterThatFallsSilent(t *testing.T) {
-	inBubble(t, func(q *queue, link *victim) {
+	inBubble(t, func(q *cluster, link *faultyLink) {
 		began := time.Now()
 		zombie := link.master(inMemory)
 		q.leads(zombie)
@@ -81,26 +81,26 @@ func TestScheduleOfAMasterThatFallsSilent(t *testing.T) {
 		link.SetMode(zktest.Pass)
 		time.Sleep(10 * time.Second)
 		if got := len(q.times(began)); got != 30 {
-			t.Errorf("%d tasks for 30 times", got)
+			t.Errorf("got %d tasks for 30 occurrences", got)
 		}
 	})
 }
 
 func TestScheduleFollowsChanges(t *testing.T) {
-	inBubble(t, func(q *queue, _ *victim) {
+	inBubble(t, func(q *cluster, _ *faultyLink) {
 		q.leads(q.master(inMemory))
 		began := time.Now()
 		q.schedule("s", `{"cron":"@every 10s","spec":"true"}`)
 		time.Sleep(15 * time.Second)
 		ctx := q.t.Context()
-		_, err := q.s.Multi(ctx, // as clients do: at once
+		_, err := q.s.Multi(ctx, // as clients do, so the change takes effect immediately
 			coordinator.SetOp(task.SchedulePath("s"), []byte(`{"cron":"@every 3s","spec":"true"}`), coordinator.AnyVersion),
 			coordinator.SetOp(task.SchedulesPath, []byte("s"), coordinator.AnyVersion))
 		q.must(err)
 		time.Sleep(4 * time.Second)
 		_, err = q.s.Set(ctx, task.SchedulePath("s"), []byte(`{"cron":"@every 1m","paused":true,"spec":"true"}`), coordinator.AnyVersion)
 		q.must(err)
-		time.Sleep(4 * time.Second) // the master learns it from its next write, which is refused
+		time.Sleep(4 * time.Second) // the master detects the change when its next write is rejected
 		q.must(q.s.Delete(ctx, task.SchedulePath("s"), coordinator.AnyVersion))
 		time.Sleep(3 * time.Minute)
 		if got, want := fmt.Sprint(q.times(began)), "[10 18]"; got != want {
@@ -109,13 +109,13 @@ func TestScheduleFollowsChanges(t *testing.T) {
 	})
 }
 
-// What overlaps waits for the end of the task that the record names.
+// With overlap "replace", the next task is created only after the previous task has been cancelled.
 func TestScheduleReplacesItsLastTask(t *testing.T) {
-	inBubble(t, func(q *queue, _ *victim) {
+	inBubble(t, func(q *cluster, _ *faultyLink) {
 		q.leads(q.master(inMemory))
 		began := time.Now()
 		q.schedule("s", `{"cron":"@every 10s","overlap":"replace","spec":"true"}`)
-		time.Sleep(25 * time.Second) // nobody runs the first, so that it is cancelled at once
+		time.Sleep(25 * time.Second) // no worker runs the first task, so it is cancelled immediately
 		q.ends(task.Seq(0).TaskID(), task.StatusCancelled)
 		if got, want := fmt.Sprint(q.times(began)), "[10 20 21]"; got != want {
 			t.Errorf("task, cancel and task were created after %s seconds, want %s", got, want)

@@ -2,6 +2,7 @@ package arrays
 
 import (
 	"cmp"
+	"container/heap"
 	"fmt"
 	"slices"
 	"time"
@@ -10,55 +11,54 @@ import (
 	"github.com/mwqueue/mw/task/array"
 )
 
-// Found is what the tree says about the elements of an array. Who reads it reads in the order of
-// the fields: so no element is missed that is reported meanwhile.
+// Found is the stored state of an array's elements. The fields must be read in declaration order,
+// so that no concurrent report is missed.
 type Found struct {
-	Owed   []array.Range // what is left of the units that workers have
-	Parts  []Part        // in the order of their numbers
+	Owed   []array.Range // the unreported elements of the assigned ranges
+	Parts  []Part        // worker reports, in sequence order
 	Blocks map[int][]byte
-	Counts []byte // nil: there is no such znode
+	Counts []byte // nil if the znode does not exist
 
-	Results     []byte // the data of the last znode with results
-	ResultsLast int    // its number, -1 if there is none
-	ResultsSize int    // bytes of all
+	Results     []byte // the data of the last results znode
+	ResultsLast int    // the number of that znode, or -1 if there is none
+	ResultsSize int    // total bytes of all results znodes
 
-	Missing int // how many znodes the client has not created yet
-	Others  int // how many there were below the task that are no parts
+	Missing int // znodes that the client has yet to create
+	Others  int // children of the task that are not worker reports
 }
 
-// Part is a part with what the service says about it.
+// Part is a worker's report, together with its znode's metadata.
 type Part struct {
-	array.Part        // without spans if it cannot be read
-	Name       string // of its znode
+	array.Part        // has no spans if the report is corrupt
+	Name       string // the znode's name
 	Created    time.Time
 }
 
-// Array is an array under way. It is not safe for concurrent use.
+// Array is the state of an active array. It is not safe for concurrent use.
 type Array struct {
 	spec     task.Spec
 	progress *array.Progress
 	pace     array.Pace
 
-	waits     waits         // elements that run again later
-	suspected []array.Range // a worker has died with one of each range; nobody knows with which
-	deaths    map[int]int   // how many workers have died with an element, if that is known
-	alone     []int         // of these, those that wait
+	backoffs  backoffs      // elements in retry backoff
+	suspected []array.Range // each range contains an unknown element that may have killed a worker
+	deaths    map[int]int   // worker deaths attributed to each element
+	alone     []int         // the waiting elements in deaths, which must run in isolation
 
-	parts    []Part // taken in, but still in the tree
-	lastPart int64  // the highest number of a part that was reported; -1: none
+	parts    []Part // reports that are applied, but not deleted yet
+	lastPart int64  // sequence number of the latest applied report, or -1
 	unsaved  map[int]bool
 	dead     map[array.Range]*death
 	saving   *Write
-	saved    time.Time   // when the last write had ended
-	saves    int         // writes that have begun
-	savedIn  map[int]int // by block: in which of them it was written last
+	saved    time.Time   // when the last write completed
+	saves    int         // number of writes started
+	savedIn  map[int]int // for each block, the last write that included it
 	stored   stored
 
-	isFresh bool // nothing has happened since the tree was read
+	isFresh bool // nothing has changed since the state was loaded
 }
 
-// New returns an array as it stands in the tree. It is an error if the progress there cannot be
-// read.
+// New builds an Array from its stored state. It returns an error if the saved progress is corrupt.
 func New(spec task.Spec, f Found, now time.Time) (*Array, error) {
 	a := &Array{
 		spec: spec, progress: array.NewProgress(spec.Array.Count), deaths: make(map[int]int), lastPart: -1,
@@ -81,11 +81,11 @@ func New(spec task.Spec, f Found, now time.Time) (*Array, error) {
 	for _, r := range busy {
 		a.progress.Hold(r)
 	}
-	a.wait(busy, now)
+	a.restoreBackoffs(busy, now)
 	for position, n := range array.ParseCounts(f.Counts).Deaths {
 		if position >= 0 && position < spec.Array.Count && !a.progress.At(position).Ended() {
 			a.deaths[position] = n
-			if !slices.ContainsFunc(busy, func(r array.Range) bool { return has(r, position) }) {
+			if !slices.ContainsFunc(busy, func(r array.Range) bool { return contains(r, position) }) {
 				a.release(array.Range{First: position, Last: position})
 			}
 		}
@@ -94,15 +94,16 @@ func New(spec task.Spec, f Found, now time.Time) (*Array, error) {
 	return a, nil
 }
 
-func has(r array.Range, position int) bool { return r.First <= position && position <= r.Last }
+func contains(r array.Range, position int) bool { return r.First <= position && position <= r.Last }
 
 func rangeOf(s array.Span) array.Range {
 	return array.Range{First: s.First, Last: s.First + s.Letters.Len() - 1}
 }
 
-// wait has the elements wait that failed and run again: nobody knows when that was, so it counts as
-// now. Those in busy are not ours.
-func (a *Array) wait(busy []array.Range, now time.Time) {
+// restoreBackoffs starts the retry backoff of all failed elements that have retries left. Their
+// failure times are not stored, so each backoff starts at now. Elements in busy are skipped,
+// because workers or unmerged reports own them.
+func (a *Array) restoreBackoffs(busy []array.Range, now time.Time) {
 	if a.spec.Retries == 0 {
 		return
 	}
@@ -126,26 +127,26 @@ func (a *Array) wait(busy []array.Range, now time.Time) {
 				}
 				if free.First <= free.Last {
 					a.progress.Hold(free)
-					a.waits.add(now.Add(time.Duration(record.Again)), free)
+					a.backoffs.add(now.Add(time.Duration(record.Again)), free)
 				}
 			}
 		}
 	}
 }
 
-// Next is a unit for a worker.
+// Next is a range of elements to assign to a worker.
 type Next struct {
 	array.Range
-	Letters array.Letters // as in [array.Owed]
-	Lost    int           // with how many workers one of its elements was lost
+	Letters array.Letters // the elements' state codes, as in [array.Owed]
+	Lost    int           // how many workers have died with one of the elements
 }
 
-// HasNext reports whether elements wait for a worker.
+// HasNext reports whether any element is waiting for a worker.
 func (a *Array) HasNext() bool {
 	return len(a.suspected)+len(a.alone) > 0 || a.progress.Free() > 0
 }
 
-// Waiting returns how many elements wait for a worker.
+// Waiting returns the number of elements that are waiting for a worker.
 func (a *Array) Waiting() int {
 	n := len(a.alone) + a.progress.Free()
 	for _, r := range a.suspected {
@@ -154,8 +155,8 @@ func (a *Array) Waiting() int {
 	return n
 }
 
-// Alone returns with how many workers the next element was lost if only such wait that have to run
-// alone, else 0.
+// Alone returns the next element's number of worker deaths if all waiting elements must run in
+// isolation. Otherwise it returns 0.
 func (a *Array) Alone() int {
 	if len(a.alone) == 0 || len(a.suspected) > 0 || a.progress.Free() > 0 {
 		return 0
@@ -163,9 +164,9 @@ func (a *Array) Alone() int {
 	return a.deaths[a.alone[0]]
 }
 
-// Next returns the next unit, which has at most that many elements. slots is how many slots can
-// run the array. Those that may have killed a worker go first, and those that have go last, each
-// in a unit of its own.
+// Next takes the next range to assign, with no more than most elements. slots is the number of
+// slots that can run the array. Ranges that may contain a poison element go first. Identified
+// suspects go last, one element per range.
 func (a *Array) Next(most, slots int) (n Next, ok bool) {
 	a.isFresh = false
 	for len(a.suspected) > 0 {
@@ -176,7 +177,7 @@ func (a *Array) Next(most, slots int) (n Next, ok bool) {
 		} else {
 			a.suspected = a.suspected[1:]
 		}
-		if letters := a.progress.Letters(r); someWait(letters) {
+		if letters := a.progress.Letters(r); anyUnfinished(letters) {
 			return Next{r, letters, 1}, true
 		}
 	}
@@ -188,9 +189,55 @@ func (a *Array) Next(most, slots int) (n Next, ok bool) {
 		position := a.alone[0]
 		a.alone = a.alone[1:]
 		r := array.Range{First: position, Last: position}
-		if letters := a.progress.Letters(r); someWait(letters) {
+		if letters := a.progress.Letters(r); anyUnfinished(letters) {
 			return Next{r, letters, max(a.deaths[position], task.SuspectLost)}, true
 		}
 	}
 	return Next{}, false
+}
+
+// backoffs is a min-heap of the element ranges that are in retry backoff.
+type backoffs []backoff
+
+type backoff struct {
+	at int64 // Unix milliseconds
+	array.Range
+}
+
+func (w backoffs) Len() int { return len(w) }
+
+func (w backoffs) Less(i, j int) bool { return w[i].at < w[j].at }
+
+func (w backoffs) Swap(i, j int) { w[i], w[j] = w[j], w[i] }
+
+func (w *backoffs) Push(x any) { *w = append(*w, x.(backoff)) }
+
+func (w *backoffs) Pop() any {
+	last := len(*w) - 1
+	x := (*w)[last]
+	*w = (*w)[:last]
+	return x
+}
+
+func (w *backoffs) add(at time.Time, r array.Range) { heap.Push(w, backoff{at.UnixMilli() + 1, r}) }
+
+// Resume requeues the elements whose retry backoff has elapsed.
+func (a *Array) Resume(now time.Time) {
+	for len(a.backoffs) > 0 && a.backoffs[0].at <= now.UnixMilli() {
+		a.release(heap.Pop(&a.backoffs).(backoff).Range)
+	}
+}
+
+// Alarm returns when the next backoff ends or the next save is due, or the zero time if neither is
+// pending.
+func (a *Array) Alarm() (at time.Time) {
+	if len(a.backoffs) > 0 {
+		at = time.UnixMilli(a.backoffs[0].at)
+	}
+	if a.hasUnsaved() && a.saving == nil {
+		if due := a.saved.Add(saveEvery); at.IsZero() || due.Before(at) {
+			at = due
+		}
+	}
+	return at
 }

@@ -9,8 +9,8 @@ import (
 	"github.com/mwqueue/mw/task/array"
 )
 
-// run takes all elements of an array through their lives, every third failing, with 16 units at a time
-// and a write after each. It returns how many writes that took, and the bytes of all.
+// run completes an array in which every third element fails. It assigns 16 ranges at a time, and
+// saves after each batch. It returns the number of writes and their total size.
 func run(tb testing.TB, count int) (a *Array, writes, bytes int) {
 	now := time.Unix(1_800_000_000, 0)
 	a, err := New(task.Spec{Array: &task.Array{Count: count}}, Found{ResultsLast: -1}, now)

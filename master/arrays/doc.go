@@ -1,19 +1,20 @@
-// Package arrays is what an active master knows of each array that it has under way: which
-// elements wait, how each stands, and what of that is not in the tree yet. It is pure: the board
-// asks it, and tells it what was read and written.
+// Package arrays tracks the elements of an active job array for the leading master: the state of
+// each element, which elements are waiting, and which changes are not saved yet. It is pure: the
+// scheduler queries it and reports reads and writes to it. This package is part of mw's
+// implementation and is not meant for users. Its exported names are kept for compatibility.
 //
-//	a, err := arrays.New(spec, found, now)    what the tree says
-//	next, ok := a.Next(most, slots)           a unit for a worker
-//	a.Reported(parts)                         what workers have reported of theirs
-//	w := a.Write(now)                         what to write of that, in one transaction …
-//	a.Written(now)                            … and only then do elements wait again
-//	a.Died(unit, …); a.Returned(unit)         a worker has died with a unit
-//	a.End(range, letter)                      elements are cancelled, or have expired
-//	a.IsIdle(), a.Counts()                    is it over, and how
+//	a, err := arrays.New(spec, found, now)    load the state from ZooKeeper
+//	next, ok := a.Next(most, slots)           take a range for a worker
+//	a.Reported(parts)                         apply the workers' reports
+//	w := a.Write(now)                         get the changes to save in one transaction
+//	a.Written(now)                            confirm the save; only then are elements retried
+//	a.Died(loss); a.Returned(unit)            recover a dead worker's range
+//	a.End(range, letter)                      cancel or expire elements
+//	a.IsIdle(), a.Counts()                    check for completion, and get the result
 //
-// The records, and why each element is recorded once, are in
-// [github.com/mwqueue/mw/task/array]. If anything goes another way than was expected, an Array is of
-// no use any more: a new one is made from what the tree says then.
+// Package [github.com/mwqueue/mw/task/array] defines the stored records, and explains why each
+// element is recorded exactly once. After any unexpected result, discard the Array and load a new
+// one from ZooKeeper.
 //
-// All times are by the service's clock.
+// All times are on ZooKeeper's clock.
 package arrays

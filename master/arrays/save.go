@@ -11,35 +11,36 @@ import (
 )
 
 const (
-	// saveEvery is how often parts are folded, unless nothing is left to assign.
+	// saveEvery is the minimum interval between saves. It does not apply when no elements are left
+	// to assign.
 	saveEvery = 250 * time.Millisecond
 
-	// These bound one transaction, less what it may take beside them: a block of progress has at
-	// most 100 KB, a part with results 256.
+	// These limit the size of one transaction. The last item may exceed saveBytes: a progress block
+	// has up to 100 KB, and a report with results up to 256 KB.
 	saveBytes = 200 << 10
 	saveParts = 300
 )
 
-// Write is what a master writes of an array in one transaction.
+// Write holds the changes to an array that are saved in one transaction.
 type Write struct {
-	Blocks  []Block // of the progress
+	Blocks  []Block // progress blocks
 	Results []Block
 	Counts  Block
-	Parts   []Part // to delete
+	Parts   []Part // merged reports, which are deleted
 }
 
-// Block is the data of a znode.
+// Block is the data of one znode.
 type Block struct {
-	K     int // its number
+	K     int // the znode's number
 	Data  []byte
-	IsNew bool // the znode is to be created
+	IsNew bool // the znode does not exist yet
 }
 
-// stored says which znodes there are.
+// stored records which of an array's znodes exist.
 type stored struct {
 	blocks      map[int]bool
 	counts      bool
-	results     []byte // of the last
+	results     []byte // the data of the last results znode
 	resultsLast int
 	resultsSize int
 }
@@ -52,7 +53,7 @@ func storedOf(f Found) stored {
 	return s
 }
 
-// partNumber returns the number that the service gave a part, -1 if it has none.
+// partNumber returns the sequence number in a report's name, or -1 if there is none.
 func partNumber(name string) int64 {
 	n, err := strconv.ParseInt(name[strings.LastIndexByte(name, '-')+1:], 10, 32)
 	if err != nil {
@@ -61,8 +62,8 @@ func partNumber(name string) int64 {
 	return n
 }
 
-// Reported takes in parts. They come in the order of their numbers, and may have been reported
-// before.
+// Reported applies worker reports, which must be in sequence order. It ignores reports that were
+// already applied.
 func (a *Array) Reported(parts []Part) {
 	for _, p := range parts {
 		n := partNumber(p.Name)
@@ -74,20 +75,20 @@ func (a *Array) Reported(parts []Part) {
 		a.parts = append(a.parts, p)
 		a.pace.Add(p.Ended(), p.Took)
 		for _, s := range p.Spans {
-			a.join(s.First, s.Letters)
+			a.merge(s.First, s.Letters)
 		}
 	}
 }
 
-// join changes letters, and notes that they are not in the tree yet.
-func (a *Array) join(position int, letters array.Letters) {
+// merge applies element states, and marks the affected blocks as unsaved.
+func (a *Array) merge(position int, letters array.Letters) {
 	for first, last := a.progress.Join(position, letters); first <= last; first++ {
 		a.unsaved[first] = true
 	}
 }
 
-// End gives the elements of a range that have not ended the letter of an end. Those that run may
-// still end in another way.
+// End sets the unfinished elements of a range to the final state l. A running element may still
+// finish with a different state.
 func (a *Array) End(r array.Range, l array.Letter) {
 	r.First, r.Last = max(r.First, 0), min(r.Last, a.spec.Array.Count-1)
 	a.isFresh = false
@@ -104,8 +105,8 @@ func (a *Array) End(r array.Range, l array.Letter) {
 
 func (a *Array) hasUnsaved() bool { return len(a.parts)+len(a.unsaved) > 0 }
 
-// Write returns what to write now, nil if nothing is due. Until [Array.Written] there is nothing
-// else.
+// Write returns the changes to save, or nil if no save is due. It returns nil until the previous
+// write is confirmed with [Array.Written].
 func (a *Array) Write(now time.Time) *Write {
 	if a.saving != nil || !a.hasUnsaved() || now.Before(a.saved.Add(saveEvery)) && a.HasNext() {
 		return nil
@@ -136,11 +137,11 @@ func (a *Array) Write(now time.Time) *Write {
 	return w
 }
 
-// Saves returns how many writes have begun, for [Array.IsSaved].
+// Saves returns the number of writes started so far, for use with [Array.IsSaved].
 func (a *Array) Saves() int { return a.saves }
 
-// IsSaved reports whether the tree has what was known of the elements of a range when so many writes
-// had begun.
+// IsSaved reports whether a range's states have been saved, as they were when [Array.Saves]
+// returned since.
 func (a *Array) IsSaved(r array.Range, since int) bool {
 	for k := r.First / array.BlockLen; k <= r.Last/array.BlockLen; k++ {
 		isSaving := a.saving != nil && slices.ContainsFunc(a.saving.Blocks, func(b Block) bool { return b.K == k })
@@ -151,7 +152,7 @@ func (a *Array) IsSaved(r array.Range, since int) bool {
 	return true
 }
 
-// isUnsaved reports whether the tree would not have all letters of a part if that were deleted now.
+// isUnsaved reports whether deleting a report would lose states that are not saved yet.
 func (a *Array) isUnsaved(p Part) bool {
 	return slices.ContainsFunc(p.Spans, func(s array.Span) bool {
 		r := rangeOf(s)
@@ -164,7 +165,7 @@ func (a *Array) isUnsaved(p Part) bool {
 	})
 }
 
-// addResults adds the results of a part to what is written, and returns how many bytes more that is.
+// addResults adds a report's results to w, and returns how many bytes that adds to the transaction.
 func (a *Array) addResults(w *Write, p Part) int {
 	s := &a.stored
 	if len(p.Results) == 0 || s.resultsSize >= array.MaxResults {
@@ -187,8 +188,8 @@ func (a *Array) addResults(w *Write, p Part) int {
 	return more
 }
 
-// Written takes in that what [Array.Write] returned last is in the tree. So the elements wait again
-// that have not ended.
+// Written confirms that the latest result of [Array.Write] has been saved. It requeues the
+// unfinished elements of the merged reports.
 func (a *Array) Written(now time.Time) {
 	w := a.saving
 	a.saving, a.saved, a.stored.counts = nil, now, true
@@ -197,11 +198,11 @@ func (a *Array) Written(now time.Time) {
 	}
 	for _, p := range w.Parts {
 		for _, s := range p.Spans {
-			if !someWait(s.Letters) {
+			if !anyUnfinished(s.Letters) {
 				continue
 			}
 			if s.Again > 0 {
-				a.waits.add(p.Created.Add(time.Duration(s.Again)), rangeOf(s))
+				a.backoffs.add(p.Created.Add(time.Duration(s.Again)), rangeOf(s))
 			} else {
 				a.release(rangeOf(s))
 			}
@@ -210,9 +211,9 @@ func (a *Array) Written(now time.Time) {
 	a.Resume(now)
 }
 
-// someWait reports whether some of the letters, of which none means that all wait, are of elements that
-// have not ended.
-func someWait(letters array.Letters) bool {
+// anyUnfinished reports whether any of the states is unfinished. An empty list means that all
+// elements are waiting.
+func anyUnfinished(letters array.Letters) bool {
 	for l := range letters.All() {
 		if !l.Ended() {
 			return true
@@ -221,14 +222,15 @@ func someWait(letters array.Letters) bool {
 	return len(letters) == 0
 }
 
-// Counts returns how many elements are in which state.
+// Counts returns the number of elements in each state.
 func (a *Array) Counts() array.Counts {
 	c := a.progress.Counts()
 	c.Deaths = maps.Clone(a.deaths)
 	return c
 }
 
-// TooManyFailed reports whether so many elements have failed that the others are to be cancelled.
+// TooManyFailed reports whether the array has reached its failure limit, so that the remaining
+// elements must be cancelled.
 func (a *Array) TooManyFailed() bool {
 	most := a.spec.Array.MaxFails
 	if most == 0 {
@@ -238,15 +240,14 @@ func (a *Array) TooManyFailed() bool {
 	return c.Left > 0 && c.Failures() >= most
 }
 
-// IsIdle reports whether the array has nothing to assign, to write or to wait for. If no worker has a
-// unit of it either, the tree says what is next: it is over if it was so when it was read, see
-// [Array.IsOver].
+// IsIdle reports whether the array has nothing to assign, save or wait for. If no worker holds a
+// range either, the caller should reload the array and check [Array.IsOver].
 func (a *Array) IsIdle() bool {
-	return a.saving == nil && !a.hasUnsaved() && len(a.waits)+len(a.dead) == 0 && !a.HasNext()
+	return a.saving == nil && !a.hasUnsaved() && len(a.backoffs)+len(a.dead) == 0 && !a.HasNext()
 }
 
-// IsFresh reports whether nothing has happened since the tree was read.
+// IsFresh reports whether nothing has changed since the array was loaded.
 func (a *Array) IsFresh() bool { return a.isFresh }
 
-// IsOver reports whether all elements have ended and the tree has all that workers have reported.
+// IsOver reports whether the array was loaded with all elements finished and all reports merged.
 func (a *Array) IsOver() bool { return a.isFresh && a.IsIdle() && a.progress.Counts().Left == 0 }

@@ -286,7 +286,7 @@ func (p *planner) loadElements(u Unit, r *record, a *activeArray) {
 	case a.missing > 0 && !now.Before(a.progressAt.Add(incompleteTimeout)) && (r.state == waiting || r.state == dispatched):
 		p.add(Move{
 			Kind: Refuse, Unit: u, Attempt: int(r.attempts) + 1,
-			Why: fmt.Sprintf("the client has not created %d znodes of the array within %v of the others", a.missing, incompleteTimeout),
+			Why: fmt.Sprintf("the array is incomplete: %d znodes are missing, and its client has created none for %v", a.missing, incompleteTimeout),
 		})
 	case a.beingRead || a.assigning+a.moving > 0: // the result marks the array dirty
 	case now.Before(a.parkedUntil):

@@ -147,7 +147,7 @@ func TestUnsupportedCapabilityFailsTask(t *testing.T) {
 	s.untilIdle()
 	s.wantStatus(t, strange, "failed")
 	if got := s.tasks[strange].attempts; len(got) != 1 || !strings.Contains(got[0], `"time travel", which the master does not know`) {
-		t.Errorf("attempts = %q, want one that says why", got)
+		t.Errorf("attempts = %q, want one attempt with the reason", got)
 	}
 }
 

@@ -120,7 +120,7 @@ func (b *Board) directiveMove(d *controlRequest) (m Move, ready bool) {
 		return Move{Kind: Confirm, Unit: d.unit}, true
 	}
 	if !slices.Contains([]string{task.ControlCancel, task.ControlHold, task.ControlRelease}, d.verb) {
-		return refuse("the master knows no %.40q", d.verb)
+		return refuse("the master does not support the control request %.40q", d.verb)
 	}
 	elements, ok := ParseUnit(string(d.target))
 	u := elements.whole()
@@ -138,7 +138,7 @@ func (b *Board) directiveMove(d *controlRequest) (m Move, ready bool) {
 	case r.state == ended:
 		return refuse("%s is %s already", d.target, r.status)
 	case r.state == directive || u == d.unit:
-		return refuse("%s is a directive itself", d.target)
+		return refuse("%s is itself a control request", d.target)
 	case isCancel && b.classes.of(r).isArray && (elements.IsRange() || b.arrays.byTask[u.Task] != nil):
 		if !elements.IsRange() {
 			elements = allElements(u)

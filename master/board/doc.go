@@ -4,7 +4,7 @@
 //
 //	b := board.New(board.Limits{Retention: time.Hour, Retain: 10_000, MaxLost: 5}, time.Now())
 //	b.TasksListed(names, zxid) // … and all other listings
-//	b.Lead(serviceTime, nil)
+//	b.Lead(now, nil)
 //	for {
 //		b.Tick(time.Now())
 //		// execute b.Moves(…) and b.Outgoing()  -> b.MoveEnded

@@ -10,25 +10,26 @@ import (
 	"golang.org/x/sync/errgroup"
 )
 
-// maxArrays is how many bytes the znodes of arrays that have ended take, beside those of the newest. Each counts
-// as its data and what a server needs for it, znodeBytes: there may be very many small arrays.
+// maxArrayBytes limits the total size of the finished arrays that keep their znodes; the newest
+// array is always kept. Each znode counts as its data plus znodeBytes of server overhead, because
+// there may be very many small arrays.
 const (
-	maxArrays  = 64 << 20
-	znodeBytes = 512
+	maxArrayBytes = 64 << 20
+	znodeBytes    = 512
 )
 
-// A keptArray has ended, and keeps its znodes as long as tasks are in the history: somebody may want to see
-// how its elements ended, or run some of them again.
+// A keptArray is a finished array that keeps its znodes for the history's lifetime, so that users
+// can inspect and retry its elements.
 type keptArray struct {
 	move  board.Move
 	ended time.Time
 	bytes int
 }
 
-// keepArrays takes the arrays from tasks that are about to go into the history.
+// keepArrays filters out the arrays that keep their znodes, and returns a Kept outcome for each.
 func (h *History) keepArrays(ctx context.Context, tasks []finished) (others []finished, out []board.Outcome) {
 	for _, t := range tasks {
-		if !t.isArray || h.keep.Age == 0 || t.record.Ended.Before(h.oldest()) {
+		if !t.isArray || h.limits.Age == 0 || t.record.Ended.Before(h.oldest()) {
 			others = append(others, t)
 			continue
 		}
@@ -41,11 +42,11 @@ func (h *History) keepArrays(ctx context.Context, tasks []finished) (others []fi
 	return others, out
 }
 
-// sizeOf returns how many bytes the znodes below a task take, as far as they can be read.
+// sizeOf estimates the size of a task's children. The data of unreadable children is not counted.
 func (h *History) sizeOf(ctx context.Context, t finished) (bytes int) {
 	sizes := make([]int, len(t.children))
 	var g errgroup.Group
-	g.SetLimit(readsAtOnce)
+	g.SetLimit(concurrentReads)
 	for i, name := range t.children {
 		g.Go(func() error {
 			stat, _, err := h.s.Exists(ctx, task.Path(t.record.ID)+"/"+name)
@@ -60,12 +61,12 @@ func (h *History) sizeOf(ctx context.Context, t finished) (bytes int) {
 	return bytes
 }
 
-// trimArrays moves the oldest arrays into the history while they are too old, or all together too large.
+// trimArrays moves the oldest kept arrays to the history, while they exceed the age or size limit.
 func (h *History) trimArrays(ctx context.Context) error {
 	for range surplus(h.arrays, h.oldest()) {
 		oldest := h.arrays[0]
 		h.arrays = h.arrays[1:]
-		tasks, _ := h.readFinished(ctx, []board.Move{oldest.move}) // the board hears of it by the list of tasks
+		tasks, _ := h.readFinished(ctx, []board.Move{oldest.move}) // the board sees the deletion in the next listing of /tasks
 		if len(tasks) == 0 {
 			continue
 		}
@@ -76,12 +77,12 @@ func (h *History) trimArrays(ctx context.Context) error {
 	return nil
 }
 
-// surplus returns how many of the first arrays are to go: those that ended before oldest, and those that exceed
-// maxArrays together with later ones.
+// surplus returns how many of the first arrays must go: those that ended before oldest, and those
+// that exceed maxArrayBytes together with the newer arrays.
 func surplus(arrays []keptArray, oldest time.Time) int {
 	bytes := 0
 	for i, a := range slices.Backward(arrays) {
-		if bytes += a.bytes; a.ended.Before(oldest) || bytes > maxArrays && i < len(arrays)-1 {
+		if bytes += a.bytes; a.ended.Before(oldest) || bytes > maxArrayBytes && i < len(arrays)-1 {
 			return i + 1
 		}
 	}

@@ -5,7 +5,7 @@ import (
 	"time"
 )
 
-func TestOldAndLargeArraysGo(t *testing.T) {
+func TestSurplusArrays(t *testing.T) {
 	now := time.Now()
 	array := func(age time.Duration, bytes int) keptArray { return keptArray{ended: now.Add(-age), bytes: bytes} }
 	for _, tt := range []struct {
@@ -16,11 +16,11 @@ func TestOldAndLargeArraysGo(t *testing.T) {
 		{"none", nil, 0},
 		{"some", []keptArray{array(3*time.Hour, 1000), array(time.Hour, 1000)}, 0},
 		{"too old", []keptArray{array(40*time.Hour, 1), array(30*time.Hour, 1), array(time.Hour, 1)}, 2},
-		{"too large together", []keptArray{array(3*time.Hour, 1), array(2*time.Hour, maxArrays/2), array(time.Hour, maxArrays/2), array(0, 1)}, 2},
-		{"the newest stays", []keptArray{array(time.Hour, 1), array(0, 2*maxArrays)}, 1},
+		{"too large together", []keptArray{array(3*time.Hour, 1), array(2*time.Hour, maxArrayBytes/2), array(time.Hour, maxArrayBytes/2), array(0, 1)}, 2},
+		{"the newest stays", []keptArray{array(time.Hour, 1), array(0, 2*maxArrayBytes)}, 1},
 	} {
 		if got := surplus(tt.arrays, now.Add(-24*time.Hour)); got != tt.want {
-			t.Errorf("%s: %d go, want %d", tt.name, got, tt.want)
+			t.Errorf("%s: surplus = %d, want %d", tt.name, got, tt.want)
 		}
 	}
 }

@@ -1,16 +1,12 @@
-// Package history moves finished tasks from their own znodes into those of /history, many in
-// each, and deletes there what is too old or too much.
+// Package history moves finished tasks into the blocks under /history, and trims the history by age
+// and size. This package is part of mw's implementation and is not meant for users. Its exported
+// names are kept for compatibility.
 //
 //	h := history.New(session, term, log, history.Limits{Age: 30 * 24 * time.Hour, Tasks: 100_000, Bytes: 64 << 20})
 //	outcomes, err := h.CarryOut(ctx, moves) // of the kinds Retire and TrimHistory
 //
-// One multi writes a block and deletes the znodes of its new tasks, so a master that dies
-// leaves every task in one of the two places.
-//
-//	finished.go   what is read of a task on its way
-//	history.go    the multi that moves some
-//	arrays.go     arrays stay where they are for as long
-//	trim.go       what goes for good
+// One multi writes a block and deletes the znodes of its new tasks. Even if the master dies, every
+// task is in exactly one of the two places.
 package history
 
 import (
@@ -25,54 +21,54 @@ import (
 	"github.com/rs/zerolog"
 )
 
-// A History belongs to a term, and does one thing at a time. Nothing that it holds is anywhere
-// but in the tree, too.
+// A History manages /history during one term. It is not safe for concurrent use. All of its state
+// can be rebuilt from ZooKeeper.
 type History struct {
-	s    *coordinator.Session
-	term *coordinator.Term
-	log  zerolog.Logger
-	keep Limits
+	s      *coordinator.Session
+	term   *coordinator.Term
+	log    zerolog.Logger
+	limits Limits
 
-	began, service time.Time // the same moment by our clock and by the service's
+	began, service time.Time // the same instant on the local clock and on ZooKeeper's clock
 
-	known  bool // the fields below are those of the tree
-	exists bool // there is a /history
+	loaded bool // exists, total and blocks have been loaded
+	exists bool // /history exists
 	total  task.HistoryTotal
-	blocks []task.Seq // their numbers, the lowest first
+	blocks []task.Seq // block numbers in ascending order
 
-	arrays []keptArray // by their ends
+	arrays []keptArray // sorted by end time
 }
 
-// Limits say how much the history keeps.
+// Limits bounds the age and size of the history.
 type Limits struct {
-	Age   time.Duration // from when a task comes into it; 0: there is no history, and tasks are deleted
+	Age   time.Duration // how long a task stays in the history; 0 disables the history, so that tasks are deleted
 	Tasks int
-	Bytes int // as they are stored
+	Bytes int // total size of the stored blocks
 }
 
-// New returns the history of a term that has just begun, in that session.
+// New returns the History for a term that has just begun on session s.
 func New(s *coordinator.Session, term *coordinator.Term, log zerolog.Logger, keep Limits) *History {
-	return &History{s: s, term: term, log: log, keep: keep, began: time.Now(), service: term.Began()}
+	return &History{s: s, term: term, log: log, limits: keep, began: time.Now(), service: term.Began()}
 }
 
 const (
-	// retireOps is how many operations delete znodes of tasks in one multi.
+	// retireOps is the maximum number of task operations in one multi.
 	retireOps = coordinator.MaxMultiOps - 20
 
-	// tries is how often a block is written anew that others have changed.
-	tries = 5
+	// maxConflicts is how often a block write is retried after a concurrent change.
+	maxConflicts = 5
 )
 
-// CarryOut retires tasks, and trims the history. It blocks until that is done. An error means
-// that the term has ended or has to: what became of a write is not known.
+// CarryOut executes Retire and TrimHistory moves, and blocks until they are done. After an error,
+// the caller must end the term, because the outcome of a write may be unknown.
 func (h *History) CarryOut(ctx context.Context, moves []board.Move) (out []board.Outcome, err error) {
-	err = h.look(ctx)
+	err = h.load(ctx)
 	if errors.Is(err, coordinator.ErrNoAuth) {
-		h.doWithout(err)
+		h.disable(err)
 		err = nil
 	}
 	if err == nil && slices.ContainsFunc(moves, func(m board.Move) bool { return m.Kind == board.TrimHistory }) {
-		err = h.trimOld(ctx)
+		err = h.trimByAge(ctx)
 	}
 	if endsTerm(err) {
 		return nil, err
@@ -84,7 +80,7 @@ func (h *History) CarryOut(ctx context.Context, moves []board.Move) (out []board
 	tasks, kept := h.keepArrays(ctx, tasks)
 	out = append(out, kept...)
 	for len(tasks) > 0 {
-		n, most := blockOf(tasks[0]), together(tasks)
+		n, most := blockOf(tasks[0]), batchSize(tasks)
 		more, err := h.retire(ctx, n, slices.Clone(tasks[:most]))
 		out = append(out, more...)
 		if err != nil {
@@ -95,29 +91,30 @@ func (h *History) CarryOut(ctx context.Context, moves []board.Move) (out []board
 	if err := h.trimArrays(ctx); err != nil {
 		return out, err
 	}
-	if err := h.trimMuch(ctx); endsTerm(err) {
+	if err := h.trimBySize(ctx); endsTerm(err) {
 		return out, err
 	}
 	return out, nil
 }
 
-// doWithout has finished tasks deleted for the rest of the term, as masters did that knew no
-// history: somebody's ACLs keep us from it.
-func (h *History) doWithout(why error) {
-	h.log.Warn().Err(why).Msg("history cannot be kept, deleting finished tasks")
-	h.known, h.blocks, h.keep.Age = true, nil, 0
+// disable turns the history off for the rest of the term, because an ACL denies access to it.
+// Finished tasks are deleted instead.
+func (h *History) disable(why error) {
+	h.log.Warn().Err(why).Msg("cannot access the history; deleting finished tasks instead")
+	h.loaded, h.blocks, h.limits.Age = true, nil, 0
 }
 
-// endsTerm reports that an error is none of reading, and no definite refusal.
+// endsTerm reports whether err means that the term has ended or that a write has an unknown
+// outcome.
 func endsTerm(err error) bool {
 	return errors.Is(err, coordinator.ErrTermEnded) || errors.Is(err, coordinator.ErrUnknownOutcome)
 }
 
 func blockOf(t finished) task.Seq { return task.HistoryOf(t.move.Unit.Task) }
 
-// together returns how many of the first tasks are of one block and fit into one multi: at
-// least one.
-func together(tasks []finished) int {
+// batchSize returns how many of the first tasks belong to one block and fit into one multi. It is
+// at least 1.
+func batchSize(tasks []finished) int {
 	ops := 0
 	for i, t := range tasks {
 		ops += 1 + len(t.children)
@@ -140,7 +137,7 @@ func (h *History) retire(ctx context.Context, n task.Seq, tasks []finished) (out
 				return out, err
 			}
 		}
-		b, now, err := h.into(ctx, n, tasks)
+		b, now, err := h.retireBatch(ctx, n, tasks)
 		if err == nil {
 			err = h.term.Write(ctx, b.ops...)
 		}
@@ -149,7 +146,7 @@ func (h *History) retire(ctx context.Context, n task.Seq, tasks []finished) (out
 		switch {
 		case err == nil:
 			h.total = now
-			if at, found := slices.BinarySearch(h.blocks, n); !found && h.keep.Age > 0 {
+			if at, found := slices.BinarySearch(h.blocks, n); !found && h.limits.Age > 0 {
 				h.exists, h.blocks = true, slices.Insert(h.blocks, at, n)
 			}
 			return append(out, board.Outcomes(movesOf(tasks), board.Done, nil)...), nil
@@ -160,12 +157,12 @@ func (h *History) retire(ctx context.Context, n task.Seq, tasks []finished) (out
 			}
 			out = append(out, board.Outcomes(movesOf(tasks[i:i+1]), result, refusal)...)
 			tasks = slices.Delete(tasks, i, i+1)
-		case errors.Is(err, coordinator.ErrNoAuth) && h.keep.Age > 0:
-			h.doWithout(err)
-		case refused && try < tries: // somebody has changed the history
+		case errors.Is(err, coordinator.ErrNoAuth) && h.limits.Age > 0:
+			h.disable(err)
+		case refused && try < maxConflicts: // another client has changed the history
 			try++
-			h.known = false
-			if err := h.look(ctx); endsTerm(err) {
+			h.loaded = false
+			if err := h.load(ctx); endsTerm(err) {
 				return out, err
 			} else if err != nil {
 				return append(out, board.Outcomes(movesOf(tasks), board.Refused, err)...), nil
@@ -185,7 +182,7 @@ func (h *History) retire(ctx context.Context, n task.Seq, tasks []finished) (out
 		case endsTerm(err), ctx.Err() != nil:
 			return out, err
 		default:
-			h.log.Warn().Err(err).Int("count", len(tasks)).Msg("finished tasks cannot go into the history")
+			h.log.Warn().Err(err).Int("count", len(tasks)).Msg("cannot move finished tasks to the history")
 			return append(out, board.Outcomes(movesOf(tasks), board.Refused, err)...), nil
 		}
 	}
@@ -199,13 +196,13 @@ func movesOf(tasks []finished) (moves []board.Move) {
 	return moves
 }
 
-// batch is the operations of one multi, and the index of the task that each is about.
+// A batch holds the operations of one multi, and the index of the task that each belongs to.
 type batch struct {
 	ops []coordinator.Op
 	of  []int
 }
 
-// noTask stands for the index of a task where an operation is about none.
+// noTask is the task index of an operation that belongs to no task.
 const noTask = -1
 
 func (b *batch) add(of int, ops ...coordinator.Op) {
@@ -214,14 +211,15 @@ func (b *batch) add(of int, ops ...coordinator.Op) {
 	}
 }
 
-// into returns the operations that move tasks into block n, and what the history has then.
-func (h *History) into(ctx context.Context, n task.Seq, tasks []finished) (*batch, task.HistoryTotal, error) {
+// retireBatch returns the operations that move tasks into block n, and the history's resulting
+// total.
+func (h *History) retireBatch(ctx context.Context, n task.Seq, tasks []finished) (*batch, task.HistoryTotal, error) {
 	b, total := &batch{}, h.total
 	keyOps, err := h.keyOps(ctx, tasks)
 	if err != nil {
 		return b, total, err
 	}
-	if h.keep.Age > 0 {
+	if h.limits.Age > 0 {
 		path := task.HistoryBlockPath(n)
 		data, stat, err := h.s.Get(ctx, path)
 		exists := err == nil
@@ -254,7 +252,7 @@ func (h *History) into(ctx context.Context, n task.Seq, tasks []finished) (*batc
 	return b, total, nil
 }
 
-// totalOp writes down what the history has.
+// totalOp returns the operation that writes the history's total.
 func (h *History) totalOp(total task.HistoryTotal) coordinator.Op {
 	if !h.exists {
 		return coordinator.CreateOp(task.HistoryPath, total.Encode(), coordinator.Persistent)
@@ -264,8 +262,8 @@ func (h *History) totalOp(total task.HistoryTotal) coordinator.Op {
 
 func deleteOp(path string) coordinator.Op { return coordinator.DeleteOp(path, coordinator.AnyVersion) }
 
-// deleteSurplus deletes what is below a task beyond what one multi deletes together with it.
-// The last attempt and the status stay: without the latter it would wait again.
+// deleteSurplus deletes children of a task until the rest fits into one multi. It keeps the last
+// attempt and the status, because a task without a status would run again.
 func (h *History) deleteSurplus(ctx context.Context, t *finished) error {
 	last := task.AttemptName(t.record.Attempts)
 	for len(t.children) >= retireOps {
@@ -279,7 +277,7 @@ func (h *History) deleteSurplus(ctx context.Context, t *finished) error {
 		})
 		err := h.term.Write(ctx, ops...)
 		if _, refused := errors.AsType[*coordinator.MultiError](err); refused {
-			return nil // so will be the rest, which has an outcome
+			return nil // the final multi is rejected too, and reports the outcome
 		}
 		if err != nil {
 			return err

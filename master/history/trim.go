@@ -13,9 +13,9 @@ import (
 	"golang.org/x/sync/errgroup"
 )
 
-// look finds out what the history has, unless that is known in this term.
-func (h *History) look(ctx context.Context) error {
-	if h.known {
+// load reads the history's total and block numbers, unless they are already loaded.
+func (h *History) load(ctx context.Context) error {
+	if h.loaded {
 		return nil
 	}
 	tasks, _, err := h.s.Exists(ctx, task.TasksPath)
@@ -24,7 +24,7 @@ func (h *History) look(ctx context.Context) error {
 	}
 	data, stat, err := h.s.Get(ctx, task.HistoryPath)
 	if errors.Is(err, coordinator.ErrNoNode) {
-		h.known, h.exists, h.total, h.blocks = true, false, task.HistoryTotal{}, nil
+		h.loaded, h.exists, h.total, h.blocks = true, false, task.HistoryTotal{}, nil
 		return nil
 	}
 	if err != nil {
@@ -41,16 +41,16 @@ func (h *History) look(ctx context.Context) error {
 		}
 	}
 	slices.Sort(h.blocks)
-	// People may have deleted blocks.
+	// Blocks may have been deleted by hand.
 	h.total.Tasks = min(max(h.total.Tasks, len(h.blocks)), len(h.blocks)*task.HistoryBlock)
 
-	// The numbers of a /tasks that was deleted and made again are given anew.
+	// A recreated /tasks reuses task numbers, so an older history is invalid.
 	if stat.Czxid < tasks.Czxid {
 		if err := h.discard(ctx); err != nil {
 			return err
 		}
 	}
-	h.known = true
+	h.loaded = true
 	return nil
 }
 
@@ -68,10 +68,10 @@ func (h *History) discard(ctx context.Context) error {
 	return err
 }
 
-// trimMuch deletes the oldest blocks while the history has more than it may. A block is not
-// taken apart, so up to 255 more tasks stay.
-func (h *History) trimMuch(ctx context.Context) error {
-	for len(h.blocks) > 0 && (h.total.Tasks >= h.keep.Tasks+task.HistoryBlock || h.total.Bytes > h.keep.Bytes) {
+// trimBySize deletes the oldest blocks while the history exceeds a size limit. Blocks are deleted
+// whole, so up to 255 extra tasks remain.
+func (h *History) trimBySize(ctx context.Context) error {
+	for len(h.blocks) > 0 && (h.total.Tasks >= h.limits.Tasks+task.HistoryBlock || h.total.Bytes > h.limits.Bytes) {
 		if err := h.deleteBlock(ctx, 0); err != nil {
 			return err
 		}
@@ -79,13 +79,13 @@ func (h *History) trimMuch(ctx context.Context) error {
 	return nil
 }
 
-// oldest returns since when, by the service's clock, tasks are kept.
-func (h *History) oldest() time.Time { return h.service.Add(time.Since(h.began) - h.keep.Age) }
+// oldest returns the cutoff of the age limit on ZooKeeper's clock.
+func (h *History) oldest() time.Time { return h.service.Add(time.Since(h.began) - h.limits.Age) }
 
-// trimOld deletes the blocks to which nothing was added for as long as tasks are kept.
-func (h *History) trimOld(ctx context.Context) error {
+// trimByAge deletes the blocks that were last modified before the cutoff.
+func (h *History) trimByAge(ctx context.Context) error {
 	before := h.oldest()
-	bytes := 0 // of the blocks that stay
+	bytes := 0 // total size of the remaining blocks
 	for i := 0; i < len(h.blocks); {
 		stat, exists, err := h.s.Exists(ctx, task.HistoryBlockPath(h.blocks[i]))
 		if err != nil {
@@ -104,8 +104,8 @@ func (h *History) trimOld(ctx context.Context) error {
 	return nil
 }
 
-// deleteBlock deletes a block, by its index in blocks. One that the service does not give
-// away is left alone in this term.
+// deleteBlock deletes h.blocks[i]. If ZooKeeper denies that, the block is ignored for the rest of
+// the term.
 func (h *History) deleteBlock(ctx context.Context, i int) error {
 	n := h.blocks[i]
 	data, stat, err := h.s.Get(ctx, task.HistoryBlockPath(n))
@@ -125,7 +125,7 @@ func (h *History) deleteBlock(ctx context.Context, i int) error {
 	total.Bytes -= len(data)
 	err = h.term.Write(ctx, h.totalOp(total), coordinator.DeleteOp(task.HistoryBlockPath(n), stat.Version))
 	if _, refused := errors.AsType[*coordinator.MultiError](err); refused {
-		h.log.Warn().Str("path", task.HistoryBlockPath(n)).Err(err).Msg("old part of the history cannot be deleted")
+		h.log.Warn().Str("path", task.HistoryBlockPath(n)).Err(err).Msg("cannot delete an old history block")
 		return nil
 	}
 	if err == nil {
@@ -134,13 +134,13 @@ func (h *History) deleteBlock(ctx context.Context, i int) error {
 	return err
 }
 
-// freeKeys deletes the keys of tasks that the history is about to forget. What is refused is
-// left to the [keys.Keeper].
+// freeKeys deletes the idempotency keys of tasks that are leaving the history. If ZooKeeper rejects
+// that, the [keys.Keeper] sweeps them later.
 func (h *History) freeKeys(ctx context.Context, tasks []task.Finished) error {
 	var free []coordinator.Op
 	var mu sync.Mutex // protects free
 	g, reading := errgroup.WithContext(ctx)
-	g.SetLimit(readsAtOnce)
+	g.SetLimit(concurrentReads)
 	for _, t := range tasks {
 		g.Go(func() error {
 			spec, _ := t.Known()

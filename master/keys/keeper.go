@@ -5,46 +5,47 @@ import (
 	"errors"
 	"fmt"
 	"slices"
+	"sync"
 	"time"
+
+	"github.com/rs/zerolog"
+	"golang.org/x/sync/errgroup"
 
 	"github.com/mwqueue/mw/coordinator"
 	"github.com/mwqueue/mw/task"
-	"github.com/rs/zerolog"
-	"golang.org/x/sync/errgroup"
 )
 
-// A Keeper makes the znodes of keys for tasks whose clients did not: those of the first
-// release, other programs, and people. So today's clients find such a task by its key, too.
-// It writes as the master of one term.
+// A Keeper creates the znodes of idempotency keys that their submitters did not create: clients of
+// a6edfd5, third-party programs and zkCli users. Current clients can then find those tasks by key.
+// A Keeper writes as the master of one term.
 type Keeper struct {
 	s    *coordinator.Session
 	term *coordinator.Term
 	log  zerolog.Logger
 
-	// These belong to Run.
-	made  task.Seq  // tasks with lower numbers were dealt with in this term
-	sweep time.Time // when to look next for keys that lead nowhere
+	// Only Run uses these fields.
+	handled   task.Seq  // tasks with lower numbers have been handled in this term
+	nextSweep time.Time // when to check for orphaned keys next
 }
 
-// NewKeeper returns the keeper of a term, which began in that session.
+// NewKeeper returns the Keeper for a term on session s.
 func NewKeeper(s *coordinator.Session, term *coordinator.Term, log zerolog.Logger) *Keeper {
 	return &Keeper{s: s, term: term, log: log}
 }
 
 const (
-	// readsAtOnce is how many requests are made at a time, readTogether how many tasks each of
-	// them reads.
-	readsAtOnce  = 16
-	readTogether = 32
+	// concurrentReads is the maximum number of requests in flight, and readBatch is the number of
+	// tasks per request.
+	concurrentReads = 16
+	readBatch       = 32
 
-	// keyedBehind is how many tasks may come before /tasks says that they have no keys
-	// without a znode. Should a client of the first release submit with a key, that many
-	// have to be read.
-	keyedBehind = 10_000
+	// maxKeyedLag is how many tasks may be submitted before the marker in /tasks is advanced. If a
+	// client of a6edfd5 submits with a key, up to this many tasks must be read.
+	maxKeyedLag = 10_000
 )
 
-// Run keeps the data of /tasks true, see [task.Keyed], until ctx ends. While only clients
-// of this version submit with keys, they do that themselves.
+// Run keeps the marker in /tasks (see [task.Keyed]) up to date until ctx is done. Current clients
+// update the marker themselves when they submit with a key.
 func (k *Keeper) Run(ctx context.Context) {
 	for tasks := range k.s.FollowData(ctx, task.TasksPath) {
 		if !tasks.Exists {
@@ -52,64 +53,64 @@ func (k *Keeper) Run(ctx context.Context) {
 		}
 		err := k.update(ctx, tasks)
 		if err == nil {
-			err = k.sweepSometimes(ctx)
+			err = k.maybeSweep(ctx)
 		}
 		if errors.Is(err, coordinator.ErrSessionLost) {
-			continue // who owns the session says so
+			continue // the session's owner logs this
 		}
 		if err != nil && !errors.Is(err, coordinator.ErrBadVersion) && ctx.Err() == nil {
-			k.log.Warn().Err(err).Msg("keys of tasks not looked after, trying again within two minutes")
+			k.log.Warn().Err(err).Msg("cannot update idempotency keys; retrying within two minutes")
 		}
 	}
 }
 
-// update makes the znodes that are missing, and then says so in /tasks. The error wraps
-// ErrBadVersion if there was another submit with a key meanwhile.
+// update creates the missing key znodes, and then advances the marker in /tasks. The error wraps
+// ErrBadVersion if a task with a key was submitted in the meantime.
 func (k *Keeper) update(ctx context.Context, tasks coordinator.Data) error {
 	keyed, version := task.ParseKeyed(tasks.Bytes), tasks.Stat.Version
 	next := task.NextSeq(tasks.Stat.Cversion, tasks.Stat.NumChildren, keyed.Below)
 	switch {
 	case !keyed.All(version):
 		var err error
-		if next, err = k.makeAll(ctx, max(keyed.Below, k.made)); err != nil {
+		if next, err = k.createAll(ctx, max(keyed.Below, k.handled)); err != nil {
 			return err
 		}
-		k.made = next
-	case next-keyed.Below < keyedBehind:
+		k.handled = next
+	case next-keyed.Below < maxKeyedLag:
 		return nil
 	}
 	now := task.Keyed{Version: version + 1, Below: next}
 	return k.term.Write(ctx, coordinator.SetOp(task.TasksPath, now.Encode(), version))
 }
 
-// makeAll makes the missing znodes for the keys of all tasks with numbers from that one on.
-// It returns the number that comes after them.
-func (k *Keeper) makeAll(ctx context.Context, from task.Seq) (next task.Seq, err error) {
+// createAll creates the missing key znodes of all tasks numbered from or higher. It returns the
+// next unused task number.
+func (k *Keeper) createAll(ctx context.Context, from task.Seq) (next task.Seq, err error) {
 	names, stat, err := k.s.Children(ctx, task.TasksPath)
 	if err != nil {
 		return 0, err
 	}
 	next = task.NextSeqAmong(stat.Cversion, stat.NumChildren, task.IDPrefix, names)
 	g, ctx := errgroup.WithContext(ctx)
-	g.SetLimit(readsAtOnce)
-	for some := range slices.Chunk(numbersFrom(names, from), readTogether) {
+	g.SetLimit(concurrentReads)
+	for some := range slices.Chunk(numbersFrom(names, from), readBatch) {
 		if ctx.Err() != nil {
 			break
 		}
-		g.Go(func() error { return k.makeSome(ctx, some) })
+		g.Go(func() error { return k.createBatch(ctx, some) })
 	}
 	return next, g.Wait()
 }
 
-// makeSome makes the missing znodes for the keys of some tasks.
-func (k *Keeper) makeSome(ctx context.Context, numbers []task.Seq) error {
+// createBatch creates the missing key znodes of the given tasks.
+func (k *Keeper) createBatch(ctx context.Context, numbers []task.Seq) error {
 	paths := make([]string, len(numbers))
 	for i, n := range numbers {
 		paths[i] = task.Path(n.TaskID())
 	}
 	for i, got := range k.s.GetEach(ctx, paths) {
 		if errors.Is(got.Err, coordinator.ErrNoNode) || errors.Is(got.Err, coordinator.ErrNoAuth) {
-			continue // deleted since it was listed; or not ours, as everybody may read ours
+			continue // deleted since the listing, or not created by mw, whose tasks are readable
 		}
 		if got.Err != nil {
 			return got.Err
@@ -118,14 +119,14 @@ func (k *Keeper) makeSome(ctx context.Context, numbers []task.Seq) error {
 		if err != nil {
 			continue
 		}
-		if err := k.makeFor(ctx, Task{numbers[i].TaskID(), spec.Key, got.Bytes, got.Stat}); err != nil {
+		if err := k.create(ctx, Task{numbers[i].TaskID(), spec.Key, got.Bytes, got.Stat}); err != nil {
 			return err
 		}
 	}
 	return nil
 }
 
-// numbersFrom returns the numbers of tasks from that one on, in order.
+// numbersFrom returns the sorted task numbers in names that are at least from.
 func numbersFrom(names []string, from task.Seq) []task.Seq {
 	var numbers []task.Seq
 	for _, name := range names {
@@ -137,26 +138,140 @@ func numbersFrom(names []string, from task.Seq) []task.Seq {
 	return numbers
 }
 
-// Concerns reports whether [Keeper.TaskRead] has to look at a task with that key.
+// Concerns reports whether a task with this key must be passed to [Keeper.TaskRead].
 func Concerns(key string) bool { return task.HasKeyNode(key) && !task.IsPlainUUID(key) }
 
-// TaskRead makes the znode for the key of a task that was read for another reason. That
-// finds the keys of those who do not raise the version of /tasks: people with zkCli.
+// TaskRead creates the missing key znode of a task that the master has read anyway. This covers
+// submitters that do not increment the version of /tasks, such as zkCli users.
 func (k *Keeper) TaskRead(ctx context.Context, t Task) {
-	if err := k.makeFor(ctx, t); err != nil && ctx.Err() == nil {
-		k.log.Debug().Str("task", string(t.ID)).Err(err).Msg("key not made")
+	if err := k.create(ctx, t); err != nil && ctx.Err() == nil {
+		k.log.Debug().Str("task", string(t.ID)).Err(err).Msg("cannot create an idempotency key")
 	}
 }
 
-// makeFor makes the znode for the key of a task, unless there is one or the key needs none.
-func (k *Keeper) makeFor(ctx context.Context, t Task) error {
-	op, err := nameTask(ctx, k.s, t, false)
+// create creates a task's key znode, unless it exists or the key needs none.
+func (k *Keeper) create(ctx context.Context, t Task) error {
+	op, err := bindKey(ctx, k.s, t, false)
 	if err != nil || len(op) == 0 {
 		return err
 	}
 	err = k.term.Write(ctx, append(op, coordinator.CheckOp(task.Path(t.ID), coordinator.AnyVersion))...)
-	if err == nil || coordinator.IsOutdated(err) { // somebody else has made it, or the task is gone
+	if err == nil || coordinator.IsOutdated(err) { // another client has created the znode, or the task is deleted
 		return nil
 	}
-	return fmt.Errorf("make the key of %s: %w", t.ID, err)
+	return fmt.Errorf("create the key of %s: %w", t.ID, err)
+}
+
+const (
+	// sweepThreshold is how far the number of keys may exceed the number of tasks, including the
+	// history, before a sweep.
+	sweepThreshold = 1000
+
+	sweepBatch     = 100 // keys that are checked together, and deleted in one multi
+	countKeysEvery = time.Minute
+	sweepKeysEvery = time.Hour // minimum interval between sweeps
+)
+
+// maybeSweep deletes orphaned keys if there appear to be many. Keys are orphaned when their tasks
+// are deleted by hand or by a master of a6edfd5.
+func (k *Keeper) maybeSweep(ctx context.Context) error {
+	if time.Now().Before(k.nextSweep) {
+		return nil
+	}
+	k.nextSweep = time.Now().Add(countKeysEvery)
+	keys, _, err := k.s.Exists(ctx, task.KeysPath) // counted before the tasks, so that new submissions cannot look like orphans
+	if err != nil {
+		return err
+	}
+	tasks, _, err := k.s.Exists(ctx, task.TasksPath)
+	if err != nil {
+		return err
+	}
+	data, _, err := k.s.Get(ctx, task.HistoryPath)
+	if err != nil && !errors.Is(err, coordinator.ErrNoNode) {
+		return err
+	}
+	if keys.NumChildren <= tasks.NumChildren+task.ParseHistoryTotal(data).Tasks+sweepThreshold {
+		return nil
+	}
+	k.nextSweep = time.Now().Add(sweepKeysEvery)
+	return k.sweepKeys(ctx)
+}
+
+// sweepKeys deletes the keys whose tasks do not exist.
+func (k *Keeper) sweepKeys(ctx context.Context) error {
+	names, _, err := k.s.Children(ctx, task.KeysPath)
+	if err != nil {
+		return err
+	}
+	ids, _, err := k.s.Children(ctx, task.TasksPath)
+	if err != nil {
+		return err
+	}
+	numbers := numbersFrom(ids, 0)
+	for some := range slices.Chunk(names, sweepBatch) {
+		unused, err := k.unusedKeys(ctx, some, numbers)
+		if err != nil {
+			return err
+		}
+		for len(unused) > 0 {
+			err := k.term.Write(ctx, unused...)
+			refusal, refused := errors.AsType[*coordinator.MultiError](err)
+			if !refused {
+				if err != nil {
+					return err
+				}
+				break
+			}
+			unused = slices.Delete(unused, refusal.Index, refusal.Index+1) // a new task has taken the key
+		}
+	}
+	return nil
+}
+
+// unusedKeys returns delete operations for the orphaned keys among names. numbers lists all tasks
+// in /tasks.
+func (k *Keeper) unusedKeys(ctx context.Context, names []string, numbers []task.Seq) (unused []coordinator.Op, err error) {
+	var mu sync.Mutex // protects unused
+	g, ctx := errgroup.WithContext(ctx)
+	g.SetLimit(concurrentReads)
+	for _, name := range names {
+		g.Go(func() error {
+			path := task.KeysPath + "/" + name
+			data, stat, err := k.s.Get(ctx, path)
+			if errors.Is(err, coordinator.ErrNoNode) {
+				return nil
+			}
+			if err != nil {
+				return err
+			}
+			used, err := k.isUsed(ctx, task.ParseKey(data), stat.Czxid, numbers)
+			if err == nil && !used {
+				mu.Lock()
+				defer mu.Unlock()
+				unused = append(unused, coordinator.DeleteOp(path, stat.Version))
+			}
+			return err
+		})
+	}
+	err = g.Wait()
+	return unused, err
+}
+
+// isUsed reports whether a key's task exists.
+//
+// If the key does not record a task ID, its task has the same creation zxid. Creation zxids
+// increase with task numbers, so the search ends at the first task that is not older.
+func (k *Keeper) isUsed(ctx context.Context, key task.Key, czxid int64, numbers []task.Seq) (bool, error) {
+	if key.Task != "" {
+		return taskExists(ctx, k.s, key, czxid)
+	}
+	at, _ := slices.BinarySearch(numbers, key.From)
+	for _, n := range numbers[at:] {
+		stat, exists, err := k.s.Exists(ctx, task.Path(n.TaskID()))
+		if err != nil || exists && stat.Czxid >= czxid {
+			return stat.Czxid == czxid, err
+		}
+	}
+	return false, nil
 }

@@ -1,14 +1,10 @@
-// Package keys sees to the znodes of keys: each key that a caller gave to a task has one, and
-// by that the task is found as long as anything is known of it.
+// Package keys maintains the znodes of idempotency keys. A key's znode resolves the key to its task
+// for as long as the task is in /tasks or in the history. This package is part of mw's
+// implementation and is not meant for users. Its exported names are kept for compatibility.
 //
-// The client that submits a task creates the key's znode with it. Clients of the first release
-// do not, nor do people with zkCli: for their tasks a [Keeper] makes it. When a task goes into
-// the history, [Leaving] writes down which task it was, and when nothing is left of a task,
-// [Free] deletes its key.
-//
-//	keys.go     which task has a key, and what there is to write
-//	keeper.go   the keys of those who make no znode
-//	sweep.go    keys whose tasks were deleted by people
+// A client normally creates the key's znode together with the task. Clients of a6edfd5 and zkCli
+// users do not, so a [Keeper] creates it for them. When a task moves to the history, [Leaving]
+// records the task's ID in the key. When the task leaves the history, [Free] deletes the key.
 package keys
 
 import (
@@ -20,23 +16,23 @@ import (
 	"github.com/mwqueue/mw/task"
 )
 
-// A Task is what was read of one.
+// A Task holds the result of reading a task's znode.
 type Task struct {
 	ID   task.ID
-	Key  string           // of its spec
-	Data []byte           // of its znode
-	Stat coordinator.Stat // the same
+	Key  string           // the idempotency key in the spec
+	Data []byte           // the znode's data
+	Stat coordinator.Stat // the znode's metadata
 }
 
-// Leaving returns what there is to write about the key of a task whose znodes are about to go
-// into the history: one operation or none.
+// Leaving returns the operation that records a task's ID in its key before the task moves to the
+// history. It returns no operation if none is needed.
 func Leaving(ctx context.Context, s *coordinator.Session, t Task) ([]coordinator.Op, error) {
-	return nameTask(ctx, s, t, true)
+	return bindKey(ctx, s, t, true)
 }
 
-// nameTask returns the operation by which the key names its task, if one is needed. As long as
-// a task has its znodes, a key that was created with it need not name it.
-func nameTask(ctx context.Context, s *coordinator.Session, t Task, leaving bool) ([]coordinator.Op, error) {
+// bindKey returns the operation that records the task's ID in its key, if one is needed. A key that
+// was created together with its task needs the ID only when the task is leaving for the history.
+func bindKey(ctx context.Context, s *coordinator.Session, t Task, leaving bool) ([]coordinator.Op, error) {
 	mayLack := task.IsPlainUUID(t.Key)
 	if !task.HasKeyNode(t.Key) || mayLack && !leaving {
 		return nil, nil
@@ -46,7 +42,7 @@ func nameTask(ctx context.Context, s *coordinator.Session, t Task, leaving bool)
 	data, stat, err := s.Get(ctx, path)
 	switch {
 	case errors.Is(err, coordinator.ErrNoNode) && mayLack, errors.Is(err, coordinator.ErrNoAuth):
-		return nil, nil // or somebody made it by hand, and not for us
+		return nil, nil // the key needs no znode, or its znode is hand-made and inaccessible
 	case errors.Is(err, coordinator.ErrNoNode):
 		return []coordinator.Op{coordinator.CreateOp(path, now.Encode(), coordinator.Persistent)}, nil
 	case err != nil:
@@ -54,29 +50,29 @@ func nameTask(ctx context.Context, s *coordinator.Session, t Task, leaving bool)
 	}
 	was := task.ParseKey(data)
 	switch {
-	case stat.Czxid == t.Stat.Czxid: // it was created with the task
+	case stat.Czxid == t.Stat.Czxid: // the key was created together with the task
 		if was.Task != "" || !leaving {
 			return nil, nil
 		}
-	case stat.Czxid > t.Stat.Czxid && (was.Task == t.ID || was.Task == ""): // a master has made it, or a later task has it
+	case stat.Czxid > t.Stat.Czxid && (was.Task == t.ID || was.Task == ""): // a master created the key, or a newer task owns it
 		return nil, nil
-	default: // it is another task's
-		if known, err := isKnown(ctx, s, was, stat.Czxid); err != nil || known {
+	default: // the key belongs to another task
+		if known, err := taskExists(ctx, s, was, stat.Czxid); err != nil || known {
 			return nil, err
 		}
 	}
 	return []coordinator.Op{coordinator.SetOp(path, now.Encode(), stat.Version)}, nil
 }
 
-// isKnown reports whether the task that has a key is in /tasks or in the history. czxid is
-// that of the key's znode.
-func isKnown(ctx context.Context, s *coordinator.Session, k task.Key, czxid int64) (bool, error) {
+// taskExists reports whether a key's task is in /tasks or in the history. czxid is the creation
+// zxid of the key's znode.
+func taskExists(ctx context.Context, s *coordinator.Session, k task.Key, czxid int64) (bool, error) {
 	tasks, _, err := s.Exists(ctx, task.TasksPath)
-	if err != nil || czxid < tasks.Czxid { // of a /tasks that was deleted; its numbers are given anew
+	if err != nil || czxid < tasks.Czxid { // the key predates a recreation of /tasks, so its task number is meaningless
 		return false, err
 	}
 	if k.Task == "" {
-		return isNear(ctx, s, k.From, czxid)
+		return probeTask(ctx, s, k.From, czxid)
 	}
 	_, exists, err := s.Exists(ctx, task.Path(k.Task))
 	n, ok := task.ParseSeq(string(k.Task))
@@ -91,14 +87,14 @@ func isKnown(ctx context.Context, s *coordinator.Session, k task.Key, czxid int6
 	return found, err
 }
 
-// near is how many numbers are tried for the task that was created with a key: others may have
-// created tasks since its client looked which number is next.
-const near = 100
+// maxProbes is how many task numbers are probed for the task that was created with a key. Other
+// clients may have created tasks after the key's client read the next number.
+const maxProbes = 100
 
-// isNear reports whether the task that was created at that zxid is there, with the number from
-// or one soon after. The first task that is not older decides.
-func isNear(ctx context.Context, s *coordinator.Session, from task.Seq, czxid int64) (bool, error) {
-	for n := range task.Seq(near) {
+// probeTask reports whether a task that was created at czxid exists at or shortly after the number
+// from. The search ends at the first task that is not older.
+func probeTask(ctx context.Context, s *coordinator.Session, from task.Seq, czxid int64) (bool, error) {
+	for n := range task.Seq(maxProbes) {
 		stat, exists, err := s.Exists(ctx, task.Path((from + n).TaskID()))
 		if err != nil || exists && stat.Czxid >= czxid {
 			return stat.Czxid == czxid, err
@@ -107,8 +103,9 @@ func isNear(ctx context.Context, s *coordinator.Session, from task.Seq, czxid in
 	return false, nil
 }
 
-// Free returns the deletion of the key of a task of which nothing will be known any more: one
-// operation or none. czxid is that of the task's znode, 0 if that is gone.
+// Free returns the operation that deletes the key of a task that is being deleted permanently. It
+// returns no operation if the task does not own a key. czxid is the creation zxid of the task's
+// znode, or 0 if that znode is gone.
 func Free(ctx context.Context, s *coordinator.Session, id task.ID, key string, czxid int64) ([]coordinator.Op, error) {
 	if !task.HasKeyNode(key) {
 		return nil, nil

@@ -1,29 +1,30 @@
-// Package schedule decides at which times schedules make tasks. It is pure: it does no I/O, starts
-// no goroutine and reads no clock.
+// Package schedule decides when recurring schedules create tasks. It is pure: it does no I/O,
+// starts no goroutine and reads no clock. This package is part of mw's implementation and is not
+// meant for users. Its exported names are kept for compatibility.
 //
 //	b := schedule.New()
 //	b.Set("nightly", state) // for each schedule, and whenever one changes
 //	for _, step := range b.Steps(now, 32) {
-//		// carry it out -> b.Set and b.Done, or b.Looked
+//		// execute the step -> b.Set and b.Done, or b.Looked
 //	}
-//	// wait for a change, the end of a step, or b.Wake()
+//	// wait for a change, a finished step, or b.Wake()
 //
-// # The steps
+// # Steps
 //
-//	Submit   set the schedule · create the task     its time has come
-//	Pass     set the schedule                       its time has come, and there is to be no task
-//	Name     set the schedule                       with the ID of the task that was created
-//	Look     read whether the last task has ended   where that matters
-//	Cancel   create a request to cancel it          the next one is to replace it
+//	Submit   update the schedule · create the task    an occurrence is due
+//	Pass     update the schedule                      an occurrence is skipped
+//	Name     update the schedule                      records the created task's ID
+//	Look     read whether the last task has finished  the schedule has an overlap policy
+//	Cancel   submit a request to cancel that task     the next task replaces it
 //
-// Each write names the version of the schedule that the decision is about, and the first two say
-// up to which time it has dealt with. So each time makes one task, whatever answers are lost and
-// whoever is master.
+// Every update is conditional on the schedule's version, and Submit and Pass record the last
+// handled occurrence. An occurrence therefore never creates two tasks, even after lost replies or a
+// failover.
 //
-// # Which times count
+// # Missed occurrences
 //
-// A time is dealt with by itself when a master leads within two minutes of it: that is enough for
-// a takeover. All times before that are missed together.
+// An occurrence is handled individually if a master is leading within two minutes of it, which is
+// enough for a failover. All older occurrences count as missed, and are handled together.
 package schedule
 
 import (
@@ -35,57 +36,57 @@ import (
 )
 
 const (
-	// missedAfter is how long a time may have passed before it counts as missed.
+	// missedAfter is the delay after which an occurrence counts as missed.
 	missedAfter = 2 * time.Minute
 
-	// errorPause is how long a schedule is left alone after a step failed.
+	// errorPause is the retry delay after a failed step.
 	errorPause = 15 * time.Second
 
-	// The pauses before looking again at a task that holds up the next one: a tenth of the
-	// time that it has done so, within these bounds.
-	lookPause, lookPauseMost = time.Second, 10 * time.Second
+	// A task that blocks the next occurrence is polled at a tenth of the time that it has blocked
+	// so far, within these bounds.
+	minPollInterval, maxPollInterval = time.Second, 10 * time.Second
 )
 
-// A Book has the schedules. It is not safe for concurrent use.
+// A Book holds the state of all schedules. It is not safe for concurrent use.
 type Book struct {
 	entries map[string]*entry
-	queue   queue
+	queue   wakeQueue
 }
 
 // New returns an empty book.
 func New() *Book { return &Book{entries: make(map[string]*entry)} }
 
-// State is what was read of a schedule.
+// State is the result of reading a schedule's znode.
 type State struct {
-	Data    []byte    // of its znode
-	Version int32     // of the data
-	Zxid    int64     // of the last change
-	Changed time.Time // when that was, by the service's clock
+	Data    []byte    // the znode's data
+	Version int32     // the data version
+	Zxid    int64     // zxid of the last modification
+	Changed time.Time // time of the last modification, on ZooKeeper's clock
 }
 
-// entry is one schedule.
+// An entry is the state of one schedule.
 type entry struct {
 	State
 	name   string
 	record task.Schedule
-	table  *timetable.Table // nil: the schedule is broken or paused
+	table  *timetable.Table // nil if the schedule is invalid or paused
 
-	next  time.Time // the first time that was not dealt with; zero: none
-	wake  time.Time // when there may be something to do about it
-	pause time.Time // until then it is left alone, as a step failed
-	busy  bool      // a step is being carried out
-	at    time.Time // what follows from these, see wakes
-	place int       // in the book's queue, from 1; 0: it is not there
+	next  time.Time // the first unhandled occurrence; zero if there is none
+	wake  time.Time // when to evaluate that occurrence
+	pause time.Time // end of the retry delay after a failed step
+	busy  bool      // a step is in flight
+	at    time.Time // cached result of nextWake; the heap key
+	index int       // 1-based index in Book.queue; 0 if the entry is not queued
 
-	made      task.ID   // the last task, if we know it and the record does not say yet
-	sought    bool      // nobody knows which it was
-	looked    bool      // the last task has ended, or had not when it was last looked at
-	ended     time.Time // when it had; zero: not
-	cancelled task.ID   // which was asked to end
+	made      task.ID   // the last created task, if the record does not have its ID yet
+	notFound  bool      // the search for the last created task found nothing
+	looked    bool      // ended holds the result of a recent Look step
+	ended     time.Time // when the last task finished; zero if it has not
+	cancelled task.ID   // the task for which a cancel request was submitted
 }
 
-// Set takes what a schedule is now. Older news than what is known is ignored. The error says why
-// the schedule can make no tasks; it does not concern others.
+// Set adds or updates a schedule. It ignores a state that is not newer than the current one. An
+// error means that this schedule is invalid and creates no tasks; other schedules are not affected.
 func (b *Book) Set(name string, s State) error {
 	e := b.entries[name]
 	if e == nil {
@@ -94,9 +95,9 @@ func (b *Book) Set(name string, s State) error {
 	} else if s.Zxid <= e.Zxid {
 		return nil
 	}
-	defer b.arrange(e)
+	defer b.reschedule(e)
 	before := e.record.Task
-	e.State, e.table, e.next, e.sought = s, nil, time.Time{}, false
+	e.State, e.table, e.next, e.notFound = s, nil, time.Time{}, false
 	record, err := task.ParseSchedule(s.Data)
 	if e.record = record; record.Task != before {
 		e.looked, e.ended = false, time.Time{}
@@ -117,7 +118,7 @@ func (b *Book) Set(name string, s State) error {
 	return nil
 }
 
-// base is the time up to which the schedule has dealt with its times.
+// base returns the time up to which all occurrences have been handled.
 func (e *entry) base() time.Time {
 	if e.record.Last.IsZero() {
 		return e.Changed
@@ -125,25 +126,25 @@ func (e *entry) base() time.Time {
 	return e.record.Last
 }
 
-// Remove forgets a schedule that was deleted.
+// Remove removes a deleted schedule.
 func (b *Book) Remove(name string) {
-	if e := b.entries[name]; e != nil && e.place > 0 {
-		heap.Remove(&b.queue, e.place-1)
+	if e := b.entries[name]; e != nil && e.index > 0 {
+		heap.Remove(&b.queue, e.index-1)
 	}
 	delete(b.entries, name)
 }
 
-// Has reports whether there is a schedule of that name.
+// Has reports whether the named schedule exists.
 func (b *Book) Has(name string) bool { return b.entries[name] != nil }
 
-// Len returns how many schedules there are.
+// Len returns the number of schedules.
 func (b *Book) Len() int { return len(b.entries) }
 
-// wakes returns when there is something to do about the schedule; zero: nothing yet.
-func (e *entry) wakes() time.Time {
+// nextWake returns when the schedule needs its next step, or the zero time if it needs none.
+func (e *entry) nextWake() time.Time {
 	at := e.wake
 	switch {
-	case e.unnamed():
+	case e.lacksTaskID():
 		at = e.Changed
 	case e.table == nil || e.next.IsZero():
 		return time.Time{}
@@ -157,43 +158,90 @@ func (e *entry) wakes() time.Time {
 	return at
 }
 
-// unnamed reports whether the last task is missing in the record, and may be found.
-func (e *entry) unnamed() bool {
+// lacksTaskID reports whether the record lacks the ID of its last task, and that task may still be
+// found.
+func (e *entry) lacksTaskID() bool {
 	r := e.record
-	return r.Task == "" && !r.Last.IsZero() && !r.Last.Equal(r.Skipped) && r.Error == "" && !e.sought
+	return r.Task == "" && !r.Last.IsZero() && !r.Last.Equal(r.Skipped) && r.Error == "" && !e.notFound
 }
 
-// Looked tells whether the last task of a schedule has ended, and when, by the service's clock.
+// Looked reports the result of a Look step: when the task finished on ZooKeeper's clock, or the
+// zero time if it has not.
 func (b *Book) Looked(s Step, ended time.Time) {
 	e := b.entries[s.Name]
 	if e == nil {
 		return
 	}
-	defer b.arrange(e)
+	defer b.reschedule(e)
 	e.busy = false
 	if e.record.Task == s.Task {
 		e.looked, e.ended = true, ended
 	}
 }
 
-// Done tells that a step has been carried out, or that it failed; then it is decided anew a little
-// later. What the schedule is now must have been Set. made is the last task, if the step was to
-// create, find or name it and did.
+// Done reports the result of any step but Look. A failed step is planned again after a delay. Pass
+// the schedule's new state to [Book.Set] first. made is the task that the step created, found or
+// recorded, if any.
 func (b *Book) Done(s Step, made task.ID, now time.Time, err error) {
 	e := b.entries[s.Name]
 	if e == nil {
 		return
 	}
-	defer b.arrange(e)
+	defer b.reschedule(e)
 	e.busy = false
 	switch {
 	case err != nil:
 		e.pause = now.Add(errorPause)
 	case s.Kind == Submit:
 		e.made = made
-	case s.Kind == Name && e.record.Task == "": // not found, or the schedule was changed meanwhile
-		e.made, e.sought = made, made == ""
+	case s.Kind == Name && e.record.Task == "": // the task was not found, or the schedule was changed concurrently
+		e.made, e.notFound = made, made == ""
 	case s.Kind == Cancel:
 		e.cancelled = s.Task
 	}
+}
+
+// wakeQueue is a min-heap of schedules, ordered by the time of their next step.
+type wakeQueue []*entry
+
+func (q wakeQueue) Len() int { return len(q) }
+
+func (q wakeQueue) Less(i, j int) bool { return q[i].at.Before(q[j].at) }
+
+func (q wakeQueue) Swap(i, j int) {
+	q[i], q[j] = q[j], q[i]
+	q[i].index, q[j].index = i+1, j+1
+}
+
+func (q *wakeQueue) Push(e any) {
+	*q = append(*q, e.(*entry))
+	e.(*entry).index = len(*q)
+}
+
+func (q *wakeQueue) Pop() any {
+	last := len(*q) - 1
+	e := (*q)[last]
+	*q, e.index = (*q)[:last], 0
+	return e
+}
+
+// reschedule updates an entry's position in the queue after the entry has changed.
+func (b *Book) reschedule(e *entry) {
+	switch e.at = e.nextWake(); {
+	case e.at.IsZero() && e.index > 0:
+		heap.Remove(&b.queue, e.index-1)
+	case e.at.IsZero():
+	case e.index > 0:
+		heap.Fix(&b.queue, e.index-1)
+	default:
+		heap.Push(&b.queue, e)
+	}
+}
+
+// Wake returns when the next step is due on ZooKeeper's clock, or the zero time if none is pending.
+func (b *Book) Wake() time.Time {
+	if len(b.queue) == 0 {
+		return time.Time{}
+	}
+	return b.queue[0].at
 }

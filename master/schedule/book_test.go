@@ -10,7 +10,7 @@ import (
 	"github.com/mwqueue/mw/task"
 )
 
-// sim is a tree with one schedule, and the book of a master that comes and goes.
+// sim simulates the znode of one schedule, and the book of a master that can fail over.
 type sim struct {
 	t       *testing.T
 	now     time.Time
@@ -18,7 +18,7 @@ type sim struct {
 	state   State
 	tasks   int
 	ended   map[task.ID]time.Time
-	created []string // for which times, and what else was done
+	created []string // a log of submitted occurrences and other steps
 }
 
 func newSim(t *testing.T, record task.Schedule) *sim {
@@ -43,8 +43,8 @@ func (s *sim) change(r task.Schedule) {
 	}
 }
 
-// step does what the book wants now, up to the step that kind names; it is left half done then:
-// written, but not told.
+// step executes all due steps. It stops at the first step whose kind is in until; that step is
+// written, but not reported to the book.
 func (s *sim) step(until ...Kind) {
 	for {
 		steps := s.b.Steps(s.now, 10)
@@ -85,7 +85,7 @@ func (s *sim) step(until ...Kind) {
 	}
 }
 
-// until lets the time pass, second by second.
+// until advances the time second by second to the given clock time.
 func (s *sim) until(clock string) {
 	for s.now.Format("15:04:05") != clock {
 		s.now = s.now.Add(time.Second)
@@ -101,7 +101,7 @@ func (s *sim) want(want ...string) {
 	s.created = nil
 }
 
-func TestEachTimeMakesOneTask(t *testing.T) {
+func TestEachOccurrenceCreatesOneTask(t *testing.T) {
 	s := newSim(t, task.Schedule{Cron: "*/2 * * * *"})
 	s.until("03:05:30")
 	s.want("03:02:00", "03:04:00")
@@ -116,7 +116,7 @@ func TestEachTimeMakesOneTask(t *testing.T) {
 	s.want("03:06:00", "03:08:00")
 }
 
-// A takeover that takes a while misses nothing, also of what comes every second.
+// A short failover misses no occurrence, even of a schedule that fires every second.
 func TestTakeoverCatchesUp(t *testing.T) {
 	s := newSim(t, task.Schedule{Cron: "* * * * * *"})
 	s.until("03:00:02")
@@ -160,12 +160,12 @@ func TestOverlap(t *testing.T) {
 		s := newSim(t, task.Schedule{Cron: "* * * * *", Overlap: tt.overlap})
 		s.until("03:03:20")
 		s.ended[first] = s.now
-		s.until("03:04:30") // the second one goes on
+		s.until("03:04:30") // the second task is still running
 		s.want(tt.want...)
 	}
 }
 
-// What waited for the last task is not missed, however long that took.
+// An occurrence that waited for the previous task does not count as missed, however long it waited.
 func TestQueuedTimeIsNotMissed(t *testing.T) {
 	s := newSim(t, task.Schedule{Cron: "0 4 * * *", Overlap: task.OverlapQueue, Missed: task.MissedSkip})
 	s.until("04:00:01")
@@ -192,7 +192,7 @@ func TestAPauseMissesNothing(t *testing.T) {
 	s.want("03:01:00", "03:11:00")
 }
 
-// Whoever says that times to come are dealt with has paused the schedule until then.
+// Setting Last to a future time pauses the schedule until then.
 func TestAPauseEndsByItself(t *testing.T) {
 	s := newSim(t, task.Schedule{Cron: "* * * * *"})
 	s.until("03:01:10")
@@ -206,8 +206,8 @@ func TestAPauseEndsByItself(t *testing.T) {
 	s.want("03:01:00", "04:02:00")
 }
 
-// One schedule that is broken, or refused, stops no other.
-func TestBrokenScheduleIsAlone(t *testing.T) {
+// An invalid or rejected schedule does not affect other schedules.
+func TestInvalidScheduleDoesNotAffectOthers(t *testing.T) {
 	b, now := New(), time.Date(2027, 1, 5, 3, 0, 0, 0, time.UTC)
 	for name, data := range map[string]string{
 		"good": `{"cron":"* * * * *","spec":"true"}`, "times": `{"cron":"soon","spec":"true"}`, "zone": `{"cron":"* * * * *","zone":"Mars","spec":"true"}`,
@@ -228,7 +228,7 @@ func TestBrokenScheduleIsAlone(t *testing.T) {
 	}
 }
 
-func TestTaskKnowsItsSchedule(t *testing.T) {
+func TestTaskRecordsItsSchedule(t *testing.T) {
 	for spec, want := range map[string]string{
 		`"echo hi"`:                         `{"name":"n","schedule":"n","shell":"echo hi"}`,
 		`{"argv":["x"],"name":"a","new":1}`: `{"argv":["x"],"name":"a","new":1,"schedule":"n"}`,
@@ -240,7 +240,7 @@ func TestTaskKnowsItsSchedule(t *testing.T) {
 	}
 }
 
-// A step ends after its schedule was deleted.
+// A step completes after its schedule was deleted.
 func TestDeletedScheduleStaysDeleted(t *testing.T) {
 	s := newSim(t, task.Schedule{Cron: "* * * * *"})
 	s.now = s.now.Add(time.Minute)

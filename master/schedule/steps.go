@@ -6,7 +6,7 @@ import (
 	"github.com/mwqueue/mw/task"
 )
 
-// Kind says what a step does; the package's doc has them in a table.
+// Kind is the type of a step. The package documentation describes each type.
 type Kind uint8
 
 // The kinds of steps.
@@ -18,23 +18,23 @@ const (
 	Cancel
 )
 
-// A Step is something to do about one schedule. There is no other about it until it has ended.
+// A Step is an action for one schedule. A schedule has at most one step in flight.
 type Step struct {
 	Kind Kind
 	Name string
 
-	// Submit and Pass: what the schedule's znode is to be, if it still has that version.
-	// Name: the same, but for the task.
+	// Record is the new content of the schedule's znode for Submit, Pass and Name. The write is
+	// conditional on Version. For Name, the caller fills in the task ID.
 	Record  task.Schedule
-	Old     []byte // its data now
+	Old     []byte // the znode's current data
 	Version int32
-	Zxid    int64 // Name: of the transaction that created the task, unless the schedule was changed since
+	Zxid    int64 // for Name, the zxid that created the task, unless the schedule was changed since
 
-	Spec []byte  // Submit: the data of the task
-	Task task.ID // Look, Cancel: the last one. Name: it, or "" if it has to be found
+	Spec []byte  // for Submit, the task's encoded spec
+	Task task.ID // the last task, for Look, Cancel and Name; for Name, "" means that it must be searched for
 }
 
-// Steps returns what is to be done now, by the service's clock; at most so many.
+// Steps returns up to most steps that are due. now is the time on ZooKeeper's clock.
 func (b *Book) Steps(now time.Time, most int) (steps []Step) {
 	for len(steps) < most && len(b.queue) > 0 && !b.queue[0].at.After(now) {
 		e := b.queue[0]
@@ -47,25 +47,25 @@ func (b *Book) Steps(now time.Time, most int) (steps []Step) {
 			e.busy = true
 			steps = append(steps, s)
 		}
-		b.arrange(e)
+		b.reschedule(e)
 	}
 	return steps
 }
 
-// step decides about a schedule one of whose times has come, or whose last task has no name yet.
+// step plans the next step for a schedule that has a due occurrence or lacks its last task's ID.
 func (e *entry) step(now time.Time) (Step, bool) {
 	r := e.record
-	if e.unnamed() {
+	if e.lacksTaskID() {
 		return Step{Kind: Name, Record: r, Task: e.made, Zxid: e.Zxid}, true
 	}
-	came := e.next // when it could have been dealt with
+	due := e.next // the earliest time at which the occurrence could have been handled
 	if r.Overlap != "" && r.Task != "" {
 		switch {
 		case !e.looked:
 			return Step{Kind: Look, Task: r.Task}, true
 		case !e.ended.IsZero():
-			if e.ended.After(came) {
-				came = e.ended
+			if e.ended.After(due) {
+				due = e.ended
 			}
 		case r.Overlap == task.OverlapSkip:
 			e.looked = false
@@ -74,22 +74,22 @@ func (e *entry) step(now time.Time) (Step, bool) {
 			return Step{Kind: Cancel, Task: r.Task}, true
 		default:
 			e.looked = false
-			e.wake = now.Add(min(max(now.Sub(e.next)/10, lookPause), lookPauseMost))
+			e.wake = now.Add(min(max(now.Sub(e.next)/10, minPollInterval), maxPollInterval))
 			return Step{}, false
 		}
 	}
 	at := e.next
-	switch late := now.Sub(came) > missedAfter; {
+	switch late := now.Sub(due) > missedAfter; {
 	case late && r.Missed == task.MissedSkip:
 		return e.pass(e.table.Last(e.base(), now.Add(-missedAfter))), true
 	case late, r.Overlap == task.OverlapQueue, r.Overlap == task.OverlapReplace:
-		at = e.table.Last(e.base(), now) // one for all that have come
+		at = e.table.Last(e.base(), now) // one task covers all due occurrences
 	}
 	r.Last, r.Task, r.Error = at, "", ""
 	return Step{Kind: Submit, Record: r}, true
 }
 
-// pass leaves out the times up to that one.
+// pass returns a step that skips all occurrences up to until.
 func (e *entry) pass(until time.Time) Step {
 	r := e.record
 	r.Last, r.Skipped = until, until

@@ -7,28 +7,30 @@ import (
 	"sync"
 	"time"
 
+	"github.com/rs/zerolog"
+
 	"github.com/mwqueue/mw/coordinator"
 	"github.com/mwqueue/mw/master/board"
 	"github.com/mwqueue/mw/master/keys"
 	"github.com/mwqueue/mw/task"
 	"github.com/mwqueue/mw/task/array"
-	"github.com/rs/zerolog"
 )
 
-// reader answers the board's questions from the tree. An error is part of the answer.
+// A reader answers the board's questions by reading from ZooKeeper. Errors are returned in the
+// answers.
 type reader struct {
 	s *coordinator.Session
 
-	// These are the leader's. A standby writes nothing.
+	// These fields are set only on a leader, because a standby never writes.
 	term *coordinator.Term
 	keys *keys.Keeper
 	log  zerolog.Logger
 }
 
-// answerAll answers questions. The first read for each is made together with those of the others,
-// and for most that is all it takes: their answers come together, too. Each of the rest is answered
-// as soon as it can be.
-func (r reader) answerAll(ctx context.Context, questions []board.Question, answers chan<- []answered) {
+// answerAll answers a batch of questions. The first read of every question is made in one batch.
+// That answers most questions, and their answers are sent together. Each remaining answer is sent
+// as soon as it is complete.
+func (r reader) answerAll(ctx context.Context, questions []board.Question, answers chan<- []readResult) {
 	paths := make([]string, len(questions))
 	for i, q := range questions {
 		paths[i] = task.StatusPath(q.Unit.ID())
@@ -36,19 +38,19 @@ func (r reader) answerAll(ctx context.Context, questions []board.Question, answe
 			paths[i] = task.Path(q.Unit.ID())
 		}
 	}
-	var done []answered
+	var done []readResult
 	var rest sync.WaitGroup
 	for i, first := range r.s.GetEach(ctx, paths) {
 		q := &questions[i]
-		if a, ok := r.answerAtOnce(*q, first); ok {
+		if a, ok := r.answerFromFirst(*q, first); ok {
 			if done == nil {
 				done = newAnswers()
 			}
-			done = append(done, answered{*q, a})
+			done = append(done, readResult{*q, a})
 			continue
 		}
-		first := first // the goroutine moves this copy to the heap, not that of every round
-		rest.Go(func() { answers <- []answered{{*q, r.answer(ctx, *q, first)}} })
+		first := first // only this copy escapes to the heap, not the loop variable of every iteration
+		rest.Go(func() { answers <- []readResult{{*q, r.answer(ctx, *q, first)}} })
 	}
 	if len(done) > 0 {
 		answers <- done
@@ -56,22 +58,22 @@ func (r reader) answerAll(ctx context.Context, questions []board.Question, answe
 	rest.Wait()
 }
 
-// spareAnswers has room for askTogether answers in each. An answer holds a whole spec, and each task takes two: in new
-// memory they would be a quarter of a master's garbage.
-var spareAnswers = sync.Pool{New: func() any { return new([askTogether]answered) }}
+// answerPool holds buffers for readBatch answers. An answer contains a whole spec, and each task
+// needs two answers. Without the pool they would be a quarter of the master's garbage.
+var answerPool = sync.Pool{New: func() any { return new([readBatch]readResult) }}
 
-func newAnswers() []answered { return spareAnswers.Get().(*[askTogether]answered)[:0] }
+func newAnswers() []readResult { return answerPool.Get().(*[readBatch]readResult)[:0] }
 
-// recycle takes answers that nobody needs any more.
-func recycle(some []answered) {
-	if cap(some) == askTogether {
+// recycle returns a buffer of answers to the pool. The caller must not use it afterwards.
+func recycle(some []readResult) {
+	if cap(some) == readBatch {
 		clear(some)
-		spareAnswers.Put((*[askTogether]answered)(some[:askTogether]))
+		answerPool.Put((*[readBatch]readResult)(some[:readBatch]))
 	}
 }
 
-// answerAtOnce answers a question if the first read for it was the only one that it takes.
-func (r reader) answerAtOnce(q board.Question, first coordinator.Got) (a board.Answer, ok bool) {
+// answerFromFirst answers a question from its first read. ok is false if more reads are needed.
+func (r reader) answerFromFirst(q board.Question, first coordinator.Got) (a board.Answer, ok bool) {
 	if beginsWithSpec(q) {
 		a, spec := parseTask(first)
 		return a, first.Err != nil || first.Stat.NumChildren == 0 && (r.keys == nil || !keys.Concerns(spec.Key))
@@ -82,11 +84,11 @@ func (r reader) answerAtOnce(q board.Question, first coordinator.Got) (a board.A
 	return parseStatus(first), true
 }
 
-// beginsWithSpec reports whether the first read for a question is that of the spec. Else it is that
-// of the status.
+// beginsWithSpec reports whether a question's first read is of the spec. Otherwise it is of the
+// status.
 func beginsWithSpec(q board.Question) bool { return q.Read == board.SpecFirst && q.Worker == "" }
 
-// answer blocks for the reads it takes after the first.
+// answer completes a question whose first read was not sufficient.
 func (r reader) answer(ctx context.Context, q board.Question, first coordinator.Got) board.Answer {
 	id := q.Unit.ID()
 	if beginsWithSpec(q) {
@@ -98,9 +100,9 @@ func (r reader) answer(ctx context.Context, q board.Question, first coordinator.
 	case q.Read == board.Elements:
 		return r.elements(ctx, q)
 	case q.Unit.IsRange():
-		return r.unit(ctx, q)
+		return r.rangeAssignment(ctx, q)
 	case q.Read == board.EndOnly:
-		return r.end(ctx, id)
+		return r.dependency(ctx, id)
 	case q.Worker == "":
 		return r.task(ctx, id)
 	}
@@ -110,7 +112,7 @@ func (r reader) answer(ctx context.Context, q board.Question, first coordinator.
 		data, stat, err = r.s.Get(ctx, task.CancelPath(q.Worker, id))
 	}
 	switch {
-	case errors.Is(err, coordinator.ErrNoNode): // it may have been reported between the two reads
+	case errors.Is(err, coordinator.ErrNoNode): // the worker may have reported the task between the two reads
 		return r.orTask(ctx, id, r.status(ctx, id))
 	case err != nil:
 		return board.Answer{Err: err}
@@ -120,8 +122,8 @@ func (r reader) answer(ctx context.Context, q board.Question, first coordinator.
 	return a
 }
 
-// unit reads what a worker owes of a range of elements.
-func (r reader) unit(ctx context.Context, q board.Question) board.Answer {
+// rangeAssignment reads the assignment of a range of elements, and the array's spec.
+func (r reader) rangeAssignment(ctx context.Context, q board.Question) board.Answer {
 	data, stat, err := r.s.Get(ctx, unitPath(q.Worker, q.Unit))
 	switch {
 	case errors.Is(err, coordinator.ErrNoNode):
@@ -135,7 +137,7 @@ func (r reader) unit(ctx context.Context, q board.Question) board.Answer {
 	return a
 }
 
-// orTask returns a if that settles the question, and else reads the task.
+// orTask returns a if it is final or an error. Otherwise it reads the task.
 func (r reader) orTask(ctx context.Context, id task.ID, a board.Answer) board.Answer {
 	if a.Ended || a.Err != nil {
 		return a
@@ -143,15 +145,15 @@ func (r reader) orTask(ctx context.Context, id task.ID, a board.Answer) board.An
 	return r.task(ctx, id)
 }
 
-// status reads whether the task has ended, and how.
+// status reads a task's final status, if it has one.
 func (r reader) status(ctx context.Context, id task.ID) board.Answer {
 	data, stat, err := r.s.Get(ctx, task.StatusPath(id))
 	return r.statusOf(ctx, id, coordinator.Got{Bytes: data, Stat: stat, Err: err})
 }
 
-// statusOf says what was read of a status.
+// statusOf converts the read of a status znode to an answer.
 func (r reader) statusOf(ctx context.Context, id task.ID, got coordinator.Got) board.Answer {
-	if errors.Is(got.Err, coordinator.ErrNoAuth) { // made by hand; that it is there is enough
+	if errors.Is(got.Err, coordinator.ErrNoAuth) { // a hand-made, unreadable status still ends the task
 		got.Stat, _, got.Err = r.s.Exists(ctx, task.StatusPath(id))
 	}
 	return parseStatus(got)
@@ -167,13 +169,13 @@ func parseStatus(got coordinator.Got) board.Answer {
 	return board.Answer{Ended: true, Status: task.ParseStatus(got.Bytes), Since: got.Stat.Ctime}
 }
 
-// task reads the spec, and the attempts if there are any.
+// task reads a task's spec and attempts.
 func (r reader) task(ctx context.Context, id task.ID) board.Answer {
 	data, stat, err := r.s.Get(ctx, task.Path(id))
 	return r.taskOf(ctx, id, coordinator.Got{Bytes: data, Stat: stat, Err: err})
 }
 
-// taskOf says what was read of a spec, and reads the attempts if there are any.
+// taskOf converts the read of a spec to an answer, and reads the task's attempts if it has any.
 func (r reader) taskOf(ctx context.Context, id task.ID, got coordinator.Got) board.Answer {
 	a, spec := parseTask(got)
 	if got.Err != nil {
@@ -188,7 +190,8 @@ func (r reader) taskOf(ctx context.Context, id task.ID, got coordinator.Got) boa
 	return a
 }
 
-// parseTask says what was read of a spec, which it returns, too.
+// parseTask converts the read of a spec to an answer. It also returns the parsed spec, even if that
+// is invalid.
 func parseTask(got coordinator.Got) (board.Answer, task.Spec) {
 	data, stat := got.Bytes, got.Stat
 	switch {
@@ -202,7 +205,7 @@ func parseTask(got coordinator.Got) (board.Answer, task.Spec) {
 	if err == nil && (len(spec.Requires)+len(spec.After) > 0 || spec.Array != nil) {
 		err = spec.Validate()
 	}
-	if err == nil { // else the worker will say what is wrong
+	if err == nil { // otherwise the worker reports the invalid spec
 		a.Spec, a.Held = spec, spec.Held
 		if starts := spec.Starts(stat.Ctime); starts.After(stat.Ctime) {
 			a.NotBefore = starts
@@ -211,8 +214,8 @@ func parseTask(got coordinator.Got) (board.Answer, task.Spec) {
 	return a, spec
 }
 
-// children adds to a what the znodes below the task say: how many attempts there were, which
-// workers died, what the last one says about the next, and whether the task is held.
+// children reads a task's children, and adds its attempts, worker deaths, retry time and hold state
+// to a.
 func (r reader) children(ctx context.Context, id task.ID, a board.Answer) board.Answer {
 	names, _, err := r.s.Children(ctx, task.Path(id))
 	switch {
@@ -244,7 +247,7 @@ func (r reader) children(ctx context.Context, id task.ID, a board.Answer) board.
 			a.LostWith = append(a.LostWith, attempt.Worker)
 			a.Deaths++
 		}
-		a.Deaths = max(a.Deaths, attempt.Deaths) // it counts those that are not read, too
+		a.Deaths = max(a.Deaths, attempt.Deaths) // the recorded count includes attempts that are not read
 		if attempt.IsFree() {
 			free = append(free, n)
 		}
@@ -259,10 +262,10 @@ func (r reader) children(ctx context.Context, id task.ID, a board.Answer) board.
 	return a
 }
 
-// attemptsMax bounds the attempts that are read of one task: the newest.
-const attemptsMax = 100
+// maxAttemptsRead is how many of a task's newest attempts are read.
+const maxAttemptsRead = 100
 
-// newestAttempts returns the numbers of the newest attempts among a task's children, in
+// newestAttempts returns the numbers of the newest attempts among a task's children, in ascending
 // order.
 func newestAttempts(names []string) (numbers []int) {
 	for _, name := range names {
@@ -271,20 +274,20 @@ func newestAttempts(names []string) (numbers []int) {
 		}
 	}
 	slices.Sort(numbers)
-	return numbers[max(0, len(numbers)-attemptsMax):]
+	return numbers[max(0, len(numbers)-maxAttemptsRead):]
 }
 
-// A task may have any number of attempts that count for nothing: it was interrupted, or asked
-// for another try. Of these the first and the last stay, and those between them are deleted,
-// some at a time.
+// Interrupted attempts and requested reruns do not count against any limit, so a task can have any
+// number of them. The first and last few are kept, and the rest are deleted in batches of at least
+// deleteAt.
 const (
 	firstKept = 3
 	lastKept  = 8
 	deleteAt  = 8
 )
 
-// surplus returns which of the attempts are to be deleted, given those that count for nothing,
-// in order.
+// surplus returns the attempts to delete, given the sorted numbers of the attempts that count
+// against no limit.
 func surplus(free []int) []int {
 	if len(free) < firstKept+lastKept+deleteAt {
 		return nil
@@ -292,14 +295,31 @@ func surplus(free []int) []int {
 	return free[firstKept : len(free)-lastKept]
 }
 
-// deleteAttempts deletes records of attempts. If that fails, the next who reads the task tries
-// again.
+// deleteAttempts deletes attempt records. If it fails, the next read of the task tries again.
 func (r reader) deleteAttempts(ctx context.Context, id task.ID, numbers []int) {
 	var ops []coordinator.Op
 	for _, n := range numbers {
 		ops = append(ops, deleteOp(task.AttemptPath(id, n)))
 	}
 	if err := r.term.Write(ctx, ops...); err != nil && !errors.Is(err, coordinator.ErrNoNode) && ctx.Err() == nil {
-		r.log.Debug().Str("task", string(id)).Err(err).Msg("old attempts not deleted")
+		r.log.Debug().Str("task", string(id)).Err(err).Msg("cannot delete old attempts")
 	}
+}
+
+// dependency reads the final status of a dependency that has no status znode, and may have moved to
+// the history. That move is atomic, so a task that is missing from /tasks is already in the
+// history.
+func (r reader) dependency(ctx context.Context, id task.ID) board.Answer {
+	_, exists, err := r.s.Exists(ctx, task.Path(id))
+	if err != nil || exists {
+		return board.Answer{Err: err}
+	}
+	seq, _ := id.Seq()
+	block := task.HistoryOf(seq)
+	data, _, err := r.s.Get(ctx, task.HistoryBlockPath(block))
+	if err != nil && !errors.Is(err, coordinator.ErrNoNode) {
+		return board.Answer{Err: err}
+	}
+	f, ok := task.ParseHistory(block, data).Find(seq)
+	return board.Answer{Deleted: !ok, Ended: ok, Status: f.Status, Since: f.Ended}
 }

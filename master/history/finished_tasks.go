@@ -6,41 +6,42 @@ import (
 	"slices"
 	"sync"
 
+	"golang.org/x/sync/errgroup"
+
 	"github.com/mwqueue/mw/coordinator"
 	"github.com/mwqueue/mw/master/board"
 	"github.com/mwqueue/mw/master/keys"
 	"github.com/mwqueue/mw/task"
-	"golang.org/x/sync/errgroup"
 )
 
-// finished is a task on its way into the history.
+// finished is a task that is being moved to the history.
 type finished struct {
 	move     board.Move
 	record   task.Finished
-	children []string // names of the znodes to delete with it, the status last
+	children []string // names of the children to delete, with the status last
 	key      keys.Task
 	isArray  bool
 }
 
-// errNotThere: the task is gone already, or the move is about none.
-var errNotThere = errors.New("history: no such task")
+// errNoTask means that the task is already deleted, or that the move refers to no task.
+var errNoTask = errors.New("history: no such task")
 
 const (
-	// readsAtOnce is how many reads are made at a time.
-	readsAtOnce = 32
+	// concurrentReads is the maximum number of reads in flight.
+	concurrentReads = 32
 
-	// readTogether is how many finished tasks are read with the same requests.
-	readTogether = 32
+	// readBatch is the number of finished tasks per batch read.
+	readBatch = 32
 )
 
-// readFinished reads the tasks of the moves, and orders them by number. What cannot be read
-// has its outcome.
+// readFinished reads the tasks of the moves, and sorts them by number. It returns an outcome for
+// each task that cannot be read.
 func (h *History) readFinished(ctx context.Context, moves []board.Move) (tasks []finished, out []board.Outcome) {
 	tasks = make([]finished, len(moves))
 	errs := make([]error, len(moves))
 	var wg sync.WaitGroup
-	for first := 0; first < len(moves); first += readTogether {
-		last := min(first+readTogether, len(moves))
+	for first := 0; first < len(moves); first += readBatch {
+		last := min(first+readBatch, len(moves))
 		wg.Go(func() { h.readTasks(ctx, moves[first:last], tasks[first:last], errs[first:last]) })
 	}
 	wg.Wait()
@@ -49,9 +50,9 @@ func (h *History) readFinished(ctx context.Context, moves []board.Move) (tasks [
 		switch err := errs[i]; {
 		case err == nil:
 			readable = append(readable, t)
-		case errors.Is(err, errNotThere):
+		case errors.Is(err, errNoTask):
 			out = append(out, board.Outcome{Move: moves[i], Result: board.Done})
-		case errors.Is(err, coordinator.ErrNoNode): // it has no status, or was changed just now
+		case errors.Is(err, coordinator.ErrNoNode): // the task has no status, or has just been changed
 			out = append(out, board.Outcome{Move: moves[i], Result: board.Outdated})
 		default:
 			out = append(out, board.Outcomes(moves[i:i+1], board.Refused, err)...)
@@ -61,8 +62,8 @@ func (h *History) readFinished(ctx context.Context, moves []board.Move) (tasks [
 	return readable, out
 }
 
-// readTasks reads the tasks of some moves into tasks, or says in errs why it cannot. Nearly all have
-// been attempted once, so that attempt is read of all.
+// readTasks reads the task of moves[i] into tasks[i], or stores the error in errs[i]. Nearly all
+// tasks have exactly one attempt, so the first attempt is read in the same batch.
 func (h *History) readTasks(ctx context.Context, moves []board.Move, tasks []finished, errs []error) {
 	paths := make([]string, 0, 2*len(moves))
 	for _, m := range moves {
@@ -71,27 +72,27 @@ func (h *History) readTasks(ctx context.Context, moves []board.Move, tasks []fin
 	got := h.s.GetEach(ctx, paths)
 	for i, m := range moves {
 		if m.Kind == board.TrimHistory {
-			errs[i] = errNotThere
+			errs[i] = errNoTask
 			continue
 		}
 		tasks[i], errs[i] = h.readTask(ctx, m, got[2*i], got[2*i+1])
 	}
 }
 
-// readTask reads all that the history keeps of a task, after its spec and its first attempt. Of data
-// that the master may not read it keeps nothing.
+// readTask builds a task's history record from its spec and first attempt, and reads more znodes if
+// necessary. It omits data that the master is not allowed to read.
 func (h *History) readTask(ctx context.Context, m board.Move, spec, attempt coordinator.Got) (finished, error) {
 	id := m.Unit.ID()
 	data, stat, err := h.orExists(ctx, task.Path(id), spec)
 	if errors.Is(err, coordinator.ErrNoNode) {
-		return finished{}, errNotThere
+		return finished{}, errNoTask
 	}
 	if err != nil {
 		return finished{}, err
 	}
 	f := finished{move: m, record: task.Finished{
 		ID: id, Spec: task.Inline(data), Status: m.Status, Submitted: stat.Ctime, Ended: m.Ended,
-		Zxid: stat.Pzxid, // the status is the last that is created below a task
+		Zxid: stat.Pzxid, // the status is the last child that is created
 	}}
 	if m.Status == "" {
 		status, ended, err := h.get(ctx, task.StatusPath(id))
@@ -100,11 +101,11 @@ func (h *History) readTask(ctx context.Context, m board.Move, spec, attempt coor
 		}
 		f.record.Status, f.record.Ended = task.ParseStatus(status), ended.Ctime
 	}
-	parsed, _ := task.ParseSpec(data) // without a key if it cannot be read
+	parsed, _ := task.ParseSpec(data) // an unparsable spec has no key
 	f.key, f.isArray = keys.Task{ID: id, Key: parsed.Key, Data: data, Stat: stat}, parsed.Array != nil
 	switch stat.NumChildren {
 	case 1:
-	case 2: // nearly always the only attempt
+	case 2: // usually the status and a single attempt
 		f.children = []string{task.AttemptName(1)}
 		if data, _, err = h.orExists(ctx, task.AttemptPath(id, 1), attempt); err == nil {
 			f.record.Attempts, f.record.Last = 1, task.ParseAttempt(data)
@@ -128,18 +129,18 @@ func (h *History) readTask(ctx context.Context, m board.Move, spec, attempt coor
 	return f, nil
 }
 
-// keyOps returns for each task what becomes of its key. It is called just before the multi: the
-// key of a task that has ended may be free, and somebody else's at any moment.
+// keyOps returns the operations on each task's idempotency key. Call it just before the multi,
+// because another task may take over a finished task's key at any time.
 func (h *History) keyOps(ctx context.Context, tasks []finished) ([][]coordinator.Op, error) {
 	ops := make([][]coordinator.Op, len(tasks))
 	g, ctx := errgroup.WithContext(ctx)
-	g.SetLimit(readsAtOnce)
+	g.SetLimit(concurrentReads)
 	for i, t := range tasks {
 		if !task.HasKeyNode(t.key.Key) {
 			continue
 		}
 		g.Go(func() (err error) {
-			if h.keep.Age > 0 {
+			if h.limits.Age > 0 {
 				ops[i], err = keys.Leaving(ctx, h.s, t.key)
 			} else {
 				ops[i], err = keys.Free(ctx, h.s, t.key.ID, t.key.Key, t.key.Stat.Czxid)
@@ -150,13 +151,14 @@ func (h *History) keyOps(ctx context.Context, tasks []finished) ([][]coordinator
 	return ops, g.Wait()
 }
 
-// get reads a znode. Without the permission to, it finds out that the znode is there.
+// get reads a znode. If the ACL forbids that, it returns only the znode's metadata.
 func (h *History) get(ctx context.Context, path string) ([]byte, coordinator.Stat, error) {
 	data, stat, err := h.s.Get(ctx, path)
 	return h.orExists(ctx, path, coordinator.Got{Bytes: data, Stat: stat, Err: err})
 }
 
-// orExists is get for a znode that was read.
+// orExists returns the result of a read. If the ACL forbade the read, it returns only the znode's
+// metadata.
 func (h *History) orExists(ctx context.Context, path string, got coordinator.Got) ([]byte, coordinator.Stat, error) {
 	if !errors.Is(got.Err, coordinator.ErrNoAuth) {
 		return got.Bytes, got.Stat, got.Err

@@ -9,6 +9,7 @@ import (
 	"sync"
 	"sync/atomic"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/rs/zerolog"
@@ -19,20 +20,19 @@ import (
 	"github.com/mwqueue/mw/zkserver/zktest"
 )
 
-// queue is a coordination service with masters, and workers and clients made
-// by hand.
-type queue struct {
+// A cluster is a ZooKeeper server with real masters. The test acts as the workers and clients.
+type cluster struct {
 	t   testing.TB
 	cfg coordinator.Config
-	s   *coordinator.Session // of the test itself: client, observer
+	s   *coordinator.Session // the test's own session, for submitting and observing
 }
 
-// newQueue starts a server in the test's process; or uses the one MW_TEST_ZK
-// names, "host:port", in a chroot of its own. No session ends because the machine
-// is busy: those that are to end have virtual time.
-func newQueue(t testing.TB) *queue {
+// newCluster starts an in-process server. If MW_TEST_ZK is set to "host:port", it uses a new chroot
+// on that server instead. Sessions have long timeouts, so that a busy machine does not expire them;
+// tests of session expiry use virtual time.
+func newCluster(t testing.TB) *cluster {
 	t.Helper()
-	q := &queue{t: t}
+	q := &cluster{t: t}
 	if addr := os.Getenv("MW_TEST_ZK"); addr != "" {
 		q.cfg.Servers = []string{addr}
 		root := q.connect(q.cfg)
@@ -47,16 +47,16 @@ func newQueue(t testing.TB) *queue {
 	return q
 }
 
-func (q *queue) must(err error) {
+func (q *cluster) must(err error) {
 	q.t.Helper()
 	if err != nil {
 		q.t.Fatal(err)
 	}
 }
 
-func (q *queue) connect(cfg coordinator.Config) *coordinator.Session {
+func (q *cluster) connect(cfg coordinator.Config) *coordinator.Session {
 	q.t.Helper()
-	ctx, cancel := context.WithTimeout(q.t.Context(), patience)
+	ctx, cancel := context.WithTimeout(q.t.Context(), waitTimeout)
 	defer cancel()
 	s, err := coordinator.Connect(ctx, cfg)
 	q.must(err)
@@ -67,10 +67,10 @@ func (q *queue) connect(cfg coordinator.Config) *coordinator.Session {
 // candidate is a running master.
 type candidate struct {
 	*master.Master
-	stop func() // and waits until it has stopped
+	stop func() // stops the master and waits for it to exit
 }
 
-func (q *queue) master(change ...func(*master.Config)) *candidate {
+func (q *cluster) master(change ...func(*master.Config)) *candidate {
 	q.t.Helper()
 	cfg := master.Config{Coordinator: q.cfg}
 	if testing.Verbose() {
@@ -94,8 +94,8 @@ func (q *queue) master(change ...func(*master.Config)) *candidate {
 	return &candidate{m, stop}
 }
 
-// leads waits until that master leads.
-func (q *queue) leads(m *candidate) {
+// leads waits until m is the leader.
+func (q *cluster) leads(m *candidate) {
 	q.t.Helper()
 	q.await("master "+m.Addr().String(), func(ctx context.Context) bool {
 		for d := range q.s.FollowData(ctx, task.MasterPath) {
@@ -107,37 +107,37 @@ func (q *queue) leads(m *candidate) {
 	})
 }
 
-// patience is how long a test waits for what should take a moment: the machine
-// may be busy with other things.
-const patience = time.Minute
+// waitTimeout is how long a test waits for a quick event. It is long because the machine may be
+// busy.
+const waitTimeout = time.Minute
 
-// await fails the test if f, which ends with its context, does not become true
-// in time.
-func (q *queue) await(what string, f func(context.Context) bool) {
+// await fails the test unless f returns true within waitTimeout. f must return when its context is
+// done.
+func (q *cluster) await(what string, f func(context.Context) bool) {
 	q.t.Helper()
-	ctx, cancel := context.WithTimeout(q.t.Context(), patience)
+	ctx, cancel := context.WithTimeout(q.t.Context(), waitTimeout)
 	defer cancel()
 	if !f(ctx) {
-		q.t.Fatalf("waited in vain for %s", what)
+		q.t.Fatalf("timed out waiting for %s", what)
 	}
 }
 
-// handWorker is a worker made by hand. It does nothing by itself.
-type handWorker struct {
-	q    *queue
+// A fakeWorker is a registered worker that does only what the test makes it do.
+type fakeWorker struct {
+	q    *cluster
 	s    *coordinator.Session
 	name string
 }
 
-// worker registers a worker over a session of its own.
-func (q *queue) worker(name string, slots int) *handWorker {
+// worker registers a fake worker with its own session.
+func (q *cluster) worker(name string, slots int) *fakeWorker {
 	q.t.Helper()
 	return q.registered(name, string(task.Registration{Name: name, Slots: slots}.Encode()))
 }
 
-func (q *queue) registered(name, data string) *handWorker {
+func (q *cluster) registered(name, data string) *fakeWorker {
 	q.t.Helper()
-	w := &handWorker{q: q, s: q.connect(q.cfg), name: task.NewInstance(name)}
+	w := &fakeWorker{q: q, s: q.connect(q.cfg), name: task.NewInstance(name)}
 	_, err := w.s.Multi(q.t.Context(),
 		coordinator.CreateOp(task.WorkerPath(w.name), []byte(data), coordinator.Ephemeral),
 		coordinator.CreateOp(task.AssignmentsPath(w.name), nil, coordinator.Persistent))
@@ -145,22 +145,22 @@ func (q *queue) registered(name, data string) *handWorker {
 	return w
 }
 
-// die ends the worker's session as its expiry would.
-func (w *handWorker) die() { w.s.Close() }
+// die closes the worker's session, which has the same effect as its expiry.
+func (w *fakeWorker) die() { w.s.Close() }
 
-// has waits until the worker is assigned that many tasks, and returns them.
-func (w *handWorker) has(n int) []string {
+// has waits until the worker has exactly n assignments, and returns their names.
+func (w *fakeWorker) has(n int) []string {
 	w.q.t.Helper()
 	return w.assigned(fmt.Sprintf("%d tasks", n), func(names []string) bool { return len(names) == n })
 }
 
-// hasOnly waits until the worker is assigned that task alone.
-func (w *handWorker) hasOnly(id task.ID) {
+// hasOnly waits until the given task is the worker's only assignment.
+func (w *fakeWorker) hasOnly(id task.ID) {
 	w.q.t.Helper()
 	w.assigned(string(id), func(names []string) bool { return len(names) == 1 && names[0] == string(id) })
 }
 
-func (w *handWorker) assigned(what string, is func([]string) bool) (names []string) {
+func (w *fakeWorker) assigned(what string, is func([]string) bool) (names []string) {
 	w.q.t.Helper()
 	w.q.await(what+" of "+w.name, func(ctx context.Context) bool {
 		for c := range w.q.s.FollowChildren(ctx, task.AssignmentsPath(w.name)) {
@@ -173,9 +173,8 @@ func (w *handWorker) assigned(what string, is func([]string) bool) (names []stri
 	return names
 }
 
-// report is the worker's one multi. An empty status leaves the task to be run
-// again.
-func (w *handWorker) report(ctx context.Context, id task.ID, o task.Outcome, s task.Status) error {
+// report writes the worker's report transaction. With an empty status, the task runs again.
+func (w *fakeWorker) report(ctx context.Context, id task.ID, o task.Outcome, s task.Status) error {
 	data, _, err := w.s.Get(ctx, task.AssignmentPath(w.name, id))
 	if err != nil {
 		return err
@@ -192,9 +191,8 @@ func (w *handWorker) report(ctx context.Context, id task.ID, o task.Outcome, s t
 	return err
 }
 
-// work reports everything the worker is assigned as done, until its session
-// ends. It returns a count of the reports.
-func (w *handWorker) work() *atomic.Int64 {
+// work reports every assigned task as done, in the background. It returns a counter of the reports.
+func (w *fakeWorker) work() *atomic.Int64 {
 	var reports atomic.Int64
 	w.q.background(func(ctx context.Context) {
 		begun := make(map[string]bool)
@@ -213,7 +211,7 @@ func (w *handWorker) work() *atomic.Int64 {
 						if err == nil {
 							reports.Add(1)
 						}
-						if !errors.Is(err, coordinator.ErrUnknownOutcome) { // else it may have been written
+						if !errors.Is(err, coordinator.ErrUnknownOutcome) { // retry only if the outcome is unknown
 							return
 						}
 					}
@@ -224,8 +222,8 @@ func (w *handWorker) work() *atomic.Int64 {
 	return &reports
 }
 
-// background runs f beside the test, and ends it with the test.
-func (q *queue) background(f func(context.Context)) {
+// background runs f in a goroutine that is cancelled and awaited when the test ends.
+func (q *cluster) background(f func(context.Context)) {
 	ctx, cancel := context.WithCancel(q.t.Context())
 	done := make(chan struct{})
 	go func() { defer close(done); f(ctx) }()
@@ -233,7 +231,7 @@ func (q *queue) background(f func(context.Context)) {
 }
 
 // submit creates tasks and returns their IDs, oldest first.
-func (q *queue) submit(n int, data string) []task.ID {
+func (q *cluster) submit(n int, data string) []task.ID {
 	q.t.Helper()
 	ids := make([]task.ID, 0, n)
 	for len(ids) < n {
@@ -250,13 +248,13 @@ func (q *queue) submit(n int, data string) []task.ID {
 	return ids
 }
 
-func (q *queue) cancel(id task.ID) task.ID {
+func (q *cluster) cancel(id task.ID) task.ID {
 	q.t.Helper()
 	return q.submit(1, fmt.Sprintf(`{"control":"cancel","task":%q}`, id))[0]
 }
 
-// ends waits for a task's status.
-func (q *queue) ends(id task.ID, want task.Status) {
+// ends waits for a task's final status and checks it.
+func (q *cluster) ends(id task.ID, want task.Status) {
 	q.t.Helper()
 	var got task.Status
 	q.await("the status of "+string(id), func(ctx context.Context) bool {
@@ -273,7 +271,7 @@ func (q *queue) ends(id task.ID, want task.Status) {
 }
 
 // outcomes reads the attempts of a task.
-func (q *queue) outcomes(id task.ID) (out []task.Outcome) {
+func (q *cluster) outcomes(id task.ID) (out []task.Outcome) {
 	q.t.Helper()
 	for n := 1; ; n++ {
 		data, _, err := q.s.Get(q.t.Context(), task.AttemptPath(id, n))
@@ -286,7 +284,7 @@ func (q *queue) outcomes(id task.ID) (out []task.Outcome) {
 }
 
 // children waits until a znode has that many children.
-func (q *queue) children(path string, n int) {
+func (q *cluster) children(path string, n int) {
 	q.t.Helper()
 	q.await(fmt.Sprintf("%d children of %s", n, path), func(ctx context.Context) bool {
 		for c := range q.s.FollowChildren(ctx, path) {
@@ -296,4 +294,45 @@ func (q *queue) children(path string, n int) {
 		}
 		return false
 	})
+}
+
+// inBubble runs a test in virtual time with an in-memory server. Processes that are started through
+// link can be partitioned from the server.
+func inBubble(t *testing.T, test func(q *cluster, link *faultyLink)) {
+	synctest.Test(t, func(t *testing.T) {
+		server := zktest.NewServer(t, zktest.InMemory)
+		front := zktest.NewListener()
+		q := &cluster{t: t, cfg: coordinator.Config{
+			Servers: []string{server.Addr()}, Dial: server.Dial, SessionTimeout: virtualTimeout,
+		}}
+		link := &faultyLink{zktest.NewMemoryProxy(t, front, server.Listener()), *q}
+		link.cfg.Dial = front.Dial
+		q.s = q.connect(q.cfg)
+		link.s = q.s
+		q.must(q.s.EnsureTree(t.Context()))
+		test(q, link)
+	})
+}
+
+// A faultyLink is a cluster whose new sessions connect through a proxy that can drop traffic.
+type faultyLink struct {
+	*zktest.Proxy
+	cluster
+}
+
+// inMemory makes a master's HTTP server listen in memory. A real socket would keep virtual time
+// from advancing.
+func inMemory(c *master.Config) { c.Listener = zktest.NewListener() }
+
+const virtualTimeout = 5 * time.Second
+
+// logLines is a log writer that sends each line to a channel.
+type logLines chan string
+
+func (l logLines) Write(p []byte) (int, error) {
+	select {
+	case l <- string(p):
+	default: // drop the line if the channel is full
+	}
+	return len(p), nil
 }

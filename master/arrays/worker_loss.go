@@ -8,29 +8,29 @@ import (
 	"github.com/mwqueue/mw/task/array"
 )
 
-// suspectTime is how long the elements of a unit took, all together, of which one may be why the
-// worker died: so many can have ended unreported.
+// suspectTime is the most work that a worker may have finished without reporting it. If a worker
+// dies, the cause is among the elements that fit into this time.
 const suspectTime = 100 * time.Millisecond
 
-// death is what follows for a unit from the death of its worker.
+// A death is the recovery state of a dead worker's range.
 type death struct {
-	left      array.Range // what the worker still owed
-	suspected int         // of the first of them, one may be why it died
-	since     int         // see [Array.IsSaved]; before that, no element may wait again
+	left      array.Range // the elements that the worker did not report
+	suspected int         // how many of the first elements in left may have killed the worker
+	since     int         // see [Array.IsSaved]; no element is requeued until the loss is saved
 }
 
-// A Loss is a unit of a worker that died.
+// A Loss describes a range whose worker has died.
 type Loss struct {
 	Unit       array.Range
 	Assignment task.Assignment
 	Owed       array.Owed
 
-	Blameless bool // the worker died of something else
-	MaxLost   int  // with how many workers an element is lost before it is dead
+	Blameless bool // the death does not count against the elements
+	MaxLost   int  // how many workers may die with an element before it is declared dead
 }
 
-// Died takes in that a worker has died with a unit. The assignment may be deleted once
-// [Array.IsSettled]; after that the elements wait again, see [Array.Returned].
+// Died records that a worker died while it held a range. Once [Array.IsSettled] is true, the caller
+// may delete the assignment and then call [Array.Returned].
 func (a *Array) Died(l Loss) {
 	if a.dead[l.Unit] != nil {
 		return
@@ -43,30 +43,31 @@ func (a *Array) Died(l Loss) {
 	switch {
 	case a.spec.AtMostOnce:
 		if span := l.Owed.Died(unit, true); hasBegun && d.left.Len() > 0 {
-			a.join(span.First, span.Letters)
+			a.merge(span.First, span.Letters)
 		}
 	case l.Blameless || d.left.Len() <= 0:
 	case l.Assignment.Lost == 0:
 		d.suspected = min(a.pace.Within(suspectTime)+1, d.left.Len())
-	case !hasBegun: // so the one that killed the worker before has not run yet
+	case !hasBegun: // the element that killed the previous worker has not run yet
 		d.suspected = d.left.Len()
 	default:
 		culprit := min(l.Owed.Begun-1, d.left.Last)
 		a.deaths[culprit] = max(a.deaths[culprit], 1) + 1
 		if a.deaths[culprit] >= l.MaxLost {
-			a.join(culprit, array.Letters{byte(array.Dead)})
+			a.merge(culprit, array.Letters{byte(array.Dead)})
 		} else {
 			a.unsaved[culprit/array.BlockLen] = true
 		}
 	}
 }
 
-// IsSettled reports whether the tree says what follows from the death of a unit's worker.
+// IsSettled reports whether the effects of [Array.Died] on the range have been saved.
 func (a *Array) IsSettled(unit array.Range) bool {
 	return a.dead[unit] == nil || a.IsSaved(unit, a.dead[unit].since)
 }
 
-// Returned takes in that the assignment of a unit is deleted whose worker had died.
+// Returned requeues the unreported elements of a dead worker's range, after its assignment has been
+// deleted.
 func (a *Array) Returned(unit array.Range) {
 	d := a.dead[unit]
 	if d == nil {
@@ -81,10 +82,11 @@ func (a *Array) Returned(unit array.Range) {
 	a.release(d.left)
 }
 
-// Forget takes back what [Array.Died] has concluded for a unit: its worker had less of it.
+// Forget discards the recovery state from [Array.Died]. Call it if the worker turns out to have
+// reported more elements.
 func (a *Array) Forget(unit array.Range) { delete(a.dead, unit) }
 
-// Refused takes in that a unit was not assigned after all.
+// Refused requeues a range from [Array.Next] that was not assigned after all.
 func (a *Array) Refused(unit array.Range, lost int) {
 	if lost == 1 {
 		a.suspected = append(a.suspected, unit)
@@ -93,15 +95,15 @@ func (a *Array) Refused(unit array.Range, lost int) {
 	a.release(unit)
 }
 
-// release has the elements of a range wait for a worker: those with which workers have died for
-// one that they have for themselves.
+// release requeues the elements of a range. Elements with attributed worker deaths are queued to
+// run in isolation.
 func (a *Array) release(r array.Range) {
 	if r.Len() <= 0 {
 		return
 	}
 	a.progress.Release(r)
 	for position := range a.deaths {
-		if has(r, position) && !a.progress.At(position).Ended() {
+		if contains(r, position) && !a.progress.At(position).Ended() {
 			a.progress.Hold(array.Range{First: position, Last: position})
 			if !slices.Contains(a.alone, position) {
 				a.alone = append(a.alone, position)

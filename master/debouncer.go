@@ -1,0 +1,106 @@
+package master
+
+import (
+	"context"
+	"sync"
+	"time"
+
+	"github.com/mwqueue/mw/master/board"
+)
+
+// A debouncer delays the next listing of a worker's assignments while the worker has enough work,
+// or while no task is waiting for a slot. One listing then covers many changes. That includes the
+// master's own assignments, which trigger the watch but carry no new information.
+//
+// The leader's loop updates the debouncer, and the watches wait on it. The zero value, as on a
+// standby, never delays.
+type debouncer struct {
+	mu    sync.Mutex           // protects the fields below
+	busy  map[string]time.Time // until when each worker has enough work
+	calm  bool                 // no task is waiting for a slot
+	alert chan struct{}        // closed when calm becomes false; nil if there are no waiters
+}
+
+// calmDelay is the debounce delay while no task is waiting for a slot. It is much longer than
+// running a trivial task and reading its result, so that the master's listing does not compete with
+// that.
+const calmDelay = 10 * time.Millisecond
+
+// assigned records how long the target workers of the moves have enough work.
+func (l *debouncer) assigned(b *board.Board, moves []board.Move) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	last := ""
+	for _, m := range moves {
+		if m.To == "" || m.To == last {
+			continue
+		}
+		last = m.To
+		if d := b.BusyFor(m.To); d > 0 {
+			if l.busy == nil {
+				l.busy = make(map[string]time.Time)
+			}
+			l.busy[m.To] = time.Now().Add(d)
+		}
+	}
+}
+
+// setCalm records whether no task is waiting for a slot. Passing false wakes the watches that are
+// waiting out calmDelay.
+func (l *debouncer) setCalm(calm bool) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	l.calm = calm
+	if !l.calm && l.alert != nil {
+		close(l.alert)
+		l.alert = nil
+	}
+}
+
+// reset disables all future delays.
+func (l *debouncer) reset() {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	l.busy, l.calm = nil, false
+}
+
+// forget removes a worker whose assignment list has been deleted.
+func (l *debouncer) forget(worker string) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	delete(l.busy, worker)
+}
+
+// wait blocks for the worker's current delay, or until ctx is done.
+func (l *debouncer) wait(ctx context.Context, worker string) {
+	d, alert := l.delay(worker)
+	if d <= 0 {
+		return
+	}
+	timer := time.NewTimer(d)
+	defer timer.Stop()
+	select {
+	case <-timer.C:
+	case <-alert:
+	case <-ctx.Done():
+	}
+}
+
+// delay returns the worker's current delay, and a channel that ends it early. The delay of a worker
+// with enough work applies even if tasks are waiting.
+func (l *debouncer) delay(worker string) (time.Duration, <-chan struct{}) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	if d := time.Until(l.busy[worker]); d > 0 {
+		return d, nil
+	}
+	delete(l.busy, worker)
+	if !l.calm {
+		return 0, nil
+	}
+	if l.alert == nil {
+		l.alert = make(chan struct{})
+	}
+	now := time.Now() // aligned deadlines batch the listings of many workers into fewer system calls
+	return now.Add(calmDelay).Truncate(calmDelay / 2).Sub(now), l.alert
+}

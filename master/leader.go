@@ -1,0 +1,439 @@
+package master
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"runtime"
+	"slices"
+	"time"
+
+	"github.com/rs/zerolog"
+	"golang.org/x/sync/errgroup"
+
+	"github.com/mwqueue/mw/coordinator"
+	"github.com/mwqueue/mw/master/board"
+	"github.com/mwqueue/mw/master/history"
+	"github.com/mwqueue/mw/master/keys"
+	"github.com/mwqueue/mw/task"
+)
+
+const (
+	maxMultis         = 8   // maximum multis in flight
+	eagerMultis       = 2   // with fewer multis in flight, a partial batch is sent too
+	maxEventsPerRound = 512 // maximum updates, answers and write results per round
+
+	// shutdownTimeout is how long a stopping master waits for its writes in flight.
+	shutdownTimeout = 2 * time.Second
+)
+
+// A leader holds a master's state for one term.
+type leader struct {
+	*candidate
+	term    *coordinator.Term
+	writer  writer
+	history *history.History // used by one goroutine at a time
+	log     zerolog.Logger
+
+	ready    []board.Move     // planned, but not sent yet
+	writing  int              // multis in flight
+	retiring bool             // a history operation is in flight
+	written  chan writeResult // results of multis and history operations; buffered for all of them
+
+	// manual holds the status watches of the units that manual workers have.
+	manual map[board.Unit]context.CancelFunc
+
+	arrays map[board.Unit]arrayWatch // the watches of active arrays
+}
+
+// A writeResult is the result of a multi or of a history operation.
+type writeResult struct {
+	outcomes []board.Outcome
+	err      error
+	retired  bool // the result is from the history
+}
+
+// lead is the master's loop for one term. If the session can be used for another term, the returned
+// error wraps ErrTermEnded.
+//
+//	update, answer, write result, alarm  -> apply to the board, then start its moves and reads
+//	ctx done                             -> finish the writes in flight, and resign
+//	term or session ended                -> return
+func (c *candidate) lead(ctx context.Context, term *coordinator.Term) error {
+	log := c.m.log.With().Int32("term", term.Number()).Logger()
+	l := &leader{
+		candidate: c, term: term, log: log,
+		writer:  writer{term: term, s: c.s, log: log},
+		written: make(chan writeResult, maxMultis+1),
+		manual:  make(map[board.Unit]context.CancelFunc),
+		arrays:  make(map[board.Unit]arrayWatch),
+	}
+	began := time.Now()
+	l.history = history.New(c.s, term, log, c.m.cfg.history())
+	if err := l.takeOver(); err != nil {
+		return l.endTerm(err)
+	}
+	keeper := keys.NewKeeper(c.s, term, log)
+	c.wg.Go(func() { keeper.Run(term.Context()) })
+	c.wg.Go(newCronRunner(c.s, term, log).run)
+	c.reader = reader{s: c.s, term: term, keys: keeper, log: log}
+	log.Info().Int("unread", c.b.Counts().Unexamined).Int("workers", len(c.b.Workers())).Dur("took", time.Since(began)).Msg("elected")
+
+	writing, cancel := context.WithCancel(c.s.Context())
+	defer cancel()
+	defer c.m.counters.beginTerm(term.Number())()
+	defer c.debouncer.reset()
+	c.leads.Store(true)
+	defer c.leads.Store(false)
+	for {
+		l.runRound(writing)
+		next := time.Now().Add(c.b.RoundTime())
+		c.setAlarm()
+		err := l.await(ctx)
+		if err == nil {
+			time.Sleep(time.Until(next)) // lets more events accumulate for this round
+			err = l.drainEvents()
+		}
+		if err == nil && c.b.Replaced() {
+			err = errReplaced
+		}
+		if err != nil {
+			l.finishWrites(err, cancel)
+			return l.endTerm(err)
+		}
+		c.b.Tick(time.Now())
+	}
+}
+
+// runRound starts the writes, reads and watches that the board needs.
+func (l *leader) runRound(writing context.Context) {
+	for l.writing < maxMultis {
+		if len(l.ready) == 0 {
+			l.ready = l.b.Moves(batchCost)
+		} else if cost(l.ready) < batchCost {
+			l.ready = append(l.ready, l.b.Moves(batchCost-cost(l.ready))...)
+		}
+		if len(l.ready) == 0 || l.writing >= eagerMultis && cost(l.ready) < batchCost {
+			break
+		}
+		l.debouncer.assigned(l.b, l.ready)
+		l.send(writing, l.ready)
+		l.ready = nil
+		if l.writing == 1 {
+			runtime.Gosched() // on a single processor, ZooKeeper would otherwise sit idle until the round is over
+		}
+	}
+	l.debouncer.setCalm(l.b.IsCalm())
+	l.retire(writing, l.b.Outgoing())
+	l.startReads(writing, l.b.Questions())
+	l.watchManualTasks(writing)
+	l.watchArrays(writing)
+	l.logEvents()
+}
+
+func cost(moves []board.Move) (sum int) {
+	for i := range moves {
+		sum += moves[i].Cost()
+	}
+	return sum
+}
+
+// send starts a multi in the background. The multi is abandoned when the session ends or writing is
+// cancelled.
+func (l *leader) send(writing context.Context, moves []board.Move) {
+	if len(moves) == 0 {
+		return
+	}
+	l.writing++
+	l.start(func() {
+		outcomes, err := l.writer.execute(writing, moves)
+		l.written <- writeResult{outcomes: outcomes, err: err}
+	})
+}
+
+// retire moves finished tasks to the history in the background. The board plans no further such
+// moves until the result arrives.
+func (l *leader) retire(writing context.Context, moves []board.Move) {
+	if len(moves) == 0 {
+		return
+	}
+	l.retiring = true
+	l.wg.Go(func() {
+		outcomes, err := l.history.CarryOut(writing, moves)
+		l.written <- writeResult{outcomes, err, true}
+	})
+}
+
+// await blocks until one event arrives, and handles it.
+func (l *leader) await(ctx context.Context) error {
+	select {
+	case apply := <-l.updates:
+		l.b.Tick(time.Now())
+		apply(l.b)
+	case some := <-l.answers:
+		l.b.Tick(time.Now())
+		l.applyAnswers(some)
+	case w := <-l.written:
+		l.b.Tick(time.Now())
+		return l.applyResult(w)
+	case view := <-l.m.views:
+		view <- l.view(roleLeading, l.term.Number())
+	case reply := <-l.m.loads:
+		l.b.Tick(time.Now())
+		reply <- l.load()
+	case <-l.alarm.C:
+		l.alarmAt = time.Time{}
+	case <-ctx.Done():
+		return fmt.Errorf("stopped: %w", context.Cause(ctx))
+	case <-l.term.Context().Done():
+		return context.Cause(l.term.Context())
+	}
+	return nil
+}
+
+// drainEvents handles the events that are already pending, so that one round covers all of them.
+func (l *leader) drainEvents() error {
+	for range maxEventsPerRound {
+		select {
+		case apply := <-l.updates:
+			apply(l.b)
+		case some := <-l.answers:
+			l.applyAnswers(some)
+		case w := <-l.written:
+			if err := l.applyResult(w); err != nil {
+				return err
+			}
+		default:
+			return nil
+		}
+	}
+	return nil
+}
+
+// applyResult reports the results of a batch of moves to the board, the metrics and the journals.
+func (l *leader) applyResult(w writeResult) error {
+	if w.retired {
+		l.retiring = false
+	} else {
+		l.writing--
+	}
+	now := time.Now()
+	for i, o := range w.outcomes {
+		l.b.MoveEnded(o.Move, o.Result)
+		if status := endingOf(o.Move); status != "" && o.Result == board.Done {
+			l.m.counters.countEnded(status, l.b.QueueOf(o.Move.Unit))
+		}
+		// Only the first Retire move of a batch is listed.
+		if o.Result == board.Done && (i == 0 || !w.retired) && o.Move.Kind != board.SaveElements {
+			l.recent.add(now, o.Move)
+			if o.Move.Kind.FollowsDeath() {
+				l.deaths.add(now, o.Move)
+			}
+		}
+	}
+	return w.err
+}
+
+// finishWrites waits up to shutdownTimeout for the writes in flight, and then cancels them. If the
+// term has ended, it cancels them immediately.
+func (l *leader) finishWrites(reason error, cancel context.CancelFunc) {
+	if errors.Is(reason, coordinator.ErrTermEnded) {
+		cancel()
+	}
+	timer := time.AfterFunc(shutdownTimeout, cancel)
+	defer timer.Stop()
+	for l.writing > 0 || l.retiring {
+		_ = l.applyResult(<-l.written)
+	}
+}
+
+// endTerm resigns, unless the term or the session has already ended.
+//
+// One reason to resign is a write with an unknown outcome. ZooKeeper may still apply that write at
+// any time, and so assign a task that has since been assigned to another worker. No further
+// decision in this term would be safe. A new term fences off the write, because the write checks
+// the old term's number.
+func (l *leader) endTerm(reason error) error {
+	switch {
+	case l.s.Context().Err() != nil:
+		return reason // runSession logs it
+	case errors.Is(reason, coordinator.ErrTermEnded):
+		l.log.Warn().Err(reason).Msg("term ended")
+		return reason
+	}
+	l.log.Info().Err(reason).Msg("resigning")
+	err := l.resign(l.term)
+	switch {
+	case err != nil && l.s.Context().Err() == nil:
+		return fmt.Errorf("%w: %w: %w", errNewSession, reason, err)
+	case errors.Is(reason, coordinator.ErrUnknownOutcome), errors.Is(reason, coordinator.ErrNoNode):
+		return fmt.Errorf("%w: %w", coordinator.ErrTermEnded, reason)
+	}
+	return reason
+}
+
+// maxLogged is the maximum length of untrusted text in a log field.
+const maxLogged = 200
+
+// logEvents logs and counts the board's events. It logs nothing after the session has ended,
+// because the resulting failures would only repeat that fact.
+func (l *leader) logEvents() {
+	if l.s.Context().Err() != nil {
+		return
+	}
+	for _, n := range l.b.TakeNews() {
+		l.m.counters.countEvent(n)
+		name := n.Worker[:min(len(n.Worker), maxLogged)]
+		e := l.log.Info().Str("worker", name)
+		switch n.Kind {
+		case board.WorkerJoined:
+			e.Msg("worker joined")
+		case board.WorkerLeft:
+			e.Int("tasks", n.Count).Msg("worker left")
+		case board.WorkerRefuses:
+			l.log.Warn().Str("worker", name).Msg("cannot assign tasks to the worker; retrying later")
+		case board.TaskNotDeleted:
+			l.log.Warn().Str("task", string(n.Task)).Msg("cannot move a finished task to the history; retrying later, further failures are not logged")
+		case board.TaskParked:
+			l.log.Warn().Str("task", string(n.Task)).Str("err", n.Why[:min(len(n.Why), maxLogged)]).
+				Msg("cannot read or update the task; retrying every 15 s")
+		case board.TasksMoved:
+			e.Int("reassigned", n.Tally.Reassigned).Int("queued", n.Tally.Queued).Int("dead", n.Tally.Dead).Msg("tasks reassigned")
+		}
+	}
+}
+
+// takeOver reads the state as of the start of the term, regardless of what the watcher has
+// delivered. These reads are current, because a session's reads never go back in time and this
+// session has started the term.
+//
+// It lists the assignments before the workers. A worker that has assignments but is not listed must
+// therefore be dead, because it was registered when it got them.
+func (l *leader) takeOver() error {
+	ctx, service := l.term.Context(), l.term.Began() // the term has only just begun
+	withList, stat, err := l.s.Children(ctx, task.AssignPath)
+	if err != nil {
+		return err
+	}
+	lists := make([]update, len(withList))
+	var group errgroup.Group
+	group.SetLimit(board.MaxQuestions)
+	for i, name := range withList {
+		group.Go(func() (err error) { lists[i], err = l.readAssignments(ctx, name); return err })
+	}
+	if err := group.Wait(); err != nil {
+		return err
+	}
+	workers, wstat, err := l.s.Children(ctx, task.WorkersPath)
+	if err != nil {
+		return err
+	}
+	queues, err := l.readSettings(ctx, queueSettings)
+	if err != nil {
+		return err
+	}
+	limits, err := l.readSettings(ctx, limitSettings)
+	if err != nil {
+		return err
+	}
+	starts, err := l.readStarts(ctx)
+	if err != nil {
+		return err
+	}
+	l.b.Tick(time.Now())
+	l.b.RootListed(task.AssignPath, stat.Czxid)
+	l.b.RootListed(task.WorkersPath, wstat.Czxid)
+	l.b.AssignListed(withList, stat.Pzxid)
+	for _, apply := range lists {
+		apply(l.b)
+	}
+	l.b.WorkersListed(workers, wstat.Pzxid)
+	queues(l.b)
+	limits(l.b)
+	l.b.TakeNews()
+	l.b.Lead(service, l.term.Record().Knew)
+	starts(l.b)
+	return nil
+}
+
+// readAssignments reads one worker's assignments and drain setting.
+func (l *leader) readAssignments(ctx context.Context, name string) (update, error) {
+	path := task.AssignmentsPath(name)
+	got := l.s.ReadEach(ctx, []coordinator.Read{coordinator.ReadChildren(path), coordinator.ReadData(path)})
+	list, data := got[0], got[1]
+	if errors.Is(list.Err, coordinator.ErrNoNode) {
+		return func(*board.Board) {}, nil // deleted since the listing; the watcher reports that
+	}
+	if list.Err != nil {
+		return nil, list.Err
+	}
+	if errors.Is(data.Err, coordinator.ErrNoNode) || errors.Is(data.Err, coordinator.ErrNoAuth) {
+		data.Err = nil
+	}
+	return func(b *board.Board) {
+		b.AssignmentsListed(name, list.Names, list.Zxid)
+		b.WorkerDrained(name, task.ParseDrain(data.Bytes).Draining, data.Stat.Mzxid)
+	}, data.Err
+}
+
+// watchManualTasks starts and stops watches so that exactly the tasks of manual workers are
+// watched. Cancelling ctx stops all of them.
+func (l *leader) watchManualTasks(ctx context.Context) {
+	now := slices.Collect(l.b.ByHand())
+	for _, u := range now {
+		if l.manual[u] == nil {
+			following, cancel := context.WithCancel(ctx)
+			l.manual[u] = cancel
+			f := &watcher{s: l.s, updates: l.updates}
+			l.wg.Go(func() { f.watchStatus(following, u) })
+		}
+	}
+	for u, cancel := range l.manual {
+		if !slices.Contains(now, u) {
+			cancel()
+			delete(l.manual, u)
+		}
+	}
+}
+
+// readStarts reads the rate-limit state that an earlier term persisted, so that the limits hold
+// across a failover.
+func (l *leader) readStarts(ctx context.Context) (update, error) {
+	data, stat, err := l.s.Get(ctx, task.LimitsPath)
+	if err != nil && !errors.Is(err, coordinator.ErrNoNode) {
+		return nil, err
+	}
+	return func(b *board.Board) { b.StartsRead(task.ParseStarted(data), stat.Mtime) }, nil
+}
+
+// readSettings reads all znodes of a settings directory, so that a new term violates no setting
+// that the watcher has yet to deliver.
+func (l *leader) readSettings(ctx context.Context, of settings) (update, error) {
+	names, stat, err := l.s.Children(ctx, of.dir)
+	if err != nil && !errors.Is(err, coordinator.ErrNoNode) {
+		return nil, err
+	}
+	each := make([]update, len(names))
+	var group errgroup.Group
+	group.SetLimit(board.MaxQuestions)
+	for i, name := range names {
+		group.Go(func() error {
+			data, stat, err := l.s.Get(ctx, of.dir+"/"+name)
+			each[i] = func(b *board.Board) {
+				if err == nil {
+					of.set(b, name, data, stat.Mzxid)
+				}
+			}
+			if errors.Is(err, coordinator.ErrNoNode) || errors.Is(err, coordinator.ErrNoAuth) {
+				return nil // deleted since the listing, or hand-made with a restrictive ACL
+			}
+			return err
+		})
+	}
+	return func(b *board.Board) {
+		of.listed(b, names, stat.Pzxid)
+		for _, apply := range each {
+			apply(b)
+		}
+	}, group.Wait()
+}

@@ -1,0 +1,329 @@
+package master
+
+import (
+	"context"
+	"errors"
+	"slices"
+	"time"
+
+	"github.com/rs/zerolog"
+
+	"github.com/mwqueue/mw/coordinator"
+	"github.com/mwqueue/mw/master/board"
+	"github.com/mwqueue/mw/task"
+	"github.com/mwqueue/mw/task/array"
+)
+
+// batchCost is the approximate number of operations per multi. It is large enough to amortize the
+// cost of a multi, and small enough that resending a multi without a rejected move is cheap.
+const batchCost = 240
+
+// A writer executes moves as fenced writes of one term.
+type writer struct {
+	term *coordinator.Term
+	s    *coordinator.Session // the term's session
+	log  zerolog.Logger
+}
+
+// execute writes the moves as one multi. If ZooKeeper rejects a move, execute removes it and all
+// moves that would fail for the same reason, and resends the rest. It waits while ZooKeeper accepts
+// no writes.
+//
+// It returns an outcome for every move, unless it returns an error. An error means that the term
+// has ended or that the outcome of a write is unknown; the result then has only the known outcomes.
+func (w writer) execute(ctx context.Context, moves []board.Move) (out []board.Outcome, err error) {
+	var pause coordinator.Backoff
+	var emptied []string // assignments whose children were deleted
+	hooks, err := w.hooksOf(ctx, moves)
+	if err != nil {
+		return nil, err
+	}
+	for len(moves) > 0 {
+		b := w.batch(moves, hooks, time.Now().UTC())
+		zxid, err := w.write(ctx, b.ops)
+		refusal, refused := errors.AsType[*coordinator.MultiError](err)
+		switch {
+		case err == nil:
+			done := board.Outcomes(moves, board.Done, nil)
+			for i := range done {
+				done[i].Move.Zxid = zxid
+			}
+			if len(out) == 0 { // the common case
+				return done, nil
+			}
+			return append(out, done...), nil
+		case refused && refusal.Index < len(b.origins) && b.origins[refusal.Index].purpose == createHook:
+			hooks.refused(moves[b.origins[refusal.Index].move].Unit, refusal.Err, w.log)
+		case refused && refusal.Index < len(b.origins):
+			i, result := b.blame(refusal)
+			if path := refusal.Op.Path(); hasChildren(moves[i], refusal) && !slices.Contains(emptied, path) {
+				emptied = append(emptied, path)
+				if w.deleteChildren(ctx, path) {
+					continue
+				}
+			}
+			w.log.Debug().Stringer("op", refusal.Op).Err(refusal.Err).Msg("move refused")
+			failed := moves[i : i+1]
+			if result.BlamesWorker() {
+				failed = movesTo(moves, moves[i].To)
+			}
+			out = append(out, board.Outcomes(failed, result, refusal)...)
+			moves = slices.DeleteFunc(slices.Clone(moves), func(m board.Move) bool { return contains(failed, m) })
+		case errors.Is(err, coordinator.ErrNoServer):
+			if err := pause.Wait(ctx); err != nil {
+				return out, err
+			}
+		case errors.Is(err, coordinator.ErrTooLarge) && len(moves) > 1:
+			first, err := w.execute(ctx, moves[:len(moves)/2])
+			out = append(out, first...)
+			if err != nil {
+				return out, err
+			}
+			moves = moves[len(moves)/2:]
+		case errors.Is(err, coordinator.ErrTooLarge) && len(moves[0].To) > len(moves[0].From):
+			// Only the worker's name can make the move this large.
+			return append(out, board.Outcomes(moves, board.WorkerUnfit, err)...), nil
+		case isDefinite(err):
+			w.log.Warn().Err(err).Int("count", len(moves)).Msg("moves refused")
+			return append(out, board.Outcomes(moves, board.Refused, err)...), nil
+		default:
+			return out, err
+		}
+	}
+	return out, nil
+}
+
+// write commits ops as one multi, and returns its zxid or a later zxid.
+func (w writer) write(ctx context.Context, ops []coordinator.Op) (zxid int64, err error) {
+	err = w.s.Insist(ctx, func() (err error) {
+		zxid, err = w.term.Commit(ctx, ops...)
+		return err
+	})
+	return zxid, err
+}
+
+// movesTo returns the moves whose target is the given worker.
+func movesTo(moves []board.Move, worker string) []board.Move {
+	return slices.DeleteFunc(slices.Clone(moves), func(m board.Move) bool { return m.To != worker })
+}
+
+// contains reports whether m is one of the moves. Kind, unit and source worker identify a move
+// within a batch.
+func contains(moves []board.Move, m board.Move) bool {
+	return slices.ContainsFunc(moves, func(o board.Move) bool {
+		return o.Kind == m.Kind && o.Unit == m.Unit && o.From == m.From
+	})
+}
+
+// isDefinite reports whether ZooKeeper rejected a request permanently: nothing was written, and a
+// retry would fail too.
+func isDefinite(err error) bool {
+	return errors.Is(err, coordinator.ErrRefused) || errors.Is(err, coordinator.ErrNoAuth) ||
+		errors.Is(err, coordinator.ErrTooLarge) || errors.Is(err, coordinator.ErrInvalidPath)
+}
+
+// hasChildren reports whether a move failed because the assignment has children. Such children are
+// only created by hand. They prevent both cancelling the unit and recovering it from a dead worker.
+func hasChildren(m board.Move, refusal *coordinator.MultiError) bool {
+	return errors.Is(refusal.Err, coordinator.ErrNotEmpty) && m.From != "" && m.Kind != board.RemoveList &&
+		refusal.Op.Path() == fromPath(m)
+}
+
+// deleteChildren deletes up to batchCost children of an assignment, and reports whether it
+// succeeded. On failure, the task is eventually parked, and that is logged with the cause.
+func (w writer) deleteChildren(ctx context.Context, path string) bool {
+	names, _, err := w.s.Children(ctx, path)
+	if err != nil {
+		return false
+	}
+	if len(names) == 0 {
+		return true // another client has deleted them
+	}
+	var ops []coordinator.Op
+	for _, name := range names[:min(len(names), batchCost)] {
+		ops = append(ops, deleteOp(path+"/"+name))
+	}
+	if err := w.term.Write(ctx, ops...); err != nil {
+		return false
+	}
+	w.log.Warn().Str("path", path).Int("count", len(ops)).Msg("children of an assignment deleted")
+	return true
+}
+
+// A batch holds the operations of one multi, and the origin of each operation.
+type batch struct {
+	ops     []coordinator.Op
+	origins []origin
+}
+
+// An origin identifies the move that an operation belongs to, and the operation's purpose.
+type origin struct {
+	move    int
+	purpose purpose
+}
+
+type purpose uint8
+
+const (
+	checkWorker purpose = iota
+	createAssignment
+	createHook
+	other
+)
+
+// blame maps a rejected operation to its move and to the result of that move.
+func (b *batch) blame(refusal *coordinator.MultiError) (move int, r board.Result) {
+	p := b.origins[refusal.Index]
+	isMissing := errors.Is(refusal.Err, coordinator.ErrNoNode)
+	exists := errors.Is(refusal.Err, coordinator.ErrNodeExists)
+	switch {
+	case isMissing && p.purpose != other:
+		return p.move, board.WorkerMissing // the worker is not registered, or has no list under /assign
+	case p.purpose != other && !exists:
+		return p.move, board.WorkerUnfit // for example, the worker's list is ephemeral or has a restrictive ACL
+	case coordinator.IsOutdated(refusal.Err):
+		return p.move, board.Outdated
+	}
+	return p.move, board.Refused
+}
+
+// batch translates moves into ZooKeeper operations.
+func (w writer) batch(moves []board.Move, hooks *hooks, now time.Time) *batch {
+	n := cost(moves) + 1 // one extra for the check of a worker
+	b := &batch{ops: make([]coordinator.Op, 0, n), origins: make([]origin, 0, n)}
+	checked := make(map[string]bool)
+	for i, m := range moves {
+		if m.To != "" && !checked[m.To] {
+			checked[m.To] = true
+			b.add(i, checkWorker, coordinator.CheckOp(task.WorkerPath(m.To), coordinator.AnyVersion))
+		}
+		w.add(b, i, m, now)
+		b.add(i, createHook, hooks.ops(m.Unit)...)
+	}
+	b.addStarts(moves)
+	return b
+}
+
+func (b *batch) add(move int, p purpose, ops ...coordinator.Op) {
+	for _, op := range ops {
+		b.ops = append(b.ops, op)
+		b.origins = append(b.origins, origin{move, p})
+	}
+}
+
+// add adds the operations of one move. The package documentation lists them.
+func (w writer) add(b *batch, i int, m board.Move, now time.Time) {
+	id := m.Unit.ID()
+	switch m.Kind {
+	case board.Assign:
+		b.add(i, other, coordinator.CheckOp(task.Path(id), coordinator.AnyVersion))
+		b.add(i, createAssignment, w.assignOp(m))
+	case board.Reassign:
+		b.add(i, other, takeOps(m, now)...)
+		b.add(i, createAssignment, w.assignOp(m))
+	case board.Requeue:
+		b.add(i, other, takeOps(m, now)...)
+	case board.EndDead, board.EndLost, board.EndExpired:
+		if m.From != "" {
+			b.add(i, other, takeOps(m, now)...)
+		}
+		b.add(i, other, statusOp(id, m.Kind.Ending()))
+	case board.Unassign:
+		b.add(i, other, unassignOp(m))
+	case board.RemoveList:
+		b.add(i, other, deleteOp(task.AssignmentsPath(m.From)))
+	case board.Deregister:
+		b.add(i, other, deleteOp(task.WorkerPath(m.From)))
+	case board.Cancel:
+		if m.From != "" {
+			b.add(i, other, unassignOp(m), attemptOp(m, task.OutcomeCancelled, now))
+		}
+		b.add(i, other, statusOp(id, task.StatusCancelled), statusOp(m.Directive.ID(), task.StatusDone))
+	case board.CancelRunning:
+		renamed := task.Assignment{Attempt: m.Attempt, Term: w.term.Number()}
+		b.add(i, other, unassignOp(m), createOp(task.CancelPath(m.From, id), renamed.Encode()))
+	case board.CancelLost:
+		m.Outcome = task.OutcomeCancelled
+		b.add(i, other, takeOps(m, now)...)
+		b.add(i, other, statusOp(id, task.StatusCancelled))
+	case board.Confirm:
+		b.add(i, other, statusOp(id, task.StatusDone))
+	case board.Hold, board.Release:
+		if m.HoldSaid {
+			b.add(i, other, deleteOp(task.HeldPath(id)))
+		}
+		b.add(i, other, createOp(task.HeldPath(id), task.HeldData(m.Kind == board.Hold)), statusOp(m.Directive.ID(), task.StatusDone))
+	case board.SaveElements:
+		b.add(i, other, saveOps(id, m.Saving)...)
+	case board.EndElements:
+		b.add(i, other, w.orderOps(m)...)
+	case board.EndArray:
+		b.add(i, other, attemptOp(m, m.Outcome, now), statusOp(id, m.Status))
+	case board.Skip:
+		b.add(i, other, attemptOp(m, task.OutcomeSkipped, now), statusOp(id, task.StatusSkipped))
+	case board.Refuse:
+		b.add(i, other, attemptOp(m, task.OutcomeFailed, now), statusOp(id, task.StatusFailed))
+	}
+}
+
+func (w writer) assignOp(m board.Move) coordinator.Op {
+	a := task.Assignment{Attempt: m.Attempt, Term: w.term.Number(), Lost: m.Lost, Waited: m.Waited, Spec: m.Spec}
+	if m.Outcome != "" { // m.Attempt is the attempt that has ended
+		a.Attempt++
+	}
+	if m.Unit.IsRange() {
+		return createOp(unitPath(m.To, m.Unit), array.Assignment{Assignment: a, Owed: array.Owed{Letters: m.Letters}}.Encode())
+	}
+	return createOp(unitPath(m.To, m.Unit), a.Encode())
+}
+
+// takeOps returns the operations that take a unit from a dead worker.
+func takeOps(m board.Move, now time.Time) []coordinator.Op {
+	ops := []coordinator.Op{coordinator.DeleteOp(fromPath(m), m.Version)}
+	if m.Outcome == "" {
+		return ops
+	}
+	return append(ops, attemptOp(m, m.Outcome, now))
+}
+
+func unassignOp(m board.Move) coordinator.Op {
+	return deleteOp(fromPath(m))
+}
+
+// fromPath returns the path of the assignment that the move deletes.
+func fromPath(m board.Move) string {
+	if m.Renamed {
+		return unitPath(m.From, m.Unit) + task.CancelSuffix
+	}
+	return unitPath(m.From, m.Unit)
+}
+
+// attemptOp returns the operation that records an attempt on behalf of its worker.
+func attemptOp(m board.Move, o task.Outcome, now time.Time) coordinator.Op {
+	a := task.Attempt{Worker: m.From, Ended: now, Outcome: o, Error: m.Why, Charged: m.Charged, Deaths: m.Deaths, Elements: m.Counts}
+	if o == task.OutcomeSkipped {
+		a.SkippedFor = m.Because.ID()
+	}
+	return createOp(task.AttemptPath(m.Unit.ID(), m.Attempt), a.Encode())
+}
+
+func statusOp(id task.ID, s task.Status) coordinator.Op {
+	return createOp(task.StatusPath(id), []byte(s))
+}
+
+func createOp(path string, data []byte) coordinator.Op {
+	return coordinator.CreateOp(path, data, coordinator.Persistent)
+}
+
+func deleteOp(path string) coordinator.Op { return coordinator.DeleteOp(path, coordinator.AnyVersion) }
+
+// addStarts adds the operation that persists the rate-limit state. The state in the last
+// rate-limited move includes all earlier moves.
+func (b *batch) addStarts(moves []board.Move) {
+	for i := len(moves) - 1; i >= 0; i-- {
+		if moves[i].Starts != nil {
+			b.add(i, other, coordinator.SetOp(task.LimitsPath, moves[i].Starts, coordinator.AnyVersion))
+			return
+		}
+	}
+}
