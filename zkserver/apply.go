@@ -12,12 +12,13 @@ import (
 	"github.com/mwqueue/mw/zkserver/wire"
 )
 
-// apply carries out one command. One without data was refused by the leader: its
-// client is disconnected, because it may rely on it in later requests. A command that
-// does not decode was written by a later version of this program: this member must stop
-// rather than diverge from the others.
+// apply executes one command.
+//
+// A command without data was rejected by the leader. Its client is disconnected, because later
+// requests may depend on the command. A command that cannot be decoded was written by a newer
+// version of mw, so apply panics to keep this member from diverging.
 func (r *replica) apply(entry *ensemble.Command, ms int64, now time.Duration) {
-	var from *conn // nil unless the command came from a connection that is still here
+	var from *conn // nil unless the command came from an open connection of this member
 	if entry.Origin == r.origin {
 		from = r.conns[connOf(entry.Seq)]
 	}
@@ -40,18 +41,18 @@ func (r *replica) apply(entry *ensemble.Command, ms int64, now time.Duration) {
 		if created && from != nil {
 			r.sessionCreated(cmd.Session, from.addr)
 		}
-		r.grant(from, cmd.Session, created)
+		r.attachOwner(from, cmd.Session, created)
 	case command.AttachSession:
 		if s, ok := r.sessions.Get(cmd.Session); ok && !cmd.AnyAttach && s.Attach != cmd.Attach {
-			from.answerHandshake(grant{session: s, outdated: true})
+			from.answerHandshake(handshakeResult{session: s, outdated: true})
 			break
 		}
 		_, ok := r.sessions.Attach(cmd.Session, cmd.Timeout)
-		r.grant(from, cmd.Session, ok)
+		r.attachOwner(from, cmd.Session, ok)
 	case command.ExpireNode:
 		a := r.beginWrite()
 		a.res = r.tree.Apply(tree.Txn{Zxid: a.zxid, Time: ms, Op: cmd.Node})
-		r.fire(a.res.Changes)
+		r.fireWatches(a.res.Changes)
 	case command.ExpireSession:
 		a := r.beginWrite()
 		if s, ok := r.sessions.Get(cmd.Session); ok && s.Attach == cmd.Attach && (cmd.Term == 0 || cmd.Term == r.term) {
@@ -61,30 +62,30 @@ func (r *replica) apply(entry *ensemble.Command, ms int64, now time.Duration) {
 			}
 		}
 	case command.SetSecret:
-		if !r.keyed {
+		if !r.secretSet {
 			r.sessions = session.NewTable(cmd.Secret)
-			r.setKeyed()
+			r.markSecretSet()
 		}
 	}
 }
 
-func (r *replica) setKeyed() {
-	if !r.keyed {
-		r.keyed = true
-		close(r.haveKey)
+func (r *replica) markSecretSet() {
+	if !r.secretSet {
+		r.secretSet = true
+		close(r.secretReady)
 	}
 }
 
-// A grant is the answer to the handshake that created a session or attached to one.
-type grant struct {
+// A handshakeResult is the outcome of a command that creates a session or attaches to one.
+type handshakeResult struct {
 	session  session.Session
 	ok       bool
-	outdated bool // nothing was done: another connection has attached to the session meanwhile
+	outdated bool // the command had no effect, because another connection attached to the session first
 }
 
-// grant ends the handshake of from, and makes it the owner of the session in
-// place of an earlier connection.
-func (r *replica) grant(from *conn, id session.ID, ok bool) {
+// attachOwner completes the handshake of from. If ok is true, from replaces any earlier connection
+// as the session's owner.
+func (r *replica) attachOwner(from *conn, id session.ID, ok bool) {
 	s, _ := r.sessions.Get(id)
 	if ok {
 		r.live.Start(id, s.Timeout, time.Now())
@@ -100,21 +101,21 @@ func (r *replica) grant(from *conn, id session.ID, ok bool) {
 		r.owners[id] = from
 		from.owned = id
 	}
-	from.answerHandshake(grant{session: s, ok: ok})
+	from.answerHandshake(handshakeResult{session: s, ok: ok})
 }
 
-// answerHandshake gives the handshake of c its answer. c may be nil.
-func (c *conn) answerHandshake(g grant) {
+// answerHandshake passes g to the waiting handshake of c. c may be nil.
+func (c *conn) answerHandshake(g handshakeResult) {
 	if c == nil {
 		return
 	}
 	select {
-	case c.granted <- g:
-	default: // a handshake has one command under way at a time
+	case c.handshakeDone <- g:
+	default: // unreachable: a handshake has only one command in flight
 	}
 }
 
-// applyRequest applies a client's write and answers it, if the client is here.
+// applyRequest applies a client's write, and replies if the client is connected to this member.
 func (r *replica) applyRequest(cmd *command.Command, from *conn, seq uint64, ms int64, now time.Duration) {
 	a := r.beginWrite()
 	a.body = wire.NewDecoder(cmd.Frame)
@@ -137,21 +138,21 @@ func (r *replica) applyRequest(cmd *command.Command, from *conn, seq uint64, ms 
 			return
 		}
 	default:
-		r.transact(a, h.Op, cmd, ms)
+		r.applyTxn(a, h.Op, cmd, ms)
 	}
 	if from != nil {
-		r.answer(from, seq, a, now)
+		r.replyToWrite(from, seq, a, now)
 		if a.res.OverQuota != "" {
 			r.overQuota = append(r.overQuota, a.res.OverQuota)
 		}
 	}
 }
 
-// maxSpent bounds the memory that is kept for the result of the next write.
-const maxSpent = 1024
+// maxReusedResult is the largest capacity of a result's slices that is kept for the next write.
+const maxReusedResult = 1024
 
-// transact applies a write to the tree and sends the events.
-func (r *replica) transact(a *applied, kind wire.Op, cmd *command.Command, ms int64) {
+// applyTxn applies a write to the tree and fires its watches.
+func (r *replica) applyTxn(a *appliedWrite, kind wire.Op, cmd *command.Command, ms int64) {
 	if a.txn, a.code = txn.Decode(kind, &a.body, cmd.Rules); a.code != wire.OK {
 		return
 	}
@@ -162,42 +163,42 @@ func (r *replica) transact(a *applied, kind wire.Op, cmd *command.Command, ms in
 		Auth:    r.decodeIdentities(cmd.Identities),
 		Rules:   cmd.Rules,
 		Op:      a.txn.Op,
-	}, r.spent)
-	if r.spent = a.res; cap(a.res.Ops) > maxSpent || cap(a.res.Changes) > maxSpent {
-		r.spent = tree.Result{}
+	}, r.reusable)
+	if r.reusable = a.res; cap(a.res.Ops) > maxReusedResult || cap(a.res.Changes) > maxReusedResult {
+		r.reusable = tree.Result{}
 	}
 	a.code = txn.Code(a.res.Err)
-	r.fire(a.res.Changes)
+	r.fireWatches(a.res.Changes)
 }
 
-// closeSession ends a session, deletes its ephemeral znodes and notifies their
-// watchers. It closes the connection that owns the session, unless that one asked for
-// the end: then it is closed after the reply.
-func (r *replica) closeSession(a *applied, id session.ID, ms int64, asked *conn) {
+// closeSession ends a session, deletes its ephemeral znodes and notifies their watchers. It also
+// closes the connection that owns the session, unless that connection is requester, which is closed
+// after its reply.
+func (r *replica) closeSession(a *appliedWrite, id session.ID, ms int64, requester *conn) {
 	a.res = r.tree.Apply(tree.Txn{Zxid: a.zxid, Time: ms, Session: int64(id), Op: tree.CloseSession{}})
 	r.sessions.Remove(id)
 	r.live.Remove(id)
 	r.sessionEnded(id)
-	r.fire(a.res.Changes)
+	r.fireWatches(a.res.Changes)
 	owner := r.owners[id]
 	delete(r.owners, id)
-	if owner != nil && owner != asked {
+	if owner != nil && owner != requester {
 		r.toClose = append(r.toClose, closing{owner, errSessionOver})
 	}
 }
 
-// maxDecodedIdentities bounds the memory of decodeIdentities.
+// maxDecodedIdentities is the size limit of the cache in decodeIdentities.
 const maxDecodedIdentities = 1024
 
-// decodeIdentities decodes the identities of a command. It remembers the results,
-// because most commands have the same few.
+// decodeIdentities decodes the identities of a command. It caches the results, because most
+// commands carry the same few identities.
 func (r *replica) decodeIdentities(encoded []byte) []tree.ID {
 	if ids, ok := r.identities[string(encoded)]; ok {
 		return ids
 	}
 	ids, err := command.ParseIdentities(encoded)
 	if err != nil {
-		panic(err) // see apply
+		panic(err) // written by a newer version; stop rather than diverge
 	}
 	if len(r.identities) >= maxDecodedIdentities {
 		clear(r.identities)

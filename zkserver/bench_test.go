@@ -9,7 +9,7 @@ import (
 	"github.com/mwqueue/mw/zkserver/zktest"
 )
 
-// Each of benchConns connections keeps benchDepth requests under way.
+// Each of benchConns connections keeps benchDepth requests in flight.
 const (
 	benchConns = 16
 	benchDepth = 50
@@ -34,7 +34,7 @@ func BenchmarkGetData(b *testing.B) {
 	})
 }
 
-// benchmark sends b.N times the request that each client has for its own znode.
+// benchmark sends b.N requests in total. Each client repeats one request on its own znode.
 func benchmark(b *testing.B, request func(c *client, dir string) []byte) {
 	s := zktest.NewServer(b)
 	var clients [benchConns]*client

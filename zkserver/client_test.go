@@ -13,17 +13,17 @@ import (
 	"github.com/mwqueue/mw/zkserver/zktest"
 )
 
-// openACL lets everyone do everything.
+// openACL grants all permissions to everyone.
 var openACL = []wire.ACL{{Perms: wire.PermAll, Scheme: "world", ID: "anyone"}}
 
-// A client speaks the protocol frame by frame, so that a test says exactly what
-// is sent, and sees exactly what comes back. Its methods fail the test.
+// A client speaks the protocol frame by frame, so that a test controls exactly what is sent and
+// sees exactly what is received. Its methods fail the test on errors.
 type client struct {
 	t    testing.TB
 	nc   net.Conn
 	br   *bufio.Reader
 	xid  int32
-	conn wire.ConnectResponse // of the handshake
+	conn wire.ConnectResponse // the handshake's response
 }
 
 // A reply is a frame from the server.
@@ -64,7 +64,7 @@ func reconnect(t testing.TB, s *zktest.Server, old *client) (c *client, ok bool)
 	})
 }
 
-// handshake reports whether the server gave a session.
+// handshake sends q and reports whether the server granted a session.
 func (c *client) handshake(q wire.ConnectRequest) bool {
 	c.t.Helper()
 	if q.Password == nil {
@@ -75,7 +75,7 @@ func (c *client) handshake(q wire.ConnectRequest) bool {
 	return c.conn.SessionID != 0
 }
 
-// frame returns the records behind each other as one frame.
+// frame encodes the records as one frame.
 func frame(records ...wire.Record) []byte {
 	b, start := wire.BeginFrame(nil)
 	for _, r := range records {
@@ -102,7 +102,7 @@ func (c *client) frame() []byte {
 	return b
 }
 
-// closed fails unless the server closes without sending anything more.
+// closed fails the test unless the server closes the connection without sending more data.
 func (c *client) closed() {
 	c.t.Helper()
 	c.nc.SetReadDeadline(time.Now().Add(30 * time.Second))
@@ -120,7 +120,7 @@ func (c *client) decode(b []byte, r wire.Record) {
 	}
 }
 
-// request is the frame of a request with the client's next xid.
+// request encodes a request with the client's next xid.
 func (c *client) request(op wire.Op, body wire.Record) []byte {
 	c.xid++
 	return frame(&wire.RequestHeader{Xid: c.xid, Op: op}, body)
@@ -174,7 +174,7 @@ func (c *client) do(op wire.Op, body, out wire.Record) reply {
 	return r
 }
 
-// create makes a znode that everyone may do everything with.
+// create creates a znode with an open ACL and returns its path.
 func (c *client) create(path, data string, flags int32) string {
 	c.t.Helper()
 	var out wire.CreateResponse
@@ -214,14 +214,14 @@ func (c *client) exists(path string, watch bool) bool {
 	}
 }
 
-// ping is a round trip: all that was sent before has been seen by the server.
+// ping makes a round trip, after which the server has processed all earlier requests.
 func (c *client) ping() reply {
 	c.t.Helper()
 	c.write(frame(&wire.RequestHeader{Xid: wire.XidPing, Op: wire.OpPing}))
 	return c.reply()
 }
 
-// drained fails unless the server sends n more bytes and then closes.
+// rest returns everything that the server sends until it closes the connection.
 func (c *client) rest() []byte {
 	c.t.Helper()
 	c.nc.SetReadDeadline(time.Now().Add(30 * time.Second))

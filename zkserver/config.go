@@ -2,22 +2,26 @@ package zkserver
 
 import (
 	"fmt"
+	"io"
 	"net"
 	"time"
 
 	"github.com/rs/zerolog"
 
+	"github.com/mwqueue/mw/zkserver/backup"
 	"github.com/mwqueue/mw/zkserver/command"
 	"github.com/mwqueue/mw/zkserver/operators"
+	"github.com/mwqueue/mw/zkserver/peers"
+	"github.com/mwqueue/mw/zkserver/serverlist"
 	"github.com/mwqueue/mw/zkserver/tree"
 	"github.com/mwqueue/mw/zkserver/wal"
 	"github.com/mwqueue/mw/zkserver/wire"
 )
 
-// Config says how to run a Server. The zero value of a field means its default.
+// Config configures a Server. The zero value of a field selects its default.
 type Config struct {
-	// Listen is the TCP address for clients. Port 0 takes a free one; see
-	// [Server.Addr]. Default: 127.0.0.1:2181.
+	// Listen is the TCP address for clients. Port 0 selects a free port; see [Server.Addr].
+	// Default: 127.0.0.1:2181.
 	Listen string
 
 	// Listener is used instead of Listen unless it is nil. The Server closes it.
@@ -27,154 +31,145 @@ type Config struct {
 	// server at a time may use it. Must be set.
 	Dir string
 
-	// Ensemble says with which other servers to replicate the state. Default: none.
+	// Ensemble lists the servers that replicate the state. Default: a standalone server.
 	Ensemble Ensemble
 
-	// Tick is the unit of session time. Default: 500ms.
+	// Tick is the time unit for session timeouts, ZooKeeper's tickTime. Default: 500ms.
 	Tick time.Duration
 
-	// MinSessionTimeout and MaxSessionTimeout bound the timeout that a client may
-	// ask for; outside it gets the nearer bound. A session is closed within 100 ms
-	// after its client has been silent for the timeout.
-	// Default: 2 ticks; 20 ticks or 60s, whichever is longer.
+	// MinSessionTimeout and MaxSessionTimeout are the range to which a client's requested timeout
+	// is clamped. A session expires within 100 ms after its client has been silent for the timeout.
+	// Defaults: 2 ticks; 20 ticks or 60s, whichever is longer.
 	MinSessionTimeout time.Duration
 	MaxSessionTimeout time.Duration
 
-	// MaxConns and MaxConnsPerAddr bound open connections, in all and from one IP
-	// address. Further connections are closed at once. Both are lowered, with a
-	// warning, if the process may not have as many files open.
-	// Default: 10,000; half of MaxConns.
+	// MaxConns and MaxConnsPerAddr limit the open connections, in total and per IP address. Further
+	// connections are closed immediately. Both limits are lowered, with a warning, if the file
+	// descriptor limit is too small. Defaults: 10,000; half of MaxConns.
 	MaxConns        int
 	MaxConnsPerAddr int
 
-	// MaxSessions and MaxSessionsPerAddr bound the live sessions, with or without a
-	// connection, in all and of those that one IP address has created since this
-	// process started. Default: 100,000; half of MaxSessions, or 1,000 if that is
-	// more.
+	// MaxSessions limits the live sessions, whether or not they are connected. MaxSessionsPerAddr
+	// limits the live sessions that one IP address has created since this process started.
+	// Defaults: 100,000; half of MaxSessions, but at least 1,000 if MaxSessions allows it.
 	MaxSessions        int
 	MaxSessionsPerAddr int
 
-	// MaxOutput bounds the bytes that wait for clients to receive them, of all
-	// connections together. Above it each client may have less waiting, and clients
-	// that receive nothing are disconnected; at twice as much no client is served
-	// until others have received theirs. Default: 256 MiB.
+	// MaxOutput limits the bytes of buffered replies and events across all connections. Above the
+	// limit, each connection gets a smaller buffer and stalled clients are disconnected. Above
+	// twice the limit, no client is served until output has drained. Default: 256 MiB.
 	MaxOutput int64
 
-	// MaxInput bounds the bytes of requests of more than 16 KiB that are being
-	// received, of all connections together. A write counts until the log has it, and
-	// takes twice its size in memory. At the bound further ones wait, and clients that
-	// take more than a second to send theirs are disconnected. Default: 128 MiB.
+	// MaxInput limits the total size of the requests above 16 KiB that are being received. A write
+	// counts until the log has accepted it, and uses twice its size in memory. At the limit,
+	// further large requests wait, and clients that take more than a second to send one are
+	// disconnected. Default: 128 MiB.
 	MaxInput int64
 
-	// MaxFrame is the largest request, in bytes; a larger one closes its connection.
-	// It must be the same on all members, and 64 MiB at most. Above 4 MiB the log's
-	// segments grow with it. Default: 1 MiB - 1, as in Apache ZooKeeper.
+	// MaxFrame is the maximum request size in bytes. A larger request closes its connection. The
+	// value must be the same on all members, and at most 64 MiB. Values above 4 MiB enlarge the
+	// log's segments. Default: 1 MiB - 1, as in Apache ZooKeeper.
 	MaxFrame int
 
-	// MaxWatchesPerConn bounds the watches of one connection. A request for one more
-	// is answered OperationTimeout; a setWatches closes the connection. Default:
+	// MaxWatchesPerConn limits the watches of one connection. A request that exceeds it fails with
+	// OperationTimeout; a setWatches request that exceeds it closes the connection. Default:
 	// 100,000.
 	MaxWatchesPerConn int
 
-	// MaxWatches bounds the watches of all connections together, in the same
-	// way. Default: 5,000,000.
+	// MaxWatches limits the watches across all connections. It is enforced like MaxWatchesPerConn.
+	// Default: 5,000,000.
 	MaxWatches int
 
-	// SweepInterval is how often the server looks for containers whose last child is
-	// gone and for TTL znodes whose time is over; SweepPerMinute is how many it
-	// removes in a minute at most; and UnusedContainers is how long a container may
-	// wait for its first child. Default: 60s; 10,000; for ever.
+	// SweepInterval is how often the server scans for emptied containers and expired TTL znodes.
+	// SweepPerMinute limits how many it removes per minute. UnusedContainers is how long a
+	// container that never had a child is kept. Defaults: 60s; 10,000; forever.
 	SweepInterval    time.Duration
 	SweepPerMinute   int
 	UnusedContainers time.Duration
 
-	// EnforceQuotas refuses writes above a hard quota, and logs those above a soft
-	// one. Without it usage is only counted, as in Apache ZooKeeper by default.
+	// EnforceQuotas rejects writes that exceed a hard quota, and logs writes that exceed a soft
+	// quota. By default usage is only counted, as in Apache ZooKeeper.
 	EnforceQuotas bool
 
-	// NoTTL refuses to create znodes with a time to live. Apache ZooKeeper
-	// does so unless its extendedTypesEnabled is set.
+	// NoTTL rejects the creation of TTL znodes, as Apache ZooKeeper does unless
+	// extendedTypesEnabled is set.
 	NoTTL bool
 
-	// SuperDigest, "user:base64(SHA-1(user:password))", is the user that may do
-	// everything after an auth request with the password. Default: nobody.
+	// SuperDigest names the super user, as "user:base64(SHA-1(user:password))". A client that
+	// authenticates with this password bypasses all ACLs. Default: no super user.
 	SuperDigest string
 
-	// EnforceAuth are schemes, digest, ip or x509. If there are any, a client must have
-	// an identity of one of them: its first request without is refused, and the connection
-	// closed. Default: none.
+	// EnforceAuth lists authentication schemes: digest, ip or x509. If it is not empty, a client
+	// must have an identity in one of these schemes. Otherwise its first request is rejected and
+	// its connection is closed. Default: none.
 	EnforceAuth []string
 
-	// SkipACL lets every client do everything, whatever the ACLs say. Default: no.
+	// SkipACL disables ACL checks for all clients.
 	SkipACL bool
 
-	// X509 allows ACLs of the scheme x509: a client's certificate gives its
-	// connection the identity {x509, subject}, with the subject as in RFC 2253.
-	// SuperX509 is the subject that may do everything. Default: no; nobody.
+	// X509 enables the x509 ACL scheme: a client certificate gives its connection the identity
+	// {x509, subject}, with the subject in RFC 2253 form. SuperX509 is the subject that bypasses
+	// all ACLs. Defaults: off; no super user.
 	X509      bool
 	SuperX509 string
 
-	// ReconfigEnabled lets clients change the members of the ensemble by reconfig.
-	// A server alone refuses that in any case.
+	// ReconfigEnabled lets clients change the ensemble's members with reconfig requests. A
+	// standalone server always rejects them.
 	ReconfigEnabled bool
 
-	// OneVoter lets a reconfig leave a single member with a vote: ZooKeeper's
-	// standaloneEnabled=false. It takes effect when all members speak version 2 of the
-	// log, which earlier programs do not read, and the leader has it set.
+	// OneVoter lets a reconfig reduce the ensemble to a single voting member, like ZooKeeper's
+	// standaloneEnabled=false. It takes effect once it is set on the leader and all members support
+	// log version 2. Older releases cannot read that version.
 	OneVoter bool
 
-	// ReadOnlyMode serves clients that accept stale reads while this member has no
-	// contact with a leader: ZooKeeper's readonlymode.enabled. Default: they are
-	// disconnected, as all others are.
+	// ReadOnlyMode keeps serving clients that accept stale reads while this member has no contact
+	// with a leader, like ZooKeeper's readonlymode.enabled. By default all clients are
+	// disconnected.
 	ReadOnlyMode bool
 
-	// LinearizableReads makes reads as fresh as after a sync: they show everything
-	// that any member acknowledged before they were sent. That takes a round trip to
-	// the other members, which all reads share that wait at the same time. Reads in
-	// read-only mode, and those of a server alone, are answered at once. Default:
-	// reads show the state of this member, which may lag behind, as in Apache
-	// ZooKeeper.
+	// LinearizableReads makes every read reflect all writes that any member acknowledged before the
+	// read was sent, as if it followed a sync. This costs a round trip to the other members, which
+	// concurrent reads share. It has no effect in read-only mode or on a standalone server. By
+	// default reads show this member's state, which may lag, as in Apache ZooKeeper.
 	LinearizableReads bool
 
-	// TLS says how clients are served over TLS. Default: they are not.
+	// TLS configures TLS for clients. Default: no TLS.
 	TLS TLS
 
-	// Words are the four-letter words that are answered; "*" stands for all.
-	// Default: srvr, as in Apache ZooKeeper.
+	// Words lists the enabled four-letter words; "*" enables all. Default: srvr, as in Apache
+	// ZooKeeper.
 	Words []string
 
-	// Operators says where operators are answered over HTTP. Default: nowhere.
+	// Operators configures the HTTP monitoring endpoints. Default: none.
 	Operators operators.Config
 
-	// File is the text of the zoo.cfg that this configuration comes from. Operators
-	// see it as it is, so secrets must be masked: see Mask of package zoocfg.
-	// Default: "".
+	// File is the text of the zoo.cfg that this configuration was read from. The monitoring
+	// endpoints show it verbatim, so mask its secrets first with Mask of package zoocfg.
 	File string
 
-	// SlowSync is how long the disk may take to sync a file without a
-	// warning. Default: 1s.
+	// SlowSync is the fsync duration above which a warning is logged. Default: 1s.
 	SlowSync time.Duration
 
-	// SegmentBytes is the size of a log segment, which has room for a request of
-	// MaxFrame at least. SnapshotBytes and SnapshotEntries are how much log is written
-	// between snapshots. FS is the file system. The defaults are package ensemble's.
+	// SegmentBytes is the size of a log segment; it is raised to fit a request of MaxFrame bytes.
+	// SnapshotBytes and SnapshotEntries are how much log is written between snapshots. FS is the
+	// file system. See package ensemble for the defaults.
 	SegmentBytes    int64
 	SnapshotBytes   int64
 	SnapshotEntries int64
 	FS              wal.FS
 
-	// OwnProcess says that the process does nothing else, so that the server may tune
-	// the garbage collector to the size of its tree.
+	// OwnProcess declares that the process runs only this server. The server then tunes the garbage
+	// collector to the size of its tree.
 	OwnProcess bool
 
-	// Control opens a socket in Dir for programs of the same user: see
-	// [BackupRunning].
+	// Control opens a Unix socket in Dir through which processes of the same user can request
+	// backups: see [BackupRunning].
 	Control bool
 
-	// Log gets what an operator would want to know. The zero Logger is silent.
+	// Log receives the server's log. The zero Logger is silent.
 	Log zerolog.Logger
 
-	version uint8 // for tests: that of an earlier or later program; 0 is command.Version
+	version uint8 // lets tests simulate an older or newer release; 0 means command.Version
 }
 
 func (c Config) withDefaults() (Config, error) {
@@ -211,20 +206,20 @@ func (c Config) withDefaults() (Config, error) {
 		return c, fmt.Errorf("zkserver: tick is %v, must be at least 1ms", c.Tick)
 	}
 	if c.MinSessionTimeout > c.MaxSessionTimeout {
-		return c, fmt.Errorf("zkserver: least session timeout %v is above the greatest, %v",
+		return c, fmt.Errorf("zkserver: minimum session timeout %v is above the maximum, %v",
 			c.MinSessionTimeout, c.MaxSessionTimeout)
 	}
 	if c.MaxFrame > maxMaxFrame {
 		return c, fmt.Errorf("zkserver: largest request is %d bytes, must be at most %d to fit the log", c.MaxFrame, maxMaxFrame)
 	}
-	c.MaxInput = max(c.MaxInput, int64(c.MaxFrame)) // or the largest waits for ever
+	c.MaxInput = max(c.MaxInput, int64(c.MaxFrame)) // otherwise the largest request would wait forever
 	if c.SegmentBytes != 0 {
-		c.SegmentBytes = max(c.SegmentBytes, int64(c.MaxFrame+commandRoom))
+		c.SegmentBytes = max(c.SegmentBytes, int64(c.MaxFrame+commandOverhead))
 	}
 	return c, nil
 }
 
-// rules are what the configuration means for the outcome of requests.
+// rules returns the settings that affect the outcome of requests.
 func (c Config) rules() (rules tree.Rules) {
 	for _, r := range []struct {
 		on   bool
@@ -250,3 +245,26 @@ func setDefault[T comparable](v *T, def T) {
 		*v = def
 	}
 }
+
+// Operators configures the HTTP monitoring endpoints: the AdminServer and Prometheus metrics.
+type Operators = operators.Config
+
+// A Member is one of the servers of an ensemble.
+type Member = serverlist.Member
+
+// PeerTLS configures TLS between the members of an ensemble.
+type PeerTLS = peers.TLS
+
+// A Backup is the content of a backup file.
+type Backup = backup.Backup
+
+// ErrBackup is returned for a file that is damaged or is not a backup.
+var ErrBackup = backup.ErrInvalid
+
+// ReadBackup reads a whole backup into memory and validates it. The error wraps [ErrBackup] if the
+// backup is damaged.
+func ReadBackup(r io.Reader) (*Backup, error) { return backup.Read(r) }
+
+// Import creates a data directory that contains the tree t, at its last zxid and without sessions.
+// dir must not exist, or must be empty except for lost+found. The caller must not use t afterwards.
+func Import(dir string, t *tree.Tree) error { return backup.Import(dir, t) }

@@ -2,11 +2,16 @@ package zkserver
 
 import (
 	"bufio"
+	"context"
 	"crypto/tls"
 	"errors"
 	"fmt"
+	"io"
+	"maps"
 	"net"
 	"net/netip"
+	"os"
+	"slices"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -18,149 +23,150 @@ import (
 	"github.com/mwqueue/mw/zkserver/operators"
 	"github.com/mwqueue/mw/zkserver/session"
 	"github.com/mwqueue/mw/zkserver/tree"
+	"github.com/mwqueue/mw/zkserver/watch"
 )
 
-// These errors end a connection. None of them ends its session.
+// These errors close a connection. Closing a connection does not end its session.
 var (
 	errClientGone     = errors.New("zkserver: client closed the connection")
 	errFinished       = errors.New("zkserver: last reply sent")
-	errServerStops    = errors.New("zkserver: server stops")
+	errShuttingDown   = errors.New("zkserver: server is shutting down")
 	errMoved          = errors.New("zkserver: session moved to another connection")
-	errSessionOver    = errors.New("zkserver: session is over")
+	errSessionOver    = errors.New("zkserver: session has ended")
 	errSlowReader     = errors.New("zkserver: client does not read its events")
 	errRestored       = errors.New("zkserver: state replaced by a snapshot")
 	errOrder          = errors.New("zkserver: replies out of order")
-	errTooManyWatches = errors.New("zkserver: too many watches set again")
-	errNoLeader       = errors.New("zkserver: no leader is heard")
-	errLeaderBack     = errors.New("zkserver: a leader is back, so that writes are possible")
+	errTooManyWatches = errors.New("zkserver: setWatches exceeds the watch limit")
+	errNoLeader       = errors.New("zkserver: no contact with a leader")
+	errLeaderBack     = errors.New("zkserver: leaving read-only mode")
 	errBadFrame       = errors.New("zkserver: request without header")
-	errUntrusted      = errors.New("zkserver: certificate is refused by now")
-	errRefusedCommand = errors.New("zkserver: the leader does not know such a command: it may be of an earlier version")
+	errUntrusted      = errors.New("zkserver: client certificate is no longer trusted")
+	errRefusedCommand = errors.New("zkserver: the leader rejected an unknown command; it may run an older version")
 )
 
-// conn is one client connection. Its session may outlive it.
+// A conn is one client connection. Its session may outlive it.
 //
-// Two goroutines serve it. readLoop receives requests: it answers a read at once
-// when no request is before it, proposes a write at once when only proposed writes
-// are before it, and queues everything else. writeLoop serves the queue, and sends
-// replies and events; short replies to reads readLoop sends itself. The apply thread
-// answers writes, and may send the answer as well.
+// Two goroutines serve a conn. readLoop receives requests. It answers a read immediately if no
+// request is pending, proposes a write immediately if only proposed writes are pending, and queues
+// everything else. writeLoop processes the queue and sends replies and events. As a fast path,
+// readLoop sends short replies to reads itself. The apply thread appends the replies to writes, and
+// may also send them.
 type conn struct {
 	srv    *Server
 	nc     net.Conn
-	socket *socket.Conn // nc, if it is TCP without TLS; else nil
-	addr   netip.Addr   // the client's, without port
+	socket *socket.Conn // the same as nc for plain TCP; otherwise nil
+	addr   netip.Addr   // the client's IP address
 	br     *bufio.Reader
-	number uint32         // of all connections of this process; never 0
-	origin uint64         // of its commands; they are refused once the member has another one
-	log    zerolog.Logger // at most a few lines a second, with the peer
+	number uint32         // unique among this process's connections; never 0
+	origin uint64         // tags this connection's commands; they are rejected once the member's origin changes
+	log    zerolog.Logger // rate-limited, with a peer field
 
-	// granted has the answer to a command of the handshake. Sent to by apply,
-	// received by the handshake.
-	granted chan grant
+	// handshakeDone carries the result of the handshake's command from the apply thread to the
+	// handshake.
+	handshakeDone chan handshakeResult
 
-	// The session, set by the handshake and not changed afterwards.
+	// The handshake sets these fields, and they do not change afterwards.
 	session session.ID
-	attach  uint32 // how often it had been attached to; with an older count writes are refused
+	attach  uint32 // the session's attach counter; writes with an older value are rejected
 	timeout time.Duration
 
-	heard     atomic.Int64 // when the last frame came that keeps the session alive, on the server's clock
-	progress  atomic.Int64 // when the client last received something
-	received  atomic.Int64 // frames
-	bytesIn   atomic.Int64 // of frames, with their lengths
-	receiving atomic.Int64 // since when a large request is being received, or 0
-	waiting   atomic.Int32 // loops that wait for the server: the client may be unable to send
+	lastActive atomic.Int64 // server clock time of the last frame that keeps the session alive
+	progress   atomic.Int64 // server clock time when the client last accepted output
+	received   atomic.Int64 // number of frames received
+	bytesIn    atomic.Int64 // bytes received, including length prefixes
+	receiving  atomic.Int64 // server clock time when the current large request began, or 0
+	waiting    atomic.Int32 // number of loops blocked on the server; the client may be unable to send meanwhile
 
-	// notReading is set while the server reads no requests because the client has
-	// replies to receive. Its pings are not seen then, so receiving replies counts as
-	// a sign of life. At other times it does not: the kernel buffers much for a
-	// client that hangs.
+	// notReading is set while the server has stopped reading requests because the client has unread
+	// replies. Pings are not seen in this state, so accepting output counts as a heartbeat. At
+	// other times it does not count, because the kernel buffers a lot of output even for a hung
+	// client.
 	notReading atomic.Bool
 
 	// The fields below are owned by readLoop.
-	nextSeq    uint32 // of the next command
-	identities []byte // ids as commands have them; replaced, never changed
+	nextSeq    uint32 // sequence number of the next command
+	identities []byte // ids, encoded for commands; replaced, never modified in place
 
-	// readOnly: the client accepted stale reads from a member without a leader, and
-	// its session is not in the log. Set by the handshake, after the session.
+	// readOnly is set if the client connected in read-only mode, with a session that is not
+	// attached through the log. The handshake sets it after the session fields.
 	readOnly atomic.Bool
 
-	greeted  atomic.Bool // the handshake is done
-	draining atomic.Bool // the server stops: no more requests are read
+	established atomic.Bool // the handshake has completed
+	draining    atomic.Bool // the server is shutting down and reads no more requests
 
-	done   chan struct{} // closed when closed is set
-	cancel func()        // ends what the loops wait for; called when closed is set
+	done   chan struct{} // closed when the closed field is set
+	cancel func()        // unblocks readLoop and writeLoop; called when the closed field is set
 
-	// deadline for the client to receive what is sent. Owned by the goroutine that set
-	// writing.
+	// deadline is the socket's write deadline. It is owned by the goroutine that set the writing
+	// field.
 	deadline time.Time
 
-	// mu protects the fields below. It is locked inside replica.mu.
-	mu        sync.Mutex
-	work      sync.Cond // writeLoop waits for something to do
-	room      sync.Cond // readLoop waits while the queue is full
-	queue     queue
-	view      view      // of the read being served
-	ids       []tree.ID // identities; the slice is replaced, never changed
-	sent      int64     // frames
-	tally     operators.Tally
-	writing   bool   // a goroutine is sending
-	spare     []byte // for queue.out, when that is being sent
-	peak      int    // most bytes sent at once since the last trim
-	counted   int    // bytes of output that Server.output includes
-	longest   int    // length of the longest path that was watched
-	finishing bool   // no more requests: close when all are answered and sent
-	closed    bool
-	cause     error // why it was closed
+	// mu protects the fields below. Lock order: replica.mu, then mu.
+	mu           sync.Mutex
+	workReady    sync.Cond // wakes writeLoop
+	queueSpace   sync.Cond // wakes readLoop, which waits while the queue is full
+	queue        queue
+	view         view      // state of the read being served
+	ids          []tree.ID // identities; replaced, never modified in place
+	sent         int64     // number of frames sent
+	tally        operators.Tally
+	writing      bool   // a goroutine is writing to the socket
+	spare        []byte // replaces queue.out while that buffer is being sent
+	peak         int    // size of the largest write since the last trimBuffers
+	counted      int    // this connection's share of Server.output, in bytes
+	longestWatch int    // length of the longest path ever watched
+	finishing    bool   // close the connection once all pending replies are sent
+	closed       bool
+	cause        error // why the connection was closed
 
-	unconfirmed int // requests that wait in Server.syncs; protected by its mu
+	unconfirmed int // number of requests waiting in Server.syncs; protected by syncBatcher.mu
 
-	touched bool       // in replica.touched; owned by the apply thread
-	owned   session.ID // replica.owners has the connection for it; protected by replica.mu
+	dirty bool       // the connection is in replica.dirty; owned by the apply thread
+	owned session.ID // this connection's key in replica.owners; protected by replica.mu
 }
 
 func newConn(s *Server, nc net.Conn, addr netip.Addr) *conn {
 	nc = socket.Quick(nc)
 	c := &conn{
-		srv:     s,
-		nc:      nc,
-		addr:    addr,
-		br:      bufio.NewReaderSize(nc, 4<<10),
-		log:     s.clients.With().Stringer("peer", nc.RemoteAddr()).Logger(),
-		granted: make(chan grant, 1),
-		done:    make(chan struct{}),
-		cancel:  func() {},
+		srv:           s,
+		nc:            nc,
+		addr:          addr,
+		br:            bufio.NewReaderSize(nc, 4<<10),
+		log:           s.connLog.With().Stringer("peer", nc.RemoteAddr()).Logger(),
+		handshakeDone: make(chan handshakeResult, 1),
+		done:          make(chan struct{}),
+		cancel:        func() {},
 	}
 	c.socket, _ = nc.(*socket.Conn)
-	c.work.L = &c.mu
-	c.room.L = &c.mu
+	c.workReady.L = &c.mu
+	c.queueSpace.L = &c.mu
 	c.ids = addrIdentity(addr)
 	if s.cfg.SkipACL {
 		c.ids = append(c.ids, aclSkipped)
 	}
 	c.identities = command.AppendIdentities(nil, c.ids)
 	now := s.clock()
-	c.heard.Store(int64(now))
+	c.lastActive.Store(int64(now))
 	c.tally = operators.NewTally(now)
 	return c
 }
 
-// hexID writes a session id as ZooKeeper's tools and logs do.
+// hexID formats a session ID as ZooKeeper's tools and logs do.
 func hexID(id session.ID) string { return fmt.Sprintf("%#x", uint64(id)) }
 
-// close ends the connection. Only the first cause is kept.
+// close closes the connection. Only the first call's cause is recorded.
 func (c *conn) close(cause error) {
 	c.mu.Lock()
-	first := c.shut(cause)
+	first := c.markClosed(cause)
 	c.mu.Unlock()
 	if first && cause != errFinished {
-		c.hangUp()
+		c.closeSocket()
 	}
 }
 
-// hangUp closes the socket without TLS' closing message, which may wait five seconds
-// for the client: the apply thread must not wait.
-func (c *conn) hangUp() {
+// closeSocket closes the socket without sending a TLS close_notify alert. The alert can block for
+// five seconds, and the apply thread must not block.
+func (c *conn) closeSocket() {
 	if secure, ok := c.nc.(*tls.Conn); ok {
 		secure.NetConn().Close()
 		return
@@ -168,21 +174,182 @@ func (c *conn) hangUp() {
 	c.nc.Close()
 }
 
-// shut ends the connection, but leaves the socket to the caller. It reports whether
-// this is the first cause. c.mu is locked.
-func (c *conn) shut(cause error) bool {
+// markClosed marks the connection as closed and wakes its goroutines, but does not close the
+// socket. It reports whether the connection was open. c.mu must be held.
+func (c *conn) markClosed(cause error) bool {
 	if c.closed {
 		return false
 	}
 	c.closed, c.cause = true, cause
 	close(c.done)
 	c.cancel()
-	c.work.Broadcast()
-	c.room.Broadcast()
+	c.workReady.Broadcast()
+	c.queueSpace.Broadcast()
 	return true
 }
 
-// totals are those of the connection. c.mu is locked.
+// totals returns the connection's traffic counters. c.mu must be held.
 func (c *conn) totals() operators.Totals {
 	return operators.Totals{Received: c.received.Load(), Sent: c.sent, BytesIn: c.bytesIn.Load(), BytesOut: c.tally.BytesOut}
+}
+
+// run serves the connection until either end closes it or ctx ends.
+func (c *conn) run(ctx context.Context) {
+	inner, cancel := context.WithCancel(context.WithoutCancel(ctx))
+	defer cancel()
+	c.cancel = cancel
+	defer context.AfterFunc(ctx, c.drain)()
+	defer c.nc.Close()
+	c.srv.replica.addConn(c)
+	defer c.srv.replica.removeConn(c)
+
+	err := c.handshake(inner)
+	if err != nil {
+		if errors.Is(err, os.ErrDeadlineExceeded) {
+			c.srv.stats.Sessionless.Add(1)
+		}
+		c.close(err)
+		c.log.Debug().Err(err).Msg("connection refused")
+		return
+	}
+	c.established.Store(true)
+	c.log.Debug().Str("session", hexID(c.session)).Msg("connection open")
+
+	var loops sync.WaitGroup
+	loops.Go(func() { c.close(c.writeLoop(inner)) })
+	if err := c.readLoop(inner); err != nil {
+		c.close(err)
+	}
+	loops.Wait()
+	c.linger()
+	c.log.Debug().Err(c.cause).Str("session", hexID(c.session)).Msg("connection closed")
+}
+
+// drain closes the connection gracefully at shutdown. It stops reading, and allows drainTimeout for
+// pending requests to be answered. If none is pending, it first waits briefly for a request that
+// may be in transit. So a synchronous client gets its reply, and moves to another member before it
+// sends the next request.
+func (c *conn) drain() {
+	c.mu.Lock()
+	read := time.Unix(1, 0)
+	if c.queue.len() == 0 {
+		read = time.Now().Add(lastRequestGrace)
+	}
+	c.mu.Unlock()
+	c.draining.Store(true)
+	if !c.established.Load() || c.nc.SetReadDeadline(read) != nil { // the deadline wakes readLoop
+		c.close(errShuttingDown)
+		return
+	}
+	limit := time.NewTimer(drainTimeout)
+	defer limit.Stop()
+	select {
+	case <-c.done:
+	case <-limit.C:
+	case <-c.srv.nodeEnded: // pending requests can never be answered
+	}
+	c.close(errShuttingDown)
+}
+
+// linger half-closes the connection and discards input, so that the client can read the last reply.
+// Closing a socket with unread input sends a TCP reset, which can destroy data in transit.
+func (c *conn) linger() {
+	half, ok := c.nc.(interface{ CloseWrite() error })
+	if !ok || c.cause != errFinished || half.CloseWrite() != nil {
+		return
+	}
+	c.nc.SetReadDeadline(time.Now().Add(lingerTimeout))
+	io.CopyN(io.Discard, c.nc, int64(c.srv.cfg.MaxFrame))
+}
+
+// The replica tracks this member's connections, because the apply thread sends them replies and
+// events.
+
+// addConn assigns a number to a connection and registers it.
+func (r *replica) addConn(c *conn) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	for c.number == 0 || r.conns[c.number] != nil {
+		r.lastNumber++
+		c.number = r.lastNumber
+	}
+	c.origin = r.origin
+	r.conns[c.number] = c
+}
+
+// removeConn unregisters a connection that has stopped reading. Its session stays alive, and the
+// session timeout counts from the last frame received.
+func (r *replica) removeConn(c *conn) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	delete(r.conns, c.number)
+	r.watches.RemoveConn(watch.Conn(c.number))
+	r.awaits.RemoveConn(c.number)
+	c.mu.Lock()
+	c.srv.stats.ConnClosed(c.totals(), &c.tally)
+	r.pendingBytes.Add(-int64(c.queue.bytes))
+	c.srv.output.Add(-int64(c.counted))
+	c.counted = 0
+	c.mu.Unlock()
+	if r.owners[c.owned] == c {
+		delete(r.owners, c.owned)
+		r.live.Disconnected(c.owned, c.srv.clockAt(time.Duration(c.lastActive.Load())))
+	}
+}
+
+// connections lists the open connections.
+func (r *replica) connections() []*conn {
+	r.mu.RLock()
+	defer r.mu.RUnlock()
+	return slices.Collect(maps.Values(r.conns))
+}
+
+func (r *replica) lastZxid() int64 {
+	r.mu.RLock()
+	defer r.mu.RUnlock()
+	return r.zxid
+}
+
+func (r *replica) hasSecret() bool {
+	r.mu.RLock()
+	defer r.mu.RUnlock()
+	return r.secretSet
+}
+
+// sessionCount returns the total number of sessions, and the number created from addr.
+func (r *replica) sessionCount(addr netip.Addr) (all, here int) {
+	r.mu.RLock()
+	defer r.mu.RUnlock()
+	return r.sessions.Len(), r.createdBy[addr]
+}
+
+// sessionCreated records the address that created a session. sessionEnded removes the record.
+func (r *replica) sessionCreated(id session.ID, from netip.Addr) {
+	r.createdFrom[id] = from
+	r.createdBy[from]++
+}
+
+func (r *replica) sessionEnded(id session.ID) {
+	from, ok := r.createdFrom[id]
+	if !ok {
+		return // created before this process started, or through another member
+	}
+	delete(r.createdFrom, id)
+	if r.createdBy[from]--; r.createdBy[from] == 0 {
+		delete(r.createdBy, from)
+	}
+}
+
+// password returns the password of a session, whether or not it exists.
+func (r *replica) password(id session.ID) []byte {
+	r.mu.RLock()
+	defer r.mu.RUnlock()
+	return r.sessions.Password(id)
+}
+
+// session looks up a session.
+func (r *replica) session(id session.ID) (session.Session, bool) {
+	r.mu.RLock()
+	defer r.mu.RUnlock()
+	return r.sessions.Get(id)
 }

@@ -10,7 +10,7 @@ import (
 	"github.com/mwqueue/mw/zkserver/zktest"
 )
 
-// stalled is a server in virtual time whose disk stalls, and two clients.
+// stalled holds a server in virtual time whose disk is stalled, and two clients.
 type stalled struct {
 	*zktest.Server
 	writer, other *client
@@ -35,7 +35,7 @@ func withStalledDisk(t *testing.T, d time.Duration, test func(*testing.T, *stall
 			return nil
 		})
 		test(t, s)
-		time.Sleep(time.Until(s.until) + time.Second) // what was left behind ends
+		time.Sleep(time.Until(s.until) + time.Second) // let the abandoned goroutine exit
 	})
 }
 
@@ -55,7 +55,7 @@ func TestWriteIsAnsweredWhenItIsOnTheDisk(t *testing.T) {
 	})
 }
 
-func TestReadDoesNotWaitForAWriteThatComesWithIt(t *testing.T) {
+func TestReadDoesNotWaitForLaterWrite(t *testing.T) {
 	withStalledDisk(t, time.Second, func(t *testing.T, s *stalled) {
 		c := s.writer
 		c.write(append(c.request(wire.OpGetData, &wire.PathWatchRequest{Path: "/x"}), c.request(wire.OpSetData, setNew)...))
@@ -66,7 +66,7 @@ func TestReadDoesNotWaitForAWriteThatComesWithIt(t *testing.T) {
 	})
 }
 
-func TestServerReadsAndEndsWhileAWriteHangs(t *testing.T) {
+func TestServerReadsAndStopsWhileDiskHangs(t *testing.T) {
 	withStalledDisk(t, time.Hour, func(t *testing.T, s *stalled) {
 		s.writer.send(wire.OpSetData, setNew)
 		synctest.Wait()
@@ -75,7 +75,7 @@ func TestServerReadsAndEndsWhileAWriteHangs(t *testing.T) {
 		}
 		began := time.Now()
 		if s.Stop(); time.Since(began) > time.Minute {
-			t.Errorf("the server has ended after %v", time.Since(began))
+			t.Errorf("shutdown took %v", time.Since(began))
 		}
 	})
 }

@@ -8,7 +8,7 @@ import (
 	"testing"
 )
 
-// TestTheDocListsEachFile in its place on the way of a request.
+// The package doc must list every source file.
 func TestTheDocListsEachFile(t *testing.T) {
 	doc, err := os.ReadFile("doc.go")
 	if err != nil {
@@ -25,7 +25,7 @@ func TestTheDocListsEachFile(t *testing.T) {
 			continue
 		}
 		if !slices.Contains(strings.Fields(list), name) {
-			t.Errorf("the package's doc does not say what %s is for", name)
+			t.Errorf("the package doc does not list %s", name)
 		}
 	}
 }

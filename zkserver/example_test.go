@@ -25,8 +25,7 @@ func Example() {
 	ended := make(chan error)
 	go func() { ended <- server.Run(ctx) }()
 
-	// Any ZooKeeper client may connect to server.Addr(). This one only asks
-	// whether the server is well.
+	// Any ZooKeeper client can connect to server.Addr(). This example only sends a health check.
 	conn, err := net.Dial("tcp", server.Addr().String())
 	if err != nil {
 		panic(err)

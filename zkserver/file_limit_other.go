@@ -4,5 +4,5 @@ package zkserver
 
 import "math"
 
-// fileLimit is how many files this process may have open: no one knows.
+// fileLimit returns a large number, because this system has no known file descriptor limit.
 func fileLimit() int { return math.MaxInt32 }

@@ -10,7 +10,7 @@ import (
 	"github.com/mwqueue/mw/zkserver/operators"
 )
 
-func TestConnectionsStayWithinTheOpenFiles(t *testing.T) {
+func TestMaxConnsRespectsFileLimit(t *testing.T) {
 	tests := []struct{ limit, want, perAddr int }{{20_000, 10_000, 5000}, {1024, 924, 924}, {50, 1, 1}}
 	for _, tt := range tests {
 		var log bytes.Buffer
@@ -18,7 +18,7 @@ func TestConnectionsStayWithinTheOpenFiles(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		cfg = cfg.withinFiles(tt.limit)
+		cfg = cfg.limitConnsToFiles(tt.limit)
 		if cfg.MaxConns != tt.want || cfg.MaxConnsPerAddr != tt.perAddr {
 			t.Errorf("with %d files: %d connections, %d of an address; want %d, %d",
 				tt.limit, cfg.MaxConns, cfg.MaxConnsPerAddr, tt.want, tt.perAddr)
@@ -29,12 +29,12 @@ func TestConnectionsStayWithinTheOpenFiles(t *testing.T) {
 	}
 }
 
-func TestFilesOfOperatorsAreNotForConnections(t *testing.T) {
+func TestFileLimitReservesAdminConnections(t *testing.T) {
 	cfg, err := Config{Dir: "x", Control: true, Operators: operators.Config{Admin: ":1", Metrics: ":2"}}.withDefaults()
 	if err != nil {
 		t.Fatal(err)
 	}
-	if got, want := cfg.withinFiles(1024).MaxConns, 1024-filesReserved-cfg.Operators.MaxFiles()-operators.MaxControlConns; got != want {
+	if got, want := cfg.limitConnsToFiles(1024).MaxConns, 1024-filesReserved-cfg.Operators.MaxFiles()-operators.MaxControlConns; got != want {
 		t.Errorf("%d connections, want %d", got, want)
 	}
 }

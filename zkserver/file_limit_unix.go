@@ -7,7 +7,7 @@ import (
 	"syscall"
 )
 
-// fileLimit is how many files this process may have open, sockets among them.
+// fileLimit returns the process's file descriptor limit.
 func fileLimit() int {
 	var limit syscall.Rlimit
 	if syscall.Getrlimit(syscall.RLIMIT_NOFILE, &limit) != nil || uint64(limit.Cur) > math.MaxInt32 {

@@ -10,7 +10,7 @@ import (
 	"github.com/mwqueue/mw/zkserver/zktest"
 )
 
-// goClient connects with the client most Go programs use.
+// goClient connects with go-zookeeper/zk.
 func goClient(t *testing.T, s *zktest.Server) *zk.Conn {
 	t.Helper()
 	conn, _ := goClientEvents(t, s)
@@ -85,7 +85,7 @@ func TestGoZooKeeperClient(t *testing.T) {
 		t.Errorf("event %+v", e)
 	}
 
-	digestIsForItsOwner(t, a, b)
+	checkDigestACL(t, a, b)
 	if _, err := b.Sync("/task"); err != nil {
 		t.Error(err)
 	}
@@ -99,8 +99,8 @@ func TestGoZooKeeperClient(t *testing.T) {
 	}
 }
 
-// digestIsForItsOwner makes a znode that b may not read.
-func digestIsForItsOwner(t *testing.T, a, b *zk.Conn) {
+// checkDigestACL has a create a znode with a digest ACL, and checks that b cannot read it.
+func checkDigestACL(t *testing.T, a, b *zk.Conn) {
 	t.Helper()
 	if err := a.AddAuth("digest", []byte("alice:secret")); err != nil {
 		t.Fatal(err)
@@ -109,7 +109,7 @@ func digestIsForItsOwner(t *testing.T, a, b *zk.Conn) {
 		t.Fatal(err)
 	}
 	if _, _, err := b.Get("/mine"); !errors.Is(err, zk.ErrNoAuth) {
-		t.Errorf("a stranger reads: %v", err)
+		t.Errorf("get without auth: %v", err)
 	}
 	got, _, err := a.GetACL("/mine")
 	if err != nil || len(got) != 1 || got[0].Scheme != "digest" {
@@ -130,7 +130,7 @@ func TestGoZooKeeperClientComesBackAfterARestart(t *testing.T) {
 	id := conn.SessionID()
 	s.Restart()
 
-	// The client sets its watch again by itself.
+	// The client restores its watch automatically.
 	other := goClient(t, s)
 	awaitSession(events)
 	if conn.SessionID() != id {

@@ -2,21 +2,144 @@ package zkserver_test
 
 import (
 	"bytes"
+	"context"
+	"flag"
 	"fmt"
 	"net"
 	"runtime"
+	"strconv"
+	"sync"
+	"syscall"
 	"testing"
 	"time"
 
 	"github.com/mwqueue/mw/zkserver"
+	goodclient "github.com/mwqueue/mw/zkserver/client"
 	"github.com/mwqueue/mw/zkserver/wire"
 	"github.com/mwqueue/mw/zkserver/zktest"
 )
 
-// Twenty of each kind come at once; all are cut at the deadline of five seconds.
+// hostileScale multiplies the size of the hostile-input tests.
+var hostileScale = flag.Int("hostile.scale", 1, "multiply the sizes of the tests against hostile input by `N`; 5 is 5,000 idle connections")
+
+// maxLatency is how long a well-behaved client may wait for a reply while other clients misbehave.
+// It allows for a heavily loaded machine.
+const maxLatency = 30 * time.Second
+
+// A bystander is a well-behaved client that reads and writes continuously.
+type bystander struct {
+	t    testing.TB
+	path string
+	stop context.CancelFunc
+	done sync.WaitGroup
+
+	// These fields are valid after the bystander has stopped.
+	acked  int
+	worst  time.Duration
+	reason error // the error that stopped it early
+}
+
+// startBystander starts a bystander on s.
+func startBystander(t testing.TB, s *zktest.Server) *bystander {
+	t.Helper()
+	c := dialGood(t, s)
+	b := &bystander{t: t, path: "/bystander"}
+	if _, err := c.Create(t.Context(), b.path, nil, wire.FlagPersistent, goodclient.OpenACL); err != nil {
+		t.Fatal(err)
+	}
+	ctx, cancel := context.WithCancel(context.Background())
+	b.stop = cancel
+	b.done.Go(func() {
+		defer c.Close()
+		for ctx.Err() == nil {
+			began := time.Now()
+			if _, err := c.Set(context.Background(), b.path, []byte(strconv.Itoa(b.acked+1)), -1); err != nil {
+				b.reason = err
+				return
+			}
+			b.acked++
+			if _, _, err := c.Get(context.Background(), b.path, false); err != nil {
+				b.reason = err
+				return
+			}
+			b.worst = max(b.worst, time.Since(began))
+		}
+	})
+	t.Cleanup(func() { cancel() })
+	return b
+}
+
+func dialGood(t testing.TB, s *zktest.Server) *goodclient.Client {
+	t.Helper()
+	c, err := goodclient.Dial(t.Context(), goodclient.Config{Servers: []string{s.Addr()}, SessionTimeout: maxLatency, Dial: s.Dial})
+	if err != nil {
+		t.Fatal(err)
+	}
+	return c
+}
+
+// checkServed stops the bystander, and fails the test unless it was served in time.
+func (b *bystander) checkServed() {
+	b.t.Helper()
+	b.stop()
+	b.done.Wait()
+	switch {
+	case b.reason != nil:
+		b.t.Errorf("a good client was refused: %v", b.reason)
+	case b.acked == 0, b.worst > maxLatency:
+		b.t.Errorf("a good client had %d writes answered, the slowest after %v", b.acked, b.worst)
+	}
+	b.t.Logf("a good client had %d writes and reads answered, the slowest pair after %v", b.acked, b.worst)
+}
+
+// checkNoLoss restarts the server, and fails the test unless the bystander's last acknowledged
+// write survived.
+func (b *bystander) checkNoLoss(s *zktest.Server) {
+	b.t.Helper()
+	s.Restart()
+	data, _, code := connect(b.t, s).get(b.path, false)
+	if n, err := strconv.Atoi(data); code != wire.OK || err != nil || n < b.acked || n > b.acked+1 {
+		b.t.Errorf("%d writes were acknowledged, after a restart there are %q, %v", b.acked, data, code)
+	}
+}
+
+// heap returns the live heap and stack bytes of the whole process, including the test's clients.
+func heap() int64 {
+	runtime.GC()
+	var m runtime.MemStats
+	runtime.ReadMemStats(&m)
+	return int64(m.HeapAlloc + m.StackInuse)
+}
+
+// sockets returns n, or fewer if the file descriptor limit does not allow n in-process connections.
+func sockets(n int) int {
+	var l syscall.Rlimit
+	if err := syscall.Getrlimit(syscall.RLIMIT_NOFILE, &l); err != nil {
+		return min(n, 100)
+	}
+	return min(n, int(min(l.Cur, 1<<20))/2-300)
+}
+
+// eventually waits until a condition holds.
+func eventually(t testing.TB, what string, holds func() bool) {
+	t.Helper()
+	tick := time.NewTicker(5 * time.Millisecond)
+	defer tick.Stop()
+	deadline := time.After(30 * time.Second)
+	for !holds() {
+		select {
+		case <-tick.C:
+		case <-deadline:
+			t.Fatalf("not within 30s: %s", what)
+		}
+	}
+}
+
+// Twenty connections of each kind are opened concurrently. All must be closed at the handshake
+// deadline.
 func TestHostileHandshakesAreCutWhileOthersAreServed(t *testing.T) {
 	s := zktest.NewServer(t)
-	good := watchOn(t, s)
+	good := startBystander(t, s)
 	hello := frame(&wire.ConnectRequest{TimeoutMillis: 5000, Password: make([]byte, 16)})
 	kinds := map[string][]byte{
 		"nothing":                    nil,
@@ -37,11 +160,11 @@ func TestHostileHandshakesAreCutWhileOthersAreServed(t *testing.T) {
 			all = append(all, c.nc)
 		}
 	}
-	slow := dial(t, s) // a byte a second, below
+	slow := dial(t, s) // sends one byte per second
 	began := time.Now()
 	second := time.NewTicker(time.Second)
 	defer second.Stop()
-	// The deadline is five seconds: the rest is what a busy machine may take.
+	// The deadline is five seconds. The rest is a margin for a busy machine.
 	const latest = 30 * time.Second
 	for i := 0; ; i++ {
 		<-second.C
@@ -49,7 +172,7 @@ func TestHostileHandshakesAreCutWhileOthersAreServed(t *testing.T) {
 			break
 		}
 		if took := time.Since(began); took > latest {
-			t.Fatalf("a byte a second was let in for %v", took)
+			t.Fatalf("a client sending one byte per second stayed connected for %v", took)
 		}
 	}
 	for i, nc := range all {
@@ -65,17 +188,17 @@ func TestHostileHandshakesAreCutWhileOthersAreServed(t *testing.T) {
 			}
 		}
 	}
-	good.wasServed()
+	good.checkServed()
 }
 
 func TestIdleConnectionsCostLittle(t *testing.T) {
 	if testing.Short() {
-		t.Skip("measures memory, of which the race detector takes its own")
+		t.Skip("the race detector distorts memory measurements")
 	}
-	const each = 128 << 10 // both ends, with the race detector's own; five times what it was
+	const each = 128 << 10 // for both ends of a connection; five times the measured value
 	n := sockets(1000 * *hostileScale)
 	s := zktest.NewServer(t, func(cfg *zkserver.Config) { cfg.MaxConnsPerAddr, cfg.MaxSessionTimeout = n+100, time.Minute })
-	good := watchOn(t, s)
+	good := startBystander(t, s)
 	before := heap()
 	idle := make([]*client, n)
 	for i := range idle {
@@ -87,18 +210,18 @@ func TestIdleConnectionsCostLittle(t *testing.T) {
 	if cost > each {
 		t.Errorf("an idle connection takes %d bytes, the bound is %d", cost, each)
 	}
-	good.wasServed()
+	good.checkServed()
 	for _, c := range idle {
 		c.nc.Close()
 	}
 }
 
-// An address opens connections as fast as it can: most are closed at once by
-// itself, others stay half open and take all that one address may have.
+// One address opens connections as fast as it can. It closes most of them immediately, and leaves
+// others without a handshake until it reaches the per-address limit.
 func TestConnectFloodOfOneAddressIsBounded(t *testing.T) {
 	const most = 100
 	s := zktest.NewServer(t, func(cfg *zkserver.Config) { cfg.MaxConnsPerAddr = most })
-	good := watchOn(t, s)
+	good := startBystander(t, s)
 	before := runtime.NumGoroutine()
 	for range 1000 * *hostileScale {
 		dial(t, s).nc.Close()
@@ -124,15 +247,14 @@ func TestConnectFloodOfOneAddressIsBounded(t *testing.T) {
 	for _, c := range half {
 		c.nc.Close()
 	}
-	eventually(t, "there is room again", func() bool { return dial(t, s).handshake0() })
-	good.wasServed()
+	eventually(t, "connections are accepted again", func() bool { return dial(t, s).tryHandshake() })
+	good.checkServed()
 }
 
-// A session sets as many watches as it may, of its own accord and as if again after
-// a reconnect, and leaves.
-func TestWatchesOfOneSessionAreBoundedAndGoWithIt(t *testing.T) {
+// A session sets the maximum number of watches and then disconnects. Their memory must be freed.
+func TestSessionWatchesAreBoundedAndFreed(t *testing.T) {
 	s := zktest.NewServer(t)
-	good := watchOn(t, s)
+	good := startBystander(t, s)
 	before := heap()
 	c := connect(t, s)
 	const n = 100_000
@@ -147,7 +269,7 @@ func TestWatchesOfOneSessionAreBoundedAndGoWithIt(t *testing.T) {
 	}
 	cost := (heap() - before) / n
 	t.Logf("a watch takes %d bytes", cost)
-	if cost > 1000 { // 140, and what the bystander has in use meanwhile
+	if cost > 1000 { // about 140 bytes, plus the bystander's concurrent allocations
 		t.Errorf("a watch takes %d bytes", cost)
 	}
 	if r := c.do(wire.OpExists, &wire.PathWatchRequest{Path: "/one-more", Watch: true}, nil); r.Err != wire.OperationTimeout {
@@ -157,5 +279,5 @@ func TestWatchesOfOneSessionAreBoundedAndGoWithIt(t *testing.T) {
 	c.nc.Close()
 	c = nil
 	eventually(t, "the memory of the watches is free", func() bool { return heap()-before < max(taken/2, 8<<20) })
-	good.wasServed()
+	good.checkServed()
 }

@@ -16,18 +16,18 @@ import (
 	"github.com/mwqueue/mw/zkserver/zktest"
 )
 
-// A file system of 24 MiB, which another file fills: writes are refused and reads
-// served until it goes, and nothing is lost.
+// Another file fills a 24 MiB file system. Until that file is removed, writes are rejected and
+// reads are served. No acknowledged write is lost.
 func TestRealDiskThatFillsLosesNothing(t *testing.T) {
 	dir := t.TempDir()
 	if err := syscall.Mount("tmpfs", dir, "tmpfs", 0, "size=24m"); err != nil {
-		t.Skipf("a small file system takes root: %v", err)
+		t.Skipf("mounting a tmpfs requires root: %v", err)
 	}
 	t.Cleanup(func() { syscall.Unmount(dir, syscall.MNT_DETACH) })
 	s := zktest.NewServer(t, func(cfg *zkserver.Config) {
 		cfg.Dir, cfg.SegmentBytes, cfg.SnapshotBytes = filepath.Join(dir, "data"), 2<<20, 4<<20
 	})
-	t.Cleanup(s.Stop) // before the file system goes
+	t.Cleanup(s.Stop) // runs before the unmount
 	c := connect(t, s)
 	c.create("/good", "", 0)
 	filler := filepath.Join(dir, "filler")
@@ -49,7 +49,7 @@ func TestRealDiskThatFillsLosesNothing(t *testing.T) {
 		if err := os.Remove(filler); err != nil {
 			t.Fatal(err)
 		}
-		eventually(t, "writes are taken again", func() bool { return write() == wire.OK })
+		eventually(t, "writes are accepted again", func() bool { return write() == wire.OK })
 	}
 	s.Restart()
 	data, _, _ := connect(t, s).get("/good", false)
@@ -58,7 +58,7 @@ func TestRealDiskThatFillsLosesNothing(t *testing.T) {
 	}
 }
 
-// fillFile adds to a file until there is no room.
+// fillFile appends to a file until the disk is full.
 func fillFile(t *testing.T, name string) {
 	t.Helper()
 	f, err := os.OpenFile(name, os.O_CREATE|os.O_WRONLY|os.O_APPEND, 0o600)
@@ -71,13 +71,13 @@ func fillFile(t *testing.T, name string) {
 	}
 }
 
-// Three servers, each with a file system of its own. Where a disk fills, clients of
-// that member are refused and those of the others are not, whoever led before.
-func TestRealDiskOfOneOfThreeThatFillsHoldsUpNobodyElse(t *testing.T) {
+// Each of three members has its own file system. When the leader's disk fills, only its own
+// clients' writes are rejected.
+func TestRealFullDiskAffectsOnlyItsMember(t *testing.T) {
 	mount := func() string {
 		dir := t.TempDir()
 		if err := syscall.Mount("tmpfs", dir, "tmpfs", 0, "size=24m"); err != nil {
-			t.Skipf("a small file system takes root: %v", err)
+			t.Skipf("mounting a tmpfs requires root: %v", err)
 		}
 		t.Cleanup(func() { syscall.Unmount(dir, syscall.MNT_DETACH) })
 		return dir
@@ -85,7 +85,7 @@ func TestRealDiskOfOneOfThreeThatFillsHoldsUpNobodyElse(t *testing.T) {
 	e := zktest.NewEnsemble(t, 3, func(cfg *zkserver.Config) {
 		cfg.Dir, cfg.SegmentBytes, cfg.SnapshotBytes = filepath.Join(mount(), "data"), 2<<20, 4<<20
 	})
-	t.Cleanup(func() { // before the file systems go
+	t.Cleanup(func() { // runs before the unmounts
 		for _, s := range e.Servers() {
 			s.Stop()
 		}
@@ -95,7 +95,7 @@ func TestRealDiskOfOneOfThreeThatFillsHoldsUpNobodyElse(t *testing.T) {
 		at[s] = goClient(t, s)
 	}
 	leader := e.Leader()
-	eventually(t, "there is service", func() bool {
+	eventually(t, "the ensemble serves clients", func() bool {
 		_, err := at[leader].Create("/good", nil, 0, zk.WorldACL(zk.PermAll))
 		return err == nil || errors.Is(err, zk.ErrNodeExists)
 	})

@@ -11,10 +11,10 @@ import (
 	"github.com/mwqueue/mw/zkserver/zktest"
 )
 
-// None of them makes a znode, ends the connection, or is in the way of a restart.
-func TestTricksWithPathsAreRefused(t *testing.T) {
+// No invalid path may create a znode, close the connection or prevent a restart.
+func TestInvalidPathsAreRejected(t *testing.T) {
 	s := zktest.NewServer(t)
-	good := watchOn(t, s)
+	good := startBystander(t, s)
 	c := connect(t, s)
 	c.create("/a", "", 0)
 	long := strings.Repeat("x", 500_000)
@@ -25,7 +25,7 @@ func TestTricksWithPathsAreRefused(t *testing.T) {
 		shown := path[:min(len(path), 20)]
 		for _, flags := range []int32{wire.FlagPersistent, wire.FlagSequential, wire.FlagEphemeral, 6, 99, -1} {
 			q := wire.CreateRequest{Path: path, ACL: openACL, Flags: flags}
-			// With a number behind it a name may be a good one.
+			// A sequence suffix can turn an invalid name into a valid one.
 			sound := flags == wire.FlagSequential && (path == "/" || strings.HasPrefix(path, "/a/") || strings.HasSuffix(path, "."))
 			if r := c.do(wire.OpCreate, &q, nil); r.Err == wire.OK && !sound && !strings.HasPrefix(path, "/zookeeper") {
 				t.Errorf("create %q with flags %d succeeded", shown, flags)
@@ -40,7 +40,7 @@ func TestTricksWithPathsAreRefused(t *testing.T) {
 				t.Errorf("%v of %q succeeded", op, shown)
 			}
 		}
-		reader := connect(t, s) // hears of its watches when nobody listens any more
+		reader := connect(t, s) // a separate connection, so that its watch events do not reach c
 		for _, op := range []wire.Op{wire.OpGetData, wire.OpExists, wire.OpGetChildren, wire.OpGetChildren2} {
 			reader.do(op, &wire.PathWatchRequest{Path: path, Watch: true}, nil)
 		}
@@ -54,15 +54,15 @@ func TestTricksWithPathsAreRefused(t *testing.T) {
 			c.set("/a", data)
 		}
 	}
-	good.wasServed()
-	good.lostNothing(s)
+	good.checkServed()
+	good.checkNoLoss(s)
 }
 
-// As deep as a megabyte of requests makes it, and a name that fills a frame: both
-// are watched, counted, saved and deleted like others.
+// A tree that is 1,000 levels deep and a name that fills a frame can be watched, counted, persisted
+// and deleted.
 func TestDeepTreesAndLongNamesAreServed(t *testing.T) {
 	s := zktest.NewServer(t)
-	good := watchOn(t, s)
+	good := startBystander(t, s)
 	c, above := connect(t, s), connect(t, s)
 	above.do(wire.OpAddWatch, &wire.AddWatchRequest{Path: "/", Mode: wire.AddPersistentRecursive}, nil)
 	const depth = 1000
@@ -94,21 +94,21 @@ func TestDeepTreesAndLongNamesAreServed(t *testing.T) {
 			seen++
 		}
 	}
-	good.wasServed()
-	good.lostNothing(s)
+	good.checkServed()
+	good.checkNoLoss(s)
 	c = connect(t, s)
 	if !c.exists(path, false) || !c.exists(long, false) {
-		t.Error("not there after a restart")
+		t.Error("the znodes are missing after a restart")
 	}
 	if r := c.do(wire.OpDelete, &wire.DeleteRequest{Path: long, Version: -1}, nil); r.Err != wire.OK {
 		t.Errorf("delete of a name of a megabyte: %v", r.Err)
 	}
 }
 
-// Many list a wide znode at once, some of whom never take the answer.
+// Many clients list a znode with many children concurrently. Some never read the reply.
 func TestWideZnodeListedByManyIsBounded(t *testing.T) {
 	if testing.Short() {
-		t.Skip("measures memory, of which the race detector takes its own")
+		t.Skip("the race detector distorts memory measurements")
 	}
 	width := 20_000 * *hostileScale
 	s := zktest.NewServer(t)
@@ -123,7 +123,7 @@ func TestWideZnodeListedByManyIsBounded(t *testing.T) {
 			t.Fatal(r.Err)
 		}
 	}
-	good := watchOn(t, s)
+	good := startBystander(t, s)
 	before := heap()
 	for range 20 {
 		deaf := connect(t, s)
@@ -150,18 +150,18 @@ func TestWideZnodeListedByManyIsBounded(t *testing.T) {
 		})
 	}
 	reading.Wait()
-	// 2,000 listings were asked for by those who take none.
+	// The clients that never read have requested 2,000 listings.
 	if grown, one := heap()-before, int64(width*17); grown > 20*4*one+(64<<20) {
 		t.Errorf("%d MiB more in use for 20 clients with listings of %d kB", grown>>20, one>>10)
 	} else {
 		t.Logf("%d MiB more in use for 20 clients with listings of %d kB", grown>>20, one>>10)
 	}
-	good.wasServed()
+	good.checkServed()
 }
 
 func TestOddMultisAreAnswered(t *testing.T) {
 	s := zktest.NewServer(t)
-	good := watchOn(t, s)
+	good := startBystander(t, s)
 	c := connect(t, s)
 	c.create("/a", "", 0)
 	check := wire.MultiOp{Op: wire.OpCheck, Request: &wire.CheckRequest{Path: "/a", Version: -1}}
@@ -174,19 +174,19 @@ func TestOddMultisAreAnswered(t *testing.T) {
 	}
 	many.Ops = append(many.Ops, check)
 	if r := c.do(wire.OpMulti, &many, nil); r.Err == wire.OK {
-		t.Error("multi of 10,001 is done")
+		t.Error("multi of 10,001 operations succeeded")
 	}
 	if r := c.do(wire.OpMulti, &wire.MultiRequest{}, nil); r.Err != wire.OK {
 		t.Errorf("empty multi: %v", r.Err)
 	}
-	// Every op, also those that make no sense there, by itself inside each of the two.
+	// Try every opcode, valid or not, as the only operation of a multi and of a multiRead.
 	for op := wire.Op(-12); op < 110; op++ {
 		for _, outer := range []wire.Op{wire.OpMulti, wire.OpMultiRead} {
 			c := connect(t, s)
 			b, start := wire.BeginFrame(nil)
 			h := wire.RequestHeader{Xid: 1, Op: outer}
 			b = h.Append(b)
-			b = append(b, byte(op>>24), byte(op>>16), byte(op>>8), byte(op), 0, 0xff, 0xff, 0xff, 0xff) // of MultiHeader
+			b = append(b, byte(op>>24), byte(op>>16), byte(op>>8), byte(op), 0, 0xff, 0xff, 0xff, 0xff) // a MultiHeader
 			if q := wire.NewRequest(op); q != nil {
 				b = q.Append(b)
 			}
@@ -194,6 +194,6 @@ func TestOddMultisAreAnswered(t *testing.T) {
 			c.nc.Close()
 		}
 	}
-	good.wasServed()
-	good.lostNothing(s)
+	good.checkServed()
+	good.checkNoLoss(s)
 }

@@ -9,96 +9,97 @@ import (
 	"github.com/mwqueue/mw/zkserver/operators"
 )
 
-// What one client may cost. Every buffer, queue and wait of the server is bounded
-// here or in [Config].
+// Resource limits. Every buffer, queue and wait in the server is bounded either here or in
+// [Config].
 const (
-	// handshakeTime is how long a client may take to send its first frame, and
-	// to take the reply.
-	handshakeTime = 5 * time.Second
+	// handshakeTimeout is how long a client may take to send its first frame, and to receive the
+	// response.
+	handshakeTimeout = 5 * time.Second
 
-	// maxHandshake is the largest first frame, in bytes. The longest valid one
-	// has 45.
+	// maxHandshake is the size limit of the first frame, in bytes. The longest valid handshake has
+	// 45 bytes.
 	maxHandshake = 1 << 10
 
-	// maxPending and maxPendingBytes bound the unanswered requests of one
-	// connection. At the bound the server stops reading from it. One request is
-	// always accepted.
+	// maxPending and maxPendingBytes limit the pending requests of one connection. At the limit the
+	// server stops reading from the connection. One request is always accepted.
 	maxPending      = 1000
 	maxPendingBytes = 4 << 20
 
-	// maxHeldBytes bounds the unanswered requests of all connections
-	// together. Above it each connection may have one.
-	maxHeldBytes = 256 << 20
+	// maxTotalPendingBytes limits the pending requests across all connections. Above it, each
+	// connection may have only one pending request.
+	maxTotalPendingBytes = 256 << 20
 
-	// outFull is how many bytes of replies may wait for a client before its next
-	// read is served. While all connections together have more than
-	// Config.MaxOutput it is outTight.
-	outFull  = 256 << 10
-	outTight = 16 << 10
+	// outputLimit is the number of buffered output bytes at which the server stops serving a
+	// connection's reads. reducedOutputLimit applies instead while the total output exceeds
+	// Config.MaxOutput.
+	outputLimit        = 256 << 10
+	reducedOutputLimit = 16 << 10
 
-	// maxEventBytes is how many bytes of events may wait for a client. Events
-	// cannot be held back, so a client with more is disconnected.
+	// maxEventBytes limits the buffered watch events of one connection. Backpressure cannot delay
+	// events, so a client that exceeds the limit is disconnected.
 	maxEventBytes = 4 << 20
 
-	// tightEventBytes is the same while all connections together have more
-	// than Config.MaxOutput; at twice that it is outTight. stuckTime is how long a
-	// client may then take nothing; at twice that, a quarter of it.
-	tightEventBytes = 256 << 10
-	stuckTime       = time.Second
+	// reducedEventBytes replaces maxEventBytes while the total output exceeds Config.MaxOutput.
+	// stallTimeout is how long a client may then accept no output before it is disconnected. Above
+	// twice Config.MaxOutput, the event limit is reducedOutputLimit and the timeout is a quarter as
+	// long.
+	reducedEventBytes = 256 << 10
+	stallTimeout      = time.Second
 
-	// maxWatchBytes bounds the paths that a connection watches, each counted as
-	// long as the longest.
+	// maxWatchBytes limits the total length of one connection's watched paths. Every path is
+	// counted at the length of the longest.
 	maxWatchBytes = 64 << 20
 
-	// maxAllWatchBytes bounds the paths that all connections together watch.
+	// maxAllWatchBytes limits the total length of the watched paths across all connections.
 	maxAllWatchBytes = 1 << 30
 
-	// maxReply bounds the reply to a multiRead, the only request whose reply can
-	// be many times larger than any znode.
+	// maxReply limits the reply to a multiRead, the only request whose reply can be many times
+	// larger than any znode.
 	maxReply = 16 << 20
 
-	// maxIdentities, maxIdentityBytes and maxIdentitiesBytes bound what a
-	// connection may add by auth: how many identities, the length of each, and
-	// of all together as they are in each of its commands.
+	// maxIdentities, maxIdentityBytes and maxIdentitiesBytes limit a connection's identities: their
+	// number, the length of each, and their total encoded size. Every command of the connection
+	// carries the encoded identities.
 	maxIdentities      = 64
 	maxIdentityBytes   = 256
 	maxIdentitiesBytes = 4 << 10
 
-	// filesReserved are the file descriptors that neither connections nor
-	// operators may take: those of the log and of snapshots.
+	// filesReserved is the number of file descriptors set aside for the log and snapshots.
 	filesReserved = 100
 
-	// maxMaxFrame bounds Config.MaxFrame: a request is written, replicated and
-	// applied in one piece, and all others wait for it.
+	// maxMaxFrame is the upper limit of Config.MaxFrame. A request is written, replicated and
+	// applied in one piece, and all other writes wait for it.
 	maxMaxFrame = 64 << 20
 
-	// commandRoom is more than a command has around the request.
-	commandRoom = maxIdentitiesBytes + 4<<10
+	// commandOverhead is an upper bound on the bytes that a command adds to its request.
+	commandOverhead = maxIdentitiesBytes + 4<<10
 
-	// drainTime is how long a server that stops goes on answering requests.
-	drainTime = time.Second
+	// drainTimeout is how long a server keeps answering pending requests during shutdown.
+	drainTimeout = time.Second
 
-	// lastRequest is how long it waits for a request that may be on its way.
-	lastRequest = 20 * time.Millisecond
+	// lastRequestGrace is how long an idle connection waits during shutdown for a request that may
+	// be in transit.
+	lastRequestGrace = 20 * time.Millisecond
 
-	// lingerTime is how long a connection that the server ended stays half open,
-	// so that the last reply is not lost to a reset.
-	lingerTime = time.Second
+	// lingerTimeout is how long a connection stays half open after the server has closed it, so
+	// that a TCP reset does not destroy the last reply.
+	lingerTimeout = time.Second
 )
 
-// withinFiles lowers MaxConns so that a flood of connections leaves file descriptors
-// for the log. limit is how many the process may have.
-func (c Config) withinFiles(limit int) Config {
-	if most := max(1, limit-filesReserved-c.operatorFiles()); c.MaxConns > most {
-		c.Log.Warn().Int("limit", limit).Int("conns", most).Msg("fewer connections than configured: too few open files are allowed")
+// limitConnsToFiles lowers MaxConns so that a flood of connections cannot take the file descriptors
+// that the log needs. limit is the process's file descriptor limit.
+func (c Config) limitConnsToFiles(limit int) Config {
+	if most := max(1, limit-filesReserved-c.adminFiles()); c.MaxConns > most {
+		c.Log.Warn().Int("limit", limit).Int("conns", most).Msg("connection limit lowered because too few open files are allowed")
 		c.MaxConns = most
 		c.MaxConnsPerAddr = min(c.MaxConnsPerAddr, most)
 	}
 	return c
 }
 
-// operatorFiles is how many file descriptors operators may take.
-func (c *Config) operatorFiles() int {
+// adminFiles returns how many file descriptors the monitoring endpoints and the control socket may
+// use.
+func (c *Config) adminFiles() int {
 	n := c.Operators.MaxFiles()
 	if c.Control {
 		n += operators.MaxControlConns
@@ -106,9 +107,9 @@ func (c *Config) operatorFiles() int {
 	return n
 }
 
-// A connLimit counts open connections, in all and by address.
+// A connLimit limits the open connections, in total and per IP address.
 type connLimit struct {
-	total, perAddr int // the most there may be
+	total, perAddr int // the limits
 
 	mu     sync.Mutex // protects the fields below
 	open   int
@@ -119,8 +120,7 @@ func newConnLimit(total, perAddr int) *connLimit {
 	return &connLimit{total: total, perAddr: perAddr, byAddr: make(map[netip.Addr]int)}
 }
 
-// acquire counts a new connection. It returns false, and counts nothing, when there
-// are too many.
+// acquire counts a new connection. It returns false, and counts nothing, if a limit is reached.
 func (l *connLimit) acquire(addr netip.Addr) bool {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -141,8 +141,7 @@ func (l *connLimit) release(addr netip.Addr) {
 	}
 }
 
-// addrOf returns the IP address of the other end, or the zero Addr when it has
-// none (a pipe).
+// addrOf returns the peer's IP address, or the zero Addr if it has none, as with a pipe.
 func addrOf(nc net.Conn) netip.Addr {
 	if tcp, ok := nc.RemoteAddr().(*net.TCPAddr); ok {
 		return tcp.AddrPort().Addr().Unmap()

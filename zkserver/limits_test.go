@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"math/rand/v2"
 	"os"
+	"slices"
 	"strings"
 	"sync"
 	"testing"
@@ -14,6 +15,7 @@ import (
 	"time"
 
 	"github.com/mwqueue/mw/zkserver"
+	"github.com/mwqueue/mw/zkserver/wal/waltest"
 	"github.com/mwqueue/mw/zkserver/wire"
 	"github.com/mwqueue/mw/zkserver/zktest"
 )
@@ -87,7 +89,8 @@ func TestGarbageNeverStopsTheServer(t *testing.T) {
 			h := wire.RequestHeader{Xid: 1, Op: op}
 			b = h.Append(b)
 			for range random.IntN(60) {
-				// Lengths that lie are the likeliest to hurt.
+				// Favor bytes that produce wrong length fields, which are the most likely to cause
+				// harm.
 				b = append(b, [...]byte{0, 0, 0, 0, 0, 1, 0x7f, 0xff, byte(random.Uint32())}[random.IntN(9)])
 			}
 			c := connect(t, s)
@@ -99,7 +102,7 @@ func TestGarbageNeverStopsTheServer(t *testing.T) {
 	c.create("/alive", "", 0)
 }
 
-// A pipe has no buffer, so what the server keeps for a client is all there is.
+// A pipe has no buffer, so all pending output stays in the server.
 func TestClientThatNeverReadsItsEventsIsCutOff(t *testing.T) {
 	s := zktest.NewServer(t, zktest.InMemory)
 	path := "/" + strings.Repeat("x", 2000)
@@ -151,7 +154,7 @@ func TestClientThatNeverReadsItsRepliesIsNotReadFrom(t *testing.T) {
 	t.Error("the server took 100 requests for 500 kB each and kept the replies")
 }
 
-func TestClientThatDoesNotReadIsGivenUp(t *testing.T) {
+func TestClientThatDoesNotReadIsDisconnected(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		s := zktest.NewServer(t, zktest.InMemory)
 		c := session(t, s, 4*time.Second)
@@ -164,14 +167,14 @@ func TestClientThatDoesNotReadIsGivenUp(t *testing.T) {
 			}
 		}
 		if took := time.Since(start); took > 10*time.Second {
-			t.Errorf("given up after %v", took)
+			t.Errorf("disconnected after %v", took)
 		}
 	})
 }
 
 func TestConnectionsAreBounded(t *testing.T) {
 	for name, option := range map[string]func(*zkserver.Config){
-		"in all":      func(cfg *zkserver.Config) { cfg.MaxConns = 3; cfg.MaxConnsPerAddr = 100 },
+		"total":       func(cfg *zkserver.Config) { cfg.MaxConns = 3; cfg.MaxConnsPerAddr = 100 },
 		"per address": func(cfg *zkserver.Config) { cfg.MaxConnsPerAddr = 3 },
 	} {
 		t.Run(name, func(t *testing.T) {
@@ -183,14 +186,14 @@ func TestConnectionsAreBounded(t *testing.T) {
 			first.do(wire.OpCloseSession, &wire.Empty{}, nil)
 			first.closed()
 			first.nc.Close()
-			for !dial(t, s).handshake0() {
+			for !dial(t, s).tryHandshake() {
 			}
 		})
 	}
 }
 
-// handshake0 reports whether the server answers a handshake.
-func (c *client) handshake0() bool {
+// tryHandshake reports whether the server answers a handshake.
+func (c *client) tryHandshake() bool {
 	c.nc.Write(frame(&wire.ConnectRequest{TimeoutMillis: 5_000, Password: make([]byte, 16)}))
 	_, err := wire.ReadFrame(c.br, nil, 1024)
 	return err == nil
@@ -200,8 +203,8 @@ func TestSessionsAreBounded(t *testing.T) {
 	s := zktest.NewServer(t, func(cfg *zkserver.Config) { cfg.MaxSessions = 2 })
 	first := connect(t, s)
 	connect(t, s)
-	if dial(t, s).handshake0() {
-		t.Error("a third session was given")
+	if dial(t, s).tryHandshake() {
+		t.Error("a third session was granted")
 	}
 	if _, ok := reconnect(t, s, first); !ok {
 		t.Error("an old session was refused")
@@ -220,24 +223,24 @@ func TestWatchesAreBounded(t *testing.T) {
 	}
 }
 
-// A client takes all watches of its setWatches for set, whatever the reply says.
+// Clients ignore the reply to setWatches and assume that all of the watches are set.
 func TestSetWatchesAboveTheLimitEndsTheConnection(t *testing.T) {
 	c := connect(t, zktest.NewServer(t, func(cfg *zkserver.Config) { cfg.MaxWatchesPerConn = 2 }))
 	set := func(paths ...string) { c.send(wire.OpSetWatches, &wire.SetWatchesRequest{Exist: paths}) }
-	for range 2 { // again: nothing new
+	for range 2 { // the second round adds no watches
 		set("/a", "/b")
 		if r := c.reply(); r.Err != wire.OK {
 			t.Fatalf("setWatches of two: %v", r.Err)
 		}
 	}
 	if r := c.do(wire.OpExists, &wire.PathWatchRequest{Path: "/a", Watch: true}, nil); r.Err != wire.NoNode {
-		t.Errorf("watch that is there already: %v, want no node", r.Err)
+		t.Errorf("duplicate watch: %v, want no node", r.Err)
 	}
 	set("/a", "/c")
 	c.closed()
 }
 
-// What is counted is as if all watches had the longest path that was let in.
+// The limit counts every watch at the length of the longest accepted path.
 func TestRefusedWatchDoesNotCount(t *testing.T) {
 	c := connect(t, zktest.NewServer(t))
 	watch := func(path string) wire.Code {
@@ -253,5 +256,154 @@ func TestRefusedWatchDoesNotCount(t *testing.T) {
 	}
 	if code := watch("/one-more"); code != wire.NoNode {
 		t.Errorf("watch after one that was refused: %v, want no node", code)
+	}
+}
+
+// Each slow client announces a megabyte and sends half of it. Together they exhaust the input
+// budget until they are disconnected.
+func TestStalledLargeRequestsDoNotBlockOthers(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		s := zktest.NewServer(t, zktest.InMemory, func(cfg *zkserver.Config) { cfg.MaxInput = 2 << 20 })
+		good := session(t, s, 40*time.Second)
+		good.create("/large", "", 0)
+		var slow []*client
+		for range 4 {
+			c := session(t, s, 40*time.Second)
+			q := c.request(wire.OpSetData, &wire.SetDataRequest{Path: "/large", Version: -1, Data: make([]byte, 1_000_000)})
+			go c.nc.Write(q[:len(q)/2]) // ends when the connection is closed
+			slow = append(slow, c)
+		}
+		synctest.Wait()
+		start := time.Now()
+		good.set("/", "small")
+		if took := time.Since(start); took > 100*time.Millisecond {
+			t.Errorf("a small request took %v", took)
+		}
+		good.set("/large", string(make([]byte, 900_000)))
+		if took := time.Since(start); took > 5*time.Second {
+			t.Errorf("a large request took %v", took)
+		}
+		for _, c := range slow[:2] {
+			c.closed()
+		}
+	})
+}
+
+// A slow sender is not disconnected as long as no other connection waits for the input budget.
+func TestSlowClientWithALargeRequestIsServed(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		s := zktest.NewServer(t, zktest.InMemory)
+		c := session(t, s, 40*time.Second)
+		c.create("/large", "", 0)
+		q := c.request(wire.OpSetData, &wire.SetDataRequest{Path: "/large", Version: -1, Data: make([]byte, 1_000_000)})
+		for part := range 10 {
+			c.write(q[part*len(q)/10 : (part+1)*len(q)/10])
+			time.Sleep(3 * time.Second)
+		}
+		if r := c.reply(); r.Err != wire.OK {
+			t.Errorf("a request that took 30s to send: %v", r.Err)
+		}
+	})
+}
+
+// Many clients request far more output than the limit and never read it. A well-behaved client must
+// be served throughout.
+func TestStalledClientsAreDisconnectedAboveMaxOutput(t *testing.T) {
+	s := zktest.NewServer(t, func(cfg *zkserver.Config) { cfg.MaxOutput = 4 << 20 })
+	good := connect(t, s)
+	good.create("/large", string(make([]byte, 900<<10)), 0)
+	var hogs []*client
+	for range 10 {
+		hog := connect(t, s)
+		for range 20 {
+			hog.send(wire.OpGetData, &wire.PathWatchRequest{Path: "/large"})
+		}
+		hogs = append(hogs, hog)
+	}
+	for deadline := time.Now().Add(90 * time.Second); !slices.ContainsFunc(hogs, (*client).disconnected); {
+		if data, _, code := good.get("/large", false); code != wire.OK || len(data) != 900<<10 {
+			t.Fatalf("a good client got %d bytes, %v", len(data), code)
+		}
+		if time.Now().After(deadline) {
+			t.Fatal("no client was disconnected")
+		}
+	}
+}
+
+// disconnected reports whether the server has closed the connection. It does not read the pending
+// replies.
+func (c *client) disconnected() bool {
+	c.nc.SetWriteDeadline(time.Now().Add(10 * time.Millisecond))
+	_, err := c.nc.Write(frame(&wire.RequestHeader{Xid: wire.XidPing, Op: wire.OpPing}))
+	return err != nil && !errors.Is(err, os.ErrDeadlineExceeded)
+}
+
+func TestSessionsOfOneAddressAreBounded(t *testing.T) {
+	s := zktest.NewServer(t, func(cfg *zkserver.Config) { cfg.MaxSessionsPerAddr = 2 })
+	first := connect(t, s)
+	connect(t, s)
+	c := dial(t, s)
+	c.write(frame(&wire.ConnectRequest{TimeoutMillis: 10_000, Password: make([]byte, 16)}))
+	c.closed()
+	if _, ok := reconnect(t, s, first); !ok {
+		t.Error("a session that exists is refused")
+	}
+	again, _ := reconnect(t, s, first)
+	again.do(wire.OpCloseSession, &wire.Empty{}, nil)
+	connect(t, s)
+}
+
+func TestWatchesOfAllConnectionsAreBounded(t *testing.T) {
+	s := zktest.NewServer(t, func(cfg *zkserver.Config) { cfg.MaxWatches = 3 })
+	a, b := connect(t, s), connect(t, s)
+	a.create("/a", "", 0)
+	a.create("/b", "", 0)
+	a.get("/a", true)
+	a.get("/b", true)
+	b.get("/a", true)
+	if _, _, code := b.get("/b", true); code != wire.OperationTimeout {
+		t.Errorf("one watch too many: %v, want operation timeout", code)
+	}
+	if _, _, code := b.get("/a", true); code != wire.OK {
+		t.Errorf("duplicate watch: %v", code)
+	}
+}
+
+// With a larger jute.maxbuffer, the largest request must survive both a power cut (recovered from
+// the log) and a clean shutdown (recovered from a snapshot).
+func TestRequestsAsLargeAsConfiguredSurviveARestart(t *testing.T) {
+	if testing.Short() {
+		t.Skip("moves many megabytes, which takes long under the race detector")
+	}
+	t.Run("beyond a group of default size", func(t *testing.T) {
+		s := zktest.NewServer(t, zktest.OnDisk(waltest.New(1)), func(cfg *zkserver.Config) { cfg.MaxFrame = 8 << 20 })
+		checkLargeSurvives(t, s, 5<<20, s.PowerCut, s.Stop)
+	})
+	t.Run("beyond a segment of default size", func(t *testing.T) {
+		s := zktest.NewServer(t, func(cfg *zkserver.Config) { cfg.MaxFrame = 18 << 20 })
+		checkLargeSurvives(t, s, 17<<20, s.Stop)
+	})
+}
+
+// checkLargeSurvives creates a znode of size bytes, and checks it after each way of stopping the
+// server.
+func checkLargeSurvives(t *testing.T, s *zktest.Server, size int, ends ...func()) {
+	c := connect(t, s)
+	data := bytes.Repeat([]byte("0123456789abcdef"), size/16)
+	q := wire.CreateRequest{Path: "/large", Data: data, ACL: openACL}
+	if r := c.do(wire.OpCreate, &q, nil); r.Err != wire.OK {
+		t.Fatalf("create with %d bytes: %v", len(data), r.Err)
+	}
+	c.create("/small", "", 0)
+	for i, end := range ends {
+		end()
+		s.Restart()
+		c = connect(t, s)
+		if got, _, _ := c.get("/large", false); string(got) != string(data) {
+			t.Fatalf("after restart %d: read %d bytes, want %d", i+1, len(got), len(data))
+		}
+		if !c.exists("/small", false) {
+			t.Fatalf("after restart %d: the following write was lost", i+1)
+		}
 	}
 }

@@ -14,7 +14,7 @@ import (
 
 const statsOfQ = "/zookeeper/quota/q/zookeeper_stats"
 
-// quotaOnQ sets a quota on /q, which it creates.
+// quotaOnQ creates /q and sets a quota on it.
 func (c *client) quotaOnQ(limits string) {
 	c.t.Helper()
 	c.create("/q", "12345", 0)
@@ -26,7 +26,7 @@ func (c *client) quotaOnQ(limits string) {
 	}
 }
 
-// The numbers are those of Apache ZooKeeper 3.8.0 with enforceQuota.
+// The expected values come from Apache ZooKeeper 3.8.0 with enforceQuota.
 func TestHardQuotaRefuses(t *testing.T) {
 	s := zktest.NewServer(t, func(cfg *zkserver.Config) { cfg.EnforceQuotas = true })
 	c := connect(t, s)
@@ -71,7 +71,7 @@ func TestQuotaIsOnlyCountedByDefault(t *testing.T) {
 		t.Errorf("stats = %s", got)
 	}
 	c.send(wire.OpDelete, &wire.DeleteRequest{Path: statsOfQ, Version: -1})
-	c.awaitDeleted(statsOfQ) // and not, before it, that its data changed
+	c.awaitDeleted(statsOfQ) // no data change event may come first
 }
 
 func TestSoftQuotaIsLogged(t *testing.T) {
@@ -90,13 +90,13 @@ func TestSoftQuotaIsLogged(t *testing.T) {
 				return
 			}
 		case <-deadline:
-			t.Fatal("no line says so")
+			t.Fatal("the exceeded quota was not logged")
 		}
 	}
 }
 
-// TestQuotasSurviveAnotherConfiguration: what was refused stays refused when the
-// log is read by a server that enforces nothing, and the other way round.
+// Replaying the log must give each write its original outcome, even if EnforceQuotas has changed
+// since.
 func TestQuotasSurviveAnotherConfiguration(t *testing.T) {
 	for _, enforced := range []bool{true, false} {
 		dir := t.TempDir()
@@ -110,7 +110,7 @@ func TestQuotasSurviveAnotherConfiguration(t *testing.T) {
 		first.Stop()
 		c = connect(t, zktest.NewServer(t, in(!enforced)))
 		if c.exists("/q/1", false) != (code == wire.OK) {
-			t.Errorf("enforced %v: create was answered %v, and after the restart it is the other way", enforced, code)
+			t.Errorf("enforced %v: create returned %v, but the restart changed its outcome", enforced, code)
 		}
 	}
 }
@@ -127,7 +127,7 @@ func TestReservedSubtreeDoesNoHarm(t *testing.T) {
 	c.create("/zookeeper/quota/a/zookeeper_stats", "", 0)
 	r := c.do(wire.OpSetData, &wire.SetDataRequest{Path: "/zookeeper/quota/a/zookeeper_stats", Data: []byte("banana"), Version: -1}, nil)
 	if r.Err != wire.BadArguments {
-		t.Errorf("stats set to what is none: %v, want bad arguments", r.Err)
+		t.Errorf("setting invalid stats: %v, want bad arguments", r.Err)
 	}
 	s.Restart()
 	connect(t, s).create("/a", "", 0)

@@ -1,6 +1,9 @@
 package zkserver
 
 import (
+	"errors"
+	"fmt"
+	"io"
 	"math"
 	"net/netip"
 	"sync"
@@ -13,68 +16,69 @@ import (
 	"github.com/mwqueue/mw/zkserver/command"
 	"github.com/mwqueue/mw/zkserver/ensemble"
 	"github.com/mwqueue/mw/zkserver/session"
+	"github.com/mwqueue/mw/zkserver/snapshot"
 	"github.com/mwqueue/mw/zkserver/tree"
 	"github.com/mwqueue/mw/zkserver/txn"
 	"github.com/mwqueue/mw/zkserver/watch"
 )
 
-// A replica is this member's copy of the state: the tree, the sessions, and the
-// position in the total order. It is an [ensemble.Machine]: the outcome of a command
-// depends on the commands before it and on nothing else. Besides, it answers the
-// connections of this member.
+// A replica is this member's copy of the replicated state: the tree, the sessions and the last
+// zxid. It implements [ensemble.Machine], so the outcome of a command depends only on the commands
+// before it. It also delivers replies and events to this member's connections.
 type replica struct {
-	maxWatches  int           // per connection
-	allWatches  int           // of all connections
-	watchBytes  int           // of their paths
-	held        *atomic.Int64 // bytes of unanswered requests
-	clock       func() time.Duration
-	origins     func() uint64 // the origin of commands proposed here from now on; set before the first Apply
-	live        *session.Liveness
-	directSends int           // the most connections that the apply thread writes to itself; see flushOutputs
-	haveKey     chan struct{} // closed when keyed is set
-	quotaLog    zerolog.Logger
-	onExpiry    func(session.ID) // called for sessions that this member expired; may be nil
+	maxWatches   int           // watch limit per connection
+	allWatches   int           // watch limit across all connections
+	watchBytes   int           // limit on the total length of watched paths
+	pendingBytes *atomic.Int64 // points to Server.pendingBytes
+	clock        func() time.Duration
+	origins      func() uint64 // returns the node's current origin; set before the first Apply
+	live         *session.Liveness
+	directSends  int           // the most connections that the apply thread writes to itself; see flushOutputs
+	secretReady  chan struct{} // closed when secretSet becomes true
+	quotaLog     zerolog.Logger
+	onExpiry     func(session.ID) // called for sessions that this member expired; may be nil
 
-	// mu protects the fields below. Apply holds it to write, for some
-	// commands at a time; reads hold it to read.
-	mu       sync.RWMutex
-	origin   uint64 // marks the commands of this process; changes with each snapshot from another member
-	tree     *tree.Tree
-	sessions *session.Table
-	zxid     int64  // of the last write; the high half is the epoch
-	term     uint64 // of the last batch
-	keyed    bool   // sessions has its secret
+	// mu protects the fields below. Apply holds it exclusively for one chunk of commands at a time.
+	// Reads hold it shared.
+	mu        sync.RWMutex
+	origin    uint64 // tags this process's commands; changes whenever a snapshot from the leader is installed
+	tree      *tree.Tree
+	sessions  *session.Table
+	zxid      int64  // zxid of the last write; the high half is the epoch
+	term      uint64 // Raft term of the last batch
+	secretSet bool   // the session table has the secret from which passwords are derived
 
-	// The connections of this member, and those that own a session.
+	// conns holds this member's connections by number. owners maps a session to the connection that
+	// it is attached to.
 	conns      map[uint32]*conn
 	owners     map[session.ID]*conn
 	lastNumber uint32
 
-	// createdFrom has the address from which a session was created through this
-	// process, and createdBy how many there are of each address.
+	// createdFrom maps each session created through this process to its client's address. createdBy
+	// counts these sessions per address.
 	createdFrom map[session.ID]netip.Addr
 	createdBy   map[netip.Addr]int
 
-	// watches are protected by mu held to write, or by mu held to read and
+	// Accessing watches requires either mu held exclusively, or mu held shared together with
 	// watchMu.
 	watches *watch.Table
 	watchMu sync.Mutex
-	awaits  *await.Table // protected as watches are
+	awaits  *await.Table // same locking as watches
 
-	// The fields below belong to the apply thread. flushOutputs empties the lists.
-	identities map[string][]tree.ID // decoded identities of commands
-	touched    []*conn              // have new output
-	toClose    []closing
-	toHangUp   []*conn      // are shut, but not their sockets
-	overQuota  []string     // paths whose soft quota was exceeded by clients of this member
-	expired    []session.ID // by this member
-	now        applied      // the write that is being applied
-	spent      tree.Result  // of the write before: its memory is used again
-	batch      ensemble.Batch
-	reconfig   pendingReconfig
+	// The fields below are owned by the apply thread. flushOutputs processes and clears the slices.
+	identities     map[string][]tree.ID // cache for decodeIdentities
+	dirty          []*conn              // connections with new output
+	toClose        []closing
+	socketsToClose []*conn      // connections that are marked closed but whose sockets are still open
+	overQuota      []string     // paths whose soft quota was exceeded by clients of this member
+	expired        []session.ID // sessions whose expiry this member proposed
+	current        appliedWrite // the write being applied
+	reusable       tree.Result  // the previous write's result, whose memory is reused
+	batch          ensemble.Batch
+	reconfig       pendingReconfig
 }
 
-// closing is a connection that is to be closed.
+// A closing is a connection that flushOutputs will close, and the cause.
 type closing struct {
 	conn  *conn
 	cause error
@@ -82,30 +86,29 @@ type closing struct {
 
 func newReplica(maxWatches int, held *atomic.Int64, clock func() time.Duration) *replica {
 	return &replica{
-		maxWatches:  maxWatches,
-		allWatches:  math.MaxInt,
-		watchBytes:  maxAllWatchBytes,
-		held:        held,
-		clock:       clock,
-		live:        session.NewLiveness(),
-		directSends: memberDirectSends,
-		haveKey:     make(chan struct{}),
-		tree:        tree.New(),
-		sessions:    session.NewTable(nil),
-		conns:       make(map[uint32]*conn),
-		owners:      make(map[session.ID]*conn),
-		createdFrom: make(map[session.ID]netip.Addr),
-		createdBy:   make(map[netip.Addr]int),
-		watches:     watch.NewTable(),
-		awaits:      await.NewTable(),
-		identities:  make(map[string][]tree.ID),
+		maxWatches:   maxWatches,
+		allWatches:   math.MaxInt,
+		watchBytes:   maxAllWatchBytes,
+		pendingBytes: held,
+		clock:        clock,
+		live:         session.NewLiveness(),
+		directSends:  memberDirectSends,
+		secretReady:  make(chan struct{}),
+		tree:         tree.New(),
+		sessions:     session.NewTable(nil),
+		conns:        make(map[uint32]*conn),
+		owners:       make(map[session.ID]*conn),
+		createdFrom:  make(map[session.ID]netip.Addr),
+		createdBy:    make(map[netip.Addr]int),
+		watches:      watch.NewTable(),
+		awaits:       await.NewTable(),
+		identities:   make(map[string][]tree.ID),
 	}
 }
 
-// applyRun is how many commands are applied under one hold of the lock: enough
-// to make the cost of the lock negligible, few enough for reads to wait well under a
-// millisecond.
-const applyRun = 64
+// applyChunk is the number of commands applied per acquisition of replica.mu. It is large enough to
+// make locking cheap, and small enough that reads wait well under a millisecond.
+const applyChunk = 64
 
 // Apply applies a batch, answers the requests of this member and sends events.
 func (r *replica) Apply(b ensemble.Batch) {
@@ -113,7 +116,7 @@ func (r *replica) Apply(b ensemble.Batch) {
 	r.beginTerm(b.Term)
 	r.applyMembers(&r.batch, r.clock())
 	for cmds := b.Commands; len(cmds) > 0; {
-		run := cmds[:min(len(cmds), applyRun)]
+		run := cmds[:min(len(cmds), applyChunk)]
 		cmds = cmds[len(run):]
 		if len(run) > 1 {
 			r.prefetch(run)
@@ -128,10 +131,10 @@ func (r *replica) Apply(b ensemble.Batch) {
 	}
 }
 
-// prefetch loads the znodes that some commands write into the processor's caches. It needs no lock: only the apply
-// thread changes the tree.
+// prefetch loads the znodes that the given commands will write into the CPU caches. It needs no
+// lock, because only the apply thread changes the tree.
 func (r *replica) prefetch(run []ensemble.Command) {
-	paths := make([][]byte, 0, applyRun)
+	paths := make([][]byte, 0, applyChunk)
 	for i := range run {
 		cmd, _ := command.Parse(run[i].Data) // apply handles an error
 		if path := txn.Path(cmd.Frame); path != nil {
@@ -152,18 +155,62 @@ func (r *replica) beginTerm(term uint64) {
 	r.zxid = (r.zxid>>32 + 1) << 32
 }
 
-// nextZxid gives the next write its place in the total order. When the counter
-// of the epoch is used up a new epoch begins.
+// nextZxid allocates the zxid for the next write. If the epoch's counter overflows, a new epoch
+// begins.
 func (r *replica) nextZxid() int64 {
 	r.zxid++
 	if uint32(r.zxid) == 0 {
-		r.zxid++ // the count of an epoch starts at 1
+		r.zxid++ // an epoch's counter starts at 1
 	}
 	return r.zxid
 }
 
-// beginWrite gives the next write its zxid. The result is valid until the next call.
-func (r *replica) beginWrite() *applied {
-	r.now = applied{zxid: r.nextZxid()}
-	return &r.now
+// beginWrite allocates a zxid and returns the record for the next write. The record is valid until
+// the next call.
+func (r *replica) beginWrite() *appliedWrite {
+	r.current = appliedWrite{zxid: r.nextZxid()}
+	return &r.current
+}
+
+// Capture starts a snapshot. The tree is copied incrementally while writes continue.
+func (r *replica) Capture() io.WriterTo { return r.capture() }
+
+func (r *replica) capture() snapshot.Capture {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	return snapshot.State{Keyed: r.secretSet, Term: r.term, Zxid: r.zxid, Sessions: r.sessions, Tree: r.tree}.Capture()
+}
+
+// Restore replaces the state with a snapshot. It closes this member's connections, because their
+// missed events and the outcomes of their requests are unknown. If it returns an error, the state
+// is unchanged.
+func (r *replica) Restore(src io.Reader) error {
+	state, err := snapshot.Read(src)
+	if err != nil {
+		return err
+	}
+	if n, err := io.ReadFull(src, make([]byte, 1)); n > 0 {
+		return errors.New("read snapshot: unexpected data after the end")
+	} else if err != io.EOF { // a checksumming reader reports corruption only at the end
+		return fmt.Errorf("read snapshot: %w", err)
+	}
+	r.mu.Lock()
+	if r.origins != nil { // nil during startup
+		r.origin = r.origins()
+	}
+	if state.Keyed {
+		r.markSecretSet()
+	}
+	r.term, r.zxid = state.Term, state.Zxid
+	r.sessions, r.tree = state.Sessions, state.Tree
+	r.watches, r.awaits = watch.NewTable(), await.NewTable()
+	r.live.Follow()
+	clear(r.createdFrom)
+	clear(r.createdBy)
+	for _, c := range r.conns {
+		r.toClose = append(r.toClose, closing{c, errRestored})
+	}
+	r.mu.Unlock()
+	r.flushOutputs()
+	return nil
 }

@@ -15,16 +15,16 @@ import (
 	"github.com/mwqueue/mw/zkserver/wire"
 )
 
-// A rig is a server without log and listener. Its commands are applied when
-// the test says so.
+// A rig is a server without a log or listener. Its commands are applied only when the test calls
+// apply.
 type rig struct {
 	*Server
 	t testing.TB
 
 	mu      sync.Mutex // protects the fields below
 	pending []ensemble.Command
-	full    bool          // the disk
-	stall   time.Duration // of the next one that is Reserved
+	full    bool          // simulates a full disk
+	stall   time.Duration // delay for the next Reserved proposal
 }
 
 const rigOrigin = 77
@@ -34,25 +34,15 @@ func newRig(t testing.TB) *rig {
 	if err != nil {
 		t.Fatal(err)
 	}
-	b := &rig{Server: &Server{cfg: cfg, syncs: newSyncs(), input: newInput(cfg.MaxInput), start: time.Now()}, t: t}
-	b.writes, b.member = b, leads{}
-	b.replica = newReplica(cfg.MaxWatchesPerConn, &b.held, b.clock)
+	b := &rig{Server: &Server{cfg: cfg, syncs: newSyncBatcher(), input: newInputBudget(cfg.MaxInput), start: time.Now()}, t: t}
+	b.writes, b.member = b, soleMember{}
+	b.replica = newReplica(cfg.MaxWatchesPerConn, &b.pendingBytes, b.clock)
 	b.replica.origin = rigOrigin
 	b.replica.Apply(ensemble.Batch{Term: 1})
 	return b
 }
 
-// leads is a member that leads in term 1, and has no others.
-type leads struct{}
-
-func (leads) Role() ensemble.Role                   { return ensemble.Role{Term: 1, Leading: true, HasLeader: true} }
-func (leads) RoleChanged() <-chan struct{}          { return nil }
-func (leads) Tell([]byte) *ensemble.UnloggedMessage { return ensemble.NewUnloggedMessage(1) }
-func (leads) DiskHangs() time.Duration              { return 0 }
-func (leads) Heard() time.Time                      { return time.Time{} }
-func (leads) ReadIndex(context.Context) error       { return nil }
-
-// Offer notes a command.
+// Enqueue implements proposer by recording the command.
 func (b *rig) Enqueue(_ context.Context, p ensemble.Proposal) error {
 	if p.Reserved {
 		b.mu.Lock()
@@ -70,7 +60,7 @@ func (b *rig) Enqueue(_ context.Context, p ensemble.Proposal) error {
 	return nil
 }
 
-// propose notes a command, whatever the disk says.
+// propose records a command, even if the disk is full.
 func (b *rig) propose(seq uint64, cmd command.Command) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
@@ -89,7 +79,7 @@ func (b *rig) proposed() int {
 	return len(b.pending)
 }
 
-// apply applies what was proposed.
+// apply applies the recorded commands.
 func (b *rig) apply() {
 	b.mu.Lock()
 	cmds := b.pending
@@ -98,7 +88,7 @@ func (b *rig) apply() {
 	b.replica.Apply(ensemble.Batch{Term: 1, Time: 1000, Commands: cmds})
 }
 
-// A peer is the other end of a connection that has a session.
+// A peer is the client end of a connection that has a session.
 type peer struct {
 	*conn
 	t    testing.TB
@@ -107,11 +97,11 @@ type peer struct {
 	last int32
 }
 
-// connect serves a connection as if its handshake were over.
+// connect starts serving a connection, skipping the handshake.
 func (b *rig) connect(id session.ID) *peer {
 	near, far := net.Pipe()
 	c := newConn(b.Server, far, addrOf(far))
-	b.replica.join(c)
+	b.replica.addConn(c)
 	b.replica.sessions.Create(id, time.Minute)
 	b.replica.owners[id] = c
 	c.owned, c.session, c.timeout = id, id, time.Minute
@@ -127,9 +117,9 @@ func (b *rig) connect(id session.ID) *peer {
 	b.t.Cleanup(func() {
 		cancel()
 		near.Close()
-		c.close(errServerStops)
+		c.close(errShuttingDown)
 		loops.Wait()
-		b.replica.leave(c)
+		b.replica.removeConn(c)
 	})
 	return &peer{conn: c, t: b.t, nc: near, br: bufio.NewReader(near)}
 }
@@ -144,7 +134,7 @@ func (p *peer) send(op wire.Op, body wire.Record) {
 	}
 }
 
-// replies returns the xids that have been answered, once nothing moves.
+// replies waits until the server is idle, and returns the xids of the replies received.
 func (p *peer) replies() (xids []int32) {
 	synctest.Wait()
 	for {

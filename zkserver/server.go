@@ -1,7 +1,10 @@
 package zkserver
 
 import (
+	"cmp"
 	"context"
+	"errors"
+	"fmt"
 	"net"
 	"sync/atomic"
 	"time"
@@ -9,70 +12,73 @@ import (
 	"github.com/rs/zerolog"
 
 	"github.com/mwqueue/mw/zkserver/certs"
+	"github.com/mwqueue/mw/zkserver/command"
 	"github.com/mwqueue/mw/zkserver/ensemble"
 	"github.com/mwqueue/mw/zkserver/gctune"
 	"github.com/mwqueue/mw/zkserver/operators"
 	"github.com/mwqueue/mw/zkserver/tree"
+	"github.com/mwqueue/mw/zkserver/wal"
 )
 
-// A Server is one member of the coordination service.
+// A Server is a standalone ZooKeeper-compatible server, or one member of an ensemble.
 type Server struct {
 	cfg   Config
-	rules tree.Rules    // of the commands this member proposes
-	start time.Time     // zero of the clock
+	rules tree.Rules    // attached to the commands that this member proposes
+	start time.Time     // the zero point of clock
 	gc    *gctune.Tuner // nil unless Config.OwnProcess
 
-	// Each logger but the first lets a few lines a second through. What floods one
-	// does not silence another.
-	log      zerolog.Logger
-	noisy    zerolog.Logger // for what clients can cause at will
-	clients  zerolog.Logger // for what one client does
-	expiries zerolog.Logger // for sessions that expire
+	// All loggers except log are rate-limited. Each has its own limit, so that a flood in one does
+	// not silence the others.
+	log       zerolog.Logger
+	floodLog  zerolog.Logger // for events that anyone can trigger repeatedly
+	connLog   zerolog.Logger // parent of the per-connection loggers
+	expiryLog zerolog.Logger // for session expiries
 
 	listener    net.Listener    // nil with TLS.Only
-	tlsListener net.Listener    // nil for none
+	tlsListener net.Listener    // nil without a dedicated TLS port
 	certs       *certs.Reloader // nil without TLS
-	peers       net.Listener    // for the other members; nil for none
+	peers       net.Listener    // accepts the other members; nil on a standalone server
 	endpoints   *operators.Endpoints
 
-	// The replicated state, and the way to it.
+	// Replication and the replicated state.
 	node    *ensemble.Node
-	writes  proposer // node; a test may put something else there
-	member  member   // as well
+	writes  proposer // node, unless replaced by a test or by Memory
+	member  member   // node, unless replaced by a test or by Memory
 	replica *replica
 
-	// The connections together.
+	// State shared by all connections.
 	connLimit    *connLimit
-	syncs        *syncs
-	linearizable bool         // reads are confirmed as syncs are
-	held         atomic.Int64 // bytes of all requests not answered yet
-	output       atomic.Int64 // bytes that wait for clients, more or less
-	input        input        // room for large requests
-	paused       atomic.Bool  // clients may wait because output was above Config.MaxOutput; upkeepLoop lets them go on
+	syncs        *syncBatcher
+	linearizable bool         // reads wait for the leader's confirmation, like syncs
+	pendingBytes atomic.Int64 // total size of the pending requests
+	output       atomic.Int64 // approximate total size of the buffered output
+	input        inputBudget  // limits the memory for receiving large requests
+	paused       atomic.Bool  // output exceeded Config.MaxOutput, so maintenanceLoop must wake the paused connections
 
-	// The contact with the leader, or with the members that this one leads.
-	service     atomic.Int32 // of type service: which clients are served
-	leaderHeard time.Time    // owned by contactLoop
-	reporter    reporter     // owned by contactLoop
-	confirmed   bool         // that this member leads, but slowly; owned by expireLoop
+	// Contact with the leader or, on the leader, with the followers.
+	service       atomic.Int32      // a serviceMode
+	leaderContact time.Time         // time of the last contact with a leader; owned by contactLoop
+	reporter      heartbeatReporter // owned by contactLoop
+	slowConfirmed bool              // the last leadership confirmation succeeded, but slowly; owned by expireLoop
 
-	recovering atomic.Bool   // the log is not applied yet
+	recovering atomic.Bool   // the log has not been replayed yet
 	connsDone  chan struct{} // closed when the server has stopped accepting and the last connection is closed
-	nodeEnded  chan struct{} // closed when nothing is applied any more
+	nodeEnded  chan struct{} // closed when the node has stopped applying commands
 
 	stats operators.Stats
 	words *operators.Words
 }
 
-// A proposer takes commands and has them applied in the order of the calls of each
-// caller, or not at all. It keeps data. It blocks while it has too much to do. With
-// ensemble.ErrDiskFull it did not take the command; there is some room left then for
-// those that are Reserved, which are about sessions.
+// A proposer submits commands for replication. Each caller's commands are applied in call order, or
+// not at all. Enqueue retains p.Data, and blocks while the backlog is full. ensemble.ErrDiskFull
+// means that the command was not accepted. Session commands set p.Reserved, which lets them use
+// reserved disk space.
 type proposer interface {
 	Enqueue(ctx context.Context, p ensemble.Proposal) error
 }
 
-// A member is one of an ensemble, which may be its only one: see ensemble.Node.
+// member is the part of [ensemble.Node] that provides leadership state and communication with the
+// leader.
 type member interface {
 	Role() ensemble.Role
 	RoleChanged() <-chan struct{}
@@ -82,7 +88,7 @@ type member interface {
 	ReadIndex(ctx context.Context) error
 }
 
-// Addr is where the server listens; with TLS.Only, where it does so for TLS.
+// Addr returns the plaintext client address, or the TLS address if TLS.Only is set.
 func (s *Server) Addr() net.Addr {
 	if s.listener == nil {
 		return s.tlsListener.Addr()
@@ -90,14 +96,126 @@ func (s *Server) Addr() net.Addr {
 	return s.listener.Addr()
 }
 
-// clock is the time since the server was opened. It never falls.
+// clock returns the monotonic time since the server was opened.
 func (s *Server) clock() time.Duration { return time.Since(s.start) }
 
 // clockAt is the inverse of clock.
 func (s *Server) clockAt(d time.Duration) time.Time { return s.start.Add(d) }
 
-// inBursts returns a logger that lets a few lines a second through, independently of
-// other such loggers.
-func inBursts(l zerolog.Logger) zerolog.Logger {
+// rateLimited returns a logger that writes at most ten lines per second. Each returned logger has
+// its own limit.
+func rateLimited(l zerolog.Logger) zerolog.Logger {
 	return l.Sample(&zerolog.BurstSampler{Burst: 10, Period: time.Second})
+}
+
+// Open locks the data directory, opens the listeners and recovers the state. Clients are not served
+// until [Server.Run] is called. Open fails if the directory is in use or damaged, or if an address
+// is in use. A Server that is never run must be closed.
+func Open(cfg Config) (*Server, error) {
+	cfg, err := cfg.withDefaults()
+	if err != nil {
+		return nil, err
+	}
+	cfg = cfg.limitConnsToFiles(fileLimit())
+	if !cfg.OwnProcess {
+		return open(cfg, nil)
+	}
+	gc := gctune.Pause()
+	s, err := open(cfg, gc)
+	if err != nil {
+		gc.Stop()
+		return nil, err
+	}
+	gc.Start()
+	return s, nil
+}
+
+func open(cfg Config, gc *gctune.Tuner) (*Server, error) {
+	l, err := listen(cfg)
+	if err != nil {
+		return nil, err
+	}
+	s := &Server{
+		cfg:          cfg,
+		rules:        cfg.rules(),
+		start:        time.Now(),
+		gc:           gc,
+		log:          cfg.Log,
+		floodLog:     rateLimited(cfg.Log),
+		connLog:      rateLimited(cfg.Log),
+		expiryLog:    rateLimited(cfg.Log),
+		listener:     l,
+		connLimit:    newConnLimit(cfg.MaxConns, cfg.MaxConnsPerAddr),
+		syncs:        newSyncBatcher(),
+		linearizable: cfg.LinearizableReads && !cfg.Ensemble.standalone(),
+		input:        newInputBudget(cfg.MaxInput),
+		connsDone:    make(chan struct{}),
+		nodeEnded:    make(chan struct{}),
+		words:        operators.NewWords(cfg.Words),
+	}
+	s.recovering.Store(true)
+	if err := s.openState(); err != nil {
+		s.closeListeners()
+		return nil, err
+	}
+	return s, nil
+}
+
+// standaloneInlineBytes is the [ensemble.Config].InlineBytes of a standalone server. It enables the group commit
+// delay, which lets clients that each wait for a reply share one sync. With six such clients and a sync of 1 ms, a
+// write takes 1.1 ms instead of 1.9 ms (measured in virtual time by the tests of package ensemble).
+// "mw bench server --only set --in-flight 1" runs this workload.
+const standaloneInlineBytes = 16 << 10
+
+// openState opens the remaining listeners and then the log, from which it recovers the state.
+func (s *Server) openState() error {
+	cfg := &s.cfg
+	if err := s.openListeners(); err != nil {
+		return err
+	}
+	transport, err := s.openTransport()
+	if err != nil {
+		return err
+	}
+	s.replica = newReplica(cfg.MaxWatchesPerConn, &s.pendingBytes, s.clock)
+	inlineBytes := 0
+	if cfg.Ensemble.standalone() {
+		inlineBytes, s.replica.directSends = standaloneInlineBytes, standaloneDirectSends
+	}
+	s.replica.allWatches = cfg.MaxWatches
+	s.replica.quotaLog = rateLimited(cfg.Log)
+	s.replica.onExpiry = s.onExpired
+	s.node, err = ensemble.Open(ensemble.Config{
+		Dir:             cfg.Dir,
+		Machine:         instrumentedMachine{s.replica, &s.stats, &s.recovering},
+		Members:         cfg.Ensemble.list(),
+		Number:          cfg.Ensemble.Number,
+		Join:            cfg.Ensemble.Join,
+		Transport:       transport,
+		Hear:            s.receiveReport,
+		GuestAt:         cfg.Ensemble.mayAnswerGuest,
+		Check:           command.Check,
+		ListVersion:     s.replica.listVersion,
+		Version:         cmp.Or(cfg.version, command.Version),
+		RaiseTo:         cmp.Or(cfg.version, command.Needed(cfg.rules())),
+		Log:             cfg.Log,
+		SegmentBytes:    cfg.SegmentBytes,
+		SnapshotBytes:   cfg.SnapshotBytes,
+		SnapshotEntries: cfg.SnapshotEntries,
+		InlineBytes:     inlineBytes,
+		MaxCommandBytes: int64(cfg.MaxFrame + commandOverhead),
+		FS:              instrumentedFS{FS: cmp.Or(cfg.FS, wal.OS), stats: &s.stats, slow: cfg.SlowSync, log: s.floodLog},
+	})
+	if err != nil {
+		return fmt.Errorf("zkserver: %w", err)
+	}
+	s.writes, s.member = s.node, s.node
+	s.replica.origin, s.replica.origins = s.node.Origin(), s.node.Origin
+	return nil
+}
+
+// Close closes the listeners and unlocks the data directory. Run calls it before returning.
+func (s *Server) Close() error {
+	s.gc.Stop()
+	return errors.Join(s.closeListeners(), s.node.Close())
 }

@@ -3,6 +3,7 @@ package zkserver
 import (
 	"context"
 	"errors"
+	"maps"
 	"time"
 
 	"github.com/mwqueue/mw/internal/beat"
@@ -12,31 +13,30 @@ import (
 )
 
 const (
-	// expiryPeriod is how often the expiry loop looks at least, and so how well
-	// it notices that it was late.
+	// expiryPeriod is the longest sleep of expireLoop. It determines how precisely the loop detects
+	// that the process was suspended.
 	expiryPeriod = 500 * time.Millisecond
 
-	// confirmTime is how long the other members may take to confirm that this
-	// one leads before the loop looks again. If they take longer than promptTime,
-	// their reports may be delayed as well: then they must confirm a second time,
-	// a period later.
-	confirmTime = time.Second
-	promptTime  = 20 * time.Millisecond
+	// confirmTimeout is how long expireLoop waits for a majority to confirm its leadership. If the
+	// confirmation takes longer than fastConfirm, heartbeat reports may be delayed too. The loop
+	// then requires a second confirmation before it expires a session.
+	confirmTimeout = time.Second
+	fastConfirm    = 20 * time.Millisecond
 )
 
-// expireLoop closes the sessions of silent clients while this member leads, until
-// ctx ends.
+// expireLoop expires the sessions of silent clients while this member is the leader, until ctx
+// ends.
 //
-//	new term  -> every session gets its full timeout, and a grace period in which
-//	             the other members report whom they hear
-//	was late? -> the clients may have been unheard because this process was stopped:
-//	             every session gets its full timeout again
-//	overdue   -> have a majority confirm that this member leads; propose to expire
-//	             the session, which has an effect only in this term and if the client
-//	             has not come back
+//	new term        -> give every session its full timeout, plus a grace period for the
+//	                   followers' heartbeat reports
+//	loop woke late  -> the process was suspended and may have missed heartbeats, so give
+//	                   every session its full timeout again
+//	session overdue -> confirm leadership with a majority, then propose the expiry; it
+//	                   takes effect only in this term, and only if the client has not
+//	                   reconnected
 //
-// A leader that has lost the majority gets no confirmation, so it expires no session
-// whose reports cannot reach it.
+// A leader that has lost its majority gets no confirmation. So it never expires sessions whose
+// heartbeat reports cannot reach it.
 func (s *Server) expireLoop(ctx context.Context) error {
 	last := time.Now()
 	s.lead(last)
@@ -54,7 +54,7 @@ func (s *Server) expireLoop(ctx context.Context) error {
 		last = now
 		if s.lead(now) {
 			if late > s.cfg.Tick {
-				s.log.Warn().Dur("took", late).Msg("expiry was late, every session gets its whole timeout again")
+				s.log.Warn().Dur("took", late).Msg("expiry check ran late, resetting all session timeouts")
 				s.replica.live.RegrantAll(now)
 			}
 			if err := s.expireOverdue(ctx, now); err != nil {
@@ -75,8 +75,8 @@ func (s *Server) untilExpiry(now time.Time) time.Duration {
 	return pause
 }
 
-// lead reports whether this member leads, as far as it knows, and tracks the
-// sessions.
+// lead reports whether this member believes that it is the leader, and switches session tracking to
+// that role.
 func (s *Server) lead(now time.Time) bool {
 	role := s.member.Role()
 	if !role.Leading {
@@ -84,14 +84,15 @@ func (s *Server) lead(now time.Time) bool {
 		return false
 	}
 	grace := s.cfg.Tick
-	if s.cfg.Ensemble.alone() {
+	if s.cfg.Ensemble.standalone() {
 		grace = 0
 	}
 	return s.replica.lead(role.Term, now.Add(grace))
 }
 
-// lead begins a term as leader once its first entry is applied. Then the table has
-// every session that the previous leader knew.
+// lead starts tracking session timeouts for a term, counted from the given time. It returns false
+// until the term's first entry is applied; only then does the table contain all of the previous
+// leader's sessions.
 func (r *replica) lead(term uint64, from time.Time) bool {
 	r.mu.RLock()
 	defer r.mu.RUnlock()
@@ -102,64 +103,66 @@ func (r *replica) lead(term uint64, from time.Time) bool {
 	return true
 }
 
-// expireOverdue proposes to expire the sessions that no member has heard from.
+// expireOverdue proposes to expire the sessions that have timed out on all members.
 func (s *Server) expireOverdue(ctx context.Context, now time.Time) error {
 	r := s.replica
 	r.mu.RLock()
-	overdue := r.live.Overdue(now, r.sessions, s.ownerHeard)
+	overdue := r.live.Overdue(now, r.sessions, s.ownerActiveAt)
 	r.mu.RUnlock()
 	if len(overdue) == 0 {
-		s.confirmed = false
+		s.slowConfirmed = false
 		return nil
 	}
 	if ok, err := s.confirmLead(ctx); !ok {
-		return err // if it is nil, try again in the next period
+		return err // if err is nil, the next round tries again
 	}
-	// Under the lock: a client that comes back afterwards starts its session anew.
+	// Hold the lock, so that a concurrent reconnect is either seen here or restarts the session's
+	// timeout afterwards.
 	r.mu.RLock()
-	term, expired := r.live.Expire(now, r.sessions, s.ownerHeard)
+	term, expired := r.live.Expire(now, r.sessions, s.ownerActiveAt)
 	r.mu.RUnlock()
-	for _, one := range expired {
-		if err := s.expire(ctx, term, one); err != nil {
+	for _, sess := range expired {
+		if err := s.expire(ctx, term, sess); err != nil {
 			return err
 		}
 	}
 	return nil
 }
 
-// ownerHeard is when the connection that owns a session here was last heard from.
-// replica.mu is locked.
-func (s *Server) ownerHeard(id session.ID) (at time.Time, ok bool) {
+// ownerActiveAt returns the time of the last activity on the local connection that owns a session.
+// ok is false if there is no such connection. replica.mu must be held.
+func (s *Server) ownerActiveAt(id session.ID) (at time.Time, ok bool) {
 	c := s.replica.owners[id]
 	if c == nil {
 		return time.Time{}, false
 	}
-	return s.clockAt(c.lastHeard(s.clock())), true
+	return s.clockAt(c.activeAt(s.clock())), true
 }
 
-// confirmLead has a majority confirm that this member leads. It returns true if they
-// did so promptly enough for their reports to be relied on.
+// confirmLead asks a majority to confirm this member's leadership. It returns true after one fast
+// confirmation or two consecutive slow ones, when the followers' heartbeat reports can be assumed
+// to have arrived.
 func (s *Server) confirmLead(ctx context.Context) (bool, error) {
 	begin := time.Now()
-	limit, cancel := context.WithTimeout(ctx, confirmTime)
+	limit, cancel := context.WithTimeout(ctx, confirmTimeout)
 	defer cancel()
 	err := s.member.ReadIndex(limit)
 	if errors.Is(err, ensemble.ErrStopped) {
 		return false, err
 	}
-	slow := err != nil || time.Since(begin) > promptTime
-	confirmed := !slow || s.confirmed && err == nil
-	s.confirmed = slow && err == nil && !confirmed
+	slow := err != nil || time.Since(begin) > fastConfirm
+	confirmed := !slow || s.slowConfirmed && err == nil
+	s.slowConfirmed = slow && err == nil && !confirmed
 	return confirmed, nil
 }
 
-// expire proposes to expire a session. If the disk has no room for that, the session
-// gets its full timeout again.
-func (s *Server) expire(ctx context.Context, term uint64, one session.Session) error {
-	cmd := command.Command{Kind: command.ExpireSession, Session: one.ID, Attach: one.Attach, Term: term}
+// expire proposes to expire a session. If the disk is full, the session gets its full timeout
+// again.
+func (s *Server) expire(ctx context.Context, term uint64, sess session.Session) error {
+	cmd := command.Command{Kind: command.ExpireSession, Session: sess.ID, Attach: sess.Attach, Term: term}
 	err := s.writes.Enqueue(ctx, ensemble.Proposal{Data: cmd.Append(nil), Reserved: true})
 	if errors.Is(err, ensemble.ErrDiskFull) {
-		s.replica.live.Start(one.ID, one.Timeout, time.Now())
+		s.replica.live.Start(sess.ID, sess.Timeout, time.Now())
 		return nil
 	}
 	return err
@@ -168,5 +171,116 @@ func (s *Server) expire(ctx context.Context, term uint64, one session.Session) e
 // onExpired is called for each session that this member has expired.
 func (s *Server) onExpired(id session.ID) {
 	s.stats.SessionsExpired.Add(1)
-	s.expiries.Info().Str("session", hexID(id)).Msg("session expired")
+	s.expiryLog.Info().Str("session", hexID(id)).Msg("session expired")
+}
+
+// Followers send the leader heartbeat reports that list their active sessions, so that the leader
+// does not expire them. [session.Liveness] holds the state on both sides.
+
+// A heartbeatReporter tracks which of a follower's heartbeat reports the leader has acknowledged.
+// It is owned by contactLoop.
+type heartbeatReporter struct {
+	term uint64 // the current leader's term
+
+	// since is the server clock time up to which the leader has acknowledged all session activity.
+	since time.Duration
+
+	sent []sentReport // unacknowledged reports, oldest first
+}
+
+// A sentReport is a heartbeat report that lists every session active between
+// heartbeatReporter.since and start. It is acknowledged once all of its parts are.
+type sentReport struct {
+	parts []*ensemble.UnloggedMessage
+	start time.Duration
+}
+
+// maxSentReports limits the unacknowledged reports that are tracked. Dropping the oldest loses
+// nothing, because later reports repeat its content.
+const maxSentReports = 64
+
+// advance moves since to the newest acknowledged report. It discards older reports, whose content
+// that report includes.
+func (p *heartbeatReporter) advance() {
+	for i := len(p.sent) - 1; i >= 0; i-- {
+		if allAcked(p.term, p.sent[i].parts) {
+			p.since = p.sent[i].start
+			p.sent = p.sent[i+1:]
+			return
+		}
+	}
+}
+
+// add records a report that was sent.
+func (p *heartbeatReporter) add(parts []*ensemble.UnloggedMessage, start time.Duration) {
+	if len(p.sent) == maxSentReports {
+		p.sent = p.sent[1:]
+	}
+	p.sent = append(p.sent, sentReport{parts, start})
+}
+
+// allAcked reports whether every part of a report was acknowledged by the leader of term, or of a
+// later term.
+func allAcked(term uint64, parts []*ensemble.UnloggedMessage) bool {
+	for _, part := range parts {
+		if heard := part.Term(); heard == 0 || heard < term {
+			return false
+		}
+	}
+	return true
+}
+
+// sendHeartbeats sends the leader the sessions that were active since the last acknowledged report.
+// An empty report is sent too, because its acknowledgment proves contact with the leader.
+func (s *Server) sendHeartbeats() {
+	role, p := s.member.Role(), &s.reporter
+	if role.Leading || !role.HasLeader {
+		*p = heartbeatReporter{}
+		return
+	}
+	if p.term != role.Term {
+		*p = heartbeatReporter{term: role.Term} // a new leader needs a full report
+	}
+	p.advance()
+	start := s.clock()
+	p.add(s.sendReport(s.activeSince(p.since, start)), start)
+}
+
+// sendReport sends a heartbeat report to the leader, split into as many messages as necessary.
+func (s *Server) sendReport(list []session.Heard) (parts []*ensemble.UnloggedMessage) {
+	for _, b := range session.EncodeReports(list, ensemble.MaxUnlogged) {
+		parts = append(parts, s.member.Tell(b))
+	}
+	return parts
+}
+
+// receiveReport processes a follower's heartbeat report. It returns false if the follower must send
+// the report again. It runs on the Raft loop.
+func (s *Server) receiveReport(_ int, term uint64, b []byte) bool {
+	return s.replica.live.Report(term, b, time.Now())
+}
+
+// activeSince returns the sessions that were active on this member at or after since, including
+// sessions whose connection has closed.
+func (s *Server) activeSince(since, now time.Duration) []session.Heard {
+	r := s.replica
+	r.mu.RLock()
+	owners := maps.Clone(r.owners)
+	list := r.live.DisconnectedSince(s.clockAt(since), s.clockAt(now))
+	r.mu.RUnlock()
+	for id, c := range owners {
+		if heard := c.activeAt(now); heard >= since {
+			list = append(list, session.Heard{ID: id, Age: max(0, now-heard)})
+		}
+	}
+	return list
+}
+
+// activeAt returns the server clock time of the connection's last activity. A connection that is
+// blocked on the server counts as active now, because its client may be unable to send.
+func (c *conn) activeAt(now time.Duration) time.Duration {
+	if c.waiting.Load() > 0 {
+		return now
+	}
+	return time.Duration(c.lastActive.Load())
 }

@@ -2,10 +2,14 @@ package zkserver_test
 
 import (
 	"io"
+	"strings"
 	"testing"
 	"testing/synctest"
 	"time"
 
+	"github.com/rs/zerolog"
+
+	"github.com/mwqueue/mw/zkserver"
 	"github.com/mwqueue/mw/zkserver/wire"
 	"github.com/mwqueue/mw/zkserver/zktest"
 )
@@ -20,7 +24,7 @@ func session(t testing.TB, s *zktest.Server, timeout time.Duration) *client {
 	return c
 }
 
-// awaitGone returns how long it takes until path is gone.
+// awaitGone waits until path is deleted and returns the elapsed time.
 func (c *client) awaitGone(path string) time.Duration {
 	c.t.Helper()
 	start := time.Now()
@@ -89,8 +93,8 @@ func TestAnyRequestKeepsASessionAlive(t *testing.T) {
 	})
 }
 
-// As with Apache ZooKeeper. A client of kazoo that wants SASL, which is not there, asks
-// until its session is over.
+// This matches Apache ZooKeeper. A kazoo client that is configured for SASL retries until its
+// session expires.
 func TestAuthAndSASLDoNotKeepASessionAlive(t *testing.T) {
 	for _, op := range []wire.Op{wire.OpAuth, wire.OpSASL} {
 		synctest.Test(t, func(t *testing.T) {
@@ -150,8 +154,8 @@ func TestRestartGivesSessionsTheirFullTimeout(t *testing.T) {
 	})
 }
 
-// While a client has much to take the server reads nothing from it, so it does
-// not hear the pings either.
+// While a client has a large backlog of output, the server reads nothing from it, including its
+// pings.
 func TestSessionOfASlowReaderLivesAsLongAsItReads(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		s := zktest.NewServer(t, zktest.InMemory)
@@ -163,7 +167,7 @@ func TestSessionOfASlowReaderLivesAsLongAsItReads(t *testing.T) {
 		for range 100 {
 			requests = append(requests, c.request(wire.OpGetData, &wire.PathWatchRequest{Path: "/large"})...)
 		}
-		c.write(requests) // fits the buffer of the server
+		c.write(requests) // fits into the server's read buffer
 		c.keepAlive(300 * time.Millisecond)
 
 		c.nc.SetReadDeadline(time.Time{})
@@ -182,4 +186,40 @@ func TestSessionOfASlowReaderLivesAsLongAsItReads(t *testing.T) {
 			t.Errorf("session ended %v after its client had stopped reading", took)
 		}
 	})
+}
+
+// lines is an io.Writer that sends each log line to a channel.
+type lines chan string
+
+func (l lines) Write(b []byte) (int, error) {
+	select {
+	case l <- string(b):
+	default: // drop the line if the channel is full
+	}
+	return len(b), nil
+}
+
+func TestRefusedAuthsDoNotHideThatASessionExpired(t *testing.T) {
+	log := make(lines, 1000)
+	s := zktest.NewServer(t, func(cfg *zkserver.Config) {
+		cfg.Tick = time.Millisecond
+		cfg.Log = zerolog.New(log)
+	})
+	for range 30 {
+		c := connect(t, s)
+		c.auth("nonsense", "")
+	}
+	c := dial(t, s)
+	c.handshake(wire.ConnectRequest{TimeoutMillis: 1})
+	deadline := time.After(10 * time.Second)
+	for {
+		select {
+		case line := <-log:
+			if strings.Contains(line, "session expired") {
+				return
+			}
+		case <-deadline:
+			t.Fatal("the session expiry was not logged")
+		}
+	}
 }

@@ -10,10 +10,10 @@ import (
 	"github.com/mwqueue/mw/zkserver/wire"
 )
 
-func TestASessionMovesToAnotherMemberWithAllItHas(t *testing.T) {
-	inTrio(t, nil, func(r *trio) {
+func TestSessionMovesToAnotherMember(t *testing.T) {
+	withCluster(t, nil, func(r *testCluster) {
 		a, b := r.followers()
-		g := r.guest(a, 10*time.Second)
+		g := r.connect(a, 10*time.Second)
 		if got := g.SessionID >> 56; got != int64(a) {
 			r.Errorf("session %#x of member %d begins with %d", g.SessionID, a, got)
 		}
@@ -32,25 +32,25 @@ func TestASessionMovesToAnotherMemberWithAllItHas(t *testing.T) {
 			r.Errorf("events %v, want one of /watched", g.events)
 		}
 		if _, ended := behind.endsAfter(time.Second); !ended {
-			r.Error("the connection left behind is open")
+			r.Error("the old connection is still open")
 		}
 		g.move(r.leader())
 		g.move(a)
 		if code := g.do(wire.OpCloseSession, &wire.Empty{}, nil); code != wire.OK {
 			r.Error(code)
 		}
-		g = r.guest(b, time.Second)
+		g = r.connect(b, time.Second)
 		if g.do(wire.OpSync, &wire.PathRequest{Path: "/"}, nil); g.exists("/e", false) {
-			r.Error("the session is closed, and its znode there")
+			r.Error("the ephemeral znode of a closed session still exists")
 		}
 	})
 }
 
-// The member left behind has not heard of the move when the write comes.
-func TestAWriteOnTheConnectionLeftBehindIsNotDone(t *testing.T) {
-	inTrio(t, nil, func(r *trio) {
+// The old member receives the write before it learns that the session has moved.
+func TestWriteOnOldConnectionHasNoEffect(t *testing.T) {
+	withCluster(t, nil, func(r *testCluster) {
 		a, b := r.followers()
-		g := r.guest(a, 10*time.Second)
+		g := r.connect(a, 10*time.Second)
 		g.create("/x", 0)
 		behind := *g
 		leader := r.leader()
@@ -62,13 +62,13 @@ func TestAWriteOnTheConnectionLeftBehindIsNotDone(t *testing.T) {
 		if got := g.get("/x"); got != "" {
 			r.Errorf("/x = %q", got)
 		}
-		r.mend(leader, a)
+		r.heal(leader, a)
 		h, err := behind.next(nil)
 		if err == nil && h.Err != wire.SessionMoved {
 			r.Errorf("the write is answered %v, want %v or the end of the connection", h.Err, wire.SessionMoved)
 		}
 		if _, ended := behind.endsAfter(5 * time.Second); !ended {
-			r.Error("the connection left behind is open")
+			r.Error("the old connection is still open")
 		}
 		if got := g.get("/x"); got != "" {
 			r.Errorf("/x = %q", got)
@@ -76,19 +76,19 @@ func TestAWriteOnTheConnectionLeftBehindIsNotDone(t *testing.T) {
 	})
 }
 
-// The client gave up on the first, and has found another one.
-func TestAnAttachThatWasHeldUpDoesNotTakeTheSessionBack(t *testing.T) {
-	inTrio(t, nil, func(r *trio) {
+// The client has given up on the partitioned member and moved to another.
+func TestDelayedAttachDoesNotStealSession(t *testing.T) {
+	withCluster(t, nil, func(r *testCluster) {
 		a, b := r.followers()
 		leader := r.leader()
-		g := r.guest(leader, 20*time.Second)
+		g := r.connect(leader, 20*time.Second)
 		r.cutOff(a)
 		for range 3 {
 			nc, err := r.net.dial(context.Background(), 0, clientAddr(a))
 			if err != nil {
 				r.Fatal(err)
 			}
-			q := g.again()
+			q := g.resumeRequest()
 			frame, start := wire.BeginFrame(nil)
 			nc.Write(wire.EndFrame(q.Append(frame), start))
 			time.Sleep(300 * time.Millisecond)
@@ -98,7 +98,7 @@ func TestAnAttachThatWasHeldUpDoesNotTakeTheSessionBack(t *testing.T) {
 		r.rejoin(a)
 		time.Sleep(time.Second)
 		r.settle()
-		r.guest(a, time.Second) // whose session comes after what was held up
+		r.connect(a, time.Second) // this session is ordered after the delayed attaches
 		if !g.exists("/", false) {
 			r.Error("no root")
 		}
@@ -113,16 +113,16 @@ func TestAnAttachThatWasHeldUpDoesNotTakeTheSessionBack(t *testing.T) {
 	})
 }
 
-// The member does not know that the session was elsewhere meanwhile.
-func TestAMemberThatLagsAttachesAllTheSame(t *testing.T) {
-	inTrio(t, nil, func(r *trio) {
+// The lagging member has not seen the session's latest moves.
+func TestLaggingMemberResumesSession(t *testing.T) {
+	withCluster(t, nil, func(r *testCluster) {
 		a, b := r.followers()
 		leader := r.leader()
-		g := r.guest(a, 20*time.Second)
+		g := r.connect(a, 20*time.Second)
 		r.cut(leader, b)
 		g.move(leader)
 		g.move(a)
-		time.AfterFunc(200*time.Millisecond, func() { r.mend(leader, b) })
+		time.AfterFunc(200*time.Millisecond, func() { r.heal(leader, b) })
 		g.move(b)
 		if !g.exists("/", false) {
 			r.Error("no root")
@@ -130,15 +130,15 @@ func TestAMemberThatLagsAttachesAllTheSame(t *testing.T) {
 	})
 }
 
-func TestAMemberThatLagsShowsNoClientLessThanItHasSeen(t *testing.T) {
-	inTrio(t, nil, func(r *trio) {
+func TestLaggingMemberCatchesUpBeforeHandshake(t *testing.T) {
+	withCluster(t, nil, func(r *testCluster) {
 		a, b := r.followers()
-		g := r.guest(a, 20*time.Second)
+		g := r.connect(a, 20*time.Second)
 		g.create("/x", 0)
 		leader := r.leader()
 		r.cut(leader, b)
 		g.set("/x", "new")
-		time.AfterFunc(time.Second, func() { r.mend(leader, b) })
+		time.AfterFunc(time.Second, func() { r.heal(leader, b) })
 		begin := time.Now()
 		g.move(b)
 		if took := time.Since(begin); took < time.Second {
@@ -150,27 +150,27 @@ func TestAMemberThatLagsShowsNoClientLessThanItHasSeen(t *testing.T) {
 	})
 }
 
-func TestAClientThatIsAheadOfAllIsRefusedWithoutAWord(t *testing.T) {
-	inTrio(t, nil, func(r *trio) {
+func TestClientAheadOfEnsembleGetsNoResponse(t *testing.T) {
+	withCluster(t, nil, func(r *testCluster) {
 		a, b := r.followers()
-		g := r.guest(a, 10*time.Second)
-		q := g.again()
+		g := r.connect(a, 10*time.Second)
+		q := g.resumeRequest()
 		q.LastZxidSeen = 1 << 40
-		if err := new(guest{trio: r}).greet(b, q); !errors.Is(err, errSilent) {
+		if err := new(clusterClient{testCluster: r}).handshake(b, q); !errors.Is(err, errSilent) {
 			r.Errorf("error %v, want %v", err, errSilent)
 		}
-		g.create("/x", 0) // its connection has not been taken from it
+		g.create("/x", 0) // the original connection still owns the session
 	})
 }
 
-// The member's commands are of another origin after that.
-func TestClientsOfAMemberThatWasGivenTheStateOfAnotherComeBack(t *testing.T) {
+// Installing a snapshot changes the origin of the member's commands.
+func TestClientsReconnectAfterSnapshotInstall(t *testing.T) {
 	few := func(cfg *Config) { cfg.SnapshotEntries, cfg.SegmentBytes = 20, 64<<10 }
-	inTrio(t, few, func(r *trio) {
+	withCluster(t, few, func(r *testCluster) {
 		a, b := r.followers()
-		g := r.guest(a, 30*time.Second)
+		g := r.connect(a, 30*time.Second)
 		g.create("/x", 0)
-		lagging := r.guest(b, 30*time.Second)
+		lagging := r.connect(b, 30*time.Second)
 		lagging.exists("/x", true)
 		origin := r.servers[b].node.Origin()
 		r.cutOff(b)
@@ -178,14 +178,14 @@ func TestClientsOfAMemberThatWasGivenTheStateOfAnotherComeBack(t *testing.T) {
 			g.set("/x", string(make([]byte, 2000)))
 		}
 		g.set("/x", "last")
-		r.reset(b) // or what was sent meanwhile would arrive
+		r.reset(b) // drop the queued messages, so that the member needs a snapshot
 		r.rejoin(b)
 		if _, ended := lagging.endsAfter(3 * time.Second); !ended {
-			r.Error("the connection is open, whose watches are gone")
+			r.Error("the connection is still open although its watches were lost")
 		}
 		r.settle()
 		if r.servers[b].node.Origin() == origin {
-			r.Fatal("the member was given no snapshot")
+			r.Fatal("the member did not install a snapshot")
 		}
 		lagging.move(b)
 		if got := lagging.get("/x"); got != "last" {
@@ -200,10 +200,10 @@ func TestClientsOfAMemberThatWasGivenTheStateOfAnotherComeBack(t *testing.T) {
 	})
 }
 
-func TestALeaderThatDiesIsNotMissedByClientsOfOthers(t *testing.T) {
-	inTrio(t, nil, func(r *trio) {
+func TestFollowerClientsSurviveLeaderCrash(t *testing.T) {
+	withCluster(t, nil, func(r *testCluster) {
 		a, _ := r.followers()
-		g := r.guest(a, 2*time.Second) // the least there is would be 1 s
+		g := r.connect(a, 2*time.Second) // close to the minimum of 1 s
 		g.create("/e", ephemeral)
 		r.kill(r.leader())
 		begin := time.Now()
@@ -213,7 +213,7 @@ func TestALeaderThatDiesIsNotMissedByClientsOfOthers(t *testing.T) {
 		}
 		r.settle()
 		if got := g.get("/e"); got == "" {
-			r.Error("what was written is gone")
+			r.Error("an acknowledged write was lost")
 		}
 	})
 }

@@ -28,50 +28,48 @@ var (
 	simSeeds = flag.Uint64("sim.seeds", 8, "simulate this many seeds")
 )
 
-// A simRun is an ensemble of whole servers, with their clients, in one synctest
-// bubble: what is run is the program but for its sockets, its disk and the time,
-// and these are the seed's to decide. Goroutines that could go on at the same
-// moment do so in an order that is not, so that a seed is alike each time, and not
-// always the same; package ensemble's own simulation is exact, but has no sessions.
+// A simRun is a simulation of an ensemble of complete servers and their clients in one synctest
+// bubble. Only the network, the disks and the clock are simulated, driven by a seed. The seed does
+// not control goroutine scheduling, so runs of one seed are similar but not identical. The
+// simulation in package ensemble is deterministic, but has no sessions.
 type simRun struct {
-	t       testing.TB
-	log     zerolog.Logger
-	start   time.Time
-	rng     *rand.Rand // of the faults
-	profile simProfile
-	net     *simNet
-	members []*simServer
-	rec     history.Recorder
-	lives   sync.WaitGroup // of processes and what is planted into them
-	calm    atomic.Bool    // no more faults
-	refused atomic.Int64   // writes, for a full disk
-	figures
+	t           testing.TB
+	log         zerolog.Logger
+	start       time.Time
+	rng         *rand.Rand // chooses the faults
+	profile     simProfile
+	net         *simNet
+	members     []*simServer
+	rec         history.Recorder
+	goroutines  sync.WaitGroup // the servers' goroutines and injected bugs
+	faultsEnded atomic.Bool    // fault injection has ended
+	refused     atomic.Int64   // writes rejected for a full disk
+	simStats
 
 	mu  sync.Mutex // protects err
 	err error
 }
 
-// A simProfile says what is done to an ensemble.
+// A simProfile holds the parameters of a simulation.
 type simProfile struct {
 	members   int
 	clients   int
 	length    time.Duration
-	delay     time.Duration // of the network
-	faults    time.Duration // between two, on average
-	snapshots int64         // batches between them
-	plant     simPlant
+	delay     time.Duration // network latency
+	faults    time.Duration // mean time between faults
+	snapshots int64         // batches between snapshots
+	bug       simBug
 
-	// linearizable says that reads are, without a sync.
+	// linearizable sets Config.LinearizableReads.
 	linearizable bool
 }
 
-// figures say what a run has seen: the faults, the events of watches and the
-// operations.
-type figures struct {
+// simStats counts the faults, watch events and operations of a run.
+type simStats struct {
 	kills, cuts, resets, stuck, stalls, fulls, wiped, faults, refused, events, ops int
 }
 
-// simProfileOf gives a seed its kind of trouble.
+// simProfileOf derives the simulation's parameters from a seed.
 func simProfileOf(seed uint64) simProfile {
 	p := simProfile{members: 3, clients: 9, length: 6 * time.Second, delay: time.Millisecond, faults: 300 * time.Millisecond, snapshots: 200}
 	p.linearizable = seed/4%2 == 0
@@ -81,12 +79,12 @@ func simProfileOf(seed uint64) simProfile {
 	case 2:
 		p.delay = 20 * time.Millisecond
 	case 3:
-		p.snapshots = 20 // so that who was away is given one
+		p.snapshots = 20 // so that returning members need a snapshot
 	}
 	return p
 }
 
-// Whole servers keep what they promise, whatever disks and networks do.
+// Complete servers keep their guarantees under disk and network faults.
 func TestServersUnderFaults(t *testing.T) {
 	first, count, log := *simFirst, *simSeeds, zerolog.Nop()
 	if *simSeed != 0 {
@@ -97,7 +95,7 @@ func TestServersUnderFaults(t *testing.T) {
 		first, count = 4, 1 // the race detector takes ten times as long
 	}
 	began := time.Now()
-	var sum figures
+	var sum simStats
 	for seed := first; seed < first+count; seed++ {
 		f, err := simulateServers(t, seed, simProfileOf(seed), log)
 		if err != nil {
@@ -108,7 +106,7 @@ func TestServersUnderFaults(t *testing.T) {
 	t.Logf("%d seeds, %.1f a second: %+v", count, float64(count)/time.Since(began).Seconds(), sum)
 }
 
-func (f *figures) add(g figures) {
+func (f *simStats) add(g simStats) {
 	f.kills += g.kills
 	f.cuts += g.cuts
 	f.resets += g.resets
@@ -123,7 +121,7 @@ func (f *figures) add(g figures) {
 }
 
 // simulateServers runs one seed.
-func simulateServers(t *testing.T, seed uint64, p simProfile, log zerolog.Logger) (f figures, err error) {
+func simulateServers(t *testing.T, seed uint64, p simProfile, log zerolog.Logger) (f simStats, err error) {
 	cryptotest.SetGlobalRandom(t, seed)
 	synctest.Test(t, func(t *testing.T) {
 		s := &simRun{t: t, log: log, start: time.Now(), rng: rand.New(rand.NewPCG(seed, 1)), profile: p}
@@ -137,8 +135,8 @@ func simulateServers(t *testing.T, seed uint64, p simProfile, log zerolog.Logger
 		for _, m := range s.members {
 			m.end((*waltest.Disk).Kill)
 		}
-		s.lives.Wait()
-		f, err = s.figures, s.err
+		s.goroutines.Wait()
+		f, err = s.simStats, s.err
 		f.refused = int(s.refused.Load())
 		for _, o := range s.rec.Ops() {
 			if f.ops++; o.Kind == history.Event {
@@ -149,7 +147,7 @@ func simulateServers(t *testing.T, seed uint64, p simProfile, log zerolog.Logger
 	return f, err
 }
 
-// play lets clients work while things go wrong, and checks what came of it.
+// play runs the clients while it injects faults, and then checks the result.
 func (s *simRun) play(seed uint64) {
 	ctx, stop := context.WithCancel(context.Background())
 	defer stop()
@@ -157,15 +155,15 @@ func (s *simRun) play(seed uint64) {
 	s.prepare(ctx)
 	for i := range s.profile.clients {
 		c := s.newClient(fmt.Sprintf("c%d", i), rand.New(rand.NewPCG(seed, 100+uint64(i))))
-		clients.Go(func() { c.live(ctx, simRoles[i%len(simRoles)]) })
+		clients.Go(func() { c.run(ctx, simRoles[i%len(simRoles)]) })
 	}
 	for s.now() < int64(s.profile.length) && s.failed() == nil {
 		time.Sleep(s.upTo(2 * s.profile.faults))
 		s.fault()
 	}
-	s.calm.Store(true)
+	s.faultsEnded.Store(true)
 	s.revive()
-	s.net.mend()
+	s.net.heal()
 	for _, m := range s.members {
 		m.stalled.Store(0)
 		m.inject()
@@ -176,10 +174,10 @@ func (s *simRun) play(seed uint64) {
 	time.Sleep(500 * time.Millisecond)
 	stop()
 	clients.Wait()
-	s.last()
+	s.finish()
 }
 
-// revive starts the processes that have given up.
+// revive restarts the servers that exited because of a full disk.
 func (s *simRun) revive() {
 	for _, m := range s.members {
 		if m.server != nil && m.gaveUp.Load() {
@@ -189,7 +187,7 @@ func (s *simRun) revive() {
 	}
 }
 
-// prepare waits for the first quorum, and makes the parents.
+// prepare waits for the first quorum and creates the parent znodes.
 func (s *simRun) prepare(ctx context.Context) {
 	c := s.newClient("first", rand.New(rand.NewPCG(1, 1)))
 	for _, p := range []string{simRegisters, simSequences, simEphemerals} {
@@ -204,12 +202,12 @@ func (s *simRun) prepare(ctx context.Context) {
 	c.leave(true)
 }
 
-// upTo returns a random time.
+// upTo returns a random duration of at most d.
 func (s *simRun) upTo(d time.Duration) time.Duration {
 	return time.Duration(s.rng.Int64N(int64(d) + 1))
 }
 
-// fail notes the first thing that is wrong.
+// fail records the run's first failure.
 func (s *simRun) fail(format string, args ...any) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -224,42 +222,42 @@ func (s *simRun) failed() error {
 	return s.err
 }
 
-// last waits until all members are alike and no session is left, and checks the
+// finish waits until all members have converged and all sessions have expired, and then checks the
 // history.
-func (s *simRun) last() {
+func (s *simRun) finish() {
 	for begin := s.now(); ; time.Sleep(50 * time.Millisecond) {
 		if s.failed() != nil {
 			return
 		}
-		why := s.unlike()
+		why := s.divergence()
 		if why == "" {
 			break
 		}
-		// One that has lost its directory may have to be taken in twice: a full disk
-		// keeps the leader from writing the snapshot that it is to get.
+		// A member that lost its directory may have to join twice, because a full disk can keep the
+		// leader from writing the snapshot for it.
 		if s.now() > begin+int64(2*time.Minute) {
 			s.fail("2 m after the last fault: %s", why)
 			return
 		}
 	}
 	s.readLast()
-	s.seekNumbers()
+	s.checkSequentials()
 	for _, v := range history.Check(s.rec.Ops()) {
 		s.fail("%v", v)
 	}
 }
 
-// A simServer is one member, through all the lives of its process.
+// A simServer is one member across all restarts of its process.
 type simServer struct {
 	sim     *simRun
 	number  int
 	disk    *waltest.Disk
-	stalled atomicTime // until then the disk finishes no sync
+	stalled atomicTime // the disk completes no sync until this time
 
 	server *Server // nil while it is down
 	stop   context.CancelFunc
-	killed *atomic.Bool // this life
-	gaveUp *atomic.Bool // this life ended itself, since the disk was full
+	killed *atomic.Bool // the current process was killed
+	gaveUp *atomic.Bool // the current process exited because the disk was full
 }
 
 func clientAddr(number int) string { return fmt.Sprintf("client-%d:2181", number) }
@@ -289,10 +287,10 @@ func (m *simServer) boot() {
 	ctx, m.stop = context.WithCancel(context.Background())
 	killed, gaveUp := new(atomic.Bool), new(atomic.Bool)
 	m.server, m.killed, m.gaveUp = server, killed, gaveUp
-	m.plant(ctx)
-	s.lives.Go(func() {
+	m.injectBug(ctx)
+	s.goroutines.Go(func() {
 		err := server.Run(ctx)
-		if errors.Is(err, wal.ErrDiskFull) { // it had nothing to lose yet
+		if errors.Is(err, wal.ErrDiskFull) { // the disk was full during startup, before anything could be lost
 			gaveUp.Store(true)
 		} else if err != nil && !killed.Load() {
 			s.fail("member %d ended: %v", m.number, err)
@@ -300,7 +298,7 @@ func (m *simServer) boot() {
 	})
 }
 
-// end ends the process; after gives the disk that the next one finds.
+// end kills the process. after returns the disk as the next process will see it.
 func (m *simServer) end(after func(*waltest.Disk) *waltest.Disk) {
 	if m.server == nil {
 		return

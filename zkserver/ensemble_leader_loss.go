@@ -1,0 +1,161 @@
+package zkserver
+
+import (
+	"context"
+	"time"
+
+	"github.com/mwqueue/mw/internal/beat"
+)
+
+// A serviceMode determines which clients this member serves. It depends on whether the member is in
+// contact with a leader.
+type serviceMode int32
+
+const (
+	serveAll serviceMode = iota
+
+	// serveNone means that the member has had no contact with a leader, or that its disk has hung,
+	// for noLeaderTimeout. Clients are disconnected so that they can try another member.
+	serveNone
+
+	// serveReadOnly replaces serveNone if Config.ReadOnlyMode is set. Only clients that accept
+	// stale reads are served.
+	serveReadOnly
+)
+
+const (
+	// noLeaderTimeout is how long clients wait for a new leader before they are disconnected. An
+	// election takes a fraction of this time.
+	noLeaderTimeout = 3 * time.Second
+
+	// minNoLeaderTimeout is the shortest time that any client waits for a new leader. A client
+	// whose session timeout is less than twice noLeaderTimeout waits for half of its timeout, which
+	// leaves it the other half to find another member.
+	minNoLeaderTimeout = time.Second
+
+	// diskHangTimeout is how long a log write may take before the disk is considered hung.
+	diskHangTimeout = time.Second
+)
+
+// contactLoop runs until ctx ends. In each period it starts or stops serving clients, depending on
+// whether this member is in contact with a leader, and sends the leader a heartbeat report.
+func (s *Server) contactLoop(ctx context.Context) error {
+	// The period must be short enough for the minimum session timeout.
+	period := min(s.cfg.Tick/2, max(s.cfg.MinSessionTimeout/8, 5*time.Millisecond))
+	tick := beat.NewTicker(period)
+	defer tick.Stop()
+	last := time.Now()
+	s.leaderContact = last
+	for {
+		select {
+		case <-ctx.Done():
+			return nil
+		case <-tick.C:
+		}
+		now := time.Now()
+		if late := now.Sub(last) - period; late > s.cfg.Tick {
+			s.leaderContact = now // this process was suspended, so the silence is not the leader's fault
+		}
+		last = now
+		s.checkContact(now)
+		s.sendHeartbeats()
+	}
+}
+
+// checkContact updates the service mode from the time since the last contact with a leader.
+func (s *Server) checkContact(now time.Time) {
+	switch role := s.member.Role(); {
+	case s.member.DiskHangs() >= diskHangTimeout: // counts as no contact: this member cannot acknowledge writes
+	case role.Leading:
+		s.leaderContact = now
+	case role.HasLeader:
+		if heard := s.member.Heard(); heard.After(s.leaderContact) {
+			s.leaderContact = heard
+		}
+	}
+	withoutLeader := now.Sub(s.leaderContact)
+	was := serviceMode(s.service.Load())
+	switch {
+	case was == serveAll && withoutLeader >= noLeaderTimeout:
+		s.stopService(withoutLeader)
+	case was == serveNone && s.cfg.ReadOnlyMode && s.replica.hasSecret():
+		s.service.Store(int32(serveReadOnly))
+	case was != serveAll && withoutLeader < minNoLeaderTimeout:
+		s.resumeService()
+	case was == serveAll && withoutLeader >= minNoLeaderTimeout:
+		s.closeShortSessions(withoutLeader)
+	case was == serveReadOnly:
+		s.closeSilentReadOnly(now)
+	}
+}
+
+// serves reports whether the server accepts all clients.
+func (s *Server) serves() bool {
+	return !s.recovering.Load() && serviceMode(s.service.Load()) == serveAll
+}
+
+// isReadOnly reports whether only clients that accept stale reads are served.
+func (s *Server) isReadOnly() bool { return serviceMode(s.service.Load()) == serveReadOnly }
+
+// reportsReadOnly reports whether monitoring shows this member as read-only. Unlike isReadOnly, it
+// is also true before the first quorum, when the member has no state to serve yet.
+func (s *Server) reportsReadOnly() bool {
+	return s.cfg.ReadOnlyMode && serviceMode(s.service.Load()) != serveAll
+}
+
+// stopService closes all client connections. A pending request may still take effect, but not after
+// its client has reconnected to another member.
+func (s *Server) stopService(withoutLeader time.Duration) {
+	to := serveNone
+	if s.cfg.ReadOnlyMode && s.replica.hasSecret() {
+		to = serveReadOnly
+	}
+	s.service.Store(int32(to)) // before listing the connections, so that no new one is missed
+	conns := s.replica.connections()
+	s.log.Warn().Dur("took", withoutLeader).Int("conns", len(conns)).Bool("readonly", to == serveReadOnly).Dur("hangs", s.member.DiskHangs()).Msg("no contact with a leader or the disk is hung, disconnecting clients")
+	for _, c := range conns {
+		c.close(errNoLeader)
+	}
+}
+
+// resumeService accepts all clients again. It disconnects read-only clients, so that they reconnect
+// and get a replicated session.
+func (s *Server) resumeService() {
+	s.service.Store(int32(serveAll))
+	s.log.Info().Msg("contact with the leader restored, serving clients")
+	for _, c := range s.replica.connections() {
+		if c.readOnly.Load() {
+			c.close(errLeaderBack)
+		}
+	}
+}
+
+// closeShortSessions closes the connections whose session timeout is at most twice the time without
+// a leader. Their clients need the remaining time to find another member.
+func (s *Server) closeShortSessions(withoutLeader time.Duration) {
+	for _, c := range s.replica.ownersUpTo(2 * withoutLeader) {
+		c.close(errNoLeader)
+	}
+}
+
+// ownersUpTo returns the connections whose session timeout is at most timeout.
+func (r *replica) ownersUpTo(timeout time.Duration) (conns []*conn) {
+	r.mu.RLock()
+	defer r.mu.RUnlock()
+	for id, c := range r.owners {
+		if s, ok := r.sessions.Get(id); ok && s.Timeout <= timeout {
+			conns = append(conns, c)
+		}
+	}
+	return conns
+}
+
+// closeSilentReadOnly closes read-only connections that have been silent for their session timeout.
+// In read-only mode there is no leader to expire their sessions.
+func (s *Server) closeSilentReadOnly(now time.Time) {
+	for _, c := range s.replica.connections() {
+		if c.readOnly.Load() && now.Sub(s.clockAt(c.activeAt(now.Sub(s.start)))) >= c.timeout {
+			c.close(errSessionOver)
+		}
+	}
+}

@@ -1,0 +1,162 @@
+package zkserver
+
+import (
+	"context"
+
+	"github.com/mwqueue/mw/zkserver/wire"
+)
+
+// An opKind selects how a request is processed.
+type opKind uint8
+
+const (
+	isRead    opKind = iota // answered from the local tree
+	isWrite                 // replicated through the log
+	isSync                  // answered after a ReadIndex
+	isAuth                  // adds an identity to the connection
+	isClose                 // a write, and the connection's last request
+	isAwait                 // answered when its condition holds
+	isUnknown               // answered with Unimplemented; then the connection is closed
+	isLast                  // answered like a read; then the connection is closed
+)
+
+// An op describes how the server handles one type of request.
+type op struct {
+	kind opKind
+	tag  string // the abbreviation shown by the four-letter word cons
+
+	// validateEarly rejects a malformed body before it is proposed, so that it consumes no zxid.
+	validateEarly bool
+
+	// barrier keeps the connection from proposing further writes until this write is answered. It
+	// is for writes that complete later than they are applied.
+	barrier bool
+
+	// read appends the reply's body to b. If it returns an error code, the appended bytes are
+	// discarded.
+	read func(v *view, d *wire.Decoder, b []byte) ([]byte, wire.Code)
+
+	// bodyOnError sends the bytes that read appended even if it returns an error code.
+	bodyOnError bool
+
+	// eventsOnly means that the reply has no body. read instead appends complete event frames,
+	// which are sent before the reply.
+	eventsOnly bool
+
+	// readsTree means that the reply exposes the tree's state, so Config.LinearizableReads applies
+	// to it.
+	readsTree bool
+
+	// countsDescendants makes the replica count the path's descendants before it calls read.
+	countsDescendants bool
+
+	// noKeepalive means that the request does not extend the session. A client that is stuck in an
+	// authentication loop relies on being timed out.
+	noKeepalive bool
+
+	// xid, if not 0, replaces the request's xid in the reply header.
+	xid int32
+
+	// zxid selects the zxid in the reply header.
+	zxid headerZxid
+}
+
+type headerZxid uint8
+
+const (
+	lastZxid headerZxid = iota // the zxid of the last applied write
+	zeroZxid                   // 0, for auth
+	noZxid                     // -1, for an unknown op
+)
+
+// ops describes every opcode of ZooKeeper 3.8, and the two mw extensions OpGetNewChildren and
+// OpAwait.
+var ops = map[wire.Op]*op{
+	wire.OpCreate:          {tag: "CREA", kind: isWrite},
+	wire.OpCreate2:         {tag: "CREA", kind: isWrite},
+	wire.OpCreateContainer: {tag: "CREA", kind: isWrite},
+	wire.OpCreateTTL:       {tag: "CREA", kind: isWrite},
+	wire.OpDeleteContainer: {tag: "DELE", kind: isWrite},
+	wire.OpDelete:          {tag: "DELE", kind: isWrite},
+	wire.OpSetData:         {tag: "SETD", kind: isWrite},
+	wire.OpSetACL:          {tag: "SETA", kind: isWrite},
+	wire.OpCheck:           {tag: "CHEC", kind: isWrite},
+	wire.OpMulti:           {tag: "MULT", kind: isWrite},
+	wire.OpReconfig:        {tag: "RECO", kind: isWrite, validateEarly: true, barrier: true},
+
+	wire.OpExists:               {tag: "EXIS", read: readExists, readsTree: true},
+	wire.OpGetData:              {tag: "GETD", read: readData, readsTree: true},
+	wire.OpGetACL:               {tag: "GETA", read: readACL, readsTree: true},
+	wire.OpGetChildren:          {tag: "GETC", read: readChildren, readsTree: true},
+	wire.OpGetChildren2:         {tag: "GETC", read: readChildren2, readsTree: true},
+	wire.OpGetAllChildrenNumber: {tag: "GETACN", read: readChildrenNumber, readsTree: true, countsDescendants: true},
+	wire.OpGetEphemerals:        {tag: "GETE", read: readEphemerals, readsTree: true},
+	wire.OpMultiRead:            {tag: "MLTR", read: readMulti, readsTree: true, bodyOnError: true},
+	wire.OpGetNewChildren:       {tag: "GETC", read: readNewChildren, readsTree: true},
+	wire.OpAwait:                {tag: "AWAI", kind: isAwait, readsTree: true},
+	wire.OpWhoAmI:               {tag: "HOMI", read: readWhoAmI},
+	wire.OpPing:                 {tag: "PING", read: readNothing, xid: wire.XidPing},
+
+	wire.OpSetWatches:    {tag: "SETW", read: setWatches, eventsOnly: true},
+	wire.OpSetWatches2:   {tag: "STW2", read: setWatches2, eventsOnly: true},
+	wire.OpAddWatch:      {tag: "ADDW", read: addWatch},
+	wire.OpCheckWatches:  {tag: "CHKW", read: checkWatches},
+	wire.OpRemoveWatches: {tag: "REMW", read: removeWatches},
+
+	wire.OpSync:         {tag: "SYNC", kind: isSync, read: readSync},
+	wire.OpAuth:         {tag: "AUTH", kind: isAuth, read: readNothing, zxid: zeroZxid, noKeepalive: true},
+	wire.OpCloseSession: {tag: "CLOS", kind: isClose},
+	wire.OpSASL:         {tag: "SASL", read: readSASL, zxid: zeroZxid, noKeepalive: true},
+}
+
+// These ops answer requests with an unknown opcode or a malformed body.
+var (
+	unknownOp   = &op{kind: isUnknown, read: unimplemented, zxid: noZxid}
+	undecodable = &op{read: rejectBody}
+)
+
+func opFor(code wire.Op) *op {
+	if o, ok := ops[code]; ok {
+		return o
+	}
+	return unknownOp
+}
+
+// dispatch routes a request according to its opcode, and reports whether more requests may follow.
+// It does not retain frame.
+func (c *conn) dispatch(ctx context.Context, frame []byte) (more bool, err error) {
+	d := wire.NewDecoder(frame)
+	var h wire.RequestHeader
+	h.Decode(&d)
+	if d.Err() != nil {
+		return false, errBadFrame
+	}
+	o := opFor(h.Op)
+	if !o.noKeepalive {
+		c.lastActive.Store(int64(c.srv.clock()))
+	}
+	if o.kind != isAuth && h.Op != wire.OpSASL && !c.hasRequiredAuth() {
+		o = authRequired
+	} else if c.readOnly.Load() {
+		o = o.whenReadOnly(c)
+	}
+	switch o.kind {
+	case isWrite:
+		if o.validateEarly && wire.Decode(d.Rest(), wire.NewRequest(h.Op)) != nil {
+			return true, c.serve(h.Xid, undecodable, nil)
+		}
+		return true, c.submit(ctx, h.Xid, o, frame)
+	case isClose:
+		return false, c.submit(ctx, h.Xid, o, frame)
+	case isSync:
+		return true, c.sync(h.Xid, o, d.Rest())
+	case isAuth:
+		return c.auth(h.Xid, o, d.Rest())
+	case isUnknown, isLast:
+		return false, c.serve(h.Xid, o, nil)
+	}
+	if o.readsTree && c.srv.linearizable && !c.readOnly.Load() {
+		return true, c.sync(h.Xid, o, d.Rest())
+	}
+	return true, c.serve(h.Xid, o, d.Rest())
+}

@@ -1,0 +1,98 @@
+package zkserver
+
+import (
+	"context"
+	"errors"
+	"fmt"
+
+	"github.com/mwqueue/mw/zkserver/command"
+	"github.com/mwqueue/mw/zkserver/ensemble"
+	"github.com/mwqueue/mw/zkserver/tree"
+	"github.com/mwqueue/mw/zkserver/txn"
+)
+
+// diskFull rejects a write for which the log has no space.
+var diskFull = &op{read: rejectWrite}
+
+// submit proposes a write immediately if all pending requests are proposed writes, and queues it
+// otherwise. It blocks while the log's backlog is full. It copies frame.
+func (c *conn) submit(ctx context.Context, xid int32, o *op, frame []byte) error {
+	frame = txn.Prepare(frame, c.srv.rules)
+	cmd := command.Command{Kind: command.Request, Session: c.session, Attach: c.attach, Rules: c.srv.requestRules(), Identities: c.identities, Frame: frame}
+	data := cmd.Append(make([]byte, 0, 32+len(cmd.Identities)+len(frame)))
+
+	c.nextSeq++
+	r := request{
+		xid:   xid,
+		stage: held,
+		op:    o,
+		seq:   uint64(c.number)<<32 | uint64(c.nextSeq),
+		size:  len(data),
+		since: c.srv.clock(),
+	}
+	c.mu.Lock()
+	if c.queue.canPropose() {
+		r.stage = proposed
+	} else {
+		r.body = data
+	}
+	err := c.enqueueLocked(r)
+	c.mu.Unlock()
+
+	if err != nil || r.stage == held {
+		return err
+	}
+	// The request was queued first, because it may be applied before propose returns.
+	return c.propose(ctx, o, ensemble.Proposal{Seq: r.seq, Data: data})
+}
+
+// connOf extracts the connection number from a command's sequence number.
+func connOf(seq uint64) uint32 { return uint32(seq >> 32) }
+
+// requestRules returns the rules to attach to a new request. It omits the OneVoter rule until all
+// members support it.
+func (s *Server) requestRules() tree.Rules {
+	if s.rules&command.OneVoter != 0 && s.node.Version() < command.Needed(s.rules) {
+		return s.rules &^ command.OneVoter
+	}
+	return s.rules
+}
+
+// proposeNext proposes the held write at queue.next.
+func (c *conn) proposeNext(ctx context.Context) error {
+	c.mu.Lock()
+	r := &c.queue.requests[c.queue.next]
+	o, seq, data := r.op, r.seq, r.body
+	r.stage, r.body = proposed, nil
+	c.queue.next++
+	c.queue.proposing = true
+	c.mu.Unlock()
+
+	err := c.propose(ctx, o, ensemble.Proposal{Seq: seq, Data: data})
+
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	c.queue.proposing = false
+	return err
+}
+
+// propose submits the connection's newest proposed request to the log. If the disk is full, the
+// request is rejected in order and the connection stays open.
+func (c *conn) propose(ctx context.Context, o *op, p ensemble.Proposal) error {
+	p.Origin, p.Reserved = c.origin, o.kind == isClose
+	c.waiting.Add(1)
+	err := c.srv.writes.Enqueue(ctx, p)
+	c.waiting.Add(-1)
+	switch {
+	case errors.Is(err, ensemble.ErrDiskFull):
+		c.mu.Lock()
+		defer c.mu.Unlock()
+		if !c.closed {
+			c.queue.unpropose(diskFull)
+		}
+		return nil
+	case err != nil:
+		return fmt.Errorf("zkserver: propose: %w", err)
+	}
+	return nil
+}
