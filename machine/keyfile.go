@@ -8,29 +8,29 @@ import (
 	"time"
 )
 
-// A KeyFile is a file with a private key, of which nothing is told that others must not know.
+// A KeyFile describes a file that contains a private key. It includes no secrets.
 type KeyFile struct {
 	Path    string    `json:"path"`
-	Open    bool      `json:"open,omitempty"`   // other users of the machine can read it
-	Issued  time.Time `json:"issued,omitzero"`  // from when on the first certificate in it is valid
-	Expires time.Time `json:"expires,omitzero"` // and until when
+	Open    bool      `json:"open,omitempty"`   // the file is world-readable
+	Issued  time.Time `json:"issued,omitzero"`  // start of the first certificate's validity
+	Expires time.Time `json:"expires,omitzero"` // end of the first certificate's validity
 }
 
-// mostKeyBytes is far more than such a file has.
-const mostKeyBytes = 1 << 20
+// maxKeyFileBytes is the size above which a key file is not parsed.
+const maxKeyFileBytes = 1 << 20
 
-// KeyFileOf returns what there is to say of a file, nil if there is none. Who may not read it learns all but
-// the expiry.
+// KeyFileOf describes the file at path, or returns nil if it does not exist. Issued and Expires are
+// zero if the caller cannot read the file.
 func KeyFileOf(path string) *KeyFile {
 	info, err := os.Stat(path)
 	if err != nil {
 		return nil
 	}
-	if whole, err := filepath.Abs(path); err == nil {
-		path = whole
+	if abs, err := filepath.Abs(path); err == nil {
+		path = abs
 	}
 	k := &KeyFile{Path: path, Open: info.Mode().Perm()&0o004 != 0}
-	if !info.Mode().IsRegular() || info.Size() > mostKeyBytes {
+	if !info.Mode().IsRegular() || info.Size() > maxKeyFileBytes {
 		return k
 	}
 	rest, _ := os.ReadFile(path)

@@ -12,7 +12,7 @@ import (
 func TestKeyFile(t *testing.T) {
 	path := filepath.Join(t.TempDir(), "access")
 	if k := KeyFileOf(path); k != nil {
-		t.Errorf("there is no file, and %+v", k)
+		t.Errorf("got %+v for a missing file, want nil", k)
 	}
 	cert := certstest.NewIssuer(t, "ca").Issue(t, certstest.Named("w1"))
 	text := append([]byte("mw access 1\nrole: worker\n"), certstest.PEM(t, cert)...)
@@ -26,6 +26,6 @@ func TestKeyFile(t *testing.T) {
 		t.Fatal(err)
 	}
 	if k := KeyFileOf(path); !k.Open {
-		t.Errorf("others can read it, and there is %+v", k)
+		t.Errorf("got %+v for a world-readable file, want Open", k)
 	}
 }

@@ -13,9 +13,9 @@ import (
 	"github.com/mwqueue/mw/internal/lazyregexp"
 )
 
-// Listener returns what the kernel tells of the server process that listens at that address of this
-// machine: how many files it may have open, and the disk of its log. It is nil if there is none, or the
-// process is another user's.
+// Listener describes the local server process that listens on addr: its file descriptor limit and
+// the disk that holds its log. It returns nil if there is no such process, or if the process
+// belongs to another user.
 func Listener(addr netip.AddrPort) *Machine { return listener("/proc", addr) }
 
 func listener(proc string, addr netip.AddrPort) *Machine {
@@ -31,7 +31,8 @@ func listener(proc string, addr netip.AddrPort) *Machine {
 		}
 		m := &Machine{OpenFiles: openFilesOf(process)}
 		if i := slices.IndexFunc(files, serverLog().MatchString); i >= 0 {
-			// By way of the process, which may have another root.
+			// Resolve the path through the process's root directory, which differs from ours in a
+			// container.
 			dir := filepath.Join(process, "root", filepath.Dir(files[i]))
 			if m.Disk = DiskOf(dir); m.Disk != nil {
 				logs, _ := filepath.Glob(filepath.Join(dir, "log.*"))
@@ -43,13 +44,13 @@ func listener(proc string, addr netip.AddrPort) *Machine {
 	return nil
 }
 
-// serverLog matches the log that a server writes: mw's, or Apache ZooKeeper's.
+// serverLog matches the path of a transaction log of mw or Apache ZooKeeper.
 var serverLog = lazyregexp.New(`/([0-9a-f]{16}\.log|version-2/log\.[0-9a-f]+)$`)
 
-// openedBy returns what a process has open, as its links say: "/path" or "socket:[123]".
+// openedBy returns the targets of a process's file descriptors, such as "/path" or "socket:[123]".
 func openedBy(process string) (files []string) {
 	dir := filepath.Join(process, "fd")
-	entries, _ := os.ReadDir(dir) // not ours to see: none
+	entries, _ := os.ReadDir(dir) // empty for another user's process
 	for _, e := range entries {
 		if file, err := os.Readlink(filepath.Join(dir, e.Name())); err == nil {
 			files = append(files, file)
@@ -58,7 +59,7 @@ func openedBy(process string) (files []string) {
 	return files
 }
 
-// openFilesOf reads how many files a process may have open.
+// openFilesOf returns a process's file descriptor limit, or 0 if it is unknown.
 func openFilesOf(process string) int64 {
 	text, _ := os.ReadFile(filepath.Join(process, "limits"))
 	for line := range strings.Lines(string(text)) {
@@ -70,13 +71,13 @@ func openFilesOf(process string) int64 {
 	return 0
 }
 
-// ListensEverywhere reports whether the process that listens at that address of this machine does so at
-// all its addresses, where other machines may reach it.
+// ListensEverywhere reports whether a local process listens on addr's port with a wildcard address,
+// so that other machines may be able to reach it.
 func ListensEverywhere(addr netip.AddrPort) bool {
 	return len(listening("/proc", netip.AddrPortFrom(netip.Addr{}, addr.Port()))) > 0
 }
 
-// listening returns the sockets that take connections to the address, as links name them.
+// listening returns the sockets that accept connections to addr, in the form "socket:[inode]".
 func listening(proc string, addr netip.AddrPort) (sockets []string) {
 	const listens = "0A"
 	for _, table := range []string{"tcp", "tcp6"} {
@@ -95,7 +96,8 @@ func listening(proc string, addr netip.AddrPort) (sockets []string) {
 	return sockets
 }
 
-// parseAddr reads an address of /proc/net/tcp: words of 32 bits in the order of the machine, and the port.
+// parseAddr parses an address from /proc/net/tcp: 32-bit words in host byte order, a colon and the
+// port, all in hexadecimal.
 func parseAddr(text string) (netip.AddrPort, bool) {
 	host, port, _ := strings.Cut(text, ":")
 	raw, err := hex.DecodeString(host)

@@ -8,7 +8,7 @@ import (
 	"testing"
 )
 
-// A process that listens and has a log open, as a server does: this one.
+// The test process acts as the server: it listens and keeps a log file open.
 func TestListenerIsFoundWithItsLog(t *testing.T) {
 	for _, at := range []string{"127.0.0.1:0", "[::1]:0", ":0"} {
 		ln, err := net.Listen("tcp", at)
@@ -32,12 +32,12 @@ func TestListenerIsFoundWithItsLog(t *testing.T) {
 		}
 		_ = log.Close()
 		if m := Listener(netip.AddrPortFrom(addr.Addr(), 1)); m != nil {
-			t.Errorf("nobody listens at port 1, and there is %+v", m)
+			t.Errorf("got %+v for an unused port, want nil", m)
 		}
 	}
 }
 
-func TestProcessesAreBoundByTheUnit(t *testing.T) {
+func TestProcessLimitReadsCgroups(t *testing.T) {
 	root := t.TempDir()
 	write := func(name, text string) {
 		name = filepath.Join(root, name)
@@ -48,16 +48,16 @@ func TestProcessesAreBoundByTheUnit(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	if got := processes(root, 0); got != 0 {
+	if got := processLimit(root, 0); got != 0 {
 		t.Errorf("without cgroups there is a limit of %d", got)
 	}
 	write("proc/self/cgroup", "0::/system.slice/mw-worker.service\n")
 	write("sys/fs/cgroup/system.slice/mw-worker.service/pids.max", "max\n")
-	if got := processes(root, 0); got != 0 {
+	if got := processLimit(root, 0); got != 0 {
 		t.Errorf("with max there is a limit of %d", got)
 	}
 	write("sys/fs/cgroup/system.slice/pids.max", "100\n")
-	if got := processes(root, 0); got != 100 {
-		t.Errorf("the limit is %d, want that of the slice, 100", got)
+	if got := processLimit(root, 0); got != 100 {
+		t.Errorf("limit = %d, want the parent cgroup's 100", got)
 	}
 }

@@ -4,10 +4,10 @@ package machine
 
 import "net/netip"
 
-// Listener returns what the kernel tells of the server process that listens at that address of this
-// machine. Only Linux tells.
+// Listener describes the local server process that listens on an address. It returns nil on systems
+// other than Linux.
 func Listener(netip.AddrPort) *Machine { return nil }
 
-// ListensEverywhere reports whether the process that listens at that address of this machine does so at
-// all its addresses. Only Linux tells.
+// ListensEverywhere reports whether a local process listens on a port with a wildcard address. It
+// returns false on systems other than Linux.
 func ListensEverywhere(netip.AddrPort) bool { return false }

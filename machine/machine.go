@@ -1,39 +1,46 @@
-// Package machine tells what a process sees of the machine that it runs on: the clock, the disk of its
-// data, and how many files and processes it may have. "mw doctor" asks each master and worker for it.
+// Package machine describes the host that a process runs on: its clock, its data disk, and its
+// limits on files and processes. "mw doctor" collects this description from every master and
+// worker. This package is part of mw's implementation and is not meant for users. Its exported
+// names are kept for compatibility.
 package machine
 
 import (
 	"errors"
 	"io/fs"
+	"math"
 	"os"
+	"path/filepath"
 	"strings"
 	"time"
+
+	"golang.org/x/sys/unix"
 )
 
-// A Machine is what one process sees of its machine. What is zero is not known.
+// A Machine describes a host as one process sees it. A zero field means unknown.
 type Machine struct {
 	Host      string    `json:"host,omitempty"`
-	Time      time.Time `json:"time,omitzero"`        // its clock, when it was asked
-	Zone      string    `json:"zone,omitempty"`       // the machine's own, such as Europe/Berlin
-	Disk      *Disk     `json:"disk,omitempty"`       // of the process's data; nil: it keeps none
-	OpenFiles int64     `json:"open_files,omitempty"` // how many the process may have open
-	Processes int64     `json:"processes,omitempty"`  // how many its user, or its unit, may have
+	Time      time.Time `json:"time,omitzero"`        // the host's clock at the time of the request
+	Zone      string    `json:"zone,omitempty"`       // the host's time zone, such as Europe/Berlin
+	Disk      *Disk     `json:"disk,omitempty"`       // holds the process's data; nil if it stores none
+	OpenFiles int64     `json:"open_files,omitempty"` // the process's file descriptor limit
+	Processes int64     `json:"processes,omitempty"`  // the process limit of its user or cgroup
 }
 
-// A Disk is the file system of a directory.
+// A Disk describes the file system that holds a directory.
 type Disk struct {
 	Dir  string `json:"dir"`
-	Kind string `json:"kind,omitempty"` // "tmpfs" or "nfs", for example; only of those that [Disk.Forgets] or [Disk.IsRemote] knows
+	Kind string `json:"kind,omitempty"` // such as "tmpfs" or "nfs"; set only for volatile and network file systems
 	Size int64  `json:"size"`           // in bytes
-	Free int64  `json:"free"`           // in bytes, for those who are not root
+	Free int64  `json:"free"`           // in bytes, available to unprivileged users
 
-	// Logs is how many files an Apache ZooKeeper has written its log to, and not removed.
+	// Logs is the number of Apache ZooKeeper transaction log files in Dir.
 	Logs int `json:"logs,omitempty"`
 }
 
-// Here is what this process sees, with the disk of dir, if that is given.
+// Here describes this process's host. If dir is not empty, the result includes the disk that holds
+// dir.
 func Here(dir string) Machine {
-	m := Machine{Time: time.Now(), Zone: zone("/etc/localtime"), OpenFiles: openFiles(), Processes: processes("/", os.Geteuid())}
+	m := Machine{Time: time.Now(), Zone: zone("/etc/localtime"), OpenFiles: openFiles(), Processes: processLimit("/", os.Geteuid())}
 	m.Host, _ = os.Hostname()
 	if dir != "" {
 		m.Disk = DiskOf(dir)
@@ -41,7 +48,8 @@ func Here(dir string) Machine {
 	return m
 }
 
-// zone returns the time zone that a link to its file names. A machine without that link has UTC.
+// zone returns the name of the time zone that a symbolic link such as /etc/localtime points to. It
+// returns "UTC" if the link does not exist.
 func zone(link string) string {
 	file, err := os.Readlink(link)
 	if errors.Is(err, fs.ErrNotExist) {
@@ -51,33 +59,61 @@ func zone(link string) string {
 	return strings.TrimPrefix(name, "Etc/")
 }
 
-// Forgets reports whether everything on the disk is gone when the machine is started again.
+// Forgets reports whether the file system is volatile, so that a reboot erases it.
 func (d *Disk) Forgets() bool { return d.Kind == "tmpfs" || d.Kind == "ramfs" }
 
-// IsRemote reports whether the disk is that of another machine.
+// IsRemote reports whether the disk is a network file system.
 func (d *Disk) IsRemote() bool { return d.Kind == "nfs" || d.Kind == "smb" || d.Kind == "9p" }
 
-// Path is where masters and workers answer with a [Report], on direct connections alone.
+// Path is the HTTP route at which masters and workers serve a [Report]. It is available only on
+// direct connections.
 const Path = "/machine"
 
-// A Report is what a master or a worker says of itself and its machine.
+// A Report describes a master or worker and its host.
 type Report struct {
 	Machine
-	Version string `json:"version,omitempty"` // of its program
+	Version string `json:"version,omitempty"` // the version of mw
 
-	// Key is the file with which the process shows who it is; nil: it shows nothing.
+	// Key is the file with which the process authenticates, or nil if it has no credentials.
 	Key *KeyFile `json:"key,omitempty"`
 
-	// RunAs is the user as whom a worker runs commands; "": as its own, so that they can read its Key.
+	// RunAs is the user that a worker runs commands as. If it is empty, commands run as the
+	// worker's own user and can read its Key.
 	RunAs string `json:"run_as,omitempty"`
 
-	// Lang is the LANG that a worker gives to commands.
+	// Lang is the value of LANG in the environment of a worker's commands.
 	Lang string `json:"lang,omitempty"`
 
-	// Watchers is how many masters notice at once when the process dies; nil: that is not known.
+	// Watchers is the number of masters that would detect this process's death immediately, or nil
+	// if unknown.
 	Watchers *int `json:"watchers,omitempty"`
 
-	// Registered is how long ago a worker made its registration, in seconds: the age of that znode tells the
-	// service's clock.
+	// Registered is the age of a worker's registration in seconds, by the worker's clock. Comparing
+	// it with the znode's creation time reveals the ZooKeeper server's clock.
 	Registered float64 `json:"registered,omitempty"`
+}
+
+// DiskOf describes the file system that holds dir, or its nearest existing ancestor. It returns nil
+// if the file system cannot be queried.
+func DiskOf(dir string) *Disk {
+	var s unix.Statfs_t
+	err := unix.Statfs(dir, &s)
+	for at := dir; err == unix.ENOENT && at != filepath.Dir(at); {
+		at = filepath.Dir(at)
+		err = unix.Statfs(at, &s)
+	}
+	if err != nil {
+		return nil
+	}
+	block := int64(s.Bsize)
+	return &Disk{Dir: dir, Kind: kindOf(&s), Size: int64(s.Blocks) * block, Free: int64(s.Bavail) * block}
+}
+
+// openFiles returns this process's file descriptor limit, or 0 if it is unknown or unlimited.
+func openFiles() int64 {
+	var limit unix.Rlimit
+	if unix.Getrlimit(unix.RLIMIT_NOFILE, &limit) != nil || limit.Cur > math.MaxInt64 {
+		return 0
+	}
+	return int64(limit.Cur)
 }

@@ -5,10 +5,10 @@ import (
 	"runtime"
 )
 
-// ShareProcessors has the Go runtime run this process on a quarter of the processors, at least on one,
-// unless the variable GOMAXPROCS says how many. It is for masters and workers, which do little for each task
-// and leave the machine to its commands: their goroutines wake each other, and when that wakes another
-// processor each time, a task takes them twice the processor time.
+// ShareProcessors sets GOMAXPROCS to a quarter of the CPUs, but at least 1, unless the environment
+// variable GOMAXPROCS is set. It is for masters and workers, which do little work per task and
+// should leave the CPUs to the commands. Their goroutines wake each other often, and waking another
+// CPU each time doubles their CPU time per task.
 func ShareProcessors() {
 	if os.Getenv("GOMAXPROCS") == "" {
 		runtime.GOMAXPROCS(share(runtime.GOMAXPROCS(0)))

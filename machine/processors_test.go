@@ -5,7 +5,7 @@ import (
 	"testing"
 )
 
-func TestAQuarterOfTheProcessorsIsTaken(t *testing.T) {
+func TestShareIsAQuarterOfTheCPUs(t *testing.T) {
 	for processors, want := range map[int]int{1: 1, 2: 1, 4: 1, 7: 1, 8: 2, 64: 16} {
 		if got := share(processors); got != want {
 			t.Errorf("%d of %d, want %d", got, processors, want)
@@ -13,8 +13,7 @@ func TestAQuarterOfTheProcessorsIsTaken(t *testing.T) {
 	}
 }
 
-// TestAChosenNumberOfProcessorsStays: the variable is the user's.
-func TestAChosenNumberOfProcessorsStays(t *testing.T) {
+func TestShareProcessorsHonorsGOMAXPROCS(t *testing.T) {
 	before := runtime.GOMAXPROCS(8)
 	defer runtime.GOMAXPROCS(before)
 	t.Setenv("GOMAXPROCS", "8")

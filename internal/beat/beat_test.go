@@ -8,7 +8,7 @@ import (
 	"github.com/mwqueue/mw/internal/beat"
 )
 
-// TestTickersOfOnePeriodTickTogether, whenever they were made, and so does one of twice the period.
+// Tickers fire together regardless of when they were created, even if one has twice the period.
 func TestTickersOfOnePeriodTickTogether(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		const period = 500 * time.Millisecond
@@ -20,7 +20,7 @@ func TestTickersOfOnePeriodTickTogether(t *testing.T) {
 		time.Sleep(300 * time.Millisecond)
 		slow := beat.NewTicker(2 * period)
 		defer slow.Stop()
-		time.Sleep(4 * period) // what was begun has found its place
+		time.Sleep(4 * period) // let the tickers align
 		for range 3 {
 			<-slow.C
 			at := time.Now()
@@ -34,8 +34,8 @@ func TestTickersOfOnePeriodTickTogether(t *testing.T) {
 	})
 }
 
-// TestAPauseIsNeverShort: a loop that woke a little too early does not look again at once.
-func TestAPauseIsNeverShort(t *testing.T) {
+// A loop that woke slightly early must not run again immediately.
+func TestUntilIsAtLeastHalfAPeriod(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		const period = time.Second
 		for range 100 {

@@ -1,22 +1,24 @@
-// Package crew runs short jobs in goroutines that have run others before.
+// Package crew is a goroutine pool for short jobs.
 //
 //	c := crew.New()
 //	defer c.Dismiss()
 //	c.Go(func() { … })
 //
-// A new goroutine begins with a small stack, which is copied each time it has to grow. For a job that takes some
-// microseconds that is a tenth of its time, or more. The stacks of a crew have grown already.
+// A new goroutine starts with a small stack, which is copied each time it grows. For a job of a few
+// microseconds, the copying takes a tenth of its time or more. Pooled goroutines keep their grown
+// stacks.
 package crew
 
-// A Crew has as many goroutines as it has had jobs at one time. Its methods may be called from any goroutine.
+// A Crew is an unbounded goroutine pool. It grows to the peak number of concurrent jobs. It is safe
+// for concurrent use.
 type Crew struct {
-	jobs chan func() // unbuffered; Go sends, the goroutines that have nothing to do receive, Dismiss closes
+	jobs chan func() // unbuffered; Go sends, idle goroutines receive, Dismiss closes
 }
 
-// New returns a crew that has no goroutine yet.
+// New returns an empty pool.
 func New() Crew { return Crew{make(chan func())} }
 
-// Go runs job in a goroutine that has nothing to do, or in a new one if there is none. It does not block.
+// Go runs job on an idle goroutine, or on a new goroutine if none is idle. It does not block.
 func (c Crew) Go(job func()) {
 	select {
 	case c.jobs <- job:
@@ -25,12 +27,13 @@ func (c Crew) Go(job func()) {
 	}
 }
 
-// work runs the first job, and then others until Dismiss. It keeps none that is done.
+// work runs job, and then further jobs until Dismiss is called.
 func (c Crew) work(job func()) {
 	for ; job != nil; job = <-c.jobs {
 		job()
 	}
 }
 
-// Dismiss has each goroutine end when its job is done, and does not wait for that. Go must not be called any more.
+// Dismiss closes the pool. Each goroutine exits after its current job; Dismiss does not wait for
+// that. Go must not be called afterwards.
 func (c Crew) Dismiss() { close(c.jobs) }

@@ -6,7 +6,7 @@ import (
 	"testing/synctest"
 )
 
-// The bubble also fails the test if a goroutine is left after Dismiss.
+// synctest also fails the test if a goroutine remains after Dismiss.
 func TestCrewGrowsOnlyWhileAllAreBusy(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := New()

@@ -1,5 +1,5 @@
-// Package lazyregexp compiles regular expressions when they are first used. Compiled at the start
-// of the program, those of all commands take longer than most commands do.
+// Package lazyregexp compiles regular expressions on first use. Compiling all of mw's expressions
+// at startup would take longer than most commands run.
 //
 //	var days = lazyregexp.New(`[0-9.]+d`)
 //	…
@@ -11,8 +11,8 @@ import (
 	"sync"
 )
 
-// New returns what returns the regular expression. It panics, as [regexp.MustCompile] does, if expr
-// is none. Several goroutines may call it at once.
+// New returns a function that compiles expr on its first call and returns the result. The function
+// is safe for concurrent use. Like [regexp.MustCompile], it panics if expr is invalid.
 func New(expr string) func() *regexp.Regexp {
 	return sync.OnceValue(func() *regexp.Regexp { return regexp.MustCompile(expr) })
 }

@@ -1,5 +1,5 @@
-// Package socket makes small reads and writes of plain TCP connections cheap: they do not wake the Go runtime's
-// monitor, see package [sysmon].
+// Package socket wraps plain TCP connections so that reads and writes do not wake the Go runtime's
+// monitor thread. See package [sysmon] for the gain.
 //
 //	nc, err := listener.Accept()
 //	…
@@ -13,13 +13,14 @@ import (
 	"github.com/mwqueue/mw/internal/sysmon"
 )
 
-// Conn is a plain TCP connection. One goroutine at a time may read, and one may write.
+// Conn is a TCP connection that uses a [sysmon.Stream]. It supports one concurrent reader and one
+// concurrent writer.
 type Conn struct {
 	*net.TCPConn
 	stream *sysmon.Stream
 }
 
-// Quick returns a *[Conn] for a plain TCP connection, and every other connection as it is.
+// Quick wraps a plain TCP connection in a *[Conn]. It returns any other connection unchanged.
 func Quick(nc net.Conn) net.Conn {
 	tcp, ok := nc.(*net.TCPConn)
 	if !ok {
@@ -32,23 +33,23 @@ func Quick(nc net.Conn) net.Conn {
 	return &Conn{TCPConn: tcp, stream: stream}
 }
 
-// Read is that of [net.Conn].
+// Read implements [net.Conn].
 func (c *Conn) Read(b []byte) (int, error) {
 	n, err := c.stream.Read(b)
 	switch e := err.(type) {
 	case syscall.Errno:
 		err = &net.OpError{Op: "read", Net: "tcp", Source: c.LocalAddr(), Addr: c.RemoteAddr(), Err: e}
 	case *net.OpError:
-		e.Op = "read" // not "raw-read": people read this
+		e.Op = "read" // replaces "raw-read", which would confuse users
 	}
 	return n, err
 }
 
-// TryWrite writes what the connection takes at once, and returns how much that is. After an error it is
-// nothing, and Write meets the error.
+// TryWrite writes as much of b as possible without blocking, and returns the number of bytes
+// written. On an error it returns 0; a following Write reports the error.
 func (c *Conn) TryWrite(b []byte) int { return c.stream.TryWrite(b) }
 
-// Write is that of [net.Conn].
+// Write implements [net.Conn].
 func (c *Conn) Write(b []byte) (int, error) {
 	n := c.TryWrite(b)
 	if n == len(b) {

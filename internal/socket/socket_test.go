@@ -12,7 +12,7 @@ import (
 	"time"
 )
 
-// pair returns a quick connection and its far end.
+// pair returns a wrapped connection and its peer.
 func pair(t *testing.T) (*Conn, *net.TCPConn) {
 	t.Helper()
 	listener, err := net.Listen("tcp", "127.0.0.1:0")
@@ -32,9 +32,9 @@ func pair(t *testing.T) (*Conn, *net.TCPConn) {
 	return Quick(near).(*Conn), far.(*net.TCPConn)
 }
 
-func TestBothWays(t *testing.T) {
+func TestLargeTransferInBothDirections(t *testing.T) {
 	c, far := pair(t)
-	want := bytes.Repeat([]byte("0123456789"), 1<<20) // more than a socket takes
+	want := bytes.Repeat([]byte("0123456789"), 1<<20) // larger than the socket's buffer
 	for _, ends := range [][2]net.Conn{{c, far}, {far, c}} {
 		go func() {
 			if n, err := ends[0].Write(want); n != len(want) || err != nil {
@@ -43,7 +43,7 @@ func TestBothWays(t *testing.T) {
 		}()
 		got := make([]byte, len(want))
 		if n, err := io.ReadFull(ends[1], got); err != nil || !bytes.Equal(got, want) {
-			t.Errorf("%d bytes came, %v", n, err)
+			t.Errorf("received %d bytes, %v", n, err)
 		}
 	}
 	if n := c.TryWrite(want); n == 0 || n == len(want) {
@@ -51,7 +51,7 @@ func TestBothWays(t *testing.T) {
 	}
 }
 
-func TestEndsOfReading(t *testing.T) {
+func TestDeadlineEOFAndCloseErrors(t *testing.T) {
 	c, far := pair(t)
 	_ = c.SetReadDeadline(time.Now().Add(time.Millisecond))
 	if _, err := c.Read(make([]byte, 1)); !errors.Is(err, os.ErrDeadlineExceeded) || !strings.HasPrefix(err.Error(), "read tcp ") {
@@ -65,7 +65,7 @@ func TestEndsOfReading(t *testing.T) {
 	_ = far.SetLinger(0)
 	_ = far.Close()
 	if _, err := c.Write([]byte("x")); !errors.Is(err, syscall.ECONNRESET) && !errors.Is(err, syscall.EPIPE) {
-		t.Errorf("to nobody: %v", err)
+		t.Errorf("write to a closed peer: %v", err)
 	}
 	_ = c.Close()
 	if _, err := c.Read(make([]byte, 1)); !errors.Is(err, net.ErrClosed) {
@@ -73,7 +73,7 @@ func TestEndsOfReading(t *testing.T) {
 	}
 }
 
-func TestOthersStayAsTheyAre(t *testing.T) {
+func TestNonTCPConnIsNotWrapped(t *testing.T) {
 	near, far := net.Pipe()
 	defer far.Close()
 	defer near.Close()

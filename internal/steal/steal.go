@@ -1,4 +1,5 @@
-// Package steal tells a benchmark how much processor time the host of a virtual machine has withheld.
+// Package steal measures CPU steal time, the time that a hypervisor withholds from a virtual
+// machine. Benchmarks use it to detect noisy runs.
 package steal
 
 import (
@@ -8,18 +9,18 @@ import (
 	"strings"
 )
 
-// Quiet is the share of processor time, in percent, that the host of a virtual machine may
-// withhold in a run that counts as quiet. Each wake-up of an idle processor waits for the host
-// then, so times rise by much more than this share.
+// Quiet is the highest steal time, in percent, at which a run counts as undisturbed. It is low
+// because every wake-up of an idle CPU waits for the host, so latencies rise by much more than the
+// steal percentage.
 const Quiet = 2
 
-// A Usage is the processor time of the whole machine since it was started, in ticks.
+// A Usage is the whole machine's CPU time since boot, in clock ticks.
 type Usage struct {
 	busy   int64
-	stolen int64 // a processor had work, and the host ran something else
+	stolen int64 // time in which a CPU was runnable but the host ran something else
 }
 
-// Read gives zeros where the system does not tell.
+// Read returns the current Usage, or zeros on a system without /proc/stat.
 func Read() Usage {
 	text, _ := os.ReadFile("/proc/stat")
 	line, _, _ := strings.Cut(string(text), "\n")
@@ -40,18 +41,18 @@ func parse(line string) Usage {
 	return Usage{busy: t[0] + t[1] + t[2] + t[5] + t[6], stolen: t[7]}
 }
 
-// since is the percentage that the host has withheld, of the processor time that was wanted.
+// since returns the steal time between before and u, as a percentage of busy plus stolen time.
 func (u Usage) since(before Usage) float64 {
 	stolen := u.stolen - before.stolen
 	return 100 * float64(stolen) / float64(max(stolen+u.busy-before.busy, 1))
 }
 
-// Since is the percentage that the host has withheld after before was read.
+// Since returns the percentage of CPU time that was stolen since before was read.
 func Since(before Usage) float64 { return Read().since(before) }
 
-// Quietest measures up to tries times, at least once. It gives the first result for which the machine was [Quiet], or
-// else that of the quietest try, and the percentage that was withheld from it. The choice does not depend on the
-// results. An error ends it at once.
+// Quietest calls measure at least once and at most tries times. It returns the first result whose
+// steal time is at most [Quiet], or else the result with the least steal time, together with that
+// percentage. The choice never depends on the results themselves. An error is returned immediately.
 func Quietest[T any](tries int, measure func(try int) (T, error)) (result T, stolen float64, err error) {
 	return quietest(Read, tries, measure)
 }

@@ -5,19 +5,19 @@ import (
 	"testing"
 )
 
-func TestStolenShareIsOfTheTimeThatWasWanted(t *testing.T) {
+func TestStealPercentageExcludesIdleTime(t *testing.T) {
 	before := parse("cpu  100 0 50 9000 30 0 10 5 0 0")
 	if got := parse("cpu  150 5 70 9900 90 1 14 25 0 0").since(before); got != 20 {
 		t.Errorf("%v %% stolen, want 20", got)
 	}
 	if got := parse("").since(parse("cpu 1 2")); got != 0 {
-		t.Errorf("%v %% stolen where the system does not tell", got)
+		t.Errorf("%v %% stolen without data, want 0", got)
 	}
 }
 
-func TestFirstQuietTryCountsOrElseTheQuietest(t *testing.T) {
+func TestQuietestPicksFirstQuietOrLeastStolen(t *testing.T) {
 	for _, c := range []struct {
-		stolen      []int64 // percent, in each try that is allowed
+		stolen      []int64 // steal percentage of each allowed try
 		best, tried int
 	}{
 		{[]int64{50}, 0, 1},

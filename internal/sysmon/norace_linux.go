@@ -2,7 +2,7 @@
 
 package sysmon
 
-// See race_linux.go.
+// These hooks do nothing without the race detector. See race_linux.go.
 
 func raceBeforeWrite([]byte) {}
 

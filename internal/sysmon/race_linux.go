@@ -17,13 +17,13 @@ import (
 // raceBeforeWrite reports that b is about to be sent.
 func raceBeforeWrite(b []byte) {
 	runtime.RaceReadRange(unsafe.Pointer(unsafe.SliceData(b)), len(b))
-	_, _ = syscall.Write(-1, nil) // releases before it fails
+	_, _ = syscall.Write(-1, nil) // syscall.Write records the release even though the call fails
 }
 
 // raceAfterRead reports that b has been received.
 func raceAfterRead(b []byte) {
 	runtime.RaceWriteRange(unsafe.Pointer(unsafe.SliceData(b)), len(b))
-	_, _ = syscall.Read(devNull, nil) // acquires only if it succeeds
+	_, _ = syscall.Read(devNull, nil) // syscall.Read records the acquire only if the call succeeds
 }
 
 // devNull is a descriptor on which every read succeeds. It stays open until the process exits.

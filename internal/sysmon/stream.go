@@ -6,32 +6,32 @@ import (
 	"syscall"
 )
 
-// A Stream reads and writes a socket or a pipe that the runtime polls, and keeps to its deadlines. One goroutine at
-// a time may read, and one may write.
+// A Stream reads and writes a socket or pipe that is registered with the runtime's poller. It
+// honors the descriptor's deadlines. It supports one concurrent reader and one concurrent writer.
 type Stream struct {
 	raw syscall.RawConn
 
-	read, write   func(fd uintptr) bool // made once, for each costs an allocation
+	read, write   func(fd uintptr) bool // closures created once, to avoid an allocation per call
 	reads, writes call
 }
 
-// call is what a system call is to do, and has done.
+// A call holds the buffer and the result of one system call.
 type call struct {
 	b   []byte
 	n   int
 	err error
 }
 
-// NewStream returns the stream of a connection, or of a file from [os.Pipe]. The descriptor must stay in
-// non-blocking mode. The caller still closes it.
-func NewStream(of syscall.Conn) (*Stream, error) {
-	raw, err := of.SyscallConn()
+// NewStream returns a Stream for a connection, or for a file from [os.Pipe]. The descriptor must
+// stay in non-blocking mode. The caller remains responsible for closing it.
+func NewStream(conn syscall.Conn) (*Stream, error) {
+	raw, err := conn.SyscallConn()
 	if err != nil {
 		return nil, err
 	}
 	s := &Stream{raw: raw}
 	in, out := Read, write
-	if _, socket := of.(net.Conn); socket {
+	if _, socket := conn.(net.Conn); socket {
 		in, out = recv, send
 	}
 	s.read = func(fd uintptr) bool { return s.reads.do(in, fd) }
@@ -42,7 +42,7 @@ func NewStream(of syscall.Conn) (*Stream, error) {
 	return s, nil
 }
 
-// do makes the system call. It returns false if that would have to wait.
+// do makes the system call, retrying on EINTR. It returns false if the call would block.
 func (c *call) do(call func(fd uintptr, b []byte) (int, syscall.Errno), fd uintptr) bool {
 	for {
 		n, errno := call(fd, c.b)
@@ -61,13 +61,13 @@ func (c *call) do(call func(fd uintptr, b []byte) (int, syscall.Errno), fd uintp
 	}
 }
 
-// Read is that of [io.Reader]. An error of the system call itself is a plain [syscall.Errno].
+// Read implements [io.Reader]. A failed system call returns a bare [syscall.Errno].
 func (s *Stream) Read(b []byte) (int, error) {
 	if len(b) == 0 {
 		return 0, nil
 	}
 	s.reads = call{b: b}
-	err := s.raw.Read(s.read) // waits until the call succeeds, or the deadline
+	err := s.raw.Read(s.read) // blocks until data arrives or the deadline passes
 	s.reads.b = nil
 	switch {
 	case err != nil:
@@ -78,8 +78,8 @@ func (s *Stream) Read(b []byte) (int, error) {
 	return s.reads.n, s.reads.err
 }
 
-// TryWrite writes what the stream takes at once, and returns how much that is. After an error it is nothing, and an
-// ordinary write meets the error.
+// TryWrite writes as much of b as possible without blocking, and returns the number of bytes
+// written. On an error it returns 0; a following ordinary write reports the error.
 func (s *Stream) TryWrite(b []byte) int {
 	if len(b) == 0 {
 		return 0

@@ -25,7 +25,7 @@ func pipe(t *testing.T) (files [2]*os.File, r, w *Stream) {
 	return [2]*os.File{out, in}, r, w
 }
 
-func TestPipeTakesWhatFitsAndGivesItBack(t *testing.T) {
+func TestTryWriteIsPartialOnFullPipe(t *testing.T) {
 	files, r, w := pipe(t)
 	all := bytes.Repeat([]byte("0123456789"), 1<<20)
 	n := w.TryWrite(all)
@@ -33,15 +33,15 @@ func TestPipeTakesWhatFitsAndGivesItBack(t *testing.T) {
 		t.Fatalf("of %d bytes the pipe took %d, and then %d", len(all), n, more)
 	}
 	go func() {
-		_, _ = files[1].Write(all[n:]) // the comparison below tells
+		_, _ = files[1].Write(all[n:]) // the comparison below detects a failure
 		_ = files[1].Close()
 	}()
 	if got, err := io.ReadAll(r); err != nil || !bytes.Equal(got, all) {
-		t.Errorf("%d of %d bytes came, %v", len(got), len(all), err)
+		t.Errorf("received %d of %d bytes, %v", len(got), len(all), err)
 	}
 }
 
-func TestPipeKeepsToDeadlineAndNoticesItsEnd(t *testing.T) {
+func TestStreamHonorsDeadlineAndClose(t *testing.T) {
 	files, r, w := pipe(t)
 	_ = files[0].SetReadDeadline(time.Now().Add(time.Millisecond))
 	if _, err := r.Read(make([]byte, 1)); !errors.Is(err, os.ErrDeadlineExceeded) {
@@ -52,7 +52,7 @@ func TestPipeKeepsToDeadlineAndNoticesItsEnd(t *testing.T) {
 		t.Errorf("after Close: %d, %v", n, err)
 	}
 	if n := w.TryWrite([]byte("x")); n != 0 {
-		t.Errorf("%d bytes were written to nobody", n)
+		t.Errorf("wrote %d bytes to a pipe without a reader", n)
 	}
 }
 

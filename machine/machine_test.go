@@ -6,7 +6,7 @@ import (
 	"testing"
 )
 
-func TestADirectoryThatIsNotThereYetIsOnTheDiskAboveIt(t *testing.T) {
+func TestDiskOfMissingDirectoryUsesAncestor(t *testing.T) {
 	dir := t.TempDir()
 	above, below := DiskOf(dir), DiskOf(filepath.Join(dir, "a", "b"))
 	if above == nil || below == nil || above.Size == 0 || below.Size != above.Size {

@@ -6,4 +6,4 @@ import "golang.org/x/sys/unix"
 
 func kindOf(*unix.Statfs_t) string { return "" }
 
-func processes(string, int) int64 { return 0 }
+func processLimit(string, int) int64 { return 0 }

@@ -10,7 +10,8 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// kindOf names a file system that is worth a warning, by its magic number: see statfs(2).
+// kindOf returns the name of a volatile or network file system, and "" for any other. See statfs(2)
+// for the magic numbers.
 func kindOf(s *unix.Statfs_t) string {
 	switch uint32(s.Type) {
 	case unix.TMPFS_MAGIC:
@@ -27,30 +28,32 @@ func kindOf(s *unix.Statfs_t) string {
 	return ""
 }
 
-// processes is how many processes this one's user may have, or its unit: pids.max of its cgroup and of
-// those above it, in version 2. root is where the file system begins. Root is bound by the unit alone.
-func processes(root string, user int) int64 {
-	most := int64(math.MaxInt64)
+// processLimit returns the lowest of RLIMIT_NPROC and the pids.max values of this process's cgroup
+// (v2) and its ancestors, or 0 if there is no limit. RLIMIT_NPROC does not apply to user 0. root is
+// the file system's root, which tests replace.
+func processLimit(root string, user int) int64 {
+	lowest := int64(math.MaxInt64)
 	var limit unix.Rlimit
 	if user != 0 && unix.Getrlimit(unix.RLIMIT_NPROC, &limit) == nil && limit.Cur < math.MaxInt64 {
-		most = int64(limit.Cur)
+		lowest = int64(limit.Cur)
 	}
 	own, _ := os.ReadFile(filepath.Join(root, "proc/self/cgroup"))
 	for line := range strings.Lines(string(own)) {
 		path, unified := strings.CutPrefix(strings.TrimSpace(line), "0::/")
-		if !unified || strings.HasPrefix(path, "..") { // that is outside of what this container sees
+		if !unified || strings.HasPrefix(path, "..") { // the cgroup is outside this container's namespace
 			continue
 		}
 		const top = "sys/fs/cgroup"
 		for at := filepath.Join(top, path); strings.HasPrefix(at, top); at = filepath.Dir(at) {
 			text, _ := os.ReadFile(filepath.Join(root, at, "pids.max"))
-			if n, err := strconv.ParseInt(strings.TrimSpace(string(text)), 10, 64); err == nil { // else "max"
-				most = min(most, n)
+			// The file contains "max" if there is no limit.
+			if n, err := strconv.ParseInt(strings.TrimSpace(string(text)), 10, 64); err == nil {
+				lowest = min(lowest, n)
 			}
 		}
 	}
-	if most == math.MaxInt64 {
+	if lowest == math.MaxInt64 {
 		return 0
 	}
-	return most
+	return lowest
 }
