@@ -164,7 +164,7 @@ func ExampleQueue_LoseSession() {
 		q.LoseSession()
 		q.Drain()
 	})
-	// Output: mw: the task may be another worker's soon
+	// Output: mw: the worker has lost its claim on the task
 }
 
 // inTest runs an example once as a synctest test, because examples have no testing.T.

@@ -5,8 +5,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"io"
-	"net"
 	"net/http"
 	"slices"
 	"strconv"
@@ -16,16 +14,12 @@ import (
 	"unicode/utf8"
 
 	"github.com/mwqueue/mw/coordinator"
+	"github.com/mwqueue/mw/internal/fourletter"
 	"github.com/mwqueue/mw/internal/ops"
 )
 
-const (
-	// serverTimeout limits the duration of one four-letter command.
-	serverTimeout = 2 * time.Second
-
-	// maxServerReply limits the size of the reply to a four-letter command.
-	maxServerReply = 64 << 10
-)
+// serverTimeout limits the duration of one four-letter command.
+const serverTimeout = 2 * time.Second
 
 // A serverRow describes one coordination server in /page/service.
 type serverRow struct {
@@ -65,59 +59,23 @@ func (p *Page) service(r *http.Request) (any, error) {
 
 func (p *Page) serverStatus(ctx context.Context, addr string) serverRow {
 	row := serverRow{Server: addr, State: "down"}
-	srvr, err := p.fourLetterCommand(ctx, addr, "srvr")
+	words := fourletter.Client{Dial: p.cfg.Coordinator.Dial, Timeout: serverTimeout}
+	srvr, err := words.Send(ctx, addr, "srvr")
 	if err != nil {
 		row.Error = err.Error()
 		return row
 	}
-	fields := make(map[string]string)
-	for line := range strings.Lines(srvr) {
-		name, value, _ := strings.Cut(strings.TrimSpace(line), ": ")
-		fields[name] = value
-	}
+	fields := fourletter.Fields(srvr)
 	if fields["Mode"] == "" {
 		row.Error = fmt.Sprintf("%.100s", strings.TrimSpace(srvr))
 		return row
 	}
 	row.State, row.Clients, row.Znodes, row.Version = fields["Mode"], fields["Connections"], fields["Node count"], fields["Zookeeper version"]
 	row.zxid, _ = strconv.ParseInt(strings.TrimPrefix(fields["Zxid"], "0x"), 16, 64)
-	mntr, err := p.fourLetterCommand(ctx, addr, "mntr")
-	if err != nil {
-		return row // The server may have mntr disabled.
-	}
-	for line := range strings.Lines(mntr) {
-		switch name, value, _ := strings.Cut(strings.TrimSpace(line), "\t"); name {
-		case "zk_global_sessions":
-			row.Sessions = value
-		case "zk_approximate_data_size":
-			row.Bytes = value
-		}
-	}
+	mntr, _ := words.Send(ctx, addr, "mntr") // The server may have mntr disabled.
+	fields = fourletter.Fields(mntr)
+	row.Sessions, row.Bytes = fields["zk_global_sessions"], fields["zk_approximate_data_size"]
 	return row
-}
-
-// fourLetterCommand sends a four-letter command to a server and returns the reply.
-func (p *Page) fourLetterCommand(ctx context.Context, addr, word string) (string, error) {
-	ctx, cancel := context.WithTimeout(ctx, serverTimeout)
-	defer cancel()
-	dial := p.cfg.Coordinator.Dial
-	if dial == nil {
-		dial = new(net.Dialer).DialContext
-	}
-	c, err := dial(ctx, "tcp", addr)
-	if err != nil {
-		return "", err
-	}
-	defer c.Close()
-	end, _ := ctx.Deadline()
-	if err := c.SetDeadline(end); err != nil {
-		return "", err
-	}
-	if _, err := io.WriteString(c, word); err != nil {
-		return "", err
-	}
-	text, err := io.ReadAll(io.LimitReader(c, maxServerReply))
-	return string(text), err
 }
 
 const (

@@ -2,11 +2,13 @@ package difftest
 
 import (
 	"cmp"
+	"context"
 	"fmt"
 	"slices"
 	"strings"
 	"time"
 
+	"github.com/mwqueue/mw/internal/fourletter"
 	"github.com/mwqueue/mw/zkserver/wire"
 )
 
@@ -81,7 +83,7 @@ func (r *run) do(s *Step) error {
 func (r *run) awaitExpiry(id int64) error {
 	r.closing = [clients]bool{true, true, true, true}
 	for deadline := time.Now().Add(replyTimeout); ; time.Sleep(20 * time.Millisecond) {
-		sessions, err := fourLetterWord(r.server.Addr, "dump")
+		sessions, err := fourletter.Client{Timeout: replyTimeout}.Send(context.Background(), r.server.Addr, "dump")
 		if err != nil {
 			return err
 		}

@@ -6,7 +6,6 @@ import (
 	"encoding/asn1"
 	"errors"
 	"fmt"
-	"io"
 	"net"
 	"os"
 	"slices"
@@ -125,24 +124,6 @@ func (c *conn) read() ([]byte, bool) {
 		c.ended = "closed"
 	}
 	return nil, false
-}
-
-// fourLetterWord sends w to the server and returns the response.
-func fourLetterWord(addr, w string) (string, error) {
-	nc, err := net.DialTimeout("tcp", addr, replyTimeout)
-	if err != nil {
-		return "", fmt.Errorf("difftest: ask %s: %w", w, err)
-	}
-	defer nc.Close()
-	nc.SetDeadline(time.Now().Add(replyTimeout))
-	if _, err := io.WriteString(nc, w); err != nil {
-		return "", fmt.Errorf("difftest: ask %s: %w", w, err)
-	}
-	b, err := io.ReadAll(nc)
-	if err != nil {
-		return "", fmt.Errorf("difftest: ask %s: %w", w, err)
-	}
-	return string(b), nil
 }
 
 func (c *conn) close() { c.nc.Close() }

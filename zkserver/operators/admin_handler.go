@@ -7,28 +7,16 @@ import (
 	"net/http"
 	"os"
 	"strings"
+
+	"github.com/mwqueue/mw/httpguard"
 )
 
 // maxRequests limits concurrent HTTP requests. Excess requests get status 503.
 const maxRequests = 8
 
-// limitConcurrency wraps a handler so that it serves at most maxRequests requests at a time.
-func limitConcurrency(to http.Handler) http.Handler {
-	slots := make(chan struct{}, maxRequests)
-	return http.HandlerFunc(func(w http.ResponseWriter, q *http.Request) {
-		select {
-		case slots <- struct{}{}:
-			defer func() { <-slots }()
-			to.ServeHTTP(w, q)
-		default:
-			http.Error(w, fmt.Sprintf("too many concurrent requests (limit %d): try again later", maxRequests), http.StatusServiceUnavailable)
-		}
-	})
-}
-
 // Handler serves the AdminServer's commands under path, for example /commands.
 func Handler(src Source, path string) http.Handler {
-	return limitConcurrency(http.HandlerFunc(func(w http.ResponseWriter, q *http.Request) {
+	return httpguard.LimitRequests(maxRequests, http.HandlerFunc(func(w http.ResponseWriter, q *http.Request) {
 		name, below := strings.CutPrefix(q.URL.Path, path)
 		switch {
 		case !below || name != "" && name[0] != '/' || strings.Contains(strings.TrimPrefix(name, "/"), "/"):
@@ -90,35 +78,12 @@ func CheckHost(to http.Handler, addr string) http.Handler {
 	host, _, _ := net.SplitHostPort(addr)
 	machine, _ := os.Hostname()
 	return http.HandlerFunc(func(w http.ResponseWriter, q *http.Request) {
-		if !isAllowedHost(q.Host, machine, host) {
+		if !httpguard.IsHost(q.Host, machine, host) {
 			http.Error(w, fmt.Sprintf("unknown host name %.100q: use the server's IP address, or set that name in admin.serverAddress or --admin", q.Host), http.StatusMisdirectedRequest)
 			return
 		}
 		to.ServeHTTP(w, q)
 	})
-}
-
-// isAllowedHost reports whether a Host header, with or without a port, is an IP address, localhost
-// or one of names. An empty header is allowed: only HTTP/1.0 clients omit it, and browsers never
-// do.
-func isAllowedHost(header string, names ...string) bool {
-	if header == "" {
-		return true
-	}
-	host, _, err := net.SplitHostPort(header)
-	if err != nil {
-		host = strings.TrimSuffix(strings.TrimPrefix(header, "["), "]")
-	}
-	host = strings.TrimSuffix(host, ".")
-	if ip, _, _ := strings.Cut(host, "%"); net.ParseIP(ip) != nil {
-		return true
-	}
-	for _, name := range append(names, "localhost") {
-		if name != "" && strings.EqualFold(host, strings.TrimSuffix(name, ".")) {
-			return true
-		}
-	}
-	return false
 }
 
 // isCrossOrigin reports whether a browser sent the request on behalf of another origin. Browsers

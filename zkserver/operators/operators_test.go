@@ -14,6 +14,7 @@ import (
 	"time"
 
 	"github.com/google/go-cmp/cmp"
+	"github.com/mwqueue/mw/httpguard"
 )
 
 // A fakeSource returns a fixed report and counts resets.
@@ -383,7 +384,7 @@ func TestPrometheusHasStandardGoMetrics(t *testing.T) {
 
 func TestConcurrentRequestsAreLimited(t *testing.T) {
 	began, end := make(chan struct{}), make(chan struct{})
-	h := limitConcurrency(http.HandlerFunc(func(http.ResponseWriter, *http.Request) {
+	h := httpguard.LimitRequests(maxRequests, http.HandlerFunc(func(http.ResponseWriter, *http.Request) {
 		began <- struct{}{}
 		<-end
 	}))

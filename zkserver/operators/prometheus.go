@@ -14,6 +14,7 @@ import (
 	"syscall"
 	"time"
 
+	"github.com/mwqueue/mw/httpguard"
 	"github.com/mwqueue/mw/metrics"
 )
 
@@ -21,7 +22,7 @@ import (
 // adds metrics of the process and of the Go runtime.
 func MetricsHandler(src Source, process bool) http.Handler {
 	mux := http.NewServeMux()
-	mux.Handle("GET /metrics", limitConcurrency(metrics.Handler(func(_ context.Context, p *metrics.Page) {
+	mux.Handle("GET /metrics", httpguard.LimitRequests(maxRequests, metrics.Handler(func(_ context.Context, p *metrics.Page) {
 		if r := src.Report(0); r.Serving {
 			writeReport(p, &r)
 		}

@@ -1,18 +1,21 @@
 package reference
 
 import (
+	"context"
 	"fmt"
-	"io"
 	"math/rand/v2"
 	"net"
 	"os"
 	"os/exec"
 	"path/filepath"
+	"strconv"
 	"strings"
 	"sync/atomic"
 	"syscall"
 	"testing"
 	"time"
+
+	"github.com/mwqueue/mw/internal/fourletter"
 )
 
 // ServerScript and Shell are the paths of zkServer.sh and zkCli.sh in Debian's package.
@@ -160,22 +163,18 @@ func (s *Server) Pause() (resume func()) {
 
 // Waiting returns the server's number of outstanding client requests.
 func (s *Server) Waiting() int {
-	n := 0
-	for line := range strings.Lines(s.fourLetterWord("srvr")) {
-		fmt.Sscanf(line, "Outstanding: %d", &n)
-	}
+	n, _ := strconv.Atoi(s.srvr()["Outstanding"])
 	return n
 }
 
 // Mode returns the mode that srvr reports, such as "standalone", "leader" or "follower". It returns
 // "" while the server is not serving.
-func (s *Server) Mode() string {
-	for line := range strings.Lines(s.fourLetterWord("srvr")) {
-		if mode, ok := strings.CutPrefix(line, "Mode: "); ok {
-			return strings.TrimSpace(mode)
-		}
-	}
-	return ""
+func (s *Server) Mode() string { return s.srvr()["Mode"] }
+
+// srvr returns the fields of the response to srvr. There are none after an error.
+func (s *Server) srvr() map[string]string {
+	text, _ := fourletter.Client{Timeout: time.Second}.Send(context.Background(), s.addr, "srvr")
+	return fourletter.Fields(text)
 }
 
 // Log returns the last 4000 bytes of the server's output.
@@ -236,19 +235,6 @@ func (s *Server) await() {
 		}
 		time.Sleep(50 * time.Millisecond)
 	}
-}
-
-// fourLetterWord sends w and returns the response, which is partial or empty after an error.
-func (s *Server) fourLetterWord(w string) string {
-	nc, err := net.Dial("tcp", s.addr)
-	if err != nil {
-		return ""
-	}
-	defer nc.Close()
-	nc.SetDeadline(time.Now().Add(time.Second))
-	io.WriteString(nc, w)
-	b, _ := io.ReadAll(nc)
-	return string(b)
 }
 
 // nextPort is the port that FreeAddr tries next.

@@ -4,19 +4,18 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"io"
 	"math/rand/v2"
 	"net"
 	"os"
 	"os/exec"
 	"path/filepath"
-	"strings"
 	"sync/atomic"
 	"time"
 
 	"golang.org/x/sync/errgroup"
 
 	"github.com/mwqueue/mw/internal/ctxtime"
+	"github.com/mwqueue/mw/internal/fourletter"
 )
 
 // ensembleSize is the number of servers in an ensemble.
@@ -163,21 +162,8 @@ func (e *ensemble) roles(ctx context.Context) (leader *server, followers []*serv
 
 // mode returns the mode that a server reports in srvr, or "" on failure.
 func mode(ctx context.Context, addr string) string {
-	var d net.Dialer
-	c, err := d.DialContext(ctx, "tcp", addr)
-	if err != nil {
-		return ""
-	}
-	defer c.Close()
-	_ = c.SetDeadline(time.Now().Add(time.Second))
-	_, _ = io.WriteString(c, "srvr") // a failed write results in an empty response
-	b, _ := io.ReadAll(c)
-	for line := range strings.Lines(string(b)) {
-		if m, ok := strings.CutPrefix(line, "Mode: "); ok {
-			return strings.TrimSpace(m)
-		}
-	}
-	return ""
+	text, _ := fourletter.Client{Timeout: time.Second}.Send(ctx, addr, "srvr")
+	return fourletter.Fields(text)["Mode"]
 }
 
 // followers is a target that sends requests only to an ensemble's followers.

@@ -1,14 +1,12 @@
 package zkbench
 
 import (
-	"bufio"
 	"context"
 	"fmt"
-	"io"
-	"net"
 	"strconv"
-	"strings"
 	"time"
+
+	"github.com/mwqueue/mw/internal/fourletter"
 )
 
 // These settings enable mntr, which reports snapshot counts. With snapshotsOn, snapCount is so low
@@ -105,32 +103,20 @@ func snapshotCounts(ctx context.Context, servers []*server) ([]snapshotCount, er
 
 // monitor sends mntr and returns the numeric values in the response.
 func monitor(ctx context.Context, addr string) (map[string]float64, error) {
-	nc, err := new(net.Dialer).DialContext(ctx, "tcp", addr)
+	text, err := fourletter.Client{Timeout: 10 * time.Second}.Send(ctx, addr, "mntr")
 	if err != nil {
 		return nil, err
 	}
-	defer nc.Close()
-	if err := nc.SetDeadline(time.Now().Add(10 * time.Second)); err != nil {
-		return nil, err
-	}
-	if _, err := io.WriteString(nc, "mntr"); err != nil {
-		return nil, err
-	}
-	return parseMonitor(nc)
+	return parseMonitor(text)
 }
 
 // parseMonitor parses tab-separated names and values, and skips non-numeric values.
-func parseMonitor(r io.Reader) (map[string]float64, error) {
+func parseMonitor(response string) (map[string]float64, error) {
 	values := make(map[string]float64)
-	lines := bufio.NewScanner(r)
-	for lines.Scan() {
-		name, text, _ := strings.Cut(lines.Text(), "\t")
+	for name, text := range fourletter.Fields(response) {
 		if v, err := strconv.ParseFloat(text, 64); err == nil {
 			values[name] = v
 		}
-	}
-	if err := lines.Err(); err != nil {
-		return nil, err
 	}
 	if len(values) == 0 {
 		return nil, fmt.Errorf("no numbers in the answer")

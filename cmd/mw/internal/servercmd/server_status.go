@@ -5,13 +5,11 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
-	"io"
 	"maps"
 	"net"
 	"slices"
 	"strconv"
 	"strings"
-	"syscall"
 	"text/tabwriter"
 	"time"
 
@@ -19,6 +17,7 @@ import (
 	"github.com/mwqueue/mw/cmd/mw/internal/connect"
 	"github.com/mwqueue/mw/cmd/mw/internal/console"
 	"github.com/mwqueue/mw/coordinator"
+	"github.com/mwqueue/mw/internal/fourletter"
 	"github.com/rs/zerolog"
 	"github.com/urfave/cli/v2"
 )
@@ -124,12 +123,6 @@ type latencyRange struct {
 // statusTimeout bounds one four-letter word query.
 const statusTimeout = 4 * time.Second
 
-// nudgeDelay is how long to wait for a response before sending an extra byte.
-const nudgeDelay = 500 * time.Millisecond
-
-// maxWordAnswer is the maximum size of a response, in bytes.
-const maxWordAnswer = 1 << 20
-
 // QueryStatus queries a server with srvr and, if the server allows it, mntr.
 func QueryStatus(ctx context.Context, dial connect.Dialer, addr string) (*serverStatus, error) {
 	text, err := SendFourLetterWord(ctx, dial, addr, "srvr")
@@ -146,30 +139,9 @@ func QueryStatus(ctx context.Context, dial connect.Dialer, addr string) (*server
 	return st, nil
 }
 
+// SendFourLetterWord sends a four-letter word to a server and returns the response.
 func SendFourLetterWord(ctx context.Context, dial connect.Dialer, addr, word string) (string, error) {
-	ctx, cancel := context.WithTimeout(ctx, statusTimeout)
-	defer cancel()
-	nc, err := dial(ctx, "tcp", addr)
-	if err != nil {
-		return "", err
-	}
-	defer nc.Close()
-	end, _ := ctx.Deadline()
-	nc.SetDeadline(end)
-	if _, err := io.WriteString(nc, word); err != nil {
-		return "", err
-	}
-	// A TLS-only port waits for a fifth byte before it closes the connection.
-	more := time.AfterFunc(nudgeDelay, func() { _, _ = io.WriteString(nc, "\n") })
-	defer more.Stop()
-	b, err := io.ReadAll(io.LimitReader(nc, maxWordAnswer))
-	switch {
-	case len(b) == 0 && err == nil:
-		err = fmt.Errorf("%s: %w", addr, io.EOF) // the server closed the connection
-	case len(b) > 0 && errors.Is(err, syscall.ECONNRESET): // the server closed the connection without reading the extra byte
-		err = nil
-	}
-	return string(b), err
+	return fourletter.Client{Dial: dial, Timeout: statusTimeout, Nudge: 500 * time.Millisecond}.Send(ctx, addr, word)
 }
 
 // These errors mean that the server is running but did not report its status.
@@ -187,8 +159,7 @@ func (st *serverStatus) parseServer(text string) error {
 		return errNotServing
 	}
 	found := false
-	for line := range strings.Lines(text) {
-		key, value, _ := strings.Cut(strings.TrimSpace(line), ": ")
+	for key, value := range fourletter.Fields(text) {
 		n, _ := strconv.ParseInt(value, 10, 64)
 		switch key {
 		case "Zookeeper version":
@@ -225,8 +196,7 @@ func (st *serverStatus) parseMonitor(text string) {
 		"zk_approximate_data_size": &st.DataBytes, "zk_open_file_descriptor_count": &st.OpenFiles, "zk_uptime": &st.UptimeMilli,
 		"zk_raft_term": &st.Term, "zk_raft_leader": &st.Leader, "zk_quorum_size": &st.Voters, "zk_synced_followers": &st.Synced,
 	}
-	for line := range strings.Lines(text) {
-		key, value, _ := strings.Cut(strings.TrimSpace(line), "\t")
+	for key, value := range fourletter.Fields(text) {
 		if field := rows[key]; field != nil {
 			if n, err := strconv.ParseInt(value, 10, 64); err == nil {
 				*field = &n
