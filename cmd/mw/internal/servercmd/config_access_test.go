@@ -329,7 +329,7 @@ func TestWorkerFileCannotImpersonateServer(t *testing.T) {
 		f.session("ann") // the other two members form a quorum
 		synctest.Wait()
 		for i := range 2 {
-			if log := f.logs[i].String(); !strings.Contains(log, "member 3: its certificate, of CN=mw-worker, is no good") {
+			if log := f.logs[i].String(); !strings.Contains(log, "member 3: its certificate (CN=mw-worker) is invalid") {
 				t.Errorf("member %d did not log the rejected certificate:\n%s", i+1, log)
 			}
 		}

@@ -153,7 +153,7 @@ func TestTLSByFlags(t *testing.T) {
 		{"does not require client certificates", []string{"--tls-listen", ":2281", "--tls-cert", "s.pem"}},
 		{"--tls-listen needs --tls-cert", []string{"--tls-listen", ":2281"}},
 		{"require --tls-listen", []string{"--tls-cert", "s.pem"}},
-		{"s.jks is no PEM file", []string{"--tls-listen", ":2281", "--tls-cert", "s.jks"}},
+		{"s.jks is not a PEM file", []string{"--tls-listen", ":2281", "--tls-cert", "s.jks"}},
 		{`"NULL" is unknown`, []string{"--tls-listen", "127.0.0.1:0", "--tls-cert", "s.pem", "--set", "ssl.ciphersuites=NULL"}},
 	}
 	for _, tt := range tests {
