@@ -11,40 +11,42 @@ import (
 	"github.com/urfave/cli/v2"
 )
 
+// DrainCommand returns the "mw drain" command.
 func DrainCommand() *cli.Command {
 	return &cli.Command{
 		Name:      "drain",
-		Usage:     "give a worker no more tasks",
+		Usage:     "stop assigning new tasks to a worker",
 		UsageText: "mw drain [flags] WORKER",
-		Description: `The worker finishes the tasks that it has, and gets no new ones before "mw
-undrain". It stays registered: "mw workers" shows when it has none left. WORKER
-is its name, for all registrations that have it, or one registration, as
-w1-3f9a21c7. A worker that is started anew is not drained.
+		Description: `The worker finishes its current tasks and gets no new tasks until you run
+"mw undrain". It stays registered, and "mw workers" shows when it is idle.
+Restarting a worker clears the drain.
 
-With --deadline, what still runs then gets SIGTERM, and SIGKILL after its grace,
-and runs elsewhere; that counts against no --retries. What was submitted with
---at-most-once ends as lost instead.
+WORKER is either a worker name, which selects all instances with that name, or a
+single instance, such as w1-3f9a21c7. The affected instances are printed.
 
-Prints the registrations.
+With --deadline, tasks that are still running at the deadline receive SIGTERM,
+then SIGKILL after their grace period, and are restarted on another worker. This
+does not count against --retries. Tasks submitted with --at-most-once are not
+restarted; their final state is lost.
 
 Examples:
    mw drain w1
    mw drain --deadline 10m w1`,
 		Flags: append([]cli.Flag{
-			&cli.DurationFlag{Name: "deadline", Usage: "what still runs after `D` runs elsewhere", DefaultText: "none: it ends by itself"},
+			&cli.DurationFlag{Name: "deadline", Usage: "after `D`, stop the remaining tasks and restart them on other workers", DefaultText: "no deadline"},
 		}, cmdline.ServiceFlags()...),
 		Action: func(c *cli.Context) error {
 			d := task.Drain{Draining: true, HandBack: task.Duration(c.Duration("deadline"))}
 			if c.IsSet("deadline") && d.HandBack <= 0 {
-				return cmdline.Usagef(c, "--deadline is %s, must be more than 0", c.Duration("deadline"))
+				return cmdline.Usagef(c, "--deadline is %s, must be greater than 0", c.Duration("deadline"))
 			}
 			workers, err := drain(c, d)
 			for _, w := range workers {
 				if w.Tasks > 0 {
-					console.Notef("%s finishes what it has; tasks left: %d", w.Instance, w.Tasks)
+					console.Notef("%s is finishing its current tasks; tasks left: %d", w.Instance, w.Tasks)
 				}
 				if w.IgnoresDeadline {
-					console.Notef("%s is of an earlier version, which knows no deadline: its tasks end by themselves", w.Instance)
+					console.Notef("%s runs an older version that ignores --deadline; its tasks will run to completion", w.Instance)
 				}
 			}
 			return err
@@ -52,12 +54,13 @@ Examples:
 	}
 }
 
+// UndrainCommand returns the "mw undrain" command.
 func UndrainCommand() *cli.Command {
 	return &cli.Command{
 		Name:        "undrain",
-		Usage:       "give a drained worker tasks again",
+		Usage:       "resume assigning tasks to a drained worker",
 		UsageText:   "mw undrain [flags] WORKER",
-		Description: "Undoes \"mw drain\". Prints the registrations.",
+		Description: "Undoes \"mw drain\" and prints the affected worker instances.",
 		Flags:       cmdline.ServiceFlags(),
 		Action: func(c *cli.Context) error {
 			_, err := drain(c, task.Drain{})
@@ -66,13 +69,13 @@ func UndrainCommand() *cli.Command {
 	}
 }
 
-// drain writes what people ask of the worker that the argument names.
+// drain applies d to the worker named on the command line, and prints the affected instances.
 func drain(c *cli.Context, d task.Drain) ([]ops.DrainResult, error) {
 	switch {
 	case !c.Args().Present():
-		return nil, cmdline.Usagef(c, "which worker? \"mw workers\" lists them")
+		return nil, cmdline.Usagef(c, "missing worker name; \"mw workers\" lists the workers")
 	case c.NArg() > 1:
-		return nil, cmdline.Usagef(c, "%s takes one worker, got %q too", c.Command.Name, c.Args().Get(1))
+		return nil, cmdline.Usagef(c, "%s takes one worker, got extra argument %q", c.Command.Name, c.Args().Get(1))
 	}
 	client, err := connect.OpenClient(c)
 	if err != nil {

@@ -12,20 +12,23 @@ import (
 	"github.com/urfave/cli/v2"
 )
 
+// LimitCommand returns the "mw limit" command.
 func LimitCommand() *cli.Command {
 	return &cli.Command{
 		Name:      "limit",
-		Usage:     "bound what all tasks take together, or how often they start",
+		Usage:     "manage cluster-wide concurrency and rate limits",
 		UsageText: "mw limit [ls]\n   mw limit set NAME N|N/s|N/m|N/h|N/d\n   mw limit rm NAME",
-		Description: `A limit holds for the whole cluster: at most so many of NAME in use at once, or
-so many starts in any second, minute, hour or day. A task takes from it with
-"mw submit --need NAME=N"; NAME alone is one. What waits for a limit holds up no
-other task. A limit that is lowered stops nothing.
+		Description: `A limit applies to the whole cluster. A concurrency limit (N) allows at most N
+units of NAME to be in use at the same time. A rate limit (N/s, N/m, N/h or N/d)
+allows at most N starts in any second, minute, hour or day.
 
-While a name has a limit, it does not count what workers offer under that name.
+A task uses a limit with "mw submit --need NAME=N"; NAME alone means one unit.
+Tasks that wait for a limit do not block other tasks. Lowering a limit does not
+stop running tasks. A limit overrides any worker's --offer of the same name.
 
-USED is what tasks have now, or how many were started within that time. Only the
-master can count that: where it cannot be reached, there is a question mark.
+USED is the number of units in use or, for a rate limit, the number of starts in
+the current window. The master supplies it; if no master is reachable, the
+column shows a question mark.
 
 Examples:
    mw limit set license 3
@@ -38,17 +41,17 @@ Examples:
 		Subcommands: []*cli.Command{
 			{
 				Name: "ls", Usage: "list the limits", UsageText: "mw limit ls [flags]",
-				Description: "Is \"mw limit\" without a command. See \"mw help limit\".",
+				Description: "This is the same as \"mw limit\" without a subcommand. See \"mw help limit\".",
 				Flags:       cmdline.GlobalFlags(),
 				Action:      connect.ListAction(printLimits),
 			},
 			{
-				Name: "set", Usage: "set a limit", UsageText: "mw limit set [flags] NAME N|N/s|N/m|N/h|N/d",
-				Description: "Then lists the limits. With 0, nothing starts that needs NAME.\nSee \"mw help limit\".",
+				Name: "set", Usage: "set a concurrency limit or rate limit", UsageText: "mw limit set [flags] NAME N|N/s|N/m|N/h|N/d",
+				Description: "Sets the limit, then lists all limits. A limit of 0 blocks every task that needs\nNAME. See \"mw help limit\".",
 				Flags:       cmdline.GlobalFlags(),
 				Action: func(c *cli.Context) error {
 					if c.NArg() < 2 {
-						return cmdline.Usagef(c, "which limit? Give a name and a number, such as license 3 or api 10/s")
+						return cmdline.Usagef(c, "set needs a name and a limit, such as license 3 or api 10/s")
 					}
 					l, err := task.ReadLimit(c.Args().Get(1))
 					if err != nil {
@@ -59,11 +62,11 @@ Examples:
 			},
 			{
 				Name: "rm", Usage: "remove a limit", UsageText: "mw limit rm [flags] NAME",
-				Description: "Then lists the limits. See \"mw help limit\".",
+				Description: "Removes the limit, then lists the remaining limits. See \"mw help limit\".",
 				Flags:       cmdline.GlobalFlags(),
 				Action: func(c *cli.Context) error {
 					if !c.Args().Present() {
-						return cmdline.Usagef(c, "which limit?")
+						return cmdline.Usagef(c, "missing limit name")
 					}
 					return changeLimit(c, 1, func(client ops.Queue, name string) error { return client.RemoveLimit(c.Context, name) })
 				},
@@ -73,11 +76,12 @@ Examples:
 	}
 }
 
-// changeLimit changes the limit that the first of so many arguments names, and lists all.
-func changeLimit(c *cli.Context, arguments int, change func(client ops.Queue, name string) error) error {
+// changeLimit applies change to the limit named by the first argument, then lists all limits.
+// maxArgs is the number of arguments that the command accepts.
+func changeLimit(c *cli.Context, maxArgs int, change func(client ops.Queue, name string) error) error {
 	name := c.Args().First()
-	if c.NArg() > arguments {
-		return cmdline.Usagef(c, "%s takes one limit, got %q, too", c.Command.Name, c.Args().Get(arguments))
+	if c.NArg() > maxArgs {
+		return cmdline.Usagef(c, "%s takes one limit, got extra argument %q", c.Command.Name, c.Args().Get(maxArgs))
 	}
 	if err := task.CheckLimit(name); err != nil {
 		return cmdline.Usagef(c, "%v", err)
@@ -130,14 +134,14 @@ func printLimits(c *cli.Context, client ops.Queue) error {
 	}.Print(c)
 }
 
-// limitJSON is a limit as JSON shows it.
+// limitJSON is the JSON output for a limit.
 type limitJSON struct {
 	Name   string        `json:"name"`
-	Limit  string        `json:"limit"`            // as "mw limit set" takes it
-	Most   int64         `json:"most,omitempty"`   // in use at once
-	Starts int64         `json:"starts,omitempty"` // within Per
-	Per    task.Duration `json:"per,omitempty"`    // seconds
-	Used   *int64        `json:"used,omitempty"`   // missing: the master did not say
-	By     []task.ID     `json:"by,omitempty"`     // tasks that have what is in use
-	Next   time.Time     `json:"next,omitzero"`    // when there may be another start; missing: now
+	Limit  string        `json:"limit"`            // in the syntax of "mw limit set"
+	Most   int64         `json:"most,omitempty"`   // concurrency limit
+	Starts int64         `json:"starts,omitempty"` // rate limit: starts allowed per window
+	Per    task.Duration `json:"per,omitempty"`    // length of the window in seconds
+	Used   *int64        `json:"used,omitempty"`   // nil if no master responded
+	By     []task.ID     `json:"by,omitempty"`     // tasks that hold the units in use
+	Next   time.Time     `json:"next,omitzero"`    // earliest time of the next start; zero means immediately
 }

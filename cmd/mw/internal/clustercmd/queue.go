@@ -13,55 +13,57 @@ import (
 	"github.com/urfave/cli/v2"
 )
 
+// QueueCommand returns the "mw queue" command.
 func QueueCommand() *cli.Command {
 	return &cli.Command{
 		Name:      "queue",
-		Usage:     "list queues, set their shares and limits, pause them",
+		Usage:     "list, configure, pause and resume queues",
 		UsageText: "mw queue [ls]\n   mw queue set NAME [--weight W] [--limit N]\n   mw queue pause|resume NAME",
-		Description: `A queue is there once a task, a worker or one of these commands names it; tasks
-that name none are in "default". Workers serve all queues, or those that their
---queue names.
+		Description: `A queue exists as soon as a task, a worker or one of these commands names it.
+Tasks without a queue go to "default". A worker serves all queues, unless it was
+started with --queue.
 
-Free slots are shared by weight among the queues that have something to run. At
-most --limit tasks of a queue run at once, on all workers together. Of a paused
-queue nothing new starts; what runs goes on. Masters follow within moments.
+Free slots are divided by weight among the queues that have runnable tasks (fair
+share). --limit is a concurrency limit for the queue across all workers. A
+paused queue starts no new tasks, but its running tasks continue. Changes take
+effect almost immediately.
 
-ASSIGNED are the tasks that workers have. Only the master can count tasks: where
-it cannot be reached, there is a question mark.
+ASSIGNED is the number of tasks on workers. The master supplies the counts; if
+no master is reachable, the columns show a question mark.
 
 Examples:
    mw queue
    mw queue set nightly --weight 3 --limit 10
-   mw queue set nightly --limit 0            no limit any more
+   mw queue set nightly --limit 0            remove the limit
    mw queue pause nightly`,
 		Flags: cmdline.GlobalFlags(),
 		Subcommands: []*cli.Command{
 			{
 				Name: "ls", Usage: "list the queues", UsageText: "mw queue ls [flags]",
-				Description: "Is \"mw queue\" without a command. See \"mw help queue\".",
+				Description: "This is the same as \"mw queue\" without a subcommand. See \"mw help queue\".",
 				Flags:       cmdline.GlobalFlags(),
 				Action:      connect.ListAction(printQueues),
 			},
 			{
-				Name: "set", Usage: "set the share and the limit of a queue", UsageText: "mw queue set NAME [flags]",
-				Description: "Then lists the queues. What is not given stays. See \"mw help queue\".",
+				Name: "set", Usage: "set a queue's weight and concurrency limit", UsageText: "mw queue set NAME [flags]",
+				Description: "Changes only the given settings, then lists all queues. See \"mw help queue\".",
 				Flags: append([]cli.Flag{
-					&cli.IntFlag{Name: "weight", Usage: fmt.Sprintf("its share of free slots beside other queues, `W` from 1 to %d", task.MaxWeight), DefaultText: "1"},
-					&cli.IntFlag{Name: "limit", Usage: "run at most `N` of its tasks at once, on all workers together; 0: any number", DefaultText: "0"},
+					&cli.IntFlag{Name: "weight", Usage: fmt.Sprintf("set the queue's share of free slots relative to other queues to `W`, from 1 to %d", task.MaxWeight), DefaultText: "1"},
+					&cli.IntFlag{Name: "limit", Usage: "run at most `N` of the queue's tasks concurrently across all workers; 0 means no limit", DefaultText: "0"},
 				}, cmdline.GlobalFlags()...),
 				Action: cmdline.FlagsAfterName(setQueue),
 			},
-			queueSwitch("pause", "start nothing more of a queue", true),
-			queueSwitch("resume", "go on with a paused queue", false),
+			queuePauseCommand("pause", "stop starting new tasks from a queue", true),
+			queuePauseCommand("resume", "resume a paused queue", false),
 		},
 		Action: connect.ListAction(printQueues),
 	}
 }
 
-func queueSwitch(name, usage string, paused bool) *cli.Command {
+func queuePauseCommand(name, usage string, paused bool) *cli.Command {
 	return &cli.Command{
 		Name: name, Usage: usage, UsageText: "mw queue " + name + " [flags] NAME",
-		Description: "Then lists the queues. See \"mw help queue\".",
+		Description: "Changes the queue's state, then lists all queues. See \"mw help queue\".",
 		Flags:       cmdline.GlobalFlags(),
 		Action: func(c *cli.Context) error {
 			return changeQueue(c, ops.QueueUpdate{Paused: &paused})
@@ -78,7 +80,7 @@ func setQueue(c *cli.Context) error {
 		u.Limit = new(c.Int("limit"))
 	}
 	if u == (ops.QueueUpdate{}) {
-		return cmdline.Usagef(c, "what is to be set? Give --weight or --limit")
+		return cmdline.Usagef(c, "nothing to set: give --weight or --limit")
 	}
 	if err := u.Validate(); err != nil {
 		return cmdline.Usagef(c, "--%v", err) // The error starts with the name of the setting.
@@ -86,11 +88,11 @@ func setQueue(c *cli.Context) error {
 	return changeQueue(c, u)
 }
 
-// changeQueue changes the settings of the queue that the argument names, and lists all.
+// changeQueue updates the queue named on the command line, then lists all queues.
 func changeQueue(c *cli.Context, change ops.QueueUpdate) error {
 	switch err := task.CheckQueue(c.Args().First()); {
 	case !c.Args().Present():
-		return cmdline.Usagef(c, "which queue?")
+		return cmdline.Usagef(c, "missing queue name")
 	case c.NArg() > 1:
 		return cmdline.Usagef(c, "%s takes one queue, got %q and %q", c.Command.Name, c.Args().Get(0), c.Args().Get(1))
 	case err != nil:
@@ -104,7 +106,7 @@ func changeQueue(c *cli.Context, change ops.QueueUpdate) error {
 		return err
 	}
 	defer client.Close()
-	if c.Command.Name != "set" { // which often is the first to name a queue
+	if c.Command.Name != "set" { // "set" is commonly used before a queue has tasks.
 		if err := noteUnknownQueue(c, client); err != nil {
 			return err
 		}
@@ -115,7 +117,8 @@ func changeQueue(c *cli.Context, change ops.QueueUpdate) error {
 	return printQueues(c, client)
 }
 
-// noteUnknownQueue says so if nothing names the queue of the argument, which may be mistyped.
+// noteUnknownQueue prints a warning if the queue named on the command line does not exist yet,
+// because the name may be a typo.
 func noteUnknownQueue(c *cli.Context, client ops.Queue) error {
 	queues, counted, err := client.Queues(c.Context)
 	if err != nil || !counted {
@@ -169,19 +172,19 @@ func printQueues(c *cli.Context, client ops.Queue) error {
 	}.Print(c)
 }
 
-// queueJSON is a queue as JSON shows it.
+// queueJSON is the JSON output for a queue.
 type queueJSON struct {
 	Name     string `json:"name"`
 	Paused   bool   `json:"paused"`
 	Weight   int    `json:"weight"`
-	Limit    int    `json:"limit,omitempty"`    // 0: none
-	Assigned *int   `json:"assigned,omitempty"` // missing: the master did not say
+	Limit    int    `json:"limit,omitempty"`    // 0 means no limit
+	Assigned *int   `json:"assigned,omitempty"` // nil if no master responded
 	Waiting  *int   `json:"waiting,omitempty"`
 
 	state string
 }
 
-// noteUncounted says why there are question marks in a table.
+// noteUncounted explains the question marks in a table.
 func noteUncounted() {
-	console.Notef("no master answers, and only it can count what has a question mark (mw master)")
+	console.Notef("no master is reachable, so the counts are shown as ? (mw master)")
 }

@@ -10,20 +10,27 @@ import (
 	"github.com/urfave/cli/v2"
 )
 
+// WorkersCommand returns the "mw workers" command.
 func WorkersCommand() *cli.Command {
 	return &cli.Command{
 		Name:      "workers",
 		Usage:     "list workers",
 		UsageText: "mw workers [flags]",
-		Description: `Lists the registered workers with their slots and the number of tasks assigned
-to them, which may be more than the slots. QUEUES are those that a worker
-serves; one without any serves all. OFFERS is what tasks can ask for by --need,
---gpus and --mem, LABELS by --on. Where ENFORCES says mem, a command that uses
-more than its --mem is killed; elsewhere that is only counted.
+		Description: `Lists the registered workers with their slots and assigned tasks. A worker can
+have more assigned tasks than slots.
 
-A worker is alive, draining (it finishes its tasks, takes no new ones, and
-leaves), drained (it gets no new ones before "mw undrain"), or gone (its tasks
-are about to be moved).
+QUEUES lists the queues that a worker serves; if it is empty, the worker serves
+all queues. OFFERS lists the resources that tasks can request with --need,
+--gpus and --mem. LABELS lists the labels that tasks can select with --on. If
+ENFORCES contains mem, the worker kills commands that exceed their --mem.
+Otherwise, --mem only affects scheduling.
+
+The states are:
+
+   alive      accepts tasks
+   draining   finishes its tasks and accepts no new tasks, then exits
+   drained    gets no new tasks until you run "mw undrain"
+   gone       has disappeared; its tasks are about to be reassigned
 
 Examples:
    mw workers

@@ -8,21 +8,21 @@ import (
 	"syscall"
 )
 
-// IgnoreBrokenPipe keeps a write to stdout or stderr that nobody reads from ending
-// this program, until restore is called: there is a task to cancel first. The
-// write fails with EPIPE.
+// IgnoreBrokenPipe prevents a write to a closed stdout or stderr pipe from killing the process,
+// until restore is called. The write fails with EPIPE instead, so the caller can cancel its task
+// before exiting.
 func IgnoreBrokenPipe() (restore func()) {
 	pipes := make(chan os.Signal, 1)
 	signal.Notify(pipes, syscall.SIGPIPE)
 	return func() { signal.Stop(pipes) }
 }
 
-// A PipeWriter is an output of ours that may lose its reader. From then on it
-// throws away what it is given, so that the task is attended to its end. One
-// goroutine at a time may write.
+// A PipeWriter wraps an output whose reader may go away. After the pipe breaks, it discards all
+// writes, so that the caller can keep waiting for its task. A PipeWriter is not safe for concurrent
+// use.
 type PipeWriter struct {
 	W       io.Writer
-	Signals chan<- os.Signal // gets one SIGPIPE; nil: nobody is to know
+	Signals chan<- os.Signal // receives one SIGPIPE when the pipe breaks; may be nil
 	Broken  bool
 }
 
@@ -37,7 +37,7 @@ func (u *PipeWriter) Write(p []byte) (int, error) {
 	u.Broken = true
 	select {
 	case u.Signals <- syscall.SIGPIPE:
-	default: // or it is full of signals to end
+	default: // The channel is nil or already full of signals.
 	}
 	return len(p), nil
 }

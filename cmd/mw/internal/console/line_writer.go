@@ -9,19 +9,19 @@ import (
 )
 
 const (
-	maxWhole = 4096      // bytes that reach a pipe in one piece: PIPE_BUF of Linux
-	maxHeld  = 256 << 10 // bytes of a line without an end that are held back
+	maxAtomicWrite = 4096      // largest atomic pipe write: PIPE_BUF on Linux
+	maxHeld        = 256 << 10 // most bytes of an incomplete line that are buffered
 )
 
-// A LineWriter writes whole lines, so that several programs can write into one pipe or
-// file without breaking each other's lines. Flush writes a last line that has no end.
+// A LineWriter writes only complete lines, so that several processes can share a pipe or file
+// without splitting each other's lines. Call Flush to write a final line that has no newline.
 type LineWriter struct {
 	W    io.Writer
-	held []byte // the beginning of a line
+	held []byte // buffered incomplete line
 }
 
-// WithLineWriters calls write with writers to stdout and stderr that write whole lines,
-// except to a terminal: there a person wants to see the beginning of one.
+// WithLineWriters calls write with line-buffered wrappers of stdout and stderr, and flushes them
+// afterwards. Terminals are not buffered, so that partial lines appear immediately.
 func WithLineWriters(stdout, stderr io.Writer, write func(stdout, stderr io.Writer) error) error {
 	var all []*LineWriter
 	lines := func(w io.Writer, f *os.File) io.Writer {
@@ -55,8 +55,8 @@ func (l *LineWriter) Write(p []byte) (int, error) {
 		p = p[end:]
 	}
 	for {
-		end := bytes.LastIndexByte(p[:min(len(p), maxWhole)], '\n') + 1
-		if end == 0 { // a long line, or the beginning of one
+		end := bytes.LastIndexByte(p[:min(len(p), maxAtomicWrite)], '\n') + 1
+		if end == 0 { // The line is long or incomplete.
 			end = bytes.IndexByte(p, '\n') + 1
 		}
 		if end == 0 {
@@ -69,7 +69,7 @@ func (l *LineWriter) Write(p []byte) (int, error) {
 	}
 }
 
-// hold keeps the beginning of a line until its end comes, or it is too long.
+// hold buffers part of an incomplete line, and flushes the buffer if it reaches maxHeld.
 func (l *LineWriter) hold(p []byte) error {
 	l.held = append(l.held, p...)
 	if len(l.held) < maxHeld {
@@ -78,7 +78,7 @@ func (l *LineWriter) hold(p []byte) error {
 	return l.Flush()
 }
 
-// Flush writes what is held back.
+// Flush writes any buffered data.
 func (l *LineWriter) Flush() error {
 	if len(l.held) == 0 {
 		return nil

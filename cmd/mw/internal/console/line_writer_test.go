@@ -7,7 +7,7 @@ import (
 	"testing"
 )
 
-// writes keeps each write apart.
+// writes is a writer that records each write separately.
 type writes [][]byte
 
 func (w *writes) Write(p []byte) (int, error) {
@@ -22,7 +22,7 @@ func TestLinesAreWrittenWhole(t *testing.T) {
 		for range random.IntN(50) {
 			length := random.IntN(300)
 			if random.IntN(10) == 0 {
-				length = random.IntN(3 * maxWhole)
+				length = random.IntN(3 * maxAtomicWrite)
 			}
 			text = append(text, strings.Repeat("x", length)+"\n"...)
 		}
@@ -31,7 +31,7 @@ func TestLinesAreWrittenWhole(t *testing.T) {
 		var got writes
 		l := &LineWriter{W: &got}
 		for rest := text; len(rest) > 0; {
-			n := min(len(rest), 1+random.IntN(2*maxWhole))
+			n := min(len(rest), 1+random.IntN(2*maxAtomicWrite))
 			if written, err := l.Write(rest[:n]); written != n || err != nil {
 				t.Fatalf("wrote %d of %d: %v", written, n, err)
 			}
@@ -41,7 +41,7 @@ func TestLinesAreWrittenWhole(t *testing.T) {
 			if !bytes.HasSuffix(w, []byte("\n")) {
 				t.Errorf("a write ends within a line: %q", w[max(0, len(w)-20):])
 			}
-			if len(w) > maxWhole && bytes.Count(w, []byte("\n")) > 1 {
+			if len(w) > maxAtomicWrite && bytes.Count(w, []byte("\n")) > 1 {
 				t.Errorf("%d bytes of several lines in one write", len(w))
 			}
 		}
@@ -51,7 +51,7 @@ func TestLinesAreWrittenWhole(t *testing.T) {
 	}
 }
 
-func TestALineWithoutEndIsNotHeldForEver(t *testing.T) {
+func TestIncompleteLineBufferIsBounded(t *testing.T) {
 	var got writes
 	l := &LineWriter{W: &got}
 	for range 10 * maxHeld / 1000 {

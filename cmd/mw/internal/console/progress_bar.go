@@ -8,53 +8,55 @@ import (
 	"github.com/mwqueue/mw/task/array"
 )
 
-// A Progress is how far tasks are that people wait for, or the elements of an array.
+// Progress counts the tasks or array elements that a command is waiting for, by state.
 type Progress struct {
 	All     int
 	Done    int
-	Failed  int // in whatever way
+	Failed  int // any kind of failure
 	Other   int // cancelled or skipped
 	Running int
 }
 
+// Ended returns the number of finished tasks, whatever their outcome.
 func (t Progress) Ended() int { return t.Done + t.Failed + t.Other }
 
 const (
-	// A pace is that of the last paceTime, or of the last paceEnds ends if they took longer.
-	paceTime = 30 * time.Second
-	paceEnds = 20
+	// The completion rate is averaged over the last rateWindow, or over the last rateMinEnded
+	// completions if those span a longer time.
+	rateWindow   = 30 * time.Second
+	rateMinEnded = 20
 )
 
-// A pace is how fast tasks end.
-type pace struct{ seen []seen }
+// A rateEstimator estimates the recent rate of task completions.
+type rateEstimator struct{ samples []rateSample }
 
-// seen is how many had ended at a time.
-type seen struct {
+// A rateSample is the number of finished tasks at a point in time.
+type rateSample struct {
 	at    time.Time
 	ended int
 }
 
-// see notes how many have ended by now.
-func (p *pace) see(now time.Time, ended int) {
-	if n := len(p.seen); n == 0 || p.seen[n-1].ended != ended {
-		p.seen = append(p.seen, seen{now, ended})
+// observe records the current number of finished tasks.
+func (p *rateEstimator) observe(now time.Time, ended int) {
+	if n := len(p.samples); n == 0 || p.samples[n-1].ended != ended {
+		p.samples = append(p.samples, rateSample{now, ended})
 	}
-	for len(p.seen) > 2 && now.Sub(p.seen[1].at) >= paceTime && ended-p.seen[1].ended >= paceEnds {
-		p.seen = p.seen[1:]
+	for len(p.samples) > 2 && now.Sub(p.samples[1].at) >= rateWindow && ended-p.samples[1].ended >= rateMinEnded {
+		p.samples = p.samples[1:]
 	}
 }
 
-// perSecond returns how many end in a second, 0 if that is not known yet.
-func (p *pace) perSecond(now time.Time) float64 {
-	n := len(p.seen)
-	if n < 2 || !now.After(p.seen[0].at) {
+// perSecond returns the completions per second, or 0 if there are too few samples.
+func (p *rateEstimator) perSecond(now time.Time) float64 {
+	n := len(p.samples)
+	if n < 2 || !now.After(p.samples[0].at) {
 		return 0
 	}
-	return float64(p.seen[n-1].ended-p.seen[0].ended) / now.Sub(p.seen[0].at).Seconds()
+	return float64(p.samples[n-1].ended-p.samples[0].ended) / now.Sub(p.samples[0].at).Seconds()
 }
 
-// barText is one line that says how far tasks are, for a terminal of that many columns. What has no
-// room is left out: first the picture, then how fast they end, how many run, and how long it takes.
+// barText formats a progress bar that fits in the given number of columns. To make it fit, parts
+// are dropped in this order: the gauge, the rate, the running count and the time left.
 func barText(t Progress, perSecond float64, columns int) string {
 	if t.All <= 0 || columns <= 0 {
 		return ""
@@ -84,12 +86,13 @@ func barText(t Progress, perSecond float64, columns int) string {
 	return TruncateLine(strings.TrimSpace(percent), columns)
 }
 
-// Gauge shows which part has ended in that many columns, and a frame around them.
+// Gauge draws the finished fraction as a bar of the given width, in brackets.
 func Gauge(t Progress, columns int) string {
 	n := columns * t.Ended() / t.All
 	return "[" + strings.Repeat("=", n) + strings.Repeat(" ", columns-n) + "] "
 }
 
+// FormatRate formats a rate per second, minute or hour, using the shortest unit that gives at least 1.
 func FormatRate(perSecond float64) string {
 	n, unit := perSecond, "s"
 	if n < 1 {
@@ -118,7 +121,7 @@ func leftText(seconds float64) string {
 	return fmt.Sprintf("%.0fs", seconds)
 }
 
-// Add counts elements of an array.
+// Add adds an array's element counts to t.
 func (t *Progress) Add(c array.Counts) {
 	t.All += c.All()
 	t.Done += c.Done

@@ -47,27 +47,27 @@ func TestSpeedsAndTimesLeft(t *testing.T) {
 	}
 }
 
-// What ended long ago says little about how fast it goes now, but of slow tasks there is nothing else.
-func TestPaceIsThatOfLately(t *testing.T) {
+// The rate reflects recent completions, but the window grows for slow tasks.
+func TestRateUsesRecentCompletions(t *testing.T) {
 	start := time.Now()
 	at := func(seconds int) time.Time { return start.Add(time.Duration(seconds) * time.Second) }
-	var fast, slow pace
+	var fast, slow rateEstimator
 	for s := range 200 {
-		fast.see(at(s), min(s, 100)*100+max(s-100, 0)*10)
-		slow.see(at(s), s/60)
+		fast.observe(at(s), min(s, 100)*100+max(s-100, 0)*10)
+		slow.observe(at(s), s/60)
 	}
 	if got := fast.perSecond(at(199)); got != 10 {
-		t.Errorf("after 100 a second now 10 are %v a second", got)
+		t.Errorf("after slowing from 100/s to 10/s, rate = %v, want 10", got)
 	}
 	if got := slow.perSecond(at(180)); got != 3./180 {
-		t.Errorf("one a minute is %v a second, want %v", got, 3./180)
+		t.Errorf("at one per minute, rate = %v, want %v", got, 3./180)
 	}
-	if len(fast.seen) > 40 {
-		t.Errorf("%d looks are remembered", len(fast.seen))
+	if len(fast.samples) > 40 {
+		t.Errorf("%d samples are kept, want at most 40", len(fast.samples))
 	}
 }
 
-// No line has anything of the bar in it, and no line is overwritten by it.
+// The bar never mixes with or overwrites a line of output.
 func TestBarStaysBelowOutput(t *testing.T) {
 	var screen strings.Builder
 	b := &bottomLine{to: &screen}

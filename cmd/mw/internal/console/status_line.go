@@ -13,35 +13,37 @@ import (
 	"golang.org/x/term"
 )
 
-// Notef tells the user something beside the answer, in one plain line.
+// Notef prints a one-line notice on stderr, sanitized and prefixed with "mw:".
 func Notef(format string, args ...any) {
 	fmt.Fprintln(AboveStatusLine(os.Stderr), "mw:", Sanitize(fmt.Sprintf(format, args...)))
 }
 
-// barPause is how long a bar stays as it is at least.
-const barPause = 500 * time.Millisecond
+// barInterval is the minimum time between updates of the progress bar.
+const barInterval = 500 * time.Millisecond
 
-// ShowProgress shows on a terminal how far tasks are, below all that is written with [AboveStatusLine] and [Notef], until the
-// caller calls hide. read says how far, and is called twice a second, less often if it takes long. Where
-// there is no terminal, it is not called at all.
+// ShowProgress displays a progress bar in the terminal's status line until the caller calls hide.
+// The bar stays below output written with [AboveStatusLine] and [Notef].
+//
+// It polls read twice a second, or less often if read is slow. Without a terminal, read is never
+// called.
 func ShowProgress(ctx context.Context, read func(context.Context) (Progress, error)) (hide func()) {
 	if !CanShowProgress() {
 		return func() {}
 	}
 	ctx, stop := context.WithCancel(ctx)
 	var reading sync.WaitGroup
-	reading.Go(func() { // ends with ctx
-		var p pace
+	reading.Go(func() { // Exits when ctx is cancelled.
+		var p rateEstimator
 		for first, pause := true, time.Duration(0); interrupt.Sleep(ctx, pause); first = false {
 			began := time.Now()
 			t, err := read(ctx)
 			if now := time.Now(); err == nil {
-				p.see(now, t.Ended())
-				if !first { // what takes no time needs no bar
+				p.observe(now, t.Ended())
+				if !first { // Avoid flashing a bar for a short wait.
 					StatusLine.Set(barText(t, p.perSecond(now), StatusLineWidth()))
 				}
 			}
-			pause = max(barPause, 20*time.Since(began))
+			pause = max(barInterval, 20*time.Since(began))
 		}
 	})
 	return func() {
@@ -51,8 +53,9 @@ func ShowProgress(ctx context.Context, read func(context.Context) (Progress, err
 	}
 }
 
-// CanShowProgress reports whether a bar disturbs nobody: stderr is a terminal that can remove it, and what we print is
-// for that, too, or for a file. The reader of a pipe may write to the same terminal.
+// CanShowProgress reports whether a progress bar can be displayed. That requires stderr to be a
+// terminal that can erase lines. stdout must not be a pipe or socket, because its reader may write
+// to the same terminal.
 func CanShowProgress() bool {
 	if kind := os.Getenv("TERM"); kind == "" || kind == "dumb" || !term.IsTerminal(int(os.Stderr.Fd())) {
 		return false
@@ -61,29 +64,30 @@ func CanShowProgress() bool {
 	return err == nil && info.Mode()&(os.ModeNamedPipe|os.ModeSocket) == 0
 }
 
-// StatusLineWidth returns how many columns a bar may take, 0 while another program has the terminal.
+// StatusLineWidth returns the number of columns available for the status line, or 0 if this process
+// is in the background.
 func StatusLineWidth() int {
 	group, err := unix.IoctlGetInt(int(os.Stderr.Fd()), unix.TIOCGPGRP)
 	if err == nil && group != unix.Getpgrp() {
 		return 0
 	}
-	return Width(os.Stderr) - 1 // in the last column some terminals begin a new line
+	return Width(os.Stderr) - 1 // Some terminals wrap when the last column is written.
 }
 
-// StatusLine is the last line of the terminal. A program has one terminal, so there is one.
+// StatusLine is the last line of the process's terminal.
 var StatusLine = bottomLine{to: os.Stderr}
 
-// A bottomLine stays below everything else that is written.
+// A bottomLine is a status line that is redrawn below all other output.
 type bottomLine struct {
 	to io.Writer
 
-	mu     sync.Mutex // protects the fields below, and is held while something is written above
+	mu     sync.Mutex // protects the fields below; also held during writes above the line
 	text   string
 	shown  bool
-	inLine bool // what was written above has not ended its line
+	inLine bool // the output above ends in an incomplete line
 }
 
-// Set shows another text; "" removes the line.
+// Set replaces the status line's text. An empty text removes the line.
 func (b *bottomLine) Set(text string) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
@@ -99,7 +103,7 @@ const clearLine = "\r\x1b[K"
 
 func (b *bottomLine) clear() {
 	if b.shown {
-		_, _ = io.WriteString(b.to, clearLine) // nobody misses a bar
+		_, _ = io.WriteString(b.to, clearLine) // The status line is cosmetic.
 		b.shown = false
 	}
 }
@@ -111,7 +115,8 @@ func (b *bottomLine) draw() {
 	}
 }
 
-// AboveStatusLine returns w, or if that is a terminal a writer to it that leaves the bar below all that it writes.
+// AboveStatusLine wraps a terminal writer so that the status line stays below its output. If w is
+// not a terminal, it is returned unchanged.
 func AboveStatusLine(w io.Writer) io.Writer {
 	if Width(w) == 0 {
 		return w

@@ -16,8 +16,8 @@ import (
 	"golang.org/x/term"
 )
 
-// Sanitize makes text of a znode, which anybody may have written, safe for a
-// terminal: one line, and no sequences that a terminal obeys.
+// Sanitize replaces non-printable characters, including newlines and escapes, with spaces. This
+// makes untrusted text, such as znode contents, safe to print on a terminal.
 func Sanitize(text string) string {
 	return strings.Map(func(r rune) rune {
 		if unicode.IsPrint(r) {
@@ -27,7 +27,7 @@ func Sanitize(text string) string {
 	}, text)
 }
 
-// Abbreviate cuts text to one plain line of n characters at most.
+// Abbreviate sanitizes text and truncates it to at most n characters.
 func Abbreviate(text string, n int) string {
 	clean := []rune(Sanitize(text))
 	if len(clean) > n {
@@ -36,7 +36,8 @@ func Abbreviate(text string, n int) string {
 	return string(clean)
 }
 
-// TruncateLines cuts each line to that many columns, as ps does. With 0 it cuts none.
+// TruncateLines truncates each line of text to the given number of columns, as ps does. Zero
+// disables truncation.
 func TruncateLines(text string, most int) string {
 	if most <= 0 {
 		return text
@@ -48,8 +49,8 @@ func TruncateLines(text string, most int) string {
 	return cut.String()
 }
 
-// TruncateMiddle cuts text to n characters at most. It keeps the end, which tells apart the
-// instances of workers.
+// TruncateMiddle shortens text to at most n characters by removing its middle. The end is kept
+// because it distinguishes worker instances.
 func TruncateMiddle(text string, n int) string {
 	all := []rune(text)
 	if len(all) <= n {
@@ -64,7 +65,7 @@ func TruncateLine(line string, columns int) string {
 	return line
 }
 
-// Width returns how many columns w has, 0 if it is no terminal.
+// Width returns the width of the terminal w in columns, or 0 if w is not a terminal.
 func Width(w io.Writer) int {
 	if f, ok := w.(*os.File); ok {
 		if columns, _, err := term.GetSize(int(f.Fd())); err == nil {
@@ -74,7 +75,7 @@ func Width(w io.Writer) int {
 	return 0
 }
 
-// FormatAge shows how long before now t was, in one unit.
+// FormatAge formats the time elapsed from t to now in a single unit. It returns "" if t is zero.
 func FormatAge(t, now time.Time) string {
 	if t.IsZero() {
 		return ""
@@ -82,8 +83,8 @@ func FormatAge(t, now time.Time) string {
 	return FormatDuration(max(0, now.Sub(t)))
 }
 
-// FormatUntil shows how long it is until t. In contrast to took it rounds to the nearest: what was to
-// come in 2h is that for the next minutes, too.
+// FormatUntil formats the time from now until t. Unlike [FormatDuration], it rounds to the nearest
+// unit, so a delay of two hours still shows as 2h a few minutes later.
 func FormatUntil(t, now time.Time) string {
 	d := max(0, t.Sub(now))
 	switch {
@@ -97,7 +98,7 @@ func FormatUntil(t, now time.Time) string {
 	return FormatDuration(d)
 }
 
-// FormatDuration shows a duration in one unit, as precise as a person cares for.
+// FormatDuration formats a duration in a single unit, such as 1.5s or 3h.
 func FormatDuration(d time.Duration) string {
 	switch {
 	case d < time.Second:
@@ -112,7 +113,7 @@ func FormatDuration(d time.Duration) string {
 	return fmt.Sprintf("%dd", int(d.Hours()/24))
 }
 
-// FormatPairs shows labels and the like as "a=1 b=2".
+// FormatPairs formats a map as "a=1 b=2", sorted by key.
 func FormatPairs(pairs map[string]string) string {
 	var list []string
 	for _, k := range slices.Sorted(maps.Keys(pairs)) {

@@ -32,12 +32,12 @@ func TestDurationsAreShownInOneUnit(t *testing.T) {
 		3 * time.Hour: "3h", 72 * time.Hour: "3d",
 	} {
 		if got := FormatDuration(d); got != want {
-			t.Errorf("took(%v) = %q, want %q", d, got, want)
+			t.Errorf("FormatDuration(%v) = %q, want %q", d, got, want)
 		}
 	}
 }
 
-func TestTimesToComeAreRounded(t *testing.T) {
+func TestFormatUntilRounds(t *testing.T) {
 	now := time.Now()
 	for d, want := range map[time.Duration]string{
 		-time.Second: "0ms", 300 * time.Millisecond: "300ms", 20 * time.Second: "20.0s", 59*time.Second + 900*time.Millisecond: "1m",

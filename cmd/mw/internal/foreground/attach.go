@@ -21,31 +21,31 @@ import (
 	"github.com/mwqueue/mw/task"
 )
 
-// Attach waits for a task in the foreground: its output becomes ours, its
-// exit code too, and signals are for it, as is a SIGPIPE when nobody reads that
-// output any more. ctx must not end with a signal. stop says which task it is.
+// Attach waits in the foreground for stop.Task and relays its output and exit code. A signal
+// cancels the task. With follow, so does a broken output pipe. ctx must not be cancelled by
+// signals, because Attach handles them itself.
 func Attach(ctx context.Context, signals chan os.Signal, stop *Canceller, follow bool) error {
 	return AttachWith(ctx, signals, stop, follow, func(ctx context.Context, stdout, stderr io.Writer) (submit.Result, error) {
-		return outcome(ctx, stop.Client, stop.Task, follow, stdout, stderr)
+		return waitAndPrint(ctx, stop.Client, stop.Task, follow, stdout, stderr)
 	})
 }
 
-// AttachWith is attend with another way to wait for the task and to write its output. early says
-// that this is written before the task has ended.
-func AttachWith(ctx context.Context, signals chan os.Signal, stop *Canceller, early bool, wait func(ctx context.Context, stdout, stderr io.Writer) (submit.Result, error)) error {
+// AttachWith is like [Attach], but calls wait to wait for the task and write its output. streaming
+// reports whether wait writes output before the task has finished.
+func AttachWith(ctx context.Context, signals chan os.Signal, stop *Canceller, streaming bool, wait func(ctx context.Context, stdout, stderr io.Writer) (submit.Result, error)) error {
 	ctx, leave := context.WithCancelCause(ctx)
 	defer leave(nil)
 	defer console.IgnoreBrokenPipe()()
 	stdout, stderr := &console.PipeWriter{W: console.AboveStatusLine(os.Stdout)}, &console.PipeWriter{W: console.AboveStatusLine(os.Stderr)}
-	if early { // else the task has ended when we write
+	if streaming { // Otherwise the task has finished before the first write.
 		stdout.Signals, stderr.Signals = signals, signals
 	}
-	go HintPendingReason(ctx, stop.Client, stop.Task.ID) // ends with ctx
+	go HintPendingReason(ctx, stop.Client, stop.Task.ID) // Exits when ctx is cancelled.
 	stop.answered = make(chan struct{})
-	go stop.run(ctx, signals, leave) // ends with ctx
+	go stop.run(ctx, signals, leave) // Exits when ctx is cancelled.
 
 	var r submit.Result
-	err := endsWith(ctx, func() error {
+	err := runUntilCancelled(ctx, func() error {
 		return console.WithLineWriters(stdout, stderr, func(stdout, stderr io.Writer) (err error) {
 			r, err = wait(ctx, stdout, stderr)
 			return err
@@ -58,7 +58,7 @@ func AttachWith(ctx context.Context, signals chan os.Signal, stop *Canceller, ea
 	if err != nil && !errors.Is(err, ErrIncomplete) {
 		return err
 	}
-	if text := r.Explain(); text != "" && len(r.Last.Elements) == 0 { // of an array its summary says more
+	if text := r.Explain(); text != "" && len(r.Last.Elements) == 0 { // Arrays print their own summary.
 		console.Notef("%s", text)
 	}
 	noteFiles(r)
@@ -74,13 +74,13 @@ func AttachWith(ctx context.Context, signals chan os.Signal, stop *Canceller, ea
 	return err
 }
 
-// lastWrites is how long after the end of its context a function may go on writing.
-const lastWrites = 500 * time.Millisecond
+// writeGrace is how long runUntilCancelled waits for pending writes after its context is cancelled.
+const writeGrace = 500 * time.Millisecond
 
-// endsWith calls write, and returns soon after ctx has ended even if write does not: nothing ends a write to a
-// full pipe whose reader is there and does not read. Then it returns the cause, and write goes on until the
-// program ends.
-func endsWith(ctx context.Context, write func() error) error {
+// runUntilCancelled calls write and returns its error. If write is still blocked writeGrace after
+// ctx is cancelled, runUntilCancelled returns the context's cause and abandons the goroutine. This
+// is needed because a write to a full pipe cannot be interrupted.
+func runUntilCancelled(ctx context.Context, write func() error) error {
 	ended := make(chan error, 1)
 	go func() { ended <- write() }()
 	select {
@@ -91,13 +91,13 @@ func endsWith(ctx context.Context, write func() error) error {
 	select {
 	case err := <-ended:
 		return err
-	case <-time.After(lastWrites):
+	case <-time.After(writeGrace):
 		return context.Cause(ctx)
 	}
 }
 
-// outcome waits for the result and has all output written when it returns.
-func outcome(ctx context.Context, client ops.Queue, ref ops.Ref, follow bool, stdout, stderr io.Writer) (submit.Result, error) {
+// waitAndPrint waits for the task's result and writes all of the task's output before it returns.
+func waitAndPrint(ctx context.Context, client ops.Queue, ref ops.Ref, follow bool, stdout, stderr io.Writer) (submit.Result, error) {
 	hide := showProgress(ctx, client, ref)
 	defer hide()
 	if follow {
@@ -122,16 +122,17 @@ func readOutputs(ctx context.Context, client ops.Queue, ref ops.Ref, r submit.Re
 		client.Output(ctx, ref, r, submit.Stderr, stderr))
 }
 
-// WarnUnreachable says why nothing comes of a task that is followed.
+// WarnUnreachable warns that a task's output cannot be streamed because its worker is unreachable.
 func WarnUnreachable(worker string, err *submit.UnreachableError) {
-	console.Notef("%s at %s is not reached (%s): its output comes at the end; %s", worker, err.Addr, cmdline.ErrorText(err.Err), cmdline.ListenHint)
+	console.Notef("cannot reach %s at %s (%s), so the output will be printed when the task finishes; %s", worker, err.Addr, cmdline.ErrorText(err.Err), cmdline.ListenHint)
 }
 
-// ErrIncomplete: a part of an output is gone for good, and that was said.
+// ErrIncomplete means that part of a task's output is permanently lost. The details have already
+// been printed.
 var ErrIncomplete = cmdline.Exit(cmdline.ExitFailed)
 
-// ReportPartial says what is missing of an output, and returns ErrIncomplete then. Other errors
-// are returned as they are.
+// ReportPartial prints a notice for each [submit.PartialError] in err, and returns [ErrIncomplete]
+// if there are no other errors. Other errors are returned unchanged.
 func ReportPartial(err error) error {
 	if joined, ok := err.(interface{ Unwrap() []error }); ok {
 		var rest []error
@@ -153,9 +154,9 @@ func ReportPartial(err error) error {
 		return err
 	}
 	if p.Total < 0 {
-		console.Notef("%d bytes of %s are left, perhaps not all: %s", p.Got, p.Stream, cmdline.ErrorText(p.Err))
+		console.Notef("%d bytes of %s are available, which may be incomplete: %s", p.Got, p.Stream, cmdline.ErrorText(p.Err))
 	} else {
-		console.Notef("only %d of %d bytes of %s are left: %s", p.Got, p.Total, p.Stream, cmdline.ErrorText(p.Err))
+		console.Notef("only %d of %d bytes of %s are available: %s", p.Got, p.Total, p.Stream, cmdline.ErrorText(p.Err))
 	}
 	if _, ok := errors.AsType[*submit.UnreachableError](p.Err); ok {
 		console.Notef("hint: %s", cmdline.ListenHint)
@@ -163,11 +164,11 @@ func ReportPartial(err error) error {
 	return ErrIncomplete
 }
 
-// AttachHandler is attend for a handler. If that has printed nothing, as those of package mw do, its result
-// is printed, as a line.
+// AttachHandler is like [Attach], for a handler task. If the handler wrote nothing to stdout, as is
+// the case for Go handlers, its result is printed as one line.
 func AttachHandler(ctx context.Context, signals chan os.Signal, stop *Canceller, follow bool) error {
 	return AttachWith(ctx, signals, stop, follow, func(ctx context.Context, stdout, stderr io.Writer) (submit.Result, error) {
-		r, err := outcome(ctx, stop.Client, stop.Task, follow, stdout, stderr)
+		r, err := waitAndPrint(ctx, stop.Client, stop.Task, follow, stdout, stderr)
 		if err == nil {
 			err = printResult(r, stdout)
 		}
@@ -175,7 +176,7 @@ func AttachHandler(ctx context.Context, signals chan os.Signal, stop *Canceller,
 	})
 }
 
-// printResult prints the result of a handler that has printed nothing.
+// printResult prints a handler's result if the handler wrote nothing to stdout.
 func printResult(r submit.Result, stdout io.Writer) (err error) {
 	if result := r.Last.Result; r.Last.StdoutBytes == 0 && len(result) > 0 {
 		_, err = fmt.Fprintf(stdout, "%s\n", bytes.TrimSuffix(result, []byte("\n")))
@@ -183,7 +184,7 @@ func printResult(r submit.Result, stdout io.Writer) (err error) {
 	return err
 }
 
-// noteFiles says that a task has left files.
+// noteFiles prints a notice if the task left files, or if its files could not be kept.
 func noteFiles(r submit.Result) {
 	if strings.Contains(r.Last.Error, "files not kept") && r.Status == task.StatusDone {
 		console.Notef("%s: %s", r.ID, r.Last.Error)

@@ -8,18 +8,18 @@ import (
 	"time"
 )
 
-// A reader that is there and does not read cannot keep us: a signal ends the waiting in any case.
-func TestAWriteThatBlocksEndsWithTheWaiting(t *testing.T) {
+// A signal must end the wait even if the output's reader has stopped reading.
+func TestBlockedWriteIsAbandonedAfterCancel(t *testing.T) {
 	written := errors.New("written")
 	tests := []struct {
 		name string
-		took time.Duration // by the write
+		took time.Duration // duration of the write
 		want error
 		at   time.Duration
 	}{
 		{name: "before", took: time.Second, want: written, at: time.Second},
-		{name: "soon after", took: 5*time.Second + lastWrites/2, want: written, at: 5*time.Second + lastWrites/2},
-		{name: "blocked", took: time.Hour, want: errUnanswered, at: 5*time.Second + lastWrites},
+		{name: "soon after", took: 5*time.Second + writeGrace/2, want: written, at: 5*time.Second + writeGrace/2},
+		{name: "blocked", took: time.Hour, want: errUnanswered, at: 5*time.Second + writeGrace},
 	}
 	for _, tt := range tests {
 		t.Run(tt.name, func(t *testing.T) {
@@ -28,14 +28,14 @@ func TestAWriteThatBlocksEndsWithTheWaiting(t *testing.T) {
 				defer leave(nil)
 				time.AfterFunc(5*time.Second, func() { leave(errUnanswered) })
 				start := time.Now()
-				err := endsWith(ctx, func() error {
+				err := runUntilCancelled(ctx, func() error {
 					time.Sleep(tt.took)
 					return written
 				})
 				if err != tt.want || time.Since(start) != tt.at {
 					t.Errorf("ended with %v after %s, want %v after %s", err, time.Since(start), tt.want, tt.at)
 				}
-				time.Sleep(time.Hour) // until the write has ended, too
+				time.Sleep(time.Hour) // Let the abandoned write finish.
 			})
 		})
 	}

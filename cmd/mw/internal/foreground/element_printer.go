@@ -17,31 +17,32 @@ import (
 )
 
 const (
-	// MaxNamed is how many elements that failed are named as they do.
+	// MaxNamed is the maximum number of failed elements that are reported individually.
 	MaxNamed = 10
 
-	// outputPatience is how long we wait for the outputs of elements whose worker has just gone, and may be
-	// started again.
-	outputPatience = 10 * time.Second
+	// missingOutputTimeout is how long to retry fetching element outputs from a worker that has
+	// disappeared and may be restarting.
+	missingOutputTimeout = 10 * time.Second
 )
 
-// An ElementPrinter prints what the elements of an array have printed, each as a whole.
+// An ElementPrinter prints the output of array elements, each in one piece.
 type ElementPrinter struct {
 	Client         ops.Queue
 	Elements       ops.Selection
 	Stdout, Stderr io.Writer
 
-	Ordered    bool // in the order of the elements
-	Tag        bool // each line begins with the element's value
-	ShowValues bool // failures are said with the element's value
+	Ordered    bool // print in element order instead of completion order
+	Tag        bool // prefix each line with the element's value
+	ShowValues bool // include the element's value in failure notices
 
-	missing []array.Range // nobody had their outputs, in any order
-	partial int           // elements of which a part of the output is gone
-	Named   int           // elements that failed and were named
-	silent  bool          // it was said that a worker does not answer
+	missing []array.Range // elements whose output no worker returned; unsorted
+	partial int           // number of elements with incomplete output
+	Named   int           // number of failed elements reported so far
+	warned  bool          // an unreachable worker has been reported
 }
 
-// Follow prints elements as they end, and returns when the array has.
+// Follow prints each element's output as the element finishes, and returns when the array has
+// finished.
 func (p *ElementPrinter) Follow(ctx context.Context) (submit.Result, error) {
 	r, err := p.Client.FollowElements(ctx, p.Elements, p.Ordered, func(finished ops.Selection) error {
 		p.Elements = finished
@@ -50,7 +51,7 @@ func (p *ElementPrinter) Follow(ctx context.Context) (submit.Result, error) {
 	if err != nil {
 		return r, err
 	}
-	for until := time.Now().Add(outputPatience); len(p.missing) > 0 && time.Now().Before(until); {
+	for until := time.Now().Add(missingOutputTimeout); len(p.missing) > 0 && time.Now().Before(until); {
 		if !interrupt.Sleep(ctx, time.Second) {
 			return r, context.Cause(ctx)
 		}
@@ -59,21 +60,22 @@ func (p *ElementPrinter) Follow(ctx context.Context) (submit.Result, error) {
 		if err := p.Print(ctx); err != nil {
 			return r, err
 		}
-		if ops.Count(p.missing) < before { // who reads us may have taken long
-			until = time.Now().Add(outputPatience)
+		if ops.Count(p.missing) < before { // Restart the timeout, since a slow reader may have used it up.
+			until = time.Now().Add(missingOutputTimeout)
 		}
 	}
 	return r, p.ReportMissing()
 }
 
-// ReportMissing says how many outputs are gone, and returns ErrIncomplete then.
+// ReportMissing prints the number of lost or incomplete outputs, and returns [ErrIncomplete] if
+// there are any.
 func (p *ElementPrinter) ReportMissing() error {
 	n := ops.Count(p.missing)
 	if n > 0 {
-		console.Notef("the outputs of %d elements are gone: no worker that answers has them", n)
+		console.Notef("the output of %d elements is missing: no reachable worker has it", n)
 	}
 	if p.partial > 0 {
-		console.Notef("a part of the output is gone of %d elements", p.partial)
+		console.Notef("the output of %d elements is incomplete", p.partial)
 	}
 	if n+p.partial > 0 {
 		return ErrIncomplete
@@ -81,7 +83,8 @@ func (p *ElementPrinter) ReportMissing() error {
 	return nil
 }
 
-// Print prints the outputs of elements, and notes whose are missing.
+// Print prints the output of the selected elements, and records the elements whose output is
+// missing.
 func (p *ElementPrinter) Print(ctx context.Context) error {
 	missing, err := p.Client.ElementOutputs(ctx, p.Elements, func(e ops.ElementOutput, stdout, stderr io.Reader) error {
 		return p.printOne(ctx, e, stdout, stderr)
@@ -93,20 +96,22 @@ func (p *ElementPrinter) Print(ctx context.Context) error {
 		return context.Cause(ctx)
 	}
 	p.missing = append(p.missing, missing...)
-	if err != nil && !p.silent {
-		p.silent = true
-		console.Notef("%s", cmdline.ErrorText(firstOf(err)))
+	if err != nil && !p.warned {
+		p.warned = true
+		console.Notef("%s", cmdline.ErrorText(firstError(err)))
 	}
 	return nil
 }
 
-// firstOf returns the first of errors that were joined: a worker that has gone makes one for each request.
-func firstOf(err error) error {
+// firstError returns the first of several joined errors. An unreachable worker causes one error per
+// request.
+func firstError(err error) error {
 	first, _, _ := strings.Cut(err.Error(), "\n")
 	return errors.New(first)
 }
 
-// A writeError is that of our own output.
+// A writeError is a local failure, such as a failed write to stdout, as opposed to an unreachable
+// worker.
 type writeError struct{ error }
 
 func (p *ElementPrinter) printOne(ctx context.Context, e ops.ElementOutput, stdout, stderr io.Reader) error {
@@ -128,8 +133,8 @@ func (p *ElementPrinter) printOne(ctx context.Context, e ops.ElementOutput, stdo
 		to   io.Writer
 		from io.Reader
 	}{{to, stdout}, {errs, stderr}} {
-		out := &kept{w: one.to}
-		n, _ := io.Copy(out, one.from) // a worker's error comes back from Outputs
+		out := &errorRecorder{w: one.to}
+		n, _ := io.Copy(out, one.from) // ElementOutputs returns any read error.
 		if written += n; out.err != nil {
 			return &writeError{out.err}
 		}
@@ -146,7 +151,7 @@ func (p *ElementPrinter) printOne(ctx context.Context, e ops.ElementOutput, stdo
 		return nil
 	}
 	if p.Named++; p.Named > MaxNamed {
-		console.Notef("more have failed")
+		console.Notef("more elements have failed")
 		return nil
 	}
 	text := p.Elements.ElementName(e.Position) + " " + e.How()
@@ -160,18 +165,19 @@ func (p *ElementPrinter) printOne(ctx context.Context, e ops.ElementOutput, stdo
 	return nil
 }
 
-// kept is a writer that keeps its error.
-type kept struct {
+// An errorRecorder is a writer that records the error of its last write.
+type errorRecorder struct {
 	w   io.Writer
 	err error
 }
 
-func (k *kept) Write(b []byte) (n int, err error) {
+func (k *errorRecorder) Write(b []byte) (n int, err error) {
 	n, k.err = k.w.Write(b)
 	return n, k.err
 }
 
-// A tagger begins each line with a tag, and ends the last one.
+// A tagger is a writer that prefixes each line with a tag. Its end method terminates an unfinished
+// last line.
 type tagger struct {
 	w      io.Writer
 	tag    string

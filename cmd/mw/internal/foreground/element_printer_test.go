@@ -14,16 +14,16 @@ import (
 	"github.com/mwqueue/mw/task"
 )
 
-func TestOneWorkerThatHasGoneIsSaidOnce(t *testing.T) {
+func TestUnreachableWorkerIsReportedOnce(t *testing.T) {
 	gone := fmt.Errorf("submit: worker at w1:1: %w", io.EOF)
 	err := errors.Join(errors.Join(gone, gone), gone)
-	if got, want := cmdline.ErrorText(firstOf(err)), "worker at w1:1: EOF"; got != want {
+	if got, want := cmdline.ErrorText(firstError(err)), "worker at w1:1: EOF"; got != want {
 		t.Errorf("said %q, want %q", got, want)
 	}
 }
 
-// An output of which a part is missing is said, and is no success.
-func TestOutputsOfElementsThatAreCut(t *testing.T) {
+// Incomplete output is reported as an error.
+func TestIncompleteElementOutputIsAnError(t *testing.T) {
 	for _, tt := range []struct {
 		kept, gone int64
 		cut        bool

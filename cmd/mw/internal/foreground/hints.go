@@ -18,11 +18,11 @@ import (
 	"github.com/mwqueue/mw/task"
 )
 
-// HintDelay is how long a command waits before it says what it waits for.
+// HintDelay is how long a command waits before it prints the reason for waiting.
 const HintDelay = 2 * time.Second
 
-// HintPendingReason says once what keeps tasks waiting, if something does and ctx
-// has not ended by then.
+// HintPendingReason waits for [HintDelay], then prints the reason why the tasks are blocked, if
+// there is any. It prints nothing if ctx is cancelled first.
 func HintPendingReason(ctx context.Context, client ops.Queue, ids ...task.ID) {
 	if !interrupt.Sleep(ctx, HintDelay) {
 		return
@@ -32,36 +32,38 @@ func HintPendingReason(ctx context.Context, client ops.Queue, ids ...task.ID) {
 	}
 }
 
-// HintNoMaster says what becomes of a cancel when nobody is there to carry
-// it out.
-func HintNoMaster(ctx context.Context, client ops.Queue, then string) {
+// HintNoMaster prints a notice, ending with the given consequence, if there is no active master.
+func HintNoMaster(ctx context.Context, client ops.Queue, consequence string) {
 	leads, err := client.Leads(ctx)
 	if err == nil && !leads && ctx.Err() == nil {
-		console.Notef("no master leads: %s", then)
+		console.Notef("no active master: %s", consequence)
 	}
 }
 
-// hintAtSilence says why a signal does not end us, if the service does not answer soon.
-func hintAtSilence(ctx context.Context, answered <-chan struct{}) {
+// hintUnresponsive explains why the process has not exited after a signal. It prints the notice if
+// the coordination service has not responded within a second.
+func hintUnresponsive(ctx context.Context, answered <-chan struct{}) {
 	select {
 	case <-answered:
 	case <-ctx.Done():
 	case <-time.After(time.Second):
-		console.Notef("the service does not answer: trying for %s at most; Ctrl-C again leaves now", ShutdownTimeout)
+		console.Notef("the coordination service is not responding; trying for up to %s; press Ctrl-C again to exit now", ShutdownTimeout)
 	}
 }
 
-// pathHint names a program as it is found that ran in this directory and was not, although its file is here.
+// pathHint suggests the prefix "./" if the program is a file in the current directory. It returns
+// "" otherwise.
 func pathHint(spec task.Spec) string {
 	word, _, _ := strings.Cut(cmp.Or(strings.Join(spec.Argv, " "), spec.Shell), " ")
 	if info, err := os.Stat(word); err != nil || strings.Contains(word, "/") || !info.Mode().IsRegular() {
 		return ""
 	}
-	return fmt.Sprintf("hint: programs of this directory are found as ./%s", console.Abbreviate(word, 60))
+	return fmt.Sprintf("hint: to run a program in the current directory, use ./%s", console.Abbreviate(word, 60))
 }
 
-// WorkdirHint says what --here would do for a command that ended with that exit code: it names
-// a file of this directory, and ran in a scratch directory. Else it is empty.
+// WorkdirHint returns a hint about the working directory for a command that exited with code, or
+// "". It suggests --here if the command ran in a scratch directory but mentions a file in the
+// current directory.
 func WorkdirHint(spec task.Spec, code int) string {
 	if dir, err := os.Getwd(); err == nil && spec.Dir == dir && code == cmdline.ExitNotFound {
 		return pathHint(spec)
@@ -82,9 +84,9 @@ func WorkdirHint(spec task.Spec, code int) string {
 		}
 		as := ""
 		if i == 0 && code == cmdline.ExitNotFound && !strings.Contains(word, "/") {
-			as = ", where its name is ./" + word
+			as = ", and run it as ./" + word
 		}
-		return fmt.Sprintf("hint: the command ran in an empty directory, and %s is here: --here runs it in this one%s", console.Abbreviate(word, 60), as)
+		return fmt.Sprintf("hint: the command ran in an empty scratch directory, but %s is in the current directory; add --here%s", console.Abbreviate(word, 60), as)
 	}
 	return ""
 }

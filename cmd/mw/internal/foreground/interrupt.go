@@ -19,33 +19,33 @@ import (
 	"github.com/urfave/cli/v2"
 )
 
-// These errors end the waiting for a task that goes on without us.
+// These errors stop the wait for a task that may still be running.
 var (
 	errLeft       = errors.New("left running")
 	errUnanswered = errors.New("cancel unanswered")
 )
 
-// ShutdownTimeout is how long after a signal we wait for the service. After SIGTERM, or
-// the end of the terminal or of who reads us, it is also how long we wait for a cancel to
-// be recorded: a supervisor would send SIGKILL next. A person at a terminal is told what
-// to press instead.
+// ShutdownTimeout is how long to wait for the coordination service after a signal. After SIGTERM,
+// SIGHUP or a broken pipe, it also limits the wait for the cancellation to complete, because a
+// supervisor would send SIGKILL next. After Ctrl-C, that wait is unlimited, and the user can press
+// Ctrl-C again instead.
 const ShutdownTimeout = 5 * time.Second
 
-// Canceller is what signals do to a command that attends a task: the first
-// cancels the task, a second Ctrl-C leaves it.
+// A Canceller handles signals while a command waits for a task. The first signal cancels the task,
+// and a second Ctrl-C stops waiting.
 type Canceller struct {
 	Client ops.Queue
 	Task   ops.Ref
-	Joined bool // another submit created the task, so our signals are not for it
+	Joined bool // another submit created the task, so signals must not cancel it
 
-	first    atomic.Pointer[syscall.Signal] // that came; nil: none did
-	request  atomic.Pointer[task.ID]        // the cancel in the queue; nil: not known to be there
-	over     atomic.Bool                    // the task has ended, by the cancel or before it
-	answered chan struct{}                  // closed when the service has taken the cancel, or refused it
+	first    atomic.Pointer[syscall.Signal] // first signal received, or nil
+	request  atomic.Pointer[task.ID]        // ID of the cancel request; nil until it is stored
+	over     atomic.Bool                    // the task has finished or was cancelled
+	answered chan struct{}                  // closed when the cancel request is accepted or rejected
 }
 
-// run waits for signals until ctx ends, and calls leave when the waiting for
-// the task is to end before the task has.
+// run handles signals until ctx is cancelled. It calls leave to stop waiting before the task has
+// finished.
 func (s *Canceller) run(ctx context.Context, signals <-chan os.Signal, leave context.CancelCauseFunc) {
 	sig, _ := interrupt.Wait(ctx, signals).(syscall.Signal)
 	if sig == 0 {
@@ -56,46 +56,48 @@ func (s *Canceller) run(ctx context.Context, signals <-chan os.Signal, leave con
 		leave(errLeft)
 		return
 	}
-	then := "the cancel is queued until one does"
+	then := "the cancel request is queued until a master is started"
 	switch sig {
 	case syscall.SIGPIPE:
-		console.Notef("nobody reads the output any more: cancelling %s, for %s at most", s.Task.ID, ShutdownTimeout)
+		console.Notef("the output pipe was closed; cancelling %s, waiting up to %s", s.Task.ID, ShutdownTimeout)
 	case syscall.SIGTERM, syscall.SIGHUP, syscall.SIGQUIT:
-		console.Notef("cancelling %s, for %s at most", s.Task.ID, ShutdownTimeout)
+		console.Notef("cancelling %s, waiting up to %s", s.Task.ID, ShutdownTimeout)
 	default:
-		then += "; Ctrl-C again leaves now"
-		console.Notef("cancelling %s; Ctrl-C again leaves it as it is", s.Task.ID)
+		then += "; press Ctrl-C again to exit now"
+		console.Notef("cancelling %s; press Ctrl-C again to exit without waiting", s.Task.ID)
 	}
-	go s.cancel(ctx)                     // ends with ctx or the master's answer
-	go HintNoMaster(ctx, s.Client, then) // ends with ctx or the service's answer
-	go hintAtSilence(ctx, s.answered)    // ends with ctx or the service's answer
-	if cause := impatience(ctx, sig, signals, s.answered); cause != nil {
+	go s.cancel(ctx)                     // Exits when the master responds or ctx ends.
+	go HintNoMaster(ctx, s.Client, then) // Exits when the service responds or ctx ends.
+	go hintUnresponsive(ctx, s.answered) // Exits when the service responds or ctx ends.
+	if cause := waitToGiveUp(ctx, sig, signals, s.answered); cause != nil {
 		leave(cause)
 	}
 }
 
-// impatience waits after the first signal for what ends the waiting before the
-// task has ended, and returns nil when ctx ended first. Nobody waits long for a
-// service that does not answer. Once it has, a person leaves with another Ctrl-C,
-// a supervisor does not: its SIGTERM, however often, gives the cancel its time.
-func impatience(ctx context.Context, first os.Signal, signals <-chan os.Signal, answered <-chan struct{}) error {
-	since, person := time.Now(), first == os.Interrupt
-	patience := time.After(ShutdownTimeout)
+// waitToGiveUp runs after the first signal. It returns the reason to stop waiting for the task, or
+// nil if ctx is cancelled first.
+//
+// A second Ctrl-C returns errLeft. ShutdownTimeout returns errUnanswered, except that an
+// interactive user has no timeout once the service has responded. A repeated SIGTERM does not
+// shorten the wait, so that the cancellation has time to complete.
+func waitToGiveUp(ctx context.Context, first os.Signal, signals <-chan os.Signal, answered <-chan struct{}) error {
+	since, interactive := time.Now(), first == os.Interrupt
+	timeout := time.After(ShutdownTimeout)
 	for {
 		select {
 		case sig := <-signals:
 			switch {
-			case sig != os.Interrupt && person:
-				person, patience = false, time.After(ShutdownTimeout)
+			case sig != os.Interrupt && interactive:
+				interactive, timeout = false, time.After(ShutdownTimeout)
 			case sig == os.Interrupt && time.Since(since) >= interrupt.DuplicateWindow:
 				return errLeft
 			}
 		case <-answered:
 			answered = nil
-			if person {
-				patience = nil
+			if interactive {
+				timeout = nil
 			}
-		case <-patience:
+		case <-timeout:
 			return errUnanswered
 		case <-ctx.Done():
 			return nil
@@ -103,7 +105,8 @@ func impatience(ctx context.Context, first os.Signal, signals <-chan os.Signal, 
 	}
 }
 
-// cancel asks for the task's end. That it has come is seen by who waits for it.
+// cancel requests the task's cancellation. The goroutine that waits for the task observes the
+// result.
 func (s *Canceller) cancel(ctx context.Context) {
 	request, err := s.Client.RequestCancel(ctx, s.Task)
 	if err == nil {
@@ -119,7 +122,7 @@ func (s *Canceller) cancel(ctx context.Context) {
 	}
 }
 
-// code is the exit code of a command that the first signal ended, 0 if none came.
+// code returns the exit code for the first signal received, or 0 if there was none.
 func (s *Canceller) code() int {
 	if sig := s.first.Load(); sig != nil {
 		return 128 + int(*sig)
@@ -127,35 +130,35 @@ func (s *Canceller) code() int {
 	return 0
 }
 
-// leftBehind says what becomes of the task when the waiting ended with cause.
+// leftBehind describes the task's state after the wait was abandoned with the given cause.
 func (s *Canceller) leftBehind(cause error) string {
 	id, request := s.Task.ID, s.request.Load()
 	switch {
 	case s.Joined:
-		return fmt.Sprintf("%s goes on, as another submit created it: \"mw cancel %[1]s\" ends it", id)
-	case s.over.Load(): // but somebody does not read what we write
-		return fmt.Sprintf("%s has ended, and its output was not read to the end: \"mw logs %[1]s\" shows it", id)
+		return fmt.Sprintf("%s was not cancelled because another submit created it; use \"mw cancel %[1]s\" to cancel it", id)
+	case s.over.Load(): // The output's reader is blocked.
+		return fmt.Sprintf("%s has finished, but its output was not fully read; \"mw logs %[1]s\" prints it", id)
 	case errors.Is(cause, errLeft) && request != nil:
-		return fmt.Sprintf("%s goes on until %s is carried out, which cancels it: \"mw wait %[1]s\" waits for that", id, *request)
+		return fmt.Sprintf("%s continues until the cancel request %s is processed; use \"mw wait %[1]s\" to wait for it", id, *request)
 	case errors.Is(cause, errLeft):
-		return fmt.Sprintf("%s goes on: \"mw wait %[1]s\" waits for it, \"mw logs %[1]s\" shows its output", id)
+		return fmt.Sprintf("%s was not cancelled; use \"mw wait %[1]s\" to wait for it, or \"mw logs %[1]s\" to see its output", id)
 	case request != nil:
-		return fmt.Sprintf("%s was not cancelled within %s: it goes on until %s is carried out, which cancels it", id, ShutdownTimeout, *request)
+		return fmt.Sprintf("%s was not cancelled within %s; it continues until the cancel request %s is processed", id, ShutdownTimeout, *request)
 	}
-	return fmt.Sprintf("%s was not cancelled, as the service does not answer: it goes on, \"mw cancel %[1]s\" ends it", id)
+	return fmt.Sprintf("%s was not cancelled because the coordination service is not responding; try again with \"mw cancel %[1]s\"", id)
 }
 
-// NotifySignals makes c.Context end with a signal while a task is submitted, and returns the signals for who attends
-// it then. The caller calls stop.
+// NotifySignals replaces c.Context with a context that a signal cancels, for use during a submit.
+// It also returns a signal channel to pass to [Attach] afterwards. The caller must call stop.
 func NotifySignals(c *cli.Context) (signals chan os.Signal, stop func()) {
-	var patience time.Duration
-	if c.Bool("detach") { // a closed terminal is no reason not to submit
-		patience = ShutdownTimeout
+	var timeout time.Duration
+	if c.Bool("detach") { // Try to complete the submit even if the terminal closes.
+		timeout = ShutdownTimeout
 	}
-	ctx, stopHangup := interrupt.HangupContext(c.Context, patience)
+	ctx, stopHangup := interrupt.HangupContext(c.Context, timeout)
 	ctx, stopQuit := interrupt.NotifyContext(ctx, syscall.SIGQUIT)
 	c.Context = ctx
-	signals = interrupt.Notify() // before the task is there, so that none is missed
+	signals = interrupt.Notify() // Register before submitting, so that no signal is missed.
 	interrupt.NotifyHangup(signals)
 	signal.Notify(signals, syscall.SIGQUIT)
 	return signals, func() {

@@ -9,18 +9,18 @@ import (
 	"time"
 )
 
-// timeout(1) sends SIGTERM to the process and at once to its group. The second
-// one left the task running.
-func TestOnlyAnotherCtrlCLeavesATask(t *testing.T) {
+// timeout(1) sends SIGTERM to the process and then immediately to its process group. The second
+// SIGTERM must not abandon the cancellation.
+func TestOnlySecondCtrlCAbandonsCancel(t *testing.T) {
 	type press struct {
 		sig   os.Signal
-		after time.Duration // the one before
+		after time.Duration // delay since the previous signal
 	}
 	tests := []struct {
 		name  string
 		first os.Signal
 		then  []press
-		deaf  bool // the service does not answer
+		deaf  bool // the service does not respond
 		want  error
 		took  time.Duration
 	}{
@@ -30,8 +30,8 @@ func TestOnlyAnotherCtrlCLeavesATask(t *testing.T) {
 		{name: "SIGTERM and Ctrl-C", first: syscall.SIGTERM, then: []press{{os.Interrupt, time.Second}}, want: errLeft, took: time.Second},
 		{name: "Ctrl-C", first: os.Interrupt, took: time.Minute},
 		{name: "Ctrl-C without a service", first: os.Interrupt, deaf: true, want: errUnanswered, took: 5 * time.Second},
-		{name: "the terminal ends", first: syscall.SIGHUP, then: []press{{syscall.SIGHUP, 0}}, want: errUnanswered, took: 5 * time.Second},
-		{name: "Ctrl-C heard twice", first: os.Interrupt, then: []press{{os.Interrupt, 0}}, took: time.Minute},
+		{name: "terminal hangup", first: syscall.SIGHUP, then: []press{{syscall.SIGHUP, 0}}, want: errUnanswered, took: 5 * time.Second},
+		{name: "Ctrl-C delivered twice", first: os.Interrupt, then: []press{{os.Interrupt, 0}}, took: time.Minute},
 		{name: "Ctrl-C again", first: os.Interrupt, then: []press{{os.Interrupt, 0}, {os.Interrupt, time.Second}}, want: errLeft, took: time.Second},
 		{name: "Ctrl-C and SIGTERM", first: os.Interrupt, then: []press{{syscall.SIGTERM, time.Second}}, want: errUnanswered, took: 6 * time.Second},
 	}
@@ -52,7 +52,7 @@ func TestOnlyAnotherCtrlCLeavesATask(t *testing.T) {
 					close(answered)
 				}
 				start := time.Now()
-				if got := impatience(ctx, tt.first, signals, answered); got != tt.want || time.Since(start) != tt.took {
+				if got := waitToGiveUp(ctx, tt.first, signals, answered); got != tt.want || time.Since(start) != tt.took {
 					t.Errorf("ended with %v after %s, want %v after %s", got, time.Since(start), tt.want, tt.took)
 				}
 			})

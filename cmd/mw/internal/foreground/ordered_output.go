@@ -2,29 +2,29 @@ package foreground
 
 import "io"
 
-// maxAhead is how many bytes an [ahead] holds back.
-const maxAhead = 256 << 10
+// maxBuffered is the capacity of an [orderedOutput] in bytes.
+const maxBuffered = 256 << 10
 
-// ahead lets a task's output be fetched while others are still printing. It holds back what comes
-// until it is the task's turn, and has the rest wait when that is much.
-type ahead struct {
-	turn <-chan struct{} // closed when it is the task's turn
-	held []piece
-	size int // of all held
+// An orderedOutput buffers a task's output while earlier tasks are still being printed, so that it
+// can be fetched in advance. Once the buffer is full, writes block until it is the task's turn.
+type orderedOutput struct {
+	turn <-chan struct{} // closed when the task may print
+	held []chunk
+	size int // total bytes in held
 }
 
-// A piece is a part of an output, and where it goes.
-type piece struct {
+// A chunk is a piece of buffered output and its destination.
+type chunk struct {
 	to   io.Writer
 	data []byte
 }
 
-// writer returns a writer whose output goes to that one in time. One goroutine at a time writes
-// to all writers of an ahead.
-func (a *ahead) writer(to io.Writer) io.Writer { return aheadWriter{a, to} }
+// writer returns a writer that forwards to the given writer through the buffer. The writers of one
+// orderedOutput must not be used concurrently.
+func (a *orderedOutput) writer(to io.Writer) io.Writer { return orderedWriter{a, to} }
 
-// release waits for the task's turn, and writes what was held back.
-func (a *ahead) release() error {
+// release waits for the task's turn, then flushes the buffer.
+func (a *orderedOutput) release() error {
 	<-a.turn
 	held := a.held
 	a.held, a.size = nil, 0
@@ -36,17 +36,17 @@ func (a *ahead) release() error {
 	return nil
 }
 
-type aheadWriter struct {
-	a  *ahead
+type orderedWriter struct {
+	a  *orderedOutput
 	to io.Writer
 }
 
-func (w aheadWriter) Write(p []byte) (int, error) {
+func (w orderedWriter) Write(p []byte) (int, error) {
 	select {
 	case <-w.a.turn:
 	default:
-		if w.a.size+len(p) <= maxAhead {
-			w.a.held = append(w.a.held, piece{w.to, append([]byte(nil), p...)})
+		if w.a.size+len(p) <= maxBuffered {
+			w.a.held = append(w.a.held, chunk{w.to, append([]byte(nil), p...)})
 			w.a.size += len(p)
 			return len(p), nil
 		}

@@ -8,22 +8,23 @@ import (
 	"testing/synctest"
 )
 
-// The second task's output is fetched while the first still prints, and follows it.
-func TestOutputIsFetchedAheadAndPrintedInItsTurn(t *testing.T) {
+// The second task's output is fetched while the first task is still printing, and is printed
+// afterwards.
+func TestOrderedOutputBuffersUntilTurn(t *testing.T) {
 	for _, tt := range []struct {
 		name  string
 		lines int
-		waits bool // with the rest, until it is its turn
+		waits bool // the buffer fills up, so the writer blocks
 	}{
 		{"short", 10, false},
-		{"long", 2 * maxAhead / 10, true},
+		{"long", 2 * maxBuffered / 10, true},
 	} {
 		t.Run(tt.name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
 				var out, errs bytes.Buffer
 				turn, fetched, released := make(chan struct{}), false, make(chan error)
 				go func() {
-					a := &ahead{turn: turn}
+					a := &orderedOutput{turn: turn}
 					stdout, stderr := a.writer(&out), a.writer(&errs)
 					for n := range tt.lines {
 						fmt.Fprintf(stdout, "%9d\n", n)

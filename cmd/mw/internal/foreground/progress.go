@@ -16,56 +16,59 @@ import (
 )
 
 const (
-	// progressPause is between two looks at how far a task is, mostProgressPause if it does not say that.
-	progressPause     = time.Second
-	mostProgressPause = 5 * time.Second
+	// A task's progress is polled every pollInterval. The interval backs off to maxPollInterval
+	// while the task reports no progress.
+	pollInterval    = time.Second
+	maxPollInterval = 5 * time.Second
 )
 
-// showProgress shows on a terminal, where bars are, how far a command says it is, until the caller calls hide.
+// showProgress displays the progress that a task reports in the terminal's status line, until the
+// caller calls hide.
 func showProgress(ctx context.Context, client ops.Queue, ref ops.Ref) (hide func()) {
 	if !console.CanShowProgress() {
 		return func() {}
 	}
 	ctx, stop := context.WithCancel(ctx)
-	var looking sync.WaitGroup
-	looking.Go(func() { // ends with ctx
-		for pause := progressPause; interrupt.Sleep(ctx, pause); {
+	var wg sync.WaitGroup
+	wg.Go(func() { // Exits when ctx is cancelled.
+		for pause := pollInterval; interrupt.Sleep(ctx, pause); {
 			began := time.Now()
 			if p, err := client.Progress(ctx, ref); err == nil {
 				console.StatusLine.Set(progressBar(p, console.StatusLineWidth()))
-				pause = progressPause
+				pause = pollInterval
 			} else {
 				console.StatusLine.Set("")
-				pause = min(pause*3/2, mostProgressPause)
+				pause = min(pause*3/2, maxPollInterval)
 			}
 			pause = max(pause, 20*time.Since(began))
 		}
 	})
 	return func() {
 		stop()
-		looking.Wait()
+		wg.Wait()
 		console.StatusLine.Set("")
 	}
 }
 
-// progressBar is one line that says how far a task is.
+// progressBar formats a task's reported progress as one line.
 func progressBar(p task.Progress, columns int) string {
 	const whole = 1000
 	part := console.Progress{All: whole, Done: int(p.Part * whole)}
 	return console.TruncateLine(fmt.Sprintf("%3d%% %s%s", int(p.Part*100+1e-6), console.Gauge(part, 20), p.Text), columns)
 }
 
-// A WaitProgress says how far tasks are that are waited for. Each element of an array counts like a task. Its
-// methods may be called from any goroutine.
+// A WaitProgress tracks the combined progress of the tasks that a command waits for. Each array
+// element counts as one task. Its methods are safe for concurrent use.
 type WaitProgress struct {
 	client ops.Queue
 
 	mu      sync.Mutex                 // protects the fields below
-	ended   console.Progress           // those that have ended
-	open    map[task.ID]*ops.Selection // the others; nil: it is no array, or not known yet
-	unknown []task.ID                  // they may be arrays
+	ended   console.Progress           // counts of finished tasks
+	open    map[task.ID]*ops.Selection // unfinished tasks; the value is nil unless the task is a known array
+	unknown []task.ID                  // tasks that may be arrays and need a lookup
 }
 
+// NewWaitProgress returns a WaitProgress that tracks the given tasks.
 func NewWaitProgress(client ops.Queue, ids []task.ID) *WaitProgress {
 	c := &WaitProgress{client: client, open: make(map[task.ID]*ops.Selection, len(ids))}
 	for _, id := range ids {
@@ -74,7 +77,7 @@ func NewWaitProgress(client ops.Queue, ids []task.ID) *WaitProgress {
 	return c
 }
 
-// begin notes a task that is waited for, and whether it may be an array.
+// begin adds a task to the tracked set. isArray reports whether the task may be an array.
 func (c *WaitProgress) begin(id task.ID, isArray bool) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -84,7 +87,8 @@ func (c *WaitProgress) begin(id task.ID, isArray bool) {
 	}
 }
 
-// Show shows that on a terminal, until the caller calls hide. If it is about one command, that says how far it is.
+// Show displays a progress bar on the terminal until the caller calls hide. For a single task that
+// is not an array, it displays the progress that the task reports.
 func (c *WaitProgress) Show(ctx context.Context) (hide func()) {
 	if console.CanShowProgress() && len(c.open) == 1 {
 		for id := range c.open {
@@ -96,7 +100,7 @@ func (c *WaitProgress) Show(ctx context.Context) (hide func()) {
 	return console.ShowProgress(ctx, c.read)
 }
 
-// End notes the end of a task.
+// End records that a task has finished.
 func (c *WaitProgress) End(r submit.Result) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -114,7 +118,7 @@ func (c *WaitProgress) End(r submit.Result) {
 	}
 }
 
-// read returns how far all are.
+// read returns the combined progress of all tracked tasks.
 func (c *WaitProgress) read(ctx context.Context) (console.Progress, error) {
 	if err := c.findArrays(ctx); err != nil {
 		return console.Progress{}, err
@@ -142,7 +146,7 @@ func (c *WaitProgress) read(ctx context.Context) (console.Progress, error) {
 	return t, err
 }
 
-// findArrays finds out which tasks are arrays.
+// findArrays looks up the tasks in c.unknown to determine which are arrays.
 func (c *WaitProgress) findArrays(ctx context.Context) error {
 	c.mu.Lock()
 	unknown := c.unknown

@@ -12,7 +12,7 @@ import (
 	"github.com/mwqueue/mw/task/array"
 )
 
-func TestListsSayHowFarTasksAre(t *testing.T) {
+func TestProgressText(t *testing.T) {
 	ten := task.Spec{Array: &task.Array{Count: 10}}
 	tests := []struct {
 		of   submit.Task
@@ -23,7 +23,7 @@ func TestListsSayHowFarTasksAre(t *testing.T) {
 		{submit.Task{Spec: ten}, "[10 elements] "},
 		{submit.Task{Spec: ten, ElementsRunning: 2}, "[10 elements, 2 running] "},
 		{submit.Task{Spec: ten, ElementsRunning: 2, Elements: &array.Counts{Done: 5, Failed: 1, Left: 4}}, "[5 of 10 done, 1 failed, 2 running, 4 left] "},
-		{submit.Task{Elements: &array.Counts{Done: 10}}, "[10 of 10 done] "}, // the history has no more
+		{submit.Task{Elements: &array.Counts{Done: 10}}, "[10 of 10 done] "}, // The history keeps only the counts.
 	}
 	for _, tt := range tests {
 		if got := view.ProgressText(ops.NewTask(tt.of, time.Now())); got != tt.want {
@@ -35,7 +35,7 @@ func TestListsSayHowFarTasksAre(t *testing.T) {
 	}
 }
 
-// An array counts by its elements, and one that never had its turn as one task.
+// An array counts as its number of elements. An array that never started counts as one task.
 func TestACountdownCountsElements(t *testing.T) {
 	c := NewWaitProgress(nil, []task.ID{"a", "b", "c", "d"})
 	c.End(submit.Result{ID: "a", Status: task.StatusFailed, Last: task.Attempt{Elements: array.Counts{Done: 5, Failed: 1, Dead: 1, Skipped: 1}.Encode()}})

@@ -23,83 +23,86 @@ import (
 )
 
 const (
-	maxAttended   = 2000 // tasks that a crowd attends at once: as many as a client watches
-	cancelsAtOnce = 100
-	outputsAtOnce = 8 // that are fetched
+	maxAttached          = 2000 // tasks that a Group awaits concurrently; matches the client's watch limit
+	maxConcurrentCancels = 100
+	maxConcurrentFetches = 8 // concurrent output downloads
 )
 
-// A group is tasks that are attended together: as each ends, its output becomes ours. A few
-// outputs are fetched at a time, and printed one after the other. A signal, or that nobody reads
-// us, cancels those that have not ended.
-type group struct {
+// A Group waits for several tasks in the foreground and prints each task's output when the task
+// finishes. Outputs are fetched concurrently but printed one at a time. A signal or a broken pipe
+// cancels the unfinished tasks.
+type Group struct {
 	client ops.Queue
-	end    context.CancelCauseFunc // ends the context of all when nobody reads us
+	end    context.CancelCauseFunc // cancels the group's context on a broken pipe
 	group  errgroup.Group
 	hint   sync.Once
 
-	left *WaitProgress
-	hide func() // the bar that shows it; nil: there is none yet
+	progress *WaitProgress
+	hide     func() // hides the progress bar; nil until the bar is shown
 
-	PassesCode bool // the exit code is that of the first task that failed, not 1
+	PassesCode bool // exit with the first failed task's code instead of 1
 
-	fetching chan struct{} // one token for each task whose output is fetched
+	fetching chan struct{} // semaphore that limits concurrent output downloads
 
 	mu   sync.Mutex // protects the fields below
 	open map[ops.Ref]bool
-	last chan struct{} // closed when the last task that has a turn was printed
+	last chan struct{} // closed when the last task in the print queue has been printed
 
-	// These belong to the task whose turn it is.
-	code           int  // 1 if a task is not done, or that of what mw could not do
-	skipped        bool // a task was, because of another
-	hinted         bool // at --here
+	// The fields below are owned by the task that is currently printing.
+	code           int  // exit code so far
+	skipped        bool // a task was skipped because of a dependency
+	hinted         bool // the --here hint has been printed
 	stdout, stderr *console.PipeWriter
 }
 
-func NewGroup(client ops.Queue, end context.CancelCauseFunc) *group {
-	c := &group{
-		client: client, end: end, fetching: make(chan struct{}, outputsAtOnce),
+// NewGroup returns an empty Group. The group calls end with SIGPIPE if its output pipe is closed.
+func NewGroup(client ops.Queue, end context.CancelCauseFunc) *Group {
+	c := &Group{
+		client: client, end: end, fetching: make(chan struct{}, maxConcurrentFetches),
 		open: make(map[ops.Ref]bool), last: make(chan struct{}),
 		stdout: &console.PipeWriter{W: console.AboveStatusLine(os.Stdout)}, stderr: &console.PipeWriter{W: console.AboveStatusLine(os.Stderr)},
-		left: NewWaitProgress(client, nil),
+		progress: NewWaitProgress(client, nil),
 	}
 	close(c.last)
-	c.group.SetLimit(maxAttended)
+	c.group.SetLimit(maxAttached)
 	return c
 }
 
-// Expect has a task cancelled with the others also before it is attended.
-func (c *group) Expect(ref ops.Ref) {
+// Expect registers a task for cancellation on a signal. It can be called before [Group.Attach].
+func (c *Group) Expect(ref ops.Ref) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	c.open[ref] = true
 }
 
-// Attach begins to wait for a task, which people know by what it is called. When there are too many, it
-// first waits until one has ended. The task's turn to print comes after those before it, for which earlier
-// calls have returned these channels.
-func (c *group) Attach(ctx context.Context, ref ops.Ref, spec task.Spec, called string, before ...<-chan struct{}) (ended <-chan struct{}) {
-	called = console.Abbreviate(called, 60) // all of it may be long, and there are many
+// Attach starts waiting for a task. label identifies the task in messages. Attach blocks while the
+// group is already waiting for maxAttached tasks.
+//
+// The returned channel is closed when the task has finished and joined the print queue. Passing
+// such channels as before makes this task print after those tasks.
+func (c *Group) Attach(ctx context.Context, ref ops.Ref, spec task.Spec, label string, before ...<-chan struct{}) (ended <-chan struct{}) {
+	label = console.Abbreviate(label, 60) // Save memory: commands can be long, and groups large.
 	spec = task.Spec{Shell: console.Abbreviate(spec.Shell, 60), Dir: spec.Dir, Handler: spec.Handler, Array: spec.Array}
-	c.left.begin(ref.ID, spec.Array != nil)
+	c.progress.begin(ref.ID, spec.Array != nil)
 	c.hint.Do(func() {
-		go HintPendingReason(ctx, c.client, ref.ID) // ends with ctx
-		c.hide = console.ShowProgress(ctx, c.left.read)
+		go HintPendingReason(ctx, c.client, ref.ID) // Exits when ctx is cancelled.
+		c.hide = console.ShowProgress(ctx, c.progress.read)
 	})
 	hasTurn := make(chan struct{})
 	c.group.Go(func() error {
 		r, err := c.client.Wait(ctx, ref)
 		if err == nil {
-			c.left.End(r)
+			c.progress.End(r)
 		}
 		for _, one := range before {
 			<-one
 		}
-		c.fetching <- struct{}{} // before its turn is given, or those after it could take all
+		c.fetching <- struct{}{} // Acquire before taking a turn, or later tasks could take every slot and deadlock.
 		defer func() { <-c.fetching }()
 		turn, printed := c.takeTurn(ctx, ref)
 		close(hasTurn)
 		if turn == nil {
-			return nil // wait cancels it
+			return nil // Wait cancels the task.
 		}
 		defer close(printed)
 		if err == nil {
@@ -114,11 +117,11 @@ func (c *group) Attach(ctx context.Context, ref ops.Ref, spec task.Spec, called 
 			console.Notef("%s", cmdline.ErrorText(err))
 			c.code = max(c.code, cmdline.ExitCode(err))
 		case r.ExitCode() != 0:
-			console.Notef("%s: %s", howItEnded(r), called)
+			console.Notef("%s: %s", failureText(r), label)
 			switch {
 			case !c.PassesCode:
 				c.code = max(c.code, 1)
-			case r.Status == task.StatusSkipped: // what it came after says more
+			case r.Status == task.StatusSkipped: // Prefer the exit code of the failed dependency.
 				c.skipped = true
 			default:
 				c.code = cmp.Or(c.code, r.ExitCode())
@@ -133,9 +136,9 @@ func (c *group) Attach(ctx context.Context, ref ops.Ref, spec task.Spec, called 
 	return hasTurn
 }
 
-// takeTurn gives a task that has ended its turn to print, after those that have one. turn is
-// closed when it has come; the caller closes printed. Both are nil if ctx has ended.
-func (c *group) takeTurn(ctx context.Context, ref ops.Ref) (turn <-chan struct{}, printed chan<- struct{}) {
+// takeTurn appends a finished task to the print queue. turn is closed when the task may print, and
+// the caller must close printed afterwards. Both are nil if ctx is cancelled.
+func (c *Group) takeTurn(ctx context.Context, ref ops.Ref) (turn <-chan struct{}, printed chan<- struct{}) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	if ctx.Err() != nil {
@@ -147,10 +150,10 @@ func (c *group) takeTurn(ctx context.Context, ref ops.Ref) (turn <-chan struct{}
 	return before, mine
 }
 
-// print fetches what a task has printed, and prints it when it is its turn.
-func (c *group) print(ctx context.Context, ref ops.Ref, r submit.Result, turn <-chan struct{}, spec task.Spec) error {
+// print fetches a task's output and prints it once turn is closed.
+func (c *Group) print(ctx context.Context, ref ops.Ref, r submit.Result, turn <-chan struct{}, spec task.Spec) error {
 	err := console.WithLineWriters(c.stdout, c.stderr, func(stdout, stderr io.Writer) error {
-		early := &ahead{turn: turn}
+		early := &orderedOutput{turn: turn}
 		stdout, stderr = early.writer(stdout), early.writer(stderr)
 		var err error
 		if spec.Array != nil {
@@ -171,17 +174,17 @@ func (c *group) print(ctx context.Context, ref ops.Ref, r submit.Result, turn <-
 	return err
 }
 
-func howItEnded(r submit.Result) string {
+func failureText(r submit.Result) string {
 	if text := r.Explain(); text != "" {
 		return text
 	}
 	return fmt.Sprintf("%s exited %d", r.ID, r.ExitCode())
 }
 
-// Wait returns the exit code of all when they have ended, or when ctx has and they are
-// cancelled.
-func (c *group) Wait(ctx context.Context) int {
-	_ = c.group.Wait() // the functions return none
+// Wait waits for all tasks and returns the combined exit code. If a signal cancelled ctx, Wait
+// cancels the unfinished tasks first.
+func (c *Group) Wait(ctx context.Context) int {
+	_ = c.group.Wait() // The goroutines always return nil.
 	if c.hide != nil {
 		c.hide()
 	}
@@ -198,14 +201,14 @@ func (c *group) Wait(ctx context.Context) int {
 	return sig.Code()
 }
 
-// cancel ends the tasks that have not ended, the newest first, so that none starts in the
-// place of another. Only a person, who can press Ctrl-C again, has to be patient.
-func (c *group) cancel(sig interrupt.Signal) {
+// cancel cancels the unfinished tasks, newest first, so that no waiting task starts in a freed
+// slot. It waits up to ShutdownTimeout, except after Ctrl-C, where the user can press Ctrl-C again.
+func (c *Group) cancel(sig interrupt.Signal) {
 	ctx := context.Background()
 	if sig == interrupt.Signal(syscall.SIGINT) {
-		console.Notef("cancelling %d tasks; Ctrl-C again leaves them as they are", len(c.open))
+		console.Notef("cancelling %d tasks; press Ctrl-C again to exit without waiting", len(c.open))
 	} else {
-		console.Notef("cancelling %d tasks, for %s at most", len(c.open), ShutdownTimeout)
+		console.Notef("cancelling %d tasks, waiting up to %s", len(c.open), ShutdownTimeout)
 		var stop context.CancelFunc
 		ctx, stop = context.WithTimeout(ctx, ShutdownTimeout)
 		defer stop()
@@ -213,7 +216,7 @@ func (c *group) cancel(sig interrupt.Signal) {
 	refs := slices.SortedFunc(maps.Keys(c.open), func(a, b ops.Ref) int { return cmp.Compare(b.ID, a.ID) })
 	requests := make([]ops.Ref, len(refs))
 	var asking errgroup.Group
-	asking.SetLimit(cancelsAtOnce)
+	asking.SetLimit(maxConcurrentCancels)
 	var left atomic.Int64
 	for i, ref := range refs {
 		asking.Go(func() (err error) {
@@ -230,6 +233,6 @@ func (c *group) cancel(sig interrupt.Signal) {
 		}
 	}
 	if n := left.Load(); n > 0 {
-		console.Notef("%d tasks are not cancelled yet: \"mw ps\" shows them", n)
+		console.Notef("%d tasks have not been cancelled yet; \"mw ps\" lists them", n)
 	}
 }

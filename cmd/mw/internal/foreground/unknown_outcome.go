@@ -16,9 +16,9 @@ import (
 	"github.com/urfave/cli/v2"
 )
 
-// Submit submits a task, and knows what became of it when a signal ends ctx
-// meanwhile: the task is returned if it was created all the same, and the caller
-// cancels it or names it.
+// Submit submits a task. If a signal cancels ctx during the request, Submit determines whether the
+// task was created anyway. If so, it returns the task, and the caller must cancel it or print its
+// ID.
 func Submit(ctx context.Context, client ops.Queue, spec task.Spec) (ops.Ref, error) {
 	ref, err := client.Submit(ctx, spec)
 	return ResolveInterrupted(ctx, client, ref, err)
@@ -27,7 +27,7 @@ func Submit(ctx context.Context, client ops.Queue, spec task.Spec) (ops.Ref, err
 // ResolveInterrupted takes the results of a submit. If a signal left the outcome unknown, it
 // determines whether the task was created. Otherwise it returns ref and err unchanged.
 func ResolveInterrupted(ctx context.Context, client ops.Queue, ref ops.Ref, err error) (ops.Ref, error) {
-	doubt, ok := errors.AsType[*submit.UnknownError](err)
+	unknown, ok := errors.AsType[*submit.UnknownError](err)
 	if !ok || ctx.Err() == nil {
 		return ref, err
 	}
@@ -36,19 +36,19 @@ func ResolveInterrupted(ctx context.Context, client ops.Queue, ref ops.Ref, err 
 	again := make(chan os.Signal, 1)
 	signal.Notify(again, os.Interrupt)
 	defer signal.Stop(again)
-	go func() { // ends with asking
+	go func() { // Exits when the lookup is over.
 		if interrupt.WaitForNext(asking, again) != nil {
 			leave()
 		}
 	}()
-	go hintAtSilence(asking, nil) // ends with asking
-	refs, err := client.ResolveSubmit(asking, doubt)
+	go hintUnresponsive(asking, nil) // Exits when the lookup is over.
+	refs, err := client.ResolveSubmit(asking, unknown)
 	switch {
 	case err != nil:
 		return ops.Ref{}, &cmdline.Failure{
-			Err:  errors.New("interrupted, and the service does not say whether the task was submitted"),
+			Err:  errors.New("interrupted; the coordination service did not confirm whether the task was submitted"),
 			Code: cmdline.ExitUnknown,
-			Hint: `"mw ps" shows it if it was, "mw cancel" with its id ends it`,
+			Hint: `check "mw ps" for the task, and use "mw cancel" if you do not want it to run`,
 		}
 	case len(refs) == 0:
 		return ops.Ref{}, context.Cause(ctx)
@@ -56,16 +56,16 @@ func ResolveInterrupted(ctx context.Context, client ops.Queue, ref ops.Ref, err 
 	return refs[0], nil
 }
 
-// Detach prints the id of a task that goes on without us. If a signal has come since it was
-// submitted, or nobody reads the id, it also says how to end the task.
+// Detach prints the ID of a submitted task without waiting for the task. If a signal has arrived or
+// the ID cannot be written, it also prints how to cancel the task.
 func Detach(c *cli.Context, ref ops.Ref) error {
 	defer console.IgnoreBrokenPipe()()
-	goesOn := fmt.Sprintf("%s is submitted and goes on: \"mw cancel %[1]s\" ends it", ref.ID)
+	notice := fmt.Sprintf("%s was submitted and will run; use \"mw cancel %[1]s\" to cancel it", ref.ID)
 	if _, err := fmt.Fprintln(c.App.Writer, ref.ID); err != nil {
-		return cmdline.WithHint(err, "%s", goesOn)
+		return cmdline.WithHint(err, "%s", notice)
 	}
 	if sig, ok := errors.AsType[interrupt.Signal](context.Cause(c.Context)); ok {
-		console.Notef("%s", goesOn)
+		console.Notef("%s", notice)
 		return cmdline.Exit(sig.Code())
 	}
 	return nil

@@ -92,7 +92,7 @@ func TestEachExpandsValues(t *testing.T) {
 		{words: []string{":::", "a"}, err: "each needs a command"},
 		{words: []string{"x", "{}", "|", "wc", ":::", "a"}, err: "the command contains the shell operator |"},
 		{words: []string{"-j", "0", "x", ":::", "a"}, err: "--jobs is 0"},
-		{words: []string{"x", "{3}", ":::", "a"}, err: "an element has 1 of these values"},
+		{words: []string{"x", "{3}", ":::", "a"}, err: "no such value: an element has 1"},
 		{words: []string{"x", "y", "::::", filepath.Join(dir, "none")}, err: "no such file"},
 		{words: []string{"--stdin", "x"}, err: "--stdin cannot be used"},
 		{words: []string{"x", ":::"}, err: "there are no values"},

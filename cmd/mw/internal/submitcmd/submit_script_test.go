@@ -59,7 +59,7 @@ func TestCommandLineOverridesScript(t *testing.T) {
 
 func TestScriptDirectivesAreValidated(t *testing.T) {
 	for line, want := range map[string]string{
-		"--retrys 3":   "line 2: there is no flag --retrys: did you mean --retries?",
+		"--retrys 3":   "line 2: unknown flag --retrys; did you mean --retries?",
 		"--name":       "line 2: --name needs a value",
 		"train.py":     `line 2: "train.py" is not a flag of "mw submit"`,
 		"--name a b":   `line 2: "b" is not a flag of "mw submit"`,

@@ -17,30 +17,31 @@ import (
 	"github.com/urfave/cli/v2"
 )
 
-// unended are the states of tasks that can be cancelled.
-var unended = []string{submit.StateWaiting, submit.StateAssigned, submit.StateRunning, submit.StateCancelling, submit.StateHeld}
+// unfinishedStates lists the states in which a task can be cancelled.
+var unfinishedStates = []string{submit.StateWaiting, submit.StateAssigned, submit.StateRunning, submit.StateCancelling, submit.StateHeld}
 
+// CancelCommand returns the "mw cancel" command.
 func CancelCommand() *cli.Command {
-	sel := selector{states: unended, unless: unended, ask: "Cancel them"}
+	sel := selector{states: unfinishedStates, defaultStates: unfinishedStates, prompt: "Cancel them"}
 	return &cli.Command{
 		Name:      "cancel",
-		Usage:     "cancel tasks, running or not",
+		Usage:     "cancel waiting or running tasks",
 		UsageText: "mw cancel [flags] ID…\n   mw cancel --state STATE | --name NAME | --queue NAME | --all",
-		Description: `A waiting task will not start; a running command gets SIGTERM, then SIGKILL
-after the --grace of the task or, if it has none, of its worker. Until it is
-dead the task is cancelling.
+		Description: `A waiting task is cancelled without being started. A running command receives
+SIGTERM, then SIGKILL after the grace period (the task's --grace, or else the
+worker's). The task's state is cancelling until the command has exited.
 
-Prints each ID once the task is cancelled. Without a master the request waits
-for one, also if this command is interrupted. Exits 1 if a task had ended
-already.
+Each ID is printed once its task is cancelled. If no master is active, the
+request stays queued until one is, even if you interrupt mw cancel. The exit
+code is 1 if a task had already finished.
 
 Examples:
    mw cancel 42
    mw cancel --state waiting --name conv`,
 		Flags: append(sel.flags(), cmdline.ServiceFlags()...),
 		Action: func(c *cli.Context) error {
-			return sel.run(c, func(e chosenElements) error { return e.cancel(c) }, func(client ops.Queue, chosen selection) error {
-				_, err := control(c, client, ops.Cancel, chosen.Targets)
+			return sel.run(c, func(e elementSelection) error { return e.cancel(c) }, func(client ops.Queue, selected selection) error {
+				_, err := control(c, client, ops.Cancel, selected.Targets)
 				return err
 			})
 		},
@@ -51,9 +52,9 @@ Examples:
 func control(c *cli.Context, client ops.Queue, action ops.Action, targets ops.Targets) (done []task.ID, err error) {
 	waiting, stop := context.WithCancel(c.Context)
 	defer stop()
-	go func() { // Ends with waiting.
+	go func() { // Exits when control returns.
 		if interrupt.Sleep(waiting, foreground.HintDelay) {
-			foreground.HintNoMaster(waiting, client, "the "+string(action)+" waits until one does (mw master)")
+			foreground.HintNoMaster(waiting, client, "the "+string(action)+" request is queued until a master is started (mw master)")
 		}
 	}()
 	code := 0
@@ -64,7 +65,7 @@ func control(c *cli.Context, client ops.Queue, action ops.Action, targets ops.Ta
 			done = append(done, id)
 			fmt.Fprintln(c.App.Writer, id)
 		case errors.Is(err, submit.ErrFinal):
-			console.Notef("%s has ended already", id)
+			console.Notef("%s has already finished", id)
 			code = max(code, 1)
 		case len(targets.IDs) > 1 && c.Context.Err() == nil:
 			console.Notef("%s", cmdline.ErrorText(err))
@@ -75,11 +76,11 @@ func control(c *cli.Context, client ops.Queue, action ops.Action, targets ops.Ta
 	})
 	switch {
 	case errors.Is(err, coordinator.ErrUnknownOutcome):
-		return done, cmdline.WithHint(err, `"mw ps" shows for which tasks it was done; it does no harm to %s the rest again`, action)
+		return done, cmdline.WithHint(err, `"mw ps" shows which tasks were changed; it is safe to %s the rest again`, action)
 	case err != nil:
 		return done, err
 	case errors.Is(fatal, ops.ErrUnconfirmed):
-		console.Notef("the %s goes on without this command", action)
+		console.Notef("the %s request stays queued and will still be processed", action)
 	}
 	return done, cmp.Or(fatal, cmdline.Exit(code))
 }

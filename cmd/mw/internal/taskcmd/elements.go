@@ -20,33 +20,33 @@ import (
 	"github.com/urfave/cli/v2"
 )
 
-// maxElements is how many elements "mw status" shows.
+// maxElements is the maximum number of array elements that "mw status" lists.
 const maxElements = 100
 
-// chosenElements holds the selected elements of one array, and the client to access them with.
-type chosenElements struct {
+// An elementSelection holds the selected elements of one array, and the client to access them with.
+type elementSelection struct {
 	ops.Selection
 	client ops.Queue
 }
 
-// forElements calls do for the elements of each array of which the arguments name some, as 42.7, 42.1,5,10-20 or
-// 42.failed.
-func forElements(c *cli.Context, do func(chosenElements) error) error {
+// forElements parses arguments that select array elements, such as 42.7, 42.1,5,10-20 or 42.failed,
+// and calls do once per array.
+func forElements(c *cli.Context, do func(elementSelection) error) error {
 	args := c.Args().Slice()
 	selected := make(map[task.ID][]array.Selection)
-	var ids []task.ID // in the order in which they were named
+	var ids []task.ID // in argument order
 	for i, arg := range args {
 		if i > 0 && strings.HasPrefix(arg, "-") {
-			return cmdline.Usagef(c, "%q comes after an id: flags go before the ids", arg)
+			return cmdline.Usagef(c, "%q comes after an ID; put flags before the IDs", arg)
 		}
 		if !array.IsSelection(arg) {
-			return cmdline.Usagef(c, "%q is a task, and others are elements: give one kind at a time", arg)
+			return cmdline.Usagef(c, "%q is a whole task; task IDs cannot be mixed with array elements", arg)
 		}
 		of, some, _ := strings.Cut(arg, ".")
 		for some := range strings.SplitSeq(some, ",") {
 			s, err := array.ParseSelection(of + "." + some)
 			if err != nil {
-				return cmdline.Usagef(c, "%q names no elements: want 42.7, 42.1,5,10-20 or 42.failed", arg)
+				return cmdline.Usagef(c, "invalid element selection %q: want 42.7, 42.1,5,10-20 or 42.failed", arg)
 			}
 			if selected[s.Task] == nil {
 				ids = append(ids, s.Task)
@@ -66,9 +66,9 @@ func forElements(c *cli.Context, do func(chosenElements) error) error {
 			return &cmdline.Failure{Err: err, Code: 1}
 		}
 		if err == nil {
-			err = do(chosenElements{s, client})
+			err = do(elementSelection{s, client})
 		}
-		if f, ok := errors.AsType[*cmdline.Failure](err); ok && f.Err == nil { // it was said what is wrong
+		if f, ok := errors.AsType[*cmdline.Failure](err); ok && f.Err == nil { // The error was already printed.
 			code = max(code, f.Code)
 		} else if err != nil {
 			return err
@@ -77,8 +77,8 @@ func forElements(c *cli.Context, do func(chosenElements) error) error {
 	return cmdline.Exit(code)
 }
 
-// logs prints what the elements have printed, in their order.
-func (e chosenElements) logs(c *cli.Context, stream submit.Stream) error {
+// logs prints the output of the selected elements, in element order.
+func (e elementSelection) logs(c *cli.Context, stream submit.Stream) error {
 	p := foreground.ElementPrinter{Client: e.client, Elements: e.Selection, Named: foreground.MaxNamed + 1, Tag: c.Bool("tag"), Stdout: c.App.Writer, Stderr: io.Discard}
 	if stream == submit.Stderr {
 		p.Stdout, p.Stderr = io.Discard, c.App.Writer
@@ -94,12 +94,12 @@ func (e chosenElements) logs(c *cli.Context, stream submit.Stream) error {
 }
 
 // cancel cancels the selected elements that have not finished.
-func (e chosenElements) cancel(c *cli.Context) error {
+func (e elementSelection) cancel(c *cli.Context) error {
 	code := 0
 	err := e.client.CancelElements(c.Context, e.Selection, func(name string, err error) error {
 		switch {
 		case errors.Is(err, submit.ErrFinal):
-			console.Notef("%s has ended already", name)
+			console.Notef("%s has already finished", name)
 			code, err = 1, nil
 		case err == nil:
 			fmt.Fprintln(c.App.Writer, name)
@@ -109,8 +109,8 @@ func (e chosenElements) cancel(c *cli.Context) error {
 	return cmp.Or(err, cmdline.Exit(code))
 }
 
-// status shows the elements, the first of many.
-func (e chosenElements) status(c *cli.Context) error {
+// status lists the selected elements, up to maxElements.
+func (e elementSelection) status(c *cli.Context) error {
 	l, err := e.client.Elements(c.Context, e.Head(maxElements))
 	if l.Warning != "" {
 		console.Notef("%s", cmdline.ErrorText(errors.New(l.Warning)))
@@ -129,14 +129,14 @@ func (e chosenElements) status(c *cli.Context) error {
 			if r.Record != nil && !r.Record.Ended.IsZero() {
 				after = console.FormatDuration(max(r.Record.Ended.Sub(r.Record.Started), time.Millisecond))
 			}
-			said := ""
+			progress := ""
 			if r.Progress != nil {
 				after = console.FormatAge(r.Progress.Started, time.Now())
 				if !r.Progress.At.IsZero() {
-					said = r.Progress.String()
+					progress = r.Progress.String()
 				}
 			}
-			return []string{r.ID, r.State, view.ExitText(r.Exit), r.Worker, after, said, console.Abbreviate(r.Value, 400)}
+			return []string{r.ID, r.State, view.ExitText(r.Exit), r.Worker, after, progress, console.Abbreviate(r.Value, 400)}
 		},
 		Optional: []string{"PROGRESS", "VALUE"},
 		ID:       func(r ops.Element) string { return r.ID },

@@ -15,36 +15,38 @@ import (
 	"github.com/urfave/cli/v2"
 )
 
-// eventsBefore is how far back "mw events" begins.
-const eventsBefore = time.Hour
+// defaultEventWindow is how far back "mw events" starts without --since.
+const defaultEventWindow = time.Hour
 
+// EventsCommand returns the "mw events" command.
 func EventsCommand() *cli.Command {
 	return &cli.Command{
 		Name:      "events",
-		Usage:     "tell what happened to tasks and workers",
+		Usage:     "list task and worker events",
 		UsageText: "mw events [flags]",
-		Description: `Tells what happened, in order: a task was submitted, assigned, made an attempt
-and is to run again, or ended (as done, failed, …); a worker joined or left.
+		Description: `Lists events in chronological order. An event is recorded when a task is
+submitted, is assigned, ends an attempt that will be retried, or finishes (as
+done, failed, …), and when a worker joins or leaves.
 
-Each event has a cursor in JSON; --since CURSOR goes on after it. No end of a
-task is left out or comes twice, however long nobody looked, as long as the
-history has it. What else came and went meanwhile may be missing.
+In JSON output, each event has a cursor. Pass it to --since to resume after that
+event. When you resume, every task completion is reported exactly once, as long
+as the task is still in the history. Other events from the gap may be missing.
 
 Examples:
    mw events
    mw events --since 10m
-   mw events -n 20             the last 20
+   mw events -n 20             show the last 20 events
    mw events --follow -o jsonl | jq -c 'select(.status == "failed")'`,
 		Flags: slices.Concat([]cli.Flag{
-			&cli.BoolFlag{Name: "follow", Aliases: []string{"f"}, Usage: "go on with what happens from now on"},
-			&cli.StringFlag{Name: "since", Usage: "begin after the event with `CURSOR`, or so long ago, as 10m", DefaultText: "1h; with --follow now"},
-			&cli.IntFlag{Name: "limit", Aliases: []string{"n"}, Usage: "tell only the last `N` of them", DefaultText: "all"},
+			&cli.BoolFlag{Name: "follow", Aliases: []string{"f"}, Usage: "stream new events as they happen"},
+			&cli.StringFlag{Name: "since", Usage: "start after the event with this `CURSOR`, or at a duration before now, such as 10m", DefaultText: "1h, or now with --follow"},
+			&cli.IntFlag{Name: "limit", Aliases: []string{"n"}, Usage: "show only the last `N` events", DefaultText: "all"},
 		}, cmdline.GlobalFlags()),
-		Action: tellEvents,
+		Action: printEvents,
 	}
 }
 
-func tellEvents(c *cli.Context) error {
+func printEvents(c *cli.Context) error {
 	if err := cmdline.NoArguments(c); err != nil {
 		return err
 	}
@@ -53,14 +55,14 @@ func tellEvents(c *cli.Context) error {
 	}
 	follow, format := c.Bool("follow"), cmdline.Global(c, "output")
 	if follow && format == "json" {
-		return cmdline.Usagef(c, "json is one list, which never ends with --follow: take -o jsonl")
+		return cmdline.Usagef(c, "-o json cannot be used with --follow; use -o jsonl")
 	}
 	limit, limited := c.Int("limit"), c.IsSet("limit")
 	switch {
 	case limited && limit < 1:
 		return cmdline.Usagef(c, "--limit is %d, must be at least 1", limit)
 	case limited && follow:
-		return cmdline.Usagef(c, "--follow has no last event that --limit could count from: take --since 10m, say")
+		return cmdline.Usagef(c, "--limit cannot be used with --follow; to include recent events, use --since, such as --since 10m")
 	}
 	since, err := readSince(c.String("since"), follow, time.Now())
 	if err != nil {
@@ -96,7 +98,7 @@ func tellEvents(c *cli.Context) error {
 	return nil
 }
 
-// lastEvents yields the last n events, and then the error that ended them, if any.
+// lastEvents yields the last n events, followed by the error that ended the sequence, if any.
 func lastEvents(events iter.Seq2[submit.Event, error], n int) iter.Seq2[submit.Event, error] {
 	return func(yield func(submit.Event, error) bool) {
 		var last []submit.Event
@@ -121,25 +123,25 @@ func lastEvents(events iter.Seq2[submit.Event, error], n int) iter.Seq2[submit.E
 	}
 }
 
-// readSince returns where to begin.
+// readSince converts the value of --since to a cursor.
 func readSince(text string, follow bool, now time.Time) (submit.Cursor, error) {
 	switch {
 	case text == "" && follow:
 		return submit.CursorAt(now), nil
 	case text == "":
-		return submit.CursorAt(now.Add(-eventsBefore)), nil
+		return submit.CursorAt(now.Add(-defaultEventWindow)), nil
 	}
 	if d, err := cmdline.ParseDuration(text); err == nil && d >= 0 {
 		return submit.CursorAt(now.Add(-d)), nil
 	}
 	since, err := submit.ParseCursor(text)
 	if err != nil {
-		err = fmt.Errorf("%q is neither the cursor of an event nor a time like 10m", text)
+		err = fmt.Errorf("got %q, want an event cursor or a duration such as 10m", text)
 	}
 	return since, err
 }
 
-// eventSubject is the task or the worker that an event is about.
+// eventSubject returns the task ID or worker that an event refers to.
 func eventSubject(e submit.Event) string {
 	if e.Task != "" {
 		return string(e.Task)
@@ -147,7 +149,7 @@ func eventSubject(e submit.Event) string {
 	return e.Worker
 }
 
-// eventLine tells an event to people, in 80 columns if names are short.
+// eventLine formats an event as one line, which fits in 80 columns if the names are short.
 func eventLine(e submit.Event) string {
 	what, more := e.Event, []string{}
 	add := func(format string, args ...any) { more = append(more, fmt.Sprintf(format, args...)) }

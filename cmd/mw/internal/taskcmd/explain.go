@@ -15,14 +15,15 @@ import (
 	"github.com/urfave/cli/v2"
 )
 
+// ExplainCommand returns the "mw explain" command.
 func ExplainCommand() *cli.Command {
 	return &cli.Command{
 		Name:      "explain",
-		Usage:     "say why a task does not run now",
+		Usage:     "explain why a task is not running",
 		UsageText: "mw explain [flags] ID",
-		Description: `Says what keeps the task waiting and what would change that, what counts most
-first; how many tasks of its queue go before it; and for each worker why it does
-not take the task now.
+		Description: `Lists the reasons why the task is waiting, most important first, with a remedy
+for each. Also shows how many tasks are ahead of it in its queue, and why each
+worker cannot run it right now.
 
 Examples:
    mw explain 42
@@ -54,13 +55,13 @@ Examples:
 	}
 }
 
-// explanation is why a task does not run now, as JSON shows it.
+// explanation is the JSON output of "mw explain".
 type explanation struct {
 	ID      string          `json:"id"`
 	State   string          `json:"state"`
-	Reasons []string        `json:"reasons"`          // what counts most first
-	Before  *int            `json:"before,omitempty"` // tasks of its queue that go first; missing: not known
-	Next    []task.ID       `json:"next,omitempty"`   // the first few of these
+	Reasons []string        `json:"reasons"`          // most important first
+	Before  *int            `json:"before,omitempty"` // number of tasks ahead in the queue; nil if unknown
+	Next    []task.ID       `json:"next,omitempty"`   // IDs of the first few tasks ahead
 	Workers []ops.WorkerFit `json:"workers,omitempty"`
 }
 
@@ -73,9 +74,10 @@ func explain(e ops.Explanation, now time.Time) explanation {
 	return out
 }
 
-// beforeText says which tasks go before one that waits: "7 of its queue: 13, 14, 15, 16, 17, …".
-func beforeText(n int, next []task.ID) string {
-	text := fmt.Sprintf("%d of its queue", n)
+// aheadText formats the tasks ahead of a waiting task, as in "7 in its queue: 13, 14, 15, 16, 17,
+// …".
+func aheadText(n int, next []task.ID) string {
+	text := fmt.Sprintf("%d in its queue", n)
 	for i, id := range next {
 		text += [...]string{": ", ", "}[min(i, 1)] + id.Short()
 	}
@@ -85,8 +87,8 @@ func beforeText(n int, next []task.ID) string {
 	return text
 }
 
-// maxWorkersTold is how many workers the text tells of; JSON has all.
-const maxWorkersTold = 20
+// maxWorkersShown limits the workers listed in text output. JSON output lists all workers.
+const maxWorkersShown = 20
 
 func (e explanation) print(w io.Writer) error {
 	tw := tabwriter.NewWriter(w, 0, 0, 2, ' ', 0)
@@ -95,19 +97,19 @@ func (e explanation) print(w io.Writer) error {
 		fmt.Fprintf(tw, "why\t%s\n", console.Sanitize(text))
 	}
 	if e.Before != nil {
-		fmt.Fprintf(tw, "before it\t%s\n", beforeText(*e.Before, e.Next))
+		fmt.Fprintf(tw, "before it\t%s\n", aheadText(*e.Before, e.Next))
 	}
-	if len(e.Workers) > 0 { // in columns of their own: names can be long
+	if len(e.Workers) > 0 { // A blank line starts new columns, because worker names can be long.
 		fmt.Fprintln(tw)
 	}
 	for i, worker := range e.Workers {
-		if i == maxWorkersTold {
-			fmt.Fprintf(tw, "…\t%d workers more (-o json)\n", len(e.Workers)-i)
+		if i == maxWorkersShown {
+			fmt.Fprintf(tw, "…\t%d more workers (see -o json)\n", len(e.Workers)-i)
 			break
 		}
 		why := worker.Why
 		if why == "" {
-			why = "it has room"
+			why = "has free capacity"
 		}
 		fmt.Fprintf(tw, "%s\t%s\n", console.Sanitize(worker.Instance), console.Sanitize(why))
 	}

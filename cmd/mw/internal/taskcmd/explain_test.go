@@ -38,15 +38,15 @@ why    its elements run as slots become free (mw status 42)
 		{submit.Task{State: submit.StateWaiting}, 2, []task.ID{"task-0000000040", "task-0000000041"}, `id         task-0000000042
 state      waiting
 why        it starts after the tasks ahead of it
-before it  2 of its queue: 40, 41
+before it  2 in its queue: 40, 41
 
-w1-0a0a0a0a  it has room
+w1-0a0a0a0a  has free capacity
 `},
 		{submit.Task{State: submit.StateHeld}, -1, nil, `id     task-0000000042
 state  held
 why    the task is held until somebody releases it (mw release 42)
 
-w1-0a0a0a0a  it has room
+w1-0a0a0a0a  has free capacity
 `},
 	} {
 		tt.task.ID = "task-0000000042"

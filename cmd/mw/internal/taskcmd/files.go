@@ -15,24 +15,27 @@ import (
 	"github.com/urfave/cli/v2"
 )
 
+// FilesCommand returns the "mw files" command.
 func FilesCommand() *cli.Command {
 	return &cli.Command{
 		Name:      "files",
-		Usage:     "list or fetch the files that a command has left",
+		Usage:     "list or download the files (artifacts) that a task created",
 		UsageText: "mw files [flags] ID\n   mw files ID -C DIR",
-		Description: `A command that has no --dir runs in a directory of its own. What it leaves there
-is kept by its worker like its output. Lists those files; with -C it writes them
-into DIR, with their permissions. Nothing is written outside DIR, and nothing at
-all if one of the files is there already, unless --overwrite is given.
+		Description: `A task without --dir runs in a scratch directory. The worker keeps the files
+left in that directory (artifacts) along with the task's output.
+
+mw files lists these files. With -C, it downloads them into DIR and preserves
+their permissions. It never writes outside DIR. If any of the files already
+exists, nothing is written unless you pass --overwrite.
 
 Examples:
    mw files 42
    mw files 42 -C .
-   mw files --attempt 1 42          of an earlier attempt`,
+   mw files --attempt 1 42          list the files of an earlier attempt`,
 		Flags: append([]cli.Flag{
-			&cli.StringFlag{Name: "directory", Aliases: []string{"C"}, Usage: "write the files into `DIR`, which is made if need be"},
-			&cli.BoolFlag{Name: "overwrite", Usage: "replace files that are there already"},
-			&cli.IntFlag{Name: "attempt", Usage: "those of attempt `N`", DefaultText: "the last that left any"},
+			&cli.StringFlag{Name: "directory", Aliases: []string{"C"}, Usage: "download the files into `DIR`, creating it if necessary"},
+			&cli.BoolFlag{Name: "overwrite", Usage: "overwrite existing files"},
+			&cli.IntFlag{Name: "attempt", Usage: "use the files of attempt `N`", DefaultText: "the last attempt that has files"},
 		}, cmdline.GlobalFlags()...),
 		Action: func(c *cli.Context) error {
 			if args := cmdline.FlagsFirst(c); args != nil {
@@ -53,7 +56,7 @@ Examples:
 			if err != nil {
 				return err
 			}
-			r, err := withFiles(t, c.Int("attempt"))
+			r, err := attemptWithFiles(t, c.Int("attempt"))
 			if err != nil {
 				return err
 			}
@@ -75,8 +78,9 @@ Examples:
 	}
 }
 
-// withFiles returns the attempt with that number, or with 0 the last one that has left files.
-func withFiles(t ops.Details, number int) (submit.Result, error) {
+// attemptWithFiles returns the attempt with the given number, or the last attempt that has files if
+// number is 0. It fails if that attempt has no files.
+func attemptWithFiles(t ops.Details, number int) (submit.Result, error) {
 	r := submit.Result{ID: t.ID, Ended: t.Ended}
 	for _, a := range t.Runs {
 		if a.Number == number || number == 0 && (a.Files > 0 || r.Attempts == 0) {
@@ -87,24 +91,24 @@ func withFiles(t ops.Details, number int) (submit.Result, error) {
 	case r.Last.Files > 0:
 		return r, nil
 	case t.Ended.IsZero():
-		return r, fmt.Errorf("%s has not ended: its files are there when it has", t.ID)
+		return r, fmt.Errorf("%s has not finished; its files are available once it finishes", t.ID)
 	case strings.Contains(r.Last.Error, "files not kept"):
 		return r, fmt.Errorf("%s: %s", t.ID, r.Last.Error)
 	}
-	return r, fmt.Errorf("%s has left no files", t.ID)
+	return r, fmt.Errorf("%s has no files", t.ID)
 }
 
 func saveFiles(c *cli.Context, client ops.Queue, r submit.Result, dir string) error {
 	n := 0
 	err := client.SaveFiles(c.Context, r, dir, c.Bool("overwrite"), func(f submit.File, why error) {
 		if why != nil {
-			console.Notef("%s is left out: %v: %s", f.Path, why, f.Link)
+			console.Notef("skipped %s: %v: %s", f.Path, why, f.Link)
 			return
 		}
 		n++
 	})
 	if errors.Is(err, fs.ErrExist) {
-		return cmdline.WithHint(err, "--overwrite replaces what is there")
+		return cmdline.WithHint(err, "use --overwrite to replace existing files")
 	}
 	if err == nil {
 		console.Notef("%s written to %s", view.FileCountText(n), dir)
@@ -137,5 +141,5 @@ func fileListing(files []submit.File) cmdline.Listing[submit.File] {
 	}
 }
 
-// modeLikeLs writes a mode as ls does: links have a small l there.
+// modeLikeLs formats a file mode as ls does, with a lowercase l for symbolic links.
 func modeLikeLs(m fs.FileMode) string { return strings.Replace(m.String(), "L", "l", 1) }

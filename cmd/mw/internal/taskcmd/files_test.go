@@ -5,7 +5,7 @@ import (
 	"testing"
 )
 
-func TestModesAreThoseOfLs(t *testing.T) {
+func TestModeLikeLs(t *testing.T) {
 	for mode, want := range map[fs.FileMode]string{
 		0o640:                  "-rw-r-----",
 		fs.ModeDir | 0o755:     "drwxr-xr-x",

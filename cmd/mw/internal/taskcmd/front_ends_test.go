@@ -110,10 +110,10 @@ func (f *frontEnds) top() map[string]map[string]string {
 	client, err := submit.Open(submit.Config{Coordinator: f.cfg})
 	f.check(err)
 	defer client.Close()
-	w := newWatched(ops.Direct{Client: client}, "")
+	w := newDashboard(ops.Direct{Client: client}, "")
 	var data top.Data
 	for data.Soon = true; data.Soon; {
-		data, err = w.look(f.t.Context())
+		data, err = w.poll(f.t.Context())
 		f.check(err)
 	}
 	rows := make(map[string]map[string]string)

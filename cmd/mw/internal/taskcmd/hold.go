@@ -10,22 +10,25 @@ import (
 	"github.com/urfave/cli/v2"
 )
 
+// HoldCommand returns the "mw hold" command.
 func HoldCommand() *cli.Command {
 	sel := selector{
-		states: []string{submit.StateWaiting, submit.StateAssigned, submit.StateRunning},
-		unless: []string{submit.StateWaiting}, ask: "Hold them",
+		states:        []string{submit.StateWaiting, submit.StateAssigned, submit.StateRunning},
+		defaultStates: []string{submit.StateWaiting}, prompt: "Hold them",
 	}
 	return &cli.Command{
 		Name:      "hold",
-		Usage:     "keep tasks from starting until they are released",
+		Usage:     "prevent tasks from starting until they are released",
 		UsageText: "mw hold [flags] ID…\n   mw hold --state STATE | --name NAME | --queue NAME | --all",
-		Description: `A held task is given to no worker before "mw release". A command that runs is
-not stopped; should it have to run again, the task is held then. Filters find
-tasks that wait, unless --state says otherwise.
+		Description: `A held task is not assigned to a worker until you run "mw release". A running
+command is not stopped, but the hold applies to any later attempt. Filters match
+only waiting tasks, unless you pass --state.
 
-Prints each ID once the task is held. Exits 1 if a task had ended already.
-"mw submit --hold" submits a task that is held from the start, "mw queue pause"
-stops a whole queue.
+Each ID is printed once its task is held. The exit code is 1 if a task had
+already finished.
+
+To hold a task from the start, use "mw submit --hold". To stop a whole queue,
+use "mw queue pause".
 
 Examples:
    mw hold 42
@@ -33,20 +36,20 @@ Examples:
    mw ps --state held`,
 		Flags: append(sel.flags(), cmdline.ServiceFlags()...),
 		Action: func(c *cli.Context) error {
-			return sel.run(c, nil, func(client ops.Queue, chosen selection) error {
-				held, err := control(c, client, ops.Hold, chosen.Targets)
+			return sel.run(c, nil, func(client ops.Queue, selected selection) error {
+				held, err := control(c, client, ops.Hold, selected.Targets)
 				if len(held) == 0 || c.Context.Err() != nil {
 					return err
 				}
 				workers, listed := client.Workers(c.Context)
 				if listed != nil {
-					return err // the tasks are held all the same
+					return err // The hold itself succeeded.
 				}
 				slices.Sort(held)
 				for _, w := range workers {
 					for _, id := range w.Tasks {
 						if _, found := slices.BinarySearch(held, id); found {
-							console.Notef("%s is with %s already, and goes on there", id, w.Instance)
+							console.Notef("%s is already assigned to %s and will continue there", id, w.Instance)
 						}
 					}
 				}
@@ -56,28 +59,30 @@ Examples:
 	}
 }
 
+// ReleaseCommand returns the "mw release" command.
 func ReleaseCommand() *cli.Command {
 	sel := selector{
-		states: []string{submit.StateHeld, submit.StateAssigned, submit.StateRunning},
-		unless: []string{submit.StateHeld}, ask: "Release them",
+		states:        []string{submit.StateHeld, submit.StateAssigned, submit.StateRunning},
+		defaultStates: []string{submit.StateHeld}, prompt: "Release them",
 	}
 	return &cli.Command{
 		Name:      "release",
-		Usage:     "let held tasks start",
+		Usage:     "allow held tasks to start",
 		UsageText: "mw release [flags] ID…\n   mw release --state STATE | --name NAME | --queue NAME | --all",
-		Description: `Undoes "mw hold" and "mw submit --hold". The task has its place in the queue by
-its age, as if it had never been held. Filters find tasks that are held, unless
---state says otherwise.
+		Description: `Undoes "mw hold" and "mw submit --hold". The task returns to its position in the
+queue, as if it had never been held. Filters match only held tasks, unless you
+pass --state.
 
-Prints each ID once the task is released. Exits 1 if a task had ended already.
+Each ID is printed once its task is released. The exit code is 1 if a task had
+already finished.
 
 Examples:
    mw release 42
    mw release --all`,
 		Flags: append(sel.flags(), cmdline.ServiceFlags()...),
 		Action: func(c *cli.Context) error {
-			return sel.run(c, nil, func(client ops.Queue, chosen selection) error {
-				_, err := control(c, client, ops.Release, chosen.Targets)
+			return sel.run(c, nil, func(client ops.Queue, selected selection) error {
+				_, err := control(c, client, ops.Release, selected.Targets)
 				return err
 			})
 		},

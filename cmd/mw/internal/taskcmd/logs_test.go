@@ -6,7 +6,7 @@ import (
 	"testing"
 )
 
-func TestLastLines(t *testing.T) {
+func TestTailBuffer(t *testing.T) {
 	for _, c := range []struct {
 		n          int
 		text, want string
@@ -18,18 +18,18 @@ func TestLastLines(t *testing.T) {
 		{1, "", ""},
 		{0, "a\n", ""},
 	} {
-		l := &lastLines{n: c.n}
+		l := &tailBuffer{n: c.n}
 		for _, b := range []byte(c.text) {
 			l.Write([]byte{b})
 		}
 		if got := string(l.lines()); got != c.want {
-			t.Errorf("the last %d lines of %q are %q, want %q", c.n, c.text, got, c.want)
+			t.Errorf("last %d lines of %q = %q, want %q", c.n, c.text, got, c.want)
 		}
 	}
 }
 
-func TestLastLinesOfMuchTextTakeLittle(t *testing.T) {
-	l := &lastLines{n: 2}
+func TestTailBufferMemoryIsBounded(t *testing.T) {
+	l := &tailBuffer{n: 2}
 	for i := range 1_000_000 {
 		fmt.Fprintln(l, i)
 	}

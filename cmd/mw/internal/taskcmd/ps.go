@@ -18,46 +18,62 @@ import (
 	"github.com/urfave/cli/v2"
 )
 
-// psHint says how to ask for what a word after "mw ps" was meant to choose.
+// psHint suggests the command that the user probably meant when passing word as an argument to "mw
+// ps".
 func psHint(word string) string {
 	if id, err := task.ParseID(word); err == nil {
-		return fmt.Sprintf("\"mw status %s\" tells of one task", id.Short())
+		return fmt.Sprintf("to show one task, use \"mw status %s\"", id.Short())
 	}
 	if slices.Contains(view.States, word) {
-		return fmt.Sprintf("\"mw ps --state %s\" lists these", word)
+		return fmt.Sprintf("to filter by state, use \"mw ps --state %s\"", word)
 	}
-	return "choose tasks with --state, --name or --queue"
+	return "filter tasks with --state, --name or --queue"
 }
 
+// PsCommand returns the "mw ps" command.
 func PsCommand() *cli.Command {
 	return &cli.Command{
 		Name:      "ps",
 		Usage:     "list tasks",
 		UsageText: "mw ps [flags]",
-		Description: `Lists the newest tasks and all that workers have. A task is waiting, held (until
-"mw release"), assigned (it waits for a slot of its worker), running, cancelling
-(until its command is dead), done, failed, timed_out, cancelled, dead (its
-workers kept dying), lost (its worker died, and it was to run at most once),
-expired (--expire passed) or skipped (a task of --after went the other way).
---state assigned finds running ones, too, and --state waiting those that failed
-and run "again in 38s", say, or were submitted for a later time. One that ended
-badly and was submitted again is retried, and not found as failed any more.
-Finished tasks are there for 30 days, unless "mw master" was told otherwise.
+		Description: `Lists the newest tasks, plus all tasks that are assigned to workers. The states
+are:
 
-The table has the newest 50 that match. Without --name, --state and --queue
-search the newest 5,000. json, jsonl and id are for programs: they have all
-tasks, unless --limit is given. In JSON, the state of a running task is
-assigned, with "running": true.
+   waiting      not yet assigned to a worker
+   held         blocked until you run "mw release"
+   assigned     waiting for a free slot on its worker
+   running      the command is running
+   cancelling   cancelled, but the command has not exited yet
+   done         succeeded
+   failed       failed, with no retries left
+   timed_out    ran longer than --timeout
+   cancelled    cancelled on request
+   dead         its workers kept dying (a poison task)
+   lost         its worker died, and the task was --at-most-once
+   expired      reached its --expire deadline
+   skipped      a dependency did not have the required outcome
+   retried      did not succeed, and was resubmitted with "mw retry"
+
+--state assigned also matches running tasks. --state waiting also matches
+delayed tasks and tasks that are backing off before a retry ("again in 38s").
+--state failed does not match retried tasks.
+
+Finished tasks are kept for 30 days by default (see "mw master --history").
+
+The table shows the newest 50 matches. Unless you also pass --name, --state and
+--queue search only the newest 5,000 tasks. The formats json, jsonl and id
+include all tasks, unless you pass --limit. In JSON, a running task has the
+state assigned and "running": true.
 
 Examples:
    mw ps
    mw ps --state failed -n 10
    mw ps -o json | jq '.[] | select(.attempts > 1)'`,
 		Flags: slices.Concat([]cli.Flag{
-			&cli.IntFlag{Name: "limit", Aliases: []string{"n"}, Value: 50, Usage: "list the newest `N` tasks, and all that are assigned", DefaultText: "50 in the table, else all"},
+			&cli.IntFlag{Name: "limit", Aliases: []string{"n"}, Value: 50, Usage: "list the newest `N` tasks, plus all assigned tasks", DefaultText: "50 for the table, otherwise all"},
 		}, filterFlags(), []cli.Flag{
-			view.EnvFlag("show the values of variables, too, in JSON"),
-			&cli.BoolFlag{Name: "control", Usage: "also what the master was asked to do, such as cancels; json, jsonl and id always have it"},
+			view.EnvFlag("include the values of environment variables in JSON output"),
+			&cli.BoolFlag{Name: "control", Usage: "include control requests to the master, such as cancellations; json, jsonl and id always include them"},
 		}, cmdline.GlobalFlags()),
 		Action: func(c *cli.Context) error {
 			if word := c.Args().First(); word != "" {
@@ -87,24 +103,24 @@ Examples:
 			if err != nil {
 				return err
 			}
-			asked := c.IsSet("limit") && len(l.Tasks) >= q.Limit // for no more than these
+			asked := c.IsSet("limit") && len(l.Tasks) >= q.Limit // The user asked for exactly this many.
 			if l.More && !asked && cmdline.Global(c, "output") != "id" {
-				console.Notef("%s", leftOut(q, l))
+				console.Notef("%s", truncationNotice(q, l))
 			}
 			return taskListing(l.Tasks, c.Bool("env")).Print(c)
 		},
 	}
 }
 
-// leftOut says what a listing may lack, and what to do about it if that helps.
-func leftOut(q submit.Query, l ops.TaskList) string {
+// truncationNotice describes which tasks a listing omits, and how to list them if that is possible.
+func truncationNotice(q submit.Query, l ops.TaskList) string {
 	switch {
 	case len(q.States) == 0 && q.Name == "" && q.Queue == "":
-		return fmt.Sprintf("%d listed, the newest of %d tasks and those assigned; -n lists more", len(l.Tasks), l.Total)
+		return fmt.Sprintf("%d listed: the newest of %d tasks, plus assigned tasks; use -n to list more", len(l.Tasks), l.Total)
 	case len(l.Tasks) >= q.Limit:
-		return fmt.Sprintf("%d listed, the newest that match; -n lists more", len(l.Tasks))
+		return fmt.Sprintf("%d listed: the newest matches; use -n to list more", len(l.Tasks))
 	}
-	return fmt.Sprintf("%d listed, all that match among the newest %d of %d tasks; older ones were not looked at", len(l.Tasks), l.Read, l.Total)
+	return fmt.Sprintf("%d listed: all matches among the newest %d of %d tasks; older tasks were not searched", len(l.Tasks), l.Read, l.Total)
 }
 
 func taskListing(tasks []ops.Task, env bool) cmdline.Listing[ops.Task] {
@@ -126,6 +142,6 @@ func taskListing(tasks []ops.Task, env bool) cmdline.Listing[ops.Task] {
 		ID:       func(t ops.Task) string { return string(t.ID) },
 		JSON:     func(t ops.Task) any { return view.NewTaskJSON(t, env) },
 
-		Truncate: true, // "mw status" has all of a long command
+		Truncate: true, // "mw status" shows more of a long command.
 	}
 }

@@ -7,7 +7,7 @@ import (
 	"github.com/mwqueue/mw/submit"
 )
 
-func TestWhatAListingLacksIsSaid(t *testing.T) {
+func TestTruncationNotice(t *testing.T) {
 	tasks := func(n int) []ops.Task { return make([]ops.Task, n) }
 	tests := []struct {
 		name    string
@@ -16,21 +16,21 @@ func TestWhatAListingLacksIsSaid(t *testing.T) {
 		want    string
 	}{
 		{
-			name: "the newest", query: submit.Query{Limit: 50}, listing: ops.TaskList{Tasks: tasks(52), Total: 9000, Read: 52},
-			want: "52 listed, the newest of 9000 tasks and those assigned; -n lists more",
+			name: "no filter", query: submit.Query{Limit: 50}, listing: ops.TaskList{Tasks: tasks(52), Total: 9000, Read: 52},
+			want: "52 listed: the newest of 9000 tasks, plus assigned tasks; use -n to list more",
 		},
 		{
 			name: "more match", query: submit.Query{Limit: 10, States: []string{"failed"}}, listing: ops.TaskList{Tasks: tasks(10), Total: 9000, Read: 256},
-			want: "10 listed, the newest that match; -n lists more",
+			want: "10 listed: the newest matches; use -n to list more",
 		},
 		{
 			name: "older ones may match", query: submit.Query{Limit: 100_000, Name: "n"}, listing: ops.TaskList{Tasks: tasks(3), Total: 9000, Read: 5000},
-			want: "3 listed, all that match among the newest 5000 of 9000 tasks; older ones were not looked at",
+			want: "3 listed: all matches among the newest 5000 of 9000 tasks; older tasks were not searched",
 		},
 	}
 	for _, tt := range tests {
 		t.Run(tt.name, func(t *testing.T) {
-			if got := leftOut(tt.query, tt.listing); got != tt.want {
+			if got := truncationNotice(tt.query, tt.listing); got != tt.want {
 				t.Errorf("said %q, want %q", got, tt.want)
 			}
 		})

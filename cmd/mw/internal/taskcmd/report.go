@@ -12,27 +12,31 @@ import (
 	"github.com/urfave/cli/v2"
 )
 
-// reportVariable has the path of the socket where the worker hears how far a command is.
+// reportVariable names the environment variable that holds the path of the worker's progress
+// socket.
 const reportVariable = "MW_REPORT"
 
+// ReportCommand returns the "mw report" command.
 func ReportCommand() *cli.Command {
 	return &cli.Command{
 		Name:      "report",
-		Usage:     "say from inside a command how far it is",
+		Usage:     "report progress from inside a running task",
 		UsageText: "mw report PART [TEXT]",
-		Description: `For commands that a worker runs. "mw ps", "mw status" and a waiting "mw submit"
-show what was said last. PART is how much is done: 0.4, 40% or 3/6.
+		Description: `Call mw report from a command that runs on a worker. "mw ps", "mw status" and a
+waiting "mw submit" show the latest report. PART is the completed fraction, such
+as 0.4, 40% or 3/6.
 
-The worker listens at the socket $MW_REPORT. Without it, as when a script is
-tried by hand, the progress is printed on stderr. A report that does not arrive
-is said there, too, and is no reason to fail: the exit code is 0.
+The report is sent to the worker's socket, $MW_REPORT. If that variable is not
+set, for example when you test a script by hand, the progress is printed on
+stderr. If the report cannot be delivered, mw report prints a warning but still
+exits 0.
 
 Examples:
    mw report 0.4 "page 3"
    for i in $(seq 6); do ./page.sh $i; mw report $i/6 "page $i"; done`,
 		Action: func(c *cli.Context) error {
 			if !c.Args().Present() {
-				return cmdline.Usagef(c, "report needs how much is done, as 0.4, 40%% or 3/6")
+				return cmdline.Usagef(c, "report needs the completed fraction, such as 0.4, 40%% or 3/6")
 			}
 			line := strings.Join(c.Args().Slice(), " ")
 			p, err := task.ParseProgress(line)
@@ -52,17 +56,17 @@ Examples:
 	}
 }
 
-// reportTime is how long a report waits for a worker that is busy.
-const reportTime = 2 * time.Second
+// reportTimeout limits how long a progress report waits for a busy worker.
+const reportTimeout = 2 * time.Second
 
-// sendReport sends a line to a worker.
+// sendReport sends a progress line to the worker's socket at path.
 func sendReport(path, line string) error {
 	conn, err := net.Dial("unixgram", path)
 	if err != nil {
 		return err
 	}
 	defer conn.Close()
-	if err := conn.SetWriteDeadline(time.Now().Add(reportTime)); err != nil {
+	if err := conn.SetWriteDeadline(time.Now().Add(reportTimeout)); err != nil {
 		return err
 	}
 	_, err = conn.Write([]byte(line))

@@ -22,25 +22,27 @@ import (
 	"github.com/urfave/cli/v2"
 )
 
+// ResultsCommand returns the "mw results" command.
 func ResultsCommand() *cli.Command {
-	sel := selector{one: true}
+	sel := selector{singleID: true}
 	return &cli.Command{
 		Name:    "results",
 		Aliases: []string{"result"},
-		Usage:   "print what tasks have left in $MW_RESULT",
+		Usage:   "print the results that tasks wrote to $MW_RESULT",
 		UsageText: "mw results [flags] ID [-o FORMAT]\n" +
 			"   mw results [flags] --state STATE | --name NAME | --queue NAME | --all",
-		Description: `Prints what the last attempt of the task wrote to the file $MW_RESULT, as it
-is. Tasks that come after it ("mw submit --after") find that in the directory
-$MW_AFTER. Exits 1 if the task has not ended. "mw result" is the same.
+		Description: `Prints, unchanged, the data that the task's last attempt wrote to the file
+$MW_RESULT. Dependent tasks ("mw submit --after") can read the same data in the
+directory $MW_AFTER. The exit code is 1 if the task has not finished.
+"mw result" is an alias.
 
-Of "mw each" and of "mw submit --array" it prints a table with a row for each
-element: its values, how it ended, its exit code, how many seconds it took, on
-which worker, and its result. Exit code, seconds and worker are empty when no
-worker has them any more. In CSV and TSV, a cell that a spreadsheet would take
-for a formula begins with '.
+For a job array ("mw each" or "mw submit --array"), it prints a table with one
+row per element: values, state, exit code, duration in seconds, worker and
+result. The exit code, duration and worker are empty if no worker still has the
+element's record. In CSV and TSV, cells that a spreadsheet would interpret as
+formulas are prefixed with '.
 
-With a filter it prints the results of all tasks that match, the oldest first.
+With a filter, the results of all matching tasks are printed, oldest first.
 
 Examples:
    id=$(mw submit --detach 'date > $MW_RESULT'); mw wait $id; mw results $id
@@ -52,20 +54,20 @@ Examples:
 		Action: func(c *cli.Context) error {
 			format := cmp.Or(c.String("output"), cmdline.Global(c, "output"), "table")
 			if !slices.Contains(resultFormats, format) {
-				return cmdline.Usagef(c, "--output: %q is none of table, csv, tsv, json, jsonl, id", format)
+				return cmdline.Usagef(c, "--output: got %q, want table, csv, tsv, json, jsonl or id", format)
 			}
 			if c.NArg() > 1 {
-				return cmdline.Usagef(c, "results takes one id, got %q too", c.Args().Get(1))
+				return cmdline.Usagef(c, "results takes one ID, got extra argument %q", c.Args().Get(1))
 			}
-			return sel.run(c, func(e chosenElements) error { return e.results(c, format) }, func(client ops.Queue, chosen selection) error {
-				if len(chosen.IDs) > 1 && c.String("output") != "" {
-					return cmdline.Usagef(c, "--output is about the elements of one task, and %d match", len(chosen.IDs))
+			return sel.run(c, func(e elementSelection) error { return e.results(c, format) }, func(client ops.Queue, selected selection) error {
+				if len(selected.IDs) > 1 && c.String("output") != "" {
+					return cmdline.Usagef(c, "--output applies to a single job array, but %d tasks match", len(selected.IDs))
 				}
 				show := func(id task.ID) error { return showResults(c, client, id, format) }
-				if !chosen.Matched {
-					return show(chosen.IDs[0])
+				if !selected.Matched {
+					return show(selected.IDs[0])
 				}
-				return forEach(c, chosen.IDs, show)
+				return forEach(c, selected.IDs, show)
 			})
 		},
 	}
@@ -73,12 +75,12 @@ Examples:
 
 func showResults(c *cli.Context, client ops.Queue, id task.ID, format string) error {
 	if s, err := client.Select(c.Context, id); err == nil {
-		return chosenElements{s, client}.results(c, format)
+		return elementSelection{s, client}.results(c, format)
 	} else if !errors.Is(err, submit.ErrNoArray) && !errors.Is(err, submit.ErrNoTask) {
 		return err
 	}
 	if c.String("output") != "" {
-		return cmdline.Usagef(c, "%s is one command, so its result is printed as it is: leave out --output", id)
+		return cmdline.Usagef(c, "%s is not a job array, so its result is printed unchanged; omit --output", id)
 	}
 	result, err := client.ResultValue(c.Context, id)
 	if errors.Is(err, submit.ErrNotEnded) || errors.Is(err, ops.ErrElementsGone) {
@@ -90,16 +92,16 @@ func showResults(c *cli.Context, client ops.Queue, id task.ID, format string) er
 	return err
 }
 
-// resultFormats are those in which "mw results" prints elements.
+// resultFormats lists the output formats of "mw results" for array elements.
 var resultFormats = []string{"table", "csv", "tsv", "json", "jsonl", "id"}
 
-// maxTableRows is how many elements a table for people has: its columns are as wide as their widest cells, so all
-// of it is in memory.
+// maxTableRows limits the number of elements in table output. A table is buffered in memory to
+// compute its column widths.
 const maxTableRows = 1000
 
-// results prints a row for each of the elements.
-func (e chosenElements) results(c *cli.Context, format string) error {
-	r := rowReader{chosenElements: e}
+// results prints one row per selected element.
+func (e elementSelection) results(c *cli.Context, format string) error {
+	r := rowReader{elementSelection: e}
 	var err error
 	switch format {
 	case "csv":
@@ -118,26 +120,26 @@ func (e chosenElements) results(c *cli.Context, format string) error {
 		return err
 	}
 	if r.unknown > 0 {
-		console.Notef("no worker that answers knows the exit code, seconds and worker of %d elements", r.unknown)
+		console.Notef("the exit code, duration and worker of %d elements are unknown: no reachable worker has their records", r.unknown)
 	}
-	if r.unasked != nil {
-		console.Notef("%s", cmdline.ErrorText(r.unasked))
+	if r.unreachable != nil {
+		console.Notef("%s", cmdline.ErrorText(r.unreachable))
 		return foreground.ErrIncomplete
 	}
 	return nil
 }
 
-// A rowReader reads the rows of elements.
+// A rowReader reads the result rows of array elements.
 type rowReader struct {
-	chosenElements
-	unknown int   // elements that ran, and of which no worker knows anything
-	unasked error // a worker did not answer
+	elementSelection
+	unknown     int   // number of elements that ran but have no record on any worker
+	unreachable error // set if a worker could not be reached
 }
 
-// errEnough: the reader of the rows wants no more.
-var errEnough = errors.New("enough")
+// errStopIteration aborts the read when the consumer of the rows stops early.
+var errStopIteration = errors.New("enough")
 
-// all yields each row as it comes. An error is the last.
+// all yields each row as it arrives. An error ends the sequence.
 func (r *rowReader) all(ctx context.Context) iter.Seq2[ops.ElementResult, error] {
 	return func(yield func(ops.ElementResult, error) bool) {
 		stopped := false
@@ -146,22 +148,22 @@ func (r *rowReader) all(ctx context.Context) iter.Seq2[ops.ElementResult, error]
 				r.unknown++
 			}
 			if stopped = !yield(row, nil); stopped {
-				return errEnough
+				return errStopIteration
 			}
 			return nil
 		})
 		switch {
 		case stopped || err == nil:
 		case errors.Is(err, submit.ErrNoRecords):
-			r.unasked = err
+			r.unreachable = err
 		default:
 			yield(ops.ElementResult{}, err)
 		}
 	}
 }
 
-// resultCells returns the row as cells with their names. If a column of the values is called like one of ours, that
-// has mw_ before its name.
+// resultCells returns the column names and cells of a row. If a value column has the same name as a
+// built-in column, the built-in column gets the prefix "mw_".
 func resultCells(r ops.ElementResult) (names, cells []string, err error) {
 	names, cells, err = array.Columns(r.Value)
 	own := []string{"element", "state", "exit", "seconds", "worker", "result"}
@@ -179,7 +181,8 @@ func resultCells(r ops.ElementResult) (names, cells []string, err error) {
 	return names, cells, err
 }
 
-// cellsOf yields the names of the columns, and then the cells of each row. All rows have the columns of the first.
+// cellsOf yields the header, followed by the cells of each row. It fails if a row has different
+// columns than the first.
 func cellsOf(rows iter.Seq2[ops.ElementResult, error]) iter.Seq2[[]string, error] {
 	return func(yield func([]string, error) bool) {
 		var columns []string
@@ -196,8 +199,8 @@ func cellsOf(rows iter.Seq2[ops.ElementResult, error]) iter.Seq2[[]string, error
 					return
 				}
 			case !slices.Equal(names, columns):
-				err = cmdline.WithHint(fmt.Errorf("%s has the columns %s, and those before it have %s", r.ID, strings.Join(names, ","), strings.Join(columns, ",")),
-					"-o jsonl prints values of any kind")
+				err = cmdline.WithHint(fmt.Errorf("%s has the columns %s, but earlier elements have %s", r.ID, strings.Join(names, ","), strings.Join(columns, ",")),
+					"use -o jsonl, which allows different columns per element")
 			}
 			if !yield(cells, err) || err != nil {
 				return
@@ -210,7 +213,7 @@ func writeCells(w *csv.Writer, rows iter.Seq2[[]string, error]) error {
 	defer w.Flush()
 	for cells, err := range rows {
 		if err == nil {
-			err = w.Write(asTexts(cells))
+			err = w.Write(escapeFormulas(cells))
 		}
 		if err != nil {
 			return err
@@ -220,9 +223,9 @@ func writeCells(w *csv.Writer, rows iter.Seq2[[]string, error]) error {
 	return w.Error()
 }
 
-// asTexts keeps a spreadsheet from taking cells for formulas, which could do anything: after a ' it shows them as
-// they are. Numbers stay numbers.
-func asTexts(cells []string) []string {
+// escapeFormulas prevents CSV injection by prefixing ' to cells that a spreadsheet would evaluate
+// as formulas. Numbers are left unchanged.
+func escapeFormulas(cells []string) []string {
 	for i, cell := range cells {
 		if cell == "" || !strings.Contains("=+-@\t\r\n", cell[:1]) {
 			continue
@@ -234,7 +237,7 @@ func asTexts(cells []string) []string {
 	return cells
 }
 
-// table prints the first rows for people.
+// table prints up to maxTableRows rows as a table.
 func (r *rowReader) table(c *cli.Context) error {
 	all := ops.Count(r.Ranges)
 	r.Selection = r.Head(maxTableRows)
@@ -260,7 +263,7 @@ func (r *rowReader) table(c *cli.Context) error {
 		return err
 	}
 	if all > len(l.Rows) {
-		console.Notef("%d of %d elements are shown: -o csv prints all", len(l.Rows), all)
+		console.Notef("%d of %d elements are shown; use -o csv to print all", len(l.Rows), all)
 	}
 	return nil
 }

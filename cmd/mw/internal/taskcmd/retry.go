@@ -15,25 +15,26 @@ import (
 	"github.com/urfave/cli/v2"
 )
 
+// RetryCommand returns the "mw retry" command.
 func RetryCommand() *cli.Command {
 	bad := []string{string(task.StatusFailed), string(task.StatusTimedOut), string(task.StatusDead), string(task.StatusLost), string(task.StatusExpired), string(task.StatusSkipped)}
 	ended := append([]string{string(task.StatusDone), string(task.StatusCancelled), submit.StateRetried}, bad...)
-	sel := selector{states: ended, unless: bad, ask: "Submit them again"}
+	sel := selector{states: ended, defaultStates: bad, prompt: "Retry them"}
 	return &cli.Command{
 		Name:      "retry",
-		Usage:     "submit finished tasks again",
+		Usage:     "resubmit finished tasks",
 		UsageText: "mw retry [flags] ID…\n   mw retry --state STATE | --name NAME | --queue NAME | --all",
-		Description: `Submits the same command as a new task, with the same name, variables, directory
-and timeout but without the key, and prints the new ID. The old task stays as it
-is, but "mw ps" says what it was retried as, and no longer counts it as failed.
-Without --state, the filters take what ended otherwise than done or cancelled.
+		Description: `Resubmits the command as a new task and prints the new ID. The new task has the
+same name, environment variables, working directory and timeout, but no
+idempotency key. The old task is unchanged, except that "mw ps" shows it as
+retried instead of failed. Without --state, filters match finished tasks that
+are neither done nor cancelled.
 
-What came after others ("mw submit --after") comes after what those were
-submitted again as. "mw retry --name N" so repeats what is left of a pipeline.
+If a dependency ("mw submit --after") has been retried, the new task depends on
+that retry. "mw retry --name N" therefore reruns the rest of a failed workflow.
 
-Exits 1 if a task has not ended. One that ended long ago can be submitted again
-for as long as it is in the history (see "mw master"), if its command and flags
-had at most 2 KiB.
+The exit code is 1 if a task has not finished. A task in the history (see
+"mw master") can be retried only if its command and flags fit in 2 KiB.
 
 Examples:
    mw retry 42
@@ -41,11 +42,11 @@ Examples:
    mw retry --state failed --name conv`,
 		Flags: append(sel.flags(), cmdline.ServiceFlags()...),
 		Action: func(c *cli.Context) error {
-			return sel.run(c, func(e chosenElements) error { return e.retry(c) }, func(client ops.Queue, chosen selection) error {
-				if chosen.Matched {
-					return retryMatched(c, client, chosen.Targets)
+			return sel.run(c, func(e elementSelection) error { return e.retry(c) }, func(client ops.Queue, selected selection) error {
+				if selected.Matched {
+					return retryMatched(c, client, selected.Targets)
 				}
-				return retryNamed(c, client, chosen.Targets)
+				return retryNamed(c, client, selected.Targets)
 			})
 		},
 	}
@@ -63,7 +64,7 @@ func retryNamed(c *cli.Context, client ops.Queue, targets ops.Targets) error {
 		case len(targets.IDs) > 1 && (errors.Is(err, submit.ErrNoTask) || errors.Is(err, submit.ErrNotAgain)):
 			code = cmdline.ExitFailed
 		case errors.Is(err, ops.ErrWouldSkip):
-			return cmdline.WithHint(err, "submit that one again first")
+			return cmdline.WithHint(err, "retry the dependency first")
 		case errors.Is(err, coordinator.ErrUnknownOutcome):
 			return cmdline.WithHint(err, `"mw ps" shows whether %s has been retried`, of)
 		default:
@@ -96,13 +97,13 @@ func retryMatched(c *cli.Context, client ops.Queue, targets ops.Targets) error {
 		return cmdline.WithHint(err, `"mw ps" shows which tasks have been retried`)
 	}
 	if err == nil && skipped > 0 {
-		console.Notef("left out %d that would be skipped again", skipped)
+		console.Notef("%d not retried because their dependencies would cause them to be skipped again", skipped)
 	}
 	return cmp.Or(err, cmdline.Exit(code))
 }
 
 // retry submits the selected elements as a new array, and prints its ID.
-func (e chosenElements) retry(c *cli.Context) error {
+func (e elementSelection) retry(c *cli.Context) error {
 	as, err := e.client.RetryElements(c.Context, e.Selection)
 	switch retried, ok := errors.AsType[*ops.RetriedError](err); {
 	case ok:

@@ -22,33 +22,33 @@ import (
 	"golang.org/x/term"
 )
 
-// A selector says which tasks a command can be for, besides those whose IDs it is given.
+// A selector defines how a command selects tasks by ID or by filter.
 type selector struct {
-	states []string // that --state may name; nil: all
-	unless []string // the states without --state; nil: all
+	states        []string // states that --state accepts; nil means all
+	defaultStates []string // states matched without --state; nil means all
 
-	one bool // of IDs it takes one
+	singleID bool // accept only one ID
 
-	ask string // what to ask a person before it is done to many; "": nothing
+	prompt string // confirmation prompt for many tasks; "" disables it
 }
 
-// manyTasks is how many tasks a command takes without asking.
-const manyTasks = 100
+// confirmThreshold is the number of matching tasks above which a command asks for confirmation.
+const confirmThreshold = 100
 
-// filterFlags are the filters of "mw ps".
+// filterFlags returns the flags that filter tasks by state, name and queue.
 func filterFlags() []cli.Flag {
 	return []cli.Flag{
-		&cli.StringSliceFlag{Name: "state", Aliases: []string{"s"}, Usage: "only tasks in `STATE`; repeatable, or separated by commas"},
-		&cli.StringFlag{Name: "name", Usage: "only tasks called `NAME`"},
-		&cli.StringFlag{Name: "queue", Usage: "only tasks of the queue `NAME`"},
+		&cli.StringSliceFlag{Name: "state", Aliases: []string{"s"}, Usage: "match only tasks in `STATE`; repeatable or comma-separated"},
+		&cli.StringFlag{Name: "name", Usage: "match only tasks named `NAME`"},
+		&cli.StringFlag{Name: "queue", Usage: "match only tasks in the queue `NAME`"},
 	}
 }
 
-// flags are for commands that take IDs or filters.
+// flags returns the filter flags, plus --all and, if the command asks for confirmation, --yes.
 func (s selector) flags() []cli.Flag {
-	flags := append(filterFlags(), &cli.BoolFlag{Name: "all", Usage: "all tasks"})
-	if s.ask != "" {
-		flags = append(flags, &cli.BoolFlag{Name: "yes", Aliases: []string{"y"}, Usage: fmt.Sprintf("do not ask first, as a terminal does for more than %d tasks", manyTasks)})
+	flags := append(filterFlags(), &cli.BoolFlag{Name: "all", Usage: "match all tasks"})
+	if s.prompt != "" {
+		flags = append(flags, &cli.BoolFlag{Name: "yes", Aliases: []string{"y"}, Usage: fmt.Sprintf("skip the confirmation prompt that a terminal shows for more than %d tasks", confirmThreshold)})
 	}
 	for _, f := range flags {
 		switch f := f.(type) {
@@ -63,44 +63,44 @@ func (s selector) flags() []cli.Flag {
 	return flags
 }
 
-const filterCategory = "In place of IDs, for all tasks that match"
+const filterCategory = "Filters (instead of IDs)"
 
-// A selection is the tasks that a command is for.
+// A selection holds the tasks that a command operates on.
 type selection struct {
 	ops.Targets
-	retried map[task.ID]task.ID // what those that match were submitted again as, if they were
+	retried map[task.ID]task.ID // maps each matching task that was retried to its retry
 }
 
 // run executes a command for its arguments or filters. It calls onElements for each array whose
 // elements the arguments name. Otherwise it calls onTasks once. onElements may be nil.
-func (s selector) run(c *cli.Context, onElements func(chosenElements) error, onTasks func(ops.Queue, selection) error) error {
+func (s selector) run(c *cli.Context, onElements func(elementSelection) error, onTasks func(ops.Queue, selection) error) error {
 	if onElements != nil && slices.ContainsFunc(c.Args().Slice(), array.IsSelection) {
 		return forElements(c, onElements)
 	}
-	chosen, client, err := s.open(c)
+	selected, client, err := s.open(c)
 	if err != nil {
 		return err
 	}
 	defer client.Close()
-	return onTasks(client, chosen)
+	return onTasks(client, selected)
 }
 
-// open connects for the tasks that the arguments name, or that the filters match. The caller
-// closes the client.
+// open connects to the queue and resolves the arguments or filters to tasks. The caller must close
+// the client.
 func (s selector) open(c *cli.Context) (selection, ops.Queue, error) {
 	if len(c.StringSlice("state")) == 0 && !c.IsSet("name") && !c.IsSet("queue") && !c.Bool("all") {
 		most := 0
-		if s.one {
+		if s.singleID {
 			most = 1
 		}
 		ids, client, err := openTasks(c, most)
 		return selection{Targets: ops.Targets{IDs: ids}}, client, err
 	}
 	if c.Args().Present() {
-		return selection{}, nil, cmdline.Usagef(c, "give ids or filters, not both: got %q too", c.Args().First())
+		return selection{}, nil, cmdline.Usagef(c, "give IDs or filters, not both: unexpected argument %q", c.Args().First())
 	}
-	if c.IsSet("name") && c.String("name") == "" { // of a variable that is not set, and not meant for all tasks
-		return selection{}, nil, cmdline.Usagef(c, "--name is empty; --all is for all tasks")
+	if c.IsSet("name") && c.String("name") == "" { // Probably an unset shell variable, which must not match every task.
+		return selection{}, nil, cmdline.Usagef(c, "--name is empty; use --all to match all tasks")
 	}
 	allowed := s.states
 	if allowed == nil {
@@ -111,35 +111,36 @@ func (s selector) open(c *cli.Context) (selection, ops.Queue, error) {
 		return selection{}, nil, err
 	}
 	if q.NoControl, q.Brief = true, true; len(q.States) == 0 {
-		q.States = s.unless
+		q.States = s.defaultStates
 	}
 	client, err := connect.OpenClient(c)
 	if err != nil {
 		return selection{}, nil, err
 	}
-	chosen := selection{Targets: ops.Targets{Matched: true}, retried: make(map[task.ID]task.ID)}
+	selected := selection{Targets: ops.Targets{Matched: true}, retried: make(map[task.ID]task.ID)}
 	for t, err := range client.All(c.Context, q) {
 		if err != nil {
 			client.Close()
 			return selection{}, nil, err
 		}
-		chosen.IDs = append(chosen.IDs, t.ID)
+		selected.IDs = append(selected.IDs, t.ID)
 		if t.RetriedAs != "" {
-			chosen.retried[t.ID] = t.RetriedAs
+			selected.retried[t.ID] = t.RetriedAs
 		}
 	}
-	var person io.Reader
+	var answers io.Reader
 	if !c.Bool("yes") && term.IsTerminal(int(os.Stdin.Fd())) && term.IsTerminal(int(os.Stderr.Fd())) {
-		person = os.Stdin
+		answers = os.Stdin
 	}
-	if err := s.confirm(c.Context, len(chosen.IDs), person); err != nil {
+	if err := s.confirm(c.Context, len(selected.IDs), answers); err != nil {
 		client.Close()
 		return selection{}, nil, err
 	}
-	return chosen, client, nil
+	return selected, client, nil
 }
 
-// parseFilters reads the flags of filterFlags.
+// parseFilters builds a query from the flags of filterFlags. allowed lists the valid values of
+// --state.
 func parseFilters(c *cli.Context, allowed []string) (submit.Query, error) {
 	q := submit.Query{Name: c.String("name"), Queue: c.String("queue")}
 	if c.IsSet("queue") {
@@ -152,27 +153,27 @@ func parseFilters(c *cli.Context, allowed []string) (submit.Query, error) {
 	}
 	for _, s := range q.States {
 		if !slices.Contains(allowed, s) {
-			return q, cmdline.Usagef(c, "--state: %q is none of %s", s, strings.Join(allowed, ", "))
+			return q, cmdline.Usagef(c, "--state: got %q, want one of %s", s, strings.Join(allowed, ", "))
 		}
 	}
 	return q, nil
 }
 
-// confirm says how many tasks match, and asks a person about many. person is nil where nobody
-// can answer.
-func (s selector) confirm(ctx context.Context, n int, person io.Reader) error {
+// confirm prints the number of matching tasks and, above confirmThreshold, asks for confirmation.
+// answers is nil if the command is not interactive.
+func (s selector) confirm(ctx context.Context, n int, answers io.Reader) error {
 	matching := fmt.Sprintf("%d tasks match", n)
 	if n == 1 {
 		matching = "1 task matches"
 	}
-	if s.ask == "" || n <= manyTasks || person == nil {
+	if s.prompt == "" || n <= confirmThreshold || answers == nil {
 		console.Notef("%s", matching)
 		return nil
 	}
-	fmt.Fprintf(os.Stderr, "mw: %s. %s? [y/N] ", matching, s.ask)
+	fmt.Fprintf(os.Stderr, "mw: %s. %s? [y/N] ", matching, s.prompt)
 	answer := make(chan string, 1)
-	go func() { // ends with the line, or with the program
-		line, _ := bufio.NewReader(person).ReadString('\n')
+	go func() { // Runs until a line is read or the process exits.
+		line, _ := bufio.NewReader(answers).ReadString('\n')
 		answer <- strings.ToLower(strings.TrimSpace(line))
 	}()
 	select {
@@ -180,7 +181,7 @@ func (s selector) confirm(ctx context.Context, n int, person io.Reader) error {
 		if text == "y" || text == "yes" {
 			return nil
 		}
-		console.Notef("nothing was done")
+		console.Notef("aborted; no tasks were changed")
 		return cmdline.Exit(1)
 	case <-ctx.Done():
 		fmt.Fprintln(os.Stderr)
@@ -188,8 +189,8 @@ func (s selector) confirm(ctx context.Context, n int, person io.Reader) error {
 	}
 }
 
-// forEach calls do for each of the tasks that match, the oldest first. What cannot be done for
-// one is said, and the others' turn comes all the same; the exit code is that of the last such.
+// forEach calls do for each task, oldest first; ids must be sorted newest first. It prints each
+// error and continues with the next task. The last error determines the exit code.
 func forEach(c *cli.Context, ids []task.ID, do func(task.ID) error) error {
 	code := 0
 	for _, id := range slices.Backward(ids) {

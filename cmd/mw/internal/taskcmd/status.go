@@ -20,42 +20,44 @@ import (
 	"github.com/urfave/cli/v2"
 )
 
+// StatusCommand returns the "mw status" command.
 func StatusCommand() *cli.Command {
-	sel := selector{one: true}
+	sel := selector{singleID: true}
 	return &cli.Command{
 		Name:      "status",
-		Usage:     "show one task and its attempts",
+		Usage:     "show a task's details and attempts",
 		UsageText: "mw status [flags] ID\n   mw status [flags] --state STATE | --name NAME | --queue NAME | --all",
-		Description: `Shows the command, the state, why it waits if something is missing, and each
-attempt: on which worker, how long, and how it ended. The last attempt may still
-run, or wait for a free slot. ID is 42, task-0000000042, or key=K.
+		Description: `Shows the task's command and state, and the reason if it is blocked. For each
+attempt, it shows the worker, duration and outcome. The last attempt may still
+be running or waiting for a free slot. ID is 42, task-0000000042 or key=K.
 
-Of an array it shows how many elements are done, have failed, run and are left,
-and the commonest failures: by exit code and last line on stderr, at most 100.
-So it does for more than 20 tasks that match; in JSON they are all there.
+For a job array, it shows how many elements are done, failed, running and left.
+It also lists the most common failures (up to 100), grouped by exit code and
+last line of stderr. If a filter matches more than 20 tasks, they are summarized
+in the same way; JSON output always includes every task.
 
 Examples:
    mw status 42
    mw status -o json task-0000000042 | jq .runs`,
-		Flags: slices.Concat([]cli.Flag{view.EnvFlag("show the values of variables, too"), &cli.BoolFlag{Name: "script", Usage: "print the script that was submitted, and nothing else"}}, sel.flags(), cmdline.GlobalFlags()),
+		Flags: slices.Concat([]cli.Flag{view.EnvFlag("include the values of environment variables"), &cli.BoolFlag{Name: "script", Usage: "print only the script that was submitted"}}, sel.flags(), cmdline.GlobalFlags()),
 		Action: func(c *cli.Context) error {
 			if err := cmdline.CheckOutput(c); err != nil {
 				return err
 			}
-			return sel.run(c, func(e chosenElements) error { return e.status(c) }, func(client ops.Queue, chosen selection) error {
-				if !chosen.Matched {
-					return showStatus(c, client, chosen, chosen.IDs[0])
+			return sel.run(c, func(e elementSelection) error { return e.status(c) }, func(client ops.Queue, selected selection) error {
+				if !selected.Matched {
+					return showStatus(c, client, selected, selected.IDs[0])
 				}
-				if cmdline.IsTableOutput(c) && len(chosen.IDs) > maxStatuses {
+				if cmdline.IsTableOutput(c) && len(selected.IDs) > maxStatuses {
 					return summarize(c, client)
 				}
 				after := false
-				return forEach(c, chosen.IDs, func(id task.ID) error {
+				return forEach(c, selected.IDs, func(id task.ID) error {
 					if after && cmdline.IsTableOutput(c) {
 						fmt.Fprintln(c.App.Writer)
 					}
 					after = true
-					return showStatus(c, client, chosen, id)
+					return showStatus(c, client, selected, id)
 				})
 			})
 		},
@@ -63,17 +65,17 @@ Examples:
 }
 
 // showStatus prints the details of one of the chosen tasks.
-func showStatus(c *cli.Context, client ops.Queue, chosen selection, id task.ID) error {
+func showStatus(c *cli.Context, client ops.Queue, selected selection, id task.ID) error {
 	script := c.Bool("script")
-	t, err := client.Describe(c.Context, id, ops.Lookups{Retry: !script && !chosen.Matched, Pending: !script})
+	t, err := client.Describe(c.Context, id, ops.Lookups{Retry: !script && !selected.Matched, Pending: !script})
 	if err != nil {
 		return err
 	}
 	if script {
 		return printScript(c, t.Task)
 	}
-	if chosen.Matched && t.Group != ops.GroupDone { // The listing has already found the retry.
-		t.RetriedAs = chosen.retried[id]
+	if selected.Matched && t.Group != ops.GroupDone { // The listing has already found the retry.
+		t.RetriedAs = selected.retried[id]
 	}
 	failures, err := findFailures(c, client, t.Task)
 	if err != nil {
@@ -100,8 +102,8 @@ func mainReason(t ops.Details) string {
 	return view.ReasonText(t.Reasons[0], time.Now())
 }
 
-// openTasks connects for the tasks that the arguments name, at most n of them unless
-// that is 0. The caller closes the client.
+// openTasks connects to the queue and resolves the arguments to task IDs. It accepts at most n
+// arguments, or any number if n is 0. The caller must close the client.
 func openTasks(c *cli.Context, n int) ([]task.ID, ops.Queue, error) {
 	ids, err := taskIDs(c, n)
 	if err != nil {
@@ -122,21 +124,21 @@ func openTasks(c *cli.Context, n int) ([]task.ID, ops.Queue, error) {
 	return ids, client, nil
 }
 
-// keyPrefix stands before the key of a task that is named by it.
+// keyPrefix marks an argument that identifies a task by its idempotency key.
 const keyPrefix = "key="
 
-// taskIDs reads the arguments as tasks: exactly n, or with n = 0 at least one. Keys stay as they
-// were typed.
+// taskIDs parses the arguments as task IDs. It requires at least one, and at most n unless n is 0.
+// Arguments of the form key=K are returned unresolved.
 func taskIDs(c *cli.Context, n int) ([]task.ID, error) {
 	args := c.Args().Slice()
 	late := slices.IndexFunc(args, func(arg string) bool { return strings.HasPrefix(arg, "-") })
 	switch {
 	case len(args) == 0:
-		return nil, cmdline.Usagef(c, "%s needs the id of a task", c.Command.Name)
+		return nil, cmdline.Usagef(c, "%s needs a task ID", c.Command.Name)
 	case late > 0:
-		return nil, cmdline.Usagef(c, "%q comes after an id: flags go before the ids", args[late])
+		return nil, cmdline.Usagef(c, "%q comes after an ID; put flags before the IDs", args[late])
 	case n > 0 && len(args) > n:
-		return nil, cmdline.Usagef(c, "%s takes one id, got %q too", c.Command.Name, args[n])
+		return nil, cmdline.Usagef(c, "%s takes one ID, got extra argument %q", c.Command.Name, args[n])
 	}
 	ids := make([]task.ID, len(args))
 	for i, arg := range args {
@@ -146,28 +148,30 @@ func taskIDs(c *cli.Context, n int) ([]task.ID, error) {
 		}
 		var err error
 		if ids[i], err = task.ParseID(arg); err != nil || strings.HasPrefix(arg, "-") {
-			return nil, notAnID(c, arg)
+			return nil, invalidIDError(c, arg)
 		}
 	}
 	return ids, nil
 }
 
-// notAnID refuses what does not name a task. It may be the name of a schedule, say.
-func notAnID(c *cli.Context, arg string) error {
+// invalidIDError returns the usage error for an argument that is not a task ID. The hint covers
+// likely mistakes, such as passing a schedule name.
+func invalidIDError(c *cli.Context, arg string) error {
 	whole, some, _ := strings.Cut(arg, ".")
 	if id, err := task.ParseID(whole); err == nil && some != "" {
 		return &cmdline.Failure{
-			Err: fmt.Errorf("%s takes no elements, as %s", c.Command.Name, arg), Code: cmdline.ExitUsage,
-			Hint: fmt.Sprintf("give the whole task, %s; \"mw status %s\" is about elements", id.Short(), arg),
+			Err: fmt.Errorf("%s does not accept array elements such as %s", c.Command.Name, arg), Code: cmdline.ExitUsage,
+			Hint: fmt.Sprintf("give the whole task, %s; to inspect elements, use \"mw status %s\"", id.Short(), arg),
 		}
 	}
 	hint := cmdline.HelpHint(c)
-	if name, is := strings.CutPrefix(arg, "name="); is && task.CheckSchedule(name) == nil && cmdline.FlagByName(c.Command.Flags, "name") != nil { // as --after takes it
-		hint = fmt.Sprintf("\"%s --name %s\" is about all that are called so", c.Command.HelpName, name)
+	// The syntax of --after.
+	if name, is := strings.CutPrefix(arg, "name="); is && task.CheckSchedule(name) == nil && cmdline.FlagByName(c.Command.Flags, "name") != nil {
+		hint = fmt.Sprintf("to select tasks by name, use \"%s --name %s\"", c.Command.HelpName, name)
 	} else if task.CheckSchedule(arg) == nil {
-		hint = fmt.Sprintf("\"mw ps --name %s\" lists the tasks that are called so", arg)
+		hint = fmt.Sprintf("\"mw ps --name %s\" lists the tasks with that name", arg)
 	}
-	return &cmdline.Failure{Err: fmt.Errorf("%q is no task id: want 42, task-0000000042 or key=K", arg), Code: cmdline.ExitUsage, Hint: hint}
+	return &cmdline.Failure{Err: fmt.Errorf("invalid task ID %q: want 42, task-0000000042 or key=K", arg), Code: cmdline.ExitUsage, Hint: hint}
 }
 
 func printStatus(w io.Writer, t ops.Details, env bool) error {
@@ -181,7 +185,7 @@ func printStatus(w io.Writer, t ops.Details, env bool) error {
 	field("state", console.Abbreviate(t.Phase, 60))
 	field("why", mainReason(t))
 	if t.Before != nil && *t.Before > 0 {
-		field("before it", beforeText(*t.Before, t.Ahead))
+		field("before it", aheadText(*t.Before, t.Ahead))
 	}
 	field("elements", view.ElementsText(t.Task))
 	field("command", console.Abbreviate(t.Command, 400))
@@ -202,17 +206,17 @@ func printStatus(w io.Writer, t ops.Details, env bool) error {
 		field("priority", strconv.Itoa(n))
 	}
 	lines := view.EnvLines(t.Spec, env)
-	if len(lines) > 10 && !env { // as scripts for Slurm have
+	if len(lines) > 10 && !env { // Slurm scripts have many variables.
 		lines = []string{strings.Join(lines, " ")}
 	}
 	for _, line := range lines {
 		field("env", console.Abbreviate(line, 400))
 	}
-	field("submitted", when(t.Submitted))
-	field("ended", when(t.Ended))
-	field("starts", when(t.Starts))
+	field("submitted", timestampText(t.Submitted))
+	field("ended", timestampText(t.Ended))
+	field("starts", timestampText(t.Starts))
 	if t.Ended.IsZero() {
-		field("expires", when(t.Spec.Expires(t.Submitted)))
+		field("expires", timestampText(t.Spec.Expires(t.Submitted)))
 	}
 	field("retried as", string(t.RetriedAs))
 	field("on success", view.HookText(t.Task, t.Spec.OnSuccess))
@@ -231,19 +235,19 @@ func printStatus(w io.Writer, t ops.Details, env bool) error {
 		field("progress", fmt.Sprintf("%s, %s ago", p, console.FormatAge(p.At, time.Now())))
 	}
 	if now := time.Now(); t.Again.After(now) {
-		field("runs again", fmt.Sprintf("in %s, at %s", console.FormatUntil(t.Again, now), when(t.Again)))
+		field("runs again", fmt.Sprintf("in %s, at %s", console.FormatUntil(t.Again, now), timestampText(t.Again)))
 	}
 	return tw.Flush()
 }
 
-func when(t time.Time) string {
+func timestampText(t time.Time) string {
 	if t.IsZero() {
 		return ""
 	}
 	return t.Local().Format("2006-01-02 15:04:05.000 -07:00")
 }
 
-// attemptText tells an attempt in one line.
+// attemptText formats a finished attempt as one line.
 func attemptText(a task.Attempt) string {
 	text := a.How()
 	if a.Worker != "" {
@@ -261,37 +265,37 @@ func attemptText(a task.Attempt) string {
 	return text
 }
 
-// currentText tells the attempt that a worker has in one line.
+// currentText formats the attempt in progress as one line.
 func currentText(cur ops.CurrentRun, now time.Time) string {
 	if at := cur.Cancelled; !at.IsZero() {
-		return fmt.Sprintf("being ended by %s, cancelled %s ago, at %s", cur.Worker, console.FormatAge(at, now), when(at))
+		return fmt.Sprintf("being stopped by %s, cancelled %s ago, at %s", cur.Worker, console.FormatAge(at, now), timestampText(at))
 	}
 	text := "assigned to " + cur.Worker
 	if cur.Running {
 		text = "running on " + cur.Worker + ", assigned"
 	}
-	return fmt.Sprintf("%s %s ago, at %s", text, console.FormatAge(cur.Assigned, now), when(cur.Assigned))
+	return fmt.Sprintf("%s %s ago, at %s", text, console.FormatAge(cur.Assigned, now), timestampText(cur.Assigned))
 }
 
-// statusJSON is a task with its attempts as JSON shows it.
+// statusJSON is the JSON output of "mw status": a task with its attempts.
 type statusJSON struct {
 	view.TaskJSON
-	Runs    []ops.Run       `json:"runs"`              // one for each finished attempt
-	Current *ops.CurrentRun `json:"current,omitempty"` // the one that a worker has now
+	Runs    []ops.Run       `json:"runs"`              // finished attempts
+	Current *ops.CurrentRun `json:"current,omitempty"` // attempt in progress
 
-	Failures *ops.Failures `json:"failures,omitempty"` // of an array's elements
+	Failures *ops.Failures `json:"failures,omitempty"` // failed array elements, grouped by cause
 
-	Why  string  `json:"why,omitempty"`  // it waits, in words
-	Hook task.ID `json:"hook,omitempty"` // that its end has submitted
+	Why  string  `json:"why,omitempty"`  // main reason why the task is waiting
+	Hook task.ID `json:"hook,omitempty"` // hook task submitted when this task finished
 }
 
-// printScript prints the script that a task runs, as it was sent.
+// printScript prints the script that was submitted with --script.
 func printScript(c *cli.Context, t ops.Task) error {
 	if t.SpecGone {
-		return fmt.Errorf("submit: %s: the history does not keep commands of more than 2 KiB", t.ID)
+		return fmt.Errorf("submit: %s: the history does not keep commands larger than 2 KiB", t.ID)
 	}
 	if _, ok := jobscript.Command(t.Spec.Argv); !ok {
-		return fmt.Errorf("submit: %s runs no script that was sent", t.ID)
+		return fmt.Errorf("submit: %s was not submitted with --script", t.ID)
 	}
 	_, err := c.App.Writer.Write(t.Spec.Stdin)
 	return err

@@ -21,32 +21,34 @@ import (
 )
 
 const (
-	// maxStatuses is how many tasks "mw status" shows one after the other. More it sums up.
+	// maxStatuses is the maximum number of tasks that "mw status" shows individually. Larger sets
+	// are summarized.
 	maxStatuses = 20
 
-	// maxWays is how many ways to fail a summary shows, and keptWays how many it tells apart.
-	maxWays, keptWays = 100, 10_000
+	// maxGroupsShown and maxGroupsTracked limit the failure groups that a summary prints and keeps
+	// in memory.
+	maxGroupsShown, maxGroupsTracked = 100, 10_000
 
-	// namedTasks is how many of the tasks that failed alike are named.
-	namedTasks = 3
+	// maxExampleTasks is the number of task IDs listed per failure group.
+	maxExampleTasks = 3
 )
 
-// A digest is what many tasks have in common.
-type digest struct {
+// A statusSummary counts tasks by state and groups their failures by cause.
+type statusSummary struct {
 	states map[string]int
-	ways   map[string]*failedAlike
+	groups map[string]*failureGroup
 	failed int
-	others int // failed in further ways
+	others int // failed tasks outside the tracked or shown groups
 }
 
-// summarize shows how many of the tasks that match are in which state, and the commonest failures.
+// summarize prints the number of matching tasks in each state, and the most common failures.
 func summarize(c *cli.Context, client ops.Queue) error {
 	q, err := parseFilters(c, view.States)
 	if err != nil {
 		return err
 	}
 	q.NoControl = true
-	d := digest{states: make(map[string]int), ways: make(map[string]*failedAlike)}
+	d := statusSummary{states: make(map[string]int), groups: make(map[string]*failureGroup)}
 	for t, err := range client.All(c.Context, q) {
 		if err != nil {
 			return err
@@ -56,7 +58,7 @@ func summarize(c *cli.Context, client ops.Queue) error {
 	return d.print(c)
 }
 
-func (d *digest) add(t ops.Task) {
+func (d *statusSummary) add(t ops.Task) {
 	if t.Group == ops.GroupRetried {
 		d.states[submit.StateRetried]++
 	} else {
@@ -70,22 +72,22 @@ func (d *digest) add(t ops.Task) {
 	if string(t.Last.Outcome) == t.State {
 		how = t.Last.How()
 	}
-	if text = array.Blank(cmp.Or(text, t.Last.Error), wordsOf(t.Spec)); t.Elements != nil {
+	if text = array.Blank(cmp.Or(text, t.Last.Error), distinctiveWords(t.Spec)); t.Elements != nil {
 		text = view.CountsText(*t.Elements)
 	}
-	way := d.ways[how+"\n"+text]
-	if way == nil {
-		if len(d.ways) == keptWays {
+	group := d.groups[how+"\n"+text]
+	if group == nil {
+		if len(d.groups) == maxGroupsTracked {
 			d.others++
 			return
 		}
-		way = &failedAlike{how: how, text: text}
-		d.ways[how+"\n"+text] = way
+		group = &failureGroup{how: how, text: text}
+		d.groups[how+"\n"+text] = group
 	}
-	if way.count++; way.count <= namedTasks {
-		way.which = strings.TrimPrefix(way.which+" "+t.ID.Short(), " ")
-	} else if way.count == namedTasks+1 {
-		way.which += " …"
+	if group.count++; group.count <= maxExampleTasks {
+		group.ids = strings.TrimPrefix(group.ids+" "+t.ID.Short(), " ")
+	} else if group.count == maxExampleTasks+1 {
+		group.ids += " …"
 	}
 }
 
@@ -95,8 +97,9 @@ func lastLine(text string) string {
 	return text[strings.LastIndexAny(text, "\r\n")+1:]
 }
 
-// wordsOf returns the words of a command that tell it from others like it, such as names of files and numbers.
-func wordsOf(s task.Spec) []string {
+// distinctiveWords returns the words that distinguish a command from similar commands, such as file
+// names and numbers.
+func distinctiveWords(s task.Spec) []string {
 	words := slices.Clone(s.Argv)
 	if len(words) == 0 {
 		words = strings.FieldsFunc(console.Abbreviate(s.Shell, 4096), func(r rune) bool { return strings.ContainsRune(" \"'<>|&;()=", r) })
@@ -104,7 +107,7 @@ func wordsOf(s task.Spec) []string {
 	return slices.DeleteFunc(words, func(word string) bool { return !strings.ContainsAny(word, "./0123456789") })
 }
 
-func (d *digest) print(c *cli.Context) error {
+func (d *statusSummary) print(c *cli.Context) error {
 	out := c.App.Writer
 	var parts []string
 	for _, state := range slices.SortedFunc(maps.Keys(d.states), func(a, b string) int {
@@ -116,28 +119,29 @@ func (d *digest) print(c *cli.Context) error {
 	if d.failed == 0 {
 		return nil
 	}
-	rows := make([]failedAlike, 0, len(d.ways))
-	for _, way := range d.ways {
-		rows = append(rows, *way)
+	rows := make([]failureGroup, 0, len(d.groups))
+	for _, group := range d.groups {
+		rows = append(rows, *group)
 	}
-	slices.SortFunc(rows, func(a, b failedAlike) int {
+	slices.SortFunc(rows, func(a, b failureGroup) int {
 		return cmp.Or(cmp.Compare(b.count, a.count), cmp.Compare(a.how+a.text, b.how+b.text))
 	})
-	for _, way := range rows[min(len(rows), maxWays):] {
-		d.others += way.count
+	for _, group := range rows[min(len(rows), maxGroupsShown):] {
+		d.others += group.count
 	}
-	if err := printFailures(c, "TASKS", rows[:min(len(rows), maxWays)]); err != nil {
+	if err := printFailures(c, "TASKS", rows[:min(len(rows), maxGroupsShown)]); err != nil {
 		return err
 	}
 	fmt.Fprintln(out)
 	if d.others > 0 {
-		fmt.Fprintf(out, "%d more failed in further ways\n", d.others)
+		fmt.Fprintf(out, "%d more failed for other reasons\n", d.others)
 	}
-	_, err := fmt.Fprintf(out, "\"mw retry%s\" runs them again\n", typedFilters(c))
+	_, err := fmt.Fprintf(out, "\"mw retry%s\" retries the failed tasks\n", typedFilters(c))
 	return err
 }
 
-// typedFilters returns the filters as they were typed, but for states.
+// typedFilters returns the --name and --queue flags as shell arguments, or " --all" if neither is
+// set.
 func typedFilters(c *cli.Context) (text string) {
 	for _, name := range []string{"name", "queue"} {
 		if c.IsSet(name) {
@@ -183,9 +187,10 @@ func firstRanges(g ops.FailureGroup) (text string, all bool) {
 	return text, len(g.Elements) <= maxRanges
 }
 
-// firstNames returns as many of the names as have room in a column.
+// firstNames shortens a comma-separated list of elements to fit a table column. all reports whether
+// text is the complete list.
 func firstNames(text string, all bool) string {
-	const most = 18 // a table cuts what has more than 20
+	const most = 18 // Tables truncate cells longer than 20 characters.
 	if all && len(text) <= most {
 		return text
 	}
@@ -197,26 +202,26 @@ func firstNames(text string, all bool) string {
 	return text + ",…"
 }
 
-// failedAlike are tasks, or elements, that have failed in the same way.
-type failedAlike struct {
+// A failureGroup is a set of tasks or elements that failed in the same way.
+type failureGroup struct {
 	count int
 	how   string
-	which string // the first of them
-	text  string // the last line on stderr
+	ids   string // first few IDs
+	text  string // last line of stderr
 }
 
-// printFailures shows a table; which is the title of the column with IDs.
-func printFailures(c *cli.Context, which string, rows []failedAlike) error {
+// printFailures prints failure groups as a table. idHeading is the heading of the ID column.
+func printFailures(c *cli.Context, idHeading string, rows []failureGroup) error {
 	if len(rows) == 0 {
 		return nil
 	}
 	fmt.Fprintln(c.App.Writer)
-	return cmdline.Listing[failedAlike]{
+	return cmdline.Listing[failureGroup]{
 		Rows:   rows,
-		Header: []string{"FAILED", "HOW", which, "LAST LINE ON STDERR"},
-		Cells: func(r failedAlike) []string {
+		Header: []string{"FAILED", "HOW", idHeading, "LAST LINE ON STDERR"},
+		Cells: func(r failureGroup) []string {
 			how := strings.TrimPrefix(strings.TrimPrefix(r.how, "failed with "), "failed by ")
-			return []string{strconv.Itoa(r.count), how, r.which, console.Abbreviate(r.text, 400)}
+			return []string{strconv.Itoa(r.count), how, r.ids, console.Abbreviate(r.text, 400)}
 		},
 		Truncate: true,
 	}.Print(c)
@@ -225,27 +230,27 @@ func printFailures(c *cli.Context, which string, rows []failedAlike) error {
 // printElementFailures prints the failure groups of an array, and the command that retries them.
 func printElementFailures(c *cli.Context, id task.ID, f *ops.Failures) error {
 	out := c.App.Writer
-	var rows []failedAlike
-	for _, way := range f.Ways {
-		rows = append(rows, failedAlike{way.Count, way.How, firstNames(firstRanges(way)), way.Text})
+	var rows []failureGroup
+	for _, group := range f.Ways {
+		rows = append(rows, failureGroup{group.Count, group.How, firstNames(firstRanges(group)), group.Text})
 	}
 	if err := printFailures(c, "ELEMENTS", rows); err != nil {
 		return err
 	}
 	fmt.Fprintln(out)
 	if f.Others > 0 {
-		fmt.Fprintf(out, "%d more failed in further ways\n", f.Others)
+		fmt.Fprintf(out, "%d more failed for other reasons\n", f.Others)
 	}
 	switch {
 	case f.Looked == 0:
-		fmt.Fprintf(out, "no worker that answers knows why they failed\n")
+		fmt.Fprintf(out, "the causes are unknown: no reachable worker has records of the failures\n")
 	case f.Looked < f.Failed:
-		fmt.Fprintf(out, "this is what workers know of %d of the %d that failed\n", f.Looked, f.Failed)
+		fmt.Fprintf(out, "workers have records for only %d of the %d failed elements\n", f.Looked, f.Failed)
 	}
-	hint := fmt.Sprintf("\"mw retry %s.failed\" runs them again", id.Short())
+	hint := fmt.Sprintf("\"mw retry %s.failed\" retries the failed elements", id.Short())
 	if len(f.Ways) > 1 {
 		if text, all := firstRanges(f.Ways[0]); all {
-			hint += fmt.Sprintf(", \"mw retry %s\" only the first", text)
+			hint += fmt.Sprintf(", \"mw retry %s\" retries only the first group", text)
 		}
 	}
 	_, err := fmt.Fprintln(out, hint)

@@ -10,8 +10,8 @@ import (
 	"github.com/mwqueue/mw/task"
 )
 
-func TestTasksThatFailAlikeAreOneLine(t *testing.T) {
-	d := digest{states: make(map[string]int), ways: make(map[string]*failedAlike)}
+func TestSummaryGroupsSimilarFailures(t *testing.T) {
+	d := statusSummary{states: make(map[string]int), groups: make(map[string]*failureGroup)}
 	add := func(t submit.Task) { d.add(ops.NewTask(t, time.Now())) }
 	for i := range 10 {
 		add(submit.Task{
@@ -25,13 +25,13 @@ func TestTasksThatFailAlikeAreOneLine(t *testing.T) {
 	if got, want := fmt.Sprint(d.states), "map[done:1 failed:10 retried:1 running:1]"; got != want {
 		t.Errorf("states = %s, want %s", got, want)
 	}
-	for _, way := range d.ways {
-		if want := (failedAlike{10, "failed with exit code 1", "0 1 2 …", "convert: {}: bad header"}); *way != want {
-			t.Errorf("%+v, want %+v", *way, want)
+	for _, group := range d.groups {
+		if want := (failureGroup{10, "failed with exit code 1", "0 1 2 …", "convert: {}: bad header"}); *group != want {
+			t.Errorf("%+v, want %+v", *group, want)
 		}
 	}
-	if len(d.ways) != 1 || d.failed != 10 {
-		t.Errorf("%d ways for %d tasks", len(d.ways), d.failed)
+	if len(d.groups) != 1 || d.failed != 10 {
+		t.Errorf("got %d failure groups for %d tasks, want 1 for 10", len(d.groups), d.failed)
 	}
 }
 
@@ -48,6 +48,6 @@ func TestFirstNamesFitTheirColumn(t *testing.T) {
 		}
 	}
 	if got := firstNames("0.1,3,5", false); got != "0.1,3,5,…" {
-		t.Errorf("some are %s", got)
+		t.Errorf("incomplete list = %s, want a trailing ellipsis", got)
 	}
 }

@@ -15,9 +15,9 @@ import (
 	"github.com/mwqueue/mw/task"
 )
 
-// Anybody may write a znode: what a terminal would obey, or take for a line of
-// ours, is shown as blanks.
-func TestNothingOfAZnodeCommandsTheTerminal(t *testing.T) {
+// Znode contents are untrusted. Escape sequences and newlines in them are replaced by spaces, so
+// they cannot control the terminal or forge a line of mw's output.
+func TestZnodeTextIsSanitized(t *testing.T) {
 	const evil = "\x1b]0;mine\x07x\nmw: forged\r\u009b2J"
 	now := time.Now()
 	attempt := task.Attempt{
@@ -59,13 +59,13 @@ func TestNothingOfAZnodeCommandsTheTerminal(t *testing.T) {
 				t.Errorf("%d lines, want %d:\n%q", got, tt.lines, b.String())
 			}
 			if console.Sanitize(strings.ReplaceAll(b.String(), "\n", "")) != strings.ReplaceAll(b.String(), "\n", "") {
-				t.Errorf("not plain: %q", b.String())
+				t.Errorf("output contains control characters: %q", b.String())
 			}
 		})
 	}
 }
 
-func TestAttemptsAreShownWhereThereWasMoreThanOne(t *testing.T) {
+func TestAttemptsColumnIsOptional(t *testing.T) {
 	tasks := []ops.Task{{TaskStatus: ops.TaskStatus{ID: "task-0000000001", Attempts: 1}}, {TaskStatus: ops.TaskStatus{ID: "task-0000000002", Attempts: 1}}}
 	for _, several := range []bool{false, true} {
 		if several {
@@ -76,7 +76,7 @@ func TestAttemptsAreShownWhereThereWasMoreThanOne(t *testing.T) {
 			t.Fatal(err)
 		}
 		if strings.Contains(b.String(), "ATTEMPTS") != several || strings.Contains(b.String(), " 17 ") != several {
-			t.Errorf("with several attempts: %v, it is\n%s", several, &b)
+			t.Errorf("several attempts = %v, got table\n%s", several, &b)
 		}
 	}
 }
@@ -85,13 +85,13 @@ func TestTimesAreShownWithTheirZone(t *testing.T) {
 	defer func(here *time.Location) { time.Local = here }(time.Local)
 	time.Local = time.FixedZone("somewhere", 5*3600+1800)
 	at := time.Date(2026, 11, 22, 20, 0, 0, 7e6, time.UTC)
-	if got, want := when(at), "2026-11-23 01:30:00.007 +05:30"; got != want {
+	if got, want := timestampText(at), "2026-11-23 01:30:00.007 +05:30"; got != want {
 		t.Errorf("shown as %q, want %q", got, want)
 	}
 }
 
 // An attempt that was interrupted, lost, or cancelled before its command exited has no exit code.
-func TestJSONHasAnExitCodeOnlyOfWhatExited(t *testing.T) {
+func TestJSONOmitsExitCodeUnlessCommandExited(t *testing.T) {
 	tests := []struct {
 		last  task.Attempt
 		state task.Status

@@ -24,25 +24,28 @@ import (
 	"golang.org/x/term"
 )
 
+// TopCommand returns the "mw top" command.
 func TopCommand() *cli.Command {
 	return &cli.Command{
 		Name:      "top",
-		Usage:     "watch the queue, and step in",
+		Usage:     "monitor and manage the queue in an interactive dashboard",
 		UsageText: "mw top [flags]",
-		Description: `Shows on a terminal what runs, waits and has failed, the workers and the queues,
-and goes on showing it. ? lists the keys: / filters, Enter opens the output of a
-task or says why it waits, c cancels it, d drains a worker, q leaves. What
-changes something asks first.
+		Description: `Shows running, waiting and failed tasks, workers and queues in the terminal, and
+refreshes them continuously.
 
-It shows all that workers have, up to 5,000 tasks, the next ones and the newest,
-and the latest failures. "mw ps" finds the others.
+Press ? to list all keys. / filters the rows, Enter shows a task's output or why
+it is waiting, c cancels a task, d drains a worker, and q quits. Cancel, retry,
+drain and pause ask for confirmation.
 
-With NO_COLOR it uses no colours; they never say what no word says.
+The dashboard shows the assigned tasks (up to 5,000), the next waiting tasks,
+the newest tasks and the latest failures. Use "mw ps" to find other tasks.
+
+Set NO_COLOR to disable colors. No information is conveyed by color alone.
 
 Example:
    mw top --every 5s`,
 		Flags: append([]cli.Flag{
-			&cli.DurationFlag{Name: "every", Value: 2 * time.Second, Usage: "look each `D`, less often if a look takes long"},
+			&cli.DurationFlag{Name: "every", Value: 2 * time.Second, Usage: "refresh every `D`, or less often if a refresh is slow"},
 		}, cmdline.ServiceFlags()...),
 		Action: func(c *cli.Context) error {
 			if err := cmdline.NoArguments(c); err != nil {
@@ -53,7 +56,7 @@ Example:
 				return cmdline.Usagef(c, "--every is %s, must be at least 100ms", every)
 			}
 			if err := top.CheckTerminal(); err != nil {
-				return noTerminal(err)
+				return withTerminalHint(err)
 			}
 			client, err := connect.OpenClient(c)
 			if err != nil {
@@ -61,29 +64,31 @@ Example:
 			}
 			defer client.Close()
 			if term.IsTerminal(int(os.Stderr.Fd())) {
-				zerolog.SetGlobalLevel(zerolog.Disabled) // a line of the log would break the tables
+				zerolog.SetGlobalLevel(zerolog.Disabled) // Log lines would corrupt the screen.
 			}
-			ctx, stop := interrupt.NotifyContext(c.Context, syscall.SIGHUP, syscall.SIGQUIT) // the terminal is restored first
+			// Restore the terminal before exiting.
+			ctx, stop := interrupt.NotifyContext(c.Context, syscall.SIGHUP, syscall.SIGQUIT)
 			defer stop()
-			w := newWatched(client, connect.Servers(c))
-			err = top.Run(ctx, top.Config{Sheets: w.sheets(), Look: w.look, Every: every})
+			w := newDashboard(client, connect.Servers(c))
+			err = top.Run(ctx, top.Config{Sheets: w.sheets(), Look: w.poll, Every: every})
 			if ctx.Err() != nil {
 				return context.Cause(ctx)
 			}
-			return noTerminal(err)
+			return withTerminalHint(err)
 		},
 	}
 }
 
-// noTerminal says what shows the queue without one.
-func noTerminal(err error) error {
+// withTerminalHint turns top.ErrNoTerminal into a usage error that suggests non-interactive
+// commands.
+func withTerminalHint(err error) error {
 	if errors.Is(err, top.ErrNoTerminal) {
-		return &cmdline.Failure{Err: err, Code: cmdline.ExitUsage, Hint: `"mw ps", "mw workers" and "mw queue" print the same once; over ssh, "ssh -t" makes a terminal`}
+		return &cmdline.Failure{Err: err, Code: cmdline.ExitUsage, Hint: `"mw ps", "mw workers" and "mw queue" work without a terminal; over ssh, use "ssh -t"`}
 	}
 	return err
 }
 
-// The tables of "mw top", in their order.
+// Indexes of the tables of "mw top", in display order.
 const (
 	topRunning = iota
 	topWaiting
@@ -93,78 +98,78 @@ const (
 	topQueues
 )
 
-// A watched is the queue that "mw top" shows.
-type watched struct {
+// A dashboard supplies the data and actions of "mw top".
+type dashboard struct {
 	client  ops.Queue
 	monitor ops.Monitor
 	servers string
-	looked  bool
+	polled  bool
 }
 
-func newWatched(client ops.Queue, servers string) *watched {
-	return &watched{client: client, monitor: client.Monitor(), servers: servers}
+func newDashboard(client ops.Queue, servers string) *dashboard {
+	return &dashboard{client: client, monitor: client.Monitor(), servers: servers}
 }
 
-// sheets says what the tables have, but for their rows.
-func (w *watched) sheets() []top.Sheet {
+// sheets defines the tables' columns and actions.
+func (w *dashboard) sheets() []top.Sheet {
 	id := top.Column{Title: "ID", Right: true}
 	worker := top.Column{Title: "WORKER", Most: 24}
 	queue := top.Column{Title: "QUEUE", Most: 16, Rare: true}
 	attempts := top.Column{Title: "TRIES", Right: true, Rare: true, From: 90}
 	command := top.Column{Title: "COMMAND"}
-	workerRoom, queueRoom := worker, queue // where there is less
-	workerRoom.From, queueRoom.From = 100, 100
-	ended := []top.Column{id, {Title: "STATE", Most: 20}, {Title: "EXIT", Right: true, Rare: true}, {Title: "ENDED", Right: true}, {Title: "TOOK", Right: true, From: 90}, attempts, workerRoom, queue, command}
+	wideWorker, wideQueue := worker, queue // variants that are hidden on narrow terminals
+	wideWorker.From, wideQueue.From = 100, 100
+	ended := []top.Column{id, {Title: "STATE", Most: 20}, {Title: "EXIT", Right: true, Rare: true}, {Title: "ENDED", Right: true}, {Title: "TOOK", Right: true, From: 90}, attempts, wideWorker, queue, command}
 	return []top.Sheet{
 		topRunning: {
-			Name: "running", Empty: "No worker has a task.", Sort: 2, Down: true, Actions: w.runningActions(),
-			Columns: []top.Column{id, {Title: "STATE", Rare: true}, {Title: "TIME", Right: true}, {Title: "DONE", Right: true, Rare: true}, {Title: "PROGRESS", Rare: true, From: 120}, worker, queueRoom, attempts, command},
+			Name: "running", Empty: "No running tasks.", Sort: 2, Down: true, Actions: w.runningActions(),
+			Columns: []top.Column{id, {Title: "STATE", Rare: true}, {Title: "TIME", Right: true}, {Title: "DONE", Right: true, Rare: true}, {Title: "PROGRESS", Rare: true, From: 120}, worker, wideQueue, attempts, command},
 		},
 		topWaiting: {
-			Name: "waiting", Empty: "Nothing waits.", Actions: w.waitingActions(),
+			Name: "waiting", Empty: "No waiting tasks.", Actions: w.waitingActions(),
 			Columns: []top.Column{id, {Title: "STATE", Most: 20}, {Title: "AGE", Right: true}, {Title: "PRIORITY", Right: true, Rare: true, From: 90}, attempts, queue, command},
 		},
 		topFailed: {
-			Name: "failed", Empty: "Nothing has failed lately.", Sort: 3, Actions: w.endedActions(), Columns: ended,
+			Name: "failed", Empty: "No recent failures.", Sort: 3, Actions: w.endedActions(), Columns: ended,
 		},
 		topEnded: {
-			Name: "ended", Empty: "Nothing has ended lately.", Sort: 3, Actions: w.endedActions(), Columns: ended,
+			Name: "ended", Empty: "No recently finished tasks.", Sort: 3, Actions: w.endedActions(), Columns: ended,
 		},
 		topWorkers: {
-			Name: "workers", Empty: "No worker is registered: \"mw worker\" starts one.", Actions: w.workerActions(),
+			Name: "workers", Empty: "No workers are registered. Start one with \"mw worker\".", Actions: w.workerActions(),
 			Columns: []top.Column{
 				{Title: "WORKER", Most: 40}, {Title: "STATE"}, {Title: "TASKS", Right: true}, {Title: "SLOTS", Right: true}, {Title: "USED"}, {Title: "AGE", Right: true},
 				{Title: "HOST", Most: 30, Rare: true, From: 100}, {Title: "QUEUES", Most: 30, Rare: true, From: 100}, {Title: "LABELS", Most: 40, Rare: true, From: 120}, {Title: "OFFERS"},
 			},
 		},
 		topQueues: {
-			Name: "queues", Empty: "There is none.", Actions: w.queueActions(),
+			Name: "queues", Empty: "No queues.", Actions: w.queueActions(),
 			Columns: []top.Column{{Title: "QUEUE", Most: 40}, {Title: "STATE"}, {Title: "ASSIGNED", Right: true}, {Title: "WAITING", Right: true}, {Title: "LIMIT", Right: true}, {Title: "WEIGHT"}},
 		},
 	}
 }
 
-// topPatience is how long the service may take to answer before "mw top" says that it does not.
-const topPatience = 10 * time.Second
+// pollTimeout is how long "mw top" waits for the coordination service before it displays an error.
+const pollTimeout = 10 * time.Second
 
-// look reads the queue and puts it into the tables.
-func (w *watched) look(ctx context.Context) (top.Data, error) {
-	ctx, cancel := context.WithTimeoutCause(ctx, topPatience, fmt.Errorf("no answer within %s", topPatience))
+// poll reads the current state of the queue and converts it to table rows.
+func (w *dashboard) poll(ctx context.Context) (top.Data, error) {
+	ctx, cancel := context.WithTimeoutCause(ctx, pollTimeout, fmt.Errorf("no response within %s", pollTimeout))
 	defer cancel()
 	o, err := w.monitor(ctx)
 	if err != nil {
 		return top.Data{}, fmt.Errorf("%s", cmdline.ErrorText(err))
 	}
 	d := topData(o, w.servers, time.Now())
-	d.Soon = !w.looked // the second look finds older failures
-	w.looked = true
+	d.Soon = !w.polled // Poll again soon: the second poll finds older failures.
+	w.polled = true
 	return d, nil
 }
 
 func topData(o ops.Overview, servers string, now time.Time) top.Data {
 	d := top.Data{Title: "mw top   " + servers + "   " + now.Format("15:04:05"), Sheets: make([]top.Rows, topQueues+1)}
 	if !o.Leads {
-		d.Title += "   no master leads: nothing starts (mw master)"
+		d.Title += "   no active master: no tasks will start (mw master)"
 	}
 	for _, t := range o.Tasks {
 		sheet, row := topTask(t, now)
@@ -193,7 +198,7 @@ func topData(o ops.Overview, servers string, now time.Time) top.Data {
 	return d
 }
 
-// topRates says how many tasks end.
+// topRates formats the completion rate and the number of recent failures.
 func topRates(o ops.Overview) []string {
 	failed := fmt.Sprint(o.Failed)
 	if o.Unread > 0 {
@@ -203,10 +208,10 @@ func topRates(o ops.Overview) []string {
 	if o.Ended > 0 {
 		ended = console.FormatRate(float64(o.Ended)/submit.OverviewSpan.Seconds()) + " ended"
 	}
-	return []string{ended, failed + " failed in a minute"}
+	return []string{ended, failed + " failed in the last minute"}
 }
 
-// topTask returns a task as a row, and of which table.
+// topTask returns the row for a task, and the index of the table that the row belongs to.
 func topTask(t ops.Task, now time.Time) (sheet int, row top.Row) {
 	n, _ := t.ID.Seq()
 	row = top.Row{ID: string(t.ID), Name: "task " + t.ID.Short(), About: t.Command, Words: t.Spec.QueueName() + " " + t.Worker}
@@ -251,8 +256,8 @@ func topTask(t ops.Task, now time.Time) (sheet int, row top.Row) {
 			began = t.Submitted
 		}
 		since(began)
-		part, said := topProgress(t)
-		if said {
+		part, known := topProgress(t)
+		if known {
 			number(fmt.Sprintf("%d%%", int(part*100+1e-6)), part)
 			number(gauge(part, 20), part)
 		} else {
@@ -285,8 +290,8 @@ func topTask(t ops.Task, now time.Time) (sheet int, row top.Row) {
 	return topWaiting, row
 }
 
-// topProgress returns which part of a task is done, if that is known.
-func topProgress(t ops.Task) (part float64, said bool) {
+// topProgress returns the completed fraction of a task, and whether it is known.
+func topProgress(t ops.Task) (part float64, known bool) {
 	switch {
 	case t.Elements != nil && t.Elements.All() > 0:
 		return 1 - float64(t.Elements.Left)/float64(t.Elements.All()), true
@@ -296,7 +301,7 @@ func topProgress(t ops.Task) (part float64, said bool) {
 	return 0, false
 }
 
-// gauge draws a part in that many columns and a frame.
+// gauge draws a fraction as a bar of the given width, in brackets.
 func gauge(part float64, columns int) string {
 	n := min(columns, max(0, int(part*float64(columns)+1e-6)))
 	return "[" + strings.Repeat("=", n) + strings.Repeat(" ", columns-n) + "]"

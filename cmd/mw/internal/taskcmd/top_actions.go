@@ -15,58 +15,58 @@ import (
 	"github.com/mwqueue/mw/top"
 )
 
-func (w *watched) runningActions() []top.Action {
+func (w *dashboard) runningActions() []top.Action {
 	return []top.Action{
 		{Key: top.KeyEnter, Help: "output", Page: true, Do: w.output},
-		{Key: "i", Help: "all about it", Page: true, Do: w.status},
+		{Key: "i", Help: "details", Page: true, Do: w.status},
 		{Key: "c", Help: "cancel", Ask: "Cancel %s?", Do: w.cancel},
 	}
 }
 
-func (w *watched) waitingActions() []top.Action {
+func (w *dashboard) waitingActions() []top.Action {
 	return []top.Action{
-		{Key: top.KeyEnter, Help: "why it waits", Page: true, Do: w.why},
-		{Key: "i", Help: "all about it", Page: true, Do: w.status},
+		{Key: top.KeyEnter, Help: "explain", Page: true, Do: w.why},
+		{Key: "i", Help: "details", Page: true, Do: w.status},
 		{Key: "c", Help: "cancel", Ask: "Cancel %s?", Do: w.cancel},
 	}
 }
 
-func (w *watched) endedActions() []top.Action {
+func (w *dashboard) endedActions() []top.Action {
 	return []top.Action{
 		{Key: top.KeyEnter, Help: "output", Page: true, Do: w.output},
-		{Key: "i", Help: "all about it", Page: true, Do: w.status},
-		{Key: "r", Help: "retry", Ask: "Submit the command of %s again?", Do: w.retry},
+		{Key: "i", Help: "details", Page: true, Do: w.status},
+		{Key: "r", Help: "retry", Ask: "Retry %s?", Do: w.retry},
 	}
 }
 
-func (w *watched) workerActions() []top.Action {
+func (w *dashboard) workerActions() []top.Action {
 	return []top.Action{
-		{Key: top.KeyEnter, Help: "its tasks", To: topRunning},
-		{Key: "d", Help: "drain", Ask: "Give %s no more tasks?", Do: w.drain(true)},
-		{Key: "u", Help: "undrain", Ask: "Give %s tasks again?", Do: w.drain(false)},
+		{Key: top.KeyEnter, Help: "show tasks", To: topRunning},
+		{Key: "d", Help: "drain", Ask: "Drain %s?", Do: w.drain(true)},
+		{Key: "u", Help: "undrain", Ask: "Undrain %s?", Do: w.drain(false)},
 	}
 }
 
-func (w *watched) queueActions() []top.Action {
+func (w *dashboard) queueActions() []top.Action {
 	return []top.Action{
-		{Key: top.KeyEnter, Help: "what waits", To: topWaiting},
-		{Key: "p", Help: "pause", Ask: "Start nothing more of %s?", Do: w.pause(true)},
-		{Key: "u", Help: "resume", Ask: "Start tasks of %s again?", Do: w.pause(false)},
+		{Key: top.KeyEnter, Help: "show waiting", To: topWaiting},
+		{Key: "p", Help: "pause", Ask: "Pause %s?", Do: w.pause(true)},
+		{Key: "u", Help: "resume", Ask: "Resume %s?", Do: w.pause(false)},
 	}
 }
 
-// output copies what the task prints, until it has ended.
-func (w *watched) output(ctx context.Context, row top.Row, to io.Writer) error {
+// output streams the task's output until the task finishes.
+func (w *dashboard) output(ctx context.Context, row top.Row, to io.Writer) error {
 	id := task.ID(row.ID)
 	t, err := w.client.Describe(ctx, id, ops.Lookups{})
 	if err != nil {
 		return err
 	}
 	if t.Spec.Array != nil || t.Elements != nil {
-		_, err = fmt.Fprintf(to, "It has many elements: \"mw logs %s\" prints what all have printed, \"mw status %[1]s\" how they ended.\n", id.Short())
+		_, err = fmt.Fprintf(to, "This task is a job array. Use \"mw logs %s\" for the elements' output and \"mw status %[1]s\" for their states.\n", id.Short())
 		return err
 	}
-	stdout, stderr := &console.LineWriter{W: to}, &console.LineWriter{W: to} // they meet on one page
+	stdout, stderr := &console.LineWriter{W: to}, &console.LineWriter{W: to} // Both streams share one page.
 	r, err := w.client.Follow(ctx, ops.Ref{ID: id}, submit.Follower{Stdout: stdout, Stderr: stderr, Attempt: func(n int, worker string) {
 		if n > 1 {
 			fmt.Fprintf(to, "--- attempt %d, on %s\n", n, worker)
@@ -79,8 +79,8 @@ func (w *watched) output(ctx context.Context, row top.Row, to io.Writer) error {
 	return err
 }
 
-// why says what keeps the task waiting.
-func (w *watched) why(ctx context.Context, row top.Row, to io.Writer) error {
+// why prints the reasons why the task is waiting, like "mw explain".
+func (w *dashboard) why(ctx context.Context, row top.Row, to io.Writer) error {
 	o, err := w.client.Explain(ctx, task.ID(row.ID))
 	if err != nil {
 		return err
@@ -88,8 +88,8 @@ func (w *watched) why(ctx context.Context, row top.Row, to io.Writer) error {
 	return explain(o, time.Now()).print(to)
 }
 
-// status tells all about the task, as "mw status" does.
-func (w *watched) status(ctx context.Context, row top.Row, to io.Writer) error {
+// status prints the task's details, like "mw status".
+func (w *dashboard) status(ctx context.Context, row top.Row, to io.Writer) error {
 	t, err := w.client.Describe(ctx, task.ID(row.ID), ops.Lookups{Retry: true, Pending: true})
 	if err != nil {
 		return err
@@ -97,10 +97,10 @@ func (w *watched) status(ctx context.Context, row top.Row, to io.Writer) error {
 	return printStatus(to, t, false)
 }
 
-func (w *watched) cancel(ctx context.Context, row top.Row, to io.Writer) error {
+func (w *dashboard) cancel(ctx context.Context, row top.Row, to io.Writer) error {
 	err := ops.ControlOne(ctx, w.client, ops.Cancel, task.ID(row.ID))
 	if errors.Is(err, submit.ErrFinal) {
-		return fmt.Errorf("%s has ended already", row.Name)
+		return fmt.Errorf("%s has already finished", row.Name)
 	}
 	if err != nil {
 		return err
@@ -109,32 +109,32 @@ func (w *watched) cancel(ctx context.Context, row top.Row, to io.Writer) error {
 	return err
 }
 
-// retry submits the command again, as a new task.
-func (w *watched) retry(ctx context.Context, row top.Row, to io.Writer) error {
+// retry resubmits the task as a new task.
+func (w *dashboard) retry(ctx context.Context, row top.Row, to io.Writer) error {
 	retry, err := ops.RetryOne(ctx, w.client, task.ID(row.ID))
 	if err != nil {
 		return err
 	}
-	_, err = fmt.Fprintf(to, "%s runs again as task %s", row.Name, retry.ID.Short())
+	_, err = fmt.Fprintf(to, "%s was retried as task %s", row.Name, retry.ID.Short())
 	return err
 }
 
-func (w *watched) drain(on bool) func(context.Context, top.Row, io.Writer) error {
+func (w *dashboard) drain(on bool) func(context.Context, top.Row, io.Writer) error {
 	return func(ctx context.Context, row top.Row, to io.Writer) error {
 		workers, err := w.client.Drain(ctx, row.ID, task.Drain{Draining: on})
 		if err != nil {
 			return err
 		}
-		text := "gets tasks again"
+		text := "accepts tasks again"
 		if on {
-			text = fmt.Sprintf("gets no more tasks; tasks left: %d", workers[0].Tasks)
+			text = fmt.Sprintf("accepts no new tasks; tasks left: %d", workers[0].Tasks)
 		}
 		_, err = fmt.Fprintf(to, "%s %s", row.Name, text)
 		return err
 	}
 }
 
-func (w *watched) pause(on bool) func(context.Context, top.Row, io.Writer) error {
+func (w *dashboard) pause(on bool) func(context.Context, top.Row, io.Writer) error {
 	return func(ctx context.Context, row top.Row, to io.Writer) error {
 		q, err := w.client.UpdateQueue(ctx, row.ID, ops.QueueUpdate{Paused: &on})
 		if err != nil {

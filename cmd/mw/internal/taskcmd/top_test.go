@@ -12,12 +12,12 @@ import (
 	"github.com/mwqueue/mw/top"
 )
 
-// Enter on a queue or a worker leads to its tasks. The default queue is not written into these, and long names of
-// workers are shown in part.
-func TestTopGoesFromAQueueAndAWorkerToTheirTasks(t *testing.T) {
+// Pressing Enter on a queue or worker shows its tasks. This must work although rows omit the
+// default queue's name and truncate long worker names.
+func TestTopNavigatesFromQueueOrWorkerToTasks(t *testing.T) {
 	const worker = "render-machine-17.example.com-0a1b2c3d"
 	now := time.Now()
-	s := top.NewScreen((&watched{}).sheets())
+	s := top.NewScreen((&dashboard{}).sheets())
 	s.Set(topData(ops.NewOverview(submit.Overview{
 		Leads: true, Counted: true,
 		Tasks: []submit.Task{

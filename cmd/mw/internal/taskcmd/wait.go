@@ -19,29 +19,32 @@ import (
 	"golang.org/x/sync/errgroup"
 )
 
+// WaitCommand returns the "mw wait" command.
 func WaitCommand() *cli.Command {
-	sel := selector{unless: slices.DeleteFunc(slices.Clone(view.States), func(state string) bool { return state == submit.StateRetried })}
+	sel := selector{defaultStates: slices.DeleteFunc(slices.Clone(view.States), func(state string) bool { return state == submit.StateRetried })}
 	return &cli.Command{
 		Name:      "wait",
-		Usage:     "wait until tasks have ended",
+		Usage:     "wait for tasks to finish",
 		UsageText: "mw wait [flags] ID…\n   mw wait [--timeout D] --state STATE | --name NAME | --queue NAME | --all",
-		Description: `Prints the ID and final state of each task as soon as it has ended.
+		Description: `Prints the ID and final state of each task as soon as the task finishes.
 
-With one ID, exits with the task's code, as "mw submit" does. With several, or a
-filter, exits 0 if all are done, 1 if any is not, and 125 if there is no such
-task; the others are waited for all the same. 124: --timeout passed. Ctrl-C ends
-only the waiting. A filter takes what matches at the start, but for tasks that
-were submitted again (--state retried).
+With one ID, the exit code is the task's, as with "mw submit". With several IDs
+or a filter, the exit code is 0 if all tasks succeed and 1 otherwise. If a task
+does not exist, mw wait still waits for the others and then exits 125. If
+--timeout is reached, it exits 124. Ctrl-C stops waiting but cancels nothing.
 
-A terminal shows how many are done, have failed and run, and how long it takes.
-Each element of an array counts.
+A filter is evaluated once, at the start. It excludes tasks that have been
+retried, unless you pass --state retried.
+
+On a terminal, a progress bar shows the numbers of done, failed and running
+tasks, and the estimated time left. Each array element counts as one task.
 
 Examples:
    mw wait 42
-   mw wait 42.1-100        of an array these elements
+   mw wait 42.1-100        wait for these elements of a job array
    mw wait --name sweep --timeout 1h`,
 		Flags: slices.Concat([]cli.Flag{
-			&cli.DurationFlag{Name: "timeout", Usage: "give up after `D`", DefaultText: "none"},
+			&cli.DurationFlag{Name: "timeout", Usage: "stop waiting after `D`", DefaultText: "none"},
 		}, sel.flags(), cmdline.ServiceFlags()),
 		Action: func(c *cli.Context) error {
 			if d := c.Duration("timeout"); d < 0 {
@@ -49,39 +52,39 @@ Examples:
 			}
 			ctx := c.Context
 			if d := c.Duration("timeout"); d > 0 {
-				timeout := &cmdline.Failure{Err: fmt.Errorf("not ended after %s", d), Code: cmdline.ExitTimedOut}
+				timeout := &cmdline.Failure{Err: fmt.Errorf("not finished after %s", d), Code: cmdline.ExitTimedOut}
 				var cancel context.CancelFunc
 				ctx, cancel = context.WithTimeoutCause(ctx, d, timeout)
 				defer cancel()
 			}
-			return sel.run(c, func(e chosenElements) error { return e.wait(ctx, c) }, func(client ops.Queue, chosen selection) error {
-				ids := chosen.IDs
-				if chosen.Matched {
-					slices.Reverse(ids) // the oldest end first
+			return sel.run(c, func(e elementSelection) error { return e.wait(ctx, c) }, func(client ops.Queue, selected selection) error {
+				ids := selected.IDs
+				if selected.Matched {
+					slices.Reverse(ids) // The oldest tasks usually finish first.
 				}
 				waiting, stop := context.WithCancel(ctx)
 				defer stop()
-				go foreground.HintPendingReason(waiting, client, ids...) // ends with waiting
+				go foreground.HintPendingReason(waiting, client, ids...) // Exits when the wait is over.
 				left := foreground.NewWaitProgress(client, ids)
 				defer left.Show(waiting)()
-				return waitAll(ctx, c, client, ids, left, chosen.Matched || len(ids) > 1)
+				return waitAll(ctx, c, client, ids, left, selected.Matched || len(ids) > 1)
 			})
 		},
 	}
 }
 
-// maxWaits is how many tasks are waited for at a time: of more, the later ones' turn comes as
-// others end.
+// maxWaits limits the number of tasks that are awaited concurrently. Further tasks are awaited as
+// earlier tasks finish.
 const maxWaits = 10_000
 
-// waitAll prints each result as it comes and ends with the exit code of the only task, or that
-// of several.
+// waitAll prints each task's result as it arrives. It returns the task's own exit code, or the
+// combined exit code if several is set.
 func waitAll(ctx context.Context, c *cli.Context, client ops.Queue, ids []task.ID, left *foreground.WaitProgress, several bool) error {
 	var (
 		g      errgroup.Group
-		mu     sync.Mutex // protects the codes and what is printed
+		mu     sync.Mutex // protects code, failed and the output
 		code   int
-		failed int // the code of a wait that failed, of several
+		failed int // exit code of a wait that itself failed
 	)
 	g.SetLimit(maxWaits)
 	out := console.AboveStatusLine(c.App.Writer)
@@ -90,7 +93,7 @@ func waitAll(ctx context.Context, c *cli.Context, client ops.Queue, ids []task.I
 			r, err := client.Wait(ctx, ops.Ref{ID: id})
 			mu.Lock()
 			defer mu.Unlock()
-			if err != nil && ctx.Err() == nil && several { // said now: the others may take hours
+			if err != nil && ctx.Err() == nil && several { // Report immediately: the other tasks may take hours.
 				console.Notef("%s", cmdline.ErrorText(err))
 				failed = cmdline.ExitCode(err)
 				return nil
@@ -98,11 +101,11 @@ func waitAll(ctx context.Context, c *cli.Context, client ops.Queue, ids []task.I
 			if err != nil {
 				return err
 			}
-			if text := r.Explain(); text != "" && !several { // of several the line says enough
+			if text := r.Explain(); text != "" && !several { // With several tasks, the state line is enough.
 				console.Notef("%s", text)
 			}
-			if mine := r.ExitCode(); mine != 0 {
-				code = mine
+			if taskCode := r.ExitCode(); taskCode != 0 {
+				code = taskCode
 			}
 			left.End(r)
 			_, err = fmt.Fprintf(out, "%s  %s\n", r.ID, console.Abbreviate(string(r.Status), 60))
@@ -125,8 +128,8 @@ func waitAll(ctx context.Context, c *cli.Context, client ops.Queue, ids []task.I
 	return cmdline.Exit(code)
 }
 
-// wait prints the number and the final state of each of the elements as soon as it has ended.
-func (e chosenElements) wait(ctx context.Context, c *cli.Context) error {
+// wait prints the name and final state of each selected element as soon as the element finishes.
+func (e elementSelection) wait(ctx context.Context, c *cli.Context) error {
 	var mu sync.Mutex // protects t
 	t := console.Progress{All: ops.Count(e.Ranges)}
 	hide := console.ShowProgress(ctx, func(context.Context) (console.Progress, error) {

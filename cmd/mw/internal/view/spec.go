@@ -8,24 +8,25 @@ import (
 	"github.com/urfave/cli/v2"
 )
 
-// The values that "mw submit --env" gives are often secrets. What people and programs see
-// of a task has only the names, unless they ask for the values.
+// Environment variables set with "mw submit --env" often hold secrets. Text and JSON output
+// therefore show only their names, unless the user asks for the values.
 
-// EnvFlag asks for the values.
+// EnvFlag returns the --env flag, which reveals the values of environment variables.
 func EnvFlag(usage string) cli.Flag { return &cli.BoolFlag{Name: "env", Usage: usage} }
 
-// SpecJSON is a spec as JSON shows it.
+// SpecJSON is the JSON output for a spec. Its fields shadow the spec's sensitive or large fields.
 type SpecJSON struct {
 	task.Spec
-	Env map[string]*string `json:"env,omitempty"` // in place of the spec's; null: not shown
+	Env map[string]*string `json:"env,omitempty"` // a nil value is redacted
 
-	Stdin      *struct{} `json:"stdin,omitempty"` // in place of the spec's, which may be long
+	Stdin      *struct{} `json:"stdin,omitempty"` // always nil, to omit the spec's stdin
 	StdinBytes int       `json:"stdin_bytes,omitempty"`
 
-	OnSuccess *SpecJSON `json:"on_success,omitempty"` // in place of the spec's, for the same reasons
+	OnSuccess *SpecJSON `json:"on_success,omitempty"` // hooks, redacted in the same way
 	OnFailure *SpecJSON `json:"on_failure,omitempty"`
 }
 
+// NewSpecJSON returns the JSON output for s. It redacts environment variables unless values is set.
 func NewSpecJSON(s task.Spec, values bool) SpecJSON {
 	j := SpecJSON{Spec: s, Env: make(map[string]*string, len(s.Env)), StdinBytes: len(s.Stdin)}
 	j.OnSuccess, j.OnFailure = hookJSON(s.OnSuccess, values), hookJSON(s.OnFailure, values)
@@ -38,7 +39,8 @@ func NewSpecJSON(s task.Spec, values bool) SpecJSON {
 	return j
 }
 
-// EnvLines has the variables of a task, in the order of their names.
+// EnvLines returns a task's environment variables sorted by name, as NAME=VALUE if values is set
+// and as NAME otherwise.
 func EnvLines(s task.Spec, values bool) []string {
 	lines := slices.Sorted(maps.Keys(s.Env))
 	for i, name := range lines {
@@ -49,7 +51,7 @@ func EnvLines(s task.Spec, values bool) []string {
 	return lines
 }
 
-// hookJSON is a hook as JSON shows it, nil if there is none.
+// hookJSON returns the JSON output for a hook, or nil if hook is nil.
 func hookJSON(hook *task.Spec, values bool) *SpecJSON {
 	if hook == nil {
 		return nil

@@ -16,7 +16,7 @@ import (
 	"github.com/mwqueue/mw/task/array"
 )
 
-// States are what --state may name.
+// States lists the values that --state accepts.
 var States = []string{
 	submit.StateWaiting, submit.StateHeld, submit.StateAssigned, submit.StateRunning, submit.StateCancelling,
 	string(task.StatusDone), string(task.StatusFailed), string(task.StatusTimedOut),
@@ -63,8 +63,8 @@ func NewTaskJSON(t ops.Task, env bool) TaskJSON {
 	return TaskJSON{t.TaskStatus, NewSpecJSON(t.Spec, env)}
 }
 
-// ProgressText is what stands before the command in lists: how many elements of an array are in which state, or how
-// far a task says it is.
+// ProgressText returns the prefix of the command in task listings: an array's element counts, or
+// the progress that the task has reported.
 func ProgressText(t ops.Task) string {
 	switch {
 	case t.Spec.Array != nil || t.Elements != nil:
@@ -75,7 +75,7 @@ func ProgressText(t ops.Task) string {
 	return ""
 }
 
-// ElementsText says how an array stands, "" if the task is none.
+// ElementsText formats an array's element counts. It returns "" if t is not an array.
 func ElementsText(t ops.Task) string {
 	var text string
 	switch {
@@ -93,7 +93,7 @@ func ElementsText(t ops.Task) string {
 	return text
 }
 
-// CountsText says how many elements of an array ended how.
+// CountsText formats the number of finished array elements in each final state.
 func CountsText(c array.Counts) string {
 	text := fmt.Sprintf("%d of %d done", c.Done, c.All())
 	for _, some := range []struct {
@@ -110,6 +110,7 @@ func CountsText(c array.Counts) string {
 	return text
 }
 
+// FileCountText returns "1 file" or "N files".
 func FileCountText(n int) string {
 	if n == 1 {
 		return "1 file"
@@ -117,7 +118,8 @@ func FileCountText(n int) string {
 	return fmt.Sprintf("%d files", n)
 }
 
-// DependenciesText shows what a task comes after: "41 done, 42 failed".
+// DependenciesText formats a task's dependencies and their required outcomes, as in "41 done, 42
+// failed".
 func DependenciesText(after []task.After) string {
 	var list []string
 	for _, a := range after {
@@ -128,7 +130,8 @@ func DependenciesText(after []task.After) string {
 
 var endingWords = map[task.Ending]string{task.IfAny: "ended", task.IfFailed: "failed"}
 
-// HookText says what a hook runs, and as which task it was submitted.
+// HookText formats a hook's command, prefixed with the hook's task ID if the hook has been
+// submitted.
 func HookText(t ops.Task, hook *task.Spec) string {
 	if hook == nil {
 		return ""

@@ -42,7 +42,7 @@ func TestReasonNamesTheCommandThatHelps(t *testing.T) {
 		{submit.Reason{Obstacle: submit.NoWorker, Text: "all are drained", Worker: "w1-0a0a0a0a"}, "all are drained (mw undrain w1-0a0a0a0a)"},
 	} {
 		if got := ReasonText(ops.NewReason(tt.r), time.Now()); got != tt.want {
-			t.Errorf("%+v is %q in words, want %q", tt.r, got, tt.want)
+			t.Errorf("ReasonText(%+v) = %q, want %q", tt.r, got, tt.want)
 		}
 	}
 }

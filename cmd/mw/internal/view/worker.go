@@ -14,6 +14,7 @@ import (
 	"github.com/mwqueue/mw/task"
 )
 
+// WorkerListing returns the listing that "mw workers" prints.
 func WorkerListing(workers []ops.Worker) cmdline.Listing[ops.Worker] {
 	now := time.Now()
 	return cmdline.Listing[ops.Worker]{
@@ -22,7 +23,7 @@ func WorkerListing(workers []ops.Worker) cmdline.Listing[ops.Worker] {
 		Cells: func(w ops.Worker) []string {
 			host := w.Host
 			if host == task.InstanceName(w.Instance) {
-				host = "" // as it is by default
+				host = "" // The name defaults to the host, so do not repeat it.
 			}
 			return []string{
 				w.Instance, w.State, fmt.Sprint(len(w.Tasks)), fmt.Sprint(w.Slots), httpAddr(w.Addr, w.Host),
@@ -34,11 +35,12 @@ func WorkerListing(workers []ops.Worker) cmdline.Listing[ops.Worker] {
 
 		Optional: []string{"ADDR", "HOST", "QUEUES", "HANDLERS", "ENFORCES"},
 
-		Truncate: true, // JSON has all of the labels
+		Truncate: true, // JSON output has the complete labels.
 	}
 }
 
-// httpAddr is the address of a worker for plain HTTP, or "" if only its own machine, another one, gets there.
+// httpAddr returns a worker's plain HTTP address, or "" if it is a loopback address on another
+// machine.
 func httpAddr(addr, host string) string {
 	at, _, _ := net.SplitHostPort(addr)
 	if here, err := os.Hostname(); daemon.IsLoopback(at) && err == nil && host != "" && host != here {
