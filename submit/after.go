@@ -14,14 +14,14 @@ import (
 func (c *Client) TaskWithKey(ctx context.Context, key string) (task.ID, error) {
 	var id task.ID
 	err := c.with(ctx, func(s *coordinator.Session) error {
-		in, err := c.treeOf(ctx, s)
+		in, err := c.index.treeOf(ctx, s)
 		if err != nil {
 			return err
 		}
 		if in == nil {
 			return ErrNoTask
 		}
-		node, err := c.readKey(ctx, s, key, *in)
+		node, err := c.index.readKey(ctx, s, key, *in)
 		if id = node.task.id; err == nil && id == "" {
 			err = ErrNoTask
 		}

@@ -97,7 +97,7 @@ func TestASnapshotLearnsItsNumberFromTheFirstTask(t *testing.T) {
 		{name: "of another tree after the overflow", had: 1<<31 + 7, given: 1<<31 + 5, forgets: true},
 	} {
 		v := snapshot{known: true, tree: tree{czxid: 1}, next: tt.had}
-		c := &Client{snapshot: v}
+		c := &taskIndex{snapshot: v}
 		c.noteCreated(v, tt.given)
 		if c.snapshot.known == tt.forgets || !tt.forgets && c.snapshot.next != tt.want {
 			t.Errorf("%s: snapshot %+v, want %d", tt.name, c.snapshot, tt.want)

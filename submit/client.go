@@ -6,11 +6,11 @@ import (
 	"errors"
 	"fmt"
 	"net/http"
-	"sync"
 	"sync/atomic"
 	"time"
 
 	"github.com/mwqueue/mw/coordinator"
+	"github.com/mwqueue/mw/submit/internal/coalesce"
 	"github.com/mwqueue/mw/submit/output"
 	"github.com/mwqueue/mw/task"
 	"github.com/rs/zerolog"
@@ -59,18 +59,16 @@ type Client struct {
 	watchSlots *watchSlots
 	waits      atomic.Int64 // handles that wait for the ends of their tasks
 
-	turns   turns
-	singles gathering[single, answer]
-	ends    gathering[task.ID, end]
-	terms   gathering[struct{}, reign]
+	master masterClient
+	index  taskIndex
+	keyed  *keyedWriter
+
+	singles coalesce.Coalescer[single, answer]  // creates of one task without an idempotency key
+	ends    coalesce.Coalescer[task.ID, end]    // reads of completion records
+	terms   coalesce.Coalescer[struct{}, reign] // reads of the master's term
 
 	chrootSeen atomic.Bool // the chroot exists
 	waiting    atomic.Bool // the service refuses requests for now, and the log says so
-
-	mu          sync.Mutex // protects the fields below
-	snapshot    snapshot   // /tasks as it was last read; zero before
-	tree        *tree      // see treeOf
-	treeSession *coordinator.Session
 }
 
 // Open makes a client. It does not connect: the first call does, see [Client.Connect].
@@ -80,17 +78,18 @@ func Open(cfg Config) (*Client, error) {
 		return nil, err
 	}
 	sessions := coordinator.NewClient(cfg.Coordinator)
-	return &Client{
+	c := &Client{
 		cfg:        cfg,
 		log:        cfg.Log,
 		sessions:   sessions,
 		outputs:    output.Fetcher{HTTP: cfg.HTTP, Sessions: sessions, Servers: cfg.Coordinator.Servers, Log: cfg.Log},
 		watchSlots: newWatchSlots(cfg.MaxWatches),
-		turns:      turns{taken: make(chan struct{}, 1)},
-		singles:    gathering[single, answer]{carry: createSingles, fitting: fittingSingles},
-		ends:       gathering[task.ID, end]{carry: readEnds},
-		terms:      gathering[struct{}, reign]{carry: readReigns},
-	}, nil
+		master:     masterClient{servers: cfg.Coordinator.Servers, log: cfg.Log},
+	}
+	c.keyed = newKeyedWriter(&c.index)
+	c.singles.Send, c.singles.Select = createSingles, fittingSingles
+	c.ends.Send, c.terms.Send = readEnds, readReigns
+	return c, nil
 }
 
 // ErrNoQueue: the client's chroot does not exist, so no master and no worker has ever
@@ -178,16 +177,4 @@ func (c *Client) logRefusal(err error) {
 // other clients and over at once.
 func newBackoff() coordinator.Backoff {
 	return coordinator.Backoff{First: 10 * time.Millisecond, Most: time.Second}
-}
-
-// sleep returns false when ctx ends before d has passed.
-func sleep(ctx context.Context, d time.Duration) bool {
-	t := time.NewTimer(d)
-	defer t.Stop()
-	select {
-	case <-ctx.Done():
-		return false
-	case <-t.C:
-		return true
-	}
 }

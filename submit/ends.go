@@ -44,7 +44,7 @@ func (c *Client) readOwnResult(ctx context.Context, s *coordinator.Session, id t
 	if read != nil {
 		e = *read
 	} else {
-		e, err = c.ends.ask(ctx, s, id)
+		e, err = c.ends.Do(ctx, s, id)
 	}
 	if err == nil {
 		err = e.children.Err

@@ -61,7 +61,7 @@ func (l *eventLog) look(ctx context.Context, s *coordinator.Session) (events []E
 		return nil, ErrGone // numbers are given anew
 	}
 	l.tree = tasks.Czxid
-	ends, err := l.c.askEnds(ctx, s, time.UnixMilli(l.last.at).Add(-endsOverlap), tasks)
+	ends, err := l.c.master.askEnds(ctx, s, time.UnixMilli(l.last.at).Add(-endsOverlap), tasks)
 	if err != nil {
 		return nil, err
 	}
@@ -118,14 +118,14 @@ func (l *eventLog) take() (events []Event) {
 
 // askEnds asks the master which tasks have ended since a time. If it cannot be reached and there are
 // few tasks, any of them may have.
-func (c *Client) askEnds(ctx context.Context, s *coordinator.Session, since time.Time, tasks coordinator.Stat) (ends task.Ends, err error) {
+func (m *masterClient) askEnds(ctx context.Context, s *coordinator.Session, since time.Time, tasks coordinator.Stat) (ends task.Ends, err error) {
 	term, _, err := s.Exists(ctx, task.AssignPath)
 	if err != nil {
 		return ends, err
 	}
 	asking, cancel := context.WithTimeout(ctx, findSoon)
 	defer cancel()
-	wrong := c.askMaster(asking, s, fmt.Sprintf("/ends?since=%d", since.UnixMilli()), &ends)
+	wrong := m.askMaster(asking, s, fmt.Sprintf("/ends?since=%d", since.UnixMilli()), &ends)
 	if wrong == nil {
 		now, _, err := s.Exists(ctx, task.AssignPath)
 		if err == nil && (!ends.Settled || ends.Tree != tasks.Czxid || now.Version != term.Version) {

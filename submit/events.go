@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/mwqueue/mw/coordinator"
+	"github.com/mwqueue/mw/internal/ctxtime"
 	"github.com/mwqueue/mw/task"
 )
 
@@ -152,7 +153,7 @@ func (c *Client) Events(ctx context.Context, since Cursor, follow bool) iter.Seq
 			case settled && l.told < l.seen:
 				continue
 			}
-			if !sleep(ctx, eventsEvery) {
+			if ctxtime.Sleep(ctx, eventsEvery) != nil {
 				yield(Event{}, context.Cause(ctx))
 				return
 			}

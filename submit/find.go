@@ -10,6 +10,8 @@ import (
 	"slices"
 	"time"
 
+	"github.com/rs/zerolog"
+
 	"github.com/mwqueue/mw/coordinator"
 	"github.com/mwqueue/mw/direct"
 	"github.com/mwqueue/mw/task"
@@ -27,7 +29,7 @@ const (
 
 // find returns the tasks that may have a name, the newest first, if there are many and the
 // master can say: to read the specs of a million takes minutes. Else it is not ok.
-func (c *Client) find(ctx context.Context, s *coordinator.Session, name string, within time.Duration) (ids []task.ID, ok bool) {
+func (m *masterClient) find(ctx context.Context, s *coordinator.Session, name string, within time.Duration) (ids []task.ID, ok bool) {
 	if name == "" {
 		return nil, false
 	}
@@ -38,12 +40,12 @@ func (c *Client) find(ctx context.Context, s *coordinator.Session, name string, 
 	next := task.NextSeq(stat.Cversion, stat.NumChildren, 0)
 	asking, cancel := context.WithTimeout(ctx, within)
 	defer cancel()
-	answer, err := c.askNamed(asking, s, name, next)
+	answer, err := m.askNamed(asking, s, name, next)
 	if err == nil {
 		ids, ok = toRead(answer, stat.Czxid, next)
 	}
 	if !ok {
-		c.log.Debug().Err(err).Msg("the master does not say which tasks have a name")
+		m.log.Debug().Err(err).Msg("the master does not say which tasks have a name")
 	}
 	return ids, ok
 }
@@ -69,16 +71,16 @@ func toRead(n task.Named, tree int64, next task.Seq) (ids []task.ID, ok bool) {
 
 // askNamed asks which tasks may have a name. It does not matter whether the master is still
 // active: one that was deposed only knows fewer of the newest tasks.
-func (c *Client) askNamed(ctx context.Context, s *coordinator.Session, name string, next task.Seq) (n task.Named, err error) {
+func (m *masterClient) askNamed(ctx context.Context, s *coordinator.Session, name string, next task.Seq) (n task.Named, err error) {
 	query := url.Values{"name": {name}, "below": {fmt.Sprint(uint32(next))}}
-	err = c.askMaster(ctx, s, "/tasks?"+query.Encode(), &n)
+	err = m.askMaster(ctx, s, "/tasks?"+query.Encode(), &n)
 	return n, err
 }
 
 // ReadBoard reads into view what the active master shows at /api/board. The error says that it
 // cannot be reached from here, or does not tell.
 func (c *Client) ReadBoard(ctx context.Context, view any) error {
-	err := c.with(ctx, func(s *coordinator.Session) error { return c.askMaster(ctx, s, "/board", view) })
+	err := c.with(ctx, func(s *coordinator.Session) error { return c.master.askMaster(ctx, s, "/board", view) })
 	if err != nil {
 		return fmt.Errorf("submit: ask the master for its board: %w", err)
 	}
@@ -87,7 +89,7 @@ func (c *Client) ReadBoard(ctx context.Context, view any) error {
 
 // askMaster has the active master, or the last one, answer a question that would take a client
 // many reads.
-func (c *Client) askMaster(ctx context.Context, s *coordinator.Session, question string, answer any) error {
+func (m *masterClient) askMaster(ctx context.Context, s *coordinator.Session, question string, answer any) error {
 	data, _, err := s.Get(ctx, task.AssignPath)
 	if err != nil {
 		return err
@@ -100,7 +102,7 @@ func (c *Client) askMaster(ctx context.Context, s *coordinator.Session, question
 	if err != nil {
 		return err
 	}
-	client := &http.Client{Transport: direct.Transport(at, direct.Addrs(at, s.LocalAddr(), c.cfg.Coordinator.Servers)...)}
+	client := &http.Client{Transport: direct.Transport(at, direct.Addrs(at, s.LocalAddr(), m.servers)...)}
 	resp, err := client.Do(req)
 	if err != nil {
 		return err
@@ -117,3 +119,10 @@ func (c *Client) askMaster(ctx context.Context, s *coordinator.Session, question
 
 // errNotAnswered: the master is of an earlier version, which does not know the question.
 var errNotAnswered = errors.New("the master does not answer that")
+
+// A masterClient queries the master's HTTP endpoints for data that only the master has, or that
+// would take many reads to compute from the znodes.
+type masterClient struct {
+	servers []string // the coordination servers; used to guess the master's address
+	log     zerolog.Logger
+}

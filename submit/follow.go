@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/mwqueue/mw/coordinator"
+	"github.com/mwqueue/mw/internal/ctxtime"
 	"github.com/mwqueue/mw/submit/output"
 	"github.com/mwqueue/mw/task"
 )
@@ -84,7 +85,7 @@ func (h *Handle) Follow(ctx context.Context, f Follower) (Result, error) {
 // attempt that it copies, unless streaming ends first, and returns how far it came.
 func (h *Handle) stream(looking, streaming context.Context, f Follower) shown {
 	var now shown
-	for pause := firstLook; sleep(looking, pause); pause = min(2*pause, lastLook) {
+	for pause := firstLook; ctxtime.Sleep(looking, pause) == nil; pause = min(2*pause, lastLook) {
 		at, err := h.locate(looking)
 		if err != nil {
 			continue
@@ -193,7 +194,7 @@ func (h *Handle) streamAttempt(ctx context.Context, now *shown, f Follower) {
 				return
 			}
 			// The other may have been asked just after the attempt began, and go on for ever.
-			sleep(other, pause)
+			_ = ctxtime.Sleep(other, pause)
 			refused.Add(-1)
 		}
 	}

@@ -6,7 +6,6 @@ import (
 	"net"
 	"slices"
 	"testing"
-	"time"
 
 	"github.com/mwqueue/mw/coordinator"
 	"github.com/mwqueue/mw/submit"
@@ -106,15 +105,5 @@ func follow(t *testing.T, s *coordinator.Session) func(n int) {
 			}
 		}
 		t.Fatalf("never saw %d tasks", n)
-	}
-}
-
-// pause lets real time pass, for tests that wait for the server's clock.
-func pause(ctx context.Context, d time.Duration) {
-	timer := time.NewTimer(d)
-	defer timer.Stop()
-	select {
-	case <-timer.C:
-	case <-ctx.Done():
 	}
 }

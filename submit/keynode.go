@@ -18,7 +18,7 @@ type keyNode struct {
 }
 
 // readKey reads the znode of a key and finds its task.
-func (c *Client) readKey(ctx context.Context, s *coordinator.Session, key string, in tree) (keyNode, error) {
+func (x *taskIndex) readKey(ctx context.Context, s *coordinator.Session, key string, in tree) (keyNode, error) {
 	for {
 		data, stat, err := s.Get(ctx, task.KeyPath(key))
 		if errors.Is(err, coordinator.ErrNoNode) {
@@ -32,7 +32,7 @@ func (c *Client) readKey(ctx context.Context, s *coordinator.Session, key string
 		if stat.Czxid < in.czxid { // of a /tasks that was deleted; its numbers are given anew
 			return n, nil
 		}
-		if n.task, err = c.taskOf(ctx, s, key, k, in); err != nil || n.task != (foundTask{}) {
+		if n.task, err = x.taskOf(ctx, s, key, k, in); err != nil || n.task != (foundTask{}) {
 			n.task.by = k.By
 			return n, err
 		}
@@ -46,7 +46,7 @@ func (c *Client) readKey(ctx context.Context, s *coordinator.Session, key string
 
 // taskOf finds the task of a key by what the key's znode says. It is zero if there is no such
 // task any more.
-func (c *Client) taskOf(ctx context.Context, s *coordinator.Session, key string, k task.Key, in tree) (foundTask, error) {
+func (x *taskIndex) taskOf(ctx context.Context, s *coordinator.Session, key string, k task.Key, in tree) (foundTask, error) {
 	f := &found{tasks: make(map[string]foundTask)}
 	if k.Task != "" {
 		if err := f.readTasks(ctx, s, []task.ID{k.Task}, []string{key}); err != nil || len(f.tasks) > 0 {
@@ -65,7 +65,7 @@ func (c *Client) taskOf(ctx context.Context, s *coordinator.Session, key string,
 			return f.tasks[key], err
 		}
 	}
-	f, err := c.search(ctx, s, snapshot{tree: in, next: k.From}, []string{key})
+	f, err := x.search(ctx, s, snapshot{tree: in, next: k.From}, []string{key})
 	if err != nil {
 		return foundTask{}, err
 	}
@@ -100,7 +100,7 @@ func isAboutKey(err error) bool {
 // keyChanged returns [errOutdated] if a key's znode was made or deleted since we looked: by
 // a master, as everybody else raises the version of /tasks. Should somebody have deleted
 // /keys, it creates that.
-func (c *Client) keyChanged(ctx context.Context, s *coordinator.Session, refusal error) error {
+func keyChanged(ctx context.Context, s *coordinator.Session, refusal error) error {
 	switch {
 	case errors.Is(refusal, coordinator.ErrNodeExists), errors.Is(refusal, coordinator.ErrBadVersion):
 		return errOutdated

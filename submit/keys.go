@@ -88,7 +88,7 @@ func (cr *creation) tasksWithKeys(ctx context.Context, s *coordinator.Session) (
 		since = snapshot{} // from the first task on
 	}
 	if len(rest) > 0 {
-		found, err := cr.c.search(ctx, s, since, rest)
+		found, err := cr.c.index.search(ctx, s, since, rest)
 		if err != nil {
 			return nil, snapshot{}, err
 		}
@@ -151,7 +151,7 @@ func (cr *creation) lookUp(ctx context.Context, s *coordinator.Session, in tree)
 			continue
 		}
 		g.Go(func() error {
-			k, err := cr.c.readKey(ctx, s, key, in)
+			k, err := cr.c.index.readKey(ctx, s, key, in)
 			if err != nil {
 				return fmt.Errorf("submit: look for the key %.100q: %w", key, err)
 			}
@@ -186,7 +186,7 @@ func (cr *creation) findLost(ctx context.Context, s *coordinator.Session) ([]tas
 	if err != nil && !errors.Is(err, coordinator.ErrBadVersion) && !errors.Is(err, coordinator.ErrNoNode) {
 		return nil, fmt.Errorf("submit: fence a lost create: %w", err)
 	}
-	if err := cr.c.dropSnapshot(ctx, s, lost); err != nil {
+	if err := cr.c.index.dropSnapshot(ctx, s, lost); err != nil {
 		return nil, fmt.Errorf("submit: look for a lost create: %w", err)
 	}
 	if cr.b.hasKeyNodes() {
@@ -194,7 +194,7 @@ func (cr *creation) findLost(ctx context.Context, s *coordinator.Session) ([]tas
 			return ids, err
 		}
 	}
-	found, err := cr.c.search(ctx, s, lost, cr.b.keys)
+	found, err := cr.c.index.search(ctx, s, lost, cr.b.keys)
 	if err != nil {
 		return nil, err
 	}

@@ -22,7 +22,7 @@ func (c *Client) Limits(ctx context.Context) (limits []task.LimitState, counted 
 			return err
 		}
 		slices.Sort(names)
-		limits, counted, err = c.readLimits(ctx, s, names)
+		limits, counted, err = c.master.readLimits(ctx, s, names)
 		return err
 	})
 	if err != nil {
@@ -32,7 +32,7 @@ func (c *Client) Limits(ctx context.Context) (limits []task.LimitState, counted 
 }
 
 // readLimits returns those of the names that have a limit, and whether the master has counted.
-func (c *Client) readLimits(ctx context.Context, s *coordinator.Session, names []string) (limits []task.LimitState, counted bool, err error) {
+func (m *masterClient) readLimits(ctx context.Context, s *coordinator.Session, names []string) (limits []task.LimitState, counted bool, err error) {
 	for _, name := range names {
 		if task.CheckLimit(name) != nil {
 			continue
@@ -50,8 +50,8 @@ func (c *Client) readLimits(ctx context.Context, s *coordinator.Session, names [
 	asking, cancel := context.WithTimeout(ctx, findSoon)
 	defer cancel()
 	var states []task.LimitState
-	if err := c.askMaster(asking, s, "/limits", &states); err != nil {
-		c.log.Debug().Err(err).Msg("the master does not say what is in use of limits")
+	if err := m.askMaster(asking, s, "/limits", &states); err != nil {
+		m.log.Debug().Err(err).Msg("the master does not say what is in use of limits")
 		return limits, false, nil
 	}
 	for i, l := range limits {
@@ -135,10 +135,10 @@ func (c *Client) changeLimit(ctx context.Context, verb, name string, change func
 }
 
 // readLimitsOf reads the limits from which the task takes something.
-func (c *Client) readLimitsOf(ctx context.Context, s *coordinator.Session, o *Outlook) (err error) {
+func (m *masterClient) readLimitsOf(ctx context.Context, s *coordinator.Session, o *Outlook) (err error) {
 	names := slices.Sorted(maps.Keys(o.Task.Spec.Needs))
 	var counted bool
-	o.Limits, counted, err = c.readLimits(ctx, s, names)
+	o.Limits, counted, err = m.readLimits(ctx, s, names)
 	for i := range o.Limits {
 		if !counted {
 			o.Limits[i].Used = -1

@@ -46,7 +46,7 @@ func (c *Client) newestFor(ctx context.Context, s *coordinator.Session, q Query)
 	if owners, err = readRunning(ctx, s); err != nil {
 		return nil, 0, nil, err
 	}
-	if found, ok := c.find(ctx, s, q.Name, findSoon); ok {
+	if found, ok := c.master.find(ctx, s, q.Name, findSoon); ok {
 		ids = slices.DeleteFunc(found, q.isAhead)
 	} else if len(ids) < own && q.Before == "" {
 		ids = withAssigned(ids, owners)

@@ -51,7 +51,7 @@ func (c *Client) AskMaster(ctx context.Context) Answer {
 	began := time.Now()
 	err := c.with(ctx, func(s *coordinator.Session) error {
 		began = time.Now()
-		return c.askMaster(ctx, s, machine.Path, &r)
+		return c.master.askMaster(ctx, s, machine.Path, &r)
 	})
 	if errors.Is(err, errNotAnswered) {
 		err = nil

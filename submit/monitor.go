@@ -119,22 +119,11 @@ func (m *Monitor) countQueues(ctx context.Context, s *coordinator.Session, o *Ov
 	if err != nil {
 		return err
 	}
-	all := map[string]task.QueueState{task.DefaultQueue: {}}
-	for name := range settings {
-		all[name] = task.QueueState{}
-	}
+	var states []task.QueueState
 	if o.Leads {
-		states := m.c.countQueues(ctx, s)
-		o.Counted = states != nil
-		for _, q := range states {
-			all[q.Name] = q
-		}
+		states = m.c.master.countQueues(ctx, s)
 	}
-	for _, name := range slices.Sorted(maps.Keys(all)) {
-		q := all[name]
-		q.Name, q.Queue = name, settings[name]
-		o.Queues = append(o.Queues, q)
-	}
+	o.Queues, o.Counted = mergeQueues(settings, states), states != nil
 	return nil
 }
 
@@ -146,7 +135,7 @@ func (m *Monitor) findEnded(ctx context.Context, s *coordinator.Session, o *Over
 	ctx, cancel := context.WithTimeout(ctx, findSoon)
 	defer cancel()
 	var ends task.Ends
-	err := m.c.askMaster(ctx, s, fmt.Sprintf("/ends?since=%d", time.Now().Add(-OverviewSpan).UnixMilli()), &ends)
+	err := m.c.master.askMaster(ctx, s, fmt.Sprintf("/ends?since=%d", time.Now().Add(-OverviewSpan).UnixMilli()), &ends)
 	if err != nil || ends.Tree != m.tree {
 		o.Counted = false
 		return nil

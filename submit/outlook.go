@@ -49,7 +49,7 @@ func (c *Client) Outlook(ctx context.Context, id task.ID) (Outlook, error) {
 		if err := o.readCluster(ctx, s); err != nil || !o.waits() {
 			return err
 		}
-		if err := cmp.Or(c.readQueue(ctx, s, &o), c.readLimitsOf(ctx, s, &o), o.readAfter(ctx, s)); err != nil {
+		if err := cmp.Or(c.master.readQueue(ctx, s, &o), c.master.readLimitsOf(ctx, s, &o), o.readAfter(ctx, s)); err != nil {
 			return err
 		}
 		var others []task.ID
@@ -58,7 +58,7 @@ func (c *Client) Outlook(ctx context.Context, id task.ID) (Outlook, error) {
 				others = append(others, w.Assigned...)
 			}
 		}
-		c.readPlace(ctx, s, &o)
+		c.master.readPlace(ctx, s, &o)
 		return o.readOthers(ctx, s, others)
 	})
 	if err != nil {
@@ -68,7 +68,7 @@ func (c *Client) Outlook(ctx context.Context, id task.ID) (Outlook, error) {
 }
 
 // readPlace asks the master what only it knows of a waiting task. Without an answer, nothing is.
-func (c *Client) readPlace(ctx context.Context, s *coordinator.Session, o *Outlook) {
+func (m *masterClient) readPlace(ctx context.Context, s *coordinator.Session, o *Outlook) {
 	n, ok := o.Task.ID.Seq()
 	if !ok || !o.Leads {
 		return
@@ -76,7 +76,7 @@ func (c *Client) readPlace(ctx context.Context, s *coordinator.Session, o *Outlo
 	ctx, cancel := context.WithTimeout(ctx, findSoon)
 	defer cancel()
 	var place task.Place
-	if err := c.askMaster(ctx, s, fmt.Sprintf("/place?task=%d", n), &place); err == nil {
+	if err := m.askMaster(ctx, s, fmt.Sprintf("/place?task=%d", n), &place); err == nil {
 		o.Before, o.Next, o.Reserved, o.ReservedFor = place.Before, place.Next, place.Reserved, place.ReservedFor
 	}
 }
@@ -90,7 +90,7 @@ func (o *Outlook) readCluster(ctx context.Context, s *coordinator.Session) (err 
 }
 
 // readQueue reads the settings of the task's queue, and has it counted if it has a limit.
-func (c *Client) readQueue(ctx context.Context, s *coordinator.Session, o *Outlook) error {
+func (m *masterClient) readQueue(ctx context.Context, s *coordinator.Session, o *Outlook) error {
 	name := o.Task.Spec.QueueName()
 	data, _, err := s.Get(ctx, task.QueuePath(name))
 	if err != nil && !errors.Is(err, coordinator.ErrNoNode) {
@@ -98,7 +98,7 @@ func (c *Client) readQueue(ctx context.Context, s *coordinator.Session, o *Outlo
 	}
 	o.Queue, o.Running = task.ParseQueue(data), -1
 	if o.Queue.Most > 0 {
-		for _, q := range c.countQueues(ctx, s) {
+		for _, q := range m.countQueues(ctx, s) {
 			if q.Name == name {
 				o.Running = q.Assigned
 			}
@@ -191,14 +191,14 @@ func (c *Client) WaitsFor(ctx context.Context, ids ...task.ID) (Reason, error) {
 					return err
 				}
 			}
-			if err := cmp.Or(c.readQueue(ctx, s, &o), c.readLimitsOf(ctx, s, &o), o.readAfter(ctx, s)); err != nil {
+			if err := cmp.Or(c.master.readQueue(ctx, s, &o), c.master.readLimitsOf(ctx, s, &o), o.readAfter(ctx, s)); err != nil {
 				return err
 			}
 			if others, err = o.findRoom(ctx, s, others); err != nil {
 				return err
 			}
 			if len(o.Reasons(time.Now())) == 0 {
-				c.readPlace(ctx, s, &o)
+				c.master.readPlace(ctx, s, &o)
 			}
 			if reasons := o.Reasons(time.Now()); len(reasons) > 0 {
 				found = reasons[0]

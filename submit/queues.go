@@ -21,21 +21,8 @@ func (c *Client) Queues(ctx context.Context) (queues []task.QueueState, counted 
 		if err != nil {
 			return err
 		}
-		states := c.countQueues(ctx, s)
-		counted = states != nil
-		all := map[string]task.QueueState{task.DefaultQueue: {}}
-		for name := range settings {
-			all[name] = task.QueueState{}
-		}
-		for _, q := range states {
-			all[q.Name] = q
-		}
-		queues = nil
-		for _, name := range slices.Sorted(maps.Keys(all)) {
-			q := all[name]
-			q.Name, q.Queue = name, settings[name] // the master may know older ones
-			queues = append(queues, q)
-		}
+		states := c.master.countQueues(ctx, s)
+		queues, counted = mergeQueues(settings, states), states != nil
 		return nil
 	})
 	if err != nil {
@@ -45,11 +32,11 @@ func (c *Client) Queues(ctx context.Context) (queues []task.QueueState, counted 
 }
 
 // countQueues returns what the master knows of the queues, nil if it does not say.
-func (c *Client) countQueues(ctx context.Context, s *coordinator.Session) (states []task.QueueState) {
+func (m *masterClient) countQueues(ctx context.Context, s *coordinator.Session) (states []task.QueueState) {
 	ctx, cancel := context.WithTimeout(ctx, findSoon)
 	defer cancel()
-	if err := c.askMaster(ctx, s, "/queues", &states); err != nil {
-		c.log.Debug().Err(err).Msg("the master does not say how many tasks are in which queue")
+	if err := m.askMaster(ctx, s, "/queues", &states); err != nil {
+		m.log.Debug().Err(err).Msg("the master does not say how many tasks are in which queue")
 		return nil
 	}
 	return states
@@ -137,4 +124,22 @@ func setQueue(ctx context.Context, s *coordinator.Session, name string, change f
 		err = errQueueChanged
 	}
 	return q, err
+}
+
+// mergeQueues combines the stored settings with the master's task counts, and sorts the queues by
+// name. The result always includes the default queue.
+func mergeQueues(settings map[string]task.Queue, states []task.QueueState) (queues []task.QueueState) {
+	all := map[string]task.QueueState{task.DefaultQueue: {}}
+	for name := range settings {
+		all[name] = task.QueueState{}
+	}
+	for _, q := range states {
+		all[q.Name] = q
+	}
+	for _, name := range slices.Sorted(maps.Keys(all)) {
+		q := all[name]
+		q.Name, q.Queue = name, settings[name] // the master's copy of the settings may be stale
+		queues = append(queues, q)
+	}
+	return queues
 }

@@ -43,13 +43,13 @@ func (f *found) complete() bool { return f.read == f.now.next-f.from }
 
 // search reads the tasks that are newer than since, the newest first, until all keys are
 // found. If /tasks was deleted and created again since, it reads all tasks.
-func (c *Client) search(ctx context.Context, s *coordinator.Session, since snapshot, keys []string) (*found, error) {
+func (x *taskIndex) search(ctx context.Context, s *coordinator.Session, since snapshot, keys []string) (*found, error) {
 	names, stat, err := s.Children(ctx, task.TasksPath)
 	if err != nil {
 		return nil, fmt.Errorf("submit: list %s: %w", task.TasksPath, err)
 	}
 	next := task.NextSeqAmong(stat.Cversion, stat.NumChildren, task.IDPrefix, names)
-	f := &found{tasks: make(map[string]foundTask, len(keys)), now: c.newSnapshot(s, nil, stat, next)}
+	f := &found{tasks: make(map[string]foundTask, len(keys)), now: x.newSnapshot(s, nil, stat, next)}
 	if since.sameTree(f.now) {
 		f.from = since.next.Near(f.now.next)
 	}

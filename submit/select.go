@@ -28,7 +28,7 @@ func (c *Client) All(ctx context.Context, q Query) iter.Seq2[Task, error] {
 			read   time.Time // when owners was
 		)
 		err := c.with(ctx, func(s *coordinator.Session) (err error) {
-			if in, err = c.treeOf(ctx, s); err != nil {
+			if in, err = c.index.treeOf(ctx, s); err != nil {
 				return err
 			}
 			var ids []task.ID
@@ -43,7 +43,7 @@ func (c *Client) All(ctx context.Context, q Query) iter.Seq2[Task, error] {
 		for err == nil && !left.done() {
 			var tasks []Task
 			err = c.with(ctx, func(s *coordinator.Session) error {
-				now, err := c.treeOf(ctx, s)
+				now, err := c.index.treeOf(ctx, s)
 				if err != nil {
 					return err
 				}
@@ -89,7 +89,7 @@ func (c *Client) selectable(ctx context.Context, s *coordinator.Session, q Query
 	})
 	var names []string
 	if !ofWorkers {
-		ids, ok := c.find(ctx, s, q.Name, findTime)
+		ids, ok := c.master.find(ctx, s, q.Name, findTime)
 		if ok {
 			owners, err := readRunning(ctx, s)
 			return ids, owners, err
@@ -152,7 +152,7 @@ func (c *Client) ReleaseMany(ctx context.Context, ids []task.ID, answered func(t
 func (c *Client) askMany(ctx context.Context, control string, ids []task.ID, answered func(task.ID, error)) error {
 	var in *tree
 	err := c.with(ctx, func(s *coordinator.Session) (err error) {
-		in, err = c.treeOf(ctx, s)
+		in, err = c.index.treeOf(ctx, s)
 		return err
 	})
 	if err != nil {

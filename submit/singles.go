@@ -6,6 +6,7 @@ import (
 	"fmt"
 
 	"github.com/mwqueue/mw/coordinator"
+	"github.com/mwqueue/mw/submit/internal/coalesce"
 )
 
 // A single is a batch of one task without a key of the caller's. Those that are submitted at the same time
@@ -18,9 +19,9 @@ type single struct {
 // createSingle sends the transaction of a single, perhaps with others. If it is refused because of one of
 // them, it goes alone.
 func (c *Client) createSingle(ctx context.Context, s *coordinator.Session, one single) ([]coordinator.OpResult, error) {
-	a, err := c.singles.ask(ctx, s, one)
+	a, err := c.singles.Do(ctx, s, one)
 	switch {
-	case errors.Is(err, errNotAsked):
+	case errors.Is(err, coalesce.ErrNotSent):
 		return nil, context.Cause(ctx)
 	case err != nil:
 		return nil, fmt.Errorf("%w: %w", coordinator.ErrUnknownOutcome, err)
@@ -31,15 +32,16 @@ func (c *Client) createSingle(ctx context.Context, s *coordinator.Session, one s
 }
 
 // fittingSingles returns how many of the first go into one transaction.
-func fittingSingles(all []single) int {
+func fittingSingles(queued []single) (selected []int) {
 	bytes := 0
-	for i, one := range all {
+	for i, one := range queued {
 		bytes += one.b.bytes
-		if i > 0 && (i == batchTasks || bytes > batchBytes || one.at.fence != all[0].at.fence) {
-			return i
+		if i > 0 && (i == batchTasks || bytes > batchBytes || one.at.fence != queued[0].at.fence) {
+			break
 		}
+		selected = append(selected, i)
 	}
-	return len(all)
+	return selected
 }
 
 // createSingles creates all in one transaction, and answers each as if it had been alone.

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"sync"
 	"time"
 
 	"github.com/mwqueue/mw/coordinator"
@@ -39,8 +40,8 @@ type fence struct {
 func (f fence) op() coordinator.Op { return coordinator.CheckOp(f.path, f.version) }
 
 // newSnapshot makes a snapshot of what a session has read of /tasks.
-func (c *Client) newSnapshot(s *coordinator.Session, data []byte, stat coordinator.Stat, next task.Seq) snapshot {
-	return snapshot{known: true, session: s, tree: *c.noteTree(s, newTree(stat)), data: data, version: stat.Version, next: next}
+func (x *taskIndex) newSnapshot(s *coordinator.Session, data []byte, stat coordinator.Stat, next task.Seq) snapshot {
+	return snapshot{known: true, session: s, tree: *x.noteTree(s, newTree(stat)), data: data, version: stat.Version, next: next}
 }
 
 // sameTree reports whether both snapshots are of the same /tasks. Numbers and versions
@@ -89,10 +90,10 @@ func (v snapshot) after(results []coordinator.OpResult) snapshot {
 // newestKeyed returns the client's snapshot in place of one at which keys had no znodes, if
 // that is newer: with another key, this client has raised the version since. If all keys in use
 // have znodes at both, ours are still not in use, or their znodes cannot be created.
-func (c *Client) newestKeyed(v snapshot) snapshot {
-	c.mu.Lock()
-	defer c.mu.Unlock()
-	now := c.snapshot
+func (x *taskIndex) newestKeyed(v snapshot) snapshot {
+	x.mu.Lock()
+	defer x.mu.Unlock()
+	now := x.snapshot
 	if now.session != v.session || !now.sameTree(v) || now.version-v.version <= 0 || !now.allKeyed() || !v.allKeyed() {
 		return v
 	}
@@ -103,9 +104,9 @@ func (c *Client) newestKeyed(v snapshot) snapshot {
 // currentSnapshot returns the client's latest snapshot in that session, or reads one. It has a
 // fence.
 func (c *Client) currentSnapshot(ctx context.Context, s *coordinator.Session) (snapshot, error) {
-	c.mu.Lock()
-	v := c.snapshot
-	c.mu.Unlock()
+	c.index.mu.Lock()
+	v := c.index.snapshot
+	c.index.mu.Unlock()
 	if v.known && v.session == s && v.fence != (fence{}) {
 		return v, nil
 	}
@@ -121,7 +122,7 @@ func (c *Client) currentSnapshot(ctx context.Context, s *coordinator.Session) (s
 	default:
 		return snapshot{}, fmt.Errorf("submit: %w", keys.Err)
 	}
-	c.keepSnapshot(v)
+	c.index.keepSnapshot(v)
 	return v, nil
 }
 
@@ -141,11 +142,11 @@ func (c *Client) readSnapshot(ctx context.Context, s *coordinator.Session, after
 	if tasks.Err != nil {
 		return snapshot{}, nil, fmt.Errorf("submit: %w", tasks.Err)
 	}
-	c.mu.Lock()
-	near := max(c.snapshot.next, task.ParseKeyed(tasks.Bytes).Below)
-	c.mu.Unlock()
+	c.index.mu.Lock()
+	near := max(c.index.snapshot.next, task.ParseKeyed(tasks.Bytes).Below)
+	c.index.mu.Unlock()
 	next := task.NextSeq(tasks.Stat.Cversion, tasks.Stat.NumChildren, near)
-	return c.newSnapshot(s, tasks.Bytes, tasks.Stat, next), got[1:], nil
+	return c.index.newSnapshot(s, tasks.Bytes, tasks.Stat, next), got[1:], nil
 }
 
 // createTasksRoot creates /tasks for a submit that comes before the first master; the
@@ -172,46 +173,55 @@ func (c *Client) createTasksRoot(ctx context.Context, s *coordinator.Session) er
 
 // keepSnapshot makes v the client's snapshot, with what the client knows besides: of later
 // creates, and the fence.
-func (c *Client) keepSnapshot(v snapshot) {
-	c.mu.Lock()
-	defer c.mu.Unlock()
-	old := c.snapshot
+func (x *taskIndex) keepSnapshot(v snapshot) {
+	x.mu.Lock()
+	defer x.mu.Unlock()
+	old := x.snapshot
 	if old.known && v.sameTree(old) && v.version == old.version {
 		v.next = max(v.next, old.next)
 	}
 	if v.fence == (fence{}) && old.session == v.session && old.fence.path == task.KeysPath {
 		v.fence = old.fence
 	}
-	c.snapshot = v
+	x.snapshot = v
 }
 
 // noteCreated notes that a create at v has given a task number n: whatever this client
 // creates from now on gets a higher one. If n was given out before v, the task is in
 // another tree, which v knows nothing of. It returns the tree that the task is in, if
 // that is known.
-func (c *Client) noteCreated(v snapshot, n task.Seq) tree {
-	c.mu.Lock()
-	defer c.mu.Unlock()
+func (x *taskIndex) noteCreated(v snapshot, n task.Seq) tree {
+	x.mu.Lock()
+	defer x.mu.Unlock()
 	switch {
 	case n < v.next.Near(n):
-		c.snapshot, c.treeSession = snapshot{}, nil
+		x.snapshot, x.treeSession = snapshot{}, nil
 		return tree{}
-	case v.sameTree(c.snapshot):
-		c.snapshot.next = max(c.snapshot.next.Near(n), n+1)
+	case v.sameTree(x.snapshot):
+		x.snapshot.next = max(x.snapshot.next.Near(n), n+1)
 	}
 	return v.tree
 }
 
 // dropSnapshot forgets a snapshot whose version or fence was refused. It syncs first, so that the
 // next one shows the change.
-func (c *Client) dropSnapshot(ctx context.Context, s *coordinator.Session, refused snapshot) error {
+func (x *taskIndex) dropSnapshot(ctx context.Context, s *coordinator.Session, refused snapshot) error {
 	if err := s.Sync(ctx, task.TasksPath); err != nil {
 		return err
 	}
-	c.mu.Lock()
-	defer c.mu.Unlock()
-	if c.snapshot.version == refused.version || c.snapshot.fence == refused.fence {
-		c.snapshot = snapshot{}
+	x.mu.Lock()
+	defer x.mu.Unlock()
+	if x.snapshot.version == refused.version || x.snapshot.fence == refused.fence {
+		x.snapshot = snapshot{}
 	}
 	return nil
+}
+
+// A taskIndex caches what a client has read about /tasks, and looks up tasks by idempotency key. It
+// is safe for concurrent use.
+type taskIndex struct {
+	mu          sync.Mutex           // protects the fields below
+	snapshot    snapshot             // the latest view of /tasks; zero before the first read
+	tree        *tree                // the generation of /tasks
+	treeSession *coordinator.Session // the session in which the generation was read
 }

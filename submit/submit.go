@@ -248,9 +248,9 @@ func (cr *creation) send(ctx context.Context, s *coordinator.Session, at snapsho
 	case errors.Is(err, coordinator.ErrUnknownOutcome):
 		cr.lost, cr.b.sent = at, true
 	case isAboutKey(err):
-		return nil, cr.c.keyChanged(ctx, s, err)
+		return nil, keyChanged(ctx, s, err)
 	case errors.Is(err, coordinator.ErrBadVersion), errors.Is(err, coordinator.ErrNoNode):
-		if err = cr.c.dropSnapshot(ctx, s, at); err == nil {
+		if err = cr.c.index.dropSnapshot(ctx, s, at); err == nil {
 			return nil, errOutdated
 		}
 	case errors.Is(err, coordinator.ErrNodeExists):
@@ -268,7 +268,7 @@ func (cr *creation) send(ctx context.Context, s *coordinator.Session, at snapsho
 	}
 	cr.created, cr.b.joined = time.Now(), false
 	if n, ok := ids[len(ids)-1].Seq(); ok {
-		cr.tree = cr.c.noteCreated(at, n)
+		cr.tree = cr.c.index.noteCreated(at, n)
 	}
 	return ids, nil
 }

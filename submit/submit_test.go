@@ -14,6 +14,7 @@ import (
 	"time"
 
 	"github.com/mwqueue/mw/coordinator"
+	"github.com/mwqueue/mw/internal/ctxtime"
 	"github.com/mwqueue/mw/submit"
 	"github.com/mwqueue/mw/task"
 	"github.com/mwqueue/mw/zkserver/zktest"
@@ -142,10 +143,10 @@ func TestManyTasksThroughABadNetworkAreEachThereOnce(t *testing.T) {
 	cutter.Go(func() {
 		for i := range 40 { // not for ever: on a slow machine nothing gets done between two cuts
 			proxy.SetMode(zktest.Pass)
-			pause(ctx, 40*time.Millisecond)
+			_ = ctxtime.Sleep(ctx, 40*time.Millisecond)
 			if i%2 == 0 {
 				proxy.SetMode(zktest.DropReplies)
-				pause(ctx, 10*time.Millisecond)
+				_ = ctxtime.Sleep(ctx, 10*time.Millisecond)
 			}
 			proxy.Cut()
 		}

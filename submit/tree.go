@@ -27,10 +27,10 @@ func newTree(tasks coordinator.Stat) tree {
 
 // treeOf returns the tree that a session works in, nil when it has no /tasks. It asks once
 // for each session, since a service that lost its data has lost its sessions, too.
-func (c *Client) treeOf(ctx context.Context, s *coordinator.Session) (*tree, error) {
-	c.mu.Lock()
-	t, known := c.tree, c.treeSession == s
-	c.mu.Unlock()
+func (x *taskIndex) treeOf(ctx context.Context, s *coordinator.Session) (*tree, error) {
+	x.mu.Lock()
+	t, known := x.tree, x.treeSession == s
+	x.mu.Unlock()
 	if known {
 		return t, nil
 	}
@@ -41,24 +41,24 @@ func (c *Client) treeOf(ctx context.Context, s *coordinator.Session) (*tree, err
 	if err != nil || !exists {
 		return nil, err
 	}
-	return c.noteTree(s, newTree(stat)), nil
+	return x.noteTree(s, newTree(stat)), nil
 }
 
 // noteTree keeps what a session has seen of /tasks for treeOf.
-func (c *Client) noteTree(s *coordinator.Session, t tree) *tree {
-	c.mu.Lock()
-	defer c.mu.Unlock()
-	if c.treeSession != s || *c.tree != t {
-		c.tree, c.treeSession = &t, s
+func (x *taskIndex) noteTree(s *coordinator.Session, t tree) *tree {
+	x.mu.Lock()
+	defer x.mu.Unlock()
+	if x.treeSession != s || *x.tree != t {
+		x.tree, x.treeSession = &t, s
 	}
-	return c.tree
+	return x.tree
 }
 
 // with is [Client.with] for what is about the handle's task: it returns [ErrGone] if the
 // service has another tree than when the handle was made or first used.
 func (h *Handle) with(ctx context.Context, read func(*coordinator.Session) error) error {
 	return h.c.with(ctx, func(s *coordinator.Session) error {
-		now, err := h.c.treeOf(ctx, s)
+		now, err := h.c.index.treeOf(ctx, s)
 		if err != nil {
 			return err
 		}

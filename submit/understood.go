@@ -29,7 +29,7 @@ func (cr *creation) understood(ctx context.Context, s *coordinator.Session) erro
 // AnyVersion if there is no /assign. The error wraps [ErrNotUnderstood] if that master does not
 // know one of the words.
 func (c *Client) masterKnows(ctx context.Context, s *coordinator.Session, words []string) (version int32, err error) {
-	now, err := c.terms.ask(ctx, s, struct{}{})
+	now, err := c.terms.Do(ctx, s, struct{}{})
 	if err != nil {
 		return 0, fmt.Errorf("submit: read the master's term: %w", err)
 	}

@@ -1,0 +1,174 @@
+// Package coalesce batches concurrent requests to the coordination service.
+package coalesce
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"runtime"
+	"slices"
+	"sync"
+	"time"
+
+	"github.com/mwqueue/mw/coordinator"
+)
+
+// ErrNotSent reports that the caller's context was done while its request was still queued. The
+// request was not sent and never will be.
+var ErrNotSent = errors.New("submit: the request was not sent")
+
+// A Coalescer batches concurrent requests of type Q and returns a response of type A to each caller.
+// If no batch is in flight, a request is sent immediately, on the caller's goroutine. Otherwise the
+// request joins the next batch. Requests of different sessions never share a batch.
+//
+// A Coalescer is safe for concurrent use. Its exported fields must not change after the first use.
+type Coalescer[Q, A any] struct {
+	// Send sends a batch and returns one response per request, in order. Calls never overlap.
+	Send func(ctx context.Context, s *coordinator.Session, batch []Q) []A
+
+	// Select returns the indexes of the queued requests that form the next batch, in increasing
+	// order and starting with 0. If Select is nil, the batch holds all of them.
+	//
+	// Select runs under the Coalescer's lock and must not block. A caller of Do sees any change
+	// that Select has made to its request, even if that caller's context is done.
+	Select func(queued []Q) []int
+
+	// Semaphore, if not nil, is a channel of capacity 1 that serializes batches with other work.
+	// It is held while a batch is selected and sent. With a Semaphore, every request is queued
+	// and passes through Select, even if no batch is in flight.
+	Semaphore chan struct{}
+
+	// MinGap is the minimum pause between two consecutive batches while more than one request is
+	// queued.
+	MinGap time.Duration
+
+	mu        sync.Mutex // protects the fields below
+	busy      bool       // a goroutine is sending, and checks the queue afterwards
+	contended bool       // the most recent request overlapped with another request
+	queue     []*call[Q, A]
+}
+
+// A call is a queued request.
+type call[Q, A any] struct {
+	session  *coordinator.Session
+	request  Q
+	response chan A // buffered, so that the sender never blocks
+}
+
+// Do sends request, possibly in a batch with others, and returns its response. If ctx is done while
+// Do waits for another goroutine, the error is the context's cause. That error also wraps
+// [ErrNotSent] if the request was still queued.
+func (c *Coalescer[Q, A]) Do(ctx context.Context, s *coordinator.Session, request Q) (response A, err error) {
+	c.mu.Lock()
+	idle := !c.busy
+	c.busy = true
+	if idle && c.Semaphore == nil {
+		// Callers that shared a batch tend to return together, so yield to let them queue up.
+		// Without recent contention, yielding would only wake an idle processor.
+		if c.contended {
+			c.mu.Unlock()
+			runtime.Gosched()
+			c.mu.Lock()
+		}
+		if c.contended = len(c.queue) > 0; !c.contended { // fast path: no other goroutine is involved
+			c.mu.Unlock()
+			defer c.handOff()
+			return c.Send(ctx, s, []Q{request})[0], nil
+		}
+	}
+	queued := &call[Q, A]{session: s, request: request, response: make(chan A, 1)}
+	c.queue, c.contended = append(c.queue, queued), true
+	c.mu.Unlock()
+	if idle {
+		go c.drain()
+	}
+
+	select {
+	case response = <-queued.response:
+		return response, nil
+	case <-ctx.Done():
+	}
+	if c.withdraw(queued) {
+		return response, fmt.Errorf("%w: %w", ErrNotSent, context.Cause(ctx))
+	}
+	return response, context.Cause(ctx)
+}
+
+// withdraw removes a call from the queue. It returns false if the call is already part of a batch.
+func (c *Coalescer[Q, A]) withdraw(queued *call[Q, A]) bool {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	i := slices.Index(c.queue, queued)
+	if i >= 0 {
+		c.queue = slices.Delete(c.queue, i, i+1)
+	}
+	return i >= 0
+}
+
+// handOff starts drain if requests were queued during a send on the fast path.
+func (c *Coalescer[Q, A]) handOff() {
+	if c.pending() > 0 {
+		go c.drain()
+	}
+}
+
+// pending returns the length of the queue. If the queue is empty, the Coalescer becomes idle and the
+// caller must not send again.
+func (c *Coalescer[Q, A]) pending() int {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	c.busy = len(c.queue) > 0
+	return len(c.queue)
+}
+
+// drain sends batches until the queue is empty. It runs on its own goroutine, so that each caller
+// can return as soon as it has its response.
+func (c *Coalescer[Q, A]) drain() {
+	var lastSent time.Time
+	for n := c.pending(); n > 0; n = c.pending() {
+		if c.Semaphore != nil {
+			c.Semaphore <- struct{}{}
+		}
+		if n > 1 && c.MinGap > 0 {
+			time.Sleep(c.MinGap - time.Since(lastSent))
+		}
+		if calls, batch := c.nextBatch(); len(calls) > 0 {
+			// The batch uses no caller's context, because one caller must not cancel the
+			// requests of the others. Send returns at the latest when the session ends.
+			for i, response := range c.Send(context.Background(), calls[0].session, batch) {
+				calls[i].response <- response
+			}
+			lastSent = time.Now()
+		}
+		if c.Semaphore != nil {
+			<-c.Semaphore
+		} else {
+			runtime.Gosched() // lets the callers queue their next requests, as in Do
+		}
+	}
+}
+
+// nextBatch removes the next batch from the queue, and returns its calls and their requests.
+func (c *Coalescer[Q, A]) nextBatch() (calls []*call[Q, A], batch []Q) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	for _, queued := range c.queue {
+		if queued.session != c.queue[0].session {
+			break
+		}
+		batch = append(batch, queued.request)
+	}
+	n := len(batch)
+	if c.Select != nil && n > 0 {
+		// Move the selected calls to the front. The other calls keep their order.
+		selected := c.Select(batch)
+		for to, from := range selected {
+			moved := c.queue[from]
+			copy(c.queue[to+1:from+1], c.queue[to:from])
+			c.queue[to], batch[to] = moved, moved.request
+		}
+		n = len(selected)
+	}
+	calls, c.queue = c.queue[:n:n], c.queue[n:]
+	return calls, batch[:n]
+}
