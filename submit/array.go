@@ -4,33 +4,36 @@ import (
 	"context"
 	"crypto/sha256"
 	"encoding/hex"
+	"encoding/json"
 	"errors"
 	"fmt"
 	"slices"
+	"sync"
 
 	"github.com/mwqueue/mw/coordinator"
 	"github.com/mwqueue/mw/task"
 	"github.com/mwqueue/mw/task/array"
 )
 
-// An Array is a task that runs once for each of its elements. Methods take and return elements by
-// their positions; Spec.Array converts these from and to the numbers that people see.
+// An Array is a job array: a task that runs once per element. Its methods identify elements by
+// zero-based position. Spec.Array converts between positions and the element numbers that users
+// see.
 type Array struct {
 	*Handle
 	Spec task.Spec
 
-	values valueBlocks
-	silent silence
+	values      valueCache
+	unreachable unreachableWorkers
 }
 
-// ErrNoArray: the task has no elements.
-var ErrNoArray = errors.New("submit: the task is no array")
+// ErrNoArray reports that the task is not an array.
+var ErrNoArray = errors.New("submit: the task is not an array")
 
-// Array returns the task as an array. The error wraps [ErrNoArray] if it is none, and
-// [ErrNoTask] if it is not there.
+// Array returns the array with the given ID. The error wraps [ErrNoArray] if the task is not an
+// array, and [ErrNoTask] if the task does not exist.
 func (c *Client) Array(ctx context.Context, id task.ID) (*Array, error) {
 	a := &Array{Handle: c.Handle(id)}
-	err := a.with(ctx, func(s *coordinator.Session) error {
+	err := a.withSession(ctx, func(s *coordinator.Session) error {
 		data, _, err := s.Get(ctx, task.Path(id))
 		if errors.Is(err, coordinator.ErrNoNode) {
 			return ErrNoTask
@@ -50,21 +53,23 @@ func (c *Client) Array(ctx context.Context, id task.ID) (*Array, error) {
 	return a, nil
 }
 
-// Elements is what the tree has of an array's elements beside the spec.
+// Elements holds the per-element data of an array, which is stored separately from the spec.
 type Elements struct {
-	// Values has the data of the znodes with values, of which [task.Array].Values says where they
-	// begin. Empty: the elements have only their numbers.
+	// Values holds the encoded blocks of element values, one per znode. [task.Array].Values gives
+	// the first position of each block. If Values is empty, elements have only their numbers.
 	Values [][]byte
 
-	// Chosen are the elements that run, in their order. Empty: all.
+	// Chosen lists the elements to run, in ascending order. If it is empty, all elements run.
 	Chosen []array.Range
 }
 
-// SubmitArray is [Client.Submit] for a spec with an Array. It returns when the tree has all of it:
-// before that nothing runs. If only some of it is there when ctx ends, the array is returned with
-// the error: cancel it, or it ends as failed after 10 minutes.
+// SubmitArray is like [Client.Submit] for a spec with an Array. It returns once all element data is
+// stored, and no element runs before then. If ctx is done when only part of the data is stored,
+// SubmitArray returns both the array and an error. The caller should cancel that array; otherwise
+// it fails after 10 minutes.
 //
-// Two arrays with the same Key are the same if their values and chosen elements are, too.
+// Two arrays with the same Key are duplicates only if their values and chosen elements are equal
+// too.
 func (c *Client) SubmitArray(ctx context.Context, spec task.Spec, e Elements) (*Array, error) {
 	if spec.Array == nil {
 		return nil, ErrNoArray
@@ -72,7 +77,7 @@ func (c *Client) SubmitArray(ctx context.Context, spec task.Spec, e Elements) (*
 	shape := *spec.Array
 	shape.Chosen = len(e.Chosen) > 0
 	if len(e.Values) != len(shape.Values) {
-		return nil, fmt.Errorf("submit: %d blocks of values, and the array has %d", len(e.Values), len(shape.Values))
+		return nil, fmt.Errorf("submit: got %d blocks of values, but the array's spec lists %d", len(e.Values), len(shape.Values))
 	}
 	if spec.Key != "" {
 		var err error
@@ -81,7 +86,7 @@ func (c *Client) SubmitArray(ctx context.Context, spec task.Spec, e Elements) (*
 		}
 	}
 	spec.Array = &shape
-	if err := spec.Validate(); err != nil { // before the count is used
+	if err := spec.Validate(); err != nil { // Count must be valid before it is used below
 		return nil, fmt.Errorf("submit: %w", err)
 	}
 	h, err := c.Submit(ctx, spec)
@@ -89,15 +94,16 @@ func (c *Client) SubmitArray(ctx context.Context, spec task.Spec, e Elements) (*
 		return nil, err
 	}
 	a := &Array{Handle: h, Spec: spec}
-	for some := range transactions(e.creates(h.id, shape.Count)) {
+	for some := range splitTransactions(e.createOps(h.id, shape.Count)) {
 		if err := a.create(ctx, some); err != nil {
-			return a, fmt.Errorf("submit: the elements of %s: %w", h.id, err)
+			return a, fmt.Errorf("submit: store the elements of %s: %w", h.id, err)
 		}
 	}
 	return a, nil
 }
 
-// digest tells these elements from others. It is the same however the values are packed.
+// digest returns a hash of the elements. It does not depend on how the values are split into
+// blocks.
 func (e Elements) digest() (string, error) {
 	if len(e.Values)+len(e.Chosen) == 0 {
 		return "", nil
@@ -116,8 +122,8 @@ func (e Elements) digest() (string, error) {
 	return hex.EncodeToString(sum.Sum(nil)[:16]), nil
 }
 
-// creates returns the operations that create what is below the task of an array.
-func (e Elements) creates(id task.ID, count int) (ops []coordinator.Op) {
+// createOps returns the operations that create the value and progress znodes of an array.
+func (e Elements) createOps(id task.ID, count int) (ops []coordinator.Op) {
 	for k, data := range e.Values {
 		ops = append(ops, coordinator.CreateOp(array.ValuesPath(id, k), data, coordinator.Persistent))
 	}
@@ -140,8 +146,8 @@ const (
 	transactionOps   = 500
 )
 
-// transactions yields operations in as few transactions as may have them.
-func transactions(ops []coordinator.Op) func(yield func([]coordinator.Op) bool) {
+// splitTransactions splits ops into as few transactions as the size limits allow.
+func splitTransactions(ops []coordinator.Op) func(yield func([]coordinator.Op) bool) {
 	return func(yield func([]coordinator.Op) bool) {
 		from, size := 0, 0
 		for i, op := range ops {
@@ -158,11 +164,11 @@ func transactions(ops []coordinator.Op) func(yield func([]coordinator.Op) bool) 
 	}
 }
 
-// create creates znodes below the task. Some may be there: the answer to an earlier try was lost,
-// or another submit with the same key was faster.
+// create creates child znodes of the array's task. It tolerates znodes that already exist, because
+// an earlier reply may have been lost or another submit with the same key may have been faster.
 func (a *Array) create(ctx context.Context, ops []coordinator.Op) error {
 	for pause := newBackoff(); len(ops) > 0; {
-		err := a.with(ctx, func(s *coordinator.Session) error {
+		err := a.withSession(ctx, func(s *coordinator.Session) error {
 			_, err := s.Multi(ctx, ops...)
 			return err
 		})
@@ -174,7 +180,7 @@ func (a *Array) create(ctx context.Context, ops []coordinator.Op) error {
 			if err != nil {
 				return err
 			}
-		case errors.Is(err, coordinator.ErrNoNode) && a.joined: // it ended long ago
+		case errors.Is(err, coordinator.ErrNoNode) && a.joined: // the existing array has moved to the history
 			return nil
 		case errors.Is(err, coordinator.ErrNoNode):
 			return errForgotten
@@ -186,14 +192,144 @@ func (a *Array) create(ctx context.Context, ops []coordinator.Op) error {
 	return nil
 }
 
-// missing returns those of the creates whose znodes are not there.
+// missing returns the create operations whose znodes do not exist yet.
 func (a *Array) missing(ctx context.Context, ops []coordinator.Op) ([]coordinator.Op, error) {
 	var names []string
-	err := a.with(ctx, func(s *coordinator.Session) (err error) {
+	err := a.withSession(ctx, func(s *coordinator.Session) (err error) {
 		names, err = children(ctx, s, task.Path(a.id))
 		return err
 	})
 	return slices.DeleteFunc(slices.Clone(ops), func(op coordinator.Op) bool {
 		return slices.Contains(names, op.Path()[len(task.Path(a.id))+1:])
 	}), err
+}
+
+// CancelElements asks the master to cancel a range of elements, and returns once no element in the
+// range is waiting or running. Finished elements keep their status. The error wraps [ErrFinal] if
+// all elements had already finished. As with [Handle.Cancel], the request remains queued if ctx is
+// done first.
+func (a *Array) CancelElements(ctx context.Context, r array.Range) error {
+	n, ok := a.id.Seq()
+	if !ok {
+		return fmt.Errorf("submit: cancel elements of %s: %w", a.id, ErrNoTask)
+	}
+	progress, err := a.Progress(ctx)
+	if err != nil {
+		return err
+	}
+	name := array.Unit{Task: n, Range: r}.Name()
+	if !hasUnfinished(progress, r) {
+		return fmt.Errorf("submit: cancel %s: %w", name, ErrFinal)
+	}
+	request, err := a.c.submitInGeneration(ctx, task.Spec{Control: task.ControlCancel, Task: task.ID(name)}, a.gen.Load())
+	if err != nil {
+		return fmt.Errorf("submit: cancel %s: %w", name, err)
+	}
+	answer, err := request.Wait(ctx)
+	if err != nil {
+		return fmt.Errorf("submit: cancel %s: %w", name, err)
+	}
+	if answer.Status == task.StatusDone {
+		return nil
+	}
+	if progress, err = a.Progress(ctx); err == nil && !hasUnfinished(progress, r) {
+		return fmt.Errorf("submit: cancel %s: %w", name, ErrFinal)
+	}
+	return fmt.Errorf("submit: cancel %s: the master returned status %q for the request %s", name, answer.Status, request.id)
+}
+
+// hasUnfinished reports whether any element in the range is still waiting or running.
+func hasUnfinished(p *array.Progress, r array.Range) bool {
+	for l := range p.Letters(r).All() {
+		if !l.Ended() {
+			return true
+		}
+	}
+	return false
+}
+
+// Again returns the arguments that [Client.SubmitArray] needs to resubmit some elements with their
+// original numbers and values. The ranges must be sorted and must not overlap.
+func (a *Array) Again(ctx context.Context, some []array.Range) (task.Array, Elements, error) {
+	shape := *a.Spec.Array
+	shape.Values, shape.Digest = nil, ""
+	var packed array.Values
+	position, next := 0, 0 // position of the current value, and index into some
+	for k := range a.Spec.Array.Values {
+		values, err := a.readValues(ctx, k)
+		if err != nil {
+			return shape, Elements{}, err
+		}
+		for _, value := range values {
+			for next < len(some) && some[next].Last < position {
+				next++
+			}
+			if next == len(some) || position < some[next].First {
+				value = json.RawMessage("null")
+			}
+			if err := packed.Add(value); err != nil {
+				return shape, Elements{}, fmt.Errorf("submit: %s: %w", a.id, err)
+			}
+			position++
+		}
+	}
+	e := Elements{Chosen: some}
+	e.Values, shape.Values = packed.Blocks()
+	return shape, e, nil
+}
+
+// readValues reads block k of the array's values.
+func (a *Array) readValues(ctx context.Context, k int) (values []json.RawMessage, err error) {
+	err = a.withSession(ctx, func(s *coordinator.Session) error {
+		data, _, err := s.Get(ctx, array.ValuesPath(a.id, k))
+		if err == nil {
+			values, err = array.ParseValues(data)
+		}
+		return err
+	})
+	if err != nil {
+		err = fmt.Errorf("submit: values of %s: %w", a.id, err)
+	}
+	return values, err
+}
+
+// cachedValueBlocks is the number of value blocks that an Array caches.
+const cachedValueBlocks = 4
+
+// A valueCache holds recently read blocks of element values, oldest first.
+type valueCache struct {
+	mu     sync.Mutex // protects blocks
+	blocks []valueBlock
+}
+
+type valueBlock struct {
+	k      int
+	values []json.RawMessage
+}
+
+// Value returns an element's value, or nil if the element has only a number. Values are cached in
+// blocks, so reading neighboring elements is fast.
+func (a *Array) Value(ctx context.Context, position int) (json.RawMessage, error) {
+	k, line, ok := array.ValuesOf(*a.Spec.Array, position)
+	if !ok {
+		return nil, nil
+	}
+	a.values.mu.Lock()
+	defer a.values.mu.Unlock()
+	i := slices.IndexFunc(a.values.blocks, func(b valueBlock) bool { return b.k == k })
+	if i < 0 {
+		values, err := a.readValues(ctx, k)
+		if err != nil {
+			return nil, err
+		}
+		if len(a.values.blocks) == cachedValueBlocks {
+			a.values.blocks = a.values.blocks[1:]
+		}
+		i = len(a.values.blocks)
+		a.values.blocks = append(a.values.blocks, valueBlock{k, values})
+	}
+	if values := a.values.blocks[i].values; line < len(values) {
+		return values[line], nil
+	}
+	return nil, nil
 }

@@ -21,47 +21,11 @@ import (
 	"github.com/mwqueue/mw/zkserver/zktest"
 )
 
-// sessionTimeout is of the sessions of a queueByHand, in virtual time.
-const sessionTimeout = 10 * time.Second
-
-// queueByHand is a queue in a bubble: the test is its master, which knows arrays, and its workers.
-type queueByHand struct {
-	t     *testing.T
-	s     *coordinator.Session
-	c     *submit.Client
-	proxy *zktest.Proxy // between the client and the service
-
-	requests requests // of the client
-}
-
-func newQueueByHand(t *testing.T) *queueByHand {
-	t.Helper()
-	server, front := zktest.NewServer(t, zktest.InMemory), zktest.NewListener()
-	q := &queueByHand{t: t, proxy: zktest.NewMemoryProxy(t, front, server.Listener())}
-	var err error
-	q.s, err = coordinator.Connect(t.Context(), coordinator.Config{Servers: []string{"memory:1"}, Dial: server.Dial, SessionTimeout: sessionTimeout})
-	if err != nil {
-		t.Fatal(err)
-	}
-	t.Cleanup(func() { q.s.Close() })
-	if err := q.s.EnsureTree(t.Context()); err != nil {
-		t.Fatal(err)
-	}
-	if _, err := q.s.CampaignAs(t.Context(), task.Term{Master: "m1:1", Knows: task.Words()}); err != nil {
-		t.Fatal(err)
-	}
-	q.c, err = submit.Open(submit.Config{Coordinator: coordinator.Config{Servers: []string{"memory:1"}, Dial: q.requests.Through(dialer(front.Dial)), SessionTimeout: sessionTimeout}})
-	if err != nil {
-		t.Fatal(err)
-	}
-	t.Cleanup(func() { q.c.Close() })
-	return q
-}
-
-// fold writes how elements stand, as masters do, and the end if all have ended.
-func (q *queueByHand) fold(id task.ID, p *array.Progress) {
+// writeProgress stores an array's progress as a master would, and the final status if all elements
+// have finished.
+func (q *manualQueue) writeProgress(id task.ID, p *array.Progress) {
 	q.t.Helper()
-	for _, znode := range []struct { // the counts last: clients watch them
+	for _, znode := range []struct { // write the counts last, because clients watch them
 		path string
 		data []byte
 	}{{array.BlockPath(id, 0), p.Block(0)}, {array.CountsPath(id), p.Counts().Encode()}} {
@@ -79,7 +43,7 @@ func (q *queueByHand) fold(id task.ID, p *array.Progress) {
 	}
 }
 
-// elements returns so many numbers as values.
+// elements returns an array with the n values "v0", "v1", and so on.
 func elements(t *testing.T, n int) (task.Array, submit.Elements) {
 	t.Helper()
 	var v array.Values
@@ -92,9 +56,9 @@ func elements(t *testing.T, n int) (task.Array, submit.Elements) {
 	return task.Array{Count: n, First: 1, Values: firsts}, submit.Elements{Values: blocks}
 }
 
-func TestFollowSaysOnceWhatHasEnded(t *testing.T) {
+func TestArrayFollowReportsEachElementOnce(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		q := newQueueByHand(t)
+		q := newManualQueue(t)
 		shape, e := elements(t, 10)
 		e.Chosen = []array.Range{{First: 0, Last: 5}, {First: 8, Last: 9}}
 		a, err := q.c.SubmitArray(t.Context(), task.Spec{Argv: []string{"true"}, Array: &shape}, e)
@@ -103,7 +67,7 @@ func TestFollowSaysOnceWhatHasEnded(t *testing.T) {
 		}
 		progress, err := a.Progress(t.Context())
 		if err != nil || string(progress.Letters(array.Range{First: 0, Last: 9})) != "6.--.." {
-			t.Fatalf("it begins with %s, %v", progress.Letters(array.Range{First: 0, Last: 9}), err)
+			t.Fatalf("initial progress = %s, %v, want 6.--..", progress.Letters(array.Range{First: 0, Last: 9}), err)
 		}
 		var calls []string
 		done := make(chan submit.Result, 1)
@@ -120,15 +84,15 @@ func TestFollowSaysOnceWhatHasEnded(t *testing.T) {
 		for _, letters := range []string{"df....--..", "dfdd..--d.", "dfdddd--d."} {
 			time.Sleep(time.Second)
 			progress.Join(0, array.Letters(letters))
-			q.fold(a.ID(), progress)
-			if letters == "dfdd..--d." { // what follows is told in spite of that
+			q.writeProgress(a.ID(), progress)
+			if letters == "dfdd..--d." { // later updates must arrive despite a broken connection
 				time.Sleep(time.Second)
 				q.proxy.Cut()
 			}
 		}
 		time.Sleep(time.Minute)
 		progress.Join(9, array.Letters("t"))
-		q.fold(a.ID(), progress)
+		q.writeProgress(a.ID(), progress)
 		r := <-done
 		if want := []string{"[{0 1}] 1", "[{2 3} {8 8}] 1", "[{4 5}] 1", "[{9 9}] 2"}; !slices.Equal(calls, want) {
 			t.Errorf("calls = %q, want %q", calls, want)
@@ -139,17 +103,17 @@ func TestFollowSaysOnceWhatHasEnded(t *testing.T) {
 	})
 }
 
-// The caller's own error ends it, and nothing is left running.
-func TestFollowEndsWithTheCallersError(t *testing.T) {
+// An error from the callback stops Follow and leaks no goroutines.
+func TestArrayFollowStopsOnCallbackError(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		q := newQueueByHand(t)
+		q := newManualQueue(t)
 		a, err := q.c.SubmitArray(t.Context(), task.Spec{Shell: "true", Array: &task.Array{Count: 3}}, submit.Elements{})
 		if err != nil {
 			t.Fatal(err)
 		}
 		p := array.NewProgress(3)
 		p.Join(1, array.Letters("d"))
-		q.fold(a.ID(), p)
+		q.writeProgress(a.ID(), p)
 		if _, err := q.s.Create(t.Context(), task.AssignmentsPath("w1-0a0a0a0a"), nil, coordinator.Persistent); err != nil {
 			t.Fatal(err)
 		}
@@ -158,7 +122,7 @@ func TestFollowEndsWithTheCallersError(t *testing.T) {
 		}
 		l, err := q.c.Tasks(t.Context(), submit.Query{})
 		if err != nil || len(l.Tasks) != 1 || l.Tasks[0].State != submit.StateAssigned || l.Tasks[0].Elements.Done != 1 {
-			t.Errorf("the list is %+v, %v", l.Tasks, err)
+			t.Errorf("Tasks = %+v, %v, want one assigned array with one element done", l.Tasks, err)
 		}
 		enough := errors.New("enough")
 		if _, err := a.Follow(t.Context(), func(*array.Progress, []array.Range) error { return enough }); err != enough {
@@ -170,10 +134,10 @@ func TestFollowEndsWithTheCallersError(t *testing.T) {
 	})
 }
 
-// The connection breaks after any number of bytes, either way: there is one array, and all of it.
-func TestAnArrayOutlastsABrokenConnection(t *testing.T) {
+// Wherever the connection breaks, in either direction, exactly one complete array is created.
+func TestSubmitArraySurvivesBrokenConnection(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		q := newQueueByHand(t)
+		q := newManualQueue(t)
 		shape, e := elements(t, 40)
 		e.Chosen = []array.Range{{First: 3, Last: 3}}
 		if err := q.c.Connect(t.Context()); err != nil {
@@ -195,15 +159,16 @@ func TestAnArrayOutlastsABrokenConnection(t *testing.T) {
 			}
 		}
 		if names, _, err := q.s.Children(t.Context(), task.TasksPath); err != nil || len(names) != made {
-			t.Errorf("there are %d arrays, want %d (%v)", len(names), made, err)
+			t.Errorf("got %d arrays, want %d (%v)", len(names), made, err)
 		}
 	})
 }
 
-// A key finds only an array with the same values, and completes what another submit has begun.
-func TestAKeyIsForTheSameElements(t *testing.T) {
+// An idempotency key matches only an array with the same values. A repeated submit completes a
+// partly stored array.
+func TestArrayKeyRequiresSameElements(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		q := newQueueByHand(t)
+		q := newManualQueue(t)
 		shape, e := elements(t, 3)
 		spec := task.Spec{Shell: "true", Key: "sweep", Array: &shape}
 		first, err := q.c.SubmitArray(t.Context(), spec, e)
@@ -215,21 +180,21 @@ func TestAKeyIsForTheSameElements(t *testing.T) {
 		}
 		again, err := q.c.SubmitArray(t.Context(), spec, e)
 		if err != nil || again.ID() != first.ID() || !again.Joined() {
-			t.Errorf("again it is %v, %v", again, err)
+			t.Errorf("repeated submit = %v, %v, want the first array", again, err)
 		}
 		if value, err := again.Value(t.Context(), 2); err != nil || string(value) != `"v2"` {
 			t.Errorf("value = %s, %v", value, err)
 		}
 		e.Chosen = []array.Range{{First: 1, Last: 1}}
 		if _, err := q.c.SubmitArray(t.Context(), spec, e); !errors.Is(err, submit.ErrKeyUsed) {
-			t.Errorf("with other elements: %v", err)
+			t.Errorf("submit with different elements: %v, want ErrKeyUsed", err)
 		}
 	})
 }
 
-func TestElementsAreRunAgainWithTheirValues(t *testing.T) {
+func TestResubmittedElementsKeepTheirValues(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		q := newQueueByHand(t)
+		q := newManualQueue(t)
 		shape, e := elements(t, 5)
 		first, err := q.c.SubmitArray(t.Context(), task.Spec{Shell: "true", Array: &shape}, e)
 		if err != nil {
@@ -255,24 +220,24 @@ func TestElementsAreRunAgainWithTheirValues(t *testing.T) {
 			t.Errorf("values = %s, want %s", got, want)
 		}
 		if c, err := again.Counts(t.Context()); err != nil || c.Left != 3 {
-			t.Errorf("%+v are to run, %v, want 3", c, err)
+			t.Errorf("counts = %+v, %v, want 3 elements left", c, err)
 		}
 	})
 }
 
-// The request names positions. What has ended is not asked for.
+// The cancel request identifies elements by position. No request is sent for finished elements.
 func TestElementsAreCancelled(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		q := newQueueByHand(t)
+		q := newManualQueue(t)
 		a, err := q.c.SubmitArray(t.Context(), task.Spec{Shell: "true", Array: &task.Array{Count: 30}}, submit.Elements{})
 		if err != nil {
 			t.Fatal(err)
 		}
 		p := array.NewProgress(30)
 		p.Join(0, array.Letters("5d"))
-		q.fold(a.ID(), p)
+		q.writeProgress(a.ID(), p)
 		if err := a.CancelElements(t.Context(), array.Range{First: 0, Last: 4}); !errors.Is(err, submit.ErrFinal) {
-			t.Errorf("elements that are done: %v", err)
+			t.Errorf("cancel finished elements: %v, want ErrFinal", err)
 		}
 		answered := make(chan error, 1)
 		go func() { answered <- a.CancelElements(t.Context(), array.Range{First: 4, Last: 20}) }()
@@ -291,7 +256,7 @@ func TestElementsAreCancelled(t *testing.T) {
 	})
 }
 
-func TestMastersWithoutArraysGetNone(t *testing.T) {
+func TestSubmitArrayRejectedByOldMaster(t *testing.T) {
 	addr := server(t)
 	if _, err := connect(t, addr).CampaignAs(t.Context(), task.Term{Master: "m1:1", Knows: []string{"requires"}}); err != nil {
 		t.Fatal(err)
@@ -302,7 +267,7 @@ func TestMastersWithoutArraysGetNone(t *testing.T) {
 	}
 }
 
-// Each element comes whole and once, in order, from whoever has it.
+// Each element is delivered completely, once and in order, from whichever worker has it.
 func TestOutputsOfElements(t *testing.T) {
 	addr := server(t)
 	s, c := connect(t, addr), open(t, addr)
@@ -313,7 +278,7 @@ func TestOutputsOfElements(t *testing.T) {
 	serve := func(name, answer string) {
 		worker := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 			if r.URL.Path != "/output/task-0000000000.1-9" {
-				t.Errorf("asked for %s", r.URL.Path)
+				t.Errorf("unexpected request for %s", r.URL.Path)
 			}
 			_, _ = io.WriteString(w, answer)
 		}))
@@ -327,7 +292,7 @@ func TestOutputsOfElements(t *testing.T) {
 	var got []string
 	missing, err := a.Outputs(t.Context(), []array.Range{{First: 1, Last: 5}, {First: 7, Last: 9}}, func(e submit.Element, stdout, stderr io.Reader) error {
 		var out []byte
-		if e.Position != 1 { // a part may stay unread
+		if e.Position != 1 { // the callback may leave a stream unread
 			out, _ = io.ReadAll(stdout)
 		}
 		errs, _ := io.ReadAll(stderr)
@@ -341,7 +306,7 @@ func TestOutputsOfElements(t *testing.T) {
 		t.Errorf("missing = %v, want %v", missing, want)
 	}
 	if !errors.Is(err, io.ErrUnexpectedEOF) {
-		t.Errorf("err = %v, want that one was cut", err)
+		t.Errorf("err = %v, want io.ErrUnexpectedEOF", err)
 	}
 	stop := context.Canceled
 	if _, err := a.Outputs(t.Context(), []array.Range{{First: 1, Last: 5}, {First: 7, Last: 9}}, func(submit.Element, io.Reader, io.Reader) error { return stop }); err != stop {
@@ -349,7 +314,8 @@ func TestOutputsOfElements(t *testing.T) {
 	}
 }
 
-// Values, states and short results are in the tree. What only workers have is missing without them.
+// Values, statuses and short results come from the service. Attempt records are available only from
+// workers.
 func TestRowsOfElements(t *testing.T) {
 	addr := server(t)
 	s, c := connect(t, addr), open(t, addr)

@@ -16,22 +16,22 @@ import (
 	"github.com/rs/zerolog"
 )
 
-// Config says how to reach the service. The zero value of a field means its default.
+// Config configures a [Client]. A zero field selects its default.
 type Config struct {
-	// Coordinator names the service. Its Servers are required. Its SessionTimeout is
-	// [coordinator.LongTimeout] by default.
+	// Coordinator configures the connection to the service. Servers is required. SessionTimeout
+	// defaults to [coordinator.LongTimeout].
 	Coordinator coordinator.Config
 
-	// MaxWatches bounds how many of this client's handles hear of the end of their tasks at
-	// once; further handles wait for a turn, and look now and then. Default: as many as the
-	// service has room for, see package coordinator.
+	// MaxWatches limits how many handles can watch their tasks concurrently. Further handles poll
+	// until a watch is free. The default is the most that the service allows; see package
+	// coordinator.
 	MaxWatches int
 
-	// HTTP fetches output from workers. Default: a client of its own that gives up
-	// when a worker does not answer within 5 s.
+	// HTTP fetches output from workers. The default client times out if a worker does not respond
+	// within 5 seconds.
 	HTTP *http.Client
 
-	// Log gets what an operator would want to know. The zero Logger is silent.
+	// Log receives messages for operators. The zero Logger is silent.
 	Log zerolog.Logger
 }
 
@@ -49,29 +49,29 @@ func (c Config) withDefaults() (Config, error) {
 	return c, nil
 }
 
-// A Client submits and follows tasks. It owns nothing in the tree, so it can go on
-// with a new session when one is lost.
+// A Client submits and monitors tasks. It owns no ephemeral znodes, so it transparently replaces a
+// lost session.
 type Client struct {
-	cfg        Config
-	log        zerolog.Logger
-	sessions   *coordinator.Client
-	outputs    output.Fetcher
-	watchSlots *watchSlots
-	waits      atomic.Int64 // handles that wait for the ends of their tasks
+	cfg         Config
+	log         zerolog.Logger
+	sessions    *coordinator.Client
+	outputs     output.Fetcher
+	watchSlots  *watchSlots
+	activeWaits atomic.Int64 // number of handles that are watching their tasks
 
 	master masterClient
 	index  taskIndex
 	keyed  *keyedWriter
 
-	singles coalesce.Coalescer[single, answer]  // creates of one task without an idempotency key
-	ends    coalesce.Coalescer[task.ID, end]    // reads of completion records
-	terms   coalesce.Coalescer[struct{}, reign] // reads of the master's term
+	singles     coalesce.Coalescer[singleCreate, createResult] // creates of one task without an idempotency key
+	completions coalesce.Coalescer[task.ID, completion]        // reads of completion records
+	leader      coalesce.Coalescer[struct{}, leaderInfo]       // reads of the master's term
 
-	chrootSeen atomic.Bool // the chroot exists
-	waiting    atomic.Bool // the service refuses requests for now, and the log says so
+	chrootSeen   atomic.Bool // the chroot is known to exist
+	outageLogged atomic.Bool // the current outage has been logged
 }
 
-// Open makes a client. It does not connect: the first call does, see [Client.Connect].
+// Open creates a client. The client connects on its first call; see [Client.Connect].
 func Open(cfg Config) (*Client, error) {
 	cfg, err := cfg.withDefaults()
 	if err != nil {
@@ -87,34 +87,32 @@ func Open(cfg Config) (*Client, error) {
 		master:     masterClient{servers: cfg.Coordinator.Servers, log: cfg.Log},
 	}
 	c.keyed = newKeyedWriter(&c.index)
-	c.singles.Send, c.singles.Select = createSingles, fittingSingles
-	c.ends.Send, c.terms.Send = readEnds, readReigns
+	c.singles.Send, c.singles.Select = sendUnkeyed, selectUnkeyed
+	c.completions.Send, c.leader.Send = readCompletions, readLeaderInfo
 	return c, nil
 }
 
-// ErrNoQueue: the client's chroot does not exist, so no master and no worker has ever
-// run in it. Clients do not create it: a mistyped chroot would become a queue that
-// nobody serves.
+// ErrNoQueue reports that the client's chroot does not exist, which means that no master or worker
+// has ever run in it. Clients do not create the chroot, because a typo would create a queue that no
+// worker serves.
 var ErrNoQueue = errors.New("submit: no queue")
 
-// Connect waits until the client has a session, and checks that the chroot exists. The
-// error wraps [coordinator.ErrNoServer] when ctx ends first, and [ErrNoQueue] when
-// there is no such chroot.
+// Connect waits for a session and checks that the chroot exists. The error wraps
+// [coordinator.ErrNoServer] if ctx is done first, and [ErrNoQueue] if the chroot is missing.
 func (c *Client) Connect(ctx context.Context) error {
-	return c.with(ctx, func(*coordinator.Session) error { return nil })
+	return c.withSession(ctx, func(*coordinator.Session) error { return nil })
 }
 
-// Close ends the client's session. Calls under way return an error that wraps
+// Close closes the client's session. Calls in progress return an error that wraps
 // [coordinator.ErrClosed].
 func (c *Client) Close() error {
 	c.outputs.Close()
 	return c.sessions.Close()
 }
 
-// with calls read with a live session. When the session is lost meanwhile, or the
-// service refuses requests for now, it calls read again, until ctx ends. So read must
-// be safe to repeat.
-func (c *Client) with(ctx context.Context, read func(*coordinator.Session) error) error {
+// withSession calls read with a live session. It retries until ctx is done if the session is lost
+// or the service is temporarily unavailable, so read must be idempotent.
+func (c *Client) withSession(ctx context.Context, read func(*coordinator.Session) error) error {
 	pause := newBackoff()
 	for {
 		s, err := c.sessions.Session(ctx)
@@ -124,23 +122,22 @@ func (c *Client) with(ctx context.Context, read func(*coordinator.Session) error
 		if err = c.checkChroot(ctx, s); err == nil {
 			err = read(s)
 		}
-		if !temporary(err) {
+		if !isTransient(err) {
 			return err
 		}
-		c.logRefusal(err)
+		c.logUnavailable(err)
 		if pause.Wait(ctx) != nil {
 			return fmt.Errorf("%w (%w)", context.Cause(ctx), err)
 		}
 	}
 }
 
-// checkChroot returns [ErrNoQueue] if the chroot does not exist. It asks only until the
-// chroot has existed once.
+// checkChroot returns [ErrNoQueue] if the chroot does not exist. A positive result is cached.
 func (c *Client) checkChroot(ctx context.Context, s *coordinator.Session) error {
 	if c.cfg.Coordinator.Chroot == "" || c.chrootSeen.Load() {
 		return nil
 	}
-	if err := s.Sync(ctx, "/"); err != nil { // a server that lags may not have it yet
+	if err := s.Sync(ctx, "/"); err != nil { // a lagging server may not have the chroot yet
 		return err
 	}
 	_, exists, err := s.Exists(ctx, "/")
@@ -155,26 +152,25 @@ func (c *Client) checkChroot(ctx context.Context, s *coordinator.Session) error 
 }
 
 func (c *Client) noQueue() error {
-	return fmt.Errorf("%w: there is no %s on the service", ErrNoQueue, c.cfg.Coordinator.Chroot)
+	return fmt.Errorf("%w: the chroot %s does not exist on the server", ErrNoQueue, c.cfg.Coordinator.Chroot)
 }
 
-// temporary reports whether err only says that the service cannot be reached or takes
-// no requests for now, so that the call is worth repeating.
-func temporary(err error) bool {
+// isTransient reports whether err means that the service is unreachable or temporarily unavailable,
+// so that the call should be retried.
+func isTransient(err error) bool {
 	return errors.Is(err, coordinator.ErrSessionLost) || errors.Is(err, coordinator.ErrNoServer) ||
 		errors.Is(err, coordinator.ErrTryLater)
 }
 
-// logRefusal logs that the service refuses requests for now, once until it takes them
-// again.
-func (c *Client) logRefusal(err error) {
-	if errors.Is(err, coordinator.ErrTryLater) && c.waiting.CompareAndSwap(false, true) {
-		c.log.Warn().Err(err).Msg("service takes no requests for now, its disk may be full; still trying")
+// logUnavailable logs that the service is rejecting requests. It logs once per outage.
+func (c *Client) logUnavailable(err error) {
+	if errors.Is(err, coordinator.ErrTryLater) && c.outageLogged.CompareAndSwap(false, true) {
+		c.log.Warn().Err(err).Msg("service is rejecting requests, its disk may be full; retrying")
 	}
 }
 
-// newBackoff paces repeated calls. The first pause is short, as most conflicts are with
-// other clients and over at once.
+// newBackoff returns the backoff for retried calls. The first delay is short, because most failures
+// are brief conflicts with other clients.
 func newBackoff() coordinator.Backoff {
 	return coordinator.Backoff{First: 10 * time.Millisecond, Most: time.Second}
 }

@@ -1,5 +1,5 @@
-// Package submit is the client's side of the queue: it submits tasks, waits for their
-// recorded outcome, reads their output, cancels them and lists what there is.
+// Package submit is the low-level client of the task queue. It submits tasks, waits for their
+// results, reads their output, and cancels and lists them.
 //
 //	c, err := submit.Open(submit.Config{Coordinator: coordinator.Config{Servers: servers}})
 //	defer c.Close()
@@ -8,76 +8,55 @@
 //	err = h.Output(ctx, r, submit.Stdout, os.Stdout)
 //	os.Exit(r.ExitCode())
 //
-// A [Client] is safe for concurrent use. It starts no goroutines besides those of its
-// session and of calls under way.
+// A [Client] is safe for concurrent use. It starts goroutines only for its session and for calls in
+// progress. In this package, "the service" is the ZooKeeper-compatible coordination service.
 //
-// # One call, one task
+// # Exactly one task per call
 //
-// When the reply to a create is lost, the create may have been executed, or may still be.
-// So Submit makes each create conditional on the data version of /keys, and puts a key
-// into the task, a new UUID:
+// If the reply to a create is lost, the create may have been applied, or may be applied later.
+// [Client.Submit] therefore makes every create conditional on the data version of /keys (the
+// fence), and stores a generated UUID in the task as its key:
 //
-//	submit           check /keys at version v · create /tasks/task-
-//	reply lost       set /keys if at version v    now no create that was sent before can succeed
-//	                 list /tasks                  which tasks were created since the call began?
-//	                 read those, look for the key found: done; else submit again at version v+1
+//	submit       check /keys at version v; create /tasks/task-
+//	reply lost   set /keys if at version v    invalidates every create sent earlier
+//	             list /tasks                  finds the tasks created since the call began
+//	             search them for the key      if the key is absent, submit again at version v+1
 //
-// It is known exactly how many tasks were created since, because their numbers count them.
-// If one of them is not even in the history any more, nobody can tell whether it was ours,
-// and the error wraps [coordinator.ErrUnknownOutcome].
+// Sequence numbers give the exact number of tasks created since the call began. If one of these
+// tasks is missing even from the history, the outcome cannot be determined, and the error wraps
+// [coordinator.ErrUnknownOutcome].
 //
-// Tasks that several goroutines submit at the same time go into one transaction: while one is under way, the
-// next gathers. If it is refused because of one of them, each goes alone.
+// Concurrent submits are batched: while one transaction is in flight, new submits join the next
+// transaction. If a combined transaction is rejected because of one task, each task is retried
+// separately.
 //
-// A key of the caller's works across processes. The transaction that creates the task
-// creates a znode for the key, too, so of two submits with the same key, one creates the
-// task and the other finds it:
+// # Idempotency keys
 //
-//	submit with a key   read /tasks at version v, and /keys/<hash>    is it there: that task
-//	                    set /tasks if at version v · create /keys/<hash> · create /tasks/task-
+// An idempotency key supplied by the caller deduplicates submits across processes. The transaction
+// that creates the task also creates a znode for the key. If two submits use the same key, one
+// creates the task and the other finds it:
 //
-// Clients of the first release make no such znode, but raise the version, too. What they
-// wrote to /tasks shows that one of them did: then we read the tasks, as they do, until a
-// master has made the znode. See [task.Keyed].
+//	read /tasks at version v, and /keys/<hash>    if the key exists, return its task
+//	set /tasks if at version v; create /keys/<hash>; create /tasks/task-
 //
-// # What a client creates
+// Clients of release a6edfd5 increment the version of /tasks but create no key znode. The data of
+// /tasks reveals such a write. Submit then scans the tasks for the key, until a master has created
+// the missing znode. See [task.Keyed].
 //
-// Tasks and their keys, settings of queues, and the parents of these if they are missing, so
-// that a task can be submitted before the first master has run. It does not create a missing chroot, see
-// [ErrNoQueue].
+// # Znodes that a client creates
+//
+// A client creates tasks, keys, queue settings, limits and schedules. It also creates their parent
+// znodes if necessary, so a task can be submitted before any master has run. It never creates a
+// missing chroot; see [ErrNoQueue].
 //
 // # Waiting
 //
-// [Handle.Wait] has all that the result needs read as soon as the task's status is there. With mw's own server that
-// is one message each way; with others a watch tells of the status, and then it is read. After a reconnect, all
-// watches are sent again in one request, so a [Client] has about 2,000 of them. Further handles look now and then,
-// together at most about 500 times a second.
+// [Handle.Wait] reads the result as soon as the task's status exists. With mw's own server, this
+// takes one request and one reply. With other servers, a watch reports the status and further
+// requests read it. All watches are sent again in one request after a reconnect, which limits a
+// [Client] to about 2,000 watches. Further handles poll, at most about 500 times per second in
+// total.
 //
-// A service may come back without its data, and give the numbers of its tasks to others.
-// Handles know the /tasks that theirs are in, and return [ErrGone].
-//
-// # The code
-//
-//	client                      connecting; repeating what the service did not answer
-//	submit, batch, understood   from a spec to a task: one transaction for many
-//	singles, gather             what is asked for at the same time travels together
-//	keys, keynode, search       what a lost reply, or a second submit with a key, finds
-//	snapshot, turns             what a create depends on; many with keys at a time
-//	together                    many tasks of which all run, or none
-//	tree                        whether the service still has the data that a task was in
-//	handle, ends, result        Wait, Result, Cancel; exit codes
-//	output, heirs               Output: from the tree, and the rest from a worker that has it
-//	files                       the files that a command has left
-//	attempt, follow             the attempt that runs now, and its output as it comes
-//	tasks, read                 one task, or some, as the tree has them
-//	query, listing, newest      listings of tasks
-//	select, find                all tasks that match; what the master knows of names
-//	history                     tasks that ended long ago
-//	cluster, drain              workers
-//	queues, limits, schedules   settings of the whole cluster
-//	outlook, reasons, room      why a task waits
-//	events, eventlog            what has happened
-//	array…                      arrays: their elements, as they end, and what those have printed
-//
-// They are many files for one folder because nearly all have methods of [Client] or [Handle].
+// A service that restarts without its data reuses task numbers. Each [Handle] records the
+// generation of /tasks that holds its task, and returns [ErrGone] if the generation changes.
 package submit

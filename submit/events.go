@@ -6,41 +6,46 @@ import (
 	"errors"
 	"fmt"
 	"iter"
+	"maps"
+	"slices"
 	"strconv"
 	"strings"
+	"sync"
 	"time"
+
+	"golang.org/x/sync/errgroup"
 
 	"github.com/mwqueue/mw/coordinator"
 	"github.com/mwqueue/mw/internal/ctxtime"
 	"github.com/mwqueue/mw/task"
 )
 
-// What an [Event] tells.
+// Event kinds, used in [Event].Event.
 const (
-	EventSubmitted = "submitted" // a task came
-	EventAssigned  = "assigned"  // a worker was given a task
-	EventAttempt   = "attempt"   // one has ended, and its task has not
-	EventEnded     = "ended"     // a task has its final state
-	EventJoined    = "joined"    // a worker has registered
-	EventLeft      = "left"      // its registration is gone
+	EventSubmitted = "submitted" // a task was submitted
+	EventAssigned  = "assigned"  // a task was assigned to a worker
+	EventAttempt   = "attempt"   // an attempt ended, but the task has not finished
+	EventEnded     = "ended"     // a task reached its final state
+	EventJoined    = "joined"    // a worker registered
+	EventLeft      = "left"      // a worker's registration disappeared
 )
 
-// An Event is one thing that happened to a task or a worker. Its fields have the names and the
-// meaning that they have in the records of the tree.
+// An Event is a state change of a task or a worker. Its fields have the same names and meanings as
+// in the stored records.
 type Event struct {
-	Cursor Cursor    `json:"cursor"` // of this event
+	Cursor Cursor    `json:"cursor"` // position of this event in the stream
 	Event  string    `json:"event"`
 	Time   time.Time `json:"time"` // by the service's clock
 
 	Task     task.ID     `json:"task,omitempty"`
-	Name     string      `json:"name,omitempty"`     // of the task
-	Queue    string      `json:"queue,omitempty"`    // of the task
-	Worker   string      `json:"worker,omitempty"`   // instance
-	Slots    int         `json:"slots,omitempty"`    // of the worker
-	Status   task.Status `json:"status,omitempty"`   // of the task
-	Attempts int         `json:"attempts,omitempty"` // number of the last
+	Name     string      `json:"name,omitempty"`     // task name
+	Queue    string      `json:"queue,omitempty"`    // the task's queue
+	Worker   string      `json:"worker,omitempty"`   // worker instance
+	Slots    int         `json:"slots,omitempty"`    // the worker's slot count
+	Status   task.Status `json:"status,omitempty"`   // the task's final status
+	Attempts int         `json:"attempts,omitempty"` // number of the last attempt
 
-	// These are of the last attempt, once it has ended.
+	// The following fields describe the last finished attempt.
 	Outcome task.Outcome  `json:"outcome,omitempty"`
 	Exit    int           `json:"exit,omitempty"`
 	Signal  string        `json:"signal,omitempty"`
@@ -48,24 +53,24 @@ type Event struct {
 	Again   task.Duration `json:"again,omitzero"`
 }
 
-// A Cursor is the place of an event among all others. They are ordered by the transactions that
-// wrote them, and within one by task and kind.
+// A Cursor is a position in the event stream. Events are ordered by transaction, and within a
+// transaction by task and kind.
 type Cursor struct {
-	zxid int64    // of the transaction; 0: only the time is known
-	at   int64    // its time, in Unix milliseconds
-	task task.Seq // that it is about
+	zxid int64    // the transaction's zxid; 0 if only the time is known
+	at   int64    // the transaction's time, in Unix milliseconds
+	task task.Seq // the task that the event refers to
 	kind int64    // index in eventKinds
 }
 
-// eventKinds is the order of events about one task, or one worker, in one transaction.
+// eventKinds defines the order of events for one task or worker within one transaction.
 var eventKinds = []string{EventSubmitted, EventJoined, EventAttempt, EventAssigned, EventEnded, EventLeft}
 
-// CursorAt returns the place before the first event at that time or later.
+// CursorAt returns the position just before the first event at or after t.
 func CursorAt(t time.Time) Cursor { return Cursor{at: t.UnixMilli()} }
 
 const cursorBase = 36
 
-// String returns the cursor as a short text for [ParseCursor].
+// String encodes the cursor as a short string that [ParseCursor] accepts.
 func (c Cursor) String() string {
 	var parts []string
 	for _, n := range []int64{c.zxid, c.at, int64(c.task), c.kind} {
@@ -74,7 +79,7 @@ func (c Cursor) String() string {
 	return strings.Join(parts, "-")
 }
 
-// ParseCursor reads the text of a cursor.
+// ParseCursor parses the output of [Cursor.String].
 func ParseCursor(text string) (Cursor, error) {
 	var numbers [4]int64
 	parts := strings.Split(text, "-")
@@ -85,15 +90,15 @@ func ParseCursor(text string) (Cursor, error) {
 		ok = ok && err == nil && numbers[i] >= 0
 	}
 	if !ok || numbers[2] > 1<<32-1 {
-		return Cursor{}, fmt.Errorf("submit: %.60q is no cursor of an event", text)
+		return Cursor{}, fmt.Errorf("submit: %.60q is not a valid event cursor", text)
 	}
 	return Cursor{numbers[0], numbers[1], task.Seq(numbers[2]), numbers[3]}, nil
 }
 
-// MarshalText returns the cursor's text.
+// MarshalText encodes the cursor like [Cursor.String].
 func (c Cursor) MarshalText() ([]byte, error) { return []byte(c.String()), nil }
 
-// compare orders events.
+// compare orders cursors by their position in the stream.
 func (c Cursor) compare(d Cursor) int {
 	if c.zxid == 0 || d.zxid == 0 {
 		return cmp.Or(cmp.Compare(c.at, d.at), cmp.Compare(c.zxid, d.zxid), cmp.Compare(c.task, d.task), cmp.Compare(c.kind, d.kind))
@@ -102,41 +107,41 @@ func (c Cursor) compare(d Cursor) int {
 }
 
 const (
-	// eventsEvery is how often the tree is looked at for events while there are none.
-	eventsEvery = 500 * time.Millisecond
+	// eventPollInterval is the pause between polls while there are no new events.
+	eventPollInterval = 500 * time.Millisecond
 
-	// endsPatience is how long a look at what has happened waits for a master.
-	endsPatience = 5 * time.Second
+	// masterWaitTimeout is how long Events waits for a master when it is not following.
+	masterWaitTimeout = 5 * time.Second
 )
 
-// Events returns what has happened since a cursor, in order. With follow it goes on with what
-// happens, until ctx ends; without, it ends with what had happened when it was called. An error
-// comes last.
+// Events yields the events after the cursor since, in order. If follow is true, it continues with
+// new events until ctx is done. Otherwise it stops after the events that preceded the call. An
+// error ends the sequence.
 //
-// No end of a task is missing that is in the tree or in the history, and none comes twice, also if
-// the caller was away for long. Of what else has happened, some may be missing:
+// The end of every task in /tasks or the history is reported exactly once, even after a long
+// absence of the caller. The following events may be missing:
 //
-//   - the submission of a task that is in the history by now
-//   - what came and went while nobody followed, or within half a second: that a worker joined and
-//     left, was given a task, or made an attempt after which the task runs again
-//   - a status that somebody wrote by hand for a task that no worker had
+//   - the submission of a task that has moved to the history
+//   - changes that were undone within half a second or while no caller was following: a worker that
+//     joined and left, an assignment, or an attempt that was followed by a retry
+//   - a manually written status of an unassigned task
 //
-// It takes the master's word for which tasks have ended, and reads only these and what is new,
-// however many wait. While there is no master, or a new one still looks what has ended, events
-// come late.
+// Events relies on the master to list the finished tasks, and reads only those and new tasks,
+// regardless of the queue's length. Events are delayed while there is no master, or while a new
+// master loads its state.
 func (c *Client) Events(ctx context.Context, since Cursor, follow bool) iter.Seq2[Event, error] {
 	return func(yield func(Event, error) bool) {
 		l := newEventLog(c, since)
-		began, until := time.Now(), int64(0) // until: the last transaction before the call
+		began, until := time.Now(), int64(0) // until is the last zxid before the call
 		for {
 			var events []Event
-			err := c.with(ctx, func(s *coordinator.Session) (err error) {
-				events, err = l.look(ctx, s)
+			err := c.withSession(ctx, func(s *coordinator.Session) (err error) {
+				events, err = l.poll(ctx, s)
 				return err
 			})
-			settled := !errors.Is(err, errNoEnds)
-			if err != nil && (settled || !follow && time.Since(began) > endsPatience) {
-				yield(Event{}, fmt.Errorf("submit: look for events: %w", err))
+			settled := !errors.Is(err, errEndsUnavailable)
+			if err != nil && (settled || !follow && time.Since(began) > masterWaitTimeout) {
+				yield(Event{}, fmt.Errorf("submit: read events: %w", err))
 				return
 			}
 			for _, e := range events {
@@ -148,12 +153,12 @@ func (c *Client) Events(ctx context.Context, since Cursor, follow bool) iter.Seq
 				until = l.seen
 			}
 			switch {
-			case settled && !follow && l.told >= until:
+			case settled && !follow && l.delivered >= until:
 				return
-			case settled && l.told < l.seen:
+			case settled && l.delivered < l.seen:
 				continue
 			}
-			if ctxtime.Sleep(ctx, eventsEvery) != nil {
+			if ctxtime.Sleep(ctx, eventPollInterval) != nil {
 				yield(Event{}, context.Cause(ctx))
 				return
 			}
@@ -161,5 +166,393 @@ func (c *Client) Events(ctx context.Context, since Cursor, follow bool) iter.Seq
 	}
 }
 
-// errNoEnds: there is no master that could say which tasks have ended.
-var errNoEnds = errors.New("no master says which tasks have ended")
+// errEndsUnavailable reports that no master is ready to list the finished tasks.
+var errEndsUnavailable = errors.New("no master is available to list the finished tasks")
+
+// endsOverlap is how far before the last event each query for finished tasks starts. It covers the
+// master's delay in noticing a finished task, and clock skew.
+const endsOverlap = 10 * time.Second
+
+// An eventLog derives an ordered stream of events by polling the service.
+//
+// A poll sees every change made before it began, because a session's reads are monotonic. It may
+// also see some later changes. Events are therefore returned only up to the last zxid that earlier
+// polls saw, and newer events stay pending until the next poll.
+type eventLog struct {
+	c          *Client
+	since      Cursor    // events up to and including this cursor are skipped
+	last       Cursor    // cursor of the last event returned
+	seen       int64     // highest zxid that any poll has seen
+	delivered  int64     // all events up to this zxid have been returned
+	lastPoll   time.Time // start time of the last poll
+	tasksCzxid int64     // zxid that created /tasks; 0 before the first poll
+
+	known       bool     // next is initialized
+	next        task.Seq // first task whose submission has not been read yet
+	assignments map[task.ID]assignment
+	workers     map[string]bool
+	ended       map[task.ID]int64 // recently finished tasks, with their end times in Unix milliseconds
+	pending     map[eventKey]Event
+}
+
+type eventKey struct {
+	kind    string
+	subject string // task ID, worker instance, or both
+	zxid    int64
+}
+
+func newEventLog(c *Client, since Cursor) *eventLog {
+	return &eventLog{c: c, since: since, last: since, ended: make(map[task.ID]int64), pending: make(map[eventKey]Event)}
+}
+
+// poll returns the next events in order. If the error wraps errEndsUnavailable, the caller should
+// retry later.
+func (l *eventLog) poll(ctx context.Context, s *coordinator.Session) (events []Event, err error) {
+	began := time.Now()
+	if err := s.Sync(ctx, task.TasksPath); err != nil {
+		return nil, err
+	}
+	tasks, exists, err := s.Exists(ctx, task.TasksPath)
+	if err != nil || !exists {
+		return nil, err
+	}
+	if l.tasksCzxid != 0 && l.tasksCzxid != tasks.Czxid {
+		return nil, ErrGone // /tasks was recreated, so task numbers are being reused
+	}
+	l.tasksCzxid = tasks.Czxid
+	ends, err := l.c.master.endedSince(ctx, s, time.UnixMilli(l.last.at).Add(-endsOverlap), tasks)
+	if err != nil {
+		return nil, err
+	}
+	assignments, err := readAssignments(ctx, s)
+	if err != nil {
+		return nil, err
+	}
+	v := &eventPoll{l: l, s: s, at: max(tasks.Czxid, tasks.Pzxid)}
+	most, err := v.findSubmitted(ctx, tasks)
+	if err == nil {
+		err = v.findWorkers(ctx)
+	}
+	if err == nil {
+		err = v.findAssigned(ctx, assignments)
+	}
+	if err == nil {
+		err = v.findEnded(ctx, ends, assignments)
+	}
+	if err == nil && began.Sub(l.lastPoll) > endsOverlap/4 { // a task moves to the history no sooner than 5 s after it ends
+		err = v.findInHistory(ctx)
+	}
+	if err != nil {
+		return nil, err
+	}
+	l.lastPoll, l.assignments = began, assignments
+	l.delivered = max(l.delivered, min(l.seen, most))
+	l.seen = max(l.seen, v.at)
+	return l.take(), nil
+}
+
+// take removes and returns the pending events that are ready for delivery. After a master failover,
+// a task's end may be discovered late. Such an event gets the cursor of the preceding event.
+func (l *eventLog) take() (events []Event) {
+	for key, e := range l.pending {
+		if e.Cursor.zxid <= l.delivered {
+			events = append(events, e)
+			delete(l.pending, key)
+		}
+	}
+	slices.SortFunc(events, func(a, b Event) int { return a.Cursor.compare(b.Cursor) })
+	for i := range events {
+		if events[i].Cursor.compare(l.last) < 0 {
+			events[i].Cursor = l.last
+		}
+		l.last = events[i].Cursor
+	}
+	for id, at := range l.ended {
+		if at < l.last.at-2*endsOverlap.Milliseconds() {
+			delete(l.ended, id)
+		}
+	}
+	return events
+}
+
+// endedSince asks the master which tasks have finished since the given time. If the master is
+// unreachable and the queue is small, it returns all tasks as candidates.
+func (m *masterClient) endedSince(ctx context.Context, s *coordinator.Session, since time.Time, tasks coordinator.Stat) (ends task.Ends, err error) {
+	term, _, err := s.Exists(ctx, task.AssignPath)
+	if err != nil {
+		return ends, err
+	}
+	queryCtx, cancel := context.WithTimeout(ctx, shortQueryTimeout)
+	defer cancel()
+	queryErr := m.query(queryCtx, s, fmt.Sprintf("/ends?since=%d", since.UnixMilli()), &ends)
+	if queryErr == nil {
+		now, _, err := s.Exists(ctx, task.AssignPath)
+		if err == nil && (!ends.Settled || ends.Tree != tasks.Czxid || now.Version != term.Version) {
+			err = errEndsUnavailable // the master has changed, or is still loading its state
+		}
+		return ends, err
+	}
+	if tasks.NumChildren > 2*newestTasks {
+		return task.Ends{}, fmt.Errorf("%w: %w", errEndsUnavailable, queryErr)
+	}
+	names, err := children(ctx, s, task.TasksPath)
+	ends = task.Ends{}
+	for _, name := range names {
+		if n, ok := task.ParseSeq(name); ok {
+			ends.Open = append(ends.Open, n)
+		}
+	}
+	return ends, err
+}
+
+const (
+	// maxAttemptEvents is the number of a task's most recent attempts that produce events.
+	maxAttemptEvents = 20
+
+	// newPerPoll limits how many new tasks one poll reads.
+	newPerPoll = 2000
+)
+
+// An eventPoll collects the events found by one poll. It is safe for concurrent use.
+type eventPoll struct {
+	l  *eventLog
+	s  *coordinator.Session
+	mu sync.Mutex // protects the field below and the eventLog's maps
+	at int64      // highest zxid seen in this poll
+}
+
+// add queues an event, unless it precedes the requested range. It drops an event that is discovered
+// after its zxid was delivered, except for the end of a task.
+func (v *eventPoll) add(e Event, zxid int64, at time.Time) {
+	v.mu.Lock()
+	defer v.mu.Unlock()
+	n, _ := e.Task.Seq()
+	e.Time, e.Cursor = at.UTC(), Cursor{zxid, at.UnixMilli(), n, int64(slices.Index(eventKinds, e.Event))}
+	v.at = max(v.at, zxid)
+	if e.Cursor.compare(v.l.since) > 0 && (zxid > v.l.delivered || e.Event == EventEnded) {
+		v.l.pending[eventKey{e.Event, string(e.Task) + e.Worker, zxid}] = e
+	}
+}
+
+// findSubmitted reads the newly submitted tasks. If there are too many for one poll, upTo is the
+// zxid of the last task read.
+func (v *eventPoll) findSubmitted(ctx context.Context, stat coordinator.Stat) (upTo int64, err error) {
+	l, next := v.l, task.NextSeq(stat.Cversion, stat.NumChildren, v.l.next)
+	if !l.known {
+		if l.next, err = firstSince(ctx, v.s, 0, next, time.UnixMilli(l.since.at)); err != nil {
+			return 0, err
+		}
+		l.known = true
+	}
+	upTo = 1<<63 - 1
+	n := int(next - l.next)
+	some := min(n, newPerPoll)
+	var mu sync.Mutex // protects last
+	var last int64
+	g, reading := errgroup.WithContext(ctx)
+	g.SetLimit(readsInFlight)
+	for _, id := range idsFrom(l.next, some) {
+		g.Go(func() error {
+			data, stat, err := v.s.Get(reading, task.Path(id))
+			if err != nil {
+				return ignoreUnreadable(err)
+			}
+			mu.Lock()
+			last = max(last, stat.Czxid)
+			mu.Unlock()
+			if spec, _ := task.ParseSpec(data); spec.Control == "" {
+				v.add(Event{Event: EventSubmitted, Task: id, Name: spec.Name, Queue: spec.Queue}, stat.Czxid, stat.Ctime)
+			}
+			return nil
+		})
+	}
+	if err := g.Wait(); err != nil {
+		return 0, err
+	}
+	l.next += task.Seq(some)
+	if some < n {
+		upTo = last
+	}
+	return upTo, nil
+}
+
+// findWorkers reports the workers that joined or left since the previous poll.
+func (v *eventPoll) findWorkers(ctx context.Context) error {
+	names, stat, err := v.s.Children(ctx, task.WorkersPath)
+	if err != nil {
+		return ignoreUnreadable(err)
+	}
+	now := make(map[string]bool, len(names))
+	for _, name := range names {
+		now[name] = true
+		if v.l.workers[name] {
+			continue
+		}
+		data, of, err := v.s.Get(ctx, task.WorkerPath(name))
+		if err != nil {
+			if err = ignoreUnreadable(err); err != nil {
+				return err
+			}
+			continue
+		}
+		v.add(Event{Event: EventJoined, Worker: name, Slots: task.ParseRegistration(data).Slots}, of.Czxid, of.Ctime)
+	}
+	for name := range v.l.workers {
+		if !now[name] {
+			v.add(Event{Event: EventLeft, Worker: name}, stat.Pzxid, time.Now())
+		}
+	}
+	v.l.workers = now
+	return nil
+}
+
+// findAssigned reports the assignments that are new since the previous poll.
+func (v *eventPoll) findAssigned(ctx context.Context, assignments map[task.ID]assignment) error {
+	g, ctx := errgroup.WithContext(ctx)
+	g.SetLimit(readsInFlight)
+	for id, now := range assignments {
+		if v.l.assignments[id].instance == now.instance || now.cancelling {
+			continue
+		}
+		g.Go(func() error {
+			stat, exists, err := v.s.Exists(ctx, task.AssignmentPath(now.instance, id))
+			if exists {
+				v.add(Event{Event: EventAssigned, Task: id, Worker: now.instance}, stat.Czxid, stat.Ctime)
+			}
+			return err
+		})
+	}
+	return g.Wait()
+}
+
+// findEnded reads the tasks that may have finished: the tasks that the master lists, and the tasks
+// that have lost their assignment.
+func (v *eventPoll) findEnded(ctx context.Context, ends task.Ends, assignments map[task.ID]assignment) error {
+	ids := make(map[task.ID]bool)
+	for _, n := range ends.Ended {
+		ids[n.TaskID()] = true
+	}
+	for _, n := range ends.Open {
+		ids[n.TaskID()] = true
+	}
+	for id := range v.l.assignments {
+		ids[id] = true
+	}
+	g, ctx := errgroup.WithContext(ctx)
+	g.SetLimit(readsInFlight)
+	for _, id := range slices.Collect(maps.Keys(ids)) {
+		_, has := assignments[id]
+		v.mu.Lock()
+		_, found := v.l.ended[id]
+		v.mu.Unlock()
+		if !has && !found {
+			g.Go(func() error { return v.readEnd(ctx, id) })
+		}
+	}
+	return g.Wait()
+}
+
+// readEnd reports a task's finished attempts, and its end if it has a final status.
+func (v *eventPoll) readEnd(ctx context.Context, id task.ID) error {
+	t, err := readTask(ctx, v.s, id, assignment{})
+	if errors.Is(err, ErrNoTask) {
+		f, err := findFinished(ctx, v.s, id)
+		if err == nil {
+			v.addFinished(f)
+		} else if errors.Is(err, ErrNoTask) {
+			return nil
+		}
+		return err
+	}
+	if err != nil {
+		return ignoreUnreadable(err)
+	}
+	var last task.Attempt
+	for n := max(1, t.Attempts-maxAttemptEvents+1); n <= t.Attempts; n++ {
+		data, recorded, err := v.s.Get(ctx, task.AttemptPath(id, n))
+		if err != nil {
+			if err = ignoreUnreadable(err); err != nil {
+				return err
+			}
+			continue
+		}
+		last = task.ParseAttempt(data)
+		if n < t.Attempts || t.Ended.IsZero() {
+			e := eventOf(EventAttempt, t, last)
+			e.Attempts = n
+			v.add(e, recorded.Czxid, recorded.Ctime)
+		}
+	}
+	if t.Ended.IsZero() {
+		return nil
+	}
+	status, exists, err := v.s.Exists(ctx, task.StatusPath(id))
+	if exists { // otherwise the task has moved to the history, where the next poll finds it
+		v.addEnd(t, last, status.Czxid, status.Ctime)
+	}
+	return err
+}
+
+// addEnd queues the end of a task, unless it was already reported.
+func (v *eventPoll) addEnd(t Task, last task.Attempt, zxid int64, at time.Time) {
+	v.mu.Lock()
+	_, found := v.l.ended[t.ID]
+	v.l.ended[t.ID] = at.UnixMilli()
+	v.mu.Unlock()
+	if !found && t.Spec.Control == "" {
+		e := eventOf(EventEnded, t, last)
+		e.Status = task.Status(t.State)
+		v.add(e, zxid, at)
+	}
+}
+
+// addFinished queues the end of a task in the history.
+func (v *eventPoll) addFinished(f task.Finished) { v.addEnd(finishedTask(f), f.Last, f.Zxid, f.Ended) }
+
+func eventOf(kind string, t Task, last task.Attempt) Event {
+	return Event{
+		Event: kind, Task: t.ID, Name: t.Spec.Name, Queue: t.Spec.Queue, Worker: last.Worker, Attempts: t.Attempts,
+		Outcome: last.Outcome, Exit: last.Exit, Signal: last.Signal, Error: last.Error, Again: last.Again,
+	}
+}
+
+// findInHistory reports tasks that finished after the last event and have already moved to the
+// history.
+func (v *eventPoll) findInHistory(ctx context.Context) error {
+	names, err := children(ctx, v.s, task.HistoryPath)
+	if err != nil {
+		return err
+	}
+	since := time.UnixMilli(v.l.last.at).Add(-endsOverlap)
+	g, ctx := errgroup.WithContext(ctx)
+	g.SetLimit(blocksInFlight)
+	for _, name := range names {
+		n, ok := task.ParseHistoryBlock(name)
+		if !ok {
+			continue
+		}
+		g.Go(func() error {
+			stat, exists, err := v.s.Exists(ctx, task.HistoryBlockPath(n))
+			if err != nil || !exists || stat.Mtime.Before(since) {
+				return err
+			}
+			block, err := readHistory(ctx, v.s, n)
+			for _, f := range block.Tasks() {
+				if f.Ended.After(since) {
+					v.addFinished(f)
+				}
+			}
+			return err
+		})
+	}
+	return g.Wait()
+}
+
+// ignoreUnreadable returns nil if err means that a znode is missing or access is denied. Otherwise
+// it returns err.
+func ignoreUnreadable(err error) error {
+	if errors.Is(err, coordinator.ErrNoNode) || errors.Is(err, coordinator.ErrNoAuth) {
+		return nil
+	}
+	return err
+}

@@ -10,9 +10,9 @@ import (
 	"github.com/mwqueue/mw/task"
 )
 
-// Tasks end, and some go into the history, while somebody reads the events a few at a time and goes on
-// after the last that he has read. He hears of each end once, and in order.
-func TestEveryEndIsToldOnce(t *testing.T) {
+// Tasks finish and move to the history while a reader repeatedly resumes from its last cursor. The
+// reader receives each end exactly once and in order.
+func TestEventsReportEachEndOnce(t *testing.T) {
 	addr := server(t)
 	s, c := connect(t, addr), open(t, addr)
 	if _, err := s.Create(t.Context(), task.HistoryPath, nil, coordinator.Persistent); err != nil {
@@ -52,7 +52,7 @@ func TestEveryEndIsToldOnce(t *testing.T) {
 			if e.Event == submit.EventEnded {
 				ended[e.Task]++
 				if stat, exists, err := s.Exists(t.Context(), task.Path(e.Task)); err == nil && exists && len(ended)%3 == 0 {
-					retireEnded(t, s, e, stat)
+					archiveEnded(t, s, e, stat)
 				}
 			}
 			if read++; running && read > rand.N(30) {
@@ -62,24 +62,24 @@ func TestEveryEndIsToldOnce(t *testing.T) {
 	}
 	for _, h := range handles {
 		if ended[h.ID()] != 1 {
-			t.Errorf("the end of %s was told %d times", h.ID(), ended[h.ID()])
+			t.Errorf("the end of %s was reported %d times, want 1", h.ID(), ended[h.ID()])
 		}
 	}
 }
 
-// retireEnded moves a task into the history as a master does.
-func retireEnded(t *testing.T, s *coordinator.Session, e submit.Event, stat coordinator.Stat) {
+// archiveEnded moves a finished task to the history, as a master would.
+func archiveEnded(t *testing.T, s *coordinator.Session, e submit.Event, stat coordinator.Stat) {
 	t.Helper()
 	for _, path := range []string{task.StatusPath(e.Task), task.AttemptPath(e.Task, 1)} {
 		if err := s.Delete(t.Context(), path, coordinator.AnyVersion); err != nil {
 			t.Fatal(err)
 		}
 	}
-	retire(t, s, task.Finished{ID: e.Task, Status: e.Status, Ended: e.Time, Zxid: stat.Pzxid, Attempts: 1})
+	archiveTasks(t, s, task.Finished{ID: e.Task, Status: e.Status, Ended: e.Time, Zxid: stat.Pzxid, Attempts: 1})
 }
 
-// Somebody was away while tasks ended and went into the history, and new ones came.
-func TestEventsAfterAnAbsence(t *testing.T) {
+// A reader resumes after tasks have finished and one of them has moved to the history.
+func TestEventsResumeFromCursor(t *testing.T) {
 	addr := server(t)
 	s, c := connect(t, addr), open(t, addr)
 	if _, err := s.Create(t.Context(), task.HistoryPath, nil, coordinator.Persistent); err != nil {
@@ -109,11 +109,11 @@ func TestEventsAfterAnAbsence(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	retireEnded(t, s, submit.Event{Task: first, Status: task.StatusDone, Time: time.Now()}, stat)
+	archiveEnded(t, s, submit.Event{Task: first, Status: task.StatusDone, Time: time.Now()}, stat)
 	if err := finish(s, second, task.StatusDead); err != nil {
 		t.Fatal(err)
 	}
 	if got, _ = read(since); len(got) != 2 || got[0] != "ended "+string(first) || got[1] != "ended "+string(second) {
-		t.Errorf("after the absence: %q", got)
+		t.Errorf("events after resuming = %q, want both ends", got)
 	}
 }

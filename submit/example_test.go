@@ -12,8 +12,8 @@ import (
 	"github.com/mwqueue/mw/worker"
 )
 
-// A task for a Go handler: submit it, wait for its recorded outcome, read what
-// it returned.
+// This example submits a task for a Go handler, waits for the result, and prints the handler's
+// output.
 func Example() {
 	ctx, stop := context.WithCancel(context.Background())
 	q, closeQueue := startQueue(ctx)
@@ -45,7 +45,7 @@ func Example() {
 	// hello world
 }
 
-// startQueue runs a queue whose workers greet, until ctx ends.
+// startQueue runs a local queue with a "greet" handler until ctx is done.
 func startQueue(ctx context.Context) (q *local.Queue, end func()) {
 	dir, err := os.MkdirTemp("", "example-")
 	if err != nil {

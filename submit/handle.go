@@ -1,58 +1,63 @@
 package submit
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
 	"math/rand/v2"
+	"strconv"
+	"strings"
 	"sync/atomic"
 	"time"
 
+	"golang.org/x/sys/unix"
+
 	"github.com/mwqueue/mw/coordinator"
 	"github.com/mwqueue/mw/task"
+	"github.com/mwqueue/mw/task/array"
 )
 
-// ErrNoTask: there is no such task, or it ended so long ago that the history does not have it
-// any more.
+// ErrNoTask reports that the task does not exist, or has expired from the history.
 var ErrNoTask = errors.New("submit: no such task")
 
-// errForgotten: a task that this client created is gone.
-var errForgotten = fmt.Errorf("%w any more: it was accepted, and deleted before its outcome was read", ErrNoTask)
+// errForgotten reports that a task created by this client has been deleted.
+var errForgotten = fmt.Errorf("%w: it was accepted, but deleted before its result was read", ErrNoTask)
 
-// ErrNotEnded: the task has no status yet.
+// ErrNotEnded reports that the task has no final status yet.
 var ErrNotEnded = errors.New("submit: task has not ended")
 
-// ErrFinal: the task had ended before it could be cancelled.
+// ErrFinal reports that the task finished before it could be cancelled.
 var ErrFinal = errors.New("submit: task has ended already")
 
-// A Handle is one task of a client. It is safe for concurrent use.
+// A Handle refers to one task. It is safe for concurrent use.
 type Handle struct {
 	c       *Client
 	id      task.ID
-	created time.Time // when this client created the task; zero: it did not
+	created time.Time // when this client created the task; zero if it did not
 	joined  bool
 
-	tree atomic.Pointer[tree] // that the task is in; nil: not known yet
+	gen atomic.Pointer[generation] // the generation of /tasks that holds the task; nil until known
 }
 
-// Handle returns a handle of a task that may or may not exist.
+// Handle returns a handle for a task ID. It does not check that the task exists.
 func (c *Client) Handle(id task.ID) *Handle { return &Handle{c: c, id: id} }
 
 // ID returns the task's ID.
 func (h *Handle) ID() task.ID { return h.id }
 
-// Joined reports whether [Client.Submit] created nothing, as the task of another submit has the
-// same key.
+// Joined reports whether [Client.Submit] returned an existing task with the same idempotency key
+// instead of creating a task.
 func (h *Handle) Joined() bool { return h.joined }
 
-// justCreated is how long after its creation a task has hardly ended, so that Wait does not look for that
-// before it sets a watch.
+// justCreated is the age below which a task is unlikely to have finished. For such a task, Wait
+// sets a watch without reading the result first.
 const justCreated = 10 * time.Millisecond
 
-// Wait returns the task's result once its status is recorded. It waits for that through
-// lost sessions and failovers until ctx ends. The error wraps [ErrNoTask] when the task
-// does not exist or was deleted before its result could be read, and [ErrGone], too, when
-// the service has lost it.
+// Wait blocks until the task has a final status or ctx is done, and returns the task's result. It
+// survives lost sessions and failovers. The error wraps [ErrNoTask] if the task does not exist or
+// was deleted before its result could be read. It also wraps [ErrGone] if the service has lost its
+// data.
 func (h *Handle) Wait(ctx context.Context) (Result, error) {
 	if time.Since(h.created) > justCreated {
 		if r, err := h.Result(ctx); !errors.Is(err, ErrNotEnded) {
@@ -60,10 +65,10 @@ func (h *Handle) Wait(ctx context.Context) (Result, error) {
 		}
 	}
 	for {
-		var e *end
+		var e *completion
 		if h.c.watchSlots.take(ctx) {
 			var err error
-			e, err = h.awaitEnd(ctx)
+			e, err = h.awaitCompletion(ctx)
 			h.c.watchSlots.release()
 			if err != nil && ctx.Err() == nil {
 				return Result{}, fmt.Errorf("submit: wait for %s: %w", h.id, err)
@@ -78,32 +83,34 @@ func (h *Handle) Wait(ctx context.Context) (Result, error) {
 	}
 }
 
-// errMinute ends a watch after about a minute.
-var errMinute = errors.New("submit: a minute has passed")
+// errRecheck cancels a watch when it is time to check that the task still exists.
+var errRecheck = errors.New("submit: the watch is due for renewal")
 
-// lookSpacing is the time between the looks of all handles that wait, if there are very many.
-const lookSpacing = 2 * time.Millisecond
+// recheckSpacing is the minimum average interval between rechecks, across all waiting handles.
+const recheckSpacing = 2 * time.Millisecond
 
-// awaitEnd returns what the task's znodes say when the status exists. It returns nil after about a minute, or an
-// hour in a session that lasts for a day, and with a new session. Then Wait has to look whether the task still
-// exists: a status that was written and deleted while we had no session never shows. Of very many handles each does
-// so less often.
-func (h *Handle) awaitEnd(ctx context.Context) (*end, error) {
-	minute := max(time.Minute, h.c.cfg.Coordinator.SessionTimeout/24, time.Duration(h.c.waits.Add(1))*lookSpacing)
-	defer h.c.waits.Add(-1)
-	minute += rand.N(minute/3) - minute/6
-	watching, cancel := context.WithTimeoutCause(ctx, minute, errMinute)
+// awaitCompletion waits for the task's status and returns its completion. It returns nil after a
+// session change or a timeout. Wait must then check that the task still exists, because a status
+// that was written and deleted between two sessions fires no watch.
+//
+// The timeout is about a minute, or an hour for a session timeout of one day. It grows if very many
+// handles are waiting.
+func (h *Handle) awaitCompletion(ctx context.Context) (*completion, error) {
+	timeout := max(time.Minute, h.c.cfg.Coordinator.SessionTimeout/24, time.Duration(h.c.activeWaits.Add(1))*recheckSpacing)
+	defer h.c.activeWaits.Add(-1)
+	timeout += rand.N(timeout/3) - timeout/6
+	watching, cancel := context.WithTimeoutCause(ctx, timeout, errRecheck)
 	defer cancel()
 	again := false
-	var e *end
-	err := h.with(watching, func(s *coordinator.Session) error {
+	var e *completion
+	err := h.withSession(watching, func(s *coordinator.Session) error {
 		if again {
 			return nil
 		}
 		again = true
-		got, err := s.AwaitThenRead(watching, endReads(h.id)...)
+		got, err := s.AwaitThenRead(watching, completionReads(h.id)...)
 		if err == nil {
-			e = new(endOf(got))
+			e = new(newCompletion(got))
 		}
 		return err
 	})
@@ -113,13 +120,13 @@ func (h *Handle) awaitEnd(ctx context.Context) (*end, error) {
 	return e, err
 }
 
-// watchSlots bounds how many handles watch at a time, first come, first served.
+// watchSlots is a FIFO semaphore that limits how many handles watch concurrently.
 type watchSlots struct {
-	taken   chan struct{} // one element for each watch in use; nil: there is no bound
-	waiting atomic.Int64  // handles that wait for one
+	taken   chan struct{} // one element per watch in use; nil if there is no limit
+	waiting atomic.Int64  // number of handles waiting for a slot
 }
 
-// newWatchSlots returns slots for n watches, 0 for any number.
+// newWatchSlots returns a semaphore for n watches. 0 means no limit.
 func newWatchSlots(n int) *watchSlots {
 	if n == 0 {
 		return &watchSlots{}
@@ -127,8 +134,8 @@ func newWatchSlots(n int) *watchSlots {
 	return &watchSlots{taken: make(chan struct{}, n)}
 }
 
-// take waits for a free watch. It returns false without one when ctx has ended, or when
-// it is time to read the task instead.
+// take waits for a free slot. It returns false without a slot if ctx is done, or if it is time to
+// poll the task instead.
 func (w *watchSlots) take(ctx context.Context) bool {
 	if w.taken == nil {
 		return ctx.Err() == nil
@@ -157,20 +164,20 @@ func (w *watchSlots) release() {
 	}
 }
 
-// pollInterval is how often each of n handles without a watch reads its task: all
-// together about 1,000 times a second, and none more than once a second.
+// pollInterval returns the polling interval for each of n handles that have no watch. It limits the
+// total to about 1,000 polls per second, and each handle to one poll per second.
 func pollInterval(n int64) time.Duration {
 	return max(time.Second, time.Duration(n)*time.Millisecond)
 }
 
-// Result returns the task's result without waiting for it. The error wraps [ErrNotEnded]
-// or [ErrNoTask] when there is none.
+// Result returns the task's result without waiting. The error wraps [ErrNotEnded] if the task is
+// unfinished, and [ErrNoTask] if it does not exist.
 func (h *Handle) Result(ctx context.Context) (Result, error) { return h.result(ctx, nil) }
 
-// result is Result of what was read already, unless that is nil.
-func (h *Handle) result(ctx context.Context, e *end) (Result, error) {
+// result implements Result. If e is not nil, it is used instead of reading the task's znodes again.
+func (h *Handle) result(ctx context.Context, e *completion) (Result, error) {
 	var r Result
-	err := h.with(ctx, func(s *coordinator.Session) (err error) {
+	err := h.withSession(ctx, func(s *coordinator.Session) (err error) {
 		r, err = h.c.readResult(ctx, s, h.id, e)
 		return err
 	})
@@ -183,9 +190,10 @@ func (h *Handle) result(ctx context.Context, e *end) (Result, error) {
 	return r, nil
 }
 
-// readResult reads a final status and the last attempt, wherever the task is, and what of it was not read already.
-func (c *Client) readResult(ctx context.Context, s *coordinator.Session, id task.ID, e *end) (Result, error) {
-	r, err := c.readOwnResult(ctx, s, id, e)
+// readResult reads a task's final status and last attempt from /tasks or the history. e is an
+// already read completion, or nil.
+func (c *Client) readResult(ctx context.Context, s *coordinator.Session, id task.ID, e *completion) (Result, error) {
+	r, err := c.readLiveResult(ctx, s, id, e)
 	if !errors.Is(err, ErrNoTask) {
 		return r, err
 	}
@@ -196,54 +204,204 @@ func (c *Client) readResult(ctx context.Context, s *coordinator.Session, id task
 	return finishedResult(f), nil
 }
 
-// Cancel asks the master to end the task, and returns when that is recorded: the task
-// has the status cancelled. If it was running, its command is dead then, unless a worker of
-// the first release had it. While there is no master, Cancel waits for one.
+// withSession is like [Client.withSession], but returns [ErrGone] if the generation of /tasks has
+// changed since the handle was created or first used.
+func (h *Handle) withSession(ctx context.Context, read func(*coordinator.Session) error) error {
+	return h.c.withSession(ctx, func(s *coordinator.Session) error {
+		now, err := h.c.index.currentGeneration(ctx, s)
+		if err != nil {
+			return err
+		}
+		if !h.gen.CompareAndSwap(nil, now) && (now == nil || *now != *h.gen.Load()) {
+			return ErrGone
+		}
+		return read(s)
+	})
+}
+
+// A completion holds the znodes from which a task's result is built. It includes the first attempt,
+// because most tasks have only one.
+type completion struct{ status, first, children coordinator.Got }
+
+// readsPerCompletion is the number of reads that completionReads returns.
+const readsPerCompletion = 3
+
+// completionReads returns the reads for a task's completion. The child list is read last, so it
+// covers every znode that the earlier reads found.
+func completionReads(id task.ID) []coordinator.Read {
+	return []coordinator.Read{coordinator.ReadData(task.StatusPath(id)), coordinator.ReadData(task.AttemptPath(id, 1)),
+		coordinator.ReadChildren(task.Path(id))}
+}
+
+// newCompletion builds a completion from the results of completionReads.
+func newCompletion(got []coordinator.Got) completion { return completion{got[0], got[1], got[2]} }
+
+// readCompletions reads the completions of several tasks in one round trip.
+func readCompletions(ctx context.Context, s *coordinator.Session, all []task.ID) []completion {
+	reads := make([]coordinator.Read, 0, readsPerCompletion*len(all))
+	for _, id := range all {
+		reads = append(reads, completionReads(id)...)
+	}
+	got, ends := s.ReadEach(ctx, reads), make([]completion, len(all))
+	for i := range ends {
+		ends[i] = newCompletion(got[readsPerCompletion*i:])
+	}
+	return ends
+}
+
+// readLiveResult is readResult for a task that has not moved to the history. If read is nil, it
+// reads the task's completion first.
+func (c *Client) readLiveResult(ctx context.Context, s *coordinator.Session, id task.ID, read *completion) (Result, error) {
+	var e completion
+	var err error
+	if read != nil {
+		e = *read
+	} else {
+		e, err = c.completions.Do(ctx, s, id)
+	}
+	if err == nil {
+		err = e.children.Err
+	}
+	if errors.Is(err, coordinator.ErrNoNode) {
+		return Result{}, ErrNoTask
+	}
+	if err != nil {
+		return Result{}, err
+	}
+	r := Result{ID: id, Attempts: task.LastAttempt(e.children.Names)}
+	if errors.Is(e.status.Err, coordinator.ErrNoNode) {
+		return r, ErrNotEnded
+	}
+	r.Status, r.Ended = task.ParseStatus(e.status.Bytes), e.status.Stat.Ctime
+	var last coordinator.Got
+	switch {
+	case r.Attempts == 1 && e.first.Err == nil: // a manually written attempt may have appeared after the first read
+		last = e.first
+	case r.Attempts > 0:
+		last.Bytes, _, last.Err = s.Get(ctx, task.AttemptPath(id, r.Attempts))
+	}
+	if errors.Is(last.Err, coordinator.ErrNoNode) {
+		return Result{}, ErrNoTask // the task was deleted after it was listed
+	}
+	r.Last = task.ParseAttempt(last.Bytes)
+	return r, cmp.Or(e.status.Err, last.Err)
+}
+
+// Exit codes that mw reserves for itself.
+const (
+	exitMapped   = 123 // replaces a command's exit code that collides with a reserved code
+	exitTimedOut = 124
+	exitNotRun   = 125 // the command produced no outcome
+)
+
+// A Result is the final outcome of a task.
+type Result struct {
+	ID       task.ID
+	Status   task.Status
+	Ended    time.Time    // when the status was recorded, by the service's clock
+	Attempts int          // number of the last attempt; 0 if there was none
+	Last     task.Attempt // the last attempt; zero if there was none
+}
+
+// ExitCode returns the exit code that a program should use to report the task's result:
 //
-// The request is a task, too, so a master carries it out even if ctx ends first. The
-// error wraps [ErrFinal] when the task has ended before, [ErrNoTask] when there is none.
-func (h *Handle) Cancel(ctx context.Context) error {
-	request, err := h.RequestCancel(ctx)
-	if err != nil {
-		return err
+//	done                      0
+//	failed, exit 1 to 123     the command's code
+//	failed, exit 124, 125     123, because these codes are reserved (see below)
+//	failed, exit 126, 127     the command's code: not executable, or not found on the worker
+//	failed, exit 128 to 255   the command's code: a shell's report of a signal
+//	failed by signal n        128+n
+//	failed without a code     1: a handler returned an error, or array elements failed
+//	timed_out, expired        124
+//	any other status          125: cancelled, dead, lost, skipped
+func (r Result) ExitCode() int {
+	switch r.Status {
+	case task.StatusDone:
+		return 0
+	case task.StatusTimedOut, task.StatusExpired:
+		return exitTimedOut
+	case task.StatusFailed:
+		return failedCode(r.Last)
 	}
-	return h.AwaitCancel(ctx, request)
+	return exitNotRun
 }
 
-// RequestCancel is the first half of [Handle.Cancel]: it puts the request into the queue
-// and returns it for [Handle.AwaitCancel]. The first master that leads from then on
-// carries it out, whether anybody waits or not.
-func (h *Handle) RequestCancel(ctx context.Context) (*Handle, error) {
-	switch _, err := h.Result(ctx); {
-	case err == nil:
-		return nil, fmt.Errorf("submit: cancel %s: %w", h.id, ErrFinal)
-	case !errors.Is(err, ErrNotEnded):
-		return nil, err
+func failedCode(a task.Attempt) int {
+	if n, ok := signalNumber(a.Signal); ok {
+		return 128 + n
 	}
-	request, err := h.c.submitBeside(ctx, task.Spec{Control: task.ControlCancel, Task: h.id}, h.tree.Load())
-	if err != nil {
-		return nil, fmt.Errorf("submit: cancel %s: %w", h.id, err)
+	switch {
+	case a.Exit == exitTimedOut || a.Exit == exitNotRun:
+		return exitMapped
+	case a.Exit >= 1 && a.Exit <= 255:
+		return a.Exit
 	}
-	return request, nil
+	return 1
 }
 
-// AwaitCancel is the second half of [Handle.Cancel]: it waits until a master has answered
-// the request.
-func (h *Handle) AwaitCancel(ctx context.Context, request *Handle) error {
-	return h.awaitAnswer(ctx, task.ControlCancel, request)
+// signalNumber parses a signal given as "SIGKILL", "KILL" or "9".
+func signalNumber(name string) (int, bool) {
+	if n, err := strconv.Atoi(name); err == nil {
+		return n, 0 < n && n < 128
+	}
+	name = strings.ToUpper(name)
+	if !strings.HasPrefix(name, "SIG") {
+		name = "SIG" + name
+	}
+	n := int(unix.SignalNum(name))
+	return n, n > 0
 }
 
-// awaitAnswer waits until a master has answered a request about the task.
-func (h *Handle) awaitAnswer(ctx context.Context, control string, request *Handle) error {
-	r, err := request.Wait(ctx)
-	if err != nil {
-		return fmt.Errorf("submit: %s %s: %w", control, h.id, err)
+// Explain returns a one-line explanation of the result. It returns "" if the command exited by
+// itself and ExitCode returns the command's own code.
+func (r Result) Explain() string {
+	if text := r.explainElements(); text != "" {
+		return text
 	}
-	if r.Status == task.StatusDone {
-		return nil
+	switch r.Status {
+	case task.StatusDone:
+		return ""
+	case task.StatusFailed:
+		return r.explainFailed()
+	case task.StatusTimedOut:
+		return fmt.Sprintf("%s timed out", r.ID)
+	case task.StatusCancelled:
+		return fmt.Sprintf("%s was cancelled", r.ID)
+	case task.StatusExpired:
+		return fmt.Sprintf("%s expired: it did not finish before its deadline", r.ID)
+	case task.StatusSkipped:
+		return fmt.Sprintf("%s was skipped: %s", r.ID, r.Last.Error)
+	case task.StatusLost:
+		return fmt.Sprintf("%s is lost: its worker %s died or was stopped, and an at-most-once task is not retried", r.ID, r.Last.Worker)
+	case task.StatusDead:
+		return fmt.Sprintf("%s is dead: too many workers died while running it, most recently %s", r.ID, r.Last.Worker)
 	}
-	if _, err := h.Result(ctx); err == nil {
-		return fmt.Errorf("submit: %s %s: %w", control, h.id, ErrFinal)
+	return fmt.Sprintf("%s has the unknown status %q", r.ID, string(r.Status))
+}
+
+// explainElements reports how many elements of a failed array failed. It returns "" for any other
+// result.
+func (r Result) explainElements() string {
+	c := array.ParseCounts(r.Last.Elements)
+	if c.Failures() == 0 || r.Status != task.StatusFailed {
+		return ""
 	}
-	return fmt.Errorf("submit: %s %s: the master answered %q to %s", control, h.id, r.Status, request.id)
+	return fmt.Sprintf("%s: %d of %d elements failed", r.ID, c.Failures(), c.All())
+}
+
+func (r Result) explainFailed() string {
+	a := r.Last
+	switch code := failedCode(a); {
+	case a.Error != "":
+		return fmt.Sprintf("%s failed: %s", r.ID, a.Error)
+	case a.Signal != "":
+		return fmt.Sprintf("%s was killed by %s", r.ID, a.Signal)
+	case r.Attempts == 0 || a.Exit == 0:
+		return fmt.Sprintf("%s failed without an exit code", r.ID)
+	case code == exitMapped && a.Exit != exitMapped:
+		return fmt.Sprintf("%s exited %d, reported as %d because mw reserves exit code %d", r.ID, a.Exit, code, a.Exit)
+	case code != a.Exit:
+		return fmt.Sprintf("%s exited %d, reported as %d", r.ID, a.Exit, code)
+	}
+	return ""
 }

@@ -12,7 +12,7 @@ import (
 	"golang.org/x/sync/errgroup"
 )
 
-// readHistory reads a block of the history, which is empty if it is not there.
+// readHistory reads one block of the history. A missing block is empty.
 func readHistory(ctx context.Context, s *coordinator.Session, n task.Seq) (*task.History, error) {
 	data, _, err := s.Get(ctx, task.HistoryBlockPath(n))
 	if errors.Is(err, coordinator.ErrNoNode) {
@@ -21,8 +21,8 @@ func readHistory(ctx context.Context, s *coordinator.Session, n task.Seq) (*task
 	return task.ParseHistory(n, data), err
 }
 
-// findFinished reads a task that has no znodes of its own from the history. If it is not
-// there either, the error is [ErrNoTask].
+// findFinished reads a task from the history. It returns [ErrNoTask] if the history does not
+// contain the task.
 func findFinished(ctx context.Context, s *coordinator.Session, id task.ID) (task.Finished, error) {
 	seq, ok := task.ParseSeq(string(id))
 	if !ok {
@@ -39,12 +39,12 @@ func findFinished(ctx context.Context, s *coordinator.Session, id task.ID) (task
 	return f, nil
 }
 
-// finishedTask is a task of the history as listings show it.
+// finishedTask converts a history record to a [Task].
 func finishedTask(f task.Finished) Task {
 	spec, whole := f.Known()
 	t := Task{
 		ID: f.ID, Spec: spec, SpecGone: !whole, State: string(f.Status), Worker: f.Last.Worker, Attempts: f.Attempts,
-		Submitted: f.Submitted, Ended: f.Ended, Last: f.Last, found: inHistory,
+		Submitted: f.Submitted, Ended: f.Ended, Last: f.Last, source: inHistory,
 	}
 	if len(f.Last.Elements) > 0 {
 		t.Elements = new(array.ParseCounts(f.Last.Elements))
@@ -52,12 +52,12 @@ func finishedTask(f task.Finished) Task {
 	return t
 }
 
-// finishedResult is how a task of the history ended.
+// finishedResult converts a history record to a [Result].
 func finishedResult(f task.Finished) Result {
 	return Result{ID: f.ID, Status: f.Status, Ended: f.Ended, Attempts: f.Attempts, Last: f.Last}
 }
 
-// readFinished is [Client.Task] for a task of the history.
+// readFinished implements [Client.Task] for a task in the history.
 func readFinished(ctx context.Context, s *coordinator.Session, id task.ID) (Task, []Attempt, error) {
 	f, err := findFinished(ctx, s, id)
 	if err != nil || f.Attempts == 0 {
@@ -66,11 +66,12 @@ func readFinished(ctx context.Context, s *coordinator.Session, id task.ID) (Task
 	return finishedTask(f), []Attempt{{Number: f.Attempts, Attempt: f.Last}}, nil
 }
 
-// fillFinished fills in those of the tasks that were found nowhere and are in the history.
+// fillFinished looks up the tasks that were not found in /tasks, and fills them in from the
+// history.
 func fillFinished(ctx context.Context, s *coordinator.Session, tasks []Task) error {
-	missing := make(map[task.Seq][]*Task) // by block
+	missing := make(map[task.Seq][]*Task) // keyed by history block
 	for i := range tasks {
-		if seq, ok := task.ParseSeq(string(tasks[i].ID)); ok && tasks[i].found == nowhere {
+		if seq, ok := task.ParseSeq(string(tasks[i].ID)); ok && tasks[i].source == notFound {
 			missing[task.HistoryOf(seq)] = append(missing[task.HistoryOf(seq)], &tasks[i])
 		}
 	}
@@ -91,33 +92,32 @@ func fillFinished(ctx context.Context, s *coordinator.Session, tasks []Task) err
 	return g.Wait()
 }
 
-// blocksInFlight is how many blocks of the history are read and unpacked at a time.
+// blocksInFlight is the number of history blocks that are read and decompressed concurrently.
 const blocksInFlight = 4
 
-// A walk goes through the tasks, the newest first: those that have znodes, and those of the
-// history between them and after them.
-type walk struct {
-	ids    []task.ID  // to read, the newest first
-	blocks []task.Seq // of the history, the newest first
-	past   []Task     // of blocks that were read, the newest first
+// A taskIterator yields tasks newest first. It merges the tasks in /tasks with the tasks in the
+// history.
+type taskIterator struct {
+	ids      []task.ID  // unread tasks in /tasks, newest first
+	blocks   []task.Seq // unread history blocks, newest first
+	buffered []Task     // buffered tasks from the history, newest first
 
-	// having is a text that all tasks have that are looked for: others of the history are
-	// left out. "": all are wanted.
-	having string
+	// substring, if not empty, skips history records that do not contain it.
+	substring string
 
-	isAhead func(task.ID) bool // those of the history are left out, too, see [Query].Before
+	onEarlierPage func(task.ID) bool // skips history tasks that belong to an earlier page; see [Query].Before
 }
 
-// newWalk begins with ids, the newest first, and what q can match of the history as it is then.
-// It returns how many tasks there are.
-func newWalk(ctx context.Context, s *coordinator.Session, ids []task.ID, q Query) (*walk, int, error) {
-	w := &walk{ids: ids, having: q.Name, isAhead: q.isAhead}
+// newTaskIterator returns an iterator over ids, which must be sorted newest first, and over the
+// history blocks that can match q. It also returns the total number of tasks.
+func newTaskIterator(ctx context.Context, s *coordinator.Session, ids []task.ID, q Query) (*taskIterator, int, error) {
+	w := &taskIterator{ids: ids, substring: q.Name, onEarlierPage: q.onEarlierPage}
 	names, err := children(ctx, s, task.HistoryPath)
 	if err != nil || len(names) == 0 {
 		return w, len(ids), err
 	}
 	for _, name := range names {
-		if n, ok := task.ParseHistoryBlock(name); ok && q.past() && !q.isAhead((n * task.HistoryBlock).TaskID()) {
+		if n, ok := task.ParseHistoryBlock(name); ok && q.matchesFinished() && !q.onEarlierPage((n * task.HistoryBlock).TaskID()) {
 			w.blocks = append(w.blocks, n)
 		}
 	}
@@ -130,28 +130,28 @@ func newWalk(ctx context.Context, s *coordinator.Session, ids []task.ID, q Query
 	return w, len(ids) + task.ParseHistoryTotal(data).Tasks, err
 }
 
-// done reports whether no task is left.
-func (w *walk) done() bool { return len(w.ids)+len(w.blocks)+len(w.past) == 0 }
+// done reports whether the iterator is exhausted.
+func (w *taskIterator) done() bool { return len(w.ids)+len(w.blocks)+len(w.buffered) == 0 }
 
-// next reads up to n tasks, and at least one unless there is none left. After an error it can
-// be called again.
-func (w *walk) next(ctx context.Context, s *coordinator.Session, n int, owners map[task.ID]owner) ([]Task, error) {
+// next reads up to n tasks, and at least one unless none remain. It may be called again after an
+// error.
+func (w *taskIterator) next(ctx context.Context, s *coordinator.Session, n int, assignments map[task.ID]assignment) ([]Task, error) {
 	v := *w
-	if err := v.readPast(ctx, s, n); err != nil {
+	if err := v.fillBuffer(ctx, s, n); err != nil {
 		return nil, fmt.Errorf("read the history: %w", err)
 	}
 	var tasks []Task
 	for len(tasks) < n {
-		order := 0 // > 0: the next one is of the history
+		order := 0 // positive if the next task comes from the history
 		switch {
-		case len(v.past) > 0 && len(v.ids) > 0:
-			order = task.CompareIDs(v.past[0].ID, v.ids[0])
-		case len(v.past) > 0:
+		case len(v.buffered) > 0 && len(v.ids) > 0:
+			order = task.CompareIDs(v.buffered[0].ID, v.ids[0])
+		case len(v.buffered) > 0:
 			order = 1
 		case len(v.ids) > 0 && !v.isInFirstBlock():
 			order = -1
 		}
-		if order == 0 && len(v.past) > 0 { // it has gone there since it was listed
+		if order == 0 && len(v.buffered) > 0 { // the task moved to the history after it was listed
 			v.ids = v.ids[1:]
 			order = 1
 		}
@@ -159,20 +159,21 @@ func (w *walk) next(ctx context.Context, s *coordinator.Session, n int, owners m
 			break
 		}
 		if order > 0 {
-			tasks, v.past = append(tasks, v.past[0]), v.past[1:]
+			tasks, v.buffered = append(tasks, v.buffered[0]), v.buffered[1:]
 		} else {
 			tasks, v.ids = append(tasks, Task{ID: v.ids[0]}), v.ids[1:]
 		}
 	}
-	tasks, err := readEach(ctx, s, tasks, owners)
+	tasks, err := readEach(ctx, s, tasks, assignments)
 	if err == nil {
 		*w = v
 	}
 	return tasks, err
 }
 
-// isInFirstBlock reports whether tasks of the first block left may come before the next ID.
-func (w *walk) isInFirstBlock() bool {
+// isInFirstBlock reports whether the next unread history block may contain tasks that precede the
+// next ID.
+func (w *taskIterator) isInFirstBlock() bool {
 	if len(w.blocks) == 0 {
 		return false
 	}
@@ -180,18 +181,18 @@ func (w *walk) isInFirstBlock() bool {
 	return !ok || task.HistoryOf(seq) <= w.blocks[0]
 }
 
-// readPast reads blocks of the history if it is their turn, several at a time for those who
-// take many tasks.
-func (w *walk) readPast(ctx context.Context, s *coordinator.Session, n int) error {
-	for len(w.past) == 0 && len(w.blocks) > 0 && (len(w.ids) == 0 || w.isInFirstBlock()) {
+// fillBuffer reads history blocks if the next task may come from the history. For a large n, it
+// reads several blocks concurrently.
+func (w *taskIterator) fillBuffer(ctx context.Context, s *coordinator.Session, n int) error {
+	for len(w.buffered) == 0 && len(w.blocks) > 0 && (len(w.ids) == 0 || w.isInFirstBlock()) {
 		blocks := w.blocks[:min(len(w.blocks), 1+n/task.HistoryBlock, blocksInFlight)]
 		tasks := make([][]Task, len(blocks))
 		var g errgroup.Group
 		for i, block := range blocks {
 			g.Go(func() error {
 				h, err := readHistory(ctx, s, block)
-				for _, f := range slices.Backward(h.Having(w.having)) {
-					if t := finishedTask(f); !w.isAhead(t.ID) {
+				for _, f := range slices.Backward(h.Having(w.substring)) {
+					if t := finishedTask(f); !w.onEarlierPage(t.ID) {
 						tasks[i] = append(tasks[i], t)
 					}
 				}
@@ -201,7 +202,7 @@ func (w *walk) readPast(ctx context.Context, s *coordinator.Session, n int) erro
 		if err := g.Wait(); err != nil {
 			return err
 		}
-		w.past, w.blocks = slices.Concat(tasks...), w.blocks[len(blocks):]
+		w.buffered, w.blocks = slices.Concat(tasks...), w.blocks[len(blocks):]
 	}
 	return nil
 }

@@ -19,8 +19,8 @@ import (
 	"github.com/mwqueue/mw/zkserver/zktest"
 )
 
-// retire moves tasks into the history as masters do.
-func retire(t *testing.T, s *coordinator.Session, tasks ...task.Finished) {
+// archiveTasks moves tasks to the history, as a master would.
+func archiveTasks(t *testing.T, s *coordinator.Session, tasks ...task.Finished) {
 	t.Helper()
 	for _, f := range tasks {
 		seq, _ := f.ID.Seq()
@@ -39,8 +39,8 @@ func retire(t *testing.T, s *coordinator.Session, tasks ...task.Finished) {
 	}
 }
 
-// Three blocks of the history, with tasks that have their own znodes between and before them.
-func TestTasksOfTheHistoryAreAsIfThere(t *testing.T) {
+// The history has three blocks, interleaved with tasks that are still in /tasks.
+func TestListingsIncludeHistory(t *testing.T) {
 	addr := server(t)
 	s, c := connect(t, addr), open(t, addr)
 	if _, err := s.Create(t.Context(), task.HistoryPath, task.HistoryTotal{Tasks: 6}.Encode(), coordinator.Persistent); err != nil {
@@ -60,7 +60,7 @@ func TestTasksOfTheHistoryAreAsIfThere(t *testing.T) {
 		if seq == 599 {
 			spec.RetryOf = "task-0000000000"
 		}
-		retire(t, s, task.Finished{ID: seq.TaskID(), Spec: task.Inline(spec.Encode()), Status: task.StatusFailed, Ended: time.Now(), Attempts: 2, Last: failed})
+		archiveTasks(t, s, task.Finished{ID: seq.TaskID(), Spec: task.Inline(spec.Encode()), Status: task.StatusFailed, Ended: time.Now(), Attempts: 2, Last: failed})
 		past = append([]task.Seq{seq}, past...)
 	}
 
@@ -116,8 +116,8 @@ func TestTasksOfTheHistoryAreAsIfThere(t *testing.T) {
 	}
 }
 
-// Last night's task has a name, and more tasks have ended since than a list reads otherwise.
-func TestANameIsFoundInAllOfTheHistory(t *testing.T) {
+// A search by name covers the whole history, even beyond the scan limit of other queries.
+func TestNameSearchCoversWholeHistory(t *testing.T) {
 	addr := server(t)
 	s, c := connect(t, addr), open(t, addr)
 	const blocks = 22
@@ -146,12 +146,12 @@ func TestANameIsFoundInAllOfTheHistory(t *testing.T) {
 	} {
 		l, err := c.Tasks(t.Context(), test.query)
 		if err != nil || len(l.Tasks) != test.found || l.More != test.more {
-			t.Errorf("%+v: %d of %d tasks that were read, more %v (%v)", test.query, len(l.Tasks), l.Read, l.More, err)
+			t.Errorf("%+v: found %d of %d tasks read, More = %v (%v)", test.query, len(l.Tasks), l.Read, l.More, err)
 		}
 	}
 }
 
-func TestTaskOfTheHistory(t *testing.T) {
+func TestHandleReadsTaskFromHistory(t *testing.T) {
 	addr := server(t)
 	s, c := connect(t, addr), open(t, addr)
 	if _, err := s.Create(t.Context(), task.HistoryPath, nil, coordinator.Persistent); err != nil {
@@ -164,7 +164,7 @@ func TestTaskOfTheHistory(t *testing.T) {
 	id := handles[0].ID()
 	h := c.Handle(id)
 	last := task.Attempt{Outcome: task.OutcomeDone, Stdout: task.Tail("hi\n"), StdoutBytes: 3}
-	retire(t, s,
+	archiveTasks(t, s,
 		task.Finished{ID: id, Spec: `{"shell":"echo hi"}`, Status: task.StatusDone, Attempts: 2, Last: last},
 		task.Finished{ID: handles[1].ID(), Spec: task.Inline(strings.Repeat("x", 3000)), Status: task.StatusDone})
 
@@ -182,7 +182,7 @@ func TestTaskOfTheHistory(t *testing.T) {
 		}
 	}
 	err = h.AttemptOutput(t.Context(), 1, submit.Stdout, &bytes.Buffer{})
-	if !errors.Is(err, submit.ErrNoAttempt) || !strings.Contains(err.Error(), "1 is no longer known, the last is 2") {
+	if !errors.Is(err, submit.ErrNoAttempt) || !strings.Contains(err.Error(), "attempt 1 is no longer stored; the last attempt is 2") {
 		t.Errorf("output of attempt 1: %v", err)
 	}
 	one, attempts, err := c.Task(t.Context(), id)
@@ -194,16 +194,16 @@ func TestTaskOfTheHistory(t *testing.T) {
 	}
 	tasks, err := c.Specs(t.Context(), []task.ID{handles[1].ID(), "task-0000000002", id})
 	if err != nil || len(tasks) != 2 || !tasks[0].SpecGone || tasks[1].SpecGone || tasks[1].Spec.Shell != "echo hi" {
-		t.Errorf("specs %+v, %v, want that of a long one gone, and then that of %s", tasks, err, id)
+		t.Errorf("Specs = %+v, %v, want a task with SpecGone, then the spec of %s", tasks, err, id)
 	}
 	if _, err := c.Handle("task-0000000002").Result(t.Context()); !errors.Is(err, submit.ErrNoTask) {
-		t.Errorf("a task that is nowhere: %v", err)
+		t.Errorf("missing task: %v, want ErrNoTask", err)
 	}
 }
 
-// A submit whose outcome was unknown is repeated with the key that it was given, when the task
-// has ended long ago.
-func TestARepeatedSubmitFindsItsTaskInTheHistory(t *testing.T) {
+// A submit with an unknown outcome is repeated with its generated key after the task has moved to
+// the history.
+func TestRepeatedSubmitFindsTaskInHistory(t *testing.T) {
 	addr := server(t)
 	s, c := connect(t, addr), open(t, addr)
 	if _, err := s.Create(t.Context(), task.HistoryPath, nil, coordinator.Persistent); err != nil {
@@ -221,20 +221,20 @@ func TestARepeatedSubmitFindsItsTaskInTheHistory(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	retire(t, s, task.Finished{ID: h.ID(), Spec: task.Inline(data), Status: task.StatusDone})
+	archiveTasks(t, s, task.Finished{ID: h.ID(), Spec: task.Inline(data), Status: task.StatusDone})
 	if again, err := c.Submit(t.Context(), task.Spec{Shell: "true", Key: spec.Key}); err != nil || again.ID() != h.ID() {
 		t.Errorf("the task is %v (%v), want %s", again, err, h.ID())
 	}
 	if _, err := c.Submit(t.Context(), task.Spec{Shell: "false", Key: spec.Key}); !errors.Is(err, submit.ErrKeyUsed) {
-		t.Errorf("another task with its key: %v", err)
+		t.Errorf("different spec with the same key: %v, want ErrKeyUsed", err)
 	}
 	if other, err := c.Submit(t.Context(), task.Spec{Shell: "true", Key: task.MakeKey()}); err != nil || other.ID() == h.ID() {
-		t.Errorf("the task of another key is %v (%v)", other, err)
+		t.Errorf("submit with a new key = %v (%v), want a new task", other, err)
 	}
 }
 
-// Three masters lead by turns until the next day.
-func TestTaskOfYesterday(t *testing.T) {
+// Three masters lead in succession over more than a day.
+func TestHistorySurvivesMasterChanges(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		zk := zktest.NewServer(t, zktest.InMemory, zktest.OnDisk(waltest.New(1)))
 		service := coordinator.Config{Servers: []string{zk.Addr()}, Dial: zk.Dial, SessionTimeout: time.Minute}
@@ -266,7 +266,7 @@ func TestTaskOfYesterday(t *testing.T) {
 				t.Fatal(err)
 			}
 			stop()
-			zk.Stop() // for real, hours of a server that idles take seconds
+			zk.Stop() // simulating hours of an idle server would take seconds of real time
 			time.Sleep(8 * time.Hour)
 			zk.Restart()
 		}
@@ -277,13 +277,13 @@ func TestTaskOfYesterday(t *testing.T) {
 		}
 		defer c.Close()
 		if one, _, err := c.Task(t.Context(), h.ID()); err != nil || one.State != "failed" || time.Since(one.Ended) < 24*time.Hour {
-			t.Errorf("the task of yesterday is %+v, %v", one, err)
+			t.Errorf("Task = %+v, %v, want a task that failed a day ago", one, err)
 		}
 		if again, err := c.Submit(t.Context(), spec); err != nil || again.ID() != h.ID() {
-			t.Errorf("its key has another task: %v, %v", again, err)
+			t.Errorf("repeated submit = %v, %v, want the original task", again, err)
 		}
 		if tasks, err := c.Specs(t.Context(), []task.ID{h.ID()}); err != nil || len(tasks) != 1 || tasks[0].Spec.Shell != spec.Shell {
-			t.Errorf("its command is %+v, %v", tasks, err)
+			t.Errorf("Specs = %+v, %v, want the original command", tasks, err)
 		}
 	})
 }

@@ -14,83 +14,85 @@ import (
 	"golang.org/x/sync/errgroup"
 )
 
-// An Overview is the queue as a [Monitor] has seen it.
+// An Overview is the state of the queue as observed by a [Monitor].
 type Overview struct {
-	// Tasks are, the newest first, those that workers have, the newest ones, those that go next, and what has ended
-	// lately: failures the longest. What was asked of the master is left out.
+	// Tasks holds a selection of tasks, newest first: assigned tasks, the newest tasks, the tasks
+	// that are next in line, and recently finished tasks. Failures are retained longest. Control
+	// requests are omitted.
 	Tasks []Task
-	Total int // tasks that have znodes
+	Total int // number of tasks in /tasks
 
-	Workers []Worker          // as [Client.Workers] returns them
-	Queues  []task.QueueState // by name
+	Workers []Worker          // as returned by [Client.Workers]
+	Queues  []task.QueueState // sorted by name
 	Leads   bool              // there is an active master
 
-	// Counted is false if no master answers. Then the queues have no counts, Ended and Failed are 0, and the end of a
-	// task may be seen late.
+	// Counted is false if no master responds. In that case the queues have no counts, Ended and
+	// Failed are 0, and finished tasks may be noticed late.
 	Counted bool
 
-	// Ended is how many tasks have ended within the [OverviewSpan], and Failed how many of these are failures. If
-	// Unread is more than 0, so many ended too fast to look how, and Failed lacks some.
+	// Ended is the number of tasks that finished within the last [OverviewSpan], and Failed is the
+	// number of failures among them. Unread counts finished tasks whose status was not read because
+	// tasks finished too quickly; Failed does not include them.
 	Ended, Failed, Unread int
 }
 
-// OverviewSpan is the time for which a [Monitor] counts what has ended.
+// OverviewSpan is the time window in which a [Monitor] counts finished tasks.
 const OverviewSpan = time.Minute
 
-// These bound what a look reads and what a Monitor keeps.
+// Limits on how much a Monitor reads per poll and how much it caches.
 const (
-	monitorNewest   = 300  // tasks
-	monitorNext     = 200  // tasks after the last that a worker has
-	monitorAssigned = 5000 // tasks that workers have
-	monitorEnds     = 300  // ends whose status is read in one look
-	monitorFailures = 500  // kept
-	monitorSearch   = 200  // failures that the second look searches the newest 5,000 tasks for
-	monitorAgain    = 50   // waiting tasks that are read again in one look: somebody may have held them
+	monitorNewest   = 300  // most recently submitted tasks
+	monitorNext     = 200  // tasks that follow the newest assigned task
+	monitorAssigned = 5000 // assigned tasks
+	monitorEnds     = 300  // finished tasks read per poll
+	monitorFailures = 500  // failed tasks kept in the cache
+	monitorSearch   = 200  // failed tasks that the second poll seeks among the newest 5,000 tasks
+	monitorRereads  = 50   // waiting tasks reread per poll, to detect holds
 )
 
-// A Monitor looks at the queue again and again. It keeps what cannot change, so that a look costs as much as has
-// happened since the one before, however many tasks there are. One goroutine at a time may use it.
+// A Monitor polls the queue. It caches data that cannot change, so the cost of a poll depends on
+// the number of changes and not on the queue's length. A Monitor is not safe for concurrent use.
 type Monitor struct {
-	c      *Client
-	looks  int
-	tree   int64 // the zxid that created /tasks
-	known  map[task.ID]Task
-	owners map[task.ID]owner // at the last look
-	asker  *asker
+	c           *Client
+	polls       int
+	tasksCzxid  int64 // zxid that created /tasks
+	known       map[task.ID]Task
+	assignments map[task.ID]assignment // as of the previous poll
+	progress    *progressCache
 }
 
-// Monitor returns a monitor that has seen nothing yet.
+// Monitor returns a new monitor with an empty cache.
 func (c *Client) Monitor() *Monitor { return &Monitor{c: c} }
 
-// Look returns the queue as it is now.
+// Look polls the queue and returns its current state.
 func (m *Monitor) Look(ctx context.Context) (Overview, error) {
 	var o Overview
-	err := m.c.with(ctx, func(s *coordinator.Session) (err error) {
-		o, err = m.look(ctx, s)
+	err := m.c.withSession(ctx, func(s *coordinator.Session) (err error) {
+		o, err = m.poll(ctx, s)
 		return err
 	})
 	if err != nil {
-		return Overview{}, fmt.Errorf("submit: look at the queue: %w", err)
+		return Overview{}, fmt.Errorf("submit: read the queue's state: %w", err)
 	}
 	return o, nil
 }
 
-func (m *Monitor) look(ctx context.Context, s *coordinator.Session) (o Overview, err error) {
+func (m *Monitor) poll(ctx context.Context, s *coordinator.Session) (o Overview, err error) {
 	stat, _, err := s.Exists(ctx, task.TasksPath)
 	if err != nil {
 		return o, err
 	}
-	if m.tree != stat.Czxid || m.known == nil { // numbers are given anew
-		m.tree, m.known, m.owners, m.asker = stat.Czxid, make(map[task.ID]Task), nil, m.c.newAsker()
+	if m.tasksCzxid != stat.Czxid || m.known == nil { // a recreated /tasks reuses task numbers, so reset the cache
+		m.tasksCzxid, m.known, m.assignments, m.progress = stat.Czxid, make(map[task.ID]Task), nil, m.c.newProgressCache()
 	}
-	m.looks++
+	m.polls++
 	if _, o.Leads, err = s.Exists(ctx, task.MasterPath); err != nil {
 		return o, err
 	}
 	if o.Workers, err = readWorkers(ctx, s); err != nil {
 		return o, err
 	}
-	owners, err := readRunning(ctx, s)
+	assignments, err := readRunning(ctx, s)
 	if err != nil {
 		return o, err
 	}
@@ -100,16 +102,16 @@ func (m *Monitor) look(ctx context.Context, s *coordinator.Session) (o Overview,
 	ended := m.findEnded(ctx, s, &o)
 	o.Total = stat.NumChildren
 	next := task.NextSeq(stat.Cversion, stat.NumChildren, 0)
-	if err = m.read(ctx, s, m.wanted(next, owners, ended), ended, owners); err != nil {
+	if err = m.read(ctx, s, m.wanted(next, assignments, ended), ended, assignments); err != nil {
 		return o, err
 	}
-	m.owners = owners
-	if m.looks == 2 { // the first one is to be quick
+	m.assignments = assignments
+	if m.polls == 2 { // deferred to the second poll to keep the first poll fast
 		if err = m.findFailures(ctx, s); err != nil {
 			return o, err
 		}
 	}
-	o.Tasks = m.tasks(ctx, owners)
+	o.Tasks = m.tasks(ctx, assignments)
 	m.countEnds(ended, &o)
 	return o, m.readArrays(ctx, s, o.Tasks)
 }
@@ -127,16 +129,16 @@ func (m *Monitor) countQueues(ctx context.Context, s *coordinator.Session, o *Ov
 	return nil
 }
 
-// findEnded asks the master which tasks have ended lately, the newest first.
+// findEnded asks the master for the recently finished tasks, and returns them newest first.
 func (m *Monitor) findEnded(ctx context.Context, s *coordinator.Session, o *Overview) (ended []task.ID) {
 	if !o.Counted {
 		return nil
 	}
-	ctx, cancel := context.WithTimeout(ctx, findSoon)
+	ctx, cancel := context.WithTimeout(ctx, shortQueryTimeout)
 	defer cancel()
 	var ends task.Ends
-	err := m.c.master.askMaster(ctx, s, fmt.Sprintf("/ends?since=%d", time.Now().Add(-OverviewSpan).UnixMilli()), &ends)
-	if err != nil || ends.Tree != m.tree {
+	err := m.c.master.query(ctx, s, fmt.Sprintf("/ends?since=%d", time.Now().Add(-OverviewSpan).UnixMilli()), &ends)
+	if err != nil || ends.Tree != m.tasksCzxid {
 		o.Counted = false
 		return nil
 	}
@@ -147,13 +149,14 @@ func (m *Monitor) findEnded(ctx context.Context, s *coordinator.Session, o *Over
 	return ended
 }
 
-// wanted returns the tasks that the monitor is to know, and forgets others.
-func (m *Monitor) wanted(next task.Seq, owners map[task.ID]owner, ended []task.ID) map[task.ID]bool {
+// wanted returns the tasks that the monitor should track, and evicts all other tasks from the
+// cache.
+func (m *Monitor) wanted(next task.Seq, assignments map[task.ID]assignment, ended []task.ID) map[task.ID]bool {
 	wanted := make(map[task.ID]bool)
 	for _, id := range lastCreated(next, monitorNewest) {
 		wanted[id] = true
 	}
-	assigned := slices.SortedFunc(maps.Keys(owners), task.CompareIDs)
+	assigned := slices.SortedFunc(maps.Keys(assignments), task.CompareIDs)
 	for _, id := range assigned[:min(len(assigned), monitorAssigned)] {
 		wanted[id] = true
 	}
@@ -186,23 +189,23 @@ func (m *Monitor) wanted(next task.Seq, owners map[task.ID]owner, ended []task.I
 	return wanted
 }
 
-// read reads those of the wanted tasks that are not known, or may have changed.
-func (m *Monitor) read(ctx context.Context, s *coordinator.Session, wanted map[task.ID]bool, ended []task.ID, owners map[task.ID]owner) error {
+// read reads the wanted tasks that are not cached or may have changed.
+func (m *Monitor) read(ctx context.Context, s *coordinator.Session, wanted map[task.ID]bool, ended []task.ID, assignments map[task.ID]assignment) error {
 	over := make(map[task.ID]bool, len(ended))
 	for _, id := range ended {
 		over[id] = true
 	}
-	turns := 1 + len(wanted)/monitorAgain
+	turns := 1 + len(wanted)/monitorRereads
 	var ids, given []task.ID
 	for id := range wanted {
 		t, known := m.known[id]
-		was, is := m.owners[id], owners[id]
+		was, is := m.assignments[id], assignments[id]
 		moved := was.instance != is.instance && t.Spec.Array == nil || was.cancelling != is.cancelling || (was.instance == "") != (is.instance == "")
 		n, _ := id.Seq()
-		itsTurn := is.instance == "" && int(n)%turns == m.looks%turns
+		dueForReread := is.instance == "" && int(n)%turns == m.polls%turns
 		switch {
-		case known && (t.found == nowhere || !t.Ended.IsZero()):
-		case !known || moved || over[id] || itsTurn:
+		case known && (t.source == notFound || !t.Ended.IsZero()):
+		case !known || moved || over[id] || dueForReread:
 			ids = append(ids, id)
 			if is.instance != "" && !is.cancelling {
 				given = append(given, id)
@@ -210,14 +213,14 @@ func (m *Monitor) read(ctx context.Context, s *coordinator.Session, wanted map[t
 		}
 	}
 	slices.SortFunc(ids, task.CompareIDs)
-	tasks, err := readTasks(ctx, s, ids, owners)
+	tasks, err := readTasks(ctx, s, ids, assignments)
 	if err == nil {
 		err = readLast(ctx, s, tasks)
 	}
 	if err != nil {
 		return err
 	}
-	since, err := readAssigned(ctx, s, given, owners)
+	since, err := readAssignTimes(ctx, s, given, assignments)
 	if err != nil {
 		return err
 	}
@@ -225,19 +228,20 @@ func (m *Monitor) read(ctx context.Context, s *coordinator.Session, wanted map[t
 		if !m.known[id].Ended.IsZero() {
 			continue
 		}
-		m.known[id] = Task{ID: id, Assigned: m.known[id].Assigned} // unless it is among the tasks, it is gone
+		// Marks the task as gone; the next loop overwrites the tasks that were found.
+		m.known[id] = Task{ID: id, Assigned: m.known[id].Assigned}
 	}
 	for _, t := range tasks {
 		t.Assigned = m.known[t.ID].Assigned
 		if at, ok := since[t.ID]; ok {
 			t.Assigned = at
 		}
-		m.keep(t)
+		m.store(t)
 	}
 	return nil
 }
 
-// findFailures finds those of before the first look.
+// findFailures caches tasks that failed before the monitor's first poll.
 func (m *Monitor) findFailures(ctx context.Context, s *coordinator.Session) error {
 	q := Query{Limit: monitorSearch, NoControl: true}
 	for _, status := range []task.Status{task.StatusFailed, task.StatusTimedOut, task.StatusDead, task.StatusLost, task.StatusExpired} {
@@ -245,26 +249,26 @@ func (m *Monitor) findFailures(ctx context.Context, s *coordinator.Session) erro
 	}
 	l, err := m.c.list(ctx, s, q)
 	for _, t := range l.Tasks {
-		m.keep(t)
+		m.store(t)
 	}
 	return err
 }
 
-// keep notes what was read of a task, but for what may be long.
-func (m *Monitor) keep(t Task) {
+// store caches a task without its large fields.
+func (m *Monitor) store(t Task) {
 	t.Spec.Stdin, t.Last.Stdout, t.Last.Stderr = nil, nil, nil
 	m.known[t.ID] = t
 }
 
-// readAssigned returns when workers were given those tasks.
-func readAssigned(ctx context.Context, s *coordinator.Session, ids []task.ID, owners map[task.ID]owner) (map[task.ID]time.Time, error) {
+// readAssignTimes returns the time at which each task was assigned.
+func readAssignTimes(ctx context.Context, s *coordinator.Session, ids []task.ID, assignments map[task.ID]assignment) (map[task.ID]time.Time, error) {
 	since := make(map[task.ID]time.Time)
 	var mu sync.Mutex // protects since
 	g, ctx := errgroup.WithContext(ctx)
 	g.SetLimit(readsInFlight)
 	for _, id := range ids {
 		g.Go(func() error {
-			stat, exists, err := s.Exists(ctx, task.AssignmentPath(owners[id].instance, id))
+			stat, exists, err := s.Exists(ctx, task.AssignmentPath(assignments[id].instance, id))
 			if errors.Is(err, coordinator.ErrNoAuth) {
 				return nil
 			}
@@ -279,25 +283,25 @@ func readAssigned(ctx context.Context, s *coordinator.Session, ids []task.ID, ow
 	return since, g.Wait()
 }
 
-// tasks returns what is known, with what the workers say now.
-func (m *Monitor) tasks(ctx context.Context, owners map[task.ID]owner) []Task {
+// tasks returns the cached tasks, updated with their current running state and progress.
+func (m *Monitor) tasks(ctx context.Context, assignments map[task.ID]assignment) []Task {
 	var tasks []Task
 	for id, t := range m.known {
-		if t.found == nowhere || t.Spec.Control != "" {
+		if t.source == notFound || t.Spec.Control != "" {
 			continue
 		}
-		if has := owners[id]; t.Ended.IsZero() && has.instance != "" {
+		if has := assignments[id]; t.Ended.IsZero() && has.instance != "" {
 			t.Running, t.ElementsRunning = has.running && !has.cancelling, has.elements
 		}
 		tasks = append(tasks, t)
 	}
 	slices.SortFunc(tasks, func(a, b Task) int { return task.CompareIDs(b.ID, a.ID) })
-	m.asker.forget()
-	m.asker.hearAll(ctx, owners, tasks)
-	return make(retries).note(tasks)
+	m.progress.reset()
+	m.progress.fill(ctx, assignments, tasks)
+	return make(retryIndex).annotate(tasks)
 }
 
-// countEnds counts failures among those that have ended lately.
+// countEnds sets o.Ended, o.Failed and o.Unread from the recently finished tasks.
 func (m *Monitor) countEnds(ended []task.ID, o *Overview) {
 	for _, id := range ended {
 		t, known := m.known[id]
@@ -313,7 +317,7 @@ func (m *Monitor) countEnds(ended []task.ID, o *Overview) {
 	}
 }
 
-// readArrays reads how far arrays are that are under way.
+// readArrays reads the element counts of unfinished arrays.
 func (m *Monitor) readArrays(ctx context.Context, s *coordinator.Session, tasks []Task) error {
 	g, ctx := errgroup.WithContext(ctx)
 	g.SetLimit(readsInFlight)

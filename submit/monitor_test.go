@@ -13,8 +13,8 @@ import (
 	"github.com/mwqueue/mw/task"
 )
 
-// states says of each task its number, state and worker.
-func states(o submit.Overview) (all []string) {
+// describeTasks formats each task's number, state and worker.
+func describeTasks(o submit.Overview) (all []string) {
 	for _, t := range o.Tasks {
 		text := t.ID.Short() + " " + t.State
 		if t.Running {
@@ -25,14 +25,14 @@ func states(o submit.Overview) (all []string) {
 	return all
 }
 
-func TestMonitorSeesWhatChanges(t *testing.T) {
+func TestMonitorTracksStateChanges(t *testing.T) {
 	addr := server(t)
 	s, c := connect(t, addr), open(t, addr)
 	handles, err := c.SubmitMany(t.Context(), numbered(3))
 	if err != nil {
 		t.Fatal(err)
 	}
-	if _, err := c.Handle(handles[0].ID()).RequestCancel(t.Context()); err != nil { // nobody carries it out
+	if _, err := c.Handle(handles[0].ID()).RequestCancel(t.Context()); err != nil { // no master executes the request
 		t.Fatal(err)
 	}
 	m := c.Monitor()
@@ -42,7 +42,7 @@ func TestMonitorSeesWhatChanges(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		if got := states(o); !slices.Equal(got, want) {
+		if got := describeTasks(o); !slices.Equal(got, want) {
 			t.Errorf("tasks = %q, want %q", got, want)
 		}
 		return o
@@ -71,11 +71,11 @@ func TestMonitorSeesWhatChanges(t *testing.T) {
 	}
 	o := look("2 waiting", "1 failed", "0 waiting")
 	if last := o.Tasks[1].Last; last.Exit != 3 || last.Stdout != nil {
-		t.Errorf("its last attempt is %+v", last)
+		t.Errorf("last attempt = %+v, want exit code 3 and no stdout", last)
 	}
 }
 
-func TestMonitorCountsEnds(t *testing.T) {
+func TestMonitorCountsFinishedTasks(t *testing.T) {
 	addr := server(t)
 	s, c := connect(t, addr), open(t, addr)
 	handles, err := c.SubmitMany(t.Context(), numbered(5))

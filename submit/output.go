@@ -8,29 +8,32 @@ import (
 	"strings"
 	"time"
 
+	"golang.org/x/sync/errgroup"
+
+	"github.com/mwqueue/mw/coordinator"
 	"github.com/mwqueue/mw/submit/output"
 	"github.com/mwqueue/mw/task"
 )
 
-// A Stream is one of a command's two outputs.
+// A Stream selects a command's stdout or stderr.
 type Stream = output.Stream
 
-// The streams.
+// The output streams of a command.
 const (
 	Stdout = output.Stdout
 	Stderr = output.Stderr
 )
 
-// An UnreachableError says that a worker did not answer where it serves output.
+// An UnreachableError reports that a worker's output endpoint did not respond.
 type UnreachableError = output.UnreachableError
 
-// A PartialError says that only a part of an output could be read: its end is in the
-// tree, and the rest was on a worker that is gone or no longer has it.
+// A PartialError reports that only part of an output could be read. The service stores the output's
+// tail. The rest was on a worker that is gone or has discarded it.
 type PartialError struct {
 	Stream Stream
-	Got    int64 // bytes that were written out
-	Total  int64 // bytes that the command printed; negative: unknown
-	Err    error // why the worker did not give the rest
+	Got    int64 // bytes written to the caller's writer
+	Total  int64 // bytes that the command printed; negative if unknown
+	Err    error // the reason why the rest is unavailable
 }
 
 func (e *PartialError) Error() string {
@@ -42,27 +45,26 @@ func (e *PartialError) Error() string {
 
 func (e *PartialError) Unwrap() error { return e.Err }
 
-// Output writes to w what the last attempt of an ended task printed on stream. If the
-// tail in the tree is not all of it, the worker has the whole on its disk. Output goes on
-// where a connection breaks, and waits up to 2 minutes for the worker to come back. If the
-// worker does not answer at first, it waits 10 s, and only if the task has ended within the
-// last minute.
+// Output writes the output of a finished task's last attempt to w. The service stores only the
+// tail, so a longer output is fetched from the worker's disk. After a broken connection, Output
+// waits up to 2 minutes for the worker and resumes. If the worker does not respond at all, Output
+// waits 10 seconds, but only if the task finished within the last minute.
 //
-// What is gone for good makes the error a [PartialError]; the rest is written, and the tail in
-// any case. An error of w is returned as it is.
+// If part of the output is permanently lost, Output writes the rest, always including the tail, and
+// returns a [PartialError]. An error from w is returned unchanged.
 //
-// For an attempt that the master ended (lost, or cancelled with its worker), the tree has
-// no output. Then Output copies what the worker has, and waits up to 2 s for the command
-// to stop.
+// The service has no output for an attempt that the master recorded as lost or cancelled. In that
+// case, Output copies the worker's data and waits up to 2 seconds for the command to stop.
 func (h *Handle) Output(ctx context.Context, r Result, stream Stream, w io.Writer) error {
-	return h.outputFrom(ctx, r, stream, progress{}, w)
+	return h.outputFrom(ctx, r, stream, streamOffset{}, w)
 }
 
-// errMadeRoom: the worker has dropped the beginning of an output that was too long for it.
-var errMadeRoom = errors.New("the beginning made room for the rest: only who follows a task gets more than its worker keeps (mw worker --output-total)")
+// errHeadDiscarded reports that the worker discarded the beginning of an output that exceeded its
+// quota.
+var errHeadDiscarded = errors.New("the worker discarded the beginning to stay within its output quota (mw worker --output-total); follow the task while it runs to get all of it")
 
-// outputFrom is Output without what the caller has already.
-func (h *Handle) outputFrom(ctx context.Context, r Result, stream Stream, has progress, w io.Writer) error {
+// outputFrom is like Output, but skips the bytes that the caller has already received.
+func (h *Handle) outputFrom(ctx context.Context, r Result, stream Stream, has streamOffset, w io.Writer) error {
 	out := &output.Copy{To: w, From: has.at}
 	if endedByMaster(r.Last) {
 		return h.unreportedOutput(ctx, r, stream, has, out)
@@ -71,7 +73,7 @@ func (h *Handle) outputFrom(ctx context.Context, r Result, stream Stream, has pr
 	if stream == Stderr {
 		tail, total = r.Last.Stderr, r.Last.StderrBytes
 	}
-	start := max(0, total-int64(len(tail))) // where the tail begins
+	start := max(0, total-int64(len(tail))) // offset at which the tail begins
 	var err error
 	if has.at < start {
 		justEnded := time.Since(r.Ended) < time.Minute
@@ -84,7 +86,7 @@ func (h *Handle) outputFrom(ctx context.Context, r Result, stream Stream, has pr
 		}
 	}
 	gone := has.gone + out.Gone + max(0, start-out.At())
-	// Even to write nothing to a pipe waits for its reader.
+	// Skip empty writes, because even an empty write to an io.Pipe blocks.
 	if rest := max(out.At(), start) - start; rest < int64(len(tail)) {
 		if _, err := w.Write(tail[rest:]); err != nil {
 			return err
@@ -95,40 +97,40 @@ func (h *Handle) outputFrom(ctx context.Context, r Result, stream Stream, has pr
 		return nil
 	case err != nil:
 	case has.gone+out.Gone > 0:
-		err = errMadeRoom
-	case strings.Contains(r.Last.Error, "not kept"): // a full disk, for example
+		err = errHeadDiscarded
+	case strings.Contains(r.Last.Error, "not kept"): // for example, because the worker's disk was full
 		err = errors.New(r.Last.Error)
 	default:
-		err = errors.New("the worker kept no more")
+		err = errors.New("the worker did not store the rest")
 	}
 	return &PartialError{Stream: stream, Got: total - gone, Total: total, Err: err}
 }
 
-// fetchEnded copies what is kept of an ended attempt from the worker that ran it, or, if that
-// does not answer, from its heirs.
+// fetchEnded copies a finished attempt's data from the worker that ran it, or from a fallback
+// source if that worker does not respond.
 func (h *Handle) fetchEnded(ctx context.Context, r Result, path string, out *output.Copy) error {
-	return h.askAll(ctx, r.Last, func(at holder) error {
+	return h.trySources(ctx, r.Last, func(at outputSource) error {
 		had := out.At()
 		err := h.c.outputs.Fetch(ctx, at.Place, path, out)
 		if err != nil && out.At() > had {
-			err = fmt.Errorf("%w: %w", errBroken, err)
+			err = fmt.Errorf("%w: %w", errInterrupted, err)
 		}
 		return err
 	})
 }
 
-// endedByMaster reports whether the master recorded the attempt. It knows which worker
-// had the task, and nothing of its output.
+// endedByMaster reports whether the master, and not the worker, recorded the attempt. Such a record
+// names the worker but has no output.
 func endedByMaster(a task.Attempt) bool {
 	ended := a.Outcome == task.OutcomeCancelled || a.Outcome == task.OutcomeLost
 	return ended && a.Worker != "" && a.Addr == "" && a.StdoutBytes == 0 && a.StderrBytes == 0
 }
 
-// errStopping: a cancelled command takes longer to stop than we wait.
+// errStopping reports that a cancelled command did not stop within stopGrace.
 var errStopping = errors.New("the command has not stopped yet")
 
-// unreportedOutput copies what the worker has of an attempt that the master ended.
-func (h *Handle) unreportedOutput(ctx context.Context, r Result, stream Stream, has progress, out *output.Copy) error {
+// unreportedOutput copies the worker's output for an attempt that the master recorded.
+func (h *Handle) unreportedOutput(ctx context.Context, r Result, stream Stream, has streamOffset, out *output.Copy) error {
 	err := h.fetchUnreported(ctx, r, stream, out)
 	if out.Err != nil {
 		return out.Err
@@ -138,7 +140,7 @@ func (h *Handle) unreportedOutput(ctx context.Context, r Result, stream Stream, 
 	}
 	gone := has.gone + out.Gone
 	if err == nil && gone > 0 {
-		err = errMadeRoom
+		err = errHeadDiscarded
 	}
 	if err != nil {
 		return &PartialError{Stream: stream, Got: out.At() - gone, Total: -1, Err: err}
@@ -146,19 +148,19 @@ func (h *Handle) unreportedOutput(ctx context.Context, r Result, stream Stream, 
 	return nil
 }
 
-// fetchUnreported copies an output whose length is not known until the command has stopped.
-// It gives up when nothing comes for stopTime.
+// fetchUnreported copies an output whose length is unknown until the command stops. It gives up if
+// no data arrives for stopGrace.
 func (h *Handle) fetchUnreported(ctx context.Context, r Result, stream Stream, out *output.Copy) error {
 	ctx, cancel := context.WithCancelCause(ctx)
 	defer cancel(nil)
-	patience := time.AfterFunc(stopTime, func() { cancel(errStopping) })
-	defer patience.Stop()
-	out.Wrote = func() { patience.Reset(stopTime) }
+	timeout := time.AfterFunc(stopGrace, func() { cancel(errStopping) })
+	defer timeout.Stop()
+	out.Wrote = func() { timeout.Reset(stopGrace) }
 	path := output.Path(h.id, r.Attempts, stream) + output.UntilItEnds
-	err := h.askAll(ctx, r.Last, func(at holder) error {
+	err := h.trySources(ctx, r.Last, func(at outputSource) error {
 		err := h.c.outputs.Fetch(ctx, at.Place, path, out)
 		if at.instance == r.Last.Worker && errors.Is(err, output.ErrNotKept) {
-			return nil // it printed nothing, or was not started
+			return nil // the command printed nothing, or never started
 		}
 		return err
 	})
@@ -166,4 +168,180 @@ func (h *Handle) fetchUnreported(ctx context.Context, r Result, stream Stream, o
 		return errStopping
 	}
 	return err
+}
+
+// errInterrupted reports that a transfer from a worker broke off partway. A retry may fetch the
+// rest.
+var errInterrupted = errors.New("the connection to the worker broke")
+
+// trySources calls ask for each worker that may hold an attempt's output, until one call succeeds.
+// It starts with the worker that ran the attempt. It reports that there is no output only if every
+// queried worker responds that way.
+func (h *Handle) trySources(ctx context.Context, a task.Attempt, ask func(outputSource) error) error {
+	all, err := h.originalSource(ctx, a)
+	if err != nil {
+		return err
+	}
+	var failed error
+	for fallback := false; ; fallback = true {
+		for _, at := range all {
+			err := ask(at)
+			if err == nil || errors.Is(err, errInterrupted) || ctx.Err() != nil {
+				return err
+			}
+			if failed == nil || errors.Is(failed, output.ErrNoOutput) {
+				failed = err
+			}
+		}
+		if fallback || errors.Is(failed, output.ErrNoOutput) {
+			break
+		}
+		if all, err = h.fallbackSources(ctx, a); err != nil {
+			return err
+		}
+		if len(all) == 0 && failed == nil && a.Store == "" && a.Addr != "" { // an a6edfd5 worker that is no longer registered
+			all = []outputSource{{Place: output.Place{Addr: a.Addr}}}
+		}
+	}
+	switch {
+	case failed != nil:
+		return failed
+	case a.Worker != "":
+		return fmt.Errorf("worker %s is gone", a.Worker)
+	}
+	return errors.New("the worker serves no output")
+}
+
+// An outputSource is a registered worker that may hold an attempt's output and files.
+type outputSource struct {
+	instance string
+	output.Place
+}
+
+// originalSource returns the worker instance that ran an attempt, if it is still registered.
+func (h *Handle) originalSource(ctx context.Context, a task.Attempt) (all []outputSource, err error) {
+	if a.Worker == "" {
+		return nil, nil
+	}
+	err = h.c.withSession(ctx, func(s *coordinator.Session) error {
+		data, _, err := s.Get(ctx, task.WorkerPath(a.Worker))
+		switch {
+		case errors.Is(err, coordinator.ErrNoNode):
+			return nil
+		case err == nil:
+			all = []outputSource{{a.Worker, output.PlaceOf(task.ParseRegistration(data))}}
+		}
+		return err
+	})
+	return all, err
+}
+
+// fallbackSources returns the other workers that may hold an attempt's output. They use the same
+// output directory or have the same name as the worker that ran the attempt. An attempt recorded by
+// the master names no directory, so one worker per shared directory is included too.
+func (h *Handle) fallbackSources(ctx context.Context, a task.Attempt) (all []outputSource, err error) {
+	err = h.c.withSession(ctx, func(s *coordinator.Session) error {
+		all = nil
+		instances, err := children(ctx, s, task.WorkersPath)
+		if err != nil {
+			return err
+		}
+		workers := make([]task.Registration, len(instances))
+		g, ctx := errgroup.WithContext(ctx)
+		g.SetLimit(readsInFlight)
+		for i, instance := range instances {
+			g.Go(func() error {
+				data, _, err := s.Get(ctx, task.WorkerPath(instance))
+				if errors.Is(err, coordinator.ErrNoNode) {
+					return nil
+				}
+				workers[i] = task.ParseRegistration(data)
+				return err
+			})
+		}
+		if err := g.Wait(); err != nil {
+			return err
+		}
+		all = selectFallbacks(a, instances, workers)
+		return nil
+	})
+	return all, err
+}
+
+// maxFallbackSources limits how many other workers are queried for one output.
+const maxFallbackSources = 5
+
+// selectFallbacks selects the result of fallbackSources from the given registrations.
+func selectFallbacks(a task.Attempt, instances []string, workers []task.Registration) (all []outputSource) {
+	name := task.InstanceName(a.Worker)
+	asked := make(map[string]bool) // output directories that are already covered
+	for i, r := range workers {
+		same := a.Store != "" && r.Store == a.Store
+		named := name != a.Worker && task.InstanceName(instances[i]) == name
+		shares := a.Store == "" && r.Shared && !asked[r.Store]
+		if instances[i] == a.Worker || !output.PlaceOf(r).Serves() || !same && !named && !shares || len(all) == maxFallbackSources {
+			continue
+		}
+		asked[r.Store] = true
+		all = append(all, outputSource{instances[i], output.PlaceOf(r)})
+	}
+	return all
+}
+
+// ErrNoFiles reports that the attempt left no files in its scratch directory.
+var ErrNoFiles = errors.New("submit: no files kept")
+
+// A File is an artifact that a command left in its scratch directory.
+type File = output.File
+
+// Files calls list for each file and directory that a finished attempt left in its scratch
+// directory. A directory precedes its contents. r is the task's result, or {Attempts: n, Last: …}
+// for an earlier attempt. The error wraps [ErrNoFiles] if there are no files. An error from list is
+// returned unchanged.
+func (h *Handle) Files(ctx context.Context, r Result, list func(File) error) error {
+	return h.files(ctx, r, output.OnlyList, func(f File, _ io.Reader) error { return list(f) })
+}
+
+// ReadFiles is like [Handle.Files], but also passes each file's contents to read, which need not
+// consume them. It resumes the transfer after a broken connection.
+func (h *Handle) ReadFiles(ctx context.Context, r Result, read func(File, io.Reader) error) error {
+	return h.files(ctx, r, "", read)
+}
+
+func (h *Handle) files(ctx context.Context, r Result, query string, read func(File, io.Reader) error) error {
+	if r.Last.Files == 0 {
+		return fmt.Errorf("%w of %s", ErrNoFiles, h.id)
+	}
+	ctx, cancel := context.WithCancel(ctx)
+	pr, pw := io.Pipe()
+	fetched := make(chan struct{})
+	go func() { // exits when the transfer is complete or ctx is done
+		defer close(fetched)
+		out := &output.Copy{To: pw}
+		path := output.FilesPath(h.id, r.Attempts) + query
+		err := h.c.outputs.Insist(ctx, h.id, out, time.Since(r.Ended) < time.Minute, func() error { return h.fetchEnded(ctx, r, path, out) })
+		_ = pw.CloseWithError(err)
+	}()
+	defer func() {
+		cancel()
+		pr.Close()
+		<-fetched
+	}()
+	err := output.ReadFiles(pr, read)
+	if broken, ok := errors.AsType[*output.ArchiveError](err); ok {
+		return fmt.Errorf("submit: files of %s: %w", h.id, broken.Err)
+	}
+	return err
+}
+
+// SaveFiles writes the files from [Handle.ReadFiles] into dir, and preserves permissions and
+// modification times. It creates dir if necessary and never writes outside it. If overwrite is
+// false and any of the files exists, nothing is written and the error wraps [fs.ErrExist].
+//
+// saved is called for each file and symbolic link. A link that points outside dir is skipped, and
+// why reports the reason. A partly transferred file is removed.
+func (h *Handle) SaveFiles(ctx context.Context, r Result, dir string, overwrite bool, saved func(f File, why error)) error {
+	list := func(each func(File) error) error { return h.Files(ctx, r, each) }
+	read := func(each func(File, io.Reader) error) error { return h.ReadFiles(ctx, r, each) }
+	return output.SaveFiles(dir, overwrite, list, read, saved)
 }

@@ -1,11 +1,17 @@
 package submit_test
 
 import (
+	"archive/tar"
 	"bytes"
+	"errors"
 	"fmt"
 	"io"
+	"io/fs"
 	"net/http"
 	"net/http/httptest"
+	"os"
+	"path/filepath"
+	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -15,8 +21,8 @@ import (
 	"github.com/mwqueue/mw/task"
 )
 
-// whole is an output that is longer than the tail in the tree.
-var whole = strings.Repeat("0123456789abcdef", 2000)
+// longOutput is longer than the tail that the service stores.
+var longOutput = strings.Repeat("0123456789abcdef", 2000)
 
 const tail = 16 << 10
 
@@ -35,47 +41,47 @@ func workerHTTP(t *testing.T, files map[string]string) (addr string) {
 	return s.Listener.Addr().String()
 }
 
-// deadAddr returns an address where nobody listens.
+// deadAddr returns a loopback address with no listener.
 func deadAddr(t *testing.T) string {
 	s := httptest.NewServer(nil)
 	defer s.Close()
 	return s.Listener.Addr().String()
 }
 
-func TestOutputIsCompleteOrSaysWhatIsMissing(t *testing.T) {
+func TestOutputIsCompleteOrReportsMissingBytes(t *testing.T) {
 	const id task.ID = "task-0000000000"
 	path := fmt.Sprintf("%s/2/stdout", id)
-	serves := workerHTTP(t, map[string]string{path: whole})
-	cut := workerHTTP(t, map[string]string{path: whole[:20<<10]})
+	serves := workerHTTP(t, map[string]string{path: longOutput})
+	cut := workerHTTP(t, map[string]string{path: longOutput[:20<<10]})
 	tests := []struct {
 		name      string
 		last      task.Attempt
-		successor string // where the worker listens after a restart
+		successor string // the worker's address after a restart
 		want      string
 		missing   string
 	}{
 		{name: "nothing", last: task.Attempt{Addr: deadAddr(t)}},
-		{name: "all in the tree", last: task.Attempt{Addr: deadAddr(t), Stdout: []byte("hi\n"), StdoutBytes: 3}, want: "hi\n"},
-		{name: "from the worker", last: task.Attempt{Addr: serves, Stdout: []byte(whole[len(whole)-tail:]), StdoutBytes: int64(len(whole))}, want: whole},
+		{name: "fits in the tail", last: task.Attempt{Addr: deadAddr(t), Stdout: []byte("hi\n"), StdoutBytes: 3}, want: "hi\n"},
+		{name: "from the worker", last: task.Attempt{Addr: serves, Stdout: []byte(longOutput[len(longOutput)-tail:]), StdoutBytes: int64(len(longOutput))}, want: longOutput},
 		{
-			name: "from the worker started again", successor: serves, want: whole,
-			last: task.Attempt{Worker: "w1-0a0a0a0a", Addr: deadAddr(t), Stdout: []byte(whole[len(whole)-tail:]), StdoutBytes: int64(len(whole))},
+			name: "from the restarted worker", successor: serves, want: longOutput,
+			last: task.Attempt{Worker: "w1-0a0a0a0a", Addr: deadAddr(t), Stdout: []byte(longOutput[len(longOutput)-tail:]), StdoutBytes: int64(len(longOutput))},
 		},
 		{
-			name: "worker gone", want: whole[len(whole)-tail:], missing: "16384 of 32000 bytes of stdout",
-			last: task.Attempt{Worker: "w1-0a0a0a0a", Addr: deadAddr(t), Stdout: []byte(whole[len(whole)-tail:]), StdoutBytes: int64(len(whole))},
+			name: "worker gone", want: longOutput[len(longOutput)-tail:], missing: "16384 of 32000 bytes of stdout",
+			last: task.Attempt{Worker: "w1-0a0a0a0a", Addr: deadAddr(t), Stdout: []byte(longOutput[len(longOutput)-tail:]), StdoutBytes: int64(len(longOutput))},
 		},
 		{
-			name: "worker kept less, and the tail has the rest", want: whole[:20<<10] + whole[20<<10:],
-			last: task.Attempt{Addr: cut, Stdout: []byte(whole[len(whole)-tail:]), StdoutBytes: int64(len(whole))},
+			name: "worker kept less, and the tail has the rest", want: longOutput[:20<<10] + longOutput[20<<10:],
+			last: task.Attempt{Addr: cut, Stdout: []byte(longOutput[len(longOutput)-tail:]), StdoutBytes: int64(len(longOutput))},
 		},
 		{
-			name: "worker kept less, and the middle is gone", want: whole[:20<<10] + whole[len(whole)-100:], missing: "20580 of 32000 bytes of stdout",
-			last: task.Attempt{Addr: cut, Stdout: []byte(whole[len(whole)-100:]), StdoutBytes: int64(len(whole))},
+			name: "worker kept less, and the middle is gone", want: longOutput[:20<<10] + longOutput[len(longOutput)-100:], missing: "20580 of 32000 bytes of stdout",
+			last: task.Attempt{Addr: cut, Stdout: []byte(longOutput[len(longOutput)-100:]), StdoutBytes: int64(len(longOutput))},
 		},
 		{
-			name: "no address", want: whole[len(whole)-tail:], missing: "serves no output",
-			last: task.Attempt{Stdout: []byte(whole[len(whole)-tail:]), StdoutBytes: int64(len(whole))},
+			name: "no address", want: longOutput[len(longOutput)-tail:], missing: "serves no output",
+			last: task.Attempt{Stdout: []byte(longOutput[len(longOutput)-tail:]), StdoutBytes: int64(len(longOutput))},
 		},
 	}
 	for _, tt := range tests {
@@ -105,52 +111,52 @@ func TestOutputIsCompleteOrSaysWhatIsMissing(t *testing.T) {
 	}
 }
 
-// A connection that breaks is made again, and the output goes on where it was.
-func TestOutputGoesOnAfterABreak(t *testing.T) {
+// After a broken connection, the transfer resumes at the same offset.
+func TestOutputResumesAfterBrokenConnection(t *testing.T) {
 	asked := make(chan string, 10)
 	s := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		asked <- r.Header.Get("Range")
 		if r.Header.Get("Range") == "" {
-			w.Header().Set("Content-Length", fmt.Sprint(len(whole)))
-			_, _ = io.WriteString(w, whole[:1000])
-			return // the server breaks off
+			w.Header().Set("Content-Length", fmt.Sprint(len(longOutput)))
+			_, _ = io.WriteString(w, longOutput[:1000])
+			return // truncates the response
 		}
-		http.ServeContent(w, r, "", time.Time{}, strings.NewReader(whole))
+		http.ServeContent(w, r, "", time.Time{}, strings.NewReader(longOutput))
 	}))
 	defer s.Close()
-	last := task.Attempt{Addr: s.Listener.Addr().String(), StdoutBytes: int64(len(whole))}
+	last := task.Attempt{Addr: s.Listener.Addr().String(), StdoutBytes: int64(len(longOutput))}
 	var got bytes.Buffer
 	err := open(t, server(t)).Handle("task-0000000000").Output(t.Context(), submit.Result{Attempts: 1, Last: last}, submit.Stdout, &got)
-	if err != nil || got.String() != whole {
-		t.Errorf("%d bytes, %v, want %d", got.Len(), err, len(whole))
+	if err != nil || got.String() != longOutput {
+		t.Errorf("%d bytes, %v, want %d", got.Len(), err, len(longOutput))
 	}
 	if first, second := <-asked, <-asked; first != "" || second != "bytes=1000-" {
-		t.Errorf("asked for %q, then for %q", first, second)
+		t.Errorf("requested ranges %q and %q, want none and bytes=1000-", first, second)
 	}
 }
 
-// A worker that has dropped the beginning of an output says so, and gives the rest.
-func TestOutputWithoutItsBeginning(t *testing.T) {
+// If the worker has discarded the beginning of an output, the client gets the rest and an error.
+func TestOutputWithDiscardedHead(t *testing.T) {
 	s := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		if r.Header.Get("Range") != "bytes=1000-" {
 			w.Header().Set(task.StartHeader, "1000")
 			http.Error(w, "gone", http.StatusGone)
 			return
 		}
-		http.ServeContent(w, r, "", time.Time{}, strings.NewReader(whole))
+		http.ServeContent(w, r, "", time.Time{}, strings.NewReader(longOutput))
 	}))
 	defer s.Close()
-	last := task.Attempt{Addr: s.Listener.Addr().String(), StdoutBytes: int64(len(whole))}
+	last := task.Attempt{Addr: s.Listener.Addr().String(), StdoutBytes: int64(len(longOutput))}
 	var got bytes.Buffer
 	err := open(t, server(t)).Handle("task-0000000000").Output(t.Context(), submit.Result{Attempts: 1, Last: last}, submit.Stdout, &got)
-	if got.String() != whole[1000:] || err == nil || !strings.Contains(err.Error(), "31000 of 32000 bytes") {
+	if got.String() != longOutput[1000:] || err == nil || !strings.Contains(err.Error(), "31000 of 32000 bytes") {
 		t.Errorf("%d bytes, %v, want 31000", got.Len(), err)
 	}
 }
 
-// The first attempt is lost while the task is followed. The output of both is shown, and
-// that of the second is complete.
-func TestFollowGoesFromAttemptToAttempt(t *testing.T) {
+// The first attempt is lost while the task is followed. Follow shows the output of both attempts,
+// and all of the second attempt's output.
+func TestFollowSpansAttempts(t *testing.T) {
 	addr := server(t)
 	s := connect(t, addr)
 	c := open(t, addr)
@@ -213,15 +219,15 @@ func TestFollowGoesFromAttemptToAttempt(t *testing.T) {
 	}
 }
 
-// The master knows which worker had the task that it cancelled, but not what it printed.
-// That is still on the worker's disk.
+// An attempt that the master recorded names the worker but has no output. The output is still on
+// the worker's disk.
 func TestOutputOfAnUnreportedAttemptComesFromItsWorker(t *testing.T) {
 	const id task.ID = "task-0000000000"
 	serves := workerHTTP(t, map[string]string{fmt.Sprintf("%s/1/stdout", id): "precious\n"})
 	tests := []struct {
 		name     string
 		outcome  task.Outcome
-		instance string // who is registered; empty: nobody
+		instance string // the registered worker; empty if there is none
 		addr     string
 		stream   submit.Stream
 		want     string
@@ -229,8 +235,8 @@ func TestOutputOfAnUnreportedAttemptComesFromItsWorker(t *testing.T) {
 	}{
 		{name: "cancelled", outcome: task.OutcomeCancelled, instance: "w1-0a0a0a0a", addr: serves, stream: submit.Stdout, want: "precious\n"},
 		{name: "nothing printed", outcome: task.OutcomeCancelled, instance: "w1-0a0a0a0a", addr: serves, stream: submit.Stderr},
-		{name: "lost, and started again", outcome: task.OutcomeLost, instance: "w1-0b0b0b0b", addr: serves, stream: submit.Stdout, want: "precious\n"},
-		{name: "started again without it", outcome: task.OutcomeLost, instance: "w1-0b0b0b0b", addr: serves, stream: submit.Stderr, missing: "no output there"},
+		{name: "lost, worker restarted", outcome: task.OutcomeLost, instance: "w1-0b0b0b0b", addr: serves, stream: submit.Stdout, want: "precious\n"},
+		{name: "worker restarted without the output", outcome: task.OutcomeLost, instance: "w1-0b0b0b0b", addr: serves, stream: submit.Stderr, missing: "no output there"},
 		{name: "gone", outcome: task.OutcomeCancelled, stream: submit.Stdout, missing: "0 bytes of stdout, perhaps not all: worker w1-0a0a0a0a is gone"},
 		{name: "unreachable", outcome: task.OutcomeCancelled, instance: "w1-0a0a0a0a", addr: deadAddr(t), stream: submit.Stdout, missing: "connection refused"},
 	}
@@ -257,9 +263,9 @@ func TestOutputOfAnUnreportedAttemptComesFromItsWorker(t *testing.T) {
 	}
 }
 
-// By default a worker listens on loopback only. A client on another machine gets no
-// output, and must learn why.
-func TestFollowTellsOfAWorkerThatCannotBeReached(t *testing.T) {
+// By default, a worker listens only on loopback. A client on another machine cannot fetch output
+// and must report the reason.
+func TestFollowReportsUnreachableWorker(t *testing.T) {
 	addr := server(t)
 	s := connect(t, addr)
 	h, err := open(t, addr).Submit(t.Context(), task.Spec{Shell: "true"})
@@ -284,15 +290,126 @@ func TestFollowTellsOfAWorkerThatCannotBeReached(t *testing.T) {
 		done <- err
 	}()
 	if got, want := <-told, "w1-0 "+nowhere+" connection refused"; got != want {
-		t.Errorf("told of %q, want %q", got, want)
+		t.Errorf("Unreachable got %q, want %q", got, want)
 	}
 	if err := finish(s, h.ID(), task.StatusDone, task.Attempt{Addr: nowhere, Stdout: []byte("hi\n"), StdoutBytes: 3}); err != nil {
 		t.Fatal(err)
 	}
 	if err := <-done; err != nil || stdout.String() != "hi\n" {
-		t.Errorf("followed: %v, %q on stdout, want hi", err, stdout.String())
+		t.Errorf("Follow returned %v with stdout %q, want hi", err, stdout.String())
 	}
 	if len(told) > 0 {
-		t.Errorf("told again: %q", <-told)
+		t.Errorf("Unreachable was called again with %q", <-told)
 	}
+}
+
+// tarArchive builds a tar archive. The contents of each file are taken from PAXRecords["data"].
+func tarArchive(t *testing.T, headers ...tar.Header) []byte {
+	t.Helper()
+	var b bytes.Buffer
+	w := tar.NewWriter(&b)
+	for _, h := range headers {
+		data := h.PAXRecords["data"]
+		h.PAXRecords, h.Size = nil, int64(len(data))
+		if err := w.WriteHeader(&h); err != nil {
+			t.Fatal(err)
+		}
+		if _, err := w.Write([]byte(data)); err != nil {
+			t.Fatal(err)
+		}
+	}
+	if err := w.Close(); err != nil {
+		t.Fatal(err)
+	}
+	return b.Bytes()
+}
+
+func textFile(name, text string) tar.Header {
+	return tar.Header{Typeflag: tar.TypeReg, Name: name, Mode: 0o640, PAXRecords: map[string]string{"data": text}}
+}
+
+func link(name, to string) tar.Header {
+	return tar.Header{Typeflag: tar.TypeSymlink, Name: name, Linkname: to, Mode: 0o777}
+}
+
+func folder(name string) tar.Header {
+	return tar.Header{Typeflag: tar.TypeDir, Name: name + "/", Mode: 0o500}
+}
+
+func TestSaveFiles(t *testing.T) {
+	client := open(t, server(t))
+	tests := []struct {
+		name      string
+		files     []tar.Header
+		there     string // a file that exists beforehand
+		overwrite bool
+		want      []string // directory contents afterwards
+		left      string   // the link that is skipped
+		err       string
+	}{
+		{
+			name: "all kinds", files: []tar.Header{folder("a"), textFile("a/b", "hi"), link("a/c", "../d"), textFile("d", "x")},
+			want: []string{"a dr-x------", "a/b -rw-r-----", "a/c Lrwxrwxrwx", "d -rw-r-----"},
+		},
+		{name: "above", files: []tar.Header{textFile("../up", "x")}, err: "outside the directory"},
+		{name: "absolute", files: []tar.Header{textFile("/tmp/up", "x")}, err: "outside the directory"},
+		{name: "link to the parent directory", files: []tar.Header{link("l", "../x"), textFile("a", "")}, left: "l", want: []string{"a -rw-r-----"}},
+		{name: "absolute link", files: []tar.Header{link("l", "/etc/passwd")}, left: "l"},
+		{
+			name: "link through another link", left: "a/b/up", want: []string{"a drwx------", "a/b Lrwxrwxrwx", "c drwx------"},
+			files: []tar.Header{{Typeflag: tar.TypeDir, Name: "a/", Mode: 0o700}, {Typeflag: tar.TypeDir, Name: "c/", Mode: 0o700}, link("a/b", "../c"), link("a/b/up", "../../x")},
+		},
+		{name: "exists", files: []tar.Header{textFile("a", "x"), textFile("b", "x")}, there: "b", want: []string{"b -rw-------"}, err: "file already exists"},
+		{name: "file exists in place of a directory", files: []tar.Header{textFile("a", "x"), folder("b"), textFile("b/c", "x")}, there: "b", want: []string{"b -rw-------"}, err: "file already exists"},
+		{name: "overwrite", files: []tar.Header{textFile("b", "x")}, there: "b", overwrite: true, want: []string{"b -rw-r-----"}},
+		{name: "a long name", files: []tar.Header{textFile(strings.Repeat("b", 255), "x")}, overwrite: true, want: []string{strings.Repeat("b", 255) + " -rw-r-----"}},
+	}
+	for _, tt := range tests {
+		t.Run(tt.name, func(t *testing.T) {
+			archive := tarArchive(t, tt.files...)
+			s := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) { _, _ = w.Write(archive) }))
+			defer s.Close()
+			outer := t.TempDir()
+			dir := filepath.Join(outer, "into")
+			if tt.there != "" {
+				if err := errors.Join(os.Mkdir(dir, 0o700), os.WriteFile(filepath.Join(dir, tt.there), nil, 0o600)); err != nil {
+					t.Fatal(err)
+				}
+			}
+			r := submit.Result{Attempts: 1, Last: task.Attempt{Addr: s.Listener.Addr().String(), Files: 1}}
+			left := ""
+			err := client.Handle("task-0000000000").SaveFiles(t.Context(), r, dir, tt.overwrite, func(f submit.File, why error) {
+				if why != nil {
+					left += f.Path
+				}
+			})
+			if tt.err == "" && err != nil || tt.err != "" && (err == nil || !strings.Contains(err.Error(), tt.err)) {
+				t.Errorf("error = %v, want %q", err, tt.err)
+			}
+			if got := listTree(t, dir); !slices.Equal(got, tt.want) || left != tt.left {
+				t.Errorf("directory = %q, want %q; skipped = %q, want %q", got, tt.want, left, tt.left)
+			}
+			if outside, _ := os.ReadDir(outer); len(outside) != 1 {
+				t.Errorf("parent directory = %v, want only the destination", outside)
+			}
+		})
+	}
+}
+
+// listTree lists a directory recursively, with file modes.
+func listTree(t *testing.T, dir string) (all []string) {
+	t.Helper()
+	err := filepath.WalkDir(dir, func(path string, e fs.DirEntry, err error) error {
+		if err != nil || path == dir {
+			return err
+		}
+		info, err := e.Info()
+		name, _ := filepath.Rel(dir, path)
+		all = append(all, fmt.Sprint(name, " ", info.Mode()))
+		return err
+	})
+	if err != nil {
+		t.Fatal(err)
+	}
+	return all
 }

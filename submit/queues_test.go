@@ -11,9 +11,9 @@ import (
 	"github.com/mwqueue/mw/task"
 )
 
-// Several change different settings of a queue at once. A later version has written one that we
-// do not know.
-func TestSettingsOfAQueueAreChangedOneByOne(t *testing.T) {
+// Concurrent updates of different settings all take effect, and preserve a field written by a newer
+// version.
+func TestConcurrentSetQueueKeepsAllSettings(t *testing.T) {
 	addr := server(t)
 	s := connect(t, addr)
 	c := open(t, addr)
@@ -48,7 +48,7 @@ func TestSettingsOfAQueueAreChangedOneByOne(t *testing.T) {
 	}
 }
 
-func TestOldMasterIsAskedForNoQueue(t *testing.T) {
+func TestSetQueueRejectedByOldMaster(t *testing.T) {
 	addr := server(t)
 	s := connect(t, addr)
 	c := open(t, addr)

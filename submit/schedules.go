@@ -14,29 +14,30 @@ import (
 	"golang.org/x/sync/errgroup"
 )
 
-// ErrNoSchedule: there is no schedule with that name.
+// ErrNoSchedule reports that no schedule has the given name.
 var ErrNoSchedule = errors.New("submit: no such schedule")
 
-// A Schedule is one schedule as it is now.
+// A Schedule is the current state of a recurring task.
 type Schedule struct {
 	Name string
 	task.Schedule
 
-	// Err says why the schedule makes no tasks, if it cannot.
+	// Err is the reason why the schedule cannot create tasks, or nil.
 	Err error
 
-	// Next are the next times, by the service's clock; the first may have come. None: it is
-	// paused, broken, or its times are over.
+	// Next lists the upcoming run times, by the service's clock. The first may already be due. Next
+	// is empty if the schedule is paused, invalid, or has no future runs.
 	Next []time.Time
 
-	// Last is the task it made last; without ID if there is none, or none any more.
+	// Last is the task that the schedule created most recently. Its ID is empty if no such task
+	// exists.
 	Last Task
 }
 
-// nextTimes is how many times [Client.Schedule] returns.
+// nextTimes is the number of upcoming run times that [Client.Schedule] returns.
 const nextTimes = 5
 
-// newSchedule reads a schedule's znode. It does not know the last task.
+// newSchedule parses a schedule's znode and computes its next run times. It does not set Last.
 func newSchedule(name string, data []byte, stat coordinator.Stat, times int) Schedule {
 	s := Schedule{Name: name}
 	s.Schedule, s.Err = task.ParseSchedule(data)
@@ -60,9 +61,9 @@ func newSchedule(name string, data []byte, stat coordinator.Stat, times int) Sch
 	return s
 }
 
-// Schedules returns all schedules by name, each with one of its next times.
+// Schedules returns all schedules, sorted by name, each with its next run time.
 func (c *Client) Schedules(ctx context.Context) (all []Schedule, err error) {
-	err = c.with(ctx, func(s *coordinator.Session) error {
+	err = c.withSession(ctx, func(s *coordinator.Session) error {
 		names, err := children(ctx, s, task.SchedulesPath)
 		if err != nil {
 			return err
@@ -77,11 +78,11 @@ func (c *Client) Schedules(ctx context.Context) (all []Schedule, err error) {
 	return all, nil
 }
 
-// Schedule returns one schedule with its next five times. The error wraps [ErrNoSchedule] if there
-// is none with that name.
+// Schedule returns one schedule with its next five run times. The error wraps [ErrNoSchedule] if
+// the schedule does not exist.
 func (c *Client) Schedule(ctx context.Context, name string) (Schedule, error) {
 	var all []Schedule
-	err := c.with(ctx, func(s *coordinator.Session) (err error) {
+	err := c.withSession(ctx, func(s *coordinator.Session) (err error) {
 		if all, err = readSchedules(ctx, s, []string{name}, nextTimes); err == nil && len(all) == 0 {
 			err = ErrNoSchedule
 		}
@@ -93,9 +94,10 @@ func (c *Client) Schedule(ctx context.Context, name string) (Schedule, error) {
 	return all[0], nil
 }
 
-// readSchedules reads schedules with their last tasks. It leaves out those that are gone.
+// readSchedules reads the named schedules and their last tasks. It omits schedules that do not
+// exist.
 func readSchedules(ctx context.Context, s *coordinator.Session, names []string, times int) ([]Schedule, error) {
-	owners, err := readRunning(ctx, s)
+	assignments, err := readRunning(ctx, s)
 	if err != nil {
 		return nil, err
 	}
@@ -108,7 +110,7 @@ func readSchedules(ctx context.Context, s *coordinator.Session, names []string, 
 			switch {
 			case errors.Is(err, coordinator.ErrNoNode):
 				return nil
-			case errors.Is(err, coordinator.ErrNoAuth): // the others can still be shown
+			case errors.Is(err, coordinator.ErrNoAuth): // one unreadable schedule must not fail the whole listing
 				all[i] = Schedule{Name: name, Err: err}
 				return nil
 			case err != nil:
@@ -128,9 +130,9 @@ func readSchedules(ctx context.Context, s *coordinator.Session, names []string, 
 			ids = append(ids, s.Task)
 		}
 	}
-	tasks, err := readTasks(ctx, s, ids, owners)
+	tasks, err := readTasks(ctx, s, ids, assignments)
 	if err == nil {
-		err = readLast(ctx, s, tasks) // which may run again at a time
+		err = readLast(ctx, s, tasks) // the last attempt determines the retry time
 	}
 	if err != nil {
 		return nil, err
@@ -145,9 +147,12 @@ func readSchedules(ctx context.Context, s *coordinator.Session, names []string, 
 	return all, nil
 }
 
-// SetSchedule changes a schedule, or makes it, and returns what it was; exists is false if it is
-// new. It may call change several times, and keeps trying until ctx ends; an error of change ends
-// it, and so does a schedule that no master could follow. Masters follow within moments. The error wraps [ErrNotUnderstood] if the master would not.
+// SetSchedule creates or updates a schedule by applying change, and returns the previous value.
+// exists is false if the schedule is new. SetSchedule retries until ctx is done, so change may be
+// called several times. It stops if change returns an error or produces an invalid schedule.
+//
+// The master applies the change within moments. The error wraps [ErrNotUnderstood] if the master
+// does not support schedules.
 func (c *Client) SetSchedule(ctx context.Context, name string, change func(s *task.Schedule, exists bool) error) (before task.Schedule, exists bool, err error) {
 	if err := task.CheckSchedule(name); err != nil {
 		return before, false, fmt.Errorf("submit: %w", err)
@@ -155,45 +160,47 @@ func (c *Client) SetSchedule(ctx context.Context, name string, change func(s *ta
 	first := true
 	pause := newBackoff()
 	for {
-		err := c.with(ctx, func(s *coordinator.Session) error {
-			if _, err := c.masterKnows(ctx, s, []string{task.WordSchedule}); err != nil {
+		err := c.withSession(ctx, func(s *coordinator.Session) error {
+			if _, err := c.checkMasterSupports(ctx, s, []string{task.WordSchedule}); err != nil {
 				return err
 			}
 			data, stat, err := s.Get(ctx, task.SchedulePath(name))
-			there := err == nil
+			existing := err == nil
 			if err != nil && !errors.Is(err, coordinator.ErrNoNode) {
 				return err
 			}
-			now, _ := task.ParseSchedule(data) // what is broken can be replaced
+			now, _ := task.ParseSchedule(data) // an invalid schedule can still be replaced
 			if first {
-				before, exists, first = now, there, false
+				before, exists, first = now, existing, false
 			}
-			if there && now.Last.IsZero() { // else the write would change from when on its times count
+			if existing && now.Last.IsZero() { // run times count from Mtime by default, which this write would change
 				now.Last = stat.Mtime
 			}
-			if err := change(&now, there); err != nil {
+			if err := change(&now, existing); err != nil {
 				return err
 			}
-			_, wrong := timetable.Parse(now.Cron, now.Zone)
-			if err := cmp.Or(now.Validate(), wrong); err != nil {
+			_, parseErr := timetable.Parse(now.Cron, now.Zone)
+			if err := cmp.Or(now.Validate(), parseErr); err != nil {
 				return err
 			}
-			return writeSchedule(ctx, s, name, now.Update(data), stat.Version, there)
+			return writeSchedule(ctx, s, name, now.Update(data), stat.Version, existing)
 		})
 		if err == nil {
 			return before, exists, nil
 		}
-		again := errors.Is(err, errScheduleChanged) || errors.Is(err, coordinator.ErrUnknownOutcome) // to write the same twice does no harm
+		again := errors.Is(err, errScheduleChanged) || errors.Is(err, coordinator.ErrUnknownOutcome) // the write is idempotent
 		if !again || pause.Wait(ctx) != nil {
 			return before, exists, fmt.Errorf("submit: schedule %s: %w", name, err)
 		}
 	}
 }
 
-// errScheduleChanged: the master, or somebody else, has changed the schedule since it was read.
-var errScheduleChanged = errors.New("submit: the schedule was changed meanwhile")
+// errScheduleChanged reports that the master or another client changed the schedule after it was
+// read.
+var errScheduleChanged = errors.New("submit: the schedule was changed concurrently")
 
-// writeSchedule writes a schedule, and its name into /schedules, where the master sees it.
+// writeSchedule stores a schedule. It also writes the schedule's name to /schedules, which notifies
+// the master.
 func writeSchedule(ctx context.Context, s *coordinator.Session, name string, data []byte, version int32, exists bool) error {
 	write := coordinator.SetOp(task.SchedulePath(name), data, version)
 	if !exists {
@@ -202,12 +209,12 @@ func writeSchedule(ctx context.Context, s *coordinator.Session, name string, dat
 			return err
 		}
 		if len(names) >= task.MaxSchedules {
-			return fmt.Errorf("there are %d schedules, and there can be no more", len(names))
+			return fmt.Errorf("the maximum of %d schedules has been reached", len(names))
 		}
 		write = coordinator.CreateOp(task.SchedulePath(name), data, coordinator.Persistent)
 	}
 	_, err := s.Multi(ctx, write, coordinator.SetOp(task.SchedulesPath, []byte(name), coordinator.AnyVersion))
-	if errors.Is(err, coordinator.ErrNoNode) { // no master has made /schedules yet, or the schedule is gone
+	if errors.Is(err, coordinator.ErrNoNode) { // no master has created /schedules yet, or the schedule was deleted
 		if _, err := s.Create(ctx, task.SchedulesPath, nil, coordinator.Persistent); err != nil && !errors.Is(err, coordinator.ErrNodeExists) {
 			return err
 		}
@@ -219,11 +226,11 @@ func writeSchedule(ctx context.Context, s *coordinator.Session, name string, dat
 	return err
 }
 
-// DeleteSchedule deletes a schedule. What it has made goes on. The error wraps [ErrNoSchedule] if
-// there is none with that name.
+// DeleteSchedule deletes a schedule. Tasks that the schedule has created are not affected. The
+// error wraps [ErrNoSchedule] if the schedule does not exist.
 func (c *Client) DeleteSchedule(ctx context.Context, name string) error {
 	tried := false
-	err := c.with(ctx, func(s *coordinator.Session) error {
+	err := c.withSession(ctx, func(s *coordinator.Session) error {
 		for {
 			err := s.Delete(ctx, task.SchedulePath(name), coordinator.AnyVersion)
 			switch {
@@ -244,8 +251,8 @@ func (c *Client) DeleteSchedule(ctx context.Context, name string) error {
 	return nil
 }
 
-// RunningError says that the last task of a schedule has not ended, and that the schedule has a
-// rule about that.
+// A RunningError reports that a schedule's last task is unfinished and the schedule has an overlap
+// policy.
 type RunningError struct {
 	Schedule string
 	Task     task.ID
@@ -255,8 +262,8 @@ func (e *RunningError) Error() string {
 	return fmt.Sprintf("submit: %s of the schedule %s has not ended", e.Task, e.Schedule)
 }
 
-// RunSchedule submits a task of a schedule now, beside its times. If the schedule has a rule for
-// overlaps, its last task must have ended: else the error is a *[RunningError].
+// RunSchedule submits the schedule's task immediately, in addition to its regular runs. If the
+// schedule has an overlap policy and its last task is unfinished, the error is a *[RunningError].
 func (c *Client) RunSchedule(ctx context.Context, name string) (*Handle, error) {
 	s, err := c.Schedule(ctx, name)
 	if err != nil {
@@ -266,7 +273,8 @@ func (c *Client) RunSchedule(ctx context.Context, name string) (*Handle, error) 
 		return nil, &RunningError{name, s.Last.ID}
 	}
 	spec, err := task.ParseSpec(s.TaskOf(name))
-	if unknown := spec.Unknown(task.Words()); err == nil && len(unknown) > 0 { // what we do not know is not in the spec that we have read
+	// Parsing dropped the fields of unsupported capabilities.
+	if unknown := spec.Unknown(task.Words()); err == nil && len(unknown) > 0 {
 		err = errors.New(task.UnknownText("this mw", unknown))
 	}
 	if err != nil {
@@ -283,7 +291,7 @@ func (c *Client) RunSchedule(ctx context.Context, name string) (*Handle, error) 
 		s.Task = h.ID()
 		return nil
 	})
-	if errors.Is(err, ErrNoSchedule) { // deleted since
+	if errors.Is(err, ErrNoSchedule) { // the schedule was deleted in the meantime
 		err = nil
 	}
 	return h, err

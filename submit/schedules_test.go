@@ -10,8 +10,8 @@ import (
 	"github.com/mwqueue/mw/task"
 )
 
-// Where no master has led yet, schedules can be made, changed and deleted all the same.
-func TestSchedulesAreKept(t *testing.T) {
+// Schedules can be created, updated and deleted before any master has run.
+func TestScheduleCreateUpdateDelete(t *testing.T) {
 	c := open(t, server(t))
 	ctx := t.Context()
 	last := time.Date(2027, 1, 5, 3, 0, 0, 0, time.UTC)
@@ -24,13 +24,13 @@ func TestSchedulesAreKept(t *testing.T) {
 			t.Fatalf("existed: %v (%v), want %v", was, err, exists)
 		}
 	}
-	for _, wrong := range []task.Schedule{{Cron: "soon", Spec: "true"}, {Cron: "@daily", Spec: "true", Overlap: "never"}} {
+	for _, invalid := range []task.Schedule{{Cron: "soon", Spec: "true"}, {Cron: "@daily", Spec: "true", Overlap: "never"}} {
 		_, _, err := c.SetSchedule(ctx, "s", func(s *task.Schedule, _ bool) error {
-			*s = wrong
+			*s = invalid
 			return nil
 		})
 		if err == nil {
-			t.Errorf("%+v was taken", wrong)
+			t.Errorf("invalid schedule %+v was accepted", invalid)
 		}
 	}
 	s, err := c.Schedule(ctx, "s")
@@ -49,7 +49,7 @@ func TestSchedulesAreKept(t *testing.T) {
 
 func second[T any](_ T, err error) error { return err }
 
-func TestOldMasterIsAskedForNoSchedule(t *testing.T) {
+func TestSetScheduleRejectedByOldMaster(t *testing.T) {
 	addr := server(t)
 	s := connect(t, addr)
 	for _, path := range []string{task.AssignPath, task.MasterPath} {

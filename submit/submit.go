@@ -12,57 +12,56 @@ import (
 	"golang.org/x/sync/errgroup"
 )
 
-// Submit puts a task into the queue and returns when the service has it on disk. It
-// keeps trying through lost connections, sessions and replies, and while the service
-// takes no writes because its disk is full, until ctx ends. However often it tries, it
-// creates one task. If ctx ends before it is known whether the task was created, the
-// error is an [UnknownError]. Calls of several goroutines at the same time share a transaction, and cost less.
+// Submit adds a task to the queue, and returns once the task is durable. It retries through lost
+// connections, sessions and replies, and while the service's disk is full, until ctx is done. It
+// never creates the task twice. If ctx is done while the outcome is unknown, the error is an
+// [UnknownError]. Concurrent calls share transactions.
 //
-// A spec without a Key gets a UUID. If the caller gives a Key, Submit first looks for a
-// task with that key and returns it: a repeated submit, from any process, finds the
-// first task as long as the history has it. That takes no longer however many tasks there
-// are, unless the key is a UUID of version 4 or 8: then Submit reads all of them. If the task
-// with that key is not the same as spec, the error is a [KeyUsedError]. If the active master
-// does not know what the spec requires, it is [ErrNotUnderstood].
+// A spec without a Key gets a UUID. A Key set by the caller is an idempotency key: if a task with
+// that key exists in the queue or the history, Submit returns that task, no matter which process
+// created it. The lookup takes constant time, unless the key is a version 4 or version 8 UUID,
+// which requires a scan of all tasks.
+//
+// The error is a [KeyUsedError] if the existing task has a different spec. It wraps
+// [ErrNotUnderstood] if the active master lacks a capability that the spec requires.
 func (c *Client) Submit(ctx context.Context, spec task.Spec) (*Handle, error) {
-	return c.submitBeside(ctx, spec, nil)
+	return c.submitInGeneration(ctx, spec, nil)
 }
 
-// submitBeside is Submit for a task that makes sense only in the same tree as another. It
-// returns [ErrGone] if the service has a different one now.
-func (c *Client) submitBeside(ctx context.Context, spec task.Spec, other *tree) (*Handle, error) {
+// submitInGeneration is like Submit for a task that refers to another task. If other is not nil and
+// /tasks has a different generation, it returns [ErrGone].
+func (c *Client) submitInGeneration(ctx context.Context, spec task.Spec, other *generation) (*Handle, error) {
 	batches, err := newBatches([]task.Spec{spec})
 	if err != nil {
 		return nil, err
 	}
-	cr := &creation{c: c, b: batches[0], beside: other}
-	handles, err := cr.insist(ctx, cr.try)
+	sub := &submission{c: c, b: batches[0], requiredGen: other}
+	handles, err := sub.retry(ctx, sub.try)
 	if err != nil {
 		return nil, err
 	}
 	return handles[0], nil
 }
 
-// batchesInFlight is how many transactions of one SubmitMany are under way at once.
+// batchesInFlight is the number of concurrent transactions per SubmitMany call.
 const batchesInFlight = 8
 
-// SubmitMany puts many tasks into the queue, about a hundred in each transaction and
-// several transactions at once, each with the promises of [Client.Submit]. The handles
-// are in the order of specs. The tasks of one transaction are queued in that order;
-// transactions that are under way at the same time may overtake each other.
+// SubmitMany adds many tasks to the queue, in concurrent transactions of up to 100 tasks. Each
+// transaction has the guarantees of [Client.Submit]. The handles are in the order of specs. Tasks
+// are queued in order within a transaction, but concurrent transactions may commit in any order.
 //
-// Give keys to all specs or to none: a repeated submit finds a transaction's tasks only
-// if it has all of their keys. If only some of the keys are in use, or belong to other
-// tasks, it is refused with [ErrKeyUsed].
+// Set an idempotency key on all specs or on none. A repeated submit finds a transaction's tasks
+// only if all their keys match. If only some keys are in use, or a key belongs to a different task,
+// the error wraps [ErrKeyUsed].
 //
-// When a transaction fails, no more are begun, and those under way are completed. The
-// handles of tasks that were not created, or not for certain, are nil.
+// After a transaction fails, SubmitMany completes the transactions in flight and starts no others.
+// A handle is nil if its task was not created or its outcome is unknown.
 func (c *Client) SubmitMany(ctx context.Context, specs []task.Spec) ([]*Handle, error) {
 	return c.submitMany(ctx, specs, nil)
 }
 
-// submitMany is to SubmitMany as submitBeside is to Submit.
-func (c *Client) submitMany(ctx context.Context, specs []task.Spec, other *tree) ([]*Handle, error) {
+// submitMany implements SubmitMany. other has the same meaning as in submitInGeneration.
+func (c *Client) submitMany(ctx context.Context, specs []task.Spec, other *generation) ([]*Handle, error) {
 	batches, err := newBatches(specs)
 	if err != nil {
 		return nil, err
@@ -75,7 +74,7 @@ func (c *Client) submitMany(ctx context.Context, specs []task.Spec, other *tree)
 	)
 	g.SetLimit(batchesInFlight)
 	for _, b := range batches {
-		if b.keyed { // batches with the caller's keys would only refuse each other
+		if b.keyed { // concurrent keyed batches would invalidate each other
 			g.SetLimit(1)
 			break
 		}
@@ -85,10 +84,10 @@ func (c *Client) submitMany(ctx context.Context, specs []task.Spec, other *tree)
 		at += len(b.ops)
 		g.Go(func() error {
 			if failed.Load() {
-				return nil // Wait returns the error of the batch that failed
+				return nil // Wait returns the error of the failed batch
 			}
-			cr := &creation{c: c, b: b, beside: other}
-			created, err := cr.insist(ctx, cr.try)
+			sub := &submission{c: c, b: b, requiredGen: other}
+			created, err := sub.retry(ctx, sub.try)
 			if err != nil {
 				failed.Store(true)
 			}
@@ -99,54 +98,53 @@ func (c *Client) submitMany(ctx context.Context, specs []task.Spec, other *tree)
 	return handles, g.Wait()
 }
 
-// An UnknownError says that it is not known whether a task was created: ctx has ended
-// before, or tasks that would have told were deleted. It wraps
+// An UnknownError reports that a task may or may not have been created. Either ctx was done too
+// early, or the tasks that would reveal the outcome were deleted. It wraps
 // [coordinator.ErrUnknownOutcome].
 type UnknownError struct {
 	Key string
 	Err error
 
-	creation *creation // what is in doubt; nil in an error that this package did not make
+	submission *submission // the unresolved submission; nil if another package constructed the error
 }
 
-// Resolve finds out whether the tasks of the transaction in doubt were created, and
-// returns them, or none if they were not: then they will not be any more. For
-// [Client.Submit], that is one task or none. The error is an UnknownError again when ctx
-// ends first.
+// Resolve determines the outcome of the unresolved transaction. It returns the handles of the
+// created tasks; for [Client.Submit], that is one handle. If it returns no handles and no error,
+// the tasks were not created and never will be. If ctx is done first, the error is another
+// UnknownError.
 func (e *UnknownError) Resolve(ctx context.Context) ([]*Handle, error) {
-	if e.creation == nil {
+	if e.submission == nil {
 		return nil, e
 	}
-	return e.creation.insist(ctx, e.creation.findLost)
+	return e.submission.retry(ctx, e.submission.findLost)
 }
 
-// Repeatable reports whether submitting the task again with the same Key, while ended
-// tasks are kept, makes no second one. It does not when tasks were deleted before they
-// could be read: ours may have run and be among them.
+// Repeatable reports whether it is safe to submit the task again with the same Key, as long as
+// finished tasks are retained. It returns false if tasks were deleted before they could be read,
+// because the submitted task may have been among them.
 func (e *UnknownError) Repeatable() bool { return !errors.Is(e.Err, errDeleted) }
 
 func (e *UnknownError) Error() string { return "submit: " + e.Err.Error() }
 func (e *UnknownError) Unwrap() error { return e.Err }
 
-// A creation puts one batch into the tree, in as many tries as it takes.
-type creation struct {
+// A submission creates the tasks of one batch, with as many retries as necessary.
+type submission struct {
 	c *Client
 	b *batch
 
-	// lost is the snapshot at which a create was sent whose reply was lost. It is zero
-	// when no create is in doubt.
+	// lost is the snapshot of a create whose reply was lost. It is zero if no create is unresolved.
 	lost snapshot
 
-	beside *tree // the only one to create them in; nil: any
-	tree   tree  // that they were created or found in; zero: unknown
+	requiredGen *generation // the generation in which the tasks must be created; nil allows any
+	gen         generation  // the generation in which the tasks were created or found; zero if unknown
 
-	created time.Time // when they were; zero: they were found
+	created time.Time // when the tasks were created; zero if they were found
 }
 
-// insist calls try with a live session until it answers, and returns handles of the tasks
-// that it found or created.
-func (cr *creation) insist(ctx context.Context, try func(context.Context, *coordinator.Session) ([]task.ID, error)) ([]*Handle, error) {
-	c, pause := cr.c, newBackoff()
+// retry calls try with a live session until it succeeds or fails permanently. It returns handles
+// for the tasks that try found or created.
+func (sub *submission) retry(ctx context.Context, try func(context.Context, *coordinator.Session) ([]task.ID, error)) ([]*Handle, error) {
+	c, pause := sub.c, newBackoff()
 	conflict := coordinator.Backoff{First: 5 * time.Millisecond, Most: 100 * time.Millisecond}
 	for {
 		s, err := c.sessions.Session(ctx)
@@ -157,118 +155,119 @@ func (cr *creation) insist(ctx context.Context, try func(context.Context, *coord
 		if err != nil {
 			err = fmt.Errorf("submit: %w", err)
 		} else if ids, err = try(ctx, s); err == nil {
-			c.waiting.Store(false)
-			return cr.handles(ids), nil
+			c.outageLogged.Store(false)
+			return sub.handles(ids), nil
 		}
 		if !retryable(err) {
-			return nil, cr.orUnknown(err)
+			return nil, sub.orUnknown(err)
 		}
-		c.logRefusal(err)
+		c.logUnavailable(err)
 		wait := &pause
-		if errors.Is(err, errOutdated) { // others succeed meanwhile, one at a time
+		if errors.Is(err, errStaleSnapshot) { // contention with other clients clears quickly, so use a shorter backoff
 			wait = &conflict
 		}
 		if wait.Wait(ctx) != nil {
-			return nil, cr.orUnknown(fmt.Errorf("%w: last: %w", context.Cause(ctx), err))
+			return nil, sub.orUnknown(fmt.Errorf("%w: last: %w", context.Cause(ctx), err))
 		}
 	}
 }
 
-// handles returns handles of the batch's tasks, which have just been found or created.
-func (cr *creation) handles(ids []task.ID) []*Handle {
-	var in *tree
-	if known := cr.tree; known != (tree{}) {
+// handles returns handles for the batch's tasks after they were found or created.
+func (sub *submission) handles(ids []task.ID) []*Handle {
+	var in *generation
+	if known := sub.gen; known != (generation{}) {
 		in = &known
 	}
 	handles := make([]*Handle, len(ids))
 	for i, id := range ids {
-		handles[i] = &Handle{c: cr.c, id: id, created: cr.created, joined: cr.b.joined}
-		handles[i].tree.Store(in)
+		handles[i] = &Handle{c: sub.c, id: id, created: sub.created, joined: sub.b.joined}
+		handles[i].gen.Store(in)
 	}
 	return handles
 }
 
-// retryable reports whether another try may succeed after err.
+// retryable reports whether a submit should be retried after err.
 func retryable(err error) bool {
-	return temporary(err) || errors.Is(err, errOutdated) || errors.Is(err, errNumberTaken) ||
+	return isTransient(err) || errors.Is(err, errStaleSnapshot) || errors.Is(err, errNumberTaken) ||
 		errors.Is(err, coordinator.ErrUnknownOutcome) && !errors.Is(err, errDeleted)
 }
 
-// errOutdated: /tasks has changed since the snapshot at which the create was sent.
-var errOutdated = errors.New("submit: /tasks has changed meanwhile")
+// errStaleSnapshot reports that /tasks has changed since the snapshot on which a create was
+// conditional.
+var errStaleSnapshot = errors.New("submit: /tasks was changed concurrently")
 
-// errNumberTaken: a znode that was made by hand has the next task's number.
+// errNumberTaken reports that a manually created znode occupies the next sequence number.
 var errNumberTaken = errors.New("submit: the next number is taken")
 
-// orUnknown returns err, as an UnknownError if a create is in doubt.
-func (cr *creation) orUnknown(err error) error {
-	if !cr.lost.known {
+// orUnknown wraps err in an UnknownError if a create is unresolved. Otherwise it returns err.
+func (sub *submission) orUnknown(err error) error {
+	if !sub.lost.known {
 		return err
 	}
 	if !errors.Is(err, coordinator.ErrUnknownOutcome) {
 		err = fmt.Errorf("%w: %w", coordinator.ErrUnknownOutcome, err)
 	}
-	return &UnknownError{Key: cr.b.keys[0], Err: err, creation: cr}
+	return &UnknownError{Key: sub.b.keys[0], Err: err, submission: sub}
 }
 
-// try finds out about a create whose reply was lost, looks for the caller's keys, and
-// creates the tasks if there are none yet.
-func (cr *creation) try(ctx context.Context, s *coordinator.Session) ([]task.ID, error) {
-	if cr.lost.known {
-		ids, err := cr.findLost(ctx, s)
+// try makes one attempt to submit the batch. It resolves any lost create, looks up the caller's
+// keys, and creates the tasks if they do not exist.
+func (sub *submission) try(ctx context.Context, s *coordinator.Session) ([]task.ID, error) {
+	if sub.lost.known {
+		ids, err := sub.findLost(ctx, s)
 		if err != nil || ids != nil {
 			return ids, err
 		}
-		cr.lost = snapshot{}
+		sub.lost = snapshot{}
 	}
 	var ids []task.ID
 	var now snapshot
 	var err error
-	if cr.b.keyed {
-		ids, now, err = cr.findKeys(ctx, s)
+	if sub.b.keyed {
+		ids, now, err = sub.findKeys(ctx, s)
 	} else {
-		now, err = cr.c.currentSnapshot(ctx, s)
+		now, err = sub.c.currentSnapshot(ctx, s)
 	}
 	if err != nil || ids != nil {
 		return ids, err
 	}
-	if cr.beside != nil && *cr.beside != now.tree {
+	if sub.requiredGen != nil && *sub.requiredGen != now.gen {
 		return nil, ErrGone
 	}
-	if err := cr.understood(ctx, s); err != nil {
+	if err := sub.checkCapabilities(ctx, s); err != nil {
 		return nil, err
 	}
-	return cr.send(ctx, s, now)
+	return sub.send(ctx, s, now)
 }
 
-// send creates the tasks if nothing has changed since the snapshot that matters to them.
-func (cr *creation) send(ctx context.Context, s *coordinator.Session, at snapshot) ([]task.ID, error) {
-	results, at, err := cr.transact(ctx, s, at)
+// send creates the tasks, conditional on the snapshot, and classifies any failure.
+func (sub *submission) send(ctx context.Context, s *coordinator.Session, at snapshot) ([]task.ID, error) {
+	results, at, err := sub.transact(ctx, s, at)
 	switch {
 	case errors.Is(err, coordinator.ErrUnknownOutcome):
-		cr.lost, cr.b.sent = at, true
-	case isAboutKey(err):
-		return nil, keyChanged(ctx, s, err)
+		sub.lost, sub.b.sent = at, true
+	case isKeyConflict(err):
+		return nil, handleKeyConflict(ctx, s, err)
 	case errors.Is(err, coordinator.ErrBadVersion), errors.Is(err, coordinator.ErrNoNode):
-		if err = cr.c.index.dropSnapshot(ctx, s, at); err == nil {
-			return nil, errOutdated
+		if err = sub.c.index.dropSnapshot(ctx, s, at); err == nil {
+			return nil, errStaleSnapshot
 		}
 	case errors.Is(err, coordinator.ErrNodeExists):
-		if m, ok := errors.AsType[*coordinator.MultiError](err); ok && cr.b.skipNumber(m.Index) {
+		if m, ok := errors.AsType[*coordinator.MultiError](err); ok && sub.b.skipNumber(m.Index) {
 			return nil, errNumberTaken
 		}
-		err = fmt.Errorf("%w: znodes made by hand have the next tasks' numbers", err)
+		err = fmt.Errorf("%w: manually created znodes occupy the next task numbers", err)
 	}
 	if err != nil {
 		return nil, fmt.Errorf("submit: create a task: %w", err)
 	}
-	ids, err := cr.b.created(results)
+	ids, err := sub.b.created(results)
 	if err != nil {
 		return nil, err
 	}
-	cr.created, cr.b.joined = time.Now(), false
+	sub.created, sub.b.joined = time.Now(), false
 	if n, ok := ids[len(ids)-1].Seq(); ok {
-		cr.tree = cr.c.index.noteCreated(at, n)
+		sub.gen = sub.c.index.recordCreated(at, n)
 	}
 	return ids, nil
 }

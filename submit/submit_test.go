@@ -1,6 +1,7 @@
 package submit_test
 
 import (
+	"bytes"
 	"context"
 	"errors"
 	"fmt"
@@ -13,15 +14,18 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/rs/zerolog"
+	"golang.org/x/sync/errgroup"
+
 	"github.com/mwqueue/mw/coordinator"
 	"github.com/mwqueue/mw/internal/ctxtime"
 	"github.com/mwqueue/mw/submit"
 	"github.com/mwqueue/mw/task"
+	"github.com/mwqueue/mw/zkserver/wal/waltest"
 	"github.com/mwqueue/mw/zkserver/zktest"
-	"golang.org/x/sync/errgroup"
 )
 
-func TestSubmitMakesATaskWithAKey(t *testing.T) {
+func TestSubmitGeneratesKey(t *testing.T) {
 	addr := server(t)
 	s := connect(t, addr)
 	h, err := open(t, addr).Submit(t.Context(), task.Spec{Shell: "true"})
@@ -37,8 +41,8 @@ func TestSubmitMakesATaskWithAKey(t *testing.T) {
 	}
 }
 
-// The reply to a create is lost with the connection. The client must find the task and not
-// create another.
+// The reply to a create is lost with the connection. The client must find the task instead of
+// creating a duplicate.
 func TestLostReplyMakesOneTask(t *testing.T) {
 	addr := server(t)
 	s := connect(t, addr)
@@ -48,24 +52,24 @@ func TestLostReplyMakesOneTask(t *testing.T) {
 		t.Fatal(err)
 	}
 	proxy.SetMode(zktest.DropReplies)
-	created := follow(t, s)
+	created := taskWaiter(t, s)
 	submitted := make(chan error, 1)
 	go func() {
 		_, err := c.Submit(t.Context(), task.Spec{Shell: "second"})
 		submitted <- err
 	}()
-	created(2) // the task exists, and the client does not know
+	created(2) // the task exists, but the client has no reply
 	proxy.Cut()
 	proxy.SetMode(zktest.Pass)
 	if err := <-submitted; err != nil {
 		t.Fatal(err)
 	}
-	if got, want := specs(t, s), []string{"first", "second"}; !slices.Equal(got, want) {
+	if got, want := shellCommands(t, s), []string{"first", "second"}; !slices.Equal(got, want) {
 		t.Errorf("tasks = %q, want %q", got, want)
 	}
 }
 
-// The request is lost with the connection. The client must find that there is no task, and
+// The request is lost with the connection. The client must detect that the task does not exist, and
 // create it.
 func TestLostRequestMakesOneTask(t *testing.T) {
 	addr := server(t)
@@ -79,13 +83,13 @@ func TestLostRequestMakesOneTask(t *testing.T) {
 	if _, err := c.Submit(t.Context(), task.Spec{Shell: "second"}); err != nil {
 		t.Fatal(err)
 	}
-	if got, want := specs(t, s), []string{"first", "second"}; !slices.Equal(got, want) {
+	if got, want := shellCommands(t, s), []string{"first", "second"}; !slices.Equal(got, want) {
 		t.Errorf("tasks = %q, want %q", got, want)
 	}
 }
 
-// A create is delayed on its way. It must not be executed after the client has given it up
-// and created the task again.
+// A create is delayed in transit. It must not be applied after the client has given up on it and
+// created the task again.
 func TestDelayedCreateIsRefused(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		server := zktest.NewServer(t, zktest.InMemory)
@@ -109,7 +113,8 @@ func TestDelayedCreateIsRefused(t *testing.T) {
 		if _, err := c.Submit(t.Context(), task.Spec{Shell: "first"}); err != nil {
 			t.Fatal(err)
 		}
-		// The server that the client uses falls silent, and the client goes to the other one.
+		// The client's current server stops responding, so the client fails over to the other
+		// server.
 		if slow.Conns() == 0 {
 			slow, fast = fast, slow
 		}
@@ -117,20 +122,20 @@ func TestDelayedCreateIsRefused(t *testing.T) {
 		if _, err := c.Submit(t.Context(), task.Spec{Shell: "second"}); err != nil {
 			t.Fatal(err)
 		}
-		slow.SetMode(zktest.Pass) // now the first create arrives
+		slow.SetMode(zktest.Pass) // the delayed create arrives
 		if err := s.Sync(t.Context(), task.TasksPath); err != nil {
 			t.Fatal(err)
 		}
 		if _, err := c.Submit(t.Context(), task.Spec{Shell: "third"}); err != nil {
 			t.Fatal(err)
 		}
-		if got, want := specs(t, s), []string{"first", "second", "third"}; !slices.Equal(got, want) {
+		if got, want := shellCommands(t, s), []string{"first", "second", "third"}; !slices.Equal(got, want) {
 			t.Errorf("tasks = %q, want %q", got, want)
 		}
 	})
 }
 
-func TestManyTasksThroughABadNetworkAreEachThereOnce(t *testing.T) {
+func TestFlakyNetworkCreatesNoDuplicates(t *testing.T) {
 	if testing.Short() {
 		t.Skip("the race detector finds go-zookeeper's own race, of lastZxid, when it renews watches; tested without -short")
 	}
@@ -141,7 +146,7 @@ func TestManyTasksThroughABadNetworkAreEachThereOnce(t *testing.T) {
 	ctx, stop := context.WithCancel(t.Context())
 	var cutter sync.WaitGroup
 	cutter.Go(func() {
-		for i := range 40 { // not for ever: on a slow machine nothing gets done between two cuts
+		for i := range 40 { // bounded, because a slow machine may make no progress between two cuts
 			proxy.SetMode(zktest.Pass)
 			_ = ctxtime.Sleep(ctx, 40*time.Millisecond)
 			if i%2 == 0 {
@@ -173,12 +178,12 @@ func TestManyTasksThroughABadNetworkAreEachThereOnce(t *testing.T) {
 	cutter.Wait()
 	handles = append(handles, single...)
 
-	got := specs(t, s)
+	got := shellCommands(t, s)
 	if len(got) != len(all) {
 		t.Errorf("%d tasks in the tree, want %d", len(got), len(all))
 	}
 	if unique := slices.Compact(slices.Clone(got)); len(unique) != len(got) {
-		t.Errorf("%d tasks are there twice", len(got)-len(unique))
+		t.Errorf("got %d duplicate tasks, want 0", len(got)-len(unique))
 	}
 	for i, h := range handles {
 		if h == nil {
@@ -191,7 +196,7 @@ func TestManyTasksThroughABadNetworkAreEachThereOnce(t *testing.T) {
 	}
 }
 
-func TestSameKeyIsTheSameTask(t *testing.T) {
+func TestSameKeyReturnsSameTask(t *testing.T) {
 	addr := server(t)
 	s := connect(t, addr)
 	var g errgroup.Group
@@ -209,7 +214,7 @@ func TestSameKeyIsTheSameTask(t *testing.T) {
 	if err := g.Wait(); err != nil {
 		t.Fatal(err)
 	}
-	if got := specs(t, s); len(got) != 1 {
+	if got := shellCommands(t, s); len(got) != 1 {
 		t.Errorf("%d tasks, want 1", len(got))
 	}
 	if unique := slices.Compact(ids); len(unique) != 1 {
@@ -217,7 +222,7 @@ func TestSameKeyIsTheSameTask(t *testing.T) {
 	}
 }
 
-func TestAKeyOfAnotherTaskIsRefused(t *testing.T) {
+func TestKeyWithDifferentSpecIsRejected(t *testing.T) {
 	addr := server(t)
 	s := connect(t, addr)
 	c := open(t, addr)
@@ -232,13 +237,13 @@ func TestAKeyOfAnotherTaskIsRefused(t *testing.T) {
 	tests := []struct {
 		name string
 		spec task.Spec
-		want task.ID // that has the key; "" is no error
+		want task.ID // the task named by the KeyUsedError; empty if there is no error
 	}{
 		{name: "the same", spec: task.Spec{Shell: "true", Key: "nightly"}},
 		{name: "another command", spec: task.Spec{Shell: "false", Key: "nightly"}, want: first.ID()},
 		{name: "a program of that name", spec: task.Spec{Argv: []string{"true"}, Key: "nightly"}, want: first.ID()},
 		{name: "another timeout", spec: task.Spec{Shell: "true", Key: "nightly", Timeout: 1}, want: first.ID()},
-		{name: "the same, typed by hand", spec: task.Spec{Shell: "echo by hand", Key: "hand"}},
+		{name: "same spec, formatted differently", spec: task.Spec{Shell: "echo by hand", Key: "hand"}},
 	}
 	for _, tt := range tests {
 		t.Run(tt.name, func(t *testing.T) {
@@ -250,18 +255,18 @@ func TestAKeyOfAnotherTaskIsRefused(t *testing.T) {
 				t.Fatal(err)
 			}
 			if holder != tt.want || errors.Is(err, submit.ErrKeyUsed) != (tt.want != "") {
-				t.Errorf("submit: %v, want that %q has the key", err, tt.want)
+				t.Errorf("submit: %v, want the key to belong to %q", err, tt.want)
 			}
 		})
 	}
-	if got, want := specs(t, s), []string{"echo by hand", "true"}; !slices.Equal(got, want) {
+	if got, want := shellCommands(t, s), []string{"echo by hand", "true"}; !slices.Equal(got, want) {
 		t.Errorf("tasks = %q, want %q", got, want)
 	}
 }
 
-// A znode that was made by hand has the next number. The service gives out that number
-// again and again, because a create that fails does not count.
-func TestNumbersTakenByHandArePassedOver(t *testing.T) {
+// Manually created znodes occupy upcoming sequence numbers. A failed create does not advance the
+// counter, so the client has to skip these numbers.
+func TestOccupiedSequenceNumbersAreSkipped(t *testing.T) {
 	addr := server(t)
 	s := connect(t, addr)
 	taken := func(numbers ...int) {
@@ -273,7 +278,7 @@ func TestNumbersTakenByHandArePassedOver(t *testing.T) {
 			}
 		}
 	}
-	taken(3, 4, 5, 7, 108, 109, 150) // 7 creates
+	taken(3, 4, 5, 7, 108, 109, 150) // these 7 creates advance the counter to 7
 	c := open(t, addr)
 	ctx, cancel := context.WithTimeout(t.Context(), 20*time.Second)
 	defer cancel()
@@ -294,13 +299,13 @@ func TestNumbersTakenByHandArePassedOver(t *testing.T) {
 			t.Fatalf("handle %d is %s, which holds %s (%v), want %s", i, h.ID(), data, err, want)
 		}
 	}
-	if got, want := len(specs(t, s)), 7+1+250; got != want {
+	if got, want := len(shellCommands(t, s)), 7+1+250; got != want {
 		t.Errorf("%d znodes below /tasks, want %d", got, want)
 	}
 }
 
-// More numbers in a row are taken than a submit skips. It returns an error and does not
-// wait.
+// If more consecutive numbers are occupied than a submit can skip, Submit returns an error instead
+// of retrying forever.
 func TestTooManyTakenNumbersAreAnError(t *testing.T) {
 	addr := server(t)
 	s := connect(t, addr)
@@ -315,7 +320,73 @@ func TestTooManyTakenNumbersAreAnError(t *testing.T) {
 	ctx, cancel := context.WithTimeout(t.Context(), 30*time.Second)
 	defer cancel()
 	_, err := open(t, addr).Submit(ctx, task.Spec{Shell: "true"})
-	if !errors.Is(err, coordinator.ErrNodeExists) || !strings.Contains(err.Error(), "made by hand") {
-		t.Errorf("submit: %v, want what is in the way", err)
+	if !errors.Is(err, coordinator.ErrNodeExists) || !strings.Contains(err.Error(), "manually created") {
+		t.Errorf("submit: %v, want an error about manually created znodes", err)
+	}
+}
+
+// While the server's disk is full, Submit keeps retrying and logs one warning.
+func TestSubmitWaitsWhileTheDiskIsFull(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		disk := waltest.New(1)
+		server := zktest.NewServer(t, zktest.OnDisk(disk), zktest.InMemory)
+		var log bytes.Buffer
+		c, err := submit.Open(submit.Config{
+			Coordinator: coordinator.Config{SessionTimeout: 10 * time.Second, Dial: server.Dial, Servers: []string{"memory:1"}},
+			Log:         zerolog.New(&log),
+		})
+		if err != nil {
+			t.Fatal(err)
+		}
+		defer c.Close()
+		if err := c.Connect(t.Context()); err != nil {
+			t.Fatal(err)
+		}
+		disk.SetCapacity(1)
+		before := fillDisk(t, c)
+
+		submitted := make(chan error, 1)
+		go func() {
+			_, err := c.Submit(t.Context(), task.Spec{Shell: "true"})
+			submitted <- err
+		}()
+		time.Sleep(20 * time.Second)
+		select {
+		case err := <-submitted:
+			t.Fatalf("submit on a full disk: %v", err)
+		default:
+		}
+		disk.SetCapacity(1 << 30)
+		if err := <-submitted; err != nil {
+			t.Fatal(err)
+		}
+		if n := strings.Count(log.String(), "service is rejecting requests"); n != 1 {
+			t.Errorf("got %d warnings, want 1:\n%s", n, log.String())
+		}
+		l, err := c.Tasks(t.Context(), submit.Query{})
+		if err != nil || l.Total != before+1 {
+			t.Errorf("%d tasks (%v), want %d", l.Total, err, before+1)
+		}
+	})
+}
+
+// fillDisk submits large tasks until the disk is full, and returns how many were created.
+func fillDisk(t *testing.T, c *submit.Client) int {
+	t.Helper()
+	ctx, cancel := context.WithTimeout(t.Context(), 10*time.Second)
+	defer cancel()
+	large := task.Spec{Shell: "true", Name: strings.Repeat("x", 400<<10)}
+	for n := 0; ; n++ {
+		synctest.Wait() // lets the server fail to allocate the next log segment before the current one is full
+		_, err := c.Submit(ctx, large)
+		if errors.Is(err, coordinator.ErrTryLater) {
+			if _, err := c.Tasks(t.Context(), submit.Query{}); err != nil {
+				t.Errorf("a read on a full disk: %v", err)
+			}
+			return n
+		}
+		if err != nil {
+			t.Fatal(err)
+		}
 	}
 }

@@ -2,37 +2,41 @@ package submit_test
 
 import (
 	"errors"
+	"fmt"
 	"slices"
 	"strings"
+	"sync"
 	"sync/atomic"
 	"testing"
 	"testing/synctest"
 	"time"
 
+	"golang.org/x/sync/errgroup"
+
 	"github.com/mwqueue/mw/coordinator"
 	"github.com/mwqueue/mw/submit"
 	"github.com/mwqueue/mw/task"
+	"github.com/mwqueue/mw/zkserver/wire"
 	"github.com/mwqueue/mw/zkserver/zktest"
-	"golang.org/x/sync/errgroup"
 )
 
-func TestWaitingAtAPlainService(t *testing.T) {
-	plain = true
-	defer func() { plain = false }()
+func TestWaitWithPlainZooKeeper(t *testing.T) {
+	plainZooKeeper = true
+	defer func() { plainZooKeeper = false }()
 	for name, test := range map[string]func(*testing.T){
-		"recorded":      TestWaitReturnsWhatIsRecorded,
+		"recorded":      TestWaitReturnsRecordedResult,
 		"many":          TestMoreHandlesWaitThanThereAreWatches,
-		"no task":       TestWaitForNoTask,
-		"cancel":        TestCancelIsATaskForTheMaster,
+		"no task":       TestWaitForMissingTask,
+		"cancel":        TestCancelSubmitsControlRequest,
 		"few requests":  TestSubmitAndWaitTakeFewRequests,
-		"array":         TestFollowSaysOnceWhatHasEnded,
-		"array, broken": TestAnArrayOutlastsABrokenConnection,
+		"array":         TestArrayFollowReportsEachElementOnce,
+		"array, broken": TestSubmitArraySurvivesBrokenConnection,
 	} {
 		t.Run(name, test)
 	}
 }
 
-func TestWaitReturnsWhatIsRecorded(t *testing.T) {
+func TestWaitReturnsRecordedResult(t *testing.T) {
 	addr := server(t)
 	s := connect(t, addr)
 	c := open(t, addr)
@@ -57,7 +61,7 @@ func TestWaitReturnsWhatIsRecorded(t *testing.T) {
 
 func TestWaitSurvivesALostSession(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		q := newQueueByHand(t)
+		q := newManualQueue(t)
 		h, err := q.c.Submit(t.Context(), task.Spec{Shell: "true"})
 		if err != nil {
 			t.Fatal(err)
@@ -103,7 +107,7 @@ func TestMoreHandlesWaitThanThereAreWatches(t *testing.T) {
 			return err
 		})
 	}
-	for _, h := range slices.Backward(handles) { // handles with a watch come last
+	for _, h := range slices.Backward(handles) { // the handles that hold a watch finish last
 		if err := finish(s, h.ID(), task.StatusDone); err != nil {
 			t.Fatal(err)
 		}
@@ -113,10 +117,11 @@ func TestMoreHandlesWaitThanThereAreWatches(t *testing.T) {
 	}
 }
 
-// Of thousands of waits each ends at once, in whatever order the tasks do, and takes one request.
+// With thousands of waiting handles, each Wait returns as soon as its task finishes and needs one
+// request.
 func TestManyWaits(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		q := newQueueByHand(t)
+		q := newManualQueue(t)
 		handles, err := q.c.SubmitMany(t.Context(), numbered(3000))
 		if err != nil {
 			t.Fatal(err)
@@ -136,16 +141,16 @@ func TestManyWaits(t *testing.T) {
 				t.Fatal(err)
 			}
 			if synctest.Wait(); int(ended.Load()) != len(handles)-i {
-				t.Fatalf("%d waits have ended of %d tasks", ended.Load(), len(handles)-i)
+				t.Fatalf("%d waits have returned, want %d", ended.Load(), len(handles)-i)
 			}
 		}
 		if got := q.requests.String(); got != "3000 await" {
-			t.Errorf("they took %s", got)
+			t.Errorf("requests = %s, want 3000 await", got)
 		}
 	})
 }
 
-func TestWaitForNoTask(t *testing.T) {
+func TestWaitForMissingTask(t *testing.T) {
 	addr := server(t)
 	connect(t, addr)
 	_, err := open(t, addr).Handle("task-0000000042").Wait(t.Context())
@@ -154,8 +159,8 @@ func TestWaitForNoTask(t *testing.T) {
 	}
 }
 
-// Finished tasks may be deleted while a client is away.
-func TestWaitForATaskThatWasDeletedSaysThatItWasThere(t *testing.T) {
+// A finished task may be deleted before the client reads its result.
+func TestResultOfDeletedTaskReportsAcceptance(t *testing.T) {
 	addr := server(t)
 	s := connect(t, addr)
 	h, err := open(t, addr).Submit(t.Context(), task.Spec{Shell: "true"})
@@ -166,12 +171,12 @@ func TestWaitForATaskThatWasDeletedSaysThatItWasThere(t *testing.T) {
 		t.Fatal(err)
 	}
 	_, err = h.Result(t.Context())
-	if !errors.Is(err, submit.ErrNoTask) || !strings.Contains(err.Error(), "it was accepted, and deleted") {
+	if !errors.Is(err, submit.ErrNoTask) || !strings.Contains(err.Error(), "it was accepted, but deleted") {
 		t.Errorf("error = %v", err)
 	}
 }
 
-func TestCancelIsATaskForTheMaster(t *testing.T) {
+func TestCancelSubmitsControlRequest(t *testing.T) {
 	addr := server(t)
 	s := connect(t, addr)
 	c := open(t, addr)
@@ -179,7 +184,7 @@ func TestCancelIsATaskForTheMaster(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	created := follow(t, s)
+	created := taskWaiter(t, s)
 	cancelled := make(chan error, 1)
 	go func() { cancelled <- h.Cancel(t.Context()) }()
 	created(2)
@@ -200,4 +205,72 @@ func TestCancelIsATaskForTheMaster(t *testing.T) {
 	if err := h.Cancel(t.Context()); !errors.Is(err, submit.ErrFinal) {
 		t.Errorf("second cancel: %v, want ErrFinal", err)
 	}
+}
+
+// A requestCounter counts a client's requests to the service.
+type requestCounter struct{ zktest.Tally }
+
+// String returns the request counts since the previous call, such as "2 get, 1 multi". It omits
+// syncs, which sessions use to renew their lease.
+func (r *requestCounter) String() string {
+	n := r.Counts()
+	var counts []string
+	for _, of := range []struct {
+		op   wire.Op
+		name string
+	}{
+		{wire.OpCreate, "create"}, {wire.OpExists, "exists"}, {wire.OpGetData, "get"},
+		{wire.OpGetChildren2, "list"}, {wire.OpMulti, "multi"}, {wire.OpSetData, "set"}, {wire.OpAwait, "await"},
+	} {
+		if n[of.op] > 0 {
+			counts = append(counts, fmt.Sprintf("%d %s", n[of.op], of.name))
+		}
+	}
+	return strings.Join(counts, ", ")
+}
+
+// Each round trip adds at least 0.1 ms of latency, so the path from submit to result must need few
+// requests.
+func TestSubmitAndWaitTakeFewRequests(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		q := newManualQueue(t)
+		if err := q.c.Connect(t.Context()); err != nil {
+			t.Fatal(err)
+		}
+		wait := "1 await"
+		if plainZooKeeper {
+			wait = "1 exists, 2 get, 1 list"
+		}
+		for _, step := range []struct {
+			name, submit string
+			spec         task.Spec
+		}{
+			{"the first task", "1 exists, 1 get, 1 multi", task.Spec{Shell: "true"}},
+			{"another", "1 multi", task.Spec{Shell: "true"}},
+			{"a task that requires a capability", "2 get, 1 multi", task.Spec{Shell: "true", Retries: 1}},
+		} {
+			_ = q.requests.String()
+			h, err := q.c.Submit(t.Context(), step.spec)
+			if err != nil {
+				t.Fatal(err)
+			}
+			if got := q.requests.String(); got != step.submit {
+				t.Errorf("%s: submit takes %s, want %s", step.name, got, step.submit)
+			}
+			var ends sync.WaitGroup
+			ends.Go(func() {
+				time.Sleep(time.Second)
+				if err := finish(q.s, h.ID(), task.StatusDone, task.Attempt{Outcome: task.OutcomeDone}); err != nil {
+					t.Error(err)
+				}
+			})
+			if r, err := h.Wait(t.Context()); err != nil || r.Last.Outcome != task.OutcomeDone {
+				t.Errorf("%s: %+v, %v", step.name, r, err)
+			}
+			ends.Wait()
+			if got := q.requests.String(); got != wait {
+				t.Errorf("%s: wait takes %s, want %s", step.name, got, wait)
+			}
+		}
+	})
 }

@@ -1,6 +1,6 @@
-// Package output copies from workers what attempts have printed, and the files that commands have
-// left. It knows no tasks: package submit finds out in the tree which worker has what, and what of
-// an output is in the tree itself.
+// Package output fetches the output and the files of attempts from workers. Package submit
+// determines which worker to query. This package is part of mw's implementation and is not meant
+// for users. Its exported names are kept for compatibility.
 //
 //	out := &output.Copy{To: os.Stdout}
 //	err := fetcher.Insist(ctx, id, out, true, func() error {
@@ -24,26 +24,26 @@ import (
 	"strings"
 	"time"
 
+	"github.com/rs/zerolog"
+
 	"github.com/mwqueue/mw/coordinator"
 	"github.com/mwqueue/mw/direct"
 	"github.com/mwqueue/mw/task"
-	"github.com/rs/zerolog"
 )
 
 const (
-	// startTime is how long we wait for a worker that does not answer at first: it may have
-	// ended just after the task, and be started again.
-	startTime = 10 * time.Second
+	// startTimeout is how long Insist waits for a worker that has not responded yet. The worker may
+	// be restarting.
+	startTimeout = 10 * time.Second
 
-	// returnTime is how long we wait for a worker that has broken off: it or the network may
-	// come back.
-	returnTime = 2 * time.Minute
+	// resumeTimeout is how long Insist waits for a worker after a transfer was interrupted.
+	resumeTimeout = 2 * time.Minute
 
-	// silentAfter is when we say that we wait.
-	silentAfter = 3 * time.Second
+	// warnAfter is how long Insist waits before it logs a warning.
+	warnAfter = 3 * time.Second
 )
 
-// An UnreachableError says that a worker did not answer where it serves output.
+// An UnreachableError reports that a worker's output endpoint did not respond.
 type UnreachableError struct {
 	Addr string
 	Err  error
@@ -55,24 +55,26 @@ func (e *UnreachableError) Error() string {
 
 func (e *UnreachableError) Unwrap() error { return e.Err }
 
-// ErrNoOutput: the worker answered, but not with the output.
+// ErrNoOutput reports that the worker responded, but did not return the output.
 var ErrNoOutput = errors.New("no output")
 
-// ErrNotKept: the worker answered that it has no such output.
+// ErrNotKept reports that the worker does not have the output. It wraps [ErrNoOutput].
 var ErrNotKept = fmt.Errorf("%w there: it was removed (mw worker --output-total, --output-age), or never kept", ErrNoOutput)
 
-// A Fetcher asks workers. Its methods may be called by many goroutines. The caller calls Close at the end.
+// A Fetcher sends HTTP requests to workers. It is safe for concurrent use. Call Close to release
+// its connections.
 type Fetcher struct {
-	HTTP     *http.Client        // for workers of the first release; see [NewHTTPClient]
-	Sessions *coordinator.Client // with the service of the queue: our addresses tell how workers are reached
-	Servers  []string            // of that service
+	HTTP     *http.Client        // for plain HTTP, which a6edfd5 workers use; see [NewHTTPClient]
+	Sessions *coordinator.Client // the session's local address determines how workers are reached
+	Servers  []string            // addresses of the coordination servers
 	Log      zerolog.Logger
 
-	workers connections
+	workers connPool
 }
 
-// Ask sends a request about an attempt to the worker at that Place, for what follows the first
-// bytes. An error is an [UnreachableError], or says that the request cannot be made.
+// Ask sends a request to the worker at the given place. If from is positive, it requests the bytes
+// from that offset on. The error is an [UnreachableError], unless the request could not be
+// prepared.
 func (f *Fetcher) Ask(ctx context.Context, at Place, method, path string, from int64) (*http.Response, error) {
 	send := func(client *http.Client, host, addr string) (*http.Response, error) {
 		req, err := http.NewRequestWithContext(ctx, method, "http://"+host+path, nil)
@@ -106,8 +108,8 @@ func (f *Fetcher) Ask(ctx context.Context, at Place, method, path string, from i
 	return nil, err
 }
 
-// Fetch copies what a worker serves at that path, from where out is. The error wraps
-// [ErrNoOutput] if the worker answers, but not with that.
+// Fetch copies the resource at path from a worker to out, starting at out.At(). The error wraps
+// [ErrNoOutput] if the worker responds without that resource.
 func (f *Fetcher) Fetch(ctx context.Context, at Place, path string, out *Copy) error {
 	resp, err := f.Ask(ctx, at, http.MethodGet, path, out.At())
 	if err != nil {
@@ -127,10 +129,10 @@ func (f *Fetcher) Fetch(ctx context.Context, at Place, path string, out *Copy) e
 		return f.Fetch(ctx, at, path, out)
 	case http.StatusOK:
 	case http.StatusRequestedRangeNotSatisfiable:
-		return nil // there is no more than what we have
+		return nil // the output is already complete
 	case http.StatusNotFound:
 		return fmt.Errorf("worker at %s: %w", at, ErrNotKept)
-	case http.StatusServiceUnavailable: // too many ask at once
+	case http.StatusServiceUnavailable: // the worker is overloaded
 		return &UnreachableError{Addr: at.String(), Err: errors.New(resp.Status)}
 	default:
 		return fmt.Errorf("worker at %s: %w: %s", at, ErrNoOutput, resp.Status)
@@ -144,11 +146,11 @@ func (f *Fetcher) Fetch(ctx context.Context, at Place, path string, out *Copy) e
 	return nil
 }
 
-// Insist calls fetch again when it breaks off, until it has copied all to out, or the worker
-// answers that it has no more. With patient, it also waits for a worker that does not answer
-// at first. It logs that it waits for the output of that task.
+// Insist retries fetch after interruptions, until the output is complete or the worker responds
+// that it has no more. If patient is true, Insist also retries when the worker has not sent any
+// data yet. id is used only for logging.
 func (f *Fetcher) Insist(ctx context.Context, id task.ID, out *Copy, patient bool, fetch func() error) error {
-	pause, limit, told := coordinator.Backoff{First: 10 * time.Millisecond, Most: time.Second}, startTime, false
+	pause, limit, warned := coordinator.Backoff{First: 10 * time.Millisecond, Most: time.Second}, startTimeout, false
 	for since := time.Now(); ; {
 		had := out.At()
 		err := fetch()
@@ -156,11 +158,11 @@ func (f *Fetcher) Insist(ctx context.Context, id task.ID, out *Copy, patient boo
 			return err
 		}
 		if out.At() > had {
-			since, patient, limit, told = time.Now(), true, returnTime, false
+			since, patient, limit, warned = time.Now(), true, resumeTimeout, false
 			pause.Reset()
 		}
-		if waited := time.Since(since); waited > silentAfter && !told {
-			told = true
+		if waited := time.Since(since); waited > warnAfter && !warned {
+			warned = true
 			f.Log.Warn().Str("task", string(id)).Err(err).Stringer("for", limit).Msg("output interrupted, waiting for the worker")
 		}
 		if !patient || time.Since(since) > limit || pause.Wait(ctx) != nil {
@@ -169,7 +171,7 @@ func (f *Fetcher) Insist(ctx context.Context, id task.ID, out *Copy, patient boo
 	}
 }
 
-// rootCause strips the method and URL that net/http puts before an error.
+// rootCause returns the innermost error, without the method and URL that net/http adds.
 func rootCause(err error) error {
 	for next := errors.Unwrap(err); next != nil; next = errors.Unwrap(err) {
 		err = next
@@ -177,7 +179,7 @@ func rootCause(err error) error {
 	return err
 }
 
-// NewHTTPClient returns a client for workers of the first release, which listen on plain HTTP.
+// NewHTTPClient returns a client for workers of release a6edfd5, which serve plain HTTP.
 func NewHTTPClient() *http.Client {
 	dial := net.Dialer{Timeout: 2 * time.Second}
 	return &http.Client{Transport: &http.Transport{
@@ -186,4 +188,30 @@ func NewHTTPClient() *http.Client {
 		MaxIdleConnsPerHost:   4,
 		IdleConnTimeout:       30 * time.Second,
 	}}
+}
+
+// A Copy is a writer that tracks the transfer of one output, so that the transfer can be resumed.
+// It records the destination's error separately from errors of the worker.
+type Copy struct {
+	To    io.Writer
+	From  int64  // offset at which the transfer starts
+	N     int64  // bytes written
+	Gone  int64  // bytes skipped because the worker had discarded them
+	Err   error  // the error returned by To, if any
+	Wrote func() // optional callback, called after each write
+}
+
+// At returns the offset of the next byte to fetch.
+func (c *Copy) At() int64 { return c.From + c.N + c.Gone }
+
+func (c *Copy) Write(p []byte) (int, error) {
+	n, err := c.To.Write(p)
+	c.N += int64(n)
+	if err != nil {
+		c.Err = err
+	}
+	if c.Wrote != nil {
+		c.Wrote()
+	}
+	return n, err
 }

@@ -3,8 +3,13 @@ package output
 import (
 	"archive/tar"
 	"errors"
+	"fmt"
 	"io"
 	"io/fs"
+	"os"
+	"path"
+	"path/filepath"
+	"slices"
 	"strconv"
 	"strings"
 	"time"
@@ -12,24 +17,24 @@ import (
 	"github.com/mwqueue/mw/task"
 )
 
-// A File is one that a command has left in its scratch directory.
+// A File is an artifact that a command left in its scratch directory.
 type File struct {
-	Path     string // below the directory, with slashes
+	Path     string // slash-separated, relative to the scratch directory
 	Size     int64
-	Mode     fs.FileMode // type and permissions; only regular files, directories and links
+	Mode     fs.FileMode // permissions and type: regular file, directory or symbolic link
 	Modified time.Time
-	Link     string // what a link names
+	Link     string // target of a symbolic link
 }
 
-// An ArchiveError says that files could not be read to their end.
+// An ArchiveError reports that an archive of files could not be read completely.
 type ArchiveError struct{ Err error }
 
 func (e *ArchiveError) Error() string { return "submit: files: " + e.Err.Error() }
 
 func (e *ArchiveError) Unwrap() error { return e.Err }
 
-// ReadFiles calls read for each file of what a worker serves at a [FilesPath]. An error of read is
-// returned as it is.
+// ReadFiles calls read for each file in a tar archive that was fetched from [FilesPath]. An error
+// from read is returned unchanged.
 func ReadFiles(from io.Reader, read func(File, io.Reader) error) error {
 	archive := tar.NewReader(from)
 	for {
@@ -54,4 +59,140 @@ func newFile(h *tar.Header) File {
 		f.Size = n
 	}
 	return f
+}
+
+// SaveFiles writes files into dir, and preserves permissions and modification times. It creates dir
+// if necessary and never writes outside it. list iterates over the files without their contents,
+// and read iterates with their contents. If overwrite is false and any of the files exists, nothing
+// is written and the error wraps [fs.ErrExist].
+//
+// saved is called for each file and symbolic link. A link that points outside dir is skipped, and
+// why reports the reason.
+func SaveFiles(dir string, overwrite bool, list func(func(File) error) error, read func(func(File, io.Reader) error) error, saved func(f File, why error)) error {
+	if err := os.MkdirAll(dir, 0o777); err != nil {
+		return err
+	}
+	root, err := os.OpenRoot(dir)
+	if err != nil {
+		return err
+	}
+	defer root.Close()
+	if !overwrite {
+		err := list(func(f File) error {
+			if _, err := root.Lstat(f.Path); err != nil {
+				return nil
+			}
+			if there, err := root.Stat(f.Path); f.Mode.IsDir() && err == nil && there.IsDir() {
+				return nil // an existing directory is reused
+			}
+			return &fs.PathError{Op: "save", Path: filepath.Join(dir, f.Path), Err: fs.ErrExist}
+		})
+		if err != nil {
+			return err
+		}
+	}
+	s := saver{root: root, overwrite: overwrite}
+	err = read(func(f File, data io.Reader) error {
+		err := s.save(f, data)
+		if f.Mode.IsDir() && err == nil {
+			return nil
+		}
+		if err == nil || errors.Is(err, errLinkEscapes) {
+			saved(f, err)
+			return nil
+		}
+		return err
+	})
+	return errors.Join(err, s.finish())
+}
+
+// errLinkEscapes reports that a symbolic link points outside the destination directory.
+var errLinkEscapes = errors.New("the link points outside the directory")
+
+// A saver writes files into a directory. File names and link targets come from another machine and
+// are untrusted.
+type saver struct {
+	root        *os.Root // confines all operations to the directory
+	overwrite   bool
+	createdDirs []File // created directories, whose permissions are set last
+}
+
+func (s *saver) save(f File, data io.Reader) error {
+	if !filepath.IsLocal(f.Path) {
+		return fmt.Errorf("submit: the file name %q points outside the directory", f.Path)
+	}
+	switch {
+	case f.Mode.IsDir():
+		return s.saveDir(f)
+	case f.Mode.IsRegular():
+		return s.saveFile(f, data)
+	case f.Mode.Type() == fs.ModeSymlink:
+		return s.saveLink(f)
+	}
+	return nil // workers send no other file types
+}
+
+func (s *saver) saveDir(f File) error {
+	err := s.root.Mkdir(f.Path, 0o700)
+	if err == nil {
+		s.createdDirs = append(s.createdDirs, f)
+		return nil
+	}
+	if info, statErr := s.root.Stat(f.Path); statErr == nil && info.IsDir() {
+		return nil // an existing directory keeps its permissions
+	}
+	return err
+}
+
+// saveFile writes one regular file. If overwriting is allowed, it writes a temporary file and
+// renames it.
+func (s *saver) saveFile(f File, data io.Reader) error {
+	name := f.Path
+	if s.overwrite {
+		name = path.Join(path.Dir(f.Path), ".mw-files") // a fixed name, because a suffix could exceed the maximum name length
+		_ = s.root.Remove(name)
+	}
+	to, err := s.root.OpenFile(name, os.O_CREATE|os.O_EXCL|os.O_WRONLY, 0o600)
+	if err != nil {
+		return err
+	}
+	_, err = io.Copy(to, data)
+	err = errors.Join(err, to.Chmod(f.Mode.Perm()), to.Close())
+	if err == nil {
+		err = s.root.Chtimes(name, f.Modified, f.Modified)
+	}
+	if err == nil && name != f.Path {
+		err = s.root.Rename(name, f.Path)
+	}
+	if err != nil {
+		_ = s.root.Remove(name)
+	}
+	return err
+}
+
+// saveLink creates a symbolic link if its target is inside the directory. The check is lexical, so
+// saveLink also rejects a link whose own path passes through another link.
+func (s *saver) saveLink(f File) error {
+	parent := path.Dir(f.Path)
+	if path.IsAbs(f.Link) || path.Clean(f.Link) != strings.TrimSuffix(f.Link, "/") || !filepath.IsLocal(path.Join(parent, f.Link)) {
+		return errLinkEscapes
+	}
+	for dir := parent; dir != "."; dir = path.Dir(dir) {
+		if info, err := s.root.Lstat(dir); err != nil || !info.IsDir() {
+			return errLinkEscapes
+		}
+	}
+	if s.overwrite {
+		_ = s.root.Remove(f.Path)
+	}
+	return s.root.Symlink(f.Link, f.Path)
+}
+
+// finish sets the permissions and times of the created directories. It runs last, because the
+// permissions may forbid writing.
+func (s *saver) finish() (err error) {
+	for _, f := range slices.Backward(s.createdDirs) {
+		err = errors.Join(err, s.root.Chmod(f.Path, f.Mode.Perm()), s.root.Chtimes(f.Path, f.Modified, f.Modified))
+	}
+	return err
 }

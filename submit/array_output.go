@@ -1,0 +1,439 @@
+package submit
+
+import (
+	"bufio"
+	"cmp"
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"io"
+	"maps"
+	"net/http"
+	"slices"
+	"sync"
+	"time"
+
+	"golang.org/x/sync/errgroup"
+
+	"github.com/mwqueue/mw/coordinator"
+	"github.com/mwqueue/mw/submit/output"
+	"github.com/mwqueue/mw/task"
+	"github.com/mwqueue/mw/task/array"
+)
+
+// An Element is a worker's record of an array element's last attempt, including the sizes of the
+// stored outputs.
+type Element struct {
+	Position int `json:"element"`
+	Number   int `json:"attempt"` // attempt number, starting at 1
+	task.Attempt
+	Gone int64 `json:"gone,omitempty"` // bytes of stdout and stderr that the worker has discarded
+}
+
+// maxRangeGap is the largest gap, in elements, between two ranges that are fetched with one
+// request.
+const maxRangeGap = 100
+
+// Outputs fetches the outputs of some elements from all workers, and calls read for each element
+// found, in element order. read need not consume the streams. The ranges must be sorted and must
+// not overlap. An error from read stops the call and is returned unchanged. missing lists the
+// elements that no worker has a record of.
+//
+// If a worker is unreachable, Outputs still queries the other workers, and then returns an
+// [UnreachableError]. The unreachable worker is skipped for the next 10 seconds.
+func (a *Array) Outputs(ctx context.Context, some []array.Range, read func(e Element, stdout, stderr io.Reader) error) (missing []array.Range, err error) {
+	return a.fetchElements(ctx, some, "", read)
+}
+
+// Records is like [Array.Outputs], but fetches only the attempt records.
+func (a *Array) Records(ctx context.Context, some []array.Range, read func(Element) error) (missing []array.Range, err error) {
+	return a.fetchElements(ctx, some, output.OnlyRecords, func(e Element, _, _ io.Reader) error { return read(e) })
+}
+
+// fetchElements implements Outputs and Records. query is appended to the request path.
+func (a *Array) fetchElements(ctx context.Context, some []array.Range, query string, read func(e Element, stdout, stderr io.Reader) error) (missing []array.Range, err error) {
+	sources, err := a.outputSources(ctx)
+	if err != nil {
+		return nil, fmt.Errorf("submit: outputs of %s: %w", a.id, err)
+	}
+	n, ok := a.id.Seq()
+	if !ok {
+		return nil, fmt.Errorf("submit: outputs of %s: %w", a.id, ErrNoTask)
+	}
+	var failed []error
+	for len(some) > 0 {
+		together := 1
+		for together < len(some) && some[together].First-some[together-1].Last <= maxRangeGap {
+			together++
+		}
+		wanted := some[:together]
+		some = some[together:]
+		all := array.Unit{Task: n, Range: array.Range{First: wanted[0].First, Last: wanted[together-1].Last}}
+		streams, err := a.openStreams(ctx, sources, output.ElementsPath(all)+query)
+		if err != nil {
+			failed = append(failed, err)
+		}
+		for _, s := range streams {
+			s.recordsOnly = query != ""
+			s.advance()
+		}
+		got, err := mergeStreams(streams, wanted, read)
+		missing = append(missing, subtractRanges(wanted, got)...)
+		for _, s := range streams {
+			s.body.Close()
+			if s.err != nil {
+				failed = append(failed, fmt.Errorf("submit: outputs of %s: worker at %s: %w", a.id, s.at, s.err))
+			}
+		}
+		if err != nil {
+			return nil, err
+		}
+		if ctx.Err() != nil {
+			return nil, context.Cause(ctx)
+		}
+	}
+	return missing, errors.Join(failed...)
+}
+
+// subtractRanges returns the elements of all that are not in some. Both lists must be sorted.
+func subtractRanges(all, some []array.Range) (left []array.Range) {
+	for _, r := range all {
+		for len(some) > 0 && r.First <= r.Last && some[0].First <= r.Last {
+			if some[0].First > r.First {
+				left = append(left, array.Range{First: r.First, Last: some[0].First - 1})
+			}
+			r.First = max(r.First, some[0].Last+1)
+			if some[0].Last > r.Last {
+				break
+			}
+			some = some[1:]
+		}
+		if r.First <= r.Last {
+			left = append(left, r)
+		}
+	}
+	return left
+}
+
+// isAfter reports whether e is a later attempt than other, according to the workers' records. Both
+// must belong to the same element.
+func (e Element) isAfter(other Element) bool {
+	if e.Number != other.Number {
+		return e.Number > other.Number
+	}
+	return e.Started.After(other.Started)
+}
+
+// mergeStreams calls read for each wanted element in the sorted streams, and returns the elements
+// that it read. A reassigned element can occur in several streams; only its latest attempt is used.
+func mergeStreams(streams []*elementStream, wanted []array.Range, read func(Element, io.Reader, io.Reader) error) (got []array.Range, err error) {
+	for last := wanted[0].First - 1; ; {
+		for len(wanted) > 0 && last >= wanted[0].Last {
+			wanted = wanted[1:]
+		}
+		if len(wanted) == 0 {
+			return got, nil
+		}
+		last = max(last, wanted[0].First-1)
+		var first *elementStream
+		for _, s := range streams {
+			if s.more && s.next.Position <= last {
+				s.skip(last)
+			}
+			if s.more && (first == nil || s.next.Position < first.next.Position || s.next.Position == first.next.Position && s.next.isAfter(first.next)) {
+				first = s
+			}
+		}
+		if first == nil {
+			return got, nil
+		}
+		if last = first.next.Position; last > wanted[0].Last {
+			last-- // the element may belong to the next range
+			continue
+		}
+		got = appendRange(got, array.Range{First: last, Last: last})
+		stdout, stderr := first.left[0], first.left[1]
+		if err := read(first.next, stdout, &skipReader{stdout, stderr}); err != nil {
+			return got, err
+		}
+		first.advance()
+	}
+}
+
+// A skipReader reads rest after discarding any unread bytes of before. Both are consecutive parts
+// of one stream.
+type skipReader struct{ before, rest io.Reader }
+
+func (a *skipReader) Read(p []byte) (int, error) {
+	if _, err := io.Copy(io.Discard, a.before); err != nil {
+		return 0, err
+	}
+	return a.rest.Read(p)
+}
+
+// outputSources returns the workers that may hold outputs of the array, one per output directory.
+func (a *Array) outputSources(ctx context.Context) (all []outputSource, err error) {
+	err = a.withSession(ctx, func(s *coordinator.Session) error {
+		instances, err := children(ctx, s, task.WorkersPath)
+		if err != nil {
+			return err
+		}
+		workers := make([]task.Registration, len(instances))
+		g, reading := errgroup.WithContext(ctx)
+		g.SetLimit(readsInFlight)
+		for i, instance := range instances {
+			g.Go(func() error {
+				data, _, err := s.Get(reading, task.WorkerPath(instance))
+				if errors.Is(err, coordinator.ErrNoNode) || errors.Is(err, coordinator.ErrNoAuth) {
+					return nil
+				}
+				workers[i] = task.ParseRegistration(data)
+				return err
+			})
+		}
+		if err := g.Wait(); err != nil {
+			return err
+		}
+		all = nil
+		stores := make(map[string]bool)
+		for i, w := range workers {
+			if at := output.PlaceOf(w); at.Serves() && !stores[w.Store] && !a.isUnreachable(instances[i]) {
+				all = append(all, outputSource{instances[i], at})
+				stores[w.Store] = w.Store != ""
+			}
+		}
+		return nil
+	})
+	return all, err
+}
+
+// unreachableFor is how long a worker is skipped after it failed to respond.
+const unreachableFor = 10 * time.Second
+
+// unreachableWorkers records when each worker instance last failed to respond.
+type unreachableWorkers struct {
+	mu    sync.Mutex // protects since
+	since map[string]time.Time
+}
+
+func (a *Array) isUnreachable(instance string) bool {
+	a.unreachable.mu.Lock()
+	defer a.unreachable.mu.Unlock()
+	since, is := a.unreachable.since[instance]
+	return is && time.Since(since) < unreachableFor
+}
+
+func (a *Array) markUnreachable(instance string) {
+	a.unreachable.mu.Lock()
+	defer a.unreachable.mu.Unlock()
+	if a.unreachable.since == nil {
+		a.unreachable.since = make(map[string]time.Time)
+	}
+	a.unreachable.since[instance] = time.Now()
+}
+
+// openStreams requests path from the workers concurrently. The caller must close the body of each
+// stream.
+func (a *Array) openStreams(ctx context.Context, sources []outputSource, path string) (streams []*elementStream, err error) {
+	answers := make([]*http.Response, len(sources))
+	errs := make([]error, len(sources))
+	var queries errgroup.Group
+	queries.SetLimit(readsInFlight)
+	for i, at := range sources {
+		queries.Go(func() error {
+			answers[i], errs[i] = a.c.outputs.Ask(ctx, at.Place, http.MethodGet, path, 0)
+			if errs[i] != nil {
+				a.markUnreachable(at.instance)
+			}
+			return nil
+		})
+	}
+	_ = queries.Wait() // the goroutines always return nil
+	for i, answer := range answers {
+		switch {
+		case answer == nil:
+		case answer.StatusCode == http.StatusOK:
+			streams = append(streams, &elementStream{at: sources[i].Place, body: answer.Body, in: bufio.NewReaderSize(answer.Body, maxElementLine)})
+		default:
+			answer.Body.Close()
+			if answer.StatusCode != http.StatusNotFound { // 404 means that the worker has no output of this array
+				errs[i] = fmt.Errorf("submit: outputs of %s: worker at %s: %s", a.id, sources[i].Place, answer.Status)
+			}
+		}
+	}
+	return streams, errors.Join(errs...)
+}
+
+// maxElementLine is the maximum length of the JSON line that precedes an element's outputs.
+const maxElementLine = 64 << 10
+
+// An elementStream decodes a worker's response. Each element is a JSON line followed by its stdout
+// and stderr.
+type elementStream struct {
+	at          output.Place
+	body        io.Closer
+	in          *bufio.Reader
+	recordsOnly bool  // the response has records but no outputs
+	err         error // the error that ended the stream early
+
+	more bool                // next is valid
+	next Element             // the element whose line was read last
+	left []*io.LimitedReader // unread stdout and stderr of next
+}
+
+// skip discards the elements up to and including position.
+func (s *elementStream) skip(position int) {
+	for s.more && s.next.Position <= position {
+		s.advance()
+	}
+}
+
+// advance discards the rest of the current element and decodes the next element's line.
+func (s *elementStream) advance() {
+	before := s.next.Position
+	had := s.more
+	s.more = false
+	for _, part := range s.left {
+		if _, err := io.Copy(io.Discard, part); err != nil || part.N > 0 {
+			s.err = errors.Join(err, io.ErrUnexpectedEOF)
+			return
+		}
+	}
+	s.left = nil
+	line, err := s.in.ReadSlice('\n')
+	if errors.Is(err, io.EOF) && len(line) == 0 {
+		return
+	}
+	s.next = Element{}
+	if err == nil {
+		err = json.Unmarshal(line, &s.next)
+	}
+	if err == nil && (s.next.StdoutBytes < 0 || s.next.StderrBytes < 0 || had && s.next.Position <= before) {
+		err = errors.New("invalid response")
+	}
+	s.err, s.more = err, err == nil
+	if s.left = []*io.LimitedReader{{R: s.in}, {R: s.in}}; !s.recordsOnly {
+		s.left[0].N, s.left[1].N = s.next.StdoutBytes, s.next.StderrBytes
+	}
+}
+
+const (
+	// maxSampled is the total number of failed elements to sample from all workers, and minSampled
+	// is the minimum to request from each worker.
+	maxSampled, minSampled = 10_000, 100
+
+	// maxFailureGroups is the maximum number of distinct failures to report.
+	maxFailureGroups = 100
+)
+
+// A Failure is a group of array elements that failed in the same way.
+type Failure struct {
+	How      string        // for example "failed with exit code 3"
+	Exit     int           // exit code; 0 if the command did not exit by itself
+	Text     string        // last line of stderr, or the start error; {} replaces the element's value
+	Elements []array.Range // in ascending order
+}
+
+// Count returns the number of elements in the group.
+func (f Failure) Count() (n int) {
+	for _, r := range f.Elements {
+		n += r.Len()
+	}
+	return n
+}
+
+// Failures summarizes why the elements of an array failed.
+type Failures struct {
+	Ways   []Failure // up to 100 groups, largest first
+	Failed int       // number of failed elements
+	Looked int       // number of failed elements whose cause is known
+	Others int       // number of elements with a known cause that is not listed in Ways
+}
+
+// Failures queries all workers and groups the failed elements by cause. If more than 10,000
+// elements failed, it uses a random sample. If a worker is unreachable, Failures returns an error
+// together with the results from the other workers.
+func (a *Array) Failures(ctx context.Context) (f Failures, err error) {
+	progress, err := a.Progress(ctx)
+	if err != nil {
+		return f, err
+	}
+	if f.Failed = progress.Counts().Failures(); f.Failed == 0 {
+		return f, nil
+	}
+	last, err := a.lastFailures(ctx, progress)
+	ways := make(map[string]*Failure)
+	add := func(way Failure, r array.Range) {
+		key := way.How + "\n" + way.Text
+		if ways[key] == nil {
+			ways[key] = &way
+		}
+		ways[key].Elements = appendRange(ways[key].Elements, r)
+		f.Looked += r.Len()
+	}
+	var known []array.Range
+	for _, position := range slices.Sorted(maps.Keys(last)) {
+		value, valueErr := a.Value(ctx, position)
+		if valueErr != nil {
+			return f, errors.Join(err, valueErr)
+		}
+		e, at := last[position], array.Range{First: position, Last: position}
+		text := cmp.Or(string(e.Stderr), e.Error)
+		add(Failure{How: e.How(), Exit: e.Exit, Text: array.Unfill(text, *a.Spec.Array, position, value)}, at)
+		known = appendRange(known, at)
+	}
+	for _, l := range []array.Letter{array.Dead, array.Lost} { // no worker has a record of these elements
+		some := slices.Collect(progress.Ranges(0, func(is array.Letter) bool { return is == l }))
+		for _, r := range subtractRanges(some, known) {
+			add(Failure{How: string(l.Status()), Text: "their workers died"}, r)
+		}
+	}
+	f.rank(ways)
+	return f, err
+}
+
+// rank stores the largest groups in f.Ways and counts the elements of the remaining groups in
+// f.Others.
+func (f *Failures) rank(ways map[string]*Failure) {
+	for _, way := range ways {
+		f.Ways = append(f.Ways, *way)
+	}
+	slices.SortFunc(f.Ways, func(a, b Failure) int {
+		return cmp.Or(cmp.Compare(b.Count(), a.Count()), cmp.Compare(a.Elements[0].First, b.Elements[0].First))
+	})
+	for _, way := range f.Ways[min(len(f.Ways), maxFailureGroups):] {
+		f.Others += way.Count()
+	}
+	f.Ways = f.Ways[:min(len(f.Ways), maxFailureGroups)]
+}
+
+// lastFailures returns the last attempt of each failed element that the workers have a record of,
+// keyed by position.
+func (a *Array) lastFailures(ctx context.Context, progress *array.Progress) (map[int]Element, error) {
+	last := make(map[int]Element)
+	sources, err := a.outputSources(ctx)
+	n, ok := a.id.Seq()
+	if err != nil || !ok || len(sources) == 0 {
+		return last, err
+	}
+	all := array.Unit{Task: n, Range: array.Range{Last: a.Spec.Array.Count - 1}}
+	streams, err := a.openStreams(ctx, sources, output.FailuresPath(all, max(minSampled, maxSampled/len(sources))))
+	for _, s := range streams {
+		s.recordsOnly = true
+		for s.advance(); s.more; s.advance() {
+			e := s.next
+			if e.Position >= a.Spec.Array.Count || !progress.At(e.Position).Failure() { // the element was retried
+				continue
+			}
+			if had, ok := last[e.Position]; !ok || e.Ended.After(had.Ended) {
+				last[e.Position] = e
+			}
+		}
+		s.body.Close()
+		if s.err != nil {
+			err = errors.Join(err, fmt.Errorf("submit: failures of %s: worker at %s: %w", a.id, s.at, s.err))
+		}
+	}
+	return last, err
+}

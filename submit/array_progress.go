@@ -1,0 +1,345 @@
+package submit
+
+import (
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"maps"
+	"math"
+	"path"
+	"slices"
+	"sync"
+
+	"golang.org/x/sync/errgroup"
+
+	"github.com/mwqueue/mw/coordinator"
+	"github.com/mwqueue/mw/task"
+	"github.com/mwqueue/mw/task/array"
+)
+
+// Progress returns the state of every element.
+func (a *Array) Progress(ctx context.Context) (*array.Progress, error) {
+	r := a.newReader()
+	err := a.withSession(ctx, func(s *coordinator.Session) error {
+		_, err := r.read(ctx, s)
+		return err
+	})
+	if err != nil {
+		return nil, fmt.Errorf("submit: progress of %s: %w", a.id, err)
+	}
+	return r.progress, nil
+}
+
+// Follow waits for the array like [Handle.Wait]. Whenever the master records finished elements,
+// Follow calls ended with those elements. progress holds their statuses and is valid only during
+// the callback. Each element is reported once, and the calls are sequential. An error from ended
+// stops Follow and is returned unchanged.
+func (a *Array) Follow(ctx context.Context, ended func(progress *array.Progress, some []array.Range) error) (Result, error) {
+	following, stop := context.WithCancel(ctx)
+	defer stop()
+	var (
+		result  Result
+		failed  error // returned by Wait
+		waiting sync.WaitGroup
+	)
+	waiting.Go(func() {
+		defer stop()
+		result, failed = a.Wait(following)
+	})
+	r := a.newReader()
+	var callbackErr error // returned by the callback
+	look := func(s *coordinator.Session) error {
+		some, err := r.read(ctx, s)
+		if err == nil && len(some) > 0 {
+			callbackErr = ended(r.progress, some)
+		}
+		return err
+	}
+	err := a.withSession(following, func(s *coordinator.Session) error {
+		for range s.FollowData(following, array.CountsPath(a.id)) { // the counts change with every progress update
+			if err := look(s); err != nil || callbackErr != nil {
+				return err
+			}
+		}
+		return coordinator.ErrSessionLost // or the context is done, which is checked below
+	})
+	over := following.Err() != nil
+	stop()
+	waiting.Wait()
+	switch {
+	case callbackErr != nil:
+		return result, callbackErr
+	case !over:
+		return result, fmt.Errorf("submit: follow %s: %w", a.id, err)
+	case failed != nil:
+		return result, failed
+	}
+	if err := a.withSession(ctx, look); err != nil {
+		return result, fmt.Errorf("submit: follow %s: %w", a.id, err)
+	}
+	return result, callbackErr
+}
+
+// A progressReader reads an array's progress incrementally. It fetches only the blocks that have
+// changed.
+type progressReader struct {
+	a        *Array
+	progress *array.Progress
+	zxids    []int64 // for each block, the Mzxid of the version last read
+}
+
+func (a *Array) newReader() *progressReader {
+	count := a.Spec.Array.Count
+	return &progressReader{a: a, progress: array.NewProgress(count), zxids: make([]int64, array.Blocks(count))}
+}
+
+// read returns the elements that have finished since the previous call.
+func (r *progressReader) read(ctx context.Context, s *coordinator.Session) (ended []array.Range, err error) {
+	type block struct {
+		data []byte
+		zxid int64
+	}
+	blocks := make([]block, len(r.zxids))
+	g, reading := errgroup.WithContext(ctx)
+	g.SetLimit(readsInFlight)
+	for k := range blocks {
+		g.Go(func() error {
+			path := array.BlockPath(r.a.id, k)
+			stat, exists, err := s.Exists(reading, path)
+			if err != nil || !exists || stat.Mzxid <= r.zxids[k] {
+				return err
+			}
+			data, stat, err := s.Get(reading, path)
+			if errors.Is(err, coordinator.ErrNoNode) {
+				return nil
+			}
+			blocks[k] = block{data, stat.Mzxid}
+			return err
+		})
+	}
+	if err := g.Wait(); err != nil {
+		return nil, err
+	}
+	for k, b := range blocks {
+		if b.zxid == 0 {
+			continue
+		}
+		some, err := r.load(k, b.data)
+		if err != nil {
+			return nil, fmt.Errorf("block %d: %w", k, err)
+		}
+		r.zxids[k] = b.zxid
+		ended = append(ended, some...)
+	}
+	return ended, nil
+}
+
+// load applies block k and returns the elements of that block that are newly finished.
+func (r *progressReader) load(k int, data []byte) (ended []array.Range, err error) {
+	at := k * array.BlockLen
+	before := r.progress.Letters(array.Range{First: at, Last: min(at+array.BlockLen, r.a.Spec.Array.Count) - 1})
+	if err := r.progress.Load(k, data); err != nil {
+		return nil, err
+	}
+	for old, n := range before.All() {
+		i := at
+		at += n
+		if old.Ended() {
+			continue
+		}
+		for l, n := range r.progress.Letters(array.Range{First: i, Last: at - 1}).All() {
+			if l.Ended() && l != array.NotChosen {
+				ended = appendRange(ended, array.Range{First: i, Last: i + n - 1})
+			}
+			i += n
+		}
+	}
+	return ended, nil
+}
+
+// appendRange appends r to all, merging it with the last range if the two are adjacent.
+func appendRange(all []array.Range, r array.Range) []array.Range {
+	if n := len(all); n > 0 && all[n-1].Last+1 == r.First {
+		all[n-1].Last = r.Last
+		return all
+	}
+	return append(all, r)
+}
+
+// Counts returns the number of elements in each state.
+func (a *Array) Counts(ctx context.Context) (c array.Counts, err error) {
+	err = a.withSession(ctx, func(s *coordinator.Session) error {
+		data, _, err := s.Get(ctx, array.CountsPath(a.id))
+		c = array.ParseCounts(data)
+		return err
+	})
+	if errors.Is(err, coordinator.ErrNoNode) { // no element has finished yet, but some may be excluded
+		var p *array.Progress
+		if p, err = a.Progress(ctx); err == nil {
+			c = p.Counts()
+		}
+	}
+	if err != nil {
+		err = fmt.Errorf("submit: counts of %s: %w", a.id, err)
+	}
+	return c, err
+}
+
+// Running returns the number of running elements. It reads znodes of every worker, so call it at
+// most once per second.
+func (a *Array) Running(ctx context.Context) (n int, err error) {
+	return a.c.Running(ctx, []task.ID{a.id})
+}
+
+// readElements sets t.Elements for an array that has not moved to the history.
+func readElements(ctx context.Context, s *coordinator.Session, t *Task) error {
+	data, _, err := s.Get(ctx, array.CountsPath(t.ID))
+	if errors.Is(err, coordinator.ErrNoNode) || errors.Is(err, coordinator.ErrNoAuth) {
+		return nil
+	}
+	t.Elements = new(array.ParseCounts(data))
+	return err
+}
+
+// A Row holds all available data about one array element.
+type Row struct {
+	Position int
+	Value    json.RawMessage // nil if the element has only a number
+	Status   task.Status     // empty while the element is waiting or running
+	Result   task.Tail       // the data written to $MW_RESULT
+
+	// Record is the element's last attempt. It is nil if there was no attempt or no worker still
+	// has the record.
+	Record *task.Attempt
+}
+
+// ErrNoRecords reports that a worker could not be queried for its attempt records. A later call may
+// succeed.
+var ErrNoRecords = errors.New("submit: some records are missing")
+
+// Rows calls read for each element in some, in order. progress supplies the statuses. The ranges
+// must be sorted and must not overlap. An error from read stops the call and is returned unchanged.
+//
+// Values, statuses and short results come from the service, and attempt records come from the
+// workers. If a worker is unreachable, its rows have no Record, and the final error wraps
+// [ErrNoRecords].
+func (a *Array) Rows(ctx context.Context, progress *array.Progress, some []array.Range, read func(Row) error) error {
+	results, err := a.readResults(ctx)
+	if err != nil {
+		return err
+	}
+	var callbackErr error // from read, or from reading a value
+	row := func(position int, record *task.Attempt) error {
+		r := Row{Position: position, Status: progress.At(position).Status(), Record: record, Result: results.at(position)}
+		if record != nil && len(record.Result) > 0 {
+			r.Result = record.Result
+		}
+		if r.Value, callbackErr = a.Value(ctx, position); callbackErr == nil {
+			callbackErr = read(r)
+		}
+		return callbackErr
+	}
+	left := slices.Clone(some)
+	until := func(position int) error { // emits the earlier elements, which no worker has a record of
+		for len(left) > 0 && left[0].First < position {
+			if err := row(left[0].First, nil); err != nil {
+				return err
+			}
+			if left[0].First++; left[0].Len() == 0 {
+				left = left[1:]
+			}
+		}
+		return nil
+	}
+	_, err = a.Records(ctx, some, func(e Element) error {
+		if err := until(e.Position); err != nil {
+			return err
+		}
+		if left[0].First++; left[0].Len() == 0 {
+			left = left[1:]
+		}
+		return row(e.Position, &e.Attempt)
+	})
+	if callbackErr != nil {
+		return callbackErr
+	}
+	if ctx.Err() != nil {
+		return context.Cause(ctx)
+	}
+	if callbackErr := until(math.MaxInt); callbackErr != nil {
+		return callbackErr
+	}
+	if err != nil {
+		err = fmt.Errorf("%w: %w", ErrNoRecords, err)
+	}
+	return err
+}
+
+// elementResults provides the results stored in an array's znodes. Elements must be requested in
+// ascending order, because each znode is decoded only when its first element is reached.
+type elementResults struct {
+	packed []packedResults // sorted by first element
+	read   map[int]elementResult
+}
+
+type packedResults struct {
+	k     int // index of the znode
+	first int
+	data  []byte
+}
+
+type elementResult struct {
+	k      int // index of the znode; the highest index wins if an element has several results
+	result task.Tail
+}
+
+func (a *Array) readResults(ctx context.Context) (*elementResults, error) {
+	r := &elementResults{read: make(map[int]elementResult)}
+	err := a.withSession(ctx, func(s *coordinator.Session) error {
+		names, err := children(ctx, s, task.Path(a.id))
+		if err != nil {
+			return err
+		}
+		n := 0
+		for slices.Contains(names, path.Base(array.ResultsPath(a.id, n))) {
+			n++
+		}
+		r.packed = make([]packedResults, n)
+		g, reading := errgroup.WithContext(ctx)
+		g.SetLimit(readsInFlight)
+		for k := range r.packed {
+			g.Go(func() error {
+				data, _, err := s.Get(reading, array.ResultsPath(a.id, k))
+				r.packed[k] = packedResults{k, math.MaxInt, data}
+				for position := range array.Results(data) {
+					r.packed[k].first = min(r.packed[k].first, position)
+				}
+				return err
+			})
+		}
+		return g.Wait()
+	})
+	if err != nil {
+		return nil, fmt.Errorf("submit: results of %s: %w", a.id, err)
+	}
+	slices.SortFunc(r.packed, func(a, b packedResults) int { return a.first - b.first })
+	return r, nil
+}
+
+// at returns an element's stored result, or nil. It discards the results of earlier elements.
+func (r *elementResults) at(position int) task.Tail {
+	for len(r.packed) > 0 && r.packed[0].first <= position {
+		maps.DeleteFunc(r.read, func(i int, _ elementResult) bool { return i < position })
+		next := r.packed[0]
+		r.packed = r.packed[1:]
+		for i, result := range array.Results(next.data) {
+			if before, ok := r.read[i]; i >= position && (!ok || next.k >= before.k) {
+				r.read[i] = elementResult{next.k, result}
+			}
+		}
+	}
+	result := r.read[position].result
+	delete(r.read, position)
+	return result
+}

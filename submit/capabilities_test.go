@@ -1,0 +1,108 @@
+package submit_test
+
+import (
+	"errors"
+	"strings"
+	"testing"
+
+	"github.com/mwqueue/mw/coordinator"
+	"github.com/mwqueue/mw/submit"
+	"github.com/mwqueue/mw/task"
+)
+
+// A client does not submit a task that an older master would run incorrectly. The error names the
+// component to upgrade.
+func TestMasterMustSupportRequiredCapabilities(t *testing.T) {
+	released := []byte(`{"master":"m1:1","session":"0x1"}`) // the term written by an a6edfd5 master
+	today := task.Term{Master: "m1:1", Version: "v2", Knows: []string{"requires"}, Knew: []string{"requires", "queue"}}.Encode()
+	later := task.Term{Master: "m1:1", Knows: []string{"queue", "requires"}}.Encode()
+	for _, test := range []struct {
+		name   string
+		term   []byte // nil if no term was ever written
+		leads  bool
+		byHand bool // /master was created separately from the term
+		want   string
+	}{
+		{name: "no master has ever run"},
+		{name: "active master supports it", term: later, leads: true},
+		{name: "last master supported it", term: later},
+		{name: "active master is a6edfd5", term: released, leads: true, want: `"m1:1" (an earlier version of mw)`},
+		{name: "last master was a6edfd5", term: released, want: `an earlier version`},
+		{name: "active master lacks the capability", term: today, leads: true, want: `requires "queue", which the master at "m1:1" (mw v2) does not support: upgrade masters first`},
+		{name: "manual master after a master that supported it", term: later, leads: true, byHand: true, want: `the master at "m2:1"`},
+	} {
+		t.Run(test.name, func(t *testing.T) {
+			addr := server(t)
+			s := connect(t, addr)
+			if test.term != nil {
+				ops := []coordinator.Op{coordinator.SetOp(task.AssignPath, test.term, coordinator.AnyVersion)}
+				if test.leads && !test.byHand {
+					ops = append(ops, coordinator.CreateOp(task.MasterPath, []byte("m1:1"), coordinator.Ephemeral))
+				}
+				if _, err := s.Multi(t.Context(), ops...); err != nil {
+					t.Fatal(err)
+				}
+			}
+			if test.byHand {
+				if _, err := s.Create(t.Context(), task.MasterPath, []byte("m2:1"), coordinator.Ephemeral); err != nil {
+					t.Fatal(err)
+				}
+			}
+			_, err := open(t, addr).Submit(t.Context(), task.Spec{Shell: "true", Requires: []string{"queue"}})
+			if errors.Is(err, submit.ErrNotUnderstood) != (test.want != "") || err != nil && !strings.Contains(err.Error(), test.want) {
+				t.Errorf("err = %v, want %q", err, test.want)
+			}
+			want := 1
+			if test.want != "" {
+				want = 0
+			}
+			if n := len(shellCommands(t, s)); n != want {
+				t.Errorf("there are %d tasks, want %d", n, want)
+			}
+		})
+	}
+}
+
+// A new master takes over between the client's reads of /master and /assign.
+func TestTakeoverDuringCapabilityCheck(t *testing.T) {
+	addr := server(t)
+	s := connect(t, addr)
+	if _, err := s.Create(t.Context(), task.MasterPath, []byte("m1:1"), coordinator.Ephemeral); err != nil {
+		t.Fatal(err)
+	}
+	next := task.Term{Master: "m2:1", Knows: []string{"queue"}}
+	if _, err := s.Set(t.Context(), task.AssignPath, next.Encode(), coordinator.AnyVersion); err != nil {
+		t.Fatal(err)
+	}
+	if _, err := open(t, addr).Submit(t.Context(), task.Spec{Shell: "true", Requires: []string{"queue"}}); err != nil {
+		t.Error(err)
+	}
+}
+
+// A master may be active even though /assign, and therefore the term, is missing.
+func TestMasterWithoutTermHasNoCapabilities(t *testing.T) {
+	addr := server(t)
+	s := connect(t, addr)
+	if _, err := s.Create(t.Context(), task.MasterPath, []byte("m1:1"), coordinator.Ephemeral); err != nil {
+		t.Fatal(err)
+	}
+	if err := s.Delete(t.Context(), task.AssignPath, coordinator.AnyVersion); err != nil {
+		t.Fatal(err)
+	}
+	_, err := open(t, addr).Submit(t.Context(), task.Spec{Shell: "true", Requires: []string{"queue"}})
+	if !errors.Is(err, submit.ErrNotUnderstood) {
+		t.Errorf("err = %v, want ErrNotUnderstood", err)
+	}
+}
+
+// A task that requires no capability can be submitted to any master.
+func TestPlainTaskNeedsNoCapabilities(t *testing.T) {
+	addr := server(t)
+	s := connect(t, addr)
+	if _, err := s.Campaign(t.Context(), "m1:1"); err != nil {
+		t.Fatal(err)
+	}
+	if _, err := open(t, addr).Submit(t.Context(), task.Spec{Shell: "true"}); err != nil {
+		t.Error(err)
+	}
+}

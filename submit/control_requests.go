@@ -1,0 +1,138 @@
+package submit
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+
+	"golang.org/x/sync/errgroup"
+
+	"github.com/mwqueue/mw/coordinator"
+	"github.com/mwqueue/mw/task"
+)
+
+// Cancel asks the master to cancel the task, and returns once the task has the status cancelled. A
+// running command has been killed by then, except on a worker of release a6edfd5. If there is no
+// master, Cancel waits for one.
+//
+// The request is itself a task, so a master executes it even if ctx is done first. The error wraps
+// [ErrFinal] if the task had already finished, and [ErrNoTask] if it does not exist.
+func (h *Handle) Cancel(ctx context.Context) error {
+	request, err := h.RequestCancel(ctx)
+	if err != nil {
+		return err
+	}
+	return h.AwaitCancel(ctx, request)
+}
+
+// RequestCancel is the first half of [Handle.Cancel]. It enqueues the request and returns it for
+// use with [Handle.AwaitCancel]. The active or next master executes the request whether or not a
+// caller waits.
+func (h *Handle) RequestCancel(ctx context.Context) (*Handle, error) {
+	switch _, err := h.Result(ctx); {
+	case err == nil:
+		return nil, fmt.Errorf("submit: cancel %s: %w", h.id, ErrFinal)
+	case !errors.Is(err, ErrNotEnded):
+		return nil, err
+	}
+	request, err := h.c.submitInGeneration(ctx, task.Spec{Control: task.ControlCancel, Task: h.id}, h.gen.Load())
+	if err != nil {
+		return nil, fmt.Errorf("submit: cancel %s: %w", h.id, err)
+	}
+	return request, nil
+}
+
+// AwaitCancel is the second half of [Handle.Cancel]. It waits until a master has executed the
+// request.
+func (h *Handle) AwaitCancel(ctx context.Context, request *Handle) error {
+	return h.awaitControl(ctx, task.ControlCancel, request)
+}
+
+// awaitControl waits until a master has executed a control request for the task.
+func (h *Handle) awaitControl(ctx context.Context, control string, request *Handle) error {
+	r, err := request.Wait(ctx)
+	if err != nil {
+		return fmt.Errorf("submit: %s %s: %w", control, h.id, err)
+	}
+	if r.Status == task.StatusDone {
+		return nil
+	}
+	if _, err := h.Result(ctx); err == nil {
+		return fmt.Errorf("submit: %s %s: %w", control, h.id, ErrFinal)
+	}
+	return fmt.Errorf("submit: %s %s: the master returned status %q for the request %s", control, h.id, r.Status, request.id)
+}
+
+// controlsInFlight is the maximum number of control requests that are awaited concurrently.
+const controlsInFlight = 1000
+
+// CancelMany cancels tasks like [Handle.Cancel], in concurrent transactions of 100 requests each.
+// It calls answered once per task, sequentially, with the error that Cancel would return. If
+// CancelMany itself returns an error, some requests were not submitted.
+func (c *Client) CancelMany(ctx context.Context, ids []task.ID, answered func(task.ID, error)) error {
+	return c.controlMany(ctx, task.ControlCancel, ids, answered)
+}
+
+// HoldMany asks the master not to assign the tasks until they are released. An assigned task keeps
+// running, and is held only if it has to run again. Like [Client.CancelMany], HoldMany waits for a
+// master and calls answered for each task, with nil once the task is held. The error wraps
+// [ErrNotUnderstood] if the master does not support holds.
+func (c *Client) HoldMany(ctx context.Context, ids []task.ID, answered func(task.ID, error)) error {
+	return c.controlMany(ctx, task.ControlHold, ids, answered)
+}
+
+// ReleaseMany releases tasks that were held by [Client.HoldMany] or by [task.Spec].Held.
+func (c *Client) ReleaseMany(ctx context.Context, ids []task.ID, answered func(task.ID, error)) error {
+	return c.controlMany(ctx, task.ControlRelease, ids, answered)
+}
+
+// controlMany submits one control request per task and reports each outcome to answered.
+func (c *Client) controlMany(ctx context.Context, control string, ids []task.ID, answered func(task.ID, error)) error {
+	var in *generation
+	err := c.withSession(ctx, func(s *coordinator.Session) (err error) {
+		in, err = c.index.currentGeneration(ctx, s)
+		return err
+	})
+	if err != nil {
+		return fmt.Errorf("submit: %s: %w", control, err)
+	}
+	type answer struct {
+		id  task.ID
+		err error
+	}
+	answers := make(chan answer) // closed after the last outcome
+	queries := make(chan error, 1)
+	go func() { // exits when all requests have completed or ctx is done
+		var g errgroup.Group
+		g.SetLimit(controlsInFlight)
+		var err error
+		for some := range slices.Chunk(ids, batchesInFlight*batchTasks) {
+			specs := make([]task.Spec, len(some))
+			for i, id := range some {
+				specs[i] = task.Spec{Control: control, Task: id}
+			}
+			var requests []*Handle
+			requests, err = c.submitMany(ctx, specs, in)
+			for i, request := range requests {
+				if request == nil {
+					continue
+				}
+				g.Go(func() error {
+					answers <- answer{some[i], c.Handle(some[i]).awaitControl(ctx, control, request)}
+					return nil
+				})
+			}
+			if err != nil {
+				break
+			}
+		}
+		_ = g.Wait()
+		queries <- err
+		close(answers)
+	}()
+	for a := range answers {
+		answered(a.id, a.err)
+	}
+	return <-queries
+}

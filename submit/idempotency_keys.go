@@ -1,0 +1,303 @@
+package submit
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"maps"
+	"slices"
+	"sync"
+	"time"
+
+	"golang.org/x/sync/errgroup"
+
+	"github.com/mwqueue/mw/coordinator"
+	"github.com/mwqueue/mw/task"
+)
+
+// ErrKeyUsed reports that an idempotency key belongs to a different task (see [KeyUsedError]), or
+// that only some of a transaction's keys are in use.
+var ErrKeyUsed = errors.New("submit: key in use")
+
+// A KeyUsedError reports that an idempotency key belongs to a task with a different spec. The
+// transaction created no tasks. The error wraps [ErrKeyUsed].
+type KeyUsedError struct {
+	Key  string
+	Task task.ID
+}
+
+func (e *KeyUsedError) Error() string {
+	return fmt.Sprintf("submit: the key %q belongs to %s, which is a different task", e.Key, e.Task)
+}
+
+func (e *KeyUsedError) Unwrap() error { return ErrKeyUsed }
+
+// errDeleted reports that a lost create cannot be resolved, because some tasks created since then
+// are deleted or unreadable.
+var errDeleted = fmt.Errorf("%w: some tasks created in the meantime were deleted or are not readable", coordinator.ErrUnknownOutcome)
+
+// findKeys returns the tasks that hold the caller's keys. If the keys are unused or expired, it
+// returns no IDs, and the snapshot at which that was true.
+func (sub *submission) findKeys(ctx context.Context, s *coordinator.Session) ([]task.ID, snapshot, error) {
+	if sub.b.keysExpire { // a lagging server may not have seen the task finish
+		if err := s.Sync(ctx, task.TasksPath); err != nil {
+			return nil, snapshot{}, err
+		}
+	}
+	tasks, v, err := sub.tasksWithKeys(ctx, s)
+	if err == nil {
+		v, err = sub.dropExpired(ctx, s, v, tasks)
+	}
+	if err != nil {
+		return nil, snapshot{}, err
+	}
+	ids, err := sub.b.match(tasks)
+	return ids, v, err
+}
+
+// tasksWithKeys returns all tasks that hold the caller's keys, and the snapshot at which the result
+// is valid.
+//
+// It looks up the key znodes first. It scans the tasks, as a6edfd5 clients do, for keys that never
+// get a znode and for tasks that no master has indexed yet.
+func (sub *submission) tasksWithKeys(ctx context.Context, s *coordinator.Session) (map[string]foundTask, snapshot, error) {
+	b := sub.b
+	v, _, err := sub.c.readSnapshot(ctx, s) // read first: a keyed task created after this read increments the version
+	if err != nil {
+		return nil, snapshot{}, err
+	}
+	if b.reusesGeneratedKey && !b.searched.known {
+		if v, err = fenceUnkeyed(ctx, s, v); err != nil {
+			return nil, snapshot{}, err
+		}
+	}
+	tasks, err := sub.lookUp(ctx, s, v.gen)
+	if err != nil {
+		return nil, snapshot{}, err
+	}
+	var rest []string // keys that may be in use without a znode
+	since := b.searched
+	if !since.sameGeneration(v) {
+		since = v
+		since.next = task.ParseKeyed(v.data).Below
+	}
+	for i, key := range b.keys {
+		if _, found := tasks[key]; !found && b.isCallerKey[i] && (mayLackNode(key) || !v.allKeyed()) {
+			rest = append(rest, key)
+		}
+	}
+	if b.needsScan && !b.searched.known {
+		since = snapshot{} // scan all tasks
+	}
+	if len(rest) > 0 {
+		found, err := sub.c.index.search(ctx, s, since, rest)
+		if err != nil {
+			return nil, snapshot{}, err
+		}
+		if !since.known { // scan the history after /tasks, so that a task that moves in between is found
+			if err := found.searchHistory(ctx, s, rest); err != nil {
+				return nil, snapshot{}, err
+			}
+		}
+		maps.Copy(tasks, found.tasks)
+		if len(found.tasks) == 0 {
+			b.searched = found.now
+		}
+	}
+	sub.gen = v.gen
+	return tasks, v, nil
+}
+
+// dropExpired removes the tasks whose keys have expired from tasks. The local clock may be wrong,
+// so dropExpired confirms an expiry with the service's time, which it obtains by incrementing the
+// version of /tasks. It returns the resulting snapshot.
+func (sub *submission) dropExpired(ctx context.Context, s *coordinator.Session, v snapshot, tasks map[string]foundTask) (snapshot, error) {
+	isFree := func(t foundTask, now time.Time) bool { return !t.expires.IsZero() && !now.Before(t.expires) }
+	ours := time.Now()
+	if !slices.ContainsFunc(slices.Collect(maps.Values(tasks)), func(t foundTask) bool { return isFree(t, ours) }) {
+		return v, nil
+	}
+	v, now, err := v.bumpVersion(ctx, s)
+	if err != nil {
+		return v, err
+	}
+	maps.DeleteFunc(tasks, func(_ string, t foundTask) bool { return isFree(t, now) })
+	return v, nil
+}
+
+// fenceUnkeyed invalidates all in-flight creates that have no idempotency key. It increments the
+// version of /tasks and returns the resulting snapshot.
+func fenceUnkeyed(ctx context.Context, s *coordinator.Session, v snapshot) (snapshot, error) {
+	_, err := s.Set(ctx, task.KeysPath, nil, coordinator.AnyVersion)
+	if errors.Is(err, coordinator.ErrUnknownOutcome) {
+		return v, fmt.Errorf("%w: %v", errStaleSnapshot, err) // %v hides ErrUnknownOutcome, because no task was sent
+	}
+	if err != nil && !errors.Is(err, coordinator.ErrNoNode) {
+		return v, fmt.Errorf("submit: invalidate the earlier create: %w", err)
+	}
+	v, _, err = v.bumpVersion(ctx, s) // covers creates that were sent while /keys did not exist
+	return v, err
+}
+
+// lookUp returns the tasks that the key znodes refer to in the given generation. It records the
+// existing key znodes in the batch's nodes field.
+func (sub *submission) lookUp(ctx context.Context, s *coordinator.Session, in generation) (map[string]foundTask, error) {
+	b := sub.b
+	var mu sync.Mutex // protects tasks and b.nodes
+	tasks := make(map[string]foundTask)
+	b.nodes = make(map[string]int32)
+	g, ctx := errgroup.WithContext(ctx)
+	g.SetLimit(readsInFlight)
+	for i, key := range b.keys {
+		if !b.isCallerKey[i] || !task.HasKeyNode(key) {
+			continue
+		}
+		g.Go(func() error {
+			k, err := sub.c.index.readKey(ctx, s, key, in)
+			if err != nil {
+				return fmt.Errorf("submit: look up the key %.100q: %w", key, err)
+			}
+			mu.Lock()
+			defer mu.Unlock()
+			if k.exists {
+				b.nodes[key] = k.version
+			}
+			if k.task != (foundTask{}) {
+				tasks[key] = k.task
+			}
+			return nil
+		})
+	}
+	return tasks, g.Wait()
+}
+
+// findLost determines whether a create with a lost reply was applied, and returns the task IDs if
+// so. If it returns no IDs and no error, the create was not applied and never will be.
+func (sub *submission) findLost(ctx context.Context, s *coordinator.Session) ([]task.ID, error) {
+	lost, log := sub.lost, sub.c.log
+	// Increment the fence's version, so that no create sent at the old version can succeed.
+	raise := fence{task.TasksPath, lost.version}
+	if !sub.b.keyed {
+		raise = lost.fence
+	}
+	var data []byte // /keys has no data
+	if raise.path == task.TasksPath {
+		data = lost.bumpedData()
+	}
+	_, err := s.Set(ctx, raise.path, data, raise.version)
+	if err != nil && !errors.Is(err, coordinator.ErrBadVersion) && !errors.Is(err, coordinator.ErrNoNode) {
+		return nil, fmt.Errorf("submit: fence a lost create: %w", err)
+	}
+	if err := sub.c.index.dropSnapshot(ctx, s, lost); err != nil {
+		return nil, fmt.Errorf("submit: look for a lost create: %w", err)
+	}
+	if sub.b.hasKeyNodes() {
+		if ids, known, err := sub.findLostByKeys(ctx, s); err != nil || known {
+			return ids, err
+		}
+	}
+	found, err := sub.c.index.search(ctx, s, lost, sub.b.keys)
+	if err != nil {
+		return nil, err
+	}
+	ids, err := sub.b.match(found.tasks)
+	if err != nil {
+		return nil, err
+	}
+	if ids == nil && !found.complete() {
+		if ids, err = sub.findLostFinished(ctx, s, found); err != nil {
+			return nil, fmt.Errorf("submit: look for a lost create: %w", err)
+		}
+	}
+	if ids != nil {
+		log.Debug().Str("task", string(ids[0])).Msg("lost create was executed")
+		sub.gen = found.now.gen
+		return ids, nil
+	}
+	log.Debug().Msg("lost create was not executed")
+	return nil, nil
+}
+
+// findLostFinished completes findLost if some tasks created since the lost create have left /tasks.
+// It also searches the history.
+func (sub *submission) findLostFinished(ctx context.Context, s *coordinator.Session, f *searchResult) ([]task.ID, error) {
+	n := f.now.next - f.from
+	if n > maxScan {
+		return nil, errDeleted
+	}
+	tasks, err := readTasks(ctx, s, lastCreated(f.now.next, int(n)), nil)
+	if err != nil {
+		return nil, err
+	}
+	byKey := make(map[string]foundTask)
+	for _, t := range tasks {
+		byKey[t.Spec.Key] = foundTask{id: t.ID}
+	}
+	ids, err := sub.b.match(byKey)
+	if err == nil && ids == nil && len(tasks) < int(n) {
+		err = errDeleted
+	}
+	return ids, err
+}
+
+// findLostByKeys is findLost for a batch in which every task has a key znode. A key znode exists as
+// long as its task is in /tasks or the history. known is false if there is no history, because the
+// tasks may then have run and been deleted.
+func (sub *submission) findLostByKeys(ctx context.Context, s *coordinator.Session) (ids []task.ID, known bool, err error) {
+	tasks, now, err := sub.tasksWithKeys(ctx, s)
+	if err == nil {
+		// These are earlier holders of keys that had expired.
+		maps.DeleteFunc(tasks, func(_ string, t foundTask) bool { return sub.lost.sameGeneration(now) && sub.lost.has(t.id) })
+		ids, err = sub.b.match(tasks)
+	}
+	if err != nil || ids != nil || len(sub.b.nodes) > 0 {
+		return ids, ids != nil, err
+	}
+	_, known, err = s.Exists(ctx, task.HistoryPath)
+	return nil, known, err
+}
+
+// match returns the IDs of the batch's tasks if all were found, and nil if none was found. It
+// returns an error if only some were found, or if a key belongs to a different spec.
+func (b *batch) match(tasks map[string]foundTask) ([]task.ID, error) {
+	var ids []task.ID
+	for i, key := range b.keys {
+		t, ok := tasks[key]
+		if !ok {
+			continue
+		}
+		if t.spec != "" && t.spec != task.DigestSpec(b.specs[i]) {
+			return nil, &KeyUsedError{Key: key, Task: t.id}
+		}
+		ids = append(ids, t.id)
+		b.joined = t.submitID != b.submitID && (t.submitID != "" || !b.sent)
+	}
+	if n := len(ids); n > 0 && n < len(b.keys) {
+		return nil, fmt.Errorf("submit: only %d of the %d keys belong to existing tasks: %w", n, len(b.keys), ErrKeyUsed)
+	}
+	return ids, nil
+}
+
+// TaskWithKey returns the task that holds an idempotency key. The error wraps [ErrNoTask] if no
+// task holds the key.
+func (c *Client) TaskWithKey(ctx context.Context, key string) (task.ID, error) {
+	var id task.ID
+	err := c.withSession(ctx, func(s *coordinator.Session) error {
+		in, err := c.index.currentGeneration(ctx, s)
+		if err != nil {
+			return err
+		}
+		if in == nil {
+			return ErrNoTask
+		}
+		node, err := c.index.readKey(ctx, s, key, *in)
+		if id = node.task.id; err == nil && id == "" {
+			err = ErrNoTask
+		}
+		return err
+	})
+	if err != nil {
+		return "", fmt.Errorf("submit: key %.100q: %w", key, err)
+	}
+	return id, nil
+}

@@ -1,0 +1,290 @@
+package submit
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"strings"
+	"sync"
+	"time"
+
+	"golang.org/x/sync/errgroup"
+
+	"github.com/mwqueue/mw/coordinator"
+	"github.com/mwqueue/mw/task"
+)
+
+// A keyNode is the result of looking up an idempotency key's znode.
+type keyNode struct {
+	exists  bool
+	version int32
+	task    foundTask // the task that holds the key; zero if that task no longer exists
+}
+
+// readKey reads an idempotency key's znode and finds the task that holds the key.
+func (x *taskIndex) readKey(ctx context.Context, s *coordinator.Session, key string, in generation) (keyNode, error) {
+	for {
+		data, stat, err := s.Get(ctx, task.KeyPath(key))
+		if errors.Is(err, coordinator.ErrNoNode) {
+			return keyNode{}, nil
+		}
+		if err != nil {
+			return keyNode{}, err
+		}
+		k := task.ParseKey(data)
+		n := keyNode{exists: true, version: stat.Version}
+		if stat.Czxid < in.czxid { // the key belongs to an earlier generation, whose task numbers are reused
+			return n, nil
+		}
+		if n.task, err = x.taskOf(ctx, s, key, k, in); err != nil || n.task != (foundTask{}) {
+			n.task.submitID = k.By
+			return n, err
+		}
+		// The task is gone, unless the key was reassigned during the lookup.
+		now, exists, err := s.Exists(ctx, task.KeyPath(key))
+		if err != nil || exists && now.Czxid == stat.Czxid && now.Version == stat.Version {
+			return n, err
+		}
+	}
+}
+
+// taskOf finds the task that a key's record refers to. It returns the zero value if the task no
+// longer exists.
+func (x *taskIndex) taskOf(ctx context.Context, s *coordinator.Session, key string, k task.Key, in generation) (foundTask, error) {
+	f := &searchResult{tasks: make(map[string]foundTask)}
+	if k.Task != "" {
+		if err := f.readTasks(ctx, s, []task.ID{k.Task}, []string{key}); err != nil || len(f.tasks) > 0 {
+			return f.tasks[key], err
+		}
+		_, exists, err := s.Exists(ctx, task.Path(k.Task))
+		if err != nil || exists { // the task is unreadable, or the key was created manually
+			return foundTask{id: k.Task, spec: k.Spec}, err
+		}
+		return finishedWithKey(ctx, s, k)
+	}
+	// Few tasks are created between a client's read of the next sequence number and its own create,
+	// so the task nearly always has the number k.From.
+	for _, near := range [][]task.ID{idsFrom(k.From, 1), idsFrom(k.From+1, readsInFlight)} {
+		if err := f.readTasks(ctx, s, near, []string{key}); err != nil || len(f.tasks) > 0 {
+			return f.tasks[key], err
+		}
+	}
+	f, err := x.search(ctx, s, snapshot{gen: in, next: k.From}, []string{key})
+	if err != nil {
+		return foundTask{}, err
+	}
+	return f.tasks[key], nil
+}
+
+// finishedWithKey looks up a key's task in the history. It returns the zero value if the task is
+// not there.
+func finishedWithKey(ctx context.Context, s *coordinator.Session, k task.Key) (foundTask, error) {
+	f, err := findFinished(ctx, s, k.Task)
+	if errors.Is(err, ErrNoTask) {
+		return foundTask{}, nil
+	}
+	spec, _ := f.Known()
+	return foundTask{id: k.Task, spec: k.Spec, expires: keyExpiry(spec, f.Ended)}, err
+}
+
+// idsFrom returns n consecutive task IDs, starting at from.
+func idsFrom(from task.Seq, n int) []task.ID {
+	ids := make([]task.ID, n)
+	for i := range ids {
+		ids[i] = (from + task.Seq(i)).TaskID()
+	}
+	return ids
+}
+
+// isKeyConflict reports whether a transaction failed on a key znode.
+func isKeyConflict(err error) bool {
+	m, ok := errors.AsType[*coordinator.MultiError](err)
+	return ok && strings.HasPrefix(m.Op.Path(), task.KeysPath+"/")
+}
+
+// handleKeyConflict returns [errStaleSnapshot] if a key znode was created or deleted after the
+// lookup. Only a master can cause that, because every other writer increments the version of
+// /tasks. If /keys is missing, handleKeyConflict recreates it.
+func handleKeyConflict(ctx context.Context, s *coordinator.Session, refusal error) error {
+	switch {
+	case errors.Is(refusal, coordinator.ErrNodeExists), errors.Is(refusal, coordinator.ErrBadVersion):
+		return errStaleSnapshot
+	case !errors.Is(refusal, coordinator.ErrNoNode):
+		return fmt.Errorf("submit: create a task with a key: %w", refusal)
+	}
+	_, err := s.Create(ctx, task.KeysPath, nil, coordinator.Persistent)
+	if err != nil && !errors.Is(err, coordinator.ErrNodeExists) {
+		return fmt.Errorf("submit: create %s: %w", task.KeysPath, err)
+	}
+	return errStaleSnapshot
+}
+
+// readsInFlight is the number of concurrent reads per call. It saturates the connection; more would
+// only add latency.
+const readsInFlight = 64
+
+// A searchResult holds the outcome of scanning tasks for keys.
+type searchResult struct {
+	tasks map[string]foundTask // indexed by the task's key
+	now   snapshot             // the snapshot at which the tasks were listed
+	from  task.Seq             // the lowest sequence number searched
+	read  task.Seq             // number of tasks read in the searched range
+}
+
+type foundTask struct {
+	id       task.ID
+	spec     string // digest of the spec; empty if unknown, as for a manually created key znode
+	submitID string // ID of the submit that created the task; empty if unknown
+
+	// expires is when the key can be reused for another task. It is zero if no expiry is set yet.
+	expires time.Time
+}
+
+// complete reports whether the search read every task created in its range. Each create consumes
+// one sequence number, so the number of tasks read must equal the size of the range. Manually
+// created znodes beyond the range do not count.
+func (f *searchResult) complete() bool { return f.read == f.now.next-f.from }
+
+// search scans the tasks created after since, newest first, until it has found all keys. If /tasks
+// has been recreated in the meantime, it scans all tasks.
+func (x *taskIndex) search(ctx context.Context, s *coordinator.Session, since snapshot, keys []string) (*searchResult, error) {
+	names, stat, err := s.Children(ctx, task.TasksPath)
+	if err != nil {
+		return nil, fmt.Errorf("submit: list %s: %w", task.TasksPath, err)
+	}
+	next := task.NextSeqAmong(stat.Cversion, stat.NumChildren, task.IDPrefix, names)
+	f := &searchResult{tasks: make(map[string]foundTask, len(keys)), now: x.newSnapshot(s, nil, stat, next)}
+	if since.sameGeneration(f.now) {
+		f.from = since.next.Near(f.now.next)
+	}
+	for window := range slices.Chunk(newestFirst(names, f.from), 4*readsInFlight) {
+		if err := f.readTasks(ctx, s, window, keys); err != nil {
+			return nil, fmt.Errorf("submit: read tasks: %w", err)
+		}
+		if len(f.tasks) == len(keys) {
+			break
+		}
+	}
+	return f, nil
+}
+
+// searchHistory scans the history for client-generated keys, which never have a key znode. A caller
+// may repeat a submit with such a key long after the task has finished.
+func (f *searchResult) searchHistory(ctx context.Context, s *coordinator.Session, keys []string) error {
+	keys = slices.DeleteFunc(slices.Clone(keys), func(key string) bool {
+		_, found := f.tasks[key]
+		return found || task.HasKeyNode(key)
+	})
+	if len(keys) == 0 {
+		return nil
+	}
+	past, _, err := newTaskIterator(ctx, s, nil, Query{})
+	if len(keys) == 1 && err == nil {
+		past.substring = keys[0]
+	}
+	for err == nil && !past.done() {
+		var tasks []Task
+		tasks, err = past.next(ctx, s, blocksInFlight*task.HistoryBlock, nil)
+		for _, t := range tasks {
+			if _, twice := f.tasks[t.Spec.Key]; twice || !slices.Contains(keys, t.Spec.Key) {
+				continue
+			}
+			found := foundTask{id: t.ID, expires: keyExpiry(t.Spec, t.Ended)}
+			if !t.SpecGone {
+				found.spec = task.DigestSpec(t.Spec.Encode())
+			}
+			f.tasks[t.Spec.Key] = found
+		}
+	}
+	if err != nil {
+		return fmt.Errorf("submit: look for a key: %w", err)
+	}
+	return nil
+}
+
+// readTasks reads the specs of ids, and records the tasks that hold one of keys.
+func (f *searchResult) readTasks(ctx context.Context, s *coordinator.Session, ids []task.ID, keys []string) error {
+	var mu sync.Mutex // protects f
+	g, ctx := errgroup.WithContext(ctx)
+	g.SetLimit(readsInFlight)
+	for _, id := range ids {
+		g.Go(func() error {
+			data, _, err := s.Get(ctx, task.Path(id))
+			if errors.Is(err, coordinator.ErrNoNode) || errors.Is(err, coordinator.ErrNoAuth) {
+				return nil // the task was deleted, or is unreadable and thus not from this client
+			}
+			if err != nil {
+				return err
+			}
+			spec, err := task.ParseSpec(data)
+			t := foundTask{id: id}
+			hasKey := err == nil && slices.Contains(keys, spec.Key)
+			if hasKey {
+				t.spec = task.DigestSpec(data)
+				if t.expires, err = readKeyExpiry(ctx, s, id, spec); err != nil {
+					return err
+				}
+			}
+			mu.Lock()
+			defer mu.Unlock()
+			if n, ok := task.ParseSeq(string(id)); ok && n < f.now.next {
+				f.read++
+			}
+			if old, twice := f.tasks[spec.Key]; hasKey && (!twice || task.CompareIDs(old.id, id) < 0) {
+				f.tasks[spec.Key] = t // the newest task wins, because an expired key can be reused
+			}
+			return nil
+		})
+	}
+	return g.Wait()
+}
+
+// readKeyExpiry returns when the key of a task in /tasks expires, or the zero time if no expiry is
+// set yet.
+func readKeyExpiry(ctx context.Context, s *coordinator.Session, id task.ID, spec task.Spec) (time.Time, error) {
+	if _, ok := spec.KeyFree(time.Time{}); !ok {
+		return time.Time{}, nil
+	}
+	status, ended, err := s.Exists(ctx, task.StatusPath(id))
+	if err != nil || !ended {
+		return time.Time{}, err
+	}
+	return keyExpiry(spec, status.Ctime), nil
+}
+
+// keyExpiry returns when the key of a finished task expires. The zero time means that the key lasts
+// as long as the task is in the history. For a key that expires as soon as its task ends, keyExpiry
+// returns the Unix epoch, so that clock skew has no effect.
+func keyExpiry(spec task.Spec, ended time.Time) time.Time {
+	switch at, ok := spec.KeyFree(ended); {
+	case !ok:
+		return time.Time{}
+	case spec.KeyFor == 0:
+		return time.Unix(0, 0)
+	default:
+		return at
+	}
+}
+
+// newestFirst returns the task IDs among names whose numbers are at least from, newest first.
+func newestFirst(names []string, from task.Seq) []task.ID {
+	type numbered struct {
+		id task.ID
+		n  task.Seq
+	}
+	var tasks []numbered // parse each number once instead of in every comparison
+	for _, name := range names {
+		id := task.ID(name)
+		if n, ok := id.Seq(); ok && n >= from {
+			tasks = append(tasks, numbered{id, n})
+		}
+	}
+	slices.SortFunc(tasks, func(a, b numbered) int { return cmp.Compare(b.n, a.n) })
+	ids := make([]task.ID, len(tasks))
+	for i, t := range tasks {
+		ids[i] = t.id
+	}
+	return ids
+}

@@ -1,0 +1,402 @@
+package submit
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"iter"
+	"maps"
+	"slices"
+	"time"
+
+	"github.com/mwqueue/mw/coordinator"
+	"github.com/mwqueue/mw/task"
+)
+
+// The states of an unfinished task. The state of a finished task is the name of its final status.
+const (
+	StateWaiting  = "waiting"
+	StateAssigned = "assigned"
+
+	// StateHeld is the state of a task that cannot start until it is released.
+	StateHeld = "held"
+
+	// StateCancelling is the state of a cancelled task that its worker is still stopping.
+	StateCancelling = "cancelling"
+)
+
+// StateRunning is a [Query] filter that matches assigned tasks that occupy a slot. Such a task has
+// State [StateAssigned] and Running set to true.
+const StateRunning = "running"
+
+// StateRetried is a [Query] filter that matches unsuccessful tasks that were resubmitted. Such a
+// task has RetriedAs set. Its State is its final status, but a filter for that status does not
+// match it.
+const StateRetried = "retried"
+
+// StateUnreadable is the state of a task that this client has no permission to read. A listing
+// shows only the task's ID and worker.
+const StateUnreadable = "unreadable"
+
+// maxScan is the maximum number of tasks that one query reads, which takes about a second.
+const maxScan = 5000
+
+// A Query selects the tasks to list. The zero Query lists the newest 50 tasks and the assigned
+// tasks.
+type Query struct {
+	// Limit is the maximum number of tasks to list, newest first. If States, Name and Queue are
+	// unset, up to Limit older assigned tasks are added. The default is 50.
+	Limit int
+
+	// Before, if set, omits that task and all newer tasks, and disables the addition of older
+	// assigned tasks. Set it to [Listing].Next to get the next page.
+	Before task.ID
+
+	// States, Name and Queue are optional filters. A filtered query searches the newest 5,000 tasks
+	// and up to 5,000 older assigned tasks. A query by Name also searches the whole history, and
+	// all other tasks if the master's name index is available.
+	States []string
+	Name   string
+	Queue  string // "default" matches tasks that specify no queue
+
+	// NoControl omits control requests, such as a request to cancel a task.
+	NoControl bool
+
+	// Brief omits the Last attempt of finished tasks, which can be large. [Client.Tasks] ignores
+	// it.
+	Brief bool
+}
+
+func (q Query) hasFilter() bool { return q.Name != "" || q.Queue != "" || len(q.States) > 0 }
+
+// matchesFinished reports whether q can match finished tasks, and therefore has to search the
+// history.
+func (q Query) matchesFinished() bool {
+	return len(q.States) == 0 || slices.ContainsFunc(q.States, func(state string) bool {
+		return !slices.Contains([]string{StateWaiting, StateHeld, StateAssigned, StateRunning, StateCancelling, StateUnreadable}, state)
+	})
+}
+
+// onEarlierPage reports whether q.Before excludes the task.
+func (q Query) onEarlierPage(id task.ID) bool {
+	return q.Before != "" && task.CompareIDs(id, q.Before) >= 0
+}
+
+func (q Query) matches(t Task) bool {
+	state := t.State
+	if t.Retried() {
+		state = StateRetried
+	}
+	return (q.Name == "" || t.Spec.Name == q.Name) &&
+		(q.Queue == "" || t.Spec.QueueName() == q.Queue && t.Spec.Control == "" && t.State != StateUnreadable) &&
+		(len(q.States) == 0 || slices.Contains(q.States, state) || t.Running && slices.Contains(q.States, StateRunning)) &&
+		(!q.NoControl || t.Spec.Control == "")
+}
+
+// A Listing is the result of a [Query].
+type Listing struct {
+	Tasks []Task // newest first
+	Total int    // total number of tasks
+	Read  int    // number of tasks examined
+	More  bool   // more tasks may match
+
+	// Next is the value of [Query].Before for the next page. It is empty if all tasks were
+	// examined.
+	Next task.ID
+}
+
+// Tasks returns one page of tasks. Its cost is bounded regardless of the queue's length: it reads
+// one list of task names, one list of assignments per worker, and the tasks that it examines.
+func (c *Client) Tasks(ctx context.Context, q Query) (Listing, error) {
+	q.Limit = cmp.Or(q.Limit, 50)
+	var l Listing
+	err := c.withSession(ctx, func(s *coordinator.Session) (err error) {
+		l, err = c.list(ctx, s, q)
+		return err
+	})
+	if err != nil {
+		return Listing{}, fmt.Errorf("submit: list tasks: %w", err)
+	}
+	return l, nil
+}
+
+// iteratorFor returns an iterator over the newest tasks, or over the candidates for q.Name. total
+// is the number of all tasks.
+func (c *Client) iteratorFor(ctx context.Context, s *coordinator.Session, q Query) (left *taskIterator, total int, assignments map[task.ID]assignment, err error) {
+	ids, own, err := newest(ctx, s, 2*max(q.Limit, maxScan), q.Before)
+	if err != nil {
+		return nil, 0, nil, err
+	}
+	if assignments, err = readRunning(ctx, s); err != nil {
+		return nil, 0, nil, err
+	}
+	if found, ok := c.master.findByName(ctx, s, q.Name, shortQueryTimeout); ok {
+		ids = slices.DeleteFunc(found, q.onEarlierPage)
+	} else if len(ids) < own && q.Before == "" {
+		ids = withAssigned(ids, assignments)
+	}
+	if left, total, err = newTaskIterator(ctx, s, ids, q); err != nil {
+		return nil, 0, nil, err
+	}
+	return left, total + own - len(ids), assignments, nil
+}
+
+// list implements Tasks within one session.
+func (c *Client) list(ctx context.Context, s *coordinator.Session, q Query) (Listing, error) {
+	left, total, assignments, err := c.iteratorFor(ctx, s, q)
+	if err != nil {
+		return Listing{}, err
+	}
+	l := lister{q: q, assignments: assignments, retried: make(retryIndex), Listing: Listing{Total: total}}
+	if err := l.readNewest(ctx, s, left); err != nil {
+		return Listing{}, err
+	}
+	if q.Before == "" {
+		if err := l.readAssigned(ctx, s, left.ids); err != nil {
+			return Listing{}, err
+		}
+	}
+	c.newProgressCache().fill(ctx, assignments, l.Tasks)
+	return l.Listing, readLast(ctx, s, l.Tasks)
+}
+
+// A lister builds a Listing from tasks that are read newest first.
+type lister struct {
+	Listing
+	q           Query
+	assignments map[task.ID]assignment
+	retried     retryIndex
+	last        task.ID // the last task examined before the page was full
+}
+
+// take adds matching tasks until the listing has most entries. If the query has no filter, it adds
+// assigned tasks even beyond that.
+func (l *lister) take(tasks []Task, most int) {
+	l.Read += len(tasks)
+	for _, t := range l.retried.annotate(tasks) {
+		_, assigned := l.assignments[t.ID]
+		if len(l.Tasks) < most {
+			l.last = t.ID
+		}
+		switch {
+		case !l.q.matches(t):
+		case len(l.Tasks) < most || assigned && !l.q.hasFilter():
+			l.Tasks = append(l.Tasks, t)
+		default:
+			l.More = true
+		}
+	}
+}
+
+// readNewest reads from the iterator until the page is full or the read budget is used up.
+func (l *lister) readNewest(ctx context.Context, s *coordinator.Session, left *taskIterator) error {
+	reach := l.q.Limit
+	if l.q.hasFilter() || l.q.NoControl {
+		reach = maxScan
+	}
+	for reach > 0 && len(l.Tasks) < l.q.Limit && !left.done() {
+		window := min(reach, 4*readsInFlight)
+		if !l.q.hasFilter() {
+			window = min(window, max(l.q.Limit-len(l.Tasks), readsInFlight))
+		}
+		tasks, err := left.next(ctx, s, window, l.assignments)
+		if err != nil {
+			return err
+		}
+		if l.q.Name != "" { // history reads are cheap, so a search by name does not count them
+			reach += len(tasks) - countLive(tasks)
+		}
+		reach -= max(1, len(tasks))
+		l.take(tasks, l.q.Limit)
+	}
+	l.More = l.More || !left.done()
+	if l.More {
+		l.Next = l.last
+	}
+	return nil
+}
+
+// readAssigned adds the assigned tasks among older. Without a filter, they may double the size of
+// the page.
+func (l *lister) readAssigned(ctx context.Context, s *coordinator.Session, older []task.ID) error {
+	most, reach := l.q.Limit, maxScan
+	if !l.q.hasFilter() {
+		most, reach = 2*l.q.Limit, l.q.Limit
+	}
+	for window := range slices.Chunk(assignedOf(older, l.assignments, reach), 4*readsInFlight) {
+		if len(l.Tasks) >= most {
+			break
+		}
+		tasks, err := readTasks(ctx, s, window, l.assignments)
+		if err != nil {
+			return err
+		}
+		l.take(tasks, most)
+	}
+	return nil
+}
+
+// countLive counts the tasks that have not moved to the history.
+func countLive(tasks []Task) (n int) {
+	for _, t := range tasks {
+		if t.source == inTasks {
+			n++
+		}
+	}
+	return n
+}
+
+// assignedOf returns the assigned tasks among ids, in order, and stops after most of them.
+func assignedOf(ids []task.ID, assignments map[task.ID]assignment, most int) (assigned []task.ID) {
+	for _, id := range ids {
+		if len(assigned) == most {
+			break
+		}
+		if _, ok := assignments[id]; ok {
+			assigned = append(assigned, id)
+		}
+	}
+	return assigned
+}
+
+// maxListed is the largest number of tasks for which the children of /tasks are listed. Listing a
+// million children takes seconds and 20 MB.
+const maxListed = 50_000
+
+// newest returns the tasks in /tasks, newest first, and their total number. For a very large queue,
+// it returns the IDs of the last n tasks created, which may no longer exist. If before is set, that
+// task and all newer tasks are omitted.
+func newest(ctx context.Context, s *coordinator.Session, n int, before task.ID) (ids []task.ID, total int, err error) {
+	stat, _, err := s.Exists(ctx, task.TasksPath)
+	if err != nil {
+		return nil, 0, err
+	}
+	if stat.NumChildren > max(maxListed, n) {
+		next := task.NextSeq(stat.Cversion, stat.NumChildren, 0)
+		if from, ok := before.Seq(); ok {
+			next = min(next, from)
+		}
+		return lastCreated(next, n), stat.NumChildren, nil
+	}
+	names, err := children(ctx, s, task.TasksPath)
+	ids = newestFirst(names, 0)
+	total = len(ids)
+	return slices.DeleteFunc(ids, Query{Before: before}.onEarlierPage), total, err
+}
+
+// lastCreated returns the n task IDs that precede the sequence number next, newest first.
+func lastCreated(next task.Seq, n int) []task.ID {
+	ids := make([]task.ID, 0, n)
+	for ; next > 0 && len(ids) < n; next-- {
+		ids = append(ids, (next - 1).TaskID())
+	}
+	return ids
+}
+
+// withAssigned appends the older assigned tasks to ids, which holds the newest tasks.
+func withAssigned(ids []task.ID, assignments map[task.ID]assignment) []task.ID {
+	last := ids[len(ids)-1]
+	var older []string
+	for id := range assignments {
+		if task.CompareIDs(id, last) < 0 {
+			older = append(older, string(id))
+		}
+	}
+	return append(ids, newestFirst(older, 0)...)
+}
+
+// maxAssignmentsAge is how long All uses its list of assignments before it reads the list again.
+const maxAssignmentsAge = time.Second
+
+// All yields every task that matches q, newest first, and ignores q.Limit. It reads tasks on
+// demand, and holds only the task IDs and a few hundred tasks in memory. An error ends the
+// sequence.
+func (c *Client) All(ctx context.Context, q Query) iter.Seq2[Task, error] {
+	return func(yield func(Task, error) bool) {
+		var (
+			in          *generation
+			left        *taskIterator
+			assignments map[task.ID]assignment
+			read        time.Time // when the assignments were read
+		)
+		err := c.withSession(ctx, func(s *coordinator.Session) (err error) {
+			if in, err = c.index.currentGeneration(ctx, s); err != nil {
+				return err
+			}
+			var ids []task.ID
+			if ids, assignments, err = c.candidates(ctx, s, q); err != nil {
+				return err
+			}
+			read = time.Now()
+			left, _, err = newTaskIterator(ctx, s, ids, q)
+			return err
+		})
+		retried, progress := make(retryIndex), c.newProgressCache()
+		for err == nil && !left.done() {
+			var tasks []Task
+			err = c.withSession(ctx, func(s *coordinator.Session) error {
+				now, err := c.index.currentGeneration(ctx, s)
+				if err != nil {
+					return err
+				}
+				if now == nil || *now != *in {
+					return ErrGone
+				}
+				if time.Since(read) > maxAssignmentsAge {
+					if assignments, err = readRunning(ctx, s); err != nil {
+						return err
+					}
+					read = time.Now()
+					progress.reset()
+				}
+				if tasks == nil { // a retry after a lost session reuses the tasks that were read
+					if tasks, err = left.next(ctx, s, 4*readsInFlight, assignments); err != nil {
+						return err
+					}
+					tasks = slices.DeleteFunc(retried.annotate(tasks), func(t Task) bool { return !q.matches(t) })
+				}
+				if q.Brief {
+					return nil
+				}
+				progress.fill(ctx, assignments, tasks)
+				return readLast(ctx, s, tasks)
+			})
+			for _, t := range tasks {
+				if err == nil && !yield(t, nil) {
+					return
+				}
+			}
+		}
+		if err != nil {
+			yield(Task{}, fmt.Errorf("submit: list tasks: %w", err))
+		}
+	}
+}
+
+// candidates returns the tasks to examine for q, newest first, and the current assignments. It
+// returns all tasks, unless q matches only assigned tasks or the master's name index narrows the
+// search.
+func (c *Client) candidates(ctx context.Context, s *coordinator.Session, q Query) ([]task.ID, map[task.ID]assignment, error) {
+	ofWorkers := len(q.States) > 0 && !slices.ContainsFunc(q.States, func(state string) bool {
+		return state != StateAssigned && state != StateRunning && state != StateCancelling
+	})
+	var names []string
+	if !ofWorkers {
+		ids, ok := c.master.findByName(ctx, s, q.Name, longQueryTimeout)
+		if ok {
+			assignments, err := readRunning(ctx, s)
+			return ids, assignments, err
+		}
+		var err error
+		if names, err = children(ctx, s, task.TasksPath); err != nil {
+			return nil, nil, err
+		}
+	}
+	assignments, err := readRunning(ctx, s)
+	if ofWorkers {
+		for id := range maps.Keys(assignments) {
+			names = append(names, string(id))
+		}
+	}
+	return newestFirst(names, 0), assignments, err
+}

@@ -1,0 +1,200 @@
+package submit
+
+import (
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"net/http"
+	"net/url"
+	"slices"
+	"time"
+
+	"github.com/rs/zerolog"
+
+	"github.com/mwqueue/mw/coordinator"
+	"github.com/mwqueue/mw/direct"
+	"github.com/mwqueue/mw/task"
+)
+
+// A masterClient queries the master's HTTP endpoints for data that only the master has, or that
+// would take many reads to compute from the znodes.
+type masterClient struct {
+	servers []string // the coordination servers; used to guess the master's address
+	log     zerolog.Logger
+}
+
+// query sends a GET request to the active or most recent master, and decodes the JSON response.
+func (m *masterClient) query(ctx context.Context, s *coordinator.Session, path string, response any) error {
+	data, _, err := s.Get(ctx, task.AssignPath)
+	if err != nil {
+		return err
+	}
+	at := task.ParseTerm(data).Direct
+	if at == (task.Direct{}) {
+		return errors.New("the master does not accept direct connections")
+	}
+	req, err := http.NewRequestWithContext(ctx, http.MethodGet, "http://"+at.Addr+path, nil)
+	if err != nil {
+		return err
+	}
+	client := &http.Client{Transport: direct.Transport(at, direct.Addrs(at, s.LocalAddr(), m.servers)...)}
+	resp, err := client.Do(req)
+	if err != nil {
+		return err
+	}
+	defer resp.Body.Close()
+	if resp.StatusCode == http.StatusNotFound {
+		return errUnsupportedQuery
+	}
+	if resp.StatusCode != http.StatusOK {
+		return errors.New(resp.Status)
+	}
+	return json.NewDecoder(resp.Body).Decode(response)
+}
+
+// errUnsupportedQuery reports that the master is too old to have the requested endpoint.
+var errUnsupportedQuery = errors.New("the master does not support this query")
+
+const (
+	// newestTasks is the number of recent tasks that a search by name always reads, because the
+	// master may not have seen them yet.
+	newestTasks = 1000
+
+	// Timeouts for queries to the master, which may be unreachable from this machine.
+	// longQueryTimeout applies if the fallback is to read all tasks, and shortQueryTimeout if the
+	// fallback is cheap.
+	longQueryTimeout  = 5 * time.Second
+	shortQueryTimeout = time.Second
+)
+
+// findByName returns the tasks that may have the given name, newest first. It uses the master's
+// index, because reading a million specs takes minutes. ok is false if the queue is small or the
+// master gives no usable response.
+func (m *masterClient) findByName(ctx context.Context, s *coordinator.Session, name string, within time.Duration) (ids []task.ID, ok bool) {
+	if name == "" {
+		return nil, false
+	}
+	stat, _, err := s.Exists(ctx, task.TasksPath)
+	if err != nil || stat.NumChildren <= 2*newestTasks {
+		return nil, false
+	}
+	next := task.NextSeq(stat.Cversion, stat.NumChildren, 0)
+	queryCtx, cancel := context.WithTimeout(ctx, within)
+	defer cancel()
+	answer, err := m.queryName(queryCtx, s, name, next)
+	if err == nil {
+		ids, ok = nameCandidates(answer, stat.Czxid, next)
+	}
+	if !ok {
+		m.log.Debug().Err(err).Msg("cannot look up tasks by name on the master")
+	}
+	return ids, ok
+}
+
+// nameCandidates combines the master's response with the newest tasks, and returns the IDs newest
+// first. ok is false if the response is too stale, or does not refer to the /tasks that was created
+// at tasksCzxid. next is the next sequence number at the time of the query.
+func nameCandidates(n task.Named, tasksCzxid int64, next task.Seq) (ids []task.ID, ok bool) {
+	from := n.Next - min(n.Next, newestTasks)
+	if n.Tree != tasksCzxid || n.Next > next || next-from > maxScan {
+		return nil, false
+	}
+	numbers := slices.DeleteFunc(n.Tasks, func(number task.Seq) bool { return from <= number && number < next })
+	for number := from; number < next; number++ {
+		numbers = append(numbers, number)
+	}
+	slices.Sort(numbers)
+	for _, number := range slices.Backward(numbers) {
+		ids = append(ids, number.TaskID())
+	}
+	return ids, true
+}
+
+// queryName asks the master which tasks may have the given name. A deposed master's response is
+// usable too; it only lacks more of the newest tasks.
+func (m *masterClient) queryName(ctx context.Context, s *coordinator.Session, name string, next task.Seq) (n task.Named, err error) {
+	query := url.Values{"name": {name}, "below": {fmt.Sprint(uint32(next))}}
+	err = m.query(ctx, s, "/tasks?"+query.Encode(), &n)
+	return n, err
+}
+
+// ReadBoard decodes the active master's /api/board view into view. It returns an error if the
+// master is unreachable or does not serve the view.
+func (c *Client) ReadBoard(ctx context.Context, view any) error {
+	err := c.withSession(ctx, func(s *coordinator.Session) error { return c.master.query(ctx, s, "/board", view) })
+	if err != nil {
+		return fmt.Errorf("submit: read the master's scheduler state: %w", err)
+	}
+	return nil
+}
+
+// ErrNotUnderstood reports that the active master, or the most recent master if none is active,
+// lacks a capability that a task requires. Nothing was submitted, because that master would run the
+// task incorrectly.
+var ErrNotUnderstood = errors.New("submit: not supported by the master")
+
+// checkCapabilities verifies that the master supports the batch's requirements. It records the
+// master's term, so that the transaction fails if another master takes over.
+func (sub *submission) checkCapabilities(ctx context.Context, s *coordinator.Session) error {
+	if len(sub.b.requires) == 0 {
+		return nil
+	}
+	version, err := sub.c.checkMasterSupports(ctx, s, sub.b.requires)
+	sub.b.term = version
+	return err
+}
+
+// checkMasterSupports returns an error that wraps [ErrNotUnderstood] if the active or most recent
+// master lacks one of the capabilities. Otherwise it returns the version of /assign, which
+// identifies that master's term, or AnyVersion if /assign does not exist.
+func (c *Client) checkMasterSupports(ctx context.Context, s *coordinator.Session, capabilities []string) (version int32, err error) {
+	now, err := c.leader.Do(ctx, s, struct{}{})
+	if err != nil {
+		return 0, fmt.Errorf("submit: read the master's term: %w", err)
+	}
+	leads := now.master.Err == nil
+	if !leads && !errors.Is(now.master.Err, coordinator.ErrNoNode) {
+		return 0, fmt.Errorf("submit: read the master's address: %w", now.master.Err)
+	}
+	version = now.assign.Stat.Version
+	if errors.Is(now.assign.Err, coordinator.ErrNoNode) {
+		version = coordinator.AnyVersion
+	} else if now.assign.Err != nil {
+		return 0, fmt.Errorf("submit: read the master's term: %w", now.assign.Err)
+	}
+	term := task.ParseTerm(now.assign.Bytes)
+	// The master wrote no term, so it is a person or a third-party program.
+	if leads && now.assign.Stat.Mzxid < now.master.Stat.Czxid {
+		term = task.Term{Master: task.ParseRegistration(now.master.Bytes).Addr}
+	}
+	unknown := task.Spec{Requires: capabilities}.Unknown(term.Knows)
+	if len(unknown) > 0 && (leads || term.Master != "") { // if no master has ever run, any task is accepted
+		return 0, fmt.Errorf("%w: %s", ErrNotUnderstood, task.UnknownText(describeMaster(term), unknown))
+	}
+	return version, nil
+}
+
+// A leaderInfo holds the reads of /master and /assign, which identify the master and its term.
+type leaderInfo struct{ master, assign coordinator.Got }
+
+// readLeaderInfo reads the leader info once for a batch of concurrent callers.
+func readLeaderInfo(ctx context.Context, s *coordinator.Session, all []struct{}) []leaderInfo {
+	got := s.ReadEach(ctx, []coordinator.Read{
+		coordinator.ReadData(task.MasterPath),
+		coordinator.ReadData(task.AssignPath), // read after /master, so that it cannot belong to an earlier term
+	})
+	return slices.Repeat([]leaderInfo{{got[0], got[1]}}, len(all))
+}
+
+// describeMaster formats a master's address and version for an error message.
+func describeMaster(term task.Term) string {
+	name := fmt.Sprintf("the master at %.100q", term.Master)
+	switch {
+	case term.Version != "":
+		return name + fmt.Sprintf(" (mw %.40s)", term.Version)
+	case len(term.Knows) == 0:
+		return name + " (an earlier version of mw)"
+	}
+	return name
+}

@@ -1,0 +1,279 @@
+package submit
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"maps"
+	"slices"
+	"time"
+
+	"github.com/mwqueue/mw/coordinator"
+	"github.com/mwqueue/mw/task"
+)
+
+// An Outlook is a scheduling diagnosis: a task, and the cluster state that determines whether the
+// task can start. [Outlook.Reasons] derives the pending reasons from it.
+type Outlook struct {
+	Task    Task
+	Leads   bool       // there is an active master
+	Workers []Worker   // all workers
+	Queue   task.Queue // the settings of the task's queue
+	After   []Task     // some unfinished dependencies; only the first has Last set
+
+	// Others holds the assigned tasks that affect whether a worker has capacity for this task.
+	Others map[task.ID]Task
+
+	// Limits lists the cluster-wide limits that the task consumes.
+	Limits []task.LimitState
+
+	// The master supplies Running and Before. Each is -1 if unknown.
+	Running int // number of assigned tasks in the task's queue
+	Before  int // number of waiting tasks ahead of this task in its queue
+
+	Next []task.ID // the first few tasks ahead of this task
+
+	// Reserved names a worker whose free capacity is reserved for the task ReservedFor; see
+	// [task.Place]. It is empty if there is no reservation.
+	Reserved    string
+	ReservedFor task.ID
+}
+
+// Outlook returns the scheduling diagnosis for a task. The error wraps [ErrNoTask] if the task does
+// not exist.
+func (c *Client) Outlook(ctx context.Context, id task.ID) (Outlook, error) {
+	t, _, err := c.Task(ctx, id)
+	if err != nil {
+		return Outlook{}, err
+	}
+	o := Outlook{Task: t, Running: -1, Before: -1}
+	err = c.withSession(ctx, func(s *coordinator.Session) error {
+		if err := o.readCluster(ctx, s); err != nil || !o.waits() {
+			return err
+		}
+		if err := cmp.Or(c.master.readQueue(ctx, s, &o), c.master.readLimitsOf(ctx, s, &o), o.readDependencies(ctx, s)); err != nil {
+			return err
+		}
+		var others []task.ID
+		for _, w := range o.Workers {
+			if o.needsTasksOf(w) {
+				others = append(others, w.Assigned...)
+			}
+		}
+		c.master.readPosition(ctx, s, &o)
+		return o.readOthers(ctx, s, others)
+	})
+	if err != nil {
+		return Outlook{}, fmt.Errorf("submit: find out why %s is waiting: %w", id, err)
+	}
+	return o, nil
+}
+
+// readPosition asks the master for a waiting task's queue position and any reservation that blocks
+// the task. It leaves o unchanged if the master does not respond.
+func (m *masterClient) readPosition(ctx context.Context, s *coordinator.Session, o *Outlook) {
+	n, ok := o.Task.ID.Seq()
+	if !ok || !o.Leads {
+		return
+	}
+	ctx, cancel := context.WithTimeout(ctx, shortQueryTimeout)
+	defer cancel()
+	var place task.Place
+	if err := m.query(ctx, s, fmt.Sprintf("/place?task=%d", n), &place); err == nil {
+		o.Before, o.Next, o.Reserved, o.ReservedFor = place.Before, place.Next, place.Reserved, place.ReservedFor
+	}
+}
+
+func (o *Outlook) readCluster(ctx context.Context, s *coordinator.Session) (err error) {
+	o.Others = make(map[task.ID]Task)
+	if _, o.Leads, err = s.Exists(ctx, task.MasterPath); err == nil {
+		o.Workers, err = readWorkers(ctx, s)
+	}
+	return err
+}
+
+// readQueue reads the settings of the task's queue. If the queue has a concurrency limit, it also
+// asks the master for the number of assigned tasks.
+func (m *masterClient) readQueue(ctx context.Context, s *coordinator.Session, o *Outlook) error {
+	name := o.Task.Spec.QueueName()
+	data, _, err := s.Get(ctx, task.QueuePath(name))
+	if err != nil && !errors.Is(err, coordinator.ErrNoNode) {
+		return err
+	}
+	o.Queue, o.Running = task.ParseQueue(data), -1
+	if o.Queue.Most > 0 {
+		for _, q := range m.countQueues(ctx, s) {
+			if q.Name == name {
+				o.Running = q.Assigned
+			}
+		}
+	}
+	return nil
+}
+
+// needsTasksOf reports whether the diagnosis requires the specs of the tasks assigned to w.
+func (o *Outlook) needsTasksOf(w Worker) bool {
+	if o.isQueueFull() || o.Task.isSuspect() && len(w.Assigned) == 1 {
+		return true
+	}
+	isFull := len(w.Assigned) >= w.Slots
+	return w.acceptsTasks() && o.canRun(w) && (!isFull || len(o.demand().Needs) > 0)
+}
+
+// readOthers adds assigned tasks to o.Others. It includes their last attempts, which record the
+// number of worker deaths.
+func (o *Outlook) readOthers(ctx context.Context, s *coordinator.Session, ids []task.ID) error {
+	tasks, err := readTasks(ctx, s, ids, nil)
+	if err == nil {
+		err = readLast(ctx, s, tasks)
+	}
+	for _, t := range tasks {
+		o.Others[t.ID] = t
+	}
+	return err
+}
+
+// readUntilFit fills o.Others just enough to find the main pending reason. It reads at most budget
+// tasks and returns the remaining budget. A task that was not read is assumed to need only one
+// slot.
+func (o *Outlook) readUntilFit(ctx context.Context, s *coordinator.Session, budget int) (int, error) {
+	for _, w := range o.Workers {
+		if !o.needsTasksOf(w) {
+			continue
+		}
+		unread := slices.DeleteFunc(slices.Clone(w.Assigned), func(id task.ID) bool { return o.Others[id].ID != "" })
+		if len(unread) > budget {
+			break
+		}
+		if err := o.readOthers(ctx, s, unread); err != nil {
+			return budget, err
+		}
+		budget -= len(unread)
+		if o.WhyNot(w) == "" && !o.isQueueFull() && !o.Task.isSuspect() {
+			break
+		}
+	}
+	return budget, nil
+}
+
+// [Client.WaitsFor] examines at most maxExplained tasks and reads at most maxOthers assigned tasks,
+// because hundreds of clients may call it concurrently.
+const (
+	maxExplained = 100
+	maxOthers    = 100
+)
+
+// WaitsFor returns the main pending reason of the first blocked task among the first 100 of ids. It
+// returns the zero Reason if every task is assigned, finished, or about to be assigned.
+func (c *Client) WaitsFor(ctx context.Context, ids ...task.ID) (Reason, error) {
+	var found Reason
+	err := c.withSession(ctx, func(s *coordinator.Session) error {
+		found = Reason{}
+		assignments, err := readAssignments(ctx, s)
+		if err != nil {
+			return err
+		}
+		o, others := Outlook{Before: -1}, maxOthers
+		for _, id := range ids[:min(len(ids), maxExplained)] {
+			if assignments[id].instance != "" {
+				continue
+			}
+			t, err := readTask(ctx, s, id, assignment{})
+			if errors.Is(err, ErrNoTask) {
+				continue
+			}
+			if err != nil {
+				return err
+			}
+			one := []Task{t}
+			if err := readLast(ctx, s, one); err != nil {
+				return err
+			}
+			if o.Task, o.Reserved = one[0], ""; !o.waits() {
+				continue
+			}
+			if o.Workers == nil {
+				if err := o.readCluster(ctx, s); err != nil {
+					return err
+				}
+			}
+			if err := cmp.Or(c.master.readQueue(ctx, s, &o), c.master.readLimitsOf(ctx, s, &o), o.readDependencies(ctx, s)); err != nil {
+				return err
+			}
+			if others, err = o.readUntilFit(ctx, s, others); err != nil {
+				return err
+			}
+			if len(o.Reasons(time.Now())) == 0 {
+				c.master.readPosition(ctx, s, &o)
+			}
+			if reasons := o.Reasons(time.Now()); len(reasons) > 0 {
+				found = reasons[0]
+				return nil
+			}
+		}
+		return nil
+	})
+	if err != nil {
+		return Reason{}, fmt.Errorf("submit: find out why tasks are waiting: %w", err)
+	}
+	return found, nil
+}
+
+// Obstacle is like [Client.WaitsFor], but returns only the kind of reason.
+func (c *Client) Obstacle(ctx context.Context, ids ...task.ID) (Obstacle, error) {
+	r, err := c.WaitsFor(ctx, ids...)
+	return r.Obstacle, err
+}
+
+// readDependencies sets o.After to dependencies of the task that have not finished. It stops after
+// the first chunk that contains any.
+func (o *Outlook) readDependencies(ctx context.Context, s *coordinator.Session) error {
+	o.After = nil
+	if len(o.Task.Spec.Before()) == 0 || o.Task.Attempts > 0 {
+		return nil
+	}
+	var ids []task.ID
+	if start := o.Task.Spec.HeldWith; start != "" { // listed first: no dependency matters until the group is released
+		ids = append(ids, start)
+	}
+	for _, a := range o.Task.Spec.After {
+		ids = append(ids, a.Task)
+	}
+	assignments, err := readRunning(ctx, s)
+	if err != nil {
+		return err
+	}
+	for some := range slices.Chunk(ids, 4*readsInFlight) {
+		tasks, err := readTasks(ctx, s, some, assignments)
+		if err != nil {
+			return err
+		}
+		o.After = slices.DeleteFunc(tasks, func(t Task) bool { return !t.Ended.IsZero() })
+		if len(o.After) > 0 {
+			return readLast(ctx, s, o.After[:1])
+		}
+	}
+	return nil
+}
+
+// readLimitsOf sets o.Limits to the cluster-wide limits that the task consumes.
+func (m *masterClient) readLimitsOf(ctx context.Context, s *coordinator.Session, o *Outlook) (err error) {
+	names := slices.Sorted(maps.Keys(o.Task.Spec.Needs))
+	var counted bool
+	o.Limits, counted, err = m.readLimits(ctx, s, names)
+	for i := range o.Limits {
+		if !counted {
+			o.Limits[i].Used = -1
+		}
+	}
+	return err
+}
+
+// demand returns the task's per-worker resource requirements, without cluster-wide limits.
+func (o *Outlook) demand() task.Demand {
+	own, _ := o.Task.Spec.Demand().Part(func(name string) bool {
+		return slices.ContainsFunc(o.Limits, func(l task.LimitState) bool { return l.Name == name })
+	})
+	return own
+}

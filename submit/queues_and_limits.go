@@ -1,0 +1,267 @@
+package submit
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"maps"
+	"slices"
+
+	"github.com/mwqueue/mw/coordinator"
+	"github.com/mwqueue/mw/task"
+)
+
+// Queues returns the default queue and every queue that has settings, tasks or workers, sorted by
+// name. Only the master counts tasks. If it does not respond within a second, counted is false and
+// queues without settings may be missing.
+func (c *Client) Queues(ctx context.Context) (queues []task.QueueState, counted bool, err error) {
+	err = c.withSession(ctx, func(s *coordinator.Session) error {
+		settings, err := readQueues(ctx, s)
+		if err != nil {
+			return err
+		}
+		states := c.master.countQueues(ctx, s)
+		queues, counted = mergeQueues(settings, states), states != nil
+		return nil
+	})
+	if err != nil {
+		return nil, false, fmt.Errorf("submit: list queues: %w", err)
+	}
+	return queues, counted, nil
+}
+
+// countQueues returns the master's per-queue counts, or nil if the master does not respond.
+func (m *masterClient) countQueues(ctx context.Context, s *coordinator.Session) (states []task.QueueState) {
+	ctx, cancel := context.WithTimeout(ctx, shortQueryTimeout)
+	defer cancel()
+	if err := m.query(ctx, s, "/queues", &states); err != nil {
+		m.log.Debug().Err(err).Msg("cannot read queue counts from the master")
+		return nil
+	}
+	return states
+}
+
+// readQueues returns the stored settings of all queues.
+func readQueues(ctx context.Context, s *coordinator.Session) (map[string]task.Queue, error) {
+	names, err := children(ctx, s, task.QueuesPath)
+	if err != nil {
+		return nil, err
+	}
+	settings := make(map[string]task.Queue)
+	for _, name := range names {
+		data, _, err := s.Get(ctx, task.QueuePath(name))
+		if err != nil && !errors.Is(err, coordinator.ErrNoNode) {
+			return nil, err
+		}
+		if err == nil {
+			settings[name] = task.ParseQueue(data)
+		}
+	}
+	return settings, nil
+}
+
+// SetQueue applies change to a queue's settings, creating them if necessary, and returns the
+// result. It retries until ctx is done, so change may be called several times. The master applies
+// the settings within moments, and running tasks are not affected. The error wraps
+// [ErrNotUnderstood] if the master does not support queues.
+func (c *Client) SetQueue(ctx context.Context, name string, change func(*task.Queue)) (task.Queue, error) {
+	err := task.CheckQueue(name)
+	if err != nil {
+		return task.Queue{}, fmt.Errorf("submit: %w", err)
+	}
+	var q task.Queue
+	pause := newBackoff()
+	for {
+		err = c.withSession(ctx, func(s *coordinator.Session) (err error) {
+			if _, err = c.checkMasterSupports(ctx, s, queueCapabilities); err == nil {
+				q, err = setQueue(ctx, s, name, change)
+			}
+			return err
+		})
+		if err == nil {
+			return q, nil
+		}
+		again := errors.Is(err, errQueueChanged) || errors.Is(err, coordinator.ErrUnknownOutcome) // the write is idempotent
+		if !again || pause.Wait(ctx) != nil {
+			return task.Queue{}, fmt.Errorf("submit: set queue %s: %w", name, err)
+		}
+	}
+}
+
+// queueCapabilities lists the capabilities that a master needs to apply queue settings.
+var queueCapabilities = task.Spec{Queue: "any"}.WithRequires().Requires
+
+// errQueueChanged reports that another client changed the queue's settings after they were read.
+var errQueueChanged = errors.New("submit: the queue was changed concurrently")
+
+// setQueue makes one read-modify-write attempt for SetQueue.
+func setQueue(ctx context.Context, s *coordinator.Session, name string, change func(*task.Queue)) (task.Queue, error) {
+	path := task.QueuePath(name)
+	old, stat, err := s.Get(ctx, path)
+	exists := err == nil
+	if err != nil && !errors.Is(err, coordinator.ErrNoNode) {
+		return task.Queue{}, err
+	}
+	q := task.ParseQueue(old)
+	change(&q)
+	data := q.Update(old)
+	switch {
+	case exists && string(data) == "{}":
+		err = s.Delete(ctx, path, stat.Version)
+	case exists:
+		_, err = s.Set(ctx, path, data, stat.Version)
+	case q == (task.Queue{}):
+		return q, nil
+	default:
+		_, err = s.Create(ctx, path, data, coordinator.Persistent)
+		if errors.Is(err, coordinator.ErrNoNode) { // no master has created /queues yet
+			_, root := s.Create(ctx, task.QueuesPath, nil, coordinator.Persistent)
+			err = cmp.Or(root, errQueueChanged)
+		}
+	}
+	if errors.Is(err, coordinator.ErrBadVersion) || errors.Is(err, coordinator.ErrNoNode) || errors.Is(err, coordinator.ErrNodeExists) {
+		err = errQueueChanged
+	}
+	return q, err
+}
+
+// mergeQueues combines the stored settings with the master's task counts, and sorts the queues by
+// name. The result always includes the default queue.
+func mergeQueues(settings map[string]task.Queue, states []task.QueueState) (queues []task.QueueState) {
+	all := map[string]task.QueueState{task.DefaultQueue: {}}
+	for name := range settings {
+		all[name] = task.QueueState{}
+	}
+	for _, q := range states {
+		all[q.Name] = q
+	}
+	for _, name := range slices.Sorted(maps.Keys(all)) {
+		q := all[name]
+		q.Name, q.Queue = name, settings[name] // the master's copy of the settings may be stale
+		queues = append(queues, q)
+	}
+	return queues
+}
+
+// Limits returns the cluster-wide concurrency and rate limits, sorted by name. Only the master
+// tracks their usage. If it does not respond within a second, counted is false.
+func (c *Client) Limits(ctx context.Context) (limits []task.LimitState, counted bool, err error) {
+	err = c.withSession(ctx, func(s *coordinator.Session) error {
+		names, err := children(ctx, s, task.LimitsPath)
+		if err != nil {
+			return err
+		}
+		slices.Sort(names)
+		limits, counted, err = c.master.readLimits(ctx, s, names)
+		return err
+	})
+	if err != nil {
+		return nil, false, fmt.Errorf("submit: list limits: %w", err)
+	}
+	return limits, counted, nil
+}
+
+// readLimits returns the limits that exist among names. counted reports whether the master supplied
+// their usage.
+func (m *masterClient) readLimits(ctx context.Context, s *coordinator.Session, names []string) (limits []task.LimitState, counted bool, err error) {
+	for _, name := range names {
+		if task.CheckLimit(name) != nil {
+			continue
+		}
+		data, _, err := s.Get(ctx, task.LimitPath(name))
+		if err == nil {
+			limits = append(limits, task.LimitState{Name: name, Limit: task.ParseLimit(data)})
+		} else if !errors.Is(err, coordinator.ErrNoNode) {
+			return nil, false, err
+		}
+	}
+	if len(limits) == 0 {
+		return nil, true, nil
+	}
+	queryCtx, cancel := context.WithTimeout(ctx, shortQueryTimeout)
+	defer cancel()
+	var states []task.LimitState
+	if err := m.query(queryCtx, s, "/limits", &states); err != nil {
+		m.log.Debug().Err(err).Msg("cannot read limit usage from the master")
+		return limits, false, nil
+	}
+	for i, l := range limits {
+		if at := slices.IndexFunc(states, func(s task.LimitState) bool { return s.Name == l.Name }); at >= 0 {
+			limits[i] = states[at]
+			limits[i].Limit = l.Limit // the master's copy may be stale
+		}
+	}
+	return limits, true, nil
+}
+
+// SetLimit creates or updates a cluster-wide limit, and retries until ctx is done. The master
+// applies the change within moments, and running tasks are not affected. The error wraps
+// [ErrNotUnderstood] if the master does not support limits.
+func (c *Client) SetLimit(ctx context.Context, name string, l task.Limit) error {
+	return c.changeLimit(ctx, "set", name, func(s *coordinator.Session, path string) error {
+		if _, err := c.checkMasterSupports(ctx, s, limitCapabilities); err != nil {
+			return err
+		}
+		old, stat, err := s.Get(ctx, path)
+		switch {
+		case err == nil:
+			_, err = s.Set(ctx, path, l.Update(old), stat.Version)
+		case errors.Is(err, coordinator.ErrNoNode):
+			if all, _, err := s.Exists(ctx, task.LimitsPath); err != nil || all.NumChildren >= task.MaxLimits {
+				return cmp.Or(err, fmt.Errorf("the maximum of %d limits has been reached", all.NumChildren))
+			}
+			_, err = s.Create(ctx, path, l.Update(nil), coordinator.Persistent)
+			if errors.Is(err, coordinator.ErrNoNode) { // no master has created /limits yet
+				_, root := s.Create(ctx, task.LimitsPath, nil, coordinator.Persistent)
+				err = cmp.Or(root, errLimitChanged)
+			}
+		}
+		return err
+	})
+}
+
+// ErrNoLimit reports that no limit has the given name.
+var ErrNoLimit = errors.New("submit: no such limit")
+
+// RemoveLimit removes a cluster-wide limit. The name then refers to a per-worker resource again.
+// The error wraps [ErrNoLimit] if the limit does not exist.
+func (c *Client) RemoveLimit(ctx context.Context, name string) error {
+	tried := false
+	return c.changeLimit(ctx, "remove", name, func(s *coordinator.Session, path string) error {
+		err := s.Delete(ctx, path, coordinator.AnyVersion)
+		switch {
+		case errors.Is(err, coordinator.ErrNoNode) && tried: // an earlier try succeeded, but its reply was lost
+			return nil
+		case errors.Is(err, coordinator.ErrNoNode):
+			return ErrNoLimit
+		}
+		tried = true
+		return err
+	})
+}
+
+// limitCapabilities lists the capabilities that a master needs to enforce limits.
+var limitCapabilities = task.Spec{Needs: task.Amounts{"any": 1}}.WithRequires().Requires
+
+// errLimitChanged reports that another client changed the limit after it was read.
+var errLimitChanged = errors.New("submit: the limit was changed concurrently")
+
+// changeLimit retries change until it succeeds. change must be idempotent.
+func (c *Client) changeLimit(ctx context.Context, verb, name string, change func(s *coordinator.Session, path string) error) error {
+	if err := task.CheckLimit(name); err != nil {
+		return fmt.Errorf("submit: %w", err)
+	}
+	pause := newBackoff()
+	for {
+		err := c.withSession(ctx, func(s *coordinator.Session) error { return change(s, task.LimitPath(name)) })
+		if err == nil {
+			return nil
+		}
+		again := slices.ContainsFunc([]error{errLimitChanged, coordinator.ErrUnknownOutcome, coordinator.ErrBadVersion, coordinator.ErrNodeExists, coordinator.ErrNoNode},
+			func(e error) bool { return errors.Is(err, e) })
+		if !again || pause.Wait(ctx) != nil {
+			return fmt.Errorf("submit: %s limit %s: %w", verb, name, err)
+		}
+	}
+}

@@ -1,0 +1,404 @@
+package submit
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"net/http"
+	"slices"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"github.com/mwqueue/mw/coordinator"
+	"github.com/mwqueue/mw/internal/ctxtime"
+	"github.com/mwqueue/mw/submit/output"
+	"github.com/mwqueue/mw/task"
+)
+
+// Current describes the attempt that is assigned to a worker. The attempt is either running or
+// waiting for a slot on that worker.
+type Current struct {
+	Number   int
+	Worker   string    // worker instance
+	Assigned time.Time // by the service's clock; zero if the task was cancelled
+
+	// Cancelled is when the task was cancelled, by the service's clock. If it is set, the worker is
+	// stopping the attempt.
+	Cancelled time.Time
+}
+
+// Current returns the attempt that is assigned to a worker. It returns the zero value if the task
+// is waiting or has finished.
+func (h *Handle) Current(ctx context.Context) (Current, error) {
+	var cur Current
+	err := h.withSession(ctx, func(s *coordinator.Session) error {
+		assignments, err := readAssignments(ctx, s)
+		if err != nil || assignments[h.id].instance == "" {
+			cur = Current{}
+			return err
+		}
+		cur, err = readCurrent(ctx, s, h.id, assignments[h.id])
+		if errors.Is(err, coordinator.ErrNoNode) {
+			cur, err = Current{}, nil // the task finished or moved after it was listed
+		}
+		return err
+	})
+	if err != nil {
+		return Current{}, fmt.Errorf("submit: %s: %w", h.id, err)
+	}
+	return cur, nil
+}
+
+// readCurrent reads a task's assignment znode.
+func readCurrent(ctx context.Context, s *coordinator.Session, id task.ID, has assignment) (Current, error) {
+	cur := Current{Worker: has.instance}
+	path, since := task.AssignmentPath(has.instance, id), &cur.Assigned
+	if has.cancelling {
+		path, since = task.CancelPath(has.instance, id), &cur.Cancelled
+	}
+	data, stat, err := s.Get(ctx, path)
+	if err != nil {
+		return Current{}, err
+	}
+	cur.Number, *since = task.ParseAssignment(data).Attempt, stat.Ctime
+	if cur.Number == 0 { // a manual assignment has no number; the worker derives it the same way
+		names, err := children(ctx, s, task.Path(id))
+		if err != nil {
+			return Current{}, err
+		}
+		cur.Number = task.LastAttempt(names) + 1
+	}
+	return cur, nil
+}
+
+// A location identifies a running attempt and its worker.
+type location struct {
+	outputSource
+	attempt int
+	reports bool // some attempt on this worker has reported progress
+}
+
+// locate finds the task's current attempt. If the task is not assigned, the location's Serves
+// method returns false.
+func (h *Handle) locate(ctx context.Context) (location, error) {
+	var at location
+	err := h.withSession(ctx, func(s *coordinator.Session) error {
+		at = location{}
+		assignments, err := readAssignments(ctx, s)
+		if err != nil || assignments[h.id].instance == "" {
+			return err
+		}
+		cur, err := readCurrent(ctx, s, h.id, assignments[h.id])
+		if err != nil {
+			return err
+		}
+		data, _, err := s.Get(ctx, task.WorkerPath(cur.Worker))
+		r := task.ParseRegistration(data)
+		at = location{outputSource{cur.Worker, output.PlaceOf(r)}, cur.Number, r.Reports}
+		return err
+	})
+	return at, err
+}
+
+// Running asks the task's worker whether the command has started. It returns false if the task is
+// not assigned, and an error if the worker cannot be queried.
+func (h *Handle) Running(ctx context.Context) (bool, error) {
+	at, err := h.locate(ctx)
+	if err != nil || !at.Serves() {
+		return false, err
+	}
+	resp, err := h.c.outputs.Ask(ctx, at.Place, http.MethodHead, output.Path(h.id, at.attempt, Stdout), 0)
+	if err != nil {
+		return false, err
+	}
+	resp.Body.Close()
+	switch resp.StatusCode {
+	case http.StatusOK:
+		return true, nil
+	case http.StatusNotFound:
+		return false, nil
+	}
+	return false, fmt.Errorf("submit: worker at %s: %w: %s", at.Place, output.ErrNoOutput, resp.Status)
+}
+
+// Peek writes the running attempt's output so far to w. It returns false if no attempt has started.
+func (h *Handle) Peek(ctx context.Context, stream Stream, w io.Writer) (started bool, err error) {
+	at, err := h.locate(ctx)
+	if err != nil || !at.Serves() {
+		return false, err
+	}
+	err = h.copyRunningOutput(ctx, at, stream, w)
+	if errors.Is(err, output.ErrNoOutput) {
+		return false, nil // assigned, but still waiting for a slot
+	}
+	return err == nil, err
+}
+
+// copyRunningOutput copies the output that an unfinished attempt has produced so far.
+func (h *Handle) copyRunningOutput(ctx context.Context, at location, stream Stream, w io.Writer) error {
+	out := &output.Copy{To: w}
+	err := h.c.outputs.Insist(ctx, h.id, out, false, func() error { return h.c.outputs.Fetch(ctx, at.Place, output.Path(h.id, at.attempt, stream), out) })
+	switch {
+	case out.Err != nil:
+		return out.Err
+	case err == nil && out.Gone > 0:
+		return &PartialError{Stream: stream, Got: out.N, Total: out.At(), Err: errHeadDiscarded}
+	}
+	return err
+}
+
+// ErrNoAttempt reports that the task has no attempt with the given number.
+var ErrNoAttempt = errors.New("submit: no such attempt")
+
+// AttemptOutput writes the output of one attempt to w. For a finished attempt, it behaves like
+// [Handle.Output]. For the running attempt, it writes the output so far. The error wraps
+// [ErrNoAttempt] or [ErrNoTask] if the attempt does not exist.
+func (h *Handle) AttemptOutput(ctx context.Context, number int, stream Stream, w io.Writer) error {
+	var a task.Attempt
+	err := h.withSession(ctx, func(s *coordinator.Session) error {
+		data, _, err := s.Get(ctx, task.AttemptPath(h.id, number))
+		a = task.ParseAttempt(data)
+		return err
+	})
+	switch {
+	case errors.Is(err, coordinator.ErrNoNode):
+		return h.currentOutput(ctx, number, stream, w)
+	case err != nil:
+		return fmt.Errorf("submit: %s: %w", h.id, err)
+	}
+	return h.Output(ctx, Result{ID: h.id, Attempts: number, Last: a}, stream, w)
+}
+
+// currentOutput implements AttemptOutput for an attempt without a znode. Such an attempt is either
+// unfinished, or the last attempt of a task in the history.
+func (h *Handle) currentOutput(ctx context.Context, number int, stream Stream, w io.Writer) error {
+	r, err := h.Result(ctx)
+	if errors.Is(err, ErrNoTask) {
+		return err
+	}
+	if err == nil && r.Attempts == number {
+		return h.Output(ctx, r, stream, w)
+	}
+	// The history keeps only the last attempt, and uncharged attempts are pruned.
+	if err == nil && number > 0 && number < r.Attempts {
+		return fmt.Errorf("submit: %s: %w: attempt %d is no longer stored; the last attempt is %d", h.id, ErrNoAttempt, number, r.Attempts)
+	}
+	at, err := h.locate(ctx)
+	if err != nil {
+		return err
+	}
+	if at.attempt != number || !at.Serves() {
+		return fmt.Errorf("submit: %s: %w: %d", h.id, ErrNoAttempt, number)
+	}
+	err = h.copyRunningOutput(ctx, at, stream, w)
+	if errors.Is(err, output.ErrNotKept) {
+		return nil // assigned, but still waiting for a slot
+	}
+	return err
+}
+
+// [Handle.Follow] polls for the task's worker at an interval that grows from minFollowPoll, which
+// catches short tasks, to maxFollowPoll. A watch is not possible: there is no index from tasks to
+// workers, so each poll lists every worker's assignments.
+const (
+	minFollowPoll = 50 * time.Millisecond
+	maxFollowPoll = time.Second
+)
+
+// stopGrace is how long a command may keep printing after its task's status is recorded.
+const stopGrace = 2 * time.Second
+
+// A Follower receives the output and notifications of [Handle.Follow]. Each writer is used by one
+// goroutine at a time, but Stdout and Stderr are written concurrently.
+type Follower struct {
+	Stdout, Stderr io.Writer
+
+	// Attempt, if set, is called for each attempt before its output is written.
+	Attempt func(number int, worker string)
+
+	// Unreachable, if set, is called once per attempt whose worker is unreachable. The output
+	// follows when the worker becomes reachable or the attempt ends.
+	Unreachable func(worker string, err *UnreachableError)
+}
+
+// A followState records how much of one attempt's output has been copied.
+type followState struct {
+	location
+	stdout, stderr streamOffset
+	unreachable    bool // Follower.Unreachable was called
+}
+
+// A streamOffset records how far a stream has been copied. gone counts the bytes before offset at
+// that the worker discarded before they could be read.
+type streamOffset struct{ at, gone int64 }
+
+// Follow streams the output of each attempt while the task runs, and returns the result like
+// [Handle.Wait]. The last attempt's output is complete when Follow returns. If part of that output
+// cannot be read, the error is a [PartialError] and the result is still valid.
+func (h *Handle) Follow(ctx context.Context, f Follower) (Result, error) {
+	polling, stopPolling := context.WithCancel(ctx)
+	streaming, stopStreaming := context.WithCancel(ctx)
+	defer stopPolling()
+	defer stopStreaming()
+	var last followState
+	var wg sync.WaitGroup
+	wg.Go(func() { last = h.streamAttempts(polling, streaming, f) })
+
+	r, err := h.Wait(ctx)
+	stopPolling()
+	timeout := time.AfterFunc(stopGrace, stopStreaming)
+	wg.Wait()
+	timeout.Stop()
+	if err != nil {
+		return r, err
+	}
+	h.catchUp(ctx, &last, r.Attempts-1, f)
+	if last.attempt != r.Attempts {
+		last = followState{}
+		if f.Attempt != nil && r.Last.Worker != "" {
+			f.Attempt(r.Attempts, r.Last.Worker)
+		}
+	}
+	return r, errors.Join(
+		h.outputFrom(ctx, r, Stdout, last.stdout, f.Stdout),
+		h.outputFrom(ctx, r, Stderr, last.stderr, f.Stderr))
+}
+
+// streamAttempts copies the output of attempts as they run, and returns how far it got. When
+// polling is done, it finishes copying the current attempt, unless streaming is done too.
+func (h *Handle) streamAttempts(polling, streaming context.Context, f Follower) followState {
+	var now followState
+	for pause := minFollowPoll; ctxtime.Sleep(polling, pause) == nil; pause = min(2*pause, maxFollowPoll) {
+		at, err := h.locate(polling)
+		if err != nil {
+			continue
+		}
+		ended := at.attempt - 1
+		if at.attempt == 0 {
+			ended = h.endedAttempts(polling)
+		}
+		h.catchUp(streaming, &now, ended, f)
+		if !at.Serves() {
+			continue
+		}
+		if at.outputSource != now.outputSource || at.attempt != now.attempt {
+			now, pause = followState{location: at}, minFollowPoll
+			if f.Attempt != nil {
+				f.Attempt(at.attempt, at.instance)
+			}
+		}
+		h.streamAttempt(streaming, &now, f)
+	}
+	return now
+}
+
+// endedAttempts returns the number of the last finished attempt of an unfinished task. It returns 0
+// if there is no such attempt or the task has finished.
+func (h *Handle) endedAttempts(ctx context.Context) int {
+	ended := 0
+	err := h.withSession(ctx, func(s *coordinator.Session) error {
+		r, err := h.c.readLiveResult(ctx, s, h.id, nil)
+		ended = r.Attempts
+		return err
+	})
+	if !errors.Is(err, ErrNotEnded) {
+		return 0
+	}
+	return ended
+}
+
+// catchUp copies the output of attempts that ended between two polls, up to attempt upTo. It skips
+// attempts whose records were pruned, which happens to uncharged attempts.
+func (h *Handle) catchUp(ctx context.Context, now *followState, upTo int, f Follower) {
+	if now.attempt >= upTo {
+		return
+	}
+	var numbers []int
+	_ = h.withSession(ctx, func(s *coordinator.Session) error { // on failure, the next poll retries
+		names, err := children(ctx, s, task.Path(h.id))
+		numbers = nil
+		for _, name := range names {
+			if n, ok := task.AttemptNumber(name); ok && n > now.attempt && n <= upTo {
+				numbers = append(numbers, n)
+			}
+		}
+		return err
+	})
+	slices.Sort(numbers)
+	for _, n := range numbers {
+		if ctx.Err() != nil {
+			return
+		}
+		var a task.Attempt
+		err := h.withSession(ctx, func(s *coordinator.Session) error {
+			data, _, err := s.Get(ctx, task.AttemptPath(h.id, n))
+			a = task.ParseAttempt(data)
+			return err
+		})
+		if err != nil {
+			continue
+		}
+		*now = followState{location: location{outputSource: outputSource{instance: a.Worker}, attempt: n}}
+		if f.Attempt != nil {
+			f.Attempt(n, a.Worker)
+		}
+		r := Result{ID: h.id, Attempts: n, Last: a}
+		err = errors.Join(h.Output(ctx, r, Stdout, f.Stdout), h.Output(ctx, r, Stderr, f.Stderr))
+		if err != nil {
+			h.c.log.Debug().Str("task", string(h.id)).Str("worker", a.Worker).Err(err).Msg("output of an earlier attempt is incomplete")
+		}
+	}
+}
+
+// streamAttempt resumes copying an attempt's stdout and stderr until they end or the connection
+// breaks. The next poll, or the end of Follow, copies any remainder.
+func (h *Handle) streamAttempt(ctx context.Context, now *followState, f Follower) {
+	both, stop := context.WithCancelCause(ctx) // if one stream breaks, both stop and are resumed together
+	defer stop(nil)
+	var refused atomic.Int32 // number of streams that the worker does not have
+	one := func(stream Stream, p *streamOffset, w io.Writer, other context.Context) {
+		for pause := minFollowPoll; ; pause = min(2*pause, maxFollowPoll) {
+			last := other.Err() != nil
+			out := &output.Copy{To: w, From: p.at}
+			err := h.c.outputs.Fetch(both, now.Place, output.Path(h.id, now.attempt, stream)+output.UntilItEnds, out)
+			p.at, p.gone = out.At(), p.gone+out.Gone
+			if err == nil || both.Err() != nil {
+				return
+			}
+			h.c.log.Debug().Str("task", string(h.id)).Str("worker", now.instance).Err(err).Msg("output interrupted")
+			switch {
+			case !errors.Is(err, output.ErrNoOutput):
+				stop(err)
+				return
+			case !errors.Is(err, output.ErrNotKept) || last:
+				return
+			case refused.Add(1) == 2: // the attempt has not started; the next poll retries
+				stop(err)
+				return
+			}
+			// The other stream may have been requested just after the attempt started, and may
+			// never end, so retry this stream here.
+			_ = ctxtime.Sleep(other, pause)
+			refused.Add(-1)
+		}
+	}
+	stdout, endStdout := context.WithCancel(both)
+	stderr, endStderr := context.WithCancel(both)
+	var wg sync.WaitGroup
+	wg.Go(func() {
+		defer endStdout()
+		one(Stdout, &now.stdout, f.Stdout, stderr)
+	})
+	wg.Go(func() {
+		defer endStderr()
+		one(Stderr, &now.stderr, f.Stderr, stdout)
+	})
+	wg.Wait()
+	u, ok := errors.AsType[*UnreachableError](context.Cause(both))
+	if ok && ctx.Err() == nil && f.Unreachable != nil && !now.unreachable {
+		now.unreachable = true
+		f.Unreachable(now.instance, u)
+	}
+}

@@ -1,0 +1,210 @@
+package submit
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"time"
+
+	"github.com/mwqueue/mw/coordinator"
+	"github.com/mwqueue/mw/submit/internal/coalesce"
+	"github.com/mwqueue/mw/task"
+)
+
+// A createResult is one submit's share of a coalesced transaction. It looks like the result of a transaction
+// that contained only that submit.
+type createResult struct {
+	results []coordinator.OpResult
+	err     error
+}
+
+// errRetryAlone reports that a coalesced transaction was rejected because of one of its tasks. Each submit
+// then retries in its own transaction.
+var errRetryAlone = errors.New("submit: the combined transaction was rejected")
+
+// transact sends the batch's transaction. It returns the snapshot that the transaction was
+// conditional on, which may be newer than at.
+func (sub *submission) transact(ctx context.Context, s *coordinator.Session, at snapshot) (results []coordinator.OpResult, _ snapshot, err error) {
+	switch b := sub.b; {
+	case b.keyed:
+		return sub.c.keyed.create(ctx, s, b, at)
+	case len(b.ops) == 1 && len(b.skips) == 0:
+		results, err = sub.c.createSingle(ctx, s, singleCreate{b, at})
+	default:
+		results, err = s.Multi(ctx, b.multi(at)...)
+	}
+	return results, at, err
+}
+
+// A keyedWriter serializes a client's transactions that have idempotency keys. Each such transaction
+// increments the version of /tasks, so concurrent transactions would invalidate each other. Waiting
+// submits of one task each are coalesced into a single transaction.
+type keyedWriter struct {
+	index   *taskIndex
+	lock    chan struct{} // holds one element while a transaction is in flight
+	singles coalesce.Coalescer[*singleCreate, createResult]
+}
+
+// keyedGap is the minimum pause between two keyed transactions while several tasks are waiting. A
+// keyed transaction invalidates every in-flight create of an a6edfd5 client, and the pause lets such
+// a create succeed.
+const keyedGap = 10 * time.Millisecond
+
+func newKeyedWriter(index *taskIndex) *keyedWriter {
+	w := &keyedWriter{index: index, lock: make(chan struct{}, 1)}
+	w.singles.Send, w.singles.Select = w.sendSingles, w.selectSingles
+	w.singles.Semaphore, w.singles.MinGap = w.lock, keyedGap
+	return w
+}
+
+// create sends the transaction of a batch whose keys were unused at snapshot at. It returns the
+// snapshot that the transaction was conditional on.
+func (w *keyedWriter) create(ctx context.Context, s *coordinator.Session, b *batch, at snapshot) ([]coordinator.OpResult, snapshot, error) {
+	// If none of the keys has a znode, a newer snapshot is safe to use: creating a key's znode
+	// fails if another submit has taken the key in the meantime.
+	isFree := !b.needsScan && len(b.nodes) == 0
+	if isFree && at.allKeyed() && len(b.ops) == 1 && len(b.skips) == 0 && !b.checksTerm() {
+		one := &singleCreate{b, at}
+		a, err := w.singles.Do(ctx, at.session, one)
+		switch {
+		case errors.Is(err, coalesce.ErrNotSent):
+			return nil, at, context.Cause(ctx)
+		case err != nil:
+			return nil, one.at, fmt.Errorf("%w: %w", coordinator.ErrUnknownOutcome, err)
+		case !errors.Is(a.err, errRetryAlone):
+			return a.results, one.at, a.err
+		}
+	}
+
+	select {
+	case w.lock <- struct{}{}:
+		defer func() { <-w.lock }()
+	case <-ctx.Done():
+		return nil, at, context.Cause(ctx)
+	}
+	if isFree {
+		at = w.index.newestKeyed(at)
+	}
+	results, err := s.Multi(ctx, b.multi(at)...)
+	if err == nil {
+		w.index.storeSnapshot(at.after(results))
+	}
+	return results, at, err
+}
+
+// selectSingles selects as many queued submits with distinct keys as fit into one transaction. It
+// stores the transaction's snapshot in each of them, because a submit that is cancelled in flight
+// needs that snapshot to resolve its outcome.
+func (w *keyedWriter) selectSingles(queued []*singleCreate) (selected []int) {
+	keys, bytes, at := make(map[string]bool), 0, queued[0].at
+	for i, one := range queued {
+		if i > 0 && (keys[one.b.keys[0]] || len(selected) == batchTasks || bytes+one.b.bytes > batchBytes) {
+			continue
+		}
+		keys[one.b.keys[0]] = true
+		bytes += one.b.bytes
+		selected = append(selected, i)
+		if one.at.version-at.version > 0 {
+			at = one.at
+		}
+	}
+	at = w.index.newestKeyed(at)
+	for _, i := range selected {
+		queued[i].at = at
+	}
+	return selected
+}
+
+// sendSingles creates the selected tasks and their key znodes in one transaction.
+func (w *keyedWriter) sendSingles(_ context.Context, s *coordinator.Session, group []*singleCreate) []createResult {
+	at := group[0].at
+	ops := []coordinator.Op{coordinator.SetOp(task.TasksPath, at.bumpedData(), at.version)}
+	for _, one := range group {
+		ops = append(append(ops, one.b.ops...), one.b.keyOps(at)...)
+	}
+	results, err := s.Multi(s.Context(), ops...)
+	if err == nil && len(results) != len(ops) {
+		err = fmt.Errorf("submit: the service answered %d of %d operations", len(results), len(ops))
+	}
+	if err == nil {
+		w.index.storeSnapshot(at.after(results))
+	}
+	if m, rejected := errors.AsType[*coordinator.MultiError](err); rejected && m.Index > 0 && len(group) > 1 {
+		err = errRetryAlone
+	}
+	answers := make([]createResult, len(group))
+	for i := range answers {
+		if answers[i].err = err; err == nil {
+			answers[i].results = []coordinator.OpResult{results[0], results[1+2*i], results[2+2*i]}
+		}
+	}
+	return answers
+}
+
+// A singleCreate is a request to create a batch of one task at a snapshot. Concurrent requests
+// share a transaction, which costs little more than a transaction for one task.
+type singleCreate struct {
+	b  *batch
+	at snapshot
+}
+
+// createSingle creates one task without an idempotency key, possibly in a shared transaction. If
+// another task causes that transaction to fail, createSingle retries separately.
+func (c *Client) createSingle(ctx context.Context, s *coordinator.Session, one singleCreate) ([]coordinator.OpResult, error) {
+	a, err := c.singles.Do(ctx, s, one)
+	switch {
+	case errors.Is(err, coalesce.ErrNotSent):
+		return nil, context.Cause(ctx)
+	case err != nil:
+		return nil, fmt.Errorf("%w: %w", coordinator.ErrUnknownOutcome, err)
+	case errors.Is(a.err, errRetryAlone):
+		return s.Multi(ctx, one.b.multi(one.at)...)
+	}
+	return a.results, a.err
+}
+
+// selectUnkeyed selects the leading requests that have the same fence and fit into one transaction.
+func selectUnkeyed(queued []singleCreate) (selected []int) {
+	bytes := 0
+	for i, one := range queued {
+		bytes += one.b.bytes
+		if i > 0 && (i == batchTasks || bytes > batchBytes || one.at.fence != queued[0].at.fence) {
+			break
+		}
+		selected = append(selected, i)
+	}
+	return selected
+}
+
+// sendUnkeyed creates all tasks in one transaction, and splits the results by request.
+func sendUnkeyed(ctx context.Context, s *coordinator.Session, all []singleCreate) []createResult {
+	ops := []coordinator.Op{all[0].at.fence.op()} // all requests have the same fence
+	ends := make([]int, len(all))                 // end index of each request's operations
+	for i, one := range all {
+		ops = one.b.appendOps(ops, one.at)
+		ends[i] = len(ops)
+	}
+	results, err := s.Multi(ctx, ops...)
+	if len(all) > 1 && err != nil && !affectsAllTasks(err) {
+		err = errRetryAlone
+	}
+	answers, at := make([]createResult, len(all)), 1
+	for i, end := range ends {
+		answers[i].err = err
+		if err == nil {
+			// The preceding result is a placeholder for the fence's result, which is never used.
+			answers[i].results = results[at-1 : end]
+			at = end
+		}
+	}
+	return answers
+}
+
+// affectsAllTasks reports whether each task of a failed transaction would also have failed on its
+// own.
+func affectsAllTasks(err error) bool {
+	if m, ok := errors.AsType[*coordinator.MultiError](err); ok {
+		return m.Index == 0
+	}
+	return isTransient(err) || errors.Is(err, coordinator.ErrUnknownOutcome)
+}

@@ -1,0 +1,297 @@
+package submit
+
+import (
+	"context"
+	"crypto/sha256"
+	"encoding/hex"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"time"
+
+	"golang.org/x/sync/errgroup"
+
+	"github.com/mwqueue/mw/coordinator"
+	"github.com/mwqueue/mw/task"
+)
+
+// A Member is one task of an atomic group submit; see [Client.SubmitTogether].
+type Member struct {
+	Name string    // unique within the group; used to derive the idempotency key
+	Spec task.Spec // Spec.After may refer only to tasks that already exist
+
+	// After lists the member's dependencies on other members.
+	After []MemberAfter
+
+	// Elements holds the element data if the member is an array.
+	Elements Elements
+}
+
+// A MemberAfter is a dependency on another member, identified by its index.
+type MemberAfter struct {
+	Member int
+	If     task.Ending // the required outcome; defaults to [task.IfDone]
+}
+
+const (
+	// groupStartTimeout is how long a partly submitted group is held before it expires.
+	groupStartTimeout = 24 * time.Hour
+
+	// rollbackTimeout is how long SubmitTogether may take after its context is done to resolve an
+	// unknown outcome or to roll back.
+	rollbackTimeout = 5 * time.Second
+)
+
+// ErrNotStarted reports that an earlier group submit with the same key was cancelled, or remained
+// incomplete for a day. None of its tasks has run or will run.
+var ErrNotStarted = errors.New("submit: the tasks with that key never started")
+
+// SubmitTogether submits a group of tasks atomically, for example a workflow. All tasks are held
+// until the last one is stored, so an incomplete group never starts. The handles are in the order
+// of members.
+//
+// With a key, the call is idempotent across processes: it finds the existing tasks and adds the
+// missing tasks. A member without its own key gets the key "KEY/NAME". The error is a
+// [KeyUsedError] if the key belongs to different tasks.
+//
+// After an error, no task runs unless the error wraps [coordinator.ErrUnknownOutcome]. Without a
+// key, the tasks already submitted are cancelled.
+//
+// A member with its own key may already exist, for example from an earlier call. Its dependents
+// then depend on the existing task.
+func (c *Client) SubmitTogether(ctx context.Context, key string, members []Member) ([]*Handle, error) {
+	levels, err := dependencyLevels(members)
+	if err != nil {
+		return nil, err
+	}
+	t := &groupSubmit{c: c, key: key, members: members, handles: make([]*Handle, len(members))}
+	if err := t.findExisting(ctx); err != nil {
+		return nil, err
+	}
+	if len(members) == 1 && key == "" {
+		return t.handles, t.submit(ctx, levels[0])
+	}
+	request := task.Spec{Control: task.ControlStart, Held: true, Expire: task.Duration(groupStartTimeout), Key: key}
+	if key != "" {
+		if request.Payload, err = digestMembers(members); err != nil {
+			return nil, err
+		}
+	}
+	if t.start, err = c.Submit(ctx, request); err != nil {
+		return nil, err
+	}
+	r, err := t.start.Result(ctx)
+	if err == nil && r.Status != task.StatusDone {
+		return nil, fmt.Errorf("%w: their start request %s ended as %s", ErrNotStarted, t.start.id, r.Status)
+	}
+	isReleased := err == nil
+	for _, level := range levels {
+		if err := t.submit(ctx, level); err != nil {
+			return nil, t.rollBack(ctx, err)
+		}
+	}
+	if !isReleased {
+		if err := t.release(ctx); err != nil {
+			return nil, t.rollBack(ctx, err)
+		}
+	}
+	return t.handles, nil
+}
+
+// release lets the group's tasks start. If ctx is done in the meantime, it still tries to determine
+// whether the release was submitted.
+func (t *groupSubmit) release(ctx context.Context) error {
+	_, err := t.c.submitInGeneration(ctx, task.Spec{Control: task.ControlRelease, Task: t.start.id}, t.start.gen.Load())
+	unknown, ok := errors.AsType[*UnknownError](err)
+	if !ok {
+		return err
+	}
+	cleanup, stop := context.WithTimeout(context.WithoutCancel(ctx), rollbackTimeout)
+	defer stop()
+	if requests, failed := unknown.Resolve(cleanup); failed == nil && len(requests) > 0 {
+		return nil
+	}
+	return err
+}
+
+// A groupSubmit holds the state of one SubmitTogether call.
+type groupSubmit struct {
+	c       *Client
+	key     string
+	members []Member
+	start   *Handle   // the held start request; nil for a single member without a key
+	handles []*Handle // one per member; nil until the member's task exists
+}
+
+// rollBack cancels the group's start request after err, which discards all submitted members. A
+// group with a key is left in place, because a repeated call can complete it.
+func (t *groupSubmit) rollBack(ctx context.Context, err error) error {
+	if ctx.Err() != nil {
+		err = fmt.Errorf("submit: %w", context.Cause(ctx))
+	}
+	if t.key != "" {
+		return err
+	}
+	cleanup, stop := context.WithTimeout(context.WithoutCancel(ctx), rollbackTimeout)
+	defer stop()
+	if _, failed := t.start.RequestCancel(cleanup); failed != nil {
+		return fmt.Errorf("%w: %w; cancel %s, so that none of the tasks runs: %w", coordinator.ErrUnknownOutcome, err, t.start.id, failed)
+	}
+	return err
+}
+
+// dependencyLevels validates the members and sorts them topologically. The members of each level
+// depend only on members of earlier levels.
+func dependencyLevels(members []Member) (levels [][]int, err error) {
+	if len(members) == 0 {
+		return nil, errors.New("submit: no tasks")
+	}
+	open, next := make([]int, len(members)), make([][]int, len(members))
+	var level []int
+	for i, m := range members {
+		if err := m.Spec.Validate(); err != nil {
+			return nil, fmt.Errorf("submit: %s: %w", m.Name, err)
+		}
+		if n := len(m.Spec.After) + len(m.After); n > task.MaxAfter {
+			return nil, fmt.Errorf("submit: %s has %d dependencies, but at most %d are allowed", m.Name, n, task.MaxAfter)
+		}
+		for _, a := range m.After {
+			next[a.Member] = append(next[a.Member], i)
+		}
+		if open[i] = len(m.After); open[i] == 0 {
+			level = append(level, i)
+		}
+	}
+	for n := 0; n < len(members); n += len(levels[len(levels)-1]) {
+		if len(level) == 0 {
+			return nil, errors.New("submit: the tasks have a dependency cycle")
+		}
+		levels = append(levels, level)
+		level = nil
+		for _, i := range levels[len(levels)-1] {
+			for _, j := range next[i] {
+				if open[j]--; open[j] == 0 {
+					level = append(level, j)
+				}
+			}
+		}
+	}
+	return levels, nil
+}
+
+// digestMembers returns a hash that distinguishes these members from a different group with the
+// same key.
+func digestMembers(members []Member) (json.RawMessage, error) {
+	sum := sha256.New()
+	for _, m := range members {
+		elements, err := m.Elements.digest()
+		if err != nil {
+			return nil, fmt.Errorf("submit: %s: %w", m.Name, err)
+		}
+		fmt.Fprintf(sum, "%q %s %v %s\n", m.Name, m.Spec.Encode(), m.After, elements)
+	}
+	return json.Marshal(hex.EncodeToString(sum.Sum(nil)[:16]))
+}
+
+// findExisting finds the members that already exist under their own idempotency keys.
+func (t *groupSubmit) findExisting(ctx context.Context) error {
+	for i, m := range t.members {
+		if m.Spec.Key == "" {
+			continue
+		}
+		id, err := t.c.TaskWithKey(ctx, m.Spec.Key)
+		if errors.Is(err, ErrNoTask) {
+			continue
+		}
+		if err != nil {
+			return err
+		}
+		existing, err := t.c.byID(ctx, id)
+		if err != nil {
+			return err
+		}
+		old := existing[id]
+		freeAt, isFreed := old.Spec.KeyFree(old.Ended)
+		switch {
+		case old.ID == "" || isFreed && !old.Ended.IsZero() && !time.Now().Before(freeAt): // the key is unused or expired
+		case old.SpecGone || m.Spec.Unique && old.Ended.IsZero() || equalExceptDependencies(old.Spec, m.Spec):
+			t.handles[i] = t.c.Handle(id)
+			t.handles[i].joined = true
+		default:
+			return &KeyUsedError{Key: m.Spec.Key, Task: id}
+		}
+	}
+	return nil
+}
+
+// equalExceptDependencies reports whether two specs are equal apart from their dependencies and
+// derived fields.
+func equalExceptDependencies(a, b task.Spec) bool {
+	for _, s := range []*task.Spec{&a, &b} {
+		s.After, s.HeldWith, s.Requires = nil, "", nil
+		if s.Array != nil {
+			shape := *s.Array
+			shape.Digest, shape.Chosen = "", false
+			s.Array = &shape
+		}
+	}
+	return string(a.Encode()) == string(b.Encode())
+}
+
+// submit submits the members of one level. Their dependencies must already exist.
+func (t *groupSubmit) submit(ctx context.Context, level []int) error {
+	var many []int
+	var specs []task.Spec
+	var g errgroup.Group
+	if g.SetLimit(batchesInFlight); t.key != "" { // concurrent keyed transactions would invalidate each other
+		g.SetLimit(1)
+	}
+	for _, i := range level {
+		if t.handles[i] != nil {
+			continue
+		}
+		m, spec := t.members[i], t.spec(i)
+		switch {
+		case spec.Array != nil:
+			g.Go(func() error {
+				a, err := t.c.SubmitArray(ctx, spec, m.Elements)
+				if err == nil {
+					t.handles[i] = a.Handle
+				}
+				return err
+			})
+		case m.Spec.Key != "": // submitted separately, because this task may exist without the others
+			g.Go(func() (err error) {
+				t.handles[i], err = t.c.Submit(ctx, spec)
+				return err
+			})
+		default:
+			many, specs = append(many, i), append(specs, spec)
+		}
+	}
+	if err := g.Wait(); err != nil || len(specs) == 0 {
+		return err
+	}
+	handles, err := t.c.SubmitMany(ctx, specs)
+	for k, h := range handles {
+		t.handles[many[k]] = h
+	}
+	return err
+}
+
+// spec returns the spec of member i, with its dependencies resolved to task IDs.
+func (t *groupSubmit) spec(i int) task.Spec {
+	m := t.members[i]
+	spec := m.Spec
+	spec.After = spec.After[:len(spec.After):len(spec.After)]
+	for _, a := range m.After {
+		spec.After = append(spec.After, task.After{Task: t.handles[a.Member].id, If: a.If})
+	}
+	if t.start != nil {
+		spec.HeldWith = t.start.id
+	}
+	if spec.Key == "" && t.key != "" {
+		spec.Key = t.key + "/" + m.Name
+	}
+	return spec
+}

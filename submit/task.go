@@ -1,0 +1,375 @@
+package submit
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"time"
+
+	"golang.org/x/sync/errgroup"
+
+	"github.com/mwqueue/mw/coordinator"
+	"github.com/mwqueue/mw/task"
+	"github.com/mwqueue/mw/task/array"
+)
+
+// A Task is the state of one task, as returned by listings and by [Client.Task].
+type Task struct {
+	ID        task.ID
+	Spec      task.Spec // if the spec cannot be parsed, Shell holds the raw data
+	State     string
+	Running   bool   // the task is assigned and occupies a slot
+	Worker    string // the assigned worker instance, or the instance that ran the last attempt
+	Attempts  int    // number of finished attempts
+	Submitted time.Time
+	Ended     time.Time    // when the final status was recorded; zero if the task is unfinished
+	Last      task.Attempt // the last finished attempt; zero when there is none
+
+	// Again is the earliest retry time of a task that is waiting after a failure, by the service's
+	// clock.
+	Again time.Time
+
+	// SpecGone is true if the history did not keep the task's command. Spec then holds only the
+	// name, queue, key and RetryOf.
+	SpecGone bool
+
+	// RetriedAs is the newest retry of this task, if the listing encountered one.
+	RetriedAs task.ID
+
+	// Hook is the task that was submitted when this task finished; see [task.Spec.Hook]. Listings
+	// do not set it.
+	Hook task.ID
+
+	// Elements counts an array's elements by state. It is nil if the task is not an array or no
+	// element has finished. An array runs on many workers, so its Worker is empty.
+	Elements *array.Counts
+
+	ElementsRunning int // number of running elements
+
+	// Progress is the running attempt's latest progress report. It is nil if there is no report or
+	// the worker does not respond within a second.
+	Progress *task.Progress
+
+	// Assigned is when the task was assigned to its current worker. Only a [Monitor] sets it.
+	Assigned time.Time
+
+	source taskSource
+}
+
+// A taskSource records where a task was found.
+type taskSource uint8
+
+const (
+	notFound  taskSource = iota // not read yet, or deleted
+	inTasks                     // in /tasks
+	inHistory                   // in the history, which keeps only the last attempt
+)
+
+// Retried reports whether the task finished unsuccessfully and was resubmitted.
+func (t Task) Retried() bool {
+	return t.RetriedAs != "" && !t.Ended.IsZero() && t.State != string(task.StatusDone)
+}
+
+// An Attempt is a finished attempt together with its number.
+type Attempt struct {
+	Number   int
+	Recorded time.Time // by the service's clock; zero if the task is in the history
+	task.Attempt
+}
+
+// Task returns one task and its finished attempts, oldest first. For a task in the history, only
+// the last attempt is available. The error wraps [ErrNoTask] if the task does not exist.
+func (c *Client) Task(ctx context.Context, id task.ID) (Task, []Attempt, error) {
+	var t Task
+	var attempts []Attempt
+	err := c.withSession(ctx, func(s *coordinator.Session) error {
+		assignments, err := readRunning(ctx, s)
+		if err != nil {
+			return err
+		}
+		t, err = readTask(ctx, s, id, assignments[id])
+		if err == nil {
+			attempts, err = readAttempts(ctx, s, id)
+		}
+		if errors.Is(err, ErrNoTask) {
+			t, attempts, err = readFinished(ctx, s, id)
+		}
+		if err == nil && t.Spec.Array != nil && t.source == inTasks {
+			err = readElements(ctx, s, &t)
+		}
+		if err == nil {
+			c.newProgressCache().fillOne(ctx, assignments, &t)
+			err = t.readHook(ctx, s)
+		}
+		return err
+	})
+	if err != nil {
+		return Task{}, nil, fmt.Errorf("submit: %s: %w", id, err)
+	}
+	if n := len(attempts); n > 0 {
+		t.setLast(attempts[n-1].Attempt, attempts[n-1].Recorded)
+		t.Worker = cmp.Or(t.Worker, t.Last.Worker)
+	}
+	return t, attempts, nil
+}
+
+// Specs returns the given tasks with their specs, in the order of ids, without reading their
+// attempts. It omits tasks that do not exist.
+func (c *Client) Specs(ctx context.Context, ids []task.ID) ([]Task, error) {
+	var tasks []Task
+	err := c.withSession(ctx, func(s *coordinator.Session) (err error) {
+		tasks, err = readTasks(ctx, s, ids, nil)
+		return err
+	})
+	if err != nil {
+		return nil, fmt.Errorf("submit: read tasks: %w", err)
+	}
+	return tasks, nil
+}
+
+// Starts returns the earliest start time of a waiting task that was scheduled for later, by the
+// service's clock. That time may have passed. For any other task, Starts returns the zero time.
+func (t Task) Starts() time.Time {
+	at := t.Spec.Starts(t.Submitted)
+	if t.State != StateWaiting && t.State != StateHeld || !at.After(t.Submitted) {
+		return time.Time{}
+	}
+	return at
+}
+
+// readTasks reads the given tasks in order, without their attempts. It omits tasks that no longer
+// exist.
+func readTasks(ctx context.Context, s *coordinator.Session, ids []task.ID, assignments map[task.ID]assignment) ([]Task, error) {
+	tasks := make([]Task, len(ids))
+	for i, id := range ids {
+		tasks[i].ID = id
+	}
+	return readEach(ctx, s, tasks, assignments)
+}
+
+// readEach is like readTasks, but keeps entries that were already read from the history.
+func readEach(ctx context.Context, s *coordinator.Session, tasks []Task, assignments map[task.ID]assignment) ([]Task, error) {
+	g, reading := errgroup.WithContext(ctx)
+	g.SetLimit(readsInFlight)
+	for i := range tasks {
+		if tasks[i].source == inHistory {
+			continue
+		}
+		g.Go(func() error {
+			id := tasks[i].ID
+			t, err := readTask(reading, s, id, assignments[id])
+			switch {
+			case errors.Is(err, ErrNoTask):
+				t, err = Task{ID: id}, nil
+			case errors.Is(err, coordinator.ErrNoAuth): // one unreadable task must not fail the whole listing
+				t, err = Task{ID: id, State: StateUnreadable, Worker: assignments[id].instance, source: inTasks}, nil
+			}
+			tasks[i] = t
+			return err
+		})
+	}
+	if err := g.Wait(); err != nil {
+		return nil, err
+	}
+	if err := fillFinished(ctx, s, tasks); err != nil {
+		return nil, err
+	}
+	return slices.DeleteFunc(tasks, func(t Task) bool { return t.source == notFound }), nil
+}
+
+// readTask reads a task and its status, but not its attempts.
+func readTask(ctx context.Context, s *coordinator.Session, id task.ID, has assignment) (Task, error) {
+	t := Task{ID: id, State: StateWaiting, Worker: has.instance, source: inTasks}
+	data, stat, err := s.Get(ctx, task.Path(id))
+	if errors.Is(err, coordinator.ErrNoNode) {
+		return t, ErrNoTask
+	}
+	if err != nil {
+		return t, err
+	}
+	t.Submitted = stat.Ctime
+	if t.Spec, err = task.ParseSpec(data); err != nil {
+		t.Spec = task.Spec{Shell: string(data)}
+	}
+	if t.Spec.Array != nil {
+		t.Worker = ""
+	}
+	switch {
+	case has.cancelling:
+		t.State = StateCancelling
+	case has.instance != "":
+		t.State, t.Running, t.ElementsRunning = StateAssigned, has.running, has.elements
+	case t.Spec.Held:
+		t.State = StateHeld
+	}
+	if stat.NumChildren == 0 {
+		return t, nil
+	}
+	names, err := children(ctx, s, task.Path(id))
+	if err != nil {
+		return t, err
+	}
+	t.Attempts = task.LastAttempt(names)
+	if !slices.Contains(names, task.StatusName) {
+		if has.instance == "" && slices.Contains(names, task.HeldName) {
+			t.State, err = readHeld(ctx, s, id)
+		}
+		return t, err
+	}
+	data, stat, err = s.Get(ctx, task.StatusPath(id))
+	if errors.Is(err, coordinator.ErrNoNode) {
+		return t, ErrNoTask
+	}
+	t.State, t.Running, t.ElementsRunning, t.Ended = string(task.ParseStatus(data)), false, 0, stat.Ctime
+	return t, err
+}
+
+// readHeld returns StateHeld or StateWaiting according to a waiting task's hold znode.
+func readHeld(ctx context.Context, s *coordinator.Session, id task.ID) (state string, err error) {
+	data, _, err := s.Get(ctx, task.HeldPath(id))
+	switch {
+	case errors.Is(err, coordinator.ErrNoNode): // the hold is being changed, or the task has moved to the history
+		return StateWaiting, nil
+	case err != nil || !task.ParseHeld(data):
+		return StateWaiting, err
+	}
+	return StateHeld, nil
+}
+
+// setLast stores the last attempt, and derives the retry time from the time at which the attempt
+// was recorded.
+func (t *Task) setLast(a task.Attempt, recorded time.Time) {
+	t.Last = a
+	if t.State == StateWaiting && a.Again > 0 {
+		t.Again = recorded.Add(time.Duration(a.Again))
+	}
+}
+
+// readLast fills in the last attempt of each task that has one.
+func readLast(ctx context.Context, s *coordinator.Session, tasks []Task) error {
+	g, ctx := errgroup.WithContext(ctx)
+	g.SetLimit(readsInFlight)
+	for i := range tasks {
+		t := &tasks[i]
+		if t.source == inTasks && t.Spec.Array != nil {
+			g.Go(func() error { return readElements(ctx, s, t) })
+		}
+		if t.Attempts == 0 || t.source == inHistory {
+			continue
+		}
+		g.Go(func() error {
+			data, stat, err := s.Get(ctx, task.AttemptPath(t.ID, t.Attempts))
+			t.setLast(task.ParseAttempt(data), stat.Ctime)
+			switch {
+			case errors.Is(err, coordinator.ErrNoAuth):
+				return nil
+			case errors.Is(err, coordinator.ErrNoNode): // the task has moved to the history in the meantime
+				var f task.Finished
+				if f, err = findFinished(ctx, s, t.ID); errors.Is(err, ErrNoTask) {
+					return nil
+				}
+				t.Last = f.Last
+			}
+			if t.Worker == "" {
+				t.Worker = t.Last.Worker
+			}
+			return err
+		})
+	}
+	return g.Wait()
+}
+
+// readAttempts reads all finished attempts of a task, oldest first. It returns [ErrNoTask] if the
+// task is not in /tasks.
+func readAttempts(ctx context.Context, s *coordinator.Session, id task.ID) ([]Attempt, error) {
+	names, _, err := s.Children(ctx, task.Path(id))
+	if errors.Is(err, coordinator.ErrNoNode) {
+		err = ErrNoTask
+	}
+	if err != nil {
+		return nil, err
+	}
+	var attempts []Attempt
+	for _, name := range names {
+		n, ok := task.AttemptNumber(name)
+		if !ok {
+			continue
+		}
+		data, stat, err := s.Get(ctx, task.AttemptPath(id, n))
+		if errors.Is(err, coordinator.ErrNoNode) {
+			continue
+		}
+		if err != nil {
+			return nil, err
+		}
+		attempts = append(attempts, Attempt{Number: n, Recorded: stat.Ctime, Attempt: task.ParseAttempt(data)})
+	}
+	if len(attempts) == 0 && task.LastAttempt(names) > 0 {
+		return nil, ErrNoTask // the task was removed after its attempts were listed
+	}
+	slices.SortFunc(attempts, func(a, b Attempt) int { return a.Number - b.Number })
+	return attempts, nil
+}
+
+// readHook sets t.Hook for a finished task that may have triggered a hook.
+func (t *Task) readHook(ctx context.Context, s *coordinator.Session) error {
+	n, ok := t.ID.Seq()
+	if !ok || t.Ended.IsZero() || !t.SpecGone && t.Spec.OnSuccess == nil && t.Spec.OnFailure == nil {
+		return nil
+	}
+	var err error
+	if t.Hook, err = findHook(ctx, s, n, t.Ended); err != nil {
+		return fmt.Errorf("find its hook: %w", err)
+	}
+	return nil
+}
+
+// findHook returns the hook task of the task with the given number. It searches by time, because a
+// hook is created in the same transaction as its parent's status.
+func findHook(ctx context.Context, s *coordinator.Session, of task.Seq, ended time.Time) (task.ID, error) {
+	stat, _, err := s.Exists(ctx, task.TasksPath)
+	if err != nil {
+		return "", err
+	}
+	from, err := firstSince(ctx, s, of+1, task.NextSeq(stat.Cversion, stat.NumChildren, of), ended)
+	if err != nil {
+		return "", err
+	}
+	for read := 0; read < maxScan; read += readsInFlight {
+		tasks, err := readTasks(ctx, s, idsFrom(from+task.Seq(read), readsInFlight), nil)
+		if err != nil {
+			return "", err
+		}
+		for _, t := range tasks {
+			if t.Spec.HookOf == of.TaskID() {
+				return t.ID, nil
+			}
+		}
+		if len(tasks) == 0 || tasks[len(tasks)-1].Submitted.After(ended) {
+			break
+		}
+	}
+	return "", nil
+}
+
+// firstSince binary-searches for the first task submitted at or after at. The result may be a few
+// numbers too low. The search relies on submit times increasing with task numbers, and treats
+// missing tasks as older.
+func firstSince(ctx context.Context, s *coordinator.Session, from, to task.Seq, at time.Time) (task.Seq, error) {
+	at = at.Truncate(time.Millisecond)
+	for to-from > readsInFlight {
+		middle := from + (to-from)/2
+		near, err := readTasks(ctx, s, idsFrom(middle, min(readsInFlight, int(to-middle))), nil)
+		if err != nil {
+			return 0, err
+		}
+		if len(near) == 0 || near[0].Submitted.Before(at) {
+			from = middle
+		} else {
+			to = middle
+		}
+	}
+	return from, nil
+}

@@ -1,0 +1,276 @@
+package submit
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"sync"
+	"time"
+
+	"github.com/mwqueue/mw/coordinator"
+	"github.com/mwqueue/mw/task"
+)
+
+// A taskIndex caches what a client has read about /tasks, and looks up tasks by idempotency key. It
+// is safe for concurrent use.
+type taskIndex struct {
+	mu         sync.Mutex           // protects the fields below
+	snapshot   snapshot             // the latest view of /tasks; zero before the first read
+	gen        *generation          // the generation of /tasks
+	genSession *coordinator.Session // the session in which the generation was read
+}
+
+// A snapshot is the state of /tasks as read by a submit. A create is conditional on the snapshot's
+// version, so that it can be invalidated later. The snapshot's next sequence number identifies the
+// tasks created afterwards.
+type snapshot struct {
+	known   bool
+	session *coordinator.Session // the session that read the snapshot; a later session may see another generation
+	gen     generation
+	data    []byte // the data of /tasks, which is written back to increment the version
+	version int32
+
+	// next is the sequence number of the next task. Its highest bit may be missing until an actual
+	// task number is known; see [task.NextSeq].
+	next task.Seq
+
+	// fence is the condition for creates without an idempotency key. It is zero if it was not read.
+	fence fence
+}
+
+// A fence is a znode version that a create checks, and that is incremented after a lost reply. The
+// fence is normally /keys. It falls back to /tasks only if /keys is missing, because every keyed
+// submit increments the version of /tasks and would invalidate all in-flight creates.
+type fence struct {
+	path    string
+	version int32
+}
+
+// op returns an operation that fails the transaction if the fence's version has changed.
+func (f fence) op() coordinator.Op { return coordinator.CheckOp(f.path, f.version) }
+
+// newSnapshot builds a snapshot from a session's read of /tasks.
+func (x *taskIndex) newSnapshot(s *coordinator.Session, data []byte, stat coordinator.Stat, next task.Seq) snapshot {
+	return snapshot{known: true, session: s, gen: *x.recordGeneration(s, newGeneration(stat)), data: data, version: stat.Version, next: next}
+}
+
+// sameGeneration reports whether both snapshots belong to the same generation of /tasks. Sequence
+// numbers and versions are not comparable across generations.
+func (v snapshot) sameGeneration(w snapshot) bool { return v.gen == w.gen }
+
+// has reports whether a task of the same generation was created before the snapshot.
+func (v snapshot) has(id task.ID) bool {
+	n, ok := id.Seq()
+	return ok && n < v.next.Near(n)
+}
+
+// allKeyed reports whether every idempotency key in use has a key znode. The result holds as long
+// as /tasks keeps the snapshot's version.
+func (v snapshot) allKeyed() bool { return task.ParseKeyed(v.data).All(v.version) }
+
+// bumpedData returns the data to write to /tasks to increment its version. If allKeyed is true, a
+// transaction that writes this data and creates a keyed task must also create the key's znode.
+func (v snapshot) bumpedData() []byte {
+	if !v.allKeyed() {
+		return v.data
+	}
+	return task.Keyed{Version: v.version + 1, Below: v.next}.Encode()
+}
+
+// bumpVersion increments the version of /tasks. It returns the new snapshot and the service's
+// current time.
+func (v snapshot) bumpVersion(ctx context.Context, s *coordinator.Session) (snapshot, time.Time, error) {
+	stat, err := s.Set(ctx, task.TasksPath, v.bumpedData(), v.version)
+	if errors.Is(err, coordinator.ErrBadVersion) || errors.Is(err, coordinator.ErrUnknownOutcome) {
+		return v, time.Time{}, fmt.Errorf("%w: %v", errStaleSnapshot, err) // %v hides ErrUnknownOutcome, because no task was sent
+	}
+	if err != nil {
+		return v, time.Time{}, fmt.Errorf("submit: increment the version of %s: %w", task.TasksPath, err)
+	}
+	v.data, v.version = v.bumpedData(), stat.Version
+	return v, stat.Mtime, nil
+}
+
+// after returns the snapshot that follows a transaction whose first operation incremented the
+// version.
+func (v snapshot) after(results []coordinator.OpResult) snapshot {
+	v.data, v.version = v.bumpedData(), results[0].Stat.Version
+	return v
+}
+
+// newestKeyed returns the cached snapshot instead of v if this client has since incremented the
+// version for another key. The caller's keys must have had no znodes at v. The swap is safe if
+// allKeyed holds for both snapshots: the keys are either still unused, or creating their znodes
+// fails.
+func (x *taskIndex) newestKeyed(v snapshot) snapshot {
+	x.mu.Lock()
+	defer x.mu.Unlock()
+	now := x.snapshot
+	if now.session != v.session || !now.sameGeneration(v) || now.version-v.version <= 0 || !now.allKeyed() || !v.allKeyed() {
+		return v
+	}
+	now.next = max(now.next, v.next)
+	return now
+}
+
+// currentSnapshot returns a snapshot that includes a fence. It uses the cached snapshot if that was
+// read in the same session.
+func (c *Client) currentSnapshot(ctx context.Context, s *coordinator.Session) (snapshot, error) {
+	c.index.mu.Lock()
+	v := c.index.snapshot
+	c.index.mu.Unlock()
+	if v.known && v.session == s && v.fence != (fence{}) {
+		return v, nil
+	}
+	v, got, err := c.readSnapshot(ctx, s, coordinator.ReadExists(task.KeysPath))
+	if err != nil {
+		return snapshot{}, err
+	}
+	switch keys := got[0]; {
+	case keys.Err == nil:
+		v.fence = fence{task.KeysPath, keys.Stat.Version}
+	case errors.Is(keys.Err, coordinator.ErrNoNode):
+		v.fence = fence{task.TasksPath, v.version}
+	default:
+		return snapshot{}, fmt.Errorf("submit: %w", keys.Err)
+	}
+	c.index.storeSnapshot(v)
+	return v, nil
+}
+
+// readSnapshot reads /tasks, and creates it if necessary. It performs the additional reads in the
+// same round trip. A stale snapshot is harmless: a create at its version is rejected, and a search
+// from its sequence number only takes longer.
+func (c *Client) readSnapshot(ctx context.Context, s *coordinator.Session, after ...coordinator.Read) (snapshot, []coordinator.Got, error) {
+	reads := append([]coordinator.Read{coordinator.ReadData(task.TasksPath)}, after...)
+	got := s.ReadEach(ctx, reads)
+	if errors.Is(got[0].Err, coordinator.ErrNoNode) {
+		if err := c.createTasksRoot(ctx, s); err != nil {
+			return snapshot{}, nil, err
+		}
+		got = s.ReadEach(ctx, reads)
+	}
+	tasks := got[0]
+	if tasks.Err != nil {
+		return snapshot{}, nil, fmt.Errorf("submit: %w", tasks.Err)
+	}
+	c.index.mu.Lock()
+	near := max(c.index.snapshot.next, task.ParseKeyed(tasks.Bytes).Below)
+	c.index.mu.Unlock()
+	next := task.NextSeq(tasks.Stat.Cversion, tasks.Stat.NumChildren, near)
+	return c.index.newSnapshot(s, tasks.Bytes, tasks.Stat, next), got[1:], nil
+}
+
+// createTasksRoot creates /tasks, so that a task can be submitted before the first master starts.
+// Masters and workers create the chroot and all other znodes. If identities are configured,
+// createTasksRoot creates the whole tree instead, so that ACLs protect the queue from the start.
+func (c *Client) createTasksRoot(ctx context.Context, s *coordinator.Session) error {
+	var err error
+	if c.cfg.Coordinator.Identities != nil {
+		err = s.EnsureTree(ctx)
+	} else {
+		_, err = s.Create(ctx, task.TasksPath, nil, coordinator.Persistent)
+	}
+	switch {
+	case err == nil, errors.Is(err, coordinator.ErrNodeExists):
+		return nil
+	case errors.Is(err, coordinator.ErrNoNode): // the chroot was deleted after the client connected
+		return c.noQueue()
+	case errors.Is(err, coordinator.ErrUnknownOutcome):
+		// No task was sent, so hide ErrUnknownOutcome from the caller. The retry reads /tasks
+		// again.
+		return fmt.Errorf("%w: create %s: %v", errStaleSnapshot, task.TasksPath, err)
+	}
+	return fmt.Errorf("submit: %w", err)
+}
+
+// storeSnapshot caches v. It preserves the fence and any higher sequence number from the previous
+// snapshot.
+func (x *taskIndex) storeSnapshot(v snapshot) {
+	x.mu.Lock()
+	defer x.mu.Unlock()
+	old := x.snapshot
+	if old.known && v.sameGeneration(old) && v.version == old.version {
+		v.next = max(v.next, old.next)
+	}
+	if v.fence == (fence{}) && old.session == v.session && old.fence.path == task.KeysPath {
+		v.fence = old.fence
+	}
+	x.snapshot = v
+}
+
+// recordCreated records that a create at snapshot v received sequence number n, and returns the
+// task's generation. If n is lower than v predicts, /tasks has been recreated. recordCreated then
+// clears the cache and returns the zero generation.
+func (x *taskIndex) recordCreated(v snapshot, n task.Seq) generation {
+	x.mu.Lock()
+	defer x.mu.Unlock()
+	switch {
+	case n < v.next.Near(n):
+		x.snapshot, x.genSession = snapshot{}, nil
+		return generation{}
+	case v.sameGeneration(x.snapshot):
+		x.snapshot.next = max(x.snapshot.next.Near(n), n+1)
+	}
+	return v.gen
+}
+
+// dropSnapshot evicts a snapshot whose version or fence was rejected. It syncs first, so that the
+// next read sees the change.
+func (x *taskIndex) dropSnapshot(ctx context.Context, s *coordinator.Session, refused snapshot) error {
+	if err := s.Sync(ctx, task.TasksPath); err != nil {
+		return err
+	}
+	x.mu.Lock()
+	defer x.mu.Unlock()
+	if x.snapshot.version == refused.version || x.snapshot.fence == refused.fence {
+		x.snapshot = snapshot{}
+	}
+	return nil
+}
+
+// ErrGone reports that the service has lost the data that contained the task, for example because a
+// server restarted with an empty directory. It is unknown whether the task ran. ErrGone wraps
+// [ErrNoTask].
+var ErrGone = fmt.Errorf("%w: the service restarted without the data that contained the task", ErrNoTask)
+
+// A generation identifies one incarnation of /tasks. After /tasks is recreated, the same task
+// numbers refer to different tasks. The creation time is included because a service that lost its
+// data may reuse the zxid.
+type generation struct {
+	czxid int64
+	ctime int64 // Unix milliseconds, by the service's clock
+}
+
+func newGeneration(tasks coordinator.Stat) generation {
+	return generation{czxid: tasks.Czxid, ctime: tasks.Ctime.UnixMilli()}
+}
+
+// currentGeneration returns the generation of /tasks, or nil if /tasks does not exist. The result
+// is cached per session, because a service that loses its data also loses its sessions.
+func (x *taskIndex) currentGeneration(ctx context.Context, s *coordinator.Session) (*generation, error) {
+	x.mu.Lock()
+	t, known := x.gen, x.genSession == s
+	x.mu.Unlock()
+	if known {
+		return t, nil
+	}
+	if err := s.Sync(ctx, task.TasksPath); err != nil { // a lagging server may not have /tasks yet
+		return nil, err
+	}
+	stat, exists, err := s.Exists(ctx, task.TasksPath)
+	if err != nil || !exists {
+		return nil, err
+	}
+	return x.recordGeneration(s, newGeneration(stat)), nil
+}
+
+// recordGeneration caches the generation that a session has observed.
+func (x *taskIndex) recordGeneration(s *coordinator.Session, t generation) *generation {
+	x.mu.Lock()
+	defer x.mu.Unlock()
+	if x.genSession != s || *x.gen != t {
+		x.gen, x.genSession = &t, s
+	}
+	return x.gen
+}

@@ -1,0 +1,206 @@
+package submit
+
+import (
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"io"
+	"net/http"
+	"strconv"
+	"strings"
+	"sync"
+	"time"
+
+	"golang.org/x/sync/errgroup"
+
+	"github.com/mwqueue/mw/coordinator"
+	"github.com/mwqueue/mw/submit/output"
+	"github.com/mwqueue/mw/task"
+)
+
+// Progress reports are kept in worker memory, because storing them in znodes would cost about 100
+// writes per second for 1,000 running tasks. A listing queries each worker once for all its tasks.
+// It skips workers whose registration shows that no task has reported progress.
+
+const (
+	// progressTimeout is the timeout for a progress query to a worker.
+	progressTimeout = time.Second
+
+	// maxProgressBytes limits the size of a worker's progress response.
+	maxProgressBytes = 64 << 20
+)
+
+// A progressCache fetches task progress from workers, and queries each worker at most once until it
+// is reset.
+type progressCache struct {
+	c           *Client
+	queried     map[string]bool // worker instances that have been queried
+	unreachable map[string]bool // worker instances that did not respond; they are never queried again
+	reports     map[progressKey]task.Progress
+}
+
+// A progressKey identifies a progress report. It includes the worker, because two workers may
+// report on the same task after one is declared dead.
+type progressKey struct {
+	instance string
+	task     task.ID
+}
+
+func (c *Client) newProgressCache() *progressCache {
+	a := &progressCache{c: c, unreachable: make(map[string]bool)}
+	a.reset()
+	return a
+}
+
+// reset discards the cached reports, so that the next call of fill queries the workers again.
+func (a *progressCache) reset() {
+	a.queried, a.reports = make(map[string]bool), make(map[progressKey]task.Progress)
+}
+
+// fillOne is like fill for a single task.
+func (a *progressCache) fillOne(ctx context.Context, assignments map[task.ID]assignment, t *Task) {
+	one := []Task{*t}
+	a.fill(ctx, assignments, one)
+	t.Progress = one[0].Progress
+}
+
+// fill sets the Progress field of each task. The field stays nil if the task's worker does not
+// respond.
+func (a *progressCache) fill(ctx context.Context, assignments map[task.ID]assignment, tasks []Task) {
+	ask := make(map[string]output.Place)
+	for _, t := range tasks {
+		if has := assignments[t.ID]; has.progressAt != nil && !a.queried[has.instance] && !a.unreachable[has.instance] {
+			ask[has.instance] = *has.progressAt
+		}
+	}
+	ctx, cancel := context.WithTimeout(ctx, progressTimeout)
+	defer cancel()
+	var mu sync.Mutex // protects the cache's maps
+	var queries errgroup.Group
+	queries.SetLimit(readsInFlight)
+	for instance, at := range ask {
+		queries.Go(func() error {
+			all, err := a.c.askProgress(ctx, at)
+			mu.Lock()
+			defer mu.Unlock()
+			a.queried[instance], a.unreachable[instance] = true, err != nil
+			for _, p := range all {
+				if !p.At.IsZero() {
+					a.reports[progressKey{instance, p.Task}] = p
+				}
+			}
+			return nil
+		})
+	}
+	_ = queries.Wait() // the goroutines always return nil
+	for i, t := range tasks {
+		if p, ok := a.reports[progressKey{assignments[t.ID].instance, t.ID}]; ok {
+			tasks[i].Progress = &p
+		}
+	}
+}
+
+// askProgress fetches a worker's running attempts and their progress reports.
+func (c *Client) askProgress(ctx context.Context, at output.Place) (all []task.Progress, err error) {
+	resp, err := c.outputs.Ask(ctx, at, http.MethodGet, output.ProgressPath, 0)
+	if err != nil {
+		return nil, err
+	}
+	defer resp.Body.Close()
+	if resp.StatusCode != http.StatusOK {
+		return nil, fmt.Errorf("submit: worker at %s: %s", at, resp.Status)
+	}
+	if err := json.NewDecoder(io.LimitReader(resp.Body, maxProgressBytes)).Decode(&all); err != nil {
+		return nil, fmt.Errorf("submit: worker at %s: %w", at, err)
+	}
+	for i, p := range all { // sanitize the reports, because third-party workers may send anything
+		all[i] = task.NewProgress(p.Part, p.Text)
+		all[i].Task, all[i].Attempt, all[i].Started, all[i].At = p.Task, p.Attempt, p.Started, p.At
+	}
+	return all, nil
+}
+
+// ErrNoProgress reports that the task is not running or has not reported any progress.
+var ErrNoProgress = errors.New("submit: the task has not reported any progress")
+
+// Progress fetches the task's latest progress report from its worker. Commands report progress with
+// "mw report", and handlers can report it too. The error wraps [ErrNoProgress] if there is no
+// report.
+func (h *Handle) Progress(ctx context.Context) (task.Progress, error) {
+	at, err := h.locate(ctx)
+	if err != nil {
+		return task.Progress{}, err
+	}
+	if !at.Serves() || !at.reports {
+		return task.Progress{}, fmt.Errorf("%s: %w", h.id, ErrNoProgress)
+	}
+	all, err := h.c.askProgress(ctx, at.Place)
+	if err != nil {
+		return task.Progress{}, err
+	}
+	for _, p := range all {
+		if p.Task == h.id && !p.At.IsZero() {
+			return p, nil
+		}
+	}
+	return task.Progress{}, fmt.Errorf("%s: %w", h.id, ErrNoProgress)
+}
+
+// Running returns how many of the given tasks are running, and counts each running element of an
+// array. It reads znodes of every worker, so call it at most once per second.
+func (c *Client) Running(ctx context.Context, ids []task.ID) (n int, err error) {
+	err = c.withSession(ctx, func(s *coordinator.Session) error {
+		assignments, err := readRunning(ctx, s)
+		n = 0
+		for _, id := range ids {
+			if o := assignments[id]; o.elements > 0 {
+				n += o.elements
+			} else if o.running {
+				n++
+			}
+		}
+		return err
+	})
+	if err != nil {
+		err = fmt.Errorf("submit: count running tasks: %w", err)
+	}
+	return n, err
+}
+
+// A RunningElement is an array element that is running on a worker.
+type RunningElement struct {
+	Worker string // worker instance
+	task.Progress
+}
+
+// RunningElements queries all workers and returns the running elements, keyed by position. It omits
+// the elements of workers that do not respond within a second.
+func (a *Array) RunningElements(ctx context.Context) (map[int]RunningElement, error) {
+	sources, err := a.outputSources(ctx)
+	if err != nil {
+		return nil, fmt.Errorf("submit: find the running elements of %s: %w", a.id, err)
+	}
+	ctx, cancel := context.WithTimeout(ctx, progressTimeout)
+	defer cancel()
+	running := make(map[int]RunningElement)
+	var mu sync.Mutex // protects running
+	var queries errgroup.Group
+	queries.SetLimit(readsInFlight)
+	for _, at := range sources {
+		queries.Go(func() error {
+			all, _ := a.c.askProgress(ctx, at.Place)
+			mu.Lock()
+			defer mu.Unlock()
+			for _, p := range all {
+				position, isElement := strings.CutPrefix(string(p.Task), string(a.id)+".")
+				if n, err := strconv.Atoi(position); isElement && err == nil {
+					running[n] = RunningElement{at.instance, p}
+				}
+			}
+			return nil
+		})
+	}
+	_ = queries.Wait() // the goroutines always return nil
+	return running, nil
+}

@@ -1,0 +1,441 @@
+package submit
+
+import (
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"io"
+	"maps"
+	"net/http"
+	"slices"
+	"sync"
+	"time"
+
+	"golang.org/x/sync/errgroup"
+
+	"github.com/mwqueue/mw/coordinator"
+	"github.com/mwqueue/mw/machine"
+	"github.com/mwqueue/mw/submit/output"
+	"github.com/mwqueue/mw/task"
+	"github.com/mwqueue/mw/task/array"
+)
+
+// A Worker describes a registered worker instance, or a dead instance that still has assignments.
+type Worker struct {
+	Instance string
+	task.Registration
+	Alive    bool      // the worker is registered; if false, only its assignments remain
+	Since    time.Time // registration time, by the service's clock
+	Assigned []task.ID
+
+	// Drained is true if an operator has stopped new assignments with [Client.Drain]. A drained
+	// worker keeps running, whereas a worker that registers as Draining is shutting down.
+	Drained bool
+}
+
+// acceptsTasks reports whether the worker can be assigned new tasks.
+func (w Worker) acceptsTasks() bool { return w.Alive && !w.Draining && !w.Drained }
+
+// Workers lists the workers and their assignments, sorted by instance. It includes dead workers
+// whose tasks the master has not reassigned yet.
+func (c *Client) Workers(ctx context.Context) ([]Worker, error) {
+	var workers []Worker
+	err := c.withSession(ctx, func(s *coordinator.Session) (err error) {
+		workers, err = readWorkers(ctx, s)
+		return err
+	})
+	if err != nil {
+		return nil, fmt.Errorf("submit: list workers: %w", err)
+	}
+	return workers, nil
+}
+
+func readWorkers(ctx context.Context, s *coordinator.Session) ([]Worker, error) {
+	alive, err := children(ctx, s, task.WorkersPath)
+	if err != nil {
+		return nil, err
+	}
+	withAssignments, err := children(ctx, s, task.AssignPath)
+	if err != nil {
+		return nil, err
+	}
+	instances := slices.Concat(alive, withAssignments)
+	slices.Sort(instances)
+	instances = slices.Compact(instances)
+
+	workers := make([]Worker, len(instances))
+	g, ctx := errgroup.WithContext(ctx)
+	g.SetLimit(readsInFlight)
+	for i, instance := range instances {
+		g.Go(func() (err error) {
+			workers[i], err = readWorker(ctx, s, instance)
+			return err
+		})
+	}
+	if err := g.Wait(); err != nil {
+		return nil, err
+	}
+	return slices.DeleteFunc(workers, func(w Worker) bool {
+		return !w.Alive && len(w.Assigned) == 0
+	}), nil
+}
+
+func readWorker(ctx context.Context, s *coordinator.Session, instance string) (Worker, error) {
+	w := Worker{Instance: instance}
+	data, stat, err := s.Get(ctx, task.WorkerPath(instance))
+	switch {
+	case err == nil:
+		w.Registration, w.Alive, w.Since = task.ParseRegistration(data), true, stat.Ctime
+		w.Direct = task.Direct{} // Direct contains a secret, and callers print Worker values
+	case !errors.Is(err, coordinator.ErrNoNode):
+		return w, err
+	}
+	if w.Name == "" {
+		w.Name = instance
+	}
+	names, err := children(ctx, s, task.AssignmentsPath(instance))
+	for _, name := range names {
+		id, _ := task.CutCancel(name)
+		w.Assigned = append(w.Assigned, task.ID(id))
+	}
+	slices.SortFunc(w.Assigned, task.CompareIDs)
+	if err != nil {
+		return w, err
+	}
+	data, _, err = s.Get(ctx, task.AssignmentsPath(instance))
+	if errors.Is(err, coordinator.ErrNoNode) || errors.Is(err, coordinator.ErrNoAuth) {
+		err = nil
+	}
+	w.Drained = task.ParseDrain(data).Draining
+	return w, err
+}
+
+// children lists a znode's children. A missing znode has no children.
+func children(ctx context.Context, s *coordinator.Session, path string) ([]string, error) {
+	names, _, err := s.Children(ctx, path)
+	if errors.Is(err, coordinator.ErrNoNode) {
+		return nil, nil
+	}
+	return names, err
+}
+
+// An assignment describes which worker holds a task, and the task's state on that worker.
+type assignment struct {
+	instance   string // worker instance; empty if the task is not assigned
+	cancelling bool   // the worker is stopping the task
+	running    bool   // the task occupies a slot; set only by readRunning
+	elements   int    // number of running elements, if the task is an array
+
+	// progressAt is the worker's endpoint for progress reports. It is nil if no task on the worker
+	// has reported progress. Only readRunning sets it.
+	progressAt *output.Place
+}
+
+// readAssignments returns the assignment of every assigned task. For an array, it names one of the
+// workers that hold elements.
+func readAssignments(ctx context.Context, s *coordinator.Session) (map[task.ID]assignment, error) {
+	units, err := readUnits(ctx, s)
+	return groupByTask(units), err
+}
+
+// groupByTask merges the assignments of an array's units into one entry per array.
+func groupByTask(units map[task.ID]assignment) map[task.ID]assignment {
+	assignments := make(map[task.ID]assignment, len(units))
+	for name, o := range units {
+		u, _, ok := array.ParseUnit(string(name))
+		if !ok {
+			assignments[name] = o
+			continue
+		}
+		has, known := assignments[u.Task.TaskID()]
+		if !known || o.instance < has.instance {
+			has.instance = o.instance // progressAt stays nil, because only elements report progress
+		}
+		if o.running { // a unit runs one element at a time
+			has.running = true
+			has.elements++
+		}
+		assignments[u.Task.TaskID()] = has
+	}
+	return assignments
+}
+
+// readUnits returns the assignment of every assigned unit. A unit is a task or a range of array
+// elements.
+func readUnits(ctx context.Context, s *coordinator.Session) (map[task.ID]assignment, error) {
+	instances, err := children(ctx, s, task.AssignPath)
+	if err != nil {
+		return nil, err
+	}
+	assignments := make(map[task.ID]assignment)
+	var mu sync.Mutex // protects assignments
+	g, ctx := errgroup.WithContext(ctx)
+	g.SetLimit(readsInFlight)
+	for _, instance := range instances {
+		g.Go(func() error {
+			names, err := children(ctx, s, task.AssignmentsPath(instance))
+			mu.Lock()
+			defer mu.Unlock()
+			for _, name := range names {
+				id, cancelling := task.CutCancel(name)
+				assignments[task.ID(id)] = assignment{instance: instance, cancelling: cancelling}
+			}
+			return err
+		})
+	}
+	return assignments, g.Wait()
+}
+
+// readRunning is like readAssignments, but also determines which tasks occupy a slot.
+func readRunning(ctx context.Context, s *coordinator.Session) (map[task.ID]assignment, error) {
+	units, err := readRunningUnits(ctx, s)
+	return groupByTask(units), err
+}
+
+// readRunningUnits is like readUnits, but also determines which units occupy a slot. A worker
+// starts its units in order and soon returns any surplus, so the oldest units, up to the number of
+// slots, count as running.
+func readRunningUnits(ctx context.Context, s *coordinator.Session) (map[task.ID]assignment, error) {
+	assignments, err := readUnits(ctx, s)
+	if err != nil {
+		return nil, err
+	}
+	slots := make(map[string]int) // free slots per worker instance
+	endpoints := make(map[string]*output.Place)
+	for _, o := range assignments {
+		slots[o.instance] = 0
+	}
+	var mu sync.Mutex // protects slots and endpoints
+	g, ctx := errgroup.WithContext(ctx)
+	g.SetLimit(readsInFlight)
+	for _, instance := range slices.Collect(maps.Keys(slots)) {
+		g.Go(func() error {
+			data, _, err := s.Get(ctx, task.WorkerPath(instance))
+			if errors.Is(err, coordinator.ErrNoNode) || errors.Is(err, coordinator.ErrNoAuth) {
+				return nil // the worker is dead, or its ACL denies access
+			}
+			reg := task.ParseRegistration(data)
+			mu.Lock()
+			defer mu.Unlock()
+			slots[instance] = reg.Slots - reg.Stopping
+			if at := output.PlaceOf(reg); reg.Reports && at.Serves() {
+				endpoints[instance] = &at
+			}
+			return err
+		})
+	}
+	if err := g.Wait(); err != nil {
+		return nil, err
+	}
+	for id, o := range assignments {
+		if o.cancelling {
+			slots[o.instance]--
+		}
+		if o.progressAt = endpoints[o.instance]; o.progressAt != nil {
+			assignments[id] = o
+		}
+	}
+	for _, id := range slices.SortedFunc(maps.Keys(assignments), task.CompareIDs) {
+		if o := assignments[id]; !o.cancelling && slots[o.instance] > 0 {
+			slots[o.instance]--
+			o.running = true
+			assignments[id] = o
+		}
+	}
+	return assignments, nil
+}
+
+// Leads reports whether there is an active master.
+func (c *Client) Leads(ctx context.Context) (bool, error) {
+	var leads bool
+	err := c.withSession(ctx, func(s *coordinator.Session) (err error) {
+		_, leads, err = s.Exists(ctx, task.MasterPath)
+		return err
+	})
+	if err != nil {
+		return false, fmt.Errorf("submit: check for an active master: %w", err)
+	}
+	return leads, nil
+}
+
+// ErrNoWorker reports that no registered worker has the given name.
+var ErrNoWorker = errors.New("submit: no such worker")
+
+// Drain stops or resumes new assignments to a worker, and returns the affected workers. name is an
+// instance, or a worker name that selects all its instances. Running tasks continue, at most until
+// d.HandBack has elapsed. The master applies the change within moments. The error wraps
+// [ErrNoWorker] if no worker matches, and [ErrNotUnderstood] if the master does not support
+// draining.
+func (c *Client) Drain(ctx context.Context, name string, d task.Drain) ([]Worker, error) {
+	var drained []Worker
+	err := c.withSession(ctx, func(s *coordinator.Session) error {
+		drained = nil
+		if _, err := c.checkMasterSupports(ctx, s, []string{task.WordDrain}); err != nil {
+			return err
+		}
+		workers, err := readWorkers(ctx, s)
+		if err != nil {
+			return err
+		}
+		for _, w := range workers {
+			if !w.Alive || w.Instance != name && w.Name != name {
+				continue
+			}
+			if err := writeDrain(ctx, s, w.Instance, d); errors.Is(err, coordinator.ErrNoNode) {
+				continue // the worker left after it was listed
+			} else if err != nil {
+				return err
+			}
+			w.Drained = d.Draining
+			drained = append(drained, w)
+		}
+		if len(drained) == 0 {
+			return ErrNoWorker
+		}
+		return nil
+	})
+	if err != nil {
+		verb := "drain"
+		if !d.Draining {
+			verb = "undrain"
+		}
+		return nil, fmt.Errorf("submit: %s %.100q: %w", verb, name, err)
+	}
+	return drained, nil
+}
+
+// writeDrain updates a worker's drain setting. It retries after a version conflict or a lost reply.
+func writeDrain(ctx context.Context, s *coordinator.Session, instance string, d task.Drain) error {
+	path := task.AssignmentsPath(instance)
+	for {
+		old, stat, err := s.Get(ctx, path)
+		if err != nil {
+			return err
+		}
+		_, err = s.Set(ctx, path, d.Update(old), stat.Version)
+		if !errors.Is(err, coordinator.ErrBadVersion) && !errors.Is(err, coordinator.ErrUnknownOutcome) {
+			return err
+		}
+	}
+}
+
+// An Answer is a master's or worker's report about its process and machine.
+type Answer struct {
+	machine.Report
+
+	// Err is the reason why there is no report, or nil. Older versions cause no error: an older
+	// worker reports only its time, and an older master reports nothing.
+	Err error
+
+	// Asked is the local time halfway between request and response, and Took is the round-trip
+	// time. The remote clock is ahead by Time.Sub(Asked), plus or minus Took/2.
+	Asked time.Time
+	Took  time.Duration
+}
+
+// machineTimeout is the timeout for one machine report, including the TLS handshake.
+const machineTimeout = 3 * time.Second
+
+// The total timeout and the concurrency limit of AskWorkers.
+const (
+	allWorkersTimeout      = 2 * machineTimeout
+	machineQueriesInFlight = 256
+)
+
+// ErrNotAsked reports that a worker was not queried in time, because too many other workers did not
+// respond.
+var ErrNotAsked = errors.New("submit: timed out before the worker could be queried")
+
+// AskMaster fetches the machine report of the active or most recent master.
+func (c *Client) AskMaster(ctx context.Context) Answer {
+	ctx, cancel := context.WithTimeout(ctx, machineTimeout)
+	defer cancel()
+	var r machine.Report
+	began := time.Now()
+	err := c.withSession(ctx, func(s *coordinator.Session) error {
+		began = time.Now()
+		return c.master.query(ctx, s, machine.Path, &r)
+	})
+	if errors.Is(err, errUnsupportedQuery) {
+		err = nil
+	}
+	return newAnswer(r, began, err)
+}
+
+func newAnswer(r machine.Report, began time.Time, err error) Answer {
+	took := time.Since(began)
+	return Answer{Report: r, Err: err, Asked: began.Add(took / 2).Round(0), Took: took}
+}
+
+// AskWorkers fetches the machine reports of all registered workers, keyed by instance. It waits at
+// most six seconds for the workers.
+func (c *Client) AskWorkers(ctx context.Context) (map[string]Answer, error) {
+	places := make(map[string]output.Place)
+	err := c.withSession(ctx, func(s *coordinator.Session) error {
+		instances, err := children(ctx, s, task.WorkersPath)
+		if err != nil {
+			return err
+		}
+		paths := make([]string, len(instances))
+		for i, instance := range instances {
+			paths[i] = task.WorkerPath(instance)
+		}
+		for i, got := range s.GetEach(ctx, paths) {
+			switch {
+			case got.Err == nil:
+				places[instances[i]] = output.PlaceOf(task.ParseRegistration(got.Bytes))
+			case !errors.Is(got.Err, coordinator.ErrNoNode):
+				return got.Err
+			}
+		}
+		return nil
+	})
+	if err != nil {
+		return nil, fmt.Errorf("submit: query the workers: %w", err)
+	}
+	queryCtx, cancel := context.WithTimeout(ctx, allWorkersTimeout)
+	defer cancel()
+	answers := make(map[string]Answer, len(places))
+	var mu sync.Mutex // protects answers
+	var g errgroup.Group
+	g.SetLimit(machineQueriesInFlight)
+	for instance, at := range places {
+		g.Go(func() error {
+			a := c.askWorker(queryCtx, at)
+			if a.Err != nil && queryCtx.Err() != nil {
+				a.Err = ErrNotAsked
+			}
+			mu.Lock()
+			defer mu.Unlock()
+			answers[instance] = a
+			return nil
+		})
+	}
+	_ = g.Wait() // the goroutines always return nil
+	return answers, nil
+}
+
+// askWorker fetches one worker's machine report. If the report has no time, it uses the response's
+// Date header.
+func (c *Client) askWorker(ctx context.Context, at output.Place) Answer {
+	ctx, cancel := context.WithTimeout(ctx, machineTimeout)
+	defer cancel()
+	var r machine.Report
+	began := time.Now()
+	if !at.Serves() {
+		return newAnswer(r, began, errors.New("its registration has no address"))
+	}
+	resp, err := c.outputs.Ask(ctx, at, http.MethodGet, machine.Path, 0)
+	if err != nil {
+		return newAnswer(r, began, err)
+	}
+	defer resp.Body.Close()
+	if resp.StatusCode == http.StatusOK {
+		err = json.NewDecoder(io.LimitReader(resp.Body, 1<<20)).Decode(&r)
+	}
+	if second, dateErr := http.ParseTime(resp.Header.Get("Date")); r.Time.IsZero() && dateErr == nil {
+		r.Time = second.Add(time.Second / 2)
+	}
+	return newAnswer(r, began, err)
+}

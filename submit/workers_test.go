@@ -1,0 +1,56 @@
+package submit_test
+
+import (
+	"net"
+	"net/http"
+	"testing"
+	"time"
+
+	"github.com/mwqueue/mw/coordinator"
+	"github.com/mwqueue/mw/direct"
+	"github.com/mwqueue/mw/machine"
+	"github.com/mwqueue/mw/task"
+	"github.com/mwqueue/mw/worker/output"
+)
+
+func TestAskWorkersReturnsMachineReports(t *testing.T) {
+	addr := server(t)
+	s := connect(t, addr)
+	here := &net.TCPAddr{IP: net.IPv4(127, 0, 0, 1)}
+	l, err := direct.Listen(here, here)
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer l.Close()
+	l.SetInstance("w1")
+	dir := t.TempDir()
+	mux := http.NewServeMux()
+	mux.Handle("GET "+machine.Path, output.JSON(func() any { return machine.Report{Machine: machine.Here(dir), RunAs: "ann"} }))
+	earlier := http.NewServeMux() // an older worker responds with 404
+	go func() { _ = http.Serve(l.HTTP(), mux) }()
+	old, err := direct.Listen(here, here)
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer old.Close()
+	old.SetInstance("w2")
+	go func() { _ = http.Serve(old.HTTP(), earlier) }()
+	for instance, r := range map[string]task.Registration{"w1": {Direct: l.Record()}, "w2": {Direct: old.Record()}, "w3": {}} {
+		if _, err := s.Create(t.Context(), task.WorkerPath(instance), r.Encode(), coordinator.Ephemeral); err != nil {
+			t.Fatal(err)
+		}
+	}
+	answers, err := open(t, addr).AskWorkers(t.Context())
+	if err != nil {
+		t.Fatal(err)
+	}
+	if a := answers["w1"]; a.Err != nil || a.RunAs != "ann" || a.Disk == nil || a.Time.Sub(a.Asked).Abs() > a.Took {
+		t.Errorf("w1: %+v", a)
+	}
+	if a := answers["w2"]; a.Err != nil || a.Time.Sub(a.Asked).Abs() > a.Took+time.Second {
+		t.Errorf("w2: %+v", a)
+	}
+	if a := answers["w3"]; a.Err == nil {
+		t.Errorf("w3 has no address: got %+v, want an error", a)
+	}
+}
