@@ -18,7 +18,7 @@ func TestUnreachableWorkerIsReportedOnce(t *testing.T) {
 	gone := fmt.Errorf("submit: worker at w1:1: %w", io.EOF)
 	err := errors.Join(errors.Join(gone, gone), gone)
 	if got, want := cmdline.ErrorText(firstError(err)), "worker at w1:1: EOF"; got != want {
-		t.Errorf("said %q, want %q", got, want)
+		t.Errorf("got %q, want %q", got, want)
 	}
 }
 

@@ -21,7 +21,7 @@ func TestEveryTaskFlagIsAWorkflowField(t *testing.T) {
 	for _, f := range cmdline.OwnFlags(SubmitCommand().Flags) {
 		flags = append(flags, f.Names()[0])
 	}
-	page, err := os.ReadFile(filepath.Join("..", "..", "..", "..", "docs", "files.md"))
+	page, err := os.ReadFile(filepath.Join("..", "..", "..", "..", "docs", "guides", "workflows.md"))
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -29,7 +29,7 @@ func TestEveryTaskFlagIsAWorkflowField(t *testing.T) {
 	for _, f := range taskFormat().Fields {
 		fields = append(fields, f.Name)
 		if !strings.Contains(string(page), "`"+f.Name+"`") {
-			t.Errorf("docs/files.md does not mention %s", f.Name)
+			t.Errorf("docs/guides/workflows.md does not mention %s", f.Name)
 		}
 	}
 	slices.Sort(flags)

@@ -31,7 +31,7 @@ func TestTruncationNotice(t *testing.T) {
 	for _, tt := range tests {
 		t.Run(tt.name, func(t *testing.T) {
 			if got := truncationNotice(tt.query, tt.listing); got != tt.want {
-				t.Errorf("said %q, want %q", got, tt.want)
+				t.Errorf("got %q, want %q", got, tt.want)
 			}
 		})
 	}
