@@ -27,7 +27,7 @@ import (
 
 type Greeting struct{ Name string }
 
-// Greet is a kind of task. Who submits one and who handles it share the definition.
+// Greet defines a kind of task. Clients and workers share this definition.
 var Greet = mw.Define[Greeting, string]("greet", mw.Timeout(time.Minute), mw.Retry(3, mw.Backoff{}))
 
 func work(ctx context.Context, client *mw.Client) error {
@@ -35,7 +35,7 @@ func work(ctx context.Context, client *mw.Client) error {
 	Greet.Handle(mux, func(ctx context.Context, g Greeting) (string, error) {
 		return "hello " + g.Name, nil
 	})
-	return mw.NewWorker(mw.WorkerConfig{Client: client, Mux: mux}).Run(ctx) // until ctx ends and what runs is done
+	return mw.NewWorker(mw.WorkerConfig{Client: client, Mux: mux}).Run(ctx) // drains when ctx is cancelled
 }
 
 func greet(ctx context.Context, client *mw.Client) error {
