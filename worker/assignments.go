@@ -11,11 +11,11 @@ import (
 	"github.com/mwqueue/mw/task/array"
 )
 
-// listed takes a new list of the assignments. The loop calls it.
-func (i *instance) listed(c coordinator.Children) {
-	ids, cancelled, foreign := taskIDs(c.Names)
+// handleListing applies a new listing of the instance's assignments. It runs on the event loop.
+func (i *instance) handleListing(c coordinator.Children) {
+	ids, cancelled, foreign := parseAssignmentNames(c.Names)
 	if foreign > 0 {
-		i.log.Debug().Int("count", foreign).Msg("assignments with names that are no task IDs")
+		i.log.Debug().Int("count", foreign).Msg("ignoring assignments whose names are not task IDs")
 	}
 	for _, u := range cancelledElements(c.Names) {
 		i.w.turns.Cancel(i.name, u, ErrMoved)
@@ -23,7 +23,7 @@ func (i *instance) listed(c coordinator.Children) {
 	changes := i.slots.list(ids, cancelled, c.Stat.Pzxid, c.Zxid)
 	i.readWith(c.Read, changes.read...)
 	for _, a := range changes.stop {
-		i.log.Info().Str("task", string(a.task)).Msg("assignment taken away")
+		i.log.Info().Str("task", string(a.task)).Msg("assignment revoked")
 		a.attempt.moved.Store(true)
 		i.runs[a](ErrMoved)
 	}
@@ -34,12 +34,12 @@ func (i *instance) listed(c coordinator.Children) {
 	i.handBack(changes.unstarted)
 }
 
-// taskIDs returns the tasks, and units of arrays, whose assignments have those names, which of them are
-// cancelled, and how many other names there are.
-func taskIDs(names []string) (ids, cancelled []task.ID, foreign int) {
+// parseAssignmentNames parses the names of assignment znodes. It returns the IDs of all assigned
+// tasks and array units, the subset that is cancelled, and the number of invalid names.
+func parseAssignmentNames(names []string) (ids, cancelled []task.ID, foreign int) {
 	for _, name := range names {
 		if _, someElements, isUnit := array.ParseUnit(name); isUnit {
-			if !someElements { // see cancelledElements
+			if !someElements { // cancellation markers are handled by cancelledElements
 				ids = append(ids, task.ID(name))
 			}
 			continue
@@ -58,8 +58,8 @@ func taskIDs(names []string) (ids, cancelled []task.ID, foreign int) {
 	return ids, cancelled, foreign
 }
 
-// haveRead takes what a reading has found. The loop calls it.
-func (i *instance) haveRead(g *reading) {
+// handleRead applies the result of reading an assignment. It runs on the event loop.
+func (i *instance) handleRead(g *pendingRead) {
 	if g.attempt == nil {
 		i.read(i.slots.gone(g.assignment))
 		return
@@ -69,47 +69,47 @@ func (i *instance) haveRead(g *reading) {
 	}
 }
 
-// assignmentTree is what writeStarted needs of a session.
-type assignmentTree interface {
+// assignmentClient is the part of a session that markStarted uses.
+type assignmentClient interface {
 	Get(ctx context.Context, path string) ([]byte, coordinator.Stat, error)
 	Set(ctx context.Context, path string, data []byte, version int32) (coordinator.Stat, error)
 }
 
-// writeStarted writes into the assignment that its attempt starts, if the task was
-// lost before: [task.Assignment] says what follows from it. It blocks until that is
-// written. After an error the attempt must not start.
-func writeStarted(ctx context.Context, s assignmentTree, a *attempt) error {
+// markStarted records the attempt's start time in the assignment, if the task was lost before or
+// runs at most once. See [task.Assignment] for how the master uses the mark. markStarted blocks
+// until the write succeeds. If it returns an error, the attempt must not start.
+func markStarted(ctx context.Context, s assignmentClient, a *attempt) error {
 	if !a.assigned.Marked() && !a.spec.AtMostOnce {
 		return nil
 	}
 	started := a.assigned
 	started.Started = time.Now().UnixMilli()
-	started.Alone = started.Suspect() // see slots.start
+	started.Alone = started.Suspect() // slots.start runs suspects in isolation
 	path := task.AssignmentPath(a.instance, a.task)
-	pause := coordinator.Backoff{First: firstPause, Most: lastPause}
+	pause := coordinator.Backoff{First: minBackoff, Most: maxBackoff}
 	for {
-		err := tryWriteStarted(ctx, s, path, started, a.fence)
+		err := tryMarkStarted(ctx, s, path, started, a.fence)
 		switch {
 		case err == nil:
 			a.assigned = started
 			return nil
 		case !isTemporary(err) || ctx.Err() != nil:
-			return fmt.Errorf("write start into %s: %w", path, err)
+			return fmt.Errorf("mark %s as started: %w", path, err)
 		}
 		if err := pause.Wait(ctx); err != nil {
-			return fmt.Errorf("write start into %s: %w", path, err)
+			return fmt.Errorf("mark %s as started: %w", path, err)
 		}
 	}
 }
 
-// tryWriteStarted writes into the assignment that was created by fence, and into no
-// other: one that was made again under that name is another attempt's. The service
-// compares only versions, so an assignment that is made between the read and the write
-// is written to; it is not ours then, either.
+// tryMarkStarted updates the assignment only if its creation zxid equals fence. A recreated
+// assignment with the same name belongs to another attempt. ZooKeeper compares only versions, so an
+// assignment that is recreated between the read and the write is still overwritten; ErrMoved is
+// returned in that case too.
 //
-// After a lost answer the data may be there already. A read of this session does not
-// fall behind a write that was refused, so we find it in the end.
-func tryWriteStarted(ctx context.Context, s assignmentTree, path string, started task.Assignment, fence int64) error {
+// After a lost reply, the data may already be stored. A retry eventually sees it, because a
+// session's reads are never older than its last rejected write.
+func tryMarkStarted(ctx context.Context, s assignmentClient, path string, started task.Assignment, fence int64) error {
 	data, stat, err := s.Get(ctx, path)
 	if err == nil && stat.Czxid == fence {
 		if task.ParseAssignment(data) == started {
@@ -123,9 +123,38 @@ func tryWriteStarted(ctx context.Context, s assignmentTree, path string, started
 	return err
 }
 
-// isTemporary reports whether the same write may succeed later. After a bad version it
-// does: somebody has written since we read.
+// isTemporary reports whether a write that failed with err may succeed on retry. A bad version is
+// temporary: it only means that another client wrote after our read.
 func isTemporary(err error) bool {
 	return errors.Is(err, coordinator.ErrUnknownOutcome) || errors.Is(err, coordinator.ErrNoServer) ||
 		errors.Is(err, coordinator.ErrTryLater) || errors.Is(err, coordinator.ErrBadVersion)
+}
+
+// handleDrain applies a drain request from "mw drain". Masters stop assigning to a drained worker,
+// so the worker only has to enforce the deadline. It stays registered and can be resumed.
+//
+// handleDrain returns a channel that fires at the deadline, or nil if there is no deadline. It runs
+// on the event loop.
+func (i *instance) handleDrain(data []byte) (deadline <-chan time.Time) {
+	i.w.drain = data
+	i.slots.evicted = false
+	d := task.ParseDrain(data)
+	if d.Draining {
+		i.w.turns.GiveBack(i.name)
+	}
+	if !d.Draining || d.HandBack <= 0 {
+		return nil
+	}
+	return time.After(time.Duration(d.HandBack))
+}
+
+// evictTasks interrupts all running tasks and hands back queued tasks, so that the master reassigns
+// them. It runs on the event loop when the drain deadline passes.
+func (i *instance) evictTasks() {
+	i.log.Info().Int("tasks", len(i.runs)).Msg("drain deadline passed; handing tasks over to other workers")
+	i.slots.evicted = true
+	i.handBack(i.slots.unqueue(func(*assignment) bool { return true }))
+	for _, end := range i.runs {
+		end(ErrStopped)
+	}
 }

@@ -14,11 +14,10 @@ import (
 	"github.com/mwqueue/mw/task"
 )
 
-// fakeAssignment is one assignment's znode. What is in faults happens to the
-// sets, one each.
+// fakeAssignment simulates one assignment znode. Each Set consumes one entry of faults.
 type fakeAssignment struct {
 	data    []byte
-	zxid    int64 // 0: there is none
+	zxid    int64 // 0 if the znode does not exist
 	faults  []fault
 	sets    int
 	version int32
@@ -37,7 +36,7 @@ func (f *fakeAssignment) Set(ctx context.Context, path string, data []byte, vers
 	if len(f.faults) > 0 {
 		next, f.faults = f.faults[0], f.faults[1:]
 	}
-	if errors.Is(next.err, coordinator.ErrBadVersion) { // somebody was faster
+	if errors.Is(next.err, coordinator.ErrBadVersion) { // simulate a concurrent write
 		f.version++
 		return coordinator.Stat{}, next.err
 	}
@@ -52,8 +51,8 @@ func (f *fakeAssignment) Set(ctx context.Context, path string, data []byte, vers
 	return stat, errors.Join(err, next.err)
 }
 
-// Who reads an assignment can tell whether its attempt has begun, if it matters.
-func TestStartIsWrittenIfItMatters(t *testing.T) {
+// The start is recorded in the assignment only for tasks that were lost before.
+func TestMarkStarted(t *testing.T) {
 	unknown := fmt.Errorf("%w: connection lost", coordinator.ErrUnknownOutcome)
 	started, alone := `{"attempt":2,"lost":1,"started":%d}`, `{"attempt":3,"lost":2,"started":%d,"alone":true}`
 	tests := []struct {
@@ -66,15 +65,15 @@ func TestStartIsWrittenIfItMatters(t *testing.T) {
 		err    error
 	}{
 		{name: "first run", data: `{"attempt":1}`, zxid: 7, want: `{"attempt":1}`},
-		{name: "by hand", zxid: 7},
+		{name: "manual assignment", zxid: 7},
 		{name: "lost once", data: `{"attempt":2,"lost":1}`, zxid: 7, want: started, sets: 1},
 		{name: "suspect", data: `{"attempt":3,"lost":2}`, zxid: 7, want: alone, sets: 1},
 		{name: "moved", data: `{"attempt":2,"lost":1}`, err: ErrMoved},
 		{name: "moved away and back", data: `{"attempt":2,"lost":1}`, zxid: 8, want: `{"attempt":2,"lost":1}`, err: ErrMoved},
-		{name: "written by hand meanwhile", data: `{"attempt":2,"lost":1}`, zxid: 7, want: started, sets: 2,
+		{name: "concurrent write", data: `{"attempt":2,"lost":1}`, zxid: 7, want: started, sets: 2,
 			faults: []fault{{coordinator.ErrBadVersion, false}}},
-		{name: "answer lost, written", data: `{"attempt":2,"lost":1}`, zxid: 7, faults: []fault{{unknown, true}}, want: started, sets: 1},
-		{name: "answer lost, not written", data: `{"attempt":2,"lost":1}`, zxid: 7, faults: []fault{{unknown, false}}, want: started, sets: 2},
+		{name: "reply lost, applied", data: `{"attempt":2,"lost":1}`, zxid: 7, faults: []fault{{unknown, true}}, want: started, sets: 1},
+		{name: "reply lost, not applied", data: `{"attempt":2,"lost":1}`, zxid: 7, faults: []fault{{unknown, false}}, want: started, sets: 2},
 		{name: "disk full for a while", data: `{"attempt":2,"lost":1}`, zxid: 7, want: started, sets: 3,
 			faults: []fault{{coordinator.ErrTryLater, false}, {coordinator.ErrTryLater, false}}},
 		{name: "refused", data: `{"attempt":2,"lost":1}`, zxid: 7, faults: []fault{{coordinator.ErrNoAuth, false}}, sets: 1, err: coordinator.ErrNoAuth},
@@ -84,13 +83,13 @@ func TestStartIsWrittenIfItMatters(t *testing.T) {
 			f := &fakeAssignment{[]byte(tt.data), tt.zxid, tt.faults, 0, 3}
 			a := &attempt{instance: "w", task: taskNumber(1), fence: 7, assigned: task.ParseAssignment([]byte(tt.data))}
 			began := time.Now()
-			err := writeStarted(t.Context(), f, a)
+			err := markStarted(t.Context(), f, a)
 			if !errors.Is(err, tt.err) || f.sets != tt.sets {
-				t.Fatalf("%s: %v by %d sets, want %v by %d", tt.name, err, f.sets, tt.err, tt.sets)
+				t.Fatalf("%s: got %v after %d sets, want %v after %d", tt.name, err, f.sets, tt.err, tt.sets)
 			}
 			if err != nil {
 				if tt.want != "" && string(f.data) != tt.want {
-					t.Errorf("%s: the other assignment has become %s", tt.name, f.data)
+					t.Errorf("%s: the recreated assignment was overwritten with %s", tt.name, f.data)
 				}
 				return
 			}
@@ -106,18 +105,17 @@ func TestStartIsWrittenIfItMatters(t *testing.T) {
 	}
 }
 
-// The end of the session ends the tries.
-func TestWritingTheStartEndsWithTheSession(t *testing.T) {
+func TestMarkStartedStopsOnSessionLoss(t *testing.T) {
 	ctx, cancel := context.WithCancelCause(t.Context())
 	cancel(coordinator.ErrSessionLost)
 	f := &fakeAssignment{nil, 7, []fault{{coordinator.ErrNoServer, false}}, 0, 0}
 	a := &attempt{instance: "w", task: taskNumber(1), fence: 7, assigned: task.Assignment{Attempt: 2, Lost: 1}}
-	if err := writeStarted(ctx, f, a); err == nil || a.assigned.Started != 0 {
+	if err := markStarted(ctx, f, a); err == nil || a.assigned.Started != 0 {
 		t.Errorf("writeStarted = %v, attempt has %+v", err, a.assigned)
 	}
 }
 
-func TestRecordsSayHowManyWorkersDied(t *testing.T) {
+func TestRecordCountsWorkerDeaths(t *testing.T) {
 	a := &attempt{number: 4, assigned: task.Assignment{Lost: 2}, spec: task.Spec{Shell: "false", Retries: 3}}
 	for outcome, want := range map[task.Outcome]int{task.OutcomeFailed: 2, task.OutcomeInterrupted: 2, task.OutcomeLost: 3} {
 		if r, _ := a.conclude(task.Attempt{Outcome: outcome}); r.Deaths != want {

@@ -12,15 +12,15 @@ import (
 	"github.com/mwqueue/mw/worker"
 )
 
-// BenchmarkTasks runs tasks from assignment to recorded status, with fsync:
-// the master is made by hand and keeps a few hundred assigned.
+// BenchmarkTasks measures tasks from assignment to recorded status, with fsync. The benchmark acts
+// as the master and keeps a few hundred tasks assigned.
 func BenchmarkTasks(b *testing.B) {
 	b.Run("handler", func(b *testing.B) { benchmarkTasks(b, `{"handler":"nop"}`) })
 	b.Run("command", func(b *testing.B) { benchmarkTasks(b, `{"argv":["/bin/true"]}`) })
 }
 
 func benchmarkTasks(b *testing.B, spec string) {
-	cfg, p := serverAndPerson(b)
+	cfg, p := serverAndDriver(b)
 	startWorker(b, worker.Config{
 		Coordinator: cfg, Slots: 16,
 		Handlers: map[string]worker.Handler{"nop": func(context.Context, worker.Task) ([]byte, error) { return nil, nil }},
@@ -64,15 +64,15 @@ func benchmarkTasks(b *testing.B, spec string) {
 	b.ReportMetric(float64(b.N)/b.Elapsed().Seconds(), "tasks/s")
 }
 
-// BenchmarkElements runs the elements of an array, from the assignment of ranges to their reports.
+// BenchmarkElements measures array elements from the assignment of their ranges to their reports.
 func BenchmarkElements(b *testing.B) {
 	b.Run("handler", func(b *testing.B) { benchmarkElements(b, 10_000, `{"handler":"nop","array":{"count":%d}}`) })
 	b.Run("command", func(b *testing.B) { benchmarkElements(b, 20, `{"argv":["/bin/true"],"array":{"count":%d}}`) })
 }
 
 func benchmarkElements(b *testing.B, together int, spec string) {
-	const slots = 4 // more units than that would be handed back after a while
-	cfg, p := serverAndPerson(b)
+	const slots = 4 // additional units would be handed back after maxSlotWait
+	cfg, p := serverAndDriver(b)
 	startWorker(b, worker.Config{
 		Coordinator: cfg, Slots: slots,
 		Handlers: map[string]worker.Handler{"nop": func(context.Context, worker.Task) ([]byte, error) { return nil, nil }},

@@ -13,22 +13,23 @@ import (
 	"syscall"
 	"time"
 
+	"github.com/mwqueue/mw/internal/ctxtime"
 	"github.com/mwqueue/mw/task"
 	"github.com/mwqueue/mw/worker/guard"
 	"golang.org/x/sys/unix"
 )
 
-// Exit statuses of commands that could not be run, as shells have them.
+// Exit codes that follow the shell's conventions.
 const (
 	exitNotExecutable = 126
 	exitNotFound      = 127
-	exitSignal        = 128 // plus the signal
+	exitSignal        = 128 // added to the signal number
 )
 
 var errNoGuard = &startError{exitNotExecutable, errors.New("worker: no guard configured: this worker runs handlers only")}
 
-// startError says why a command cannot be run by its own fault, and the exit status that
-// stands for it.
+// A startError is a failure to start a command that is the task's fault, not the worker's. It
+// carries the exit code to record.
 type startError struct {
 	exit int
 	err  error
@@ -37,9 +38,9 @@ type startError struct {
 func (e *startError) Error() string { return e.err.Error() }
 func (e *startError) Unwrap() error { return e.err }
 
-// runCommand makes an attempt with a command, in the guard. A record says that the command
-// failed; an error says that this worker could not start it. ctx ends the command; live is the
-// same without the limits of its time.
+// runCommand runs a command through the guard and returns the attempt record. An error means that
+// this worker could not start the command; a failure of the command itself is in the record.
+// Cancelling ctx kills the command. live is ctx without the task's timeout and expiry.
 func (w *Worker) runCommand(live, ctx context.Context, a *attempt, deadline time.Time) (task.Attempt, error) {
 	dir, scratch, err := w.workingDir(a)
 	if err != nil {
@@ -50,9 +51,9 @@ func (w *Worker) runCommand(live, ctx context.Context, a *attempt, deadline time
 	}
 	if socket := w.sockets.Take(a.progress); socket != nil {
 		defer socket.Free()
-		a.reports = socket.Path
+		a.progressSocket = socket.Path
 	}
-	req, err := w.request(a, dir, deadline)
+	req, err := w.guardRequest(a, dir, deadline)
 	if err != nil {
 		return w.dir.startFailureIn(dir, scratch != nil, err)
 	}
@@ -75,35 +76,35 @@ func (w *Worker) runCommand(live, ctx context.Context, a *attempt, deadline time
 	}
 	cmd, err := w.launcher.Start(ctx, req)
 	if err != nil {
-		return notLaunched(context.Cause(ctx), err)
+		return launchFailure(context.Cause(ctx), err)
 	}
 	end, cause := cmd.Wait(ctx, w.grace(a))
-	tooMuch := group.Exceeded()
-	if tooMuch {
-		end = killedAtStart(end)
+	outOfMemory := group.Exceeded()
+	if outOfMemory {
+		end = execErrorAsKill(end)
 	}
 	if end.Unstarted || end.Errno != 0 && cause == nil && !end.Revoked {
-		return w.dir.startFailureIn(dir, scratch != nil, w.dir.whyNotStarted(end, req.Path))
+		return w.dir.startFailureIn(dir, scratch != nil, w.dir.diagnoseStartError(end, req.Path))
 	}
 	r := commandRecord(end, cause, a.assigned.Charged())
-	if tooMuch {
-		blameMemory(&r, a.spec.Needs[task.Memory])
+	if outOfMemory {
+		recordOutOfMemory(&r, a.spec.Needs[task.Memory])
 	}
-	w.dir.outputs.Added(outputFault(end), r.StdoutBytes, r.StderrBytes)
-	if scratch != nil && !scratch.isAsMade() {
+	w.dir.outputs.Added(outputError(end), r.StdoutBytes, r.StderrBytes)
+	if scratch != nil && !scratch.isPristine() {
 		w.keepFiles(live, a, dir, &r)
 	}
 	return r, nil
 }
 
-// errNeverRan says that we ended an attempt before its command was sent to a guard process. So the
-// task is handed back as if it had never been here, which matters if it may run only once.
-var errNeverRan = errors.New("worker: ended before it started")
+// errNeverRan means that the worker aborted an attempt before sending its command to the guard. The
+// task is handed back without a record, so an at-most-once task can still run elsewhere.
+var errNeverRan = errors.New("worker: attempt aborted before it started")
 
-// notLaunched returns the record of an attempt that we ended while no guard process took
-// its command; cause is why we did. There is none if the task is to run elsewhere, see errNeverRan.
-// If we did not end it, or its time ran out, the worker is to blame, and err comes back.
-func notLaunched(cause, err error) (task.Attempt, error) {
+// launchFailure decides the outcome of an attempt whose command never reached the guard. cause is
+// the reason why the worker aborted the attempt, if it did. An interrupted attempt yields
+// errNeverRan. Without a cause, or after a timeout, the worker is at fault and err is returned.
+func launchFailure(cause, err error) (task.Attempt, error) {
 	if cause == nil || errors.Is(cause, ErrTimedOut) {
 		return task.Attempt{}, err
 	}
@@ -113,38 +114,35 @@ func notLaunched(cause, err error) (task.Attempt, error) {
 	return task.Attempt{Outcome: outcomeOf(cause)}, nil
 }
 
-// keepFiles keeps what a command has left in its scratch directory. With [Config.Keep] that can
-// take long, and the report waits for it: a task that is done has its files. If the worker stops
-// or loses its session first, the attempt counts as interrupted, so that the task runs again.
+// keepFiles stores the files that a command left in its scratch directory. With [Config.Keep] this
+// can be slow. The report waits for it, so that a done task always has its files. If the worker
+// stops or loses its session first, the attempt is recorded as interrupted and the task runs again.
 func (w *Worker) keepFiles(live context.Context, a *attempt, dir string, r *task.Attempt) {
-	ctx, cancel := outlive(live, w.grace(a))
+	ctx, cancel := withGracePeriod(live, w.grace(a))
 	defer cancel()
 	files, err := w.dir.outputs.KeepFiles(ctx, a.output(), dir)
 	if r.Files = files; err == nil {
 		return
 	}
+	// NB: clients match "files not kept" in the record.
 	r.Error = strings.TrimPrefix(r.Error+"; files not kept: "+err.Error(), "; ")
 	if ctx.Err() != nil && r.Outcome == task.OutcomeDone {
 		r.Outcome = task.OutcomeInterrupted
 	}
 }
 
-// outlive returns a context that ends when live was ended for that time by what interrupts an
-// attempt; at once if it has ended before, for then the command has had the time. It goes on when
-// the task is cancelled: people may want its files.
-func outlive(live context.Context, grace time.Duration) (ctx context.Context, cancel func()) {
+// withGracePeriod returns a context that is cancelled grace after live is interrupted. If live was
+// already interrupted, the context is cancelled immediately, because the command has used up the
+// grace period. Cancelling the task does not cancel the context, because users may still need the
+// task's files.
+func withGracePeriod(live context.Context, grace time.Duration) (ctx context.Context, cancel func()) {
 	ctx, end := context.WithCancelCause(context.WithoutCancel(live))
 	interrupt := func(after time.Duration) {
 		cause := context.Cause(live)
 		if cause == nil || outcomeOf(cause) != task.OutcomeInterrupted {
 			return
 		}
-		if after > 0 {
-			select {
-			case <-time.After(after):
-			case <-ctx.Done():
-			}
-		}
+		_ = ctxtime.Sleep(ctx, after)
 		end(cause)
 	}
 	interrupt(0)
@@ -152,7 +150,7 @@ func outlive(live context.Context, grace time.Duration) (ctx context.Context, ca
 	return ctx, func() { stop(); end(nil) }
 }
 
-// workingDir returns where the command is to run: the task's directory, or a scratch
+// workingDir returns the command's working directory: the directory in the spec, or else a scratch
 // directory.
 func (w *Worker) workingDir(a *attempt) (dir string, s *scratch, err error) {
 	if a.spec.Dir == "" {
@@ -161,7 +159,7 @@ func (w *Worker) workingDir(a *attempt) (dir string, s *scratch, err error) {
 		}
 		return s.path, s, nil
 	}
-	info, err := w.dir.statFor(a.spec.Dir)
+	info, err := w.dir.statAsUser(a.spec.Dir)
 	if errors.Is(err, fs.ErrNotExist) {
 		return "", nil, &startError{exitNotExecutable, fmt.Errorf("worker %s has no directory %s", a.instance, a.spec.Dir)}
 	}
@@ -177,16 +175,16 @@ func (w *Worker) workingDir(a *attempt) (dir string, s *scratch, err error) {
 	return dir, nil, nil
 }
 
-// writeStdin makes the file that a command has as its stdin, and returns its path: none if
-// the task has no stdin. The caller removes it at the end.
+// writeStdin writes the task's stdin to a file and returns the path, or "" if the task has no
+// stdin. The caller must remove the file.
 func (d *directory) writeStdin(a *attempt) (path string, err error) {
 	if len(a.spec.Stdin) == 0 {
 		return "", nil
 	}
-	path = d.beside(a, stdinSuffix)
+	path = d.attemptPath(a, stdinSuffix)
 	err = os.WriteFile(path, a.spec.Stdin, 0o600)
 	if err == nil {
-		err = d.runAs.Own(path) // for those that open /dev/stdin
+		err = d.runAs.Own(path) // so that the command can open /dev/stdin
 	}
 	if err != nil {
 		_ = os.Remove(path)
@@ -195,8 +193,8 @@ func (d *directory) writeStdin(a *attempt) (path string, err error) {
 	return path, nil
 }
 
-// request says what the guard is to run.
-func (w *Worker) request(a *attempt, dir string, deadline time.Time) (guard.Request, error) {
+// guardRequest builds the request that makes the guard run the attempt's command.
+func (w *Worker) guardRequest(a *attempt, dir string, deadline time.Time) (guard.Request, error) {
 	base := w.cfg.Env
 	if a.spec.HookOf != "" {
 		base = slices.Concat(base, w.cfg.HookEnv)
@@ -206,18 +204,18 @@ func (w *Worker) request(a *attempt, dir string, deadline time.Time) (guard.Requ
 	switch {
 	case len(argv) == 0:
 		argv = []string{"sh", "-c", a.spec.Shell}
-	case filepath.IsAbs(argv[0]): // if the kernel does not find it, see whyNotStarted
+	case filepath.IsAbs(argv[0]): // diagnoseStartError handles a missing file
 		path = argv[0]
 	default:
 		err := w.dir.runAs.Do(func() (err error) {
-			path, err = lookPath(w.dir.runAs, argv[0], valueOf(env, "PATH"), dir)
+			path, err = lookPath(w.dir.runAs, argv[0], lookupEnv(env, "PATH"), dir)
 			return err
 		})
 		if err != nil {
 			return guard.Request{}, err
 		}
 	}
-	reserve := w.cfg.OutputTotal / 8 // so that one command cannot take the room of all others
+	reserve := w.cfg.OutputTotal / 8 // so that one command cannot use up the whole output quota
 	return guard.Request{
 		Lease: a.lease, Path: path, Argv: argv, Env: env, Dir: dir, Limit: w.cfg.OutputLimit,
 		Total: w.cfg.OutputTotal - reserve, Share: reserve / int64(2*w.cfg.Slots),
@@ -226,21 +224,21 @@ func (w *Worker) request(a *attempt, dir string, deadline time.Time) (guard.Requ
 	}, nil
 }
 
-// commandRecord says how an attempt ended whose command the guard has run. cause is why we
-// ended it, nil if we did not. charged says whether the task is blamed for the death of the
-// guard.
+// commandRecord builds the attempt record for a command that the guard ran. cause is the reason why
+// the worker killed the command, or nil. charged is true if a death of the guard counts against
+// this task.
 func commandRecord(e guard.End, cause error, charged bool) task.Attempt {
 	r := task.Attempt{
 		Stdout: e.Stdout.Tail, StdoutBytes: e.Stdout.Bytes,
 		Stderr: e.Stderr.Tail, StderrBytes: e.Stderr.Bytes,
-		Exit: e.Code, Error: outputFault(e),
+		Exit: e.Code, Error: outputError(e),
 	}
 	if e.Signal != 0 {
 		r.Exit = exitSignal + int(e.Signal)
 		r.Signal = unix.SignalName(e.Signal)
 	}
 	if e.Stuck {
-		r.Error = "still in a system call long after SIGKILL; output not known"
+		r.Error = "the process is stuck in a system call and did not exit after SIGKILL; its output is unknown"
 	}
 	switch {
 	case e.GuardDied:
@@ -260,8 +258,11 @@ func commandRecord(e guard.End, cause error, charged bool) task.Attempt {
 	return r
 }
 
-// outputFault says which output is not kept as a whole, and why.
-func outputFault(e guard.End) string {
+// outputError describes which streams were not stored completely, and why. It returns "" if both
+// were stored.
+//
+// NB: clients match "not kept" in the record.
+func outputError(e guard.End) string {
 	var faults []string
 	for _, s := range []struct{ name, fault string }{{"stdout", e.Stdout.Fault}, {"stderr", e.Stderr.Fault}} {
 		if s.fault != "" {
@@ -271,36 +272,38 @@ func outputFault(e guard.End) string {
 	return strings.Join(faults, "; ")
 }
 
-// whyNotStarted is notStarted with a look at the file: nobody may have looked before.
-func (d *directory) whyNotStarted(e guard.End, path string) error {
-	err := notStarted(e, path)
+// diagnoseStartError refines classifyStartError by inspecting the executable, which has not been
+// checked yet if the spec gave an absolute path.
+func (d *directory) diagnoseStartError(e guard.End, path string) error {
+	err := classifyStartError(e, path)
 	if _, blamed := errors.AsType[*startError](err); blamed {
 		return cmp.Or(d.runAs.Do(func() error { return checkExecutable(d.runAs, path) }), err)
 	}
 	return err
 }
 
-// notStarted says why the guard did not start a command. It is a startError only where the
-// command is to blame.
-func notStarted(e guard.End, path string) error {
+// classifyStartError returns the reason why the guard did not start a command. The error is a
+// startError only if the task is at fault.
+func classifyStartError(e guard.End, path string) error {
 	if e.Unstarted {
-		return errors.New("the guard process does not run")
+		return errors.New("the guard process is not running")
 	}
 	err := fmt.Errorf("exec %s: %w", path, e.Errno)
 	if e.GuardFault {
 		return err
 	}
 	switch e.Errno {
-	case syscall.EAGAIN, syscall.ENOMEM, syscall.EMFILE, syscall.ENFILE, syscall.EIO: // the machine is full, or broken
+	// The machine is out of resources, or broken.
+	case syscall.EAGAIN, syscall.ENOMEM, syscall.EMFILE, syscall.ENFILE, syscall.EIO:
 		return err
-	case syscall.ENOENT: // the file is there
+	case syscall.ENOENT: // the file exists, so its interpreter is missing
 		return &startError{exitNotFound, fmt.Errorf("exec %s: %w", path, guard.ErrNoInterpreter)}
 	}
 	return &startError{exitNotExecutable, err}
 }
 
-// startFailure returns the record of a task that cannot be run by its own fault: of a
-// startError. Any other error comes back.
+// startFailure converts a startError into the record of a failed attempt. It returns any other
+// error unchanged.
 func startFailure(err error) (task.Attempt, error) {
 	e, ok := errors.AsType[*startError](err)
 	if !ok {
@@ -309,9 +312,9 @@ func startFailure(err error) (task.Attempt, error) {
 	return task.Attempt{Outcome: task.OutcomeFailed, Exit: e.exit, Error: err.Error()}, nil
 }
 
-// startFailureIn is startFailure for a command in a directory. If the scratch directory was
-// removed or closed meanwhile, that is the cause and no fault of the task's: the kernel reports it as
-// if the executable were missing or forbidden.
+// startFailureIn is like startFailure, but blames the worker if dir is a scratch directory that was
+// removed or made inaccessible. The kernel reports those cases with the same errors as a missing or
+// forbidden executable.
 func (d *directory) startFailureIn(dir string, isScratch bool, err error) (task.Attempt, error) {
 	if isScratch {
 		if gone := d.runAs.Do(func() error { return d.runAs.Access(dir, unix.X_OK) }); gone != nil {

@@ -3,12 +3,15 @@ package worker
 import (
 	"context"
 	"errors"
+	"fmt"
 	"os"
 	"path/filepath"
 	"syscall"
 	"testing"
 	"testing/synctest"
 	"time"
+
+	"github.com/google/go-cmp/cmp"
 
 	"github.com/mwqueue/mw/coordinator"
 	"github.com/mwqueue/mw/task"
@@ -33,8 +36,8 @@ func TestCommandRecord(t *testing.T) {
 		{name: "stopped", cause: ErrStopped, want: task.OutcomeInterrupted},
 		{name: "fenced", ended: guard.End{Revoked: true, Signal: 9}, want: task.OutcomeInterrupted, exit: 137},
 		{name: "stuck in the kernel", ended: guard.End{Signal: 9, Stuck: true}, cause: ErrTimedOut, want: task.OutcomeTimedOut, exit: 137},
-		{name: "the guard died of it", ended: guard.End{GuardDied: true}, charged: true, want: task.OutcomeLost},
-		{name: "the guard died of another", ended: guard.End{GuardDied: true}, want: task.OutcomeInterrupted},
+		{name: "guard died, task is blamed", ended: guard.End{GuardDied: true}, charged: true, want: task.OutcomeLost},
+		{name: "guard died, task is not blamed", ended: guard.End{GuardDied: true}, want: task.OutcomeInterrupted},
 	}
 	for _, tt := range tests {
 		if r := commandRecord(tt.ended, tt.cause, tt.charged); r.Outcome != tt.want || r.Exit != tt.exit {
@@ -43,13 +46,13 @@ func TestCommandRecord(t *testing.T) {
 	}
 }
 
-// An attempt that we end while there is no guard process has certainly not begun.
+// An attempt that is aborted while no guard is running cannot have started.
 func TestOutcomeWithoutAGuard(t *testing.T) {
 	broken := errors.New("no guard process")
 	tests := []struct {
 		cause error
-		want  task.Outcome // empty: the task is handed back
-		fault bool         // of the worker
+		want  task.Outcome // empty if the task is handed back
+		fault bool         // the worker is at fault
 	}{
 		{cause: ErrMoved, want: task.OutcomeCancelled},
 		{cause: ErrStopped},
@@ -58,14 +61,14 @@ func TestOutcomeWithoutAGuard(t *testing.T) {
 		{cause: nil, fault: true},
 	}
 	for _, tt := range tests {
-		if r, err := notLaunched(tt.cause, broken); r.Outcome != tt.want || (err == nil) != (tt.want != "") || errors.Is(err, broken) != tt.fault {
+		if r, err := launchFailure(tt.cause, broken); r.Outcome != tt.want || (err == nil) != (tt.want != "") || errors.Is(err, broken) != tt.fault {
 			t.Errorf("%v: %q, %v, want %q", tt.cause, r.Outcome, err, tt.want)
 		}
 	}
 }
 
-// The files of a task are being copied to the disk that machines share when the worker stops. It
-// is not done without them.
+// If the worker stops while it copies a task's files to the shared directory, the task must not be
+// recorded as done.
 func TestTaskIsNotDoneWithoutItsFiles(t *testing.T) {
 	shared, err := os.MkdirTemp("/dev/shm", "mw-test-")
 	if err != nil {
@@ -89,7 +92,7 @@ func TestTaskIsNotDoneWithoutItsFiles(t *testing.T) {
 	}{
 		{name: "stopped", cause: ErrStopped, want: task.OutcomeInterrupted},
 		{name: "cancelled", cause: ErrMoved, want: task.OutcomeDone, files: 1},
-		{name: "goes on", want: task.OutcomeDone, files: 1},
+		{name: "not interrupted", want: task.OutcomeDone, files: 1},
 	}
 	for i, tt := range tests {
 		dir := filepath.Join(t.TempDir(), "scratch")
@@ -110,11 +113,11 @@ func TestTaskIsNotDoneWithoutItsFiles(t *testing.T) {
 	}
 }
 
-// What is being copied when the worker stops has the time that commands have.
-func TestOutlive(t *testing.T) {
+// A copy that is in progress when the worker stops gets the same grace period as a command.
+func TestWithGracePeriod(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		live, stop := context.WithCancelCause(t.Context())
-		ctx, cancel := outlive(live, time.Minute)
+		ctx, cancel := withGracePeriod(live, time.Minute)
 		defer cancel()
 		stop(ErrStopped)
 		began := time.Now()
@@ -123,4 +126,45 @@ func TestOutlive(t *testing.T) {
 			t.Errorf("ended after %v: %v", took, context.Cause(ctx))
 		}
 	})
+}
+
+func TestEnvironPrecedence(t *testing.T) {
+	base := []string{"HOME=/home/w", "A=worker", "A1=worker", "LANG=C", "LANG=C.UTF-8", "no variable", "MW_NAME=worker", "MW_FENCE=worker"}
+	a := &attempt{instance: "w-1", task: "task-0000000042", number: 2, fence: 7, result: "/r", spec: task.Spec{
+		Env: map[string]string{"A": "spec=1", "PATH": "/spec", "PWD": "/spec", "MW_AFTER": "spec", "MW_DEADLINE": "spec", "EMPTY": ""},
+	}}
+	want := []string{
+		"A1=worker", "A=spec=1", "EMPTY=", "HOME=/home/w", "LANG=C.UTF-8",
+		"MW_ATTEMPT=2", "MW_FENCE=7", "MW_QUEUE=default", "MW_RESULT=/r", "MW_TASK_ID=task-0000000042", "MW_WORKER=w-1",
+		"PATH=/spec", "PWD=/scratch",
+	}
+	if diff := cmp.Diff(want, environ(base, a, "/scratch", time.Time{})); diff != "" {
+		t.Errorf("environment (-want +got):\n%s", diff)
+	}
+}
+
+func TestClassifyStartError(t *testing.T) {
+	tests := []struct {
+		end  guard.End
+		exit int // the task's exit code; 0 if the worker is at fault
+	}{
+		{guard.End{Errno: syscall.ENOENT}, 127},
+		{guard.End{Errno: syscall.EACCES}, 126},
+		{guard.End{Errno: syscall.ENOEXEC}, 126},
+		{guard.End{Errno: syscall.E2BIG}, 126},
+		{guard.End{Errno: syscall.EAGAIN}, 0},
+		{guard.End{Errno: syscall.ENOMEM}, 0},
+		{guard.End{Errno: syscall.EMFILE}, 0},
+		{guard.End{Errno: syscall.EACCES, GuardFault: true}, 0},
+		{guard.End{GuardDied: true, Unstarted: true}, 0},
+	}
+	for _, tt := range tests {
+		t.Run(fmt.Sprint(syscall.Errno(tt.end.Errno), tt.end.GuardFault), func(t *testing.T) {
+			err := classifyStartError(tt.end, "/bin/x")
+			e, _ := errors.AsType[*startError](err)
+			if (e == nil) != (tt.exit == 0) || e != nil && e.exit != tt.exit {
+				t.Errorf("notStarted = %v, want exit %d", err, tt.exit)
+			}
+		})
+	}
 }

@@ -19,122 +19,121 @@ import (
 	"github.com/rs/zerolog"
 )
 
-// Config says how to run a worker. The zero value of a field means its
-// default.
+// Config configures a worker. The zero value of a field selects its default.
 type Config struct {
-	// Coordinator says how to reach the service. Its SessionTimeout is
-	// [coordinator.LongTimeout] by default.
+	// Coordinator configures the connection to ZooKeeper. Its SessionTimeout defaults to
+	// [coordinator.LongTimeout].
 	Coordinator coordinator.Config
 
-	// Name names the worker; each registration adds a suffix of its own.
-	// Default: the host name.
+	// Name is the worker's name. Each registration appends a unique suffix. Default: the host name.
 	Name string
 
-	// Slots is how many tasks run at once. Default: runtime.GOMAXPROCS(0).
+	// Slots is the maximum number of tasks that run concurrently. Default: runtime.GOMAXPROCS(0).
 	Slots int
 
-	// Queues are the names of the queues whose tasks the worker takes; see [task.CheckQueue].
-	// Tasks that name none are in [task.DefaultQueue]. Default: all queues.
+	// Queues lists the queues that the worker serves; see [task.CheckQueue]. Tasks without a queue
+	// are in [task.DefaultQueue]. Default: all queues.
 	Queues []string
 
-	// Labels are what tasks can ask for with their spec's On. "arch" and "os" are there by
-	// themselves, as runtime.GOARCH and GOOS, unless they are given here.
+	// Labels are matched against the On field of task specs. The labels "arch" and "os" default to
+	// runtime.GOARCH and runtime.GOOS.
 	Labels map[string]string
 
-	// Offers is what tasks can ask for with their spec's Needs, such as a license, and how much
-	// there is of it. [task.CPUs] are Slots, and cannot be given here. [task.Memory] is by
-	// default what the machine has, or what a cgroup leaves of it. [task.GPUs] are by default
-	// NVIDIA's and AMD's of the machine, but for those that CUDA_VISIBLE_DEVICES or
-	// ROCR_VISIBLE_DEVICES hides from this process.
+	// Offers lists the worker's resources, such as licenses, and their amounts. Tasks request
+	// resources with the Needs field of their spec. [task.CPUs] cannot be set here; it equals
+	// Slots. [task.Memory] defaults to the machine's memory, or to the cgroup limit if that is
+	// lower. [task.GPUs] defaults to the machine's NVIDIA and AMD GPUs, except those hidden by
+	// CUDA_VISIBLE_DEVICES or ROCR_VISIBLE_DEVICES.
 	Offers task.Amounts
 
-	// GPUs are the devices that tasks get, each for itself, by number or UUID, if not the first
-	// of those that there are. Empty, not nil: none.
+	// GPUs lists the devices, by index or UUID, that are allocated exclusively to tasks. If it is
+	// nil, the first detected devices are used. An empty, non-nil slice means no GPUs.
 	GPUs []string
 
-	// LimitMemory: a command that uses more memory than its spec's Needs say is killed, if this process
-	// may make cgroups. It moves into one of them for that, and must have started no other process.
-	// If it may not, the log says so.
+	// LimitMemory kills commands that use more memory than their spec's Needs declare. It requires
+	// permission to create cgroups; without it, the worker logs that limits are not enforced. The
+	// worker process moves into a new cgroup, and must not have started any child process before.
 	LimitMemory bool
 
 	// Dir holds outputs and scratch directories. One worker at a time may use
 	// it. New creates it if it is missing. There is no default.
 	Dir string
 
-	// Keep is a directory that the machines share, and that exists. What tasks print and
-	// leave is kept there instead of in Dir, and every worker with the same Keep serves it.
-	// All must run as the same user. Default: none.
+	// Keep is an existing directory on a shared file system. If it is set, task output and files
+	// are stored there instead of in Dir, and every worker with the same Keep serves them. All
+	// those workers must run as the same user. Default: none.
 	Keep string
 
-	// Listen is the address of the HTTP server. Who can reach it can read what
-	// tasks print. Default: 127.0.0.1:0, where with RunAs, or Identities of the Coordinator, no outputs are
-	// served: every user of the machine could read them.
+	// Listen is the address of the HTTP server. Anyone who can connect to it can read task output.
+	// Default: 127.0.0.1:0. If RunAs or Coordinator.Identities is set, the default address does not
+	// serve output, because every local user could read it.
 	Listen string
 
 	// Listener is used in place of Listen when it is not nil. The Worker closes it.
 	Listener net.Listener
 
-	// OutputLimit is how many bytes of each stream of an attempt are kept on
-	// disk: the first ones, with nothing added. Of the rest only the end is kept,
-	// in the attempt's record, with the length of the whole. Default: no limit
-	// but OutputTotal.
+	// OutputLimit is the maximum number of bytes stored on disk for each stream of an attempt. The
+	// file holds the unmodified start of the stream. The attempt record holds the stream's tail and
+	// total length. Default: limited only by OutputTotal.
 	OutputLimit int64
 
-	// OutputTotal is how many bytes all outputs may take together. The oldest of
-	// ended attempts are removed first. If what runs has printed that much, the
-	// longest output loses its beginning, or, if somebody follows it, the command
-	// waits until that was read. Default: 1 GiB.
+	// OutputTotal is the disk quota for all output, in bytes. The oldest output of finished
+	// attempts is removed first. If running tasks alone exceed the quota, the start of the longest
+	// output is discarded. If a client is following that output, the command blocks until the
+	// client has read it. Default: 1 GiB.
 	OutputTotal int64
 
 	// OutputAge is how long an output is kept after its attempt has ended.
 	// Default: 24 h.
 	OutputAge time.Duration
 
-	// Leave: a worker that drains ends with its last task. Else it stays while somebody reads what tasks have printed, or
-	// may come for it, for at most 10 minutes.
+	// Leave makes a draining worker exit as soon as its last task finishes. Otherwise the worker
+	// stays for up to 10 minutes while clients are reading task output or are expected to.
 	Leave bool
 
-	// StopGrace is the time between SIGTERM and SIGKILL for a command that is to end.
-	// Default: 10 s.
+	// StopGrace is the time between SIGTERM and SIGKILL when the worker kills a command. Default:
+	// 10 s.
 	StopGrace time.Duration
 
-	// Handlers run the tasks that name one of them, in this process.
+	// Handlers maps handler names to Go functions, which run in the worker's process.
 	Handlers map[string]Handler
 
-	// Programs are handlers in any language: the path of a program for each name. It runs as a command
-	// does, so it takes a Guard. It reads the task's payload from stdin, as a line of JSON. What it prints to stdout is
-	// the task's result, at most [task.MaxResult] bytes, unless it writes that to $MW_RESULT.
+	// Programs maps handler names to executables, so that handlers can be written in any language.
+	// A program runs like a command, so Guard must be set. It reads the task's payload from stdin
+	// as one line of JSON. Its stdout, at most [task.MaxResult] bytes, becomes the task's result,
+	// unless it writes a result to $MW_RESULT.
 	Programs map[string]string
 
 	// Guard is the command line of a program that calls [RunGuard]. A worker
 	// without one runs Handlers only.
 	Guard []string
 
-	// Env is the environment commands start from, as "NAME=value". Default:
-	// this process's PATH, HOME, LANG, USER and TMPDIR.
+	// Env is the base environment of commands, as "NAME=value" entries. Default: the worker's PATH,
+	// HOME, LANG, USER and TMPDIR.
 	Env []string
 
-	// RunAs is the user of this machine, or USER:GROUP, as whom commands run, those of Programs too: with its groups,
-	// its home and no rights of this process, which must be root's, on Linux. They cannot read what the worker keeps
-	// in Dir, nor its keys. Handlers run in this process all the same. Default: this process's user.
+	// RunAs is the local USER or USER:GROUP that runs commands and Programs. They get that user's
+	// groups and home directory and none of the worker's privileges, so they cannot read the
+	// worker's keys or its files in Dir. RunAs requires Linux and a worker that runs as root.
+	// Handlers still run in the worker's process. Default: the worker's own user.
 	RunAs string
 
-	// HookEnv is added to that of commands that follow the end of a task, see [task.Spec.Hook]:
-	// what they need in order to reach the service.
+	// HookEnv is added to the environment of hook commands, so that they can connect to the
+	// cluster. See [task.Spec.Hook].
 	HookEnv []string
 
-	// Traces is the address of an OpenTelemetry collector, such as http://127.0.0.1:4318, that is told of
-	// the attempts of tasks whose Env has a TRACEPARENT. Default: none.
+	// Traces is the URL of an OpenTelemetry collector, such as http://127.0.0.1:4318. The worker
+	// exports spans for tasks whose Env contains TRACEPARENT. Default: none.
 	Traces string
 
-	// KeyFile is the file with this process's key, if it has one. "mw doctor" hears when that expires, and
-	// whether others can read it.
+	// KeyFile is the path of the worker's private key file, if any. "mw doctor" reports when the
+	// key expires and whether other users can read it.
 	KeyFile string
 
 	// Version is shown in the worker's registration.
 	Version string
 
-	// Log gets what an operator would want to know. The zero Logger is silent.
+	// Log receives messages for operators. The zero Logger is silent.
 	Log zerolog.Logger
 }
 
@@ -144,7 +143,7 @@ func (c Config) withDefaults() (Config, error) {
 	if c.Name == "" {
 		name, err := os.Hostname()
 		if err != nil {
-			return c, fmt.Errorf("worker: find the host's name: %w", err)
+			return c, fmt.Errorf("worker: get host name: %w", err)
 		}
 		c.Name = name
 	}
@@ -163,11 +162,11 @@ func (c Config) withDefaults() (Config, error) {
 			return c, fmt.Errorf("%w: %w", ErrOffers, err)
 		}
 		if name == task.CPUs {
-			return c, errors.New("worker: what it offers of cpus are its slots")
+			return c, errors.New("worker: cpus cannot be set in Offers; set Slots instead")
 		}
 	}
 	offers := task.Amounts{}
-	if n := memory(); n > 0 {
+	if n := totalMemory(); n > 0 {
 		offers[task.Memory] = n
 	}
 	maps.Copy(offers, c.Offers)
@@ -185,11 +184,11 @@ func (c Config) withDefaults() (Config, error) {
 	}
 	switch {
 	case strings.ContainsAny(c.Name, "/\x00") || c.Name == "." || c.Name == "..":
-		return c, fmt.Errorf("worker: %q cannot name a znode", c.Name)
+		return c, fmt.Errorf("worker: name %q is not a valid znode name", c.Name)
 	case c.Slots < 1:
 		return c, fmt.Errorf("worker: %d slots: must be at least 1", c.Slots)
 	case c.OutputLimit < 0 || c.OutputTotal < 0 || c.OutputAge < 0 || c.StopGrace < 0:
-		return c, errors.New("worker: a limit is negative")
+		return c, errors.New("worker: OutputLimit, OutputTotal, OutputAge and StopGrace must not be negative")
 	case c.Dir == "":
 		return c, errors.New("worker: no directory given")
 	}

@@ -18,41 +18,42 @@ import (
 	"github.com/rs/zerolog"
 )
 
-// ErrInUse says that another worker has the directory.
+// ErrInUse means that another worker has locked the directory.
 var ErrInUse = errors.New("is in use by another worker")
 
-// maxInstances bounds how many names of instances are kept: the last ones.
+// maxInstances is the number of recent instance names that the instances file retains.
 const maxInstances = 100
 
-// directory is the worker's directory. It belongs to one worker at a time:
+// directory is the worker's data directory. Only one worker can use it at a time. It contains:
 //
 //	lock                      locked while a worker runs
-//	instances                 the names that workers on it have registered under
-//	output/                   see package output; with Config.Keep it is there
-//	store                     its ID, by which clients find the worker that has it now
-//	scratch/1f3a…-7           where a command runs or writes its result, and then others: see scratch.go
-//	scratch/task-…42.1.stdin  what attempt 1 of the task reads, if it has that; see result.go for what else
+//	instances                 recent instance names of workers that used the directory
+//	output/                   task output, unless Config.Keep is set; see package output
+//	store                     the directory's ID, by which clients locate its current worker
+//	scratch/1f3a…-7           a reusable working or result directory; see scratch.go
+//	scratch/task-…42.1.stdin  stdin of the task's attempt 1; see result.go for other suffixes
 //
-// Its methods may be called from any goroutine.
+// Its methods are safe for concurrent use.
 type directory struct {
 	path    string
 	outputs *output.Store
-	id      string // of path
-	store   string // the ID of where the outputs are: in path, or in a directory that machines share
+	id      string // ID of the data directory
+	store   string // ID of the directory that holds the output: path or Config.Keep
 	log     zerolog.Logger
-	runAs   *account.Account // who runs commands; nil: the worker's user
+	runAs   *account.Account // the user that runs commands; nil for the worker's own user
 
-	scratches scratches
+	pool scratchPool
 
-	restoring sync.Mutex // held while directories are made
-	lock      *os.File   // protected by restoring
+	restoreMu sync.Mutex // held while the directory is recreated
+	lock      *os.File   // guarded by restoreMu
 
-	instances []string // owned by noteInstance
+	instances []string // owned by recordInstance
 }
 
-// openDirectory takes the directory, and makes it if need be. Commands run as runAs; nil: as the worker's user.
+// openDirectory creates the data directory if necessary and locks it. Commands run as runAs, or as
+// the worker's user if runAs is nil.
 func openDirectory(cfg Config, runAs *account.Account) (*directory, error) {
-	if err := checkOwner(cfg.Dir); err != nil {
+	if err := checkDedicated(cfg.Dir); err != nil {
 		return nil, err
 	}
 	d := &directory{path: cfg.Dir, log: cfg.Log, runAs: runAs}
@@ -61,7 +62,7 @@ func openDirectory(cfg Config, runAs *account.Account) (*directory, error) {
 		err = d.openOutputs(cfg)
 	}
 	if err == nil {
-		err = d.killLeftovers()
+		err = d.killOrphans()
 	}
 	if err != nil {
 		d.close()
@@ -80,23 +81,23 @@ func (d *directory) openOutputs(cfg Config) error {
 	if d.id, d.store = id, id; cfg.Keep != "" {
 		dir = output.ShareOf(cfg.Keep, cfg.Name, id)
 		if d.store, err = output.Identify(cfg.Keep); err != nil {
-			return fmt.Errorf("directory for outputs, which must exist: %w", err)
+			return fmt.Errorf("shared output directory (it must already exist): %w", err)
 		}
 	}
-	closed := d.runAs != nil || cfg.Coordinator.Identities != nil // then not all users of the machine may read outputs
+	restricted := d.runAs != nil || cfg.Coordinator.Identities != nil // some local users must not read output
 	d.outputs, err = output.Open(output.Config{
 		Dir: dir, Shared: cfg.Keep, Limit: cfg.OutputLimit, Total: cfg.OutputTotal, Age: cfg.OutputAge, Log: cfg.Log,
-		Whole: len(cfg.Guard) == 0, Private: closed && cfg.Listen == defaultListen,
+		Whole: len(cfg.Guard) == 0, Private: restricted && cfg.Listen == defaultListen,
 	})
 	if err == nil {
-		err = ofRunAs(d.runAs.CheckFixed(dir)) // it may be of a worker that ran as that user
+		err = wrapRunAs(d.runAs.CheckFixed(dir)) // a worker that ran as that user may have created dir
 	}
 	return err
 }
 
-// checkOwner refuses a directory that somebody else keeps files in: a worker removes
-// what is old in its own.
-func checkOwner(dir string) error {
+// checkDedicated rejects a directory that contains unrelated files, because the worker deletes old
+// files in its directory.
+func checkDedicated(dir string) error {
 	entries, err := os.ReadDir(dir)
 	if errors.Is(err, fs.ErrNotExist) {
 		return nil
@@ -108,26 +109,26 @@ func checkOwner(dir string) error {
 	for _, e := range entries {
 		switch e.Name() {
 		case "lock":
-			return nil // it is a worker's, whatever else is in it
+			return nil // a worker has used the directory before
 		case "output", "scratch", "instances", "instances.new", "store":
-		case "lost+found": // of a file system that is the worker's own
+		case "lost+found": // the directory is a mount point
 		default:
 			foreign = e.Name()
 		}
 	}
 	if foreign != "" {
-		return fmt.Errorf("worker: %s has %s and is no worker's: give it an empty directory, or one of its own", dir, foreign)
+		return fmt.Errorf("worker: %s contains %s and is not a worker directory; use an empty or dedicated directory", dir, foreign)
 	}
 	return nil
 }
 
-// restore makes the directory anew if somebody has removed it since.
+// restore recreates the directory if it was removed while the worker was running.
 func (d *directory) restore() error {
 	if d.outputs.Intact() {
 		return nil
 	}
-	d.restoring.Lock()
-	defer d.restoring.Unlock()
+	d.restoreMu.Lock()
+	defer d.restoreMu.Unlock()
 	if d.outputs.Intact() {
 		return nil
 	}
@@ -137,8 +138,8 @@ func (d *directory) restore() error {
 	return d.outputs.Reopen()
 }
 
-// makeAndLock makes the directory and locks it, unless we have it locked. The caller
-// holds restoring.
+// makeAndLock creates the directory and locks it, unless this worker already holds the lock. The
+// caller must hold restoreMu.
 func (d *directory) makeAndLock() error {
 	if err := d.makeScratchRoot(); err != nil {
 		return err
@@ -161,8 +162,8 @@ func (d *directory) makeAndLock() error {
 	return nil
 }
 
-// lockDir makes sure that no other worker uses the directory. The kernel unlocks it
-// when this process ends, however it does.
+// lockDir takes an exclusive lock on the directory. The kernel releases the lock when the process
+// exits, even after a crash.
 func lockDir(dir string) (*os.File, error) {
 	f, err := os.OpenFile(filepath.Join(dir, "lock"), os.O_CREATE|os.O_RDWR, 0o600)
 	if err != nil {
@@ -177,15 +178,15 @@ func lockDir(dir string) (*os.File, error) {
 		}
 		return nil, fmt.Errorf("lock %s: %w", f.Name(), err)
 	}
-	_ = f.Truncate(0) // the number is only for the message above
+	_ = f.Truncate(0) // the PID is only used in the error above
 	_, _ = f.WriteAt(strconv.AppendInt(nil, int64(os.Getpid()), 10), 0)
 	return f, nil
 }
 
 func (d *directory) close() {
 	d.removeSpare()
-	d.restoring.Lock()
-	defer d.restoring.Unlock()
+	d.restoreMu.Lock()
+	defer d.restoreMu.Unlock()
 	if d.outputs != nil {
 		d.outputs.Close()
 	}
@@ -194,29 +195,28 @@ func (d *directory) close() {
 	}
 }
 
-// noteInstance notes the name of a registration before its first command, for
-// killLeftovers. The caller makes one call at a time.
-func (d *directory) noteInstance(name string) error {
+// recordInstance appends an instance name to the instances file, for killOrphans. It must be called
+// before the instance runs a command, and is not safe for concurrent use.
+func (d *directory) recordInstance(name string) error {
 	d.instances = append(d.instances, name)
 	d.instances = d.instances[max(0, len(d.instances)-maxInstances):]
 	data := strings.Join(d.instances, "\n") + "\n"
-	made := d.instancesPath() + ".new" // renamed, so that a kill leaves a whole file
+	made := d.instancesPath() + ".new" // write and rename, so that a crash cannot leave a partial file
 	err := os.WriteFile(made, []byte(data), 0o600)
 	if err == nil {
 		err = os.Rename(made, d.instancesPath())
 	}
 	if err != nil {
-		return fmt.Errorf("note registration: %w", err)
+		return fmt.Errorf("record instance name: %w", err)
 	}
 	return nil
 }
 
 func (d *directory) instancesPath() string { return filepath.Join(d.path, "instances") }
 
-// killLeftovers kills what is left of the commands of earlier workers on this
-// directory. There is something only if a worker, its guard and its sentinel were all
-// killed with SIGKILL.
-func (d *directory) killLeftovers() error {
+// killOrphans kills processes left over from earlier workers that used this directory. Such
+// processes exist only if a worker, its guard and its sentinel were all killed with SIGKILL.
+func (d *directory) killOrphans() error {
 	data, err := os.ReadFile(d.instancesPath())
 	if errors.Is(err, fs.ErrNotExist) {
 		return nil
@@ -229,7 +229,7 @@ func (d *directory) killLeftovers() error {
 		return nil
 	}
 	if n := guard.KillInstances(earlier); n > 0 {
-		d.log.Warn().Int("count", n).Msg("processes of an earlier worker killed")
+		d.log.Warn().Int("count", n).Msg("killed orphaned processes of an earlier worker")
 	}
 	return nil
 }

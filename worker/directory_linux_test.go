@@ -10,9 +10,9 @@ import (
 	"github.com/google/uuid"
 )
 
-// The worker and its guard were killed together: what their commands had
-// started dies when the next worker takes the directory, and nothing else.
-func TestNextWorkerKillsWhatTheLastLeftBehind(t *testing.T) {
+// If a worker and its guard are killed together, the next worker on the directory kills their
+// orphaned processes, and no others.
+func TestNextWorkerKillsOrphans(t *testing.T) {
 	dir := t.TempDir()
 	first, err := openDirectory(Config{Dir: dir}, nil)
 	if err != nil {
@@ -20,7 +20,7 @@ func TestNextWorkerKillsWhatTheLastLeftBehind(t *testing.T) {
 	}
 	one, two, other := uuid.NewString(), uuid.NewString(), uuid.NewString()
 	for _, instance := range []string{one, two} {
-		if err := first.noteInstance(instance); err != nil {
+		if err := first.recordInstance(instance); err != nil {
 			t.Fatal(err)
 		}
 	}
@@ -35,7 +35,7 @@ func TestNextWorkerKillsWhatTheLastLeftBehind(t *testing.T) {
 			t.Fatal(err)
 		}
 		end := make(chan error, 1)
-		go func() { end <- cmd.Wait() }() // ends with the process
+		go func() { end <- cmd.Wait() }()
 		ended[instance] = end
 		defer cmd.Process.Kill()
 		left[instance] = cmd
@@ -52,8 +52,7 @@ func TestNextWorkerKillsWhatTheLastLeftBehind(t *testing.T) {
 	}
 }
 
-// A file that says nothing of use harms nobody.
-func TestFormerRegistrationsThatCannotBeRead(t *testing.T) {
+func TestCorruptInstancesFileIsIgnored(t *testing.T) {
 	dir := t.TempDir()
 	if err := os.WriteFile(filepath.Join(dir, "instances"), []byte("\n\n\x00\n"), 0o600); err != nil {
 		t.Fatal(err)

@@ -23,23 +23,23 @@ func testDirectory(t *testing.T) *directory {
 	return d
 }
 
-// A worker may serve one tree after another.
-func TestTreesHaveDifferentNames(t *testing.T) {
+// A worker may serve several clusters over time, so their tree IDs must differ.
+func TestTreeIDsAreDistinct(t *testing.T) {
 	made := time.UnixMilli(1767225600000)
 	names := make(map[string]bool)
 	for _, stat := range []coordinator.Stat{
 		{Czxid: 3, Ctime: made},
 		{Czxid: 3, Ctime: made.Add(time.Hour)}, // another ensemble
-		{Czxid: 9, Ctime: made},                // another chroot of the same one
+		{Czxid: 9, Ctime: made},                // another chroot in the same ensemble
 	} {
-		names[treeName(stat)] = true
+		names[treeID(stat)] = true
 	}
 	if len(names) != 3 {
 		t.Errorf("names = %v", names)
 	}
 }
 
-func TestDirectoryOfSomebodyElseIsRefusedAndLeftAsItIs(t *testing.T) {
+func TestUnrelatedDirectoryIsRejectedAndUntouched(t *testing.T) {
 	dir := t.TempDir()
 	theirs := filepath.Join(dir, "scratch", "thesis.tex")
 	for _, path := range []string{theirs, filepath.Join(dir, "letters")} {
@@ -48,7 +48,7 @@ func TestDirectoryOfSomebodyElseIsRefusedAndLeftAsItIs(t *testing.T) {
 		}
 	}
 	if _, err := openDirectory(Config{Dir: dir}, nil); err == nil || !strings.Contains(err.Error(), "letters") {
-		t.Errorf("a directory with letters in it: %v", err)
+		t.Errorf("openDirectory with an unrelated file = %v, want an error that names the file", err)
 	}
 	if err := os.Remove(filepath.Join(dir, "letters")); err != nil {
 		t.Fatal(err)
@@ -63,21 +63,21 @@ func TestDirectoryOfSomebodyElseIsRefusedAndLeftAsItIs(t *testing.T) {
 	}
 	defer d.close()
 	if _, err := os.Stat(theirs); err != nil {
-		t.Errorf("what has no attempt's name: %v", err)
+		t.Errorf("unrelated file was removed: %v", err)
 	}
 	if _, err := os.Stat(left); !os.IsNotExist(err) {
-		t.Errorf("what an attempt left: %v", err)
+		t.Errorf("stale scratch directory was not removed: %v", err)
 	}
 }
 
-func TestDirectoryOfAWorkerIsTakenWithWhatElseIsInIt(t *testing.T) {
+func TestWorkerDirectoryMayContainExtraFiles(t *testing.T) {
 	dir := t.TempDir()
 	d, err := openDirectory(Config{Dir: dir}, nil)
 	if err != nil {
 		t.Fatal(err)
 	}
 	d.close()
-	for _, name := range []string{"instances.new", "NOTES"} { // of a kill, of an operator
+	for _, name := range []string{"instances.new", "NOTES"} { // left by a crash and by an operator
 		if err := os.WriteFile(filepath.Join(dir, name), nil, 0o600); err != nil {
 			t.Fatal(err)
 		}
@@ -88,7 +88,7 @@ func TestDirectoryOfAWorkerIsTakenWithWhatElseIsInIt(t *testing.T) {
 	d.close()
 }
 
-func TestScratchIsRemovedWithWhatIsInIt(t *testing.T) {
+func TestScratchIsRemovedRecursively(t *testing.T) {
 	d := testDirectory(t)
 	s := mustTakeScratch(t, d)
 	if err := os.MkdirAll(filepath.Join(s.path, "a/b"), 0o700); err != nil {
@@ -109,8 +109,7 @@ func mustTakeScratch(t *testing.T, d *directory) *scratch {
 	return s
 }
 
-// A command gets the directory of an earlier one only if that has left it as it was made.
-func TestScratchIsUsedAgainIfItIsAsItWasMade(t *testing.T) {
+func TestScratchIsReusedOnlyIfPristine(t *testing.T) {
 	changes := map[string]func(dir string) error{
 		"empty":   func(string) error { return nil },
 		"file":    func(dir string) error { return os.WriteFile(filepath.Join(dir, ".hidden"), nil, 0o600) },
@@ -128,52 +127,52 @@ func TestScratchIsUsedAgainIfItIsAsItWasMade(t *testing.T) {
 		if err := change(first.path); err != nil {
 			t.Fatal(err)
 		}
-		if got := first.isAsMade(); got != (name == "empty") {
-			t.Errorf("%s: is as it was made: %t", name, got)
+		if got := first.isPristine(); got != (name == "empty") {
+			t.Errorf("%s: isPristine = %t", name, got)
 		}
 		d.removeScratch(first)
 	}
 }
 
-// A directory that has been there for a while is not looked into if it has not changed.
-func TestWhatIsLeftInAnOldScratchIsFound(t *testing.T) {
+// A new file must be detected even when isPristine relies on the ctime instead of listing the
+// directory.
+func TestNewFileInOldScratchIsDetected(t *testing.T) {
 	d := testDirectory(t)
 	s := mustTakeScratch(t, d)
-	for s.isAsMade() && !s.old { // for some milliseconds
+	for s.isPristine() && !s.ctimeReliable { // takes about clockTick
 		runtime.Gosched()
 	}
 	if err := os.WriteFile(filepath.Join(s.path, "left"), nil, 0o600); err != nil {
 		t.Fatal(err)
 	}
-	if s.isAsMade() {
-		t.Error("a file in it is not noticed")
+	if s.isPristine() {
+		t.Error("isPristine = true with a file in the directory")
 	}
 	if err := os.Remove(filepath.Join(s.path, "left")); err != nil {
 		t.Fatal(err)
 	}
-	if !s.isAsMade() {
-		t.Error("without the file it is not as it was made")
+	if !s.isPristine() {
+		t.Error("isPristine = false after the file was removed")
 	}
 }
 
-// Somebody may tidy up while the worker runs.
+// An operator may delete idle scratch directories while the worker runs.
 func TestSpareScratchMayBeRemoved(t *testing.T) {
 	d := testDirectory(t)
 	first := mustTakeScratch(t, d)
-	d.scratches.add(first)
+	d.pool.add(first)
 	if second := mustTakeScratch(t, d); second != first {
 		t.Errorf("the second command gets %s, not %s", second.path, first.path)
 	}
-	d.scratches.add(first)
+	d.pool.add(first)
 	if err := os.RemoveAll(filepath.Dir(first.path)); err != nil {
 		t.Fatal(err)
 	}
-	if third := mustTakeScratch(t, d); third == first || !third.isAsMade() {
+	if third := mustTakeScratch(t, d); third == first || !third.isPristine() {
 		t.Errorf("the third command gets %s, which is gone", third.path)
 	}
 }
 
-// A killed worker leaves its directories to the next.
 func TestScratchOfAKilledWorkerIsRemoved(t *testing.T) {
 	d := testDirectory(t)
 	s := mustTakeScratch(t, d)
@@ -183,17 +182,17 @@ func TestScratchOfAKilledWorkerIsRemoved(t *testing.T) {
 	}
 }
 
-// A directory whose parents were moved has not changed itself.
-func TestScratchIsNotUsedAgainOnceTheWorkersDirectoryWasMoved(t *testing.T) {
+// Moving a parent does not change the scratch directory's own ctime.
+func TestScratchIsNotReusedAfterParentMoves(t *testing.T) {
 	d := testDirectory(t)
 	s := mustTakeScratch(t, d)
-	for s.isAsMade() && !s.old { // for some milliseconds
+	for s.isPristine() && !s.ctimeReliable { // takes about clockTick
 		runtime.Gosched()
 	}
 	if err := os.Rename(d.path, d.path+".moved"); err != nil {
 		t.Fatal(err)
 	}
-	s.looked = s.looked.Add(-lookAgain)
+	s.checked = s.checked.Add(-recheckInterval)
 	d.returnScratch(s)
 	if err := d.makeScratchRoot(); err != nil {
 		t.Fatal(err)
@@ -203,8 +202,8 @@ func TestScratchIsNotUsedAgainOnceTheWorkersDirectoryWasMoved(t *testing.T) {
 	}
 }
 
-// Where changes are dated by whole seconds, a date says nothing of a change in the same second.
-func TestScratchIsLookedIntoWhereDatesAreCoarse(t *testing.T) {
+// With whole-second timestamps, the ctime does not reveal a second change within the same second.
+func TestCoarseCtimeIsUnreliable(t *testing.T) {
 	for _, tt := range []struct {
 		changed unix.Timespec
 		ago     time.Duration
@@ -214,7 +213,7 @@ func TestScratchIsLookedIntoWhereDatesAreCoarse(t *testing.T) {
 		{unix.Timespec{Sec: 1, Nsec: 5}, time.Millisecond, false},
 		{unix.Timespec{Sec: 1}, time.Second, false},
 	} {
-		if got := datesTell(tt.changed, tt.ago); got != tt.want {
+		if got := isCtimeReliable(tt.changed, tt.ago); got != tt.want {
 			t.Errorf("%v, seen %v ago: %t", tt.changed, tt.ago, got)
 		}
 	}

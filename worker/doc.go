@@ -1,5 +1,5 @@
-// Package worker runs tasks: it registers with the service, runs what it is assigned, as
-// many at once as it has slots, and records each outcome.
+// Package worker runs tasks. A worker registers in ZooKeeper, runs the tasks that are assigned to
+// it, at most one per slot, and records each outcome.
 //
 //	w, err := worker.New(worker.Config{Dir: "/var/lib/mw", Guard: []string{"/usr/bin/mw", "guard"}})
 //	if err != nil {
@@ -7,108 +7,101 @@
 //	}
 //	return w.Run(ctx, drain)
 //
-// # How a task moves
+// # Life cycle of a task
 //
-// The files in the order of a task's way:
+// A task passes through these files, in order:
 //
-//	worker.go          one session after another; what belongs to the process
-//	instance.go        the loop of one registration, which owns all that follows
-//	registration.go    /workers/<instance>: created, kept up to date, deleted
-//	assignments.go     /assign/<instance>: what this worker owes
-//	reading.go         from a name in that list to the attempt to make
-//	slots.go           pure: what to start, to stop and to hand back
-//	run.go             one attempt, in a goroutine of the crew
-//	  elements.go        of a range of an array's elements: one attempt for each
-//	  handler.go         by a Go function
-//	  program.go         by a program that stands for one
-//	  command.go         by a command, in the guard process; environ.go
-//	report.go          what to write about it, many attempts at once
-//	reporter.go        the transaction: delete the assignment, create the attempt and,
-//	                   if it was the last, the task's status
+//	worker.go             process-wide state; opens one session after another
+//	instance.go           the event loop of one registration
+//	registration.go       creates, updates and deletes /workers/<instance>
+//	assignments.go        handles changes to /assign/<instance>
+//	assignment_reader.go  turns a listed assignment into an attempt
+//	slots.go              decides what to start, stop and hand back; does no I/O
+//	attempt.go            runs one attempt in a pooled goroutine, using one of:
+//	  array_unit.go         a range of array elements, with one attempt each
+//	  handler.go            a Go function
+//	  handler_program.go    an external program that acts as a handler
+//	  command.go            a command, which the guard process supervises
+//	report.go             builds and batches the reports of finished attempts
+//	report_writer.go      commits reports: deletes the assignment, and creates the
+//	                      attempt record and, after the last attempt, the status
 //
-// Beside that way stand config.go, selfcheck.go, which pauses a worker that cannot run
-// anything, directory.go, scratch.go, where commands run, devices.go, which finds the GPUs,
-// memory_linux.go, which finds out how much memory there is to offer, and limits.go, which
-// bounds what a command uses of it. They are many files for one folder because each is one
-// station. Package [github.com/mwqueue/mw/worker/guard] has the processes that make commands
-// end with the worker, [github.com/mwqueue/mw/worker/turns] which element of an array is next,
-// and what to report of it, [github.com/mwqueue/mw/worker/output] what attempts print and
-// leave behind.
+// Package [github.com/mwqueue/mw/worker/guard] supervises commands, so that they die with the
+// worker. Package [github.com/mwqueue/mw/worker/turns] sequences and reports array elements.
+// Package [github.com/mwqueue/mw/worker/output] stores and serves the output and files of attempts.
 //
-// # What is promised
+// # Guarantees
 //
-// An attempt is recorded only while its assignment is there. The report begins with the
-// deletion of the assignment and fails with it: so a worker whose task was moved cannot
-// record anything, however late it notices.
+// An attempt is recorded only while its assignment exists. The transaction that records it also
+// deletes the assignment, so a worker whose task was moved cannot record anything, however late it
+// detects the move.
 //
-// A command does not outlive the worker's right to run it. The service may give a task to
-// another worker when the session has expired. The commands are dead before that, also when
-// this process is killed (SIGKILL) or stopped (SIGSTOP): another process, the guard, is their
-// parent. It kills them when the worker ends, when the worker says so, and when their lease
-// ends: 0.6 of a session timeout after the last question that the service answered.
+// A command does not outlive the worker's session. The master may reassign a task after the session
+// has expired. The worker's commands are dead by then, even if the worker was killed (SIGKILL) or
+// stopped (SIGSTOP), because their parent is a separate process, the guard. The guard kills them
+// when the worker exits, when the worker requests it, and when their lease expires. The lease
+// expires 0.6 session timeouts after the last request that ZooKeeper answered.
 //
-// Masters notice that a worker is dead when its port for direct connections is closed. The
-// guard and the sentinel hold it open, too: so by then the commands are gone.
+// Masters detect a dead worker when its port for direct connections closes. The guard and the
+// sentinel also hold that port open, so the commands are dead before it closes.
 //
-// A task may run more than once, when a worker dies while it runs or before the report.
-// MW_FENCE (Task.Fence for handlers) lets the task's author refuse the older attempt where it
-// matters.
+// A task may run more than once if its worker dies before reporting it. A task can use the fencing
+// token in MW_FENCE (Task.Fence for handlers) to reject writes from an older attempt.
 //
-// # How an attempt ends
+// # Outcomes
 //
-//	it exits with 0, or the handler returns nil     done
-//	it exits otherwise, dies of a signal, cannot    failed; exit 127 for "not
-//	be started, has a malformed spec                found", 126 for the others
-//	it uses more than it needs of memory            failed, exit 137, if the worker may
-//	                                                make cgroups: see package cgroup
-//	its timeout passes                              timed_out
-//	the time of the whole task passes               expired
-//	the worker stops, or its session is lost        interrupted: not the task's fault
-//	the guard dies                                  lost, or interrupted if another task may be to blame
-//	the worker cannot start it: no scratch          nothing is recorded: the task is handed back,
-//	directory, pipe, process or guard               and the worker starts nothing for 1 to 8 s
-//	the worker stops, or its session is lost,       nothing is recorded: the task is handed back
-//	before the guard has got the command
-//	the task is cancelled: the assignment is        cancelled, once the command is dead
-//	renamed to T.cancel
-//	the assignment is taken away                    nothing is recorded
+//	event                                      outcome
+//	exit code 0, or the handler returns nil    done
+//	other exit code, or killed by a signal     failed
+//	cannot be executed, or malformed spec      failed; exit 127 if not found, else 126
+//	memory limit exceeded (needs cgroups)      failed; exit 137
+//	the attempt's timeout passes               timed_out
+//	the task's expiry time passes              expired
+//	the worker stops or loses its session      interrupted; not counted as a failure
+//	the same, before the guard has received    no record; the task is handed back
+//	the command
+//	the guard dies                             lost, or interrupted if another task
+//	                                           may have caused the death
+//	the worker lacks a scratch directory,      no record; the task is handed back, and
+//	pipe, process or guard                     the worker pauses for 1 to 8 s
+//	the task is cancelled (the assignment      cancelled, once the command is dead
+//	is renamed to T.cancel)
+//	the assignment is deleted                  no record
 //
-// Whether the task ends with that attempt or runs again follows from its spec:
-// [github.com/mwqueue/mw/task.Spec.Conclude].
+// [github.com/mwqueue/mw/task.Spec.Conclude] decides whether the task is retried.
 //
-// A task that was lost before may be what kills its workers. Before the worker starts such a
-// task it writes that into the assignment, so that the master knows what ran when the worker
-// died. A task that was lost twice runs with nothing beside it. So no task is blamed for the
-// death of a worker or a guard that another has caused.
+// A task that was lost before may be a poison task that kills its workers. Before starting such a
+// task, the worker marks the assignment as started, so that the master can determine which tasks
+// were running at a crash. A task that was lost twice runs in isolation. As a result, no task is
+// blamed for a crash that another task caused.
 //
-// # The end of a worker
+// # Shutdown
 //
-//	drain          unstarted tasks are handed back in one transaction; running ones go on
-//	the last ends  its report is written; the registration and the parent of the assignments
-//	               are deleted in one transaction, which fails as long as there is an assignment
-//	               that came late; Run returns nil
+// When a worker drains, it hands back unstarted tasks in one transaction and lets running tasks
+// finish. After the last report, it deletes its registration and the parent of its assignments in
+// one transaction, which fails as long as a late assignment exists. Run then returns nil.
 //
-//	stop           the same, and every command gets SIGTERM, every handler's ctx ends
-//	+ StopGrace    SIGKILL; each attempt is recorded as interrupted; the registration is deleted
-//	               as above; Run returns
-//	+ 5 s          the worker waits no longer for handlers that have not returned
+// When a worker stops, it also sends SIGTERM to every command and cancels every handler's context.
+// After StopGrace it sends SIGKILL, records the attempts as interrupted and deregisters. It waits 5
+// more seconds for handlers that have not returned.
 //
-//	drained by     the master gives it nothing more; it stays. At the deadline what runs ends as
-//	mw drain       interrupted: see drain.go
+// After "mw drain", the worker stays registered but receives no new tasks. Tasks that are still
+// running at the drain deadline are interrupted.
 //
-//	session lost   the guard kills every command; handlers' contexts end; the worker registers
-//	               anew and records what it owed as interrupted, unless the master has moved it
+// When the session is lost, the guard kills every command, and handlers' contexts are cancelled.
+// The worker registers again and records its attempts as interrupted, unless the master has already
+// moved their tasks.
 //
-// # What a command gets
+// # Environment of a command
 //
-// An empty stdin, no open file but that and its two outputs, the worker's umask, and an
-// environment with nothing of the worker's but PATH, HOME, LANG, USER and TMPDIR. What the
-// worker itself creates is for its user only, whatever the umask.
+// A command gets an empty stdin by default, no open files besides the standard streams, and the
+// worker's umask. It inherits only PATH, HOME, LANG, USER and TMPDIR from the worker. Files that
+// the worker creates are private to the worker's user, regardless of the umask.
 //
-// With [Config].RunAs it runs as another user, who can use only what was made for it: see
-// runas.go, and package [github.com/mwqueue/mw/worker/account].
+// With [Config].RunAs, commands run as another user, who can access only the files that were
+// created for them. See package [github.com/mwqueue/mw/worker/account].
 //
-// Each output is kept in a file, its first OutputLimit bytes as they are; the last 16 KiB of
-// both together go into the attempt's record. A full disk does not stop a running command: the
-// record says what could not be kept, and why.
+// The first OutputLimit bytes of each stream are stored in a file. The last 16 KiB of both streams
+// combined go into the attempt record. A full disk does not stop a running command; the record
+// reports which output was lost, and why.
 package worker

@@ -16,27 +16,26 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// defaultPath is where commands are looked for when the worker's environment does not say.
+// defaultPath is the PATH of commands if the worker's environment has none.
 const defaultPath = "/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin"
 
-// environ returns the environment of a command, sorted: base, what the task's spec adds,
-// and what mw says, which neither can replace.
+// environ returns a command's sorted environment. The spec's variables override base, and these
+// variables override both:
 //
-//	MW_TASK_ID   the task
-//	MW_ATTEMPT   which attempt this is, from 1
-//	MW_FENCE     a number that grows with every assignment in the cluster: whoever
-//	             remembers the highest it has seen can refuse an older attempt
-//	MW_WORKER    the instance
-//	MW_QUEUE     the queue that it is in
-//	MW_NAME      the task's name, if it has one
-//	MW_HANDLER   of a program that is a handler: the name that the task calls it by
-//	MW_RESULT    a file to write, for the tasks after this one
-//	MW_AFTER     a directory with what those before it wrote there, if there are any
-//	MW_REPORT    a socket where the command says how far it is; see package progress
-//	MW_INDEX     of an array: the number of the element; see package array
-//	MW_DEADLINE  when the attempt times out, RFC 3339, if it does
+//	MW_TASK_ID   the task ID
+//	MW_ATTEMPT   the attempt number, starting at 1
+//	MW_FENCE     a fencing token that increases with every assignment in the cluster
+//	MW_WORKER    the worker instance
+//	MW_QUEUE     the task's queue
+//	MW_NAME      the task's name, if any
+//	MW_HANDLER   the handler name, for a handler program
+//	MW_RESULT    the file to which the command may write its result
+//	MW_AFTER     a directory with the results of the task's dependencies, if any
+//	MW_REPORT    a socket for progress reports; see package progress
+//	MW_INDEX     the index of an array element; see package array
+//	MW_DEADLINE  the attempt's deadline in RFC 3339 format, if any
 //
-// A task that needs GPUs also finds which ones it has; see package gpu.
+// Package gpu adds the variables that list a task's GPUs.
 func environ(base []string, a *attempt, dir string, deadline time.Time) []string {
 	env := append(make([]string, 0, len(base)+len(a.spec.Env)+20), "PATH="+defaultPath)
 	for _, entry := range base {
@@ -54,11 +53,11 @@ func environ(base []string, a *attempt, dir string, deadline time.Time) []string
 		until = deadline.UTC().Format(time.RFC3339Nano)
 	}
 	for _, own := range [...]struct{ name, value string }{
-		{"MW_AFTER=", a.after},
+		{"MW_AFTER=", a.afterDir},
 		{"MW_DEADLINE=", until},
 		{"MW_HANDLER=", a.spec.Handler},
 		{"MW_NAME=", a.spec.Name},
-		{"MW_REPORT=", a.reports},
+		{"MW_REPORT=", a.progressSocket},
 	} {
 		if own.value != "" {
 			env = append(env, own.name+own.value)
@@ -69,7 +68,7 @@ func environ(base []string, a *attempt, dir string, deadline time.Time) []string
 	if a.unit != nil {
 		env = append(env, "MW_INDEX="+strconv.Itoa(a.index()))
 	}
-	return lastOfEach(append(env,
+	return dedupEnv(append(env,
 		"MW_ATTEMPT="+strconv.Itoa(a.number), "MW_FENCE="+strconv.FormatInt(a.fence, 10), "MW_QUEUE="+a.spec.QueueName(),
 		"MW_RESULT="+a.result, "MW_TASK_ID="+string(a.task), "MW_WORKER="+a.instance, "PWD="+dir,
 	))
@@ -82,8 +81,8 @@ func appendVariables(env []string, more map[string]string) []string {
 	return env
 }
 
-// lastOfEach sorts an environment in place, and keeps of each variable the entry that came last.
-func lastOfEach(env []string) []string {
+// dedupEnv sorts env in place and keeps only the last entry for each variable.
+func dedupEnv(env []string) []string {
 	name := func(entry string) string { return entry[:strings.IndexByte(entry, '=')+1] }
 	slices.SortStableFunc(env, func(a, b string) int { return strings.Compare(name(a), name(b)) })
 	kept := env[:0]
@@ -95,8 +94,8 @@ func lastOfEach(env []string) []string {
 	return kept
 }
 
-// valueOf returns the value of a variable in an environment, "" if it has none.
-func valueOf(env []string, name string) string {
+// lookupEnv returns the value of a variable in env, or "" if it is not set.
+func lookupEnv(env []string, name string) string {
 	for _, entry := range env {
 		if value, ok := strings.CutPrefix(entry, name+"="); ok {
 			return value
@@ -105,8 +104,8 @@ func valueOf(env []string, name string) string {
 	return ""
 }
 
-// lookPath finds an executable as a shell does: a name with a slash is a path from dir, any
-// other is looked for in the directories of path. It is for a's Do, as is checkExecutable.
+// lookPath finds an executable like a shell does. A name with a slash is resolved relative to dir;
+// other names are searched for in path. Like checkExecutable, it must be called inside a.Do.
 func lookPath(a *account.Account, name, path, dir string) (string, error) {
 	if strings.Contains(name, "/") {
 		if !filepath.IsAbs(name) {
@@ -128,13 +127,13 @@ func lookPath(a *account.Account, name, path, dir string) (string, error) {
 			return file, nil
 		}
 		if e, ok := errors.AsType[*startError](err); ok && e.exit == exitNotExecutable {
-			found = err // unless there is a better one further on
+			found = err // a later directory may still have an executable
 		}
 	}
 	return "", found
 }
 
-// checkExecutable says why a cannot execute a file, or nil.
+// checkExecutable returns a startError if the account cannot execute file.
 func checkExecutable(a *account.Account, file string) error {
 	info, err := os.Stat(file)
 	switch {

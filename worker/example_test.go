@@ -16,8 +16,8 @@ import (
 	"github.com/mwqueue/mw/zkserver"
 )
 
-// A whole queue in one process: a server, a master, a worker with a Go
-// handler, and a client.
+// This example runs a whole queue in one process: a server, a master, a worker with a Go handler,
+// and a client.
 func Example() {
 	dir, err := os.MkdirTemp("", "mw-example-")
 	if err != nil {
@@ -63,7 +63,7 @@ func Example() {
 	// Output: done "HELLO" <nil>
 }
 
-// inBackground calls run until stop is called, which waits for it.
+// inBackground calls run in a goroutine. stop cancels run's context and waits for it to return.
 func inBackground(ctx context.Context, run func(context.Context)) (stop func()) {
 	ctx, cancel := context.WithCancel(ctx)
 	var wg sync.WaitGroup

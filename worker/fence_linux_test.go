@@ -15,13 +15,12 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// The network is cut. The command, and what left its group, is dead before the
-// service can have expired the session; what runs next is told apart by its
-// fence.
+// After a network partition, the command and a child that left its process group must be dead
+// before the session expires.
 func TestCommandIsDeadBeforeItsSessionExpires(t *testing.T) {
 	srv := zktest.NewServer(t)
 	link := zktest.NewProxy(t, srv.Addr())
-	p := newPerson(t, coordinator.Config{Servers: []string{srv.Addr()}})
+	p := newDriver(t, coordinator.Config{Servers: []string{srv.Addr()}})
 	startWorker(t, worker.Config{
 		Coordinator: coordinator.Config{Servers: []string{link.Addr()}, SessionTimeout: 5 * time.Second}, Slots: 1,
 	})
@@ -30,7 +29,7 @@ func TestCommandIsDeadBeforeItsSessionExpires(t *testing.T) {
 	id := p.submit("setsid sh -c 'echo $$ >" + dir + "/escaped.tmp; mv " + dir + "/escaped.tmp " + dir + "/escaped; exec sleep 1000' & " +
 		"echo $$ >" + dir + "/main.tmp; mv " + dir + "/main.tmp " + dir + "/main; wait")
 	p.assign(inst, id, "")
-	main, escaped := pidFrom(t, dir+"/main"), pidFrom(t, dir+"/escaped")
+	main, escaped := openPidfd(t, dir+"/main"), openPidfd(t, dir+"/escaped")
 
 	link.SetMode(zktest.Silence)
 	died := make(chan time.Time, 1)
@@ -55,11 +54,12 @@ func TestCommandIsDeadBeforeItsSessionExpires(t *testing.T) {
 		t.Errorf("status %q, attempt %+v", status, a)
 	}
 	p.assign(next, id, `{"attempt":2}`)
-	p.take(next, id)
+	p.revoke(next, id)
 }
 
-// pidFrom opens the process whose ID a command writes to a file.
-func pidFrom(t testing.TB, path string) (fd int) {
+// openPidfd waits for a command to write a process ID to path, and returns a pidfd for that
+// process.
+func openPidfd(t testing.TB, path string) (fd int) {
 	t.Helper()
 	awaitFile(t, path)
 	b, err := os.ReadFile(filepath.Clean(path))

@@ -12,101 +12,103 @@ import (
 	"github.com/mwqueue/mw/coordinator"
 	"github.com/mwqueue/mw/task"
 	"github.com/mwqueue/mw/worker/guard"
+	"github.com/mwqueue/mw/worker/progress"
 )
 
-// ErrAgain is for handlers: an error that wraps it asks for another try that does not count
-// against the task's retries, as exit code 75 does for a command. A task without retries fails.
-var ErrAgain = errors.New("worker: to be tried again")
+// ErrAgain, when wrapped by a handler's error, requests a retry that does not count against the
+// task's retries, like exit code 75 of a command. A task without retries fails.
+var ErrAgain = errors.New("worker: retry requested")
 
-// Handler runs a task in the worker's process. What it returns is kept as the
-// attempt's standard output; an error, or a panic, makes the attempt fail.
+// Handler runs a task in the worker's process. The returned bytes are stored as the attempt's
+// stdout. An error or a panic fails the attempt.
 //
-// What follows a failure is what the task's spec says, or the error: see [Permanent], [RetryAfter] and
-// [Snooze].
+// A failed attempt is retried according to the task's spec, unless the error overrides that; see
+// [Permanent], [RetryAfter] and [Snooze].
 //
-// It must return soon after ctx ends: nothing else can stop it, and its slot
-// is taken until then. context.Cause(ctx) is ErrTimedOut, ErrExpired, ErrStopped or
-// ErrMoved, or wraps coordinator.ErrSessionLost. A handler that returns nil all
-// the same has done the task, if that can still be recorded.
+// A handler must return promptly when ctx is done. The worker cannot stop it otherwise, and it
+// occupies its slot until it returns. context.Cause(ctx) is ErrTimedOut, ErrExpired, ErrStopped or
+// ErrMoved, or wraps coordinator.ErrSessionLost. If a handler returns nil despite the cancellation,
+// the task is done, provided that the attempt can still be recorded.
 type Handler func(ctx context.Context, t Task) ([]byte, error)
 
-// Task describes the attempt that a handler makes.
+// Task describes the attempt that a handler runs.
 type Task struct {
 	ID       task.ID
-	Name     string          // for people
-	Key      string          // the same for all attempts; of this submit alone, unless the caller gave one
+	Name     string          // display name
+	Key      string          // idempotency key, the same for all attempts; generated unless the submitter set one
 	Payload  json.RawMessage // from the spec
-	Attempt  int             // from 1
-	Fence    int64           // grows with every assignment in the cluster
-	Worker   string          // the instance that runs it
-	Deadline time.Time       // zero: none
-	GPUs     []string        // that the task has for itself, by number or UUID, if it needs some
-	Array    bool            // this is an element of an array, with the number Index
+	Attempt  int             // starts at 1
+	Fence    int64           // fencing token; increases with every assignment in the cluster
+	Worker   string          // name of the worker instance
+	Deadline time.Time       // zero if there is no deadline
+	GPUs     []string        // indexes or UUIDs of the GPUs allocated exclusively to the task
+	Array    bool            // true for an array element; Index is then its index
 	Index    int
 
-	// After is a directory with the results of the tasks before this one, a file for each, named by
-	// its ID; empty: there are none.
+	// After is a directory with the results of the task's dependencies, one file per task ID. It is
+	// empty if the task has no dependencies.
 	After string
 
-	left *left // nil: a test made the Task
+	state *handlerState // nil if a test constructed the Task
 }
 
-// left is what a handler and the worker leave for each other while an attempt runs.
-type left struct {
-	result atomic.Pointer[[]byte]
-	moved  *atomic.Bool // set by the loop; see attempt
-	s      *coordinator.Session
-	file   func() string // returns where it may write a file with the result
-	filed  atomic.Bool   // it has asked for that
+// handlerState is the state that a running handler shares with the worker.
+type handlerState struct {
+	result   atomic.Pointer[[]byte]
+	moved    *atomic.Bool // same as attempt.moved
+	s        *coordinator.Session
+	file     func() string // returns the path of the result file
+	usedFile atomic.Bool   // the handler called ResultFile
 }
 
-// SetResult leaves a result for the tasks after this one, and for who waits for it. The error says that it is
-// longer than [task.MaxResult].
+// SetResult sets the task's result, which dependent tasks and waiting clients can read. It returns
+// an error if the result is longer than [task.MaxResult].
 func (t Task) SetResult(result []byte) error {
 	if len(result) > task.MaxResult {
 		return errLongResult(int64(len(result)))
 	}
-	if t.left != nil {
-		t.left.result.Store(&result)
+	if t.state != nil {
+		t.state.result.Store(&result)
 	}
 	return nil
 }
 
-// ResultFile returns the path of a file that the handler, or a program that it runs, may write in the place of
-// SetResult. It is empty if a test made the Task.
+// ResultFile returns the path of a file to which the handler, or a program that it starts, can
+// write the result instead of calling SetResult. It returns "" for a Task that a test constructed.
 func (t Task) ResultFile() string {
-	if t.left == nil || t.left.file == nil {
+	if t.state == nil || t.state.file == nil {
 		return ""
 	}
-	t.left.filed.Store(true)
-	return t.left.file()
+	t.state.usedFile.Store(true)
+	return t.state.file()
 }
 
-// Moved reports, once the context has ended with [ErrMoved], whether the task was given to another
-// worker. Else it was cancelled.
-func (t Task) Moved() bool { return t.left != nil && t.left.moved.Load() }
+// Moved reports whether the task was reassigned to another worker, as opposed to cancelled. It is
+// meaningful once the context has been cancelled with [ErrMoved].
+func (t Task) Moved() bool { return t.state != nil && t.state.moved.Load() }
 
-// Held reports whether the task is this attempt's at this moment, by the clock and without asking the service: no
-// other one has begun. After a stop of the process that was long enough for that it is false at once, before the
-// context ends. If the process is stopped after the answer, what it does next may still come too late: what it
-// writes to should refuse an older Fence.
+// Held reports whether this attempt still owns the task, which means that no other attempt can have
+// started. It checks the session lease against the local clock and makes no request. After a long
+// pause of the process, Held returns false even before the context is cancelled. The process can
+// still be paused right after Held returns true, so external systems should also reject writes with
+// an older Fence.
 func (t Task) Held() bool {
-	return t.left == nil || t.left.s == nil || !t.left.moved.Load() && time.Now().Before(t.left.s.Lease())
+	return t.state == nil || t.state.s == nil || !t.state.moved.Load() && time.Now().Before(t.state.s.Lease())
 }
 
-// runHandler makes an attempt with a handler.
+// runHandler runs an attempt with a Go handler.
 func (w *Worker) runHandler(ctx context.Context, a *attempt, deadline time.Time) (task.Attempt, error) {
 	h := w.cfg.Handlers[a.spec.Handler]
 	if h == nil {
 		return startFailure(&startError{exitNotFound, fmt.Errorf("this worker has no handler %q", a.spec.Handler)})
 	}
-	left := left{moved: a.moved, s: a.session, file: func() string { return w.dir.beside(a, resultSuffix) }}
+	state := handlerState{moved: a.moved, s: a.session, file: func() string { return w.dir.attemptPath(a, resultSuffix) }}
 	t := Task{
 		ID: a.task, Name: a.spec.Name, Key: a.spec.Key, Payload: a.spec.Payload, Attempt: a.number,
 		Fence: a.fence, Worker: a.instance, Deadline: deadline, GPUs: a.gpus.IDs,
-		After: a.after, Array: a.unit != nil, Index: a.index(), left: &left,
+		After: a.afterDir, Array: a.unit != nil, Index: a.index(), state: &state,
 	}
-	out, err := call(context.WithValue(ctx, progressKey{}, a.progress), h, t)
+	out, err := callHandler(context.WithValue(ctx, progressKey{}, a.progress), h, t)
 
 	var stack []byte
 	if p, ok := errors.AsType[*PanicError](err); ok {
@@ -114,7 +116,7 @@ func (w *Worker) runHandler(ctx context.Context, a *attempt, deadline time.Time)
 	}
 	r := task.Attempt{Outcome: task.OutcomeDone, StdoutBytes: int64(len(out)), StderrBytes: int64(len(stack))}
 	r.Stdout, r.Stderr = guard.Tails(out, stack)
-	if a.unit == nil || len(r.Stdout) < len(out) { // else package output has it in a log
+	if a.unit == nil || len(r.Stdout) < len(out) { // short output of an array element goes into the shared element log instead
 		if err := w.dir.outputs.Write(a.output(), "stdout", out); err != nil {
 			r.Error = "stdout not kept: " + err.Error()
 		}
@@ -126,34 +128,34 @@ func (w *Worker) runHandler(ctx context.Context, a *attempt, deadline time.Time)
 	if r.Outcome == task.OutcomeFailed && r.Exit != task.ExitAgain || r.Outcome == task.OutcomeTimedOut {
 		w.cfg.Log.Warn().Str("task", string(a.id())).Str("handler", a.spec.Handler).Int("attempt", a.number).Str("err", r.Error).Msg("handler failed")
 	}
-	if result := left.result.Load(); result != nil {
+	if result := state.result.Load(); result != nil {
 		r.Result = *result
 	}
-	if left.filed.Load() {
-		takeResult(left.file(), &r)
+	if state.usedFile.Load() {
+		takeResult(state.file(), &r)
 	}
 	return r, nil
 }
 
-// recordError notes how an attempt ended whose handler returned err.
+// recordError sets the outcome of an attempt whose handler returned err.
 func recordError(ctx context.Context, t Task, err error, r *task.Attempt) {
 	r.Outcome, r.Exit, r.Error = task.OutcomeFailed, 1, err.Error()
 	if errors.Is(err, ErrAgain) {
 		r.Exit = task.ExitAgain
 	}
-	d, decided := errors.AsType[*decision](err)
+	d, decided := errors.AsType[*retryError](err)
 	switch {
 	case ctx.Err() != nil:
 		r.Outcome = outcomeOf(context.Cause(ctx))
-	case !t.Held(): // the handler has noticed that before ctx ends, and is not to blame
+	case !t.Held(): // the handler detected the lost lease before ctx was cancelled
 		r.Outcome = outcomeOf(coordinator.ErrSessionLost)
 	case decided:
 		d.record(r)
 	}
 }
 
-// A PanicError says what a handler panicked with, and where. One that a handler returns is recorded as
-// its panic would be.
+// A PanicError holds the value and stack trace of a handler's panic. A handler that returns a
+// PanicError is recorded as if it had panicked.
 type PanicError struct {
 	Value any
 	Stack []byte
@@ -161,12 +163,13 @@ type PanicError struct {
 
 func (e *PanicError) Error() string { return fmt.Sprintf("panic: %v", e.Value) }
 
-var errGoexit = errors.New("the handler ended its goroutine")
+var errGoexit = errors.New("the handler called runtime.Goexit")
 
-// call calls h in a goroutine of its own, so that runtime.Goexit ends only that.
-func call(ctx context.Context, h Handler, t Task) (out []byte, err error) {
+// callHandler calls h in a separate goroutine, so that runtime.Goexit cannot terminate the caller.
+// A panic is returned as a PanicError.
+func callHandler(ctx context.Context, h Handler, t Task) (out []byte, err error) {
 	done := make(chan struct{})
-	go func() { // ends with the handler
+	go func() {
 		defer close(done)
 		err = errGoexit
 		defer func() {
@@ -178,4 +181,69 @@ func call(ctx context.Context, h Handler, t Task) (out []byte, err error) {
 	}()
 	<-done
 	return out, err
+}
+
+// Permanent wraps err so that a [Handler] that returns it fails the task without further retries.
+// It returns nil if err is nil.
+func Permanent(err error) error { return newRetryError(retryError{err: err, permanent: true}) }
+
+// RetryAfter wraps err so that a [Handler] that returns it is retried after d instead of the spec's
+// Backoff, provided that the task has retries left. It returns nil if err is nil.
+func RetryAfter(d time.Duration, err error) error {
+	return newRetryError(retryError{err: err, delay: clampDelay(d)})
+}
+
+// Snooze returns an error with which a [Handler] postpones its task by d. Snoozing does not use up
+// a retry, and also works for tasks without retries. An AtMostOnce task cannot be snoozed and fails
+// instead.
+func Snooze(d time.Duration) error {
+	return &retryError{err: fmt.Errorf("snoozed for %v", d), delay: clampDelay(d), snoozed: true}
+}
+
+// ErrSnoozed matches the errors returned by [Snooze], for use with errors.Is.
+var ErrSnoozed = errors.New("worker: snoozed")
+
+// clampDelay raises d to the shortest delay that an attempt record can store.
+func clampDelay(d time.Duration) time.Duration { return max(d, time.Millisecond) }
+
+// A retryError is a handler error that overrides the task's retry policy.
+type retryError struct {
+	err       error
+	permanent bool
+	delay     time.Duration // 0 means the spec's backoff
+	snoozed   bool          // the attempt does not use up a retry
+}
+
+func newRetryError(d retryError) error {
+	if d.err == nil { // allows return Permanent(save(x))
+		return nil
+	}
+	return &d
+}
+
+func (d *retryError) Error() string { return d.err.Error() }
+
+func (d *retryError) Unwrap() error { return d.err }
+
+func (d *retryError) Is(target error) bool { return target == ErrSnoozed && d.snoozed }
+
+// record copies the override into the attempt record, where [task.Spec.Conclude] reads it.
+func (d *retryError) record(r *task.Attempt) {
+	r.Permanent, r.Again = d.permanent, task.Duration(d.delay)
+	if d.snoozed {
+		r.Exit = task.ExitAgain
+	}
+}
+
+// progressKey is the context key of a [Handler]'s *progress.Attempt.
+type progressKey struct{}
+
+// Report publishes the progress of the task whose [Handler] received ctx. part is the completed
+// fraction, from 0 to 1. text is a status message, truncated to one line of 200 characters. "mw ps"
+// and "mw status" show the latest report. Report takes less than a microsecond, and does nothing if
+// ctx is not a handler's context.
+func Report(ctx context.Context, part float64, text string) {
+	if a, ok := ctx.Value(progressKey{}).(*progress.Attempt); ok {
+		a.Say(part, text)
+	}
 }

@@ -5,16 +5,18 @@ import (
 	"errors"
 	"sync/atomic"
 	"testing"
+	"time"
 
 	"github.com/mwqueue/mw/coordinator"
 	"github.com/mwqueue/mw/task"
 )
 
-// After a stop of the process, a handler may notice that its task is lost before the worker does. That is no failure.
-func TestHandlerThatNoticesALossFirstHasNotFailed(t *testing.T) {
+// After the process was paused, a handler may detect the lost lease before the worker does. That
+// must not count as a failure.
+func TestHandlerThatDetectsLostLeaseIsInterrupted(t *testing.T) {
 	ended, end := context.WithCancelCause(t.Context())
 	end(ErrTimedOut)
-	lost := Task{left: &left{moved: new(atomic.Bool), s: new(coordinator.Session)}} // whose lease has passed
+	lost := Task{state: &handlerState{moved: new(atomic.Bool), s: new(coordinator.Session)}} // the zero session's lease has expired
 	for _, tt := range []struct {
 		name string
 		ctx  context.Context
@@ -31,4 +33,55 @@ func TestHandlerThatNoticesALossFirstHasNotFailed(t *testing.T) {
 			t.Errorf("%s: the outcome is %s, permanent %v; want %s", tt.name, r.Outcome, r.Permanent, tt.want)
 		}
 	}
+}
+
+// A handler's error controls the retry, and its result is recorded in every case.
+func TestHandlerErrorControlsRetry(t *testing.T) {
+	broken := errors.New("broken")
+	tests := []struct {
+		name    string
+		spec    string
+		err     error
+		want    task.Status // "" if the task runs again
+		again   time.Duration
+		charged int
+	}{
+		{"done", `,"retries":2`, nil, task.StatusDone, 0, 0},
+		{"wrapped nil errors", `,"retries":2`, errors.Join(Permanent(nil), RetryAfter(time.Hour, nil)), task.StatusDone, 0, 0},
+		{"permanent", `,"retries":2`, Permanent(broken), task.StatusFailed, 0, 1},
+		{"later", `,"retries":2`, RetryAfter(time.Hour, broken), "", time.Hour, 1},
+		{"later, without retries", "", RetryAfter(time.Hour, broken), task.StatusFailed, 0, 0},
+		{"snoozed", "", Snooze(time.Minute), "", time.Minute, 0},
+	}
+	var err error
+	handler := func(_ context.Context, t Task) ([]byte, error) {
+		if t.Key != "k" {
+			return nil, errors.New("the task has no key")
+		}
+		if t.SetResult(make([]byte, task.MaxResult+1)) == nil {
+			return nil, errors.New("a result that is too long was taken")
+		}
+		_ = t.SetResult([]byte("left"))
+		return nil, err
+	}
+	inBubble(t, Config{Slots: 1, Handlers: map[string]Handler{"decide": handler}}, func(b bubble) {
+		inst := b.instance("")
+		for n, tt := range tests {
+			err = tt.err
+			b.create(task.PathPrefix, `{"key":"k","handler":"decide"`+tt.spec+`}`)
+			b.create(task.AssignmentPath(inst, taskNumber(n)), "")
+			if err := b.s.AwaitGone(b.t.Context(), task.AssignmentPath(inst, taskNumber(n))); err != nil {
+				b.t.Fatal(err)
+			}
+			data, _, err := b.s.Get(b.t.Context(), task.AttemptPath(taskNumber(n), 1))
+			a := task.ParseAttempt(data)
+			if err != nil || time.Duration(a.Again) != tt.again || a.Charged != tt.charged || string(a.Result) != "left" {
+				b.t.Errorf("%s: %+v, %v", tt.name, a, err)
+			}
+			status, _, err := b.s.Get(b.t.Context(), task.StatusPath(taskNumber(n)))
+			if task.ParseStatus(status) != tt.want || tt.want == "" && !errors.Is(err, coordinator.ErrNoNode) {
+				b.t.Errorf("%s: status %q, want %q", tt.name, status, tt.want)
+			}
+		}
+	})
 }

@@ -1,6 +1,7 @@
 package worker_test
 
 import (
+	"context"
 	"fmt"
 	"io"
 	"net/http"
@@ -8,12 +9,14 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/mwqueue/mw/direct"
+	"github.com/mwqueue/mw/task"
 	"github.com/mwqueue/mw/worker"
 )
 
 func get(t testing.TB, url, host string) (int, string) {
 	t.Helper()
-	req, err := http.NewRequestWithContext(soon(t), http.MethodGet, url, nil)
+	req, err := http.NewRequestWithContext(testContext(t), http.MethodGet, url, nil)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -35,7 +38,7 @@ func get(t testing.TB, url, host string) (int, string) {
 }
 
 func TestOutputOverHTTP(t *testing.T) {
-	cfg, p := serverAndPerson(t)
+	cfg, p := serverAndDriver(t)
 	r := startWorker(t, worker.Config{Coordinator: cfg, Slots: 1})
 	inst := p.instance("w1")
 	dir := t.TempDir()
@@ -66,10 +69,10 @@ func TestOutputOverHTTP(t *testing.T) {
 		body            string
 	}{
 		{"all", url + "stdout", "", 200, "one\ntwo\n"},
-		{"ended and silent", url + "stderr", "", 404, "no such output here\n"},
+		{"finished without output", url + "stderr", "", 404, "no such output here\n"},
 		{"another attempt", strings.Replace(url, "/1/", "/2/", 1) + "stdout", "", 404, "no such output here\n"},
 		{"bad stream", url + "lock", "", 400, "want /output/<task>/<attempt>/<stdout|stderr>\n"},
-		{"way out", fmt.Sprintf("http://%s/output/..%%2f..%%2flock/1/stdout", r.Addr()), "", 400, "want /output/<task>/<attempt>/<stdout|stderr>\n"},
+		{"path traversal", fmt.Sprintf("http://%s/output/..%%2f..%%2flock/1/stdout", r.Addr()), "", 400, "want /output/<task>/<attempt>/<stdout|stderr>\n"},
 		{"health", fmt.Sprintf("http://%s/healthz", r.Addr()), "localhost:1", 200, `{"name":"w1","running":0,"slots":1,"version":""}` + "\n"},
 		{"another's name", url + "stdout", "evil.example", 421,
 			`this server is not called "evil.example": ask by its IP address, as localhost or as ` + r.Addr().String() + "\n"},
@@ -85,7 +88,7 @@ func TestOutputOverHTTP(t *testing.T) {
 }
 
 func TestMetricsCountAttempts(t *testing.T) {
-	cfg, p := serverAndPerson(t)
+	cfg, p := serverAndDriver(t)
 	r := startWorker(t, worker.Config{Coordinator: cfg, Slots: 3})
 	inst := p.instance("w1")
 	for _, spec := range []string{`{"shell":"exit 3","name":"report","queue":"night"}`, `{"shell":"exit 3","name":"report","queue":"night","retries":1}`, "true"} {
@@ -107,4 +110,102 @@ func TestMetricsCountAttempts(t *testing.T) {
 			t.Errorf("missing: %s, got:\n%s", line, text)
 		}
 	}
+}
+
+// A waiting client fetches the output after the task has finished. A draining worker stays until
+// then, and exits afterwards.
+func TestDrainingWorkerServesAwaitedOutput(t *testing.T) {
+	cfg, p := serverAndDriver(t)
+	r := startWorker(t, worker.Config{Coordinator: cfg, Slots: 1})
+	inst := p.instance("w1")
+	id := p.submit("head -c 100000 /dev/zero")
+	p.assign(inst, id, "")
+	p.attempt(id, 1)
+	r.drain()
+
+	if got := p.read(inst, id); got != strings.Repeat("\x00", 100000) {
+		t.Errorf("got %d bytes", len(got))
+	}
+	if err := r.wait(t); err != nil {
+		t.Error(err)
+	}
+}
+
+// read fetches the stdout of a task's first attempt over a direct connection, as clients do.
+func (p driver) read(instance string, id task.ID) string {
+	p.t.Helper()
+	data, _, err := p.s.Get(p.t.Context(), task.WorkerPath(instance))
+	if err != nil {
+		p.t.Fatal(err)
+	}
+	at := task.ParseRegistration(data).Direct
+	client := http.Client{Transport: direct.Transport(at, at.Addr)}
+	resp, err := client.Get(fmt.Sprintf("http://%s/output/%s/1/stdout", at.Addr, id))
+	if err != nil {
+		p.t.Fatal(err)
+	}
+	defer resp.Body.Close()
+	b, err := io.ReadAll(resp.Body)
+	if err != nil {
+		p.t.Fatal(err)
+	}
+	return string(b)
+}
+
+// Output in a shared directory remains available after its worker is gone.
+func TestEveryWorkerServesASharedDirectory(t *testing.T) {
+	cfg, p := serverAndDriver(t)
+	shared := t.TempDir()
+	r := startWorker(t, worker.Config{Coordinator: cfg, Slots: 1, Keep: shared})
+	inst := p.instance("w1")
+	id := p.submit("echo precious")
+	p.assign(inst, id, "")
+	a, _ := p.attempt(id, 1)
+	r.stop()
+	_ = r.wait(t)
+	startWorker(t, worker.Config{Coordinator: cfg, Name: "w2", Slots: 1, Keep: shared})
+	if got := p.read(p.instance("w2"), id); got != "precious\n" {
+		t.Errorf("w2 has %q of %s", got, a.Worker)
+	}
+}
+
+// The registration advertises that progress is available, and the worker serves it while the task
+// runs.
+func TestProgressOfRunningTaskIsServed(t *testing.T) {
+	cfg, p := serverAndDriver(t)
+	over := make(chan struct{})
+	r := startWorker(t, worker.Config{Coordinator: cfg, Slots: 1, Handlers: map[string]worker.Handler{
+		"pages": func(ctx context.Context, _ worker.Task) ([]byte, error) {
+			worker.Report(ctx, 0.2, "page 1")
+			worker.Report(ctx, 0.4, "page 2")
+			<-over
+			return nil, nil
+		},
+	}})
+	inst := p.instance("w1")
+	id := p.submit(`{"handler":"pages"}`)
+	p.assign(inst, id, "")
+	for c := range p.s.FollowData(testContext(t), task.WorkerPath(inst)) {
+		if task.ParseRegistration(c.Bytes).Reports {
+			break
+		}
+	}
+	url := fmt.Sprintf("http://%s/progress", r.Addr())
+	want := `"part":0.4,"text":"page 2","at":"`
+	if code, body := get(t, url, ""); code != 200 || !strings.HasPrefix(body, `[{"task":"task-0000000000","attempt":1,"started":"`) || !strings.Contains(body, want) {
+		t.Errorf("%d %s, want %s", code, body, want)
+	}
+	metrics, inAll := fmt.Sprintf("http://%s/metrics", r.Addr()), `mw_task_progress_ratio{queue="default",name=""} 0.4`
+	if _, body := get(t, metrics, ""); !strings.Contains(body, inAll) {
+		t.Errorf("missing: %s, got:\n%s", inAll, body)
+	}
+	close(over)
+	p.attempt(id, 1)
+	if _, body := get(t, url, ""); body != "[]\n" {
+		t.Errorf("progress after the task finished = %s, want none", body)
+	}
+	if _, body := get(t, metrics, ""); strings.Contains(body, "mw_task_progress_ratio{") {
+		t.Errorf("metrics contain progress after the task finished: %s", body)
+	}
+	worker.Report(t.Context(), 1, "to nobody")
 }

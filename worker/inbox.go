@@ -2,36 +2,36 @@ package worker
 
 import "sync"
 
-// An inbox has what goroutines leave for another one, which takes all of it at once. Nobody waits for
-// that one, and what comes together is dealt with together.
+// An inbox is an unbounded multi-producer, single-consumer queue. The consumer takes all items at
+// once, so items that arrive together are processed as a batch.
 type inbox[T any] struct {
-	full chan struct{} // has a value while there is something to take, unless the taker has received that
+	ready chan struct{} // signaled when the inbox becomes non-empty
 
-	mu  sync.Mutex // protects the field below, and sends to full
-	all []T
+	mu    sync.Mutex // guards items and sends on ready
+	items []T
 }
 
-func newInbox[T any]() *inbox[T] { return &inbox[T]{full: make(chan struct{}, 1)} }
+func newInbox[T any]() *inbox[T] { return &inbox[T]{ready: make(chan struct{}, 1)} }
 
-// add leaves something. It does not block.
-func (b *inbox[T]) add(some ...T) {
+// add appends items. It never blocks.
+func (b *inbox[T]) add(items ...T) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
-	if len(b.all) == 0 && len(some) > 0 {
-		b.full <- struct{}{}
+	if len(b.items) == 0 && len(items) > 0 {
+		b.ready <- struct{}{}
 	}
-	b.all = append(b.all, some...)
+	b.items = append(b.items, items...)
 }
 
-// take returns what was added since the last call, in that order.
+// take removes and returns all items, oldest first.
 func (b *inbox[T]) take() []T {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	select {
-	case <-b.full:
+	case <-b.ready:
 	default:
 	}
-	all := b.all
-	b.all = nil
+	all := b.items
+	b.items = nil
 	return all
 }

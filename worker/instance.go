@@ -17,84 +17,83 @@ import (
 )
 
 var (
-	errLeaseEnded   = fmt.Errorf("%w: the guard found that its lease has ended", coordinator.ErrSessionLost)
+	errLeaseEnded   = fmt.Errorf("%w: the lease expired in the guard", coordinator.ErrSessionLost)
 	errDeregistered = fmt.Errorf("%w: the registration was deleted", coordinator.ErrSessionLost)
 	errDrained      = errors.New("worker: drained")
 )
 
-// stopSlack is how much longer than the grace of its commands a worker that was told to
-// stop may take, to report and to wait for handlers.
+// stopSlack is the time beyond the commands' grace period that a stopping worker allows for writing
+// reports and for handlers to return.
 const stopSlack = 5 * time.Second
 
 const (
-	// readersTime is how long a worker that drains serves outputs after its last task.
-	readersTime = 10 * time.Minute
+	// maxLinger is how long a draining worker keeps serving output after its last task.
+	maxLinger = 10 * time.Minute
 
-	// readersPause is how often it looks whether somebody still reads.
-	readersPause = 50 * time.Millisecond
+	// lingerPollInterval is how often a lingering worker checks for remaining readers.
+	lingerPollInterval = 50 * time.Millisecond
 )
 
-// instance is one registration of the worker, in one session. Its assignments are its own
-// for ever: the next instance does not inherit them.
+// An instance is one registration of the worker, tied to one session. The next instance does not
+// inherit its assignments.
 //
-// One loop owns it. Each case is a call that does not block:
+// One event loop owns the instance. No event handler blocks:
 //
-//	listings -> listed               read what is new, stop what is gone
-//	drains   -> drained              people want it to take no more
-//	handOver -> handOver             end what still runs after that
-//	found    -> haveRead             an attempt to make
-//	ended    -> ended                report it
-//	reports  -> reported             and the next batch
-//	gone     -> unitGone             a range of elements is over; see elements.go
-//	updates  -> registrationUpdated
-//	said     -> the registration is to say that clients can ask for progress
-//	timer    -> handBack             what has waited too long
-//	drain    -> drain                start nothing more
-//	stop     -> drain, and end the attempts
-//	live     -> return: the session is lost
+//	listings -> handleListing        read new assignments, stop deleted ones
+//	drains   -> handleDrain          an operator drained or resumed the worker
+//	evict    -> evictTasks           the drain deadline passed
+//	found    -> handleRead           an assignment was read
+//	ended    -> handleAttemptEnd     queue the attempt's report
+//	reports  -> handleBatchResult    a batch of reports was written
+//	gone     -> handleUnitGone       a unit's assignment was deleted
+//	updates  -> registrationUpdated  the registration was rewritten
+//	progress -> set hasProgress      advertise that progress can be fetched
+//	timer    -> handBack             assignments waited too long for a slot
+//	drain    -> drain                start no more tasks
+//	stop     -> drain, and cancel running attempts
+//	live     -> return, because the session is lost
 type instance struct {
 	w      *Worker
 	s      *coordinator.Session
 	name   string
-	tree   string // see treeName; set by register
-	number uint64 // of the lease that its commands have
+	tree   string // see treeID; set by register
+	number uint64 // identifies the lease of this instance's commands
 	log    zerolog.Logger
 
 	slots *slots
-	runs  map[*assignment]context.CancelCauseFunc // of the attempts under way
+	runs  map[*assignment]context.CancelCauseFunc // cancels each running attempt
 
-	reader reader           // of assignments; set once there is a registration
-	toRead *inbox[*reading] // from the loop to the reader
-	found  *inbox[*reading] // from the reader to the loop
+	reader reader               // reads assignments; set after registration
+	toRead *inbox[*pendingRead] // from the loop to the reader
+	found  *inbox[*pendingRead] // from the reader to the loop
 
-	inherited int // attempts of earlier instances that have not ended: handlers that take their time
+	inherited int // attempts of earlier instances that are still running, such as slow handlers
 
-	values *turns.Values    // of elements
-	gone   chan *turns.Turn // from the goroutine that reports elements to the loop: units that are over
+	values *turns.Values    // cache of array element values
+	gone   chan *turns.Turn // units whose assignments were deleted; sent by Turns.Write
 
-	reports   chan reported // from the reporters to the loop; room for the one answer of each
-	reporting int           // batches that are with reporters
+	reports         chan batchResult // from the report writers to the loop; buffered for one result per writer
+	batchesInFlight int              // number of report batches in flight
 
-	heard   bool // an attempt has said how far it is
-	notice  notice
-	updates chan error // from updateRegistration's goroutine to the loop; room for its one answer
+	hasProgress bool // some attempt has reported progress
+	updater     stateUpdater
+	updates     chan error // result of updateRegistration's write; buffered for one result
 
-	drainZxid int64 // of the newest data of /assign/<instance>
+	drainZxid int64 // Mzxid of the last seen data of /assign/<instance>
 
-	stopped bool      // drained without waiting for anything
-	idle    time.Time // when the last work was done of an instance that drains; zero: not yet
+	stopped bool      // the worker was stopped, so it does not linger for readers
+	idle    time.Time // when a draining instance finished its work; zero until then
 }
 
-// serve registers an instance and runs what it is assigned, until the session or the
-// worker's work ends. It returns errDrained when the work is done, and else why the session
-// ended. When it returns, no command of the instance is alive; what is left to report is in
-// w.unreported and w.ended.
+// serve registers an instance and runs its assignments until the session ends or the worker has
+// drained. It returns errDrained after a drain, and otherwise the reason why it stopped. On return,
+// all commands of the instance are dead, and unreported attempts are in w.unreported and w.ended.
 func (w *Worker) serve(ctx context.Context, drain <-chan struct{}, s *coordinator.Session) error {
 	w.sessions++
 	i := &instance{
 		w: w, s: s, name: task.NewInstance(w.cfg.Name), number: w.sessions,
 		slots: newSlots(w.cfg.Slots, w.busy), inherited: w.busy, runs: make(map[*assignment]context.CancelCauseFunc),
-		toRead: newInbox[*reading](), found: newInbox[*reading](), reports: make(chan reported, maxReporting),
+		toRead: newInbox[*pendingRead](), found: newInbox[*pendingRead](), reports: make(chan batchResult, maxBatchesInFlight),
 		updates: make(chan error, 1), values: turns.NewValues(), gone: make(chan *turns.Turn),
 	}
 	i.slots.gpus = w.gpus
@@ -108,7 +107,7 @@ func (w *Worker) serve(ctx context.Context, drain <-chan struct{}, s *coordinato
 	defer wg.Wait()
 	defer end(nil)
 
-	if err := w.dir.noteInstance(i.name); err != nil {
+	if err := w.dir.recordInstance(i.name); err != nil {
 		i.log.Warn().Err(err).Msg(guard.NoSentinel)
 	}
 	w.launcher.Expect(i.name)
@@ -131,7 +130,7 @@ func (w *Worker) serve(ctx context.Context, drain <-chan struct{}, s *coordinato
 	i.reader = reader{s: s, instance: i.name, tree: i.tree, lease: i.number, log: i.log, todo: i.toRead, found: i.found}
 	wg.Go(func() { i.reader.run(live) })
 	err := i.loop(live, ctx, drain)
-	if !errors.Is(err, coordinator.ErrSessionLost) { // the work is done
+	if !errors.Is(err, coordinator.ErrSessionLost) { // the worker is shutting down
 		i.deregister()
 	}
 	end(err)
@@ -139,8 +138,7 @@ func (w *Worker) serve(ctx context.Context, drain <-chan struct{}, s *coordinato
 	return err
 }
 
-// keepLease extends the lease of the commands each time the service has answered. serve
-// starts it; it ends with the session.
+// keepLease extends the commands' lease whenever the session is renewed, until ctx is done.
 func (i *instance) keepLease(ctx context.Context) {
 	for {
 		select {
@@ -152,27 +150,27 @@ func (i *instance) keepLease(ctx context.Context) {
 	}
 }
 
-// extendLease lets commands live as long as the session is safe. The service takes 0.4 of a
-// session timeout longer than that to expire the session; a guard that does not do its part
-// is killed well before.
+// extendLease lets commands run for as long as the session is certain to be alive. ZooKeeper
+// expires the session 0.4 session timeouts after the lease ends. A guard that fails to enforce the
+// lease is killed well before that.
 func (i *instance) extendLease() {
 	i.w.launcher.Extend(i.number, i.s.Lease(), i.s.Timeout()/8)
 }
 
-// loop does the work of the instance. It returns errDrained, the cause of stop's end, or
-// why the session ended.
+// loop is the instance's event loop. It returns errDrained, the cause of stop, or the reason why
+// the session ended.
 func (i *instance) loop(live, stop context.Context, drain <-chan struct{}) error {
 	listings := i.s.FollowChildrenAndRead(live, task.AssignmentsPath(i.name))
 	drains := i.s.FollowData(live, task.AssignmentsPath(i.name))
-	said := i.w.progress.Said()
-	var handOver <-chan time.Time
+	progress := i.w.progress.Said()
+	var evict <-chan time.Time
 	timer := time.NewTimer(0)
 	defer timer.Stop()
-	var deadline <-chan time.Time // of stopping
+	var deadline <-chan time.Time // fires when a graceful stop has taken too long
 	stopped := stop.Done()
 	for {
 		i.advance(live, timer)
-		if i.finished() && !i.isRead(time.Now(), timer) {
+		if i.finished() && !i.shouldLinger(time.Now(), timer) {
 			return errDrained
 		}
 		select {
@@ -180,32 +178,32 @@ func (i *instance) loop(live, stop context.Context, drain <-chan struct{}) error
 			return context.Cause(live)
 		case c, ok := <-listings:
 			if !ok {
-				listings = nil // live has ended
+				listings = nil // live is done
 				continue
 			}
 			if !c.Exists {
 				return errDeregistered
 			}
-			i.listed(c)
+			i.handleListing(c)
 		case d, ok := <-drains:
 			if !ok {
-				drains = nil // live has ended
+				drains = nil // live is done
 			} else if d.Exists && d.Stat.Mzxid != i.drainZxid {
 				i.drainZxid = d.Stat.Mzxid
-				handOver = i.drained(d.Bytes)
+				evict = i.handleDrain(d.Bytes)
 			}
-		case <-handOver:
-			i.handOver()
-		case <-i.found.full:
-		case <-i.w.ended.full:
+		case <-evict:
+			i.evictTasks()
+		case <-i.found.ready:
+		case <-i.w.ended.ready:
 		case r := <-i.reports:
-			i.reported(r)
+			i.handleBatchResult(r)
 		case t := <-i.gone:
-			i.unitGone(t)
+			i.handleUnitGone(t)
 		case err := <-i.updates:
 			i.registrationUpdated(err)
-		case <-said:
-			said, i.heard = nil, true
+		case <-progress:
+			progress, i.hasProgress = nil, true
 		case <-timer.C:
 			i.handBack(i.slots.overdue(time.Now()))
 		case <-drain:
@@ -228,7 +226,7 @@ func (i *instance) loop(live, stop context.Context, drain <-chan struct{}) error
 			}
 		}
 		for _, g := range i.found.take() {
-			i.haveRead(g)
+			i.handleRead(g)
 		}
 		i.takeEnded()
 	}
@@ -236,27 +234,28 @@ func (i *instance) loop(live, stop context.Context, drain <-chan struct{}) error
 
 func (i *instance) takeEnded() {
 	for _, e := range i.w.ended.take() {
-		i.ended(e)
+		i.handleAttemptEnd(e)
 	}
 }
 
-// advance starts, reports and updates what is due, and sets the timer to when more is.
+// advance starts attempts, writes reports and updates the registration as needed. It then sets the
+// timer for the next pending action.
 func (i *instance) advance(live context.Context, timer *time.Timer) {
 	now := time.Now()
-	if len(i.w.unreported) < maxUnreported && !i.w.selfCheck.pausing(now) {
+	if len(i.w.unreported) < maxUnreported && !i.w.backoff.pausing(now) {
 		started := i.slots.start()
 		for _, a := range started {
 			i.start(live, a)
 		}
 		if len(started) == 1 {
-			i.yieldToLone()
+			i.yieldToSingleAttempt()
 		}
 	}
-	i.w.tally.slotsAre(i.slots)
+	i.w.stats.observeSlots(i.slots)
 	if i.slots.draining && i.slots.busy == 0 {
-		i.drain() // what came late need not wait
+		i.drain() // hand back late assignments immediately
 	}
-	var wake time.Time // zero: never
+	var wake time.Time // zero means no timer
 	earlier := func(at time.Time) {
 		if wake.IsZero() || at.Before(wake) {
 			wake = at
@@ -264,18 +263,18 @@ func (i *instance) advance(live context.Context, timer *time.Timer) {
 	}
 	if at, ok := i.slots.due(); ok {
 		earlier(at)
-		if i.w.selfCheck.pausing(now) {
-			earlier(i.w.selfCheck.until)
+		if i.w.backoff.pausing(now) {
+			earlier(i.w.backoff.until)
 		}
 	}
-	if at := i.reportWhatIsDue(live, now); !at.IsZero() {
+	if at := i.flushReports(live, now); !at.IsZero() {
 		earlier(at)
 	}
-	if i.reporting == 0 {
-		i.leaveFormer(live)
+	if i.batchesInFlight == 0 {
+		i.deregisterFormer(live)
 		for _, r := range i.w.unreported {
-			if r.after.After(now) { // else it waits for others
-				earlier(r.after)
+			if r.notBefore.After(now) { // the report is backing off
+				earlier(r.notBefore)
 			}
 		}
 	}
@@ -289,10 +288,13 @@ func (i *instance) advance(live context.Context, timer *time.Timer) {
 	}
 }
 
-// yieldToLone lets an attempt that has just been started go first, and takes its end if it is that short: on one
-// processor it would wait for the rest of the round, and its report for another. Nothing else may be waiting: a report
-// would be held up, and nothing would start what is queued, for the end's wake-up is taken with it.
-func (i *instance) yieldToLone() {
+// yieldToSingleAttempt yields the processor to the only running attempt, and collects its result if
+// it finishes that quickly. On one processor, this saves a loop iteration before the attempt and
+// another before its report.
+//
+// It does nothing if other work is waiting. Yielding would delay pending reports, and takeEnded
+// would consume the wake-up that starts queued assignments.
+func (i *instance) yieldToSingleAttempt() {
 	if i.slots.busy == 1 && len(i.slots.queue) == 0 && len(i.w.unreported) == 0 {
 		runtime.Gosched()
 		i.takeEnded()
@@ -304,41 +306,42 @@ func (i *instance) drain() {
 	i.w.turns.GiveBack(i.name)
 }
 
-// finished reports whether all work is done and on record.
+// finished reports whether the instance is draining and all of its work has been recorded.
 func (i *instance) finished() bool {
-	return i.slots.draining && i.slots.busy == 0 && len(i.slots.assignments) == 0 && len(i.w.unreported) == 0 && i.reporting == 0 &&
+	return i.slots.draining && i.slots.busy == 0 && len(i.slots.assignments) == 0 && len(i.w.unreported) == 0 && i.batchesInFlight == 0 &&
 		!i.w.turns.Any("")
 }
 
-// isRead reports whether somebody reads what attempts have printed, or may come for it: then
-// an instance whose work is done stays, and the timer is set to when to ask again.
-func (i *instance) isRead(now time.Time, timer *time.Timer) bool {
+// shouldLinger reports whether a drained instance must stay because clients are reading output or
+// are expected to. If so, it sets the timer for the next check.
+func (i *instance) shouldLinger(now time.Time, timer *time.Timer) bool {
 	if i.stopped || i.w.cfg.Leave || !i.w.dir.outputs.Wanted() {
 		return false
 	}
 	if i.idle.IsZero() {
 		i.idle = now
-		i.log.Info().Msg("all tasks have ended, serving their output until it has been read")
+		i.log.Info().Msg("all tasks have finished; waiting for clients to read their output")
 	}
-	timer.Reset(readersPause)
-	return now.Sub(i.idle) < readersTime
+	timer.Reset(lingerPollInterval)
+	return now.Sub(i.idle) < maxLinger
 }
 
-// deregister deletes the registration while the session lives. What is not on record, or
-// still runs although it should not, is left to the master.
+// deregister deletes the registration before the session closes. The master recovers any attempts
+// that are unreported or still running.
 func (i *instance) deregister() {
-	ctx, cancel := context.WithTimeout(i.s.Context(), deregisterTime)
+	ctx, cancel := context.WithTimeout(i.s.Context(), deregisterTimeout)
 	defer cancel()
 	if err := deregister(ctx, i.s, i.name, i.unfinished()); err != nil {
-		i.log.Warn().Err(err).Msg("registration not deleted, ends with the session")
+		i.log.Warn().Err(err).Msg("cannot delete the registration; it will expire with the session")
 		return
 	}
 	i.log.Info().Msg("worker left")
 }
 
-// leaveFormer deletes the registrations of earlier instances, once everything of theirs has
-// ended and is on record. Until their sessions expire, masters would give them more tasks.
-func (i *instance) leaveFormer(live context.Context) {
+// deregisterFormer deletes the registrations of earlier instances once all their attempts have
+// finished and been recorded. Otherwise masters would keep assigning tasks to them until their
+// sessions expire.
+func (i *instance) deregisterFormer(live context.Context) {
 	if len(i.w.former) == 0 || i.inherited > 0 ||
 		slices.ContainsFunc(i.w.unreported, func(r *report) bool { return r.instance != i.name }) ||
 		slices.ContainsFunc(i.w.former, i.w.turns.Any) {
@@ -346,16 +349,16 @@ func (i *instance) leaveFormer(live context.Context) {
 	}
 	former := i.w.former
 	i.w.former = nil
-	go func() { // ends with live
+	go func() { // exits when live is done
 		for _, name := range former {
 			if err := deregister(live, i.s, name, nil); err != nil {
-				i.log.Debug().Str("instance", name).Err(err).Msg("former registration not deleted, ends with its session")
+				i.log.Debug().Str("instance", name).Err(err).Msg("cannot delete an earlier registration; it will expire with its session")
 			}
 		}
 	}()
 }
 
-// unfinished returns the tasks whose attempts have begun and are not on record.
+// unfinished returns the tasks whose attempts have started but are not recorded yet.
 func (i *instance) unfinished() map[task.ID]bool {
 	tasks := make(map[task.ID]bool)
 	for id := range i.slots.assignments {
@@ -369,16 +372,15 @@ func (i *instance) unfinished() map[task.ID]bool {
 	return tasks
 }
 
-// close kills the instance's commands, and leaves what it has not reported to the next
-// instance.
+// close kills the instance's commands and passes its unwritten reports to the next instance.
 func (i *instance) close() {
 	i.w.launcher.Revoke(i.number)
-	for i.reporting > 0 {
-		i.reported(<-i.reports)
+	for i.batchesInFlight > 0 {
+		i.handleBatchResult(<-i.reports)
 	}
 	i.drain()
 	i.w.busy, i.w.former = i.slots.busy, append(i.w.former, i.name)
 	for _, r := range i.w.unreported {
-		r.after, r.pause = time.Time{}, 0
+		r.notBefore, r.pause = time.Time{}, 0
 	}
 }

@@ -7,12 +7,15 @@ import (
 	"time"
 
 	"go.uber.org/goleak"
+
+	"github.com/mwqueue/mw/internal/testenv"
 )
 
 func TestMain(m *testing.M) {
-	if len(os.Args) == 2 && os.Args[1] == "guard" { // what Config.Guard is in these tests
+	if len(os.Args) == 2 && os.Args[1] == "guard" { // these tests use the test binary as Config.Guard
 		syscall.Exit(RunGuard(os.Stdin, os.Stdout)) // os.Exit takes a second under the race detector
 	}
+	testenv.Reset()
 	goleak.VerifyTestMain(m)
 }
 

@@ -9,9 +9,9 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// memory returns how many bytes of memory the machine has, or fewer if a cgroup v2 that we are in
-// has a limit. It is 0 if that cannot be found out.
-func memory() int64 {
+// totalMemory returns the machine's memory in bytes, capped by the limits of this process's v2
+// cgroups. It returns 0 if the amount is unknown.
+func totalMemory() int64 {
 	var info unix.Sysinfo_t
 	if unix.Sysinfo(&info) != nil {
 		return 0

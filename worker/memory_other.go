@@ -4,8 +4,8 @@ package worker
 
 import "golang.org/x/sys/unix"
 
-// memory returns how many bytes of memory the machine has, 0 if that cannot be found out.
-func memory() int64 {
+// totalMemory returns the machine's memory in bytes, or 0 if the amount is unknown.
+func totalMemory() int64 {
 	n, err := unix.SysctlUint64("hw.memsize")
 	if err != nil {
 		return 0

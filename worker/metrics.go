@@ -13,48 +13,48 @@ import (
 	"github.com/mwqueue/mw/worker/progress"
 )
 
-// tally counts what the worker does, for Prometheus. The zero tally is ready. Its methods may be
-// called from any goroutine.
-type tally struct {
+// stats collects the worker's Prometheus metrics. The zero value is ready to use, and its methods
+// are safe for concurrent use.
+type stats struct {
 	mu    sync.Mutex // protects the fields below
-	tasks metrics.Series[taskTally]
+	tasks metrics.Series[taskStats]
 	slots struct{ busy, free, drained int }
 }
 
-// taskTally counts tasks, and elements of arrays, that are alike in queue and name.
-type taskTally struct {
-	ended   map[task.Status]int
-	again   map[task.Outcome]int // attempts after which the task runs again
-	waited  metrics.Histogram
-	running metrics.Histogram
-	live    map[*progress.Attempt]struct{} // those that run
+// taskStats holds the metrics of tasks and array elements with the same queue and name.
+type taskStats struct {
+	ended    map[task.Status]int
+	retried  map[task.Outcome]int // attempts that led to a retry
+	waited   metrics.Histogram
+	duration metrics.Histogram
+	live     map[*progress.Attempt]struct{} // running attempts
 }
 
-func (t *tally) of(s task.Spec) *taskTally {
+func (t *stats) forSpec(s task.Spec) *taskStats {
 	of := t.tasks.Get(s.QueueName(), s.Name)
 	if of.ended == nil {
-		// Prometheus sees no rise where a value comes out of nothing.
+		// Start the common series at zero: Prometheus sees no increase when a series first appears.
 		of.ended = map[task.Status]int{task.StatusDone: 0, task.StatusFailed: 0}
-		of.again = map[task.Outcome]int{task.OutcomeFailed: 0}
+		of.retried = map[task.Outcome]int{task.OutcomeFailed: 0}
 	}
 	return of
 }
 
-// began counts how long a task or an element has waited, if this is its first attempt.
-func (t *tally) began(a *attempt) {
+// observeStart records the wait time of a task or element on its first attempt.
+func (t *stats) observeStart(a *attempt) {
 	if a.number != 1 {
 		return
 	}
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	t.of(a.spec).waited.Add(time.Duration(a.assigned.Waited)*time.Second + time.Since(a.read))
+	t.forSpec(a.spec).waited.Add(time.Duration(a.assigned.Waited)*time.Second + time.Since(a.readAt))
 }
 
-// runs notes an attempt until the function that it returns is called.
-func (t *tally) runs(s task.Spec, a *progress.Attempt) (ended func()) {
+// trackRunning counts an attempt as running until the returned function is called.
+func (t *stats) trackRunning(s task.Spec, a *progress.Attempt) (ended func()) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	of := t.of(s)
+	of := t.forSpec(s)
 	if of.live == nil {
 		of.live = make(map[*progress.Attempt]struct{})
 	}
@@ -66,8 +66,9 @@ func (t *tally) runs(s task.Spec, a *progress.Attempt) (ended func()) {
 	}
 }
 
-// done returns how much of the tasks that run is done, from 0 to 1, as the mean of what they report.
-func (t *taskTally) done() (part float64, reported bool) {
+// meanProgress returns the mean progress, from 0 to 1, of the running attempts that have reported
+// any.
+func (t *taskStats) meanProgress() (part float64, reported bool) {
 	n := 0
 	for a := range t.live {
 		if last := a.Last(); !last.At.IsZero() {
@@ -78,41 +79,42 @@ func (t *taskTally) done() (part float64, reported bool) {
 	return part / float64(max(n, 1)), n > 0
 }
 
-// ended counts an attempt. Without a status the task runs again. The record is zero if there was none.
-func (t *tally) ended(s task.Spec, r task.Attempt, status task.Status) {
+// observeEnd counts a finished attempt. An empty status means that the task runs again. r is zero
+// if the task ended without an attempt.
+func (t *stats) observeEnd(s task.Spec, r task.Attempt, status task.Status) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	of := t.of(s)
+	of := t.forSpec(s)
 	if status != "" {
 		of.ended[status]++
 	} else {
-		of.again[r.Outcome]++
+		of.retried[r.Outcome]++
 	}
 	if !r.Started.IsZero() {
-		of.running.Add(r.Ended.Sub(r.Started))
+		of.duration.Add(r.Ended.Sub(r.Started))
 	}
 }
 
-// slotsAre notes what the slots do.
-func (t *tally) slotsAre(s *slots) {
+// observeSlots updates the slot gauges.
+func (t *stats) observeSlots(s *slots) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	t.slots.busy, t.slots.free, t.slots.drained = s.busy, max(0, s.size-s.busy), 0
-	if s.draining || s.resting {
+	if s.draining || s.evicted {
 		t.slots.free, t.slots.drained = 0, t.slots.free
 	}
 }
 
-// Metrics answers as GET /metrics of the worker does: with what it has counted, for Prometheus. Names of
-// tasks have values of their own up to [metrics.MaxNames].
+// Metrics returns the handler for the worker's GET /metrics, in Prometheus format. At most
+// [metrics.MaxNames] task names get their own series.
 func (w *Worker) Metrics() http.Handler {
-	return metrics.Handler(func(_ context.Context, p *metrics.Page) { w.tally.write(p) })
+	return metrics.Handler(func(_ context.Context, p *metrics.Page) { w.stats.write(p) })
 }
 
-func (t *tally) write(p *metrics.Page) {
+func (t *stats) write(p *metrics.Page) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	p.Metric("mw_worker_slots", metrics.Gauge, "Slots of the worker. Drained ones are free, and get no tasks.")
+	p.Metric("mw_worker_slots", metrics.Gauge, "Slots of the worker, by state. Drained slots are idle but receive no tasks.")
 	p.Value(float64(t.slots.busy), "state", "busy")
 	p.Value(float64(t.slots.free), "state", "free")
 	p.Value(float64(t.slots.drained), "state", "drained")
@@ -122,23 +124,23 @@ func (t *tally) write(p *metrics.Page) {
 			p.Value(float64(n.ended[status]), "queue", of.Queue, "name", of.Name, "status", string(status))
 		}
 	}
-	p.Metric("mw_task_retries_total", metrics.Counter, "Attempts after which the task, or the element, runs again, by how they ended.")
+	p.Metric("mw_task_retries_total", metrics.Counter, "Attempts of tasks and array elements that led to a retry, by outcome.")
 	for of, n := range t.tasks.All() {
-		for _, outcome := range slices.Sorted(maps.Keys(n.again)) {
-			p.Value(float64(n.again[outcome]), "queue", of.Queue, "name", of.Name, "outcome", string(outcome))
+		for _, outcome := range slices.Sorted(maps.Keys(n.retried)) {
+			p.Value(float64(n.retried[outcome]), "queue", of.Queue, "name", of.Name, "outcome", string(outcome))
 		}
 	}
-	p.Metric("mw_task_wait_seconds", metrics.HistogramKind, "How long tasks and elements waited before their first attempt, from when they could start. To the second.")
+	p.Metric("mw_task_wait_seconds", metrics.HistogramKind, "Time from when a task or array element became ready to its first attempt. Accurate to one second.")
 	for of, n := range t.tasks.All() {
 		p.Histogram(&n.waited, "queue", of.Queue, "name", of.Name)
 	}
-	p.Metric("mw_task_duration_seconds", metrics.HistogramKind, "How long attempts took.")
+	p.Metric("mw_task_duration_seconds", metrics.HistogramKind, "Duration of attempts.")
 	for of, n := range t.tasks.All() {
-		p.Histogram(&n.running, "queue", of.Queue, "name", of.Name)
+		p.Histogram(&n.duration, "queue", of.Queue, "name", of.Name)
 	}
-	p.Metric("mw_task_progress_ratio", metrics.Gauge, "How much of the tasks that run is done: the mean of what they report, from 0 to 1.")
+	p.Metric("mw_task_progress_ratio", metrics.Gauge, "Mean reported progress of running tasks, from 0 to 1.")
 	for of, n := range t.tasks.All() {
-		if part, reported := n.done(); reported {
+		if part, reported := n.meanProgress(); reported {
 			p.Value(part, "queue", of.Queue, "name", of.Name)
 		}
 	}

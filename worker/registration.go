@@ -11,33 +11,33 @@ import (
 
 	"github.com/mwqueue/mw/boottime"
 	"github.com/mwqueue/mw/coordinator"
+	"github.com/mwqueue/mw/internal/ctxtime"
 	"github.com/mwqueue/mw/task"
 	"github.com/mwqueue/mw/task/array"
 	"github.com/mwqueue/mw/worker/turns"
 )
 
 const (
-	// noticeAfter is how long an attempt that was taken away may take to end before the registration
-	// says that it still takes a slot. Most take less.
-	noticeAfter = 100 * time.Millisecond
+	// stoppingUpdateDelay is how long a revoked attempt may take to exit before the registration
+	// reports that it still occupies a slot. Most attempts exit sooner.
+	stoppingUpdateDelay = 100 * time.Millisecond
 
-	// noticeRetry is the pause after a notice that was not written.
-	noticeRetry = time.Second
+	// updateRetryDelay is the delay before a failed registration update is retried.
+	updateRetryDelay = time.Second
 
-	// deregisterTime bounds how long an instance whose work is done tries to delete its
-	// registration. Then it closes its session all the same, and what it was assigned
-	// meanwhile counts as lost.
-	deregisterTime = 5 * time.Second
+	// deregisterTimeout limits how long an instance tries to delete its registration at shutdown.
+	// After that it closes the session anyway, and any late assignments count as lost.
+	deregisterTimeout = 5 * time.Second
 
-	// deregisterPause is between two tries.
-	deregisterPause = 50 * time.Millisecond
+	// deregisterRetryDelay is the delay between attempts to deregister.
+	deregisterRetryDelay = 50 * time.Millisecond
 )
 
-// register creates the registration and the parent of the assignments, over as many tries
-// as it takes.
+// register creates the registration and the parent znode of the assignments. It retries temporary
+// errors until ctx is done.
 func (i *instance) register(ctx context.Context) error {
-	data := i.registration(condition{})
-	pause := coordinator.Backoff{First: firstPause, Most: lastPause}
+	data := i.registration(liveState{})
+	pause := coordinator.Backoff{First: minBackoff, Most: maxBackoff}
 	for tries := 0; ; tries++ {
 		err := i.tryRegister(ctx, data)
 		if err == nil {
@@ -48,7 +48,7 @@ func (i *instance) register(ctx context.Context) error {
 			return fmt.Errorf("register %s: %w", i.name, err)
 		}
 		if tries == 0 {
-			i.log.Warn().Err(err).Msg("not registered yet, will be tried again")
+			i.log.Warn().Err(err).Msg("cannot register; retrying")
 		}
 		if err := pause.Wait(ctx); err != nil {
 			return fmt.Errorf("register %s: %w", i.name, err)
@@ -56,12 +56,12 @@ func (i *instance) register(ctx context.Context) error {
 	}
 }
 
-// registration is what the instance says about itself.
-func (i *instance) registration(c condition) []byte {
+// registration returns the encoded data of the instance's registration znode.
+func (i *instance) registration(c liveState) []byte {
 	host, _ := os.Hostname()
 	r := task.Registration{
 		Name: i.w.cfg.Name, Addr: i.w.advertised, Slots: i.w.cfg.Slots, Queues: i.w.cfg.Queues, Labels: i.w.cfg.Labels, Offers: i.w.cfg.Offers,
-		Host: host, PID: os.Getpid(), Version: i.w.cfg.Version, Role: i.w.cfg.Coordinator.Role.String(), Knows: task.Words(), Marks: true, Cancels: true, Stopping: c.stopping, Draining: c.draining, Reports: c.heard,
+		Host: host, PID: os.Getpid(), Version: i.w.cfg.Version, Role: i.w.cfg.Coordinator.Role.String(), Knows: task.Words(), Marks: true, Cancels: true, Stopping: c.stopping, Draining: c.draining, Reports: c.hasProgress,
 	}
 	r.Handlers = slices.AppendSeq(slices.AppendSeq([]string{}, maps.Keys(i.w.cfg.Handlers)), maps.Keys(i.w.cfg.Programs))
 	slices.Sort(r.Handlers)
@@ -78,8 +78,7 @@ func (i *instance) registration(c condition) []byte {
 	return r.Encode()
 }
 
-// tryRegister creates both znodes in one transaction, so that nobody sees one without the
-// other.
+// tryRegister creates the registration and the parent of the assignments atomically.
 func (i *instance) tryRegister(ctx context.Context, data []byte) error {
 	if err := i.s.EnsureTree(ctx); err != nil {
 		return err
@@ -88,10 +87,10 @@ func (i *instance) tryRegister(ctx context.Context, data []byte) error {
 	if err != nil {
 		return err
 	}
-	if !exists { // deleted since
+	if !exists { // deleted since EnsureTree
 		return coordinator.ErrTryLater
 	}
-	i.tree = treeName(tasks)
+	i.tree = treeID(tasks)
 	i.w.dir.outputs.SetTree(i.tree)
 	_, err = i.s.Multi(ctx,
 		coordinator.CreateOp(task.AssignmentsPath(i.name), i.w.drain, coordinator.Persistent),
@@ -99,7 +98,7 @@ func (i *instance) tryRegister(ctx context.Context, data []byte) error {
 	if !errors.Is(err, coordinator.ErrNodeExists) {
 		return err
 	}
-	// By an earlier try whose answer was lost: no other worker has the name.
+	// Instance names are unique, so an earlier try probably succeeded and its reply was lost.
 	stat, exists, err := i.s.Exists(ctx, task.WorkerPath(i.name))
 	if err == nil && !(exists && stat.EphemeralOwner == i.s.ID()) {
 		err = coordinator.ErrNodeExists
@@ -107,40 +106,40 @@ func (i *instance) tryRegister(ctx context.Context, data []byte) error {
 	return err
 }
 
-// treeName names a tree, by its /tasks, which is created once in the life of a tree.
-func treeName(tasks coordinator.Stat) string {
+// treeID identifies a cluster's znode tree by the creation of /tasks, which happens once per tree.
+func treeID(tasks coordinator.Stat) string {
 	return fmt.Sprintf("%x-%x", tasks.Czxid, tasks.Ctime.UnixMilli())
 }
 
-// watchRegistration ends the session when somebody deletes the registration: the master
-// takes the worker for dead then. serve starts it; it ends with the session.
+// watchRegistration ends the instance if its registration is deleted, because the master then
+// considers the worker dead. It returns when ctx is done.
 func (i *instance) watchRegistration(ctx context.Context, end context.CancelCauseFunc) {
 	if i.s.AwaitGone(ctx, task.WorkerPath(i.name)) == nil {
 		end(errDeregistered)
 	}
 }
 
-// condition is the part of the registration that changes.
-type condition struct {
-	// stopping is how many attempts were taken away from this worker and have not ended:
-	// the master counts them as its load.
-	stopping int
-	draining bool // it takes no more tasks
-	heard    bool // an attempt has said how far it is
+// liveState is the part of the registration that changes while an instance runs.
+type liveState struct {
+	// stopping is the number of revoked attempts that have not exited yet. The master counts them
+	// toward the worker's load.
+	stopping    int
+	draining    bool // the worker accepts no new tasks
+	hasProgress bool // some attempt has reported progress
 }
 
-// notice says when to write the condition into the registration. It holds no clock; the
-// instance's loop owns it.
-type notice struct {
-	written condition // what the registration says
-	sent    condition // what is being written, while busy
-	busy    bool      // a write is under way
-	at      time.Time // when to write; zero: nothing is to be written
+// stateUpdater decides when to write the liveState to the registration. It reads no clock, and is
+// owned by the event loop.
+type stateUpdater struct {
+	written liveState // the state stored in the registration
+	sent    liveState // the state being written, while busy
+	busy    bool      // a write is in flight
+	at      time.Time // time of the next write; zero if none is pending
 }
 
-// update takes the present condition. It returns whether to write it now, and else when,
-// zero for never. After the write call done.
-func (n *notice) update(c condition, now time.Time) (write bool, at time.Time) {
+// update reports whether the current state c should be written now. If not, it returns the time to
+// call update again, or zero if no write is pending. Call done after each write.
+func (n *stateUpdater) update(c liveState, now time.Time) (write bool, at time.Time) {
 	switch {
 	case n.busy:
 		return false, time.Time{}
@@ -148,9 +147,9 @@ func (n *notice) update(c condition, now time.Time) (write bool, at time.Time) {
 		n.at = time.Time{}
 		return false, time.Time{}
 	case n.at.IsZero() && c.stopping > n.written.stopping && c.draining == n.written.draining:
-		n.at = now.Add(noticeAfter)
+		n.at = now.Add(stoppingUpdateDelay)
 	case n.at.IsZero():
-		n.at = now // the master can use a slot that is free, or must know that there are none
+		n.at = now // a free slot or a drain is published immediately
 	}
 	if now.Before(n.at) {
 		return false, n.at
@@ -159,24 +158,24 @@ func (n *notice) update(c condition, now time.Time) (write bool, at time.Time) {
 	return true, time.Time{}
 }
 
-// done takes the outcome of the write.
-func (n *notice) done(err error, now time.Time) {
+// done records the result of a write.
+func (n *stateUpdater) done(err error, now time.Time) {
 	n.busy = false
 	if err != nil {
-		n.at = now.Add(noticeRetry)
+		n.at = now.Add(updateRetryDelay)
 		return
 	}
 	n.written = n.sent
 }
 
-// updateRegistration writes the condition if that is due, and returns when it will be. Its
-// goroutine ends with the write, or the session. The loop calls it.
+// updateRegistration writes the liveState in the background if a write is due. It returns the time
+// of the next write, or zero. It runs on the event loop.
 func (i *instance) updateRegistration(live context.Context, now time.Time) (at time.Time) {
-	write, at := i.notice.update(condition{i.slots.stopping, i.slots.draining, i.heard}, now)
+	write, at := i.updater.update(liveState{i.slots.stopping, i.slots.draining, i.hasProgress}, now)
 	if !write {
 		return at
 	}
-	data := i.registration(i.notice.sent)
+	data := i.registration(i.updater.sent)
 	go func() {
 		_, err := i.s.Set(live, task.WorkerPath(i.name), data, coordinator.AnyVersion)
 		i.updates <- err
@@ -184,29 +183,28 @@ func (i *instance) updateRegistration(live context.Context, now time.Time) (at t
 	return at
 }
 
-// registrationUpdated takes the outcome of updateRegistration. The loop calls it.
+// registrationUpdated handles the result of updateRegistration. It runs on the event loop.
 func (i *instance) registrationUpdated(err error) {
-	i.notice.done(err, time.Now())
+	i.updater.done(err, time.Now())
 	if err != nil {
-		i.log.Debug().Err(err).Msg("registration not updated, will be tried again")
+		i.log.Debug().Err(err).Msg("cannot update the registration; retrying")
 	}
 }
 
-// registrationTree is what deregister needs of a session.
-type registrationTree interface {
+// registrationClient is the part of a session that deregister uses.
+type registrationClient interface {
 	Commit(ctx context.Context, ops ...coordinator.Op) (zxid int64, err error)
 	Children(ctx context.Context, path string) ([]string, coordinator.Stat, error)
 	Delete(ctx context.Context, path string, version int32) error
 }
 
-// deregister deletes the registration and the parent of the assignments in one
-// transaction. The service refuses that while something is assigned, and refuses the
-// master's next assignment after it: so nothing is ever assigned to a worker that cannot
-// hand it back.
+// deregister deletes the registration and the parent of the assignments in one transaction. The
+// transaction fails while an assignment exists, and the master cannot create assignments after it.
+// So no task is ever assigned to a worker that cannot hand it back.
 //
-// Assignments that came late are handed back, except those in keep: their attempts have
-// not ended, and the registration is deleted all the same.
-func deregister(ctx context.Context, s registrationTree, instance string, keep map[task.ID]bool) error {
+// Late assignments are handed back, except for those in keep, whose attempts are unfinished. If any
+// of those remain, only the registration is deleted.
+func deregister(ctx context.Context, s registrationClient, instance string, keep map[task.ID]bool) error {
 	for {
 		_, err := s.Commit(ctx,
 			coordinator.DeleteOp(task.WorkerPath(instance), coordinator.AnyVersion),
@@ -214,29 +212,27 @@ func deregister(ctx context.Context, s registrationTree, instance string, keep m
 		late := 0
 		if errors.Is(err, coordinator.ErrNotEmpty) {
 			late, err = handBackAll(ctx, s, instance, keep)
-			if err == nil && late == 0 { // the rest is not ours to delete
+			if err == nil && late == 0 { // the remaining children must stay
 				return deleteRegistration(ctx, s, instance, keep)
 			}
 		}
 		switch {
-		case late > 0: // try again at once
+		case late > 0: // retry immediately
 		case err == nil:
 			return nil
-		case errors.Is(err, coordinator.ErrNoNode): // by a try whose answer was lost, or by hand
+		case errors.Is(err, coordinator.ErrNoNode): // deleted manually, or by an earlier try whose reply was lost
 			return deleteRegistration(ctx, s, instance, keep)
 		default:
-			select {
-			case <-time.After(deregisterPause):
-			case <-ctx.Done():
+			if ctxtime.Sleep(ctx, deregisterRetryDelay) != nil {
 				return err
 			}
 		}
 	}
 }
 
-// deleteRegistration deletes the registration alone, and hands back what was assigned
-// before that.
-func deleteRegistration(ctx context.Context, s registrationTree, instance string, keep map[task.ID]bool) error {
+// deleteRegistration deletes only the registration, and then hands back any assignments that
+// arrived in the meantime.
+func deleteRegistration(ctx context.Context, s registrationClient, instance string, keep map[task.ID]bool) error {
 	err := s.Delete(ctx, task.WorkerPath(instance), coordinator.AnyVersion)
 	if err != nil && !errors.Is(err, coordinator.ErrNoNode) {
 		return err
@@ -245,9 +241,10 @@ func deleteRegistration(ctx context.Context, s registrationTree, instance string
 	return err
 }
 
-// handBackAll deletes the assignments except those in keep, and returns how many. Those of
-// cancelled tasks stay, too: the master ends them when the registration is gone.
-func handBackAll(ctx context.Context, s registrationTree, instance string, keep map[task.ID]bool) (n int, err error) {
+// handBackAll deletes all assignments except those in keep, and returns how many it deleted. It
+// also leaves the assignments of cancelled tasks, which the master finalizes once the registration
+// is gone.
+func handBackAll(ctx context.Context, s registrationClient, instance string, keep map[task.ID]bool) (n int, err error) {
 	names, _, err := s.Children(ctx, task.AssignmentsPath(instance))
 	if errors.Is(err, coordinator.ErrNoNode) {
 		return 0, nil
@@ -255,7 +252,7 @@ func handBackAll(ctx context.Context, s registrationTree, instance string, keep 
 	if err != nil {
 		return 0, err
 	}
-	ids, cancelled, _ := taskIDs(names)
+	ids, cancelled, _ := parseAssignmentNames(names)
 	for _, id := range ids {
 		if keep[id] || slices.Contains(cancelled, id) {
 			continue
@@ -264,7 +261,7 @@ func handBackAll(ctx context.Context, s registrationTree, instance string, keep 
 		if u, _, ok := array.ParseUnit(string(id)); ok {
 			_, err = s.Commit(ctx, turns.HandBack(instance, u)...)
 		}
-		if _, isTask := id.Seq(); isTask || errors.Is(err, coordinator.ErrNoNode) { // the array may be gone
+		if _, isTask := id.Seq(); isTask || errors.Is(err, coordinator.ErrNoNode) { // the array may have been deleted
 			err = s.Delete(ctx, task.AssignmentPath(instance, id), coordinator.AnyVersion)
 		}
 		if err != nil && !errors.Is(err, coordinator.ErrNoNode) {

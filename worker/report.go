@@ -3,6 +3,7 @@ package worker
 import (
 	"cmp"
 	"context"
+	"errors"
 	"runtime"
 	"time"
 
@@ -12,33 +13,33 @@ import (
 )
 
 const (
-	// reportOps is how many operations a report takes at most without its hook, and maxBatch how
-	// many such reports go into one transaction.
+	// reportOps is the maximum number of operations in a report without a hook. maxBatch is the
+	// number of such reports that fit in one transaction.
 	reportOps = 3
 	maxBatch  = coordinator.MaxMultiOps / reportOps
 
-	// maxReporting is how many batches are written at a time: with one, the worker and the service would take turns
-	// where both could work.
-	maxReporting = 4
+	// maxBatchesInFlight limits concurrent report transactions. More than one lets the worker and
+	// the server work in parallel.
+	maxBatchesInFlight = 4
 
-	// maxUnreported is how many reports may wait before no more attempts start.
+	// maxUnreported is the number of unwritten reports at which the worker stops starting attempts.
 	maxUnreported = 1000
 
-	// firstPause and lastPause are between tries of what the service refuses for now.
-	firstPause = 250 * time.Millisecond
-	lastPause  = 30 * time.Second
+	// minBackoff and maxBackoff bound the delay between retries of ZooKeeper requests.
+	minBackoff = 250 * time.Millisecond
+	maxBackoff = 30 * time.Second
 )
 
-// report is what to write about one assignment, in one transaction that begins with its
-// deletion: if it is not there any more, the task was moved, and nothing is written.
+// A report holds the writes that complete one assignment. They form one transaction that first
+// deletes the assignment. If the assignment is gone, the task was moved and nothing is written.
 //
-//	attempt  status   the report
-//	n        set      ends the task
-//	n        ""       records an attempt after which the task runs again
-//	0        ""       hands the task back, unstarted
-//	0        set      ends the task without a record
+//	attempt  status   effect
+//	n        set      records the attempt and finishes the task
+//	n        ""       records the attempt; the task runs again
+//	0        ""       hands the task back unstarted
+//	0        set      finishes the task without an attempt record
 //
-// The report about a cancelled task always ends it.
+// The report of a cancelled task always has a status.
 type report struct {
 	instance   string
 	task       task.ID
@@ -46,27 +47,27 @@ type report struct {
 	attempt    int
 	record     task.Attempt
 	status     task.Status
-	cancelled  bool        // the assignment is renamed, see task.CancelPath
-	assignment *assignment // of the instance that has it
-	spec       *task.Spec  // for its hooks; nil: it was not read, or they are refused
-	pass       int         // how many numbers to pass over before the hook
+	cancelled  bool        // the assignment was renamed; see task.CancelPath
+	assignment *assignment // belongs to the instance that ran the attempt
+	spec       *task.Spec  // used for hooks; nil if the spec was not read or the hook was rejected
+	skip       int         // sequence numbers to skip before creating the hook
 
-	kept    time.Time     // when it began to wait to be written; zero: the assignment is handed back
-	zxid    int64         // with which it was written; 0: it was not, or nobody knows
-	encoded []byte        // record; see encode
-	amends  int           // how often the report was changed; see reporter.amend
-	pause   time.Duration // the last one
-	after   time.Time     // not to be written before
+	queuedAt  time.Time     // when the report was queued; zero for a hand-back
+	zxid      int64         // zxid of the commit; 0 if not committed or unknown
+	encoded   []byte        // cached encoding of record
+	amends    int           // number of adjustments so far; see reportWriter.amend
+	pause     time.Duration // the most recent backoff delay
+	notBefore time.Time     // earliest time of the next try
 }
 
-// newReport returns what to write about an attempt that has ended. [task.Spec.Conclude]
-// decides whether the task ends with it.
-func newReport(e *ended) *report {
+// newReport builds the report for a finished attempt. [task.Spec.Conclude] decides whether the
+// attempt finishes the task.
+func newReport(e *attemptEnd) *report {
 	r := &report{instance: e.attempt.instance, task: e.attempt.task, fence: e.attempt.fence, assignment: e.assignment, spec: &e.attempt.spec}
 	switch {
-	case e.attempt.isOneTooMany():
+	case e.attempt.exceedsLimit():
 		r.status = task.StatusDead
-	case e.notStarted != nil || e.fault != nil: // handed back
+	case e.notStarted != nil || e.fault != nil: // hand the task back
 	default:
 		r.attempt = e.attempt.number
 		r.record, r.status = e.attempt.conclude(e.record)
@@ -77,17 +78,18 @@ func newReport(e *ended) *report {
 	return r
 }
 
-// keep has a report written, and counts the attempt if there was one.
-func (w *Worker) keep(r *report) {
+// queueReport queues a report for writing, and updates the metrics unless the report is a
+// hand-back.
+func (w *Worker) queueReport(r *report) {
 	w.unreported = append(w.unreported, r)
 	if r.attempt != 0 || r.status != "" {
-		r.kept = time.Now()
-		w.tally.ended(*r.spec, r.record, r.status)
+		r.queuedAt = time.Now()
+		w.stats.observeEnd(*r.spec, r.record, r.status)
 	}
 }
 
-// cancel notes that the task was cancelled. So it does not run again, whatever has ended
-// the attempt; but one that had ended by itself may have ended the task otherwise.
+// cancel marks the report's task as cancelled, so that it is not retried. If the attempt had
+// already finished the task, that status is kept.
 func (r *report) cancel() {
 	r.cancelled = true
 	r.status = cmp.Or(r.status, task.StatusCancelled)
@@ -102,7 +104,7 @@ func (r *report) path() string {
 	return task.AssignmentPath(r.instance, r.task)
 }
 
-// appendOps adds the operations of the report.
+// appendOps appends the report's operations to ops.
 func (r *report) appendOps(ops []coordinator.Op) []coordinator.Op {
 	ops = append(ops, coordinator.DeleteOp(r.path(), coordinator.AnyVersion))
 	if r.attempt != 0 {
@@ -115,7 +117,7 @@ func (r *report) appendOps(ops []coordinator.Op) []coordinator.Op {
 	return ops
 }
 
-// encode encodes the record, once.
+// encode returns the encoded attempt record, and caches it.
 func (r *report) encode() []byte {
 	if r.encoded == nil {
 		r.encoded = r.record.Encode()
@@ -123,17 +125,16 @@ func (r *report) encode() []byte {
 	return r.encoded
 }
 
-// nextBatch takes from pending what can be written now in one transaction, the oldest
-// first.
+// nextBatch splits pending into the oldest due reports that fit in one transaction, and the rest.
 func nextBatch(pending []*report, now time.Time) (batch, rest []*report) {
-	const envelope = 1 << 10 // what a report takes besides its record, at most
+	const envelope = 1 << 10 // maximum size of a report without its record
 	ops, size := 0, 0
 	for i, r := range pending {
-		if now.Before(r.after) {
+		if now.Before(r.notBefore) {
 			rest = append(rest, r)
 			continue
 		}
-		hookOps, hookBytes := r.hookRoom()
+		hookOps, hookBytes := r.hookSize()
 		ops += reportOps + hookOps
 		size += envelope + len(r.encode()) + hookBytes
 		if len(batch) > 0 && (ops > coordinator.MaxMultiOps || size > coordinator.MaxMultiBytes) {
@@ -144,74 +145,76 @@ func nextBatch(pending []*report, now time.Time) (batch, rest []*report) {
 	return batch, rest
 }
 
-// gatherTime is how long the first report of a batch waits for others while the worker has more to do than
-// slots: each transaction costs the service, the master and us more than what is in it. This worker's slots have
-// their next tasks meanwhile.
-const gatherTime = 20 * time.Millisecond
+// batchDelay is how long a report waits for others while assignments are queued for a slot. The
+// fixed cost of a transaction exceeds the cost of its content, on the server, the master and the
+// worker. The delay leaves no slot idle, because the next tasks are already queued.
+const batchDelay = 20 * time.Millisecond
 
-// gatherUntil returns until when reports are to wait for others; zero: they do not.
-func (i *instance) gatherUntil() time.Time {
+// batchDeadline returns the time until which queued reports wait for others, or zero if they should
+// not wait.
+func (i *instance) batchDeadline() time.Time {
 	waiting := i.w.unreported
 	if len(waiting) == 0 || len(waiting) >= maxBatch || len(i.slots.queue) == 0 {
 		return time.Time{}
 	}
-	return waiting[0].kept.Add(gatherTime)
+	return waiting[0].queuedAt.Add(batchDelay)
 }
 
-// reported is what became of a batch: done is written, or not ours any more.
-type reported struct{ done, rest []*report }
+// A batchResult is the outcome of writing a batch. The reports in done were committed or are
+// obsolete. The reports in rest must be retried.
+type batchResult struct{ done, rest []*report }
 
-// reportWhatIsDue has full batches written at once, and the rest when no other batch is under way and it has waited
-// for company. It returns when that wait ends; zero: there is none. The loop calls it.
-func (i *instance) reportWhatIsDue(live context.Context, now time.Time) time.Time {
-	for i.reporting < maxReporting && fillBatch(i.w.unreported, now) {
-		i.report(live, now)
+// flushReports writes full batches immediately. It writes a partial batch only when no batch is in
+// flight and batchDeadline has passed. It returns that deadline if reports are waiting for it, and
+// zero otherwise. It runs on the event loop.
+func (i *instance) flushReports(live context.Context, now time.Time) time.Time {
+	for i.batchesInFlight < maxBatchesInFlight && hasFullBatch(i.w.unreported, now) {
+		i.sendBatch(live, now)
 	}
-	if i.reporting > 0 {
+	if i.batchesInFlight > 0 {
 		return time.Time{}
 	}
-	if at := i.gatherUntil(); now.Before(at) {
+	if at := i.batchDeadline(); now.Before(at) {
 		return at
 	}
-	i.report(live, now)
+	i.sendBatch(live, now)
 	return time.Time{}
 }
 
-// fillBatch reports whether enough reports can be written now for a whole batch.
-func fillBatch(pending []*report, now time.Time) bool {
+// hasFullBatch reports whether enough reports are due to fill a batch.
+func hasFullBatch(pending []*report, now time.Time) bool {
 	if len(pending) < maxBatch {
 		return false
 	}
 	due := 0
 	for _, r := range pending {
-		if !now.Before(r.after) {
+		if !now.Before(r.notBefore) {
 			due++
 		}
 	}
 	return due >= maxBatch
 }
 
-// report gives what can be written to a reporter, which is done when the batch is
-// written, or with the session. The loop calls it.
-func (i *instance) report(live context.Context, now time.Time) {
+// sendBatch writes the next batch of due reports in the background. It runs on the event loop.
+func (i *instance) sendBatch(live context.Context, now time.Time) {
 	batch, rest := nextBatch(i.w.unreported, now)
 	if len(batch) == 0 {
 		return
 	}
 	i.w.unreported = rest
-	i.reporting++
-	i.w.crew.Go(func() {
-		done, rest := reporter{i.s, i.log}.write(live, batch)
-		i.reports <- reported{done, rest}
+	i.batchesInFlight++
+	i.w.pool.Go(func() {
+		done, rest := reportWriter{i.s, i.log}.write(live, batch)
+		i.reports <- batchResult{done, rest}
 	})
 	if i.slots.busy == 0 {
-		runtime.Gosched() // nothing that the loop has left to do is as urgent
+		runtime.Gosched() // the write is more urgent than the loop's remaining work
 	}
 }
 
-// reported takes what became of a batch. The loop calls it.
-func (i *instance) reported(r reported) {
-	i.reporting--
+// handleBatchResult processes the outcome of a batch. It runs on the event loop.
+func (i *instance) handleBatchResult(r batchResult) {
+	i.batchesInFlight--
 	i.w.unreported = append(r.rest, i.w.unreported...)
 	for _, done := range r.done {
 		i.expectReaders(done)
@@ -221,8 +224,8 @@ func (i *instance) reported(r reported) {
 	}
 }
 
-// expectReaders notes that whoever waited for a task may now come for its output, if the
-// record has only the end of it.
+// expectReaders marks a finished task's output as awaited if the record holds only its tail. A
+// client that waits for the task will then fetch the full output from this worker.
 func (i *instance) expectReaders(r *report) {
 	if r.status == "" || r.attempt == 0 {
 		return
@@ -236,8 +239,8 @@ func (i *instance) expectReaders(r *report) {
 	}
 }
 
-// handBack returns assignments to the master whose attempts have not started, or ends
-// their tasks if they are cancelled.
+// handBack returns unstarted assignments to the master. Cancelled tasks among them get their final
+// status instead.
 func (i *instance) handBack(list []*assignment) {
 	for _, a := range list {
 		if u, _, ok := array.ParseUnit(string(a.task)); ok {
@@ -253,4 +256,40 @@ func (i *instance) handBack(list []*assignment) {
 		}
 		i.w.unreported = append(i.w.unreported, r)
 	}
+}
+
+// maxSkipNumbers limits how many sequence numbers are skipped to create one hook task.
+const maxSkipNumbers = 64
+
+// hookOps returns the operations that create the task's on-success or on-failure hook, if one
+// applies. See [task.Spec.Hook].
+func (r *report) hookOps() []coordinator.Op {
+	if r.spec == nil {
+		return nil
+	}
+	data := r.spec.Hook(r.task, r.status, r.attempt, r.record)
+	if data == nil {
+		return nil
+	}
+	return append(coordinator.PassNumbers(task.TasksPath, r.skip), coordinator.CreateOp(task.PathPrefix, data, coordinator.Sequential))
+}
+
+// hookSize returns an upper bound on the operations and bytes that a hook adds to the report.
+func (r *report) hookSize() (ops, bytes int) {
+	if r.spec == nil || r.spec.OnSuccess == nil && r.spec.OnFailure == nil {
+		return 0, 0
+	}
+	return 1 + 2*r.skip, 2 * task.MaxHook // includes the details of the finished task
+}
+
+// amendHook adjusts a report whose hook was rejected. If a manually created znode has the next
+// sequence number, the retry skips more numbers. After any other error, such as missing permission,
+// the hook is dropped.
+func (w reportWriter) amendHook(r *report, err error) {
+	if errors.Is(err, coordinator.ErrNodeExists) {
+		r.skip = min(max(1, 2*r.skip), maxSkipNumbers)
+		return
+	}
+	w.log.Error().Str("task", string(r.task)).Err(err).Msg("hook task was rejected; finishing the task without it")
+	r.spec = nil
 }

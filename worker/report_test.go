@@ -11,24 +11,25 @@ import (
 	"time"
 
 	"github.com/google/go-cmp/cmp"
+	"github.com/rs/zerolog"
+
 	"github.com/mwqueue/mw/coordinator"
 	"github.com/mwqueue/mw/task"
-	"github.com/rs/zerolog"
 )
 
-// fakeTree is a service that holds znodes by path, with the zxid that created
-// each. What is in faults happens to the multis, one each.
+// fakeTree is an in-memory ZooKeeper that maps each path to its creation zxid. Each multi consumes
+// one entry of faults.
 type fakeTree struct {
 	nodes  map[string]int64
 	faults []fault
 	multis int
 
-	submitted int // tasks
+	submitted int // number of tasks created
 }
 
 type fault struct {
 	err     error
-	applied bool // the multi is carried out, and its answer lost
+	applied bool // the write is applied, but its reply is lost
 }
 
 func (f *fakeTree) Commit(_ context.Context, ops ...coordinator.Op) (zxid int64, err error) {
@@ -55,7 +56,7 @@ func (f *fakeTree) apply(ops []coordinator.Op) error {
 		verb, _, _ := strings.Cut(op.String(), " ")
 		_, exists := f.nodes[op.Path()]
 		_, parent := f.nodes[path.Dir(op.Path())]
-		exists = exists || verb == "delete" && strings.Contains(op.Path(), "/skip-") // created just before
+		exists = exists || verb == "delete" && strings.Contains(op.Path(), "/skip-") // created earlier in the same multi
 		switch {
 		case verb == "delete" && !exists, verb == "create" && !parent:
 			err = coordinator.ErrNoNode
@@ -114,7 +115,7 @@ func (f *fakeTree) Children(_ context.Context, parent string) ([]string, coordin
 
 func (f *fakeTree) Sync(context.Context, string) error { return nil }
 
-// newFakeTree has the tasks 1, 2, … n, each assigned to w by zxid 10 + its number.
+// newFakeTree returns a tree with the tasks 1 to n. Task i is assigned to worker w at zxid 10+i.
 func newFakeTree(n int) *fakeTree {
 	f := &fakeTree{nodes: map[string]int64{task.TasksPath: 1, task.AssignmentsPath("w"): 1, task.WorkerPath("w"): 1}}
 	for i := 1; i <= n; i++ {
@@ -124,7 +125,7 @@ func newFakeTree(n int) *fakeTree {
 	return f
 }
 
-// rename is what the master does when a task is cancelled.
+// rename renames an assignment, as the master does when a task is cancelled.
 func (f *fakeTree) rename(n int) {
 	delete(f.nodes, task.AssignmentPath("w", taskNumber(n)))
 	f.nodes[task.CancelPath("w", taskNumber(n))] = 60
@@ -139,7 +140,7 @@ func doneReport(n int) *report {
 	}
 }
 
-// left lists what is in the tree but was not there at first, with + , and what is gone, with -.
+// changes lists the znodes that were created ("+") and deleted ("-") since newFakeTree(n).
 func (f *fakeTree) changes(n int) []string {
 	var list []string
 	before := newFakeTree(n).nodes
@@ -183,7 +184,7 @@ var reportTests = []struct {
 		prepare: func(_ *fakeTree, batch []*report) { batch[0].attempt, batch[0].status = 0, task.StatusDead },
 	},
 	{
-		name: "dead, status written by hand", tasks: 1, multis: 2, changes: []string{"+t1/status", "-a1"},
+		name: "dead, status written manually", tasks: 1, multis: 2, changes: []string{"+t1/status", "-a1"},
 		prepare: func(f *fakeTree, batch []*report) {
 			batch[0].attempt, batch[0].status = 0, task.StatusDead
 			f.nodes[task.StatusPath(taskNumber(1))] = 50
@@ -197,7 +198,7 @@ var reportTests = []struct {
 		},
 	},
 	{
-		name: "attempts written by hand, with the last number there may be", tasks: 1, multis: 2,
+		name: "manual attempts up to the maximum number", tasks: 1, multis: 2,
 		prepare: func(f *fakeTree, _ []*report) {
 			for _, n := range []int{1, task.MaxAttempts, task.MaxAttempts + 1} {
 				f.nodes[task.AttemptPath(taskNumber(1), n)] = 50
@@ -215,7 +216,7 @@ var reportTests = []struct {
 		changes: []string{"+t1/attempt-1", "+t1/status", "+t3/attempt-1", "+t3/status", "-a1", "-a2", "-a3"},
 	},
 	{
-		name: "cancelled while it ended by itself", tasks: 1, multis: 2, changes: []string{"+t1/attempt-1", "+t1/status", "-a1"},
+		name: "cancelled while finishing", tasks: 1, multis: 2, changes: []string{"+t1/attempt-1", "+t1/status", "-a1"},
 		prepare: func(f *fakeTree, _ []*report) { f.rename(1) },
 	},
 	{
@@ -239,12 +240,12 @@ var reportTests = []struct {
 		prepare: func(f *fakeTree, _ []*report) { f.rename(1); f.faults = []fault{{errUnknown, false}} },
 	},
 	{
-		name: "status written by hand", tasks: 1, multis: 2,
+		name: "status written manually", tasks: 1, multis: 2,
 		prepare: func(f *fakeTree, _ []*report) { f.nodes[task.StatusPath(taskNumber(1))] = 50 },
 		changes: []string{"+t1/attempt-1", "+t1/status", "-a1"},
 	},
 	{
-		name: "attempt written by hand", tasks: 1, multis: 2,
+		name: "attempt written manually", tasks: 1, multis: 2,
 		prepare: func(f *fakeTree, _ []*report) { f.nodes[task.AttemptPath(taskNumber(1), 1)] = 50 },
 		changes: []string{"+t1/attempt-1", "+t1/attempt-2", "+t1/status", "-a1"},
 	},
@@ -262,12 +263,12 @@ var reportTests = []struct {
 		changes: []string{"-a1", "-t1"},
 	},
 	{
-		name: "answer lost, carried out", tasks: 2, multis: 1,
+		name: "reply lost, applied", tasks: 2, multis: 1,
 		prepare: func(f *fakeTree, _ []*report) { f.faults = []fault{{errUnknown, true}} },
 		changes: []string{"+t1/attempt-1", "+t1/status", "+t2/attempt-1", "+t2/status", "-a1", "-a2"},
 	},
 	{
-		name: "answer lost, not carried out", tasks: 2, multis: 1, rest: 2,
+		name: "reply lost, not applied", tasks: 2, multis: 1, rest: 2,
 		prepare: func(f *fakeTree, _ []*report) { f.faults = []fault{{errUnknown, false}} },
 	},
 	{
@@ -309,7 +310,7 @@ func TestReports(t *testing.T) {
 			if tt.prepare != nil {
 				tt.prepare(f, batch)
 			}
-			done, rest := reporter{f, zerolog.Nop()}.write(t.Context(), batch)
+			done, rest := reportWriter{f, zerolog.Nop()}.write(t.Context(), batch)
 			if len(done) != tt.tasks-tt.rest || len(rest) != tt.rest || f.multis != tt.multis {
 				t.Errorf("%d done, %d left, by %d multis; want %d, %d, %d",
 					len(done), len(rest), f.multis, tt.tasks-tt.rest, tt.rest, tt.multis)
@@ -321,7 +322,7 @@ func TestReports(t *testing.T) {
 	}
 }
 
-// Whatever is lost, a report that is tried again is written once.
+// A retried report is written exactly once, whether requests or replies are lost.
 func TestReportIsTriedAgainUntilWritten(t *testing.T) {
 	f := newFakeTree(1)
 	f.faults = []fault{{coordinator.ErrNoServer, false}, {coordinator.ErrUnknownOutcome, false}, {coordinator.ErrUnknownOutcome, true}}
@@ -329,9 +330,9 @@ func TestReportIsTriedAgainUntilWritten(t *testing.T) {
 	now := time.Now()
 	for range f.faults {
 		var batch, done []*report
-		now = now.Add(time.Hour) // past every pause
+		now = now.Add(time.Hour) // longer than any backoff
 		batch, _ = nextBatch(pending, now)
-		done, pending = reporter{f, zerolog.Nop()}.write(t.Context(), batch)
+		done, pending = reportWriter{f, zerolog.Nop()}.write(t.Context(), batch)
 		if len(done)+len(pending) != 1 {
 			t.Fatalf("%d done, %d pending", len(done), len(pending))
 		}
@@ -344,8 +345,8 @@ func TestReportIsTriedAgainUntilWritten(t *testing.T) {
 func TestSessionEndLeavesReportsForTheNext(t *testing.T) {
 	ctx, cancel := context.WithCancelCause(t.Context())
 	cancel(coordinator.ErrSessionLost)
-	done, rest := reporter{newFakeTree(1), zerolog.Nop()}.write(ctx, []*report{doneReport(1)})
-	if len(done) != 0 || len(rest) != 1 || !rest[0].after.IsZero() {
+	done, rest := reportWriter{newFakeTree(1), zerolog.Nop()}.write(ctx, []*report{doneReport(1)})
+	if len(done) != 0 || len(rest) != 1 || !rest[0].notBefore.IsZero() {
 		t.Errorf("done %v, rest %v", done, rest)
 	}
 }
@@ -355,7 +356,7 @@ func TestNextBatch(t *testing.T) {
 	for i := range 2 * maxBatch {
 		pending = append(pending, doneReport(i))
 	}
-	pending[0].after = at(1)
+	pending[0].notBefore = at(1)
 	batch, rest := nextBatch(pending, at(0))
 	if len(batch) != maxBatch || batch[0] != pending[1] || len(rest) != maxBatch || rest[0] != pending[0] || rest[1] != pending[maxBatch+1] {
 		t.Errorf("batch of %d, rest of %d", len(batch), len(rest))
@@ -373,5 +374,62 @@ func TestNextBatch(t *testing.T) {
 		if err := f.apply(ops); errors.Is(err, coordinator.ErrTooLarge) || len(batch) == 0 {
 			t.Fatalf("batch %d, of %d reports: %v", batches, len(batch), err)
 		}
+	}
+}
+
+// A finished task creates its hook exactly once, even if replies are lost.
+func TestHookIsCreatedExactlyOnce(t *testing.T) {
+	refused := func(op int, err error) fault {
+		return fault{err: fmt.Errorf("multi: %w", &coordinator.MultiError{Index: op, Op: coordinator.CheckOp("/tasks", 0), Err: err})}
+	}
+	tests := []struct {
+		name   string
+		faults []fault
+		status task.Status
+		hooks  int
+	}{
+		{name: "written", status: task.StatusFailed, hooks: 1},
+		{name: "done, with only a failure hook", status: task.StatusDone},
+		{name: "runs again"},
+		{name: "reply lost, applied", status: task.StatusFailed, faults: []fault{{err: errUnknown, applied: true}}, hooks: 1},
+		{name: "reply lost, not applied", status: task.StatusFailed, faults: []fault{{err: errUnknown}}, hooks: 1},
+		{name: "sequence number is taken", status: task.StatusFailed, faults: []fault{refused(3, coordinator.ErrNodeExists), refused(5, coordinator.ErrNodeExists)}, hooks: 1},
+		{name: "not permitted", status: task.StatusFailed, faults: []fault{refused(3, coordinator.ErrNoAuth)}},
+	}
+	for _, tt := range tests {
+		f, r := newFakeTree(1), doneReport(1)
+		r.status, r.spec = tt.status, &task.Spec{Shell: "false", OnFailure: &task.Spec{Shell: "mail"}}
+		f.faults = tt.faults
+		for todo := []*report{r}; len(todo) > 0; {
+			_, todo = reportWriter{s: f}.write(t.Context(), todo)
+		}
+		if got := f.submitted; got != tt.hooks {
+			t.Errorf("%s: %d hooks, want %d", tt.name, got, tt.hooks)
+		}
+		if _, ended := f.nodes[task.StatusPath(r.task)]; ended != (tt.status != "") {
+			t.Errorf("%s: the task has ended: %v", tt.name, ended)
+		}
+	}
+}
+
+// Reports with hooks are larger, so fewer of them fit in a batch.
+func TestReportsWithHooksFitIntoATransaction(t *testing.T) {
+	hook := &task.Spec{Shell: strings.Repeat("x", task.MaxHook-100)}
+	var pending []*report
+	for i := range 2 * maxBatch {
+		r := doneReport(i + 1)
+		r.spec = &task.Spec{Shell: "true", OnSuccess: hook}
+		pending = append(pending, r)
+	}
+	f := newFakeTree(len(pending))
+	for len(pending) > 0 {
+		var batch []*report
+		batch, pending = nextBatch(pending, time.Now())
+		if done, _ := (reportWriter{s: f}).write(t.Context(), batch); len(done) != len(batch) || f.multis > 10 {
+			t.Fatalf("%d of %d written with %d transactions", len(done), len(batch), f.multis)
+		}
+	}
+	if f.submitted != 2*maxBatch {
+		t.Errorf("%d hooks, want %d", f.submitted, 2*maxBatch)
 	}
 }

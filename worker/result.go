@@ -1,6 +1,7 @@
 package worker
 
 import (
+	"context"
 	"errors"
 	"fmt"
 	"io"
@@ -11,27 +12,31 @@ import (
 	"strings"
 	"syscall"
 
+	"golang.org/x/sync/errgroup"
+
+	"github.com/mwqueue/mw/coordinator"
 	"github.com/mwqueue/mw/task"
 	"github.com/mwqueue/mw/worker/account"
+	"github.com/mwqueue/mw/worker/output"
 )
 
-// What stands beside the scratch directory of an attempt, under its name with one of these added.
+// Suffixes of the per-attempt files in the scratch root.
 const (
 	stdinSuffix  = ".stdin"
-	resultSuffix = ".result" // what a function writes for the tasks after it
-	afterSuffix  = ".after"  // a directory with the results of those before it
+	resultSuffix = ".result" // the result file of a Go handler
+	afterSuffix  = ".after"  // the directory with the results of the task's dependencies
 )
 
-// beside returns the path of one of these.
-func (d *directory) beside(a *attempt, suffix string) string {
+// attemptPath returns the path of the attempt's file with the given suffix in the scratch root.
+func (d *directory) attemptPath(a *attempt, suffix string) string {
 	return filepath.Join(d.path, "scratch", string(a.id())+"."+strconv.Itoa(a.number)+suffix)
 }
 
-// resultFile is the name of what a command writes its result to, in a scratch directory that it has for nothing else.
+// resultFile is the name of a command's result file. The file has a scratch directory to itself.
 const resultFile = "result"
 
-// ownAll gives a directory with files to whom commands run as.
-func (d *directory) ownAll(dir string) error {
+// chownAll transfers a directory and its files to the run-as user.
+func (d *directory) chownAll(dir string) error {
 	if d.runAs == nil {
 		return nil
 	}
@@ -39,31 +44,31 @@ func (d *directory) ownAll(dir string) error {
 	for _, f := range files {
 		err = errors.Join(err, d.runAs.Own(filepath.Join(dir, f.Name())))
 	}
-	return errors.Join(err, d.runAs.Own(dir)) // last: now the user can change what is in it
+	return errors.Join(err, d.runAs.Own(dir)) // the directory comes last, because its owner can replace the files in it
 }
 
-// removeResults removes what was made for the results of the attempt, and of those before it.
+// removeResults cleans up the directories that prepareResults created.
 func (d *directory) removeResults(a *attempt) {
-	if a.after != "" {
-		d.removeTree(a.after)
+	if a.afterDir != "" {
+		d.removeTree(a.afterDir)
 	}
 	if a.results != nil {
 		d.returnScratch(a.results)
 	}
 }
 
-// cutBeside removes what the name of such a file has more than that of the scratch directory.
-func cutBeside(name string) string {
+// trimAttemptSuffix removes the suffix from the name of a per-attempt file.
+func trimAttemptSuffix(name string) string {
 	for _, suffix := range []string{stdinSuffix, resultSuffix, afterSuffix} {
 		name = strings.TrimSuffix(name, suffix)
 	}
 	return name
 }
 
-// takeResult puts into the record what the attempt has written to the file for its result, and
-// removes the file. An attempt whose result is too long has failed.
+// takeResult moves the content of the result file into the attempt record and removes the file. A
+// result that is too long or unreadable fails the attempt.
 func takeResult(path string, r *task.Attempt) {
-	result, err := resultAt(path)
+	result, err := readResultFile(path)
 	if errors.Is(err, fs.ErrNotExist) {
 		return
 	}
@@ -80,17 +85,18 @@ func takeResult(path string, r *task.Attempt) {
 func dropResult(path string) { _ = os.RemoveAll(path) }
 
 func errLongResult(size int64) error {
-	return fmt.Errorf("the result has %d bytes, at most %d: write the data elsewhere, and its place to $MW_RESULT", size, task.MaxResult)
+	return fmt.Errorf("the result is %d bytes, over the limit of %d; store the data elsewhere and write its location to $MW_RESULT", size, task.MaxResult)
 }
 
-// resultAt reads the file, which a command may have replaced by anything.
-func resultAt(path string) ([]byte, error) {
+// readResultFile reads a result file. It does not trust the path, because the command may have put a
+// link, pipe or directory there.
+func readResultFile(path string) ([]byte, error) {
 	f, err := os.OpenFile(path, os.O_RDONLY|syscall.O_NOFOLLOW|syscall.O_NONBLOCK, 0)
 	if errors.Is(err, fs.ErrNotExist) {
 		return nil, err
 	}
 	if err != nil {
-		return nil, fmt.Errorf("result not read: %w", err)
+		return nil, fmt.Errorf("cannot read the result: %w", err)
 	}
 	defer f.Close()
 	info, err := f.Stat()
@@ -100,15 +106,128 @@ func resultAt(path string) ([]byte, error) {
 	}
 	switch {
 	case err != nil:
-		return nil, fmt.Errorf("result not read: %w", err)
+		return nil, fmt.Errorf("cannot read the result: %w", err)
 	case !info.Mode().IsRegular():
-		return nil, errors.New("what is at $MW_RESULT is no file")
+		return nil, errors.New("$MW_RESULT is not a regular file")
 	case info.Size() > task.MaxResult:
 		return nil, errLongResult(info.Size())
 	}
 	result, err := io.ReadAll(io.LimitReader(f, task.MaxResult))
 	if err != nil {
-		return nil, fmt.Errorf("result not read: %w", err)
+		return nil, fmt.Errorf("cannot read the result: %w", err)
 	}
 	return result, nil
+}
+
+// resultReader is the part of a session that is needed to read the results of other tasks.
+type resultReader interface {
+	Get(ctx context.Context, path string) ([]byte, coordinator.Stat, error)
+	Children(ctx context.Context, path string) ([]string, coordinator.Stat, error)
+}
+
+// withResults wraps run with result handling. It provides the results of the task's dependencies
+// before calling run, and collects the attempt's own result afterwards.
+func (w *Worker) withResults(ctx context.Context, a *attempt, run func() (task.Attempt, error)) (task.Attempt, error) {
+	if a.unit == nil { // array elements share the directories that runUnit prepared
+		done, err := w.prepareResults(ctx, a)
+		defer done()
+		if err != nil {
+			return launchFailure(context.Cause(ctx), err)
+		}
+	}
+	r, err := run()
+	switch {
+	case a.results == nil || a.results.isPristine():
+	case err != nil:
+		dropResult(a.result)
+	default:
+		takeResult(a.result, &r)
+	}
+	return r, err
+}
+
+// prepareResults chooses the path of a command's result file and writes the results of the task's
+// dependencies to a directory. The caller must call done afterwards, even after an error.
+func (w *Worker) prepareResults(ctx context.Context, a *attempt) (done func(), err error) {
+	done = func() { w.dir.removeResults(a) }
+	if !w.isFunction(a.spec) { // Go handlers use [Task.SetResult]
+		if a.results, err = w.dir.takeScratch(); err == nil {
+			a.result = filepath.Join(a.results.path, resultFile)
+		}
+	}
+	if err != nil || len(a.spec.After) == 0 {
+		return done, err
+	}
+	a.afterDir = w.dir.attemptPath(a, afterSuffix)
+	if err = writeResults(ctx, a.tasks, a.afterDir, a.spec.After); err == nil {
+		err = w.dir.chownAll(a.afterDir)
+	}
+	if err != nil {
+		err = fmt.Errorf("read the results of dependencies: %w", err)
+	}
+	return done, err
+}
+
+// maxResultReads limits how many dependency results are read concurrently.
+const maxResultReads = 16
+
+// writeResults creates dir with one file per dependency. Each file is named after the task ID and
+// holds the result of that task's last attempt. A dependency gets no file if it does not exist or
+// if the history dropped its result. Temporary errors are retried until ctx is done or the session
+// is lost.
+func writeResults(ctx context.Context, s resultReader, dir string, after []task.After) error {
+	if err := output.RemoveTree(dir); err != nil {
+		return err
+	}
+	if err := os.MkdirAll(dir, 0o700); err != nil {
+		return err
+	}
+	g, reading := errgroup.WithContext(ctx)
+	g.SetLimit(maxResultReads)
+	for _, a := range after {
+		g.Go(func() error {
+			last, found, err := lastAttempt(reading, s, a.Task)
+			if err != nil || !found || last.ResultBytes > 0 {
+				return err
+			}
+			return os.WriteFile(filepath.Join(dir, string(a.Task)), last.Result, 0o600)
+		})
+	}
+	return g.Wait()
+}
+
+// lastAttempt reads the last attempt of a finished task, falling back to the history. It returns a
+// zero Attempt if the task never ran.
+func lastAttempt(ctx context.Context, s resultReader, id task.ID) (last task.Attempt, found bool, err error) {
+	pause := coordinator.Backoff{First: minBackoff, Most: maxBackoff}
+	for {
+		last, found, err = tryLastAttempt(ctx, s, id)
+		if err == nil || !isTemporary(err) {
+			return last, found, err
+		}
+		if err := pause.Wait(ctx); err != nil {
+			return last, false, err
+		}
+	}
+}
+
+func tryLastAttempt(ctx context.Context, s resultReader, id task.ID) (last task.Attempt, found bool, err error) {
+	names, _, err := s.Children(ctx, task.Path(id))
+	if n := task.LastAttempt(names); err == nil && n > 0 {
+		var data []byte
+		if data, _, err = s.Get(ctx, task.AttemptPath(id, n)); err == nil {
+			return task.ParseAttempt(data), true, nil
+		}
+	}
+	if err == nil || !errors.Is(err, coordinator.ErrNoNode) {
+		return last, err == nil, err
+	}
+	seq, _ := id.Seq()
+	block := task.HistoryOf(seq)
+	data, _, err := s.Get(ctx, task.HistoryBlockPath(block))
+	if err != nil && !errors.Is(err, coordinator.ErrNoNode) {
+		return last, false, err
+	}
+	f, found := task.ParseHistory(block, data).Find(seq)
+	return f.Last, found, nil
 }

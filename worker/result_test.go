@@ -8,7 +8,8 @@ import (
 	"testing"
 )
 
-// A command of another user than the worker has made a hard link to a file of the worker's.
+// A command that runs as another user must not obtain a worker's file by hard-linking it as its
+// result.
 func TestResultThatTheCommandCouldNotRead(t *testing.T) {
 	if os.Geteuid() != 0 {
 		t.Skip("not tested: only root can run commands as another user")
@@ -20,7 +21,7 @@ func TestResultThatTheCommandCouldNotRead(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	if got, err := resultAt(link); !errors.Is(err, fs.ErrPermission) {
+	if got, err := readResultFile(link); !errors.Is(err, fs.ErrPermission) {
 		t.Errorf("%q, %v", got, err)
 	}
 }

@@ -4,17 +4,19 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"os"
 	"path/filepath"
 	"testing"
 	"time"
 
+	"github.com/mwqueue/mw/coordinator"
 	"github.com/mwqueue/mw/task"
 	"github.com/mwqueue/mw/worker"
 )
 
-// The worker alone decides, from the spec and the last record, whether a task runs again.
+// The worker decides on retries by itself, from the spec and the previous attempt record.
 func TestFailedTaskRunsAgainUntilItsRetriesAreUsedUp(t *testing.T) {
-	cfg, p := serverAndPerson(t)
+	cfg, p := serverAndDriver(t)
 	startWorker(t, worker.Config{Coordinator: cfg, Slots: 1, Handlers: map[string]worker.Handler{
 		"not yet": func(context.Context, worker.Task) ([]byte, error) {
 			return nil, fmt.Errorf("no data: %w", worker.ErrAgain)
@@ -26,7 +28,7 @@ func TestFailedTaskRunsAgainUntilItsRetriesAreUsedUp(t *testing.T) {
 		exit, charged int
 		again         bool
 	}{
-		{75, 0, true}, // it asked for that
+		{75, 0, true}, // exit code 75 requests a free retry
 		{74, 1, true},
 		{75, 1, true},
 		{74, 2, true},
@@ -49,9 +51,10 @@ func TestFailedTaskRunsAgainUntilItsRetriesAreUsedUp(t *testing.T) {
 	}
 }
 
-// What runs at most once says so before it begins. Its own grace counts when it is stopped.
+// An at-most-once task is marked as started before it runs. The grace period in its spec overrides
+// the worker's.
 func TestTaskThatRunsAtMostOnceIsLostWhenItIsStopped(t *testing.T) {
-	cfg, p := serverAndPerson(t)
+	cfg, p := serverAndDriver(t)
 	r := startWorker(t, worker.Config{Coordinator: cfg, Slots: 1, StopGrace: time.Minute})
 	inst := p.instance("w1")
 	up := filepath.Join(t.TempDir(), "up")
@@ -68,5 +71,32 @@ func TestTaskThatRunsAtMostOnceIsLostWhenItIsStopped(t *testing.T) {
 	}
 	if a, status := p.attempt(id, 1); a.Outcome != task.OutcomeInterrupted || status != task.StatusLost {
 		t.Errorf("attempt %+v, status %q, want interrupted and lost", a, status)
+	}
+}
+
+// An attempt number above the maximum would not be recognized as an attempt, and would collide with
+// the next one.
+func TestTaskAtAttemptLimitIsMarkedDead(t *testing.T) {
+	cfg, p := serverAndDriver(t)
+	startWorker(t, worker.Config{Coordinator: cfg, Slots: 1})
+	inst := p.instance("w1")
+	ran := t.TempDir() + "/ran"
+	id := p.submit("touch " + ran)
+	if _, err := p.s.Create(t.Context(), task.AttemptPath(id, task.MaxAttempts), []byte("lost"), coordinator.Persistent); err != nil {
+		t.Fatal(err)
+	}
+	p.assign(inst, id, "")
+	p.awaitGone(task.AssignmentPath(inst, id))
+	data, _, err := p.s.Get(t.Context(), task.StatusPath(id))
+	if err != nil || task.ParseStatus(data) != task.StatusDead {
+		t.Errorf("status %q, %v, want %s", data, err, task.StatusDead)
+	}
+	if _, err := os.Stat(ran); err == nil {
+		t.Error("the task ran, want it skipped")
+	}
+	next := p.submit("true") // the slot is free again
+	p.assign(inst, next, "")
+	if _, status := p.attempt(next, 1); status != task.StatusDone {
+		t.Errorf("the next task: %q", status)
 	}
 }

@@ -15,55 +15,58 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// maxSpare bounds how many scratch directories are kept for later commands.
+// maxSpare limits the number of idle scratch directories that are kept for reuse.
 const maxSpare = 200
 
-// scratch is a directory for a command, to run in or to write its result to, and then for others as long as they leave
-// it as it was made: to make and to remove one for each would take a good part of the time of a short command.
+// A scratch is a temporary directory in which a command runs or writes its result. It is reused as
+// long as commands leave it unchanged, because creating and removing a directory is a large part of
+// the cost of a short command.
 type scratch struct {
-	path   string
-	fd     int         // it is open, so that a look at it costs little
-	made   unix.Stat_t // when it was last found to be as it was made
-	looked time.Time   // that was then
-	since  time.Time   // when made.Ctim was seen first
-	old    bool        // each change after looked shows in Ctim
+	path          string
+	fd            int         // kept open to make checks cheap
+	stat          unix.Stat_t // stat from the last successful check
+	checked       time.Time   // time of the last successful check
+	since         time.Time   // when stat.Ctim was first observed
+	ctimeReliable bool        // any change after checked is certain to update Ctim
 }
 
 const (
-	// clockTick is longer than the steps of the clock by which most file systems date changes.
+	// clockTick exceeds the timestamp granularity of most file systems.
 	clockTick = 50 * time.Millisecond
 
-	// lookAgain is how often a directory that has not changed is looked for by its name: one above it may have moved.
-	lookAgain = time.Second
+	// recheckInterval is how often the path of an unchanged directory is verified, because a parent
+	// may have been moved.
+	recheckInterval = time.Second
 )
 
-// datesTell reports whether a change from now on gets another date than the last one, which was seen so long ago.
-func datesTell(last unix.Timespec, ago time.Duration) bool {
-	return ago > clockTick && last.Nsec != 0 // else the file system may date by whole seconds
+// isCtimeReliable reports whether any future change will produce a ctime that differs from last,
+// which was first observed ago.
+func isCtimeReliable(last unix.Timespec, ago time.Duration) bool {
+	return ago > clockTick && last.Nsec != 0 // zero nanoseconds suggest whole-second timestamps
 }
 
-// isThere reports whether the directory is where it was made, and nobody has changed who may use it.
-func (s *scratch) isThere() bool {
+// isInPlace reports whether the directory is still at its path, with the same mode and owner.
+func (s *scratch) isInPlace() bool {
 	var now unix.Stat_t
-	return unix.Lstat(s.path, &now) == nil && now.Ino == s.made.Ino &&
-		now.Mode == s.made.Mode && now.Uid == s.made.Uid && now.Gid == s.made.Gid
+	return unix.Lstat(s.path, &now) == nil && now.Ino == s.stat.Ino &&
+		now.Mode == s.stat.Mode && now.Uid == s.stat.Uid && now.Gid == s.stat.Gid
 }
 
-// isAsMade reports whether the directory is there and empty.
-func (s *scratch) isAsMade() bool {
+// isPristine reports whether the directory is still in place and empty.
+func (s *scratch) isPristine() bool {
 	var now unix.Stat_t
 	err := unix.Fstat(s.fd, &now)
-	if err == nil && s.old && now.Ctim == s.made.Ctim && now.Nlink == s.made.Nlink && time.Since(s.looked) < lookAgain {
-		return true // nothing has changed in or about it
+	if err == nil && s.ctimeReliable && now.Ctim == s.stat.Ctim && now.Nlink == s.stat.Nlink && time.Since(s.checked) < recheckInterval {
+		return true // neither the content nor the metadata has changed
 	}
-	if err != nil || !s.isThere() || !s.isEmpty() {
+	if err != nil || !s.isInPlace() || !s.isEmpty() {
 		return false
 	}
-	s.looked = time.Now()
-	if now.Ctim != s.made.Ctim {
-		s.since = s.looked
+	s.checked = time.Now()
+	if now.Ctim != s.stat.Ctim {
+		s.since = s.checked
 	}
-	s.made, s.old = now, datesTell(now.Ctim, s.looked.Sub(s.since))
+	s.stat, s.ctimeReliable = now, isCtimeReliable(now.Ctim, s.checked.Sub(s.since))
 	return true
 }
 
@@ -77,33 +80,33 @@ func (s *scratch) isEmpty() bool {
 		if err != nil || n <= 0 {
 			return err == nil
 		}
-		if _, names, _ := syscall.ParseDirent(entries[:n], 1, nil); names > 0 { // besides . and ..
+		if _, names, _ := syscall.ParseDirent(entries[:n], 1, nil); names > 0 { // not counting . and ..
 			return false
 		}
 	}
 }
 
-// scratches are those of a worker.
-type scratches struct {
-	mu    sync.Mutex // protects the fields below
-	made  int        // so far
-	spare []*scratch // that nobody has
+// scratchPool holds a worker's idle scratch directories.
+type scratchPool struct {
+	mu      sync.Mutex // protects the fields below
+	created int        // number of directories created so far
+	spare   []*scratch // idle directories
 }
 
-// take returns a spare one, or else the number for a new one.
-func (s *scratches) take() (spare *scratch, number int) {
+// take returns an idle directory or, if there is none, the number for a new directory.
+func (s *scratchPool) take() (spare *scratch, number int) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if n := len(s.spare); n > 0 {
 		spare, s.spare = s.spare[n-1], s.spare[:n-1]
 		return spare, 0
 	}
-	s.made++
-	return nil, s.made
+	s.created++
+	return nil, s.created
 }
 
-// add keeps one that is as it was made, unless there are enough.
-func (s *scratches) add(one *scratch) (kept bool) {
+// add returns a pristine directory to the pool. It reports false if the pool is full.
+func (s *scratchPool) add(one *scratch) (kept bool) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if len(s.spare) >= maxSpare {
@@ -113,37 +116,38 @@ func (s *scratches) add(one *scratch) (kept bool) {
 	return true
 }
 
-// takeScratch returns an empty directory for a command. No other worker has one with its name.
+// takeScratch returns an empty directory for a command. Its name is unique across workers.
 func (d *directory) takeScratch() (*scratch, error) {
 	for {
-		s, number := d.scratches.take()
+		s, number := d.pool.take()
 		if s == nil {
 			return d.makeScratch(number)
 		}
-		if s.isAsMade() {
+		if s.isPristine() {
 			return s, nil
 		}
-		d.removeScratch(s) // somebody has tidied up
+		d.removeScratch(s) // changed or removed while it was idle
 	}
 }
 
-// returnScratch keeps a directory for other commands if it is as it was made, and else removes it.
+// returnScratch puts a pristine directory back into the pool, and removes a directory that was
+// changed.
 func (d *directory) returnScratch(s *scratch) {
-	if !s.isAsMade() || !d.scratches.add(s) {
+	if !s.isPristine() || !d.pool.add(s) {
 		d.removeScratch(s)
 	}
 }
 
 func (d *directory) makeScratch(number int) (*scratch, error) {
 	s := &scratch{path: filepath.Join(d.path, "scratch", d.scratchPrefix()+strconv.Itoa(number))}
-	err := d.makeOwn(s.path)
+	err := d.makeUserDir(s.path)
 	if err == nil {
 		s.fd, err = syscall.Open(s.path, syscall.O_RDONLY|syscall.O_DIRECTORY|syscall.O_NOFOLLOW|syscall.O_CLOEXEC, 0)
 	}
 	if err != nil {
 		return nil, fmt.Errorf("scratch directory: %w", err)
 	}
-	if err := unix.Fstat(s.fd, &s.made); err != nil {
+	if err := unix.Fstat(s.fd, &s.stat); err != nil {
 		d.removeScratch(s)
 		return nil, fmt.Errorf("scratch directory: %w", err)
 	}
@@ -153,24 +157,25 @@ func (d *directory) makeScratch(number int) (*scratch, error) {
 
 func (d *directory) scratchPrefix() string { return d.id + "-" }
 
-// removeScratch removes a directory with what a command has left in it.
+// removeScratch closes a scratch directory and removes it with its content.
 func (d *directory) removeScratch(s *scratch) {
 	_ = syscall.Close(s.fd)
 	d.removeTree(s.path)
 }
 
-// removeSpare removes the directories that nobody has.
+// removeSpare removes all idle scratch directories.
 func (d *directory) removeSpare() {
-	for s, _ := d.scratches.take(); s != nil; s, _ = d.scratches.take() {
+	for s, _ := d.pool.take(); s != nil; s, _ = d.pool.take() {
 		d.removeScratch(s)
 	}
 }
 
-// makeOwn makes a directory for the commands of one attempt. What another one has left there is removed.
-func (d *directory) makeOwn(dir string) error {
+// makeUserDir creates an empty directory that the run-as user owns, replacing anything at that
+// path.
+func (d *directory) makeUserDir(dir string) error {
 	err := os.Mkdir(dir, 0o700)
 	if err != nil {
-		d.removeTree(dir) // of an attempt in another tree
+		d.removeTree(dir) // left over from an attempt in another cluster
 		_ = d.makeScratchRoot()
 		err = os.Mkdir(dir, 0o700)
 	}
@@ -180,22 +185,22 @@ func (d *directory) makeOwn(dir string) error {
 	return err
 }
 
-// removeTree removes a directory below scratch with what is in it, or a file.
+// removeTree removes a file or directory below the scratch root, and logs any error.
 func (d *directory) removeTree(dir string) {
 	if err := output.RemoveTree(dir); err != nil {
-		d.log.Warn().Str("path", dir).Err(err).Msg("scratch directory not removed")
+		d.log.Warn().Str("path", dir).Err(err).Msg("cannot remove scratch directory")
 	}
 }
 
-// clearScratch removes the scratch directories and what is beside them that a killed worker has left,
-// and nothing that has another name.
+// clearScratch removes the scratch directories and per-attempt files that a killed worker left
+// behind. It does not touch files with other names.
 func (d *directory) clearScratch() {
 	root := filepath.Join(d.path, "scratch")
 	entries, _ := os.ReadDir(root)
 	for _, e := range entries {
 		number, isScratch := strings.CutPrefix(e.Name(), d.scratchPrefix())
 		if !isScratch {
-			name := cutBeside(e.Name())
+			name := trimAttemptSuffix(e.Name())
 			dot := strings.LastIndexByte(name, '.')
 			if dot < 0 {
 				continue

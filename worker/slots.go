@@ -10,87 +10,85 @@ import (
 	"github.com/mwqueue/mw/worker/gpu"
 )
 
-// slotPatience is how long an assignment waits for a slot before it is handed back:
-// another worker may have one. The master assigns a little more than the free slots,
-// as much as a worker is likely to finish within 100 ms.
-const slotPatience = 250 * time.Millisecond
+// maxSlotWait is how long an assignment waits for a slot before it is handed back, so that another
+// worker can run it. Assignments queue because the master prefetches about 100 ms of work beyond a
+// worker's free slots.
+const maxSlotWait = 250 * time.Millisecond
 
-// slots decides what one instance does about its assignments. It holds no clock, does
-// no I/O and starts no goroutine: each method takes what has happened, and returns
-// what to do.
+// slots is the state machine for one instance's assignments. It reads no clock, does no I/O and
+// starts no goroutine. Each method takes an event and returns the actions to perform.
 //
 //	listed ─► unread ──► queued ──► running ─► closing ─► forgotten
 //	             │          │          └► stopping ─►─────────┤
 //	             └──────────┴──────────────────► closing ─►───┘
 //
-// The tree goes on while a list is on its way, so a list may be older than what the instance has
-// read or written since. Each comes with the zxid that the service had reached when it was made.
-// An assignment that is still listed when it is forgotten was assigned anew if that list is newer
-// than the report which deleted it; if nobody knows, it is read again, which finds out. So no
-// assignment starts twice, however old a list is.
+// A listing may be older than the instance's own reads and writes, so each listing carries the zxid
+// at which it was taken. If a forgotten assignment is still listed, and the listing is newer than
+// the report that deleted it, the task was assigned again. If the order is unknown, the assignment
+// is reread. As a result, a stale listing never starts an assignment twice.
 //
-// slots is not safe for concurrent use; the instance's loop owns it.
+// slots is not safe for concurrent use; the event loop owns it.
 type slots struct {
 	size     int
-	busy     int // slots taken, also by attempts of earlier instances
+	busy     int // occupied slots, including attempts of earlier instances
 	draining bool
-	resting  bool        // starts nothing, and stays: it was drained, and the deadline of that has passed
-	alone    *assignment // a suspect that runs: nothing starts beside it
-	gpus     *gpu.Pool   // what attempts of earlier instances have is taken, too
-	stopping int         // assignments in that phase
+	evicted  bool        // the drain deadline has passed: the worker stays registered but starts nothing
+	isolated *assignment // the suspected poison task that is running in isolation, if any
+	gpus     *gpu.Pool   // shared with the attempts of earlier instances
+	stopping int         // number of assignments in the stopping phase
 
 	assignments map[task.ID]*assignment
-	queue       []*assignment // in the order in which they were made
-	waiting     time.Time     // none in the queue has waited since before
+	queue       []*assignment // assignments waiting for a slot, in creation order
+	oldest      time.Time     // lower bound on the enqueue times in queue
 
-	lists    int               // so far
-	zxid     int64             // of the newest list
-	reported map[task.ID]int64 // deleted by a report with that zxid, and no newer list has come yet
+	lists    int               // number of listings received
+	zxid     int64             // zxid of the newest listing
+	reported map[task.ID]int64 // zxids of reports that are newer than the newest listing
 }
 
-// assignment is an assignment that the instance knows of.
+// assignment is the instance's local state for one assignment znode.
 type assignment struct {
-	task     task.ID // or the name of a unit: "task-0000000042.100-199"
+	task     task.ID // a task ID, or a unit name such as "task-0000000042.100-199"
 	phase    phase
-	attempt  *attempt  // from queued on
+	attempt  *attempt  // set from the queued phase on
 	since    time.Time // when it was queued
-	listed   int       // the number of the newest list that has it
-	relisted bool      // listed again since reading began, which may therefore be too old
+	listed   int       // number of the newest listing that contains the assignment
+	relisted bool      // listed again since the read began, so the read may be stale
 
-	cancelled bool // renamed, see task.CancelPath: the report ends the task
+	cancelled bool // renamed to task.CancelPath; the report finishes the task
 }
 
 type phase uint8
 
 const (
-	unread   phase = iota // its data is being read
-	queued                // for a slot
-	running               //
-	stopping              // it left the list while running: its attempt is to end, and is not reported
-	closing               // its report, or its return to the master, is being written
+	unread     phase = iota // its data is being read
+	queued                  // waiting for a slot
+	testWorker              //
+	stopping                // deleted while running; the attempt is being killed and will not be reported
+	closing                 // the report or hand-back is being written
 )
 
-// changes are what to do after a new list.
-type changes struct {
-	read []*assignment // read its data, then call found or gone
-	stop []*assignment // end its attempt
+// listActions are the actions that a new listing requires.
+type listActions struct {
+	read []*assignment // read each assignment, then call found or gone
+	stop []*assignment // kill each attempt without reporting it
 
-	cancel    []*assignment // end its attempt, and report that
-	unstarted []*assignment // cancelled before its attempt has started: report that
+	cancel    []*assignment // kill each attempt and report it as cancelled
+	unstarted []*assignment // report each as cancelled before its start
 }
 
 func newSlots(size, busy int) *slots {
 	return &slots{size: size, busy: busy, assignments: make(map[task.ID]*assignment), reported: make(map[task.ID]int64)}
 }
 
-// list takes the newest list of assignments, whose last change was pzxid; some of them are
-// cancelled. It is as the service had it at zxid; 0: nobody knows. It says nothing of an
-// assignment made after pzxid.
-func (s *slots) list(tasks, cancelled []task.ID, pzxid, zxid int64) changes {
+// list applies a listing of the assignments. cancelled is a subset of tasks. pzxid is the zxid of
+// the listing's last change, so assignments created after pzxid are left alone. zxid is the
+// server's zxid when the listing was taken, or 0 if unknown.
+func (s *slots) list(tasks, cancelled []task.ID, pzxid, zxid int64) listActions {
 	s.lists++
 	s.zxid = zxid
 	maps.DeleteFunc(s.reported, func(_ task.ID, at int64) bool { return at <= zxid || zxid == 0 })
-	var c changes
+	var c listActions
 	for _, id := range tasks {
 		a := s.assignments[id]
 		if _, isOld := s.reported[id]; a == nil && isOld {
@@ -108,7 +106,7 @@ func (s *slots) list(tasks, cancelled []task.ID, pzxid, zxid int64) changes {
 			switch a.phase {
 			case queued:
 				c.unstarted = append(c.unstarted, s.unqueue(func(q *assignment) bool { return q == a })...)
-			case running:
+			case testWorker:
 				c.cancel = append(c.cancel, a)
 			}
 		}
@@ -120,7 +118,7 @@ func (s *slots) list(tasks, cancelled []task.ID, pzxid, zxid int64) changes {
 		switch a.phase {
 		case unread, queued:
 			s.forget(a)
-		case running:
+		case testWorker:
 			a.phase = stopping
 			s.stopping++
 			c.stop = append(c.stop, a)
@@ -130,7 +128,7 @@ func (s *slots) list(tasks, cancelled []task.ID, pzxid, zxid int64) changes {
 	return c
 }
 
-// add adds an assignment that the newest list has.
+// add starts tracking an assignment from the newest listing.
 func (s *slots) add(id task.ID) *assignment {
 	a := &assignment{task: id, phase: unread, listed: s.lists}
 	s.assignments[id] = a
@@ -146,9 +144,9 @@ func (s *slots) forget(a *assignment) {
 	}
 }
 
-// found takes the attempt that was read from an assignment. It does nothing if the
-// assignment has left the list since. If the task is cancelled, it returns true: the
-// attempt will not start, and that is to be reported.
+// found queues the attempt that was read from an assignment. It does nothing if the assignment is
+// not listed any more. It returns true if the task is cancelled; the caller must then report that
+// instead of starting it.
 func (s *slots) found(a *assignment, attempt *attempt, now time.Time) (unstarted bool) {
 	if s.assignments[a.task] != a || a.phase != unread {
 		return false
@@ -159,21 +157,20 @@ func (s *slots) found(a *assignment, attempt *attempt, now time.Time) (unstarted
 		return true
 	}
 	if len(s.queue) == 0 {
-		s.waiting = now
+		s.oldest = now
 	}
 	i, _ := slices.BinarySearchFunc(s.queue, a, compareAge)
 	s.queue = slices.Insert(s.queue, i, a)
 	return false
 }
 
-// compareAge orders assignments by when they were made; those of one transaction by
-// the age of their tasks.
+// compareAge orders assignments by creation zxid, and then by task ID.
 func compareAge(a, b *assignment) int {
 	return cmp.Or(cmp.Compare(a.attempt.fence, b.attempt.fence), task.CompareIDs(a.task, b.task))
 }
 
-// gone handles an assignment that had disappeared when we read it. If a newer list
-// still names it, it returns it to be read again: there may be no further list.
+// gone handles an assignment that did not exist when it was read. If a newer listing contains it,
+// gone returns it for rereading, because no further listing may arrive.
 func (s *slots) gone(a *assignment) (again *assignment) {
 	if s.assignments[a.task] != a || a.phase != unread {
 		return nil
@@ -185,13 +182,12 @@ func (s *slots) gone(a *assignment) (again *assignment) {
 	return s.add(a.task)
 }
 
-// start returns the assignments whose attempts are to start now. A suspect starts when
-// nothing else runs, and nothing starts beside it: if it kills the worker or its guard,
-// no other task is blamed. One that needs GPUs which a command still has, though the master
-// does not know that, holds up no other.
+// start returns the assignments to start now. A suspected poison task runs in isolation, so that no
+// other task is blamed if it kills the worker or the guard. An assignment whose GPUs are still held
+// by an exiting command is skipped and does not block the queue.
 func (s *slots) start() (ready []*assignment) {
 	next := 0
-	for !s.draining && !s.resting && s.busy < s.size && s.alone == nil && next < len(s.queue) {
+	for !s.draining && !s.evicted && s.busy < s.size && s.isolated == nil && next < len(s.queue) {
 		a := s.queue[next]
 		suspect := a.attempt.assigned.Suspect()
 		if suspect && s.busy > 0 {
@@ -204,34 +200,34 @@ func (s *slots) start() (ready []*assignment) {
 		}
 		a.attempt.gpus = gpus
 		if suspect {
-			s.alone = a
+			s.isolated = a
 		}
-		copy(s.queue[1:], s.queue[:next]) // few are passed over, and thousands may follow
+		copy(s.queue[1:], s.queue[:next]) // shift the few skipped entries, not the long tail
 		s.queue[0], s.queue = nil, s.queue[1:]
-		a.phase = running
+		a.phase = testWorker
 		s.busy++
 		ready = append(ready, a)
 	}
 	return ready
 }
 
-// overdue returns the assignments that have waited too long and are to be handed back;
-// call closed for each when it has been.
+// overdue dequeues and returns the assignments that have waited too long for a slot. The caller
+// must hand each back and then call closed.
 func (s *slots) overdue(now time.Time) []*assignment {
-	if now.Sub(s.waiting) < slotPatience {
+	if now.Sub(s.oldest) < maxSlotWait {
 		return nil
 	}
-	back := s.unqueue(func(a *assignment) bool { return now.Sub(a.since) >= slotPatience })
-	s.waiting = now
+	back := s.unqueue(func(a *assignment) bool { return now.Sub(a.since) >= maxSlotWait })
+	s.oldest = now
 	for _, a := range s.queue {
-		if a.since.Before(s.waiting) {
-			s.waiting = a.since
+		if a.since.Before(s.oldest) {
+			s.oldest = a.since
 		}
 	}
 	return back
 }
 
-// unqueue takes the assignments that match from the queue, to be handed back.
+// unqueue removes the matching assignments from the queue and returns them to be handed back.
 func (s *slots) unqueue(match func(*assignment) bool) (back []*assignment) {
 	s.queue = slices.DeleteFunc(s.queue, func(a *assignment) bool {
 		if !match(a) {
@@ -244,17 +240,18 @@ func (s *slots) unqueue(match func(*assignment) bool) (back []*assignment) {
 	return back
 }
 
-// due returns when to call overdue next, if any waits: not after the next one is. It looks at none of them, as
-// there may be thousands and it is asked for each task that ends.
-func (s *slots) due() (at time.Time, ok bool) { return s.waiting.Add(slotPatience), len(s.queue) > 0 }
+// due returns when to call overdue next; ok is false if the queue is empty. The time may be early,
+// but never late. due takes constant time, because it is called after every task and the queue can
+// be long.
+func (s *slots) due() (at time.Time, ok bool) { return s.oldest.Add(maxSlotWait), len(s.queue) > 0 }
 
-// ended frees the slot of an attempt that has ended, and says whether to report it.
-// After the report call closed. Without one the assignment is closed already, and
-// again is what closed returns.
+// ended frees the slot of a finished attempt and returns whether to report the attempt. If report
+// is true, call closed after the report. Otherwise ended has called closed, and again is its
+// result.
 func (s *slots) ended(a *assignment) (report bool, again *assignment) {
 	s.release()
-	if s.alone == a {
-		s.alone = nil
+	if s.isolated == a {
+		s.isolated = nil
 	}
 	if a.phase == stopping {
 		s.stopping--
@@ -267,8 +264,9 @@ func (s *slots) ended(a *assignment) (report bool, again *assignment) {
 // release frees a slot that an attempt of an earlier instance held.
 func (s *slots) release() { s.busy-- }
 
-// closed handles an assignment that was deleted by a report with that zxid; 0: it is not ours
-// any more, or nobody knows. If it may have been assigned anew, it returns it to be read again.
+// closed handles an assignment that was deleted by a report at zxid. zxid is 0 if it is unknown or
+// if another client deleted the assignment. If the task may have been assigned again, closed
+// returns it for rereading.
 func (s *slots) closed(a *assignment, zxid int64) (again *assignment) {
 	s.forget(a)
 	if s.zxid > 0 && s.zxid < zxid { // if it was assigned anew, a newer list will come
@@ -281,9 +279,9 @@ func (s *slots) closed(a *assignment, zxid int64) (again *assignment) {
 	return s.add(a.task)
 }
 
-// drain starts nothing more, and returns what is to be handed back at once. What is
-// assigned later is handed back when it has waited, so that the master does not spend
-// its time on a worker that takes nothing.
+// drain stops further starts and returns the assignments to hand back immediately. Later
+// assignments are handed back only after maxSlotWait, so that the master does not spin on a worker
+// that accepts nothing.
 func (s *slots) drain() []*assignment {
 	s.draining = true
 	back := s.unqueue(func(*assignment) bool { return true })

@@ -16,12 +16,12 @@ var epoch = time.Date(2026, 1, 1, 0, 0, 0, 0, time.UTC)
 
 func at(ms int) time.Time { return epoch.Add(time.Duration(ms) * time.Millisecond) }
 
-// slotsScript drives slots by words and says what they asked for:
+// slotsScript drives slots with text commands and returns the resulting actions as text:
 //
 //	list@zxid a b   found@ms a   gone a   start   end a   closed@zxid a   overdue@ms   drain
 //
-// Assignments are made in the order of their letters. Capitals are suspects, and what is
-// listed with a ! is cancelled.
+// Assignments are created in alphabetical order. A capital letter is a suspected poison task, and a
+// trailing ! marks a cancelled task.
 type slotsScript struct {
 	s           *slots
 	assignments map[string]*assignment
@@ -43,18 +43,18 @@ func (x *slotsScript) do(step string) string {
 			}
 		}
 		m := x.s.list(ids, cancelled, math.MaxInt64, int64(ms))
-		return x.say("read", m.read) + x.say("stop", m.stop) + x.say("cancel", m.cancel) + x.say("end", m.unstarted)
+		return x.describe("read", m.read) + x.describe("stop", m.stop) + x.describe("cancel", m.cancel) + x.describe("end", m.unstarted)
 	case "found":
 		id, isCancelled := strings.CutSuffix(args, "!")
 		attempt := attemptOf(task.ID(id))
 		attempt.cancelled = isCancelled
 		if x.s.found(x.assignments[id], attempt, at(ms)) {
-			return x.say("end", []*assignment{x.assignments[id]})
+			return x.describe("end", []*assignment{x.assignments[id]})
 		}
 	case "gone":
 		return x.again(x.s.gone(x.assignments[args]))
 	case "start":
-		return x.say("start", x.s.start())
+		return x.describe("start", x.s.start())
 	case "end":
 		report, again := x.s.ended(x.assignments[args])
 		if report {
@@ -64,16 +64,16 @@ func (x *slotsScript) do(step string) string {
 	case "closed":
 		return x.again(x.s.closed(x.assignments[args], int64(ms)))
 	case "overdue":
-		return x.say("back", x.s.overdue(at(ms)))
+		return x.describe("back", x.s.overdue(at(ms)))
 	case "drain":
 		back := x.s.drain()
 		slices.SortFunc(back, func(a, b *assignment) int { return strings.Compare(string(a.task), string(b.task)) })
-		return x.say("back", back)
+		return x.describe("back", back)
 	}
 	return ""
 }
 
-// attemptOf makes an attempt of a task with a letter for its name.
+// attemptOf returns an attempt for a task whose ID is a single letter.
 func attemptOf(id task.ID) *attempt {
 	a := &attempt{task: id, fence: int64(strings.ToLower(string(id))[0])}
 	if isSuspect(id) {
@@ -84,7 +84,7 @@ func attemptOf(id task.ID) *attempt {
 
 func isSuspect(id task.ID) bool { return id < "a" }
 
-func (x *slotsScript) say(what string, list []*assignment) string {
+func (x *slotsScript) describe(what string, list []*assignment) string {
 	if len(list) == 0 {
 		return ""
 	}
@@ -99,40 +99,40 @@ func (x *slotsScript) again(o *assignment) string {
 	if o == nil {
 		return ""
 	}
-	return x.say("read", []*assignment{o})
+	return x.describe("read", []*assignment{o})
 }
 
 func TestSlots(t *testing.T) {
 	tests := []struct {
 		name  string
-		steps []string // "step => what it asks for"
+		steps []string // "command => expected actions"
 	}{
 		{"one task", []string{
 			"list a => read a", "start", "found a", "start => start a", "end a => report", "list", "closed a",
 		}},
-		{"in the order of assignment, as slots get free", []string{
+		{"starts in assignment order as slots free up", []string{
 			"list a b c => read a b c", "found c", "found b", "found a", "start => start a b", "start",
 			"end a => report", "start => start c",
 		}},
-		{"a list that is too old does not start a task again", []string{
+		{"a stale listing does not restart a task", []string{
 			"list a => read a", "found a", "start => start a", "list a", "end a => report", "list a", "closed a => read a", "gone a", "list",
 		}},
 		{"lists that are older than a report", []string{
 			"list@5 a => read a", "found a", "start => start a", "end a => report", "closed@8 a", "list@7 a", "list@8",
 		}},
-		{"assigned anew while its report was under way", []string{
+		{"reassigned while its report was in flight", []string{
 			"list a => read a", "found a", "start => start a", "end a => report", "list", "list a", "closed a => read a",
 			"found a", "start => start a",
 		}},
-		{"assigned anew, and listed before the report is known", []string{
+		{"reassigned and listed before the report's reply", []string{
 			"list@5 a => read a", "found a", "start => start a", "end a => report", "list@9 a", "closed@8 a => read a",
 			"found a", "start => start a",
 		}},
-		{"assigned anew after the report", []string{
+		{"reassigned after the report", []string{
 			"list@5 a => read a", "found a", "start => start a", "end a => report", "closed@8 a", "list@9 a => read a",
 			"found a", "start => start a",
 		}},
-		{"assigned anew after it was read, and listed before that is known", []string{
+		{"reassigned and listed before the read's reply", []string{
 			"list a => read a", "list a", "gone a => read a", "found a", "start => start a",
 		}},
 		{"taken away while running", []string{
@@ -159,14 +159,14 @@ func TestSlots(t *testing.T) {
 		{"cancelled before it is read", []string{
 			"list a! => read a", "found a! => end a", "start",
 		}},
-		{"cancelled, and ended by hand before it has stopped", []string{
+		{"cancelled, then deleted before it has stopped", []string{
 			"list a => read a", "found a", "start => start a", "list a! => cancel a", "list => stop a", "end a => drop",
 		}},
 		{"handed back after 250 ms", []string{
 			"list a b c d => read a b c d", "found@0 a", "found@0 b", "found@0 c", "found@100 d", "start => start a b",
 			"overdue@249", "overdue@250 => back c", "overdue@350 => back d", "closed c => read c",
 		}},
-		{"drain hands back what has not started, and what comes later when it has waited", []string{
+		{"drain hands back queued tasks immediately and late ones after a wait", []string{
 			"list a b c d => read a b c d", "found a", "found b", "found c", "start => start a b", "drain => back c d", "found d", "start",
 			"list a b c d e => read e", "found@0 e", "end a => report", "start", "overdue@100", "overdue@250 => back e",
 		}},
@@ -188,14 +188,14 @@ func TestSlots(t *testing.T) {
 			for i, line := range tt.steps {
 				step, want, _ := strings.Cut(line, " => ")
 				if got := strings.TrimSpace(x.do(step)); got != want {
-					t.Fatalf("step %d, %s: asks for %q, want %q", i+1, step, got, want)
+					t.Fatalf("step %d, %s: got %q, want %q", i+1, step, got, want)
 				}
 			}
 		})
 	}
 }
 
-func TestSlotsCountWhatFormerInstancesHold(t *testing.T) {
+func TestSlotsCountAttemptsOfEarlierInstances(t *testing.T) {
 	x := slotsScript{newSlots(2, 1), make(map[string]*assignment)}
 	x.do("list a b")
 	x.do("found a")
@@ -209,63 +209,64 @@ func TestSlotsCountWhatFormerInstancesHold(t *testing.T) {
 	}
 }
 
-// world is a model of the tree for TestSlotsKeepTheirPromises: which
-// assignments there are, and which incarnation of each.
-type world struct {
+// slotsModel models the assignments in ZooKeeper and the messages in flight, for
+// TestSlotsInvariants.
+type slotsModel struct {
 	*rapid.T
 	s       *slots
-	there   map[task.ID]int // incarnation of the assignment, 0: none
+	created map[task.ID]int // creation zxid of each assignment; 0 if it does not exist
 	renamed map[task.ID]bool
-	zxid    int  // of the last change
-	changed bool // since the last look at the list; nobody looks otherwise
+	zxid    int  // zxid of the last change
+	changed bool // a change has fired the watch since the last listing
 
-	looked                    []listing // the newest list, on its way
-	answers                   []answer  // of readings, on their way
-	reports                   []written // on their way back
+	looked                    []listing      // the newest listing, in flight
+	answers                   []readResult   // read results in flight
+	reports                   []commitResult // report results in flight
 	reading, running, closing []*assignment
-	begun                     map[string]int      // how often an incarnation was started
-	got                       map[*assignment]int // incarnation that was read
+	begun                     map[string]int      // number of starts per task and creation zxid
+	got                       map[*assignment]int // the creation zxid that each read returned
 	now                       time.Time
 }
 
-// listing is a list as it was after a change.
+// listing is a snapshot of the assignments.
 type listing struct {
 	ids, cancelled []task.ID
 	pzxid          int
-	zxid           int // of a change elsewhere, perhaps; 0: nobody knows
+	zxid           int // the server's zxid; 0 if unknown
 }
 
-// written is what became of a report.
-type written struct {
+// commitResult is the outcome of a report.
+type commitResult struct {
 	assignment *assignment
-	zxid       int // 0: it was refused, or nobody knows
+	zxid       int // 0 if the report was rejected or the zxid is unknown
 }
 
-// answer is what a reading found: an incarnation, or 0.
-type answer struct {
+// readResult is the outcome of reading an assignment. n is its creation zxid, or 0 if it does not
+// exist.
+type readResult struct {
 	assignment *assignment
 	n          int
 	cancelled  bool
 }
 
-func (w *world) assign(id task.ID) {
+func (w *slotsModel) assign(id task.ID) {
 	w.zxid++
-	w.there[id], w.changed = w.zxid, true
+	w.created[id], w.changed = w.zxid, true
 }
 
-func (w *world) takeAway(id task.ID) {
+func (w *slotsModel) takeAway(id task.ID) {
 	w.zxid++
-	w.there[id], w.changed = 0, true
+	w.created[id], w.changed = 0, true
 	delete(w.renamed, id)
 }
 
-func (w *world) cancel(id task.ID) {
+func (w *slotsModel) cancel(id task.ID) {
 	w.zxid++
 	w.renamed[id], w.changed = true, true
 }
 
-func (w *world) names() (ids, cancelled []task.ID) {
-	for id, n := range w.there {
+func (w *slotsModel) names() (ids, cancelled []task.ID) {
+	for id, n := range w.created {
 		if n > 0 {
 			ids = append(ids, id)
 		}
@@ -276,7 +277,7 @@ func (w *world) names() (ids, cancelled []task.ID) {
 	return ids, cancelled
 }
 
-func (w *world) take(list *[]*assignment) *assignment { return takeOne(w.T, list) }
+func (w *slotsModel) take(list *[]*assignment) *assignment { return takeOne(w.T, list) }
 
 func takeOne[T any](rt *rapid.T, list *[]T) T {
 	if len(*list) == 0 {
@@ -288,38 +289,38 @@ func takeOne[T any](rt *rapid.T, list *[]T) T {
 	return one
 }
 
-func (w *world) again(o *assignment) {
+func (w *slotsModel) again(o *assignment) {
 	if o != nil {
 		w.reading = append(w.reading, o)
 	}
 }
 
-// Whatever the order of events: no assignment is started twice, or when it is known to be
-// cancelled, no more run than there are slots, and when all is quiet nothing is forgotten.
-func TestSlotsKeepTheirPromises(t *testing.T) {
+// For any order of events, no assignment starts twice or after its cancellation was seen, the slot
+// limit holds, and every assignment is eventually completed.
+func TestSlotsInvariants(t *testing.T) {
 	if testing.Short() {
 		t.Skip("a model on one goroutine, where the race detector has nothing to see: tested without -short")
 	}
 	rapid.Check(t, func(rt *rapid.T) {
 		size := rapid.IntRange(1, 3).Draw(rt, "slots")
-		w := &world{
-			T: rt, s: newSlots(size, 0), there: make(map[task.ID]int), renamed: make(map[task.ID]bool),
+		w := &slotsModel{
+			T: rt, s: newSlots(size, 0), created: make(map[task.ID]int), renamed: make(map[task.ID]bool),
 			begun: make(map[string]int), got: make(map[*assignment]int), now: epoch,
 		}
 		taskID := rapid.SampledFrom([]task.ID{"a", "b", "c", "D", "E"})
 		rt.Repeat(map[string]func(*rapid.T){
 			"assign": func(rt *rapid.T) {
-				if id := taskID.Draw(rt, "task"); w.there[id] == 0 {
+				if id := taskID.Draw(rt, "task"); w.created[id] == 0 {
 					w.assign(id)
 				}
 			},
 			"take away": func(rt *rapid.T) {
-				if id := taskID.Draw(rt, "task"); w.there[id] > 0 {
+				if id := taskID.Draw(rt, "task"); w.created[id] > 0 {
 					w.takeAway(id)
 				}
 			},
 			"cancel": func(rt *rapid.T) {
-				if id := taskID.Draw(rt, "task"); w.there[id] > 0 {
+				if id := taskID.Draw(rt, "task"); w.created[id] > 0 {
 					w.cancel(id)
 				}
 			},
@@ -341,30 +342,30 @@ func TestSlotsKeepTheirPromises(t *testing.T) {
 				}
 			},
 		})
-		w.quiet()
+		w.settleAll()
 	})
 }
 
-func (w *world) look() {
+func (w *slotsModel) look() {
 	if w.changed {
 		ids, cancelled := w.names()
 		w.looked, w.changed = []listing{{ids, cancelled, w.zxid, w.known(w.zxid)}}, false
 	}
 }
 
-func (w *world) list() {
+func (w *slotsModel) list() {
 	l := takeOne(w.T, &w.looked)
 	m := w.s.list(l.ids, l.cancelled, int64(l.pzxid), int64(l.zxid))
 	w.reading = append(w.reading, m.read...)
 	w.closing = append(w.closing, m.unstarted...)
 }
 
-func (w *world) read() {
+func (w *slotsModel) read() {
 	o := w.take(&w.reading)
-	w.answers = append(w.answers, answer{o, w.there[o.task], w.renamed[o.task]})
+	w.answers = append(w.answers, readResult{o, w.created[o.task], w.renamed[o.task]})
 }
 
-func (w *world) answer() {
+func (w *slotsModel) answer() {
 	a := takeOne(w.T, &w.answers)
 	if a.n == 0 {
 		w.again(w.s.gone(a.assignment))
@@ -378,7 +379,7 @@ func (w *world) answer() {
 	}
 }
 
-func (w *world) start() {
+func (w *slotsModel) start() {
 	for _, o := range w.s.start() {
 		if o.cancelled {
 			w.Fatalf("%s was started although it is cancelled", o.task)
@@ -394,7 +395,7 @@ func (w *world) start() {
 	}
 }
 
-func (w *world) end() {
+func (w *slotsModel) end() {
 	o := w.take(&w.running)
 	report, again := w.s.ended(o)
 	if report {
@@ -403,34 +404,34 @@ func (w *world) end() {
 	w.again(again)
 }
 
-// known returns a zxid, or now and then that nobody knows it.
-func (w *world) known(zxid int) int {
+// known returns zxid, or occasionally 0 for unknown.
+func (w *slotsModel) known(zxid int) int {
 	if rapid.IntRange(0, 9).Draw(w.T, "known") == 0 {
 		return 0
 	}
 	return zxid
 }
 
-// write writes a report: it deletes the assignment if it is still that one.
-// An assignment that was read is known by its zxid; reports are refused for
-// another one by the attempt that the master wrote when it moved the task.
-func (w *world) write() {
+// write commits a report, which deletes the assignment unless it was recreated. In a real cluster,
+// a stale report is rejected because the master wrote an attempt record when it moved the task.
+func (w *slotsModel) write() {
 	o := w.take(&w.closing)
-	if w.there[o.task] != w.got[o] {
-		w.reports = append(w.reports, written{o, 0})
+	if w.created[o.task] != w.got[o] {
+		w.reports = append(w.reports, commitResult{o, 0})
 		return
 	}
 	w.takeAway(o.task)
-	w.reports = append(w.reports, written{o, w.known(w.zxid)})
+	w.reports = append(w.reports, commitResult{o, w.known(w.zxid)})
 }
 
-func (w *world) settle() {
+func (w *slotsModel) settle() {
 	r := takeOne(w.T, &w.reports)
 	w.again(w.s.closed(r.assignment, int64(r.zxid)))
 }
 
-// quiet lets everything come to its end. No list is made of what did not change.
-func (w *world) quiet() {
+// settleAll delivers events until every assignment is completed. A listing is only taken after a
+// change.
+func (w *slotsModel) settleAll() {
 	for range 1000 {
 		w.look()
 		if len(w.looked) > 0 {
@@ -457,10 +458,11 @@ func (w *world) quiet() {
 			return
 		}
 	}
-	w.Fatalf("assignments %v are not done, %v known", w.there, w.s.assignments)
+	w.Fatalf("assignments %v are not done, %v known", w.created, w.s.assignments)
 }
 
-// Whoever calls overdue when it is due hands back each assignment in time, and is not called again and again.
+// Calling overdue at the times that due returns hands back each assignment on time, without busy
+// looping.
 func TestOverdueIsDueInTime(t *testing.T) {
 	begin := time.Now()
 	s := newSlots(1, 0)
@@ -469,18 +471,18 @@ func TestOverdueIsDueInTime(t *testing.T) {
 		a := s.add(id)
 		s.found(a, &attempt{task: id}, begin.Add(time.Duration(n)*100*time.Millisecond))
 	}
-	s.start() // the oldest
+	s.start() // starts the oldest
 	var back []time.Duration
 	for range 3 {
 		at, ok := s.due()
 		if !ok {
-			t.Fatal("nothing is due, and some wait")
+			t.Fatal("due reports an empty queue while assignments are waiting")
 		}
 		for range s.overdue(at) {
 			back = append(back, at.Sub(begin))
 		}
 	}
-	if _, ok := s.due(); ok || !slices.Equal(back, []time.Duration{slotPatience + 100*time.Millisecond, slotPatience + 200*time.Millisecond}) {
+	if _, ok := s.due(); ok || !slices.Equal(back, []time.Duration{maxSlotWait + 100*time.Millisecond, maxSlotWait + 200*time.Millisecond}) {
 		t.Errorf("handed back after %v; something is due: %t", back, ok)
 	}
 }

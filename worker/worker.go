@@ -27,48 +27,49 @@ import (
 	"github.com/mwqueue/mw/worker/turns"
 )
 
-// Worker runs tasks. Make one with [New], then call [Worker.Run] once.
+// Worker runs tasks. Create it with [New], then call [Worker.Run] once.
 type Worker struct {
 	cfg        Config
 	dir        *directory
 	launcher   *guard.Launcher
-	cgroups    *cgroup.Tree // nil: what commands use of memory is not bounded
+	cgroups    *cgroup.Tree // nil if memory limits are not enforced
 	listener   net.Listener
-	advertised string // where the listener can be reached
+	advertised string // the listener's address as published to clients
 
-	// direct is where masters notice the worker's death, and everybody who may read the tree
-	// can read outputs. Set by work; nil: nowhere.
+	// direct is the port for direct connections. Masters use it to detect the worker's death, and
+	// clients with read access to ZooKeeper use it to fetch output. It is set by runSessions, and
+	// is nil if the port could not be opened.
 	direct *direct.Listener
 
-	// ended has each attempt that has ended: from its goroutine, to the loop of the
-	// instance that lives then.
-	ended *inbox[*ended]
-	crew  crew.Crew // of these goroutines, and of those that report
+	// ended carries finished attempts from their goroutines to the event loop of the current
+	// instance.
+	ended *inbox[*attemptEnd]
+	pool  crew.Crew // goroutine pool for attempts and report writers
 
-	turns    *turns.Turns // of ranges of elements
+	turns    *turns.Turns // runs ranges of array elements
 	progress *progress.Board
-	sockets  *progress.Sockets // where commands say theirs
-	handling atomic.Int32      // how many of these run a handler
+	sockets  *progress.Sockets // receive progress reports from commands
+	handling atomic.Int32      // number of running array units that use a Go handler
 
 	guardDeaths guardDeaths
-	tally       tally
-	traces      *trace.Exporter // nil: there is none
+	stats       stats
+	traces      *trace.Exporter // nil if tracing is disabled
 
-	registered atomic.Int64 // when the present instance was, by package boottime; 0: not yet
+	registered atomic.Int64 // boottime.Now at the last registration; 0 before the first
 
 	// Owned by Run.
-	sessions   uint64    // so far; numbers the instances for the guard
+	sessions   uint64    // number of sessions so far; numbers the guard's leases
 	busy       int       // slots taken when the last instance ended
 	unreported []*report // oldest first
-	drain      []byte    // what people ask of it, for the next registration, too; see task.Drain
+	drain      []byte    // the encoded task.Drain request, carried over to the next registration
 	former     []string  // instances that lost their sessions, and may still be registered
-	selfCheck  selfCheck
-	gpus       *gpu.Pool // of which running attempts have some
+	backoff    startBackoff
+	gpus       *gpu.Pool // allocates GPUs to attempts
 }
 
-// New takes the directory and the port. The error is one line that says what is wrong with
-// the configuration, or that another worker uses the directory. Run gives both back; a
-// Worker that is never run must be closed.
+// New validates cfg, locks the directory and opens the HTTP port. It returns a one-line error if
+// the configuration is invalid or another worker uses the directory. Run releases the directory and
+// the port; call Close if the Worker is never run.
 func New(cfg Config) (*Worker, error) {
 	cfg, err := cfg.withDefaults()
 	if err != nil {
@@ -99,58 +100,58 @@ func New(cfg Config) (*Worker, error) {
 			return nil, fmt.Errorf("worker: %w", err)
 		}
 	}
-	cfg.warnOfKey(runAs) // only now: a caller may try again while the directory or the port is in use
+	cfg.warnIfKeyReadable(runAs) // logged last, because callers retry New while the directory or port is in use
 	w := &Worker{
 		cfg: cfg, dir: dir, cgroups: cfg.openCgroups(), listener: listener, advertised: coordinator.Advertise(listener.Addr()),
-		launcher: guard.NewLauncher(cfg.Guard, cfg.Log), ended: newInbox[*ended](), crew: crew.New(), gpus: gpus, traces: traces,
+		launcher: guard.NewLauncher(cfg.Guard, cfg.Log), ended: newInbox[*attemptEnd](), pool: crew.New(), gpus: gpus, traces: traces,
 		progress: progress.New(), sockets: progress.NewSockets(dir.id, cfg.Dir, runAs, cfg.Log),
 	}
 	w.turns = turns.New(cfg.Log, w.keepElements)
 	return w, nil
 }
 
-// Close gives back the directory and the port. Run does it by itself.
+// Close releases the directory and the port. It is not needed after Run.
 func (w *Worker) Close() error {
 	err := w.listener.Close()
 	w.dir.close()
 	return err
 }
 
-// Addr is where the worker serves HTTP.
+// Addr returns the address of the worker's HTTP server.
 func (w *Worker) Addr() net.Addr { return w.listener.Addr() }
 
-// Run registers the worker and runs what it is assigned, over as many sessions as it takes.
+// Run registers the worker and runs its assignments, reconnecting as necessary.
 //
-// When drain is closed the worker takes nothing more, hands back what has not started, and
-// returns nil when what runs has ended and is on record. When ctx ends it stops: commands
-// get SIGTERM and, after StopGrace, SIGKILL; handlers' contexts end; the attempts are
-// recorded as interrupted, so that their tasks run elsewhere; and Run returns the cause of
-// ctx's end.
+// When drain is closed, the worker stops accepting tasks and hands back unstarted ones. Run returns
+// nil after the running tasks have finished and been recorded.
 //
-// When a session is lost, or may have been lost, its commands are dead before the service
-// can give their tasks to another worker, and the worker registers anew. When Run returns,
-// no command is alive.
+// When ctx is done, commands receive SIGTERM, and SIGKILL after StopGrace, and handlers' contexts
+// are cancelled. The attempts are recorded as interrupted, so their tasks run elsewhere. Run then
+// returns context.Cause(ctx).
+//
+// If the session is lost, or may be lost, the worker kills its commands before their tasks can be
+// reassigned, and registers again. No command is alive when Run returns.
 func (w *Worker) Run(ctx context.Context, drain <-chan struct{}) error {
 	defer w.dir.close()
 	defer w.sockets.Close()
 	defer w.launcher.Close()
-	aside, end := context.WithCancel(context.WithoutCancel(ctx))
+	background, end := context.WithCancel(context.WithoutCancel(ctx))
 	var wg sync.WaitGroup
-	wg.Go(func() { w.dir.outputs.Prune(aside) })
-	wg.Go(func() { w.dir.outputs.Serve(aside, w.listener, false, w.answers(), w.advertised, w.cfg.Listen) })
+	wg.Go(func() { w.dir.outputs.Prune(background) })
+	wg.Go(func() { w.dir.outputs.Serve(background, w.listener, false, w.routes(), w.advertised, w.cfg.Listen) })
 	if w.traces != nil {
-		wg.Go(func() { w.traces.Run(aside) })
+		wg.Go(func() { w.traces.Run(background) })
 	}
 	defer wg.Wait()
 	defer end()
-	return w.work(ctx, drain)
+	return w.runSessions(ctx, drain)
 }
 
-// work serves one instance after another.
-func (w *Worker) work(ctx context.Context, drain <-chan struct{}) error {
-	defer w.crew.Dismiss()
+// runSessions runs one instance per session until the worker drains or stops.
+func (w *Worker) runSessions(ctx context.Context, drain <-chan struct{}) error {
+	defer w.pool.Dismiss()
 	cfg := w.cfg.Coordinator
-	pause := coordinator.Backoff{First: firstPause, Most: lastPause}
+	pause := coordinator.Backoff{First: minBackoff, Most: maxBackoff}
 	for {
 		s, err := w.connect(ctx, cfg, drain)
 		if errors.Is(err, errDrained) {
@@ -159,7 +160,7 @@ func (w *Worker) work(ctx context.Context, drain <-chan struct{}) error {
 		if err != nil {
 			return err
 		}
-		cfg.ConnectTimeout = 0 // there was a server once
+		cfg.ConnectTimeout = 0 // after the first connection, retry forever
 		if w.sessions == 0 {
 			s.WarnIfShort()
 			if w.direct = w.listen(s); w.direct != nil {
@@ -189,8 +190,8 @@ func (w *Worker) work(ctx context.Context, drain <-chan struct{}) error {
 	}
 }
 
-// listen opens the port at which masters notice the worker's death, and has the processes
-// that keep the commands hold it, too: it refuses connections when all of them are gone.
+// listen opens the port through which masters detect the worker's death. The guard and the sentinel
+// hold the port too, so it refuses connections only after all three processes have exited.
 func (w *Worker) listen(s *coordinator.Session) *direct.Listener {
 	l, err := direct.Listen(s.LocalAddr(), s.ServerAddr())
 	if err == nil {
@@ -201,7 +202,7 @@ func (w *Worker) listen(s *coordinator.Session) *direct.Listener {
 		}
 		l.Close()
 	}
-	w.cfg.Log.Info().Err(err).Msg("no port for direct connections: masters notice our death when our session ends, and other machines cannot read outputs")
+	w.cfg.Log.Info().Err(err).Msg("cannot listen for direct connections; masters will detect this worker's death only by session expiry, and other machines cannot read its output")
 	return nil
 }
 
@@ -210,17 +211,17 @@ func (w *Worker) serveDirect(ctx context.Context) (stop func()) {
 	ctx, end := context.WithCancel(context.WithoutCancel(ctx))
 	listener := w.direct.HTTP()
 	var wg sync.WaitGroup
-	answers := w.answers()
-	answers[machine.Path] = output.JSON(w.describe)
-	wg.Go(func() { w.dir.outputs.Serve(ctx, listener, true, answers) })
+	routes := w.routes()
+	routes[machine.Path] = output.JSON(w.describe)
+	wg.Go(func() { w.dir.outputs.Serve(ctx, listener, true, routes) })
 	return func() {
 		end()
 		wg.Wait()
 	}
 }
 
-// startGuard starts the guard process, so that a worker that cannot run commands says so and
-// ends.
+// startGuard starts the guard process early, so that a worker that cannot run commands fails at
+// start-up.
 func (w *Worker) startGuard() error {
 	if len(w.cfg.Guard) == 0 {
 		return nil
@@ -231,13 +232,12 @@ func (w *Worker) startGuard() error {
 	return nil
 }
 
-// connect opens a session. It gives up when drain is closed and there is nothing left to
-// report.
+// connect opens a session. It returns errDrained if drain is closed and nothing is left to report.
 func (w *Worker) connect(ctx context.Context, cfg coordinator.Config, drain <-chan struct{}) (*coordinator.Session, error) {
 	ctx, cancel := context.WithCancelCause(ctx)
 	defer cancel(nil)
 	if w.busy == 0 && len(w.unreported) == 0 && !w.turns.Any("") {
-		go func() { // ends with this call
+		go func() { // exits when connect returns
 			select {
 			case <-drain:
 				cancel(errDrained)
@@ -252,21 +252,21 @@ func (w *Worker) connect(ctx context.Context, cfg coordinator.Config, drain <-ch
 	return s, err
 }
 
-// answers are served beside the outputs, by their paths.
-func (w *Worker) answers() map[string]http.Handler {
+// routes returns the HTTP handlers, by path, that are served in addition to task output.
+func (w *Worker) routes() map[string]http.Handler {
 	return map[string]http.Handler{
 		"/healthz": output.JSON(w.health), "/progress": output.JSON(func() any { return w.progress.All() }), "/metrics": w.Metrics(),
 	}
 }
 
-// health is what GET /healthz answers.
+// health returns the body of GET /healthz.
 func (w *Worker) health() any {
 	return map[string]any{
 		"name": w.cfg.Name, "slots": w.cfg.Slots, "running": w.dir.outputs.Running() + int(w.handling.Load()), "version": w.cfg.Version,
 	}
 }
 
-// describe is what the worker says of itself and its machine to who may read the tree.
+// describe returns the report on the worker and its machine that is served over direct connections.
 func (w *Worker) describe() any {
 	r := machine.Report{Machine: machine.Here(w.cfg.Dir), Version: w.cfg.Version, Key: machine.KeyFileOf(w.cfg.KeyFile), RunAs: w.cfg.RunAs, Lang: "C", Watchers: new(w.direct.Watchers())}
 	for _, variable := range w.cfg.Env {
@@ -280,5 +280,5 @@ func (w *Worker) describe() any {
 	return r
 }
 
-// RunGuard is the process that [Config.Guard] starts. See [guard.Run].
+// RunGuard runs the guard process. The program in [Config.Guard] must call it. See [guard.Run].
 func RunGuard(in io.Reader, out io.Writer) int { return guard.Run(in, out) }

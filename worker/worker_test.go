@@ -17,9 +17,9 @@ import (
 	"github.com/mwqueue/mw/worker"
 )
 
-// What a person types by hand is run and recorded.
-func TestRunsWhatIsAssigned(t *testing.T) {
-	cfg, p := serverAndPerson(t)
+// Manually created tasks and assignments are run and recorded.
+func TestRunsAssignedTasks(t *testing.T) {
+	cfg, p := serverAndDriver(t)
 	dir := t.TempDir()
 	if err := os.WriteFile(filepath.Join(dir, "plain"), []byte("text"), 0o644); err != nil {
 		t.Fatal(err)
@@ -50,7 +50,7 @@ func TestRunsWhatIsAssigned(t *testing.T) {
 		{name: "empty", spec: "", status: "failed", exit: 126, err: "task: spec: empty command"},
 		{name: "bad JSON spec", spec: `{"argv":"x"}`, status: "failed", exit: 126, err: "task: read spec: json"},
 		{name: "control", spec: `{"control":"cancel","task":"task-0000000000"}`, status: "failed", exit: 126, err: "worker: a control task"},
-		{name: "of a later version", spec: `{"shell":"true","requires":["requires","magic"]}`, status: "failed", exit: 126,
+		{name: "requires an unknown feature", spec: `{"shell":"true","requires":["requires","magic"]}`, status: "failed", exit: 126,
 			err: `the task requires "magic", which this worker does not know`},
 		{name: "not found", spec: `{"argv":["no-such-command"]}`, status: "failed", exit: 127, err: "no-such-command: command not found"},
 		{name: "path not found", spec: `{"argv":["/no/such/file"]}`, status: "failed", exit: 127, err: "/no/such/file: no such file"},
@@ -69,7 +69,7 @@ func TestRunsWhatIsAssigned(t *testing.T) {
 	}
 	for _, tt := range tests {
 		t.Run(tt.name, func(t *testing.T) {
-			p := person{t, p.s}
+			p := driver{t, p.s}
 			id := p.submit(tt.spec)
 			p.assign(inst, id, "")
 			a, status := p.attempt(id, 1)
@@ -86,7 +86,7 @@ func TestRunsWhatIsAssigned(t *testing.T) {
 		})
 	}
 	t.Run("panic", func(t *testing.T) {
-		p := person{t, p.s}
+		p := driver{t, p.s}
 		id := p.submit(`{"handler":"panic"}`)
 		p.assign(inst, id, "")
 		a, status := p.attempt(id, 1)
@@ -98,7 +98,7 @@ func TestRunsWhatIsAssigned(t *testing.T) {
 
 func TestNothingOfTheWorkersEnvironmentLeaks(t *testing.T) {
 	t.Setenv("AWS_SECRET_ACCESS_KEY", "hunter2")
-	cfg, p := serverAndPerson(t)
+	cfg, p := serverAndDriver(t)
 	startWorker(t, worker.Config{Coordinator: cfg})
 	inst := p.instance("w1")
 	id := p.submit("tr '\\0' '\\n' </proc/$PPID/environ; env")
@@ -111,27 +111,29 @@ func TestNothingOfTheWorkersEnvironmentLeaks(t *testing.T) {
 }
 
 func TestTheFenceIsTheAssignmentsZxid(t *testing.T) {
-	cfg, p := serverAndPerson(t)
+	cfg, p := serverAndDriver(t)
 	startWorker(t, worker.Config{Coordinator: cfg})
 	inst := p.instance("w1")
-	var last string
+	var last int64
 	for range 3 {
-		id := p.submit("echo $MW_FENCE; sleep 0.2")
+		gate := filepath.Join(t.TempDir(), "gate") // keeps the assignment alive until it has been read
+		id := p.submit("echo $MW_FENCE; " + untilExists(gate))
 		p.assign(inst, id, "")
 		stat, _, err := p.s.Exists(t.Context(), task.AssignmentPath(inst, id))
 		if err != nil {
 			t.Fatal(err)
 		}
+		touch(t, gate)
 		a, _ := p.attempt(id, 1)
-		if got := string(a.Stdout); got != fmt.Sprintln(stat.Czxid) || got <= last {
-			t.Errorf("MW_FENCE = %q, want %d, after %q", got, stat.Czxid, last)
+		if got := string(a.Stdout); got != fmt.Sprintln(stat.Czxid) || stat.Czxid <= last {
+			t.Errorf("MW_FENCE = %q, want %d, after %d", got, stat.Czxid, last)
 		}
-		last = string(a.Stdout)
+		last = stat.Czxid
 	}
 }
 
 func TestAssignmentWithoutASlotIsHandedBack(t *testing.T) {
-	cfg, p := serverAndPerson(t)
+	cfg, p := serverAndDriver(t)
 	startWorker(t, worker.Config{Coordinator: cfg, Slots: 1, StopGrace: time.Second})
 	inst := p.instance("w1")
 	up := filepath.Join(t.TempDir(), "up")
@@ -145,27 +147,27 @@ func TestAssignmentWithoutASlotIsHandedBack(t *testing.T) {
 	}
 }
 
-func TestTaskTakenAwayIsStoppedAndNotReported(t *testing.T) {
-	cfg, p := serverAndPerson(t)
+func TestRevokedTaskIsStoppedAndNotReported(t *testing.T) {
+	cfg, p := serverAndDriver(t)
 	startWorker(t, worker.Config{Coordinator: cfg, Slots: 1})
 	inst := p.instance("w1")
 	dir := t.TempDir()
 	id := p.submit("trap 'touch " + dir + "/bye; exit 0' TERM; touch " + dir + "/up; sleep 1000 & wait")
 	p.assign(inst, id, "")
 	awaitFile(t, dir+"/up")
-	p.take(inst, id)
+	p.revoke(inst, id)
 	awaitFile(t, dir+"/bye")
 
 	next := p.submit("echo next") // the slot is free again
 	p.assign(inst, next, "")
-	p.attempt(next, 1)
+	p.awaitStatus(inst, next)
 	if names, _, err := p.s.Children(t.Context(), task.Path(id)); err != nil || len(names) > 0 {
 		t.Errorf("a task that was taken away has %v, %v", names, err)
 	}
 }
 
-// rename is what the master does when a task is cancelled.
-func (p person) rename(instance string, id task.ID) {
+// rename renames an assignment, as the master does when a task is cancelled.
+func (p driver) rename(instance string, id task.ID) {
 	p.t.Helper()
 	_, err := p.s.Multi(p.t.Context(),
 		coordinator.DeleteOp(task.AssignmentPath(instance, id), coordinator.AnyVersion),
@@ -175,11 +177,10 @@ func (p person) rename(instance string, id task.ID) {
 	}
 }
 
-// "cancelled" is recorded when the command is dead, however long it takes, with what it
-// printed until then.
+// A cancellation is recorded only after the command has died, and includes its output up to then.
 func TestCancelledIsRecordedWhenTheCommandIsDead(t *testing.T) {
-	cfg, p := serverAndPerson(t)
-	const grace = 300 * time.Millisecond
+	cfg, p := serverAndDriver(t)
+	const grace = 2 * time.Second // the trap must run within this time, also on a busy machine
 	startWorker(t, worker.Config{Coordinator: cfg, Slots: 1, StopGrace: grace})
 	inst := p.instance("w1")
 	dir := t.TempDir()
@@ -203,7 +204,7 @@ func TestCancelledIsRecordedWhenTheCommandIsDead(t *testing.T) {
 }
 
 func TestTaskCancelledBeforeItsStartIsNotStarted(t *testing.T) {
-	cfg, p := serverAndPerson(t)
+	cfg, p := serverAndDriver(t)
 	startWorker(t, worker.Config{Coordinator: cfg, Slots: 1})
 	inst := p.instance("w1")
 	id := p.submit("true")
@@ -213,26 +214,29 @@ func TestTaskCancelledBeforeItsStartIsNotStarted(t *testing.T) {
 	p.awaitGone(task.CancelPath(inst, id))
 	names, _, err := p.s.Children(t.Context(), task.Path(id))
 	if err != nil || !slices.Equal(names, []string{task.StatusName}) {
-		t.Errorf("below the task: %q (%v), want its status alone", names, err)
+		t.Errorf("children of the task = %q (%v), want only the status", names, err)
 	}
 }
 
-// A command that does not end at once takes its slot until it does, and the
-// registration says so.
+// A revoked command occupies its slot until it exits, and the registration reports that.
 func TestCancelledCommandIsCountedUntilItIsDead(t *testing.T) {
-	cfg, p := serverAndPerson(t)
-	startWorker(t, worker.Config{Coordinator: cfg, Slots: 2, StopGrace: 300 * time.Millisecond})
+	cfg, p := serverAndDriver(t)
+	startWorker(t, worker.Config{Coordinator: cfg, Slots: 2, StopGrace: 30 * time.Second})
 	inst := p.instance("w1")
 	up := filepath.Join(t.TempDir(), "up")
-	id := p.submit("trap '' TERM; touch " + up + "; while :; do sleep 1; done")
+	gate := filepath.Join(t.TempDir(), "gate")
+	id := p.submit("trap '' TERM; touch " + up + "; " + untilExists(gate))
 	p.assign(inst, id, "")
 	awaitFile(t, up)
-	p.take(inst, id)
-	ctx, cancel := context.WithCancel(soon(t))
+	p.revoke(inst, id)
+	ctx, cancel := context.WithCancel(testContext(t))
 	defer cancel()
 	var counts []int
 	for d := range p.s.FollowData(ctx, task.WorkerPath(inst)) {
 		n := task.ParseRegistration(d.Bytes).Stopping
+		if n == 1 {
+			touch(t, gate)
+		}
 		if counts = append(counts, n); n == 0 && slices.Contains(counts, 1) {
 			return
 		}
@@ -240,9 +244,9 @@ func TestCancelledCommandIsCountedUntilItIsDead(t *testing.T) {
 	t.Errorf("stopping = %v, want 1 and then 0", counts)
 }
 
-// A person may write the status of a task that a worker runs.
-func TestStatusWrittenByHandIsKept(t *testing.T) {
-	cfg, p := serverAndPerson(t)
+// An operator may write the status of a task that a worker is running.
+func TestManualStatusIsKept(t *testing.T) {
+	cfg, p := serverAndDriver(t)
 	startWorker(t, worker.Config{Coordinator: cfg})
 	inst := p.instance("w1")
 	id := p.submit("exit 1")
@@ -257,8 +261,8 @@ func TestStatusWrittenByHandIsKept(t *testing.T) {
 	p.awaitGone(task.AssignmentPath(inst, id))
 }
 
-func TestRegistrationDeletedByHandComesBack(t *testing.T) {
-	cfg, p := serverAndPerson(t)
+func TestDeletedRegistrationIsRecreated(t *testing.T) {
+	cfg, p := serverAndDriver(t)
 	startWorker(t, worker.Config{Coordinator: cfg, Slots: 1})
 	inst := p.instance("w1")
 	dir := t.TempDir()
@@ -273,7 +277,7 @@ func TestRegistrationDeletedByHandComesBack(t *testing.T) {
 		t.Errorf("status %q, attempt %+v", status, a)
 	}
 	p.assign(next, id, `{"attempt":2}`)
-	p.take(next, id)
+	p.revoke(next, id)
 }
 
 func TestTwoWorkersOnOneDirectory(t *testing.T) {
@@ -286,9 +290,8 @@ func TestTwoWorkersOnOneDirectory(t *testing.T) {
 	}
 }
 
-// What is not there any more is made again.
-func TestDirectoryIsRemoved(t *testing.T) {
-	cfg, p := serverAndPerson(t)
+func TestRemovedDirectoryIsRecreated(t *testing.T) {
+	cfg, p := serverAndDriver(t)
 	dir := filepath.Join(t.TempDir(), "data")
 	startWorker(t, worker.Config{Coordinator: cfg, Dir: dir})
 	inst := p.instance("w1")
@@ -312,9 +315,9 @@ func TestDirectoryIsRemoved(t *testing.T) {
 	}
 }
 
-// What the worker cannot do is no fault of the task.
-func TestWorkersFaultIsNotTheTasks(t *testing.T) {
-	cfg, p := serverAndPerson(t)
+// A fault of the worker does not count against the task.
+func TestWorkerFaultHandsTaskBack(t *testing.T) {
+	cfg, p := serverAndDriver(t)
 	dir := filepath.Join(t.TempDir(), "data")
 	startWorker(t, worker.Config{Coordinator: cfg, Dir: dir})
 	inst := p.instance("w1")
@@ -325,7 +328,7 @@ func TestWorkersFaultIsNotTheTasks(t *testing.T) {
 		t.Fatal(err)
 	}
 	id := p.submit("echo hi")
-	for range 2 { // the second when the worker rests
+	for range 2 { // the second assignment arrives during the worker's backoff
 		p.assign(inst, id, "")
 		p.awaitGone(task.AssignmentPath(inst, id))
 		if names, _, err := p.s.Children(t.Context(), task.Path(id)); err != nil || len(names) > 0 {
@@ -335,24 +338,17 @@ func TestWorkersFaultIsNotTheTasks(t *testing.T) {
 	if err := os.Remove(dir); err != nil {
 		t.Fatal(err)
 	}
-	for range 20 { // until the worker has rested
-		p.assign(inst, id, "")
-		p.awaitGone(task.AssignmentPath(inst, id))
-		if _, exists, err := p.s.Exists(t.Context(), task.StatusPath(id)); err != nil {
-			t.Fatal(err)
-		} else if exists {
-			break
-		}
-	}
+	p.assign(inst, id, "")
+	p.awaitStatus(inst, id) // reassigns the task until the backoff has passed
 	if a, status := p.attempt(id, 1); status != "done" {
 		t.Errorf("status %q, attempt %+v", status, a)
 	}
 }
 
-// A task that kills its guard is charged with it, and can be told from one that
-// never began.
+// A task that kills its guard is blamed for the crash, and its assignment shows that it had
+// started.
 func TestSuspectIsMarkedAndCharged(t *testing.T) {
-	cfg, p := serverAndPerson(t)
+	cfg, p := serverAndDriver(t)
 	startWorker(t, worker.Config{Coordinator: cfg, Slots: 2})
 	inst := p.instance("w1")
 	dir := t.TempDir()
@@ -362,7 +358,7 @@ func TestSuspectIsMarkedAndCharged(t *testing.T) {
 	awaitFile(t, dir+"/up")
 	data, _, err := p.s.Get(t.Context(), task.AssignmentPath(inst, id))
 	if a := task.ParseAssignment(data); err != nil || !a.Alone || a.Started < began || a.Attempt != 3 || a.Lost != 2 {
-		t.Errorf("assignment of what runs = %s, %v", data, err)
+		t.Errorf("assignment of the running task = %s, %v", data, err)
 	}
 	if err := os.WriteFile(dir+"/go", nil, 0o600); err != nil {
 		t.Fatal(err)
@@ -375,9 +371,9 @@ func TestSuspectIsMarkedAndCharged(t *testing.T) {
 	}
 }
 
-// An assignment may carry the spec. The worker then does not read the task.
+// If an assignment carries the spec, the worker does not read the task znode.
 func TestSpecInTheAssignmentIsRun(t *testing.T) {
-	cfg, p := serverAndPerson(t)
+	cfg, p := serverAndDriver(t)
 	startWorker(t, worker.Config{Coordinator: cfg})
 	inst := p.instance("w1")
 	id := p.submit("echo from the task")
@@ -393,9 +389,9 @@ func TestSpecInTheAssignmentIsRun(t *testing.T) {
 	}
 }
 
-// A number no attempt can have is as good as none.
-func TestAttemptNumbersMadeByHand(t *testing.T) {
-	cfg, p := serverAndPerson(t)
+// An out-of-range attempt number is treated as missing.
+func TestOutOfRangeAttemptNumberIsIgnored(t *testing.T) {
+	cfg, p := serverAndDriver(t)
 	startWorker(t, worker.Config{Coordinator: cfg})
 	inst := p.instance("w1")
 	id := p.submit("echo hi")
@@ -409,8 +405,8 @@ func TestAttemptNumbersMadeByHand(t *testing.T) {
 	}
 }
 
-func TestManyTasksAtOnce(t *testing.T) {
-	cfg, p := serverAndPerson(t)
+func TestManyConcurrentTasks(t *testing.T) {
+	cfg, p := serverAndDriver(t)
 	startWorker(t, worker.Config{
 		Coordinator: cfg, Slots: 100,
 		Handlers: map[string]worker.Handler{"nop": func(context.Context, worker.Task) ([]byte, error) { return nil, nil }},
@@ -438,7 +434,7 @@ func TestManyTasksAtOnce(t *testing.T) {
 		}
 	}
 	for _, id := range ids {
-		if _, status := p.attempt(id, 1); status != "done" {
+		if status := p.awaitStatus(inst, id); status != "done" {
 			t.Fatalf("%s ended %q", id, status)
 		}
 	}

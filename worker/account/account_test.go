@@ -28,9 +28,13 @@ func stranger(t *testing.T) *Account {
 // open returns a directory that everybody can pass through.
 func open(t *testing.T) string {
 	t.Helper()
-	dir, err := Resolve(t.TempDir())
-	if err == nil {
-		err = errors.Join(os.Chmod(filepath.Dir(dir), 0o755), os.Chmod(dir, 0o755))
+	dir, err := os.MkdirTemp("/tmp", "mwtest") // TMPDIR may be below a private directory
+	if err != nil {
+		t.Fatal(err)
+	}
+	t.Cleanup(func() { os.RemoveAll(dir) })
+	if dir, err = Resolve(dir); err == nil {
+		err = os.Chmod(dir, 0o755)
 	}
 	if err != nil {
 		t.Fatal(err)

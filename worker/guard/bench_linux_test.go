@@ -9,11 +9,11 @@ import (
 	"time"
 )
 
-// The rate of /bin/true through the guard, beside the machine's own with
-// os/exec: as many at once as there are slots.
+// BenchmarkCommands compares running /bin/true through the guard with running it through os/exec,
+// at the same concurrency.
 //
-// The CPU time a command costs, of every process that had to do with it, tells
-// more than the rate on a machine that has other things to do.
+// On a busy machine, the CPU time per command across all processes is more meaningful than the
+// rate.
 func BenchmarkCommands(b *testing.B) {
 	const slots = 8
 	b.Run("guard", func(b *testing.B) {
@@ -39,8 +39,8 @@ func BenchmarkCommands(b *testing.B) {
 	})
 }
 
-// benchmark makes b.N calls, n of them at once. After end all processes have
-// been waited for.
+// benchmark makes b.N calls from n goroutines. end must wait for all child processes, so that their
+// CPU time is counted.
 func benchmark(b *testing.B, n int, call func() error, end func()) {
 	b.ReportAllocs()
 	before := cpuTime()
@@ -64,7 +64,7 @@ func benchmark(b *testing.B, n int, call func() error, end func()) {
 	b.ReportMetric(float64((cpuTime()-before).Microseconds())/float64(b.N), "cpu-µs/op")
 }
 
-// cpuTime is what this process and those it has waited for have taken.
+// cpuTime returns the CPU time of this process and its reaped children.
 func cpuTime() time.Duration {
 	var sum int64
 	for _, who := range []int{syscall.RUSAGE_SELF, syscall.RUSAGE_CHILDREN} {

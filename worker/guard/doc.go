@@ -1,110 +1,109 @@
-// Package guard runs commands that end with their owner: the process that asked for
-// them, however it ends. A worker keeps one guard process for all its commands; mw
-// lock has one for the command that holds the lock.
+// Package guard is a process supervisor. It runs commands that must not outlive their owner, the
+// process that requested them, however the owner exits. A worker uses one guard process for all its
+// commands, and "mw lock" uses one for the command that holds the lock. This package is part of
+// mw's implementation and is not meant for users. Its exported names are kept for compatibility.
 //
 //	l := guard.NewLauncher([]string{"/usr/bin/mw", "guard"}, log)
 //	defer l.Close()
-//	l.Extend(1, session.Lease(), slack) // again and again, while the right to run lasts
+//	l.Extend(1, session.Lease(), slack) // repeat whenever the session is renewed
 //	c, err := l.Start(ctx, guard.Request{Lease: 1, Path: "/bin/date", Argv: []string{"date"}, …})
 //	…
 //	end, cause := c.Wait(ctx, grace)
 //
-// # The processes
+// # Processes
 //
-//	owner ──── requests ───► guard ──► command ──► what the command starts
+//	owner ──── requests ───► guard ──► command ──► the command's descendants
 //	  │  ◄──── events ──────   │         command ──► …
 //	  │                        │
-//	  └──── pipe ──► sentinel ◄┘ holds the pipe open, too
+//	  └──── pipe ──► sentinel ◄┘ also holds the pipe open
 //
-// The commands are children of the guard, each in a process group of its own. Since
-// the guard is the subreaper of its descendants (prctl(2)), it also inherits what
-// leaves its group and loses its parent. It knows whose that is by the tag: MW_WORKER
-// and MW_FENCE in its environment.
+// Commands are children of the guard, each in its own process group. The guard is a subreaper (see
+// prctl(2)), so it adopts descendants whose parents have exited. It matches such an orphan to its
+// command by a tag: the values of MW_WORKER and MW_FENCE in the orphan's environment. The sentinel
+// is a third process that cleans up if the owner and the guard are both killed.
 //
 // # Leases
 //
-// The owner may run commands for a limited time, which it extends as long as it has
-// the right to: for a worker that is while the service answers. Each command belongs
-// to a lease, a number with a deadline. When the deadline passes, the guard kills the
-// commands of the lease with everything they started, and starts no more. Deadlines
-// are boottimes, which go on while the machine sleeps.
+// Each command belongs to a lease, which is a number with a deadline. The owner keeps extending the
+// deadline while it is entitled to run commands; a worker does so whenever ZooKeeper replies. When
+// the deadline passes, the guard kills the lease's commands and their descendants, and starts no
+// more commands under that lease. Deadlines use the boot-time clock, which keeps running while the
+// machine is suspended.
 //
-// # Who notices what
+// # Failure handling
 //
-//	what happens                how it is noticed           what follows
-//	a command ends              the guard reaps it          the guard kills the rest of its group, and
-//	                                                        its strays, before it reports the end
-//	the owner is killed         its pipes end               the guard kills everything, tells the
-//	                                                        sentinel so, and ends
-//	the owner is stopped        the deadline passes         the guard kills everything
-//	the guard is killed         its pipes end; the kernel   the owner kills the rest of the guard's session,
-//	                            kills the commands          and all processes with the commands' tags
-//	the guard is stopped        it has not answered an      the owner kills the guard: see above
-//	                            extension when the last
-//	                            deadline it knew passes
-//	both are killed             the sentinel's pipe ends    the sentinel kills all processes with the
-//	                                                        tag of the worker's instances
-//	all three are killed        a worker starts on the      the new worker does: KillInstances
-//	                            same directory
+//	event                 detection                  response
+//	a command exits       the guard reaps it         the guard kills the rest of its group and its
+//	                                                 orphans, then reports the exit
+//	the owner is killed   its pipes close            the guard kills all commands, notifies the
+//	                                                 sentinel and exits
+//	the owner is stopped  the deadline passes        the guard kills all commands
+//	the guard is killed   its pipes close            the kernel kills the commands; the owner kills the
+//	                                                 guard's session and all processes with their tags
+//	the guard is stopped  the last acknowledged      the owner kills the guard, as above
+//	                      deadline passes
+//	both are killed       the sentinel's pipe        the sentinel kills all processes that are tagged
+//	                      closes                     with one of the worker's instances
+//	all three are killed  a new worker starts in     the new worker calls KillInstances
+//	                      the same directory
 //
-// # What is promised
+// # Guarantees
 //
-// A command and everything it started is dead when its lease's deadline has passed,
-// or slack later if the guard does not do its part. So an owner that extends a lease
-// only to where nobody else can have its right yet never runs beside the next one.
+// A command and all its descendants are dead at the lease's deadline, or slack later if the guard
+// is unresponsive. If the owner extends the lease only while no successor can exist, its commands
+// never overlap with a successor's.
 //
-// The exceptions: a stray that has dropped its environment lives until no command
-// runs or the lease ends, and survives a SIGKILL of the guard if it has begun a session of
-// its own. If owner and guard are both stopped, nobody kills the commands. What has become
-// another user by a setuid program cannot be killed. Elsewhere than on Linux see
+// There are exceptions. An orphan that has cleared its environment lives until no command is
+// running or the lease expires, and it survives a SIGKILL of the guard if it has started its own
+// session. If the owner and the guard are both stopped, nothing kills the commands. A process that
+// switched users through a setuid program cannot be killed. For platforms other than Linux, see
 // process_other.go.
 //
-// # In the foreground
+// # Foreground commands
 //
-// The command of mw lock has the terminal, the process group and the environment of
-// its owner, so [StartForeground] starts a guard of another kind for it, which speaks
-// the same frames. It kills by descent, not by group. There is no sentinel: if owner
-// and guard are killed together the command dies, but not what it started.
+// The command of "mw lock" shares its owner's terminal, process group and environment.
+// [StartForeground] therefore starts a different kind of guard, which uses the same protocol but
+// kills by walking the process tree instead of by process group. It has no sentinel: if the owner
+// and the guard are killed together, the command dies but its descendants survive.
 //
-// # Frames
+// # Protocol
 //
-// Owner and guard talk in frames over two pipes:
+// The owner and the guard exchange frames over two pipes:
 //
 //	+----------+---------+-----------+
 //	| size 4B  | kind 1B | payload   |
 //	+----------+---------+-----------+
 //
-// size counts kind and payload. Integers are big-endian; those in the payloads of
-// start and ended are varints, and texts and lists there begin with their length.
+// size counts kind and payload. Integers are big-endian, except in the payloads of start and ended
+// frames, which use varints and length-prefixed strings and lists.
 //
 //	owner → guard
-//	  extend    L  lease 8B, deadline 8B    the commands of the lease may live until then
+//	  extend    L  lease 8B, deadline 8B    set the lease's deadline
 //	  start     S  Request                  run a command
-//	  signal    K  command 8B, signal 4B    to the command's process group
-//	  revoke    F  lease 8B                 kill everything up to this lease, start no more of it
-//	  warn      T  nanoseconds 8B           in the foreground: SIGTERM that long before the deadline
+//	  signal    K  command 8B, signal 4B    signal the command's process group
+//	  revoke    F  lease 8B                 end all leases up to this one and kill their commands
+//	  warn      T  nanoseconds 8B           foreground only: send SIGTERM this long before the deadline
 //
-//	owner → sentinel; it is the guard's program, and knows what it is by this
-//	  sentinel  W  instance                 kill what is left of it when the pipe ends; "" for none
+//	owner → sentinel (the same program as the guard; this frame selects the role)
+//	  sentinel  W  instance                 kill the instance's processes when the pipe closes; may be ""
 //
-//	guard → sentinel; only the owner's first guard, as an earlier one may have left something
-//	  nothing   N                           all that it has started is dead
+//	guard → sentinel (only the owner's first guard, as a dead guard may have left processes)
+//	  clean     N                           all processes that the guard started are dead
 //
 //	guard → owner
-//	  ready     r                           it can start commands
-//	  extended  l  lease 8B, deadline 8B    the answer to extend
-//	  started   s  command 8B, pid 4B       not of those that end within milliseconds
-//	  ended     e  End                      also of a command that could not be started
+//	  ready     r                           the guard can start commands
+//	  extended  l  lease 8B, deadline 8B    acknowledges extend
+//	  started   s  command 8B, pid 4B       omitted for commands that exit within milliseconds
+//	  ended     e  End                      also sent for commands that failed to start
 //	  revoked   f  lease 8B                 all commands up to this lease are dead
 //
-// The owner numbers its commands and its leases. Both numbers only grow.
+// The owner assigns increasing numbers to its commands and its leases.
 //
-// # Where to read
+// # Files
 //
-//	owner       launcher.go → command.go → link.go → watchdog.go; foreground.go for mw lock
-//	guard       guard.go → lease.go → spawn.go → attend.go → stream.go → reap.go; foreground_guard.go for mw lock
+//	owner       launcher.go, link.go, watchdog.go; foreground.go for mw lock
+//	guard       guard.go, lease.go, spawn.go, output_stream.go, output_quota.go, reap.go;
+//	            foreground_guard.go for mw lock
 //	sentinel    sentinel.go
-//	all         frame.go, message.go, tag.go, process_linux.go, process_other.go
-//
-// They are many files for one folder because the processes share the last row.
+//	shared      frame.go, message.go, tag.go, process_linux.go, process_other.go
 package guard

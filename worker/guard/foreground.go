@@ -11,27 +11,23 @@ import (
 	"github.com/rs/zerolog"
 )
 
-// foregroundNumber is the number of the one command in the foreground, and that of
-// its lease.
+// foregroundNumber is both the command number and the lease number of a foreground command.
 const foregroundNumber = 1
 
-// Foreground is a command that takes this process's place at the terminal: it has the
-// terminal, the process group and the environment, and a guard of its own. mw lock
-// runs one.
+// Foreground is a command that shares this process's terminal, process group and environment, and
+// has its own guard. It is used by "mw lock".
 type Foreground struct {
 	link    *link
 	command *Command
 }
 
-// StartForeground starts the guard of a command, which starts the command when it
-// gets its first lease: call Extend. warning is how long before the end of its lease
-// the command gets SIGTERM. argv is the command line of a program that calls
-// [RunForeground] with the arguments that are added to it.
+// StartForeground starts a guard for the command r. The guard starts the command after the first
+// call to Extend, and sends it SIGTERM when warning is left of the lease. argv is the command line
+// of a program that passes its additional arguments to [RunForeground].
 //
-// This process becomes the parent of what its descendants leave behind; it may not
-// start other processes.
+// The calling process becomes a subreaper, and must not start any other processes.
 func StartForeground(argv []string, r Request, warning time.Duration) (*Foreground, error) {
-	if err := adoptOrphans(); err != nil { // if the guard is killed, they are ours
+	if err := adoptOrphans(); err != nil { // adopt the command's processes if the guard is killed
 		return nil, fmt.Errorf("become subreaper: %w", err)
 	}
 	cmd := exec.Command(argv[0], append(append(argv[1:len(argv):len(argv)], r.Path), r.Argv...)...)
@@ -52,33 +48,33 @@ func StartForeground(argv []string, r Request, warning time.Duration) (*Foregrou
 	return f, nil
 }
 
-// Extend lets the command live until a time. A guard that has not said within slack
-// after it that everything is dead is killed. A command that was asked to end gets no
-// more time.
+// Extend moves the command's deadline to until. It has no effect once the warning has been sent.
+// The guard is killed if it has not confirmed within slack after the deadline that all processes
+// are dead.
 func (f *Foreground) Extend(until time.Time, slack time.Duration) {
 	f.link.extend(foregroundNumber, bootDeadline(until), slack)
 }
 
-// Signal passes a signal on to the command, unless the command has it already
-// because it was for the whole process group.
+// Signal forwards a signal to the command, unless the signal was sent to the whole process group
+// and has already reached it.
 func (f *Foreground) Signal(sig syscall.Signal) { f.command.signal(sig) }
 
-// Kill kills the command and everything it started, and the guard if it does not do
-// so within slack.
+// Kill kills the command and its descendants. If the guard has not exited after slack, it is killed
+// too.
 func (f *Foreground) Kill(slack time.Duration) {
 	f.link.write(appendNumber(nil, frameRevoke, foregroundNumber))
 	time.AfterFunc(slack, f.link.kill)
 }
 
-// Ended has the end of the command, when everything it started has ended, too. When
-// the guard has died, call [KillDescendants].
+// Ended returns a channel that receives the command's End after the command and all its descendants
+// have exited. If the guard died, call [KillDescendants].
 func (f *Foreground) Ended() <-chan End { return f.command.ended }
 
-// Close ends the guard.
+// Close shuts down the guard.
 func (f *Foreground) Close() { f.link.close() }
 
-// KillDescendants kills every descendant of this process and returns when there are
-// none. It returns false when ctx has ended and some cannot be killed.
+// KillDescendants kills every descendant of this process and waits until none is left. It returns
+// false if ctx is done and some cannot be killed.
 func KillDescendants(ctx context.Context) bool {
 	childless := make(chan struct{})
 	go func() {
@@ -94,7 +90,7 @@ func KillDescendants(ctx context.Context) bool {
 		case <-childless:
 			return true
 		case <-time.After(pause):
-			pause = min(2*pause, maxRestPause)
+			pause = min(2*pause, maxSurvivorPause)
 		}
 	}
 }

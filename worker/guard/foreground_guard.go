@@ -14,49 +14,48 @@ import (
 )
 
 const (
-	// groupWait is how long the guard waits whether it gets a signal itself that the
-	// owner got: then the signal was for the whole process group, as from a terminal,
-	// and the command has it already.
+	// groupWait is how long the guard delays a forwarded signal to see whether it receives the same
+	// signal itself. If it does, the signal was sent to the whole process group, for example by a
+	// terminal, and the command has already received it.
 	groupWait = 50 * time.Millisecond
 
-	// maxRestPause is the longest time between two kills of what is left.
-	maxRestPause = 200 * time.Millisecond
+	// maxSurvivorPause is the longest delay between attempts to kill surviving processes.
+	maxSurvivorPause = 200 * time.Millisecond
 
-	// maxDenied is how many failures to kill are enough to know that what is left
-	// cannot be killed.
+	// maxDenied is the number of denied kill attempts after which the survivors are considered
+	// unkillable.
 	maxDenied = 4
 )
 
-// ErrUnkillable says that [End.Unkillable] is set.
-var ErrUnkillable = errors.New("the command, or what it started, has become another user and cannot be killed: it goes on")
+// ErrUnkillable is the error that corresponds to [End.Unkillable].
+var ErrUnkillable = errors.New("the command or one of its descendants is running as another user and cannot be killed")
 
-// ForegroundSignals are the signals that the owner of a command in the foreground
-// passes on to it.
+// ForegroundSignals returns the signals that the owner forwards to a foreground command.
 func ForegroundSignals() []os.Signal {
 	return []os.Signal{syscall.SIGINT, syscall.SIGTERM, syscall.SIGHUP, syscall.SIGQUIT, syscall.SIGUSR1, syscall.SIGUSR2}
 }
 
-// foreground is the state of the guard of a command in the foreground. One loop owns
-// it; it returns when everything that the command started has ended.
+// foreground is the state of a foreground command's guard. One event loop owns it, and returns when
+// the command and all its descendants have exited.
 //
-//	extend, alarm -> SIGTERM before the lease ends, SIGKILL when it does
-//	signal        -> to the command, unless it has it already
-//	revoke, EOF   -> SIGKILL to everything
-//	command ends  -> SIGKILL to what it left behind
-//	no children, or none that can be killed -> report
+//	extend, alarm  -> SIGTERM before the deadline, SIGKILL at the deadline
+//	signal         -> forward it, unless the command has already received it
+//	revoke, EOF    -> SIGKILL to all descendants
+//	command exits  -> SIGKILL to all remaining descendants
+//	no killable children are left -> report the exit
 type foreground struct {
 	events io.Writer
 	alarm  *boottime.Alarm
 	lease  foregroundLease
-	pid    int // of the command; 0: it is reaped
+	pid    int // the command's PID; 0 after it was reaped
 	end    End
 
 	ownerDead bool
-	got       map[os.Signal]time.Time // when the guard got a signal itself
-	forward   chan syscall.Signal     // signals of the owner, groupWait later
-	kill      <-chan time.Time        // when to kill again; nil: not killing
-	pause     time.Duration           // before that
-	denied    int                     // how often some could not be killed although their time is over
+	received  map[os.Signal]time.Time // when the guard itself last received each signal
+	forward   chan syscall.Signal     // signals from the owner, delayed by groupWait
+	kill      <-chan time.Time        // fires when it is time to kill again; nil before the first kill
+	pause     time.Duration           // the current delay between kills
+	denied    int                     // kill attempts that were denied after the command's time was up
 }
 
 // message is a frame from the owner.
@@ -65,9 +64,9 @@ type message struct {
 	payload []byte
 }
 
-// RunForeground is the guard process of a command in the foreground. It runs the
-// command until the command has ended or its time is over, and returns the exit
-// status of the process. It reads requests from descriptor 3 and reports on 4.
+// RunForeground runs the guard process of a foreground command. It runs the command until it exits
+// or its lease expires, and returns the guard's exit code. It reads requests from file descriptor 3
+// and writes events to descriptor 4.
 func RunForeground(path string, argv []string) int {
 	const requests, events = 3, 4
 	syscall.CloseOnExec(requests)
@@ -80,9 +79,10 @@ func RunForeground(path string, argv []string) int {
 }
 
 func runForeground(in io.Reader, out io.Writer, path string, argv []string) error {
-	runtime.LockOSThread() // the kernel kills the command when the thread that forked it ends
+	runtime.LockOSThread() // the kernel kills the command when the forking thread exits
 	signals := make(chan os.Signal, 16)
-	// Handled, not ignored: the command would inherit that.
+	// Catch these signals instead of ignoring them, because the command would inherit an ignored
+	// disposition.
 	signal.Notify(signals, append(ForegroundSignals(), syscall.SIGTSTP, syscall.SIGPIPE)...)
 	if err := adoptOrphans(); err != nil {
 		return fmt.Errorf("become subreaper: %w", err)
@@ -96,7 +96,7 @@ func runForeground(in io.Reader, out io.Writer, path string, argv []string) erro
 	}
 	g := &foreground{
 		events: out, alarm: alarm, end: End{id: foregroundNumber},
-		got: make(map[os.Signal]time.Time), forward: make(chan syscall.Signal, 16),
+		received: make(map[os.Signal]time.Time), forward: make(chan syscall.Signal, 16),
 	}
 	requests := make(chan message)
 	go readMessages(in, requests)
@@ -110,13 +110,13 @@ func runForeground(in io.Reader, out io.Writer, path string, argv []string) erro
 	case !g.ownerDead:
 		_, err = out.Write(appendFrame(nil, frameEnded, g.end.append))
 		return err
-	case g.end.Unkillable: // nobody else can say it
+	case g.end.Unkillable: // the owner is dead and cannot report this
 		return ErrUnkillable
 	}
 	return nil
 }
 
-// start starts the command, or notes why it could not.
+// start starts the command. On failure it records the error in g.end and returns false.
 func (g *foreground) start(path string, argv []string) bool {
 	pid, err := forkExec(path, argv, &syscall.ProcAttr{Env: os.Environ(), Files: []uintptr{0, 1, 2}, Sys: foregroundAttr()})
 	if err != nil {
@@ -128,7 +128,7 @@ func (g *foreground) start(path string, argv []string) bool {
 	return true
 }
 
-// readMessages reads the owner's frames until the pipe ends.
+// readMessages forwards the owner's frames to messages until the pipe closes.
 func readMessages(in io.Reader, messages chan<- message) {
 	defer close(messages)
 	for frames := newFrameReader(in); ; {
@@ -140,18 +140,18 @@ func readMessages(in io.Reader, messages chan<- message) {
 	}
 }
 
-// run serves the owner until the command and all it started have ended.
+// run is the event loop. It returns when the command and all its descendants have exited.
 func (g *foreground) run(requests <-chan message, signals <-chan os.Signal) {
 	fired := make(chan struct{})
-	go func() { // ends with the process
+	go func() { // runs until the process exits
 		for g.alarm.Wait() == nil {
 			fired <- struct{}{}
 		}
 	}()
-	ended := make(chan syscall.WaitStatus) // unbuffered: taken before childless is closed
+	ended := make(chan syscall.WaitStatus) // unbuffered, so that the status is received before childless is closed
 	childless := make(chan struct{})
 	command := g.pid
-	go func() { // ends with the last child, or the process
+	go func() { // exits when no children are left
 		defer close(childless)
 		reapAll(func(pid int, status syscall.WaitStatus) {
 			if pid == command {
@@ -168,9 +168,9 @@ func (g *foreground) run(requests <-chan message, signals <-chan os.Signal) {
 		case <-fired:
 			g.checkLease()
 		case sig := <-signals:
-			g.got[sig] = time.Now()
+			g.received[sig] = time.Now()
 		case sig := <-g.forward:
-			if time.Since(g.got[sig]) > 2*groupWait {
+			if time.Since(g.received[sig]) > 2*groupWait {
 				g.signal(sig)
 			}
 		case status := <-ended:
@@ -185,7 +185,7 @@ func (g *foreground) run(requests <-chan message, signals <-chan os.Signal) {
 	}
 }
 
-// serve does what the owner asks for. The zero message says that the owner is dead.
+// serve handles one request from the owner. The zero message means that the owner is dead.
 func (g *foreground) serve(m message) {
 	switch m.kind {
 	case frameWarn:
@@ -213,7 +213,7 @@ func (g *foreground) serve(m message) {
 	}
 }
 
-// checkLease does what the lease says, and sets the alarm for when it says more.
+// checkLease sends any signal that the lease requires and sets the alarm for the next one.
 func (g *foreground) checkLease() {
 	sig, again := g.lease.due(boottime.Now())
 	switch sig {
@@ -225,7 +225,7 @@ func (g *foreground) checkLease() {
 		g.signal(sig)
 	}
 	if again > 0 {
-		_ = g.alarm.Set(again) // fails for no time there is
+		_ = g.alarm.Set(again) // cannot fail for a valid time
 	}
 }
 
@@ -235,9 +235,9 @@ func (g *foreground) signal(sig syscall.Signal) {
 	}
 }
 
-// ended takes the end of the command, and kills what it left behind.
+// ended records the command's exit status and kills its remaining descendants.
 func (g *foreground) ended(status syscall.WaitStatus) {
-	g.pid = 0 // it may be another's from now on
+	g.pid = 0 // the PID may be reused from here on
 	if status.Signaled() {
 		g.end.Signal = status.Signal()
 	} else {
@@ -246,7 +246,7 @@ func (g *foreground) ended(status syscall.WaitStatus) {
 	g.killAll()
 }
 
-// killAll kills all descendants, and makes run do so again until there are none.
+// killAll kills all descendants, and makes the event loop repeat that until none is left.
 func (g *foreground) killAll() {
 	if g.kill == nil {
 		killDescendants()
@@ -255,16 +255,16 @@ func (g *foreground) killAll() {
 	}
 }
 
-// killAgain kills the descendants that are left. Some that cannot be killed are
-// waited for while the command may run, and given up when its time is over.
+// killAgain kills the remaining descendants. The guard waits for unkillable ones while the lease is
+// valid, and gives up on them afterwards.
 func (g *foreground) killAgain() {
 	if killDescendants() && g.timeIsOver() {
 		g.denied++
 		g.end.Unkillable = g.denied == maxDenied
 	}
-	g.pause = min(2*g.pause, maxRestPause)
+	g.pause = min(2*g.pause, maxSurvivorPause)
 	g.kill = time.After(g.pause)
 }
 
-// timeIsOver reports whether the command has no right to run any more.
+// timeIsOver reports whether the command has lost the right to run.
 func (g *foreground) timeIsOver() bool { return g.end.Revoked || g.end.Warned || g.ownerDead }

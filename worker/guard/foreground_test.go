@@ -5,8 +5,8 @@ import (
 	"testing"
 )
 
-// The command is asked to end before the lease does, and killed when it does; an
-// answer of the service that comes in between gives no more time.
+// The command gets SIGTERM before the deadline and SIGKILL at the deadline. An extension between
+// the two has no effect.
 func TestForegroundLeaseWarnsAndKills(t *testing.T) {
 	l := foregroundLease{warning: 200}
 	l.extend(1000)

@@ -13,10 +13,9 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// The kinds of frames; the package documentation has the table. A program and the
-// guard that it starts may be of different versions: what a kind carries does not
-// change, but for fields that are added at its end and may be missing. A new meaning
-// gets a new kind.
+// Frame kinds; see the table in the package documentation. An owner and its guard may be different
+// versions, so a payload may only gain optional fields at its end. Any other change needs a new
+// kind.
 const (
 	frameExtend = 'L'
 	frameStart  = 'S'
@@ -25,7 +24,7 @@ const (
 	frameWarn   = 'T'
 
 	frameSentinel = 'W'
-	frameNothing  = 'N'
+	frameClean    = 'N'
 
 	frameReady    = 'r'
 	frameExtended = 'l'
@@ -34,12 +33,12 @@ const (
 	frameRevoked  = 'f'
 )
 
-// maxFrame bounds a frame. A task's znode holds less than 1 MiB.
+// maxFrame is the maximum frame size. A task's znode holds less than 1 MiB.
 const maxFrame = 4 << 20
 
 var errFrame = errors.New("guard: malformed frame")
 
-// appendFrame appends a frame whose payload body appends.
+// appendFrame appends a frame to b. body appends the payload.
 func appendFrame(b []byte, kind byte, body func([]byte) []byte) []byte {
 	start := len(b)
 	b = append(b, 0, 0, 0, 0, kind)
@@ -55,8 +54,7 @@ func appendLease(b []byte, kind byte, lease uint64, deadline int64) []byte {
 	})
 }
 
-// appendCommand appends a signal or started frame: a command's number, and a
-// signal or a pid.
+// appendCommand appends a signal or started frame. n is the signal or the PID.
 func appendCommand(b []byte, kind byte, id uint64, n int) []byte {
 	return appendFrame(b, kind, func(b []byte) []byte {
 		return binary.BigEndian.AppendUint32(binary.BigEndian.AppendUint64(b, id), uint32(n))
@@ -103,15 +101,15 @@ func newFrameReader(r io.Reader) *frameReader {
 	return &frameReader{r: bufio.NewReaderSize(r, 64<<10)}
 }
 
-// nextIs reports whether the next frame is of that kind. It blocks until there is
-// one; a pipe that has ended has none.
+// nextIs blocks until the next frame arrives and reports whether it has the given kind. It returns
+// false if the pipe is closed.
 func (f *frameReader) nextIs(kind byte) bool {
 	head, err := f.r.Peek(5)
 	return err == nil && head[4] == kind
 }
 
-// next returns the next frame. The payload is valid until the next call. io.EOF
-// says that the other side closed the pipe between two frames.
+// next returns the next frame. The payload is valid until the next call. The error is io.EOF if the
+// pipe was closed between frames.
 func (f *frameReader) next() (kind byte, payload []byte, err error) {
 	var head [4]byte
 	if _, err := io.ReadFull(f.r, head[:]); err != nil {
@@ -123,20 +121,20 @@ func (f *frameReader) next() (kind byte, payload []byte, err error) {
 	}
 	f.buf = slices.Grow(f.buf[:0], int(size))[:size]
 	if _, err := io.ReadFull(f.r, f.buf); err != nil {
-		return 0, nil, fmt.Errorf("%w: cut short: %w", errFrame, err)
+		return 0, nil, fmt.Errorf("%w: truncated: %w", errFrame, err)
 	}
 	return f.buf[0], f.buf[1:], nil
 }
 
-// outbox writes frames to the owner. send never blocks: what the pipe has no room for
-// waits for writeLoop. That is bounded by what the owner has asked for.
+// outbox writes frames to the owner. send never blocks: data that does not fit in the pipe is
+// buffered for writeLoop. The buffer is bounded by the number of the owner's requests.
 type outbox struct {
-	file *os.File // held, or its descriptor would be closed
-	pipe int      // that
+	file *os.File // referenced so that its finalizer does not close pipe
+	pipe int      // file's descriptor
 
-	mu      sync.Mutex // protects the fields below
-	full    sync.Cond  // signaled when something waits
-	waiting []byte
+	mu       sync.Mutex // protects the fields below
+	nonEmpty sync.Cond  // signaled when waiting becomes non-empty
+	waiting  []byte
 }
 
 func (o *outbox) init(out io.Writer) error {
@@ -146,11 +144,11 @@ func (o *outbox) init(out io.Writer) error {
 		if err != nil {
 			return err
 		}
-		go io.Copy(out, r) // ends with the process
+		go io.Copy(out, r) // runs until the process exits
 		pipe = w
 	}
 	o.file, o.pipe = pipe, int(pipe.Fd())
-	o.full.L = &o.mu
+	o.nonEmpty.L = &o.mu
 	return unix.SetNonblock(o.pipe, true)
 }
 
@@ -162,12 +160,12 @@ func (o *outbox) send(frame []byte) {
 	}
 	if len(frame) > 0 {
 		o.waiting = append(o.waiting, frame...)
-		o.full.Signal()
+		o.nonEmpty.Signal()
 	}
 }
 
-// write writes what there is room for, and returns the rest. When the owner is dead
-// there is none.
+// write writes as much of b as fits in the pipe and returns the rest. If the owner is dead, the
+// data is discarded.
 func (o *outbox) write(b []byte) (rest []byte) {
 	for len(b) > 0 {
 		n, err := unix.Write(o.pipe, b)
@@ -184,12 +182,12 @@ func (o *outbox) write(b []byte) (rest []byte) {
 	return nil
 }
 
-// writeLoop writes what waits, as soon as there is room. It never returns.
+// writeLoop flushes buffered data whenever the pipe is writable. It never returns.
 func (o *outbox) writeLoop() {
 	o.mu.Lock()
 	for {
 		for len(o.waiting) == 0 {
-			o.full.Wait()
+			o.nonEmpty.Wait()
 		}
 		o.mu.Unlock()
 		_, _ = unix.Poll([]unix.PollFd{{Fd: int32(o.pipe), Events: unix.POLLOUT}}, -1)

@@ -13,7 +13,7 @@ import (
 
 var fields = cmp.AllowUnexported(Request{}, End{})
 
-func TestFramesCarryWhatWasSent(t *testing.T) {
+func TestFramesRoundTrip(t *testing.T) {
 	start := Request{
 		id: 7, Lease: 3, Path: "/bin/sh", Argv: []string{"sh", "-c", "\xff\x00"}, Env: []string{"A=1"}, Stdin: "/i",
 		Dir: "/", tag: "m", Stdout: "/o", Stderr: "/e", Limit: 1 << 40, Total: 1 << 50, Share: 5, Cgroup: "/c",
@@ -60,8 +60,9 @@ func TestFramesCarryWhatWasSent(t *testing.T) {
 	}
 }
 
-// A worker of the first release that runs on after its program was replaced.
-func TestGuardKnowsRequestsOfTheFirstRelease(t *testing.T) {
+// A worker of release a6edfd5 may keep running after its executable was replaced, and then starts a
+// newer guard.
+func TestDecodeRequestWithoutOptionalFields(t *testing.T) {
 	const sent = "\x07\x03\x07/bin/sh\x01\x02sh\x01\x03A=1\x01/\x01m\x02/o\x02/e\x14"
 	want := Request{
 		id: 7, Lease: 3, Path: "/bin/sh", Argv: []string{"sh"}, Env: []string{"A=1"},
@@ -73,7 +74,7 @@ func TestGuardKnowsRequestsOfTheFirstRelease(t *testing.T) {
 	}
 }
 
-// Whatever comes over the pipe: no panic, and no more memory than it is long.
+// No input may cause a panic or an allocation larger than the input.
 func FuzzFrames(f *testing.F) {
 	start := Request{Argv: []string{"a", ""}, Env: []string{"B=2"}}
 	f.Add(appendFrame(nil, frameStart, start.append))

@@ -16,18 +16,17 @@ import (
 	"github.com/mwqueue/mw/boottime"
 )
 
-// drainGrace is how long the guard waits for the end of a command's output after
-// it has killed the command's processes. Only a process that left the group and
-// dropped its environment can still hold a pipe then.
+// drainGrace is how long the guard waits for EOF on a command's output after killing its processes.
+// Only a process that left the group and cleared its environment can still hold a pipe open by
+// then.
 const drainGrace = 500 * time.Millisecond
 
-// Run is the guard process, and the sentinel process: the first frame from in says
-// which. A guard runs the commands that its owner sends over in, reports on out, and
-// returns the exit status of the process when in has ended and every process that
-// the commands started is dead.
+// Run runs the guard process or the sentinel process, depending on the first frame from in. A guard
+// reads requests from in and writes events to out. Run returns the exit code after in has closed
+// and all commands and their descendants are dead.
 //
-// Run takes over the signals and the children of the process. Nothing else may run
-// in it.
+// Run takes over the signal handling and the children of the process, so nothing else may run in
+// it.
 func Run(in io.Reader, out io.Writer) int {
 	requests := newFrameReader(in)
 	if requests.nextIs(frameSentinel) {
@@ -44,52 +43,51 @@ func Run(in io.Reader, out io.Writer) int {
 	return 0
 }
 
-// guard is the state of the guard process.
+// guard is the state of the guard process, which has these goroutines:
 //
-//	readLoop    frames from the owner: extend, start, signal, revoke
-//	spawnLoop   starts commands; several, on threads of their own
-//	attendLoop  looks after the commands that run longer than most
-//	reapLoop    reaps what has ended, and kills what it left behind
-//	alarmLoop   revokes the lease when its deadline passes
-//	writeLoop   frames to the owner that its pipe has no room for
+//	readLoop     handles the owner's frames: extend, start, signal, revoke
+//	spawnLoop    starts commands; there are several, each on a dedicated thread
+//	monitorLoop  monitors commands that run longer than monitorDelay
+//	reapLoop     reaps exited processes and kills their orphans
+//	alarmLoop    revokes the lease when its deadline passes
+//	writeLoop    flushes frames that did not fit in the owner's pipe
 //
-// A short command costs little more than its fork: no goroutine wakes another for it, and
-// nobody reads its outputs before it has ended.
+// A short command costs little more than its fork. It needs no hand-off between goroutines, and its
+// output is not read until it has exited.
 type guard struct {
-	null   *os.File // /dev/null, the stdin of commands; held, or its descriptor would be closed
+	null   *os.File // /dev/null, the default stdin; referenced so that its finalizer does not close it
 	alarm  *boottime.Alarm
 	events outbox
-	room   room // for outputs
+	quota  quota
 
-	// forked wakes the reaper when it has no children to wait for, and attendLoop when
-	// it has none to look after.
+	// forked wakes an idle reapLoop, and begun wakes an idle monitorLoop.
 	forked, begun chan struct{}
 
-	// toStart has a byte for each of starts. The threads of spawnLoop wait for it in the
-	// kernel: to wake a goroutine that has its thread takes Go's scheduler three of them.
+	// toStart counts the entries of starts. The spawnLoop threads block on it in the kernel,
+	// because waking a thread-locked goroutine through the Go scheduler involves three threads.
 	toStart semaphore
 
-	mu       sync.Mutex        // protects the fields below; nothing that can block under it
-	starts   []*child          // to be started, oldest first
-	young    []*child          // that attendLoop has not looked at, oldest first
-	children map[uint64]*child // by their number, until their end is reported
-	pids     map[int]*child    // those that are not reaped
-	forks    uint64            // how many have begun
-	forking  []uint64          // the numbers of those that have begun and whose pid is not in pids, the oldest first
-	noted    sync.Cond         // broadcast when one leaves forking
-	lease    uint64            // the newest one
-	deadline int64             // of lease; a boottime
-	revoked  uint64            // leases up to this one have ended
-	killing  uint64            // revoked lease whose processes may be alive; 0: none
-	orphans  int               // how many the last sweep found
-	closing  bool
+	mu          sync.Mutex        // guards the fields below; never block while holding it
+	starts      []*child          // commands waiting to be started, oldest first
+	unmonitored []*child          // commands that monitorLoop has not seen yet, oldest first
+	children    map[uint64]*child // by command number, until the exit is reported
+	pids        map[int]*child    // unreaped commands, by PID
+	forks       uint64            // number of forks begun so far
+	forking     []uint64          // numbers of the forks in progress, oldest first; their PIDs are not in pids yet
+	forkDone    sync.Cond         // broadcast when an entry is removed from forking
+	lease       uint64            // the newest lease
+	deadline    int64             // the lease's deadline, on the boot-time clock
+	revoked     uint64            // all leases up to this number have ended
+	killing     uint64            // a revoked lease whose processes may still be alive, or 0
+	orphanCount int               // number of orphans in the last sweep
+	closing     bool
 
-	// reaping is held while children are reaped, and while orphans are listed and
-	// killed. It is taken before mu.
-	reaping    sync.Mutex // protects the fields below
+	// reaping is held while children are reaped and while orphans are listed and killed. Lock it
+	// before mu.
+	reaping    sync.Mutex // guards the fields below
 	orphanList *orphanList
-	strays     map[int]stray // by pid
-	resweep    bool          // another sweep is scheduled
+	orphans    map[int]orphan // by PID
+	resweep    bool           // another sweep is scheduled
 }
 
 // child is a command that this guard runs.
@@ -97,19 +95,19 @@ type child struct {
 	Request
 	streams [2]*stream
 
-	// parts counts what has yet to end: the process and its two outputs. The last
-	// one to end reports the end of the command.
+	// parts counts how many of the process, stdout and stderr have not finished. The last to finish
+	// reports the command's exit.
 	parts atomic.Int32
 
 	began time.Time
 
-	// Protected by guard.mu until the child is reaped, then constant.
-	pid      int
-	attended bool // attendLoop has looked after it
-	reaped   bool
-	revoked  bool           // its lease has ended
-	signal   syscall.Signal // came before the start
-	end      End
+	// These fields are guarded by guard.mu until the child is reaped, and are constant afterwards.
+	pid       int
+	monitored bool // output copying has started, or the command was reaped
+	reaped    bool
+	revoked   bool           // the command's lease has ended
+	signal    syscall.Signal // a signal that arrived before the start
+	end       End
 }
 
 func newGuard(out io.Writer) (*guard, error) {
@@ -133,34 +131,34 @@ func newGuard(out io.Writer) (*guard, error) {
 	}
 	g := &guard{
 		null: null, alarm: alarm, toStart: toStart, forked: make(chan struct{}, 1), begun: make(chan struct{}, 1),
-		children: make(map[uint64]*child), pids: make(map[int]*child), orphanList: newOrphanList(), strays: make(map[int]stray),
+		children: make(map[uint64]*child), pids: make(map[int]*child), orphanList: newOrphanList(), orphans: make(map[int]orphan),
 	}
-	g.noted.L = &g.mu
+	g.forkDone.L = &g.mu
 	return g, g.events.init(out)
 }
 
-// ignoreSignals makes signals harmless: a guard ends when its pipe does. It
-// handles them, because commands would inherit that they are ignored.
+// ignoreSignals discards termination signals, because a guard must exit only when its pipe closes.
+// It catches them, since commands would inherit an ignored disposition.
 func ignoreSignals() {
 	signal.Notify(make(chan os.Signal, 1), syscall.SIGINT, syscall.SIGTERM, syscall.SIGHUP,
 		syscall.SIGQUIT, syscall.SIGPIPE, syscall.SIGUSR1, syscall.SIGUSR2)
 }
 
-// run serves the owner until requests end and all commands are dead. The other
-// goroutines end with the process.
+// run serves the owner until the request pipe closes and all commands are dead. Its other
+// goroutines run until the process exits.
 func (g *guard) run(requests *frameReader) error {
-	g.events.send(appendReady(nil)) // a guard whose owner has not heard this has started nothing
+	g.events.send(appendReady(nil)) // until the owner receives this, it can assume that no command has started
 	dead := make(chan struct{})
 	go g.events.writeLoop()
 	go g.alarmLoop()
-	go g.attendLoop()
+	go g.monitorLoop()
 	go func() {
 		defer close(dead)
 		g.reapLoop()
 	}()
-	// A fork blocks until its exec, and holds one of GOMAXPROCS meanwhile. The other
-	// goroutines need some for themselves, however slow the disk is, and few stops
-	// for garbage collection.
+	// A fork blocks until its exec completes, and occupies one of GOMAXPROCS meanwhile. Raise the
+	// limit so that a slow disk cannot starve the other goroutines, and make garbage collection
+	// pauses rare.
 	procs := runtime.GOMAXPROCS(0)
 	spawners := min(2*procs, 8)
 	runtime.GOMAXPROCS(spawners + procs)
@@ -172,7 +170,7 @@ func (g *guard) run(requests *frameReader) error {
 	err := g.readLoop(requests)
 	g.close()
 	<-dead
-	tellNothing()
+	reportCleanExit()
 	return err
 }
 
@@ -223,22 +221,21 @@ func (g *guard) serve(kind byte, payload []byte) error {
 	return nil
 }
 
-// signal signals the process group of a command. A command that is not started yet
-// will not be.
+// signal signals a command's process group. A command that has not started yet will not be started.
 func (g *guard) signal(id uint64, sig syscall.Signal) {
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	c := g.children[id]
 	switch {
-	case c == nil || c.reaped: // it has ended meanwhile
+	case c == nil || c.reaped: // already exited
 	case c.pid == 0:
 		c.signal = sig
 	default:
-		_ = syscall.Kill(-c.pid, sig) // a zombie at least: the group exists
+		_ = syscall.Kill(-c.pid, sig) // the leader is not reaped yet, so the group ID is still valid
 	}
 }
 
-// close kills everything: the owner is dead, or needs the guard no more.
+// close kills all commands. It is called when the owner has died or closed the guard.
 func (g *guard) close() {
 	g.mu.Lock()
 	defer g.mu.Unlock()
@@ -247,7 +244,7 @@ func (g *guard) close() {
 	wake(g.forked)
 }
 
-// wake wakes the goroutine that waits for the channel, or will.
+// wake does a non-blocking send on ch.
 func wake(ch chan<- struct{}) {
 	select {
 	case ch <- struct{}{}:

@@ -2,6 +2,7 @@ package guard
 
 import (
 	"fmt"
+	"io"
 	"os"
 	"path/filepath"
 	"strconv"
@@ -24,7 +25,7 @@ func newTestLauncher(tb testing.TB) *Launcher {
 	return c
 }
 
-// script makes a request that runs a shell script.
+// script returns a request that runs a shell script.
 func script(tb testing.TB, text string) Request {
 	dir := tb.TempDir()
 	return Request{
@@ -33,7 +34,7 @@ func script(tb testing.TB, text string) Request {
 	}
 }
 
-// tagged gives a request a tag that no other has.
+// tagged adds a unique tag to a request.
 func tagged(req Request) Request {
 	req.Env = append(req.Env, "MW_WORKER="+uuid.NewString(), "MW_FENCE=1")
 	return req
@@ -48,8 +49,7 @@ func mustStart(tb testing.TB, c *Launcher, req Request) *Command {
 	return cmd
 }
 
-// fifo makes a named pipe and returns its path and a channel that gets the
-// process ID a script writes there.
+// fifo creates a named pipe. The returned channel receives the PID that a script writes to it.
 func fifo(tb testing.TB) (path string, pid <-chan int) {
 	tb.Helper()
 	path = filepath.Join(tb.TempDir(), "pid")
@@ -65,8 +65,8 @@ func fifo(tb testing.TB) (path string, pid <-chan int) {
 	return path, ch
 }
 
-// awaitDeath fails the test if the process lives. What was killed needs a processor to end, for
-// which it may wait; what was not sleeps for longer.
+// awaitDeath fails the test unless the process exits soon. The timeout allows for a busy machine,
+// and is much shorter than the test scripts sleep.
 func awaitDeath(tb testing.TB, what string, pid int) {
 	tb.Helper()
 	fd, err := unix.PidfdOpen(pid, 0)
@@ -120,8 +120,7 @@ func TestCommandEnds(t *testing.T) {
 	}
 }
 
-// checkStream compares the tail and the file; a stream that said nothing has
-// no file.
+// checkStream checks a stream's tail and file. An empty stream must have no file.
 func checkStream(t *testing.T, name string, got Output, file, want string) {
 	t.Helper()
 	if string(got.Tail) != want || got.Bytes != int64(len(want)) || got.Fault != "" {
@@ -142,7 +141,7 @@ func TestCommandThatCannotStart(t *testing.T) {
 	}
 }
 
-// A guard that never ran has not begun the command either.
+// If the guard never became ready, the command is reported as unstarted.
 func TestGuardThatDoesNotRun(t *testing.T) {
 	c := NewLauncher([]string{"false"}, zerolog.Nop())
 	t.Cleanup(c.Close)
@@ -175,8 +174,7 @@ func TestFullDiskDoesNotStopTheCommand(t *testing.T) {
 	}
 }
 
-// A command has the umask of the worker, which keeps its own files to itself
-// all the same.
+// A command inherits the worker's umask, but the output files are private regardless.
 func TestCommandHasTheWorkersUmask(t *testing.T) {
 	c := NewLauncher([]string{"sh", "-c", `umask 002; exec "$0" guard`, os.Args[0]}, zerolog.Nop())
 	t.Cleanup(c.Close)
@@ -192,7 +190,7 @@ func TestCommandHasTheWorkersUmask(t *testing.T) {
 	}
 }
 
-// Whoever started the worker may have left files open in it.
+// A command must not inherit descriptors that the worker's parent left open.
 func TestCommandHasOnlyItsStreamsOpen(t *testing.T) {
 	c := NewLauncher([]string{"sh", "-c", `exec 3</ 9</; exec "$0" guard`, os.Args[0]}, zerolog.Nop())
 	t.Cleanup(c.Close)
@@ -227,7 +225,7 @@ func TestSignalReachesTheGroup(t *testing.T) {
 	awaitDeath(t, "child in the group", child)
 }
 
-func TestWhatACommandLeavesBehindIsKilled(t *testing.T) {
+func TestDescendantsAreKilledWhenCommandExits(t *testing.T) {
 	tests := []struct{ name, leave string }{
 		{"in the group", "sh -c 'echo $$ >%s; exec sleep 1000' &"},
 		{"in a session of its own", "setsid sh -c 'echo $$ >%s; exec sleep 1000' &"},
@@ -236,7 +234,8 @@ func TestWhatACommandLeavesBehindIsKilled(t *testing.T) {
 	for _, tt := range tests {
 		t.Run(tt.name, func(t *testing.T) {
 			c := newTestLauncher(t)
-			// Another command lives on, so that nothing is killed for want of any.
+			// Keep another command running. Otherwise the guard would kill all orphans regardless
+			// of their tags.
 			still := mustStart(t, c, tagged(script(t, "sleep 1000")))
 
 			path, pid := fifo(t)
@@ -245,7 +244,7 @@ func TestWhatACommandLeavesBehindIsKilled(t *testing.T) {
 				t.Fatal(err)
 			}
 			cmd := mustStart(t, c, tagged(script(t, fmt.Sprintf(tt.leave, path)+" read x <"+done)))
-			left := await(t, "what is left", pid)
+			left := await(t, "leftover process", pid)
 			if err := os.WriteFile(done, []byte("\n"), 0); err != nil {
 				t.Fatal(err)
 			}
@@ -260,26 +259,27 @@ func TestWhatACommandLeavesBehindIsKilled(t *testing.T) {
 	}
 }
 
-// When the guard is killed, nobody has heard yet of the process of a command that has just begun.
-func TestWhatDropsItsEnvironmentDiesWithTheGuard(t *testing.T) {
+// The guard may be killed before it has reported a new command's PID. The command's untagged
+// children must still die.
+func TestUntaggedChildDiesWithGuard(t *testing.T) {
 	c := newTestLauncher(t)
 	path, pid := fifo(t)
 	cmd := mustStart(t, c, tagged(script(t, "env -i /bin/sh -c 'echo $$ >"+path+"; exec /bin/sleep 1000' & wait")))
 	left := await(t, "child", pid)
 	cmd.link.kill()
 	if e := await(t, "end", cmd.ended); !e.GuardDied {
-		t.Errorf("ended = %+v, want that the guard has died", e)
+		t.Errorf("ended = %+v, want GuardDied", e)
 	}
 	awaitDeath(t, "child without its environment", left)
 }
 
-// A daemon that a command has started is let live while the command does.
+// A daemon survives as long as the command that started it is running.
 func TestDaemonLivesWithItsCommand(t *testing.T) {
 	c := newTestLauncher(t)
 	path, pid := fifo(t)
 	mustStart(t, c, tagged(script(t, "setsid -f sh -c 'echo $$ >"+path+"; exec sleep 1000'; sleep 1000")))
 	daemon := await(t, "daemon", pid)
-	for range 3 { // each end makes the guard look for strays
+	for range 3 { // each exit triggers a sweep for orphans
 		await(t, "end", mustStart(t, c, script(t, "exit 0")).ended)
 	}
 	if err := syscall.Kill(daemon, 0); err != nil {
@@ -302,7 +302,7 @@ func TestLeaseEndKillsAndRefuses(t *testing.T) {
 		t.Errorf("revoked lease %d, want 1", lease)
 	}
 
-	c.Extend(1, time.Now().Add(time.Hour), time.Minute) // too late
+	c.Extend(1, time.Now().Add(time.Hour), time.Minute) // the lease has already expired
 	if e := await(t, "refusal", mustStart(t, c, script(t, "exit 0")).ended); !e.Revoked {
 		t.Errorf("start under a lease that has ended: %+v, want revoked", e)
 	}
@@ -314,8 +314,8 @@ func TestLeaseEndKillsAndRefuses(t *testing.T) {
 	}
 }
 
-// A guard that is stopped kills nothing, however often it is told of new
-// leases: the worker kills it when the lease has passed that it last knew of.
+// A stopped guard cannot enforce the lease. The owner kills it after the last acknowledged
+// deadline, even while it keeps sending extensions.
 func TestStoppedGuardIsKilled(t *testing.T) {
 	c := newTestLauncher(t)
 	path, pid := fifo(t)
@@ -325,7 +325,7 @@ func TestStoppedGuardIsKilled(t *testing.T) {
 	renew := time.NewTicker(lease / 8)
 	defer renew.Stop()
 	extend := func() { c.Extend(1, time.Now().Add(lease), 100*time.Millisecond) }
-	for sent, heard := cmd.link.extensions(); heard < sent || sent < 2; sent, heard = cmd.link.extensions() {
+	for sent, acked := cmd.link.extensions(); acked < sent || sent < 2; sent, acked = cmd.link.extensions() {
 		extend()
 		<-renew.C
 	}
@@ -339,7 +339,7 @@ func TestStoppedGuardIsKilled(t *testing.T) {
 			if time.Since(stopped) < 10*time.Second {
 				continue
 			}
-			t.Fatal("a stopped guard is left alone")
+			t.Fatal("the stopped guard was not killed")
 		case e := <-cmd.ended:
 			if !e.GuardDied {
 				t.Errorf("ended = %+v, want guard died", e)
@@ -373,5 +373,66 @@ func TestGuardDeathIsReported(t *testing.T) {
 	awaitDeath(t, "escaped child", escaped)
 	if e := await(t, "end", mustStart(t, c, script(t, "exit 4")).ended); e.Code != 4 {
 		t.Errorf("with the next guard: %+v, want code 4", e)
+	}
+}
+
+func TestCommandsHaveTheTimerSlackOfTheirWorker(t *testing.T) {
+	want, err := os.ReadFile("/proc/self/timerslack_ns")
+	if err != nil {
+		t.Skip(err)
+	}
+	c := newTestLauncher(t)
+	cmd := mustStart(t, c, script(t, "cat /proc/self/timerslack_ns"))
+	if e := await(t, "end", cmd.ended); string(e.Stdout.Tail) != string(want) {
+		t.Errorf("a command has a timer slack of %q ns, its worker %q", e.Stdout.Tail, want)
+	}
+}
+
+func TestCommandsDoNotInheritIgnoredSignals(t *testing.T) {
+	c := newTestLauncher(t)
+	cmd := mustStart(t, c, script(t, "grep SigIgn /proc/self/status"))
+	e := await(t, "end", cmd.ended)
+	var ignored uint64 // bit 0 is signal 1
+	if _, err := fmt.Sscanf(string(e.Stdout.Tail), "SigIgn: %x", &ignored); err != nil {
+		t.Fatalf("%v in %q", err, e.Stdout.Tail)
+	}
+	if ignored>>34 != 0 || ignored&(1<<(syscall.SIGCHLD-1)) != 0 {
+		t.Errorf("command's ignored signal mask = %x, want no SIGCHLD or real-time signals", ignored)
+	}
+}
+
+func init() { testRoles["slow-exec"] = func([]string) int { return withSlowExec() } }
+
+// withSlowExec runs a guard with one fork that stays in progress until the owner closes the pipe,
+// as if the executable were on an unresponsive disk.
+func withSlowExec() int {
+	g, err := newGuard(os.Stdout)
+	if err != nil {
+		return 1
+	}
+	slow := new(child)
+	g.lease, g.deadline = 1, 1<<62
+	slow.Lease = 1
+	fork := g.admit(slow)
+	r, w := io.Pipe()
+	go func() {
+		_, _ = io.Copy(w, os.Stdin)
+		g.spawned(slow, fork, 0)
+		_ = w.Close()
+	}()
+	if g.run(newFrameReader(r)) != nil {
+		return 1
+	}
+	return 0
+}
+
+func TestSlowExecDoesNotBlockOtherCommands(t *testing.T) {
+	l := NewLauncher([]string{os.Args[0], "slow-exec"}, zerolog.Nop())
+	defer l.Close()
+	l.Extend(1, time.Now().Add(time.Hour), time.Minute)
+	for range 3 {
+		if end := await(t, "command", mustStart(t, l, script(t, "(true &); exit 3")).ended); end.Code != 3 {
+			t.Errorf("end %+v, want exit status 3", end)
+		}
 	}
 }

@@ -15,61 +15,60 @@ import (
 	"github.com/rs/zerolog"
 
 	"github.com/mwqueue/mw/boottime"
+	"github.com/mwqueue/mw/internal/ctxtime"
 )
 
-// minLifetime is the shortest time between two starts of a guard process.
+// minLifetime is the minimum interval between two starts of a guard process.
 const minLifetime = time.Second
 
-// usualRequest is room for the frames of most requests.
-const usualRequest = 1 << 10
+// typicalRequestSize is a buffer capacity that fits most start frames.
+const typicalRequestSize = 1 << 10
 
-// ErrClosed says that the launcher is closed.
+// ErrClosed is returned by a Launcher that has been closed.
 var ErrClosed = errors.New("guard: launcher closed")
 
 var errNoProgram = errors.New("guard: no program to start")
 
-// Launcher starts commands for a worker: it keeps one guard process running, and
-// sends them to it. Its methods may be called from any goroutine.
+// Launcher starts commands for a worker. It keeps one guard process running and sends the commands
+// to it. Its methods are safe for concurrent use.
 type Launcher struct {
 	argv []string
 	log  zerolog.Logger
 
-	// revoked has the number of a lease whose end the guard has reported. Room for
-	// one; a newer one replaces it.
+	// revoked holds the number of the latest lease that the guard reported as ended. A newer number
+	// replaces an unread one.
 	revoked chan uint64
 
-	commands atomic.Uint64 // the last number given to a command
+	commands atomic.Uint64 // the last command number assigned
 
-	// mu protects the fields below. It is held while a guard process is started and
-	// sent its first lease, for which its empty pipe has room; not while writing to a
-	// guard that runs, which may be stuck.
+	// mu guards the fields below. It is held while a new guard is started and sent its first lease,
+	// which cannot block because the pipe is empty. It is never held while writing to a running
+	// guard, which may be stuck.
 	mu       sync.Mutex
-	sentinel *sentinel // nil: not started yet, or it cannot be
-	instance string    // the last one that the sentinel was told
+	sentinel *sentinel // nil if not started yet or unavailable
+	instance string    // the last instance sent to the sentinel
 	link     *link
-	started  time.Time // of link
-	lease    lease     // the last one, for a guard that starts later
-	ended    uint64    // leases up to this one were ended by us
+	started  time.Time // when link was started
+	lease    lease     // the latest lease, which is sent to a replacement guard
+	ended    uint64    // all leases up to this number were revoked by the owner
 	held     *os.File  // see Hold; may be nil
 	closed   bool
 }
 
-// lease is how long the commands that have its number may live.
+// A lease limits the lifetime of the commands that carry its number.
 type lease struct {
 	number   uint64
-	deadline int64         // a boottime
-	slack    time.Duration // after the deadline, for the guard to report that all are dead
+	deadline int64         // on the boot-time clock
+	slack    time.Duration // time after the deadline for the guard to confirm that the commands are dead
 }
 
-// NewLauncher makes a launcher. argv is the command line of a program that calls
-// [Run].
+// NewLauncher returns a launcher. argv is the command line of a program that calls [Run].
 func NewLauncher(argv []string, log zerolog.Logger) *Launcher {
 	return &Launcher{argv: argv, log: log, revoked: make(chan uint64, 1)}
 }
 
-// Hold has every process that keeps commands, guards and sentinels, hold f open as long as
-// it lives: so f tells others when the last one has ended. It must be called before
-// anything else. Close closes f.
+// Hold makes every guard and sentinel process inherit f, so that f is fully closed only after all
+// of them have exited. It must be called before any other method. Close closes f.
 func (l *Launcher) Hold(f *os.File) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -82,9 +81,8 @@ func (l *Launcher) Ready() error {
 	return err
 }
 
-// Start runs a command. It starts the guard process if there is none, and waits
-// before it replaces one that died young. The error says that there can be none, or
-// why ctx has ended.
+// Start runs a command, starting the guard process if necessary. Restarts of the guard are limited
+// to one per second. Start fails if no guard can be started or if ctx is done.
 func (l *Launcher) Start(ctx context.Context, r Request) (*Command, error) {
 	r.tag = tagOf(slices.Values(r.Env))
 	for {
@@ -97,22 +95,19 @@ func (l *Launcher) Start(ctx context.Context, r Request) (*Command, error) {
 			r.id = c.id
 			l.Expect(instanceOf(r.tag))
 			if p.add(c) {
-				p.write(appendFrame(make([]byte, 0, usualRequest), frameStart, r.append))
+				p.write(appendFrame(make([]byte, 0, typicalRequestSize), frameStart, r.append))
 				return c, nil
 			}
 		}
-		select {
-		case <-time.After(pause):
-		case <-ctx.Done():
-			return nil, context.Cause(ctx)
+		if err := ctxtime.Sleep(ctx, pause); err != nil {
+			return nil, err
 		}
 	}
 }
 
-// Extend lets the commands of a lease live until a time. Numbers of leases grow: a
-// newer lease ends the older ones' right to start commands. When the time passes the
-// guard kills them; if it has not said within slack that they are dead, it is killed
-// itself, and they with it.
+// Extend sets the deadline of a lease. Lease numbers must increase, and only the newest lease can
+// start commands. The guard kills the lease's commands at the deadline. If it has not confirmed
+// that within slack, the guard is killed, which also kills the commands.
 func (l *Launcher) Extend(number uint64, until time.Time, slack time.Duration) {
 	next := lease{number, bootDeadline(until), slack}
 	l.mu.Lock()
@@ -127,19 +122,19 @@ func (l *Launcher) Extend(number uint64, until time.Time, slack time.Duration) {
 	}
 }
 
-// bootDeadline translates a time to boottime. It reads that clock first: if this
-// process is stopped between the two readings, the deadline only gets earlier.
+// bootDeadline converts t to the boot-time clock. It reads that clock first, so a pause of this
+// process between the two clock reads can only make the deadline earlier.
 func bootDeadline(t time.Time) int64 {
 	now := boottime.Now()
 	return now + int64(time.Until(t))
 }
 
-// Revoked has the numbers of leases whose commands the guard has killed, also by
-// itself: because the deadline has passed while this process was not looking.
+// Revoked returns a channel of the leases whose commands the guard has killed. That includes leases
+// that expired, for example while this process was stopped.
 func (l *Launcher) Revoked() <-chan uint64 { return l.revoked }
 
-// Revoke kills every command of the lease and returns when they are dead. A guard
-// that does not do so in time is killed itself.
+// Revoke kills every command of the lease and waits until they are dead. If the guard does not
+// respond in time, it is killed.
 func (l *Launcher) Revoke(number uint64) {
 	l.mu.Lock()
 	l.ended = max(l.ended, number)
@@ -150,20 +145,19 @@ func (l *Launcher) Revoke(number uint64) {
 	}
 	done := p.awaitRevoked(number)
 	p.write(appendNumber(nil, frameRevoke, number))
-	timeout := time.NewTimer(patience)
+	timeout := time.NewTimer(responseTimeout)
 	defer timeout.Stop()
 	select {
 	case <-done:
 	case <-p.dead:
 	case <-timeout.C:
-		l.log.Error().Msg("guard does not answer: killed")
+		l.log.Error().Msg("guard is not responding; killing it")
 		p.kill()
 		<-p.dead
 	}
 }
 
-// Close ends the guard process, which kills what is left of the commands, and waits
-// for it.
+// Close shuts down the guard process, which kills any remaining commands, and waits for it to exit.
 func (l *Launcher) Close() {
 	l.mu.Lock()
 	l.closed = true
@@ -174,15 +168,15 @@ func (l *Launcher) Close() {
 		defer held.Close()
 	}
 	if s != nil {
-		defer s.close() // when the guard has killed everything
+		defer s.close() // after the guard has killed all commands
 	}
 	if p != nil {
 		p.close()
 	}
 }
 
-// process returns the guard process that lives, or starts one, or says how long to
-// wait until it may start the next.
+// process returns the running guard, starting one if necessary. If the previous guard was started
+// too recently, it returns the time to wait instead.
 func (l *Launcher) process() (p *link, pause time.Duration, err error) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -199,10 +193,10 @@ func (l *Launcher) process() (p *link, pause time.Duration, err error) {
 		if pause := minLifetime - time.Since(l.started); pause > 0 {
 			return nil, pause, nil
 		}
-		l.log.Warn().Msg("guard process died: started again")
+		l.log.Warn().Msg("guard process died; restarting it")
 	}
 	l.started = time.Now()
-	p, err = startLink(helper(l.argv), l.connectLocked, l.onRevoked, l.log)
+	p, err = startLink(helperCommand(l.argv), l.connectLocked, l.onRevoked, l.log)
 	if err != nil {
 		return nil, 0, fmt.Errorf("start guard process: %w", err)
 	}
@@ -213,10 +207,10 @@ func (l *Launcher) process() (p *link, pause time.Duration, err error) {
 	return p, 0, nil
 }
 
-// helper is the command line of a guard or a sentinel. It gets a session of its own,
-// so that what is typed at this process's terminal does not reach it, and none of
-// this process's environment that may be secret.
-func helper(argv []string) *exec.Cmd {
+// helperCommand returns the command for a guard or sentinel process. The process gets its own
+// session, so that signals from the terminal do not reach it, and a minimal environment without
+// secrets.
+func helperCommand(argv []string) *exec.Cmd {
 	cmd := exec.Command(argv[0], argv[1:]...)
 	cmd.Stderr = os.Stderr
 	cmd.Env = Inherited("PATH", "HOME", "LANG", "USER", "TMPDIR")
@@ -224,8 +218,8 @@ func helper(argv []string) *exec.Cmd {
 	return cmd
 }
 
-// connectLocked gives a guard its pipes, and the sentinel's pipe to hold open as
-// long as it lives.
+// connectLocked passes a new guard its pipes, and the sentinel's pipe, which the guard holds open
+// until it exits.
 func (l *Launcher) connectLocked(cmd *exec.Cmd, requests, events *os.File) {
 	cmd.Stdin, cmd.Stdout = requests, events
 	if l.held != nil {
@@ -244,19 +238,19 @@ func (l *Launcher) connectLocked(cmd *exec.Cmd, requests, events *os.File) {
 	}
 	cmd.ExtraFiles = append(cmd.ExtraFiles, l.sentinel.w)
 	if l.link == nil {
-		const first = 3 // the descriptor of the first extra file
-		cmd.Env = append(cmd.Env, fmt.Sprintf("%s=%d", nothingEnv, first+len(cmd.ExtraFiles)-1))
-	} else { // it can vouch for itself only, not for what the one before it has left
-		l.sentinel.tell("")
+		const first = 3 // descriptor number of the first entry in ExtraFiles
+		cmd.Env = append(cmd.Env, fmt.Sprintf("%s=%d", sentinelFDEnv, first+len(cmd.ExtraFiles)-1))
+	} else { // a replacement guard cannot vouch for its predecessor's processes
+		l.sentinel.send("")
 	}
 }
 
-// NoSentinel is what to log when the instances of a worker cannot be remembered for
-// when it is killed.
-const NoSentinel = "what commands start may outlive a kill of worker and guard together"
+// NoSentinel is the warning to log when a worker's instances cannot be recorded for cleanup after a
+// kill.
+const NoSentinel = "no sentinel: child processes of commands may survive if the worker and its guard are killed together"
 
-// Expect makes sure that there is a sentinel which knows the instance. Start does so by
-// itself; the first command starts sooner if it was done before.
+// Expect starts the sentinel if necessary and registers the instance with it. Start does this
+// automatically, but calling Expect early makes the first command start sooner.
 func (l *Launcher) Expect(instance string) {
 	l.mu.Lock()
 	s, isNew := l.sentinel, instance != "" && instance != l.instance
@@ -277,7 +271,59 @@ func (l *Launcher) onRevoked(number uint64) {
 		select {
 		case l.revoked <- number:
 			return
-		case <-l.revoked: // an older one
+		case <-l.revoked: // discard an older number
 		}
 	}
+}
+
+// killTimeout is how long a command may survive SIGKILL before it is considered stuck. Such a
+// process is blocked in a system call and will never execute another instruction.
+const killTimeout = 10 * time.Second
+
+// Command is the owner's handle for a command that runs in a guard.
+type Command struct {
+	id    uint64
+	tag   string
+	link  *link
+	pid   int      // 0 until the guard reports the start; guarded by link.mu
+	ended chan End // buffered; receives exactly one value
+}
+
+// Wait waits for the command to exit. If ctx is done first, Wait sends SIGTERM to the command's
+// process group, and SIGKILL after grace. cause is then the context's cause; it is nil if the
+// command exited by itself.
+func (c *Command) Wait(ctx context.Context, grace time.Duration) (e End, cause error) {
+	select {
+	case e := <-c.ended:
+		return e, nil
+	case <-ctx.Done():
+	}
+	cause = context.Cause(ctx)
+	c.signal(syscall.SIGTERM)
+	timeout := time.NewTimer(grace)
+	defer timeout.Stop()
+	select {
+	case e := <-c.ended:
+		return e, cause
+	case <-timeout.C:
+	}
+	before, _ := c.link.extensions()
+	c.signal(syscall.SIGKILL)
+	timeout.Reset(killTimeout)
+	for {
+		select {
+		case e := <-c.ended:
+			return e, cause
+		case <-timeout.C:
+		}
+		if _, acked := c.link.extensions(); acked > before { // a later acknowledgment proves that the guard has sent the signal
+			return End{id: c.id, Signal: syscall.SIGKILL, Stuck: true}, cause
+		}
+		timeout.Reset(time.Second)
+	}
+}
+
+// signal signals the command's process group, if the command has not ended.
+func (c *Command) signal(sig syscall.Signal) {
+	c.link.write(appendCommand(nil, frameSignal, c.id, int(sig)))
 }

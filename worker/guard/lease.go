@@ -6,8 +6,8 @@ import (
 	"github.com/mwqueue/mw/boottime"
 )
 
-// extend moves the deadline of a lease. It cannot revive a lease that has ended.
-// It answers in any case, by which the owner knows that the guard is responsive.
+// extend sets the deadline of a lease, unless the lease has already ended. It always acknowledges
+// the request, which shows the owner that the guard is responsive.
 func (g *guard) extend(lease uint64, deadline int64) error {
 	g.mu.Lock()
 	defer g.mu.Unlock()
@@ -19,7 +19,7 @@ func (g *guard) extend(lease uint64, deadline int64) error {
 	return g.alarm.Set(deadline)
 }
 
-// alarmLoop revokes the lease whose deadline has passed.
+// alarmLoop revokes the current lease when its deadline passes.
 func (g *guard) alarmLoop() {
 	for g.alarm.Wait() == nil {
 		g.mu.Lock()
@@ -36,8 +36,8 @@ func (g *guard) revoke(lease uint64) {
 	g.revokeLocked(lease)
 }
 
-// revokeLocked ends all leases up to the given one and kills their commands. What
-// those leave behind is killed when they are reaped.
+// revokeLocked ends all leases up to the given number and kills their commands. The commands'
+// orphans are killed when the commands are reaped.
 func (g *guard) revokeLocked(lease uint64) {
 	g.revoked = max(g.revoked, lease)
 	g.killing = g.revoked
@@ -53,33 +53,32 @@ func (g *guard) revokeLocked(lease uint64) {
 	g.reportRevokedLocked()
 }
 
-// reportRevokedLocked tells the owner that all processes of a revoked lease are
-// dead, as soon as they are.
+// reportRevokedLocked sends the revoked frame once all processes of the revoked lease are dead.
 func (g *guard) reportRevokedLocked() {
-	if g.killing == 0 || len(g.forking) > 0 || len(g.pids) > 0 || g.orphans > 0 {
+	if g.killing == 0 || len(g.forking) > 0 || len(g.pids) > 0 || g.orphanCount > 0 {
 		return
 	}
 	g.events.send(appendNumber(nil, frameRevoked, g.killing))
 	g.killing = 0
 }
 
-// foregroundLease says how long a command in the foreground may run. Times are
-// boottimes. It holds no clock; the guard's loop owns it.
+// foregroundLease decides when a foreground command receives SIGTERM and SIGKILL. Times are on the
+// boot-time clock. It reads no clock, and is owned by the guard's event loop.
 type foregroundLease struct {
-	deadline int64 // when to kill the command; 0: there is no lease yet
-	warning  int64 // how long before that the command is asked to end
-	warned   bool  // it was: the deadline is final
+	deadline int64 // when to send SIGKILL; 0 before the first lease
+	warning  int64 // how long before the deadline to send SIGTERM
+	warned   bool  // SIGTERM was sent, so the deadline is final
 	over     bool
 }
 
-// extend moves the deadline. A command that was asked to end gets no more time.
+// extend moves the deadline, unless a signal has already been sent.
 func (l *foregroundLease) extend(deadline int64) {
 	if !l.warned && !l.over {
 		l.deadline = deadline
 	}
 }
 
-// due returns the signal that it is time for, 0 for none, and when to ask again.
+// due returns the signal to send now, or 0, and the time to call due again.
 func (l *foregroundLease) due(now int64) (sig syscall.Signal, again int64) {
 	switch {
 	case now >= l.deadline:

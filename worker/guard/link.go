@@ -14,32 +14,31 @@ import (
 	"github.com/mwqueue/mw/internal/sysmon"
 )
 
-// patience is how long a guard may take to read a request, and to kill what it is
-// told to kill. One that is stopped or stuck longer is killed itself.
-const patience = 2 * time.Second
+// responseTimeout is how long a guard may take to read a request or to kill commands. A guard that
+// takes longer is killed.
+const responseTimeout = 2 * time.Second
 
-// link is the owner's side of one guard process, from its start to its death.
+// link is the owner's connection to one guard process.
 type link struct {
 	cmd       *exec.Cmd
 	log       zerolog.Logger
 	onRevoked func(lease uint64)
 	in        *os.File
-	requests  *sysmon.Stream // writes to in without waiting
+	requests  *sysmon.Stream // non-blocking writer for in
 	dead      chan struct{}  // closed by readLoop when the process is dead
 
-	writing sync.Mutex // held while writing to in
+	writing sync.Mutex // serializes writes to in
 
 	mu       sync.Mutex // protects the fields below
 	commands map[uint64]*Command
-	waiting  map[uint64]chan struct{} // closed when the commands of that lease are dead
-	ready    bool                     // the guard has said so
+	waiting  map[uint64]chan struct{} // by lease; closed when the lease's commands are dead
+	ready    bool                     // the ready frame has arrived
 	gone     bool
 	watchdog watchdog
-	alarm    *time.Timer // calls check when the watchdog says
+	alarm    *time.Timer // calls check at the watchdog's next deadline
 }
 
-// connectFunc gives a process the two pipes, before its start: the one from which
-// it reads requests, and the one to which it writes events.
+// A connectFunc attaches the request and event pipes to a guard process before it starts.
 type connectFunc func(cmd *exec.Cmd, requests, events *os.File)
 
 // startLink starts a guard process.
@@ -67,12 +66,12 @@ func startLink(cmd *exec.Cmd, connect connectFunc, onRevoked func(uint64), log z
 		cmd: cmd, log: log, onRevoked: onRevoked, in: inW, requests: requests, dead: make(chan struct{}),
 		commands: make(map[uint64]*Command), waiting: make(map[uint64]chan struct{}),
 	}
-	p.alarm = time.AfterFunc(time.Hour, p.check) // stopped by died
-	go p.readLoop(outR, events)                  // ends with the process
+	p.alarm = time.AfterFunc(time.Hour, p.check) // stopped by handleDeath
+	go p.readLoop(outR, events)                  // exits when the guard dies
 	return p, nil
 }
 
-// readLoop reads the guard's events from the stream of out until the guard is dead.
+// readLoop handles the guard's events until the pipe closes, and then cleans up after the guard.
 func (p *link) readLoop(out *os.File, stream *sysmon.Stream) {
 	events := newFrameReader(stream)
 	for {
@@ -86,7 +85,7 @@ func (p *link) readLoop(out *os.File, stream *sysmon.Stream) {
 	}
 	p.kill()
 	awaitExit(p.cmd)
-	p.died()
+	p.handleDeath()
 	_ = p.cmd.Wait()
 	_ = out.Close()
 	_ = p.in.Close()
@@ -137,11 +136,11 @@ func (p *link) handle(kind byte, payload []byte) error {
 	return nil
 }
 
-// died ends the commands of a guard that is dead. On Linux the kernel has killed the
-// commands themselves.
-func (p *link) died() {
+// handleDeath fails all commands of a dead guard and kills their remaining processes. On Linux the
+// kernel has already killed each command's main process.
+func (p *link) handleDeath() {
 	p.mu.Lock()
-	p.gone = true // nothing is added any more
+	p.gone = true // makes add fail
 	p.alarm.Stop()
 	ready := p.ready
 	orphaned := p.commands
@@ -169,7 +168,7 @@ func (p *link) died() {
 	}
 }
 
-// add notes a command that is about to be sent. It fails if the guard is dead.
+// add registers a command before it is sent. It returns false if the guard is dead.
 func (p *link) add(c *Command) bool {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -211,7 +210,7 @@ func (p *link) revoked(upTo uint64) {
 	}
 }
 
-// extend sends the new deadline of a lease, and makes sure that the guard keeps it.
+// extend sends a lease's new deadline and arms the watchdog that enforces it.
 func (p *link) extend(lease uint64, deadline int64, slack time.Duration) {
 	p.mu.Lock()
 	p.watchdog.extended(lease, deadline, slack)
@@ -222,7 +221,7 @@ func (p *link) extend(lease uint64, deadline int64, slack time.Duration) {
 	p.write(appendLease(nil, frameExtend, lease, deadline))
 }
 
-// check kills the guard if the watchdog says so. The alarm calls it.
+// check kills the guard if the watchdog has expired. It is the alarm's callback.
 func (p *link) check() {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -230,23 +229,23 @@ func (p *link) check() {
 	switch {
 	case p.gone:
 	case kill:
-		p.log.Error().Msg("guard is silent past its lease: killed")
+		p.log.Error().Msg("guard did not respond after its lease expired; killing it")
 		p.kill()
 	case again > 0:
 		p.alarm.Reset(again)
 	}
 }
 
-// extensions returns how many extensions were sent, and how many the guard has
-// answered. It answers one after it has done what was asked before.
-func (p *link) extensions() (sent, heard uint64) {
+// extensions returns the number of lease extensions sent and acknowledged. An acknowledgment
+// implies that the guard has handled all earlier requests.
+func (p *link) extensions() (sent, acked uint64) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	return p.watchdog.sent, p.watchdog.heard
+	return p.watchdog.sent, p.watchdog.acked
 }
 
-// write sends a frame. A guard that does not read is killed: the ends of its
-// commands are reported by that.
+// write sends a frame. If the guard does not read it in time, the guard is killed, which fails all
+// of its commands.
 func (p *link) write(frame []byte) {
 	p.writing.Lock()
 	defer p.writing.Unlock()
@@ -254,21 +253,21 @@ func (p *link) write(frame []byte) {
 	if len(rest) == 0 {
 		return
 	}
-	_ = p.in.SetWriteDeadline(time.Now().Add(patience))
+	_ = p.in.SetWriteDeadline(time.Now().Add(responseTimeout))
 	if _, err := p.in.Write(rest); err != nil {
 		p.kill()
 	}
-	_ = p.in.SetWriteDeadline(time.Time{}) // which TryWrite would meet
+	_ = p.in.SetWriteDeadline(time.Time{}) // an expired deadline would make TryWrite fail
 }
 
-// kill kills the process. The kernel kills its commands in turn.
+// kill kills the guard process. The kernel then kills its commands.
 func (p *link) kill() { _ = p.cmd.Process.Kill() }
 
-// close lets the guard end, which kills what is left of its commands, and waits
-// for it.
+// close closes the request pipe, so that the guard kills any remaining commands and exits. It waits
+// for the exit.
 func (p *link) close() {
 	_ = p.in.Close()
-	timeout := time.NewTimer(patience)
+	timeout := time.NewTimer(responseTimeout)
 	defer timeout.Stop()
 	select {
 	case <-p.dead:

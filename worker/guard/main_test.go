@@ -7,10 +7,11 @@ import (
 	"time"
 
 	"go.uber.org/goleak"
+
+	"github.com/mwqueue/mw/internal/testenv"
 )
 
-// testRoles are the processes of a worker that the test binary can play when
-// its first argument names one.
+// testRoles maps the test binary's first argument to the helper process that it then runs as.
 var testRoles = map[string]func(args []string) int{
 	"guard": func([]string) int { return Run(os.Stdin, os.Stdout) },
 }
@@ -21,10 +22,11 @@ func TestMain(m *testing.M) {
 			syscall.Exit(role(os.Args[2:])) // os.Exit takes a second under the race detector
 		}
 	}
+	testenv.Reset()
 	goleak.VerifyTestMain(m)
 }
 
-// guardArgv starts the test binary as a guard.
+// guardArgv returns the command line that runs the test binary as a guard.
 func guardArgv() []string { return []string{os.Args[0], "guard"} }
 
 func await[T any](tb testing.TB, what string, ch <-chan T) T {

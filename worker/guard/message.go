@@ -6,77 +6,79 @@ import (
 	"syscall"
 )
 
-// Request says what command to run, and how.
+// Request describes a command to run.
 type Request struct {
 	Lease  uint64   // the command is killed when this lease ends; see [Launcher.Extend]
-	Path   string   // the executable, absolute
-	Argv   []string // Argv[0] is what the command sees as its name
+	Path   string   // absolute path of the executable
+	Argv   []string // arguments, including the command name in Argv[0]
 	Env    []string
-	Stdin  string // the file that is its stdin; "": /dev/null
+	Stdin  string // path of the file to use as stdin; "" means /dev/null
 	Dir    string // working directory
-	Stdout string // the file that keeps the output; it is made when the first byte comes
+	Stdout string // path of the output file, which is created on the first write
 	Stderr string
-	Limit  int64 // how many bytes of each output are kept in its file
+	Limit  int64 // maximum number of bytes written to each output file
 
-	// Total is how many bytes the outputs of all commands that run may take together; see
-	// room. Share is what each of them may take in any case. 0: there is no such bound.
+	// Total is the disk quota, in bytes, for the output of all running commands; 0 means no quota.
+	// Share is the number of bytes that each stream may use even if the quota is exhausted.
 	Total, Share int64
 
-	// Short says that an output of up to [ShortOutput] bytes gets no file: End has all of it.
+	// Short skips creating a file for a stream of at most [ShortOutput] bytes, which End holds
+	// completely.
 	Short bool
 
-	// Cgroup is the directory of a cgroup v2 that the command starts in; "": the guard's.
+	// Cgroup is the directory of the v2 cgroup in which the command starts. If it is empty, the
+	// guard's cgroup is used.
 	Cgroup string
 
-	// As is the user that the command becomes, which the guard must be allowed to; nil: the guard's.
+	// As is the user that the command runs as; the guard needs the privilege to switch to it. If it
+	// is nil, the guard's user is used.
 	As *syscall.Credential
 
 	id  uint64 // the command's number
-	tag string // tagOf Env
+	tag string // tagOf(Env)
 }
 
-// End says how a command ended. All its processes have ended, too.
+// End describes how a command exited. All of the command's processes are dead.
 type End struct {
-	Code   int            // the exit status, if no signal ended it
-	Signal syscall.Signal // that ended it, or that came before it was started
-	Errno  syscall.Errno  // not 0: it could not be started
-	// GuardFault says that Errno is about what the guard itself needs, not about
-	// the command.
+	Code   int            // exit code, if the command was not killed by a signal
+	Signal syscall.Signal // the signal that killed the command or prevented its start
+	Errno  syscall.Errno  // non-zero if the command could not be started
+	// GuardFault is true if Errno comes from the guard's own setup, not from executing the command.
 	GuardFault bool
-	Revoked    bool // it was killed, or not started, because its lease had ended
+	Revoked    bool // the command was killed or not started because its lease had ended
 	Stdout     Output
 	Stderr     Output
 
-	// GuardDied says that the guard is dead, so that nobody knows how the command
-	// ended. Unstarted: the guard was never ready, so that it never ran.
+	// GuardDied is true if the guard died, so the command's exit status is unknown. Unstarted is
+	// also true if the guard never became ready, so the command cannot have run.
 	GuardDied bool
 	Unstarted bool
 
-	// Stuck says that the command was killed but does not go away: it is in a
-	// system call that does not return.
+	// Stuck is true if the command was sent SIGKILL but is blocked in a system call.
 	Stuck bool
 
-	// Of a command in the foreground: Warned says that it was asked to end before
-	// the lease did. Unkillable: what is left of it runs as another user, cannot be
-	// killed, and goes on.
+	// These fields apply to foreground commands. Warned is true if the command received SIGTERM
+	// because its lease was about to expire. Unkillable is true if some of its processes run as
+	// another user and are still alive.
 	Warned     bool
 	Unkillable bool
 
 	id uint64
 }
 
-// ErrNoInterpreter is what ENOENT means of a file that is there.
-var ErrNoInterpreter = errors.New("the interpreter that it names does not exist; in a script with Windows line ends, the name has one at its end")
+// ErrNoInterpreter explains ENOENT from executing a file that exists.
+var ErrNoInterpreter = errors.New("the script's interpreter does not exist; check the #! line, and check for Windows line endings")
 
-// Output is what is known of an output that has ended.
+// Output summarizes a finished output stream.
 type Output struct {
-	Bytes int64  // its whole length, kept or not
-	Tail  []byte // its last bytes
-	Fault string // why the file lacks some of it; "": it has all, up to the limit
+	Bytes int64  // total length, including bytes that were not stored
+	Tail  []byte // the last bytes of the stream
+	Fault string // why the file is incomplete; "" if it is complete up to the limit
 }
 
-// append writes what the first release knows of, and then what came later: a worker that
-// still runs when its program is replaced gets a guard of the new one.
+// append encodes the fields of release a6edfd5 first, followed by newer optional fields. Both forms
+// must decode, because a running worker starts a newer guard after its executable has been
+// replaced.
 func (r *Request) append(b []byte) []byte {
 	b = binary.AppendUvarint(b, r.id)
 	b = binary.AppendUvarint(b, r.Lease)
@@ -130,7 +132,7 @@ func (r *Request) decode(b []byte) error {
 	return p.end()
 }
 
-// Why a command was ended is one number: the sum of these.
+// Bit flags that encode why the guard killed a command.
 const (
 	whyRevoked = 1 << iota
 	whyWarned
@@ -167,7 +169,7 @@ func (e *End) decode(b []byte) error {
 	return p.end()
 }
 
-// bit returns n if the flag is set, and else 0.
+// bit returns n if flag is set, and 0 otherwise.
 func bit(flag bool, n uint64) uint64 {
 	if flag {
 		return n
@@ -187,8 +189,8 @@ func appendTexts(b []byte, list []string) []byte {
 	return b
 }
 
-// payload decodes what the functions above have encoded. After a fault it is
-// empty: what is read from it is zero, and end returns the error.
+// payload decodes a frame's payload. After a decoding error, all reads return zero values and end
+// returns the error.
 type payload struct {
 	b   []byte
 	bad bool
@@ -219,7 +221,7 @@ func (p *payload) text() string {
 
 func (p *payload) texts() []string {
 	n := p.uint()
-	if n > uint64(len(p.b)) { // each takes a byte at least
+	if n > uint64(len(p.b)) { // each string takes at least one byte
 		p.skip(0)
 		return nil
 	}
@@ -230,7 +232,7 @@ func (p *payload) texts() []string {
 	return list
 }
 
-// skip drops the n bytes of a varint. n < 1 says that there was none.
+// skip consumes a varint of n bytes. n < 1 marks the payload as malformed.
 func (p *payload) skip(n int) {
 	if n < 1 {
 		p.b, p.bad = nil, true

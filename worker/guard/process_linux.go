@@ -8,17 +8,19 @@ import (
 	"math"
 	"os"
 	"os/exec"
+	"os/signal"
 	"runtime"
 	"strconv"
 	"strings"
 	"syscall"
 	"unsafe"
 
-	"github.com/mwqueue/mw/worker/account"
 	"golang.org/x/sys/unix"
+
+	"github.com/mwqueue/mw/worker/account"
 )
 
-// hasTags says that processes can be found by their tag.
+// hasTags is true on platforms where processes can be found by their tag.
 const hasTags = true
 
 // adoptOrphans makes this process the parent of every descendant whose own
@@ -27,58 +29,57 @@ func adoptOrphans() error {
 	return unix.Prctl(unix.PR_SET_CHILD_SUBREAPER, 1, 0, 0, 0)
 }
 
-// hideInherited keeps commands from inheriting the descriptors that this process
-// has inherited: whoever started the worker may have left some open.
+// hideInherited sets close-on-exec on inherited descriptors, so that commands do not receive files
+// that the worker's parent left open.
 func hideInherited() {
-	if unix.CloseRange(3, math.MaxUint32, unix.CLOSE_RANGE_CLOEXEC) != nil { // before Linux 5.11
+	if unix.CloseRange(3, math.MaxUint32, unix.CLOSE_RANGE_CLOEXEC) != nil { // unavailable before Linux 5.11
 		closeOnExec("/proc/self/fd")
 	}
 }
 
-// onOwnThread runs body in a goroutine with a thread of its own, which is not
-// the process's first thread. The thread matters twice:
+// onOwnThread runs body on a dedicated thread other than the main thread, for two reasons:
 //
-//   - Pdeathsig fires when the thread that forked ends, so it must not end;
-//   - the kernel hands orphans to the first thread, so that the children of that
-//     thread are exactly the orphans if it never forks.
+//   - Pdeathsig fires when the forking thread exits, so that thread must stay alive.
+//   - The kernel reparents orphans to the main thread. If that thread never forks, its children are
+//     exactly the orphans.
 func onOwnThread(body func()) {
 	go func() {
 		runtime.LockOSThread()
 		if unix.Gettid() == os.Getpid() {
 			onOwnThread(body)
-			select {} // keeps the first thread to itself
+			select {} // keep the main thread occupied
 		}
 		body()
 	}()
 }
 
-// commandAttr puts a command into a process group of its own, and has the kernel
-// kill it when the guard dies.
+// commandAttr starts a command in its own process group, and makes the kernel kill it when the
+// guard dies.
 func commandAttr() *syscall.SysProcAttr {
 	return &syscall.SysProcAttr{Setpgid: true, Pdeathsig: syscall.SIGKILL}
 }
 
-// shedRights keeps what this thread starts as another user from having rights of this process: capabilities that it could
-// inherit, and the keys of the session.
-func shedRights() {
+// dropInheritedPrivileges clears this thread's inheritable capabilities and leaves the session
+// keyring, so that commands started as another user get neither.
+func dropInheritedPrivileges() {
 	header := unix.CapUserHeader{Version: unix.LINUX_CAPABILITY_VERSION_3}
 	var rights [2]unix.CapUserData
 	if unix.Capget(&header, &rights[0]) == nil {
 		rights[0].Inheritable, rights[1].Inheritable = 0, 0
-		_ = unix.Capset(&header, &rights[0]) // it may always have less
+		_ = unix.Capset(&header, &rights[0]) // dropping capabilities is always permitted
 	}
-	_, _ = unix.KeyctlJoinSessionKeyring("") // containers may refuse it, and have no keys
+	_, _ = unix.KeyctlJoinSessionKeyring("") // may fail in containers, which have no keys anyway
 }
 
-// startIn has a command start in a cgroup: it is never in another.
+// startIn makes a command start directly in a cgroup, so that it never runs outside of it.
 func startIn(attr *syscall.SysProcAttr, cgroup *os.File) {
 	attr.UseCgroupFD, attr.CgroupFD = true, int(cgroup.Fd())
 }
 
-// CanStartIn reports whether commands can be started in a cgroup: Linux can since 5.7, and containers may
-// refuse it. It asks for a cgroup that does not exist, so that nothing is started.
+// CanStartIn reports whether commands can be started directly in a cgroup. That needs Linux 5.7,
+// and containers may forbid it. The probe passes an invalid descriptor, so it starts no process.
 func CanStartIn() bool {
-	const closed = math.MaxInt32 // no descriptor is as high
+	const closed = math.MaxInt32 // never a valid descriptor
 	args := struct {
 		flags, pidfd, childTID, parentTID, exitSignal, stack, stackSize, tls, setTID, setTIDSize, cgroup uint64
 	}{flags: unix.CLONE_INTO_CGROUP, exitSignal: uint64(unix.SIGCHLD), cgroup: closed}
@@ -86,15 +87,14 @@ func CanStartIn() bool {
 	return errno == unix.EBADF
 }
 
-// foregroundAttr has the kernel kill the command when the guard dies. The command
-// stays in the guard's process group, which has the terminal.
+// foregroundAttr makes the kernel kill the command when the guard dies. The command stays in the
+// guard's process group, which owns the terminal.
 func foregroundAttr() *syscall.SysProcAttr { return &syscall.SysProcAttr{Pdeathsig: syscall.SIGKILL} }
 
-// exit is a child that has ended and is still a zombie: until it is reaped, no
-// other process can get its pid.
+// exit is a child that has exited but has not been reaped, so its PID cannot be reused yet.
 type exit struct{ pid int }
 
-// nextExit waits for a child to end. The error says that there are no children.
+// nextExit waits for a child to exit. It returns an error if there are no children.
 func nextExit() (exit, error) {
 	for {
 		var info unix.Siginfo
@@ -105,14 +105,14 @@ func nextExit() (exit, error) {
 		if err != nil {
 			return exit{}, err
 		}
-		// struct siginfo: three ints, then, aligned as a pointer, si_pid.
+		// In struct siginfo, si_pid follows three ints, at pointer alignment.
 		const align = unsafe.Sizeof(uintptr(0))
 		const offset = (3*4 + align - 1) &^ (align - 1)
 		return exit{int(*(*int32)(unsafe.Add(unsafe.Pointer(&info), offset)))}, nil
 	}
 }
 
-// reap removes the zombie and returns how the process ended.
+// reap reaps the zombie and returns its exit status.
 func (e exit) reap() syscall.WaitStatus {
 	var status syscall.WaitStatus
 	for {
@@ -122,10 +122,9 @@ func (e exit) reap() syscall.WaitStatus {
 	}
 }
 
-// orphanList lists the processes that this process has adopted. It is for one
-// goroutine at a time.
+// orphanList lists the processes that this process has adopted. It is not safe for concurrent use.
 type orphanList struct {
-	children *os.File // nil: a kernel without CONFIG_PROC_CHILDREN
+	children *os.File // nil if the kernel lacks CONFIG_PROC_CHILDREN
 	buf      []byte
 }
 
@@ -135,8 +134,8 @@ func newOrphanList() *orphanList {
 	return &orphanList{f, make([]byte, 64<<10)}
 }
 
-// read returns the adopted processes, up to some thousands. mixed says that
-// commands may be among them.
+// read returns the PIDs of up to several thousand adopted processes. If mixed is true, the list may
+// also contain commands.
 func (o *orphanList) read() (pids []int, mixed bool) {
 	if o.children == nil {
 		for _, p := range processTree()[os.Getpid()] {
@@ -144,14 +143,14 @@ func (o *orphanList) read() (pids []int, mixed bool) {
 		}
 		return pids, true
 	}
-	n, _ := o.children.ReadAt(o.buf, 0) // from the beginning, anew each time
-	// Each number ends in a space; one without may be cut in two.
+	n, _ := o.children.ReadAt(o.buf, 0) // reading at offset 0 regenerates the list
+	// Each PID is followed by a space. A PID without one may be truncated.
 	whole := o.buf[:bytes.LastIndexByte(o.buf[:n], ' ')+1]
-	return numbers(strings.Fields(string(whole))), false
+	return parsePIDs(strings.Fields(string(whole))), false
 }
 
-// numbers returns those of the names that are numbers.
-func numbers(names []string) []int {
+// parsePIDs returns the numeric entries of names.
+func parsePIDs(names []string) []int {
 	var list []int
 	for _, name := range names {
 		if pid, err := strconv.Atoi(name); err == nil {
@@ -169,14 +168,15 @@ func processes() []int {
 	}
 	defer proc.Close()
 	names, _ := proc.Readdirnames(-1)
-	return numbers(names)
+	return parsePIDs(names)
 }
 
-// processStat tells a process from a later one with the same pid.
+// processStat identifies a process. The start time distinguishes it from a later process with the
+// same PID.
 type processStat struct {
 	pid, parent int
 	started     string
-	session     string // "" of a zombie
+	session     string // "" for a zombie
 }
 
 // readStat reads /proc/PID/stat.
@@ -185,7 +185,8 @@ func readStat(pid int) (st processStat, ok bool) {
 	if err != nil {
 		return st, false
 	}
-	// pid (comm) state ppid pgrp session …; starttime is the 22nd field; comm may hold anything
+	// The format is "pid (comm) state ppid pgrp session …", with starttime as field 22. comm may
+	// contain any character.
 	fields := strings.Fields(string(text[bytes.LastIndexByte(text, ')')+1:]))
 	if len(fields) < 20 {
 		return st, false
@@ -198,15 +199,15 @@ func readStat(pid int) (st processStat, ok bool) {
 	return st, err == nil
 }
 
-// awaitExit waits until a child is dead, and does not reap it: until then the number of its session cannot come to
-// mean another.
+// awaitExit waits until a child is dead without reaping it, so that its session ID cannot be reused
+// yet.
 func awaitExit(child *exec.Cmd) {
 	for unix.Waitid(unix.P_PID, child.Process.Pid, nil, unix.WEXITED|unix.WNOWAIT, nil) == unix.EINTR {
 	}
 }
 
-// killGroups kills the process groups of the commands of a dead guard, also of those that nobody has heard of: all are in
-// its session.
+// killGroups kills every process in a dead guard's session. That includes commands whose PIDs the
+// guard had not reported yet.
 func killGroups(guard int, _ []int) {
 	session := strconv.Itoa(guard)
 	killAll(func(pid int) (killed, unsure bool) {
@@ -229,9 +230,9 @@ func processTree() map[int][]processStat {
 	return children
 }
 
-// killDescendants sends SIGKILL to every descendant of this process. denied says
-// that some may not be signaled, because they run as another user now. A
-// descendant may fork meanwhile, so the caller repeats this until there are none.
+// killDescendants sends SIGKILL to every descendant of this process. denied is true if some could
+// not be signaled because they run as another user. A descendant may fork concurrently, so the
+// caller must repeat the call until none is left.
 func killDescendants() (denied bool) {
 	children := processTree()
 	for todo := children[os.Getpid()]; len(todo) > 0; todo = todo[1:] {
@@ -246,14 +247,12 @@ func killDescendants() (denied bool) {
 	return denied
 }
 
-// killIf kills a process if it is still the one that was meant. It asks while it
-// holds the process by a file descriptor: from then on the pid cannot come to
-// mean another.
+// killIf kills a process if matches confirms its identity. It holds a pidfd during the check, so
+// the signal cannot hit another process that reused the PID.
 //
-// Kernels before 5.3 have no such descriptors, and some containers refuse them. Then
-// it asks and kills at once. The pid could mean another process only if all other
-// pids were given out in between.
-func killIf(pid int, meant func() bool) error {
+// Kernels before 5.3 have no pidfds, and some containers forbid them. killIf then kills by PID
+// right after the check, which is wrong only if the PID space wraps around in between.
+func killIf(pid int, matches func() bool) error {
 	fd, err := unix.PidfdOpen(pid, 0)
 	if err == unix.ESRCH {
 		return err
@@ -262,7 +261,7 @@ func killIf(pid int, meant func() bool) error {
 	if held {
 		defer unix.Close(fd)
 	}
-	if !meant() {
+	if !matches() {
 		return unix.ESRCH
 	}
 	if held {
@@ -273,12 +272,12 @@ func killIf(pid int, meant func() bool) error {
 	return unix.Kill(pid, unix.SIGKILL)
 }
 
-// processTag returns the tag of a process, "" if it has none. unsure says that it
-// may have one all the same: in the middle of an exec a process shows no
-// environment. Zombies and threads of the kernel have none for good.
+// processTag returns the tag of a process, or "" if it has none. unsure is true if a tag may still
+// appear, because a process shows an empty environment during exec. Zombies and kernel threads
+// never have a tag.
 //
-// Root may not read the environment of other users' processes without the capability SYS_PTRACE, which most containers
-// do not give it. But the users may.
+// Without CAP_SYS_PTRACE, which most containers drop, root cannot read the environment of other
+// users' processes. processTag then retries with the permissions of the process's owner.
 func processTag(pid int) (tag string, unsure bool) {
 	proc := fmt.Sprintf("/proc/%d/", pid)
 	tag, unsure, err := readTag(proc)
@@ -308,11 +307,32 @@ func readTag(proc string) (tag string, unsure bool, err error) {
 	return tagOf(strings.SplitSeq(string(environ), "\x00")), false, nil
 }
 
-// openPipe makes a pipe that commands do not inherit.
+// openPipe creates a close-on-exec pipe.
 func openPipe() (r, w int, err error) {
 	var fds [2]int
 	if err := unix.Pipe2(fds[:], unix.O_CLOEXEC); err != nil {
-		return 0, 0, fmt.Errorf("make pipe: %w", err)
+		return 0, 0, fmt.Errorf("create pipe: %w", err)
 	}
 	return fds[0], fds[1], nil
+}
+
+// dropHandlers restores the default action for SIGCHLD and the real-time signals. Otherwise each
+// command would spend one system call per signal on resetting Go's handlers before exec, and each
+// exit would interrupt a thread. SIGCHLD must not stay ignored, because the guard could then not
+// wait for commands.
+func dropHandlers() {
+	const firstOfRealTime, last = 35, 64 // C libraries reserve the real-time signals below 35
+	drop := []os.Signal{syscall.SIGCHLD}
+	for sig := firstOfRealTime; sig <= last; sig++ {
+		drop = append(drop, syscall.Signal(sig))
+	}
+	signal.Ignore(drop...) // unregisters the runtime's handlers; reset below so that commands do not inherit it
+	var byDefault [64]byte // zeroed, and larger than any struct sigaction
+	for _, sig := range drop {
+		_, _, _ = syscall.RawSyscall6(unix.SYS_RT_SIGACTION, uintptr(sig.(syscall.Signal)), uintptr(unsafe.Pointer(&byDefault)), 0, 8, 0, 0)
+	}
+}
+
+func punchHole(f *os.File, at, n int64) error {
+	return unix.Fallocate(int(f.Fd()), unix.FALLOC_FL_PUNCH_HOLE|unix.FALLOC_FL_KEEP_SIZE, at, n)
 }

@@ -3,6 +3,7 @@
 package guard
 
 import (
+	"errors"
 	"os"
 	"os/exec"
 	"strconv"
@@ -12,10 +13,9 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// Elsewhere than on Linux a guard still kills its commands when their lease or
-// the owner ends. But processes that left their command's group are not found once
-// their parent is dead, commands survive a SIGKILL of the guard itself, and the
-// lease is measured by the wall clock.
+// On platforms other than Linux, a guard still kills its commands when their lease expires or the
+// owner exits. However, it cannot find orphans that left their command's process group, commands
+// survive a SIGKILL of the guard, and leases use the wall clock.
 
 const hasTags = false
 
@@ -29,7 +29,7 @@ func dropHandlers() {}
 
 func commandAttr() *syscall.SysProcAttr { return &syscall.SysProcAttr{Setpgid: true} }
 
-func shedRights() {}
+func dropInheritedPrivileges() {}
 
 func startIn(*syscall.SysProcAttr, *os.File) {}
 
@@ -38,8 +38,8 @@ func CanStartIn() bool { return false }
 
 func foregroundAttr() *syscall.SysProcAttr { return &syscall.SysProcAttr{} }
 
-// exit is a child that has ended. It is reaped already: if all pids were used up
-// in between, its group's number could be another's for a moment.
+// exit is a child that has exited and has already been reaped. Its process group ID could be reused
+// before the group is killed, but only if the PID space wraps around.
 type exit struct {
 	pid    int
 	status syscall.WaitStatus
@@ -73,18 +73,18 @@ func killIf(int, func() bool) error { return syscall.ESRCH }
 
 func awaitExit(child *exec.Cmd) { _ = child.Wait() }
 
-// killGroups kills the process groups of the commands of a dead guard. Their numbers stay theirs while any of their
-// processes lives.
+// killGroups kills the process groups of a dead guard's commands. A group ID is not reused while
+// any of its processes is alive.
 func killGroups(_ int, commands []int) {
 	for _, pid := range commands {
 		_ = syscall.Kill(-pid, syscall.SIGKILL)
 	}
 }
 
-// killDescendants sends SIGKILL to every descendant of this process that ps shows.
-// denied says that some may not be signaled.
+// killDescendants sends SIGKILL to every descendant of this process that ps lists. denied is true
+// if some could not be signaled.
 func killDescendants() (denied bool) {
-	out, _ := exec.Command("ps", "-A", "-o", "pid=,ppid=").Output() // in a guard, another goroutine reaps it
+	out, _ := exec.Command("ps", "-A", "-o", "pid=,ppid=").Output() // may fail in a guard, where another goroutine reaps ps
 	children := make(map[int][]int)
 	for line := range strings.Lines(string(out)) {
 		if f := strings.Fields(line); len(f) == 2 {
@@ -111,3 +111,5 @@ func openPipe() (r, w int, err error) {
 	unix.CloseOnExec(fds[1])
 	return fds[0], fds[1], nil
 }
+
+func punchHole(*os.File, int64, int64) error { return errors.ErrUnsupported }

@@ -6,8 +6,8 @@ import (
 	"time"
 )
 
-// reapLoop reaps children as they end. It returns when the guard is closing and
-// has no children left.
+// reapLoop reaps children as they exit. It returns when the guard is closing and has no children
+// left.
 func (g *guard) reapLoop() {
 	for {
 		dead, err := nextExit()
@@ -22,45 +22,44 @@ func (g *guard) reapLoop() {
 	}
 }
 
-// childless notes that there are no children, and reports whether there will be
-// none any more.
+// childless records that the guard has no children, and reports whether the guard can exit.
 func (g *guard) childless() bool {
 	g.mu.Lock()
 	defer g.mu.Unlock()
-	g.orphans = 0
+	g.orphanCount = 0
 	g.reportRevokedLocked()
 	return g.closing && len(g.forking)+len(g.pids) == 0
 }
 
-// reap reaps one child: a command or an orphan. With a command it kills the rest
-// of the command's process group.
+// reap reaps one child, which is a command or an orphan. For a command, it also kills the rest of
+// the process group.
 func (g *guard) reap(dead exit) {
 	c := g.commandOf(dead.pid)
 	g.reaping.Lock()
 	g.mu.Lock()
 	if c != nil {
-		// The zombie keeps the group's number from being given to another group.
+		// Kill the group before reaping: the zombie keeps the group ID from being reused.
 		_ = syscall.Kill(-dead.pid, syscall.SIGKILL)
 	}
 	status := dead.reap()
-	young := false
+	unmonitored := false
 	if c != nil {
 		delete(g.pids, dead.pid)
 		c.setEnd(status)
-		young, c.attended = !c.attended, true
+		unmonitored, c.monitored = !c.monitored, true
 	}
 	g.mu.Unlock()
-	delete(g.strays, dead.pid)
+	delete(g.orphans, dead.pid)
 	g.sweepLocked()
 	g.reaping.Unlock()
 
 	if c != nil {
-		g.endOutputs(c, young)
+		g.finishOutputs(c, unmonitored)
 		g.partEnded(c)
 	}
 }
 
-// commandOf returns the command with that pid, nil for an orphan.
+// commandOf returns the command with the given PID, or nil for an orphan.
 func (g *guard) commandOf(pid int) *child {
 	g.mu.Lock()
 	c, known := g.pids[pid], len(g.forking) == 0
@@ -70,12 +69,12 @@ func (g *guard) commandOf(pid int) *child {
 	}
 	g.mu.Lock()
 	defer g.mu.Unlock()
-	g.awaitForksLocked(func() bool { return g.pids[pid] != nil }) // it may end before the thread that forked it notes its pid
+	g.awaitForksLocked(func() bool { return g.pids[pid] != nil }) // a command can exit before the forking thread records its PID
 	return g.pids[pid]
 }
 
-// isOrphan reports whether a child is an orphan for certain: then nobody need wait for forks, one of which may be of a
-// program on a disk that does not answer.
+// isOrphan reports whether a child is certainly an orphan. That spares the caller from waiting for
+// forks in progress, which can hang on an unresponsive disk.
 func (g *guard) isOrphan(pid int) bool {
 	g.reaping.Lock()
 	defer g.reaping.Unlock()
@@ -83,10 +82,11 @@ func (g *guard) isOrphan(pid int) bool {
 	return !mixed && slices.Contains(list, pid)
 }
 
-// awaitForksLocked waits until the pids of all forks under way are noted, or enough is true.
+// awaitForksLocked waits until all forks that are in progress have recorded their PIDs, or until
+// enough returns true.
 func (g *guard) awaitForksLocked(enough func() bool) {
 	for last := g.forks; len(g.forking) > 0 && g.forking[0] <= last && !enough(); {
-		g.noted.Wait()
+		g.forkDone.Wait()
 	}
 }
 
@@ -100,8 +100,8 @@ func (c *child) setEnd(status syscall.WaitStatus) {
 	}
 }
 
-// partEnded is called when the process or an output of a command has ended. The
-// last of the three reports the end of the command.
+// partEnded is called when a command's process, stdout or stderr has finished. The last of the
+// three calls reports the command's exit.
 func (g *guard) partEnded(c *child) {
 	if c.parts.Add(-1) > 0 {
 		return
@@ -119,32 +119,28 @@ func (g *guard) partEnded(c *child) {
 	g.events.send(appendFrame(nil, frameEnded, c.end.append))
 }
 
-// stray is a process that the guard adopted because its parent, a descendant of a
-// command, has ended.
-type stray struct {
-	tag   string // of the command that it comes from; "": not known
-	looks int    // how often the tag was looked for
+// orphan is a descendant of a command that the guard adopted after its parent exited.
+type orphan struct {
+	tag      string // the tag of its command; "" if unknown
+	tagReads int    // number of attempts to read the tag
 }
 
-// A process shows no environment while it is in the middle of an exec, so the
-// guard looks for the tag of a stray several times.
+// A process shows an empty environment during exec, so the guard retries reading an orphan's tag.
 const (
-	strayLooks = 5
-	strayPause = 10 * time.Millisecond
+	maxTagReads   = 5
+	tagRetryDelay = 10 * time.Millisecond
 )
 
-// sweepLocked kills the strays of commands that have ended. A stray without a tag
-// has dropped its environment: nobody can tell whose it is, so it lives until no
-// command does.
+// sweepLocked kills the orphans of commands that have exited. An orphan without a tag cannot be
+// matched to a command, so it is killed only when no command is running.
 //
-// The caller holds reaping: between listing a stray and killing it, the stray
-// cannot be reaped and its pid given to another process. When a killed stray dies,
-// the guard adopts its children before it can reap it, and sweeps again then.
+// The caller must hold g.reaping, so that no PID is reaped and reused between listing and killing.
+// The children of a killed orphan are adopted before it is reaped, and the next sweep handles them.
 func (g *guard) sweepLocked() {
 	list, mixed := g.orphanList.read()
 	if mixed {
 		g.mu.Lock()
-		g.awaitForksLocked(func() bool { return false }) // so that the commands in the list are known
+		g.awaitForksLocked(func() bool { return false }) // so that commands in the list can be recognized
 		g.mu.Unlock()
 	}
 	var live map[string]bool
@@ -159,31 +155,31 @@ func (g *guard) sweepLocked() {
 		}
 		if dies {
 			_ = syscall.Kill(pid, syscall.SIGKILL)
-			_ = syscall.Kill(-pid, syscall.SIGKILL) // its group, if it leads one
+			_ = syscall.Kill(-pid, syscall.SIGKILL) // and its group, if it is a group leader
 		}
 		again = again || unsure
 	}
 	if again && !g.resweep {
 		g.resweep = true
-		time.AfterFunc(strayPause, g.sweepAgain)
+		time.AfterFunc(tagRetryDelay, g.sweepAgain)
 	}
 
 	g.mu.Lock()
 	defer g.mu.Unlock()
-	g.orphans = len(list)
+	g.orphanCount = len(list)
 	g.reportRevokedLocked()
 }
 
-// isLeftoverLocked reports whether a stray comes from a command that has ended.
-// unsure says that another look may tell.
+// isLeftoverLocked reports whether an orphan belongs to a command that has exited. unsure is true
+// if its tag should be read again later.
 func (g *guard) isLeftoverLocked(pid int, live map[string]bool) (is, unsure bool) {
-	s := g.strays[pid]
-	if s.tag == "" && s.looks < strayLooks {
+	s := g.orphans[pid]
+	if s.tag == "" && s.tagReads < maxTagReads {
 		s.tag, _ = processTag(pid)
-		s.looks++
-		g.strays[pid] = s
+		s.tagReads++
+		g.orphans[pid] = s
 	}
-	return s.tag != "" && !live[s.tag], s.tag == "" && s.looks < strayLooks
+	return s.tag != "" && !live[s.tag], s.tag == "" && s.tagReads < maxTagReads
 }
 
 func (g *guard) sweepAgain() {
@@ -193,8 +189,8 @@ func (g *guard) sweepAgain() {
 	g.sweepLocked()
 }
 
-// withoutCommands drops the commands from a list of children. live has the tags of
-// the commands whose strays may live: none if everything is to die.
+// withoutCommands removes the commands from a list of children. live holds the tags of running
+// commands, whose orphans are spared. It is empty if all orphans must be killed.
 func (g *guard) withoutCommands(children []int) (list []int, live map[string]bool) {
 	g.mu.Lock()
 	defer g.mu.Unlock()

@@ -11,88 +11,88 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// maxInstances bounds how many instances a sentinel remembers: the last ones.
+// maxInstances is the number of recent instances that a sentinel remembers.
 const maxInstances = 100
 
-// runSentinel is the sentinel process. Its stdin is a pipe that the worker and the
-// guard hold open: it ends when both are dead. Then the sentinel kills what their
-// commands have started, by the instances that the frames have named. It need not search
-// all processes for that if the last frame is the guard's, which says that nothing is left.
+// runSentinel runs the sentinel process. Its stdin is a pipe that both the worker and the guard
+// hold open, so EOF means that both are dead. The sentinel then kills all processes of the
+// instances that it was sent. It skips that scan if the last frame was the guard's report of a
+// clean exit.
 //
-// When only one of the two dies, the other sees to that. When all three are killed at
-// once, the next worker on the directory does, by [KillInstances].
+// If only one of the two dies, the other cleans up. If all three are killed together, the next
+// worker on the directory calls [KillInstances].
 func runSentinel(in *frameReader) int {
 	ignoreSignals()
 	var instances []string
-	nothing := false
+	clean := false
 	for {
 		kind, payload, err := in.next()
-		if err != nil || kind != frameSentinel && kind != frameNothing {
+		if err != nil || kind != frameSentinel && kind != frameClean {
 			break
 		}
-		nothing = kind == frameNothing
+		clean = kind == frameClean
 		if len(payload) > 0 {
 			instances = lastInstances(append(instances, string(payload)))
 		}
 	}
-	if !nothing {
+	if !clean {
 		KillInstances(instances)
 	}
 	return 0
 }
 
-// nothingEnv names the descriptor on which a guard tells the sentinel that it has ended
-// everything. A guard of an earlier version does not know it, and says nothing.
-const nothingEnv = "MW_GUARD_SENTINEL"
+// sentinelFDEnv is the variable that holds the descriptor on which a guard reports a clean exit to
+// the sentinel. Older guards ignore it.
+const sentinelFDEnv = "MW_GUARD_SENTINEL"
 
-// tellNothing tells the sentinel, if this guard may, that all that it has started is dead.
-func tellNothing() {
-	fd, err := strconv.Atoi(os.Getenv(nothingEnv))
+// reportCleanExit notifies the sentinel that all processes of this guard are dead. It does nothing
+// unless sentinelFDEnv is set.
+func reportCleanExit() {
+	fd, err := strconv.Atoi(os.Getenv(sentinelFDEnv))
 	if err != nil {
 		return
 	}
 	_ = unix.SetNonblock(fd, true)
-	_, _ = unix.Write(fd, appendFrame(nil, frameNothing, func(b []byte) []byte { return b }))
+	_, _ = unix.Write(fd, appendFrame(nil, frameClean, func(b []byte) []byte { return b }))
 }
 
 func lastInstances(list []string) []string { return list[max(0, len(list)-maxInstances):] }
 
-// sentinel is the worker's side of the sentinel process: it starts one, and another
-// if that has died by the time there is something to tell. Its methods may be called
-// from any goroutine.
+// sentinel is the worker's handle for the sentinel process. It restarts a dead process when the
+// next instance is added. Its methods are safe for concurrent use.
 type sentinel struct {
 	argv []string
-	held []*os.File // that the process holds open; see Launcher.Hold
-	r, w *os.File   // the pipe; r is kept for the next process
+	held []*os.File // files that the process holds open; see Launcher.Hold
+	r, w *os.File   // the pipe; r stays open for a replacement process
 
 	mu        sync.Mutex    // protects the fields below
-	instances []string      // the last ones
-	cmd       *exec.Cmd     // nil: none was started
-	dead      chan struct{} // closed when cmd has ended
+	instances []string      // the most recent instances
+	cmd       *exec.Cmd     // nil before the first start
+	dead      chan struct{} // closed when cmd has exited
 }
 
 func newSentinel(argv []string, held ...*os.File) (*sentinel, error) {
 	r, w, err := os.Pipe()
 	if err != nil {
-		return nil, fmt.Errorf("make sentinel's pipe: %w", err)
+		return nil, fmt.Errorf("create sentinel pipe: %w", err)
 	}
 	return &sentinel{argv: argv, held: slices.Clone(held), r: r, w: w}, nil
 }
 
-// add tells the sentinel of one more instance. The error says that there is no
-// sentinel.
+// add registers an instance with the sentinel. It returns an error if the sentinel cannot be
+// started.
 func (s *sentinel) add(instance string) error {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if !slices.Contains(s.instances, instance) {
 		s.instances = lastInstances(append(s.instances, instance))
-		s.tell(instance)
+		s.send(instance)
 	}
-	return s.reviveLocked()
+	return s.ensureRunningLocked()
 }
 
-// reviveLocked starts a process, unless one lives.
-func (s *sentinel) reviveLocked() error {
+// ensureRunningLocked starts the sentinel process unless it is running.
+func (s *sentinel) ensureRunningLocked() error {
 	if s.cmd != nil {
 		select {
 		case <-s.dead:
@@ -100,33 +100,33 @@ func (s *sentinel) reviveLocked() error {
 			return nil
 		}
 	}
-	cmd := helper(s.argv)
+	cmd := helperCommand(s.argv)
 	cmd.Stdin, cmd.ExtraFiles = s.r, s.held
 	if err := cmd.Start(); err != nil {
 		return fmt.Errorf("start sentinel process: %w", err)
 	}
 	dead := make(chan struct{})
-	go func() { // ends with the process
+	go func() {
 		defer close(dead)
 		_ = cmd.Wait()
 	}()
 	s.cmd, s.dead = cmd, dead
-	s.tell("") // says that it is the sentinel
+	s.send("") // the first frame selects the sentinel role
 	for _, instance := range s.instances {
-		s.tell(instance)
+		s.send(instance)
 	}
 	return nil
 }
 
-// tell sends an instance's name. It does not block if the process does not read.
-func (s *sentinel) tell(instance string) {
+// send writes an instance name to the pipe. It never blocks.
+func (s *sentinel) send(instance string) {
 	frame := appendFrame(nil, frameSentinel, func(b []byte) []byte { return append(b, instance...) })
-	fd := int(s.w.Fd()) // makes the pipe blocking, as does handing it to a guard
+	fd := int(s.w.Fd()) // Fd makes the pipe blocking, as does passing it to a guard
 	_ = unix.SetNonblock(fd, true)
 	_, _ = unix.Write(fd, frame)
 }
 
-// close kills the process: nothing is left for it to do.
+// close kills the sentinel process and closes the pipe.
 func (s *sentinel) close() {
 	s.mu.Lock()
 	defer s.mu.Unlock()

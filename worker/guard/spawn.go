@@ -1,6 +1,7 @@
 package guard
 
 import (
+	"bytes"
 	"errors"
 	"os"
 	"slices"
@@ -13,7 +14,7 @@ import (
 
 var errNotAdmitted = errors.New("guard: command not admitted")
 
-// start has a command started by one of the spawnLoops.
+// start queues a command for a spawnLoop.
 func (g *guard) start(c *child) {
 	c.parts.Store(3)
 	c.end.id = c.id
@@ -24,15 +25,15 @@ func (g *guard) start(c *child) {
 	g.toStart.release()
 }
 
-// spawnLoop starts commands. It has a thread of its own and never returns: the
-// kernel kills the commands when the thread ends.
+// spawnLoop starts queued commands. It runs on a dedicated thread and never returns, because the
+// kernel kills the commands when that thread exits.
 func (g *guard) spawnLoop() {
-	shed := false
+	dropped := false
 	for {
 		c := g.nextStart()
-		if c.As != nil && !shed {
-			shedRights()
-			shed = true
+		if c.As != nil && !dropped {
+			dropInheritedPrivileges()
+			dropped = true
 		}
 		g.spawn(c)
 	}
@@ -48,7 +49,7 @@ func (g *guard) nextStart() *child {
 	return c
 }
 
-// spawn starts the command, or reports why it did not.
+// spawn starts the command, or reports the failure to the owner.
 func (g *guard) spawn(c *child) {
 	files := []uintptr{g.null.Fd(), 0, 0}
 	if c.Stdin != "" {
@@ -80,11 +81,11 @@ func (g *guard) spawn(c *child) {
 			g.notSpawned(c, files[1:1+i], err)
 			return
 		}
-		if c.As != nil { // or the command could not open /dev/stdout
+		if c.As != nil { // so that the command can open /dev/stdout
 			_ = syscall.Fchown(w, int(c.As.Uid), int(c.As.Gid))
 		}
 		files[1+i] = uintptr(w)
-		c.streams[i] = newStream(pipe, path, c.Request, &g.room)
+		c.streams[i] = newStream(pipe, path, c.Request, &g.quota)
 	}
 
 	err := errNotAdmitted
@@ -93,7 +94,7 @@ func (g *guard) spawn(c *child) {
 		pid, err = forkExec(c.Path, c.Argv, &syscall.ProcAttr{
 			Dir: c.Dir, Env: c.Env, Files: files, Sys: attr,
 		})
-		closeAll(files[1:]) // before the pid is noted: who reaps the command then finds its outputs at their end
+		closeAll(files[1:]) // close before recording the PID, so that the reaper sees EOF on the pipes
 		files = files[:1]
 		g.spawned(c, fork, pid)
 		wake(g.forked)
@@ -112,7 +113,8 @@ func closeAll(files []uintptr) {
 	}
 }
 
-// admit returns the number of the fork that may start the command now, 0 if it may not be started.
+// admit checks the command's lease and pending signal. It returns a new fork number, or 0 if the
+// command must not start.
 func (g *guard) admit(c *child) (fork uint64) {
 	g.mu.Lock()
 	defer g.mu.Unlock()
@@ -127,21 +129,21 @@ func (g *guard) admit(c *child) (fork uint64) {
 	return g.forks
 }
 
-// spawned takes the pid of an admitted command, 0 if it could not be started. It
-// delivers the signals that came during the fork.
+// spawned records the PID of an admitted command, or 0 if the fork failed. It delivers signals that
+// arrived during the fork.
 func (g *guard) spawned(c *child, fork uint64, pid int) {
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	i := slices.Index(g.forking, fork)
 	g.forking = slices.Delete(g.forking, i, i+1)
-	g.noted.Broadcast()
+	g.forkDone.Broadcast()
 	if pid == 0 {
 		g.reportRevokedLocked()
 		return
 	}
 	c.pid, c.began = pid, time.Now()
 	g.pids[pid] = c
-	g.young = append(g.young, c)
+	g.unmonitored = append(g.unmonitored, c)
 	if c.signal != 0 {
 		_ = syscall.Kill(-pid, c.signal)
 	}
@@ -170,13 +172,62 @@ func (g *guard) notSpawned(c *child, writers []uintptr, err error) {
 	g.partEnded(c)
 }
 
-// closeOnExec keeps commands from inheriting the descriptors that the directory
-// lists, except the standard streams.
+// closeOnExec sets close-on-exec on all descriptors listed in dir, except the standard streams.
 func closeOnExec(dir string) {
 	entries, _ := os.ReadDir(dir)
 	for _, e := range entries {
 		if fd, err := strconv.Atoi(e.Name()); err == nil && fd > 2 {
 			syscall.CloseOnExec(fd)
+		}
+	}
+}
+
+// forkExec starts a program. Like execvp and shells, it runs a script without a "#!" line with sh.
+func forkExec(path string, argv []string, attr *syscall.ProcAttr) (pid int, err error) {
+	pid, err = syscall.ForkExec(path, argv, attr)
+	if err != syscall.ENOEXEC || isBinary(path) {
+		return pid, err
+	}
+	return syscall.ForkExec("/bin/sh", append([]string{"sh", path}, argv[1:]...), attr)
+}
+
+// isBinary reports whether the file is unreadable or has a NUL byte in its first line.
+func isBinary(path string) bool {
+	f, err := os.Open(path)
+	if err != nil {
+		return true
+	}
+	defer f.Close()
+	start := make([]byte, 256)
+	n, _ := f.Read(start)
+	line, _, _ := bytes.Cut(start[:n], []byte("\n"))
+	return bytes.IndexByte(line, 0) >= 0
+}
+
+// semaphore is a counting semaphore whose waiters block in the kernel. It is a pipe that holds one
+// byte per count.
+type semaphore struct{ r, w int }
+
+func newSemaphore() (s semaphore, err error) {
+	s.r, s.w, err = openPipe()
+	return s, err
+}
+
+// release increments the count.
+func (s semaphore) release() {
+	for {
+		if _, err := syscall.Write(s.w, []byte{0}); err != syscall.EINTR {
+			return
+		}
+	}
+}
+
+// acquire blocks until the count is positive and decrements it.
+func (s semaphore) acquire() {
+	var one [1]byte
+	for {
+		if _, err := syscall.Read(s.r, one[:]); err != syscall.EINTR {
+			return
 		}
 	}
 }

@@ -8,10 +8,9 @@ import (
 	"time"
 )
 
-// A tag tells the processes of one command from all others on the machine: the
-// entries of their environment that name the worker's instance and the fencing
-// number. Children inherit it, whatever group or session they move to. tagOf
-// returns "" if an entry is missing.
+// tagOf returns the tag in an environment, or "" if it has none. A tag consists of the MW_WORKER
+// and MW_FENCE entries, and identifies the processes of one command. Descendants inherit it even if
+// they change their process group or session.
 func tagOf(environ iter.Seq[string]) string {
 	var instance, fence string
 	for entry := range environ {
@@ -28,15 +27,15 @@ func tagOf(environ iter.Seq[string]) string {
 	return instance + " " + fence
 }
 
-// instanceOf returns the instance that a tag names, "" for no tag.
+// instanceOf returns the worker instance in a tag, or "" for an empty tag.
 func instanceOf(tag string) string {
 	entry, _, _ := strings.Cut(tag, " MW_FENCE=")
 	return strings.TrimPrefix(entry, "MW_WORKER=")
 }
 
-// KillInstances kills every process on the machine that a command of these worker
-// instances has started, and returns how many there were. It is for when their
-// workers and guards are dead. Elsewhere than on Linux it finds none.
+// KillInstances kills every process on the machine that descends from a command of the given worker
+// instances, and returns the number killed. Use it after the instances' workers and guards have
+// died. It only works on Linux.
 func KillInstances(instances []string) int {
 	return killTagged(func(tag string) bool {
 		instance := instanceOf(tag)
@@ -44,23 +43,21 @@ func KillInstances(instances []string) int {
 	})
 }
 
-// killAll searches at most killRounds times, with a pause in between that
-// doubles up to maxKillPause: about a quarter of a second in all.
+// killAll scans at most killRounds times. The pause between scans doubles up to maxKillPause, for a
+// total of about a quarter of a second.
 const (
 	killRounds   = 10
 	minKillPause = 5 * time.Millisecond
 	maxKillPause = 8 * minKillPause
 )
 
-// killTagged kills all processes on the machine whose tag matches, except this
-// one, and returns how many there were.
+// killTagged kills all other processes whose tag matches, and returns the number killed.
 func killTagged(match func(tag string) bool) int {
 	return killAll(func(pid int) (killed, unsure bool) { return killIfTagged(pid, match) })
 }
 
-// killAll calls kill for all processes on the machine but this one, and returns how many
-// it has killed. It searches until there are no more, and none of which kill is unsure: it
-// may be in the middle of an exec and show its tag later.
+// killAll calls kill for every other process on the machine, and returns the number killed. It
+// rescans while kill reports a kill or is unsure; a process that is in exec may show its tag later.
 func killAll(kill func(pid int) (killed, unsure bool)) int {
 	killed := make(map[int]bool)
 	pause := minKillPause
@@ -85,8 +82,8 @@ func killAll(kill func(pid int) (killed, unsure bool)) int {
 	return len(killed)
 }
 
-// killIfTagged kills a process if its tag matches. unsure says that the process
-// may show its tag later.
+// killIfTagged kills a process if its tag matches. unsure is true if the process may show a tag
+// later.
 func killIfTagged(pid int, match func(tag string) bool) (killed, unsure bool) {
 	matches := func() bool {
 		var tag string
@@ -99,8 +96,8 @@ func killIfTagged(pid int, match func(tag string) bool) (killed, unsure bool) {
 	return killIf(pid, matches) == nil, unsure
 }
 
-// Inherited returns the entries of this process's environment with those names.
-// Commands, guards and sentinels get no others: they may hold secrets.
+// Inherited returns the named entries of this process's environment. Commands, guards and sentinels
+// inherit no other variables, which may hold secrets.
 func Inherited(names ...string) []string {
 	var kept []string
 	for _, entry := range os.Environ() {

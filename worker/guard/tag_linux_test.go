@@ -7,9 +7,9 @@ import (
 	"github.com/google/uuid"
 )
 
-// In the middle of an exec a process shows no environment: one that does nothing
-// else must be found, too.
-func TestAProcessThatExecsAllTheTimeIsFoundByItsTag(t *testing.T) {
+// A process shows an empty environment during exec. It must be found even if it calls exec
+// continuously.
+func TestTagIsFoundDuringRepeatedExec(t *testing.T) {
 	const again = `exec sh -c "$0" "$0"`
 	for range 40 {
 		instance := uuid.NewString()

@@ -2,21 +2,21 @@ package guard
 
 import "time"
 
-// A watchdog says when a guard process has been silent too long. The guard answers
-// each extension of a lease, and kills by the last one that it has answered. Past
-// that deadline a guard that works has killed everything and says so. One that does
-// not is stopped or stuck, and must die for its commands to die.
+// A watchdog detects an unresponsive guard. The guard acknowledges each lease extension and
+// enforces the last deadline that it acknowledged. After that deadline, a healthy guard kills the
+// commands and reports that. A guard that stays silent is stopped or stuck, and must be killed so
+// that its commands die.
 //
-// A watchdog holds no clock and is not safe for concurrent use; the link owns it.
+// A watchdog reads no clock and is not safe for concurrent use; the link owns it.
 type watchdog struct {
-	lease       uint64        // the newest one
-	due         int64         // boottime at which the guard kills; 0: it has nothing to kill
-	slack       time.Duration // that it has to say so
-	late        bool          // due has passed, and slack is running
-	sent, heard uint64        // extensions, and answers to them
+	lease       uint64        // the newest lease
+	due         int64         // the guard's deadline on the boot-time clock; 0 if it has none
+	slack       time.Duration // time after due for the guard to report
+	late        bool          // due has passed, and the slack period is running
+	sent, acked uint64        // extensions sent and acknowledged
 }
 
-// extended notes that an extension is sent.
+// extended records that an extension was sent.
 func (w *watchdog) extended(lease uint64, deadline int64, slack time.Duration) {
 	w.lease, w.slack = lease, slack
 	w.sent++
@@ -25,28 +25,28 @@ func (w *watchdog) extended(lease uint64, deadline int64, slack time.Duration) {
 	}
 }
 
-// answered notes the guard's answer to an extension.
+// answered records the guard's acknowledgment of an extension.
 func (w *watchdog) answered(lease uint64, deadline int64) {
-	w.heard++
+	w.acked++
 	if lease == w.lease && w.due != 0 {
 		w.due, w.late = deadline, false
 	}
 }
 
-// revoked notes that all commands of the leases up to this one are dead.
+// revoked records that the commands of all leases up to upTo are dead.
 func (w *watchdog) revoked(upTo uint64) {
 	if upTo >= w.lease {
 		w.due, w.late = 0, false
 	}
 }
 
-// check returns after what time to check again, or that the guard is to be killed.
-// Slack begins with a check, not at due: a machine that slept past due gives the
-// guard its chance all the same.
+// check returns the delay until the next check, or kill if the guard must be killed. The slack
+// period starts at the first late check, not at due, so the guard also gets it after the machine
+// resumes from suspend.
 func (w *watchdog) check(now int64) (again time.Duration, kill bool) {
 	switch {
 	case w.due == 0:
-		return 0, false // until the next extension
+		return 0, false // idle until the next extension
 	case now < w.due:
 		return time.Duration(w.due - now), false
 	case w.late:

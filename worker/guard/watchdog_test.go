@@ -7,19 +7,19 @@ import (
 	"time"
 )
 
-// A script says what happens at which second; check answers in how many seconds
-// to check again, or kill. Slack is 3 s.
+// Each script step is an event at a time in seconds. A check step expects the delay until the next
+// check, or "kill". The slack is 3 s.
 func TestWatchdog(t *testing.T) {
 	tests := []struct{ name, script string }{
-		{"has nothing to do", "check@1=never"},
+		{"no lease", "check@1=never"},
 		{"answers", "extend@0 1 10; answer@1 1 10; check@5=5s; extend@6 1 16; answer@7 1 16; check@10=6s"},
 		{"is stopped", "extend@0 1 10; answer@1 1 10; extend@6 1 16; check@10=3s; check@13=kill"},
 		{"never answers", "extend@0 1 10; extend@6 1 16; check@10=3s; check@13=kill"},
-		{"kills in time and says so", "extend@0 1 10; answer@1 1 10; check@10=3s; revoked@11 1; check@13=never"},
-		{"answers late, but does", "extend@0 1 10; answer@1 1 10; extend@6 1 16; check@10=3s; answer@12 1 16; check@13=3s"},
-		{"gets a chance when the machine has slept", "extend@0 1 10; answer@1 1 10; check@9999=3s; check@10002=kill"},
-		{"an old report does not end the watch", "extend@0 1 10; revoked@1 1; extend@2 2 12; revoked@3 1; check@12=3s"},
-		{"an old answer is no answer", "extend@0 1 10; revoked@1 1; extend@2 2 12; answer@3 1 99; check@12=3s"},
+		{"reports the kill in time", "extend@0 1 10; answer@1 1 10; check@10=3s; revoked@11 1; check@13=never"},
+		{"acknowledges late", "extend@0 1 10; answer@1 1 10; extend@6 1 16; check@10=3s; answer@12 1 16; check@13=3s"},
+		{"gets the slack after a suspend", "extend@0 1 10; answer@1 1 10; check@9999=3s; check@10002=kill"},
+		{"stale revoked frame is ignored", "extend@0 1 10; revoked@1 1; extend@2 2 12; revoked@3 1; check@12=3s"},
+		{"stale acknowledgment is ignored", "extend@0 1 10; revoked@1 1; extend@2 2 12; answer@3 1 99; check@12=3s"},
 	}
 	for _, tt := range tests {
 		var w watchdog

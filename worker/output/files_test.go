@@ -26,6 +26,8 @@ func scratch(t *testing.T, name string) string {
 	err := errors.Join(
 		os.MkdirAll(filepath.Join(dir, "sub"), 0o750),
 		os.WriteFile(filepath.Join(dir, "sub", "out.png"), []byte("picture"), 0o640),
+		os.Chmod(filepath.Join(dir, "sub"), 0o750), // override the umask
+		os.Chmod(filepath.Join(dir, "sub", "out.png"), 0o640),
 		os.WriteFile(filepath.Join(dir, "empty"), nil, 0o600),
 		os.Symlink("/etc/passwd", filepath.Join(dir, "link")),
 		syscall.Mkfifo(filepath.Join(dir, "pipe"), 0o600))

@@ -1,0 +1,207 @@
+package worker
+
+import (
+	"context"
+	"errors"
+	"strconv"
+	"sync"
+	"time"
+
+	"github.com/mwqueue/mw/task"
+	"github.com/mwqueue/mw/task/array"
+	"github.com/mwqueue/mw/worker/output"
+	"github.com/mwqueue/mw/worker/turns"
+)
+
+// A unit is a range of an array's elements. It is assigned like a task, waits for a slot, and holds
+// the slot until its last element has finished. This file runs each element as an attempt. Package
+// turns picks the next element and reports the outcomes.
+
+// unit holds the extra state of an attempt that represents a range of array elements.
+type unit struct {
+	assigned turns.Assigned
+	turn     *turns.Turn // set when the unit gets a slot
+}
+
+// cancelledElements returns the element ranges that have a cancellation marker among the assignment
+// names.
+func cancelledElements(names []string) (units []array.Unit) {
+	for _, name := range names {
+		if u, cancelled, ok := array.ParseUnit(name); ok && cancelled {
+			units = append(units, u)
+		}
+	}
+	return units
+}
+
+// startUnit runs a unit's elements in a new goroutine, which posts to Worker.ended when it is done.
+// It runs on the event loop.
+func (i *instance) startUnit(ctx context.Context, cancel context.CancelCauseFunc, a *assignment) {
+	w, u := i.w, a.attempt
+	u.unit.turn = w.turns.Add(u.unit.assigned)
+	i.log.Debug().Str("task", string(a.task)).Msg("unit started")
+	go func() {
+		e := &attemptEnd{assignment: a, attempt: u, fault: w.runUnit(ctx, u, i.values)}
+		cancel(nil)
+		w.ended.add(e)
+	}()
+}
+
+// runUnit runs a unit's elements sequentially until none is left or ctx is done. An error means
+// that a fault of the worker prevented an element from starting.
+func (w *Worker) runUnit(ctx context.Context, u *attempt, values *turns.Values) error {
+	if err := w.dir.restore(); err != nil {
+		return err
+	}
+	if w.isFunction(u.spec) {
+		w.handling.Add(1)
+		defer w.handling.Add(-1)
+	}
+	u.element = u.unit.assigned.Unit.First
+	u.number = 1
+	if u.assigned.Marked() { // the Turn writes this mark before each element
+		u.assigned.Started, u.assigned.Alone = time.Now().UnixMilli(), u.assigned.Suspect()
+	}
+	done, err := w.prepareResults(ctx, u)
+	defer done()
+	if err != nil {
+		return ignoreNeverRan(err)
+	}
+	for {
+		next, ok := u.unit.turn.Next(ctx)
+		if !ok {
+			return nil
+		}
+		end, err := w.runElement(next, u, values)
+		u.unit.turn.End(end)
+		if err != nil {
+			return err
+		}
+	}
+}
+
+// ignoreNeverRan returns nil for errNeverRan, and err otherwise.
+func ignoreNeverRan(err error) error {
+	if errors.Is(err, errNeverRan) {
+		return nil
+	}
+	return err
+}
+
+// runElement runs one attempt of one array element.
+func (w *Worker) runElement(next turns.Element, u *attempt, values *turns.Values) (turns.End, error) {
+	back := turns.End{Letter: array.Again(next.Charged)}
+	a := *u
+	a.element, a.charged, a.number = next.Position, next.Charged, next.Charged+1
+	if a.fault == nil {
+		value, err := values.Of(next.Context, u.tasks, a.task, *a.spec.Array, next.Position)
+		if err == nil {
+			a.spec, err = array.Fill(a.spec, next.Position, value)
+		} else if !errors.Is(err, turns.ErrNoValue) { // the element was aborted
+			return back, nil
+		}
+		a.fault = err
+	}
+	w.stats.observeStart(&a)
+	r, err := w.run(next.Context, &a)
+	if err != nil {
+		return back, ignoreNeverRan(err)
+	}
+	r, status := a.conclude(r)
+	if r.Outcome == task.OutcomeLost && w.guardDeaths.add(a.id()) >= maxGuardDeaths {
+		status = task.StatusDead
+	}
+	w.stats.observeEnd(a.spec, r, status)
+	end := turns.End{Letter: array.After(r, status), Again: r.Again, Element: output.Element{
+		Position: a.element, Number: a.number, Started: r.Started, Took: r.Ended.Sub(r.Started),
+	}}
+	if status != task.StatusDone || r.StdoutBytes+r.StderrBytes+int64(r.Files) > 0 || len(r.Result)+len(r.Error) > 0 {
+		end.Record = &r
+	}
+	return end, nil
+}
+
+// maxGuardDeaths is the number of guard crashes after which an array element is marked dead. The
+// worker enforces this limit because the master does not see these crashes.
+const maxGuardDeaths = 3
+
+// guardDeaths counts guard crashes per array element.
+type guardDeaths struct {
+	mu     sync.Mutex
+	counts map[task.ID]int
+}
+
+func (d *guardDeaths) add(element task.ID) int {
+	const most = 10_000 // maximum number of elements tracked
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	if d.counts == nil || len(d.counts) >= most {
+		d.counts = make(map[task.ID]int)
+	}
+	d.counts[element]++
+	return d.counts[element]
+}
+
+// keepElements stores the outcomes of array elements in the output store, where clients can fetch
+// them.
+func (w *Worker) keepElements(t *turns.Turn, elements []output.Element) {
+	w.dir.outputs.KeepElements(t.Tree, t.Unit.Task.TaskID(), t.Instance, elements)
+}
+
+// handleUnitEnd handles a finished unit of this instance or an earlier one. It runs on the event
+// loop.
+func (i *instance) handleUnitEnd(e *attemptEnd) {
+	a, turn := e.assignment, e.attempt.unit.turn
+	if e.attempt.instance != i.name {
+		i.slots.release()
+		i.inherited--
+		if a.phase == stopping {
+			turn.Drop()
+		} else {
+			turn.Close()
+		}
+		return
+	}
+	delete(i.runs, a)
+	report, again := i.slots.ended(a)
+	switch {
+	case !report:
+		turn.Drop()
+	case turn.Close():
+		again = i.slots.closed(a, 0)
+	}
+	i.read(again)
+}
+
+// handleUnitGone handles the deletion of a unit's assignment. It runs on the event loop.
+func (i *instance) handleUnitGone(t *turns.Turn) {
+	if a := i.slots.assignments[task.ID(t.Unit.Name())]; t.Instance == i.name && a != nil && a.phase == closing {
+		i.read(i.slots.closed(a, 0))
+	}
+}
+
+// handBackUnit returns an unstarted unit to the master.
+func (i *instance) handBackUnit(a *assignment, u array.Unit) {
+	assigned := turns.Assigned{Unit: u, Instance: i.name}
+	if a.attempt != nil {
+		assigned = a.attempt.unit.assigned
+	}
+	i.w.turns.Add(assigned).Close()
+}
+
+// index returns the array index of the attempt's element, or 0 if the task is not an array.
+func (a *attempt) index() int {
+	if a.unit == nil || a.spec.Array == nil {
+		return 0
+	}
+	return a.spec.Array.Number(a.element)
+}
+
+// id returns the name under which the attempt's files are stored: the task ID, followed by the
+// position for an array element.
+func (a *attempt) id() task.ID {
+	if a.unit == nil {
+		return a.task
+	}
+	return a.task + task.ID("."+strconv.Itoa(a.element))
+}

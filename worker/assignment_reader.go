@@ -1,0 +1,252 @@
+package worker
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"time"
+
+	"github.com/rs/zerolog"
+
+	"github.com/mwqueue/mw/coordinator"
+	"github.com/mwqueue/mw/task"
+	"github.com/mwqueue/mw/task/array"
+	"github.com/mwqueue/mw/worker/turns"
+)
+
+// reader reads assignments in batches. Each round trip reads one znode for every pending
+// assignment, so a new assignment never waits for another that needs several reads. Most
+// assignments need no read at all, because their data arrives with the listing.
+type reader struct {
+	s        batchReader
+	instance string
+	tree     string // see treeID
+	lease    uint64
+	log      zerolog.Logger
+
+	todo  *inbox[*pendingRead]
+	found *inbox[*pendingRead] // completed reads
+}
+
+// batchReader is the part of a session that reader uses.
+type batchReader interface {
+	ReadEach(ctx context.Context, reads []coordinator.Read) []coordinator.Got
+}
+
+// A pendingRead tracks the reads that turn a listed assignment into an attempt. The assignment
+// usually holds all the necessary data. Otherwise these steps follow, as needed:
+//
+//	onAssignment
+//	├─► onCancelMarker   the assignment is gone: check whether the task was cancelled
+//	├─► onTask           the spec, or the submit time for the expiry, is missing
+//	├─► onAttemptNames   a manual assignment has no attempt number
+//	└─► onLastAttempt    the task has run before: count the retries that it has used
+type pendingRead struct {
+	assignment *assignment
+	attempt    *attempt // the attempt to run; nil if the assignment is gone
+
+	created time.Time // creation time of the assignment, by the server's clock
+
+	read  coordinator.Read // the next read
+	then  readStep         // handles the next read; nil when no read is left
+	pause coordinator.Backoff
+}
+
+// A readStep handles the result of one read, and may request another with [pendingRead.next]. After
+// an error, the pendingRead starts over.
+type readStep func(reader, *pendingRead, coordinator.Got) error
+
+func (g *pendingRead) next(read coordinator.Read, then readStep) { g.read, g.then = read, then }
+
+// read queues assignments for the reader. It runs on the event loop.
+func (i *instance) read(list ...*assignment) { i.readWith(nil, list...) }
+
+// readWith is like read, but uses any assignment data that arrived with the listing.
+func (i *instance) readWith(prefetched map[string]coordinator.Got, list ...*assignment) {
+	readings := make([]*pendingRead, 0, len(list))
+	for _, a := range list {
+		if a == nil {
+			continue
+		}
+		g := &pendingRead{assignment: a, pause: coordinator.Backoff{First: minBackoff, Most: maxBackoff}}
+		if got, ok := prefetched[string(a.task)]; ok && i.reader.onAssignment(g, got) == nil && g.then == nil {
+			i.handleRead(g)
+			continue
+		}
+		readings = append(readings, g)
+	}
+	i.toRead.add(readings...)
+}
+
+// run processes queued reads until ctx is done.
+func (r reader) run(ctx context.Context) {
+	var readings []*pendingRead
+	for {
+		if len(readings) == 0 {
+			select {
+			case <-r.todo.ready:
+			case <-ctx.Done():
+				return
+			}
+		}
+		for _, g := range r.todo.take() {
+			if g.then == nil { // otherwise the first step used data from the listing
+				g.attempt = nil
+				g.next(coordinator.ReadData(task.AssignmentPath(r.instance, g.assignment.task)), reader.onAssignment)
+			}
+			readings = append(readings, g)
+		}
+		readings = r.advance(ctx, readings)
+	}
+}
+
+// advance performs one round trip and returns the pending reads that need another.
+func (r reader) advance(ctx context.Context, readings []*pendingRead) (left []*pendingRead) {
+	reads := make([]coordinator.Read, len(readings))
+	for n, g := range readings {
+		reads[n] = g.read
+	}
+	var found []*pendingRead
+	for n, got := range r.s.ReadEach(ctx, reads) {
+		g := readings[n]
+		then := g.then
+		g.then = nil
+		err := then(r, g, got)
+		switch {
+		case ctx.Err() != nil:
+			return nil
+		case err != nil:
+			r.log.Warn().Str("task", string(g.assignment.task)).Err(err).Msg("cannot read assignment; retrying")
+			time.AfterFunc(g.pause.Next(), func() { r.todo.add(g) })
+		case g.then != nil:
+			left = append(left, g)
+		default:
+			found = append(found, g)
+		}
+	}
+	r.found.add(found...)
+	return left
+}
+
+// onAssignment handles the assignment znode. An invalid task still becomes an attempt, with fault
+// set, so that the reason is recorded.
+func (r reader) onAssignment(g *pendingRead, got coordinator.Got) error {
+	id := g.assignment.task
+	elements, _, isUnit := array.ParseUnit(string(id))
+	switch {
+	case errors.Is(got.Err, coordinator.ErrNoNode) && isUnit:
+		return nil
+	case errors.Is(got.Err, coordinator.ErrNoNode):
+		g.next(coordinator.ReadData(task.CancelPath(r.instance, id)), reader.onCancelMarker)
+		return nil
+	case got.Err != nil:
+		return got.Err
+	}
+	a := &attempt{
+		instance: r.instance, tree: r.tree, lease: r.lease, task: id, fence: got.Stat.Czxid, assigned: task.ParseAssignment(got.Bytes), readAt: time.Now(),
+	}
+	if isUnit {
+		a.task = elements.Task.TaskID()
+		a.unit = &unit{assigned: turns.Assigned{Unit: elements, Instance: r.instance, Tree: r.tree, Record: array.ParseAssignment(got.Bytes), Fence: a.fence}}
+	}
+	g.attempt, g.created = a, got.Stat.Ctime
+	if a.assigned.Spec != "" {
+		a.spec, a.fault = parseSpec([]byte(a.assigned.Spec), isUnit, nil)
+		if a.spec.Expire <= 0 {
+			return r.resolveNumber(g)
+		}
+	}
+	g.next(coordinator.ReadData(task.Path(a.task)), reader.onTask)
+	return nil
+}
+
+// onCancelMarker handles the znode to which an assignment is renamed when its task is cancelled.
+func (r reader) onCancelMarker(g *pendingRead, got coordinator.Got) error {
+	if errors.Is(got.Err, coordinator.ErrNoNode) {
+		return nil
+	}
+	g.attempt = &attempt{instance: r.instance, task: g.assignment.task, fence: got.Stat.Czxid, cancelled: true}
+	return got.Err
+}
+
+// onTask handles the task znode.
+func (r reader) onTask(g *pendingRead, got coordinator.Got) error {
+	if got.Err != nil && !isPermanent(got.Err) {
+		return got.Err
+	}
+	a := g.attempt
+	if a.assigned.Spec == "" {
+		a.spec, a.fault = parseSpec(got.Bytes, a.unit != nil, got.Err)
+	}
+	if a.spec.Expire > 0 && got.Err == nil { // both times come from the server's clock, and the assignment is assumed to be new
+		a.expires = time.Now().Add(a.spec.Expires(got.Stat.Ctime).Sub(g.created))
+	}
+	return r.resolveNumber(g)
+}
+
+// resolveNumber determines the attempt number.
+func (r reader) resolveNumber(g *pendingRead) error {
+	a := g.attempt
+	if a.unit != nil {
+		a.unit.assigned.Once = a.spec.AtMostOnce
+		return nil
+	}
+	if a.number = a.assigned.Attempt; a.number <= 0 || a.number > task.MaxAttempts { // a manual assignment
+		g.next(coordinator.ReadChildren(task.Path(a.task)), reader.onAttemptNames)
+		return nil
+	}
+	return r.resolveCharged(g)
+}
+
+// onAttemptNames derives the attempt number from the task's earlier attempts.
+func (r reader) onAttemptNames(g *pendingRead, got coordinator.Got) error {
+	if got.Err != nil && !isPermanent(got.Err) {
+		return got.Err
+	}
+	g.attempt.number = 1 + task.LastAttempt(got.Names)
+	return r.resolveCharged(g)
+}
+
+// resolveCharged requests the previous attempt if it is needed to count the retries used so far.
+func (r reader) resolveCharged(g *pendingRead) error {
+	if a := g.attempt; a.spec.Retries > 0 && a.number > 1 {
+		g.next(coordinator.ReadData(task.AttemptPath(a.task, a.number-1)), reader.onLastAttempt)
+	}
+	return nil
+}
+
+// onLastAttempt handles the record of the previous attempt.
+func (r reader) onLastAttempt(g *pendingRead, got coordinator.Got) error {
+	if got.Err != nil && !isPermanent(got.Err) {
+		return got.Err
+	}
+	g.attempt.charged = task.ParseAttempt(got.Bytes).Charged
+	return nil
+}
+
+// isPermanent reports whether retrying a read would return the same error.
+func isPermanent(err error) bool {
+	return errors.Is(err, coordinator.ErrNoNode) || errors.Is(err, coordinator.ErrNoAuth)
+}
+
+// parseSpec parses and validates a task's spec. err is the error from reading data, if any. The
+// returned error explains why this worker cannot run the task.
+func parseSpec(data []byte, isUnit bool, err error) (task.Spec, error) {
+	if err != nil {
+		return task.Spec{}, fmt.Errorf("read task: %w", err)
+	}
+	spec, err := task.ParseSpec(data)
+	if unknown := spec.Unknown(task.Words()); len(unknown) > 0 {
+		return spec, errors.New(task.UnknownText("this worker", unknown))
+	}
+	if err == nil {
+		err = spec.Validate()
+	}
+	if err == nil && spec.Control != "" {
+		err = errors.New("worker: a control task can only be handled by the master")
+	}
+	if err == nil && isUnit != (spec.Array != nil) {
+		err = errors.New("worker: invalid assignment: arrays must be assigned as element ranges, and other tasks must not")
+	}
+	return spec, err
+}

@@ -1,0 +1,284 @@
+package worker
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"math/rand/v2"
+	"strconv"
+	"sync/atomic"
+	"time"
+
+	"github.com/mwqueue/mw/coordinator"
+	"github.com/mwqueue/mw/task"
+	"github.com/mwqueue/mw/worker/gpu"
+	"github.com/mwqueue/mw/worker/output"
+	"github.com/mwqueue/mw/worker/progress"
+	"github.com/mwqueue/mw/worker/trace"
+)
+
+// These errors are the causes with which an attempt's context is cancelled. The cause can also be
+// coordinator.ErrSessionLost.
+var (
+	// ErrTimedOut means that the attempt exceeded the task's timeout.
+	ErrTimedOut = errors.New("worker: timed out")
+
+	// ErrExpired means that the task's expiry time has passed.
+	ErrExpired = errors.New("worker: the task has expired")
+
+	// ErrStopped means that the worker is shutting down.
+	ErrStopped = errors.New("worker: stopped")
+
+	// ErrMoved means that the assignment was revoked, because the task was cancelled or reassigned
+	// to another worker. The attempt is recorded only if the task was cancelled.
+	ErrMoved = errors.New("worker: assignment taken away")
+)
+
+// maxErrorText is the maximum length of the error message in an attempt record.
+const maxErrorText = 2 << 10
+
+// attempt is one run of a task by one instance.
+type attempt struct {
+	instance string
+	tree     string // see treeID
+	lease    uint64 // the instance number, which identifies the lease in the guard
+	task     task.ID
+	number   int             // starts at 1; see exceedsLimit
+	fence    int64           // the zxid that created the assignment
+	assigned task.Assignment // the data of the assignment znode
+	spec     task.Spec
+	fault    error                // the reason why the task cannot be run, if any
+	gpus     gpu.Devices          // allocated exclusively to this attempt
+	charged  int                  // earlier attempts that count against the task's retries
+	expires  time.Time            // the task's expiry time; zero if it has none
+	moved    *atomic.Bool         // set by the event loop when the task is reassigned rather than cancelled
+	session  *coordinator.Session // the instance's session
+	readAt   time.Time            // when the assignment was read
+
+	tasks    resultReader // reads the results of dependencies
+	afterDir string       // directory with the results of dependencies; empty if there are none
+
+	results *scratch // holds the result file; nil for Go handlers, which use Task.SetResult
+	result  string   // path of the result file
+
+	progress       *progress.Attempt // set when the attempt starts
+	trace          *trace.Attempt    // nil if the task is not traced
+	progressSocket string            // path of the command's progress socket; empty if there is none
+
+	cancelled bool // cancelled before the assignment was read; the attempt is incomplete and must not run
+
+	// These fields are set for array elements; see array_unit.go.
+	unit    *unit // nil if the task is not an array
+	element int   // position of the element in the array
+}
+
+// conclude applies the task's retry policy. It returns the completed record and the task's final
+// status, or "" if the task runs again. An invalid task is never retried.
+func (a *attempt) conclude(r task.Attempt) (task.Attempt, task.Status) {
+	spec := a.spec
+	if a.fault != nil {
+		spec = task.Spec{}
+	}
+	if r.Deaths = a.assigned.Lost; r.Outcome == task.OutcomeLost {
+		r.Deaths++
+	}
+	return spec.Conclude(r, a.number, a.charged, rand.Float64())
+}
+
+// grace returns the time between SIGTERM and SIGKILL for the attempt's command.
+func (w *Worker) grace(a *attempt) time.Duration {
+	return cmp.Or(time.Duration(a.spec.Grace), w.cfg.StopGrace)
+}
+
+// exceedsLimit reports whether the attempt number is above task.MaxAttempts.
+func (a *attempt) exceedsLimit() bool { return a.number > task.MaxAttempts }
+
+func (a *attempt) output() output.Attempt {
+	return output.Attempt{Tree: a.tree, Task: a.id(), Number: a.number}
+}
+
+// attemptEnd is the event that the event loop receives when an attempt finishes.
+type attemptEnd struct {
+	assignment *assignment
+	attempt    *attempt
+	record     task.Attempt
+
+	// If there is no record, one of these errors is set.
+	notStarted error // errNeverRan, or an error from markStarted
+	fault      error // a fault of the worker prevented the start
+}
+
+// start runs an attempt in a pooled goroutine. The result goes to the event loop of this instance
+// or a later one. start runs on the event loop.
+func (i *instance) start(live context.Context, a *assignment) {
+	ctx, cancel := context.WithCancelCause(live)
+	i.runs[a] = cancel
+	w, attempt := i.w, a.attempt
+	attempt.moved, attempt.session, attempt.tasks = new(atomic.Bool), i.s, i.s
+	if attempt.unit != nil {
+		i.startUnit(ctx, cancel, a)
+		return
+	}
+	w.stats.observeStart(attempt)
+	i.log.Debug().Str("task", string(a.task)).Int("attempt", attempt.number).Msg("attempt started")
+	w.pool.Go(func() {
+		e := &attemptEnd{assignment: a, attempt: attempt}
+		if !attempt.exceedsLimit() {
+			if e.notStarted = markStarted(ctx, i.s, attempt); e.notStarted == nil {
+				e.record, e.fault = w.run(ctx, attempt)
+			}
+			if errors.Is(e.fault, errNeverRan) {
+				e.notStarted, e.fault = e.fault, nil
+			}
+		}
+		cancel(nil)
+		w.ended.add(e)
+	})
+}
+
+// run executes an attempt and returns its record. It blocks until everything that the attempt
+// started has exited; cancelling ctx stops the attempt. An error means that a fault of this worker
+// prevented the start, so another worker may succeed.
+func (w *Worker) run(ctx context.Context, a *attempt) (task.Attempt, error) {
+	if a.unit == nil {
+		if err := w.dir.restore(); err != nil {
+			return task.Attempt{}, err
+		}
+		defer w.dir.outputs.Begin(a.output())()
+	} else if !w.isFunction(a.spec) { // a Go handler has no output until it returns
+		defer w.dir.outputs.BeginElement(a.output())()
+	}
+	a.progress = w.progress.Begin(a.id(), a.number)
+	defer a.progress.End()
+	defer w.stats.trackRunning(a.spec, a.progress)()
+	a.trace = w.traces.Begin(a.spec.Env["TRACEPARENT"])
+	started, live := time.Now(), ctx
+	var deadline time.Time
+	if timeout := time.Duration(a.spec.Timeout); timeout > 0 {
+		deadline = started.Add(timeout)
+		var cancel context.CancelFunc
+		ctx, cancel = context.WithDeadlineCause(ctx, deadline, ErrTimedOut)
+		defer cancel()
+	}
+	if !a.expires.IsZero() {
+		if deadline.IsZero() || a.expires.Before(deadline) {
+			deadline = a.expires
+		}
+		var cancel context.CancelFunc
+		ctx, cancel = context.WithDeadlineCause(ctx, a.expires, ErrExpired)
+		defer cancel()
+	}
+
+	var r task.Attempt
+	var err error
+	switch {
+	case errors.Is(context.Cause(ctx), ErrExpired): // expired before the start
+		r.Outcome = task.OutcomeExpired
+	case a.fault != nil:
+		r, err = startFailure(&startError{exitNotExecutable, a.fault})
+	case w.isFunction(a.spec):
+		r, err = w.withResults(ctx, a, func() (task.Attempt, error) { return w.runHandler(ctx, a, deadline) })
+	case a.spec.Handler != "":
+		r, err = w.withResults(ctx, a, func() (task.Attempt, error) { return w.runProgram(live, ctx, a, deadline) })
+	default:
+		r, err = w.withResults(ctx, a, func() (task.Attempt, error) { return w.runCommand(live, ctx, a, deadline) })
+	}
+	if err != nil {
+		return r, err
+	}
+	r.Worker = a.instance
+	// Otherwise clients have nothing to fetch.
+	if r.Outcome != task.OutcomeDone || r.StdoutBytes+r.StderrBytes+int64(r.Files) > 0 {
+		r.Addr, r.Store = w.advertised, w.dir.store
+	}
+	r.Error = r.Error[:min(len(r.Error), maxErrorText)]
+	r.Started, r.Ended = started.UTC(), time.Now().UTC()
+	a.exportSpans(r)
+	return r, nil
+}
+
+// outcomeOf maps a cancellation cause to an outcome. ErrMoved maps to cancelled, because the
+// attempts of reassigned tasks are never reported.
+func outcomeOf(cause error) task.Outcome {
+	switch {
+	case errors.Is(cause, ErrTimedOut):
+		return task.OutcomeTimedOut
+	case errors.Is(cause, ErrExpired):
+		return task.OutcomeExpired
+	case errors.Is(cause, ErrMoved):
+		return task.OutcomeCancelled
+	}
+	return task.OutcomeInterrupted
+}
+
+// handleAttemptEnd handles a finished attempt of this instance or an earlier one. It runs on the
+// event loop.
+func (i *instance) handleAttemptEnd(e *attemptEnd) {
+	i.logEnd(e)
+	i.w.gpus.Return(e.attempt.gpus)
+	if e.attempt.unit != nil {
+		i.handleUnitEnd(e)
+		return
+	}
+	r := newReport(e)
+	if r.instance != i.name {
+		i.slots.release()
+		i.inherited--
+		if e.assignment.phase != stopping { // otherwise the task was moved before the session ended
+			i.w.queueReport(r)
+		}
+		return
+	}
+	delete(i.runs, e.assignment)
+	wanted, again := i.slots.ended(e.assignment)
+	if wanted {
+		i.w.queueReport(r)
+	}
+	i.read(again)
+}
+
+// logEnd logs a finished attempt and updates the worker's start backoff.
+func (i *instance) logEnd(e *attemptEnd) {
+	id := string(e.assignment.task)
+	switch {
+	case e.attempt.exceedsLimit():
+		i.log.Warn().Str("task", id).Msg("attempt limit reached; marking the task dead")
+	case e.notStarted != nil:
+		i.log.Debug().Str("task", id).Err(e.notStarted).Msg("attempt not started, handed back")
+	case e.fault != nil:
+		log := i.log.Debug()
+		if i.w.backoff.failed(time.Now()) {
+			log = i.log.Warn()
+		}
+		log.Str("task", id).Err(e.fault).Msg("attempt could not be started, task handed back")
+	default:
+		isCommand := e.attempt.fault == nil && !i.w.isFunction(e.attempt.spec)
+		if isCommand && i.w.backoff.passed(time.Now()) {
+			i.log.Info().Msg("worker can start tasks again")
+		}
+		if e.attempt.unit != nil {
+			i.log.Debug().Str("task", id).Msg("unit ended")
+			return
+		}
+		i.log.Debug().Str("task", id).Int("attempt", e.attempt.number).
+			Str("outcome", string(e.record.Outcome)).Dur("took", e.record.Ended.Sub(e.record.Started)).Msg("attempt ended")
+	}
+}
+
+// exportSpans exports the spans of a finished attempt, if its task is traced.
+func (a *attempt) exportSpans(r task.Attempt) {
+	if a.trace == nil {
+		return
+	}
+	about := [][2]string{{"mw.task", string(a.id())}, {"mw.queue", a.spec.QueueName()}, {"mw.name", a.spec.Name}}
+	if a.number == 1 {
+		since := a.readAt.Add(-time.Duration(a.assigned.Waited) * time.Second)
+		a.trace.Waited(trace.Span{Name: "mw wait", Start: since, End: r.Started, Attributes: about})
+	}
+	failed := ""
+	if r.Outcome != task.OutcomeDone {
+		failed = cmp.Or(r.Error, string(r.Outcome))
+	}
+	a.trace.End(trace.Span{Name: "mw run", Start: r.Started, End: r.Ended, Failed: failed, Attributes: append(about,
+		[2]string{"mw.attempt", strconv.Itoa(a.number)}, [2]string{"mw.worker", a.instance}, [2]string{"mw.outcome", string(r.Outcome)})})
+}

@@ -1,0 +1,84 @@
+package worker_test
+
+import (
+	"context"
+	"os"
+	"strings"
+	"testing"
+
+	"github.com/mwqueue/mw/coordinator"
+	"github.com/mwqueue/mw/task"
+	"github.com/mwqueue/mw/worker"
+)
+
+// A task receives the results of its dependencies, including those that have moved to the history.
+func TestTaskReceivesDependencyResults(t *testing.T) {
+	cfg, p := serverAndDriver(t)
+	startWorker(t, worker.Config{Coordinator: cfg, Slots: 1, Handlers: map[string]worker.Handler{
+		"list": func(_ context.Context, t worker.Task) ([]byte, error) {
+			files, err := os.ReadDir(t.After)
+			return []byte(files[0].Name()), err
+		},
+	}})
+	inst := p.instance("w1")
+	for _, spec := range []string{`printf one >$MW_RESULT; exit 1`, `echo ${MW_AFTER-nothing before}`} {
+		id := p.submit(spec)
+		p.assign(inst, id, "")
+		p.attempt(id, 1)
+	}
+	past := task.ParseHistory(1, nil)
+	for n, last := range map[task.Seq]task.Attempt{
+		256: {Result: task.Tail("old")},
+		257: {Result: task.Tail(strings.Repeat("long", 1000))}, // too long for the history
+	} {
+		past.Add(task.Finished{ID: n.TaskID(), Status: task.StatusDone, Attempts: 1, Last: last})
+	}
+	for _, node := range []struct {
+		path string
+		data []byte
+	}{{task.HistoryPath, nil}, {task.HistoryBlockPath(1), past.Encode()}} {
+		if _, err := p.s.Create(t.Context(), node.path, node.data, coordinator.Persistent); err != nil {
+			t.Fatal(err)
+		}
+	}
+	const after = `"after":[{"task":"task-0000000000"},{"task":"task-0000000001"},{"task":"task-0000000256"},{"task":"task-0000000257"},{"task":"task-0000000258"}]`
+	for spec, want := range map[string]string{
+		`{"shell":"cd $MW_AFTER && grep -c '' * ; cat *",` + after + `}`: "task-0000000000:1\ntask-0000000001:0\ntask-0000000256:1\noneold",
+		`{"handler":"list",` + after + `}`:                               "task-0000000000",
+	} {
+		id := p.submit(spec)
+		p.assign(inst, id, "")
+		if a, _ := p.attempt(id, 1); string(a.Stdout) != want {
+			t.Errorf("%s finds\n%s, want\n%s (%s)", spec, a.Stdout, want, a.Error)
+		}
+	}
+}
+
+func TestInvalidResultFailsTask(t *testing.T) {
+	cfg, p := serverAndDriver(t)
+	startWorker(t, worker.Config{Coordinator: cfg, Slots: 1})
+	inst := p.instance("w1")
+	tests := []struct {
+		name, command string
+		status        task.Status
+		bytes         int
+		err           string
+	}{
+		{name: "maximum length", command: `head -c 65536 /dev/zero >$MW_RESULT`, status: "done", bytes: 65536},
+		{name: "too long", command: `head -c 65537 /dev/zero >$MW_RESULT`, status: "failed", err: "the result is 65537 bytes, over the limit of 65536"},
+		{name: "a directory", command: `mkdir $MW_RESULT`, status: "failed", err: "not a regular file"},
+		{name: "a link", command: `ln -s /etc/passwd $MW_RESULT`, status: "failed", err: "cannot read"},
+		{name: "a pipe", command: `mkfifo $MW_RESULT`, status: "failed", err: "not a regular file"},
+	}
+	for _, tt := range tests {
+		t.Run(tt.name, func(t *testing.T) {
+			p := driver{t, p.s}
+			id := p.submit(tt.command)
+			p.assign(inst, id, "")
+			a, status := p.attempt(id, 1)
+			if status != tt.status || len(a.Result) != tt.bytes || !strings.Contains(a.Error, tt.err) {
+				t.Errorf("got %s with %d bytes and error %q, want %s, %d and %q", status, len(a.Result), a.Error, tt.status, tt.bytes, tt.err)
+			}
+		})
+	}
+}

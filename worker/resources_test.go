@@ -1,0 +1,89 @@
+package worker
+
+import (
+	"strings"
+	"syscall"
+	"testing"
+	"time"
+
+	"github.com/mwqueue/mw/task"
+	"github.com/mwqueue/mw/worker/gpu"
+	"github.com/mwqueue/mw/worker/guard"
+)
+
+// An attempt waits for GPUs that another attempt holds, even an attempt of an earlier instance. It
+// does not block other attempts while it waits.
+func TestAttemptsHaveTheirOwnGPUs(t *testing.T) {
+	noEnv := func(string) (string, bool) { return "", false }
+	devices, err := gpu.Find(t.TempDir(), noEnv, gpu.Wanted{IDs: []string{"0", "2"}})
+	if err != nil {
+		t.Fatal(err)
+	}
+	pool := gpu.NewPool(devices)
+	assign := func(s *slots, id task.ID, gpus int64) {
+		spec := task.Spec{Shell: "true"}
+		if gpus > 0 {
+			spec.Needs = task.Amounts{task.GPUs: gpus}
+		}
+		s.found(s.add(id), &attempt{task: id, spec: spec}, time.Time{})
+	}
+	start := func(s *slots, want string) (ready []*assignment) {
+		t.Helper()
+		var got []string
+		ready = s.start()
+		for _, a := range ready {
+			got = append(got, string(a.task)+":"+strings.Join(a.attempt.gpus.IDs, "+"))
+		}
+		if text := strings.Join(got, " "); text != want {
+			t.Errorf("started %q, want %q", text, want)
+		}
+		return ready
+	}
+
+	before := newSlots(8, 0)
+	before.gpus = pool
+	assign(before, "a", 1)
+	old := start(before, "a:0")[0]
+
+	s := newSlots(8, 1)
+	s.gpus = pool
+	assign(s, "b", 2)
+	assign(s, "c", 0)
+	assign(s, "d", 1)
+	assign(s, "e", 1)
+	d := start(s, "c: d:2")[1]
+	pool.Return(old.attempt.gpus)
+	s.release()
+	start(s, "e:0")
+	pool.Return(d.attempt.gpus)
+	start(s, "")
+}
+
+// The kill itself is tested in package cgroup.
+func TestRecordNamesExceededMemoryLimit(t *testing.T) {
+	const reason = "used more than its --mem 100M"
+	tests := []struct {
+		name  string
+		ended guard.End
+		cause error
+		want  task.Outcome
+		exit  int
+		error string
+	}{
+		{name: "killed", ended: guard.End{Signal: syscall.SIGKILL}, want: task.OutcomeFailed, exit: 137, error: reason},
+		{name: "too little to start", ended: guard.End{Errno: syscall.E2BIG}, want: task.OutcomeFailed, exit: 137, error: reason},
+		{
+			name: "on a full disk", ended: guard.End{Signal: syscall.SIGKILL, Stdout: guard.Output{Fault: "full"}},
+			want: task.OutcomeFailed, exit: 137, error: reason + "; stdout not kept: full",
+		},
+		{name: "timed out first", ended: guard.End{Signal: syscall.SIGTERM}, cause: ErrTimedOut, want: task.OutcomeTimedOut, exit: 143},
+		{name: "succeeded anyway", want: task.OutcomeDone},
+	}
+	for _, tt := range tests {
+		r := commandRecord(execErrorAsKill(tt.ended), tt.cause, false)
+		recordOutOfMemory(&r, 100<<20)
+		if r.Outcome != tt.want || r.Exit != tt.exit || r.Error != tt.error {
+			t.Errorf("%s: %s, exit %d, %q, want %s, %d, %q", tt.name, r.Outcome, r.Exit, r.Error, tt.want, tt.exit, tt.error)
+		}
+	}
+}
