@@ -207,5 +207,5 @@ func TestProgressOfRunningTaskIsServed(t *testing.T) {
 	if _, body := get(t, metrics, ""); strings.Contains(body, "mw_task_progress_ratio{") {
 		t.Errorf("metrics contain progress after the task finished: %s", body)
 	}
-	worker.Report(t.Context(), 1, "to nobody")
+	worker.Report(t.Context(), 1, "ignored")
 }

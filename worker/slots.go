@@ -51,7 +51,7 @@ type assignment struct {
 	task     task.ID // a task ID, or a unit name such as "task-0000000042.100-199"
 	phase    phase
 	attempt  *attempt  // set from the queued phase on
-	since    time.Time // when it was queued
+	since    time.Time // when the assignment was queued
 	listed   int       // number of the newest listing that contains the assignment
 	relisted bool      // listed again since the read began, so the read may be stale
 
@@ -61,7 +61,7 @@ type assignment struct {
 type phase uint8
 
 const (
-	unread     phase = iota // its data is being read
+	unread     phase = iota // the znode is being read
 	queued                  // waiting for a slot
 	testWorker              //
 	stopping                // deleted while running; the attempt is being killed and will not be reported
@@ -145,8 +145,8 @@ func (s *slots) forget(a *assignment) {
 }
 
 // found queues the attempt that was read from an assignment. It does nothing if the assignment is
-// not listed any more. It returns true if the task is cancelled; the caller must then report that
-// instead of starting it.
+// missing from the newest listing. It returns true if the task is cancelled; the caller must then
+// report the cancellation.
 func (s *slots) found(a *assignment, attempt *attempt, now time.Time) (unstarted bool) {
 	if s.assignments[a.task] != a || a.phase != unread {
 		return false
@@ -269,7 +269,7 @@ func (s *slots) release() { s.busy-- }
 // returns it for rereading.
 func (s *slots) closed(a *assignment, zxid int64) (again *assignment) {
 	s.forget(a)
-	if s.zxid > 0 && s.zxid < zxid { // if it was assigned anew, a newer list will come
+	if s.zxid > 0 && s.zxid < zxid { // a newer listing will show any reassignment
 		s.reported[a.task] = zxid
 		return nil
 	}

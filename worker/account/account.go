@@ -1,20 +1,23 @@
-// Package account is another user of this machine, as whom a worker of root's runs commands.
+// Package account lets a worker that runs as root prepare and check files on behalf of the
+// unprivileged user that runs its commands. This package is part of mw's implementation and is not
+// meant for users. Its exported names are kept for compatibility.
 //
-//	a, err := account.Find("mw")                // as --run-as has it
-//	err = a.MakeWay("/var/lib/mw-worker")       // where a command passes through, and can replace nothing
-//	err = a.Do(func() error { … })              // opens, lists and finds only what the user may
-//	err = a.Own("/var/lib/mw-worker/scratch/x") // a directory that we have made for a command
+//	a, err := account.Find("mw")                // the value of --run-as
+//	err = a.MakeWay("/var/lib/mw-worker")       // the user can traverse it, but not modify it
+//	err = a.Do(func() error { … })              // runs with the user's file permissions
+//	err = a.Own("/var/lib/mw-worker/scratch/x") // transfers a directory to the user
 //
-// # Who owns what
+// # Ownership
 //
-//	root   the worker's directory, and all on the way to it
-//	user   what is made for one command: the directory that it runs in, its stdin, its result
+//	root   the worker's directory and all its ancestors
+//	user   the files of one command: its working directory, stdin and result
 //
-// The worker reads, copies and removes what a command has left, while other commands of the same user may
-// still change it: a file may become a link to one that the user must not see. So whoever works there does not
-// follow links out of the directory (os.Root), and asks what the user could read: see [MayRead].
+// The worker reads, copies and removes a command's files while other commands of the same user can
+// still modify them, for example by replacing a file with a link to a secret. Code that handles
+// these files must not follow symlinks out of the directory (use os.Root), and must check
+// [MayRead].
 //
-// A nil *Account is the user of this process, for whom nothing has to be done.
+// A nil *Account represents the user of this process.
 package account
 
 import (
@@ -30,20 +33,21 @@ import (
 	"syscall"
 )
 
-// An Account is a user other than root.
+// An Account is a local user other than root.
 type Account struct {
 	Name, Home string
 	UID, GID   uint32
-	Groups     []uint32 // all that the user is in
+	Groups     []uint32 // all of the user's groups
 }
 
-// Find returns the account that text names: USER, or USER:GROUP for another group than its first. Both may be numbers,
-// which need not be in /etc/passwd if both are given. The error says why this process cannot run commands as that user.
+// Find looks up an account given as USER or USER:GROUP. GROUP overrides the primary group. Both can
+// be numeric IDs, and a numeric user needs no entry in /etc/passwd if GROUP is given. Find fails if
+// this process cannot run commands as that user.
 func Find(text string) (*Account, error) {
 	name, group, hasGroup := strings.Cut(text, ":")
 	switch {
 	case runtime.GOOS != "linux":
-		return nil, errors.New("commands run as another user on Linux only")
+		return nil, errors.New("running commands as another user is only supported on Linux")
 	case os.Geteuid() != 0:
 		return nil, errors.New("only root can run commands as another user: start the worker as root")
 	case name == "" || hasGroup && group == "":
@@ -54,7 +58,7 @@ func Find(text string) (*Account, error) {
 		return nil, err
 	}
 	if a.UID == 0 {
-		return nil, fmt.Errorf("commands run as %s without this: name another user", name)
+		return nil, fmt.Errorf("user %s has UID 0: choose an unprivileged user", name)
 	}
 	if hasGroup {
 		if a.GID, err = findGroup(group); err != nil {
@@ -64,18 +68,18 @@ func Find(text string) (*Account, error) {
 	return a, nil
 }
 
-// find returns a user by its name or number. One without an entry has no groups, and no home; then hasGroup must say that
-// it gets one.
+// find looks up a user by name or ID. If hasGroup is true, an unknown numeric ID is accepted, with
+// no groups and "/" as its home.
 func find(name string, hasGroup bool) (*Account, error) {
 	u, err := user.Lookup(name)
 	if err != nil {
 		u, err = user.LookupId(name)
 	}
-	if uid, notNumber := number(name); err != nil && hasGroup && notNumber == nil {
+	if uid, notNumber := parseID(name); err != nil && hasGroup && notNumber == nil {
 		return &Account{Name: name, Home: "/", UID: uid}, nil
 	}
 	if err != nil {
-		return nil, fmt.Errorf("this machine has no user %s: useradd -r %[1]s makes one", name)
+		return nil, fmt.Errorf("this machine has no user %s: create it with useradd -r %[1]s", name)
 	}
 	groups, err := u.GroupIds()
 	if err != nil {
@@ -83,7 +87,7 @@ func find(name string, hasGroup bool) (*Account, error) {
 	}
 	var ids []uint32
 	for _, text := range append([]string{u.Uid, u.Gid}, groups...) {
-		id, err := number(text)
+		id, err := parseID(text)
 		if err != nil {
 			return nil, fmt.Errorf("user %s: %w", name, err)
 		}
@@ -94,21 +98,21 @@ func find(name string, hasGroup bool) (*Account, error) {
 
 func findGroup(name string) (uint32, error) {
 	if g, err := user.LookupGroup(name); err == nil {
-		return number(g.Gid)
+		return parseID(g.Gid)
 	}
-	gid, err := number(name)
+	gid, err := parseID(name)
 	if err != nil {
 		return 0, fmt.Errorf("this machine has no group %s", name)
 	}
 	return gid, nil
 }
 
-func number(text string) (uint32, error) {
+func parseID(text string) (uint32, error) {
 	n, err := strconv.ParseUint(text, 10, 32)
 	return uint32(n), err
 }
 
-// Credential is what a process needs to become the user.
+// Credential returns the credentials for starting a process as the user, or nil for a nil Account.
 func (a *Account) Credential() *syscall.Credential {
 	if a == nil {
 		return nil
@@ -116,7 +120,7 @@ func (a *Account) Credential() *syscall.Credential {
 	return &syscall.Credential{Uid: a.UID, Gid: a.GID, Groups: a.Groups}
 }
 
-// Own gives the user what we have made for a command. If path is a link, it gets the link.
+// Own makes the user the owner of path. It does not follow symlinks.
 func (a *Account) Own(path string) error {
 	if a == nil {
 		return nil
@@ -124,8 +128,9 @@ func (a *Account) Own(path string) error {
 	return os.Lchown(path, int(a.UID), int(a.GID))
 }
 
-// MayRead reports whether who owns the directory dir may read a file that this process has opened there: root can open
-// more, such as a file of its own to which the owner has made a hard link.
+// MayRead reports whether the owner of dir is allowed to read a file that this process found in
+// dir. The check is needed because root can open any file, including a root-only file that the
+// owner has hard-linked into dir.
 func MayRead(dir, file fs.FileInfo) bool {
 	owner, ok := dir.Sys().(*syscall.Stat_t)
 	of, ok2 := file.Sys().(*syscall.Stat_t)
@@ -136,7 +141,8 @@ func MayRead(dir, file fs.FileInfo) bool {
 	return mode&0o004 != 0 || mode&0o040 != 0 && of.Gid == owner.Gid
 }
 
-// bits returns which of unix.R_OK, W_OK and X_OK the mode of a file gives to the user.
+// bits returns the combination of unix.R_OK, W_OK and X_OK that a file's owner, group and mode
+// grant to the user.
 func (a *Account) bits(uid, gid, mode uint32) uint32 {
 	switch {
 	case uid == a.UID:

@@ -12,8 +12,9 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// stranger returns a user who is nobody on this machine.
-func stranger(t *testing.T) *Account {
+// unknownUser returns an account that has no entry on this machine. It skips the test unless it
+// runs as root on Linux.
+func unknownUser(t *testing.T) *Account {
 	t.Helper()
 	if runtime.GOOS != "linux" || os.Geteuid() != 0 {
 		t.Skip("not tested: only root on Linux can run commands as another user")
@@ -25,8 +26,8 @@ func stranger(t *testing.T) *Account {
 	return a
 }
 
-// open returns a directory that everybody can pass through.
-func open(t *testing.T) string {
+// traversableDir returns a temporary directory that all users can traverse.
+func traversableDir(t *testing.T) string {
 	t.Helper()
 	dir, err := os.MkdirTemp("/tmp", "mwtest") // TMPDIR may be below a private directory
 	if err != nil {
@@ -42,8 +43,8 @@ func open(t *testing.T) string {
 	return dir
 }
 
-func TestWhoCanBeFound(t *testing.T) {
-	stranger(t)
+func TestFind(t *testing.T) {
+	unknownUser(t)
 	a, err := Find("nobody")
 	if err != nil || a.UID == 0 || a.Name != "nobody" || a.Home == "" || len(a.Groups) == 0 {
 		t.Errorf("nobody: %+v, %v", a, err)
@@ -54,11 +55,11 @@ func TestWhoCanBeFound(t *testing.T) {
 	for text, want := range map[string]string{
 		"":            "is not USER or USER:GROUP",
 		"nobody:":     "is not USER or USER:GROUP",
-		"no-such":     "this machine has no user no-such: useradd -r no-such makes one",
+		"no-such":     "this machine has no user no-such: create it with useradd -r no-such",
 		"64123":       "this machine has no user 64123",
 		"nobody:none": "this machine has no group none",
-		"root":        "commands run as root without this",
-		"0:64124":     "commands run as 0 without this",
+		"root":        "user root has UID 0",
+		"0:64124":     "user 0 has UID 0",
 	} {
 		if a, err := Find(text); err == nil || !strings.Contains(err.Error(), want) {
 			t.Errorf("%q: %+v, %v, want an error with %q", text, a, err, want)
@@ -67,7 +68,7 @@ func TestWhoCanBeFound(t *testing.T) {
 }
 
 func TestDoHasTheRightsOfTheUser(t *testing.T) {
-	a, dir := stranger(t), open(t)
+	a, dir := unknownUser(t), traversableDir(t)
 	secret, theirs := filepath.Join(dir, "secret"), filepath.Join(dir, "theirs")
 	if err := errors.Join(os.WriteFile(secret, nil, 0o600), os.WriteFile(theirs, nil, 0o600), a.Own(theirs)); err != nil {
 		t.Fatal(err)
@@ -93,7 +94,7 @@ func TestDoHasTheRightsOfTheUser(t *testing.T) {
 	}
 }
 
-func TestRightsByTheMode(t *testing.T) {
+func TestPermissionBits(t *testing.T) {
 	a := &Account{UID: 7, GID: 8, Groups: []uint32{9}}
 	for _, tt := range []struct{ uid, gid, mode, want uint32 }{
 		{7, 8, 0o477, 4}, {1, 8, 0o727, 2}, {1, 9, 0o717, 1}, {1, 1, 0o775, 5},
@@ -104,8 +105,8 @@ func TestRightsByTheMode(t *testing.T) {
 	}
 }
 
-func TestTheWayToTheDataIsRoots(t *testing.T) {
-	a, dir := stranger(t), open(t)
+func TestMakeWay(t *testing.T) {
+	a, dir := unknownUser(t), traversableDir(t)
 	make := func(name string, mode fs.FileMode, isTheirs bool) {
 		t.Helper()
 		path := filepath.Join(dir, name)
@@ -125,7 +126,7 @@ func TestTheWayToTheDataIsRoots(t *testing.T) {
 	for name, want := range map[string]string{
 		"new/a/b":  "",
 		"tmp/new":  "",
-		"private":  "", // a worker had it whose commands ran as itself
+		"private":  "", // created by a worker without --run-as
 		"closed/a": "may not enter " + dir + "/closed",
 		"theirs/a": "could replace what the worker keeps in " + dir + "/theirs: keep it elsewhere",
 		"theirs":   "could replace what the worker keeps in " + dir + "/theirs: chown -R root " + dir + "/theirs",
@@ -138,14 +139,14 @@ func TestTheWayToTheDataIsRoots(t *testing.T) {
 		}
 	}
 	if _, err := os.Stat(filepath.Join(dir, "closed/a")); err == nil {
-		t.Error("a directory was made that is of no use")
+		t.Error("MakeWay created a directory that the user cannot reach")
 	}
 	if info, err := os.Stat(filepath.Join(dir, "new/a/b")); err != nil || info.Mode().Perm() != 0o711 {
 		t.Errorf("made with %v, %v", info.Mode(), err)
 	}
 }
 
-func TestResolvePassesLinks(t *testing.T) {
+func TestResolveFollowsSymlinks(t *testing.T) {
 	dir, err := Resolve(t.TempDir())
 	if err != nil {
 		t.Fatal(err)

@@ -1,23 +1,25 @@
-// Package cgroup bounds the memory of commands, by a cgroup v2 for each.
+// Package cgroup limits the memory of commands by running each in its own v2 cgroup. This package
+// is part of mw's implementation and is not meant for users. Its exported names are kept for
+// compatibility.
 //
-//	tree, err := cgroup.Open("/", "3f9a21c7")    // once, before this process starts others
+//	tree, err := cgroup.Open("/", "3f9a21c7") // once, before starting any child process
 //	group, err := tree.Limit("task-0000000042.1", 100<<20)
-//	// start a process in group.Dir, and wait for its end
-//	tooMuch := group.Exceeded()
+//	// start a process in group.Dir, and wait for it to exit
+//	oom := group.Exceeded()
 //	group.Remove()
 //
-// # Where the cgroups are
+// # Hierarchy
 //
-// All are children of the cgroup that this process was started in:
+// All cgroups are children of the cgroup in which this process was started:
 //
-//	worker.service                     memory.max etc. are its owner's
-//	├── mw-worker                      this process, and what it starts otherwise
-//	├── mw-3f9a21c7-task-0000000042.1  memory.max is the command's
+//	worker.service                     limits set by the service manager
+//	├── mw-worker                      this process and its other children
+//	├── mw-3f9a21c7-task-0000000042.1  one command, with its own memory.max
 //	└── …
 //
-// A cgroup that bounds the memory of its children has no processes of its own (Linux, Control Group
-// v2, "No Internal Process Constraint"), so this process moves into one of them. Only the root of all
-// cgroups may have both; there it stays.
+// A cgroup that enables the memory controller for its children cannot contain processes (Linux,
+// Control Group v2, "No Internal Process Constraint"), so this process moves into mw-worker. The
+// root cgroup is exempt from that rule, so a process in it does not move.
 package cgroup
 
 import (
@@ -33,10 +35,10 @@ import (
 	"time"
 )
 
-// Why there are no cgroups for us.
+// Reasons why cgroups are unavailable.
 var (
-	errNone   = errors.New("there is no cgroup v2 at /sys/fs/cgroup")
-	errShared = errors.New("other processes are in the worker's cgroup")
+	errNoCgroupV2 = errors.New("there is no cgroup v2 at /sys/fs/cgroup")
+	errShared     = errors.New("other processes are in the worker's cgroup")
 )
 
 const (
@@ -44,15 +46,15 @@ const (
 	leaf  = "mw-worker"
 )
 
-// Tree is where the cgroups of commands are made. Its methods may be called from any goroutine.
+// Tree creates the cgroups of commands. Its methods are safe for concurrent use.
 type Tree struct {
-	dir   string // the parent of all
+	dir   string // the parent cgroup
 	owner string
 }
 
-// Open prepares cgroups that bound memory. The error says why this process may make none. It must not
-// have started others yet. root is "/" but in tests. owner names the directory of the worker, which no
-// other one has meanwhile: what an earlier one has left is removed.
+// Open prepares the hierarchy, or returns the reason why this process cannot create cgroups. The
+// process must not have any children yet. root is "/" except in tests. owner is the ID of the
+// worker's directory; cgroups left by an earlier worker with the same owner are removed.
 func Open(root, owner string) (*Tree, error) {
 	own, err := ownCgroup(root)
 	if err != nil {
@@ -62,7 +64,7 @@ func Open(root, owner string) (*Tree, error) {
 	controllers, err := os.ReadFile(filepath.Join(t.dir, "cgroup.controllers"))
 	switch {
 	case errors.Is(err, fs.ErrNotExist):
-		return nil, errNone
+		return nil, errNoCgroupV2
 	case err != nil:
 		return nil, err
 	case !hasMemory(controllers):
@@ -72,7 +74,7 @@ func Open(root, owner string) (*Tree, error) {
 	if err != nil {
 		return nil, err
 	}
-	if err := errors.Join(t.enable(), t.try()); err != nil {
+	if err := errors.Join(t.enable(), t.probe()); err != nil {
 		leave()
 		return nil, err
 	}
@@ -88,17 +90,18 @@ func ownCgroup(root string) (string, error) {
 			return "/" + own, nil
 		}
 	}
-	return "", errNone
+	return "", errNoCgroupV2
 }
 
 func hasMemory(controllers []byte) bool {
 	return slices.Contains(strings.Fields(string(controllers)), "memory")
 }
 
-// move moves this process out of the cgroup that is to have children, unless that is the root of all.
-// leave undoes it.
+// move moves this process into a child cgroup, unless it is in the root cgroup. leave reverses the
+// move.
 func (t *Tree) move() (leave func(), err error) {
-	if _, err := os.Stat(filepath.Join(t.dir, "cgroup.type")); errors.Is(err, fs.ErrNotExist) { // the root has none
+	// Only the root cgroup lacks this file.
+	if _, err := os.Stat(filepath.Join(t.dir, "cgroup.type")); errors.Is(err, fs.ErrNotExist) {
 		return func() {}, nil
 	}
 	here, err := os.ReadFile(filepath.Join(t.dir, "cgroup.procs"))
@@ -124,7 +127,7 @@ func (t *Tree) move() (leave func(), err error) {
 	return leave, nil
 }
 
-// enable lets children have limits of their own.
+// enable enables the memory controller for child cgroups.
 func (t *Tree) enable() error {
 	const file = "cgroup.subtree_control"
 	if now, err := os.ReadFile(filepath.Join(t.dir, file)); err == nil && hasMemory(now) {
@@ -133,8 +136,8 @@ func (t *Tree) enable() error {
 	return write(t.dir, file, "+memory")
 }
 
-// try makes a cgroup and removes it.
-func (t *Tree) try() error {
+// probe checks that a cgroup with a limit can be created.
+func (t *Tree) probe() error {
 	g, err := t.Limit("trial", 1<<30)
 	if err != nil {
 		return err
@@ -143,7 +146,7 @@ func (t *Tree) try() error {
 	return nil
 }
 
-// removeOld removes what a worker has left that was killed.
+// removeOld removes the cgroups that a killed worker left behind.
 func (t *Tree) removeOld() {
 	old, _ := filepath.Glob(filepath.Join(t.dir, t.prefix()+"*"))
 	for _, dir := range old {
@@ -153,15 +156,15 @@ func (t *Tree) removeOld() {
 
 func (t *Tree) prefix() string { return "mw-" + t.owner + "-" }
 
-// Group is a cgroup for one command and all that it starts.
+// Group is the cgroup of one command and its descendants.
 type Group struct{ Dir string }
 
-// Limit makes a cgroup whose processes may use so many bytes together, with nothing of it swapped out.
-// If they need more the kernel kills all of them.
+// Limit creates a cgroup with a memory limit in bytes and no swap. If its processes exceed the
+// limit, the kernel kills all of them.
 func (t *Tree) Limit(name string, bytes int64) (*Group, error) {
 	g := &Group{filepath.Join(t.dir, t.prefix()+name)}
 	err := os.Mkdir(g.Dir, 0o755)
-	if errors.Is(err, fs.ErrExist) { // of an attempt in another tree
+	if errors.Is(err, fs.ErrExist) { // left over from an attempt in another cluster
 		g.Remove()
 		err = os.Mkdir(g.Dir, 0o755)
 	}
@@ -170,7 +173,7 @@ func (t *Tree) Limit(name string, bytes int64) (*Group, error) {
 	}
 	err = write(g.Dir, "memory.max", strconv.FormatInt(bytes, 10))
 	for file, value := range map[string]string{"memory.swap.max": "0", "memory.oom.group": "1"} {
-		if _, missing := os.Stat(filepath.Join(g.Dir, file)); missing == nil { // a kernel may have no swap
+		if _, missing := os.Stat(filepath.Join(g.Dir, file)); missing == nil { // the kernel may lack swap support
 			err = errors.Join(err, write(g.Dir, file, value))
 		}
 	}
@@ -181,8 +184,8 @@ func (t *Tree) Limit(name string, bytes int64) (*Group, error) {
 	return g, nil
 }
 
-// Exceeded reports whether the kernel has killed a process, or refused it memory, because of the limit. If
-// the machine itself was short of memory that is not so. A nil Group has no limit.
+// Exceeded reports whether the cgroup's own limit caused an out-of-memory event. A machine-wide
+// memory shortage does not count. A nil Group has no limit.
 func (g *Group) Exceeded() bool {
 	if g == nil {
 		return false
@@ -196,14 +199,14 @@ func (g *Group) Exceeded() bool {
 	return false
 }
 
-// A cgroup can be removed when its last process is gone, which takes a moment after a kill.
+// A cgroup can be removed only when it is empty, which takes a moment after a kill.
 const (
 	removeTries = 10
 	removePause = 5 * time.Millisecond
 )
 
-// Remove kills what is left in the cgroup, and removes it. What cannot be removed now is when the next
-// worker starts.
+// Remove kills any remaining processes and removes the cgroup. If that fails, the next worker
+// removes the cgroup at start-up.
 func (g *Group) Remove() {
 	for try := range removeTries {
 		if err := syscall.Rmdir(g.Dir); err == nil || errors.Is(err, fs.ErrNotExist) {
@@ -216,7 +219,7 @@ func (g *Group) Remove() {
 	}
 }
 
-// write writes to a file of a cgroup.
+// write writes text to a cgroup control file.
 func write(dir, file, text string) error {
 	return os.WriteFile(filepath.Join(dir, file), []byte(text), 0o644)
 }

@@ -11,16 +11,17 @@ import (
 	"testing"
 )
 
-// unitEnv is set for the process that TestTheKernelKillsWhatUsesTooMuch starts in a cgroup of its own.
+// unitEnv is set in the child process that TestKernelEnforcesLimit starts in its own cgroup.
 const unitEnv = "MW_TEST_UNIT"
 
-// A program is started in a cgroup of its own, as systemd does it, and bounds what it starts.
-func TestTheKernelKillsWhatUsesTooMuch(t *testing.T) {
+// The test reruns itself in a new cgroup, as systemd would start a worker, and limits its children
+// from there.
+func TestKernelEnforcesLimit(t *testing.T) {
 	if os.Getenv(unitEnv) != "" {
 		inUnit(t)
 		return
 	}
-	const instead = "; not tested: what the kernel does. TestLimitIsWritten has the rest"
+	const instead = "; not tested: enforcement by the kernel. TestLimitIsWritten covers the rest"
 	controllers, err := os.ReadFile("/sys/fs/cgroup/cgroup.subtree_control")
 	if err != nil {
 		t.Skip("there is no cgroup v2 at /sys/fs/cgroup" + instead)
@@ -82,7 +83,7 @@ func inUnit(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		// tail keeps all of a line that does not end.
+		// tail buffers an unterminated line entirely in memory.
 		cmd := exec.Command("/bin/sh", "-c", fmt.Sprintf("head -c %d /dev/zero | tail -n 1 | wc -c", tt.uses<<20))
 		cmd.SysProcAttr = &syscall.SysProcAttr{UseCgroupFD: true, CgroupFD: int(dir.Fd())}
 		out, err := cmd.CombinedOutput()

@@ -8,8 +8,8 @@ import (
 	"testing"
 )
 
-// machine makes a root directory with those files: a name and what is in it.
-func machine(t *testing.T, files map[string]string) (root string) {
+// fakeRoot creates a root directory from a map of file names to contents.
+func fakeRoot(t *testing.T, files map[string]string) (root string) {
 	t.Helper()
 	root = t.TempDir()
 	for name, text := range files {
@@ -41,7 +41,7 @@ func TestFind(t *testing.T) {
 		files map[string]string
 		env   map[string]string
 		want  Wanted
-		gives string // the variable and its value
+		gives string // the expected NAME=value
 		err   string
 	}{
 		{name: "none"},
@@ -57,22 +57,22 @@ func TestFind(t *testing.T) {
 		{name: "all are hidden", files: nvidia, env: map[string]string{"CUDA_VISIBLE_DEVICES": ""}},
 		{name: "Slurm gives none", files: nvidia, env: map[string]string{"CUDA_VISIBLE_DEVICES": "NoDevFiles"}},
 		{name: "HIP counts what ROCr leaves", files: amd, env: map[string]string{"ROCR_VISIBLE_DEVICES": "1,0", "HIP_VISIBLE_DEVICES": "0"}, gives: "ROCR_VISIBLE_DEVICES=1"},
-		{name: "a variable is no device", env: map[string]string{"CUDA_VISIBLE_DEVICES": "0"}},
+		{name: "variable without devices", env: map[string]string{"CUDA_VISIBLE_DEVICES": "0"}},
 
-		{name: "so many", want: Wanted{Count: 2}, gives: "CUDA_VISIBLE_DEVICES=0,1"},
-		{name: "so many of AMD's", files: amd, want: Wanted{Count: 1}, gives: "ROCR_VISIBLE_DEVICES=0"},
+		{name: "by count", want: Wanted{Count: 2}, gives: "CUDA_VISIBLE_DEVICES=0,1"},
+		{name: "AMD by count", files: amd, want: Wanted{Count: 1}, gives: "ROCR_VISIBLE_DEVICES=0"},
 		{name: "these", files: nvidia, want: Wanted{IDs: []string{"0", "2"}}, gives: "CUDA_VISIBLE_DEVICES=0,2"},
 		{name: "none wanted", files: nvidia, want: Wanted{IDs: []string{}}},
-		{name: "so many of what is left", files: nvidia, env: map[string]string{"CUDA_VISIBLE_DEVICES": "2,1"}, want: Wanted{Count: 1}, gives: "CUDA_VISIBLE_DEVICES=2"},
-		{name: "so many of what is left, none found", env: map[string]string{"CUDA_VISIBLE_DEVICES": "5,7"}, want: Wanted{Count: 1}, gives: "CUDA_VISIBLE_DEVICES=5"},
-		{name: "more than is left", files: nvidia, env: map[string]string{"CUDA_VISIBLE_DEVICES": "2"}, want: Wanted{Count: 2}, err: "2 GPUs are wanted, and CUDA_VISIBLE_DEVICES leaves 1"},
-		{name: "a hidden one", files: nvidia, env: map[string]string{"CUDA_VISIBLE_DEVICES": "2"}, want: Wanted{IDs: []string{"0"}}, err: "GPU 0 is wanted, and CUDA_VISIBLE_DEVICES hides it"},
+		{name: "count among visible devices", files: nvidia, env: map[string]string{"CUDA_VISIBLE_DEVICES": "2,1"}, want: Wanted{Count: 1}, gives: "CUDA_VISIBLE_DEVICES=2"},
+		{name: "count among visible devices, none detected", env: map[string]string{"CUDA_VISIBLE_DEVICES": "5,7"}, want: Wanted{Count: 1}, gives: "CUDA_VISIBLE_DEVICES=5"},
+		{name: "count exceeds visible devices", files: nvidia, env: map[string]string{"CUDA_VISIBLE_DEVICES": "2"}, want: Wanted{Count: 2}, err: "2 GPUs requested, but CUDA_VISIBLE_DEVICES allows only 1"},
+		{name: "a hidden one", files: nvidia, env: map[string]string{"CUDA_VISIBLE_DEVICES": "2"}, want: Wanted{IDs: []string{"0"}}, err: "GPU 0 requested, but CUDA_VISIBLE_DEVICES hides it"},
 		{name: "no ID", want: Wanted{IDs: []string{"1", "a"}}, err: `"a" is neither the number nor the UUID of a GPU`},
-		{name: "one twice", want: Wanted{IDs: []string{"1", "1"}}, err: "GPU 1 is there twice"},
+		{name: "one twice", want: Wanted{IDs: []string{"1", "1"}}, err: "GPU 1 is listed twice"},
 	}
 	for _, tt := range tests {
 		lookup := func(name string) (string, bool) { value, ok := tt.env[name]; return value, ok }
-		d, err := Find(machine(t, tt.files), lookup, tt.want)
+		d, err := Find(fakeRoot(t, tt.files), lookup, tt.want)
 		if text := errorText(err); text != tt.err {
 			t.Errorf("%s: error %q, want %q", tt.name, text, tt.err)
 		}
@@ -119,10 +119,10 @@ func TestPoolGivesEachDeviceToOneTask(t *testing.T) {
 
 	var none *Pool
 	if _, ok := none.Take(1); ok {
-		t.Error("a device from no pool")
+		t.Error("Take(1) succeeded on a nil Pool")
 	}
 	if _, ok := none.Take(0); !ok {
-		t.Error("a task without GPUs has to wait for some")
+		t.Error("Take(0) failed on a nil Pool")
 	}
 	none.Return(Devices{})
 }

@@ -84,7 +84,7 @@ type guard struct {
 
 	// reaping is held while children are reaped and while orphans are listed and killed. Lock it
 	// before mu.
-	reaping    sync.Mutex // guards the fields below
+	reaping    sync.Mutex // protects the fields below
 	orphanList *orphanList
 	orphans    map[int]orphan // by PID
 	resweep    bool           // another sweep is scheduled

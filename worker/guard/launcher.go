@@ -247,7 +247,7 @@ func (l *Launcher) connectLocked(cmd *exec.Cmd, requests, events *os.File) {
 
 // NoSentinel is the warning to log when a worker's instances cannot be recorded for cleanup after a
 // kill.
-const NoSentinel = "no sentinel: child processes of commands may survive if the worker and its guard are killed together"
+const NoSentinel = "what commands start may outlive a kill of worker and guard together"
 
 // Expect starts the sentinel if necessary and registers the instance with it. Start does this
 // automatically, but calling Expect early makes the first command start sooner.

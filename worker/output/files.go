@@ -18,21 +18,20 @@ import (
 	"github.com/mwqueue/mw/worker/account"
 )
 
-// maxFiles bounds how many files and directories are kept of one attempt.
+// maxFiles is the maximum number of files and directories stored per attempt.
 const maxFiles = 100_000
 
-// filesStream stands in the place of a stream in the name of a directory with files.
+// filesStream is the name suffix of the directory that holds an attempt's files.
 const filesStream = "files"
 
-// KeepFiles takes what an attempt has left in the directory dir, and removes dir. It returns
-// how many files are kept, links included: 0 if there were none, or they are not kept
-// because of the error. If the store is on another disk they are copied, until ctx ends; then
-// the error is the cause.
+// KeepFiles moves the files that an attempt left in dir into the store, and removes dir. It returns
+// the number of files stored, including symlinks, or 0 after an error. If the store is on another
+// file system, the files are copied; cancelling ctx aborts the copy and returns the cause.
 func (s *Store) KeepFiles(ctx context.Context, a Attempt, dir string) (files int, err error) {
 	if syscall.Rmdir(dir) == nil {
-		return 0, nil // it was empty, as most are
+		return 0, nil // the common case: dir was empty
 	}
-	if info, err := os.Lstat(dir); err != nil || !info.IsDir() { // the command has removed it
+	if info, err := os.Lstat(dir); err != nil || !info.IsDir() { // the command removed or replaced it
 		return 0, RemoveTree(dir)
 	}
 	files, bytes, err := measure(dir)
@@ -40,28 +39,28 @@ func (s *Store) KeepFiles(ctx context.Context, a Attempt, dir string) (files int
 		return 0, errors.Join(err, RemoveTree(dir))
 	}
 	to := s.Path(a, filesStream)
-	_ = os.Chmod(dir, 0o700) // or it cannot be moved
+	_ = os.Chmod(dir, 0o700) // renaming a directory requires write permission
 	if err := errors.Join(RemoveTree(to), move(ctx, dir, to)); err != nil {
 		return 0, errors.Join(err, RemoveTree(dir))
 	}
 	now := time.Now()
-	_ = os.Chtimes(to, now, now) // this is when the attempt has ended
+	_ = os.Chtimes(to, now, now) // pruning measures age from the attempt's end
 	s.sizes.Store(filepath.Base(to), bytes)
 	s.grown.Add(bytes)
 	return files, nil
 }
 
-// measure counts the files in a directory, and what they take on disk.
+// measure returns the number of files in a directory tree and their disk usage.
 func measure(dir string) (files int, bytes int64, err error) {
-	root, err := os.OpenRoot(dir) // a command of the same user may still replace what is in it by links
+	root, err := os.OpenRoot(dir) // another command of the same user may still swap in symlinks
 	if err != nil {
-		return 0, 0, ifNotDenied(err)
+		return 0, 0, ignoreDenied(err)
 	}
 	defer root.Close()
 	entries := 0
 	err = fs.WalkDir(root.FS(), ".", func(_ string, e fs.DirEntry, err error) error {
 		if err != nil {
-			return ifNotDenied(err)
+			return ignoreDenied(err)
 		}
 		if entries++; entries > maxFiles {
 			return fmt.Errorf("more than %d files", maxFiles)
@@ -78,28 +77,28 @@ func measure(dir string) (files int, bytes int64, err error) {
 	return files, bytes, err
 }
 
-// ifNotDenied makes a walk go on where an attempt has left what we may not read.
-func ifNotDenied(err error) error {
+// ignoreDenied returns nil for permission errors, so that a walk skips unreadable entries.
+func ignoreDenied(err error) error {
 	if errors.Is(err, fs.ErrPermission) {
 		return nil
 	}
 	return err
 }
 
-// isKept reports whether files of that type can be fetched: not sockets, pipes and devices.
+// isKept reports whether files of type t are stored. Sockets, pipes and devices are not.
 func isKept(t fs.FileMode) bool { return t.IsRegular() || t.IsDir() || t == fs.ModeSymlink }
 
-// sizeOfFiles returns what a directory with files takes on disk.
+// sizeOfFiles returns the disk usage of an attempt's files directory, and caches it.
 func (s *Store) sizeOfFiles(name string) int64 {
 	if bytes, ok := s.sizes.Load(name); ok {
 		return bytes.(int64)
 	}
-	_, bytes, _ := measure(filepath.Join(s.cfg.Dir, name)) // kept by a worker before this one
+	_, bytes, _ := measure(filepath.Join(s.cfg.Dir, name)) // stored by an earlier worker
 	s.sizes.Store(name, bytes)
 	return bytes
 }
 
-// remove removes an output, or a directory with files.
+// remove removes an output file or a files directory.
 func (s *Store) remove(name string) error {
 	if ext := filepath.Ext(name); ext != "."+filesStream && ext != "."+partStream {
 		return s.dir.Load().Remove(name)
@@ -108,12 +107,14 @@ func (s *Store) remove(name string) error {
 	return RemoveTree(filepath.Join(s.cfg.Dir, name))
 }
 
-// writeTar writes the files in root as a tar archive, or, with list, only their headers. The
-// same files make the same bytes. Links are not followed, and what the attempt could not read is left out.
+// writeTar writes the files in root as a tar archive. With list, it writes only the headers. The
+// archive is deterministic. Symlinks are not followed, and files that the attempt's user could not
+// read are omitted.
 //
-// The first skip bytes of the archive are not written, and files are not read for them.
+// The first skip bytes of the archive are omitted, without reading the file content that they
+// cover.
 func writeTar(w io.Writer, root *os.Root, list bool, skip int64) error {
-	rest := &rest{w: w, skip: skip}
+	rest := &skipWriter{w: w, skip: skip}
 	archive := tar.NewWriter(rest)
 	top, err := root.Stat(".")
 	if err != nil {
@@ -121,7 +122,7 @@ func writeTar(w io.Writer, root *os.Root, list bool, skip int64) error {
 	}
 	err = fs.WalkDir(root.FS(), ".", func(path string, e fs.DirEntry, err error) error {
 		if err != nil || path == "." || !isKept(e.Type()) {
-			return ifNotDenied(err)
+			return ignoreDenied(err)
 		}
 		info, err := e.Info()
 		if err != nil {
@@ -130,7 +131,7 @@ func writeTar(w io.Writer, root *os.Root, list bool, skip int64) error {
 		var f *os.File
 		if e.Type().IsRegular() && !list {
 			if f, info, err = openRegular(root, path); err != nil {
-				return ifNotDenied(err)
+				return ignoreDenied(err)
 			}
 			defer f.Close()
 		}
@@ -159,7 +160,7 @@ func writeTar(w io.Writer, root *os.Root, list bool, skip int64) error {
 			if _, err := f.Seek(unread, io.SeekStart); err != nil {
 				return err
 			}
-			if _, err := io.CopyN(archive, zeros{}, unread); err != nil { // rest drops them
+			if _, err := io.CopyN(archive, zeros{}, unread); err != nil { // skipWriter discards these
 				return err
 			}
 		}
@@ -169,8 +170,8 @@ func writeTar(w io.Writer, root *os.Root, list bool, skip int64) error {
 	return errors.Join(err, archive.Close())
 }
 
-// openRegular opens a file that was a regular one when its directory was listed. If a command has replaced it since by
-// a pipe, for example, the error is fs.ErrPermission.
+// openRegular opens a file that was listed as a regular file. If a command has since replaced it
+// with something else, such as a pipe, the error is fs.ErrPermission.
 func openRegular(root *os.Root, path string) (f *os.File, info fs.FileInfo, err error) {
 	if f, err = root.OpenFile(path, os.O_RDONLY|syscall.O_NONBLOCK, 0); err != nil {
 		return nil, nil, err
@@ -184,9 +185,9 @@ func openRegular(root *os.Root, path string) (f *os.File, info fs.FileInfo, err 
 	return f, info, nil
 }
 
-// getFiles serves what an attempt has left in its directory, as a tar archive; with list=1
-// without contents: then the size of each file is in a record of its own, see
-// [task.SizeRecord]. While the attempt runs there is nothing yet.
+// getFiles serves the files that an attempt left in its directory as a tar archive. With list=1,
+// the content is omitted and each size is in a PAX record; see [task.SizeRecord]. Files are
+// available only after the attempt has finished.
 func (s *Store) getFiles(rw http.ResponseWriter, r *http.Request) {
 	id, err := ParseTask(r.PathValue("task"))
 	number, numberErr := strconv.Atoi(r.PathValue("attempt"))
@@ -210,27 +211,27 @@ func (s *Store) getFiles(rw http.ResponseWriter, r *http.Request) {
 	}
 	defer root.Close()
 	rw.Header().Set("Content-Type", "application/x-tar")
-	skip := restOf(r)
+	skip := rangeStart(r)
 	if skip > 0 {
 		rw.WriteHeader(http.StatusPartialContent)
-		_ = http.NewResponseController(rw).Flush() // it may take a while to get there
+		_ = http.NewResponseController(rw).Flush() // send the header now, because skipping can be slow
 	}
-	done := s.demand.begin(a.file(filesStream))
+	done := s.readers.begin(a.file(filesStream))
 	err = writeTar(rw, root, r.URL.Query().Get("list") == "1", skip)
 	done(err == nil, time.Now())
 	if err != nil && r.Context().Err() == nil {
-		s.cfg.Log.Warn().Str("task", string(id)).Err(err).Msg("files not served")
-		panic(http.ErrAbortHandler) // or the client would take this for the end
+		s.cfg.Log.Warn().Str("task", string(id)).Err(err).Msg("cannot serve files")
+		panic(http.ErrAbortHandler) // abort, so that the client does not mistake the response for complete
 	}
 }
 
-// rest passes on what follows the first bytes.
-type rest struct {
+// skipWriter discards the first skip bytes and passes the rest to w.
+type skipWriter struct {
 	w    io.Writer
 	skip int64
 }
 
-func (r *rest) Write(b []byte) (int, error) {
+func (r *skipWriter) Write(b []byte) (int, error) {
 	skip := min(r.skip, int64(len(b)))
 	r.skip -= skip
 	if _, err := r.w.Write(b[skip:]); err != nil {
@@ -239,7 +240,7 @@ func (r *rest) Write(b []byte) (int, error) {
 	return len(b), nil
 }
 
-// zeros stands for bytes that nobody reads.
+// zeros is an endless reader of zero bytes.
 type zeros struct{}
 
 func (zeros) Read(b []byte) (int, error) {

@@ -19,7 +19,7 @@ import (
 	"github.com/mwqueue/mw/task"
 )
 
-// scratch makes a directory as a command may leave it.
+// scratch creates a directory with the kinds of files that a command may leave.
 func scratch(t *testing.T, name string) string {
 	t.Helper()
 	dir := filepath.Join(t.TempDir(), name)
@@ -73,8 +73,9 @@ func TestFilesAreKeptAndServed(t *testing.T) {
 	}
 }
 
-// A client that has most of a large archive waits for the answer's headers only so long.
-func TestRestOfFilesIsServedWithoutReadingWhatPrecedes(t *testing.T) {
+// Resuming near the end of a large archive must not delay the response header, or the client would
+// time out.
+func TestResumedArchiveSkipsEarlierFiles(t *testing.T) {
 	s := testStore(t)
 	s.SetTree("t")
 	a := Attempt{"t", "task-0000000001", 1}
@@ -90,7 +91,7 @@ func TestRestOfFilesIsServedWithoutReadingWhatPrecedes(t *testing.T) {
 	mux.HandleFunc("GET /files/{task}/{attempt}", s.getFiles)
 	r := httptest.NewRequest(http.MethodGet, "/files/task-0000000001/1", nil)
 	r.Header.Set("Range", fmt.Sprintf("bytes=%d-", 1<<30))
-	rw := &flushed{ResponseRecorder: httptest.NewRecorder()}
+	rw := &flushRecorder{ResponseRecorder: httptest.NewRecorder()}
 	mux.ServeHTTP(rw, r)
 	if rw.Code != http.StatusPartialContent || rw.had != 0 || !rw.Flushed {
 		t.Errorf("answer %d, flushed %v after %d bytes", rw.Code, rw.Flushed, rw.had)
@@ -100,20 +101,21 @@ func TestRestOfFilesIsServedWithoutReadingWhatPrecedes(t *testing.T) {
 	}
 }
 
-// flushed notes how much of the body there was at the first flush.
-type flushed struct {
+// flushRecorder records the length of the body at the first flush.
+type flushRecorder struct {
 	*httptest.ResponseRecorder
 	had int
 }
 
-func (f *flushed) Flush() {
+func (f *flushRecorder) Flush() {
 	if !f.Flushed {
 		f.had = f.Body.Len()
 	}
 	f.ResponseRecorder.Flush()
 }
 
-// entries returns name, permissions, size, length of the contents and link of each file.
+// entries describes each file in an archive: name, permissions, size, content length and link
+// target.
 func entries(t *testing.T, archive []byte) (all []string) {
 	t.Helper()
 	r := tar.NewReader(bytes.NewReader(archive))
@@ -134,7 +136,7 @@ func entries(t *testing.T, archive []byte) (all []string) {
 	}
 }
 
-func TestFilesOfNoUseAreNotKept(t *testing.T) {
+func TestEmptyDirectoriesAndSpecialFilesAreNotKept(t *testing.T) {
 	s := testStore(t)
 	a := Attempt{"t", "task-0000000001", 1}
 	for name, leave := range map[string]func(dir string) error{
@@ -155,9 +157,9 @@ func TestFilesOfNoUseAreNotKept(t *testing.T) {
 	}
 }
 
-// Files take from the same room as outputs, and the oldest go first.
+// Files share the quota with output, and the oldest are removed first.
 func TestFilesArePruned(t *testing.T) {
-	s := testStore(t) // has room for 10 KiB
+	s := testStore(t) // the quota is 10 KiB
 	old, recent := Attempt{"t", "task-0000000001", 1}, Attempt{"t", "task-0000000002", 1}
 	if _, err := s.KeepFiles(t.Context(), old, scratch(t, "old")); err != nil {
 		t.Fatal(err)
@@ -169,7 +171,8 @@ func TestFilesArePruned(t *testing.T) {
 	if err := s.Write(recent, "stdout", []byte("hello")); err != nil {
 		t.Fatal(err)
 	}
-	if err := os.MkdirAll(filepath.Join(s.cfg.Dir, "t.task-0000000003.1.part", "sub"), 0o700); err != nil { // a worker died
+	// Left by a crashed worker.
+	if err := os.MkdirAll(filepath.Join(s.cfg.Dir, "t.task-0000000003.1.part", "sub"), 0o700); err != nil {
 		t.Fatal(err)
 	}
 	if err := os.Chtimes(filepath.Join(s.cfg.Dir, "t.task-0000000003.1.part"), past, past); err != nil {
@@ -182,7 +185,7 @@ func TestFilesArePruned(t *testing.T) {
 	}
 }
 
-// The directory that machines share is on another disk.
+// copyTree is used when the shared directory is on another file system.
 func TestCopyIsLikeTheOriginal(t *testing.T) {
 	from, to := scratch(t, "from"), filepath.Join(t.TempDir(), "to")
 	if err := copyTree(t.Context(), from, to); err != nil {
@@ -191,7 +194,7 @@ func TestCopyIsLikeTheOriginal(t *testing.T) {
 	over, cancel := context.WithCancel(t.Context())
 	cancel()
 	if err := copyTree(over, from, filepath.Join(t.TempDir(), "late")); !errors.Is(err, context.Canceled) {
-		t.Errorf("copied although nobody wants it: %v", err)
+		t.Errorf("copyTree with a cancelled context = %v, want context.Canceled", err)
 	}
 	archive := func(dir string) []string {
 		root, err := os.OpenRoot(dir)
@@ -210,7 +213,7 @@ func TestCopyIsLikeTheOriginal(t *testing.T) {
 	}
 }
 
-// A command of another user than the worker has made a hard link to a file of the worker's.
+// A command that runs as another user must not obtain a worker's file by hard-linking it.
 func TestFilesThatTheCommandCouldNotReadAreLeftOut(t *testing.T) {
 	if os.Geteuid() != 0 {
 		t.Skip("not tested: only root can run commands as another user")
@@ -251,5 +254,39 @@ func TestFilesThatTheCommandCouldNotReadAreLeftOut(t *testing.T) {
 		if !slices.Equal(got, want) {
 			t.Errorf("%q, want %q", got, want)
 		}
+	}
+}
+
+// Read-only directories are made writable, so that a non-root worker can remove them.
+func TestTreeWithoutPermissionsIsRemoved(t *testing.T) {
+	dir := filepath.Join(t.TempDir(), "scratch")
+	outside := t.TempDir()
+	if err := os.MkdirAll(filepath.Join(dir, "a", "b", "c"), 0o700); err != nil {
+		t.Fatal(err)
+	}
+	if err := os.Symlink(outside, filepath.Join(dir, "a", "link")); err != nil {
+		t.Fatal(err)
+	}
+	closed := []string{filepath.Join(dir, "a", "b", "c"), filepath.Join(dir, "a", "b"), filepath.Join(dir, "a"), dir, outside}
+	for _, path := range closed {
+		if err := os.Chmod(path, 0o500); err != nil {
+			t.Fatal(err)
+		}
+	}
+	makeWritable(dir)
+	for _, path := range closed {
+		want := os.FileMode(0o700)
+		if path == outside {
+			want = 0o500
+		}
+		if info, err := os.Stat(path); err != nil || info.Mode().Perm() != want {
+			t.Errorf("%s: %v, %v, want %v", path, info.Mode(), err, want)
+		}
+	}
+	if err := RemoveTree(dir); err != nil {
+		t.Error(err)
+	}
+	if _, err := os.Stat(dir); !os.IsNotExist(err) {
+		t.Errorf("%s is there: %v", dir, err)
 	}
 }

@@ -14,25 +14,25 @@ import (
 )
 
 const (
-	// followEvery is how often a follower looks for more output.
-	followEvery = 100 * time.Millisecond
+	// followInterval is how often a follower polls for more output.
+	followInterval = 100 * time.Millisecond
 
-	// markEvery is how many bytes a follower reads before it says so to the guard.
+	// markEvery is how many bytes a follower reads between updates of the read mark.
 	markEvery = 1 << 20
 
-	// comeBack is how long the guard spares what a follower has not read when its connection
-	// has broken.
-	comeBack = 10 * time.Second
+	// reconnectGrace is how long a disconnected follower's unread output stays protected from the
+	// guard's quota.
+	reconnectGrace = 10 * time.Second
 )
 
-// errGone: what was to be read has just made room for more output.
-var errGone = errors.New("output: not kept any more")
+// errGone means that the requested bytes were discarded to free space.
+var errGone = errors.New("output: discarded to free space")
 
-// keptFile reads an output that may lose its beginning meanwhile.
+// keptFile reads an output file whose start may be discarded concurrently.
 type keptFile struct {
 	file *os.File
 	at   int64
-	err  error // errGone, if Read has returned it
+	err  error // set to errGone once Read has returned it
 }
 
 func (f *keptFile) Read(b []byte) (int, error) {
@@ -50,17 +50,17 @@ func (f *keptFile) Seek(offset int64, whence int) (at int64, err error) {
 	return f.at, err
 }
 
-// follow copies an output from a byte on until the attempt has ended and all is copied, which
-// it reports, or ctx ends. An error says that there is more that cannot be read.
+// follow streams an output from offset from until the attempt has finished or ctx is done. whole is
+// true if the entire output was sent. An error means that the response is incomplete.
 func (s *Store) follow(ctx context.Context, rw http.ResponseWriter, a Attempt, stream string, from int64, ended <-chan struct{}) (whole bool, err error) {
 	if from > 0 {
-		rw.WriteHeader(http.StatusPartialContent) // without Content-Range: the end is not known
+		rw.WriteHeader(http.StatusPartialContent) // no Content-Range, because the length is unknown
 	}
 	flush := http.NewResponseController(rw)
-	_ = flush.Flush() // tells the client that we are there
-	tick := time.NewTicker(followEvery)
+	_ = flush.Flush() // send the header immediately
+	tick := time.NewTicker(followInterval)
 	defer tick.Stop()
-	var f *follower // nil until there is a file
+	var f *follower // nil until the file exists
 	for last := false; ; {
 		if f == nil {
 			file, err := s.open(a.Task, a.Number, stream)
@@ -93,12 +93,12 @@ func (s *Store) follow(ctx context.Context, rw http.ResponseWriter, a Attempt, s
 	}
 }
 
-// follower reads an output that grows, and notes how far it has come.
+// follower reads a growing output file and publishes its offset.
 type follower struct {
 	keptFile
 	all    *followers
 	marked int64
-	left   bool // it may come back; protected by all.mu
+	left   bool // the client disconnected and may reconnect; guarded by all.mu
 }
 
 func (f *follower) Read(b []byte) (int, error) {
@@ -109,14 +109,15 @@ func (f *follower) Read(b []byte) (int, error) {
 	return n, err
 }
 
-// followers marks in the files of outputs how far those who follow them have read: the guard
-// drops nothing else when there is no room for more. See [guard.MarkRead].
+// followers records the slowest follower's offset on each output file. When the quota is exhausted,
+// the guard discards only data before that offset. See [guard.MarkRead].
 type followers struct {
-	mu   sync.Mutex // protects read, and keeps the marks in order
+	mu   sync.Mutex // guards read, and serializes updates of the marks
 	read map[string]map[*follower]int64
 }
 
-// add begins to follow a file from a byte on. It takes the place of those that have left.
+// add starts following file at offset from. The new follower replaces any disconnected followers of
+// that file.
 func (a *followers) add(file *os.File, from int64) *follower {
 	f := &follower{keptFile: keptFile{file: file}, all: a}
 	_, _ = f.Seek(from, io.SeekStart)
@@ -147,7 +148,8 @@ func (a *followers) mark(f *follower) {
 	a.markLocked(f.file)
 }
 
-// leave ends a follower. Unless it has read the whole output, it may come back.
+// leave ends a follower. If it has not read the whole output, its offset is retained for
+// reconnectGrace.
 func (a *followers) leave(f *follower, whole bool) {
 	a.mu.Lock()
 	defer a.mu.Unlock()
@@ -156,14 +158,14 @@ func (a *followers) leave(f *follower, whole bool) {
 		return
 	}
 	f.left = true
-	time.AfterFunc(comeBack, func() {
+	time.AfterFunc(reconnectGrace, func() {
 		a.mu.Lock()
 		defer a.mu.Unlock()
 		a.removeLocked(f)
 	})
 }
 
-// removeLocked forgets a follower and closes its file, once.
+// removeLocked removes a follower and closes its file. It is idempotent.
 func (a *followers) removeLocked(f *follower) {
 	if _, ok := a.read[f.file.Name()][f]; !ok {
 		return
@@ -173,7 +175,7 @@ func (a *followers) removeLocked(f *follower) {
 	_ = f.file.Close()
 }
 
-// markLocked marks what the slowest has read.
+// markLocked sets the file's read mark to the offset of its slowest follower.
 func (a *followers) markLocked(file *os.File) {
 	of := a.read[file.Name()]
 	if len(of) == 0 {

@@ -11,14 +11,14 @@ import (
 )
 
 const (
-	// pruneEvery is the longest time between two prunes.
-	pruneEvery = time.Minute
+	// pruneInterval is the maximum time between two prunes.
+	pruneInterval = time.Minute
 
-	// lookEvery is how often the outputs of attempts that run are measured.
-	lookEvery = time.Second
+	// measureInterval is how often the output of running attempts is measured.
+	measureInterval = time.Second
 )
 
-// pruneIfFull has Prune remove outputs at once if many were added.
+// pruneIfFull wakes Prune if an eighth of the quota has been added since the last prune.
 func (s *Store) pruneIfFull() {
 	if s.grown.Load() < s.cfg.Total/8 {
 		return
@@ -29,11 +29,11 @@ func (s *Store) pruneIfFull() {
 	}
 }
 
-// Prune removes old outputs, again and again until ctx ends.
+// Prune periodically removes output that exceeds the age or size limit, until ctx is done.
 func (s *Store) Prune(ctx context.Context) {
-	look := lookEvery
+	look := measureInterval
 	if s.cfg.Whole {
-		look = time.Hour // and when there is much: see pruneIfFull
+		look = time.Hour // pruneIfFull still triggers a prune by size
 	}
 	tick := time.NewTicker(look)
 	defer tick.Stop()
@@ -45,7 +45,7 @@ func (s *Store) Prune(ctx context.Context) {
 			case <-ctx.Done():
 				return
 			case now := <-tick.C:
-				due = now.Sub(began) >= pruneEvery || ended > 0 && ended+s.grown.Load()+s.growing() > s.cfg.Total
+				due = now.Sub(began) >= pruneInterval || ended > 0 && ended+s.grown.Load()+s.runningBytes() > s.cfg.Total
 			case <-s.full:
 				due = true
 			}
@@ -53,9 +53,9 @@ func (s *Store) Prune(ctx context.Context) {
 	}
 }
 
-// growing returns how many bytes the outputs of attempts that run take.
-func (s *Store) growing() (bytes int64) {
-	for _, name := range s.runningNow() {
+// runningBytes returns the disk usage of the output of running attempts.
+func (s *Store) runningBytes() (bytes int64) {
+	for _, name := range s.runningPrefixes() {
 		for _, stream := range []string{"stdout", "stderr"} {
 			if info, err := s.dir.Load().Stat(name + stream); err == nil {
 				bytes += onDisk(info)
@@ -65,24 +65,24 @@ func (s *Store) growing() (bytes int64) {
 	return bytes
 }
 
-// runningNow returns what the files of attempts that run begin with.
-func (s *Store) runningNow() []string {
+// runningPrefixes returns the file name prefixes of running attempts.
+func (s *Store) runningPrefixes() []string {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	return slices.Collect(maps.Keys(s.running))
 }
 
-// prune removes what is too old or too much, but nothing of attempts that run. It returns
-// how many bytes of the others are left.
+// prune removes the output of finished attempts that exceeds the age or size limit. It returns the
+// size of the remaining finished output.
 func (s *Store) prune(now time.Time) (left int64) {
 	s.grown.Store(0)
-	listing := s.leftovers.begin(s.runningNow)
+	listing := s.index.begin(s.runningPrefixes)
 	entries, err := fs.ReadDir(s.dir.Load().FS(), ".")
 	if err != nil {
-		s.cfg.Log.Warn().Err(err).Msg("outputs not listed")
+		s.cfg.Log.Warn().Err(err).Msg("cannot list the output directory")
 		return 0
 	}
-	s.leftovers.end(listing, entries)
+	s.index.end(listing, entries)
 	var files []file
 	for _, e := range entries {
 		info, err := e.Info()
@@ -95,17 +95,16 @@ func (s *Store) prune(now time.Time) (left int64) {
 		}
 		files = append(files, f)
 	}
-	names, left := surplus(files, now.Add(-s.cfg.Age), s.cfg.Total-s.growing())
+	names, left := surplus(files, now.Add(-s.cfg.Age), s.cfg.Total-s.runningBytes())
 	for _, name := range names {
 		if err := s.remove(name); err != nil && !errors.Is(err, fs.ErrNotExist) {
-			s.cfg.Log.Warn().Str("path", name).Err(err).Msg("output not removed")
+			s.cfg.Log.Warn().Str("path", name).Err(err).Msg("cannot remove output")
 		}
 	}
 	return left
 }
 
-// onDisk returns what a file takes on disk, if its beginning may be gone: only that of a long
-// one is.
+// onDisk returns a file's disk usage. Only large files can have holes from discarded output.
 func onDisk(info fs.FileInfo) int64 {
 	if stat, ok := info.Sys().(*syscall.Stat_t); ok && info.Size() > 1<<20 {
 		return min(info.Size(), int64(stat.Blocks)*512)
@@ -120,19 +119,19 @@ func (s *Store) isRunning(name string) bool {
 	return running
 }
 
-// file is a file with an output.
+// file describes an entry of the store's directory, for pruning.
 type file struct {
 	name  string
 	size  int64
 	ended time.Time
 }
 
-// block is what a file takes on disk at least.
+// block is the minimum disk usage of a file.
 const block = 4096
 
-// surplus returns what to remove: what ended before oldest, and the oldest of
-// the rest until that takes at most total bytes. A file counts as a block at
-// least. left is what the others take.
+// surplus selects the files to remove: those that finished before oldest, and then the oldest
+// others until the rest fits in total bytes. Each file counts as at least one block. left is the
+// size of the remaining files.
 func surplus(files []file, oldest time.Time, total int64) (names []string, left int64) {
 	slices.SortFunc(files, func(a, b file) int { return b.ended.Compare(a.ended) })
 	var sum int64

@@ -20,25 +20,22 @@ import (
 )
 
 const (
-	// writePatience is how long a client may take to read what it is sent.
-	writePatience = 30 * time.Second
+	// writeTimeout is how long one write to a client may block.
+	writeTimeout = 30 * time.Second
 
-	// maxRequests bounds the requests served at once; a follower is one.
+	// maxRequests limits concurrent requests, including followers.
 	maxRequests = 1024
 )
 
-// Serve serves outputs over HTTP until ctx ends, and closes the listener. A request may ask
-// for the rest of an output, from a byte on (Range: bytes=N-).
+// Serve serves output over HTTP until ctx is done, and then closes the listener. Clients can resume
+// from an offset with "Range: bytes=N-".
 //
 //	GET /output/<task>/<attempt>/<stdout|stderr>[?follow=1]
-//	GET /output/<task>.<first>-<last>[?records=1]            of an array's elements; see getElements
-//	GET /files/<task>/<attempt>[?list=1]                     if files; see getFiles
+//	GET /output/<task>.<first>-<last>[?records=1]            array elements; see getElements
+//	GET /files/<task>/<attempt>[?list=1]                     only if files is true; see getFiles
 //
-// others are other paths.
-//
-// files says that whoever can connect may also have the files that attempts have left: it is
-// for listeners that know their clients. addrs are names by which the server may be asked; see
-// [httpguard.CheckHost].
+// others holds additional handlers, by path. Set files only for listeners that authenticate their
+// clients. addrs lists the accepted host names; see [httpguard.CheckHost].
 func (s *Store) Serve(ctx context.Context, listener net.Listener, files bool, others map[string]http.Handler, addrs ...string) {
 	mux := http.NewServeMux()
 	if files || !s.cfg.Private {
@@ -51,30 +48,30 @@ func (s *Store) Serve(ctx context.Context, listener net.Listener, files bool, ot
 	for path, other := range others {
 		mux.Handle("GET "+path, other)
 	}
-	routes := harmless(dropSlow(writePatience, mux))
+	routes := withSecurityHeaders(dropSlow(writeTimeout, mux))
 	server := &http.Server{
 		Handler:           httpguard.LimitRequests(maxRequests, httpguard.CheckHost(routes, addrs...)),
 		ReadHeaderTimeout: 5 * time.Second,
-		WriteTimeout:      writePatience,
+		WriteTimeout:      writeTimeout,
 		IdleTimeout:       time.Minute,
 		MaxHeaderBytes:    16 << 10,
 	}
 	var serving sync.WaitGroup
 	serving.Go(func() {
 		if err := server.Serve(listener); !errors.Is(err, http.ErrServerClosed) {
-			s.cfg.Log.Error().Err(err).Msg("outputs are not served any more")
+			s.cfg.Log.Error().Err(err).Msg("output server stopped")
 		}
 	})
 	<-ctx.Done()
 	last, cancel := context.WithTimeout(context.WithoutCancel(ctx), time.Second)
 	defer cancel()
-	if server.Shutdown(last) != nil { // followers got the rest of their outputs
+	if server.Shutdown(last) != nil { // followers have had a second to read the rest
 		_ = server.Close()
 	}
 	serving.Wait()
 }
 
-// JSON answers each request with what answer returns then.
+// JSON returns a handler that responds with the JSON encoding of answer's result.
 func JSON(answer func() any) http.Handler {
 	return http.HandlerFunc(func(rw http.ResponseWriter, _ *http.Request) {
 		rw.Header().Set("Content-Type", "application/json")
@@ -82,11 +79,10 @@ func JSON(answer func() any) http.Handler {
 	})
 }
 
-// SetTree says whose outputs are served from now on.
+// SetTree selects the znode tree whose output is served.
 func (s *Store) SetTree(tree string) { s.tree.Store(&tree) }
 
-// served names an attempt of the tree that is served. ok is false as long as there is
-// none.
+// served returns the identity of an attempt in the served tree. ok is false before SetTree.
 func (s *Store) served(id task.ID, number int) (a Attempt, ok bool) {
 	tree := s.tree.Load()
 	if tree == nil {
@@ -95,27 +91,27 @@ func (s *Store) served(id task.ID, number int) (a Attempt, ok bool) {
 	return Attempt{*tree, id, number}, true
 }
 
-// dropSlow closes the connections of clients that do not read: each write may take
-// that long, however long the whole output takes. So may the last write, which the
-// server makes after next has returned: the one before may have been long ago.
-func dropSlow(patience time.Duration, next http.Handler) http.Handler {
+// dropSlow disconnects clients that stop reading. The timeout applies to each write, not to the
+// whole response. It is renewed after next returns, because the server's final write may come long
+// after the previous one.
+func dropSlow(timeout time.Duration, next http.Handler) http.Handler {
 	return http.HandlerFunc(func(rw http.ResponseWriter, r *http.Request) {
-		w := &patientWriter{ResponseWriter: rw, control: http.NewResponseController(rw), patience: patience}
+		w := &deadlineWriter{ResponseWriter: rw, control: http.NewResponseController(rw), timeout: timeout}
 		next.ServeHTTP(w, r)
 		_ = w.extend()
 	})
 }
 
-// patientWriter gives each write a deadline of its own. It has no ReadFrom,
-// which would be one write for a whole file.
-type patientWriter struct {
+// deadlineWriter sets a new deadline for each write. It deliberately lacks ReadFrom, which would
+// send a whole file under one deadline.
+type deadlineWriter struct {
 	http.ResponseWriter
-	control  *http.ResponseController
-	patience time.Duration
-	failed   bool // a write
+	control *http.ResponseController
+	timeout time.Duration
+	failed  bool // a write has failed
 }
 
-func (w *patientWriter) Write(b []byte) (n int, err error) {
+func (w *deadlineWriter) Write(b []byte) (n int, err error) {
 	if err = w.extend(); err == nil {
 		n, err = w.ResponseWriter.Write(b)
 	}
@@ -123,15 +119,15 @@ func (w *patientWriter) Write(b []byte) (n int, err error) {
 	return n, err
 }
 
-func (w *patientWriter) extend() error {
-	return w.control.SetWriteDeadline(time.Now().Add(w.patience))
+func (w *deadlineWriter) extend() error {
+	return w.control.SetWriteDeadline(time.Now().Add(w.timeout))
 }
 
-// Unwrap lets http.ResponseController flush.
-func (w *patientWriter) Unwrap() http.ResponseWriter { return w.ResponseWriter }
+// Unwrap gives http.ResponseController access to Flush.
+func (w *deadlineWriter) Unwrap() http.ResponseWriter { return w.ResponseWriter }
 
-// harmless keeps browsers from running an output, or caching it.
-func harmless(next http.Handler) http.Handler {
+// withSecurityHeaders prevents browsers from executing or caching output.
+func withSecurityHeaders(next http.Handler) http.Handler {
 	return http.HandlerFunc(func(rw http.ResponseWriter, r *http.Request) {
 		rw.Header().Set("X-Content-Type-Options", "nosniff")
 		rw.Header().Set("Content-Security-Policy", "default-src 'none'")
@@ -140,9 +136,9 @@ func harmless(next http.Handler) http.Handler {
 	})
 }
 
-// getOutput serves what is kept of a stream. While the attempt runs that is what there
-// is so far; with follow=1 the answer goes on until the attempt ends. An attempt that
-// printed nothing has no file: 404 once it has ended.
+// getOutput serves the stored part of a stream. For a running attempt it serves the output so far;
+// with follow=1 it streams until the attempt finishes. An empty stream has no file, and yields 404
+// once the attempt has finished.
 func (s *Store) getOutput(rw http.ResponseWriter, r *http.Request) {
 	id, err := ParseTask(r.PathValue("task"))
 	number, numberErr := strconv.Atoi(r.PathValue("attempt"))
@@ -155,19 +151,19 @@ func (s *Store) getOutput(rw http.ResponseWriter, r *http.Request) {
 	f, err := s.open(id, number, stream)
 	if err == nil {
 		defer f.Close()
-		if start := guard.Start(f); start > restOf(r) {
+		if start := guard.Start(f); start > rangeStart(r) {
 			rw.Header().Set(task.StartHeader, strconv.FormatInt(start, 10))
 			http.Error(rw, "the beginning is not kept any more", http.StatusGone)
 			return
 		}
 	}
-	ended := s.following(id, number)
+	ended := s.runningChan(id, number)
 	if a, ok := s.served(id, number); ok && (err == nil || ended != nil && r.URL.Query().Get("follow") == "1") {
 		s.serveOutput(rw, r, a, stream, f, ended)
 		return
 	}
 	switch {
-	case errors.Is(err, fs.ErrNotExist) && ended != nil: // nothing yet
+	case errors.Is(err, fs.ErrNotExist) && ended != nil: // no output yet
 	case errors.Is(err, fs.ErrNotExist):
 		http.Error(rw, "no such output here", http.StatusNotFound)
 	default:
@@ -176,13 +172,14 @@ func (s *Store) getOutput(rw http.ResponseWriter, r *http.Request) {
 	}
 }
 
-// serveOutput serves a stream for which there is a file f, or will be while the attempt runs.
+// serveOutput serves a stream from f. When following a running attempt, the file need not exist
+// yet.
 func (s *Store) serveOutput(rw http.ResponseWriter, r *http.Request, a Attempt, stream string, f *os.File, ended <-chan struct{}) {
-	done := s.demand.begin(a.file(stream))
+	done := s.readers.begin(a.file(stream))
 	var whole bool
 	var err error
 	if ended != nil && r.URL.Query().Get("follow") == "1" {
-		whole, err = s.follow(r.Context(), rw, a, stream, restOf(r), ended)
+		whole, err = s.follow(r.Context(), rw, a, stream, rangeStart(r), ended)
 	} else {
 		kept := &keptFile{file: f}
 		http.ServeContent(rw, r, "", time.Time{}, kept)
@@ -190,12 +187,12 @@ func (s *Store) serveOutput(rw http.ResponseWriter, r *http.Request, a Attempt, 
 	}
 	done(whole, time.Now())
 	if err != nil {
-		panic(http.ErrAbortHandler) // or the client would take this for the end
+		panic(http.ErrAbortHandler) // abort, so that the client does not mistake the response for complete
 	}
 }
 
-// restOf returns N if the request asks for what follows the first N bytes, else 0.
-func restOf(r *http.Request) int64 {
+// rangeStart returns N for a request with "Range: bytes=N-", and 0 otherwise.
+func rangeStart(r *http.Request) int64 {
 	from, ok := strings.CutPrefix(r.Header.Get("Range"), "bytes=")
 	from, open := strings.CutSuffix(from, "-")
 	if n, err := strconv.ParseInt(from, 10, 64); ok && open && err == nil && n > 0 {
@@ -204,21 +201,21 @@ func restOf(r *http.Request) int64 {
 	return 0
 }
 
-// isWhole reports whether the end of f was written, and no write has failed.
+// isWhole reports whether f was sent up to its end without a write error.
 func isWhole(rw http.ResponseWriter, f *os.File) bool {
-	w, ok := rw.(*patientWriter)
+	w, ok := rw.(*deadlineWriter)
 	at, err := f.Seek(0, io.SeekCurrent)
 	info, statErr := f.Stat()
 	return ok && !w.failed && err == nil && statErr == nil && at == info.Size()
 }
 
-// open opens what is kept of a stream; fs.ErrNotExist if nothing is.
+// open opens a stream's file. It returns fs.ErrNotExist if there is none.
 func (s *Store) open(id task.ID, number int, stream string) (f *os.File, err error) {
 	a, ok := s.served(id, number)
 	if !ok {
 		return nil, fs.ErrNotExist
 	}
-	if s.following(id, number) != nil {
+	if s.runningChan(id, number) != nil {
 		return s.dir.Load().Open(a.file(stream))
 	}
 	err = s.find(func(dir *os.Root) error {
@@ -228,9 +225,9 @@ func (s *Store) open(id task.ID, number int, stream string) (f *os.File, err err
 	return f, err
 }
 
-// following returns a channel that is closed when the attempt ends, nil if it does not
-// run.
-func (s *Store) following(id task.ID, number int) <-chan struct{} {
+// runningChan returns a channel that is closed when the attempt finishes, or nil if it is not
+// running.
+func (s *Store) runningChan(id task.ID, number int) <-chan struct{} {
 	a, ok := s.served(id, number)
 	if !ok {
 		return nil

@@ -6,17 +6,19 @@ import (
 	"net"
 	"net/http"
 	"net/http/httptest"
+	"os"
+	"path/filepath"
 	"sync"
 	"testing"
 	"testing/synctest"
 	"time"
 
+	"golang.org/x/sys/unix"
+
 	"github.com/mwqueue/mw/task"
 	"github.com/mwqueue/mw/zkserver/zktest"
-	"golang.org/x/sys/unix"
 )
 
-// Who does not read what it asked for is not served for ever.
 func TestClientThatDoesNotReadIsDropped(t *testing.T) {
 	ended := make(chan error, 1)
 	server := httptest.NewServer(dropSlow(100*time.Millisecond, http.HandlerFunc(func(rw http.ResponseWriter, _ *http.Request) {
@@ -35,27 +37,26 @@ func TestClientThatDoesNotReadIsDropped(t *testing.T) {
 	select {
 	case err := <-ended:
 		if err == nil {
-			t.Error("an endless answer ended well")
+			t.Error("the endless response ended without an error")
 		}
 	case <-time.After(10 * time.Second):
-		t.Error("an endless answer goes on")
+		t.Error("the client was not dropped")
 	}
 }
 
-// A client that only waits, for output that has yet to come or for the end, is
-// not slow.
+// A client that waits for more output is not dropped as slow.
 func TestFollowerMayWait(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		const patience = 30 * time.Second
+		const timeout = 30 * time.Second
 		l := zktest.NewListener()
 		server := &http.Server{
-			WriteTimeout: patience,
-			Handler: dropSlow(patience, http.HandlerFunc(func(rw http.ResponseWriter, _ *http.Request) {
+			WriteTimeout: timeout,
+			Handler: dropSlow(timeout, http.HandlerFunc(func(rw http.ResponseWriter, _ *http.Request) {
 				flush := http.NewResponseController(rw)
 				for range 2 {
 					_, _ = io.WriteString(rw, "line\n")
 					_ = flush.Flush()
-					time.Sleep(3 * patience)
+					time.Sleep(3 * timeout)
 				}
 			})),
 		}
@@ -83,7 +84,7 @@ type endless struct{}
 
 func (endless) Read(b []byte) (int, error) { return len(b), nil }
 
-// What made room for more output is not served as if it were zeros.
+// Discarded output must not be served as zeros.
 func TestOutputThatLostItsBeginning(t *testing.T) {
 	s := testStore(t)
 	a := Attempt{"t", "task-0000000001", 1}
@@ -92,7 +93,7 @@ func TestOutputThatLostItsBeginning(t *testing.T) {
 		t.Fatal(err)
 	}
 	if err := unix.Setxattr(s.Path(a, "stdout"), "user.mw.start", []byte{0, 0, 0, 0, 0, 0, 0, 4}, 0); err != nil {
-		t.Skipf("not tested: this file system has no marks: %v", err)
+		t.Skipf("not tested: this file system has no extended attributes: %v", err)
 	}
 	mux := http.NewServeMux()
 	mux.HandleFunc("GET /output/{task}/{attempt}/{stream}", s.getOutput)
@@ -111,8 +112,8 @@ func TestOutputThatLostItsBeginning(t *testing.T) {
 	}
 }
 
-// A client whose connection broke goes on where it was, also while the attempt runs.
-func TestFollowerGoesOnFromAnOffset(t *testing.T) {
+// A client can resume after a broken connection, also while the attempt is running.
+func TestFollowerResumesFromOffset(t *testing.T) {
 	s := testStore(t)
 	a := Attempt{"t", "task-0000000001", 1}
 	s.SetTree("t")
@@ -131,4 +132,51 @@ func TestFollowerGoesOnFromAnOffset(t *testing.T) {
 	if rw.Code != http.StatusPartialContent || rw.Body.String() != "789" {
 		t.Errorf("answer is %d %q, want 206 and 789", rw.Code, rw.Body)
 	}
+}
+
+// The read mark tracks the slowest follower, and outlasts a broken connection by reconnectGrace.
+func TestSlowestFollowerIsMarked(t *testing.T) {
+	path := filepath.Join(t.TempDir(), "output")
+	if err := os.WriteFile(path, make([]byte, 100), 0o600); err != nil {
+		t.Fatal(err)
+	}
+	if err := unix.Setxattr(path, "user.mw.test", nil, 0); err != nil {
+		t.Skipf("not tested: this file system has no extended attributes: %v", err)
+	}
+	synctest.Test(t, func(t *testing.T) {
+		var all followers
+		follow := func(from int64) *follower {
+			f, err := os.Open(path)
+			if err != nil {
+				t.Fatal(err)
+			}
+			return all.add(f, from)
+		}
+		marked := func(want int) {
+			t.Helper()
+			synctest.Wait()
+			var b [8]byte
+			got := -1
+			if n, err := unix.Getxattr(path, "user.mw.read", b[:]); err == nil && n == 8 {
+				got = int(b[7])
+			}
+			if got != want {
+				t.Errorf("marked %d, want %d", got, want)
+			}
+		}
+		marked(-1)
+		slow, fast := follow(10), follow(50)
+		marked(10)
+		all.leave(slow, false)
+		marked(10)
+		back := follow(20)
+		marked(20)
+		all.leave(back, true)
+		marked(50)
+		all.leave(fast, false)
+		time.Sleep(reconnectGrace - time.Second)
+		marked(50)
+		time.Sleep(time.Second)
+		marked(-1)
+	})
 }

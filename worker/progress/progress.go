@@ -1,15 +1,17 @@
-// Package progress knows which attempts run, hears from them how far they are, and keeps what each has said last.
+// Package progress tracks a worker's running attempts and the latest progress report of each. This
+// package is part of mw's implementation and is not meant for users. Its exported names are kept
+// for compatibility.
 //
 //	b := progress.New()
 //	a := b.Begin("task-0000000042", 1)
 //	defer a.End()
-//	a.Say(0.4, "page 3") // a handler
-//	s := sockets.Take(a) // or a command, at s.Path
+//	a.Say(0.4, "page 3") // a handler reports directly
+//	s := sockets.Take(a) // a command reports to the socket at s.Path
 //	defer s.Free()
 //	…
-//	b.All()              // all that run, with that
+//	b.All() // the progress of all running attempts
 //
-// So one record a slot is kept, in memory: nothing of it goes into the tree.
+// Progress is held in memory, one record per running attempt, and is never written to ZooKeeper.
 package progress
 
 import (
@@ -20,27 +22,27 @@ import (
 	"github.com/mwqueue/mw/task"
 )
 
-// A Board has the attempts that a worker runs. Its methods may be called from any goroutine.
+// A Board is the registry of a worker's running attempts. Its methods are safe for concurrent use.
 type Board struct {
-	said chan struct{} // closed when an attempt says something for the first time
+	firstReport chan struct{} // closed on the first progress report
 
-	mu      sync.Mutex // protects the fields below, and what attempts have said last
-	running map[*Attempt]struct{}
-	once    bool // said is closed
+	mu       sync.Mutex // guards the fields below and each Attempt.last
+	running  map[*Attempt]struct{}
+	reported bool // firstReport has been closed
 }
 
-// New returns a board on which nothing stands.
+// New returns an empty Board.
 func New() *Board {
-	return &Board{said: make(chan struct{}), running: make(map[*Attempt]struct{})}
+	return &Board{firstReport: make(chan struct{}), running: make(map[*Attempt]struct{})}
 }
 
-// An Attempt is one that runs. Nil is an attempt to which nobody listens.
+// An Attempt is a running attempt. Reports to a nil Attempt are discarded.
 type Attempt struct {
 	board *Board
 	last  task.Progress
 }
 
-// Begin notes the attempt of a task, or of an element with its position. The caller ends it.
+// Begin registers an attempt of a task or array element. The caller must call End.
 func (b *Board) Begin(id task.ID, number int) *Attempt {
 	a := &Attempt{board: b, last: task.Progress{Task: id, Attempt: number, Started: time.Now().UTC()}}
 	b.mu.Lock()
@@ -49,7 +51,7 @@ func (b *Board) Begin(id task.ID, number int) *Attempt {
 	return a
 }
 
-// Say notes how far the attempt is, in place of what it has said before; see [task.NewProgress].
+// Say reports the attempt's progress, replacing any earlier report. See [task.NewProgress].
 func (a *Attempt) Say(part float64, text string) { a.note(task.NewProgress(part, text)) }
 
 func (a *Attempt) note(p task.Progress) {
@@ -60,30 +62,30 @@ func (a *Attempt) note(p task.Progress) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	a.last.Part, a.last.Text, a.last.At = p.Part, p.Text, now
-	if !b.once {
-		b.once = true
-		close(b.said)
+	if !b.reported {
+		b.reported = true
+		close(b.firstReport)
 	}
 }
 
-// Last returns what the attempt has said last.
+// Last returns the attempt's latest progress report.
 func (a *Attempt) Last() task.Progress {
 	a.board.mu.Lock()
 	defer a.board.mu.Unlock()
 	return a.last
 }
 
-// End forgets the attempt.
+// End unregisters the attempt.
 func (a *Attempt) End() {
 	a.board.mu.Lock()
 	defer a.board.mu.Unlock()
 	delete(a.board.running, a)
 }
 
-// Said returns a channel that is closed once any attempt has said something.
-func (b *Board) Said() <-chan struct{} { return b.said }
+// Said returns a channel that is closed once any attempt has reported progress.
+func (b *Board) Said() <-chan struct{} { return b.firstReport }
 
-// All returns the attempts that run, with what each has said last, in the order of their tasks.
+// All returns the progress of all running attempts, sorted by task ID.
 func (b *Board) All() []task.Progress {
 	b.mu.Lock()
 	all := make([]task.Progress, 0, len(b.running))

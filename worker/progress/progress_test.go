@@ -14,8 +14,8 @@ import (
 	"github.com/rs/zerolog"
 )
 
-// said returns what the attempts have said, in words.
-func said(b *Board) string {
+// describe formats the reports on the board.
+func describe(b *Board) string {
 	var text []string
 	for _, p := range b.All() {
 		if p.At.IsZero() {
@@ -26,24 +26,24 @@ func said(b *Board) string {
 	return strings.Join(text, ", ")
 }
 
-func TestABoardHasTheLastOfEachThatRuns(t *testing.T) {
+func TestBoardKeepsLatestReport(t *testing.T) {
 	b := New()
 	first, second := b.Begin("task-0000000010", 2), b.Begin("task-0000000009", 1)
 	select {
 	case <-b.Said():
-		t.Error("something was said already")
+		t.Error("Said is closed before the first report")
 	default:
 	}
 	first.Say(0.1, "one")
 	second.Say(0.5, "")
 	first.Say(0.2, "two")
 	<-b.Said()
-	if got, want := said(b), "9/1 50%, 10/2 20% two"; got != want {
-		t.Errorf("said = %q, want %q", got, want)
+	if got, want := describe(b), "9/1 50%, 10/2 20% two"; got != want {
+		t.Errorf("reports = %q, want %q", got, want)
 	}
 	first.End()
 	first.Say(0.3, "too late")
-	if got, want := said(b), "9/1 50%"; got != want {
+	if got, want := describe(b), "9/1 50%"; got != want {
 		t.Errorf("after the end: %q, want %q", got, want)
 	}
 }
@@ -68,8 +68,9 @@ func send(t *testing.T, path string, lines ...string) {
 	}
 }
 
-// What a command has sent before its end is its own, also when the next has the same socket at once.
-func TestASocketIsOneCommandsAtATime(t *testing.T) {
+// Reports sent before a command exits are attributed to it, even if the next command reuses the
+// socket immediately.
+func TestReusedSocketSeparatesCommands(t *testing.T) {
 	b, s := New(), newSockets(t)
 	var path string
 	for i := range 100 {
@@ -79,37 +80,37 @@ func TestASocketIsOneCommandsAtATime(t *testing.T) {
 			t.Fatalf("the command has %s, the one before had %s", socket.Path, path)
 		}
 		path = socket.Path
-		if got := said(b); got != "" {
-			t.Fatalf("before it says anything: %q", got)
+		if got := describe(b); got != "" {
+			t.Fatalf("progress before the first report = %q, want none", got)
 		}
 		send(t, path, "1/2 half", "nonsense")
 		socket.Free()
-		if got, want := said(b), fmt.Sprintf("%d/1 50%% half", i); got != want {
-			t.Fatalf("said = %q, want %q", got, want)
+		if got, want := describe(b), fmt.Sprintf("%d/1 50%% half", i); got != want {
+			t.Fatalf("reports = %q, want %q", got, want)
 		}
 		a.End()
 	}
 }
 
-func TestWhatIsSentIsHeardAtOnce(t *testing.T) {
+func TestReportsAreReadWhileCommandRuns(t *testing.T) {
 	b, s := New(), newSockets(t)
 	a := b.Begin("task-0000000001", 1)
 	socket := s.Take(a)
 	other := s.Take(b.Begin("task-0000000002", 1))
-	for i := range 200 { // more than the kernel keeps
+	for i := range 200 { // more than the kernel buffers
 		send(t, socket.Path, fmt.Sprintf("%d/200", i))
 	}
 	send(t, other.Path, "1")
 	<-b.Said()
 	socket.Free()
 	other.Free()
-	if got, want := said(b), "1/1 99%, 2/1 100%"; got != want {
-		t.Errorf("said = %q, want %q", got, want)
+	if got, want := describe(b), "1/1 99%, 2/1 100%"; got != want {
+		t.Errorf("reports = %q, want %q", got, want)
 	}
 }
 
-// Somebody tidies up in /tmp, or a killed worker has left its sockets.
-func TestSocketsThatAreGoneAreMadeAnew(t *testing.T) {
+// The socket directory may be deleted by a /tmp cleaner, or left behind by a killed worker.
+func TestDeletedSocketsAreRecreated(t *testing.T) {
 	b, s := New(), newSockets(t)
 	a := b.Begin("task-0000000001", 1)
 	socket := s.Take(a)
@@ -120,8 +121,8 @@ func TestSocketsThatAreGoneAreMadeAnew(t *testing.T) {
 	again := s.Take(a)
 	send(t, again.Path, "0.1")
 	again.Free()
-	if got := said(b); got != "1/1 10%" {
-		t.Errorf("said = %q", got)
+	if got := describe(b); got != "1/1 10%" {
+		t.Errorf("reports = %q", got)
 	}
 	if info, err := os.Stat(s.dir); err != nil || info.Mode().Perm() != 0o711 {
 		t.Errorf("the directory is %v, %v", info.Mode(), err)
@@ -129,13 +130,13 @@ func TestSocketsThatAreGoneAreMadeAnew(t *testing.T) {
 	if info, err := os.Stat(again.Path); err != nil || info.Mode().Perm() != 0o666 {
 		t.Errorf("the socket is %v, %v", info.Mode(), err)
 	}
-	next := newSockets(t) // of a worker after this one was killed
+	next := newSockets(t) // the successor of a killed worker
 	if socket := next.Take(a); socket == nil || next.dir != s.dir {
 		t.Errorf("the next worker has %v in %s", socket, next.dir)
 	}
 }
 
-// A TMPDIR can be long.
+// A TMPDIR that is too long for a socket path is skipped.
 func TestThePathOfASocketIsShort(t *testing.T) {
 	long := t.TempDir() + "/" + strings.Repeat("long", 30)
 	if err := os.Mkdir(long, 0o700); err != nil {
@@ -148,7 +149,7 @@ func TestThePathOfASocketIsShort(t *testing.T) {
 	}
 }
 
-// What a killed worker has left is removed by another, and nothing that looks like it.
+// A killed worker's socket directory is removed, but similar directories are not.
 func TestDeadSocketsAreRemoved(t *testing.T) {
 	root, err := os.MkdirTemp("/tmp", "mwdead") // t.TempDir is too long for a socket
 	if err != nil {
@@ -182,6 +183,6 @@ func TestDeadSocketsAreRemoved(t *testing.T) {
 	removeDead(root)
 	left, err := filepath.Glob(root + "/*")
 	if want := fmt.Sprintf("[%[1]s/mw-alive %[1]s/mw-files %[1]s/mw-new %[1]s/other-dead]", root); err != nil || fmt.Sprint(left) != want {
-		t.Errorf("left are %s, want %s", left, want)
+		t.Errorf("remaining directories = %s, want %s", left, want)
 	}
 }

@@ -3,78 +3,83 @@ package progress
 import (
 	"errors"
 	"fmt"
+	"io/fs"
 	"net"
 	"os"
 	"path/filepath"
 	"slices"
 	"strconv"
+	"strings"
 	"sync"
 	"syscall"
 	"time"
 
+	"github.com/rs/zerolog"
+	"golang.org/x/sys/unix"
+
 	"github.com/mwqueue/mw/internal/sysmon"
 	"github.com/mwqueue/mw/task"
 	"github.com/mwqueue/mw/worker/account"
-	"github.com/rs/zerolog"
-	"golang.org/x/sys/unix"
 )
 
 const (
-	// maxPath is how long the path of a Unix socket can be everywhere: Linux has 107 bytes, macOS 103.
+	// maxPath is the portable length limit of a Unix socket path. Linux allows 107 bytes, and macOS
+	// 103.
 	maxPath = 103
 
-	// maxLine is how many bytes of a datagram are read.
+	// maxLine is the maximum number of bytes read from a datagram.
 	maxLine = 4 * (task.MaxProgressText + 10)
 
-	// pause is how long nothing is read after something was, so that a command that says very much takes
-	// no processor from the others. The kernel keeps ten datagrams meanwhile, and the next one waits.
-	pause = time.Millisecond
+	// readPause is the delay after each read, so that a command that reports constantly cannot take
+	// CPU time from others. The kernel buffers ten datagrams and then blocks the sender.
+	readPause = time.Millisecond
 )
 
-// Sockets are where commands say how far they are: one for each that runs, and used again by the next, as
-// a new one would take a good part of the time of a short command. Its methods may be called from any
-// goroutine.
+// Sockets is a pool of Unix datagram sockets to which commands report progress. Each running
+// command has its own socket. Sockets are reused, because creating one is a large part of a short
+// command's cost. The methods are safe for concurrent use.
 //
-// They take datagrams, each with a line as [task.ParseProgress] reads it. Everybody on the machine may send,
-// for commands may change their user, or run in a container; but only the user as whom commands run, if there is one.
+// Each datagram is one line in the format of [task.ParseProgress]. Any local user may send, because
+// a command may switch users or run in a container. If a run-as user is configured, only that user
+// may send.
 type Sockets struct {
-	name string           // of the directory
-	own  string           // where it is if there is no better place
-	user *account.Account // who runs commands; nil: this process's user
+	name string           // name of the socket directory
+	own  string           // the worker's directory, used if no temporary directory works
+	user *account.Account // the user that runs commands; nil for this process's user
 	log  zerolog.Logger
 
 	listening sync.WaitGroup
 
-	mu     sync.Mutex // protects the fields below
-	dir    string     // "": it was not made yet
-	made   int        // so many sockets, which have these numbers as their names
-	all    []*Socket  // that are open
-	free   []*Socket  // of these
-	closed bool
-	quiet  bool // it was logged that there are none
+	mu      sync.Mutex // protects the fields below
+	dir     string     // "" until the directory is created
+	created int        // number of sockets created; each is named after its number
+	all     []*Socket  // all open sockets
+	free    []*Socket  // the idle subset of all
+	closed  bool
+	warned  bool // a failure to create a socket has been logged
 }
 
-// NewSockets returns the sockets of the worker that has the directory own, whose name nobody else uses. Commands
-// run as user; nil: as this process's. The first Take makes the first socket.
+// NewSockets returns an empty pool. name must be unique to the worker, and own is the worker's
+// directory. user is the run-as user, or nil. Sockets are created on demand by Take.
 func NewSockets(name, own string, user *account.Account, log zerolog.Logger) *Sockets {
 	return &Sockets{name: dirPrefix + name, own: own, user: user, log: log}
 }
 
-// A Socket is where one command at a time says how far it is.
+// A Socket receives the progress reports of one command at a time.
 type Socket struct {
 	Path string
 
-	all  *Sockets
+	pool *Sockets
 	conn *net.UnixConn
 	raw  syscall.RawConn
 
-	mu   sync.Mutex // protects the fields below
-	of   *Attempt   // whose command has it; nil: nobody's
-	line []byte     // room for a datagram
+	mu      sync.Mutex // protects the fields below
+	attempt *Attempt   // the attempt that uses the socket; nil while idle
+	line    []byte     // read buffer
 }
 
-// Take returns a socket for the command of the attempt, nil if there can be none. The caller frees it when
-// the command and all that it has started are dead.
+// Take returns a socket for the attempt's command, or nil if none can be created. The caller must
+// call Free after the command and its descendants have exited.
 func (s *Sockets) Take(of *Attempt) *Socket {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -82,10 +87,10 @@ func (s *Sockets) Take(of *Attempt) *Socket {
 		next := s.free[len(s.free)-1]
 		s.free = s.free[:len(s.free)-1]
 		if _, err := os.Stat(next.Path); err == nil {
-			next.give(of)
+			next.assign(of)
 			return next
 		}
-		_ = next.conn.Close() // somebody has tidied up
+		_ = next.conn.Close() // the socket file was deleted
 		s.all = slices.DeleteFunc(s.all, func(one *Socket) bool { return one == next })
 	}
 	if s.closed {
@@ -93,17 +98,17 @@ func (s *Sockets) Take(of *Attempt) *Socket {
 	}
 	next, err := s.makeLocked()
 	if err != nil {
-		if !s.quiet {
-			s.quiet = true
-			s.log.Info().Err(err).Msg("no socket for commands: they cannot say how far they are")
+		if !s.warned {
+			s.warned = true
+			s.log.Info().Err(err).Msg("cannot create a progress socket; commands cannot report progress")
 		}
 		return nil
 	}
-	next.give(of)
+	next.assign(of)
 	return next
 }
 
-// makeLocked makes a socket, and its directory if that is not there.
+// makeLocked creates a socket, and the socket directory if necessary.
 func (s *Sockets) makeLocked() (*Socket, error) {
 	if !isOurs(s.dir) {
 		dir, err := s.makeDir()
@@ -112,8 +117,8 @@ func (s *Sockets) makeLocked() (*Socket, error) {
 		}
 		s.dir = dir
 	}
-	s.made++
-	path := filepath.Join(s.dir, strconv.Itoa(s.made))
+	s.created++
+	path := filepath.Join(s.dir, strconv.Itoa(s.created))
 	conn, err := net.ListenUnixgram("unixgram", &net.UnixAddr{Name: path, Net: "unixgram"})
 	if err != nil {
 		return nil, err
@@ -126,13 +131,14 @@ func (s *Sockets) makeLocked() (*Socket, error) {
 	if err = errors.Join(err, os.Chmod(path, mode), s.user.Own(path)); err != nil {
 		return nil, errors.Join(err, conn.Close())
 	}
-	made := &Socket{Path: path, all: s, conn: conn, raw: raw, line: make([]byte, maxLine)}
+	made := &Socket{Path: path, pool: s, conn: conn, raw: raw, line: make([]byte, maxLine)}
 	s.all = append(s.all, made)
 	s.listening.Go(made.listen)
 	return made, nil
 }
 
-// makeDir makes the directory where other users reach it, and paths are short.
+// makeDir creates the socket directory in the first location that commands can reach and that has a
+// short enough path.
 func (s *Sockets) makeDir() (string, error) {
 	var failed error
 	for _, root := range []string{os.TempDir(), "/tmp", s.own} {
@@ -141,7 +147,7 @@ func (s *Sockets) makeDir() (string, error) {
 			failed = errors.Join(failed, fmt.Errorf("%s is too long for the path of a socket", dir))
 			continue
 		}
-		err := makeOwn(dir)
+		err := makeSocketDir(dir)
 		if err == nil {
 			err = s.checkReach(dir)
 		}
@@ -154,7 +160,8 @@ func (s *Sockets) makeDir() (string, error) {
 	return "", failed
 }
 
-// checkReach says why commands cannot come to sockets in a directory, which is removed then: it may be in one of root's.
+// checkReach removes dir and returns an error if commands cannot reach it, for example because a
+// parent is private to root.
 func (s *Sockets) checkReach(dir string) error {
 	err := s.user.Do(func() error { return s.user.Access(dir, unix.X_OK) })
 	if err != nil {
@@ -164,7 +171,7 @@ func (s *Sockets) checkReach(dir string) error {
 	return err
 }
 
-// Close removes the sockets.
+// Close closes and removes all sockets.
 func (s *Sockets) Close() {
 	s.mu.Lock()
 	s.closed, s.free = true, nil
@@ -178,36 +185,37 @@ func (s *Sockets) Close() {
 	s.listening.Wait()
 }
 
-// give says whose command has the socket now.
-func (s *Socket) give(of *Attempt) {
+// assign sets the attempt that the socket's reports belong to.
+func (s *Socket) assign(of *Attempt) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	s.of = of
+	s.attempt = of
 }
 
-// Free gives the socket back. What was sent to it before is not taken for that of the next command.
+// Free returns the socket to the pool. It first reads pending datagrams, so that they are not
+// attributed to the next command.
 func (s *Socket) Free() {
 	_ = s.raw.Control(func(fd uintptr) { s.read(fd) })
-	s.give(nil)
-	s.all.mu.Lock()
-	defer s.all.mu.Unlock()
-	if !s.all.closed {
-		s.all.free = append(s.all.free, s)
+	s.assign(nil)
+	s.pool.mu.Lock()
+	defer s.pool.mu.Unlock()
+	if !s.pool.closed {
+		s.pool.free = append(s.pool.free, s)
 	}
 }
 
 // listen reads until the socket is closed.
 func (s *Socket) listen() {
 	for s.raw.Read(s.read) == nil {
-		time.Sleep(pause)
+		time.Sleep(readPause)
 	}
 }
 
-// read notes what was sent, and returns whether something was.
+// read processes pending datagrams and reports whether there were any.
 func (s *Socket) read(fd uintptr) (some bool) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	const most = 1000 // more than the kernel keeps: somebody goes on sending
+	const most = 1000 // more than the kernel buffers; reached only if a process keeps sending
 	for range most {
 		n, errno := sysmon.Read(fd, s.line)
 		if errno == syscall.EINTR {
@@ -219,10 +227,78 @@ func (s *Socket) read(fd uintptr) (some bool) {
 		some = true
 		p, err := task.ParseProgress(string(s.line[:n]))
 		if err != nil {
-			s.all.log.Debug().Err(err).Msg("what a command says of its progress is not understood")
+			s.pool.log.Debug().Err(err).Msg("ignoring a malformed progress report")
 			continue
 		}
-		s.of.note(p)
+		s.attempt.note(p)
 	}
 	return some
+}
+
+// dirPrefix is the name prefix of socket directories.
+const dirPrefix = "mw-"
+
+// makeSocketDir creates a directory that other users can traverse. It replaces an existing
+// directory only if isOurs accepts it, as for one left by a killed worker.
+func makeSocketDir(dir string) error {
+	err := os.Mkdir(dir, 0o700)
+	if errors.Is(err, fs.ErrExist) {
+		if !isOurs(dir) {
+			return err
+		}
+		if err = os.RemoveAll(dir); err == nil {
+			err = os.Mkdir(dir, 0o700)
+		}
+	}
+	if err == nil {
+		err = os.Chmod(dir, 0o711)
+	}
+	return err
+}
+
+// isOurs reports whether dir is a directory that only this user can write to. Otherwise another
+// user could replace a socket with a symlink, and the worker would change the mode of its target.
+func isOurs(dir string) bool {
+	info, err := os.Lstat(dir)
+	if err != nil || !info.IsDir() || info.Mode().Perm()&0o022 != 0 {
+		return false
+	}
+	stat, ok := info.Sys().(*syscall.Stat_t)
+	return ok && int(stat.Uid) == os.Geteuid()
+}
+
+// deadAfter is the minimum age at which another worker's directory may be removed. A new directory
+// has no socket yet.
+const deadAfter = time.Minute
+
+// removeDead removes the socket directories of killed workers that were never restarted. It only
+// removes this user's directories that contain nothing but sockets without a listener.
+func removeDead(root string) {
+	entries, _ := os.ReadDir(root)
+	for _, e := range entries {
+		dir := filepath.Join(root, e.Name())
+		if !strings.HasPrefix(e.Name(), dirPrefix) || !isOurs(dir) {
+			continue
+		}
+		if info, err := e.Info(); err != nil || time.Since(info.ModTime()) < deadAfter {
+			continue
+		}
+		sockets, err := os.ReadDir(dir)
+		dead := err == nil && len(sockets) > 0
+		for _, s := range sockets {
+			dead = dead && s.Type() == fs.ModeSocket && isDead(filepath.Join(dir, s.Name()))
+		}
+		if dead {
+			_ = os.RemoveAll(dir)
+		}
+	}
+}
+
+// isDead reports whether a socket has no listener.
+func isDead(path string) bool {
+	conn, err := net.Dial("unixgram", path)
+	if err == nil {
+		_ = conn.Close()
+	}
+	return errors.Is(err, syscall.ECONNREFUSED)
 }

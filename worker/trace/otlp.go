@@ -1,6 +1,7 @@
 package trace
 
-// The records of OTLP, as its JSON has them: opentelemetry/proto/trace/v1/trace.proto.
+// span and the types below are the JSON encoding of OTLP; see
+// opentelemetry/proto/trace/v1/trace.proto.
 
 type span struct {
 	TraceID      string      `json:"traceId"`
@@ -50,7 +51,7 @@ func attributes(pairs ...[2]string) []attribute {
 	return list
 }
 
-// request is the body of a request with these spans.
+// request returns the body of an export request for spans.
 func request(spans []span) any {
 	type object = map[string]any
 	return object{"resourceSpans": []any{object{

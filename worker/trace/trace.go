@@ -1,14 +1,15 @@
-// Package trace tells an OpenTelemetry collector what became of attempts whose task belongs to a trace:
-// its environment has a TRACEPARENT, as W3C's Trace Context defines it, that says it is recorded.
+// Package trace exports attempts as spans to an OpenTelemetry collector. A task is traced if its
+// environment has a W3C Trace Context TRACEPARENT with the sampled flag. This package is part of
+// mw's implementation and is not meant for users. Its exported names are kept for compatibility.
 //
 //	traces, err := trace.New("http://127.0.0.1:4318", log)
 //	go traces.Run(ctx)
-//	a := traces.Begin(spec.Env["TRACEPARENT"]) // nil: it belongs to none
-//	… // the command gets a.Traceparent(), so that its own spans are below ours
+//	a := traces.Begin(spec.Env["TRACEPARENT"]) // nil if the task is not traced
+//	… // pass a.Traceparent() to the command, so that its spans become children
 //	a.End(trace.Span{Name: "attempt", Start: began, End: time.Now()})
 //
-// The spans go out as OTLP in JSON, over HTTP. OpenTelemetry's own library would add several MB to every
-// program that embeds a worker.
+// Spans are sent as OTLP JSON over HTTP. The OpenTelemetry SDK is not used because it would add
+// several MB to every program that embeds a worker.
 package trace
 
 import (
@@ -30,29 +31,29 @@ import (
 )
 
 const (
-	maxWaiting = 10_000          // spans that wait to be sent; more are dropped
-	maxBatch   = 500             // spans sent together
-	pause      = time.Second     // between two batches that are not full
-	patience   = 5 * time.Second // for the collector to take one
+	maxWaiting     = 10_000          // queued spans; further spans are dropped
+	maxBatch       = 500             // spans per request
+	flushInterval  = time.Second     // time between partial batches
+	requestTimeout = 5 * time.Second // time limit for one request
 )
 
-// Exporter sends spans to a collector. A nil Exporter takes part in no trace.
+// Exporter sends spans to a collector. A nil Exporter disables tracing.
 type Exporter struct {
 	url   string
 	log   zerolog.Logger
 	spans chan span // from attempts to Run
 }
 
-// CheckAddress says what is wrong with the address of a collector.
+// CheckAddress validates the URL of a collector.
 func CheckAddress(address string) error {
 	u, err := url.Parse(address)
 	if err != nil || u.Scheme != "http" && u.Scheme != "https" || u.Host == "" {
-		return fmt.Errorf("%q is no address like http://127.0.0.1:4318", address)
+		return fmt.Errorf("%q is not a URL such as http://127.0.0.1:4318", address)
 	}
 	return nil
 }
 
-// New returns an exporter for the collector at that address.
+// New returns an exporter for the collector at address.
 func New(address string, log zerolog.Logger) (*Exporter, error) {
 	if err := CheckAddress(address); err != nil {
 		return nil, fmt.Errorf("trace: %w", err)
@@ -60,21 +61,21 @@ func New(address string, log zerolog.Logger) (*Exporter, error) {
 	return &Exporter{url: strings.TrimSuffix(address, "/") + "/v1/traces", log: log, spans: make(chan span, maxWaiting)}, nil
 }
 
-// Attempt is an attempt that belongs to a trace. All methods of a nil Attempt do nothing.
+// Attempt is a traced attempt. Waited and End do nothing on a nil Attempt.
 type Attempt struct {
-	to                *Exporter
+	exporter          *Exporter
 	trace, parent, id string
 }
 
-var recorded = lazyregexp.New(`^[0-9a-f]{2}-([0-9a-f]{32})-([0-9a-f]{16})-[0-9a-f][13579bdf]`)
+var sampled = lazyregexp.New(`^[0-9a-f]{2}-([0-9a-f]{32})-([0-9a-f]{16})-[0-9a-f][13579bdf]`)
 
-// Begin returns the attempt of a task with that traceparent, nil if nobody records it.
+// Begin starts tracing an attempt. It returns nil if traceparent is invalid or not sampled.
 func (e *Exporter) Begin(traceparent string) *Attempt {
-	found := recorded().FindStringSubmatch(traceparent)
+	found := sampled().FindStringSubmatch(traceparent)
 	if e == nil || found == nil {
 		return nil
 	}
-	return &Attempt{to: e, trace: found[1], parent: found[2], id: newID()}
+	return &Attempt{exporter: e, trace: found[1], parent: found[2], id: newID()}
 }
 
 func newID() string {
@@ -83,25 +84,26 @@ func newID() string {
 	return hex.EncodeToString(id[:])
 }
 
-// Traceparent is what the command has to know, so that its spans are below that of the attempt.
+// Traceparent returns the TRACEPARENT value that makes the command's spans children of the
+// attempt's span.
 func (a *Attempt) Traceparent() string { return "00-" + a.trace + "-" + a.id + "-01" }
 
-// Span is a part of a task's life.
+// Span is one phase in the life of a task.
 type Span struct {
 	Name       string
 	Start, End time.Time
 	Attributes [][2]string
-	Failed     string // why; empty: it has not
+	Failed     string // the error message; empty on success
 }
 
-// Waited records what was before the attempt, beside it.
+// Waited records the time before the attempt as a sibling of the attempt's span.
 func (a *Attempt) Waited(s Span) {
 	if a != nil {
 		a.send(s, newID())
 	}
 }
 
-// End records the attempt itself.
+// End records the attempt's own span.
 func (a *Attempt) End(s Span) {
 	if a != nil {
 		a.send(s, a.id)
@@ -110,14 +112,15 @@ func (a *Attempt) End(s Span) {
 
 func (a *Attempt) send(s Span, id string) {
 	select {
-	case a.to.spans <- newSpan(a, s, id):
-	default: // the collector is away, or slow: tasks do not wait for it
+	case a.exporter.spans <- newSpan(a, s, id):
+	default: // the queue is full; never block a task on the collector
 	}
 }
 
-// Run sends spans until ctx ends, and then those that are left, if the collector takes them.
+// Run exports spans until ctx is done. It then flushes the remaining spans, unless the collector is
+// failing.
 func (e *Exporter) Run(ctx context.Context) {
-	tick := time.NewTicker(pause)
+	tick := time.NewTicker(flushInterval)
 	defer tick.Stop()
 	var batch []span
 	failed := false
@@ -138,7 +141,7 @@ func (e *Exporter) Run(ctx context.Context) {
 		if len(batch) > 0 {
 			err := e.post(context.WithoutCancel(ctx), batch)
 			if err != nil && !failed {
-				e.log.Warn().Err(err).Msg("spans not taken by the collector, and dropped; more may follow")
+				e.log.Warn().Err(err).Msg("cannot export spans; dropping them until the collector recovers")
 			}
 			batch, failed = nil, err != nil
 		}
@@ -149,7 +152,7 @@ func (e *Exporter) Run(ctx context.Context) {
 }
 
 func (e *Exporter) post(ctx context.Context, batch []span) error {
-	ctx, cancel := context.WithTimeout(ctx, patience)
+	ctx, cancel := context.WithTimeout(ctx, requestTimeout)
 	defer cancel()
 	body, err := json.Marshal(request(batch))
 	if err != nil {
@@ -165,7 +168,7 @@ func (e *Exporter) post(ctx context.Context, batch []span) error {
 		return err
 	}
 	defer resp.Body.Close()
-	_, _ = io.Copy(io.Discard, io.LimitReader(resp.Body, 1<<16)) // so that the connection can be used again
+	_, _ = io.Copy(io.Discard, io.LimitReader(resp.Body, 1<<16)) // drain the body so that the connection can be reused
 	if resp.StatusCode/100 != 2 {
 		return fmt.Errorf("%s answers %s", e.url, resp.Status)
 	}

@@ -1,27 +1,28 @@
-// Package turns takes a worker through the elements of arrays. What it is assigned is a unit: a
-// range of elements, which run one after the other in one slot. It says which element is next, and
-// reports what became of them, those of all slots together, some 25 times a second.
+// Package turns is the worker's array runner. A worker is assigned units, which are ranges of array
+// elements that run sequentially in one slot. The package picks each unit's next element, and
+// reports the outcomes of all units in batches, about 25 times per second. This package is part of
+// mw's implementation and is not meant for users. Its exported names are kept for compatibility.
 //
-//	turns := turns.New(log, keep)                        // one for a worker, over all its sessions
-//	go turns.Write(ctx, session, gone)               // one for each session
+//	turns := turns.New(log, keep)      // once per worker
+//	go turns.Write(ctx, session, gone) // once per session
 //
-//	turn := turns.Add(turns.Assigned{…})             // one for each unit
+//	turn := turns.Add(turns.Assigned{…}) // once per unit
 //	for {
-//		e, ok := turn.Next(ctx)                  // waits while the tree is too far behind
+//		e, ok := turn.Next(ctx) // blocks while reports lag too far behind
 //		if !ok {
 //			break
 //		}
-//		…                                        // run it
-//		turn.End(array.End{…})
+//		… // run the element
+//		turn.End(turns.End{…})
 //	}
-//	turn.Close()                                     // now its assignment can go
+//	turn.Close() // allows the assignment to be deleted
 //
-// What is in which file:
+// The files are:
 //
-//	turns.go    what is to be written, and when; no I/O
-//	turn.go     the way through one unit; no I/O
-//	write.go    the transactions: parts come, and assignments change or go
-//	values.go   the values of elements, read in blocks
+//	runner.go         decides what to report and when; no I/O
+//	unit.go           the progress of one unit; no I/O
+//	report_writer.go  transactions that create parts and update or delete assignments
+//	value_cache.go    reads and caches the values of elements
 //
-// docs/tree.md, "Arrays", has the records and the rules.
+// The section "Arrays" of docs/tree.md specifies the records.
 package turns

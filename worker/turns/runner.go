@@ -5,59 +5,60 @@ import (
 	"sync"
 	"time"
 
+	"github.com/rs/zerolog"
+
 	"github.com/mwqueue/mw/task"
 	"github.com/mwqueue/mw/task/array"
 	"github.com/mwqueue/mw/worker/output"
-	"github.com/rs/zerolog"
 )
 
-// maxResultBytes is how many bytes of results wait for a report at most, so that all of them are
-// less than a part may have.
+// maxResultBytes limits the size of unreported results, so that they fit in one part znode.
 const maxResultBytes = 128 << 10
 
-// Turns has all units of a worker that the tree says it has. Its methods may be called from any
-// goroutine.
+// Turns is the array runner. It holds all units that are assigned to a worker. Its methods are safe
+// for concurrent use.
 type Turns struct {
 	log  zerolog.Logger
 	keep func(*Turn, []output.Element)
 
-	wake chan struct{} // tells Write that something is due earlier than it was; one slot
+	wake chan struct{} // wakes Write when a report is due earlier; capacity 1
 
-	mu      sync.Mutex    // protects what follows, and the turns
-	turns   []*Turn       // without those that are gone
-	cancels []cancel      // the latest
-	left    []*report     // that the last session could not write
-	written chan struct{} // closed, and made anew, when reports were written
+	mu      sync.Mutex      // guards the fields below and every Turn
+	turns   []*Turn         // units whose assignments still exist
+	cancels []cancelRequest // recent cancellation requests
+	pending []*report       // reports that are not committed yet; carried over to the next session
+	written chan struct{}   // closed and replaced after each batch of reports
 
-	since       time.Time // the first end of an element that no report has; zero: there is none
-	writing     time.Time // the same of those that are being written
-	hurry       bool      // somebody waits for a report
-	reported    time.Time // the last time
-	resultBytes int       // that no report has
+	since       time.Time // when the oldest unreported element finished; zero if there is none
+	writing     time.Time // the same for the reports in flight
+	hurry       bool      // a report is needed as soon as possible
+	reported    time.Time // time of the last report
+	resultBytes int       // size of the unreported results
 }
 
-// maxCancels is how many answered cancels are remembered: a unit that was assigned before may only now
-// get its slot.
+// maxCancels is the number of acknowledged cancellations that are remembered. They still apply to
+// units that were assigned earlier and have been waiting for a slot.
 const maxCancels = 1000
 
-// cancel is what a master asks a worker to do: to end elements.
-type cancel struct {
+// cancelRequest is a master's request to cancel a range of elements.
+type cancelRequest struct {
 	unit     array.Unit
 	instance string
-	answered bool // that they have ended is written, or being written
+	acked    bool // the acknowledgment is written or in flight
 }
 
-func (c cancel) path() string { return task.CancelPath(c.instance, task.ID(c.unit.Name())) }
+func (c cancelRequest) path() string { return task.CancelPath(c.instance, task.ID(c.unit.Name())) }
 
-// New returns turns without units. keep gets what became of elements, and has it on disk when it returns: only then does
-// the tree say so. It may not say so after all, if the unit was given to another worker.
+// New returns a runner without units. keep must store the outcomes of elements on disk before it
+// returns; they are reported to ZooKeeper only afterwards. The report can still fail if the unit
+// was reassigned.
 func New(log zerolog.Logger, keep func(*Turn, []output.Element)) *Turns {
 	return &Turns{log: log, keep: keep, wake: make(chan struct{}, 1), written: make(chan struct{})}
 }
 
-// Add begins the turn for a unit. Call [Turn.Close] at its end, also if no element is to run.
+// Add starts tracking a unit. The caller must call [Turn.Close], even if no element runs.
 func (s *Turns) Add(a Assigned) *Turn {
-	t := &Turn{Assigned: a, all: s, way: array.NewTurn(a.Unit, a.Record.Owed, a.marks())}
+	t := &Turn{Assigned: a, runner: s, cursor: array.NewTurn(a.Unit, a.Record.Owed, a.needsMarks())}
 	if a.Fence == 0 {
 		t.version = neverRead
 	}
@@ -66,20 +67,20 @@ func (s *Turns) Add(a Assigned) *Turn {
 	s.turns = append(s.turns, t)
 	for _, c := range s.cancels {
 		if c.unit.Task == a.Unit.Task {
-			t.way.Cancel(c.unit.Range)
+			t.cursor.Cancel(c.unit.Range)
 		}
 	}
 	return t
 }
 
-// Cancel ends the elements of a range, whatever units they are in, for that cause. Once none of them
-// runs, what asked for it is deleted from the tree.
+// Cancel cancels a range of elements with the given cause, in all units. The cancellation's znode
+// is deleted once none of those elements is running.
 func (s *Turns) Cancel(instance string, u array.Unit, cause error) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	s.cancels = slices.DeleteFunc(s.cancels, func(c cancel) bool { return c.unit == u && c.instance == instance })
-	s.cancels = append(s.cancels, cancel{unit: u, instance: instance})
-	if len(s.cancels) > maxCancels && s.cancels[0].answered {
+	s.cancels = slices.DeleteFunc(s.cancels, func(c cancelRequest) bool { return c.unit == u && c.instance == instance })
+	s.cancels = append(s.cancels, cancelRequest{unit: u, instance: instance})
+	if len(s.cancels) > maxCancels && s.cancels[0].acked {
 		s.cancels = slices.Delete(s.cancels, 0, 1)
 	}
 	for _, t := range s.turns {
@@ -90,7 +91,7 @@ func (s *Turns) Cancel(instance string, u array.Unit, cause error) {
 	s.hurryLocked()
 }
 
-// GiveBack keeps all elements of an instance from beginning: other workers get them.
+// GiveBack hands back all unstarted elements of an instance, so that other workers can run them.
 func (s *Turns) GiveBack(instance string) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -101,14 +102,15 @@ func (s *Turns) GiveBack(instance string) {
 	}
 }
 
-// Any reports whether the tree still has units of an instance; "" is all instances.
+// Any reports whether an instance still has assigned units. An empty instance matches all
+// instances.
 func (s *Turns) Any(instance string) bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	return slices.ContainsFunc(s.turns, func(t *Turn) bool { return instance == "" || t.Instance == instance })
 }
 
-// isBehindLocked reports whether no element may begin before a report is written.
+// isBehindLocked reports whether reports lag so far behind that no element may start.
 func (s *Turns) isBehindLocked(now time.Time) bool {
 	oldest := s.since
 	if !s.writing.IsZero() {
@@ -124,7 +126,7 @@ func (s *Turns) wakeUp() {
 	}
 }
 
-// hurryLocked has the next report written as soon as it may be.
+// hurryLocked schedules the next report for the earliest allowed time.
 func (s *Turns) hurryLocked() {
 	if !s.hurry {
 		s.hurry = true
@@ -132,8 +134,8 @@ func (s *Turns) hurryLocked() {
 	}
 }
 
-// take returns what is to be written now. If that is nothing, next is when there may be something; zero:
-// not before wake.
+// take returns the reports that are due. If there are none, next is the time to call take again, or
+// zero to wait for s.wake.
 func (s *Turns) take(now time.Time) (reports []*report, next time.Time) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -143,7 +145,7 @@ func (s *Turns) take(now time.Time) (reports []*report, next time.Time) {
 		}
 	}
 	for _, t := range s.turns {
-		if t.began.IsZero() || !t.way.More() {
+		if t.began.IsZero() || !t.cursor.More() {
 			continue
 		}
 		if until := t.began.Add(array.KeepFor); now.Before(until) {
@@ -170,8 +172,8 @@ func (s *Turns) take(now time.Time) (reports []*report, next time.Time) {
 		reports = append(reports, t.reportLocked(now))
 	}
 	for i := range s.cancels {
-		if c := &s.cancels[i]; !c.answered && !s.runsLocked(c.unit) {
-			c.answered = true
+		if c := &s.cancels[i]; !c.acked && !s.runsLocked(c.unit) {
+			c.acked = true
 			reports = append(reports, &report{cancel: *c})
 		}
 	}
@@ -183,14 +185,14 @@ func (s *Turns) take(now time.Time) (reports []*report, next time.Time) {
 	return reports, time.Time{}
 }
 
-// runsLocked reports whether an element in the range of a unit runs.
+// runsLocked reports whether an element in u's range is running.
 func (s *Turns) runsLocked(u array.Unit) bool {
 	return slices.ContainsFunc(s.turns, func(t *Turn) bool { return t.Unit.Task == u.Task && t.runsLocked(u.Range) })
 }
 
-// wrote notes that the tree has a report, and with which version the assignment. It returns the
-// turn if that is over.
-func (s *Turns) wrote(r *report, version int32) (over *Turn) {
+// committed records that a report was written, leaving the assignment at the given version. It
+// returns the Turn if the unit is finished.
+func (s *Turns) committed(r *report, version int32) (over *Turn) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if r.turn == nil {
@@ -201,11 +203,11 @@ func (s *Turns) wrote(r *report, version int32) (over *Turn) {
 		return r.turn
 	}
 	r.turn.version, r.turn.writing = version, false
-	r.turn.way.Written(r.record.Owed)
+	r.turn.cursor.Written(r.record.Owed)
 	return nil
 }
 
-// moved notes that the assignment was taken away. It returns the turn if nothing of it runs.
+// moved records that a unit's assignment was revoked. It returns the Turn if it is already closed.
 func (s *Turns) moved(t *Turn) (over *Turn) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -218,14 +220,14 @@ func (s *Turns) moved(t *Turn) (over *Turn) {
 
 func (s *Turns) dropLocked(t *Turn) {
 	t.gone = true
-	t.way.GiveBack()
+	t.cursor.GiveBack()
 	if t.cancel != nil && !t.running {
 		t.cancel(nil)
 	}
 	s.turns = slices.DeleteFunc(s.turns, func(other *Turn) bool { return other == t })
 }
 
-// caughtUp notes that nothing is being written any more.
+// caughtUp records that no report is in flight, and wakes blocked calls of Next.
 func (s *Turns) caughtUp() {
 	s.mu.Lock()
 	defer s.mu.Unlock()

@@ -6,8 +6,8 @@ import (
 	"time"
 )
 
-// An attempt looks for what one with the same name has left only if there may be something.
-func TestLeftovers(t *testing.T) {
+// An attempt removes stale files only if the index shows that some may exist.
+func TestFileIndex(t *testing.T) {
 	s, err := Open(Config{Dir: t.TempDir(), Limit: 1 << 20, Total: 1 << 20, Age: time.Hour})
 	if err != nil {
 		t.Fatal(err)
@@ -16,8 +16,8 @@ func TestLeftovers(t *testing.T) {
 	may := func(when string, want ...bool) {
 		t.Helper()
 		for i, a := range []Attempt{a, b, c} {
-			if got := s.leftovers.may(a.file("")); got != want[i] {
-				t.Errorf("%s: may there be files of %s: %v, want %v", when, a.Task, got, want[i])
+			if got := s.index.mayHaveFiles(a.file("")); got != want[i] {
+				t.Errorf("%s: mayHaveFiles(%s) = %v, want %v", when, a.Task, got, want[i])
 			}
 		}
 	}
@@ -37,10 +37,10 @@ func TestLeftovers(t *testing.T) {
 		t.Error("the file of the earlier attempt is there")
 	}
 
-	listing := s.leftovers.begin(s.runningNow)
+	listing := s.index.begin(s.runningPrefixes)
 	if err := s.Reopen(); err != nil {
 		t.Fatal(err)
 	}
-	s.leftovers.end(listing, nil)
-	may("after a listing of the directory before", true, true, true)
+	s.index.end(listing, nil)
+	may("after a listing that began before Reopen", true, true, true)
 }

@@ -33,7 +33,8 @@ func TestDirectoryHasOneID(t *testing.T) {
 	}
 }
 
-// What one machine has kept in a shared directory, the others serve, and remove in the end.
+// Output in a shared directory is served by other workers, which remove it after its own worker has
+// died.
 func TestMachinesShareADirectory(t *testing.T) {
 	shared := t.TempDir()
 	if _, err := Identify(shared); err != nil {
@@ -62,7 +63,7 @@ func TestMachinesShareADirectory(t *testing.T) {
 		t.Errorf("the other machine has %q, %v", b, err)
 	}
 	began := time.Now()
-	stores[0].sweep(began.Add(90 * time.Minute)) // it lives, and the attempt may still run
+	stores[0].sweep(began.Add(90 * time.Minute)) // the worker is alive, so the attempt may still be running
 	stores[1].prune(began.Add(2 * time.Hour))
 	stores[1].sweep(began.Add(2 * time.Hour))
 	if _, err := os.Stat(stores[0].Path(a, "stdout")); err != nil {

@@ -14,55 +14,57 @@ import (
 	"github.com/mwqueue/mw/task/array"
 )
 
-// An array can have millions of elements, most of which print little or nothing. So what is known of
-// them is not in a file for each, but in a few logs for the array:
+// An array can have millions of elements, most of which print little or nothing. Their outcomes are
+// therefore appended to a few logs per array, instead of one file per element:
 //
 //	T.task-0000000042.18a1b2c3d4e5f607.elements
 //
-// A log has chunks, which are about what was reported together. One that is cut off, by a kill or a full disk, ends
-// the log:
+// A log is a sequence of chunks, each holding the elements of one report. A chunk that was
+// truncated by a crash or a full disk marks the end of the log.
 //
 //	+-----------+----------+---------+---------+----------------------------------+
 //	| bytes 4B  | first 4B | last 4B | CRC 4B  | instance, elements …             |
 //	+-----------+----------+---------+---------+----------------------------------+
 //
-// first and last are the lowest and highest position. Integers are big-endian, those behind the header
-// varints. What an element printed is in the log if it is short, else in files, as for a task.
+// first and last are the lowest and highest element positions in the chunk. Header fields are
+// big-endian, and the remaining integers are varints. Short output is stored in the log. Long
+// output is stored in files, like the output of a task.
 
 const (
-	elementsStream = "elements" // stands in the place of a stream in the name of a log
+	elementsStream = "elements" // the file name suffix of an element log
 
-	// maxLog is how long a log is at most when more is added.
+	// maxLog is the size at which a new log is started.
 	maxLog = 8 << 20
 
 	chunkHeader = 16
 
-	// window is how many elements are looked for at a time.
-	window = 10_000
+	// lookupWindow is the number of elements that are looked up in one pass over the logs.
+	lookupWindow = 10_000
 
-	// maxLogs is how many arrays have a log that is added to.
+	// maxLogs limits the number of arrays whose current log is remembered.
 	maxLogs = 100
 )
 
-// Element is what is known of an element of an array after an attempt.
+// Element is the outcome of one attempt of an array element.
 type Element struct {
 	Position int
-	Number   int // of the attempt, from 1
+	Number   int // attempt number, starting at 1
 	Started  time.Time
 	Took     time.Duration
 
-	// Record is nil if the element is done and has written nothing. Its Stdout and Stderr have the whole
-	// outputs, or they are in files.
+	// Record is nil if the element succeeded without any output. If its Stdout or Stderr is
+	// incomplete, the full stream is in a file.
 	Record *task.Attempt
 }
 
-// logs has the logs that are added to.
-type logs struct {
+// activeLogs tracks the log that is currently being appended to for each array.
+type activeLogs struct {
 	mu    sync.Mutex
-	names map[string]string // by tree and task
+	names map[string]string // log name by tree and task
 }
 
-// KeepElements keeps what is known of some elements of an array, at least one. A full disk is logged once.
+// KeepElements stores the outcomes of one or more elements of an array. A full disk is logged only
+// once.
 func (s *Store) KeepElements(tree string, id task.ID, instance string, elements []Element) {
 	chunk := appendChunk(nil, instance, elements)
 	if err := s.appendLog(tree+"."+string(id)+".", chunk); err != nil {
@@ -71,12 +73,12 @@ func (s *Store) KeepElements(tree string, id task.ID, instance string, elements 
 	}
 	s.Added("", int64(len(chunk)))
 	if slices.ContainsFunc(elements, func(e Element) bool { return e.Record != nil }) {
-		s.demand.expectElements(Attempt{Tree: tree, Task: id}.file(elementsStream), rangesOf(elements), time.Now())
+		s.readers.expectElements(Attempt{Tree: tree, Task: id}.file(elementsStream), rangesOf(elements), time.Now())
 	}
 	s.pruneIfFull()
 }
 
-// rangesOf returns where the elements are.
+// rangesOf returns the elements' positions as sorted, contiguous ranges.
 func rangesOf(elements []Element) (ranges []array.Range) {
 	positions := make([]int, len(elements))
 	for i, e := range elements {
@@ -93,7 +95,7 @@ func rangesOf(elements []Element) (ranges []array.Range) {
 	return ranges
 }
 
-// appendLog adds a chunk to the log of an array, whose names begin like that.
+// appendLog appends a chunk to the current log of the array with the given file name prefix.
 func (s *Store) appendLog(prefix string, chunk []byte) error {
 	s.logs.mu.Lock()
 	defer s.logs.mu.Unlock()

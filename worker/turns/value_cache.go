@@ -12,15 +12,14 @@ import (
 	"github.com/mwqueue/mw/task/array"
 )
 
-// maxBlocks is how many blocks of values a worker keeps, those that were used last. Most have less than
-// 1 MiB.
+// maxBlocks is the capacity of the LRU cache of value blocks. Most blocks are smaller than 1 MiB.
 const maxBlocks = 8
 
-// Values reads the values of elements, a block at a time, and keeps a few blocks: units that follow each
-// other have theirs in the same. Its methods may be called from any goroutine.
+// Values is a cache for the values of array elements. It reads whole blocks, because consecutive
+// units usually share a block. Its methods are safe for concurrent use.
 type Values struct {
-	turn   chan struct{} // has one slot, which is filled while blocks are read or changed
-	blocks []block       // what was used last is at the end
+	lock   chan struct{} // a cancellable mutex for blocks; capacity 1
+	blocks []block       // most recently used last
 }
 
 type block struct {
@@ -28,19 +27,19 @@ type block struct {
 	values []json.RawMessage
 }
 
-// NewValues returns values of which none was read yet.
-func NewValues() *Values { return &Values{turn: make(chan struct{}, 1)} }
+// NewValues returns an empty cache.
+func NewValues() *Values { return &Values{lock: make(chan struct{}, 1)} }
 
-// Of returns the value of an element; nil if the array has none. It blocks while it reads. The error is
-// final if it wraps [ErrNoValue].
+// Of returns an element's value, or nil if the array has no values. It blocks on a cache miss. The
+// error is permanent if it wraps [ErrNoValue].
 func (v *Values) Of(ctx context.Context, tree Reader, id task.ID, a task.Array, position int) (json.RawMessage, error) {
 	k, line, ok := array.ValuesOf(a, position)
 	if !ok {
 		return nil, nil
 	}
 	select {
-	case v.turn <- struct{}{}:
-		defer func() { <-v.turn }()
+	case v.lock <- struct{}{}:
+		defer func() { <-v.lock }()
 	case <-ctx.Done():
 		return nil, context.Cause(ctx)
 	}
@@ -54,7 +53,7 @@ func (v *Values) Of(ctx context.Context, tree Reader, id task.ID, a task.Array, 
 	return b.values[line], nil
 }
 
-// ErrNoValue says that an element has no value, and will not get one.
+// ErrNoValue means that an element's value is permanently missing or invalid.
 var ErrNoValue = errors.New("turns: no value")
 
 func (v *Values) block(ctx context.Context, tree Reader, path string) (block, error) {
@@ -64,7 +63,7 @@ func (v *Values) block(ctx context.Context, tree Reader, path string) (block, er
 		return b, nil
 	}
 	b := block{path: path}
-	pause := coordinator.Backoff{First: firstPause, Most: lastPause}
+	pause := coordinator.Backoff{First: minBackoff, Most: maxBackoff}
 	for {
 		data, _, err := tree.Get(ctx, path)
 		if err == nil {

@@ -11,7 +11,8 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// Resolve returns the path of dir without links, whose targets the user might change later. The end of it need not exist.
+// Resolve returns dir with all symlinks resolved, because the user might retarget them later. The
+// last components of dir need not exist.
 func Resolve(dir string) (string, error) {
 	real, err := filepath.EvalSymlinks(dir)
 	if !errors.Is(err, fs.ErrNotExist) || filepath.Dir(dir) == dir {
@@ -21,35 +22,36 @@ func Resolve(dir string) (string, error) {
 	return filepath.Join(real, filepath.Base(dir)), err
 }
 
-// MakeWay makes a directory, with what is missing on the way to it, which the user can pass through but not list. path
-// has no links. The error says where the user cannot pass, or could put something else in the place of the directory.
+// MakeWay creates a directory and its missing parents so that the user can traverse them but not
+// list them. path must not contain symlinks. MakeWay fails if the user cannot traverse, or could
+// replace, any component of path.
 func (a *Account) MakeWay(path string) error {
 	if err := a.CheckFixed(path); err != nil {
 		return err
 	}
-	if err := a.checkPass(filepath.Dir(path)); err != nil {
+	if err := a.checkTraversable(filepath.Dir(path)); err != nil {
 		return err
 	}
 	if err := makeMissing(path); err != nil {
 		return err
 	}
-	if err := a.CheckFixed(path); err != nil { // in /tmp the user may have been faster
+	if err := a.CheckFixed(path); err != nil { // in /tmp, the user may have created it first
 		return err
 	}
 	info, err := os.Stat(path)
-	if err == nil && info.Mode()&0o011 != 0o011 { // of a worker whose commands ran as itself
+	if err == nil && info.Mode()&0o011 != 0o011 { // created by a worker without --run-as
 		err = os.Chmod(path, info.Mode()|0o011)
 	}
 	if err != nil {
 		return err
 	}
-	return a.checkPass(path)
+	return a.checkTraversable(path)
 }
 
-// checkPass says where on the way to a directory the user cannot pass. What is missing will let it.
-func (a *Account) checkPass(path string) error {
+// checkTraversable returns an error if the user cannot traverse an existing component of path.
+func (a *Account) checkTraversable(path string) error {
 	return a.Do(func() error {
-		for _, dir := range way(path) {
+		for _, dir := range ancestors(path) {
 			if err := a.Access(dir, unix.X_OK); err != nil && !errors.Is(err, fs.ErrNotExist) {
 				return fmt.Errorf("commands run as %s, who may not enter %s: keep the worker's data elsewhere, as --data /var/lib/mw-worker", a.Name, dir)
 			}
@@ -59,13 +61,13 @@ func (a *Account) checkPass(path string) error {
 }
 
 func makeMissing(path string) error {
-	for _, dir := range way(path) {
+	for _, dir := range ancestors(path) {
 		err := os.Mkdir(dir, 0o711)
 		if errors.Is(err, fs.ErrExist) {
 			continue
 		}
 		if err == nil {
-			err = os.Chmod(dir, 0o711) // whatever the umask
+			err = os.Chmod(dir, 0o711) // override the umask
 		}
 		if err != nil {
 			return err
@@ -74,25 +76,26 @@ func makeMissing(path string) error {
 	return nil
 }
 
-// CheckFixed says where on the way to a directory, or in it, the user could put something else in the place of what is
-// there: the worker would work with that as root.
+// CheckFixed returns an error if the user could replace a component of path or an entry in it. The
+// worker would then operate on the replacement as root.
 func (a *Account) CheckFixed(path string) error {
 	if a == nil {
 		return nil
 	}
 	return a.Do(func() error {
-		for _, dir := range way(path) {
+		for _, dir := range ancestors(path) {
 			info, err := os.Stat(dir)
 			if errors.Is(err, fs.ErrPermission) || errors.Is(err, fs.ErrNotExist) {
-				return nil // the user gets no further, or we make it
+				return nil // the rest is unreachable for the user, or will be created by the worker
 			}
 			if err != nil {
 				return err
 			}
 			stat, ok := info.Sys().(*syscall.Stat_t)
 			isTheirs := ok && stat.Uid == a.UID
-			othersStay := info.Mode()&fs.ModeSticky != 0 && dir != path // in /tmp one can replace only one's own
-			if isTheirs || !othersStay && a.Access(dir, unix.W_OK) == nil {
+			// In a sticky directory such as /tmp, users can replace only their own files.
+			sticky := info.Mode()&fs.ModeSticky != 0 && dir != path
+			if isTheirs || !sticky && a.Access(dir, unix.W_OK) == nil {
 				advice := "keep it elsewhere"
 				if isTheirs && dir == path {
 					advice = "chown -R root " + dir
@@ -104,10 +107,10 @@ func (a *Account) CheckFixed(path string) error {
 	})
 }
 
-// way returns the directories on the way to path, and path, the root first.
-func way(path string) (dirs []string) {
+// ancestors returns path and all its ancestors, starting at the root.
+func ancestors(path string) (dirs []string) {
 	if up := filepath.Dir(path); up != path {
-		dirs = way(up)
+		dirs = ancestors(up)
 	}
 	return append(dirs, path)
 }

@@ -8,14 +8,14 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// Do calls f with the rights that the user has to files: what f opens, lists and looks up fails where the user
-// may not. What f opens stays open. f must not start goroutines that are to have these rights, too.
+// Do calls f with the user's file system permissions. Files that f opens remain usable afterwards.
+// Goroutines that f starts keep the permissions of the process.
 func (a *Account) Do(f func() error) error {
 	if a == nil {
 		return f()
 	}
 	done := make(chan error)
-	go func() { // its thread ends with it, and with that the rights
+	go func() { // the thread stays locked, so it is destroyed when the goroutine exits
 		runtime.LockOSThread()
 		err := a.become()
 		if err == nil {
@@ -26,15 +26,16 @@ func (a *Account) Do(f func() error) error {
 	return <-done
 }
 
-// become gives this thread, and no other, the user's rights to files. The kernel takes root's from it.
+// become switches only the calling thread to the user's file system IDs. The kernel then drops
+// root's file capabilities from that thread.
 func (a *Account) become() error {
 	groups := append([]uint32{a.GID}, a.Groups...)
 	if _, _, errno := unix.RawSyscall(unix.SYS_SETGROUPS, uintptr(len(groups)), uintptr(unsafe.Pointer(&groups[0])), 0); errno != 0 {
 		return fmt.Errorf("become %s: %w", a.Name, errno)
 	}
-	const ask = ^uintptr(0) // sets nothing
+	const ask = ^uintptr(0) // an invalid ID, which only queries the current value
 	for _, call := range []struct{ trap, id uintptr }{{unix.SYS_SETFSGID, uintptr(a.GID)}, {unix.SYS_SETFSUID, uintptr(a.UID)}} {
-		_, _, _ = unix.RawSyscall(call.trap, call.id, 0, 0) // says what was before, never an error
+		_, _, _ = unix.RawSyscall(call.trap, call.id, 0, 0) // returns the previous ID and never an error
 		if now, _, _ := unix.RawSyscall(call.trap, ask, 0, 0); uint32(now) != uint32(call.id) {
 			return fmt.Errorf("become %s: %w", a.Name, unix.EPERM)
 		}
@@ -42,17 +43,18 @@ func (a *Account) become() error {
 	return nil
 }
 
-// Access says why the user may not use a file, or nil; how is unix.R_OK, W_OK or X_OK. It is for functions that [Account.Do] calls.
+// Access checks the user's permission for a file, like access(2). how is a combination of
+// unix.R_OK, W_OK and X_OK. It must be called inside [Account.Do].
 func (a *Account) Access(path string, how uint32) error {
 	if a == nil {
 		return unix.Access(path, how)
 	}
-	// access(2) asks for the real user, who is still root.
+	// access(2) would check the real user ID, which is still root.
 	err := unix.Faccessat2(unix.AT_FDCWD, path, how, unix.AT_EACCESS)
 	if err != unix.ENOSYS && err != unix.EPERM {
 		return err
 	}
-	var stat unix.Stat_t // before Linux 5.8, and in some containers
+	var stat unix.Stat_t // fallback for Linux before 5.8 and some containers
 	if err := unix.Stat(path, &stat); err != nil {
 		return err
 	}

@@ -14,12 +14,11 @@ import (
 	"github.com/google/uuid"
 )
 
-// storeFile has the ID of the directory that it is in.
+// storeFile is the name of the file that holds a directory's ID.
 const storeFile = "store"
 
-// Identify returns the ID of a directory in which outputs are kept, by which clients find who
-// has it. It makes one if there is none, in the file storeFile; several processes may do that at
-// once.
+// Identify returns the ID of an output directory, which clients use to locate the worker that
+// serves it. It creates the ID if necessary. Several processes may call it concurrently.
 func Identify(dir string) (string, error) {
 	path := filepath.Join(dir, storeFile)
 	for {
@@ -34,7 +33,7 @@ func Identify(dir string) (string, error) {
 		if err := os.WriteFile(made, []byte(strings.ReplaceAll(uuid.NewString(), "-", "")[:16]+"\n"), 0o600); err != nil {
 			return "", err
 		}
-		err = os.Link(made, path) // unlike a rename it replaces nothing
+		err = os.Link(made, path) // unlike a rename, a link never overwrites
 		if removed := os.Remove(made); err == nil || errors.Is(err, fs.ErrExist) {
 			err = removed
 		}
@@ -44,23 +43,22 @@ func Identify(dir string) (string, error) {
 	}
 }
 
-// sharePrefix begins the names of the stores in a directory that machines share.
+// sharePrefix is the name prefix of each worker's subdirectory in a shared directory.
 const sharePrefix = "output-"
 
-// ShareOf returns the directory that the worker with that name and disk has in one that
-// machines share.
+// ShareOf returns the subdirectory of shared for the worker with the given name and directory ID.
 func ShareOf(shared, name, id string) string {
 	return filepath.Join(shared, sharePrefix+name+"-"+id[:min(len(id), 8)])
 }
 
-// find calls open with our own directory, and if that has no such output, with those of the
-// other machines.
+// find calls open with this store's directory and, while the result is fs.ErrNotExist, with the
+// directories of other workers.
 func (s *Store) find(open func(*os.Root) error) error {
 	err := open(s.dir.Load().Root)
 	if !errors.Is(err, fs.ErrNotExist) || s.cfg.Shared == "" {
 		return err
 	}
-	for _, dir := range s.others() {
+	for _, dir := range s.otherDirs() {
 		root, rootErr := os.OpenRoot(dir)
 		if rootErr != nil {
 			continue
@@ -74,11 +72,11 @@ func (s *Store) find(open func(*os.Root) error) error {
 	return err
 }
 
-// others returns the directories of the other machines.
-func (s *Store) others() (dirs []string) {
+// otherDirs returns the directories of the other workers that use the shared directory.
+func (s *Store) otherDirs() (dirs []string) {
 	entries, err := os.ReadDir(s.cfg.Shared)
 	if err != nil {
-		s.cfg.Log.Warn().Str("path", s.cfg.Shared).Err(err).Msg("outputs of other machines not listed")
+		s.cfg.Log.Warn().Str("path", s.cfg.Shared).Err(err).Msg("cannot list the shared output directory")
 	}
 	for _, e := range entries {
 		if dir := filepath.Join(s.cfg.Shared, e.Name()); e.IsDir() && strings.HasPrefix(e.Name(), sharePrefix) && dir != s.cfg.Dir {
@@ -89,40 +87,41 @@ func (s *Store) others() (dirs []string) {
 }
 
 const (
-	// sweepEvery is how often a worker shows that it lives, by the time of its directory, and
-	// looks for what machines that are gone have left.
-	sweepEvery = 10 * time.Minute
+	// sweepInterval is how often a worker touches its directory as a heartbeat and checks for
+	// directories of dead workers.
+	sweepInterval = 10 * time.Minute
 
-	// goneAfter is how old that time must be at least for a machine to be gone: clocks differ.
+	// goneAfter is the minimum heartbeat age at which a worker counts as dead. It allows for clock
+	// skew.
 	goneAfter = time.Hour
 )
 
-// sweep removes the directories of machines that are gone, once what is in them is too old.
-// Those that live remove their outputs themselves: only they know which attempts still run.
+// sweep removes the directories of dead workers once their content has expired. Live workers prune
+// their own output, because other workers cannot see which attempts are running.
 func (s *Store) sweep(now time.Time) {
-	if s.cfg.Shared == "" || now.Sub(s.swept) < sweepEvery {
+	if s.cfg.Shared == "" || now.Sub(s.swept) < sweepInterval {
 		return
 	}
 	s.swept = now
 	_ = os.Chtimes(s.cfg.Dir, now, now)
-	for _, dir := range s.others() {
+	for _, dir := range s.otherDirs() {
 		if info, err := os.Stat(dir); err == nil && now.Sub(info.ModTime()) > max(s.cfg.Age, goneAfter) {
-			_ = RemoveTree(dir) // a worker that comes back makes it anew
+			_ = RemoveTree(dir) // a returning worker recreates it
 		}
 	}
 }
 
-// partStream stands in the place of a stream in the name of a directory that is being copied.
+// partStream is the name suffix of a files directory that is still being copied.
 const partStream = "part"
 
-// move moves a directory with files, also to another disk, which can take long. It gives up
-// when ctx ends.
+// move renames a directory, or copies it if the destination is on another file system. Cancelling
+// ctx aborts the copy.
 func move(ctx context.Context, from, to string) error {
 	err := os.Rename(from, to)
 	if !errors.Is(err, syscall.EXDEV) {
 		return err
 	}
-	part := strings.TrimSuffix(to, filesStream) + partStream // nobody sees the half of it
+	part := strings.TrimSuffix(to, filesStream) + partStream // hides the incomplete copy from readers
 	err = errors.Join(RemoveTree(part), copyTree(ctx, from, part))
 	if err == nil {
 		err = os.Rename(part, to)

@@ -51,7 +51,7 @@ func testStore(t *testing.T) *Store {
 	return s
 }
 
-func TestPruneSparesWhatRuns(t *testing.T) {
+func TestPruneSparesRunningAttempts(t *testing.T) {
 	s := testStore(t)
 	running, over := Attempt{"t", "task-0000000001", 1}, Attempt{"t", "task-0000000002", 1}
 	defer s.Begin(running)()
@@ -71,8 +71,8 @@ func TestPruneSparesWhatRuns(t *testing.T) {
 	}
 }
 
-// What runs counts, too: the oldest of the others make room for it.
-func TestPruneMakesRoomForWhatRuns(t *testing.T) {
+// Running attempts count toward the quota, so finished output is removed to make space for them.
+func TestPruneCountsRunningAttempts(t *testing.T) {
 	s := testStore(t)
 	running, over := Attempt{"t", "task-0000000001", 1}, Attempt{"t", "task-0000000002", 1}
 	defer s.Begin(running)()
@@ -82,12 +82,12 @@ func TestPruneMakesRoomForWhatRuns(t *testing.T) {
 		}
 	}
 	if left := s.prune(time.Now()); left != 0 {
-		t.Errorf("%d bytes are left of 8 KiB, beside 3 KiB that grow, with 10 KiB in all", left)
+		t.Errorf("%d bytes of finished output remain, want 0: 8 KiB finished and 3 KiB running exceed the quota", left)
 	}
 }
 
-// Many outputs are pruned at once, not a minute later.
-func TestManyOutputsArePrunedAtOnce(t *testing.T) {
+// A burst of output triggers a prune immediately.
+func TestBurstOfOutputTriggersPrune(t *testing.T) {
 	s := testStore(t)
 	a := Attempt{"t", "task-0000000001", 1}
 	for kept, want := range map[int64]int{1 << 10: 0, 2 << 10: 1} {
@@ -95,7 +95,7 @@ func TestManyOutputsArePrunedAtOnce(t *testing.T) {
 		s.Added("", kept)
 		ended()
 		if len(s.full) != want {
-			t.Errorf("after %d bytes: %d asked for, want %d", kept, len(s.full), want)
+			t.Errorf("after %d bytes: %d prune requests, want %d", kept, len(s.full), want)
 		}
 		s.grown.Store(0)
 		for len(s.full) > 0 {
@@ -104,7 +104,7 @@ func TestManyOutputsArePrunedAtOnce(t *testing.T) {
 	}
 }
 
-// The same attempt number may come again, under a tree that was made anew.
+// An attempt number can be reused after its znodes were recreated.
 func TestAttemptDoesNotShowEarlierOutput(t *testing.T) {
 	s := testStore(t)
 	a := Attempt{"t", "task-0000000001", 1}
@@ -119,7 +119,7 @@ func TestAttemptDoesNotShowEarlierOutput(t *testing.T) {
 	}
 }
 
-// A worker may serve one tree after another, with tasks of the same IDs.
+// A worker may serve several clusters over time, and their task IDs can collide.
 func TestOutputsOfAnotherTreeAreNotServed(t *testing.T) {
 	s := testStore(t)
 	a := Attempt{"one", "task-0000000001", 1}
@@ -133,7 +133,7 @@ func TestOutputsOfAnotherTreeAreNotServed(t *testing.T) {
 		if err == nil {
 			f.Close()
 		}
-		if (err == nil) != want || (s.following(a.Task, 1) != nil) != want {
+		if (err == nil) != want || (s.runningChan(a.Task, 1) != nil) != want {
 			t.Errorf("serving %q: open = %v, want %v", tree, err, want)
 		}
 	}
@@ -144,7 +144,7 @@ func TestOutputsOfAnotherTreeAreNotServed(t *testing.T) {
 	}
 }
 
-func TestOutputsAreOurs(t *testing.T) {
+func TestOutputsArePrivate(t *testing.T) {
 	s := testStore(t)
 	a := Attempt{"t", "task-0000000001", 1}
 	if err := s.Write(a, "stdout", []byte("secret")); err != nil {
@@ -157,7 +157,7 @@ func TestOutputsAreOurs(t *testing.T) {
 	}
 }
 
-// A disk that is full for a thousand tasks is one line in the log.
+// A full disk is logged once, not for every task.
 func TestOutputsNotKeptAreLoggedOnce(t *testing.T) {
 	s := testStore(t)
 	var log bytes.Buffer
@@ -168,8 +168,8 @@ func TestOutputsNotKeptAreLoggedOnce(t *testing.T) {
 	}
 	s.Added("", 10)
 	s.Added("", 10)
-	want := `{"level":"warn","err":"stdout not kept: no space left on device","message":"outputs are not kept"}` + "\n" +
-		`{"level":"info","message":"outputs are kept again"}` + "\n"
+	want := `{"level":"warn","err":"stdout not kept: no space left on device","message":"cannot store task output"}` + "\n" +
+		`{"level":"info","message":"task output is being stored again"}` + "\n"
 	if log.String() != want {
 		t.Errorf("log:\n%s", log.String())
 	}

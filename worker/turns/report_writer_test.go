@@ -7,25 +7,26 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/rs/zerolog"
+
 	"github.com/mwqueue/mw/coordinator"
 	"github.com/mwqueue/mw/task/array"
 	"github.com/mwqueue/mw/worker/output"
-	"github.com/rs/zerolog"
 )
 
-// fakeTree has the assignment of one unit. What is in faults happens to the writes, one each.
+// fakeTree simulates the assignment of one unit. Each write consumes one entry of faults.
 type fakeTree struct {
 	data    []byte
 	version int32
 	gone    bool
 	parts   int
 	faults  []fault
-	before  func() // each write
+	before  func() // called before each write
 }
 
 type fault struct {
 	err     error
-	applied bool // all the same
+	applied bool // the write is applied despite the error
 }
 
 func (f *fakeTree) Get(context.Context, string) ([]byte, coordinator.Stat, error) {
@@ -37,7 +38,7 @@ func (f *fakeTree) Get(context.Context, string) ([]byte, coordinator.Stat, error
 
 func (f *fakeTree) Sync(context.Context, string) error { return nil }
 
-// Multi takes what a report of the unit is: a part, and the last operation about the assignment.
+// Multi accepts a unit's report: parts, followed by one operation on the assignment.
 func (f *fakeTree) Multi(_ context.Context, ops ...coordinator.Op) ([]coordinator.OpResult, error) {
 	f.before()
 	var next fault
@@ -57,27 +58,27 @@ func (f *fakeTree) Multi(_ context.Context, ops ...coordinator.Op) ([]coordinato
 	return make([]coordinator.OpResult, len(ops)), next.err
 }
 
-func TestUnitIsReportedOnceWhateverHappensToTheAnswer(t *testing.T) {
+func TestUnitIsReportedExactlyOnce(t *testing.T) {
 	unknown := fmt.Errorf("%w: connection lost", coordinator.ErrUnknownOutcome)
 	for _, tt := range []struct {
 		name   string
 		faults []fault
-		gone   bool // before the report
+		gone   bool // the assignment is revoked before the report
 		parts  int
 		kept   int
 	}{
 		{name: "written", parts: 1, kept: 1},
-		{name: "not now", faults: []fault{{err: coordinator.ErrTryLater}}, parts: 1, kept: 1},
-		{name: "answer lost, not written", faults: []fault{{err: unknown}}, parts: 1, kept: 1},
-		{name: "answer lost, written", faults: []fault{{err: unknown, applied: true}}, parts: 1, kept: 1},
-		{name: "taken away", gone: true, kept: 1},
+		{name: "temporary error", faults: []fault{{err: coordinator.ErrTryLater}}, parts: 1, kept: 1},
+		{name: "reply lost, not applied", faults: []fault{{err: unknown}}, parts: 1, kept: 1},
+		{name: "reply lost, applied", faults: []fault{{err: unknown, applied: true}}, parts: 1, kept: 1},
+		{name: "revoked", gone: true, kept: 1},
 	} {
 		t.Run(tt.name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
 				kept := 0
 				s := New(zerolog.Logger{}, func(_ *Turn, ended []output.Element) { kept += len(ended) })
 				tree := &fakeTree{faults: tt.faults, gone: tt.gone, before: func() {
-					if kept != 1 { // or a worker that is killed right after that leaves nothing of them
+					if kept != 1 { // otherwise a crash right after the commit would lose the output
 						t.Errorf("%d elements are kept when their end is written, want 1", kept)
 					}
 				}}

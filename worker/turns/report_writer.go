@@ -13,51 +13,51 @@ import (
 	"github.com/mwqueue/mw/worker/output"
 )
 
-// Tree is what is needed of a session.
+// Tree is the part of a ZooKeeper session that [Turns.Write] uses.
 type Tree interface {
 	Reader
 	Multi(ctx context.Context, ops ...coordinator.Op) ([]coordinator.OpResult, error)
 	Sync(ctx context.Context, path string) error
 }
 
-// Reader is what is needed of a session to read values.
+// Reader is the part of a ZooKeeper session that [Values] uses.
 type Reader interface {
 	Get(ctx context.Context, path string) ([]byte, coordinator.Stat, error)
 }
 
-// maxReports is how many reports go into one transaction. Each takes two operations at most.
+// maxReports is the number of reports per transaction. Each needs at most two operations.
 const maxReports = coordinator.MaxMultiOps / 2
 
-// firstPause and lastPause are between tries of what the service refuses for now.
+// minBackoff and maxBackoff bound the delay between retries of ZooKeeper requests.
 const (
-	firstPause = 50 * time.Millisecond
-	lastPause  = 10 * time.Second
+	minBackoff = 50 * time.Millisecond
+	maxBackoff = 10 * time.Second
 )
 
-// report is what to write about one unit.
+// report is one pending update for a unit, or the acknowledgment of a cancellation.
 type report struct {
 	turn  *Turn
 	spans []array.Span
 	ended []output.Element
-	kept  bool // ended is on this worker's disk
+	kept  bool // ended has been stored on the worker's disk
 
 	record  array.Assignment
-	version int32 // of the assignment, before
-	over    bool  // it goes
-	unsure  bool  // whether it was written: an answer was lost
+	version int32 // expected version of the assignment
+	over    bool  // the unit is finished, so its assignment is deleted
+	unsure  bool  // a reply was lost, so the report may have been committed
 
-	cancel cancel // if turn is nil: this was done
+	cancel cancelRequest // the cancellation to acknowledge, if turn is nil
 }
 
-// Write writes what becomes of elements, until ctx ends: then the next call goes on. One call is made
-// at a time. over gets each turn that was closed and whose assignment is gone.
+// Write commits reports until ctx is done. The next call resumes any uncommitted reports; calls
+// must not overlap. over is called for each closed Turn whose assignment is gone.
 func (s *Turns) Write(ctx context.Context, tree Tree, over func(*Turn)) {
 	timer := time.NewTimer(0)
 	defer timer.Stop()
 	for ctx.Err() == nil {
-		if len(s.left) == 0 {
+		if len(s.pending) == 0 {
 			var next time.Time
-			if s.left, next = s.take(time.Now()); len(s.left) == 0 {
+			if s.pending, next = s.take(time.Now()); len(s.pending) == 0 {
 				if timer.Stop(); !next.IsZero() {
 					timer.Reset(time.Until(next))
 				}
@@ -69,9 +69,9 @@ func (s *Turns) Write(ctx context.Context, tree Tree, over func(*Turn)) {
 				continue
 			}
 		}
-		pause := coordinator.Backoff{First: firstPause, Most: lastPause}
-		for len(s.left) > 0 {
-			err := s.writeSome(ctx, tree, over)
+		pause := coordinator.Backoff{First: minBackoff, Most: maxBackoff}
+		for len(s.pending) > 0 {
+			err := s.tryCommit(ctx, tree, over)
 			if err == nil {
 				pause.Reset()
 				continue
@@ -79,7 +79,7 @@ func (s *Turns) Write(ctx context.Context, tree Tree, over func(*Turn)) {
 			if ctx.Err() != nil {
 				return
 			}
-			s.log.Warn().Err(err).Msg("ends of elements not written, will be tried again")
+			s.log.Warn().Err(err).Msg("cannot report array elements; retrying")
 			if pause.Wait(ctx) != nil {
 				return
 			}
@@ -88,17 +88,17 @@ func (s *Turns) Write(ctx context.Context, tree Tree, over func(*Turn)) {
 	}
 }
 
-// writeSome makes one transaction of the first reports that are left. If it is refused because the tree is
-// not as they say, they are changed, and there is no error.
-func (s *Turns) writeSome(ctx context.Context, tree Tree, over func(*Turn)) error {
-	n := min(len(s.left), maxReports)
-	ops, of := transaction(s.left[:n])
+// tryCommit sends the oldest pending reports as one transaction. If the transaction is rejected
+// because a report is out of date, tryCommit adjusts the report and returns nil.
+func (s *Turns) tryCommit(ctx context.Context, tree Tree, over func(*Turn)) error {
+	n := min(len(s.pending), maxReports)
+	ops, of := transaction(s.pending[:n])
 	for n > 1 && size(ops) > coordinator.MaxMultiBytes {
 		n /= 2
-		ops, of = transaction(s.left[:n])
+		ops, of = transaction(s.pending[:n])
 	}
-	batch := slices.Clone(s.left[:n])
-	for _, r := range batch { // first, for this worker may be killed as soon as the tree says that they are done
+	batch := slices.Clone(s.pending[:n])
+	for _, r := range batch { // store first, because the worker may be killed right after the commit
 		if len(r.ended) > 0 && !r.kept {
 			s.keep(r.turn, r.ended)
 			r.kept = true
@@ -108,19 +108,19 @@ func (s *Turns) writeSome(ctx context.Context, tree Tree, over func(*Turn)) erro
 	refusal, refused := errors.AsType[*coordinator.MultiError](err)
 	switch {
 	case err == nil:
-		first := len(ops) - n // those before create parts
+		first := len(ops) - n // the preceding operations create parts
 		for i, r := range batch {
-			s.finish(r, s.wrote(r, results[first+i].Stat.Version), over)
+			s.finish(r, s.committed(r, results[first+i].Stat.Version), over)
 		}
 		return nil
 	case refused && errors.Is(err, coordinator.ErrNoNode) && len(of[refusal.Index]) > 0:
-		s.log.Debug().Str("op", refusal.Op.String()).Msg("task is gone, what became of elements dropped")
+		s.log.Debug().Str("op", refusal.Op.String()).Msg("task was deleted; dropping the outcomes of its elements")
 		for _, r := range of[refusal.Index] {
 			r.spans, r.ended = nil, nil
 		}
 		return nil
 	case refused && coordinator.IsOutdated(err) && len(of[refusal.Index]) == 0:
-		return s.settle(ctx, tree, batch[refusal.Index-(len(ops)-n)], over)
+		return s.reconcile(ctx, tree, batch[refusal.Index-(len(ops)-n)], over)
 	case errors.Is(err, coordinator.ErrUnknownOutcome):
 		if err := tree.Sync(ctx, task.AssignPath); err != nil {
 			return err
@@ -129,7 +129,7 @@ func (s *Turns) writeSome(ctx context.Context, tree Tree, over func(*Turn)) erro
 			r.unsure = true
 		}
 		for _, r := range batch {
-			if err := s.settle(ctx, tree, r, over); err != nil {
+			if err := s.reconcile(ctx, tree, r, over); err != nil {
 				return err
 			}
 		}
@@ -145,20 +145,20 @@ func size(ops []coordinator.Op) (bytes int) {
 	return bytes
 }
 
-// transaction returns the operations that write some reports: first the parts, then one for each report.
-// of has the reports that are in a part.
+// transaction returns the operations for reports: first the parts, then one operation per report.
+// of maps each operation that creates a part to the reports in that part.
 func transaction(reports []*report) (ops []coordinator.Op, of [][]*report) {
-	type about struct { // a part
+	type partKey struct {
 		instance string
 		task     task.Seq
 		block    int
 	}
-	parts := make(map[about]int)
+	parts := make(map[partKey]int)
 	for _, r := range reports {
 		if r.turn == nil || len(r.spans) == 0 {
 			continue
 		}
-		a := about{r.turn.Instance, r.turn.Unit.Task, r.turn.Unit.First / array.BlockLen}
+		a := partKey{r.turn.Instance, r.turn.Unit.Task, r.turn.Unit.First / array.BlockLen}
 		if _, ok := parts[a]; !ok {
 			parts[a], of = len(of), append(of, nil)
 		}
@@ -173,7 +173,7 @@ func transaction(reports []*report) (ops []coordinator.Op, of [][]*report) {
 	return ops, append(of, make([][]*report, len(reports))...)
 }
 
-// HandBack returns the operations that give a unit back of which the instance has run nothing.
+// HandBack returns the operations that hand back a unit in which no element has started.
 func HandBack(instance string, u array.Unit) []coordinator.Op {
 	part := array.Part{Worker: instance, Spans: []array.Span{{First: u.First, Letters: array.Letters(nil).Add(array.Waiting, u.Len())}}}
 	return []coordinator.Op{
@@ -182,7 +182,7 @@ func HandBack(instance string, u array.Unit) []coordinator.Op {
 	}
 }
 
-// part returns what the reports say together, which are about one block of an array.
+// part merges reports about one block of an array into a part.
 func part(reports []*report) array.Part {
 	p := array.Part{Worker: reports[0].turn.Instance}
 	for _, r := range reports {
@@ -200,7 +200,8 @@ func part(reports []*report) array.Part {
 	return p
 }
 
-// op returns what becomes of the assignment, or of a cancel that was done.
+// op returns the operation that updates or deletes the assignment, or deletes the cancellation's
+// znode.
 func (r *report) op() coordinator.Op {
 	switch {
 	case r.turn == nil:
@@ -211,9 +212,9 @@ func (r *report) op() coordinator.Op {
 	return coordinator.SetOp(r.turn.path(), r.record.Encode(), r.version)
 }
 
-// settle finds out what the tree has of a report, after a transaction whose answer was lost, or that was
-// refused because of it.
-func (s *Turns) settle(ctx context.Context, tree Tree, r *report, over func(*Turn)) error {
+// reconcile rereads a report's znode after a lost reply or a rejection, and then completes or
+// adjusts the report.
+func (s *Turns) reconcile(ctx context.Context, tree Tree, r *report, over func(*Turn)) error {
 	path := r.cancel.path()
 	if r.turn != nil {
 		path = r.turn.path()
@@ -222,24 +223,24 @@ func (s *Turns) settle(ctx context.Context, tree Tree, r *report, over func(*Tur
 	switch {
 	case errors.Is(err, coordinator.ErrNoNode) && r.turn == nil:
 		s.finish(r, nil, over)
-	case errors.Is(err, coordinator.ErrNoNode) && r.over && r.unsure: // we have most likely deleted it
-		s.finish(r, s.wrote(r, 0), over)
+	case errors.Is(err, coordinator.ErrNoNode) && r.over && r.unsure: // most likely deleted by this report
+		s.finish(r, s.committed(r, 0), over)
 	case errors.Is(err, coordinator.ErrNoNode) || err == nil && r.turn != nil && r.turn.Fence != 0 && stat.Czxid != r.turn.Fence:
 		s.finish(r, s.moved(r.turn), over)
 	case err != nil:
 		return err
 	case r.turn == nil || r.version == neverRead:
 	case !r.over && stat.Version != r.version && bytes.Equal(data, r.record.Encode()):
-		s.finish(r, s.wrote(r, stat.Version), over)
+		s.finish(r, s.committed(r, stat.Version), over)
 	default:
 		r.version = stat.Version
 	}
 	return nil
 }
 
-// finish forgets a report. t is its turn if that is over, nil if not.
+// finish removes a report from the pending list. If t is not nil, it is passed to over.
 func (s *Turns) finish(r *report, t *Turn, over func(*Turn)) {
-	s.left = slices.DeleteFunc(s.left, func(other *report) bool { return other == r })
+	s.pending = slices.DeleteFunc(s.pending, func(other *report) bool { return other == r })
 	if t != nil {
 		over(t)
 	}

@@ -1,0 +1,244 @@
+package turns
+
+import (
+	"context"
+	"time"
+
+	"github.com/mwqueue/mw/coordinator"
+	"github.com/mwqueue/mw/task"
+	"github.com/mwqueue/mw/task/array"
+	"github.com/mwqueue/mw/worker/output"
+)
+
+// Assigned describes the assignment of a unit to this worker.
+type Assigned struct {
+	Unit     array.Unit
+	Instance string // the worker instance that owns the assignment
+	Tree     string // identifies the znode tree; see [output.Attempt]
+	Record   array.Assignment
+
+	// Fence is the zxid that created the assignment, or 0 if the assignment was not read.
+	Fence int64
+
+	// Once is true if the elements run at most once.
+	Once bool
+}
+
+// path returns the path of the assignment.
+func (a Assigned) path() string { return task.AssignmentPath(a.Instance, task.ID(a.Unit.Name())) }
+
+// Element is a running array element.
+type Element struct {
+	Position int
+	Charged  int             // earlier attempts that count against the element's retries
+	Context  context.Context // cancelled when the element must stop
+}
+
+// End is the outcome of an element.
+type End struct {
+	Letter array.Letter
+	Again  task.Duration // the delay before a retry, if any
+
+	// Element is the record that the worker stores and serves. Its result is also reported if it
+	// has at most [array.MaxResult] bytes. Number is 0 if the element did not run.
+	output.Element
+}
+
+// Turn tracks the progress of one unit. Next and End must be called from one goroutine. The other
+// methods are safe for concurrent use.
+type Turn struct {
+	Assigned
+	runner *Turns
+
+	// The remaining fields are guarded by Turns.mu.
+	cursor  *array.Turn
+	version int32     // znode version of the assignment
+	began   time.Time // when the first element started; zero before that
+	running bool
+	element Element                 // the current or most recent element
+	cancel  context.CancelCauseFunc // cancels element.Context; nil if a new context is needed
+
+	changed bool // there is something to report
+	writing bool // a report is in flight
+	closed  bool // no element is running, and no more will start
+	gone    bool // the assignment has been deleted
+
+	ran   int              // number of elements run so far
+	busy  time.Duration    // their total duration
+	ended []output.Element // finished elements that have not been reported
+}
+
+// needsMarks reports whether each element's start must be recorded in ZooKeeper before it runs.
+func (a Assigned) needsMarks() bool { return a.Once || a.Record.Marked() }
+
+// Next returns the next element to run; the caller must then call End. ok is false if all elements
+// have finished or were handed back. Next blocks while reports lag too far behind. If ctx is done,
+// the remaining elements are handed back.
+func (t *Turn) Next(ctx context.Context) (e Element, ok bool) {
+	s := t.runner
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	for {
+		now := time.Now()
+		if ctx.Err() != nil {
+			t.giveBackLocked()
+		}
+		if !t.cursor.More() {
+			return Element{}, false
+		}
+		if t.began.IsZero() {
+			t.began = now
+			s.wakeUp() // starts the timer for handing back unstarted elements
+		}
+		if !s.isBehindLocked(now) {
+			position, charged, ok := t.cursor.Begin()
+			if ok {
+				t.running = true
+				t.beginLocked(ctx, position, charged)
+				return t.element, true
+			}
+			t.changed = true // Begin may have skipped elements that had already finished
+			if !t.cursor.More() {
+				return Element{}, false
+			}
+			s.hurryLocked() // the next elements must be marked first
+		}
+		written := s.written
+		s.mu.Unlock()
+		select {
+		case <-written:
+		case <-ctx.Done():
+		}
+		s.mu.Lock()
+	}
+}
+
+// beginLocked sets the current element. Consecutive elements share one context until it is
+// cancelled.
+func (t *Turn) beginLocked(ctx context.Context, position, charged int) {
+	if t.cancel == nil {
+		t.element.Context, t.cancel = context.WithCancelCause(ctx)
+	}
+	t.element.Position, t.element.Charged = position, charged
+}
+
+// End records the outcome of the element that Next returned.
+func (t *Turn) End(e End) {
+	s := t.runner
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	t.cursor.End(e.Letter, e.Again)
+	t.running, t.changed = false, true
+	if e.Number > 0 {
+		t.ran++
+		t.busy += e.Took
+		t.ended = append(t.ended, e.Element)
+	}
+	if n := len(resultOf(e.Element)); n > 0 {
+		if s.resultBytes += n; s.resultBytes >= maxResultBytes {
+			s.hurryLocked()
+		}
+	}
+	if s.since.IsZero() {
+		s.since = time.Now()
+		s.wakeUp()
+	}
+}
+
+// resultOf returns an element's result if it is short enough to be stored in ZooKeeper.
+func resultOf(e output.Element) []byte {
+	if e.Record == nil || len(e.Record.Result) > array.MaxResult {
+		return nil
+	}
+	return e.Record.Result
+}
+
+// GiveBack hands back the unit's unstarted elements, so that other workers can run them.
+func (t *Turn) GiveBack() {
+	t.runner.mu.Lock()
+	defer t.runner.mu.Unlock()
+	t.giveBackLocked()
+}
+
+func (t *Turn) giveBackLocked() {
+	if !t.cursor.More() {
+		return
+	}
+	t.cursor.GiveBack()
+	t.changed = true
+	t.runner.hurryLocked()
+}
+
+// Close declares that Next will not be called again. The remaining elements are handed back, and
+// the assignment will be deleted. Close reports whether the assignment is already gone.
+func (t *Turn) Close() (gone bool) {
+	t.runner.mu.Lock()
+	defer t.runner.mu.Unlock()
+	t.giveBackLocked()
+	t.closed, t.changed = true, true
+	if t.cancel != nil {
+		t.cancel(nil) // releases the context
+	}
+	t.runner.hurryLocked()
+	return t.gone
+}
+
+// Drop replaces Close for a unit whose assignment was revoked.
+func (t *Turn) Drop() {
+	t.runner.mu.Lock()
+	defer t.runner.mu.Unlock()
+	t.runner.dropLocked(t)
+}
+
+// cancelLocked cancels the elements in r, including the running element.
+func (t *Turn) cancelLocked(r array.Range, cause error) {
+	t.cursor.Cancel(r)
+	if t.runsLocked(r) && t.cancel != nil {
+		t.cancel(cause)
+		t.cancel = nil // the next element needs a new context
+	}
+}
+
+// runsLocked reports whether an element in r is running.
+func (t *Turn) runsLocked(r array.Range) bool {
+	return t.running && r.First <= t.element.Position && t.element.Position <= r.Last
+}
+
+// markLocked chooses how many elements the next report marks as started. If a worker has crashed
+// with this unit before, it marks one element at a time, so that another crash identifies the
+// culprit. Otherwise it marks enough elements for two report intervals.
+func (t *Turn) markLocked() {
+	if !t.needsMarks() || !t.cursor.More() {
+		return
+	}
+	n := 0
+	if t.ran > 0 && !t.Record.Marked() {
+		n = int(min(2*array.ReportAfter/max(t.busy/time.Duration(t.ran), 1), array.MaxUnit))
+	}
+	if n == 0 && !t.running {
+		n = 1
+	}
+	if n > 0 {
+		t.cursor.Mark(n)
+	}
+}
+
+// reportLocked builds the unit's next report.
+func (t *Turn) reportLocked(now time.Time) *report {
+	t.markLocked()
+	r := &report{turn: t, ended: t.ended}
+	r.spans, r.record.Owed, r.over = t.cursor.Report()
+	r.over = r.over && t.closed // Close follows promptly
+	r.record.Assignment = t.Record.Assignment
+	r.record.Spec = "" // the master already has the spec
+	if t.Record.Marked() {
+		r.record.Started, r.record.Alone = now.UnixMilli(), t.Record.Suspect()
+	}
+	r.version = t.version
+	t.ended = nil
+	t.changed, t.writing = false, true
+	return r
+}
+
+// neverRead is the version of an assignment that was not read.
+const neverRead = coordinator.AnyVersion
