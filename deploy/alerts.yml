@@ -9,7 +9,7 @@ groups:
         labels: {severity: critical}
         annotations:
           summary: No master is active, so no task can start. Start "mw master", or check its log if it is running.
-          runbook_url: https://github.com/mwqueue/mw/blob/main/docs/operations/monitoring.md#no-master-leads
+          runbook_url: https://github.com/mwqueue/mw/blob/main/docs/operations/monitoring.md#no-active-master
 
       - alert: MwNoWorker
         expr: sum(mw_workers{state="ready"}) == 0
@@ -17,7 +17,7 @@ groups:
         labels: {severity: critical}
         annotations:
           summary: No worker is accepting tasks. Start "mw worker", or run "mw undrain" for a worker that "mw workers" lists as draining.
-          runbook_url: https://github.com/mwqueue/mw/blob/main/docs/operations/monitoring.md#no-worker-takes-tasks
+          runbook_url: https://github.com/mwqueue/mw/blob/main/docs/operations/monitoring.md#no-available-workers
 
       - alert: MwTaskWaitsTooLong
         expr: max by (queue) (mw_queue_oldest_waiting_seconds) > 3600
@@ -25,7 +25,7 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: A task in the queue {{ $labels.queue }} has waited for {{ $value | humanizeDuration }}. "mw ps --queue {{ $labels.queue }} --state waiting" lists the waiting tasks, and "mw explain ID" shows the reason.
-          runbook_url: https://github.com/mwqueue/mw/blob/main/docs/operations/monitoring.md#a-task-waits-too-long
+          runbook_url: https://github.com/mwqueue/mw/blob/main/docs/operations/monitoring.md#long-queue-wait
 
       - alert: MwFailuresRise
         expr: |
@@ -35,14 +35,14 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: "More than a fifth of the tasks in the queue {{ $labels.queue }} failed in the last 15 minutes: {{ $value | humanize }}. \"mw ps --queue {{ $labels.queue }} --state failed\" lists them."
-          runbook_url: https://github.com/mwqueue/mw/blob/main/docs/operations/monitoring.md#failures-rise
+          runbook_url: https://github.com/mwqueue/mw/blob/main/docs/operations/monitoring.md#high-failure-rate
 
       - alert: MwWorkersDie
         expr: sum(increase(mw_worker_deaths_total[15m])) > 2
         labels: {severity: warning}
         annotations:
           summary: "{{ $value | humanize }} workers died in the last 15 minutes. Check for machines that ran out of memory. \"mw ps --state dead\" lists poison tasks that crashed their workers."
-          runbook_url: https://github.com/mwqueue/mw/blob/main/docs/operations/monitoring.md#workers-die
+          runbook_url: https://github.com/mwqueue/mw/blob/main/docs/operations/monitoring.md#worker-crashes
 
       - alert: MwServerDown
         expr: up{job="mw-server"} == 0
@@ -50,7 +50,7 @@ groups:
         labels: {severity: critical}
         annotations:
           summary: The server {{ $labels.instance }} is down. Restart it; a three-server ensemble loses its quorum if a second server fails.
-          runbook_url: https://github.com/mwqueue/mw/blob/main/docs/operations/monitoring.md#a-server-is-down-or-lags
+          runbook_url: https://github.com/mwqueue/mw/blob/main/docs/operations/monitoring.md#server-down-or-lagging
 
       - alert: MwServerLags
         expr: max by (instance) ({__name__=~"member_[0-9]+_lag"}) > 10000
@@ -58,7 +58,7 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: A member of the ensemble led by {{ $labels.instance }} is {{ $value | humanize }} writes behind. Find the member with "mw server status", and check its disk and network.
-          runbook_url: https://github.com/mwqueue/mw/blob/main/docs/operations/monitoring.md#a-server-is-down-or-lags
+          runbook_url: https://github.com/mwqueue/mw/blob/main/docs/operations/monitoring.md#server-down-or-lagging
 
       - alert: MwServerDiskSlow
         expr: rate(fsynctime_sum[5m]) / rate(fsynctime_count[5m]) > 100
@@ -66,7 +66,7 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: The disk of the server {{ $labels.instance }} takes {{ $value | humanize }} ms per fsync. Every queue operation waits for this disk; move --data to a dedicated disk.
-          runbook_url: https://github.com/mwqueue/mw/blob/main/docs/operations/monitoring.md#the-disk-of-a-server-is-slow-or-full
+          runbook_url: https://github.com/mwqueue/mw/blob/main/docs/operations/monitoring.md#server-disk-slow-or-full
 
       - alert: MwServerDiskFull
         expr: data_disk_available_bytes < 0.1 * data_disk_size_bytes
@@ -74,4 +74,4 @@ groups:
         labels: {severity: critical}
         annotations:
           summary: The disk of the server {{ $labels.instance }} has {{ $value | humanize1024 }}B left. If the disk fills up, the queue stops until space is freed.
-          runbook_url: https://github.com/mwqueue/mw/blob/main/docs/operations/monitoring.md#the-disk-of-a-server-is-slow-or-full
+          runbook_url: https://github.com/mwqueue/mw/blob/main/docs/operations/monitoring.md#server-disk-slow-or-full

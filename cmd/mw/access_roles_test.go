@@ -32,24 +32,24 @@ var roleActions = []struct {
 	args  string
 	until string // for a long-running command, the output that shows that it was permitted
 }{
-	{"list tasks, workers, queues", task.RoleViewer, "ps", ""},
-	{"see a task", task.RoleViewer, "status 0", ""},
-	{"read outputs", task.RoleViewer, "logs 0", ""},
+	{"list tasks, workers and queues", task.RoleViewer, "ps", ""},
+	{"inspect a task", task.RoleViewer, "status 0", ""},
+	{"read output", task.RoleViewer, "logs 0", ""},
 	{"submit", task.RoleClient, "submit --detach true", ""},
 	{"cancel", task.RoleClient, "cancel --name ROLE-cancel", ""},
 	{"hold and release", task.RoleClient, "release --name ROLE-release", ""},
 	{"pause a queue", task.RoleClient, "queue pause default", ""},
 	{"set a limit", task.RoleClient, "limit set ROLE 1", ""},
-	{"make a schedule", task.RoleClient, "cron add ROLE @yearly true", ""},
+	{"create a schedule", task.RoleClient, "cron add ROLE @yearly true", ""},
 	{"drain a worker", task.RoleClient, "drain w1", ""},
 	{"take a lock", task.RoleClient, "lock ROLE -- true", ""},
 	{"run a worker", task.RoleWorker, "worker --name ROLE --data DIR/worker-ROLE", "worker joined"},
-	{"end another's task", task.RoleWorker, "zk delete /assign/nobody/ROLE", ""},
-	{"end another's task", task.RoleWorker, "zk create /tasks/task-0000000000/ROLE done", ""},
+	{"finish another worker's task", task.RoleWorker, "zk delete /assign/nobody/ROLE", ""},
+	{"finish another worker's task", task.RoleWorker, "zk create /tasks/task-0000000000/ROLE done", ""},
 	{"run a master", task.RoleMaster, "master", "standing by"},
-	{"give tasks to workers", task.RoleMaster, "zk create /assign/nobody/by-ROLE", ""},
+	{"assign tasks to workers", task.RoleMaster, "zk create /assign/nobody/by-ROLE", ""},
 	{"become the active master", task.RoleMaster, "zk create -e /by-ROLE", ""},
-	{"change who may do what", task.RoleServer, "access enforce --yes", ""},
+	{"change permissions", task.RoleServer, "access enforce --yes", ""},
 }
 
 // A roleTest is a queue with one access file per role.
