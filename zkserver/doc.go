@@ -173,5 +173,5 @@
 //
 // # Differences from Apache ZooKeeper
 //
-// See "Differences" in docs/zookeeper.md.
+// See "Differences" in docs/operations/from-zookeeper.md.
 package zkserver

@@ -101,11 +101,11 @@ func writeFile(t *testing.T, dir, name, text string) string {
 	return path
 }
 
-// documentedConfig returns a program's configuration from docs/works-with.md, with the example
+// documentedConfig returns a program's configuration from docs/operations/compatible-software.md, with the example
 // addresses replaced by servers.
 func documentedConfig(t *testing.T, program, servers string) string {
 	t.Helper()
-	page, err := os.ReadFile("../../docs/works-with.md")
+	page, err := os.ReadFile("../../docs/operations/compatible-software.md")
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -114,7 +114,7 @@ func documentedConfig(t *testing.T, program, servers string) string {
 	_, code, _ = strings.Cut(code, "\n") // skip the code block's language tag
 	code, _, found := strings.Cut(code, "```")
 	if !found {
-		t.Fatalf("docs/works-with.md has no configuration of %s", program)
+		t.Fatalf("docs/operations/compatible-software.md has no configuration of %s", program)
 	}
 	addrs := strings.Split(servers, ",")
 	for i := range 3 {

@@ -10,7 +10,7 @@ import (
 )
 
 // TestInteropMigrationToMWAndBack migrates from Apache ZooKeeper to mw's server and back while the
-// applications are running. It follows docs/works-with.md.
+// applications are running. It follows docs/operations/from-zookeeper.md.
 func TestInteropMigrationToMWAndBack(t *testing.T) {
 	reference.Need(t)
 	t.Parallel()
