@@ -10,39 +10,40 @@ import (
 	"github.com/rs/zerolog"
 	pb "go.etcd.io/raft/v3/raftpb"
 
+	"github.com/mwqueue/mw/internal/beat"
 	"github.com/mwqueue/mw/zkserver/ensemble/diskhang"
 	"github.com/mwqueue/mw/zkserver/ensemble/raftlog"
 	"github.com/mwqueue/mw/zkserver/wal"
 )
 
 const (
-	maxGroupBytes = 1 << 20                // of entries in one write, if the log takes that much
-	slowAppend    = time.Second            // is logged
-	fullRetry     = 100 * time.Millisecond // while the disk is full
-	markEvery     = time.Second
+	maxGroupBytes     = 1 << 20                // limit on the entries in one write, if the log allows that much
+	slowAppend        = time.Second            // slower writes are logged
+	fullRetry         = 100 * time.Millisecond // retry interval while the disk is full
+	watermarkInterval = time.Second
 )
 
-// An appender is the append thread: only it writes to the log.
+// An appender is the append thread, the only writer of the log.
 type appender struct {
-	in      *mailbox // raft's MsgStorageAppend
+	in      *mailbox // Raft's MsgStorageAppend messages
 	storage *raftlog.Storage
-	deliver func([]*pb.Message) // sends responses, once the disk has what they promise
+	deliver func([]*pb.Message) // sends responses once the entries that they acknowledge are durable
 	log     zerolog.Logger
 
-	// restore has the apply thread restore the machine from a snapshot, send the responses
-	// and call resume. Until then nothing is written: it could not be applied anyway.
+	// restore asks the apply thread to restore the machine from a snapshot, send the responses and
+	// call resume. Nothing is written until then, because it could not be applied anyway.
 	restore   func(s *pb.Snapshot, responses []*pb.Message)
 	restoring atomic.Bool
 
-	disk    *diskhang.Watch
-	done    func(messages int) // is told how many messages are finished
-	taken   []*pb.Message      // from the mailbox; its memory is used again
-	rest    []*pb.Message      // of taken: not in a group yet
-	current *group             // is being written, or waits for disk space; nil for none
-	limit   int                // bytes of entries in one write
-	durable wal.HardState      // on the disk
-	hard    wal.HardState      // the newest; its Commit may be ahead of durable's
-	before  wal.HardState      // was hard at the last idle
+	disk           *diskhang.Watch
+	done           func(messages int) // reports the number of completed messages
+	taken          []*pb.Message      // messages taken from the mailbox; the buffer is reused
+	rest           []*pb.Message      // the part of taken that is not in a group yet
+	current        *group             // the group that is being written or waiting for disk space, or nil
+	limit          int                // maximum bytes of entries per write
+	durable        wal.HardState      // the hard state on disk
+	hard           wal.HardState      // the latest hard state; its Commit may be ahead of durable.Commit
+	hardAtLastIdle wal.HardState      // the value of hard at the last call of idle
 }
 
 func newAppender(in *mailbox, s *raftlog.Storage, deliver func([]*pb.Message), log zerolog.Logger) *appender {
@@ -51,14 +52,14 @@ func newAppender(in *mailbox, s *raftlog.Storage, deliver func([]*pb.Message), l
 	return &appender{in: in, storage: s, deliver: deliver, log: log, disk: &diskhang.Watch{}, limit: limit, durable: hard, hard: hard}
 }
 
-// run writes until ctx ends or the disk fails. All that arrives during one sync is written
-// with the next.
+// run writes until ctx is done or the disk fails. Messages that arrive during one sync share the
+// next sync (group commit).
 func (a *appender) run(ctx context.Context) error {
-	tick := time.NewTicker(markEvery)
+	tick := time.NewTicker(watermarkInterval)
 	defer tick.Stop()
 	for {
 		wake, retry := a.in.wake, (<-chan time.Time)(nil)
-		if a.current != nil { // for lack of disk space
+		if a.current != nil { // the group is waiting for disk space
 			wake, retry = nil, time.After(fullRetry)
 		}
 		select {
@@ -78,8 +79,8 @@ func (a *appender) run(ctx context.Context) error {
 	}
 }
 
-// turn writes what is in the mailbox. While the disk is full the first group stays for the
-// next turn. Nothing acknowledged is in danger, but raft's order must be kept.
+// turn writes the messages in the mailbox. If the disk is full, the current group is kept for the
+// next turn, because Raft requires writes in order. No acknowledged data is at risk.
 func (a *appender) turn(ctx context.Context) error {
 	for !a.restoring.Load() && ctx.Err() == nil {
 		if !a.next() {
@@ -95,7 +96,7 @@ func (a *appender) turn(ctx context.Context) error {
 	return nil
 }
 
-// next makes the next group the current one. ok is false if there is none.
+// next makes sure that a.current is set. It returns false if there is nothing to write.
 func (a *appender) next() (ok bool) {
 	if a.current != nil {
 		return true
@@ -115,22 +116,22 @@ func (a *appender) next() (ok bool) {
 	return true
 }
 
-// resume goes on after restore.
+// resume restarts writing after a snapshot has been restored.
 func (a *appender) resume() {
 	a.restoring.Store(false)
 	signal(a.in.wake)
 }
 
-// idle is called every markEvery. If nothing was committed since the last time, it writes the
-// commit index, which other writes carry along. Otherwise a member that is killed long after
-// a change of the members could start in the joint configuration before it, and need a
-// server that is gone for good.
+// idle runs every watermarkInterval. It persists the commit index if the hard state has not changed
+// since the last call; normally, other writes carry the commit index. Without this, a member that
+// is killed long after a membership change could restart in joint consensus and need a server that
+// is permanently gone.
 func (a *appender) idle() error {
 	if err := a.mark(); err != nil {
 		return err
 	}
-	quiet := a.hard == a.before
-	a.before = a.hard
+	quiet := a.hard == a.hardAtLastIdle
+	a.hardAtLastIdle = a.hard
 	if !quiet || a.restoring.Load() {
 		return nil
 	}
@@ -140,7 +141,8 @@ func (a *appender) idle() error {
 // mark writes the log's watermark.
 func (a *appender) mark() error { return a.disk.Write(a.storage.Log.Mark) }
 
-// writeCommit writes the commit index, so that the next start knows it without an election.
+// writeCommit persists the commit index, so that it is available after a restart without an
+// election.
 func (a *appender) writeCommit() error {
 	if a.current != nil || a.hard == a.durable {
 		return nil
@@ -156,18 +158,18 @@ func (a *appender) writeCommit() error {
 	return nil
 }
 
-// A group is one write for several messages.
+// A group combines several append messages into one write.
 type group struct {
-	hard      wal.HardState // zero if there is none
-	snapshot  *pb.Snapshot  // replaces all entries before; nil if there is none
-	installed bool          // the log goes on behind the snapshot
+	hard      wal.HardState // zero if no message has a hard state
+	snapshot  *pb.Snapshot  // replaces all earlier entries; may be nil
+	installed bool          // the log has been reset to continue after the snapshot
 	entries   []*pb.Entry
 	responses []*pb.Message
-	messages  int // that it was made of
+	messages  int // number of messages in the group
 }
 
-// nextGroup merges the first messages, as long as their entries follow one another and are
-// within limit bytes, and gives the rest.
+// nextGroup merges the leading messages into a group, as long as their entries are contiguous and
+// fit in limit bytes. It also returns the remaining messages.
 func nextGroup(messages []*pb.Message, limit int) (g group, rest []*pb.Message) {
 	bytes := 0
 	for i, m := range messages {
@@ -193,9 +195,9 @@ func nextGroup(messages []*pb.Message, limit int) (g group, rest []*pb.Message) 
 	return g, nil
 }
 
-// write makes a group durable and then delivers its responses. A group that only has a newer
-// commit index is not written: raft can learn that again. done is false if the disk is full;
-// then the rest of the group is written later.
+// write makes a group durable and then delivers its responses. A group that only advances the
+// commit index is not written, because Raft can recover the commit index. If the disk is full, done
+// is false and the rest of the group must be written later.
 func (a *appender) write(g *group) (done bool, err error) {
 	if g.hard != (wal.HardState{}) {
 		a.hard = g.hard
@@ -208,10 +210,10 @@ func (a *appender) write(g *group) (done bool, err error) {
 		a.durable, g.installed = a.hard, true
 	}
 	for len(g.entries) > 0 || a.hard.Term != a.durable.Term || a.hard.Vote != a.durable.Vote {
-		n := cutGroup(g.entries, a.limit)
+		n := entriesWithin(g.entries, a.limit)
 		hard := a.hard
 		if n < len(g.entries) {
-			hard = partState(a.durable, a.hard, g.entries[n-1].GetIndex())
+			hard = partialHardState(a.durable, a.hard, g.entries[n-1].GetIndex())
 		}
 		done, err := a.persist(func() error { return a.storage.Append(hard, g.entries[:n]) })
 		if !done || err != nil {
@@ -229,18 +231,18 @@ func (a *appender) write(g *group) (done bool, err error) {
 	return true, nil
 }
 
-// partState gives the hard state to write with a part of a group that ends with entry last.
-// Its commit index must be as high as the part allows, in case the process ends before the
-// rest is written: raft must not find an entry that leaves a joint configuration without
-// knowing that the entry which began it is committed.
-func partState(durable, hard wal.HardState, last uint64) wal.HardState {
+// partialHardState returns the hard state to write with a partial group whose final entry is last.
+// The commit index must be as high as the written entries allow, because the process may crash
+// before the rest is written. On restart, Raft must not find an entry that leaves joint consensus
+// unless the entry that entered it is marked as committed.
+func partialHardState(durable, hard wal.HardState, last uint64) wal.HardState {
 	hard.Commit = max(durable.Commit, min(hard.Commit, last))
 	return hard
 }
 
-// cutGroup gives how many of the first entries are within limit bytes, and at least one if
-// there is one.
-func cutGroup(entries []*pb.Entry, limit int) int {
+// entriesWithin returns the number of leading entries that fit in limit bytes. The first entry
+// always counts.
+func entriesWithin(entries []*pb.Entry, limit int) int {
 	bytes := 0
 	for i, e := range entries {
 		if bytes += raftlog.EntryBytes(e); bytes > limit && i > 0 {
@@ -250,12 +252,12 @@ func cutGroup(entries []*pb.Entry, limit int) int {
 	return len(entries)
 }
 
-// persist makes one write. done is false if the disk is full.
+// persist performs one write. done is false if the disk is full.
 func (a *appender) persist(write func() error) (done bool, err error) {
 	start := time.Now()
 	err = a.disk.Write(write)
 	if errors.Is(err, wal.ErrTooLarge) {
-		err = fmt.Errorf("another member takes larger requests (jute.maxbuffer): this one must, too: %w", err)
+		err = fmt.Errorf("another member accepts larger requests; raise jute.maxbuffer on this member to match: %w", err)
 	}
 	if took := time.Since(start); took > slowAppend {
 		a.log.Warn().Dur("took", took).Msg("disk slow")
@@ -263,13 +265,68 @@ func (a *appender) persist(write func() error) (done bool, err error) {
 	full := errors.Is(err, wal.ErrDiskFull)
 	switch was := a.disk.Full.Swap(full); {
 	case full && !was:
-		a.log.Error().Err(err).Msg("log waits for disk space")
+		a.log.Error().Err(err).Msg("disk full, log writes paused")
 	case full:
 	case err == nil && was:
-		a.log.Info().Msg("log continues: the disk has space again")
+		a.log.Info().Msg("disk has space again, log writes resumed")
 	}
 	if full {
 		return false, nil
 	}
 	return true, err
+}
+
+// segments tracks the preallocation of log segments. Preallocation fails while the disk is full,
+// and Propose then rejects commands.
+type segments struct {
+	full  bool
+	tries int // consecutive failures since the disk became full
+}
+
+// segmentRetry is the retry interval for preallocation on a full disk.
+const segmentRetry = time.Second
+
+// allocateSegments preallocates log segments until ctx is done or the disk fails.
+func (n *Node) allocateSegments(ctx context.Context) error {
+	retry := beat.NewTicker(segmentRetry)
+	defer retry.Stop()
+	for {
+		select {
+		case <-ctx.Done():
+			return nil
+		case <-n.wal.Wanted():
+		case <-retry.C:
+			if n.inEnsemble() {
+				n.snaps.Tick()
+			}
+			if !n.segments.full {
+				continue
+			}
+		}
+		if err := n.prepareSegment(); err != nil {
+			return err
+		}
+	}
+}
+
+// prepareSegment makes one attempt to preallocate a segment. A full disk is not an error:
+// prepareSegment requests a snapshot, which may free space by truncating the log.
+func (n *Node) prepareSegment() error {
+	s := &n.segments
+	err := n.wal.Prepare()
+	if s.tries++; !errors.Is(err, wal.ErrDiskFull) {
+		s.tries = 0
+	} else if n.inEnsemble() && (s.tries&(s.tries-1) == 0 || s.tries%60 == 0) { // after 1, 2, 4, … tries, then every minute
+		n.snaps.FreeSpace()
+	}
+	switch {
+	case err == nil && s.full:
+		n.cfg.Log.Info().Msg("disk has space again")
+	case errors.Is(err, wal.ErrDiskFull) && !s.full:
+		n.cfg.Log.Error().Err(err).Msg("writes refused: disk full")
+	case err != nil && !errors.Is(err, wal.ErrDiskFull):
+		return err
+	}
+	s.full = err != nil
+	return nil
 }

@@ -12,7 +12,7 @@ import (
 	"github.com/mwqueue/mw/zkserver/wal/waltest"
 )
 
-// toAppend makes a message with entries, beginning with first.
+// toAppend returns an append message with entries of the given sizes, starting at index first.
 func toAppend(first uint64, sizes ...int) *pb.Message {
 	m := &pb.Message{Type: pb.MsgStorageAppend.Enum(), Responses: []*pb.Message{{Index: new(first)}}}
 	for i, size := range sizes {
@@ -21,12 +21,12 @@ func toAppend(first uint64, sizes ...int) *pb.Message {
 	return m
 }
 
-// committed makes a message that only has a commit index.
+// committed returns an append message that has a hard state but no entries.
 func committed(term, commit uint64) *pb.Message {
 	return &pb.Message{Term: new(term), Vote: new(uint64(1)), Commit: new(commit), Responses: []*pb.Message{{}}}
 }
 
-func TestGroupTakesWhatFollowsOn(t *testing.T) {
+func TestGroupMergesContiguousEntries(t *testing.T) {
 	tests := []struct {
 		name          string
 		messages      []*pb.Message
@@ -64,24 +64,24 @@ func TestWriteIsCutBetweenEntries(t *testing.T) {
 		{toAppend(1, 2<<20, 5), 1},
 		{toAppend(1, 600<<10, 300<<10, 300<<10), 2},
 	} {
-		if got := cutGroup(tt.m.Entries, 1<<20); got != tt.want {
+		if got := entriesWithin(tt.m.Entries, 1<<20); got != tt.want {
 			t.Errorf("%d of %d entries, want %d", got, len(tt.m.Entries), tt.want)
 		}
 	}
 }
 
-// The process may end between two writes.
-func TestEachPartOfAWriteSaysWhatIsCommittedOfIt(t *testing.T) {
+// The process may crash between two writes of one group.
+func TestPartialWriteCapsCommitIndex(t *testing.T) {
 	durable, hard := wal.HardState{Term: 1, Vote: 1, Commit: 4}, wal.HardState{Term: 2, Vote: 3, Commit: 8}
 	for last, commit := range map[uint64]uint64{3: 4, 6: 6, 8: 8, 10: 8} {
-		if got, want := partState(durable, hard, last), (wal.HardState{Term: 2, Vote: 3, Commit: commit}); got != want {
+		if got, want := partialHardState(durable, hard, last), (wal.HardState{Term: 2, Vote: 3, Commit: commit}); got != want {
 			t.Errorf("with entry %d: %+v, want %+v", last, got, want)
 		}
 	}
 }
 
-// A member that is killed must know the commit index that it learned long ago.
-func TestWhatWasCommittedLastIsWrittenWhenNothingFollows(t *testing.T) {
+// After a kill, a member must still have a commit index that it received long before.
+func TestCommitIndexIsPersistedWhenIdle(t *testing.T) {
 	log, err := wal.Open(wal.Options{Dir: "/data", FS: waltest.New(1), SegmentBytes: 64 << 10})
 	if err != nil {
 		t.Fatal(err)
@@ -99,13 +99,14 @@ func TestWhatWasCommittedLastIsWrittenWhenNothingFollows(t *testing.T) {
 			t.Fatal(err)
 		}
 		if got := log.HardState().Commit; got != want {
-			t.Errorf("after tick %d the log knows of commit %d, want %d", tick, got, want)
+			t.Errorf("after tick %d: got commit index %d, want %d", tick, got, want)
 		}
 	}
 }
 
-// The disk notes the state of each write, and fails with the second.
-func TestAGroupCutShortLeavesItsFirstPartWithItsCommit(t *testing.T) {
+// A group is split into several writes, and the second write fails. The first write must carry a
+// matching commit index.
+func TestInterruptedGroupKeepsMatchingCommitIndex(t *testing.T) {
 	disk := waltest.New(1)
 	log, err := wal.Open(wal.Options{Dir: "/data", FS: disk, SegmentBytes: 64 << 10})
 	if err != nil {

@@ -15,10 +15,10 @@ import (
 	"github.com/mwqueue/mw/zkserver/wal"
 )
 
-// An applier is the apply thread: only it calls the Machine. In a standalone server the writer
-// and the helper take turns at being that thread, and the writer stands for the raft loop.
+// An applier is the apply thread, the only caller of the Machine. In a standalone server, the
+// writer and the helper take turns in this role, and the writer also replaces the Raft loop.
 type applier struct {
-	in        *mailbox // raft's MsgStorageApply, and snapshots to restore
+	in        *mailbox // Raft's MsgStorageApply messages, and snapshots to restore
 	machine   Machine
 	deliver   func([]*pb.Message) // sends responses
 	snapshots *snapshot.Store
@@ -27,20 +27,20 @@ type applier struct {
 	log       zerolog.Logger
 
 	load         func(wal.SnapshotID) (snapshot.Meta, error)     // restores the machine from a snapshot
-	restored     func()                                          // is called after that
-	changed      func(m *membership.State, confChange *pb.Entry) // is called when the members have changed; may be nil
-	checkVersion func(*membership.State) error                   // fails if members write a version that this one does not speak
+	restored     func()                                          // called after a snapshot has been restored
+	changed      func(m *membership.State, confChange *pb.Entry) // called after a membership change; may be nil
+	checkVersion func(*membership.State) error                   // fails if this program does not support the ensemble's format version
 	listVersion  func() string                                   // see Config.ListVersion
 
-	snapshot.Position               // what the machine has applied
-	taken             []*pb.Message // its memory is used again
+	snapshot.Position               // the last entry applied to the machine
+	taken             []*pb.Message // reused buffer
 
-	startTerm uint64        // the newest term in the log when the process started
-	ready     chan struct{} // of the only voter: closed after the first entry of a later one; else nil
+	startTerm uint64        // the latest term in the log when the process started
+	ready     chan struct{} // closed after the first entry of a term above startTerm; nil unless this is the only voter
 	readyOnce sync.Once
 }
 
-// run applies what is committed, and captures the machine for snapshots, until ctx ends.
+// run applies committed entries and captures the machine for snapshots, until ctx is done.
 func (a *applier) run(ctx context.Context) error {
 	for {
 		select {
@@ -54,7 +54,7 @@ func (a *applier) run(ctx context.Context) error {
 			continue
 		case <-a.snapshots.Idle:
 			a.snapshots.Retry(a.Position, a.machine)
-			continue // requests can be served again
+			continue // the next iteration accepts snapshot requests again
 		case <-a.in.wake:
 		}
 		if err := a.turn(ctx); err != nil {
@@ -63,7 +63,7 @@ func (a *applier) run(ctx context.Context) error {
 	}
 }
 
-// turn applies all that is in the mailbox.
+// turn applies all messages in the mailbox.
 func (a *applier) turn(ctx context.Context) error {
 	a.taken = a.in.take(a.taken)
 	for _, m := range a.taken {
@@ -83,7 +83,7 @@ func (a *applier) turn(ctx context.Context) error {
 	return nil
 }
 
-// replay applies the log up to entry end.
+// replay applies the log up to and including index end.
 func (a *applier) replay(ctx context.Context, storage *raftlog.Storage, end uint64) error {
 	for a.Index < end {
 		entries, err := storage.Entries(a.Index+1, end+1, replayBytes)
@@ -97,7 +97,7 @@ func (a *applier) replay(ctx context.Context, storage *raftlog.Storage, end uint
 	return nil
 }
 
-// applyAll applies committed entries. It fails if ctx ends before the last.
+// applyAll applies committed entries. It returns an error if ctx is done before the last entry.
 func (a *applier) applyAll(ctx context.Context, entries []*pb.Entry) error {
 	for _, e := range entries {
 		if ctx.Err() != nil {
@@ -115,7 +115,7 @@ func (a *applier) apply(e *pb.Entry) error {
 	firstOfTerm := e.GetTerm() != a.Term
 	a.Index, a.Term = e.GetIndex(), e.GetTerm()
 	if firstOfTerm {
-		a.backlog.begin(a.Term)
+		a.backlog.beginTerm(a.Term)
 		a.applyToMachine(Batch{Members: a.roster.get().Members()})
 	}
 	if err := a.applyEntry(e); err != nil {
@@ -140,8 +140,8 @@ func (a *applier) applyEntry(e *pb.Entry) error {
 	return a.applyBatch(e)
 }
 
-// applyBatch applies an entry with commands. It skips one that was proposed in another term
-// than it was logged in: the members will propose its commands again.
+// applyBatch applies an entry that contains commands. It skips a batch that was proposed in one
+// term and logged in another, because the members propose those commands again.
 func (a *applier) applyBatch(e *pb.Entry) error {
 	b, err := commands.DecodeBatch(e.GetData())
 	if err != nil {
@@ -151,14 +151,15 @@ func (a *applier) applyBatch(e *pb.Entry) error {
 		a.log.Warn().Uint64("term", b.Term).Msg("batch from another term skipped")
 		return nil
 	}
-	// Within a term the leader's times rise. The next leader's clock may be behind.
+	// Batch times never decrease within a term, but the next leader's clock may be behind.
 	a.Time = max(a.Time, b.Time)
 	a.applyToMachine(Batch{Commands: b.Commands, applier: a})
-	a.backlog.applied(b.Commands)
+	a.backlog.markApplied(b.Commands)
 	return nil
 }
 
-// applyToMachine completes a batch with the entry that is being applied.
+// applyToMachine fills in the batch's index, term, time and version from the current entry, and
+// passes the batch to the machine.
 func (a *applier) applyToMachine(b Batch) {
 	b.Index, b.Term, b.Time, b.Version = a.Index, a.Term, a.Time, a.roster.get().Version()
 	a.machine.Apply(b)

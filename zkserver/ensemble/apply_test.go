@@ -14,7 +14,7 @@ import (
 	"github.com/mwqueue/mw/zkserver/ensemble/snapshot"
 )
 
-// A recorder is a machine that remembers its batches.
+// A recorder is a machine that records its batches.
 type recorder struct{ batches []Batch }
 
 func (r *recorder) Apply(b Batch)           { r.batches = append(r.batches, b) }
@@ -34,17 +34,17 @@ func entry(index, term uint64, data []byte) *pb.Entry {
 	return &pb.Entry{Index: &index, Term: &term, Data: data}
 }
 
-// A batch that was logged in another term than it was proposed in is skipped, the machine
-// gets the first entry of a term, and time never falls.
+// A batch that was proposed in one term and logged in another is skipped. The machine receives the
+// first entry of each term, and time never decreases.
 func TestApplyFollowsTheRulesOfTheLog(t *testing.T) {
 	m := &recorder{}
 	a := newApplier(m)
 	one := []Command{{Origin: 1, Seq: 1, Data: []byte("one")}}
 	for _, e := range []*pb.Entry{
-		entry(11, 4, commands.EncodeBatch(4, 90, one)), // behind the snapshot's time
+		entry(11, 4, commands.EncodeBatch(4, 90, one)), // earlier than the snapshot's time
 		entry(12, 5, nil), // a new leader
-		entry(13, 5, commands.EncodeBatch(4, 500, one)), // proposed by the old one
-		entry(14, 5, commands.EncodeBatch(5, 95, one)),  // its clock is behind
+		entry(13, 5, commands.EncodeBatch(4, 500, one)), // proposed by the old leader
+		entry(14, 5, commands.EncodeBatch(5, 95, one)),  // the new leader's clock is behind
 		entry(15, 5, commands.EncodeBatch(5, 120, one)),
 	} {
 		if err := a.apply(e); err != nil {

@@ -10,42 +10,41 @@ import (
 	"github.com/mwqueue/mw/zkserver/ensemble/membership"
 )
 
-// A backlog holds the commands of this member that are not applied yet: first those that
-// were sent, in a batch of this leader or in a frame to another one, then those that wait.
-// Any goroutine adds to it, the raft loop sends from it, and the apply thread removes what is
-// applied.
+// A backlog holds this member's unapplied commands: first the sent commands, which have been
+// proposed or forwarded to the leader, and then the waiting commands. Any goroutine may add
+// commands, the Raft loop sends them, and the apply thread removes them.
 //
-// Invariant: all that was sent was sent in the same term. When the first entry of a later
-// term is applied here, what is left of it will never be applied (package doc,
-// "Guarantees"), and is sent again, before the others. So no command is applied twice, and
-// those of one member keep their order.
+// Invariant: all sent commands were sent in the same term. Once the first entry of a later term is
+// applied locally, the remaining sent commands can never be applied (see "Guarantees" in the
+// package doc). They are then sent again, ahead of the waiting commands. So no command is applied
+// twice, and each member's commands stay in order.
 type backlog struct {
-	limit int           // bytes of what waits
-	wake  chan struct{} // has a token when there is something to send; but see wakeAt
+	limit int           // maximum bytes of waiting commands
+	wake  chan struct{} // signaled when there are commands to send; see wakeAt
 
-	mu       sync.Mutex // protects the fields below
-	origin   uint64
-	commands []Command // from head to next they are sent, from next on they wait
-	head     int
-	next     int
-	enough   int           // see wakeAt
-	sentIn   uint64        // the term of those that are sent
-	bytes    int           // of what waits
-	room     chan struct{} // closed, and replaced, when there is room again; nil if nobody waits for it
+	mu            sync.Mutex // protects the fields below
+	origin        uint64
+	commands      []Command // commands[head:next] are sent; commands[next:] are waiting
+	head          int
+	next          int
+	wakeThreshold int           // see wakeAt
+	sentTerm      uint64        // the term in which commands[head:next] were sent
+	bytes         int           // size of the waiting commands
+	spaceFreed    chan struct{} // closed when space is freed; nil if no caller is blocked
 }
 
 func newBacklog(limit int) *backlog {
-	return &backlog{limit: limit, wake: make(chan struct{}, 1), enough: 1, origin: membership.NewID()}
+	return &backlog{limit: limit, wake: make(chan struct{}, 1), wakeThreshold: 1, origin: membership.NewID()}
 }
 
-// number gives the origin: see Node.Origin.
-func (q *backlog) number() uint64 {
+// currentOrigin returns the ID that marks this member's commands: see Node.Origin.
+func (q *backlog) currentOrigin() uint64 {
 	q.mu.Lock()
 	defer q.mu.Unlock()
 	return q.origin
 }
 
-// add queues a command. While the backlog is full it blocks, until ctx ends or stopped is
+// add queues a command. It blocks while the backlog is full, until ctx is done or stopped is
 // closed.
 func (q *backlog) add(ctx context.Context, stopped <-chan struct{}, p Proposal) error {
 	for {
@@ -63,8 +62,9 @@ func (q *backlog) add(ctx context.Context, stopped <-chan struct{}, p Proposal) 
 	}
 }
 
-// tryAdd queues a command, or gives a channel that is closed when there is room again.
-func (q *backlog) tryAdd(p Proposal) (room <-chan struct{}, err error) {
+// tryAdd queues a command. If the backlog is full, it instead returns a channel that is closed when
+// space is freed.
+func (q *backlog) tryAdd(p Proposal) (spaceFreed <-chan struct{}, err error) {
 	q.mu.Lock()
 	defer q.mu.Unlock()
 	if p.Origin != 0 && p.Origin != q.origin {
@@ -72,14 +72,14 @@ func (q *backlog) tryAdd(p Proposal) (room <-chan struct{}, err error) {
 	}
 	c := Command{Origin: q.origin, Seq: p.Seq, Data: p.Data}
 	if q.bytes > 0 && q.bytes+c.Size() > q.limit {
-		if q.room == nil {
-			q.room = make(chan struct{})
+		if q.spaceFreed == nil {
+			q.spaceFreed = make(chan struct{})
 		}
-		return q.room, nil
+		return q.spaceFreed, nil
 	}
 	q.commands = append(q.commands, c)
 	q.bytes += c.Size()
-	if len(q.commands)-q.next == q.enough {
+	if len(q.commands)-q.next == q.wakeThreshold {
 		signal(q.wake) // does not block
 	}
 	return nil, nil
@@ -89,65 +89,64 @@ func (q *backlog) tryAdd(p Proposal) (room <-chan struct{}, err error) {
 func (q *backlog) wakeAt(n int) {
 	q.mu.Lock()
 	defer q.mu.Unlock()
-	q.enough = n
+	q.wakeThreshold = n
 }
 
-// waiting gives how many commands are not sent.
+// waiting returns the number of unsent commands.
 func (q *backlog) waiting() int {
 	q.mu.Lock()
 	defer q.mu.Unlock()
 	return len(q.commands) - q.next
 }
 
-// peek gives the next commands to send in a term, up to limit bytes but at least one if
-// there is one. They stay where they are.
+// peek returns the next commands to send in the given term, without removing them. It returns up to
+// limit bytes, but a single command may exceed the limit.
 func (q *backlog) peek(term uint64, limit int) []Command {
 	q.mu.Lock()
 	defer q.mu.Unlock()
-	if q.next > q.head && q.sentIn != term {
-		return nil // the fate of those of the earlier term is not known yet
+	if q.next > q.head && q.sentTerm != term {
+		return nil // the outcome of the commands sent in the earlier term is still unknown
 	}
 	waiting := q.commands[q.next:]
 	n := commands.Cut(waiting, limit)
 	return waiting[:n:n]
 }
 
-// sent says that the first n commands of those that wait were sent. What peek gave must not
-// be used any more.
-func (q *backlog) sent(n int, origin, term uint64) {
+// markSent records that the first n waiting commands were sent. It invalidates the result of peek.
+func (q *backlog) markSent(n int, origin, term uint64) {
 	q.mu.Lock()
 	defer q.mu.Unlock()
 	if n == 0 || q.origin != origin {
-		return // nothing was sent, or forget was called meanwhile
+		return // nothing was sent, or reset was called since peek
 	}
 	for _, c := range q.commands[q.next : q.next+n] {
 		q.bytes -= c.Size()
 	}
 	q.next += n
-	q.sentIn = term
+	q.sentTerm = term
 	if q.head > len(q.commands)/2 {
 		q.commands = slices.Delete(q.commands, 0, q.head)
 		q.head, q.next = 0, q.next-q.head
 	}
-	q.makeRoomLocked()
+	q.notifySpaceLocked()
 }
 
-func (q *backlog) makeRoomLocked() {
-	if q.room != nil {
-		close(q.room)
-		q.room = nil
+func (q *backlog) notifySpaceLocked() {
+	if q.spaceFreed != nil {
+		close(q.spaceFreed)
+		q.spaceFreed = nil
 	}
 }
 
-// underWay gives how many commands are sent and not applied.
-func (q *backlog) underWay() int {
+// inFlight returns the number of commands that are sent but not applied.
+func (q *backlog) inFlight() int {
 	q.mu.Lock()
 	defer q.mu.Unlock()
 	return q.next - q.head
 }
 
-// applied removes the commands of this member from the backlog. They come in its order.
-func (q *backlog) applied(commands []Command) {
+// markApplied removes this member's commands from the backlog. They must arrive in backlog order.
+func (q *backlog) markApplied(commands []Command) {
 	q.mu.Lock()
 	defer q.mu.Unlock()
 	for i := range commands {
@@ -156,19 +155,19 @@ func (q *backlog) applied(commands []Command) {
 			continue
 		}
 		if q.head == q.next || q.commands[q.head].Seq != c.Seq {
-			panic(fmt.Sprintf("ensemble: command %d of this member was applied out of turn", c.Seq))
+			panic(fmt.Sprintf("ensemble: command %d of this member was applied out of order", c.Seq))
 		}
-		q.commands[q.head] = Command{} // so that its data can be collected
+		q.commands[q.head] = Command{} // lets the garbage collector free the data
 		q.head++
 	}
 }
 
-// begin says that the first entry of a term is applied. What was sent in an earlier term is
-// sent again.
-func (q *backlog) begin(term uint64) {
+// beginTerm is called when the first entry of a term is applied. It requeues the commands that were
+// sent in an earlier term.
+func (q *backlog) beginTerm(term uint64) {
 	q.mu.Lock()
 	defer q.mu.Unlock()
-	if q.head == q.next || q.sentIn >= term {
+	if q.head == q.next || q.sentTerm >= term {
 		return
 	}
 	for _, c := range q.commands[q.head:q.next] {
@@ -178,17 +177,17 @@ func (q *backlog) begin(term uint64) {
 	signal(q.wake)
 }
 
-// forget drops all commands and draws a new origin. It is called before the machine is
-// restored from another member's snapshot: nobody knows which of them that contains.
-func (q *backlog) forget() {
+// reset drops all commands and picks a new origin. It is called before the machine is restored from
+// another member's snapshot, which may contain any of the commands.
+func (q *backlog) reset() {
 	q.mu.Lock()
 	defer q.mu.Unlock()
 	q.commands, q.head, q.next, q.bytes = nil, 0, 0, 0
 	q.origin = membership.NewID()
-	q.makeRoomLocked()
+	q.notifySpaceLocked()
 }
 
-// signal puts a token into a channel with room for one.
+// signal does a non-blocking send on a channel with capacity 1.
 func signal(c chan<- struct{}) {
 	select {
 	case c <- struct{}{}:

@@ -22,7 +22,7 @@ func TestFullBacklogBlocksUntilThereIsRoom(t *testing.T) {
 		if added != 1000/c.Size() {
 			t.Fatalf("%d commands fit", added)
 		}
-		q.sent(len(q.peek(1, 1000)), q.number(), 1)
+		q.markSent(len(q.peek(1, 1000)), q.currentOrigin(), 1)
 		synctest.Wait()
 		if added != 2*(1000/c.Size()) {
 			t.Errorf("%d commands after making room", added)
@@ -46,21 +46,21 @@ func TestCommandLargerThanTheBacklogIsTakenAlone(t *testing.T) {
 		t.Fatal(err)
 	}
 	if room, _ := q.tryAdd(Proposal{Seq: 1}); room == nil {
-		t.Error("another one was taken")
+		t.Error("a second command was accepted")
 	}
 }
 
-func TestNothingIsProposedBehindWhatWasForgotten(t *testing.T) {
+func TestProposalWithOldOriginIsRejected(t *testing.T) {
 	q := newBacklog(1 << 20)
-	before := q.number()
+	before := q.currentOrigin()
 	if _, err := q.tryAdd(Proposal{Origin: before, Seq: 1}); err != nil {
 		t.Fatal(err)
 	}
-	q.forget()
+	q.reset()
 	if _, err := q.tryAdd(Proposal{Origin: before, Seq: 2}); err != ErrForgotten {
 		t.Errorf("error %v, want %v", err, ErrForgotten)
 	}
-	for _, origin := range []uint64{0, q.number()} {
+	for _, origin := range []uint64{0, q.currentOrigin()} {
 		if _, err := q.tryAdd(Proposal{Origin: origin, Seq: 3}); err != nil {
 			t.Errorf("origin %x: %v", origin, err)
 		}

@@ -12,15 +12,16 @@ import (
 	"github.com/mwqueue/mw/zkserver/wal"
 )
 
-// A Backup reads what the machine's Capture wrote. Every byte is checked before it is returned;
-// io.EOF means that all were good. It must be closed.
+// A Backup reads the state that the machine's Capture wrote. Data is verified before it is
+// returned, and io.EOF means that the whole state is intact. The caller must close the Backup.
 type Backup struct {
 	io.ReadCloser
-	Time int64 // of the last batch, milliseconds since 1970
+	Time int64 // time of the last batch, in Unix milliseconds
 }
 
-// Backup gives the state, with everything that was acknowledged before the call. It reads a
-// snapshot file, a new one if necessary, so that a slow reader holds up nobody.
+// Backup returns the machine's state, including every command that was acknowledged before the
+// call. It reads from a snapshot file, which it creates if necessary, so a slow reader does not
+// block the node.
 func (n *Node) Backup(ctx context.Context) (*Backup, error) {
 	if err := n.ReadIndex(ctx); err != nil {
 		return nil, fmt.Errorf("ensemble: backup: %w", err)
@@ -31,16 +32,16 @@ func (n *Node) Backup(ctx context.Context) (*Backup, error) {
 			return nil, fmt.Errorf("ensemble: backup: %w", err)
 		}
 		b, err := n.openBackup(id)
-		if errors.Is(err, fs.ErrNotExist) { // newer ones have replaced it
+		if errors.Is(err, fs.ErrNotExist) { // newer snapshots have replaced the file
 			continue
 		}
 		return b, err
 	}
 }
 
-// snapshot takes a snapshot of what is applied now, unless the log has grown by less than
-// least bytes since the last one.
-func (n *Node) snapshot(ctx context.Context, least int64) (wal.SnapshotID, error) {
+// snapshot takes a snapshot of the applied state, unless the log has grown by less than minBytes
+// since the last snapshot.
+func (n *Node) snapshot(ctx context.Context, minBytes int64) (wal.SnapshotID, error) {
 	if !n.inEnsemble() {
 		return wal.SnapshotID{}, errNotFormed
 	}
@@ -53,15 +54,15 @@ func (n *Node) snapshot(ctx context.Context, least int64) (wal.SnapshotID, error
 		case <-ctx.Done():
 		}
 	}()
-	return n.snaps.Request(ctx, least)
+	return n.snaps.Request(ctx, minBytes)
 }
 
-// checkpointBytes is how much log is worth a snapshot before a stop. Less is applied again in a
-// moment.
+// checkpointBytes is the log growth that justifies a snapshot before a stop. A shorter log replays
+// quickly.
 const checkpointBytes = 4 << 20
 
-// Checkpoint takes a snapshot if the next start would have to apply much of the log again. It
-// is for a node that is about to stop.
+// Checkpoint takes a snapshot if the next start would otherwise replay a long log. Call it before
+// stopping the node.
 func (n *Node) Checkpoint(ctx context.Context) error {
 	_, err := n.snapshot(ctx, checkpointBytes)
 	return err
@@ -80,9 +81,9 @@ func (n *Node) openBackup(id wal.SnapshotID) (*Backup, error) {
 	return &Backup{ReadCloser: r, Time: m.Time}, nil
 }
 
-// Seed makes the data directory of a standalone server that begins with a state, as a
-// Machine's Capture writes it. cfg needs only Dir, which must be new. If a crash interrupts
-// Seed the directory is useless, and Open says so.
+// Seed creates a standalone server's data directory with an initial state, in the format of
+// Machine.Capture. cfg needs only Dir, which must be new. If a crash interrupts Seed, the directory
+// is unusable and Open returns an error.
 func Seed(cfg Config, time int64, state io.WriterTo) (err error) {
 	log, err := wal.Open(wal.Options{
 		Dir: cfg.Dir, FS: cfg.FS, SegmentBytes: cfg.SegmentBytes,
@@ -97,13 +98,13 @@ func Seed(cfg Config, time int64, state io.WriterTo) (err error) {
 		}
 	}()
 	if _, last := log.Bounds(); last != 0 {
-		return fmt.Errorf("ensemble: seed %s: it has a log already", cfg.Dir)
+		return fmt.Errorf("ensemble: seed %s: the directory already has a log", cfg.Dir)
 	}
 	id, err := membership.DecodeIdentity(log.Identity())
 	if err != nil {
 		return err
 	}
-	// A machine at BootstrapIndex is empty.
+	// The snapshot needs a higher index, because BootstrapIndex stands for an empty machine.
 	at := wal.SnapshotID{Index: membership.BootstrapIndex + 1, Term: bootstrapTerm}
 	b, err := snapshot.Meta{Time: time, Members: id.FoundingState()}.Encode()
 	if err != nil {

@@ -10,7 +10,7 @@ import (
 	"github.com/mwqueue/mw/zkserver/wal/waltest"
 )
 
-// contents reads a backup the way the machine would.
+// contents takes a backup and returns the commands in it.
 func contents(t *testing.T, n *ensemble.Node) []string {
 	t.Helper()
 	b, err := n.Backup(t.Context())
@@ -26,10 +26,10 @@ func contents(t *testing.T, n *ensemble.Node) []string {
 	return m.list()
 }
 
-func TestBackupHasAllThatWasApplied(t *testing.T) {
+func TestBackupContainsAppliedCommands(t *testing.T) {
 	disk := waltest.New(1)
-	n, m, stop := start(t, often(disk))
-	for range 30 { // with and without a snapshot falling due
+	n, m, stop := start(t, frequentSnapshots(disk))
+	for range 30 { // some iterations cross the snapshot threshold
 		want := work(t, n, m, 3)
 		if got := contents(t, n); !slices.Equal(got, want) {
 			t.Fatalf("backup has %d commands, want %d", len(got), len(want))
@@ -40,12 +40,12 @@ func TestBackupHasAllThatWasApplied(t *testing.T) {
 	}
 	stop()
 	if _, err := n.Backup(t.Context()); err == nil {
-		t.Error("a backup of a stopped node")
+		t.Error("Backup succeeded on a stopped node")
 	}
 }
 
-func TestBackupsTogetherWithWorkAreAllAnswered(t *testing.T) {
-	n, m, _ := start(t, often(waltest.New(1)))
+func TestConcurrentBackupsUnderLoad(t *testing.T) {
+	n, m, _ := start(t, frequentSnapshots(waltest.New(1)))
 	<-n.Ready()
 	var all sync.WaitGroup
 	for range 8 {
@@ -59,9 +59,9 @@ func TestBackupsTogetherWithWorkAreAllAnswered(t *testing.T) {
 	all.Wait()
 }
 
-func TestNodeGoesOnFromASeed(t *testing.T) {
+func TestNodeStartsFromSeededDirectory(t *testing.T) {
 	disk := waltest.New(1)
-	n, m, stop := start(t, often(disk))
+	n, m, stop := start(t, frequentSnapshots(disk))
 	want := work(t, n, m, 10)
 	b, err := n.Backup(t.Context())
 	if err != nil {
@@ -74,10 +74,10 @@ func TestNodeGoesOnFromASeed(t *testing.T) {
 	stop()
 
 	seeded := ensemble.Config{Dir: "/seeded", FS: disk, SegmentBytes: 16 << 10}
-	if err := ensemble.Seed(seeded, b.Time, written(raw)); err != nil {
+	if err := ensemble.Seed(seeded, b.Time, rawState(raw)); err != nil {
 		t.Fatal(err)
 	}
-	if err := ensemble.Seed(seeded, b.Time, written(raw)); err == nil {
+	if err := ensemble.Seed(seeded, b.Time, rawState(raw)); err == nil {
 		t.Error("a directory was seeded twice")
 	}
 	for range 2 {
@@ -91,10 +91,10 @@ func TestNodeGoesOnFromASeed(t *testing.T) {
 	}
 }
 
-// written is a state that is given as bytes.
-type written []byte
+// rawState is an io.WriterTo for an encoded state.
+type rawState []byte
 
-func (w written) WriteTo(dst io.Writer) (int64, error) {
+func (w rawState) WriteTo(dst io.Writer) (int64, error) {
 	n, err := dst.Write(w)
 	return int64(n), err
 }

@@ -12,7 +12,7 @@ import (
 	"github.com/mwqueue/mw/zkserver/ensemble"
 )
 
-// A counter is a machine that only counts.
+// A counter is a stateless machine that only notifies proposers.
 type counter struct {
 	origin  uint64
 	waiting [1024]chan struct{}
@@ -33,8 +33,8 @@ type nothing struct{}
 
 func (nothing) WriteTo(w io.Writer) (int64, error) { return 0, nil }
 
-// BenchmarkPropose measures how many commands of 150 bytes are made durable and applied.
-// Each proposer waits for its last command.
+// BenchmarkPropose measures the rate at which 150-byte commands are made durable and applied. Each
+// proposer waits for its previous command.
 func BenchmarkPropose(b *testing.B) {
 	for _, proposers := range []int{1, 8, 64, 1024} {
 		b.Run(fmt.Sprint(proposers), func(b *testing.B) {

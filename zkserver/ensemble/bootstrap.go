@@ -2,25 +2,26 @@ package ensemble
 
 import (
 	"context"
+	"encoding/binary"
 	"errors"
 	"time"
 
 	"github.com/mwqueue/mw/zkserver/ensemble/membership"
 )
 
-// helloEvery is the time between two hellos of a member without an ensemble.
-const helloEvery = 100 * time.Millisecond
+// helloInterval is the time between hellos from a member that has no ensemble yet.
+const helloInterval = 100 * time.Millisecond
 
 var errNotFormed = errors.New("ensemble: this member has not found the others yet")
 
-// bootstrap finds the ensemble of a new member, or founds it, and then opens raft.
+// bootstrap joins or founds an ensemble for a new member, and then starts Raft.
 func (n *Node) bootstrap(ctx context.Context) error {
 	b := membership.NewBootstrap(n.id, n.cfg.Members, n.cfg.Join, n.cfg.Log)
 	n.cfg.Log.Info().Int("member", n.cfg.Number).Int("members", len(n.cfg.Members)).Int("founder", b.Founder).Msg("looking for the other members")
 	if b.HasData {
-		n.cfg.Log.Warn().Int("member", n.cfg.Number).Msg("this member has data that the others may not have: it serves nobody until a majority is up, and new")
+		n.cfg.Log.Warn().Int("member", n.cfg.Number).Msg("this member has data that the others may lack: it serves no clients until a majority is up and the others have empty data directories")
 	}
-	t := time.NewTicker(helloEvery)
+	t := time.NewTicker(helloInterval)
 	defer t.Stop()
 	n.sendHello(b)
 	for !b.Joined {
@@ -33,7 +34,7 @@ func (n *Node) bootstrap(ctx context.Context) error {
 		case <-n.net.wake:
 		case <-t.C:
 			b.Tick()
-			n.sendHello(b) // not for each hello received, or two members would keep each other busy
+			n.sendHello(b) // only on ticks: replying to every hello with a hello would loop forever
 		}
 		for _, r := range n.net.take(nil) {
 			n.receiveGreeting(b, r)
@@ -42,8 +43,8 @@ func (n *Node) bootstrap(ctx context.Context) error {
 	return n.join(b.ID)
 }
 
-// sendHello says hello to the servers on the list, and to those that have connected by
-// themselves: an ensemble may have members that the list does not name.
+// sendHello sends a hello to the configured servers and to unconfirmed peers, because the ensemble
+// may have members that are not in the configured list.
 func (n *Node) sendHello(b *membership.Bootstrap) {
 	for _, number := range n.peers.unconfirmedNumbers() {
 		n.cfg.Transport.SendFrame(number, b.Hello())
@@ -55,7 +56,8 @@ func (n *Node) sendHello(b *membership.Bootstrap) {
 	}
 }
 
-// join makes the node a member of the ensemble that it has found.
+// join stores the identity that bootstrap produced and starts the node as a member of that
+// ensemble.
 func (n *Node) join(id membership.Identity) error {
 	if err := n.wal.SetIdentity(id.Encode()); err != nil {
 		return err
@@ -65,7 +67,7 @@ func (n *Node) join(id membership.Identity) error {
 		return err
 	}
 	close(n.joined)
-	n.peers.set(n.roster.get()) // the transport connects anew, with other credentials
+	n.peers.set(n.roster.get()) // makes the transport reconnect with the new credentials
 	return nil
 }
 
@@ -87,19 +89,90 @@ func (n *Node) receiveGreeting(b *membership.Bootstrap, r received) {
 	b.Receive(r.from, r.frame)
 }
 
-// isForeign reports whether a server on the list belongs to another ensemble. For a member
-// that was standalone, and still asks the others, every ensemble is another one.
+// isForeign reports whether c is a configured server that belongs to a different ensemble. While a
+// former standalone server is still bootstrapping, every ensemble counts as different.
 func (n *Node) isForeign(c Credentials) bool {
 	if c.Cluster == 0 || c.Number == n.cfg.Number || !n.cfg.has(c.Number) {
 		return false
 	}
-	return n.inEnsemble() && c.Cluster != n.id.Cluster || !n.inEnsemble() && n.asksFirst
+	return n.inEnsemble() && c.Cluster != n.id.Cluster || !n.inEnsemble() && n.wasStandalone
 }
 
-// meetForeign takes the news that a server on the list belongs to another ensemble. If this
-// member is the only voter of its own, the two may be serving the same clients: it ends.
-func (l *loop) meetForeign(from int) {
-	if l.single && l.failed == nil {
+// handleForeign handles a configured server that belongs to a different ensemble. If this member is
+// the only voter of its own ensemble, it stops, because both ensembles may be serving the same
+// clients.
+func (l *loop) handleForeign(from int) {
+	if l.onlyVoter && l.failed == nil {
 		l.failed = membership.SecondEnsemble(l.peers.number, from)
 	}
+}
+
+// applicantBytes is the length of the frame in which a follower reports a join candidate to the
+// leader. Integers are big-endian. The Raft ID is 0 if the candidate has never been a member:
+//
+//	u8 frameApplicant | u64 directory | u64 raft ID | u8 number
+//
+// A former member sends no hello. Receiver.Admit rejects its connection and passes the Raft loop a
+// frameFormerMember, which has the same layout without the number.
+const applicantBytes = membership.GreetingBytes + 1
+
+// receiveHello answers a hello. If the sender's number is unclaimed, the leader proposes to bind it
+// to the sender's directory. Otherwise the leader records an unknown sender as a join candidate.
+func (l *loop) receiveHello(from int, b []byte) {
+	if len(b) != membership.GreetingBytes || from > membership.MaxNumber {
+		return
+	}
+	directory, raftID := binary.BigEndian.Uint64(b[1:]), uint64(0)
+	m := l.roster.get()
+	if b[0] == frameFormerMember {
+		raftID = binary.BigEndian.Uint64(b[9:])
+	} else {
+		l.peers.sendFrame(from, l.helloReply(m, from, directory))
+	}
+	switch s, ok := m.Member(from); {
+	case m.Knows(from, directory):
+	case ok && s.Directory == 0:
+		l.claimNumber(from, directory)
+	case l.leading:
+		l.recordApplicant(from, directory, raftID)
+	default:
+		if to, ok := l.peers.numberOf(l.leader); ok {
+			l.peers.sendFrame(to, append(membership.AppendGreeting(frameApplicant, directory, raftID), byte(from)))
+		}
+	}
+}
+
+// receiveApplicant handles a join candidate that a follower has reported.
+func (l *loop) receiveApplicant(b []byte) {
+	if len(b) != applicantBytes || !l.leading {
+		return
+	}
+	number, directory := int(b[membership.GreetingBytes]), binary.BigEndian.Uint64(b[1:])
+	if !l.roster.get().Knows(number, directory) {
+		l.recordApplicant(number, directory, binary.BigEndian.Uint64(b[9:]))
+	}
+}
+
+func (l *loop) recordApplicant(number int, directory, raftID uint64) {
+	if l.applicants.Add(number, membership.Applicant{Directory: directory, RaftID: raftID, At: l.clock}) {
+		l.log.Info().Int("member", number).Msg("a server that is not a member asks to join")
+	}
+}
+
+// helloReply returns the reply to a hello. Only members receive the ensemble ID, because members
+// use it to prove that they belong to the ensemble.
+func (l *loop) helloReply(m *membership.State, from int, directory uint64) []byte {
+	switch s, _ := m.Find(from, directory); {
+	case s.RaftID != 0:
+		return l.id.Welcome(s, m.Index)
+	case l.leading && l.active(from):
+		return membership.AppendGreeting(membership.FrameTaken, directory, 0)
+	}
+	return membership.AppendGreeting(membership.FrameWait, directory, 0)
+}
+
+// active reports whether the member with the given number is this member or was recently active.
+func (l *loop) active(number int) bool {
+	s, ok := l.roster.get().Member(number)
+	return ok && s.RaftID != 0 && (s.RaftID == l.peers.self || l.recentlyActive(s.RaftID))
 }

@@ -13,7 +13,7 @@ import (
 	"github.com/mwqueue/mw/zkserver/wal"
 )
 
-// Config says how to run a Node. The zero value of a field means its default.
+// Config configures a Node. The zero value of a field selects its default.
 type Config struct {
 	// Dir is the data directory. It is created if necessary.
 	Dir string
@@ -21,57 +21,57 @@ type Config struct {
 	// Machine is the state machine. It must be empty.
 	Machine Machine
 
-	// Members are the members of a new ensemble, this one included. All of them must be started
-	// with the same list. Once there is an ensemble, its log says who the members are; the list
-	// says where they are reached, unless a reconfiguration has changed that. When more than half
-	// of the members are started with the same edited list, the members change to it: see package
-	// membership. None means that this server is standalone.
+	// Members lists the members of a new ensemble, including this member. All members must start
+	// with the same list. Once the ensemble exists, its log defines the membership, and the list
+	// only provides addresses that no reconfiguration has changed. If a majority of the members
+	// restart with the same edited list, the ensemble adopts that list: see package membership. An
+	// empty list makes the server standalone.
 	Members []Member
 
 	// Number is the number of this member.
 	Number int
 
-	// Join says that there is an ensemble already. With an empty directory the member waits until
-	// it is added, and never founds one.
+	// Join indicates that the ensemble already exists. A member with an empty directory then waits
+	// to be added, and never founds an ensemble.
 	Join bool
 
 	// Transport connects the members. The node runs it.
 	Transport Transport
 
-	// Hear gets the messages of [Node.Tell] from other members while this one is the leader of
-	// term. It is called on the raft loop, so it must not block. It may keep b. If it returns
-	// false the sender gets no answer. Default: all messages are answered.
+	// Hear is the callback for messages that other members send with [Node.Tell], while this member
+	// is the leader of term. It runs on the Raft loop and must not block. It may retain b. If it
+	// returns false, the message is not acknowledged. Default: all messages are acknowledged.
 	Hear func(from int, term uint64, b []byte) bool
 
-	// Check returns an error for the data of a command that the machine cannot decode. The leader
-	// calls it, on the raft loop, for commands that other members forward. A bad command stays in
-	// its place, with empty data. Default: all are good.
+	// Check validates a command's data, and returns an error if the machine cannot decode it. The
+	// leader calls Check on the Raft loop for forwarded commands. An invalid command keeps its
+	// position, but its data is emptied. Default: all commands are valid.
 	Check func(data []byte) error
 
-	// GuestAt reports whether a server that is no member may be answered at the address that it
-	// names. Default: always.
+	// GuestAt reports whether replies to a non-member may be sent to the address that it
+	// advertises. Default: always.
 	GuestAt func(address string) bool
 
-	// ListVersion gives the version that the machine has for the members that it was last told,
-	// and keeps in its snapshots. Each other list gets another version. It is called after
-	// Apply and Restore, by the same goroutine. Default: "", and edited lists change nothing.
+	// ListVersion returns the machine's version of the member list that it last received. The
+	// machine stores this version in its snapshots, and gives each new list a new version. The
+	// apply goroutine calls ListVersion after Apply and Restore. Default: "", which makes the node
+	// ignore edited lists.
 	ListVersion func() string
 
-	// Version is the latest version of commands and snapshots that the machine reads and writes.
-	// It must know all earlier ones, too. The version that members write is [Node.Version]. If
-	// that is later, Open or Run ends with ErrOutdated. Default: 1.
+	// Version is the latest format version of commands and snapshots that the machine supports. The
+	// machine must also support all earlier versions. If the ensemble's version, [Node.Version], is
+	// higher, Open or Run returns ErrOutdated. Default: 1.
 	Version uint8
 
-	// RaiseTo is the version that this member, when it leads, makes all of them write as soon
-	// as they speak it. Earlier programs cannot read the log from then on, so it should not be
-	// later than what is needed. Default: Version.
+	// RaiseTo is the format version to which this member, as leader, upgrades the ensemble once all
+	// members support it. Older programs cannot read the log afterwards, so it should be no higher
+	// than necessary. Default: Version.
 	RaiseTo uint8
 
-	// Log gets a line for each change of leader, each recovery and each problem.
+	// Log receives leader changes, recoveries and problems.
 	Log zerolog.Logger
 
-	// SegmentBytes is the size of a segment of the log. Two are allocated in advance. Default:
-	// 16 MiB.
+	// SegmentBytes is the size of a log segment. Two segments are preallocated. Default: 16 MiB.
 	SegmentBytes int64
 
 	// MaxCommandBytes is the size of the largest command, at most 65 MiB. Above 4 MiB the log
@@ -79,20 +79,22 @@ type Config struct {
 	// fits into a segment of each of them. Default: about 4 MiB.
 	MaxCommandBytes int64
 
-	// SnapshotBytes is how much log there is between snapshots, at most, and so how much a start
-	// applies again. It is half the size of the last snapshot if that is more. Default: 64 MiB.
+	// SnapshotBytes is the maximum log growth between snapshots, which bounds the replay at
+	// start-up. The effective limit is at least half the size of the last snapshot. Default: 64
+	// MiB.
 	SnapshotBytes int64
 
-	// SnapshotEntries is how many batches there are between snapshots, at most. Default: 500,000.
+	// SnapshotEntries is the maximum number of batches between snapshots. Default: 500,000.
 	SnapshotEntries int64
 
-	// BacklogBytes is how much may wait to be proposed before Propose blocks. Default: 16 MiB.
+	// BacklogBytes is the total size of waiting commands at which Propose blocks. Default: 16 MiB.
 	BacklogBytes int
 
-	// InlineBytes is the size below which a standalone server applies a batch before it writes
-	// the next, unless the machine is in use. Other batches are applied by another thread meanwhile,
-	// which is faster only if a processor is free for that. After a small batch the server may wait,
-	// for up to 3 ms, for the next commands of the clients that it has answered. Default: 0, for none.
+	// InlineBytes is the batch size below which a standalone server's writer applies a batch itself
+	// before writing the next, unless the machine is busy. Larger batches are applied concurrently
+	// by another goroutine, which is only faster if a CPU is free. After a small batch, the server
+	// may wait up to 3 ms for more commands (the group commit delay). Default: 0, which disables
+	// both.
 	InlineBytes int
 
 	// FS is the file system. Default: the operating system's.
@@ -124,8 +126,9 @@ func (c Config) withDefaults() (Config, error) {
 	return c, nil
 }
 
-// logOptions keeps the groups of the log small, since a power cut may destroy the last one. With
-// other members a group may be as large as a segment: their largest command must fit.
+// logOptions returns the options for the write-ahead log. A standalone server keeps write groups
+// small, because a power cut may destroy the last group. In an ensemble, a group may be as large as
+// a segment, so that the other members' largest commands fit.
 func (c Config) logOptions() wal.Options {
 	o := wal.Options{
 		Dir: c.Dir, FS: c.FS, SegmentBytes: c.SegmentBytes, MaxGroupBytes: c.groupBytes(),
@@ -135,7 +138,7 @@ func (c Config) logOptions() wal.Options {
 		o.SegmentBytes = max(cmp.Or(c.SegmentBytes, defaultSegment), o.MaxGroupBytes+overhead)
 	}
 	if c.Transport != nil {
-		o.MaxGroupBytes = cmp.Or(o.SegmentBytes, defaultSegment) // the log takes off what it needs itself
+		o.MaxGroupBytes = cmp.Or(o.SegmentBytes, defaultSegment) // the log subtracts its own overhead
 	}
 	return o
 }
@@ -152,8 +155,8 @@ const (
 	defaultGroup   = 4 << 20
 	defaultSegment = 16 << 20
 
-	// overhead is more than a command, its batch and its group take besides the data, and than a
-	// segment takes besides a group.
+	// overhead is an upper bound on the framing bytes that a command, its batch and its group add
+	// to the data. It also bounds the bytes that a segment adds to a group.
 	overhead = 16 << 10
 )
 
@@ -167,7 +170,7 @@ func (c Config) checkMembers() error {
 	numbers := c.numbers()
 	for i, number := range numbers {
 		if number < 0 || number > membership.MaxNumber {
-			return fmt.Errorf("ensemble: member %d: a number is from 0 to %d", number, membership.MaxNumber)
+			return fmt.Errorf("ensemble: member %d: the number must be between 0 and %d", number, membership.MaxNumber)
 		}
 		if i > 0 && numbers[i-1] == number {
 			return fmt.Errorf("ensemble: member %d is listed twice", number)
@@ -179,12 +182,12 @@ func (c Config) checkMembers() error {
 	return nil
 }
 
-// has reports whether a number is on the list.
+// has reports whether the member list contains the number.
 func (c Config) has(number int) bool {
 	return slices.ContainsFunc(c.Members, func(m Member) bool { return m.Number == number })
 }
 
-// numbers gives the numbers of the members, sorted.
+// numbers returns the sorted member numbers.
 func (c Config) numbers() []int {
 	var numbers []int
 	for _, m := range c.Members {
@@ -201,18 +204,18 @@ func (c Config) newIdentity() membership.Identity {
 	return membership.NewMember(c.Number)
 }
 
-// checkIdentity checks that the data directory is this member's.
+// checkIdentity checks that the data directory belongs to this member.
 func (c Config) checkIdentity(id membership.Identity) error {
 	switch alone := id.Directory == 0; {
 	case !alone && len(c.Members) == 0:
-		return &directoryError{ErrMemberDirectory, fmt.Sprintf("ensemble: data directory %s is that of member %d of an ensemble, but no other members are configured", c.Dir, id.Number)}
+		return &directoryError{ErrMemberDirectory, fmt.Sprintf("ensemble: data directory %s belongs to member %d of an ensemble, but no other members are configured", c.Dir, id.Number)}
 	case !alone && id.Number != c.Number:
-		return &directoryError{ErrOtherMember, fmt.Sprintf("ensemble: data directory %s is that of member %d, not of member %d", c.Dir, id.Number, c.Number)}
+		return &directoryError{ErrOtherMember, fmt.Sprintf("ensemble: data directory %s belongs to member %d, not to member %d", c.Dir, id.Number, c.Number)}
 	}
 	return nil
 }
 
-// A directoryError is an error in words of its own.
+// A directoryError wraps a sentinel error and replaces its text.
 type directoryError struct {
 	is   error
 	text string
@@ -221,7 +224,7 @@ type directoryError struct {
 func (e *directoryError) Error() string { return e.text }
 func (e *directoryError) Unwrap() error { return e.is }
 
-// address gives the address at which the list has this member.
+// address returns this member's configured address.
 func (c Config) address() string {
 	for _, m := range c.Members {
 		if m.Number == c.Number {

@@ -2,7 +2,7 @@ package ensemble
 
 import "context"
 
-// Names of the first release.
+// These names are kept for compatibility with a6edfd5.
 
 // ErrVoid is ErrStaleDirectory.
 //

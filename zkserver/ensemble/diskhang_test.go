@@ -13,18 +13,18 @@ import (
 	"github.com/mwqueue/mw/zkserver/wal/waltest"
 )
 
-// The process must end, whatever the goroutine was doing that hangs.
-func TestANodeWhoseDiskHangsEnds(t *testing.T) {
+// Run must return no matter which goroutine hangs.
+func TestHungDiskStopsNode(t *testing.T) {
 	tests := []struct {
 		name  string
-		hangs string // names of files that end so
+		hangs string // suffix of the files whose sync hangs
 		write bool
-		stop  time.Duration // after so long the node is to end; 0: not before it does
+		stop  time.Duration // when to stop the node; 0 means never
 	}{
 		{"in a write", "", true, 0},
-		{"in a write, and is stopped", "", true, 20 * time.Second},
-		{"while it is stopped", "", false, time.Second},
-		{"in what no write waits for, and is stopped", ".tmp", false, time.Second},
+		{"in a write, then stopped", "", true, 20 * time.Second},
+		{"during shutdown", "", false, time.Second},
+		{"in a background sync, then stopped", ".tmp", false, time.Second},
 	}
 	for _, tt := range tests {
 		t.Run(tt.name, func(t *testing.T) {
@@ -60,14 +60,14 @@ func TestANodeWhoseDiskHangsEnds(t *testing.T) {
 				if took := time.Since(begin); !errors.Is(err, ensemble.ErrDisk) || took > tt.stop+70*time.Second {
 					t.Errorf("ended after %v with %v", took, err)
 				}
-				time.Sleep(4 * time.Minute) // what was left behind ends
+				time.Sleep(4 * time.Minute) // lets the abandoned goroutines exit
 			})
 		})
 	}
 }
 
-// A slow write is no reason to end.
-func TestANodeWhoseDiskIsSlowGoesOn(t *testing.T) {
+// A slow write must not stop the node.
+func TestSlowDiskDoesNotStopNode(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		disk := waltest.New(1)
 		n, m, stop := start(t, ensemble.Config{Dir: dir, FS: disk, SegmentBytes: 64 << 10})
@@ -82,7 +82,7 @@ func TestANodeWhoseDiskIsSlowGoesOn(t *testing.T) {
 			propose(t, n, "a")
 			time.Sleep(20 * time.Second)
 			if n.DiskHangs() < 19*time.Second {
-				t.Errorf("the disk is said to hang for %v", n.DiskHangs())
+				t.Errorf("DiskHangs() = %v, want at least 19s", n.DiskHangs())
 			}
 			if err := m.wait(t.Context(), i+1); err != nil {
 				t.Fatal(err)
@@ -95,8 +95,8 @@ func TestANodeWhoseDiskIsSlowGoesOn(t *testing.T) {
 	})
 }
 
-// A member's last write may fail, too, and Run must return that.
-func TestADiskThatFailsWhileTheNodeEndsIsSaidToFail(t *testing.T) {
+// Run must report a failure of the final write during shutdown.
+func TestDiskFailureDuringShutdownIsReported(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		disk := waltest.New(1)
 		n, m, stop := startMember(t, ensemble.Config{Dir: dir, FS: disk, SegmentBytes: 64 << 10})
@@ -105,7 +105,7 @@ func TestADiskThatFailsWhileTheNodeEndsIsSaidToFail(t *testing.T) {
 		if err := m.wait(t.Context(), 1); err != nil {
 			t.Fatal(err)
 		}
-		synctest.Wait() // the log is told that it is committed
+		synctest.Wait() // lets the appender receive the commit index
 		disk.Inject(func(op waltest.Op, _ string) error {
 			if op == waltest.OpSync {
 				return syscall.EIO

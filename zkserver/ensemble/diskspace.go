@@ -9,66 +9,67 @@ import (
 	"go.etcd.io/raft/v3/tracker"
 )
 
-// A diskSpace says whether the log can grow. The numbers are in frames.
+// A diskSpace indicates whether the log can grow. The values are part of the wire format.
 type diskSpace uint8
 
 const (
 	spaceFree     diskSpace = 0
 	spaceReserved diskSpace = 1 // the disk is full: only Reserved commands may still use the log's reserve
-	spaceNone     diskSpace = 2 // the reserve is used up as well
+	spaceNone     diskSpace = 2 // the reserve is used up too
 )
 
-// ensembleSpace is what a member knows of the disks of the ensemble. If the leader's disk is
-// full, or so many others are that no majority can write, nothing can be committed: then all
-// members refuse commands with ErrDiskFull. For that they send each other, big-endian:
+// ensembleSpace is a member's view of the ensemble's disk space. Nothing can be committed if the
+// leader's disk is full, or if no quorum can write. All members then reject commands with
+// ErrDiskFull. Members exchange their state in this big-endian frame:
 //
-//	u8 frameSpace | u64 term | u8 diskSpace    a follower to the leader: of its own disk
-//	                                           the leader to all: of the ensemble
+//	u8 frameSpace | u64 term | u8 diskSpace    follower to leader: the follower's disk
+//	                                           leader to followers: the whole ensemble
 //
-// The frame is sent when the space changes, and every spaceTicks while it is not free. The
-// raft loop owns all fields but shared.
+// The frame is sent when the state changes, and every spaceTicks while the state is not spaceFree.
+// The Raft loop owns all fields except shared.
 type ensembleSpace struct {
-	own    func() diskSpace // of this member's disk; nil means that it is always free
-	shared atomic.Uint32    // of the ensemble, a diskSpace
+	own    func() diskSpace // returns the state of the local disk; nil means always free
+	shared atomic.Uint32    // the ensemble's diskSpace
 
-	term       uint64             // of the fields below
-	sharedAt   uint64             // clock when the leader last sent it
-	others     map[int]otherSpace // by number, on the leader
+	term       uint64              // the term that the fields below refer to
+	sharedAt   uint64              // tick of the last frame from the leader
+	others     map[int]spaceReport // followers' reports by member number; leader only
 	sent       diskSpace
-	fullTicks  int // for which this member has led with a full disk
+	fullTicks  int // ticks spent as leader with a full disk
 	leaderless int // ticks without a leader
 }
 
-type otherSpace struct {
+type spaceReport struct {
 	space diskSpace
-	at    uint64 // clock
+	at    uint64 // tick of the report
 }
 
 const (
-	spaceFrame  = 1 + 8 + 1
-	spaceTicks  = 10
-	spaceCounts = 5 * spaceTicks // for how long a frame counts
+	spaceFrame     = 1 + 8 + 1
+	spaceTicks     = 10
+	spaceReportTTL = 5 * spaceTicks // how long a report stays valid
 
-	// yieldTicks is how long a leader with a full disk waits before it hands over the lead. By
-	// then it knows whose disk is full.
+	// yieldTicks is how long a leader with a full disk waits before it transfers leadership. By
+	// then, the followers have reported their disk space.
 	yieldTicks = 2 * spaceTicks
 
-	// yieldEvery is the time between two tries. Nothing is proposed while one is under way.
+	// yieldEvery is the interval between transfer attempts. Proposals are blocked during an
+	// attempt.
 	yieldEvery = 5 * electionTicks
 
-	// fullLeadsAfter is how long the ensemble must be without a leader before a member with a
-	// full disk stands for election.
+	// fullLeadsAfter is how long the ensemble must be leaderless before a member with a full disk
+	// campaigns.
 	fullLeadsAfter = 4 * electionTicks
 )
 
-func (s *ensembleSpace) mine() diskSpace {
+func (s *ensembleSpace) local() diskSpace {
 	if s.own == nil {
 		return spaceFree
 	}
 	return s.own()
 }
 
-// diskSpace gives the space for commands: the least of this member's and the ensemble's.
+// diskSpace returns the worse of the local and the ensemble-wide disk state.
 func (n *Node) diskSpace() diskSpace {
 	own := n.ownSpace()
 	if n.hasRaft() {
@@ -87,13 +88,13 @@ func (n *Node) ownSpace() diskSpace {
 	return spaceNone
 }
 
-// tickSpace is called every tick.
+// tickSpace updates the disk state and reports it to other members. It is called every tick.
 func (l *loop) tickSpace() {
 	s := &l.space
 	if s.leaderless++; l.leader != 0 {
 		s.leaderless = 0
 	}
-	own := s.mine()
+	own := s.local()
 	newTerm := s.term != l.term
 	if newTerm {
 		s.term, s.others, s.fullTicks = l.term, nil, 0
@@ -104,28 +105,28 @@ func (l *loop) tickSpace() {
 	case l.leading:
 		space = max(own, l.majoritySpace())
 		s.shared.Store(uint32(space))
-	case l.clock-s.sharedAt > spaceCounts:
+	case l.clock-s.sharedAt > spaceReportTTL:
 		s.shared.Store(uint32(spaceFree))
 	}
 	if space != s.sent || space != spaceFree && (newTerm || l.clock%spaceTicks == 0) {
 		s.sent = space
 		l.sendSpace(space)
 	}
-	l.yieldLead(own)
+	l.transferIfDiskFull(own)
 }
 
-// majoritySpace gives the space that a majority has, this leader included. A silent member
-// cannot write, so the majority may need members whose disks are full. But the result is
-// never worse than what an active member has: a leader that hears from nobody has another
-// problem than full disks, and steps down.
+// majoritySpace returns the best disk state that a quorum including this leader has. An
+// unresponsive member cannot write, so the quorum may need members with full disks. The result is
+// never worse than the state of an active member: a leader without active followers has a different
+// problem, and steps down.
 func (l *loop) majoritySpace() diskSpace {
 	var all []diskSpace
-	worst := spaceFree // of the active members
+	worst := spaceFree // among the active members
 	l.raft.WithProgress(func(id uint64, kind raft.ProgressType, _ tracker.Progress) {
 		if kind != raft.ProgressTypePeer || id == l.peers.self {
 			return
 		}
-		if !l.heardLately(id) {
+		if !l.recentlyActive(id) {
 			all = append(all, spaceNone)
 			return
 		}
@@ -139,10 +140,10 @@ func (l *loop) majoritySpace() diskSpace {
 	return spaceFree
 }
 
-// spaceOf gives the space of another member, by raft ID.
+// spaceOf returns the disk state of the member with the given Raft ID.
 func (l *loop) spaceOf(id uint64) diskSpace {
 	number, _ := l.peers.numberOf(id)
-	if h, ok := l.space.others[number]; ok && l.clock-h.at <= spaceCounts {
+	if h, ok := l.space.others[number]; ok && l.clock-h.at <= spaceReportTTL {
 		return h.space
 	}
 	return spaceFree
@@ -164,7 +165,7 @@ func (l *loop) sendSpace(space diskSpace) {
 	}
 }
 
-// receiveSpace takes a frame of this term.
+// receiveSpace handles a frameSpace. It ignores frames from other terms.
 func (l *loop) receiveSpace(from int, b []byte) {
 	if len(b) != spaceFrame || binary.BigEndian.Uint64(b[1:]) != l.term {
 		return
@@ -172,26 +173,27 @@ func (l *loop) receiveSpace(from int, b []byte) {
 	s, space := &l.space, min(diskSpace(b[9]), spaceNone)
 	leader, ok := l.peers.numberOf(l.leader)
 	switch {
-	case s.term != l.term: // the next tick begins the term, and the frame is sent again
+	case s.term != l.term: // the next tick updates s.term, and the sender repeats the frame
 	case l.leading:
 		if s.others == nil {
-			s.others = make(map[int]otherSpace)
+			s.others = make(map[int]spaceReport)
 		}
-		s.others[from] = otherSpace{space, l.clock}
+		s.others[from] = spaceReport{space, l.clock}
 	case ok && leader == from:
 		s.sharedAt = l.clock
 		s.shared.Store(uint32(space))
 	}
 }
 
-// yieldLead hands the lead to a member with a free disk while this leader's is full.
-func (l *loop) yieldLead(own diskSpace) {
+// transferIfDiskFull transfers leadership to a member with free space if this leader's disk is
+// full.
+func (l *loop) transferIfDiskFull(own diskSpace) {
 	s := &l.space
-	if !l.leading || l.single || own == spaceFree {
+	if !l.leading || l.onlyVoter || own == spaceFree {
 		s.fullTicks = 0
 		return
 	}
-	if s.fullTicks++; s.fullTicks < yieldTicks || (s.fullTicks-yieldTicks)%yieldEvery != 0 || l.handOver.age > 0 {
+	if s.fullTicks++; s.fullTicks < yieldTicks || (s.fullTicks-yieldTicks)%yieldEvery != 0 || l.leaderTransfer.age > 0 {
 		return
 	}
 	to, ok := l.successor()
@@ -199,14 +201,14 @@ func (l *loop) yieldLead(own diskSpace) {
 		return
 	}
 	number, _ := l.peers.numberOf(to)
-	l.log.Warn().Uint64("term", l.term).Int("member", number).Msg("disk full, handing over the lead")
+	l.log.Warn().Uint64("term", l.term).Int("member", number).Msg("disk full, transferring leadership")
 	l.raft.TransferLeader(to)
 }
 
-// mayLead reports whether this member may stand for election. It may not while its disk
-// hangs, nor while it is full, unless the ensemble has had no leader for a while. It may
-// always lead if the leader hands over to it.
+// mayLead reports whether this member may campaign. A stalled disk prevents that. So does a full
+// disk, unless the ensemble has been leaderless for fullLeadsAfter. A leadership transfer to this
+// member bypasses the check.
 func (l *loop) mayLead() bool {
-	full := l.space.mine() != spaceFree && l.space.leaderless < fullLeadsAfter
+	full := l.space.local() != spaceFree && l.space.leaderless < fullLeadsAfter
 	return l.stall.ticks < stallTicks && !full
 }

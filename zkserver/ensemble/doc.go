@@ -1,132 +1,132 @@
-// Package ensemble replicates commands to the members of an ensemble with etcd's raft
-// library, and applies them to a state machine on each of them, in the same order. A
-// standalone server writes and applies the same log without raft: see standalone.go.
+// Package ensemble replicates commands to the members of an ensemble with etcd's Raft library.
+// Every member applies the commands to a state machine in the same order. A standalone server
+// writes and applies the same log without Raft. This package is part of mw's implementation and is
+// not meant for users. Its exported names are kept for compatibility.
 //
 //	n, err := ensemble.Open(ensemble.Config{Dir: dir, Machine: m})
 //	go n.Run(ctx)
 //	<-n.Ready()
-//	err = n.Propose(ctx, seq, data) // m.Apply gets it with n.Origin() and seq
-//	err = n.ReadIndex(ctx)          // m has everything that was committed before
+//	err = n.Propose(ctx, seq, data) // m.Apply receives data with n.Origin() and seq
+//	err = n.ReadIndex(ctx)          // m has applied all previously committed entries
 //
-// # The way of a write
+// # The write path
 //
-//	request    Propose -> backlog          any goroutine
-//	forward    backlog -> frame -> intake  on a follower: to the leader, which accepts it
-//	batch      backlog, intake -> batch    raft loop of the leader: one entry of the log
-//	propose    batch -> raft               two are in flight at most; meanwhile the next fills up
-//	replicate  raft -> transport           to all members, while the leader writes, too
-//	persist    raft -> log file            append thread: one sync for all that has piled up
-//	commit     a majority has it on disk
-//	apply      raft -> Machine.Apply       apply thread, on each member
+//	request    Propose -> backlog          on any goroutine
+//	forward    backlog -> frame -> intake  a follower sends its commands to the leader
+//	batch      backlog, intake -> batch    the leader's Raft loop builds one log entry
+//	propose    batch -> raft               at most two batches are in flight; the next one fills up
+//	replicate  raft -> transport           to all members, in parallel with the leader's own write
+//	persist    raft -> log file            append thread: group commit, one sync for all queued entries
+//	commit     a quorum has the entry on disk
+//	apply      raft -> Machine.Apply       apply thread, on every member
 //	reply      the caller finds its origin and seq in the batch
 //
 // # Files, in reading order
 //
-// What a caller sees:
+// The API:
 //
-//	config.go            how to run a node
-//	machine.go           the state machine, and the batches that it gets
-//	errors.go
-//	node.go              Node: Run, Propose, ReadIndex, Close
-//	open.go              from a data directory to a node that can run
+//	config.go              Config
+//	machine.go             the state machine interface, and batches
+//	errors.go              sentinel errors
+//	node.go                Node: Run, Propose, ReadIndex, Close
+//	open.go                opens a data directory and builds a Node
+//	status.go              the node's role and replication progress
 //
-// The way of a write:
+// The write path:
 //
-//	backlog.go           request: this member's commands that are not applied yet
-//	forward.go           a follower sends them to the leader
-//	loop.go              the raft loop, which drives all of this
-//	propose.go           the leader makes batches and proposes them
-//	peers.go             replicate: who is reached, and where
-//	transport.go         what carries the messages, and what it gives them to
-//	receiver.go          what is accepted, and from whom
-//	inbox.go             the queues to the raft loop and to the other threads
-//	receive.go           what the raft loop does with what has arrived
-//	frames.go            the kinds of frames
-//	append.go            persist: the append thread
-//	segments.go          allocates the log in advance
-//	apply.go             apply: the apply thread
-//	standalone.go        a server that runs alone does all this without raft
-//	gather.go            when its writer waits, so that one sync serves more clients
-//	readindex.go         reads that see all earlier writes
-//	status.go            who leads, and how far everybody is
+//	backlog.go             this member's unapplied commands
+//	propose.go             forwarding to the leader, and the leader's proposals
+//	loop.go                the Raft loop
+//	transport.go           the Transport and Receiver interfaces
+//	peers.go               peer addresses and outgoing messages
+//	receiver.go            admission of connections and messages
+//	inbox.go               queues between goroutines
+//	dispatch.go            handling of incoming messages and frames
+//	append.go              the append thread, and segment preallocation
+//	apply.go               the apply thread
+//	standalone.go          the write path without Raft
+//	group_commit_delay.go  a standalone server's wait for more commands per sync
+//	readindex.go           linearizable reads
+//	unlogged.go            messages to the leader that bypass the log
 //
-// Members, decided by package membership:
+// Membership, as decided by package membership:
 //
-//	bootstrap.go         a new member looks for its ensemble
-//	loading.go           a member that loads a large state says that it exists
-//	hello.go             a member answers a new one
-//	change_members.go    the leader proposes how the members change
-//	apply_members.go     all apply it
-//	edited.go            people have edited the list that this member is started with
-//	removal.go           a removed member takes no part any more
-//	version.go           members of two releases run together
+//	bootstrap.go           founding or joining an ensemble
+//	early_transport.go     answers hellos while a large snapshot loads
+//	members_change.go      the leader proposes membership changes; removed members stop
+//	members_apply.go       every member applies membership changes
+//	static_config.go       detects an edited member list
+//	version.go             version negotiation for rolling upgrades
 //
-// Leaders and disks:
+// Leadership and disks:
 //
-//	election.go          the leader's process has ended
-//	handover.go          the leader is about to stop
-//	diskspace.go         a disk is full
-//	diskstall.go         the leader's disk hangs
-//	stale_directory.go   a member has forgotten what it acknowledged
-//	unlogged.go          messages to the leader that need no entry
+//	election.go            early election after the leader's process exits
+//	leader_transfer.go     leadership transfer before a stop, or when the disk stalls
+//	diskspace.go           full disks
+//	stale_directory.go     detects a member that has lost acknowledged entries
 //
 // Snapshots, with package snapshot:
 //
-//	restore.go           at the start
-//	install_snapshot.go  from another member
-//	backup.go            for operators, and before a stop
-//	replay.go            the state of a stopped member
+//	restore.go             restores a snapshot at start-up or after a snapshot transfer
+//	backup.go              backups, checkpoints and seeding
+//	replay.go              offline replay of a stopped member's log
 //
-// Packages below this one: membership (who belongs), commands (batches and forwarding),
-// raftlog (the log as raft sees it), snapshot, diskhang (ends the process when a write hangs),
-// tcp (the transport).
+// The subpackages are membership (the member list), commands (batching and forwarding), raftlog
+// (Raft's storage), snapshot, diskhang (a watchdog for hung writes) and tcp (the transport).
 //
 // # Guarantees
 //
-// A command is applied only when it is on the disks of a majority, and of this member. After
-// a restart the same batches are applied again, with the same index, term and time.
+// A member applies a command only when the command is durable on a quorum and on that member. After
+// a restart, the same batches are applied again, with the same index, term and time.
 //
 // A batch carries the term of the leader that proposed it, and is skipped if it was logged in
-// another one. So when a member applies the first entry of a term, no command of an earlier
-// term that it has not applied will ever be applied. Then it proposes its own commands of
-// before again, ahead of newer ones. So a change of leader loses no command, applies none
-// twice, and keeps the order of each member's commands.
+// another term. Once a member has applied the first entry of a term, unapplied commands from
+// earlier terms can therefore never be applied. The member then proposes its own unapplied commands
+// again, ahead of newer commands. As a result, a leader change loses no command, applies no command
+// twice, and preserves the order of each member's commands.
 //
-// This ends when a member is restored from another one's snapshot. Nobody knows which of its
-// commands that contains. They are not proposed again, and Origin changes.
+// This guarantee does not survive a snapshot transfer. The receiving member cannot determine which
+// of its pending commands the snapshot contains, so it drops them and changes its Origin.
 //
-// Batch.Time never falls, across leaders and restarts, whatever the clocks do.
+// Batch.Time never decreases across leader changes and restarts, even if clocks jump.
 //
 // # Disks
 //
-// A failed write or sync ends Run with [ErrDisk], and so does one that hangs for 30 s. A
-// leader hands over the lead long before. While a disk is full, Propose refuses commands with
-// [ErrDiskFull] and reads go on; it recovers by itself. A leader with a full disk hands the
-// lead to a member with space. If no majority has space, all members refuse. A follower with a
-// full disk falls behind and catches up later.
+// Run returns [ErrDisk] if a write or sync fails, or hangs for 30 s. A leader transfers leadership
+// long before that timeout. While a disk is full, Propose returns [ErrDiskFull] and reads continue.
+// The node recovers automatically. A leader with a full disk transfers leadership to a member with
+// free space. If no quorum has free space, all members reject commands. A follower with a full disk
+// falls behind and catches up later.
 //
 // # Limits
 //
-// Everything that waits is limited: the backlog in bytes, and Propose blocks; batches and
-// frames in flight by number; forwarded commands and received messages in bytes, and what is
-// dropped is sent again; committed entries that wait for the apply thread in bytes by raft,
-// or by number in a standalone server. The log is kept from the second newest snapshot on.
+// Every queue is bounded:
+//
+//   - The backlog is limited in bytes. Propose blocks while it is full.
+//   - In-flight batches and frames are limited in number.
+//   - Forwarded commands and received messages are limited in bytes. Senders retransmit dropped
+//     data.
+//   - Committed entries that wait for the apply thread are limited in bytes by Raft, or in number
+//     by a standalone server.
+//
+// The log is retained from the second newest snapshot onward.
 //
 // # Versions
 //
-// Members of two releases run together during a rolling upgrade. What is replicated, in the log
-// and in snapshots, has a version that all of them speak: see version.go. Frames have no
-// version: a member drops a kind that it does not know, and the bytes of a kind never change.
+// Two releases run in one ensemble during a rolling upgrade. The log and snapshots use a format
+// version that all members support: see version.go. Frames are not versioned. A member drops frames
+// of unknown kinds, and the layout of a kind never changes.
 //
 // # Trust
 //
-// Members know each other by the IDs of their ensemble and their data directory. From anybody
-// else only hellos are accepted. The IDs keep out a misconfigured server, not an attacker:
-// for that the transport uses TLS.
+// Members identify each other by ensemble ID and data directory ID. Other servers may only send
+// hellos. The IDs keep out misconfigured servers. Protection against attackers requires TLS in the
+// transport.
 //
 // # Goroutines
 //
-// Run starts all goroutines and returns when they have ended. Each works in turns, which wait for
-// another thread only while that is in a turn of its own. So the tests can run whole ensembles on one, in an order that a seed decides: see
+// Run starts all goroutines and returns after they have exited. Each goroutine works in discrete
+// turns. A turn waits for another goroutine only while that goroutine is in a turn itself. Tests
+// can therefore simulate a whole ensemble on one goroutine, in an order chosen by a seed: see
 // sim_test.go.
 package ensemble

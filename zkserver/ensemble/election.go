@@ -5,46 +5,46 @@ import (
 	"go.etcd.io/raft/v3/tracker"
 )
 
-// An earlyElection replaces a leader whose process has ended, which is known at once, as its
-// machine refuses connections. Raft alone would wait for an election timeout.
+// An earlyElection replaces a leader whose process has exited, without waiting for the election
+// timeout. The exit is detected immediately, because the leader's host refuses connections.
 //
-// The voters stand for election one after the other, by raft ID: two at once would split the
-// votes, and all would have to wait for the timeout after all.
+// Voters campaign one at a time, in order of Raft ID. Simultaneous candidates would split the vote
+// and have to wait for the timeout after all.
 type earlyElection struct {
-	term       uint64 // of the leader that ended; 0 if there is no early election
-	ended      uint64 // raft ID of that leader
-	ticks      int    // since then
-	campaignAt int    // ticks: this member stands for election
-	every      int    // and again after so many more, in case the others had not heard yet
+	term       uint64 // the dead leader's term; 0 if there is no early election
+	deadLeader uint64 // the dead leader's Raft ID
+	ticks      int    // ticks since the exit was detected
+	campaignAt int    // the value of ticks at which this member campaigns
+	every      int    // retry interval, in case other members have not detected the exit yet
 }
 
 const (
-	// firstCampaign is when the first voter stands for election. By then all have heard that
-	// the leader has ended, and have its last messages. The next ones follow every nextCampaign.
+	// firstCampaign is the tick at which the first voter campaigns. By then, all members have
+	// detected the exit and received the leader's last messages. The other voters follow at
+	// intervals of nextCampaign.
 	firstCampaign = 2
 	nextCampaign  = 4
 
-	// lastMessages is for how long messages of the ended leader may still arrive. A later one
-	// shows that it is alive.
-	lastMessages = 6
+	// lateMessageTicks is how long messages from a dead leader may still arrive. A later message
+	// shows that the leader is alive.
+	lateMessageTicks = 6
 )
 
-// leaderEnded takes the news that a member's process has ended. If it is the leader, this
-// member forgets it, and so may vote for another one at once. If the news is wrong nothing
-// is lost: members that hear from the leader do not vote, and its next heartbeat makes this
-// one follow it again.
-func (l *loop) leaderEnded(from int) {
+// handlePeerExit handles a report that a member's process has exited. If that member is the leader,
+// this member forgets the leader and can vote immediately. A false report is harmless: members in
+// contact with the leader do not vote, and the next heartbeat makes this member a follower again.
+func (l *loop) handlePeerExit(from int) {
 	if leader, ok := l.peers.numberOf(l.leader); !ok || leader != from || l.leading {
 		return
 	}
 	rank, others := l.rank(l.leader)
-	l.log.Info().Uint64("term", l.term).Int("member", from).Msg("leader has ended")
-	l.election = earlyElection{term: l.term, ended: l.leader, campaignAt: firstCampaign + rank*nextCampaign, every: max(others, 1) * nextCampaign}
-	_ = l.raft.ForgetLeader() // never refuses in this configuration
+	l.log.Info().Uint64("term", l.term).Int("member", from).Msg("leader exited")
+	l.election = earlyElection{term: l.term, deadLeader: l.leader, campaignAt: firstCampaign + rank*nextCampaign, every: max(others, 1) * nextCampaign}
+	_ = l.raft.ForgetLeader() // never fails in this configuration
 }
 
-// rank gives how many voters other than the ended one come before this member, and how many
-// there are, this one included.
+// rank returns this member's position in the campaign order, and the number of voters including
+// this member. Both exclude the dead leader.
 func (l *loop) rank(ended uint64) (rank, others int) {
 	l.raft.WithProgress(func(id uint64, kind raft.ProgressType, _ tracker.Progress) {
 		if kind != raft.ProgressTypePeer || id == ended {
@@ -58,17 +58,18 @@ func (l *loop) rank(ended uint64) (rank, others int) {
 	return rank, others
 }
 
-// forgetEndedLeader is called after each message from the leader that has ended. The message
-// counts, but was sent before the end: if it were taken for a sign of life, this member would
-// not vote before an election timeout.
-func (l *loop) forgetEndedLeader() {
-	if e := &l.election; e.term == l.term && e.ticks <= lastMessages {
+// forgetDeadLeader is called after each message from a leader that has exited. Raft processes such
+// a message but must not treat it as a sign of life. Otherwise this member would refuse to vote for
+// an election timeout.
+func (l *loop) forgetDeadLeader() {
+	if e := &l.election; e.term == l.term && e.ticks <= lateMessageTicks {
 		_ = l.raft.ForgetLeader()
 	}
 }
 
-// tickElection is called every tick. Raft knows whether this member has a vote, and the others
-// whether it can win. After an election timeout raft holds elections by itself.
+// tickElection campaigns when this member's turn comes. It is called every tick. Raft checks that
+// this member is a voter, and the other voters check its log. After an election timeout, Raft's
+// normal elections take over.
 func (l *loop) tickElection() {
 	e := &l.election
 	if e.term == 0 {

@@ -7,12 +7,12 @@ import (
 	pb "go.etcd.io/raft/v3/raftpb"
 )
 
-// A message that the leader sent before it ended must not count as a sign of life: then
-// nobody would vote before an election timeout.
-func TestLastWordsOfALeaderDelayNoElection(t *testing.T) {
-	p := quiet
+// A message that the leader sent before it exited must not count as a sign of life. Otherwise no
+// member would vote before the election timeout.
+func TestLateHeartbeatDoesNotDelayEarlyElection(t *testing.T) {
+	p := faultFree
 	p.members = 3
-	walkUp(t, p, func(s *sim) {
+	runStartedScenario(t, p, func(s *sim) {
 		for late := 12 * time.Millisecond; late < 20*time.Millisecond; late += 2 * time.Millisecond {
 			leader := s.leader()
 			who, term := leader.node.Credentials(), leader.node.loop.term
@@ -30,7 +30,7 @@ func TestLastWordsOfALeaderDelayNoElection(t *testing.T) {
 			}
 			s.run(begin+5*time.Second, func() bool { leading, _ := s.roles(); return leading > 0 })
 			if took := s.now() - begin; took > 100*time.Millisecond {
-				t.Errorf("last words after %v: nobody led for %v", late, took)
+				t.Errorf("message delayed by %v: no leader for %v", late, took)
 			}
 			leader.boot()
 			s.pass(time.Second)
@@ -39,11 +39,11 @@ func TestLastWordsOfALeaderDelayNoElection(t *testing.T) {
 	})
 }
 
-// The news that a leader has ended may be wrong. Then it must go on leading.
-func TestLeaderThatIsSaidToHaveEndedLeadsOn(t *testing.T) {
-	p := quiet
+// A false report that the leader has exited must not depose it.
+func TestFalseExitReportKeepsLeader(t *testing.T) {
+	p := faultFree
 	p.members = 3
-	walkUp(t, p, func(s *sim) {
+	runStartedScenario(t, p, func(s *sim) {
 		leader, terms := s.leader(), len(s.check.leaders)
 		for _, m := range s.members {
 			if m != leader {
@@ -60,12 +60,12 @@ func TestLeaderThatIsSaidToHaveEndedLeadsOn(t *testing.T) {
 	})
 }
 
-// A removed member still has its vote until all know of the removal, and must use it, even
-// though it no longer counts ticks.
+// A removed member is a voter until all members have applied the removal. It must vote even though
+// it has stopped ticking.
 func TestRemovedMemberVotesWhenTheLeaderIsLost(t *testing.T) {
-	p := quiet
+	p := faultFree
 	p.members = 3
-	walkUp(t, p, func(s *sim) {
+	runStartedScenario(t, p, func(s *sim) {
 		leader, others := s.leader(), []*simMember{}
 		for _, m := range s.members {
 			if m != leader {
@@ -74,7 +74,7 @@ func TestRemovedMemberVotesWhenTheLeaderIsLost(t *testing.T) {
 		}
 		removed, last := others[0], others[1]
 		leader.paused = s.now() + time.Minute
-		s.pass(50 * time.Millisecond) // what the leader has sent would show that it is none
+		s.pass(50 * time.Millisecond) // drains the leader's messages, which would clear the removed flag
 		removed.node.loop.removed = true
 		s.within(5*time.Second, "new leader", func() bool { return last.node.loop.leading })
 	})

@@ -7,69 +7,68 @@ import (
 	"github.com/mwqueue/mw/zkserver/ensemble/membership"
 )
 
-// These errors end a Node.
+// These errors stop a Node.
 var (
-	// ErrDisk says that a write or sync failed. The process must end: only recovery finds out
-	// what is on the disk.
+	// ErrDisk means that a write or sync failed. The process must exit, because only recovery can
+	// determine what is on the disk.
 	ErrDisk = diskhang.ErrDisk
 
-	// ErrHangs says that a goroutine of the node did not end. The process must end, as after
-	// ErrDisk.
+	// ErrHangs means that one of the node's goroutines did not exit. The process must exit, as
+	// after ErrDisk.
 	ErrHangs = diskhang.ErrHangs
 
-	// ErrOutdated says that the members write a version that this program does not speak.
+	// ErrOutdated means that this program does not support the ensemble's format version.
 	ErrOutdated = errors.New("ensemble: this program is too old")
 
-	// ErrSecondEnsemble says that a directory with data would become a second ensemble beside
-	// that of the other members.
+	// ErrSecondEnsemble means that a non-empty data directory would form a second ensemble,
+	// separate from the other members' ensemble (split brain).
 	ErrSecondEnsemble = membership.ErrSecond
 
-	// ErrStaleDirectory says that a data directory must not be used any more: the member has
-	// forgotten what it acknowledged, or has applied what the ensemble has not. The directory
-	// is marked, so that it is not used later, when nobody could notice.
-	ErrStaleDirectory = errors.New("ensemble: must not be used any more")
+	// ErrStaleDirectory means that a data directory is unusable: the member has lost entries that
+	// it acknowledged, or has applied entries that the ensemble does not have. The directory is
+	// marked as stale, because the problem might be undetectable at a later start.
+	ErrStaleDirectory = errors.New("ensemble: stale and must not be used again")
 
-	// ErrMemberDirectory says that a server without a list of members has the data directory
-	// of a member.
-	ErrMemberDirectory = errors.New("ensemble: that of a member")
+	// ErrMemberDirectory means that a server without a member list was given an ensemble member's
+	// data directory.
+	ErrMemberDirectory = errors.New("ensemble: data directory belongs to a member")
 
-	// ErrOtherMember says that the data directory is that of a member with another number.
-	ErrOtherMember = errors.New("ensemble: that of another member")
+	// ErrOtherMember means that the data directory belongs to a member with a different number.
+	ErrOtherMember = errors.New("ensemble: data directory belongs to another member")
 
-	// ErrStopped says that Run has returned or Close was called.
+	// ErrStopped means that Run has returned or Close was called.
 	ErrStopped = errors.New("ensemble: stopped")
 )
 
-// These errors answer [Batch.Reconfigure].
+// These errors are results of [Batch.Reconfigure].
 var (
-	// ErrReconfiguring says that another change is under way.
+	// ErrReconfiguring means that another membership change is in progress.
 	ErrReconfiguring = membership.ErrReconfiguring
 
-	// ErrNoQuorum says that too few of the new voters are up, or that a new server did not
-	// catch up in time. The members are what they were.
+	// ErrNoQuorum means that too few of the new voters are up, or that a new server did not catch
+	// up in time. The membership is unchanged.
 	ErrNoQuorum = membership.ErrNoQuorum
 
-	// ErrMembers says that a list of members is not valid.
+	// ErrMembers means that a member list is invalid.
 	ErrMembers = membership.ErrMembers
 
-	// ErrAlone says that a standalone server has no members to change.
+	// ErrAlone means that the server is standalone and cannot be reconfigured.
 	ErrAlone = membership.ErrAlone
 )
 
-// These errors answer one proposal. The command is not queued.
+// These errors reject a single proposal. The command is not queued.
 var (
-	// ErrDiskFull says that the log cannot grow, on this member's disk, on the leader's, or on
-	// so many others that no majority can write. It passes when there is space, or another
-	// leader.
+	// ErrDiskFull means that the log cannot grow on this member, on the leader, or on a quorum. The
+	// condition clears when space is freed or the leader changes.
 	ErrDiskFull = errors.New("ensemble: disk full")
 
-	// ErrForgotten says that Origin has changed: the machine was restored from another member's
-	// snapshot, and nobody knows which of the earlier commands it contains.
-	ErrForgotten = errors.New("ensemble: the fate of earlier commands is unknown")
+	// ErrForgotten means that Origin has changed. The machine was restored from another member's
+	// snapshot, so the outcome of earlier commands is unknown.
+	ErrForgotten = errors.New("ensemble: the outcome of earlier commands is unknown")
 
-	// ErrVersion says that not all members speak the version of a command yet.
-	ErrVersion = errors.New("ensemble: not all members speak this version")
+	// ErrVersion means that some members do not support the command's version yet.
+	ErrVersion = errors.New("ensemble: not all members support this version")
 
-	// ErrTooLarge says that a command is larger than the log takes.
+	// ErrTooLarge means that a command exceeds the log's size limit.
 	ErrTooLarge = errors.New("ensemble: command too large")
 )

@@ -11,36 +11,36 @@ import (
 	"github.com/mwqueue/mw/zkserver/ensemble/raftlog"
 )
 
-// An inbox carries what other members sent, on all streams, to the raft loop.
+// An inbox queues messages from other members, on all streams, for the Raft loop.
 type inbox struct {
-	wake chan struct{} // has a token when there is something to take
+	wake chan struct{} // signaled when an item is added
 
 	mu    sync.Mutex // protects the fields below
 	items []received
 	bytes int
 }
 
-// inboxBytes limits an inbox. What is beyond it is dropped, as the network may drop it, too.
-// Of a forwarded frame the header is kept, within another headerBytes, so that its sender
-// hears that it was refused.
+// inboxBytes limits the size of an inbox. Excess messages are dropped, just as the network may drop
+// them. The header of a dropped forward frame is kept, within an additional headerBytes, so that
+// the leader can reject the frame explicitly.
 const (
 	inboxBytes  = 64 << 20
 	headerBytes = 1 << 20
 )
 
-// received is one thing from another member, or from the transport about it.
+// received is a message from another member, or a transport event about that member.
 type received struct {
-	from       int
-	message    *pb.Message
-	frame      []byte
-	headerOnly bool   // frame is the header of a forwarded frame that was dropped
-	removed    string // from says that this member was removed, and why
-	foreign    bool   // from belongs to another ensemble
-	ended      bool   // from's process has ended
-	reached    bool   // the connection for frames to from is new
+	from        int
+	message     *pb.Message
+	frame       []byte
+	headerOnly  bool   // frame is the header of a forwarded frame that was dropped
+	removed     string // the sender reports that this member was removed, for this reason
+	foreign     bool   // the sender belongs to a different ensemble
+	exited      bool   // the member's process has exited
+	reconnected bool   // a new frame connection to the member was established
 
-	sent   uint64 // raft ID of a member that was sent a snapshot, or 0
-	status raft.SnapshotStatus
+	snapshotTo uint64 // Raft ID of the target of a finished snapshot transfer, or 0
+	status     raft.SnapshotStatus
 }
 
 func newInbox() *inbox { return &inbox{wake: make(chan struct{}, 1)} }
@@ -67,12 +67,12 @@ func (b *inbox) put(r received) {
 	}
 }
 
-// mustKeep reports whether nobody would send it again.
+// mustKeep reports whether r is a one-time event that would not be retransmitted.
 func (r received) mustKeep() bool {
-	return r.sent != 0 || r.reached || r.ended || r.foreign || r.removed != ""
+	return r.snapshotTo != 0 || r.reconnected || r.exited || r.foreign || r.removed != ""
 }
 
-// take empties the inbox. The memory of spent is used again.
+// take removes and returns all items. It reuses spent as the next buffer.
 func (b *inbox) take(spent []received) []received {
 	clear(spent)
 	b.mu.Lock()
@@ -82,11 +82,11 @@ func (b *inbox) take(spent []received) []received {
 	return taken
 }
 
-// A mailbox carries raft's messages between the goroutines of a node, in order and without
-// loss, as raft demands. Putting never blocks. Raft limits the number of messages, as it
-// waits for the answers.
+// A mailbox carries Raft messages between a node's goroutines, in order and without loss, as Raft
+// requires. put never blocks. Raft bounds the number of messages, because it waits for their
+// responses.
 type mailbox struct {
-	wake chan struct{} // has a token when there is something to take
+	wake chan struct{} // signaled when a message is added
 
 	mu       sync.Mutex // protects messages
 	messages []*pb.Message
@@ -104,7 +104,7 @@ func (m *mailbox) put(messages ...*pb.Message) {
 	signal(m.wake)
 }
 
-// take empties the mailbox. The memory of spent is used again.
+// take removes and returns all messages. It reuses spent as the next buffer.
 func (m *mailbox) take(spent []*pb.Message) []*pb.Message {
 	clear(spent)
 	m.mu.Lock()

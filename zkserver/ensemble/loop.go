@@ -18,20 +18,18 @@ import (
 const (
 	tick           = 10 * time.Millisecond
 	heartbeatTicks = 3
-	electionTicks  = 30 // raft adds a random part of up to as much
+	electionTicks  = 30 // Raft randomizes the timeout to between one and two times this value
 
-	// maxInFlight is how many batches of a leader may be proposed and not committed, and how
-	// many frames of a follower sent and not applied. Meanwhile the next one fills up, so that
-	// no command has to wait for company.
+	// maxInFlight limits a leader's uncommitted batches and a follower's unapplied frames. The next
+	// batch fills up while these are in flight, so batching needs no timer.
 	maxInFlight = 2
 
-	// keepBatch is the largest batch whose memory is kept.
-	keepBatch = 64 << 10
+	// maxReusedBatch is the capacity of the largest batch buffer that is reused.
+	maxReusedBatch = 64 << 10
 )
 
-// A loop is the raft loop. Only its goroutine touches the RawNode. It never waits for a
-// sync, for the machine or for another member. It reads old entries from the disk only for
-// a member that is far behind.
+// A loop is the Raft loop. Only its goroutine uses the RawNode. It never waits for a sync, the
+// machine or another member. It reads old entries from disk only for a follower that is far behind.
 type loop struct {
 	id      membership.Identity
 	raft    *raft.RawNode
@@ -40,78 +38,78 @@ type loop struct {
 	peers   *peers
 	log     zerolog.Logger
 
-	in       *mailbox // answers of the append and apply threads
+	in       *mailbox // responses from the append and apply threads
 	append   *mailbox
 	apply    *mailbox
-	net      *inbox // what other members sent
+	net      *inbox // messages from other members
 	backlog  *backlog
-	forwards commands.Forwarder // as a follower
-	intake   commands.Intake    // as the leader
-	reads    *reads
+	forwards commands.Forwarder // used as a follower
+	intake   commands.Intake    // used as the leader
+	reads    *readIndexQueue
 
 	batchLimit int                     // bytes
-	batch      []byte                  // its memory is used again
-	maxCommand int                     // bytes of data
+	batch      []byte                  // reused buffer
+	maxCommand int                     // maximum size of a command's data
 	check      func(data []byte) error // see Config.Check; may be nil
 
-	clock uint64            // ticks since the start
-	heard map[uint64]uint64 // by raft ID: clock at the last message of a member
+	clock       uint64            // ticks since the start
+	lastContact map[uint64]uint64 // tick of each member's last message, by Raft ID
 
 	term        uint64
-	leader      uint64 // raft ID, 0 if there is none
+	leader      uint64 // Raft ID, or 0 if there is no leader
 	leading     bool
-	single      bool   // this is the only voter
-	campaigned  bool   // as the only voter
-	inFlight    int    // batches of this term that are not committed
-	time        int64  // of the last batch, ms
-	replayed    uint64 // last entry known to be committed at the start
-	appliedTerm uint64 // of the last entry applied
+	onlyVoter   bool   // this member is the only voter
+	campaigned  bool   // this member has campaigned as the only voter
+	inFlight    int    // uncommitted batches of this term
+	time        int64  // time of the last batch, in Unix milliseconds
+	startCommit uint64 // commit index at start-up
+	appliedTerm uint64 // term of the last applied entry
 
 	applicants membership.Applicants
 	planner    membership.Planner
-	version    uint8                         // the latest that this member speaks
+	version    uint8                         // latest format version that this member supports
 	raiseTo    uint8                         // see Config.RaiseTo
-	versions   map[int]spoken                // by number: what other members speak
-	raisedFor  *membership.State             // for these members a later version was proposed in this term
-	list       *fileList                     // that this member was started with
-	lists      map[int]membership.EditedList // by number: new ones that members were started with
-	member     bool                          // in raft's configuration
-	removed    bool                          // from the ensemble, and it takes no part any more
+	versions   map[int]peerVersion           // versions that other members support, by member number
+	raisedFor  *membership.State             // membership state for which a version upgrade was proposed in this term
+	list       *fileList                     // this member's configured list
+	lists      map[int]membership.EditedList // edited lists that members have reported, by member number
+	member     bool                          // this member is in Raft's configuration
+	removed    bool                          // this member was removed from the ensemble and has stopped participating
 
-	election   earlyElection
-	handOver   *handOver
-	space      ensembleSpace
-	stall      diskStall
-	unlogged   *unlogged
-	onUnlogged func(from int, term uint64, b []byte) bool // see Config.Hear; may be nil
+	election       earlyElection
+	leaderTransfer *leaderTransfer
+	space          ensembleSpace
+	stall          diskStall
+	unlogged       *unlogged
+	onUnlogged     func(from int, term uint64, b []byte) bool // see Config.Hear; may be nil
 
-	transfers  *snapshot.Sender
-	installing uint64             // last entry of the newest snapshot handed to the append thread
-	unused     func(index uint64) // is called when raft does not need a snapshot that was received
+	transfers       *snapshot.Sender
+	installing      uint64             // index of the latest snapshot passed to the append thread
+	releaseSnapshot func(index uint64) // called when Raft does not need a received snapshot
 
-	markStale func(why string) error // marks the data directory as stale, and gives the error
-	failed    error                  // why the node must end
+	markStale func(reason string) error // marks the data directory as stale and returns the resulting error
+	failed    error                     // the error that stops the node
 
 	roles     *roles
 	status    atomic.Pointer[Status]
-	statusAge int // ticks
+	statusAge int // ticks since the last periodic publish
 
-	spent    []*pb.Message // memory to use again
+	spent    []*pb.Message // reused buffer
 	spentNet []received
 }
 
-// run drives raft until ctx ends.
+// run drives Raft until ctx is done.
 //
-//	in        -> step          what the append and apply threads have done
-//	net       -> receive       what other members sent
-//	backlog   -> propose       the leader: the next batch, if not too many are in flight
-//	             forward       a follower: the next frame to the leader
-//	reads     -> ask           one ReadIndex for all that wait
-//	unlogged  -> sendUnlogged  to the leader
-//	handOver  -> handOverLead
-//	ticks     -> tick          heartbeats and elections are counted in ticks
+//	in              -> step             responses from the append and apply threads
+//	net             -> receive          messages from other members
+//	backlog         -> propose          leader: the next batch, if not too many are in flight
+//	                   forward          follower: the next frame to the leader
+//	reads           -> sendRequest      one ReadIndex for all waiting readers
+//	unlogged        -> sendUnlogged     messages to the leader
+//	leaderTransfer  -> advanceTransfer  HandOver callers
+//	ticks           -> tick             heartbeats and election timeouts
 //
-// Then ready hands out what raft wants done.
+// After each event, ready dispatches Raft's output.
 func (l *loop) run(ctx context.Context) error {
 	pace := 1
 	ticks := time.NewTicker(tick)
@@ -135,7 +133,7 @@ func (l *loop) run(ctx context.Context) error {
 		case <-l.backlog.wake:
 		case <-l.reads.wake:
 		case <-l.unlogged.wake:
-		case <-l.handOver.wake:
+		case <-l.leaderTransfer.wake:
 		case <-ticks.C:
 			for range pace {
 				l.tick()
@@ -144,16 +142,16 @@ func (l *loop) run(ctx context.Context) error {
 	}
 }
 
-// pace gives how many ticks are counted at a time. While somebody leads nothing is due before
-// the next heartbeat, and an idle member takes most of its processor time to wake up.
+// pace returns the number of ticks to process per wake-up. While there is a leader, nothing is due
+// before the next heartbeat, and wake-ups dominate an idle member's CPU time.
 func (l *loop) pace() int {
-	if l.leader == 0 || l.election.term != 0 || l.handOver.age > 0 {
+	if l.leader == 0 || l.election.term != 0 || l.leaderTransfer.age > 0 {
 		return 1
 	}
 	return heartbeatTicks
 }
 
-// turn does all that may have become possible.
+// turn performs all work that the last event may have enabled.
 func (l *loop) turn() {
 	l.campaign()
 	l.ready()
@@ -161,23 +159,23 @@ func (l *loop) turn() {
 	l.propose()
 	l.forward()
 	l.sendUnlogged()
-	l.handOverLead()
-	if !l.single || l.established() {
-		l.reads.ask(l.raft)
+	l.advanceTransfer()
+	if !l.onlyVoter || l.established() {
+		l.reads.sendRequest(l.raft)
 	}
 	l.ready()
 }
 
-// campaign makes the only voter the leader once it has applied the committed part of the
-// log. Earlier, raft would read all of that in search of configuration changes.
+// campaign elects the only voter once it has applied the committed part of the log. An earlier
+// campaign would make Raft scan that part for configuration changes.
 func (l *loop) campaign() {
-	if l.single && !l.campaigned && l.reads.applied >= l.replayed {
+	if l.onlyVoter && !l.campaigned && l.reads.applied >= l.startCommit {
 		l.campaigned = true
-		_ = l.raft.Campaign() // never refuses in this state
+		_ = l.raft.Campaign() // never fails in this state
 	}
 }
 
-// step gives raft the answers of the append and apply threads.
+// step passes the responses of the append and apply threads to Raft.
 func (l *loop) step() {
 	messages := l.in.take(l.spent)
 	for _, m := range messages {
@@ -195,16 +193,17 @@ func (l *loop) step() {
 				l.setConf(s.GetMetadata().GetConfState())
 			}
 		}
-		_ = l.raft.Step(m) // an error means that it is out of date
+		_ = l.raft.Step(m) // an error means that the message is stale
 	}
 	l.spent = messages
 }
 
-// tick is called for every 10 ms. Ticks that a pause of the process swallowed are not made up.
+// tick advances the loop's clock by 10 ms. Ticks that are missed during a process pause are not
+// made up.
 func (l *loop) tick() {
 	l.clock++
 	if l.removed {
-		_ = l.raft.ForgetLeader() // without ticks it would refuse its vote for ever
+		_ = l.raft.ForgetLeader() // without ticks, Raft would otherwise refuse to vote forever
 		l.roster.neverMember.Store(l.neverMember())
 		return
 	}
@@ -214,10 +213,10 @@ func (l *loop) tick() {
 	l.sendList()
 	l.reads.tick()
 	l.stall.tick()
-	l.handOver.tick()
+	l.leaderTransfer.tick()
 	l.tickSpace()
 	l.tickElection()
-	l.yieldWhenStalled()
+	l.transferIfStalled()
 	if l.statusAge++; l.statusAge >= statusTicks {
 		l.statusAge = 0
 		l.publish()
@@ -225,13 +224,13 @@ func (l *loop) tick() {
 	l.resend()
 }
 
-// ready hands out what raft wants done.
+// ready dispatches Raft's output to the append thread, the apply thread and the peers.
 func (l *loop) ready() {
 	for l.raft.HasReady() {
 		rd := l.raft.Ready()
-		l.follow(rd)
+		l.updateRole(rd)
 		for _, s := range rd.ReadStates {
-			l.reads.answer(s)
+			l.reads.handleReadState(s)
 		}
 		var votes []*pb.Message // requests for votes
 		for _, m := range rd.Messages {
@@ -251,29 +250,28 @@ func (l *loop) ready() {
 				l.peers.send(m)
 			}
 		}
-		l.askForVotes(votes)
+		l.requestVotes(votes)
 	}
 }
 
-// write hands a message to the append thread.
+// write passes a message to the append thread.
 func (l *loop) write(m *pb.Message) {
-	l.stall.handed++
+	l.stall.submitted++
 	l.installing = max(l.installing, m.GetSnapshot().GetMetadata().GetIndex())
 	l.append.put(m)
 }
 
-// askForVotes sends the requests once the new term is on this member's disk. Raft would send
-// them at once, and may win with the votes of others alone. If the process then ended before
-// it had written the term, it could start again and lead in the same term a second time,
-// with other entries.
-func (l *loop) askForVotes(votes []*pb.Message) {
+// requestVotes sends vote requests once the new term is durable on this member. Raft would send
+// them immediately, and could win with the other members' votes alone. If the process then crashed
+// before persisting the term, it could restart and lead the same term again with different entries.
+func (l *loop) requestVotes(votes []*pb.Message) {
 	if len(votes) > 0 {
 		l.write(&pb.Message{Type: pb.MsgStorageAppend.Enum(), Responses: votes})
 	}
 }
 
-// follow notes who leads and in which term.
-func (l *loop) follow(rd raft.Ready) {
+// updateRole records the current leader and term.
+func (l *loop) updateRole(rd raft.Ready) {
 	term, leader, leading := l.term, l.leader, l.leading
 	if rd.HardState != nil {
 		term = rd.HardState.GetTerm()
@@ -289,7 +287,7 @@ func (l *loop) follow(rd raft.Ready) {
 	case leading && !l.leading:
 		l.log.Info().Uint64("term", term).Msg("leading")
 	case l.leading && !leading:
-		l.log.Info().Uint64("term", term).Msg("no longer leading")
+		l.log.Info().Uint64("term", term).Msg("lost leadership")
 	case leader != 0 && leader != l.leader:
 		number, _ := l.peers.numberOf(leader)
 		l.log.Info().Uint64("term", term).Int("member", number).Msg("following")
@@ -302,11 +300,11 @@ func (l *loop) follow(rd raft.Ready) {
 	number, ok := l.leaderNumber()
 	l.roles.set(Role{Term: term, Leading: leading, Leader: number, HasLeader: ok})
 	l.publish()
-	l.reads.again()
+	l.reads.retry()
 }
 
-// leaderNumber gives the number of the leader. A standalone server that was started with a
-// list leads before it is on the members' list itself.
+// leaderNumber returns the leader's member number. A former standalone server becomes the leader
+// before it appears in the member list.
 func (l *loop) leaderNumber() (int, bool) {
 	if l.leading {
 		return l.peers.number, true

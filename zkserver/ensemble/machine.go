@@ -6,43 +6,41 @@ import (
 	"github.com/mwqueue/mw/zkserver/ensemble/commands"
 )
 
-// A Machine is the state machine. Apply and Capture are called one at a time, in the order
-// of the log.
+// A Machine is the replicated state machine. Apply and Capture are called serially, in log order.
 type Machine interface {
-	// Apply applies one batch. It is also called without commands, at the first entry of each
-	// term and when the members change. Then Time is that of the batch before.
+	// Apply applies one batch. It is also called without commands, for the first entry of each term
+	// and for membership changes. Such a batch has the Time of the previous batch.
 	Apply(b Batch)
 
-	// Capture returns the state as it is now, for a snapshot. Apply waits for it, so it must be
-	// cheap. WriteTo is then called on another goroutine, while Apply goes on, and returns before
-	// the next Capture. If the disk is full, and the result has a method Discard(), that is
+	// Capture returns the current state for a snapshot. It must be cheap, because it blocks Apply.
+	// The result's WriteTo runs on another goroutine, concurrently with Apply, and returns before
+	// the next Capture. If the disk is full and the result has a Discard() method, Discard is
 	// called instead.
 	Capture() io.WriterTo
 
-	// Restore replaces the state by a snapshot: in Open, if there is one, and between two calls
-	// of Apply when this member has fallen so far behind that it got the state of another one.
-	// Then the state may contain commands that were proposed here and never passed to Apply,
-	// and the node's Origin has changed.
+	// Restore replaces the state with a snapshot. Open calls it if a snapshot exists. It is also
+	// called between two calls of Apply after a snapshot transfer. In that case, the node's Origin
+	// has changed, and the state may contain local commands that were never passed to Apply.
 	//
-	// Restore must read up to io.EOF before it replaces anything. Any other error, such as
-	// damage, may come last, and must leave the machine as it was.
+	// Restore must read to io.EOF before it changes anything, because an error such as corruption
+	// may come last. After an error, the machine must be unchanged.
 	Restore(r io.Reader) error
 }
 
-// A Batch is one committed entry of the log. Every member applies the same ones.
+// A Batch is one committed log entry. Every member applies the same batches.
 type Batch struct {
 	Index, Term uint64
-	Time        int64 // ms since 1970 by the leader's clock; never falls
+	Time        int64 // Unix milliseconds by the leader's clock; never decreases
 	Commands    []Command
 
-	// Version is the version that members write. What Capture gives must not be of a later one.
+	// Version is the ensemble's format version. Capture must not write a later version.
 	Version uint8
 
-	// Members are the members from here on. They are set at the first entry of each term, and
-	// when they change. For a standalone server they are always nil.
+	// Members is the member list as of this batch. It is set for the first entry of each term and
+	// for membership changes. It is always nil on a standalone server.
 	Members []Member
 
-	// Change is the outcome of a Reconfigure that ends here, else nil.
+	// Change is the outcome of the Reconfigure call that this batch completes, or nil.
 	Change *Change
 
 	applier *applier // for Reconfigure; nil for a batch without commands

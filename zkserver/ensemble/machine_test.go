@@ -14,17 +14,17 @@ import (
 	"github.com/mwqueue/mw/zkserver/ensemble"
 )
 
-// A machine remembers every command, in order. Its snapshot is that list.
+// A machine records every command in order. Its snapshot is the list of commands.
 type machine struct {
 	mu      sync.Mutex
 	applied []string
 	batches []ensemble.Batch // without commands
 	changed chan struct{}    // closed and replaced at each Apply
 
-	hold chan struct{} // Apply waits until it is closed; nil if it does not
+	hold chan struct{} // if not nil, Apply blocks until it is closed
 
 	restores int
-	forget   bool // all commands but the last one
+	forget   bool // keep only the last command
 }
 
 func newMachine() *machine { return &machine{changed: make(chan struct{})} }
@@ -131,7 +131,7 @@ func start(t testing.TB, cfg ensemble.Config) (n *ensemble.Node, m *machine, sto
 	return n, m, stop
 }
 
-// A starter is start, or something like it.
+// A starter is one of start, startInline and startMember.
 type starter func(testing.TB, ensemble.Config) (*ensemble.Node, *machine, func() error)
 
 // startInline starts a standalone server whose writer applies small batches.
@@ -141,15 +141,15 @@ func startInline(t testing.TB, cfg ensemble.Config) (*ensemble.Node, *machine, f
 	return start(t, cfg)
 }
 
-// startMember starts the only member of an ensemble. Unlike a standalone server it has raft.
+// startMember starts a single-member ensemble. Unlike a standalone server, it runs Raft.
 func startMember(t testing.TB, cfg ensemble.Config) (*ensemble.Node, *machine, func() error) {
 	t.Helper()
-	cfg.Number, cfg.Members, cfg.Transport = 1, []ensemble.Member{{Number: 1, Address: "zk1:2888"}}, newMailman()
+	cfg.Number, cfg.Members, cfg.Transport = 1, []ensemble.Member{{Number: 1, Address: "zk1:2888"}}, newRecordingTransport()
 	return start(t, cfg)
 }
 
-// aloneAndAsMember runs a test in virtual time for each kind of only voter.
-func aloneAndAsMember(t *testing.T, test func(*testing.T, starter)) {
+// forEachSingleVoter runs a test in virtual time, once with each starter.
+func forEachSingleVoter(t *testing.T, test func(*testing.T, starter)) {
 	for name, start := range map[string]starter{"alone": start, "inline": startInline, "member": startMember} {
 		t.Run(name, func(t *testing.T) { synctest.Test(t, func(t *testing.T) { test(t, start) }) })
 	}

@@ -18,36 +18,37 @@ import (
 
 // A Node is one member of an ensemble. Its methods may be called from any goroutine.
 type Node struct {
-	cfg       Config
-	wal       *wal.Log
-	directory uint64 // ID of the data directory
-	founded   bool   // when it was opened, it belonged to an ensemble already
-	asksFirst bool   // has data of a standalone server: see membership.Bootstrap
-	backlog   *backlog
-	reads     *reads
-	net       *inbox
-	roster    *roster
-	roles     *roles
-	unlogged  *unlogged
-	handOver  *handOver
-	disk      *diskhang.Watch
-	segments  segments        // owned by the goroutine that allocates them
-	early     *earlyTransport // nil unless Open had to start the transport
+	cfg            Config
+	wal            *wal.Log
+	directory      uint64 // ID of the data directory
+	founded        bool   // the directory already belonged to an ensemble when it was opened
+	wasStandalone  bool   // the directory has a standalone server's data: see membership.Bootstrap
+	backlog        *backlog
+	reads          *readIndexQueue
+	net            *inbox
+	roster         *roster
+	roles          *roles
+	unlogged       *unlogged
+	leaderTransfer *leaderTransfer
+	disk           *diskhang.Watch
+	segments       segments        // owned by the allocateSegments goroutine
+	early          *earlyTransport // nil unless Open had to start the transport
 
-	// What follows is set when joined is closed: the member belongs to an ensemble.
-	joined    chan struct{}
-	id        membership.Identity
-	peers     *peers
-	storage   *raftlog.Storage
-	loop      *loop       // nil for a standalone server
-	alone     *standalone // nil for a member
-	append    *appender
-	apply     *applier
-	snaps     *snapshot.Store
-	transfers *snapshot.Sender
-	list      fileList
+	// joined is closed once the member belongs to an ensemble. The fields below are valid from then
+	// on.
+	joined     chan struct{}
+	id         membership.Identity
+	peers      *peers
+	storage    *raftlog.Storage
+	loop       *loop       // nil for a standalone server
+	standalone *standalone // nil for a member
+	append     *appender
+	apply      *applier
+	snaps      *snapshot.Store
+	transfers  *snapshot.Sender
+	list       fileList
 
-	maxCommand int // bytes of data
+	maxCommand int // maximum size of a command's data
 
 	ready   chan struct{}
 	stopped chan struct{} // closed when Run has returned, or will never be called
@@ -58,20 +59,22 @@ type Node struct {
 	closed bool
 }
 
-// Run drives the node until ctx ends, Close is called, or the disk fails: then the error is
-// ErrDisk. A write that takes 30 s counts as a failure, and its goroutine is left behind.
-// Run may be called once. After it has returned, nothing is applied or acknowledged.
+// Run drives the node until ctx is done, Close is called, or the disk fails. A disk failure returns
+// ErrDisk. A write that takes 30 s counts as a failure, and its goroutine is abandoned. Run may be
+// called only once. Nothing is applied or acknowledged after it returns.
 //
-//	bootstrap    finds the ensemble, or founds it; the others start afterwards
-//	raft loop    decides; touches neither the disk nor the machine
-//	append       writes the log, with one sync for all that is waiting
-//	apply        applies what is committed to the machine
-//	writer       of a standalone server, in place of these three: writes and applies
-//	helper       applies while the writer writes
-//	snapshots    writes snapshots, drops old log
-//	lists        notices that people have edited the list of the members
-//	transfers    sends snapshots to members that lag behind the log; not in a standalone server
-//	segments     allocates the next segment of the log
+// Run starts these goroutines:
+//
+//	bootstrap    joins or founds the ensemble; the Raft goroutines start afterwards
+//	Raft loop    runs the protocol; uses neither the disk nor the machine
+//	append       writes the log with group commit
+//	apply        applies committed entries to the machine
+//	writer       standalone only: replaces the three above, and both writes and applies
+//	helper       standalone only: applies while the writer writes
+//	snapshots    writes snapshots and truncates the log
+//	lists        detects an edited member list
+//	transfers    ensemble only: sends snapshots to members that are too far behind
+//	segments     preallocates the next log segment
 //	transport    connects the members
 func (n *Node) Run(ctx context.Context) error {
 	ctx, ran, err := n.begin(ctx)
@@ -95,9 +98,9 @@ func (n *Node) Run(ctx context.Context) error {
 				return err
 			}
 		}
-		if n.alone != nil {
-			start(n.alone.runWriter)
-			start(n.alone.runHelper)
+		if n.standalone != nil {
+			start(n.standalone.runWriter)
+			start(n.standalone.runHelper)
 		} else {
 			start(n.transfers.Run)
 			start(n.loop.run)
@@ -121,7 +124,8 @@ func (n *Node) Run(ctx context.Context) error {
 	return context.Cause(ctx)
 }
 
-// threadError drops the errors that come from ctx's end. A failed disk is always reported.
+// threadError filters out errors that the cancellation of ctx has caused. It always keeps a disk
+// failure.
 func threadError(ctx context.Context, err error) error {
 	switch {
 	case errors.Is(err, ErrDisk):
@@ -145,30 +149,30 @@ func (n *Node) begin(ctx context.Context) (context.Context, chan struct{}, error
 	return ctx, n.ran, nil
 }
 
-// Members gives the members as this node has applied them, present and absent. They are nil for
-// a standalone server, and while the node looks for its ensemble.
+// Members returns the applied member list, including members that are absent. It returns nil on a
+// standalone server and during bootstrap.
 func (n *Node) Members() []Member { return n.roster.get().Members() }
 
-// Voters gives how many servers have a vote, as this node has applied it: more than half of them
-// must be up. It follows Members when a change is over. It is 0 while the node looks for its
-// ensemble.
+// Voters returns the number of voters in the applied configuration. A majority of them must be up.
+// During a membership change, the count may lag behind Members. It is 0 during bootstrap.
 func (n *Node) Voters() int { return n.roster.get().Voters() }
 
-// Ready is closed once the machine has everything that was acknowledged before the start.
+// Ready returns a channel that is closed once the machine has applied every command that was
+// acknowledged before the node started.
 func (n *Node) Ready() <-chan struct{} { return n.ready }
 
 // Origin is a random ID that marks the commands of this member. It changes when the process
 // starts, and when the machine is restored from another member's snapshot.
-func (n *Node) Origin() uint64 { return n.backlog.number() }
+func (n *Node) Origin() uint64 { return n.backlog.currentOrigin() }
 
-// Propose queues a command. Once it is on the disks of a majority, every member applies it,
-// after the commands that the same goroutine proposed before. Machine.Apply gets it with
-// this node's Origin and seq. data is kept, and must not be changed.
+// Propose queues a command. Once the command is durable on a quorum, every member applies it, after
+// earlier commands from the same goroutine. Machine.Apply receives it with this node's Origin and
+// seq. The node retains data, so the caller must not modify it.
 //
-// Propose blocks while too much is queued, until ctx ends. After ErrDiskFull, ErrTooLarge
-// and ErrStopped the command is not queued. After nil it may still be lost if the process
-// ends, or if the machine is restored from another member's snapshot, but not by a change of
-// leader: then it is proposed again, in order, and applied once.
+// Propose blocks while the backlog is full, until ctx is done. If it returns ErrDiskFull,
+// ErrTooLarge or ErrStopped, the command is not queued. A queued command may still be lost if the
+// process exits or the machine is restored from another member's snapshot. A leader change does not
+// lose it: the command is proposed again, in order, and applied once.
 func (n *Node) Propose(ctx context.Context, seq uint64, data []byte) error {
 	return n.Enqueue(ctx, Proposal{Seq: seq, Data: data})
 }
@@ -176,19 +180,19 @@ func (n *Node) Propose(ctx context.Context, seq uint64, data []byte) error {
 // A Proposal is a command to be applied.
 type Proposal struct {
 	Seq  uint64
-	Data []byte // kept, and must not be changed
+	Data []byte // retained by the node; must not be modified
 
-	// Origin, if it is not 0, must still be the node's Origin when the command is queued.
-	// Otherwise the error is ErrForgotten. So no command overtakes an earlier one whose fate
-	// is unknown.
+	// Origin, if not 0, must match the node's Origin when the command is queued. Otherwise Enqueue
+	// returns ErrForgotten. This prevents a command from overtaking an earlier command with an
+	// unknown outcome.
 	Origin uint64
 
-	// Reserved is for the few small commands that must be possible while the disk is full:
-	// they may use the reserve of the log.
+	// Reserved lets the command use the log's reserved space. It is for the few small commands that
+	// must succeed while the disk is full.
 	Reserved bool
 
-	// Version is the first version of the members that knows the command. While not all of
-	// them speak it, the error is ErrVersion. Default: 1.
+	// Version is the format version that introduced the command. Enqueue returns ErrVersion until
+	// all members support it. Default: 1.
 	Version uint8
 
 	// Lone is ignored. It is kept for compatibility.
@@ -201,7 +205,7 @@ func (n *Node) Enqueue(ctx context.Context, p Proposal) error {
 		return fmt.Errorf("%w: %d bytes, limit %d", ErrTooLarge, len(p.Data), n.maxCommand)
 	}
 	if p.Version > n.Version() {
-		return fmt.Errorf("%w: the command has version %d, the members write %d", ErrVersion, p.Version, n.Version())
+		return fmt.Errorf("%w: the command needs version %d, but the ensemble uses version %d", ErrVersion, p.Version, n.Version())
 	}
 	if space := n.diskSpace(); space == spaceNone || space == spaceReserved && !p.Reserved {
 		return ErrDiskFull
@@ -214,11 +218,11 @@ func (n *Node) Enqueue(ctx context.Context, p Proposal) error {
 	return n.backlog.add(ctx, n.stopped, p)
 }
 
-// ReadIndex returns when everything that was committed before the call, on any member, is
-// applied here. Reads after it are linearizable.
+// ReadIndex blocks until this member has applied every entry that was committed before the call.
+// Reads that follow it are linearizable.
 func (n *Node) ReadIndex(ctx context.Context) error {
-	// The only voter of an ensemble answers before it has committed anything in its term, so
-	// it must be ready first.
+	// A single voter answers a ReadIndex request before it has committed an entry of its own term,
+	// so wait until the node is ready.
 	select {
 	case <-n.ready:
 	case <-n.stopped:
@@ -229,7 +233,7 @@ func (n *Node) ReadIndex(ctx context.Context) error {
 	return n.reads.wait(ctx, n.stopped)
 }
 
-// Close ends Run, waits for it, and unlocks the data directory.
+// Close stops Run, waits for it to return, and unlocks the data directory.
 func (n *Node) Close() error {
 	n.mu.Lock()
 	if n.closed {
@@ -249,7 +253,7 @@ func (n *Node) Close() error {
 	return n.disk.Close(n.wal.Close)
 }
 
-// DiskHangs says for how long the disk has kept the log from being written: by a write that
-// is under way, or by being full while the others have committed more. It is 0 mostly: short
-// times are not seen.
+// DiskHangs returns how long the disk has been blocking the log, either in a write or by being full
+// while the other members commit entries. Short delays are not measured, so the result is usually
+// 0.
 func (n *Node) DiskHangs() time.Duration { return n.disk.Age() }

@@ -23,7 +23,7 @@ import (
 )
 
 func TestMain(m *testing.M) {
-	debug.SetGCPercent(800) // what a test needs is little, and soon garbage
+	debug.SetGCPercent(800) // the tests keep little live data but produce much garbage
 	goleak.VerifyTestMain(m)
 }
 
@@ -45,7 +45,7 @@ func TestCommandsSurviveRestart(t *testing.T) {
 		n, m, stop := start(t, ensemble.Config{Dir: dir, SegmentBytes: 64 << 10})
 		<-n.Ready()
 		if got := m.list(); !slices.Equal(got, want) {
-			t.Fatalf("life %d begins with %q, want %q", life, got, want)
+			t.Fatalf("run %d starts with %q, want %q", life, got, want)
 		}
 		for i := range 10 {
 			want = append(want, fmt.Sprintf("life %d command %d", life, i))
@@ -60,10 +60,9 @@ func TestCommandsSurviveRestart(t *testing.T) {
 	}
 }
 
-// etcd issue 14370: a single voter applied, and so acknowledged, entries that were not on
-// its disk yet.
+// In etcd issue 14370, a single voter applied and acknowledged entries that were not durable yet.
 func TestNothingIsAppliedBeforeItsSync(t *testing.T) {
-	aloneAndAsMember(t, func(t *testing.T, start starter) {
+	forEachSingleVoter(t, func(t *testing.T, start starter) {
 		disk := waltest.New(1)
 		n, m, _ := start(t, ensemble.Config{Dir: dir, FS: disk, SegmentBytes: 64 << 10})
 		<-n.Ready()
@@ -89,7 +88,7 @@ func TestNothingIsAppliedBeforeItsSync(t *testing.T) {
 	})
 }
 
-// slowSyncs has each sync take a millisecond of virtual time, and counts them.
+// slowSyncs makes each sync take 1 ms of virtual time, and returns a counter of syncs.
 func slowSyncs(disk *waltest.Disk) *atomic.Int64 {
 	var syncs atomic.Int64
 	disk.Inject(func(op waltest.Op, _ string) error {
@@ -102,10 +101,9 @@ func slowSyncs(disk *waltest.Disk) *atomic.Int64 {
 	return &syncs
 }
 
-// The commit index is not worth a sync of its own. Commands that arrive during a sync
-// share the next one.
+// The commit index gets no sync of its own. Commands that arrive during a sync share the next sync.
 func TestSyncsAreShared(t *testing.T) {
-	aloneAndAsMember(t, func(t *testing.T, start starter) {
+	forEachSingleVoter(t, func(t *testing.T, start starter) {
 		disk := waltest.New(1)
 		n, m, _ := start(t, ensemble.Config{Dir: dir, FS: disk, SegmentBytes: 1 << 20})
 		<-n.Ready()
@@ -134,7 +132,7 @@ func TestSyncsAreShared(t *testing.T) {
 }
 
 func TestFailedSyncEndsRunAndAcknowledgesNothing(t *testing.T) {
-	aloneAndAsMember(t, func(t *testing.T, start starter) {
+	forEachSingleVoter(t, func(t *testing.T, start starter) {
 		disk := waltest.New(1)
 		n, m, stop := start(t, ensemble.Config{Dir: dir, FS: disk, SegmentBytes: 64 << 10})
 		<-n.Ready()
@@ -164,11 +162,11 @@ func TestFailedSyncEndsRunAndAcknowledgesNothing(t *testing.T) {
 }
 
 func TestFullDiskRefusesProposalsUntilThereIsRoom(t *testing.T) {
-	aloneAndAsMember(t, func(t *testing.T, start starter) {
+	forEachSingleVoter(t, func(t *testing.T, start starter) {
 		disk := waltest.New(1)
 		n, m, _ := start(t, ensemble.Config{Dir: dir, FS: disk, SegmentBytes: 1 << 20})
 		<-n.Ready()
-		synctest.Wait() // the spare segment is there
+		synctest.Wait() // waits for the spare segment
 		disk.SetCapacity(disk.Used())
 		count := 0
 		for {
@@ -194,7 +192,7 @@ func TestFullDiskRefusesProposalsUntilThereIsRoom(t *testing.T) {
 				break
 			}
 			if err != nil || i > 100 {
-				t.Fatalf("the reserve has no end: %v", err)
+				t.Fatalf("the reserve never ran out: %v", err)
 			}
 			count++
 			synctest.Wait()
@@ -208,10 +206,10 @@ func TestFullDiskRefusesProposalsUntilThereIsRoom(t *testing.T) {
 	})
 }
 
-// Only the watermark shows that the end of the log was lost. The last write must not wait for
-// another one to get there.
+// Only the watermark reveals that the log's tail was lost. It must cover the last write even if no
+// further write follows.
 func TestWatermarkFollowsTheLastWrite(t *testing.T) {
-	aloneAndAsMember(t, func(t *testing.T, start starter) {
+	forEachSingleVoter(t, func(t *testing.T, start starter) {
 		disk := waltest.New(1)
 		n, _, _ := start(t, ensemble.Config{Dir: dir, FS: disk, SegmentBytes: 64 << 10})
 		<-n.Ready()
@@ -231,13 +229,13 @@ func TestWatermarkFollowsTheLastWrite(t *testing.T) {
 	})
 }
 
-// Each read woke the standalone server's only thread, which then waited anew before its next try.
-func TestWhatWaitsForDiskSpaceIsWrittenAlthoughClientsRead(t *testing.T) {
-	aloneAndAsMember(t, func(t *testing.T, start starter) {
+// Regression test: each read woke the standalone writer and reset its retry timer.
+func TestReadsDoNotDelayRetryAfterFullDisk(t *testing.T) {
+	forEachSingleVoter(t, func(t *testing.T, start starter) {
 		disk := waltest.New(1)
 		n, m, _ := start(t, ensemble.Config{Dir: dir, FS: disk, SegmentBytes: 1 << 20})
 		<-n.Ready()
-		synctest.Wait() // the spare segment is there
+		synctest.Wait() // waits for the spare segment
 		disk.SetCapacity(disk.Used())
 		queued := make(chan struct{})
 		disk.Inject(func(waltest.Op, string) error { <-queued; return nil })
@@ -250,7 +248,7 @@ func TestWhatWaitsForDiskSpaceIsWrittenAlthoughClientsRead(t *testing.T) {
 		if got := len(m.list()); got >= count {
 			t.Fatalf("%d commands are applied, and the disk is full", got)
 		}
-		time.Sleep(1250 * time.Millisecond) // between two ticks, at which it would try anyway
+		time.Sleep(1250 * time.Millisecond) // between two watermark ticks, which would also trigger a retry
 		disk.SetCapacity(0)
 		for begun := time.Now(); time.Since(begun) < 300*time.Millisecond; time.Sleep(50 * time.Millisecond) {
 			if err := n.ReadIndex(t.Context()); err != nil {
@@ -282,8 +280,8 @@ func TestTooLargeCommandIsRefused(t *testing.T) {
 	}
 }
 
-func TestReadIndexWaitsForWhatWasApplied(t *testing.T) {
-	aloneAndAsMember(t, func(t *testing.T, start starter) {
+func TestConcurrentReadIndex(t *testing.T) {
+	forEachSingleVoter(t, func(t *testing.T, start starter) {
 		disk := waltest.New(1)
 		n, m, _ := start(t, ensemble.Config{Dir: dir, FS: disk, SegmentBytes: 64 << 10})
 		var wg sync.WaitGroup
@@ -311,11 +309,11 @@ func TestReadIndexWaitsForWhatWasApplied(t *testing.T) {
 	})
 }
 
-// The only voter answers a ReadIndex with the commit index that it knows, which after a
-// restart is lower than what was acknowledged. So ReadIndex must wait for the first entry
-// of the new term.
+// A single voter answers ReadIndex with its stored commit index, which after a restart may be
+// behind the acknowledged entries. ReadIndex must therefore wait for the first entry of the new
+// term.
 func TestReadIndexAfterRestartSeesEverythingAcknowledged(t *testing.T) {
-	aloneAndAsMember(t, func(t *testing.T, start starter) {
+	forEachSingleVoter(t, func(t *testing.T, start starter) {
 		disk := waltest.New(1)
 		n, m, _ := start(t, ensemble.Config{Dir: dir, FS: disk, SegmentBytes: 64 << 10})
 		propose(t, n, "a", "b", "c")
@@ -333,7 +331,7 @@ func TestReadIndexAfterRestartSeesEverythingAcknowledged(t *testing.T) {
 	})
 }
 
-func TestFirstEntryOfATermIsShown(t *testing.T) {
+func TestMachineReceivesFirstEntryOfTerm(t *testing.T) {
 	disk := waltest.New(1)
 	terms := map[uint64]bool{}
 	for range 3 {
@@ -348,7 +346,7 @@ func TestFirstEntryOfATermIsShown(t *testing.T) {
 	}
 }
 
-func TestDirectoryIsTakenOnce(t *testing.T) {
+func TestDirectoryIsLocked(t *testing.T) {
 	dir := t.TempDir()
 	_, _, stop := start(t, ensemble.Config{Dir: dir, SegmentBytes: 64 << 10})
 	_, err := ensemble.Open(ensemble.Config{Dir: dir, Machine: newMachine()})
@@ -360,13 +358,13 @@ func TestDirectoryIsTakenOnce(t *testing.T) {
 }
 
 func TestCloseEndsRunAndWaiters(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) { // which fails if a goroutine is left
+	synctest.Test(t, func(t *testing.T) { // fails if a goroutine leaks
 		disk := waltest.New(1)
 		n, err := ensemble.Open(ensemble.Config{Dir: dir, FS: disk, Machine: newMachine(), SegmentBytes: 64 << 10, BacklogBytes: 1000})
 		if err != nil {
 			t.Fatal(err)
 		}
-		// Not running, so that the backlog fills and nothing gets ready.
+		// The node is not running, so the backlog fills up and Ready is never closed.
 		var wg sync.WaitGroup
 		for range 3 {
 			wg.Go(func() {

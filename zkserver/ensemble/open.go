@@ -15,11 +15,11 @@ import (
 	"github.com/mwqueue/mw/zkserver/wal"
 )
 
-// recentBytes is how much of the end of the log is kept in memory.
+// recentBytes is the size of the in-memory cache of the log's tail.
 const recentBytes = 16 << 20
 
-// Open locks the data directory, restores the machine from the newest snapshot and opens the
-// log. Run applies what the log has beyond the snapshot. The error is one line.
+// Open locks the data directory, restores the machine from the newest snapshot and opens the log.
+// Run applies the entries after the snapshot. An error's text is a single line.
 func Open(cfg Config) (*Node, error) {
 	cfg, err := cfg.withDefaults()
 	if err != nil {
@@ -31,8 +31,8 @@ func Open(cfg Config) (*Node, error) {
 	}
 	n := &Node{
 		cfg: cfg, wal: log,
-		reads: newReads(), net: newInbox(), roster: newRoster(),
-		roles: newRoles(), unlogged: newUnlogged(), handOver: newHandOver(), disk: &diskhang.Watch{},
+		reads: newReadIndexQueue(), net: newInbox(), roster: newRoster(),
+		roles: newRoles(), unlogged: newUnlogged(), leaderTransfer: newLeaderTransfer(), disk: &diskhang.Watch{},
 		list:   fileList{FileList: membership.FileList{Members: cfg.Members}, compared: make(chan struct{})},
 		joined: make(chan struct{}), ready: make(chan struct{}), stopped: make(chan struct{}),
 	}
@@ -66,27 +66,27 @@ func (n *Node) open() error {
 		return err
 	}
 	n.id, n.directory, n.founded = id, id.Directory, id.InEnsemble()
-	n.asksFirst = n.founded && len(n.cfg.Members) > 1 && alone
+	n.wasStandalone = n.founded && len(n.cfg.Members) > 1 && alone
 	n.peers = &peers{number: n.cfg.Number, configured: n.cfg.Members, transport: n.cfg.Transport}
-	if !id.InEnsemble() || n.asksFirst {
-		return nil // Run looks for the others first
+	if !id.InEnsemble() || n.wasStandalone {
+		return nil // Run bootstraps first
 	}
-	return n.openInTime()
+	return n.openWithEarlyTransport()
 }
 
-// openEnsemble restores the machine and makes the threads, for a member that belongs to an
-// ensemble or a standalone server.
+// openEnsemble restores the machine and builds the node's components. The node must belong to an
+// ensemble or be standalone.
 func (n *Node) openEnsemble() error {
 	recent := recentBytes
 	if n.cfg.Transport == nil {
-		recent = 0 // nobody reads what is applied
+		recent = 0 // without followers, applied entries are never read again
 	}
 	n.storage = raftlog.New(n.wal, recent)
 	agreed, err := n.wal.List()
 	if err != nil {
 		return err
 	}
-	n.list.kept, n.list.AgreedVersion = string(agreed), string(agreed)
+	n.list.stored, n.list.AgreedVersion = string(agreed), string(agreed)
 	n.peers.self, n.roster.self = n.id.RaftID, n.id.RaftID
 	n.roster.set(n.id.FoundingState())
 	start, err := n.restore()
@@ -102,8 +102,9 @@ func (n *Node) openEnsemble() error {
 	return n.makeRaft(start)
 }
 
-// enlist makes a standalone server a member, if it is started with a list. If the list has
-// others, that is only written to the directory when bootstrap has asked them.
+// enlist converts a standalone identity to a member identity if the server is started with a member
+// list. If the list has other members, the new identity is stored only after bootstrap has
+// contacted them.
 func (n *Node) enlist(id membership.Identity) (membership.Identity, error) {
 	if len(n.cfg.Members) == 0 || id.Directory != 0 {
 		return id, nil
@@ -116,8 +117,8 @@ func (n *Node) enlist(id membership.Identity) (membership.Identity, error) {
 	return id, n.wal.SetIdentity(id.Encode())
 }
 
-// makeThreads makes the appender, the applier and the store of snapshots. start is what the
-// machine has applied.
+// makeThreads creates the appender, the applier and the snapshot store. start is the machine's
+// applied position.
 func (n *Node) makeThreads(start snapshot.Position) {
 	n.snaps = snapshot.NewStore(n.storage, n.roster.get, n.cfg.SnapshotEntries, n.cfg.SnapshotBytes, n.cfg.Log)
 	n.append = newAppender(newMailbox(), n.storage, n.deliver, n.cfg.Log)
@@ -130,10 +131,10 @@ func (n *Node) makeThreads(start snapshot.Position) {
 	}
 }
 
-// makeStandalone makes the writer and the helper of a server that runs alone.
+// makeStandalone creates the writer and the helper of a standalone server.
 func (n *Node) makeStandalone() {
 	n.apply.ready = n.ready
-	n.alone = &standalone{
+	n.standalone = &standalone{
 		id: n.id.RaftID, appender: n.append, applier: n.apply, backlog: n.backlog, reads: n.reads, roster: n.roster,
 		batchLimit: n.batchLimit(), inlineBytes: n.cfg.InlineBytes, raiseTo: n.cfg.RaiseTo,
 		wake: make(chan struct{}, 1), free: make(chan struct{}, 1),
@@ -142,15 +143,15 @@ func (n *Node) makeStandalone() {
 			n.roles.set(Role{Term: term, Leading: true, Leader: n.cfg.Number, HasLeader: true})
 		},
 	}
-	signal(n.alone.free)
+	signal(n.standalone.free)
 }
 
 func (n *Node) batchLimit() int { return min(commands.MaxBatchBytes, n.maxCommand) }
 
-// makeRaft makes raft and its loop, for a member.
+// makeRaft creates an ensemble member's RawNode and Raft loop.
 func (n *Node) makeRaft(start snapshot.Position) error {
 	hard := n.wal.HardState()
-	// The commit index is not synced each time, so a snapshot may be ahead of it.
+	// The commit index is persisted lazily, so a snapshot may be ahead of it.
 	commit, err := n.committedIndex(max(hard.Commit, start.Index))
 	if err != nil {
 		return err
@@ -167,10 +168,10 @@ func (n *Node) makeRaft(start snapshot.Position) error {
 	}
 	n.reads.applied = start.Index
 	n.transfers = snapshot.NewSender(n.storage, n.cfg.Transport, n.peers.numberOf, n.cfg.Log)
-	n.transfers.Done = func(to uint64, status raft.SnapshotStatus) { n.net.put(received{sent: to, status: status}) }
+	n.transfers.Done = func(to uint64, status raft.SnapshotStatus) { n.net.put(received{snapshotTo: to, status: status}) }
 	n.makeLoop(rn, hard.Term, commit)
 	n.connectThreads()
-	if n.loop.single {
+	if n.loop.onlyVoter {
 		n.apply.ready = n.ready
 	} else {
 		n.reads.add(n.ready)
@@ -184,17 +185,18 @@ func (n *Node) makeLoop(rn *raft.RawNode, term, commit uint64) {
 		id: n.id, raft: rn, roster: n.roster, storage: n.storage, peers: n.peers, log: n.cfg.Log,
 		in: newMailbox(), append: n.append.in, apply: n.apply.in, net: n.net, backlog: n.backlog, reads: n.reads,
 		batchLimit: n.batchLimit(), maxCommand: n.maxCommand, check: n.cfg.Check,
-		heard: make(map[uint64]uint64), term: term, replayed: commit,
-		single: m.OnlyVoter(n.id.RaftID), member: membership.InConf(m.Conf, n.id.RaftID),
+		lastContact: make(map[uint64]uint64), term: term, startCommit: commit,
+		onlyVoter: m.OnlyVoter(n.id.RaftID), member: membership.InConf(m.Conf, n.id.RaftID),
 		planner: membership.Planner{ID: n.id, Configured: n.cfg.Members, Log: n.cfg.Log}, version: n.cfg.Version, raiseTo: n.cfg.RaiseTo, list: &n.list,
-		handOver: n.handOver, unlogged: n.unlogged, onUnlogged: n.cfg.Hear,
-		transfers: n.transfers, unused: n.snaps.Unused, markStale: n.markStale, roles: n.roles,
+		leaderTransfer: n.leaderTransfer, unlogged: n.unlogged, onUnlogged: n.cfg.Hear,
+		transfers: n.transfers, releaseSnapshot: n.snaps.Unused, markStale: n.markStale, roles: n.roles,
 	}
 	n.loop.space.own = n.ownSpace
 	n.loop.publish()
 }
 
-// connectThreads gives the append and apply threads their ways to the raft loop and back.
+// connectThreads sets the callbacks that link the append thread, the apply thread and the Raft
+// loop.
 func (n *Node) connectThreads() {
 	n.append.done = func(messages int) { n.loop.stall.done.Add(uint64(messages)) }
 	n.append.restore = func(s *pb.Snapshot, responses []*pb.Message) {
@@ -203,12 +205,12 @@ func (n *Node) connectThreads() {
 	n.apply.load, n.apply.restored, n.apply.changed = n.restoreSnapshot, n.append.resume, n.membersChanged
 }
 
-// hasRaft reports whether the node is a member, and belongs to an ensemble already.
-func (n *Node) hasRaft() bool { return n.inEnsemble() && n.alone == nil }
+// hasRaft reports whether the node has joined an ensemble and is not standalone.
+func (n *Node) hasRaft() bool { return n.inEnsemble() && n.standalone == nil }
 
-// committedIndex gives the last entry known to be committed. The only voter has committed all
-// that is on its disk, but only up to an entry that gives another server a vote: behind it,
-// that server may have helped to commit something else.
+// committedIndex returns the commit index to start Raft with. On a single voter, durable entries
+// are committed, but only up to an entry that adds another voter. After that entry, the new voter
+// may have helped to commit different entries.
 func (n *Node) committedIndex(atLeast uint64) (uint64, error) {
 	_, last := n.wal.Bounds()
 	if !n.roster.get().OnlyVoter(n.id.RaftID) {
@@ -228,8 +230,8 @@ func (n *Node) committedIndex(atLeast uint64) (uint64, error) {
 	return atLeast, nil
 }
 
-// membersChanged is called by the apply thread. cc is the entry if it changes raft's
-// configuration, too.
+// membersChanged is the apply thread's callback for membership changes. cc is the entry that
+// changes Raft's configuration, or nil.
 func (n *Node) membersChanged(m *membership.State, cc *pb.Entry) {
 	n.peers.set(m)
 	if cc != nil {
@@ -237,8 +239,7 @@ func (n *Node) membersChanged(m *membership.State, cc *pb.Entry) {
 	}
 }
 
-// deliver sends the responses of the append and apply threads to raft, here or on another
-// member.
+// deliver routes the responses of the append and apply threads to the local Raft loop or to a peer.
 func (n *Node) deliver(messages []*pb.Message) {
 	for _, m := range messages {
 		if m.GetTo() == n.peers.self {
@@ -261,7 +262,8 @@ func raftConfig() *raft.Config {
 		MaxInflightBytes:          64 << 20,
 		CheckQuorum:               true,
 		PreVote:                   true,
-		// Followers forward commands themselves, as a batch has the term of its leader.
+		// Followers forward commands in frames instead, because a batch must carry its leader's
+		// term.
 		DisableProposalForwarding: true,
 		StepDownOnRemoval:         true,
 	}
@@ -269,7 +271,7 @@ func raftConfig() *raft.Config {
 
 func (n *Node) logRecovery(r wal.Recovery) {
 	if r.Torn != nil {
-		n.cfg.Log.Warn().Str("path", r.Torn.File).Stringer("err", r.Torn).Msg("torn tail of the log cut")
+		n.cfg.Log.Warn().Str("path", r.Torn.File).Stringer("err", r.Torn).Msg("truncated torn tail of the log")
 	}
 	if r.Rewritten != "" {
 		n.cfg.Log.Info().Str("path", r.Rewritten).Msg("last log segment rewritten after an unclean stop")

@@ -10,21 +10,21 @@ import (
 	"github.com/mwqueue/mw/zkserver/ensemble/membership"
 )
 
-// peers maps raft IDs to numbers, tells the transport which servers to reach and where, and
-// sends to them.
+// peers maps Raft IDs to member numbers, maintains the transport's address list, and sends messages
+// to other members.
 type peers struct {
-	self       uint64 // raft ID of this member; 0 before it belongs to an ensemble
+	self       uint64 // this member's Raft ID; 0 until it belongs to an ensemble
 	number     int
-	configured []Member  // the list that this member was started with
+	configured []Member  // the member list from Config
 	transport  Transport // nil for a standalone server
 
 	mu          sync.RWMutex // protects the fields below
 	members     []peer
-	learned     []peer            // not in roster yet, at most one for each number
-	roster      *membership.State // nil before this member belongs to an ensemble
-	unconfirmed []*unconfirmed    // in the order in which they connected
-	seen        map[int]string    // addresses of members by number, for those whose own is no use elsewhere
-	told        []Member          // to the transport
+	learned     []peer            // members that are not in the roster yet; at most one per number
+	roster      *membership.State // nil until this member belongs to an ensemble
+	unconfirmed []*unconfirmed    // in connection order
+	observed    map[int]string    // observed addresses by member number, for members with a loopback or wildcard address
+	published   []Member          // the list last passed to Transport.SetMembers
 }
 
 type peer struct {
@@ -32,9 +32,9 @@ type peer struct {
 	number int
 }
 
-// An unconfirmed peer is connected to this member, and is no member as far as this one knows.
-// It may be new and say hello, or have become a member by an entry that is not applied here
-// yet. While its connection lives it is reached at the address that it names.
+// An unconfirmed peer is a connected server that is not in the local roster. It may be a new server
+// that sends hellos, or it may have joined in an entry that is not applied locally yet. While it
+// stays connected, replies go to its advertised address.
 type unconfirmed struct {
 	Member
 	joined uint64 // see Credentials.Joined
@@ -43,7 +43,7 @@ type unconfirmed struct {
 // maxUnconfirmed limits the connections of unconfirmed peers.
 const maxUnconfirmed = 128
 
-// set takes the members as they are applied.
+// set updates the peers from an applied membership state.
 func (p *peers) set(m *membership.State) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -58,8 +58,8 @@ func (p *peers) set(m *membership.State) {
 	p.updateLocked(true)
 }
 
-// addUnconfirmed adds an unconfirmed peer until leave is called. Of several with the same
-// number the first one is reached. ok is false if there are too many.
+// addUnconfirmed registers an unconfirmed peer until leave is called. If several peers have the
+// same number, messages go to the first. ok is false if there are too many unconfirmed peers.
 func (p *peers) addUnconfirmed(m Member, joined uint64) (leave func(), ok bool) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -77,25 +77,25 @@ func (p *peers) addUnconfirmed(m Member, joined uint64) (leave func(), ok bool) 
 	}, true
 }
 
-// see notes where a member has connected from, if the members have an address for it that is
-// no use elsewhere.
-func (p *peers) see(number int, address string) {
+// observeAddress records the address from which a member has connected. The address is used if the
+// member's listed address is not reachable from other hosts.
+func (p *peers) observeAddress(number int, address string) {
 	if membership.OnlyHere(address) {
 		return
 	}
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	if p.seen[number] == address || address == "" {
+	if p.observed[number] == address || address == "" {
 		return
 	}
-	if p.seen == nil {
-		p.seen = make(map[int]string)
+	if p.observed == nil {
+		p.observed = make(map[int]string)
 	}
-	p.seen[number] = address
+	p.observed[number] = address
 	p.updateLocked(false)
 }
 
-// unconfirmedNumbers gives the numbers of the unconfirmed peers.
+// unconfirmedNumbers returns the member numbers of the unconfirmed peers.
 func (p *peers) unconfirmedNumbers() []int {
 	p.mu.RLock()
 	defer p.mu.RUnlock()
@@ -107,10 +107,10 @@ func (p *peers) unconfirmedNumbers() []int {
 	return slices.Compact(numbers)
 }
 
-// updateLocked tells the transport which servers to reach. A member is reached at its
-// configured address, unless a change of the members has set another one, and an unconfirmed
-// peer at the address that it names, unless a member has its number. If nothing has changed,
-// the transport is only told again with always.
+// updateLocked passes the current address list to the transport. A member's address is the
+// configured address, unless a membership change has replaced it. An unconfirmed peer's address is
+// the advertised address, unless a member has the same number. An unchanged list is passed again
+// only if always is true.
 func (p *peers) updateLocked(always bool) {
 	if p.transport == nil {
 		return
@@ -126,7 +126,7 @@ func (p *peers) updateLocked(always bool) {
 			if i := slices.IndexFunc(p.configured, func(c Member) bool { return c.Number == s.Number }); i >= 0 && !s.Moved {
 				m.Address = p.configured[i].Address
 			}
-			if seen := p.seen[s.Number]; seen != "" && membership.OnlyHere(m.Address) {
+			if seen := p.observed[s.Number]; seen != "" && membership.OnlyHere(m.Address) {
 				m.Address = seen
 			}
 			list[s.Number] = m
@@ -146,19 +146,19 @@ func (p *peers) updateLocked(always bool) {
 		all = append(all, m)
 	}
 	slices.SortFunc(all, func(a, b Member) int { return cmp.Compare(a.Number, b.Number) })
-	if always || !slices.Equal(all, p.told) {
-		p.told = all
+	if always || !slices.Equal(all, p.published) {
+		p.published = all
 		p.transport.SetMembers(all)
 	}
 }
 
-// newerLocked reports whether an unconfirmed peer says that it became a member by an entry
-// that is not applied here yet. Then its address is newer than the roster's.
+// newerLocked reports whether an unconfirmed peer claims to have joined in an entry that is not
+// applied locally yet. Its advertised address then overrides the roster.
 func (p *peers) newerLocked(g *unconfirmed) bool {
 	return g.joined > 0 && (p.roster == nil || g.joined > p.roster.Index)
 }
 
-// learn notes the raft ID of a member that is not in the roster yet.
+// learn records the Raft ID of a member that is not in the roster yet.
 func (p *peers) learn(id uint64, number int) {
 	if _, ok := p.numberOf(id); ok {
 		return
@@ -172,7 +172,7 @@ func (p *peers) learn(id uint64, number int) {
 	p.learned = append(p.learned, peer{id, number})
 }
 
-// numberOf gives the number of a member by its raft ID.
+// numberOf returns the member number for a Raft ID.
 func (p *peers) numberOf(id uint64) (int, bool) {
 	p.mu.RLock()
 	defer p.mu.RUnlock()
@@ -184,7 +184,7 @@ func (p *peers) numberOf(id uint64) (int, bool) {
 	return 0, false
 }
 
-// send sends a message to the member that it is for.
+// send sends a Raft message to its recipient.
 func (p *peers) send(m *pb.Message) {
 	if to, ok := p.numberOf(m.GetTo()); ok && to != p.number && p.transport != nil {
 		p.transport.SendRaft(to, m)
@@ -197,8 +197,8 @@ func (p *peers) sendFrame(to int, frame []byte) {
 	}
 }
 
-// fromPeer reports whether messages of a type may come from other members. Raft uses the
-// others between its own threads, and snapshots come in another way.
+// fromPeer reports whether other members may send messages of type t. The remaining types are local
+// to a node, except for snapshots, which use their own stream.
 func fromPeer(t pb.MessageType) bool {
 	switch t {
 	case pb.MsgApp, pb.MsgAppResp, pb.MsgVote, pb.MsgVoteResp, pb.MsgPreVote, pb.MsgPreVoteResp,
@@ -209,10 +209,10 @@ func fromPeer(t pb.MessageType) bool {
 	return false
 }
 
-// isEmptyAnswer reports whether a message only tells a leader of an earlier term to step
-// down: an MsgAppResp without an index. If the same member leads again by then, raft would
-// read it as "my log is empty", and wait for a snapshot that may not exist. A real answer has
-// an index, since every log begins after membership.BootstrapIndex.
-func isEmptyAnswer(m *pb.Message, term uint64) bool {
+// isEmptyAppResp reports whether m is a MsgAppResp without an index, whose only purpose is to make
+// the leader of an earlier term step down. If that member is the leader again by then, Raft would
+// conclude that the follower's log is empty, and wait for a snapshot that may not exist. A real
+// response always has an index, because every log starts after membership.BootstrapIndex.
+func isEmptyAppResp(m *pb.Message, term uint64) bool {
 	return m.GetType() == pb.MsgAppResp && m.GetIndex() == 0 && !m.GetReject() && m.GetTerm() <= term
 }

@@ -20,17 +20,17 @@ var (
 	seedsFlag = flag.Uint64("seeds", 40, "run the power cuts of this many seeds")
 )
 
-// liveAndDie restarts a node again and again on a disk that fails at some call, while
-// proposers wait for each command. Whatever the machine has applied could have been
-// acknowledged. So it must be applied again after the restart, in the same order.
-func liveAndDie(seed uint64, inject func(op waltest.Op, name string) error) error {
+// crashRepeatedly restarts a node several times on a disk that fails at a random call, while
+// proposers wait for each command. Any applied command could have been acknowledged, so it must be
+// applied again after the restart, in the same order.
+func crashRepeatedly(seed uint64, inject func(op waltest.Op, name string) error) error {
 	rng := rand.New(rand.NewPCG(seed, 2))
 	disk := waltest.New(seed)
 	var acknowledged []string
 	for life := range 6 {
 		left := 5 + rng.IntN(150)
 		if life == 5 {
-			left = 1 << 30 // the last life only looks
+			left = 1 << 30 // the last run only verifies, without a failure
 		}
 		var mu sync.Mutex
 		disk.Inject(func(op waltest.Op, name string) error {
@@ -41,7 +41,7 @@ func liveAndDie(seed uint64, inject func(op waltest.Op, name string) error) erro
 			}
 			return inject(op, name)
 		})
-		applied, err := oneLife(disk, life, acknowledged)
+		applied, err := runUntilCrash(disk, life, acknowledged)
 		if err != nil {
 			return fmt.Errorf("life %d: %w", life, err)
 		}
@@ -55,12 +55,13 @@ func liveAndDie(seed uint64, inject func(op waltest.Op, name string) error) erro
 	return nil
 }
 
-// oneLife runs a node until its disk fails, or for a while, and gives what was applied.
-func oneLife(disk *waltest.Disk, life int, acknowledged []string) ([]string, error) {
+// runUntilCrash runs a node until its disk fails or the proposers finish, and returns the applied
+// commands.
+func runUntilCrash(disk *waltest.Disk, life int, acknowledged []string) ([]string, error) {
 	m := newMachine()
-	cfg := often(disk)
+	cfg := frequentSnapshots(disk)
 	cfg.Machine = m
-	cfg.InlineBytes = []int{0, 80, 1 << 10}[life%3] // for no batch, for those of one command, for all
+	cfg.InlineBytes = []int{0, 80, 1 << 10}[life%3] // apply inline: never, for single commands, always
 	n, err := ensemble.Open(cfg)
 	if errors.Is(err, waltest.ErrPowerCut) {
 		return acknowledged, nil
@@ -107,7 +108,7 @@ func oneLife(disk *waltest.Disk, life int, acknowledged []string) ([]string, err
 	return m.list(), nil
 }
 
-// diskFailure drops the error of a Run that ended because the disk failed.
+// diskFailure returns nil if err is the injected power cut, and err otherwise.
 func diskFailure(err error) error {
 	if errors.Is(err, ensemble.ErrDisk) && errors.Is(err, waltest.ErrPowerCut) {
 		return nil
@@ -122,15 +123,15 @@ func TestRestartLosesNothingAcknowledged(t *testing.T) {
 	}
 	for seed := first; seed < first+count; seed++ {
 		synctest.Test(t, func(t *testing.T) {
-			if err := liveAndDie(seed, func(waltest.Op, string) error { return nil }); err != nil {
+			if err := crashRepeatedly(seed, func(waltest.Op, string) error { return nil }); err != nil {
 				t.Fatalf("seed %d: %v", seed, err)
 			}
 		})
 	}
 }
 
-// The test above must be able to fail: some seed must notice a log that sometimes skips a
-// sync.
+// This test checks that crashRepeatedly can fail: some seed must detect a disk that skips some
+// syncs.
 func TestRestartNoticesASkippedSync(t *testing.T) {
 	for _, every := range []int{1, 3, 10} {
 		t.Run(fmt.Sprintf("every %d", every), func(t *testing.T) {
@@ -138,7 +139,7 @@ func TestRestartNoticesASkippedSync(t *testing.T) {
 				count := 0
 				var err error
 				synctest.Test(t, func(t *testing.T) {
-					err = liveAndDie(seed, func(op waltest.Op, name string) error {
+					err = crashRepeatedly(seed, func(op waltest.Op, name string) error {
 						if op != waltest.OpSync {
 							return nil
 						}
@@ -153,7 +154,7 @@ func TestRestartNoticesASkippedSync(t *testing.T) {
 					return
 				}
 			}
-			t.Error("not noticed")
+			t.Error("the injected bug was not detected")
 		})
 	}
 }

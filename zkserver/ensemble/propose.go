@@ -1,6 +1,7 @@
 package ensemble
 
 import (
+	"fmt"
 	"time"
 
 	pb "go.etcd.io/raft/v3/raftpb"
@@ -8,9 +9,9 @@ import (
 	"github.com/mwqueue/mw/zkserver/ensemble/commands"
 )
 
-// propose makes batches of the leader's own commands and of those that followers have
-// forwarded, while fewer than maxInFlight are in flight. If raft refuses a batch, because this
-// member does not lead any more, the commands stay where they are.
+// propose batches the leader's own commands with forwarded commands, keeping at most maxInFlight
+// batches uncommitted. If Raft rejects a batch because this member has lost leadership, the
+// commands stay queued.
 func (l *loop) propose() {
 	for l.leading && l.inFlight < maxInFlight {
 		m := l.intake.Merge(func(limit int) []Command { return l.backlog.peek(l.term, limit) }, l.batchLimit)
@@ -19,26 +20,119 @@ func (l *loop) propose() {
 		}
 		l.time = max(l.time, time.Now().UnixMilli())
 		l.batch = commands.AppendBatch(l.batch[:0], l.term, l.time, m.Commands)
-		err := l.raft.Propose(l.batch) // copies it
-		if cap(l.batch) > keepBatch {
+		err := l.raft.Propose(l.batch) // Propose copies the buffer
+		if cap(l.batch) > maxReusedBatch {
 			l.batch = nil
 		}
 		if err != nil {
 			l.log.Debug().Err(err).Msg("batch refused")
 			return
 		}
-		l.backlog.sent(m.Own, m.Origin, l.term)
+		l.backlog.markSent(m.Own, m.Origin, l.term)
 		l.intake.Drop(m.Others)
 		l.inFlight++
 		l.ready()
 	}
 }
 
-// committed counts the batches of this term that are no longer in flight.
+// committed decrements inFlight for each committed batch of this term.
 func (l *loop) committed(entries []*pb.Entry) {
 	for _, e := range entries {
 		if e.GetTerm() == l.term && e.GetType() == pb.EntryNormal && len(e.GetData()) > 0 && l.inFlight > 0 {
 			l.inFlight--
 		}
 	}
+}
+
+// forward sends a follower's commands to the leader, keeping at most maxInFlight frames unapplied.
+func (l *loop) forward() {
+	to, ok := l.peers.numberOf(l.leader)
+	if l.leading || !ok {
+		return
+	}
+	for l.forwards.Trim(l.backlog.inFlight()) < maxInFlight {
+		commands := l.backlog.peek(l.term, l.batchLimit)
+		if len(commands) == 0 {
+			return
+		}
+		origin := commands[0].Origin
+		l.forwards.Begin(l.term, origin)
+		l.peers.sendFrame(to, l.forwards.Add(commands))
+		l.backlog.markSent(len(commands), origin, l.term)
+	}
+}
+
+// receiveForward accepts a follower's commands if they were addressed to the leader of the current
+// term. This term check keeps commands in order: see backlog.
+func (l *loop) receiveForward(from int, f commands.Frame) {
+	if !l.leading || f.Term != l.term {
+		return
+	}
+	if l.space.local() == spaceNone { // the follower has not received the disk state yet
+		l.peers.sendFrame(from, commands.AppendHeader(nil, commands.FrameRefused, f.Term, f.Origin, f.Number))
+		return
+	}
+	l.checkForwarded(from, f.Commands)
+	next, refused := l.intake.Take(from, f)
+	l.peers.sendFrame(from, commands.AppendHeader(nil, commands.FrameAccepted, f.Term, f.Origin, next))
+	if refused {
+		l.peers.sendFrame(from, commands.AppendHeader(nil, commands.FrameRefused, f.Term, f.Origin, f.Number))
+	}
+}
+
+// refuseForward rejects a forwarded frame that did not fit in the inbox. Only the frame's header is
+// available.
+func (l *loop) refuseForward(from int, header []byte) {
+	header[0] = commands.FrameRefused
+	if f, err := commands.DecodeFrame(header); err == nil && l.leading && f.Term == l.term {
+		l.peers.sendFrame(from, header)
+	}
+}
+
+// resend retransmits forwarded frames that the leader has not acknowledged. It is called every
+// tick.
+func (l *loop) resend() {
+	to, ok := l.peers.numberOf(l.leader)
+	if !ok || l.leading || l.forwards.Term != l.term {
+		return
+	}
+	l.forwards.Trim(l.backlog.inFlight())
+	for _, frame := range l.forwards.Tick() {
+		l.peers.sendFrame(to, frame)
+	}
+}
+
+// handleReconnect handles a new connection to a member. Frames sent on the previous connection may
+// be lost.
+func (l *loop) handleReconnect(number int) {
+	if to, ok := l.peers.numberOf(l.leader); ok && to == number {
+		l.forwards.Lost()
+	}
+}
+
+// checkForwarded empties the data of forwarded commands that are too large for the leader's log or
+// cannot be decoded. The commands keep their positions, because their sender would wait forever for
+// a dropped command.
+func (l *loop) checkForwarded(from int, commands []Command) {
+	for i := range commands {
+		err := l.checkCommand(commands[i].Data)
+		if err == nil {
+			continue
+		}
+		commands[i].Data = nil
+		if !l.intake.Logged {
+			l.intake.Logged = true
+			l.log.Error().Int("member", from).Uint64("term", l.term).Err(err).Msg("forwarded command refused")
+		}
+	}
+}
+
+func (l *loop) checkCommand(data []byte) error {
+	switch {
+	case len(data) > l.maxCommand:
+		return fmt.Errorf("%w: %d bytes, limit %d", ErrTooLarge, len(data), l.maxCommand)
+	case l.check != nil:
+		return l.check(data)
+	}
+	return nil
 }

@@ -11,36 +11,38 @@ import (
 	"github.com/mwqueue/mw/zkserver/ensemble/membership"
 )
 
-// reads lets the callers of ReadIndex share requests to raft: all that arrive before a request
-// is made get its answer (raft thesis §6.4).
-type reads struct {
-	id   uint64        // random: the answer shows whose request it was
-	wake chan struct{} // has a token when a caller has arrived
+// readIndexQueue batches ReadIndex calls. All callers that arrive before a request is sent to Raft
+// share its result (Raft thesis §6.4).
+type readIndexQueue struct {
+	id   uint64        // random ID that identifies this node's requests in responses
+	wake chan struct{} // signaled when a caller arrives
 
 	mu      sync.Mutex // protects arrived
 	arrived []chan struct{}
 
-	// Owned by the raft loop.
-	asked   []chan struct{} // share the present request
-	request uint64          // its number
-	age     int             // ticks since it was made
-	waiting []readers       // have an answer, oldest first
-	applied uint64          // last entry applied
+	// The Raft loop owns the fields below.
+	inFlight []chan struct{} // callers that share the in-flight request
+	request  uint64          // sequence number of the in-flight request
+	age      int             // ticks since the request was sent
+	waiting  []readers       // callers that are waiting for their read index to be applied, oldest first
+	applied  uint64          // index of the last applied entry
 }
 
-// readers may read once entry index is applied.
+// readers is a group of callers that may read once the entry at index is applied.
 type readers struct {
 	index uint64
 	done  []chan struct{}
 }
 
-// readIndexTicks is how long an answer may take before the request counts as lost.
+// readIndexTicks is the timeout after which a ReadIndex request is considered lost.
 const readIndexTicks = 10
 
-func newReads() *reads { return &reads{id: membership.NewID(), wake: make(chan struct{}, 1)} }
+func newReadIndexQueue() *readIndexQueue {
+	return &readIndexQueue{id: membership.NewID(), wake: make(chan struct{}, 1)}
+}
 
-// wait blocks until what was committed before the call is applied.
-func (r *reads) wait(ctx context.Context, stopped <-chan struct{}) error {
+// wait blocks until all entries that were committed before the call are applied.
+func (r *readIndexQueue) wait(ctx context.Context, stopped <-chan struct{}) error {
 	done := make(chan struct{})
 	r.add(done)
 	select {
@@ -53,71 +55,72 @@ func (r *reads) wait(ctx context.Context, stopped <-chan struct{}) error {
 	}
 }
 
-// add adds a caller. done is closed when what was committed before the call is applied.
-func (r *reads) add(done chan struct{}) {
+// add registers a caller. done is closed once all entries that were committed before the call are
+// applied.
+func (r *readIndexQueue) add(done chan struct{}) {
 	r.mu.Lock()
 	r.arrived = append(r.arrived, done)
 	r.mu.Unlock()
 	signal(r.wake)
 }
 
-// ask makes the next request, if there are callers and none is under way.
-func (r *reads) ask(rn *raft.RawNode) {
-	if len(r.asked) > 0 {
+// sendRequest sends the next ReadIndex request, if callers are waiting and no request is in flight.
+func (r *readIndexQueue) sendRequest(rn *raft.RawNode) {
+	if len(r.inFlight) > 0 {
 		return
 	}
-	if r.asked = r.take(); len(r.asked) > 0 {
+	if r.inFlight = r.take(); len(r.inFlight) > 0 {
 		r.request++
 		r.age = 0
 		rn.ReadIndex(r.encode())
 	}
 }
 
-// take removes the callers that have arrived.
-func (r *reads) take() (arrived []chan struct{}) {
+// take removes and returns the newly arrived callers.
+func (r *readIndexQueue) take() (arrived []chan struct{}) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	arrived, r.arrived = r.arrived, nil
 	return arrived
 }
 
-// encode gives the context of the request, which comes back with the answer.
-func (r *reads) encode() []byte {
+// encode returns the request context, which Raft echoes in the response.
+func (r *readIndexQueue) encode() []byte {
 	b := binary.BigEndian.AppendUint64(nil, r.id)
 	return binary.BigEndian.AppendUint64(b, r.request)
 }
 
-// tick is called every 10 ms. Raft drops requests without a leader, and the network may lose
-// them.
-func (r *reads) tick() {
-	if r.age++; len(r.asked) > 0 && r.age >= readIndexTicks {
-		r.again()
+// tick retries a request that has timed out. Raft drops requests while there is no leader, and the
+// network may lose them. tick is called every 10 ms.
+func (r *readIndexQueue) tick() {
+	if r.age++; len(r.inFlight) > 0 && r.age >= readIndexTicks {
+		r.retry()
 	}
 }
 
-// again lets the callers of the present request share the next one.
-func (r *reads) again() {
-	if len(r.asked) == 0 {
+// retry moves the callers of the in-flight request to the next request.
+func (r *readIndexQueue) retry() {
+	if len(r.inFlight) == 0 {
 		return
 	}
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	r.arrived = append(r.asked, r.arrived...)
-	r.asked = nil
+	r.arrived = append(r.inFlight, r.arrived...)
+	r.inFlight = nil
 }
 
-// answer takes an answer from raft.
-func (r *reads) answer(s raft.ReadState) {
-	if !bytes.Equal(s.RequestCtx, r.encode()) || len(r.asked) == 0 {
+// handleReadState handles Raft's response to a ReadIndex request.
+func (r *readIndexQueue) handleReadState(s raft.ReadState) {
+	if !bytes.Equal(s.RequestCtx, r.encode()) || len(r.inFlight) == 0 {
 		return
 	}
-	r.waiting = append(r.waiting, readers{index: s.Index, done: r.asked})
-	r.asked = nil
+	r.waiting = append(r.waiting, readers{index: s.Index, done: r.inFlight})
+	r.inFlight = nil
 	r.advance(r.applied)
 }
 
-// advance says that an entry is applied, and lets the callers go that waited for it.
-func (r *reads) advance(applied uint64) {
+// advance records the applied index and releases the callers that were waiting for it.
+func (r *readIndexQueue) advance(applied uint64) {
 	r.applied = max(r.applied, applied)
 	for len(r.waiting) > 0 && r.waiting[0].index <= r.applied {
 		release(r.waiting[0].done)
@@ -125,7 +128,7 @@ func (r *reads) advance(applied uint64) {
 	}
 }
 
-// release ends the wait of callers of ReadIndex.
+// release unblocks ReadIndex callers.
 func release(callers []chan struct{}) {
 	for _, done := range callers {
 		close(done)

@@ -11,7 +11,7 @@ import (
 	"github.com/mwqueue/mw/zkserver/ensemble/membership"
 )
 
-// ErrRemoved says that a server was removed from the ensemble.
+// ErrRemoved means that a server was removed from the ensemble.
 var ErrRemoved = errors.New("removed from the ensemble")
 
 // Credentials implements Receiver.
@@ -29,9 +29,9 @@ func (n *Node) Credentials() Credentials {
 	return c
 }
 
-// Judge implements Receiver. A server without an ensemble is accepted, and may only say hello.
-// So is one that may have become a member by an entry that is not applied here yet: without
-// raft's messages from it, this member might never receive that entry.
+// Judge implements Receiver. It accepts a server without an ensemble, which may only send hellos.
+// It also accepts a server that may have joined in an entry that is not applied locally yet,
+// because this member may need that server's Raft messages to receive the entry.
 func (n *Node) Judge(c Credentials) error {
 	impossible := c.Number == n.cfg.Number || c.Number < 0 || c.Number > membership.MaxNumber
 	if impossible || !n.inEnsemble() && c.Cluster == 0 && !n.cfg.has(c.Number) {
@@ -41,13 +41,13 @@ func (n *Node) Judge(c Credentials) error {
 		return nil
 	}
 	if c.Cluster != n.id.Cluster {
-		return fmt.Errorf("member %d is of another ensemble (%016x) than member %d: the address or the data directory of one of them is wrong", c.Number, c.Cluster, n.cfg.Number)
+		return fmt.Errorf("member %d belongs to another ensemble (%016x) than member %d: check the addresses and data directories of both", c.Number, c.Cluster, n.cfg.Number)
 	}
 	m := n.roster.get()
 	switch _, ok := m.Member(c.Number); {
 	case m.Accepts(c.Number, c.Directory), n.mayBeNewer(m, c):
 		return nil
-	case ok: // do not name the member's directory: its ID is what it proves itself by
+	case ok: // do not reveal the current member's directory ID, which serves as its credential
 		return fmt.Errorf("member %d with data directory %016x was replaced and %w: the member has another directory", c.Number, c.Directory, ErrRemoved)
 	default:
 		return fmt.Errorf("member %d was %w", c.Number, ErrRemoved)
@@ -63,33 +63,33 @@ func (n *Node) Admit(c Credentials) (leave func(), err error) {
 		if errors.Is(err, ErrRemoved) { // an operator may add it again
 			raftID := c.Member
 			if c.Joined == 0 {
-				raftID = 0 // it was only a learner, and is as good as new
+				raftID = 0 // it was only a learner, so treat it as a new server
 			}
 			n.net.put(received{from: c.Number, frame: membership.AppendGreeting(frameFormerMember, c.Directory, raftID)})
 		}
 		return nil, err
 	}
 	if n.isMember(c) {
-		n.peers.see(c.Number, c.Address)
+		n.peers.observeAddress(c.Number, c.Address)
 		return func() {}, nil
 	}
 	m := Member{Number: c.Number, Address: c.Address}
 	if m.Address != "" && n.cfg.GuestAt != nil && !n.cfg.GuestAt(m.Address) {
-		n.cfg.Log.Warn().Int("member", m.Number).Str("addr", m.Address).Msg("new server cannot be answered: its address is not on this machine, and there is no TLS")
+		n.cfg.Log.Warn().Int("member", m.Number).Str("addr", m.Address).Msg("cannot reply to new server: its address is not on this machine, and TLS is off")
 		m.Address = ""
 	}
 	joined := c.Joined
 	if c.Cluster == 0 {
-		joined = 0 // without an ensemble it cannot have joined one
+		joined = 0 // a server without an ensemble cannot have joined
 	}
 	leave, ok := n.peers.addUnconfirmed(m, joined)
 	if !ok {
-		return nil, fmt.Errorf("member %d is not known, and too many unknown ones are connected", c.Number)
+		return nil, fmt.Errorf("member %d is unknown, and too many unknown servers are connected", c.Number)
 	}
 	return leave, nil
 }
 
-// isMember reports whether credentials are those of a member.
+// isMember reports whether the credentials belong to a member in the local roster.
 func (n *Node) isMember(c Credentials) bool {
 	if !n.inEnsemble() || c.Cluster != n.id.Cluster || c.Member == 0 {
 		return false
@@ -98,15 +98,15 @@ func (n *Node) isMember(c Credentials) bool {
 	return ok && s.RaftID == c.Member
 }
 
-// mayBeNewer reports whether the credentials may be those of a member by entries that are not
-// applied here yet.
+// mayBeNewer reports whether the credentials may belong to a member that joined in an entry that is
+// not applied locally yet.
 func (n *Node) mayBeNewer(m *membership.State, c Credentials) bool {
 	return c.Joined > m.Index || n.id.Joined > m.Index
 }
 
-// acceptsRaft reports whether raft's messages are accepted: from a member, and from one that
-// may be newer. A server that was removed and added again has another raft ID than the one
-// that a new member knows from the founding.
+// acceptsRaft reports whether to accept Raft messages from c, which must be a member or possibly a
+// newer member. A new member only has the founders' Raft IDs, which are outdated for a founder that
+// was removed and added again.
 func (n *Node) acceptsRaft(c Credentials) bool {
 	if !n.inEnsemble() || c.Cluster != n.id.Cluster || c.Cluster == 0 || c.Member == 0 {
 		return false
@@ -118,7 +118,7 @@ func (n *Node) acceptsRaft(c Credentials) bool {
 	return n.Judge(c) == nil
 }
 
-// acceptsFrame reports whether a frame of this kind is accepted.
+// acceptsFrame reports whether c may send a frame of this kind.
 func (n *Node) acceptsFrame(c Credentials, frame []byte) bool {
 	if len(frame) == 0 {
 		return false
@@ -135,9 +135,9 @@ func (n *Node) acceptsFrame(c Credentials, frame []byte) bool {
 }
 
 // ReceiveRemoved implements Receiver.
-func (n *Node) ReceiveRemoved(from int, why string) {
+func (n *Node) ReceiveRemoved(from int, reason string) {
 	if n.inEnsemble() {
-		n.net.put(received{from: from, removed: why})
+		n.net.put(received{from: from, removed: reason})
 	}
 }
 
@@ -152,7 +152,7 @@ func (n *Node) ReceiveRaft(from Credentials, m *pb.Message) {
 // ReceiveFrame implements Receiver.
 func (n *Node) ReceiveFrame(from Credentials, frame []byte) {
 	if n.isEarlyHello(frame) {
-		if n.asksFirst {
+		if n.wasStandalone {
 			n.net.put(received{from: from.Number, frame: frame})
 		}
 		n.cfg.Transport.SendFrame(from.Number, membership.AppendGreeting(membership.FrameWait, binary.BigEndian.Uint64(frame[1:]), 0))
@@ -164,13 +164,13 @@ func (n *Node) ReceiveFrame(from Credentials, frame []byte) {
 // ReceiveGone implements Receiver.
 func (n *Node) ReceiveGone(from int) {
 	if n.inEnsemble() {
-		n.net.put(received{from: from, ended: true})
+		n.net.put(received{from: from, exited: true})
 	}
 }
 
 // ReceiveReached implements Receiver.
 func (n *Node) ReceiveReached(from int) {
 	if n.inEnsemble() {
-		n.net.put(received{from: from, reached: true})
+		n.net.put(received{from: from, reconnected: true})
 	}
 }

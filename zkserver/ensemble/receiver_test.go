@@ -10,10 +10,10 @@ import (
 	"github.com/mwqueue/mw/zkserver/ensemble/membership"
 )
 
-// A server without an ensemble may claim that it has joined. It must not be dialed in
-// place of a member, which would tell it the ID of the ensemble.
-func TestAGuestDoesNotTakeAMembersAddress(t *testing.T) {
-	to := &roadSign{}
+// A server without an ensemble may falsely claim to have joined. It must not be dialed in place of
+// a member, because the handshake would reveal the ensemble ID.
+func TestUnconfirmedPeerDoesNotOverrideMemberAddress(t *testing.T) {
+	to := &addressRecorder{}
 	n := &Node{cfg: Config{Number: 1}, joined: make(chan struct{}), net: newInbox(), roster: newRoster(), id: membership.Identity{Cluster: 7, Joined: 1}}
 	close(n.joined)
 	m := &membership.State{Index: 10, Conf: &pb.ConfState{}, Servers: []membership.Server{
@@ -33,10 +33,10 @@ func TestAGuestDoesNotTakeAMembersAddress(t *testing.T) {
 	}
 }
 
-// The founder's own line had 0.0.0.0, and so have the members. One that was added later
-// reaches it where it connects from.
-func TestAMemberWithoutAnAddressIsReachedWhereItConnectsFrom(t *testing.T) {
-	to := &roadSign{}
+// The founder listed itself as 0.0.0.0, so the roster has that address. A member that joined later
+// must use the address from which the founder connects.
+func TestWildcardAddressIsReplacedByObservedAddress(t *testing.T) {
+	to := &addressRecorder{}
 	n := &Node{cfg: Config{Number: 4}, joined: make(chan struct{}), roster: newRoster(), id: membership.Identity{Cluster: 7, Joined: 9}}
 	close(n.joined)
 	m := &membership.State{Index: 10, Conf: &pb.ConfState{}, Servers: []membership.Server{
@@ -60,30 +60,30 @@ func TestAMemberWithoutAnAddressIsReachedWhereItConnectsFrom(t *testing.T) {
 	}
 }
 
-// The leader was removed and added again. A new member knows only the founders, and must
+// The leader was removed and added again. A new member, whose roster has only the founders, must
 // accept its messages.
-func TestANewMemberHearsAFounderThatCameBack(t *testing.T) {
+func TestNewMemberAcceptsReaddedFounder(t *testing.T) {
 	n := &Node{cfg: Config{Number: 3}, joined: make(chan struct{}), roster: newRoster(), id: membership.Identity{Cluster: 7, Joined: 420}}
 	close(n.joined)
 	founders := &membership.State{Index: 1, Conf: &pb.ConfState{}, Servers: []membership.Server{{Number: 2, Directory: 22, RaftID: 102}, {Number: 3, Directory: 33, RaftID: 103}}}
 	n.roster.set(founders)
 	back := Credentials{Cluster: 7, Number: 2, Directory: 22, Member: 202, Joined: 400}
 	if !n.acceptsRaft(back) {
-		t.Error("raft does not hear the founder that came back")
+		t.Error("messages from the re-added founder are rejected")
 	}
 	founders.Index = 500
 	if n.acceptsRaft(back) {
-		t.Error("raft hears one by a number that is not the member's")
+		t.Error("messages with the wrong Raft ID are accepted")
 	}
 }
 
-// A roadSign is a transport that knows where to send, and sends nothing.
-type roadSign struct{ members []Member }
+// An addressRecorder is a transport that records its address list and sends nothing.
+type addressRecorder struct{ members []Member }
 
-func (r *roadSign) SetMembers(m []Member)             { r.members = m }
-func (*roadSign) Run(context.Context, Receiver) error { return nil }
-func (*roadSign) SendRaft(int, *pb.Message)           {}
-func (*roadSign) SendFrame(int, []byte)               {}
-func (*roadSign) SendSnapshot(context.Context, int, func(Part) (io.ReadCloser, error)) error {
+func (r *addressRecorder) SetMembers(m []Member)             { r.members = m }
+func (*addressRecorder) Run(context.Context, Receiver) error { return nil }
+func (*addressRecorder) SendRaft(int, *pb.Message)           {}
+func (*addressRecorder) SendFrame(int, []byte)               {}
+func (*addressRecorder) SendSnapshot(context.Context, int, func(Part) (io.ReadCloser, error)) error {
 	return nil
 }

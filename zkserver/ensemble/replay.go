@@ -11,16 +11,17 @@ import (
 	"github.com/mwqueue/mw/zkserver/wal"
 )
 
-// replayBytes is about how much of the log is read at a time.
+// replayBytes is the approximate size of each read during log replay.
 const replayBytes = 8 << 20
 
-// Replay applies the log of a stopped member to the machine, without raft, and gives the time
-// of the last batch in ms since 1970. It only reads the directory. The error is one line.
+// Replay applies a stopped member's log to the machine, without Raft, and returns the time of the
+// last batch in Unix milliseconds. It does not modify the directory. An error's text is a single
+// line.
 //
-// The log is applied to its end, as if this member had won the next election. Its commit index
-// is no place to stop: a command is acknowledged before the members write that it is committed,
-// and before followers hear of it. So the machine may also get commands that were never
-// committed, and that the other members have dropped.
+// Replay applies the whole log, as if this member had won the next election. Stopping at the stored
+// commit index could lose acknowledged commands, because that index is persisted and replicated
+// lazily. The machine may therefore also receive commands that were never committed and that the
+// other members have dropped.
 func Replay(ctx context.Context, cfg Config) (time int64, err error) {
 	cfg, err = cfg.withDefaults()
 	if err != nil {
@@ -48,7 +49,7 @@ func Replay(ctx context.Context, cfg Config) (time int64, err error) {
 	a := &applier{
 		machine: n.cfg.Machine, log: n.cfg.Log, Position: start, startTerm: math.MaxUint64,
 		backlog: n.backlog, roster: n.roster, checkVersion: n.cfg.checkVersion, listVersion: n.cfg.ListVersion,
-		snapshots: snapshot.NewStore(n.storage, n.roster.get, math.MaxInt64, math.MaxInt64, n.cfg.Log), // writes none
+		snapshots: snapshot.NewStore(n.storage, n.roster.get, math.MaxInt64, math.MaxInt64, n.cfg.Log), // never takes a snapshot
 	}
 	if err := a.replay(ctx, n.storage, end); err != nil {
 		return 0, err
@@ -56,16 +57,16 @@ func Replay(ctx context.Context, cfg Config) (time int64, err error) {
 	return a.Time, nil
 }
 
-// A LogEnd is the last entry in the log of a data directory. Among more than half of the
-// voters, the one with the highest Term, and then the highest Index, has every command that was
-// acknowledged: raft elects by this rule (section 5.4.1 of its paper). A voter that has lost its
-// directory does not count, and during a change it takes more than half of both lists.
+// A LogEnd identifies the last log entry in a data directory. In any majority of the voters, the
+// voter with the highest Term, and then the highest Index, has every acknowledged command. This is
+// Raft's election restriction (Raft paper §5.4.1). A voter that has lost its directory does not
+// count. Joint consensus needs a majority of both configurations.
 type LogEnd struct {
 	Term, Index uint64 // 0 if the log is empty
-	Member      bool   // the directory is that of a member, and not of a standalone server
+	Member      bool   // the directory belongs to an ensemble member, not to a standalone server
 }
 
-// ReadLogEnd reads the directory, on which no node may run. cfg needs only Dir.
+// ReadLogEnd returns the end of the log in a data directory that is not in use. cfg needs only Dir.
 func ReadLogEnd(cfg Config) (end LogEnd, err error) {
 	log, err := wal.OpenReadOnly(wal.Options{Dir: cfg.Dir, FS: cfg.FS, SegmentBytes: cfg.SegmentBytes})
 	if err != nil {
@@ -83,8 +84,8 @@ func ReadLogEnd(cfg Config) (end LogEnd, err error) {
 	return end, err
 }
 
-// IsMember reports whether a data directory is that of a member, and not of a standalone
-// server. No node may run on it.
+// IsMember reports whether a data directory belongs to an ensemble member rather than a standalone
+// server. The directory must not be in use.
 func IsMember(dir string) (bool, error) {
 	end, err := ReadLogEnd(Config{Dir: dir})
 	return end.Member, err

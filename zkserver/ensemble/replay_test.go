@@ -9,24 +9,24 @@ import (
 	"github.com/mwqueue/mw/zkserver/wal/waltest"
 )
 
-// TestReplayGivesWhatAStartWouldAndChangesNothing replays the directory of a node that was
-// stopped, killed, or lost power, with and without snapshots.
-func TestReplayGivesWhatAStartWouldAndChangesNothing(t *testing.T) {
+// TestReplayMatchesRestartAndIsReadOnly replays a node's directory after a clean stop, a kill and a
+// power cut, with and without snapshots.
+func TestReplayMatchesRestartAndIsReadOnly(t *testing.T) {
 	stops := map[string]func(*waltest.Disk, func() error) *waltest.Disk{
-		"in order":  func(d *waltest.Disk, stop func() error) *waltest.Disk { stop(); return d },
-		"killed":    func(d *waltest.Disk, _ func() error) *waltest.Disk { return d.Kill() },
-		"power cut": func(d *waltest.Disk, _ func() error) *waltest.Disk { return d.PowerCut() },
+		"clean stop": func(d *waltest.Disk, stop func() error) *waltest.Disk { stop(); return d },
+		"killed":     func(d *waltest.Disk, _ func() error) *waltest.Disk { return d.Kill() },
+		"power cut":  func(d *waltest.Disk, _ func() error) *waltest.Disk { return d.PowerCut() },
 	}
 	for name, end := range stops {
 		for _, count := range []int{0, 5, 70} {
 			disk := waltest.New(uint64(count))
-			n, m, stop := start(t, often(disk))
+			n, m, stop := start(t, frequentSnapshots(disk))
 			acknowledged := work(t, n, m, count)
 			disk = end(disk, stop)
 			before := files(t, disk)
 
 			replayed := newMachine()
-			cfg := often(disk)
+			cfg := frequentSnapshots(disk)
 			cfg.Machine = replayed
 			ms, err := ensemble.Replay(t.Context(), cfg)
 			if err != nil {
@@ -48,7 +48,7 @@ func TestReplayGivesWhatAStartWouldAndChangesNothing(t *testing.T) {
 				t.Errorf("%s: %d commands, want %d", name, len(got), len(acknowledged))
 			}
 
-			again, there, _ := start(t, often(disk))
+			again, there, _ := start(t, frequentSnapshots(disk))
 			<-again.Ready()
 			if got, want := replayed.list(), there.list(); !slices.Equal(got, want) {
 				t.Errorf("%s: %d commands, a start has %d", name, len(got), len(want))
@@ -58,7 +58,7 @@ func TestReplayGivesWhatAStartWouldAndChangesNothing(t *testing.T) {
 	}
 }
 
-// files gives the files of the data directory, without the lock.
+// files returns the contents of the data directory, except for the lock file.
 func files(t *testing.T, disk *waltest.Disk) map[string][]byte {
 	t.Helper()
 	names, err := disk.ReadDir(dir)
@@ -84,14 +84,14 @@ func TestReplayRefusesADirectoryInUseOrNew(t *testing.T) {
 	}
 }
 
-// The entry with which members begin to write a later version is in the log.
+// The log contains the entry that upgrades the format version.
 func TestReplayReadsTheLogOfALaterVersion(t *testing.T) {
 	disk := waltest.New(1)
-	cfg := often(disk)
+	cfg := frequentSnapshots(disk)
 	cfg.Version = 2
 	n, m, _ := start(t, cfg)
 	work(t, n, m, 5)
-	cfg = often(disk.Kill())
+	cfg = frequentSnapshots(disk.Kill())
 	cfg.Version, cfg.Machine = 2, newMachine()
 	if _, err := ensemble.Replay(t.Context(), cfg); err != nil {
 		t.Error(err)

@@ -5,15 +5,17 @@ import (
 	"fmt"
 	"io"
 
+	pb "go.etcd.io/raft/v3/raftpb"
+
 	"github.com/mwqueue/mw/zkserver/ensemble/membership"
 	"github.com/mwqueue/mw/zkserver/ensemble/snapshot"
 	"github.com/mwqueue/mw/zkserver/wal"
 )
 
-const bootstrapTerm = 1 // of membership.BootstrapIndex
+const bootstrapTerm = 1 // term of the entry at membership.BootstrapIndex
 
-// restore restores the machine and the roster from the newest good snapshot. Without one the
-// machine stays empty, the members are the founders, and the log must be complete.
+// restore restores the machine and the roster from the newest intact snapshot. If there is none,
+// the machine stays empty, the members are the founders, and the log must be complete.
 func (n *Node) restore() (snapshot.Position, error) {
 	ids, err := n.wal.Snapshots()
 	if err != nil {
@@ -39,7 +41,7 @@ func (n *Node) restore() (snapshot.Position, error) {
 		n.roster.set(m.Members)
 		break
 	}
-	if err := n.checkReach(start); err != nil {
+	if err := n.checkLogContinues(start); err != nil {
 		return snapshot.Position{}, err
 	}
 	if n.wal.ReadOnly() {
@@ -56,7 +58,8 @@ func (n *Node) restore() (snapshot.Position, error) {
 	return start, n.wal.Truncate(n.truncateAt(start))
 }
 
-// restoreSnapshot restores the machine from a file. After an error the machine is as it was.
+// restoreSnapshot restores the machine from a snapshot file. After an error, the machine is
+// unchanged.
 func (n *Node) restoreSnapshot(id wal.SnapshotID) (snapshot.Meta, error) {
 	r, err := n.wal.OpenSnapshot(id)
 	if err != nil {
@@ -71,7 +74,7 @@ func (n *Node) restoreSnapshot(id wal.SnapshotID) (snapshot.Meta, error) {
 		err = n.cfg.Machine.Restore(r)
 	}
 	if err == nil {
-		_, err = io.Copy(io.Discard, r) // reports damage in what the machine has not read
+		_, err = io.Copy(io.Discard, r) // detects corruption in the part that the machine did not read
 	}
 	if err != nil {
 		return snapshot.Meta{}, fmt.Errorf("restore %s: %w", n.wal.File(id), err)
@@ -79,8 +82,8 @@ func (n *Node) restoreSnapshot(id wal.SnapshotID) (snapshot.Meta, error) {
 	return m, nil
 }
 
-// checkReach makes sure that the log has the next entry for the machine.
-func (n *Node) checkReach(p snapshot.Position) error {
+// checkLogContinues verifies that the log continues from the restored position without a gap.
+func (n *Node) checkLogContinues(p snapshot.Position) error {
 	base, last := n.wal.Bounds()
 	if base > p.Index || last < p.Index {
 		return fmt.Errorf("data directory %s: %w: the log holds entries %d to %d, but the newest good snapshot ends at entry %d",
@@ -93,8 +96,8 @@ func (n *Node) checkReach(p snapshot.Position) error {
 	return nil
 }
 
-// truncateAt gives the entry behind which the log is kept: that of the second newest snapshot,
-// if the log reaches back to it.
+// truncateAt returns the entry up to which the log can be truncated. That is the second newest
+// snapshot's last entry, if the log reaches back that far.
 func (n *Node) truncateAt(restored snapshot.Position) (index, term uint64) {
 	base, _ := n.wal.Bounds()
 	if ids, err := n.wal.Snapshots(); err == nil && len(ids) > 1 && ids[1].Index >= base {
@@ -104,4 +107,91 @@ func (n *Node) truncateAt(restored snapshot.Position) (index, term uint64) {
 		return base, term
 	}
 	return restored.Index, restored.Term
+}
+
+// A snapshot from another member is installed in three steps. Each step is durable before the next
+// begins:
+//
+//	ReceiveSnapshot   transport       writes the file, marked as received
+//	raftlog.Install   append thread   resets the log to continue after the snapshot
+//	restore           apply thread    restores the machine
+//
+// If the process exits before the second step, the next Open completes it in finishInstall.
+
+// Part implements Receiver.
+func (n *Node) Part(from Credentials) Part {
+	if !n.inEnsemble() {
+		return Part{}
+	}
+	return n.snaps.PartFrom(from.Directory)
+}
+
+// errWrongRecipient rejects a snapshot that is addressed to another Raft ID, such as this member's
+// ID from before it lost its directory.
+var errWrongRecipient = errors.New("receive snapshot: addressed to another member")
+
+// ReceiveSnapshot implements Receiver. It writes the snapshot file and then passes the message to
+// Raft.
+func (n *Node) ReceiveSnapshot(from Credentials, r io.Reader) error {
+	if !n.inEnsemble() {
+		return errNotFormed
+	}
+	if !n.acceptsRaft(from) {
+		return errors.New("receive snapshot: the sender is not a member")
+	}
+	h, err := snapshot.ReadHead(r)
+	if err != nil {
+		return fmt.Errorf("receive snapshot: %w", err)
+	}
+	m := h.Message
+	if m.GetType() != pb.MsgSnap || m.GetTo() != n.peers.self || m.GetFrom() != from.Member {
+		return errWrongRecipient
+	}
+	n.peers.learn(m.GetFrom(), from.Number)
+	if err := n.snaps.Receive(from.Directory, h, r); err != nil {
+		return fmt.Errorf("receive snapshot: %w", err)
+	}
+	n.net.put(received{from: from.Number, message: m})
+	return nil
+}
+
+// restore restores the machine from another member's snapshot. It resets the backlog, because the
+// snapshot may contain any of this member's pending commands.
+func (a *applier) restore(s *pb.Snapshot) error {
+	at := s.GetMetadata()
+	a.backlog.reset()
+	m, err := a.load(wal.SnapshotID{Index: at.GetIndex(), Term: at.GetTerm()})
+	if err != nil {
+		return err
+	}
+	a.Position = snapshot.Position{Index: at.GetIndex(), Term: at.GetTerm(), Time: m.Time}
+	m.Members.ListVersion = a.listVersion()
+	a.setMembers(m.Members, nil)
+	a.snapshots.Restored()
+	a.log.Info().Uint64("index", a.Index).Msg("state restored from another member's snapshot")
+	return nil
+}
+
+// finishInstall resets the log if the process exited between receiving a snapshot and installing
+// it. The snapshot is then ahead of the log, which is safe because a snapshot contains only
+// committed entries.
+func (n *Node) finishInstall(id wal.SnapshotID, m snapshot.Meta) error {
+	_, last := n.wal.Bounds()
+	term, err := n.wal.Term(id.Index)
+	if !m.Received || id.Index <= last && (term == id.Term || errors.Is(err, wal.ErrCompacted)) {
+		return nil
+	}
+	if n.wal.ReadOnly() {
+		return fmt.Errorf("data directory %s: the member stopped while installing a snapshot from another member: start it once", n.cfg.Dir)
+	}
+	hard := n.wal.HardState()
+	if hard.Term < id.Term {
+		hard.Term, hard.Vote = id.Term, 0
+	}
+	hard.Commit = id.Index
+	if err := n.wal.Reset(hard, id.Index, id.Term); err != nil {
+		return fmt.Errorf("install snapshot of entry %d: %w", id.Index, err)
+	}
+	n.cfg.Log.Info().Uint64("index", id.Index).Msg("installed snapshot from another member")
+	return nil
 }

@@ -19,8 +19,8 @@ import (
 	"github.com/mwqueue/mw/zkserver/wal/waltest"
 )
 
-// often gives a configuration with a snapshot every few batches.
-func often(disk *waltest.Disk) ensemble.Config {
+// frequentSnapshots returns a configuration that takes a snapshot every 20 batches.
+func frequentSnapshots(disk *waltest.Disk) ensemble.Config {
 	return ensemble.Config{Dir: dir, FS: disk, SegmentBytes: 16 << 10, SnapshotEntries: 20}
 }
 
@@ -35,7 +35,7 @@ func snapshotsOf(disk *waltest.Disk) []string {
 	return slices.DeleteFunc(filesOf(disk), func(s string) bool { return !strings.HasSuffix(s, ".snap") })
 }
 
-// work proposes n commands one by one and returns all that are applied.
+// work proposes count commands one at a time and returns all applied commands.
 func work(t *testing.T, n *ensemble.Node, m *machine, count int) []string {
 	t.Helper()
 	<-n.Ready()
@@ -49,7 +49,7 @@ func work(t *testing.T, n *ensemble.Node, m *machine, count int) []string {
 	return m.list()
 }
 
-// workUntilKept proposes commands until as many snapshots are written as are kept.
+// workUntilKept proposes commands until the directory holds the maximum number of snapshots.
 func workUntilKept(t *testing.T, disk *waltest.Disk, n *ensemble.Node, m *machine, count int) []string {
 	t.Helper()
 	for work(t, n, m, count); len(snapshotsOf(disk)) < 3; {
@@ -58,8 +58,8 @@ func workUntilKept(t *testing.T, disk *waltest.Disk, n *ensemble.Node, m *machin
 	return m.list()
 }
 
-// workUntilTrimmed goes on until the log no longer has all there was: until then it does
-// without snapshots.
+// workUntilTrimmed proposes commands until the first log segment is deleted. From then on, a
+// restart needs a snapshot.
 func workUntilTrimmed(t *testing.T, disk *waltest.Disk, n *ensemble.Node, m *machine) {
 	t.Helper()
 	before := filesOf(disk)
@@ -70,25 +70,25 @@ func workUntilTrimmed(t *testing.T, disk *waltest.Disk, n *ensemble.Node, m *mac
 }
 
 func TestSnapshotsBoundTheDirectory(t *testing.T) {
-	aloneAndAsMember(t, func(t *testing.T, start starter) {
+	forEachSingleVoter(t, func(t *testing.T, start starter) {
 		disk := waltest.New(1)
 		var want []string
 		for range 5 {
-			n, m, stop := start(t, often(disk))
+			n, m, stop := start(t, frequentSnapshots(disk))
 			<-n.Ready()
 			if got := m.list(); !slices.Equal(got, want) {
 				t.Fatalf("%d commands after restart, want %d", len(got), len(want))
 			}
 			for range 50 {
 				want = work(t, n, m, 10)
-				synctest.Wait() // or the work would get ahead of the snapshots beside it, by any amount
+				synctest.Wait() // otherwise the log could run arbitrarily far ahead of the background snapshots
 			}
 			stop()
 			if snaps := snapshotsOf(disk); len(snaps) != 3 {
 				t.Errorf("snapshots: %v", snaps)
 			}
-			// Three snapshots, and the log since the oldest of them: a few batches of
-			// 20. All of the log would be four times as much in the end.
+			// The limit allows three snapshots and the log since the oldest snapshot. An
+			// untruncated log would eventually be four times as large.
 			snapshot := int64(len(want) * 30)
 			if limit := 3*snapshot + 24*(16<<10); disk.Used() > limit {
 				t.Errorf("%d bytes used, want no more than %d", disk.Used(), limit)
@@ -99,7 +99,7 @@ func TestSnapshotsBoundTheDirectory(t *testing.T) {
 
 func TestBadSnapshotCostsOnlyALongerReplay(t *testing.T) {
 	disk := waltest.New(1)
-	n, m, stop := start(t, often(disk))
+	n, m, stop := start(t, frequentSnapshots(disk))
 	want := workUntilKept(t, disk, n, m, 200)
 	stop()
 	snaps := snapshotsOf(disk)
@@ -107,7 +107,7 @@ func TestBadSnapshotCostsOnlyALongerReplay(t *testing.T) {
 	for _, at := range []int{3, 50, 70, len(disk.Bytes(newest)) - 1} {
 		d := disk.Clone()
 		d.Bytes(newest)[at] ^= 1
-		n, m, stop := start(t, often(d))
+		n, m, stop := start(t, frequentSnapshots(d))
 		<-n.Ready()
 		if got := m.list(); !slices.Equal(got, want) {
 			t.Fatalf("byte %d: %d commands, want %d", at, len(got), len(want))
@@ -120,7 +120,7 @@ func TestBadSnapshotCostsOnlyALongerReplay(t *testing.T) {
 		}
 		want := work(t, n, m, 100)
 		stop()
-		n, m, stop = start(t, often(d))
+		n, m, stop = start(t, frequentSnapshots(d))
 		<-n.Ready()
 		if !slices.Equal(m.list(), want) {
 			t.Errorf("byte %d: lost commands after the fall-back", at)
@@ -131,14 +131,14 @@ func TestBadSnapshotCostsOnlyALongerReplay(t *testing.T) {
 
 func TestOnlyBadSnapshotsAreRefused(t *testing.T) {
 	disk := waltest.New(1)
-	n, m, stop := start(t, often(disk))
+	n, m, stop := start(t, frequentSnapshots(disk))
 	workUntilTrimmed(t, disk, n, m)
 	stop()
 	for _, name := range snapshotsOf(disk) {
 		disk.Bytes(dir + "/" + name)[60] ^= 1
 	}
 	before, _ := disk.ReadDir(dir)
-	cfg := often(disk)
+	cfg := frequentSnapshots(disk)
 	cfg.Machine = newMachine()
 	_, err := ensemble.Open(cfg)
 	if !errors.Is(err, wal.ErrDamaged) || !strings.Contains(err.Error(), dir) || strings.Contains(err.Error(), "\n") {
@@ -152,7 +152,7 @@ func TestOnlyBadSnapshotsAreRefused(t *testing.T) {
 
 func TestMissingSnapshotsAreRefused(t *testing.T) {
 	disk := waltest.New(1)
-	n, m, stop := start(t, often(disk))
+	n, m, stop := start(t, frequentSnapshots(disk))
 	workUntilTrimmed(t, disk, n, m)
 	stop()
 	for _, name := range snapshotsOf(disk) {
@@ -165,7 +165,7 @@ func TestMissingSnapshotsAreRefused(t *testing.T) {
 	}
 }
 
-// A discarding machine counts the captures that it was told to discard.
+// A discarding machine counts how many captures were written and how many were discarded.
 type discarding struct {
 	*machine
 	captured, discarded, written atomic.Int32
@@ -188,12 +188,12 @@ func (d discardable) WriteTo(w io.Writer) (int64, error) {
 
 func (d discardable) Discard() { d.of.discarded.Add(1) }
 
-// A full disk may not even take the beginning of the file. Then the machine must be told
-// that the state is not needed.
+// On a full disk, even creating the snapshot file may fail. The captured state must then be
+// discarded.
 func TestCaptureThatIsNotWrittenIsDiscarded(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		disk := waltest.New(1)
-		cfg := often(disk)
+		cfg := frequentSnapshots(disk)
 		m := &discarding{machine: newMachine()}
 		cfg.Machine = m
 		n, err := ensemble.Open(cfg)
@@ -220,11 +220,11 @@ func TestCaptureThatIsNotWrittenIsDiscarded(t *testing.T) {
 	})
 }
 
-// Without space for a snapshot the log grows on. With space again it is truncated.
-func TestSnapshotWithoutRoomIsTriedAgain(t *testing.T) {
+// Without space for a snapshot, the log keeps growing. It is truncated once space is available.
+func TestSnapshotIsRetriedAfterFullDisk(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		disk := waltest.New(1)
-		n, m, stop := start(t, often(disk))
+		n, m, stop := start(t, frequentSnapshots(disk))
 		work(t, n, m, 100)
 		synctest.Wait()
 		disk.SetCapacity(disk.Used() + 1)
@@ -237,12 +237,12 @@ func TestSnapshotWithoutRoomIsTriedAgain(t *testing.T) {
 			if err := m.wait(t.Context(), have+1); err != nil {
 				t.Fatal(err)
 			}
-			synctest.Wait() // so small a segment is full before the log has found that there is no room for the next
+			synctest.Wait() // otherwise the small segment fills up before preallocation detects the full disk
 		}
 		disk.SetCapacity(0)
 		want := m.list()
 		stop()
-		n, m, stop = start(t, often(disk))
+		n, m, stop = start(t, frequentSnapshots(disk))
 		<-n.Ready()
 		if !slices.Equal(m.list(), want) {
 			t.Errorf("%d commands, want %d", len(m.list()), len(want))
@@ -255,9 +255,9 @@ func TestSnapshotWithoutRoomIsTriedAgain(t *testing.T) {
 	})
 }
 
-// The log alone may fill the disk long before a snapshot is due. Then one is taken, and
-// the log before it is dropped.
-func TestLogThatFillsTheDiskMakesRoom(t *testing.T) {
+// The log may fill the disk long before a snapshot is due. The node then takes a snapshot early and
+// truncates the log.
+func TestFullDiskTriggersSnapshot(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		disk := waltest.New(1)
 		cfg := ensemble.Config{Dir: dir, FS: disk, SegmentBytes: 64 << 10}
@@ -265,7 +265,7 @@ func TestLogThatFillsTheDiskMakesRoom(t *testing.T) {
 		<-n.Ready()
 		disk.SetCapacity(300 << 10)
 		data, refused := bytes.Repeat([]byte("x"), 10<<10), 0
-		m.forget = true // so that the state stays small
+		m.forget = true // keeps the state small
 		for i := range 200 {
 			for start := time.Now(); ; time.Sleep(time.Second) {
 				err := n.Propose(t.Context(), uint64(i), data)
@@ -289,24 +289,23 @@ func TestLogThatFillsTheDiskMakesRoom(t *testing.T) {
 	})
 }
 
-// Even if the disk has no space for a new snapshot, the existing ones allow the log to be
-// truncated.
+// Even without space for a new snapshot, the existing snapshots allow the log to be truncated.
 func TestLogIsCutAtTheNewestSnapshotIfTheDiskIsFull(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		disk := waltest.New(1)
-		cfg := often(disk)
+		cfg := frequentSnapshots(disk)
 		n, m, stop := start(t, cfg)
 		for range 60 {
 			work(t, n, m, 5)
-			synctest.Wait() // for the snapshot
+			synctest.Wait() // waits for the snapshot
 		}
 		stop()
 
-		cfg.SnapshotEntries = 0 // no more by count
+		cfg.SnapshotEntries = 0 // effectively disables snapshots by entry count
 		n, m, stop = start(t, cfg)
 		<-n.Ready()
 		synctest.Wait()
-		disk.SetCapacity(disk.Used()) // none for one more snapshot
+		disk.SetCapacity(disk.Used()) // leaves no space for another snapshot
 		for range 100 {
 			for start := time.Now(); ; time.Sleep(time.Second) {
 				err := n.Propose(t.Context(), 1, []byte("a small one"))

@@ -7,79 +7,82 @@ import (
 	pb "go.etcd.io/raft/v3/raftpb"
 )
 
-// A member whose directory is an older copy, or whose disk has lost what was synced, has
-// forgotten votes and entries that others rely on, and does not know it. Two things show it:
+// If a member's directory is an old copy, or its disk has lost synced data, the member has silently
+// lost votes and entries that other members rely on. There are two symptoms:
 //
-//   - a heartbeat tells a member what it has acknowledged, and its log ends before that;
-//   - the leader has another entry where this member has applied one: the others went on
-//     without it, since too many of them had forgotten it.
+//   - A heartbeat's commit index, which the member must have acknowledged, is beyond the end of its
+//     log.
+//   - The leader's entry at some index differs from the entry that this member has applied. Too
+//     many other members lost that entry, and the ensemble continued without it.
 //
-// Then the node ends with ErrStaleDirectory, and marks the directory. Nothing shows it to a
-// leader that was elected since.
+// In both cases, the node marks the directory and stops with ErrStaleDirectory. A leader that was
+// elected after the loss cannot detect it.
 
-// findStale looks for such a proof in a message, and says what is wrong. Raft itself would
-// panic, or notice nothing.
-func (l *loop) findStale(m *pb.Message) (why string) {
+// findStale checks a message for evidence that the data directory is stale. It returns a
+// description of the problem, or "". Raft itself would either panic or miss the problem.
+func (l *loop) findStale(m *pb.Message) (reason string) {
 	switch m.GetType() {
 	case pb.MsgHeartbeat:
-		return l.hasForgotten(m)
+		return l.checkLostEntries(m)
 	case pb.MsgApp:
-		why = l.contradicts(m, m.GetIndex(), m.GetLogTerm())
+		reason = l.checkConflict(m, m.GetIndex(), m.GetLogTerm())
 		for _, e := range m.GetEntries() {
-			if why != "" || e.GetIndex() > l.committedHere() {
+			if reason != "" || e.GetIndex() > l.localCommit() {
 				break
 			}
-			why = l.contradicts(m, e.GetIndex(), e.GetTerm())
+			reason = l.checkConflict(m, e.GetIndex(), e.GetTerm())
 		}
 	case pb.MsgSnap:
 		at := m.GetSnapshot().GetMetadata()
-		why = l.contradicts(m, at.GetIndex(), at.GetTerm())
+		reason = l.checkConflict(m, at.GetIndex(), at.GetTerm())
 	}
-	return why
+	return reason
 }
 
-// hasForgotten looks at a heartbeat. Its commit index is never above what this member has
-// acknowledged, and so had on its disk. A tail that was lost in a power cut had not been
-// acknowledged.
-func (l *loop) hasForgotten(m *pb.Message) string {
+// checkLostEntries checks a heartbeat for evidence of lost entries. A heartbeat's commit index
+// never exceeds the index that this member has acknowledged as durable. A torn tail after a power
+// cut does not trigger the check, because it was never acknowledged.
+func (l *loop) checkLostEntries(m *pb.Message) string {
 	_, last := l.storage.Log.Bounds()
 	if m.GetCommit() <= last {
 		return ""
 	}
-	return fmt.Sprintf("member %d has acknowledged entries up to %d, and its log ends at entry %d: this is an older copy of its directory, or the disk has lost what it had: empty it, and the others give the member what they have",
+	return fmt.Sprintf("member %d has acknowledged entries up to %d, but its log ends at entry %d: the directory is an old copy, or the disk has lost data: empty the directory, and the member will resync from the others",
 		l.peers.number, m.GetCommit(), last)
 }
 
-// committedHere gives the last entry that is known to be committed as it is on this disk. The
-// disk may hold other entries behind it, which the leader is about to replace.
-func (l *loop) committedHere() uint64 { return max(l.replayed, l.reads.applied) }
+// localCommit returns the index up to which the local log is known to hold committed entries. The
+// leader may still overwrite later entries.
+func (l *loop) localCommit() uint64 { return max(l.startCommit, l.reads.applied) }
 
-// contradicts reports whether the leader has another entry where this member's is committed.
-// Only a leader of an earlier term may, unless committed entries were lost.
-func (l *loop) contradicts(m *pb.Message, index, term uint64) string {
-	if m.GetTerm() < l.term || index > l.committedHere() {
+// checkConflict describes the problem if the leader's entry at index differs from a locally
+// committed entry, and returns "" otherwise. Only a leader of an earlier term can differ, unless
+// committed entries were lost.
+func (l *loop) checkConflict(m *pb.Message, index, term uint64) string {
+	if m.GetTerm() < l.term || index > l.localCommit() {
 		return ""
 	}
 	own, err := l.storage.Term(index)
-	if err != nil || own == term { // the terms of dropped entries are not known
+	if err != nil || own == term { // the terms of compacted entries are unknown
 		return ""
 	}
 	from, _ := l.peers.numberOf(m.GetFrom())
-	return fmt.Sprintf("entry %d was committed here with term %d, and member %d leads with one of term %d: the others have gone on without what member %d knew: take a backup if what only it has is to be kept, then empty the directory, and the others give the member what they have",
+	return fmt.Sprintf("entry %d was committed here in term %d, but the leader, member %d, has it in term %d: the ensemble has continued without data that member %d has: take a backup if you need that data, then empty the directory, and the member will resync from the others",
 		index, own, from, term, l.peers.number)
 }
 
-// markStale marks the directory for good, and gives the error to end with.
-func (n *Node) markStale(why string) error {
-	err := staleError(n.cfg.Dir, why)
+// markStale permanently marks the data directory as stale, and returns the error that stops the
+// node.
+func (n *Node) markStale(reason string) error {
+	err := staleError(n.cfg.Dir, reason)
 	id := n.id
-	id.Stale = why
+	id.Stale = reason
 	if marking := n.wal.SetIdentity(id.Encode()); marking != nil {
 		err = errors.Join(err, fmt.Errorf("mark the directory: %w", marking))
 	}
 	return err
 }
 
-func staleError(dir, why string) error {
-	return fmt.Errorf("data directory %s: %w: %s", dir, ErrStaleDirectory, why)
+func staleError(dir, reason string) error {
+	return fmt.Errorf("data directory %s: %w: %s", dir, ErrStaleDirectory, reason)
 }

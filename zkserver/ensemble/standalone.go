@@ -15,54 +15,55 @@ import (
 	"github.com/mwqueue/mw/zkserver/wal"
 )
 
-// maxUnapplied is how many entries of a standalone server may wait on the disk while others are
-// being applied. Then the writer waits for the machine.
+// maxUnapplied is the number of durable but unapplied entries at which a standalone server's writer
+// waits for the machine.
 const maxUnapplied = 16
 
-// A standalone takes the place of raft and its loop in a server that runs alone: there an entry
-// is committed when it is on the disk. It writes the log that raft writes for an only voter, a
-// new term at each start, so that the server can become a member later.
+// A standalone replaces Raft and its loop in a standalone server, where an entry is committed as
+// soon as it is durable. It writes the same log as a single Raft voter, with a new term at each
+// start, so the server can become an ensemble member later. It has two goroutines:
 //
-//	writer  backlog -> entry -> disk. What arrives during one sync is written with the next.
-//	        It applies, too, after a small batch and when the backlog is empty: to wake another
-//	        thread costs more. After a small batch it may wait for more commands: see gather.go.
-//	helper  applies during a sync, and serves readers and snapshots
+//   - The writer turns the backlog into entries and writes them with group commit. After a small
+//     batch, or when the backlog is empty, it also applies the entries, which is cheaper than
+//     waking another goroutine. After a small batch it may wait for more commands: see
+//     group_commit_delay.go.
+//   - The helper applies entries during a sync, and serves ReadIndex calls and snapshot requests.
 type standalone struct {
-	id          uint64 // raft ID
+	id          uint64 // Raft ID
 	appender    *appender
 	backlog     *backlog
-	reads       *reads
+	reads       *readIndexQueue
 	roster      *roster
 	batchLimit  int               // bytes
 	inlineBytes int               // see Config.InlineBytes
 	raiseTo     uint8             // see Config.RaiseTo
-	lead        func(term uint64) // is called when the term begins
+	lead        func(term uint64) // called when the term begins
 
-	markDue atomic.Bool // the writer is to write the log's watermark
+	markDue atomic.Bool // asks the writer to write the log's watermark
 
 	// The writer owns these fields.
-	term      uint64      // 0 until the log of earlier terms is applied
-	last      uint64      // index of the last entry made
-	time      int64       // of the last batch, ms
+	term      uint64      // 0 until the entries of earlier terms are applied
+	last      uint64      // index of the last entry created
+	time      int64       // time of the last batch, in Unix milliseconds
 	several   bool        // the last batch had several commands
-	unwritten group       // has entries only while the disk is full
+	unwritten group       // keeps entries between turns only while the disk is full
 	alarm     *time.Timer // wakes the writer
-	gatherer  gatherer
+	delay     commitDelay
 
 	mu        sync.Mutex    // protects unapplied
-	unapplied []*pb.Entry   // on the disk, oldest first
-	wake      chan struct{} // has a token when the helper is to apply them
+	unapplied []*pb.Entry   // durable entries, oldest first
+	wake      chan struct{} // signals the helper to apply the unapplied entries
 
-	// free has a token while no thread uses the machine. The one that takes it owns the
-	// fields below until it puts it back.
+	// free is a semaphore that holds a token while the machine is idle. The goroutine that takes
+	// the token owns the fields below until it returns the token.
 	free    chan struct{}
 	applier *applier
-	spent   []*pb.Entry // its memory is used again
-	failed  error       // why the machine must not be used any more
+	spent   []*pb.Entry // reused buffer
+	failed  error       // the error that made the machine unusable
 }
 
-// runWriter writes until ctx ends or the disk fails. Whatever it waits for comes through one
-// channel: a select would lie between each request and its sync.
+// runWriter writes until ctx is done or the disk fails. All wake-ups arrive on one channel, because
+// a select would add latency between each request and its sync.
 func (s *standalone) runWriter(ctx context.Context) error {
 	defer context.AfterFunc(ctx, s.wakeWriter)()
 	s.alarm = time.AfterFunc(fullRetry, s.wakeWriter)
@@ -90,8 +91,8 @@ func (s *standalone) runWriter(ctx context.Context) error {
 
 func (s *standalone) wakeWriter() { signal(s.backlog.wake) }
 
-// turn writes until the backlog is empty or the disk is full, and sees to it that all of that
-// is applied.
+// turn writes until the backlog is empty or the disk is full. It applies the written entries or
+// passes them to the helper.
 func (s *standalone) turn(ctx context.Context) error {
 	if s.term == 0 {
 		if err := s.beginTerm(ctx); err != nil {
@@ -115,19 +116,18 @@ func (s *standalone) turn(ctx context.Context) error {
 			break
 		}
 		if small {
-			written, waiting := s.backlog.underWay(), s.backlog.waiting()
+			written, waiting := s.backlog.inFlight(), s.backlog.waiting()
 			if err := s.applyIfFree(ctx); err != nil {
 				return err
 			}
-			answered := written - s.backlog.underWay()
-			s.gather(s.gatherer.plan(answered, waiting, time.Since(began)))
+			answered := written - s.backlog.inFlight()
+			s.awaitCommands(s.delay.plan(answered, waiting, time.Since(began)))
 		}
 	}
 	return s.applyIfFree(ctx)
 }
 
-// applyIfFree applies all that is on the disk, or leaves that to the helper if the helper has the
-// machine.
+// applyIfFree applies all durable entries. If the machine is busy, it wakes the helper instead.
 func (s *standalone) applyIfFree(ctx context.Context) error {
 	select {
 	case <-s.free:
@@ -139,8 +139,8 @@ func (s *standalone) applyIfFree(ctx context.Context) error {
 	}
 }
 
-// beginTerm applies the log, and makes the first entries of the next term: an empty one, as
-// every leader does, and one that raises the version if this program is a later one.
+// beginTerm replays the log and creates the first entries of the next term. Like any Raft leader,
+// it starts with an empty entry. A second entry upgrades the format version if necessary.
 func (s *standalone) beginTerm(ctx context.Context) error {
 	<-s.free
 	defer signal(s.free)
@@ -158,7 +158,8 @@ func (s *standalone) beginTerm(ctx context.Context) error {
 	return nil
 }
 
-// nextBatch makes an entry of the first commands of the backlog. ok is false if there are none.
+// nextBatch creates an entry from the oldest waiting commands. It returns false if no command is
+// waiting.
 func (s *standalone) nextBatch() (ok bool) {
 	batch := s.backlog.peek(s.term, s.batchLimit)
 	if len(batch) == 0 {
@@ -167,11 +168,11 @@ func (s *standalone) nextBatch() (ok bool) {
 	s.several = len(batch) > 1
 	s.time = max(s.time, time.Now().UnixMilli())
 	s.add(commands.EncodeBatch(s.term, s.time, batch))
-	s.backlog.sent(len(batch), batch[0].Origin, s.term)
+	s.backlog.markSent(len(batch), batch[0].Origin, s.term)
 	return true
 }
 
-// add makes the next entry. The commit index is written with it, in one piece.
+// add creates the next entry. The commit index is written atomically with the entry.
 func (s *standalone) add(data []byte) {
 	s.last++
 	s.unwritten.entries = append(s.unwritten.entries, &pb.Entry{Index: new(s.last), Term: &s.term, Data: data})
@@ -180,7 +181,7 @@ func (s *standalone) add(data []byte) {
 
 func (s *standalone) waitsForSpace() bool { return len(s.unwritten.entries) > 0 }
 
-// write makes the unwritten entries durable, as far as the disk has space.
+// write makes the unwritten entries durable, as far as disk space allows.
 func (s *standalone) write() error {
 	entries := s.unwritten.entries
 	if _, err := s.appender.write(&s.unwritten); err != nil {
@@ -192,18 +193,18 @@ func (s *standalone) write() error {
 	return nil
 }
 
-// behind gives how many entries are on the disk that nobody has begun to apply.
+// behind returns the number of durable entries that no goroutine has started to apply.
 func (s *standalone) behind() int {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	return len(s.unapplied)
 }
 
-// runHelper applies what the writer leaves to it, and does for readers and snapshots what the
-// apply thread of a member does, until ctx ends.
+// runHelper applies the entries that the writer has not applied, and serves ReadIndex calls and
+// snapshot requests, until ctx is done.
 func (s *standalone) runHelper(ctx context.Context) error {
 	a := s.applier
-	tick := beat.NewTicker(markEvery)
+	tick := beat.NewTicker(watermarkInterval)
 	defer tick.Stop()
 	for {
 		var then func()
@@ -231,8 +232,8 @@ func (s *standalone) runHelper(ctx context.Context) error {
 	}
 }
 
-// catchUp applies all that is on the disk, when any other thread has finished with the machine.
-// Then it calls a function, unless that is nil, during which nothing is applied.
+// catchUp waits until the machine is idle and applies all durable entries. If then is not nil,
+// catchUp calls it before releasing the machine.
 func (s *standalone) catchUp(ctx context.Context, then func()) error {
 	<-s.free
 	defer signal(s.free)
@@ -243,7 +244,7 @@ func (s *standalone) catchUp(ctx context.Context, then func()) error {
 	return nil
 }
 
-// applyWritten applies all that is on the disk. The caller has the token of free.
+// applyWritten applies all durable entries. The caller must hold the token from s.free.
 func (s *standalone) applyWritten(ctx context.Context) error {
 	if s.failed != nil {
 		return s.failed

@@ -2,6 +2,7 @@ package ensemble_test
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"slices"
 	"strings"
@@ -15,7 +16,7 @@ import (
 	"github.com/mwqueue/mw/zkserver/wal/waltest"
 )
 
-// A gatedMachine applies batches with commands only once its gate is closed.
+// A gatedMachine blocks batches with commands until the gate channel is closed.
 type gatedMachine struct {
 	*machine
 	gate chan struct{}
@@ -28,9 +29,9 @@ func (m gatedMachine) Apply(b ensemble.Batch) {
 	m.machine.Apply(b)
 }
 
-// While the machine stands still a standalone server writes on, but only so far ahead. A reader waits
-// for all of that.
-func TestServerAloneWritesOnlySoFarAheadOfItsMachine(t *testing.T) {
+// While the machine is blocked, a standalone server keeps writing, up to a limit. ReadIndex waits
+// for all written entries.
+func TestStandaloneLimitsUnappliedEntries(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		disk, m := waltest.New(1), gatedMachine{newMachine(), make(chan struct{})}
 		n, err := ensemble.Open(ensemble.Config{Dir: dir, FS: disk, SegmentBytes: 1 << 20, Machine: m})
@@ -73,19 +74,20 @@ func TestServerAloneWritesOnlySoFarAheadOfItsMachine(t *testing.T) {
 	})
 }
 
-// A heldServer is a standalone server whose syncs each wait for finish, and whose machine waits for its hold.
+// A heldServer is a standalone server in which each sync waits for finish, and Apply waits for the
+// machine's hold channel.
 type heldServer struct {
 	node    *ensemble.Node
 	machine *machine
 	finish  chan struct{}
-	writes  atomic.Int32 // that have begun
+	writes  atomic.Int32 // number of writes started
 }
 
 func startHeld(t *testing.T, inlineBytes int) *heldServer {
 	disk, s := waltest.New(1), &heldServer{finish: make(chan struct{})}
 	s.node, s.machine, _ = start(t, ensemble.Config{Dir: dir, FS: disk, SegmentBytes: 64 << 10, InlineBytes: inlineBytes})
 	<-s.node.Ready()
-	synctest.Wait() // the spare segment is there
+	synctest.Wait() // waits for the spare segment
 	disk.Inject(func(op waltest.Op, _ string) error {
 		if op == waltest.OpSync {
 			s.writes.Add(1)
@@ -99,8 +101,8 @@ func startHeld(t *testing.T, inlineBytes int) *heldServer {
 	return s
 }
 
-// writesFor proposes each command during the write of the one before, and gives how many writes have begun when that
-// has ended.
+// writesFor proposes each command during the previous command's write. For each command, it returns
+// the number of writes that have started once the previous write is done.
 func (s *heldServer) writesFor(t *testing.T, commands []string) (begun []int32) {
 	for i, c := range commands {
 		propose(t, s.node, c)
@@ -113,7 +115,8 @@ func (s *heldServer) writesFor(t *testing.T, commands []string) (begun []int32) 
 	return begun
 }
 
-// release lets disk and machine go on, and checks that the commands are applied then, and not before.
+// release unblocks the disk and the machine. It checks that the commands are applied only
+// afterwards.
 func (s *heldServer) release(t *testing.T, commands []string) {
 	if got := s.machine.list(); len(got) > 0 {
 		t.Errorf("%q are applied", got)
@@ -125,7 +128,8 @@ func (s *heldServer) release(t *testing.T, commands []string) {
 	}
 }
 
-// A machine that takes long for one batch must not keep the next from the disk, unless that batch is small.
+// A slow Apply must not delay the next write, unless the batch is small enough to be applied
+// inline.
 func TestTheNextBatchIsWrittenWhileTheLastIsApplied(t *testing.T) {
 	long := strings.Repeat("x", 200)
 	for inlineBytes, commands := range map[int][]string{0: {"a", "b", "c"}, len(long): {long, "b", "c"}} {
@@ -149,9 +153,9 @@ func TestASmallBatchIsAppliedBeforeTheNextIsWritten(t *testing.T) {
 	})
 }
 
-// The log of a standalone server says that all of it is committed: a member that it becomes need not
-// wait for an election to know that.
-func TestServerAloneWritesTheCommitIndexWithItsEntries(t *testing.T) {
+// A standalone server's log is marked as fully committed. If the server becomes a member, it has
+// the commit index without an election.
+func TestStandaloneWritesCommitIndexWithEntries(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		disk := waltest.New(1)
 		n, _, _ := start(t, ensemble.Config{Dir: dir, FS: disk, SegmentBytes: 64 << 10})
@@ -168,4 +172,53 @@ func TestServerAloneWritesTheCommitIndexWithItsEntries(t *testing.T) {
 			t.Errorf("%+v in a log up to entry %d of term %d", hard, last, n.Role().Term)
 		}
 	})
+}
+
+// A standalone server upgrades to the latest version immediately. An older program then rejects the
+// directory with an explanation.
+func TestStandaloneUpgradesVersion(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		disk := waltest.New(1)
+		n, m, stop := start(t, ensemble.Config{Dir: dir, FS: disk, SegmentBytes: 64 << 10, Version: 2})
+		<-n.Ready()
+		synctest.Wait()
+		if err := n.Enqueue(t.Context(), ensemble.Proposal{Data: []byte("late"), Version: 3}); !errors.Is(err, ensemble.ErrVersion) {
+			t.Errorf("command with an unsupported version: %v", err)
+		}
+		if err := n.Enqueue(t.Context(), ensemble.Proposal{Data: []byte("new"), Version: 2}); err != nil {
+			t.Error(err)
+		}
+		synctest.Wait()
+		if got := m.list(); len(got) != 1 || got[0] != "new" {
+			t.Errorf("applied %q", got)
+		}
+		stop()
+		n, _, stop = start(t, ensemble.Config{Dir: dir, FS: disk, SegmentBytes: 64 << 10})
+		synctest.Wait()
+		err := stop()
+		if !errors.Is(err, ensemble.ErrOutdated) || strings.Contains(err.Error(), "\n") {
+			t.Errorf("an earlier program, version %d: %v", n.Version(), err)
+		}
+	})
+}
+
+// A version 1 snapshot does not store the index of the membership state.
+func TestStandaloneUpgradesVersionAfterSnapshot(t *testing.T) {
+	disk := waltest.New(1)
+	n, m, stop := start(t, frequentSnapshots(disk))
+	workUntilKept(t, disk, n, m, 100)
+	stop()
+	for _, version := range []uint8{2, 3} {
+		cfg := frequentSnapshots(disk)
+		cfg.Version = version
+		n, m, stop := start(t, cfg)
+		<-n.Ready()
+		for i := 0; i < 50 && n.Version() != version; i++ {
+			work(t, n, m, 1)
+		}
+		if n.Version() != version {
+			t.Errorf("version %d is written, want %d", n.Version(), version)
+		}
+		stop()
+	}
 }

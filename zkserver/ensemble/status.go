@@ -7,32 +7,32 @@ import (
 	"go.etcd.io/raft/v3/tracker"
 )
 
-// Status is what a node knew a moment ago. That of a standalone server has no indexes.
+// Status is a recent snapshot of a node's Raft state. A standalone server reports no indexes.
 type Status struct {
 	Founded bool   // the node belongs to an ensemble
-	Term    uint64 // raft's
+	Term    uint64 // Raft term
 	Leading bool
 	Leader  int    // number of the leader, if HasLeader
-	Commit  uint64 // last entry known to be committed
-	Applied uint64 // last entry applied here
+	Commit  uint64 // commit index
+	Applied uint64 // index of the last entry applied locally
 
 	HasLeader bool
 
-	// Members is nil unless the node leads.
+	// Members is nil unless the node is the leader.
 	Members []MemberStatus
 }
 
-// MemberStatus is what the leader knows of a member.
+// MemberStatus is the leader's view of a member.
 type MemberStatus struct {
 	Number int
-	Match  uint64 // last entry known to be on its disk
-	Active bool   // was heard from in the last election timeout
+	Match  uint64 // highest index known to be durable on the member
+	Active bool   // the member sent a message within the last election timeout
 	Votes  bool
 }
 
 const statusTicks = 10
 
-// Status does not block.
+// Status returns the node's last published status. It does not block.
 func (n *Node) Status() Status {
 	if !n.hasRaft() {
 		r := n.Role()
@@ -49,22 +49,22 @@ func (l *loop) publish() {
 	if l.leading {
 		l.raft.WithProgress(func(id uint64, _ raft.ProgressType, p tracker.Progress) {
 			number, _ := l.peers.numberOf(id)
-			s.Members = append(s.Members, MemberStatus{Number: number, Match: p.Match, Active: id == l.peers.self || l.heardLately(id), Votes: !p.IsLearner})
+			s.Members = append(s.Members, MemberStatus{Number: number, Match: p.Match, Active: id == l.peers.self || l.recentlyActive(id), Votes: !p.IsLearner})
 		})
 	}
 	l.status.Store(s)
 }
 
-// A Role is what a member is in a term.
+// A Role is a member's Raft role in one term.
 type Role struct {
-	Term    uint64 // raft's
+	Term    uint64 // Raft term
 	Leading bool
 	Leader  int // number of the leader, if HasLeader
 
-	HasLeader bool // it leads, or follows a leader
+	HasLeader bool // this member is the leader or follows a leader
 }
 
-// roles holds the present role. The raft loop sets it; any goroutine may read it.
+// roles holds the current role. The Raft loop sets it, and any goroutine may read it.
 type roles struct {
 	mu      sync.Mutex // protects the fields below
 	role    Role
@@ -83,16 +83,16 @@ func (r *roles) set(role Role) {
 	}
 }
 
-// Role gives the role that this member thinks it has. It does not block. A leader that was
-// paused or cut off does not know at once that another one was elected, in a later term.
+// Role returns this member's view of its role. It does not block. A paused or partitioned leader
+// may still report Leading after another member was elected in a later term.
 func (n *Node) Role() Role {
 	n.roles.mu.Lock()
 	defer n.roles.mu.Unlock()
 	return n.roles.role
 }
 
-// RoleChanged gives a channel that is closed when the role changes. Call it before Role, and
-// no change is missed.
+// RoleChanged returns a channel that is closed at the next role change. To miss no change, call
+// RoleChanged before Role.
 func (n *Node) RoleChanged() <-chan struct{} {
 	n.roles.mu.Lock()
 	defer n.roles.mu.Unlock()

@@ -6,15 +6,15 @@ import (
 	"time"
 )
 
-// Raft's own flag for this is wrong for a moment after each election timeout.
-func TestMembersThatAreThereAreActiveAllTheTime(t *testing.T) {
-	p := quiet
+// Raft's own RecentActive flag is briefly false after each election timeout.
+func TestRunningMembersStayActive(t *testing.T) {
+	p := faultFree
 	p.members = 3
-	walkUp(t, p, func(s *sim) {
+	runStartedScenario(t, p, func(s *sim) {
 		leader := s.leader()
 		for i := range statusTicks * 2 * electionTicks {
 			if s.pass(tick); i%(2*electionTicks) == 0 {
-				leader.node.loop.statusAge = i / (2 * electionTicks) // at another time in raft's round
+				leader.node.loop.statusAge = i / (2 * electionTicks) // shifts the publication relative to Raft's election timer
 			}
 			status := leader.node.Status()
 			if len(status.Members) != 3 || slices.ContainsFunc(status.Members, func(m MemberStatus) bool { return !m.Active }) {
@@ -30,7 +30,7 @@ func TestMembersThatAreThereAreActiveAllTheTime(t *testing.T) {
 			}
 		}
 		if active != 2 {
-			t.Errorf("%d of two are active", active)
+			t.Errorf("got %d active members, want 2", active)
 		}
 	})
 }

@@ -9,78 +9,79 @@ import (
 	"github.com/mwqueue/mw/zkserver/ensemble/snapshot"
 )
 
-// A Transport connects the members. It has three streams to each of them, so that none holds
-// up another: raft's messages, frames, and snapshots. Members are known by number. Only
-// SendSnapshot may block. What finds no connection, or no memory, is dropped: the ensemble
-// sends it again or does without.
+// A Transport connects the members, which it addresses by member number. It keeps three independent
+// streams to each member: Raft messages, frames and snapshots. Only SendSnapshot may block.
+// Messages are dropped if there is no connection or no buffer space; the node retransmits them if
+// necessary.
 type Transport interface {
-	// Run runs the transport until ctx ends, and gives r what arrives.
+	// Run runs the transport until ctx is done, and passes incoming data to r.
 	Run(ctx context.Context, r Receiver) error
 
-	// SendRaft sends a message of raft's, which must not be changed. Messages may be dropped,
-	// and should arrive in order.
+	// SendRaft sends a Raft message, which must not be modified afterwards. Messages may be
+	// dropped, and should arrive in order.
 	SendRaft(to int, m *pb.Message)
 
-	// SendFrame sends a frame, which must not be changed. Frames may be dropped, and should
-	// arrive in order.
+	// SendFrame sends a frame, which must not be modified afterwards. Frames may be dropped, and
+	// should arrive in order.
 	SendFrame(to int, frame []byte)
 
-	// SetMembers replaces the servers to reach, and their addresses. Before the first call they
-	// are the configured ones.
+	// SetMembers replaces the list of peers and their addresses. Until the first call, the
+	// transport uses the configured members.
 	SetMembers(others []Member)
 
-	// SendSnapshot sends a snapshot, and returns nil when the other member has all of it on its
-	// disk. It calls open at most once, with the part that the other member has already, for
-	// the stream to send.
+	// SendSnapshot transfers a snapshot, and returns nil once all of it is durable on the receiver.
+	// It calls open at most once to get the stream to send, passing the part that the receiver
+	// already has.
 	SendSnapshot(ctx context.Context, to int, open func(have Part) (io.ReadCloser, error)) error
 }
 
-// A Part is what a member has of a snapshot whose connection broke. The zero Part is
-// nothing.
+// A Part is the received prefix of an interrupted snapshot transfer. The zero Part is empty.
 type Part = snapshot.Part
 
-// A Receiver is a Node, for its Transport. from are the credentials with which the sender
-// opened the connection. What they do not permit is dropped.
+// A Receiver is the interface through which a Transport calls a Node. The from arguments are the
+// credentials from the sender's handshake. Messages that the credentials do not permit are dropped.
 type Receiver interface {
-	// ReceiveRaft and ReceiveFrame do not block, and keep their arguments.
+	// ReceiveRaft and ReceiveFrame do not block. They retain their arguments.
 	ReceiveRaft(from Credentials, m *pb.Message)
 	ReceiveFrame(from Credentials, frame []byte)
 
-	// ReceiveGone says that a member's process seems to have ended: its machine refuses
+	// ReceiveGone reports that a member's process has probably exited, because its host refuses
 	// connections. It does not block.
 	ReceiveGone(from int)
 
-	// ReceiveReached says that the connection for frames to a member is new, so that earlier
-	// frames may be lost. It does not block.
+	// ReceiveReached reports a new frame connection to a member. Earlier frames may be lost. It
+	// does not block.
 	ReceiveReached(from int)
 
-	// ReceiveRemoved says that a member refuses this one with ErrRemoved. It does not block.
-	ReceiveRemoved(from int, why string)
+	// ReceiveRemoved reports that another member has rejected this member with ErrRemoved. It does
+	// not block.
+	ReceiveRemoved(from int, reason string)
 
-	// Credentials are those of this member.
+	// Credentials returns this member's credentials.
 	Credentials() Credentials
 
-	// Judge says why another member must be refused, in words for the operators of both.
+	// Judge validates another member's credentials. The error is meant for the operators of both
+	// members.
 	Judge(Credentials) error
 
-	// Admit is Judge for a new connection. When the connection has ended, leave must be called
-	// once.
+	// Admit validates credentials like Judge, and registers a new connection. The caller must call
+	// leave once when the connection closes.
 	Admit(Credentials) (leave func(), err error)
 
-	// Part gives what this member has of a snapshot from another one whose connection broke. It
-	// is not called while a snapshot from that member is being received.
+	// Part returns the received prefix of an interrupted snapshot transfer from a member. It is not
+	// called during a transfer from that member.
 	Part(from Credentials) Part
 
-	// ReceiveSnapshot reads r up to io.EOF, and returns nil when the snapshot is on the disk.
+	// ReceiveSnapshot reads r to io.EOF, and returns nil once the snapshot is durable.
 	ReceiveSnapshot(from Credentials, r io.Reader) error
 }
 
-// Credentials are what members send first on each connection.
+// Credentials identify a member in the handshake of each connection.
 type Credentials struct {
 	Number    int
-	Cluster   uint64 // ID of the ensemble; 0 if it belongs to none yet
+	Cluster   uint64 // ensemble ID; 0 if the member has no ensemble yet
 	Directory uint64 // ID of the data directory
-	Member    uint64 // raft ID
-	Joined    uint64 // the last entry by which it knows itself to be a member; 0 if it was only a learner and was removed
-	Address   string // where it can be reached
+	Member    uint64 // Raft ID
+	Joined    uint64 // latest applied index at which the sender is a member; 0 if it was only a learner and was removed
+	Address   string // advertised address
 }

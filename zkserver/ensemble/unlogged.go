@@ -7,33 +7,34 @@ import (
 	"time"
 )
 
-// An UnloggedMessage is a message from this member to the leader that is not worth an entry of
-// the log. It may be lost. Integers are big-endian:
+// An UnloggedMessage is a best-effort message from this member to the leader that bypasses the log.
+// Integers are big-endian:
 //
 //	u8 frameUnlogged       | u64 term | u64 time | message    to the leader of the term
-//	u8 frameUnloggedAnswer | u64 term | u64 time              from it
+//	u8 frameUnloggedAnswer | u64 term | u64 time              the leader's acknowledgment
 //
-// time is that of the follower's clock when it called Tell, in ns. It comes back with the
-// answer, so that the follower knows when the leader last heard it.
+// time is the follower's clock at the call of Tell, in nanoseconds. The acknowledgment echoes it,
+// so the follower can track when it last reached the leader.
 type UnloggedMessage struct {
-	answered chan struct{} // closed when it is answered
-	term     uint64        // of the leader that answered; set before that
+	answered chan struct{} // closed when the leader acknowledges the message
+	term     uint64        // term of the acknowledging leader; set before answered is closed
 }
 
 const (
 	unloggedHeader = 1 + 8 + 8
 
-	// MaxUnlogged is the largest message, in bytes.
+	// MaxUnlogged is the maximum size of an unlogged message, in bytes.
 	MaxUnlogged = 256 << 10
 
-	maxUnlogged   = 4 << 20 // bytes that may wait to be sent; more is dropped
-	maxUnanswered = 4096    // messages; the answers to earlier ones are ignored
+	maxUnlogged   = 4 << 20 // limit of the send queue in bytes; excess messages are dropped
+	maxUnanswered = 4096    // number of messages tracked; acknowledgments of older messages are ignored
 )
 
-// Answered gives a channel that is closed when the leader has answered, which it may never do.
+// Answered returns a channel that is closed when the leader acknowledges the message. That may
+// never happen.
 func (m *UnloggedMessage) Answered() <-chan struct{} { return m.answered }
 
-// Term gives the term of the leader that has answered, or 0.
+// Term returns the term of the leader that acknowledged the message, or 0.
 func (m *UnloggedMessage) Term() uint64 {
 	select {
 	case <-m.answered:
@@ -43,8 +44,8 @@ func (m *UnloggedMessage) Term() uint64 {
 	}
 }
 
-// NewUnloggedMessage makes a message that the leader of a term has answered, or none if term
-// is 0. It is for the tests of packages that use a Node.
+// NewUnloggedMessage returns a message that the leader of term has acknowledged, or an
+// unacknowledged message if term is 0. It is meant for tests of packages that use a Node.
 func NewUnloggedMessage(term uint64) *UnloggedMessage {
 	m := &UnloggedMessage{answered: make(chan struct{}), term: term}
 	if term != 0 {
@@ -53,18 +54,18 @@ func NewUnloggedMessage(term uint64) *UnloggedMessage {
 	return m
 }
 
-// unlogged holds the messages to the leader.
+// unlogged queues unlogged messages to the leader and tracks their acknowledgments.
 type unlogged struct {
-	start      time.Time     // zero of its clock
-	wake       chan struct{} // has a token when there is something to send
-	answeredAt atomic.Int64  // time of the newest message that was answered; 0 is never
+	start      time.Time     // epoch of the message timestamps
+	wake       chan struct{} // signaled when a message is queued
+	answeredAt atomic.Int64  // timestamp of the newest acknowledged message, or 0
 
 	mu      sync.Mutex // protects the fields below
-	waiting [][]byte   // frames, without the term
+	waiting [][]byte   // unsent frames; the term is filled in when they are sent
 	bytes   int
-	last    time.Duration // time of the newest message; no two have the same
+	last    time.Duration // timestamp of the newest message; timestamps are unique
 	open    map[time.Duration]*UnloggedMessage
-	order   []time.Duration // of open, oldest first; some may be answered
+	order   []time.Duration // keys of open, oldest first; some may already be acknowledged
 }
 
 func newUnlogged() *unlogged {
@@ -104,14 +105,14 @@ func (u *unlogged) take() [][]byte {
 	return taken
 }
 
-// answer takes the answer of the leader of a term.
+// answer records an acknowledgment from the leader of term.
 func (u *unlogged) answer(term, when uint64) {
 	at := time.Duration(when)
 	u.mu.Lock()
 	defer u.mu.Unlock()
 	m := u.open[at]
 	if m == nil {
-		return // it was answered before, or sent by an earlier process
+		return // a duplicate, or an acknowledgment for an earlier process
 	}
 	delete(u.open, at)
 	m.term = term
@@ -119,8 +120,8 @@ func (u *unlogged) answer(term, when uint64) {
 	u.answeredAt.Store(max(u.answeredAt.Load(), int64(at)))
 }
 
-// sendUnlogged sends what waits to the leader. Without a leader, and on the leader, it is
-// dropped.
+// sendUnlogged sends the queued messages to the leader. It drops them if there is no leader or this
+// member is the leader.
 func (l *loop) sendUnlogged() {
 	to, ok := l.peers.numberOf(l.leader)
 	for _, frame := range l.unlogged.take() {
@@ -131,7 +132,7 @@ func (l *loop) sendUnlogged() {
 	}
 }
 
-// receiveUnlogged takes a message that was sent to the leader of this term.
+// receiveUnlogged handles an unlogged message that is addressed to the leader of the current term.
 func (l *loop) receiveUnlogged(from int, b []byte) {
 	if len(b) < unloggedHeader || !l.leading || binary.BigEndian.Uint64(b[1:]) != l.term {
 		return
@@ -149,18 +150,20 @@ func (l *loop) receiveUnloggedAnswer(b []byte) {
 	}
 }
 
-// Tell sends b to the leader, which passes it to its [Config].Hear. The message may be lost,
-// late or repeated, but does not reach the leader of another term. On the leader nothing
-// happens. Tell does not block, and copies b, which may have MaxUnlogged bytes.
+// Tell sends b to the leader as a best-effort message, and the leader passes it to [Config].Hear.
+// The message may be lost, delayed or duplicated, but never reaches the leader of another term. On
+// the leader, Tell has no effect. Tell does not block. It copies b, which may be up to MaxUnlogged
+// bytes long.
 func (n *Node) Tell(b []byte) *UnloggedMessage {
-	if n.alone != nil {
+	if n.standalone != nil {
 		return NewUnloggedMessage(0)
 	}
 	return n.unlogged.add(b)
 }
 
-// Heard gives the time of the newest Tell that the leader has answered, or the zero time. It
-// shows a follower that hears the leader, but is not heard by it.
+// Heard returns the time of the newest Tell call that the leader has acknowledged, or the zero
+// time. It reveals a one-way partition in which a follower receives from the leader but cannot
+// reach it.
 func (n *Node) Heard() time.Time {
 	at := n.unlogged.answeredAt.Load()
 	if at == 0 {

@@ -11,7 +11,7 @@ import (
 	pb "go.etcd.io/raft/v3/raftpb"
 )
 
-// A frameWire gives the frames of one loop to another at once.
+// A frameWire delivers one loop's frames synchronously to another loop.
 type frameWire struct {
 	from int
 	to   func() *loop
@@ -30,8 +30,8 @@ func (w *frameWire) SendFrame(_ int, frame []byte) {
 	}
 }
 
-// pair gives the loops of a leader, which is member 1, and a follower, member 2, and the
-// wires from them.
+// pair returns the loops of a leader (member 1) and a follower (member 2), and their outgoing
+// wires.
 func pair() (leader, follower *loop, wires [2]*frameWire) {
 	members := []peer{{101, 1}, {102, 2}}
 	wires = [2]*frameWire{
@@ -43,7 +43,7 @@ func pair() (leader, follower *loop, wires [2]*frameWire) {
 	return leader, follower, wires
 }
 
-func TestTheLeaderHearsWhatItIsTold(t *testing.T) {
+func TestLeaderReceivesUnloggedMessages(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		leader, follower, wires := pair()
 		n := &Node{unlogged: follower.unlogged}
@@ -65,17 +65,17 @@ func TestTheLeaderHearsWhatItIsTold(t *testing.T) {
 		}
 
 		if at := n.Heard(); !at.IsZero() {
-			t.Errorf("was heard at %v before it said anything", at)
+			t.Errorf("Heard() = %v before any Tell", at)
 		}
 		first := told("first")
 		if at := n.Heard(); !at.Equal(first) {
-			t.Errorf("was heard at %v, want the time of the Tell, %v", at, first)
+			t.Errorf("Heard() = %v, want the time of the Tell, %v", at, first)
 		}
-		wires[0].lost = true // the leader hears, and is not heard
+		wires[0].lost = true // drops the leader's acknowledgments
 		told("second")
 		wires[0].lost = false
 		if at := n.Heard(); !at.Equal(first) {
-			t.Errorf("was heard at %v without an answer", at)
+			t.Errorf("Heard() = %v without an acknowledgment", at)
 		}
 		leader.term = 8
 		told("of another term")
@@ -84,7 +84,7 @@ func TestTheLeaderHearsWhatItIsTold(t *testing.T) {
 		told("to no leader")
 		leader.leading = true
 		if at := n.Heard(); !at.Equal(first) {
-			t.Errorf("was heard at %v by no leader of its term", at)
+			t.Errorf("Heard() = %v without a leader in the follower's term", at)
 		}
 		if want := []string{"first", "second"}; !slices.Equal(heard, want) {
 			t.Errorf("heard %q, want %q", heard, want)
@@ -92,13 +92,13 @@ func TestTheLeaderHearsWhatItIsTold(t *testing.T) {
 	})
 }
 
-func TestWhatIsToldHasBounds(t *testing.T) {
+func TestUnloggedQueueIsBounded(t *testing.T) {
 	_, follower, wires := pair()
 	wires[1].lost = true
 	n := &Node{unlogged: follower.unlogged}
 	n.Tell(make([]byte, MaxUnlogged+1))
 	if follower.unlogged.bytes > 0 {
-		t.Error("more than MaxTell was taken")
+		t.Error("a message larger than MaxUnlogged was queued")
 	}
 	for range 100 {
 		n.Tell(make([]byte, MaxUnlogged))
@@ -112,7 +112,7 @@ func TestWhatIsToldHasBounds(t *testing.T) {
 	}
 }
 
-func TestTellFramesOfAnyLengthAreTaken(t *testing.T) {
+func TestTruncatedUnloggedFramesAreIgnored(t *testing.T) {
 	leader, follower, _ := pair()
 	whole := make([]byte, unloggedHeader)
 	for _, kind := range []byte{frameUnlogged, frameUnloggedAnswer} {
@@ -130,7 +130,7 @@ func TestEachChangeOfRoleIsAnnounced(t *testing.T) {
 	n.roles.set(Role{})
 	select {
 	case <-before:
-		t.Error("no change was announced as one")
+		t.Error("an unchanged role was announced as a change")
 	default:
 	}
 	want := Role{Term: 3, Leader: 2, HasLeader: true}

@@ -1,0 +1,72 @@
+package ensemble
+
+import (
+	"context"
+	"time"
+
+	"github.com/mwqueue/mw/zkserver/ensemble/membership"
+)
+
+// An earlyTransport runs the transport while Open is still loading a large snapshot. Bootstrapping
+// servers then get a reply that an ensemble exists, and do not found a second ensemble.
+type earlyTransport struct {
+	cancel context.CancelFunc
+	ended  chan error // receives the transport's result; read by Run, or by Close if Run is never called
+}
+
+// earlyTransportDelay is how long loading may take before Open starts the transport. It must be
+// shorter than a founder's wait, membership.GatherTicks.
+const earlyTransportDelay = time.Second
+
+// openWithEarlyTransport calls openEnsemble, and starts the transport early if that is slow.
+func (n *Node) openWithEarlyTransport() error {
+	if n.cfg.Transport == nil {
+		err := n.openEnsemble()
+		close(n.joined)
+		return err
+	}
+	ctx, cancel := context.WithCancel(context.Background())
+	e := &earlyTransport{cancel: cancel, ended: make(chan error, 1)}
+	late := time.AfterFunc(earlyTransportDelay, func() { e.ended <- n.cfg.Transport.Run(ctx, n) })
+	err := n.openEnsemble()
+	if late.Stop() {
+		e.ended <- nil
+	} else if err == nil {
+		n.early = e
+	}
+	if err != nil {
+		e.stop()
+		return err
+	}
+	close(n.joined)
+	if n.early != nil {
+		n.peers.set(n.roster.get()) // makes the transport reconnect with the new credentials
+	} else {
+		cancel()
+	}
+	return nil
+}
+
+// isEarlyHello reports whether frame is a hello that arrived while this node, which belongs to an
+// ensemble, is still loading.
+func (n *Node) isEarlyHello(frame []byte) bool {
+	return n.founded && !n.inEnsemble() && len(frame) == membership.GreetingBytes && frame[0] == membership.FrameHello
+}
+
+// runTransport runs the transport until ctx is done. If Open has already started the transport,
+// runTransport waits for it.
+func (n *Node) runTransport(ctx context.Context) error {
+	if n.early == nil {
+		return n.cfg.Transport.Run(ctx, n)
+	}
+	defer context.AfterFunc(ctx, n.early.cancel)()
+	return <-n.early.ended
+}
+
+// stop stops the transport of a node that will never run.
+func (e *earlyTransport) stop() {
+	if e != nil {
+		e.cancel()
+		<-e.ended
+	}
+}

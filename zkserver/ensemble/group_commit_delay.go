@@ -1,0 +1,84 @@
+package ensemble
+
+import "time"
+
+// This file implements the group commit delay of a standalone server.
+//
+// Closed-loop clients wait for a reply and then write again. Without a delay, they split into two
+// groups that alternate at the disk, so each write takes as long as two batches. If the writer
+// waits for the clients that it has just answered, one sync serves both groups. With six clients
+// and a 1 ms sync, a write takes 1.1 ms instead of 1.9 ms (TestCommitDelayLetsFastClientsShareSync,
+// in virtual time). The delay backs off if clients return too slowly.
+const (
+	// minDelayCommands is the smallest batch that the writer waits for. Smaller batches often come
+	// from clients that depend on each other's writes, such as a task's submitter, master and
+	// worker.
+	minDelayCommands = 4
+
+	maxCommitDelay   = 2 * time.Millisecond  // applies even if a sync takes longer
+	maxDelayCredit   = 10 * time.Millisecond // bounds the time wasted after the workload changes
+	maxSkippedDelays = 1000                  // upper bound of the backoff
+
+	// timerLateness is how late a timer may fire. In an idle process, the Go runtime sleeps in
+	// whole milliseconds (func netpoll in runtime/netpoll_epoll.go).
+	timerLateness = time.Millisecond
+)
+
+// A commitDelay decides whether a standalone server's writer waits for more commands before it
+// builds the next batch. When the waits have cost more time than they have saved, it skips waits
+// with exponential backoff.
+type commitDelay struct {
+	credit  time.Duration // net time saved by waiting
+	skip    int           // number of waits still to skip
+	skipped int           // length of the last backoff, in waits
+}
+
+// plan returns the number of commands to wait for, or 0 for no wait, and the timeout. answered is
+// the number of commands in the last batch, and took is the time spent writing and applying it.
+// waiting is the number of commands that were queued when its sync finished.
+func (g *commitDelay) plan(answered, waiting int, took time.Duration) (want int, limit time.Duration) {
+	all := answered + waiting
+	if all < minDelayCommands || answered == 0 || took <= 0 {
+		return 0, 0
+	}
+	if g.skip > 0 {
+		g.skip--
+		return 0, 0
+	}
+	// The wait delays every command, but saves one batch time for the clients that were just
+	// answered.
+	limit = took * time.Duration(answered) / time.Duration(all)
+	return all - all/8, min(limit, maxCommitDelay) // a few clients may not write again
+}
+
+// record accounts for a wait: its timeout, its duration, and whether the expected commands arrived.
+func (g *commitDelay) record(limit, waited time.Duration, arrived bool) {
+	g.credit -= min(waited, limit+timerLateness) // any additional time was a process pause
+	if arrived {
+		g.credit += limit
+	}
+	switch {
+	case g.credit < 0:
+		g.credit, g.skipped = 0, min(2*g.skipped+1, maxSkippedDelays)
+		g.skip = g.skipped
+	case g.credit >= maxDelayCredit:
+		g.credit, g.skipped = maxDelayCredit, 0
+	}
+}
+
+// awaitCommands blocks until want commands are waiting in the backlog, or until limit has passed.
+func (s *standalone) awaitCommands(want int, limit time.Duration) {
+	if want == 0 {
+		return
+	}
+	began := time.Now()
+	s.alarm.Reset(limit)
+	s.backlog.wakeAt(want)
+	for s.backlog.waiting() < want && time.Since(began) < limit {
+		<-s.backlog.wake
+	}
+	s.delay.record(limit, time.Since(began), s.backlog.waiting() >= want)
+	s.alarm.Stop()
+	s.backlog.wakeAt(1)
+	s.wakeWriter() // a wake-up consumed here may have had another cause, such as shutdown
+}
