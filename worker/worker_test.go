@@ -51,7 +51,7 @@ func TestRunsAssignedTasks(t *testing.T) {
 		{name: "bad JSON spec", spec: `{"argv":"x"}`, status: "failed", exit: 126, err: "task: read spec: json"},
 		{name: "control", spec: `{"control":"cancel","task":"task-0000000000"}`, status: "failed", exit: 126, err: "worker: a control task"},
 		{name: "requires an unknown feature", spec: `{"shell":"true","requires":["requires","magic"]}`, status: "failed", exit: 126,
-			err: `the task requires "magic", which this worker does not know`},
+			err: `the task requires "magic", which this worker does not support`},
 		{name: "not found", spec: `{"argv":["no-such-command"]}`, status: "failed", exit: 127, err: "no-such-command: command not found"},
 		{name: "path not found", spec: `{"argv":["/no/such/file"]}`, status: "failed", exit: 127, err: "/no/such/file: no such file"},
 		{name: "a directory", spec: `{"argv":["/tmp"]}`, status: "failed", exit: 126, err: "/tmp: is a directory"},
