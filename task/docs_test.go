@@ -22,7 +22,7 @@ func TestEveryFieldIsDocumented(t *testing.T) {
 	}
 	for title, record := range map[string]any{ // the text after a comma only makes the map keys unique
 		"Spec": Spec{}, "Attempt": Attempt{}, "Assignment": Assignment{}, "Registration": Registration{}, "Term": Term{},
-		"Queues": Queue{}, "Schedules": Schedule{}, "Limits": Limit{}, "Limits, in their root": Started{}, "Limits, each start": Start{}, "Drain": Drain{}, "Keys": Key{}, "Keys, in /tasks": Keyed{}, "History": Finished{}, "History, in its root": HistoryTotal{},
+		"Queues": Queue{}, "Schedules": Schedule{}, "Limits": Limit{}, "Limits, in their root": Started{}, "Limits, each start": Start{}, "Drain": Drain{}, "Idempotency keys": Key{}, "Idempotency keys, in /tasks": Keyed{}, "History": Finished{}, "History, in its root": HistoryTotal{},
 	} {
 		title, _, _ := strings.Cut(title, ",")
 		for _, field := range reflect.VisibleFields(reflect.TypeOf(record)) {
