@@ -13,8 +13,8 @@
 // A [Session] suits programs that own ephemeral state, such as a registration, a lock or the master
 // role. Other programs can use a [Client], which replaces a lost session automatically.
 //
-// Package task describes the znodes of the queue. docs/tree.md describes them for programs in other
-// languages.
+// Package task describes the znodes of the queue. docs/reference/znodes.md describes them for programs
+// in other languages.
 //
 // # Guarantees
 //

@@ -24,5 +24,5 @@
 //	report_writer.go  transactions that create parts and update or delete assignments
 //	value_cache.go    reads and caches the values of elements
 //
-// The section "Arrays" of docs/tree.md specifies the records.
+// The section "Arrays" of docs/reference/znodes.md specifies the records.
 package turns
