@@ -13,6 +13,7 @@ import (
 
 	"github.com/mwqueue/mw"
 	"github.com/mwqueue/mw/coordinator"
+	"github.com/mwqueue/mw/internal/testenv"
 	"github.com/mwqueue/mw/local"
 	"github.com/mwqueue/mw/master"
 	"github.com/mwqueue/mw/worker"
@@ -20,7 +21,10 @@ import (
 )
 
 // TestMain starts a server and a master for the examples, which find them through MW_SERVERS.
-func TestMain(m *testing.M) { os.Exit(run(m)) }
+func TestMain(m *testing.M) {
+	testenv.Reset()
+	os.Exit(run(m))
+}
 
 func run(m *testing.M) int {
 	dir, err := os.MkdirTemp("", "mw-example-")

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/mwqueue/mw/coordinator"
+	"github.com/mwqueue/mw/internal/testenv"
 	"github.com/mwqueue/mw/submit"
 	"github.com/mwqueue/mw/task"
 	"github.com/mwqueue/mw/worker"
@@ -15,6 +16,7 @@ import (
 
 // TestMain lets the test binary act as the workers' process supervisor.
 func TestMain(m *testing.M) {
+	testenv.Reset()
 	if len(os.Args) == 2 && os.Args[1] == "guard" {
 		os.Exit(worker.RunGuard(os.Stdin, os.Stdout))
 	}

@@ -15,6 +15,7 @@ import (
 	"time"
 
 	"github.com/mwqueue/mw/compat"
+	"github.com/mwqueue/mw/internal/testenv"
 	"github.com/mwqueue/mw/mwtest"
 )
 
@@ -25,6 +26,7 @@ var releases = []string{compat.Released, "c9acabe0"}
 var current string
 
 func TestMain(m *testing.M) {
+	testenv.Reset()
 	flag.Parse()
 	os.Exit(run(m))
 }

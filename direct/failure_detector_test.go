@@ -66,7 +66,7 @@ func TestInstanceIsAliveWhileSocketIsHeld(t *testing.T) {
 		t.Fatal(err)
 	}
 	defer port.Close()
-	guard, err := net.FileListener(port) // stands in for a child process that inherited the socket
+	guard, err := net.FileListener(port) // simulates a child process that inherited the socket
 	if err != nil {
 		t.Fatal(err)
 	}

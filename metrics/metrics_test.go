@@ -17,7 +17,7 @@ func TestPageIsPrometheusText(t *testing.T) {
 	h := Handler(func(_ context.Context, p *Page) {
 		p.Metric("slots", Gauge, "Slots.")
 		p.Value(3)
-		p.Value(0.5, "queue", "a", "name", "say \"hi\" \\\n\xff")
+		p.Value(0.5, "queue", "a", "name", "quote \"hi\" \\\n\xff")
 		p.Metric("took_seconds", HistogramKind, "How long.")
 		var took Histogram
 		for _, d := range []time.Duration{0, time.Second, 2 * time.Second, 48 * time.Hour} {
@@ -32,7 +32,7 @@ func TestPageIsPrometheusText(t *testing.T) {
 	want := `# HELP slots Slots.
 # TYPE slots gauge
 slots 3
-slots{queue="a",name="say \"hi\" \\\n` + "\uFFFD" + `"} 0.5
+slots{queue="a",name="quote \"hi\" \\\n` + "\uFFFD" + `"} 0.5
 # HELP took_seconds How long.
 # TYPE took_seconds histogram
 took_seconds_bucket{queue="a",le="0.1"} 1

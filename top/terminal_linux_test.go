@@ -11,12 +11,14 @@ import (
 	"testing"
 	"time"
 
+	"github.com/mwqueue/mw/internal/testenv"
 	"golang.org/x/sys/unix"
 )
 
 // TestMain runs the UI instead of the tests if TOP_TEST is set. The tests start that mode on a
 // pseudo-terminal.
 func TestMain(m *testing.M) {
+	testenv.Reset()
 	if how := os.Getenv("TOP_TEST"); how != "" {
 		runProgram(how)
 		return

@@ -11,6 +11,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/mwqueue/mw/internal/testenv"
 	"github.com/mwqueue/mw/zkserver/reference"
 )
 
@@ -21,6 +22,7 @@ var (
 
 // TestMain lets the demo run the test binary as a service, a controller or a hook.
 func TestMain(m *testing.M) {
+	testenv.Reset()
 	if os.Getenv("FAILOVER") != "" {
 		main()
 		return

@@ -13,12 +13,14 @@ import (
 
 	"github.com/mwqueue/mw/coordinator"
 	"github.com/mwqueue/mw/examples/service"
+	"github.com/mwqueue/mw/internal/testenv"
 	"github.com/mwqueue/mw/zkserver/reference"
 	"github.com/mwqueue/mw/zkserver/zktest"
 )
 
 // TestMain lets the demo run the test binary as a server.
 func TestMain(m *testing.M) {
+	testenv.Reset()
 	if os.Getenv("SERVERLIST") != "" {
 		main()
 		return

@@ -19,8 +19,8 @@ const marker = "TESTENV_RESET"
 //
 //   - Ignored signals. nohup ignores SIGHUP, and a shell ignores SIGINT for a background job. Child
 //     processes would inherit that, and a test that sends them the signal would fail.
-//   - MW_ variables, which configure the developer's own cluster. MW_INTEROP and MW_KEEP_LOGS
-//     configure the tests and are kept.
+//   - MW_ variables, which configure the developer's own cluster. MW_INTEROP, MW_KEEP_LOGS and
+//     MW_TEST_* configure the tests and are kept.
 //   - The umask.
 //
 // Reset does nothing in a process that was started by a test.
@@ -31,7 +31,8 @@ func Reset() {
 	os.Setenv(marker, "1")
 	for _, entry := range os.Environ() {
 		name, _, _ := strings.Cut(entry, "=")
-		if strings.HasPrefix(name, "MW_") && name != "MW_INTEROP" && name != "MW_KEEP_LOGS" {
+		forTests := name == "MW_INTEROP" || name == "MW_KEEP_LOGS" || strings.HasPrefix(name, "MW_TEST_")
+		if strings.HasPrefix(name, "MW_") && !forTests {
 			os.Unsetenv(name)
 		}
 	}
@@ -46,7 +47,7 @@ func Reset() {
 }
 
 // startedByGoTest reports whether the first argument is a flag of package testing. A test binary
-// that stands in for mw or for a helper program gets other arguments.
+// that acts as mw or as a helper program gets other arguments.
 func startedByGoTest() bool {
 	return len(os.Args) > 1 && strings.HasPrefix(os.Args[1], "-test.")
 }

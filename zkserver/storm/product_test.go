@@ -10,6 +10,7 @@ import (
 	"sync"
 	"testing"
 
+	"github.com/mwqueue/mw/internal/testenv"
 	"github.com/mwqueue/mw/zkserver/reference"
 )
 
@@ -81,6 +82,7 @@ var built = sync.OnceValues(func() (string, error) {
 var scratch string
 
 func TestMain(m *testing.M) {
+	testenv.Reset()
 	dir, err := os.MkdirTemp("", "storm")
 	if err != nil {
 		fmt.Fprintln(os.Stderr, err)

@@ -1,0 +1,12 @@
+package connect
+
+import (
+	"testing"
+
+	"github.com/mwqueue/mw/internal/testenv"
+)
+
+func TestMain(m *testing.M) {
+	testenv.Reset()
+	m.Run()
+}
