@@ -201,7 +201,7 @@ func twoNeverRun(t *testing.T, service func(*testing.T) string) {
 		l := newLockTest(t, service(t))
 		r := l.begin(l.addr, "20s")
 		_ = l.guard().Kill()
-		if code := r.code(); code != cmdline.ExitFailed || !strings.Contains(r.stderr.String(), "guard") {
+		if code := r.code(); code != cmdline.ExitFailed || !strings.Contains(r.stderr.String(), "supervisor died") {
 			t.Errorf("exit code %d: %s", code, &r.stderr)
 		}
 		l.next()
@@ -331,7 +331,7 @@ func TestLockReportsUnkillableCommand(t *testing.T) {
 		t.Errorf("the command printed %q, want \"over\"", rest)
 	}
 	_ = cmd.Wait()
-	if state.ExitCode() != cmdline.ExitFailed || !strings.Contains(stderr.String(), "mw: lock job: the command, or what it started, has become another user and cannot be killed") {
+	if state.ExitCode() != cmdline.ExitFailed || !strings.Contains(stderr.String(), "mw: lock job: the command or one of its descendants is running as another user and cannot be killed") {
 		t.Errorf("exit code %d: %s", state.ExitCode(), &stderr)
 	}
 }

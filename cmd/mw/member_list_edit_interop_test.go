@@ -373,7 +373,7 @@ func TestInteropListsThatDifferChangeNothing(t *testing.T) {
 		e.awaitVoters(4, 0)
 		e.restart(three...)
 		for _, n := range three {
-			awaitLog(t, e, "which stay as they are", n)
+			awaitLog(t, e, "and is ignored: it may be outdated", n)
 		}
 		e.awaitVoters(4, 0)
 	})

@@ -31,7 +31,7 @@ func inContainer(argv ...string) *exec.Cmd {
 }
 
 // startChildren is a test program that checks that reaping orphans does not steal its own
-// children's exit statuses. The script orphans.txt runs it as PID 1.
+// children's exit statuses. The script pid1.txt runs it as PID 1.
 func startChildren() {
 	exitAfter(func() int {
 		for range 100 {

@@ -27,7 +27,7 @@ import (
 const apacheVariable = "MW_TEST_APACHE"
 
 // notOnApache lists the single-server scripts that stop their server or need it exclusively.
-var notOnApache = []string{"chroot.txt", "lock.txt", "terminate.txt", "zk.txt"}
+var notOnApache = []string{"chroot.txt", "lock.txt", "submit_sigterm.txt", "zk.txt"}
 
 // filesVariable names the directory that holds one access file per role for these scripts.
 const filesVariable = "MW_TEST_ACCESS_FILES"

@@ -85,7 +85,7 @@ readonlymode.enabled=false
 4lw.commands.whitelist=ruok
 `},
 	{name: "without a directory", text: "clientPort=2181\n", refused: "dataDir is not set"},
-	{name: "with a myid that is none", myid: "zk1\n", text: "dataDir=DATA\nclientPort=2181\n", refused: `it says "zk1", must be a number`},
+	{name: "with a myid that is none", myid: "zk1\n", text: "dataDir=DATA\nclientPort=2181\n", refused: `contains "zk1", must be a number`},
 }
 
 // vendorCfg is a zoo.cfg from a management tool that writes every key.
@@ -314,7 +314,7 @@ func TestAdminPortConflictIsNotFatal(t *testing.T) {
 	}
 	for _, m := range members {
 		m.stop()
-		without += strings.Count(m.log.String(), "no AdminServer: give it another port with admin.serverPort")
+		without += strings.Count(m.log.String(), "no AdminServer: choose another port with admin.serverPort")
 	}
 	if without < 2 {
 		t.Errorf("%d of 3 members logged that they have no AdminServer, want 2", without)
