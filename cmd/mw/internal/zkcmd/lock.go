@@ -279,7 +279,7 @@ func lockWarning(timeout time.Duration) time.Duration { return timeout * 3 / 20 
 // killed.
 func lockSlack(timeout time.Duration) time.Duration { return min(500*time.Millisecond, timeout/10) }
 
-var errUnkillable = fmt.Errorf("%w without the lock", guard.ErrUnkillable)
+var errUnkillable = fmt.Errorf("%w; it keeps running without the lock", guard.ErrUnkillable)
 
 // runUnder runs a command while the lock is held. It returns the command's exit status after all of
 // its descendants have exited. If the command was terminated early, the error gives the reason.
