@@ -85,7 +85,8 @@ func (q *backlog) tryAdd(p Proposal) (spaceFreed <-chan struct{}, err error) {
 	return nil, nil
 }
 
-// wakeAt makes add signal wake when n commands are waiting. The default is 1.
+// wakeAt sets the number of waiting commands at which add signals the wake channel. The default is
+// 1.
 func (q *backlog) wakeAt(n int) {
 	q.mu.Lock()
 	defer q.mu.Unlock()

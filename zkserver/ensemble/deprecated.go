@@ -4,42 +4,42 @@ import "context"
 
 // These names are kept for compatibility with a6edfd5.
 
-// ErrVoid is ErrStaleDirectory.
+// ErrVoid is an alias for ErrStaleDirectory.
 //
 // Deprecated: use [ErrStaleDirectory].
 var ErrVoid = ErrStaleDirectory
 
-// ErrSecond is ErrSecondEnsemble.
+// ErrSecond is an alias for ErrSecondEnsemble.
 //
 // Deprecated: use [ErrSecondEnsemble].
 var ErrSecond = ErrSecondEnsemble
 
-// ErrNobody is ErrNoSuccessor.
+// ErrNobody is an alias for ErrNoSuccessor.
 //
 // Deprecated: use [ErrNoSuccessor].
 var ErrNobody = ErrNoSuccessor
 
-// MaxTell is MaxUnlogged.
+// MaxTell is an alias for MaxUnlogged.
 //
 // Deprecated: use [MaxUnlogged].
 const MaxTell = MaxUnlogged
 
-// Telling is an UnloggedMessage.
+// Telling is an alias for UnloggedMessage.
 //
 // Deprecated: use [UnloggedMessage].
 type Telling = UnloggedMessage
 
-// NewTelling is NewUnloggedMessage.
+// NewTelling is an alias for NewUnloggedMessage.
 //
 // Deprecated: use [NewUnloggedMessage].
 func NewTelling(term uint64) *Telling { return NewUnloggedMessage(term) }
 
-// Offer is Enqueue.
+// Offer is an alias for Enqueue.
 //
 // Deprecated: use [Node.Enqueue].
 func (n *Node) Offer(ctx context.Context, p Proposal) error { return n.Enqueue(ctx, p) }
 
-// Settle is Checkpoint.
+// Settle is an alias for Checkpoint.
 //
 // Deprecated: use [Node.Checkpoint].
 func (n *Node) Settle(ctx context.Context) error { return n.Checkpoint(ctx) }

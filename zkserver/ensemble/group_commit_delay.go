@@ -20,7 +20,7 @@ const (
 	maxSkippedDelays = 1000                  // upper bound of the backoff
 
 	// timerLateness is how late a timer may fire. In an idle process, the Go runtime sleeps in
-	// whole milliseconds (func netpoll in runtime/netpoll_epoll.go).
+	// whole milliseconds (see runtime.netpoll).
 	timerLateness = time.Millisecond
 )
 

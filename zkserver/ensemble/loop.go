@@ -47,7 +47,7 @@ type loop struct {
 	intake   commands.Intake    // used as the leader
 	reads    *readIndexQueue
 
-	batchLimit int                     // bytes
+	batchLimit int                     // maximum size of a batch, in bytes
 	batch      []byte                  // reused buffer
 	maxCommand int                     // maximum size of a command's data
 	check      func(data []byte) error // see Config.Check; may be nil

@@ -199,7 +199,7 @@ type Proposal struct {
 	Lone bool
 }
 
-// Enqueue is Propose with all options.
+// Enqueue is like Propose, but accepts all Proposal options.
 func (n *Node) Enqueue(ctx context.Context, p Proposal) error {
 	if len(p.Data) > n.maxCommand {
 		return fmt.Errorf("%w: %d bytes, limit %d", ErrTooLarge, len(p.Data), n.maxCommand)

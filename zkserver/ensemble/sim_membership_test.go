@@ -63,7 +63,7 @@ func (c *checker) checkMembers(m *simMachine, b Batch) {
 	text := fmt.Sprint(b.Members, b.Change != nil && b.Change.Err != nil)
 	if other, ok := c.members[b.Index]; ok {
 		if text != other {
-			c.sim.fail("member %d was told the members %v at entry %d, another one %v", m.member.number, text, b.Index, other)
+			c.sim.fail("member %d received the list %v at entry %d, but another member received %v", m.member.number, text, b.Index, other)
 		}
 		return
 	}

@@ -34,7 +34,7 @@ type standalone struct {
 	backlog     *backlog
 	reads       *readIndexQueue
 	roster      *roster
-	batchLimit  int               // bytes
+	batchLimit  int               // maximum size of a batch, in bytes
 	inlineBytes int               // see Config.InlineBytes
 	raiseTo     uint8             // see Config.RaiseTo
 	lead        func(term uint64) // called when the term begins

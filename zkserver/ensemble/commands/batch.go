@@ -7,22 +7,22 @@ import (
 	"slices"
 )
 
-// A Command is one proposal. Data shares its memory with the whole batch and is never
-// written to again: clone what should be kept for long.
+// A Command is one proposal. Data is immutable and shares memory with the whole batch, so clone it
+// before retaining it for long.
 type Command struct {
-	Origin uint64 // of the member that proposed it: see Node.Origin
-	Seq    uint64 // as given to Propose
-	Data   []byte // empty if the leader refused it: see Config.Check
+	Origin uint64 // identifies the proposing member: see ensemble.Node.Origin
+	Seq    uint64 // the sequence number passed to Propose
+	Data   []byte // empty if the leader rejected the command: see ensemble.Config.Check
 }
 
 const (
-	// MaxBatchBytes and maxCommands limit a batch. A command that is larger has a batch to
-	// itself, if the log takes it.
+	// MaxBatchBytes and maxCommands limit the size of a batch. A larger command gets its own batch,
+	// if it fits in the log.
 	MaxBatchBytes = 512 << 10
 	maxCommands   = 4096
 
-	// CommandOverhead is the most that a command takes besides its data, and BatchOverhead
-	// the most that a batch takes besides its commands.
+	// CommandOverhead is the maximum encoded size of a command, excluding its data. BatchOverhead
+	// is the maximum encoded size of a batch, excluding its commands.
 	CommandOverhead = 8 + 2*binary.MaxVarintLen64
 	BatchOverhead   = batchHeader + binary.MaxVarintLen64
 
@@ -30,11 +30,11 @@ const (
 	batchHeader = 1 + 1 + 8 + 8
 )
 
-// Size is what a command takes in a batch, at most.
+// Size returns the maximum encoded size of the command in a batch.
 func (c Command) Size() int { return CommandOverhead + len(c.Data) }
 
-// Cut gives how many of the first commands go into the next batch of limit bytes. It is at
-// least one if there is one.
+// Cut returns the number of leading commands that fit in a batch of limit bytes. The first command
+// always counts.
 func Cut(commands []Command, limit int) int {
 	n, size := 0, 0
 	for n < min(len(commands), maxCommands) {
@@ -52,17 +52,17 @@ func Cut(commands []Command, limit int) int {
 //	u8 format = 1 | u8 flags = 0 | u64 Term | i64 Time
 //	uvarint n, then n times: u64 Origin | uvarint Seq | uvarint length | Data
 type Batch struct {
-	Term     uint64 // of the leader that proposed it
-	Time     int64  // by the leader's clock, in ms since 1970
+	Term     uint64 // term of the proposing leader
+	Time     int64  // Unix milliseconds by the leader's clock
 	Commands []Command
 }
 
-// EncodeBatch gives the data of a log entry.
+// EncodeBatch encodes a batch as the data of a log entry.
 func EncodeBatch(term uint64, time int64, commands []Command) []byte {
 	return AppendBatch(nil, term, time, commands)
 }
 
-// AppendBatch appends the data of a log entry.
+// AppendBatch appends an encoded batch to b.
 func AppendBatch(b []byte, term uint64, time int64, commands []Command) []byte {
 	b = append(slices.Grow(b, BatchOverhead+size(commands)), batchFormat, 0)
 	b = binary.BigEndian.AppendUint64(b, term)
@@ -79,7 +79,7 @@ func AppendBatch(b []byte, term uint64, time int64, commands []Command) []byte {
 
 var errBatch = errors.New("malformed batch")
 
-// DecodeBatch reads the data of a log entry.
+// DecodeBatch decodes the data of a log entry.
 func DecodeBatch(b []byte) (Batch, error) {
 	if len(b) < batchHeader {
 		return Batch{}, errBatch
@@ -109,7 +109,7 @@ func DecodeBatch(b []byte) (Batch, error) {
 	return got, nil
 }
 
-// cutCommand reads what follows the origin of a command.
+// cutCommand decodes a command's sequence number and data, which follow its origin.
 func cutCommand(b []byte) (seq uint64, data, rest []byte, ok bool) {
 	if seq, b, ok = cutUvarint(b); !ok {
 		return 0, nil, nil, false

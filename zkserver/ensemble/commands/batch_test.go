@@ -28,7 +28,7 @@ func TestBatchRoundTrip(t *testing.T) {
 			}
 		}
 		if _, err := DecodeBatch(append(b, 0)); err == nil {
-			t.Error("trailing bytes were taken")
+			t.Error("trailing bytes were accepted")
 		}
 	}
 }
@@ -59,7 +59,7 @@ func TestBatchIsCutAtItsLimits(t *testing.T) {
 		{"too many", of(5000, 10), maxCommands},
 		{"too many bytes", of(1000, 1<<10), 498},
 		{"one too large", of(3, 1<<20), 1},
-		{"a large one behind", append(of(2, 10), of(1, 1<<20)...), 2},
+		{"a large command last", append(of(2, 10), of(1, 1<<20)...), 2},
 	}
 	for _, tt := range tests {
 		if got := Cut(tt.commands, MaxBatchBytes); got != tt.want {
@@ -75,8 +75,8 @@ func FuzzBatch(f *testing.F) {
 		if err != nil {
 			return
 		}
-		// A number may have been written longer than need be, so that the
-		// bytes may differ; what they mean may not.
+		// A varint may have a non-minimal encoding, so compare the decoded values instead of the
+		// bytes.
 		again, err := DecodeBatch(EncodeBatch(first.Term, first.Time, first.Commands))
 		if err != nil {
 			t.Fatal(err)

@@ -1,13 +1,15 @@
-// Package commands is how commands travel from the member that was asked to the log. The
-// leader packs its own into a [Batch], which is the data of a log entry. A follower packs
-// them into a [Frame] and sends it to the leader, which mixes them into its batches.
+// Package commands carries commands from the member that received them to the Raft log. The leader
+// packs commands into a [Batch], which is the data of one log entry. A follower packs its commands
+// into a [Frame] and forwards it to the leader, which merges them into its batches. This package is
+// part of mw's implementation and is not meant for users. Its exported names are kept for
+// compatibility.
 //
-//	on a follower   Forwarder.Add -> frame -> the leader, again until it has accepted it
-//	on the leader   frame -> Intake.Take -> Intake.Merge, with its own -> EncodeBatch
-//	on all          DecodeBatch, when the entry is committed
+//	follower  Forwarder.Add -> frame -> leader, retransmitted until acknowledged
+//	leader    frame -> Intake.Take -> Intake.Merge with local commands -> EncodeBatch
+//	all       DecodeBatch, once the entry is committed
 //
-// The commands of a member keep their order, and a leader takes each of them at most once
-// in its term. What was lost with a leader the caller forwards to the next one.
+// Each member's commands stay in order, and a leader accepts each command at most once per term.
+// After a leader change, the caller must forward lost commands to the new leader.
 //
-// Nothing here does I/O, reads a clock or is safe for concurrent use.
+// The package does no I/O and reads no clock. Its types are not safe for concurrent use.
 package commands

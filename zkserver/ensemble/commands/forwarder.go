@@ -1,53 +1,51 @@
 package commands
 
-// A Forwarder sends the commands of a follower to the leader of a term, frame by frame, and
-// sends again what got lost.
+// A Forwarder numbers the frames in which a follower forwards commands to the leader of one term,
+// and schedules retransmissions.
 //
-// A frame is known to be lost when its connection has ended or the leader has refused it,
-// and is sent again soon. Otherwise only the answer may be missing. So the frame is not sent
-// again before a slow link could have carried it and the answer, or the link would fill up
-// with copies.
+// A frame is definitely lost if its connection closed or the leader rejected it. Such a frame is
+// retransmitted soon. Any other unacknowledged frame may still be in transit, so its timeout allows
+// for a slow link. Otherwise duplicates would saturate the link.
 type Forwarder struct {
 	Term   uint64
 	origin uint64
-	next   uint64 // number of the next command
-	frames []sent // not applied yet, oldest first
-	count  int    // of their commands
+	next   uint64      // number of the next command
+	frames []sentFrame // frames that are not applied yet, oldest first
+	count  int         // total number of commands in frames
 }
 
-type sent struct {
-	first    uint64 // number of its first command
-	next     uint64 // number behind its last command
-	count    int    // of commands
-	bytes    []byte // nil once the leader has accepted it
-	age      int    // ticks since it was sent or refused
-	tries    int    // how often it was sent again without an answer
-	refusals int    // in a row
+type sentFrame struct {
+	first    uint64 // number of the frame's first command
+	next     uint64 // number of the frame's last command, plus 1
+	count    int    // number of commands in the frame
+	bytes    []byte // the encoded frame; nil once the leader has accepted it
+	age      int    // ticks since the frame was sent or rejected
+	tries    int    // retransmissions after a timeout
+	refusals int    // consecutive rejections
 	accepted bool
-	lost     bool // refused, or the connection ended
+	lost     bool // the frame was rejected, or its connection closed
 }
 
 const (
-	// resendTicks is how long after a refusal a frame is sent again, and how long an answer
-	// may take on a fast link. Both double each time, up to maxPause.
+	// resendTicks is the initial backoff after a rejection, and the initial acknowledgment timeout
+	// on a fast link. Both double with each attempt, up to maxBackoff.
 	resendTicks = 10
-	maxPause    = 200
-	maxTries    = 6 // resendTicks << maxTries is more than maxPause
+	maxBackoff  = 200
+	maxTries    = 6 // resendTicks << maxTries exceeds maxBackoff
 
-	// slowestLink is how many bytes a link is expected to carry in a tick of 10 ms, at least:
-	// 64 KiB in a second.
+	// slowestLink is the minimum assumed link rate, in bytes per 10 ms tick. It equals 64 KiB/s.
 	slowestLink = 64 << 10 / 100
 )
 
-// Begin begins a new term or a new origin. The frames of the one before are forgotten.
+// Begin sets the term and the origin. If either has changed, it drops all earlier frames.
 func (f *Forwarder) Begin(term, origin uint64) {
 	if f.Term != term || f.origin != origin {
 		*f = Forwarder{Term: term, origin: origin}
 	}
 }
 
-// Trim forgets the frames that are applied, given how many of the commands sent are not,
-// and gives how many frames are left.
+// Trim drops the applied frames and returns the number of remaining frames. unapplied is the number
+// of commands that are sent but not applied.
 func (f *Forwarder) Trim(unapplied int) int {
 	for len(f.frames) > 0 && f.count-f.frames[0].count >= unapplied {
 		f.count -= f.frames[0].count
@@ -56,18 +54,18 @@ func (f *Forwarder) Trim(unapplied int) int {
 	return len(f.frames)
 }
 
-// Add gives the frame to send with the next commands.
+// Add encodes the commands as the next frame, and returns the frame for sending.
 func (f *Forwarder) Add(commands []Command) []byte {
 	b := encodeFrame(f.Term, f.origin, f.next, commands)
 	first := f.next
 	f.next += uint64(len(commands))
 	f.count += len(commands)
-	f.frames = append(f.frames, sent{first: first, next: f.next, count: len(commands), bytes: b})
+	f.frames = append(f.frames, sentFrame{first: first, next: f.next, count: len(commands), bytes: b})
 	return b
 }
 
-// Accepted takes the leader's answer that it has all commands below a number. If that is
-// news, the leader has memory again, and refused frames are sent again soon.
+// Accepted handles the leader's cumulative acknowledgment of all commands below a.Number. Progress
+// means that the leader has buffer space again, so it resets the backoff of rejected frames.
 func (f *Forwarder) Accepted(a Frame) {
 	if a.Term != f.Term || a.Origin != f.origin {
 		return
@@ -84,7 +82,7 @@ func (f *Forwarder) Accepted(a Frame) {
 	}
 }
 
-// Refused takes the leader's answer that it has not taken a frame.
+// Refused handles the leader's rejection of a frame.
 func (f *Forwarder) Refused(a Frame) {
 	if a.Term != f.Term || a.Origin != f.origin {
 		return
@@ -97,17 +95,17 @@ func (f *Forwarder) Refused(a Frame) {
 	}
 }
 
-// Lost says that the connection was replaced. The next tick sends again what was not
-// accepted.
+// Lost records that the connection was replaced. The next tick retransmits all unacknowledged
+// frames.
 func (f *Forwarder) Lost() {
 	for i := range f.frames {
 		f.frames[i].lost, f.frames[i].age, f.frames[i].refusals = true, resendTicks, 0
 	}
 }
 
-// Tick is called every 10 ms, and gives the frames to send again.
+// Tick returns the frames to retransmit. It must be called every 10 ms.
 func (f *Forwarder) Tick() (again [][]byte) {
-	ahead := 0 // bytes that the link must carry until the frame has arrived
+	ahead := 0 // unacknowledged bytes up to and including the current frame
 	for i := range f.frames {
 		fr := &f.frames[i]
 		if fr.accepted {
@@ -117,10 +115,10 @@ func (f *Forwarder) Tick() (again [][]byte) {
 		fr.age++
 		switch {
 		case fr.lost:
-			if fr.age < fr.pause() {
+			if fr.age < fr.backoff() {
 				continue
 			}
-		case fr.age >= ahead/slowestLink+min(resendTicks<<fr.tries, maxPause):
+		case fr.age >= ahead/slowestLink+min(resendTicks<<fr.tries, maxBackoff):
 			fr.tries = min(fr.tries+1, maxTries)
 		default:
 			continue
@@ -131,7 +129,7 @@ func (f *Forwarder) Tick() (again [][]byte) {
 	return again
 }
 
-// pause gives how many ticks after a refusal a frame is sent again.
-func (fr *sent) pause() int {
-	return min(resendTicks<<min(max(fr.refusals-1, 0), maxTries), maxPause)
+// backoff returns the number of ticks between a rejection and the retransmission.
+func (fr *sentFrame) backoff() int {
+	return min(resendTicks<<min(max(fr.refusals-1, 0), maxTries), maxBackoff)
 }

@@ -5,20 +5,22 @@ import (
 	"errors"
 )
 
-// A Frame takes commands from a follower to the leader, or the leader's answer back.
-// Integers are big-endian:
+// A Frame carries commands from a follower to the leader, or the leader's reply. Integers are
+// big-endian:
 //
 //	u8 FrameForward  | u64 Term | u64 Origin | u64 Number | uvarint n, then n times: uvarint Seq | uvarint length | Data
 //	u8 FrameAccepted | u64 Term | u64 Origin | u64 Number
 //	u8 FrameRefused  | u64 Term | u64 Origin | u64 Number
 //
-// Number counts the commands of an origin in a term, from 0. It is that of the first command
-// in the frame; in FrameAccepted, that of the command which the leader takes next; in
-// FrameRefused, that of the frame that was not taken, for lack of memory or because one
-// before it is missing.
+// An origin's commands are numbered from 0 in each term. The meaning of Number depends on the kind:
+//
+//   - FrameForward: the number of the frame's first command.
+//   - FrameAccepted: the number of the next command that the leader expects.
+//   - FrameRefused: the Number of the rejected frame. The leader lacks buffer space or an earlier
+//     frame.
 type Frame struct {
 	Term, Origin, Number uint64
-	Commands             []Command // share the memory of the frame
+	Commands             []Command // their data shares memory with the encoded frame
 }
 
 const (
@@ -26,7 +28,7 @@ const (
 	FrameAccepted = 2
 	FrameRefused  = 11
 
-	// FrameHeader is how many bytes come before the commands.
+	// FrameHeader is the size of a frame's header, in bytes.
 	FrameHeader = 1 + 8 + 8 + 8
 )
 
@@ -43,7 +45,7 @@ func encodeFrame(term, origin, number uint64, commands []Command) []byte {
 	return b
 }
 
-// AppendHeader writes a frame without commands: an answer, or the begin of a forward.
+// AppendHeader appends a frame header to b. A reply consists of only the header.
 func AppendHeader(b []byte, kind byte, term, origin, number uint64) []byte {
 	b = append(b, kind)
 	b = binary.BigEndian.AppendUint64(b, term)

@@ -31,7 +31,7 @@ func TestForwardRoundTrip(t *testing.T) {
 		}
 	}
 	if _, err := DecodeFrame(append(b, 0)); err == nil {
-		t.Error("trailing bytes were taken")
+		t.Error("trailing bytes were accepted")
 	}
 }
 
@@ -56,8 +56,8 @@ func FuzzForward(f *testing.F) {
 	})
 }
 
-// Frames may be lost, repeated or early: each command is taken once and in order.
-func TestIntakeTakesEachNumberOnceAndInTurn(t *testing.T) {
+// Each command is accepted once and in order, even if frames are lost, duplicated or reordered.
+func TestIntakeAcceptsCommandsOnceAndInOrder(t *testing.T) {
 	var in Intake
 	in.Begin(5)
 	all := commandsOf(1, 1, 1, 1, 1, 1)
@@ -68,9 +68,9 @@ func TestIntakeTakesEachNumberOnceAndInTurn(t *testing.T) {
 		f    Frame
 		next uint64
 	}{
-		{of(2, 4), 0}, // the one before is still on its way
+		{of(2, 4), 0}, // the previous frame has not arrived
 		{of(0, 2), 2},
-		{of(0, 2), 2}, // again
+		{of(0, 2), 2}, // duplicate
 		{of(2, 4), 4},
 		{of(4, 5), 5},
 		{of(2, 4), 5},
@@ -88,7 +88,7 @@ func TestIntakeTakesEachNumberOnceAndInTurn(t *testing.T) {
 	}
 	in.Begin(6)
 	if next, refused := in.Take(1, of(4, 5)); next != 0 || !refused || len(in.commands) != 0 {
-		t.Error("a new term does not begin anew")
+		t.Error("a new term did not reset the intake")
 	}
 }
 
@@ -97,11 +97,11 @@ func TestIntakeIsBounded(t *testing.T) {
 	big := commandsOf(1, intakeBytes-1000)
 	in.Take(1, Frame{Origin: 1, Commands: big})
 	if next, refused := in.Take(1, Frame{Origin: 2, Commands: commandsOf(2, 2000)}); next != 0 || !refused {
-		t.Error("taken without room")
+		t.Error("a full intake accepted a frame")
 	}
 	in.Drop(1)
 	if next, refused := in.Take(1, Frame{Origin: 2, Commands: commandsOf(2, 2000)}); next != 1 || refused {
-		t.Error("not taken with room")
+		t.Error("an empty intake rejected a frame")
 	}
 	for origin := range uint64(10 * maxOrigins) {
 		in.Take(1, Frame{Origin: origin, Number: 1})
@@ -111,10 +111,10 @@ func TestIntakeIsBounded(t *testing.T) {
 	}
 }
 
-// When one member restarted often, the leader forgot another one that had forwarded only
-// once. That one could not go on in the term, and a late copy of its first frame was taken
-// again.
-func TestTheStartsOfOneMemberDoNotMakeTheLeaderForgetAnother(t *testing.T) {
+// Regression test: frequent restarts of one member evicted the state of another member that had
+// forwarded only once. That member was stuck for the rest of the term, and a duplicate of its first
+// frame was accepted.
+func TestRestartsDoNotEvictOtherMembers(t *testing.T) {
 	var in Intake
 	in.Begin(5)
 	all := commandsOf(1000, 1, 1)
@@ -125,15 +125,15 @@ func TestTheStartsOfOneMemberDoNotMakeTheLeaderForgetAnother(t *testing.T) {
 	}
 	had := len(in.commands)
 	if in.Take(2, first); len(in.commands) != had {
-		t.Error("a command is taken twice in one term")
+		t.Error("a command was accepted twice in one term")
 	}
 	if next, refused := in.Take(2, Frame{Term: 5, Origin: 1000, Number: 1, Commands: all[1:]}); next != 2 || refused {
-		t.Errorf("next is %d, refused %v: it cannot go on", next, refused)
+		t.Errorf("got next %d, refused %v, want 2, false", next, refused)
 	}
 }
 
-// Neither the leader's own commands nor those of followers can keep the others out of the
-// batches for long, and no batch is too large.
+// Neither the leader's commands nor forwarded commands can starve the other kind, and no batch
+// exceeds the limit.
 func TestBatchesMixOwnAndForwarded(t *testing.T) {
 	const limit = 10_000
 	for _, own := range [][]Command{commandsOf(1, 20_000), commandsOf(1, 9000, 9000), commandsOf(1, 100, 100)} {

@@ -5,8 +5,8 @@ import (
 	"testing"
 )
 
-// Batches in the log, and what followers forward, stay as the first release has them.
-func TestBatchesAndForwardsStayAsTheyAre(t *testing.T) {
+// The encodings of batches and forwarded frames must match a6edfd5.
+func TestBatchAndFrameEncodingsAreStable(t *testing.T) {
 	for name, tt := range map[string]struct {
 		got  []byte
 		want string

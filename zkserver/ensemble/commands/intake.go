@@ -2,50 +2,50 @@ package commands
 
 import "slices"
 
-// An Intake holds what followers have forwarded to the leader of a term and what is in no
-// batch yet. It takes the commands of each member in order, and each of them once.
+// An Intake is the leader's queue of forwarded commands that are not in a batch yet. Within one
+// term, it accepts each member's commands in order and only once.
 type Intake struct {
-	Logged bool // the caller's: a refused command was logged in this term
+	Logged bool // set by the caller once it has logged a rejected command in this term
 
 	term     uint64
 	senders  []sender
 	clock    uint64 // counts frames
 	commands []Command
 	bytes    int
-	ownLast  bool // in the last mixed batch the own commands came second
+	ownLast  bool // the leader's commands came second in the last merged batch
 }
 
 // A sender is one process of a member.
 type sender struct {
-	from   int // number of the member
-	origin uint64
-	next   uint64 // number of the command that it must send next
-	heard  uint64 // by the clock
+	from     int // member number
+	origin   uint64
+	next     uint64 // number of the next expected command
+	lastSeen uint64 // Intake.clock at the sender's last frame
 }
 
 const (
-	// intakeBytes limits what waits for a batch. A frame beyond that is refused, and comes
-	// again.
+	// intakeBytes limits the size of the queue. Excess frames are rejected, and their senders
+	// retransmit them.
 	intakeBytes = 16 << 20
 
-	// maxOrigins is how many processes of one member are remembered in a term: the present
-	// one, and earlier ones whose frames may still arrive. The limit is for each member, so
-	// that one which restarts often does not push out another: if that one were forgotten,
-	// its first frame could be taken twice.
+	// maxOrigins is the number of processes tracked per member in a term: the current process, and
+	// earlier processes whose frames may still arrive. The limit is per member, so that a
+	// frequently restarting member cannot evict another member's state. After an eviction, a first
+	// frame could be accepted twice.
 	maxOrigins = 4
 )
 
-// Begin begins a term. What was not proposed in the one before is dropped: the followers
-// send it again to the new leader.
+// Begin starts a new term and drops all queued commands. The followers forward them again to the
+// new leader.
 func (in *Intake) Begin(term uint64) { *in = Intake{term: term} }
 
-// Take takes the commands of a frame if they are the next ones of their member, and there
-// is memory for them. next is the number for the answer. refused says that the frame must
-// come again, which one that was taken before need not.
+// Take queues a frame's commands if they are next in sequence for their sender and fit in the
+// queue. next is the number to acknowledge. refused is true if the frame must be retransmitted, and
+// false for a duplicate.
 func (in *Intake) Take(from int, f Frame) (next uint64, refused bool) {
 	s := in.sender(from, f.Origin)
 	in.clock++
-	s.heard = in.clock
+	s.lastSeen = in.clock
 	bytes := size(f.Commands)
 	if f.Number != s.next || in.bytes > 0 && in.bytes+bytes > intakeBytes {
 		return s.next, f.Number >= s.next
@@ -65,7 +65,7 @@ func (in *Intake) sender(from int, origin uint64) *sender {
 		if s.origin == origin {
 			return &in.senders[i]
 		}
-		if count++; oldest < 0 || s.heard < in.senders[oldest].heard {
+		if count++; oldest < 0 || s.lastSeen < in.senders[oldest].lastSeen {
 			oldest = i
 		}
 	}
@@ -77,16 +77,17 @@ func (in *Intake) sender(from int, origin uint64) *sender {
 	return &in.senders[oldest]
 }
 
-// A Mix is the commands of a batch: Own of the leader's and Others that were forwarded.
+// A Mix holds the commands of one batch. Own counts the leader's commands, and Others counts
+// forwarded commands.
 type Mix struct {
 	Commands    []Command
 	Own, Others int
-	Origin      uint64 // of the leader's own
+	Origin      uint64 // origin of the leader's commands
 }
 
-// Merge gives the commands of the next batch of limit bytes. peek gives the leader's own.
-// Each kind gets half of the batch, or what the other one leaves free, and they take turns
-// to be first.
+// Merge returns the commands for the next batch of limit bytes. peek supplies the leader's own
+// commands. Own and forwarded commands each get half of the batch, plus unused space, and alternate
+// in going first.
 func (in *Intake) Merge(peek func(limit int) []Command, limit int) Mix {
 	if len(in.commands) == 0 {
 		own := peek(limit)
@@ -115,10 +116,10 @@ func mixOf(own, others, all []Command) Mix {
 	return m
 }
 
-// Drop removes the first n commands, which are in a batch now.
+// Drop removes the first n commands after they have been proposed.
 func (in *Intake) Drop(n int) {
 	in.bytes -= size(in.commands[:n])
-	clear(in.commands[:n]) // so that their data can be collected
+	clear(in.commands[:n]) // lets the garbage collector free the data
 	if in.commands = in.commands[n:]; len(in.commands) == 0 {
 		in.commands = nil
 	}
@@ -132,7 +133,8 @@ func size(commands []Command) int {
 	return n
 }
 
-// fit gives how many of the first commands are within limit bytes, which may be none.
+// fit returns the number of leading commands that fit in limit bytes, up to count. The result may
+// be 0.
 func fit(commands []Command, limit, count int) int {
 	n := 0
 	for n < min(len(commands), count) {

@@ -1,5 +1,7 @@
-// Package diskhang lets a process end although its disk hangs. A write or a sync that does
-// not return cannot be interrupted. So a [Watch] notices it, and leaves its goroutine behind.
+// Package diskhang is a watchdog that lets a process exit when its disk hangs. A blocked write or
+// sync cannot be interrupted, so a [Watch] detects it and abandons its goroutine. This package is
+// part of mw's implementation and is not meant for users. Its exported names are kept for
+// compatibility.
 package diskhang
 
 import (
@@ -13,68 +15,70 @@ import (
 )
 
 const (
-	lookEvery = 500 * time.Millisecond
+	pollInterval = 500 * time.Millisecond
 
-	// limit is how long a write may take. A disk that hangs for longer is not expected to
-	// come back, and whoever starts the process again reads what is on it.
+	// limit is the timeout for a write. A disk that hangs for longer is not expected to recover.
+	// The next start of the process recovers the log.
 	limit = 30 * time.Second
 
-	// grace is what the other goroutines then get to end in.
+	// grace is how long the other goroutines get to exit after the timeout.
 	grace = time.Second
 )
 
 var (
-	// ErrDisk says that a write or sync failed or hangs.
+	// ErrDisk means that a write or sync failed or timed out.
 	ErrDisk = errors.New("ensemble: disk failed")
 
-	// ErrHangs says that a goroutine did not end, for an unknown reason.
-	ErrHangs = errors.New("ensemble: a thread has not ended")
+	// ErrHangs means that a goroutine did not exit, for an unknown reason.
+	ErrHangs = errors.New("ensemble: a goroutine did not exit")
 )
 
-// A Watch measures how long the write that is under way takes. It counts looks, not time, so
-// that a pause of the whole process does not count.
+// A Watch measures the duration of the write in progress. It counts polls instead of reading the
+// clock, so a pause of the whole process does not count.
 type Watch struct {
-	// Behind reports whether more is committed than is applied here. Set before any write.
+	// Behind reports whether the commit index is ahead of the applied index. It must be set before
+	// the first write.
 	Behind func() bool
 
-	// Full is true while the log waits for space on a full disk, which is no hang.
+	// Full is true while the log waits for disk space. That wait does not count as a hang.
 	Full atomic.Bool
 
-	writes atomic.Int64 // begun and ended: odd while one is under way
-	age    atomic.Int64 // see Age
-	left   atomic.Bool  // a goroutine was left behind
+	writes    atomic.Int64 // incremented before and after each write, so it is odd during a write
+	age       atomic.Int64 // see Age
+	abandoned atomic.Bool  // a goroutine was abandoned
 
-	// Owned by Wait.
-	seen    int64         // writes, at the last look
-	took    time.Duration // by the write under way
-	starved time.Duration // since there was no space for what is committed
-	ending  time.Duration // since the goroutines were told to end
+	// Wait owns the fields below.
+	seen    int64         // the value of writes at the last poll
+	took    time.Duration // duration of the write in progress
+	starved time.Duration // how long a full disk has blocked committed entries
+	ending  time.Duration // time since the goroutines were cancelled
 }
 
-// Write runs a write.
+// Write calls write and monitors its duration.
 func (w *Watch) Write(write func() error) error {
 	w.writes.Add(1)
 	defer w.writes.Add(1)
 	return write()
 }
 
-// Age is how long the disk has kept this process from writing: by a write that is under way,
-// or by being full while others have committed more. It is 0 mostly.
+// Age returns how long the disk has been blocking this process, either in a write or by being full
+// while other members commit entries. It is usually 0.
 func (w *Watch) Age() time.Duration { return time.Duration(w.age.Load()) }
 
-// Wait calls group, which waits for some goroutines, and returns its error. Their context
-// ends when one of them does. If a write takes too long, or one of them does not end, Wait
-// calls cancel, gives the others a moment, and returns without it.
+// Wait calls group, which waits for a set of goroutines, and returns its error. The goroutines'
+// context must be cancelled when any of them fails. If a write times out or a goroutine does not
+// exit in time, Wait calls cancel, waits for a short grace period, and returns even if group has
+// not.
 func (w *Watch) Wait(goroutines context.Context, cancel context.CancelCauseFunc, group func() error) error {
 	ended := make(chan error, 1)
 	go func() { ended <- group() }()
-	look := beat.NewTicker(lookEvery)
-	defer look.Stop()
-	for w.look(goroutines.Err() != nil) < limit {
+	ticker := beat.NewTicker(pollInterval)
+	defer ticker.Stop()
+	for w.poll(goroutines.Err() != nil) < limit {
 		select {
 		case err := <-ended:
 			return err
-		case <-look.C:
+		case <-ticker.C:
 		}
 	}
 	err := w.reason(goroutines)
@@ -84,36 +88,37 @@ func (w *Watch) Wait(goroutines context.Context, cancel context.CancelCauseFunc,
 	select {
 	case own := <-ended:
 		if w.took < limit {
-			return own // it was only slow to end
+			return own // the shutdown was only slow
 		}
 	case <-late.C:
-		w.left.Store(true)
+		w.abandoned.Store(true)
 	}
 	return err
 }
 
-// look counts a look, and gives how long Wait has waited for the disk, or for the end.
-func (w *Watch) look(ending bool) time.Duration {
-	w.took += lookEvery
+// poll updates the measurements. It returns the duration of the current write or of the shutdown,
+// whichever is longer.
+func (w *Watch) poll(ending bool) time.Duration {
+	w.took += pollInterval
 	if now := w.writes.Load(); now%2 == 0 || now != w.seen {
 		w.seen, w.took = now, 0
 	}
-	w.starved += lookEvery
+	w.starved += pollInterval
 	if !w.Full.Load() || !w.Behind() {
 		w.starved = 0
 	}
 	w.age.Store(int64(max(w.took, w.starved)))
 	if ending {
-		w.ending += lookEvery
+		w.ending += pollInterval
 	}
 	return max(w.took, w.ending)
 }
 
-// reason says why Wait does not wait any longer, and what made the goroutines end.
+// reason returns the timeout error, which wraps the cause of the goroutines' cancellation, if any.
 func (w *Watch) reason(goroutines context.Context) error {
 	err := fmt.Errorf("%w after %v", ErrHangs, limit)
 	if w.took >= limit {
-		err = fmt.Errorf("%w: a write has not ended for %v", ErrDisk, limit)
+		err = fmt.Errorf("%w: a write did not complete within %v", ErrDisk, limit)
 	}
 	if goroutines.Err() != nil {
 		err = fmt.Errorf("%w: %w", err, context.Cause(goroutines))
@@ -121,11 +126,11 @@ func (w *Watch) reason(goroutines context.Context) error {
 	return err
 }
 
-// Close closes the log. If that hangs, or a goroutine that was left behind may still write,
-// the log stays open, and its directory locked, until the process ends.
+// Close calls closeLog. If that hangs, or an abandoned goroutine may still write, the log stays
+// open and its directory stays locked until the process exits.
 func (w *Watch) Close(closeLog func() error) error {
 	err := fmt.Errorf("%w: the log is left open", ErrDisk)
-	if w.left.Load() {
+	if w.abandoned.Load() {
 		return err
 	}
 	closed := make(chan error, 1)

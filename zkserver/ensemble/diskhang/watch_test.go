@@ -8,12 +8,12 @@ import (
 	"time"
 )
 
-// A goroutine may hang for another reason than the disk. The error names what made them all
-// end, too.
-func TestGoroutineThatDoesNotEndIsNoDiskFailure(t *testing.T) {
+// A goroutine may hang for reasons other than the disk. The error also includes the cause of the
+// cancellation.
+func TestHungGoroutineIsNotDiskFailure(t *testing.T) {
 	failed := errors.New("failed")
 	for _, tt := range []struct {
-		ends time.Duration // after the others were told to
+		ends time.Duration // time from the cancellation to the goroutine's exit
 		want error
 	}{{time.Second, failed}, {limit + grace/2, failed}, {2 * limit, ErrHangs}} {
 		synctest.Test(t, func(t *testing.T) {
@@ -27,7 +27,7 @@ func TestGoroutineThatDoesNotEndIsNoDiskFailure(t *testing.T) {
 			if !errors.Is(err, tt.want) || !errors.Is(err, failed) || errors.Is(err, ErrDisk) {
 				t.Errorf("a thread ended after %v: %v", tt.ends, err)
 			}
-			time.Sleep(tt.ends) // the goroutine that was left behind ends
+			time.Sleep(tt.ends) // lets the abandoned goroutine exit
 		})
 	}
 }

@@ -2,22 +2,23 @@ package membership
 
 import "net"
 
-// OnlyHere reports whether the host of an address means every machine for itself: all of its
-// addresses, or its loopback. People write such an address into the line of the server whose
-// file it is. Others cannot connect to it.
+// OnlyHere reports whether address has a wildcard or loopback host, which other machines cannot
+// connect to. Operators often use such an address for a server's own line in its configuration
+// file.
 func OnlyHere(address string) bool {
 	host, _, err := net.SplitHostPort(address)
 	ip := net.ParseIP(host)
 	return err == nil && (host == "" || host == "localhost" || ip != nil && (ip.IsUnspecified() || ip.IsLoopback()))
 }
 
-// SeenFrom gives the address of a server that connects from remote, where it calls itself
-// address. If that is only good on its own machine, and not on the same as this one, it is
-// known, or what remote shows if that is no better.
+// SeenFrom returns the address at which to reach a server that connects from remote and advertises
+// address. That is normally the advertised address. If a remote server advertises a wildcard or
+// loopback address, SeenFrom returns known if that is routable, and otherwise remote's host with
+// the advertised port.
 func SeenFrom(remote, address, known string) string {
 	host, _, err := net.SplitHostPort(remote)
-	_, port, wrong := net.SplitHostPort(address)
-	if err != nil || wrong != nil || !OnlyHere(address) || OnlyHere(remote) {
+	_, port, addressErr := net.SplitHostPort(address)
+	if err != nil || addressErr != nil || !OnlyHere(address) || OnlyHere(remote) {
 		return address
 	}
 	if known != "" && !OnlyHere(known) {

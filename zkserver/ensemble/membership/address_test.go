@@ -2,7 +2,7 @@ package membership
 
 import "testing"
 
-func TestAddressOfAServerThatCallsItselfLocal(t *testing.T) {
+func TestSeenFrom(t *testing.T) {
 	for _, tt := range []struct{ remote, address, known, want string }{
 		{"10.0.0.2:40000", "zk2:2888", "", "zk2:2888"},
 		{"10.0.0.2:40000", "zk2:2888", "other:2888", "zk2:2888"},
@@ -19,7 +19,7 @@ func TestAddressOfAServerThatCallsItselfLocal(t *testing.T) {
 		{"10.0.0.2:40000", "nonsense", "", "nonsense"},
 	} {
 		if got := SeenFrom(tt.remote, tt.address, tt.known); got != tt.want {
-			t.Errorf("from %s, itself %q, known as %q: %q, want %q", tt.remote, tt.address, tt.known, got, tt.want)
+			t.Errorf("SeenFrom(%q, %q, %q) = %q, want %q", tt.remote, tt.address, tt.known, got, tt.want)
 		}
 	}
 }

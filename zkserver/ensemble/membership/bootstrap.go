@@ -9,60 +9,62 @@ import (
 	"slices"
 
 	"github.com/rs/zerolog"
+	pb "go.etcd.io/raft/v3/raftpb"
+	"google.golang.org/protobuf/proto"
 )
 
-// Times are in ticks of a Bootstrap, which are 100 ms.
+// These durations are in Bootstrap ticks of 100 ms.
 const (
-	helloTicks = 5 // for how long a hello counts
+	helloTicks = 5 // how long a hello stays valid
 
-	// GatherTicks is how long the founder waits for the rest when a majority is there. A
-	// missing server may be a standalone one with data, which needs time to load it; it says
-	// so within a second. If it were not waited for, clients would find an empty tree.
+	// GatherTicks is how long the founder waits for the remaining servers once a majority is up. A
+	// missing server may be a former standalone server that is loading its data, and such a server
+	// replies within a second. Founding without it would give clients an empty tree.
 	GatherTicks = 100
 
-	// dataTicks is the same for a server that has data itself: long enough to hear of
-	// another one that has, which dials every second.
+	// dataTicks replaces GatherTicks for a server that has data. It is long enough to detect
+	// another server with data, which dials every second.
 	dataTicks = 30
 
-	// waitTicks is for how long a server waits for its ensemble before it says so. A member
-	// with a new directory gets its place back earlier.
+	// waitTicks is how long a server waits to be added before it logs a warning. A member with a
+	// new directory rejoins sooner than that.
 	waitTicks = 50
 )
 
-// A Bootstrap finds the ensemble of a server that belongs to none, or founds it.
+// A Bootstrap joins or founds an ensemble for a server that belongs to none.
 //
-// The founder is the voter with the lowest number on the list. It founds an ensemble when
-// all voters on the list have said hello, or a majority has for GatherTicks in a row, and
-// no server has said that there is an ensemble or that it waits for one. So a second
-// ensemble can only come into being while a majority of the listed voters have empty
-// directories, the founder among them, and none of them reaches the first one.
+// The founder is the listed voter with the lowest number. It founds an ensemble once all listed
+// voters have sent hellos, or a majority has for GatherTicks in a row. It never does so after a
+// reply that an ensemble exists, and it does not count servers that are waiting for an ensemble. A
+// second ensemble can therefore only form if a majority of the listed voters, including the
+// founder, have empty directories and cannot reach the first ensemble.
 //
-// A directory that was restored from a backup, or was a standalone server's, is an ensemble
-// with one voter, which could lead at once. It must wait, too, until a majority of the listed
-// voters are up, all new but itself. If one of them belongs to an ensemble, or has data as
-// well, it ends with ErrSecond.
+// A directory from a backup or a standalone server is a single-voter ensemble that could elect
+// itself immediately. Such a server must also wait until a majority of the listed voters are up and
+// all the others are new. It fails with ErrSecond if another server belongs to an ensemble or also
+// has data.
 type Bootstrap struct {
 	ID      Identity
-	HasData bool     // ID belongs to an ensemble of which it is the only voter
-	Members []Member // the list, by number; this server is on it
-	Founder int      // its number, -1 if the list has no voter
+	HasData bool     // ID already belongs to an ensemble in which this server is the only voter
+	Members []Member // the configured list, including this server, sorted by number
+	Founder int      // the founder's number, or -1 if the list has no voter
 
-	Waits  bool  // there is an ensemble, so that none is founded here
-	Joined bool  // done: ID belongs to its ensemble
-	Err    error // done: why it must not take part
+	Waits  bool  // an ensemble exists, so this server must not found another
+	Joined bool  // bootstrap has succeeded, and ID belongs to an ensemble
+	Err    error // bootstrap has failed, and this server must not participate
 
-	hash     uint64 // of the list; servers with other lists do not count
+	hash     uint64 // hash of Members; hellos with another hash are ignored
 	ticks    int
-	refused  int     // tick at which an ensemble first said that the server is no member of it; 0 for never
-	majority int     // ticks in a row with a majority
-	hellos   []hello // the last one of each of Members
+	refused  int     // tick of the first FrameWait reply, or 0
+	majority int     // consecutive ticks with a majority up
+	hellos   []hello // the last hello from each of Members
 	log      zerolog.Logger
 	warned   map[warning]bool
 }
 
 type hello struct {
 	directory uint64
-	at        int // tick; 0 is never
+	at        int // tick of arrival, or 0 if no hello has arrived
 }
 
 // A warning is logged once.
@@ -71,7 +73,8 @@ type warning struct {
 	message string
 }
 
-// NewBootstrap starts looking. With join the server waits for an ensemble and founds none.
+// NewBootstrap starts a bootstrap. If join is true, the server waits for an existing ensemble and
+// never founds an ensemble.
 func NewBootstrap(id Identity, members []Member, join bool, log zerolog.Logger) *Bootstrap {
 	members = slices.SortedFunc(slices.Values(members), func(a, b Member) int { return cmp.Compare(a.Number, b.Number) })
 	b := &Bootstrap{
@@ -92,22 +95,22 @@ func hashOf(members []Member) uint64 {
 	return h.Sum64()
 }
 
-// Hello gives what to send to all others after each tick.
+// Hello returns the frame to send to all other servers after each tick.
 func (b *Bootstrap) Hello() []byte {
 	switch {
-	case b.HasData: // else others would count it as new
+	case b.HasData: // a plain hello would make the other servers count this server as new
 		return AppendGreeting(FrameHasData, b.ID.Directory, 0)
 	case b.Waits:
-		return AppendGreeting(FrameHello, b.ID.Directory, waits)
+		return AppendGreeting(FrameHello, b.ID.Directory, waitingHash)
 	}
 	return AppendGreeting(FrameHello, b.ID.Directory, b.hash)
 }
 
-// Tick is called every 100 ms. It may end the search.
+// Tick advances the bootstrap, and may complete it. It must be called every 100 ms.
 func (b *Bootstrap) Tick() {
 	b.ticks++
 	if b.refused > 0 && b.ticks == b.refused+waitTicks && !b.Joined {
-		b.log.Warn().Int("member", b.ID.Number).Msg("there is an ensemble, and this server is not one of its members: it waits until it is added, by \"mw server members add\" or because more than half of the members were started with a list that has it")
+		b.log.Warn().Int("member", b.ID.Number).Msg("this server is not a member of the existing ensemble: it waits until it is added; run \"mw server members add\", or restart a majority of the members with a list that includes it")
 	}
 	mayBegin := b.HasData || !b.Waits && b.ID.Number == b.Founder
 	if b.Joined || b.Err != nil || !mayBegin {
@@ -130,7 +133,7 @@ func (b *Bootstrap) Tick() {
 	switch all := len(missing) == 0; {
 	case b.HasData && (all || b.majority == dataTicks):
 		b.Joined = true
-		b.log.Info().Int("member", b.ID.Number).Ints("missing", missing).Msg("the other members are new: this one begins the ensemble with its data")
+		b.log.Info().Int("member", b.ID.Number).Ints("missing", missing).Msg("the other members are new: starting the ensemble with this member's data")
 		return
 	case all || b.majority == GatherTicks:
 		b.found(NewID() | 1)
@@ -141,7 +144,8 @@ func (b *Bootstrap) Tick() {
 	}
 }
 
-// directory gives the data directory of a server that said hello lately, or 0.
+// directory returns the directory ID of Members[i], or 0 if that server has not sent a hello
+// recently.
 func (b *Bootstrap) directory(i int) uint64 {
 	if b.Members[i].Number == b.ID.Number {
 		return b.ID.Directory
@@ -152,7 +156,7 @@ func (b *Bootstrap) directory(i int) uint64 {
 	return 0
 }
 
-// found founds an ensemble. A server that is missing claims its number when it comes.
+// found founds an ensemble. Missing servers claim their numbers when they start.
 func (b *Bootstrap) found(cluster uint64) {
 	var servers []Server
 	for i, m := range b.Members {
@@ -166,7 +170,7 @@ func (b *Bootstrap) found(cluster uint64) {
 	b.log.Info().Int("member", b.ID.Number).Msg("ensemble founded")
 }
 
-// Receive takes a greeting. What is malformed is dropped.
+// Receive handles a greeting frame. It drops malformed frames.
 func (b *Bootstrap) Receive(from int, frame []byte) {
 	if len(frame) < GreetingBytes || b.Joined {
 		return
@@ -174,34 +178,34 @@ func (b *Bootstrap) Receive(from int, frame []byte) {
 	kind, directory, number := frame[0], binary.BigEndian.Uint64(frame[1:]), binary.BigEndian.Uint64(frame[9:])
 	switch {
 	case b.HasData && kind == FrameHello:
-		b.greeted(from, directory, b.hash) // whatever its list: one that joins has a short one
+		b.handleHello(from, directory, b.hash) // ignore the sender's hash, because a joining server may have an incomplete list
 	case b.HasData && kind == FrameHasData:
-		b.isSecond(from, "has data of its own, too: start all but one of them with empty directories")
+		b.failAsSecond(from, "also has data: start all but one of them with empty directories")
 	case b.HasData:
 	case kind == FrameHello:
-		b.greeted(from, directory, number)
+		b.handleHello(from, directory, number)
 	case directory == b.ID.Directory:
-		b.answered(from, kind, number, frame[GreetingBytes:])
+		b.handleReply(from, kind, number, frame[GreetingBytes:])
 	}
 }
 
-func (b *Bootstrap) greeted(from int, directory, hash uint64) {
+func (b *Bootstrap) handleHello(from int, directory, hash uint64) {
 	i := slices.IndexFunc(b.Members, func(m Member) bool { return m.Number == from })
 	switch {
 	case i < 0 || directory == 0:
-	case hash == waits:
+	case hash == waitingHash:
 		if b.ID.Number == b.Founder && !b.Waits {
-			b.warn(from, "member waits for an ensemble that it has heard of: its vote does not help to found another one")
+			b.warn(from, "member is waiting for an existing ensemble and does not count toward founding a new one")
 		}
 	case hash != b.hash:
-		b.warn(from, "member is configured with other members")
+		b.warn(from, "member is configured with a different member list")
 	default:
 		b.hellos[i] = hello{directory: directory, at: b.ticks + 1}
 	}
 }
 
-// answered takes the answer of a member of an ensemble to our hello.
-func (b *Bootstrap) answered(from int, kind byte, cluster uint64, welcome []byte) {
+// handleReply handles an ensemble member's reply to this server's hello.
+func (b *Bootstrap) handleReply(from int, kind byte, cluster uint64, welcome []byte) {
 	switch kind {
 	case FrameWelcome:
 		if b.ID, b.Joined = b.ID.join(cluster, welcome); b.Joined {
@@ -229,24 +233,86 @@ func (b *Bootstrap) warn(from int, message string) {
 	}
 }
 
-// ErrSecond says that a directory with data would become a second ensemble beside the one
-// that the other members have.
-var ErrSecond = errors.New("ensemble: the others are an ensemble already")
+// ErrSecond means that a non-empty data directory would form a second ensemble, separate from the
+// other members' ensemble (split brain).
+var ErrSecond = errors.New("ensemble: the other members already form an ensemble")
 
-// MeetOther says that a listed member belongs to another ensemble.
-func (b *Bootstrap) MeetOther(from int) { b.isSecond(from, otherEnsemble) }
+// MeetOther records that a listed member belongs to a different ensemble.
+func (b *Bootstrap) MeetOther(from int) { b.failAsSecond(from, otherEnsemble) }
 
-func (b *Bootstrap) isSecond(from int, why string) {
+func (b *Bootstrap) failAsSecond(from int, reason string) {
 	if b.HasData && b.Err == nil && !b.Joined && slices.ContainsFunc(b.Members, func(m Member) bool { return m.Number == from }) {
-		b.Err = secondError(b.ID.Number, from, why)
+		b.Err = secondError(b.ID.Number, from, reason)
 	}
 }
 
-const otherEnsemble = "belongs to another ensemble: start this member with an empty directory, or, if its data are to be kept, all others"
+const otherEnsemble = "belongs to another ensemble: start this member with an empty directory, or, to keep its data, start all other members with empty directories"
 
-// SecondEnsemble gives the error of a member with data that has met one of another ensemble.
+// SecondEnsemble returns the error for a member with data that has met a member of a different
+// ensemble.
 func SecondEnsemble(number, from int) error { return secondError(number, from, otherEnsemble) }
 
-func secondError(number, from int, why string) error {
-	return fmt.Errorf("%w: member %d, started with data that was restored or of a server that ran alone, found that member %d %s", ErrSecond, number, from, why)
+func secondError(number, from int, reason string) error {
+	return fmt.Errorf("%w: member %d, started with data from a backup or a standalone server, found that member %d %s", ErrSecond, number, from, reason)
+}
+
+// Servers exchange these greeting frames until they belong to the same ensemble. directory
+// identifies the server that sent the hello. Integers are big-endian:
+//
+//	u8 FrameHello   | u64 directory | u64 hash of its list   broadcast: the sender has no ensemble
+//	u8 FrameHello   | u64 directory | u64 0                  broadcast: the sender waits for an existing ensemble
+//	u8 FrameHasData | u64 directory | u64 0                  broadcast: the sender was standalone and has data
+//	u8 FrameWelcome | u64 directory | u64 cluster | Welcome  reply: the recipient is a member
+//	u8 FrameWait    | u64 directory | u64 0                  reply: an ensemble exists, without the recipient
+//	u8 FrameTaken   | u64 directory | u64 0                  reply: an active member has the recipient's number
+const (
+	FrameHello   = 3
+	FrameWelcome = 4
+	FrameWait    = 5
+	FrameTaken   = 6
+	FrameHasData = 14
+
+	// GreetingBytes is the length of a greeting. Only a FrameWelcome is longer.
+	GreetingBytes = 1 + 8 + 8
+
+	waitingHash = 0 // replaces the hash in the hello of a server that waits for an ensemble
+)
+
+// AppendGreeting returns a new greeting frame.
+func AppendGreeting(kind byte, directory, number uint64) []byte {
+	b := binary.BigEndian.AppendUint64([]byte{kind}, directory)
+	return binary.BigEndian.AppendUint64(b, number)
+}
+
+// Welcome returns the reply to a hello from member s. joined is the current State.Index. The
+// greeting is followed by:
+//
+//	u64 Raft ID | u64 joined | the founding Servers | the founding raftpb.ConfState
+func (id Identity) Welcome(s Server, joined uint64) []byte {
+	b := AppendGreeting(FrameWelcome, s.Directory, id.Cluster)
+	b = binary.BigEndian.AppendUint64(b, s.RaftID)
+	b = binary.BigEndian.AppendUint64(b, joined)
+	b = appendServers(b, id.Servers)
+	conf, err := proto.Marshal(&pb.ConfState{Voters: id.Voters, Learners: id.Observers})
+	if err != nil {
+		panic(err) // a ConfState always marshals
+	}
+	return append(b, conf...)
+}
+
+// join returns the identity that results from a welcome. b is the part of the frame after the
+// cluster ID.
+func (id Identity) join(cluster uint64, b []byte) (joined Identity, ok bool) {
+	if len(b) < 16 || cluster == 0 {
+		return id, false
+	}
+	raftID, index := binary.BigEndian.Uint64(b), binary.BigEndian.Uint64(b[8:])
+	servers, rest, ok := cutServers(b[16:])
+	conf := &pb.ConfState{}
+	if !ok || proto.Unmarshal(rest, conf) != nil || raftID == 0 || len(conf.GetVoters()) == 0 {
+		return id, false
+	}
+	id.Cluster, id.RaftID, id.Joined = cluster, raftID, index
+	id.Servers, id.Voters, id.Observers = servers, conf.GetVoters(), conf.GetLearners()
+	return id, true
 }

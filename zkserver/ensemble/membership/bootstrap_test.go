@@ -24,8 +24,8 @@ func membersOf(numbers ...int) []Member {
 	return members
 }
 
-// foundedBy gives the identity of the first member of an ensemble. The data directories
-// belong to the members from number 1 on.
+// foundedBy returns the identity of member 1 in an ensemble with the given directories, which are
+// numbered from 1.
 func foundedBy(cluster uint64, directories ...uint64) Identity {
 	var servers []Server
 	for i, d := range directories {
@@ -45,11 +45,11 @@ func TestFounderWaitsForAMajority(t *testing.T) {
 		all[1].Tick()
 	}
 	if all[0].Joined || all[1].Joined {
-		t.Fatal("founded by two of five, or by who is not the founder")
+		t.Fatal("founded by two of five servers, or by a server that is not the founder")
 	}
 	for i := range GatherTicks + 1 {
 		if all[0].Joined {
-			t.Fatalf("founded without two, who were waited for %d ticks", i)
+			t.Fatalf("founded after waiting only %d ticks for the missing servers", i)
 		}
 		all[0].Receive(2, all[1].Hello())
 		all[0].Receive(3, all[2].Hello())
@@ -80,7 +80,7 @@ func TestFounderDoesNotWaitWhenAllAreThere(t *testing.T) {
 	}
 }
 
-// A standalone server answers when it has loaded its state.
+// A former standalone server may reply late because it is loading its state.
 func TestFounderWaitsForAServerThatLoads(t *testing.T) {
 	all := bootstrapsOf(1, 2, 3)
 	for range GatherTicks - 1 {
@@ -97,7 +97,7 @@ func TestFounderWaitsForAServerThatLoads(t *testing.T) {
 	}
 }
 
-func TestHelloOfLongAgoDoesNotCount(t *testing.T) {
+func TestExpiredHelloDoesNotCount(t *testing.T) {
 	all := bootstrapsOf(1, 2, 3)
 	all[0].Receive(2, all[1].Hello())
 	for range GatherTicks + 2 {
@@ -113,7 +113,7 @@ func TestOtherConfigurationIsNotCounted(t *testing.T) {
 	a[0].Receive(2, b[1].Hello())
 	a[0].Tick()
 	if a[0].Joined {
-		t.Error("founded by members that know different ones")
+		t.Error("founded by members with different lists")
 	}
 }
 
@@ -170,8 +170,9 @@ func TestEachProblemOfEachMemberIsLoggedOnce(t *testing.T) {
 	}
 }
 
-// A server with a longer list than the ensemble waited for ever and said nothing.
-func TestServerThatIsNoMemberSaysThatItWaits(t *testing.T) {
+// Regression test: a server that was not in the ensemble's list waited forever without logging
+// anything.
+func TestNonMemberLogsThatItWaits(t *testing.T) {
 	var out bytes.Buffer
 	b := NewBootstrap(NewMember(4), membersOf(1, 2, 3, 4), false, zerolog.New(&out))
 	for range 2 * waitTicks {
@@ -179,6 +180,6 @@ func TestServerThatIsNoMemberSaysThatItWaits(t *testing.T) {
 		b.Tick()
 	}
 	if got := out.String(); bytes.Count(out.Bytes(), []byte("\n")) != 1 || !bytes.Contains(out.Bytes(), []byte("it waits until it is added")) {
-		t.Errorf("it says %s", got)
+		t.Errorf("got log %s", got)
 	}
 }

@@ -1,86 +1,86 @@
-// Package membership decides who belongs to an ensemble: which servers vote, which only
-// receive the log, and by which steps a new list of members takes effect. It does no I/O,
-// starts no goroutine and reads no clock. Package ensemble applies its entries, tells the
-// leader's [Planner] what it knows, and proposes what the planner returns.
+// Package membership decides which servers belong to an ensemble: which are voters, which only
+// receive the log, and which steps put a new member list into effect. It does no I/O, starts no
+// goroutines and reads no clock. Package ensemble applies its entries, passes the leader's view to
+// the [Planner], and proposes the planner's actions. This package is part of mw's implementation
+// and is not meant for users. Its exported names are kept for compatibility.
 //
-//	next, err := state.Reconfigure(index, members, true)   // apply: an operator wants these members
-//	action, ok := planner.Next(state, facts)               // the leader, every 100 ms
-//	next, outcome, ok := state.Take(index, step, change)   // apply: every member takes the step
+//	next, err := state.Reconfigure(index, members, true)   // on apply: an operator requests these members
+//	action, ok := planner.Next(state, facts)               // on the leader, every 100 ms
+//	next, outcome, ok := state.Take(index, step, change)   // on apply: every member takes the step
 //
-// # How the members change
+// # Membership changes
 //
-// A [Reconfig] goes through the log like any write: the leader proposes each step, a
-// majority replicates it, and every member applies it at the same index.
+// A [Reconfig] goes through the log like any write. The leader proposes each step, a quorum commits
+// it, and every member applies it at the same index.
 //
-//	request        record the new list; there is one reconfiguration at a time
-//	add learners   the new servers receive the log, without a vote
-//	promote        they have caught up: one joint configuration change of raft's makes
-//	               them voters and removes who is not on the list; then the leader
-//	               proposes to leave the joint configuration
-//	abandon        or a learner does not catch up, or too few of the new voters are up:
-//	               the learners are removed, and the members are what they were
+//	request        records the new list; only one reconfiguration runs at a time
+//	add learners   the new servers receive the log, but do not vote
+//	promote        once the learners have caught up, one joint consensus change makes
+//	               them voters and removes unlisted servers; the leader then proposes
+//	               to leave joint consensus
+//	abandon        if a learner does not catch up, or too few of the new voters are up,
+//	               the learners are removed and the membership is unchanged
 //
-// A leader that is itself removed first hands the lead to a voter that stays.
+// A leader that is being removed first transfers leadership to a remaining voter.
 //
-// A new server that is down does not block the others: it is listed as absent and has no
-// vote. When it comes up, the leader adds it as a learner and then promotes it. A removed
-// server loses its vote but still receives the log, so that it can serve its clients. The
-// leader drops it when it has been silent for three seconds.
+// A new server that is down does not block the change. It is listed as absent and does not vote.
+// Once it starts, the leader adds it as a learner and then promotes it. A removed server loses its
+// vote but still receives the log, so that it can serve its clients. The leader drops it after
+// three seconds without contact.
 //
-// A voter that lost its data directory comes back with an empty one. It has forgotten
-// votes and entries that it acknowledged, so it gets a new raft ID: the leader removes the
-// old voter and adds the new one.
+// A voter that restarts with an empty data directory has lost votes and entries that it
+// acknowledged. It therefore gets a new Raft ID: the leader removes the old voter and adds the new
+// voter.
 //
-// # Why this is safe
+// # Safety
 //
-//   - In a joint configuration every decision needs a majority of the old voters and one
-//     of the new ones. So no two leaders can be elected in a term, whichever list they know.
-//   - Only a learner that has caught up gets a vote, so a promotion never leaves the
-//     ensemble waiting for a server to copy the log.
-//   - A promotion needs a majority of the new voters to be up. The others may be down.
-//   - A step names the index of the members that it was made for. If they have changed
-//     since, applying it does nothing. So a step that a new leader proposes again, and one
-//     of the old leader that arrives late, do no harm.
-//   - All state that matters is in the log and in snapshots. The planner's own counters may
-//     be lost: a new leader counts again.
+//   - In joint consensus, every decision needs a majority of both the old and the new voters. A
+//     term therefore cannot have two leaders, whichever configuration each member has.
+//   - Only a learner that has caught up is promoted, so a promotion never makes the ensemble wait
+//     for a log copy.
+//   - A promotion needs a majority of the new voters to be up. The other voters may be down.
+//   - Each step carries the index of the membership state that it is based on, and is ignored if
+//     that state has changed. Duplicate steps from a new leader and late steps from an old leader
+//     are therefore harmless.
+//   - All essential state is in the log and in snapshots. The planner's counters may be lost,
+//     because a new leader starts them again.
 //
-// # How an ensemble begins
+// # Bootstrap
 //
-// A server with an empty directory belongs to no ensemble. [Bootstrap] says hello to the
-// servers on its list: if there is an ensemble, it joins; if a majority is as new as it
-// is, the voter with the lowest number founds one. An [Identity], in the data directory,
-// keeps what came of it.
+// A server with an empty directory belongs to no ensemble. [Bootstrap] sends hellos to the
+// configured servers. If an ensemble exists, the server joins it. If a majority of the servers are
+// new, the voter with the lowest number founds an ensemble. The result is stored as an [Identity]
+// in the data directory.
 //
-// # When people edit the list
+// # Edited member lists
 //
-// The list that a server is started with founds an ensemble, and says where members are
-// reached. Later the log says who the members are. But people change an ensemble of Apache
-// ZooKeeper by editing the list in all files and starting one server after the other, and
-// here the members follow: when more than half of the voters were started with the same new
-// list, the leader changes the members to it.
+// A server's configured list is used to found the ensemble and to provide addresses. After that,
+// the log defines the membership. However, operators of Apache ZooKeeper change an ensemble by
+// editing the list in every file and doing a rolling restart. mw supports that too: once a majority
+// of the voters have started with the same edited list, the leader changes the membership to match.
 //
-// The state machine gives each list of members a version. A member keeps in its data directory
-// the version of the members whose list it was last started with. A list that differs from
-// the members is new if they still have that version: then people have edited it since. If a
-// reconfiguration has changed the members, the list may be older, whatever is in it, and
-// counts again only after a start with the present members: see [FileList]. So
+// The state machine assigns a version to each member list. Each member stores the version at which
+// its configured list last matched the membership. A differing list counts as edited only if the
+// membership still has that version. After a reconfiguration, the configured list may be outdated,
+// so it is ignored until the member starts with a list that matches again: see [FileList]. As a
+// result:
 //
-//   - files that do not know of a reconfiguration never undo it;
-//   - two new lists at once, or one with a mistake in it, change nothing until one of them has
-//     more than half of the voters. Addresses count for servers that are new;
-//   - a member that is down has no say, and counts among the voters;
-//   - of the voters that stay, more than half of all were up a moment ago: the change costs no
-//     quorum.
+//   - Files that predate a reconfiguration never undo it.
+//   - Conflicting or mistyped lists change nothing until a majority of the voters have the same
+//     list. Addresses are compared only for new servers.
+//   - A member that is down supports no list, but still counts as a voter.
+//   - The change cannot lose the quorum, because the remaining voters include a majority that was
+//     recently up.
 //
-// The list changes in one step, which leaves raft's configuration as it is. Further changes of
-// the leader's own then take the votes of servers that are off the list, and add new ones
-// when they are up. A leader of an earlier version that takes over in between does the same,
-// but waits with the votes until those servers are silent.
+// The list changes in one step that leaves Raft's configuration unchanged. Further changes, which
+// the leader initiates, demote the unlisted servers and add new servers once they are up. A leader
+// from an earlier release that takes over in between does the same, but demotes servers only after
+// they have stopped responding.
 //
-// # What is not covered
+// # Limitations
 //
-//   - A majority of servers with empty directories that reach each other, and none of an
-//     existing ensemble, found a second one.
-//   - Servers are reached by number. A removed server must be stopped before its number is
-//     given to a server at another address.
+//   - A majority of servers with empty directories found a second ensemble if they can reach each
+//     other but no member of the existing ensemble.
+//   - Servers are addressed by number. A removed server must be stopped before its number is reused
+//     at another address.
 package membership

@@ -2,8 +2,8 @@ package membership
 
 import "encoding/binary"
 
-// Append writes the members into the metadata of a snapshot. Conf and Written stand
-// elsewhere in it. Integers are big-endian:
+// Append encodes the state for a snapshot's metadata, which stores Conf and Written separately.
+// Integers are big-endian:
 //
 //	u64 Index | servers | u8 0
 //	u64 Index | servers | u8 1 | u64 Pending.ID | u8 Requested | u8 state | Target
@@ -18,7 +18,7 @@ func (m *State) Append(b []byte) []byte {
 	return appendServers(b, m.Pending.Target)
 }
 
-// CutState reads what Append wrote, and gives what stands behind it.
+// CutState decodes the output of State.Append, and also returns the remaining bytes.
 func CutState(b []byte) (m *State, rest []byte, ok bool) {
 	if len(b) < 8 {
 		return nil, nil, false
@@ -38,11 +38,11 @@ func CutState(b []byte) (m *State, rest []byte, ok bool) {
 	return m, b, ok
 }
 
-// maxServers is how many servers a list may have: all numbers, and a replacement for each.
+// maxServers is the maximum length of a server list: every number, plus a replacement for each.
 const maxServers = 2 * (MaxNumber + 1)
 
-// appendServers writes a list of servers, for snapshots, entries and frames: uvarint n,
-// then n times
+// appendServers encodes a server list for snapshots, entries and frames. The encoding is a uvarint
+// count, followed by this record for each server:
 //
 //	uvarint Number | u64 Directory | u64 RaftID | u8 Kind | u8 Moved
 //	uvarint length | Address | uvarint length | Spec

@@ -5,8 +5,8 @@ import (
 	"errors"
 )
 
-// An Entry is the data of a log entry about the members that does not change raft's
-// configuration. Integers are big-endian:
+// An Entry is the data of a membership log entry that does not change Raft's configuration.
+// Integers are big-endian:
 //
 //	u8 EntryFormat | u8 kind | u64 term of the leader that proposed it | body
 //
@@ -17,38 +17,38 @@ import (
 //	EntryVersion  u64 Base | u8 Version
 type Entry struct {
 	Kind EntryKind
-	Term uint64 // if the entry is committed in another term it has no effect
+	Term uint64 // the entry is ignored if it is committed in another term
 
-	// Of these each kind has those that are named above.
+	// Each kind uses only the fields in its encoding.
 	Number    int
 	Directory uint64
-	Base      uint64 // Index of the members that it was proposed for
+	Base      uint64 // the State.Index that the entry is based on
 	Version   uint8
 	Servers   []Server
 	Step      Step
 }
 
-// An EntryKind says what an Entry does.
+// An EntryKind is the type of an Entry.
 type EntryKind uint8
 
 const (
 	EntryClaim   EntryKind = 0 // see State.Claim
 	EntryAdopt   EntryKind = 1 // see State.Adopt
-	EntryBegin   EntryKind = 2 // the leader's own reconfiguration begins: see State.Begin
+	EntryBegin   EntryKind = 2 // starts a leader-initiated reconfiguration: see State.Begin
 	EntryStep    EntryKind = 3 // see State.Take
 	EntryVersion EntryKind = 4 // see State.RaiseVersion
 )
 
 const (
-	// EntryFormat is the first byte of an Entry. A batch of commands has another one.
+	// EntryFormat is the first byte of an Entry, which distinguishes it from a batch of commands.
 	EntryFormat = 2
 
 	entryHeader = 1 + 1 + 8
 )
 
-var errEntry = errors.New("malformed entry about the members, or written by a later version")
+var errEntry = errors.New("membership entry is malformed or was written by a later version")
 
-// Encode gives the data of the log entry.
+// Encode encodes e as the data of a log entry.
 func (e Entry) Encode() []byte {
 	b := binary.BigEndian.AppendUint64([]byte{EntryFormat, byte(e.Kind)}, e.Term)
 	switch e.Kind {
@@ -107,14 +107,14 @@ func DecodeEntry(b []byte) (e Entry, err error) {
 	return e, nil
 }
 
-// A Step takes a reconfiguration one step further. If raft's configuration changes with
-// it, it is the context of that change, else an Entry:
+// A Step advances a reconfiguration. If the step changes Raft's configuration, it is stored in the
+// context of that change. Otherwise it is stored in an Entry. The encoding is:
 //
 //	u8 format = 1 | u8 kind | u64 base | servers
 type Step struct {
 	kind    stepKind
-	base    uint64   // Index of the members that it was made for
-	servers []Server // after it
+	base    uint64   // the State.Index that the step is based on
+	servers []Server // the servers after the step
 }
 
 type stepKind uint8

@@ -12,62 +12,61 @@ import (
 	pb "go.etcd.io/raft/v3/raftpb"
 )
 
-// BootstrapIndex is the index that every log begins after. It is not 0, so that a server
-// with an empty log is sent a snapshot, and with it the members: see Bootstrap in the raft
-// library.
+// BootstrapIndex is the index after which every log starts. It is not 0, so that a server with an
+// empty log receives a snapshot, which includes the membership: see Bootstrap in the Raft library.
 const BootstrapIndex = 1
 
-// An Identity says who a server is, and which ensemble it belongs to. It is made with the
-// data directory and kept there. Who loses the directory is another server from then on,
-// since it may have forgotten votes and entries that it acknowledged.
+// An Identity identifies a server and its ensemble. It is created with the data directory and
+// stored there. A server that loses its directory gets a new identity, because it may have lost
+// votes and entries that it acknowledged.
 //
-// A standalone server has no Directory and no Number until it is started as a member. A new
-// member has both, and no Cluster until it finds its ensemble.
+// A standalone server has no Directory or Number until it is started as a member. A new member has
+// both, but has no Cluster until it joins an ensemble.
 type Identity struct {
 	RaftID  uint64
 	Cluster uint64 // random ID of the ensemble
 
-	// The members that the ensemble began with. What came later is in the log.
-	Voters    []uint64 // by raft ID
+	// These fields are the founding members. Later changes are in the log.
+	Voters    []uint64 // Raft IDs
 	Observers []uint64
 	Servers   []Server
 
 	Directory uint64 // random ID of the data directory
 	Number    int
-	Joined    uint64 // index of the entry that made it a member
-	Stale     string // why the directory must not be used any more; empty if it may be
+	Joined    uint64 // index of the entry that made the server a member
+	Stale     string // the reason why the directory is unusable, or ""
 }
 
-// NewStandalone gives the identity of a server that runs alone.
+// NewStandalone returns a new identity for a standalone server.
 func NewStandalone() Identity {
-	id := NewID()>>1 | 1 // as in RaftID
+	id := NewID()>>1 | 1 // avoids reserved IDs: see RaftID
 	return Identity{RaftID: id, Cluster: NewID(), Voters: []uint64{id}}
 }
 
-// NewMember gives the identity of a member that has yet to find the others.
+// NewMember returns a new identity for a member that has not joined an ensemble yet.
 func NewMember(number int) Identity {
 	return Identity{Directory: NewID() | 1, Number: number}
 }
 
-// NewID draws a random ID.
+// NewID returns a random ID.
 func NewID() uint64 {
 	var b [8]byte
 	rand.Read(b[:]) // never fails
 	return binary.BigEndian.Uint64(b[:])
 }
 
-// RaftID gives the raft ID of a member. directory is 0 for those that the ensemble was
-// founded with: so all of them know each other's.
+// RaftID derives a member's Raft ID. directory is 0 for founding members, so that they can compute
+// each other's IDs.
 func RaftID(cluster uint64, number int, directory uint64) uint64 {
 	b := binary.BigEndian.AppendUint64([]byte("mw member"), cluster)
 	b = binary.BigEndian.AppendUint64(b, uint64(number))
 	b = binary.BigEndian.AppendUint64(b, directory)
 	sum := sha256.Sum256(b)
-	// Raft uses the highest IDs for its own threads, and 0 for nobody.
+	// Raft reserves 0, and uses the highest IDs for its local threads.
 	return binary.BigEndian.Uint64(sum[:])>>1 | 1
 }
 
-// Found makes the server a member of a new ensemble of these servers.
+// Found returns the server's identity as a member of a new ensemble with the given servers.
 func (id Identity) Found(cluster uint64, servers []Server) Identity {
 	id.Cluster, id.RaftID, id.Joined = cluster, RaftID(cluster, id.Number, 0), BootstrapIndex
 	id.Servers, id.Voters, id.Observers = servers, nil, nil
@@ -84,16 +83,18 @@ func (id Identity) Found(cluster uint64, servers []Server) Identity {
 	return id
 }
 
-// Enlist gives a standalone server a number. It remains the only voter of its ensemble.
+// Enlist assigns a member number to a standalone server. The server remains the only voter of its
+// ensemble.
 func (id Identity) Enlist(number int) Identity {
 	id.Directory, id.Number, id.Joined = NewID()|1, number, BootstrapIndex
 	return id
 }
 
-// InEnsemble reports whether the server belongs to an ensemble, if only to one of its own.
+// InEnsemble reports whether the server belongs to an ensemble, which may be a single-voter
+// ensemble.
 func (id Identity) InEnsemble() bool { return len(id.Voters) > 0 }
 
-// FoundingState gives the members that the ensemble began with.
+// FoundingState returns the ensemble's initial membership state.
 func (id Identity) FoundingState() *State {
 	return &State{
 		Index: BootstrapIndex, Servers: id.Servers,
@@ -101,7 +102,7 @@ func (id Identity) FoundingState() *State {
 	}
 }
 
-// Encode gives the identity as it is kept in the data directory: a line for each thing.
+// Encode returns the identity in the line-based format of the data directory.
 func (id Identity) Encode() []byte {
 	b := fmt.Appendf(nil, "member %016x\ncluster %016x\n", id.RaftID, id.Cluster)
 	for _, v := range id.Voters {
@@ -125,7 +126,7 @@ func (id Identity) Encode() []byte {
 	return b
 }
 
-// DecodeIdentity reads what Encode gave.
+// DecodeIdentity decodes the output of Identity.Encode.
 func DecodeIdentity(b []byte) (Identity, error) {
 	var id Identity
 	text := string(b)

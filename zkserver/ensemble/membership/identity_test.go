@@ -5,7 +5,7 @@ import (
 	"testing"
 )
 
-// An identity that can be read is the same when it is written again.
+// Any identity that decodes must survive a round trip.
 func FuzzIdentity(f *testing.F) {
 	f.Add(NewStandalone().Encode())
 	f.Add([]byte("member 1\ncluster 2"))
@@ -22,8 +22,8 @@ func FuzzIdentity(f *testing.F) {
 	})
 }
 
-// The identity of a standalone server is read and written as the first release does.
-func TestFilesOfAServerAloneAreAsEver(t *testing.T) {
+// The encoding of a standalone server's identity must match a6edfd5.
+func TestStandaloneIdentityEncodingIsStable(t *testing.T) {
 	const golden = "member 0123456789abcdef\ncluster fedcba9876543210\nvoter 0123456789abcdef\n"
 	id, err := DecodeIdentity([]byte(golden))
 	if err != nil || id.RaftID != 0x123456789abcdef || id.Cluster != 0xfedcba9876543210 || !slices.Equal(id.Voters, []uint64{id.RaftID}) {

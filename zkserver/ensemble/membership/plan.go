@@ -6,31 +6,31 @@ import (
 	pb "go.etcd.io/raft/v3/raftpb"
 )
 
-// A plan is what a reconfiguration makes of each server, given who is up.
+// A plan assigns each server its role in a reconfiguration, based on which servers are up.
 type plan struct {
-	target  []Server // the members to be; those that are down are absent
-	added   []Server // of target: not in raft's configuration yet
-	kept    []Server // not in target, but they still receive the log, without a vote
-	missing bool     // a new server has not said hello yet
+	target  []Server // the future members; servers that are down are absent
+	added   []Server // the servers in target that are not in Raft's configuration yet
+	kept    []Server // servers outside target that still receive the log as non-voters
+	missing bool     // a new server has not sent a hello yet
 }
 
-// A view is what the leader sees of the servers.
+// A view is the leader's view of the other servers.
 type view interface {
-	applicant(number int) (Applicant, bool) // who says hello with a number and is no member
-	alive(raftID uint64) bool               // heard from in the last seconds
-	caughtUp(raftID uint64) bool            // active, with nearly all of the log
+	applicant(number int) (Applicant, bool) // the join candidate with the given number
+	alive(raftID uint64) bool               // the server sent a message within aliveTicks
+	caughtUp(raftID uint64) bool            // the server is active and has nearly the whole log
 }
 
-// newPlan plans the pending reconfiguration. An absent server that has come up stays
-// absent until it has caught up as a learner, which may take long: nobody waits for it.
-// With all it is added to the voters at once, for a quorum that needs it.
+// newPlan plans the pending reconfiguration. An absent server that has started stays absent until
+// it has caught up as a learner, so that it does not delay the change. If all is true, such servers
+// become target voters immediately, because the quorum needs them.
 func newPlan(m *State, cluster uint64, v view, all bool) plan {
 	var p plan
 	for _, s := range m.Pending.Target {
 		is, wasAbsent := s.Kind.present()
 		learner, learns := m.Learner(s.Number)
 		if s.RaftID == 0 && (all || !wasAbsent || learns && v.caughtUp(learner.RaftID)) {
-			s.Directory, s.RaftID = whoHas(m, cluster, s.Number, v)
+			s.Directory, s.RaftID = serverForNumber(m, cluster, s.Number, v)
 			if s.Kind = is; s.RaftID == 0 {
 				s.Kind, p.missing = is.absent(), p.missing || !wasAbsent
 			}
@@ -44,7 +44,7 @@ func newPlan(m *State, cluster uint64, v view, all bool) plan {
 		at := slices.IndexFunc(p.target, func(is Server) bool { return is.Number == s.Number })
 		switch {
 		case s.RaftID == 0:
-		case at >= 0 && p.target[at].RaftID != 0: // servers are reached by number, so only one may have it
+		case at >= 0 && p.target[at].RaftID != 0: // servers are addressed by number, so only one server may have it
 		case s.Kind == Learner && at >= 0, s.Kind != Learner && v.alive(s.RaftID):
 			p.kept = append(p.kept, s)
 		}
@@ -52,11 +52,11 @@ func newPlan(m *State, cluster uint64, v view, all bool) plan {
 	return p
 }
 
-// whoHas gives the data directory and the raft ID of the server that is to have a number,
-// or 0 if there is none. A learner with the number comes first, then an applicant with an
-// empty directory, then a removed server that is still up, then one that was removed
-// earlier and applies again.
-func whoHas(m *State, cluster uint64, number int, v view) (directory, raftID uint64) {
+// serverForNumber returns the directory ID and Raft ID of the server that should get a number, or
+// zeros if there is none. The order of preference is: a learner with that number, an applicant with
+// an empty directory, a removed server that is still up, and a former member that has applied
+// again.
+func serverForNumber(m *State, cluster uint64, number int, v view) (directory, raftID uint64) {
 	a, applies := v.applicant(number)
 	for _, s := range m.Servers {
 		if s.Number != number {
@@ -77,7 +77,7 @@ func hasServer(servers []Server, raftID uint64) bool {
 	return slices.ContainsFunc(servers, func(s Server) bool { return s.RaftID == raftID })
 }
 
-// addLearners gives the step that adds the new servers as learners.
+// addLearners returns the step that adds the new servers as learners.
 func (p *plan) addLearners(m *State) (Step, *pb.ConfChangeV2) {
 	servers := slices.DeleteFunc(slices.Clone(m.Servers), p.displaced)
 	cc := &pb.ConfChangeV2{}
@@ -95,20 +95,21 @@ func (p *plan) addLearners(m *State) (Step, *pb.ConfChangeV2) {
 	return Step{kind: stepLearners, base: m.Index, servers: servers}, cc
 }
 
-// displaced reports whether a removed server must go because a new one has its number.
+// displaced reports whether s is a removed server that must be dropped because a new server has its
+// number.
 func (p *plan) displaced(s Server) bool {
 	return s.Kind == Removed && slices.ContainsFunc(p.added, func(is Server) bool { return is.Number == s.Number })
 }
 
-// promote gives the step that makes the members those of the target. cc is nil if raft's
-// configuration stays as it is.
+// promote returns the step that makes the target the membership. The ConfChange is nil if Raft's
+// configuration does not change.
 func (p *plan) promote(m *State) (Step, *pb.ConfChangeV2) {
 	return Step{kind: stepPromote, base: m.Index, servers: p.promoted(m)}, p.promotion(m)
 }
 
-// promoted gives the servers after the promotion: the target, and those that still receive
-// the log. A learner that was never promoted is no removed member: it stays a learner if
-// it is absent from the target's voters, and is forgotten if it is not listed.
+// promoted returns the servers after the promotion: the target, plus the servers that still receive
+// the log. A learner that was never promoted does not become a removed member. It stays a learner
+// if the target lists its number as absent, and is dropped otherwise.
 func (p *plan) promoted(m *State) []Server {
 	servers := slices.Clone(p.target)
 	for _, s := range m.Servers {
@@ -126,7 +127,7 @@ func (p *plan) promoted(m *State) []Server {
 	return servers
 }
 
-// promotion gives the change of raft's configuration, or nil if there is none.
+// promotion returns the change to Raft's configuration, or nil if there is none.
 func (p *plan) promotion(m *State) *pb.ConfChangeV2 {
 	conf, cc := m.Conf, &pb.ConfChangeV2{}
 	for _, s := range p.target {
@@ -146,9 +147,9 @@ func (p *plan) promotion(m *State) *pb.ConfChangeV2 {
 			cc.Changes = append(cc.Changes, change(pb.ConfChangeAddLearnerNode, id))
 		}
 	}
-	// In an explicit joint configuration the leader decides when to leave it, so that one
-	// that is removed can step down first: see Planner.stepDown. A single change that takes no
-	// vote away needs no joint configuration, if nobody has requested it.
+	// With explicit joint consensus, the leader decides when to leave it, so a removed leader can
+	// step down first: see Planner.stepDown. A single leader-initiated change that removes no voter
+	// does not need joint consensus.
 	takesVote := func(c *pb.ConfChangeSingle) bool {
 		return c.GetType() != pb.ConfChangeAddNode && slices.Contains(conf.GetVoters(), c.GetNodeId())
 	}
@@ -158,7 +159,7 @@ func (p *plan) promotion(m *State) *pb.ConfChangeV2 {
 	return orNil(cc)
 }
 
-// abandonStep gives the step that removes the learners and leaves all else as it is.
+// abandonStep returns the step that removes the learners and changes nothing else.
 func abandonStep(m *State) (Step, *pb.ConfChangeV2) {
 	st, cc := Step{kind: stepAbandon, base: m.Index}, &pb.ConfChangeV2{}
 	for _, s := range m.Servers {
@@ -171,7 +172,7 @@ func abandonStep(m *State) (Step, *pb.ConfChangeV2) {
 	return st, orNil(cc)
 }
 
-// voters gives the raft IDs of the voters to be, 0 for each that is absent.
+// voters returns the Raft IDs of the future voters, with 0 for each absent voter.
 func (p *plan) voters() []uint64 {
 	var ids []uint64
 	for _, s := range p.target {

@@ -8,7 +8,7 @@ import (
 	pb "go.etcd.io/raft/v3/raftpb"
 )
 
-// A fakeView has the applicants by number, and who is silent or has caught up by raft ID.
+// A fakeView is a view with fixed applicants, unresponsive Raft IDs and caught-up Raft IDs.
 type fakeView struct {
 	applicants map[int]Applicant
 	silent     []uint64
@@ -22,7 +22,7 @@ func (v fakeView) applicant(number int) (Applicant, bool) {
 func (v fakeView) alive(raftID uint64) bool    { return !slices.Contains(v.silent, raftID) }
 func (v fakeView) caughtUp(raftID uint64) bool { return slices.Contains(v.ready, raftID) }
 
-// server gives a server whose raft ID and directory are its number times ten. An absent one
+// server returns a server whose Raft ID and directory are ten times its number. An absent server
 // has neither.
 func server(number int, k Kind) Server {
 	if _, absent := k.present(); absent {
@@ -56,16 +56,16 @@ func TestPlanPromotesAndRemovesServers(t *testing.T) {
 		sortServers(all)
 		return all
 	}
-	const old = 7 // raft ID of a former member
+	const old = 7 // Raft ID of a former member
 	returns := Applicant{Directory: 40, RaftID: old}
 	tests := []struct {
 		name    string
 		servers []Server
-		want    []int // numbers, of observers negative
+		want    []int // member numbers, negative for observers
 		view    fakeView
 		added   []string
 		then    []string // the servers after the promotion
-		change  []string // of raft's configuration
+		change  []string // the changes to Raft's configuration
 	}{
 		{name: "a voter is removed", servers: three, want: []int{1, 2},
 			then: []string{"1:10 voter", "2:20 voter", "3:30 removed"}, change: []string{"AddLearnerNode 30"}},
@@ -89,7 +89,7 @@ func TestPlanPromotesAndRemovesServers(t *testing.T) {
 			then: []string{"1:10 voter", "2:20 voter", "3:30 removed", "4:40 learner", "4:0 absent voter"}, change: []string{"AddLearnerNode 30"}},
 		{name: "an absent voter has caught up", servers: with(three, server(4, AbsentVoter), server(4, Learner)), want: []int{1, 2, 4}, view: fakeView{ready: []uint64{40}},
 			then: []string{"1:10 voter", "2:20 voter", "3:30 removed", "4:40 voter"}, change: []string{"AddNode 40", "AddLearnerNode 30"}},
-		{name: "a learner is not wanted any more", servers: with(three, server(4, AbsentVoter), server(4, Learner)), want: []int{1, 2, 3},
+		{name: "a learner is dropped from the list", servers: with(three, server(4, AbsentVoter), server(4, Learner)), want: []int{1, 2, 3},
 			then: []string{"1:10 voter", "2:20 voter", "3:30 voter"}, change: []string{"RemoveNode 40"}},
 	}
 	for _, tt := range tests {

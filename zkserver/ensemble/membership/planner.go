@@ -7,100 +7,101 @@ import (
 	pb "go.etcd.io/raft/v3/raftpb"
 )
 
-// Facts are what the leader knows at a moment.
+// Facts is the leader's current view of the ensemble, which is the Planner's input.
 type Facts struct {
 	Now  uint64 // in ticks of 10 ms
-	Busy bool   // it cannot propose anything now
+	Busy bool   // the leader cannot propose anything at the moment
 
 	Applicants *Applicants
-	Heard      map[uint64]uint64 // by raft ID: the tick at which a server was last heard from
-	Recent     uint64            // ticks since then for which the server counts as active
+	Heard      map[uint64]uint64 // tick of each server's last message, by Raft ID
+	Recent     uint64            // a server counts as active for this many ticks after its last message
 
-	Lists map[int]EditedList // by number: the new lists that members were started with
+	Lists map[int]EditedList // edited lists that members have reported, by member number
 
-	Commit   uint64              // the last entry committed
-	Progress map[uint64]Progress // by raft ID, of those that receive the log
+	Commit   uint64              // commit index
+	Progress map[uint64]Progress // replication progress, by Raft ID
 }
 
-// Progress is how far a server has got with the log.
+// Progress is a server's replication progress.
 type Progress struct {
-	Match       uint64 // last entry known to be on its disk
-	Replicating bool   // it receives entries, not a snapshot
+	Match       uint64 // highest index known to be durable on the server
+	Replicating bool   // the server is receiving entries, not a snapshot
 }
 
-// An Action is what the leader does next. The zero Action is to wait.
+// An Action is the leader's next step. The zero Action means to wait.
 type Action struct {
-	Leader     uint64           // hand the lead to this server, by raft ID
-	ConfChange *pb.ConfChangeV2 // propose this change of raft's configuration
+	Leader     uint64           // transfer leadership to this Raft ID
+	ConfChange *pb.ConfChangeV2 // propose this change to Raft's configuration
 	Entry      *Entry           // propose this entry
 }
 
-// A Planner tells the leader what to propose next, so that the members become what was
-// asked for, and begins changes of the leader's own: see leadersChange. What it remembers
-// is about one term. The zero values of its counters are a good start.
+// A Planner decides what the leader proposes next to reach the requested membership. It also
+// initiates changes: see automaticChange. Its counters cover one term, and their zero values are
+// valid.
 type Planner struct {
 	ID         Identity
-	Configured []Member // the list that this server was started with
+	Configured []Member // this server's configured member list
 	Log        zerolog.Logger
 
 	counters
 }
 
-// Times are counted in looks: the planner looks at the members every lookTicks, and
-// whenever they have changed.
+// The planner polls the membership every pollTicks, and after every change. Most timeouts are
+// counted in polls.
 const (
-	lookTicks    = 10
-	proposeLooks = 10 // before it proposes again for the same members
+	pollTicks    = 10
+	proposePolls = 10 // delay before a proposal for the same state is repeated
 
-	// A reconfiguration waits this long for new servers to say hello, for a majority of the
-	// new voters to be active, and for learners whose logs do not grow.
-	helloLooks  = 10
-	quorumLooks = 50
-	lagLooks    = 300
+	// These timeouts limit how long a reconfiguration waits for hellos from new servers, for a
+	// quorum of the new voters, and for learners that make no progress.
+	helloPolls  = 10
+	quorumPolls = 50
+	lagPolls    = 300
 
-	// replaceLooks is for how many looks in a row a member must be silent before a new
-	// server with its number takes its place.
-	replaceLooks = 10
+	// replacePolls is the number of consecutive polls for which a member must be unresponsive
+	// before a new server with its number replaces it.
+	replacePolls = 10
 
-	// aliveTicks is for how long a silent server that was removed still receives the log. By
-	// then its clients have found another one.
+	// aliveTicks is how long an unresponsive removed server stays in Raft's configuration. By then,
+	// its clients have moved to another server.
 	aliveTicks = 300
 
-	// CaughtUp is how many entries a server may lack and still be promoted, or lead.
+	// CaughtUp is the maximum lag, in entries, at which a server can be promoted or receive
+	// leadership.
 	CaughtUp = 64
 )
 
-// counters are what the planner remembers of a term.
+// counters is the planner's state for one term.
 type counters struct {
 	term  uint64
-	since uint64 // tick of its first look
+	since uint64 // tick of the term's first poll
 
-	seen     uint64 // Index of the members at the last look
-	proposed uint64 // Index of the members that it last proposed something for
-	pause    int    // looks until it proposes again for them
+	seen     uint64 // State.Index at the last poll
+	proposed uint64 // State.Index at the last proposal
+	pause    int    // polls until that proposal is repeated
 
-	reconfig uint64 // ID of the reconfiguration that the counters below are about
-	noHello  int    // looks at which a new server had not said hello
-	noQuorum int    // looks in a row without a majority of the new voters
-	match    uint64 // the sum of the learners' Match, and
-	lagging  int    // looks since it has grown
+	reconfig uint64 // ID of the reconfiguration that the counters below refer to
+	noHello  int    // polls at which a new server had not sent a hello
+	noQuorum int    // consecutive polls without a quorum of the new voters
+	match    uint64 // sum of the learners' Match indexes
+	lagging  int    // polls since match last grew
 
-	tried  int         // number of the server that the leader's last own change was about
-	silent map[int]int // by number: looks for which a member was silent while a new server has its number
-	differ string      // State.ListVersion of the members for which it has said that new lists differ
+	tried          int         // number of the server in the last leader-initiated change
+	silent         map[int]int // by member number: polls for which a member was unresponsive while a new server used its number
+	conflictLogged string      // the State.ListVersion for which conflicting lists were last logged
 }
 
-// Due reports whether it is time to call Next. It is asked at every tick of the leader.
+// Due reports whether it is time to call Next. The leader calls it every tick.
 func (p *Planner) Due(m *State, term, now uint64) bool {
 	if p.term != term {
 		p.counters = counters{term: term, since: now}
 	}
-	return now%lookTicks == 0 || p.seen != m.Index
+	return now%pollTicks == 0 || p.seen != m.Index
 }
 
-// Next says what the leader does next. ok is false if there is nothing to do.
+// Next returns the leader's next action. ok is false if there is nothing to do.
 func (p *Planner) Next(m *State, f Facts) (next Action, ok bool) {
-	if f.Now%lookTicks == 0 {
+	if f.Now%pollTicks == 0 {
 		p.countSilent(m, f)
 	}
 	p.seen = m.Index
@@ -112,12 +113,12 @@ func (p *Planner) Next(m *State, f Facts) (next Action, ok bool) {
 		return Action{}, false
 	}
 	if next, ok = p.decide(m, f); ok {
-		p.proposed, p.pause = m.Index, proposeLooks
+		p.proposed, p.pause = m.Index, proposePolls
 	}
 	return next, ok
 }
 
-// Refused says that raft did not take the proposal. Next gives it again at the next look.
+// Refused records that Raft rejected the proposal. Next returns it again at the next poll.
 func (p *Planner) Refused() { p.pause = 0 }
 
 func (p *Planner) decide(m *State, f Facts) (Action, bool) {
@@ -125,22 +126,23 @@ func (p *Planner) decide(m *State, f Facts) (Action, bool) {
 	case m.Joint() && !slices.Contains(m.Conf.GetVoters(), p.ID.RaftID):
 		return p.stepDown(m, f)
 	case m.Joint() && m.Conf.GetAutoLeave() && p.proposed != m.Index:
-		return Action{}, true // raft proposes it itself, unless it was handing over the lead
+		return Action{}, true // Raft proposes the exit itself, except during a leadership transfer
 	case m.Joint():
-		return Action{ConfChange: &pb.ConfChangeV2{}}, true // leave it
+		return Action{ConfChange: &pb.ConfChangeV2{}}, true // leave joint consensus
 	case len(m.Servers) == 0:
 		return Action{Entry: &Entry{Kind: EntryAdopt, Servers: p.adopted()}}, true
 	case m.Pending != nil:
 		return p.nextStep(m, f)
 	}
-	if target := p.leadersChange(m, f); target != nil {
+	if target := p.automaticChange(m, f); target != nil {
 		return Action{Entry: &Entry{Kind: EntryBegin, Base: m.Index, Servers: target}}, true
 	}
 	return Action{}, false
 }
 
-// stepDown hands the lead to a voter that stays, before the joint configuration is left.
-// Afterwards the old voters need not be up, so one that stays must know that it was left.
+// stepDown transfers leadership to a remaining voter before the ensemble leaves joint consensus.
+// The old voters may be stopped afterwards, so a remaining voter must be the member that commits
+// the exit.
 func (p *Planner) stepDown(m *State, f Facts) (Action, bool) {
 	to, best := uint64(0), uint64(0)
 	for _, id := range m.Conf.GetVoters() {
@@ -151,10 +153,10 @@ func (p *Planner) stepDown(m *State, f Facts) (Action, bool) {
 	return Action{Leader: to}, to != 0
 }
 
-// nextStep takes the pending reconfiguration one step further, if it is time.
+// nextStep returns the next step of the pending reconfiguration, if that step is ready.
 func (p *Planner) nextStep(m *State, f Facts) (Action, bool) {
-	if m.relists() {
-		return propose(relist(m)), true
+	if m.adoptsEditedList() {
+		return propose(editedListStep(m)), true
 	}
 	v := leaderView{f, p}
 	todo := newPlan(m, p.ID.Cluster, v, false)
@@ -164,14 +166,14 @@ func (p *Planner) nextStep(m *State, f Facts) (Action, bool) {
 	if id := m.Pending.ID; p.reconfig != id {
 		p.reconfig, p.noHello, p.noQuorum, p.match, p.lagging = id, 0, 0, 0, 0
 	}
-	if todo.missing && p.noHello < helloLooks {
+	if todo.missing && p.noHello < helloPolls {
 		p.noHello++
 		return Action{}, false
 	}
 	ready, silent, match := v.learners(m, todo)
 	if silent || !v.hasQuorum(todo, m.Pending.Requested) {
 		p.noQuorum++
-		return p.abandonIf(p.noQuorum > quorumLooks, m)
+		return p.abandonIf(p.noQuorum > quorumPolls, m)
 	}
 	p.noQuorum = 0
 	switch {
@@ -183,18 +185,18 @@ func (p *Planner) nextStep(m *State, f Facts) (Action, bool) {
 		p.match, p.lagging = match, 0
 	}
 	p.lagging++
-	return p.abandonIf(p.lagging > lagLooks, m)
+	return p.abandonIf(p.lagging > lagPolls, m)
 }
 
 func (p *Planner) abandonIf(tooLong bool, m *State) (Action, bool) {
 	if !tooLong {
 		return Action{}, false
 	}
-	p.Log.Warn().Uint64("term", p.term).Msg("change of the members abandoned: a new member did not catch up, or too few of the new voters are up")
+	p.Log.Warn().Uint64("term", p.term).Msg("membership change abandoned: a new member did not catch up, or too few of the new voters are up")
 	return propose(abandonStep(m)), true
 }
 
-// propose gives the action that proposes a step.
+// propose returns the action that proposes a step.
 func propose(st Step, cc *pb.ConfChangeV2) Action {
 	if cc == nil {
 		return Action{Entry: &Entry{Kind: EntryStep, Step: st}}
@@ -203,8 +205,8 @@ func propose(st Step, cc *pb.ConfChangeV2) Action {
 	return Action{ConfChange: cc}
 }
 
-// countSilent counts for how long each member has been silent whose number a new server
-// says hello with.
+// countSilent counts the polls for which a member is unresponsive while a new server sends hellos
+// with its number.
 func (p *Planner) countSilent(m *State, f Facts) {
 	for number := range p.silent {
 		if _, ok := f.Applicants.Get(number, f.Now); !ok {
@@ -225,38 +227,38 @@ func (p *Planner) countSilent(m *State, f Facts) {
 	}
 }
 
-// leadersChange gives the servers of a change that nobody has to request, or nil:
+// automaticChange returns the target of a change that the leader initiates, or nil. The cases are:
 //
-//   - more than half of the voters were started with the same new list: see edited;
-//   - the list has changed by that, and raft's configuration follows it;
-//   - a removed server is silent, and no longer receives the log;
-//   - an absent server has come up, and becomes a member;
-//   - a member has lost its directory, and comes back as a new server.
-func (p *Planner) leadersChange(m *State, f Facts) []Server {
+//   - A majority of the voters were started with the same edited list: see edited.
+//   - An edited list was adopted, and Raft's configuration must follow it.
+//   - A removed server is unresponsive and can be dropped.
+//   - An absent server has started and can become a member.
+//   - A member has lost its directory and rejoins as a new server.
+func (p *Planner) automaticChange(m *State, f Facts) []Server {
 	if target := p.edited(m, f); target != nil {
 		return target
 	}
 	v := leaderView{f, p}
-	if m.behind() && v.hasQuorum(plan{target: listed(m.Servers)}, false) {
+	if m.confLagsList() && v.hasQuorum(plan{target: listed(m.Servers)}, false) {
 		return listed(m.Servers)
 	}
 	if slices.ContainsFunc(m.Servers, func(s Server) bool { return s.Kind == Removed && !v.alive(s.RaftID) }) {
 		return listed(m.Servers)
 	}
-	for _, s := range after(p.tried, m.Servers) {
+	for _, s := range rotateAfter(p.tried, m.Servers) {
 		a, applies := v.applicant(s.Number)
 		is, wasAbsent := s.Kind.present()
 		_, learns := m.Learner(s.Number)
 		switch {
-		case wasAbsent && (learns || v.returns(m, s.Number)): // a requested change came in between
+		case wasAbsent && (learns || v.canRejoin(m, s.Number)): // a requested change interrupted the earlier attempt
 			s.Kind, p.tried = is, s.Number
 			return replace(m.Servers, s)
 		case !applies || m.Knows(s.Number, a.Directory):
 			continue
 		case wasAbsent:
 			s.Kind = is
-		case s.Present() && a.isNew() && s.RaftID != p.ID.RaftID && p.silent[s.Number] >= replaceLooks:
-			p.Log.Warn().Int("member", s.Number).Msg("member has lost its data directory: it is replaced by itself with an empty one")
+		case s.Present() && a.isNew() && s.RaftID != p.ID.RaftID && p.silent[s.Number] >= replacePolls:
+			p.Log.Warn().Int("member", s.Number).Msg("member has lost its data directory: adding it again as a new server")
 		default:
 			continue
 		}
@@ -267,9 +269,9 @@ func (p *Planner) leadersChange(m *State, f Facts) []Server {
 	return nil
 }
 
-// after gives the servers in turn, beginning after a number: a server that makes no
-// progress must not keep the others from their turn.
-func after(number int, servers []Server) []Server {
+// rotateAfter returns the servers in round-robin order, starting after number. This keeps a stuck
+// server from starving the other servers.
+func rotateAfter(number int, servers []Server) []Server {
 	i, _ := slices.BinarySearchFunc(servers, number+1, func(s Server, number int) int { return s.Number - number })
 	return slices.Concat(servers[i:], servers[:i])
 }
@@ -278,7 +280,7 @@ func listed(servers []Server) []Server {
 	return slices.DeleteFunc(slices.Clone(servers), func(s Server) bool { return !s.Listed() })
 }
 
-// replace gives the listed servers, with s in the place of the one that has its number.
+// replace returns the listed servers, with s replacing the server that has the same number.
 func replace(servers []Server, s Server) []Server {
 	servers = slices.DeleteFunc(listed(servers), func(is Server) bool { return is.Number == s.Number })
 	servers = append(servers, s)
@@ -286,8 +288,8 @@ func replace(servers []Server, s Server) []Server {
 	return servers
 }
 
-// adopted gives the members of a standalone server that was started with a list: itself,
-// and the others, which are absent until they come up.
+// adopted returns the servers for a standalone server that was started with a member list. The
+// server itself is a voter, and the other servers are absent until they start.
 func (p *Planner) adopted() []Server {
 	var servers []Server
 	for _, c := range p.Configured {

@@ -8,7 +8,7 @@ import (
 	"google.golang.org/protobuf/proto"
 )
 
-// A leader applies at once what its planner proposes, as if all were committed.
+// A leader is a test driver that immediately commits and applies its planner's proposals.
 type leader struct {
 	t        *testing.T
 	state    *State
@@ -17,7 +17,7 @@ type leader struct {
 	proposed []string
 }
 
-// newLeader leads an ensemble of three, in which raft IDs are numbers times ten.
+// newLeader returns the leader of three members, whose Raft IDs are ten times their numbers.
 func newLeader(t *testing.T) *leader {
 	l := &leader{
 		t:       t,
@@ -44,8 +44,8 @@ func (l *leader) request(numbers ...int) {
 	l.state = next
 }
 
-// run lets ticks pass, in which all but some raft IDs are heard from, and gives what was
-// proposed.
+// run advances the given number of ticks and returns the proposals. All servers respond, except for
+// the Raft IDs in silent.
 func (l *leader) run(ticks int, silent ...uint64) []string {
 	l.proposed = nil
 	for range ticks {
@@ -125,7 +125,7 @@ func TestNewServerIsPromotedWhenItHasCaughtUp(t *testing.T) {
 	}
 }
 
-func TestServerThatIsDownBlocksNobodyAndVotesLater(t *testing.T) {
+func TestDownServerDoesNotBlockChange(t *testing.T) {
 	l := newLeader(t)
 	l.request(1, 2, 3, 4)
 	l.want(l.run(300), "promote")

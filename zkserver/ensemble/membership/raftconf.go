@@ -10,8 +10,8 @@ import (
 	"google.golang.org/protobuf/proto"
 )
 
-// applyConfChange gives what raft makes of its configuration. Raft itself applies the
-// change later, on another goroutine, and comes to the same result.
+// applyConfChange computes Raft's configuration after a change. Raft applies the same change later,
+// on another goroutine, with the same result.
 func applyConfChange(conf *pb.ConfState, index uint64, cc *pb.ConfChangeV2) (*pb.ConfState, error) {
 	changer := confchange.Changer{Tracker: tracker.MakeProgressTracker(1, 0), LastIndex: index}
 	cfg, progress, err := confchange.Restore(changer, conf)
@@ -33,8 +33,8 @@ func applyConfChange(conf *pb.ConfState, index uint64, cc *pb.ConfChangeV2) (*pb
 	return changer.Tracker.ConfState(), nil
 }
 
-// DecodeConfChange reads an entry that changes raft's configuration. st is nil if it
-// leaves a joint one.
+// DecodeConfChange decodes an entry that changes Raft's configuration. st is nil if the entry
+// leaves joint consensus.
 func DecodeConfChange(e *pb.Entry) (cc *pb.ConfChangeV2, st *Step, err error) {
 	cc = &pb.ConfChangeV2{}
 	if err := proto.Unmarshal(e.GetData(), cc); err != nil {
@@ -47,7 +47,7 @@ func DecodeConfChange(e *pb.Entry) (cc *pb.ConfChangeV2, st *Step, err error) {
 	return cc, &s, err
 }
 
-// AddsVoter reports whether an entry of the log gives a server a vote.
+// AddsVoter reports whether a log entry makes a server a voter.
 func AddsVoter(e *pb.Entry) bool {
 	if e.GetType() == pb.EntryNormal {
 		return false
@@ -56,17 +56,17 @@ func AddsVoter(e *pb.Entry) bool {
 	return err == nil && slices.ContainsFunc(cc.GetChanges(), func(c *pb.ConfChangeSingle) bool { return c.GetType() == pb.ConfChangeAddNode })
 }
 
-// AddsServer reports whether a server is in the second configuration and not in the first.
-func AddsServer(was, is *pb.ConfState) bool {
-	for _, id := range slices.Concat(is.GetVoters(), is.GetLearners()) {
-		if !InConf(was, id) {
+// AddsServer reports whether the second configuration has a server that the first lacks.
+func AddsServer(prev, next *pb.ConfState) bool {
+	for _, id := range slices.Concat(next.GetVoters(), next.GetLearners()) {
+		if !InConf(prev, id) {
 			return true
 		}
 	}
 	return false
 }
 
-// InConf reports whether a server is in raft's configuration, with a vote or without.
+// InConf reports whether a server is a voter or a learner in Raft's configuration.
 func InConf(conf *pb.ConfState, raftID uint64) bool {
 	return slices.Contains(conf.GetVoters(), raftID) || slices.Contains(conf.GetLearners(), raftID) ||
 		slices.Contains(conf.GetVotersOutgoing(), raftID)

@@ -8,47 +8,47 @@ import (
 	pb "go.etcd.io/raft/v3/raftpb"
 )
 
-// A Reconfig is a change of the members that is under way: see the package doc. It is part
-// of the State, so a new leader goes on with it.
+// A Reconfig is a membership change in progress: see the package doc. It is part of the replicated
+// State, so a new leader continues it.
 type Reconfig struct {
-	ID        uint64   // index of the entry that began it
-	Requested bool     // by the state machine, which gets the Outcome; else by the leader
-	Target    []Server // the members to be; Directory 0 is whoever comes with the number
+	ID        uint64   // index of the entry that started the change
+	Requested bool     // the state machine requested the change and receives the Outcome; otherwise the leader initiated it
+	Target    []Server // the future members; Directory 0 matches any server with that number
 	state     reconfigState
 }
 
-// A reconfigState is on disks.
+// A reconfigState is the phase of a Reconfig. The values are part of the stored format.
 type reconfigState uint8
 
 const (
-	underWay  reconfigState = 0
-	promoted  reconfigState = 1 // it ends when raft's joint configuration is left
-	abandoned reconfigState = 2
+	inProgress reconfigState = 0
+	promoted   reconfigState = 1 // the change completes when Raft leaves joint consensus
+	abandoned  reconfigState = 2
 )
 
-// These errors answer a request for other members.
+// These errors are results of a reconfiguration request.
 var (
-	// ErrReconfiguring says that another change is under way.
-	ErrReconfiguring = errors.New("ensemble: another change of the members is under way")
+	// ErrReconfiguring means that another membership change is in progress.
+	ErrReconfiguring = errors.New("ensemble: another membership change is in progress")
 
-	// ErrNoQuorum says that too few of the new voters are up, or that a new server did not
-	// catch up in time. The members are what they were.
+	// ErrNoQuorum means that too few of the new voters are up, or that a new server did not catch
+	// up in time. The membership is unchanged.
 	ErrNoQuorum = errors.New("ensemble: the new members have no quorum")
 
-	// ErrMembers says that a list of members is not valid.
-	ErrMembers = errors.New("ensemble: not a list of members")
+	// ErrMembers means that a member list is invalid.
+	ErrMembers = errors.New("ensemble: invalid member list")
 
-	// ErrAlone says that a standalone server has no members to change.
+	// ErrAlone means that the server is standalone and cannot be reconfigured.
 	ErrAlone = errors.New("ensemble: this server is standalone")
 )
 
-// An Outcome is how a reconfiguration has ended.
+// An Outcome is the result of a completed reconfiguration.
 type Outcome struct {
 	Reconfig *Reconfig
 	Err      error // nil, or ErrNoQuorum
 }
 
-// Reconfigure begins a change to other members. Those that stay keep their directories.
+// Reconfigure starts a change to the given members. Remaining members keep their directories.
 func (m *State) Reconfigure(index uint64, members []Member, requested bool) (*State, error) {
 	if len(m.Servers) == 0 {
 		return nil, ErrAlone
@@ -59,7 +59,7 @@ func (m *State) Reconfigure(index uint64, members []Member, requested bool) (*St
 	return m.Begin(index, m.target(members), requested)
 }
 
-// target gives the servers that a list of members asks for.
+// target converts a member list to the target servers of a reconfiguration.
 func (m *State) target(members []Member) []Server {
 	var target []Server
 	for _, want := range members {
@@ -71,7 +71,7 @@ func (m *State) target(members []Member) []Server {
 		if want.Observer {
 			s.Kind = Observer
 		}
-		if is, ok := m.Absent(want.Number); ok { // do not wait for it
+		if is, ok := m.Absent(want.Number); ok { // an already absent server must not delay the change
 			s.Moved, s.Kind = is.Moved || is.Address != want.Address, s.Kind.absent()
 		}
 		target = append(target, s)
@@ -80,7 +80,7 @@ func (m *State) target(members []Member) []Server {
 	return target
 }
 
-// Begin begins a change to a list of servers.
+// Begin starts a change to the given target servers.
 func (m *State) Begin(index uint64, target []Server, requested bool) (*State, error) {
 	if m.Busy(requested) {
 		return nil, ErrReconfiguring
@@ -90,11 +90,11 @@ func (m *State) Begin(index uint64, target []Server, requested bool) (*State, er
 	return &next, nil
 }
 
-// Busy reports whether another change must end before a new one can begin. A requested
-// change replaces one of the leader's own, which may wait long for a learner to catch up:
-// the leader begins that one again afterwards.
+// Busy reports whether another change must finish before a new change can start. A requested change
+// preempts a leader-initiated change, which may wait a long time for a learner. The leader restarts
+// its change afterwards.
 func (m *State) Busy(requested bool) bool {
-	replaceable := m.Pending != nil && !m.Pending.Requested && m.Pending.state == underWay
+	replaceable := m.Pending != nil && !m.Pending.Requested && m.Pending.state == inProgress
 	return m.Joint() || m.Pending != nil && !(requested && replaceable)
 }
 
@@ -103,9 +103,9 @@ func checkMembers(members []Member) error {
 	for _, m := range members {
 		switch {
 		case m.Number < 0 || m.Number > MaxNumber:
-			return fmt.Errorf("%w: member %d: a number is from 0 to %d", ErrMembers, m.Number, MaxNumber)
+			return fmt.Errorf("%w: member %d: the number must be between 0 and %d", ErrMembers, m.Number, MaxNumber)
 		case seen[m.Number]:
-			return fmt.Errorf("%w: member %d is there twice", ErrMembers, m.Number)
+			return fmt.Errorf("%w: member %d is listed twice", ErrMembers, m.Number)
 		case !m.Observer:
 			voters++
 		}
@@ -117,11 +117,11 @@ func checkMembers(members []Member) error {
 	return nil
 }
 
-// Take applies a step of the pending reconfiguration, with the change of raft's
-// configuration that belongs to it, if any. ok is false, and nothing changes, if the step
-// was made for other members than these. The Outcome is nil until the last step.
+// Take applies a step of the pending reconfiguration, along with its change to Raft's
+// configuration, if any. If the step is based on a different state, ok is false and nothing
+// changes. The Outcome is nil until the last step.
 func (m *State) Take(index uint64, st Step, cc *pb.ConfChangeV2) (next *State, out *Outcome, ok bool) {
-	if m.Pending == nil || m.Pending.state != underWay || st.base != m.Index || m.Joint() {
+	if m.Pending == nil || m.Pending.state != inProgress || st.base != m.Index || m.Joint() {
 		return m, nil, false
 	}
 	conf := m.Conf
@@ -146,8 +146,8 @@ func (m *State) Take(index uint64, st Step, cc *pb.ConfChangeV2) (next *State, o
 	return &taken, taken.finish(), true
 }
 
-// LeaveJoint applies the entry with which raft leaves its joint configuration. ok is false
-// if it is not in one.
+// LeaveJoint applies the entry that leaves joint consensus. ok is false if Raft is not in joint
+// consensus.
 func (m *State) LeaveJoint(index uint64, cc *pb.ConfChangeV2) (next *State, out *Outcome, ok bool) {
 	if !m.Joint() {
 		return m, nil, false
@@ -161,10 +161,10 @@ func (m *State) LeaveJoint(index uint64, cc *pb.ConfChangeV2) (next *State, out 
 	return &left, left.finish(), true
 }
 
-// finish ends the reconfiguration if its last step was taken, and forgets removed servers
-// that no longer receive the log. It changes m, which is not in use yet.
+// finish completes the reconfiguration after its last step, and drops removed servers that have
+// left Raft's configuration. It modifies m, which must not be published yet.
 func (m *State) finish() *Outcome {
-	if m.Pending == nil || m.Pending.state == underWay || m.Joint() {
+	if m.Pending == nil || m.Pending.state == inProgress || m.Joint() {
 		return nil
 	}
 	m.Servers = slices.DeleteFunc(slices.Clone(m.Servers), func(s Server) bool { return s.Kind == Removed && !InConf(m.Conf, s.RaftID) })
@@ -176,7 +176,7 @@ func (m *State) finish() *Outcome {
 	return out
 }
 
-// Claim gives a number to a data directory, unless another one has claimed it.
+// Claim binds a member number to a data directory, unless another directory has claimed it.
 func (m *State) Claim(index uint64, number int, directory uint64) *State {
 	next := *m
 	claim := func(servers []Server) []Server {
@@ -198,14 +198,14 @@ func (m *State) Claim(index uint64, number int, directory uint64) *State {
 	return &next
 }
 
-// Adopt turns a standalone server into an ensemble: the server itself, and those that it
-// was configured with, which are absent at first. ok is false if it is one already.
+// Adopt turns a standalone server into an ensemble of the given servers. ok is false if the state
+// already has servers.
 func (m *State) Adopt(index uint64, servers []Server) (next *State, ok bool) {
 	if len(m.Servers) > 0 {
 		return m, false
 	}
 	adopted := *m
 	adopted.Index, adopted.Servers = index, servers
-	adopted.ListVersion = "" // the machine has yet to give this list one
+	adopted.ListVersion = "" // the machine has not assigned a version to this list yet
 	return &adopted, true
 }

@@ -6,64 +6,65 @@ import (
 	pb "go.etcd.io/raft/v3/raftpb"
 )
 
-// A Member is one of the servers of the ensemble, as operators and clients see it.
+// A Member is a server of the ensemble, as operators and clients see it.
 type Member struct {
 	Number  int    // from 0 to MaxNumber, as in "server.N" and "myid"
 	Address string // host:port, for the transport
 
-	// Observer says that it receives the log and has no vote.
+	// Observer is true for a member that receives the log but does not vote.
 	Observer bool
 
-	// Spec is whatever else the caller wants to keep about it. It is not interpreted here.
+	// Spec is opaque data that the caller stores with the member.
 	Spec string
 }
 
-// MaxNumber is the highest number of a member.
+// MaxNumber is the highest member number.
 const MaxNumber = 255
 
-// A State says who the members are. It is replicated: only entries of the log change it,
-// and each change makes a new State. A State in use is never written to.
+// A State is the replicated membership of an ensemble. Only log entries change it, and each change
+// creates a new State. A published State is immutable.
 //
-// Two servers may have the same number, while one with an empty directory replaces the one
-// that it was before.
+// Two servers may have the same number while a server with an empty directory replaces its former
+// identity.
 type State struct {
-	Index   uint64        // of the last entry that changed it
-	Servers []Server      // by number
-	Conf    *pb.ConfState // raft's own view: voters and learners by raft ID
-	Pending *Reconfig     // nil if no reconfiguration is under way
-	Written uint8         // see Version; 0 is FirstVersion
+	Index   uint64        // index of the last entry that changed the state
+	Servers []Server      // sorted by number
+	Conf    *pb.ConfState // Raft's configuration: voters and learners by Raft ID
+	Pending *Reconfig     // nil if no reconfiguration is in progress
+	Written uint8         // the format version: see Version; 0 means FirstVersion
 
-	// ListVersion is what the state machine has given the list of members, or "" until it has
-	// heard of the present list. It is the machine's to keep, and not in snapshots.
+	// ListVersion is the version that the state machine has assigned to the member list, or ""
+	// until the machine has received the current list. The machine stores it; it is not part of a
+	// snapshot's metadata.
 	ListVersion string
 }
 
-// A Server is a member, or is about to become one, or was one and still receives the log.
+// A Server is a member, a future member, or a removed member that still receives the log.
 type Server struct {
 	Number    int
-	Directory uint64 // ID of its data directory; 0 until one has claimed the number
-	RaftID    uint64 // 0 until it is added to raft
+	Directory uint64 // ID of its data directory; 0 until a directory has claimed the number
+	RaftID    uint64 // 0 until the server is added to Raft
 	Kind      Kind
-	Moved     bool // a reconfiguration set the address, so the configured one is out of date
+	Moved     bool // a reconfiguration has set the address, which overrides the configured address
 	Address   string
 	Spec      string
 }
 
-// A Kind is what a server is to the ensemble. The numbers are on disks and in the log.
+// A Kind is a server's role in the ensemble. The values are part of the stored format.
 type Kind uint8
 
 const (
 	Voter          Kind = 0
 	Observer       Kind = 1 // receives the log and never votes
 	Learner        Kind = 2 // receives the log, to be promoted when it has caught up
-	AbsentVoter    Kind = 3 // listed, but has not come up yet; then it becomes a voter
-	Removed        Kind = 4 // no member any more; receives the log until it is silent
-	AbsentObserver Kind = 5 // listed, but has not come up yet; then it becomes an observer
+	AbsentVoter    Kind = 3 // listed as a voter, but has not joined yet
+	Removed        Kind = 4 // a former member that receives the log until it stops responding
+	AbsentObserver Kind = 5 // listed as an observer, but has not joined yet
 
 	lastKind = AbsentObserver
 )
 
-// absent is the kind of a server that is to become a k and has not come up yet.
+// absent returns the kind for a server that is listed as k but has not joined yet.
 func (k Kind) absent() Kind {
 	if k == Observer {
 		return AbsentObserver
@@ -71,8 +72,8 @@ func (k Kind) absent() Kind {
 	return AbsentVoter
 }
 
-// present is what an absent server becomes when it comes up. For all others wasAbsent is
-// false, and they stay what they are.
+// present returns the kind that an absent server gets when it joins. For other kinds, it returns k
+// and false.
 func (k Kind) present() (is Kind, wasAbsent bool) {
 	switch k {
 	case AbsentVoter:
@@ -83,13 +84,13 @@ func (k Kind) present() (is Kind, wasAbsent bool) {
 	return k, false
 }
 
-// Member describes the server to operators and clients.
+// Member returns the server as operators and clients see it.
 func (s Server) Member() Member {
 	is, _ := s.Kind.present()
 	return Member{Number: s.Number, Address: s.Address, Observer: is == Observer, Spec: s.Spec}
 }
 
-// Present reports whether the server is a member that has come up at least once.
+// Present reports whether the server is a member that is not absent.
 func (s Server) Present() bool { return s.Kind == Voter || s.Kind == Observer }
 
 // Listed reports whether the server is a member, present or absent.
@@ -98,7 +99,7 @@ func (s Server) Listed() bool {
 	return absent || s.Present()
 }
 
-// Members gives the listed servers.
+// Members returns the listed servers.
 func (m *State) Members() []Member {
 	var list []Member
 	for _, s := range m.Servers {
@@ -109,27 +110,27 @@ func (m *State) Members() []Member {
 	return list
 }
 
-// Member gives the present member with a number.
+// Member returns the present member with the given number.
 func (m *State) Member(number int) (Server, bool) {
 	return m.server(func(s Server) bool { return s.Number == number && s.Present() })
 }
 
-// Absent gives the absent member with a number.
+// Absent returns the absent member with the given number.
 func (m *State) Absent(number int) (Server, bool) {
 	return m.server(func(s Server) bool { return s.Number == number && s.Listed() && !s.Present() })
 }
 
-// listed gives the member with a number, present or absent.
+// listed returns the member with the given number, whether present or absent.
 func (m *State) listed(number int) (Server, bool) {
 	return m.server(func(s Server) bool { return s.Number == number && s.Listed() })
 }
 
-// Learner gives the server with a number that is to be promoted.
+// Learner returns the learner with the given number.
 func (m *State) Learner(number int) (Server, bool) {
 	return m.server(func(s Server) bool { return s.Number == number && s.Kind == Learner })
 }
 
-// Find gives the server with a number and a data directory.
+// Find returns the server with the given number and data directory.
 func (m *State) Find(number int, directory uint64) (Server, bool) {
 	return m.server(func(s Server) bool { return s.Number == number && s.Directory == directory && directory != 0 })
 }
@@ -142,13 +143,13 @@ func (m *State) server(is func(Server) bool) (Server, bool) {
 	return m.Servers[i], true
 }
 
-// Knows reports whether the server with a number and a data directory receives the log.
+// Knows reports whether the server with the given number and data directory receives the log.
 func (m *State) Knows(number int, directory uint64) bool {
 	s, ok := m.Find(number, directory)
 	return ok && s.RaftID != 0
 }
 
-// Accepts reports whether a data directory has a number, or may still claim it.
+// Accepts reports whether a data directory owns the given number or may still claim it.
 func (m *State) Accepts(number int, directory uint64) bool {
 	if _, ok := m.Find(number, directory); ok {
 		return true
@@ -157,8 +158,8 @@ func (m *State) Accepts(number int, directory uint64) bool {
 	return ok && s.Directory == 0
 }
 
-// HasBeenMember reports whether a server is a present member or was one before it was
-// removed. A learner that was never promoted has not been one.
+// HasBeenMember reports whether a server is a present or removed member. A learner that was never
+// promoted does not count.
 func (m *State) HasBeenMember(raftID uint64) bool {
 	return slices.Contains(m.Conf.GetVoters(), raftID) || slices.Contains(m.Conf.GetVotersOutgoing(), raftID) ||
 		slices.ContainsFunc(m.Servers, func(s Server) bool { return s.RaftID == raftID && (s.Present() || s.Kind == Removed) })
@@ -169,13 +170,12 @@ func (m *State) HasRemoved(raftID uint64) bool {
 	return !m.Joint() && slices.ContainsFunc(m.Servers, func(s Server) bool { return s.RaftID == raftID && s.Kind == Removed })
 }
 
-// Joint reports whether raft is in a joint configuration, in which the old voters decide
-// with the new ones.
+// Joint reports whether Raft is in joint consensus, where decisions need a quorum of both the old
+// and the new voters.
 func (m *State) Joint() bool { return len(m.Conf.GetVotersOutgoing()) > 0 }
 
-// Voters gives how many servers have a vote: more than half of them must be up. While the
-// members change it differs from the list, and in a joint configuration it is the number of
-// the old voters, which still decide.
+// Voters returns the number of voters, of which a majority must be up. During a membership change,
+// the number may differ from the member list. In joint consensus, it is the number of old voters.
 func (m *State) Voters() int {
 	if m.Joint() {
 		return len(m.Conf.GetVotersOutgoing())
@@ -183,12 +183,13 @@ func (m *State) Voters() int {
 	return len(m.Conf.GetVoters())
 }
 
-// OnlyVoter reports whether a server has a vote and no other one has.
+// OnlyVoter reports whether a server is the ensemble's only voter.
 func (m *State) OnlyVoter(raftID uint64) bool {
 	return slices.Equal(m.Conf.GetVoters(), []uint64{raftID}) && !m.Joint()
 }
 
-// sortServers sorts by number. Of two with the same number a present member comes first.
+// sortServers sorts servers by number. If two servers have the same number, a present member comes
+// first.
 func sortServers(servers []Server) {
 	slices.SortFunc(servers, func(a, b Server) int {
 		if a.Number != b.Number {

@@ -1,18 +1,19 @@
 package membership
 
-// While the programs of an ensemble are replaced, one after the other, members of two
-// versions run together, and none may write to the log or to snapshots what another one
-// cannot read. So the version that they write is replicated. It begins with FirstVersion,
-// and the leader raises it when every server that receives the log speaks a later one.
+// During a rolling upgrade, two releases run in one ensemble, and no member may write a log entry
+// or snapshot that another member cannot read. The format version is therefore replicated. It
+// starts at FirstVersion, and the leader raises it once every server that receives the log supports
+// a later version.
 
-// FirstVersion is the version that the members of a new ensemble write.
+// FirstVersion is the format version of a new ensemble.
 const FirstVersion = 1
 
-// Version is the version that members write.
+// Version returns the ensemble's format version.
 func (m *State) Version() uint8 { return max(m.Written, FirstVersion) }
 
-// RaiseVersion makes members write a later version from entry index on. base is the Index
-// of the members that it was proposed for: if they have changed since, ok is false.
+// RaiseVersion raises the format version as of the entry at index. base is the State.Index that the
+// proposal is based on. ok is false if the state has changed since then, or if version is not
+// higher.
 func (m *State) RaiseVersion(index, base uint64, version uint8) (next *State, ok bool) {
 	if base != m.Index || version <= m.Version() {
 		return m, false
@@ -22,9 +23,9 @@ func (m *State) RaiseVersion(index, base uint64, version uint8) (next *State, ok
 	return &raised, true
 }
 
-// SpokenByAll gives the latest version that all servers speak, given that of the leader.
-// An absent server does not count: it checks the version itself when it comes up. Nor does
-// a removed one.
+// SpokenByAll returns the latest format version that all servers support. own is the leader's
+// version, and spoken returns another server's version. Removed and absent servers are ignored; an
+// absent server checks the version itself when it joins.
 func (m *State) SpokenByAll(leader uint64, own uint8, spoken func(number int) uint8) uint8 {
 	for _, s := range m.Servers {
 		if s.RaftID != 0 && s.RaftID != leader && s.Kind != Removed {

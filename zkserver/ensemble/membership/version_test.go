@@ -25,7 +25,7 @@ func TestVersionRisesOnlyForTheMembersItWasProposedFor(t *testing.T) {
 		version uint8
 	}{"another base": {BootstrapIndex, 3}, "no later": {12, 2}, "an earlier one": {12, 1}} {
 		if is, ok := next.RaiseVersion(13, tt.base, tt.version); ok || is != next {
-			t.Errorf("%s is taken", name)
+			t.Errorf("%s was accepted", name)
 		}
 	}
 }

@@ -7,8 +7,8 @@ import (
 	"go.etcd.io/raft/v3"
 )
 
-// A Logger passes on raft's own lines, one level lower: what raft calls information is for
-// debugging.
+// A Logger adapts zerolog to Raft's logger interface. It logs Raft's info messages at debug level,
+// and Raft's debug messages at trace level.
 type Logger struct{ Log zerolog.Logger }
 
 var _ raft.Logger = Logger{}
@@ -36,8 +36,8 @@ func (r Logger) Errorf(f string, v ...any) {
 	r.log(r.Log.Error(), func() string { return fmt.Sprintf(f, v...) })
 }
 
-// Raft calls the methods below when an invariant is broken. Then a member must stop rather
-// than diverge from the others.
+// Raft calls the methods below when an invariant is broken. The member must then stop rather than
+// diverge from the other members.
 
 func (r Logger) Fatal(v ...any)            { panic(fmt.Sprint(v...)) }
 func (r Logger) Fatalf(f string, v ...any) { panic(fmt.Sprintf(f, v...)) }

@@ -1,5 +1,7 @@
-// Package raftlog is the log as raft sees it: the file of package wal, with the newest entries
-// in memory, so that replicating and applying them does not read the disk.
+// Package raftlog implements Raft's storage interface on top of package wal. It caches the newest
+// entries in memory, so that replicating and applying them needs no disk reads. This package is
+// part of mw's implementation and is not meant for users. Its exported names are kept for
+// compatibility.
 package raftlog
 
 import (
@@ -12,25 +14,25 @@ import (
 	"github.com/mwqueue/mw/zkserver/wal"
 )
 
-// A Storage gives raft the log. The raft loop reads it. The append thread writes to it, so
-// that raft only sees what is on the disk.
+// A Storage implements raft.Storage. The Raft loop reads it and the append thread writes it, so
+// Raft only sees durable entries.
 type Storage struct {
 	Log *wal.Log
 
-	// What raft starts with. Not changed afterwards.
+	// Initial and Conf are Raft's initial state. They do not change after Raft starts.
 	Initial *pb.HardState
 	Conf    *pb.ConfState
 
-	recent ring
+	recent tailCache
 
-	mu       sync.Mutex // protects the fields below
-	snapshot *pb.SnapshotMetadata
-	least    uint64 // see Require
+	mu               sync.Mutex // protects the fields below
+	snapshot         *pb.SnapshotMetadata
+	minSnapshotIndex uint64 // see Require
 }
 
-// New keeps about recentBytes of the newest entries in memory.
+// New returns a Storage that caches about recentBytes of the newest entries.
 func New(log *wal.Log, recentBytes int) *Storage {
-	return &Storage{Log: log, recent: ring{limit: recentBytes}}
+	return &Storage{Log: log, recent: tailCache{limit: recentBytes}}
 }
 
 var _ raft.Storage = (*Storage)(nil)
@@ -77,52 +79,52 @@ func (s *Storage) Entries(lo, hi, maxSize uint64) ([]*pb.Entry, error) {
 	return entries, nil
 }
 
-// Snapshot implements raft.Storage. It gives the metadata only: the file is sent apart from
-// raft's messages.
+// Snapshot implements raft.Storage. It returns only the metadata, because the file is transferred
+// separately from Raft's messages.
 func (s *Storage) Snapshot() (*pb.Snapshot, error) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if s.snapshot.GetIndex() < s.least || s.snapshot == nil {
+	if s.snapshot.GetIndex() < s.minSnapshotIndex || s.snapshot == nil {
 		return nil, raft.ErrSnapshotTemporarilyUnavailable
 	}
 	return &pb.Snapshot{Metadata: s.snapshot}, nil
 }
 
-// SetSnapshot says which snapshot is the newest.
+// SetSnapshot records the newest snapshot.
 func (s *Storage) SetSnapshot(id wal.SnapshotID, conf *pb.ConfState) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if id.Index < s.snapshot.GetIndex() {
-		return // a newer one was received from another member
+		return // a newer snapshot was received from another member
 	}
 	s.snapshot = &pb.SnapshotMetadata{Index: new(id.Index), Term: new(id.Term), ConfState: conf}
 }
 
-// Require says that a member was added by entry i. It must be sent a snapshot of that entry
-// or a later one, or it would not know that it is a member.
+// Require sets the minimum index of snapshots to send. i is the index of an entry that added a
+// member. An older snapshot would not list that member.
 func (s *Storage) Require(i uint64) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	s.least = i
+	s.minSnapshotIndex = i
 }
 
-// Suffices reports whether a member can go on from a snapshot of entry i: it is as new as
-// Require says, and the log has all entries behind it.
+// Suffices reports whether a follower can catch up from a snapshot at index i. The snapshot must
+// satisfy Require, and the log must hold all later entries.
 func (s *Storage) Suffices(i uint64) bool {
 	base, _ := s.Log.Bounds()
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	return i >= base && i >= s.least
+	return i >= base && i >= s.minSnapshotIndex
 }
 
-// SnapshotIndex is the last entry in the newest snapshot, or 0.
+// SnapshotIndex returns the index of the newest snapshot, or 0.
 func (s *Storage) SnapshotIndex() uint64 {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	return s.snapshot.GetIndex()
 }
 
-// Append writes one group of entries and returns when it is on the disk.
+// Append writes one group of entries and returns once it is durable.
 func (s *Storage) Append(hard wal.HardState, entries []*pb.Entry) error {
 	group := make([]wal.Entry, len(entries))
 	for i, e := range entries {
@@ -135,8 +137,7 @@ func (s *Storage) Append(hard wal.HardState, entries []*pb.Entry) error {
 	return nil
 }
 
-// Install empties the log and lets it continue behind a snapshot, whose file must be on the
-// disk.
+// Install resets the log to continue after a snapshot, whose file must already be durable.
 func (s *Storage) Install(hard wal.HardState, snapshot *pb.Snapshot) error {
 	at := snapshot.GetMetadata()
 	if err := s.Log.Reset(hard, at.GetIndex(), at.GetTerm()); err != nil {
@@ -147,7 +148,7 @@ func (s *Storage) Install(hard wal.HardState, snapshot *pb.Snapshot) error {
 	return nil
 }
 
-// raftError translates errors into those that raft knows.
+// raftError translates package wal's errors to Raft's errors.
 func raftError(err error) error {
 	switch {
 	case errors.Is(err, wal.ErrCompacted):

@@ -13,9 +13,9 @@ import (
 	"github.com/mwqueue/mw/zkserver/wal/waltest"
 )
 
-// The storage gives the same entries from memory and from the disk, after appends,
-// overwrites and truncations.
-func TestStorageGivesWhatWasAppended(t *testing.T) {
+// Storage returns the same entries from the cache and from disk, after appends, overwrites and
+// truncations.
+func TestStorageReturnsAppendedEntries(t *testing.T) {
 	log, err := wal.Open(wal.Options{Dir: "/data", FS: waltest.New(1), SegmentBytes: 16 << 10})
 	if err != nil {
 		t.Fatal(err)

@@ -1,18 +1,20 @@
-// Package snapshot takes snapshots of the state machine, and copies them to members that lag
-// too far behind the log.
+// Package snapshot takes snapshots of the state machine, and transfers them to followers that need
+// compacted log entries. This package is part of mw's implementation and is not meant for users.
+// Its exported names are kept for compatibility.
 //
-//	apply thread   Store.Applied  captures the state when enough log has been written
-//	snapshots      Store.Run      writes the file, then drops the log before the last but one
-//	raft loop      Sender.Add     a member needs entries that the log no longer has
-//	sender         Sender.Run     sends it the file, in a stream of its own
-//	transport      Store.Receive  writes the file on the other member
+//	apply thread   Store.Applied  captures the state once the log has grown enough
+//	snapshots      Store.Run      writes the file, then truncates the log at the second newest snapshot
+//	Raft loop      Sender.Add     queues a transfer to a follower that needs compacted entries
+//	sender         Sender.Run     sends the file on its own stream
+//	transport      Store.Receive  writes the file on the follower
 //
-// A snapshot that is received is marked: its file may reach further than the log. Package
-// ensemble then empties the log and gives the state to the machine.
+// A received snapshot is marked as such, because it may be ahead of the local log. Package ensemble
+// then resets the log and restores the machine from the snapshot.
 //
-// # A connection that breaks
+// # Resuming a transfer
 //
-// What was received is kept, and the sender goes on from there if it still has the same
-// file, by its CRC, and the log behind it. So a large state gets through a link that breaks
-// again and again. The part is lost when the receiver's process ends.
+// If the connection breaks, the receiver keeps the partial file. The sender resumes from that
+// offset if it still has the same file, as verified by CRC, and the log entries after it. A large
+// state therefore gets through an unreliable link. The partial file is lost when the receiver's
+// process exits.
 package snapshot

@@ -15,12 +15,12 @@ import (
 //	u8 1 | i64 Time | raftpb.ConfState
 //	u8 3 | u8 flags | i64 Time | [u8 version] | membership.State | raftpb.ConfState
 //
-// The first form is that of a standalone server that writes the first version. Flag 1 is
-// Received. With flag 2 the version that members write follows; without, it is the first.
+// A standalone server at format version 1 writes the first form. In the second form, flag 1 is
+// Received. Flag 2 means that the version byte is present; otherwise the version is 1.
 type Meta struct {
-	Time     int64 // of the last batch, in ms since 1970
+	Time     int64 // time of the last batch, in Unix milliseconds
 	Members  *membership.State
-	Received bool // from another member, so that it may reach further than the log
+	Received bool // the snapshot came from another member and may be ahead of the log
 }
 
 const (
@@ -31,7 +31,7 @@ const (
 	flagVersion  = 2
 )
 
-// Encode gives the metadata for the file.
+// Encode encodes the metadata for a snapshot file.
 func (m Meta) Encode() ([]byte, error) {
 	var b []byte
 	version := m.Members.Version()
@@ -54,7 +54,7 @@ func (m Meta) Encode() ([]byte, error) {
 
 var errMeta = errors.New("snapshot of an unknown format, written by a later version")
 
-// DecodeMeta reads what Encode gave.
+// DecodeMeta decodes the output of Meta.Encode.
 func DecodeMeta(b []byte) (Meta, error) {
 	m := Meta{Members: &membership.State{}}
 	var ok bool

@@ -8,8 +8,8 @@ import (
 	"github.com/mwqueue/mw/zkserver/ensemble/membership"
 )
 
-// The metadata of the first version has no version.
-func TestVersionIsInSnapshotsFromTheSecondOn(t *testing.T) {
+// Metadata at format version 1 has no version byte.
+func TestMetaHasVersionByteFromVersion2(t *testing.T) {
 	id := membership.NewMember(1).Found(7, []membership.Server{{Number: 1, Directory: 5}, {Number: 2, Directory: 6}})
 	one := Meta{Time: 9, Members: id.FoundingState()}
 	two := one
@@ -41,8 +41,8 @@ func TestVersionIsInSnapshotsFromTheSecondOn(t *testing.T) {
 	}
 }
 
-// The metadata of a standalone server is read and written as the first release does.
-func TestSnapshotsOfAServerAloneAreAsEver(t *testing.T) {
+// The encoding of a standalone server's metadata must match a6edfd5.
+func TestStandaloneMetaEncodingIsStable(t *testing.T) {
 	const snapshot = "0100000000000004d208ef9bafcdf8acd19101" // format, time, a ConfState of one voter
 	b, _ := hex.DecodeString(snapshot)
 	m, err := DecodeMeta(b)

@@ -10,31 +10,32 @@ import (
 )
 
 var (
-	// ErrBusy says that another snapshot is being written, or received and not yet in use.
+	// ErrBusy means that another snapshot is being written, or was received and is not restored
+	// yet.
 	ErrBusy = errors.New("another snapshot is being written or restored")
 
-	// ErrNoPart says that the sender went on with a snapshot that is not here.
-	ErrNoPart = errors.New("the part that was received earlier is gone")
+	// ErrNoPart means that the sender resumed a transfer for which the receiver has no matching
+	// partial file.
+	ErrNoPart = errors.New("the partial snapshot from the earlier transfer is gone")
 )
 
-// A Part is what a member has of a snapshot whose connection broke. The zero Part is
-// nothing.
+// A Part is the received prefix of an interrupted snapshot transfer. The zero Part is empty.
 type Part struct {
-	Index, Term uint64 // of the last entry in the snapshot
-	Bytes       uint64 // of the state, from its start
-	Sum         uint32 // CRC-32C of them
+	Index, Term uint64 // identify the snapshot's last entry
+	Bytes       uint64 // length of the received prefix of the state
+	Sum         uint32 // CRC-32C of the prefix
 }
 
-// A partial is the file of a Part, which has no name yet.
+// A partial is the temporary file that holds a Part.
 type partial struct {
 	Part
-	from uint64 // data directory of the sender
+	from uint64 // ID of the sender's data directory
 	meta []byte
 	file *wal.SnapshotWriter
 }
 
-// Receive writes the file of a snapshot from another member, by its data directory. If the
-// connection breaks, the part is kept.
+// Receive writes a snapshot from the member whose data directory ID is from. If the connection
+// breaks, Receive keeps the partial file.
 func (t *Store) Receive(from uint64, h Head, r io.Reader) error {
 	m, err := DecodeMeta(h.meta)
 	if err != nil {
@@ -49,7 +50,7 @@ func (t *Store) Receive(from uint64, h Head, r io.Reader) error {
 	}
 	if h.id().Index <= t.log.SnapshotIndex() {
 		t.DropPart()
-		_, err := io.Copy(io.Discard, r) // raft does not need it, and will say so
+		_, err := io.Copy(io.Discard, r) // Raft will ignore this old snapshot and reply to the leader
 		return err
 	}
 	m.Received = true
@@ -74,7 +75,7 @@ func (t *Store) Receive(from uint64, h Head, r io.Reader) error {
 	return err
 }
 
-// begin gives the part that the snapshot goes on with, or a new file.
+// begin returns the partial file that a resumed transfer continues, or creates a new file.
 func (t *Store) begin(from uint64, h Head, m Meta) (*partial, error) {
 	t.partMu.Lock()
 	defer t.partMu.Unlock()
@@ -98,7 +99,8 @@ func (t *Store) begin(from uint64, h Head, m Meta) (*partial, error) {
 	return &partial{Part: Part{Index: id.Index, Term: id.Term}, from: from, meta: h.meta, file: file}, nil
 }
 
-// fill writes what arrives. broken says that the connection broke, and not the disk.
+// fill copies r to the file. broken is true if the connection failed and there is data worth
+// keeping.
 func (p *partial) fill(r io.Reader) (broken bool, err error) {
 	b := make([]byte, 64<<10)
 	for {
@@ -119,16 +121,16 @@ func (p *partial) fill(r io.Reader) (broken bool, err error) {
 	}
 }
 
-// Restored says that the machine has the snapshot that was received.
+// Restored records that the machine has been restored from the received snapshot.
 func (t *Store) Restored() {
 	t.rearm()
 	t.received.Store(0)
 }
 
-// Unused says that raft does not need the snapshot that was received.
+// Unused records that Raft does not need the received snapshot at index.
 func (t *Store) Unused(index uint64) { t.received.CompareAndSwap(index, 0) }
 
-// PartFrom gives the part of a snapshot from a member, by its data directory.
+// PartFrom returns the partial snapshot received from the member with the given data directory ID.
 func (t *Store) PartFrom(directory uint64) Part {
 	t.partMu.Lock()
 	defer t.partMu.Unlock()
@@ -138,15 +140,15 @@ func (t *Store) PartFrom(directory uint64) Part {
 	return t.part.Part
 }
 
-// DropPart removes the part, if there is one.
+// DropPart deletes the partial snapshot, if there is one.
 func (t *Store) DropPart() {
 	t.partMu.Lock()
 	defer t.partMu.Unlock()
 	t.dropPartLocked()
 }
 
-// dropPartOf removes the part if it is of the snapshot that this member is about to write
-// itself: both would have the same file name.
+// dropPartOf deletes the partial snapshot if it has the given ID. It is called before this member
+// writes that snapshot itself, because both would use the same file name.
 func (t *Store) dropPartOf(id wal.SnapshotID) {
 	t.partMu.Lock()
 	defer t.partMu.Unlock()

@@ -19,13 +19,13 @@ import (
 	"github.com/mwqueue/mw/zkserver/wal/waltest"
 )
 
-// A taker is the part of a member that receives snapshots.
-type taker struct {
+// A testStore is a Store on a simulated disk.
+type testStore struct {
 	*Store
 	disk *waltest.Disk
 }
 
-func newTaker(t *testing.T) *taker {
+func newTestStore(t *testing.T) *testStore {
 	t.Helper()
 	disk := waltest.New(1)
 	log, err := wal.Open(wal.Options{Dir: "/data", FS: disk, SegmentBytes: 64 << 10, Identity: func() []byte { return nil }})
@@ -33,11 +33,11 @@ func newTaker(t *testing.T) *taker {
 		t.Fatal(err)
 	}
 	t.Cleanup(func() { log.Close() })
-	return &taker{NewStore(raftlog.New(log, 0), noMembers, 100, 1<<20, zerolog.Logger{}), disk}
+	return &testStore{NewStore(raftlog.New(log, 0), noMembers, 100, 1<<20, zerolog.Logger{}), disk}
 }
 
-// files gives the names of the snapshot files, unfinished ones included.
-func (k *taker) files(t *testing.T) (files []string) {
+// files returns the names of all snapshot files, including partial files.
+func (k *testStore) files(t *testing.T) (files []string) {
 	t.Helper()
 	names, err := k.disk.ReadDir("/data")
 	if err != nil {
@@ -51,7 +51,7 @@ func (k *taker) files(t *testing.T) (files []string) {
 	return files
 }
 
-// headOf gives the head of a snapshot of an entry, or of the rest of one.
+// headOf returns the stream header for a snapshot at index. A non-zero offset resumes a transfer.
 func headOf(t *testing.T, index, offset uint64) Head {
 	t.Helper()
 	b, err := Meta{Members: &membership.State{Conf: &pb.ConfState{Voters: []uint64{1}}}}.Encode()
@@ -66,8 +66,8 @@ func brokenAfter(b []byte) io.Reader {
 	return io.MultiReader(bytes.NewReader(b), iotest.ErrReader(io.ErrUnexpectedEOF))
 }
 
-func TestWhatCameOfASnapshotIsKeptAndGoneOnWith(t *testing.T) {
-	k := newTaker(t)
+func TestInterruptedTransferResumes(t *testing.T) {
+	k := newTestStore(t)
 	state := make([]byte, 700<<10)
 	for i := range state {
 		state[i] = byte(rand.Uint32())
@@ -100,21 +100,21 @@ func TestWhatCameOfASnapshotIsKeptAndGoneOnWith(t *testing.T) {
 	}
 }
 
-func TestOnlyTheSameSnapshotIsGoneOnWith(t *testing.T) {
-	for name, try := range map[string]func(k *taker) error{
-		"of another member": func(k *taker) error { return k.Receive(78, headOf(t, 50, 5), strings.NewReader("rest")) },
-		"another entry":     func(k *taker) error { return k.Receive(77, headOf(t, 51, 5), strings.NewReader("rest")) },
-		"another place":     func(k *taker) error { return k.Receive(77, headOf(t, 50, 4), strings.NewReader("rest")) },
-		"while one is written": func(k *taker) error {
+func TestResumeRequiresSameSnapshot(t *testing.T) {
+	for name, try := range map[string]func(k *testStore) error{
+		"another sender": func(k *testStore) error { return k.Receive(78, headOf(t, 50, 5), strings.NewReader("rest")) },
+		"another entry":  func(k *testStore) error { return k.Receive(77, headOf(t, 51, 5), strings.NewReader("rest")) },
+		"another offset": func(k *testStore) error { return k.Receive(77, headOf(t, 50, 4), strings.NewReader("rest")) },
+		"during another write": func(k *testStore) error {
 			k.writing.Lock()
 			defer k.writing.Unlock()
 			return k.Receive(77, headOf(t, 50, 5), strings.NewReader("rest"))
 		},
 	} {
-		k := newTaker(t)
+		k := newTestStore(t)
 		_ = k.Receive(77, headOf(t, 50, 0), brokenAfter([]byte("begin")))
 		if err := try(k); err == nil {
-			t.Errorf("%s: it goes on", name)
+			t.Errorf("%s: the transfer was resumed", name)
 		}
 		if k.part == nil || k.part.Bytes != 5 {
 			t.Errorf("%s: the part is lost", name)
@@ -122,16 +122,16 @@ func TestOnlyTheSameSnapshotIsGoneOnWith(t *testing.T) {
 	}
 }
 
-// When a part is not needed any more, its file must be removed.
-func TestHalfMadeFilesAreRemoved(t *testing.T) {
-	for name, end := range map[string]func(t *testing.T, k *taker){
-		"for lack of space": func(t *testing.T, k *taker) {
+// A partial file must be deleted once it is not needed.
+func TestPartialFilesAreRemoved(t *testing.T) {
+	for name, end := range map[string]func(t *testing.T, k *testStore){
+		"disk full": func(t *testing.T, k *testStore) {
 			if err := k.freeDisk(100); err != nil {
 				t.Error(err)
 			}
 		},
-		"at the end": func(t *testing.T, k *taker) { k.DropPart() },
-		"for another one": func(t *testing.T, k *taker) {
+		"at shutdown": func(t *testing.T, k *testStore) { k.DropPart() },
+		"replaced by another transfer": func(t *testing.T, k *testStore) {
 			if err := k.Receive(78, headOf(t, 60, 0), strings.NewReader("whole")); err != nil {
 				t.Error(err)
 			}
@@ -139,14 +139,14 @@ func TestHalfMadeFilesAreRemoved(t *testing.T) {
 				t.Error(err)
 			}
 		},
-		"since it is too old": func(t *testing.T, k *taker) {
+		"too old": func(t *testing.T, k *testStore) {
 			k.log.SetSnapshot(wal.SnapshotID{Index: 70, Term: 3}, nil)
 			if err := k.Receive(77, headOf(t, 50, 5), strings.NewReader("rest")); err != nil {
 				t.Error(err)
 			}
 		},
 	} {
-		k := newTaker(t)
+		k := newTestStore(t)
 		_ = k.Receive(77, headOf(t, 50, 0), brokenAfter([]byte("begin")))
 		if files := k.files(t); len(files) != 1 {
 			t.Errorf("%s: files %q", name, files)
@@ -158,10 +158,10 @@ func TestHalfMadeFilesAreRemoved(t *testing.T) {
 	}
 }
 
-// A snapshot that was received and not used may be ahead of what is applied here. The log
-// before it is still needed, however full the disk is.
+// An unused received snapshot may be ahead of the applied index. The log before it must be kept
+// even on a full disk.
 func TestTheLogThatIsNotAppliedIsKept(t *testing.T) {
-	k := newTaker(t)
+	k := newTestStore(t)
 	var entries []wal.Entry
 	for i := range uint64(60) {
 		entries = append(entries, wal.Entry{Index: i + 1, Term: 3})
@@ -177,7 +177,7 @@ func TestTheLogThatIsNotAppliedIsKept(t *testing.T) {
 			t.Fatal(err)
 		}
 		if base, _ := k.log.Log.Bounds(); base != tt.base {
-			t.Errorf("with %d applied the log begins behind entry %d, want %d", tt.applied, base, tt.base)
+			t.Errorf("with %d applied, the log starts after entry %d, want %d", tt.applied, base, tt.base)
 		}
 	}
 }
@@ -187,14 +187,14 @@ func FuzzTransferHead(f *testing.F) {
 	f.Add([]byte{0xff, 0xff, 0xff, 0xff, 0, 0, 0, 0, 0, 0, 0, 9, 0, 0, 0, 0, 0, 0, 0, 0})
 	f.Fuzz(func(t *testing.T, b []byte) {
 		if h, err := ReadHead(bytes.NewReader(b)); err == nil && len(h.meta) > len(b) {
-			t.Error("more came than there was")
+			t.Error("the metadata is longer than the input")
 		}
 	})
 }
 
-// Unfinished files of the same snapshot have the same name.
-func TestAMemberThatWritesTheSnapshotItWasGivenAPartOfDoesWithoutThePart(t *testing.T) {
-	k := newTaker(t)
+// A local snapshot and a partial transfer of the same index use the same temporary file name.
+func TestLocalSnapshotDropsPartialWithSameID(t *testing.T) {
+	k := newTestStore(t)
 	state := make([]byte, 1000)
 	_ = k.Receive(77, headOf(t, 50, 0), brokenAfter(state[:500]))
 	failed := errors.New("the state is gone")
@@ -203,10 +203,10 @@ func TestAMemberThatWritesTheSnapshotItWasGivenAPartOfDoesWithoutThePart(t *test
 		t.Fatal(err)
 	}
 	if err := k.Receive(77, headOf(t, 50, 500), bytes.NewReader(state[500:])); !errors.Is(err, ErrNoPart) {
-		t.Errorf("it goes on: %v", err)
+		t.Errorf("resumed transfer: got %v, want ErrNoPart", err)
 	}
 	if err := k.Receive(77, headOf(t, 50, 0), bytes.NewReader(state)); err != nil {
-		t.Errorf("from the begin: %v", err)
+		t.Errorf("restarted transfer: %v", err)
 	}
 }
 

@@ -1,18 +1,24 @@
 package snapshot
 
-import "github.com/mwqueue/mw/zkserver/ensemble/membership"
+import (
+	"context"
 
-// A schedule says when the next snapshot is due: when the log has grown by either limit.
+	"github.com/mwqueue/mw/zkserver/ensemble/membership"
+	"github.com/mwqueue/mw/zkserver/wal"
+)
+
+// A schedule tracks when the next snapshot is due, which is when the log growth reaches either
+// limit.
 type schedule struct {
 	maxEntries, maxBytes int64
-	dueEntries, dueBytes int64  // the limits for the next one
-	entries, bytes       int64  // since the last one
-	required             uint64 // a new member needs a snapshot of this entry or a later one; 0 if none does
+	dueEntries, dueBytes int64  // the limits for the next snapshot, with jitter
+	entries, bytes       int64  // log growth since the last snapshot
+	required             uint64 // minimum snapshot index that a new member needs, or 0
 }
 
-// rearm counts from here on. A random part of up to a half is taken off the limits, so that
-// members do not all write at the same time. A large state is written less often than a
-// small one, so that snapshots do not become most of what is written.
+// rearm resets the counters. It reduces the limits by a random jitter of up to 50%, so that members
+// do not all take snapshots at the same time. The byte limit grows with the state, so that
+// snapshots do not dominate disk writes.
 func (t *Store) rearm() {
 	bytes := max(t.maxBytes, t.size.Load()/2)
 	t.entries, t.bytes = 0, 0
@@ -20,12 +26,12 @@ func (t *Store) rearm() {
 	t.dueBytes = bytes - randomBelow(bytes/2+1)
 }
 
-// Applied counts an entry, and captures the machine if a snapshot is due and none is being
-// written. A request goes first: under load the next one may always be due.
+// Applied counts an applied entry, and captures the machine if a snapshot is due and none is being
+// written. Pending requests take priority, because under load a snapshot may always be due.
 func (t *Store) Applied(p Position, bytes int, m Machine) {
 	t.entries++
-	t.bytes += int64(max(bytes, 512)) // the least a group takes in the log
-	due := (t.entries >= t.dueEntries || t.bytes >= t.dueBytes) && t.asking.Load() == 0
+	t.bytes += int64(max(bytes, 512)) // the minimum size of a group in the log
+	due := (t.entries >= t.dueEntries || t.bytes >= t.dueBytes) && t.requesters.Load() == 0
 	if !due && !t.isRequired() || t.busy.Load() {
 		return
 	}
@@ -34,8 +40,8 @@ func (t *Store) Applied(p Position, bytes int, m Machine) {
 	t.rearm()
 }
 
-// Require says that a member was added by entry index. If it needs a snapshot, that must
-// have it among the members.
+// Require requests a snapshot at index or later. index is an entry that added a member, and a
+// snapshot for that member must list it.
 func (t *Store) Require(index uint64) {
 	if t.log != nil {
 		t.log.Require(index)
@@ -50,8 +56,8 @@ func (t *Store) isRequired() bool {
 	return t.required != 0 && t.retryIn.Load() == 0
 }
 
-// Retry captures the machine if a request waits, or a required snapshot is still missing. It is
-// called when Idle has a token.
+// Retry captures the machine if a request was postponed or a required snapshot is still missing.
+// Call it when Idle is signaled.
 func (t *Store) Retry(p Position, m Machine) {
 	if r := t.postponed; r != nil {
 		t.postponed = nil
@@ -62,7 +68,8 @@ func (t *Store) Retry(p Position, m Machine) {
 	}
 }
 
-// Tick is called once a second, always by the same goroutine.
+// Tick counts down the retry backoff. It must be called once per second, always from the same
+// goroutine.
 func (t *Store) Tick() {
 	if t.retryIn.Load() > 0 && t.retryIn.Add(-1) == 0 {
 		wake(t.Idle)
@@ -73,5 +80,62 @@ func (t *Store) capture(p Position, m Machine) capture {
 	return capture{Position: p, state: m.Capture(), members: t.Members()}
 }
 
-// randomBelow draws a number from 0 to n-1.
+// randomBelow returns a random number in [0, n).
 func randomBelow(n int64) int64 { return int64(membership.NewID() % uint64(n)) }
+
+// A request asks for a snapshot of the applied state, if the log has grown by minBytes since the
+// last snapshot. done has capacity 1.
+type request struct {
+	done     chan<- result
+	minBytes int64
+}
+
+type result struct {
+	id  wal.SnapshotID
+	err error
+}
+
+// Request takes a snapshot and returns once it is written. It does nothing if the log has grown by
+// less than minBytes since the last snapshot.
+func (t *Store) Request(ctx context.Context, minBytes int64) (wal.SnapshotID, error) {
+	t.requesters.Add(1)
+	defer t.requesters.Add(-1)
+	done := make(chan result, 1)
+	select {
+	case t.requests <- request{done, minBytes}:
+	case <-ctx.Done():
+		return wal.SnapshotID{}, context.Cause(ctx)
+	}
+	select {
+	case a := <-done:
+		return a.id, a.err
+	case <-ctx.Done():
+		return wal.SnapshotID{}, context.Cause(ctx)
+	}
+}
+
+// Requests returns the channel of pending requests, or nil while a snapshot is being written.
+func (t *Store) Requests() <-chan request {
+	if t.busy.Load() || t.postponed != nil {
+		return nil
+	}
+	return t.requests
+}
+
+// Serve captures the machine for a request, unless the newest snapshot is up to date. If another
+// snapshot has started since the call of Requests, the request is postponed until Retry.
+func (t *Store) Serve(r request, p Position, m Machine) {
+	if t.busy.Load() {
+		t.postponed = &r
+		return
+	}
+	if p.Index == t.log.SnapshotIndex() || t.bytes < r.minBytes {
+		r.done <- result{id: wal.SnapshotID{Index: p.Index, Term: p.Term}}
+		return
+	}
+	t.busy.Store(true)
+	c := t.capture(p, m)
+	c.request = r
+	t.Work <- c
+	t.rearm()
+}

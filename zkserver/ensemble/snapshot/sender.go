@@ -16,45 +16,47 @@ import (
 	"golang.org/x/sync/errgroup"
 	"google.golang.org/protobuf/proto"
 
+	"github.com/mwqueue/mw/internal/ctxtime"
 	"github.com/mwqueue/mw/zkserver/ensemble/raftlog"
 	"github.com/mwqueue/mw/zkserver/wal"
 )
 
-// A Sender sends snapshots to other members, when raft asks for it.
+// A Sender runs the snapshot transfers that Raft requests.
 type Sender struct {
 	log       *raftlog.Storage
-	transport transport                                   // nil without other members
-	number    func(raftID uint64) (number int, ok bool)   // of a member
-	Done      func(to uint64, status raft.SnapshotStatus) // tells raft the outcome
+	transport transport                                   // nil if there are no other members
+	number    func(raftID uint64) (number int, ok bool)   // maps a Raft ID to a member number
+	Done      func(to uint64, status raft.SnapshotStatus) // reports a transfer's outcome to Raft
 	logger    zerolog.Logger
 
-	Wake  chan struct{} // has a token when there is something to Take
+	Wake  chan struct{} // signaled when a transfer is queued for Take
 	slots chan struct{}
 
 	mu      sync.Mutex // protects the fields below
 	waiting []*pb.Message
-	failed  map[uint64]int // by raft ID: how often in a row
+	failed  map[uint64]int // consecutive failures by Raft ID
 }
 
-// A transport carries the stream. See ensemble.Transport.
+// A transport sends a snapshot stream. See ensemble.Transport.
 type transport interface {
 	SendSnapshot(ctx context.Context, to int, open func(have Part) (io.ReadCloser, error)) error
 }
 
 const (
-	maxSending = 2 // at the same time
+	maxSending = 2 // maximum number of concurrent transfers
 
-	// Raft asks again as soon as it hears of a failure. So it hears of it later each time.
-	firstPause = 50 * time.Millisecond
-	maxPause   = 5 * time.Second
+	// Raft retries as soon as a failure is reported, so reports are delayed with exponential
+	// backoff.
+	minBackoff = 50 * time.Millisecond
+	maxBackoff = 5 * time.Second
 )
 
-// NewSender makes a Sender. The caller sets Done before Run.
+// NewSender returns a Sender. The caller must set Done before calling Run.
 func NewSender(log *raftlog.Storage, t transport, number func(uint64) (int, bool), logger zerolog.Logger) *Sender {
 	return &Sender{log: log, transport: t, number: number, logger: logger, Wake: make(chan struct{}, 1), slots: make(chan struct{}, maxSending)}
 }
 
-// Add queues a snapshot for a member. m is raft's message with the metadata.
+// Add queues a snapshot transfer. m is Raft's MsgSnap, which contains only the metadata.
 func (t *Sender) Add(m *pb.Message) {
 	t.mu.Lock()
 	t.waiting = append(slices.DeleteFunc(t.waiting, func(w *pb.Message) bool { return w.GetTo() == m.GetTo() }), m)
@@ -62,7 +64,7 @@ func (t *Sender) Add(m *pb.Message) {
 	wake(t.Wake)
 }
 
-// Take gives what is queued.
+// Take removes and returns the queued transfers.
 func (t *Sender) Take() []*pb.Message {
 	t.mu.Lock()
 	defer t.mu.Unlock()
@@ -71,7 +73,7 @@ func (t *Sender) Take() []*pb.Message {
 	return taken
 }
 
-// Run sends snapshots until ctx ends.
+// Run sends snapshots until ctx is done.
 func (t *Sender) Run(ctx context.Context) error {
 	var g errgroup.Group
 	defer g.Wait()
@@ -90,7 +92,7 @@ func (t *Sender) Run(ctx context.Context) error {
 				}
 				err := t.send(ctx, m)
 				<-t.slots
-				pause(ctx, t.wait(m.GetTo(), err))
+				_ = ctxtime.Sleep(ctx, t.backoff(m.GetTo(), err))
 				t.Ended(m, err)
 				return nil
 			})
@@ -98,8 +100,8 @@ func (t *Sender) Run(ctx context.Context) error {
 	}
 }
 
-// wait counts failures, and gives the time before raft hears of this one.
-func (t *Sender) wait(to uint64, err error) time.Duration {
+// backoff records a transfer's result and returns the delay before reporting it to Raft.
+func (t *Sender) backoff(to uint64, err error) time.Duration {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	if err == nil {
@@ -110,17 +112,7 @@ func (t *Sender) wait(to uint64, err error) time.Duration {
 		t.failed = make(map[uint64]int)
 	}
 	t.failed[to] = min(t.failed[to]+1, 16)
-	return min(firstPause<<(t.failed[to]-1), maxPause)
-}
-
-// pause waits for d, or until ctx ends.
-func pause(ctx context.Context, d time.Duration) {
-	timer := time.NewTimer(d)
-	defer timer.Stop()
-	select {
-	case <-ctx.Done():
-	case <-timer.C:
-	}
+	return min(minBackoff<<(t.failed[to]-1), maxBackoff)
 }
 
 // send sends one snapshot.
@@ -132,17 +124,17 @@ func (t *Sender) send(ctx context.Context, m *pb.Message) error {
 	return t.transport.SendSnapshot(ctx, to, func(have Part) (io.ReadCloser, error) { return t.Open(m, have) })
 }
 
-// Open gives the stream of a snapshot, or the rest of the one that the other member has a
-// part of.
+// Open returns the stream for a snapshot transfer. If possible, the stream resumes after the part
+// that the receiver already has.
 func (t *Sender) Open(m *pb.Message, have Part) (io.ReadCloser, error) {
 	if have.Bytes > 0 {
 		number, _ := t.number(m.GetTo())
 		r, err := t.resume(m, have)
 		if err == nil {
-			t.logger.Info().Int("member", number).Uint64("index", have.Index).Uint64("bytes", have.Bytes).Msg("snapshot continues where the connection broke")
+			t.logger.Info().Int("member", number).Uint64("index", have.Index).Uint64("bytes", have.Bytes).Msg("resuming snapshot transfer")
 			return r, nil
 		}
-		t.logger.Info().Int("member", number).Uint64("index", have.Index).Err(err).Msg("snapshot starts from the beginning")
+		t.logger.Info().Int("member", number).Uint64("index", have.Index).Err(err).Msg("restarting snapshot transfer from the beginning")
 	}
 	at := m.GetSnapshot().GetMetadata()
 	file, err := t.log.Log.OpenSnapshot(wal.SnapshotID{Index: at.GetIndex(), Term: at.GetTerm()})
@@ -152,11 +144,11 @@ func (t *Sender) Open(m *pb.Message, have Part) (io.ReadCloser, error) {
 	return stream(nil, m, file)
 }
 
-// resume gives the rest of the snapshot that the other member has a part of. Raft asked for
-// the newest one. It learns from the member's answers that it has an older one.
+// resume returns the rest of the snapshot that the receiver has partly received. That snapshot may
+// be older than the snapshot that Raft requested; the follower's responses correct Raft's view.
 func (t *Sender) resume(m *pb.Message, have Part) (_ io.ReadCloser, err error) {
 	if !t.log.Suffices(have.Index) {
-		return nil, errors.New("the log behind it was dropped")
+		return nil, errors.New("the log entries after the snapshot were compacted")
 	}
 	file, err := t.log.Log.OpenSnapshot(wal.SnapshotID{Index: have.Index, Term: have.Term})
 	if err != nil {
@@ -172,20 +164,20 @@ func (t *Sender) resume(m *pb.Message, have Part) (_ io.ReadCloser, err error) {
 		return nil, err
 	}
 	if sum.Sum32() != have.Sum {
-		return nil, errors.New("it is not the same file")
+		return nil, errors.New("the partial snapshot has a different checksum")
 	}
-	about, err := DecodeMeta(file.Meta())
+	meta, err := DecodeMeta(file.Meta())
 	if err != nil {
 		return nil, err
 	}
 	m = proto.CloneOf(m)
-	m.Snapshot.Metadata = &pb.SnapshotMetadata{Index: &have.Index, Term: &have.Term, ConfState: about.Members.Conf}
+	m.Snapshot.Metadata = &pb.SnapshotMetadata{Index: &have.Index, Term: &have.Term, ConfState: meta.Members.Conf}
 	prefix := binary.BigEndian.AppendUint32(nil, resumed)
 	return stream(binary.BigEndian.AppendUint64(prefix, have.Bytes), m, file)
 }
 
-// Ended logs the outcome and tells raft. After a failure raft tries again, perhaps with a
-// newer snapshot.
+// Ended logs a transfer's outcome and reports it to Raft. After a failure, Raft retries, possibly
+// with a newer snapshot.
 func (t *Sender) Ended(m *pb.Message, err error) {
 	status := raft.SnapshotFinish
 	number, _ := t.number(m.GetTo())

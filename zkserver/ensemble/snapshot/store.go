@@ -16,67 +16,67 @@ import (
 	"github.com/mwqueue/mw/zkserver/wal"
 )
 
-// maxRetry is the longest time in seconds before a required snapshot is tried again.
+// maxRetry is the maximum backoff for a required snapshot, in seconds.
 const maxRetry = 60
 
-// A Machine is the state machine, as far as snapshots need it. See ensemble.Machine.
+// A Machine is the part of ensemble.Machine that snapshots need.
 type Machine interface{ Capture() io.WriterTo }
 
-// A Position says how much of the log the machine has applied.
+// A Position identifies the last entry that the machine has applied.
 type Position struct {
-	Index, Term uint64 // of the last entry
-	Time        int64  // of the last batch
+	Index, Term uint64
+	Time        int64 // time of the last batch
 }
 
-// A Store has the snapshots of a member's data directory. The apply thread calls the methods
-// that take a Machine.
+// A Store manages the snapshots in a member's data directory. Only the apply thread may call the
+// methods that take a Machine.
 type Store struct {
 	log     *raftlog.Storage
-	Members func() *membership.State // that are applied
+	Members func() *membership.State // returns the applied membership state
 	logger  zerolog.Logger
 
 	schedule // owned by the apply thread
 
-	// Work carries captures from the apply thread to Run. It has room for one, which is free
-	// whenever busy is false.
+	// Work carries captures from the apply thread to Run. It has capacity 1, and is empty whenever
+	// busy is false.
 	Work     chan capture
 	busy     atomic.Bool
-	size     atomic.Int64 // of the last file
-	failures int          // in a row, for lack of disk space; owned by Run
+	size     atomic.Int64 // size of the last snapshot file
+	failures int          // consecutive failures due to a full disk; owned by Run
 
-	// retryIn is how many seconds a required snapshot waits after such a failure: 1, 2, 4 and
-	// so on, as each try fills the disk. See Tick.
+	// retryIn is the number of seconds until a required snapshot is retried after a full disk. The
+	// backoff is exponential, because each attempt fills the disk. See Tick.
 	retryIn atomic.Int32
 
-	requests  chan request  // see Request
-	asking    atomic.Int32  // callers of Request; they go before a snapshot that is due
-	postponed *request      // see Serve; owned by the goroutine that receives requests
-	Idle      chan struct{} // has a token when a snapshot has been written
-	NeedSpace chan struct{} // has a token when the log cannot grow on a full disk
+	requests   chan request  // see Request
+	requesters atomic.Int32  // number of Request callers, which take priority over scheduled snapshots
+	postponed  *request      // see Serve; owned by the goroutine that receives requests
+	Idle       chan struct{} // signaled when a snapshot attempt has finished or a retry is due
+	NeedSpace  chan struct{} // signaled when a full disk blocks the log
 
-	writing sync.Mutex // held while a file is written, by Run or Receive
+	writing sync.Mutex // held by Run or Receive while writing a file
 
-	// received is the last entry of a snapshot from another member, until the machine has it
-	// or raft has no use for it; else 0. Meanwhile no other one is received, since the
-	// directory keeps only the newest.
+	// received is the index of a received snapshot that is not yet restored or released, or 0.
+	// While it is set, other transfers are rejected, because the directory keeps only the newest
+	// snapshot.
 	received atomic.Uint64
 
-	partMu sync.Mutex // protects part; taken after writing
-	part   *partial   // nil if there is none
+	partMu sync.Mutex // protects part; lock order: writing, then partMu
+	part   *partial   // nil if there is no partial snapshot
 }
 
-// A capture is the state to write. It is nil if the disk is full and a new snapshot would
-// not free anything.
+// A capture is a snapshot job. Its state is nil if the job only frees disk space and needs no new
+// snapshot.
 type capture struct {
 	Position
 	state     io.WriterTo
 	members   *membership.State
 	freeSpace bool
-	request   request // whoever waits for it, if anybody
+	request   request // the request that waits for this snapshot, if any
 }
 
-// NewStore makes a Store that takes a snapshot at the latest after so many entries, or after
-// so many bytes of log.
+// NewStore returns a Store that takes a snapshot once the log has grown by maxEntries entries or
+// maxBytes bytes, at the latest.
 func NewStore(log *raftlog.Storage, members func() *membership.State, maxEntries, maxBytes int64, logger zerolog.Logger) *Store {
 	t := &Store{
 		log: log, Members: members, logger: logger, schedule: schedule{maxEntries: maxEntries, maxBytes: maxBytes},
@@ -86,7 +86,7 @@ func NewStore(log *raftlog.Storage, members func() *membership.State, maxEntries
 	return t
 }
 
-// Run writes snapshots until ctx ends or the disk fails.
+// Run writes snapshots until ctx is done or the disk fails.
 func (t *Store) Run(ctx context.Context) error {
 	for {
 		select {
@@ -100,8 +100,7 @@ func (t *Store) Run(ctx context.Context) error {
 	}
 }
 
-// Turn writes one snapshot. If the disk has no space for it, it is given up, and the log
-// stays as it is.
+// Turn writes one snapshot. If the disk is full, the snapshot is abandoned.
 func (t *Store) Turn(ctx context.Context, c capture) error {
 	var err error
 	if c.state != nil {
@@ -113,7 +112,7 @@ func (t *Store) Turn(ctx context.Context, c capture) error {
 	case errors.Is(err, wal.ErrDiskFull):
 		t.retryIn.Store(int32(min(1<<min(t.failures, 6), maxRetry)))
 		t.failures++
-		t.logger.Error().Err(err).Msg("snapshot given up: disk full")
+		t.logger.Error().Err(err).Msg("snapshot abandoned: disk full")
 		if err := t.log.Log.Shed(); err != nil {
 			return err
 		}
@@ -146,7 +145,7 @@ func (t *Store) write(ctx context.Context, c capture) error {
 		discard(c.state)
 		return err
 	}
-	if _, err := c.state.WriteTo(&throttledWriter{ctx: ctx, w: w, hurry: c.freeSpace || c.request.done != nil, rested: start}); err != nil {
+	if _, err := c.state.WriteTo(&throttledWriter{ctx: ctx, w: w, unthrottled: c.freeSpace || c.request.done != nil, rested: start}); err != nil {
 		w.Abort()
 		return err
 	}
@@ -156,7 +155,7 @@ func (t *Store) write(ctx context.Context, c capture) error {
 	}
 	t.size.Store(size)
 	t.log.SetSnapshot(id, c.members.Conf)
-	t.DropPart() // this member did not need it after all
+	t.DropPart() // the local snapshot makes the transfer unnecessary
 	t.logger.Debug().Str("path", t.log.Log.File(id)).Dur("took", time.Since(start)).Msg("snapshot written")
 	return truncate(t.log.Log, 2, c.Index)
 }
@@ -169,14 +168,14 @@ func (t *Store) create(id wal.SnapshotID, c capture) (*wal.SnapshotWriter, error
 	return t.log.Log.CreateSnapshot(id, b)
 }
 
-// discard tells the machine that what it captured will not be written.
+// discard releases a captured state that will not be written.
 func discard(state io.WriterTo) {
 	if d, ok := state.(interface{ Discard() }); ok {
 		d.Discard()
 	}
 }
 
-// wake puts a token into a channel with room for one.
+// wake does a non-blocking send on a channel with capacity 1.
 func wake(c chan<- struct{}) {
 	select {
 	case c <- struct{}{}:

@@ -13,13 +13,13 @@ import (
 	"github.com/mwqueue/mw/zkserver/wal"
 )
 
-// A Head comes before the state in the stream of a snapshot:
+// A Head is the header of a snapshot stream. A stream has one of two forms:
 //
-//	u32 length | raft's message, marshalled | u32 length | Meta | state
-//	u32 0xffffffff | u64 offset | the same, with the state from there on
+//	u32 length | marshalled Raft message | u32 length | Meta | state
+//	u32 0xffffffff | u64 offset | the first form, with the state from offset onward
 //
-// The message has the index and the term of the snapshot, and no state. The receiver gives
-// it to raft when the file is on its disk. The second form goes on with a Part.
+// The Raft message has the snapshot's index and term, but no state. The receiver passes it to Raft
+// once the file is durable. The second form resumes a transfer after a Part.
 type Head struct {
 	Message *pb.Message
 	offset  uint64
@@ -28,12 +28,12 @@ type Head struct {
 
 const (
 	maxHead = 1 << 20
-	resumed = 1<<32 - 1 // in place of the first length
+	resumed = 1<<32 - 1 // replaces the first length in a resumed transfer
 )
 
-var errHead = errors.New("malformed head of a snapshot")
+var errHead = errors.New("malformed snapshot header")
 
-// castagnoli returns the table of CRC-32C, which its first call makes.
+// castagnoli returns the CRC-32C table, which is built on first use.
 func castagnoli() *crc32.Table { return crc32.MakeTable(crc32.Castagnoli) }
 
 func (h Head) id() wal.SnapshotID {
@@ -41,7 +41,7 @@ func (h Head) id() wal.SnapshotID {
 	return wal.SnapshotID{Index: at.GetIndex(), Term: at.GetTerm()}
 }
 
-// ReadHead reads up to the state.
+// ReadHead reads a snapshot stream's header, and leaves r at the start of the state.
 func ReadHead(r io.Reader) (h Head, err error) {
 	size, err := readSize(r)
 	if err == nil && size == resumed {
@@ -83,7 +83,8 @@ func readPart(r io.Reader, size uint32) ([]byte, error) {
 	return b, err
 }
 
-// stream gives the head, which may have a beginning already, and the rest of the file.
+// stream returns a reader for the header followed by the unread part of file. head is an optional
+// prefix of the header.
 func stream(head []byte, m *pb.Message, file *wal.SnapshotReader) (io.ReadCloser, error) {
 	message, err := proto.Marshal(m)
 	if err != nil {

@@ -4,22 +4,24 @@ import (
 	"context"
 	"io"
 	"time"
+
+	"github.com/mwqueue/mw/internal/ctxtime"
 )
 
 const (
-	burstBytes = 256 << 10             // between two pauses
-	maxRest    = 20 * time.Millisecond // so that a slow disk does not delay a snapshot for long
+	burstBytes = 256 << 10             // bytes written between pauses
+	maxRest    = 20 * time.Millisecond // keeps a slow disk from delaying a snapshot further
 )
 
-// A throttledWriter pauses after each part for as long as writing it took. Otherwise encoding and
-// syncing a large state would take a whole core and most of the disk from the log, which
-// clients wait for.
+// A throttledWriter pauses after each burst for as long as the burst took. Otherwise encoding and
+// syncing a large state would use a whole core and most of the disk bandwidth, which would delay
+// clients' writes.
 type throttledWriter struct {
-	ctx    context.Context // writing fails when it ends
-	w      io.Writer
-	hurry  bool // no pauses: somebody waits for the snapshot, or for disk space
-	bytes  int  // since the last pause
-	rested time.Time
+	ctx         context.Context // writes fail once ctx is done
+	w           io.Writer
+	unthrottled bool // disables pauses, because a caller is waiting for the snapshot or for disk space
+	bytes       int  // bytes written since the last pause
+	rested      time.Time
 }
 
 func (p *throttledWriter) Write(b []byte) (int, error) {
@@ -27,22 +29,10 @@ func (p *throttledWriter) Write(b []byte) (int, error) {
 		return 0, context.Cause(p.ctx)
 	}
 	n, err := p.w.Write(b)
-	if p.bytes += n; p.bytes >= burstBytes && !p.hurry {
+	if p.bytes += n; p.bytes >= burstBytes && !p.unthrottled {
 		p.bytes = 0
-		p.rest(min(time.Since(p.rested), maxRest))
+		_ = ctxtime.Sleep(p.ctx, min(time.Since(p.rested), maxRest))
 		p.rested = time.Now()
 	}
 	return n, err
-}
-
-func (p *throttledWriter) rest(d time.Duration) {
-	if d <= 0 {
-		return
-	}
-	over := time.NewTimer(d)
-	defer over.Stop()
-	select {
-	case <-p.ctx.Done():
-	case <-over.C:
-	}
 }

@@ -16,7 +16,7 @@ func (d slowDisk) Write(b []byte) (int, error) {
 	return len(b), nil
 }
 
-func TestSnapshotTakesHalfOfTheTimeUnlessSomebodyWaits(t *testing.T) {
+func TestThrottleHalvesWriteRate(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		for _, step := range []struct {
 			disk  time.Duration
@@ -28,7 +28,7 @@ func TestSnapshotTakesHalfOfTheTimeUnlessSomebodyWaits(t *testing.T) {
 			{time.Second, false, 10*time.Second + 10*maxRest},
 		} {
 			start := time.Now()
-			w := &throttledWriter{ctx: t.Context(), w: slowDisk(step.disk), hurry: step.hurry, rested: start}
+			w := &throttledWriter{ctx: t.Context(), w: slowDisk(step.disk), unthrottled: step.hurry, rested: start}
 			for range 10 {
 				if n, err := w.Write(make([]byte, burstBytes)); n != burstBytes || err != nil {
 					t.Fatal(n, err)

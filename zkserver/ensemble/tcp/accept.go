@@ -14,6 +14,7 @@ import (
 	"golang.org/x/sync/errgroup"
 	"google.golang.org/protobuf/proto"
 
+	"github.com/mwqueue/mw/internal/ctxtime"
 	"github.com/mwqueue/mw/zkserver/ensemble"
 	"github.com/mwqueue/mw/zkserver/ensemble/membership"
 )
@@ -21,30 +22,30 @@ import (
 const (
 	drainTimeout = 500 * time.Millisecond
 
-	// joiningBytes is the largest record from a server that belongs to no ensemble.
+	// joiningBytes is the maximum record size for a server that belongs to no ensemble.
 	joiningBytes = 1 << 20
 )
 
-// closeRefused closes the connections that would be refused now, whenever the members have
-// changed.
+// closeRefused revalidates the accepted connections after each membership change, and closes those
+// with invalid credentials.
 func (t *Transport) closeRefused(ctx context.Context, r ensemble.Receiver) error {
 	for {
 		select {
 		case <-ctx.Done():
 			return nil
-		case <-t.review:
+		case <-t.membersChanged:
 		}
 		for _, c := range t.streams.list() {
-			err := r.Judge(c.who)
+			err := r.Judge(c.credentials)
 			if err != nil {
-				t.cfg.Log.Info().Int("member", c.who.Number).Err(err).Msg("connection closed")
+				t.cfg.Log.Info().Int("member", c.credentials.Number).Err(err).Msg("connection closed")
 				c.Close()
 			}
 		}
 	}
 }
 
-// accept accepts connections until ctx ends or the listener fails.
+// accept accepts connections until ctx is done or the listener fails.
 func (t *Transport) accept(ctx context.Context, r ensemble.Receiver) error {
 	defer context.AfterFunc(ctx, func() { t.cfg.Listener.Close() })()
 	var g errgroup.Group
@@ -61,8 +62,8 @@ func (t *Transport) accept(ctx context.Context, r ensemble.Receiver) error {
 			if errors.Is(err, net.ErrClosed) {
 				return fmt.Errorf("tcp: accept: %w", err)
 			}
-			t.cfg.Log.Warn().Err(err).Msg("connection of a member not accepted")
-			pause(ctx, redialMax) // the process may have run out of descriptors
+			t.cfg.Log.Warn().Err(err).Msg("cannot accept member connection")
+			_ = ctxtime.Sleep(ctx, redialMax) // the process may have run out of file descriptors
 			continue
 		}
 		g.Go(func() error {
@@ -76,9 +77,9 @@ func (t *Transport) accept(ctx context.Context, r ensemble.Receiver) error {
 func (t *Transport) handle(ctx context.Context, nc net.Conn, r ensemble.Receiver) {
 	defer nc.Close()
 	defer context.AfterFunc(ctx, func() { nc.Close() })()
-	shaking := t.gate.begin(nc)
-	h, run, leave, err := t.acceptHandshake(nc, r, shaking)
-	if t.gate.end(shaking) {
+	pending := t.limiter.begin(nc)
+	h, processID, leave, err := t.acceptHandshake(nc, r, pending)
+	if t.limiter.end(pending) {
 		err = errEvicted
 	}
 	if leave != nil {
@@ -86,13 +87,13 @@ func (t *Transport) handle(ctx context.Context, nc net.Conn, r ensemble.Receiver
 	}
 	c := h.accept(nc)
 	if err == nil {
-		in := &acceptedConn{conn: c, stream: h.stream, run: run, who: h.from, done: make(chan struct{})}
+		in := &acceptedConn{conn: c, stream: h.stream, processID: processID, credentials: h.from, done: make(chan struct{})}
 		defer close(in.done)
 		err = t.enter(ctx, in)
 		defer t.streams.leave(in)
 	}
 	if err != nil {
-		if ctx.Err() == nil && t.refusals.isNew(nc.RemoteAddr(), err, time.Now()) {
+		if ctx.Err() == nil && t.refusals.shouldLog(nc.RemoteAddr(), err, time.Now()) {
 			t.cfg.Log.Warn().Stringer("addr", nc.RemoteAddr()).Err(err).Msg("connection refused")
 		}
 		return
@@ -101,12 +102,12 @@ func (t *Transport) handle(ctx context.Context, nc net.Conn, r ensemble.Receiver
 		t.receiveSnapshot(ctx, c, r, h.from)
 		return
 	}
-	if err := t.receive(c, r, h); ctx.Err() == nil && !ended(err) {
-		t.cfg.Log.Debug().Int("member", h.from.Number).Err(err).Msg("connection of a member ended")
+	if err := t.receive(c, r, h); ctx.Err() == nil && !isClosed(err) {
+		t.cfg.Log.Debug().Int("member", h.from.Number).Err(err).Msg("member connection closed")
 	}
 }
 
-// receive receives the records of a stream until the connection ends.
+// receive reads a stream's records until the connection closes.
 func (t *Transport) receive(c *conn, r ensemble.Receiver, h hello) error {
 	done := make(chan struct{})
 	var life sync.WaitGroup
@@ -115,12 +116,12 @@ func (t *Transport) receive(c *conn, r ensemble.Receiver, h hello) error {
 	defer c.Close()
 	defer close(done)
 	in := bufio.NewReaderSize(c, 64<<10)
-	may := func(size int64) bool {
+	allowed := func(size int64) bool {
 		return size <= joiningBytes || size <= maxRecord && !c.joining && r.Credentials().Cluster != 0
 	}
 	for {
-		b, err := readRecord(in, may)
-		if err == nil && len(b) > 0 { // else it is a keepalive
+		b, err := readRecord(in, allowed)
+		if err == nil && len(b) > 0 { // an empty record is a keepalive
 			err = deliver(r, h, b)
 		}
 		if err != nil {
@@ -129,9 +130,9 @@ func (t *Transport) receive(c *conn, r ensemble.Receiver, h hello) error {
 	}
 }
 
-// acceptHandshake is the acceptor's side of the handshake. Unless leave is nil, it must be
-// called when the connection has ended.
-func (t *Transport) acceptHandshake(c net.Conn, r ensemble.Receiver, k *handshake) (h hello, run uint64, leave func(), err error) {
+// acceptHandshake performs the acceptor's side of the handshake. If leave is not nil, the caller
+// must call it when the connection closes.
+func (t *Transport) acceptHandshake(c net.Conn, r ensemble.Receiver, k *handshake) (h hello, processID uint64, leave func(), err error) {
 	if err := c.SetDeadline(time.Now().Add(handshakeTimeout)); err != nil {
 		return hello{}, 0, nil, err
 	}
@@ -144,11 +145,11 @@ func (t *Transport) acceptHandshake(c net.Conn, r ensemble.Receiver, k *handshak
 		leave, refused = t.admit(c, r, h.from)
 	}
 	if refused == nil {
-		t.gate.end(k) // so that an accepted connection is not evicted
+		t.limiter.end(k) // protects the accepted connection from eviction
 	}
-	version, ok := h.agree()
+	version, ok := h.negotiate()
 	if !ok {
-		version = newest
+		version = newestVersion
 	}
 	err = writeAnswer(c, magic, []byte{version}, refused)
 	if refused != nil {
@@ -156,7 +157,7 @@ func (t *Transport) acceptHandshake(c net.Conn, r ensemble.Receiver, k *handshak
 		return hello{}, 0, nil, refused
 	}
 	if err == nil {
-		run, err = readRun(c)
+		processID, err = readProcessID(c)
 	}
 	if err == nil {
 		err = c.SetDeadline(time.Time{})
@@ -164,14 +165,15 @@ func (t *Transport) acceptHandshake(c net.Conn, r ensemble.Receiver, k *handshak
 	if err != nil {
 		return hello{}, 0, leave, fmt.Errorf("handshake: %w", err)
 	}
-	return h, run, leave, nil
+	return h, processID, leave, nil
 }
 
-// admit asks the ensemble, and limits the connections of servers that join.
+// admit passes the credentials to the Receiver, and enforces the connection limits for joining
+// servers.
 func (t *Transport) admit(c net.Conn, r ensemble.Receiver, from ensemble.Credentials) (leave func(), err error) {
 	gone := func() {}
 	if from.Cluster == 0 || r.Credentials().Cluster == 0 {
-		if gone, err = t.gate.addJoining(c.RemoteAddr()); err != nil {
+		if gone, err = t.limiter.addJoining(c.RemoteAddr()); err != nil {
 			return nil, fmt.Errorf("member %d: %w", from.Number, err)
 		}
 	}
@@ -181,34 +183,34 @@ func (t *Transport) admit(c net.Conn, r ensemble.Receiver, from ensemble.Credent
 		return nil, err
 	}
 	if from.Cluster != 0 && from.Cluster == r.Credentials().Cluster {
-		t.gate.remember(c.RemoteAddr())
+		t.limiter.remember(c.RemoteAddr())
 	}
 	return func() { left(); gone() }, nil
 }
 
-// drain reads what a refused dialer has sent after its hello. If the connection were closed with
-// that unread, the dialer might never see the answer.
+// drain discards the data that a refused dialer sent after its hello. Closing with unread data
+// would reset the connection, and the dialer might never receive the reply.
 func drain(c net.Conn) {
 	if half, ok := c.(interface{ CloseWrite() error }); ok && half.CloseWrite() != nil {
 		return
 	}
 	if c.SetReadDeadline(time.Now().Add(drainTimeout)) == nil {
-		_, _ = io.CopyN(io.Discard, c, 4<<10) // in any case
+		_, _ = io.CopyN(io.Discard, c, 4<<10) // best effort
 	}
 }
 
-// check says why a dialer is refused.
+// check validates a dialer's hello, and returns the reason to refuse it, if any.
 func (t *Transport) check(c net.Conn, h hello) error {
-	_, speaks := h.agree()
+	_, supported := h.negotiate()
 	switch {
-	case !speaks:
-		return fmt.Errorf("it speaks versions %d to %d, member %d speaks versions %d to %d: their versions of mw are too far apart", h.low, h.high, t.cfg.Number, oldest, newest)
+	case !supported:
+		return fmt.Errorf("the peer supports protocol versions %d to %d, but member %d supports versions %d to %d: their mw releases are too far apart", h.low, h.high, t.cfg.Number, oldestVersion, newestVersion)
 	case h.to != t.cfg.Number:
-		return fmt.Errorf("member %d looks for member %d here, but this is member %d", h.from.Number, h.to, t.cfg.Number)
+		return fmt.Errorf("member %d expects member %d at this address, but this is member %d", h.from.Number, h.to, t.cfg.Number)
 	case h.stream < streamRaft || h.stream > streamSnapshot:
 		return fmt.Errorf("member %d asks for a stream of kind %d", h.from.Number, h.stream)
 	case h.from.Cluster == 0 && h.stream != streamFrames:
-		return fmt.Errorf("member %d belongs to no ensemble yet and may say hello only", h.from.Number)
+		return fmt.Errorf("member %d belongs to no ensemble yet and may only send hellos", h.from.Number)
 	}
 	other := ensemble.Member{Number: h.from.Number, Address: h.from.Address}
 	if known := t.member(other.Number); known != nil {
@@ -220,7 +222,7 @@ func (t *Transport) check(c net.Conn, h hello) error {
 	return nil
 }
 
-// deliver gives a record to the node.
+// deliver passes a record to the Receiver.
 func deliver(r ensemble.Receiver, h hello, b []byte) error {
 	if h.stream == streamFrames {
 		r.ReceiveFrame(h.from, b)
@@ -228,7 +230,7 @@ func deliver(r ensemble.Receiver, h hello, b []byte) error {
 	}
 	m := &pb.Message{}
 	if err := proto.Unmarshal(b, m); err != nil {
-		return fmt.Errorf("%w: %w", errGarbled, err)
+		return fmt.Errorf("%w: %w", errMalformed, err)
 	}
 	r.ReceiveRaft(h.from, m)
 	return nil

@@ -11,36 +11,36 @@ import (
 )
 
 // A conn is a connection after the handshake. Each read and write must make progress within a
-// time limit. There is no limit for a whole command, which may be large on a slow link.
+// timeout. There is no timeout for a whole command, which may be large and cross a slow link.
 type conn struct {
 	net.Conn
 	joining bool // the dialer belongs to no ensemble
 
-	// Of accepted connections only.
+	// Only accepted connections use the fields below.
 	accepted time.Time
-	heard    atomic.Int64  // ns from then to the last read
-	ping     chan struct{} // has a token when a keepalive must be sent at once
+	lastRead atomic.Int64  // time of the last read, in nanoseconds since accepted
+	ping     chan struct{} // signaled to send a keepalive immediately
 }
 
 const (
 	keepaliveEvery = 2 * time.Second
 	idleTimeout    = 10 * time.Second
 
-	// keepalive is the acceptor's. The dialer's is an empty record.
+	// keepalive is the acceptor's keepalive byte. The dialer sends an empty record instead.
 	keepalive = 0xff
 
-	// stepBytes is how much must be written within writeTimeout.
+	// stepBytes is the amount of data that must be written within each writeTimeout.
 	stepBytes = 256 << 10
 )
 
-// accept gives the acceptor's side of a connection.
+// accept wraps the acceptor's side of a connection.
 func (h hello) accept(c net.Conn) *conn {
 	return &conn{Conn: socket.Quick(c), joining: h.from.Cluster == 0, accepted: time.Now(), ping: make(chan struct{}, 1)}
 }
 
-// silent gives the time since the last read.
-func (c *conn) silent() time.Duration {
-	return time.Since(c.accepted) - time.Duration(c.heard.Load())
+// idleTime returns the time since the last read.
+func (c *conn) idleTime() time.Duration {
+	return time.Since(c.accepted) - time.Duration(c.lastRead.Load())
 }
 
 // Read implements net.Conn.
@@ -50,7 +50,7 @@ func (c *conn) Read(p []byte) (int, error) {
 	}
 	n, err := c.Conn.Read(p)
 	if n > 0 {
-		c.heard.Store(int64(time.Since(c.accepted)))
+		c.lastRead.Store(int64(time.Since(c.accepted)))
 	}
 	return n, err
 }
@@ -67,7 +67,7 @@ func (c *conn) Write(p []byte) (n int, err error) {
 	return n, err
 }
 
-// readKeepalives reads the acceptor's keepalives until the connection ends.
+// readKeepalives reads the acceptor's keepalives until the connection closes.
 func (c *conn) readKeepalives() error {
 	b := make([]byte, 64)
 	for {
@@ -77,13 +77,13 @@ func (c *conn) readKeepalives() error {
 		}
 		for _, got := range b[:n] {
 			if got != keepalive {
-				return errGarbled
+				return errMalformed
 			}
 		}
 	}
 }
 
-// keepAlive sends keepalives, as the acceptor, until done is closed or the connection ends.
+// keepAlive sends the acceptor's keepalives until done is closed or a write fails.
 func (c *conn) keepAlive(done <-chan struct{}) {
 	every := time.NewTicker(keepaliveEvery)
 	defer every.Stop()
@@ -101,5 +101,5 @@ func (c *conn) keepAlive(done <-chan struct{}) {
 	}
 }
 
-// ended reports whether an error is the normal end of a connection.
-func ended(err error) bool { return errors.Is(err, io.EOF) || errors.Is(err, net.ErrClosed) }
+// isClosed reports whether err is the normal end of a connection.
+func isClosed(err error) bool { return errors.Is(err, io.EOF) || errors.Is(err, net.ErrClosed) }

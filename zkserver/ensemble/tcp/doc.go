@@ -1,76 +1,84 @@
-// Package tcp connects the members of an ensemble over TCP, or over what the caller makes of
-// it. It is an [ensemble.Transport].
+// Package tcp implements [ensemble.Transport] over TCP, or over connections that the caller
+// supplies, such as TLS. This package is part of mw's implementation and is not meant for users.
+// Its exported names are kept for compatibility.
 //
 //	t, err := tcp.New(tcp.Config{Number: 1, Members: members, Listener: l})
 //	n, err := ensemble.Open(ensemble.Config{Number: 1, Members: members, Transport: t, …})
-//	err = n.Run(ctx) // runs t, too
+//	err = n.Run(ctx) // also runs t
 //
 // # Connections
 //
-// The sender dials, and resolves the name each time. It keeps two connections to each other
-// member, one for raft's messages and one for frames, and opens one for each snapshot, so
-// that none holds up another. A connection begins with, integers big-endian:
+// The sender dials, and resolves the host name on every attempt. It keeps two connections to each
+// peer, one for Raft messages and one for frames, and opens another for each snapshot transfer.
+// This avoids head-of-line blocking between the streams. A connection starts with this handshake,
+// in which integers are big-endian:
 //
-//	dialer    "mwpeer\r\n" | u8 lowest and u8 highest version it speaks | u8 stream
+//	dialer    "mwpeer\r\n" | u8 lowest and u8 highest supported version | u8 stream
 //	          u32 from | u32 to | u64 cluster | u64 directory | u64 member | u64 joined | u16 length | address | u32 CRC
-//	acceptor  "mwpeer\r\n" | u8 0, 1 if refused, 2 if removed | u8 version | u16 length | why | u32 CRC
+//	acceptor  "mwpeer\r\n" | u8 0, 1 if refused, 2 if removed | u8 version | u16 length | reason | u32 CRC
 //
-// cluster, directory, member, joined and address are the dialer's [ensemble.Credentials]. If
-// it is not refused, it says which process it is, by a random number:
+// cluster, directory, member, joined and address are the dialer's [ensemble.Credentials]. If the
+// dialer is accepted, it sends a random ID that identifies its process:
 //
-//	dialer    u64 run | u32 CRC
-//	acceptor  u8 0, 1 if refused | u16 length | why | u32 CRC
+//	dialer    u64 process ID | u32 CRC
+//	acceptor  u8 0, 1 if refused | u16 length | reason | u32 CRC
 //
-// Then the dialer sends records: u32 length | u32 CRC | payload. On a connection that stays,
-// both sides send a keepalive every two seconds: the dialer a record of length 0, the acceptor
-// u8 0xff. After ten seconds without one the connection is closed, since a machine that has
-// lost its power closes none.
+// The dialer then sends records: u32 length | u32 CRC | payload. On a persistent connection, both
+// sides send a keepalive every two seconds. The dialer's keepalive is an empty record, and the
+// acceptor's is u8 0xff. A connection is closed after ten seconds without data, because a host that
+// loses power does not close its connections.
 //
-// For a snapshot the acceptor first says what it has of one whose connection broke, then
-// acknowledges each record, and answers at the end, which is a record of length 0, or earlier:
+// In a snapshot transfer, the acceptor first reports the part that it has from an interrupted
+// transfer. It then acknowledges each record. It sends the result after the final, empty record, or
+// earlier on failure:
 //
 //	u64 index | u64 term | u64 bytes of the state | u32 their CRC | u32 CRC
 //	u8 0xff                                 after each record
-//	u8 0, or 1 if refused | u16 length | why | u32 CRC
+//	u8 0, or 1 if refused | u16 length | reason | u32 CRC
 //
-// CRC is CRC-32C of what stands before it, in a record of the payload. A record that is
-// damaged, or makes no sense, ends the connection.
+// Each CRC is the CRC-32C of the preceding bytes of the message, except that a record's CRC covers
+// its payload. A corrupt or malformed record closes the connection.
 //
 // # Versions
 //
-// Both sides speak the newest version that both know, and the acceptor's answer says which. The
-// first release speaks version 4, and so does this one. Frames and messages of a kind that a
-// member does not know are dropped, and end nothing.
+// The acceptor picks the newest protocol version that both sides support. The current version is 4,
+// the same as in a6edfd5. Frames and messages of unknown kinds are dropped without closing the
+// connection.
 //
 // # Snapshots
 //
-// One record is in flight at a time. Its size, from 16 KiB to 4 MiB, grows while records arrive
-// about as fast as the fastest, and shrinks when they take 50 ms longer: then the link is slow
-// or busy, and heartbeats must not wait behind a snapshot. See also package snapshot.
+// One record is in flight at a time. Its size ranges from 16 KiB to 4 MiB. The size grows while
+// round trips are about as fast as the fastest round trip, and shrinks when they take 50 ms longer.
+// This keeps heartbeats from queuing behind a snapshot on a slow or busy link. See also package
+// snapshot.
 //
 // # Members
 //
-// The ensemble says which members to reach. Connections from a member that would be refused now
-// are closed. So a removed member dials again, and learns that it was removed.
+// The ensemble sets the list of peers. After a membership change, connections whose credentials
+// have become invalid are closed. A removed member therefore dials again and receives the removal
+// notice in the handshake.
 //
 // # Limits
 //
-// What waits for a connection is limited in bytes, and dropped without one: the ensemble sends
-// it again. After a frame was dropped the connection is closed, so that the ensemble knows. A
-// handshake must be done within seconds, and few are done at the same time. A new connection
-// for a stream of a member replaces the one before. A record is at most 66 MiB. A read or write
-// that makes no progress for ten seconds ends the connection.
+//   - Each send queue is limited in bytes, and is dropped while there is no connection. The
+//     ensemble retransmits.
+//   - After a frame is dropped, the connection is closed, which triggers a retransmission.
+//   - Handshakes time out after a few seconds, and only a few run concurrently.
+//   - A new connection for a member's stream replaces the previous connection.
+//   - A record is at most 66 MiB.
+//   - A read or write that makes no progress for ten seconds closes the connection.
 //
 // # Trust
 //
-// A member is identified by its number and the IDs of its ensemble and its data directory: see
-// [ensemble.Receiver]. That keeps out a misconfigured server, not an attacker. For that
-// Config.Dial and Config.Listener use TLS, and Config.Check compares the certificate with the
-// member's address.
+// A member is identified by its number, its ensemble ID and its data directory ID: see
+// [ensemble.Receiver]. These keep out misconfigured servers. To keep out attackers, Config.Dial and
+// Config.Listener must use TLS, and Config.Check must verify the certificate against the member's
+// address.
 //
 // A copy of a data directory looks like the same member. If some members reached the copy and
-// others the original, both could vote in the same term, and acknowledged writes could be
-// lost. So a member only accepts one process of a directory: another one when the first has
-// been silent for five seconds or its connections have ended. The members do not agree on
-// this among themselves, so it does not help two groups that each reach only one of the two.
+// others the original, both could vote in the same term, and acknowledged writes could be lost. A
+// member therefore accepts only one process per directory. It accepts another process only after
+// the first has closed its connections or been idle for five seconds. Each member decides this
+// locally, so the check does not help if two groups of members each reach only one of the
+// processes.
 package tcp

@@ -16,12 +16,12 @@ import (
 	"github.com/mwqueue/mw/zkserver/ensemble/tcp"
 )
 
-// hello gives the first message of a member.
+// hello returns an encoded hello from a member.
 func hello(low, high, stream byte, from, to int) []byte {
 	return helloOf(7, low, high, stream, from, to)
 }
 
-// helloOf gives the hello of a member of a cluster, or of none if that is 0.
+// helloOf returns an encoded hello from a member of cluster. Cluster 0 means no ensemble.
 func helloOf(cluster uint64, low, high, stream byte, from, to int) []byte {
 	b := append([]byte("mwpeer\r\n"), low, high, stream)
 	b = binary.BigEndian.AppendUint32(b, uint32(from))
@@ -32,11 +32,11 @@ func helloOf(cluster uint64, low, high, stream byte, from, to int) []byte {
 	return binary.BigEndian.AppendUint32(b, checksum(b))
 }
 
-func TestOtherVersionsAreRefusedByWhatAllHaveInCommon(t *testing.T) {
+func TestUnsupportedVersionsAreRefused(t *testing.T) {
 	p := start(t, nil)
 	for want, say := range map[string][]byte{
-		"speaks versions 5 to 9": hello(5, 9, 1, 1, 2),
-		"speaks versions 1 to 1": []byte("mwpeer\r\n\x01\x01"), // its hello was shorter
+		"supports protocol versions 5 to 9": hello(5, 9, 1, 1, 2),
+		"supports protocol versions 1 to 1": []byte("mwpeer\r\n\x01\x01"), // version 1 had a shorter hello
 	} {
 		c, err := net.Dial("tcp", p.members[1].Address)
 		if err != nil {
@@ -89,14 +89,14 @@ func TestRefusalsAreLoggedOnBothSides(t *testing.T) {
 				r.refuse = errors.New("member 1 is of another ensemble")
 			}
 		}},
-		{"another member", "looks for member 2 here, but this is member 3", func(number int, c *tcp.Config, r *receiver) {
+		{"another member", "expects member 2 at this address, but this is member 3", func(number int, c *tcp.Config, r *receiver) {
 			if number == 2 {
 				c.Number = 3
 			}
 		}},
-		{"a bad certificate", "certificate of nobody", func(number int, c *tcp.Config, r *receiver) {
+		{"a bad certificate", "unknown certificate", func(number int, c *tcp.Config, r *receiver) {
 			if number == 2 {
-				c.Check = func(ensemble.Member, net.Conn) error { return errors.New("certificate of nobody") }
+				c.Check = func(ensemble.Member, net.Conn) error { return errors.New("unknown certificate") }
 			}
 		}},
 	} {
@@ -106,10 +106,10 @@ func TestRefusalsAreLoggedOnBothSides(t *testing.T) {
 			p.logs[1].wait(t, tt.says)
 			p.ends[0].SendFrame(2, []byte("x"))
 			if err := p.ends[0].SendSnapshot(t.Context(), 2, sends(strings.NewReader("x"))); err == nil {
-				t.Error("a snapshot was taken")
+				t.Error("a snapshot was accepted")
 			}
 			if len(p.got[1].frames) > 0 {
-				t.Error("a frame was taken")
+				t.Error("a frame was accepted")
 			}
 		})
 	}
@@ -117,7 +117,7 @@ func TestRefusalsAreLoggedOnBothSides(t *testing.T) {
 
 func TestNewConnectionReplacesTheOneBefore(t *testing.T) {
 	p := start(t, func(number int, c *tcp.Config, _ *receiver) {
-		if number == 1 { // it does not dial by itself
+		if number == 1 { // keeps member 1 from dialing
 			c.Members = c.Members[:1]
 		}
 	})
@@ -133,7 +133,7 @@ func TestNewConnectionReplacesTheOneBefore(t *testing.T) {
 		if _, err := io.ReadFull(c, make([]byte, 8+1+1+2+4)); err != nil {
 			t.Fatal(err)
 		}
-		if refused := sayRun(t, c, 11); refused != "" {
+		if refused := sendProcessID(t, c, 11); refused != "" {
 			t.Fatal(refused)
 		}
 		c.Write(record([]byte("here")))
@@ -144,4 +144,16 @@ func TestNewConnectionReplacesTheOneBefore(t *testing.T) {
 	if _, err := conns[0].Read(make([]byte, 1)); !errors.Is(err, io.EOF) {
 		t.Errorf("the first connection: %v", err)
 	}
+}
+
+func TestNewestCommonVersionIsNegotiated(t *testing.T) {
+	inBubble(t, func(t *testing.T, p *harness) {
+		for _, tt := range []struct{ low, high, want byte }{{2, 4, 4}, {4, 4, 4}, {3, 9, 4}} {
+			c, got := p.connect(t, hello(tt.low, tt.high, 2, 2, 1))
+			if !bytes.Equal(got, answer(tt.want)) {
+				t.Errorf("versions %d to %d: got reply %q, want version %d", tt.low, tt.high, got, tt.want)
+			}
+			c.Close()
+		}
+	})
 }

@@ -11,25 +11,27 @@ import (
 	"syscall"
 	"time"
 
+	pb "go.etcd.io/raft/v3/raftpb"
 	"google.golang.org/protobuf/proto"
 
+	"github.com/mwqueue/mw/internal/ctxtime"
 	"github.com/mwqueue/mw/internal/socket"
 	"github.com/mwqueue/mw/zkserver/ensemble"
 )
 
-// send keeps a connection for a stream to a member until ctx ends, and sends what is queued.
-// What was queued before the connection was open is dropped: the ensemble has sent it again, or
-// does not need it any more.
+// send maintains the connection for one stream to a member, and sends the queued items until ctx is
+// done. Items queued while there is no connection are dropped, because the ensemble retransmits
+// them if necessary.
 func (t *Transport) send(ctx context.Context, r ensemble.Receiver, m *member, s stream, q *queue) {
 	log := t.cfg.Log.With().Int("member", m.Number).Str("addr", m.Address).Logger()
-	logged := "" // the last error
+	logged := "" // the last error that was logged
 	inEnsemble := r.Credentials().Cluster != 0
 	if s == streamRaft && !inEnsemble {
-		<-ctx.Done() // SetMembers then starts send again
+		<-ctx.Done() // SetMembers restarts send after this server has joined
 		return
 	}
 	first := s == streamRaft || !inEnsemble // only one stream logs
-	up := false                             // the member was reached, and has not refused a connection since
+	up := false                             // the member was reached, and its host has not refused a connection since
 	for wait := redialMin; ctx.Err() == nil; {
 		q.take(nil)
 		c, err := t.dial(ctx, r, m.Member, s)
@@ -62,33 +64,23 @@ func (t *Transport) send(ctx context.Context, r ensemble.Receiver, m *member, s 
 		if text := err.Error(); first && text != logged {
 			logged = text
 			if isRefused {
-				log.Error().Err(err).Msg("member refuses this one")
+				log.Error().Err(err).Msg("member refused the connection")
 			} else {
 				log.Warn().Err(err).Msg("member not reached")
 			}
 		}
-		pause(ctx, wait)
+		_ = ctxtime.Sleep(ctx, wait)
 		wait = min(2*wait, redialMax)
 	}
 }
 
-// pause waits for d, or until ctx ends.
-func pause(ctx context.Context, d time.Duration) {
-	t := time.NewTimer(d)
-	defer t.Stop()
-	select {
-	case <-ctx.Done():
-	case <-t.C:
-	}
-}
-
-// dial connects to a member, with the handshake. The caller closes the connection.
+// dial connects to a member and performs the handshake. The caller must close the connection.
 func (t *Transport) dial(ctx context.Context, r ensemble.Receiver, to ensemble.Member, s stream) (*conn, error) {
 	dialing, cancel := context.WithTimeout(ctx, dialTimeout)
 	defer cancel()
 	c, err := t.cfg.Dial(dialing, to)
 	if err != nil {
-		return nil, err // its text says that dialing failed
+		return nil, err // the error already mentions dialing
 	}
 	stop := context.AfterFunc(ctx, func() { c.Close() })
 	defer stop()
@@ -96,16 +88,16 @@ func (t *Transport) dial(ctx context.Context, r ensemble.Receiver, to ensemble.M
 		c.Close()
 		return nil, fmt.Errorf("handshake: %w", err)
 	}
-	t.gate.remember(c.RemoteAddr()) // its own connections probably come from there
+	t.limiter.remember(c.RemoteAddr()) // the member's own connections probably come from this address
 	return &conn{Conn: socket.Quick(c)}, nil
 }
 
-// dialHandshake is the dialer's side of the handshake.
+// dialHandshake performs the dialer's side of the handshake.
 func (t *Transport) dialHandshake(c net.Conn, r ensemble.Receiver, to ensemble.Member, s stream) error {
 	if err := c.SetDeadline(time.Now().Add(handshakeTimeout)); err != nil {
 		return err
 	}
-	h := hello{low: oldest, high: newest, stream: s, to: to.Number, from: r.Credentials()}
+	h := hello{low: oldestVersion, high: newestVersion, stream: s, to: to.Number, from: r.Credentials()}
 	if _, err := c.Write(h.append(nil)); err != nil {
 		return err
 	}
@@ -113,13 +105,13 @@ func (t *Transport) dialHandshake(c net.Conn, r ensemble.Receiver, to ensemble.M
 	if err != nil {
 		return err
 	}
-	if spoken[0] < oldest || spoken[0] > newest {
-		return errGarbled
+	if spoken[0] < oldestVersion || spoken[0] > newestVersion {
+		return errMalformed
 	}
 	if err := t.cfg.Check(to, c); err != nil {
 		return err
 	}
-	if _, err := c.Write(appendRun(nil, t.run)); err != nil {
+	if _, err := c.Write(appendProcessID(nil, t.processID)); err != nil {
 		return err
 	}
 	if _, err := readAnswer(c, "", 0); err != nil {
@@ -128,7 +120,8 @@ func (t *Transport) dialHandshake(c net.Conn, r ensemble.Receiver, to ensemble.M
 	return c.SetDeadline(time.Time{})
 }
 
-// sendOn sends what is queued until the connection fails or ctx ends, and then closes it.
+// sendOn sends queued items until the connection fails or ctx is done, and then closes the
+// connection.
 func (t *Transport) sendOn(ctx context.Context, c *conn, q *queue) error {
 	ctx, cancel := context.WithCancelCause(ctx)
 	defer cancel(nil)
@@ -146,7 +139,7 @@ func (t *Transport) sendOn(ctx context.Context, c *conn, q *queue) error {
 
 var errDropped = errors.New("tcp: the queue was full, and frames were dropped")
 
-// pump sends what is queued, and keepalives while there is nothing.
+// pump writes queued items, and writes keepalives while the queue is idle.
 func pump(ctx context.Context, c *conn, q *queue) error {
 	w := bufio.NewWriterSize(c, 64<<10)
 	every := time.NewTicker(keepaliveEvery)
@@ -180,7 +173,7 @@ func pump(ctx context.Context, c *conn, q *queue) error {
 	}
 }
 
-// writeAll writes what was queued. b is memory to use, and is returned.
+// writeAll writes each item as a record. b is a scratch buffer, which writeAll returns for reuse.
 func writeAll(w io.Writer, items []outgoing, b []byte) ([]byte, error) {
 	for _, o := range items {
 		payload := o.frame
@@ -196,4 +189,54 @@ func writeAll(w io.Writer, items []outgoing, b []byte) ([]byte, error) {
 		}
 	}
 	return b, nil
+}
+
+// A queue is the send queue of one stream. put drops messages while the queue is full. After a
+// frame is dropped, the sender flushes the queue and closes the connection, which makes the
+// ensemble retransmit.
+type queue struct {
+	wake chan struct{} // signaled when an item is added
+
+	mu      sync.Mutex // protects the fields below
+	items   []outgoing
+	bytes   int
+	dropped bool // a frame was dropped
+}
+
+// outgoing is a queued Raft message or frame.
+type outgoing struct {
+	message *pb.Message
+	frame   []byte
+	size    int // approximate size in bytes
+}
+
+func newQueue() *queue { return &queue{wake: make(chan struct{}, 1)} }
+
+func (q *queue) put(o outgoing) {
+	q.mu.Lock()
+	room := q.bytes == 0 || q.bytes+o.size <= queueBytes
+	if room {
+		q.items = append(q.items, o)
+		q.bytes += o.size
+	} else if o.message == nil {
+		q.dropped = true
+	}
+	q.mu.Unlock()
+	if room {
+		select {
+		case q.wake <- struct{}{}:
+		default:
+		}
+	}
+}
+
+// take removes and returns all items, and reuses spent as the next buffer. dropped is true if a
+// frame was dropped since the last call.
+func (q *queue) take(spent []outgoing) (taken []outgoing, dropped bool) {
+	clear(spent)
+	q.mu.Lock()
+	defer q.mu.Unlock()
+	taken, dropped = q.items, q.dropped
+	q.items, q.bytes, q.dropped = spent[:0], 0, false
+	return taken, dropped
 }

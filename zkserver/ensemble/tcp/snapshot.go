@@ -10,21 +10,22 @@ import (
 	"io"
 	"time"
 
+	"github.com/mwqueue/mw/internal/ctxtime"
 	"github.com/mwqueue/mw/zkserver/ensemble"
 )
 
 const (
-	chunkTimeout  = 30 * time.Second // for a record to arrive, or to be acknowledged
-	finishTimeout = 2 * time.Minute  // for the receiver to sync the file
+	chunkTimeout  = 30 * time.Second // timeout for a record or its acknowledgment
+	finishTimeout = 2 * time.Minute  // timeout for the receiver's final sync
 	partTimeout   = 10 * time.Second
 
-	// resumeTimeout is how long the sender may take to check what it had sent before the
-	// connection broke.
+	// resumeTimeout is how long the sender may take to verify the checksum of a partial snapshot
+	// before it resumes.
 	resumeTimeout = 10 * time.Minute
 
-	partBytes = 8 + 8 + 8 + 4 // before the CRC
+	partBytes = 8 + 8 + 8 + 4 // size of an encoded Part, excluding the CRC
 
-	// ack acknowledges a record.
+	// ack is the byte that acknowledges a record.
 	ack = 0xff
 )
 
@@ -61,7 +62,7 @@ func (t *Transport) SendSnapshot(ctx context.Context, to int, open func(ensemble
 	return t.sendChunks(ctx, c, in, r)
 }
 
-// sendChunks sends the stream, record by record.
+// sendChunks sends the stream one record at a time.
 func (t *Transport) sendChunks(ctx context.Context, c *conn, in *bufio.Reader, r io.Reader) error {
 	w := bufio.NewWriterSize(c, 64<<10)
 	p := newChunker(t.cfg.SnapshotRate)
@@ -81,7 +82,7 @@ func (t *Transport) sendChunks(ctx context.Context, c *conn, in *bufio.Reader, r
 				err = w.Flush()
 			}
 			if err == nil {
-				err = awaitTaken(c, in)
+				err = awaitAck(c, in)
 			}
 			if err != nil {
 				return err
@@ -90,13 +91,13 @@ func (t *Transport) sendChunks(ctx context.Context, c *conn, in *bufio.Reader, r
 		if last {
 			return finish(c, in, w)
 		}
-		pause(ctx, p.sent(n, time.Since(began)))
+		_ = ctxtime.Sleep(ctx, p.sent(n, time.Since(began)))
 	}
 }
 
-// awaitTaken waits until the receiver acknowledges a record. If it refuses the snapshot, the
-// error says why.
-func awaitTaken(c *conn, in *bufio.Reader) error {
+// awaitAck waits for the receiver to acknowledge a record. If the receiver refuses the snapshot,
+// the error contains its reason.
+func awaitAck(c *conn, in *bufio.Reader) error {
 	if err := c.SetReadDeadline(time.Now().Add(chunkTimeout)); err != nil {
 		return err
 	}
@@ -112,10 +113,10 @@ func awaitTaken(c *conn, in *bufio.Reader) error {
 	if _, err := readAnswer(in, "", 0); err != nil {
 		return err
 	}
-	return errGarbled // it accepts a snapshot that has not ended
+	return errMalformed // the receiver reported success before the end of the snapshot
 }
 
-// finish ends a snapshot and waits until it is on the receiver's disk.
+// finish sends the end marker and waits until the snapshot is durable on the receiver.
 func finish(c *conn, in *bufio.Reader, w *bufio.Writer) error {
 	if err := writeRecord(w, nil); err != nil {
 		return err
@@ -130,19 +131,19 @@ func finish(c *conn, in *bufio.Reader, w *bufio.Writer) error {
 	return err
 }
 
-// receiveSnapshot receives one snapshot and answers.
+// receiveSnapshot receives one snapshot and sends the result.
 func (t *Transport) receiveSnapshot(ctx context.Context, c *conn, r ensemble.Receiver, from ensemble.Credentials) {
 	if _, err := c.Write(appendPart(nil, r.Part(from))); err != nil {
 		return
 	}
-	err := r.ReceiveSnapshot(from, &chunks{conn: c, in: bufio.NewReaderSize(c.Conn, 64<<10), first: true})
+	err := r.ReceiveSnapshot(from, &chunkReader{conn: c, in: bufio.NewReaderSize(c.Conn, 64<<10), first: true})
 	if ctx.Err() != nil {
 		return
 	}
 	if err != nil {
 		t.cfg.Log.Warn().Int("member", from.Number).Err(err).Msg("snapshot not received")
 	}
-	_ = writeAnswer(c, "", nil, err) // without an answer the sender tries again
+	_ = writeAnswer(c, "", nil, err) // the sender retries if it gets no result
 }
 
 func appendPart(b []byte, p ensemble.Part) []byte {
@@ -160,7 +161,7 @@ func readPart(r io.Reader) (ensemble.Part, error) {
 		return ensemble.Part{}, noEOF(err)
 	}
 	if crc32.Checksum(b[:partBytes], castagnoli()) != binary.BigEndian.Uint32(b[partBytes:]) {
-		return ensemble.Part{}, errGarbled
+		return ensemble.Part{}, errMalformed
 	}
 	return ensemble.Part{
 		Index: binary.BigEndian.Uint64(b), Term: binary.BigEndian.Uint64(b[8:]),
@@ -168,8 +169,9 @@ func readPart(r io.Reader) (ensemble.Part, error) {
 	}, nil
 }
 
-// chunks reads the records of a snapshot. It returns io.EOF only when the sender has sent all.
-type chunks struct {
+// chunkReader reads a snapshot from its records. It returns io.EOF only after the sender's end
+// marker.
+type chunkReader struct {
 	conn  *conn
 	in    io.Reader
 	first bool
@@ -178,7 +180,7 @@ type chunks struct {
 }
 
 // Read implements io.Reader.
-func (c *chunks) Read(p []byte) (int, error) {
+func (c *chunkReader) Read(p []byte) (int, error) {
 	if len(c.left) == 0 && c.err == nil {
 		if c.left, c.err = c.next(); c.err == nil && len(c.left) == 0 {
 			c.err = io.EOF
@@ -192,8 +194,8 @@ func (c *chunks) Read(p []byte) (int, error) {
 	return n, nil
 }
 
-// next acknowledges a record and reads the next one.
-func (c *chunks) next() ([]byte, error) {
+// next acknowledges the previous record and reads the next record.
+func (c *chunkReader) next() ([]byte, error) {
 	wait := chunkTimeout
 	if c.first {
 		c.first, wait = false, resumeTimeout
@@ -205,4 +207,40 @@ func (c *chunks) next() ([]byte, error) {
 	}
 	b, err := readRecord(c.in, func(size int64) bool { return size <= maxChunk })
 	return b, noEOF(err)
+}
+
+// A chunker paces a snapshot transfer by choosing the chunk size and the delay between chunks.
+// Chunks grow while their round trips are about as fast as the fastest round trip. They shrink when
+// round trips get slower, which indicates a slow or busy link. A chunker reads no clock.
+type chunker struct {
+	rate    int // maximum bytes per second
+	size    int // size of the next chunk
+	fastest time.Duration
+}
+
+const (
+	minChunk = 16 << 10
+	maxChunk = 4 << 20
+
+	// maxDelay is how long a chunk may block a shared link. It must be far below the election
+	// timeout.
+	maxDelay = 50 * time.Millisecond
+)
+
+func newChunker(rate int) *chunker { return &chunker{rate: rate, size: minChunk} }
+
+// sent records the round-trip time of an n-byte chunk, and returns the delay before the next chunk.
+func (c *chunker) sent(n int, took time.Duration) time.Duration {
+	wait := max(0, time.Duration(float64(n)/float64(c.rate)*float64(time.Second))-took)
+	if c.fastest == 0 || took < c.fastest {
+		c.fastest = took
+	}
+	switch late := took - c.fastest; {
+	case late > maxDelay:
+		c.size = max(c.size/2, minChunk)
+	case late < maxDelay/2:
+		c.size = min(2*c.size, maxChunk)
+	}
+	c.fastest += c.fastest / 128 // lets the baseline drift up, in case the route has changed
+	return wait
 }

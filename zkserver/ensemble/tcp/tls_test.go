@@ -13,7 +13,8 @@ import (
 	"github.com/mwqueue/mw/zkserver/ensemble/tcp"
 )
 
-// memberConfig gives the TLS configuration for both ends, with a certificate for a name.
+// memberConfig returns a TLS configuration for both ends of a connection, with a certificate for
+// name.
 func memberConfig(t *testing.T, ca *certstest.Issuer, name string) *tls.Config {
 	template := certstest.Named(name)
 	template.DNSNames = []string{name}
@@ -23,7 +24,7 @@ func memberConfig(t *testing.T, ca *certstest.Issuer, name string) *tls.Config {
 	}
 }
 
-// checkName refuses a member whose certificate has another name.
+// checkName refuses a member whose certificate does not match its number.
 func checkName(m ensemble.Member, c net.Conn) error {
 	certs := c.(*tls.Conn).ConnectionState().PeerCertificates
 	if len(certs) == 0 {
@@ -58,6 +59,6 @@ func TestCertificateOfAnotherMemberIsRefused(t *testing.T) {
 	p := start(t, secured(t, certstest.NewIssuer(t, "authority"), func(number int) string {
 		return map[int]string{1: "member-3", 2: "member-2"}[number]
 	}))
-	p.logs[0].wait(t, "member refuses this one")
+	p.logs[0].wait(t, "member refused the connection")
 	p.logs[1].wait(t, "member-3, not member-1")
 }

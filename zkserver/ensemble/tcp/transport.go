@@ -17,40 +17,39 @@ import (
 	"github.com/mwqueue/mw/zkserver/ensemble"
 )
 
-// Config says how to connect to the other members. The zero value of a field means its
-// default.
+// Config configures a Transport. The zero value of a field selects its default.
 type Config struct {
 	// Number is the number of this member.
 	Number int
 
-	// Members are the members. This one may be among them.
+	// Members lists the initial peers. It may include this member.
 	Members []ensemble.Member
 
-	// Listener accepts connections from the others. Run closes it.
+	// Listener accepts connections from peers. Run closes it.
 	Listener net.Listener
 
 	// Dial connects to another member. Default: TCP to its address.
 	Dial func(ctx context.Context, to ensemble.Member) (net.Conn, error)
 
-	// Check is called on both ends of each connection, with the member at the other end. An error
-	// closes the connection; the dialer gets its text. The member's address is the one that the
-	// ensemble knows or, if it does not know the member, the one that it names itself. Default:
-	// all are accepted.
+	// Check authorizes the peer m, and is called on both ends of each connection. An error closes
+	// the connection, and the acceptor sends the error's text to the dialer. m has the address from
+	// the member list or, for an unknown peer, its advertised address. Default: all peers are
+	// accepted.
 	Check func(m ensemble.Member, c net.Conn) error
 
-	// SnapshotRate limits each snapshot sent, in bytes per second. Default: 64 MiB.
+	// SnapshotRate limits each outgoing snapshot transfer, in bytes per second. Default: 64 MiB/s.
 	SnapshotRate int
 
-	// Log gets a line when a member is reached, lost, or refused.
+	// Log receives a message when a member is reached, lost or refused.
 	Log zerolog.Logger
 }
 
 const (
-	queueBytes       = 64 << 20         // for one stream of a member
-	dialTimeout      = 10 * time.Second // name, connection and TLS
+	queueBytes       = 64 << 20         // limit of each send queue
+	dialTimeout      = 10 * time.Second // covers name resolution, connecting and TLS
 	handshakeTimeout = 5 * time.Second
 	writeTimeout     = 10 * time.Second
-	redialFirst      = 2 * time.Millisecond // after a connection that was good
+	redialFirst      = 2 * time.Millisecond // redial delay after a long-lived connection
 	redialMin        = 20 * time.Millisecond
 	redialMax        = time.Second
 	tcpKeepalive     = 5 * time.Second
@@ -58,34 +57,34 @@ const (
 
 // Transport is an [ensemble.Transport].
 type Transport struct {
-	cfg Config
-	run uint64 // random number of this process
+	cfg       Config
+	processID uint64 // random ID of this process
 
 	refusals refusals
 
-	self    ensemble.Receiver // set when running is closed
-	running chan struct{}
-	streams *accepted
-	gate    *gate
-	review  chan struct{} // has a token when the members have changed
+	self           ensemble.Receiver // valid once running is closed
+	running        chan struct{}
+	streams        *acceptedConns
+	limiter        *connLimiter
+	membersChanged chan struct{} // signaled when the members change
 
 	senders sync.WaitGroup
 	mu      sync.RWMutex // protects the fields below
 	ctx     context.Context
 	members map[int]*member
-	cluster uint64 // in the credentials of the present connections
+	cluster uint64 // the ensemble ID that the current connections used in their handshakes
 }
 
 var _ ensemble.Transport = (*Transport)(nil)
 
-// A member is another member, with what waits to be sent to it.
+// A member is a peer and its send queues.
 type member struct {
 	ensemble.Member
 	raft, frames *queue
 	stop         context.CancelFunc // nil before Run
 }
 
-// New makes a transport. Nothing is sent before Run.
+// New returns a Transport. It sends nothing until Run is called.
 func New(cfg Config) (*Transport, error) {
 	if cfg.Listener == nil {
 		return nil, errors.New("tcp: no listener")
@@ -98,22 +97,22 @@ func New(cfg Config) (*Transport, error) {
 	}
 	cfg.SnapshotRate = cmp.Or(cfg.SnapshotRate, 64<<20)
 	t := &Transport{
-		cfg: cfg, run: rand.Uint64(), running: make(chan struct{}), members: make(map[int]*member), review: make(chan struct{}, 1),
-		streams: &accepted{}, gate: newGate(),
+		cfg: cfg, processID: rand.Uint64(), running: make(chan struct{}), members: make(map[int]*member), membersChanged: make(chan struct{}, 1),
+		streams: &acceptedConns{}, limiter: newConnLimiter(),
 	}
 	for _, m := range cfg.Members {
 		if m.Number == cfg.Number {
 			continue
 		}
 		if t.member(m.Number) != nil {
-			return nil, fmt.Errorf("tcp: member %d is there twice", m.Number)
+			return nil, fmt.Errorf("tcp: member %d is listed twice", m.Number)
 		}
 		t.members[m.Number] = newMember(m)
 	}
 	return t, nil
 }
 
-// Dial connects to another member over TCP. It is the default of Config.Dial.
+// Dial connects to another member over TCP. It is the default for Config.Dial.
 func Dial(ctx context.Context, to ensemble.Member) (net.Conn, error) {
 	d := &net.Dialer{Timeout: handshakeTimeout, KeepAliveConfig: net.KeepAliveConfig{Enable: true, Idle: tcpKeepalive, Interval: tcpKeepalive, Count: 3}}
 	return d.DialContext(ctx, "tcp", to.Address)
@@ -129,7 +128,7 @@ func (t *Transport) member(number int) *member {
 	return t.members[number]
 }
 
-// address gives where a member is reached, or "" if that is not known.
+// address returns a member's address, or "" if the member is unknown.
 func (t *Transport) address(number int) string {
 	if m := t.member(number); m != nil {
 		return m.Address
@@ -137,7 +136,8 @@ func (t *Transport) address(number int) string {
 	return ""
 }
 
-// Run implements ensemble.Transport. It may be called once. Its error is the listener's.
+// Run implements ensemble.Transport. It may be called only once. It returns an error if the
+// listener fails.
 func (t *Transport) Run(ctx context.Context, r ensemble.Receiver) error {
 	t.begin(ctx, r)
 	g, ctx := errgroup.WithContext(ctx)
@@ -148,7 +148,7 @@ func (t *Transport) Run(ctx context.Context, r ensemble.Receiver) error {
 	return err
 }
 
-// begin starts sending to the members.
+// begin starts the senders for all members.
 func (t *Transport) begin(ctx context.Context, r ensemble.Receiver) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
@@ -159,13 +159,13 @@ func (t *Transport) begin(ctx context.Context, r ensemble.Receiver) {
 	}
 }
 
-// end stops sending, and waits for that.
+// end stops the senders and waits for them to exit.
 func (t *Transport) end() {
 	t.mu.Lock()
 	for _, m := range t.members {
 		m.stop()
 	}
-	t.ctx = nil // SetMembers starts nothing any more
+	t.ctx = nil // keeps SetMembers from starting new senders
 	t.mu.Unlock()
 	t.senders.Wait()
 }
@@ -208,7 +208,7 @@ func (t *Transport) SetMembers(others []ensemble.Member) {
 		}
 	}
 	select {
-	case t.review <- struct{}{}:
+	case t.membersChanged <- struct{}{}:
 	default:
 	}
 }

@@ -10,7 +10,7 @@ import (
 	"github.com/mwqueue/mw/zkserver/ensemble"
 )
 
-// A stream is what a connection is for.
+// A stream identifies the purpose of a connection.
 type stream uint8
 
 const (
@@ -20,34 +20,34 @@ const (
 )
 
 const (
-	magic        = "mwpeer\r\n"
-	oldest       = 4 // version that is spoken; the first release speaks it, too
-	newest       = 4
-	beginBytes   = len(magic) + 2
-	helloBytes   = beginBytes + 1 + 4 + 4 + 8 + 8 + 8 + 8 + 2
-	maxAddress   = 512
-	maxWhy       = 512
-	maxRecord    = 66 << 20 // the largest command, and more
-	recordHeader = 8
-	runBytes     = 8
+	magic          = "mwpeer\r\n"
+	oldestVersion  = 4 // oldest supported protocol version, as used by a6edfd5
+	newestVersion  = 4
+	beginBytes     = len(magic) + 2
+	helloBytes     = beginBytes + 1 + 4 + 4 + 8 + 8 + 8 + 8 + 2
+	maxAddress     = 512
+	maxReason      = 512
+	maxRecord      = 66 << 20 // the largest command plus overhead
+	recordHeader   = 8
+	processIDBytes = 8
 
 	answerNo      = 1
 	answerRemoved = 2
 )
 
-// castagnoli returns the table of CRC-32C, which its first call makes.
+// castagnoli returns the CRC-32C table, which is built on first use.
 func castagnoli() *crc32.Table { return crc32.MakeTable(crc32.Castagnoli) }
 
 // tlsRecord is the first byte of a TLS handshake.
 const tlsRecord = 0x16
 
-var errTLS = errors.New("tcp: it speaks TLS, and this member is configured without")
+var errTLS = errors.New("tcp: the peer uses TLS, but this member is configured without TLS")
 
-var errVersion = errors.New("tcp: another version")
+var errVersion = errors.New("tcp: unsupported protocol version")
 
-var errGarbled = errors.New("tcp: malformed data, or not from a member")
+var errMalformed = errors.New("tcp: malformed data, or not from a member")
 
-// A refusal is the error of a connection that the other member refuses.
+// A refusal is the error for a connection that the peer has refused.
 type refusal struct {
 	why     string
 	removed bool // this member was removed from the ensemble
@@ -55,19 +55,20 @@ type refusal struct {
 
 func (r *refusal) Error() string { return "refused: " + r.why }
 
-// A hello is the first message of the dialer. Up to the versions it is the same in all versions
-// of the protocol.
+// A hello is the dialer's first message. Its prefix, up to and including the version range, is the
+// same in all protocol versions.
 type hello struct {
-	low, high uint8 // versions
+	low, high uint8 // range of supported protocol versions
 	stream    stream
 	to        int
 	from      ensemble.Credentials
 }
 
-// agree gives the newest version that both sides speak, if there is one.
-func (h hello) agree() (version uint8, ok bool) {
-	version = min(h.high, newest)
-	return version, version >= max(h.low, oldest)
+// negotiate returns the newest protocol version that both sides support. ok is false if there is
+// none.
+func (h hello) negotiate() (version uint8, ok bool) {
+	version = min(h.high, newestVersion)
+	return version, version >= max(h.low, oldestVersion)
 }
 
 func (h hello) append(b []byte) []byte {
@@ -95,8 +96,8 @@ func readHello(r io.Reader) (hello, error) {
 		return hello{}, errTLS
 	}
 	if h := (hello{low: b[len(magic)], high: b[len(magic)+1]}); string(b[:len(magic)]) == magic {
-		if _, ok := h.agree(); !ok {
-			return h, errVersion // the rest may look different
+		if _, ok := h.negotiate(); !ok {
+			return h, errVersion // the rest of the hello may have a different layout
 		}
 	}
 	if _, err := io.ReadFull(r, b[beginBytes:]); err != nil {
@@ -104,14 +105,14 @@ func readHello(r io.Reader) (hello, error) {
 	}
 	size := int(binary.BigEndian.Uint16(b[helloBytes-2:]))
 	if string(b[:len(magic)]) != magic || size > maxAddress {
-		return hello{}, errGarbled
+		return hello{}, errMalformed
 	}
 	rest := make([]byte, size+4)
 	if _, err := io.ReadFull(r, rest); err != nil {
 		return hello{}, noEOF(err)
 	}
 	if sum := crc32.Update(crc32.Checksum(b, castagnoli()), castagnoli(), rest[:size]); sum != binary.BigEndian.Uint32(rest[size:]) {
-		return hello{}, errGarbled
+		return hello{}, errMalformed
 	}
 	b = b[len(magic):]
 	h := hello{low: b[0], high: b[1], stream: stream(b[2])}
@@ -125,7 +126,8 @@ func readHello(r io.Reader) (hello, error) {
 	return h, nil
 }
 
-// writeAnswer accepts or refuses, behind a prefix.
+// writeAnswer writes the acceptor's reply: prefix, a status byte, rest, and the text of refused, if
+// any.
 func writeAnswer(w io.Writer, prefix string, rest []byte, refused error) error {
 	why := ""
 	b := append([]byte(prefix), 0)
@@ -136,7 +138,7 @@ func writeAnswer(w io.Writer, prefix string, rest []byte, refused error) error {
 			b[len(prefix)] = answerRemoved
 		}
 	}
-	why = why[:min(len(why), maxWhy)]
+	why = why[:min(len(why), maxReason)]
 	b = append(b, rest...)
 	b = binary.BigEndian.AppendUint16(b, uint16(len(why)))
 	b = append(b, why...)
@@ -145,34 +147,34 @@ func writeAnswer(w io.Writer, prefix string, rest []byte, refused error) error {
 	return err
 }
 
-// appendRun writes the number of this process.
-func appendRun(b []byte, run uint64) []byte {
+// appendProcessID appends the handshake message with the dialer's process ID.
+func appendProcessID(b []byte, processID uint64) []byte {
 	start := len(b)
-	b = binary.BigEndian.AppendUint64(b, run)
+	b = binary.BigEndian.AppendUint64(b, processID)
 	return binary.BigEndian.AppendUint32(b, crc32.Checksum(b[start:], castagnoli()))
 }
 
-func readRun(r io.Reader) (run uint64, err error) {
-	b := make([]byte, runBytes+4)
+func readProcessID(r io.Reader) (processID uint64, err error) {
+	b := make([]byte, processIDBytes+4)
 	if _, err := io.ReadFull(r, b); err != nil {
 		return 0, noEOF(err)
 	}
-	if crc32.Checksum(b[:runBytes], castagnoli()) != binary.BigEndian.Uint32(b[runBytes:]) {
-		return 0, errGarbled
+	if crc32.Checksum(b[:processIDBytes], castagnoli()) != binary.BigEndian.Uint32(b[processIDBytes:]) {
+		return 0, errMalformed
 	}
 	return binary.BigEndian.Uint64(b), nil
 }
 
-// readAnswer reads what writeAnswer has written, with rest bytes of its own. The error is a
-// refusal if the other side has refused.
+// readAnswer reads a reply from writeAnswer and returns its rest bytes. If the peer has refused,
+// the error is a *refusal.
 func readAnswer(r io.Reader, prefix string, rest int) ([]byte, error) {
 	b := make([]byte, len(prefix)+1+rest+2)
 	if _, err := io.ReadFull(r, b); err != nil {
 		return nil, err
 	}
 	size := int(binary.BigEndian.Uint16(b[len(b)-2:]))
-	if string(b[:len(prefix)]) != prefix || size > maxWhy {
-		return nil, errGarbled
+	if string(b[:len(prefix)]) != prefix || size > maxReason {
+		return nil, errMalformed
 	}
 	tail := make([]byte, size+4)
 	if _, err := io.ReadFull(r, tail); err != nil {
@@ -180,7 +182,7 @@ func readAnswer(r io.Reader, prefix string, rest int) ([]byte, error) {
 	}
 	sum := crc32.Update(crc32.Checksum(b, castagnoli()), castagnoli(), tail[:size])
 	if sum != binary.BigEndian.Uint32(tail[size:]) {
-		return nil, errGarbled
+		return nil, errMalformed
 	}
 	if b[len(prefix)] != 0 {
 		return nil, &refusal{string(tail[:size]), b[len(prefix)] == answerRemoved}
@@ -203,16 +205,16 @@ func writeRecord(w io.Writer, payload []byte) error {
 	return err
 }
 
-// readRecord reads one record of a size that may allows. It allocates memory only as the bytes
-// arrive.
-func readRecord(r io.Reader, may func(size int64) bool) ([]byte, error) {
+// readRecord reads one record, and rejects it unless allowed accepts its size. It allocates memory
+// only as the data arrives.
+func readRecord(r io.Reader, allowed func(size int64) bool) ([]byte, error) {
 	var head [recordHeader]byte
 	if _, err := io.ReadFull(r, head[:]); err != nil {
 		return nil, err
 	}
 	size := int64(binary.BigEndian.Uint32(head[:]))
-	if !may(size) {
-		return nil, errGarbled
+	if !allowed(size) {
+		return nil, errMalformed
 	}
 	b := make([]byte, min(size, 64<<10))
 	for have := 0; ; {
@@ -226,12 +228,12 @@ func readRecord(r io.Reader, may func(size int64) bool) ([]byte, error) {
 		b = append(b, make([]byte, min(size-int64(have), int64(have)))...)
 	}
 	if crc32.Checksum(b, castagnoli()) != binary.BigEndian.Uint32(head[4:]) {
-		return nil, errGarbled
+		return nil, errMalformed
 	}
 	return b, nil
 }
 
-// noEOF is for an end in the middle of a message.
+// noEOF converts io.EOF to io.ErrUnexpectedEOF, for use in the middle of a message.
 func noEOF(err error) error {
 	if errors.Is(err, io.EOF) {
 		return io.ErrUnexpectedEOF

@@ -11,31 +11,30 @@ import (
 	"github.com/mwqueue/mw/zkserver/zktest"
 )
 
-// A road is the link that all connections from one machine share, in a synctest bubble. It
-// carries a limited number of bytes per second, in order, with a queue before it like that
-// of a router.
-type road struct {
+// A link is a simulated uplink that all connections from one host share, in a synctest bubble. It
+// carries packets in order at a limited rate, and queues them like a router.
+type link struct {
 	rate    int
-	parcels chan parcel
+	packets chan packet
 }
 
-type parcel struct {
+type packet struct {
 	b  []byte
-	to *lane
+	to *receiveBuffer
 }
 
 const (
-	parcelBytes = 4 << 10
-	roadQueue   = 4 << 20
+	packetBytes = 4 << 10
+	linkQueue   = 4 << 20
 )
 
-func newRoad(ctx context.Context, rate int) *road {
-	r := &road{rate: rate, parcels: make(chan parcel, roadQueue/parcelBytes)}
+func newLink(ctx context.Context, rate int) *link {
+	r := &link{rate: rate, packets: make(chan packet, linkQueue/packetBytes)}
 	go func() {
 		for ctx.Err() == nil {
 			select {
 			case <-ctx.Done():
-			case p := <-r.parcels:
+			case p := <-r.packets:
 				time.Sleep(time.Duration(float64(len(p.b)) / float64(r.rate) * float64(time.Second)))
 				p.to.put(p.b)
 			}
@@ -44,14 +43,14 @@ func newRoad(ctx context.Context, rate int) *road {
 	return r
 }
 
-// A lane is one direction of a connection, behind the road.
-type lane struct {
+// A receiveBuffer holds the delivered bytes for one direction of a connection.
+type receiveBuffer struct {
 	mu   sync.Mutex // protects b
 	b    []byte
 	wake chan struct{}
 }
 
-func (l *lane) put(b []byte) {
+func (l *receiveBuffer) put(b []byte) {
 	l.mu.Lock()
 	l.b = append(l.b, b...)
 	l.mu.Unlock()
@@ -61,9 +60,9 @@ func (l *lane) put(b []byte) {
 	}
 }
 
-// carry carries what is written to from over the road to the other end.
-func (r *road) carry(ctx context.Context, from, to net.Conn, count func(int)) {
-	l := &lane{wake: make(chan struct{}, 1)}
+// carry forwards data from one connection to another over the link.
+func (r *link) carry(ctx context.Context, from, to net.Conn, count func(int)) {
+	l := &receiveBuffer{wake: make(chan struct{}, 1)}
 	go func() {
 		for {
 			select {
@@ -81,7 +80,7 @@ func (r *road) carry(ctx context.Context, from, to net.Conn, count func(int)) {
 		}
 	}()
 	for {
-		b := make([]byte, parcelBytes)
+		b := make([]byte, packetBytes)
 		n, err := from.Read(b)
 		if err != nil {
 			to.Close()
@@ -89,28 +88,28 @@ func (r *road) carry(ctx context.Context, from, to net.Conn, count func(int)) {
 		}
 		count(n)
 		select {
-		case r.parcels <- parcel{b[:n], l}:
+		case r.packets <- packet{b[:n], l}:
 		case <-ctx.Done():
 			return
 		}
 	}
 }
 
-// A network is a number of machines, each with a road.
+// A network is a set of simulated hosts, each with its own link.
 type network struct {
 	ctx       context.Context
-	roads     []*road
+	links     []*link
 	listeners []*zktest.Listener
 
 	mu      sync.Mutex // protects the fields below
 	conns   map[net.Conn][2]int
-	carried map[[2]int]int // bytes
+	carried map[[2]int]int // bytes sent, by source and destination
 }
 
 func newNetwork(ctx context.Context, machines, rate int) *network {
 	w := &network{ctx: ctx, conns: map[net.Conn][2]int{}, carried: map[[2]int]int{}}
 	for range machines {
-		w.roads = append(w.roads, newRoad(ctx, rate))
+		w.links = append(w.links, newLink(ctx, rate))
 		w.listeners = append(w.listeners, zktest.NewListener())
 	}
 	return w
@@ -136,11 +135,11 @@ func (w *network) dial(ctx context.Context, from, to int) (net.Conn, error) {
 	}
 	go func() {
 		defer cancel()
-		w.roads[from].carry(ctx, end, far, count(from, to))
+		w.links[from].carry(ctx, end, far, count(from, to))
 	}()
 	go func() {
 		defer cancel()
-		w.roads[to].carry(ctx, far, end, count(to, from))
+		w.links[to].carry(ctx, far, end, count(to, from))
 	}()
 	context.AfterFunc(ctx, func() {
 		end.Close()

@@ -7,32 +7,31 @@ import (
 	"time"
 )
 
-// A machine that loses its power, or a cable that is pulled, closes no connection. A
-// member with nothing to send would never notice, and one that sends only after a quarter
-// of an hour.
-func TestAConnectionWithoutSignsOfLifeIsGivenUp(t *testing.T) {
-	inBubble(t, func(t *testing.T, p *half) {
+// A power loss or an unplugged cable does not close connections. Without keepalives, an idle member
+// would never detect the failure, and a sending member only after 15 minutes.
+func TestConnectionWithoutKeepalivesIsClosed(t *testing.T) {
+	inBubble(t, func(t *testing.T, p *harness) {
 		in, _ := p.process(t, 2, 11)
 		go io.Copy(io.Discard, in)
-		out := p.goes(t, 2)
+		out := p.acceptStream(t, 2)
 		began := time.Now()
 		if _, err := io.Copy(io.Discard, out); err != nil {
 			t.Error(err)
 		}
 		if took := time.Since(began); took < 5*time.Second || took > 15*time.Second {
-			t.Errorf("the connection it made lasts %v", took)
+			t.Errorf("the outgoing connection lasted %v", took)
 		}
 		time.Sleep(5 * time.Second)
 		if _, err := in.Write(record([]byte("x"))); err == nil {
-			t.Error("the connection it took goes on")
+			t.Error("the incoming connection is still open")
 		}
 	})
 }
 
-func TestAQuietConnectionLivesOnSignsOfLife(t *testing.T) {
-	inBubble(t, func(t *testing.T, p *half) {
+func TestKeepalivesKeepIdleConnectionOpen(t *testing.T) {
+	inBubble(t, func(t *testing.T, p *harness) {
 		in, _ := p.process(t, 2, 11)
-		out := p.goes(t, 2)
+		out := p.acceptStream(t, 2)
 		for range 30 {
 			in.Write(record(nil))
 			out.Write([]byte{0xff})
@@ -46,11 +45,11 @@ func TestAQuietConnectionLivesOnSignsOfLife(t *testing.T) {
 	})
 }
 
-// Only a write without progress must time out. There was one limit for all that was
-// queued, however much that was.
+// Only a write that makes no progress may time out. Regression test: one deadline covered the whole
+// queue, regardless of its size.
 func TestALargeFrameGetsThroughASlowLink(t *testing.T) {
-	inBubble(t, func(t *testing.T, p *half) {
-		out := p.goes(t, 2)
+	inBubble(t, func(t *testing.T, p *harness) {
+		out := p.acceptStream(t, 2)
 		large := make([]byte, 4<<20)
 		p.SendFrame(2, large)
 		began := time.Now()
@@ -61,7 +60,7 @@ func TestALargeFrameGetsThroughASlowLink(t *testing.T) {
 				t.Fatalf("after %d bytes: %v", got, err)
 			}
 			got += n
-			time.Sleep(time.Duration(n) * time.Second / (100 << 10)) // 100 KiB in a second
+			time.Sleep(time.Duration(n) * time.Second / (100 << 10)) // 100 KiB/s
 			out.SetWriteDeadline(time.Now().Add(time.Second))
 			out.Write([]byte{0xff})
 		}
@@ -71,18 +70,18 @@ func TestALargeFrameGetsThroughASlowLink(t *testing.T) {
 	})
 }
 
-// A stopped process reads nothing. Its connection is closed, at once if the transport
-// ends.
-func TestAMemberThatTakesNothingIsGivenUp(t *testing.T) {
-	inBubble(t, func(t *testing.T, p *half) {
-		out := p.goes(t, 2)
+// A stopped process does not read. Its connection is closed after the write timeout, or immediately
+// when the transport stops.
+func TestBlockedWriteTimesOut(t *testing.T) {
+	inBubble(t, func(t *testing.T, p *harness) {
+		out := p.acceptStream(t, 2)
 		p.SendFrame(2, make([]byte, 1<<20))
 		time.Sleep(20 * time.Second)
 		if _, err := out.Write([]byte{0xff}); !errors.Is(err, io.ErrClosedPipe) {
 			t.Errorf("the connection is open: %v", err)
 		}
-		again := p.goes(t, 2)
+		again := p.acceptStream(t, 2)
 		defer again.Close()
-		p.SendFrame(2, make([]byte, 1<<20)) // the test ends while it is written
+		p.SendFrame(2, make([]byte, 1<<20)) // the test ends during this write
 	})
 }

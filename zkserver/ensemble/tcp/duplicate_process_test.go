@@ -14,20 +14,21 @@ import (
 	"github.com/mwqueue/mw/zkserver/ensemble/tcp"
 )
 
-// process says hello for a stream of member 2 as one of its processes, and gives the words
-// with which it is refused.
-func (p *half) process(t *testing.T, stream byte, run uint64) (c net.Conn, refused string) {
+// process connects as the given process of member 2. It returns the connection and the refusal
+// text, if any.
+func (p *harness) process(t *testing.T, stream byte, processID uint64) (c net.Conn, refused string) {
 	t.Helper()
-	c, _ = p.comes(t, hello(4, 4, stream, 2, 1))
-	return c, sayRun(t, c, run)
+	c, _ = p.connect(t, hello(4, 4, stream, 2, 1))
+	return c, sendProcessID(t, c, processID)
 }
 
-// sayRun completes the handshake of a connection as one process of the member.
-func sayRun(t *testing.T, c net.Conn, run uint64) (refused string) {
+// sendProcessID completes the handshake with the given process ID, and returns the refusal text, if
+// any.
+func sendProcessID(t *testing.T, c net.Conn, processID uint64) (refused string) {
 	t.Helper()
 	c.SetDeadline(time.Now().Add(time.Minute))
 	defer c.SetDeadline(time.Time{})
-	b := binary.BigEndian.AppendUint64(nil, run)
+	b := binary.BigEndian.AppendUint64(nil, processID)
 	c.Write(binary.BigEndian.AppendUint32(b, checksum(b)))
 	head := make([]byte, 1+2)
 	if _, err := io.ReadFull(c, head); err != nil {
@@ -40,15 +41,15 @@ func sayRun(t *testing.T, c net.Conn, run uint64) (refused string) {
 	return string(why[:len(why)-4])
 }
 
-// A copy of a data directory took over the connections of the member that it was copied
-// from, and nobody was told.
-func TestOfTwoProcessesOfOneDirectoryTheFirstIsHeard(t *testing.T) {
-	inBubble(t, func(t *testing.T, p *half) {
+// Regression test: a process with a copy of a data directory silently took over the original
+// member's connections.
+func TestDuplicateProcessIsRefused(t *testing.T) {
+	inBubble(t, func(t *testing.T, p *harness) {
 		first, _ := p.process(t, 2, 11)
 		go io.Copy(io.Discard, first)
 		for _, stream := range []byte{1, 2, 3} {
 			c, refused := p.process(t, stream, 12)
-			if !strings.Contains(refused, "runs already") {
+			if !strings.Contains(refused, "is already running") {
 				t.Errorf("stream %d of another process is refused with %q", stream, refused)
 			}
 			c.Close()
@@ -63,16 +64,16 @@ func TestOfTwoProcessesOfOneDirectoryTheFirstIsHeard(t *testing.T) {
 	})
 }
 
-func TestAProcessThatFollowsAnotherIsHeardAtOnce(t *testing.T) {
-	inBubble(t, func(t *testing.T, p *half) {
+func TestRestartedProcessIsAcceptedImmediately(t *testing.T) {
+	inBubble(t, func(t *testing.T, p *harness) {
 		first, _ := p.process(t, 2, 11)
 		first.Close()
 		began := time.Now()
 		second, refused := p.process(t, 1, 12)
 		if took := time.Since(began); refused != "" || took > 0 {
-			t.Errorf("after one that ended it is heard after %v: %q", took, refused)
+			t.Errorf("after an exit, the next process waited %v: %q", took, refused)
 		}
-		// Of a machine that was reset the connection ends when it is next sent something.
+		// A rebooted host resets the connection when it next receives data.
 		go func() {
 			io.ReadFull(second, make([]byte, 1))
 			second.Close()
@@ -80,21 +81,21 @@ func TestAProcessThatFollowsAnotherIsHeardAtOnce(t *testing.T) {
 		began = time.Now()
 		third, refused := p.process(t, 2, 13)
 		if took := time.Since(began); refused != "" || took > 0 {
-			t.Errorf("after one whose machine was reset it is heard after %v: %q", took, refused)
+			t.Errorf("after a reboot, the next process waited %v: %q", took, refused)
 		}
 		go io.Copy(io.Discard, third)
-		time.Sleep(5 * time.Second) // without a word
+		time.Sleep(5 * time.Second) // sends no keepalives
 		began = time.Now()
 		fourth, refused := p.process(t, 1, 14)
 		if took := time.Since(began); refused != "" || took > 0 {
-			t.Errorf("after one that is silent it is heard after %v: %q", took, refused)
+			t.Errorf("after an idle timeout, the next process waited %v: %q", took, refused)
 		}
 		go io.Copy(io.Discard, fourth)
 		if _, err := third.Write(record(nil)); !errors.Is(err, io.ErrClosedPipe) {
-			t.Errorf("the one before is heard, too: %v", err)
+			t.Errorf("the old process is still connected: %v", err)
 		}
 		if _, refused = p.process(t, 2, 13); refused == "" {
-			t.Error("one that comes back takes the place of who came after it")
+			t.Error("the old process displaced its successor")
 		}
 	})
 }
@@ -108,7 +109,7 @@ func TestASecondProcessOfAMemberIsLoggedOnBothSides(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	out := &lines{}
+	out := &logBuffer{}
 	copied, err := tcp.New(tcp.Config{Number: 1, Members: p.members, Listener: l, Log: zerolog.New(out)})
 	if err != nil {
 		t.Fatal(err)
@@ -116,8 +117,8 @@ func TestASecondProcessOfAMemberIsLoggedOnBothSides(t *testing.T) {
 	r := newReceiver(1)
 	r.credentials.Address = l.Addr().String()
 	run(t, copied, r)
-	for _, log := range []*lines{out, p.logs[1]} {
-		log.wait(t, "member 1 runs already, on 127.0.0.1")
+	for _, log := range []*logBuffer{out, p.logs[1]} {
+		log.wait(t, "member 1 is already running on 127.0.0.1")
 		log.wait(t, l.Addr().String())
 	}
 }

@@ -9,6 +9,7 @@ import (
 	"io"
 	"net"
 	"slices"
+	"strings"
 	"sync"
 	"testing"
 	"time"
@@ -20,7 +21,7 @@ import (
 	"github.com/mwqueue/mw/zkserver/wal/waltest"
 )
 
-// A machine remembers every command, in order.
+// A machine records every command in order.
 type machine struct {
 	mu      sync.Mutex
 	applied []string
@@ -84,7 +85,7 @@ func (m *machine) loaded() int {
 	return m.loads
 }
 
-// wait blocks until done returns true for what is applied.
+// wait blocks until done returns true for the applied commands.
 func (m *machine) wait(t *testing.T, what string, done func(applied []string) bool) {
 	t.Helper()
 	deadline := time.After(2 * time.Minute)
@@ -98,7 +99,7 @@ func (m *machine) wait(t *testing.T, what string, done func(applied []string) bo
 		select {
 		case <-changed:
 		case <-deadline:
-			t.Fatalf("waited for %s in vain: %d commands", what, len(m.list()))
+			t.Fatalf("timed out waiting for %s: %d commands", what, len(m.list()))
 		}
 	}
 }
@@ -108,17 +109,17 @@ type process struct {
 	node    *ensemble.Node
 	machine *machine
 	stop    func()
-	log     *lines
+	log     *logBuffer
 }
 
-// A cluster is some members with their own disks and fixed addresses.
+// A cluster is a set of members with simulated disks and fixed addresses.
 type cluster struct {
 	t       *testing.T
 	members []ensemble.Member
 	disks   []*waltest.Disk
 	running []*process
-	largest int64    // command; 0 for the default
-	net     *network // in a bubble; nil for that of the machine
+	largest int64    // maximum command size; 0 for the default
+	net     *network // the simulated network; nil for real TCP
 }
 
 // newClusterOn makes a cluster in a synctest bubble.
@@ -140,7 +141,7 @@ func newCluster(t *testing.T, n int) *cluster {
 		}
 		c.members = append(c.members, ensemble.Member{Number: i + 1, Address: l.Addr().String()})
 		c.disks = append(c.disks, waltest.New(uint64(i)))
-		l.Close() // taken again at once
+		l.Close() // start listens on the address again
 	}
 	return c
 }
@@ -148,7 +149,7 @@ func newCluster(t *testing.T, n int) *cluster {
 // start runs a member until kill or the end of the test.
 func (c *cluster) start(i int) *process {
 	c.t.Helper()
-	p := &process{machine: newMachine(), log: &lines{}}
+	p := &process{machine: newMachine(), log: &logBuffer{}}
 	log := zerolog.New(p.log)
 	cfg := tcp.Config{Number: i + 1, Members: c.members, Log: log}
 	if err := c.listen(i, &cfg); err != nil {
@@ -194,14 +195,14 @@ func (c *cluster) listen(i int, cfg *tcp.Config) (err error) {
 	return c.net.listeners[i].Reopen()
 }
 
-// kill ends a member by a power cut.
+// kill stops a member and simulates a power cut.
 func (c *cluster) kill(i int) {
 	c.running[i].stop()
 	c.disks[i] = c.disks[i].PowerCut()
 	c.running[i] = nil
 }
 
-// leader gives the member that logged last that it leads.
+// leader returns the index of the leader with the highest term, or -1.
 func (c *cluster) leader() int {
 	best, term := -1, uint64(0)
 	for i, p := range c.running {
@@ -225,8 +226,9 @@ func (c *cluster) propose(i int, command string) {
 	})
 }
 
-// alike waits until all members have applied the same, and want commands.
-func (c *cluster) alike(want int) {
+// awaitConverged waits until all running members have applied at least want commands, and checks
+// that their commands match.
+func (c *cluster) awaitConverged(want int) {
 	c.t.Helper()
 	var first []string
 	for i, p := range c.running {
@@ -262,9 +264,9 @@ func TestThreeMembersOverTCP(t *testing.T) {
 		<-c.running[i].node.Ready()
 	}
 	all("first")
-	c.alike(count)
+	c.awaitConverged(count)
 
-	// A follower reads what the others have written.
+	// ReadIndex on any member observes earlier writes.
 	c.propose(0, "seen by all")
 	count++
 	for i, p := range c.running {
@@ -276,10 +278,10 @@ func TestThreeMembersOverTCP(t *testing.T) {
 		}
 	}
 
-	// The leader dies: the others go on, and it comes back far behind.
+	// The leader is killed, the other members continue, and it restarts far behind.
 	dead := c.leader()
 	if dead < 0 {
-		t.Fatal("nobody leads")
+		t.Fatal("no leader")
 	}
 	c.kill(dead)
 	start := time.Now()
@@ -290,10 +292,42 @@ func TestThreeMembersOverTCP(t *testing.T) {
 		count++
 	}
 	back := c.start(dead)
-	c.alike(count)
+	c.awaitConverged(count)
 	if back.machine.loads == 0 {
-		t.Error("who was far behind was not given a snapshot")
+		t.Error("the lagging member did not receive a snapshot")
 	}
 	all("at last")
-	c.alike(count)
+	c.awaitConverged(count)
+}
+
+// A command above the log's default size limit is forwarded to the leader, replicated to all
+// members, and survives a power cut of all members.
+func TestLargeCommandsReachAllMembers(t *testing.T) {
+	if testing.Short() {
+		t.Skip("moves many megabytes, which takes long under the race detector")
+	}
+	c := newCluster(t, 3)
+	c.largest = 6 << 20
+	for i := range 3 {
+		c.start(i)
+	}
+	for i := range 3 {
+		<-c.running[i].node.Ready()
+	}
+	large := strings.Repeat("0123456789abcdef", 5<<20/16)
+	for i := range 3 { // two of the three are followers
+		c.propose(i, large[i:])
+	}
+	c.awaitConverged(3)
+	for i := range 3 {
+		c.kill(i)
+	}
+	for i := range 3 {
+		c.start(i)
+	}
+	c.awaitConverged(3)
+	tooLarge := make([]byte, 6<<20+64<<10)
+	if err := c.running[0].node.Propose(t.Context(), 1, tooLarge); !errors.Is(err, ensemble.ErrTooLarge) {
+		t.Errorf("a command above the limit: %v", err)
+	}
 }

@@ -10,10 +10,10 @@ import (
 	"time"
 )
 
-// Strangers that connected and said nothing, or half a hello, took up all handshakes for
-// five seconds each, and members had to wait.
-func TestAFloodOfStrangersKeepsNoMemberOut(t *testing.T) {
-	inBubble(t, func(t *testing.T, p *half) {
+// Regression test: connections that sent nothing, or half a hello, held every handshake slot for
+// five seconds each and delayed real members.
+func TestIdleConnectionsDoNotLockOutMembers(t *testing.T) {
+	inBubble(t, func(t *testing.T, p *harness) {
 		for i := range 500 {
 			c, err := p.here.Dial(t.Context(), "tcp", "")
 			if err != nil {
@@ -32,29 +32,29 @@ func TestAFloodOfStrangersKeepsNoMemberOut(t *testing.T) {
 	})
 }
 
-func TestAHelloMustBeWholeInTime(t *testing.T) {
-	inBubble(t, func(t *testing.T, p *half) {
+func TestSlowHelloTimesOut(t *testing.T) {
+	inBubble(t, func(t *testing.T, p *harness) {
 		c, err := p.here.Dial(t.Context(), "tcp", "")
 		if err != nil {
 			t.Fatal(err)
 		}
 		began := time.Now()
-		for _, b := range hello(4, 4, 2, 2, 1) { // a byte a second
+		for _, b := range hello(4, 4, 2, 2, 1) { // one byte per second
 			if _, err := c.Write([]byte{b}); err != nil {
 				break
 			}
 			time.Sleep(time.Second)
 		}
 		if took := time.Since(began); took > 7*time.Second {
-			t.Errorf("a hello in %v was waited for", took)
+			t.Errorf("a slow hello was tolerated for %v", took)
 		}
 	})
 }
 
-// Servers without an ensemble may say hello: a few from each machine, in short records,
-// and they must repeat it.
-func TestGuestsOfAMachineAreFewAndShort(t *testing.T) {
-	inBubble(t, func(t *testing.T, p *half) {
+// Servers without an ensemble get few connections per host and only small records, and their idle
+// connections time out.
+func TestJoiningConnectionsAreLimited(t *testing.T) {
+	inBubble(t, func(t *testing.T, p *harness) {
 		var taken []net.Conn
 		for i := range 100 {
 			c, err := p.here.Dial(t.Context(), "tcp", "")
@@ -69,7 +69,7 @@ func TestGuestsOfAMachineAreFewAndShort(t *testing.T) {
 			}
 			switch {
 			case b[8] == 0:
-				if refused := sayRun(t, c, 11); refused != "" {
+				if refused := sendProcessID(t, c, 11); refused != "" {
 					t.Fatal(refused)
 				}
 				taken = append(taken, c)
@@ -80,20 +80,20 @@ func TestGuestsOfAMachineAreFewAndShort(t *testing.T) {
 			}
 		}
 		if len(taken) != 16 {
-			t.Errorf("%d guests are taken", len(taken))
+			t.Errorf("got %d accepted connections, want 16", len(taken))
 		}
 		last := taken[len(taken)-1]
 		if _, err := last.Write(record(bytes.Repeat([]byte{9}, 2<<20))); err == nil {
-			t.Error("a guest may send 2 MiB at once")
+			t.Error("a joining server could send a 2 MiB record")
 		}
 		synctest.Wait()
-		c, _ := p.comes(t, helloOf(0, 4, 4, 2, 2, 1))
-		if refused := sayRun(t, c, 11); refused != "" {
+		c, _ := p.connect(t, helloOf(0, 4, 4, 2, 2, 1))
+		if refused := sendProcessID(t, c, 11); refused != "" {
 			t.Fatal(refused)
 		}
 		began := time.Now()
 		if _, err := io.Copy(io.Discard, c); err != nil || time.Since(began) > 15*time.Second {
-			t.Errorf("a silent guest stays %v: %v", time.Since(began), err)
+			t.Errorf("an idle joining connection stayed open for %v: %v", time.Since(began), err)
 		}
 	})
 }

@@ -9,14 +9,14 @@ import (
 	pb "go.etcd.io/raft/v3/raftpb"
 )
 
-// The ensemble sends frames again when a connection is new. Raft itself sends its messages
-// again.
-func TestAConnectionOfWhichAFrameWasDroppedEnds(t *testing.T) {
+// A dropped frame must close the connection, because the ensemble retransmits frames after a
+// reconnect. Raft retransmits its own messages.
+func TestDroppedFrameClosesConnection(t *testing.T) {
 	q := newQueue()
 	q.put(outgoing{message: &pb.Message{}, size: queueBytes})
 	q.put(outgoing{message: &pb.Message{}, size: 1})
 	if items, short := q.take(nil); len(items) != 1 || short {
-		t.Errorf("%d messages, short is %t", len(items), short)
+		t.Errorf("got %d messages, dropped %t, want 1, false", len(items), short)
 	}
 	q.put(outgoing{frame: []byte("first"), size: queueBytes})
 	q.put(outgoing{frame: []byte("second"), size: 1})
@@ -29,12 +29,12 @@ func TestAConnectionOfWhichAFrameWasDroppedEnds(t *testing.T) {
 	}()
 	b, err := readRecord(far, func(int64) bool { return true })
 	if err != nil || string(b) != "first" {
-		t.Errorf("what had room is %q, %v", b, err)
+		t.Errorf("got first record %q, %v", b, err)
 	}
 	if err := <-ended; !errors.Is(err, errDropped) {
-		t.Errorf("it ended: %v", err)
+		t.Errorf("pump returned %v", err)
 	}
 	if _, short := q.take(nil); short {
-		t.Error("the next one will end, too")
+		t.Error("the dropped flag was not reset")
 	}
 }

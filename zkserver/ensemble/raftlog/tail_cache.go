@@ -7,9 +7,9 @@ import (
 	pb "go.etcd.io/raft/v3/raftpb"
 )
 
-// A ring remembers the newest entries of the log, limited by bytes, so that
-// applying and replicating them does not read the disk.
-type ring struct {
+// A tailCache holds the newest log entries, up to a size limit, so that applying and replicating
+// them needs no disk reads.
+type tailCache struct {
 	limit int
 
 	mu      sync.Mutex // protects the fields below
@@ -17,8 +17,8 @@ type ring struct {
 	bytes   int
 }
 
-// append adds entries, which replace the ones with their index and above.
-func (r *ring) append(entries []*pb.Entry) {
+// append adds entries, replacing cached entries at the same or higher indexes.
+func (r *tailCache) append(entries []*pb.Entry) {
 	if len(entries) == 0 || r.limit == 0 {
 		return
 	}
@@ -32,21 +32,21 @@ func (r *ring) append(entries []*pb.Entry) {
 	drop := 0
 	for r.bytes > r.limit && drop < len(r.entries)-1 {
 		r.bytes -= EntryBytes(r.entries[drop])
-		r.entries[drop] = nil // NB: slices given out before are copies
+		r.entries[drop] = nil // safe, because slice returns copies
 		drop++
 	}
 	r.entries = r.entries[drop:]
 }
 
-// reset forgets all entries.
-func (r *ring) reset() {
+// reset drops all entries.
+func (r *tailCache) reset() {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	r.entries, r.bytes = nil, 0
 }
 
-// cut makes entry i the next one to be appended.
-func (r *ring) cut(i uint64) {
+// cut truncates the cache so that the next entry to append has index i.
+func (r *tailCache) cut(i uint64) {
 	if len(r.entries) == 0 {
 		return
 	}
@@ -61,9 +61,9 @@ func (r *ring) cut(i uint64) {
 	r.entries = r.entries[:i-first]
 }
 
-// slice gives the entries from lo up to but not including hi, no more than
-// maxSize bytes but at least one, or nil if the ring does not have lo.
-func (r *ring) slice(lo, hi, maxSize uint64) []*pb.Entry {
+// slice returns the entries in [lo, hi), limited to maxSize bytes but at least one entry. It
+// returns nil if the range is not fully cached.
+func (r *tailCache) slice(lo, hi, maxSize uint64) []*pb.Entry {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	if len(r.entries) == 0 {
@@ -84,5 +84,5 @@ func (r *ring) slice(lo, hi, maxSize uint64) []*pb.Entry {
 	return slices.Clone(part)
 }
 
-// EntryBytes is about what an entry takes in memory and on the wire.
+// EntryBytes returns the approximate size of an entry in memory and on the wire.
 func EntryBytes(e *pb.Entry) int { return len(e.GetData()) + 24 }

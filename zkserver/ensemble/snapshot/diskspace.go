@@ -7,12 +7,12 @@ import (
 	"github.com/mwqueue/mw/zkserver/wal"
 )
 
-// FreeSpace asks for a snapshot, after which the log before it can be dropped. It is called
-// again as long as the disk is full.
+// FreeSpace requests a snapshot so that the log can be truncated. The caller repeats the call while
+// the disk is full.
 func (t *Store) FreeSpace() { wake(t.NeedSpace) }
 
-// CaptureForSpace captures the machine because the disk is full, if it has changed since the
-// last snapshot. It is called when NeedSpace has a token.
+// CaptureForSpace starts to free disk space, and captures the machine if it has changed since the
+// last snapshot. Call it when NeedSpace is signaled.
 func (t *Store) CaptureForSpace(p Position, m Machine) {
 	if t.busy.Load() {
 		return
@@ -27,8 +27,8 @@ func (t *Store) CaptureForSpace(p Position, m Machine) {
 	t.Work <- c
 }
 
-// freeDisk lets the log grow on a full disk. It drops first what is of no use, and, if that is
-// not enough, the older snapshot with the log that only that one needs.
+// freeDisk frees space for the log on a full disk. It first deletes unneeded files. If that is not
+// enough, it deletes the second newest snapshot and the log entries that only that snapshot needs.
 func (t *Store) freeDisk(applied uint64) error {
 	t.DropPart()
 	log := t.log.Log
@@ -46,9 +46,9 @@ func (t *Store) freeDisk(applied uint64) error {
 	return nil
 }
 
-// truncate drops the log up to the oldest of the newest few snapshots. Two are kept, so that a
-// damaged one costs nothing but a longer replay. The log that is not applied here is kept: a
-// snapshot from another member, which raft did not use, may be ahead of it.
+// truncate truncates the log at the oldest of the keep newest snapshots. keep is normally 2, so
+// that a damaged snapshot only causes a longer replay. Unapplied entries are never dropped, because
+// an unused snapshot from another member may be ahead of the applied index.
 func truncate(log *wal.Log, keep int, applied uint64) error {
 	ids, err := log.Snapshots()
 	if err != nil || len(ids) < keep {
@@ -61,7 +61,8 @@ func truncate(log *wal.Log, keep int, applied uint64) error {
 	return log.Truncate(id.Index, id.Term)
 }
 
-// unlessFull gives no error if the disk is still full: that is tried again.
+// unlessFull wraps err, but returns nil if the disk is still full, because the caller retries
+// later.
 func unlessFull(err error) error {
 	if errors.Is(err, wal.ErrDiskFull) {
 		return nil
