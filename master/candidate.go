@@ -11,7 +11,7 @@ import (
 
 	"github.com/mwqueue/mw/coordinator"
 	"github.com/mwqueue/mw/direct"
-	"github.com/mwqueue/mw/internal/crew"
+	"github.com/mwqueue/mw/internal/gopool"
 	"github.com/mwqueue/mw/master/board"
 	"github.com/mwqueue/mw/task"
 )
@@ -36,7 +36,7 @@ type candidate struct {
 	alarmAt time.Time   // the alarm's deadline; zero if it is stopped or has fired
 
 	wg   sync.WaitGroup // the watcher and all goroutines that either role starts
-	pool crew.Crew      // goroutine pool for reads and writes; see start
+	pool gopool.Pool    // goroutine pool for reads and writes; see start
 }
 
 // A readResult pairs a question with its answer.
@@ -55,10 +55,10 @@ func (m *Master) campaign(ctx context.Context, s *coordinator.Session) error {
 		}, time.Now()),
 		updates: make(chan update),
 		answers: make(chan []readResult, board.MaxQuestions),
-		alarm:   time.NewTimer(0), pool: crew.New(),
+		alarm:   time.NewTimer(0), pool: gopool.New(),
 	}
 	c.alarm.Stop()
-	defer c.pool.Dismiss()
+	defer c.pool.Close()
 	defer c.alarm.Stop()
 	defer c.listen()() // closes the port last, after all goroutines of this candidate have exited
 	defer c.wg.Wait()

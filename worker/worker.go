@@ -16,7 +16,7 @@ import (
 	"github.com/mwqueue/mw/boottime"
 	"github.com/mwqueue/mw/coordinator"
 	"github.com/mwqueue/mw/direct"
-	"github.com/mwqueue/mw/internal/crew"
+	"github.com/mwqueue/mw/internal/gopool"
 	"github.com/mwqueue/mw/machine"
 	"github.com/mwqueue/mw/worker/cgroup"
 	"github.com/mwqueue/mw/worker/gpu"
@@ -44,7 +44,7 @@ type Worker struct {
 	// ended carries finished attempts from their goroutines to the event loop of the current
 	// instance.
 	ended *inbox[*attemptEnd]
-	pool  crew.Crew // goroutine pool for attempts and report writers
+	pool  gopool.Pool // goroutine pool for attempts and report writers
 
 	turns    *turns.Turns // runs ranges of array elements
 	progress *progress.Board
@@ -103,7 +103,7 @@ func New(cfg Config) (*Worker, error) {
 	cfg.warnIfKeyReadable(runAs) // logged last, because callers retry New while the directory or port is in use
 	w := &Worker{
 		cfg: cfg, dir: dir, cgroups: cfg.openCgroups(), listener: listener, advertised: coordinator.Advertise(listener.Addr()),
-		launcher: guard.NewLauncher(cfg.Guard, cfg.Log), ended: newInbox[*attemptEnd](), pool: crew.New(), gpus: gpus, traces: traces,
+		launcher: guard.NewLauncher(cfg.Guard, cfg.Log), ended: newInbox[*attemptEnd](), pool: gopool.New(), gpus: gpus, traces: traces,
 		progress: progress.New(), sockets: progress.NewSockets(dir.id, cfg.Dir, runAs, cfg.Log),
 	}
 	w.turns = turns.New(cfg.Log, w.keepElements)
@@ -149,7 +149,7 @@ func (w *Worker) Run(ctx context.Context, drain <-chan struct{}) error {
 
 // runSessions runs one instance per session until the worker drains or stops.
 func (w *Worker) runSessions(ctx context.Context, drain <-chan struct{}) error {
-	defer w.pool.Dismiss()
+	defer w.pool.Close()
 	cfg := w.cfg.Coordinator
 	pause := coordinator.Backoff{First: minBackoff, Most: maxBackoff}
 	for {

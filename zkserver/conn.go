@@ -18,7 +18,7 @@ import (
 
 	"github.com/rs/zerolog"
 
-	"github.com/mwqueue/mw/internal/socket"
+	"github.com/mwqueue/mw/internal/rawio"
 	"github.com/mwqueue/mw/zkserver/command"
 	"github.com/mwqueue/mw/zkserver/operators"
 	"github.com/mwqueue/mw/zkserver/session"
@@ -54,8 +54,8 @@ var (
 type conn struct {
 	srv    *Server
 	nc     net.Conn
-	socket *socket.Conn // the same as nc for plain TCP; otherwise nil
-	addr   netip.Addr   // the client's IP address
+	socket *rawio.TCPConn // the same as nc for plain TCP; otherwise nil
+	addr   netip.Addr     // the client's IP address
 	br     *bufio.Reader
 	number uint32         // unique among this process's connections; never 0
 	origin uint64         // tags this connection's commands; they are rejected once the member's origin changes
@@ -126,7 +126,7 @@ type conn struct {
 }
 
 func newConn(s *Server, nc net.Conn, addr netip.Addr) *conn {
-	nc = socket.Quick(nc)
+	nc = rawio.WrapTCP(nc)
 	c := &conn{
 		srv:           s,
 		nc:            nc,
@@ -137,7 +137,7 @@ func newConn(s *Server, nc net.Conn, addr netip.Addr) *conn {
 		done:          make(chan struct{}),
 		cancel:        func() {},
 	}
-	c.socket, _ = nc.(*socket.Conn)
+	c.socket, _ = nc.(*rawio.TCPConn)
 	c.workReady.L = &c.mu
 	c.queueSpace.L = &c.mu
 	c.ids = addrIdentity(addr)

@@ -4,7 +4,7 @@ import (
 	"context"
 	"time"
 
-	"github.com/mwqueue/mw/internal/beat"
+	"github.com/mwqueue/mw/internal/aligntick"
 )
 
 const (
@@ -259,7 +259,7 @@ const maintenancePeriod = 500 * time.Millisecond
 // maintenanceLoop reclaims memory until ctx ends. It disconnects stalled clients when the output or
 // input budget is exhausted, and frees the buffers of idle connections.
 func (s *Server) maintenanceLoop(ctx context.Context) error {
-	tick := beat.NewTicker(maintenancePeriod)
+	tick := aligntick.NewTicker(maintenancePeriod)
 	defer tick.Stop()
 	for trimmed := time.Now(); ; {
 		select {

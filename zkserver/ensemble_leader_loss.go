@@ -4,7 +4,7 @@ import (
 	"context"
 	"time"
 
-	"github.com/mwqueue/mw/internal/beat"
+	"github.com/mwqueue/mw/internal/aligntick"
 )
 
 // A serviceMode determines which clients this member serves. It depends on whether the member is in
@@ -42,7 +42,7 @@ const (
 func (s *Server) contactLoop(ctx context.Context) error {
 	// The period must be short enough for the minimum session timeout.
 	period := min(s.cfg.Tick/2, max(s.cfg.MinSessionTimeout/8, 5*time.Millisecond))
-	tick := beat.NewTicker(period)
+	tick := aligntick.NewTicker(period)
 	defer tick.Stop()
 	last := time.Now()
 	s.leaderContact = last

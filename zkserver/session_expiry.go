@@ -6,7 +6,7 @@ import (
 	"maps"
 	"time"
 
-	"github.com/mwqueue/mw/internal/beat"
+	"github.com/mwqueue/mw/internal/aligntick"
 	"github.com/mwqueue/mw/zkserver/command"
 	"github.com/mwqueue/mw/zkserver/ensemble"
 	"github.com/mwqueue/mw/zkserver/session"
@@ -40,7 +40,7 @@ const (
 func (s *Server) expireLoop(ctx context.Context) error {
 	last := time.Now()
 	s.lead(last)
-	pause := beat.Until(expiryPeriod)
+	pause := aligntick.Until(expiryPeriod)
 	timer := time.NewTimer(pause)
 	defer timer.Stop()
 	for {
@@ -68,7 +68,7 @@ func (s *Server) expireLoop(ctx context.Context) error {
 
 // untilExpiry is how long the expiry loop may sleep.
 func (s *Server) untilExpiry(now time.Time) time.Duration {
-	pause := beat.Until(expiryPeriod)
+	pause := aligntick.Until(expiryPeriod)
 	if due, ok := s.replica.live.Next(); ok {
 		return min(max(due.Sub(now), time.Millisecond), pause)
 	}

@@ -11,7 +11,7 @@ import (
 	"strings"
 	"time"
 
-	"github.com/mwqueue/mw/internal/steal"
+	"github.com/mwqueue/mw/internal/cpusteal"
 )
 
 // allFigures lists the values of -figures, in measurement order.
@@ -96,7 +96,7 @@ func measure(ctx context.Context, cfg config, k kind) (v values, version string,
 			got, err = once(0)
 		} else {
 			var stolen float64
-			got, stolen, err = steal.Quietest(cfg.tries, once)
+			got, stolen, err = cpusteal.Quietest(cfg.tries, once)
 			v["stolen"] = max(v["stolen"], stolen)
 		}
 		if err != nil {
@@ -175,7 +175,7 @@ const quietTries = 8
 
 // measureLatency measures latency several times and keeps the result with the least CPU steal.
 func measureLatency(ctx context.Context, _ *trial, q queue, v values) error {
-	got, stolen, err := steal.Quietest(quietTries, func(int) (values, error) {
+	got, stolen, err := cpusteal.Quietest(quietTries, func(int) (values, error) {
 		p50, p99, err := latency(ctx, q, 1000)
 		return values{"p50": p50.Seconds() * 1e3, "p99": p99.Seconds() * 1e3}, err
 	})

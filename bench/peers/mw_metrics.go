@@ -11,7 +11,7 @@ import (
 	"time"
 
 	"github.com/mwqueue/mw/bench"
-	"github.com/mwqueue/mw/internal/steal"
+	"github.com/mwqueue/mw/internal/cpusteal"
 	"github.com/mwqueue/mw/task"
 )
 
@@ -48,7 +48,7 @@ func measureWaiting(ctx context.Context, t *trial, q queue, v values) (err error
 	if err := errors.Join(settle(ctx, other, idle), settle(ctx, t, idle)); err != nil {
 		return err
 	}
-	v["waiting"], v["stolen_waiting"], err = steal.Quietest(quietTries, func(int) (float64, error) {
+	v["waiting"], v["stolen_waiting"], err = cpusteal.Quietest(quietTries, func(int) (float64, error) {
 		return relativeRate(ctx, q, empty, t.cfg.tasks)
 	})
 	return err

@@ -8,7 +8,7 @@ import (
 	"strings"
 	"text/tabwriter"
 
-	"github.com/mwqueue/mw/internal/steal"
+	"github.com/mwqueue/mw/internal/cpusteal"
 )
 
 // A report holds the benchmark's results, as medians over the rounds.
@@ -135,8 +135,8 @@ func (r *report) printNotes(w io.Writer) error {
 		}
 		fmt.Fprintf(tw, "  %s\t%s\t%s\n", m.Name, m.Version, m.Done)
 	}
-	if r.stolen() > steal.Quiet {
-		fmt.Fprintf(tw, "The machine was not quiet: CPU steal exceeded %d %%.\n", steal.Quiet)
+	if r.stolen() > cpusteal.MaxQuietPercent {
+		fmt.Fprintf(tw, "The machine was not quiet: CPU steal exceeded %d %%.\n", cpusteal.MaxQuietPercent)
 	}
 	return tw.Flush()
 }

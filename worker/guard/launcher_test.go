@@ -8,7 +8,7 @@ import (
 	"testing/synctest"
 	"time"
 
-	"github.com/mwqueue/mw/internal/sysmon"
+	"github.com/mwqueue/mw/internal/rawio"
 )
 
 var errLate = errors.New("late")
@@ -21,7 +21,7 @@ func TestWaitGivesUpOnStuckCommand(t *testing.T) {
 			t.Fatal(err)
 		}
 		defer in.Close()
-		requests, err := sysmon.NewStream(in)
+		requests, err := rawio.NewStream(in)
 		if err != nil {
 			t.Fatal(err)
 		}

@@ -11,7 +11,7 @@ import (
 	"github.com/rs/zerolog"
 
 	"github.com/mwqueue/mw/boottime"
-	"github.com/mwqueue/mw/internal/sysmon"
+	"github.com/mwqueue/mw/internal/rawio"
 )
 
 // responseTimeout is how long a guard may take to read a request or to kill commands. A guard that
@@ -24,8 +24,8 @@ type link struct {
 	log       zerolog.Logger
 	onRevoked func(lease uint64)
 	in        *os.File
-	requests  *sysmon.Stream // non-blocking writer for in
-	dead      chan struct{}  // closed by readLoop when the process is dead
+	requests  *rawio.Stream // non-blocking writer for in
+	dead      chan struct{} // closed by readLoop when the process is dead
 
 	writing sync.Mutex // serializes writes to in
 
@@ -54,8 +54,8 @@ func startLink(cmd *exec.Cmd, connect connectFunc, onRevoked func(uint64), log z
 	}
 	defer outW.Close()
 	connect(cmd, inR, outW)
-	requests, inErr := sysmon.NewStream(inW)
-	events, outErr := sysmon.NewStream(outR)
+	requests, inErr := rawio.NewStream(inW)
+	events, outErr := rawio.NewStream(outR)
 	if err = errors.Join(inErr, outErr); err == nil {
 		err = cmd.Start()
 	}
@@ -72,7 +72,7 @@ func startLink(cmd *exec.Cmd, connect connectFunc, onRevoked func(uint64), log z
 }
 
 // readLoop handles the guard's events until the pipe closes, and then cleans up after the guard.
-func (p *link) readLoop(out *os.File, stream *sysmon.Stream) {
+func (p *link) readLoop(out *os.File, stream *rawio.Stream) {
 	events := newFrameReader(stream)
 	for {
 		kind, payload, err := events.next()

@@ -17,7 +17,7 @@ import (
 	"github.com/rs/zerolog"
 	"golang.org/x/sys/unix"
 
-	"github.com/mwqueue/mw/internal/sysmon"
+	"github.com/mwqueue/mw/internal/rawio"
 	"github.com/mwqueue/mw/task"
 	"github.com/mwqueue/mw/worker/account"
 )
@@ -217,7 +217,7 @@ func (s *Socket) read(fd uintptr) (some bool) {
 	defer s.mu.Unlock()
 	const most = 1000 // more than the kernel buffers; reached only if a process keeps sending
 	for range most {
-		n, errno := sysmon.Read(fd, s.line)
+		n, errno := rawio.Read(fd, s.line)
 		if errno == syscall.EINTR {
 			continue
 		}

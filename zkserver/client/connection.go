@@ -11,7 +11,7 @@ import (
 	"sync"
 	"time"
 
-	"github.com/mwqueue/mw/internal/socket"
+	"github.com/mwqueue/mw/internal/rawio"
 	"github.com/mwqueue/mw/zkserver/wire"
 )
 
@@ -19,9 +19,9 @@ import (
 type connection struct {
 	c       *Client
 	nc      net.Conn
-	socket  *socket.Conn  // nc if it is a plain TCP connection, otherwise nil
-	br      *bufio.Reader // read by handshake, then by readLoop
-	timeout time.Duration // session timeout; set before run is called
+	socket  *rawio.TCPConn // nc if it is a plain TCP connection, otherwise nil
+	br      *bufio.Reader  // read by handshake, then by readLoop
+	timeout time.Duration  // session timeout; set before run is called
 
 	readDeadline time.Time // owned by readLoop
 
@@ -41,7 +41,7 @@ type connection struct {
 
 func newConnection(c *Client, nc net.Conn) *connection {
 	cn := &connection{c: c, nc: nc, wake: make(chan struct{}, 1), pending: newRing(c.cfg.MaxInFlight)}
-	cn.socket, _ = nc.(*socket.Conn)
+	cn.socket, _ = nc.(*rawio.TCPConn)
 	cn.br = bufio.NewReaderSize(deadlineReader{cn}, 64<<10)
 	return cn
 }

@@ -10,7 +10,7 @@ import (
 	"testing/synctest"
 	"time"
 
-	"github.com/mwqueue/mw/internal/socket"
+	"github.com/mwqueue/mw/internal/rawio"
 	"github.com/mwqueue/mw/zkserver/wire"
 )
 
@@ -36,7 +36,7 @@ func connWithQueuedRequest(t *testing.T) (*connection, func() []byte) {
 	t.Cleanup(func() { _ = far.Close() })
 	c, err := New(Config{Servers: []string{"a:1"}})
 	check(err)
-	cn := newConnection(c, socket.Quick(near))
+	cn := newConnection(c, rawio.WrapTCP(near))
 	cn.timeout = time.Minute
 	c.conn.Store(cn)
 

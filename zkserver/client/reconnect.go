@@ -8,7 +8,7 @@ import (
 	"time"
 
 	"github.com/mwqueue/mw/internal/ctxtime"
-	"github.com/mwqueue/mw/internal/socket"
+	"github.com/mwqueue/mw/internal/rawio"
 	"github.com/mwqueue/mw/zkserver/wire"
 )
 
@@ -65,7 +65,7 @@ func (c *Client) connect(ctx context.Context, addr string) (*connection, error) 
 	if err != nil {
 		return nil, fmt.Errorf("connect to %s: %w", addr, err)
 	}
-	nc = socket.Quick(nc)
+	nc = rawio.WrapTCP(nc)
 	stop := context.AfterFunc(ctx, func() { nc.Close() })
 	defer stop()
 	cn := newConnection(c, nc)

@@ -10,7 +10,7 @@ import (
 	"github.com/rs/zerolog"
 	pb "go.etcd.io/raft/v3/raftpb"
 
-	"github.com/mwqueue/mw/internal/beat"
+	"github.com/mwqueue/mw/internal/aligntick"
 	"github.com/mwqueue/mw/zkserver/ensemble/diskhang"
 	"github.com/mwqueue/mw/zkserver/ensemble/raftlog"
 	"github.com/mwqueue/mw/zkserver/wal"
@@ -288,7 +288,7 @@ const segmentRetry = time.Second
 
 // allocateSegments preallocates log segments until ctx is done or the disk fails.
 func (n *Node) allocateSegments(ctx context.Context) error {
-	retry := beat.NewTicker(segmentRetry)
+	retry := aligntick.NewTicker(segmentRetry)
 	defer retry.Stop()
 	for {
 		select {

@@ -9,7 +9,7 @@ import (
 
 	pb "go.etcd.io/raft/v3/raftpb"
 
-	"github.com/mwqueue/mw/internal/beat"
+	"github.com/mwqueue/mw/internal/aligntick"
 	"github.com/mwqueue/mw/zkserver/ensemble/commands"
 	"github.com/mwqueue/mw/zkserver/ensemble/membership"
 	"github.com/mwqueue/mw/zkserver/wal"
@@ -204,7 +204,7 @@ func (s *standalone) behind() int {
 // snapshot requests, until ctx is done.
 func (s *standalone) runHelper(ctx context.Context) error {
 	a := s.applier
-	tick := beat.NewTicker(watermarkInterval)
+	tick := aligntick.NewTicker(watermarkInterval)
 	defer tick.Stop()
 	for {
 		var then func()

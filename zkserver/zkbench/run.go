@@ -9,7 +9,7 @@ import (
 	"slices"
 	"time"
 
-	"github.com/mwqueue/mw/internal/steal"
+	"github.com/mwqueue/mw/internal/cpusteal"
 )
 
 // Config configures a benchmark. The zero value of a field selects its default.
@@ -181,7 +181,7 @@ func measureRound(ctx context.Context, cfg Config, s target, op operation, sh sh
 	if round < 0 {
 		return measure(ctx, s, op, sh, 0, cfg.Time)
 	}
-	got, stolen, err := steal.Quietest(cfg.Tries, func(try int) (sample, error) {
+	got, stolen, err := cpusteal.Quietest(cfg.Tries, func(try int) (sample, error) {
 		return measure(ctx, s, op, sh, 1+round+try*cfg.Rounds, cfg.Time)
 	})
 	got.stolen = stolen

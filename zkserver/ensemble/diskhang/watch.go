@@ -11,7 +11,7 @@ import (
 	"sync/atomic"
 	"time"
 
-	"github.com/mwqueue/mw/internal/beat"
+	"github.com/mwqueue/mw/internal/aligntick"
 )
 
 const (
@@ -72,7 +72,7 @@ func (w *Watch) Age() time.Duration { return time.Duration(w.age.Load()) }
 func (w *Watch) Wait(goroutines context.Context, cancel context.CancelCauseFunc, group func() error) error {
 	ended := make(chan error, 1)
 	go func() { ended <- group() }()
-	ticker := beat.NewTicker(pollInterval)
+	ticker := aligntick.NewTicker(pollInterval)
 	defer ticker.Stop()
 	for w.poll(goroutines.Err() != nil) < limit {
 		select {

@@ -7,7 +7,7 @@ import (
 	"sync/atomic"
 	"time"
 
-	"github.com/mwqueue/mw/internal/socket"
+	"github.com/mwqueue/mw/internal/rawio"
 )
 
 // A conn is a connection after the handshake. Each read and write must make progress within a
@@ -35,7 +35,7 @@ const (
 
 // accept wraps the acceptor's side of a connection.
 func (h hello) accept(c net.Conn) *conn {
-	return &conn{Conn: socket.Quick(c), joining: h.from.Cluster == 0, accepted: time.Now(), ping: make(chan struct{}, 1)}
+	return &conn{Conn: rawio.WrapTCP(c), joining: h.from.Cluster == 0, accepted: time.Now(), ping: make(chan struct{}, 1)}
 }
 
 // idleTime returns the time since the last read.

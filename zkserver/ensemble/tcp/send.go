@@ -15,7 +15,7 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	"github.com/mwqueue/mw/internal/ctxtime"
-	"github.com/mwqueue/mw/internal/socket"
+	"github.com/mwqueue/mw/internal/rawio"
 	"github.com/mwqueue/mw/zkserver/ensemble"
 )
 
@@ -89,7 +89,7 @@ func (t *Transport) dial(ctx context.Context, r ensemble.Receiver, to ensemble.M
 		return nil, fmt.Errorf("handshake: %w", err)
 	}
 	t.limiter.remember(c.RemoteAddr()) // the member's own connections probably come from this address
-	return &conn{Conn: socket.Quick(c)}, nil
+	return &conn{Conn: rawio.WrapTCP(c)}, nil
 }
 
 // dialHandshake performs the dialer's side of the handshake.

@@ -1,24 +1,24 @@
-package beat_test
+package aligntick_test
 
 import (
 	"testing"
 	"testing/synctest"
 	"time"
 
-	"github.com/mwqueue/mw/internal/beat"
+	"github.com/mwqueue/mw/internal/aligntick"
 )
 
 // Tickers fire together regardless of when they were created, even if one has twice the period.
 func TestTickersOfOnePeriodTickTogether(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		const period = 500 * time.Millisecond
-		first := beat.NewTicker(period)
+		first := aligntick.NewTicker(period)
 		defer first.Stop()
 		time.Sleep(130 * time.Millisecond)
-		second := beat.NewTicker(period)
+		second := aligntick.NewTicker(period)
 		defer second.Stop()
 		time.Sleep(300 * time.Millisecond)
-		slow := beat.NewTicker(2 * period)
+		slow := aligntick.NewTicker(2 * period)
 		defer slow.Stop()
 		time.Sleep(4 * period) // let the tickers align
 		for range 3 {
@@ -39,7 +39,7 @@ func TestUntilIsAtLeastHalfAPeriod(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		const period = time.Second
 		for range 100 {
-			if d := beat.Until(period); d < period/2 || d > period*3/2 {
+			if d := aligntick.Until(period); d < period/2 || d > period*3/2 {
 				t.Fatalf("%v at %v, want half a period to one and a half", d, time.Now())
 			}
 			time.Sleep(37 * time.Millisecond)

@@ -1,6 +1,6 @@
 //go:build !linux
 
-package sysmon
+package rawio
 
 import (
 	"errors"

@@ -1,4 +1,4 @@
-package crew
+package gopool
 
 import (
 	"runtime"
@@ -6,16 +6,16 @@ import (
 	"testing/synctest"
 )
 
-// synctest also fails the test if a goroutine remains after Dismiss.
+// synctest also fails the test if a goroutine remains after Close.
 func TestCrewGrowsOnlyWhileAllAreBusy(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		c := New()
-		defer c.Dismiss()
+		p := New()
+		defer p.Close()
 		before := runtime.NumGoroutine()
 		for round := range 3 {
 			began, end := make(chan struct{}), make(chan struct{})
 			for range 5 {
-				c.Go(func() {
+				p.Go(func() {
 					began <- struct{}{}
 					<-end
 				})

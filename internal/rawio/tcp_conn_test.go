@@ -1,4 +1,4 @@
-package socket
+package rawio
 
 import (
 	"bytes"
@@ -13,7 +13,7 @@ import (
 )
 
 // pair returns a wrapped connection and its peer.
-func pair(t *testing.T) (*Conn, *net.TCPConn) {
+func pair(t *testing.T) (*TCPConn, *net.TCPConn) {
 	t.Helper()
 	listener, err := net.Listen("tcp", "127.0.0.1:0")
 	if err != nil {
@@ -29,7 +29,7 @@ func pair(t *testing.T) (*Conn, *net.TCPConn) {
 		t.Fatal(err)
 	}
 	t.Cleanup(func() { _ = near.Close(); _ = far.Close() })
-	return Quick(near).(*Conn), far.(*net.TCPConn)
+	return WrapTCP(near).(*TCPConn), far.(*net.TCPConn)
 }
 
 func TestLargeTransferInBothDirections(t *testing.T) {
@@ -77,7 +77,7 @@ func TestNonTCPConnIsNotWrapped(t *testing.T) {
 	near, far := net.Pipe()
 	defer far.Close()
 	defer near.Close()
-	if Quick(near) != near {
+	if WrapTCP(near) != near {
 		t.Error("a pipe was wrapped")
 	}
 }

@@ -1,6 +1,6 @@
 //go:build !race
 
-package sysmon
+package rawio
 
 // These hooks do nothing without the race detector. See race_linux.go.
 

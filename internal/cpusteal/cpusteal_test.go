@@ -1,4 +1,4 @@
-package steal
+package cpusteal
 
 import (
 	"errors"
@@ -25,9 +25,9 @@ func TestQuietestPicksFirstQuietOrLeastStolen(t *testing.T) {
 		{[]int64{9, 1, 0}, 1, 2},
 		{[]int64{9, 4, 7, 4}, 1, 4},
 	} {
-		var now Usage
+		var now usage
 		tried := 0
-		best, stolen, err := quietest(func() Usage { return now }, len(c.stolen), func(try int) (int, error) {
+		best, stolen, err := quietest(func() usage { return now }, len(c.stolen), func(try int) (int, error) {
 			now.busy, now.stolen = now.busy+100-c.stolen[try], now.stolen+c.stolen[try]
 			tried++
 			return try, nil

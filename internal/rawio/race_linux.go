@@ -1,6 +1,6 @@
 //go:build race
 
-package sysmon
+package rawio
 
 import (
 	"runtime"

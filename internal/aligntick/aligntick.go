@@ -1,7 +1,7 @@
-// Package beat provides tickers that are aligned to the clock, so that a process's periodic loops
+// Package aligntick provides tickers that are aligned to the clock, so that a process's periodic loops
 // wake up together. Waking an idle process costs far more CPU time than most of these loops do.
 // Alignment halves an idle server's CPU use, from 0.16 % to 0.08 % of a core.
-package beat
+package aligntick
 
 import "time"
 
