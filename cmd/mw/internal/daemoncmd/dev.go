@@ -118,7 +118,7 @@ func devConfig(c *cli.Context) (local.Config, error) {
 func printDev(w io.Writer, cfg local.Config, addr, page, file string) {
 	fmt.Fprintf(w, "server    %s\n", addr)
 	fmt.Fprintf(w, "masters   %d: one active, one standby\n", cfg.Masters)
-	fmt.Fprintf(w, "workers   %d with %d slots each\n", cfg.Workers, cfg.Slots)
+	fmt.Fprintf(w, "workers   %d (slots per worker: %d)\n", cfg.Workers, cfg.Slots)
 	fmt.Fprintf(w, "data      %s\n", cfg.Dir)
 	fmt.Fprintf(w, "web UI    %s\n\nIn another terminal:\n", page)
 	if addr != "127.0.0.1:2181" {

@@ -226,7 +226,7 @@ func reportText(r doctor.Report, verbose bool, width int) string {
 			row(check.Name, "good: "+check.Text)
 		}
 		for _, check := range r.Unknown {
-			row(check.Name, "could not check whether "+check.Text)
+			row(check.Name, "not checked: "+check.Text)
 		}
 	}
 	return b.String()

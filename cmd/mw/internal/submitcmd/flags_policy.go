@@ -21,7 +21,7 @@ func policyFlags() []cli.Flag {
 		&cli.StringFlag{Category: category, Name: "retry-on", Usage: "retry only on these exit `CODES`, such as 1,130-140; 124 means a timeout", DefaultText: "any nonzero code"},
 		&cli.StringFlag{Category: category, Name: "fail-on", Usage: "never retry on these exit `CODES`"},
 		&cli.BoolFlag{Category: category, Name: "at-most-once", Usage: "never run the task twice; if its worker dies or is stopped during the run, the task's final state is lost"},
-		&cli.DurationFlag{Category: category, Name: "grace", Usage: "when stopping the command, wait `D` between SIGTERM and SIGKILL; at most 1h", DefaultText: "the value of \"mw worker --grace\""},
+		&cli.DurationFlag{Category: category, Name: "grace", Usage: "when stopping the command, wait `D` between SIGTERM and SIGKILL; at most 1h", DefaultText: "the worker's --grace"},
 	}...)
 }
 

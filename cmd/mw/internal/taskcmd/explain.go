@@ -74,15 +74,18 @@ func explain(e ops.Explanation, now time.Time) explanation {
 	return out
 }
 
-// aheadText formats the tasks ahead of a waiting task, as in "7 in its queue: 13, 14, 15, 16, 17,
-// …".
+// aheadText formats the tasks ahead of a waiting task, as in "7 ahead in the queue (13, 14, 15,
+// 16, 17, …)".
 func aheadText(n int, next []task.ID) string {
-	text := fmt.Sprintf("%d in its queue", n)
+	text := fmt.Sprintf("%d ahead in the queue", n)
 	for i, id := range next {
-		text += [...]string{": ", ", "}[min(i, 1)] + id.Short()
+		text += [...]string{" (", ", "}[min(i, 1)] + id.Short()
 	}
 	if 0 < len(next) && len(next) < n {
 		text += ", …"
+	}
+	if len(next) > 0 {
+		text += ")"
 	}
 	return text
 }
@@ -97,7 +100,7 @@ func (e explanation) print(w io.Writer) error {
 		fmt.Fprintf(tw, "why\t%s\n", console.Sanitize(text))
 	}
 	if e.Before != nil {
-		fmt.Fprintf(tw, "before it\t%s\n", aheadText(*e.Before, e.Next))
+		fmt.Fprintf(tw, "position\t%s\n", aheadText(*e.Before, e.Next))
 	}
 	if len(e.Workers) > 0 { // A blank line starts new columns, because worker names can be long.
 		fmt.Fprintln(tw)

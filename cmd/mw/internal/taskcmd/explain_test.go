@@ -35,10 +35,10 @@ why    it runs on w1-0a0a0a0a
 state  running
 why    its elements run as slots become free (mw status 42)
 `},
-		{submit.Task{State: submit.StateWaiting}, 2, []task.ID{"task-0000000040", "task-0000000041"}, `id         task-0000000042
-state      waiting
-why        it starts after the tasks ahead of it
-before it  2 in its queue: 40, 41
+		{submit.Task{State: submit.StateWaiting}, 2, []task.ID{"task-0000000040", "task-0000000041"}, `id        task-0000000042
+state     waiting
+why       it starts after the tasks ahead of it
+position  2 ahead in the queue (40, 41)
 
 w1-0a0a0a0a  has free capacity
 `},

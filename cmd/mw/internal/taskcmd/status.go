@@ -185,7 +185,7 @@ func printStatus(w io.Writer, t ops.Details, env bool) error {
 	field("state", console.Abbreviate(t.Phase, 60))
 	field("why", mainReason(t))
 	if t.Before != nil && *t.Before > 0 {
-		field("before it", aheadText(*t.Before, t.Ahead))
+		field("position", aheadText(*t.Before, t.Ahead))
 	}
 	field("elements", view.ElementsText(t.Task))
 	field("command", console.Abbreviate(t.Command, 400))
