@@ -223,6 +223,10 @@ func (d Direct) resubmitElements(ctx context.Context, s Selection, spec task.Spe
 	}
 	spec.Array = &shape
 	created, err := d.SubmitArray(ctx, spec, values)
+	if unknown, ok := errors.AsType[*submit.UnknownError](err); ok {
+		// ResolveSubmit could find the array, but its elements were not stored, so it cannot run.
+		err = unknown.Err
+	}
 	if err != nil {
 		return Ref{}, fmt.Errorf("retry %s: %w", s.ID, err)
 	}
