@@ -187,12 +187,11 @@ func (d Direct) Elements(ctx context.Context, s Selection) (l ElementList, err e
 	return l, err
 }
 
-// ElementCounts counts all elements of the array by their current state.
+// ElementCounts counts all elements of the array by their current state. It uses only the
+// selection's Ref and Shape.
 func (d Direct) ElementCounts(ctx context.Context, s Selection) (array.Counts, error) {
-	if err := d.open(ctx, &s); err != nil {
-		return array.Counts{}, err
-	}
-	return s.array.Counts(ctx)
+	a := submit.Array{Handle: d.handle(s.Ref), Spec: task.Spec{Array: &s.Shape}}
+	return a.Counts(ctx)
 }
 
 // ElementValue returns the text that replaces {} in the command of an element.

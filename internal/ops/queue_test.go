@@ -153,3 +153,19 @@ func TestTimedPauseSurvivesReplacement(t *testing.T) {
 		t.Errorf("got state %s after resuming, want active", s.State)
 	}
 }
+
+func TestElementCountsNeedsOnlyTheShape(t *testing.T) {
+	ctx, q, _ := startQueue(t)
+	a := must(q.SubmitArray(ctx, task.Spec{Handler: "work", Held: true, Array: &task.Array{Count: 9}}, submit.Elements{}))
+	s := ops.Selection{Ref: ops.Ref{ID: a.ID}, Shape: a.Shape}
+	if got := must(q.ElementCounts(ctx, s)); got.Left != 9 {
+		t.Errorf("held array: got %+v, want 9 left", got)
+	}
+	if err := ops.ControlOne(ctx, q, ops.Release, a.ID); err != nil {
+		t.Fatal(err)
+	}
+	must(q.Wait(ctx, a.Ref))
+	if got := must(q.ElementCounts(ctx, s)); got.Done != 9 {
+		t.Errorf("finished array: got %+v, want 9 done", got)
+	}
+}

@@ -2,7 +2,6 @@ package foreground
 
 import (
 	"context"
-	"errors"
 	"fmt"
 	"sync"
 	"time"
@@ -92,7 +91,7 @@ func (c *WaitProgress) begin(id task.ID, isArray bool) {
 func (c *WaitProgress) Show(ctx context.Context) (hide func()) {
 	if console.CanShowProgress() && len(c.open) == 1 {
 		for id := range c.open {
-			if _, err := c.client.Select(ctx, id); errors.Is(err, submit.ErrNoArray) {
+			if tasks, _ := c.client.Lookup(ctx, []task.ID{id}); len(tasks) == 1 && tasks[0].Spec.Array == nil {
 				return showProgress(ctx, c.client, ops.Ref{ID: id})
 			}
 		}
@@ -158,22 +157,13 @@ func (c *WaitProgress) findArrays(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	for _, t := range tasks {
-		if t.Spec.Array == nil {
-			continue
-		}
-		a, err := c.client.Select(ctx, t.ID)
-		if err != nil {
-			return err
-		}
-		c.mu.Lock()
-		if _, open := c.open[t.ID]; open {
-			c.open[t.ID] = &a
-		}
-		c.mu.Unlock()
-	}
 	c.mu.Lock()
 	defer c.mu.Unlock()
+	for _, t := range tasks {
+		if _, open := c.open[t.ID]; open && t.Spec.Array != nil {
+			c.open[t.ID] = &ops.Selection{Ref: ops.Ref{ID: t.ID}, Shape: *t.Spec.Array}
+		}
+	}
 	c.unknown = c.unknown[len(unknown):]
 	return nil
 }
