@@ -173,6 +173,47 @@ func TestInteropUIInChromium(t *testing.T) {
 	p.until("the UI shows the cancellation", `document.querySelector('.facts .state').textContent.includes('cancelled')`)
 }
 
+func TestInteropOverviewShowsDrainingWorkers(t *testing.T) {
+	q := newQueue(t)
+	w := q.worker("first", 1)
+	q.submit(task.Spec{Shell: "sleep 60"})
+	p := newBrowser(t).open(q.address())
+	p.waitForText("■")
+	if _, err := q.Drain(t.Context(), "first", task.Drain{Draining: true}); err != nil {
+		t.Fatal(err)
+	}
+	p.waitForText("first drained")
+	if err := w.Terminate(); err != nil {
+		t.Fatal(err)
+	}
+	p.waitForText("first draining")
+}
+
+// Loading a failed task searches the later tasks for a retry, so a busy queue must not trigger it
+// on every change.
+func TestInteropFinishedTaskIsNotReloadedOnEveryChange(t *testing.T) {
+	q := newQueue(t)
+	h := q.submit(task.Spec{Shell: "true"})
+	if err := h.Cancel(t.Context()); err != nil {
+		t.Fatal(err)
+	}
+	p := newBrowser(t).open(q.address())
+	p.until("the overview is open", `document.querySelector('.figure strong')`)
+	p.eval("location.hash = '#/task?id=" + short(h) + "'")
+	p.waitForText("The task never ran")
+	p.eval(`window.loads = 0; const real = fetch; window.fetch = (...args) => (loads++, real(...args));
+		new EventSource('/page/live').onmessage = e => { window.waiting = JSON.parse(e.data).tasks.waiting }; 0`)
+	began := time.Now()
+	for i := range 20 {
+		q.submit(task.Spec{Shell: "true"})
+		p.until("the change is pushed", fmt.Sprint("window.waiting === ", i+1))
+	}
+	periodic := int(time.Since(began)/(3*time.Second)) + 2
+	if got := p.eval(fmt.Sprintf("loads <= %d ? 'few' : String(loads)", periodic)); got != "few" {
+		t.Errorf("the task was loaded %s times, want at most %d", got, periodic)
+	}
+}
+
 var manyTasks = flag.Int("page.tasks", 0, "measure the UI's latency with this many waiting tasks")
 
 // TestInteropLatency measures how long the UI takes to load and to show a new task.

@@ -13,10 +13,11 @@ import * as tree from './tree.js';
 
 // Each page module exports load(params, signal, live), which fetches its data, and draw(data, params).
 // An optional frame(params, place, signal) creates static content around the element that draw fills.
+// An optional isSettled(data) stops reloads on pushed overviews. The periodic reload continues.
 const pages = {'': overview, tasks, task, workers, queues, schedules, service, tree};
 
 const view = document.getElementById('view');
-let now; // The current page: {name, page, params, place, leave, text}
+let now; // The current page: {name, page, params, place, leave, text, settled}
 let live; // The last overview that the master pushed.
 
 function route() {
@@ -69,6 +70,7 @@ function endCooldown() {
 
 // show redraws the page if its data has changed, unless the user has selected text in it.
 function show(at, data) {
+  at.settled = at.page.isSettled?.(data);
   const text = JSON.stringify(data);
   const marked = getSelection();
   if (text === at.text || !marked.isCollapsed && at.place.contains(marked.anchorNode)) return;
@@ -91,7 +93,7 @@ function listen() {
     const role = document.getElementById('role');
     role.textContent = live.role === 'leading' ? 'leader' : live.role;
     role.title = 'the master at ' + live.addr;
-    refresh();
+    if (!now.settled) refresh();
   };
   source.onerror = () => {
     showWarning('The master at ' + location.host + ' is not responding. Retrying.');

@@ -1,8 +1,24 @@
 // The overview page: task counts, the last hour's throughput, and warnings.
 import {code, el, empty, svg, table} from './dom.js';
+import {get} from './api.js';
 import {count, since, slots, taskLink} from './format.js';
 
-export const load = async (params, signal, live) => live ?? null;
+// The pushed overview does not report which workers are draining, so worker states come from the
+// worker list. The list is fetched in the background, at most every two seconds.
+let labels = {}, nextFetch = 0;
+async function fetchLabels() {
+  nextFetch = Infinity;
+  const began = Date.now();
+  const all = await get('workers').catch(() => []);
+  labels = Object.fromEntries(all.filter(w => w.label !== 'alive').map(w => [w.instance, w.label]));
+  nextFetch = Date.now() + Math.max(2000, 5 * (Date.now() - began));
+  dispatchEvent(new Event('changed'));
+}
+
+export async function load(params, signal, live) {
+  if (live?.some.length > 0 && Date.now() >= nextFetch) fetchLabels();
+  return live ? {...live, labels} : null;
+}
 
 export function draw(live) {
   if (!live) return el('p', {class: 'wait'}, 'Loading …');
@@ -73,7 +89,7 @@ function chart(minutes) {
 function workers(live) {
   const more = live.workers - live.some.filter(w => w.alive).length;
   return [el('ul', {class: 'workers'}, live.some.map(w => el('li', {class: w.alive ? null : 'gone'},
-    el('span', null, w.name || w.worker, w.alive && w.drained && el('small', null, ' drained')), w.alive ? slots(w.load, w.slots) : el('span', null, `gone, ${count(w.load)} to be reassigned`)))),
+    el('span', null, w.name || w.worker, w.alive && live.labels[w.worker] && el('small', null, ' ', live.labels[w.worker])), w.alive ? slots(w.load, w.slots) : el('span', null, `gone, ${count(w.load)} to be reassigned`)))),
   more > 0 && el('p', null, el('a', {href: '#/workers', 'data-key': 'more workers'}, `${count(more)} more`))];
 }
 

@@ -47,6 +47,9 @@ async function follow(id, out, about, signal) {
 
 export const load = (params, signal) => get('task', {id: params.id}, signal);
 
+// A finished task rarely changes, and loading it can search thousands of later tasks for a retry.
+export const isSettled = hasEnded;
+
 export function draw(t) {
   const facts = [['state', state(t)], ['exit', t.exit], ['queue', t.queue], ['worker', t.worker], ['submitted', [since(t.submitted), ' ago']],
     ['ended', hasEnded(t) && [since(t.ended), ' ago']], ['progress', t.progress], ...t.details, ['hook', t.hook && taskLink(t.hook)]];
