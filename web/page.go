@@ -75,7 +75,7 @@ func New(cfg Config) (*Page, error) {
 	if err != nil {
 		return nil, fmt.Errorf("web: %w", err)
 	}
-	p := &Page{cfg: cfg, queue: ops.Direct{Client: client}, sessions: coordinator.NewClient(cfg.Coordinator), poller: newPoller(cfg.Board, client.ReadBoard)}
+	p := &Page{cfg: cfg, queue: ops.Direct{Client: client, Coordinator: cfg.Coordinator}, sessions: coordinator.NewClient(cfg.Coordinator), poller: newPoller(cfg.Board, client.ReadBoard)}
 
 	requests := http.NewServeMux()
 	requests.HandleFunc("GET /{$}", func(w http.ResponseWriter, r *http.Request) { http.ServeFileFS(w, r, assets, "page.html") })

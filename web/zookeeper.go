@@ -2,80 +2,21 @@ package web
 
 import (
 	"cmp"
-	"context"
 	"errors"
 	"fmt"
 	"net/http"
 	"slices"
-	"strconv"
 	"strings"
-	"sync"
 	"time"
 	"unicode/utf8"
 
 	"github.com/mwqueue/mw/coordinator"
-	"github.com/mwqueue/mw/internal/fourletter"
 	"github.com/mwqueue/mw/internal/ops"
 )
 
-// serverTimeout limits the duration of one four-letter command.
-const serverTimeout = 2 * time.Second
-
-// A serverRow describes one coordination server in /page/service.
-type serverRow struct {
-	Server   string `json:"server"`
-	State    string `json:"state"`            // The server's mode, such as "leader" or "standalone", or "down".
-	Behind   *int64 `json:"behind,omitempty"` // The number of transactions by which the server lags behind the leader.
-	Sessions string `json:"sessions,omitempty"`
-	Clients  string `json:"clients,omitempty"`
-	Znodes   string `json:"znodes,omitempty"`
-	Bytes    string `json:"bytes,omitempty"`
-	Version  string `json:"version,omitempty"`
-	Error    string `json:"error,omitempty"`
-
-	zxid int64
-}
-
-// service queries the status of each configured coordination server.
+// service serves the status of each configured coordination server.
 func (p *Page) service(r *http.Request) (any, error) {
-	rows := make([]serverRow, len(p.cfg.Coordinator.Servers))
-	var wg sync.WaitGroup
-	for i, addr := range p.cfg.Coordinator.Servers {
-		wg.Go(func() { rows[i] = p.serverStatus(r.Context(), addr) })
-	}
-	wg.Wait()
-	for _, leader := range rows {
-		if leader.State != "leader" {
-			continue
-		}
-		for i := range rows {
-			if rows[i].zxid>>32 == leader.zxid>>32 { // Zxid counters are comparable only within one epoch.
-				rows[i].Behind = new(max(0, leader.zxid-rows[i].zxid))
-			}
-		}
-	}
-	return rows, nil
-}
-
-func (p *Page) serverStatus(ctx context.Context, addr string) serverRow {
-	row := serverRow{Server: addr, State: "down"}
-	words := fourletter.Client{Dial: p.cfg.Coordinator.Dial, Timeout: serverTimeout}
-	srvr, err := words.Send(ctx, addr, "srvr")
-	if err != nil {
-		row.Error = err.Error()
-		return row
-	}
-	fields := fourletter.Fields(srvr)
-	if fields["Mode"] == "" {
-		row.Error = fmt.Sprintf("%.100s", strings.TrimSpace(srvr))
-		return row
-	}
-	row.State, row.Clients, row.Znodes, row.Version = fields["Mode"], fields["Connections"], fields["Node count"], fields["Zookeeper version"]
-	row.zxid, _ = strconv.ParseInt(strings.TrimPrefix(fields["Zxid"], "0x"), 16, 64)
-	mntr, _ := words.Send(ctx, addr, "mntr") // The server may have mntr disabled.
-	fields = fourletter.Fields(mntr)
-	row.Sessions, row.Bytes = fields["zk_global_sessions"], fields["zk_approximate_data_size"]
-	return row
+	return p.queue.Servers(r.Context())
 }
 
 const (

@@ -211,39 +211,6 @@ func valueText(shape task.Array, position int, value json.RawMessage) string {
 	return strings.Join(spec.Argv, " ")
 }
 
-// Failures groups the failed elements of an array by cause.
-type Failures struct {
-	Failed int            `json:"failed"` // The number of failed elements.
-	Looked int            `json:"looked"` // The number of failed elements that were examined.
-	Ways   []FailureGroup `json:"ways"`   // The 100 most common causes, in descending order.
-	Others int            `json:"others"` // The number of examined elements with another cause.
-}
-
-// A FailureGroup holds elements that failed in the same way.
-type FailureGroup struct {
-	Count    int      `json:"count"`
-	How      string   `json:"how"`
-	Exit     int      `json:"exit,omitempty"`
-	Text     string   `json:"text,omitempty"` // The last line on stderr, with {} for the element's value.
-	Elements []string `json:"elements"`       // The first 1,000 ranges.
-}
-
-// ElementFailures asks the workers why elements failed. If a worker cannot be reached, it returns
-// both a partial result and an error.
-func (d Direct) ElementFailures(ctx context.Context, id task.ID) (*Failures, error) {
-	const maxRanges = 1000
-	a, err := d.Array(ctx, id)
-	if err != nil {
-		return nil, err
-	}
-	f, err := a.Failures(ctx)
-	v := &Failures{Failed: f.Failed, Looked: f.Looked, Others: f.Others}
-	for _, w := range f.Ways {
-		v.Ways = append(v.Ways, FailureGroup{w.Count(), w.How, w.Exit, w.Text, views(w.Elements[:min(len(w.Elements), maxRanges)], newSelection(a).Name)})
-	}
-	return v, err
-}
-
 // An ElementResult is one row of an array's result table.
 type ElementResult struct {
 	ID      string          `json:"id"`

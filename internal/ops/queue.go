@@ -18,6 +18,7 @@ import (
 	"iter"
 	"time"
 
+	"github.com/mwqueue/mw/coordinator"
 	"github.com/mwqueue/mw/submit"
 	"github.com/mwqueue/mw/task"
 	"github.com/mwqueue/mw/task/array"
@@ -98,6 +99,8 @@ type Arrays interface {
 
 // Cluster manages workers, queues and cluster-wide limits.
 type Cluster interface {
+	Summary(ctx context.Context) (Summary, error)
+	Servers(ctx context.Context) ([]Server, error)
 	Leads(ctx context.Context) (bool, error)
 	Monitor() Monitor
 	Workers(ctx context.Context) ([]Worker, error)
@@ -123,7 +126,10 @@ type Schedules interface {
 
 // Direct is a [Queue] that connects directly to ZooKeeper. It inherits the methods of the client
 // that need no adaptation.
-type Direct struct{ *submit.Client }
+type Direct struct {
+	*submit.Client
+	Coordinator coordinator.Config // The servers that [Direct.Servers] queries.
+}
 
 // An InvalidError reports an invalid argument. Repeating the request cannot succeed.
 type InvalidError string

@@ -134,7 +134,7 @@ func OpenClient(c *cli.Context) (ops.Queue, error) {
 		return nil, err
 	}
 	connected()
-	return ops.Direct{Client: client}, nil
+	return ops.Direct{Client: client, Coordinator: cfg}, nil
 }
 
 // ListAction returns the action of a command that takes no arguments and prints a list.

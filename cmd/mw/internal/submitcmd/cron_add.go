@@ -24,7 +24,7 @@ func cronAddCommand() *cli.Command {
 	const category = "Times"
 	return &cli.Command{
 		Name: "add", Usage: "create or replace a schedule, or change its times",
-		UsageText: "mw cron add NAME 'TIMES' [flags] -- PROGRAM [ARGUMENT]…\n   mw cron add NAME 'TIMES' [flags] 'COMMAND LINE'\n" +
+		UsageText: "mw cron add NAME 'TIMES' [flags] PROGRAM [ARGUMENT]…\n   mw cron add NAME 'TIMES' [flags] 'COMMAND LINE'\n" +
 			"   mw cron add NAME 'TIMES' [--zone ZONE] [--overlap RULE] [--missed RULE]",
 		Description: `TIMES is a cron expression: minute, hour, day of month, month and day of week.
 '0 3 * * *' runs every night at 3:00, and '*/10 8-17 * * MON-FRI' runs every ten

@@ -10,6 +10,7 @@ import (
 	"io"
 	"os"
 	"os/signal"
+	"path/filepath"
 	"slices"
 	"strings"
 	"unicode/utf8"
@@ -30,7 +31,7 @@ func SubmitCommand() *cli.Command {
 	return &cli.Command{
 		Name:        "submit",
 		Usage:       "run a command on some worker",
-		UsageText:   "mw submit [flags] 'COMMAND LINE'\n   mw submit [flags] -- PROGRAM [ARGUMENT]…\n   mw submit [flags] --script FILE [ARGUMENT]…\n   mw submit [flags] --handler NAME [JSON]\n   mw submit [flags] - < FILE",
+		UsageText:   "mw submit [flags] 'COMMAND LINE'\n   mw submit [flags] PROGRAM [ARGUMENT]…\n   mw submit [flags] --script FILE [ARGUMENT]…\n   mw submit [flags] --handler NAME [JSON]\n   mw submit [flags] - < FILE",
 		Description: submitHelp,
 		Flags: slices.Concat([]cli.Flag{
 			&cli.BoolFlag{Name: "detach", Aliases: []string{"d"}, Usage: "print the task's ID and exit without waiting"},
@@ -53,9 +54,11 @@ func SubmitCommand() *cli.Command {
 	}
 }
 
-const submitHelp = `A single string is run with sh -c on the worker. Arguments after -- are run as a
-program, without a shell. The command does not inherit this shell's environment
-variables, working directory or stdin; use --env, --here and --stdin for these.
+const submitHelp = `A single string is run with sh -c on the worker. Several arguments, or arguments
+after --, are run as a program, without a shell. Flags for mw go before the
+command. The command does not inherit this shell's environment variables,
+working directory or stdin; use --env, --here and --stdin for these. Without --,
+a relative path with arguments, such as ./train.sh 0.1, implies --here.
 
 mw submit waits for the task, prints its stdout and stderr, and exits with the
 command's exit code: 0 to 123, 126, 127, or 128+n for signal n. If the command
@@ -95,7 +98,7 @@ key (--key) with which you can safely repeat the command.
 
 Examples:
    mw submit 'echo hi; exit 3'             print hi and exit 3
-   mw submit -- convert in.png out.jpg     run without a shell
+   mw submit ./train.sh 0.1 1              run a program without a shell
    mw submit --follow 'make test'          stream the output
    id=$(mw submit --detach 'sleep 60')     print the ID without waiting
    mw submit --stdin sort < names.txt      send a file as stdin
@@ -118,6 +121,9 @@ func submitTask(c *cli.Context) error {
 		return submitFile(c)
 	case c.IsSet("script") && script == nil:
 		return submitScript(c)
+	}
+	if err := checkFollowedFile(c); err != nil {
+		return err
 	}
 	spec, err := ParseSpec(c, cmdline.Argv(c))
 	if err != nil {
@@ -255,7 +261,9 @@ func parseSpecArgs(c *cli.Context, argv, args []string) (task.Spec, error) {
 	case cmdline.AfterDoubleDash(argv, args):
 		spec.Argv = args
 	case len(args) > 1:
-		return spec, tooManyArgsError(c, args)
+		if err := readProgram(c, &spec, args); err != nil {
+			return spec, err
+		}
 	case args[0] == fromStdin && (spec.Key != "" || c.Bool("follow")):
 		return spec, cmdline.Usagef(c, "--key, --unique and --follow apply to a single task and cannot be used with - (one task per line)")
 	case args[0] == fromStdin && c.Bool("stdin"):
@@ -317,24 +325,54 @@ func readEnv(c *cli.Context, spec *task.Spec) error {
 	return nil
 }
 
-// tooManyArgsError returns the usage error for several arguments without "--". Its hint shows the
-// corrected command.
-func tooManyArgsError(c *cli.Context, args []string) error {
-	f := &cmdline.Failure{Err: fmt.Errorf("%s takes the command as one string, got %d arguments", cmdline.CommandName(c), len(args)), Code: cmdline.ExitUsage}
-	if strings.HasPrefix(args[1], "-") && args[1] != "--" {
-		f.Hint = "put flags before the command, or put -- before a program and its arguments"
-	} else {
-		line := console.Abbreviate(strings.Join(args[:2], " "), 60)
-		if len(args) > 2 {
-			line += " …"
-		}
-		typed := cmdline.CommandName(c)
-		if first, ok := c.Context.Value(cronArgs{}).(cronArgs); ok {
-			typed += fmt.Sprintf(" %s '%s'", first.name, first.times)
-		}
-		f.Hint = fmt.Sprintf("mw %s -- %s, or quote it for a shell: mw %[1]s '%[2]s'", typed, line)
+// readProgram stores a program and its arguments, given without "--", in spec. It rejects arguments
+// that look like shell syntax or like several commands.
+func readProgram(c *cli.Context, spec *task.Spec, args []string) (err error) {
+	usage := func(problem, hint string) error {
+		return &cmdline.Failure{Err: errors.New(problem), Code: cmdline.ExitUsage, Hint: hint}
 	}
-	return f
+	program := args[0]
+	_, statErr := os.Stat(program)
+	isLocal := statErr == nil && strings.Contains(program, "/")
+	if program == fromStdin || !isLocal && strings.ContainsAny(program, " \t\n|&;<>()$`=") {
+		hint := "quote the whole command line as one string, or put -- before a program and its arguments"
+		if strings.HasPrefix(args[1], "-") && args[1] != "--" {
+			hint = "put flags before the command, or put -- before a program and its arguments"
+		}
+		return usage(fmt.Sprintf("unexpected argument %q after the command line %q", console.Abbreviate(args[1], 60), console.Abbreviate(program, 60)), hint)
+	}
+	if i := slices.IndexFunc(args, isShellOperator); i > 0 {
+		return usage("the command contains the shell operator "+args[i], "quote the whole command line as one string, or put -- before a program and its arguments")
+	}
+	if slices.Contains(args, ":::") {
+		return usage(cmdline.CommandName(c)+" does not expand :::", `"mw each" runs a command once per value`)
+	}
+	cmdline.WarnMisplacedFlag(c, args)
+	spec.Argv = args
+	if spec.Dir == "" && isLocal && !filepath.IsAbs(program) { // An empty scratch directory cannot contain the program.
+		spec.Dir, err = os.Getwd()
+	}
+	return err
+}
+
+// checkFollowedFile detects "mw submit -f etl.yaml", where -f was meant as --file. It returns a
+// usage error if the argument is a local file that cannot be executed. If the argument could be a
+// program on the worker, it only prints a hint.
+func checkFollowedFile(c *cli.Context) error {
+	name := c.Args().First()
+	if !c.Bool("follow") || !slices.Contains([]string{".yaml", ".yml", ".json"}, filepath.Ext(name)) || cmdline.AfterDoubleDash(cmdline.Argv(c), c.Args().Slice()) {
+		return nil
+	}
+	hint := "-f is short for --follow; to submit a workflow file, use: mw submit --file " + shellQuote(name)
+	info, err := os.Stat(name)
+	switch {
+	case err == nil && info.Mode()&0o111 != 0:
+	case err == nil && !c.IsSet("dir") && !c.Bool("dry-run"):
+		return &cmdline.Failure{Err: fmt.Errorf("%s is not an executable file", name), Code: cmdline.ExitUsage, Hint: hint}
+	case plainWord().MatchString(name):
+		console.Notef("hint: %s", hint)
+	}
+	return nil
 }
 
 // submitUnique implements --unique on top of [foreground.Submit]. If an unfinished task has the

@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"errors"
 	"fmt"
-	"io"
 	"strings"
 	"time"
 
@@ -78,11 +77,8 @@ func forElements(c *cli.Context, do func(elementSelection) error) error {
 }
 
 // logs prints the output of the selected elements, in element order.
-func (e elementSelection) logs(c *cli.Context, stream submit.Stream) error {
-	p := foreground.ElementPrinter{Client: e.client, Elements: e.Selection, Named: foreground.MaxNamed + 1, Tag: c.Bool("tag"), Stdout: c.App.Writer, Stderr: io.Discard}
-	if stream == submit.Stderr {
-		p.Stdout, p.Stderr = io.Discard, c.App.Writer
-	}
+func (e elementSelection) logs(c *cli.Context, out *logOutput) error {
+	p := foreground.ElementPrinter{Client: e.client, Elements: e.Selection, Named: foreground.MaxNamed + 1, Tag: c.Bool("tag"), Stdout: &out.stdout, Stderr: &out.stderr}
 	if c.Bool("follow") {
 		_, err := p.Follow(c.Context)
 		return err

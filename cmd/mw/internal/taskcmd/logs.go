@@ -2,9 +2,12 @@ package taskcmd
 
 import (
 	"bytes"
+	"cmp"
+	"context"
 	"errors"
 	"io"
 	"slices"
+	"time"
 
 	"github.com/mwqueue/mw/cmd/mw/internal/cmdline"
 	"github.com/mwqueue/mw/cmd/mw/internal/console"
@@ -22,9 +25,10 @@ func LogsCommand() *cli.Command {
 		Name:      "logs",
 		Usage:     "print the output of a task",
 		UsageText: "mw logs [flags] ID\n   mw logs [flags] --state STATE | --name NAME | --queue NAME | --all",
-		Description: `Prints the stdout of the task's last attempt, or its stderr with --stderr. For a
-running task, it prints the output so far. With --follow, it streams the output
-of every attempt until the task finishes.
+		Description: `Prints the stdout of the task's last attempt. Use --stderr to print its stderr
+instead, or --both to print both streams. For a running task, it prints the
+output so far. With --follow, it streams the output of every attempt until the
+task finishes.
 
 The output is fetched from the worker that ran the task. By default, a worker
 keeps up to 1 GiB of output for one day. The last 16 KiB are also stored with
@@ -36,6 +40,7 @@ is preceded by the task's ID on stderr.
 
 Examples:
    mw logs 42
+   mw logs --both 42                print stdout and stderr
    mw logs --attempt 1 42           print an earlier attempt (see "mw status")
    mw logs --tail 20 42             print the last 20 lines
    mw logs -f --stderr 42 | grep -i warning`,
@@ -44,6 +49,7 @@ Examples:
 			&cli.IntFlag{Name: "tail", Aliases: []string{"n"}, Usage: "print only the last `N` lines", DefaultText: "all"},
 			&cli.IntFlag{Name: "attempt", Usage: "print the output of attempt `N`", DefaultText: "the last attempt"},
 			&cli.BoolFlag{Name: "stderr", Usage: "print stderr instead of stdout"},
+			&cli.BoolFlag{Name: "both", Usage: "print stdout followed by stderr; with --follow, print lines as they arrive"},
 			&cli.BoolFlag{Name: "tag", Usage: "for a job array, prefix each output line with the element's value and a tab"},
 		}, sel.flags(), cmdline.ServiceFlags()),
 		Action: func(c *cli.Context) error {
@@ -57,20 +63,20 @@ Examples:
 				return cmdline.Usagef(c, "--tail is %d, must be at least 0", c.Int("tail"))
 			case c.IsSet("tail") && c.Bool("follow"):
 				return cmdline.Usagef(c, "--tail cannot be combined with --follow, which streams the output from the start")
-			}
-			stream := submit.Stdout
-			if c.Bool("stderr") {
-				stream = submit.Stderr
+			case c.Bool("both") && c.Bool("stderr"):
+				return cmdline.Usagef(c, "--both cannot be combined with --stderr")
 			}
 			return sel.run(c, func(e elementSelection) error {
-				return withTail(c, func() error { return e.logs(c, stream) })
+				return printLogs(c, func(out *logOutput) error { return e.logs(c, out) })
 			}, func(client ops.Queue, selected selection) error {
 				show := func(id task.ID) error {
-					return withTail(c, func() error {
-						if wanted {
-							return foreground.ReportPartial(client.AttemptOutput(c.Context, id, number, stream, c.App.Writer))
+					return printLogs(c, func(out *logOutput) error {
+						if !wanted {
+							return showLogs(c, client, id, out)
 						}
-						return showLogs(c, client, id, stream)
+						return out.copy(c.Context, func(ctx context.Context, stream submit.Stream, w io.Writer) error {
+							return client.AttemptOutput(ctx, id, number, stream, w)
+						})
 					})
 				}
 				if !selected.Matched {
@@ -85,9 +91,9 @@ Examples:
 	}
 }
 
-func showLogs(c *cli.Context, client ops.Queue, id task.ID, stream submit.Stream) error {
+func showLogs(c *cli.Context, client ops.Queue, id task.ID, out *logOutput) error {
 	if s, err := client.Select(c.Context, id); err == nil {
-		return elementSelection{s, client}.logs(c, stream)
+		return elementSelection{s, client}.logs(c, out)
 	} else if !errors.Is(err, submit.ErrNoArray) && !errors.Is(err, submit.ErrNoTask) {
 		return err
 	}
@@ -98,30 +104,87 @@ func showLogs(c *cli.Context, client ops.Queue, id task.ID, stream submit.Stream
 	r, err := client.Result(c.Context, ref)
 	switch {
 	case err == nil:
-		err := client.Output(c.Context, ref, r, stream, c.App.Writer)
-		if stream == submit.Stdout && r.Last.StderrBytes > 0 && console.Width(c.App.Writer) > 0 {
-			console.Notef("the task also wrote to stderr: mw logs --stderr %s", id.Short())
-		}
-		return foreground.ReportPartial(err)
+		out.stderr.written = r.Last.StderrBytes > 0 || len(r.Last.Stderr) > 0
+		return out.copy(c.Context, func(ctx context.Context, stream submit.Stream, w io.Writer) error {
+			return client.Output(ctx, ref, r, stream, w)
+		})
 	case !errors.Is(err, submit.ErrNotEnded):
 		return err
 	case !c.Bool("follow"):
-		started, err := client.Peek(c.Context, id, stream, c.App.Writer)
+		started := false
+		err := out.copy(c.Context, func(ctx context.Context, stream submit.Stream, w io.Writer) error {
+			found, err := client.Peek(ctx, id, stream, w)
+			started = started || found
+			return err
+		})
 		if err == nil && !started {
 			console.Notef("%s has not started", id)
 		}
 		return err
 	}
-	f := submit.Follower{Stdout: io.Discard, Stderr: io.Discard, Unreachable: foreground.WarnUnreachable, Attempt: func(n int, worker string) {
-		console.Notef("attempt %d of %s, on %s", n, id, worker)
-	}}
-	if stream == submit.Stdout {
-		f.Stdout = c.App.Writer
-	} else {
-		f.Stderr = c.App.Writer
+	follow := func(stdout, stderr io.Writer) error {
+		_, err := client.Follow(c.Context, ref, submit.Follower{Stdout: stdout, Stderr: stderr, Unreachable: foreground.WarnUnreachable, Attempt: func(n int, worker string) {
+			console.Notef("attempt %d of %s, on %s", n, id, worker)
+		}})
+		return foreground.ReportPartial(err)
 	}
-	_, err = client.Follow(c.Context, ref, f)
-	return foreground.ReportPartial(err)
+	if c.Bool("both") {
+		return console.WithLineWriters(&out.stdout, &out.stderr, follow)
+	}
+	return follow(&out.stdout, &out.stderr)
+}
+
+// A logOutput receives a task's two output streams.
+type logOutput struct{ stdout, stderr logStream }
+
+// A logStream forwards one output stream, and records whether the stream contained any data.
+type logStream struct {
+	w       io.Writer // io.Discard if the stream is not selected
+	written bool
+}
+
+func (s *logStream) Write(p []byte) (int, error) {
+	s.written = s.written || len(p) > 0
+	return s.w.Write(p)
+}
+
+// printLogs calls read, and prints the streams that the flags select. It adds a hint if it omitted
+// data on stderr, and either stdout was empty or the output goes to a terminal.
+func printLogs(c *cli.Context, read func(*logOutput) error) error {
+	out := logOutput{logStream{w: io.Discard}, logStream{w: io.Discard}}
+	err := withTail(c, func() error {
+		if !c.Bool("stderr") {
+			out.stdout.w = c.App.Writer
+		}
+		if c.Bool("stderr") || c.Bool("both") {
+			out.stderr.w = c.App.Writer
+		}
+		return read(&out)
+	})
+	if out.stderr.w == io.Discard && out.stderr.written && (!out.stdout.written || console.Width(c.App.Writer) > 0) {
+		console.Notef("hint: the task wrote to stderr; add --stderr or --both to print it")
+	}
+	return err
+}
+
+// stderrProbeTimeout limits the check for data on stderr, which is only needed for a hint.
+const stderrProbeTimeout = 2 * time.Second
+
+// copy calls read for each selected stream, even if an earlier stream is incomplete. If stdout is
+// empty and stderr is not selected, copy checks whether stderr contains data.
+func (o *logOutput) copy(ctx context.Context, read func(context.Context, submit.Stream, io.Writer) error) (err error) {
+	if o.stdout.w != io.Discard {
+		err = foreground.ReportPartial(read(ctx, submit.Stdout, &o.stdout))
+	}
+	if o.stderr.w != io.Discard {
+		return cmp.Or(err, foreground.ReportPartial(read(ctx, submit.Stderr, &o.stderr)))
+	}
+	if err == nil && !o.stdout.written && !o.stderr.written {
+		ctx, cancel := context.WithTimeout(ctx, stderrProbeTimeout)
+		defer cancel()
+		_ = read(ctx, submit.Stderr, &o.stderr)
+	}
+	return err
 }
 
 // maxTailBytes limits the size of a tailBuffer's result, because lines can be arbitrarily long.

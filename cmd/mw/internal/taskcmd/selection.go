@@ -88,7 +88,7 @@ func (s selector) run(c *cli.Context, onElements func(elementSelection) error, o
 // open connects to the queue and resolves the arguments or filters to tasks. The caller must close
 // the client.
 func (s selector) open(c *cli.Context) (selection, ops.Queue, error) {
-	if len(c.StringSlice("state")) == 0 && !c.IsSet("name") && !c.IsSet("queue") && !c.Bool("all") {
+	if !hasFilters(c) {
 		most := 0
 		if s.singleID {
 			most = 1
@@ -137,6 +137,11 @@ func (s selector) open(c *cli.Context) (selection, ops.Queue, error) {
 		return selection{}, nil, err
 	}
 	return selected, client, nil
+}
+
+// hasFilters reports whether the command line selects tasks by filter.
+func hasFilters(c *cli.Context) bool {
+	return len(c.StringSlice("state")) > 0 || c.IsSet("name") || c.IsSet("queue") || c.Bool("all")
 }
 
 // parseFilters builds a query from the flags of filterFlags. allowed lists the valid values of

@@ -25,24 +25,33 @@ func StatusCommand() *cli.Command {
 	sel := selector{singleID: true}
 	return &cli.Command{
 		Name:      "status",
-		Usage:     "show a task's details and attempts",
-		UsageText: "mw status [flags] ID\n   mw status [flags] --state STATE | --name NAME | --queue NAME | --all",
-		Description: `Shows the task's command and state, and the reason if it is blocked. For each
-attempt, it shows the worker, duration and outcome. The last attempt may still
-be running or waiting for a free slot. ID is 42, task-0000000042 or key=K.
+		Usage:     "summarize the cluster, or show a task's details and attempts",
+		UsageText: "mw status [flags]\n   mw status [flags] ID\n   mw status [flags] --state STATE | --name NAME | --queue NAME | --all",
+		Description: `Without arguments, summarizes the cluster: servers, masters, workers and backlog.
+The exit code is 0 even if there are warnings; "mw doctor" runs health checks.
+
+With an ID, shows the task's command and state, and the reason if it is blocked.
+For each attempt, it shows the worker, duration and outcome. The last attempt
+may still be running or waiting for a free slot. ID is 42, task-0000000042 or
+key=K.
 
 For a job array, it shows how many elements are done, failed, running and left.
 It also lists the most common failures (up to 100), grouped by exit code and
-last line of stderr. If a filter matches more than 20 tasks, they are summarized
-in the same way; JSON output always includes every task.
+last line of stderr. Lines that differ only in numbers form one group, shown
+with an example. If a filter matches more than 20 tasks, they are summarized in
+the same way; JSON output always includes every task.
 
 Examples:
+   mw status
    mw status 42
    mw status -o json task-0000000042 | jq .runs`,
 		Flags: slices.Concat([]cli.Flag{view.EnvFlag("include the values of environment variables"), &cli.BoolFlag{Name: "script", Usage: "print only the script that was submitted"}}, sel.flags(), cmdline.GlobalFlags()),
 		Action: func(c *cli.Context) error {
 			if err := cmdline.CheckOutput(c); err != nil {
 				return err
+			}
+			if !c.Args().Present() && !hasFilters(c) && !c.Bool("script") && cmdline.Global(c, "output") != "id" {
+				return connect.WithClient(c, func(client ops.Queue) error { return showCluster(c, client) })
 			}
 			return sel.run(c, func(e elementSelection) error { return e.status(c) }, func(client ops.Queue, selected selection) error {
 				if !selected.Matched {

@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"errors"
 	"fmt"
-	"maps"
 	"slices"
 	"strconv"
 	"strings"
@@ -68,33 +67,29 @@ func (d *statusSummary) add(t ops.Task) {
 		return
 	}
 	d.failed++
-	how, text := t.State, lastLine(string(t.Last.Stderr))
+	how, text := t.State, ops.LastLine(string(t.Last.Stderr))
 	if string(t.Last.Outcome) == t.State {
 		how = t.Last.How()
 	}
 	if text = array.Blank(cmp.Or(text, t.Last.Error), distinctiveWords(t.Spec)); t.Elements != nil {
 		text = view.CountsText(*t.Elements)
 	}
-	group := d.groups[how+"\n"+text]
+	key := ops.FailureKey(how, text)
+	group := d.groups[key]
 	if group == nil {
 		if len(d.groups) == maxGroupsTracked {
 			d.others++
 			return
 		}
 		group = &failureGroup{how: how, text: text}
-		d.groups[how+"\n"+text] = group
+		d.groups[key] = group
 	}
+	group.varies = group.varies || text != group.text
 	if group.count++; group.count <= maxExampleTasks {
 		group.ids = strings.TrimPrefix(group.ids+" "+t.ID.Short(), " ")
 	} else if group.count == maxExampleTasks+1 {
 		group.ids += " …"
 	}
-}
-
-// lastLine returns the last line that is not blank.
-func lastLine(text string) string {
-	text = strings.TrimSpace(text)
-	return text[strings.LastIndexAny(text, "\r\n")+1:]
 }
 
 // distinctiveWords returns the words that distinguish a command from similar commands, such as file
@@ -109,13 +104,7 @@ func distinctiveWords(s task.Spec) []string {
 
 func (d *statusSummary) print(c *cli.Context) error {
 	out := c.App.Writer
-	var parts []string
-	for _, state := range slices.SortedFunc(maps.Keys(d.states), func(a, b string) int {
-		return cmp.Or(cmp.Compare(d.states[b], d.states[a]), cmp.Compare(a, b))
-	}) {
-		parts = append(parts, fmt.Sprintf("%d %s", d.states[state], console.Abbreviate(state, 60)))
-	}
-	fmt.Fprintln(out, strings.Join(parts, ", "))
+	fmt.Fprintln(out, stateCountsText(d.states))
 	if d.failed == 0 {
 		return nil
 	}
@@ -204,10 +193,11 @@ func firstNames(text string, all bool) string {
 
 // A failureGroup is a set of tasks or elements that failed in the same way.
 type failureGroup struct {
-	count int
-	how   string
-	ids   string // first few IDs
-	text  string // last line of stderr
+	count  int
+	how    string
+	ids    string // first few IDs
+	text   string // last line of stderr
+	varies bool   // text is an example; other members have different numbers
 }
 
 // printFailures prints failure groups as a table. idHeading is the heading of the ID column.
@@ -221,6 +211,9 @@ func printFailures(c *cli.Context, idHeading string, rows []failureGroup) error 
 		Header: []string{"FAILED", "HOW", idHeading, "LAST LINE ON STDERR"},
 		Cells: func(r failureGroup) []string {
 			how := strings.TrimPrefix(strings.TrimPrefix(r.how, "failed with "), "failed by ")
+			if r.varies {
+				r.text = "e.g. " + r.text
+			}
 			return []string{strconv.Itoa(r.count), how, r.ids, console.Abbreviate(r.text, 400)}
 		},
 		Truncate: true,
@@ -231,15 +224,15 @@ func printFailures(c *cli.Context, idHeading string, rows []failureGroup) error 
 func printElementFailures(c *cli.Context, id task.ID, f *ops.Failures) error {
 	out := c.App.Writer
 	var rows []failureGroup
-	for _, group := range f.Ways {
-		rows = append(rows, failureGroup{group.Count, group.How, firstNames(firstRanges(group)), group.Text})
+	for _, group := range f.Groups {
+		rows = append(rows, failureGroup{group.Count, group.How, firstNames(firstRanges(group)), group.Text, group.Varies})
 	}
 	if err := printFailures(c, "ELEMENTS", rows); err != nil {
 		return err
 	}
 	fmt.Fprintln(out)
-	if f.Others > 0 {
-		fmt.Fprintf(out, "%d more failed for other reasons\n", f.Others)
+	if f.Ungrouped > 0 {
+		fmt.Fprintf(out, "%d more failed for other reasons\n", f.Ungrouped)
 	}
 	switch {
 	case f.Looked == 0:
@@ -248,8 +241,8 @@ func printElementFailures(c *cli.Context, id task.ID, f *ops.Failures) error {
 		fmt.Fprintf(out, "workers have records for only %d of the %d failed elements\n", f.Looked, f.Failed)
 	}
 	hint := fmt.Sprintf("\"mw retry %s.failed\" retries the failed elements", id.Short())
-	if len(f.Ways) > 1 {
-		if text, all := firstRanges(f.Ways[0]); all {
+	if len(f.Groups) > 1 {
+		if text, all := firstRanges(f.Groups[0]); all {
 			hint += fmt.Sprintf(", \"mw retry %s\" retries only the first group", text)
 		}
 	}

@@ -26,7 +26,7 @@ func TestSummaryGroupsSimilarFailures(t *testing.T) {
 		t.Errorf("states = %s, want %s", got, want)
 	}
 	for _, group := range d.groups {
-		if want := (failureGroup{10, "failed with exit code 1", "0 1 2 …", "convert: {}: bad header"}); *group != want {
+		if want := (failureGroup{10, "failed with exit code 1", "0 1 2 …", "convert: {}: bad header", false}); *group != want {
 			t.Errorf("%+v, want %+v", *group, want)
 		}
 	}

@@ -1,0 +1,145 @@
+package ops
+
+import (
+	"cmp"
+	"context"
+	"io"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/mwqueue/mw/internal/lazyregexp"
+	"github.com/mwqueue/mw/submit"
+	"github.com/mwqueue/mw/task"
+	"github.com/mwqueue/mw/task/array"
+)
+
+const (
+	// maxFailureGroups and maxFailureRanges limit the groups in a list, and the ranges in a group.
+	maxFailureGroups, maxFailureRanges = 100, 1000
+
+	// maxFailureLine is the number of bytes at the end of stderr that are searched for the last line.
+	maxFailureLine = 4096
+
+	// rareFailuresTimeout limits the time spent on downloading the output of failed elements.
+	rareFailuresTimeout = 3 * time.Second
+)
+
+// Failures groups the failed elements of an array by cause.
+type Failures struct {
+	Failed int            `json:"failed"` // The number of failed elements.
+	Looked int            `json:"looked"` // The number of failed elements that were examined.
+	Ways   []FailureGroup `json:"ways"`   // The 100 most common exact causes, in descending order.
+	Others int            `json:"others"` // The number of examined elements that are not in Ways.
+
+	Groups    []FailureGroup `json:"groups"`    // Like Ways, but causes with the same [FailureKey] are merged.
+	Ungrouped int            `json:"ungrouped"` // The number of examined elements that are not in Groups.
+}
+
+// A FailureGroup holds elements that failed in the same way.
+type FailureGroup struct {
+	Count    int      `json:"count"`
+	How      string   `json:"how"`
+	Exit     int      `json:"exit,omitempty"`
+	Text     string   `json:"text,omitempty"`   // The last line on stderr, with {} for the element's value.
+	Varies   bool     `json:"varies,omitempty"` // Text is an example; other elements printed different numbers.
+	Elements []string `json:"elements"`         // The first 1,000 ranges.
+}
+
+// numbers also matches {}, because an element's value may equal a number in its message.
+var numbers = lazyregexp.New(`0x[[:xdigit:]]+|-?\d+(\.\d+)?|\{\}`)
+
+// FailureKey returns the same key for failures whose messages differ only in numbers. how contains
+// the exit code or signal, and must match exactly.
+func FailureKey(how, text string) string { return how + "\n" + numbers().ReplaceAllString(text, "0") }
+
+// LastLine returns the last line that is not blank.
+func LastLine(text string) string {
+	text = strings.TrimSpace(text)
+	return text[strings.LastIndexAny(text, "\r\n")+1:]
+}
+
+// ElementFailures asks the workers why elements failed. If a worker cannot be reached, it returns
+// both a partial result and an error.
+func (d Direct) ElementFailures(ctx context.Context, id task.ID) (*Failures, error) {
+	a, err := d.Array(ctx, id)
+	if err != nil {
+		return nil, err
+	}
+	f, err := a.Failures(ctx)
+	view := func(w submit.Failure) FailureGroup {
+		return FailureGroup{Count: w.Count(), How: w.How, Exit: w.Exit, Text: w.Text, Elements: views(w.Elements[:min(len(w.Elements), maxFailureRanges)], newSelection(a).Name)}
+	}
+	v := &Failures{Failed: f.Failed, Looked: f.Looked, Others: f.Others, Ungrouped: f.Looked}
+	for _, w := range f.Ways {
+		v.Ways = append(v.Ways, view(w))
+	}
+	similar := make(map[string][]submit.Failure)
+	var keys []string // in order of appearance
+	for _, w := range slices.Concat(f.Ways, rareFailures(ctx, a, f)) {
+		key := FailureKey(w.How, w.Text)
+		if similar[key] == nil {
+			keys = append(keys, key)
+		}
+		similar[key] = append(similar[key], w)
+	}
+	v.Groups = views(keys, func(key string) FailureGroup {
+		merged, varies := similar[key][0], false
+		merged.Elements = nil
+		for _, w := range similar[key] {
+			merged.Elements, varies = append(merged.Elements, w.Elements...), varies || w.Text != merged.Text
+		}
+		merged.Elements = MergeRanges(merged.Elements)
+		g := view(merged)
+		g.Varies = varies
+		return g
+	})
+	slices.SortStableFunc(v.Groups, func(a, b FailureGroup) int { return b.Count - a.Count })
+	v.Groups = v.Groups[:min(len(v.Groups), maxFailureGroups)]
+	for _, g := range v.Groups {
+		v.Ungrouped -= g.Count
+	}
+	return v, err
+}
+
+// rareFailures returns the causes of up to f.Others failed elements that are not in f.Ways. If every
+// message has a different number, these are most of the failures. The causes come from the elements'
+// output. Elements that cannot be read in time are omitted, and so remain ungrouped.
+func rareFailures(ctx context.Context, a *submit.Array, f submit.Failures) (rare []submit.Failure) {
+	if f.Others == 0 {
+		return nil
+	}
+	ctx, cancel := context.WithTimeout(ctx, rareFailuresTimeout)
+	defer cancel()
+	progress, err := a.Progress(ctx)
+	if err != nil {
+		return nil
+	}
+	var listed []array.Range
+	for _, w := range f.Ways {
+		listed = append(listed, w.Elements...)
+	}
+	listed = MergeRanges(listed)
+	var wanted []array.Range
+	for r := range progress.Ranges(0, array.Letter.Failure) {
+		for at := r.First; at <= r.Last && len(wanted) < f.Others; at++ {
+			for len(listed) > 0 && listed[0].Last < at {
+				listed = listed[1:]
+			}
+			if len(listed) == 0 || at < listed[0].First {
+				wanted = append(wanted, array.Range{First: at, Last: at})
+			}
+		}
+	}
+	_, _ = a.Outputs(ctx, MergeRanges(wanted), func(e submit.Element, _, stderr io.Reader) error {
+		_, skipErr := io.CopyN(io.Discard, stderr, max(0, e.StderrBytes-maxFailureLine))
+		tail, readErr := io.ReadAll(stderr)
+		value, err := a.Value(ctx, e.Position)
+		if err = cmp.Or(skipErr, readErr, err); err == nil {
+			text := array.Unfill(cmp.Or(LastLine(string(tail)), e.Error), *a.Spec.Array, e.Position, value)
+			rare = append(rare, submit.Failure{How: e.How(), Exit: e.Exit, Text: text, Elements: []array.Range{{First: e.Position, Last: e.Position}}})
+		}
+		return err
+	})
+	return rare
+}

@@ -1,0 +1,76 @@
+package ops
+
+import (
+	"context"
+	"fmt"
+	"strconv"
+	"strings"
+	"sync"
+	"time"
+
+	"github.com/mwqueue/mw/internal/fourletter"
+)
+
+// serverTimeout limits the duration of one four-letter command.
+const serverTimeout = 2 * time.Second
+
+// A Server is the view of a coordination server. Its JSON form is the released output of /page/service.
+type Server struct {
+	Server   string `json:"server"`
+	State    string `json:"state"`            // A mode such as "leader", "down", or "up" if srvr is disabled.
+	Behind   *int64 `json:"behind,omitempty"` // The number of transactions by which the server lags behind the leader.
+	Sessions string `json:"sessions,omitempty"`
+	Clients  string `json:"clients,omitempty"`
+	Znodes   string `json:"znodes,omitempty"`
+	Bytes    string `json:"bytes,omitempty"`
+	Version  string `json:"version,omitempty"`
+	Error    string `json:"error,omitempty"`
+
+	zxid int64
+}
+
+// Servers queries the status of each configured coordination server.
+func (d Direct) Servers(ctx context.Context) ([]Server, error) {
+	rows := make([]Server, len(d.Coordinator.Servers))
+	var wg sync.WaitGroup
+	for i, addr := range d.Coordinator.Servers {
+		wg.Go(func() { rows[i] = d.serverStatus(ctx, addr) })
+	}
+	wg.Wait()
+	for _, leader := range rows {
+		if leader.State != "leader" {
+			continue
+		}
+		for i := range rows {
+			if rows[i].zxid>>32 == leader.zxid>>32 { // Zxid counters are comparable only within one epoch.
+				rows[i].Behind = new(max(0, leader.zxid-rows[i].zxid))
+			}
+		}
+	}
+	return rows, nil
+}
+
+func (d Direct) serverStatus(ctx context.Context, addr string) Server {
+	row := Server{Server: addr, State: "down"}
+	words := fourletter.Client{Dial: d.Coordinator.Dial, Timeout: serverTimeout}
+	srvr, err := words.Send(ctx, addr, "srvr")
+	if err != nil {
+		row.Error = err.Error()
+		return row
+	}
+	if strings.Contains(srvr, "not in the whitelist") {
+		row.State = "up"
+		return row
+	}
+	fields := fourletter.Fields(srvr)
+	if fields["Mode"] == "" {
+		row.Error = fmt.Sprintf("%.100s", strings.TrimSpace(srvr))
+		return row
+	}
+	row.State, row.Clients, row.Znodes, row.Version = fields["Mode"], fields["Connections"], fields["Node count"], fields["Zookeeper version"]
+	row.zxid, _ = strconv.ParseInt(strings.TrimPrefix(fields["Zxid"], "0x"), 16, 64)
+	mntr, _ := words.Send(ctx, addr, "mntr") // The server may have mntr disabled.
+	fields = fourletter.Fields(mntr)
+	row.Sessions, row.Bytes = fields["zk_global_sessions"], fields["zk_approximate_data_size"]
+	return row
+}

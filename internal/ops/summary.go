@@ -1,0 +1,128 @@
+package ops
+
+import (
+	"context"
+	"fmt"
+	"sync"
+	"time"
+)
+
+// A Summary is a short report on the whole cluster. Its JSON form is the output of "mw status".
+type Summary struct {
+	Servers  []Server      `json:"servers"`
+	Master   MasterSummary `json:"master"`
+	Workers  WorkerSummary `json:"workers"`
+	Backlog  Backlog       `json:"backlog"`
+	Warnings []string      `json:"warnings"`
+}
+
+// A MasterSummary describes the active master and its standbys.
+type MasterSummary struct {
+	Active   bool   `json:"active"`
+	Addr     string `json:"addr,omitempty"`
+	Standbys *int   `json:"standbys,omitempty"` // The number of connected standbys, or nil if unknown.
+}
+
+// A WorkerSummary counts the workers and their assignments.
+type WorkerSummary struct {
+	States   map[string]int `json:"states"`   // The number of workers in each state.
+	Slots    int            `json:"slots"`    // The slots of the workers that accept tasks.
+	Assigned int            `json:"assigned"` // Assigned tasks and ranges of array elements.
+}
+
+// A Backlog counts the unfinished tasks that are not assigned. An array counts as one task.
+type Backlog struct {
+	// Counted is true if the master provided the counts. Otherwise only Waiting is set. It is then a
+	// lower bound, and includes the tasks of the other categories.
+	Counted   bool `json:"counted"`
+	Waiting   int  `json:"waiting"`
+	Scheduled int  `json:"scheduled"` // Tasks that wait for a start time or a retry backoff.
+	Blocked   int  `json:"blocked"`   // Tasks that wait for dependencies.
+	Held      int  `json:"held"`
+
+	// MinElements is a lower bound on the number of unfinished array elements. It covers the arrays
+	// that are assigned or among the newest tasks.
+	MinElements int `json:"min_elements"`
+}
+
+// masterTimeout limits the query for the master's task counts.
+const masterTimeout = 2 * time.Second
+
+// Summary reports the state of the cluster. Its cost does not depend on the number of waiting tasks.
+// An unreachable server or master causes a warning, not an error.
+func (d Direct) Summary(ctx context.Context) (Summary, error) {
+	s := Summary{Workers: WorkerSummary{States: make(map[string]int)}, Warnings: []string{}}
+	var wg sync.WaitGroup
+	wg.Go(func() { s.Servers, _ = d.Servers(ctx) }) // Each server has its own error field.
+	o, err := d.Monitor()(ctx)
+	if s.Master.Active = o.Leads; o.Leads {
+		wg.Go(func() { s.Master.Standbys = d.AskMaster(ctx).Watchers })
+		d.readBacklog(ctx, &s)
+	}
+	wg.Wait()
+	if err != nil {
+		return s, err
+	}
+	for _, t := range o.Tasks {
+		if !s.Backlog.Counted && t.Group == GroupWaiting {
+			s.Backlog.Waiting++
+		}
+		switch a := t.Spec.Array; {
+		case a == nil || !t.Ended.IsZero():
+		case t.Elements != nil:
+			s.Backlog.MinElements += t.Elements.Left
+		case !a.Chosen: // No element has finished yet.
+			s.Backlog.MinElements += a.Count
+		}
+	}
+	for _, w := range o.Workers {
+		s.Workers.States[w.State]++
+		s.Workers.Assigned += len(w.Tasks)
+		if w.State == WorkerAlive {
+			s.Workers.Slots += w.Slots
+		}
+	}
+	s.addWarnings(o.Queues)
+	return s, ctx.Err()
+}
+
+// readBacklog fills in the active master's address and task counts.
+func (d Direct) readBacklog(ctx context.Context, s *Summary) {
+	ctx, cancel := context.WithTimeout(ctx, masterTimeout)
+	defer cancel()
+	var view struct { // A subset of master.View.
+		Role, Addr string
+		Tasks      struct{ Waiting, Moving, Parked, Delayed, Behind, Held int }
+	}
+	if err := d.ReadBoard(ctx, &view); err != nil || view.Role != "leading" {
+		s.warnf(`cannot get the task counts from the master; "mw doctor" checks the connection`)
+		return
+	}
+	t := view.Tasks
+	s.Master.Addr = view.Addr
+	s.Backlog = Backlog{Counted: true, Waiting: t.Waiting + t.Moving + t.Parked, Scheduled: t.Delayed, Blocked: t.Behind, Held: t.Held}
+}
+
+// addWarnings reports unavailable servers and the conditions that prevent tasks from starting.
+func (s *Summary) addWarnings(queues []QueueInfo) {
+	for _, server := range s.Servers {
+		if server.Error != "" {
+			s.warnf("server %s: %s", server.Server, server.Error)
+		}
+	}
+	if !s.Master.Active {
+		s.warnf(`no master is active, so tasks are not assigned; start one with "mw master"`)
+	}
+	if s.Workers.States[WorkerAlive] == 0 {
+		s.warnf(`no worker accepts tasks; start one with "mw worker"`)
+	}
+	for _, q := range queues {
+		if q.Paused {
+			s.warnf(`queue %s is paused; resume it with "mw queue resume %[1]s"`, q.Name)
+		}
+	}
+}
+
+func (s *Summary) warnf(format string, args ...any) {
+	s.Warnings = append(s.Warnings, fmt.Sprintf(format, args...))
+}
