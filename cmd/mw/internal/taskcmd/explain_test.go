@@ -44,7 +44,7 @@ w1-0a0a0a0a  has free capacity
 `},
 		{submit.Task{State: submit.StateHeld}, -1, nil, `id     task-0000000042
 state  held
-why    the task is held until somebody releases it (mw release 42)
+why    the task is held and does not start until it is released (mw release 42)
 
 w1-0a0a0a0a  has free capacity
 `},

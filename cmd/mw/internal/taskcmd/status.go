@@ -27,7 +27,7 @@ func StatusCommand() *cli.Command {
 		Name:      "status",
 		Usage:     "summarize the cluster, or show a task's details and attempts",
 		UsageText: "mw status [flags]\n   mw status [flags] ID\n   mw status [flags] --state STATE | --name NAME | --queue NAME | --all",
-		Description: `Without arguments, summarizes the cluster: servers, masters, workers and backlog.
+		Description: `Without arguments, summarizes the servers, masters, workers and backlog.
 The exit code is 0 even if there are warnings; "mw doctor" runs health checks.
 
 With an ID, shows the task's command and state, and the reason if it is blocked.
