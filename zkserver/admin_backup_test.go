@@ -400,7 +400,7 @@ func TestInterruptedRestoreIsDetected(t *testing.T) {
 	if err := os.Rename(filepath.Join(dir, "whole"), filepath.Join(dir, ".part-1")); err != nil {
 		t.Fatal(err)
 	}
-	if err := zkserver.Import(dir, tree.New()); err == nil || !strings.Contains(err.Error(), "broken off") {
+	if err := zkserver.Import(dir, tree.New()); err == nil || !strings.Contains(err.Error(), "was interrupted") {
 		t.Errorf("restore: %v", err)
 	}
 	if _, err := zkserver.Open(zkserver.Config{Dir: dir}); err == nil {

@@ -63,18 +63,18 @@ func TestMemberWithInvalidCertificateIsRejected(t *testing.T) {
 	ours, theirs := certstest.NewIssuer(t, "ours"), certstest.NewIssuer(t, "theirs")
 	name := func(s string) pkix.Name { return pkix.Name{CommonName: s} }
 	tests := []struct {
-		name  string
-		wrong []byte // member 3's certificate, or nil
-		plain bool   // member 3 does not use TLS
-		says  []string
-		hears []string
+		name        string
+		wrong       []byte // member 3's certificate, or nil
+		plain       bool   // member 3 does not use TLS
+		wantOthers  []string
+		wantMember3 []string
 	}{
-		{"none", nil, true, []string{"connection refused", "member 3: it does not speak TLS"}, []string{"member refuses this one", "it does not speak TLS"}},
-		{"from another CA", issue(t, theirs, name("zk3")), false, []string{"connection refused", "member 3: its certificate, of CN=zk3, is no good", "unknown authority"}, []string{"member refuses this one", "CN=zk3"}},
-		{"for another host", issueFor(t, ours, name("zk9"), net.IPv4(10, 0, 0, 9)), false, []string{"connection refused", "member 3: its certificate, of CN=zk9, is no good", "127.0.0.1"}, []string{"member refuses this one", "CN=zk9"}},
+		{"none", nil, true, []string{"connection refused", "member 3: it does not use TLS"}, []string{"member refused the connection", "it does not use TLS"}},
+		{"from another CA", issue(t, theirs, name("zk3")), false, []string{"connection refused", "member 3: its certificate (CN=zk3) is invalid", "unknown authority"}, []string{"member refused the connection", "CN=zk3"}},
+		{"for another host", issueFor(t, ours, name("zk9"), net.IPv4(10, 0, 0, 9)), false, []string{"connection refused", "member 3: its certificate (CN=zk9) is invalid", "127.0.0.1"}, []string{"member refused the connection", "CN=zk9"}},
 		{"for servers only", certstest.PEM(t, ours.Issue(t, x509.Certificate{
 			Subject: name("zk3"), IPAddresses: []net.IP{net.IPv4(127, 0, 0, 1)}, ExtKeyUsage: []x509.ExtKeyUsage{x509.ExtKeyUsageServerAuth},
-		})), false, []string{"connection refused", "member 3: its certificate, of CN=zk3, is no good", "key usage"}, []string{"member refuses this one", "CN=zk3"}},
+		})), false, []string{"connection refused", "member 3: its certificate (CN=zk3) is invalid", "key usage"}, []string{"member refused the connection", "CN=zk3"}},
 	}
 	for _, tt := range tests {
 		t.Run(tt.name, func(t *testing.T) {
@@ -96,8 +96,8 @@ func TestMemberWithInvalidCertificateIsRejected(t *testing.T) {
 			})
 			logs[0].wait(t, "serving clients")
 			logs[1].wait(t, "serving clients")
-			logs[0].wait(t, tt.says...)
-			logs[2].wait(t, append(tt.hears, `"member":1`)...)
+			logs[0].wait(t, tt.wantOthers...)
+			logs[2].wait(t, append(tt.wantMember3, `"member":1`)...)
 			logs[0].wait(t, "member not reached", `"member":3`)
 			if tt.plain {
 				return

@@ -169,7 +169,7 @@ func TestInvalidTLSFileErrorsSuggestRemedy(t *testing.T) {
 	}{
 		{"no file", zkserver.TLS{Cert: dir + "/none", Key: good}, "none: no such file"},
 		{"key store", zkserver.TLS{Cert: good, Key: writeFile(t, dir, "a.jks", []byte("\xfe\xed\xfe\xed\x00"))}, "it is a Java key store, must be PEM: keytool"},
-		{"password", zkserver.TLS{Cert: good, Key: writeFile(t, dir, "locked.pem", locked)}, "has a password: take it off with openssl pkey"},
+		{"password", zkserver.TLS{Cert: good, Key: writeFile(t, dir, "locked.pem", locked)}, "has a password: remove it with openssl pkey"},
 		{"CA", zkserver.TLS{Cert: good, Key: good, CA: writeFile(t, dir, "ca.p12", []byte("0\x82")), ClientAuth: tls.RequireAndVerifyClientCert}, "it is DER or PKCS12, must be PEM"},
 		{"another's key", zkserver.TLS{Cert: writeFile(t, dir, "ca.pem", ca.PEM()), Key: good}, "private key does not match"},
 		{"no CA", zkserver.TLS{Cert: good, Key: good, ClientAuth: tls.RequireAndVerifyClientCert}, "needs a CA"},

@@ -355,7 +355,7 @@ func TestInteropListsThatDifferChangeNothing(t *testing.T) {
 		e.edit(four, []int{1})
 		e.edit([]int{1, 2, 3, 5}, []int{2})
 		e.restart(1, 2)
-		awaitLog(t, e, "members were started with different new lists", 1, 2, 3)
+		awaitLog(t, e, "members were started with different edited lists", 1, 2, 3)
 		e.awaitVoters(3, 0)
 	})
 	t.Run("a reconfig that the files do not know of", func(t *testing.T) {

@@ -146,7 +146,7 @@ func TestUnsupportedCapabilityFailsTask(t *testing.T) {
 	strange := s.submit(simTask{requires: []string{"a", "time travel"}})
 	s.untilIdle()
 	s.wantStatus(t, strange, "failed")
-	if got := s.tasks[strange].attempts; len(got) != 1 || !strings.Contains(got[0], `"time travel", which the master does not know`) {
+	if got := s.tasks[strange].attempts; len(got) != 1 || !strings.Contains(got[0], `"time travel", which the master does not support`) {
 		t.Errorf("attempts = %q, want one attempt with the reason", got)
 	}
 }

@@ -47,7 +47,7 @@ func hasTrailingHelp(c *cli.Command, before, arguments []string) bool {
 	case c.Name == "each":
 		return !slices.ContainsFunc(rest, func(word string) bool { return strings.HasPrefix(word, ":::") })
 	}
-	return true // these commands accept a program only after "--"
+	return true // to pass --help to the program, put the program after "--"
 }
 
 func isHelp(word string) bool { return word == "--help" || word == "-h" }

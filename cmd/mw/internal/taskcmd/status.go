@@ -83,7 +83,7 @@ func showStatus(c *cli.Context, client ops.Queue, selected selection, id task.ID
 	if script {
 		return printScript(c, t.Task)
 	}
-	if selected.Matched && t.Group != ops.GroupDone { // The listing has already found the retry.
+	if selected.Matched && !t.Ended.IsZero() && t.Group != ops.GroupDone { // The listing has already found the retry.
 		t.RetriedAs = selected.retried[id]
 	}
 	failures, err := findFailures(c, client, t.Task)
