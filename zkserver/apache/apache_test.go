@@ -93,8 +93,8 @@ func TestStateRoundTripsThroughTree(t *testing.T) {
 	}
 }
 
-// copyOf copies the golden files to a new directory, and applies change to the named file. If
-// change returns nil, the file is omitted.
+// copyOf copies the golden files to a new directory, and passes the named file's content through
+// the change function. If that function returns nil, the file is omitted.
 func copyOf(t *testing.T, name string, change func([]byte) []byte) string {
 	t.Helper()
 	dir := t.TempDir()

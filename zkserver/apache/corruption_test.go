@@ -66,8 +66,8 @@ func offsets(log []byte) []int {
 	return at
 }
 
-// Corruption in the middle of a log can look like its end, although the following transactions were
-// acknowledged.
+// Corruption in the middle of a log can look like the end of the log. Read must warn, because the
+// transactions after the corruption were acknowledged.
 func TestSkippedTransactionsProduceWarning(t *testing.T) {
 	log, err := os.ReadFile(filepath.Join(golden, "version-2", "log.1"))
 	if err != nil {
@@ -129,7 +129,8 @@ func TestFallsBackToOlderSnapshot(t *testing.T) {
 	}
 }
 
-// A member that received a snapshot from the leader has no log of the transactions in it.
+// The log may end before the corrupt snapshot's zxid, because a member that receives a snapshot
+// from the leader does not log the snapshot's transactions.
 func TestNoFallbackIfLogDoesNotReachCorruptSnapshot(t *testing.T) {
 	for _, name := range []string{"snapshot.c", "snapshot.200000000"} {
 		dir := copyOf(t, "", nil)

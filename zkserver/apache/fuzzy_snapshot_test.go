@@ -13,9 +13,9 @@ import (
 	"github.com/mwqueue/mw/zkserver/wire"
 )
 
-// fuzzyDir returns a directory with a fuzzy snapshot that started before the golden transactions
-// and ended after them. The snapshot's ACL table therefore lacks the ACL of /q. If log is true, the
-// directory also has the golden log, which creates /q.
+// fuzzyDir returns a directory with a fuzzy snapshot that started before the golden log's
+// transactions and ended after them. The snapshot's ACL table therefore lacks the ACL of /q. If the
+// log parameter is true, the directory also has the golden log, which creates /q.
 func fuzzyDir(t *testing.T, log bool) string {
 	t.Helper()
 	s, err := Read("testdata", "")

@@ -159,8 +159,8 @@ func checkSequences(t *testing.T, c *client.Client) {
 	}
 }
 
-// readTree reads the whole tree, except for /zookeeper and for /x0, whose ephemeral child is not
-// migrated.
+// readTree reads the whole tree except for /zookeeper and /x0. It skips /x0 because that znode has
+// an ephemeral child, which is not migrated.
 func readTree(t *testing.T, c *client.Client) map[string]znodeView {
 	t.Helper()
 	paths := []string{"/"}
@@ -267,8 +267,8 @@ func TestInteropExportPreservesLastZxid(t *testing.T) {
 	}
 }
 
-// accepts reports whether a server gives a session to a client that has seen a
-// zxid.
+// accepts reports whether the server at addr grants a session to a client whose last seen zxid is
+// the seen parameter.
 func accepts(t *testing.T, addr string, seen int64) bool {
 	t.Helper()
 	nc, err := net.Dial("tcp", addr)

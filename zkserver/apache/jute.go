@@ -11,8 +11,9 @@ import (
 	"github.com/mwqueue/mw/zkserver/wire"
 )
 
-// maxBuffer limits the length of a buffer or string. It is generous, because few installations
-// raise jute.maxbuffer above a few MiB, and large buffers are allocated only as data arrives.
+// maxBuffer limits the length of a buffer or string. Few installations raise jute.maxbuffer above a
+// few MiB, so the limit is generous. A high limit is safe, because a large buffer is allocated only
+// as its data arrives.
 const maxBuffer = 1 << 30
 
 // A stream reads jute records and computes their checksum. After the first error, all reads return

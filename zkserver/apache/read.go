@@ -81,8 +81,8 @@ func ReadSnapshot(dataDir string) (*State, error) {
 
 // finish validates the state after the snapshot and the logs have been read.
 func (s *State) finish() (*State, error) {
-	// A fuzzy snapshot may include changes that are newer than the zxid in its name. Without their
-	// log, only the znodes reveal this.
+	// A fuzzy snapshot may include changes that are newer than the zxid in its file name. If the
+	// log lacks those changes, their zxids appear only in the znodes.
 	for _, z := range s.Znodes {
 		s.Zxid = max(s.Zxid, z.Czxid, z.Mzxid, z.Pzxid)
 	}
@@ -91,8 +91,8 @@ func (s *State) finish() (*State, error) {
 }
 
 // readNewestSnapshot reads the newest valid snapshot. The state's zxid comes from the file name,
-// although parts of the state may be newer. skipped holds the errors of newer, corrupt snapshots by
-// zxid.
+// although parts of the state may be newer. If newer snapshots are corrupt, the skipped result maps
+// their zxids to their errors.
 func readNewestSnapshot(snapshots, logs []file) (state *State, skipped map[int64]error, err error) {
 	var bad []error
 	skipped = make(map[int64]error)
@@ -120,9 +120,10 @@ func readNewestSnapshot(snapshots, logs []file) (state *State, skipped map[int64
 	return empty(), nil, nil
 }
 
-// readLogs applies the transactions that follow the snapshot. The log must reach the zxid of each
-// corrupt snapshot in skipped. It may not: a member that received a snapshot from the leader has no
-// log of the transactions in it.
+// readLogs applies the transactions that follow the snapshot. The skipped parameter lists newer
+// snapshots that are corrupt, and readLogs fails unless the log contains the transactions up to
+// each of their zxids. Those transactions can be missing, because a member that receives a snapshot
+// from the leader does not log the snapshot's transactions.
 func (s *State) readLogs(logs []file, skipped map[int64]error) error {
 	snapshot := s.Zxid
 	first := 0
@@ -149,8 +150,8 @@ func (s *State) readLogs(logs []file, skipped map[int64]error) error {
 	return nil
 }
 
-// unreachedSnapshotError returns an error for the oldest of the corrupt snapshots that the log did
-// not reach, or nil if damaged is empty.
+// unreachedSnapshotError returns an error for the oldest snapshot in the damaged map, or nil if the
+// map is empty. The map holds the corrupt snapshots that are newer than the end of the log.
 func unreachedSnapshotError(damaged map[int64]error) error {
 	if len(damaged) == 0 {
 		return nil

@@ -18,8 +18,8 @@ type logReader struct {
 	*replayer
 	last      int64           // the newest zxid in the log or the snapshot
 	end       int64           // the newest zxid in the log
-	broken    string          // describes a break in a file since the last transaction, or ""
-	unreached map[int64]error // errors of corrupt snapshots whose zxid the log has not reached yet
+	broken    string          // describes where a log file broke off after the last transaction read, or ""
+	unreached map[int64]error // errors of the corrupt snapshots that are newer than the log read so far, by zxid
 }
 
 // readLog applies the transactions of a log file that are newer than the state. The last
@@ -60,10 +60,11 @@ func (f *logReader) readFrom(r io.ReadSeeker, path string) error {
 	return fmt.Errorf("%w: %s: offset %d: %w", ErrDamaged, path, s.off, s.err)
 }
 
-// warnSkippedTail adds a warning about the data that is skipped after a log breaks off at offset
-// start. cut is true for a truncated transaction, and false for a run of zeros. A break is not an
-// error, even if complete transactions follow. A power failure can leave such a file, and Apache
-// ZooKeeper also stops reading the file at the break (FileTxnIterator.next).
+// warnSkippedTail adds a warning that the rest of a log file, from the start offset onward, is
+// skipped. The cut parameter is true if the log breaks off with a truncated transaction, and false
+// if it breaks off with a run of zeros. Such a break is not an error, even if complete transactions
+// follow. A power failure can leave such a file, and Apache ZooKeeper also stops reading the file
+// at the break (FileTxnIterator.next).
 func (f *logReader) warnSkippedTail(r io.ReadSeeker, path string, start int64, cut bool) error {
 	if _, err := r.Seek(start, io.SeekStart); err != nil {
 		return err
@@ -90,7 +91,7 @@ func (f *logReader) warnSkippedTail(r io.ReadSeeker, path string, start int64, c
 // lastZxidIn returns the zxid of the last byte sequence in b that is framed like a transaction, or
 // 0. It verifies no checksums, so it runs in linear time on any input.
 func lastZxidIn(b []byte) (zxid int64) {
-	const head, zxidAt, least = 8 + 4, 8 + 4, 8 + 4 + 8 + 8 + 4 // see doc.go
+	const head, zxidAt, least = 8 + 4, 8 + 4, 8 + 4 + 8 + 8 + 4 // sizes and offsets from the log format in doc.go
 	for ; len(b) > head+least; b = b[1:] {
 		sum, size := binary.BigEndian.Uint64(b), uint64(binary.BigEndian.Uint32(b[8:]))
 		if sum == 0 || sum > math.MaxUint32 || size < least || head+size >= uint64(len(b)) || b[head+size] != 'B' {
@@ -102,8 +103,8 @@ func lastZxidIn(b []byte) (zxid int64) {
 	return zxid
 }
 
-// transaction reads one transaction record. It returns nil without setting s.err at the end of the
-// log, which is the end of the file or the start of the zero padding.
+// transaction reads one transaction record. At the end of the log, it returns nil and does not set
+// s.err. The log ends at the end of the file or at the start of the zero padding.
 func (s *stream) transaction() []byte {
 	if _, err := s.r.Peek(1); err == io.EOF {
 		return nil

@@ -92,8 +92,8 @@ func (s *stream) znode(state *State, path string, acls map[int64][]wire.ACL) {
 	if path == "" {
 		z.Path = "/"
 	}
-	// The ACL table is written before the znodes. A znode that was created in between may have an
-	// ACL number that the table lacks.
+	// The ACL table is written before the znodes. A znode that was created after the table was
+	// written may have an ACL number that the table lacks.
 	var known bool
 	z.ACL, known = acls[number]
 	z.noACL = !known

@@ -103,7 +103,7 @@ func (s *replayer) apply(h txnHeader, d *wire.Decoder) {
 		s.Sessions[h.session] = d.Int32()
 	case wire.OpCloseSession:
 		s.closeSession(h)
-	case wire.OpCheck, wire.OpError: // a check or a failed transaction has a zxid, but no effect
+	case wire.OpCheck, wire.OpError: // a version check or a failed transaction has a zxid, but no effect
 	default:
 		s.unknown = h.op
 	}
@@ -120,7 +120,8 @@ func created(h txnHeader, d *wire.Decoder) *Znode {
 // the snapshot has newer values.
 func (s *replayer) create(z *Znode, creates int32, d *wire.Decoder) {
 	parent := s.Znodes[parentOf(z.Path)]
-	if d.Err() != nil || parent == nil || z.Path == "/" { // the parent was deleted before the snapshot reached it
+	// The parent was deleted before the server could write it to the snapshot.
+	if d.Err() != nil || parent == nil || z.Path == "/" {
 		return
 	}
 	if creates == -1 {
@@ -184,8 +185,8 @@ func (s *replayer) applyMulti(h txnHeader, d *wire.Decoder) {
 	}
 }
 
-// closeSession deletes a session and its ephemeral znodes. It finds them in the state, because the
-// log does not always list them.
+// closeSession deletes a session and its ephemeral znodes. It looks up the znodes in the state,
+// because the log does not always list them.
 func (s *replayer) closeSession(h txnHeader) {
 	for path := range s.owned[h.session] {
 		s.remove(path, h.zxid)

@@ -16,12 +16,12 @@ import (
 // offset.
 var ErrDamaged = errors.New("apache: damaged")
 
-// A State is the tree at one zxid.
+// A State is the znode tree and the sessions at one zxid.
 type State struct {
 	Zxid   int64
 	Znodes map[string]*Znode // by path; "/" is the root
 
-	// Sessions has the timeouts in milliseconds of the sessions alive at Zxid.
+	// Sessions maps the ID of each session that is alive at Zxid to its timeout in milliseconds.
 	Sessions map[int64]int32
 
 	// Warnings describes the data that was skipped, with one line per warning.
@@ -37,7 +37,7 @@ type Znode struct {
 	Czxid, Mzxid, Pzxid int64
 	Ctime, Mtime        int64 // milliseconds since 1970
 	Version, Aversion   int32
-	Creates             int32 // children ever created: the next sequential suffix
+	Creates             int32 // number of children ever created, which is the next sequential suffix
 
 	Lifetime Lifetime
 	Session  int64 // the owner of an ephemeral znode
@@ -56,7 +56,8 @@ const (
 	TTL                 // removed when it has no children and its TTL has passed since the last write
 )
 
-// The stored owner field also encodes the lifetime (EphemeralType.java).
+// In Apache ZooKeeper's files, a znode's owner field also encodes its lifetime
+// (EphemeralType.java).
 const (
 	containerOwner = -1 << 63
 	ttlMark        = 0xff00 << 48
@@ -109,8 +110,8 @@ func openACL() []wire.ACL {
 	return []wire.ACL{{Perms: wire.PermAll, Scheme: "world", ID: "anyone"}}
 }
 
-// DropEphemerals removes the sessions, which another server cannot resume, and their ephemeral
-// znodes. The parents' create counters do not change.
+// DropEphemerals removes all sessions and their ephemeral znodes, because another server cannot
+// resume the sessions. The parents' create counters do not change.
 func (s *State) DropEphemerals() (dropped int) {
 	for path, z := range s.Znodes {
 		if z.Lifetime == Ephemeral {
@@ -132,7 +133,7 @@ func (s *State) check() error {
 	return nil
 }
 
-// checkACLs returns an error unless the log had the ACLs that the snapshot lacked.
+// checkACLs returns an error if a znode's ACL was in neither the snapshot nor the log.
 func (s *State) checkACLs() error {
 	for path, z := range s.Znodes {
 		if z.noACL {
@@ -182,7 +183,8 @@ func (s *State) records() iter.Seq[tree.Record] {
 	return func(yield func(tree.Record) bool) {
 		for _, z := range s.Znodes {
 			r := tree.Record{
-				Path: z.Path, Data: z.Data, Mode: modes[z.Lifetime], Owner: z.Session + z.TTL, // at most one of them is nonzero
+				// At most one of Session and TTL is nonzero.
+				Path: z.Path, Data: z.Data, Mode: modes[z.Lifetime], Owner: z.Session + z.TTL,
 				Czxid: z.Czxid, Mzxid: z.Mzxid, Pzxid: z.Pzxid, Ctime: z.Ctime, Mtime: z.Mtime,
 				Version: z.Version, Aversion: z.Aversion, Creates: z.Creates,
 			}
@@ -197,8 +199,9 @@ func (s *State) records() iter.Seq[tree.Record] {
 }
 
 // FromTree converts a tree to a State without sessions. The tree must not change while the state is
-// in use. zxid is the server's last zxid, which can be newer than the tree's. It must be preserved,
-// because a server rejects clients that have seen a newer zxid than its own.
+// in use. The zxid parameter is the server's last zxid, which can be newer than the tree's last
+// zxid. The State must keep that zxid, because a server rejects clients that have seen a newer zxid
+// than its own.
 func FromTree(t *tree.Tree, zxid int64) *State {
 	s := newState()
 	s.Zxid = max(zxid, t.LastZxid())

@@ -64,8 +64,8 @@ func writeFile(name string, fill func(io.Writer) error) error {
 	return errors.Join(d.Sync(), d.Close())
 }
 
-// writeLogHeader writes only the header of a log file. Apache ZooKeeper reads such a file as an
-// empty log (FileTxnIterator.next).
+// writeLogHeader writes a log file that consists of only a header. Apache ZooKeeper reads such a
+// file as an empty log (FileTxnIterator.next).
 func writeLogHeader(w io.Writer) error {
 	_, err := w.Write(fileHeader(logMagic))
 	return err
@@ -104,8 +104,8 @@ func writeSnapshot(dst io.Writer, s *State) error {
 	return err
 }
 
-// appendACLs numbers the distinct ACLs from 1 and appends the ACL table. It returns the numbers by
-// aclKey.
+// appendACLs numbers the distinct ACLs from 1 and appends the ACL table to b. It returns a map from
+// each ACL's aclKey to its number.
 func appendACLs(b []byte, s *State) (map[string]int64, []byte) {
 	numbers := map[string]int64{}
 	var lists []byte

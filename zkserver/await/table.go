@@ -11,13 +11,13 @@ type Await struct {
 	ID
 	When  Condition
 	Path  string
-	Zxid  int64  // only changes after this zxid count
+	Zxid  int64  // changes up to and including this zxid are ignored
 	Reads []byte // the encoded read requests; opaque to the table
 }
 
 func (a *Await) size() int { return len(a.Path) + len(a.Reads) }
 
-// A Condition is the event that an await waits for. Its values equal the protocol's.
+// A Condition is the event that an await waits for. Its values are those of the wire protocol.
 type Condition int32
 
 const (
@@ -37,7 +37,7 @@ type State struct {
 	Mzxid  int64 // zxid of the last data write
 	Pzxid  int64 // zxid of the last child create or delete
 
-	By uint32 // the connection whose write caused this state, or 0 if it is not on this server
+	By uint32 // ID of the connection whose write caused this state; 0 if the write came through another server
 }
 
 // Holds reports whether the await's condition is true when its znode is in state s.
@@ -55,13 +55,13 @@ func (a *Await) Holds(s State) bool {
 	return s.Pzxid > a.Zxid
 }
 
-// A Table has the awaits of all connections.
+// A Table holds the pending awaits of all connections.
 type Table struct {
 	byPath map[string]*entry // the oldest await on each path
 	byConn map[uint32]*conn
 	awaits int
 	bytes  int
-	spare  *conn // the last conn that became empty, kept for reuse because clients usually wait again immediately
+	spare  *conn // the last conn whose awaits were all removed; kept for reuse, because clients usually wait again immediately
 }
 
 // An entry is an element of a circular list of the awaits on one path, in arrival order.
@@ -70,7 +70,7 @@ type entry struct {
 	next, previous *entry
 }
 
-// A conn has the awaits of one connection.
+// A conn holds the pending awaits of one connection.
 type conn struct {
 	byXid map[int32]*entry
 	bytes int
@@ -108,8 +108,8 @@ func (t *Table) Add(a Await) {
 // Waits reports whether any await is pending on path.
 func (t *Table) Waits(path string) bool { return t.byPath[path] != nil }
 
-// Take removes and returns the awaits on path whose condition is true in the state now, oldest
-// first.
+// Take removes and returns the awaits on path whose condition is true, oldest first. The now
+// parameter is the znode's current state.
 func (t *Table) Take(path string, now State) (due []Await) {
 	oldest := t.byPath[path]
 	if oldest == nil {
@@ -165,7 +165,8 @@ func (t *Table) RemoveConn(number uint32) {
 	}
 }
 
-// Count returns how many awaits a connection has, and the bytes of their paths and reads.
+// Count returns the number of a connection's awaits, and the total size of their paths and read
+// requests in bytes.
 func (t *Table) Count(number uint32) (n, bytes int) {
 	if c := t.byConn[number]; c != nil {
 		return len(c.byXid), c.bytes
@@ -176,5 +177,5 @@ func (t *Table) Count(number uint32) (n, bytes int) {
 // Len is the number of awaits.
 func (t *Table) Len() int { return t.awaits }
 
-// Bytes returns the total length of the paths and reads of all awaits.
+// Bytes returns the total size of the paths and read requests of all awaits.
 func (t *Table) Bytes() int { return t.bytes }

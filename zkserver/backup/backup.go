@@ -41,8 +41,8 @@ func castagnoli() *crc32.Table { return crc32.MakeTable(crc32.Castagnoli) }
 // ErrInvalid means that a file is not a backup, or is corrupt.
 var ErrInvalid = errors.New("zkserver: invalid backup")
 
-// Write writes a backup to w. ms is the time of the last transaction, in milliseconds since 1970.
-// The callback writeState writes the encoded state. Write fails if ctx is canceled.
+// Write writes a backup to w. The ms parameter is the time of the last transaction, in milliseconds
+// since 1970. The writeState callback writes the encoded state. Write fails if ctx is canceled.
 func Write(ctx context.Context, w io.Writer, ms int64, writeState func(io.Writer) error) error {
 	w = contextWriter{ctx, w}
 	sum := crc32.New(castagnoli())
@@ -83,8 +83,8 @@ type Backup struct {
 // Sessions returns the number of sessions in the backup.
 func (b *Backup) Sessions() int { return b.state.Sessions.Len() }
 
-// epochsAhead is the number of epochs that EndSessions skips. It exceeds the number of epochs that
-// an ensemble can start between a backup and a restore.
+// epochsAhead is the number of leader epochs by which EndSessions advances the zxid. It exceeds the
+// number of epochs that an ensemble can start between a backup and a restore.
 const epochsAhead = 1 << 16
 
 // EndSessions removes all sessions and their ephemeral znodes. It also advances the zxid beyond any

@@ -55,7 +55,8 @@ func createDir(dir string, ms int64, state snapshot.State) error {
 	if err != nil {
 		return fmt.Errorf("zkserver: %w", err)
 	}
-	// Use the term of a new log, so that the next term starts a new epoch.
+	// Use the Raft term that a new log starts with, so that the server's next term starts a new
+	// zxid epoch.
 	state.Term = 1
 	err = ensemble.Seed(ensemble.Config{Dir: part}, ms, state.Capture())
 	switch {
@@ -71,7 +72,7 @@ func createDir(dir string, ms int64, state snapshot.State) error {
 	return syncDir(parent)
 }
 
-// checkEmpty reports whether a directory exists, and refuses one that is not empty.
+// checkEmpty reports whether dir exists. It returns an error if dir exists and is not empty.
 func checkEmpty(dir string) (exists bool, err error) {
 	entries, err := os.ReadDir(dir)
 	if errors.Is(err, fs.ErrNotExist) {
@@ -96,9 +97,9 @@ func checkEmpty(dir string) (exists bool, err error) {
 	return true, fmt.Errorf("zkserver: %s is not empty: use a new directory", dir)
 }
 
-// moveInto moves the files from part, a subdirectory of dir, into dir, and then removes part. The
-// identity file is moved last, so a server cannot start on an incomplete directory. On an error,
-// moveInto removes the files that it has moved.
+// moveInto moves the files of a staging subdirectory, given by the part parameter, up into dir, and
+// then removes the subdirectory. The identity file is moved last, so a server cannot start on an
+// incomplete directory. On an error, moveInto removes the files that it has moved.
 func moveInto(dir, part string) (err error) {
 	entries, err := os.ReadDir(part)
 	if err != nil {

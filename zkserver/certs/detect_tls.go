@@ -5,8 +5,8 @@ import (
 	"net"
 )
 
-// tlsRecord is the first byte of a TLS handshake. It is unambiguous: neither a four-letter word nor
-// the length prefix of a valid first frame starts with this byte.
+// tlsRecord is the first byte of a TLS handshake. It is unambiguous: no four-letter command, such
+// as "ruok", starts with this byte, and neither does the length prefix of a valid first frame.
 const tlsRecord = 0x16
 
 // SniffTLS reads the first byte of a connection to detect whether the peer uses TLS. The returned

@@ -11,8 +11,8 @@ import (
 	"strings"
 )
 
-// subjectKeywords maps OIDs to their RFC 2253 keywords. X500Principal, which defines the names in
-// x509 ACLs, prints all other attributes as numeric OIDs.
+// subjectKeywords maps OIDs to their RFC 2253 keywords. The names in x509 ACLs follow Java's
+// X500Principal, which prints all other attributes as numeric OIDs.
 var subjectKeywords = map[string]string{
 	"2.5.4.3": "CN", "2.5.4.6": "C", "2.5.4.7": "L", "2.5.4.8": "ST", "2.5.4.10": "O", "2.5.4.11": "OU",
 	"2.5.4.9": "STREET", "0.9.2342.19200300.100.1.25": "DC", "0.9.2342.19200300.100.1.1": "UID",
@@ -67,8 +67,8 @@ func (a rawAttribute) String() string {
 	return keyword + "=" + escapeName(text)
 }
 
-// escapeName escapes a value like X500Principal. Unlike RFC 2253, it escapes all leading and
-// trailing whitespace.
+// escapeName escapes an attribute value as Java's X500Principal does. Unlike RFC 2253, it escapes
+// all leading and trailing whitespace.
 func escapeName(s string) string {
 	const blanks = " \r"
 	head := len(s) - len(strings.TrimLeft(s, blanks))
@@ -117,7 +117,8 @@ func ValidName(id string) bool {
 	return true
 }
 
-// splitName splits s at separators that are neither quoted nor escaped.
+// splitName splits s at each character from the separators parameter that is neither quoted nor
+// escaped.
 func splitName(s, separators string) (parts []string) {
 	quoted, begin := false, 0
 	for i := 0; i < len(s); i++ {
@@ -168,9 +169,9 @@ func validKeyword(k string) bool {
 	return err == nil && (first == 2 || first < 2 && err2 == nil && second < 40)
 }
 
-// indexUnescaped returns the index of the first unescaped character from stops in s, or len(s) if
-// there is none. It returns false for an invalid escape: a backslash must be followed by a
-// character from special or by two hexadecimal digits.
+// indexUnescaped returns the index of the first unescaped character in s that is listed in the
+// stops parameter, or len(s) if there is none. It returns false for an invalid escape: a backslash
+// must be followed by two hexadecimal digits or by a character listed in the special parameter.
 func indexUnescaped(s, special, stops string) (end int, ok bool) {
 	for i := 0; i < len(s); i++ {
 		switch {
@@ -194,7 +195,8 @@ func isHex(s string) bool {
 	return err == nil
 }
 
-// validQuoted reports whether s is a valid quoted value, without its opening quote.
+// validQuoted reports whether s is a valid quoted value. The caller has already removed the opening
+// quote.
 func validQuoted(s string) bool {
 	end, ok := indexUnescaped(s, ",=\n+<>#;\\\"", `"`)
 	return ok && end < len(s) && strings.Trim(s[end+1:], " \n") == ""

@@ -51,8 +51,8 @@ func versionOf(name string) fileVersion {
 	return fileVersion{info.ModTime(), info.Size()}
 }
 
-// Open loads the files and returns a Reloader. base provides the remaining TLS settings, and must
-// not be modified afterwards.
+// Open loads the files and returns a Reloader. The base parameter provides the remaining TLS
+// settings, and must not be modified afterwards.
 func Open(files Files, base *tls.Config, log zerolog.Logger) (*Reloader, error) {
 	r := &Reloader{files: files, base: base, log: log, checked: time.Now()}
 	r.versions = r.statFiles()
@@ -70,9 +70,9 @@ func (r *Reloader) Server() *tls.Config {
 	return &tls.Config{GetConfigForClient: func(*tls.ClientHelloInfo) (*tls.Config, error) { return r.Current(time.Now()), nil }}
 }
 
-// Current returns the configuration from the files, which may lag a change by up to a second. Its
-// ClientCAs field holds the certificates from Files.CA. The result is shared, so clone it before
-// modifying it.
+// Current returns the TLS configuration that was loaded from the files. A changed file may take up
+// to a second to take effect. The ClientCAs field holds the certificates from Files.CA. The result
+// is shared, so clone it before modifying it.
 func (r *Reloader) Current(now time.Time) *tls.Config {
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -111,8 +111,8 @@ func (r *Reloader) load() (*tls.Config, error) {
 	return config, nil
 }
 
-// CheckClient verifies an established client's certificate again, against cas at time now. It
-// returns nil for a client whose certificate was not verified during the handshake.
+// CheckClient verifies a connected client's certificate again, against the given CAs and at the
+// given time. It returns nil for a client whose certificate was not verified during the handshake.
 func CheckClient(client tls.ConnectionState, cas *x509.CertPool, now time.Time) error {
 	if len(client.VerifiedChains) == 0 {
 		return nil

@@ -14,7 +14,7 @@ import (
 // called. After that, the caller may send it again.
 type Call struct {
 	Op      wire.Op
-	Request wire.Record // Request is encoded by Send. Nil means an empty body.
+	Request wire.Record // Request is the request body, which [Client.Send] encodes. Nil means an empty body.
 
 	// Reply receives the decoded body if the result code is OK. If Reply is nil, the body is
 	// ignored. Byte slices in Reply are valid only until Done returns.
@@ -31,12 +31,12 @@ type Call struct {
 
 	xid int32
 
-	// watch is the watch that the request sets or removes. Send extracts it from Request. The
-	// server's result code determines whether the change takes effect.
+	// watch is the watch that the request sets or removes. [Client.Send] extracts it from the
+	// Request field. The server's result code determines whether the change takes effect.
 	watch watchChange
 
-	// state resolves the race between the read loop, which sets callDelivering, and a cancelled Do,
-	// which sets callAbandoned. The first change wins.
+	// state resolves the race between the read loop, which sets it to callDelivering, and a
+	// cancelled [Client.Do] call, which sets it to callAbandoned. The first change wins.
 	state    atomic.Int32
 	copyBody bool // copy the body, so that byte slices in Reply stay valid after Done
 }
@@ -94,11 +94,11 @@ func (c *Client) TrySend(call *Call) bool {
 	return false
 }
 
-// Do sends a request, waits for the reply, and decodes it into reply unless reply is nil. A result
-// code other than OK is returned as an *[Error].
+// Do sends a request and waits for the response. It decodes the response body into the reply
+// parameter, unless that is nil. A result code other than OK is returned as an *[Error].
 //
 // If ctx is done first, Do returns [ErrNotConnected] if the request was never sent, and
-// [ErrNotFinished] otherwise. In both cases, reply is not modified later.
+// [ErrNotFinished] otherwise. In both cases, the reply parameter is not modified after Do returns.
 func (c *Client) Do(ctx context.Context, op wire.Op, request, reply wire.Record) (wire.ReplyHeader, error) {
 	done := make(chan struct{})
 	call := &Call{Op: op, Request: request, Reply: reply, Done: func(*Call) { close(done) }, copyBody: true}
@@ -151,15 +151,16 @@ func (c *Client) fail(call *Call, err error) {
 	c.finish(call)
 }
 
-// finish releases the call's slot and then calls Done, so that Done can send again immediately.
+// finish releases the call's in-flight slot and then runs its Done callback, so that the callback
+// can immediately send another request.
 func (c *Client) finish(call *Call) {
 	<-c.slots
 	call.state.Store(callWaiting)
 	call.Done(call)
 }
 
-// notConnected returns [ErrNotConnected], wrapped with the last connection error or else the cause
-// of ctx.
+// notConnected returns [ErrNotConnected], wrapped together with the last connection error. If there
+// is no such error, it uses context.Cause(ctx).
 func (c *Client) notConnected(ctx context.Context) error {
 	c.mu.Lock()
 	cause := c.lastErr

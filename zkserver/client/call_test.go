@@ -12,7 +12,8 @@ import (
 	"github.com/mwqueue/mw/zkserver/zktest"
 )
 
-// Send respects MaxInFlight, and Done is called in the order of Send.
+// Client.Send respects MaxInFlight, and the Done callbacks run in the order in which the calls were
+// sent.
 func TestRepliesArriveInSendOrder(t *testing.T) {
 	s := zktest.NewServer(t)
 	c := dial(t, client.Config{Servers: []string{s.Addr()}, MaxInFlight: 16})
@@ -132,8 +133,8 @@ func TestTrySendNeverWaits(t *testing.T) {
 	must(t, <-done)
 }
 
-// BenchmarkSend keeps 128 calls in flight by resending from Done. The reported allocations come
-// from the server, which runs in the same process.
+// BenchmarkSend keeps 128 calls in flight by resending each call from its Done callback. The
+// reported allocations come from the server, which runs in the same process.
 func BenchmarkSend(b *testing.B) {
 	s := zktest.NewServer(b)
 	c := dial(b, client.Config{Servers: []string{s.Addr()}})
@@ -160,15 +161,15 @@ func BenchmarkSend(b *testing.B) {
 	}
 }
 
-// The read loop writes requests sent from Done, and leaves the rest of a partial write to the write
-// loop. A frame from a concurrent sender must not end up between the two parts.
+// The read loop writes the requests that Done callbacks send. After a partial write, the write loop
+// writes the rest. A frame from a concurrent sender must not end up between the two parts.
 func TestPartialWritesKeepFrameOrder(t *testing.T) {
 	c, _ := open(t)
 	ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
 	defer cancel()
 	_, err := c.Create(ctx, "/n", nil, wire.FlagPersistent, client.OpenACL)
 	must(t, err)
-	const rounds, atOnce = 2, 12 // one round exceeds the socket buffer
+	const rounds, atOnce = 2, 12 // the requests of one round exceed the socket buffer
 	answers := make(chan *client.Call, rounds*atOnce)
 	version := int32(0) // accessed only by the read loop
 	var round func(*client.Call)

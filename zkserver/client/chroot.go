@@ -29,7 +29,8 @@ func (c *Client) clientPath(path string) string {
 	return rest
 }
 
-// withChroot returns a copy of a multi operation's request with the chroot prepended to its path.
+// withChroot returns a copy of r with the chroot prepended to its path. r is the request of one
+// operation in a multi.
 func (c *Client) withChroot(r wire.Record) wire.Record {
 	if c.cfg.Chroot == "" {
 		return r

@@ -18,10 +18,11 @@ type Client struct {
 	xid   atomic.Int32
 	zxid  atomic.Int64 // newest zxid received in a reply
 
-	// closeSent is set before Close sends closeSession. A lost connection is expected from then on.
+	// closeSent is set just before Close sends the closeSession request. From then on, losing the
+	// connection is expected.
 	closeSent atomic.Bool
 
-	// closing is closed by Close to stop Run.
+	// closing signals Run to stop. The Close method closes this channel.
 	closing   chan struct{}
 	closeOnce sync.Once
 
@@ -173,7 +174,8 @@ func (c *Client) connChanged() <-chan struct{} {
 	return c.changed
 }
 
-// setConn publishes the current connection. After a disconnect, cn is nil and cause is the reason.
+// setConn publishes the current connection. After a disconnect, cn is nil and the cause parameter
+// holds the reason.
 func (c *Client) setConn(cn *connection, cause error) {
 	c.mu.Lock()
 	defer c.mu.Unlock()

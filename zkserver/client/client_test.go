@@ -15,8 +15,8 @@ import (
 	"github.com/mwqueue/mw/zkserver/zktest"
 )
 
-// ZooKeeper Programmer's Guide, "Watches": a client sees the event before it sees
-// the new data. So an event precedes the reply of the write that caused it.
+// A watch event must arrive before the reply to the write that caused it. According to the
+// ZooKeeper Programmer's Guide ("Watches"), a client sees the event before it sees the new data.
 func TestEventPrecedesWriteReply(t *testing.T) {
 	c, h := open(t)
 	ctx := t.Context()
@@ -55,7 +55,7 @@ func TestWatchesRestoredAfterReconnect(t *testing.T) {
 
 	proxy.SetMode(zktest.Refuse)
 	proxy.Cut()
-	h.wait(t, 2) // Disconnected
+	h.wait(t, 2) // wait for the Disconnected event
 	_, err = other.Set(ctx, "/data", []byte("new"), -1)
 	must(t, err)
 	_, err = other.Create(ctx, "/child/x", nil, wire.FlagPersistent, client.OpenACL)
@@ -105,7 +105,8 @@ func TestCredentialsResentAfterReconnect(t *testing.T) {
 	if must(t, err); string(data) != "x" {
 		t.Errorf("get = %q", data)
 	}
-	// Its reply must not be confused with the replies to the resent credentials.
+	// The reply to this AddAuth call must not be confused with the replies to the credentials that
+	// the client resent after the reconnect.
 	must(t, c.AddAuth(ctx, "digest", []byte("bob:secret")))
 	who, err := c.WhoAmI(ctx)
 	if must(t, err); len(who) != 4 || who[1].ID != "eve" || who[2].ID != "ann" {

@@ -19,7 +19,7 @@ import (
 type connection struct {
 	c       *Client
 	nc      net.Conn
-	socket  *rawio.TCPConn // nc if it is a plain TCP connection, otherwise nil
+	socket  *rawio.TCPConn // the same as nc for a plain TCP connection, otherwise nil
 	br      *bufio.Reader  // read by handshake, then by readLoop
 	timeout time.Duration  // session timeout; set before run is called
 
@@ -30,12 +30,12 @@ type connection struct {
 	mu         sync.Mutex // protects the fields below
 	closed     bool       // new calls are rejected
 	out        []byte     // frames not yet written
-	writing    bool       // writeLoop is writing frames that must precede out
+	writing    bool       // writeLoop is writing earlier frames, which must be sent before the out buffer
 	wrote      bool       // something was written since writeLoop's last tick
-	delivering bool       // readLoop is delivering replies and will flush out before its next read
+	delivering bool       // readLoop is delivering replies, and will flush the out buffer before its next read
 	pending    ring       // calls not yet answered, oldest first
-	// auths holds the unanswered auth calls, with nil for those sent by connect. They are kept
-	// apart from pending because their replies can overtake other replies.
+	// auths holds the unanswered auth calls, with nil for each auth request that [Client.connect]
+	// sent. They are not in the pending queue, because their replies can overtake other replies.
 	auths []*Call
 }
 
@@ -47,8 +47,8 @@ func newConnection(c *Client, nc net.Conn) *connection {
 }
 
 // A deadlineReader reads from a connection and fails if the server is silent for about two thirds
-// of the session timeout. That leaves time to find another server. It flushes before each read,
-// because the awaited reply may belong to a request that is still queued.
+// of the session timeout. That leaves time to find another server. Before each read, it flushes the
+// queued requests, because the reply that it waits for may belong to one of them.
 type deadlineReader struct{ l *connection }
 
 func (r deadlineReader) Read(b []byte) (int, error) {
@@ -59,8 +59,8 @@ func (r deadlineReader) Read(b []byte) (int, error) {
 	return r.l.nc.Read(b)
 }
 
-// extendReadDeadline renews the read deadline, at most once per hundredth of the session timeout. A
-// renewal costs as much as handling a small reply.
+// extendReadDeadline renews the read deadline. It does so at most once per hundredth of the session
+// timeout, because a renewal takes as much CPU time as handling a small reply.
 func (cn *connection) extendReadDeadline() {
 	if silence := cn.timeout * 2 / 3; time.Until(cn.readDeadline) < silence-cn.timeout/100 {
 		cn.readDeadline = time.Now().Add(silence)
@@ -171,7 +171,8 @@ func (cn *connection) flush() {
 	}
 }
 
-// append adds a frame to out. The caller must hold mu or have exclusive access to the connection.
+// append adds a frame to the cn.out buffer. The caller must hold cn.mu or have exclusive access to
+// the connection.
 func (cn *connection) append(xid int32, op wire.Op, body wire.Record) {
 	b, start := wire.BeginFrame(cn.out)
 	b = wire.AppendInt32(b, xid)
@@ -214,9 +215,9 @@ func (cn *connection) writeLoop(ctx context.Context) error {
 	}
 }
 
-// beginWrite returns the queued frames and installs spare as the new buffer. After a tick, it first
-// queues a ping if one is due. If the result is not empty, the caller must call endWrite after
-// writing it.
+// beginWrite returns the queued frames, and makes the spare parameter the new outgoing buffer. If
+// ticked is true and a ping is due, it first queues the ping. If the result is not empty, the
+// caller must write it and then call endWrite.
 func (cn *connection) beginWrite(spare []byte, ticked bool) []byte {
 	cn.mu.Lock()
 	defer cn.mu.Unlock()
@@ -291,7 +292,8 @@ func (cn *connection) receive(frame []byte) error {
 	return nil
 }
 
-// handleAuthReply handles the reply to an auth request, which either a caller or connect has sent.
+// handleAuthReply handles the reply to an auth request. The request came either from a caller or
+// from [Client.connect].
 func (cn *connection) handleAuthReply(h wire.ReplyHeader) error {
 	var call *Call
 	cn.mu.Lock()

@@ -95,7 +95,7 @@ func TestReadDeadlineFollowsLastRead(t *testing.T) {
 			go func() {
 				for range 500 {
 					time.Sleep(pause)
-					_, _ = far.Write([]byte{0}) // the reader notices a failed write
+					_, _ = far.Write([]byte{0}) // if this write fails, the read below fails too
 				}
 			}()
 			if _, err := io.ReadFull(r, make([]byte, 500)); err != nil {

@@ -14,15 +14,13 @@
 // Requests are written in the order of Send, and all queued requests share one write. Send blocks
 // while [Config.MaxInFlight] requests are in flight.
 //
-// A Call and its records can be reused as soon as Done runs, so a request loop needs no
-// allocations. Over plain TCP, the read loop itself writes the requests that callbacks queue, so
-// such a loop wakes no other goroutine either.
+// A Call and its records can be reused as soon as Done runs, so a callback can send the next
+// request without allocating. The write loop normally writes the queued requests, and sends pings
+// when idle. Over plain TCP, the read loop writes the requests that callbacks queue, so that no
+// other goroutine has to wake up.
 //
-//	c, err := client.Dial(ctx, client.Config{Servers: []string{"127.0.0.1:2181"}})
-//	if err != nil { … }
-//	defer c.Close()
-//	path, err := c.Create(ctx, "/app", []byte("one"), wire.FlagPersistent, client.OpenACL)
-//	data, stat, err := c.Get(ctx, "/app", true) // the change comes to Config.OnEvent
+//	Send ──> buffer ──> write loop ──> server ──> read loop ──> Call.Done
+//	                                                       └──> Config.OnEvent
 //
 // # Ordering
 //

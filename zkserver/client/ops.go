@@ -106,7 +106,8 @@ func (c *Client) AllChildrenNumber(ctx context.Context, path string) (int, error
 	return int(r.Count), err
 }
 
-// Ephemerals returns the paths of this session's ephemeral znodes that start with prefix.
+// Ephemerals returns the paths of this session's ephemeral znodes, limited to the paths that start
+// with prefix.
 func (c *Client) Ephemerals(ctx context.Context, prefix string) ([]string, error) {
 	var r wire.ChildrenResponse
 	err := c.doPath(ctx, wire.OpGetEphemerals, prefix, &wire.PathRequest{Path: c.serverPath(prefix)}, &r)
@@ -186,8 +187,8 @@ func (c *Client) AddWatch(ctx context.Context, path string, mode int32) error {
 	return c.doPath(ctx, wire.OpAddWatch, path, &wire.AddWatchRequest{Path: c.serverPath(path), Mode: mode}, new(wire.ErrorResponse))
 }
 
-// RemoveWatches removes the watches of the given kind, one of the wire.Watch constants. OnEvent is
-// called for each removed watch.
+// RemoveWatches removes the watches of the given kind on path. The kind parameter is one of the
+// wire.Watch constants. OnEvent is called for each removed watch.
 func (c *Client) RemoveWatches(ctx context.Context, path string, kind int32) error {
 	return c.doPath(ctx, wire.OpRemoveWatches, path, &wire.RemoveWatchesRequest{Path: c.serverPath(path), Type: kind}, nil)
 }

@@ -99,7 +99,8 @@ func (c *Client) connect(ctx context.Context, addr string) (*connection, error) 
 	return cn, nil
 }
 
-// serve uses cn for requests until the connection fails, and returns the cause.
+// serve sends and receives requests on cn until the connection fails, and returns the cause of the
+// failure.
 func (c *Client) serve(ctx context.Context, cn *connection) error {
 	state := wire.StateSyncConnected
 	if c.Session().ReadOnly {

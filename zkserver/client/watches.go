@@ -20,7 +20,7 @@ func newWatches() watches {
 type watchChange struct {
 	op   wire.Op // 0 if the call changes no watch
 	path string
-	kind int32 // mode for addWatch, watcher type for removeWatches
+	kind int32 // the mode of an addWatch request, or the watcher type of a removeWatches request
 }
 
 // watchChangeOf extracts the watch change from a call's request.
@@ -66,8 +66,8 @@ func (w *watches) apply(a watchChange, code wire.Code) []wire.EventType {
 	return nil
 }
 
-// has reports whether there is a watch on a path that [watches.remove] of this kind
-// would remove.
+// has reports whether path has a watch of the given kind. It matches the same watches as
+// [watches.remove].
 func (w *watches) has(path string, kind int32) bool {
 	any := func(sets ...map[string]struct{}) bool {
 		for _, set := range sets {
@@ -166,8 +166,8 @@ type restoreRequest struct {
 const maxRestoreBytes = 128 << 10
 
 // restoreRequests returns the requests that register all watches on a new connection. It uses
-// setWatches2 only for persistent watches, because servers before 3.6 do not support that
-// operation.
+// setWatches2 instead of setWatches only for persistent watches, because servers before ZooKeeper
+// 3.6 do not support setWatches2.
 func (w *watches) restoreRequests(zxid int64) []restoreRequest {
 	var all []restoreRequest
 	chunk := &wire.SetWatches2Request{}
@@ -201,7 +201,8 @@ func (w *watches) restoreRequests(zxid int64) []restoreRequest {
 	return all
 }
 
-// updateWatches applies the watch change of an answered call. The read loop calls it before Done.
+// updateWatches adds or removes the watch that an answered call requested. The read loop calls it
+// before the call's Done callback.
 func (c *Client) updateWatches(call *Call, code wire.Code) {
 	a := call.watch
 	if a.op == 0 {

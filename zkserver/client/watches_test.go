@@ -15,7 +15,7 @@ func TestWatchTriggering(t *testing.T) {
 		code  wire.Code
 		event wire.EventType
 		path  string
-		want  [2]bool // whether the first and the second event match
+		want  [2]bool // for each of the two events, whether it matches a watch
 	}{
 		{"exists on a missing znode", watchChange{op: wire.OpExists, path: "/a"}, wire.NoNode, wire.EventCreated, "/a", [2]bool{true, false}},
 		{"get on a missing znode sets no watch", watchChange{op: wire.OpGetData, path: "/a"}, wire.NoNode, wire.EventCreated, "/a", [2]bool{}},

@@ -79,8 +79,8 @@ const (
 //	2   OneVoter
 const Version = 2
 
-// These rules extend the tree's rules. ReconfigEnabled allows reconfig requests. OneVoter allows a
-// reconfig to leave only one voting member.
+// These flags extend [tree.Rules]. ReconfigEnabled allows reconfig requests. OneVoter allows a
+// reconfig that leaves the ensemble with only one voting member.
 const (
 	ReconfigEnabled tree.Rules = 1 << 7
 	OneVoter        tree.Rules = 1 << 6
@@ -88,7 +88,7 @@ const (
 	allRules = tree.AllRules | ReconfigEnabled | OneVoter
 )
 
-// Needed returns the minimum version for a command with these rules.
+// Needed returns the lowest [Version] that supports a command with the given rules.
 func Needed(rules tree.Rules) uint8 {
 	if rules&OneVoter != 0 {
 		return 2
@@ -96,25 +96,25 @@ func Needed(rules tree.Rules) uint8 {
 	return 1
 }
 
-// oldRules are the implicit rules of commands of kind oldRequest.
+// oldRules are the rules for commands of kind oldRequest, whose encoding has no rules byte.
 const oldRules = tree.NoContainers | tree.NoTTL | tree.NoX509 | tree.AnyQuotaData
 
 // A Command is one entry of the log. Its Kind determines which fields are used.
 type Command struct {
 	Kind    Kind
 	Session session.ID
-	Attach  uint32        // Request, ExpireSession, AttachSession
-	Timeout time.Duration // CreateSession, AttachSession
+	Attach  uint32        // for Request, ExpireSession and AttachSession
+	Timeout time.Duration // for CreateSession and AttachSession
 
-	Term      uint64 // ExpireSession; 0 matches any term
-	AnyAttach bool   // AttachSession; skip the check of Attach
+	Term      uint64 // for ExpireSession; 0 matches any term
+	AnyAttach bool   // for AttachSession; if true, the Attach field is not checked
 
-	Identities []byte     // Request; see AppendIdentities
-	Frame      []byte     // Request
-	Rules      tree.Rules // Request
+	Identities []byte     // for Request; see AppendIdentities
+	Frame      []byte     // for Request
+	Rules      tree.Rules // for Request
 
-	Secret []byte      // SetSecret
-	Node   tree.Expire // ExpireNode
+	Secret []byte      // for SetSecret
+	Node   tree.Expire // for ExpireNode
 }
 
 // Append appends the encoded command to b.
@@ -202,8 +202,8 @@ func Parse(b []byte) (Command, error) {
 	return c, nil
 }
 
-// Check returns an error if this program cannot apply the command in b. The leader uses it to
-// reject such commands, which a member with a newer version may have sent.
+// Check returns an error if this program cannot apply the command in b. A member that runs a newer
+// version may send such a command, and the leader calls Check to reject it.
 func Check(b []byte) error {
 	c, err := Parse(b)
 	if err != nil || c.Kind != Request {
@@ -222,7 +222,7 @@ func appendField(b, v []byte) []byte {
 	return append(b, v...)
 }
 
-// cutField returns the field at the front of b and what follows it.
+// cutField splits b into its leading length-prefixed field and the remaining bytes.
 func cutField(b []byte) (field, rest []byte, ok bool) {
 	size, n := binary.Uvarint(b)
 	if n <= 0 || size > uint64(len(b)-n) {
@@ -232,7 +232,7 @@ func cutField(b []byte) (field, rest []byte, ok bool) {
 	return b[:size:size], b[size:], true
 }
 
-// AppendIdentities appends ids in pairs of fields: scheme, id.
+// AppendIdentities appends each identity to b as two length-prefixed fields: the scheme and the ID.
 func AppendIdentities(b []byte, ids []tree.ID) []byte {
 	for _, id := range ids {
 		b = appendField(b, []byte(id.Scheme))

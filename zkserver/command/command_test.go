@@ -35,20 +35,21 @@ func TestCommandEncoding(t *testing.T) {
 	}
 }
 
-// TestLegacyRequestGetsLegacyRules checks that kind 1 replays without containers, TTL znodes and
-// quotas.
+// TestLegacyRequestGetsLegacyRules checks that a request of command kind 1 is replayed with
+// containers, TTL znodes and quotas disabled.
 func TestLegacyRequestGetsLegacyRules(t *testing.T) {
 	checkCommand(t, "01"+"0000000000000002"+"00000003"+"026162"+"78797a",
 		Command{Kind: Request, Session: 2, Attach: 3, Rules: oldRules, Identities: []byte("ab"), Frame: []byte("xyz")})
 }
 
-// TestLegacyExpiryMatchesAnyTerm covers kind 4, which standalone servers wrote without a term.
+// TestLegacyExpiryMatchesAnyTerm covers command kind 4, a session expiry that standalone servers
+// wrote without a term.
 func TestLegacyExpiryMatchesAnyTerm(t *testing.T) {
 	checkCommand(t, "04"+"0000000000000002"+"00000003", Command{Kind: ExpireSession, Session: 2, Attach: 3})
 }
 
-// TestLegacyAttachMatchesAnyCount covers kind 3. Standalone servers wrote it, so no competing
-// attach could be in flight.
+// TestLegacyAttachMatchesAnyCount covers command kind 3, a session attach without a reconnect
+// count. Only standalone servers wrote this kind, so no competing attach could be in flight.
 func TestLegacyAttachMatchesAnyCount(t *testing.T) {
 	checkCommand(t, "03"+"0000000000000002"+"0000ea60", Command{Kind: AttachSession, Session: 2, Timeout: time.Minute, AnyAttach: true})
 }

@@ -14,7 +14,8 @@ type Mismatch struct {
 	Context   []Line // up to five matching lines before the mismatch
 }
 
-// Compare returns the first mismatch between two servers' lines, or nil if they are equal.
+// Compare returns the first mismatch between two servers' normalized responses, or nil if they are
+// equal.
 func Compare(s Stream, reference, ours []Line) *Mismatch {
 	for i := range max(len(reference), len(ours)) {
 		m := &Mismatch{Stream: s}
@@ -45,8 +46,9 @@ func (m *Mismatch) String() string {
 	return b.String()
 }
 
-// Shrink minimizes a failing stream by removing steps and requests while fails still returns true.
-// It calls fails at most budget times.
+// Shrink minimizes a failing stream. It removes steps and requests for as long as the fails
+// callback returns true for the shorter stream. The budget parameter limits the number of calls of
+// that callback.
 func Shrink(s Stream, budget int, fails func(Stream) bool) Stream {
 	try := func(steps []Step) bool {
 		if budget <= 0 {
@@ -75,7 +77,8 @@ func Shrink(s Stream, budget int, fails func(Stream) bool) Stream {
 	}
 }
 
-// dropEach removes ranges from v, longest first, and keeps each removal for which ok returns true.
+// dropEach tries to remove ranges of elements from v, longest first. It keeps a removal if the ok
+// callback returns true for the remaining elements.
 func dropEach[T any](v []T, ok func([]T) bool) []T {
 	for size := len(v); size > 0; size /= 2 {
 		for at := 0; at < len(v); {

@@ -90,7 +90,7 @@ var Differences = []Difference{
 	},
 }
 
-// sanitizeTTL fixes a createTTL request that would crash Apache ZooKeeper.
+// sanitizeTTL modifies a createTTL request if it would crash Apache ZooKeeper.
 func sanitizeTTL(r *wire.CreateTTLRequest) {
 	ttlMode := r.Flags == wire.FlagPersistentTTL || r.Flags == wire.FlagPersistentSequentialTTL
 	if !ttlMode && (r.TTL <= 0 || r.TTL >= 1<<40) {
@@ -98,7 +98,8 @@ func sanitizeTTL(r *wire.CreateTTLRequest) {
 	}
 }
 
-// sanitizeContainer fixes a createContainer request that Apache ZooKeeper might treat as ephemeral.
+// sanitizeContainer modifies a createContainer request if Apache ZooKeeper might treat it as
+// ephemeral.
 func sanitizeContainer(op wire.Op, r *wire.CreateRequest) {
 	if op == wire.OpCreateContainer && r.Flags&1 != 0 {
 		r.Flags = wire.FlagContainer
@@ -128,8 +129,8 @@ func badLengths(op wire.Op) []uint32 {
 	return []uint32{0xffff_ffff, 0xffff_fffe, 0x7fff_ffff, 0}
 }
 
-// leavesChanges reports whether q is a failing multi whose effects Apache ZooKeeper still shows to
-// requests pipelined behind it.
+// leavesChanges reports whether q is a multi that fails but leaves visible changes in Apache
+// ZooKeeper. Only the requests that are pipelined behind the multi see those changes.
 func leavesChanges(q *Request) bool {
 	var m wire.MultiRequest
 	if q.Op != wire.OpMulti || wire.Decode(q.Body, &m) != nil {

@@ -88,7 +88,7 @@ func TestInteropDifferential(t *testing.T) {
 			newPair(t, startOurs(t, 3)).runSeeds(difftest.Member, 0, *follower)
 		})
 	}
-	if *guarded > 0 || *secure > 0 { // share one pair, because starting Apache ZooKeeper takes seconds
+	if *guarded > 0 || *secure > 0 { // both profiles share one pair of servers, because starting Apache ZooKeeper takes seconds
 		t.Run("guarded and secure", func(t *testing.T) {
 			t.Parallel()
 			p := newSecurePair(t, "enforceQuota=true")
@@ -98,8 +98,8 @@ func TestInteropDifferential(t *testing.T) {
 	}
 }
 
-// newPair starts Apache ZooKeeper and pairs it with the mw server at the address ours. The lines
-// are appended to Apache's zoo.cfg.
+// newPair starts Apache ZooKeeper and pairs it with the mw server whose address is in the ours
+// parameter. The given lines are appended to Apache's zoo.cfg.
 func newPair(t *testing.T, ours string, lines ...string) *pair {
 	t.Helper()
 	r := reference.Start(t, lines...)
@@ -128,8 +128,9 @@ func newSecurePair(t *testing.T, lines ...string) *pair {
 	}
 }
 
-// startOurs starts members mw servers, and returns the address of the standalone server or of a
-// follower. They use in-memory disks, because the reference server runs without fsync too.
+// startOurs starts the given number of mw servers. It returns the address of a follower, or of the
+// standalone server if there is only one. The servers use in-memory disks, because Apache ZooKeeper
+// also runs without fsync in these tests.
 func startOurs(t *testing.T, members int, more ...func(*zkserver.Config)) string {
 	options := append([]func(*zkserver.Config){func(c *zkserver.Config) {
 		zktest.OnDisk(waltest.New(1))(c)

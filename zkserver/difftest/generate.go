@@ -22,7 +22,7 @@ const (
 
 	// Guarded is for servers that enforce quotas and use reference.SuperDigest. One request in six
 	// concerns a quota, and one auth request in three is for the superuser. Requests are not
-	// pipelined, because Apache ZooKeeper checks quotas only against committed writes.
+	// pipelined, because Apache ZooKeeper's quota check ignores writes that are not committed yet.
 	Guarded
 
 	// Member is for comparing an ensemble member with a standalone server. It avoids
@@ -41,7 +41,7 @@ type generator struct {
 	profile    Profile
 	rng        *rand.Rand
 	known      []string        // paths that may exist, Root first
-	restricted map[string]bool // paths whose ACL may deny reading to some clients
+	restricted map[string]bool // paths whose ACL may prevent some clients from reading them
 	expired    bool
 	xid        int32
 	steps      []Step
@@ -69,12 +69,12 @@ func Generate(p Profile, seed uint64, n int) Stream {
 	return Stream{Seed: seed, Steps: g.steps}
 }
 
-// expiryEvery is the interval between seeds that include a session expiry. Expiries are rare
-// because each takes seconds.
+// expiryEvery makes one seed in this many include a session expiry. Expiries are rare because each
+// takes seconds.
 const expiryEvery = 100
 
-// expire adds steps that let a session with two ephemeral znodes expire. The session's timeout
-// allows for a busy machine.
+// expire adds steps that let a session with two ephemeral znodes expire. The session's timeout is
+// long enough for a busy machine.
 func (g *generator) expire() {
 	g.expired = true
 	short := hello

@@ -73,7 +73,7 @@ func (g *generator) createRecord() *wire.CreateRequest {
 	r.Data = g.dataOf(r.Path)
 	switch r.Flags {
 	case wire.FlagSequential, wire.FlagEphemeralSequential:
-		if !strings.HasPrefix(r.Path, Root+"/") { // outside the root, sequence numbers depend on other runs
+		if !strings.HasPrefix(r.Path, Root+"/") { // outside the run's root, sequence numbers depend on other runs
 			r.Flags -= wire.FlagSequential
 			return r
 		}
@@ -124,7 +124,7 @@ func (g *generator) delete() Request { return g.request(wire.OpDelete, g.deleteR
 
 func (g *generator) deleteRecord() *wire.DeleteRequest {
 	r := &wire.DeleteRequest{Path: g.path(), Version: g.version()}
-	if r.Path == "/zookeeper/config" { // deleting it would affect later runs
+	if r.Path == "/zookeeper/config" { // deleting this znode would affect later runs
 		r.Path = Root
 	}
 	return r
@@ -140,7 +140,7 @@ func (g *generator) setDataRecord() *wire.SetDataRequest {
 func (g *generator) setACL() Request {
 	r := &wire.SetACLRequest{Path: g.path(), ACL: g.acl(), Version: g.version()}
 	for _, p := range shared {
-		if clean(r.Path) == p { // later runs need access to it
+		if clean(r.Path) == p { // later runs need access to the shared znodes
 			r.ACL = openACL
 		}
 	}
@@ -233,7 +233,7 @@ func (g *generator) hardQuota() Request {
 	return g.request(wire.OpDelete, &wire.DeleteRequest{Path: at + pick(g, "/zookeeper_limits", "/zookeeper_stats"), Version: -1})
 }
 
-// limits returns quota data with limits that a run can reach.
+// limits returns quota data with limits that are low enough for a run to reach.
 func (g *generator) limits() []byte {
 	return fmt.Appendf(nil, "count=%d,bytes=%d=;byteHardLimit=%d;countHardLimit=%d",
 		pick(g, -1, -1, 2), pick(g, -1, -1, 10), pick(g, -1, -1, 5, 20, 100, 1000), pick(g, -1, 0, 2, 4, 8))

@@ -55,8 +55,8 @@ func (g *generator) newPath() string {
 		return g.badPath()
 	}
 	config := "/zookeeper/config"
-	// On a member, the config znode has version -1, which would skew the comparison for a
-	// sequential sibling.
+	// On an ensemble member, /zookeeper/config has version -1, which would distort the comparison
+	// if a sequential znode were created next to it.
 	if g.profile == Member {
 		config = "/zookeeper"
 	}
@@ -149,7 +149,8 @@ func (g *generator) acl() []wire.ACL {
 	return v
 }
 
-// grant returns a random ACL entry. Its valid digests match the credentials in users.
+// grant returns a random ACL entry. If the entry has a valid digest, the digest matches a
+// credential from the users variable.
 func (g *generator) grant() wire.ACL {
 	a := wire.ACL{Perms: wire.PermAll, Scheme: "world", ID: "anyone"}
 	if g.chance(60) {
@@ -188,7 +189,7 @@ func (g *generator) damage(q *Request) {
 		return
 	}
 	if r, ok := wire.NewRequest(q.Op).(*wire.CreateRequest); ok && wire.Decode(q.Body, r) == nil {
-		g.restricted[r.Path] = true // the corruption may hit the ACL
+		g.restricted[r.Path] = true // the corruption may change the ACL
 	}
 	switch g.rng.IntN(4) {
 	case 0:
@@ -196,7 +197,7 @@ func (g *generator) damage(q *Request) {
 	case 1:
 		q.Body = append(q.Body, "junk"...)
 	case 2: // corrupt the first length, usually the path's
-		if isSetWatches(q.Op) { // these start with a zxid placeholder, which must stay intact
+		if isSetWatches(q.Op) { // setWatches requests start with a zxid placeholder, which must stay intact
 			return
 		}
 		binary.BigEndian.PutUint32(q.Body, pick[uint32](g, 0xffff_fffe, 0x7fff_ffff, 0x8000_0000, 3, 0))
@@ -220,7 +221,7 @@ func (g *generator) damage(q *Request) {
 
 func isSetWatches(op wire.Op) bool { return op == wire.OpSetWatches || op == wire.OpSetWatches2 }
 
-// person picks the identity for a new connection.
+// person picks the name of the [Person] that a new connection authenticates as.
 func (g *generator) person() string {
 	if g.profile != Secure {
 		return ""

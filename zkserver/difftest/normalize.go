@@ -13,9 +13,9 @@ import (
 // A normalizer converts one server's responses in one run to comparable text. It expresses
 // server-specific values, such as times, session IDs and zxids, relative to the run.
 type normalizer struct {
-	root          string               // the run's replacement for Root
+	root          string               // the run's root path, which replaces the Root placeholder
 	base          int64                // zxid at the start of the run
-	began         time.Time            // start of the run; the servers run on the same clock
+	began         time.Time            // start time of the run; both servers use the same clock
 	sessions      map[int64]string     // names of the run's sessions, by ID
 	initialStats  map[string]wire.Stat // stats of the shared znodes at the start of the run
 	initialCounts map[string]int32     // descendant counts of the shared znodes at the start of the run
@@ -140,7 +140,7 @@ func (a *normalizer) multi(req wire.Record, r *wire.MultiResponse) string {
 	return b.String()
 }
 
-// names sorts a list of children, and drops those that belong to other runs.
+// names sorts a list of child names, and drops the children that belong to other runs.
 func (a *normalizer) names(of string, names []string) []string {
 	shown := []string{}
 	for _, n := range names {
@@ -198,8 +198,8 @@ func (a *normalizer) session(id int64) string {
 	return fmt.Sprintf("%#x", id)
 }
 
-// path normalizes p. It replaces the run's root with [Root], with or without the leading slash, and
-// collapses characters that Java garbles.
+// path normalizes p. It replaces the run's root path, with or without its leading slash, with the
+// [Root] placeholder. It also collapses characters that Java garbles.
 func (a *normalizer) path(p string) string {
 	p = strings.ReplaceAll(strings.ReplaceAll(p, a.root, Root), a.root[1:], Root[1:])
 	p = strings.Map(func(r rune) rune {
@@ -214,8 +214,8 @@ func (a *normalizer) path(p string) string {
 	return p
 }
 
-// garbled is the replacement character that Java substitutes for undecodable bytes. The number of
-// substitutions is not compared.
+// garbled is the replacement character that Java substitutes for undecodable bytes. The comparison
+// ignores how many such characters appear in a row.
 const garbled = "\ufffd"
 
 // pathOf returns a request's path, or "" if it has none.

@@ -86,8 +86,9 @@ func TestInteropReconfigMatchesApache(t *testing.T) {
 		check(r)
 	}
 
-	// One of two concurrent reconfigs is rejected. To keep the other in progress, mw's request adds
-	// unreachable members, and Apache's followers are paused.
+	// Of two concurrent reconfigs, one must be rejected while the other is in progress. To keep a
+	// reconfig in progress long enough, the request to mw adds unreachable members, and Apache's
+	// followers are paused.
 	answer := their[0].reconfig(noQuorum)
 	leader := theirs.Leader(t)
 	var wg sync.WaitGroup
@@ -102,10 +103,10 @@ func TestInteropReconfigMatchesApache(t *testing.T) {
 	wg.Wait()
 }
 
-// reconfigWithRetry sends a request to Apache ZooKeeper, and retries for a while if it reports no
-// quorum or disconnects. In Apache ZooKeeper, a member whose role has changed reconnects, and does
-// not count toward the quorum in the meantime. On a busy machine, that can make the leader step
-// down and close its connections.
+// reconfigWithRetry sends a request to Apache ZooKeeper, and retries for a while if the server
+// reports no quorum or disconnects. In Apache ZooKeeper, a member whose role has changed
+// reconnects, and does not count toward the quorum until it is back. On a busy machine, the missing
+// member can make the leader step down and close its connections.
 func reconfigWithRetry(c *reconfigClient, r reconfigCase) string {
 	again := []string{wire.NewConfigNoQuorum.String(), wire.ConnectionLoss.String()}
 	for end := time.Now().Add(10 * time.Second); ; <-time.After(100 * time.Millisecond) {
@@ -130,7 +131,7 @@ func mwReconfigClient(t *testing.T, e *zktest.Ensemble) *reconfigClient {
 }
 
 // reconfigConcurrently sends r over both connections. One request must fail with
-// ReconfigInProgress, and the other must return want.
+// ReconfigInProgress, and the other must return the result in the want parameter.
 func reconfigConcurrently(t *testing.T, changers [2]*reconfigClient, r reconfigCase, want string) {
 	var answers [2]string
 	var wg sync.WaitGroup
@@ -200,8 +201,8 @@ func TestInteropOneVoterIsEnoughWithoutStandalone(t *testing.T) {
 	}
 }
 
-// reconfigOnce sends q to the leader, whose member number is given. If q is empty, it removes the
-// other member of a two-member ensemble.
+// reconfigOnce sends q to the leader. The leader parameter is its member number. If q is empty, the
+// request removes the other member of a two-member ensemble.
 func reconfigOnce(t *testing.T, addr string, leader int, q wire.ReconfigRequest) string {
 	t.Helper()
 	ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
@@ -235,8 +236,8 @@ type reconfigClient struct {
 // A placeholder maps an ensemble-specific string to a name that is the same for every ensemble.
 type placeholder struct{ own, name string }
 
-// newReconfigClient connects to the leader, whose member number is given. spec converts a line from
-// /zookeeper/config to the three-port form that reconfig requires.
+// newReconfigClient connects to the leader. The leader parameter is its member number. The spec
+// callback converts a line from /zookeeper/config to the three-port form that reconfig requires.
 func newReconfigClient(t *testing.T, addr string, leader int, spec func(line string, number int) string) *reconfigClient {
 	t.Helper()
 	ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
@@ -276,8 +277,8 @@ func newReconfigClient(t *testing.T, addr string, leader int, spec func(line str
 	return c
 }
 
-// A reconfigCase is one reconfig request. In requests and results, {N} stands for the line of
-// member N, and <N> for its number.
+// A reconfigCase is one reconfig request. In requests and results, {N} stands for the configuration
+// line of member N, and <N> stands for its real member number.
 type reconfigCase struct {
 	name                   string
 	joining, leaving, full string

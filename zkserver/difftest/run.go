@@ -23,12 +23,12 @@ type run struct {
 	step        int
 	clients     [clients]client
 	allSessions []session     // all sessions of the run, oldest first
-	closing     [clients]bool // per client: a session may have ended since its last reply
+	closing     [clients]bool // by client: some session may have ended since this client's last reply, so its events need sorting
 	lines       []Line
 }
 
 type client struct {
-	conn    *conn // nil when there is none
+	conn    *conn // nil if the client is not connected
 	session session
 }
 
@@ -37,9 +37,9 @@ type session struct {
 	password []byte
 }
 
-// Run executes s against a server and returns the normalized responses. root replaces [Root] in the
-// stream's paths. It must have the same length and must not exist yet. Run deletes its znodes
-// afterwards, unless their ACLs prevent that.
+// Run executes s against a server and returns the normalized responses. The root parameter replaces
+// the [Root] placeholder in the stream's paths. It must be as long as the placeholder, and its
+// znode must not exist yet. Run deletes its znodes afterwards, unless their ACLs prevent that.
 func Run(server Server, root string, s Stream) ([]Line, error) {
 	r := &run{server: server, normalizer: normalizer{root: root, sessions: map[int64]string{}}}
 	k, err := openJanitor(r)
@@ -79,7 +79,7 @@ func (r *run) do(s *Step) error {
 	return nil
 }
 
-// awaitExpiry polls the server's dump output until session id is gone.
+// awaitExpiry polls the server's "dump" command until the session with the given ID is gone.
 func (r *run) awaitExpiry(id int64) error {
 	r.closing = [clients]bool{true, true, true, true}
 	for deadline := time.Now().Add(replyTimeout); ; time.Sleep(20 * time.Millisecond) {
@@ -96,9 +96,9 @@ func (r *run) awaitExpiry(id int64) error {
 	}
 }
 
-// connect executes a Connect step. If other connections hold the requested session, it flushes them
-// first, so that no events are lost. After the handshake, it reads them until the server closes
-// them.
+// connect executes a Connect step. If other connections hold the requested session, it first
+// collects their pending events, so that no events are lost. After the handshake, it reads from
+// those connections until the server closes them.
 func (r *run) connect(s *Step) error {
 	q, want := s.Connect, session{}
 	q.SessionID, q.Password = 0, make([]byte, 16)
@@ -138,7 +138,9 @@ func (r *run) connect(s *Step) error {
 		return err
 	}
 	c.conn = nc
-	if !r.handshake(s, &q) { // rejected before the session lookup, so existing connections are unaffected
+	// The server rejects this request before it looks up the session, so existing connections are
+	// unaffected.
+	if !r.handshake(s, &q) {
 		c.conn = old
 		return nil
 	}

@@ -19,8 +19,8 @@ type Server struct {
 	Addr string // plaintext address, as "host:port"
 
 	// Secure is the TLS address, or "" if the server has none. A server with TLS must have
-	// [SuperPerson] as its superuser. TLS returns the client configuration for the named [Person],
-	// or a configuration without a certificate for [Nobody].
+	// [SuperPerson] as its superuser. The TLS field returns the client configuration for the named
+	// [Person], or a configuration without a certificate for [Nobody].
 	Secure string
 	TLS    func(person string) *tls.Config
 }
@@ -31,7 +31,7 @@ const Nobody = "nobody"
 // SuperPerson is the name of the [Person] that is the superuser.
 const SuperPerson = "root"
 
-// dial connects over TLS as person. If person is empty, it connects without TLS.
+// dial connects over TLS as the named [Person]. If the name is empty, it connects without TLS.
 func (s Server) dial(person string) (*conn, error) {
 	dialer := &net.Dialer{Timeout: replyTimeout}
 	if person == "" {
@@ -49,8 +49,8 @@ func (s Server) dial(person string) (*conn, error) {
 	return &conn{nc: nc}, nil
 }
 
-// janitorPerson returns the janitor's identity: the superuser if the server has TLS, and otherwise
-// "".
+// janitorPerson returns the name of the [Person] that the janitor connects as: the superuser if the
+// server has TLS, and otherwise "".
 func (s Server) janitorPerson() string {
 	if s.Secure == "" {
 		return ""
@@ -89,8 +89,8 @@ var (
 	email        = asn1.ObjectIdentifier{1, 2, 840, 113549, 1, 9, 1}
 )
 
-// replyTimeout limits the wait for a server. Each unanswered request costs this much time, so
-// streams must rarely contain such requests.
+// replyTimeout limits the wait for a server's reply. Each request that is never answered costs this
+// much time, so such requests must be rare in a stream.
 const replyTimeout = 20 * time.Second
 
 // maxReply is the maximum reply size. It is large enough to list the children of the root.
@@ -99,7 +99,7 @@ const maxReply = 64 << 20
 // A conn is one connection to a server under test.
 type conn struct {
 	nc    net.Conn
-	ended string // reason that no more frames can be read, or ""
+	ended string // why no more frames can be read; "" while the connection is usable
 }
 
 // write sends b. It ignores errors, because the next read detects a closed connection.
@@ -128,8 +128,8 @@ func (c *conn) read() ([]byte, bool) {
 
 func (c *conn) close() { c.nc.Close() }
 
-// handshake sends q followed by junk. It returns the response and any trailing bytes, or false if
-// no valid response arrived.
+// handshake sends q, followed by the bytes in the junk parameter. It returns the response and any
+// trailing bytes, or false if no valid response arrived.
 func (c *conn) handshake(q *wire.ConnectRequest, junk []byte) (*wire.ConnectResponse, []byte, bool) {
 	b, start := wire.BeginFrame(nil)
 	b = q.Append(b)

@@ -22,9 +22,9 @@ type Step struct {
 	Do     Action
 
 	// The following fields apply to a Connect step.
-	Connect wire.ConnectRequest // the session ID and password are filled in according to Attach
+	Connect wire.ConnectRequest // the Attach field selects the session ID and password
 	Attach  Attach
-	Of      int    // client whose session is requested
+	Of      int    // number of the client whose session is requested
 	Junk    []byte // bytes appended to the connect request
 	As      string // name of the [Person] for a TLS connection; empty for plaintext
 
@@ -47,8 +47,8 @@ type Attach int
 
 const (
 	NewSession    Attach = iota
-	KnownSession         // the last session of client Of, with the correct password
-	WrongPassword        // the last session of client Of, with a wrong password
+	KnownSession         // the last session of the client in Step.Of, with the correct password
+	WrongPassword        // the last session of the client in Step.Of, with a wrong password
 	NoSuchSession        // a session ID that was never issued
 )
 
@@ -65,7 +65,7 @@ type Request struct {
 // which has the same length, and reverses the substitution in responses.
 const Root = "/s000000"
 
-// zxidMark returns the placeholder for the run's starting zxid plus delta.
+// zxidMark returns a placeholder that a run replaces with the sum of its starting zxid and delta.
 func zxidMark(delta int64) int64 { return markedZxid + delta }
 
 const markedZxid = 0x7ead_face_0000_8000
@@ -98,7 +98,7 @@ func (s Stream) Len() int {
 	return n
 }
 
-// String lists the steps, one request a line.
+// String lists the steps, with one request per line.
 func (s Stream) String() string {
 	var b strings.Builder
 	fmt.Fprintf(&b, "seed %d, %d steps, %d requests; ~ is the path of the run\n", s.Seed, len(s.Steps), s.Len())

@@ -27,8 +27,8 @@ func TestSeedAlwaysGivesTheSameStream(t *testing.T) {
 	}
 }
 
-// Two mw servers produce identical lines, which shows that normalization removes all
-// server-specific values.
+// Two mw servers must produce identical normalized responses, which shows that normalization
+// removes all server-specific values.
 func TestServerAgreesWithItself(t *testing.T) {
 	c := makeCerts(t)
 	var servers [2]difftest.Server
@@ -52,7 +52,7 @@ func TestServerAgreesWithItself(t *testing.T) {
 	}
 }
 
-// Guarded streams are only useful if they actually exceed quotas.
+// Streams of the Guarded profile are useful only if they exceed quotas.
 func TestGuardedStreamsExceedQuotas(t *testing.T) {
 	addr := zktest.NewServer(t, zktest.OnDisk(waltest.New(1)), func(c *zkserver.Config) {
 		c.MaxSessionTimeout, c.EnforceQuotas, c.SuperDigest = 10*time.Minute, true, reference.SuperDigest

@@ -17,8 +17,8 @@ import (
 )
 
 const (
-	maxGroupBytes     = 1 << 20                // limit on the entries in one write, if the log allows that much
-	slowAppend        = time.Second            // slower writes are logged
+	maxGroupBytes     = 1 << 20                // maximum bytes of entries per write; the log may impose a lower limit
+	slowAppend        = time.Second            // a write that takes longer than this is logged
 	fullRetry         = 100 * time.Millisecond // retry interval while the disk is full
 	watermarkInterval = time.Second
 )
@@ -30,20 +30,21 @@ type appender struct {
 	deliver func([]*pb.Message) // sends responses once the entries that they acknowledge are durable
 	log     zerolog.Logger
 
-	// restore asks the apply thread to restore the machine from a snapshot, send the responses and
-	// call resume. Nothing is written until then, because it could not be applied anyway.
+	// restore asks the apply thread to restore the state machine from a snapshot, to send the
+	// responses, and then to call [appender.resume]. The appender writes nothing in the meantime,
+	// because new entries could not be applied anyway.
 	restore   func(s *pb.Snapshot, responses []*pb.Message)
 	restoring atomic.Bool
 
 	disk           *diskhang.Watch
 	done           func(messages int) // reports the number of completed messages
 	taken          []*pb.Message      // messages taken from the mailbox; the buffer is reused
-	rest           []*pb.Message      // the part of taken that is not in a group yet
-	current        *group             // the group that is being written or waiting for disk space, or nil
+	rest           []*pb.Message      // the messages from the taken buffer that are not in a write group yet
+	current        *group             // the write group that is in progress or waiting for disk space, or nil
 	limit          int                // maximum bytes of entries per write
 	durable        wal.HardState      // the hard state on disk
 	hard           wal.HardState      // the latest hard state; its Commit may be ahead of durable.Commit
-	hardAtLastIdle wal.HardState      // the value of hard at the last call of idle
+	hardAtLastIdle wal.HardState      // the value of the hard field at the last call of appender.idle
 }
 
 func newAppender(in *mailbox, s *raftlog.Storage, deliver func([]*pb.Message), log zerolog.Logger) *appender {
@@ -59,7 +60,7 @@ func (a *appender) run(ctx context.Context) error {
 	defer tick.Stop()
 	for {
 		wake, retry := a.in.wake, (<-chan time.Time)(nil)
-		if a.current != nil { // the group is waiting for disk space
+		if a.current != nil { // the current write group is waiting for disk space
 			wake, retry = nil, time.After(fullRetry)
 		}
 		select {
@@ -79,8 +80,9 @@ func (a *appender) run(ctx context.Context) error {
 	}
 }
 
-// turn writes the messages in the mailbox. If the disk is full, the current group is kept for the
-// next turn, because Raft requires writes in order. No acknowledged data is at risk.
+// turn writes the messages in the mailbox. If the disk is full, the current write group is kept for
+// the next turn, because Raft requires writes to happen in order. A full disk puts no acknowledged
+// data at risk.
 func (a *appender) turn(ctx context.Context) error {
 	for !a.restoring.Load() && ctx.Err() == nil {
 		if !a.next() {
@@ -123,9 +125,10 @@ func (a *appender) resume() {
 }
 
 // idle runs every watermarkInterval. It persists the commit index if the hard state has not changed
-// since the last call; normally, other writes carry the commit index. Without this, a member that
-// is killed long after a membership change could restart in joint consensus and need a server that
-// is permanently gone.
+// since the last call. On a busy member, the commit index is persisted along with new entries
+// instead. Without this write, a member that is killed long after a membership change could restart
+// with an old commit index. It would be back in joint consensus, and might need a server that is
+// permanently gone.
 func (a *appender) idle() error {
 	if err := a.mark(); err != nil {
 		return err
@@ -138,7 +141,7 @@ func (a *appender) idle() error {
 	return a.writeCommit()
 }
 
-// mark writes the log's watermark.
+// mark writes the log's watermark, which records how far the log must reach after a restart.
 func (a *appender) mark() error { return a.disk.Write(a.storage.Log.Mark) }
 
 // writeCommit persists the commit index, so that it is available after a restart without an
@@ -161,15 +164,15 @@ func (a *appender) writeCommit() error {
 // A group combines several append messages into one write.
 type group struct {
 	hard      wal.HardState // zero if no message has a hard state
-	snapshot  *pb.Snapshot  // replaces all earlier entries; may be nil
+	snapshot  *pb.Snapshot  // if not nil, a snapshot that replaces all earlier entries
 	installed bool          // the log has been reset to continue after the snapshot
 	entries   []*pb.Entry
 	responses []*pb.Message
 	messages  int // number of messages in the group
 }
 
-// nextGroup merges the leading messages into a group, as long as their entries are contiguous and
-// fit in limit bytes. It also returns the remaining messages.
+// nextGroup merges the leading messages into one write group, as long as their entries are
+// contiguous and fit in limit bytes. It returns the group and the remaining messages.
 func nextGroup(messages []*pb.Message, limit int) (g group, rest []*pb.Message) {
 	bytes := 0
 	for i, m := range messages {
@@ -195,9 +198,9 @@ func nextGroup(messages []*pb.Message, limit int) (g group, rest []*pb.Message) 
 	return g, nil
 }
 
-// write makes a group durable and then delivers its responses. A group that only advances the
-// commit index is not written, because Raft can recover the commit index. If the disk is full, done
-// is false and the rest of the group must be written later.
+// write makes a write group durable and then delivers its responses. A group that only advances the
+// commit index is not written, because Raft can recover the commit index. If the disk is full, the
+// done result is false, and the caller must write the rest of the group later.
 func (a *appender) write(g *group) (done bool, err error) {
 	if g.hard != (wal.HardState{}) {
 		a.hard = g.hard
@@ -231,17 +234,18 @@ func (a *appender) write(g *group) (done bool, err error) {
 	return true, nil
 }
 
-// partialHardState returns the hard state to write with a partial group whose final entry is last.
-// The commit index must be as high as the written entries allow, because the process may crash
-// before the rest is written. On restart, Raft must not find an entry that leaves joint consensus
-// unless the entry that entered it is marked as committed.
+// partialHardState returns the hard state to store when only part of a write group is written. The
+// last parameter is the index of the final entry in that part. The process may crash before the
+// rest is written, so the commit index must be as high as the written entries allow. If a restarted
+// Raft finds an entry that leaves joint consensus, the entry that began joint consensus must be
+// marked as committed.
 func partialHardState(durable, hard wal.HardState, last uint64) wal.HardState {
 	hard.Commit = max(durable.Commit, min(hard.Commit, last))
 	return hard
 }
 
-// entriesWithin returns the number of leading entries that fit in limit bytes. The first entry
-// always counts.
+// entriesWithin returns the number of leading entries that fit in limit bytes. The first entry is
+// included even if it exceeds the limit.
 func entriesWithin(entries []*pb.Entry, limit int) int {
 	bytes := 0
 	for i, e := range entries {
@@ -252,7 +256,7 @@ func entriesWithin(entries []*pb.Entry, limit int) int {
 	return len(entries)
 }
 
-// persist performs one write. done is false if the disk is full.
+// persist performs one disk write. The done result is false if the disk is full.
 func (a *appender) persist(write func() error) (done bool, err error) {
 	start := time.Now()
 	err = a.disk.Write(write)
@@ -316,7 +320,8 @@ func (n *Node) prepareSegment() error {
 	err := n.wal.Prepare()
 	if s.tries++; !errors.Is(err, wal.ErrDiskFull) {
 		s.tries = 0
-	} else if n.inEnsemble() && (s.tries&(s.tries-1) == 0 || s.tries%60 == 0) { // after 1, 2, 4, … tries, then every minute
+		// After 1, 2, 4, … failed attempts, and once per minute.
+	} else if n.inEnsemble() && (s.tries&(s.tries-1) == 0 || s.tries%60 == 0) {
 		n.snaps.FreeSpace()
 	}
 	switch {

@@ -12,7 +12,8 @@ import (
 	"github.com/mwqueue/mw/zkserver/wal/waltest"
 )
 
-// toAppend returns an append message with entries of the given sizes, starting at index first.
+// toAppend returns an append message with entries of the given sizes. The first parameter is the
+// index of the first entry.
 func toAppend(first uint64, sizes ...int) *pb.Message {
 	m := &pb.Message{Type: pb.MsgStorageAppend.Enum(), Responses: []*pb.Message{{Index: new(first)}}}
 	for i, size := range sizes {
@@ -70,7 +71,8 @@ func TestWriteIsCutBetweenEntries(t *testing.T) {
 	}
 }
 
-// The process may crash between two writes of one group.
+// Each partial write must carry a commit index that its entries cover, because the process may
+// crash between two writes of one write group.
 func TestPartialWriteCapsCommitIndex(t *testing.T) {
 	durable, hard := wal.HardState{Term: 1, Vote: 1, Commit: 4}, wal.HardState{Term: 2, Vote: 3, Commit: 8}
 	for last, commit := range map[uint64]uint64{3: 4, 6: 6, 8: 8, 10: 8} {
@@ -80,7 +82,7 @@ func TestPartialWriteCapsCommitIndex(t *testing.T) {
 	}
 }
 
-// After a kill, a member must still have a commit index that it received long before.
+// An idle member must persist its commit index, so that the index survives a kill long afterwards.
 func TestCommitIndexIsPersistedWhenIdle(t *testing.T) {
 	log, err := wal.Open(wal.Options{Dir: "/data", FS: waltest.New(1), SegmentBytes: 64 << 10})
 	if err != nil {
@@ -104,8 +106,8 @@ func TestCommitIndexIsPersistedWhenIdle(t *testing.T) {
 	}
 }
 
-// A group is split into several writes, and the second write fails. The first write must carry a
-// matching commit index.
+// A write group is split into several writes, and the second write fails. The commit index in the
+// first write must match the entries in that write.
 func TestInterruptedGroupKeepsMatchingCommitIndex(t *testing.T) {
 	disk := waltest.New(1)
 	log, err := wal.Open(wal.Options{Dir: "/data", FS: disk, SegmentBytes: 64 << 10})

@@ -15,8 +15,9 @@ import (
 	"github.com/mwqueue/mw/zkserver/wal"
 )
 
-// An applier is the apply thread, the only caller of the Machine. In a standalone server, the
-// writer and the helper take turns in this role, and the writer also replaces the Raft loop.
+// An applier is the apply thread, the only caller of the Machine. A standalone server has no
+// separate apply thread: its writer and helper goroutines take turns using the applier, and the
+// writer also replaces the Raft loop.
 type applier struct {
 	in        *mailbox // Raft's MsgStorageApply messages, and snapshots to restore
 	machine   Machine
@@ -36,7 +37,7 @@ type applier struct {
 	taken             []*pb.Message // reused buffer
 
 	startTerm uint64        // the latest term in the log when the process started
-	ready     chan struct{} // closed after the first entry of a term above startTerm; nil unless this is the only voter
+	ready     chan struct{} // closed once an entry with a term above startTerm is applied; nil unless this member is the only voter
 	readyOnce sync.Once
 }
 
@@ -54,7 +55,7 @@ func (a *applier) run(ctx context.Context) error {
 			continue
 		case <-a.snapshots.Idle:
 			a.snapshots.Retry(a.Position, a.machine)
-			continue // the next iteration accepts snapshot requests again
+			continue // the next iteration of this loop can accept snapshot requests again
 		case <-a.in.wake:
 		}
 		if err := a.turn(ctx); err != nil {
@@ -83,7 +84,7 @@ func (a *applier) turn(ctx context.Context) error {
 	return nil
 }
 
-// replay applies the log up to and including index end.
+// replay applies the log up to and including the entry at the end index.
 func (a *applier) replay(ctx context.Context, storage *raftlog.Storage, end uint64) error {
 	for a.Index < end {
 		entries, err := storage.Entries(a.Index+1, end+1, replayBytes)
@@ -141,7 +142,7 @@ func (a *applier) applyEntry(e *pb.Entry) error {
 }
 
 // applyBatch applies an entry that contains commands. It skips a batch that was proposed in one
-// term and logged in another, because the members propose those commands again.
+// term and logged in another, because the members that sent those commands propose them again.
 func (a *applier) applyBatch(e *pb.Entry) error {
 	b, err := commands.DecodeBatch(e.GetData())
 	if err != nil {

@@ -10,9 +10,10 @@ import (
 	"github.com/mwqueue/mw/zkserver/ensemble/membership"
 )
 
-// A backlog holds this member's unapplied commands: first the sent commands, which have been
-// proposed or forwarded to the leader, and then the waiting commands. Any goroutine may add
-// commands, the Raft loop sends them, and the apply thread removes them.
+// A backlog queues this member's unapplied commands. The front of the queue holds the sent
+// commands, which have been proposed or forwarded to the leader. The waiting commands, which have
+// not been sent yet, follow. Any goroutine may add commands, the Raft loop sends them, and the
+// apply thread removes them.
 //
 // Invariant: all sent commands were sent in the same term. Once the first entry of a later term is
 // applied locally, the remaining sent commands can never be applied (see "Guarantees" in the
@@ -44,8 +45,8 @@ func (q *backlog) currentOrigin() uint64 {
 	return q.origin
 }
 
-// add queues a command. It blocks while the backlog is full, until ctx is done or stopped is
-// closed.
+// add queues a command. It blocks while the backlog is full, until ctx is done or the stopped
+// channel is closed.
 func (q *backlog) add(ctx context.Context, stopped <-chan struct{}, p Proposal) error {
 	for {
 		room, err := q.tryAdd(p)
@@ -85,8 +86,8 @@ func (q *backlog) tryAdd(p Proposal) (spaceFreed <-chan struct{}, err error) {
 	return nil, nil
 }
 
-// wakeAt sets the number of waiting commands at which add signals the wake channel. The default is
-// 1.
+// wakeAt makes [backlog.add] signal the wake channel only once n commands are waiting. The default
+// is 1.
 func (q *backlog) wakeAt(n int) {
 	q.mu.Lock()
 	defer q.mu.Unlock()
@@ -100,8 +101,8 @@ func (q *backlog) waiting() int {
 	return len(q.commands) - q.next
 }
 
-// peek returns the next commands to send in the given term, without removing them. It returns up to
-// limit bytes, but a single command may exceed the limit.
+// peek returns the next commands to send in the given term, without removing them. Their total size
+// is at most limit bytes, except that a single command may exceed the limit.
 func (q *backlog) peek(term uint64, limit int) []Command {
 	q.mu.Lock()
 	defer q.mu.Unlock()
@@ -113,12 +114,13 @@ func (q *backlog) peek(term uint64, limit int) []Command {
 	return waiting[:n:n]
 }
 
-// markSent records that the first n waiting commands were sent. It invalidates the result of peek.
+// markSent records that the first n waiting commands were sent. It invalidates the slice that
+// [backlog.peek] returned.
 func (q *backlog) markSent(n int, origin, term uint64) {
 	q.mu.Lock()
 	defer q.mu.Unlock()
 	if n == 0 || q.origin != origin {
-		return // nothing was sent, or reset was called since peek
+		return // nothing was sent, or the backlog was reset after the call of peek
 	}
 	for _, c := range q.commands[q.next : q.next+n] {
 		q.bytes -= c.Size()
@@ -146,7 +148,8 @@ func (q *backlog) inFlight() int {
 	return q.next - q.head
 }
 
-// markApplied removes this member's commands from the backlog. They must arrive in backlog order.
+// markApplied removes this member's applied commands from the backlog. They must be applied in the
+// order in which they were queued.
 func (q *backlog) markApplied(commands []Command) {
 	q.mu.Lock()
 	defer q.mu.Unlock()
@@ -178,8 +181,9 @@ func (q *backlog) beginTerm(term uint64) {
 	signal(q.wake)
 }
 
-// reset drops all commands and picks a new origin. It is called before the machine is restored from
-// another member's snapshot, which may contain any of the commands.
+// reset drops all commands and picks a new origin ID (see [Node.Origin]). It is called before the
+// machine is restored from another member's snapshot, because that snapshot may already contain any
+// of the commands.
 func (q *backlog) reset() {
 	q.mu.Lock()
 	defer q.mu.Unlock()

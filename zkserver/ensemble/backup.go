@@ -12,8 +12,8 @@ import (
 	"github.com/mwqueue/mw/zkserver/wal"
 )
 
-// A Backup reads the state that the machine's Capture wrote. Data is verified before it is
-// returned, and io.EOF means that the whole state is intact. The caller must close the Backup.
+// A Backup is a reader for the state that Machine.Capture produced. It verifies data before
+// returning it, and io.EOF means that the whole state is intact. The caller must close the Backup.
 type Backup struct {
 	io.ReadCloser
 	Time int64 // time of the last batch, in Unix milliseconds
@@ -57,8 +57,8 @@ func (n *Node) snapshot(ctx context.Context, minBytes int64) (wal.SnapshotID, er
 	return n.snaps.Request(ctx, minBytes)
 }
 
-// checkpointBytes is the log growth that justifies a snapshot before a stop. A shorter log replays
-// quickly.
+// checkpointBytes is how much the log must have grown since the last snapshot for Checkpoint to
+// take a new snapshot. A shorter log is replayed quickly at the next start.
 const checkpointBytes = 4 << 20
 
 // Checkpoint takes a snapshot if the next start would otherwise replay a long log. Call it before
@@ -82,8 +82,8 @@ func (n *Node) openBackup(id wal.SnapshotID) (*Backup, error) {
 }
 
 // Seed creates a standalone server's data directory with an initial state, in the format of
-// Machine.Capture. cfg needs only Dir, which must be new. If a crash interrupts Seed, the directory
-// is unusable and Open returns an error.
+// Machine.Capture. Only cfg.Dir is required, and it must name a new directory. If a crash
+// interrupts Seed, the directory is unusable and Open returns an error.
 func Seed(cfg Config, time int64, state io.WriterTo) (err error) {
 	log, err := wal.Open(wal.Options{
 		Dir: cfg.Dir, FS: cfg.FS, SegmentBytes: cfg.SegmentBytes,
@@ -104,7 +104,8 @@ func Seed(cfg Config, time int64, state io.WriterTo) (err error) {
 	if err != nil {
 		return err
 	}
-	// The snapshot needs a higher index, because BootstrapIndex stands for an empty machine.
+	// The snapshot's index must be above BootstrapIndex, because that index stands for an empty
+	// state machine.
 	at := wal.SnapshotID{Index: membership.BootstrapIndex + 1, Term: bootstrapTerm}
 	b, err := snapshot.Meta{Time: time, Members: id.FoundingState()}.Encode()
 	if err != nil {

@@ -29,7 +29,7 @@ func contents(t *testing.T, n *ensemble.Node) []string {
 func TestBackupContainsAppliedCommands(t *testing.T) {
 	disk := waltest.New(1)
 	n, m, stop := start(t, frequentSnapshots(disk))
-	for range 30 { // some iterations cross the snapshot threshold
+	for range 30 { // some iterations trigger a scheduled snapshot
 		want := work(t, n, m, 3)
 		if got := contents(t, n); !slices.Equal(got, want) {
 			t.Fatalf("backup has %d commands, want %d", len(got), len(want))

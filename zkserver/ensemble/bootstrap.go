@@ -9,7 +9,8 @@ import (
 	"github.com/mwqueue/mw/zkserver/ensemble/membership"
 )
 
-// helloInterval is the time between hellos from a member that has no ensemble yet.
+// helloInterval is the time between the hello frames with which a member that has no ensemble yet
+// announces itself.
 const helloInterval = 100 * time.Millisecond
 
 var errNotFormed = errors.New("ensemble: this member has not found the others yet")
@@ -34,7 +35,7 @@ func (n *Node) bootstrap(ctx context.Context) error {
 		case <-n.net.wake:
 		case <-t.C:
 			b.Tick()
-			n.sendHello(b) // only on ticks: replying to every hello with a hello would loop forever
+			n.sendHello(b) // send hellos only on ticks, because answering each hello with a hello would loop forever
 		}
 		for _, r := range n.net.take(nil) {
 			n.receiveGreeting(b, r)
@@ -43,8 +44,8 @@ func (n *Node) bootstrap(ctx context.Context) error {
 	return n.join(b.ID)
 }
 
-// sendHello sends a hello to the configured servers and to unconfirmed peers, because the ensemble
-// may have members that are not in the configured list.
+// sendHello sends a hello frame to the configured servers and to any other connected servers (see
+// [unconfirmed]). The ensemble may have members that are not in the configured list.
 func (n *Node) sendHello(b *membership.Bootstrap) {
 	for _, number := range n.peers.unconfirmedNumbers() {
 		n.cfg.Transport.SendFrame(number, b.Hello())
@@ -89,8 +90,9 @@ func (n *Node) receiveGreeting(b *membership.Bootstrap, r received) {
 	b.Receive(r.from, r.frame)
 }
 
-// isForeign reports whether c is a configured server that belongs to a different ensemble. While a
-// former standalone server is still bootstrapping, every ensemble counts as different.
+// isForeign reports whether c identifies a configured server that belongs to a different ensemble.
+// If this node is a former standalone server that is still bootstrapping, every ensemble counts as
+// different.
 func (n *Node) isForeign(c Credentials) bool {
 	if c.Cluster == 0 || c.Number == n.cfg.Number || !n.cfg.has(c.Number) {
 		return false
@@ -98,8 +100,8 @@ func (n *Node) isForeign(c Credentials) bool {
 	return n.inEnsemble() && c.Cluster != n.id.Cluster || !n.inEnsemble() && n.wasStandalone
 }
 
-// handleForeign handles a configured server that belongs to a different ensemble. If this member is
-// the only voter of its own ensemble, it stops, because both ensembles may be serving the same
+// handleForeign handles a configured server that belongs to a different ensemble. This member stops
+// if it is the only voter of its own ensemble, because both ensembles may be serving the same
 // clients.
 func (l *loop) handleForeign(from int) {
 	if l.onlyVoter && l.failed == nil {
@@ -116,8 +118,9 @@ func (l *loop) handleForeign(from int) {
 // frameFormerMember, which has the same layout without the number.
 const applicantBytes = membership.GreetingBytes + 1
 
-// receiveHello answers a hello. If the sender's number is unclaimed, the leader proposes to bind it
-// to the sender's directory. Otherwise the leader records an unknown sender as a join candidate.
+// receiveHello answers the hello frame of a server that wants to join. If no data directory has
+// claimed the sender's member number, the leader proposes to bind the number to the sender's
+// directory. Otherwise, if the sender is unknown, the leader records it as a join candidate.
 func (l *loop) receiveHello(from int, b []byte) {
 	if len(b) != membership.GreetingBytes || from > membership.MaxNumber {
 		return
@@ -159,8 +162,8 @@ func (l *loop) recordApplicant(number int, directory, raftID uint64) {
 	}
 }
 
-// helloReply returns the reply to a hello. Only members receive the ensemble ID, because members
-// use it to prove that they belong to the ensemble.
+// helloReply returns the reply to a hello frame. The reply contains the ensemble ID only if the
+// sender is a member, because the ID serves as proof of membership.
 func (l *loop) helloReply(m *membership.State, from int, directory uint64) []byte {
 	switch s, _ := m.Find(from, directory); {
 	case s.RaftID != 0:

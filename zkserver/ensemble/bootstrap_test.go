@@ -27,7 +27,7 @@ func TestEnsembleAnswersHello(t *testing.T) {
 		t.Error("the third member was admitted without a claim")
 	}
 	l.roster.set(l.roster.get().Claim(9, 3, third.Directory))
-	l.roster.set(l.roster.get().Claim(10, 3, 6)) // too late
+	l.roster.set(l.roster.get().Claim(10, 3, 6)) // a later claim of the same number has no effect
 	if f := ask(third); !f.Joined || f.ID.Joined != 9 {
 		t.Errorf("the third member was not admitted: %+v", f.ID)
 	}

@@ -22,13 +22,13 @@ type Config struct {
 	Machine Machine
 
 	// Members lists the members of a new ensemble, including this member. All members must start
-	// with the same list. Once the ensemble exists, its log defines the membership, and the list
-	// only provides addresses that no reconfiguration has changed. If a majority of the members
-	// restart with the same edited list, the ensemble adopts that list: see package membership. An
-	// empty list makes the server standalone.
+	// with the same list. Once the ensemble exists, its log defines the membership. The list then
+	// only provides the members' addresses, unless a reconfiguration has changed them. If a
+	// majority of the members restart with the same edited list, the ensemble adopts that list: see
+	// package membership. An empty list makes the server standalone.
 	Members []Member
 
-	// Number is the number of this member.
+	// Number is this server's member number.
 	Number int
 
 	// Join indicates that the ensemble already exists. A member with an empty directory then waits
@@ -38,24 +38,25 @@ type Config struct {
 	// Transport connects the members. The node runs it.
 	Transport Transport
 
-	// Hear is the callback for messages that other members send with [Node.Tell], while this member
-	// is the leader of term. It runs on the Raft loop and must not block. It may retain b. If it
-	// returns false, the message is not acknowledged. Default: all messages are acknowledged.
+	// Hear is the callback for messages that other members send with [Node.Tell]. It is called only
+	// on the leader, with the leader's current term. It runs on the Raft loop and must not block.
+	// It may retain b. If it returns false, the message is not acknowledged. Default: all messages
+	// are acknowledged.
 	Hear func(from int, term uint64, b []byte) bool
 
 	// Check validates a command's data, and returns an error if the machine cannot decode it. The
-	// leader calls Check on the Raft loop for forwarded commands. An invalid command keeps its
-	// position, but its data is emptied. Default: all commands are valid.
+	// leader calls Check on the Raft loop for forwarded commands. An invalid command is still
+	// logged in its place, but with empty data. Default: all commands are valid.
 	Check func(data []byte) error
 
-	// GuestAt reports whether replies to a non-member may be sent to the address that it
-	// advertises. Default: always.
+	// GuestAt reports whether the node may send replies to the address that a non-member
+	// advertises. Default: every address is allowed.
 	GuestAt func(address string) bool
 
-	// ListVersion returns the machine's version of the member list that it last received. The
-	// machine stores this version in its snapshots, and gives each new list a new version. The
-	// apply goroutine calls ListVersion after Apply and Restore. Default: "", which makes the node
-	// ignore edited lists.
+	// ListVersion returns the version that the machine has assigned to its current member list. The
+	// machine gives each new list a new version, and stores the version in its snapshots. The apply
+	// goroutine calls ListVersion after Machine.Apply and Machine.Restore. Default: "", which makes
+	// the node ignore edits to the configured member list.
 	ListVersion func() string
 
 	// Version is the latest format version of commands and snapshots that the machine supports. The
@@ -63,9 +64,9 @@ type Config struct {
 	// higher, Open or Run returns ErrOutdated. Default: 1.
 	Version uint8
 
-	// RaiseTo is the format version to which this member, as leader, upgrades the ensemble once all
-	// members support it. Older programs cannot read the log afterwards, so it should be no higher
-	// than necessary. Default: Version.
+	// RaiseTo is the format version to which this member upgrades the ensemble when it is the
+	// leader and all members support that version. Older programs cannot read the log after an
+	// upgrade, so RaiseTo should be no higher than necessary. Default: the Version field.
 	RaiseTo uint8
 
 	// Log receives leader changes, recoveries and problems.
@@ -74,9 +75,9 @@ type Config struct {
 	// SegmentBytes is the size of a log segment. Two segments are preallocated. Default: 16 MiB.
 	SegmentBytes int64
 
-	// MaxCommandBytes is the size of the largest command, at most 65 MiB. Above 4 MiB the log
-	// uses larger segments. Members may have different limits as long as the largest command
-	// fits into a segment of each of them. Default: about 4 MiB.
+	// MaxCommandBytes is the size of the largest command, at most 65 MiB. Above 4 MiB, the log uses
+	// larger segments. Members may have different limits, as long as the largest command fits into
+	// a log segment on every member. Default: about 4 MiB.
 	MaxCommandBytes int64
 
 	// SnapshotBytes is the maximum log growth between snapshots, which bounds the replay at
@@ -90,11 +91,11 @@ type Config struct {
 	// BacklogBytes is the total size of waiting commands at which Propose blocks. Default: 16 MiB.
 	BacklogBytes int
 
-	// InlineBytes is the batch size below which a standalone server's writer applies a batch itself
-	// before writing the next, unless the machine is busy. Larger batches are applied concurrently
-	// by another goroutine, which is only faster if a CPU is free. After a small batch, the server
-	// may wait up to 3 ms for more commands (the group commit delay). Default: 0, which disables
-	// both.
+	// InlineBytes is the size below which a standalone server treats a batch as small. The
+	// goroutine that writes a small batch also applies it before writing the next batch, unless the
+	// machine is busy. Another goroutine applies larger batches concurrently, which is only faster
+	// if a CPU is free. After a small batch, the server may also wait up to 3 ms for more commands
+	// (the group commit delay). Default: 0, which disables both inline applying and the delay.
 	InlineBytes int
 
 	// FS is the file system. Default: the operating system's.
@@ -127,8 +128,8 @@ func (c Config) withDefaults() (Config, error) {
 }
 
 // logOptions returns the options for the write-ahead log. A standalone server keeps write groups
-// small, because a power cut may destroy the last group. In an ensemble, a group may be as large as
-// a segment, so that the other members' largest commands fit.
+// small, because a power cut may destroy the last group. In an ensemble, a write group may be as
+// large as a segment, so that it can hold the largest command of any other member.
 func (c Config) logOptions() wal.Options {
 	o := wal.Options{
 		Dir: c.Dir, FS: c.FS, SegmentBytes: c.SegmentBytes, MaxGroupBytes: c.groupBytes(),
@@ -143,7 +144,7 @@ func (c Config) logOptions() wal.Options {
 	return o
 }
 
-// groupBytes is the size of the largest group that this member proposes.
+// groupBytes returns the size of the largest write group that this member's own proposals need.
 func (c Config) groupBytes() int64 { return max(defaultGroup, c.MaxCommandBytes+overhead) }
 
 // maxCommand is the size of the largest command that this member proposes.
@@ -155,8 +156,9 @@ const (
 	defaultGroup   = 4 << 20
 	defaultSegment = 16 << 20
 
-	// overhead is an upper bound on the framing bytes that a command, its batch and its group add
-	// to the data. It also bounds the bytes that a segment adds to a group.
+	// overhead is an upper bound on the framing bytes around a command's data, from the command
+	// itself, its batch and its write group. It is also an upper bound on the bytes that a segment
+	// needs in addition to a write group.
 	overhead = 16 << 10
 )
 

@@ -2,7 +2,7 @@ package ensemble
 
 import "context"
 
-// These names are kept for compatibility with a6edfd5.
+// These names are kept for compatibility with release a6edfd5.
 
 // ErrVoid is an alias for ErrStaleDirectory.
 //

@@ -13,7 +13,7 @@ import (
 	"github.com/mwqueue/mw/zkserver/wal/waltest"
 )
 
-// Run must return no matter which goroutine hangs.
+// Node.Run must return no matter which goroutine hangs.
 func TestHungDiskStopsNode(t *testing.T) {
 	tests := []struct {
 		name  string
@@ -95,7 +95,7 @@ func TestSlowDiskDoesNotStopNode(t *testing.T) {
 	})
 }
 
-// Run must report a failure of the final write during shutdown.
+// Node.Run must report a failure of the final write during shutdown.
 func TestDiskFailureDuringShutdownIsReported(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		disk := waltest.New(1)

@@ -14,8 +14,8 @@ type diskSpace uint8
 
 const (
 	spaceFree     diskSpace = 0
-	spaceReserved diskSpace = 1 // the disk is full: only Reserved commands may still use the log's reserve
-	spaceNone     diskSpace = 2 // the reserve is used up too
+	spaceReserved diskSpace = 1 // the disk is full; only proposals with the Reserved flag may use the log's reserved space
+	spaceNone     diskSpace = 2 // the disk is full, and the log's reserved space is used up
 )
 
 // ensembleSpace is a member's view of the ensemble's disk space. Nothing can be committed if the
@@ -29,7 +29,7 @@ const (
 // The Raft loop owns all fields except shared.
 type ensembleSpace struct {
 	own    func() diskSpace // returns the state of the local disk; nil means always free
-	shared atomic.Uint32    // the ensemble's diskSpace
+	shared atomic.Uint32    // the diskSpace value of the whole ensemble
 
 	term       uint64              // the term that the fields below refer to
 	sharedAt   uint64              // tick of the last frame from the leader
@@ -49,12 +49,12 @@ const (
 	spaceTicks     = 10
 	spaceReportTTL = 5 * spaceTicks // how long a report stays valid
 
-	// yieldTicks is how long a leader with a full disk waits before it transfers leadership. By
-	// then, the followers have reported their disk space.
+	// yieldTicks is how long a leader with a full disk waits before it transfers leadership. The
+	// wait gives the followers time to report their disk space.
 	yieldTicks = 2 * spaceTicks
 
-	// yieldEvery is the interval between transfer attempts. Proposals are blocked during an
-	// attempt.
+	// yieldEvery is the interval between the leadership transfer attempts of a leader with a full
+	// disk. Proposals are blocked during each attempt.
 	yieldEvery = 5 * electionTicks
 
 	// fullLeadsAfter is how long the ensemble must be leaderless before a member with a full disk
@@ -69,7 +69,8 @@ func (s *ensembleSpace) local() diskSpace {
 	return s.own()
 }
 
-// diskSpace returns the worse of the local and the ensemble-wide disk state.
+// diskSpace returns the state of the local disk or the disk state of the whole ensemble, whichever
+// is worse.
 func (n *Node) diskSpace() diskSpace {
 	own := n.ownSpace()
 	if n.hasRaft() {
@@ -115,13 +116,13 @@ func (l *loop) tickSpace() {
 	l.transferIfDiskFull(own)
 }
 
-// majoritySpace returns the best disk state that a quorum including this leader has. An
-// unresponsive member cannot write, so the quorum may need members with full disks. The result is
-// never worse than the state of an active member: a leader without active followers has a different
-// problem, and steps down.
+// majoritySpace returns the disk state of the best quorum that includes this leader. An
+// unresponsive member cannot write, so the quorum may have to include members with full disks. The
+// result is never worse than the worst state among the active followers. A lack of active followers
+// is thus not reported as a full disk; the leader steps down in that case.
 func (l *loop) majoritySpace() diskSpace {
 	var all []diskSpace
-	worst := spaceFree // among the active members
+	worst := spaceFree // the worst state among the active members
 	l.raft.WithProgress(func(id uint64, kind raft.ProgressType, _ tracker.Progress) {
 		if kind != raft.ProgressTypePeer || id == l.peers.self {
 			return
@@ -173,7 +174,7 @@ func (l *loop) receiveSpace(from int, b []byte) {
 	s, space := &l.space, min(diskSpace(b[9]), spaceNone)
 	leader, ok := l.peers.numberOf(l.leader)
 	switch {
-	case s.term != l.term: // the next tick updates s.term, and the sender repeats the frame
+	case s.term != l.term: // ignore the frame: the sender repeats it, and the next tick updates s.term
 	case l.leading:
 		if s.others == nil {
 			s.others = make(map[int]spaceReport)
@@ -205,9 +206,9 @@ func (l *loop) transferIfDiskFull(own diskSpace) {
 	l.raft.TransferLeader(to)
 }
 
-// mayLead reports whether this member may campaign. A stalled disk prevents that. So does a full
-// disk, unless the ensemble has been leaderless for fullLeadsAfter. A leadership transfer to this
-// member bypasses the check.
+// mayLead reports whether this member may campaign. It may not while its disk is stalled. It may
+// not with a full disk either, unless the ensemble has been leaderless for fullLeadsAfter. A
+// leadership transfer to this member bypasses this check.
 func (l *loop) mayLead() bool {
 	full := l.space.local() != spaceFree && l.space.leaderless < fullLeadsAfter
 	return l.stall.ticks < stallTicks && !full

@@ -29,7 +29,7 @@ func (l *loop) receive() {
 		default:
 			l.receiveFrame(r.from, r.frame)
 		}
-		l.ready() // updates the term before the next item
+		l.ready() // updates l.term before the next item is handled
 	}
 	l.spentNet = items
 }
@@ -53,7 +53,8 @@ func (l *loop) receiveRaft(m *pb.Message) {
 	case kind == pb.MsgSnap:
 		l.receiveSnapshot(m)
 	case kind == pb.MsgReadIndex && l.onlyVoter && !l.established():
-		// Raft would answer with an outdated commit index. The follower retries.
+		// Drop the request, because Raft would answer with an outdated commit index. The follower
+		// retries.
 	default:
 		_ = l.raft.Step(m) // an error means that the message is stale
 		if m.GetFrom() == l.election.deadLeader {
@@ -62,8 +63,8 @@ func (l *loop) receiveRaft(m *pb.Message) {
 	}
 }
 
-// receiveSnapshot passes Raft a snapshot whose file is already durable. Raft installs the snapshot
-// unless the local commit index covers it.
+// receiveSnapshot passes a received snapshot to Raft. The snapshot file is already durable. Raft
+// installs the snapshot unless the local commit index has already reached the snapshot's index.
 func (l *loop) receiveSnapshot(m *pb.Message) {
 	l.installing = 0
 	_ = l.raft.Step(m)
@@ -77,17 +78,18 @@ func (l *loop) receiveSnapshot(m *pb.Message) {
 // one ensemble. Package commands defines kinds 1, 2 and 11, and package membership defines 3 to 6
 // and 14.
 const (
-	frameUnlogged       = 7 // unlogged.go
+	frameUnlogged       = 7 // see messages_to_leader.go
 	frameUnloggedAnswer = 8
-	frameApplicant      = 9  // bootstrap.go
-	frameFormerMember   = 10 // bootstrap.go; never sent
-	frameVersion        = 12 // version.go
-	frameSpace          = 13 // diskspace.go
-	frameList           = 15 // static_config.go
+	frameApplicant      = 9  // see bootstrap.go
+	frameFormerMember   = 10 // see bootstrap.go; used only within a node and never sent
+	frameVersion        = 12 // see version.go
+	frameSpace          = 13 // see diskspace.go
+	frameList           = 15 // see static_config.go
 )
 
-// receiveFrame handles a frame that acceptsFrame has admitted. The transport has verified the
-// frame's integrity, so an unknown frame comes from a later release and is dropped.
+// receiveFrame handles a frame that has passed Node.acceptsFrame. It drops a frame of an unknown
+// kind. Such a frame comes from a later release and is not corrupt, because the transport has
+// verified its integrity.
 func (l *loop) receiveFrame(from int, b []byte) {
 	if len(b) == 0 {
 		return

@@ -12,7 +12,8 @@ import (
 	"github.com/mwqueue/mw/zkserver/ensemble/membership"
 )
 
-// The leader empties a command that it cannot decode. All commands keep their positions.
+// The leader empties the data of a command that it cannot decode, but does not drop or reorder any
+// command.
 func TestCommandsThatDoNotDecodeAreEmptied(t *testing.T) {
 	leader, _, _ := pair()
 	leader.maxCommand = 100
@@ -35,8 +36,8 @@ func taken(l *loop) []Command {
 	return l.intake.Merge(func(int) []Command { return nil }, 1<<30).Commands
 }
 
-// During a rolling change of the size limit, a follower's limit may exceed the leader's. An
-// oversized command must not block later commands.
+// While operators change the command size limit in a rolling restart, a follower's limit may exceed
+// the leader's. An oversized command must not block later commands.
 func TestACommandTooLargeForTheLeaderIsEmptied(t *testing.T) {
 	leader, _, _ := pair()
 	leader.maxCommand = 100
@@ -75,7 +76,7 @@ func TestARemovedLeaderHasNothingToHandOver(t *testing.T) {
 	}
 }
 
-// A frame of an unknown kind comes from a later release.
+// A frame of an unknown kind comes from a later release and must be dropped.
 func TestFrameOfALaterVersionIsDropped(t *testing.T) {
 	later := []byte{membership.FrameHasData + 1, 2, 3}
 	if (&Node{}).acceptsFrame(Credentials{}, later) {

@@ -47,12 +47,12 @@
 //	standalone.go          the write path without Raft
 //	group_commit_delay.go  a standalone server's wait for more commands per sync
 //	readindex.go           linearizable reads
-//	unlogged.go            messages to the leader that bypass the log
+//	messages_to_leader.go  messages to the leader that bypass the log
 //
 // Membership, as decided by package membership:
 //
 //	bootstrap.go           founding or joining an ensemble
-//	early_transport.go     answers hellos while a large snapshot loads
+//	early_transport.go     answers new servers while a large snapshot loads
 //	members_change.go      the leader proposes membership changes; removed members stop
 //	members_apply.go       every member applies membership changes
 //	static_config.go       detects an edited member list
@@ -60,7 +60,7 @@
 //
 // Leadership and disks:
 //
-//	election.go            early election after the leader's process exits
+//	early_election.go      early election after the leader's process exits
 //	leader_transfer.go     leadership transfer before a stop, or when the disk stalls
 //	diskspace.go           full disks
 //	stale_directory.go     detects a member that has lost acknowledged entries
@@ -120,13 +120,13 @@
 // # Trust
 //
 // Members identify each other by ensemble ID and data directory ID. Other servers may only send
-// hellos. The IDs keep out misconfigured servers. Protection against attackers requires TLS in the
-// transport.
+// hello frames, which ask to join. The IDs keep out misconfigured servers. Protection against
+// attackers requires TLS in the transport.
 //
 // # Goroutines
 //
-// Run starts all goroutines and returns after they have exited. Each goroutine works in discrete
-// turns. A turn waits for another goroutine only while that goroutine is in a turn itself. Tests
-// can therefore simulate a whole ensemble on one goroutine, in an order chosen by a seed: see
-// sim_test.go.
+// [Node.Run] starts all goroutines and returns after they have exited. Each goroutine works in
+// discrete steps, called turns. A turn may wait for another goroutine's turn to finish, but never
+// for a turn that has not started. Tests can therefore simulate a whole ensemble on one goroutine,
+// in an order chosen by a seed: see sim_test.go.
 package ensemble

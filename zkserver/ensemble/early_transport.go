@@ -7,18 +7,21 @@ import (
 	"github.com/mwqueue/mw/zkserver/ensemble/membership"
 )
 
-// An earlyTransport runs the transport while Open is still loading a large snapshot. Bootstrapping
-// servers then get a reply that an ensemble exists, and do not found a second ensemble.
+// An earlyTransport runs the transport while Open is still loading a large snapshot. The node can
+// then reply to bootstrapping servers that an ensemble exists, so that they do not found a second
+// ensemble.
 type earlyTransport struct {
 	cancel context.CancelFunc
-	ended  chan error // receives the transport's result; read by Run, or by Close if Run is never called
+	ended  chan error // receives the transport's result; Node.Run reads it, or Node.Close if the node never runs
 }
 
 // earlyTransportDelay is how long loading may take before Open starts the transport. It must be
-// shorter than a founder's wait, membership.GatherTicks.
+// shorter than membership.GatherTicks, the time that a server waits for its peers before it founds
+// an ensemble.
 const earlyTransportDelay = time.Second
 
-// openWithEarlyTransport calls openEnsemble, and starts the transport early if that is slow.
+// openWithEarlyTransport calls openEnsemble. If that call takes longer than earlyTransportDelay, it
+// starts the transport in the meantime.
 func (n *Node) openWithEarlyTransport() error {
 	if n.cfg.Transport == nil {
 		err := n.openEnsemble()
@@ -47,8 +50,8 @@ func (n *Node) openWithEarlyTransport() error {
 	return nil
 }
 
-// isEarlyHello reports whether frame is a hello that arrived while this node, which belongs to an
-// ensemble, is still loading.
+// isEarlyHello reports whether frame is a hello that arrived while this node is still loading its
+// data. It applies only to a node that already belongs to an ensemble.
 func (n *Node) isEarlyHello(frame []byte) bool {
 	return n.founded && !n.inEnsemble() && len(frame) == membership.GreetingBytes && frame[0] == membership.FrameHello
 }

@@ -53,8 +53,8 @@ func (m *recordingTransport) SendSnapshot(context.Context, int, func(ensemble.Pa
 	return nil
 }
 
-// seeded returns the configuration of a former standalone server that has become a member. Its
-// machine takes the given time to restore.
+// seeded returns the configuration of a former standalone server that has become a member. The
+// takes parameter is how long its machine needs to restore a snapshot.
 func seeded(t *testing.T, takes time.Duration) (ensemble.Config, *recordingTransport) {
 	t.Helper()
 	disk, transport := waltest.New(1), newRecordingTransport()
@@ -100,7 +100,7 @@ func becomeMember(t *testing.T, cfg ensemble.Config, transport *recordingTranspo
 	}
 }
 
-// A member of another ensemble connects.
+// A server that was seeded with data must stop when a member of another ensemble connects.
 func TestSeededServerStopsIfPeersHaveEnsemble(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		disk, transport := waltest.New(1), newRecordingTransport()
@@ -127,7 +127,8 @@ func TestSeededServerStopsIfPeersHaveEnsemble(t *testing.T) {
 	})
 }
 
-// A configured peer has founded a separate ensemble without this member.
+// An ensemble's only voter must stop if a configured peer has founded a separate ensemble without
+// it.
 func TestOnlyVoterStopsOnForeignEnsemble(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		cfg, transport := seeded(t, 0)

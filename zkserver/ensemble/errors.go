@@ -9,8 +9,8 @@ import (
 
 // These errors stop a Node.
 var (
-	// ErrDisk means that a write or sync failed. The process must exit, because only recovery can
-	// determine what is on the disk.
+	// ErrDisk means that a write or sync failed. The process must exit, because the disk's content
+	// is unknown until the next start recovers the log.
 	ErrDisk = diskhang.ErrDisk
 
 	// ErrHangs means that one of the node's goroutines did not exit. The process must exit, as
@@ -25,8 +25,8 @@ var (
 	ErrSecondEnsemble = membership.ErrSecond
 
 	// ErrStaleDirectory means that a data directory is unusable: the member has lost entries that
-	// it acknowledged, or has applied entries that the ensemble does not have. The directory is
-	// marked as stale, because the problem might be undetectable at a later start.
+	// it acknowledged, or has applied entries that the ensemble does not have. The node stores a
+	// stale mark in the directory, because a later start might not detect the problem again.
 	ErrStaleDirectory = errors.New("ensemble: stale and must not be used again")
 
 	// ErrMemberDirectory means that a server without a member list was given an ensemble member's
@@ -62,8 +62,8 @@ var (
 	// condition clears when space is freed or the leader changes.
 	ErrDiskFull = errors.New("ensemble: disk full")
 
-	// ErrForgotten means that Origin has changed. The machine was restored from another member's
-	// snapshot, so the outcome of earlier commands is unknown.
+	// ErrForgotten means that [Node.Origin] has changed. The machine was restored from another
+	// member's snapshot, so the outcome of earlier commands is unknown.
 	ErrForgotten = errors.New("ensemble: the outcome of earlier commands is unknown")
 
 	// ErrVersion means that some members do not support the command's version yet.

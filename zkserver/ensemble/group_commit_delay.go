@@ -10,14 +10,15 @@ import "time"
 // and a 1 ms sync, a write takes 1.1 ms instead of 1.9 ms (TestCommitDelayLetsFastClientsShareSync,
 // in virtual time). The delay backs off if clients return too slowly.
 const (
-	// minDelayCommands is the smallest batch that the writer waits for. Smaller batches often come
-	// from clients that depend on each other's writes, such as a task's submitter, master and
-	// worker.
+	// minDelayCommands is the smallest expected batch, in commands, that is worth a delay. Smaller
+	// batches often come from clients that depend on each other's writes, such as a task's
+	// submitter, master and worker.
 	minDelayCommands = 4
 
-	maxCommitDelay   = 2 * time.Millisecond  // applies even if a sync takes longer
-	maxDelayCredit   = 10 * time.Millisecond // bounds the time wasted after the workload changes
-	maxSkippedDelays = 1000                  // upper bound of the backoff
+	maxCommitDelay = 2 * time.Millisecond // upper bound of one delay, even if a sync takes longer
+	// Caps the saved-time credit, and thus the time wasted on delays after the workload changes.
+	maxDelayCredit   = 10 * time.Millisecond
+	maxSkippedDelays = 1000 // upper bound of the backoff, in skipped delays
 
 	// timerLateness is how late a timer may fire. In an idle process, the Go runtime sleeps in
 	// whole milliseconds (see runtime.netpoll).
@@ -33,9 +34,10 @@ type commitDelay struct {
 	skipped int           // length of the last backoff, in waits
 }
 
-// plan returns the number of commands to wait for, or 0 for no wait, and the timeout. answered is
-// the number of commands in the last batch, and took is the time spent writing and applying it.
-// waiting is the number of commands that were queued when its sync finished.
+// plan returns the number of commands to wait for and the timeout of the wait. The number is 0 if
+// the writer should not wait. The parameters describe the last batch: "answered" is its number of
+// commands, "waiting" is the number of commands that were queued when its sync finished, and "took"
+// is the time spent writing and applying it.
 func (g *commitDelay) plan(answered, waiting int, took time.Duration) (want int, limit time.Duration) {
 	all := answered + waiting
 	if all < minDelayCommands || answered == 0 || took <= 0 {
@@ -45,15 +47,16 @@ func (g *commitDelay) plan(answered, waiting int, took time.Duration) (want int,
 		g.skip--
 		return 0, 0
 	}
-	// The wait delays every command, but saves one batch time for the clients that were just
-	// answered.
+	// A wait delays every command. In return, the clients that were just answered save the time of
+	// one batch. This limit is the break-even point.
 	limit = took * time.Duration(answered) / time.Duration(all)
-	return all - all/8, min(limit, maxCommitDelay) // a few clients may not write again
+	return all - all/8, min(limit, maxCommitDelay) // do not wait for the last eighth, because a few clients may not write again
 }
 
-// record accounts for a wait: its timeout, its duration, and whether the expected commands arrived.
+// record updates the credit and the backoff after a wait. The parameters are the wait's timeout,
+// its actual duration, and whether the expected commands arrived.
 func (g *commitDelay) record(limit, waited time.Duration, arrived bool) {
-	g.credit -= min(waited, limit+timerLateness) // any additional time was a process pause
+	g.credit -= min(waited, limit+timerLateness) // any time beyond this came from a process pause, not from the wait
 	if arrived {
 		g.credit += limit
 	}
@@ -66,7 +69,8 @@ func (g *commitDelay) record(limit, waited time.Duration, arrived bool) {
 	}
 }
 
-// awaitCommands blocks until want commands are waiting in the backlog, or until limit has passed.
+// awaitCommands blocks until the backlog holds the wanted number of waiting commands, or until the
+// time limit has passed.
 func (s *standalone) awaitCommands(want int, limit time.Duration) {
 	if want == 0 {
 		return
@@ -80,5 +84,5 @@ func (s *standalone) awaitCommands(want int, limit time.Duration) {
 	s.delay.record(limit, time.Since(began), s.backlog.waiting() >= want)
 	s.alarm.Stop()
 	s.backlog.wakeAt(1)
-	s.wakeWriter() // a wake-up consumed here may have had another cause, such as shutdown
+	s.wakeWriter() // the loop above may have consumed a wake-up that had another cause, such as shutdown
 }

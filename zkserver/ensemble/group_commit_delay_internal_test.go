@@ -26,8 +26,8 @@ func TestCommitDelayPlan(t *testing.T) {
 	}
 }
 
-// failedWaits simulates n batches after which no command arrives, and returns the batches after
-// which g waited.
+// failedWaits simulates n batches, with no new command arriving after any of them. It returns the
+// numbers of the batches after which g decided to wait.
 func failedWaits(g *commitDelay, n int) (after []int) {
 	for i := range n {
 		if want, limit := g.plan(8, 0, maxCommitDelay); want > 0 {

@@ -23,7 +23,7 @@ func closedLoops(t *testing.T, inlineBytes, clients, each int, pause func(client
 		disk := waltest.New(1)
 		n, m, _ := start(t, ensemble.Config{Dir: dir, FS: disk, SegmentBytes: 1 << 20, InlineBytes: inlineBytes})
 		<-n.Ready()
-		synctest.Wait() // waits for the spare segment
+		synctest.Wait() // waits until the next log segment is preallocated
 		slowSyncs(disk)
 		took = make([]time.Duration, clients*each)
 		var wg sync.WaitGroup
@@ -89,7 +89,7 @@ func TestStopDuringCommitDelay(t *testing.T) {
 		disk := waltest.New(1)
 		n, m, stop := startInline(t, ensemble.Config{Dir: dir, FS: disk, SegmentBytes: 1 << 20})
 		<-n.Ready()
-		synctest.Wait() // waits for the spare segment
+		synctest.Wait() // waits until the next log segment is preallocated
 		syncs := slowSyncs(disk)
 		propose(t, n, "first")
 		synctest.Wait()

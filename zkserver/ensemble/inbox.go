@@ -11,7 +11,8 @@ import (
 	"github.com/mwqueue/mw/zkserver/ensemble/raftlog"
 )
 
-// An inbox queues messages from other members, on all streams, for the Raft loop.
+// An inbox queues the Raft messages, frames and transport events from other members until the Raft
+// loop handles them.
 type inbox struct {
 	wake chan struct{} // signaled when an item is added
 
@@ -20,26 +21,28 @@ type inbox struct {
 	bytes int
 }
 
-// inboxBytes limits the size of an inbox. Excess messages are dropped, just as the network may drop
-// them. The header of a dropped forward frame is kept, within an additional headerBytes, so that
-// the leader can reject the frame explicitly.
+// inboxBytes limits the size of an inbox. Excess messages are dropped, which is safe because the
+// network may drop them too. If a dropped frame holds forwarded commands, the inbox keeps its
+// header, so that the leader can reject the frame explicitly. Such headers may use up to
+// headerBytes beyond the limit.
 const (
 	inboxBytes  = 64 << 20
 	headerBytes = 1 << 20
 )
 
-// received is a message from another member, or a transport event about that member.
+// A received is an inbox item: a message from another member, or a transport event about that
+// member.
 type received struct {
 	from        int
 	message     *pb.Message
 	frame       []byte
-	headerOnly  bool   // frame is the header of a forwarded frame that was dropped
-	removed     string // the sender reports that this member was removed, for this reason
+	headerOnly  bool   // the frame field holds only the header of a forwarded frame that was dropped
+	removed     string // if not empty, the sender reports that this member was removed, and this is the reason
 	foreign     bool   // the sender belongs to a different ensemble
 	exited      bool   // the member's process has exited
 	reconnected bool   // a new frame connection to the member was established
 
-	snapshotTo uint64 // Raft ID of the target of a finished snapshot transfer, or 0
+	snapshotTo uint64 // Raft ID of the recipient of a finished snapshot transfer, or 0
 	status     raft.SnapshotStatus
 }
 
@@ -72,7 +75,8 @@ func (r received) mustKeep() bool {
 	return r.snapshotTo != 0 || r.reconnected || r.exited || r.foreign || r.removed != ""
 }
 
-// take removes and returns all items. It reuses spent as the next buffer.
+// take removes and returns all items. The spent parameter is a slice that the caller has finished
+// with; it becomes the next buffer.
 func (b *inbox) take(spent []received) []received {
 	clear(spent)
 	b.mu.Lock()
@@ -83,12 +87,12 @@ func (b *inbox) take(spent []received) []received {
 }
 
 // A mailbox carries Raft messages between a node's goroutines, in order and without loss, as Raft
-// requires. put never blocks. Raft bounds the number of messages, because it waits for their
-// responses.
+// requires. The put method never blocks. The mailbox needs no size limit, because Raft waits for
+// responses and thus bounds the number of messages.
 type mailbox struct {
 	wake chan struct{} // signaled when a message is added
 
-	mu       sync.Mutex // protects messages
+	mu       sync.Mutex // protects the messages field
 	messages []*pb.Message
 }
 
@@ -104,7 +108,8 @@ func (m *mailbox) put(messages ...*pb.Message) {
 	signal(m.wake)
 }
 
-// take removes and returns all messages. It reuses spent as the next buffer.
+// take removes and returns all messages. The spent parameter is a slice that the caller has
+// finished with; it becomes the next buffer.
 func (m *mailbox) take(spent []*pb.Message) []*pb.Message {
 	clear(spent)
 	m.mu.Lock()

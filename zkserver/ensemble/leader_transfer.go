@@ -20,7 +20,7 @@ var ErrNoSuccessor = errors.New("ensemble: no other member can lead")
 type leaderTransfer struct {
 	wake chan struct{} // signaled when a caller arrives
 
-	mu      sync.Mutex // protects arrived
+	mu      sync.Mutex // protects the arrived field
 	arrived []chan error
 
 	// The Raft loop owns the fields below.
@@ -30,8 +30,9 @@ type leaderTransfer struct {
 }
 
 const (
-	transferTimeoutTicks = electionTicks        // Raft aborts a transfer after this time
-	unresponsiveTicks    = 3*heartbeatTicks + 1 // a successor that is unresponsive for longer is replaced
+	transferTimeoutTicks = electionTicks // Raft aborts a transfer after this time
+	// If the chosen successor is unresponsive for longer than this, the leader picks another.
+	unresponsiveTicks = 3*heartbeatTicks + 1
 )
 
 func newLeaderTransfer() *leaderTransfer { return &leaderTransfer{wake: make(chan struct{}, 1)} }
@@ -113,8 +114,8 @@ func (h *leaderTransfer) finish(err error) {
 	h.waiting, h.age, h.tried = nil, 0, nil
 }
 
-// successor returns the Raft ID of the best next leader: the voter with the best disk state and,
-// among equals, the longest log. The voter must be active and nearly caught up, because proposals
+// successor returns the Raft ID of the best next leader: the voter with the best disk state, with
+// ties broken by the longest log. The voter must be active and nearly caught up, because proposals
 // are blocked until it has every entry.
 func (l *loop) successor(except ...uint64) (id uint64, ok bool) {
 	best, most := uint64(0), spaceNone
@@ -139,13 +140,13 @@ func (l *loop) successor(except ...uint64) (id uint64, ok bool) {
 type diskStall struct {
 	submitted uint64        // messages passed to the append thread
 	done      atomic.Uint64 // messages that the append thread has completed
-	seen      uint64        // the value of done at the last tick
+	seen      uint64        // the value of the done field at the last tick
 	ticks     int           // ticks without progress while work was pending
 }
 
 const (
-	stallTicks  = electionTicks     // stall after which the leader transfers leadership
-	silentTicks = 2 * electionTicks // stall after which the leader stops sending, which forces an election
+	stallTicks  = electionTicks     // length of a disk stall after which the leader transfers leadership
+	silentTicks = 2 * electionTicks // length of a disk stall after which the leader stops sending, which forces an election
 )
 
 // tick updates the stall duration. It is called every 10 ms.
@@ -159,7 +160,8 @@ func (s *diskStall) tick() {
 	s.seen = done
 }
 
-// mustBeSilent reports whether a leader must stop sending.
+// mustBeSilent reports whether the disk has stalled for so long that a leader must stop sending
+// messages.
 func (s *diskStall) mustBeSilent() bool { return s.ticks >= silentTicks }
 
 // transferIfStalled transfers leadership if this leader's disk has stalled for too long. It retries

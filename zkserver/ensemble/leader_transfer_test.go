@@ -84,8 +84,8 @@ func TestTransferWithoutSuccessor(t *testing.T) {
 	})
 }
 
-// The only member with disk space is far behind. A transfer to it would block proposals until it
-// has caught up.
+// The only member with free disk space is far behind. The leader must not transfer leadership to
+// it, because that would block proposals until the member has caught up.
 func TestTransferSkipsLaggingMember(t *testing.T) {
 	p := faultFree
 	p.members = 3

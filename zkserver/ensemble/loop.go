@@ -18,18 +18,20 @@ import (
 const (
 	tick           = 10 * time.Millisecond
 	heartbeatTicks = 3
-	electionTicks  = 30 // Raft randomizes the timeout to between one and two times this value
+	electionTicks  = 30 // Raft randomizes the election timeout to between one and two times this value
 
-	// maxInFlight limits a leader's uncommitted batches and a follower's unapplied frames. The next
-	// batch fills up while these are in flight, so batching needs no timer.
+	// maxInFlight limits the number of a leader's uncommitted batches, and the number of a
+	// follower's forwarded but unapplied frames. While they are in flight, new commands collect for
+	// the next batch, so batching needs no timer.
 	maxInFlight = 2
 
 	// maxReusedBatch is the capacity of the largest batch buffer that is reused.
 	maxReusedBatch = 64 << 10
 )
 
-// A loop is the Raft loop. Only its goroutine uses the RawNode. It never waits for a sync, the
-// machine or another member. It reads old entries from disk only for a follower that is far behind.
+// A loop is the Raft loop. Only its goroutine uses the raft.RawNode. It never waits for a disk
+// sync, the state machine or another member. Its only disk access is to read old entries for a
+// follower that is far behind.
 type loop struct {
 	id      membership.Identity
 	raft    *raft.RawNode
@@ -43,8 +45,8 @@ type loop struct {
 	apply    *mailbox
 	net      *inbox // messages from other members
 	backlog  *backlog
-	forwards commands.Forwarder // used as a follower
-	intake   commands.Intake    // used as the leader
+	forwards commands.Forwarder // used while this member is a follower
+	intake   commands.Intake    // used while this member is the leader
 	reads    *readIndexQueue
 
 	batchLimit int                     // maximum size of a batch, in bytes
@@ -56,7 +58,7 @@ type loop struct {
 	lastContact map[uint64]uint64 // tick of each member's last message, by Raft ID
 
 	term        uint64
-	leader      uint64 // Raft ID, or 0 if there is no leader
+	leader      uint64 // the leader's Raft ID, or 0 if there is no leader
 	leading     bool
 	onlyVoter   bool   // this member is the only voter
 	campaigned  bool   // this member has campaigned as the only voter
@@ -70,8 +72,8 @@ type loop struct {
 	version    uint8                         // latest format version that this member supports
 	raiseTo    uint8                         // see Config.RaiseTo
 	versions   map[int]peerVersion           // versions that other members support, by member number
-	raisedFor  *membership.State             // membership state for which a version upgrade was proposed in this term
-	list       *fileList                     // this member's configured list
+	raisedFor  *membership.State             // the state for which this term's leader proposed a format upgrade
+	list       *fileList                     // the member list from this member's configuration file
 	lists      map[int]membership.EditedList // edited lists that members have reported, by member number
 	member     bool                          // this member is in Raft's configuration
 	removed    bool                          // this member was removed from the ensemble and has stopped participating
@@ -92,7 +94,7 @@ type loop struct {
 
 	roles     *roles
 	status    atomic.Pointer[Status]
-	statusAge int // ticks since the last periodic publish
+	statusAge int // ticks since the status was last published periodically
 
 	spent    []*pb.Message // reused buffer
 	spentNet []received
@@ -142,8 +144,9 @@ func (l *loop) run(ctx context.Context) error {
 	}
 }
 
-// pace returns the number of ticks to process per wake-up. While there is a leader, nothing is due
-// before the next heartbeat, and wake-ups dominate an idle member's CPU time.
+// pace returns the number of ticks that the loop processes per timer wake-up. While there is a
+// leader, the loop wakes only once per heartbeat interval: nothing is due sooner, and wake-ups
+// dominate an idle member's CPU time.
 func (l *loop) pace() int {
 	if l.leader == 0 || l.election.term != 0 || l.leaderTransfer.age > 0 {
 		return 1
@@ -166,8 +169,9 @@ func (l *loop) turn() {
 	l.ready()
 }
 
-// campaign elects the only voter once it has applied the committed part of the log. An earlier
-// campaign would make Raft scan that part for configuration changes.
+// campaign starts an election if this member is the only voter. It waits until the member has
+// applied the committed entries, because Raft would otherwise scan those entries for configuration
+// changes.
 func (l *loop) campaign() {
 	if l.onlyVoter && !l.campaigned && l.reads.applied >= l.startCommit {
 		l.campaigned = true
@@ -203,7 +207,9 @@ func (l *loop) step() {
 func (l *loop) tick() {
 	l.clock++
 	if l.removed {
-		_ = l.raft.ForgetLeader() // without ticks, Raft would otherwise refuse to vote forever
+		// A removed member does not tick Raft, so Raft would remember the leader and refuse to vote
+		// forever.
+		_ = l.raft.ForgetLeader()
 		l.roster.neverMember.Store(l.neverMember())
 		return
 	}
@@ -262,8 +268,9 @@ func (l *loop) write(m *pb.Message) {
 }
 
 // requestVotes sends vote requests once the new term is durable on this member. Raft would send
-// them immediately, and could win with the other members' votes alone. If the process then crashed
-// before persisting the term, it could restart and lead the same term again with different entries.
+// them immediately, and the member could then win the election with only the other members' votes.
+// If the process crashed before persisting the term, it could restart and lead the same term again
+// with different entries.
 func (l *loop) requestVotes(votes []*pb.Message) {
 	if len(votes) > 0 {
 		l.write(&pb.Message{Type: pb.MsgStorageAppend.Enum(), Responses: votes})

@@ -13,17 +13,18 @@ type Machine interface {
 	Apply(b Batch)
 
 	// Capture returns the current state for a snapshot. It must be cheap, because it blocks Apply.
-	// The result's WriteTo runs on another goroutine, concurrently with Apply, and returns before
-	// the next Capture. If the disk is full and the result has a Discard() method, Discard is
-	// called instead.
+	// The result's WriteTo method runs on another goroutine, concurrently with Apply, and returns
+	// before the next Capture. If the disk is full and the result has a Discard() method, Discard
+	// is called instead of WriteTo.
 	Capture() io.WriterTo
 
-	// Restore replaces the state with a snapshot. Open calls it if a snapshot exists. It is also
-	// called between two calls of Apply after a snapshot transfer. In that case, the node's Origin
-	// has changed, and the state may contain local commands that were never passed to Apply.
+	// Restore replaces the state with a snapshot. Open calls it if a snapshot exists. The node also
+	// calls it between two calls of Apply, after receiving a snapshot from another member. In that
+	// case, [Node.Origin] has changed, and the new state may contain commands of this member that
+	// were never passed to Apply.
 	//
-	// Restore must read to io.EOF before it changes anything, because an error such as corruption
-	// may come last. After an error, the machine must be unchanged.
+	// Restore must read to io.EOF before it changes anything, because the reader may report an
+	// error, such as corruption, only at the end. After an error, the machine must be unchanged.
 	Restore(r io.Reader) error
 }
 
@@ -33,7 +34,8 @@ type Batch struct {
 	Time        int64 // Unix milliseconds by the leader's clock; never decreases
 	Commands    []Command
 
-	// Version is the ensemble's format version. Capture must not write a later version.
+	// Version is the ensemble's format version. Machine.Capture must not write a snapshot in a
+	// later format.
 	Version uint8
 
 	// Members is the member list as of this batch. It is set for the first entry of each term and
@@ -43,7 +45,7 @@ type Batch struct {
 	// Change is the outcome of the Reconfigure call that this batch completes, or nil.
 	Change *Change
 
-	applier *applier // for Reconfigure; nil for a batch without commands
+	applier *applier // used by Batch.Reconfigure; nil for a batch without commands
 }
 
 // A Command is one proposal.

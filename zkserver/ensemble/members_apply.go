@@ -19,8 +19,9 @@ type roster struct {
 	// or former member.
 	wasMember atomic.Bool
 
-	// neverMember is set while this server is removed and was only ever a learner in an abandoned
-	// change. Such a server may ask to join like a new server. The Raft loop writes the field.
+	// neverMember is set while this server counts as removed although it was never a member: it was
+	// only a learner in a membership change that was abandoned. Such a server may ask to join like
+	// a new server. The Raft loop writes this field.
 	neverMember atomic.Bool
 }
 
@@ -52,13 +53,14 @@ func (r *roster) setListVersion(version string) {
 // A Change is the outcome of a membership change that the machine requested.
 type Change struct {
 	ID  uint64 // the ID that Reconfigure returned
-	Err error  // nil, or ErrNoQuorum if the members are unchanged
+	Err error  // nil on success, or ErrNoQuorum if the change was abandoned
 }
 
 // Reconfigure starts a membership change: see package membership. Only the machine may call it,
-// while applying the batch, and it must pass the same list on every member. A later batch reports
-// the outcome under the returned ID. Nothing changes if the error is ErrReconfiguring, ErrMembers
-// or ErrAlone. Remaining members keep their data, even if their address changes.
+// while applying the batch, and the machine must pass the same list on every member. A later batch
+// reports the outcome under the returned ID. Nothing changes if the error is ErrReconfiguring,
+// ErrMembers or ErrAlone. Servers that remain members keep their data, even if their address
+// changes.
 func (b Batch) Reconfigure(members []Member) (id uint64, err error) {
 	if b.applier == nil {
 		return 0, ErrAlone
@@ -66,9 +68,9 @@ func (b Batch) Reconfigure(members []Member) (id uint64, err error) {
 	return b.applier.reconfigure(members)
 }
 
-// Membership returns the members, or nil for a standalone server. changing is true if Reconfigure
-// would fail because another change is in progress. Only the machine may call Membership, while
-// applying the batch.
+// Membership returns the members, or nil for a standalone server. The changing result is true if
+// another change is in progress, which would make Reconfigure fail. Only the machine may call
+// Membership, while applying the batch.
 func (b Batch) Membership() (members []Member, changing bool) {
 	if b.applier == nil {
 		return nil, false
@@ -160,8 +162,8 @@ func (a *applier) setMembers(next *membership.State, cc *pb.Entry) {
 	}
 }
 
-// announce passes the new members to the machine, along with the outcome if the machine requested
-// the change.
+// announce passes the new member list to the machine. If the machine requested the change, announce
+// also passes it the outcome.
 func (a *applier) announce(prev, state *membership.State, out *membership.Outcome) {
 	if out == nil {
 		return

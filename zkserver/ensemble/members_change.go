@@ -76,7 +76,8 @@ func (l *loop) proposeEntry(e membership.Entry) (ok bool) {
 	return true
 }
 
-// changeRaft passes Raft a configuration change that the apply thread has applied.
+// changeRaft applies a configuration change to Raft, after the apply thread has applied it to the
+// roster.
 func (l *loop) changeRaft(e *pb.Entry) {
 	cc, _, err := membership.DecodeConfChange(e)
 	if err != nil {
@@ -119,8 +120,9 @@ func (l *loop) neverMember() bool {
 	return l.reads.applied >= l.startCommit && !l.roster.wasMember.Load()
 }
 
-// isMemberAgain reports whether m proves that this member was added again, and if so, resumes
-// participation. A leader only replicates to members in its configuration.
+// isMemberAgain reports whether m proves that this removed member was added again. If so, the
+// member resumes participation. A replication message is such proof, because a leader only
+// replicates to the members in its configuration.
 func (l *loop) isMemberAgain(m *pb.Message) bool {
 	switch m.GetType() {
 	case pb.MsgApp, pb.MsgSnap, pb.MsgHeartbeat:

@@ -51,11 +51,11 @@ type Node struct {
 	maxCommand int // maximum size of a command's data
 
 	ready   chan struct{}
-	stopped chan struct{} // closed when Run has returned, or will never be called
+	stopped chan struct{} // closed when Run has returned, or when the node was closed without running
 
 	mu     sync.Mutex // protects the fields below
 	cancel context.CancelCauseFunc
-	ran    chan struct{} // closed when Run has returned; nil before Run
+	ran    chan struct{} // closed when Run has returned; nil until Run is called
 	closed bool
 }
 
@@ -124,8 +124,8 @@ func (n *Node) Run(ctx context.Context) error {
 	return context.Cause(ctx)
 }
 
-// threadError filters out errors that the cancellation of ctx has caused. It always keeps a disk
-// failure.
+// threadError returns err, or nil if err only results from the cancellation of ctx. A disk failure
+// is always returned.
 func threadError(ctx context.Context, err error) error {
 	switch {
 	case errors.Is(err, ErrDisk):
@@ -149,12 +149,13 @@ func (n *Node) begin(ctx context.Context) (context.Context, chan struct{}, error
 	return ctx, n.ran, nil
 }
 
-// Members returns the applied member list, including members that are absent. It returns nil on a
-// standalone server and during bootstrap.
+// Members returns the applied member list, including members that have not joined yet. It returns
+// nil on a standalone server and during bootstrap.
 func (n *Node) Members() []Member { return n.roster.get().Members() }
 
 // Voters returns the number of voters in the applied configuration. A majority of them must be up.
-// During a membership change, the count may lag behind Members. It is 0 during bootstrap.
+// During a membership change, the count may lag behind the list that [Node.Members] returns. It is
+// 0 during bootstrap.
 func (n *Node) Voters() int { return n.roster.get().Voters() }
 
 // Ready returns a channel that is closed once the machine has applied every command that was
@@ -182,9 +183,9 @@ type Proposal struct {
 	Seq  uint64
 	Data []byte // retained by the node; must not be modified
 
-	// Origin, if not 0, must match the node's Origin when the command is queued. Otherwise Enqueue
-	// returns ErrForgotten. This prevents a command from overtaking an earlier command with an
-	// unknown outcome.
+	// Origin, if not 0, must equal [Node.Origin] when the command is queued. If it differs, Enqueue
+	// returns ErrForgotten. This check prevents a command from overtaking an earlier command whose
+	// outcome is unknown.
 	Origin uint64
 
 	// Reserved lets the command use the log's reserved space. It is for the few small commands that
@@ -192,7 +193,7 @@ type Proposal struct {
 	Reserved bool
 
 	// Version is the format version that introduced the command. Enqueue returns ErrVersion until
-	// all members support it. Default: 1.
+	// all members support that version. Default: 1.
 	Version uint8
 
 	// Lone is ignored. It is kept for compatibility.
@@ -221,8 +222,8 @@ func (n *Node) Enqueue(ctx context.Context, p Proposal) error {
 // ReadIndex blocks until this member has applied every entry that was committed before the call.
 // Reads that follow it are linearizable.
 func (n *Node) ReadIndex(ctx context.Context) error {
-	// A single voter answers a ReadIndex request before it has committed an entry of its own term,
-	// so wait until the node is ready.
+	// Wait until the node is ready. With a single voter, Raft answers a ReadIndex request even
+	// before it has committed an entry of its own term, and that answer may be out of date.
 	select {
 	case <-n.ready:
 	case <-n.stopped:
@@ -253,7 +254,7 @@ func (n *Node) Close() error {
 	return n.disk.Close(n.wal.Close)
 }
 
-// DiskHangs returns how long the disk has been blocking the log, either in a write or by being full
-// while the other members commit entries. Short delays are not measured, so the result is usually
-// 0.
+// DiskHangs returns how long the disk has been blocking the log. The disk blocks the log during a
+// write, or while the disk is full and the other members commit entries. Short delays are not
+// measured, so the result is usually 0.
 func (n *Node) DiskHangs() time.Duration { return n.disk.Age() }

@@ -101,7 +101,8 @@ func slowSyncs(disk *waltest.Disk) *atomic.Int64 {
 	return &syncs
 }
 
-// The commit index gets no sync of its own. Commands that arrive during a sync share the next sync.
+// Commands that arrive during a sync share the next sync. Persisting the commit index must not cost
+// an extra sync.
 func TestSyncsAreShared(t *testing.T) {
 	forEachSingleVoter(t, func(t *testing.T, start starter) {
 		disk := waltest.New(1)
@@ -166,7 +167,7 @@ func TestFullDiskRefusesProposalsUntilThereIsRoom(t *testing.T) {
 		disk := waltest.New(1)
 		n, m, _ := start(t, ensemble.Config{Dir: dir, FS: disk, SegmentBytes: 1 << 20})
 		<-n.Ready()
-		synctest.Wait() // waits for the spare segment
+		synctest.Wait() // waits until the next log segment is preallocated
 		disk.SetCapacity(disk.Used())
 		count := 0
 		for {
@@ -206,8 +207,8 @@ func TestFullDiskRefusesProposalsUntilThereIsRoom(t *testing.T) {
 	})
 }
 
-// Only the watermark reveals that the log's tail was lost. It must cover the last write even if no
-// further write follows.
+// The watermark file is the only way to detect that the log's tail was lost. It must cover the last
+// write even if no further write follows.
 func TestWatermarkFollowsTheLastWrite(t *testing.T) {
 	forEachSingleVoter(t, func(t *testing.T, start starter) {
 		disk := waltest.New(1)
@@ -229,13 +230,14 @@ func TestWatermarkFollowsTheLastWrite(t *testing.T) {
 	})
 }
 
-// Regression test: each read woke the standalone writer and reset its retry timer.
+// Regression test: on a full disk, each read woke the standalone server's writer goroutine and
+// reset its retry timer.
 func TestReadsDoNotDelayRetryAfterFullDisk(t *testing.T) {
 	forEachSingleVoter(t, func(t *testing.T, start starter) {
 		disk := waltest.New(1)
 		n, m, _ := start(t, ensemble.Config{Dir: dir, FS: disk, SegmentBytes: 1 << 20})
 		<-n.Ready()
-		synctest.Wait() // waits for the spare segment
+		synctest.Wait() // waits until the next log segment is preallocated
 		disk.SetCapacity(disk.Used())
 		queued := make(chan struct{})
 		disk.Inject(func(waltest.Op, string) error { <-queued; return nil })
@@ -248,7 +250,7 @@ func TestReadsDoNotDelayRetryAfterFullDisk(t *testing.T) {
 		if got := len(m.list()); got >= count {
 			t.Fatalf("%d commands are applied, and the disk is full", got)
 		}
-		time.Sleep(1250 * time.Millisecond) // between two watermark ticks, which would also trigger a retry
+		time.Sleep(1250 * time.Millisecond) // ends between two watermark writes, because a watermark write also triggers a retry
 		disk.SetCapacity(0)
 		for begun := time.Now(); time.Since(begun) < 300*time.Millisecond; time.Sleep(50 * time.Millisecond) {
 			if err := n.ReadIndex(t.Context()); err != nil {

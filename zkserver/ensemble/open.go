@@ -19,7 +19,8 @@ import (
 const recentBytes = 16 << 20
 
 // Open locks the data directory, restores the machine from the newest snapshot and opens the log.
-// Run applies the entries after the snapshot. An error's text is a single line.
+// The entries after the snapshot are applied later, by [Node.Run]. The text of a returned error is
+// a single line.
 func Open(cfg Config) (*Node, error) {
 	cfg, err := cfg.withDefaults()
 	if err != nil {
@@ -69,7 +70,7 @@ func (n *Node) open() error {
 	n.wasStandalone = n.founded && len(n.cfg.Members) > 1 && alone
 	n.peers = &peers{number: n.cfg.Number, configured: n.cfg.Members, transport: n.cfg.Transport}
 	if !id.InEnsemble() || n.wasStandalone {
-		return nil // Run bootstraps first
+		return nil // Node.Run must first join or found an ensemble
 	}
 	return n.openWithEarlyTransport()
 }
@@ -103,8 +104,8 @@ func (n *Node) openEnsemble() error {
 }
 
 // enlist converts a standalone identity to a member identity if the server is started with a member
-// list. If the list has other members, the new identity is stored only after bootstrap has
-// contacted them.
+// list. If the list has other members, the new identity is not stored until bootstrap has contacted
+// those members.
 func (n *Node) enlist(id membership.Identity) (membership.Identity, error) {
 	if len(n.cfg.Members) == 0 || id.Directory != 0 {
 		return id, nil
@@ -117,8 +118,8 @@ func (n *Node) enlist(id membership.Identity) (membership.Identity, error) {
 	return id, n.wal.SetIdentity(id.Encode())
 }
 
-// makeThreads creates the appender, the applier and the snapshot store. start is the machine's
-// applied position.
+// makeThreads creates the appender, the applier and the snapshot store. The start parameter is the
+// last entry that the machine has applied.
 func (n *Node) makeThreads(start snapshot.Position) {
 	n.snaps = snapshot.NewStore(n.storage, n.roster.get, n.cfg.SnapshotEntries, n.cfg.SnapshotBytes, n.cfg.Log)
 	n.append = newAppender(newMailbox(), n.storage, n.deliver, n.cfg.Log)
@@ -131,7 +132,8 @@ func (n *Node) makeThreads(start snapshot.Position) {
 	}
 }
 
-// makeStandalone creates the writer and the helper of a standalone server.
+// makeStandalone prepares the writer and helper goroutines of a standalone server: see
+// [standalone].
 func (n *Node) makeStandalone() {
 	n.apply.ready = n.ready
 	n.standalone = &standalone{
@@ -208,9 +210,10 @@ func (n *Node) connectThreads() {
 // hasRaft reports whether the node has joined an ensemble and is not standalone.
 func (n *Node) hasRaft() bool { return n.inEnsemble() && n.standalone == nil }
 
-// committedIndex returns the commit index to start Raft with. On a single voter, durable entries
-// are committed, but only up to an entry that adds another voter. After that entry, the new voter
-// may have helped to commit different entries.
+// committedIndex returns the commit index to start Raft with. If this member is the only voter,
+// every durable entry counts as committed, up to and including the first entry that adds another
+// voter. Later entries do not count, because the new voter may have helped to commit different
+// entries at those indexes.
 func (n *Node) committedIndex(atLeast uint64) (uint64, error) {
 	_, last := n.wal.Bounds()
 	if !n.roster.get().OnlyVoter(n.id.RaftID) {
@@ -262,8 +265,8 @@ func raftConfig() *raft.Config {
 		MaxInflightBytes:          64 << 20,
 		CheckQuorum:               true,
 		PreVote:                   true,
-		// Followers forward commands in frames instead, because a batch must carry its leader's
-		// term.
+		// Raft must not forward proposals, because each batch must carry the term of the leader
+		// that built it. Followers forward their commands in frames instead.
 		DisableProposalForwarding: true,
 		StepDownOnRemoval:         true,
 	}

@@ -20,11 +20,13 @@ type peers struct {
 
 	mu          sync.RWMutex // protects the fields below
 	members     []peer
-	learned     []peer            // members that are not in the roster yet; at most one per number
+	learned     []peer            // members that have sent Raft messages but are not in the roster yet; at most one per member number
 	roster      *membership.State // nil until this member belongs to an ensemble
-	unconfirmed []*unconfirmed    // in connection order
-	observed    map[int]string    // observed addresses by member number, for members with a loopback or wildcard address
-	published   []Member          // the list last passed to Transport.SetMembers
+	unconfirmed []*unconfirmed    // in the order in which they connected
+	// The addresses that members connected from, by member number; used if the listed address is a
+	// loopback or wildcard address.
+	observed  map[int]string
+	published []Member // the list last passed to Transport.SetMembers
 }
 
 type peer struct {
@@ -32,9 +34,10 @@ type peer struct {
 	number int
 }
 
-// An unconfirmed peer is a connected server that is not in the local roster. It may be a new server
-// that sends hellos, or it may have joined in an entry that is not applied locally yet. While it
-// stays connected, replies go to its advertised address.
+// An unconfirmed peer is a connected server that is not in this member's roster (its applied
+// membership state). The peer may be a new server that wants to join, or it may have joined in an
+// entry that this member has not applied yet. While the peer stays connected, replies go to its
+// advertised address.
 type unconfirmed struct {
 	Member
 	joined uint64 // see Credentials.Joined
@@ -58,8 +61,9 @@ func (p *peers) set(m *membership.State) {
 	p.updateLocked(true)
 }
 
-// addUnconfirmed registers an unconfirmed peer until leave is called. If several peers have the
-// same number, messages go to the first. ok is false if there are too many unconfirmed peers.
+// addUnconfirmed registers an unconfirmed peer until the returned leave function is called. If
+// several peers have the same member number, messages go to the peer that connected first. The ok
+// result is false if there are too many unconfirmed peers.
 func (p *peers) addUnconfirmed(m Member, joined uint64) (leave func(), ok bool) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -107,10 +111,10 @@ func (p *peers) unconfirmedNumbers() []int {
 	return slices.Compact(numbers)
 }
 
-// updateLocked passes the current address list to the transport. A member's address is the
-// configured address, unless a membership change has replaced it. An unconfirmed peer's address is
-// the advertised address, unless a member has the same number. An unchanged list is passed again
-// only if always is true.
+// updateLocked passes the current address list to the transport. For a member, the list has the
+// configured address, unless a membership change has replaced it. For an unconfirmed peer, the list
+// has the advertised address, unless a member has the same number. If the list is unchanged, it is
+// passed only if the always parameter is true.
 func (p *peers) updateLocked(always bool) {
 	if p.transport == nil {
 		return
@@ -152,8 +156,9 @@ func (p *peers) updateLocked(always bool) {
 	}
 }
 
-// newerLocked reports whether an unconfirmed peer claims to have joined in an entry that is not
-// applied locally yet. Its advertised address then overrides the roster.
+// newerLocked reports whether an unconfirmed peer claims to have joined in an entry that this
+// member has not applied yet. If so, the peer's advertised address overrides the address in the
+// roster.
 func (p *peers) newerLocked(g *unconfirmed) bool {
 	return g.joined > 0 && (p.roster == nil || g.joined > p.roster.Index)
 }
@@ -209,10 +214,11 @@ func fromPeer(t pb.MessageType) bool {
 	return false
 }
 
-// isEmptyAppResp reports whether m is a MsgAppResp without an index, whose only purpose is to make
-// the leader of an earlier term step down. If that member is the leader again by then, Raft would
-// conclude that the follower's log is empty, and wait for a snapshot that may not exist. A real
-// response always has an index, because every log starts after membership.BootstrapIndex.
+// isEmptyAppResp reports whether m is a MsgAppResp without an index. A follower sends such a
+// message only to make the leader of an earlier term step down. If the recipient has been elected
+// again by the time the message arrives, Raft would conclude that the follower's log is empty, and
+// wait for a snapshot that may not exist. A real response always has an index, because every log
+// starts after membership.BootstrapIndex.
 func isEmptyAppResp(m *pb.Message, term uint64) bool {
 	return m.GetType() == pb.MsgAppResp && m.GetIndex() == 0 && !m.GetReject() && m.GetTerm() <= term
 }

@@ -20,9 +20,9 @@ var (
 	seedsFlag = flag.Uint64("seeds", 40, "run the power cuts of this many seeds")
 )
 
-// crashRepeatedly restarts a node several times on a disk that fails at a random call, while
-// proposers wait for each command. Any applied command could have been acknowledged, so it must be
-// applied again after the restart, in the same order.
+// crashRepeatedly restarts a node several times on a disk that fails at a random call. Meanwhile,
+// proposers submit commands and wait for each to be applied. Any applied command could have been
+// acknowledged, so it must be applied again after the restart, in the same order.
 func crashRepeatedly(seed uint64, inject func(op waltest.Op, name string) error) error {
 	rng := rand.New(rand.NewPCG(seed, 2))
 	disk := waltest.New(seed)
@@ -61,7 +61,9 @@ func runUntilCrash(disk *waltest.Disk, life int, acknowledged []string) ([]strin
 	m := newMachine()
 	cfg := frequentSnapshots(disk)
 	cfg.Machine = m
-	cfg.InlineBytes = []int{0, 80, 1 << 10}[life%3] // apply inline: never, for single commands, always
+	// The three limits make the writer apply no batches, single-command batches or all batches
+	// itself.
+	cfg.InlineBytes = []int{0, 80, 1 << 10}[life%3]
 	n, err := ensemble.Open(cfg)
 	if errors.Is(err, waltest.ErrPowerCut) {
 		return acknowledged, nil

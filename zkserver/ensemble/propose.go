@@ -9,9 +9,9 @@ import (
 	"github.com/mwqueue/mw/zkserver/ensemble/commands"
 )
 
-// propose batches the leader's own commands with forwarded commands, keeping at most maxInFlight
-// batches uncommitted. If Raft rejects a batch because this member has lost leadership, the
-// commands stay queued.
+// propose combines the leader's own commands and forwarded commands into batches, and proposes the
+// batches to Raft. At most maxInFlight batches are uncommitted at a time. If Raft rejects a batch
+// because this member has lost leadership, the commands stay queued.
 func (l *loop) propose() {
 	for l.leading && l.inFlight < maxInFlight {
 		m := l.intake.Merge(func(limit int) []Command { return l.backlog.peek(l.term, limit) }, l.batchLimit)
@@ -20,7 +20,7 @@ func (l *loop) propose() {
 		}
 		l.time = max(l.time, time.Now().UnixMilli())
 		l.batch = commands.AppendBatch(l.batch[:0], l.term, l.time, m.Commands)
-		err := l.raft.Propose(l.batch) // Propose copies the buffer
+		err := l.raft.Propose(l.batch) // Raft copies the buffer
 		if cap(l.batch) > maxReusedBatch {
 			l.batch = nil
 		}
@@ -44,7 +44,8 @@ func (l *loop) committed(entries []*pb.Entry) {
 	}
 }
 
-// forward sends a follower's commands to the leader, keeping at most maxInFlight frames unapplied.
+// forward sends a follower's commands to the leader in frames. At most maxInFlight frames are sent
+// but not applied at a time.
 func (l *loop) forward() {
 	to, ok := l.peers.numberOf(l.leader)
 	if l.leading || !ok {
@@ -63,12 +64,12 @@ func (l *loop) forward() {
 }
 
 // receiveForward accepts a follower's commands if they were addressed to the leader of the current
-// term. This term check keeps commands in order: see backlog.
+// term. This term check keeps commands in order: see the backlog type.
 func (l *loop) receiveForward(from int, f commands.Frame) {
 	if !l.leading || f.Term != l.term {
 		return
 	}
-	if l.space.local() == spaceNone { // the follower has not received the disk state yet
+	if l.space.local() == spaceNone { // the follower forwarded this frame before it received the report of the full disk
 		l.peers.sendFrame(from, commands.AppendHeader(nil, commands.FrameRefused, f.Term, f.Origin, f.Number))
 		return
 	}
@@ -111,8 +112,8 @@ func (l *loop) handleReconnect(number int) {
 }
 
 // checkForwarded empties the data of forwarded commands that are too large for the leader's log or
-// cannot be decoded. The commands keep their positions, because their sender would wait forever for
-// a dropped command.
+// cannot be decoded. It does not drop such a command, because the sender would wait forever for it
+// to be applied.
 func (l *loop) checkForwarded(from int, commands []Command) {
 	for i := range commands {
 		err := l.checkCommand(commands[i].Data)

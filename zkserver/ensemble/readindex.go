@@ -17,7 +17,7 @@ type readIndexQueue struct {
 	id   uint64        // random ID that identifies this node's requests in responses
 	wake chan struct{} // signaled when a caller arrives
 
-	mu      sync.Mutex // protects arrived
+	mu      sync.Mutex // protects the arrived field
 	arrived []chan struct{}
 
 	// The Raft loop owns the fields below.
@@ -28,7 +28,8 @@ type readIndexQueue struct {
 	applied  uint64          // index of the last applied entry
 }
 
-// readers is a group of callers that may read once the entry at index is applied.
+// A readers value is a group of ReadIndex callers that may read once the entry at its index is
+// applied.
 type readers struct {
 	index uint64
 	done  []chan struct{}
@@ -55,8 +56,8 @@ func (r *readIndexQueue) wait(ctx context.Context, stopped <-chan struct{}) erro
 	}
 }
 
-// add registers a caller. done is closed once all entries that were committed before the call are
-// applied.
+// add registers a caller. The done channel is closed once all entries that were committed before
+// the call are applied.
 func (r *readIndexQueue) add(done chan struct{}) {
 	r.mu.Lock()
 	r.arrived = append(r.arrived, done)
@@ -84,7 +85,8 @@ func (r *readIndexQueue) take() (arrived []chan struct{}) {
 	return arrived
 }
 
-// encode returns the request context, which Raft echoes in the response.
+// encode returns the context bytes that identify the in-flight request. Raft echoes them in its
+// response.
 func (r *readIndexQueue) encode() []byte {
 	b := binary.BigEndian.AppendUint64(nil, r.id)
 	return binary.BigEndian.AppendUint64(b, r.request)

@@ -29,9 +29,10 @@ func (n *Node) Credentials() Credentials {
 	return c
 }
 
-// Judge implements Receiver. It accepts a server without an ensemble, which may only send hellos.
-// It also accepts a server that may have joined in an entry that is not applied locally yet,
-// because this member may need that server's Raft messages to receive the entry.
+// Judge implements Receiver. Besides members, it accepts two kinds of servers. The first is a
+// server without an ensemble, which may only send hellos. The second is a server that may have
+// joined in an entry that this member has not applied yet. This member may need that server's Raft
+// messages to receive the entry.
 func (n *Node) Judge(c Credentials) error {
 	impossible := c.Number == n.cfg.Number || c.Number < 0 || c.Number > membership.MaxNumber
 	if impossible || !n.inEnsemble() && c.Cluster == 0 && !n.cfg.has(c.Number) {
@@ -60,10 +61,10 @@ func (n *Node) Admit(c Credentials) (leave func(), err error) {
 		n.net.put(received{from: c.Number, foreign: true})
 	}
 	if err := n.Judge(c); err != nil {
-		if errors.Is(err, ErrRemoved) { // an operator may add it again
+		if errors.Is(err, ErrRemoved) { // report the server as a join candidate, because an operator may add it again
 			raftID := c.Member
 			if c.Joined == 0 {
-				raftID = 0 // it was only a learner, so treat it as a new server
+				raftID = 0 // the server was only ever a learner, so treat it as new
 			}
 			n.net.put(received{from: c.Number, frame: membership.AppendGreeting(frameFormerMember, c.Directory, raftID)})
 		}
@@ -98,15 +99,16 @@ func (n *Node) isMember(c Credentials) bool {
 	return ok && s.RaftID == c.Member
 }
 
-// mayBeNewer reports whether the credentials may belong to a member that joined in an entry that is
-// not applied locally yet.
+// mayBeNewer reports whether the credentials may belong to a member that joined in an entry that
+// this node has not applied yet.
 func (n *Node) mayBeNewer(m *membership.State, c Credentials) bool {
 	return c.Joined > m.Index || n.id.Joined > m.Index
 }
 
-// acceptsRaft reports whether to accept Raft messages from c, which must be a member or possibly a
-// newer member. A new member only has the founders' Raft IDs, which are outdated for a founder that
-// was removed and added again.
+// acceptsRaft reports whether to accept Raft messages from c. The sender must be a member, or may
+// have joined in an entry that this node has not applied yet. In the second case, its Raft ID may
+// differ from the roster's: a new node's roster has only the founders' original IDs, and a founder
+// gets a new ID if it is removed and added again.
 func (n *Node) acceptsRaft(c Credentials) bool {
 	if !n.inEnsemble() || c.Cluster != n.id.Cluster || c.Cluster == 0 || c.Member == 0 {
 		return false
@@ -126,7 +128,8 @@ func (n *Node) acceptsFrame(c Credentials, frame []byte) bool {
 	switch frame[0] {
 	case membership.FrameHello, membership.FrameWelcome, membership.FrameWait, membership.FrameTaken, membership.FrameHasData:
 		return true
-	case commands.FrameAccepted, commands.FrameRefused, frameUnloggedAnswer: // the leader may be a newer member
+	// The leader that sends these may not be in this member's roster yet.
+	case commands.FrameAccepted, commands.FrameRefused, frameUnloggedAnswer:
 		return n.acceptsRaft(c)
 	case commands.FrameForward, frameUnlogged, frameApplicant, frameVersion, frameSpace, frameList:
 		return n.isMember(c)

@@ -10,8 +10,8 @@ import (
 	"github.com/mwqueue/mw/zkserver/ensemble/membership"
 )
 
-// A server without an ensemble may falsely claim to have joined. It must not be dialed in place of
-// a member, because the handshake would reveal the ensemble ID.
+// A server without an ensemble may falsely claim to have joined. The node must not dial that server
+// in place of a member, because the handshake would reveal the ensemble ID.
 func TestUnconfirmedPeerDoesNotOverrideMemberAddress(t *testing.T) {
 	to := &addressRecorder{}
 	n := &Node{cfg: Config{Number: 1}, joined: make(chan struct{}), net: newInbox(), roster: newRoster(), id: membership.Identity{Cluster: 7, Joined: 1}}

@@ -15,12 +15,12 @@ import (
 const replayBytes = 8 << 20
 
 // Replay applies a stopped member's log to the machine, without Raft, and returns the time of the
-// last batch in Unix milliseconds. It does not modify the directory. An error's text is a single
-// line.
+// last batch in Unix milliseconds. It does not modify the directory. The text of a returned error
+// is a single line.
 //
 // Replay applies the whole log, as if this member had won the next election. Stopping at the stored
 // commit index could lose acknowledged commands, because that index is persisted and replicated
-// lazily. The machine may therefore also receive commands that were never committed and that the
+// lazily. As a result, the machine may receive commands that were never committed and that the
 // other members have dropped.
 func Replay(ctx context.Context, cfg Config) (time int64, err error) {
 	cfg, err = cfg.withDefaults()
@@ -57,16 +57,18 @@ func Replay(ctx context.Context, cfg Config) (time int64, err error) {
 	return a.Time, nil
 }
 
-// A LogEnd identifies the last log entry in a data directory. In any majority of the voters, the
-// voter with the highest Term, and then the highest Index, has every acknowledged command. This is
-// Raft's election restriction (Raft paper §5.4.1). A voter that has lost its directory does not
-// count. Joint consensus needs a majority of both configurations.
+// A LogEnd identifies the last log entry in a data directory. It shows which member has the most
+// up-to-date log: compare Term first, and then Index. In any majority of the voters, the most
+// up-to-date log has every acknowledged command. This is Raft's election restriction (Raft paper
+// §5.4.1). A voter that has lost its directory does not count toward the majority. In joint
+// consensus, a majority of both the old and the new voters is needed.
 type LogEnd struct {
 	Term, Index uint64 // 0 if the log is empty
 	Member      bool   // the directory belongs to an ensemble member, not to a standalone server
 }
 
-// ReadLogEnd returns the end of the log in a data directory that is not in use. cfg needs only Dir.
+// ReadLogEnd returns the end of the log in a data directory that is not in use. Only cfg.Dir is
+// required.
 func ReadLogEnd(cfg Config) (end LogEnd, err error) {
 	log, err := wal.OpenReadOnly(wal.Options{Dir: cfg.Dir, FS: cfg.FS, SegmentBytes: cfg.SegmentBytes})
 	if err != nil {

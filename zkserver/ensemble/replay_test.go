@@ -84,7 +84,7 @@ func TestReplayRefusesADirectoryInUseOrNew(t *testing.T) {
 	}
 }
 
-// The log contains the entry that upgrades the format version.
+// Replay must handle a log that contains an entry that upgrades the format version.
 func TestReplayReadsTheLogOfALaterVersion(t *testing.T) {
 	disk := waltest.New(1)
 	cfg := frequentSnapshots(disk)

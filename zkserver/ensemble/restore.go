@@ -14,8 +14,9 @@ import (
 
 const bootstrapTerm = 1 // term of the entry at membership.BootstrapIndex
 
-// restore restores the machine and the roster from the newest intact snapshot. If there is none,
-// the machine stays empty, the members are the founders, and the log must be complete.
+// restore restores the machine and the roster from the newest intact snapshot. If there is no such
+// snapshot, the machine stays empty and the roster lists the founding members. The log must then be
+// complete from its first entry.
 func (n *Node) restore() (snapshot.Position, error) {
 	ids, err := n.wal.Snapshots()
 	if err != nil {
@@ -96,8 +97,8 @@ func (n *Node) checkLogContinues(p snapshot.Position) error {
 	return nil
 }
 
-// truncateAt returns the entry up to which the log can be truncated. That is the second newest
-// snapshot's last entry, if the log reaches back that far.
+// truncateAt returns the entry up to which the log can be truncated. That is the last entry of the
+// second newest snapshot, if the log still contains the entries after it.
 func (n *Node) truncateAt(restored snapshot.Position) (index, term uint64) {
 	base, _ := n.wal.Bounds()
 	if ids, err := n.wal.Snapshots(); err == nil && len(ids) > 1 && ids[1].Index >= base {
@@ -126,8 +127,8 @@ func (n *Node) Part(from Credentials) Part {
 	return n.snaps.PartFrom(from.Directory)
 }
 
-// errWrongRecipient rejects a snapshot that is addressed to another Raft ID, such as this member's
-// ID from before it lost its directory.
+// errWrongRecipient rejects a snapshot that is addressed to another Raft ID. That may be the ID
+// that this member had before it lost its directory.
 var errWrongRecipient = errors.New("receive snapshot: addressed to another member")
 
 // ReceiveSnapshot implements Receiver. It writes the snapshot file and then passes the message to

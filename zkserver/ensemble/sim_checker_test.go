@@ -32,7 +32,7 @@ type checker struct {
 	clients  uint64
 
 	list      string        // the latest member list passed to a machine
-	listed    uint64        // entry index of list
+	listed    uint64        // index of the entry that delivered the list field
 	requested time.Duration // time of the last membership change that a client requested
 }
 
@@ -43,8 +43,8 @@ func (c *checker) begin(s *sim) {
 // committed returns the number of commands that at least one member has applied.
 func (c *checker) committed() int { return len(c.history) }
 
-// leads records m as the leader of its term if it is leading, and checks that the term has no other
-// leader.
+// leads checks that a term has only one leader. If m is leading, it records m as the leader of its
+// term.
 func (c *checker) leads(m *simMember) {
 	l := m.node.loop
 	if !l.leading {
@@ -202,7 +202,7 @@ func (m *simMachine) Restore(r io.Reader) error {
 		s.stats.restores++
 	}
 	m.state = true
-	if len(m.member.clients) > 0 { // the outcome of their pending commands is unknown
+	if len(m.member.clients) > 0 { // replace the clients, because the outcome of their pending commands is unknown
 		m.member.clients = nil
 		m.member.in(0, func() { s.check.newClient(m.member) })
 	}
@@ -279,7 +279,7 @@ func (c *checker) answer(m *simMember, cmd simCommand) {
 	}
 }
 
-// last proposes one more command at every member that is up.
+// last proposes one final command on every member that is up.
 func (c *checker) last() {
 	for _, m := range c.sim.members {
 		if m.up {

@@ -94,8 +94,8 @@ const (
 	oldLists                 // every list that differs from the membership counts as edited
 )
 
-// inject makes the disk lose power after left calls, unless left is negative. With the lyingDisk
-// bug, the disk also skips syncs.
+// inject makes the disk lose power after the number of calls in the left parameter. If that number
+// is negative, the disk never loses power. With the lyingDisk bug, the disk also skips syncs.
 func (m *simMember) inject(left int) {
 	lies, syncs := m.sim.profile.bug == lyingDisk, 0
 	if !lies && left < 0 {
@@ -172,7 +172,7 @@ func TestSimulationDetectsInjectedBugs(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			first := uint64(1)
-			switch p { // few seeds expose these bugs, so start near such a seed
+			switch p { // few seeds expose these bugs, so start near a seed that does
 			case noFrameFence:
 				first = 50
 			case hastyVote:
@@ -188,7 +188,7 @@ func TestSimulationDetectsInjectedBugs(t *testing.T) {
 					}
 					profile.bug, profile.changes = p, 600
 				}
-				if p == noFrameFence { // needs frames that arrive after their retransmission
+				if p == noFrameFence { // this bug shows only if a frame arrives after its retransmission
 					profile.drop, profile.late, profile.faults = 150, 100, 150*time.Millisecond
 				}
 				if _, err := simulate(t, seed, profile, zerolog.Nop()); err != nil {

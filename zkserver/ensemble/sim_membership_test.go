@@ -10,7 +10,7 @@ import (
 )
 
 // configuredAt returns the member list that m starts with. By default, the list has the initial
-// members, and a spare also lists itself.
+// members. A spare server, which is not an initial member, lists itself in addition.
 func (s *sim) configuredAt(m *simMember) (members []Member, join bool) {
 	for _, n := range m.file.list {
 		members = append(members, Member{Number: max(n, -n), Address: fmt.Sprintf("m%d:1", max(n, -n)), Observer: n < 0})
@@ -88,7 +88,7 @@ func (c *checker) checkMembers(m *simMachine, b Batch) {
 	}
 }
 
-// caughtUp checks that no voter has a nearly empty log.
+// caughtUp fails the simulation if a voter has a nearly empty log.
 func (c *checker) caughtUp(state *membership.State, index uint64) {
 	for _, m := range c.sim.members {
 		if !m.up || m.bootstrap != nil || !slices.Contains(state.Conf.GetVoters(), m.node.peers.self) {
@@ -146,7 +146,7 @@ func (s *sim) membersChanging() bool {
 	return state.Pending != nil || state.Joint() || s.wiped != 0 && !s.back(state) || slices.ContainsFunc(state.Servers, func(v membership.Server) bool { return !v.Present() && v.Kind != membership.Removed })
 }
 
-// back reports whether the member that lost its disk is a member again, or was removed.
+// back reports whether the member that lost its disk has either rejoined or been removed.
 func (s *sim) back(state *membership.State) bool {
 	m := s.members[s.wiped-1]
 	owner, ok := state.Member(s.wiped)
@@ -187,9 +187,10 @@ func (s *sim) change(m *simMember) {
 	m.poll()
 }
 
-// durableOnAllVoters reports whether the membership state has been durable on all its voters. The
-// leader must not be wiped while it alone has committed the exit from joint consensus. The other
-// members would then need a quorum of the old voters too, which may be permanently gone.
+// durableOnAllVoters reports whether every voter has applied the given membership state and has
+// durably recorded it as committed. Until then, wiping the leader is unsafe: it may be the only
+// member that has committed the entry that leaves joint consensus. The other members would stay in
+// joint consensus and need a quorum of the old voters, which may be permanently gone.
 func (s *sim) durableOnAllVoters(state *membership.State) bool {
 	if s.durableIndex == state.Index {
 		return true
@@ -244,7 +245,7 @@ func (s *sim) wipe(state *membership.State) {
 	m.disk = waltest.New(s.rng.Uint64())
 }
 
-// within runs events until done returns true, and fails if that takes longer than d.
+// within runs events until the done callback returns true, and fails if that takes longer than d.
 func (s *sim) within(d time.Duration, what string, done func() bool) {
 	s.t.Helper()
 	if !s.run(s.now()+d, done) && s.err == nil {

@@ -20,14 +20,14 @@ import (
 // packet only opens a connection.
 type simPacket struct {
 	from, to    *simMember
-	incarnation int // the sender's incarnation
+	incarnation int // the sender's incarnation, which counts its process starts
 	who         Credentials
 	message     *pb.Message
 	frame       []byte
 	gone        bool
 }
 
-// A simTransport is the sending half of the network. The receiving half is arrive.
+// A simTransport is the sending half of the simulated network. The receiving half is [sim.arrive].
 type simTransport struct{ m *simMember }
 
 func (t simTransport) Run(context.Context, Receiver) error { return nil }
@@ -100,7 +100,7 @@ func (s *sim) arrive(p *simPacket) {
 // admits simulates the handshake. Each packet uses its own connection.
 func (s *sim) admits(m, sender *simMember, life int) bool {
 	if sender.node == nil || m.node == nil || sender.incarnation != life {
-		return true // the connection was established earlier
+		return true // assume that the connection was established before the process stopped
 	}
 	who, old := sender.node.Credentials(), m.unconfirmed[sender.number]
 	if old == nil && m.node.isMember(who) {
@@ -185,8 +185,8 @@ func (c *simCuts) both(a, b int) { c[a][b], c[b][a] = true, true }
 
 func (c *simCuts) heal() { *c = simCuts{} }
 
-// partition cuts the links that across selects. ways is 0 for the forward direction, 1 for the
-// reverse direction and 2 for both.
+// partition cuts the links for which the across callback returns true. The ways parameter is 0 to
+// cut the forward direction, 1 for the reverse direction and 2 for both.
 func (s *sim) partition(across func(a, b int) bool, ways int) {
 	s.stats.partitions++
 	for _, a := range s.members {

@@ -26,7 +26,7 @@ type simMember struct {
 	bootstrap   *membership.Bootstrap
 	planned     [simThreads]bool // threads with a scheduled turn in this process
 	turns       [simThreads]func()
-	unconfirmed [16]func() // leave functions of the unconfirmed connections, by member number
+	unconfirmed [16]func() // for each unconfirmed connection, the leave function that Node.Admit returned, by member number
 	reach       *uint64    // bitmap of reachable member numbers; nil until SetMembers is called
 	clients     []*simClient
 
@@ -36,7 +36,7 @@ type simMember struct {
 	mayEnd     bool   // the process may exit because its directory is unusable
 	refused    error  // the error with which the process exited permanently
 	file       simFile
-	started    []simFile // the configuration file at each start
+	started    []simFile // the configuration file that each process start has read
 }
 
 // boot starts the process.
@@ -101,7 +101,8 @@ func (m *simMember) joined() {
 	m.begin()
 }
 
-// begin starts the member's ticks, clients and reads, once it runs Raft or is standalone.
+// begin starts the member's ticks, clients and reads. It is called once the member runs Raft or is
+// standalone.
 func (m *simMember) begin() {
 	var ticks func()
 	ticks = func() {
@@ -141,8 +142,8 @@ func (m *simMember) tick() {
 	}
 }
 
-// openFailed stops a process that could not open its directory. A full disk is a valid cause only
-// at this stage.
+// openFailed stops a process that could not open its directory. Unlike for a running process, a
+// full disk is an acceptable cause.
 func (m *simMember) openFailed(err error) {
 	if errors.Is(err, wal.ErrDiskFull) {
 		m.crash(true)
@@ -151,8 +152,8 @@ func (m *simMember) openFailed(err error) {
 	m.died(err)
 }
 
-// died stops the process after an error. The only valid causes are a power cut, an outdated program
-// and a stale directory.
+// died stops the process after an error. The simulation fails unless the cause is a power cut, an
+// outdated program or a stale directory.
 func (m *simMember) died(err error) {
 	if errors.Is(err, ErrOutdated) || m.mayEnd {
 		m.refused, m.staysDown = err, true
@@ -369,7 +370,7 @@ func (m *simMember) runTurn(t simThread) error {
 	case snapshotThread:
 		return n.snaps.Turn(ctx, <-n.snaps.Work)
 	case prepareThread:
-		drain(n.wal.Wanted()) // a retry on a full disk has no pending signal
+		drain(n.wal.Wanted()) // does not block, because no signal is pending for a retry on a full disk
 		n.snaps.Tick()
 		return n.prepareSegment()
 	case snapshotRetryThread:

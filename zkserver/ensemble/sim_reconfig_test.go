@@ -97,7 +97,8 @@ func TestEnsembleShrinksToOneVoter(t *testing.T) {
 	})
 }
 
-// A standalone server's directory becomes the first member's directory.
+// When a standalone server grows into an ensemble, its data directory becomes the first member's
+// directory.
 func TestStandaloneGrowsToThree(t *testing.T) {
 	p := faultFree
 	p.members, p.alone = 3, true
@@ -132,7 +133,7 @@ func TestStandaloneGrowsToThree(t *testing.T) {
 	})
 }
 
-// None of the four other servers is up when the standalone server adopts them.
+// A standalone server adopts a list of five members while the other four servers are down.
 func TestStandaloneGrowsToFive(t *testing.T) {
 	p := faultFree
 	p.members, p.alone = 5, true
@@ -165,8 +166,8 @@ func (m *simMember) restore() {
 	}
 }
 
-// Regression test: a member that was restored from a backup became a leader in parallel to its
-// former ensemble, and the writes that it acknowledged were lost.
+// Regression test: a member that was restored from a backup elected itself while its former
+// ensemble was still running. The writes that it acknowledged were lost.
 func TestRestoredMemberDoesNotSplitBrain(t *testing.T) {
 	p := faultFree
 	p.members = 3

@@ -25,8 +25,9 @@ func (s *sim) votes(m *simMember) bool {
 	return ok && m.up && m.bootstrap == nil && owner.Directory == m.node.directory && owner.Kind == membership.Voter && state.Pending == nil && !state.Joint()
 }
 
-// abandonAsLearner wipes a member, lets it rejoin as a learner, and partitions it until the change
-// is abandoned. If state is true, the member first receives some of the ensemble's state.
+// abandonAsLearner wipes a member, lets it rejoin as a learner, and partitions it until the
+// membership change is abandoned. If the state parameter is true, the member receives some of the
+// ensemble's state before the partition.
 func (s *sim) abandonAsLearner(m *simMember, state bool) {
 	s.t.Helper()
 	m.loseDisk(99)
@@ -40,8 +41,8 @@ func (s *sim) abandonAsLearner(m *simMember, state bool) {
 	})
 }
 
-// A wiped member that rejoined as a learner in an abandoned change has a Raft ID but is not a
-// member. It must still rejoin automatically.
+// A wiped member rejoins as a learner, but the membership change is abandoned. The server then has
+// a Raft ID but is not a member. It must nevertheless rejoin automatically.
 func TestWipedMemberComesBackAfterAnAbandonedChange(t *testing.T) {
 	restart := func(_ *sim, m *simMember) { m.crash(true); m.boot() }
 	tests := []struct {
@@ -100,7 +101,8 @@ func TestWipedFoundersDoNotFoundSecondEnsemble(t *testing.T) {
 	})
 }
 
-// A member's former directory must not automatically replace that member while it is unresponsive.
+// A server that starts with a member's former directory must not automatically replace the current
+// member, even if that member is unresponsive.
 func TestOldDirectoryDoesNotTakeASilentMembersNumber(t *testing.T) {
 	p := faultFree
 	p.members = 3

@@ -41,7 +41,7 @@ func TestReplayOfLatestLogHasAcknowledgedCommands(t *testing.T) {
 	}
 }
 
-// A replayed is the result of replaying one member's directory.
+// A replayed value is the result of replaying one member's directory.
 type replayed struct {
 	number int
 	end    LogEnd
@@ -73,14 +73,15 @@ func (s *sim) checkReplays() {
 	slices.SortFunc(all, func(a, b replayed) int {
 		return cmp.Or(cmp.Compare(a.end.Term, b.end.Term), cmp.Compare(a.end.Index, b.end.Index))
 	})
-	for _, r := range all[len(all)/2:] { // each of these is the most up-to-date log in some majority
+	for _, r := range all[len(all)/2:] { // each log in the upper half is the most up-to-date log of some majority
 		if r.lacks {
 			s.fail("the directory of member %d lacks some of %d commands: %+v", r.number, len(s.check.history), all)
 		}
 	}
 }
 
-// A replayedMachine counts the applied commands that match a history, up to the first mismatch.
+// A replayedMachine counts how many applied commands match the expected history, up to the first
+// mismatch.
 type replayedMachine struct {
 	history []simCommand
 	count   int

@@ -45,7 +45,8 @@ func runStartedScenario(t *testing.T, p profile, script func(s *sim)) {
 	})
 }
 
-// runScenarioWithSpares is like runScenario, but first starts three members. The spares stay down.
+// runScenarioWithSpares is like runScenario, but first starts three members. The spare servers stay
+// down.
 func runScenarioWithSpares(t *testing.T, spares int, script func(s *sim)) {
 	p := faultFree
 	p.members, p.spares = 3, spares
@@ -95,7 +96,7 @@ func TestFiveServersStartedOneByOne(t *testing.T) {
 	runScenario(t, faultFree, func(s *sim) {
 		for i, m := range s.members {
 			m.boot()
-			if i == 2 { // the founder waits for the missing members
+			if i == 2 { // the founder waits for the two remaining servers before it founds the ensemble
 				s.pass(membership.GatherTicks * helloInterval)
 			}
 			done := s.pass(3 * time.Second)
@@ -194,7 +195,8 @@ func TestWipedMemberDoesNotVote(t *testing.T) {
 	})
 }
 
-// A leader with a hung disk would otherwise send heartbeats forever without applying anything.
+// A leader with a hung disk must be replaced. Otherwise it would send heartbeats forever without
+// applying anything.
 func TestLeaderWithAHangingDiskIsReplaced(t *testing.T) {
 	p := faultFree
 	p.members = 3
@@ -233,7 +235,7 @@ func TestMemberFarBehindIsGivenASnapshot(t *testing.T) {
 			base, _ := s.members[0].node.wal.Bounds()
 			other, _ := s.members[1].node.wal.Bounds()
 			_, last := s.members[2].node.wal.Bounds()
-			return min(base, other) > last+10 // either member may be the leader
+			return min(base, other) > last+10 // check both members, because either may be the leader
 		})
 		s.cut.heal()
 		terms := len(s.check.leaders)
@@ -260,7 +262,7 @@ func TestFailoverLosesNoCommandOfSurvivors(t *testing.T) {
 			count := len(s.check.history)
 			s.run(begin+5*time.Second, func() bool { return len(s.check.history) > count+100 })
 			took := s.now() - begin
-			if took > 250*time.Millisecond { // mostly the time for the 100 commands
+			if took > 250*time.Millisecond { // most of this time is spent on the 100 commands
 				t.Errorf("%v without service", took)
 			}
 			leader.boot()
@@ -278,7 +280,8 @@ func scenarioLog() zerolog.Logger {
 	return zerolog.Nop()
 }
 
-// Otherwise a candidate could win before its term is durable, crash, and lead the same term again.
+// Vote requests must wait until the candidate's term is durable. Otherwise the candidate could win,
+// crash, and lead the same term again.
 func TestVoteRequestsWaitForDurableTerm(t *testing.T) {
 	runStartedScenario(t, profile{members: 3, delay: time.Millisecond, snapshot: 1000}, func(s *sim) {
 		leader := s.leader()

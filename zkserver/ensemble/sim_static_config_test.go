@@ -26,10 +26,10 @@ func (f simFile) has(members []Member) bool {
 	return slices.Equal(slices.Sorted(slices.Values(f.list)), slices.Sorted(slices.Values(list)))
 }
 
-// changedWithoutOutcome checks a member list that a machine received without the outcome of a
-// request. That is valid if a new term began during a requested change. Otherwise the list must
-// come from edited files: at least two members must have started with it, and it must be newer than
-// the last requested change.
+// changedWithoutOutcome checks a new member list that a machine received without the outcome of a
+// requested change. Such a list is valid if a new term began during a requested change. Otherwise
+// the list must come from edited configuration files: at least two members must have started with
+// it, and it must be newer than the last requested change.
 func (c *checker) changedWithoutOutcome(pending *membership.Reconfig, members []Member) {
 	if pending != nil && pending.Requested {
 		c.requested = c.sim.now()
@@ -122,8 +122,8 @@ func TestMembersFollowEditedListsWithOneDown(t *testing.T) {
 	})
 }
 
-// Member 4 was added by a reconfiguration and is missing from the files. Neither the old list nor a
-// list edited from it may remove member 4.
+// Member 4 was added by a reconfiguration and is missing from the configuration files. Member 4
+// must stay, whether the members restart with the old list or with an edited copy of it.
 func TestListsFromBeforeAReconfigChangeNothing(t *testing.T) {
 	runListScenario(t, func(s *sim) {
 		s.restart(4, 5)
@@ -140,8 +140,8 @@ func TestListsFromBeforeAReconfigChangeNothing(t *testing.T) {
 	})
 }
 
-// The files were updated to match a reconfiguration that was later undone, with no restart in
-// between. The files therefore list a former member.
+// The configuration files were updated to match a reconfiguration, which was undone before any
+// member restarted. The files therefore list a former member, and must be ignored.
 func TestOutdatedListsChangeNothing(t *testing.T) {
 	runListScenario(t, func(s *sim) {
 		s.restart(4)

@@ -31,7 +31,7 @@ type sim struct {
 	slept        time.Duration // elapsed time of the synctest bubble
 	events       simEvents
 	members      []*simMember
-	currentBuf   []*simMember // buffer that current reuses
+	currentBuf   []*simMember // buffer that sim.current reuses
 	cut          simCuts
 	check        checker
 	durableIndex uint64 // index of the newest membership state that was durable on all its voters
@@ -49,7 +49,7 @@ type profile struct {
 	alone    bool // the first member starts as a standalone server, and the others join it
 	changes  int  // probability that a fault is a membership change or a disk wipe
 	lists    bool // most membership changes come from edited lists, and no disk is wiped
-	full     int  // probability that any other fault is a full disk
+	full     int  // probability that a fault is a full disk, if it is not a membership change or a wipe
 	length   time.Duration
 	drop     int           // probability that a message is dropped
 	delay    time.Duration // maximum message delay; a few messages take ten times as long
@@ -125,12 +125,12 @@ func (s *sim) fail(format string, args ...any) {
 type simEvent struct {
 	do          func()     // nil for a packet arrival
 	packet      *simPacket // nil for a function call
-	member      *simMember // with incarnation, the process that owns the event; nil for a global event
+	member      *simMember // the event belongs to this member's process with the given incarnation; nil for a global event
 	incarnation int
 }
 
-// simEvents is a priority queue of events, ordered by time and then by insertion. The heap holds no
-// pointers, because they are slow to move.
+// simEvents is a priority queue of events, ordered by time and then by insertion. The heap's
+// elements contain no pointers, because pointers are slow to move.
 type simEvents struct {
 	heap  []simTime
 	slots []simEvent
@@ -191,8 +191,8 @@ func (q *simEvents) pop() (at time.Duration, e simEvent) {
 // now returns the simulated time.
 func (s *sim) now() time.Duration { return s.clock }
 
-// advance sets the simulated time. The synctest clock, which members read, follows only once per
-// tick, because advancing it costs more than most events.
+// advance sets the simulated time. The members read the synctest clock, which is updated only once
+// per tick, because advancing it costs more than most events.
 func (s *sim) advance(to time.Duration) {
 	s.clock = to
 	if behind := to - s.slept; behind >= tick {
@@ -213,7 +213,7 @@ func (m *simMember) in(d time.Duration, do func()) {
 	m.sim.plan(d, simEvent{do: do, member: m, incarnation: m.incarnation})
 }
 
-// run processes events until the given time, or until done returns true.
+// run processes events until the given time, or until the done callback returns true.
 func (s *sim) run(until time.Duration, done func() bool) bool {
 	for len(s.events.heap) > 0 && s.err == nil {
 		if done != nil && done() {
@@ -257,7 +257,7 @@ func (s *sim) chance(thousandths int) bool { return s.rng.IntN(1000) < thousandt
 var (
 	simSeed      = flag.Uint64("sim.seed", 0, "simulate this seed only, and show its log")
 	simFirst     = flag.Uint64("sim.first", 1, "simulate from this seed on")
-	simSeeds     = flag.Uint64("sim.seeds", 700, "simulate this many seeds") // 100 per profile; make sim runs more
+	simSeeds     = flag.Uint64("sim.seeds", 700, "simulate this many seeds") // 100 seeds per profile; "make sim" runs more
 	simLike      = flag.Uint64("sim.like", 0, "give every seed the profile of this one")
 	simProcesses = flag.Int("sim.processes", runtime.GOMAXPROCS(0), "share the seeds among this many processes")
 )
@@ -343,8 +343,8 @@ func simulateSeeds(t *testing.T, first, count uint64, log zerolog.Logger) {
 	t.Logf("seeds %d to %d: %+v", first, first+count-1, sum)
 }
 
-// skipIfShort skips a long simulation in -short mode, which race detector runs use. A simulation
-// has only one goroutine, so it has no data races.
+// skipIfShort skips a long simulation in -short mode. Tests with the race detector use that mode,
+// and lose nothing by the skip: a simulation has only one goroutine, so it has no data races.
 func skipIfShort(t *testing.T) {
 	if testing.Short() {
 		t.Skip("a simulation on one goroutine, tested without -short")

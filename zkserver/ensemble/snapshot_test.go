@@ -81,14 +81,14 @@ func TestSnapshotsBoundTheDirectory(t *testing.T) {
 			}
 			for range 50 {
 				want = work(t, n, m, 10)
-				synctest.Wait() // otherwise the log could run arbitrarily far ahead of the background snapshots
+				synctest.Wait() // lets the background snapshot finish; otherwise the log could run arbitrarily far ahead of it
 			}
 			stop()
 			if snaps := snapshotsOf(disk); len(snaps) != 3 {
 				t.Errorf("snapshots: %v", snaps)
 			}
-			// The limit allows three snapshots and the log since the oldest snapshot. An
-			// untruncated log would eventually be four times as large.
+			// The size limit allows for three snapshots and the log since the oldest of them.
+			// Without truncation, the log would grow to four times that size.
 			snapshot := int64(len(want) * 30)
 			if limit := 3*snapshot + 24*(16<<10); disk.Used() > limit {
 				t.Errorf("%d bytes used, want no more than %d", disk.Used(), limit)

@@ -51,19 +51,20 @@ func (l *loop) checkLostEntries(m *pb.Message) string {
 		l.peers.number, m.GetCommit(), last)
 }
 
-// localCommit returns the index up to which the local log is known to hold committed entries. The
-// leader may still overwrite later entries.
+// localCommit returns the highest index in the local log that is known to be committed. The leader
+// may still overwrite later entries.
 func (l *loop) localCommit() uint64 { return max(l.startCommit, l.reads.applied) }
 
-// checkConflict describes the problem if the leader's entry at index differs from a locally
-// committed entry, and returns "" otherwise. Only a leader of an earlier term can differ, unless
-// committed entries were lost.
+// checkConflict checks whether the leader's entry at index has a different term than an entry that
+// is committed locally. It returns a description of the conflict, or "". Messages from leaders of
+// earlier terms are ignored. For any other leader, a conflict means that committed entries were
+// lost.
 func (l *loop) checkConflict(m *pb.Message, index, term uint64) string {
 	if m.GetTerm() < l.term || index > l.localCommit() {
 		return ""
 	}
 	own, err := l.storage.Term(index)
-	if err != nil || own == term { // the terms of compacted entries are unknown
+	if err != nil || own == term { // an error means that the entry was compacted, so its term is unknown
 		return ""
 	}
 	from, _ := l.peers.numberOf(m.GetFrom())

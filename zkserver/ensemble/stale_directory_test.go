@@ -11,7 +11,7 @@ import (
 	"github.com/mwqueue/mw/zkserver/wal/waltest"
 )
 
-// outdate stops a member and replaces its directory with a copy that is d old.
+// outdate stops a member and replaces its directory with an old copy. d is the age of the copy.
 func (s *sim) outdate(m *simMember, d time.Duration) {
 	m.crash(false)
 	old := m.disk.Clone()
@@ -21,8 +21,8 @@ func (s *sim) outdate(m *simMember, d time.Duration) {
 	m.disk, m.mayEnd = old, true
 }
 
-// requireStale checks that a member has exited with an ErrStaleDirectory that contains words. The
-// member must fail the same way when it restarts after a power cut.
+// requireStale checks that a member has exited with an ErrStaleDirectory whose text contains the
+// words parameter. The member must fail the same way when it restarts after a power cut.
 func (s *sim) requireStale(m *simMember, words string) {
 	s.t.Helper()
 	for range 2 {
@@ -34,8 +34,8 @@ func (s *sim) requireStale(m *simMember, words string) {
 	}
 }
 
-// Regression test: such a member crashed with a Raft panic, and could vote again after a leader
-// change.
+// Regression test: a member that had lost acknowledged entries crashed with a Raft panic, and could
+// vote again after a leader change.
 func TestLostEntriesMarkDirectoryStale(t *testing.T) {
 	p := faultFree
 	p.members = 3

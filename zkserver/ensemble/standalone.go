@@ -15,8 +15,8 @@ import (
 	"github.com/mwqueue/mw/zkserver/wal"
 )
 
-// maxUnapplied is the number of durable but unapplied entries at which a standalone server's writer
-// waits for the machine.
+// maxUnapplied limits how far a standalone server's writer runs ahead of the machine. The writer
+// waits once this many entries are durable but not applied.
 const maxUnapplied = 16
 
 // A standalone replaces Raft and its loop in a standalone server, where an entry is committed as
@@ -45,17 +45,17 @@ type standalone struct {
 	term      uint64      // 0 until the entries of earlier terms are applied
 	last      uint64      // index of the last entry created
 	time      int64       // time of the last batch, in Unix milliseconds
-	several   bool        // the last batch had several commands
-	unwritten group       // keeps entries between turns only while the disk is full
+	several   bool        // the last batch had more than one command
+	unwritten group       // entries to write; they remain here between turns only while the disk is full
 	alarm     *time.Timer // wakes the writer
 	delay     commitDelay
 
-	mu        sync.Mutex    // protects unapplied
+	mu        sync.Mutex    // protects the unapplied field
 	unapplied []*pb.Entry   // durable entries, oldest first
-	wake      chan struct{} // signals the helper to apply the unapplied entries
+	wake      chan struct{} // wakes the helper goroutine to apply the unapplied entries
 
-	// free is a semaphore that holds a token while the machine is idle. The goroutine that takes
-	// the token owns the fields below until it returns the token.
+	// free is a semaphore: the channel holds a token while the machine is idle. The goroutine that
+	// takes the token owns the fields below until it returns the token.
 	free    chan struct{}
 	applier *applier
 	spent   []*pb.Entry // reused buffer
@@ -70,7 +70,8 @@ func (s *standalone) runWriter(ctx context.Context) error {
 	defer s.alarm.Stop()
 	for ctx.Err() == nil {
 		if s.inlineBytes > 0 && s.several {
-			// Let runnable proposers add their commands first. Otherwise each could get a batch of its own.
+			// Yield, so that runnable proposers can add their commands first. Otherwise each
+			// command could get a batch of its own.
 			runtime.Gosched()
 		}
 		if s.markDue.Swap(false) {
@@ -92,7 +93,7 @@ func (s *standalone) runWriter(ctx context.Context) error {
 func (s *standalone) wakeWriter() { signal(s.backlog.wake) }
 
 // turn writes until the backlog is empty or the disk is full. It applies the written entries or
-// passes them to the helper.
+// passes them to the helper goroutine.
 func (s *standalone) turn(ctx context.Context) error {
 	if s.term == 0 {
 		if err := s.beginTerm(ctx); err != nil {
@@ -127,7 +128,8 @@ func (s *standalone) turn(ctx context.Context) error {
 	return s.applyIfFree(ctx)
 }
 
-// applyIfFree applies all durable entries. If the machine is busy, it wakes the helper instead.
+// applyIfFree applies all durable entries. If the machine is busy, it wakes the helper goroutine
+// instead.
 func (s *standalone) applyIfFree(ctx context.Context) error {
 	select {
 	case <-s.free:
@@ -139,8 +141,8 @@ func (s *standalone) applyIfFree(ctx context.Context) error {
 	}
 }
 
-// beginTerm replays the log and creates the first entries of the next term. Like any Raft leader,
-// it starts with an empty entry. A second entry upgrades the format version if necessary.
+// beginTerm replays the log and creates the first entries of the next term. The first entry is
+// empty, as with any Raft leader. A second entry upgrades the format version if necessary.
 func (s *standalone) beginTerm(ctx context.Context) error {
 	<-s.free
 	defer signal(s.free)
@@ -232,8 +234,8 @@ func (s *standalone) runHelper(ctx context.Context) error {
 	}
 }
 
-// catchUp waits until the machine is idle and applies all durable entries. If then is not nil,
-// catchUp calls it before releasing the machine.
+// catchUp waits until the machine is idle and applies all durable entries. If the "then" callback
+// is not nil, catchUp calls it before releasing the machine.
 func (s *standalone) catchUp(ctx context.Context, then func()) error {
 	<-s.free
 	defer signal(s.free)

@@ -44,7 +44,7 @@ func TestStandaloneLimitsUnappliedEntries(t *testing.T) {
 		synctest.Wait()
 		syncs := slowSyncs(disk)
 		var want []string
-		for i := range 200 { // two during each sync
+		for i := range 200 { // two commands arrive during each sync
 			want = append(want, fmt.Sprint(i))
 			propose(t, n, want[i])
 			time.Sleep(500 * time.Microsecond)
@@ -74,8 +74,8 @@ func TestStandaloneLimitsUnappliedEntries(t *testing.T) {
 	})
 }
 
-// A heldServer is a standalone server in which each sync waits for finish, and Apply waits for the
-// machine's hold channel.
+// A heldServer is a standalone server that the test can block. Each sync waits for a value on the
+// finish channel, and Apply waits for the machine's hold channel.
 type heldServer struct {
 	node    *ensemble.Node
 	machine *machine
@@ -87,7 +87,7 @@ func startHeld(t *testing.T, inlineBytes int) *heldServer {
 	disk, s := waltest.New(1), &heldServer{finish: make(chan struct{})}
 	s.node, s.machine, _ = start(t, ensemble.Config{Dir: dir, FS: disk, SegmentBytes: 64 << 10, InlineBytes: inlineBytes})
 	<-s.node.Ready()
-	synctest.Wait() // waits for the spare segment
+	synctest.Wait() // waits until the next log segment is preallocated
 	disk.Inject(func(op waltest.Op, _ string) error {
 		if op == waltest.OpSync {
 			s.writes.Add(1)
@@ -101,8 +101,9 @@ func startHeld(t *testing.T, inlineBytes int) *heldServer {
 	return s
 }
 
-// writesFor proposes each command during the previous command's write. For each command, it returns
-// the number of writes that have started once the previous write is done.
+// writesFor proposes each command while the previous command is being written, and then lets that
+// earlier write finish. For each command, it returns the total number of writes that have started
+// by then.
 func (s *heldServer) writesFor(t *testing.T, commands []string) (begun []int32) {
 	for i, c := range commands {
 		propose(t, s.node, c)
@@ -115,8 +116,8 @@ func (s *heldServer) writesFor(t *testing.T, commands []string) (begun []int32) 
 	return begun
 }
 
-// release unblocks the disk and the machine. It checks that the commands are applied only
-// afterwards.
+// release checks that no command has been applied yet. It then unblocks the disk and the machine,
+// and checks that the commands are applied.
 func (s *heldServer) release(t *testing.T, commands []string) {
 	if got := s.machine.list(); len(got) > 0 {
 		t.Errorf("%q are applied", got)
@@ -153,8 +154,8 @@ func TestASmallBatchIsAppliedBeforeTheNextIsWritten(t *testing.T) {
 	})
 }
 
-// A standalone server's log is marked as fully committed. If the server becomes a member, it has
-// the commit index without an election.
+// A standalone server marks its whole log as committed. If the server later becomes a member, it
+// thus has the correct commit index before any election.
 func TestStandaloneWritesCommitIndexWithEntries(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		disk := waltest.New(1)
@@ -202,7 +203,8 @@ func TestStandaloneUpgradesVersion(t *testing.T) {
 	})
 }
 
-// A version 1 snapshot does not store the index of the membership state.
+// The upgrade must also work after a version 1 snapshot, which does not store the index of the
+// membership state.
 func TestStandaloneUpgradesVersionAfterSnapshot(t *testing.T) {
 	disk := waltest.New(1)
 	n, m, stop := start(t, frequentSnapshots(disk))

@@ -15,7 +15,7 @@ import (
 //
 //	u8 frameList | membership.EditedList
 type fileList struct {
-	membership.FileList               // owned by the compareLists goroutine, like stored and full
+	membership.FileList               // only the compareLists goroutine uses this field and the next two
 	stored              string        // the AgreedVersion stored in the data directory
 	full                bool          // the last attempt to store AgreedVersion hit a full disk
 	compared            chan struct{} // closed after the first comparison
@@ -31,7 +31,7 @@ const (
 // done or the disk fails. It first waits until the node is ready, because log replay passes through
 // outdated memberships.
 func (n *Node) compareLists(ctx context.Context) error {
-	if len(n.cfg.Members) == 0 || n.cfg.Join { // a list for joining may be incomplete
+	if len(n.cfg.Members) == 0 || n.cfg.Join { // a joining server's list may be incomplete
 		close(n.list.compared)
 		return nil
 	}
@@ -47,7 +47,7 @@ func (n *Node) compareLists(ctx context.Context) error {
 	for err == nil {
 		select {
 		case <-ctx.Done():
-			return n.compareList() // the next start may use a different list
+			return n.compareList() // compare one last time, because the next start may use a different list
 		case <-t.C:
 			err = n.compareList()
 		}

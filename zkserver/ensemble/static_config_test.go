@@ -36,8 +36,8 @@ func startWithListError(t *testing.T, err error) (disk *waltest.Disk, log *strin
 	return disk, log, stop
 }
 
-// Regression test: the server compared its configured list with itself until it applied an entry
-// with the members, which could take until the next election.
+// Regression test: until the server had applied an entry that lists the members, it compared its
+// configured list with itself. That could last until the next election.
 func TestMembersAreKnownBeforeAnyEntryIsApplied(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		cfg := ensemble.Config{

@@ -7,7 +7,7 @@ import (
 	"go.etcd.io/raft/v3/tracker"
 )
 
-// Status is a recent snapshot of a node's Raft state. A standalone server reports no indexes.
+// Status is a recent copy of a node's Raft state. A standalone server reports no indexes.
 type Status struct {
 	Founded bool   // the node belongs to an ensemble
 	Term    uint64 // Raft term
@@ -41,7 +41,8 @@ func (n *Node) Status() Status {
 	return *n.loop.status.Load()
 }
 
-// publish updates Status. It is called when the role changes, and every statusTicks.
+// publish updates the value that [Node.Status] returns. It is called when the role changes, and
+// every statusTicks.
 func (l *loop) publish() {
 	basic := l.raft.BasicStatus()
 	s := &Status{Founded: true, Term: l.term, Leading: l.leading, Commit: basic.HardState.GetCommit(), Applied: l.reads.applied}
@@ -83,8 +84,8 @@ func (r *roles) set(role Role) {
 	}
 }
 
-// Role returns this member's view of its role. It does not block. A paused or partitioned leader
-// may still report Leading after another member was elected in a later term.
+// Role returns this member's view of its role. It does not block. On a paused or partitioned
+// leader, the Leading field may still be true after another member was elected in a later term.
 func (n *Node) Role() Role {
 	n.roles.mu.Lock()
 	defer n.roles.mu.Unlock()

@@ -6,7 +6,8 @@ import (
 	"time"
 )
 
-// Raft's own RecentActive flag is briefly false after each election timeout.
+// The status must not rely on Raft's RecentActive flag, which is briefly false after each election
+// timeout.
 func TestRunningMembersStayActive(t *testing.T) {
 	p := faultFree
 	p.members = 3
@@ -14,7 +15,8 @@ func TestRunningMembersStayActive(t *testing.T) {
 		leader := s.leader()
 		for i := range statusTicks * 2 * electionTicks {
 			if s.pass(tick); i%(2*electionTicks) == 0 {
-				leader.node.loop.statusAge = i / (2 * electionTicks) // shifts the publication relative to Raft's election timer
+				// Varies when the status is published, relative to Raft's election timer.
+				leader.node.loop.statusAge = i / (2 * electionTicks)
 			}
 			status := leader.node.Status()
 			if len(status.Members) != 3 || slices.ContainsFunc(status.Members, func(m MemberStatus) bool { return !m.Active }) {

@@ -30,16 +30,17 @@ type Transport interface {
 	SetMembers(others []Member)
 
 	// SendSnapshot transfers a snapshot, and returns nil once all of it is durable on the receiver.
-	// It calls open at most once to get the stream to send, passing the part that the receiver
-	// already has.
+	// It gets the stream to send from the open callback, which it calls at most once. The
+	// callback's argument is the prefix of the snapshot that the receiver already has.
 	SendSnapshot(ctx context.Context, to int, open func(have Part) (io.ReadCloser, error)) error
 }
 
 // A Part is the received prefix of an interrupted snapshot transfer. The zero Part is empty.
 type Part = snapshot.Part
 
-// A Receiver is the interface through which a Transport calls a Node. The from arguments are the
-// credentials from the sender's handshake. Messages that the credentials do not permit are dropped.
+// A Receiver is the interface through which a Transport calls a Node. A "from" parameter of type
+// Credentials holds the credentials from the sender's handshake. Messages that the credentials do
+// not permit are dropped.
 type Receiver interface {
 	// ReceiveRaft and ReceiveFrame do not block. They retain their arguments.
 	ReceiveRaft(from Credentials, m *pb.Message)
@@ -49,8 +50,8 @@ type Receiver interface {
 	// connections. It does not block.
 	ReceiveGone(from int)
 
-	// ReceiveReached reports a new frame connection to a member. Earlier frames may be lost. It
-	// does not block.
+	// ReceiveReached reports that a new connection for frames to a member was established. Frames
+	// sent on the previous connection may be lost. It does not block.
 	ReceiveReached(from int)
 
 	// ReceiveRemoved reports that another member has rejected this member with ErrRemoved. It does
@@ -64,8 +65,8 @@ type Receiver interface {
 	// members.
 	Judge(Credentials) error
 
-	// Admit validates credentials like Judge, and registers a new connection. The caller must call
-	// leave once when the connection closes.
+	// Admit validates credentials like Judge, and registers a new connection. When the connection
+	// closes, the caller must call the returned leave function once.
 	Admit(Credentials) (leave func(), err error)
 
 	// Part returns the received prefix of an interrupted snapshot transfer from a member. It is not
@@ -82,6 +83,6 @@ type Credentials struct {
 	Cluster   uint64 // ensemble ID; 0 if the member has no ensemble yet
 	Directory uint64 // ID of the data directory
 	Member    uint64 // Raft ID
-	Joined    uint64 // latest applied index at which the sender is a member; 0 if it was only a learner and was removed
+	Joined    uint64 // latest index that the sender has applied as a member; 0 if the sender was only a learner and was removed
 	Address   string // advertised address
 }

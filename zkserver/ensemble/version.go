@@ -56,8 +56,8 @@ func (l *loop) receiveVersion(from int, b []byte) {
 	l.versions[from] = peerVersion{version: b[1], at: l.clock}
 }
 
-// raiseVersion makes the leader propose the highest format version that all members support. A
-// member without a recent report is assumed to support only the first version.
+// raiseVersion runs on the leader and proposes the highest format version that all members support.
+// A member without a recent report is assumed to support only the first version.
 func (l *loop) raiseVersion() {
 	m := l.roster.get()
 	if !l.leading || l.raiseTo <= m.Version() || l.raisedFor == m || !l.established() || m.Pending != nil || m.Joint() || l.inFlight >= maxInFlight {

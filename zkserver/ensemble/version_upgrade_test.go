@@ -79,7 +79,8 @@ func TestVersionIsRaisedWhenAllMembersSupportIt(t *testing.T) {
 	})
 }
 
-// A member that is down, even an observer, may restart with an older program.
+// The format version must not be raised while a member is down, even an observer, because that
+// member may restart with an older program.
 func TestVersionWaitsForDownMember(t *testing.T) {
 	p := faultFree
 	p.members, p.observer = 4, true
@@ -91,7 +92,7 @@ func TestVersionWaitsForDownMember(t *testing.T) {
 		s.moveLeadershipFrom(last)
 		s.pass(400 * time.Millisecond)
 		away.crash(false)
-		s.pass(1200 * time.Millisecond) // lets its version report expire
+		s.pass(1200 * time.Millisecond) // lets the stopped member's version report expire
 		s.replace(last, 2)
 		if _, high := s.written(); s.pass(time.Second) == 0 || high != 1 {
 			t.Fatalf("version %d is written while one is away", high)

@@ -16,8 +16,8 @@ type Command struct {
 }
 
 const (
-	// MaxBatchBytes and maxCommands limit the size of a batch. A larger command gets its own batch,
-	// if it fits in the log.
+	// MaxBatchBytes and maxCommands limit the size of a batch. A command that is larger than
+	// MaxBatchBytes gets its own batch, provided that it fits in the log.
 	MaxBatchBytes = 512 << 10
 	maxCommands   = 4096
 
@@ -34,7 +34,7 @@ const (
 func (c Command) Size() int { return CommandOverhead + len(c.Data) }
 
 // Cut returns the number of leading commands that fit in a batch of limit bytes. The first command
-// always counts.
+// is included even if it exceeds the limit.
 func Cut(commands []Command, limit int) int {
 	n, size := 0, 0
 	for n < min(len(commands), maxCommands) {

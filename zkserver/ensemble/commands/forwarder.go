@@ -1,26 +1,26 @@
 package commands
 
-// A Forwarder numbers the frames in which a follower forwards commands to the leader of one term,
-// and schedules retransmissions.
+// A Forwarder prepares the frames in which a follower forwards commands to the leader of one term.
+// It numbers the frames and schedules their retransmission.
 //
 // A frame is definitely lost if its connection closed or the leader rejected it. Such a frame is
-// retransmitted soon. Any other unacknowledged frame may still be in transit, so its timeout allows
-// for a slow link. Otherwise duplicates would saturate the link.
+// retransmitted soon. Any other unacknowledged frame may still be in transit, so its timeout is
+// long enough for a slow link. With a shorter timeout, duplicates would saturate the link.
 type Forwarder struct {
 	Term   uint64
 	origin uint64
-	next   uint64      // number of the next command
-	frames []sentFrame // frames that are not applied yet, oldest first
-	count  int         // total number of commands in frames
+	next   uint64      // sequence number that the next forwarded command gets
+	frames []sentFrame // frames whose commands are not applied yet, oldest first
+	count  int         // total number of commands in those frames
 }
 
 type sentFrame struct {
-	first    uint64 // number of the frame's first command
-	next     uint64 // number of the frame's last command, plus 1
+	first    uint64 // sequence number of the frame's first command
+	next     uint64 // sequence number of the frame's last command, plus 1
 	count    int    // number of commands in the frame
 	bytes    []byte // the encoded frame; nil once the leader has accepted it
 	age      int    // ticks since the frame was sent or rejected
-	tries    int    // retransmissions after a timeout
+	tries    int    // number of retransmissions that a timeout has caused
 	refusals int    // consecutive rejections
 	accepted bool
 	lost     bool // the frame was rejected, or its connection closed
@@ -31,7 +31,7 @@ const (
 	// on a fast link. Both double with each attempt, up to maxBackoff.
 	resendTicks = 10
 	maxBackoff  = 200
-	maxTries    = 6 // resendTicks << maxTries exceeds maxBackoff
+	maxTries    = 6 // enough doublings for resendTicks to exceed maxBackoff
 
 	// slowestLink is the minimum assumed link rate, in bytes per 10 ms tick. It equals 64 KiB/s.
 	slowestLink = 64 << 10 / 100
@@ -44,8 +44,8 @@ func (f *Forwarder) Begin(term, origin uint64) {
 	}
 }
 
-// Trim drops the applied frames and returns the number of remaining frames. unapplied is the number
-// of commands that are sent but not applied.
+// Trim drops the frames whose commands have been applied, and returns the number of remaining
+// frames. The unapplied parameter is the number of commands that are sent but not applied.
 func (f *Forwarder) Trim(unapplied int) int {
 	for len(f.frames) > 0 && f.count-f.frames[0].count >= unapplied {
 		f.count -= f.frames[0].count
@@ -64,8 +64,9 @@ func (f *Forwarder) Add(commands []Command) []byte {
 	return b
 }
 
-// Accepted handles the leader's cumulative acknowledgment of all commands below a.Number. Progress
-// means that the leader has buffer space again, so it resets the backoff of rejected frames.
+// Accepted handles the leader's cumulative acknowledgment of all commands below a.Number. If it
+// covers new commands, the leader has buffer space again, so Accepted resets the backoff of
+// rejected frames.
 func (f *Forwarder) Accepted(a Frame) {
 	if a.Term != f.Term || a.Origin != f.origin {
 		return

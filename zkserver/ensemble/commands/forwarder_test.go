@@ -17,7 +17,7 @@ func TestFrameIsSentAgainUntilItIsAccepted(t *testing.T) {
 	f.Begin(3, 9)
 	f.Add(commandsOf(9, 1, 1))
 	f.Add(commandsOf(9, 1))
-	if again := f.ticks(7 * resendTicks); again != 6 { // each frame after 1, 3 and 7 times resendTicks
+	if again := f.ticks(7 * resendTicks); again != 6 { // each frame is retransmitted after 1, 3 and 7 times resendTicks
 		t.Errorf("got %d retransmissions, want 6", again)
 	}
 	f.Accepted(Frame{Term: 3, Origin: 9, Number: 2})
@@ -70,7 +70,7 @@ func TestAcknowledgmentTimeoutIsBounded(t *testing.T) {
 	}
 }
 
-// A leader rejects frames for as long as its disk is full.
+// Retransmissions must back off, because a leader rejects frames for as long as its disk is full.
 func TestRejectedFrameBacksOff(t *testing.T) {
 	var f Forwarder
 	f.Begin(3, 9)

@@ -20,7 +20,7 @@ import (
 //     frame.
 type Frame struct {
 	Term, Origin, Number uint64
-	Commands             []Command // their data shares memory with the encoded frame
+	Commands             []Command // each command's Data shares memory with the encoded frame
 }
 
 const (

@@ -132,8 +132,8 @@ func TestRestartsDoNotEvictOtherMembers(t *testing.T) {
 	}
 }
 
-// Neither the leader's commands nor forwarded commands can starve the other kind, and no batch
-// exceeds the limit.
+// The leader's commands and forwarded commands must not starve each other, and no batch may exceed
+// the size limit.
 func TestBatchesMixOwnAndForwarded(t *testing.T) {
 	const limit = 10_000
 	for _, own := range [][]Command{commandsOf(1, 20_000), commandsOf(1, 9000, 9000), commandsOf(1, 100, 100)} {

@@ -9,13 +9,13 @@ type Intake struct {
 
 	term     uint64
 	senders  []sender
-	clock    uint64 // counts frames
+	clock    uint64 // logical clock that advances with each frame
 	commands []Command
 	bytes    int
-	ownLast  bool // the leader's commands came second in the last merged batch
+	ownLast  bool // in the last merged batch, the leader's own commands followed the forwarded commands
 }
 
-// A sender is one process of a member.
+// A sender is one process of a member that forwards commands. A restarted member is a new sender.
 type sender struct {
 	from     int // member number
 	origin   uint64
@@ -28,10 +28,10 @@ const (
 	// retransmit them.
 	intakeBytes = 16 << 20
 
-	// maxOrigins is the number of processes tracked per member in a term: the current process, and
-	// earlier processes whose frames may still arrive. The limit is per member, so that a
-	// frequently restarting member cannot evict another member's state. After an eviction, a first
-	// frame could be accepted twice.
+	// maxOrigins is the number of processes that the leader tracks per member in a term: the
+	// current process, and earlier processes whose frames may still arrive. If a process's state is
+	// evicted, its first frame could be accepted twice. The limit therefore applies per member, so
+	// that a frequently restarting member cannot evict another member's state.
 	maxOrigins = 4
 )
 
@@ -40,8 +40,8 @@ const (
 func (in *Intake) Begin(term uint64) { *in = Intake{term: term} }
 
 // Take queues a frame's commands if they are next in sequence for their sender and fit in the
-// queue. next is the number to acknowledge. refused is true if the frame must be retransmitted, and
-// false for a duplicate.
+// queue. The next result is the command number to acknowledge. The refused result is true if the
+// frame must be retransmitted; it is false for a duplicate.
 func (in *Intake) Take(from int, f Frame) (next uint64, refused bool) {
 	s := in.sender(from, f.Origin)
 	in.clock++
@@ -77,17 +77,18 @@ func (in *Intake) sender(from int, origin uint64) *sender {
 	return &in.senders[oldest]
 }
 
-// A Mix holds the commands of one batch. Own counts the leader's commands, and Others counts
-// forwarded commands.
+// A Mix holds the commands of one batch. The Own field counts the leader's commands, and the Others
+// field counts forwarded commands.
 type Mix struct {
 	Commands    []Command
 	Own, Others int
 	Origin      uint64 // origin of the leader's commands
 }
 
-// Merge returns the commands for the next batch of limit bytes. peek supplies the leader's own
-// commands. Own and forwarded commands each get half of the batch, plus unused space, and alternate
-// in going first.
+// Merge returns the commands for the next batch, up to limit bytes. The peek callback supplies the
+// leader's own commands. The leader's commands and the forwarded commands each get half of the
+// batch, plus any space that the other kind leaves unused. The two kinds take turns at the front of
+// the batch.
 func (in *Intake) Merge(peek func(limit int) []Command, limit int) Mix {
 	if len(in.commands) == 0 {
 		own := peek(limit)
@@ -133,8 +134,8 @@ func size(commands []Command) int {
 	return n
 }
 
-// fit returns the number of leading commands that fit in limit bytes, up to count. The result may
-// be 0.
+// fit returns the number of leading commands that fit in limit bytes. The result is at most the
+// count parameter, and may be 0.
 func fit(commands []Command, limit, count int) int {
 	n := 0
 	for n < min(len(commands), count) {

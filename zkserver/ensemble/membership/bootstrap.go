@@ -13,51 +13,53 @@ import (
 	"google.golang.org/protobuf/proto"
 )
 
-// These durations are in Bootstrap ticks of 100 ms.
+// These durations are counted in calls of [Bootstrap.Tick], which are 100 ms apart.
 const (
-	helloTicks = 5 // how long a hello stays valid
+	helloTicks = 5 // how long a received hello frame stays valid
 
 	// GatherTicks is how long the founder waits for the remaining servers once a majority is up. A
-	// missing server may be a former standalone server that is loading its data, and such a server
-	// replies within a second. Founding without it would give clients an empty tree.
+	// missing server may be a former standalone server that is still loading its data; such a
+	// server replies within a second. If the ensemble were founded without that server, clients
+	// would see an empty tree.
 	GatherTicks = 100
 
-	// dataTicks replaces GatherTicks for a server that has data. It is long enough to detect
-	// another server with data, which dials every second.
+	// dataTicks replaces GatherTicks for a server that already has data. It is long enough to
+	// detect a second server with data, because such a server dials its peers every second.
 	dataTicks = 30
 
-	// waitTicks is how long a server waits to be added before it logs a warning. A member with a
-	// new directory rejoins sooner than that.
+	// waitTicks is how long a server waits to be added to an ensemble before it logs a warning. A
+	// member that restarts with an empty directory normally rejoins within this time.
 	waitTicks = 50
 )
 
-// A Bootstrap joins or founds an ensemble for a server that belongs to none.
+// A Bootstrap joins or founds an ensemble for a server that belongs to none. The server announces
+// itself to the other listed servers with hello frames.
 //
 // The founder is the listed voter with the lowest number. It founds an ensemble once all listed
-// voters have sent hellos, or a majority has for GatherTicks in a row. It never does so after a
-// reply that an ensemble exists, and it does not count servers that are waiting for an ensemble. A
-// second ensemble can therefore only form if a majority of the listed voters, including the
-// founder, have empty directories and cannot reach the first ensemble.
+// voters have sent hellos, or once a majority has sent hellos for GatherTicks in a row. Servers
+// that are waiting for an existing ensemble do not count. After a reply that an ensemble exists,
+// the founder never founds another. A second ensemble can therefore only form if a majority of the
+// listed voters, including the founder, have empty directories and cannot reach the first ensemble.
 //
-// A directory from a backup or a standalone server is a single-voter ensemble that could elect
-// itself immediately. Such a server must also wait until a majority of the listed voters are up and
-// all the others are new. It fails with ErrSecond if another server belongs to an ensemble or also
-// has data.
+// A server whose directory comes from a backup or a standalone server is already a single-voter
+// ensemble, and could elect itself immediately. Instead, it waits until a majority of the listed
+// voters are up and all the others are new. It fails with ErrSecond if another server belongs to an
+// ensemble or has data of its own.
 type Bootstrap struct {
 	ID      Identity
-	HasData bool     // ID already belongs to an ensemble in which this server is the only voter
+	HasData bool     // the identity in the ID field already belongs to an ensemble, with this server as the only voter
 	Members []Member // the configured list, including this server, sorted by number
 	Founder int      // the founder's number, or -1 if the list has no voter
 
 	Waits  bool  // an ensemble exists, so this server must not found another
-	Joined bool  // bootstrap has succeeded, and ID belongs to an ensemble
+	Joined bool  // bootstrap has succeeded, and the identity in the ID field belongs to an ensemble
 	Err    error // bootstrap has failed, and this server must not participate
 
-	hash     uint64 // hash of Members; hellos with another hash are ignored
+	hash     uint64 // hash of the Members list; hellos with a different hash are ignored
 	ticks    int
 	refused  int     // tick of the first FrameWait reply, or 0
-	majority int     // consecutive ticks with a majority up
-	hellos   []hello // the last hello from each of Members
+	majority int     // consecutive ticks for which a majority of the voters has been up
+	hellos   []hello // the last hello from each server in Members
 	log      zerolog.Logger
 	warned   map[warning]bool
 }
@@ -67,14 +69,14 @@ type hello struct {
 	at        int // tick of arrival, or 0 if no hello has arrived
 }
 
-// A warning is logged once.
+// A warning identifies a log message, so that the message is logged only once.
 type warning struct {
 	from    int
 	message string
 }
 
-// NewBootstrap starts a bootstrap. If join is true, the server waits for an existing ensemble and
-// never founds an ensemble.
+// NewBootstrap starts a bootstrap. If the join parameter is true, the server waits for an existing
+// ensemble and never founds a new one.
 func NewBootstrap(id Identity, members []Member, join bool, log zerolog.Logger) *Bootstrap {
 	members = slices.SortedFunc(slices.Values(members), func(a, b Member) int { return cmp.Compare(a.Number, b.Number) })
 	b := &Bootstrap{
@@ -98,7 +100,7 @@ func hashOf(members []Member) uint64 {
 // Hello returns the frame to send to all other servers after each tick.
 func (b *Bootstrap) Hello() []byte {
 	switch {
-	case b.HasData: // a plain hello would make the other servers count this server as new
+	case b.HasData: // with a FrameHello, the other servers would count this server as empty
 		return AppendGreeting(FrameHasData, b.ID.Directory, 0)
 	case b.Waits:
 		return AppendGreeting(FrameHello, b.ID.Directory, waitingHash)
@@ -156,7 +158,8 @@ func (b *Bootstrap) directory(i int) uint64 {
 	return 0
 }
 
-// found founds an ensemble. Missing servers claim their numbers when they start.
+// found creates a new ensemble with the given ID. A listed server that is down claims its member
+// number when it starts.
 func (b *Bootstrap) found(cluster uint64) {
 	var servers []Server
 	for i, m := range b.Members {
@@ -178,7 +181,9 @@ func (b *Bootstrap) Receive(from int, frame []byte) {
 	kind, directory, number := frame[0], binary.BigEndian.Uint64(frame[1:]), binary.BigEndian.Uint64(frame[9:])
 	switch {
 	case b.HasData && kind == FrameHello:
-		b.handleHello(from, directory, b.hash) // ignore the sender's hash, because a joining server may have an incomplete list
+		// Ignore the hash of the sender's member list, because a joining server may have an
+		// incomplete list.
+		b.handleHello(from, directory, b.hash)
 	case b.HasData && kind == FrameHasData:
 		b.failAsSecond(from, "also has data: start all but one of them with empty directories")
 	case b.HasData:
@@ -272,10 +277,10 @@ const (
 	FrameTaken   = 6
 	FrameHasData = 14
 
-	// GreetingBytes is the length of a greeting. Only a FrameWelcome is longer.
+	// GreetingBytes is the length of every greeting frame except FrameWelcome, which is longer.
 	GreetingBytes = 1 + 8 + 8
 
-	waitingHash = 0 // replaces the hash in the hello of a server that waits for an ensemble
+	waitingHash = 0 // sent instead of the member list's hash by a server that waits for an existing ensemble
 )
 
 // AppendGreeting returns a new greeting frame.
@@ -300,8 +305,8 @@ func (id Identity) Welcome(s Server, joined uint64) []byte {
 	return append(b, conf...)
 }
 
-// join returns the identity that results from a welcome. b is the part of the frame after the
-// cluster ID.
+// join returns this server's identity as a member, decoded from a FrameWelcome. b is the part of
+// the frame after the cluster ID.
 func (id Identity) join(cluster uint64, b []byte) (joined Identity, ok bool) {
 	if len(b) < 16 || cluster == 0 {
 		return id, false

@@ -80,7 +80,8 @@ func TestFounderDoesNotWaitWhenAllAreThere(t *testing.T) {
 	}
 }
 
-// A former standalone server may reply late because it is loading its state.
+// The founder must wait for a former standalone server, which may reply late because it is loading
+// its state.
 func TestFounderWaitsForAServerThatLoads(t *testing.T) {
 	all := bootstrapsOf(1, 2, 3)
 	for range GatherTicks - 1 {

@@ -14,21 +14,21 @@ import (
 type FileList struct {
 	Members []Member
 
-	// AgreedVersion is the State.ListVersion at which the file last matched the membership. It is
-	// stored in the data directory.
+	// AgreedVersion is the State.ListVersion at which the file's list last matched the ensemble's
+	// membership. It is stored in the data directory.
 	AgreedVersion string
 
-	New  bool   // the file has been edited since it matched the current membership
+	New  bool   // the file matched the current membership earlier, and has been edited since
 	seen string // State.ListVersion at the last Compare
 }
 
-// Compare compares the list with the membership, and updates New and AgreedVersion. A match only
-// counts at start-up, when the file has just been read, or after the ensemble has adopted the
-// edited list. A later match may be a coincidence, because the file on disk may have changed in the
-// meantime.
+// Compare compares the file's list with the ensemble's membership, and updates the New and
+// AgreedVersion fields. A match updates AgreedVersion in only two cases: at start-up, when the file
+// has just been read, and when the ensemble has adopted the edited list. Any other match may be a
+// coincidence, because the file on disk may have changed since it was read.
 //
-// For a standalone server that becomes a member, start-up ends when it has adopted its list. Until
-// then, it may have the list version of the ensemble that its data came from.
+// For a standalone server that becomes a member, start-up lasts until the server has adopted its
+// list. Before that, its list version may be from the ensemble that its data came from.
 func (l *FileList) Compare(m *State) {
 	if len(m.Servers) == 0 || m.ListVersion == "" || m.ListVersion == l.seen {
 		return
@@ -47,7 +47,7 @@ type EditedList struct {
 	At       uint64 // tick at which the leader received the report
 }
 
-// editedTicks is how long an EditedList stays valid.
+// editedTicks is how long the leader treats a received EditedList as valid, in ticks of 10 ms.
 const editedTicks = 150
 
 // Append encodes the list as the body of a frame: servers | Replaces.
@@ -91,8 +91,8 @@ func (m *State) describe(list []Member) string {
 	return strings.Join(lines, ", ")
 }
 
-// edited returns the target servers for an edited list that a majority of the voters were started
-// with, or nil.
+// edited returns the target servers for an edited member list, if a majority of the voters were
+// started with that list. Otherwise it returns nil.
 func (p *Planner) edited(m *State, f Facts) []Server {
 	voters, supporters := 0, make(map[string]int)
 	for _, s := range m.Servers {
@@ -118,8 +118,8 @@ func (p *Planner) edited(m *State, f Facts) []Server {
 	return nil
 }
 
-// editedTarget converts an edited list to target servers. A server that is new or is becoming a
-// voter starts as absent: see Planner.automaticChange.
+// editedTarget converts an edited list to the target servers of a reconfiguration. A server that is
+// new or is becoming a voter is marked as absent at first. Planner.automaticChange adds it later.
 func (m *State) editedTarget(list []Member) []Server {
 	list = slices.Clone(list)
 	for i := range list {
@@ -135,7 +135,7 @@ func (m *State) editedTarget(list []Member) []Server {
 	for i := range target {
 		s := &target[i]
 		if _, ok := m.listed(s.Number); !ok {
-			s.Moved = false // the address comes from the files, where operators may edit it again
+			s.Moved = false // the address comes from the configuration files, where operators may edit it again
 		}
 		if s.Present() && (s.RaftID == 0 || s.Kind == Voter && !slices.Contains(m.Conf.GetVoters(), s.RaftID)) {
 			s.Kind, s.Directory, s.RaftID = s.Kind.absent(), 0, 0
@@ -144,8 +144,9 @@ func (m *State) editedTarget(list []Member) []Server {
 	return target
 }
 
-// adoptsEditedList reports whether the pending change is leader-initiated and changes the member
-// list. Other leader-initiated changes only affect the listed servers' roles in Raft.
+// adoptsEditedList reports whether the pending change adopts an edited list, which means that the
+// leader initiated the change and that it alters the member list. Other leader-initiated changes
+// only affect the listed servers' roles in Raft.
 func (m *State) adoptsEditedList() bool {
 	var target []Member
 	for _, s := range m.Pending.Target {
@@ -154,9 +155,9 @@ func (m *State) adoptsEditedList() bool {
 	return !m.Pending.Requested && !slices.Equal(target, m.Members())
 }
 
-// editedListStep returns the step that adopts the target as the member list without changing Raft's
-// configuration. The leader then updates the configuration in a separate change. This way, the list
-// changes in an entry that every release reports to the machine.
+// editedListStep returns the step that makes the pending target the member list, without changing
+// Raft's configuration. The leader updates Raft's configuration afterwards, in a separate change.
+// The list thus changes in a kind of entry that every mw release passes to the state machine.
 func editedListStep(m *State) (Step, *pb.ConfChangeV2) {
 	servers := slices.Clone(m.Pending.Target)
 	for _, s := range m.Servers {
@@ -176,8 +177,9 @@ func editedListStep(m *State) (Step, *pb.ConfChangeV2) {
 	return Step{kind: stepPromote, base: m.Index, servers: servers}, nil
 }
 
-// confLagsList reports whether Raft's configuration has yet to follow the member list. That is the
-// case if it has a voter that is not listed as a voter, or a learner that will not be promoted.
+// confLagsList reports whether Raft's configuration is out of date with respect to the member list.
+// That is the case if the configuration has a voter that is not listed as a voter, or a learner
+// that will not be promoted.
 func (m *State) confLagsList() bool {
 	return slices.ContainsFunc(m.Servers, func(s Server) bool {
 		_, awaited := m.Absent(s.Number)

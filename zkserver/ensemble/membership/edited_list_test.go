@@ -118,8 +118,8 @@ func TestMajorityListIsAdopted(t *testing.T) {
 	}
 }
 
-// The voter count must change last. Stopping unlisted servers while they are still voters would
-// lose the quorum.
+// When the ensemble adopts an edited list, the voter count must drop only once the change is
+// complete. Operators would lose the quorum if they stopped unlisted servers that are still voters.
 func TestVotersFollowAnEditedListWhenTheChangeIsOver(t *testing.T) {
 	l := newLeader(t)
 	l.state.ListVersion = "7"

@@ -38,7 +38,8 @@ func CutState(b []byte) (m *State, rest []byte, ok bool) {
 	return m, b, ok
 }
 
-// maxServers is the maximum length of a server list: every number, plus a replacement for each.
+// maxServers is the maximum length of a server list. Each member number may appear twice: for a
+// server and for its replacement.
 const maxServers = 2 * (MaxNumber + 1)
 
 // appendServers encodes a server list for snapshots, entries and frames. The encoding is a uvarint
@@ -94,7 +95,7 @@ func cutText(b []byte) (text string, rest []byte, ok bool) {
 	return string(b[:n]), b[n:], true
 }
 
-// cutNumber reads a uvarint that is at most limit.
+// cutNumber reads a uvarint from the front of b. It fails if the value exceeds limit.
 func cutNumber(b []byte, limit int) (n int, rest []byte, ok bool) {
 	v, size := binary.Uvarint(b)
 	if size <= 0 || v > uint64(limit) {

@@ -19,7 +19,7 @@ type Entry struct {
 	Kind EntryKind
 	Term uint64 // the entry is ignored if it is committed in another term
 
-	// Each kind uses only the fields in its encoding.
+	// Each kind of entry uses only the fields that appear in its encoding above.
 	Number    int
 	Directory uint64
 	Base      uint64 // the State.Index that the entry is based on
@@ -107,8 +107,8 @@ func DecodeEntry(b []byte) (e Entry, err error) {
 	return e, nil
 }
 
-// A Step advances a reconfiguration. If the step changes Raft's configuration, it is stored in the
-// context of that change. Otherwise it is stored in an Entry. The encoding is:
+// A Step advances a reconfiguration. A step that changes Raft's configuration is stored in the
+// Context field of the Raft ConfChange. Any other step is stored in an Entry. The encoding is:
 //
 //	u8 format = 1 | u8 kind | u64 base | servers
 type Step struct {

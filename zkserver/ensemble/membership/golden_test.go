@@ -7,8 +7,8 @@ import (
 	"github.com/rs/zerolog"
 )
 
-// Replicated data and frames must match a6edfd5, which runs in the same ensemble during a rolling
-// upgrade.
+// The encodings of replicated data and frames must match those of release a6edfd5, which runs in
+// the same ensemble during a rolling upgrade.
 func TestEncodingsAreStable(t *testing.T) {
 	servers := []Server{
 		{Number: 1, Directory: 11, RaftID: 101, Address: "a:1", Spec: "x"},

@@ -12,8 +12,9 @@ import (
 	pb "go.etcd.io/raft/v3/raftpb"
 )
 
-// BootstrapIndex is the index after which every log starts. It is not 0, so that a server with an
-// empty log receives a snapshot, which includes the membership: see Bootstrap in the Raft library.
+// BootstrapIndex is the index just before the first entry of every log. It is nonzero so that Raft
+// sends a server with an empty log a snapshot, which includes the membership: see Bootstrap in the
+// Raft library.
 const BootstrapIndex = 1
 
 // An Identity identifies a server and its ensemble. It is created with the data directory and
@@ -26,7 +27,7 @@ type Identity struct {
 	RaftID  uint64
 	Cluster uint64 // random ID of the ensemble
 
-	// These fields are the founding members. Later changes are in the log.
+	// These fields describe the founding members. Later membership changes are recorded in the log.
 	Voters    []uint64 // Raft IDs
 	Observers []uint64
 	Servers   []Server
@@ -39,7 +40,7 @@ type Identity struct {
 
 // NewStandalone returns a new identity for a standalone server.
 func NewStandalone() Identity {
-	id := NewID()>>1 | 1 // avoids reserved IDs: see RaftID
+	id := NewID()>>1 | 1 // avoids the IDs that Raft reserves: see the RaftID function
 	return Identity{RaftID: id, Cluster: NewID(), Voters: []uint64{id}}
 }
 
@@ -55,8 +56,8 @@ func NewID() uint64 {
 	return binary.BigEndian.Uint64(b[:])
 }
 
-// RaftID derives a member's Raft ID. directory is 0 for founding members, so that they can compute
-// each other's IDs.
+// RaftID derives a member's Raft ID. The directory parameter is 0 for founding members, so that
+// they can compute each other's IDs.
 func RaftID(cluster uint64, number int, directory uint64) uint64 {
 	b := binary.BigEndian.AppendUint64([]byte("mw member"), cluster)
 	b = binary.BigEndian.AppendUint64(b, uint64(number))

@@ -19,8 +19,8 @@ type leaderView struct {
 
 func (v leaderView) applicant(number int) (Applicant, bool) { return v.Applicants.Get(number, v.Now) }
 
-// alive reports whether a server sent a message within aliveTicks. The timeout restarts when a new
-// leader takes over.
+// alive reports whether a server sent a message within the last aliveTicks. A new leader counts
+// this time from the start of its term, so all servers are alive at first.
 func (v leaderView) alive(raftID uint64) bool {
 	return raftID == v.p.ID.RaftID || v.Now-max(v.Heard[raftID], v.p.since) <= aliveTicks
 }
@@ -38,8 +38,9 @@ func (v leaderView) canRejoin(m *State, number int) bool {
 	})
 }
 
-// learners inspects the servers that the plan promotes to voters. It returns whether all have
-// caught up, whether any is unresponsive, and the sum of their Match indexes.
+// learners inspects the servers that the plan promotes to voters. It returns whether all of them
+// have caught up, whether any of them is unresponsive, and the sum of their replicated log indexes
+// (Progress.Match).
 func (v leaderView) learners(m *State, todo plan) (ready, silent bool, match uint64) {
 	ready = true
 	for _, id := range todo.voters() {
@@ -55,9 +56,9 @@ func (v leaderView) learners(m *State, todo plan) (ready, silent bool, match uin
 	return ready, silent, match
 }
 
-// hasQuorum reports whether a majority of the future voters is up. Absent voters count toward the
-// total only if countAbsent is set. That applies to requested changes, but not to leader-initiated
-// changes, which add absent voters one at a time.
+// hasQuorum reports whether a majority of the future voters is up. If countAbsent is true, absent
+// voters count toward the total. Callers pass true for requested changes, and false for
+// leader-initiated changes, which add absent voters one at a time.
 func (v leaderView) hasQuorum(todo plan, countAbsent bool) bool {
 	up, voters := 0, 0
 	for _, id := range todo.voters() {
@@ -78,7 +79,7 @@ func (v leaderView) hasQuorum(todo plan, countAbsent bool) bool {
 // An Applicant is a join candidate: a server that sends hellos but is not a member.
 type Applicant struct {
 	Directory uint64
-	RaftID    uint64 // its Raft ID as a former member, or 0
+	RaftID    uint64 // the Raft ID that it had as a member, or 0 if it is new
 	At        uint64 // tick of its last hello
 }
 
@@ -92,7 +93,7 @@ func (a Applicant) raftID(cluster uint64, number int) uint64 {
 	return cmp.Or(a.RaftID, RaftID(cluster, number, a.Directory))
 }
 
-// applicantTicks is how long an applicant's hello stays valid.
+// applicantTicks is how long a join candidate's hello stays valid, in ticks of 10 ms.
 const applicantTicks = 200
 
 // Applicants is the leader's set of join candidates.
@@ -106,8 +107,9 @@ func (as *Applicants) Get(number int, now uint64) (Applicant, bool) {
 	return a, ok && now-a.At <= applicantTicks
 }
 
-// Add records a hello and reports whether it is the first from that directory. If two applicants
-// have the same number, the first keeps it for as long as it sends hellos.
+// Add records an applicant's hello, and reports whether it is the first hello from that data
+// directory. If two applicants use the same member number, the earlier applicant keeps the number
+// for as long as it sends hellos.
 func (as *Applicants) Add(number int, a Applicant) (first bool) {
 	if was, ok := as.Get(number, a.At); ok && was.Directory != a.Directory {
 		return false

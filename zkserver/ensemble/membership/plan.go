@@ -8,9 +8,9 @@ import (
 
 // A plan assigns each server its role in a reconfiguration, based on which servers are up.
 type plan struct {
-	target  []Server // the future members; servers that are down are absent
-	added   []Server // the servers in target that are not in Raft's configuration yet
-	kept    []Server // servers outside target that still receive the log as non-voters
+	target  []Server // the future members; a server that is down has an absent Kind
+	added   []Server // the target servers that are not in Raft's configuration yet
+	kept    []Server // servers that are not target servers, but keep receiving the log as non-voters
 	missing bool     // a new server has not sent a hello yet
 }
 
@@ -21,9 +21,10 @@ type view interface {
 	caughtUp(raftID uint64) bool            // the server is active and has nearly the whole log
 }
 
-// newPlan plans the pending reconfiguration. An absent server that has started stays absent until
-// it has caught up as a learner, so that it does not delay the change. If all is true, such servers
-// become target voters immediately, because the quorum needs them.
+// newPlan plans the pending reconfiguration. Normally, an absent server that has started remains
+// marked as absent until it has caught up as a learner, so that it does not delay the change. If
+// the all parameter is true, such servers become target voters immediately. The caller sets it when
+// there is no quorum without them.
 func newPlan(m *State, cluster uint64, v view, all bool) plan {
 	var p plan
 	for _, s := range m.Pending.Target {
@@ -44,7 +45,8 @@ func newPlan(m *State, cluster uint64, v view, all bool) plan {
 		at := slices.IndexFunc(p.target, func(is Server) bool { return is.Number == s.Number })
 		switch {
 		case s.RaftID == 0:
-		case at >= 0 && p.target[at].RaftID != 0: // servers are addressed by number, so only one server may have it
+		// A target server has this number, and the transport can reach only one server per number.
+		case at >= 0 && p.target[at].RaftID != 0:
 		case s.Kind == Learner && at >= 0, s.Kind != Learner && v.alive(s.RaftID):
 			p.kept = append(p.kept, s)
 		}
@@ -52,10 +54,10 @@ func newPlan(m *State, cluster uint64, v view, all bool) plan {
 	return p
 }
 
-// serverForNumber returns the directory ID and Raft ID of the server that should get a number, or
-// zeros if there is none. The order of preference is: a learner with that number, an applicant with
-// an empty directory, a removed server that is still up, and a former member that has applied
-// again.
+// serverForNumber returns the directory ID and Raft ID of the server that should get a member
+// number, or zeros if there is none. Among the servers that use the number, the order of preference
+// is: a learner, a join candidate with an empty directory, a removed server that is still up, and a
+// former member that has asked to join again.
 func serverForNumber(m *State, cluster uint64, number int, v view) (directory, raftID uint64) {
 	a, applies := v.applicant(number)
 	for _, s := range m.Servers {
@@ -101,15 +103,16 @@ func (p *plan) displaced(s Server) bool {
 	return s.Kind == Removed && slices.ContainsFunc(p.added, func(is Server) bool { return is.Number == s.Number })
 }
 
-// promote returns the step that makes the target the membership. The ConfChange is nil if Raft's
-// configuration does not change.
+// promote returns the step that makes the target servers the ensemble's members. The ConfChange is
+// nil if Raft's configuration does not change.
 func (p *plan) promote(m *State) (Step, *pb.ConfChangeV2) {
 	return Step{kind: stepPromote, base: m.Index, servers: p.promoted(m)}, p.promotion(m)
 }
 
-// promoted returns the servers after the promotion: the target, plus the servers that still receive
-// the log. A learner that was never promoted does not become a removed member. It stays a learner
-// if the target lists its number as absent, and is dropped otherwise.
+// promoted returns the servers after the promotion step: the target servers, plus the servers that
+// keep receiving the log. A learner that is not among the target servers does not get the Removed
+// kind, because it was never a member. It stays a learner if the target lists its number as absent,
+// and is dropped otherwise.
 func (p *plan) promoted(m *State) []Server {
 	servers := slices.Clone(p.target)
 	for _, s := range m.Servers {
@@ -127,7 +130,8 @@ func (p *plan) promoted(m *State) []Server {
 	return servers
 }
 
-// promotion returns the change to Raft's configuration, or nil if there is none.
+// promotion returns the change to Raft's configuration that the promotion step makes, or nil if
+// there is none.
 func (p *plan) promotion(m *State) *pb.ConfChangeV2 {
 	conf, cc := m.Conf, &pb.ConfChangeV2{}
 	for _, s := range p.target {
@@ -147,9 +151,10 @@ func (p *plan) promotion(m *State) *pb.ConfChangeV2 {
 			cc.Changes = append(cc.Changes, change(pb.ConfChangeAddLearnerNode, id))
 		}
 	}
-	// With explicit joint consensus, the leader decides when to leave it, so a removed leader can
-	// step down first: see Planner.stepDown. A single leader-initiated change that removes no voter
-	// does not need joint consensus.
+	// Use explicit joint consensus, in which the leader decides when to leave the joint
+	// configuration. A leader that is being removed can then step down first: see Planner.stepDown.
+	// Joint consensus is unnecessary for a leader-initiated change that affects one server and
+	// removes no voter.
 	takesVote := func(c *pb.ConfChangeSingle) bool {
 		return c.GetType() != pb.ConfChangeAddNode && slices.Contains(conf.GetVoters(), c.GetNodeId())
 	}
@@ -172,7 +177,7 @@ func abandonStep(m *State) (Step, *pb.ConfChangeV2) {
 	return st, orNil(cc)
 }
 
-// voters returns the Raft IDs of the future voters, with 0 for each absent voter.
+// voters returns the Raft IDs of the future voters. The ID of an absent voter is 0.
 func (p *plan) voters() []uint64 {
 	var ids []uint64
 	for _, s := range p.target {

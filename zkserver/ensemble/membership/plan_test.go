@@ -8,7 +8,8 @@ import (
 	pb "go.etcd.io/raft/v3/raftpb"
 )
 
-// A fakeView is a view with fixed applicants, unresponsive Raft IDs and caught-up Raft IDs.
+// A fakeView implements the view interface with fixed lists of join candidates, unresponsive
+// servers and servers that have caught up.
 type fakeView struct {
 	applicants map[int]Applicant
 	silent     []uint64
@@ -22,8 +23,8 @@ func (v fakeView) applicant(number int) (Applicant, bool) {
 func (v fakeView) alive(raftID uint64) bool    { return !slices.Contains(v.silent, raftID) }
 func (v fakeView) caughtUp(raftID uint64) bool { return slices.Contains(v.ready, raftID) }
 
-// server returns a server whose Raft ID and directory are ten times its number. An absent server
-// has neither.
+// server returns a server whose Raft ID and directory ID are ten times its number. For an absent
+// server, both IDs are 0.
 func server(number int, k Kind) Server {
 	if _, absent := k.present(); absent {
 		return Server{Number: number, Kind: k}

@@ -36,8 +36,8 @@ type Action struct {
 }
 
 // A Planner decides what the leader proposes next to reach the requested membership. It also
-// initiates changes: see automaticChange. Its counters cover one term, and their zero values are
-// valid.
+// initiates changes: see automaticChange. Its counters are reset in each term, and their zero
+// values are valid.
 type Planner struct {
 	ID         Identity
 	Configured []Member // this server's configured member list
@@ -50,20 +50,20 @@ type Planner struct {
 // counted in polls.
 const (
 	pollTicks    = 10
-	proposePolls = 10 // delay before a proposal for the same state is repeated
+	proposePolls = 10 // polls before the leader repeats a proposal that has not changed the state
 
-	// These timeouts limit how long a reconfiguration waits for hellos from new servers, for a
+	// These timeouts limit a reconfiguration's three waits: for hellos from new servers, for a
 	// quorum of the new voters, and for learners that make no progress.
 	helloPolls  = 10
 	quorumPolls = 50
 	lagPolls    = 300
 
 	// replacePolls is the number of consecutive polls for which a member must be unresponsive
-	// before a new server with its number replaces it.
+	// before it is replaced by a new server that uses the same member number.
 	replacePolls = 10
 
-	// aliveTicks is how long an unresponsive removed server stays in Raft's configuration. By then,
-	// its clients have moved to another server.
+	// aliveTicks is how long a removed server stays in Raft's configuration after it stops
+	// responding. After this time, its clients have moved to another server.
 	aliveTicks = 300
 
 	// CaughtUp is the maximum lag, in entries, at which a server can be promoted or receive
@@ -78,20 +78,22 @@ type counters struct {
 
 	seen     uint64 // State.Index at the last poll
 	proposed uint64 // State.Index at the last proposal
-	pause    int    // polls until that proposal is repeated
+	pause    int    // polls until the last proposal is repeated
 
 	reconfig uint64 // ID of the reconfiguration that the counters below refer to
-	noHello  int    // polls at which a new server had not sent a hello
+	noHello  int    // polls spent waiting for a new server's hello
 	noQuorum int    // consecutive polls without a quorum of the new voters
 	match    uint64 // sum of the learners' Match indexes
-	lagging  int    // polls since match last grew
+	lagging  int    // polls since the match field last grew
 
-	tried          int         // number of the server in the last leader-initiated change
-	silent         map[int]int // by member number: polls for which a member was unresponsive while a new server used its number
-	conflictLogged string      // the State.ListVersion for which conflicting lists were last logged
+	tried int // member number of the server that the last leader-initiated change tried to add
+	// By member number: polls for which the member was unresponsive while a new server sent hellos
+	// with that number.
+	silent         map[int]int
+	conflictLogged string // the State.ListVersion for which conflicting lists were last logged
 }
 
-// Due reports whether it is time to call Next. The leader calls it every tick.
+// Due reports whether it is time to call [Planner.Next]. The leader calls Due every tick.
 func (p *Planner) Due(m *State, term, now uint64) bool {
 	if p.term != term {
 		p.counters = counters{term: term, since: now}
@@ -118,7 +120,8 @@ func (p *Planner) Next(m *State, f Facts) (next Action, ok bool) {
 	return next, ok
 }
 
-// Refused records that Raft rejected the proposal. Next returns it again at the next poll.
+// Refused records that Raft rejected the last proposal. [Planner.Next] returns that proposal again
+// at the next poll.
 func (p *Planner) Refused() { p.pause = 0 }
 
 func (p *Planner) decide(m *State, f Facts) (Action, bool) {
@@ -126,7 +129,7 @@ func (p *Planner) decide(m *State, f Facts) (Action, bool) {
 	case m.Joint() && !slices.Contains(m.Conf.GetVoters(), p.ID.RaftID):
 		return p.stepDown(m, f)
 	case m.Joint() && m.Conf.GetAutoLeave() && p.proposed != m.Index:
-		return Action{}, true // Raft proposes the exit itself, except during a leadership transfer
+		return Action{}, true // Raft leaves joint consensus on its own, except during a leadership transfer
 	case m.Joint():
 		return Action{ConfChange: &pb.ConfChangeV2{}}, true // leave joint consensus
 	case len(m.Servers) == 0:
@@ -140,9 +143,9 @@ func (p *Planner) decide(m *State, f Facts) (Action, bool) {
 	return Action{}, false
 }
 
-// stepDown transfers leadership to a remaining voter before the ensemble leaves joint consensus.
-// The old voters may be stopped afterwards, so a remaining voter must be the member that commits
-// the exit.
+// stepDown transfers leadership from a leader that is being removed to a remaining voter, before
+// the ensemble leaves joint consensus. Operators may stop the old voters right afterwards, so a
+// remaining voter must commit the entry that leaves joint consensus.
 func (p *Planner) stepDown(m *State, f Facts) (Action, bool) {
 	to, best := uint64(0), uint64(0)
 	for _, id := range m.Conf.GetVoters() {
@@ -206,7 +209,7 @@ func propose(st Step, cc *pb.ConfChangeV2) Action {
 }
 
 // countSilent counts the polls for which a member is unresponsive while a new server sends hellos
-// with its number.
+// with that member's number.
 func (p *Planner) countSilent(m *State, f Facts) {
 	for number := range p.silent {
 		if _, ok := f.Applicants.Get(number, f.Now); !ok {
@@ -250,7 +253,8 @@ func (p *Planner) automaticChange(m *State, f Facts) []Server {
 		is, wasAbsent := s.Kind.present()
 		_, learns := m.Learner(s.Number)
 		switch {
-		case wasAbsent && (learns || v.canRejoin(m, s.Number)): // a requested change interrupted the earlier attempt
+		// Retry: a requested change interrupted an earlier attempt to add this server.
+		case wasAbsent && (learns || v.canRejoin(m, s.Number)):
 			s.Kind, p.tried = is, s.Number
 			return replace(m.Servers, s)
 		case !applies || m.Knows(s.Number, a.Directory):
@@ -269,8 +273,8 @@ func (p *Planner) automaticChange(m *State, f Facts) []Server {
 	return nil
 }
 
-// rotateAfter returns the servers in round-robin order, starting after number. This keeps a stuck
-// server from starving the other servers.
+// rotateAfter returns the servers in round-robin order, starting after the given member number.
+// This keeps a stuck server from starving the other servers.
 func rotateAfter(number int, servers []Server) []Server {
 	i, _ := slices.BinarySearchFunc(servers, number+1, func(s Server, number int) int { return s.Number - number })
 	return slices.Concat(servers[i:], servers[:i])
@@ -280,7 +284,8 @@ func listed(servers []Server) []Server {
 	return slices.DeleteFunc(slices.Clone(servers), func(s Server) bool { return !s.Listed() })
 }
 
-// replace returns the listed servers, with s replacing the server that has the same number.
+// replace returns the servers that are members, with s in place of the server that has the same
+// member number.
 func replace(servers []Server, s Server) []Server {
 	servers = slices.DeleteFunc(listed(servers), func(is Server) bool { return is.Number == s.Number })
 	servers = append(servers, s)
@@ -288,8 +293,8 @@ func replace(servers []Server, s Server) []Server {
 	return servers
 }
 
-// adopted returns the servers for a standalone server that was started with a member list. The
-// server itself is a voter, and the other servers are absent until they start.
+// adopted returns the initial membership of a standalone server that was started with a member
+// list. This server is a voter, and the other servers are marked as absent until they start.
 func (p *Planner) adopted() []Server {
 	var servers []Server
 	for _, c := range p.Configured {

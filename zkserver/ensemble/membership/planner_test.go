@@ -44,8 +44,8 @@ func (l *leader) request(numbers ...int) {
 	l.state = next
 }
 
-// run advances the given number of ticks and returns the proposals. All servers respond, except for
-// the Raft IDs in silent.
+// run advances the given number of ticks and returns the proposals. All servers respond, except
+// those whose Raft IDs are in the silent parameter.
 func (l *leader) run(ticks int, silent ...uint64) []string {
 	l.proposed = nil
 	for range ticks {

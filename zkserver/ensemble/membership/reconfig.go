@@ -12,8 +12,8 @@ import (
 // State, so a new leader continues it.
 type Reconfig struct {
 	ID        uint64   // index of the entry that started the change
-	Requested bool     // the state machine requested the change and receives the Outcome; otherwise the leader initiated it
-	Target    []Server // the future members; Directory 0 matches any server with that number
+	Requested bool     // true if the state machine requested the change and awaits its Outcome; false if the leader initiated it
+	Target    []Server // the future members; an element whose Directory is 0 matches any server with its number
 	state     reconfigState
 }
 
@@ -48,7 +48,8 @@ type Outcome struct {
 	Err      error // nil, or ErrNoQuorum
 }
 
-// Reconfigure starts a change to the given members. Remaining members keep their directories.
+// Reconfigure starts a change to the given members. Servers that remain members keep their data
+// directories.
 func (m *State) Reconfigure(index uint64, members []Member, requested bool) (*State, error) {
 	if len(m.Servers) == 0 {
 		return nil, ErrAlone
@@ -71,7 +72,8 @@ func (m *State) target(members []Member) []Server {
 		if want.Observer {
 			s.Kind = Observer
 		}
-		if is, ok := m.Absent(want.Number); ok { // an already absent server must not delay the change
+		// A server that is already absent stays absent, so that it does not delay the change.
+		if is, ok := m.Absent(want.Number); ok {
 			s.Moved, s.Kind = is.Moved || is.Address != want.Address, s.Kind.absent()
 		}
 		target = append(target, s)
@@ -90,9 +92,10 @@ func (m *State) Begin(index uint64, target []Server, requested bool) (*State, er
 	return &next, nil
 }
 
-// Busy reports whether another change must finish before a new change can start. A requested change
-// preempts a leader-initiated change, which may wait a long time for a learner. The leader restarts
-// its change afterwards.
+// Busy reports whether another change must finish before a new change can start. The requested
+// parameter is true if the state machine requests the new change. Such a change preempts a
+// leader-initiated change, which may wait a long time for a learner. The leader restarts the
+// preempted change afterwards.
 func (m *State) Busy(requested bool) bool {
 	replaceable := m.Pending != nil && !m.Pending.Requested && m.Pending.state == inProgress
 	return m.Joint() || m.Pending != nil && !(requested && replaceable)
@@ -162,7 +165,8 @@ func (m *State) LeaveJoint(index uint64, cc *pb.ConfChangeV2) (next *State, out 
 }
 
 // finish completes the reconfiguration after its last step, and drops removed servers that have
-// left Raft's configuration. It modifies m, which must not be published yet.
+// left Raft's configuration. It modifies m in place, so m must not be visible to other goroutines
+// yet.
 func (m *State) finish() *Outcome {
 	if m.Pending == nil || m.Pending.state == inProgress || m.Joint() {
 		return nil

@@ -24,18 +24,18 @@ const MaxNumber = 255
 // A State is the replicated membership of an ensemble. Only log entries change it, and each change
 // creates a new State. A published State is immutable.
 //
-// Two servers may have the same number while a server with an empty directory replaces its former
-// identity.
+// Two servers may have the same member number for a while. That happens when a member loses its
+// directory and rejoins under a new identity.
 type State struct {
 	Index   uint64        // index of the last entry that changed the state
 	Servers []Server      // sorted by number
 	Conf    *pb.ConfState // Raft's configuration: voters and learners by Raft ID
 	Pending *Reconfig     // nil if no reconfiguration is in progress
-	Written uint8         // the format version: see Version; 0 means FirstVersion
+	Written uint8         // the format version, or 0 for FirstVersion: see State.Version
 
 	// ListVersion is the version that the state machine has assigned to the member list, or ""
-	// until the machine has received the current list. The machine stores it; it is not part of a
-	// snapshot's metadata.
+	// until the machine has received the current list. The machine stores this version in its own
+	// state, so it is not part of a snapshot's metadata.
 	ListVersion string
 }
 
@@ -45,7 +45,7 @@ type Server struct {
 	Directory uint64 // ID of its data directory; 0 until a directory has claimed the number
 	RaftID    uint64 // 0 until the server is added to Raft
 	Kind      Kind
-	Moved     bool // a reconfiguration has set the address, which overrides the configured address
+	Moved     bool // a reconfiguration has set the Address field, which overrides the address in the configuration file
 	Address   string
 	Spec      string
 }
@@ -72,8 +72,8 @@ func (k Kind) absent() Kind {
 	return AbsentVoter
 }
 
-// present returns the kind that an absent server gets when it joins. For other kinds, it returns k
-// and false.
+// present returns the kind that an absent server gets when it joins, and true. If k is not an
+// absent kind, it returns k and false.
 func (k Kind) present() (is Kind, wasAbsent bool) {
 	switch k {
 	case AbsentVoter:
@@ -90,16 +90,16 @@ func (s Server) Member() Member {
 	return Member{Number: s.Number, Address: s.Address, Observer: is == Observer, Spec: s.Spec}
 }
 
-// Present reports whether the server is a member that is not absent.
+// Present reports whether the server is a voter or an observer that has joined the ensemble.
 func (s Server) Present() bool { return s.Kind == Voter || s.Kind == Observer }
 
-// Listed reports whether the server is a member, present or absent.
+// Listed reports whether the server is in the member list, whether or not it has joined yet.
 func (s Server) Listed() bool {
 	_, absent := s.Kind.present()
 	return absent || s.Present()
 }
 
-// Members returns the listed servers.
+// Members returns the member list, including members that have not joined yet.
 func (m *State) Members() []Member {
 	var list []Member
 	for _, s := range m.Servers {
@@ -110,17 +110,17 @@ func (m *State) Members() []Member {
 	return list
 }
 
-// Member returns the present member with the given number.
+// Member returns the member with the given number, if it has joined the ensemble.
 func (m *State) Member(number int) (Server, bool) {
 	return m.server(func(s Server) bool { return s.Number == number && s.Present() })
 }
 
-// Absent returns the absent member with the given number.
+// Absent returns the member with the given number, if it is listed but has not joined yet.
 func (m *State) Absent(number int) (Server, bool) {
 	return m.server(func(s Server) bool { return s.Number == number && s.Listed() && !s.Present() })
 }
 
-// listed returns the member with the given number, whether present or absent.
+// listed returns the member with the given number, whether or not it has joined yet.
 func (m *State) listed(number int) (Server, bool) {
 	return m.server(func(s Server) bool { return s.Number == number && s.Listed() })
 }
@@ -149,7 +149,8 @@ func (m *State) Knows(number int, directory uint64) bool {
 	return ok && s.RaftID != 0
 }
 
-// Accepts reports whether a data directory owns the given number or may still claim it.
+// Accepts reports whether the given member number is bound to the given data directory, or is still
+// free for that directory to claim.
 func (m *State) Accepts(number int, directory uint64) bool {
 	if _, ok := m.Find(number, directory); ok {
 		return true
@@ -158,8 +159,8 @@ func (m *State) Accepts(number int, directory uint64) bool {
 	return ok && s.Directory == 0
 }
 
-// HasBeenMember reports whether a server is a present or removed member. A learner that was never
-// promoted does not count.
+// HasBeenMember reports whether a server is a member that has joined, or a removed member. A
+// learner that was never promoted does not count.
 func (m *State) HasBeenMember(raftID uint64) bool {
 	return slices.Contains(m.Conf.GetVoters(), raftID) || slices.Contains(m.Conf.GetVotersOutgoing(), raftID) ||
 		slices.ContainsFunc(m.Servers, func(s Server) bool { return s.RaftID == raftID && (s.Present() || s.Kind == Removed) })

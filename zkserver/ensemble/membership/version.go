@@ -23,9 +23,9 @@ func (m *State) RaiseVersion(index, base uint64, version uint8) (next *State, ok
 	return &raised, true
 }
 
-// SpokenByAll returns the latest format version that all servers support. own is the leader's
-// version, and spoken returns another server's version. Removed and absent servers are ignored; an
-// absent server checks the version itself when it joins.
+// SpokenByAll returns the latest format version that all servers support. The own parameter is the
+// leader's version, and the spoken callback returns another server's version. Removed servers and
+// absent servers are ignored. An absent server checks the ensemble's version when it joins.
 func (m *State) SpokenByAll(leader uint64, own uint8, spoken func(number int) uint8) uint8 {
 	for _, s := range m.Servers {
 		if s.RaftID != 0 && s.RaftID != leader && s.Kind != Removed {

@@ -95,21 +95,21 @@ func (s *Storage) SetSnapshot(id wal.SnapshotID, conf *pb.ConfState) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if id.Index < s.snapshot.GetIndex() {
-		return // a newer snapshot was received from another member
+		return // keep the newer snapshot, which came from another member
 	}
 	s.snapshot = &pb.SnapshotMetadata{Index: new(id.Index), Term: new(id.Term), ConfState: conf}
 }
 
-// Require sets the minimum index of snapshots to send. i is the index of an entry that added a
-// member. An older snapshot would not list that member.
+// Require sets the minimum index of the snapshots that are sent to followers. i is the index of an
+// entry that added a member. A snapshot from before that entry would not list the new member.
 func (s *Storage) Require(i uint64) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.minSnapshotIndex = i
 }
 
-// Suffices reports whether a follower can catch up from a snapshot at index i. The snapshot must
-// satisfy Require, and the log must hold all later entries.
+// Suffices reports whether a follower can catch up from a snapshot at index i. The index must be at
+// least the minimum set by [Storage.Require], and the log must hold all later entries.
 func (s *Storage) Suffices(i uint64) bool {
 	base, _ := s.Log.Bounds()
 	s.mu.Lock()

@@ -23,7 +23,7 @@ func TestStorageReturnsAppendedEntries(t *testing.T) {
 	defer log.Close()
 	s := New(log, 2000)
 	rng := rand.New(rand.NewPCG(1, 1))
-	want := []*pb.Entry{nil} // by index
+	want := []*pb.Entry{nil} // expected entries, by index
 	term, base := uint64(1), uint64(0)
 	for range 500 {
 		first := uint64(len(want))

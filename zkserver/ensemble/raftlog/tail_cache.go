@@ -32,7 +32,7 @@ func (r *tailCache) append(entries []*pb.Entry) {
 	drop := 0
 	for r.bytes > r.limit && drop < len(r.entries)-1 {
 		r.bytes -= EntryBytes(r.entries[drop])
-		r.entries[drop] = nil // safe, because slice returns copies
+		r.entries[drop] = nil // safe, because the slice method gives callers a copy of r.entries
 		drop++
 	}
 	r.entries = r.entries[drop:]
@@ -61,8 +61,8 @@ func (r *tailCache) cut(i uint64) {
 	r.entries = r.entries[:i-first]
 }
 
-// slice returns the entries in [lo, hi), limited to maxSize bytes but at least one entry. It
-// returns nil if the range is not fully cached.
+// slice returns the entries in [lo, hi), up to maxSize bytes. The first entry is included even if
+// it exceeds maxSize. The result is nil if the range is not fully cached.
 func (r *tailCache) slice(lo, hi, maxSize uint64) []*pb.Entry {
 	r.mu.Lock()
 	defer r.mu.Unlock()

@@ -11,8 +11,8 @@ import (
 // the disk is full.
 func (t *Store) FreeSpace() { wake(t.NeedSpace) }
 
-// CaptureForSpace starts to free disk space, and captures the machine if it has changed since the
-// last snapshot. Call it when NeedSpace is signaled.
+// CaptureForSpace starts a job that frees disk space. If the state machine has changed since the
+// last snapshot, the job also takes a new snapshot. Call it when the NeedSpace channel is signaled.
 func (t *Store) CaptureForSpace(p Position, m Machine) {
 	if t.busy.Load() {
 		return
@@ -28,7 +28,7 @@ func (t *Store) CaptureForSpace(p Position, m Machine) {
 }
 
 // freeDisk frees space for the log on a full disk. It first deletes unneeded files. If that is not
-// enough, it deletes the second newest snapshot and the log entries that only that snapshot needs.
+// enough, it keeps only the newest snapshot and the log entries after it.
 func (t *Store) freeDisk(applied uint64) error {
 	t.DropPart()
 	log := t.log.Log
@@ -46,9 +46,11 @@ func (t *Store) freeDisk(applied uint64) error {
 	return nil
 }
 
-// truncate truncates the log at the oldest of the keep newest snapshots. keep is normally 2, so
-// that a damaged snapshot only causes a longer replay. Unapplied entries are never dropped, because
-// an unused snapshot from another member may be ahead of the applied index.
+// truncate drops the log entries that precede the retained snapshots. The keep parameter is the
+// number of newest snapshots to retain. It is normally 2, so that a damaged newest snapshot only
+// causes a longer replay. A snapshot that was received from another member but never restored may
+// be ahead of the applied index. In that case truncate does nothing, so that unapplied entries are
+// never dropped.
 func truncate(log *wal.Log, keep int, applied uint64) error {
 	ids, err := log.Snapshots()
 	if err != nil || len(ids) < keep {
@@ -61,8 +63,8 @@ func truncate(log *wal.Log, keep int, applied uint64) error {
 	return log.Truncate(id.Index, id.Term)
 }
 
-// unlessFull wraps err, but returns nil if the disk is still full, because the caller retries
-// later.
+// unlessFull returns nil if err reports a full disk, because the caller retries later. It wraps any
+// other error.
 func unlessFull(err error) error {
 	if errors.Is(err, wal.ErrDiskFull) {
 		return nil

@@ -10,8 +10,8 @@ import (
 )
 
 var (
-	// ErrBusy means that another snapshot is being written, or was received and is not restored
-	// yet.
+	// ErrBusy means that another snapshot is being written, or that a received snapshot has not
+	// been restored yet.
 	ErrBusy = errors.New("another snapshot is being written or restored")
 
 	// ErrNoPart means that the sender resumed a transfer for which the receiver has no matching
@@ -21,12 +21,12 @@ var (
 
 // A Part is the received prefix of an interrupted snapshot transfer. The zero Part is empty.
 type Part struct {
-	Index, Term uint64 // identify the snapshot's last entry
+	Index, Term uint64 // index and term of the snapshot's last entry
 	Bytes       uint64 // length of the received prefix of the state
 	Sum         uint32 // CRC-32C of the prefix
 }
 
-// A partial is the temporary file that holds a Part.
+// A partial is the temporary file that holds the received [Part] of a snapshot.
 type partial struct {
 	Part
 	from uint64 // ID of the sender's data directory
@@ -34,8 +34,8 @@ type partial struct {
 	file *wal.SnapshotWriter
 }
 
-// Receive writes a snapshot from the member whose data directory ID is from. If the connection
-// breaks, Receive keeps the partial file.
+// Receive writes a snapshot that another member sends. The from parameter is the ID of the sender's
+// data directory. If the connection breaks, Receive keeps the partial file.
 func (t *Store) Receive(from uint64, h Head, r io.Reader) error {
 	m, err := DecodeMeta(h.meta)
 	if err != nil {
@@ -99,8 +99,8 @@ func (t *Store) begin(from uint64, h Head, m Meta) (*partial, error) {
 	return &partial{Part: Part{Index: id.Index, Term: id.Term}, from: from, meta: h.meta, file: file}, nil
 }
 
-// fill copies r to the file. broken is true if the connection failed and there is data worth
-// keeping.
+// fill copies r to the file. The broken result is true if the connection failed and the file has
+// data worth keeping.
 func (p *partial) fill(r io.Reader) (broken bool, err error) {
 	b := make([]byte, 64<<10)
 	for {
@@ -147,8 +147,9 @@ func (t *Store) DropPart() {
 	t.dropPartLocked()
 }
 
-// dropPartOf deletes the partial snapshot if it has the given ID. It is called before this member
-// writes that snapshot itself, because both would use the same file name.
+// dropPartOf deletes the partially received snapshot if it has the given ID. It is called before
+// this member writes its own snapshot with that ID, because both snapshots would use the same file
+// name.
 func (t *Store) dropPartOf(id wal.SnapshotID) {
 	t.partMu.Lock()
 	defer t.partMu.Unlock()

@@ -158,8 +158,8 @@ func TestPartialFilesAreRemoved(t *testing.T) {
 	}
 }
 
-// An unused received snapshot may be ahead of the applied index. The log before it must be kept
-// even on a full disk.
+// A snapshot that was received but never restored may be ahead of the applied index. The log
+// entries before that snapshot must be kept, even on a full disk.
 func TestTheLogThatIsNotAppliedIsKept(t *testing.T) {
 	k := newTestStore(t)
 	var entries []wal.Entry

@@ -7,8 +7,8 @@ import (
 	"github.com/mwqueue/mw/zkserver/wal"
 )
 
-// A schedule tracks when the next snapshot is due, which is when the log growth reaches either
-// limit.
+// A schedule tracks when the next snapshot is due. A snapshot is due once the log has grown by a
+// limit in entries or a limit in bytes.
 type schedule struct {
 	maxEntries, maxBytes int64
 	dueEntries, dueBytes int64  // the limits for the next snapshot, with jitter
@@ -16,9 +16,10 @@ type schedule struct {
 	required             uint64 // minimum snapshot index that a new member needs, or 0
 }
 
-// rearm resets the counters. It reduces the limits by a random jitter of up to 50%, so that members
-// do not all take snapshots at the same time. The byte limit grows with the state, so that
-// snapshots do not dominate disk writes.
+// rearm resets the log growth counters and sets the limits for the next snapshot. It reduces the
+// limits by a random jitter of up to 50%, so that members do not all take snapshots at the same
+// time. The byte limit grows with the size of the last snapshot, so that snapshots do not dominate
+// disk writes.
 func (t *Store) rearm() {
 	bytes := max(t.maxBytes, t.size.Load()/2)
 	t.entries, t.bytes = 0, 0
@@ -26,11 +27,12 @@ func (t *Store) rearm() {
 	t.dueBytes = bytes - randomBelow(bytes/2+1)
 }
 
-// Applied counts an applied entry, and captures the machine if a snapshot is due and none is being
-// written. Pending requests take priority, because under load a snapshot may always be due.
+// Applied counts an applied entry. It captures the state machine if a snapshot is due and no
+// snapshot is being written. Pending [Store.Request] calls take priority. They would otherwise
+// starve, because under load a scheduled snapshot may always be due.
 func (t *Store) Applied(p Position, bytes int, m Machine) {
 	t.entries++
-	t.bytes += int64(max(bytes, 512)) // the minimum size of a group in the log
+	t.bytes += int64(max(bytes, 512)) // a write group takes at least 512 bytes in the log
 	due := (t.entries >= t.dueEntries || t.bytes >= t.dueBytes) && t.requesters.Load() == 0
 	if !due && !t.isRequired() || t.busy.Load() {
 		return
@@ -40,8 +42,8 @@ func (t *Store) Applied(p Position, bytes int, m Machine) {
 	t.rearm()
 }
 
-// Require requests a snapshot at index or later. index is an entry that added a member, and a
-// snapshot for that member must list it.
+// Require requests a snapshot at the given index or later. The entry at that index added a member,
+// and the new member needs a snapshot that lists it.
 func (t *Store) Require(index uint64) {
 	if t.log != nil {
 		t.log.Require(index)
@@ -56,8 +58,8 @@ func (t *Store) isRequired() bool {
 	return t.required != 0 && t.retryIn.Load() == 0
 }
 
-// Retry captures the machine if a request was postponed or a required snapshot is still missing.
-// Call it when Idle is signaled.
+// Retry captures the state machine if [Store.Serve] postponed a request, or if the snapshot that
+// [Store.Require] requested is still missing. Call it when the Idle channel is signaled.
 func (t *Store) Retry(p Position, m Machine) {
 	if r := t.postponed; r != nil {
 		t.postponed = nil
@@ -83,8 +85,8 @@ func (t *Store) capture(p Position, m Machine) capture {
 // randomBelow returns a random number in [0, n).
 func randomBelow(n int64) int64 { return int64(membership.NewID() % uint64(n)) }
 
-// A request asks for a snapshot of the applied state, if the log has grown by minBytes since the
-// last snapshot. done has capacity 1.
+// A request asks for a snapshot of the applied state, provided that the log has grown by minBytes
+// since the last snapshot. The done channel has capacity 1.
 type request struct {
 	done     chan<- result
 	minBytes int64
@@ -122,8 +124,9 @@ func (t *Store) Requests() <-chan request {
 	return t.requests
 }
 
-// Serve captures the machine for a request, unless the newest snapshot is up to date. If another
-// snapshot has started since the call of Requests, the request is postponed until Retry.
+// Serve captures the state machine for a request, unless the newest snapshot is up to date. If
+// another snapshot has started since the caller called [Store.Requests], Serve postpones the
+// request until [Store.Retry].
 func (t *Store) Serve(r request, p Position, m Machine) {
 	if t.busy.Load() {
 		t.postponed = &r

@@ -14,8 +14,8 @@ import (
 	"github.com/mwqueue/mw/zkserver/wal/waltest"
 )
 
-// newEagerStore returns a Store in which a snapshot is due after every entry, and a function that
-// writes the pending snapshot.
+// newEagerStore returns a Store in which a snapshot is due after every entry. It also returns a
+// function that writes the pending snapshot.
 func newEagerStore(t *testing.T) (snaps *Store, write func()) {
 	log, err := wal.Open(wal.Options{Dir: "/data", FS: waltest.New(1), SegmentBytes: 16 << 10, Identity: membership.NewStandalone().Encode})
 	if err != nil {
@@ -32,8 +32,8 @@ func newEagerStore(t *testing.T) (snaps *Store, write func()) {
 	}
 }
 
-// In a standalone server, the writer may start a snapshot while the helper waits for requests. The
-// machine must not be captured again until that snapshot is written.
+// In a standalone server, the writer goroutine may start a snapshot while the helper goroutine
+// waits for requests. The machine must not be captured again until that snapshot is written.
 func TestRequestWaitsForSnapshotInProgress(t *testing.T) {
 	snaps, write := newEagerStore(t)
 	m, later, done := emptyMachine{}, Position{Index: 6, Term: 1}, make(chan result, 1)
@@ -51,7 +51,8 @@ func TestRequestWaitsForSnapshotInProgress(t *testing.T) {
 	}
 }
 
-// Otherwise a backup would starve on a server that writes snapshots continuously.
+// A requested snapshot must take priority. Otherwise a backup would starve on a server that writes
+// scheduled snapshots continuously.
 func TestRequestPrecedesScheduledSnapshot(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		snaps, write := newEagerStore(t)
@@ -73,8 +74,8 @@ func TestRequestPrecedesScheduledSnapshot(t *testing.T) {
 	})
 }
 
-// Regression test: if the leader's disk was full when a new member needed a snapshot, the snapshot
-// was not retried until the next scheduled snapshot.
+// Regression test: if the leader's disk was full when a new member needed a snapshot, the leader
+// did not retry, and the member had to wait for the next scheduled snapshot.
 func TestRequiredSnapshotIsRetriedAfterFullDisk(t *testing.T) {
 	disk := waltest.New(1)
 	log, err := wal.Open(wal.Options{Dir: "/data", FS: disk, SegmentBytes: 16 << 10, Identity: membership.NewStandalone().Encode})

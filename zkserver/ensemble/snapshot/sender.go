@@ -29,7 +29,7 @@ type Sender struct {
 	Done      func(to uint64, status raft.SnapshotStatus) // reports a transfer's outcome to Raft
 	logger    zerolog.Logger
 
-	Wake  chan struct{} // signaled when a transfer is queued for Take
+	Wake  chan struct{} // signaled when a transfer is queued; see Sender.Take
 	slots chan struct{}
 
 	mu      sync.Mutex // protects the fields below
@@ -51,7 +51,7 @@ const (
 	maxBackoff = 5 * time.Second
 )
 
-// NewSender returns a Sender. The caller must set Done before calling Run.
+// NewSender returns a Sender. The caller must set the Done field before calling Run.
 func NewSender(log *raftlog.Storage, t transport, number func(uint64) (int, bool), logger zerolog.Logger) *Sender {
 	return &Sender{log: log, transport: t, number: number, logger: logger, Wake: make(chan struct{}, 1), slots: make(chan struct{}, maxSending)}
 }
@@ -144,8 +144,9 @@ func (t *Sender) Open(m *pb.Message, have Part) (io.ReadCloser, error) {
 	return stream(nil, m, file)
 }
 
-// resume returns the rest of the snapshot that the receiver has partly received. That snapshot may
-// be older than the snapshot that Raft requested; the follower's responses correct Raft's view.
+// resume returns a stream with the rest of a snapshot that the receiver has partly received. That
+// snapshot may be older than the snapshot that Raft asked to send. This is harmless, because the
+// follower's responses then give Raft the follower's real position.
 func (t *Sender) resume(m *pb.Message, have Part) (_ io.ReadCloser, err error) {
 	if !t.log.Suffices(have.Index) {
 		return nil, errors.New("the log entries after the snapshot were compacted")

@@ -16,7 +16,8 @@ import (
 	"github.com/mwqueue/mw/zkserver/wal"
 )
 
-// maxRetry is the maximum backoff for a required snapshot, in seconds.
+// maxRetry is the maximum delay, in seconds, before retrying a snapshot that [Store.Require]
+// requested.
 const maxRetry = 60
 
 // A Machine is the part of ensemble.Machine that snapshots need.
@@ -37,36 +38,37 @@ type Store struct {
 
 	schedule // owned by the apply thread
 
-	// Work carries captures from the apply thread to Run. It has capacity 1, and is empty whenever
-	// busy is false.
+	// Work carries snapshot jobs from the apply thread to [Store.Run]. It has capacity 1, and is
+	// empty whenever the busy flag is false.
 	Work     chan capture
 	busy     atomic.Bool
 	size     atomic.Int64 // size of the last snapshot file
-	failures int          // consecutive failures due to a full disk; owned by Run
+	failures int          // consecutive failures due to a full disk; only Store.Run uses it
 
-	// retryIn is the number of seconds until a required snapshot is retried after a full disk. The
-	// backoff is exponential, because each attempt fills the disk. See Tick.
+	// retryIn is the number of seconds until the next attempt at a snapshot that [Store.Require]
+	// requested and that failed on a full disk. The backoff is exponential, because each attempt
+	// fills the disk again. See [Store.Tick].
 	retryIn atomic.Int32
 
 	requests   chan request  // see Request
-	requesters atomic.Int32  // number of Request callers, which take priority over scheduled snapshots
-	postponed  *request      // see Serve; owned by the goroutine that receives requests
+	requesters atomic.Int32  // number of waiting Store.Request calls, which take priority over scheduled snapshots
+	postponed  *request      // see Store.Serve; owned by the goroutine that reads the requests channel
 	Idle       chan struct{} // signaled when a snapshot attempt has finished or a retry is due
 	NeedSpace  chan struct{} // signaled when a full disk blocks the log
 
-	writing sync.Mutex // held by Run or Receive while writing a file
+	writing sync.Mutex // held by Store.Run or Store.Receive while it writes a file
 
-	// received is the index of a received snapshot that is not yet restored or released, or 0.
-	// While it is set, other transfers are rejected, because the directory keeps only the newest
-	// snapshot.
+	// received is the index of a snapshot from another member that is waiting to be restored or
+	// released, or 0. While it is set, other transfers are rejected, because the directory keeps
+	// only the newest snapshot.
 	received atomic.Uint64
 
-	partMu sync.Mutex // protects part; lock order: writing, then partMu
+	partMu sync.Mutex // protects the part field; if both locks are needed, lock the writing mutex first
 	part   *partial   // nil if there is no partial snapshot
 }
 
-// A capture is a snapshot job. Its state is nil if the job only frees disk space and needs no new
-// snapshot.
+// A capture is a snapshot job. Its state field is nil if the job only frees disk space and takes no
+// new snapshot.
 type capture struct {
 	Position
 	state     io.WriterTo
@@ -75,8 +77,8 @@ type capture struct {
 	request   request // the request that waits for this snapshot, if any
 }
 
-// NewStore returns a Store that takes a snapshot once the log has grown by maxEntries entries or
-// maxBytes bytes, at the latest.
+// NewStore returns a Store that takes a snapshot before the log has grown by more than maxEntries
+// entries or maxBytes bytes.
 func NewStore(log *raftlog.Storage, members func() *membership.State, maxEntries, maxBytes int64, logger zerolog.Logger) *Store {
 	t := &Store{
 		log: log, Members: members, logger: logger, schedule: schedule{maxEntries: maxEntries, maxBytes: maxBytes},
@@ -155,7 +157,7 @@ func (t *Store) write(ctx context.Context, c capture) error {
 	}
 	t.size.Store(size)
 	t.log.SetSnapshot(id, c.members.Conf)
-	t.DropPart() // the local snapshot makes the transfer unnecessary
+	t.DropPart() // the new local snapshot makes a partially received snapshot unnecessary
 	t.logger.Debug().Str("path", t.log.Log.File(id)).Dur("took", time.Since(start)).Msg("snapshot written")
 	return truncate(t.log.Log, 2, c.Index)
 }

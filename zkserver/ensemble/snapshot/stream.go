@@ -28,7 +28,7 @@ type Head struct {
 
 const (
 	maxHead = 1 << 20
-	resumed = 1<<32 - 1 // replaces the first length in a resumed transfer
+	resumed = 1<<32 - 1 // marks a resumed transfer, in place of the stream's first length field
 )
 
 var errHead = errors.New("malformed snapshot header")
@@ -83,8 +83,8 @@ func readPart(r io.Reader, size uint32) ([]byte, error) {
 	return b, err
 }
 
-// stream returns a reader for the header followed by the unread part of file. head is an optional
-// prefix of the header.
+// stream returns a reader for the stream header, followed by the unread part of the file. The head
+// parameter holds optional bytes to send before the header.
 func stream(head []byte, m *pb.Message, file *wal.SnapshotReader) (io.ReadCloser, error) {
 	message, err := proto.Marshal(m)
 	if err != nil {

@@ -10,7 +10,7 @@ import (
 
 const (
 	burstBytes = 256 << 10             // bytes written between pauses
-	maxRest    = 20 * time.Millisecond // keeps a slow disk from delaying a snapshot further
+	maxRest    = 20 * time.Millisecond // limits each pause, so that pauses do not further delay a snapshot on a slow disk
 )
 
 // A throttledWriter pauses after each burst for as long as the burst took. Otherwise encoding and

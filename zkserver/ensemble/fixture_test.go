@@ -18,10 +18,10 @@ import (
 type machine struct {
 	mu      sync.Mutex
 	applied []string
-	batches []ensemble.Batch // without commands
+	batches []ensemble.Batch // the applied batches, stripped of their commands
 	changed chan struct{}    // closed and replaced at each Apply
 
-	hold chan struct{} // if not nil, Apply blocks until it is closed
+	hold chan struct{} // if not nil, Apply blocks until this channel is closed
 
 	restores int
 	forget   bool // keep only the last command
@@ -110,7 +110,7 @@ func (m *machine) waitUntil(ctx context.Context, done func(applied []string) boo
 	}
 }
 
-// start opens a node and runs it until the test ends or stop is called.
+// start opens a node and runs it until the test ends or the returned stop function is called.
 func start(t testing.TB, cfg ensemble.Config) (n *ensemble.Node, m *machine, stop func() error) {
 	t.Helper()
 	m = newMachine()
@@ -131,10 +131,11 @@ func start(t testing.TB, cfg ensemble.Config) (n *ensemble.Node, m *machine, sto
 	return n, m, stop
 }
 
-// A starter is one of start, startInline and startMember.
+// A starter starts a node. It is one of the functions [start], [startInline] and [startMember].
 type starter func(testing.TB, ensemble.Config) (*ensemble.Node, *machine, func() error)
 
-// startInline starts a standalone server whose writer applies small batches.
+// startInline starts a standalone server whose writer goroutine applies small batches itself: see
+// Config.InlineBytes.
 func startInline(t testing.TB, cfg ensemble.Config) (*ensemble.Node, *machine, func() error) {
 	t.Helper()
 	cfg.InlineBytes = 16 << 10

@@ -8,7 +8,7 @@ import (
 	"github.com/mwqueue/mw/zkserver/wire"
 )
 
-// janitorClient is the janitor's client number in a [Line].
+// janitorClient is the client number that marks the [janitor]'s responses in a [Line].
 const janitorClient = -1
 
 // A janitor is the client that sets up a run. After the run, it records the remaining znodes and
@@ -82,7 +82,7 @@ func (k *janitor) call(op wire.Op, rec wire.Record) (wire.ReplyHeader, wire.Deco
 	return h, d, d.Err()
 }
 
-// query is like call, but requires success and decodes the reply.
+// query is like [janitor.call], but requires success and decodes the reply.
 func (k *janitor) query(op wire.Op, rec, into wire.Record) error {
 	h, d, err := k.call(op, rec)
 	if err != nil {
@@ -95,7 +95,7 @@ func (k *janitor) query(op wire.Op, rec, into wire.Record) error {
 	return d.Err()
 }
 
-// finish records every znode that is left, deletes them and closes the session.
+// finish records and deletes every remaining znode, and then closes the janitor's session.
 func (k *janitor) finish() error {
 	for _, top := range []string{k.r.root, "/zookeeper/quota" + k.r.root, "/zookeeper" + k.r.root} {
 		if err := k.sweep(top); err != nil {
@@ -121,7 +121,8 @@ func (k *janitor) sweep(path string) error {
 	return err
 }
 
-// record adds the data, ACL and children of path to the run's lines, and returns the children.
+// record adds the data, ACL and children of path to the run's normalized output, and returns the
+// children.
 func (k *janitor) record(path string) ([]string, error) {
 	var names []string
 	for _, op := range []wire.Op{wire.OpGetData, wire.OpGetACL, wire.OpGetChildren2} {

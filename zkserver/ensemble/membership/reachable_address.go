@@ -11,10 +11,13 @@ func OnlyHere(address string) bool {
 	return err == nil && (host == "" || host == "localhost" || ip != nil && (ip.IsUnspecified() || ip.IsLoopback()))
 }
 
-// SeenFrom returns the address at which to reach a server that connects from remote and advertises
-// address. That is normally the advertised address. If a remote server advertises a wildcard or
-// loopback address, SeenFrom returns known if that is routable, and otherwise remote's host with
-// the advertised port.
+// SeenFrom returns the address at which to reach a server that has connected to this member. The
+// remote parameter is the connection's source address, and the address parameter is the address
+// that the server advertises. The result is normally the advertised address.
+//
+// If a server on another machine advertises a wildcard or loopback address, the result is the known
+// parameter, provided that it holds a routable address. Otherwise the result is the source host
+// with the advertised port.
 func SeenFrom(remote, address, known string) string {
 	host, _, err := net.SplitHostPort(remote)
 	_, port, addressErr := net.SplitHostPort(address)

@@ -44,8 +44,9 @@ func (m *UnloggedMessage) Term() uint64 {
 	}
 }
 
-// NewUnloggedMessage returns a message that the leader of term has acknowledged, or an
-// unacknowledged message if term is 0. It is meant for tests of packages that use a Node.
+// NewUnloggedMessage returns a message that is already acknowledged by the leader of the given
+// term. If the term is 0, the message is unacknowledged. It is meant for tests of packages that use
+// a Node.
 func NewUnloggedMessage(term uint64) *UnloggedMessage {
 	m := &UnloggedMessage{answered: make(chan struct{}), term: term}
 	if term != 0 {
@@ -54,9 +55,9 @@ func NewUnloggedMessage(term uint64) *UnloggedMessage {
 	return m
 }
 
-// unlogged queues unlogged messages to the leader and tracks their acknowledgments.
+// An unlogged queues the [UnloggedMessage] frames for the leader and tracks their acknowledgments.
 type unlogged struct {
-	start      time.Time     // epoch of the message timestamps
+	start      time.Time     // message timestamps are relative to this time
 	wake       chan struct{} // signaled when a message is queued
 	answeredAt atomic.Int64  // timestamp of the newest acknowledged message, or 0
 
@@ -65,7 +66,7 @@ type unlogged struct {
 	bytes   int
 	last    time.Duration // timestamp of the newest message; timestamps are unique
 	open    map[time.Duration]*UnloggedMessage
-	order   []time.Duration // keys of open, oldest first; some may already be acknowledged
+	order   []time.Duration // keys of the open map, oldest first; some may already be acknowledged
 }
 
 func newUnlogged() *unlogged {
@@ -105,14 +106,15 @@ func (u *unlogged) take() [][]byte {
 	return taken
 }
 
-// answer records an acknowledgment from the leader of term.
+// answer records that the leader of the given term has acknowledged a message. The when parameter
+// is the message's timestamp.
 func (u *unlogged) answer(term, when uint64) {
 	at := time.Duration(when)
 	u.mu.Lock()
 	defer u.mu.Unlock()
 	m := u.open[at]
 	if m == nil {
-		return // a duplicate, or an acknowledgment for an earlier process
+		return // a duplicate, or an acknowledgment of a message from before this member restarted
 	}
 	delete(u.open, at)
 	m.term = term
@@ -161,9 +163,9 @@ func (n *Node) Tell(b []byte) *UnloggedMessage {
 	return n.unlogged.add(b)
 }
 
-// Heard returns the time of the newest Tell call that the leader has acknowledged, or the zero
-// time. It reveals a one-way partition in which a follower receives from the leader but cannot
-// reach it.
+// Heard returns the time of the newest [Node.Tell] call that the leader has acknowledged, or the
+// zero time. Callers can use it to detect a one-way partition, in which a follower receives
+// messages from the leader but cannot reach it.
 func (n *Node) Heard() time.Time {
 	at := n.unlogged.answeredAt.Load()
 	if at == 0 {

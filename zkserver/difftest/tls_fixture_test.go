@@ -51,8 +51,8 @@ func (c *certs) config(person string) *tls.Config {
 	return cfg
 }
 
-// startSecure is like startOurs, but the server also has a TLS port with optional client
-// certificates.
+// startSecure is like [startOurs], but the server also has a TLS port on which client certificates
+// are optional.
 func (c *certs) startSecure(t *testing.T, more ...func(*zkserver.Config)) difftest.Server {
 	t.Helper()
 	ln, err := net.Listen("tcp", "127.0.0.1:0")
@@ -66,8 +66,8 @@ func (c *certs) startSecure(t *testing.T, more ...func(*zkserver.Config)) diffte
 	return difftest.Server{Addr: plain, Secure: ln.Addr().String(), TLS: c.config}
 }
 
-// lines returns the zoo.cfg lines that give Apache ZooKeeper the same TLS setup as startSecure,
-// listening on addr.
+// lines returns the zoo.cfg lines that make Apache ZooKeeper listen for TLS on addr, with the same
+// settings as [certs.startSecure].
 func (c *certs) lines(addr string) []string {
 	host, port, _ := net.SplitHostPort(addr)
 	return []string{

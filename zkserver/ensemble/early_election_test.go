@@ -60,8 +60,8 @@ func TestFalseExitReportKeepsLeader(t *testing.T) {
 	})
 }
 
-// A removed member is a voter until all members have applied the removal. It must vote even though
-// it has stopped ticking.
+// A removed member counts as a voter until all members have applied the removal. It must therefore
+// vote, even though it has stopped calling Raft's Tick.
 func TestRemovedMemberVotesWhenTheLeaderIsLost(t *testing.T) {
 	p := faultFree
 	p.members = 3
@@ -74,7 +74,9 @@ func TestRemovedMemberVotesWhenTheLeaderIsLost(t *testing.T) {
 		}
 		removed, last := others[0], others[1]
 		leader.paused = s.now() + time.Minute
-		s.pass(50 * time.Millisecond) // drains the leader's messages, which would clear the removed flag
+		// Lets the leader's remaining messages arrive; a later message would clear the removed
+		// flag.
+		s.pass(50 * time.Millisecond)
 		removed.node.loop.removed = true
 		s.within(5*time.Second, "new leader", func() bool { return last.node.loop.leading })
 	})

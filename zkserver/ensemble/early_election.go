@@ -8,14 +8,14 @@ import (
 // An earlyElection replaces a leader whose process has exited, without waiting for the election
 // timeout. The exit is detected immediately, because the leader's host refuses connections.
 //
-// Voters campaign one at a time, in order of Raft ID. Simultaneous candidates would split the vote
-// and have to wait for the timeout after all.
+// Voters campaign one at a time, in order of Raft ID. If they campaigned simultaneously, they would
+// split the vote and then have to wait for the election timeout.
 type earlyElection struct {
 	term       uint64 // the dead leader's term; 0 if there is no early election
 	deadLeader uint64 // the dead leader's Raft ID
 	ticks      int    // ticks since the exit was detected
-	campaignAt int    // the value of ticks at which this member campaigns
-	every      int    // retry interval, in case other members have not detected the exit yet
+	campaignAt int    // this member campaigns when the ticks field reaches this value
+	every      int    // ticks between campaigns; a campaign can fail because other members have not detected the exit yet
 }
 
 const (
@@ -25,8 +25,8 @@ const (
 	firstCampaign = 2
 	nextCampaign  = 4
 
-	// lateMessageTicks is how long messages from a dead leader may still arrive. A later message
-	// shows that the leader is alive.
+	// lateMessageTicks is how long after a leader's reported exit its messages may still be in
+	// transit. A message that arrives after this time shows that the leader is alive.
 	lateMessageTicks = 6
 )
 
@@ -43,8 +43,8 @@ func (l *loop) handlePeerExit(from int) {
 	_ = l.raft.ForgetLeader() // never fails in this configuration
 }
 
-// rank returns this member's position in the campaign order, and the number of voters including
-// this member. Both exclude the dead leader.
+// rank returns this member's position in the campaign order, and the number of voters, including
+// this member. Both results exclude the dead leader, whose Raft ID is the ended parameter.
 func (l *loop) rank(ended uint64) (rank, others int) {
 	l.raft.WithProgress(func(id uint64, kind raft.ProgressType, _ tracker.Progress) {
 		if kind != raft.ProgressTypePeer || id == ended {
@@ -59,17 +59,18 @@ func (l *loop) rank(ended uint64) (rank, others int) {
 }
 
 // forgetDeadLeader is called after each message from a leader that has exited. Raft processes such
-// a message but must not treat it as a sign of life. Otherwise this member would refuse to vote for
-// an election timeout.
+// a message but must not treat it as a sign of life. Otherwise this member would refuse to vote
+// until an election timeout has passed.
 func (l *loop) forgetDeadLeader() {
 	if e := &l.election; e.term == l.term && e.ticks <= lateMessageTicks {
 		_ = l.raft.ForgetLeader()
 	}
 }
 
-// tickElection campaigns when this member's turn comes. It is called every tick. Raft checks that
-// this member is a voter, and the other voters check its log. After an election timeout, Raft's
-// normal elections take over.
+// tickElection starts a campaign when it is this member's turn in an early election. It is called
+// every tick. It needs no safety checks: Raft checks that this member is a voter, and the other
+// voters check that its log is up to date. After an election timeout, Raft's normal elections take
+// over.
 func (l *loop) tickElection() {
 	e := &l.election
 	if e.term == 0 {

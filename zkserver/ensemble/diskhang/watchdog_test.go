@@ -8,8 +8,8 @@ import (
 	"time"
 )
 
-// A goroutine may hang for reasons other than the disk. The error also includes the cause of the
-// cancellation.
+// A goroutine may hang for reasons other than the disk, which must not be reported as a disk
+// failure. The error must include the cause of the cancellation.
 func TestHungGoroutineIsNotDiskFailure(t *testing.T) {
 	failed := errors.New("failed")
 	for _, tt := range []struct {

@@ -21,7 +21,7 @@ const (
 	// The next start of the process recovers the log.
 	limit = 30 * time.Second
 
-	// grace is how long the other goroutines get to exit after the timeout.
+	// grace is how long [Watch.Wait] waits for the remaining goroutines to exit after a timeout.
 	grace = time.Second
 )
 
@@ -34,7 +34,7 @@ var (
 )
 
 // A Watch measures the duration of the write in progress. It counts polls instead of reading the
-// clock, so a pause of the whole process does not count.
+// clock, so that a pause of the whole process is not mistaken for a hung disk.
 type Watch struct {
 	// Behind reports whether the commit index is ahead of the applied index. It must be set before
 	// the first write.
@@ -47,28 +47,28 @@ type Watch struct {
 	age       atomic.Int64 // see Age
 	abandoned atomic.Bool  // a goroutine was abandoned
 
-	// Wait owns the fields below.
+	// Only the Wait method uses the fields below.
 	seen    int64         // the value of writes at the last poll
 	took    time.Duration // duration of the write in progress
-	starved time.Duration // how long a full disk has blocked committed entries
+	starved time.Duration // how long a full disk has kept committed entries from being applied
 	ending  time.Duration // time since the goroutines were cancelled
 }
 
-// Write calls write and monitors its duration.
+// Write calls the write function and monitors how long it takes.
 func (w *Watch) Write(write func() error) error {
 	w.writes.Add(1)
 	defer w.writes.Add(1)
 	return write()
 }
 
-// Age returns how long the disk has been blocking this process, either in a write or by being full
-// while other members commit entries. It is usually 0.
+// Age returns how long the disk has been blocking this process. The disk blocks it during a write,
+// or while the disk is full and the other members commit entries. The result is usually 0.
 func (w *Watch) Age() time.Duration { return time.Duration(w.age.Load()) }
 
-// Wait calls group, which waits for a set of goroutines, and returns its error. The goroutines'
-// context must be cancelled when any of them fails. If a write times out or a goroutine does not
-// exit in time, Wait calls cancel, waits for a short grace period, and returns even if group has
-// not.
+// Wait calls the group function, which waits for a set of goroutines, and returns that function's
+// error. The goroutines parameter is their context, which must be cancelled when any of them fails.
+// If a write times out or a goroutine does not exit in time, Wait calls cancel and waits for a
+// short grace period. It then returns, even if the group function is still blocked.
 func (w *Watch) Wait(goroutines context.Context, cancel context.CancelCauseFunc, group func() error) error {
 	ended := make(chan error, 1)
 	go func() { ended <- group() }()
@@ -88,7 +88,7 @@ func (w *Watch) Wait(goroutines context.Context, cancel context.CancelCauseFunc,
 	select {
 	case own := <-ended:
 		if w.took < limit {
-			return own // the shutdown was only slow
+			return own // the goroutines exited late, but no write timed out
 		}
 	case <-late.C:
 		w.abandoned.Store(true)
@@ -126,8 +126,8 @@ func (w *Watch) reason(goroutines context.Context) error {
 	return err
 }
 
-// Close calls closeLog. If that hangs, or an abandoned goroutine may still write, the log stays
-// open and its directory stays locked until the process exits.
+// Close calls closeLog, unless an abandoned goroutine may still write. In that case, or if closeLog
+// hangs, the log stays open and its directory stays locked until the process exits.
 func (w *Watch) Close(closeLog func() error) error {
 	err := fmt.Errorf("%w: the log is left open", ErrDisk)
 	if w.abandoned.Load() {
