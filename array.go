@@ -108,8 +108,9 @@ func (a *Array[A, R]) Results(ctx context.Context) iter.Seq2[R, error] {
 			}
 			return nil
 		})
-		// ErrNoRecords means that some workers are gone. Their error messages are lost, but the
-		// elements' states and stored results were yielded.
+		// ErrNoRecords means that some workers are gone, and with them the elements' error
+		// messages. It is ignored, because the elements' states and stored results have been
+		// yielded anyway.
 		if err != nil && !errors.Is(err, errStopIteration) && !errors.Is(err, submit.ErrNoRecords) {
 			fail(err)
 		}

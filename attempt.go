@@ -48,9 +48,10 @@ func Snooze(d time.Duration) error { return worker.Snooze(d) }
 // ignore them.
 var ErrSnoozed = worker.ErrSnoozed
 
-// Report publishes a running task's progress. ctx is the handler's context, part is the completed
-// fraction from 0 to 1, and text is a description for people. The latest report appears in "mw ps"
-// and in [Status]. Report is cheap enough to call in a tight loop.
+// Report publishes a running task's progress. The ctx parameter is the handler's context, the part
+// parameter is the completed fraction from 0 to 1, and the text parameter is a human-readable
+// description. The latest report appears in "mw ps" and in [Status]. Report is cheap enough to call
+// in a tight loop.
 func Report(ctx context.Context, part float64, text string) { worker.Report(ctx, part, text) }
 
 // Info describes the task attempt that a handler is running. See [FromContext].
@@ -102,7 +103,8 @@ func newAttempt(kind string, t worker.Task) *attempt {
 	return a
 }
 
-// publicCause translates a cancellation cause of package worker into one of this package's errors.
+// publicCause translates the cause with which the worker package cancelled a context into one of
+// this package's exported errors, such as [ErrLost].
 func publicCause(cause error, t worker.Task) error {
 	switch {
 	case errors.Is(cause, worker.ErrTimedOut), errors.Is(cause, worker.ErrExpired):
@@ -115,16 +117,16 @@ func publicCause(cause error, t worker.Task) error {
 	return ErrStopping
 }
 
-// An attemptContext is a handler's context. It is cancelled together with the context from package
-// worker, with a cause from publicCause.
+// An attemptContext is the context that is passed to a handler. It is cancelled when the worker
+// package cancels its own context for the attempt, and publicCause translates the cause.
 type attemptContext struct {
 	context.Context
 	task   worker.Task
 	cancel context.CancelCauseFunc
 }
 
-// Err also checks the worker's lease against the clock. Otherwise, after a pause of the process,
-// Err would return nil until the timers catch up.
+// Err checks the worker's lease against the clock, in addition to the embedded context. Without
+// that check, a process that resumes after a pause would get nil from Err until its timers fire.
 func (c attemptContext) Err() error {
 	if c.Context.Err() == nil && !c.task.Held() {
 		c.cancel(ErrLost)
@@ -132,12 +134,13 @@ func (c attemptContext) Err() error {
 	return c.Context.Err()
 }
 
-// newAttemptContext derives a handler's context from the context that package worker provides. The
-// caller must call stop when the handler has returned.
+// newAttemptContext derives a handler's context from ctx, which the worker package provides. The
+// caller must call the stop function when the handler has returned.
 func newAttemptContext(ctx context.Context, t worker.Task, a *attempt) (handlerCtx attemptContext, stop func()) {
 	inner, cancel := context.WithCancelCause(context.WithValue(context.WithoutCancel(ctx), attemptKey{}, a))
 	stopAfterFunc := context.AfterFunc(ctx, func() {
-		if cause := publicCause(context.Cause(ctx), t); cause != ErrTimedOut { // the deadline below handles timeouts
+		// Timeouts are left to the deadline that is set below.
+		if cause := publicCause(context.Cause(ctx), t); cause != ErrTimedOut {
 			cancel(cause)
 		}
 	})
@@ -146,8 +149,8 @@ func newAttemptContext(ctx context.Context, t worker.Task, a *attempt) (handlerC
 		inner, cancelDeadline = context.WithDeadlineCause(inner, t.Deadline, ErrTimedOut)
 	}
 	return attemptContext{inner, t, cancel}, func() {
-		// Wait for the worker's own timer, which decides whether the attempt is recorded as timed
-		// out.
+		// After a timeout, wait until the worker package's timer has fired too, because that timer
+		// decides whether the attempt is recorded as timed out.
 		if context.Cause(inner) == ErrTimedOut {
 			<-ctx.Done()
 		}

@@ -15,7 +15,7 @@ import (
 )
 
 // BenchmarkTasks measures no-op tasks from submit to result, once through this package and once
-// through packages submit and worker.
+// through the lower-level packages "submit" and "worker".
 func BenchmarkTasks(b *testing.B) {
 	const slots = 16
 	b.Run("mw", func(b *testing.B) {

@@ -24,8 +24,8 @@ type ClientConfig struct {
 
 	// Access is the path of the access file that "mw access issue" created for this machine. The
 	// file holds the client's credentials and may be replaced while the program runs. The value
-	// "none" disables access files. Default: the file that [access.Find] returns, unless TLS,
-	// Coordinator.Dial or Coordinator.Servers is set.
+	// "none" disables access files. Default: the file that [access.Find] returns. There is no
+	// default if TLS, Coordinator.Dial or Coordinator.Servers is set.
 	Access string
 
 	// TLS, if not nil, configures TLS for connections to the servers. It overrides the certificates
@@ -37,8 +37,8 @@ type ClientConfig struct {
 	Log *slog.Logger
 
 	// Coordinator holds advanced connection settings, such as a custom dialer. The other fields of
-	// ClientConfig take precedence over it. Coordinator.Servers, if set, replaces the default of
-	// Servers.
+	// ClientConfig take precedence over it. If the Servers field above is empty and
+	// Coordinator.Servers is set, Coordinator.Servers is used.
 	Coordinator coordinator.Config
 
 	// HTTP is used to fetch progress from workers that do not accept direct connections. Default: a
@@ -125,6 +125,6 @@ func Open(cfg ClientConfig) (*Client, error) {
 	return &Client{coordinator: service, tasks: tasks}, nil
 }
 
-// Close closes the connection, and calls in progress return an error. Workers that were configured
-// with the client keep running.
+// Close closes the connection. Calls in progress return an error. Workers that were configured with
+// the client keep running, because they have their own connections.
 func (c *Client) Close() error { return c.tasks.Close() }

@@ -67,8 +67,9 @@ func encodeResult(c Codec, result any, limit int) ([]byte, error) {
 	return data, nil
 }
 
-// decodeResult decodes an attempt's result. If the attempt has no result, it decodes the standard
-// output instead, which is how handlers outside this package return values.
+// decodeResult decodes an attempt's result. If the attempt has no result, decodeResult decodes the
+// attempt's standard output instead, because handlers that do not use this package return their
+// values there.
 func decodeResult(c Codec, a task.Attempt, result any) error {
 	data := []byte(a.Result)
 	switch {

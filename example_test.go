@@ -318,7 +318,8 @@ func ExampleRetryAfter() {
 
 var failures = expvar.NewMap("failures")
 
-// timed is middleware that measures each attempt, counts failures, and makes panics permanent.
+// timed is middleware that measures each attempt, counts failures, and turns panics into permanent
+// errors, which are not retried.
 var timed mw.Middleware = func(ctx context.Context, t mw.Info, next mw.Next) error {
 	began := time.Now()
 	err := next(ctx)

@@ -39,8 +39,8 @@ func Define[A, R any](name string, options ...Option) *Kind[A, R] {
 // Name returns the name that the kind was defined with.
 func (k *Kind[A, R]) Name() string { return k.name }
 
-// Handle registers handle in mux as the handler for tasks of this kind. The package documentation
-// describes the effect of the errors that a handler returns.
+// Handle registers the handle function in mux as the handler for tasks of this kind. The package
+// documentation describes the effect of the errors that a handler returns.
 func (k *Kind[A, R]) Handle(mux *Mux, handle func(ctx context.Context, args A) (R, error)) {
 	mux.add(k.name, k.err, func(ctx context.Context, a *attempt) error {
 		var args A
@@ -112,7 +112,8 @@ func (k *Kind[A, R]) SubmitMany(ctx context.Context, c *Client, args []A, option
 	return tasks, err
 }
 
-// specOf returns the spec of one task. base.schedule is set if a schedule will submit the task.
+// specOf returns the spec of one task. The caller sets base.schedule if the task is the recurring
+// task of a schedule.
 func (k *Kind[A, R]) specOf(args A, options []Option, base settings) (task.Spec, error) {
 	payload, err := encodeArgs(k.codec, args)
 	if err != nil {
@@ -122,8 +123,8 @@ func (k *Kind[A, R]) specOf(args A, options []Option, base settings) (task.Spec,
 	return k.buildSpec(base, options)
 }
 
-// buildSpec applies the kind's options and then the given options to base, which holds the payload
-// or the array.
+// buildSpec returns a task's spec. It starts from the base settings, which hold the payload or the
+// array, and applies the kind's options and then the given options.
 func (k *Kind[A, R]) buildSpec(base settings, options []Option) (task.Spec, error) {
 	if k.err != nil {
 		return task.Spec{}, k.err
@@ -165,7 +166,7 @@ func (k *Kind[A, R]) Tasks(ctx context.Context, c *Client, states ...State) iter
 				yield(nil, fmt.Errorf("mw: tasks of %s: %w", k.name, err))
 				return
 			}
-			if t.Spec.Handler != k.name && !t.SpecGone { // a shell command that has the same name
+			if t.Spec.Handler != k.name && !t.SpecGone { // Skip shell commands that have the same name as this kind.
 				continue
 			}
 			found := &Task[A, R]{kind: k, c: c, handle: c.tasks.Handle(t.ID)}

@@ -10,8 +10,9 @@ import (
 	"github.com/rs/zerolog"
 )
 
-// toSlog returns a zerolog logger that forwards its events to l. It checks only once whether l has
-// debug logging enabled, to avoid encoding two debug events per task in vain.
+// toSlog returns a zerolog logger that forwards its events to l. Whether l has debug logging
+// enabled is checked once, in this call. If it does not, the two debug events per task are never
+// encoded.
 func toSlog(l *slog.Logger) zerolog.Logger {
 	minLevel := zerolog.InfoLevel
 	if l.Enabled(context.Background(), slog.LevelDebug) {

@@ -57,12 +57,13 @@ var (
 	client *mw.Client
 )
 
-// serve runs a worker until stop is called.
+// serve runs a worker until the returned stop function is called.
 func serve(mux *mw.Mux) (stop func()) {
 	return inBackground(mw.NewWorker(mw.WorkerConfig{Client: client, Mux: mux, Slots: 4}).Run)
 }
 
-// inBackground calls run in a goroutine. stop cancels its context and waits for it to return.
+// inBackground calls the run function in a goroutine. The returned stop function cancels that
+// goroutine's context and waits for it to return.
 func inBackground(run func(context.Context) error) (stop func()) {
 	working, end := context.WithCancel(ctx)
 	var running sync.WaitGroup
@@ -77,7 +78,8 @@ func inBackground(run func(context.Context) error) (stop func()) {
 	}
 }
 
-// A bubble is an in-memory queue in virtual time, with a server, a master and a client.
+// A bubble is an in-memory queue that runs in virtual time (a synctest bubble), with a server, a
+// master and a client.
 type bubble struct {
 	*testing.T
 	server *zktest.Server
@@ -147,7 +149,7 @@ func (b bubble) submit(options ...mw.Option) *mw.Task[int, int] {
 
 var count = mw.Define[int, int]("count")
 
-// countMux returns a Mux that runs handle for the kind count.
+// countMux returns a Mux in which the handle function is the handler for tasks of the kind "count".
 func countMux(handle func(context.Context, int) (int, error)) *mw.Mux {
 	mux := mw.NewMux()
 	count.Handle(mux, handle)

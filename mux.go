@@ -50,7 +50,7 @@ func (m *Mux) add(kind string, err error, handle func(context.Context, *attempt)
 	m.handlers[kind] = handle
 }
 
-// workerHandlers returns the handlers in the form that package worker expects.
+// workerHandlers returns the handlers in the form that the worker package expects.
 func (m *Mux) workerHandlers() (map[string]worker.Handler, error) {
 	if m == nil {
 		return nil, errors.New("mw: the worker has no Mux")
@@ -67,7 +67,7 @@ func (m *Mux) workerHandlers() (map[string]worker.Handler, error) {
 	return handlers, errors.Join(m.errs...)
 }
 
-// wrapHandler wraps handle in the middleware and adapts it to a [worker.Handler].
+// wrapHandler wraps the handle function in the middleware and adapts it to a [worker.Handler].
 func wrapHandler(kind string, handle func(context.Context, *attempt) error, middleware []Middleware) worker.Handler {
 	return func(ctx context.Context, t worker.Task) ([]byte, error) {
 		a := newAttempt(kind, t)

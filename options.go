@@ -49,7 +49,7 @@ func cloneSpec(s task.Spec) task.Spec {
 func Queue(name string) Option { return Spec(func(s *task.Spec) { s.Queue = name }) }
 
 // Priority sets the priority, from -100 to 100. Tasks with a higher priority start first. To
-// prevent starvation, a day of waiting counts as one level. Default: 0.
+// prevent starvation, a waiting task gains one priority level per day. Default: 0.
 func Priority(level int) Option { return Spec(func(s *task.Spec) { s.Priority = level }) }
 
 // Timeout limits the duration of each attempt. After d, the handler's context is cancelled with

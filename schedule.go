@@ -39,8 +39,8 @@ var ErrNoSchedule = submit.ErrNoSchedule
 // Schedule creates or replaces the named schedule for a recurring task. The master submits the
 // tasks, so the calling program does not have to keep running.
 //
-// Replacing a schedule keeps its position if the times are unchanged, so a program can call
-// Schedule at every start. Use "mw cron" to list, pause and delete schedules.
+// If a schedule is replaced and its times are unchanged, its next run stays the same, so a program
+// can call Schedule at every start. Use "mw cron" to list, pause and delete schedules.
 func (k *Kind[A, R]) Schedule(ctx context.Context, c *Client, name string, times Times, args A, options ...Option) error {
 	schedule := task.Schedule{Cron: times.cron}
 	spec, err := k.specOf(args, options, settings{schedule: &schedule})

@@ -30,8 +30,8 @@ const (
 	Expired   State = State(task.StatusExpired)   // exceeded its [Expire] limit
 	Skipped   State = State(task.StatusSkipped)   // a dependency did not end as required
 
-	// Retried is only a filter for [Kind.Tasks]. It selects tasks that failed and were submitted
-	// again, which the filter Failed leaves out.
+	// Retried is not a state of a task, but a filter for [Kind.Tasks]. It selects tasks that failed
+	// and were submitted again. Filtering by Failed leaves those tasks out.
 	Retried State = submit.StateRetried
 )
 
@@ -60,7 +60,9 @@ type Task[A, R any] struct {
 	c      *Client
 	handle *submit.Handle
 	final  *submit.Task // the final record, if [Kind.Tasks] listed the task as finished
-	fromID bool         // created from an ID by [Kind.Task], so the task may have another kind
+	// fromID is true if [Kind.Task] created the handle from an ID. The task's actual kind may then
+	// differ from the handle's kind.
+	fromID bool
 }
 
 // ID returns the task's ID, such as "task-0000000042". [Kind.Task] and the mw command accept it.
@@ -169,14 +171,14 @@ func (t *Task[A, R]) Status(ctx context.Context) (Status, error) {
 	return s, nil
 }
 
-// Progress returns the Part and Text of the [Status].
+// Progress returns the Part and Text fields of the task's [Status].
 func (t *Task[A, R]) Progress(ctx context.Context) (part float64, text string, err error) {
 	s, err := t.Status(ctx)
 	return s.Part, s.Text, err
 }
 
 // Args returns the arguments that the task was submitted with. A finished task moves to the history
-// after an hour by default, and the history keeps only arguments of up to 2 KiB.
+// after an hour by default, and the history drops arguments that are larger than 2 KiB.
 func (t *Task[A, R]) Args(ctx context.Context) (args A, err error) {
 	current, err := t.read(ctx)
 	if err == nil && current.SpecGone {
@@ -210,7 +212,7 @@ func (t *Task[A, R]) read(ctx context.Context) (submit.Task, error) {
 	return current, nil
 }
 
-// checkKind returns an error if the task has another kind than its handle.
+// checkKind returns an error if the stored task's kind differs from the handle's kind.
 func (t *Task[A, R]) checkKind(ctx context.Context) error {
 	if !t.fromID {
 		return nil

@@ -90,9 +90,10 @@ func (w *Worker) Run(ctx context.Context) error {
 	return nil
 }
 
-// openWorker creates the underlying worker. If cfg.Dir is empty, it uses the first directory
-// mw/worker-N in the user's cache directory that no other process has locked, so a restarted worker
-// finds its earlier data. If that fails, it uses a temporary directory, which remove deletes.
+// openWorker creates the underlying worker. If cfg.Dir is empty, it uses the first unlocked
+// directory named mw/worker-N in the user's cache directory, so that a restarted worker finds its
+// earlier data. If no such directory can be used, it falls back to a temporary directory, which the
+// returned remove function deletes.
 func openWorker(cfg worker.Config) (inner *worker.Worker, remove func(), err error) {
 	remove = func() {}
 	if cfg.Dir != "" {
@@ -132,13 +133,15 @@ func (w *Worker) config() (worker.Config, error) {
 	if cfg.Handlers, err = w.cfg.Mux.workerHandlers(); err != nil {
 		return cfg, err
 	}
-	// Results are on the server, so the worker need not stay to serve them.
+	// Set Leave: results are stored on the server, so a stopping worker need not keep running to
+	// serve them.
 	cfg.Coordinator, cfg.Leave = w.cfg.Client.coordinator, true
 	if w.cfg.Log != nil {
 		cfg.Coordinator.Log = toSlog(w.cfg.Log)
 	}
 	cfg.Log = cfg.Coordinator.Log
-	// Distinguishes the worker's connection from the client's.
+	// The role field distinguishes log lines about the worker's connection from those about the
+	// client's.
 	cfg.Coordinator.Log = cfg.Log.With().Str("role", "worker").Logger()
 	cfg.Slots = cmp.Or(w.cfg.Slots, cfg.Slots)
 	if w.cfg.Queues != nil {

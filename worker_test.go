@@ -109,7 +109,8 @@ func TestHandlerContextCause(t *testing.T) {
 	}
 }
 
-// A task snoozes, retries with backoff, retries after a requested delay, and fails permanently.
+// One task goes through each kind of handler error in turn: it snoozes, is retried with backoff, is
+// retried after a requested delay, and fails permanently.
 func TestHandlerErrorsControlRetries(t *testing.T) {
 	inBubble(t, func(b bubble) {
 		var at []time.Duration

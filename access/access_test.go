@@ -118,7 +118,7 @@ func TestMutualAuthentication(t *testing.T) {
 	}
 }
 
-// Two files interoperate exactly if they share a CA.
+// Two access files interoperate if and only if they share a CA.
 func TestRotation(t *testing.T) {
 	path := filepath.Join(t.TempDir(), "authority")
 	a := newAuthority(t, X509)
@@ -150,8 +150,8 @@ func TestRotation(t *testing.T) {
 	for i, servers := range rounds {
 		for j, clients := range rounds {
 			err, _ := handshake(clients[1], servers[0])
-			// Files from even rounds have one CA. Files from odd rounds have the CAs of both
-			// neighboring rounds.
+			// Files issued in an even round, outside a rotation, trust one CA. Files issued in an
+			// odd round, during a rotation, trust the CAs of the previous and the next round.
 			if works := max(i/2, j/2) <= min((i+1)/2, (j+1)/2); works != (err == nil) {
 				t.Errorf("a client of round %d at a server of round %d: %v", j, i, err)
 			}

@@ -16,8 +16,9 @@ import (
 	"github.com/mwqueue/mw/task"
 )
 
-// An Authority is the certificate authority, or password store, that issues access files. It can
-// issue a file for any role, so keep it on one machine. It is not safe for concurrent use.
+// An Authority issues access files. It is a certificate authority (CA) with X509, and a password
+// store with Digest. It can issue a file for any role, so keep it on one machine. It is not safe
+// for concurrent use.
 type Authority struct {
 	Servers  string // server list to write into files, in the syntax of --servers
 	Identity string // X509 or Digest
@@ -25,8 +26,9 @@ type Authority struct {
 	issued  []Request
 	members []Member // every server ever listed, including removed ones
 
-	// These fields are used with X509. During a rotation, oldRoot is the previous CA's certificate,
-	// and crossSigned certifies the new key under that CA. Otherwise both are nil.
+	// These fields are used with X509. During a key rotation, oldRoot is the previous CA's
+	// certificate, and crossSigned is a certificate for the new CA key, signed by the previous CA.
+	// Outside a rotation, both are nil.
 	key                  crypto.Signer
 	root                 *x509.Certificate
 	crossSigned, oldRoot *x509.Certificate
@@ -38,7 +40,7 @@ type Authority struct {
 	passwords, oldPasswords map[task.Role]string
 }
 
-// New creates an authority with fresh credentials. identity is [X509] or [Digest].
+// New creates an authority with fresh credentials. The identity parameter is [X509] or [Digest].
 func New(servers, identity string) (*Authority, error) {
 	a := &Authority{Servers: servers, Identity: identity}
 	return a, a.renew(time.Now())
@@ -57,7 +59,8 @@ func (a *Authority) renew(now time.Time) (err error) {
 	return err
 }
 
-// Issued returns the holders of access files, in the order in which their first files were issued.
+// Issued returns one request for each holder of an access file. The holders are ordered by when
+// their first file was issued.
 func (a *Authority) Issued() []Request { return slices.Clone(a.issued) }
 
 // OpenAuthority reads an authority's file.
@@ -223,10 +226,12 @@ func (a *Authority) Finish() error {
 	return nil
 }
 
-// Update loads the authority at path, calls change, and saves the result unless change returns an
-// error. It holds a file lock, so concurrent updates run one at a time.
+// Update loads the authority at path and calls the change function. If that function succeeds,
+// Update saves the authority. Update holds a file lock, so concurrent updates run one at a time.
 func Update(path string, change func(*Authority) error) error {
-	if real, err := filepath.EvalSymlinks(path); err == nil { // saving must not replace the link with a copy of the key
+	// Resolve symbolic links. Otherwise saving would replace the link with a regular file that
+	// holds a copy of the CA key.
+	if real, err := filepath.EvalSymlinks(path); err == nil {
 		path = real
 	}
 	dir, err := os.Open(filepath.Dir(path)) // lock the directory, because saving replaces the file

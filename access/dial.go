@@ -35,7 +35,7 @@ func (f *File) Dial(ctx context.Context, network, addr string) (net.Conn, error)
 }
 
 // CheckTime returns an error that wraps [ErrExpired] if the file's certificate has expired at the
-// time now.
+// given time.
 func (f *File) CheckTime(now time.Time) error {
 	if f.Expires.IsZero() || now.Before(f.Expires) {
 		return nil
@@ -51,8 +51,8 @@ func (f *File) TLS() *tls.Config {
 		own.Certificate = append(own.Certificate, c.Raw)
 	}
 	return &tls.Config{
-		// Always send the certificate, even if the server lists other CAs, so that the server
-		// rejects it with a specific alert.
+		// Always send the client certificate, even if its CA is not one that the server asks for.
+		// The server then rejects the certificate with a specific TLS alert.
 		GetClientCertificate: func(*tls.CertificateRequestInfo) (*tls.Certificate, error) { return &own, nil },
 		InsecureSkipVerify:   true, // NB: VerifyConnection checks everything except the host name
 		VerifyConnection:     func(s tls.ConnectionState) error { return f.checkServer(s.PeerCertificates) },

@@ -35,8 +35,8 @@ type File struct {
 	// User holds the digest credentials, such as "worker:PASSWORD". It is empty with X509.
 	User string
 
-	// Formerly holds the digest credentials from before the last rotation. It is set only by
-	// [Authority.Own], whose caller authenticates with both.
+	// Formerly holds the digest credentials from before the last rotation. Only [Authority.Own]
+	// sets this field, and its caller authenticates with both User and Formerly.
 	Formerly string
 
 	// Expires is the certificate's expiry time, or zero if there is no certificate.
@@ -77,8 +77,8 @@ func readBounded(path string) ([]byte, error) {
 	return text, nil
 }
 
-// Parse is like [Read], but takes the file's content. name is the file's path, which errors
-// include.
+// Parse is like [Read], but takes the file's content. The name parameter is the file's path, for
+// use in error messages.
 func Parse(name string, text []byte) (*File, error) {
 	f, err := parse(text)
 	if err != nil {

@@ -40,8 +40,8 @@ func (d document) all(key string) func(func(string) bool) {
 // recopyHint is the remedy for a file that was damaged in transit.
 const recopyHint = "copy the whole file again"
 
-// parseDocument parses a file of the given kind, "access" or "authority". Its errors are phrased to
-// follow the file's name, as in "is empty: …".
+// parseDocument parses a file of the given kind, "access" or "authority". Its error texts have no
+// subject, as in "is empty: …", because the caller puts the file's name in front.
 func parseDocument(kind string, text []byte) (d document, err error) {
 	if bytes.HasPrefix(text, []byte{0xff, 0xfe}) || bytes.HasPrefix(text, []byte{0xfe, 0xff}) {
 		return d, errors.New("is in UTF-16: save it as plain text, UTF-8 or ASCII")
@@ -85,8 +85,8 @@ func parseDocument(kind string, text []byte) (d document, err error) {
 	return d, nil
 }
 
-// checkHeader returns an error unless line is the header of the given kind of file. If it
-// recognizes another kind, the error names it.
+// checkHeader returns an error unless line is the header of the given kind of file. If line is the
+// header of another known kind of file, the error names that kind.
 func checkHeader(kind, line string) error {
 	words := strings.Fields(line)
 	want := []string{"mw", kind, "1"}

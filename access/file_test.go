@@ -51,7 +51,7 @@ func TestDamagedFiles(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	blocks := strings.SplitAfter(text, "-----\n") // two pieces each for the key, the certificate and the CA certificate
+	blocks := strings.SplitAfter(text, "-----\n") // The key, the certificate and the CA certificate each split into two pieces.
 	key, foreign := blocks[0]+blocks[1], strings.SplitAfter(other, "-----\n")
 	for _, test := range []struct{ name, text, want string }{
 		{"empty", "", "is empty: copy the whole file again"},

@@ -95,7 +95,8 @@ func (a *Authority) Issue(r Request) ([]byte, error) {
 	return d.encode("access"), nil
 }
 
-// certify adds a new private key and its certificate chain for r to d.
+// certify generates a private key and a certificate chain for the request r, and adds both to the
+// document d.
 func (a *Authority) certify(d *document, r Request) error {
 	key, err := newKey()
 	if err != nil {
@@ -148,8 +149,9 @@ func (a *Authority) Identities() task.Identities {
 	return identities
 }
 
-// Own returns a temporary server-role file, with which the authority's holder can change the
-// queue's ACLs. The file is valid for one day, and is neither saved nor recorded as issued.
+// Own returns a temporary access file with the server role, with which the authority's owner can
+// change the queue's ACLs. The file is valid for one day, and is neither saved nor recorded as
+// issued.
 func (a *Authority) Own() (*File, error) {
 	own := *a
 	own.issued = nil

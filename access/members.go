@@ -11,17 +11,17 @@ import (
 // maxMembers is the highest server ID. IDs start at 1.
 const maxMembers = 255
 
-// A Member is a server and its ID (Number). A server keeps its ID when the server list changes,
-// because its data directory is tied to the ID. The IDs of removed servers are reused only when no
-// new ID is left.
+// A Member is a server and its ID, which is stored in the Number field. A server keeps its ID when
+// the server list changes, because its data directory is tied to the ID. The IDs of removed servers
+// are reused only when no new ID is left.
 type Member struct {
 	Number  int
 	Address string // client address, "host:port" or just a host
 }
 
-// Number assigns IDs to servers. A server in known keeps its ID, even if its port has changed.
-// Other servers get the next IDs, in list order. The result is deterministic, so machines with the
-// same lists agree.
+// Number assigns IDs to servers. A server that is listed in the known parameter keeps its ID, even
+// if its port has changed. Other servers get the next IDs, in list order. The result is
+// deterministic, so machines that have the same lists assign the same IDs.
 func Number(known []Member, servers []string) ([]Member, error) {
 	numbered := make([]Member, len(servers))
 	rest := slices.Clone(known)

@@ -39,9 +39,9 @@ func (c *Current) Dial(ctx context.Context, network, addr string) (net.Conn, err
 // A Dial is a function that opens a network connection.
 type Dial = func(ctx context.Context, network, addr string) (net.Conn, error)
 
-// Fresh wraps dial so that its connections fail once the password in the access file changes. This
-// forces a reconnect, because ZooKeeper keeps the identity with which a connection first
-// authenticated. A nil dial means plain TCP.
+// Fresh wraps the dial function so that its connections fail once the password in the access file
+// changes. The client must then reconnect, which is necessary because ZooKeeper keeps the identity
+// with which a connection first authenticated. A nil dial function means plain TCP.
 func (c *Current) Fresh(dial Dial) Dial {
 	if dial == nil {
 		dial = new(net.Dialer).DialContext
@@ -55,8 +55,8 @@ func (c *Current) Fresh(dial Dial) Dial {
 	}
 }
 
-// reloadInterval is how often a connection that is being written to checks the access file for a
-// new password.
+// reloadInterval is the minimum time between two checks of the access file for a new password. A
+// connection makes the check when it is written to.
 const reloadInterval = time.Second
 
 // errReplaced ends a connection whose password is out of date. The session continues on a new

@@ -36,9 +36,9 @@ type Config struct {
 	// Tasks is the number of no-op tasks. One fifth as many tasks run /bin/true. Default: 10,000.
 	Tasks int
 
-	// Retained is the number of finished tasks in the tree at the start of the second run. The
-	// masters retain at least this many tasks. Default: 10,000. A negative value skips the second
-	// run.
+	// Retained is the number of finished tasks in the znode tree at the start of the second run.
+	// The master retains at least this many tasks. Default: 10,000. A negative value skips the
+	// second run.
 	Retained int
 
 	// Workers is the number of workers (default 2). Slots is the number of slots per worker
@@ -79,7 +79,7 @@ type Report struct {
 	Sync     Latency `json:"sync"`      // raw latency of a small append and fsync
 	ForkExec Rate    `json:"fork_exec"` // raw rate of starting /bin/true
 
-	Figures            // results on an empty tree
+	Figures            // results on an empty znode tree
 	Retained *Retained `json:"retained,omitempty"` // nil if the second run was skipped
 }
 
@@ -91,7 +91,7 @@ type Figures struct {
 	Command Rate    `json:"command"` // throughput of /bin/true
 }
 
-// Retained holds the results for a tree that contains finished tasks.
+// Retained holds the results for a znode tree that already contains finished tasks.
 type Retained struct {
 	Tasks int `json:"tasks"` // the number of finished tasks at the start
 	Figures
@@ -122,7 +122,7 @@ type Latency struct {
 	P50, P99 time.Duration
 }
 
-// newLatency computes the percentiles of took. It sorts took in place.
+// newLatency computes the percentiles of the given durations. It sorts the slice in place.
 func newLatency(took []time.Duration) Latency {
 	if len(took) == 0 {
 		return Latency{}
@@ -139,7 +139,8 @@ func (l Latency) MarshalJSON() ([]byte, error) {
 // noop is the name of the no-op handler.
 const noop = "noop"
 
-// Queue runs the benchmark. It calls step with a description before each phase.
+// Queue runs the benchmark. Before each phase, it calls the step function with a description of
+// that phase.
 func Queue(ctx context.Context, cfg Config, step func(string)) (Report, error) {
 	cfg, err := cfg.withDefaults()
 	if err != nil {
@@ -200,15 +201,16 @@ func measureQueue(ctx context.Context, cfg Config, dir string, ended int, step f
 		if f.Command, err = measureTasks(ctx, c, s, command, commands); err != nil {
 			return err
 		}
-		step(fmt.Sprintf("running %d no-op tasks", cfg.Tasks)) // last, because these tasks fill the tree
+		// This phase comes last, because its many tasks fill the znode tree.
+		step(fmt.Sprintf("running %d no-op tasks", cfg.Tasks))
 		f.NoOp, err = measureTasks(ctx, c, s, task.Spec{Handler: noop}, cfg.Tasks)
 		return err
 	})
 	return f, err
 }
 
-// withQueue starts a queue in dir, calls measure, and stops the queue. The master retains retain
-// finished tasks.
+// withQueue starts a queue in dir, calls the measure function, and stops the queue. The retain
+// parameter is the number of finished tasks that the master keeps.
 func withQueue(ctx context.Context, cfg Config, dir string, retain int, measure func(context.Context, *submit.Client, *coordinator.Session) error) error {
 	q, err := local.Open(local.Config{
 		Dir: dir, Workers: cfg.Workers, Slots: cfg.Slots,
@@ -238,7 +240,7 @@ func withQueue(ctx context.Context, cfg Config, dir string, retain int, measure 
 	return err
 }
 
-// measureWith calls measure with a client and a session.
+// measureWith calls the measure function with a client and a session.
 func measureWith(ctx context.Context, cfg coordinator.Config, measure func(context.Context, *submit.Client, *coordinator.Session) error) error {
 	c, err := submit.Open(submit.Config{Coordinator: cfg})
 	if err != nil {

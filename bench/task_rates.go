@@ -17,7 +17,8 @@ import (
 // idleTasks is the maximum number of samples for the idle latency.
 const idleTasks = 300
 
-// measureLatency measures the submit-to-result latency of n tasks, with atOnce tasks in flight.
+// measureLatency measures the submit-to-result latency of n tasks. The atOnce parameter is the
+// number of tasks in flight.
 func measureLatency(ctx context.Context, c *submit.Client, spec task.Spec, n, atOnce int) (Latency, error) {
 	const warm = 20 // discarded samples that warm up connections and caches
 	took := make([]time.Duration, max(warm, atOnce)+n)
@@ -61,9 +62,9 @@ func measureTasks(ctx context.Context, c *submit.Client, s *coordinator.Session,
 	return Rate{Count: n, Took: end.Sub(start)}, err
 }
 
-// wait waits until a task has finished. A missing task counts as finished, because the master
-// deletes the oldest finished tasks. wait uses a new handle, which first checks that the task
-// exists.
+// wait blocks until a task has finished. A missing task counts as finished, because the master
+// deletes the oldest finished tasks. To detect a missing task, wait uses a new handle, which first
+// checks that the task exists.
 func wait(ctx context.Context, c *submit.Client, id task.ID) error {
 	_, err := c.Handle(id).Wait(ctx)
 	if errors.Is(err, submit.ErrNoTask) {

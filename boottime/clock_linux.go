@@ -32,13 +32,14 @@ func NewAlarm() (*Alarm, error) {
 	return &Alarm{os.NewFile(uintptr(fd), "alarm")}, nil
 }
 
-// Set schedules the alarm for a time on the clock of [Now]. It replaces any earlier setting.
+// Set schedules the alarm for the given time, on the same clock as [Now]. It replaces any earlier
+// setting.
 func (a *Alarm) Set(at int64) error {
 	conn, err := a.f.SyscallConn()
 	if err != nil {
 		return err
 	}
-	spec := unix.ItimerSpec{Value: unix.NsecToTimespec(max(at, 1))} // 0 would disarm it
+	spec := unix.ItimerSpec{Value: unix.NsecToTimespec(max(at, 1))} // 0 would disarm the timer
 	var failed error
 	err = conn.Control(func(fd uintptr) {
 		failed = unix.TimerfdSettime(int(fd), unix.TFD_TIMER_ABSTIME, &spec, nil)

@@ -18,7 +18,8 @@ func NewAlarm() (*Alarm, error) {
 	return &Alarm{t}, nil
 }
 
-// Set schedules the alarm for a time on the clock of [Now]. It replaces any earlier setting.
+// Set schedules the alarm for the given time, on the same clock as [Now]. It replaces any earlier
+// setting.
 func (a *Alarm) Set(at int64) error {
 	a.timer.Reset(time.Duration(at - Now()))
 	return nil

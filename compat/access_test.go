@@ -50,8 +50,8 @@ func testAccessFiles(t *testing.T, r recorded) {
 	}
 }
 
-// recordAccessFiles has the release create an authority and an access file for each role. The
-// files are valid for as long as the authority, 30 years.
+// recordAccessFiles uses the release's binary to create an authority and an access file for each
+// role. The files are valid for as long as the authority, 30 years.
 func recordAccessFiles(t *testing.T, r recorded) {
 	c, dir := start(t, mwtest.Config{Binary: r.binary(t)}), t.TempDir()
 	authority := filepath.Join(dir, "authority")

@@ -46,7 +46,7 @@ func run(m *testing.M) int {
 	return m.Run()
 }
 
-// building keeps parallel tests from building the same release more than once.
+// The building mutex keeps parallel tests from building the same release more than once.
 var building sync.Mutex
 
 // binaryOf returns the path of a release's mw binary.
@@ -84,7 +84,8 @@ func start(t *testing.T, cfg mwtest.Config) *mwtest.Cluster {
 	return c
 }
 
-// withEnv returns a [mwtest.Config.Via] that adds environment variables to processes, by process name.
+// withEnv returns a function for [mwtest.Config.Via] that adds environment variables to the
+// cluster's processes. The env parameter maps a process name to its variables.
 func withEnv(env map[string][]string) func(name string) []string {
 	return func(name string) []string { return append([]string{"env"}, env[name]...) }
 }
@@ -110,7 +111,7 @@ func mw(t *testing.T, c *mwtest.Cluster, args ...string) string {
 	return must(try(t, c, args...))(t)
 }
 
-// try is like mw, but returns an error if the command fails.
+// try is like the mw function, but returns an error if the command fails.
 func try(t *testing.T, c *mwtest.Cluster, args ...string) (string, error) {
 	ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
 	defer cancel()
@@ -124,7 +125,8 @@ func try(t *testing.T, c *mwtest.Cluster, args ...string) (string, error) {
 	return string(out), err
 }
 
-// exitCode returns the exit code for an error of try, or -1 if the command did not exit by itself.
+// exitCode returns the exit code in an error from the try function, or -1 if the command did not
+// exit by itself.
 func exitCode(err error) int {
 	if exit, ok := errors.AsType[*exec.ExitError](err); ok {
 		return exit.ExitCode()

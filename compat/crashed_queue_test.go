@@ -20,8 +20,9 @@ import (
 	"github.com/mwqueue/mw/worker"
 )
 
-// While busyFile exists, blockingCommand keeps running. The file exists only during a recording, so
-// that a task is running when its worker is killed, and finishes when a test resumes the queue.
+// blockingCommand keeps running while busyFile exists, and that file exists only while a release is
+// being recorded. The task is therefore still running when the recording kills its worker, and
+// finishes when a test later resumes the queue.
 const (
 	busyFile        = "/tmp/mw-compat-busy"
 	blockingCommand = "while test -e " + busyFile + "; do sleep 0.1; done; echo free"
@@ -53,7 +54,8 @@ func testCrashedQueue(t *testing.T, r recorded) {
 	} else if _, err := c.StartMaster("master"); err != nil {
 		t.Fatal(err)
 	}
-	await(t, "the cancellation", func() bool { // before a worker can run that task
+	// Wait for the cancellation before starting a worker, which could otherwise run the task.
+	await(t, "the cancellation", func() bool {
 		return strings.Contains(mw(t, c, "ps", "--name", "unwanted"), "cancelled")
 	})
 	must(c.StartWorker("newcomer", 4))(t)
@@ -84,7 +86,8 @@ func testCrashedQueue(t *testing.T, r recorded) {
 	r.compare(t, "ends.txt", finalStates(t, c, strings.Fields(mw(t, c, "ps", "-o", "id"))))
 }
 
-// runMaster runs a master in this process. It moves finished tasks to the history after retention.
+// runMaster runs a master in this process. The master moves finished tasks to the history after the
+// given retention period.
 func runMaster(t *testing.T, c *mwtest.Cluster, retention time.Duration) (stop func()) {
 	t.Helper()
 	m, err := master.New(master.Config{
@@ -105,8 +108,9 @@ func runMaster(t *testing.T, c *mwtest.Cluster, retention time.Duration) (stop f
 	return stop
 }
 
-// runFailingHandler runs a worker with a handler that always fails. In a6edfd5, a task for an
-// unknown handler failed on any worker. Later releases wait for a worker that has the handler.
+// runFailingHandler runs a worker with a handler that always fails. In release a6edfd5, a task for
+// an unknown handler failed on any worker. In later releases, such a task waits for a worker that
+// has the handler.
 func runFailingHandler(t *testing.T, c *mwtest.Cluster, handler string) {
 	t.Helper()
 	w, err := worker.New(worker.Config{
@@ -127,14 +131,15 @@ func runFailingHandler(t *testing.T, c *mwtest.Cluster, handler string) {
 	})
 }
 
-// describeTasks returns the output of mw status and mw logs for each task, as lines of JSON.
+// describeTasks returns the output of "mw status" and "mw logs" for each task, as lines of JSON.
 func describeTasks(t *testing.T, c *mwtest.Cluster, ids []string) string {
 	t.Helper()
 	var lines strings.Builder
 	for _, id := range ids {
 		lines.WriteString(mw(t, c, "status", "-o", "json", id))
 		logs, err := try(t, c, "logs", id)
-		// Some output was lost with its worker. For that, a6edfd5 exits with 0 and later releases with 125.
+		// Some output was lost with its worker. In that case, "mw logs" exits with 0 in release
+		// a6edfd5, and with 125 in later releases.
 		gone := exitCode(err) == 125
 		text, _ := json.Marshal(map[string]any{"logs": logs, "whole": err == nil || gone})
 		fmt.Fprintf(&lines, "%s\n", text)
@@ -175,7 +180,8 @@ func recordCrashedQueue(t *testing.T, r recorded) {
 	try(t, c, "submit", "--name", "dead", "kill -9 $PPID")
 	mw(t, c, "cancel", submit(t, c, "cancelled", "sleep 60"))
 
-	// This task kills its guard once. Its second attempt runs on w1, marked as started.
+	// The first attempt of this task kills its guard process. The second attempt runs on w1, and
+	// its assignment is marked as "started".
 	marked := submit(t, c, "marked", "test $MW_ATTEMPT != 1 || kill -9 $PPID; "+blockingCommand)
 	await(t, "the mark", func() bool {
 		assignment, _ := try(t, c, "zk", "get", "/assign/"+onlyChild(t, c, "/assign")+"/"+marked)

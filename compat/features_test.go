@@ -16,8 +16,9 @@ const forever = "876000h"
 
 func TestQueueFeaturesResume(t *testing.T) { forEachRecording(t, releases[1:], testQueueFeatures) }
 
-// testQueueFeatures resumes a queue and its worker from their data directories. The queue has
-// arrays, idempotency keys, history, a schedule, a limit and dependencies, which a6edfd5 lacks.
+// testQueueFeatures resumes a queue and its worker from their data directories. The queue uses
+// features that release a6edfd5 lacks: arrays, idempotency keys, history, a schedule, a limit and
+// dependencies.
 func testQueueFeatures(t *testing.T, r recorded) {
 	if recording() {
 		recordQueueFeatures(t, r)
@@ -75,8 +76,8 @@ func testQueueFeatures(t *testing.T, r recorded) {
 
 const archivedCommand = "echo archived; echo 42 > $MW_RESULT"
 
-// recordQueueFeatures has the release use each feature that stores data, and records the data
-// directories of its server and its worker.
+// recordQueueFeatures runs the release's binary, uses each feature that stores data, and records
+// the data directories of the server and the worker.
 func recordQueueFeatures(t *testing.T, r recorded) {
 	dir := t.TempDir()
 	c := start(t, mwtest.Config{Binary: r.binary(t), Dir: dir, Via: withEnv(map[string][]string{
@@ -108,7 +109,8 @@ func recordQueueFeatures(t *testing.T, r recorded) {
 	submit(t, c, "dependent", "--after", array, "echo dependent")
 	await(t, "the first element", func() bool { return strings.Contains(mw(t, c, "status", "-o", "jsonl", array), `"done":1`) })
 
-	// No session may remain, because its expiry would change the tree while a test reads it.
+	// End every session, because a later session expiry would change the znode tree while a test
+	// reads it.
 	check(t, worker.Kill())
 	await(t, "the worker's removal", func() bool {
 		return mw(t, c, "zk", "ls", "/workers")+mw(t, c, "zk", "ls", "/assign") == "[]\n[]\n"

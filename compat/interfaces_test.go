@@ -38,7 +38,8 @@ var (
 
 	workerRoutes = []string{"/healthz", "/metrics", "/progress", "/output/task-0000000000/1/stdout"}
 
-	// webActions are posted to /page/do in this order, which leaves the queue's settings unchanged.
+	// webActions are posted to /page/do in this order. Together they leave the queue's settings
+	// unchanged, because each pause or drain is undone by the next action.
 	webActions = []string{
 		`{"do":"drain","name":"worker"}`, `{"do":"undrain","name":"worker"}`,
 		`{"do":"pause queue","name":"batch"}`, `{"do":"resume queue","name":"batch"}`,
@@ -56,7 +57,8 @@ func testInterfaces(t *testing.T, r recorded) {
 	q := startSampleQueue(t, r.binary(t))
 	found := q.observe(t)
 	if recording() {
-		// Record only the names that stay, not those of a passing state.
+		// Observe twice and record only the names that appear both times, to leave out names from a
+		// transient state.
 		time.Sleep(3 * time.Second)
 		later := q.observe(t)
 		maps.DeleteFunc(found, func(name string, _ bool) bool { return !later[name] })
@@ -135,7 +137,8 @@ func (q sampleQueue) observe(t *testing.T) nameSet {
 	return found
 }
 
-// stateFields are the JSON fields of the command line whose values are recorded, because scripts compare them.
+// stateFields lists the fields in the CLI's JSON output for which the values are recorded too,
+// because scripts compare those values.
 var stateFields = []string{"state", "status", "outcome", "event", "exit"}
 
 // variableKeys matches the JSON paths that depend on the machine or on a random ID.
@@ -170,8 +173,9 @@ var (
 	metricLabel  = regexp.MustCompile(`(\w+)="`)
 )
 
-// addResponse adds a response's status code and media type, and its JSON fields or its metrics
-// with their label names. It reads only the first value of a stream.
+// addResponse adds an HTTP response's status code and media type to the set. It also adds the JSON
+// fields in the body, or the metrics and their label names. Of a streaming response, it reads only
+// the first value.
 func (s nameSet) addResponse(t *testing.T, source string, r *http.Response) {
 	defer r.Body.Close()
 	source += ":"

@@ -60,7 +60,8 @@ func testMixedRoles(t *testing.T, released string) {
 			same := start(t, mwtest.Config{Binary: programs[server]})
 			others := start(t, mwtest.Config{Binary: programs[other], Servers: same.Servers()})
 			for i, c := range []*mwtest.Cluster{same, others} {
-				// The only master has a worker of the other version, and clients of both.
+				// The master and the worker have different versions, and clients of both versions
+				// use them.
 				master := must(c.StartMaster("master"))(t)
 				elsewhere := []*mwtest.Cluster{others, same}[i]
 				worker := must(elsewhere.StartWorker("worker", 2))(t)
@@ -94,8 +95,8 @@ func useQueue(t *testing.T, c *mwtest.Cluster) {
 	}
 }
 
-// contend checks that one binary's lock excludes the other, and that the holder gets its
-// environment variables.
+// contend checks that "mw lock" of one version excludes "mw lock" of the other version, and that
+// the holder's command gets the lock's environment variables.
 func contend(t *testing.T, holder, other *mwtest.Cluster) {
 	t.Helper()
 	_, err := try(t, holder, "lock", "db", "--", other.Binary(), "lock", "db", "--nowait", "-E", "9", "--", "true")
@@ -130,8 +131,8 @@ func testMixedMasterFailover(t *testing.T, released string) {
 	awaitDone(t, upgraded, ids)
 }
 
-// testMixedWorkerLoss kills a worker whose master has the other version. The worker's task must
-// run again on another worker.
+// testMixedWorkerLoss kills a worker whose version differs from the master's. The worker's task
+// must run again on another worker.
 func testMixedWorkerLoss(t *testing.T, released string) {
 	t.Parallel()
 	for _, masterIsOld := range []bool{true, false} {
@@ -224,9 +225,9 @@ func testRollingUpgrade(t *testing.T, released string) {
 	awaitDone(t, clients[1], ids)
 }
 
-// A master of a6edfd5 would ignore a task's required capabilities, so the client must refuse to
-// submit such a task to it. A task that only names a queue may run on a worker of a6edfd5, which
-// serves all queues.
+// A master of release a6edfd5 would ignore a task's required capabilities, so the client must
+// refuse to submit such a task to that master. A task whose only new feature is a named queue may
+// run on a worker of a6edfd5, which serves all queues.
 func TestInteropClientChecksMasterCapabilities(t *testing.T) {
 	requireInterop(t)
 	t.Parallel()
@@ -264,12 +265,14 @@ func TestInteropClientChecksMasterCapabilities(t *testing.T) {
 	}
 }
 
-// install atomically replaces the binary at a path, which may be running, with a copy of program.
+// install atomically replaces the binary at the given path with a copy of the given program. The
+// old binary may be running.
 func install(t *testing.T, program, at string) {
 	t.Helper()
 	content := must(os.ReadFile(program))(t)
-	// A process that another test forks would hold the file open until its exec, and running the
-	// file would fail with "text file busy": https://go.dev/issue/22315.
+	// Block forks while the file is open for writing. A child that another test forks would inherit
+	// the open file until its exec, and running the file would then fail with "text file busy":
+	// https://go.dev/issue/22315.
 	syscall.ForkLock.RLock()
 	err := os.WriteFile(at+".new", content, 0o755)
 	syscall.ForkLock.RUnlock()

@@ -15,8 +15,9 @@ import (
 
 func TestServerMonitoringIsKept(t *testing.T) { forEachRecording(t, releases, testServerMonitoring) }
 
-// testServerMonitoring queries a server as a monitoring system would. The server must still have
-// the release's metrics, lines of four-letter words, and fields of AdminServer commands.
+// testServerMonitoring queries a server as a monitoring system would. The server must still provide
+// everything that the release did: the metrics, the lines in replies to four-letter words, and the
+// fields in replies to AdminServer commands.
 func testServerMonitoring(t *testing.T, r recorded) {
 	admin, metrics := must(mwtest.HoldAddress())(t), must(mwtest.HoldAddress())(t)
 	defer admin.Release()

@@ -10,8 +10,8 @@ import (
 	"github.com/mwqueue/mw/compat"
 )
 
-// TestExternalModuleWorks runs the tests of the module in the directory program against the
-// working tree. With -record it runs them against the release, to prove that they pass there.
+// TestExternalModuleWorks runs the tests of the separate module in compat/program against the
+// working tree. With -record, it runs them against the release, to prove that they pass there.
 func TestExternalModuleWorks(t *testing.T) {
 	t.Parallel()
 	run := exec.Command("go", "test", "-count=1", "./...")

@@ -26,7 +26,7 @@ var record = flag.String("record", "", "run the release `COMMIT` and write its r
 // recording reports whether the tests write testdata instead of checking against it.
 func recording() bool { return *record != "" }
 
-// A recorded is the name of a release, whose recordings are in testdata.
+// A recorded value is the name of a release whose recordings are in testdata.
 type recorded string
 
 // forEachRecording runs a test in parallel for each of the releases. With -record, it runs the
@@ -65,8 +65,9 @@ func (r recorded) write(t *testing.T, name, text string) {
 	check(t, os.WriteFile(r.path(name), []byte(text), 0o644))
 }
 
-// TestRecordCommandLines has the release list its commands, flags and environment variables. The
-// same test of cmd/mw that writes the list also checks the working tree against it.
+// TestRecordCommandLines records the release's commands, flags and environment variables. It does
+// so by running TestReleasedCommandLinesAreAccepted in cmd/mw, which is also the test that checks
+// the working tree against the recording.
 func TestRecordCommandLines(t *testing.T) {
 	if !recording() {
 		t.Skip("runs only with -record")
@@ -129,7 +130,8 @@ func (r recorded) resume(t *testing.T, name string, cfg mwtest.Config) *mwtest.C
 	return start(t, cfg)
 }
 
-// compare fails the test if got differs from a recording. With -record, it writes the recording.
+// compare fails the test if the "got" text differs from the named recording. With -record, it
+// writes the recording instead.
 func (r recorded) compare(t *testing.T, name, got string) {
 	t.Helper()
 	if recording() {
@@ -163,8 +165,8 @@ func (r recorded) compareJSON(t *testing.T, name, got string) {
 	}
 }
 
-// firstDifference describes the first part of the JSON value want that got lacks. It returns ""
-// if got includes all of want.
+// firstDifference compares two JSON values. It describes the first part of the "want" value that is
+// missing from the "got" value, or returns "" if nothing is missing.
 func firstDifference(want, got any) string {
 	switch want := want.(type) {
 	case map[string]any:
@@ -201,8 +203,8 @@ type nameSet map[string]bool
 
 func (s nameSet) add(words ...any) { s[strings.TrimSpace(fmt.Sprintln(words...))] = true }
 
-// missingNames returns the lines of a recording that are not in got. With -record, it writes the
-// recording.
+// missingNames returns the lines of a recording that are missing from the given set. With -record,
+// it writes the recording instead.
 func (r recorded) missingNames(t *testing.T, name string, got nameSet) []string {
 	t.Helper()
 	if recording() {

@@ -88,8 +88,9 @@ func testMemberData(t *testing.T, r recorded) {
 	c := start(t, mwtest.Config{Binary: program, Dir: dir})
 	got := dumpTree(t, c.Servers())
 	if r == compat.Released && !recording() {
-		// A backup by a6edfd5 lacks the last write, the ephemeral /guest. A current backup has
-		// it, and the restore deletes it, so the root's Stat counts two more changes.
+		// A backup made by release a6edfd5 lacks the last write, which created the ephemeral znode
+		// /guest. A backup made by the working tree includes /guest, and the restore deletes it.
+		// The root's Stat therefore counts two more child changes.
 		const root = "Cversion:%d Aversion:0 EphemeralOwner:0 DataLength:0 NumChildren:9 Pzxid:%d}"
 		got = strings.Replace(got, fmt.Sprintf(root, 9, 0x1_0001_0000_0001), fmt.Sprintf(root, 7, 0x1_0000_001d), 1)
 		mustHaveGuest(t, dir+"/backup")

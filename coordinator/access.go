@@ -14,7 +14,7 @@ import (
 	"github.com/mwqueue/mw/task"
 )
 
-// An accessTable holds the ACLs that follow from the queue's /access znode. It is immutable.
+// An accessTable holds the ACLs that are derived from the queue's /access znode. It is immutable.
 type accessTable struct {
 	ids  task.Identities
 	acls map[task.Access][]zk.ACL // nil if /access does not exist, which permits everything
@@ -72,7 +72,7 @@ var worldACL = zk.WorldACL(zk.PermAll)
 type DeniedError struct {
 	Path  string    // the znode whose ACL denied the operation
 	Role  task.Role // the session's role, from [Config]
-	Least task.Role // the lowest role that is permitted; 0 means servers only
+	Least task.Role // the lowest permitted role; 0 if only servers are permitted
 }
 
 func (e *DeniedError) Error() string {
@@ -132,7 +132,9 @@ func newACLPolicy(role task.Role) *aclPolicy {
 // in this package uses it. Callers must not modify the result.
 func (p *aclPolicy) forCreate(path string) ([]zk.ACL, error) {
 	a := p.table.Load()
-	if a.unreadable { // without the identities, the new znode would be open to everyone
+	// The session cannot read the identities in /access. Refuse to create the znode, which would
+	// otherwise be open to everyone.
+	if a.unreadable {
 		parent := parentOf(path)
 		return nil, &DeniedError{Path: parent, Role: p.role, Least: task.AccessOf(parent).Create}
 	}
@@ -142,8 +144,8 @@ func (p *aclPolicy) forCreate(path string) ([]zk.ACL, error) {
 	return a.acl(task.AccessOf(path)), nil
 }
 
-// explain converts an ErrNoAuth into a DeniedError if the queue enforces roles. path is the znode
-// whose ACL denied the operation. Other errors are returned unchanged.
+// explain converts an ErrNoAuth into a DeniedError if the queue enforces roles. The path parameter
+// is the znode whose ACL denied the operation. Other errors are returned unchanged.
 func (p *aclPolicy) explain(err error, path string, needs func(task.Access) task.Role) error {
 	if a := p.table.Load(); a.acls == nil && !a.unreadable || !errors.Is(err, ErrNoAuth) {
 		return err
@@ -161,7 +163,7 @@ type accessManager struct {
 	writer *writer
 	acls   *aclPolicy
 
-	identities task.Identities // for a new queue; nil leaves the queue open
+	identities task.Identities // identities to set up in a new queue; nil means no access control
 }
 
 // reload reads /access and updates the policy.
@@ -251,7 +253,7 @@ func (m *accessManager) ensure(ctx context.Context) error {
 	if _, exists, err := m.reader.exists(ctx, task.TasksPath); err != nil {
 		return err
 	} else if exists {
-		return m.reload(ctx) // the queue may have been created after this session opened
+		return m.reload(ctx) // The queue exists, but may have been created after this session first read /access.
 	}
 	if m.reader.root != "" {
 		if err := m.writer.ensure(ctx, "/"); err != nil {
@@ -269,9 +271,9 @@ func (m *accessManager) ensure(ctx context.Context) error {
 	return m.reload(ctx) // another client may have created /access first
 }
 
-// restrictRoot sets the ACL of the queue's root if the root is still open to everyone. The client
-// that created the tree may have exited before this step. Without a chroot, the root stays open if
-// other programs have znodes there.
+// restrictRoot sets the ACL of the queue's root if the root is still open to everyone. That can
+// happen if the client that created the queue's znodes exited before restricting the root. Without
+// a chroot, the root stays open if other programs have znodes there.
 func (m *accessManager) restrictRoot(ctx context.Context) error {
 	open, err := m.openToAll(ctx, "/")
 	if err != nil || !open {
@@ -294,7 +296,9 @@ func (m *accessManager) restrictRoot(ctx context.Context) error {
 	}
 	_, err = libWrite(ctx, m.tr, func(conn *zk.Conn) (*zk.Stat, error) { return conn.SetACL(m.reader.root.abs("/"), acl, AnyVersion) })
 	if errors.Is(err, ErrNoAuth) || m.tr.life.mayRetry(ctx, err) {
-		err = nil // another client set the ACL first, or the next EnsureTree will set it
+		// Either another client restricted the root first, or the outcome is unknown and the next
+		// EnsureTree tries again.
+		err = nil
 	}
 	if err != nil {
 		return fmt.Errorf("set the ACL of /: %w", err)
@@ -306,7 +310,7 @@ const (
 	// accessPollInterval is how often /access is read if the server refuses to set a watch on it.
 	accessPollInterval = time.Minute
 
-	// accessRetryInterval is how often /access is read while the session may not read it. A new
-	// password can take effect at any reconnect.
+	// accessRetryInterval is how often the session retries reading /access while it lacks
+	// permission. Permission can come at any time, because a reconnect may present a new password.
 	accessRetryInterval = time.Second
 )

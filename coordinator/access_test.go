@@ -80,8 +80,8 @@ func inMemory(t *testing.T) Config {
 	return Config{Dial: zktest.NewServer(t, zktest.InMemory).Dial, SessionTimeout: 10 * time.Second}
 }
 
-// A session restricts the znodes that it creates, even if another session created the queue after
-// it connected.
+// A session restricts the znodes that it creates, even if the queue did not exist when the session
+// connected and another session created it later.
 func TestConcurrentSetupRestrictsNewZnodes(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		cfg := inMemory(t)
@@ -111,8 +111,8 @@ func (c hookedConn) Write(b []byte) (int, error) {
 	return c.Conn.Write(b)
 }
 
-// A master creates the tree and restricts its root concurrently. The test runs the master before
-// each of the worker's requests in turn.
+// A master creates the queue's znodes and restricts the root while a worker is doing its own setup.
+// Each iteration runs the master's setup just before a different request of the worker.
 func TestWorkerSetupRacesWithMasterSetup(t *testing.T) {
 	for at, reached := int32(1), true; reached; at++ {
 		synctest.Test(t, func(t *testing.T) {
@@ -193,7 +193,7 @@ func TestSessionsFollowAccess(t *testing.T) {
 			t.Fatal(err)
 		}
 		client, server := connectAs(t, task.RoleClient, cfg), connectAs(t, task.RoleServer, cfg)
-		if err := server.EnsureTree(t.Context()); err != nil { // does not restrict an existing queue
+		if err := server.EnsureTree(t.Context()); err != nil { // EnsureTree does not restrict a queue that already exists.
 			t.Fatal(err)
 		}
 		const everybody = "anyone"
@@ -319,7 +319,7 @@ func TestLatePasswordStillRestrictsNewZnodes(t *testing.T) {
 	})
 }
 
-// The tree has only the top-level znodes of release a6edfd5, and the session may not add more.
+// The queue has only the top-level znodes of release a6edfd5, and the session may not add more.
 func TestEnsureTreeSkipsForbiddenOptionalRoots(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		cfg := inMemory(t)

@@ -22,9 +22,9 @@ func (s *Session) AwaitExists(ctx context.Context, path string) error {
 	return s.awaits.watchUntilExists(ctx, path)
 }
 
-// AwaitThenRead blocks until the znode of the first read exists, and then performs all reads like
-// [Session.ReadEach]. mw's own server sends the results without a further round trip. If ctx or the
-// session ends first, the error wraps the cause.
+// AwaitThenRead blocks until the znode that reads[0] refers to exists, and then performs all reads
+// like [Session.ReadEach]. mw's own server sends the results without a further round trip. If ctx
+// or the session ends first, the error wraps the cause.
 func (s *Session) AwaitThenRead(ctx context.Context, reads ...Read) ([]Got, error) {
 	if len(reads) == 0 {
 		return nil, errors.New("await: nothing to read")
@@ -67,8 +67,9 @@ func (s *Session) AwaitGone(ctx context.Context, path string) error {
 	return fmt.Errorf("await %s: %w", path, s.life.cause(ctx))
 }
 
-// An awaiter waits for changes of znodes. It prefers awaits, a protocol extension of mw's server in which reads wait on
-// the server until a condition holds. It falls back to watches.
+// An awaiter waits for znodes to change. It prefers to use an "await", which is a protocol
+// extension of mw's server: the server holds a batch of reads until a condition is true, and then
+// replies. With other servers, the awaiter falls back to watches.
 type awaiter struct {
 	tr     *transport
 	reader *reader
@@ -77,9 +78,10 @@ type awaiter struct {
 	disabledAt atomic.Pointer[time.Time] // when disable was last called; nil if never
 }
 
-// start sends reads that wait on the server until a condition holds for a znode; see
-// [zkconn.NewAwait]. The caller must eventually call finish on the result. start returns nil if the
-// server does not support awaits or has no room for more, or if ctx or the session has ended.
+// start sends an await: reads that the server holds until a condition is true for a znode; see
+// [zkconn.NewAwait]. The caller must eventually call the result's finish method. The result is nil
+// if the server does not support awaits or has reached its limit for them, or if ctx or the session
+// has ended.
 func (aw *awaiter) start(ctx context.Context, until zkconn.Condition, path string, zxid int64, reads []Read) *pendingAwait {
 	if full := aw.disabledAt.Load(); full != nil && time.Since(*full) < resyncInterval {
 		return nil
@@ -92,7 +94,7 @@ func (aw *awaiter) start(ctx context.Context, until zkconn.Condition, path strin
 	for aw.tr.admit(ctx) == nil {
 		keeps, ok := aw.tr.dialer.KeepsAwaits(ctx)
 		sent := keeps && aw.tr.dialer.Send(call)
-		<-aw.tr.inFlight // a pending await does not count as in flight
+		<-aw.tr.inFlight // Release the slot, because a pending await does not count as a request in flight.
 		switch {
 		case sent:
 			return &pendingAwait{owner: aw, call: call, reads: reads}
@@ -104,12 +106,14 @@ func (aw *awaiter) start(ctx context.Context, until zkconn.Condition, path strin
 	return nil
 }
 
-// disable switches to watches for one minute. Callers use it when the server replies to an await
-// whose condition is false, which means that the server has no room for more awaits.
+// disable makes the awaiter use watches instead of awaits for one minute. Callers use it when the
+// server replies to an await although the condition is false, which means that the server has
+// reached its limit for awaits.
 func (aw *awaiter) disable() { aw.disabledAt.Store(new(time.Now())) }
 
-// readWhenExists asks the server to perform reads as soon as the znode of the first read exists. It
-// returns nil if the caller must fall back to a watch, or if ctx or the session has ended.
+// readWhenExists asks the server to perform the given reads as soon as the znode that reads[0]
+// refers to exists. It returns nil if the caller must fall back to a watch, or if ctx or the
+// session has ended.
 func (aw *awaiter) readWhenExists(ctx context.Context, reads []Read) []Got {
 	for {
 		p := aw.start(ctx, zkconn.UntilExists, reads[0].path, 0, reads)
@@ -149,7 +153,9 @@ func (aw *awaiter) watchUntilExists(ctx context.Context, path string) error {
 			_ = pause.Wait(ctx)
 			continue
 		case got.Err == nil:
-			if got.watch != nil { // the znode may never change, and thousands of such watches would accumulate
+			// The znode exists, so remove the watch. It might never fire, and thousands of such
+			// watches would accumulate.
+			if got.watch != nil {
 				aw.reader.unwatch(path)
 			}
 			return nil
@@ -192,9 +198,9 @@ func (p *pendingAwait) done() <-chan struct{} {
 	return p.call.Done()
 }
 
-// finish returns the results of the reads, or cancels the await if it is still pending. lost is
-// true if the await was cancelled or the connection was lost. A nil result with lost false means
-// that the server rejected the await; awaits are then disabled for a while.
+// finish returns the results of the reads, or cancels the await if it is still pending. The lost
+// result is true if the await was cancelled or the connection was lost. If the results are nil and
+// lost is false, the server rejected the await, and awaits are disabled for a while.
 func (p *pendingAwait) finish() (all []Got, lost bool) {
 	if p == nil {
 		return nil, true

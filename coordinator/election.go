@@ -10,14 +10,14 @@ import (
 	"github.com/mwqueue/mw/task"
 )
 
-// Term is one period of leadership. A term begins with a multi that creates the ephemeral /master
-// and writes /assign. The resulting data version of /assign is the term's number and its fencing
-// token. Every write of the master checks that version, so a deposed master cannot write, even
-// before it notices the takeover.
+// Term is one period of a master's leadership. A term begins with a multi that creates the
+// ephemeral /master and writes /assign. The resulting data version of /assign is the term's number
+// and its fencing token. Every write of the master checks that version, so a deposed master cannot
+// write, even before it notices the takeover.
 //
-// The version of /master would not work as a fence, because a recreated znode restarts at version
-// 0. The same is true of /assign if it is deleted manually, so the term also ends when /assign is
-// deleted or written.
+// The version of /master would not work as a fencing token, because a recreated znode restarts at
+// version 0. The version of /assign restarts too if that znode is deleted manually. The term
+// therefore also ends when /assign is deleted or written.
 type Term struct {
 	s      *Session
 	number int32
@@ -38,9 +38,9 @@ func (s *Session) Campaign(ctx context.Context, addr string) (*Term, error) {
 	return s.CampaignAs(ctx, task.Term{Master: addr})
 }
 
-// CampaignAs is like [Session.Campaign], but also publishes the master's capabilities. It adds the
-// session ID and the capabilities of earlier masters to record, and stores the result in /assign.
-// record.Master is stored in /master.
+// CampaignAs is like [Session.Campaign], but also publishes the master's capabilities, which the
+// record parameter lists. CampaignAs adds the session ID and the capabilities of earlier masters to
+// the record, and stores the result in /assign. It stores record.Master in /master.
 func (s *Session) CampaignAs(ctx context.Context, record task.Term) (*Term, error) {
 	if err := s.EnsureTree(ctx); err != nil {
 		return nil, fmt.Errorf("campaign: %w", err)
@@ -59,7 +59,8 @@ func (s *Session) CampaignAs(ctx context.Context, record task.Term) (*Term, erro
 	return nil, fmt.Errorf("campaign: %w", s.life.cause(ctx))
 }
 
-// newTerm returns the term whose first multi left /assign with the given Stat.
+// newTerm returns a term that has just begun. The assign parameter is the Stat of /assign after the
+// multi that began the term.
 func newTerm(s *Session, assign Stat, record task.Term) *Term {
 	t := &Term{s: s, number: assign.Version, zxid: assign.Mzxid, began: assign.Mtime, record: record}
 	t.ctx, t.cancel = context.WithCancelCause(context.Background())
@@ -71,8 +72,8 @@ func newTerm(s *Session, assign Stat, record task.Term) *Term {
 	return t
 }
 
-// watchMaster ends the term when its /master is deleted or replaced. newTerm starts it, and it
-// returns when the term ends.
+// watchMaster ends the term when the term's /master znode is deleted or replaced. It runs in a
+// goroutine that newTerm starts, and returns when the term ends.
 func (t *Term) watchMaster() {
 	for master := range t.s.FollowData(t.ctx, task.MasterPath) {
 		if !master.Exists || master.Stat.Czxid != t.zxid {
@@ -81,10 +82,10 @@ func (t *Term) watchMaster() {
 	}
 }
 
-// watchAssign ends the term when /assign is deleted or written. A recreated /assign restarts at
-// version 0 and could reach the term's number again. An overwritten /assign fails the fence of
-// every write, and has lost the master's capabilities. newTerm starts watchAssign, and it returns
-// when the term ends.
+// watchAssign ends the term when /assign is deleted or written. If /assign is recreated, it
+// restarts at version 0 and could reach the term's number again. If /assign is overwritten, the
+// master's capabilities are lost, and every write of the term fails its version check. watchAssign
+// runs in a goroutine that newTerm starts, and returns when the term ends.
 func (t *Term) watchAssign() {
 	for assign := range t.s.FollowData(t.ctx, task.AssignPath) {
 		if !assign.Exists || assign.Stat.Mzxid != t.zxid {
@@ -101,8 +102,9 @@ var (
 
 func (t *Term) end(reason error) { t.cancel(fmt.Errorf("%w: %w", ErrTermEnded, reason)) }
 
-// Number returns the version of /assign that fences the term's writes. It increases with each term,
-// unless it overflows after 2³¹ terms or /assign is deleted.
+// Number returns the term's fencing token, which is the version of /assign that the term's writes
+// check. The number increases with each term, unless it overflows after 2³¹ terms or /assign is
+// deleted.
 func (t *Term) Number() int32 { return t.number }
 
 // Began returns when the term began, by the service's clock.
@@ -116,8 +118,8 @@ func (t *Term) Record() task.Term { return t.record }
 func (t *Term) Context() context.Context { return t.ctx }
 
 // Multi is like [Session.Multi], but is fenced by the term. If the term has ended, Multi writes
-// nothing, cancels the term's context and returns [ErrTermEnded]. The Index of a [MultiError]
-// refers to ops.
+// nothing, cancels the term's context and returns [ErrTermEnded]. The Index of a [MultiError] is a
+// position in ops, and does not count the fencing check.
 func (t *Term) Multi(ctx context.Context, ops ...Op) ([]OpResult, error) {
 	done, err := t.multi(ctx, ops)
 	return done.results(), err
@@ -157,8 +159,8 @@ func (t *Term) Write(ctx context.Context, ops ...Op) error {
 	})
 }
 
-// Resign ends the term and deletes /master, so that a standby takes over immediately. It leaves the
-// /master of another term in place.
+// Resign ends the term and deletes /master, so that a standby takes over immediately. If /master
+// belongs to another term, it is not deleted.
 func (t *Term) Resign(ctx context.Context) error {
 	t.end(errResigned)
 	if err := t.deleteMaster(ctx); err != nil {
@@ -191,11 +193,11 @@ func (t *Term) deleteMaster(ctx context.Context) error {
 }
 
 // DeposeDead forces a takeover when the active master is known to be dead, instead of waiting for
-// its session to expire. The session must be campaigning with the same record, and
-// [Session.CampaignAs] returns the new term. If the deposed master is alive after all, its term
-// ends.
+// that master's session to expire. The caller must concurrently run [Session.CampaignAs] on this
+// session with the same record, and that call returns the new term. If the deposed master is alive
+// after all, its term ends.
 //
-// The callback dead receives the record of the active master's term. It must return nil only when
+// The "dead" callback receives the record of the active master's term. It must return nil only when
 // that master is certainly dead, and must return an error once its context ends. It is not called
 // for masters that write no term record.
 //
@@ -242,8 +244,9 @@ func (c candidate) deposeIfDead(ctx context.Context, zxid int64, dead func(conte
 	}
 }
 
-// depose replaces the /master of the given term with a /master that this session owns. It retries
-// after unknown outcomes, and does nothing if the term has already ended.
+// depose takes over from the master of the given term, by replacing its /master znode with one that
+// this session owns. It retries after unknown outcomes, and does nothing if the term has already
+// ended.
 func (c candidate) depose(ctx context.Context, record task.Term, number int32) error {
 	ops := append([]Op{DeleteOp(task.MasterPath, AnyVersion)}, termOps(record, number)...)
 	for {
@@ -270,7 +273,7 @@ func (c candidate) tryLead(ctx context.Context, master Data) (*Term, error) {
 		term, err := c.begin(ctx)
 		switch {
 		case errors.Is(err, ErrNodeExists):
-			return nil, nil // another candidate won; CampaignAs will receive its /master
+			return nil, nil // Another candidate won. The watch in CampaignAs will report the winner's /master.
 		case errors.Is(err, ErrBadVersion): // /assign changed after it was read
 			continue
 		case errors.Is(err, ErrNoNode): // /assign was deleted
@@ -281,8 +284,9 @@ func (c candidate) tryLead(ctx context.Context, master Data) (*Term, error) {
 		case !c.s.life.mayRetry(ctx, err):
 			return term, err
 		}
-		// The outcome is unknown, so check which session owns /master. If the multi is executed
-		// only after this check, CampaignAs will receive a /master that this session owns.
+		// The outcome is unknown, so check which session owns /master. If the server executes the
+		// multi only after this check, the watch in CampaignAs will report that this session owns
+		// /master.
 		if err := c.s.Sync(ctx, task.MasterPath); err != nil {
 			return nil, err
 		}
@@ -306,7 +310,7 @@ func (c candidate) begin(ctx context.Context) (*Term, error) {
 	return newTerm(c.s, results[1].Stat, record), nil
 }
 
-// recordAfter returns the candidate's record for the term that follows last.
+// recordAfter returns the candidate's record for a new term, given the record of the previous term.
 func (c candidate) recordAfter(last task.Term) task.Term {
 	record := c.record
 	record.Session = c.s.Name()
@@ -314,7 +318,8 @@ func (c candidate) recordAfter(last task.Term) task.Term {
 	return record
 }
 
-// adopt returns the term that this session began with a multi whose reply was lost.
+// adopt recovers a term that this session has already begun. It is needed when the reply to the
+// multi that began the term was lost.
 func (c candidate) adopt(ctx context.Context, master Stat) (*Term, error) {
 	data, assign, err := c.s.Get(ctx, task.AssignPath)
 	if err != nil && !errors.Is(err, ErrNoNode) {

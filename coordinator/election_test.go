@@ -133,7 +133,8 @@ func TestDeadMasterIsDeposedBeforeItsSessionEnds(t *testing.T) {
 }
 
 // awaitDeath runs DeposeDead on a standby, and returns once the callback has been called for the
-// active master. die makes the callback report the master as dead. stop ends DeposeDead.
+// active master. The returned die function makes the callback report the master as dead, and the
+// stop function ends DeposeDead.
 func awaitDeath(t *testing.T, s *coordinator.Session, record, active task.Term) (die, stop func()) {
 	t.Helper()
 	watching, cancel := context.WithCancel(t.Context())
@@ -186,8 +187,8 @@ func TestSilencedMasterLosesItsTerm(t *testing.T) {
 	})
 }
 
-// The connection breaks at various points, including before the reply to the multi that begins the
-// term. The candidate must always recover its term and the term's number.
+// The connection breaks at various points, including while the candidate waits for the reply to the
+// multi that begins the term. The candidate must always recover its term and the term's number.
 func TestElectionSurvivesLostReply(t *testing.T) {
 	v := newService(t)
 	two := v.connect(t)
@@ -273,8 +274,9 @@ func TestTermEndsWhenItsFenceIsDeleted(t *testing.T) {
 	}
 }
 
-// An idle master makes no write that would fail the fence. Until its term ends, clients cannot read
-// its capabilities.
+// The term must end as soon as /assign is overwritten. An idle master would not notice otherwise,
+// because it makes no write that could fail. Clients could not read the master's capabilities until
+// the next term.
 func TestTermEndsWhenItsFenceIsWritten(t *testing.T) {
 	v := newService(t)
 	one, two := v.connect(t), v.connect(t)
@@ -291,8 +293,8 @@ func TestTermEndsWhenItsFenceIsWritten(t *testing.T) {
 	}
 }
 
-// /assign lists the capabilities of the active master for clients, and the capabilities of earlier
-// masters for the next master.
+// /assign lists the active master's capabilities, which clients read, and the capabilities of
+// earlier masters, which the next master reads.
 func TestTermRecordsCapabilities(t *testing.T) {
 	v := newService(t)
 	one, two := v.connect(t), v.connect(t)

@@ -37,7 +37,7 @@ var (
 )
 
 // IsOutdated reports whether a write failed because it conflicts with the current state of the
-// tree. The caller can read the tree again and retry.
+// znodes. The caller can read the znodes again and retry.
 func IsOutdated(err error) bool {
 	return errors.Is(err, ErrNoNode) || errors.Is(err, ErrNodeExists) || errors.Is(err, ErrBadVersion) || errors.Is(err, ErrNotEmpty)
 }
@@ -77,8 +77,10 @@ const (
 	notExecuted                      // the request was not sent
 	retryLater                       // temporarily rejected; a retry may succeed
 	outcomeUnknown                   // the request was sent, but the reply was lost
-	malformed                        // the reply is inconclusive: an unknown outcome for a write, final for a read
-	sessionEnded                     // not executed, because the session has expired or moved
+	// malformed means that the reply is inconclusive. A write then has an unknown outcome, and a
+	// read fails without a retry.
+	malformed
+	sessionEnded // not executed, because the session has expired or moved
 )
 
 // final reports whether a read that ended with this class must not be retried.
@@ -171,9 +173,10 @@ func parseUnknownCode(err error) (int, bool) {
 	return code, err == nil
 }
 
-// isAmbiguous reports whether a protocol code leaves the outcome unknown. That is true for system
-// error, runtime and data inconsistency, connection loss and request timeout. Other codes, such as
-// unimplemented or quota exceeded, are definite rejections.
+// isAmbiguous reports whether a protocol code leaves the outcome unknown. That is true for the
+// codes "system error", "runtime inconsistency", "data inconsistency", "connection loss" and
+// "request timeout". Other codes, such as "unimplemented" or "quota exceeded", are definite
+// rejections.
 func isAmbiguous(code int) bool {
 	switch code {
 	case -1, codeInconsistency, -3, -4, -122:
@@ -187,10 +190,11 @@ const (
 	// codeThrottled is how Apache ZooKeeper sheds load (3.6 and later).
 	codeThrottled = -127
 
-	// codeOperationTimeout is returned by mw's server for writes while its disk is full. Apache
-	// ZooKeeper servers never send it; their client uses it for a missing reply.
+	// codeOperationTimeout is what mw's server returns for writes while its disk is full. Apache
+	// ZooKeeper servers never send this code; only the Apache client uses it, for a missing reply.
 	codeOperationTimeout = -7
 )
 
-// codeInconsistency is the result of the operations that follow the failed operation in a multi.
+// codeInconsistency is the code that a failed multi reports for each operation after the one that
+// failed.
 const codeInconsistency = -2

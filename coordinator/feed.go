@@ -11,8 +11,8 @@ import (
 	"github.com/mwqueue/mw/internal/ctxtime"
 )
 
-// A feedSet holds the feeds of a session. Subscribers that follow the same path in the same way
-// share one feed, and therefore one watch.
+// A feedSet holds the feeds of a session. Subscribers that follow the same path with the same kind
+// of read share one feed, and therefore one watch.
 type feedSet struct {
 	tr     *transport
 	reader *reader
@@ -61,8 +61,8 @@ type source[T any] struct {
 	// exists reports whether the znode exists in the given state.
 	exists func(T) bool
 
-	// cost returns an upper bound for the cost of reading the given state. It caps the measured
-	// duration.
+	// cost returns an upper bound for the time that reading the given state should take. A read's
+	// measured duration is capped at this bound.
 	cost func(T) time.Duration
 
 	// debounce, if not nil, is called after a change and delays the next read until it returns.
@@ -86,7 +86,8 @@ func follow[T any](ctx context.Context, set *feedSet, src source[T]) <-chan T {
 }
 
 // subscribe adds a subscriber to the source's feed, and starts the feed if necessary. It returns
-// false if the feed has ended with the session; the caller must then close out.
+// false if the feed has ended because the session has ended. The caller must then close the out
+// channel.
 func subscribe[T any](ctx context.Context, set *feedSet, src source[T], out chan T) bool {
 	set.mu.Lock()
 	defer set.mu.Unlock()
@@ -149,7 +150,7 @@ func unsubscribe[T any](set *feedSet, f *feed[T], sub *subscriber[T]) {
 func (f *feed[T]) run(ctx context.Context, set *feedSet) {
 	defer f.close()
 	var pause Backoff
-	missing := watchCreation // until the znode has been seen
+	missing := watchCreation // This policy applies until the znode has been seen for the first time.
 	for {
 		refreshed := set.tr.conns.refreshed()
 		_, connection := set.tr.conns.current()
@@ -168,7 +169,7 @@ func (f *feed[T]) run(ctx context.Context, set *feedSet) {
 		pause = Backoff{}
 		cost := min(time.Since(began), f.cost(state))
 		if _, now := set.tr.conns.current(); now != connection {
-			cost = 0 // the time was mostly spent reconnecting
+			cost = 0 // The read spent most of its time reconnecting, so its duration is meaningless.
 		}
 		f.publish(state, number)
 		gone := !f.exists(state)
@@ -191,8 +192,8 @@ func (f *feed[T]) run(ctx context.Context, set *feedSet) {
 	}
 }
 
-// waitForChange blocks until the next read is due. A read that a watch triggers is delayed until
-// earliest. waitForChange returns false if ctx has ended.
+// waitForChange blocks until the next read is due. If a watch fires, the read is not due before the
+// time in the "earliest" parameter. waitForChange returns false if ctx has ended.
 func (f *feed[T]) waitForChange(ctx context.Context, set *feedSet, fired, refreshed <-chan struct{}, earliest time.Time) bool {
 	resync, stop := set.resync.start(fired != nil)
 	defer stop()
@@ -211,9 +212,9 @@ func (f *feed[T]) waitForChange(ctx context.Context, set *feedSet, fired, refres
 	return true
 }
 
-// pollDeleted briefly polls for a deleted znode before the feed watches for its creation. Most
-// subscribers leave once their znode is deleted, and the watch would leak. pollDeleted returns
-// false if ctx has ended.
+// pollDeleted briefly polls for the recreation of a deleted znode, before the feed sets a creation
+// watch. Most subscribers leave once their znode is deleted, so a watch that was set immediately
+// would leak. pollDeleted returns false if ctx has ended.
 func (f *feed[T]) pollDeleted(ctx context.Context, set *feedSet, refreshed <-chan struct{}) bool {
 	end := time.NewTimer(deletedPollTime)
 	defer end.Stop()
@@ -308,8 +309,8 @@ func (sub *subscriber[T]) discard() {
 	}
 }
 
-// A pushSource lets a feed receive new states from the server through awaits. That saves the round
-// trip between a watch event and the next read.
+// A pushSource lets the server push new states to a feed, by means of awaits (see [awaiter]). That
+// saves the round trip between a watch event and the next read.
 type pushSource[T any] struct {
 	// await asks the server to read the path at the first change after the given state. It returns
 	// nil if awaits are unavailable.
@@ -318,17 +319,18 @@ type pushSource[T any] struct {
 	// newCount returns the number of new children whose data came with the state.
 	newCount func(T) int
 
-	// apply converts a pushed result into the next state. changed is false if the server replied
-	// although nothing had changed.
+	// apply converts a pushed result into the next state. The changed result is false if the server
+	// replied although nothing had changed.
 	apply func(before T, arrived Got) (now T, changed bool)
 
-	// merge returns the state to deliver to a receiver that has not consumed the state missed.
+	// merge combines a state that the receiver has not consumed yet (missed) with a newer state,
+	// and returns the state to deliver.
 	merge func(missed, state T) T
 }
 
 // receivePushes publishes the states that the server pushes after the given state. It sends the
-// first await no sooner than earliest. It returns true when an ordinary read is due, and false if
-// the feed must fall back to its watch.
+// first await no sooner than the time in the "earliest" parameter. It returns true when an ordinary
+// read is due, and false if the feed must fall back to its watch.
 func (f *feed[T]) receivePushes(ctx context.Context, set *feedSet, state T, refreshed <-chan struct{}, earliest time.Time) (due bool) {
 	resync, stop := set.resync.start(true)
 	defer stop()
@@ -351,7 +353,9 @@ func (f *feed[T]) receivePushes(ctx context.Context, set *feedSet, state T, refr
 		case <-ctx.Done():
 		}
 		all, _ := p.finish()
-		if !arrived || all == nil || all[0].Err != nil { // a new subscriber needs a read that starts after it subscribed
+		// Fall back to an ordinary read. In particular, a new subscriber needs a read that starts
+		// after it subscribed.
+		if !arrived || all == nil || all[0].Err != nil {
 			return true
 		}
 		changed := false
@@ -360,7 +364,7 @@ func (f *feed[T]) receivePushes(ctx context.Context, set *feedSet, state T, refr
 			return false
 		}
 		f.publish(state, number)
-		// A push has no request latency.
+		// Subtract baseReadCost, because a push has no request latency.
 		earliest = time.Now().Add(max(readInterval(f.cost(state)-baseReadCost), delayAfter(f.push.newCount(state))))
 	}
 }
@@ -376,7 +380,9 @@ func (aw *awaiter) childrenPushSource(path string) *pushSource[Children] {
 			return Children{Names: arrived.Names, Exists: true, Stat: arrived.Stat, Zxid: arrived.Zxid, Read: arrived.created}, arrived.Stat.Pzxid > before.Stat.Pzxid
 		},
 		merge: func(missed, now Children) Children {
-			// Otherwise a child may have been recreated with other data.
+			// Keep the data from the missed state only if the new state has the data of every child
+			// created since. Otherwise a child may have been recreated, and its old data would be
+			// wrong.
 			if len(missed.Read) > 0 && len(now.Read) == createdSince(missed.Stat, now.Stat) {
 				read := maps.Clone(missed.Read)
 				maps.Copy(read, now.Read)

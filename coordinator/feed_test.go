@@ -11,7 +11,7 @@ import (
 
 // A subscriber that arrives at the same moment as a push still receives a state.
 func TestSubscriberArrivingWithPushGetsState(t *testing.T) {
-	for range 8 { // select picks one of the two events at random
+	for range 8 { // Repeat, because the feed's select statement picks one of the two events at random.
 		synctest.Test(t, func(t *testing.T) {
 			cfg := inMemory(t)
 			s, err := Connect(t.Context(), cfg)

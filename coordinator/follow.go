@@ -19,9 +19,10 @@ type Children struct {
 	Exists bool
 	Stat   Stat // the parent znode's Stat; zero if it does not exist
 
-	// Zxid is the last write that the server had applied when it listed the children. The list
-	// reflects a write of this session if the Zxid of that write's [OpResult] is less than or equal
-	// to this Zxid.
+	// Zxid is the last write that the server had applied when it listed the children. To check
+	// whether the list includes one of this session's writes, compare this field with the Zxid of
+	// the write's [OpResult]. The write is included if its Zxid is less than or equal to this
+	// field.
 	Zxid int64
 
 	// Read holds the data of new children, by name. Only [Session.FollowChildrenAndRead] sets it.
@@ -46,9 +47,10 @@ func (s *Session) FollowChildren(ctx context.Context, path string) <-chan Childr
 	return follow(ctx, s.feeds, s.reader.childrenSource(path))
 }
 
-// FollowChildrenAtLeisure is a debounced [Session.FollowChildren]. After a change it calls gather,
-// and lists the znode only when gather returns. gather may block until its context ends. If several
-// callers follow one path with this method, they share the first caller's gather function.
+// FollowChildrenAtLeisure is a debounced [Session.FollowChildren]. After a change, it calls the
+// gather function, and lists the children only when that function returns. The function may block
+// until its context ends. If several callers follow one path with this method, they share the first
+// caller's gather function.
 func (s *Session) FollowChildrenAtLeisure(ctx context.Context, path string, gather func(context.Context)) <-chan Children {
 	src := s.reader.childrenSource(path)
 	src.key.debounced, src.debounce = true, gather
@@ -56,9 +58,10 @@ func (s *Session) FollowChildrenAtLeisure(ctx context.Context, path string, gath
 }
 
 // FollowChildrenAndRead is like [Session.FollowChildren], but prefetches the data of new children
-// into Children.Read if the server supports that. Prefetching is best effort: the first list, the
-// first list after a reconnect, and occasionally other lists lack data. Children that this session
-// creates or deletes may be reported only with the next change by another session.
+// into Children.Read if the server supports that. Prefetching is best effort: the data is missing
+// from the first list, from the first list after a reconnect, and occasionally from other lists. If
+// this session creates or deletes a child, the change may not be reported until another session
+// makes a change.
 func (s *Session) FollowChildrenAndRead(ctx context.Context, path string) <-chan Children {
 	src := s.reader.childrenSource(path)
 	src.key.op = zkconn.GetNewChildren
@@ -85,10 +88,12 @@ func (s *Session) FollowData(ctx context.Context, path string) <-chan Data {
 
 // These constants determine how often a followed path is read.
 const (
-	resyncInterval      = time.Minute          // between reads if no watch fires, ±50 %
-	pollInterval        = time.Second          // between reads if no watch could be set, ±50 %
-	pollSpacing         = 2 * time.Millisecond // minimum poll interval per polling feed
-	deletedPollTime     = time.Second          // how long a deleted znode is polled before a creation watch is set
+	resyncInterval = time.Minute // between reads if no watch fires, ±50 %
+	pollInterval   = time.Second // between reads if no watch could be set, ±50 %
+	// pollSpacing limits the total polling rate: with n polled paths, each path's interval is at
+	// least n times this value.
+	pollSpacing         = 2 * time.Millisecond
+	deletedPollTime     = time.Second // how long a deleted znode is polled before a creation watch is set
 	deletedPollInterval = 50 * time.Millisecond
 	maxReadInterval     = 2 * time.Second // upper bound for readInterval
 	costFactor          = 4               // a read that took d is repeated no sooner than 4d after its start
@@ -97,13 +102,15 @@ const (
 	// likely to follow, and a push of many costs little more than a push of one.
 	burstDelay = 2 * time.Millisecond
 
-	// baseReadCost and nameCost bound the cost of a read. A short list that takes longer was queued
-	// behind other requests, which is no reason to read it less often.
+	// baseReadCost, plus nameCost per child, is the upper bound for the cost of a read. If a short
+	// list takes longer than that, the read was queued behind other requests, which is no reason to
+	// read the list less often.
 	baseReadCost = time.Millisecond
 	nameCost     = 2 * time.Microsecond
 
-	// pushedNameCost replaces nameCost when the server pushes the list of a small directory. It is
-	// low because the resulting delay adds to a task's latency on an idle queue.
+	// pushedNameCost replaces nameCost when the server pushes the list of a small directory. The
+	// value is low because the cost delays the next read, and on an idle queue that delay adds to a
+	// task's latency.
 	pushedNameCost = nameCost / 10
 
 	// timerCost is the overhead of a timer. A read that costs no more than this is never delayed.
@@ -118,8 +125,8 @@ func delayAfter(created int) time.Duration {
 	return 0
 }
 
-// readInterval returns the minimum time between the start of a read with the given cost and the
-// next read.
+// readInterval returns the minimum time from the start of one read to the next read, given the cost
+// of the first read.
 func readInterval(cost time.Duration) time.Duration {
 	if cost <= timerCost {
 		return 0
@@ -149,6 +156,6 @@ func (p *resyncPacer) start(watched bool) (due <-chan time.Time, stop func()) {
 	}
 }
 
-// interval returns the time between periodic reads of a watched path. It is longer for session
-// timeouts of hours, which tests in virtual time use.
+// interval returns the time between periodic reads of a watched path. The interval is longer if the
+// session timeout is several hours, as it is in tests that run in virtual time.
 func (p *resyncPacer) interval() time.Duration { return max(resyncInterval, p.lease.timeout()/24) }

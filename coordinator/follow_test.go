@@ -101,8 +101,8 @@ func TestDebouncedFollowMergesChanges(t *testing.T) {
 	}
 }
 
-// The Czxid lets a program that caches children by name detect that the same names refer to new
-// znodes.
+// A recreated parent has a new Czxid. A program that caches children by name can thus detect that
+// the same names refer to new znodes.
 func TestRecreatedParentIsReported(t *testing.T) {
 	v := newService(t)
 	s, other := v.connect(t), v.connect(t)

@@ -92,7 +92,9 @@ func (f *memberFeed) run(ctx context.Context, out chan<- []Member) {
 	states := f.s.FollowChildren(ctx, f.path)
 	var latest, sent []Member
 	first := true
-	var to chan<- []Member // out while latest is unsent, otherwise nil
+	// The "to" channel equals out while the latest list is unsent. Otherwise it is nil, which
+	// disables the send below.
+	var to chan<- []Member
 	for {
 		select {
 		case state, ok := <-states:

@@ -9,14 +9,15 @@ import (
 	"github.com/mwqueue/mw/coordinator/zkconn"
 )
 
-// A sessionLease holds what the service has granted: the session's ID, its timeout, and the time until which the
-// session cannot expire. It is safe for concurrent use.
+// A sessionLease holds what the service has granted: the session's ID, its timeout, and the lease,
+// which is the earliest time at which the session can expire. It is safe for concurrent use.
 type sessionLease struct {
 	renewed chan struct{} // signalled by keepLease after each extension; see [Session.Renewed]
 
-	mu      sync.Mutex    // protects the fields below
-	session int64         // 0 before the first handshake
-	granted time.Duration // the session timeout; the requested timeout before the first handshake
+	mu      sync.Mutex // protects the fields below
+	session int64      // 0 before the first handshake
+	// granted is the session timeout. Until the first handshake, it holds the requested timeout.
+	granted time.Duration
 	until   time.Time
 }
 
@@ -65,11 +66,11 @@ func (l *sessionLease) name() string { return fmt.Sprintf("0x%x", uint64(l.id())
 // errNoAnswer is the reason for ending a session whose lease has expired.
 var errNoAnswer = errors.New("no answer from the service")
 
-// leaseDuration returns how long a session cannot expire after a successful probe was sent. The
-// leader counts the session timeout T from the last activity that was reported to it. An Apache
-// ZooKeeper follower reports activity only with its next ping, so the leader can lag by T/3 plus
-// one tick. That leaves 0.6 T. A follower of mw's server replies to a probe only after the leader
-// has registered the activity.
+// leaseDuration returns how long a session is guaranteed to live after a successful probe was sent.
+// The leader counts the session timeout T from the last activity that was reported to it. An Apache
+// ZooKeeper follower reports activity only with its next ping, so the leader's view can lag by T/3
+// plus one tick. Subtracting that lag leaves 0.6 T. A follower of mw's server has no such lag,
+// because it replies to a probe only after the leader has registered the activity.
 func leaseDuration(timeout time.Duration) time.Duration { return timeout * 6 / 10 }
 
 // A probeSchedule decides when to probe the service, when to leave an unresponsive server, and when
@@ -88,17 +89,17 @@ type probeSchedule struct {
 }
 
 // probeInterval is the maximum time between probes, so that an unresponsive server is detected
-// quickly even with a long session timeout. Timeouts of hours, which tests in virtual time use, get
-// only probesPerTimeout probes.
+// quickly even with a long session timeout. The exception is a timeout of several hours, as in
+// tests that run in virtual time. Such a session sends only probesPerTimeout probes per timeout.
 const (
 	probeInterval    = time.Second
 	probesPerTimeout = 200
 )
 
 // silenceLimit returns how long a server may leave a probe unanswered before the client reconnects.
-// With several servers the limit is short, because another server may respond. With one server it
-// is longer: reconnecting helps if the network has dropped the connection, but not if the server
-// has stalled.
+// With several servers the limit is short, because another server may respond. With a single server
+// the limit is longer, because reconnecting helps only if the network has dropped the connection,
+// and not if the server has stalled.
 func silenceLimit(servers int, timeout time.Duration) time.Duration {
 	if servers > 1 {
 		return min(timeout/4, 2*time.Second)
@@ -167,12 +168,15 @@ func (t *transport) keepLease(servers int) {
 		case <-t.life.ctx.Done():
 			return
 		case <-t.conns.reconnected:
-			if _, number := t.conns.current(); number != probeConn { // otherwise a probe has already been sent on the new connection
+			// Probe immediately, unless a probe has already been sent on the new connection.
+			if _, number := t.conns.current(); number != probeConn {
 				l.next = time.Now()
 			}
 		case <-timer.C:
 		case err := <-answers:
-			if now := time.Now(); !l.expired(now) { // after expiry, the service may have ended the session before the probe arrived
+			// Ignore a reply that arrives after the lease has expired, because the service may have
+			// ended the session by then.
+			if now := time.Now(); !l.expired(now) {
 				l.finish(now, err)
 				if err == nil {
 					t.lease.extend(l.until)
@@ -193,7 +197,7 @@ func (t *transport) keepLease(servers int) {
 			l.start(now)
 			t.life.spawn(func() { answers <- t.probe() })
 		default:
-			l.next = l.until // the next connection wakes the loop sooner
+			l.next = l.until // There is no connection, so sleep until the lease expires. A new connection wakes the loop sooner.
 		}
 		if l.shouldReconnect(now) {
 			t.dialer.Disconnect()

@@ -42,7 +42,8 @@ func TestProbeSchedule(t *testing.T) {
 	}
 }
 
-// Sessions are probed every second, except that a one-day timeout is probed only every few minutes.
+// A session sends a probe every second. A session with a one-day timeout sends one only every few
+// minutes.
 func TestProbesOfLongSessions(t *testing.T) {
 	for timeout, want := range map[time.Duration]time.Duration{LongTimeout: time.Second, 24 * time.Hour: 432 * time.Second} {
 		now := time.Now()
@@ -54,7 +55,8 @@ func TestProbesOfLongSessions(t *testing.T) {
 	}
 }
 
-// The loop always wakes up by the time the lease expires, and never without work to do.
+// The probe loop always wakes up by the time the lease expires, and never wakes up without work to
+// do.
 func TestProbeScheduleWakeups(t *testing.T) {
 	start := time.Now()
 	l := probeSchedule{timeout: 6 * time.Second, maxSilence: 1500 * time.Millisecond, until: start.Add(3600 * time.Millisecond), next: start}

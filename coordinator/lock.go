@@ -19,8 +19,9 @@ type LockRequest struct {
 	// deletes after it has been unused for a while.
 	Path string
 
-	// Shared requests a read lock. Any number of sessions can hold a shared lock, but not together
-	// with an exclusive holder. Only contenders that use this package recognize shared locks.
+	// Shared requests a read lock. Any number of sessions can hold a shared lock at the same time,
+	// but not while a session holds the lock exclusively. Only contenders that use this package
+	// recognize shared locks.
 	Shared bool
 
 	// NoWait makes the request fail with [ErrLockHeld] instead of waiting.
@@ -91,7 +92,8 @@ func (p *participant) awaitTurn(ctx context.Context, noWait bool) error {
 			return err
 		}
 		for _, name := range names {
-			// A duplicate from a lost reply would block the participant forever.
+			// A create whose reply was lost may have left a duplicate of the participant's znode.
+			// The duplicate would block the participant forever.
 			if name != p.name && strings.HasPrefix(name, p.prefix) {
 				if err := p.s.writer.remove(ctx, p.parent+"/"+name); err != nil {
 					return err
@@ -138,7 +140,7 @@ func (l *Lock) Fence() int64 { return l.p.zxid }
 
 // Multi is like [Session.Multi], but is fenced by the lock. If the lock has been lost, even without
 // the holder noticing, Multi writes nothing and returns [ErrLockLost]. The Index of a [MultiError]
-// refers to ops.
+// is a position in ops, and does not count the fencing check.
 func (l *Lock) Multi(ctx context.Context, ops ...Op) ([]OpResult, error) {
 	if err := checkMulti(ops); err != nil {
 		return nil, fmt.Errorf("multi: %w", err)
@@ -215,9 +217,10 @@ func contenders(names []string) []Contender {
 	return queue
 }
 
-// predecessor returns the nearest contender that name must wait for, or "" if there is none. queued
-// reports whether name is in the queue. A shared contender waits only for exclusive contenders.
-// Names that start with prefix belong to the caller and are ignored.
+// predecessor returns the nearest contender that the named contender must wait for, or "" if there
+// is none. The queued result reports whether the named contender is in the queue. A shared
+// contender waits only for exclusive contenders. Names with the given prefix belong to the caller
+// and are ignored.
 func predecessor(names []string, name, prefix string) (ahead string, queued bool) {
 	own, shared, ok := parseContender(name)
 	if !ok {
@@ -262,13 +265,14 @@ func parseContender(name string) (number int32, shared, ok bool) {
 	return int32(n), infix == readInfix, err == nil
 }
 
-// withdrawTimeout limits how long a caller that gives up waits for its znode to be deleted. The
-// deletion then continues in the background.
+// withdrawTimeout limits how long a caller waits for the deletion of its znode after it has given
+// up on a lock or group. After the timeout, the deletion continues in the background.
 const withdrawTimeout = time.Second
 
 // A participant is the session's entry in a lock queue or a group: an ephemeral sequential znode.
 // Its name consists of "_c_", 32 random hex digits, an infix and the sequence number. The unique
-// prefix identifies the znode if the reply to the create is lost. Curator calls this protection.
+// prefix identifies the znode if the reply to the create is lost. Apache Curator calls this
+// technique "protection".
 type participant struct {
 	s      *Session
 	parent string // path of the lock or group
@@ -280,13 +284,14 @@ type participant struct {
 	// until the session ends.
 	maybeDuplicate bool
 
-	// These fields are set by watch.
+	// These fields are set by the watch method.
 	zxid   int64           // zxid of the znode's creation
 	ctx    context.Context // cancelled when the znode is deleted or the session ends
 	cancel context.CancelCauseFunc
 }
 
-// newParticipant creates a participant's znode under parent. It calls create if parent is missing.
+// newParticipant creates a participant's znode under the parent path. If the parent znode is
+// missing, it calls the create function to create the parent.
 func newParticipant(ctx context.Context, s *Session, parent, infix string, data []byte, create func(context.Context, string) error) (*participant, error) {
 	p := &participant{s: s, parent: parent, prefix: "_c_" + strings.ReplaceAll(uuid.NewString(), "-", "") + infix}
 	for {
@@ -331,8 +336,8 @@ func (p *participant) find(ctx context.Context) ([]string, error) {
 	return slices.DeleteFunc(names, func(name string) bool { return !strings.HasPrefix(name, p.prefix) }), nil
 }
 
-// watch starts watching the participant's znode, and cancels p.ctx with the cause lost when the
-// znode is deleted. It returns lost if the znode is already gone.
+// watch starts watching the participant's znode. When the znode is deleted, p.ctx is cancelled,
+// with the "lost" error as the cause. If the znode is already gone, watch returns that error.
 func (p *participant) watch(ctx context.Context, lost error) error {
 	stat, exists, err := p.s.Exists(ctx, p.path())
 	if err != nil {

@@ -23,9 +23,10 @@ func TestMain(m *testing.M) {
 	goleak.VerifyTestMain(m)
 }
 
-// Session timeouts. Tests that wait for an expiry use virtual time, except for tests with child
-// processes, which use the shortest timeout that the server grants. That lease expires after a
-// stall of 0.6 s, which can happen on a loaded machine, so all other tests use the long timeout.
+// These are the session timeouts for tests. Tests with child processes cannot wait for an expiry in
+// virtual time, so they use the shortest timeout that the server grants. With that timeout, the
+// lease expires after a stall of 0.6 s, which can happen on a loaded machine. All other tests
+// therefore use the long timeout.
 const (
 	timeout = time.Second
 	long    = 20 * time.Second
@@ -57,7 +58,8 @@ func (v service) config() coordinator.Config {
 	}
 }
 
-// connect opens a session and creates the tree. The session closes with the test.
+// connect opens a session and creates the queue's top-level znodes. The session is closed when the
+// test ends.
 func (v service) connect(t testing.TB) *coordinator.Session {
 	t.Helper()
 	return connect(t, v.config())

@@ -29,8 +29,8 @@ func ReadExists(path string) Read { return Read{op: zkconn.Exists, path: path} }
 // ReadChildren returns the batch form of [Session.Children].
 func ReadChildren(path string) Read { return Read{op: zkconn.GetChildren, path: path} }
 
-// readNewChildren is like ReadChildren, but also reads the data of most children created after the
-// zxid since. It is valid only in an await.
+// readNewChildren is like ReadChildren, but also reads the data of most children that were created
+// after the given zxid. It is valid only in an await (see [awaiter]).
 func readNewChildren(path string, since int64) Read {
 	return Read{op: zkconn.GetNewChildren, path: path, since: since}
 }
@@ -161,9 +161,9 @@ func (rd *reader) batchLen(reads []Read) int {
 	return n
 }
 
-// readAll sends reads as one batch and stores their results in all. It retries until the server has
-// replied to every read, or ctx or the session ends. [ErrTryLater] is retried too. All paths must
-// be valid.
+// readAll sends the given reads as one batch, and stores their results in the "all" slice. It
+// retries until the server has replied to every read, or ctx or the session ends. [ErrTryLater] is
+// retried too. Every path must be valid.
 func (rd *reader) readAll(ctx context.Context, reads []Read, all []Got) {
 	pause := readBackoff()
 	for len(reads) > 0 {
@@ -179,8 +179,8 @@ func (rd *reader) readAll(ctx context.Context, reads []Read, all []Got) {
 	}
 }
 
-// tryRead sends reads as one batch, once. It returns the number of leading reads that have a final
-// result.
+// tryRead makes one attempt to send the given reads as a batch. It returns the number of reads,
+// counted from the first, that have a final result.
 func (rd *reader) tryRead(ctx context.Context, reads []Read, all []Got) int {
 	call := zkconn.NewCall(len(reads))
 	for _, r := range reads {
@@ -189,7 +189,7 @@ func (rd *reader) tryRead(ctx context.Context, reads []Read, all []Got) int {
 	answers, _, _ := rd.tr.roundTrip(ctx, call)
 	for i, a := range answers {
 		kind, err := rd.tr.classify(codeError(a.Code))
-		if kind == retryLater { // the server may have reached its watch limit
+		if kind == retryLater { // The server may have reached its watch limit, so retry without a watch.
 			reads[i].watch = false
 		}
 		if !kind.final() {
@@ -271,8 +271,8 @@ func (rd *reader) watchData(ctx context.Context, path string, missing missingPol
 	return Data{Bytes: got.Bytes, Exists: got.Err == nil, Stat: got.Stat}, changed, err
 }
 
-// watchOrCreation is like watch. If the znode is missing and the policy is watchCreation, it
-// watches for the znode's creation.
+// watchOrCreation is like the watch method. In addition, if the znode is missing and the policy is
+// watchCreation, it watches for the znode's creation.
 func (rd *reader) watchOrCreation(ctx context.Context, r Read, missing missingPolicy) (Got, <-chan struct{}, error) {
 	got, changed, err := rd.watch(ctx, r)
 	if err != nil || got.Err == nil || missing == noCreationWatch {
@@ -285,9 +285,9 @@ func (rd *reader) watchOrCreation(ctx context.Context, r Read, missing missingPo
 	return got, changed, err
 }
 
-// A missingPolicy determines whether a read of a missing znode watches for its creation. Such a
-// watch leaks until the session ends if the znode is never created. That is common, because every
-// worker instance and every lock contender has a unique name.
+// A missingPolicy determines whether a read of a missing znode sets a watch for the znode's
+// creation. If the znode is never created, such a watch leaks until the session ends. That case is
+// common, because the names of worker instances and lock contenders are never reused.
 type missingPolicy uint8
 
 const (

@@ -71,7 +71,7 @@ func (t *transport) classify(err error) (errorClass, error) {
 		t.lose(err)
 	}
 	if err != nil && t.dialer.Killed() {
-		<-t.life.ctx.Done() // lose cancels the context right after it kills the dialer
+		<-t.life.ctx.Done() // Wait for the session's context, which transport.lose cancels right after it kills the dialer.
 	}
 	if kind == outcomeUnknown && t.life.ctx.Err() != nil {
 		err = fmt.Errorf("%w (%w)", err, context.Cause(t.life.ctx))
@@ -159,12 +159,13 @@ func isClosed(c <-chan struct{}) bool {
 // errOverdue means that a request got no reply although the session is still live.
 var errOverdue = errors.New("no answer in time")
 
-// libWrite sends one request through the client library. The library does not support contexts and
-// can block forever, so f runs in its own goroutine, with a deadline. f is called only while there
-// is a connection, so an earlier error guarantees that nothing was sent.
+// libWrite sends one request through the client library, by calling f. The library does not support
+// contexts and can block forever, so f runs in its own goroutine, with a deadline. libWrite waits
+// for a connection before it calls f, so an error during that wait guarantees that nothing was
+// sent.
 //
-// Errors are converted by translate. The error is [ErrUnknownOutcome] if the reply was lost. If the
-// request was not sent, the error is the reason why ctx or the session ended.
+// Errors are converted by the translate function. The error is [ErrUnknownOutcome] if the reply was
+// lost. If the request was not sent, the error is the reason why ctx or the session ended.
 func libWrite[T any](ctx context.Context, t *transport, f func(*zk.Conn) (T, error)) (T, error) {
 	v, _, err := libCall(ctx, t, f)
 	return v, err
@@ -211,7 +212,8 @@ func libCall[T any](ctx context.Context, t *transport, f func(*zk.Conn) (T, erro
 	return v, definite, nil
 }
 
-// awaitReply waits until answered is closed. Otherwise it returns the reason for giving up.
+// awaitReply waits until the "answered" channel is closed. If it gives up before that, it returns
+// the reason.
 func (t *transport) awaitReply(ctx context.Context, answered <-chan struct{}) error {
 	overdue := time.NewTimer(2 * t.lease.timeout())
 	defer overdue.Stop()

@@ -10,9 +10,9 @@ import (
 	"github.com/mwqueue/mw/internal/ctxtime"
 )
 
-// Insist retries write while it returns [ErrTryLater], and returns its last result. The backoff
-// grows from 50 ms to 3 s. If ctx or the session ends first, Insist returns the last error. It logs
-// one warning before the first retry.
+// Insist calls the write function, retries as long as that function returns [ErrTryLater], and
+// returns the last result. The backoff grows from 50 ms to 3 s. If ctx or the session ends first,
+// Insist returns the last error. It logs one warning before the first retry.
 //
 // Insist does not retry after [ErrUnknownOutcome], because only the caller can determine whether
 // the write was executed.
@@ -77,6 +77,7 @@ func retryWrite[T any](ctx context.Context, t *transport, write func() (T, error
 	return v, err
 }
 
-// readBackoff returns the backoff for retried reads. The first delay is short, because the usual
-// cause is a lost connection and admit already waits for the next connection.
+// readBackoff returns the backoff for retried reads. The first delay is short, because a read
+// usually fails due to a lost connection, and transport.admit already waits for the next
+// connection.
 func readBackoff() Backoff { return Backoff{First: time.Millisecond} }

@@ -21,7 +21,9 @@ func onFullDisk(t *testing.T) (*coordinator.Session, *waltest.Disk) {
 	disk.SetCapacity(1)
 	big := make([]byte, coordinator.MaxDataBytes)
 	for {
-		synctest.Wait() // lets the server fail to preallocate its next segment before the current segment fills up
+		// Let the server attempt, and fail, to preallocate its next log segment before the current
+		// segment fills up.
+		synctest.Wait()
 		_, err := s.Create(t.Context(), "/tasks/task-", big, coordinator.Sequential)
 		if errors.Is(err, coordinator.ErrTryLater) {
 			return s, disk

@@ -14,9 +14,9 @@ import (
 
 // Entries is an update that [Session.FollowSequence] sends.
 type Entries struct {
-	// Whole marks a full listing. Names then contains all children as of Stat.Pzxid, and possibly
-	// some newer children. Any other child has been deleted. If Whole is false, Names contains only
-	// new children.
+	// Whole marks a full listing. The Names field then contains all children as of Stat.Pzxid, and
+	// possibly some newer children. A child that is not listed has been deleted. If Whole is false,
+	// the Names field contains only new children.
 	Whole bool
 
 	Names  []string // unordered; owned by the receiver
@@ -26,8 +26,8 @@ type Entries struct {
 	// how to detect a recreated directory.
 	Stat Stat
 
-	// Read holds the prefetched data of some of the children, read no earlier than ReadSince. See
-	// [Session.FollowTasksAndRead].
+	// Read holds the prefetched data of some of the children, by name. The data was read no earlier
+	// than ReadSince. See [Session.FollowTasksAndRead].
 	Read      map[string]Got
 	ReadSince time.Time
 }
@@ -74,13 +74,15 @@ func (s *Session) FollowTasks(ctx context.Context) <-chan Entries {
 }
 
 // FollowTasksAndRead is like [Session.FollowTasks], but prefetches task data into Entries.Read.
-// While reads returns true, the request that discovers a new task usually reads its data too.
+// Prefetching is enabled while the "reads" callback returns true. The request that discovers a new
+// task then usually reads the task's data too.
 func (s *Session) FollowTasksAndRead(ctx context.Context, reads func() bool) <-chan Entries {
 	return followSequence(ctx, s.awaits, task.TasksPath, task.IDPrefix, reads)
 }
 
-// A sequenceWatch follows one directory of sequential znodes for one receiver. run puts updates
-// into box, and deliver forwards them. The fields after box are owned by run.
+// A sequenceWatch follows one directory of sequential znodes for one receiver. The run method puts
+// updates into the mailbox (the box field), and the deliver method forwards them to the receiver.
+// The fields after box are owned by the run method's goroutine.
 type sequenceWatch struct {
 	tr     *transport
 	reader *reader
@@ -99,16 +101,20 @@ type sequenceWatch struct {
 	lastArrival time.Time // when a scan last found new sequence numbers
 	emptyScans  int       // consecutive scans that found nothing, capped at idleScans
 
-	arrival  <-chan struct{} // closed when the znode numbered awaited is created; nil without a watch
+	// arrival is closed when the znode whose sequence number is in the awaited field is created. It
+	// is nil if no watch is set.
+	arrival  <-chan struct{}
 	awaited  task.Seq
-	noWatch  bool // the next number currently cannot be watched
+	noWatch  bool // the next sequence number cannot be watched at the moment
 	sentNext bool // the znode numbered counter.next has already been published
 
-	pzxid    int64    // the directory's Pzxid at the last listing
-	prefetch prefetch // the await for the next numbers, if the server supports awaits
+	pzxid int64 // the directory's Pzxid at the last listing
+	// prefetch is the pending read of the next sequence numbers, if the server supports awaits.
+	prefetch prefetch
 }
 
-// deliver starts run and forwards its updates to out. It closes out when ctx or the session ends.
+// deliver starts q.run in a goroutine and forwards its updates to the out channel. It closes that
+// channel when ctx or the session ends.
 func (q *sequenceWatch) deliver(ctx context.Context, out chan<- Entries) {
 	defer close(out)
 	ctx, cancel := context.WithCancel(ctx)
@@ -134,8 +140,8 @@ func (q *sequenceWatch) deliver(ctx context.Context, out chan<- Entries) {
 	}
 }
 
-// send sends e to out, and merges newer updates into e while the receiver is not ready. It returns
-// false if ctx has ended.
+// send sends the update e on the out channel. While the receiver is not ready, newer updates are
+// merged into e. It returns false if ctx has ended.
 func (q *sequenceWatch) send(ctx context.Context, e Entries, out chan<- Entries) bool {
 	for {
 		select {
@@ -151,7 +157,8 @@ func (q *sequenceWatch) send(ctx context.Context, e Entries, out chan<- Entries)
 	}
 }
 
-// A mailbox holds the updates that deliver has not taken yet, merged into one.
+// A mailbox holds the updates that sequenceWatch.deliver has not taken yet, merged into a single
+// update.
 type mailbox struct {
 	ready chan struct{} // signalled by put
 
@@ -202,9 +209,9 @@ func (e Entries) merge(later Entries) Entries {
 const (
 	smallDirectory = 100 // up to this many children, every change triggers a listing
 
-	// Listings that are triggered by deletions use at most 1/listFactor of the time, because the
-	// receiver and the server each spend about as long on them. A listing for a name out of
-	// sequence is delayed by at most maxRelist.
+	// Listings that are triggered by deletions take at most 1/listFactor of the time, because each
+	// listing costs the receiver and the server about as much as its duration. If a child with a
+	// non-sequential name may have been created, the listing is delayed by at most maxRelist.
 	listFactor = 100
 	minRelist  = 100 * time.Millisecond
 	maxRelist  = time.Second
@@ -215,11 +222,13 @@ const (
 	unwatchedScanInterval = 20 * time.Millisecond  // between scans while the next number is not watched
 	statInterval          = 250 * time.Millisecond // between scans while the child list is not watched
 	idleScans             = 4                      // empty scans before the next number is watched
-	idleTime              = time.Second            // time without new numbers before a listing that only renews the watch
+	// idleTime is how long no new sequence number must appear before the directory is listed merely
+	// to renew the watch on its child list.
+	idleTime = time.Second
 )
 
-// run alternates between listing the directory and following it incrementally. deliver starts it,
-// and it returns when ctx ends.
+// run alternates between listing the directory and following it incrementally. It runs in a
+// goroutine that the deliver method starts, and returns when ctx ends.
 func (q *sequenceWatch) run(ctx context.Context) {
 	defer func() { q.prefetch.finish() }()
 	var pause Backoff
@@ -251,7 +260,7 @@ func (q *sequenceWatch) list(ctx context.Context) error {
 	q.listedAt, q.changed = began, fired
 	q.cost = min(time.Since(began), baseReadCost+time.Duration(len(c.Names))*nameCost)
 	if _, now := q.tr.conns.current(); now != connection {
-		q.cost = 0 // the time was mostly spent reconnecting
+		q.cost = 0 // The listing spent most of its time reconnecting, so its duration is meaningless.
 	}
 	q.publishList(c, read, began)
 	return nil
@@ -336,7 +345,7 @@ func (q *sequenceWatch) untilNextListing(ctx context.Context, refreshed <-chan s
 			relist = due
 		case <-q.changed:
 			q.changed, relist = nil, false
-			if q.prefetch.await != nil { // the prefetch usually reports the same change, so skip the scan
+			if q.prefetch.await != nil { // The pending prefetch usually reports the same change, so skip the scan.
 				q.emptyScans, settled = idleScans-1, true
 			}
 		case <-q.arrival:
@@ -393,7 +402,8 @@ func (q *sequenceWatch) nextWakeup() (wake time.Duration, due bool) {
 	case q.counter.newNames:
 		at = q.listedAt.Add(min(max(listFactor*q.cost, minRelist), maxRelist))
 	case q.counter.outdated:
-	case q.changed == nil && q.emptyScans >= idleScans: // a listing renews the watch
+	// The child list is not watched, and only a listing sets that watch again.
+	case q.changed == nil && q.emptyScans >= idleScans:
 		if quiet := q.lastArrival.Add(idleTime); quiet.After(at) {
 			at = quiet
 		}

@@ -23,8 +23,9 @@ func (q *sequenceWatch) scan(ctx context.Context) (known bool, err error) {
 	return q.scanWithStat(ctx, stat, nil, time.Now())
 }
 
-// scanWithStat is scan for a Stat that has already been read. next holds any prefetched results for
-// the next numbers, read no earlier than since.
+// scanWithStat is like the scan method, but takes a Stat that has already been read. The "next"
+// parameter holds any prefetched results for the next sequence numbers, and "since" is the earliest
+// time at which they were read.
 func (q *sequenceWatch) scanWithStat(ctx context.Context, stat Stat, next []Got, since time.Time) (known bool, err error) {
 	n, ok := q.counter.assigned(stat)
 	if !ok || n > maxScan && n > q.counter.count/16 {
@@ -54,9 +55,9 @@ func (q *sequenceWatch) scanWithStat(ctx context.Context, stat Stat, next []Got,
 	return true, nil
 }
 
-// find returns which of the next n names exist, and their data if it was requested. If the first
-// name has already been published, it is included without a read. next holds prefetched results for
-// the first names.
+// find checks the next n sequence numbers. It returns the names that exist, and their data if data
+// was requested. If the first name has already been published, it is included without a read. The
+// "next" parameter holds prefetched results for the first few numbers.
 func (q *sequenceWatch) find(ctx context.Context, n int, next []Got) (found []string, read map[string]Got, err error) {
 	first, readData := 0, q.wantData()
 	if q.sentNext {
@@ -87,8 +88,8 @@ func (q *sequenceWatch) find(ctx context.Context, n int, next []Got) (found []st
 	return found, read, nil
 }
 
-// readOf returns the Read for the znode numbered n. It fetches the data if data is true, and
-// otherwise only checks for existence.
+// readOf returns the Read for the znode with sequence number n. If the data parameter is true, the
+// Read fetches the znode's data. Otherwise it only checks for existence.
 func (q *sequenceWatch) readOf(n task.Seq, data bool) Read {
 	if data {
 		return ReadData(q.path + "/" + q.name(n))
@@ -105,12 +106,13 @@ func (q *sequenceWatch) publish(names []string, read map[string]Got, since time.
 	}
 }
 
-// watchNext waits for the next sequence number with a prefetch or, failing that, with a watch. It
-// sets the watch only after several empty scans. During a burst the znode would already exist, and
-// a watch on an existing znode remains until the znode is deleted.
+// watchNext arranges to be notified when the znode with the next sequence number is created. It
+// uses a prefetch if possible, and otherwise a watch. The watch is set only after several empty
+// scans: during a burst the znode would already exist, and a watch on an existing znode remains
+// until the znode is deleted.
 func (q *sequenceWatch) watchNext(ctx context.Context) error {
 	if q.arrival != nil && q.awaited != q.counter.next {
-		switch { // a znode with another prefix consumed the number
+		switch { // A znode with another prefix has taken the awaited sequence number, so stop waiting for it.
 		case q.prefetch.await != nil:
 			q.prefetch.finish()
 		case !isClosed(q.arrival):
@@ -141,9 +143,9 @@ func (q *sequenceWatch) watchNext(ctx context.Context) error {
 	return nil
 }
 
-// handleArrival runs when the znode with the awaited number has been created. Usually it is the
-// only new child. One round trip then confirms that, reads the znode and watches the next number.
-// In that case settled is true, and no scan is needed.
+// handleArrival runs when the znode with the awaited sequence number has been created. Usually that
+// znode is the only new child. A single round trip then confirms this, reads the znode, and watches
+// the next number. In that case the settled result is true, and no scan is needed.
 func (q *sequenceWatch) handleArrival(ctx context.Context) (settled bool, err error) {
 	q.arrival = nil
 	if q.prefetch.await != nil {
@@ -180,7 +182,8 @@ func (q *sequenceWatch) handleArrival(ctx context.Context) (settled bool, err er
 	return true, nil
 }
 
-// publishNext publishes the znode with the next number before a scan has counted it.
+// publishNext publishes the znode with the next sequence number early, before a scan has counted
+// that znode.
 func (q *sequenceWatch) publishNext() {
 	if !q.sentNext {
 		q.sentNext = true
@@ -195,8 +198,8 @@ const (
 	maxPrefetchBytes = 7 << 10
 )
 
-// A prefetch is an await that reads the next sequence numbers as soon as the first of them is
-// created.
+// A prefetch is an await (see [awaiter]) that reads the znodes with the next few sequence numbers
+// as soon as the first of them is created.
 type prefetch struct {
 	await *pendingAwait // nil if no await is pending
 	since time.Time
@@ -214,7 +217,7 @@ func (c *prefetch) finish() []Got {
 // awaitNext starts a prefetch of the next sequence numbers. It returns false if the caller must
 // fall back to a watch.
 func (q *sequenceWatch) awaitNext(ctx context.Context) bool {
-	if q.sentNext { // the znode exists, so every await would complete immediately
+	if q.sentNext { // The next znode already exists, so every await would complete immediately.
 		return false
 	}
 	c := &q.prefetch
@@ -232,8 +235,8 @@ func (q *sequenceWatch) awaitNext(ctx context.Context) bool {
 	return true
 }
 
-// handlePrefetch is handleArrival for a completed prefetch, whose results usually cover all new
-// children.
+// handlePrefetch is like handleArrival, but runs when a prefetch has completed. The prefetch's
+// results usually cover all new children.
 func (q *sequenceWatch) handlePrefetch(ctx context.Context) (settled bool, err error) {
 	c := &q.prefetch
 	all := c.finish()
@@ -252,7 +255,7 @@ func (q *sequenceWatch) handlePrefetch(ctx context.Context) (settled bool, err e
 		return false, nil
 	}
 	c.n = n
-	if n == 0 { // created manually, before the server assigned its number
+	if n == 0 { // The znode was created manually, before the server assigned its sequence number.
 		q.publishNext()
 		return false, nil
 	}
@@ -266,8 +269,8 @@ func (q *sequenceWatch) handlePrefetch(ctx context.Context) (settled bool, err e
 }
 
 // awaitList asks the server to list a small directory at its next change, and publishes the list.
-// known reports success. Otherwise, due is true if an ordinary listing is due, and false if the
-// caller must fall back to a watch.
+// The "known" result is true on success. On failure, the "due" result is true if an ordinary
+// listing is due, and false if the caller must fall back to a watch.
 func (q *sequenceWatch) awaitList(ctx context.Context, refreshed <-chan struct{}, resync <-chan time.Time) (known, due bool) {
 	if q.counter.czxid == 0 {
 		return false, false
@@ -287,7 +290,7 @@ func (q *sequenceWatch) awaitList(ctx context.Context, refreshed <-chan struct{}
 	select {
 	case <-p.done():
 	case <-refreshed:
-	case <-resync: // the timer fires only once, so honor it even if a reply has also arrived
+	case <-resync: // The resync timer fires only once, so request a listing even if a reply has also arrived.
 		p.finish()
 		return false, true
 	case <-ctx.Done():
@@ -316,11 +319,13 @@ type childCounter struct {
 	next     task.Seq // the next sequence number that the server will assign
 	count    int      // number of known children
 	outdated bool     // some changes can be found only by a listing
-	newNames bool     // those changes may include names out of sequence, not only deletions
+	// newNames is true if the changes that only a listing can find may include new children with
+	// non-sequential names, and not just deletions.
+	newNames bool
 }
 
-// reset restarts the counter from a full listing. next is the next sequence number that the server
-// will assign.
+// reset restarts the counter from a full listing. The "next" parameter is the next sequence number
+// that the server will assign.
 func (t *childCounter) reset(stat Stat, names int, next task.Seq) {
 	*t = childCounter{czxid: stat.Czxid, next: next, count: names}
 	t.outdated = stat.NumChildren != names
@@ -333,8 +338,9 @@ func (t *childCounter) assigned(stat Stat) (n int, ok bool) {
 	return int(d), stat.Czxid == t.czxid && d >= 0
 }
 
-// advance records a scan of the next n numbers, which found the given number of znodes. stat was
-// read before the scan. last is true if the scan covered all remaining numbers in stat.
+// advance records a scan of the next n sequence numbers. The "found" parameter is how many of those
+// znodes exist, and stat is the directory's Stat from before the scan. The "last" parameter is true
+// if the scan covered all remaining numbers that stat shows as assigned.
 func (t *childCounter) advance(stat Stat, n, found int, last bool) {
 	t.next += task.Seq(n)
 	t.count += found

@@ -21,8 +21,8 @@ func statAfter(czxid int64, creations uint32, deletions int) Stat {
 	}
 }
 
-// After any creations and deletions, a childCounter that is not outdated accounts for all children:
-// the last listing plus the names found by scans.
+// After any creations and deletions, a childCounter either sets its outdated flag or accounts for
+// every child. A child is accounted for if it was in the last listing or was found by a scan.
 func TestChildCounterMissesNoChange(t *testing.T) {
 	if testing.Short() {
 		t.Skip("single-goroutine model test; runs only without -short")
@@ -101,8 +101,8 @@ func TestChildCounterDetectsRecreatedDirectory(t *testing.T) {
 	}
 }
 
-// Listings for deletions use at most 1 % of the time, however long a listing takes. A possibly new
-// name triggers a listing sooner.
+// Listings that deletions trigger use at most 1 % of the time, however long one listing takes. If a
+// child with a non-sequential name may have been created, the listing comes sooner.
 func TestListingsAreRateLimited(t *testing.T) {
 	const cost = 50 * time.Millisecond
 	fires := make(chan struct{})

@@ -76,8 +76,8 @@ func createTasks(t testing.TB, s *coordinator.Session, n int) {
 	}
 }
 
-// Sequential znodes are sent immediately, without listing the directory. One listing follows, which
-// sets a watch for names out of sequence.
+// Sequential znodes are sent immediately, without listing the directory. Afterwards the directory
+// is listed once, to set a watch that detects non-sequential names.
 func TestBigDirectoryIsNotListedAtEachChange(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		cfg, _ := inMemory(t)
@@ -93,7 +93,7 @@ func TestBigDirectoryIsNotListedAtEachChange(t *testing.T) {
 		}
 		for i := range 300 {
 			created := create(t, s, "/tasks/task-", coordinator.Sequential)
-			time.Sleep(5 * time.Millisecond) // virtual time; the latency without a watch
+			time.Sleep(5 * time.Millisecond) // In virtual time, this is the latency while no watch is set.
 			r.drain()
 			if name := created[len("/tasks/"):]; !r.names[name] {
 				t.Fatalf("%s (task %d) was not sent", name, i)
@@ -146,7 +146,8 @@ func TestTaskDataIsPrefetched(t *testing.T) {
 	}
 }
 
-// A manually created task with a far higher number must not make every new task trigger a listing.
+// A manually created task has a sequence number far ahead of the server's counter. That must not
+// make every new task trigger a listing.
 func TestManualNumberCausesNoListings(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		cfg, _ := inMemory(t)
@@ -184,7 +185,8 @@ func TestManualNextNumberCausesNoBusyLoop(t *testing.T) {
 		r := followTasks(t.Context(), t, connect(t, cfg))
 		time.Sleep(time.Minute)
 		r.drain()
-		create(t, other, "/tasks/task-0000000301", coordinator.Persistent) // consumes number 300
+		// This create also advances the server's counter from 300 to 301.
+		create(t, other, "/tasks/task-0000000301", coordinator.Persistent)
 		time.Sleep(10 * time.Second)
 		asked.Counts()
 		time.Sleep(10 * time.Second)

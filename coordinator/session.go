@@ -132,12 +132,13 @@ type lifetime struct {
 
 	mu      sync.Mutex // protects the fields below
 	wg      sync.WaitGroup
-	waiting bool // wait has been called, so no goroutine may start
+	waiting bool // the wait method has been called, so no goroutine may start
 }
 
 func (l *lifetime) init() { l.ctx, l.cancel = context.WithCancelCause(context.Background()) }
 
-// spawn runs f in a tracked goroutine. After wait has been called, spawn returns false and does not run f.
+// spawn runs f in a tracked goroutine. Once the wait method has been called, spawn returns false
+// and does not run f.
 func (l *lifetime) spawn(f func()) bool {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -159,8 +160,8 @@ func (l *lifetime) wait() {
 // ended reports whether ctx or the session has ended.
 func (l *lifetime) ended(ctx context.Context) bool { return ctx.Err() != nil || l.ctx.Err() != nil }
 
-// mayRetry reports whether an idempotent write that returned err should be repeated. That is the case if its outcome
-// is unknown and both ctx and the session are live.
+// mayRetry reports whether an idempotent write that returned err should be repeated. It returns
+// true if the write's outcome is unknown, and neither ctx nor the session has ended.
 func (l *lifetime) mayRetry(ctx context.Context, err error) bool {
 	return errors.Is(err, ErrUnknownOutcome) && !l.ended(ctx)
 }

@@ -150,8 +150,8 @@ func TestLeaseIsRenewed(t *testing.T) {
 	})
 }
 
-// The client ends the session before the service can expire it, so no other process takes over
-// while this process is still active.
+// The client ends the session before the service can expire it, so no other process can take over
+// while the client still considers its session live.
 func TestSilenceEndsTheSessionBeforeTheServiceDoes(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		s, other, proxy := proxiedPair(t)
@@ -176,8 +176,8 @@ func TestSilenceEndsTheSessionBeforeTheServiceDoes(t *testing.T) {
 	})
 }
 
-// After an expiry, the client library opens a new session and sends the old session's queued
-// requests. In one measurement that affected 18 of 140 ephemeral creates.
+// After a session expires, the client library would open a new session and send the old session's
+// queued requests in it. In one measurement, that happened to 18 of 140 ephemeral creates.
 func TestNothingIsSentAfterTheEnd(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		s, other, proxy := proxiedPair(t)

@@ -107,7 +107,9 @@ func TestSessionOpensWithFewRequests(t *testing.T) {
 		s, err := coordinator.Connect(t.Context(), cfg)
 		must(t, err)
 		synctest.Wait()
-		want := map[wire.Op]int{wire.OpExists: 2, wire.OpSync: 1} // Exists for /access and for await support; Sync for the lease
+		// One Exists reads /access, one tests whether the server supports awaits, and the Sync
+		// renews the lease.
+		want := map[wire.Op]int{wire.OpExists: 2, wire.OpSync: 1}
 		if got := asked.Counts(); !maps.Equal(got, want) {
 			t.Errorf("requests by op: %v, want %v", got, want)
 		}
@@ -129,8 +131,8 @@ func TestIdleSessionStaysAlive(t *testing.T) {
 	})
 }
 
-// An unresponsive session always ends exactly 0.6 of the session timeout after the last successful
-// probe was sent.
+// If the server stops responding, the session ends exactly 0.6 times the session timeout after the
+// last successful probe was sent.
 func TestLeaseEndsOnTime(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		cfg, proxy := inMemory(t)

@@ -25,8 +25,10 @@ type transport struct {
 
 	inFlight chan struct{} // semaphore with one token per outstanding request
 
-	done      chan struct{} // closed by shutdown after all goroutines have exited
-	confirmed bool          // the server acknowledged the close; set before done is closed
+	done chan struct{} // closed by shutdown after all goroutines have exited
+	// confirmed is true if the server acknowledged the close. It is set before the done channel is
+	// closed.
+	confirmed bool
 }
 
 // openTransport connects to a server and starts renewing the lease. If it fails, it leaves no goroutines behind.
@@ -47,7 +49,7 @@ func openTransport(ctx context.Context, cfg Config, life *lifetime, lease *sessi
 	t.lib = lib
 	go t.shutdown(events)
 	if err := t.awaitConnection(ctx); err != nil {
-		err = t.notConnected(ctx) // before Kill, which would overwrite the dialer's last error
+		err = t.notConnected(ctx) // Build the error before calling Kill, which would overwrite the dialer's last error.
 		t.life.cancel(ErrClosed)
 		t.dialer.Kill()
 		<-t.done
@@ -167,7 +169,7 @@ func (t *transport) shutdown(events <-chan zk.Event) {
 	}
 	t.dialer.Close(t.lib)
 	for range events {
-		// The library closes events after its goroutines have exited.
+		// The library closes the events channel after its goroutines have exited.
 	}
 	t.confirmed = t.dialer.Confirmed()
 	t.dialer.Kill()
@@ -224,15 +226,15 @@ func (c *connTracker) current() (connected <-chan struct{}, number int) {
 	return c.connected, c.count
 }
 
-// synced records a successful Sync on the given connection. The first Sync after a reconnect makes all followed
-// paths be read again.
+// synced records a successful Sync on the given connection. The first Sync after a reconnect
+// triggers a new read of every followed path.
 func (c *connTracker) synced(number int) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	if number <= c.freshConn {
 		return
 	}
-	if c.freshConn != 0 { // nothing was read before the first connection
+	if c.freshConn != 0 { // On the first connection, there are no earlier reads to repeat.
 		close(c.fresh)
 		c.fresh = make(chan struct{})
 	}

@@ -94,7 +94,7 @@ func TestDeletedZnodeLeaksNoWatch(t *testing.T) {
 				t.Fatal(err)
 			}
 		}
-		cancel() // as the code that follows workers does
+		cancel() // The code that follows workers also cancels after the deletion.
 		synctest.Wait()
 		if n := s.tr.dialer.Watches(); n != 1 {
 			t.Errorf("%d watches remain, want only the watch on /access", n)
@@ -102,8 +102,8 @@ func TestDeletedZnodeLeaksNoWatch(t *testing.T) {
 	})
 }
 
-// AwaitExists must not leave a data watch behind. About 3,000 such watches exhaust the limit and
-// delay further results by a second.
+// AwaitExists must not leave a data watch behind. About 3,000 such watches would exhaust the watch
+// limit, and polling would then delay further results by a second.
 func TestCompletedAwaitLeaksNoWatch(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		s := connectInMemory(t)
@@ -127,8 +127,8 @@ func TestCompletedAwaitLeaksNoWatch(t *testing.T) {
 	})
 }
 
-// A cancelled AwaitExists must remove its watch. About 3,000 leaked watches exhaust the limit and
-// delay further results by a second.
+// A cancelled AwaitExists must remove its watch. About 3,000 leaked watches would exhaust the watch
+// limit, and polling would then delay further results by a second.
 func TestCancelledAwaitLeaksNoWatch(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		var asked zktest.Tally
@@ -182,8 +182,8 @@ func TestAwaitDoesNotWakeOtherWaiters(t *testing.T) {
 	})
 }
 
-// A sequenceWatch watches the next number. If a znode with another prefix consumes that number, the
-// watch would never fire.
+// A sequenceWatch watches the name with the next sequence number. If a znode with another prefix
+// takes that number, the watch would never fire, so it must be removed.
 func TestSkippedSequenceNumberLeaksNoWatch(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		s := connectInMemory(t)
@@ -250,8 +250,8 @@ func waitRecreated[T any](states <-chan T, exists func(T) bool) time.Time {
 	return time.Now()
 }
 
-// A read can set its watch after its caller has left. That watch must be counted, and is reused by
-// the next subscriber.
+// A read can set its watch after the caller has cancelled the read. That watch must count against
+// the watch limit, and the next subscriber reuses it.
 func TestWatchOfCancelledReadIsCounted(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		front := zktest.NewListener()

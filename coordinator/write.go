@@ -40,8 +40,8 @@ func CreateOp(path string, data []byte, mode Mode) Op {
 	return Op{kind: opCreate, path: path, data: data, mode: mode}
 }
 
-// WithAccess returns a copy of a create operation that uses access instead of the default from
-// [task.AccessOf].
+// WithAccess returns a copy of a create operation that gives the new znode the specified
+// permissions, instead of the default from [task.AccessOf].
 func (o Op) WithAccess(access task.Access) Op {
 	o.access = &access
 	return o
@@ -110,9 +110,9 @@ func (s *Session) Commit(ctx context.Context, ops ...Op) (zxid int64, err error)
 	return done.answer.Zxid, err
 }
 
-// PassNumbers returns operations that skip the next n sequence numbers of a directory. This is
-// needed when a manually created znode occupies an upcoming number, because the service would then
-// reject the sequential create.
+// PassNumbers returns operations that skip the next n sequence numbers of a directory. Skipping is
+// needed when a manually created znode already has the name for an upcoming number, because the
+// service would then reject the sequential create.
 func PassNumbers(dir string, n int) (ops []Op) {
 	for range n {
 		path := dir + "/skip-" + uuid.NewString()
@@ -134,7 +134,8 @@ func (s *Session) EnsureTree(ctx context.Context) error {
 	}
 	closed := s.acls.enforced()
 	for _, root := range task.Roots() {
-		if (root == task.LocksPath || root == task.GroupsPath) && !closed { // an open queue creates them on demand
+		// Without access control, /locks and /groups are created on demand.
+		if (root == task.LocksPath || root == task.GroupsPath) && !closed {
 			continue
 		}
 		err := s.writer.ensure(ctx, root)
@@ -164,9 +165,9 @@ func (w *writer) checkedMulti(ctx context.Context, ops []Op) (multiReply, error)
 	return w.multi(ctx, ops)
 }
 
-// fencedMulti executes ops after a fence, which is a check that fails if the caller has lost its
-// term or its lock. fenced reports whether that check failed. The Index of a MultiError refers to
-// ops.
+// fencedMulti executes ops in one multi, preceded by the fence operation. The fence is a check that
+// fails if the caller has lost its term or its lock, and the fenced result reports whether it
+// failed. The Index of a MultiError is a position in ops, and does not count the fence.
 func (w *writer) fencedMulti(ctx context.Context, fence Op, ops []Op) (done multiReply, fenced bool, err error) {
 	done, err = w.multi(ctx, append([]Op{fence}, ops...))
 	if err == nil {
@@ -249,8 +250,9 @@ func (w *writer) explain(o Op, err error) error {
 	}
 }
 
-// failedOp returns the index of the operation that failed, or -1. Later operations, and on some
-// servers earlier operations too, report only that they were not executed.
+// failedOp returns the index of the operation that made a multi fail, or -1. The operations after
+// it report only that they were not executed. On some servers, the operations before it do the
+// same.
 func failedOp(answers []zkconn.Result) int {
 	first := -1
 	for i, answer := range answers {
@@ -362,8 +364,9 @@ func (w *writer) createIfMissing(ctx context.Context, abs string, data []byte, a
 		case errors.Is(err, ErrNodeExists):
 			return nil
 		case errors.Is(err, ErrNoAuth):
-			// Another client may have just created the znode and restricted its parent. The server
-			// reports ErrNodeExists only to clients that are permitted to create the znode.
+			// The znode may exist despite the permission error: another client may have just
+			// created it and restricted its parent. The server reports ErrNodeExists only to
+			// clients that are permitted to create the znode.
 			if exists, existsErr := w.reader.existsAbs(ctx, abs); exists || existsErr != nil && !errors.Is(existsErr, ErrNoAuth) {
 				return existsErr
 			}
@@ -395,7 +398,8 @@ func (w *writer) ensureContainer(ctx context.Context, at string) error {
 			if err := w.ensure(ctx, path.Dir(at)); err != nil {
 				return err
 			}
-		case errors.Is(err, ErrRefused), errors.Is(err, ErrNoAuth): // ErrNoAuth is also returned if the znode exists
+		// The server can return ErrNoAuth even if the znode exists; w.ensure handles that case.
+		case errors.Is(err, ErrRefused), errors.Is(err, ErrNoAuth):
 			return w.ensure(ctx, at)
 		case !w.tr.life.mayRetry(ctx, err):
 			return fmt.Errorf("ensure %s: %w", at, err)

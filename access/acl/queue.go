@@ -15,13 +15,13 @@ import (
 	"github.com/mwqueue/mw/zkserver/wire"
 )
 
-// settleTime is how long after a change to /access other processes may still create znodes with the
-// old ACLs. A process sees the change immediately unless it is reconnecting.
+// settleTime is the period after a change to /access during which other processes may still create
+// znodes with the old ACLs. A process sees the change immediately unless it is reconnecting.
 const settleTime = 500 * time.Millisecond
 
-// maxLatePasses limits the number of passes that start after settleTime. If those still change
-// ACLs, some program ignores /access, as clients in other languages may, and more passes would
-// never finish.
+// maxLatePasses limits the number of passes over the znode tree that start after settleTime. If
+// such late passes still find wrong ACLs, some program is ignoring /access, as a client in another
+// language might. Repeating the passes would then never end.
 const maxLatePasses = 3
 
 // trialPath is an ephemeral znode used to verify that a new ACL does not lock this client out.
@@ -41,14 +41,14 @@ type Queue struct {
 	Client *client.Client // must have a server identity
 	Chroot string         // the queue's chroot, or ""
 
-	// Passed, if not nil, is called after each pass. If the final pass changed any ACL, some
-	// program is still creating znodes with its own ACLs.
+	// Passed, if not nil, is called after each pass over the znode tree. If the final pass changed
+	// any ACL, some program is still creating znodes with its own ACLs.
 	Passed func(Pass)
 }
 
-// Strangers describes the workers and the master that have no access file, which [Queue.Close]
-// would lock out. A draining worker is listed by its instance name, because a successor with the
-// same name and an access file may already be running.
+// Strangers lists the workers and the master that run without an access file, and that
+// [Queue.Close] would therefore lock out. A draining worker is listed by its instance name, because
+// its replacement may already be running under the same worker name, with an access file.
 func (q Queue) Strangers(ctx context.Context) ([]string, error) {
 	instances, _, err := q.Client.Children(ctx, q.Chroot+task.WorkersPath, false)
 	if client.CodeOf(err) == wire.NoNode {
@@ -86,9 +86,9 @@ func (q Queue) Strangers(ctx context.Context) ([]string, error) {
 	return strangers, err
 }
 
-// Close restricts the queue to ids and to any identities that operators have added to /access.
-// Processes that have one of these identities are not disturbed. If Close is interrupted, calling
-// it again completes the work.
+// Close restricts access to the queue. It admits the identities in ids, and any identities that
+// operators have added to /access. Processes that have one of these identities are not disturbed.
+// If Close is interrupted, calling it again completes the work.
 func (q Queue) Close(ctx context.Context, ids task.Identities) error {
 	ids, err := q.withAdded(ctx, ids)
 	if err != nil {
@@ -110,7 +110,9 @@ func (q Queue) Close(ctx context.Context, ids task.Identities) error {
 	if err := q.write(ctx, task.AccessPath, ids.Encode(), acl); err != nil {
 		return err
 	}
-	for _, root := range task.Roots() { // most roles may not create top-level znodes afterward
+	// Create the top-level znodes here, because most roles may not create them once the queue is
+	// restricted.
+	for _, root := range task.Roots() {
 		_, err := q.Client.Create(ctx, q.Chroot+root, nil, wire.FlagPersistent, aclOf(task.AccessOf(root), ids))
 		if err != nil && client.CodeOf(err) != wire.NodeExists {
 			return err
@@ -139,7 +141,9 @@ func (q Queue) withAdded(ctx context.Context, ids task.Identities) (task.Identit
 	}
 	all := maps.Clone(ids)
 	for role, of := range stored {
-		password := "digest:" + role.String() + ":" // skip mw's own password identities: ids has the current ones
+		// Skip the stored identities for mw's own passwords, because the ids parameter holds the
+		// current ones.
+		password := "digest:" + role.String() + ":"
 		for _, id := range of {
 			if !slices.Contains(all[role], id) && !strings.HasPrefix(id, password) {
 				all[role] = append(slices.Clip(all[role]), id)
@@ -198,8 +202,8 @@ func (q Queue) write(ctx context.Context, path string, data []byte, acl []wire.A
 	return err
 }
 
-// settle repeats passes until one that starts after settleTime changes nothing, or until
-// maxLatePasses is reached.
+// settle repeats passes over the znode tree. It stops when a pass that started after settleTime
+// changes nothing, or after maxLatePasses such late passes.
 func (q Queue) settle(ctx context.Context, ids task.Identities) error {
 	settled := time.Now().Add(settleTime)
 	for late := 0; late < maxLatePasses; {

@@ -10,8 +10,8 @@ import (
 	"github.com/mwqueue/mw/zkserver/zktest"
 )
 
-// A draining worker without an access file is listed by instance, because its successor with the
-// same name already has a file.
+// A draining worker without an access file is listed by its instance name, because its replacement
+// has the same worker name and does have an access file.
 func TestStrangersNamesDrainingWorkerByInstance(t *testing.T) {
 	c := dialAt(t, zktest.NewServer(t).Addr(), "", "")
 	for _, znode := range []struct {

@@ -18,12 +18,12 @@ import (
 // slows down the queue's own requests.
 const maxInFlight = 256
 
-// A Pass is the result of one scan of the tree.
+// A Pass is the result of one scan of the queue's znode tree.
 type Pass struct {
 	Seen, Changed int // numbers of znodes visited and modified
 
-	// Others lists the top-level znodes that do not belong to the queue. They are not modified. If
-	// there are any, the root is not restricted either.
+	// Others lists the top-level znodes that do not belong to the queue. Their ACLs are not
+	// modified. If there are any, the root's ACL is not restricted either.
 	Others []string
 }
 
@@ -38,8 +38,8 @@ func (q Queue) runPass(ctx context.Context, ids task.Identities) (Pass, error) {
 	return p.Pass, err
 }
 
-// A walker holds the state of a pass in progress. The calling goroutine owns it; the client's
-// goroutine only sends on responses.
+// A walker holds the state of a pass in progress. The goroutine that runs the pass owns the walker.
+// The client's goroutine only sends on the responses channel.
 type walker struct {
 	Queue
 	Pass
@@ -112,7 +112,8 @@ func (p *walker) run(ctx context.Context) error {
 	}
 }
 
-// next removes one path from todo. ok is false if todo is empty or too many requests are in flight.
+// next removes one path from p.todo and returns it. The ok result is false if p.todo is empty or
+// too many requests are in flight.
 func (p *walker) next() (path string, ok bool) {
 	if p.inFlight >= maxInFlight {
 		return "", false
@@ -149,9 +150,9 @@ func (p *walker) send(ctx context.Context, v *visit, op wire.Op) error {
 	return p.Client.Send(ctx, &v.call)
 }
 
-// handleResponse sends the next request for a znode: it sets the ACL if necessary, and then lists
-// the children. For a task, it first reads the spec, because the ACL depends on it; see
-// [task.Spec.Access].
+// handleResponse processes a response and sends the next request for the same znode: it sets the
+// ACL if necessary, and then lists the children. For a task znode, it first reads the spec, because
+// the ACL depends on the spec; see [task.Spec.Access].
 func (p *walker) handleResponse(ctx context.Context, v *visit) error {
 	op := v.call.Op
 	switch code := v.call.Header.Err; {
@@ -198,7 +199,7 @@ func (p *walker) setACL(ctx context.Context, v *visit) error {
 	return p.send(ctx, v, wire.OpSetACL)
 }
 
-// aclOf returns the ACL that enforces access, caching the result.
+// aclOf returns the ACL that enforces the given permissions, and caches the result.
 func (p *walker) aclOf(access task.Access) []wire.ACL {
 	if p.identities == nil {
 		return client.OpenACL
@@ -219,9 +220,9 @@ func aclOf(access task.Access, ids task.Identities) []wire.ACL {
 	return acl
 }
 
-// Of returns the ACL to use for a new znode at the path at. That is the role-based ACL if /access
-// defines identities and the parent is restricted, and the open ACL otherwise. If /access exists
-// but cannot be read, Of returns the parent's ACL.
+// Of returns the ACL to use for a new znode at the given path. It returns the role-based ACL if
+// /access defines identities and the parent is restricted, and the open ACL otherwise. If /access
+// exists but cannot be read, Of returns the parent's ACL.
 func Of(ctx context.Context, c *client.Client, at string) []wire.ACL {
 	parent, _, err := c.GetACL(ctx, path.Dir(at))
 	if err != nil || sameACL(parent, client.OpenACL) {

@@ -106,8 +106,8 @@ func TestPassClosesAndOpensAQueue(t *testing.T) {
 	}
 }
 
-// Closing a queue again keeps the identities that operators have added to /access. It drops old
-// passwords, and ignores a record that anyone could have written.
+// A second call of Queue.Close keeps the identities that operators have added to /access. It drops
+// old passwords, and ignores the content of /access if anyone could have written it.
 func TestAddedIdentitiesAreKept(t *testing.T) {
 	ctx, c := t.Context(), dialAt(t, zktest.NewServer(t).Addr(), "", "server:s")
 	const company = "x509:CN=batch,O=Example"

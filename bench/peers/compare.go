@@ -57,17 +57,22 @@ func compare(ctx context.Context, cfg config) (*report, error) {
 	return r, context.Cause(ctx)
 }
 
-// A group is a set of metrics that one trial measures.
+// A group is a set of metrics that are measured together in one trial.
 type group struct {
 	figures []string
 	measure func(context.Context, *trial, []string, values) error
-	repeats bool // the group repeats noisy measurements itself and reports its own steal row
+	// repeats is true if the group's function retries noisy measurements without a new trial. Such
+	// a group reports CPU steal in its own table row.
+	repeats bool
 }
 
 var groups = []group{
-	{[]string{"latency"}, measureTasks, true}, // separate, because it leaves a variable number of finished tasks
+	// Latency gets its own trial, because it leaves a variable number of finished tasks behind.
+	{[]string{"latency"}, measureTasks, true},
 	{[]string{"rest", "single", "batch"}, measureTasks, false},
-	{[]string{"waiting"}, measureTasks, true}, // separate, so that noise in another metric does not repeat its slow setup
+	// The "waiting" metric gets its own trial, so that its slow setup is not repeated when another
+	// metric is noisy.
+	{[]string{"waiting"}, measureTasks, true},
 	{[]string{"command", "submit"}, measureCommands, false},
 }
 
@@ -169,8 +174,8 @@ var taskFigures = map[string]func(context.Context, *trial, queue, values) error{
 	"waiting": measureWaiting,
 }
 
-// quietTries is the maximum number of attempts to measure a metric with little CPU steal, without
-// restarting the queue.
+// quietTries limits how often a metric is measured in search of a result with little CPU steal. The
+// queue is not restarted between these attempts.
 const quietTries = 8
 
 // measureLatency measures latency several times and keeps the result with the least CPU steal.

@@ -32,8 +32,9 @@ func cpuTime(pids ...int) (time.Duration, error) {
 	return sum, nil
 }
 
-// isInTree reports whether pid is one of roots or a descendant of one. If this process is a root,
-// its own children are excluded.
+// isInTree reports whether pid is one of the processes in roots, or a descendant of one of them. As
+// an exception, if roots contains the current process, that process counts but its descendants do
+// not.
 func isInTree(all map[int]stat, pid int, roots []int) bool {
 	for at := pid; at > 1; at = all[at].parent {
 		if slices.Contains(roots, at) {

@@ -51,7 +51,8 @@ func (p program) find(ctx context.Context, dir string) (string, error) {
 	return "", missing
 }
 
-// within searches for the program in p.places and in the install locations under dir.
+// within returns the program's path if the program is in one of the p.places directories or has
+// been installed under dir.
 func (p program) within(dir string) string {
 	for _, place := range append(p.places, filepath.Join(dir, "bin"), filepath.Join(dir, "usr/bin")) {
 		if found, _ := filepath.Glob(filepath.Join(place, p.name)); len(found) > 0 {

@@ -109,8 +109,8 @@ func apacheServer(t *trial) (string, error) {
 	return address, t.start("server", cmd)
 }
 
-// mwWork runs an mw worker with a no-op handler. It does not call done, because the client waits
-// for results itself.
+// mwWork runs an mw worker with a no-op handler. It ignores the "done" callback, because mw's
+// client can wait for results without the worker's help.
 func mwWork(ctx context.Context, servers string, _ func()) error {
 	dir, err := os.Getwd()
 	if err != nil {
@@ -170,7 +170,7 @@ func (c *mwClient) submit(ctx context.Context, n int) error {
 	return nil
 }
 
-// finish waits for the newest task, because tasks start in ID order.
+// finish waits only for the newest task, because tasks start in ID order.
 func (c *mwClient) finish(ctx context.Context) error {
 	r, err := c.last.Wait(ctx)
 	if err == nil && r.Status != task.StatusDone {

@@ -54,8 +54,8 @@ func measureWaiting(ctx context.Context, t *trial, q queue, v values) (err error
 	return err
 }
 
-// relativeRate runs n tasks on each of two queues in alternating slices. It returns q's throughput
-// divided by other's.
+// relativeRate runs n tasks on each of two queues, alternating between the queues in short runs. It
+// returns the throughput of the first queue divided by that of the second.
 func relativeRate(ctx context.Context, q, other queue, n int) (float64, error) {
 	const turns = 8
 	var ofOther, ofQ float64 // the sum of seconds per task
@@ -74,9 +74,9 @@ func relativeRate(ctx context.Context, q, other queue, n int) (float64, error) {
 	return ofOther / ofQ, nil
 }
 
-// settle waits until the master has read all tasks and moved old tasks to the history, which it
-// starts 5 s after the last task finished. idle is the queue's CPU use at rest, in percent of a
-// core; a three-member ensemble needs at least 4.
+// settle waits until the master has read all tasks and has moved old tasks to the history. The
+// master starts that move 5 s after the last task has finished. The idle parameter is the queue's
+// CPU use at rest, in percent of a core. For a three-member ensemble, that use is at least 4%.
 func settle(ctx context.Context, t *trial, idle float64) error {
 	const kept, step = 6 * time.Second, 500 * time.Millisecond
 	little := time.Duration((5 + idle) / 100 * float64(step))
@@ -131,7 +131,8 @@ func measureCommands(ctx context.Context, t *trial, figures []string, v values) 
 }
 
 // measureShare runs n commands and compares their rate with the machine's raw fork/exec rate. It
-// measures the raw rate before and after, because that rate can change within seconds.
+// measures the raw rate both before and after the commands, because the raw rate can change within
+// seconds.
 func measureShare(ctx context.Context, q queue, n int, v values) error {
 	before, err := bench.ForkExec(ctx)
 	if err != nil {
@@ -148,8 +149,8 @@ func measureShare(ctx context.Context, q queue, n int, v values) error {
 	return nil
 }
 
-// A setRate is the rate of setData requests on both servers for one number of connections, each
-// with one request in flight.
+// A setRate holds the setData throughput of mw's server and of Apache ZooKeeper for a given number
+// of connections. Each connection has one request in flight.
 type setRate struct {
 	Connections string  `json:"connections"`
 	MW          float64 `json:"mw"`

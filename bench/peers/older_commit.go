@@ -37,8 +37,9 @@ func measureCommit(ctx context.Context, cfg config, k kind) (values, string, err
 }
 
 // buildCommit builds mw and this program against a commit and returns the directory of the
-// binaries. The mw binary is cached. This program is always rebuilt, because its method may have
-// changed. Package cpusteal is copied in, because the commit may predate it.
+// binaries. The mw binary is cached. This program is always rebuilt, because its measurement method
+// may have changed. The cpusteal package is copied into the commit's source, because an old commit
+// may lack it.
 func buildCommit(ctx context.Context, programs, commit string) (string, error) {
 	dir := filepath.Join(programs, "mw@"+commit)
 	bin := filepath.Join(dir, "bin")

@@ -14,14 +14,15 @@ type kind struct {
 	// commit is the mw commit to measure, or "" for the working tree.
 	commit string
 
-	// programs lists the external programs that start needs.
+	// programs lists the external programs that the start function needs.
 	programs []program
 
 	// start starts the queue's servers and worker, and connects a client.
 	start func(ctx context.Context, t *trial) (queue, error)
 
-	// work runs in the worker process until that process is killed, and calls done after each task.
-	// address is the value that start passed to trial.startWorker.
+	// work runs in the worker process until that process is killed, and calls the done function
+	// after each task. The address parameter is the value that the start function passed to
+	// trial.startWorker.
 	work func(ctx context.Context, address string, done func()) error
 
 	// service starts the ZooKeeper servers and returns their addresses. It is set only for mw.
@@ -30,7 +31,7 @@ type kind struct {
 	// figures lists the metrics that this queue supports.
 	figures []string
 
-	// done describes when a task counts as done.
+	// done is a description, for the report, of when a task counts as done.
 	done string
 }
 
@@ -60,8 +61,8 @@ func names() []string {
 	return all
 }
 
-// kindsOf parses a comma-separated list of queue names. A name of mw may include a commit, as in
-// mw@51893a46.
+// kindsOf parses a comma-separated list of queue names. The name of an mw variant may be followed
+// by a commit, as in mw@51893a46.
 func kindsOf(list string) ([]kind, error) {
 	var found []kind
 	for name := range strings.SplitSeq(list, ",") {

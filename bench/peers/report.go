@@ -18,7 +18,7 @@ type report struct {
 	Tasks   int           `json:"tasks"`
 	Waiting int           `json:"waiting"`
 	Queues  []queueResult `json:"queues"`
-	Sets    []setRate     `json:"sets,omitempty"` // set rates of the servers, without a queue
+	Sets    []setRate     `json:"sets,omitempty"` // the servers' setData rates, without a queue
 }
 
 // A queueResult holds the results of one queue.

@@ -18,9 +18,9 @@ import (
 	"github.com/riverqueue/river/rivermigrate"
 )
 
-// riverKind configures River. PostgreSQL syncs every commit by default. River fetches at most once
-// per FetchCooldown; the default of 100 ms would cap 10 slots at 100 tasks per second, so it is
-// lowered.
+// riverKind configures River. PostgreSQL syncs every commit by default. River fetches jobs at most
+// once per FetchCooldown. That setting is lowered, because its default of 100 ms would cap 10 slots
+// at 100 tasks per second.
 var riverKind = kind{
 	name: "river", figures: common,
 	programs: []program{postgres("initdb"), postgres("postgres")},
@@ -144,7 +144,7 @@ func dialPostgres(ctx context.Context, address string) (*pgxpool.Pool, error) {
 	}
 }
 
-// nothing is River's no-op job.
+// The nothing type is the no-op job for River.
 type nothing struct{}
 
 func (nothing) Kind() string { return "nothing" }

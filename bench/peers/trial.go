@@ -84,7 +84,9 @@ func (t *trial) start(name string, cmd *exec.Cmd) error {
 	if cmd.SysProcAttr == nil {
 		cmd.SysProcAttr = &syscall.SysProcAttr{}
 	}
-	cmd.SysProcAttr.Setpgid = true              // Ctrl-C reaches only this process, which stops its children in order
+	// In its own process group, the child does not receive Ctrl-C. This process then stops its
+	// children in order.
+	cmd.SysProcAttr.Setpgid = true
 	cmd.SysProcAttr.Pdeathsig = syscall.SIGTERM // stops the child if this process is killed
 	if err := cmd.Start(); err != nil {
 		return fmt.Errorf("start %s: %w", name, err)

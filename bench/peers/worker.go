@@ -57,7 +57,8 @@ func (c *counter) add() {
 	}
 }
 
-// want requests a reply once n tasks have completed. It replies immediately if they already have.
+// want makes the counter reply to the client once n tasks have completed. If n tasks have already
+// completed, the reply is immediate.
 func (c *counter) want(n int) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -68,7 +69,8 @@ func (c *counter) want(n int) {
 
 // runWorker is the main function of the worker process. It returns when the client exits.
 func runWorker(ctx context.Context, name, address string) error {
-	// Matches mw worker; computed here because older commits do not export the rule.
+	// Use the same GOMAXPROCS as "mw worker". The formula is repeated here because older commits do
+	// not export it.
 	runtime.GOMAXPROCS(max(runtime.GOMAXPROCS(0)/4, 1))
 	found, err := kindsOf(name)
 	if err != nil {

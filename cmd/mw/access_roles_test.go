@@ -30,7 +30,9 @@ var roleActions = []struct {
 	what  string
 	least task.Role
 	args  string
-	until string // for a long-running command, the output that shows that it was permitted
+	// until is set for a long-running command. It matches the output which proves that the command
+	// was permitted.
+	until string
 }{
 	{"list tasks, workers and queues", task.RoleViewer, "ps", ""},
 	{"inspect a task", task.RoleViewer, "status 0", ""},
@@ -57,7 +59,7 @@ type roleTest struct {
 	testing.TB
 	dir     string
 	servers string // the address for clients with an access file
-	plain   string // the address for clients without one
+	plain   string // the address for clients without an access file
 }
 
 // command returns an mw command that uses a role's access file. Role 0 uses no file.
@@ -83,8 +85,8 @@ func (r *roleTest) must(role task.Role, args ...string) string {
 	return string(out)
 }
 
-// serve runs mw until the test ends. It waits for output that matches until, and returns the last
-// capture group.
+// serve runs mw until the test ends. It waits for output that matches the regular expression in the
+// until parameter, and returns the last capture group.
 func (r *roleTest) serve(role task.Role, until string, args ...string) string {
 	r.Helper()
 	cmd := r.command(context.Background(), role, args...)
@@ -190,9 +192,9 @@ func (r *roleTest) permits(role task.Role, args, until string) bool {
 	return false
 }
 
-// try checks roleActions against a queue that enforces access. If all is false, it tries only the
-// lowest permitted role and the role below it, because each role includes the lower roles'
-// permissions.
+// try checks roleActions against a queue that enforces access. If the all parameter is false, each
+// action is tried only with the lowest permitted role and the role below it. That is enough,
+// because each role includes the permissions of the lower roles.
 func (r *roleTest) try(all bool) {
 	roles := []task.Role{0, task.RoleViewer, task.RoleClient, task.RoleWorker, task.RoleMaster, task.RoleServer}
 	var wg sync.WaitGroup
@@ -298,9 +300,9 @@ func (r *roleTest) reopen() {
 	}
 }
 
-// The process that creates the queue's znodes sets their ACLs, so a viewer that connects before the
-// first master must not be able to create them. Clients without an access file cannot read output,
-// even on the worker's machine.
+// The process that creates the queue's znodes also sets their ACLs. A viewer that connects before
+// the first master must therefore be unable to create those znodes. In addition, clients without an
+// access file cannot read task output, even on the worker's machine.
 func TestNewServerEnforcesAccessBeforeFirstMaster(t *testing.T) {
 	t.Parallel()
 	r := &roleTest{TB: t, dir: t.TempDir()}
@@ -327,7 +329,8 @@ func TestNewServerEnforcesAccessBeforeFirstMaster(t *testing.T) {
 	}
 }
 
-// Every role tries every action. "make test" tries only the two roles at each action's boundary.
+// Every role tries every action. In contrast, "make test" tries each action only with the lowest
+// permitted role and the role below it.
 func TestInteropAllRolesOnOurServer(t *testing.T) {
 	if os.Getenv("MW_INTEROP") == "" {
 		t.Skip("slow; run make interop")

@@ -67,8 +67,8 @@ func builders() []builder {
 func newApp() *cli.App { return appOf(builders()) }
 
 // appFor returns an application with only the commands that argv needs. Building all commands takes
-// longer than running most of them, so only the command named by the first argument is built.
-// "help" and any other first argument need all commands.
+// longer than running most of them, so only the command named by the first argument is built. If
+// the first argument is "help" or is not a command name, all commands are built.
 func appFor(argv []string) *cli.App {
 	all := builders()
 	i := slices.IndexFunc(all, func(b builder) bool { return len(argv) > 1 && argv[1] == b.name && b.name != "help" })

@@ -77,7 +77,7 @@ func TestProgramKeepsItsHelpFlag(t *testing.T) {
 		"mw cron add a @daily -- ls --help":  false,
 		"mw cron add a @daily --zone UTC -h": true,
 		"mw drain --deadline 3 w1 --help":    true,
-		"mw server nonsense --help":          false, // an unknown command is reported instead
+		"mw server nonsense --help":          false, // mw reports the unknown command instead.
 		"mw nonsense --help":                 false,
 	} {
 		words := strings.Fields(line)

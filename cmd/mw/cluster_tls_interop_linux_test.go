@@ -70,8 +70,8 @@ ssh me "$SETUP" >&2
 ssh me "$USE"
 `
 
-// useCluster sends a marker word through every channel between machines, and one word over plain
-// UDP as a control.
+// useCluster is a script that sends a recognizable marker word through every channel between the
+// machines. As a control, it sends one more word unencrypted, over UDP.
 const useCluster = `
 set -e
 echo open-word > /dev/udp/10.0.0.2/9
@@ -131,7 +131,7 @@ func TestInteropTenMachinesWithOneAccessFileEach(t *testing.T) {
 	}
 	out := bufio.NewReader(stdout)
 	if line, err := out.ReadString('\n'); line != "ready\n" {
-		t.Fatalf("make machines: %q, %v\n%s", line, err, log.Bytes()) // the context kills the machines
+		t.Fatalf("make machines: %q, %v\n%s", line, err, log.Bytes()) // Cancelling the context kills the simulated machines.
 	}
 	packets := capturePackets(t, cmd.Process.Pid)
 	stdin.Close()
@@ -143,8 +143,8 @@ func TestInteropTenMachinesWithOneAccessFileEach(t *testing.T) {
 	checkEncrypted(t, frames)
 }
 
-// checkEncrypted checks that every connection starts with a TLS handshake, and that the control
-// word is the only marker visible in the packets.
+// checkEncrypted checks that every connection starts with a TLS handshake. Of the marker words that
+// useCluster sent, only the unencrypted control word may be visible in the packets.
 func checkEncrypted(t *testing.T, frames [][]byte) {
 	t.Helper()
 	sent := streams(t, frames)

@@ -15,7 +15,9 @@ import (
 // at "=" and ":".
 var completed = []struct {
 	line string
-	want string // one expected candidate, or the complete list after "only "
+	// want is a candidate that must be offered. With the prefix "only ", it is the complete list of
+	// candidates.
+	want string
 }{
 	{"mw su", "only submit"},
 	{"mw submit --de", "only --detach"},
@@ -34,7 +36,8 @@ var completed = []struct {
 	{"mw cancel ", "only "},
 }
 
-// shellOffers runs a shell's completion for each line in completed and checks the candidates.
+// shellOffers runs a shell's completion for each line in the "completed" table, and checks the
+// candidates.
 func shellOffers(t *testing.T, script string, argv ...string) {
 	t.Helper()
 	shell, err := exec.LookPath(argv[0])

@@ -25,7 +25,8 @@ import (
 	"github.com/mwqueue/mw/zkserver"
 )
 
-// Every command line in the deploy samples, with its variables, yields a valid configuration.
+// Every command line in the samples in deploy/ yields a valid configuration, given the environment
+// variables that its sample sets.
 func TestDeploySamplesAreValid(t *testing.T) {
 	variables := knownVariables()
 	roles := map[string]int{}
@@ -147,7 +148,7 @@ func TestSystemdAcceptsUnits(t *testing.T) {
 	}
 }
 
-// A deployed is a process that one of the samples in deploy starts.
+// A deployed value describes a process that one of the samples in deploy/ starts.
 type deployed struct {
 	file string
 	args []string          // the arguments, without "mw"
@@ -155,7 +156,7 @@ type deployed struct {
 	stop time.Duration     // the time between SIGTERM and SIGKILL
 }
 
-// deployments returns the processes of all samples in deploy.
+// deployments returns the processes of all samples in deploy/.
 func deployments(t *testing.T) []deployed {
 	t.Helper()
 	all := []deployed{{file: "zoo.cfg", args: []string{"server", "--config", deployFile("zoo.cfg"), "--id", "1", "--data", t.TempDir()}}}

@@ -22,8 +22,8 @@ import (
 	"github.com/mwqueue/mw/task"
 )
 
-// Every command line in the manual, the help and the samples must parse. TestManual also runs the
-// commands that can be run.
+// Every command line in the manual, the help and the samples must parse. Commands that can be run
+// here are also run, by TestManual.
 func TestDocumentedCommandLinesParse(t *testing.T) {
 	if testing.Short() {
 		t.Skip("slow under the race detector, and starts no goroutines")
@@ -69,7 +69,9 @@ func TestEveryDocumentedFlagExists(t *testing.T) {
 	}
 	flag := regexp.MustCompile("[ `(]--[a-z-]*")
 	foreign := regexp.MustCompile("(?m)^(#SBATCH|sudo|sha256sum|docker) .*$")
-	moving := regexp.MustCompile(`(?m)^\| .*? \| `) // the first column shows other programs' flags
+	// In the tables that compare mw with other programs, the first column holds those programs'
+	// flags.
+	moving := regexp.MustCompile(`(?m)^\| .*? \| `)
 	others := []string{"CHANGELOG.md", "deploy/compose.yaml"}
 	for i := range others {
 		others[i] = filepath.Join("..", "..", others[i])

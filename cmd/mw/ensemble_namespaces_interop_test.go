@@ -41,8 +41,9 @@ done
 echo $modes
 `
 
-// In Docker and Kubernetes, each member's own server line has 0.0.0.0 instead of its name, and the
-// ensemble must still form. mw also accepts 127.0.0.1 there, which Apache ZooKeeper does not.
+// In Docker and Kubernetes, each member lists itself as 0.0.0.0 instead of by host name in its
+// server.N line. The ensemble must form anyway. Unlike Apache ZooKeeper, mw also accepts 127.0.0.1
+// in that place.
 func TestInteropMembersThatListThemselvesByALocalAddress(t *testing.T) {
 	reference.Need(t)
 	if os.Getuid() != 0 {

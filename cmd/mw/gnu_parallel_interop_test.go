@@ -50,8 +50,9 @@ func TestInteropManualMatchesGNUParallel(t *testing.T) {
 	}
 	defer func() { _ = dev.Process.Kill(); _ = dev.Wait() }()
 
-	// typed runs a line in a directory with the input files. It returns the output and the written
-	// files, sorted, because both tools run jobs concurrently.
+	// typed runs a command line in a directory that holds the input files. It returns the output
+	// and the files that the command wrote. The result is sorted, because both tools run jobs
+	// concurrently.
 	typed := func(line string) []string {
 		dir := t.TempDir()
 		for _, f := range script.Files {

@@ -34,7 +34,8 @@ func helpCommand() *cli.Command {
 				at, commands = commands[i], commands[i].Subcommands
 			}
 			shown := *at
-			shown.Flags = append(slices.Clip(at.Flags), cli.HelpFlag) // cli adds this flag only to the command that it runs
+			// urfave/cli adds --help only to the command that it runs, so add the flag here.
+			shown.Flags = append(slices.Clip(at.Flags), cli.HelpFlag)
 			printHelp(c.App.Writer, cmdline.CommandHelp, &shown)
 			return nil
 		},
@@ -110,8 +111,8 @@ func commandList(commands []*cli.Command) string {
 	return strings.TrimSuffix(b.String(), "\n")
 }
 
-// flagList formats flags with their descriptions. The description column is aligned across all
-// flags of the page.
+// flagList formats flags with their descriptions. The page parameter holds all flags on the help
+// page, and the description column is aligned across all of them.
 func flagList(flags, page []cli.Flag) string {
 	const indent = "   "
 	column := 0
@@ -136,7 +137,7 @@ func flagList(flags, page []cli.Flag) string {
 	return strings.TrimSuffix(b.String(), "\n")
 }
 
-// globalNames lists the names of the global flags among flags, wrapped to the page width.
+// globalNames returns the names of those given flags that are global, wrapped to the page width.
 func globalNames(flags []cli.Flag) string {
 	text, line := "", ""
 	for _, f := range flags {

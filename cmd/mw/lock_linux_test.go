@@ -20,15 +20,15 @@ import (
 	"github.com/mwqueue/mw/zkserver/zktest"
 )
 
-// underLock is the shell command that these tests run under mw lock. It also takes a file lock, to
-// detect a second holder, and starts a daemonized child that inherits the file lock. It records
-// SIGTERM and SIGINT but does not exit.
+// underLock is the shell command that these tests run under "mw lock". The command takes a file
+// lock, to detect a second holder of mw's lock, and starts a daemonized child that inherits the
+// file lock. It records SIGTERM and SIGINT but does not exit.
 const underLock = `exec 9>>alone; flock -n 9 || echo "two at once" >> faults
 trap 'echo TERM >> signals' TERM; trap 'echo INT >> signals' INT
 (setsid sleep 600 &) ; echo $MW_FENCE >> fences; echo $PPID > guard
 while :; do sleep 0.02; done`
 
-// A lockTest runs mw lock as real processes.
+// A lockTest runs "mw lock" as real processes.
 type lockTest struct {
 	t    *testing.T
 	mw   string // the path of the mw binary
@@ -56,16 +56,16 @@ func newLockTest(t *testing.T, addr string) *lockTest {
 	return l
 }
 
-// A lockRun is one mw lock process.
+// A lockRun is one "mw lock" process.
 type lockRun struct {
 	*exec.Cmd
 	t      *testing.T
-	stderr bytes.Buffer  // safe to read after ended is closed
+	stderr bytes.Buffer  // safe to read once the ended channel is closed
 	ended  chan struct{} // closed when the process exits
 }
 
-// start runs underLock against the server at addr. When the test ends, the process is killed, and
-// its guard kills the descendants.
+// start runs "mw lock" with the underLock command against the server at addr. When the test ends,
+// mw is killed, and its guard process kills the command and its descendants.
 func (l *lockTest) start(addr, timeout string) *lockRun {
 	l.t.Helper()
 	r := &lockRun{
@@ -134,7 +134,7 @@ func (l *lockTest) await(name string, n int) []string {
 	return nil
 }
 
-// guard returns the guard process of the running command.
+// guard returns the guard process, which supervises the running command.
 func (l *lockTest) guard() *os.Process {
 	l.t.Helper()
 	pid, err := strconv.Atoi(l.await("guard", 1)[0])
@@ -145,8 +145,8 @@ func (l *lockTest) guard() *os.Process {
 	return p
 }
 
-// next starts another contender and kills it once its command runs. It checks that the fencing
-// token increased and that no two commands overlapped.
+// next starts another contender for the lock, and kills the contender once its command is running.
+// It checks that the fencing token increased and that no two commands overlapped.
 func (l *lockTest) next() {
 	l.t.Helper()
 	before := l.read("fences")
@@ -272,7 +272,7 @@ func (l *lockTest) deleteLockZnode() {
 }
 
 // A command receives each signal exactly once. Ctrl-C already reaches the whole process group, so
-// it is not forwarded. A signal sent only to mw lock is forwarded.
+// it is not forwarded. A signal that is sent only to the "mw lock" process is forwarded.
 func TestLockDeliversEachSignalOnce(t *testing.T) {
 	l := newLockTest(t, zktest.NewServer(t).Addr())
 	r := l.begin(l.addr, "20s")
@@ -286,8 +286,8 @@ func TestLockDeliversEachSignalOnce(t *testing.T) {
 	}
 }
 
-// An unprivileged mw lock cannot kill a command that has become root. It reports that instead of
-// waiting.
+// An unprivileged "mw lock" cannot kill a command that has become root. It reports the failure
+// instead of waiting for the command.
 func TestLockReportsUnkillableCommand(t *testing.T) {
 	setpriv, err := os.ReadFile("/usr/bin/setpriv")
 	if os.Getuid() != 0 || err != nil {

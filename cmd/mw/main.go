@@ -50,9 +50,9 @@ func run() int {
 }
 
 // As PID 1 in a container, mw inherits every orphaned process and must reap it. It must not reap
-// its own children, because os/exec waits for them. The kernel attaches orphans to the main thread,
-// and other children to the thread that started them. So main locks the main thread and never
-// starts a process on it.
+// its own children, because os/exec waits for them. The two can be told apart by thread: the kernel
+// attaches orphans to the main thread, and mw's own children to the thread that started them. The
+// main goroutine is therefore locked to the main thread, and never starts a process.
 
 func init() {
 	if os.Getpid() == 1 {
@@ -60,8 +60,8 @@ func init() {
 	}
 }
 
-// exitAfter calls run and exits with its result. If mw is PID 1, it reaps orphans while run
-// executes.
+// exitAfter calls the run function and exits with the code that it returns. If mw is PID 1,
+// exitAfter reaps orphaned processes in the meantime.
 func exitAfter(run func() int) {
 	if os.Getpid() != 1 {
 		os.Exit(run())

@@ -207,7 +207,8 @@ func hasExited(pid int) bool {
 	return syscall.Kill(pid, 0) != nil || strings.Contains(string(stat), ") Z ")
 }
 
-// Every section that has commands must appear in its page's script.
+// Every section of the manual that has commands must appear in the page's script in
+// testdata/manual.
 func TestEveryCommandOfTheManualIsRunOrNamed(t *testing.T) {
 	for _, page := range pages(t) {
 		text, err := os.ReadFile(page)

@@ -24,7 +24,8 @@ type editedMembers struct {
 	t       *testing.T
 	apache  bool
 	members []*editedMember
-	longest time.Duration // the longest time from stopping servers until they served again
+	// longest is the longest downtime so far, from stopping servers until they served again.
+	longest time.Duration
 }
 
 type editedMember struct {
@@ -54,8 +55,9 @@ func (e *editedMembers) put(file, text string) {
 	}
 }
 
-// edit writes the member list into the zoo.cfg of each member in files. mistakes holds pairs of old
-// and new text to replace in the list.
+// edit rewrites zoo.cfg files. The list parameter selects the members to list, and the files
+// parameter selects the members whose zoo.cfg is rewritten. The mistakes parameter holds pairs of
+// old and new text to replace in the member list.
 func (e *editedMembers) edit(list, files []int, mistakes ...string) {
 	e.t.Helper()
 	lines := ""
@@ -107,15 +109,16 @@ func (e *editedMembers) restart(numbers ...int) {
 	}
 }
 
-// interrupt runs do, which stops and restarts servers, and records its duration.
+// interrupt calls the given function, which stops and restarts servers, and records how long the
+// call took.
 func (e *editedMembers) interrupt(do func()) {
 	begin := time.Now()
 	do()
 	e.longest = max(e.longest, time.Since(begin))
 }
 
-// awaitVoters waits until the leader reports want voters and is in sync with all of them, except
-// for down.
+// awaitVoters waits until the leader reports the wanted number of voters and is in sync with all
+// that are running. The down parameter is the number of voters that are stopped.
 func (e *editedMembers) awaitVoters(want, down int64) {
 	e.t.Helper()
 	var voters, synced int64
@@ -123,7 +126,8 @@ func (e *editedMembers) awaitVoters(want, down int64) {
 		for _, m := range e.members {
 			if st, err := servercmd.QueryStatus(e.t.Context(), new(net.Dialer).DialContext, m.addr); err == nil && st.Mode == "leader" && st.Voters != nil && st.Synced != nil {
 				voters, synced = *st.Voters, *st.Synced
-				// Apache ZooKeeper also counts followers that are not in the list.
+				// Apache ZooKeeper's count of synced followers includes those that are not in the
+				// member list.
 				if others := want - 1 - down; voters == want && (synced == others || e.apache && synced > others) {
 					return
 				}
@@ -204,8 +208,8 @@ func (w *steadyWriter) write(ctx context.Context, path string) bool {
 	return false
 }
 
-// end stops the writer. It checks that no acknowledged write was lost, and that no gap was much
-// longer than a restart.
+// end stops the writer. It checks that no acknowledged write was lost, and that no gap between
+// writes was much longer than the longest restart.
 func (w *steadyWriter) end(longest time.Duration) {
 	w.t.Helper()
 	w.cancel()
@@ -257,7 +261,8 @@ func TestInteropMembersFollowEditedLists(t *testing.T) {
 	e.mustServe() // two of three members are running
 }
 
-// mw follows edited member lists, down to one member and back up, without losing a client's writes.
+// mw's servers adopt edited member lists without losing a client's writes, even when the ensemble
+// shrinks to one member and grows again.
 func TestInteropNoWriteIsLostWhileListsAreEdited(t *testing.T) {
 	t.Parallel()
 	reference.Interop(t)
@@ -325,7 +330,7 @@ func TestInteropListsThatDifferChangeNothing(t *testing.T) {
 		e.await(three...)
 		return e
 	}
-	// awaitLog waits until one of the members has logged want.
+	// awaitLog waits until one of the given members has logged the wanted text.
 	awaitLog := func(t *testing.T, e *editedMembers, want string, numbers ...int) {
 		t.Helper()
 		text := ""
@@ -362,7 +367,7 @@ func TestInteropListsThatDifferChangeNothing(t *testing.T) {
 		e := begin(t)
 		e.edit(four, []int{4})
 		e.start(4)
-		for status := 75; status == 75; { // 75 means that the outcome is unknown, so the command can be repeated
+		for status := 75; status == 75; { // Exit code 75 means that the outcome is unknown, so repeat the command.
 			add := exec.Command("mw", "server", "members", "add", "--servers", e.members[0].addr, "--auth", "super:secret",
 				strings.TrimPrefix(strings.TrimSpace(e.members[3].line), "server.")+";"+e.members[3].addr)
 			out, err := add.CombinedOutput()

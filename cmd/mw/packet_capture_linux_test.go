@@ -86,8 +86,8 @@ func (c *capture) stop(t *testing.T) [][]byte {
 		t.Fatal(err)
 	}
 	if err := raw.Control(func(fd uintptr) {
-		// Drain the socket, because the reader lags on a busy machine. Packets are reordered, so
-		// skipping the last ones would leave gaps in the streams.
+		// Drain the socket, because the reading goroutine lags on a busy machine. Packets arrive
+		// out of order, so omitting the last packets would leave gaps in the TCP streams.
 		c.read(func(b []byte) (int, error) { return unix.Read(int(fd), b) })
 		if stats, err := unix.GetsockoptTpacketStats(int(fd), unix.SOL_PACKET, unix.PACKET_STATISTICS); err != nil || stats.Drops != 0 {
 			t.Errorf("missed packets: %+v, %v", stats, err)

@@ -30,8 +30,8 @@ func inContainer(argv ...string) *exec.Cmd {
 	return exec.Command("unshare", append([]string{"--pid", "--fork", "--mount-proc", "--kill-child"}, argv...)...)
 }
 
-// startChildren is a test program that checks that reaping orphans does not steal its own
-// children's exit statuses. The script pid1.txt runs it as PID 1.
+// startChildren is a test program, which the script pid1.txt runs as PID 1. It checks that the
+// orphan reaper does not consume the exit statuses of the program's own children.
 func startChildren() {
 	exitAfter(func() int {
 		for range 100 {

@@ -17,8 +17,8 @@ import (
 
 var offered = flag.String("offered", "", "write a command line for each command, flag and environment variable to `FILE`")
 
-// Every command, flag and environment variable of a release must still be accepted. The tests of
-// package compat record a release's list by running this test with -offered.
+// Every command, flag and environment variable of an earlier release must still be accepted. The
+// tests in compat/ record these for a release by running this test with the -offered flag.
 func TestReleasedCommandLinesAreAccepted(t *testing.T) {
 	if testing.Short() {
 		t.Skip("slow under the race detector, and starts no goroutines")
@@ -51,7 +51,8 @@ func TestReleasedCommandLinesAreAccepted(t *testing.T) {
 	}
 }
 
-// offers returns a command line for each command, flag name and environment variable.
+// offers returns one sample command line for each of mw's commands, flag names and environment
+// variables.
 func offers() (lines []string) {
 	add := func(command string, flags []cli.Flag) {
 		lines = append(lines, command)
@@ -92,8 +93,9 @@ func sampleValue(f cli.Flag) string {
 	return " 1"
 }
 
-// take parses a command line without running the command. It describes the problem, or
-// returns "". The first word is "mw", or the assignment of an environment variable.
+// take parses a command line without running the command. It returns a description of the problem,
+// or "" if the line is accepted. The first word is either "mw" or an assignment to an environment
+// variable.
 func take(t *testing.T, words []string) (problem string) {
 	variable, value, isSet := strings.Cut(words[0], "=")
 	if isSet {
@@ -123,7 +125,8 @@ func take(t *testing.T, words []string) (problem string) {
 	return problem
 }
 
-// setsFlag reports whether an environment variable has set a flag. No other variable may be set.
+// setsFlag reports whether the given environment variable has set a flag. The caller must ensure
+// that no other variable is set.
 func setsFlag(c *cli.Context, variable, value string) bool {
 	name := strings.ToLower(strings.ReplaceAll(strings.TrimPrefix(variable, "MW_"), "_", "-"))
 	return value != "" && cmdline.Global(c, name) == value || slices.ContainsFunc(c.Command.Flags, func(f cli.Flag) bool {

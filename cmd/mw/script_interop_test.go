@@ -26,7 +26,8 @@ import (
 // "mw dev" do not start a server.
 const apacheVariable = "MW_TEST_APACHE"
 
-// notOnApache lists the single-server scripts that stop their server or need it exclusively.
+// notOnApache lists the single-server scripts that cannot run on a shared Apache ZooKeeper, because
+// they stop their server or need it exclusively.
 var notOnApache = []string{"chroot.txt", "lock.txt", "submit_sigterm.txt", "zk.txt"}
 
 // filesVariable names the directory that holds one access file per role for these scripts.
@@ -112,7 +113,7 @@ func fileOfRole(role task.Role) string {
 	return filepath.Join(os.Getenv(filesVariable), role.String()+".access")
 }
 
-// viewing matches the read-only command lines.
+// viewing matches the command lines that only read, for which the viewer role is enough.
 var viewing = regexp.MustCompile(`^((ps|status|explain|events|wait|logs|results|files|workers|doctor|top|report) |(queue|limit|cron) (ls |show |-|$))`)
 
 // roleOf returns the lowest role that a command line needs.
@@ -124,7 +125,7 @@ func roleOf(args []string) task.Role {
 	case strings.HasPrefix(command, "worker "):
 		return task.RoleWorker
 	case strings.HasPrefix(command, "zk "):
-		return task.RoleServer // scripts use mw zk to act as any role
+		return task.RoleServer // Scripts use "mw zk" to imitate any role, so it needs the highest role.
 	case viewing.MatchString(command):
 		return task.RoleViewer
 	}

@@ -10,9 +10,9 @@ import (
 	"github.com/mwqueue/mw/zkserver"
 )
 
-// When a write is acknowledged, it is in a majority's logs, but no member has recorded it as
-// committed yet. A killed member must still keep the write, both in a backup and when it is made
-// standalone.
+// When a write is acknowledged, it is in the logs of a majority, but no member has recorded it as
+// committed yet. If a member is killed at that point, the write must survive both a backup of that
+// member and the member's conversion to a standalone server.
 func TestKilledMembersKeepTheLastAcknowledgedWrite(t *testing.T) {
 	t.Parallel()
 	two := []int{1, 2}

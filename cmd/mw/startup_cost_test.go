@@ -11,7 +11,7 @@ import (
 // Every run of mw executes the initializers of all linked packages, which delays short commands.
 // Expensive values must therefore be built lazily.
 func TestNoPackageTakesLongToStart(t *testing.T) {
-	const most = 400 // allocations
+	const most = 400 // the limit on allocations per package
 	known := map[string]int{
 		"github.com/gdamore/encoding":        1200, // a dependency of the terminal library
 		"github.com/russross/blackfriday/v2": 1000, // excluded from release builds by the urfave_cli_no_docs tag

@@ -18,8 +18,8 @@ const release = "1.0.0"
 // version is set by the linker; see the Makefile.
 var version string
 
-// programVersion returns the version, such as 1.0.0. A build from any other commit than the release
-// includes the commit, as in 1.0.0+ga30d644f0c1b or 1.0.0+ga30d644f0c1b.dirty.
+// programVersion returns the version, such as 1.0.0. If the build is not from the release's commit,
+// the version includes the commit, as in 1.0.0+ga30d644f0c1b or 1.0.0+ga30d644f0c1b.dirty.
 func programVersion() string {
 	if version != "" {
 		return version
@@ -33,8 +33,9 @@ func programVersion() string {
 
 var pseudoVersion = lazyregexp.New(`\d{14}-([0-9a-f]{12})(\+dirty)?$`)
 
-// versionOf converts the module version that the go command embeds to mw's format. The input is a
-// tag such as v1.0.0, or a pseudo-version such as v1.0.1-0.20261224104457-a30d644f0c1b+dirty.
+// versionOf converts a Go module version, as embedded in the binary, to mw's version format. The
+// input is a tag such as v1.0.0, or a pseudo-version such as
+// v1.0.1-0.20261224104457-a30d644f0c1b+dirty.
 func versionOf(module string) string {
 	if commit := pseudoVersion().FindStringSubmatch(module); commit != nil {
 		if commit[2] != "" {

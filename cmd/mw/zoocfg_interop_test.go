@@ -22,7 +22,8 @@ import (
 // ports.
 var zooCfgs = []struct {
 	name, text, myid string
-	refused          string // mw's error message, if both servers reject the file
+	// refused is mw's error message if both mw and Apache ZooKeeper reject the file.
+	refused string
 }{
 	{name: "the sample", text: `# The number of milliseconds of each tick
 tickTime=2000
@@ -215,7 +216,8 @@ func startZooCfg(t *testing.T, file, addr string) *zooCfgServer {
 	return s
 }
 
-// serves waits until the server serves clients or exits, and reports whether it serves.
+// serves waits until the server either accepts clients or exits. It returns true if the server
+// accepts clients.
 func (s *zooCfgServer) serves(t *testing.T) bool {
 	t.Helper()
 	for deadline := time.After(time.Minute); ; {
@@ -271,8 +273,8 @@ func TestInteropZooCfgsStartBothServersOrNone(t *testing.T) {
 	}
 }
 
-// threeOnOneMachine writes the ZooKeeper tutorial's files for a local ensemble. They do not
-// configure the AdminServer, so all three servers try to bind port 8080.
+// threeOnOneMachine writes the zoo.cfg files from the ZooKeeper tutorial for a local ensemble.
+// These files do not configure the AdminServer, so all three servers try to bind port 8080.
 func threeOnOneMachine(t *testing.T) (files, addrs []string) {
 	t.Helper()
 	text := "tickTime=2000\ninitLimit=5\nsyncLimit=2\n"

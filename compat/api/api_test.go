@@ -117,8 +117,9 @@ func isPackage(name string) bool { return !strings.Contains(name, ".") }
 // qualifiedName matches a type name in a declaration, such as "zkserver/wire.Stat".
 var qualifiedName = regexp.MustCompile(`[\w./-]+\.\w+`)
 
-// incompatibleChanges describes, by name, each change from old to current that can break a
-// program. It reports a removed package or type once, without its members.
+// incompatibleChanges compares the old listing with the current listing. It returns a description
+// of each change that can break a program, keyed by the affected name. A removed package or type is
+// reported once, without its members.
 func incompatibleChanges(old, current listing) map[string]string {
 	// A type may move if it leaves an alias, so both sides are compared with aliases resolved.
 	resolve := func(decl string) string {

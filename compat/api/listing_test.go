@@ -19,7 +19,8 @@ type listing map[string]entry
 type entry struct {
 	decl string
 
-	// alsoSatisfies holds other declarations that this one can replace without breaking programs.
+	// alsoSatisfies lists other declarations that this entry is compatible with: replacing any of
+	// them by this entry breaks no program.
 	alsoSatisfies []string
 
 	// viaAlias marks a member of an aliased type. Such a member is recorded under the alias's target.
@@ -43,9 +44,10 @@ func (l listing) String() string {
 type lister struct {
 	api listing
 
-	// hidden names the types that programs can reach but cannot name directly: unexported types and
-	// types of internal packages. Such a type takes the name of its exported alias. Without an alias
-	// it is named after the first declaration that refers to it, so that it can be renamed freely.
+	// hidden holds the listing's name for each hidden type, which is an unexported or internal type
+	// that programs can reach but cannot name. A hidden type takes the name of its exported alias.
+	// If it has no alias, it is named after the first declaration that refers to it, so that
+	// renaming the type does not change the listing.
 	hidden map[*types.TypeName]string
 
 	current string // the name whose declaration is being formatted
@@ -137,7 +139,8 @@ func (l *lister) addType(name string, named *types.Named, viaAlias bool) {
 	default:
 		l.api[name] = entry{decl: decl + l.format(under)}
 	}
-	// Value methods come second and overwrite their entries from the pointer's method set.
+	// List the pointer's method set first. Methods with a value receiver are in both sets, so the
+	// second iteration overwrites their entries.
 	for _, receiver := range []types.Type{types.NewPointer(named), named} {
 		for m := range types.NewMethodSet(receiver).Methods() {
 			if !m.Obj().Exported() {
@@ -171,8 +174,9 @@ func (l *lister) interfaceEntry(prefix string, iface *types.Interface) entry {
 	return entry{decl: prefix + "interface{" + strings.Join(methods, ", ") + "}", alsoSatisfies: []string{sealed}}
 }
 
-// addFields lists the exported fields of s that are visible in outer, and descends into embedded structs.
-// Promoted fields are marked, because a struct literal can set only direct fields.
+// addFields lists the exported fields of the struct s that are accessible through the outer type,
+// and descends into embedded structs. Promoted fields are marked, because a struct literal can set
+// only direct fields.
 func (l *lister) addFields(name string, outer *types.Named, s *types.Struct, viaAlias bool, seen map[*types.Struct]bool) {
 	if seen[s] {
 		return
@@ -233,7 +237,8 @@ func (l *lister) format(t types.Type) string {
 	return types.TypeString(t, shortPath) // a type constraint
 }
 
-// typeName returns the name of a defined type. A hidden type is listed when it is first named.
+// typeName returns the name of a defined type. A hidden type (see lister.hidden) is added to the
+// listing on the first call for that type.
 func (l *lister) typeName(t *types.Named) string {
 	o := t.Obj()
 	if !isHidden(o) {

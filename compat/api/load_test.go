@@ -21,8 +21,8 @@ import (
 const module = "github.com/mwqueue/mw"
 
 // A loader type-checks the declarations of a copy of the module, as built for Linux. It reads the
-// module's packages from source, which lets "go test" notice changes to them and needs no build
-// of an old release. It reads dependencies from the compiler's export data.
+// module's packages from source, so that the "go test" cache notices changes to them, and so that
+// old releases need not be built. It reads dependencies from the compiler's export data.
 type loader struct {
 	fset     *token.FileSet
 	sources  map[string]*build.Package // by import path

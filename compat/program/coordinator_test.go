@@ -119,7 +119,7 @@ func TestWatchesSurviveDisconnect(t *testing.T) {
 	}
 }
 
-// A program can act as a worker by writing the znodes itself, without package worker.
+// A program can act as a worker by writing the znodes itself, without importing the worker package.
 func TestCustomWorker(t *testing.T) {
 	server, ctx := zktest.NewServer(t), t.Context()
 	s := connect(t, server.Addr())

@@ -72,7 +72,7 @@ func startQueue(t *testing.T) *queue {
 	return q
 }
 
-// background calls run in a goroutine until the test ends.
+// background calls the run function in a goroutine, and stops it when the test ends.
 func background(t *testing.T, run func(context.Context) error) {
 	ctx, stop := context.WithCancel(context.Background())
 	done := make(chan struct{})

@@ -74,7 +74,8 @@ Examples:
 }
 
 // serverIdentity returns connection settings with the server role. It uses this machine's access
-// file if that has the role, and otherwise issues a temporary file from the authority.
+// file if that file has the server role. Otherwise it issues a temporary access file from the
+// authority.
 func serverIdentity(c *cli.Context) (coordinator.Config, *access.File, error) {
 	path, file, err := connect.AccessFile(c)
 	if err != nil {
@@ -119,7 +120,7 @@ func serverIdentity(c *cli.Context) (coordinator.Config, *access.File, error) {
 	return cfg, file, err
 }
 
-// withQueue connects with cfg, calls do, and adds hints to common errors.
+// withQueue connects with cfg, calls the do function, and adds hints to common errors.
 func withQueue(c *cli.Context, cfg coordinator.Config, do func(acl.Queue) error) error {
 	whole := connect.ZKClientConfigFrom(cfg)
 	whole.Chroot = ""

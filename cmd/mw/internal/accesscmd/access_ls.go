@@ -18,7 +18,8 @@ func accessLsCommand() *cli.Command {
 	}
 }
 
-// issuedJSON is the JSON form of an issued access file. Released fields must stay.
+// issuedJSON is the JSON form of an issued access file. Do not rename or remove fields that have
+// been released.
 type issuedJSON struct {
 	Name  string    `json:"name"`
 	Role  string    `json:"role"`

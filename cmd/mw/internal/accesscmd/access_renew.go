@@ -61,7 +61,7 @@ func renewFlags(dir string) []cli.Flag {
 	}
 }
 
-// renewAccess applies change to the authority and reissues every access file into dir.
+// renewAccess calls the change function on the authority, and reissues every access file into dir.
 func renewAccess(c *cli.Context, dir string, change func(*access.Authority) error) error {
 	path, err := authorityPath(c)
 	if err != nil {
@@ -91,10 +91,12 @@ func renewAccess(c *cli.Context, dir string, change func(*access.Authority) erro
 			return cmdline.WithHint(err, "choose another directory with --out")
 		}
 		made = true
-		return writeAccess(c, dir, files) // before the authority is saved, so that a failure can be retried
+		// Write the files before the authority is saved, so that the command can be retried if
+		// writing fails.
+		return writeAccess(c, dir, files)
 	})
 	if err != nil && made {
-		os.RemoveAll(dir) // the files do not match the saved authority
+		os.RemoveAll(dir) // The change was not saved to the authority, so the new files are useless.
 	}
 	return noAuthority(path, err)
 }

@@ -43,7 +43,9 @@ Examples:
 			case err != nil:
 				return err
 			case digest:
-				path, _ := authorityPath(c) // name the authority, because a local server file may have the old passwords
+				// The hint includes --authority, because this machine's own access file may still
+				// have the old passwords.
+				path, _ := authorityPath(c)
 				console.Notef("next: run mw access enforce --authority %s to enable the new passwords; then copy each file to its machine", path)
 			default:
 				console.Notef("next: copy each file to its machine, replacing the old file")
@@ -54,8 +56,9 @@ Examples:
 	}
 }
 
-// finishRotation issues files that no longer trust the old key. With passwords, it only updates the
-// authority; "mw access enforce" then revokes the old passwords.
+// finishRotation ends a rotation. With certificates, it issues files that do not trust the old CA
+// key. With passwords, it only updates the authority, and a later "mw access enforce" revokes the
+// old passwords.
 func finishRotation(c *cli.Context) error {
 	finish := func(a *access.Authority) error {
 		if !a.Rotating() {

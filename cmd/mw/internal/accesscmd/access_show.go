@@ -23,7 +23,8 @@ func accessShowCommand() *cli.Command {
 	}
 }
 
-// accessJSON is the JSON form of an access file. Released fields must stay.
+// accessJSON is the JSON form of an access file. Do not rename or remove fields that have been
+// released.
 type accessJSON struct {
 	File     string    `json:"file"`
 	Role     string    `json:"role"`

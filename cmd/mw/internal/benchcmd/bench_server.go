@@ -89,8 +89,8 @@ Examples:
 	}
 }
 
-// peerFlags returns the flags shared by the comparisons with Apache ZooKeeper, with one benchmark's
-// own flags inserted.
+// peerFlags returns the flags of a benchmark that compares mw with Apache ZooKeeper: the flags that
+// all such benchmarks share, plus the benchmark's own flags.
 func peerFlags(rows []string, own ...cli.Flag) []cli.Flag {
 	return slices.Concat([]cli.Flag{
 		&cli.StringFlag{Name: "only", Usage: "measure only `NAMES`, separated by commas: " + strings.Join(rows, " ")},
@@ -105,8 +105,8 @@ func peerFlags(rows []string, own ...cli.Flag) []cli.Flag {
 	}, cmdline.LogFlags())
 }
 
-// peerConfig reads and validates the flags from peerFlags. The flags named in counts must be
-// positive.
+// peerConfig reads and validates the flags that peerFlags defines. The counts parameter names the
+// flags whose values must be positive.
 func peerConfig(c *cli.Context, rows []string, counts ...string) (zkbench.Config, error) {
 	cfg := zkbench.Config{Rounds: c.Int("rounds"), Tries: c.Int("tries"), Time: c.Duration("time"), Alone: c.Bool("alone"), Dir: c.String("data")}
 	if err := cmdline.NoArguments(c); err != nil {

@@ -76,8 +76,8 @@ Examples:
 	}
 }
 
-// changeLimit applies change to the limit named by the first argument, then lists all limits.
-// maxArgs is the number of arguments that the command accepts.
+// changeLimit calls the change function for the limit that the first argument names, and then lists
+// all limits. maxArgs is the number of arguments that the command accepts.
 func changeLimit(c *cli.Context, maxArgs int, change func(client ops.Queue, name string) error) error {
 	name := c.Args().First()
 	if c.NArg() > maxArgs {
@@ -142,6 +142,6 @@ type limitJSON struct {
 	Starts int64         `json:"starts,omitempty"` // rate limit: starts allowed per window
 	Per    task.Duration `json:"per,omitempty"`    // length of the window in seconds
 	Used   *int64        `json:"used,omitempty"`   // nil if no master responded
-	By     []task.ID     `json:"by,omitempty"`     // tasks that hold the units in use
+	By     []task.ID     `json:"by,omitempty"`     // tasks that are using the limit's capacity
 	Next   time.Time     `json:"next,omitzero"`    // earliest time of the next start; zero means immediately
 }

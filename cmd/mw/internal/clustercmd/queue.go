@@ -83,7 +83,8 @@ func setQueue(c *cli.Context) error {
 		return cmdline.Usagef(c, "nothing to set: give --weight or --limit")
 	}
 	if err := u.Validate(); err != nil {
-		return cmdline.Usagef(c, "--%v", err) // The error starts with the name of the setting.
+		// The error text starts with the setting's name, so "--" turns it into the flag's name.
+		return cmdline.Usagef(c, "--%v", err)
 	}
 	return changeQueue(c, u)
 }
@@ -106,7 +107,7 @@ func changeQueue(c *cli.Context, change ops.QueueUpdate) error {
 		return err
 	}
 	defer client.Close()
-	if c.Command.Name != "set" { // "set" is commonly used before a queue has tasks.
+	if c.Command.Name != "set" { // Do not warn in "mw queue set", which is commonly run before a queue has any tasks.
 		if err := noteUnknownQueue(c, client); err != nil {
 			return err
 		}
@@ -184,7 +185,7 @@ type queueJSON struct {
 	state string
 }
 
-// noteUncounted explains the question marks in a table.
+// noteUncounted prints a notice that explains why a table shows "?" instead of counts.
 func noteUncounted() {
 	console.Notef("no master is reachable, so the counts are shown as ? (mw master)")
 }

@@ -33,7 +33,7 @@ func NewApp(p Program, commands ...*cli.Command) *cli.App {
 		Commands:                  commands,
 		Metadata:                  map[string]any{programKey: p},
 		OnUsageError:              OnUsageError,
-		ExitErrHandler:            func(*cli.Context, error) {}, // otherwise cli calls os.Exit
+		ExitErrHandler:            func(*cli.Context, error) {}, // otherwise urfave/cli calls os.Exit
 		HideHelpCommand:           true,                         // mw has its own help command
 		HideVersion:               true,
 		DisableSliceFlagSeparator: true, // "--env A=1,2" is a single value
@@ -101,13 +101,17 @@ func bindEnvVar(f cli.Flag, name string) {
 	}
 }
 
-// emptyMark is appended to the name of a variable that is set but empty. No real variable name
-// contains it, so cli treats the variable as unset. [FlagHelp] strips the mark.
+// emptyMark is appended to the name of an environment variable that is set but empty. No real
+// variable name contains the mark, so urfave/cli treats the variable as unset. [FlagHelp] strips
+// the mark.
 const emptyMark = "="
 
-// unlessEmpty returns the variable name that cli should look up. cli treats an empty variable as a
-// value, but mw treats it as unset, because "MW_SERVER_DATA=" in a unit or compose file is usually
-// an unfilled template. The exception is MW_ZK_HISTORY, where an empty value disables the history.
+// unlessEmpty returns the environment variable name that urfave/cli should look up. If the variable
+// is set but empty, the name gets emptyMark appended.
+//
+// urfave/cli treats an empty variable as a value. mw treats it as unset, because "MW_SERVER_DATA="
+// in a systemd unit or a compose file is usually an unfilled template. The exception is
+// MW_ZK_HISTORY, where an empty value disables the history.
 func unlessEmpty(name string) string {
 	if value, set := os.LookupEnv(name); set && value == "" && name != "MW_ZK_HISTORY" {
 		return name + emptyMark

@@ -49,7 +49,7 @@ func NormalizeArgs(app *cli.App, argv []string) []string {
 			break
 		}
 		if len(commands) == 0 && isHelp(word) {
-			return append(line, word) // otherwise cli would treat the next word as a help topic
+			return append(line, word) // Drop the remaining words, which urfave/cli would treat as a help topic.
 		}
 		words, wants := SplitShortFlags(flags, word)
 		line, rest = append(line, words...), rest[1:]
@@ -67,8 +67,9 @@ func NormalizeArgs(app *cli.App, argv []string) []string {
 // so flags may appear anywhere.
 var idCommands = []string{"status", "explain", "wait", "logs", "results", "result", "cancel", "retry", "hold", "release"}
 
-// SplitShortFlags splits "-sn1" into "-s", "-n" and "1". Any other word is returned unchanged.
-// wants reports whether the last flag takes the next word as its value.
+// SplitShortFlags splits combined short flags, such as "-sn1" into "-s", "-n" and "1". Any other
+// word is returned unchanged. The wants result reports whether the last flag takes the next word as
+// its value.
 func SplitShortFlags(flags []cli.Flag, word string) (words []string, wants bool) {
 	name, _, closed := strings.Cut(strings.TrimPrefix(word[1:], "-"), "=")
 	if len(name) < 2 || word[1] == '-' || FlagByName(flags, name) != nil {
@@ -91,14 +92,15 @@ func SplitShortFlags(flags []cli.Flag, word string) (words []string, wants bool)
 	return words, false
 }
 
-// AfterDoubleDash reports whether args, a suffix of argv, directly follows "--".
+// AfterDoubleDash reports whether args directly follows "--" in argv. The args slice must be a
+// suffix of argv.
 func AfterDoubleDash(argv, args []string) bool {
 	i := len(argv) - len(args) - 1
 	return i >= 0 && argv[i] == "--"
 }
 
-// FlagsMovedKey is a context key that marks a rerun whose trailing flags have been moved in front
-// of the arguments. It prevents a second rerun.
+// FlagsMovedKey is a context key. It is set when a command is rerun with its trailing flags moved
+// in front of the arguments, and it prevents a second rerun.
 type FlagsMovedKey struct{}
 
 // FlagsAfterName allows flags after a command's single name argument, as in "mw cron pause nightly
@@ -114,7 +116,8 @@ func FlagsAfterNames(action cli.ActionFunc) cli.ActionFunc {
 	})
 }
 
-// allowTrailingFlags allows flags after the first count(words) arguments, by rerunning the command
+// allowTrailingFlags wraps an action so that flags may follow the command's leading arguments. The
+// count function returns the number of those arguments. If flags follow them, the command is rerun
 // with the flags moved to the front.
 func allowTrailingFlags(action cli.ActionFunc, count func(words []string) int) cli.ActionFunc {
 	return func(c *cli.Context) error {
@@ -129,8 +132,8 @@ func allowTrailingFlags(action cli.ActionFunc, count func(words []string) int) c
 }
 
 // FlagsFirst returns the command line with trailing flags moved in front of the arguments, or nil
-// if there are no trailing flags. Otherwise "remove 2 --servers X" would ignore the flag and change
-// the wrong ensemble.
+// if there are no trailing flags. Without this step, "mw server members remove 2 --servers X" would
+// ignore the flag and change the wrong ensemble.
 func FlagsFirst(c *cli.Context) []string {
 	var flags, rest []string
 	args := c.Args().Slice()
@@ -152,7 +155,9 @@ func FlagsFirst(c *cli.Context) []string {
 			continue
 		}
 		if i++; i == len(args) {
-			return append([]string{c.Command.Name}, flags...) // cli then reports that the last flag lacks a value
+			// The last flag lacks its value. Return only the flags, so that urfave/cli reports the
+			// error.
+			return append([]string{c.Command.Name}, flags...)
 		}
 		flags = append(flags, args[i])
 	}
@@ -168,8 +173,9 @@ func FlagsFirst(c *cli.Context) []string {
 	return slices.Concat(line, flags, []string{"--"}, rest)
 }
 
-// MisplacedFlag returns the first long flag in a program's arguments that is also a flag of the mw
-// command, or "". Short flags are ignored, because most programs have some.
+// MisplacedFlag searches the arguments of the user's program for a long flag that the mw command
+// also has. It returns the first such flag, or "". Short flags are ignored, because they often
+// coincide with the program's own flags.
 func MisplacedFlag(c *cli.Context, program []string) string {
 	for _, word := range program[min(1, len(program)):] {
 		name, _, _ := strings.Cut(strings.TrimPrefix(word, "--"), "=")

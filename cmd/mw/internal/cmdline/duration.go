@@ -44,7 +44,8 @@ func (f DurationFlag) Apply(set *flag.FlagSet) error {
 		if text == "" {
 			continue
 		}
-		if err := value.Set(text); err != nil { // uses cli's wording, which usageErrors matches
+		// The error uses urfave/cli's wording, so that a pattern in usageErrors matches it.
+		if err := value.Set(text); err != nil {
 			return fmt.Errorf("could not parse %q as duration value from environment variable %q for flag %s: %w", text, name, f.Name, err)
 		}
 		f.HasBeenSet = true

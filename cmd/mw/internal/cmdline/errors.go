@@ -94,7 +94,7 @@ func ReportError(w io.Writer, ctx context.Context, err error) int {
 	return ExitCode(err)
 }
 
-// interrupted returns the exit code if err was caused only by a signal, and 0 otherwise.
+// interrupted returns the signal's exit code if a signal is the only cause of err, and 0 otherwise.
 func interrupted(ctx context.Context, err error) int {
 	if errors.Is(err, coordinator.ErrUnknownOutcome) {
 		return 0
@@ -133,7 +133,7 @@ func ExitCode(err error) int {
 		return f.Code
 	}
 	if _, ok := errors.AsType[cli.ExitCoder](err); ok {
-		return ExitUsage // only cli creates these errors, for unknown commands
+		return ExitUsage // Only urfave/cli creates these errors, and it does so for unknown commands.
 	}
 	for _, row := range []struct {
 		err  error

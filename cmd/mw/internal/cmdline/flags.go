@@ -79,17 +79,18 @@ func FlagHelp(f cli.Flag) string {
 	return strings.Join(names, ", ") + value + "\t" + usage
 }
 
-// A namedFlag caches a flag's names. cli recomputes them with a regular expression on every call,
-// and makes a quadratic number of calls before it runs a command.
+// A namedFlag wraps a flag and caches its names. urfave/cli's own flags recompute their names with
+// a regular expression on every call, and the library makes a quadratic number of such calls before
+// it runs a command.
 //
-// NB: the wrapper hides a flag's Required and Action fields from cli. mw uses neither.
+// NB: the wrapper hides a flag's Required and Action fields from urfave/cli. mw uses neither.
 type namedFlag struct {
 	shownFlag
 	names []string
 }
 
-// A shownFlag is a cli flag without its category method. cli would otherwise sort the flags by
-// category at every start.
+// A shownFlag has the methods of a urfave/cli flag, except the one that returns its category. If
+// that method were visible, the library would sort the flags by category at every start.
 type shownFlag interface {
 	cli.DocGenerationFlag
 	cli.VisibleFlag
@@ -97,8 +98,8 @@ type shownFlag interface {
 
 func (f *namedFlag) Names() []string { return f.names }
 
-// CacheFlagNames wraps each flag in a namedFlag. List flags stay unwrapped, because cli recognizes
-// them by type.
+// CacheFlagNames wraps each flag in a namedFlag. List flags stay unwrapped, because urfave/cli
+// recognizes them by type.
 func CacheFlagNames(flags []cli.Flag) []cli.Flag {
 	for i, f := range flags {
 		if shown, ok := f.(shownFlag); ok && !IsListFlag(f) {
@@ -131,10 +132,11 @@ func flagNames(f cli.Flag) []string {
 	return f.Names()
 }
 
-// A ListFlag is a repeatable flag whose long and short names can be mixed on one command line.
-// cli's own slice flag rejects that, and it copies values through JSON, which corrupts invalid
-// UTF-8. The short name is therefore registered as a second, hidden flag that appends to the same
-// list.
+// A ListFlag is a repeatable flag whose long and short names can be mixed on one command line. To
+// allow that, the short name is registered as a second, hidden flag that appends to the same list.
+//
+// The slice flag of urfave/cli rejects mixed names. It also copies values through JSON, which
+// corrupts invalid UTF-8.
 type ListFlag struct {
 	*cli.StringSliceFlag
 	names []string // the flag's single name, cached as in namedFlag

@@ -9,9 +9,9 @@ import (
 	"github.com/urfave/cli/v2"
 )
 
-// GlobalFlags returns the flags that are accepted both before and after the command. A flag after
-// the command overrides a flag before it, and both override the environment variable. [Global]
-// applies this order.
+// GlobalFlags returns the flags that are accepted both before and after the command name. A flag
+// after the command name overrides the same flag before it, and both override the environment
+// variable. [Global] implements this precedence.
 
 func GlobalFlags() []cli.Flag {
 	return append(ServiceFlags(), OutputFlag())
@@ -38,8 +38,9 @@ func OutputFlag() cli.Flag {
 	return &cli.StringFlag{Name: "output", Aliases: []string{"o"}, Usage: "output `FORMAT`: table, json, jsonl or id [$MW_OUTPUT]", DefaultText: "table"}
 }
 
-// IsGlobal reports whether f is a global flag. A command's own flag may have the same name: "mw
-// server --tls-ca" verifies clients, not servers.
+// IsGlobal reports whether f is a global flag. The name alone does not decide this, because a
+// command's own flag may share a global flag's name. For example, the global --tls-ca verifies
+// servers, but "mw server --tls-ca" verifies clients.
 func IsGlobal(f cli.Flag) bool {
 	usage, ok := globalUsages()[flagNames(f)[0]]
 	return ok && usage == FlagUsage(f)
@@ -62,8 +63,9 @@ func FlagUsage(f cli.Flag) string {
 	return ""
 }
 
-// Global returns the value of a global flag. It checks the flag after the command, the flag before
-// the command and the environment variable, in that order, and returns "" if none is set.
+// Global returns the value of a global flag, or "" if it is not set. In order of precedence, the
+// value comes from the flag after the command name, the flag before the command name, or the
+// environment variable.
 func Global(c *cli.Context, name string) string {
 	if at := GlobalContext(c, name); at != nil {
 		return at.String(name)

@@ -39,7 +39,7 @@ func NewLogger(c *cli.Context, def zerolog.Level) (zerolog.Logger, error) {
 	}
 }
 
-// formatTook adds a unit to the "took" field of a console log line. JSON logs keep plain
+// formatTook appends a time unit to the "took" field of a console log line. JSON logs keep plain
 // milliseconds.
 func formatTook(line map[string]any) error {
 	number, ok := line["took"].(json.Number)

@@ -23,8 +23,10 @@ type Listing[T any] struct {
 	ID     func(T) string
 	JSON   func(T) any // returns the row's JSON form; released fields must stay
 
-	Truncate bool     // on a terminal, truncate each row to the terminal's width
-	Optional []string // columns that are hidden when empty; the first is also dropped on a narrow terminal
+	Truncate bool // on a terminal, truncate each row to the terminal's width
+	// Optional lists the columns that are hidden when they are empty. On a narrow terminal, the
+	// first of them is dropped even if it has content.
+	Optional []string
 }
 
 // Print writes the listing in the format selected by --output.
@@ -41,8 +43,8 @@ func (l Listing[T]) Print(c *cli.Context) error {
 	})
 }
 
-// PrintAll streams rows, instead of l.Rows, in the machine-readable format selected by --output.
-// Rows that were written before an error remain in the output.
+// PrintAll streams the given rows in the machine-readable format selected by --output. It ignores
+// l.Rows. Rows that were written before an error remain in the output.
 func (l Listing[T]) PrintAll(c *cli.Context, rows iter.Seq2[T, error]) error {
 	return l.PrintAs(c, Global(c, "output"), rows)
 }
@@ -125,12 +127,12 @@ func (l Listing[T]) Table(w io.Writer) error {
 	return err
 }
 
-// minLastColumn is the width that the last column needs. If it would get less, the first optional
-// column is dropped.
+// minLastColumn is the minimum width of a table's last column. If less space remains, the first
+// optional column is dropped.
 const minLastColumn = 16
 
-// text formats the table for a terminal that is most columns wide. If most is 0, nothing is
-// truncated.
+// text formats the table. The most parameter is the terminal's width in columns, or 0 to disable
+// truncation.
 func (l Listing[T]) text(most int) string {
 	lines := [][]string{l.Header}
 	for _, r := range l.Rows {

@@ -10,7 +10,8 @@ import (
 	"github.com/xrash/smetrics"
 )
 
-// DidYouMean returns a suffix for a hint that suggests the command that word probably means, or "".
+// DidYouMean returns text to append to a hint, which suggests the command that the user probably
+// meant by the given word. It returns "" if there is no suggestion.
 func DidYouMean(commands []*cli.Command, word string) string {
 	var names []string
 	for _, c := range commands {
@@ -37,11 +38,12 @@ func findSubcommand(commands []*cli.Command, word string) string {
 	return found[0]
 }
 
-// ClosestName returns the name that word is probably a misspelling of, or "" if no name is similar
-// enough. cli's own suggestions have no threshold, so they would offer "help" for "top".
+// ClosestName returns the name that the given word most likely misspells, or "" if no name is
+// similar enough. The suggestions of urfave/cli are not used, because they have no similarity
+// threshold and would offer "help" for "top".
 func ClosestName(word string, names []string) string {
 	if plural := strings.TrimSuffix(word, "y") + "ies"; slices.Contains(names, plural) {
-		return plural // by string distance, --retry is closer to --retry-on than to --retries
+		return plural // Plurals need a special case: by string distance, --retry is closer to --retry-on than to --retries.
 	}
 	best, most := "", 0.88 // a similarity of 1 means identical
 	for _, name := range names {
@@ -78,7 +80,8 @@ var FlagSuggestions = map[string]string{
 	"timezone": "zone", "time-zone": "zone", "tz": "zone", "concurrency": "slots jobs",
 }
 
-// suggestFrom returns the first of table's suggestions for word that is among names, or "".
+// suggestFrom looks up word in the table, and returns the first suggestion that occurs in names. It
+// returns "" if there is none.
 func suggestFrom(table map[string]string, word string, names []string) string {
 	for name := range strings.FieldsSeq(table[strings.ToLower(word)]) {
 		if slices.Contains(names, name) {

@@ -11,7 +11,8 @@ import (
 
 // hasTrailingHelp reports whether a command's arguments contain a --help that is meant for mw
 // rather than for a program that mw runs. That is true for "mw drain w1 --help" and false for "mw
-// lock db make --help". before is the part of the command line that precedes the arguments.
+// lock db make --help". The before parameter is the part of the command line that precedes the
+// arguments.
 func hasTrailingHelp(c *cli.Command, before, arguments []string) bool {
 	if end := slices.Index(arguments, "--"); end >= 0 {
 		arguments = arguments[:end]
@@ -52,8 +53,10 @@ func hasTrailingHelp(c *cli.Command, before, arguments []string) bool {
 
 func isHelp(word string) bool { return word == "--help" || word == "-h" }
 
-// An ArgSyntax describes a command's arguments: one of Words, or files. If Program is set,
-// the command line of another program follows the first Before arguments.
+// An ArgSyntax describes a command's positional arguments. Words lists the fixed words that an
+// argument can be, and Files is true if the arguments are file names. Program is true if the
+// arguments end with another program's command line, and Before is then the number of arguments
+// that precede that command line.
 type ArgSyntax struct {
 	Words   []string
 	Files   bool

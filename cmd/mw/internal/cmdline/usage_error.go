@@ -21,8 +21,8 @@ func OnUsageError(c *cli.Context, err error, _ bool) error {
 	return Usagef(c, "%s", ErrorText(err))
 }
 
-// usageErrors maps the error texts of package flag (parseOne, failf) and of cli (each flag's Apply,
-// normalizeFlag) to mw's messages.
+// usageErrors maps library error texts to mw's messages. The texts come from the standard flag
+// package (parseOne, failf) and from urfave/cli (each flag's Apply method, normalizeFlag).
 var usageErrors = []struct {
 	pattern func() *regexp.Regexp
 	message func(c *cli.Context, found []string) string
@@ -77,7 +77,8 @@ func FlagWithDashes(name string) string {
 	return "--"[:min(len(name), 2)] + name
 }
 
-// invalidValue explains why text is not a valid value for a flag. text is already escaped.
+// invalidValue returns a message that explains why a flag's value is invalid. The text parameter is
+// the value, already escaped.
 func invalidValue(c *cli.Context, flag, text, why string) string {
 	kind := "value"
 	switch FindFlag(c, flag).(type) {

@@ -20,7 +20,7 @@ type Command struct {
 	cmdline.ArgSyntax
 }
 
-// Commands are mw itself and all commands that are not hidden.
+// Commands returns the completion data for mw itself and for every command that is not hidden.
 func Commands(app *cli.App) []Command {
 	all := []Command{{commands: VisibleCommands(app.Commands), flags: typedFlags(app.Flags)}}
 	var add func(prefix string, commands []*cli.Command)
@@ -88,8 +88,8 @@ var (
 	fewWords = lazyregexp.New(`^(?:, [^:;]*)?(?:: | is )([a-z-]+(?:, (?:or )?[a-z-]+)*(?: or [a-z-]+)?)(?:[;.]|$| \[)`)
 )
 
-// valuesOf extracts the values that a usage text lists after the placeholder, as in "output FORMAT:
-// table, json or id".
+// valuesOf extracts a flag's allowed values from its usage text, where they follow the placeholder,
+// as in "output FORMAT: table, json or id".
 func valuesOf(usage, value string) []string {
 	if value == "STATE" {
 		return view.States

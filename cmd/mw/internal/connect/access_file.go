@@ -44,8 +44,8 @@ func AccessFile(c *cli.Context) (path string, file *access.File, err error) {
 	return path, file, nil
 }
 
-// RequiredRole maps the master and worker commands to the role that their access file must have.
-// For other commands, the servers' ACLs decide what is permitted.
+// RequiredRole maps the commands "mw master" and "mw worker" to the role that their access file
+// must have. For other commands, the servers' ACLs decide what is permitted.
 var RequiredRole = map[string]task.Role{"master": task.RoleMaster, "worker": task.RoleWorker}
 
 // configureDial sets up TLS and authentication in cfg. The TLS flags take precedence over the

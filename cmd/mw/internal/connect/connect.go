@@ -54,9 +54,9 @@ func defaultTimeout(c *cli.Context) time.Duration {
 	return 5 * time.Second
 }
 
-// DefaultConnectTimeout returns the default time limit for the first connection. It is longer for a
-// master or worker with several servers, because they are often started together and a new ensemble
-// needs time to form.
+// DefaultConnectTimeout returns the default time limit for the first connection. The limit is
+// longer for a master or worker that is given several servers. Such processes are often started
+// together with a new ensemble, which needs time to form.
 func DefaultConnectTimeout(c *cli.Context) time.Duration {
 	if RequiredRole[c.Command.Name] != 0 && strings.Contains(Servers(c), ",") {
 		return time.Minute
@@ -64,8 +64,8 @@ func DefaultConnectTimeout(c *cli.Context) time.Duration {
 	return 4 * time.Second
 }
 
-// WithTimeout calls connect with the --connect-timeout deadline. It fails earlier if every server
-// has failed the TLS handshake because of a certificate.
+// WithTimeout calls the connect function with the --connect-timeout deadline. It gives up before
+// the deadline if the TLS handshake with every server has failed because of a certificate.
 func WithTimeout(c *cli.Context, connect func(context.Context) error) error {
 	timeout, err := cmdline.GlobalDuration(c, "connect-timeout", DefaultConnectTimeout(c))
 	if err != nil {
@@ -98,9 +98,9 @@ func WithTimeout(c *cli.Context, connect func(context.Context) error) error {
 	return ExplainMissingTLS(c, err)
 }
 
-// QuietConfig is like Config but suppresses log output until connected is called. A failed first
-// connection is then reported once, as the command's error, while a later disconnect is still
-// logged as a warning.
+// QuietConfig is like Config, but suppresses log output until the caller calls the returned
+// "connected" function. A failed first connection is then reported only once, as the command's
+// error. A later disconnect is logged as a warning.
 func QuietConfig(c *cli.Context) (cfg coordinator.Config, connected func(), err error) {
 	log, err := cmdline.NewLogger(c, zerolog.WarnLevel)
 	if err != nil {
@@ -147,7 +147,7 @@ func ListAction(list func(*cli.Context, ops.Queue) error) cli.ActionFunc {
 	}
 }
 
-// WithClient connects to the queue, calls do, and closes the connection.
+// WithClient connects to the queue, calls the do function, and closes the connection.
 func WithClient(c *cli.Context, do func(ops.Queue) error) error {
 	client, err := OpenClient(c)
 	if err != nil {

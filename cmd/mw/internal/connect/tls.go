@@ -22,8 +22,9 @@ import (
 // A Dialer opens a connection to a server.
 type Dialer func(ctx context.Context, network, addr string) (net.Conn, error)
 
-// TLSDialer returns a TLS dialer configured by the flags. dial is nil if TLS is not configured or
-// is disabled with --tls=false. explicit reports whether any TLS flag was set.
+// TLSDialer returns a TLS dialer configured by the flags. The dialer is nil if TLS is not
+// configured or is disabled with --tls=false. The explicit result reports whether any TLS flag was
+// set.
 func TLSDialer(c *cli.Context) (dial Dialer, explicit bool, err error) {
 	asked, err := tlsFlag(c)
 	f := PEMFiles{CA: cmdline.Global(c, "tls-ca"), Cert: cmdline.Global(c, "tls-cert"), key: cmdline.Global(c, "tls-key")}
@@ -100,8 +101,8 @@ func (f PEMFiles) Dial(ctx context.Context, network, addr string) (net.Conn, err
 	return access.Connect(ctx, network, addr, cfg)
 }
 
-// ExplainMissingTLS adds a hint to the error of a plaintext connection if a server accepts only
-// TLS.
+// ExplainMissingTLS takes the error of a failed plaintext connection. If one of the servers accepts
+// only TLS, it adds a hint about that to the error.
 func ExplainMissingTLS(c *cli.Context, err error) error {
 	if !errors.Is(err, coordinator.ErrNoServer) && cmdline.ExitCode(err) != cmdline.ExitNoServer {
 		return err

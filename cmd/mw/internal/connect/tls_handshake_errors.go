@@ -11,8 +11,9 @@ import (
 	"github.com/urfave/cli/v2"
 )
 
-// handshakeErrors tracks which servers failed the TLS handshake because of a certificate, either
-// ours or theirs. Once all servers have failed, waiting for the connect timeout is pointless.
+// handshakeErrors tracks the servers with which the TLS handshake failed because of a certificate,
+// either the client's or the server's. Once all servers have failed, waiting for the connect
+// timeout is pointless.
 type handshakeErrors struct {
 	hopeless context.Context // cancelled at the first retry after all servers have failed
 	giveUp   context.CancelFunc
@@ -24,8 +25,8 @@ type handshakeErrors struct {
 
 type handshakeErrorsKey struct{}
 
-// handshakeErrorsOf returns the command's tracker, creating it on first use, and sets the number of
-// servers.
+// handshakeErrorsOf returns the command's handshakeErrors, which it creates on first use, and
+// records the number of servers in it.
 func handshakeErrorsOf(c *cli.Context, servers int) *handshakeErrors {
 	r, ok := c.Context.Value(handshakeErrorsKey{}).(*handshakeErrors)
 	if !ok {
@@ -39,10 +40,10 @@ func handshakeErrorsOf(c *cli.Context, servers int) *handshakeErrors {
 	return r
 }
 
-// wrap returns a dialer that records the certificate errors of dial.
+// wrap returns a dialer that calls the given dialer and records its certificate errors.
 //
-// NB: the tracker gives up only on the next dial. By then the caller has received the certificate
-// error and can report it.
+// NB: after the last server has failed, r.hopeless is not cancelled until the next dial. By then
+// the caller has received the certificate error and can report it.
 func (r *handshakeErrors) wrap(dial Dialer) Dialer {
 	return func(ctx context.Context, network, addr string) (net.Conn, error) {
 		if r.allFailed() {

@@ -8,9 +8,9 @@ import (
 	"syscall"
 )
 
-// IgnoreBrokenPipe prevents a write to a closed stdout or stderr pipe from killing the process,
-// until restore is called. The write fails with EPIPE instead, so the caller can cancel its task
-// before exiting.
+// IgnoreBrokenPipe keeps SIGPIPE from killing the process until the returned restore function is
+// called. A write to a closed stdout or stderr pipe fails with EPIPE instead, so the caller can
+// cancel its task before exiting.
 func IgnoreBrokenPipe() (restore func()) {
 	pipes := make(chan os.Signal, 1)
 	signal.Notify(pipes, syscall.SIGPIPE)

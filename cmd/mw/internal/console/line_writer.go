@@ -10,7 +10,7 @@ import (
 
 const (
 	maxAtomicWrite = 4096      // largest atomic pipe write: PIPE_BUF on Linux
-	maxHeld        = 256 << 10 // most bytes of an incomplete line that are buffered
+	maxHeld        = 256 << 10 // limit for buffering an incomplete line, in bytes
 )
 
 // A LineWriter writes only complete lines, so that several processes can share a pipe or file
@@ -20,8 +20,8 @@ type LineWriter struct {
 	held []byte // buffered incomplete line
 }
 
-// WithLineWriters calls write with line-buffered wrappers of stdout and stderr, and flushes them
-// afterwards. Terminals are not buffered, so that partial lines appear immediately.
+// WithLineWriters calls the write function with line-buffered wrappers of stdout and stderr, and
+// flushes them afterwards. Terminals are not buffered, so that partial lines appear immediately.
 func WithLineWriters(stdout, stderr io.Writer, write func(stdout, stderr io.Writer) error) error {
 	var all []*LineWriter
 	lines := func(w io.Writer, f *os.File) io.Writer {
@@ -56,7 +56,7 @@ func (l *LineWriter) Write(p []byte) (int, error) {
 	}
 	for {
 		end := bytes.LastIndexByte(p[:min(len(p), maxAtomicWrite)], '\n') + 1
-		if end == 0 { // The line is long or incomplete.
+		if end == 0 { // The first line is incomplete or exceeds maxAtomicWrite.
 			end = bytes.IndexByte(p, '\n') + 1
 		}
 		if end == 0 {

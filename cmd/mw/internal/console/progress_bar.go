@@ -21,8 +21,8 @@ type Progress struct {
 func (t Progress) Ended() int { return t.Done + t.Failed + t.Other }
 
 const (
-	// The completion rate is averaged over the last rateWindow, or over the last rateMinEnded
-	// completions if those span a longer time.
+	// The completion rate is averaged over the most recent rateWindow. If fewer than rateMinEnded
+	// tasks finished in that time, the window is extended to cover that many.
 	rateWindow   = 30 * time.Second
 	rateMinEnded = 20
 )
@@ -92,7 +92,8 @@ func Gauge(t Progress, columns int) string {
 	return "[" + strings.Repeat("=", n) + strings.Repeat(" ", columns-n) + "] "
 }
 
-// FormatRate formats a rate per second, minute or hour, using the shortest unit that gives at least 1.
+// FormatRate formats a rate per second, per minute or per hour. It uses the shortest time unit for
+// which the number is at least 1.
 func FormatRate(perSecond float64) string {
 	n, unit := perSecond, "s"
 	if n < 1 {

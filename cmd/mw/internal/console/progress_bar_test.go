@@ -47,7 +47,7 @@ func TestSpeedsAndTimesLeft(t *testing.T) {
 	}
 }
 
-// The rate reflects recent completions, but the window grows for slow tasks.
+// The rate is computed from recent completions. If tasks finish rarely, the averaging window grows.
 func TestRateUsesRecentCompletions(t *testing.T) {
 	start := time.Now()
 	at := func(seconds int) time.Time { return start.Add(time.Duration(seconds) * time.Second) }

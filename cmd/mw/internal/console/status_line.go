@@ -21,11 +21,11 @@ func Notef(format string, args ...any) {
 // barInterval is the minimum time between updates of the progress bar.
 const barInterval = 500 * time.Millisecond
 
-// ShowProgress displays a progress bar in the terminal's status line until the caller calls hide.
-// The bar stays below output written with [AboveStatusLine] and [Notef].
+// ShowProgress displays a progress bar in the terminal's status line until the caller calls the
+// returned hide function. The bar stays below output written with [AboveStatusLine] and [Notef].
 //
-// It polls read twice a second, or less often if read is slow. Without a terminal, read is never
-// called.
+// ShowProgress calls the read function twice a second, or less often if that function is slow.
+// Without a terminal, the function is never called.
 func ShowProgress(ctx context.Context, read func(context.Context) (Progress, error)) (hide func()) {
 	if !CanShowProgress() {
 		return func() {}
@@ -39,7 +39,7 @@ func ShowProgress(ctx context.Context, read func(context.Context) (Progress, err
 			t, err := read(ctx)
 			if now := time.Now(); err == nil {
 				p.observe(now, t.Ended())
-				if !first { // Avoid flashing a bar for a short wait.
+				if !first { // Skip the first update, so that no bar flashes up during a short wait.
 					StatusLine.Set(barText(t, p.perSecond(now), StatusLineWidth()))
 				}
 			}
@@ -53,8 +53,8 @@ func ShowProgress(ctx context.Context, read func(context.Context) (Progress, err
 	}
 }
 
-// CanShowProgress reports whether a progress bar can be displayed. That requires stderr to be a
-// terminal that can erase lines. stdout must not be a pipe or socket, because its reader may write
+// CanShowProgress reports whether a progress bar can be displayed. Stderr must be a terminal that
+// can erase lines. Stdout must not be a pipe or socket, because the process that reads it may write
 // to the same terminal.
 func CanShowProgress() bool {
 	if kind := os.Getenv("TERM"); kind == "" || kind == "dumb" || !term.IsTerminal(int(os.Stderr.Fd())) {

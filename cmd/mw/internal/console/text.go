@@ -50,7 +50,7 @@ func TruncateLines(text string, most int) string {
 }
 
 // TruncateMiddle shortens text to at most n characters by removing its middle. The end is kept
-// because it distinguishes worker instances.
+// because the names of worker instances differ in their suffix.
 func TruncateMiddle(text string, n int) string {
 	all := []rune(text)
 	if len(all) <= n {

@@ -10,13 +10,15 @@ import (
 	"github.com/urfave/cli/v2"
 )
 
-// DataFlag returns the --data flag of a command whose default directory is $MW_DATA/name.
+// DataFlag returns a command's --data flag. The default directory is the subdirectory of $MW_DATA
+// with the given name.
 func DataFlag(name, usage string) cli.Flag {
 	return &cli.StringFlag{Name: "data", Usage: usage, DefaultText: filepath.Join("$MW_DATA", name)}
 }
 
-// DataDir returns the process's data directory: --data if it is set, and $MW_DATA/name otherwise.
-// MW_DATA defaults to "mw" in the user's XDG state directory.
+// DataDir returns the process's data directory. That is the value of --data if it is set, and
+// otherwise the subdirectory of $MW_DATA with the given name. MW_DATA defaults to "mw" in the
+// user's XDG state directory.
 func DataDir(c *cli.Context, name string) (string, error) {
 	if dir := c.String("data"); dir != "" {
 		return filepath.Abs(dir)
@@ -35,8 +37,9 @@ func DataDir(c *cli.Context, name string) (string, error) {
 	return filepath.Abs(filepath.Join(base, name))
 }
 
-// WorkerDir returns the worker's data directory. With --run-as the default is under /var/lib,
-// because commands run in that directory and other users cannot traverse root's home.
+// WorkerDir returns the worker's data directory. With --run-as, the default is under /var/lib
+// instead of root's home directory. Commands run inside the data directory as another user, who
+// cannot enter root's home directory.
 func WorkerDir(c *cli.Context, cfg worker.Config) (string, error) {
 	if cfg.RunAs != "" && c.String("data") == "" && os.Getenv("MW_DATA") == "" {
 		return "/var/lib/mw-worker-" + cfg.Name, nil

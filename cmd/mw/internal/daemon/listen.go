@@ -20,8 +20,8 @@ func InsecureFlag() cli.Flag {
 	return &cli.BoolFlag{Name: "insecure", Usage: "allow listening on non-loopback addresses without TLS"}
 }
 
-// CheckListen rejects a non-loopback listen address unless --insecure is set, in which case it
-// prints a warning. danger describes what an unauthenticated client could do.
+// CheckListen rejects a non-loopback listen address. With --insecure, it prints a warning instead.
+// The danger parameter describes what an unauthenticated client could do.
 func CheckListen(c *cli.Context, addr, danger string) error {
 	host, _, err := net.SplitHostPort(addr)
 	if err != nil {
@@ -53,9 +53,9 @@ func IsLoopback(host string) bool {
 // it closes its files.
 const BindRetryTimeout = time.Second
 
-// RetryBind calls open and retries for up to BindRetryTimeout while a port or directory is in use,
-// so that a restart right after "kill -9" succeeds. If open fails, it must release everything that
-// it acquired.
+// RetryBind calls the open function, and retries for up to BindRetryTimeout while a port or
+// directory is in use. This lets a restart right after "kill -9" succeed. When the open function
+// fails, it must release everything that it acquired.
 func RetryBind[C, T any](open func(C) (T, error), cfg C) (T, error) {
 	for end := time.Now().Add(BindRetryTimeout); ; time.Sleep(BindRetryTimeout / 20) {
 		opened, err := open(cfg)

@@ -16,9 +16,9 @@ import (
 	"github.com/urfave/cli/v2"
 )
 
-// checkConnectivity makes a master or worker exit with an error if no server is reachable at
-// start-up, instead of appearing to run. Later outages are tolerated. While the queue is unsecured,
-// it also logs a warning once a day.
+// checkConnectivity returns an error if no server is reachable at start-up, so that a master or
+// worker exits instead of appearing to run. Later outages are tolerated. As long as the queue has
+// no access control, checkConnectivity also logs a warning once a day.
 func checkConnectivity(c *cli.Context, cfg coordinator.Config) error {
 	open := false
 	check := func(ctx context.Context) error {
@@ -38,8 +38,8 @@ func checkConnectivity(c *cli.Context, cfg coordinator.Config) error {
 	return err
 }
 
-// withSession opens a session, calls check and closes the session. A timeout while closing is
-// ignored, because the server has evidently been reached.
+// withSession opens a session, calls the check function, and closes the session. A timeout while
+// closing is ignored, because the server has evidently been reached.
 func withSession(ctx context.Context, cfg coordinator.Config, check func(*coordinator.Session) error) error {
 	s, err := coordinator.Connect(ctx, cfg)
 	if err != nil {
@@ -53,8 +53,8 @@ func withSession(ctx context.Context, cfg coordinator.Config, check func(*coordi
 }
 
 // warnIfOpen logs a warning and returns true if any client may write to /tasks, and thereby run
-// commands on the workers. Without an access file, it skips the check if the server is on loopback
-// or requires client certificates.
+// commands on the workers. A process without an access file skips the check if the server is on
+// loopback or requires client certificates.
 func warnIfOpen(ctx context.Context, s *coordinator.Session, role task.Role, certified bool, log zerolog.Logger) bool {
 	server := s.ServerAddr()
 	if server == nil {

@@ -71,7 +71,7 @@ Examples:
 			notify := cmdline.Notifier(c, cfg.Log.Level(zerolog.InfoLevel))
 			quiet := context.AfterFunc(ctx, func() { notify("stopping: commands have 10s to exit; press Ctrl-C again to kill them") })
 			defer quiet()
-			file, _ := access.Find() // errors do not matter, because mw dev does not use the file
+			file, _ := access.Find() // Errors are ignored, because "mw dev" only mentions the access file and does not use it.
 			printDev(c.App.Writer, cfg, q.Coordinator().Servers[0], page, file)
 			ran := make(chan error, 1)
 			go func() { ran <- q.Run(ctx) }() // returns when ctx is done
@@ -113,8 +113,8 @@ func devConfig(c *cli.Context) (local.Config, error) {
 	return cfg, err
 }
 
-// printDev prints the start-up summary and commands to try. file is this machine's access file,
-// which clients must be configured to ignore.
+// printDev prints the start-up summary and some commands to try. The file parameter is the path of
+// this machine's access file, if any. Clients of "mw dev" must be configured to ignore that file.
 func printDev(w io.Writer, cfg local.Config, addr, page, file string) {
 	fmt.Fprintf(w, "server    %s\n", addr)
 	fmt.Fprintf(w, "masters   %d: one active, one standby\n", cfg.Masters)

@@ -66,7 +66,7 @@ Examples:
 				return err
 			}
 			defer stopMetrics()
-			page, err := servePage(m, cfg) // last, because it logs the sign-in link
+			page, err := servePage(m, cfg) // Start the web UI last, because servePage logs the sign-in link.
 			if err != nil {
 				return err
 			}

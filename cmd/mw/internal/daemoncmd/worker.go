@@ -84,7 +84,7 @@ Examples:
 			if err != nil {
 				return err
 			}
-			machine.ShareProcessors() // lowers GOMAXPROCS, so it must come after the default for --slots is computed
+			machine.ShareProcessors() // This call lowers GOMAXPROCS, so it must come after the default for --slots is computed.
 			stopMetrics, err := serveMetrics(c, w.Metrics())
 			if err != nil {
 				return err
@@ -184,7 +184,8 @@ func checkWorkerFlags(c *cli.Context) error {
 }
 
 // runWorker runs w until it stops. The first signal drains the worker, the second stops its tasks,
-// and the third kills the process. notify reports each step. ctx must not be cancelled by signals.
+// and the third kills the process. Each step is reported through the notify function. ctx must not
+// be cancelled by signals.
 func runWorker(ctx context.Context, signals chan os.Signal, w *worker.Worker, notify func(string)) error {
 	ctx, stop := context.WithCancel(ctx)
 	defer stop()
@@ -205,8 +206,8 @@ func runWorker(ctx context.Context, signals chan os.Signal, w *worker.Worker, no
 	return interrupt.IgnoreCancellation(ctx, w.Run(ctx, drain))
 }
 
-// readOffers parses --offer. gpus lists GPU IDs if the flag names them. It is nil for a plain count
-// such as gpus=2, and empty for gpus=0.
+// readOffers parses --offer. The gpus result lists the GPU IDs if the flag names them. That result
+// is nil for a plain count such as gpus=2, and empty but not nil for gpus=0.
 func readOffers(c *cli.Context) (offers task.Amounts, gpus []string, err error) {
 	const flag = "offer"
 	pairs, err := cmdline.ReadPairs(c, flag)

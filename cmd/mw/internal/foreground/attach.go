@@ -21,23 +21,26 @@ import (
 	"github.com/mwqueue/mw/task"
 )
 
-// Attach waits in the foreground for stop.Task and relays its output and exit code. A signal
-// cancels the task. With follow, so does a broken output pipe. ctx must not be cancelled by
-// signals, because Attach handles them itself.
+// Attach waits in the foreground for the task stop.Task, and relays its output and exit code. A
+// signal cancels the task. If the follow parameter is true, a broken output pipe cancels the task
+// too. ctx must not be cancelled by signals, because Attach handles them itself.
 func Attach(ctx context.Context, signals chan os.Signal, stop *Canceller, follow bool) error {
 	return AttachWith(ctx, signals, stop, follow, func(ctx context.Context, stdout, stderr io.Writer) (submit.Result, error) {
 		return waitAndPrint(ctx, stop.Client, stop.Task, follow, stdout, stderr)
 	})
 }
 
-// AttachWith is like [Attach], but calls wait to wait for the task and write its output. streaming
-// reports whether wait writes output before the task has finished.
+// AttachWith is like [Attach], but the caller supplies the wait function, which waits for the task
+// and writes its output. The streaming parameter must be true if that function writes output before
+// the task has finished.
 func AttachWith(ctx context.Context, signals chan os.Signal, stop *Canceller, streaming bool, wait func(ctx context.Context, stdout, stderr io.Writer) (submit.Result, error)) error {
 	ctx, leave := context.WithCancelCause(ctx)
 	defer leave(nil)
 	defer console.IgnoreBrokenPipe()()
 	stdout, stderr := &console.PipeWriter{W: console.AboveStatusLine(os.Stdout)}, &console.PipeWriter{W: console.AboveStatusLine(os.Stderr)}
-	if streaming { // Otherwise the task has finished before the first write.
+	// A broken pipe cancels the task only when output is streamed. Without streaming, the task has
+	// finished before the first write.
+	if streaming {
 		stdout.Signals, stderr.Signals = signals, signals
 	}
 	go HintPendingReason(ctx, stop.Client, stop.Task.ID) // Exits when ctx is cancelled.
@@ -77,9 +80,9 @@ func AttachWith(ctx context.Context, signals chan os.Signal, stop *Canceller, st
 // writeGrace is how long runUntilCancelled waits for pending writes after its context is cancelled.
 const writeGrace = 500 * time.Millisecond
 
-// runUntilCancelled calls write and returns its error. If write is still blocked writeGrace after
-// ctx is cancelled, runUntilCancelled returns the context's cause and abandons the goroutine. This
-// is needed because a write to a full pipe cannot be interrupted.
+// runUntilCancelled calls the write function in a goroutine and returns its error. Once ctx is
+// cancelled, it waits for at most writeGrace, and then abandons the goroutine and returns the
+// context's cause. This is needed because a write to a full pipe cannot be interrupted.
 func runUntilCancelled(ctx context.Context, write func() error) error {
 	ended := make(chan error, 1)
 	go func() { ended <- write() }()
@@ -131,8 +134,8 @@ func WarnUnreachable(worker string, err *submit.UnreachableError) {
 // been printed.
 var ErrIncomplete = cmdline.Exit(cmdline.ExitFailed)
 
-// ReportPartial prints a notice for each [submit.PartialError] in err, and returns [ErrIncomplete]
-// if there are no other errors. Other errors are returned unchanged.
+// ReportPartial prints a notice for each [submit.PartialError] in err. If err consists only of such
+// errors, it returns [ErrIncomplete]. Other errors are returned unchanged.
 func ReportPartial(err error) error {
 	if joined, ok := err.(interface{ Unwrap() []error }); ok {
 		var rest []error
@@ -184,7 +187,7 @@ func printResult(r submit.Result, stdout io.Writer) (err error) {
 	return err
 }
 
-// noteFiles prints a notice if the task left files, or if its files could not be kept.
+// noteFiles prints a notice if the task produced output files, or if those files could not be kept.
 func noteFiles(r submit.Result) {
 	if strings.Contains(r.Last.Error, "files not kept") && r.Status == task.StatusDone {
 		console.Notef("%s: %s", r.ID, r.Last.Error)

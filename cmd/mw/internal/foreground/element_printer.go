@@ -60,7 +60,9 @@ func (p *ElementPrinter) Follow(ctx context.Context) (submit.Result, error) {
 		if err := p.Print(ctx); err != nil {
 			return r, err
 		}
-		if ops.Count(p.missing) < before { // Restart the timeout, since a slow reader may have used it up.
+		// Some outputs arrived, so restart the timeout. A slow reader of stdout may have used it
+		// up.
+		if ops.Count(p.missing) < before {
 			until = time.Now().Add(missingOutputTimeout)
 		}
 	}
@@ -134,7 +136,9 @@ func (p *ElementPrinter) printOne(ctx context.Context, e ops.ElementOutput, stdo
 		from io.Reader
 	}{{to, stdout}, {errs, stderr}} {
 		out := &errorRecorder{w: one.to}
-		n, _ := io.Copy(out, one.from) // ElementOutputs returns any read error.
+		// The error is ignored here: out records write errors, and ElementOutputs returns read
+		// errors.
+		n, _ := io.Copy(out, one.from)
 		if written += n; out.err != nil {
 			return &writeError{out.err}
 		}

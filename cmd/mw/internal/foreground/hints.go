@@ -21,8 +21,8 @@ import (
 // HintDelay is how long a command waits before it prints the reason for waiting.
 const HintDelay = 2 * time.Second
 
-// HintPendingReason waits for [HintDelay], then prints the reason why the tasks are blocked, if
-// there is any. It prints nothing if ctx is cancelled first.
+// HintPendingReason waits for [HintDelay], and then prints why the tasks cannot start, if they are
+// blocked. It prints nothing if ctx is cancelled first.
 func HintPendingReason(ctx context.Context, client ops.Queue, ids ...task.ID) {
 	if !interrupt.Sleep(ctx, HintDelay) {
 		return
@@ -32,7 +32,8 @@ func HintPendingReason(ctx context.Context, client ops.Queue, ids ...task.ID) {
 	}
 }
 
-// HintNoMaster prints a notice, ending with the given consequence, if there is no active master.
+// HintNoMaster prints a notice if there is no active master. The consequence parameter is the text
+// with which the notice ends.
 func HintNoMaster(ctx context.Context, client ops.Queue, consequence string) {
 	leads, err := client.Leads(ctx)
 	if err == nil && !leads && ctx.Err() == nil {
@@ -40,8 +41,8 @@ func HintNoMaster(ctx context.Context, client ops.Queue, consequence string) {
 	}
 }
 
-// hintUnresponsive explains why the process has not exited after a signal. It prints the notice if
-// the coordination service has not responded within a second.
+// hintUnresponsive runs after a signal. If the coordination service has not responded within a
+// second, it prints a notice that explains why the process has not exited yet.
 func hintUnresponsive(ctx context.Context, answered <-chan struct{}) {
 	select {
 	case <-answered:
@@ -61,8 +62,8 @@ func pathHint(spec task.Spec) string {
 	return fmt.Sprintf("hint: to run a program in the current directory, use ./%s", console.Abbreviate(word, 60))
 }
 
-// WorkdirHint returns a hint about the working directory for a command that exited with code, or
-// "". It suggests --here if the command ran in a scratch directory but mentions a file in the
+// WorkdirHint returns a hint about the working directory for a command with the given exit code, or
+// "". The hint suggests --here if the command ran in a scratch directory but mentions a file in the
 // current directory.
 func WorkdirHint(spec task.Spec, code int) string {
 	if dir, err := os.Getwd(); err == nil && spec.Dir == dir && code == cmdline.ExitNotFound {

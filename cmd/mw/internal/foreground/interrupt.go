@@ -26,9 +26,9 @@ var (
 )
 
 // ShutdownTimeout is how long to wait for the coordination service after a signal. After SIGTERM,
-// SIGHUP or a broken pipe, it also limits the wait for the cancellation to complete, because a
-// supervisor would send SIGKILL next. After Ctrl-C, that wait is unlimited, and the user can press
-// Ctrl-C again instead.
+// SIGHUP or a broken pipe, it also limits the wait for the task's cancellation to complete, because
+// a process manager would send SIGKILL next. After Ctrl-C, the wait for the cancellation has no
+// limit, because the user can end it with a second Ctrl-C.
 const ShutdownTimeout = 5 * time.Second
 
 // A Canceller handles signals while a command waits for a task. The first signal cancels the task,
@@ -44,8 +44,8 @@ type Canceller struct {
 	answered chan struct{}                  // closed when the cancel request is accepted or rejected
 }
 
-// run handles signals until ctx is cancelled. It calls leave to stop waiting before the task has
-// finished.
+// run handles signals until ctx is cancelled. To abandon the wait before the task has finished, it
+// calls the leave function.
 func (s *Canceller) run(ctx context.Context, signals <-chan os.Signal, leave context.CancelCauseFunc) {
 	sig, _ := interrupt.Wait(ctx, signals).(syscall.Signal)
 	if sig == 0 {
@@ -77,9 +77,9 @@ func (s *Canceller) run(ctx context.Context, signals <-chan os.Signal, leave con
 // waitToGiveUp runs after the first signal. It returns the reason to stop waiting for the task, or
 // nil if ctx is cancelled first.
 //
-// A second Ctrl-C returns errLeft. ShutdownTimeout returns errUnanswered, except that an
-// interactive user has no timeout once the service has responded. A repeated SIGTERM does not
-// shorten the wait, so that the cancellation has time to complete.
+// It returns errLeft after a second Ctrl-C, and errUnanswered when ShutdownTimeout expires. If the
+// first signal was Ctrl-C, the timeout applies only until the coordination service responds. A
+// repeated SIGTERM does not shorten the wait, so that the cancellation has time to complete.
 func waitToGiveUp(ctx context.Context, first os.Signal, signals <-chan os.Signal, answered <-chan struct{}) error {
 	since, interactive := time.Now(), first == os.Interrupt
 	timeout := time.After(ShutdownTimeout)
@@ -136,7 +136,7 @@ func (s *Canceller) leftBehind(cause error) string {
 	switch {
 	case s.Joined:
 		return fmt.Sprintf("%s was not cancelled because another submit created it; use \"mw cancel %[1]s\" to cancel it", id)
-	case s.over.Load(): // The output's reader is blocked.
+	case s.over.Load(): // The task has finished, so the wait was stuck on writing its output.
 		return fmt.Sprintf("%s has finished, but its output was not fully read; \"mw logs %[1]s\" prints it", id)
 	case errors.Is(cause, errLeft) && request != nil:
 		return fmt.Sprintf("%s continues until the cancel request %s is processed; use \"mw wait %[1]s\" to wait for it", id, *request)
@@ -148,8 +148,9 @@ func (s *Canceller) leftBehind(cause error) string {
 	return fmt.Sprintf("%s was not cancelled because the coordination service is not responding; try again with \"mw cancel %[1]s\"", id)
 }
 
-// NotifySignals replaces c.Context with a context that a signal cancels, for use during a submit.
-// It also returns a signal channel to pass to [Attach] afterwards. The caller must call stop.
+// NotifySignals prepares signal handling for a submit. It replaces c.Context with a context that is
+// cancelled by a signal, and returns a signal channel to pass to [Attach] after the submit. The
+// caller must call the stop function.
 func NotifySignals(c *cli.Context) (signals chan os.Signal, stop func()) {
 	var timeout time.Duration
 	if c.Bool("detach") { // Try to complete the submit even if the terminal closes.

@@ -5,12 +5,13 @@ import "io"
 // maxBuffered is the capacity of an [orderedOutput] in bytes.
 const maxBuffered = 256 << 10
 
-// An orderedOutput buffers a task's output while earlier tasks are still being printed, so that it
-// can be fetched in advance. Once the buffer is full, writes block until it is the task's turn.
+// An orderedOutput buffers a task's output while earlier tasks are still being printed, so that the
+// output can be fetched in advance. Once the buffer is full, writes block until it is the task's
+// turn to print.
 type orderedOutput struct {
 	turn <-chan struct{} // closed when the task may print
 	held []chunk
-	size int // total bytes in held
+	size int // total bytes in the buffered chunks
 }
 
 // A chunk is a piece of buffered output and its destination.

@@ -21,8 +21,8 @@ const (
 	maxPollInterval = 5 * time.Second
 )
 
-// showProgress displays the progress that a task reports in the terminal's status line, until the
-// caller calls hide.
+// showProgress displays a task's self-reported progress in the terminal's status line, until the
+// caller calls the returned hide function.
 func showProgress(ctx context.Context, client ops.Queue, ref ops.Ref) (hide func()) {
 	if !console.CanShowProgress() {
 		return func() {}
@@ -61,10 +61,11 @@ func progressBar(p task.Progress, columns int) string {
 type WaitProgress struct {
 	client ops.Queue
 
-	mu      sync.Mutex                 // protects the fields below
-	ended   console.Progress           // counts of finished tasks
-	open    map[task.ID]*ops.Selection // unfinished tasks; the value is nil unless the task is a known array
-	unknown []task.ID                  // tasks that may be arrays and need a lookup
+	mu    sync.Mutex       // protects the fields below
+	ended console.Progress // counts of finished tasks
+	// open holds the unfinished tasks. The value is nil unless the task is known to be an array.
+	open    map[task.ID]*ops.Selection
+	unknown []task.ID // tasks that may be arrays and need a lookup
 }
 
 // NewWaitProgress returns a WaitProgress that tracks the given tasks.
@@ -86,8 +87,8 @@ func (c *WaitProgress) begin(id task.ID, isArray bool) {
 	}
 }
 
-// Show displays a progress bar on the terminal until the caller calls hide. For a single task that
-// is not an array, it displays the progress that the task reports.
+// Show displays a progress bar on the terminal until the caller calls the returned hide function.
+// For a single task that is not an array, it displays the task's self-reported progress.
 func (c *WaitProgress) Show(ctx context.Context) (hide func()) {
 	if console.CanShowProgress() && len(c.open) == 1 {
 		for id := range c.open {

@@ -23,7 +23,7 @@ func TestProgressText(t *testing.T) {
 		{submit.Task{Spec: ten}, "[10 elements] "},
 		{submit.Task{Spec: ten, ElementsRunning: 2}, "[10 elements, 2 running] "},
 		{submit.Task{Spec: ten, ElementsRunning: 2, Elements: &array.Counts{Done: 5, Failed: 1, Left: 4}}, "[5 of 10 done, 1 failed, 2 running, 4 left] "},
-		{submit.Task{Elements: &array.Counts{Done: 10}}, "[10 of 10 done] "}, // The history keeps only the counts.
+		{submit.Task{Elements: &array.Counts{Done: 10}}, "[10 of 10 done] "}, // An array in the history has counts but no spec.
 	}
 	for _, tt := range tests {
 		if got := view.ProgressText(ops.NewTask(tt.of, time.Now())); got != tt.want {

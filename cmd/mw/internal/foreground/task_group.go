@@ -23,7 +23,9 @@ import (
 )
 
 const (
-	maxAttached          = 2000 // tasks that a Group awaits concurrently; matches the client's watch limit
+	// maxAttached is the maximum number of tasks that a Group waits for concurrently. It matches
+	// the client's watch limit.
+	maxAttached          = 2000
 	maxConcurrentCancels = 100
 	maxConcurrentFetches = 8 // concurrent output downloads
 )
@@ -55,7 +57,8 @@ type Group struct {
 	stdout, stderr *console.PipeWriter
 }
 
-// NewGroup returns an empty Group. The group calls end with SIGPIPE if its output pipe is closed.
+// NewGroup returns an empty Group. If the output pipe breaks, the group calls the end function with
+// SIGPIPE as the cause.
 func NewGroup(client ops.Queue, end context.CancelCauseFunc) *Group {
 	c := &Group{
 		client: client, end: end, fetching: make(chan struct{}, maxConcurrentFetches),
@@ -68,20 +71,22 @@ func NewGroup(client ops.Queue, end context.CancelCauseFunc) *Group {
 	return c
 }
 
-// Expect registers a task for cancellation on a signal. It can be called before [Group.Attach].
+// Expect registers a task, so that the group cancels it if a signal arrives. Expect can be called
+// before [Group.Attach].
 func (c *Group) Expect(ref ops.Ref) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	c.open[ref] = true
 }
 
-// Attach starts waiting for a task. label identifies the task in messages. Attach blocks while the
-// group is already waiting for maxAttached tasks.
+// Attach starts waiting for a task. The label identifies the task in messages. Attach blocks while
+// the group is already waiting for maxAttached tasks.
 //
-// The returned channel is closed when the task has finished and joined the print queue. Passing
-// such channels as before makes this task print after those tasks.
+// The returned channel is closed when the task has finished and joined the print queue. To make a
+// task print after other tasks, pass the channels of those tasks in the "before" parameter.
 func (c *Group) Attach(ctx context.Context, ref ops.Ref, spec task.Spec, label string, before ...<-chan struct{}) (ended <-chan struct{}) {
-	label = console.Abbreviate(label, 60) // Save memory: commands can be long, and groups large.
+	// Shorten the label to save memory: commands can be long, and a group can have many tasks.
+	label = console.Abbreviate(label, 60)
 	spec = task.Spec{Shell: console.Abbreviate(spec.Shell, 60), Dir: spec.Dir, Handler: spec.Handler, Array: spec.Array}
 	c.progress.begin(ref.ID, spec.Array != nil)
 	c.hint.Do(func() {
@@ -97,12 +102,14 @@ func (c *Group) Attach(ctx context.Context, ref ops.Ref, spec task.Spec, label s
 		for _, one := range before {
 			<-one
 		}
-		c.fetching <- struct{}{} // Acquire before taking a turn, or later tasks could take every slot and deadlock.
+		// Acquire a download slot before joining the print queue. Otherwise tasks that print later
+		// could hold every slot while they wait for this task, which would deadlock.
+		c.fetching <- struct{}{}
 		defer func() { <-c.fetching }()
 		turn, printed := c.takeTurn(ctx, ref)
 		close(hasTurn)
 		if turn == nil {
-			return nil // Wait cancels the task.
+			return nil // ctx was cancelled; Group.Wait cancels the task.
 		}
 		defer close(printed)
 		if err == nil {
@@ -121,7 +128,9 @@ func (c *Group) Attach(ctx context.Context, ref ops.Ref, spec task.Spec, label s
 			switch {
 			case !c.PassesCode:
 				c.code = max(c.code, 1)
-			case r.Status == task.StatusSkipped: // Prefer the exit code of the failed dependency.
+			// A skipped task sets no exit code here, so that the code of its failed dependency is
+			// used.
+			case r.Status == task.StatusSkipped:
 				c.skipped = true
 			default:
 				c.code = cmp.Or(c.code, r.ExitCode())
@@ -136,8 +145,9 @@ func (c *Group) Attach(ctx context.Context, ref ops.Ref, spec task.Spec, label s
 	return hasTurn
 }
 
-// takeTurn appends a finished task to the print queue. turn is closed when the task may print, and
-// the caller must close printed afterwards. Both are nil if ctx is cancelled.
+// takeTurn appends a finished task to the print queue. The "turn" channel is closed when the task
+// may print, and the caller must close the "printed" channel after printing. Both channels are nil
+// if ctx is cancelled.
 func (c *Group) takeTurn(ctx context.Context, ref ops.Ref) (turn <-chan struct{}, printed chan<- struct{}) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -150,7 +160,7 @@ func (c *Group) takeTurn(ctx context.Context, ref ops.Ref) (turn <-chan struct{}
 	return before, mine
 }
 
-// print fetches a task's output and prints it once turn is closed.
+// print fetches a task's output, and prints it once the "turn" channel is closed.
 func (c *Group) print(ctx context.Context, ref ops.Ref, r submit.Result, turn <-chan struct{}, spec task.Spec) error {
 	err := console.WithLineWriters(c.stdout, c.stderr, func(stdout, stderr io.Writer) error {
 		early := &orderedOutput{turn: turn}
@@ -201,8 +211,9 @@ func (c *Group) Wait(ctx context.Context) int {
 	return sig.Code()
 }
 
-// cancel cancels the unfinished tasks, newest first, so that no waiting task starts in a freed
-// slot. It waits up to ShutdownTimeout, except after Ctrl-C, where the user can press Ctrl-C again.
+// cancel cancels the unfinished tasks. It goes from newest to oldest, so that no waiting task
+// starts in a worker slot that a cancelled task has freed. It waits for up to ShutdownTimeout.
+// After Ctrl-C there is no timeout, because the user can press Ctrl-C again.
 func (c *Group) cancel(sig interrupt.Signal) {
 	ctx := context.Background()
 	if sig == interrupt.Signal(syscall.SIGINT) {

@@ -24,8 +24,9 @@ func Submit(ctx context.Context, client ops.Queue, spec task.Spec) (ops.Ref, err
 	return ResolveInterrupted(ctx, client, ref, err)
 }
 
-// ResolveInterrupted takes the results of a submit. If a signal left the outcome unknown, it
-// determines whether the task was created. Otherwise it returns ref and err unchanged.
+// ResolveInterrupted takes the ref and err that a submit returned. If a signal interrupted the
+// submit and left its outcome unknown, ResolveInterrupted determines whether the task was created.
+// Otherwise it returns ref and err unchanged.
 func ResolveInterrupted(ctx context.Context, client ops.Queue, ref ops.Ref, err error) (ops.Ref, error) {
 	unknown, ok := errors.AsType[*submit.UnknownError](err)
 	if !ok || ctx.Err() == nil {

@@ -14,8 +14,8 @@ import (
 )
 
 // DuplicateWindow is the period after a signal in which another signal counts as a duplicate.
-// timeout(1) signals the process and then its process group, and both a shell and the kernel may
-// send SIGHUP.
+// Duplicates are common: timeout(1) signals the process and then its process group, and both a
+// shell and the kernel may send SIGHUP.
 const DuplicateWindow = 500 * time.Millisecond
 
 // WaitForNext waits for the next signal that is not a duplicate. Call it immediately after
@@ -30,8 +30,8 @@ func WaitForNext(ctx context.Context, signals <-chan os.Signal) os.Signal {
 	}
 }
 
-// RestoreDefaultSoon stops relaying signals after DuplicateWindow, so that a further signal kills
-// the process but a duplicate does not.
+// RestoreDefaultSoon restores the default signal handling once DuplicateWindow has passed. A
+// duplicate of the last signal is thus harmless, but a later signal kills the process.
 func RestoreDefaultSoon(signals chan<- os.Signal) {
 	time.AfterFunc(DuplicateWindow, func() { signal.Stop(signals) })
 }
@@ -64,8 +64,9 @@ func NotifyContext(parent context.Context, which ...os.Signal) (ctx context.Cont
 	}
 }
 
-// Second returns a channel that receives the next signal after ctx was cancelled. Commands use it
-// to clean up before a forced exit. A third signal kills the process.
+// Second returns a channel that receives the second signal, which is the first to arrive after ctx
+// is cancelled. Commands use the channel to clean up before a forced exit. A third signal kills the
+// process.
 func Second(ctx context.Context) <-chan syscall.Signal {
 	second := make(chan syscall.Signal, 1)
 	context.AfterFunc(ctx, func() { // may block until the process exits
@@ -77,7 +78,8 @@ func Second(ctx context.Context) <-chan syscall.Signal {
 	return second
 }
 
-// NotifyHangup also relays SIGHUP to signals, unless SIGHUP is ignored, as it is under nohup(1).
+// NotifyHangup adds SIGHUP to the signals that the given channel receives, unless the process
+// ignores SIGHUP, as it does under nohup(1).
 func NotifyHangup(signals chan os.Signal) chan os.Signal {
 	if !signal.Ignored(syscall.SIGHUP) {
 		signal.Notify(signals, syscall.SIGHUP)
@@ -85,9 +87,10 @@ func NotifyHangup(signals chan os.Signal) chan os.Signal {
 	return signals
 }
 
-// HangupContext returns a copy of ctx that is also cancelled delay after SIGHUP, unless SIGHUP is
-// ignored. Further hangups have no effect, because both a shell and the kernel may send one and the
-// second must not interrupt the shutdown. The caller must call stop.
+// HangupContext returns a child of ctx that is cancelled when the given delay has passed after a
+// SIGHUP, unless the process ignores SIGHUP. Further SIGHUPs have no effect, because both a shell
+// and the kernel may send one, and the second must not interrupt the shutdown. The caller must call
+// the stop function.
 func HangupContext(ctx context.Context, delay time.Duration) (_ context.Context, stop context.CancelFunc) {
 	ctx, end := context.WithCancelCause(ctx)
 	signals := NotifyHangup(make(chan os.Signal, 1))
@@ -102,8 +105,9 @@ func HangupContext(ctx context.Context, delay time.Duration) (_ context.Context,
 	}
 }
 
-// Notify returns a channel that receives SIGINT and SIGTERM. It is for commands that need more than
-// the main context, which the first signal cancels. The caller must call signal.Stop.
+// Notify returns a channel that receives SIGINT and SIGTERM. Commands use it to react to each
+// signal, because the main context reflects only the first signal. The caller must call
+// signal.Stop.
 func Notify() chan os.Signal {
 	signals := make(chan os.Signal, 2)
 	signal.Notify(signals, os.Interrupt, syscall.SIGTERM)

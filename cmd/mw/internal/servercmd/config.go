@@ -97,7 +97,7 @@ func (s *settings) listenAddr(c *cli.Context, t *zkserver.TLS) (string, error) {
 	switch {
 	case s.access != nil && s.access.clients != "":
 		if t.Unify {
-			return s.access.clients, nil // printAccessSummary warns about this mode
+			return s.access.clients, nil // Plaintext clients are accepted too; printAccessSummary warns about that.
 		}
 		t.Only = true
 		return "", nil
@@ -215,7 +215,7 @@ func (s *settings) operators(c *cli.Context) (zkserver.Operators, error) {
 		}
 	}
 	var err error
-	// A bind failure is fatal only if a flag requested the address.
+	// Failing to bind one of these addresses is fatal only if a flag requested that address.
 	o.AdminMayFail, o.MetricsMayFail = o.Admin == "", o.Metrics == ""
 	if o.Admin == "" && s.Admin.Enabled {
 		o.Admin, err = s.operatorAddr(c, "AdminServer", "admin.serverAddress", s.Admin.Address, s.Admin.Port)

@@ -24,7 +24,8 @@ import (
 
 // A server's access file is a complete configuration. It lists the members and their client
 // addresses, holds the certificate and private key for all connections, and names the certificate
-// authority to trust. Each flag overrides only the part that it configures.
+// authority to trust. A flag overrides only its own setting, and the other settings still come from
+// the access file.
 
 // A serverAccess is this server's parsed access file.
 type serverAccess struct {
@@ -32,15 +33,16 @@ type serverAccess struct {
 	*access.File
 	servers []zoocfg.Server // the listed servers, sorted by member ID
 
-	// clients is the client address, or "" if flags set it.
+	// clients is the address on which the server listens for clients. It is "" if flags set that
+	// address.
 	clients string
 
-	// closed is true if every client must have an access file.
+	// The closed field is true if every client must have an access file.
 	closed bool
 }
 
-// useAccess fills in the settings that no flag has set from this machine's access file. If there is
-// no file with the server role, only the flags apply.
+// useAccess reads this machine's access file and uses it for every setting that no flag has set. If
+// there is no access file with the server role, only the flags apply.
 func (s *settings) useAccess(c *cli.Context) error {
 	path, file, err := connect.AccessFile(c)
 	switch {
@@ -61,8 +63,8 @@ func (s *settings) useAccess(c *cli.Context) error {
 	return s.locateSelf(c)
 }
 
-// refuseRole handles an access file that lacks the server role. That is an error if --access named
-// the file, and a notice otherwise.
+// refuseRole handles an access file that lacks the server role. If --access named the file,
+// refuseRole returns an error. Otherwise it only prints a notice.
 func (s *settings) refuseRole(c *cli.Context, path string, file *access.File) error {
 	if cmdline.GlobalContext(c, "access") != nil {
 		return &cmdline.Failure{
@@ -88,8 +90,8 @@ func (s *settings) useAccessForTLS(c *cli.Context) {
 	}
 }
 
-// trustServers makes holders of the server role super users, and enables reconfiguration and the
-// mntr command. Explicit settings take precedence.
+// trustServers grants superuser rights to clients that have the server role, and enables
+// reconfiguration and the mntr command. Explicit settings take precedence.
 func (s *settings) trustServers(c *cli.Context) {
 	if !s.Given("X509AuthenticationProvider.superUser") {
 		s.X509SuperUser = "CN=mw-" + task.RoleServer.String()
@@ -126,8 +128,8 @@ func (s *settings) locateSelf(c *cli.Context) error {
 	return err
 }
 
-// requiresAccessFile records and reports whether every client must have an access file. If so,
-// remote requests for metrics and the AdminServer need one as well.
+// requiresAccessFile reports whether every client must have an access file, and records the answer.
+// If so, remote requests for metrics and for the AdminServer need an access file as well.
 func (s *settings) requiresAccessFile(t *zkserver.TLS) bool {
 	if s.access == nil {
 		return false
@@ -163,8 +165,8 @@ func (s *settings) printAccessSummary(cfg *zkserver.Config) {
 // 2888 for 2181.
 const peerOffset = 2888 - 2181
 
-// electionOffset is the distance from the client port to the election port. mw does not use that
-// port, but a line in /zookeeper/config must contain one.
+// electionOffset is the distance from the client port to the election port. mw does not use an
+// election port, but each server line in /zookeeper/config must contain one.
 const electionOffset = 3888 - 2181
 
 // memberList converts the servers in an access file to ensemble members.
@@ -240,8 +242,9 @@ func (a *serverAccess) self(c *cli.Context) (listedServer, error) {
 	}
 }
 
-// ofThisMachine returns the servers whose host is the access file's name. If there are none, it
-// matches the other names and IP addresses in the file's certificate.
+// ofThisMachine returns the listed servers whose host equals the machine name in the access file.
+// If there are none, it returns the servers whose host is another name or IP address in the file's
+// certificate.
 func (a *serverAccess) ofThisMachine() ([]zoocfg.Server, error) {
 	if found := serversOn(a.servers, a.Name); len(found) > 0 {
 		return found, nil

@@ -182,8 +182,8 @@ type accessEnsemble struct {
 	logs      [3]bytes.Buffer
 }
 
-// newAccessEnsemble starts the members with their own access files. files optionally maps a
-// member's name to a different file for its peer connections.
+// newAccessEnsemble starts the members, each with its own access file. The optional files parameter
+// maps a member's name to a different access file, which that member uses for its peer connections.
 func newAccessEnsemble(t *testing.T, files map[string]string) *accessEnsemble {
 	authority, err := access.New("zk1,zk2,zk3", access.X509)
 	if err != nil {

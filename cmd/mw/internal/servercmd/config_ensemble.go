@@ -165,8 +165,9 @@ func (s *settings) peerListen(c *cli.Context, self zoocfg.Server) string {
 	return joinPort(own.Host, own.Port)
 }
 
-// unreachable reports whether this member's own address resolves only to loopback although some
-// peers are remote. That happens when /etc/hosts maps the machine's name to a loopback address.
+// unreachable reports whether remote peers would be unable to reach this member, because the
+// member's own address resolves only to loopback. That happens when /etc/hosts maps the machine's
+// name to a loopback address.
 func (s *settings) unreachable(ctx context.Context, self zoocfg.Server) bool {
 	elsewhere := func(m zoocfg.Server) bool { return m.ID != self.ID && !daemon.IsLoopback(m.Addresses[0].Host) }
 	if !slices.ContainsFunc(s.Servers, elsewhere) {

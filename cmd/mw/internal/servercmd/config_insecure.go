@@ -14,9 +14,9 @@ import (
 	"github.com/urfave/cli/v2"
 )
 
-// Flags never expose an address to other machines without TLS, unless --insecure is set. A zoo.cfg
-// exposes the same addresses as it would for Apache ZooKeeper, and the server prints one warning
-// that lists them.
+// When the server is configured by flags, it never exposes an address to other machines without
+// TLS, unless --insecure is set. When it is configured by a zoo.cfg, it exposes the same addresses
+// as Apache ZooKeeper would, and prints one warning that lists them.
 
 // danger describes the risk of an unauthenticated address.
 const danger = "anyone who connects can run commands on every worker"
@@ -27,8 +27,8 @@ type exposure struct {
 	writes bool // whether data can be modified through this address
 }
 
-// allowExposure reports whether a zoo.cfg is in use, which permits unauthenticated addresses. If
-// so, it records the address for the warning.
+// allowExposure reports whether an unauthenticated address is permitted, which is the case if a
+// zoo.cfg is in use. If so, it records the address for warnExposures.
 func (s *settings) allowExposure(what string, writes bool) bool {
 	if s.name == "" {
 		return false
@@ -58,7 +58,8 @@ func (s *settings) warnExposures() {
 	console.Notef("warning: %s: other machines can connect without a certificate to %s: %s", s.name, strings.Join(all, ", "), then)
 }
 
-// checkListen applies the exposure rule to --listen.
+// checkListen checks whether --listen may expose its address to other machines; see the rules at
+// the top of this file.
 func (s *settings) checkListen(c *cli.Context, addr string) error {
 	host, _, err := net.SplitHostPort(addr)
 	if err == nil && !daemon.IsLoopback(host) && s.allowExposure("clients' port "+addr, true) {
@@ -67,8 +68,8 @@ func (s *settings) checkListen(c *cli.Context, addr string) error {
 	return daemon.CheckListen(c, addr, danger)
 }
 
-// checkConfiguredAddr applies the exposure rule to an address that comes from a zoo.cfg key. closed
-// is the setting to suggest instead.
+// checkConfiguredAddr is like checkListen, for an address that comes from a zoo.cfg key. The closed
+// parameter is a safe setting, which the error suggests as an alternative.
 func (s *settings) checkConfiguredAddr(c *cli.Context, host, key string, port int, closed string) error {
 	if daemon.IsLoopback(host) {
 		return nil

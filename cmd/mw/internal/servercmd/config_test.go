@@ -262,8 +262,8 @@ func TestZooCfgExposesSameAddressesAsApache(t *testing.T) {
 	}
 }
 
-// An empty MW_SERVER_DATA or --data "$UNSET" must not make the server ignore its dataDir and start
-// with an empty tree elsewhere.
+// An empty MW_SERVER_DATA or --data "$UNSET" must not override the dataDir key. Otherwise the
+// server would start in another directory, without its data.
 func TestEmptyDataFlagKeepsDataDir(t *testing.T) {
 	dir := t.TempDir()
 	file := filepath.Join(dir, "zoo.cfg")

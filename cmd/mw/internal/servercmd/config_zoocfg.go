@@ -81,7 +81,7 @@ func serverSettings(c *cli.Context) (*settings, error) {
 		return nil, err
 	}
 	if err := s.check(c); err != nil {
-		s.warn() // the warnings may reveal that a missing key is only misspelled
+		s.warn() // Print the warnings before the error: they may reveal that a missing key is only misspelled.
 		return nil, err
 	}
 	return s, nil
@@ -129,12 +129,13 @@ func (s *settings) check(c *cli.Context) error {
 }
 
 // ownData reports whether the data directory comes from --data or mw's default, rather than from
-// the dataDir key.
+// the dataDir key of a zoo.cfg.
 func (s *settings) ownData(c *cli.Context) bool {
 	return c.String("data") != "" || s.name == "" && !s.Given("dataDir") && !s.Given("dataLogDir")
 }
 
-// from names the source of the settings, for error messages that have no line number.
+// from returns the name of the settings' source, for use in error messages that have no line
+// number.
 func (s *settings) from() string {
 	switch {
 	case s.name != "":
@@ -166,8 +167,8 @@ func configError(err error) error {
 	return &cmdline.Failure{Err: err, Code: cmdline.ExitUsage}
 }
 
-// zooData returns the data directory of a server that has a dataDir. It is a separate subdirectory,
-// so that Apache ZooKeeper's version-2 directory stays untouched.
+// zooData returns the data directory of a server whose configuration has the dataDir key. mw uses
+// its own subdirectory, so that Apache ZooKeeper's version-2 directory stays untouched.
 func (s *settings) zooData() (string, error) {
 	logs := s.DataLogDir
 	if logs == "" {
@@ -209,12 +210,13 @@ func (s *settings) zooData() (string, error) {
 // DataFolder is the name of mw's subdirectory in the dataDir of a zoo.cfg.
 const DataFolder = "mw"
 
-// whereFile is a file in dataDir that records the data's location if dataLogDir moved it. It keeps
-// a server from starting empty after dataLogDir is changed.
+// whereFile is the name of a file in dataDir that records where the data is, if the dataLogDir key
+// places the data elsewhere. The file keeps a server from starting empty after dataLogDir is
+// changed.
 const whereFile = "mw.where"
 
-// checkDataLocation fails if the data directory differs from the previous start, and records the
-// directory for the next start.
+// checkDataLocation fails if dir is not the data directory that the previous start used. It records
+// dir for the next start.
 func (s *settings) checkDataLocation(dir string) error {
 	note := filepath.Join(s.DataDir, whereFile)
 	at, err := os.ReadFile(note)

@@ -74,7 +74,8 @@ func runDoctor(c *cli.Context) error {
 	report := doctor.Examine(facts)
 	report.Findings = slices.DeleteFunc(report.Findings, func(f doctor.Finding) bool { return slices.Contains(ignored, f.Check) })
 	for i, f := range report.Findings {
-		report.Findings[i].Text = cmdline.ErrorText(errors.New(f.Text)) // a finding may end with a wrapped error
+		// A finding may end with a wrapped error, so clean up its text like an error's.
+		report.Findings[i].Text = cmdline.ErrorText(errors.New(f.Text))
 	}
 	if err := printDoctor(c, report); err != nil {
 		return err
@@ -144,7 +145,7 @@ func queryServersForDoctor(ctx context.Context, cfg coordinator.Config) []doctor
 			if m.Behind != nil {
 				s.Behind = *m.Behind
 			}
-		case errors.Is(m.err, errSrvrDisabled): // the server is running; it only has srvr disabled
+		case errors.Is(m.err, errSrvrDisabled): // The server is running, but has the srvr command disabled.
 			s.Err = nil
 		case errors.Is(m.err, errNotServing):
 			s.Err = doctor.ErrNotReady
@@ -158,7 +159,7 @@ func queryServersForDoctor(ctx context.Context, cfg coordinator.Config) []doctor
 	return servers
 }
 
-// reportJSON is the JSON form of a report. Released fields must stay.
+// reportJSON is the JSON form of a report. Do not rename or remove fields that have been released.
 type reportJSON struct {
 	Findings []doctor.Finding `json:"findings"`
 	Good     []doctor.Check   `json:"good"`    // the checks that passed
@@ -241,7 +242,7 @@ func summaryText(r doctor.Report, servers string) string {
 		return fmt.Sprint(n, " ", what)
 	}
 	text := "no problems found"
-	// if most checks could not run, do not claim that all is well.
+	// If most checks could not run, do not print "no problems found".
 	if n := len(r.Findings); n > 0 || len(r.Unknown) > len(r.Good) {
 		text = count(n, "finding")
 	}

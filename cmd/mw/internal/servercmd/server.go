@@ -149,7 +149,8 @@ func runServer(c *cli.Context) error {
 		return portHint(err)
 	}
 	printServer(c, s, &cfg)
-	if _, file, _ := connect.AccessFile(c); cfg.TLS.Operators && file != nil { // access files are required for all clients
+	// This condition holds if every client needs an access file.
+	if _, file, _ := connect.AccessFile(c); cfg.TLS.Operators && file != nil {
 		ctx, cancel := context.WithCancel(c.Context)
 		var making sync.WaitGroup
 		defer making.Wait()
@@ -200,9 +201,9 @@ func operatorURL(cfg *zkserver.Config, addr net.Addr) string {
 }
 
 // initQueue creates the queue's znodes, with their ACLs, on a new server that has an access file.
-// Until they exist, the root is world-writable, so a viewer could create the queue and grant itself
-// every role. In an ensemble, initQueue waits for a quorum. If it fails, the first master creates
-// the znodes.
+// Until those znodes exist, the root is world-writable, so a client with only the viewer role could
+// create the queue and grant itself every role. In an ensemble, initQueue waits for a quorum. If
+// initQueue fails, the first master creates the znodes.
 func initQueue(ctx context.Context, file *access.File, addr string, log zerolog.Logger) {
 	_, chroot, err := coordinator.ParseServers(cmp.Or(file.Servers, addr))
 	made := false
@@ -217,8 +218,8 @@ func initQueue(ctx context.Context, file *access.File, addr string, log zerolog.
 	}
 }
 
-// createIfEmpty creates the queue's znodes, unless the tree already has znodes of a queue or of
-// another program.
+// createIfEmpty creates the queue's znodes, unless the server already has znodes that belong to a
+// queue or to another program.
 func createIfEmpty(ctx context.Context, cfg coordinator.Config, chroot string) (made bool, err error) {
 	s, err := coordinator.Connect(ctx, cfg)
 	if err != nil {

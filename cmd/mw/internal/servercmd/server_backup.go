@@ -76,7 +76,8 @@ func backUp(c *cli.Context, dir string, w io.Writer) error {
 	if err := zkserver.BackupDir(c.Context, dir, w); err != nil {
 		return err
 	}
-	// The backup is valid even if this read fails, for example because a server has just started.
+	// This read serves only the warning. The backup is valid even if the read fails, for example
+	// because a server has just started.
 	if end, err := zkserver.ReadLogEnd(dir); err == nil && end.Member {
 		fmt.Fprintf(c.App.ErrWriter, "mw: warning: this member is stopped, and its log ends in term %d at entry %d: "+
 			"a member with a higher term, or the same term and a higher entry, may have later writes\n", end.Term, end.Index)
@@ -109,9 +110,9 @@ func writeAtomically(name string, fill func(*os.File) error) error {
 	return syncDir(filepath.Dir(name))
 }
 
-// renameNoReplace gives a file its final name without overwriting an existing file. It uses a hard
-// link. If the file system has no links, it creates the target exclusively and renames the file
-// over it.
+// renameNoReplace gives a file its final name without overwriting an existing file. It normally
+// uses a hard link. If the file system has no hard links, it creates the target with O_EXCL and
+// then renames the file over the target.
 func renameNoReplace(from, name string, link func(from, name string) error) error {
 	err := link(from, name)
 	if err == nil {
@@ -158,8 +159,8 @@ func argumentAndData(c *cli.Context, name string) (arg, dir string, err error) {
 	return arg, dir, err
 }
 
-// oneArgument returns the command's single argument. name is the argument's name in the error
-// message.
+// oneArgument returns the command's single argument. The name parameter is what the error message
+// calls the argument.
 func oneArgument(c *cli.Context, name string) (string, error) {
 	if c.NArg() != 1 {
 		return "", cmdline.Usagef(c, "%s takes one %s, got %d arguments", c.Command.Name, name, c.NArg())

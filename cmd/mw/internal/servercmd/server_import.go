@@ -90,8 +90,8 @@ func readApache(c *cli.Context, from string) (*apache.State, error) {
 	return state, err
 }
 
-// processWithLogOpen returns the ID of a process that has one of Apache ZooKeeper's logs in dir
-// open, as a running server does, even in a container. It returns "" if no such process is visible,
+// processWithLogOpen detects a running Apache ZooKeeper, even in a container. It returns the ID of
+// a process that has a transaction log in dir open. It returns "" if no such process is visible,
 // and always on systems other than Linux.
 func processWithLogOpen(dir string) string {
 	const prefix = "log."

@@ -76,8 +76,8 @@ func membersFlags() []cli.Flag {
 	}, cmdline.ServiceFlags()...)
 }
 
-// membersChange returns the subcommand for one kind of membership change. plan builds the reconfig
-// request from the arguments and the current members.
+// membersChange returns the subcommand for one kind of membership change. The plan function builds
+// the reconfig request from the arguments and the current members.
 func membersChange(name, argument, usage string, plan func(c *cli.Context, current membership) (*wire.ReconfigRequest, error)) *cli.Command {
 	return &cli.Command{
 		Description: "Prints the new member list. See \"mw help server members\".",
@@ -158,7 +158,8 @@ const reconfigSessionTimeout = time.Minute
 // A membersPlan builds a reconfig request from the current members.
 type membersPlan func(current membership) (*wire.ReconfigRequest, error)
 
-// withMembers reads the member list, applies plan if it is not nil, and prints the resulting list.
+// withMembers reads the member list, makes the change that the plan function returns, and prints
+// the resulting list. With a nil plan, it only prints the list.
 func withMembers(c *cli.Context, plan membersPlan) error {
 	if err := cmdline.CheckOutput(c); err != nil {
 		return err
@@ -202,9 +203,10 @@ func withMembers(c *cli.Context, plan membersPlan) error {
 	return nil
 }
 
-// change applies plan and returns the new member list. A server does not respond on a connection
-// while that connection's reconfig is pending. change therefore opens a second connection to cl's
-// server, with a long session timeout.
+// change makes the membership change that the plan function returns, and returns the new member
+// list. While a reconfig request is pending, the server sends no other replies on that connection.
+// The request therefore uses a second connection to the same server as cl, with a long session
+// timeout.
 func (m membership) change(ctx context.Context, c *cli.Context, cfg client.Config, cl *client.Client, plan membersPlan) (membership, error) {
 	if len(m.Members) == 0 {
 		return m, &cmdline.Failure{

@@ -92,7 +92,7 @@ func (m membership) numbers() []string {
 	return all
 }
 
-// addressConflict returns an existing member that already uses one of other's addresses.
+// addressConflict returns an existing member that already uses one of the given server's addresses.
 func (m membership) addressConflict(other zoocfg.Server) (number int, addr string, found bool) {
 	a := other.Addresses[0]
 	wanted := []string{joinPort(a.Host, a.Port), joinPort(a.Host, a.ElectionPort)}
@@ -168,9 +168,9 @@ type stateReply struct {
 	err    error  // the error if the server did not respond
 }
 
-// queryStates concurrently queries the state of each member at its client address. If a member has
-// no client address in the list, the configured servers are queried as well. It returns notes to
-// print below the table.
+// queryStates concurrently queries the state of each member at its client address. If the member
+// list lacks a member's client address, the servers in the connect string are queried as well.
+// queryStates returns notes to print below the table.
 func (m *membership) queryStates(ctx context.Context, cfg client.Config) (notes []string) {
 	m.queried = true
 	ctx, cancel := context.WithTimeout(ctx, statesTimeout)
@@ -203,7 +203,9 @@ func (m *membership) queryStates(ctx context.Context, cfg client.Config) (notes 
 
 // applyReplies stores the members' states and returns a note for each server that did not respond.
 func (m *membership) applyReplies(answers []stateReply) (silent []string) {
-	unidentified := false // true if an unidentified server, which could be any member, did not respond
+	// unidentified becomes true if a server with an unknown member ID did not respond. That server
+	// could be any of the members.
+	unidentified := false
 	for _, a := range answers {
 		if i := slices.IndexFunc(m.Members, func(one listedMember) bool { return one.Number == a.number }); i >= 0 && a.state != "" {
 			m.Members[i].State = a.state
@@ -225,9 +227,10 @@ func (m *membership) applyReplies(answers []stateReply) (silent []string) {
 	return silent
 }
 
-// compareVoters returns a note if the servers report a different number of voters than the list
-// has. An operator who stops servers according to the list could then break the quorum. One server
-// that agrees with the list is enough, because the others may just be lagging.
+// compareVoters returns a note if the servers report a different number of voters than the member
+// list has. An operator who relies on the list when stopping servers could then break the quorum.
+// There is no note if at least one server agrees with the list, because the other servers may just
+// be lagging.
 func (m *membership) compareVoters(answers []stateReply) (notes []string) {
 	listed := int64(0)
 	for _, one := range m.Members {
@@ -255,9 +258,9 @@ func (a *stateReply) reason() string {
 	return cmdline.ErrorText(a.err)
 }
 
-// query fetches a server's state and, if necessary, its member ID. As in Apache ZooKeeper
-// (SessionTrackerImpl.initializeNextSessionId), the first byte of a session ID is the ID of the
-// server that created the session.
+// query fetches a server's state and, if necessary, its member ID. The member ID is read from a
+// session ID, whose first byte identifies the server that created the session, as in Apache
+// ZooKeeper (SessionTrackerImpl.initializeNextSessionId).
 func (a *stateReply) query(ctx context.Context, cfg client.Config) {
 	if a.err = a.queryState(ctx, cfg.Dial); a.err != nil || a.number >= 0 {
 		return

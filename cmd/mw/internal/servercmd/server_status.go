@@ -85,8 +85,8 @@ func statusAddrs(c *cli.Context, all []string) ([]string, error) {
 	return all, nil
 }
 
-// serverStatus holds a server's responses to srvr and mntr. A nil field was not reported. Released
-// JSON fields must stay.
+// serverStatus holds a server's responses to srvr and mntr. A nil field means that the server did
+// not report the value. Do not rename or remove JSON fields that have been released.
 type serverStatus struct {
 	Server      string       `json:"server"`
 	Mode        string       `json:"mode"`

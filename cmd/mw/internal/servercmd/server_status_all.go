@@ -19,7 +19,8 @@ import (
 	"github.com/urfave/cli/v2"
 )
 
-// serviceStatus is the combined status of several servers. Released JSON fields must stay.
+// serviceStatus is the combined status of several servers. Do not rename or remove JSON fields that
+// have been released.
 type serviceStatus struct {
 	Leader  string         `json:"leader"`  // "" if there is no leader
 	Serving int            `json:"serving"` // the number of distinct servers that serve clients
@@ -32,7 +33,8 @@ type memberStatus struct {
 	Server        string `json:"server"`
 	Behind        *int64 `json:"behind,omitempty"` // the number of writes by which the server trails the leader
 	Error         string `json:"error,omitempty"`
-	SameAs        string `json:"sameAs,omitempty"` // set if this address is an alias of an earlier server
+	// SameAs is set if this address resolves to the same server as an earlier address in the list.
+	SameAs string `json:"sameAs,omitempty"`
 
 	at  string // the resolved IP address and port
 	err error  // the error behind the Error field
@@ -61,7 +63,8 @@ func queryAll(ctx context.Context, dial connect.Dialer, addrs []string) *service
 	return all
 }
 
-// recordingDialer wraps dial and stores the resolved remote address in *at.
+// recordingDialer returns a dialer that calls the given dialer and stores the resolved remote
+// address in *at.
 func recordingDialer(dial connect.Dialer, at *string) connect.Dialer {
 	return func(ctx context.Context, network, addr string) (net.Conn, error) {
 		nc, err := dial(ctx, network, addr)
@@ -163,7 +166,7 @@ func (all *serviceStatus) print(c *cli.Context) error {
 	return all.problem()
 }
 
-// explain prints errors and hints that do not fit in the table to stderr.
+// explain prints to stderr the errors and hints that do not fit in the table.
 func (all *serviceStatus) explain() {
 	noMntr, foreign := false, false
 	for _, m := range all.Servers {

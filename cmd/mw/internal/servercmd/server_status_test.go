@@ -11,7 +11,8 @@ import (
 	"github.com/mwqueue/mw/zkserver/zktest"
 )
 
-// Two addresses of one standalone server must not be reported as two servers with different trees.
+// Two addresses of one standalone server must not be reported as two separate servers with
+// different data.
 func TestTwoNamesOfAServerAreOneServer(t *testing.T) {
 	addr := zktest.NewServer(t).Addr()
 	_, port, _ := net.SplitHostPort(addr)

@@ -69,7 +69,8 @@ its previous task has not finished, nothing is submitted and the exit code is 1.
 	}
 }
 
-// withSchedule connects to the queue and calls do with the schedule name from the command line.
+// withSchedule connects to the queue and calls the do function with the schedule name from the
+// command line.
 func withSchedule(c *cli.Context, do func(client ops.Queue, name string) error) error {
 	name := c.Args().First()
 	switch err := task.CheckSchedule(name); {
@@ -167,7 +168,8 @@ func lastText(s ops.Schedule, now time.Time) string {
 	return t.State + " " + console.FormatAge(t.Ended, now) + " ago"
 }
 
-// nextText formats the time until the schedule's next run, or its state if no run is due.
+// nextText formats the time until the schedule's next run. If the schedule is not active, the text
+// shows the schedule's state.
 func nextText(s ops.Schedule, now time.Time) string {
 	switch {
 	case !s.PausedUntil.IsZero():

@@ -149,7 +149,7 @@ func parseSchedule(c *cli.Context, first cronArgs) (task.Schedule, error) {
 		if err := script.complete(c, &spec, submit.Elements{}); err != nil {
 			return s, err
 		}
-		spec.Name = "" // Tasks are named after the schedule.
+		spec.Name = "" // Clear the name, because the tasks are named after the schedule.
 	}
 	s.Spec = task.Inline(spec.WithRequires().Encode())
 	if err := s.Validate(); err != nil {
@@ -158,8 +158,8 @@ func parseSchedule(c *cli.Context, first cronArgs) (task.Schedule, error) {
 	return s, nil
 }
 
-// parseTimes builds a schedule without a spec from the command line. The time zone is --zone if
-// given, otherwise zone, otherwise this machine's time zone.
+// parseTimes parses the command line into a schedule that has no task spec yet. The time zone comes
+// from --zone, or else from the zone parameter, or else from this machine.
 func parseTimes(c *cli.Context, first cronArgs, zone string) (s task.Schedule, err error) {
 	if err := task.CheckSchedule(first.name); err != nil {
 		return s, cmdline.Usagef(c, "%v", err)

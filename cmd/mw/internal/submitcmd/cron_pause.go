@@ -40,8 +40,8 @@ func cronResumeCommand() *cli.Command {
 	}
 }
 
-// updateSchedule applies change to the schedule named on the command line, then prints the
-// schedule.
+// updateSchedule calls the change function for the schedule named on the command line, and then
+// prints the schedule.
 func updateSchedule(c *cli.Context, change func(client ops.Queue, name string) error) error {
 	return withSchedule(c, func(client ops.Queue, name string) error {
 		if err := change(client, name); err != nil {

@@ -59,8 +59,8 @@ Examples:
 	}
 }
 
-// eachFlags returns the flags of "mw each": the value sources, followed by the flags of "mw submit"
-// that apply to an array.
+// eachFlags returns the flags of "mw each": first the flags that supply the array's input values,
+// and then the flags of "mw submit" that apply to an array.
 func eachFlags() []cli.Flag {
 	const category = "Values"
 	excluded := []string{"follow", "array", "file", "dry-run", "schema"}
@@ -185,8 +185,8 @@ func isShellOperator(word string) bool {
 	return slices.Contains([]string{"|", "||", "&&", "&", ";", ">", ">>", "<", "2>", "2>&1"}, word)
 }
 
-// readTable combines all value sources into one table. The caller must call closeFiles, even after
-// an error.
+// readTable combines the values from all inputs of "mw each" into one table. The caller must call
+// closeFiles, even after an error.
 func readTable(c *cli.Context, inputs []values.Input) (t *values.Table, closeFiles func(), err error) {
 	var open []io.Closer
 	closeFiles = func() {

@@ -11,8 +11,8 @@ import (
 	"github.com/urfave/cli/v2"
 )
 
-// readHandler makes spec call the handler named by --handler. args holds the handler's JSON
-// payload, if any.
+// readHandler stores the handler named by --handler in spec. The args parameter holds the handler's
+// JSON payload, if any.
 func readHandler(c *cli.Context, spec *task.Spec, args []string) error {
 	spec.Handler = strings.TrimSpace(c.String("handler"))
 	switch {
@@ -27,7 +27,7 @@ func readHandler(c *cli.Context, spec *task.Spec, args []string) error {
 	case len(args) == 1 && json.Valid([]byte(args[0])):
 		spec.Payload = json.RawMessage(args[0])
 		return nil
-	case len(args) == 1 && args[0] == fromStdin: // toHandlerCalls converts each line later.
+	case len(args) == 1 && args[0] == fromStdin: // toHandlerCalls later turns each line of stdin into a handler call.
 		spec.Handler, spec.Shell = "", fromStdin
 		return nil
 	}
@@ -42,9 +42,9 @@ func readHandler(c *cli.Context, spec *task.Spec, args []string) error {
 	}
 }
 
-// toHandlerCalls converts specs whose Shell field holds a JSON line from stdin into calls of
-// handler. At the first invalid line, it returns the preceding specs and a usage error. Otherwise
-// it returns all specs and passes err through.
+// toHandlerCalls turns lines of stdin into calls of the given handler. Each input spec holds one
+// line of JSON in its Shell field. At the first invalid line, toHandlerCalls returns the preceding
+// specs and a usage error. Otherwise it returns all specs, and the err parameter unchanged.
 func toHandlerCalls(handler string, specs []task.Spec, err error) ([]task.Spec, error) {
 	for i, spec := range specs {
 		if !json.Valid([]byte(spec.Shell)) {

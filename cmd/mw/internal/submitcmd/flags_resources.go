@@ -29,7 +29,8 @@ func readResources(c *cli.Context, spec *task.Spec) (err error) {
 		return err
 	}
 	for flag, name := range map[string]string{"cpus": task.CPUs, "mem": task.Memory, "gpus": task.GPUs} {
-		if !c.IsSet(flag) || flag == "gpus" && c.Int(flag) == 0 { // --gpus 0 overrides the environment variable.
+		// --gpus 0 requests no GPUs; it serves to override the flag's environment variable.
+		if !c.IsSet(flag) || flag == "gpus" && c.Int(flag) == 0 {
 			continue
 		}
 		text := c.String(flag)

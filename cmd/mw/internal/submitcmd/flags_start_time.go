@@ -47,8 +47,8 @@ var (
 // that computed the time a moment ago.
 const pastTolerance = time.Minute
 
-// readTime parses a future time. Unless text has a UTC offset, it is interpreted in the time zone
-// of now. A time of day without a date means its next occurrence.
+// readTime parses a future time. A time without a UTC offset is interpreted in the time zone of the
+// now parameter. A time of day without a date means its next occurrence.
 func readTime(text string, now time.Time) (at time.Time, err error) {
 	plain := strings.ToUpper(strings.Join(strings.Fields(text), " "))
 	for days, name := range []string{"TODAY ", "TOMORROW "} {
@@ -89,8 +89,8 @@ func parseAny(forms []string, text string) (time.Time, bool) {
 	return time.Time{}, false
 }
 
-// inZone returns the instant in zone that has the same date and time of day as wall. It fails if
-// daylight saving time skips that time.
+// inZone interprets the date and time of day of the wall parameter in the given time zone. It fails
+// if that local time does not exist because of daylight saving time.
 func inZone(wall time.Time, zone *time.Location) (time.Time, error) {
 	year, month, day := wall.Date()
 	hour, minute, second := wall.Clock()

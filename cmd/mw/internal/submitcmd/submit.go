@@ -286,7 +286,9 @@ func parseSpecArgs(c *cli.Context, argv, args []string) (task.Spec, error) {
 			return spec, cmdline.Usagef(c, "--queue: %v", err)
 		}
 		if spec.Queue == task.DefaultQueue {
-			spec.Queue = "" // Normalize, so that the spec still matches its idempotency key.
+			// Store the default queue as "", so that a repeated submit with the same idempotency
+			// key has the same spec whether or not it names that queue.
+			spec.Queue = ""
 		}
 	}
 	if spec.Priority != spec.Urgency() {
@@ -325,8 +327,8 @@ func readEnv(c *cli.Context, spec *task.Spec) error {
 	return nil
 }
 
-// readProgram stores a program and its arguments, given without "--", in spec. It rejects arguments
-// that look like shell syntax or like several commands.
+// readProgram stores in spec a program and its arguments that were typed without a preceding "--".
+// It rejects arguments that look like shell syntax or like several commands.
 func readProgram(c *cli.Context, spec *task.Spec, args []string) (err error) {
 	usage := func(problem, hint string) error {
 		return &cmdline.Failure{Err: errors.New(problem), Code: cmdline.ExitUsage, Hint: hint}
@@ -349,7 +351,9 @@ func readProgram(c *cli.Context, spec *task.Spec, args []string) (err error) {
 	}
 	cmdline.WarnMisplacedFlag(c, args)
 	spec.Argv = args
-	if spec.Dir == "" && isLocal && !filepath.IsAbs(program) { // An empty scratch directory cannot contain the program.
+	// Run a local program in the current directory, because its relative path would not exist in an
+	// empty scratch directory.
+	if spec.Dir == "" && isLocal && !filepath.IsAbs(program) {
 		spec.Dir, err = os.Getwd()
 	}
 	return err
@@ -376,8 +380,8 @@ func checkFollowedFile(c *cli.Context) error {
 }
 
 // submitUnique implements --unique on top of [foreground.Submit]. If an unfinished task has the
-// same key, submitUnique prints a notice and returns that task with joined set, even if its command
-// differs.
+// same idempotency key, submitUnique prints a notice and returns that task, even if its command
+// differs. The joined result is then true.
 //
 // The error is a [submit.KeyUsedError] if a finished task still holds the key, which happens if
 // that task was submitted with --key.
@@ -449,8 +453,8 @@ func readStdin(ctx context.Context) (task.Stdin, error) {
 }
 
 // hintUnusedStdin prints a hint if stdin is redirected from a file but --stdin was not given. It
-// prints nothing if the file is partly read, because the file then belongs to an enclosing "while
-// read" loop.
+// prints nothing if part of the file has already been read, because the file is then the input of
+// an enclosing "while read" loop.
 func hintUnusedStdin() {
 	info, err := os.Stdin.Stat()
 	if err != nil || !info.Mode().IsRegular() || info.Size() == 0 {

@@ -63,14 +63,14 @@ func readArray(c *cli.Context, spec *task.Spec) (e submit.Elements, err error) {
 	return e, applyArray(c, spec, a, nil)
 }
 
-// applyArray turns spec into the job array a, and validates the command's placeholders against the
-// given value columns.
+// applyArray makes spec a job array by storing the given array in it. It also validates the
+// command's placeholders against the given columns of input values.
 func applyArray(c *cli.Context, spec *task.Spec, a task.Array, columns []string) (err error) {
 	if a.MaxFails = c.Int("max-fails"); a.MaxFails < 0 {
 		return cmdline.Usagef(c, "--max-fails is %d, must be at least 1", a.MaxFails)
 	}
 	switch {
-	case spec.Handler != "": // A handler without a payload receives the value.
+	case spec.Handler != "": // A handler has no placeholders; without a payload, it receives the element's value.
 	case len(spec.Argv) > 0:
 		spec.Argv, err = values.FitArgv(spec.Argv, columns)
 	default:
@@ -122,7 +122,7 @@ func submitArray(c *cli.Context, client ops.Queue, signals chan os.Signal, spec 
 }
 
 // arraySummary returns the line that is printed when an array finishes. It returns "" if no element
-// was started, because the result itself then gives the reason.
+// was started, because the array's result already explains why.
 func arraySummary(r submit.Result, after time.Duration) string {
 	counts := array.ParseCounts(r.Last.Elements)
 	if counts.All() == 0 {

@@ -19,8 +19,8 @@ import (
 	"github.com/urfave/cli/v2"
 )
 
-// printTask implements --dry-run: it prints the task as a workflow file. typed is the task's spec
-// with the command as the user typed it.
+// printTask implements --dry-run: it prints the task as a workflow file. The typed parameter is the
+// task's spec, with the command as the user typed it.
 func printTask(c *cli.Context, typed task.Spec) error {
 	t, format, file := fileTask{flags: c, typed: typed}, taskFormat(), &taskfile.File{}
 	add := func(name string) { file.Tasks = append(file.Tasks, t.resolved(format, name)) }

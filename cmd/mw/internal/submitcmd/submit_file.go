@@ -61,7 +61,9 @@ func submitFile(c *cli.Context) error {
 	}
 	isDry := c.Bool("dry-run")
 	members := make([]submit.Member, len(file.Tasks))
-	waiting := make(map[int]*cli.Context) // flags of the tasks that depend on existing tasks
+	// This map holds, by index, the parsed flags of each task that depends on tasks already in the
+	// queue.
+	waiting := make(map[int]*cli.Context)
 	for i, t := range file.Tasks {
 		parsed, err := parseTask(c, t)
 		if err != nil {
@@ -180,7 +182,9 @@ func parseTask(c *cli.Context, t taskfile.Task) (fileTask, error) {
 		ft.spec.Name = t.Name
 	}
 	_, hasKey := t.Value("key")
-	if _, isUnique := t.Value("unique"); !hasKey && !isUnique { // A key from the environment belongs to the whole workflow.
+	// The task has no key field, so any idempotency key came from the environment. Such a key
+	// belongs to the whole workflow, not to this task.
+	if _, isUnique := t.Value("unique"); !hasKey && !isUnique {
 		ft.spec.Key, ft.spec.Unique, ft.spec.KeyFor = "", false, 0
 	}
 	ft.typed = ft.spec
@@ -263,7 +267,7 @@ func attachAll(ctx context.Context, client ops.Queue, members []submit.Member, r
 	all := foreground.NewGroup(client, end)
 	all.PassesCode = true
 	for i, ref := range refs {
-		if !ref.Joined || !members[i].Spec.Unique { // A signal must not cancel a task that --unique matched.
+		if !ref.Joined || !members[i].Spec.Unique { // If --unique matched an existing task, a signal must not cancel that task.
 			all.Expect(ref)
 		}
 	}

@@ -24,12 +24,12 @@ var fieldKinds = map[string]taskfile.Kind{
 	"env": taskfile.Pairs, "need": taskfile.Pairs, "on": taskfile.Pairs,
 	"after": taskfile.Tasks, "after-any": taskfile.Tasks, "after-failed": taskfile.Tasks,
 	"array": taskfile.List, "retry-on": taskfile.List, "fail-on": taskfile.List, // comma-separated in the flag
-	"stdin": taskfile.Text, // the input itself, whereas the flag is a boolean
+	"stdin": taskfile.Text, // The field holds the input text, whereas the --stdin flag is a boolean.
 }
 
-// fieldUnless maps a field to the conflicting fields that suppress its default, and fieldWith maps
-// a field to the field that it requires; see [taskfile.Field]. fieldUnless also decides which
-// command-line flags override a script's directives.
+// fieldUnless maps a field to the fields that conflict with it. If one of those is set, the field's
+// default does not apply. The same map decides which command-line flags override a script's
+// directives. fieldWith maps a field to the field that it requires. See [taskfile.Field].
 var (
 	fieldUnless = map[string][]string{
 		"here": {"dir"}, "dir": {"here"}, "at": {"in"}, "in": {"at"}, "retries": {"at-most-once"}, "at-most-once": {"retries"},
@@ -84,7 +84,7 @@ func withFlags(c *cli.Context, values []taskfile.Value) (with *cli.Context, err 
 	submit := &cli.App{
 		HelpName: c.Command.HelpName, Flags: newSubmitCommand().Flags, HideHelp: true, HideVersion: true, DisableSliceFlagSeparator: true,
 		Writer: io.Discard, OnUsageError: cmdline.OnUsageError, ExitErrHandler: func(*cli.Context, error) {},
-		// Abort after parsing, because the rest of cli's setup is slow.
+		// Abort after parsing, because the rest of urfave/cli's setup is slow.
 		Before: func(c *cli.Context) error { with = c; return parsed },
 	}
 	if err = submit.RunContext(c.Context, line); !errors.Is(err, parsed) {

@@ -42,7 +42,8 @@ func TestEveryTaskFlagIsAWorkflowField(t *testing.T) {
 // Every flag survives a round trip through --dry-run and a workflow file.
 func TestFlagsRoundTripThroughWorkflowFile(t *testing.T) {
 	t.Setenv("HERE", "a=b, c")
-	covered := []string{"name", "here", "stdin"} // These flags do not map to a field of the same name here.
+	// These flags count as covered, because they do not come back under the same name in this test.
+	covered := []string{"name", "here", "stdin"}
 	for _, line := range [][]string{
 		{
 			"--name", "all of it", "--env", "HERE", "--env", "NO=no", "--dir", "/tmp", "--queue", "night", "--priority", "-3", "--hold", "--key", "k", "--key-for", "2h",

@@ -35,7 +35,8 @@ type batchScript struct {
 
 type scriptKey struct{}
 
-// scriptOf returns the script if submitScript is rerunning the command line, and nil otherwise.
+// scriptOf returns the script that submitScript read, if the current command is submitScript's
+// rerun of the command line. Otherwise it returns nil.
 func scriptOf(c *cli.Context) *batchScript {
 	s, _ := c.Context.Value(scriptKey{}).(*batchScript)
 	return s
@@ -116,8 +117,8 @@ func currentCaller() (caller jobscript.Caller, err error) {
 	return caller, nil
 }
 
-// locate adds the file name and line number to a usage error about a flag that came from the
-// script.
+// locate takes a usage error. If the error is about a flag that came from the script, locate adds
+// the file name and line number.
 func (s *batchScript) locate(file string, err error) error {
 	f, ok := errors.AsType[*cmdline.Failure](err)
 	if !ok || f.Err == nil || f.Code != cmdline.ExitUsage {
@@ -240,8 +241,9 @@ func (s *batchScript) readFlags(c *cli.Context) error {
 	return nil
 }
 
-// overrideKey identifies the setting that one K=V value of a repeatable flag controls, such as "env
-// K". It returns "" for flags whose values accumulate and never override each other.
+// overrideKey returns the name of the setting that one K=V value of a repeatable flag controls,
+// such as "env K" for --env K=V. Values with the same result override each other. It returns "" for
+// flags whose values only accumulate.
 func overrideKey(name, value string) string {
 	if !slices.Contains([]string{"env", "need", "on"}, name) {
 		return ""
@@ -267,8 +269,8 @@ func lineFlags(c *cli.Context, lines []jobscript.Line) (flags []jobscript.Flag, 
 	return flags, nil
 }
 
-// nextFlags parses the first word, and the following word if it is the flag's value. One word can
-// hold several short flags, as in -dn1.
+// nextFlags parses the flags in the first word, and consumes the second word too if it is a flag's
+// value. One word can hold several short flags, as in -dn1.
 func nextFlags(c *cli.Context, words []string) (flags []jobscript.Flag, rest []string, err error) {
 	known := c.Command.Flags
 	word, rest := words[0], words[1:]
@@ -302,8 +304,8 @@ func nextFlags(c *cli.Context, words []string) (flags []jobscript.Flag, rest []s
 	return flags, rest, nil
 }
 
-// longName returns the long name of f. It also resolves the separate flag that serves as a list
-// flag's short alias.
+// longName returns the long name of f. A list flag's short alias is registered as a separate flag,
+// and for such an alias longName returns the list flag's name.
 func longName(flags []cli.Flag, f cli.Flag) string {
 	name := f.Names()[0]
 	for _, other := range flags {
@@ -338,17 +340,17 @@ func (s *batchScript) addShellEnv(env map[string]string, environ []string, given
 	}
 }
 
-// A shellEnv divides a shell's environment variables into sent and withheld variables. Login
-// session variables are omitted entirely.
+// A shellEnv divides a shell's environment variables into those that are sent with the task and
+// those that are withheld. Variables that describe the login session are in neither set.
 type shellEnv struct {
 	sent           map[string]string
 	secret, unused []string // sorted names of the withheld variables
 }
 
-// classifyShellEnv decides which environment variables are sent with the task. sbatch sends all of
-// them, but in mw anyone who can read the queue can see them. Variables that look secret are
-// therefore withheld. Unless the script has --export=ALL, variables that it is unlikely to need are
-// withheld too. Variables in given (from --env) are skipped.
+// classifyShellEnv decides which environment variables are sent with the task. Slurm's sbatch sends
+// all of them, but in mw anyone who can read the queue can see them. Variables that look secret are
+// therefore withheld. Unless the script has --export=ALL, variables that the script is unlikely to
+// need are withheld too. The "given" parameter holds the variables from --env, which are skipped.
 func (s *batchScript) classifyShellEnv(environ []string, given map[string]string) shellEnv {
 	named := make(map[string]bool)
 	if !s.job.All {

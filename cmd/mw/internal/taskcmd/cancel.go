@@ -58,7 +58,9 @@ func control(c *cli.Context, client ops.Queue, action ops.Action, targets ops.Ta
 		}
 	}()
 	code := 0
-	var fatal error // The error of the only task, or an interruption.
+	// Fatal is the error that ends the command: an interruption, or the task's error if only one
+	// task was selected.
+	var fatal error
 	err = client.Control(c.Context, action, targets, func(id task.ID, err error) {
 		switch {
 		case err == nil:

@@ -22,14 +22,14 @@ import (
 // maxElements is the maximum number of array elements that "mw status" lists.
 const maxElements = 100
 
-// An elementSelection holds the selected elements of one array, and the client to access them with.
+// An elementSelection holds the selected elements of one array, and a client for operating on them.
 type elementSelection struct {
 	ops.Selection
 	client ops.Queue
 }
 
 // forElements parses arguments that select array elements, such as 42.7, 42.1,5,10-20 or 42.failed,
-// and calls do once per array.
+// and calls the do function once per array.
 func forElements(c *cli.Context, do func(elementSelection) error) error {
 	args := c.Args().Slice()
 	selected := make(map[task.ID][]array.Selection)

@@ -102,7 +102,7 @@ func (e explanation) print(w io.Writer) error {
 	if e.Before != nil {
 		fmt.Fprintf(tw, "position\t%s\n", aheadText(*e.Before, e.Next))
 	}
-	if len(e.Workers) > 0 { // A blank line starts new columns, because worker names can be long.
+	if len(e.Workers) > 0 { // A blank line makes the table below align its columns separately, because worker names can be long.
 		fmt.Fprintln(tw)
 	}
 	for i, worker := range e.Workers {

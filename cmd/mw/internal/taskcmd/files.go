@@ -78,8 +78,8 @@ Examples:
 	}
 }
 
-// attemptWithFiles returns the attempt with the given number, or the last attempt that has files if
-// number is 0. It fails if that attempt has no files.
+// attemptWithFiles returns the attempt with the given number, and fails if that attempt has no
+// output files. For number 0, it returns the last attempt that has output files.
 func attemptWithFiles(t ops.Details, number int) (submit.Result, error) {
 	r := submit.Result{ID: t.ID, Ended: t.Ended}
 	for _, a := range t.Runs {

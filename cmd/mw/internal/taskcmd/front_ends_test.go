@@ -123,7 +123,8 @@ func (f *frontEnds) top() map[string]map[string]string {
 			for j, column := range sheet.Columns {
 				rows[row.ID][column.Title] = row.Cells[j].Text
 			}
-			rows[row.ID]["STATE"] = cmp.Or(rows[row.ID]["STATE"], sheet.Name) // The table "running" omits that state.
+			// Rows in the "running" table leave the state empty, so use the table's name.
+			rows[row.ID]["STATE"] = cmp.Or(rows[row.ID]["STATE"], sheet.Name)
 		}
 	}
 	return rows
@@ -168,7 +169,8 @@ func TestFrontEndsAgreeOnTasks(t *testing.T) {
 	f := newFrontEnds(t)
 	f.create(task.WorkerPath(worker), `{"slots":2}`)
 	f.create(task.AssignmentsPath(worker), "")
-	untested := slices.DeleteFunc(slices.Clone(view.States), func(s string) bool { return s == submit.StateUnreadable }) // That state needs access files.
+	// StateUnreadable is not tested here, because it occurs only with access files.
+	untested := slices.DeleteFunc(slices.Clone(view.States), func(s string) bool { return s == submit.StateUnreadable })
 	for i, tt := range tests {
 		id := task.Seq(i).TaskID()
 		f.create(task.Path(id), fmt.Sprintf(`{"shell":"job %d",%s}`, i, cmp.Or(tt.spec, `"name":"n"`)))
@@ -195,7 +197,7 @@ func TestFrontEndsAgreeOnTasks(t *testing.T) {
 	ps, dashboard := f.table("ps"), f.top()
 	for i, tt := range tests {
 		row := list.Tasks[len(tests)-1-i]
-		if !row.Next.IsZero() { // The browser appends the countdown.
+		if !row.Next.IsZero() { // The web UI appends the countdown in the browser, so imitate that here.
 			row.Label += fmt.Sprintf(" in %.0fh", time.Until(row.Next).Hours())
 		}
 		want := [3]string{tt.state, tt.exit, row.Command}
@@ -240,7 +242,9 @@ func TestFrontEndsAgreeOnWorkers(t *testing.T) {
 		registration, drain string
 		assigned            bool
 		state               string // What every front end must display.
-		webState            string // The released value of "state" in /page/workers.
+		// webState is the value of "state" in /page/workers, which must stay compatible with
+		// earlier releases.
+		webState string
 	}{
 		{registration: `{"slots":1}`, state: "alive", webState: "free"},
 		{registration: `{"slots":1}`, assigned: true, state: "alive", webState: "busy"},

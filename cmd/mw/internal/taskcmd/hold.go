@@ -43,7 +43,7 @@ Examples:
 				}
 				workers, listed := client.Workers(c.Context)
 				if listed != nil {
-					return err // The hold itself succeeded.
+					return err // Ignore the failed worker listing, which only serves the notices below.
 				}
 				slices.Sort(held)
 				for _, w := range workers {

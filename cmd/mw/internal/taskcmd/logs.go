@@ -148,8 +148,9 @@ func (s *logStream) Write(p []byte) (int, error) {
 	return s.w.Write(p)
 }
 
-// printLogs calls read, and prints the streams that the flags select. It adds a hint if it omitted
-// data on stderr, and either stdout was empty or the output goes to a terminal.
+// printLogs calls the read function, and prints the output streams that the flags select. If the
+// task's stderr has data that was not printed, printLogs adds a hint, provided that the task's
+// stdout was empty or mw writes to a terminal.
 func printLogs(c *cli.Context, read func(*logOutput) error) error {
 	out := logOutput{logStream{w: io.Discard}, logStream{w: io.Discard}}
 	err := withTail(c, func() error {
@@ -170,8 +171,8 @@ func printLogs(c *cli.Context, read func(*logOutput) error) error {
 // stderrProbeTimeout limits the check for data on stderr, which is only needed for a hint.
 const stderrProbeTimeout = 2 * time.Second
 
-// copy calls read for each selected stream, even if an earlier stream is incomplete. If stdout is
-// empty and stderr is not selected, copy checks whether stderr contains data.
+// copy calls the read function for each selected stream, even if an earlier stream is incomplete.
+// If stdout is empty and stderr is not selected, it also checks whether stderr contains data.
 func (o *logOutput) copy(ctx context.Context, read func(context.Context, submit.Stream, io.Writer) error) (err error) {
 	if o.stdout.w != io.Discard {
 		err = foreground.ReportPartial(read(ctx, submit.Stdout, &o.stdout))
@@ -194,11 +195,11 @@ const maxTailBytes = 64 << 20
 type tailBuffer struct {
 	n    int
 	kept []byte
-	trim int // size of kept at which old lines are next discarded
+	trim int // buffer size at which old lines are next discarded
 }
 
-// withTail calls print, which writes to c.App.Writer. With --tail, only the last lines are passed
-// through.
+// withTail calls the print function, which writes to c.App.Writer. With --tail, only the last lines
+// of that output are passed through.
 func withTail(c *cli.Context, print func() error) error {
 	if !c.IsSet("tail") {
 		return print()

@@ -18,8 +18,8 @@ import (
 	"github.com/urfave/cli/v2"
 )
 
-// psHint suggests the command that the user probably meant when passing word as an argument to "mw
-// ps".
+// psHint returns a hint for a user who passed an argument to "mw ps". The hint suggests the command
+// that the user probably meant.
 func psHint(word string) string {
 	if id, err := task.ParseID(word); err == nil {
 		return fmt.Sprintf("to show one task, use \"mw status %s\"", id.Short())
@@ -103,7 +103,8 @@ Examples:
 			if err != nil {
 				return err
 			}
-			asked := c.IsSet("limit") && len(l.Tasks) >= q.Limit // The user asked for exactly this many.
+			// No truncation notice is needed if the user's own --limit cut the list short.
+			asked := c.IsSet("limit") && len(l.Tasks) >= q.Limit
 			if l.More && !asked && cmdline.Global(c, "output") != "id" {
 				console.Notef("%s", truncationNotice(q, l))
 			}
@@ -142,6 +143,6 @@ func taskListing(tasks []ops.Task, env bool) cmdline.Listing[ops.Task] {
 		ID:       func(t ops.Task) string { return string(t.ID) },
 		JSON:     func(t ops.Task) any { return view.NewTaskJSON(t, env) },
 
-		Truncate: true, // "mw status" shows more of a long command.
+		Truncate: true, // Long commands are truncated; "mw status" shows more of them.
 	}
 }

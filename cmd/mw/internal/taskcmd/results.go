@@ -162,8 +162,8 @@ func (r *rowReader) all(ctx context.Context) iter.Seq2[ops.ElementResult, error]
 	}
 }
 
-// resultCells returns the column names and cells of a row. If a value column has the same name as a
-// built-in column, the built-in column gets the prefix "mw_".
+// resultCells returns the column names and cells of a row. If a column of the array's input values
+// has the same name as a built-in column, the built-in column gets the prefix "mw_".
 func resultCells(r ops.ElementResult) (names, cells []string, err error) {
 	names, cells, err = array.Columns(r.Value)
 	own := []string{"element", "state", "exit", "seconds", "worker", "result"}

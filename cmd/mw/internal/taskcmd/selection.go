@@ -68,11 +68,13 @@ const filterCategory = "Filters (instead of IDs)"
 // A selection holds the tasks that a command operates on.
 type selection struct {
 	ops.Targets
-	retried map[task.ID]task.ID // maps each matching task that was retried to its retry
+	// retried maps each matching task that was retried to the ID of the new task.
+	retried map[task.ID]task.ID
 }
 
-// run executes a command for its arguments or filters. It calls onElements for each array whose
-// elements the arguments name. Otherwise it calls onTasks once. onElements may be nil.
+// run executes a command on the tasks that its arguments or filters select. If the arguments name
+// array elements, run calls onElements once per array. Otherwise it calls onTasks once. onElements
+// may be nil.
 func (s selector) run(c *cli.Context, onElements func(elementSelection) error, onTasks func(ops.Queue, selection) error) error {
 	if onElements != nil && slices.ContainsFunc(c.Args().Slice(), array.IsSelection) {
 		return forElements(c, onElements)
@@ -99,7 +101,8 @@ func (s selector) open(c *cli.Context) (selection, ops.Queue, error) {
 	if c.Args().Present() {
 		return selection{}, nil, cmdline.Usagef(c, "give IDs or filters, not both: unexpected argument %q", c.Args().First())
 	}
-	if c.IsSet("name") && c.String("name") == "" { // Probably an unset shell variable, which must not match every task.
+	// An empty --name probably comes from an unset shell variable, and must not match every task.
+	if c.IsSet("name") && c.String("name") == "" {
 		return selection{}, nil, cmdline.Usagef(c, "--name is empty; use --all to match all tasks")
 	}
 	allowed := s.states
@@ -144,8 +147,8 @@ func hasFilters(c *cli.Context) bool {
 	return len(c.StringSlice("state")) > 0 || c.IsSet("name") || c.IsSet("queue") || c.Bool("all")
 }
 
-// parseFilters builds a query from the flags of filterFlags. allowed lists the valid values of
-// --state.
+// parseFilters builds a query from the flags that filterFlags defines. The allowed parameter lists
+// the valid values of --state.
 func parseFilters(c *cli.Context, allowed []string) (submit.Query, error) {
 	q := submit.Query{Name: c.String("name"), Queue: c.String("queue")}
 	if c.IsSet("queue") {
@@ -164,8 +167,9 @@ func parseFilters(c *cli.Context, allowed []string) (submit.Query, error) {
 	return q, nil
 }
 
-// confirm prints the number of matching tasks and, above confirmThreshold, asks for confirmation.
-// answers is nil if the command is not interactive.
+// confirm prints the number of matching tasks, and asks for confirmation if that number exceeds
+// confirmThreshold. The reply is read from the answers parameter, which is nil if the command is
+// not interactive.
 func (s selector) confirm(ctx context.Context, n int, answers io.Reader) error {
 	matching := fmt.Sprintf("%d tasks match", n)
 	if n == 1 {
@@ -194,8 +198,9 @@ func (s selector) confirm(ctx context.Context, n int, answers io.Reader) error {
 	}
 }
 
-// forEach calls do for each task, oldest first; ids must be sorted newest first. It prints each
-// error and continues with the next task. The last error determines the exit code.
+// forEach calls the do function for each task, oldest first. The ids slice must be sorted newest
+// first. forEach prints each error and continues with the next task. The last error determines the
+// exit code.
 func forEach(c *cli.Context, ids []task.ID, do func(task.ID) error) error {
 	code := 0
 	for _, id := range slices.Backward(ids) {

@@ -83,7 +83,8 @@ func showStatus(c *cli.Context, client ops.Queue, selected selection, id task.ID
 	if script {
 		return printScript(c, t.Task)
 	}
-	if selected.Matched && !t.Ended.IsZero() && t.Group != ops.GroupDone { // The listing has already found the retry.
+	// The filter query has already looked up the task that retried this one.
+	if selected.Matched && !t.Ended.IsZero() && t.Group != ops.GroupDone {
 		t.RetriedAs = selected.retried[id]
 	}
 	failures, err := findFailures(c, client, t.Task)
@@ -174,7 +175,7 @@ func invalidIDError(c *cli.Context, arg string) error {
 		}
 	}
 	hint := cmdline.HelpHint(c)
-	// The syntax of --after.
+	// The user may have typed name=NAME, which is the syntax of --after.
 	if name, is := strings.CutPrefix(arg, "name="); is && task.CheckSchedule(name) == nil && cmdline.FlagByName(c.Command.Flags, "name") != nil {
 		hint = fmt.Sprintf("to select tasks by name, use \"%s --name %s\"", c.Command.HelpName, name)
 	} else if task.CheckSchedule(arg) == nil {
@@ -215,7 +216,9 @@ func printStatus(w io.Writer, t ops.Details, env bool) error {
 		field("priority", strconv.Itoa(n))
 	}
 	lines := view.EnvLines(t.Spec, env)
-	if len(lines) > 10 && !env { // Slurm scripts have many variables.
+	// Join a long list of names into one line, because tasks from Slurm scripts have many
+	// variables.
+	if len(lines) > 10 && !env {
 		lines = []string{strings.Join(lines, " ")}
 	}
 	for _, line := range lines {

@@ -37,7 +37,8 @@ type statusSummary struct {
 	states map[string]int
 	groups map[string]*failureGroup
 	failed int
-	others int // failed tasks outside the tracked or shown groups
+	// others counts the failed tasks that belong to none of the tracked or shown failure groups.
+	others int
 }
 
 // summarize prints the number of matching tasks in each state, and the most common failures.
@@ -146,8 +147,8 @@ func typedFilters(c *cli.Context) (text string) {
 	return cmp.Or(text, " --all")
 }
 
-// findFailures returns why elements of an array failed, or nil if there are no such failures. It
-// prints a warning if a worker cannot be reached.
+// findFailures returns an array's failed elements, grouped by cause, or nil if no element failed.
+// It prints a warning if a worker cannot be reached.
 func findFailures(c *cli.Context, client ops.Queue, t ops.Task) (*ops.Failures, error) {
 	if t.Elements == nil || t.Elements.Failures() == 0 || cmdline.Global(c, "output") == "id" {
 		return nil, nil
@@ -163,8 +164,8 @@ func findFailures(c *cli.Context, client ops.Queue, t ops.Task) (*ops.Failures, 
 	return f, err
 }
 
-// firstRanges joins the first few ranges of a group into one argument, such as 42.1,5-9. It also
-// reports whether the argument covers the whole group.
+// firstRanges joins the first few element ranges of a failure group into one command-line argument,
+// such as 42.1,5-9. It also reports whether the argument covers the whole group.
 func firstRanges(g ops.FailureGroup) (text string, all bool) {
 	const maxRanges = 5
 	for i, name := range g.Elements[:min(len(g.Elements), maxRanges)] {
@@ -176,8 +177,8 @@ func firstRanges(g ops.FailureGroup) (text string, all bool) {
 	return text, len(g.Elements) <= maxRanges
 }
 
-// firstNames shortens a comma-separated list of elements to fit a table column. all reports whether
-// text is the complete list.
+// firstNames shortens a comma-separated list of elements to fit a table column. The "all" parameter
+// is true if the input is the complete list.
 func firstNames(text string, all bool) string {
 	const most = 18 // Tables truncate cells longer than 20 characters.
 	if all && len(text) <= most {
@@ -193,11 +194,13 @@ func firstNames(text string, all bool) string {
 
 // A failureGroup is a set of tasks or elements that failed in the same way.
 type failureGroup struct {
-	count  int
-	how    string
-	ids    string // first few IDs
-	text   string // last line of stderr
-	varies bool   // text is an example; other members have different numbers
+	count int
+	how   string
+	ids   string // first few IDs
+	text  string // last line of stderr
+	// varies is true if the text field is only an example, because the group's messages differ in
+	// their numbers.
+	varies bool
 }
 
 // printFailures prints failure groups as a table. idHeading is the heading of the ID column.

@@ -66,7 +66,8 @@ func (w *dashboard) output(ctx context.Context, row top.Row, to io.Writer) error
 		_, err = fmt.Fprintf(to, "This task is a job array. Use \"mw logs %s\" for the elements' output and \"mw status %[1]s\" for their states.\n", id.Short())
 		return err
 	}
-	stdout, stderr := &console.LineWriter{W: to}, &console.LineWriter{W: to} // Both streams share one page.
+	// Stdout and stderr share one view, so write whole lines only.
+	stdout, stderr := &console.LineWriter{W: to}, &console.LineWriter{W: to}
 	r, err := w.client.Follow(ctx, ops.Ref{ID: id}, submit.Follower{Stdout: stdout, Stderr: stderr, Attempt: func(n int, worker string) {
 		if n > 1 {
 			fmt.Fprintf(to, "--- attempt %d, on %s\n", n, worker)

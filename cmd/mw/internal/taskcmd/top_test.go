@@ -12,8 +12,8 @@ import (
 	"github.com/mwqueue/mw/top"
 )
 
-// Pressing Enter on a queue or worker shows its tasks. This must work although rows omit the
-// default queue's name and truncate long worker names.
+// Pressing Enter on a queue or worker shows its tasks. This must work even though the task rows
+// omit the default queue's name and truncate long worker names.
 func TestTopNavigatesFromQueueOrWorkerToTasks(t *testing.T) {
 	const worker = "render-machine-17.example.com-0a1b2c3d"
 	now := time.Now()

@@ -77,14 +77,14 @@ Examples:
 // earlier tasks finish.
 const maxWaits = 10_000
 
-// waitAll prints each task's result as it arrives. It returns the task's own exit code, or the
-// combined exit code if several is set.
+// waitAll prints each task's result as it arrives. For a single task, it returns that task's exit
+// code. If the "several" parameter is true, it returns a combined exit code.
 func waitAll(ctx context.Context, c *cli.Context, client ops.Queue, ids []task.ID, left *foreground.WaitProgress, several bool) error {
 	var (
 		g      errgroup.Group
-		mu     sync.Mutex // protects code, failed and the output
+		mu     sync.Mutex // protects the output and the variables below
 		code   int
-		failed int // exit code of a wait that itself failed
+		failed int // exit code if mw failed to wait for a task
 	)
 	g.SetLimit(maxWaits)
 	out := console.AboveStatusLine(c.App.Writer)
@@ -101,7 +101,8 @@ func waitAll(ctx context.Context, c *cli.Context, client ops.Queue, ids []task.I
 			if err != nil {
 				return err
 			}
-			if text := r.Explain(); text != "" && !several { // With several tasks, the state line is enough.
+			// With several tasks, omit the explanation and print only each task's state.
+			if text := r.Explain(); text != "" && !several {
 				console.Notef("%s", text)
 			}
 			if taskCode := r.ExitCode(); taskCode != 0 {

@@ -14,10 +14,11 @@ import (
 // EnvFlag returns the --env flag, which reveals the values of environment variables.
 func EnvFlag(usage string) cli.Flag { return &cli.BoolFlag{Name: "env", Usage: usage} }
 
-// SpecJSON is the JSON output for a spec. Its fields shadow the spec's sensitive or large fields.
+// SpecJSON is the JSON output for a spec. Its own fields replace those fields of the embedded spec
+// that are sensitive or large.
 type SpecJSON struct {
 	task.Spec
-	Env map[string]*string `json:"env,omitempty"` // a nil value is redacted
+	Env map[string]*string `json:"env,omitempty"` // nil means that the value is redacted
 
 	Stdin      *struct{} `json:"stdin,omitempty"` // always nil, to omit the spec's stdin
 	StdinBytes int       `json:"stdin_bytes,omitempty"`
@@ -26,7 +27,8 @@ type SpecJSON struct {
 	OnFailure *SpecJSON `json:"on_failure,omitempty"`
 }
 
-// NewSpecJSON returns the JSON output for s. It redacts environment variables unless values is set.
+// NewSpecJSON returns the JSON output for s. It redacts the values of environment variables unless
+// the "values" parameter is true.
 func NewSpecJSON(s task.Spec, values bool) SpecJSON {
 	j := SpecJSON{Spec: s, Env: make(map[string]*string, len(s.Env)), StdinBytes: len(s.Stdin)}
 	j.OnSuccess, j.OnFailure = hookJSON(s.OnSuccess, values), hookJSON(s.OnFailure, values)
@@ -39,8 +41,8 @@ func NewSpecJSON(s task.Spec, values bool) SpecJSON {
 	return j
 }
 
-// EnvLines returns a task's environment variables sorted by name, as NAME=VALUE if values is set
-// and as NAME otherwise.
+// EnvLines returns a task's environment variables, sorted by name. Each line is NAME=VALUE if the
+// "values" parameter is true, and only NAME otherwise.
 func EnvLines(s task.Spec, values bool) []string {
 	lines := slices.Sorted(maps.Keys(s.Env))
 	for i, name := range lines {

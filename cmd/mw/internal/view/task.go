@@ -32,7 +32,7 @@ func StateText(t ops.Task, now time.Time) string {
 	return t.Label + " in " + console.FormatUntil(t.Next, now)
 }
 
-// ReasonText formats a pending reason and its remedy as one line.
+// ReasonText formats the reason why a task is waiting, and the remedy, as one line.
 func ReasonText(r ops.Reason, now time.Time) string {
 	text := r.Text
 	if !r.Since.IsZero() {
@@ -58,13 +58,14 @@ type TaskJSON struct {
 	Spec SpecJSON `json:"spec"`
 }
 
-// NewTaskJSON returns the JSON output for t. It includes the values of environment variables only if env is set.
+// NewTaskJSON returns the JSON output for t. It includes the values of environment variables only
+// if the env parameter is true.
 func NewTaskJSON(t ops.Task, env bool) TaskJSON {
 	return TaskJSON{t.TaskStatus, NewSpecJSON(t.Spec, env)}
 }
 
-// ProgressText returns the prefix of the command in task listings: an array's element counts, or
-// the progress that the task has reported.
+// ProgressText returns the text that task listings show in front of the command: an array's element
+// counts, or the progress that the task has reported.
 func ProgressText(t ops.Task) string {
 	switch {
 	case t.Spec.Array != nil || t.Elements != nil:

@@ -23,7 +23,7 @@ func WorkerListing(workers []ops.Worker) cmdline.Listing[ops.Worker] {
 		Cells: func(w ops.Worker) []string {
 			host := w.Host
 			if host == task.InstanceName(w.Instance) {
-				host = "" // The name defaults to the host, so do not repeat it.
+				host = "" // A worker's name defaults to its host name, so do not print the same name twice.
 			}
 			return []string{
 				w.Instance, w.State, fmt.Sprint(len(w.Tasks)), fmt.Sprint(w.Slots), httpAddr(w.Addr, w.Host),
@@ -35,7 +35,7 @@ func WorkerListing(workers []ops.Worker) cmdline.Listing[ops.Worker] {
 
 		Optional: []string{"ADDR", "HOST", "QUEUES", "HANDLERS", "ENFORCES"},
 
-		Truncate: true, // JSON output has the complete labels.
+		Truncate: true, // Long labels are truncated; the JSON output has them in full.
 	}
 }
 

@@ -27,7 +27,7 @@ import (
 // locksPath is the parent znode of locks whose name is not an absolute path.
 const locksPath = "/locks/"
 
-// waitingHint is how long mw lock waits before it prints the lock's holder.
+// waitingHint is how long "mw lock" waits for a lock before it prints who holds the lock.
 const waitingHint = 2 * time.Second
 
 func LockCommand() *cli.Command {
@@ -77,15 +77,15 @@ Examples:
    mw lock data --shared -- ./report.sh        run alongside other reports
    mw lock nightly -n -E 0 -- ./nightly.sh     in every host's cron; one runs it`
 
-// lockArgs holds the parsed arguments of mw lock: NAME [flags] [--] PROGRAM…
+// lockArgs holds the parsed arguments of "mw lock NAME [flags] [--] PROGRAM…".
 type lockArgs struct {
 	name  string
 	flags []string // the flags that follow the name
 	argv  []string
 }
 
-// parseLockArgs parses the arguments of mw lock. Flags after the name must be terminated by "--".
-// If the arguments are invalid, problem is the message for the user.
+// parseLockArgs parses the arguments of "mw lock". Flags after the lock's name must be terminated
+// by "--". If the arguments are invalid, the problem result is the message for the user.
 func parseLockArgs(words []string) (w lockArgs, problem string) {
 	if len(words) == 0 {
 		return w, "missing lock name"
@@ -242,8 +242,8 @@ func acquireLock(c *cli.Context, s *coordinator.Session, r coordinator.LockReque
 	return nil, err
 }
 
-// heldBy describes the lock's holder and queue. It falls back to a generic text if the server does
-// not respond within a second.
+// heldBy describes the lock's holder and the waiting contenders. It falls back to a generic text if
+// the server does not respond within a second.
 func heldBy(ctx context.Context, s *coordinator.Session, path string) string {
 	ctx, cancel := context.WithTimeout(ctx, time.Second)
 	defer cancel()
@@ -267,16 +267,18 @@ func heldBy(ctx context.Context, s *coordinator.Session, path string) string {
 	return fmt.Sprintf("held by %s; in the queue: %d", who, waiting)
 }
 
-// A command may run until the session's lease ends, which is 0.6 of the session timeout after the
-// server's last reply. Another contender can get the lock only after the full session timeout.
+// A command under "mw lock" may run until the session's lease ends. The lease lasts for 0.6 times
+// the session timeout, counted from when the last successful probe was sent to the server. Another
+// contender can get the lock only after the full session timeout.
 
-// lockWarning returns how long before the end of the lease the command gets SIGTERM. It is a
-// quarter of the lease, so the command survives a server outage of 0.45 of the session timeout.
+// lockWarning returns how long before the end of the lease the command gets SIGTERM. That time is a
+// quarter of the lease, so the command survives a server outage of up to 0.45 times the session
+// timeout.
 func lockWarning(timeout time.Duration) time.Duration { return timeout * 3 / 20 }
 
-// lockSlack returns how long after the end of the lease the guard may take to confirm that all
-// processes are dead. A guard that misses this deadline, for example because it is suspended, is
-// killed.
+// lockSlack returns the time that the guard process gets, after the lease has ended, to confirm
+// that all of the command's processes are dead. If the guard misses this deadline, for example
+// because it is suspended, it is killed.
 func lockSlack(timeout time.Duration) time.Duration { return min(500*time.Millisecond, timeout/10) }
 
 var errUnkillable = fmt.Errorf("%w; it keeps running without the lock", guard.ErrUnkillable)

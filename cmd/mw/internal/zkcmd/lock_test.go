@@ -35,8 +35,8 @@ func TestParseLockArgs(t *testing.T) {
 	}
 }
 
-// For any session timeout, a suspended guard is killed well before another contender can get the
-// lock. The lease ends at 0.6 of the timeout.
+// For any session timeout, a suspended guard process is killed well before another contender can
+// get the lock. The lease ends at 0.6 times the session timeout.
 func TestSuspendedGuardIsKilledInTime(t *testing.T) {
 	for _, timeout := range []time.Duration{100 * time.Millisecond, time.Second, 1250 * time.Millisecond, 5 * time.Second, time.Minute} {
 		if killed := timeout*6/10 + lockSlack(timeout); killed > timeout*7/10 || lockSlack(timeout) > 500*time.Millisecond {

@@ -83,7 +83,8 @@ func runZK(c *cli.Context) error {
 	return zkExit(c, code, err)
 }
 
-// zkExit returns err or the cancellation cause, and otherwise exits with the shell's exit code.
+// zkExit returns the result of "mw zk": err or the context's cancellation cause if there is one,
+// and otherwise an error that makes mw exit with the given code.
 func zkExit(c *cli.Context, code int, err error) error {
 	if err == nil {
 		err = context.Cause(c.Context)
@@ -125,7 +126,7 @@ func (terminal) Read(b []byte) (int, error) { return os.Stdin.Read(b) }
 
 func (terminal) Write(b []byte) (int, error) { return os.Stdout.Write(b) }
 
-// A history is the command history of mw zk. It is kept in memory and appended to a file. It
+// A history is the command history of "mw zk". It is kept in memory and appended to a file. It
 // implements term.History.
 type history struct {
 	lines []string // oldest first
@@ -167,8 +168,8 @@ func replaceFile(name, content string) error {
 	return os.Rename(tmp, name)
 }
 
-// Add appends a line, unless it repeats the previous line. addauth lines contain passwords, so they
-// are not written to the file.
+// Add appends a line, unless it repeats the previous line. Lines with the "addauth" command contain
+// passwords, so they are not written to the file.
 func (h *history) Add(line string) {
 	words := strings.Fields(line)
 	if len(words) == 0 || len(h.lines) > 0 && h.lines[len(h.lines)-1] == line {
@@ -186,7 +187,7 @@ func (h *history) Add(line string) {
 	}
 }
 
-// Len returns the number of lines. At indexes them from the newest.
+// Len returns the number of lines. The At method counts from the newest line.
 func (h *history) Len() int { return len(h.lines) }
 
 func (h *history) At(i int) string { return h.lines[len(h.lines)-1-i] }
