@@ -53,7 +53,8 @@ func (p *Page) Metric(name string, k Kind, help string) {
 	p.text = append(p.text, "# HELP "+name+" "+help+"\n# TYPE "+name+" "+string(k)+"\n"...)
 }
 
-// Value adds a sample to the current metric. labels alternates between label names and values.
+// Value adds a sample to the current metric. The "labels" arguments alternate between label names
+// and values.
 func (p *Page) Value(v float64, labels ...string) { p.value("", v, labels) }
 
 // Histogram adds a histogram to the current metric.
@@ -72,7 +73,8 @@ func (p *Page) Histogram(h *Histogram, labels ...string) {
 	p.value("_count", float64(sum), labels)
 }
 
-// A Quantile is one quantile of a summary: the fraction Part of all observations is at most Value.
+// A Quantile is one quantile of a summary. Part is a fraction such as 0.99, and that fraction of
+// all observations is <= Value.
 type Quantile struct{ Part, Value float64 }
 
 // Summary adds a summary to the current metric.
@@ -108,9 +110,9 @@ func (p *Page) value(suffix string, v float64, labels []string) {
 
 func formatFloat(v float64) string { return strconv.FormatFloat(v, 'g', -1, 64) }
 
-// Handler returns a handler that calls write for each request and serves the resulting page, with
-// gzip if the client accepts it. A query such as /metrics?name[]=a&name[]=b selects only the named
-// metrics.
+// Handler returns an HTTP handler that fills a [Page] by calling the "write" function for each
+// request. It serves the page with gzip if the client accepts that encoding. A query such as
+// /metrics?name[]=a&name[]=b selects only the named metrics.
 func Handler(write func(context.Context, *Page)) http.Handler {
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		p := Page{only: r.URL.Query()["name[]"]}

@@ -41,7 +41,9 @@ func (s *Series[T]) Get(queue, name string) *T {
 	if len(s.byPair) >= MaxNames {
 		p.Name = Other
 		if !s.hasQueue(queue) {
-			p = Pair{Queue: Other} // merges with a real queue named "other", so metrics without a name label have no duplicates
+			// Share the entry of any real queue named "other". Otherwise, metrics that have only a
+			// queue label would contain duplicate series.
+			p = Pair{Queue: Other}
 		}
 	}
 	if s.byPair == nil {

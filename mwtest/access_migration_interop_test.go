@@ -28,9 +28,9 @@ type accessMigration struct {
 	servers   string
 	processes map[string]*exec.Cmd
 
-	client  string       // the name of the access file that submits use
-	waiting sync.RWMutex // read-locked while a submit waits for its task; protects client
-	ran     atomic.Int32 // the number of completed submits
+	client  string       // the name of the access file that "mw submit" uses
+	waiting sync.RWMutex // read-locked while "mw submit" waits for its task; protects the client field
+	ran     atomic.Int32 // the number of "mw submit" commands that have completed
 }
 
 // A running cluster is migrated to access files in two rolling restarts, and its keys are then
@@ -80,12 +80,13 @@ func TestInteropMigrateRunningClusterToAccessFiles(t *testing.T) {
 	}
 }
 
-// replaceKeys rotates the keys of all machines in two rounds while the cluster runs.
+// replaceKeys rotates the private keys of all machines while the cluster runs. It distributes new
+// access files twice: after "mw access rotate" and after "mw access rotate --finish".
 func (m *accessMigration) replaceKeys() {
 	m.Helper()
 	for _, args := range [][]string{{"access", "rotate", "-o", "rotated"}, {"access", "rotate", "--finish", "-o", "finished"}} {
 		made := strings.Fields(m.run("none", args...))
-		slices.Sort(made) // servers are named by IP address, so they sort first
+		slices.Sort(made) // the servers' files are named by IP address, so they sort first and are replaced first
 		for _, path := range made {
 			if strings.HasSuffix(path, ".access") {
 				if err := os.Rename(filepath.Join(m.files, path), filepath.Join(m.files, filepath.Base(path))); err != nil {

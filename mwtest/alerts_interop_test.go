@@ -38,7 +38,7 @@ var healthy = []series{
 type alertCase struct {
 	alert, what  string
 	series       series // replaces the healthy series of the same name
-	quiet, fires int    // the last minute without the alert, and a minute at which it fires
+	quiet, fires int    // the alert must not fire in minute "quiet", and must fire in minute "fires"
 }
 
 // alertCases lists the faults. Each fault begins in minute 11.

@@ -25,8 +25,8 @@ import (
 
 var elementCount = flag.Int("elements", 0, "number of elements in TestElementRates and TestKilledWorkersElements; 0 skips both, because they take minutes and need an idle machine")
 
-// init turns a child process of the array tests into a worker. If MW_TEST_TRACE names a file, the
-// worker appends the index of each element that it starts.
+// init runs a worker if this process was started by startArrayWorker. If MW_TEST_TRACE names a
+// file, the worker appends to it the index of each element that it starts.
 func init() {
 	servers := os.Getenv("MW_TEST_ELEMENTS")
 	if servers == "" {
@@ -107,8 +107,8 @@ func TestElementRates(t *testing.T) {
 	})
 }
 
-// measureElements runs an array and returns its throughput in elements per second, measured from
-// the submit to the recorded final state.
+// measureElements runs a job array and returns its throughput in elements per second. The time is
+// measured from submission until the array's final state is recorded.
 func measureElements(t *testing.T, c *mwtest.Cluster, m *mwtest.Process, spec task.Spec, count int) float64 {
 	ctx, client := t.Context(), openClient(t, c)
 	run := func(n int) submit.Result {
@@ -163,8 +163,9 @@ func memoryOf(t *testing.T, pid int, name string) int {
 	return kb << 10
 }
 
-// One of three workers is killed every 2 seconds while an array of 10 ms elements runs. Each
-// element is recorded once. Only elements that started in a worker's last 100 ms run again.
+// While a job array runs on three workers, a worker is killed every 2 seconds. Each element takes
+// 10 ms and must be recorded exactly once. An element may run again only if it started within 100
+// ms before its worker was killed.
 func TestKilledWorkersElements(t *testing.T) {
 	if *elementCount == 0 {
 		t.Skip("takes a minute: go test ./mwtest -run TestKilledWorkersElements -v -timeout 30m -args -elements 100000")
@@ -214,7 +215,9 @@ func TestKilledWorkersElements(t *testing.T) {
 		t.Errorf("%s, %+v, want all done", r.Status, counts)
 	}
 	again, most := 0, 0
-	by := make([]int, *elementCount) // the last worker that ran each element; workers are killed in start order
+	// For each element, the last worker that ran it. Workers are killed in the order in which they
+	// started.
+	by := make([]int, *elementCount)
 	repeated := make([]int, started+1)
 	for worker := 1; worker <= started; worker++ {
 		text, err := os.ReadFile(filepath.Join(traces, fmt.Sprint(worker)))
@@ -236,7 +239,8 @@ func TestKilledWorkersElements(t *testing.T) {
 			t.Errorf("element %d is %s but never ran", position, progress.At(position).Status())
 		}
 	}
-	// Per slot, the limit is 100 ms of elements plus the running element.
+	// Each slot of a killed worker may repeat 11 elements: 100 ms of finished elements, plus the
+	// running element.
 	perKill := float64(again) / float64(max(kills, 1))
 	t.Logf("%d elements of 10 ms in %.0f s, with %d workers killed: %d ran again, %.1f for each slot of a killed worker, at most %.1f",
 		*elementCount, took.Seconds(), kills, again, perKill/elementSlots, float64(most)/elementSlots)

@@ -25,8 +25,8 @@ func ActiveMaster(ctx context.Context, s *coordinator.Session) (addr string, ter
 	return string(data), stat.Version, nil
 }
 
-// AwaitAssignmentAfter waits until a master with a term later than term has assigned a task. It
-// returns the time of the assignment by the server's clock, with millisecond precision.
+// AwaitAssignmentAfter waits until a task is assigned by a master that was elected after the given
+// term. It returns the time of the assignment by the server's clock, with millisecond precision.
 //
 // It polls every 10 ms, so it can miss the assignment of a very short task.
 func AwaitAssignmentAfter(ctx context.Context, s *coordinator.Session, term int32) (time.Time, error) {
@@ -43,8 +43,8 @@ func AwaitAssignmentAfter(ctx context.Context, s *coordinator.Session, term int3
 	}
 }
 
-// firstAssignmentAfter returns the creation time of the oldest existing assignment whose term is
-// later than term.
+// firstAssignmentAfter returns the creation time of the oldest existing assignment that was made
+// after the given master term.
 func firstAssignmentAfter(ctx context.Context, s *coordinator.Session, term int32) (at time.Time, found bool, err error) {
 	err = eachAssignment(ctx, s, func(instance string, id task.ID) error {
 		data, stat, err := s.Get(ctx, task.AssignmentPath(instance, id))
@@ -62,7 +62,7 @@ func firstAssignmentAfter(ctx context.Context, s *coordinator.Session, term int3
 	return at, found, err
 }
 
-// Loads returns the number of assigned tasks per worker name.
+// Loads returns the number of assigned tasks, keyed by worker name.
 func Loads(ctx context.Context, s *coordinator.Session) (map[string]int, error) {
 	instances, _, err := s.Children(ctx, task.AssignPath)
 	if err != nil {
@@ -79,7 +79,7 @@ func Loads(ctx context.Context, s *coordinator.Session) (map[string]int, error) 
 	return loads, err
 }
 
-// eachAssignment calls visit for every assignment in the tree.
+// eachAssignment calls visit for every assignment under /assign.
 func eachAssignment(ctx context.Context, s *coordinator.Session, visit func(instance string, id task.ID) error) error {
 	instances, _, err := s.Children(ctx, task.AssignPath)
 	if err != nil {
@@ -102,7 +102,7 @@ func eachAssignment(ctx context.Context, s *coordinator.Session, visit func(inst
 	return nil
 }
 
-// workerName extracts the worker's name from an instance name.
+// workerName extracts the worker's name from an instance name of the form "<name>-<suffix>".
 func workerName(instance string) string {
 	if i := strings.LastIndexByte(instance, '-'); i > 0 {
 		return instance[:i]

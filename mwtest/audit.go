@@ -20,7 +20,7 @@ type Record struct {
 	Rewrites int            // how many times the status znode was overwritten
 }
 
-// Recorded returns the number of attempts whose outcome finished the task. For a task that ran to
+// Recorded returns the number of attempts that gave the task a final result. For a task that ran to
 // completion, the correct value is 1. Attempts that were lost, interrupted or followed by a retry
 // are not counted.
 func (r Record) Recorded() (n int) {

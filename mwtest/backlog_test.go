@@ -15,7 +15,7 @@ import (
 	"golang.org/x/sync/errgroup"
 )
 
-// With 100,000 waiting tasks, the master's memory stays bounded, a failover is fast, and mw ps
+// With 100,000 waiting tasks, the master's memory stays bounded, a failover is fast, and "mw ps"
 // responds quickly.
 func TestLargeBacklog(t *testing.T) {
 	if testing.Short() {
@@ -39,7 +39,8 @@ func TestLargeBacklog(t *testing.T) {
 		checkLatency(t, "mw ps", took, time.Second)
 	})
 	t.Run("a takeover assigns within two seconds", func(t *testing.T) {
-		// Register a manual worker whose only slot is free at the moment of the takeover.
+		// Register a worker that has no process behind it. The test frees that worker's only slot
+		// when the active master exits, so the new master can assign a task.
 		registerManualWorker(ctx, t, tm.session, "hand")
 		begun := time.Now()
 		if err := tm.active.Terminate(); err != nil {

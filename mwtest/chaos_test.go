@@ -247,9 +247,9 @@ func pick[T any](rng *rand.Rand, from []T) T { return from[rng.IntN(len(from))] 
 // licenses is the cluster-wide concurrency limit of the "license" resource.
 const licenses = 3
 
-// spec returns task number i. The task records any overlap with another attempt of itself, prints
-// its number, and exits with a code derived from i. Of every ten tasks, one needs a retry, one
-// needs a license, one is cancelled and one has a dependency.
+// spec returns the spec of task number i. The task records any overlap with another attempt of
+// itself, prints its number, and exits with a code derived from i. Of every ten tasks, one needs a
+// retry, one needs the "license" resource, one is cancelled and one has a dependency.
 func (c *chaos) spec(i int, before task.ID) task.Spec {
 	file := func(kind string, i int) string { return filepath.Join(c.dir, fmt.Sprintf("%s-%d", kind, i)) }
 	wrong := fmt.Sprintf(" || echo %d >> %s; ", i, filepath.Join(c.dir, "overlaps"))

@@ -133,8 +133,8 @@ type haCluster struct {
 	workers         []*mwtest.Process
 	term            int32
 
-	old    *oldRelease             // nil without -death.released
-	before map[*mwtest.Process]int // the length of each master's log before the current term
+	old    *oldRelease             // nil unless the -death.released flag is set
+	before map[*mwtest.Process]int // the length of each master's log at the last call of markLogs
 }
 
 func startHACluster(t *testing.T, cfg mwtest.Config, workers int) *haCluster {
@@ -161,7 +161,7 @@ func startHACluster(t *testing.T, cfg mwtest.Config, workers int) *haCluster {
 	return tm
 }
 
-// leader returns the active master's address and stores its term.
+// leader returns the active master's address, and stores that master's term in tm.term.
 func (tm *haCluster) leader(ctx context.Context, t *testing.T) string {
 	t.Helper()
 	addr, term, err := mwtest.ActiveMaster(ctx, tm.session)
@@ -203,9 +203,9 @@ func (tm *haCluster) registrations(ctx context.Context, t *testing.T) map[string
 	return written
 }
 
-// An oldRelease is a worker and a master of the latest release that run in a cluster of the current
-// version. The worker runs one long command, which no fault in the test may interrupt. The master
-// is a standby and may win an election.
+// An oldRelease is a worker and a master from the most recent published release, running in a
+// cluster of the version under test. The worker runs one long command, which no fault in the test
+// may interrupt. The master is a standby and may win an election.
 type oldRelease struct {
 	master *mwtest.Process
 }
@@ -248,8 +248,8 @@ func (g *oldRelease) restartMaster(t *testing.T) {
 	}
 }
 
-// startApache starts a standalone Apache ZooKeeper server and returns its address. The server syncs
-// every write, which is its default.
+// startApache starts a standalone Apache ZooKeeper server and returns its address. The server uses
+// the default setting of syncing every write to disk.
 func startApache(t *testing.T) string {
 	t.Helper()
 	reference.Need(t)

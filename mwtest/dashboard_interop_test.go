@@ -39,8 +39,8 @@ func startMonitoredCluster(t *testing.T) monitoredCluster {
 	return monitoredCluster{startCluster(t, mwtest.Config{Members: 3, Via: func(name string) []string { return []string{"/usr/bin/env", variables[name]} }}), at}
 }
 
-// startPrometheus starts Prometheus with the configuration from deploy, changing only the targets
-// and the scrape interval.
+// startPrometheus starts Prometheus with deploy/prometheus.yml, changing only the targets and the
+// scrape interval.
 func (c monitoredCluster) startPrometheus(t *testing.T) (url string) {
 	t.Helper()
 	reference.Install(t, "/usr/bin/prometheus", "prometheus")
@@ -72,8 +72,8 @@ func (c monitoredCluster) startPrometheus(t *testing.T) (url string) {
 	return "http://" + addr
 }
 
-// getPrometheus calls the Prometheus API and decodes the response's data field into into. It
-// reports whether the call succeeded.
+// getPrometheus calls the Prometheus API and decodes the response's "data" field into the second
+// argument. It reports whether the call succeeded.
 func getPrometheus(address string, into any) (ok bool) {
 	resp, err := http.Get(address)
 	if err != nil {
@@ -129,7 +129,7 @@ func TestInteropDashboardShowsAQueue(t *testing.T) {
 	if len(open) < 15 {
 		t.Fatalf("only %d queries in the dashboard", len(open))
 	}
-	for began := time.Now(); len(open) > 0; time.Sleep(200 * time.Millisecond) { // the scrape interval
+	for began := time.Now(); len(open) > 0; time.Sleep(200 * time.Millisecond) { // poll once per scrape interval
 		submit("--name", "report", "--queue", "night", "--retries", "1", "--backoff", "10ms", "exit 3")
 		submit("--array", "1-10", "true")
 		for name, query := range open {

@@ -15,7 +15,8 @@ import (
 	"github.com/mwqueue/mw/task"
 )
 
-// slack is the time allowed for reassignment after a dead process's session expires.
+// slack is the time that the master may take to reassign tasks after a dead process's session
+// expires.
 const slack = 250 * time.Millisecond
 
 // busyTolerance is added to each latency target before a test fails, so that an overloaded machine
@@ -35,9 +36,9 @@ func checkLatency(t *testing.T, what string, took, atMost time.Duration) {
 // longCommand runs long enough for a test to observe its assignment.
 const longCommand = "sleep 300"
 
-// takeover waits for the active master to exit, submits a task, and returns the time from begun
-// until the next master assigned it. It must wait first, because a master that is shutting down
-// could still assign the task.
+// takeover measures a failover that started at the time begun. It waits for the active master to
+// exit, submits a task, and returns the time elapsed until the next master assigned that task. The
+// wait is necessary because a master that is shutting down could still assign the task.
 func (tm *haCluster) takeover(ctx context.Context, t *testing.T, begun time.Time) time.Duration {
 	t.Helper()
 	select {
@@ -53,8 +54,8 @@ func (tm *haCluster) takeover(ctx context.Context, t *testing.T, begun time.Time
 	return at.Sub(begun)
 }
 
-// The session timeout is long, to distinguish a takeover that waited for session expiry from a
-// takeover on a slow machine.
+// The test uses a long session timeout, so that a takeover on a slow machine is not mistaken for a
+// takeover that waited for session expiry.
 func TestGracefulStopHandsOverImmediately(t *testing.T) {
 	tm := startHACluster(t, mwtest.Config{SessionTimeout: 40 * time.Second}, 1)
 	ctx, cancel := context.WithTimeout(t.Context(), 3*time.Minute)
@@ -90,8 +91,9 @@ func TestTasksOfKilledWorkerAreReassigned(t *testing.T) {
 	h := must(client.Submit(ctx, task.Spec{
 		Shell: `echo $MW_WORKER >> ` + trace + `; [ $MW_ATTEMPT != 1 ] || ` + longCommand,
 	}))(t)
-	// The command writes its worker's name to a file. The assignment is not reliable for this,
-	// because it could belong to a later attempt.
+	// Identify the first attempt's worker by the name that the command writes to a file. The
+	// assignment znode is not reliable for this purpose, because it could belong to a later
+	// attempt.
 	var runs *mwtest.Process
 	await(t, ctx, "the first attempt to start", func() bool {
 		runs = tm.workerNamedIn(trace)
@@ -104,8 +106,8 @@ func TestTasksOfKilledWorkerAreReassigned(t *testing.T) {
 	}
 	r := must(h.Wait(ctx))(t)
 	took := r.Last.Started.Sub(begun)
-	// More than two attempts are accepted: a two-second stall of the machine also expires the
-	// second worker's session.
+	// Accept more than two attempts: if the machine stalls for two seconds, the second worker's
+	// session expires too.
 	if r.Status != task.StatusDone || r.Attempts < 2 {
 		t.Errorf("the task is %s after %d attempts, want done after 2", r.Status, r.Attempts)
 	}
@@ -113,8 +115,8 @@ func TestTasksOfKilledWorkerAreReassigned(t *testing.T) {
 	checkLatency(t, "kill -9 of the worker to the next attempt's start", took, tm.SessionTimeout()+slack)
 }
 
-// workerNamedIn returns the worker whose instance name a task wrote to the file, or nil if the file
-// is still empty.
+// workerNamedIn reads an instance name from the file and returns that worker's process. It returns
+// nil if the file is still empty.
 func (tm *haCluster) workerNamedIn(path string) *mwtest.Process {
 	text, _ := os.ReadFile(path)
 	for _, w := range tm.workers {
@@ -169,7 +171,7 @@ func TestPausedMasterStandsByWhenItWakes(t *testing.T) {
 	}
 }
 
-// The commands of a worker that is paused until its session expires are killed before their next
+// A worker is paused until its session expires. Its commands must be killed before their next
 // attempts start.
 func TestPausedWorkersCommandsDieFirst(t *testing.T) {
 	tm := startHACluster(t, mwtest.Config{}, 2)

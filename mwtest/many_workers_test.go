@@ -33,7 +33,7 @@ var (
 // scaleSlots is the number of slots per worker.
 const scaleSlots = 10
 
-// init turns a child process of TestManyWorkers into a host for many workers. Each worker has its
+// init runs many workers in this process if it was started by startWorkerHost. Each worker has its
 // own session, registration and master connection, as if it ran on its own machine.
 func init() {
 	servers := os.Getenv("MW_TEST_WORKER_HOST")

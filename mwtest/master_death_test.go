@@ -22,7 +22,7 @@ func TestMasterDeathIsDetectedImmediately(t *testing.T) { inNamespaces(t, killMa
 
 func killMasters(t *testing.T, cfg mwtest.Config) {
 	tm := startHACluster(t, cfg, 0)
-	for i := range 2 { // the load uses half of the slots, so no task waits for a slot
+	for i := range 2 { // the test's tasks use half of these slots, so no task waits for a slot
 		must(tm.StartWorker(fmt.Sprintf("w%d", i+1), 4))(t)
 	}
 	ctx, cancel := context.WithTimeout(t.Context(), time.Duration(5+*deathRounds)*time.Minute)
@@ -67,15 +67,16 @@ func killMasters(t *testing.T, cfg mwtest.Config) {
 	checkRecoveryTimes(t, "kill -9 of the master to the next assignment", took)
 }
 
-// These are the log messages of a master that starts to monitor the active master, and of a master
-// that wins the election.
+// Log messages that the tests wait for. A standby logs the first when it starts to monitor the
+// active master, and the second when it wins the election.
 const (
 	watches = "watching the active master"
 	elected = "elected"
 )
 
-// awaitLeader waits until one of the two current-version masters is active, and updates the active
-// and standby fields. If the old release's master wins, it is restarted.
+// awaitLeader waits until one of the two masters of the version under test is active, and updates
+// the active and standby fields. If the old release's master wins the election, awaitLeader
+// restarts it.
 func (tm *haCluster) awaitLeader(ctx context.Context, t *testing.T) {
 	t.Helper()
 	await(t, ctx, "the next term", func() bool {
@@ -99,8 +100,8 @@ func (tm *haCluster) markLogs() {
 	tm.before = map[*mwtest.Process]int{tm.active: len(readLog(tm.active)), tm.standby: len(readLog(tm.standby))}
 }
 
-// keepBusy submits tasks and waits for them until ctx is done. Each task appends its ID to the file
-// runs when it starts.
+// keepBusy submits tasks and waits for them until ctx is done. When a task starts, it appends its
+// ID to the file named by the "runs" parameter.
 func keepBusy(ctx context.Context, client *submit.Client, runs string) error {
 	for {
 		handles, err := client.SubmitMany(ctx, repeat(task.Spec{Shell: "echo $MW_TASK_ID >> " + runs + "; sleep 0.02"}, 4))

@@ -15,8 +15,8 @@ import (
 	"github.com/mwqueue/mw/mwtest"
 )
 
-// A network connects one network namespace per process, and the test itself, through a bridge. Its
-// addresses come from TEST-NET-2 (RFC 5737), which is reserved.
+// A network gives each process its own network namespace, and connects these namespaces and the
+// test process through a bridge. Its addresses come from the reserved range TEST-NET-2 (RFC 5737).
 type network struct {
 	t      *testing.T
 	prefix string         // the prefix of the namespace names
@@ -33,7 +33,8 @@ func newNetwork(t *testing.T) *network {
 	n.ip("-n", hub, "link", "set", "bridge", "up")
 	link := fmt.Sprintf("mw%d", os.Getpid())
 	n.ip("link", "add", link, "type", "veth", "peer", "name", "test", "netns", hub)
-	// Deleting the namespace removes the link too late for the next test, which reuses the name.
+	// Delete the link explicitly. Deleting the namespace would remove it too late for the next
+	// test, which reuses the link's name.
 	t.Cleanup(func() { n.ip("link", "del", link) })
 	n.ip("-n", hub, "link", "set", "test", "master", "bridge", "up")
 	n.ip("addr", "add", networkAddr+"1/24", "dev", link)
@@ -75,7 +76,8 @@ func (n *network) host(name string) string {
 	return fmt.Sprintf("%s%d", networkAddr, n.hosts[name])
 }
 
-// enter implements mwtest.Config.Via.
+// enter returns the command prefix that runs a process in its namespace. It is used as
+// mwtest.Config.Via.
 func (n *network) enter(name string) []string {
 	n.host(name)
 	return []string{"ip", "netns", "exec", n.prefix + name}

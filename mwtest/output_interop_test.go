@@ -19,7 +19,7 @@ import (
 
 var outputMB = flag.Int64("output.mb", 110, "megabytes of output that the remote command prints")
 
-// The complete output of a command on another host is streamed to mw submit's stdout, and no
+// The complete output of a command on another host is streamed to the stdout of "mw submit", and no
 // process buffers it in memory. A draining worker waits until the output has been read.
 func TestInteropOutputFromRemoteWorker(t *testing.T) {
 	reference.Interop(t)

@@ -16,8 +16,8 @@ import (
 	"github.com/mwqueue/mw/mwtest"
 )
 
-// steps is a task kind that appends its attempt number to a file in a loop. The second attempt
-// stops after 100 steps.
+// steps is a task kind whose handler loops, appending its attempt number to a file in each step.
+// The second attempt stops after 100 steps.
 var steps = mw.Define[string, int]("steps")
 
 func step(ctx context.Context, path string) (int, error) {
@@ -39,7 +39,7 @@ func step(ctx context.Context, path string) (int, error) {
 	return 0, context.Cause(ctx)
 }
 
-// init turns a child process of the test below into a worker for steps.
+// init runs a worker for the "steps" task kind if this process was started by the test below.
 func init() {
 	servers := os.Getenv("MW_TEST_STEPS")
 	if servers == "" {

@@ -10,8 +10,8 @@ import (
 	"github.com/mwqueue/mw/mwtest"
 )
 
-// A server can listen on a reserved address, stop and listen again. In between, no outgoing
-// connection can take the port.
+// A server can listen on a reserved address, stop, and listen again. While the server is stopped,
+// no outgoing connection can take the port.
 func TestAddressStaysReservedWithoutListener(t *testing.T) {
 	if runtime.GOOS != "linux" {
 		t.Skip("only Linux lets a program listen on a reserved port")

@@ -28,7 +28,8 @@ type Process struct {
 	err  error         // the result of cmd.Wait; valid once done is closed
 }
 
-// start runs argv. Output goes to dir/name.log, and events go to tl.
+// start runs the command argv. It appends the output to <dir>/<name>.log, and records events in the
+// timeline tl.
 func start(tl *timeline, dir, name string, env []string, argv ...string) (*Process, error) {
 	p := &Process{Name: name, Log: filepath.Join(dir, name+".log"), argv: argv, env: env, tl: tl}
 	return p, p.Start()

@@ -19,8 +19,9 @@ func StartTicks(ctx context.Context, c *submit.Client, name string, spec task.Sp
 	return err
 }
 
-// StopTicks deletes a schedule created by [StartTicks]. It returns an error unless the schedule
-// submitted exactly one task for each second that it processed.
+// StopTicks deletes a schedule created by [StartTicks]. It verifies that the schedule submitted
+// exactly one task for each second up to its last handled occurrence, and returns an error
+// otherwise.
 func StopTicks(ctx context.Context, c *submit.Client, s *coordinator.Session, name string) error {
 	var seconds int64
 	for {
@@ -39,7 +40,8 @@ func StopTicks(ctx context.Context, c *submit.Client, s *coordinator.Session, na
 		if err == nil {
 			break
 		}
-		if !errors.Is(err, coordinator.ErrBadVersion) { // ErrBadVersion means that the schedule ticked again; retry
+		// ErrBadVersion means that the schedule has just submitted another task; retry.
+		if !errors.Is(err, coordinator.ErrBadVersion) {
 			return err
 		}
 	}

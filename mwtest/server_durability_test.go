@@ -16,8 +16,8 @@ import (
 
 var kills = flag.Int("kills", 100, "number of times TestAcknowledgedCreatesSurviveKill kills the server")
 
-// The server is repeatedly killed with SIGKILL during creates. After the restarts, every
-// acknowledged create exists exactly once.
+// The server is repeatedly killed with SIGKILL while clients create znodes. After the restarts,
+// every acknowledged znode exists exactly once.
 func TestAcknowledgedCreatesSurviveKill(t *testing.T) {
 	if testing.Short() {
 		t.Skip("takes a minute; not tested: kill -9 of the server under load")
@@ -42,13 +42,13 @@ func TestAcknowledgedCreatesSurviveKill(t *testing.T) {
 	l.verify(ctx, t, openSession(t, c))
 }
 
-// A createLoad issues sequential creates with unique data and records which ones the server
-// acknowledged.
+// A createLoad creates sequential znodes with unique data, and records which create requests the
+// server acknowledged.
 type createLoad struct {
 	closing sync.WaitGroup // counts sessions that are still closing
 
 	mu    sync.Mutex        // protects the fields below
-	acked map[string]string // maps data to the acknowledged path
+	acked map[string]string // maps each acknowledged znode's data to its path
 	sent  int
 }
 

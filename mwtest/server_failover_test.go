@@ -18,8 +18,8 @@ import (
 	"github.com/mwqueue/mw/zkserver/wire"
 )
 
-// The leader is repeatedly killed or stopped under load. Clients of the other members keep their
-// connections and get no errors, and every write is applied once, in order.
+// The ensemble's leader is repeatedly killed or stopped under load. Clients of the other servers
+// keep their connections and get no errors, and every write is applied once, in order.
 func TestLeaderFailoverKeepsClientConnections(t *testing.T) {
 	if testing.Short() {
 		t.Skip("takes some seconds; not tested: failover of real processes under load")
@@ -63,7 +63,7 @@ func TestLeaderFailoverKeepsClientConnections(t *testing.T) {
 	}
 }
 
-// awaitLeader waits until one member is the leader and all others are followers.
+// awaitLeader waits until one server is the leader and all other servers are followers.
 func awaitLeader(ctx context.Context, t *testing.T, c *mwtest.Cluster) (leader *mwtest.Process) {
 	t.Helper()
 	await(t, ctx, "a leader and two followers", func() bool {
@@ -82,8 +82,8 @@ func awaitLeader(ctx context.Context, t *testing.T, c *mwtest.Cluster) (leader *
 	return leader
 }
 
-// fourLetterWord sends a four-letter word and returns the response, which is partial or empty after
-// an error.
+// fourLetterWord sends a ZooKeeper four-letter command, such as "srvr", and returns the response.
+// After an error, the response is partial or empty.
 func fourLetterWord(addr, word string) string {
 	nc, err := net.Dial("tcp", addr)
 	if err != nil {
@@ -96,9 +96,9 @@ func fourLetterWord(addr, word string) string {
 	return string(b)
 }
 
-// createInOrder creates sequential znodes over one connection, with inFlight requests outstanding,
-// until stop is set. It checks that each create was applied once and in order. Any error or
-// reconnect is a failure.
+// createInOrder creates sequential znodes over one connection until the stop flag is set. It keeps
+// inFlight requests outstanding, and checks that each request was applied once and in order. Any
+// error or reconnect is a failure.
 func createInOrder(ctx context.Context, addr, dir string, inFlight int, stop *atomic.Bool, acked *atomic.Int64) error {
 	var connections atomic.Int32
 	c, err := client.Dial(ctx, client.Config{Servers: []string{addr}, OnEvent: func(e wire.WatcherEvent) {

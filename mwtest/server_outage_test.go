@@ -11,7 +11,8 @@ import (
 	"github.com/mwqueue/mw/task"
 )
 
-// A server outage that is longer than a restart does not interrupt running tasks.
+// Running tasks are not interrupted by a server outage, even if the outage lasts longer than a
+// normal restart.
 func TestServerOutageIsNotWorkerDeath(t *testing.T) {
 	for _, tt := range []struct {
 		name         string

@@ -22,8 +22,8 @@ import (
 	"github.com/mwqueue/mw/task"
 )
 
-// If Ctrl-C, Ctrl-\ or a hangup stops mw submit, its task is cancelled. The signals arrive at
-// random times, so use -count to try more of them.
+// If Ctrl-C, Ctrl-\ or a hangup stops "mw submit", its task is cancelled. The signals arrive at
+// random times, so use -count to cover more timings.
 func TestSignalToSubmitCancelsTask(t *testing.T) { interruptSubmits(t, mwtest.Config{}) }
 
 func TestInteropSignalToSubmitCancelsTask(t *testing.T) {
@@ -86,7 +86,8 @@ func interruptSubmits(t *testing.T, cfg mwtest.Config) {
 	await(t, ctx, "all commands to be dead", func() bool { return !anyCommandRunning(workers) })
 }
 
-// anyCommandRunning reports whether any local process descends from a command of these workers.
+// anyCommandRunning reports whether any command of these workers, or a descendant of such a
+// command, is still running on this machine.
 func anyCommandRunning(workers []string) bool {
 	environs, _ := filepath.Glob("/proc/[0-9]*/environ")
 	return slices.ContainsFunc(environs, func(path string) bool {
@@ -97,7 +98,7 @@ func anyCommandRunning(workers []string) bool {
 	})
 }
 
-// A submission is an mw submit process in the foreground of a pseudo-terminal.
+// A submission is an "mw submit" process in the foreground of a pseudo-terminal.
 type submission struct {
 	*exec.Cmd
 	terminal *os.File // the user's side of the pseudo-terminal
@@ -127,8 +128,8 @@ func (s *submission) press(key byte) error {
 	return err
 }
 
-// openTerminal opens a pseudo-terminal. A program reads from inside the bytes that are written to
-// outside.
+// openTerminal opens a pseudo-terminal and returns both of its ends. The test types into the
+// "outside" end, and the program under test reads from the "inside" end.
 func openTerminal() (outside, inside *os.File, err error) {
 	outside, err = os.OpenFile("/dev/ptmx", os.O_RDWR|unix.O_NOCTTY, 0)
 	if err != nil {

@@ -40,8 +40,8 @@ type workerProcess struct {
 	stop    context.CancelFunc
 }
 
-// sessionTimeout is very long, so that heartbeats cost almost nothing while a test advances time.
-// Sessions never need to time out, because tests expire them explicitly.
+// sessionTimeout is very long, so that heartbeats cost almost nothing while a test advances virtual
+// time. Sessions never need to time out, because tests expire them explicitly.
 const sessionTimeout = 24 * time.Hour
 
 // New starts a queue that stops when the test ends. If mux is not nil, New also starts a worker;
@@ -49,7 +49,8 @@ const sessionTimeout = 24 * time.Hour
 func New(t testing.TB, mux *mw.Mux, options ...func(*mw.WorkerConfig)) *Queue {
 	t.Helper()
 	checkBubble(t)
-	t.Cleanup(func() { time.Sleep(24 * time.Hour) }) // runs last, and lets handlers that ignore their context finish
+	// This cleanup runs last; it gives handlers that ignore their context time to finish.
+	t.Cleanup(func() { time.Sleep(24 * time.Hour) })
 	listener := zktest.NewListener()
 	q := &Queue{t: t, service: coordinator.Config{
 		Servers: []string{listener.Addr().String()}, Dial: listener.Dial, SessionTimeout: sessionTimeout,
@@ -202,8 +203,8 @@ func (q *Queue) finishesWithin(id task.ID, d time.Duration) bool {
 	return true
 }
 
-// needsIntervention reports whether a pending reason persists until the test or a handler acts,
-// however much time passes.
+// needsIntervention reports whether a task with this pending reason stays blocked until the test or
+// a handler acts. Advancing the time does not unblock such a task.
 func needsIntervention(r submit.Reason) bool {
 	return slices.Contains([]submit.Obstacle{submit.NoWorker, submit.NotServed, submit.NotMet, submit.QueuePaused, submit.Held}, r.Obstacle)
 }
@@ -251,7 +252,7 @@ func (q *Queue) endSessions() {
 }
 
 // list returns the matching tasks in submission order. It first waits for the queue to become idle;
-// otherwise it could miss tasks that a running handler submits.
+// otherwise it could miss tasks that a running handler is about to submit.
 func (q *Queue) list(wanted func(submit.Task) bool) (tasks []submit.Task) {
 	q.t.Helper()
 	synctest.Wait()

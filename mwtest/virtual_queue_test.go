@@ -16,7 +16,7 @@ import (
 
 var double = mw.Define[int, int]("double")
 
-// doubling returns a Mux that runs handle for the kind double.
+// doubling returns a Mux with the given function as the handler of the "double" task kind.
 func doubling(handle func(context.Context, int) (int, error)) *mw.Mux {
 	mux := mw.NewMux()
 	double.Handle(mux, handle)

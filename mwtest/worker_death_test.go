@@ -23,8 +23,8 @@ var (
 	deathReleased = flag.Bool("death.released", false, "add a worker and a master of the latest release to the cluster")
 )
 
-// longSession is the default session timeout of masters and workers. It is long enough to
-// distinguish a takeover that waited for session expiry from a takeover on a slow machine.
+// longSession is the default session timeout of masters and workers. It is so long that a takeover
+// on a slow machine is not mistaken for a takeover that waited for session expiry.
 const longSession = 40 * time.Second
 
 // detectionTarget is the target for the median time from a process's death to recovery.
@@ -42,8 +42,8 @@ func inNamespaces(t *testing.T, test func(*testing.T, mwtest.Config)) {
 	}
 }
 
-// checkRecoveryTimes logs the recovery times and checks their median against the target. It fails
-// if any round appears to have waited for session expiry.
+// checkRecoveryTimes logs the recovery times and checks their median against detectionTarget. It
+// fails the test if any recovery appears to have waited for session expiry.
 func checkRecoveryTimes(t *testing.T, what string, took []time.Duration) {
 	t.Helper()
 	slices.Sort(took)

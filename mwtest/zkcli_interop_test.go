@@ -18,7 +18,7 @@ import (
 	"github.com/mwqueue/mw/zkserver/reference"
 )
 
-// This is the classic master-worker walk-through, with every role played manually in zkCli.sh.
+// This is the classic master-worker walk-through, with the steps of every role typed into zkCli.sh.
 func TestInteropAllRolesInZkCli(t *testing.T) {
 	onBothServers(t, func(t *testing.T, cfg mwtest.Config) {
 		c := startCluster(t, cfg)
@@ -62,7 +62,7 @@ func TestInteropAllRolesInZkCli(t *testing.T) {
 	})
 }
 
-// mw worker and mw submit work with a master that is played manually in zkCli.sh.
+// "mw worker" and "mw submit" work with a master whose steps are typed into zkCli.sh.
 func TestInteropMasterInZkCli(t *testing.T) {
 	onBothServers(t, func(t *testing.T, cfg mwtest.Config) {
 		c := startCluster(t, cfg)
@@ -93,7 +93,7 @@ func TestInteropMasterInZkCli(t *testing.T) {
 	})
 }
 
-// mw master and mw submit work with a worker that is played manually in zkCli.sh.
+// "mw master" and "mw submit" work with a worker whose steps are typed into zkCli.sh.
 func TestInteropWorkerInZkCli(t *testing.T) {
 	onBothServers(t, func(t *testing.T, cfg mwtest.Config) {
 		c := startCluster(t, cfg)
@@ -117,7 +117,7 @@ func TestInteropWorkerInZkCli(t *testing.T) {
 			t.Errorf("mw submit exits %d, want 0", code)
 		}
 
-		// The manual worker quits during a task, and the task is reassigned to a real worker.
+		// The zkCli.sh worker quits during a task, and the task is reassigned to a real worker.
 		w.do(`ls -w /assign/w1`, `\[\]`)
 		cmd, out := startMW(ctx, t, c, "submit", "echo $MW_ATTEMPT")
 		w.expect(`type:NodeChildrenChanged path:/assign/w1`)
@@ -129,7 +129,7 @@ func TestInteropWorkerInZkCli(t *testing.T) {
 	})
 }
 
-// The client and the standby master are played manually in zkCli.sh.
+// The steps of the client and of the standby master are typed into zkCli.sh.
 func TestInteropClientAndStandbyInZkCli(t *testing.T) {
 	onBothServers(t, func(t *testing.T, cfg mwtest.Config) {
 		c := startCluster(t, cfg)
@@ -198,7 +198,7 @@ type shell struct {
 	t    *testing.T
 	cmd  *exec.Cmd
 	in   *os.File
-	read int // bytes of output already consumed by expect
+	read int // bytes of output that the expect method has already consumed
 
 	mu  sync.Mutex // protects out
 	out bytes.Buffer
@@ -232,7 +232,7 @@ func (sh *shell) Write(p []byte) (int, error) {
 	return sh.out.Write(p)
 }
 
-// do sends a command and waits for output that matches want.
+// do sends a command and waits for output that matches the regular expression want.
 func (sh *shell) do(command, want string) string {
 	sh.t.Helper()
 	fmt.Fprintln(sh.in, command)

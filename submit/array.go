@@ -86,7 +86,7 @@ func (c *Client) SubmitArray(ctx context.Context, spec task.Spec, e Elements) (*
 		}
 	}
 	spec.Array = &shape
-	if err := spec.Validate(); err != nil { // Count must be valid before it is used below
+	if err := spec.Validate(); err != nil { // validate first, because the array's Count is used below
 		return nil, fmt.Errorf("submit: %w", err)
 	}
 	h, err := c.Submit(ctx, spec)
@@ -164,8 +164,9 @@ func splitTransactions(ops []coordinator.Op) func(yield func([]coordinator.Op) b
 	}
 }
 
-// create creates child znodes of the array's task. It tolerates znodes that already exist, because
-// an earlier reply may have been lost or another submit with the same key may have been faster.
+// create creates child znodes of the array's task. It tolerates znodes that already exist: the
+// reply to an earlier request may have been lost, or another submit with the same idempotency key
+// may have created them first.
 func (a *Array) create(ctx context.Context, ops []coordinator.Op) error {
 	for pause := newBackoff(); len(ops) > 0; {
 		err := a.withSession(ctx, func(s *coordinator.Session) error {
@@ -180,7 +181,8 @@ func (a *Array) create(ctx context.Context, ops []coordinator.Op) error {
 			if err != nil {
 				return err
 			}
-		case errors.Is(err, coordinator.ErrNoNode) && a.joined: // the existing array has moved to the history
+		// The idempotency key matched an existing array, which has since moved to the history.
+		case errors.Is(err, coordinator.ErrNoNode) && a.joined:
 			return nil
 		case errors.Is(err, coordinator.ErrNoNode):
 			return errForgotten
@@ -248,13 +250,13 @@ func hasUnfinished(p *array.Progress, r array.Range) bool {
 	return false
 }
 
-// Again returns the arguments that [Client.SubmitArray] needs to resubmit some elements with their
-// original numbers and values. The ranges must be sorted and must not overlap.
+// Again returns the arguments that [Client.SubmitArray] needs to resubmit the given ranges of
+// elements with their original numbers and values. The ranges must be sorted and must not overlap.
 func (a *Array) Again(ctx context.Context, some []array.Range) (task.Array, Elements, error) {
 	shape := *a.Spec.Array
 	shape.Values, shape.Digest = nil, ""
 	var packed array.Values
-	position, next := 0, 0 // position of the current value, and index into some
+	position, next := 0, 0 // position of the current value, and index of the next range to check
 	for k := range a.Spec.Array.Values {
 		values, err := a.readValues(ctx, k)
 		if err != nil {

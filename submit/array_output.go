@@ -31,14 +31,14 @@ type Element struct {
 	Gone int64 `json:"gone,omitempty"` // bytes of stdout and stderr that the worker has discarded
 }
 
-// maxRangeGap is the largest gap, in elements, between two ranges that are fetched with one
-// request.
+// maxRangeGap determines when two ranges are fetched with one request: at most this many elements
+// may lie between them.
 const maxRangeGap = 100
 
-// Outputs fetches the outputs of some elements from all workers, and calls read for each element
-// found, in element order. read need not consume the streams. The ranges must be sorted and must
-// not overlap. An error from read stops the call and is returned unchanged. missing lists the
-// elements that no worker has a record of.
+// Outputs fetches the outputs of the given ranges of elements from all workers. It calls the "read"
+// callback for each element found, in element order. The callback need not consume the streams. The
+// ranges must be sorted and must not overlap. An error from the callback stops the call and is
+// returned unchanged. The first result lists the elements for which no worker has a record.
 //
 // If a worker is unreachable, Outputs still queries the other workers, and then returns an
 // [UnreachableError]. The unreachable worker is skipped for the next 10 seconds.
@@ -51,7 +51,8 @@ func (a *Array) Records(ctx context.Context, some []array.Range, read func(Eleme
 	return a.fetchElements(ctx, some, output.OnlyRecords, func(e Element, _, _ io.Reader) error { return read(e) })
 }
 
-// fetchElements implements Outputs and Records. query is appended to the request path.
+// fetchElements implements [Array.Outputs] and [Array.Records]. The query parameter is appended to
+// the request path.
 func (a *Array) fetchElements(ctx context.Context, some []array.Range, query string, read func(e Element, stdout, stderr io.Reader) error) (missing []array.Range, err error) {
 	sources, err := a.outputSources(ctx)
 	if err != nil {
@@ -96,7 +97,8 @@ func (a *Array) fetchElements(ctx context.Context, some []array.Range, query str
 	return missing, errors.Join(failed...)
 }
 
-// subtractRanges returns the elements of all that are not in some. Both lists must be sorted.
+// subtractRanges returns the elements that are in the first list of ranges but not in the second.
+// Both lists must be sorted.
 func subtractRanges(all, some []array.Range) (left []array.Range) {
 	for _, r := range all {
 		for len(some) > 0 && r.First <= r.Last && some[0].First <= r.Last {
@@ -116,8 +118,8 @@ func subtractRanges(all, some []array.Range) (left []array.Range) {
 	return left
 }
 
-// isAfter reports whether e is a later attempt than other, according to the workers' records. Both
-// must belong to the same element.
+// isAfter reports whether e is a later attempt than the other attempt, according to the workers'
+// records. Both attempts must belong to the same array element.
 func (e Element) isAfter(other Element) bool {
 	if e.Number != other.Number {
 		return e.Number > other.Number
@@ -125,8 +127,9 @@ func (e Element) isAfter(other Element) bool {
 	return e.Started.After(other.Started)
 }
 
-// mergeStreams calls read for each wanted element in the sorted streams, and returns the elements
-// that it read. A reassigned element can occur in several streams; only its latest attempt is used.
+// mergeStreams merges the workers' sorted streams and calls the "read" callback for each element in
+// the wanted ranges. It returns the elements that it found. A reassigned element can occur in
+// several streams; only its latest attempt is used.
 func mergeStreams(streams []*elementStream, wanted []array.Range, read func(Element, io.Reader, io.Reader) error) (got []array.Range, err error) {
 	for last := wanted[0].First - 1; ; {
 		for len(wanted) > 0 && last >= wanted[0].Last {
@@ -149,7 +152,7 @@ func mergeStreams(streams []*elementStream, wanted []array.Range, read func(Elem
 			return got, nil
 		}
 		if last = first.next.Position; last > wanted[0].Last {
-			last-- // the element may belong to the next range
+			last-- // the element lies beyond this range, so check it again against the next range
 			continue
 		}
 		got = appendRange(got, array.Range{First: last, Last: last})
@@ -161,8 +164,8 @@ func mergeStreams(streams []*elementStream, wanted []array.Range, read func(Elem
 	}
 }
 
-// A skipReader reads rest after discarding any unread bytes of before. Both are consecutive parts
-// of one stream.
+// A skipReader reads the second of two consecutive parts of a stream (the "rest" field). It first
+// discards any unread bytes of the first part (the "before" field).
 type skipReader struct{ before, rest io.Reader }
 
 func (a *skipReader) Read(p []byte) (int, error) {
@@ -277,12 +280,12 @@ type elementStream struct {
 	recordsOnly bool  // the response has records but no outputs
 	err         error // the error that ended the stream early
 
-	more bool                // next is valid
-	next Element             // the element whose line was read last
-	left []*io.LimitedReader // unread stdout and stderr of next
+	more bool                // the field named next holds a valid element
+	next Element             // the element whose JSON line was decoded last
+	left []*io.LimitedReader // that element's unread stdout and stderr
 }
 
-// skip discards the elements up to and including position.
+// skip discards the elements up to and including the given position.
 func (s *elementStream) skip(position int) {
 	for s.more && s.next.Position <= position {
 		s.advance()
@@ -331,7 +334,7 @@ const (
 type Failure struct {
 	How      string        // for example "failed with exit code 3"
 	Exit     int           // exit code; 0 if the command did not exit by itself
-	Text     string        // last line of stderr, or the start error; {} replaces the element's value
+	Text     string        // last line of stderr, or the start error, with the element's value replaced by "{}"
 	Elements []array.Range // in ascending order
 }
 
@@ -383,7 +386,7 @@ func (a *Array) Failures(ctx context.Context) (f Failures, err error) {
 		add(Failure{How: e.How(), Exit: e.Exit, Text: array.Unfill(text, *a.Spec.Array, position, value)}, at)
 		known = appendRange(known, at)
 	}
-	for _, l := range []array.Letter{array.Dead, array.Lost} { // no worker has a record of these elements
+	for _, l := range []array.Letter{array.Dead, array.Lost} { // dead and lost elements have no attempt record on any worker
 		some := slices.Collect(progress.Ranges(0, func(is array.Letter) bool { return is == l }))
 		for _, r := range subtractRanges(some, known) {
 			add(Failure{How: string(l.Status()), Text: "their workers died"}, r)
@@ -408,8 +411,8 @@ func (f *Failures) rank(ways map[string]*Failure) {
 	f.Ways = f.Ways[:min(len(f.Ways), maxFailureGroups)]
 }
 
-// lastFailures returns the last attempt of each failed element that the workers have a record of,
-// keyed by position.
+// lastFailures queries the workers for the last attempt of each failed element, and returns the
+// attempts keyed by position. It omits elements for which no worker has a record.
 func (a *Array) lastFailures(ctx context.Context, progress *array.Progress) (map[int]Element, error) {
 	last := make(map[int]Element)
 	sources, err := a.outputSources(ctx)
@@ -423,7 +426,8 @@ func (a *Array) lastFailures(ctx context.Context, progress *array.Progress) (map
 		s.recordsOnly = true
 		for s.advance(); s.more; s.advance() {
 			e := s.next
-			if e.Position >= a.Spec.Array.Count || !progress.At(e.Position).Failure() { // the element was retried
+			// The element is not in a failure state, because it was retried.
+			if e.Position >= a.Spec.Array.Count || !progress.At(e.Position).Failure() {
 				continue
 			}
 			if had, ok := last[e.Position]; !ok || e.Ended.After(had.Ended) {

@@ -10,7 +10,7 @@ import (
 func TestFailuresSortedByCount(t *testing.T) {
 	ways := make(map[string]*Failure)
 	at := 0
-	for i := range maxFailureGroups + 2 { // the last group is the largest
+	for i := range maxFailureGroups + 2 { // group i has i+1 elements, so the last group is the largest
 		ways[fmt.Sprint(i)] = &Failure{Text: fmt.Sprint(i), Elements: []array.Range{{First: at, Last: at + i}}}
 		at += i + 1
 	}

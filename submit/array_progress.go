@@ -32,9 +32,9 @@ func (a *Array) Progress(ctx context.Context) (*array.Progress, error) {
 }
 
 // Follow waits for the array like [Handle.Wait]. Whenever the master records finished elements,
-// Follow calls ended with those elements. progress holds their statuses and is valid only during
-// the callback. Each element is reported once, and the calls are sequential. An error from ended
-// stops Follow and is returned unchanged.
+// Follow passes those elements to the "ended" callback. The callback's progress argument holds
+// their statuses and is valid only during the call. Each element is reported once, and the calls
+// are sequential. An error from the callback stops Follow and is returned unchanged.
 func (a *Array) Follow(ctx context.Context, ended func(progress *array.Progress, some []array.Range) error) (Result, error) {
 	following, stop := context.WithCancel(ctx)
 	defer stop()
@@ -57,12 +57,13 @@ func (a *Array) Follow(ctx context.Context, ended func(progress *array.Progress,
 		return err
 	}
 	err := a.withSession(following, func(s *coordinator.Session) error {
-		for range s.FollowData(following, array.CountsPath(a.id)) { // the counts change with every progress update
+		// Watch the counts znode, which changes with every progress update.
+		for range s.FollowData(following, array.CountsPath(a.id)) {
 			if err := look(s); err != nil || callbackErr != nil {
 				return err
 			}
 		}
-		return coordinator.ErrSessionLost // or the context is done, which is checked below
+		return coordinator.ErrSessionLost // the loop also ends if the context is done; that case is checked below
 	})
 	over := following.Err() != nil
 	stop()
@@ -174,7 +175,9 @@ func (a *Array) Counts(ctx context.Context) (c array.Counts, err error) {
 		c = array.ParseCounts(data)
 		return err
 	})
-	if errors.Is(err, coordinator.ErrNoNode) { // no element has finished yet, but some may be excluded
+	// No element has finished yet. Derive the counts from the progress, because some elements may
+	// be excluded from the run.
+	if errors.Is(err, coordinator.ErrNoNode) {
 		var p *array.Progress
 		if p, err = a.Progress(ctx); err == nil {
 			c = p.Counts()
@@ -218,8 +221,9 @@ type Row struct {
 // succeed.
 var ErrNoRecords = errors.New("submit: some records are missing")
 
-// Rows calls read for each element in some, in order. progress supplies the statuses. The ranges
-// must be sorted and must not overlap. An error from read stops the call and is returned unchanged.
+// Rows calls the "read" callback for each element in the given ranges, in order. The progress
+// parameter supplies the statuses. The ranges must be sorted and must not overlap. An error from
+// the callback stops the call and is returned unchanged.
 //
 // Values, statuses and short results come from the service, and attempt records come from the
 // workers. If a worker is unreachable, its rows have no Record, and the final error wraps
@@ -229,7 +233,7 @@ func (a *Array) Rows(ctx context.Context, progress *array.Progress, some []array
 	if err != nil {
 		return err
 	}
-	var callbackErr error // from read, or from reading a value
+	var callbackErr error // an error from the "read" callback, or from fetching an element's value
 	row := func(position int, record *task.Attempt) error {
 		r := Row{Position: position, Status: progress.At(position).Status(), Record: record, Result: results.at(position)}
 		if record != nil && len(record.Result) > 0 {
@@ -241,7 +245,9 @@ func (a *Array) Rows(ctx context.Context, progress *array.Progress, some []array
 		return callbackErr
 	}
 	left := slices.Clone(some)
-	until := func(position int) error { // emits the earlier elements, which no worker has a record of
+	// Emit rows for the remaining elements before the given position. No worker has a record of
+	// them.
+	until := func(position int) error {
 		for len(left) > 0 && left[0].First < position {
 			if err := row(left[0].First, nil); err != nil {
 				return err
@@ -284,13 +290,13 @@ type elementResults struct {
 }
 
 type packedResults struct {
-	k     int // index of the znode
+	k     int // index of the results znode
 	first int
 	data  []byte
 }
 
 type elementResult struct {
-	k      int // index of the znode; the highest index wins if an element has several results
+	k      int // index of the results znode; if an element has several results, the highest index wins
 	result task.Tail
 }
 

@@ -134,7 +134,8 @@ func TestArrayFollowStopsOnCallbackError(t *testing.T) {
 	})
 }
 
-// Wherever the connection breaks, in either direction, exactly one complete array is created.
+// The connection breaks at various offsets, in either direction. In every case, exactly one
+// complete array is created.
 func TestSubmitArraySurvivesBrokenConnection(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		q := newManualQueue(t)

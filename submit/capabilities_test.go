@@ -13,14 +13,14 @@ import (
 // A client does not submit a task that an older master would run incorrectly. The error names the
 // component to upgrade.
 func TestMasterMustSupportRequiredCapabilities(t *testing.T) {
-	released := []byte(`{"master":"m1:1","session":"0x1"}`) // the term written by an a6edfd5 master
+	released := []byte(`{"master":"m1:1","session":"0x1"}`) // the term record written by a master of release a6edfd5
 	today := task.Term{Master: "m1:1", Version: "v2", Knows: []string{"requires"}, Knew: []string{"requires", "queue"}}.Encode()
 	later := task.Term{Master: "m1:1", Knows: []string{"queue", "requires"}}.Encode()
 	for _, test := range []struct {
 		name   string
-		term   []byte // nil if no term was ever written
+		term   []byte // the data of /assign; nil if no master has written it
 		leads  bool
-		byHand bool // /master was created separately from the term
+		byHand bool // /master was created by hand, without writing a term record
 		want   string
 	}{
 		{name: "no master has ever run"},
@@ -79,7 +79,7 @@ func TestTakeoverDuringCapabilityCheck(t *testing.T) {
 	}
 }
 
-// A master may be active even though /assign, and therefore the term, is missing.
+// A master may be active even though /assign, which holds its term record, is missing.
 func TestMasterWithoutTermHasNoCapabilities(t *testing.T) {
 	addr := server(t)
 	s := connect(t, addr)

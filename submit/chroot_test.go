@@ -53,8 +53,8 @@ func TestSubmitBeforeFirstMasterCreatesOnlyTasksRoot(t *testing.T) {
 	}
 }
 
-// If identities are configured, the first submit creates the tree with ACLs that reject anonymous
-// clients.
+// If identities are configured, the first submit creates the queue's znodes with ACLs that reject
+// anonymous clients.
 func TestSubmitBeforeFirstMasterSetsACLs(t *testing.T) {
 	addr := server(t)
 	user := func() (string, string) { return "digest", "client:secret" }

@@ -23,8 +23,8 @@ type Config struct {
 	Coordinator coordinator.Config
 
 	// MaxWatches limits how many handles can watch their tasks concurrently. Further handles poll
-	// until a watch is free. The default is the most that the service allows; see package
-	// coordinator.
+	// until a watch is free. The default is the maximum that the coordination service allows; see
+	// package coordinator.
 	MaxWatches int
 
 	// HTTP fetches output from workers. The default client times out if a worker does not respond
@@ -63,9 +63,9 @@ type Client struct {
 	index  taskIndex
 	keyed  *keyedWriter
 
-	singles     coalesce.Coalescer[singleCreate, createResult] // creates of one task without an idempotency key
-	completions coalesce.Coalescer[task.ID, completion]        // reads of completion records
-	leader      coalesce.Coalescer[struct{}, leaderInfo]       // reads of the master's term
+	singles     coalesce.Coalescer[singleCreate, createResult] // batches single-task submits that have no idempotency key
+	completions coalesce.Coalescer[task.ID, completion]        // batches reads of task results
+	leader      coalesce.Coalescer[struct{}, leaderInfo]       // batches reads of the master's term
 
 	chrootSeen   atomic.Bool // the chroot is known to exist
 	outageLogged atomic.Bool // the current outage has been logged
@@ -110,8 +110,9 @@ func (c *Client) Close() error {
 	return c.sessions.Close()
 }
 
-// withSession calls read with a live session. It retries until ctx is done if the session is lost
-// or the service is temporarily unavailable, so read must be idempotent.
+// withSession calls the "read" function with a live session. If the session is lost or the service
+// is temporarily unavailable, it retries until ctx is done. The function must therefore be
+// idempotent.
 func (c *Client) withSession(ctx context.Context, read func(*coordinator.Session) error) error {
 	pause := newBackoff()
 	for {

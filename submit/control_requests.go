@@ -12,12 +12,13 @@ import (
 	"github.com/mwqueue/mw/task"
 )
 
-// Cancel asks the master to cancel the task, and returns once the task has the status cancelled. A
-// running command has been killed by then, except on a worker of release a6edfd5. If there is no
-// master, Cancel waits for one.
+// Cancel asks the master to cancel the task, and returns once the task's status is
+// [task.StatusCancelled]. A running command has been killed by then, except on a worker of release
+// a6edfd5. If there is no master, Cancel waits for one.
 //
-// The request is itself a task, so a master executes it even if ctx is done first. The error wraps
-// [ErrFinal] if the task had already finished, and [ErrNoTask] if it does not exist.
+// The cancel request is stored as a task of its own, so a master executes it even if ctx is done
+// first. The error wraps [ErrFinal] if the task had already finished, and [ErrNoTask] if it does
+// not exist.
 func (h *Handle) Cancel(ctx context.Context) error {
 	request, err := h.RequestCancel(ctx)
 	if err != nil {
@@ -68,16 +69,16 @@ func (h *Handle) awaitControl(ctx context.Context, control string, request *Hand
 const controlsInFlight = 1000
 
 // CancelMany cancels tasks like [Handle.Cancel], in concurrent transactions of 100 requests each.
-// It calls answered once per task, sequentially, with the error that Cancel would return. If
-// CancelMany itself returns an error, some requests were not submitted.
+// It calls the "answered" callback once per task, sequentially, with the error that Cancel would
+// return. If CancelMany itself returns an error, some requests were not submitted.
 func (c *Client) CancelMany(ctx context.Context, ids []task.ID, answered func(task.ID, error)) error {
 	return c.controlMany(ctx, task.ControlCancel, ids, answered)
 }
 
 // HoldMany asks the master not to assign the tasks until they are released. An assigned task keeps
 // running, and is held only if it has to run again. Like [Client.CancelMany], HoldMany waits for a
-// master and calls answered for each task, with nil once the task is held. The error wraps
-// [ErrNotUnderstood] if the master does not support holds.
+// master and calls the "answered" callback for each task. The callback receives a nil error once
+// the task is held. The error wraps [ErrNotUnderstood] if the master does not support holds.
 func (c *Client) HoldMany(ctx context.Context, ids []task.ID, answered func(task.ID, error)) error {
 	return c.controlMany(ctx, task.ControlHold, ids, answered)
 }
@@ -87,7 +88,8 @@ func (c *Client) ReleaseMany(ctx context.Context, ids []task.ID, answered func(t
 	return c.controlMany(ctx, task.ControlRelease, ids, answered)
 }
 
-// controlMany submits one control request per task and reports each outcome to answered.
+// controlMany submits one control request per task and reports each outcome to the "answered"
+// callback.
 func (c *Client) controlMany(ctx context.Context, control string, ids []task.ID, answered func(task.ID, error)) error {
 	var in *generation
 	err := c.withSession(ctx, func(s *coordinator.Session) (err error) {

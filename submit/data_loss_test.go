@@ -14,9 +14,9 @@ import (
 	"github.com/mwqueue/mw/zkserver/zktest"
 )
 
-// The server restarts with an empty directory, and its first task reuses the number of an awaited
-// task. A long session timeout must not delay ErrGone: the server rejects the old session, because
-// the client has seen a later zxid.
+// The server restarts with an empty directory, so a new task reuses the number of a task that a
+// client is waiting for. The client must get ErrGone promptly even with a long session timeout: the
+// server rejects the old session, because the client has seen a later zxid.
 func TestDataLossReturnsErrGone(t *testing.T) {
 	s := zktest.NewServer(t)
 	connect(t, s.Addr())
@@ -73,8 +73,8 @@ func TestDataLossReturnsErrGone(t *testing.T) {
 	}
 }
 
-// Resolve either finds the task of an interrupted create, or ensures that the create is never
-// applied.
+// After an interrupted submit, Resolve either finds the task or ensures that the task is never
+// created.
 func TestResolveUnknownOutcome(t *testing.T) {
 	tests := []struct {
 		name string

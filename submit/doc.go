@@ -13,9 +13,9 @@
 //
 // # Exactly one task per call
 //
-// If the reply to a create is lost, the create may have been applied, or may be applied later.
-// [Client.Submit] therefore makes every create conditional on the data version of /keys (the
-// fence), and stores a generated UUID in the task as its key:
+// If the reply to a create request is lost, the request may have been applied, or may be applied
+// later. [Client.Submit] therefore makes every create request conditional on the data version of
+// /keys (the fence), and stores a generated UUID in the task as its key:
 //
 //	submit       check /keys at version v; create /tasks/task-
 //	reply lost   set /keys if at version v    invalidates every create sent earlier
@@ -39,9 +39,9 @@
 //	read /tasks at version v, and /keys/<hash>    if the key exists, return its task
 //	set /tasks if at version v; create /keys/<hash>; create /tasks/task-
 //
-// Clients of release a6edfd5 increment the version of /tasks but create no key znode. The data of
-// /tasks reveals such a write. Submit then scans the tasks for the key, until a master has created
-// the missing znode. See [task.Keyed].
+// Clients of release a6edfd5 increment the version of /tasks but create no key znode. Submit
+// detects such a write from the [task.Keyed] record in /tasks. It then scans the tasks for the key,
+// until a master has created the missing znode.
 //
 // # Znodes that a client creates
 //
@@ -54,9 +54,10 @@
 // [Handle.Wait] reads the result as soon as the task's status exists. With mw's own server, this
 // takes one request and one reply. With other servers, a watch reports the status and further
 // requests read it. All watches are sent again in one request after a reconnect, which limits a
-// [Client] to about 2,000 watches. Further handles poll, at most about 500 times per second in
+// [Client] to about 2,000 watches. Further handles poll, at most about 1,000 times per second in
 // total.
 //
-// A service that restarts without its data reuses task numbers. Each [Handle] records the
-// generation of /tasks that holds its task, and returns [ErrGone] if the generation changes.
+// A service that restarts without its data recreates /tasks and reuses task numbers. Each [Handle]
+// records the generation (incarnation) of /tasks that holds its task, and returns [ErrGone] if the
+// generation changes.
 package submit

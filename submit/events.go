@@ -110,29 +110,30 @@ const (
 	// eventPollInterval is the pause between polls while there are no new events.
 	eventPollInterval = 500 * time.Millisecond
 
-	// masterWaitTimeout is how long Events waits for a master when it is not following.
+	// masterWaitTimeout is how long [Client.Events] waits for a master if its follow parameter is
+	// false.
 	masterWaitTimeout = 5 * time.Second
 )
 
-// Events yields the events after the cursor since, in order. If follow is true, it continues with
-// new events until ctx is done. Otherwise it stops after the events that preceded the call. An
-// error ends the sequence.
+// Events yields the events that come after the given cursor, in order. If follow is true, it
+// continues with new events until ctx is done. Otherwise it stops after the events that preceded
+// the call. An error ends the sequence.
 //
-// The end of every task in /tasks or the history is reported exactly once, even after a long
-// absence of the caller. The following events may be missing:
+// The end of every task in /tasks or the history is reported exactly once, even if the cursor is
+// old. The following events may be missing:
 //
 //   - the submission of a task that has moved to the history
 //   - changes that were undone within half a second or while no caller was following: a worker that
 //     joined and left, an assignment, or an attempt that was followed by a retry
 //   - a manually written status of an unassigned task
 //
-// Events relies on the master to list the finished tasks, and reads only those and new tasks,
-// regardless of the queue's length. Events are delayed while there is no master, or while a new
-// master loads its state.
+// Events asks the master which tasks have finished. It reads only those tasks and newly submitted
+// tasks, regardless of the queue's length. Events are delayed while there is no master, or while a
+// new master loads its state.
 func (c *Client) Events(ctx context.Context, since Cursor, follow bool) iter.Seq2[Event, error] {
 	return func(yield func(Event, error) bool) {
 		l := newEventLog(c, since)
-		began, until := time.Now(), int64(0) // until is the last zxid before the call
+		began, until := time.Now(), int64(0) // if follow is false, the stream ends at the zxid in the "until" variable
 		for {
 			var events []Event
 			err := c.withSession(ctx, func(s *coordinator.Session) (err error) {
@@ -169,8 +170,9 @@ func (c *Client) Events(ctx context.Context, since Cursor, follow bool) iter.Seq
 // errEndsUnavailable reports that no master is ready to list the finished tasks.
 var errEndsUnavailable = errors.New("no master is available to list the finished tasks")
 
-// endsOverlap is how far before the last event each query for finished tasks starts. It covers the
-// master's delay in noticing a finished task, and clock skew.
+// endsOverlap makes queries for finished tasks overlap: each query starts this long before the time
+// of the last event. The overlap covers clock skew and the master's delay in noticing a finished
+// task.
 const endsOverlap = 10 * time.Second
 
 // An eventLog derives an ordered stream of events by polling the service.
@@ -187,7 +189,7 @@ type eventLog struct {
 	lastPoll   time.Time // start time of the last poll
 	tasksCzxid int64     // zxid that created /tasks; 0 before the first poll
 
-	known       bool     // next is initialized
+	known       bool     // the field named next has been initialized
 	next        task.Seq // first task whose submission has not been read yet
 	assignments map[task.ID]assignment
 	workers     map[string]bool
@@ -239,7 +241,9 @@ func (l *eventLog) poll(ctx context.Context, s *coordinator.Session) (events []E
 	if err == nil {
 		err = v.findEnded(ctx, ends, assignments)
 	}
-	if err == nil && began.Sub(l.lastPoll) > endsOverlap/4 { // a task moves to the history no sooner than 5 s after it ends
+	// Frequent polls can skip the history, because a task moves there no sooner than 5 s after it
+	// ends.
+	if err == nil && began.Sub(l.lastPoll) > endsOverlap/4 {
 		err = v.findInHistory(ctx)
 	}
 	if err != nil {
@@ -252,7 +256,8 @@ func (l *eventLog) poll(ctx context.Context, s *coordinator.Session) (events []E
 }
 
 // take removes and returns the pending events that are ready for delivery. After a master failover,
-// a task's end may be discovered late. Such an event gets the cursor of the preceding event.
+// a task's end may be discovered late. Such an event gets the cursor of the preceding event, so
+// that cursors never go backwards.
 func (l *eventLog) take() (events []Event) {
 	for key, e := range l.pending {
 		if e.Cursor.zxid <= l.delivered {
@@ -321,8 +326,9 @@ type eventPoll struct {
 	at int64      // highest zxid seen in this poll
 }
 
-// add queues an event, unless it precedes the requested range. It drops an event that is discovered
-// after its zxid was delivered, except for the end of a task.
+// add queues an event for delivery, unless the event precedes the caller's starting cursor. It also
+// drops a late event, whose zxid is in the range that was already delivered. [EventEnded] is queued
+// even if it is late.
 func (v *eventPoll) add(e Event, zxid int64, at time.Time) {
 	v.mu.Lock()
 	defer v.mu.Unlock()
@@ -425,8 +431,8 @@ func (v *eventPoll) findAssigned(ctx context.Context, assignments map[task.ID]as
 	return g.Wait()
 }
 
-// findEnded reads the tasks that may have finished: the tasks that the master lists, and the tasks
-// that have lost their assignment.
+// findEnded reads the tasks that may have finished: the tasks that the master reports, and the
+// tasks whose assignment has disappeared since the previous poll.
 func (v *eventPoll) findEnded(ctx context.Context, ends task.Ends, assignments map[task.ID]assignment) error {
 	ids := make(map[task.ID]bool)
 	for _, n := range ends.Ended {
@@ -452,7 +458,8 @@ func (v *eventPoll) findEnded(ctx context.Context, ends task.Ends, assignments m
 	return g.Wait()
 }
 
-// readEnd reports a task's finished attempts, and its end if it has a final status.
+// readEnd queues an event for each finished attempt of a task, and an [EventEnded] if the task has
+// a final status.
 func (v *eventPoll) readEnd(ctx context.Context, id task.ID) error {
 	t, err := readTask(ctx, v.s, id, assignment{})
 	if errors.Is(err, ErrNoTask) {
@@ -487,13 +494,13 @@ func (v *eventPoll) readEnd(ctx context.Context, id task.ID) error {
 		return nil
 	}
 	status, exists, err := v.s.Exists(ctx, task.StatusPath(id))
-	if exists { // otherwise the task has moved to the history, where the next poll finds it
+	if exists { // a missing status means that the task has moved to the history, where the next poll finds it
 		v.addEnd(t, last, status.Czxid, status.Ctime)
 	}
 	return err
 }
 
-// addEnd queues the end of a task, unless it was already reported.
+// addEnd queues an [EventEnded] for a task, unless the task's end was already reported.
 func (v *eventPoll) addEnd(t Task, last task.Attempt, zxid int64, at time.Time) {
 	v.mu.Lock()
 	_, found := v.l.ended[t.ID]
@@ -506,7 +513,7 @@ func (v *eventPoll) addEnd(t Task, last task.Attempt, zxid int64, at time.Time) 
 	}
 }
 
-// addFinished queues the end of a task in the history.
+// addFinished queues an [EventEnded] for a task that has moved to the history.
 func (v *eventPoll) addFinished(f task.Finished) { v.addEnd(finishedTask(f), f.Last, f.Zxid, f.Ended) }
 
 func eventOf(kind string, t Task, last task.Attempt) Event {

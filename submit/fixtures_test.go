@@ -21,7 +21,8 @@ func server(t *testing.T) string { return zktest.NewServer(t).Addr() }
 // Apache ZooKeeper.
 var plainZooKeeper = false
 
-// dialer returns dial, wrapped to hide the protocol extensions if plainZooKeeper is set.
+// dialer returns the given dial function. If plainZooKeeper is set, it wraps the function to hide
+// the protocol extensions.
 func dialer(dial func(context.Context, string, string) (net.Conn, error)) func(context.Context, string, string) (net.Conn, error) {
 	if plainZooKeeper {
 		return zktest.Plain(dial)
@@ -40,7 +41,7 @@ func open(t *testing.T, addr string) *submit.Client {
 	return c
 }
 
-// connect returns a session with the server at addr and creates the tree.
+// connect returns a session with the server at addr and creates the queue's top-level znodes.
 func connect(t *testing.T, addr string) *coordinator.Session {
 	t.Helper()
 	s, err := coordinator.Connect(t.Context(), coordinator.Config{Servers: []string{addr}})
@@ -110,8 +111,8 @@ func taskWaiter(t *testing.T, s *coordinator.Session) func(n int) {
 	}
 }
 
-// A manualQueue is an in-memory queue for synctest bubbles. The test plays the workers and a master
-// that supports all capabilities.
+// A manualQueue is an in-memory queue for synctest bubbles. No master or worker runs: the test
+// writes their znodes, and poses as a master that supports all capabilities.
 type manualQueue struct {
 	t     *testing.T
 	s     *coordinator.Session

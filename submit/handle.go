@@ -37,7 +37,7 @@ type Handle struct {
 	created time.Time // when this client created the task; zero if it did not
 	joined  bool
 
-	gen atomic.Pointer[generation] // the generation of /tasks that holds the task; nil until known
+	gen atomic.Pointer[generation] // the generation of /tasks in which the task was created; nil until known
 }
 
 // Handle returns a handle for a task ID. It does not check that the task exists.
@@ -83,18 +83,21 @@ func (h *Handle) Wait(ctx context.Context) (Result, error) {
 	}
 }
 
-// errRecheck cancels a watch when it is time to check that the task still exists.
+// errRecheck is the cause with which a watch is cancelled when it is time to check that the task
+// still exists.
 var errRecheck = errors.New("submit: the watch is due for renewal")
 
-// recheckSpacing is the minimum average interval between rechecks, across all waiting handles.
+// recheckSpacing limits how often waiting handles check that their tasks still exist. It is the
+// minimum average interval between such checks, across all handles of a client.
 const recheckSpacing = 2 * time.Millisecond
 
-// awaitCompletion waits for the task's status and returns its completion. It returns nil after a
-// session change or a timeout. Wait must then check that the task still exists, because a status
-// that was written and deleted between two sessions fires no watch.
+// awaitCompletion waits until the task has a status, and returns the znodes that hold its result.
+// It returns nil after a session change or a timeout. [Handle.Wait] must then check that the task
+// still exists, because no watch fires for a status that was written and deleted between two
+// sessions.
 //
-// The timeout is about a minute, or an hour for a session timeout of one day. It grows if very many
-// handles are waiting.
+// The timeout is a minute or 1/24 of the session timeout, whichever is longer, with some jitter. It
+// grows if very many handles are waiting.
 func (h *Handle) awaitCompletion(ctx context.Context) (*completion, error) {
 	timeout := max(time.Minute, h.c.cfg.Coordinator.SessionTimeout/24, time.Duration(h.c.activeWaits.Add(1))*recheckSpacing)
 	defer h.c.activeWaits.Add(-1)
@@ -115,7 +118,7 @@ func (h *Handle) awaitCompletion(ctx context.Context) (*completion, error) {
 		return err
 	})
 	if watching.Err() != nil {
-		return e, nil // Wait checks ctx itself
+		return e, nil // not an error here: Wait checks whether ctx is done
 	}
 	return e, err
 }
@@ -134,8 +137,8 @@ func newWatchSlots(n int) *watchSlots {
 	return &watchSlots{taken: make(chan struct{}, n)}
 }
 
-// take waits for a free slot. It returns false without a slot if ctx is done, or if it is time to
-// poll the task instead.
+// take waits for a free watch slot and reports whether it got one. It gives up when ctx is done or
+// the poll interval has elapsed; in the second case, the caller polls the task instead.
 func (w *watchSlots) take(ctx context.Context) bool {
 	if w.taken == nil {
 		return ctx.Err() == nil
@@ -174,7 +177,8 @@ func pollInterval(n int64) time.Duration {
 // unfinished, and [ErrNoTask] if it does not exist.
 func (h *Handle) Result(ctx context.Context) (Result, error) { return h.result(ctx, nil) }
 
-// result implements Result. If e is not nil, it is used instead of reading the task's znodes again.
+// result implements [Handle.Result]. If the completion e is not nil, result uses it instead of
+// reading the task's znodes again.
 func (h *Handle) result(ctx context.Context, e *completion) (Result, error) {
 	var r Result
 	err := h.withSession(ctx, func(s *coordinator.Session) (err error) {
@@ -190,8 +194,8 @@ func (h *Handle) result(ctx context.Context, e *completion) (Result, error) {
 	return r, nil
 }
 
-// readResult reads a task's final status and last attempt from /tasks or the history. e is an
-// already read completion, or nil.
+// readResult reads a task's final status and last attempt from /tasks or the history. If the caller
+// has already read the task's znodes, it passes them in e; otherwise e is nil.
 func (c *Client) readResult(ctx context.Context, s *coordinator.Session, id task.ID, e *completion) (Result, error) {
 	r, err := c.readLiveResult(ctx, s, id, e)
 	if !errors.Is(err, ErrNoTask) {
@@ -204,8 +208,8 @@ func (c *Client) readResult(ctx context.Context, s *coordinator.Session, id task
 	return finishedResult(f), nil
 }
 
-// withSession is like [Client.withSession], but returns [ErrGone] if the generation of /tasks has
-// changed since the handle was created or first used.
+// withSession is like [Client.withSession], but returns [ErrGone] if /tasks has been recreated
+// since the handle was created or first used.
 func (h *Handle) withSession(ctx context.Context, read func(*coordinator.Session) error) error {
 	return h.c.withSession(ctx, func(s *coordinator.Session) error {
 		now, err := h.c.index.currentGeneration(ctx, s)
@@ -226,8 +230,8 @@ type completion struct{ status, first, children coordinator.Got }
 // readsPerCompletion is the number of reads that completionReads returns.
 const readsPerCompletion = 3
 
-// completionReads returns the reads for a task's completion. The child list is read last, so it
-// covers every znode that the earlier reads found.
+// completionReads returns the read requests that fill a task's [completion]. The child list is read
+// last, so it includes every znode that the earlier reads found.
 func completionReads(id task.ID) []coordinator.Read {
 	return []coordinator.Read{coordinator.ReadData(task.StatusPath(id)), coordinator.ReadData(task.AttemptPath(id, 1)),
 		coordinator.ReadChildren(task.Path(id))}
@@ -249,8 +253,8 @@ func readCompletions(ctx context.Context, s *coordinator.Session, all []task.ID)
 	return ends
 }
 
-// readLiveResult is readResult for a task that has not moved to the history. If read is nil, it
-// reads the task's completion first.
+// readLiveResult implements readResult for a task that has not moved to the history. If the "read"
+// parameter is nil, it fetches the task's znodes first.
 func (c *Client) readLiveResult(ctx context.Context, s *coordinator.Session, id task.ID, read *completion) (Result, error) {
 	var e completion
 	var err error
@@ -275,7 +279,8 @@ func (c *Client) readLiveResult(ctx context.Context, s *coordinator.Session, id 
 	r.Status, r.Ended = task.ParseStatus(e.status.Bytes), e.status.Stat.Ctime
 	var last coordinator.Got
 	switch {
-	case r.Attempts == 1 && e.first.Err == nil: // a manually written attempt may have appeared after the first read
+	// If the attempt was written by hand just after e.first was read, the next case fetches it.
+	case r.Attempts == 1 && e.first.Err == nil:
 		last = e.first
 	case r.Attempts > 0:
 		last.Bytes, _, last.Err = s.Get(ctx, task.AttemptPath(id, r.Attempts))

@@ -102,14 +102,16 @@ type taskIterator struct {
 	blocks   []task.Seq // unread history blocks, newest first
 	buffered []Task     // buffered tasks from the history, newest first
 
-	// substring, if not empty, skips history records that do not contain it.
+	// If substring is not empty, the iterator skips history records that do not contain it.
 	substring string
 
-	onEarlierPage func(task.ID) bool // skips history tasks that belong to an earlier page; see [Query].Before
+	// Reports whether a history task belongs to an earlier page and must be skipped; see
+	// [Query].Before.
+	onEarlierPage func(task.ID) bool
 }
 
-// newTaskIterator returns an iterator over ids, which must be sorted newest first, and over the
-// history blocks that can match q. It also returns the total number of tasks.
+// newTaskIterator returns an iterator over the given tasks and over the history blocks that can
+// match q. The IDs must be sorted newest first. The second result is the total number of tasks.
 func newTaskIterator(ctx context.Context, s *coordinator.Session, ids []task.ID, q Query) (*taskIterator, int, error) {
 	w := &taskIterator{ids: ids, substring: q.Name, onEarlierPage: q.onEarlierPage}
 	names, err := children(ctx, s, task.HistoryPath)
@@ -171,8 +173,8 @@ func (w *taskIterator) next(ctx context.Context, s *coordinator.Session, n int, 
 	return tasks, err
 }
 
-// isInFirstBlock reports whether the next unread history block may contain tasks that precede the
-// next ID.
+// isInFirstBlock reports whether the next unread history block may contain tasks that are newer
+// than w.ids[0], and must therefore be yielded before it.
 func (w *taskIterator) isInFirstBlock() bool {
 	if len(w.blocks) == 0 {
 		return false

@@ -32,14 +32,14 @@ func (e *KeyUsedError) Error() string {
 
 func (e *KeyUsedError) Unwrap() error { return ErrKeyUsed }
 
-// errDeleted reports that a lost create cannot be resolved, because some tasks created since then
-// are deleted or unreadable.
+// errDeleted reports that the outcome of a create request with a lost reply cannot be determined,
+// because some tasks created since that request are deleted or unreadable.
 var errDeleted = fmt.Errorf("%w: some tasks created in the meantime were deleted or are not readable", coordinator.ErrUnknownOutcome)
 
-// findKeys returns the tasks that hold the caller's keys. If the keys are unused or expired, it
-// returns no IDs, and the snapshot at which that was true.
+// findKeys returns the tasks that hold the caller's idempotency keys. If the keys are unused or
+// expired, it returns no IDs, and the snapshot of /tasks at which the keys were free.
 func (sub *submission) findKeys(ctx context.Context, s *coordinator.Session) ([]task.ID, snapshot, error) {
-	if sub.b.keysExpire { // a lagging server may not have seen the task finish
+	if sub.b.keysExpire { // sync first: a lagging server may show a finished task as unfinished, and its key as unexpired
 		if err := s.Sync(ctx, task.TasksPath); err != nil {
 			return nil, snapshot{}, err
 		}
@@ -55,14 +55,17 @@ func (sub *submission) findKeys(ctx context.Context, s *coordinator.Session) ([]
 	return ids, v, err
 }
 
-// tasksWithKeys returns all tasks that hold the caller's keys, and the snapshot at which the result
-// is valid.
+// tasksWithKeys returns all tasks that hold the caller's idempotency keys, and the snapshot at
+// which the result is valid.
 //
-// It looks up the key znodes first. It scans the tasks, as a6edfd5 clients do, for keys that never
-// get a znode and for tasks that no master has indexed yet.
+// It looks up the key znodes first. It falls back to scanning tasks, like a client of release
+// a6edfd5, in two cases: for keys that never get a znode, and for tasks whose key znodes no master
+// has created yet.
 func (sub *submission) tasksWithKeys(ctx context.Context, s *coordinator.Session) (map[string]foundTask, snapshot, error) {
 	b := sub.b
-	v, _, err := sub.c.readSnapshot(ctx, s) // read first: a keyed task created after this read increments the version
+	// Read the version of /tasks before the keys. Any task with a key that is created afterwards
+	// increments that version.
+	v, _, err := sub.c.readSnapshot(ctx, s)
 	if err != nil {
 		return nil, snapshot{}, err
 	}
@@ -94,7 +97,9 @@ func (sub *submission) tasksWithKeys(ctx context.Context, s *coordinator.Session
 		if err != nil {
 			return nil, snapshot{}, err
 		}
-		if !since.known { // scan the history after /tasks, so that a task that moves in between is found
+		// Scan the history after /tasks, so that a task is found even if it moves to the history
+		// between the two scans.
+		if !since.known {
 			if err := found.searchHistory(ctx, s, rest); err != nil {
 				return nil, snapshot{}, err
 			}
@@ -108,9 +113,9 @@ func (sub *submission) tasksWithKeys(ctx context.Context, s *coordinator.Session
 	return tasks, v, nil
 }
 
-// dropExpired removes the tasks whose keys have expired from tasks. The local clock may be wrong,
-// so dropExpired confirms an expiry with the service's time, which it obtains by incrementing the
-// version of /tasks. It returns the resulting snapshot.
+// dropExpired deletes the entries with expired keys from the tasks map. The local clock may be
+// wrong, so dropExpired confirms each expiry against the service's time. It obtains that time by
+// incrementing the version of /tasks, and returns the resulting snapshot.
 func (sub *submission) dropExpired(ctx context.Context, s *coordinator.Session, v snapshot, tasks map[string]foundTask) (snapshot, error) {
 	isFree := func(t foundTask, now time.Time) bool { return !t.expires.IsZero() && !now.Before(t.expires) }
 	ours := time.Now()
@@ -125,8 +130,8 @@ func (sub *submission) dropExpired(ctx context.Context, s *coordinator.Session, 
 	return v, nil
 }
 
-// fenceUnkeyed invalidates all in-flight creates that have no idempotency key. It increments the
-// version of /tasks and returns the resulting snapshot.
+// fenceUnkeyed invalidates all in-flight create requests that have no idempotency key. It
+// increments the versions of /keys and /tasks, and returns the resulting snapshot.
 func fenceUnkeyed(ctx context.Context, s *coordinator.Session, v snapshot) (snapshot, error) {
 	_, err := s.Set(ctx, task.KeysPath, nil, coordinator.AnyVersion)
 	if errors.Is(err, coordinator.ErrUnknownOutcome) {
@@ -135,12 +140,13 @@ func fenceUnkeyed(ctx context.Context, s *coordinator.Session, v snapshot) (snap
 	if err != nil && !errors.Is(err, coordinator.ErrNoNode) {
 		return v, fmt.Errorf("submit: invalidate the earlier create: %w", err)
 	}
-	v, _, err = v.bumpVersion(ctx, s) // covers creates that were sent while /keys did not exist
+	v, _, err = v.bumpVersion(ctx, s) // requests that were sent while /keys did not exist check the version of /tasks instead
 	return v, err
 }
 
-// lookUp returns the tasks that the key znodes refer to in the given generation. It records the
-// existing key znodes in the batch's nodes field.
+// lookUp reads the znodes of the caller's idempotency keys, and returns the tasks that they refer
+// to in the given generation of /tasks. It records the existing key znodes in the batch's nodes
+// field.
 func (sub *submission) lookUp(ctx context.Context, s *coordinator.Session, in generation) (map[string]foundTask, error) {
 	b := sub.b
 	var mu sync.Mutex // protects tasks and b.nodes
@@ -171,11 +177,13 @@ func (sub *submission) lookUp(ctx context.Context, s *coordinator.Session, in ge
 	return tasks, g.Wait()
 }
 
-// findLost determines whether a create with a lost reply was applied, and returns the task IDs if
-// so. If it returns no IDs and no error, the create was not applied and never will be.
+// findLost determines whether a create request whose reply was lost has been applied, and returns
+// the task IDs if so. If it returns no IDs and no error, the request was not applied and never will
+// be.
 func (sub *submission) findLost(ctx context.Context, s *coordinator.Session) ([]task.ID, error) {
 	lost, log := sub.lost, sub.c.log
-	// Increment the fence's version, so that no create sent at the old version can succeed.
+	// Increment the version that the lost request checks (its fence), so that the request cannot be
+	// applied later.
 	raise := fence{task.TasksPath, lost.version}
 	if !sub.b.keyed {
 		raise = lost.fence
@@ -218,8 +226,8 @@ func (sub *submission) findLost(ctx context.Context, s *coordinator.Session) ([]
 	return nil, nil
 }
 
-// findLostFinished completes findLost if some tasks created since the lost create have left /tasks.
-// It also searches the history.
+// findLostFinished continues the search of findLost in the history. It is needed if some tasks that
+// were created after the lost request are missing from /tasks.
 func (sub *submission) findLostFinished(ctx context.Context, s *coordinator.Session, f *searchResult) ([]task.ID, error) {
 	n := f.now.next - f.from
 	if n > maxScan {
@@ -240,13 +248,14 @@ func (sub *submission) findLostFinished(ctx context.Context, s *coordinator.Sess
 	return ids, err
 }
 
-// findLostByKeys is findLost for a batch in which every task has a key znode. A key znode exists as
-// long as its task is in /tasks or the history. known is false if there is no history, because the
-// tasks may then have run and been deleted.
+// findLostByKeys implements findLost for a batch in which every task has a key znode. A key znode
+// exists as long as its task is in /tasks or the history. The "known" result is false if the keys
+// are not conclusive: for example, without a history the tasks may have run and been deleted.
 func (sub *submission) findLostByKeys(ctx context.Context, s *coordinator.Session) (ids []task.ID, known bool, err error) {
 	tasks, now, err := sub.tasksWithKeys(ctx, s)
 	if err == nil {
-		// These are earlier holders of keys that had expired.
+		// Ignore tasks that existed before the lost request. They held the same keys, which have
+		// since expired.
 		maps.DeleteFunc(tasks, func(_ string, t foundTask) bool { return sub.lost.sameGeneration(now) && sub.lost.has(t.id) })
 		ids, err = sub.b.match(tasks)
 	}
@@ -257,8 +266,9 @@ func (sub *submission) findLostByKeys(ctx context.Context, s *coordinator.Sessio
 	return nil, known, err
 }
 
-// match returns the IDs of the batch's tasks if all were found, and nil if none was found. It
-// returns an error if only some were found, or if a key belongs to a different spec.
+// match returns the IDs of the batch's tasks if all of them are in the given map, and nil if none
+// is. It returns an error if only some are in the map, or if a key belongs to a task with a
+// different spec.
 func (b *batch) match(tasks map[string]foundTask) ([]task.ID, error) {
 	var ids []task.ID
 	for i, key := range b.keys {

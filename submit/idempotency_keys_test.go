@@ -32,8 +32,9 @@ func markAllKeyed(t *testing.T, s *coordinator.Session) {
 	}
 }
 
-// legacySubmit submits like an a6edfd5 client. It scans all tasks for the key, and creates the task
-// unless another keyed submit intervened.
+// legacySubmit submits a task like a client of release a6edfd5. It scans all tasks for the
+// idempotency key, and creates the task unless another task with a key was submitted during the
+// scan.
 func legacySubmit(ctx context.Context, s *coordinator.Session, spec task.Spec) (task.ID, error) {
 	for ctx.Err() == nil {
 		data, stat, err := s.Get(ctx, task.TasksPath)
@@ -62,8 +63,8 @@ func legacySubmit(ctx context.Context, s *coordinator.Session, spec task.Spec) (
 	return "", ctx.Err()
 }
 
-// Current and a6edfd5 clients submit the same keys concurrently, while short-lived masters create
-// the missing key znodes.
+// Clients of this version and of release a6edfd5 submit the same idempotency keys concurrently,
+// while short-lived masters create the missing key znodes.
 func TestClientsOfBothVersionsShareKeys(t *testing.T) {
 	addr := server(t)
 	s := connect(t, addr)
@@ -299,8 +300,8 @@ func TestKeyResolvesToTaskInHistory(t *testing.T) {
 	}
 }
 
-// One client submits many keyed tasks concurrently, so they are coalesced. Every key is used twice,
-// and a manually created znode occupies one sequence number.
+// One client submits many tasks with idempotency keys concurrently, so the submits are coalesced.
+// Every key is used twice, and a manually created znode occupies one sequence number.
 func TestConcurrentKeyedSubmits(t *testing.T) {
 	addr := server(t)
 	s := connect(t, addr)

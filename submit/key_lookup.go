@@ -35,14 +35,15 @@ func (x *taskIndex) readKey(ctx context.Context, s *coordinator.Session, key str
 		}
 		k := task.ParseKey(data)
 		n := keyNode{exists: true, version: stat.Version}
-		if stat.Czxid < in.czxid { // the key belongs to an earlier generation, whose task numbers are reused
+		if stat.Czxid < in.czxid { // the key is older than /tasks, so its task number may have been reused
 			return n, nil
 		}
 		if n.task, err = x.taskOf(ctx, s, key, k, in); err != nil || n.task != (foundTask{}) {
 			n.task.submitID = k.By
 			return n, err
 		}
-		// The task is gone, unless the key was reassigned during the lookup.
+		// No task was found. Repeat the lookup if the key znode changed in the meantime; otherwise
+		// the task is gone.
 		now, exists, err := s.Exists(ctx, task.KeyPath(key))
 		if err != nil || exists && now.Czxid == stat.Czxid && now.Version == stat.Version {
 			return n, err
@@ -64,8 +65,8 @@ func (x *taskIndex) taskOf(ctx context.Context, s *coordinator.Session, key stri
 		}
 		return finishedWithKey(ctx, s, k)
 	}
-	// Few tasks are created between a client's read of the next sequence number and its own create,
-	// so the task nearly always has the number k.From.
+	// Try k.From first. It is the next sequence number as the submitter read it, and other clients
+	// rarely create tasks between that read and the submit.
 	for _, near := range [][]task.ID{idsFrom(k.From, 1), idsFrom(k.From+1, readsInFlight)} {
 		if err := f.readTasks(ctx, s, near, []string{key}); err != nil || len(f.tasks) > 0 {
 			return f.tasks[key], err
@@ -89,7 +90,7 @@ func finishedWithKey(ctx context.Context, s *coordinator.Session, k task.Key) (f
 	return foundTask{id: k.Task, spec: k.Spec, expires: keyExpiry(spec, f.Ended)}, err
 }
 
-// idsFrom returns n consecutive task IDs, starting at from.
+// idsFrom returns n consecutive task IDs, starting at the given sequence number.
 func idsFrom(from task.Seq, n int) []task.ID {
 	ids := make([]task.ID, n)
 	for i := range ids {
@@ -105,8 +106,9 @@ func isKeyConflict(err error) bool {
 }
 
 // handleKeyConflict returns [errStaleSnapshot] if a key znode was created or deleted after the
-// lookup. Only a master can cause that, because every other writer increments the version of
-// /tasks. If /keys is missing, handleKeyConflict recreates it.
+// lookup. Only a master can cause such a conflict: any other writer increments the version of
+// /tasks, so the transaction would have failed on that version first. If /keys is missing,
+// handleKeyConflict recreates it.
 func handleKeyConflict(ctx context.Context, s *coordinator.Session, refusal error) error {
 	switch {
 	case errors.Is(refusal, coordinator.ErrNodeExists), errors.Is(refusal, coordinator.ErrBadVersion):
@@ -121,8 +123,8 @@ func handleKeyConflict(ctx context.Context, s *coordinator.Session, refusal erro
 	return errStaleSnapshot
 }
 
-// readsInFlight is the number of concurrent reads per call. It saturates the connection; more would
-// only add latency.
+// readsInFlight is the number of concurrent reads per call. This many reads saturate the
+// connection; more would only add latency.
 const readsInFlight = 64
 
 // A searchResult holds the outcome of scanning tasks for keys.
@@ -138,17 +140,18 @@ type foundTask struct {
 	spec     string // digest of the spec; empty if unknown, as for a manually created key znode
 	submitID string // ID of the submit that created the task; empty if unknown
 
-	// expires is when the key can be reused for another task. It is zero if no expiry is set yet.
+	// The "expires" field is the time from which the key can be reused for another task. It is zero
+	// if no expiry is set yet.
 	expires time.Time
 }
 
-// complete reports whether the search read every task created in its range. Each create consumes
-// one sequence number, so the number of tasks read must equal the size of the range. Manually
-// created znodes beyond the range do not count.
+// complete reports whether the search read every task in its range of sequence numbers. Each
+// created task consumes one number, so the count of tasks read must equal the size of the range.
+// Manually created znodes beyond the range do not count.
 func (f *searchResult) complete() bool { return f.read == f.now.next-f.from }
 
-// search scans the tasks created after since, newest first, until it has found all keys. If /tasks
-// has been recreated in the meantime, it scans all tasks.
+// search scans the tasks that were created after the given snapshot, newest first, until it has
+// found all keys. If /tasks has been recreated since the snapshot, it scans all tasks.
 func (x *taskIndex) search(ctx context.Context, s *coordinator.Session, since snapshot, keys []string) (*searchResult, error) {
 	names, stat, err := s.Children(ctx, task.TasksPath)
 	if err != nil {
@@ -170,8 +173,8 @@ func (x *taskIndex) search(ctx context.Context, s *coordinator.Session, since sn
 	return f, nil
 }
 
-// searchHistory scans the history for client-generated keys, which never have a key znode. A caller
-// may repeat a submit with such a key long after the task has finished.
+// searchHistory scans the history for keys that were generated by a client, because such keys never
+// have a key znode. A caller may repeat a submit with such a key long after the task has finished.
 func (f *searchResult) searchHistory(ctx context.Context, s *coordinator.Session, keys []string) error {
 	keys = slices.DeleteFunc(slices.Clone(keys), func(key string) bool {
 		_, found := f.tasks[key]
@@ -204,7 +207,8 @@ func (f *searchResult) searchHistory(ctx context.Context, s *coordinator.Session
 	return nil
 }
 
-// readTasks reads the specs of ids, and records the tasks that hold one of keys.
+// readTasks reads the specs of the given tasks, and records in f each task that holds one of the
+// given keys.
 func (f *searchResult) readTasks(ctx context.Context, s *coordinator.Session, ids []task.ID, keys []string) error {
 	var mu sync.Mutex // protects f
 	g, ctx := errgroup.WithContext(ctx)
@@ -213,7 +217,7 @@ func (f *searchResult) readTasks(ctx context.Context, s *coordinator.Session, id
 		g.Go(func() error {
 			data, _, err := s.Get(ctx, task.Path(id))
 			if errors.Is(err, coordinator.ErrNoNode) || errors.Is(err, coordinator.ErrNoAuth) {
-				return nil // the task was deleted, or is unreadable and thus not from this client
+				return nil // the task was deleted, or is unreadable, in which case this client did not submit it
 			}
 			if err != nil {
 				return err
@@ -241,8 +245,8 @@ func (f *searchResult) readTasks(ctx context.Context, s *coordinator.Session, id
 	return g.Wait()
 }
 
-// readKeyExpiry returns when the key of a task in /tasks expires, or the zero time if no expiry is
-// set yet.
+// readKeyExpiry returns the expiry time of a task's idempotency key, or the zero time if no expiry
+// is set yet. The task must be in /tasks.
 func readKeyExpiry(ctx context.Context, s *coordinator.Session, id task.ID, spec task.Spec) (time.Time, error) {
 	if _, ok := spec.KeyFree(time.Time{}); !ok {
 		return time.Time{}, nil
@@ -268,7 +272,7 @@ func keyExpiry(spec task.Spec, ended time.Time) time.Time {
 	}
 }
 
-// newestFirst returns the task IDs among names whose numbers are at least from, newest first.
+// newestFirst parses the task names and returns the IDs with a number >= from, newest first.
 func newestFirst(names []string, from task.Seq) []task.ID {
 	type numbered struct {
 		id task.ID

@@ -30,31 +30,34 @@ const (
 const StateRunning = "running"
 
 // StateRetried is a [Query] filter that matches unsuccessful tasks that were resubmitted. Such a
-// task has RetriedAs set. Its State is its final status, but a filter for that status does not
-// match it.
+// task has RetriedAs set. Its State field holds its final status, such as "failed", but a filter
+// for that status does not match the task.
 const StateRetried = "retried"
 
 // StateUnreadable is the state of a task that this client has no permission to read. A listing
 // shows only the task's ID and worker.
 const StateUnreadable = "unreadable"
 
-// maxScan is the maximum number of tasks that one query reads, which takes about a second.
+// maxScan is the maximum number of tasks that one query reads. Reading that many takes about a
+// second.
 const maxScan = 5000
 
 // A Query selects the tasks to list. The zero Query lists the newest 50 tasks and the assigned
 // tasks.
 type Query struct {
-	// Limit is the maximum number of tasks to list, newest first. If States, Name and Queue are
-	// unset, up to Limit older assigned tasks are added. The default is 50.
+	// Limit is the maximum number of recent tasks to list, newest first. The default is 50. If
+	// States, Name and Queue are unset, the listing also includes older tasks that are assigned to
+	// workers, again up to Limit.
 	Limit int
 
-	// Before, if set, omits that task and all newer tasks, and disables the addition of older
-	// assigned tasks. Set it to [Listing].Next to get the next page.
+	// Before, if set, restricts the listing to tasks that are older than the given task. The extra
+	// assigned tasks described under Limit are not added. Set Before to [Listing].Next to get the
+	// next page.
 	Before task.ID
 
 	// States, Name and Queue are optional filters. A filtered query searches the newest 5,000 tasks
-	// and up to 5,000 older assigned tasks. A query by Name also searches the whole history, and
-	// all other tasks if the master's name index is available.
+	// and up to 5,000 older assigned tasks. A query by Name also searches the whole history. If the
+	// master's name index is available, a query by Name covers all of /tasks too.
 	States []string
 	Name   string
 	Queue  string // "default" matches tasks that specify no queue
@@ -62,8 +65,8 @@ type Query struct {
 	// NoControl omits control requests, such as a request to cancel a task.
 	NoControl bool
 
-	// Brief omits the Last attempt of finished tasks, which can be large. [Client.Tasks] ignores
-	// it.
+	// Brief omits [Task].Last from finished tasks, because that field can be large. [Client.Tasks]
+	// ignores Brief.
 	Brief bool
 }
 
@@ -120,8 +123,8 @@ func (c *Client) Tasks(ctx context.Context, q Query) (Listing, error) {
 	return l, nil
 }
 
-// iteratorFor returns an iterator over the newest tasks, or over the candidates for q.Name. total
-// is the number of all tasks.
+// iteratorFor returns an iterator over the newest tasks or, in a search by name, over the tasks
+// that may have that name. It also returns the total number of tasks.
 func (c *Client) iteratorFor(ctx context.Context, s *coordinator.Session, q Query) (left *taskIterator, total int, assignments map[task.ID]assignment, err error) {
 	ids, own, err := newest(ctx, s, 2*max(q.Limit, maxScan), q.Before)
 	if err != nil {
@@ -169,8 +172,8 @@ type lister struct {
 	last        task.ID // the last task examined before the page was full
 }
 
-// take adds matching tasks until the listing has most entries. If the query has no filter, it adds
-// assigned tasks even beyond that.
+// take adds matching tasks to the listing, up to the size given by the "most" parameter. If the
+// query has no filter, assigned tasks are added even beyond that size.
 func (l *lister) take(tasks []Task, most int) {
 	l.Read += len(tasks)
 	for _, t := range l.retried.annotate(tasks) {
@@ -203,7 +206,7 @@ func (l *lister) readNewest(ctx context.Context, s *coordinator.Session, left *t
 		if err != nil {
 			return err
 		}
-		if l.q.Name != "" { // history reads are cheap, so a search by name does not count them
+		if l.q.Name != "" { // history reads are cheap, so a search by name does not count them against the read budget
 			reach += len(tasks) - countLive(tasks)
 		}
 		reach -= max(1, len(tasks))
@@ -216,8 +219,8 @@ func (l *lister) readNewest(ctx context.Context, s *coordinator.Session, left *t
 	return nil
 }
 
-// readAssigned adds the assigned tasks among older. Without a filter, they may double the size of
-// the page.
+// readAssigned adds to the listing those of the given older tasks that are assigned to workers. If
+// the query has no filter, the listing may grow to twice the query's Limit.
 func (l *lister) readAssigned(ctx context.Context, s *coordinator.Session, older []task.ID) error {
 	most, reach := l.q.Limit, maxScan
 	if !l.q.hasFilter() {
@@ -246,7 +249,8 @@ func countLive(tasks []Task) (n int) {
 	return n
 }
 
-// assignedOf returns the assigned tasks among ids, in order, and stops after most of them.
+// assignedOf returns the tasks in ids that are assigned to workers, in order. The "most" parameter
+// limits the length of the result.
 func assignedOf(ids []task.ID, assignments map[task.ID]assignment, most int) (assigned []task.ID) {
 	for _, id := range ids {
 		if len(assigned) == most {
@@ -259,13 +263,13 @@ func assignedOf(ids []task.ID, assignments map[task.ID]assignment, most int) (as
 	return assigned
 }
 
-// maxListed is the largest number of tasks for which the children of /tasks are listed. Listing a
-// million children takes seconds and 20 MB.
+// maxListed is the queue length above which the client does not list the children of /tasks.
+// Listing a million children takes seconds and 20 MB.
 const maxListed = 50_000
 
 // newest returns the tasks in /tasks, newest first, and their total number. For a very large queue,
-// it returns the IDs of the last n tasks created, which may no longer exist. If before is set, that
-// task and all newer tasks are omitted.
+// it returns only the IDs of the last n tasks created, some of which may have been deleted. If the
+// "before" parameter is set, that task and all newer tasks are omitted.
 func newest(ctx context.Context, s *coordinator.Session, n int, before task.ID) (ids []task.ID, total int, err error) {
 	stat, _, err := s.Exists(ctx, task.TasksPath)
 	if err != nil {
@@ -284,7 +288,7 @@ func newest(ctx context.Context, s *coordinator.Session, n int, before task.ID) 
 	return slices.DeleteFunc(ids, Query{Before: before}.onEarlierPage), total, err
 }
 
-// lastCreated returns the n task IDs that precede the sequence number next, newest first.
+// lastCreated returns the n task IDs that precede the given sequence number, newest first.
 func lastCreated(next task.Seq, n int) []task.ID {
 	ids := make([]task.ID, 0, n)
 	for ; next > 0 && len(ids) < n; next-- {
@@ -293,7 +297,8 @@ func lastCreated(next task.Seq, n int) []task.ID {
 	return ids
 }
 
-// withAssigned appends the older assigned tasks to ids, which holds the newest tasks.
+// withAssigned extends ids, a list of the newest tasks, with the older tasks that are assigned to
+// workers.
 func withAssigned(ids []task.ID, assignments map[task.ID]assignment) []task.ID {
 	last := ids[len(ids)-1]
 	var older []string
@@ -305,7 +310,8 @@ func withAssigned(ids []task.ID, assignments map[task.ID]assignment) []task.ID {
 	return append(ids, newestFirst(older, 0)...)
 }
 
-// maxAssignmentsAge is how long All uses its list of assignments before it reads the list again.
+// maxAssignmentsAge is how long [Client.All] uses its list of assignments before it reads the list
+// again.
 const maxAssignmentsAge = time.Second
 
 // All yields every task that matches q, newest first, and ignores q.Limit. It reads tasks on

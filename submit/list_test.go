@@ -23,7 +23,7 @@ func TestTasksShowTheNewestAndTheAssigned(t *testing.T) {
 	for path, data := range map[string][]byte{
 		task.WorkerPath("w1-0"):      task.Registration{Name: "w1", Slots: 2}.Encode(),
 		task.AssignmentsPath("w1-0"): nil,
-		task.TasksPath + "/notes":    nil, // not a task, and not counted
+		task.TasksPath + "/notes":    nil, // this znode is not a task, so it must not be counted
 	} {
 		if _, err := s.Create(ctx, path, data, coordinator.Persistent); err != nil {
 			t.Fatal(err)
@@ -138,7 +138,7 @@ func TestTasksRunInTheSlotsOfTheirWorker(t *testing.T) {
 	}
 }
 
-// The queue holds more tasks than one read window, and one task has been retried.
+// The queue holds more tasks than the client reads in one batch, and one task has been retried.
 func TestAllTasksThatMatchAreFound(t *testing.T) {
 	addr := server(t)
 	s := connect(t, addr)

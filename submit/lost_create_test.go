@@ -16,13 +16,13 @@ import (
 	"github.com/mwqueue/mw/zkserver/zktest"
 )
 
-// The reply to a create is lost, and the task is deleted before the client searches for it.
+// The reply to a create request is lost, and the task is deleted before the client searches for it.
 func TestDeletedTaskLeavesOutcomeUnknown(t *testing.T) {
 	beyond := []string{"task-0000004711", "task-0000000009", "task-1", "task-5"}
 	tests := []struct {
 		name   string
-		before []string // znodes created manually before the lost create
-		after  []string // znodes created manually after the lost create
+		before []string // znodes created manually before the request whose reply is lost
+		after  []string // znodes created manually after that request
 	}{
 		{name: "alone"},
 		{name: "manual znodes before the create", before: beyond},
@@ -52,8 +52,8 @@ func TestDeletedTaskLeavesOutcomeUnknown(t *testing.T) {
 	}
 }
 
-// The reply to a create is lost, and all newer tasks move to the history before the client
-// searches.
+// The reply to a create request is lost, and all newer tasks move to the history before the client
+// searches for its task.
 func TestLostCreateFoundInHistory(t *testing.T) {
 	for _, executed := range []bool{true, false} {
 		c, s := clientAndSession(t)
@@ -80,12 +80,12 @@ func TestLostCreateFoundInHistory(t *testing.T) {
 	}
 }
 
-// A submit with an unknown outcome is repeated with its generated key while the first create is
+// A submit with an unknown outcome is repeated with its generated key while the first request is
 // still in flight.
 func TestRepeatedSubmitInvalidatesFirstCreate(t *testing.T) {
 	for _, keys := range []bool{true, false} {
 		c, s := clientAndSession(t)
-		if !keys { // only a6edfd5 masters have run, which do not create /keys
+		if !keys { // simulate a queue that has had only masters of release a6edfd5, which do not create /keys
 			if err := s.Delete(t.Context(), task.KeysPath, coordinator.AnyVersion); err != nil {
 				t.Fatal(err)
 			}
@@ -107,8 +107,8 @@ func TestRepeatedSubmitInvalidatesFirstCreate(t *testing.T) {
 	}
 }
 
-// With a history, a key znode outlives its task's znodes. Without a history, a finished task may
-// leave no trace.
+// After a lost reply, the client looks for its task by idempotency key. With a history, the key's
+// znode outlives the task's znodes. Without a history, a finished task may leave no trace.
 func TestLostCreateFoundByKey(t *testing.T) {
 	tests := []struct {
 		name                string
@@ -145,8 +145,8 @@ func TestLostCreateFoundByKey(t *testing.T) {
 	}
 }
 
-// A key has expired, and a new create with that key is lost. The key's previous task must not be
-// mistaken for the new task.
+// An expired idempotency key is reused, and the reply to the new submit is lost. The key's previous
+// task must not be mistaken for the new task.
 func TestLostCreateIgnoresPreviousKeyHolder(t *testing.T) {
 	c, s := clientAndSession(t)
 	spec := task.Spec{Shell: "true", Key: "reindex", Unique: true}
@@ -173,8 +173,8 @@ func TestLostCreateIgnoresPreviousKeyHolder(t *testing.T) {
 	}
 }
 
-// /tasks is recreated with the same version between the snapshot and the create. The new task's
-// number is lower than the numbers of the old generation.
+// /tasks is recreated with the same version after the client reads its snapshot and before it
+// creates the task. The new task's number is therefore lower than the snapshot predicts.
 func TestLostCreateFoundInNewGeneration(t *testing.T) {
 	c, s := clientAndSession(t)
 	for i := range 5 {
@@ -274,8 +274,8 @@ func openSession(t *testing.T, addr string) (*Client, *coordinator.Session) {
 
 var unique = task.Spec{Shell: "true", Key: "sync", Unique: true}
 
-// Several clients submit the same unique task concurrently, in rounds, and the task finishes after
-// each round. In each round, one client creates the task and the others join it.
+// In each round, several clients concurrently submit the same task with Spec.Unique set. One client
+// creates the task, and the others receive that task. The task finishes before the next round.
 func TestConcurrentUniqueSubmitsCreateOneTask(t *testing.T) {
 	addr := zktest.NewServer(t).Addr()
 	clients := make([]*Client, 3)

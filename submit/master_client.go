@@ -58,7 +58,7 @@ var errUnsupportedQuery = errors.New("the master does not support this query")
 
 const (
 	// newestTasks is the number of recent tasks that a search by name always reads, because the
-	// master may not have seen them yet.
+	// master's name index may not contain them yet.
 	newestTasks = 1000
 
 	// Timeouts for queries to the master, which may be unreachable from this machine.
@@ -69,8 +69,8 @@ const (
 )
 
 // findByName returns the tasks that may have the given name, newest first. It uses the master's
-// index, because reading a million specs takes minutes. ok is false if the queue is small or the
-// master gives no usable response.
+// name index, because reading a million specs takes minutes. ok is false if the queue is too small
+// to need the index, or if the master gives no usable response.
 func (m *masterClient) findByName(ctx context.Context, s *coordinator.Session, name string, within time.Duration) (ids []task.ID, ok bool) {
 	if name == "" {
 		return nil, false
@@ -92,9 +92,10 @@ func (m *masterClient) findByName(ctx context.Context, s *coordinator.Session, n
 	return ids, ok
 }
 
-// nameCandidates combines the master's response with the newest tasks, and returns the IDs newest
-// first. ok is false if the response is too stale, or does not refer to the /tasks that was created
-// at tasksCzxid. next is the next sequence number at the time of the query.
+// nameCandidates combines the tasks in the master's response with the newest tasks, and returns the
+// IDs newest first. The tasksCzxid and next parameters are the creation zxid and the next sequence
+// number of /tasks at the time of the query. ok is false if the response is too stale, or refers to
+// a /tasks with another creation zxid.
 func nameCandidates(n task.Named, tasksCzxid int64, next task.Seq) (ids []task.ID, ok bool) {
 	from := n.Next - min(n.Next, newestTasks)
 	if n.Tree != tasksCzxid || n.Next > next || next-from > maxScan {
@@ -111,8 +112,8 @@ func nameCandidates(n task.Named, tasksCzxid int64, next task.Seq) (ids []task.I
 	return ids, true
 }
 
-// queryName asks the master which tasks may have the given name. A deposed master's response is
-// usable too; it only lacks more of the newest tasks.
+// queryName asks the master which tasks may have the given name. Even a former master's response is
+// usable; it is merely missing more of the newest tasks.
 func (m *masterClient) queryName(ctx context.Context, s *coordinator.Session, name string, next task.Seq) (n task.Named, err error) {
 	query := url.Values{"name": {name}, "below": {fmt.Sprint(uint32(next))}}
 	err = m.query(ctx, s, "/tasks?"+query.Encode(), &n)
@@ -129,9 +130,9 @@ func (c *Client) ReadBoard(ctx context.Context, view any) error {
 	return nil
 }
 
-// ErrNotUnderstood reports that the active master, or the most recent master if none is active,
-// lacks a capability that a task requires. Nothing was submitted, because that master would run the
-// task incorrectly.
+// ErrNotUnderstood reports that the master lacks a capability that a task requires. Nothing was
+// submitted, because that master would run the task incorrectly. If no master is active, the check
+// applies to the most recent master.
 var ErrNotUnderstood = errors.New("submit: not supported by the master")
 
 // checkCapabilities verifies that the master supports the batch's requirements. It records the
@@ -164,7 +165,8 @@ func (c *Client) checkMasterSupports(ctx context.Context, s *coordinator.Session
 		return 0, fmt.Errorf("submit: read the master's term: %w", now.assign.Err)
 	}
 	term := task.ParseTerm(now.assign.Bytes)
-	// The master wrote no term, so it is a person or a third-party program.
+	// The active master did not write a term record to /assign, so it is a person using zkCli or a
+	// third-party program.
 	if leads && now.assign.Stat.Mzxid < now.master.Stat.Czxid {
 		term = task.Term{Master: task.ParseRegistration(now.master.Bytes).Addr}
 	}
@@ -178,11 +180,12 @@ func (c *Client) checkMasterSupports(ctx context.Context, s *coordinator.Session
 // A leaderInfo holds the reads of /master and /assign, which identify the master and its term.
 type leaderInfo struct{ master, assign coordinator.Got }
 
-// readLeaderInfo reads the leader info once for a batch of concurrent callers.
+// readLeaderInfo reads /master and /assign once, and returns a copy of the result for each caller
+// in the batch.
 func readLeaderInfo(ctx context.Context, s *coordinator.Session, all []struct{}) []leaderInfo {
 	got := s.ReadEach(ctx, []coordinator.Read{
 		coordinator.ReadData(task.MasterPath),
-		coordinator.ReadData(task.AssignPath), // read after /master, so that it cannot belong to an earlier term
+		coordinator.ReadData(task.AssignPath), // read after /master, so that the term is at least as recent as that master
 	})
 	return slices.Repeat([]leaderInfo{{got[0], got[1]}}, len(all))
 }

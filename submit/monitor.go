@@ -26,13 +26,13 @@ type Overview struct {
 	Queues  []task.QueueState // sorted by name
 	Leads   bool              // there is an active master
 
-	// Counted is false if no master responds. In that case the queues have no counts, Ended and
-	// Failed are 0, and finished tasks may be noticed late.
+	// Counted is true if a master responded. Otherwise the Queues have no task counts, the Ended
+	// and Failed fields are 0, and finished tasks may be noticed late.
 	Counted bool
 
 	// Ended is the number of tasks that finished within the last [OverviewSpan], and Failed is the
-	// number of failures among them. Unread counts finished tasks whose status was not read because
-	// tasks finished too quickly; Failed does not include them.
+	// number of failures among them. If tasks finish faster than the monitor reads their statuses,
+	// Unread counts the tasks that it skipped. Failed does not include those tasks.
 	Ended, Failed, Unread int
 }
 
@@ -42,11 +42,11 @@ const OverviewSpan = time.Minute
 // Limits on how much a Monitor reads per poll and how much it caches.
 const (
 	monitorNewest   = 300  // most recently submitted tasks
-	monitorNext     = 200  // tasks that follow the newest assigned task
+	monitorNext     = 200  // tasks submitted just after the newest assigned task, which are next in line
 	monitorAssigned = 5000 // assigned tasks
 	monitorEnds     = 300  // finished tasks read per poll
 	monitorFailures = 500  // failed tasks kept in the cache
-	monitorSearch   = 200  // failed tasks that the second poll seeks among the newest 5,000 tasks
+	monitorSearch   = 200  // earlier failures to load from the newest 5,000 tasks, during the second poll
 	monitorRereads  = 50   // waiting tasks reread per poll, to detect holds
 )
 
@@ -189,7 +189,7 @@ func (m *Monitor) wanted(next task.Seq, assignments map[task.ID]assignment, ende
 	return wanted
 }
 
-// read reads the wanted tasks that are not cached or may have changed.
+// read fetches each task in the wanted set that is not cached or may have changed.
 func (m *Monitor) read(ctx context.Context, s *coordinator.Session, wanted map[task.ID]bool, ended []task.ID, assignments map[task.ID]assignment) error {
 	over := make(map[task.ID]bool, len(ended))
 	for _, id := range ended {
@@ -228,7 +228,8 @@ func (m *Monitor) read(ctx context.Context, s *coordinator.Session, wanted map[t
 		if !m.known[id].Ended.IsZero() {
 			continue
 		}
-		// Marks the task as gone; the next loop overwrites the tasks that were found.
+		// Cache a placeholder that marks the task as deleted. The next loop replaces it if the task
+		// was found.
 		m.known[id] = Task{ID: id, Assigned: m.known[id].Assigned}
 	}
 	for _, t := range tasks {

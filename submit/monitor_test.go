@@ -32,7 +32,8 @@ func TestMonitorTracksStateChanges(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	if _, err := c.Handle(handles[0].ID()).RequestCancel(t.Context()); err != nil { // no master executes the request
+	// No master is running, so the cancel request stays in the queue.
+	if _, err := c.Handle(handles[0].ID()).RequestCancel(t.Context()); err != nil {
 		t.Fatal(err)
 	}
 	m := c.Monitor()

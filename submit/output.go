@@ -63,7 +63,7 @@ func (h *Handle) Output(ctx context.Context, r Result, stream Stream, w io.Write
 // quota.
 var errHeadDiscarded = errors.New("the worker discarded the beginning to stay within its output quota (mw worker --output-total); follow the task while it runs to get all of it")
 
-// outputFrom is like Output, but skips the bytes that the caller has already received.
+// outputFrom is like [Handle.Output], but skips the bytes that the caller has already received.
 func (h *Handle) outputFrom(ctx context.Context, r Result, stream Stream, has streamOffset, w io.Writer) error {
 	out := &output.Copy{To: w, From: has.at}
 	if endedByMaster(r.Last) {
@@ -106,8 +106,8 @@ func (h *Handle) outputFrom(ctx context.Context, r Result, stream Stream, has st
 	return &PartialError{Stream: stream, Got: total - gone, Total: total, Err: err}
 }
 
-// fetchEnded copies a finished attempt's data from the worker that ran it, or from a fallback
-// source if that worker does not respond.
+// fetchEnded copies a finished attempt's data from the worker that ran it. If that worker does not
+// respond, fetchEnded tries the workers from fallbackSources.
 func (h *Handle) fetchEnded(ctx context.Context, r Result, path string, out *output.Copy) error {
 	return h.trySources(ctx, r.Last, func(at outputSource) error {
 		had := out.At()
@@ -119,8 +119,8 @@ func (h *Handle) fetchEnded(ctx context.Context, r Result, path string, out *out
 	})
 }
 
-// endedByMaster reports whether the master, and not the worker, recorded the attempt. Such a record
-// names the worker but has no output.
+// endedByMaster reports whether the attempt's record was written by the master instead of the
+// worker. Such a record names the worker but has no output.
 func endedByMaster(a task.Attempt) bool {
 	ended := a.Outcome == task.OutcomeCancelled || a.Outcome == task.OutcomeLost
 	return ended && a.Worker != "" && a.Addr == "" && a.StdoutBytes == 0 && a.StderrBytes == 0
@@ -129,7 +129,8 @@ func endedByMaster(a task.Attempt) bool {
 // errStopping reports that a cancelled command did not stop within stopGrace.
 var errStopping = errors.New("the command has not stopped yet")
 
-// unreportedOutput copies the worker's output for an attempt that the master recorded.
+// unreportedOutput copies an attempt's output from the worker when the attempt's record was written
+// by the master and therefore has no output.
 func (h *Handle) unreportedOutput(ctx context.Context, r Result, stream Stream, has streamOffset, out *output.Copy) error {
 	err := h.fetchUnreported(ctx, r, stream, out)
 	if out.Err != nil {
@@ -174,9 +175,9 @@ func (h *Handle) fetchUnreported(ctx context.Context, r Result, stream Stream, o
 // rest.
 var errInterrupted = errors.New("the connection to the worker broke")
 
-// trySources calls ask for each worker that may hold an attempt's output, until one call succeeds.
-// It starts with the worker that ran the attempt. It reports that there is no output only if every
-// queried worker responds that way.
+// trySources calls the "ask" function for each worker that may hold an attempt's output, until one
+// call succeeds. It starts with the worker that ran the attempt. The error wraps
+// [output.ErrNoOutput] only if every queried worker responded that it has no output.
 func (h *Handle) trySources(ctx context.Context, a task.Attempt, ask func(outputSource) error) error {
 	all, err := h.originalSource(ctx, a)
 	if err != nil {
@@ -199,7 +200,9 @@ func (h *Handle) trySources(ctx context.Context, a task.Attempt, ask func(output
 		if all, err = h.fallbackSources(ctx, a); err != nil {
 			return err
 		}
-		if len(all) == 0 && failed == nil && a.Store == "" && a.Addr != "" { // an a6edfd5 worker that is no longer registered
+		// The worker is of release a6edfd5 and is not registered, so try the address in the
+		// attempt's record.
+		if len(all) == 0 && failed == nil && a.Store == "" && a.Addr != "" {
 			all = []outputSource{{Place: output.Place{Addr: a.Addr}}}
 		}
 	}
@@ -236,9 +239,10 @@ func (h *Handle) originalSource(ctx context.Context, a task.Attempt) (all []outp
 	return all, err
 }
 
-// fallbackSources returns the other workers that may hold an attempt's output. They use the same
-// output directory or have the same name as the worker that ran the attempt. An attempt recorded by
-// the master names no directory, so one worker per shared directory is included too.
+// fallbackSources returns the workers that may hold an attempt's output, apart from the instance
+// that ran the attempt. These workers have the same output directory or the same name as that
+// instance. If the master wrote the attempt's record, the directory is unknown, so the result also
+// includes one worker for each shared directory.
 func (h *Handle) fallbackSources(ctx context.Context, a task.Attempt) (all []outputSource, err error) {
 	err = h.c.withSession(ctx, func(s *coordinator.Session) error {
 		all = nil
@@ -271,7 +275,7 @@ func (h *Handle) fallbackSources(ctx context.Context, a task.Attempt) (all []out
 // maxFallbackSources limits how many other workers are queried for one output.
 const maxFallbackSources = 5
 
-// selectFallbacks selects the result of fallbackSources from the given registrations.
+// selectFallbacks implements fallbackSources for the given worker registrations.
 func selectFallbacks(a task.Attempt, instances []string, workers []task.Registration) (all []outputSource) {
 	name := task.InstanceName(a.Worker)
 	asked := make(map[string]bool) // output directories that are already covered
@@ -294,16 +298,16 @@ var ErrNoFiles = errors.New("submit: no files kept")
 // A File is an artifact that a command left in its scratch directory.
 type File = output.File
 
-// Files calls list for each file and directory that a finished attempt left in its scratch
-// directory. A directory precedes its contents. r is the task's result, or {Attempts: n, Last: …}
-// for an earlier attempt. The error wraps [ErrNoFiles] if there are no files. An error from list is
-// returned unchanged.
+// Files calls the "list" callback for each file and directory that a finished attempt left in its
+// scratch directory. A directory precedes its contents. For the last attempt, r is the task's
+// result; for an earlier attempt, pass Result{Attempts: n, Last: …}. The error wraps [ErrNoFiles]
+// if there are no files. An error from the callback is returned unchanged.
 func (h *Handle) Files(ctx context.Context, r Result, list func(File) error) error {
 	return h.files(ctx, r, output.OnlyList, func(f File, _ io.Reader) error { return list(f) })
 }
 
-// ReadFiles is like [Handle.Files], but also passes each file's contents to read, which need not
-// consume them. It resumes the transfer after a broken connection.
+// ReadFiles is like [Handle.Files], but also passes each file's contents to the callback, which
+// need not consume them. ReadFiles resumes the transfer after a broken connection.
 func (h *Handle) ReadFiles(ctx context.Context, r Result, read func(File, io.Reader) error) error {
 	return h.files(ctx, r, "", read)
 }
@@ -338,8 +342,9 @@ func (h *Handle) files(ctx context.Context, r Result, query string, read func(Fi
 // modification times. It creates dir if necessary and never writes outside it. If overwrite is
 // false and any of the files exists, nothing is written and the error wraps [fs.ErrExist].
 //
-// saved is called for each file and symbolic link. A link that points outside dir is skipped, and
-// why reports the reason. A partly transferred file is removed.
+// The "saved" callback is called for each file and symbolic link. A link that points outside dir is
+// skipped, and the callback's "why" argument holds the reason. A partly transferred file is
+// removed.
 func (h *Handle) SaveFiles(ctx context.Context, r Result, dir string, overwrite bool, saved func(f File, why error)) error {
 	list := func(each func(File) error) error { return h.Files(ctx, r, each) }
 	read := func(each func(File, io.Reader) error) error { return h.ReadFiles(ctx, r, each) }

@@ -154,8 +154,8 @@ func TestOutputWithDiscardedHead(t *testing.T) {
 	}
 }
 
-// The first attempt is lost while the task is followed. Follow shows the output of both attempts,
-// and all of the second attempt's output.
+// The first attempt is lost while Handle.Follow is running. Follow writes output from both
+// attempts, and the second attempt's output is complete.
 func TestFollowSpansAttempts(t *testing.T) {
 	addr := server(t)
 	s := connect(t, addr)
@@ -219,8 +219,8 @@ func TestFollowSpansAttempts(t *testing.T) {
 	}
 }
 
-// An attempt that the master recorded names the worker but has no output. The output is still on
-// the worker's disk.
+// When the master writes an attempt's record, the record names the worker but has no output. The
+// output is still on the worker's disk.
 func TestOutputOfAnUnreportedAttemptComesFromItsWorker(t *testing.T) {
 	const id task.ID = "task-0000000000"
 	serves := workerHTTP(t, map[string]string{fmt.Sprintf("%s/1/stdout", id): "precious\n"})

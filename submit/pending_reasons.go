@@ -39,8 +39,8 @@ const (
 type Reason struct {
 	Obstacle
 	Text   string  // explanation for users: what is missing, which tasks hold it, and until when
-	Task   task.ID // the related task: a held task, a waiting dependency, or the holder of a reservation
-	Worker string  // the worker that is drained, or is reserved for Task
+	Task   task.ID // the related task: a held task, a waiting dependency, or the task for which capacity is reserved
+	Worker string  // the worker that is drained, or is reserved for the related task
 	Queue  string  // the queue that is paused, or that no worker serves
 }
 
@@ -79,11 +79,12 @@ func (o *Outlook) Reasons(now time.Time) (reasons []Reason) {
 		text := limitText(l, o.Task.ID, o.Task.Spec.Needs[l.Name], now)
 		add(text != "", Limited, text)
 	}
-	return append(reasons, full...) // last, because the other reasons remain even when capacity frees up
+	return append(reasons, full...) // lack of capacity comes last, because the other reasons remain even when capacity frees up
 }
 
-// workerReasons explains why no worker can take the task. unfit is set if no worker is suitable,
-// and full is set if all suitable workers lack free capacity.
+// workerReasons explains why no worker can take the task. The "unfit" result is set if no worker
+// meets the task's requirements. The "full" result is set if some workers do, but none of them has
+// enough free capacity.
 func (o *Outlook) workerReasons() (unfit, full []Reason) {
 	one := func(why Obstacle, text string) []Reason { return []Reason{{Obstacle: why, Text: text}} }
 	workers := o.availableWorkers()
@@ -153,7 +154,7 @@ func (o *Outlook) canRun(w Worker) bool {
 // unsupported returns the capabilities that the task needs and the worker lacks.
 func (o *Outlook) unsupported(w Worker) []string {
 	spec := o.Task.Spec
-	if spec.Array != nil { // a hand-written spec may not list it
+	if spec.Array != nil { // a hand-written spec may omit the array capability from Requires
 		spec.Requires = append(slices.Clip(spec.Requires), task.WordArray)
 	}
 	return spec.Unknown(w.Understands())
@@ -229,7 +230,8 @@ func (o *Outlook) dependencyReason() Reason {
 	return r
 }
 
-// incompleteGroupText explains why the start request of an atomic group submit is still held.
+// incompleteGroupText explains why a task waits for the start request of its group:
+// [Client.SubmitTogether] has not released that request.
 func incompleteGroupText(start task.ID) string {
 	return fmt.Sprintf("the workflow is only partly submitted: repeat the submit with the same key to complete it, or discard it with \"mw cancel %s\"", start.Short())
 }
@@ -270,7 +272,8 @@ func (t Task) activityText() string {
 // isolation.
 func (t Task) isSuspect() bool { return placement.IsSuspect(t.Last.Deaths) }
 
-// isolatedTask returns the suspect task that has the worker to itself, or "" if there is none.
+// isolatedTask returns the task that runs in isolation on the worker because it is suspected of
+// crashing workers. It returns "" if there is no such task.
 func (o *Outlook) isolatedTask(w Worker) task.ID {
 	if len(w.Assigned) == 1 && o.Others[w.Assigned[0]].isSuspect() {
 		return w.Assigned[0]
@@ -342,14 +345,16 @@ func (o *Outlook) capacityReasons(workers []Worker) (reasons []Reason) {
 	return reasons
 }
 
-// intersect returns the entries of needs whose names also occur in others.
+// intersect returns the entries of the first argument whose resource names also occur in the
+// second.
 func intersect(needs, others task.Amounts) task.Amounts {
 	both := maps.Clone(needs)
 	maps.DeleteFunc(both, func(name string, _ int64) bool { return others[name] == 0 })
 	return both
 }
 
-// resourceText explains which tasks hold a resource of which no worker has n units free.
+// resourceText explains that no worker has n free units of the named resource, and lists the tasks
+// that hold the resource.
 func (o *Outlook) resourceText(workers []Worker, name string, n int64) string {
 	var all, free int64
 	for _, w := range workers {
@@ -367,7 +372,8 @@ func (o *Outlook) resourceText(workers []Worker, name string, n int64) string {
 	return inUseText(what, name, all-free, all, by)
 }
 
-// matchingTasks returns the workers' assigned tasks that satisfy match, oldest first.
+// matchingTasks returns the workers' assigned tasks for which the "match" function returns true,
+// oldest first.
 func (o *Outlook) matchingTasks(workers []Worker, match func(Task) bool) (ids []task.ID) {
 	for _, w := range workers {
 		for _, id := range w.Assigned {
@@ -427,8 +433,9 @@ func formatIDs(ids []task.ID) string {
 	return text.String()
 }
 
-// isolationText explains why a suspect task cannot start, or returns "" if it can. A suspect needs
-// an idle worker, and at most half of the workers may run suspects.
+// isolationText explains why a task that is suspected of crashing workers cannot start, or returns
+// "" if it can. Such a task needs an idle worker, and at most half of the workers may run such
+// tasks.
 func (o *Outlook) isolationText(workers []Worker) string {
 	why := fmt.Sprintf("%d workers died running it, so it must run alone: ", o.Task.Last.Deaths)
 	if !slices.ContainsFunc(workers, func(w Worker) bool { return placement.CanIsolate(o.usage(w).Slots) }) {
@@ -487,8 +494,8 @@ func (o *Outlook) WhyNot(w Worker) string {
 	return ""
 }
 
-// limitText explains why a task cannot take n units of a limit. It returns "" if enough is
-// available or the usage is unknown.
+// limitText explains why a task cannot acquire n units of a cluster-wide limit. It returns "" if
+// enough units are available or the usage is unknown.
 func limitText(l task.LimitState, id task.ID, n int64, now time.Time) string {
 	most, unit := l.Most, ""
 	if l.Starts > 0 {

@@ -13,7 +13,7 @@ func TestReasons(t *testing.T) {
 	now := time.Date(2027, 1, 5, 14, 3, 0, 0, time.Local)
 	const w1, w2 = "w1-0a0a0a0a", "w2-0b0b0b0b"
 	ids := []task.ID{"task-0000000041", "task-0000000044", "task-0000000057"}
-	// has assigns tasks with the given requirements to the first worker.
+	// This helper assigns tasks with the given requirements to the first worker.
 	has := func(o *Outlook, needs task.Amounts, ids ...task.ID) {
 		o.Workers[0].Assigned = ids
 		for _, id := range ids {

@@ -13,8 +13,8 @@ import (
 )
 
 // Queues returns the default queue and every queue that has settings, tasks or workers, sorted by
-// name. Only the master counts tasks. If it does not respond within a second, counted is false and
-// queues without settings may be missing.
+// name. The task counts come from the master. If the master does not respond within a second, the
+// "counted" result is false, and queues without settings may be missing.
 func (c *Client) Queues(ctx context.Context) (queues []task.QueueState, counted bool, err error) {
 	err = c.withSession(ctx, func(s *coordinator.Session) error {
 		settings, err := readQueues(ctx, s)
@@ -61,10 +61,10 @@ func readQueues(ctx context.Context, s *coordinator.Session) (map[string]task.Qu
 	return settings, nil
 }
 
-// SetQueue applies change to a queue's settings, creating them if necessary, and returns the
-// result. It retries until ctx is done, so change may be called several times. The master applies
-// the settings within moments, and running tasks are not affected. The error wraps
-// [ErrNotUnderstood] if the master does not support queues.
+// SetQueue calls the "change" function on a queue's settings, stores them, and returns the new
+// settings. It creates the settings if necessary. It retries until ctx is done, so the function may
+// be called several times. The master applies the settings within moments, and running tasks are
+// not affected. The error wraps [ErrNotUnderstood] if the master does not support queues.
 func (c *Client) SetQueue(ctx context.Context, name string, change func(*task.Queue)) (task.Queue, error) {
 	err := task.CheckQueue(name)
 	if err != nil {
@@ -82,7 +82,8 @@ func (c *Client) SetQueue(ctx context.Context, name string, change func(*task.Qu
 		if err == nil {
 			return q, nil
 		}
-		again := errors.Is(err, errQueueChanged) || errors.Is(err, coordinator.ErrUnknownOutcome) // the write is idempotent
+		// Retrying after an unknown outcome is safe, because the write is idempotent.
+		again := errors.Is(err, errQueueChanged) || errors.Is(err, coordinator.ErrUnknownOutcome)
 		if !again || pause.Wait(ctx) != nil {
 			return task.Queue{}, fmt.Errorf("submit: set queue %s: %w", name, err)
 		}
@@ -144,8 +145,8 @@ func mergeQueues(settings map[string]task.Queue, states []task.QueueState) (queu
 	return queues
 }
 
-// Limits returns the cluster-wide concurrency and rate limits, sorted by name. Only the master
-// tracks their usage. If it does not respond within a second, counted is false.
+// Limits returns the cluster-wide concurrency and rate limits, sorted by name. Their usage comes
+// from the master. If the master does not respond within a second, the "counted" result is false.
 func (c *Client) Limits(ctx context.Context) (limits []task.LimitState, counted bool, err error) {
 	err = c.withSession(ctx, func(s *coordinator.Session) error {
 		names, err := children(ctx, s, task.LimitsPath)
@@ -162,8 +163,8 @@ func (c *Client) Limits(ctx context.Context) (limits []task.LimitState, counted 
 	return limits, counted, nil
 }
 
-// readLimits returns the limits that exist among names. counted reports whether the master supplied
-// their usage.
+// readLimits returns the named limits, and omits names that have no limit. The "counted" result
+// reports whether the master supplied the usage of the limits.
 func (m *masterClient) readLimits(ctx context.Context, s *coordinator.Session, names []string) (limits []task.LimitState, counted bool, err error) {
 	for _, name := range names {
 		if task.CheckLimit(name) != nil {
@@ -247,7 +248,8 @@ var limitCapabilities = task.Spec{Needs: task.Amounts{"any": 1}}.WithRequires().
 // errLimitChanged reports that another client changed the limit after it was read.
 var errLimitChanged = errors.New("submit: the limit was changed concurrently")
 
-// changeLimit retries change until it succeeds. change must be idempotent.
+// changeLimit calls the "change" function and retries it until it succeeds. The function must be
+// idempotent.
 func (c *Client) changeLimit(ctx context.Context, verb, name string, change func(s *coordinator.Session, path string) error) error {
 	if err := task.CheckLimit(name); err != nil {
 		return fmt.Errorf("submit: %w", err)

@@ -18,7 +18,9 @@ var ErrNotAgain = errors.New("cannot be submitted again")
 // identifies the original task. Any error wraps [ErrNotAgain].
 func (t Task) Repeat() (task.Spec, error) {
 	why := ""
-	unknown := t.Spec.Unknown(task.Words()) // parsing dropped the fields of unsupported capabilities
+	// A spec that needs unknown capabilities cannot be copied, because parsing dropped their
+	// fields.
+	unknown := t.Spec.Unknown(task.Words())
 	switch {
 	case t.Spec.Control != "":
 		why = fmt.Sprintf("it is a request to %s %s", t.Spec.Control, t.Spec.Task)
@@ -34,12 +36,12 @@ func (t Task) Repeat() (task.Spec, error) {
 	return task.Spec{}, fmt.Errorf("%s %w: %s", t.ID, ErrNotAgain, why)
 }
 
-// Renew updates the dependencies of a task that is about to be resubmitted. It replaces each
-// dependency that ended with an unsuitable status by that dependency's newest retry.
+// Renew updates the dependencies of a task that is about to be resubmitted. If a dependency
+// finished without meeting its condition, Renew replaces it with its newest retry.
 //
-// renewed maps tasks that the caller has already resubmitted to their replacements, and Renew adds
-// the retries that it finds. If an unsuitable dependency has no retry, the new task would be
-// skipped, and why explains the reason.
+// The "renewed" parameter maps tasks that the caller has already resubmitted to their replacements,
+// and Renew adds the retries that it finds. If such a dependency has no retry, the new task would
+// be skipped, and the "why" result explains the reason.
 func (c *Client) Renew(ctx context.Context, after []task.After, renewed map[task.ID]task.ID) (now []task.After, why string, err error) {
 	now = slices.Clone(after)
 	ids := make([]task.ID, len(now))
@@ -85,7 +87,8 @@ func mayMeet(t Task, ends task.Ending) bool {
 }
 
 // Retry returns the newest task that was submitted as a retry of the given task, or "" if there is
-// none. It searches the 5,000 tasks that follow the given task. It does not submit anything.
+// none. It searches the next 5,000 tasks submitted after the given task. Despite its name, Retry
+// does not submit anything.
 func (c *Client) Retry(ctx context.Context, of task.ID) (task.ID, error) {
 	first, ok := of.Seq()
 	if !ok {
@@ -126,7 +129,7 @@ func (c *Client) Retry(ctx context.Context, of task.ID) (task.ID, error) {
 type retryIndex map[task.ID]task.ID
 
 // annotate sets RetriedAs on each task. The tasks must be sorted newest first, and must be older
-// than the tasks of earlier calls.
+// than the tasks passed to earlier calls.
 func (r retryIndex) annotate(tasks []Task) []Task {
 	for i := range tasks {
 		t := &tasks[i]

@@ -63,7 +63,9 @@ func readCurrent(ctx context.Context, s *coordinator.Session, id task.ID, has as
 		return Current{}, err
 	}
 	cur.Number, *since = task.ParseAssignment(data).Attempt, stat.Ctime
-	if cur.Number == 0 { // a manual assignment has no number; the worker derives it the same way
+	// A manually created assignment has no attempt number. Derive the number in the same way as the
+	// worker does.
+	if cur.Number == 0 {
 		names, err := children(ctx, s, task.Path(id))
 		if err != nil {
 			return Current{}, err
@@ -181,7 +183,8 @@ func (h *Handle) currentOutput(ctx context.Context, number int, stream Stream, w
 	if err == nil && r.Attempts == number {
 		return h.Output(ctx, r, stream, w)
 	}
-	// The history keeps only the last attempt, and uncharged attempts are pruned.
+	// The attempt's record was deleted. The history keeps only the last attempt, and attempts that
+	// do not count as retries are pruned; see [task.Attempt.IsFree].
 	if err == nil && number > 0 && number < r.Attempts {
 		return fmt.Errorf("submit: %s: %w: attempt %d is no longer stored; the last attempt is %d", h.id, ErrNoAttempt, number, r.Attempts)
 	}
@@ -218,8 +221,8 @@ type Follower struct {
 	// Attempt, if set, is called for each attempt before its output is written.
 	Attempt func(number int, worker string)
 
-	// Unreachable, if set, is called once per attempt whose worker is unreachable. The output
-	// follows when the worker becomes reachable or the attempt ends.
+	// Unreachable, if set, is called once for each attempt whose worker is unreachable. The
+	// attempt's output is written later, when the worker becomes reachable or the attempt ends.
 	Unreachable func(worker string, err *UnreachableError)
 }
 
@@ -230,8 +233,9 @@ type followState struct {
 	unreachable    bool // Follower.Unreachable was called
 }
 
-// A streamOffset records how far a stream has been copied. gone counts the bytes before offset at
-// that the worker discarded before they could be read.
+// A streamOffset records how far a stream has been copied. The "at" field is the current offset.
+// The "gone" field counts the bytes before that offset that were skipped because the worker had
+// already discarded them.
 type streamOffset struct{ at, gone int64 }
 
 // Follow streams the output of each attempt while the task runs, and returns the result like
@@ -266,8 +270,9 @@ func (h *Handle) Follow(ctx context.Context, f Follower) (Result, error) {
 		h.outputFrom(ctx, r, Stderr, last.stderr, f.Stderr))
 }
 
-// streamAttempts copies the output of attempts as they run, and returns how far it got. When
-// polling is done, it finishes copying the current attempt, unless streaming is done too.
+// streamAttempts copies the output of attempts as they run, and returns how much it has copied.
+// When the polling context is done, it finishes copying the current attempt and returns. When the
+// streaming context is done too, it stops copying immediately.
 func (h *Handle) streamAttempts(polling, streaming context.Context, f Follower) followState {
 	var now followState
 	for pause := minFollowPoll; ctxtime.Sleep(polling, pause) == nil; pause = min(2*pause, maxFollowPoll) {
@@ -294,8 +299,8 @@ func (h *Handle) streamAttempts(polling, streaming context.Context, f Follower) 
 	return now
 }
 
-// endedAttempts returns the number of the last finished attempt of an unfinished task. It returns 0
-// if there is no such attempt or the task has finished.
+// endedAttempts returns the number of the task's last finished attempt. It returns 0 if no attempt
+// has finished, or if the task already has a final status.
 func (h *Handle) endedAttempts(ctx context.Context) int {
 	ended := 0
 	err := h.withSession(ctx, func(s *coordinator.Session) error {
@@ -309,8 +314,8 @@ func (h *Handle) endedAttempts(ctx context.Context) int {
 	return ended
 }
 
-// catchUp copies the output of attempts that ended between two polls, up to attempt upTo. It skips
-// attempts whose records were pruned, which happens to uncharged attempts.
+// catchUp copies the output of attempts that ended between two polls, up to attempt number upTo. It
+// skips attempts whose records were pruned; see [task.Attempt.IsFree].
 func (h *Handle) catchUp(ctx context.Context, now *followState, upTo int, f Follower) {
 	if now.attempt >= upTo {
 		return
@@ -374,12 +379,13 @@ func (h *Handle) streamAttempt(ctx context.Context, now *followState, f Follower
 				return
 			case !errors.Is(err, output.ErrNotKept) || last:
 				return
-			case refused.Add(1) == 2: // the attempt has not started; the next poll retries
+			case refused.Add(1) == 2: // neither stream exists, so the attempt has not started; the next poll retries
 				stop(err)
 				return
 			}
-			// The other stream may have been requested just after the attempt started, and may
-			// never end, so retry this stream here.
+			// Only this stream was missing, so the attempt may have started between the two
+			// requests. Retry here instead of in the next poll, because the other stream may never
+			// end.
 			_ = ctxtime.Sleep(other, pause)
 			refused.Add(-1)
 		}

@@ -98,8 +98,9 @@ func TestRunningQueriesWorker(t *testing.T) {
 	}
 }
 
-// Follow requests both streams just as the attempt starts, so one request is too early and gets a
-// 404. Both streams must still appear while the attempt runs, because it may never end.
+// Follow requests stdout and stderr just as the attempt starts, so one request is too early and
+// gets a 404. Follow must deliver both streams while the attempt runs, because the attempt may
+// never end.
 func TestFollowRetriesStreamRequestedTooEarly(t *testing.T) {
 	for _, early := range []submit.Stream{submit.Stdout, submit.Stderr} {
 		t.Run(string(early), func(t *testing.T) {

@@ -132,7 +132,7 @@ func readSchedules(ctx context.Context, s *coordinator.Session, names []string, 
 	}
 	tasks, err := readTasks(ctx, s, ids, assignments)
 	if err == nil {
-		err = readLast(ctx, s, tasks) // the last attempt determines the retry time
+		err = readLast(ctx, s, tasks) // a task's retry time is derived from its last attempt
 	}
 	if err != nil {
 		return nil, err
@@ -147,9 +147,10 @@ func readSchedules(ctx context.Context, s *coordinator.Session, names []string, 
 	return all, nil
 }
 
-// SetSchedule creates or updates a schedule by applying change, and returns the previous value.
-// exists is false if the schedule is new. SetSchedule retries until ctx is done, so change may be
-// called several times. It stops if change returns an error or produces an invalid schedule.
+// SetSchedule calls the "change" function on a schedule, stores the result, and returns the
+// previous value. If the schedule does not exist, SetSchedule creates it, and the function's
+// "exists" argument is false. SetSchedule retries until ctx is done, so the function may be called
+// several times. It stops if the function returns an error or produces an invalid schedule.
 //
 // The master applies the change within moments. The error wraps [ErrNotUnderstood] if the master
 // does not support schedules.
@@ -173,7 +174,9 @@ func (c *Client) SetSchedule(ctx context.Context, name string, change func(s *ta
 			if first {
 				before, exists, first = now, existing, false
 			}
-			if existing && now.Last.IsZero() { // run times count from Mtime by default, which this write would change
+			// If Last is zero, run times are computed from the znode's Mtime. This write changes
+			// Mtime, so save the old value in Last.
+			if existing && now.Last.IsZero() {
 				now.Last = stat.Mtime
 			}
 			if err := change(&now, existing); err != nil {
@@ -188,7 +191,8 @@ func (c *Client) SetSchedule(ctx context.Context, name string, change func(s *ta
 		if err == nil {
 			return before, exists, nil
 		}
-		again := errors.Is(err, errScheduleChanged) || errors.Is(err, coordinator.ErrUnknownOutcome) // the write is idempotent
+		// Retrying after an unknown outcome is safe, because the write is idempotent.
+		again := errors.Is(err, errScheduleChanged) || errors.Is(err, coordinator.ErrUnknownOutcome)
 		if !again || pause.Wait(ctx) != nil {
 			return before, exists, fmt.Errorf("submit: schedule %s: %w", name, err)
 		}
@@ -273,7 +277,7 @@ func (c *Client) RunSchedule(ctx context.Context, name string) (*Handle, error) 
 		return nil, &RunningError{name, s.Last.ID}
 	}
 	spec, err := task.ParseSpec(s.TaskOf(name))
-	// Parsing dropped the fields of unsupported capabilities.
+	// Reject a spec that needs unknown capabilities, because parsing dropped their fields.
 	if unknown := spec.Unknown(task.Words()); err == nil && len(unknown) > 0 {
 		err = errors.New(task.UnknownText("this mw", unknown))
 	}

@@ -28,8 +28,9 @@ func (c *Client) Submit(ctx context.Context, spec task.Spec) (*Handle, error) {
 	return c.submitInGeneration(ctx, spec, nil)
 }
 
-// submitInGeneration is like Submit for a task that refers to another task. If other is not nil and
-// /tasks has a different generation, it returns [ErrGone].
+// submitInGeneration is like [Client.Submit], for a task that refers to an existing task. The
+// "other" parameter, if not nil, is the generation of /tasks that holds the existing task. If
+// /tasks has been recreated since, the error is [ErrGone].
 func (c *Client) submitInGeneration(ctx context.Context, spec task.Spec, other *generation) (*Handle, error) {
 	batches, err := newBatches([]task.Spec{spec})
 	if err != nil {
@@ -60,7 +61,8 @@ func (c *Client) SubmitMany(ctx context.Context, specs []task.Spec) ([]*Handle, 
 	return c.submitMany(ctx, specs, nil)
 }
 
-// submitMany implements SubmitMany. other has the same meaning as in submitInGeneration.
+// submitMany implements [Client.SubmitMany]. The "other" parameter has the same meaning as in
+// submitInGeneration.
 func (c *Client) submitMany(ctx context.Context, specs []task.Spec, other *generation) ([]*Handle, error) {
 	batches, err := newBatches(specs)
 	if err != nil {
@@ -74,7 +76,7 @@ func (c *Client) submitMany(ctx context.Context, specs []task.Spec, other *gener
 	)
 	g.SetLimit(batchesInFlight)
 	for _, b := range batches {
-		if b.keyed { // concurrent keyed batches would invalidate each other
+		if b.keyed { // transactions with idempotency keys would invalidate each other if they ran concurrently
 			g.SetLimit(1)
 			break
 		}
@@ -84,7 +86,7 @@ func (c *Client) submitMany(ctx context.Context, specs []task.Spec, other *gener
 		at += len(b.ops)
 		g.Go(func() error {
 			if failed.Load() {
-				return nil // Wait returns the error of the failed batch
+				return nil // g.Wait returns the error of the failed batch
 			}
 			sub := &submission{c: c, b: b, requiredGen: other}
 			created, err := sub.retry(ctx, sub.try)
@@ -98,9 +100,9 @@ func (c *Client) submitMany(ctx context.Context, specs []task.Spec, other *gener
 	return handles, g.Wait()
 }
 
-// An UnknownError reports that a task may or may not have been created. Either ctx was done too
-// early, or the tasks that would reveal the outcome were deleted. It wraps
-// [coordinator.ErrUnknownOutcome].
+// An UnknownError reports that a task may or may not have been created. Either ctx was done before
+// the outcome was determined, or the tasks that would reveal the outcome were deleted. The error
+// wraps [coordinator.ErrUnknownOutcome].
 type UnknownError struct {
 	Key string
 	Err error
@@ -119,9 +121,9 @@ func (e *UnknownError) Resolve(ctx context.Context) ([]*Handle, error) {
 	return e.submission.retry(ctx, e.submission.findLost)
 }
 
-// Repeatable reports whether it is safe to submit the task again with the same Key, as long as
-// finished tasks are retained. It returns false if tasks were deleted before they could be read,
-// because the submitted task may have been among them.
+// Repeatable reports whether it is safe to submit the task again with the same Key. A repeated
+// submit is safe only while the queue retains finished tasks. Repeatable returns false if tasks
+// were deleted before they could be read, because the submitted task may have been among them.
 func (e *UnknownError) Repeatable() bool { return !errors.Is(e.Err, errDeleted) }
 
 func (e *UnknownError) Error() string { return "submit: " + e.Err.Error() }
@@ -132,17 +134,18 @@ type submission struct {
 	c *Client
 	b *batch
 
-	// lost is the snapshot of a create whose reply was lost. It is zero if no create is unresolved.
+	// The "lost" field is set if the reply to a create request was lost and the outcome is still
+	// unknown. It holds the snapshot on which that request was conditional.
 	lost snapshot
 
-	requiredGen *generation // the generation in which the tasks must be created; nil allows any
-	gen         generation  // the generation in which the tasks were created or found; zero if unknown
+	requiredGen *generation // the generation of /tasks in which the tasks must be created; nil allows any
+	gen         generation  // the generation of /tasks in which the tasks were created or found; zero if unknown
 
-	created time.Time // when the tasks were created; zero if they were found
+	created time.Time // when the tasks were created; zero if existing tasks were found instead
 }
 
-// retry calls try with a live session until it succeeds or fails permanently. It returns handles
-// for the tasks that try found or created.
+// retry calls the "try" function with a live session until the function succeeds or fails
+// permanently. It returns handles for the tasks that were found or created.
 func (sub *submission) retry(ctx context.Context, try func(context.Context, *coordinator.Session) ([]task.ID, error)) ([]*Handle, error) {
 	c, pause := sub.c, newBackoff()
 	conflict := coordinator.Backoff{First: 5 * time.Millisecond, Most: 100 * time.Millisecond}
@@ -192,14 +195,15 @@ func retryable(err error) bool {
 		errors.Is(err, coordinator.ErrUnknownOutcome) && !errors.Is(err, errDeleted)
 }
 
-// errStaleSnapshot reports that /tasks has changed since the snapshot on which a create was
-// conditional.
+// errStaleSnapshot reports that a create request was rejected because /tasks changed after the
+// client read its snapshot.
 var errStaleSnapshot = errors.New("submit: /tasks was changed concurrently")
 
 // errNumberTaken reports that a manually created znode occupies the next sequence number.
 var errNumberTaken = errors.New("submit: the next number is taken")
 
-// orUnknown wraps err in an UnknownError if a create is unresolved. Otherwise it returns err.
+// orUnknown wraps err in an [UnknownError] if the outcome of a create request is still unknown.
+// Otherwise it returns err.
 func (sub *submission) orUnknown(err error) error {
 	if !sub.lost.known {
 		return err
@@ -210,8 +214,9 @@ func (sub *submission) orUnknown(err error) error {
 	return &UnknownError{Key: sub.b.keys[0], Err: err, submission: sub}
 }
 
-// try makes one attempt to submit the batch. It resolves any lost create, looks up the caller's
-// keys, and creates the tasks if they do not exist.
+// try makes one attempt to submit the batch. If the reply to an earlier request was lost, it first
+// determines that request's outcome. It then looks up the caller's idempotency keys, and creates
+// the tasks if they do not exist.
 func (sub *submission) try(ctx context.Context, s *coordinator.Session) ([]task.ID, error) {
 	if sub.lost.known {
 		ids, err := sub.findLost(ctx, s)

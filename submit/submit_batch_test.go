@@ -80,8 +80,8 @@ func TestSequenceNumberOverflow(t *testing.T) {
 	}
 }
 
-// A snapshot derived from a Stat lacks the highest bit of the next sequence number. The first
-// created task supplies that bit.
+// A snapshot derived from a Stat lacks the highest bit of the next sequence number. The client
+// learns that bit from the number of the first task that it creates.
 func TestRecordCreatedUpdatesSnapshot(t *testing.T) {
 	for _, tt := range []struct {
 		name             string

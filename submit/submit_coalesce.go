@@ -23,7 +23,7 @@ type createResult struct {
 var errRetryAlone = errors.New("submit: the combined transaction was rejected")
 
 // transact sends the batch's transaction. It returns the snapshot that the transaction was
-// conditional on, which may be newer than at.
+// conditional on, which may be newer than the snapshot passed in.
 func (sub *submission) transact(ctx context.Context, s *coordinator.Session, at snapshot) (results []coordinator.OpResult, _ snapshot, err error) {
 	switch b := sub.b; {
 	case b.keyed:
@@ -36,18 +36,18 @@ func (sub *submission) transact(ctx context.Context, s *coordinator.Session, at 
 	return results, at, err
 }
 
-// A keyedWriter serializes a client's transactions that have idempotency keys. Each such transaction
-// increments the version of /tasks, so concurrent transactions would invalidate each other. Waiting
-// submits of one task each are coalesced into a single transaction.
+// A keyedWriter serializes a client's transactions that have idempotency keys. Each such
+// transaction increments the version of /tasks, so concurrent transactions would invalidate each
+// other. Single-task submits that are waiting for their turn are coalesced into one transaction.
 type keyedWriter struct {
 	index   *taskIndex
 	lock    chan struct{} // holds one element while a transaction is in flight
 	singles coalesce.Coalescer[*singleCreate, createResult]
 }
 
-// keyedGap is the minimum pause between two keyed transactions while several tasks are waiting. A
-// keyed transaction invalidates every in-flight create of an a6edfd5 client, and the pause lets such
-// a create succeed.
+// keyedGap is the minimum pause between two transactions with idempotency keys while several tasks
+// are waiting to be submitted. Each such transaction invalidates all in-flight create requests from
+// clients of release a6edfd5. The pause gives those clients time to succeed.
 const keyedGap = 10 * time.Millisecond
 
 func newKeyedWriter(index *taskIndex) *keyedWriter {
@@ -57,8 +57,8 @@ func newKeyedWriter(index *taskIndex) *keyedWriter {
 	return w
 }
 
-// create sends the transaction of a batch whose keys were unused at snapshot at. It returns the
-// snapshot that the transaction was conditional on.
+// create sends the transaction of a batch whose idempotency keys were unused at the given snapshot.
+// It returns the snapshot that the transaction was conditional on.
 func (w *keyedWriter) create(ctx context.Context, s *coordinator.Session, b *batch, at snapshot) ([]coordinator.OpResult, snapshot, error) {
 	// If none of the keys has a znode, a newer snapshot is safe to use: creating a key's znode
 	// fails if another submit has taken the key in the meantime.
@@ -92,9 +92,9 @@ func (w *keyedWriter) create(ctx context.Context, s *coordinator.Session, b *bat
 	return results, at, err
 }
 
-// selectSingles selects as many queued submits with distinct keys as fit into one transaction. It
-// stores the transaction's snapshot in each of them, because a submit that is cancelled in flight
-// needs that snapshot to resolve its outcome.
+// selectSingles selects the queued submits for the next transaction: as many as fit, all with
+// distinct keys. It stores the transaction's snapshot in each selected submit, because a submit
+// that is cancelled in flight needs that snapshot to determine its outcome.
 func (w *keyedWriter) selectSingles(queued []*singleCreate) (selected []int) {
 	keys, bytes, at := make(map[string]bool), 0, queued[0].at
 	for i, one := range queued {
@@ -141,7 +141,7 @@ func (w *keyedWriter) sendSingles(_ context.Context, s *coordinator.Session, gro
 	return answers
 }
 
-// A singleCreate is a request to create a batch of one task at a snapshot. Concurrent requests
+// A singleCreate is a request to create one task, conditional on a snapshot. Concurrent requests
 // share a transaction, which costs little more than a transaction for one task.
 type singleCreate struct {
 	b  *batch
@@ -163,7 +163,8 @@ func (c *Client) createSingle(ctx context.Context, s *coordinator.Session, one s
 	return a.results, a.err
 }
 
-// selectUnkeyed selects the leading requests that have the same fence and fit into one transaction.
+// selectUnkeyed selects requests from the front of the queue, as long as they check the same
+// [fence] and fit into one transaction.
 func selectUnkeyed(queued []singleCreate) (selected []int) {
 	bytes := 0
 	for i, one := range queued {
@@ -192,7 +193,8 @@ func sendUnkeyed(ctx context.Context, s *coordinator.Session, all []singleCreate
 	for i, end := range ends {
 		answers[i].err = err
 		if err == nil {
-			// The preceding result is a placeholder for the fence's result, which is never used.
+			// Callers expect the version check's result at index 0 but never read it, so the
+			// preceding result serves as a placeholder.
 			answers[i].results = results[at-1 : end]
 			at = end
 		}

@@ -11,8 +11,9 @@ import (
 	"github.com/mwqueue/mw/zkserver/zktest"
 )
 
-// submitConcurrently starts n submits while the first request is blocked, and then calls meanwhile.
-// It checks that each submit gets its own task, and returns the total number of tasks.
+// submitConcurrently starts n submits while the first request is blocked, and then calls the
+// "meanwhile" function. It checks that each submit gets its own task, and returns the total number
+// of tasks.
 func submitConcurrently(t *testing.T, q *manualQueue, n int, meanwhile func()) int {
 	t.Helper()
 	q.proxy.SetMode(zktest.Silence)
@@ -46,7 +47,7 @@ func TestConcurrentSubmitsShareTransaction(t *testing.T) {
 		name      string
 		meanwhile func(q *manualQueue)
 		tasks     int    // including the initial task
-		requests  string // empty skips the check
+		requests  string // expected request counts; if empty, they are not checked
 	}{
 		{"no failure", func(q *manualQueue) { q.proxy.SetMode(zktest.Pass) }, 21, "2 multi"},
 		{"one create is rejected", func(q *manualQueue) { // a manually created znode occupies its sequence number

@@ -18,7 +18,7 @@ import (
 // A Member is one task of an atomic group submit; see [Client.SubmitTogether].
 type Member struct {
 	Name string    // unique within the group; used to derive the idempotency key
-	Spec task.Spec // Spec.After may refer only to tasks that already exist
+	Spec task.Spec // Spec.After may refer only to existing tasks; use the After field below for other members
 
 	// After lists the member's dependencies on other members.
 	After []MemberAfter
@@ -37,8 +37,8 @@ const (
 	// groupStartTimeout is how long a partly submitted group is held before it expires.
 	groupStartTimeout = 24 * time.Hour
 
-	// rollbackTimeout is how long SubmitTogether may take after its context is done to resolve an
-	// unknown outcome or to roll back.
+	// rollbackTimeout is the extra time that SubmitTogether gets after its context is done. It uses
+	// that time to resolve an unknown outcome or to roll back.
 	rollbackTimeout = 5 * time.Second
 )
 
@@ -119,12 +119,13 @@ type groupSubmit struct {
 	c       *Client
 	key     string
 	members []Member
-	start   *Handle   // the held start request; nil for a single member without a key
+	start   *Handle   // the [task.ControlStart] request that holds the group; nil for a single member without a key
 	handles []*Handle // one per member; nil until the member's task exists
 }
 
-// rollBack cancels the group's start request after err, which discards all submitted members. A
-// group with a key is left in place, because a repeated call can complete it.
+// rollBack handles a failed submit by cancelling the group's start request, which discards all
+// submitted members. A group with an idempotency key is left in place, because a repeated call can
+// complete it.
 func (t *groupSubmit) rollBack(ctx context.Context, err error) error {
 	if ctx.Err() != nil {
 		err = fmt.Errorf("submit: %w", context.Cause(ctx))
@@ -238,12 +239,14 @@ func equalExceptDependencies(a, b task.Spec) bool {
 	return string(a.Encode()) == string(b.Encode())
 }
 
-// submit submits the members of one level. Their dependencies must already exist.
+// submit submits the members of one level from dependencyLevels. Their dependencies must already
+// exist.
 func (t *groupSubmit) submit(ctx context.Context, level []int) error {
 	var many []int
 	var specs []task.Spec
 	var g errgroup.Group
-	if g.SetLimit(batchesInFlight); t.key != "" { // concurrent keyed transactions would invalidate each other
+	// Transactions with idempotency keys would invalidate each other if they ran concurrently.
+	if g.SetLimit(batchesInFlight); t.key != "" {
 		g.SetLimit(1)
 	}
 	for _, i := range level {
@@ -260,7 +263,9 @@ func (t *groupSubmit) submit(ctx context.Context, level []int) error {
 				}
 				return err
 			})
-		case m.Spec.Key != "": // submitted separately, because this task may exist without the others
+		// A member with its own key is submitted separately, because it may exist while the other
+		// members do not.
+		case m.Spec.Key != "":
 			g.Go(func() (err error) {
 				t.handles[i], err = t.c.Submit(ctx, spec)
 				return err

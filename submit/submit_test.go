@@ -41,8 +41,8 @@ func TestSubmitGeneratesKey(t *testing.T) {
 	}
 }
 
-// The reply to a create is lost with the connection. The client must find the task instead of
-// creating a duplicate.
+// The connection breaks before the reply to a create request arrives. The client must find the task
+// instead of creating a duplicate.
 func TestLostReplyMakesOneTask(t *testing.T) {
 	addr := server(t)
 	s := connect(t, addr)
@@ -69,8 +69,8 @@ func TestLostReplyMakesOneTask(t *testing.T) {
 	}
 }
 
-// The request is lost with the connection. The client must detect that the task does not exist, and
-// create it.
+// The connection breaks before the create request reaches the server. The client must detect that
+// the task does not exist, and create it.
 func TestLostRequestMakesOneTask(t *testing.T) {
 	addr := server(t)
 	s := connect(t, addr)
@@ -88,8 +88,8 @@ func TestLostRequestMakesOneTask(t *testing.T) {
 	}
 }
 
-// A create is delayed in transit. It must not be applied after the client has given up on it and
-// created the task again.
+// A create request is delayed in transit. It must not be applied after the client has given up on
+// it and created the task again.
 func TestDelayedCreateIsRefused(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		server := zktest.NewServer(t, zktest.InMemory)
@@ -122,7 +122,7 @@ func TestDelayedCreateIsRefused(t *testing.T) {
 		if _, err := c.Submit(t.Context(), task.Spec{Shell: "second"}); err != nil {
 			t.Fatal(err)
 		}
-		slow.SetMode(zktest.Pass) // the delayed create arrives
+		slow.SetMode(zktest.Pass) // the delayed request arrives
 		if err := s.Sync(t.Context(), task.TasksPath); err != nil {
 			t.Fatal(err)
 		}
@@ -146,7 +146,9 @@ func TestFlakyNetworkCreatesNoDuplicates(t *testing.T) {
 	ctx, stop := context.WithCancel(t.Context())
 	var cutter sync.WaitGroup
 	cutter.Go(func() {
-		for i := range 40 { // bounded, because a slow machine may make no progress between two cuts
+		// Limit the number of cuts. On a slow machine, the client may make no progress while the
+		// connection keeps breaking.
+		for i := range 40 {
 			proxy.SetMode(zktest.Pass)
 			_ = ctxtime.Sleep(ctx, 40*time.Millisecond)
 			if i%2 == 0 {
@@ -264,8 +266,8 @@ func TestKeyWithDifferentSpecIsRejected(t *testing.T) {
 	}
 }
 
-// Manually created znodes occupy upcoming sequence numbers. A failed create does not advance the
-// counter, so the client has to skip these numbers.
+// Manually created znodes occupy upcoming sequence numbers. A failed create request does not
+// advance the sequence counter, so the client has to skip these numbers.
 func TestOccupiedSequenceNumbersAreSkipped(t *testing.T) {
 	addr := server(t)
 	s := connect(t, addr)
@@ -278,7 +280,7 @@ func TestOccupiedSequenceNumbersAreSkipped(t *testing.T) {
 			}
 		}
 	}
-	taken(3, 4, 5, 7, 108, 109, 150) // these 7 creates advance the counter to 7
+	taken(3, 4, 5, 7, 108, 109, 150) // creating these 7 znodes advances the sequence counter to 7
 	c := open(t, addr)
 	ctx, cancel := context.WithTimeout(t.Context(), 20*time.Second)
 	defer cancel()
@@ -377,7 +379,9 @@ func fillDisk(t *testing.T, c *submit.Client) int {
 	defer cancel()
 	large := task.Spec{Shell: "true", Name: strings.Repeat("x", 400<<10)}
 	for n := 0; ; n++ {
-		synctest.Wait() // lets the server fail to allocate the next log segment before the current one is full
+		// Wait for the server to try allocating its next log segment, so that the allocation fails
+		// before the current segment is full.
+		synctest.Wait()
 		_, err := c.Submit(ctx, large)
 		if errors.Is(err, coordinator.ErrTryLater) {
 			if _, err := c.Tasks(t.Context(), submit.Query{}); err != nil {

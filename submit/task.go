@@ -27,8 +27,8 @@ type Task struct {
 	Ended     time.Time    // when the final status was recorded; zero if the task is unfinished
 	Last      task.Attempt // the last finished attempt; zero when there is none
 
-	// Again is the earliest retry time of a task that is waiting after a failure, by the service's
-	// clock.
+	// Again is set if the task is waiting to be retried after a failure. It is the earliest time of
+	// the retry, by the service's clock.
 	Again time.Time
 
 	// SpecGone is true if the history did not keep the task's command. Spec then holds only the
@@ -149,7 +149,7 @@ func readTasks(ctx context.Context, s *coordinator.Session, ids []task.ID, assig
 	return readEach(ctx, s, tasks, assignments)
 }
 
-// readEach is like readTasks, but keeps entries that were already read from the history.
+// readEach is like readTasks, but does not reread the entries that came from the history.
 func readEach(ctx context.Context, s *coordinator.Session, tasks []Task, assignments map[task.ID]assignment) ([]Task, error) {
 	g, reading := errgroup.WithContext(ctx)
 	g.SetLimit(readsInFlight)
@@ -326,8 +326,8 @@ func (t *Task) readHook(ctx context.Context, s *coordinator.Session) error {
 	return nil
 }
 
-// findHook returns the hook task of the task with the given number. It searches by time, because a
-// hook is created in the same transaction as its parent's status.
+// findHook returns the hook task that was submitted when the given task finished. It searches by
+// submit time, because a hook is created in the same transaction as the finished task's status.
 func findHook(ctx context.Context, s *coordinator.Session, of task.Seq, ended time.Time) (task.ID, error) {
 	stat, _, err := s.Exists(ctx, task.TasksPath)
 	if err != nil {
@@ -354,9 +354,9 @@ func findHook(ctx context.Context, s *coordinator.Session, of task.Seq, ended ti
 	return "", nil
 }
 
-// firstSince binary-searches for the first task submitted at or after at. The result may be a few
-// numbers too low. The search relies on submit times increasing with task numbers, and treats
-// missing tasks as older.
+// firstSince binary-searches for the first task that was submitted at or after the given time. The
+// result may be a few numbers too low. The search relies on submit times increasing with task
+// numbers, and treats missing tasks as submitted earlier.
 func firstSince(ctx context.Context, s *coordinator.Session, from, to task.Seq, at time.Time) (task.Seq, error) {
 	at = at.Truncate(time.Millisecond)
 	for to-from > readsInFlight {

@@ -31,8 +31,8 @@ const (
 	maxProgressBytes = 64 << 20
 )
 
-// A progressCache fetches task progress from workers, and queries each worker at most once until it
-// is reset.
+// A progressCache fetches task progress from workers. It queries each worker at most once between
+// calls of its reset method.
 type progressCache struct {
 	c           *Client
 	queried     map[string]bool // worker instances that have been queried
@@ -40,8 +40,8 @@ type progressCache struct {
 	reports     map[progressKey]task.Progress
 }
 
-// A progressKey identifies a progress report. It includes the worker, because two workers may
-// report on the same task after one is declared dead.
+// A progressKey identifies a progress report. It includes the worker, because a worker that was
+// declared dead may still report on a task that has been reassigned.
 type progressKey struct {
 	instance string
 	task     task.ID

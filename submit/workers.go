@@ -29,8 +29,9 @@ type Worker struct {
 	Since    time.Time // registration time, by the service's clock
 	Assigned []task.ID
 
-	// Drained is true if an operator has stopped new assignments with [Client.Drain]. A drained
-	// worker keeps running, whereas a worker that registers as Draining is shutting down.
+	// Drained is true if an operator has stopped new assignments with [Client.Drain]. The worker
+	// process keeps running. In contrast, the registration's Draining field means that the worker
+	// is shutting down.
 	Drained bool
 }
 
@@ -87,7 +88,7 @@ func readWorker(ctx context.Context, s *coordinator.Session, instance string) (W
 	switch {
 	case err == nil:
 		w.Registration, w.Alive, w.Since = task.ParseRegistration(data), true, stat.Ctime
-		w.Direct = task.Direct{} // Direct contains a secret, and callers print Worker values
+		w.Direct = task.Direct{} // clear Direct, because it contains a secret and callers print Worker values
 	case !errors.Is(err, coordinator.ErrNoNode):
 		return w, err
 	}
@@ -139,7 +140,7 @@ func readAssignments(ctx context.Context, s *coordinator.Session) (map[task.ID]a
 	return groupByTask(units), err
 }
 
-// groupByTask merges the assignments of an array's units into one entry per array.
+// groupByTask merges the assignments of an array's element ranges into one entry per array.
 func groupByTask(units map[task.ID]assignment) map[task.ID]assignment {
 	assignments := make(map[task.ID]assignment, len(units))
 	for name, o := range units {
@@ -150,9 +151,11 @@ func groupByTask(units map[task.ID]assignment) map[task.ID]assignment {
 		}
 		has, known := assignments[u.Task.TaskID()]
 		if !known || o.instance < has.instance {
-			has.instance = o.instance // progressAt stays nil, because only elements report progress
+			// progressAt stays nil, because progress is reported per element and not for the whole
+			// array.
+			has.instance = o.instance
 		}
-		if o.running { // a unit runs one element at a time
+		if o.running { // a range runs one element at a time
 			has.running = true
 			has.elements++
 		}
@@ -193,9 +196,9 @@ func readRunning(ctx context.Context, s *coordinator.Session) (map[task.ID]assig
 	return groupByTask(units), err
 }
 
-// readRunningUnits is like readUnits, but also determines which units occupy a slot. A worker
-// starts its units in order and soon returns any surplus, so the oldest units, up to the number of
-// slots, count as running.
+// readRunningUnits is like readUnits, but also determines which units (tasks or ranges of array
+// elements) occupy a slot. A worker starts its units in order, and soon hands back any that it has
+// no slot for. A worker with n slots is therefore assumed to run its n oldest units.
 func readRunningUnits(ctx context.Context, s *coordinator.Session) (map[task.ID]assignment, error) {
 	assignments, err := readUnits(ctx, s)
 	if err != nil {
@@ -262,11 +265,11 @@ func (c *Client) Leads(ctx context.Context) (bool, error) {
 // ErrNoWorker reports that no registered worker has the given name.
 var ErrNoWorker = errors.New("submit: no such worker")
 
-// Drain stops or resumes new assignments to a worker, and returns the affected workers. name is an
-// instance, or a worker name that selects all its instances. Running tasks continue, at most until
-// d.HandBack has elapsed. The master applies the change within moments. The error wraps
-// [ErrNoWorker] if no worker matches, and [ErrNotUnderstood] if the master does not support
-// draining.
+// Drain stops or resumes new assignments to a worker, and returns the affected workers. The name is
+// either an instance name, or a worker name that selects all instances of that worker. Running
+// tasks continue, at most until d.HandBack has elapsed. The master applies the change within
+// moments. The error wraps [ErrNoWorker] if no worker matches, and [ErrNotUnderstood] if the master
+// does not support draining.
 func (c *Client) Drain(ctx context.Context, name string, d task.Drain) ([]Worker, error) {
 	var drained []Worker
 	err := c.withSession(ctx, func(s *coordinator.Session) error {
@@ -324,8 +327,8 @@ func writeDrain(ctx context.Context, s *coordinator.Session, instance string, d 
 type Answer struct {
 	machine.Report
 
-	// Err is the reason why there is no report, or nil. Older versions cause no error: an older
-	// worker reports only its time, and an older master reports nothing.
+	// Err is the reason why there is no report, or nil. Err is nil for older versions of mw,
+	// although an older worker reports only its time and an older master reports nothing.
 	Err error
 
 	// Asked is the local time halfway between request and response, and Took is the round-trip
@@ -343,8 +346,8 @@ const (
 	machineQueriesInFlight = 256
 )
 
-// ErrNotAsked reports that a worker was not queried in time, because too many other workers did not
-// respond.
+// ErrNotAsked reports that AskWorkers timed out before it could query a worker, because too many
+// other workers did not respond.
 var ErrNotAsked = errors.New("submit: timed out before the worker could be queried")
 
 // AskMaster fetches the machine report of the active or most recent master.

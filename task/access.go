@@ -55,8 +55,8 @@ type Access struct {
 	Delete Role // delete children
 }
 
-// Permits reports whether r may perform an operation whose minimum role is least, a field of
-// [Access].
+// Permits reports whether r may perform an operation that requires the given minimum role. The
+// argument is a field of [Access].
 func (r Role) Permits(least Role) bool {
 	return r == RoleServer || least != 0 && r >= least
 }
@@ -75,15 +75,16 @@ var accessTable = []struct {
 	{WorkersPath, Access{Read: RoleViewer, Create: RoleWorker, Delete: RoleWorker}},
 	{WorkerPath("*"), Access{Read: RoleViewer, Write: RoleWorker}},
 
-	// Clients write to /tasks to make the concurrent creates of other clients fail. They delete
-	// their own placeholder znodes after skipping a sequence number that a hand-made znode
-	// occupies.
+	// Clients write to /tasks to increment its version, which invalidates in-flight create
+	// requests. Clients also delete children: to skip a sequence number that a hand-made znode
+	// occupies, a client creates and deletes a placeholder znode.
 	{TasksPath, Access{Read: RoleViewer, Write: RoleClient, Create: RoleClient, Delete: RoleClient}},
-	{Path("*"), Access{Read: RoleViewer, Create: RoleWorker, Delete: RoleMaster}}, // [Spec.Access] has an exception
-	{Path("*") + "/*", Access{Read: RoleViewer, Write: RoleMaster}},               // attempts, status, hold flag and array progress
+	// [Spec.Access] makes an exception for job arrays.
+	{Path("*"), Access{Read: RoleViewer, Create: RoleWorker, Delete: RoleMaster}},
+	{Path("*") + "/*", Access{Read: RoleViewer, Write: RoleMaster}}, // attempts, status, hold flag and array progress
 
-	// Clients write to /keys to make the concurrent creates of other clients fail. They delete an
-	// idempotency key whose task is gone in order to reuse the key.
+	// Clients write to /keys to increment its version, which invalidates in-flight create requests.
+	// Clients also delete children, in order to reuse an idempotency key whose task is gone.
 	{KeysPath, Access{Read: RoleViewer, Write: RoleClient, Create: RoleClient, Delete: RoleClient}},
 	{KeysPath + "/*", Access{Read: RoleViewer, Write: RoleMaster}},
 
@@ -141,9 +142,9 @@ func lookupAccess(path string) (access Access, ok bool) {
 	return Access{}, false
 }
 
-// Access returns the permissions for the task's znode. They equal those from [AccessOf], except
-// that clients may create children of an array with values or chosen elements, in order to upload
-// them.
+// Access returns the permissions for the task's znode. They are the same as those from [AccessOf],
+// with one exception. If the task is an array with Values or Chosen set, clients may create child
+// znodes in order to upload the element data.
 func (s Spec) Access() Access {
 	access := AccessOf(PathPrefix)
 	if a := s.Array; a != nil && (len(a.Values) > 0 || a.Chosen) {
@@ -217,7 +218,7 @@ func (ids Identities) Check() error {
 			if scheme, name, ok := strings.Cut(id, ":"); !ok || scheme == "" || name == "" {
 				return fmt.Errorf("task: invalid identity %.80q for the %s role: want a scheme and an ID, such as x509:CN=mw-%[2]s", id, role)
 			}
-			size += 11 + len(id) // 4 bytes of permissions and two 4-byte lengths, minus the colon
+			size += 11 + len(id) // an ACL entry adds 4 bytes of permissions and two 4-byte lengths, and omits the colon in id
 		}
 	}
 	if size > maxACLBytes {
@@ -232,7 +233,7 @@ type Grant struct {
 	Scheme, ID string
 }
 
-// Grants returns the ACL that enforces access for these identities.
+// Grants returns the ACL that enforces the given [Access] for these identities.
 func (ids Identities) Grants(access Access) []Grant {
 	var grants []Grant
 	for _, role := range Roles() {
@@ -248,7 +249,7 @@ func (ids Identities) Grants(access Access) []Grant {
 	return grants
 }
 
-// permissions returns the [Grant].Perms bits that access gives to r.
+// permissions returns the [Grant].Perms bits that role r has under the given [Access].
 func (r Role) permissions(access Access) int32 {
 	if r == RoleServer {
 		return 1 | 2 | 4 | 8 | 16

@@ -70,7 +70,7 @@ func exportedNames(t *testing.T) []string {
 func TestAccessOf(t *testing.T) {
 	for path, want := range map[string]Access{
 		"/":                      {Read: RoleViewer, Create: RoleMaster, Delete: RoleMaster},
-		PathPrefix:               AccessOf("/tasks/task-0000000042"), // a sequential create
+		PathPrefix:               AccessOf("/tasks/task-0000000042"), // the path passed to a sequential create, which has no number
 		"/tasks/task-1/status":   {Read: RoleViewer, Write: RoleMaster},
 		"/assign/w/task-1":       {Read: RoleViewer, Write: RoleWorker},
 		"/assign/w/task-1/more":  defaultAccess,
@@ -83,7 +83,8 @@ func TestAccessOf(t *testing.T) {
 	}
 }
 
-// docs/reference/znodes.md must show accessTable, for operators who set ACLs by hand.
+// docs/reference/znodes.md must contain the entries of accessTable, for operators who set ACLs by
+// hand.
 func TestAccessTableIsDocumented(t *testing.T) {
 	page, err := os.ReadFile("../docs/reference/znodes.md")
 	if err != nil {

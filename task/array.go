@@ -30,13 +30,13 @@ type Array struct {
 	First int `json:"first,omitempty"` // number of the first element
 	Step  int `json:"step,omitempty"`  // difference between element numbers; 0 means 1
 
-	// Together limits how many elements run concurrently. After MaxFails elements have failed, the
-	// unfinished elements are cancelled. For both fields, 0 means no limit.
+	// Together limits how many elements run concurrently. MaxFails is the number of failed elements
+	// at which the unfinished elements are cancelled. For both fields, 0 means no limit.
 	Together int `json:"together,omitempty"`
 	MaxFails int `json:"max_fails,omitempty"`
 
-	// Values holds, for each znode that stores element values, the position of its first element.
-	// If Values is empty, an element's number serves as its value.
+	// Values indexes the znodes that store the elements' values: Values[k] is the position of the
+	// first element in znode k. If Values is empty, an element's number serves as its value.
 	Values []int `json:"values,omitempty"`
 
 	// Chosen is true if only a subset of the elements runs. The client marks the subset in the

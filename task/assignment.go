@@ -13,23 +13,23 @@ import (
 // # Worker loss
 //
 // Some tasks crash their workers, so the master counts the attempts that were lost with a worker
-// and gives up on a task after a few. Whether an attempt counts depends only on this record. The
-// master, and a worker that survives the death of its supervisor process, therefore reach the same
-// decision:
+// and gives up on a task after a few. If only the worker's supervisor process dies, the worker
+// decides whether the attempt counts. Master and worker apply the same rule, which depends only on
+// this record:
 //
 //	Lost  worker writes Started  the attempt counts as lost
 //	0     no                     always
 //	1     before starting        if it was started
 //	2…    before starting        if it was started on an otherwise idle worker
 //
-// A healthy task thus needs no write when it starts, and a task is never given up because of
-// another task on the same worker.
+// A healthy task thus needs no write when it starts, and a task is never abandoned because another
+// task crashed their shared worker.
 type Assignment struct {
 	Attempt int   `json:"attempt,omitempty"` // starts at 1; 0 means the next unused number
 	Term    int32 `json:"term,omitempty"`    // term of the master that made the assignment
 
 	Lost    int   `json:"lost,omitempty"`    // number of earlier attempts that were lost
-	Started int64 `json:"started,omitempty"` // Unix time in ms; 0 if not started or if Lost is 0
+	Started int64 `json:"started,omitempty"` // start time in Unix ms; 0 if not started, or if the Lost field is 0
 	Alone   bool  `json:"alone,omitempty"`   // started while the worker ran no other command
 
 	// Waited is the time in seconds between the task becoming ready and its assignment. It is only
@@ -48,7 +48,7 @@ const SuspectLost = 2
 // Suspect reports whether the task must run in isolation, on an otherwise idle worker.
 func (a Assignment) Suspect() bool { return a.Lost >= SuspectLost }
 
-// Marked reports whether the worker must write Started before it starts the command.
+// Marked reports whether the worker must write the Started field before it starts the command.
 func (a Assignment) Marked() bool { return a.Lost > 0 }
 
 // Charged reports whether this attempt would count as lost if its worker or the worker's supervisor
@@ -110,8 +110,8 @@ func (a Assignment) Encode() []byte {
 	return o.end()
 }
 
-// maxInline is the size of the largest spec that is copied into an assignment. For larger specs,
-// the copy costs more than the read that it saves.
+// maxInline is the size of the largest spec that is copied into an assignment. For a larger spec,
+// the copy would cost more than letting the worker read the task's znode.
 const maxInline = 2 << 10
 
 // An Inline is an encoded spec embedded in another record; [ParseSpec] decodes it. It is a string

@@ -35,9 +35,9 @@ type Attempt struct {
 	// SkippedFor is the dependency that caused this task to be skipped.
 	SkippedFor ID `json:"skipped_for,omitempty"`
 
-	// Again is the retry delay, measured from the creation of this znode on the ZooKeeper server's
-	// clock. Charged is the number of attempts, including this one, that count against
-	// [Spec].Retries.
+	// Again is the delay before the retry. It is measured from the creation of this attempt's
+	// znode, on the ZooKeeper server's clock. Charged is the number of attempts so far, including
+	// this one, that count against [Spec].Retries.
 	Again   Duration `json:"again,omitzero"`
 	Charged int      `json:"charged,omitempty"`
 
@@ -223,14 +223,14 @@ const MaxProgressText = 200
 type Progress struct {
 	Task    ID        `json:"task"` // for an array element, includes its position: "task-0000000042.7"
 	Attempt int       `json:"attempt"`
-	Started time.Time `json:"started,omitzero"` // this and At are on the worker's clock
+	Started time.Time `json:"started,omitzero"` // Started and At are on the worker's clock
 	Part    float64   `json:"part"`             // fraction completed, from 0 to 1
 	Text    string    `json:"text,omitempty"`   // one-line status message
 	At      time.Time `json:"at,omitzero"`      // time of the report; zero if there has been none
 }
 
-// NewProgress returns a progress report. It clamps part to the range from 0 to 1, treats NaN as 0,
-// and reduces text to one printable line.
+// NewProgress returns a progress report. It clamps the completed fraction (part) to the range from
+// 0 to 1, treats NaN as 0, and reduces the text to one printable line.
 func NewProgress(part float64, text string) Progress {
 	if !(part > 0) {
 		part = 0

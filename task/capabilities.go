@@ -6,9 +6,9 @@ import (
 	"strings"
 )
 
-// Words returns the capabilities of this version of mw, which are the values that it supports in
-// [Spec.Requires]. Workers and masters publish the list in their [Registration] and [Term]. Every
-// new spec field that older versions must not ignore needs a new capability.
+// Words returns the capabilities of this version of mw: the values that it supports in
+// [Spec.Requires]. Workers publish the list in their [Registration], and masters in their [Term].
+// If a new spec field must not be ignored by older versions, it needs a new capability.
 func Words() []string {
 	return []string{"requires", wordStdin, wordQueue, wordAfter, wordRetry, wordOnce, wordExpire, wordHeld, wordNeeds, wordAt, wordHooks, wordHeldWith, WordDrain, WordSchedule, WordArray}
 }
@@ -38,8 +38,9 @@ const (
 	WordSchedule = "schedule"
 )
 
-// WithRequires returns the spec with Requires extended by the capabilities that its other fields
-// need. This stops an older version from running the task while ignoring those fields.
+// WithRequires returns a copy of the spec whose Requires field includes every capability that the
+// spec's other fields need. This stops an older version from running the task while ignoring those
+// fields.
 func (s Spec) WithRequires() Spec {
 	for _, field := range []struct {
 		word string
@@ -65,9 +66,9 @@ func (s Spec) WithRequires() Spec {
 	return s
 }
 
-// Understands returns the capabilities that a task may require and still be assigned to this
-// worker. An a6edfd5 worker publishes none, but can run tasks whose required capabilities concern
-// only the master: queues, resources, holds and start times.
+// Understands returns the worker's effective capabilities. A task can be assigned to the worker
+// only if it requires no others. A worker of release a6edfd5 publishes no capabilities, but is
+// credited with those that concern only the master: queues, resources, holds and start times.
 func (r Registration) Understands() []string {
 	if len(r.Knows) == 0 {
 		return []string{wordQueue, wordNeeds, wordHeld, wordHeldWith, wordAt}
@@ -75,8 +76,8 @@ func (r Registration) Understands() []string {
 	return r.Knows
 }
 
-// Unknown returns the capabilities that the task requires and that are missing from knows. If there
-// are any, the task must not be submitted, assigned or run.
+// Unknown returns the capabilities that the task requires and that are missing from the given list.
+// If there are any, the task must not be submitted, assigned or run.
 func (s Spec) Unknown(knows []string) []string {
 	var unknown []string
 	for _, word := range s.Requires {
@@ -87,8 +88,8 @@ func (s Spec) Unknown(knows []string) []string {
 	return unknown
 }
 
-// UnknownText formats the result of [Spec.Unknown] as an error message. The argument who names the
-// process that lacks the capabilities.
+// UnknownText formats the result of [Spec.Unknown] as an error message. The first argument names
+// the process that lacks the capabilities.
 func UnknownText(who string, words []string) string {
 	quoted := make([]string, len(words))
 	for i, word := range words {
@@ -99,8 +100,8 @@ func UnknownText(who string, words []string) string {
 }
 
 const (
-	maxRequires     = 32 // capabilities per spec
-	maxRequiresWord = 64 // bytes per capability name
+	maxRequires     = 32 // maximum capabilities per spec
+	maxRequiresWord = 64 // maximum bytes per capability name
 )
 
 func (s Spec) validateRequires() error {

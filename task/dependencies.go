@@ -76,9 +76,10 @@ func (s Spec) validateAfter() error {
 // ControlStart is the control request that starts a group of tasks atomically, when the group is
 // too large for one transaction.
 //
-// The client submits the request with Held set, submits the tasks with [Spec].HeldWith naming the
-// request, and then releases the request. The request finishes as done, and the tasks can start. If
-// the request is cancelled or expires, all the tasks end as [StatusSkipped].
+// The client submits the request with [Spec].Held set, and then submits the tasks with
+// [Spec].HeldWith set to the request's ID. Finally, it releases the request. The request then ends
+// as [StatusDone], and the tasks can start. If the request is cancelled or expires, all the tasks
+// end as [StatusSkipped].
 const ControlStart = "start"
 
 func (s Spec) validateHeldWith() error {
@@ -88,7 +89,8 @@ func (s Spec) validateHeldWith() error {
 	return nil
 }
 
-// Before returns all of the task's dependencies: the entries of After, plus HeldWith if it is set.
+// Before returns all of the task's dependencies: the entries of s.After, plus s.HeldWith if it is
+// set.
 func (s Spec) Before() []After {
 	if s.HeldWith == "" {
 		return s.After

@@ -20,7 +20,7 @@ func TestEveryFieldIsDocumented(t *testing.T) {
 		title, text, _ := strings.Cut(section, "\n")
 		sections[title] = text
 	}
-	for title, record := range map[string]any{ // the text after a comma only makes the map keys unique
+	for title, record := range map[string]any{ // each key is a section title; any text after a comma only makes the key unique
 		"Spec": Spec{}, "Attempt": Attempt{}, "Assignment": Assignment{}, "Registration": Registration{}, "Term": Term{},
 		"Queues": Queue{}, "Schedules": Schedule{}, "Limits": Limit{}, "Limits, in their root": Started{}, "Limits, each start": Start{}, "Drain": Drain{}, "Idempotency keys": Key{}, "Idempotency keys, in /tasks": Keyed{}, "History": Finished{}, "History, in its root": HistoryTotal{},
 	} {

@@ -24,7 +24,7 @@ type Finished struct {
 	SpecBytes int `json:"spec_bytes,omitempty"`
 
 	Status    Status    `json:"status"`
-	Submitted time.Time `json:"submitted,omitzero"` // this and Ended are on the ZooKeeper server's clock
+	Submitted time.Time `json:"submitted,omitzero"` // Submitted and Ended are on the ZooKeeper server's clock
 	Ended     time.Time `json:"ended,omitzero"`
 	Zxid      int64     `json:"zxid,omitempty"`     // zxid that finished the task; 0 if written by an older master
 	Attempts  int       `json:"attempts,omitempty"` // number of the last attempt; 0 if the task never ran
@@ -65,8 +65,8 @@ func (f Finished) Short() Finished {
 // dropResult discards the result and records its size in ResultBytes.
 func (a *Attempt) dropResult() { a.Result, a.ResultBytes = nil, max(a.ResultBytes, len(a.Result)) }
 
-// Known returns the task's spec as stored in the history. whole is true if the spec was not
-// shortened, so that the task can be resubmitted.
+// Known returns the task's spec as stored in the history. The second result is true if the spec was
+// not shortened, so that the task can be resubmitted.
 func (f Finished) Known() (spec Spec, whole bool) {
 	if !strings.HasPrefix(string(f.Spec), "{") || json.Unmarshal([]byte(f.Spec), &spec) != nil {
 		spec = Spec{Shell: string(f.Spec)}
@@ -74,8 +74,8 @@ func (f Finished) Known() (spec Spec, whole bool) {
 	return spec, f.SpecBytes == 0
 }
 
-// shortenSpec reduces a spec that exceeds limit bytes, or is not valid UTF-8, to the fields that
-// listings need.
+// shortenSpec reduces the spec to the fields that listings need, if the spec is larger than the
+// limit in bytes or is not valid UTF-8.
 func (f *Finished) shortenSpec(limit int) {
 	data := []byte(f.Spec)
 	if len(data) <= limit && utf8.Valid(data) {
@@ -95,7 +95,7 @@ func (f *Finished) shortenSpec(limit int) {
 // toMillis truncates t to the precision of ZooKeeper's timestamps, to save space.
 func toMillis(t time.Time) time.Time { return t.UTC().Truncate(time.Millisecond) }
 
-// lastBytes returns up to limit bytes from the end of t, without splitting a UTF-8 character.
+// lastBytes returns the end of t, at most limit bytes long, without splitting a UTF-8 character.
 func lastBytes(t Tail, limit int) Tail {
 	if len(t) <= limit {
 		return t
@@ -109,7 +109,8 @@ func lastBytes(t Tail, limit int) Tail {
 	return t
 }
 
-// firstBytes returns up to limit bytes from the start of text, without splitting a UTF-8 character.
+// firstBytes returns the start of text, at most limit bytes long, without splitting a UTF-8
+// character.
 func firstBytes(text string, limit int) string {
 	if len(text) <= limit {
 		return text
@@ -127,8 +128,9 @@ const (
 	// maxHistoryData limits the compressed size of a history znode. ZooKeeper's own limit is 1 MB.
 	maxHistoryData = 448 << 10
 
-	// maxHistoryText limits the decompressed size of a history znode. Most blocks are far smaller,
-	// but a control character takes six bytes in JSON and compresses to almost nothing.
+	// maxHistoryText limits the decompressed size of a history znode. Most blocks are far smaller.
+	// The limit is needed for text full of control characters, which take six bytes each in JSON
+	// but compress to almost nothing.
 	maxHistoryText = 4 << 20
 )
 
@@ -213,7 +215,8 @@ func (h *History) Having(text string) []Finished {
 	var all []Finished
 	encoded := bytes.Trim(encodeJSON(text), `"`)
 	for i, line := range h.lines {
-		// A line with escapes may spell the text differently.
+		// Do not skip a line that contains JSON escapes, because it may encode the same text
+		// differently.
 		if !bytes.Contains(line, encoded) && !bytes.Contains(line, []byte(`\u`)) && !bytes.Contains(line, []byte(`\/`)) {
 			continue
 		}

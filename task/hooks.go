@@ -8,9 +8,9 @@ import (
 	"strconv"
 )
 
-// MaxHook is the maximum encoded size of [Spec].OnSuccess or OnFailure, in bytes. It is small
-// because a hook is created in the transaction that finishes its task, which may also finish many
-// other tasks.
+// MaxHook is the maximum encoded size of [Spec].OnSuccess or OnFailure, in bytes. The limit is
+// small because a hook is created in the transaction that finishes its task, and one transaction
+// may finish many tasks.
 const MaxHook = 4 << 10
 
 // hookFor returns the hook to run for a final state, or nil. Hooks do not run for cancelled or

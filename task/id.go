@@ -88,7 +88,8 @@ func (n Seq) Name(prefix string) string {
 // TaskID returns the ID of the task with number n.
 func (n Seq) TaskID() ID { return ID(n.Name(IDPrefix)) }
 
-// Near returns n, or n with its highest bit flipped, whichever is closer to near.
+// Near corrects the highest bit of n. It returns either n or n with that bit flipped, whichever is
+// closer to the argument.
 func (n Seq) Near(near Seq) Seq {
 	if other := n ^ 1<<31; distance(other, near) < distance(n, near) {
 		return other
@@ -102,8 +103,8 @@ func distance(a, b Seq) uint32 { return min(uint32(a-b), uint32(b-a)) }
 func ParseSeq(name string) (Seq, bool) { return ParseSequential(IDPrefix, name) }
 
 // ParseSequential returns the number in the name of a sequential znode: with the prefix "task-", it
-// returns 42 for "task-0000000042". ok is false unless the number has exactly ZooKeeper's format,
-// because any other name must be hand-made.
+// returns 42 for "task-0000000042". ok is true only if the number has exactly ZooKeeper's format. A
+// name in any other format belongs to a hand-made znode.
 func ParseSequential(prefix, name string) (n Seq, ok bool) {
 	digits, ok := strings.CutPrefix(name, prefix)
 	if !ok || len(digits) < seqDigits {
@@ -134,21 +135,22 @@ func parseDigits(digits string) (Seq, bool) {
 }
 
 // NextSeq returns the sequence number that ZooKeeper will give the next child of a znode, based on
-// the Cversion and NumChildren in the znode's Stat. near must be a recently issued number.
+// the Cversion and NumChildren in the znode's Stat. The "near" parameter must be a recently issued
+// sequence number.
 //
 // The next number equals the count of children ever created. Cversion is creations plus deletions,
 // and NumChildren is creations minus deletions, so their sum is twice that count. The 32-bit sum
-// yields only the low 31 bits of the count; near determines the highest bit.
+// yields only the low 31 bits of the count; the "near" parameter determines the highest bit.
 func NextSeq(cversion int32, children int, near Seq) Seq {
 	return nextLow(cversion, children).Near(near)
 }
 
 // NextSeqAmong is like [NextSeq], but infers the highest bit from the names of the children that
 // have the prefix. Numbers issued by ZooKeeper are slightly below the next number. Hand-made names
-// can have any number, so the majority decides.
+// can have any number, so NextSeqAmong picks the bit that fits the majority of the names.
 func NextSeqAmong(cversion int32, children int, prefix string, names []string) Seq {
 	next := nextLow(cversion, children)
-	balance := 0 // names within 2³¹ below next, minus all other names
+	balance := 0 // +1 for each number that is at most 2³¹ below the next number, -1 for any other
 	for _, name := range names {
 		seq, ok := ParseSequential(prefix, name)
 		switch {

@@ -128,7 +128,7 @@ func TestNextSeq(t *testing.T) {
 	}
 }
 
-// The highest bit follows the majority of the names, even if some are hand-made.
+// The highest bit is inferred from the majority of the names, even if some names are hand-made.
 func TestNextSeqAmongNames(t *testing.T) {
 	for _, creations := range []Seq{0, 5, 4000, 1 << 30, 1<<31 - 1, 1 << 31, 1<<31 + 5, 1<<31 + 4000, 3 << 30, 1<<32 - 1} {
 		for _, hand := range []Seq{0, 1000, 5000, 1 << 30, 2_000_000_000, 1<<31 + 7, 3 << 30, 1<<32 - 7} {

@@ -15,8 +15,8 @@ type Key struct {
 	Key  string `json:"key,omitempty"`  // the key itself, for display; omitted if long
 	Spec string `json:"spec,omitempty"` // digest of the task's spec; see [DigestSpec]
 
-	// From is a lower bound on the task's number. Until a master fills in Task, clients search
-	// upward from From for the task that has the same czxid as the key's znode.
+	// From is a lower bound on the task's number. Until a master fills in the Task field, clients
+	// search upward from this number for the task that has the same czxid as the key's znode.
 	From Seq `json:"from,omitempty"`
 	Task ID  `json:"task,omitempty"`
 
@@ -44,7 +44,8 @@ func ParseKey(data []byte) Key { return unmarshal[Key](data) }
 func (k Key) Encode() []byte { return encodeJSON(k) }
 
 // MakeKey generates an idempotency key for a task that was submitted without one. The key is a
-// version 8 UUID, which distinguishes it from the version 4 UUIDs that a6edfd5 clients generate.
+// version 8 UUID, which distinguishes it from the version 4 UUIDs that clients of release a6edfd5
+// generate.
 func MakeKey() string {
 	id := uuid.New()
 	id[6] = id[6]&0x0f | 8<<4
@@ -52,12 +53,12 @@ func MakeKey() string {
 }
 
 // HasKeyNode reports whether an idempotency key gets a znode under /keys. Keys from [MakeKey] do
-// not. Note that a6edfd5 clients never create these znodes.
+// not. Clients of release a6edfd5 never create these znodes, whatever the key.
 func HasKeyNode(key string) bool { return key != "" && uuidVersion(key) != 8 }
 
-// IsPlainUUID reports whether key is a version 4 UUID, the form that a6edfd5 clients generate for
-// tasks without a key. Masters do not add such keys to /keys. A client that finds no znode for such
-// a key must therefore scan all tasks.
+// IsPlainUUID reports whether key is a version 4 UUID. Clients of release a6edfd5 generate such
+// keys for tasks that have none. Masters do not add such keys to /keys. A client that finds no
+// znode for such a key must therefore scan all tasks.
 func IsPlainUUID(key string) bool { return uuidVersion(key) == 4 }
 
 // uuidVersion returns the version of a UUID in canonical lower-case form, or 0 for any other
@@ -89,12 +90,12 @@ func digest(data []byte) string {
 // avoid scanning all tasks. It is the data of /tasks.
 //
 // Every client that submits a task with a caller-supplied key increments the data version of
-// /tasks. An a6edfd5 client does so too, but it creates no key znode and writes the data back
-// unchanged. Version then falls behind the znode's data version, which marks the index as
-// incomplete.
+// /tasks. A client of release a6edfd5 does so too, but it creates no key znode and writes this
+// record back unchanged. The Version field then falls behind the znode's data version, which marks
+// the index as incomplete.
 type Keyed struct {
-	// Version is the data version of /tasks when this record was written. While the two are equal,
-	// every key has a znode.
+	// Version is the data version that /tasks had just after this record was written. As long as
+	// /tasks still has that version, every key has a znode.
 	Version int32 `json:"keyed_version,omitempty"`
 
 	// Below is a task number. The keys of all earlier tasks have znodes, even if Version is out of

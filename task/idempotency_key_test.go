@@ -8,7 +8,7 @@ import (
 )
 
 func TestKindsOfKeys(t *testing.T) {
-	const v4 = "2b2b8f0e-6a34-4c3f-9d1e-5f6a7b8c9d0e" // the form that a6edfd5 clients generate
+	const v4 = "2b2b8f0e-6a34-4c3f-9d1e-5f6a7b8c9d0e" // the form that clients of release a6edfd5 generate
 	tests := []struct {
 		key         string
 		node, plain bool

@@ -41,8 +41,9 @@ func encodeJSON(v any) []byte {
 	return bytes.TrimRight(buf.Bytes(), "\n")
 }
 
-// updateJSON merges the record v into the JSON object old. It first deletes the fields listed in
-// names, so that v's omitted zero fields are cleared. All other fields of old are preserved.
+// updateJSON merges the record v into an existing JSON object, and returns the result. It first
+// deletes the named fields from the object, so that the zero fields that v omits are cleared. The
+// object's other fields are preserved.
 func updateJSON(old []byte, v any, names ...string) []byte {
 	fields := make(map[string]json.RawMessage)
 	if isJSONObject(old) {

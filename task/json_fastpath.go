@@ -17,8 +17,8 @@ const maxNesting = 20
 // nesting, or if visit returns false. The caller must then fall back to encoding/json, so the
 // result is the same either way.
 //
-// Most records qualify, and decode ten times faster than with encoding/json. Together with
-// objectWriter, the scanner saves up to a quarter of a no-op task's CPU time: 25 µs of 90 µs.
+// Most records can use the fast path, which is ten times faster than encoding/json. Together with
+// objectWriter, it saves up to a quarter of a no-op task's CPU time: 25 µs of 90 µs.
 func scanFields(data []byte, visit func(name, value []byte) bool) bool {
 	s := scanner{rest: data}
 	return s.object(0, visit) && len(s.rest) == 0
@@ -145,7 +145,8 @@ func (s *scanner) digits() bool {
 	return n > 0
 }
 
-// scanString stores value in *to if it is a valid UTF-8 JSON string, and reports whether it is.
+// scanString reports whether value is a JSON string of valid UTF-8. If so, it stores the string in
+// *to.
 func scanString[T ~string](value []byte, to *T) bool {
 	if value[0] != '"' || !utf8.Valid(value) {
 		return false
@@ -154,7 +155,8 @@ func scanString[T ~string](value []byte, to *T) bool {
 	return true
 }
 
-// scanNumber stores value in *to, and reports whether it is an integer that fits into T.
+// scanNumber reports whether value is an integer that fits into T. If so, it stores the integer in
+// *to.
 func scanNumber[T int | int32 | int64](value []byte, to *T) bool {
 	n, err := strconv.ParseInt(string(value), 10, 64)
 	*to = T(n)

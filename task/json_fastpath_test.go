@@ -10,8 +10,8 @@ import (
 	"github.com/google/go-cmp/cmp"
 )
 
-// checkSameAsJSON reports whether scanFields accepts data. If so, it fails the test unless
-// encoding/json decodes the same record.
+// checkSameAsJSON reports whether scanFields accepts the data. If so, it also checks that
+// scanFields and encoding/json decode the same record.
 func checkSameAsJSON[T any](t *testing.T, data []byte, scan func(*T) func(name, value []byte) bool) (scanned bool) {
 	t.Helper()
 	var got, want T

@@ -14,8 +14,9 @@ import (
 // Limit is a cluster-wide concurrency limit or rate limit on a named resource. It is the data of
 // the znode at [LimitPath]. The zero Limit blocks every task that needs the resource.
 type Limit struct {
-	Most   int64    `json:"most,omitempty"`   // concurrency limit, across all workers
-	Starts int64    `json:"starts,omitempty"` // rate limit: starts per sliding window of Per; overrides Most
+	Most int64 `json:"most,omitempty"` // concurrency limit, across all workers
+	// Rate limit: maximum starts in a sliding window of length Per; overrides the Most field.
+	Starts int64    `json:"starts,omitempty"`
 	Per    Duration `json:"per,omitempty"`
 }
 
@@ -126,16 +127,16 @@ func (l Limit) Rate() string {
 type LimitState struct {
 	Name string `json:"name"`
 	Limit
-	Used    int64     `json:"used"`           // quantity in use, or starts within the last Per
+	Used    int64     `json:"used"`           // for a concurrency limit, the quantity in use; for a rate limit, the starts in the current window
 	By      []ID      `json:"by,omitempty"`   // up to 100 tasks that hold the resource, oldest first
-	Next    time.Time `json:"next,omitzero"`  // when the oldest start leaves the window
-	Kept    int64     `json:"kept,omitempty"` // quantity reserved for KeptFor, so that smaller tasks cannot starve it
+	Next    time.Time `json:"next,omitzero"`  // for a rate limit, when the oldest start leaves the window
+	Kept    int64     `json:"kept,omitempty"` // quantity reserved for the task KeptFor, so that smaller tasks cannot starve that task
 	KeptFor ID        `json:"kept_for,omitzero"`
 }
 
-// Part splits d into the requirements for the worker (own) and the quantities drawn from
-// cluster-wide limits (taken). limited reports whether a resource has such a limit. A limit
-// overrides any worker's offer of the same resource.
+// Part splits d into the requirements that a worker must meet (own) and the quantities drawn from
+// cluster-wide limits (taken). The "limited" function reports whether a resource has such a limit.
+// A limit overrides any worker's offer of the same resource.
 func (d Demand) Part(limited func(name string) bool) (own Demand, taken Amounts) {
 	own = d
 	for _, name := range slices.Sorted(maps.Keys(d.Needs)) {
@@ -149,7 +150,7 @@ func (d Demand) Part(limited func(name string) bool) (own Demand, taken Amounts)
 		delete(own.Needs, name)
 	}
 	if taken != nil && own.Needs[CPUs] == 0 {
-		own.Needs[CPUs] = 1 // require a free slot, so that the task does not hold the limit while it waits on a worker
+		own.Needs[CPUs] = 1 // Require a free slot. Otherwise the task could hold the limit while it is queued on a busy worker.
 	}
 	return own, taken
 }
@@ -159,16 +160,16 @@ func (d Demand) Part(limited func(name string) bool) (own Demand, taken Amounts)
 // then.
 func (r Registration) HonoursLimits() bool { return r.Cancels }
 
-// Started records the recent starts under each rate limit, so that the limits survive a master
-// failover. It is the data of /limits. The master writes it in the same transaction as the
-// assignments.
+// Started records the recent task starts under each rate limit, so that a new master can enforce
+// the limits after a failover. It is the data of /limits. The master writes it in the same
+// transaction as the assignments.
 type Started struct {
 	Recent map[string][]Start `json:"recent,omitempty"` // keyed by limit name
 }
 
 // Start records that N tasks started at the same time.
 type Start struct {
-	Ago Duration `json:"ago"` // relative to when the record was written
+	Ago Duration `json:"ago"` // how long before the record was written the tasks started
 	N   int64    `json:"n"`
 }
 

@@ -21,7 +21,8 @@ const (
 
 	AccessPath = "/access" // maps roles to identities; see [Identities]
 
-	// Parents for the locks and groups of clients, which may not create top-level znodes.
+	// Parent znodes for the locks and groups that clients create. They are needed because clients
+	// may not create top-level znodes.
 	LocksPath  = "/locks"
 	GroupsPath = "/groups"
 )

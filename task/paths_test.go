@@ -16,7 +16,7 @@ func TestPaths(t *testing.T) {
 		AssignmentsPath("w1"):        "/assign/w1",
 		KeyPath("nightly"):           "/keys/2a3b62b53ddb9f167b63d22202a36081",
 		PathPrefix + "0000000042":    "/tasks/task-0000000042",
-		Path("../../etc"):            "/tasks/../../etc", // not cleaned, so that the client's path validation rejects it
+		Path("../../etc"):            "/tasks/../../etc", // the path is not cleaned, so that the client's path validation rejects it
 		AssignmentPath("w", "a/../"): "/assign/w/a/../",
 	} {
 		if got != want {

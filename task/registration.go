@@ -22,30 +22,32 @@ type Registration struct {
 	Host    string            `json:"host,omitempty"`    // the machine's host name
 	PID     int               `json:"pid,omitempty"`     // the worker's process ID
 	Version string            `json:"version,omitempty"` // the worker's mw version
-	Role    string            `json:"role,omitempty"`    // role in the worker's access file; empty without one
+	Role    string            `json:"role,omitempty"`    // role in the worker's access file; empty if there is no access file
 
-	// Knows lists the worker's capabilities; see [Words]. It is empty for a6edfd5 workers.
+	// Knows lists the worker's capabilities; see [Words]. It is empty for workers of release
+	// a6edfd5.
 	Knows []string `json:"knows,omitempty"`
 
-	// Offers lists the worker's resources, except [CPUs], which Slots describes.
+	// Offers lists the worker's resources. It omits [CPUs], whose quantity is in the Slots field.
 	Offers Amounts `json:"offers,omitempty"`
 
 	// Enforces lists the resources for which the worker stops a command from using more than it
 	// requested. Only [Memory] can be enforced; other resources are merely counted.
 	Enforces []string `json:"enforces,omitempty"`
 
-	// Handlers lists the worker's handlers, and Commands is whether it runs commands. A nil field
-	// means unspecified, as with a6edfd5 workers, and places no restriction on assignments.
+	// Handlers lists the worker's handlers, and Commands reports whether the worker runs commands.
+	// If either field is nil, it does not restrict which tasks are assigned. Workers of release
+	// a6edfd5 leave both fields nil.
 	Handlers []string `json:"handlers,omitzero"`
 	Commands *bool    `json:"commands,omitempty"`
 
-	// Marks is true if the worker writes Started into the assignments that require it; see
-	// [Assignment].
+	// Marks is true if the worker writes [Assignment].Started when an assignment requires it; see
+	// [Assignment.Marked].
 	Marks bool `json:"marks,omitempty"`
 
-	// Cancels is true if the worker stops a task whose assignment is moved to [CancelPath]. For
-	// other workers, the master deletes the assignment and gets no confirmation that the command
-	// has exited.
+	// Cancels is true if the worker stops a task whose assignment is moved to [CancelPath]. If
+	// Cancels is false, the master deletes the assignment instead, and gets no confirmation that
+	// the command has exited.
 	Cancels bool `json:"cancels,omitempty"`
 
 	// Stopping is the number of commands that are still running although their assignments were
@@ -56,8 +58,8 @@ type Registration struct {
 	// finish.
 	Draining bool `json:"draining,omitempty"`
 
-	// Reports is true once an attempt on this worker has reported [Progress]. Clients do not query
-	// other workers for progress.
+	// Reports is true once an attempt on this worker has reported [Progress]. Clients query a
+	// worker for progress only if this field is true.
 	Reports bool `json:"reports,omitempty"`
 
 	// Store is the ID of the directory in which the worker stores outputs. Shared is true if
@@ -116,8 +118,8 @@ type Drain struct {
 	Draining bool `json:"draining,omitempty"` // the worker finishes its tasks and receives no new ones
 
 	// HandBack is the drain deadline, measured from when the record was written. At the deadline,
-	// the worker stops its remaining tasks so that they run elsewhere, without using up a retry.
-	// Zero means no deadline.
+	// the worker stops its remaining tasks so that they run elsewhere. The stopped attempts do not
+	// count as retries. Zero means no deadline.
 	HandBack Duration `json:"hand_back,omitzero"`
 }
 
@@ -127,18 +129,19 @@ func ParseDrain(data []byte) Drain { return unmarshal[Drain](data) }
 // Update encodes d for [ParseDrain], preserving any unknown fields of the old data.
 func (d Drain) Update(old []byte) []byte { return updateJSON(old, d, "draining", "hand_back") }
 
-// Term describes the master that started the current term. It is the data of /assign, and is
+// Term is the record that a master writes when it is elected. It is the data of /assign, and is
 // written in the transaction that creates /master. It therefore describes the active master if and
 // only if the mzxid of /assign equals the czxid of /master.
 type Term struct {
 	Master  string   `json:"master,omitempty"`  // "host:port", as in /master
 	Session string   `json:"session,omitempty"` // the master's session ID, for display
 	Version string   `json:"version,omitempty"` // the master's mw version
-	Role    string   `json:"role,omitempty"`    // role in the master's access file; empty without one
-	Knows   []string `json:"knows,omitempty"`   // capabilities (see [Words]); empty for an a6edfd5 master
+	Role    string   `json:"role,omitempty"`    // role in the master's access file; empty if there is no access file
+	Knows   []string `json:"knows,omitempty"`   // capabilities (see [Words]); empty for a master of release a6edfd5
 
-	// Knew is the union of the capabilities of all masters that have led this queue. A task that
-	// requires one of them waits for such a master to return, instead of being rejected.
+	// Knew is the union of the capabilities of all masters that have led this queue. If a task
+	// requires one of them and the active master lacks it, the task is not rejected. It waits until
+	// a master with that capability is active again.
 	Knew []string `json:"knew,omitempty"`
 
 	// Direct lets standbys detect the master's death before its session expires.
@@ -163,9 +166,9 @@ func sanitizeWords(list []string) []string {
 // Encode is the inverse of [ParseTerm].
 func (t Term) Encode() []byte { return encodeJSON(t) }
 
-// Direct holds what an mw process needs to open a direct connection to a worker or master; see
-// package github.com/mwqueue/mw/direct. It is part of [Registration] and [Term]. Read access to
-// those znodes is meant to grant permission to connect, so a Direct must not be displayed or
+// Direct holds the address and credentials for a direct connection to a worker or master; see
+// package github.com/mwqueue/mw/direct. It is part of [Registration] and [Term]. Only processes
+// that can read those znodes should be able to connect, so a Direct must not be displayed or
 // logged.
 type Direct struct {
 	Addr   string `json:"addr,omitempty"`   // "host:port"

@@ -17,7 +17,8 @@ func TestInstanceName(t *testing.T) {
 	}
 }
 
-// Capabilities that concern only the master must not prevent an a6edfd5 worker from running a task.
+// Capabilities that concern only the master must not prevent a worker of release a6edfd5 from
+// running a task.
 func TestWorkerWithoutCapabilitiesRunsMasterOnlyFeatures(t *testing.T) {
 	tests := []struct {
 		name string

@@ -20,7 +20,7 @@ const (
 	GPUs   = "gpus" // the worker assigns specific devices by index
 )
 
-const maxNeeds = 32 // per task; applies to resources and to labels separately
+const maxNeeds = 32 // maximum number of resources per task, and also of labels per task
 
 // MaxAmount is the maximum quantity of one resource.
 const MaxAmount = 1 << 50
@@ -40,7 +40,8 @@ func CheckAmount(name string, n int64) error {
 	return nil
 }
 
-// Covers reports whether a has at least the needed quantity of every resource, ignoring [CPUs].
+// Covers reports whether the receiver has at least the needed quantity of every resource, ignoring
+// [CPUs].
 func (a Amounts) Covers(needs Amounts) bool {
 	for name, n := range needs {
 		if name != CPUs && n > a[name] {
@@ -50,7 +51,8 @@ func (a Amounts) Covers(needs Amounts) bool {
 	return true
 }
 
-// Less returns a minus needs. It does not modify a, but returns a itself if needs is empty.
+// Less subtracts the given quantities from the receiver and returns the result. It does not modify
+// the receiver. If there is nothing to subtract, it returns the receiver instead of a copy.
 func (a Amounts) Less(needs Amounts) Amounts {
 	if len(needs) == 0 {
 		return a

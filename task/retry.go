@@ -18,23 +18,23 @@ const (
 	// [Spec].Retries. It is EX_TEMPFAIL from sysexits.h.
 	ExitAgain = 75
 
-	// exitTimedOut represents a timeout in [ExitCodes]. mw submit exits with the same code after a
-	// timeout.
+	// exitTimedOut represents a timeout in [ExitCodes]. "mw submit" exits with the same code after
+	// a timeout.
 	exitTimedOut = 124
 )
 
-// Backoff configures exponential backoff between retries. The delay starts at First and doubles
-// after each attempt, up to Most. Random jitter shortens each delay by up to 25%, so that tasks
-// that failed together do not retry together.
+// Backoff configures exponential backoff between retries. First is the initial delay, which doubles
+// after each attempt, and Most is the maximum delay. Random jitter shortens each delay by up to
+// 25%, so that tasks that failed together do not retry together.
 //
-// First defaults to 1 s. Most defaults to 10 minutes or First, whichever is longer.
+// The default for First is 1 s. The default for Most is 10 minutes or First, whichever is longer.
 type Backoff struct {
 	First Duration `json:"first,omitzero"`
 	Most  Duration `json:"most,omitzero"`
 }
 
-// delay returns the time to wait after the attempt with the given number. random, between 0 and 1,
-// provides the jitter.
+// delay returns the time to wait after the attempt with the given number. The "random" parameter,
+// between 0 and 1, provides the jitter.
 func (b Backoff) delay(number int, random float64) Duration {
 	first := b.First
 	if first == 0 {
@@ -107,15 +107,15 @@ func (s Spec) validateRetries() error {
 	return errors.Join(s.Backoff.validate(), s.RetryOn.validate(), s.FailOn.validate())
 }
 
-// Conclude decides whether a task is finished or retried after attempt a. It returns the attempt
-// with its Charged and Again fields updated, and the task's final state. The state is "" if the
-// task runs again; the caller then records the attempt without a status.
+// Conclude decides whether a task finishes or is retried after the given attempt. It returns the
+// attempt with its Charged and Again fields updated, and the task's final state. The state is "" if
+// the task runs again; the caller then records the attempt without a status.
 //
-// If a handler has set a.Again, that delay overrides the spec's Backoff. Together with [ExitAgain],
-// it also reruns a task that has no Retries.
+// If a handler has set a.Again, that delay overrides the spec's Backoff. If the exit code is also
+// [ExitAgain], the task runs again even if the spec has no Retries.
 //
-// number is the attempt's number, charged is the previous attempt's Charged field, and random is a
-// value between 0 and 1 that provides jitter.
+// The number parameter is the attempt's number, and the "charged" parameter is the previous
+// attempt's Charged field. The "random" parameter, between 0 and 1, provides jitter.
 //
 // Workers call Conclude for every attempt that they record. Masters finish tasks for other reasons:
 // cancellation, rejection, or too many worker crashes.

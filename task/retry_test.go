@@ -18,9 +18,9 @@ func TestConclude(t *testing.T) {
 		name    string
 		spec    task.Spec
 		attempt task.Attempt
-		charged int         // Charged before the attempt
+		charged int         // the Charged count before the attempt
 		want    task.Status // "" if the task runs again
-		after   int         // Charged after the attempt
+		after   int         // the Charged count after the attempt
 	}{
 		{name: "done", attempt: outcome(task.OutcomeDone), want: task.StatusDone},
 		{name: "failed", attempt: exit(1), want: task.StatusFailed},

@@ -25,13 +25,14 @@ type Schedule struct {
 
 	Paused bool `json:"paused,omitempty"`
 
-	// The master maintains the remaining fields. Last is the latest due time that it has processed.
-	// If Last is zero, the schedule starts from the znode's modification time. A client that
-	// changes Cron or Zone, or resumes the schedule, clears Last so that no run counts as missed.
+	// The master maintains the remaining fields. Last is the latest due time that the master has
+	// processed. If Last is zero, the schedule starts from the znode's modification time. When a
+	// client changes Cron or Zone, or resumes the schedule, it clears Last so that no run counts as
+	// missed.
 	Last    time.Time `json:"last,omitzero"`
-	Task    ID        `json:"task,omitempty"`   // the most recent task; briefly empty after each submit
-	Skipped time.Time `json:"skipped,omitzero"` // the latest due time that was skipped because of Overlap or Missed
-	Error   string    `json:"error,omitempty"`  // why no task could be submitted at Last
+	Task    ID        `json:"task,omitempty"`   // the most recently submitted task; briefly empty after each submit
+	Skipped time.Time `json:"skipped,omitzero"` // the latest due time that was skipped because of the Overlap or Missed policy
+	Error   string    `json:"error,omitempty"`  // why no task could be submitted for the due time in the Last field
 }
 
 // The values of [Schedule].Overlap. By default, the tasks run concurrently.
@@ -99,8 +100,8 @@ func (s Schedule) Update(old []byte) []byte {
 	return updateJSON(old, s, "cron", "zone", "spec", "overlap", "missed", "paused", "last", "task", "skipped", "error")
 }
 
-// TaskOf returns the encoded spec for one run of the schedule, whose name is given. A task without
-// a name of its own takes the schedule's name.
+// TaskOf returns the encoded spec for one run of the schedule. The argument is the schedule's name,
+// which also becomes the task's name if the spec has none.
 func (s Schedule) TaskOf(name string) []byte {
 	spec, _ := ParseSpec([]byte(s.Spec)) // Validate has checked the spec
 	made := struct {

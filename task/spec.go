@@ -19,9 +19,9 @@ type Spec struct {
 	// caller does not set it, the client generates a new key for each submit.
 	Key string `json:"key,omitempty"`
 
-	// Unique releases the idempotency key for reuse as soon as the task finishes. KeyFor releases
-	// it that long after the task finishes. By default, the key stays in use until the task leaves
-	// the history.
+	// If Unique is set, the idempotency key can be reused as soon as the task finishes. If KeyFor
+	// is set, the key can be reused that long after the task finishes. By default, the key stays in
+	// use until the task leaves the history.
 	Unique bool     `json:"unique,omitempty"`
 	KeyFor Duration `json:"key_for,omitzero"`
 
@@ -45,8 +45,9 @@ type Spec struct {
 	// share, and runs only on workers that serve the queue. Default: [DefaultQueue].
 	Queue string `json:"queue,omitempty"`
 
-	// On lists the labels and values that a worker must have to run the task. Besides its
-	// configured labels, every worker has "arch" and "os", with Go's GOARCH and GOOS values.
+	// On lists the labels and values that a worker must have to run the task. In addition to its
+	// configured labels, every worker has the labels "arch" and "os", with Go's GOARCH and GOOS
+	// values.
 	On map[string]string `json:"on,omitempty"`
 
 	// Needs lists the resources that the task holds while it runs, such as [Memory] or a license.
@@ -66,7 +67,7 @@ type Spec struct {
 	HeldWith ID `json:"held_with,omitempty"`
 
 	Control string `json:"control,omitempty"` // a control request for the master, such as [ControlCancel]
-	Task    ID     `json:"task,omitempty"`    // the target of Control
+	Task    ID     `json:"task,omitempty"`    // the task that the control request applies to
 
 	// Retries is the number of additional attempts after a failure or timeout; the default is 0.
 	// Backoff sets the delay before each retry. If RetryOn is set, only its exit codes are retried.
@@ -77,14 +78,15 @@ type Spec struct {
 	RetryOn ExitCodes `json:"retry_on,omitempty"`
 	FailOn  ExitCodes `json:"fail_on,omitempty"`
 
-	// At is the task's earliest start time. Delay sets that time relative to the task's creation
-	// instead. Both use the ZooKeeper server's clock. By default, the task can start immediately.
+	// At is the task's earliest start time. Alternatively, Delay gives that time relative to the
+	// task's creation. Both use the ZooKeeper server's clock. By default, the task can start
+	// immediately.
 	At    time.Time `json:"at,omitzero"`
 	Delay Duration  `json:"delay,omitzero"`
 
-	// Expire sets a deadline, measured on the ZooKeeper server's clock from the task's creation, or
-	// from At or Delay. At the deadline, a waiting or running task ends as [StatusExpired].
-	// Default: no deadline.
+	// Expire sets a deadline on the ZooKeeper server's clock. It is measured from the task's
+	// creation or, if At or Delay is set, from the task's earliest start time. At the deadline, a
+	// waiting or running task ends as [StatusExpired]. Default: no deadline.
 	Expire Duration `json:"expire,omitzero"`
 
 	// AtMostOnce prevents the task from running again once its command may have started. If the
@@ -258,8 +260,8 @@ func (s Spec) Validate() error {
 	return s.validateText()
 }
 
-// Again returns a spec that resubmits task id to run immediately. It clears the idempotency key,
-// which belongs to the original task.
+// Again returns a spec that resubmits the task with the given ID, to run immediately. It clears the
+// idempotency key, which belongs to the original task.
 func (s Spec) Again(id ID) Spec {
 	s.Key, s.Unique, s.KeyFor, s.RetryOf = "", false, 0, id
 	s.Held, s.HeldWith, s.At, s.Delay = false, "", time.Time{}, 0 // a resubmitted task starts without waiting

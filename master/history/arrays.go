@@ -10,23 +10,24 @@ import (
 	"golang.org/x/sync/errgroup"
 )
 
-// maxArrayBytes limits the total size of the finished arrays that keep their znodes; the newest
-// array is always kept. Each znode counts as its data plus znodeBytes of server overhead, because
-// there may be very many small arrays.
+// maxArrayBytes limits the total size of the finished job arrays that stay in /tasks. The newest
+// array stays even if it exceeds the limit. Each znode's size is counted as its data plus
+// znodeBytes of server overhead, because there may be very many small arrays.
 const (
 	maxArrayBytes = 64 << 20
 	znodeBytes    = 512
 )
 
-// A keptArray is a finished array that keeps its znodes for the history's lifetime, so that users
-// can inspect and retry its elements.
+// A keptArray is a finished job array that stays in /tasks instead of moving to the history, so
+// that users can inspect and retry its elements. It stays at most until the history's age limit.
 type keptArray struct {
 	move  board.Move
 	ended time.Time
 	bytes int
 }
 
-// keepArrays filters out the arrays that keep their znodes, and returns a Kept outcome for each.
+// keepArrays selects the job arrays that stay in /tasks, and adds them to h.arrays. It returns the
+// remaining tasks, and a [board.Kept] outcome for each selected array.
 func (h *History) keepArrays(ctx context.Context, tasks []finished) (others []finished, out []board.Outcome) {
 	for _, t := range tasks {
 		if !t.isArray || h.limits.Age == 0 || t.record.Ended.Before(h.oldest()) {
@@ -61,12 +62,15 @@ func (h *History) sizeOf(ctx context.Context, t finished) (bytes int) {
 	return bytes
 }
 
-// trimArrays moves the oldest kept arrays to the history, while they exceed the age or size limit.
+// trimArrays moves kept arrays from /tasks to the history, oldest first, until the remaining arrays
+// are within the age and size limits.
 func (h *History) trimArrays(ctx context.Context) error {
 	for range surplus(h.arrays, h.oldest()) {
 		oldest := h.arrays[0]
 		h.arrays = h.arrays[1:]
-		tasks, _ := h.readFinished(ctx, []board.Move{oldest.move}) // the board sees the deletion in the next listing of /tasks
+		// The outcomes are not needed: the scheduler detects the deletion in its next listing of
+		// /tasks.
+		tasks, _ := h.readFinished(ctx, []board.Move{oldest.move})
 		if len(tasks) == 0 {
 			continue
 		}
@@ -77,8 +81,9 @@ func (h *History) trimArrays(ctx context.Context) error {
 	return nil
 }
 
-// surplus returns how many of the first arrays must go: those that ended before oldest, and those
-// that exceed maxArrayBytes together with the newer arrays.
+// surplus returns how many arrays must be removed from the front of the list. An array is removed
+// if it ended before the cutoff time (oldest), or if it and all newer arrays together exceed
+// maxArrayBytes.
 func surplus(arrays []keptArray, oldest time.Time) int {
 	bytes := 0
 	for i, a := range slices.Backward(arrays) {

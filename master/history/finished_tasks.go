@@ -14,7 +14,7 @@ import (
 	"github.com/mwqueue/mw/task"
 )
 
-// finished is a task that is being moved to the history.
+// finished holds the data of a task that is being moved to the history.
 type finished struct {
 	move     board.Move
 	record   task.Finished
@@ -23,7 +23,7 @@ type finished struct {
 	isArray  bool
 }
 
-// errNoTask means that the task is already deleted, or that the move refers to no task.
+// errNoTask means that the task is already deleted, or that the [board.Move] refers to no task.
 var errNoTask = errors.New("history: no such task")
 
 const (
@@ -34,8 +34,8 @@ const (
 	readBatch = 32
 )
 
-// readFinished reads the tasks of the moves, and sorts them by number. It returns an outcome for
-// each task that cannot be read.
+// readFinished reads the task that each [board.Move] refers to, and returns the tasks sorted by
+// number. It returns an outcome for each task that cannot be read.
 func (h *History) readFinished(ctx context.Context, moves []board.Move) (tasks []finished, out []board.Outcome) {
 	tasks = make([]finished, len(moves))
 	errs := make([]error, len(moves))
@@ -92,7 +92,7 @@ func (h *History) readTask(ctx context.Context, m board.Move, spec, attempt coor
 	}
 	f := finished{move: m, record: task.Finished{
 		ID: id, Spec: task.Inline(data), Status: m.Status, Submitted: stat.Ctime, Ended: m.Ended,
-		Zxid: stat.Pzxid, // the status is the last child that is created
+		Zxid: stat.Pzxid, // the zxid of the status, which is the last child to be created
 	}}
 	if m.Status == "" {
 		status, ended, err := h.get(ctx, task.StatusPath(id))
@@ -129,8 +129,9 @@ func (h *History) readTask(ctx context.Context, m board.Move, spec, attempt coor
 	return f, nil
 }
 
-// keyOps returns the operations on each task's idempotency key. Call it just before the multi,
-// because another task may take over a finished task's key at any time.
+// keyOps returns the operations that update or delete each task's idempotency key. Call it just
+// before the transaction is sent, because another task may take over a finished task's key at any
+// time.
 func (h *History) keyOps(ctx context.Context, tasks []finished) ([][]coordinator.Op, error) {
 	ops := make([][]coordinator.Op, len(tasks))
 	g, ctx := errgroup.WithContext(ctx)
@@ -151,14 +152,14 @@ func (h *History) keyOps(ctx context.Context, tasks []finished) ([][]coordinator
 	return ops, g.Wait()
 }
 
-// get reads a znode. If the ACL forbids that, it returns only the znode's metadata.
+// get reads a znode. If the ACL denies read access, get returns only the znode's metadata.
 func (h *History) get(ctx context.Context, path string) ([]byte, coordinator.Stat, error) {
 	data, stat, err := h.s.Get(ctx, path)
 	return h.orExists(ctx, path, coordinator.Got{Bytes: data, Stat: stat, Err: err})
 }
 
-// orExists returns the result of a read. If the ACL forbade the read, it returns only the znode's
-// metadata.
+// orExists unpacks the result of a read. If the ACL denied the read, it falls back to an Exists
+// call and returns only the znode's metadata.
 func (h *History) orExists(ctx context.Context, path string, got coordinator.Got) ([]byte, coordinator.Stat, error) {
 	if !errors.Is(got.Err, coordinator.ErrNoAuth) {
 		return got.Bytes, got.Stat, got.Err

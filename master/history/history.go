@@ -5,8 +5,8 @@
 //	h := history.New(session, term, log, history.Limits{Age: 30 * 24 * time.Hour, Tasks: 100_000, Bytes: 64 << 20})
 //	outcomes, err := h.CarryOut(ctx, moves) // of the kinds Retire and TrimHistory
 //
-// One multi writes a block and deletes the znodes of its new tasks. Even if the master dies, every
-// task is in exactly one of the two places.
+// A single transaction adds tasks to a block and deletes their znodes from /tasks. Even if the
+// master dies, every task is therefore either in /tasks or in the history, never in both.
 package history
 
 import (
@@ -21,17 +21,17 @@ import (
 	"github.com/rs/zerolog"
 )
 
-// A History manages /history during one term. It is not safe for concurrent use. All of its state
-// can be rebuilt from ZooKeeper.
+// A History manages /history during one master's term. It is not safe for concurrent use. All of
+// its state can be rebuilt from ZooKeeper.
 type History struct {
 	s      *coordinator.Session
 	term   *coordinator.Term
 	log    zerolog.Logger
 	limits Limits
 
-	began, service time.Time // the same instant on the local clock and on ZooKeeper's clock
+	began, service time.Time // the term's start time on the local clock (began) and on ZooKeeper's clock (service)
 
-	loaded bool // exists, total and blocks have been loaded
+	loaded bool // the exists, total and blocks fields are valid
 	exists bool // /history exists
 	total  task.HistoryTotal
 	blocks []task.Seq // block numbers in ascending order
@@ -52,15 +52,17 @@ func New(s *coordinator.Session, term *coordinator.Term, log zerolog.Logger, kee
 }
 
 const (
-	// retireOps is the maximum number of task operations in one multi.
+	// retireOps is the maximum number of operations on tasks and their keys in one transaction.
 	retireOps = coordinator.MaxMultiOps - 20
 
-	// maxConflicts is how often a block write is retried after a concurrent change.
+	// maxConflicts is the maximum number of times that a block write is retried after a concurrent
+	// change.
 	maxConflicts = 5
 )
 
-// CarryOut executes Retire and TrimHistory moves, and blocks until they are done. After an error,
-// the caller must end the term, because the outcome of a write may be unknown.
+// CarryOut executes the scheduler's [board.Retire] and [board.TrimHistory] moves, and blocks until
+// they are done. After an error, the caller must end the master's term, because the outcome of a
+// write may be unknown.
 func (h *History) CarryOut(ctx context.Context, moves []board.Move) (out []board.Outcome, err error) {
 	err = h.load(ctx)
 	if errors.Is(err, coordinator.ErrNoAuth) {
@@ -104,16 +106,16 @@ func (h *History) disable(why error) {
 	h.loaded, h.blocks, h.limits.Age = true, nil, 0
 }
 
-// endsTerm reports whether err means that the term has ended or that a write has an unknown
-// outcome.
+// endsTerm reports whether err means that the master's term has ended or that a write has an
+// unknown outcome.
 func endsTerm(err error) bool {
 	return errors.Is(err, coordinator.ErrTermEnded) || errors.Is(err, coordinator.ErrUnknownOutcome)
 }
 
 func blockOf(t finished) task.Seq { return task.HistoryOf(t.move.Unit.Task) }
 
-// batchSize returns how many of the first tasks belong to one block and fit into one multi. It is
-// at least 1.
+// batchSize returns how many tasks from the front of the list belong to the same history block and
+// fit into one transaction. The result is at least 1.
 func batchSize(tasks []finished) int {
 	ops := 0
 	for i, t := range tasks {
@@ -196,7 +198,8 @@ func movesOf(tasks []finished) (moves []board.Move) {
 	return moves
 }
 
-// A batch holds the operations of one multi, and the index of the task that each belongs to.
+// A batch holds the operations of one transaction. For each operation, it records the index of the
+// task that the operation belongs to.
 type batch struct {
 	ops []coordinator.Op
 	of  []int
@@ -211,8 +214,8 @@ func (b *batch) add(of int, ops ...coordinator.Op) {
 	}
 }
 
-// retireBatch returns the operations that move tasks into block n, and the history's resulting
-// total.
+// retireBatch returns the operations that move tasks into block n, and the history's task and byte
+// counts after the move.
 func (h *History) retireBatch(ctx context.Context, n task.Seq, tasks []finished) (*batch, task.HistoryTotal, error) {
 	b, total := &batch{}, h.total
 	keyOps, err := h.keyOps(ctx, tasks)
@@ -252,7 +255,7 @@ func (h *History) retireBatch(ctx context.Context, n task.Seq, tasks []finished)
 	return b, total, nil
 }
 
-// totalOp returns the operation that writes the history's total.
+// totalOp returns the operation that writes the history's task and byte counts to /history.
 func (h *History) totalOp(total task.HistoryTotal) coordinator.Op {
 	if !h.exists {
 		return coordinator.CreateOp(task.HistoryPath, total.Encode(), coordinator.Persistent)
@@ -262,8 +265,9 @@ func (h *History) totalOp(total task.HistoryTotal) coordinator.Op {
 
 func deleteOp(path string) coordinator.Op { return coordinator.DeleteOp(path, coordinator.AnyVersion) }
 
-// deleteSurplus deletes children of a task until the rest fits into one multi. It keeps the last
-// attempt and the status, because a task without a status would run again.
+// deleteSurplus deletes a task's child znodes until the remaining children can be deleted in one
+// transaction. It keeps the last attempt and the status, because a task without a status would run
+// again.
 func (h *History) deleteSurplus(ctx context.Context, t *finished) error {
 	last := task.AttemptName(t.record.Attempts)
 	for len(t.children) >= retireOps {
@@ -277,7 +281,7 @@ func (h *History) deleteSurplus(ctx context.Context, t *finished) error {
 		})
 		err := h.term.Write(ctx, ops...)
 		if _, refused := errors.AsType[*coordinator.MultiError](err); refused {
-			return nil // the final multi is rejected too, and reports the outcome
+			return nil // the caller's transaction will be rejected too, and the caller reports that failure
 		}
 		if err != nil {
 			return err

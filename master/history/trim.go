@@ -13,7 +13,8 @@ import (
 	"golang.org/x/sync/errgroup"
 )
 
-// load reads the history's total and block numbers, unless they are already loaded.
+// load reads the history's task and byte counts and its block numbers, unless they are already
+// loaded.
 func (h *History) load(ctx context.Context) error {
 	if h.loaded {
 		return nil
@@ -41,10 +42,11 @@ func (h *History) load(ctx context.Context) error {
 		}
 	}
 	slices.Sort(h.blocks)
-	// Blocks may have been deleted by hand.
+	// Blocks may have been deleted by hand, so clamp the task count to what the existing blocks can
+	// hold.
 	h.total.Tasks = min(max(h.total.Tasks, len(h.blocks)), len(h.blocks)*task.HistoryBlock)
 
-	// A recreated /tasks reuses task numbers, so an older history is invalid.
+	// Discard a history that is older than /tasks, because a recreated /tasks reuses task numbers.
 	if stat.Czxid < tasks.Czxid {
 		if err := h.discard(ctx); err != nil {
 			return err
@@ -79,10 +81,11 @@ func (h *History) trimBySize(ctx context.Context) error {
 	return nil
 }
 
-// oldest returns the cutoff of the age limit on ZooKeeper's clock.
+// oldest returns the cutoff time of the age limit: the current time on ZooKeeper's clock minus
+// Limits.Age.
 func (h *History) oldest() time.Time { return h.service.Add(time.Since(h.began) - h.limits.Age) }
 
-// trimByAge deletes the blocks that were last modified before the cutoff.
+// trimByAge deletes the blocks that have not been modified within Limits.Age.
 func (h *History) trimByAge(ctx context.Context) error {
 	before := h.oldest()
 	bytes := 0 // total size of the remaining blocks
@@ -135,7 +138,7 @@ func (h *History) deleteBlock(ctx context.Context, i int) error {
 }
 
 // freeKeys deletes the idempotency keys of tasks that are leaving the history. If ZooKeeper rejects
-// that, the [keys.Keeper] sweeps them later.
+// the deletion, the [keys.Keeper] removes the keys later.
 func (h *History) freeKeys(ctx context.Context, tasks []task.Finished) error {
 	var free []coordinator.Op
 	var mu sync.Mutex // protects free

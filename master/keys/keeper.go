@@ -15,9 +15,9 @@ import (
 	"github.com/mwqueue/mw/task"
 )
 
-// A Keeper creates the znodes of idempotency keys that their submitters did not create: clients of
-// a6edfd5, third-party programs and zkCli users. Current clients can then find those tasks by key.
-// A Keeper writes as the master of one term.
+// A Keeper creates missing idempotency key znodes, so that clients can find every task by its key.
+// The znodes are missing for tasks from clients of release a6edfd5, third-party programs and zkCli
+// users. A Keeper's writes succeed only during the master's term for which it was created.
 type Keeper struct {
 	s    *coordinator.Session
 	term *coordinator.Term
@@ -39,13 +39,15 @@ const (
 	concurrentReads = 16
 	readBatch       = 32
 
-	// maxKeyedLag is how many tasks may be submitted before the marker in /tasks is advanced. If a
-	// client of a6edfd5 submits with a key, up to this many tasks must be read.
+	// maxKeyedLag is how many tasks may be submitted before the Keeper advances the [task.Keyed]
+	// record in /tasks. It limits how many tasks must be scanned after a client of release a6edfd5
+	// submits a task with a key.
 	maxKeyedLag = 10_000
 )
 
-// Run keeps the marker in /tasks (see [task.Keyed]) up to date until ctx is done. Current clients
-// update the marker themselves when they submit with a key.
+// Run keeps the [task.Keyed] record in /tasks up to date until ctx is done. The record states which
+// idempotency keys have znodes. Clients newer than release a6edfd5 also update it when they submit
+// a task with a key.
 func (k *Keeper) Run(ctx context.Context) {
 	for tasks := range k.s.FollowData(ctx, task.TasksPath) {
 		if !tasks.Exists {
@@ -56,7 +58,7 @@ func (k *Keeper) Run(ctx context.Context) {
 			err = k.maybeSweep(ctx)
 		}
 		if errors.Is(err, coordinator.ErrSessionLost) {
-			continue // the session's owner logs this
+			continue // the owner of the session logs its loss
 		}
 		if err != nil && !errors.Is(err, coordinator.ErrBadVersion) && ctx.Err() == nil {
 			k.log.Warn().Err(err).Msg("cannot update idempotency keys; retrying within two minutes")
@@ -64,8 +66,8 @@ func (k *Keeper) Run(ctx context.Context) {
 	}
 }
 
-// update creates the missing key znodes, and then advances the marker in /tasks. The error wraps
-// ErrBadVersion if a task with a key was submitted in the meantime.
+// update creates the missing key znodes, and then advances the [task.Keyed] record in /tasks. The
+// error wraps ErrBadVersion if a task with a key was submitted in the meantime.
 func (k *Keeper) update(ctx context.Context, tasks coordinator.Data) error {
 	keyed, version := task.ParseKeyed(tasks.Bytes), tasks.Stat.Version
 	next := task.NextSeq(tasks.Stat.Cversion, tasks.Stat.NumChildren, keyed.Below)
@@ -83,8 +85,8 @@ func (k *Keeper) update(ctx context.Context, tasks coordinator.Data) error {
 	return k.term.Write(ctx, coordinator.SetOp(task.TasksPath, now.Encode(), version))
 }
 
-// createAll creates the missing key znodes of all tasks numbered from or higher. It returns the
-// next unused task number.
+// createAll creates the missing key znodes of all tasks with a number >= from. It returns the next
+// unused task number.
 func (k *Keeper) createAll(ctx context.Context, from task.Seq) (next task.Seq, err error) {
 	names, stat, err := k.s.Children(ctx, task.TasksPath)
 	if err != nil {
@@ -110,7 +112,7 @@ func (k *Keeper) createBatch(ctx context.Context, numbers []task.Seq) error {
 	}
 	for i, got := range k.s.GetEach(ctx, paths) {
 		if errors.Is(got.Err, coordinator.ErrNoNode) || errors.Is(got.Err, coordinator.ErrNoAuth) {
-			continue // deleted since the listing, or not created by mw, whose tasks are readable
+			continue // the task was deleted after the listing, or another program created it with a restrictive ACL
 		}
 		if got.Err != nil {
 			return got.Err
@@ -126,7 +128,8 @@ func (k *Keeper) createBatch(ctx context.Context, numbers []task.Seq) error {
 	return nil
 }
 
-// numbersFrom returns the sorted task numbers in names that are at least from.
+// numbersFrom parses the task names and returns, in ascending order, the task numbers that are >=
+// from.
 func numbersFrom(names []string, from task.Seq) []task.Seq {
 	var numbers []task.Seq
 	for _, name := range names {
@@ -141,8 +144,9 @@ func numbersFrom(names []string, from task.Seq) []task.Seq {
 // Concerns reports whether a task with this key must be passed to [Keeper.TaskRead].
 func Concerns(key string) bool { return task.HasKeyNode(key) && !task.IsPlainUUID(key) }
 
-// TaskRead creates the missing key znode of a task that the master has read anyway. This covers
-// submitters that do not increment the version of /tasks, such as zkCli users.
+// TaskRead creates a task's key znode if it is missing. The master calls it for tasks that it has
+// read for other reasons. This covers submitters that [Keeper.Run] cannot detect because they do
+// not increment the version of /tasks, such as zkCli users.
 func (k *Keeper) TaskRead(ctx context.Context, t Task) {
 	if err := k.create(ctx, t); err != nil && ctx.Err() == nil {
 		k.log.Debug().Str("task", string(t.ID)).Err(err).Msg("cannot create an idempotency key")
@@ -163,8 +167,8 @@ func (k *Keeper) create(ctx context.Context, t Task) error {
 }
 
 const (
-	// sweepThreshold is how far the number of keys may exceed the number of tasks, including the
-	// history, before a sweep.
+	// sweepThreshold determines when orphaned keys are deleted: the number of keys must exceed the
+	// number of tasks in /tasks and the history by more than this value.
 	sweepThreshold = 1000
 
 	sweepBatch     = 100 // keys that are checked together, and deleted in one multi
@@ -172,8 +176,8 @@ const (
 	sweepKeysEvery = time.Hour // minimum interval between sweeps
 )
 
-// maybeSweep deletes orphaned keys if there appear to be many. Keys are orphaned when their tasks
-// are deleted by hand or by a master of a6edfd5.
+// maybeSweep deletes orphaned keys if there appear to be many. A key is orphaned when its task is
+// deleted by hand or by a master of release a6edfd5.
 func (k *Keeper) maybeSweep(ctx context.Context) error {
 	if time.Now().Before(k.nextSweep) {
 		return nil
@@ -229,8 +233,8 @@ func (k *Keeper) sweepKeys(ctx context.Context) error {
 	return nil
 }
 
-// unusedKeys returns delete operations for the orphaned keys among names. numbers lists all tasks
-// in /tasks.
+// unusedKeys checks the named key znodes, and returns a delete operation for each orphaned key. The
+// "numbers" parameter lists all tasks in /tasks.
 func (k *Keeper) unusedKeys(ctx context.Context, names []string, numbers []task.Seq) (unused []coordinator.Op, err error) {
 	var mu sync.Mutex // protects unused
 	g, ctx := errgroup.WithContext(ctx)
@@ -260,8 +264,9 @@ func (k *Keeper) unusedKeys(ctx context.Context, names []string, numbers []task.
 
 // isUsed reports whether a key's task exists.
 //
-// If the key does not record a task ID, its task has the same creation zxid. Creation zxids
-// increase with task numbers, so the search ends at the first task that is not older.
+// If the key does not record a task ID, isUsed searches for the task that has the same creation
+// zxid as the key. Creation zxids increase with task numbers, so the search ends at the first task
+// that is not older than the key.
 func (k *Keeper) isUsed(ctx context.Context, key task.Key, czxid int64, numbers []task.Seq) (bool, error) {
 	if key.Task != "" {
 		return taskExists(ctx, k.s, key, czxid)

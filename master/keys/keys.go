@@ -2,9 +2,10 @@
 // for as long as the task is in /tasks or in the history. This package is part of mw's
 // implementation and is not meant for users. Its exported names are kept for compatibility.
 //
-// A client normally creates the key's znode together with the task. Clients of a6edfd5 and zkCli
-// users do not, so a [Keeper] creates it for them. When a task moves to the history, [Leaving]
-// records the task's ID in the key. When the task leaves the history, [Free] deletes the key.
+// A client normally creates the key's znode together with the task. Clients of release a6edfd5 and
+// zkCli users do not, so a [Keeper] creates the znode for them. When a task moves to the history,
+// [Leaving] records the task's ID in the key's znode. When the task is deleted from the history,
+// [Free] deletes the key's znode.
 package keys
 
 import (
@@ -24,14 +25,15 @@ type Task struct {
 	Stat coordinator.Stat // the znode's metadata
 }
 
-// Leaving returns the operation that records a task's ID in its key before the task moves to the
-// history. It returns no operation if none is needed.
+// Leaving returns the operation that records a task's ID in its key znode before the task moves to
+// the history. It returns no operation if none is needed.
 func Leaving(ctx context.Context, s *coordinator.Session, t Task) ([]coordinator.Op, error) {
 	return bindKey(ctx, s, t, true)
 }
 
-// bindKey returns the operation that records the task's ID in its key, if one is needed. A key that
-// was created together with its task needs the ID only when the task is leaving for the history.
+// bindKey returns the operation that records the task's ID in its key znode, or nil if no write is
+// needed. The "leaving" parameter is true if the task is moving to the history. A key znode that
+// was created together with its task does not need the ID before that move.
 func bindKey(ctx context.Context, s *coordinator.Session, t Task, leaving bool) ([]coordinator.Op, error) {
 	mayLack := task.IsPlainUUID(t.Key)
 	if !task.HasKeyNode(t.Key) || mayLack && !leaving {
@@ -68,7 +70,7 @@ func bindKey(ctx context.Context, s *coordinator.Session, t Task, leaving bool) 
 // zxid of the key's znode.
 func taskExists(ctx context.Context, s *coordinator.Session, k task.Key, czxid int64) (bool, error) {
 	tasks, _, err := s.Exists(ctx, task.TasksPath)
-	if err != nil || czxid < tasks.Czxid { // the key predates a recreation of /tasks, so its task number is meaningless
+	if err != nil || czxid < tasks.Czxid { // the key is older than /tasks, so its task number refers to a deleted /tasks
 		return false, err
 	}
 	if k.Task == "" {
@@ -87,12 +89,14 @@ func taskExists(ctx context.Context, s *coordinator.Session, k task.Key, czxid i
 	return found, err
 }
 
-// maxProbes is how many task numbers are probed for the task that was created with a key. Other
-// clients may have created tasks after the key's client read the next number.
+// maxProbes is the maximum number of task numbers that probeTask checks. A key records the next
+// task number as its submitter read it, but other clients may have created tasks between that read
+// and the submit.
 const maxProbes = 100
 
-// probeTask reports whether a task that was created at czxid exists at or shortly after the number
-// from. The search ends at the first task that is not older.
+// probeTask reports whether a task with the creation zxid czxid exists. It checks up to maxProbes
+// task numbers, starting at the "from" parameter, and stops at the first task whose creation zxid
+// is >= czxid.
 func probeTask(ctx context.Context, s *coordinator.Session, from task.Seq, czxid int64) (bool, error) {
 	for n := range task.Seq(maxProbes) {
 		stat, exists, err := s.Exists(ctx, task.Path((from + n).TaskID()))

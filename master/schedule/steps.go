@@ -23,18 +23,23 @@ type Step struct {
 	Kind Kind
 	Name string
 
-	// Record is the new content of the schedule's znode for Submit, Pass and Name. The write is
-	// conditional on Version. For Name, the caller fills in the task ID.
+	// Record is the new content of the schedule's znode in [Submit], [Pass] and [Name] steps. The
+	// write is conditional on Version. In a Name step, the caller fills in the task ID.
 	Record  task.Schedule
 	Old     []byte // the znode's current data
 	Version int32
-	Zxid    int64 // for Name, the zxid that created the task, unless the schedule was changed since
+	// In a Name step, Zxid is the schedule's last modification. That transaction created the task,
+	// unless the schedule was changed afterwards.
+	Zxid int64
 
-	Spec []byte  // for Submit, the task's encoded spec
-	Task task.ID // the last task, for Look, Cancel and Name; for Name, "" means that it must be searched for
+	Spec []byte // in a Submit step, the task's encoded spec
+	// In Look, Cancel and Name steps, Task is the schedule's last task. If it is empty in a Name
+	// step, the caller must search for the task.
+	Task task.ID
 }
 
-// Steps returns up to most steps that are due. now is the time on ZooKeeper's clock.
+// Steps returns the steps that are due, limited in number by the "most" parameter. The "now"
+// parameter is the time on ZooKeeper's clock.
 func (b *Book) Steps(now time.Time, most int) (steps []Step) {
 	for len(steps) < most && len(b.queue) > 0 && !b.queue[0].at.After(now) {
 		e := b.queue[0]
@@ -89,7 +94,7 @@ func (e *entry) step(now time.Time) (Step, bool) {
 	return Step{Kind: Submit, Record: r}, true
 }
 
-// pass returns a step that skips all occurrences up to until.
+// pass returns a step that skips all occurrences up to the given time.
 func (e *entry) pass(until time.Time) Step {
 	r := e.record
 	r.Last, r.Skipped = until, until

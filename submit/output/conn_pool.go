@@ -34,8 +34,8 @@ type workerClient struct {
 	http  *http.Client
 }
 
-// client returns an HTTP client for the worker that published record. The client connects to the
-// first of addrs that responds.
+// client returns an HTTP client for the worker that published the given [task.Direct] record. The
+// client connects to the first address in addrs that responds.
 func (c *connPool) client(record task.Direct, addrs []string) *http.Client {
 	c.mu.Lock()
 	defer c.mu.Unlock()

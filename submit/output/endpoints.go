@@ -10,7 +10,7 @@ import (
 
 // A Place is the endpoint at which a worker serves outputs.
 type Place struct {
-	Direct task.Direct // TLS endpoint; zero for a6edfd5 workers
+	Direct task.Direct // TLS endpoint; zero for workers of release a6edfd5
 	Addr   string      // plain HTTP endpoint as "host:port"; usually loopback only
 }
 
@@ -61,8 +61,8 @@ func ElementsPath(u array.Unit) string { return "/output/" + u.Name() }
 // OnlyRecords is a query string for [ElementsPath] that omits the outputs.
 const OnlyRecords = "?records=1"
 
-// FailuresPath returns the URL path at which a worker serves the records of up to most failed
-// elements.
+// FailuresPath returns the URL path at which a worker serves the records of failed array elements.
+// The "most" parameter limits the number of records.
 func FailuresPath(u array.Unit, most int) string {
 	return fmt.Sprintf("%s?failures=%d", ElementsPath(u), most)
 }

@@ -7,10 +7,9 @@
 //		return fetcher.Fetch(ctx, output.PlaceOf(registration), output.Path(id, 1, output.Stdout), out)
 //	})
 //
-//	fetch         asks a worker, and asks again where a connection breaks
-//	connections   are used again: many outputs are short
-//	place, copy   from where, and to where
-//	files, save   the archive of an attempt's files, and how it is unpacked
+// A [Fetcher] sends requests to a worker's endpoint (a [Place]) and reuses connections, because
+// many outputs are short. A [Copy] tracks a transfer, so that the transfer can resume after a
+// broken connection. [ReadFiles] and [SaveFiles] unpack the archive of an attempt's files.
 package output
 
 import (
@@ -32,14 +31,15 @@ import (
 )
 
 const (
-	// startTimeout is how long Insist waits for a worker that has not responded yet. The worker may
-	// be restarting.
+	// startTimeout is how long [Fetcher.Insist] waits for a worker that has not responded yet. The
+	// worker may be restarting.
 	startTimeout = 10 * time.Second
 
-	// resumeTimeout is how long Insist waits for a worker after a transfer was interrupted.
+	// resumeTimeout is how long [Fetcher.Insist] waits for a worker after a transfer was
+	// interrupted.
 	resumeTimeout = 2 * time.Minute
 
-	// warnAfter is how long Insist waits before it logs a warning.
+	// warnAfter is how long [Fetcher.Insist] waits before it logs a warning.
 	warnAfter = 3 * time.Second
 )
 
@@ -64,7 +64,7 @@ var ErrNotKept = fmt.Errorf("%w there: it was removed (mw worker --output-total,
 // A Fetcher sends HTTP requests to workers. It is safe for concurrent use. Call Close to release
 // its connections.
 type Fetcher struct {
-	HTTP     *http.Client        // for plain HTTP, which a6edfd5 workers use; see [NewHTTPClient]
+	HTTP     *http.Client        // for workers of release a6edfd5, which serve plain HTTP; see [NewHTTPClient]
 	Sessions *coordinator.Client // the session's local address determines how workers are reached
 	Servers  []string            // addresses of the coordination servers
 	Log      zerolog.Logger
@@ -72,9 +72,9 @@ type Fetcher struct {
 	workers connPool
 }
 
-// Ask sends a request to the worker at the given place. If from is positive, it requests the bytes
-// from that offset on. The error is an [UnreachableError], unless the request could not be
-// prepared.
+// Ask sends a request to a worker's endpoint. If the "from" parameter is positive, Ask requests the
+// bytes starting at that offset. The error is an [UnreachableError], unless the request could not
+// be prepared.
 func (f *Fetcher) Ask(ctx context.Context, at Place, method, path string, from int64) (*http.Response, error) {
 	send := func(client *http.Client, host, addr string) (*http.Response, error) {
 		req, err := http.NewRequestWithContext(ctx, method, "http://"+host+path, nil)
@@ -108,8 +108,8 @@ func (f *Fetcher) Ask(ctx context.Context, at Place, method, path string, from i
 	return nil, err
 }
 
-// Fetch copies the resource at path from a worker to out, starting at out.At(). The error wraps
-// [ErrNoOutput] if the worker responds without that resource.
+// Fetch downloads the given URL path from a worker and writes it to the [Copy], starting at offset
+// out.At(). The error wraps [ErrNoOutput] if the worker responds without that resource.
 func (f *Fetcher) Fetch(ctx context.Context, at Place, path string, out *Copy) error {
 	resp, err := f.Ask(ctx, at, http.MethodGet, path, out.At())
 	if err != nil {
@@ -146,9 +146,9 @@ func (f *Fetcher) Fetch(ctx context.Context, at Place, path string, out *Copy) e
 	return nil
 }
 
-// Insist retries fetch after interruptions, until the output is complete or the worker responds
-// that it has no more. If patient is true, Insist also retries when the worker has not sent any
-// data yet. id is used only for logging.
+// Insist calls the "fetch" function and retries it after interruptions, until the output is
+// complete or the worker responds that it has no more data. If patient is true, Insist also retries
+// when the worker has not sent any data yet. The task ID is used only for logging.
 func (f *Fetcher) Insist(ctx context.Context, id task.ID, out *Copy, patient bool, fetch func() error) error {
 	pause, limit, warned := coordinator.Backoff{First: 10 * time.Millisecond, Most: time.Second}, startTimeout, false
 	for since := time.Now(); ; {
@@ -197,7 +197,7 @@ type Copy struct {
 	From  int64  // offset at which the transfer starts
 	N     int64  // bytes written
 	Gone  int64  // bytes skipped because the worker had discarded them
-	Err   error  // the error returned by To, if any
+	Err   error  // the error returned by the To writer, if any
 	Wrote func() // optional callback, called after each write
 }
 

@@ -33,8 +33,8 @@ func (e *ArchiveError) Error() string { return "submit: files: " + e.Err.Error()
 
 func (e *ArchiveError) Unwrap() error { return e.Err }
 
-// ReadFiles calls read for each file in a tar archive that was fetched from [FilesPath]. An error
-// from read is returned unchanged.
+// ReadFiles calls the "read" callback for each file in a tar archive that was fetched from
+// [FilesPath]. An error from the callback is returned unchanged.
 func ReadFiles(from io.Reader, read func(File, io.Reader) error) error {
 	archive := tar.NewReader(from)
 	for {
@@ -62,12 +62,12 @@ func newFile(h *tar.Header) File {
 }
 
 // SaveFiles writes files into dir, and preserves permissions and modification times. It creates dir
-// if necessary and never writes outside it. list iterates over the files without their contents,
-// and read iterates with their contents. If overwrite is false and any of the files exists, nothing
-// is written and the error wraps [fs.ErrExist].
+// if necessary and never writes outside it. The "list" function iterates over the files without
+// their contents, and the "read" function iterates over them with their contents. If overwrite is
+// false and any of the files exists, nothing is written and the error wraps [fs.ErrExist].
 //
-// saved is called for each file and symbolic link. A link that points outside dir is skipped, and
-// why reports the reason.
+// The "saved" callback is called for each file and symbolic link. A link that points outside dir is
+// skipped, and the callback's "why" argument holds the reason.
 func SaveFiles(dir string, overwrite bool, list func(func(File) error) error, read func(func(File, io.Reader) error) error, saved func(f File, why error)) error {
 	if err := os.MkdirAll(dir, 0o777); err != nil {
 		return err
@@ -149,7 +149,9 @@ func (s *saver) saveDir(f File) error {
 func (s *saver) saveFile(f File, data io.Reader) error {
 	name := f.Path
 	if s.overwrite {
-		name = path.Join(path.Dir(f.Path), ".mw-files") // a fixed name, because a suffix could exceed the maximum name length
+		// Use a fixed temporary name, because adding a suffix could exceed the maximum length of a
+		// file name.
+		name = path.Join(path.Dir(f.Path), ".mw-files")
 		_ = s.root.Remove(name)
 	}
 	to, err := s.root.OpenFile(name, os.O_CREATE|os.O_EXCL|os.O_WRONLY, 0o600)

@@ -8,13 +8,13 @@ import (
 	"sync"
 )
 
-// minCompressSize is the size from which data is compressed. Shorter data stays readable in a
+// minCompressSize is the smallest data size that is compressed. Shorter data stays readable in a
 // ZooKeeper client.
 const minCompressSize = 512
 
-// Compressors are pooled, because allocating one dominates the cost for small inputs. Letters use
-// Huffman coding only: after run-length encoding, a search for repetitions gains nothing and takes
-// a hundred times as long.
+// Compressors are pooled, because allocating one dominates the cost for small inputs. Element
+// states ([Letters]) use Huffman coding only. They are already run-length encoded, so a search for
+// repetitions would gain nothing and take a hundred times as long.
 var (
 	letterCompressors = sync.Pool{New: func() any { return newCompressor(gzip.HuffmanOnly) }}
 	textCompressors   = sync.Pool{New: func() any { return newCompressor(gzip.DefaultCompression) }}

@@ -27,15 +27,16 @@ const (
 	NotChosen Letter = '-' // excluded from the run; see [task.Array].Chosen
 )
 
-// precedence lists all letters by increasing rank. If two reports for an element conflict, the
-// letter with the higher rank wins.
+// precedence lists all state letters by increasing rank. If two reports for an element conflict,
+// the letter with the higher rank wins.
 const precedence = ".ABCDEFGHIJKLMNOPQRSTUVWXYZlsecxtfd-"
 
-// taken is a flag bit in the letter of an unfinished element that is not available for assignment;
-// see [Progress.Take]. It is never stored in ZooKeeper.
+// taken is a flag bit that is set in the [Letter] of an unfinished element that is not available
+// for assignment; see [Progress.Take]. The bit is never stored in ZooKeeper.
 const taken = 0x80
 
-// ranks maps each letter to its one-based index in precedence, and invalid letters to 0.
+// ranks maps each state letter to its one-based index in the precedence string. Invalid letters map
+// to 0.
 var ranks = func() (ranks [256]uint8) {
 	for i := range len(precedence) {
 		ranks[precedence[i]], ranks[precedence[i]|taken] = uint8(i+1), uint8(i+1)
@@ -77,7 +78,7 @@ func (l Letter) Status() task.Status {
 	return ""
 }
 
-// After returns an element's state after an attempt. a and s are the results of
+// After returns an element's state after an attempt. Its arguments are the results of
 // [task.Spec.Conclude].
 func After(a task.Attempt, s task.Status) Letter {
 	if l, ok := LetterOf(s); ok {
@@ -104,7 +105,7 @@ var statuses = []struct {
 	{Dead, task.StatusDead}, {Skipped, task.StatusSkipped}, {Lost, task.StatusLost}, {Expired, task.StatusExpired},
 }
 
-// Letters is the run-length encoded states of consecutive elements. A number repeats the letter
+// Letters holds the states of consecutive elements, run-length encoded. A number repeats the letter
 // that follows it, so "5df" means "dddddf".
 type Letters []byte
 

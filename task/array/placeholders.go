@@ -120,8 +120,8 @@ type expander struct {
 	env      map[string]string // variables to add to the command's environment
 }
 
-// next splits text around its first placeholder, and returns the placeholder's expansion in texts.
-// ok is false if there is no placeholder.
+// next splits text around its first placeholder. It returns the text before the placeholder, the
+// placeholder's expansion (texts), and the remaining text. ok is false if there is no placeholder.
 func (f *expander) next(text string) (before string, texts []string, rest string, ok bool) {
 	for i := 0; i < len(text); i++ {
 		if text[i] != '{' {
@@ -241,8 +241,8 @@ func (f *expander) expandShell(command string) string {
 }
 
 // A quoteStack tracks the open quotes and parentheses at a position in a shell command, innermost
-// last. The tracking is approximate, for example in here-documents. A mistake can split a value
-// into several words, but cannot execute it.
+// last. The tracking is approximate, for example in here-documents. A tracking error can make the
+// shell split a value into several words, but never makes it execute the value.
 type quoteStack []byte
 
 func (q quoteStack) top() byte {
@@ -291,9 +291,9 @@ func Columns(value json.RawMessage) (names, cells []string, err error) {
 	return names, cells, err
 }
 
-// Unfill replaces an element's value with {} in text that the element printed, so that equivalent
-// error messages from different elements can be grouped. It replaces each field of the value, and
-// each field's base name. If value is nil, it replaces the element's number.
+// Unfill takes text that an element printed, and replaces the element's value in it with "{}".
+// Equivalent error messages from different elements can then be grouped. Unfill replaces each field
+// of the value, and each field's base name. If value is nil, it replaces the element's number.
 func Unfill(text string, a task.Array, position int, value json.RawMessage) string {
 	if len(value) == 0 {
 		return Blank(text, []string{strconv.Itoa(a.Number(position))})
@@ -306,7 +306,7 @@ func Unfill(text string, a task.Array, position int, value json.RawMessage) stri
 	return Blank(text, words)
 }
 
-// Blank replaces each whole-word occurrence of the words in text with {}.
+// Blank returns text with each of the given words replaced by "{}". It replaces only whole words.
 func Blank(text string, words []string) string {
 	words = slices.Clone(words)
 	// Longest first, because one word may contain another.
@@ -318,7 +318,8 @@ func Blank(text string, words []string) string {
 }
 
 func blankOne(text, word string) string {
-	if strings.Trim(word, "{}./") == "" { // such a word would match paths and earlier replacements
+	// A word made only of these characters would match inside paths and earlier replacements.
+	if strings.Trim(word, "{}./") == "" {
 		return text
 	}
 	var b strings.Builder

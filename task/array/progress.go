@@ -8,8 +8,8 @@ import (
 )
 
 // Progress tracks the state of every element of an array. For 10,000,000 elements, it uses 1.3 MB
-// with two distinct states, 5 MB with sixteen, and almost nothing if all are done. It is not safe
-// for concurrent use.
+// if they have two distinct states, 5 MB if they have sixteen, and almost nothing if all are done.
+// It is not safe for concurrent use.
 type Progress struct {
 	count  int
 	blocks []block
@@ -47,9 +47,10 @@ func (p *Progress) At(position int) Letter {
 	return b.palette[b.code(position%BlockLen)] &^ taken
 }
 
-// Join merges letters into the states of the elements that start at position. Each element keeps
-// the higher-ranking state, so a finished element never becomes unfinished and a retry count never
-// decreases. Join is therefore idempotent and commutative. It ignores positions beyond the array.
+// Join merges the given states into the states of consecutive elements, starting at the given
+// position. Each element keeps the higher-ranking state, so a finished element never becomes
+// unfinished and a retry count never decreases. Join is therefore idempotent and commutative. It
+// ignores positions beyond the array.
 //
 // Join returns the indexes of the first and last block that it visited. If it visited none, first >
 // last.
@@ -70,8 +71,8 @@ func (p *Progress) Join(position int, letters Letters) (first, last int) {
 }
 
 // End sets the unfinished elements in r to the final state l, for example when the master cancels
-// them. This includes running elements, but a higher-ranking state that their worker reports later
-// overrides l.
+// them. Running elements are included. If a worker later reports a higher-ranking state for such an
+// element, that state overrides l.
 func (p *Progress) End(r Range, l Letter) {
 	p.forEachBlock(r, func(b *block, i, n int) {
 		b.change(i, n, func(old Letter) Letter {
@@ -83,8 +84,8 @@ func (p *Progress) End(r Range, l Letter) {
 	})
 }
 
-// forEachBlock calls do for each block that overlaps r, passing the start index i and length n of
-// the overlap.
+// forEachBlock calls the callback for each block that overlaps r. It passes the overlap's start
+// index within the block (i) and the overlap's length (n).
 func (p *Progress) forEachBlock(r Range, do func(b *block, i, n int)) {
 	for first, last := max(r.First, 0), min(r.Last, p.count-1); first <= last; {
 		b, i := &p.blocks[first/BlockLen], first%BlockLen
@@ -100,8 +101,8 @@ type Range struct{ First, Last int }
 // Len returns the number of elements in the range.
 func (r Range) Len() int { return r.Last - r.First + 1 }
 
-// Ranges yields the maximal ranges of elements whose state satisfies wanted, starting at position
-// from. It skips blocks without a matching state in constant time.
+// Ranges yields the maximal ranges of elements for whose state the "wanted" function returns true,
+// starting at the given position. It skips blocks without a matching state in constant time.
 func (p *Progress) Ranges(from int, wanted func(Letter) bool) iter.Seq[Range] {
 	return func(yield func(Range) bool) {
 		open := Range{First: -1}
@@ -213,9 +214,9 @@ func (c Counts) All() int {
 // Failures returns the number of elements in any failure state.
 func (c Counts) Failures() int { return c.Failed + c.TimedOut + c.Dead + c.Lost + c.Expired }
 
-// Status returns the array's final state, or "" while elements are unfinished. The array has failed
-// if any element is in a failure state. Otherwise it is cancelled or skipped if any element is, and
-// done if none is.
+// Status returns the array's final state, or "" while elements are unfinished. The first rule that
+// applies determines the state: failed if any element is in a failure state, cancelled or skipped
+// if any element has that state, and otherwise done.
 func (c Counts) Status() task.Status {
 	switch {
 	case c.Left > 0:
@@ -250,11 +251,12 @@ func (b *block) free() (n int) {
 	return n
 }
 
-// Take selects up to most available elements for one unit, and marks them as taken so that only one
-// worker gets them. ok is false if no element is available.
+// Take selects available elements for one [Unit], limited in number by the "most" parameter. It
+// marks them as taken, so that only one worker gets them. ok is false if no element is available.
 //
-// The range lies within one block, and may include finished elements between the selected ones.
-// letters holds the range's states for [Owed], or is nil if all of them are [Waiting].
+// The range lies within one block, and may include finished elements between the selected elements.
+// The letters result holds the range's states for [Owed].Letters, or is nil if all of them are
+// [Waiting].
 func (p *Progress) Take(most int) (r Range, letters Letters, ok bool) {
 	for k := range p.blocks {
 		b := &p.blocks[k]

@@ -13,12 +13,12 @@ const BlockLen = 100_000
 // maxBlockText limits the decompressed size of a block: one letter per element, plus run lengths.
 const maxBlockText = 2 * BlockLen
 
-// A block stores the states of up to [BlockLen] elements as bit-packed indexes (codes) into a
-// palette of letters. A code takes 0 bits if all elements have the same letter, 1 bit for two
-// letters, and at most 6 bits.
+// A block stores the states of up to [BlockLen] elements. It keeps a palette of the distinct state
+// letters, and stores each element as a bit-packed index into that palette, called a code. A code
+// takes 0 bits if all elements have the same letter, 1 bit for two letters, and at most 6 bits.
 type block struct {
 	n       int
-	palette []Letter // indexed by code; letters may include the taken bit
+	palette []Letter // indexed by code; a letter may have the "taken" flag bit set
 	count   []int    // number of elements with each code
 	width   int      // bits per code
 	words   []uint64 // packed codes, lowest bits first, plus one word of padding; nil if width is 0
@@ -63,7 +63,7 @@ func (b *block) codeOf(l Letter) int {
 // widthOf returns the number of bits needed to represent the given number of codes.
 func widthOf(codes int) int { return bits.Len(uint(codes - 1)) }
 
-// recode repacks the block with a new code width, mapping each code through the function to.
+// recode repacks the block with a new code width, and converts each code with the given function.
 func (b *block) recode(width int, to func(code int) int) {
 	new := block{width: width}
 	if width > 0 {
@@ -75,14 +75,14 @@ func (b *block) recode(width int, to func(code int) int) {
 	b.width, b.words = width, new.words
 }
 
-// change maps the letters of n elements, starting at index i, through the function to. It calls
-// that function once per distinct letter.
+// change converts the state letters of n elements, starting at index i, with the given function. It
+// calls the function once per distinct letter.
 func (b *block) change(i, n int, to func(Letter) Letter) {
 	if n == b.n && len(b.palette) == 1 {
 		b.palette[0] = to(b.palette[0])
 		return
 	}
-	var codes [1 << 6]uint8 // cache from old code to new code plus 1; 0 means not computed
+	var codes [1 << 6]uint8 // caches the conversion: codes[old] is the new code plus 1, or 0 if not computed yet
 	for ; n > 0; i, n = i+1, n-1 {
 		old := b.code(i)
 		if codes[old] == 0 {

@@ -16,7 +16,7 @@ var letterGen = rapid.Custom(func(t *rapid.T) Letter {
 	return Letter(precedence[rapid.IntRange(0, len(precedence)-1).Draw(t, "letter")])
 })
 
-// drawSpan generates a span near the boundary between two blocks.
+// drawSpan generates a [Span] near the boundary between two blocks.
 func drawSpan(t *rapid.T) Span {
 	s := Span{First: BlockLen - 20 + rapid.IntRange(0, 40).Draw(t, "first")}
 	for range rapid.IntRange(1, 5).Draw(t, "runs") {
@@ -184,7 +184,7 @@ func TestLoadRejectsMalformedBlocks(t *testing.T) {
 	}
 }
 
-// randomProgress returns a Progress whose states are drawn at random from letters.
+// randomProgress returns a Progress whose states are drawn at random from the given letters.
 func randomProgress(count int, letters string) *Progress {
 	random, p := rand.New(rand.NewPCG(1, 2)), NewProgress(count)
 	for i := range count {
@@ -193,7 +193,8 @@ func randomProgress(count int, letters string) *Progress {
 	return p
 }
 
-// The budget for a million elements is 2 MiB in ZooKeeper and 50 MB in the master.
+// The states of a million elements may take at most 2 MiB in ZooKeeper and 50 MB of the master's
+// memory.
 func TestProgressIsSmall(t *testing.T) {
 	tests := []struct {
 		name, letters string

@@ -71,7 +71,7 @@ func TestValuesRoundTrip(t *testing.T) {
 	var want []string
 	for i := range 1000 {
 		text := "file " + strconv.Itoa(i) + ".txt"
-		if i%100 < 3 { // incompressible
+		if i%100 < 3 { // make 3% of the values long and incompressible
 			for j := range long {
 				long[j] = ' ' + byte(random.IntN(90))
 			}
@@ -212,7 +212,7 @@ func FuzzValues(f *testing.F) {
 		var packed Values
 		for _, value := range values {
 			if packed.Add(value) != nil {
-				return // too long
+				return // the value is too long
 			}
 		}
 		blocks, _ := packed.Blocks()

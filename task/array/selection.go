@@ -51,8 +51,8 @@ func ParseSelection(text string) (Selection, error) {
 	return Selection{Task: id, First: int(first), Last: int(last)}, nil
 }
 
-// Of returns the positions of the selected elements of a. progress may be nil unless the selection
-// has a State.
+// Of returns the positions of the elements that s selects in the given array. The progress
+// parameter may be nil unless the selection has a State.
 func (s Selection) Of(a task.Array, progress *Progress) []Range {
 	if s.State != "" {
 		return slices.Collect(progress.Ranges(0, s.has))

@@ -22,9 +22,9 @@ func (u Unit) Name() string {
 	return fmt.Sprintf("%s.%d-%d", u.Task.TaskID(), u.First, u.Last)
 }
 
-// ParseUnit parses the name of a unit's assignment znode. cancelled is true if the name ends in
-// ".cancel", which instructs the worker to cancel some elements. ok is false for a plain task ID,
-// or any other name that [Unit.Name] would not produce.
+// ParseUnit parses the name of a [Unit]'s assignment znode. The "cancelled" result is true if the
+// name ends in ".cancel", which instructs the worker to cancel some elements. ok is false for a
+// plain task ID, or any other name that [Unit.Name] would not produce.
 func ParseUnit(name string) (u Unit, cancelled, ok bool) {
 	name, cancelled = task.CutCancel(name)
 	id, elements, isRange := strings.Cut(name, ".")
@@ -48,8 +48,8 @@ type Assignment struct {
 	Owed
 }
 
-// ParseAssignment parses the data of a unit's assignment. If the [Owed] fields are malformed, the
-// whole unit counts as unreported.
+// ParseAssignment parses the data of a [Unit]'s assignment znode. If the [Owed] fields are
+// malformed, all of the unit's elements count as unreported.
 func ParseAssignment(data []byte) Assignment {
 	a := Assignment{Assignment: task.ParseAssignment(data)}
 	if json.Unmarshal(data, &a.Owed) != nil {
@@ -68,7 +68,7 @@ const (
 	// MaxUnit is the maximum number of elements in a unit.
 	MaxUnit = 10_000
 
-	// targetUnitTime is the intended duration of a unit. Units get shorter near the end of an
+	// targetUnitTime is the intended run time of a [Unit]. Units get shorter near the end of an
 	// array, but not below minUnitTime, so that reporting does not dominate a worker's time.
 	targetUnitTime = time.Second
 	minUnitTime    = 50 * time.Millisecond
@@ -77,8 +77,8 @@ const (
 	paceWindow = 10 * time.Second
 )
 
-// Pace estimates the duration of an array's elements from recent reports, in order to size new
-// units. The zero value has no samples.
+// Pace estimates the duration of an array's elements from recent worker reports. The master uses it
+// to choose the size of each new [Unit]. The zero value has no samples.
 type Pace struct {
 	ended float64 // number of elements sampled
 	took  float64 // their total run time, in seconds
@@ -97,10 +97,10 @@ func (p *Pace) Add(ended int, took task.Duration) {
 	}
 }
 
-// Next returns the size of the next unit, given the number of unassigned elements and the number of
-// slots that run the array. A unit normally takes one second. Units shrink near the end so that all
-// slots finish together. Without samples, the size is 1, so that no element waits behind a slow
-// one.
+// Next returns the number of elements for the next [Unit], given the number of unassigned elements
+// and the number of slots that run the array. A unit normally takes one second. Units shrink near
+// the end so that all slots finish together. Without samples, the size is 1, so that no element
+// waits behind a slow element.
 func (p Pace) Next(left, slots int) int {
 	if p.ended == 0 {
 		return min(left, 1)

@@ -69,8 +69,8 @@ func (v *Values) closeBlock() {
 	v.zw = nil
 }
 
-// Blocks returns the data of each values znode. firsts holds the position of each block's first
-// element, for [task.Array].Values.
+// Blocks returns the data of each values znode. The second result holds the position of each
+// block's first element, for [task.Array].Values.
 func (v *Values) Blocks() (blocks [][]byte, firsts []int) {
 	if v.zw != nil {
 		v.closeBlock()
@@ -95,8 +95,9 @@ func ParseValues(data []byte) ([]json.RawMessage, error) {
 	return values, nil
 }
 
-// ValuesOf returns the block and the zero-based line that hold the value of the element at
-// position. ok is false if the array stores no such value.
+// ValuesOf locates the value of the element at the given position. It returns the index of the
+// values block and the zero-based line in that block. ok is false if the array stores no such
+// value.
 func ValuesOf(a task.Array, position int) (block, line int, ok bool) {
 	for k := len(a.Values) - 1; k >= 0; k-- {
 		if a.Values[k] <= position {

@@ -21,14 +21,14 @@ const (
 	maxPartText = 4 << 20
 )
 
-// Part is one report from a worker to the master. It covers all of that worker's units of one
-// array.
+// Part is one report from a worker to the master about the elements of one array. It covers every
+// [Unit] of that array that the worker holds.
 type Part struct {
 	Worker string `json:"worker,omitempty"` // the worker's instance name
 	Spans  []Span `json:"spans"`
 
-	// Took is the total run time of the finished elements. The master uses it to size later units;
-	// see [Pace].
+	// Took is the total run time of the finished elements. The master uses it to choose the size of
+	// later units; see [Pace].
 	Took task.Duration `json:"took,omitzero"`
 
 	// Results holds what the elements wrote to $MW_RESULT, keyed by position. Results larger than
@@ -36,19 +36,21 @@ type Part struct {
 	Results map[int]task.Tail `json:"results,omitempty"`
 }
 
-// Span reports the states of consecutive elements, starting at position First. The worker gives up
-// responsibility for these elements, so the unfinished ones can be assigned again.
+// Span reports the states of consecutive elements, starting at the position in the First field.
+// With this report, the worker gives up responsibility for these elements, so any unfinished
+// elements can be assigned again.
 type Span struct {
 	First   int     `json:"first"`
 	Letters Letters `json:"letters"`
 
-	// Again is the retry delay of the unfinished elements, measured from the creation of the part's
-	// znode.
+	// Again is the retry delay of the unfinished elements, measured from the creation of the znode
+	// that holds the [Part].
 	Again task.Duration `json:"again,omitzero"`
 }
 
-// ParsePart parses the data of a part's znode. It returns an error if the part covers more than
-// [BlockLen] elements, because a valid part stays within one block and mentions each element once.
+// ParsePart parses the data of a [Part] znode. It returns an error if the report covers more than
+// [BlockLen] elements, because a valid report stays within one block and mentions each element
+// once.
 func ParsePart(data []byte) (Part, error) {
 	text, err := decompress(data, maxPartText)
 	if err != nil {
@@ -76,7 +78,7 @@ func (p Part) Encode() []byte {
 	return compressIfLarge(&letterCompressors, text)
 }
 
-// Ended returns the number of elements in the part that are finished or due for a retry.
+// Ended returns the number of elements in the report that are finished or due for a retry.
 func (p Part) Ended() (n int) {
 	for _, s := range p.Spans {
 		for l, more := range s.Letters.All() {
@@ -88,9 +90,9 @@ func (p Part) Ended() (n int) {
 	return n
 }
 
-// Fold merges a part into the progress, and returns the indexes of the blocks that may have
-// changed, in increasing order. Its cost depends on the size of the part, not of the array. Fold is
-// idempotent, and the order of parts does not matter.
+// Fold merges a worker's report into the progress, and returns the indexes of the blocks that may
+// have changed, in increasing order. Its cost depends on the size of the report, not of the array.
+// Fold is idempotent, and the order of reports does not matter.
 func (p *Progress) Fold(part Part) (changed []int) {
 	touched := make(map[int]bool)
 	for _, s := range part.Spans {
@@ -121,8 +123,9 @@ type result struct {
 	Result  task.Tail `json:"result"`
 }
 
-// AddResults appends a part's results to last, the data of the array's newest results znode, or nil
-// if there is none. If isNew is true, the returned data belongs in a new znode instead.
+// AddResults adds the results from a [Part] to an array's stored results. The "last" parameter is
+// the data of the array's newest results znode, or nil if there is none. The returned data replaces
+// that znode's data, unless isNew is true, in which case it belongs in a new znode.
 func AddResults(last []byte, results map[int]task.Tail) (data []byte, isNew bool) {
 	var text bytes.Buffer
 	lines := json.NewEncoder(&text)

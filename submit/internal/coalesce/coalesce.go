@@ -27,10 +27,10 @@ type Coalescer[Q, A any] struct {
 	Send func(ctx context.Context, s *coordinator.Session, batch []Q) []A
 
 	// Select returns the indexes of the queued requests that form the next batch, in increasing
-	// order and starting with 0. If Select is nil, the batch holds all of them.
+	// order and starting with 0. If Select is nil, the batch holds all queued requests.
 	//
-	// Select runs under the Coalescer's lock and must not block. A caller of Do sees any change
-	// that Select has made to its request, even if that caller's context is done.
+	// Select runs under the Coalescer's lock and must not block. It may modify a request. The
+	// change is visible to the caller of Do, even if Do returns early because its context is done.
 	Select func(queued []Q) []int
 
 	// Semaphore, if not nil, is a channel of capacity 1 that serializes batches with other work.
@@ -43,7 +43,7 @@ type Coalescer[Q, A any] struct {
 	MinGap time.Duration
 
 	mu        sync.Mutex // protects the fields below
-	busy      bool       // a goroutine is sending, and checks the queue afterwards
+	busy      bool       // a goroutine is sending a batch, and will check the queue when it is done
 	contended bool       // the most recent request overlapped with another request
 	queue     []*call[Q, A]
 }
@@ -63,8 +63,9 @@ func (c *Coalescer[Q, A]) Do(ctx context.Context, s *coordinator.Session, reques
 	idle := !c.busy
 	c.busy = true
 	if idle && c.Semaphore == nil {
-		// Callers that shared a batch tend to return together, so yield to let them queue up.
-		// Without recent contention, yielding would only wake an idle processor.
+		// Callers that shared a batch tend to send their next requests at the same time, so yield
+		// to let them join the queue. Without recent contention, yielding would only wake an idle
+		// processor.
 		if c.contended {
 			c.mu.Unlock()
 			runtime.Gosched()
@@ -105,15 +106,16 @@ func (c *Coalescer[Q, A]) withdraw(queued *call[Q, A]) bool {
 	return i >= 0
 }
 
-// handOff starts drain if requests were queued during a send on the fast path.
+// handOff is called after Do has sent a request on the caller's own goroutine. If other requests
+// were queued in the meantime, it starts the drain goroutine to send them.
 func (c *Coalescer[Q, A]) handOff() {
 	if c.pending() > 0 {
 		go c.drain()
 	}
 }
 
-// pending returns the length of the queue. If the queue is empty, the Coalescer becomes idle and the
-// caller must not send again.
+// pending returns the length of the queue. If the queue is empty, it also marks the Coalescer as
+// idle, and the calling goroutine must stop sending batches.
 func (c *Coalescer[Q, A]) pending() int {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -133,8 +135,8 @@ func (c *Coalescer[Q, A]) drain() {
 			time.Sleep(c.MinGap - time.Since(lastSent))
 		}
 		if calls, batch := c.nextBatch(); len(calls) > 0 {
-			// The batch uses no caller's context, because one caller must not cancel the
-			// requests of the others. Send returns at the latest when the session ends.
+			// Use a background context, because one caller's cancellation must not affect the other
+			// requests in the batch. Send cannot block forever: it returns when the session ends.
 			for i, response := range c.Send(context.Background(), calls[0].session, batch) {
 				calls[i].response <- response
 			}

@@ -20,7 +20,7 @@ type Outlook struct {
 	Leads   bool       // there is an active master
 	Workers []Worker   // all workers
 	Queue   task.Queue // the settings of the task's queue
-	After   []Task     // some unfinished dependencies; only the first has Last set
+	After   []Task     // a subset of the unfinished dependencies; only the first has its Last field set
 
 	// Others holds the assigned tasks that affect whether a worker has capacity for this task.
 	Others map[task.ID]Task
@@ -28,14 +28,14 @@ type Outlook struct {
 	// Limits lists the cluster-wide limits that the task consumes.
 	Limits []task.LimitState
 
-	// The master supplies Running and Before. Each is -1 if unknown.
+	// The Running and Before fields come from the master. Each is -1 if unknown.
 	Running int // number of assigned tasks in the task's queue
 	Before  int // number of waiting tasks ahead of this task in its queue
 
 	Next []task.ID // the first few tasks ahead of this task
 
-	// Reserved names a worker whose free capacity is reserved for the task ReservedFor; see
-	// [task.Place]. It is empty if there is no reservation.
+	// Reserved names a worker whose free capacity is reserved for another task, and ReservedFor is
+	// that task; see [task.Place]. Both are empty if there is no reservation.
 	Reserved    string
 	ReservedFor task.ID
 }
@@ -121,8 +121,8 @@ func (o *Outlook) needsTasksOf(w Worker) bool {
 	return w.acceptsTasks() && o.canRun(w) && (!isFull || len(o.demand().Needs) > 0)
 }
 
-// readOthers adds assigned tasks to o.Others. It includes their last attempts, which record the
-// number of worker deaths.
+// readOthers reads the given assigned tasks into o.Others. It includes each task's last attempt,
+// which records how many workers died while running the task.
 func (o *Outlook) readOthers(ctx context.Context, s *coordinator.Session, ids []task.ID) error {
 	tasks, err := readTasks(ctx, s, ids, nil)
 	if err == nil {
@@ -134,9 +134,9 @@ func (o *Outlook) readOthers(ctx context.Context, s *coordinator.Session, ids []
 	return err
 }
 
-// readUntilFit fills o.Others just enough to find the main pending reason. It reads at most budget
-// tasks and returns the remaining budget. A task that was not read is assumed to need only one
-// slot.
+// readUntilFit reads assigned tasks into o.Others, worker by worker, and stops as soon as it has
+// enough to find the main pending reason. The budget parameter limits the number of tasks read, and
+// the result is the remaining budget. A task that was not read is assumed to need only one slot.
 func (o *Outlook) readUntilFit(ctx context.Context, s *coordinator.Session, budget int) (int, error) {
 	for _, w := range o.Workers {
 		if !o.needsTasksOf(w) {
@@ -164,8 +164,9 @@ const (
 	maxOthers    = 100
 )
 
-// WaitsFor returns the main pending reason of the first blocked task among the first 100 of ids. It
-// returns the zero Reason if every task is assigned, finished, or about to be assigned.
+// WaitsFor examines up to 100 of the given tasks in order, and returns the main pending reason of
+// the first blocked task. It returns the zero Reason if every task is assigned, finished, or about
+// to be assigned.
 func (c *Client) WaitsFor(ctx context.Context, ids ...task.ID) (Reason, error) {
 	var found Reason
 	err := c.withSession(ctx, func(s *coordinator.Session) error {
@@ -226,15 +227,17 @@ func (c *Client) Obstacle(ctx context.Context, ids ...task.ID) (Obstacle, error)
 	return r.Obstacle, err
 }
 
-// readDependencies sets o.After to dependencies of the task that have not finished. It stops after
-// the first chunk that contains any.
+// readDependencies stores unfinished dependencies of the task in o.After. It reads the dependencies
+// in chunks, and stops after the first chunk that contains an unfinished dependency.
 func (o *Outlook) readDependencies(ctx context.Context, s *coordinator.Session) error {
 	o.After = nil
 	if len(o.Task.Spec.Before()) == 0 || o.Task.Attempts > 0 {
 		return nil
 	}
 	var ids []task.ID
-	if start := o.Task.Spec.HeldWith; start != "" { // listed first: no dependency matters until the group is released
+	// List the group's start request first, because no other dependency matters until the group is
+	// released.
+	if start := o.Task.Spec.HeldWith; start != "" {
 		ids = append(ids, start)
 	}
 	for _, a := range o.Task.Spec.After {

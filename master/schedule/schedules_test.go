@@ -10,7 +10,7 @@ import (
 	"github.com/mwqueue/mw/task"
 )
 
-// sim simulates the znode of one schedule, and the book of a master that can fail over.
+// sim simulates one schedule's znode and a master's [Book]. It can also simulate a failover.
 type sim struct {
 	t       *testing.T
 	now     time.Time
@@ -43,8 +43,8 @@ func (s *sim) change(r task.Schedule) {
 	}
 }
 
-// step executes all due steps. It stops at the first step whose kind is in until; that step is
-// written, but not reported to the book.
+// step executes all due steps. To simulate a crash, it stops at the first step of a kind listed in
+// the "until" parameter. That step's write is applied, but is not reported to the [Book].
 func (s *sim) step(until ...Kind) {
 	for {
 		steps := s.b.Steps(s.now, 10)
@@ -85,7 +85,7 @@ func (s *sim) step(until ...Kind) {
 	}
 }
 
-// until advances the time second by second to the given clock time.
+// until advances the simulated time, second by second, to the given time of day.
 func (s *sim) until(clock string) {
 	for s.now.Format("15:04:05") != clock {
 		s.now = s.now.Add(time.Second)
@@ -110,13 +110,13 @@ func TestEachOccurrenceCreatesOneTask(t *testing.T) {
 	}
 	s.until("03:05:59")
 	s.now = s.now.Add(time.Second)
-	s.step(Submit) // the master dies between the two writes
+	s.step(Submit) // the master dies after it creates the task, before it records the task's ID
 	s.takeover()
 	s.until("03:08:30")
 	s.want("03:06:00", "03:08:00")
 }
 
-// A short failover misses no occurrence, even of a schedule that fires every second.
+// No occurrence is missed during a short failover, even if the schedule fires every second.
 func TestTakeoverCatchesUp(t *testing.T) {
 	s := newSim(t, task.Schedule{Cron: "* * * * * *"})
 	s.until("03:00:02")
@@ -240,7 +240,7 @@ func TestTaskRecordsItsSchedule(t *testing.T) {
 	}
 }
 
-// A step completes after its schedule was deleted.
+// A step that completes after its schedule was deleted must not restore the schedule.
 func TestDeletedScheduleStaysDeleted(t *testing.T) {
 	s := newSim(t, task.Schedule{Cron: "* * * * *"})
 	s.now = s.now.Add(time.Minute)

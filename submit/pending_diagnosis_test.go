@@ -8,7 +8,7 @@ import (
 	"github.com/mwqueue/mw/task"
 )
 
-// The test removes a waiting task's obstacles one by one until the task is assigned.
+// The test removes a waiting task's pending reasons one by one until the task is assigned.
 func TestObstacleFollowsClusterState(t *testing.T) {
 	addr := server(t)
 	s := connect(t, addr)

@@ -49,7 +49,7 @@ func (q *arrayModel) read() *Progress {
 	return q.master
 }
 
-// assign creates a unit of up to most elements.
+// assign creates a [Unit] and assigns it. The argument limits the number of elements.
 func (q *arrayModel) assign(most int) {
 	r, letters, ok := q.read().Take(most)
 	if !ok {
@@ -59,7 +59,8 @@ func (q *arrayModel) assign(most int) {
 	q.assigned[u], q.turns[u], q.running[u] = o, NewTurn(u, o, q.once), 0
 }
 
-// fold simulates the master's transaction that merges parts and writes the progress.
+// fold simulates the master's transaction that merges the workers' [Part] reports and writes the
+// progress.
 func (q *arrayModel) fold(parts []Part) {
 	p := q.read()
 	for _, part := range parts {
@@ -80,7 +81,7 @@ func (q *arrayModel) fold(parts []Part) {
 	q.stored = p.Block(0)
 }
 
-// report simulates a worker's report on a unit.
+// report simulates a worker's report on a [Unit].
 func (q *arrayModel) report(u Unit) {
 	spans, o, over := q.turns[u].Report()
 	if len(spans) > 0 {
@@ -180,7 +181,7 @@ func TestEachElementIsRecordedOnce(t *testing.T) {
 				}
 				q.read().End(r, Cancelled)
 				q.stored = q.read().Block(0)
-				if u, ok := unit(t); ok { // only one worker sees the cancellation in time
+				if u, ok := unit(t); ok { // at most one worker is notified of the cancellation before it starts the elements
 					q.turns[u].Cancel(r)
 				}
 			},
@@ -223,8 +224,8 @@ func TestCancelledElementsDoNotBegin(t *testing.T) {
 	}
 }
 
-// For any element duration, Pace makes all slots finish at about the same time, without creating
-// too many units.
+// For any element duration, Pace chooses unit sizes so that all slots finish at about the same
+// time, without creating too many units.
 func TestUnitsEndTogether(t *testing.T) {
 	random := rand.New(rand.NewPCG(5, 6))
 	for _, each := range []time.Duration{20 * time.Microsecond, time.Millisecond, 100 * time.Millisecond, 10 * time.Second} {
@@ -257,7 +258,7 @@ func TestUnitsEndTogether(t *testing.T) {
 func TestCrashLosesLittleWork(t *testing.T) {
 	for _, each := range []time.Duration{100 * time.Microsecond, time.Millisecond, 10 * time.Millisecond} {
 		for _, service := range []time.Duration{time.Millisecond, 30 * time.Millisecond, time.Second} {
-			var now, written time.Duration // written is when the report in flight commits
+			var now, written time.Duration // the current time, and the time at which the report in flight commits
 			var ends []time.Duration       // end times of uncommitted elements, oldest first
 			reported, most, reports := 0, 0, 0
 			for ran := 0; ran < 2000; {

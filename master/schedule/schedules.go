@@ -42,8 +42,8 @@ const (
 	// errorPause is the retry delay after a failed step.
 	errorPause = 15 * time.Second
 
-	// A task that blocks the next occurrence is polled at a tenth of the time that it has blocked
-	// so far, within these bounds.
+	// While an unfinished task blocks the next occurrence, the task is polled. The interval is a
+	// tenth of the time for which the occurrence is overdue, clamped to these bounds.
 	minPollInterval, maxPollInterval = time.Second, 10 * time.Second
 )
 
@@ -53,7 +53,7 @@ type Book struct {
 	queue   wakeQueue
 }
 
-// New returns an empty book.
+// New returns an empty [Book].
 func New() *Book { return &Book{entries: make(map[string]*entry)} }
 
 // State is the result of reading a schedule's znode.
@@ -72,15 +72,15 @@ type entry struct {
 	table  *timetable.Table // nil if the schedule is invalid or paused
 
 	next  time.Time // the first unhandled occurrence; zero if there is none
-	wake  time.Time // when to evaluate that occurrence
+	wake  time.Time // when to plan a step for the next occurrence
 	pause time.Time // end of the retry delay after a failed step
 	busy  bool      // a step is in flight
 	at    time.Time // cached result of nextWake; the heap key
 	index int       // 1-based index in Book.queue; 0 if the entry is not queued
 
-	made      task.ID   // the last created task, if the record does not have its ID yet
+	made      task.ID   // the last created task, until its ID is stored in the schedule's znode
 	notFound  bool      // the search for the last created task found nothing
-	looked    bool      // ended holds the result of a recent Look step
+	looked    bool      // the "ended" field holds the result of a recent Look step
 	ended     time.Time // when the last task finished; zero if it has not
 	cancelled task.ID   // the task for which a cancel request was submitted
 }
@@ -158,15 +158,15 @@ func (e *entry) nextWake() time.Time {
 	return at
 }
 
-// lacksTaskID reports whether the record lacks the ID of its last task, and that task may still be
-// found.
+// lacksTaskID reports whether the schedule has created a task whose ID is not stored in the
+// schedule's znode yet. It returns false after a search for that task has failed.
 func (e *entry) lacksTaskID() bool {
 	r := e.record
 	return r.Task == "" && !r.Last.IsZero() && !r.Last.Equal(r.Skipped) && r.Error == "" && !e.notFound
 }
 
-// Looked reports the result of a Look step: when the task finished on ZooKeeper's clock, or the
-// zero time if it has not.
+// Looked records the result of a [Look] step. The "ended" parameter is the time at which the task
+// finished, on ZooKeeper's clock, or zero if the task is unfinished.
 func (b *Book) Looked(s Step, ended time.Time) {
 	e := b.entries[s.Name]
 	if e == nil {
@@ -179,9 +179,9 @@ func (b *Book) Looked(s Step, ended time.Time) {
 	}
 }
 
-// Done reports the result of any step but Look. A failed step is planned again after a delay. Pass
-// the schedule's new state to [Book.Set] first. made is the task that the step created, found or
-// recorded, if any.
+// Done records the result of a step of any kind except [Look]. A failed step is planned again after
+// a delay. Pass the schedule's new state to [Book.Set] before calling Done. The "made" parameter is
+// the task that the step created, found or recorded, if any.
 func (b *Book) Done(s Step, made task.ID, now time.Time, err error) {
 	e := b.entries[s.Name]
 	if e == nil {

@@ -16,31 +16,34 @@ import (
 type taskIndex struct {
 	mu         sync.Mutex           // protects the fields below
 	snapshot   snapshot             // the latest view of /tasks; zero before the first read
-	gen        *generation          // the generation of /tasks
+	gen        *generation          // identifies the current incarnation of /tasks
 	genSession *coordinator.Session // the session in which the generation was read
 }
 
-// A snapshot is the state of /tasks as read by a submit. A create is conditional on the snapshot's
-// version, so that it can be invalidated later. The snapshot's next sequence number identifies the
-// tasks created afterwards.
+// A snapshot is the state of /tasks as read by a submit. A create request is conditional on a
+// version in the snapshot, so the client can invalidate the request by incrementing that version.
+// The snapshot also holds the next sequence number, which identifies the tasks created after the
+// read.
 type snapshot struct {
 	known   bool
-	session *coordinator.Session // the session that read the snapshot; a later session may see another generation
+	session *coordinator.Session // the session that read the snapshot; /tasks may have been recreated before a later session
 	gen     generation
 	data    []byte // the data of /tasks, which is written back to increment the version
 	version int32
 
-	// next is the sequence number of the next task. Its highest bit may be missing until an actual
-	// task number is known; see [task.NextSeq].
+	// The "next" field is the sequence number that the next task will get. Its highest bit may be
+	// missing until an actual task number is known; see [task.NextSeq].
 	next task.Seq
 
-	// fence is the condition for creates without an idempotency key. It is zero if it was not read.
+	// The fence field is the version that create requests check if they have no idempotency key. It
+	// is zero if that version was not read.
 	fence fence
 }
 
-// A fence is a znode version that a create checks, and that is incremented after a lost reply. The
-// fence is normally /keys. It falls back to /tasks only if /keys is missing, because every keyed
-// submit increments the version of /tasks and would invalidate all in-flight creates.
+// A fence is a znode version that a create request checks. After a lost reply, the client
+// increments the version, so that the request cannot be applied later. The znode is normally /keys.
+// If /keys is missing, /tasks is used instead. /tasks is a worse choice, because every submit with
+// an idempotency key increments its version and thereby invalidates all in-flight requests.
 type fence struct {
 	path    string
 	version int32
@@ -58,7 +61,8 @@ func (x *taskIndex) newSnapshot(s *coordinator.Session, data []byte, stat coordi
 // numbers and versions are not comparable across generations.
 func (v snapshot) sameGeneration(w snapshot) bool { return v.gen == w.gen }
 
-// has reports whether a task of the same generation was created before the snapshot.
+// has reports whether the task was created before the snapshot was read. The task must belong to
+// the snapshot's generation of /tasks.
 func (v snapshot) has(id task.ID) bool {
 	n, ok := id.Seq()
 	return ok && n < v.next.Near(n)
@@ -68,8 +72,9 @@ func (v snapshot) has(id task.ID) bool {
 // as /tasks keeps the snapshot's version.
 func (v snapshot) allKeyed() bool { return task.ParseKeyed(v.data).All(v.version) }
 
-// bumpedData returns the data to write to /tasks to increment its version. If allKeyed is true, a
-// transaction that writes this data and creates a keyed task must also create the key's znode.
+// bumpedData returns the data to write to /tasks to increment its version. If v.allKeyed() is true,
+// the data asserts that every key still has a znode. A transaction that writes it and creates a
+// task with an idempotency key must therefore also create the key's znode.
 func (v snapshot) bumpedData() []byte {
 	if !v.allKeyed() {
 		return v.data
@@ -91,17 +96,17 @@ func (v snapshot) bumpVersion(ctx context.Context, s *coordinator.Session) (snap
 	return v, stat.Mtime, nil
 }
 
-// after returns the snapshot that follows a transaction whose first operation incremented the
-// version.
+// after returns the updated snapshot, given the results of a transaction whose first operation
+// incremented the version of /tasks.
 func (v snapshot) after(results []coordinator.OpResult) snapshot {
 	v.data, v.version = v.bumpedData(), results[0].Stat.Version
 	return v
 }
 
-// newestKeyed returns the cached snapshot instead of v if this client has since incremented the
-// version for another key. The caller's keys must have had no znodes at v. The swap is safe if
-// allKeyed holds for both snapshots: the keys are either still unused, or creating their znodes
-// fails.
+// newestKeyed returns v, or the cached snapshot if that is newer because this client has since
+// submitted a task with another idempotency key. The caller's keys must have had no znodes at v.
+// The cached snapshot is used only if allKeyed holds for both snapshots. That is safe: if another
+// submit has taken one of the keys, creating its znode fails.
 func (x *taskIndex) newestKeyed(v snapshot) snapshot {
 	x.mu.Lock()
 	defer x.mu.Unlock()
@@ -138,9 +143,9 @@ func (c *Client) currentSnapshot(ctx context.Context, s *coordinator.Session) (s
 	return v, nil
 }
 
-// readSnapshot reads /tasks, and creates it if necessary. It performs the additional reads in the
-// same round trip. A stale snapshot is harmless: a create at its version is rejected, and a search
-// from its sequence number only takes longer.
+// readSnapshot reads /tasks, and creates it if necessary. It performs the reads in the "after"
+// parameter in the same round trip. A stale snapshot is harmless: a create request with an old
+// version is rejected, and a search from an old sequence number merely takes longer.
 func (c *Client) readSnapshot(ctx context.Context, s *coordinator.Session, after ...coordinator.Read) (snapshot, []coordinator.Got, error) {
 	reads := append([]coordinator.Read{coordinator.ReadData(task.TasksPath)}, after...)
 	got := s.ReadEach(ctx, reads)
@@ -163,7 +168,8 @@ func (c *Client) readSnapshot(ctx context.Context, s *coordinator.Session, after
 
 // createTasksRoot creates /tasks, so that a task can be submitted before the first master starts.
 // Masters and workers create the chroot and all other znodes. If identities are configured,
-// createTasksRoot creates the whole tree instead, so that ACLs protect the queue from the start.
+// createTasksRoot creates all of the queue's top-level znodes instead, so that ACLs protect the
+// queue from the start.
 func (c *Client) createTasksRoot(ctx context.Context, s *coordinator.Session) error {
 	var err error
 	if c.cfg.Coordinator.Identities != nil {
@@ -199,9 +205,9 @@ func (x *taskIndex) storeSnapshot(v snapshot) {
 	x.snapshot = v
 }
 
-// recordCreated records that a create at snapshot v received sequence number n, and returns the
-// task's generation. If n is lower than v predicts, /tasks has been recreated. recordCreated then
-// clears the cache and returns the zero generation.
+// recordCreated records that a task created at snapshot v received sequence number n, and returns
+// the generation of /tasks that holds the task. If n is lower than v predicts, /tasks has been
+// recreated. recordCreated then clears the cache and returns the zero generation.
 func (x *taskIndex) recordCreated(v snapshot, n task.Seq) generation {
 	x.mu.Lock()
 	defer x.mu.Unlock()
@@ -215,8 +221,8 @@ func (x *taskIndex) recordCreated(v snapshot, n task.Seq) generation {
 	return v.gen
 }
 
-// dropSnapshot evicts a snapshot whose version or fence was rejected. It syncs first, so that the
-// next read sees the change.
+// dropSnapshot evicts a snapshot from the cache after a request that was conditional on it has been
+// rejected. It calls Sync first, so that the next read sees the change.
 func (x *taskIndex) dropSnapshot(ctx context.Context, s *coordinator.Session, refused snapshot) error {
 	if err := s.Sync(ctx, task.TasksPath); err != nil {
 		return err

@@ -6,23 +6,24 @@ import (
 	"github.com/mwqueue/mw/task"
 )
 
-// Timing of a worker's reports. If elements take up to 10 ms each, these values limit the work that
-// a crash loses to 100 ms per slot.
+// Timing of a worker's reports. With these values, a crash loses at most 100 ms of work per slot,
+// provided that each element takes at most 10 ms.
 const (
 	// ReportAfter is how long a worker batches finished elements before it reports them.
 	ReportAfter = 40 * time.Millisecond
 
-	// Unreported is how long an outcome may remain unwritten before the worker stops starting
-	// elements. It applies backpressure when ZooKeeper is slow.
+	// Unreported limits how long an element's outcome may wait to be written. After that time, the
+	// worker stops starting elements. This applies backpressure when ZooKeeper is slow.
 	Unreported = 80 * time.Millisecond
 
-	// KeepFor is how long a worker keeps a unit before it returns the elements that it has not
-	// started. This stops one slow element from delaying the elements behind it.
+	// KeepFor is how long a worker keeps a [Unit] before it hands the unstarted elements back to
+	// the master. This stops one slow element from delaying the elements behind it.
 	KeepFor = 2 * time.Second
 )
 
-// Owed tracks which elements of a unit the worker still has to run. It is stored in the assignment
-// along with the fields of [task.Assignment]. The worker writes Next, End and Begun; 0 means unset.
+// Owed tracks which elements of a [Unit] the worker still has to run. It is stored in the
+// assignment znode along with the fields of [task.Assignment]. The worker writes the Next, End and
+// Begun fields, in which 0 means unset.
 type Owed struct {
 	// Letters holds the elements' states at the time of assignment, and is empty if all were
 	// [Waiting]. The worker skips finished elements. It may omit Letters when it updates the
@@ -32,13 +33,14 @@ type Owed struct {
 	Next int `json:"next,omitempty"` // elements before this position have been reported
 	End  int `json:"end,omitempty"`  // elements from this position on have been returned to the master
 
-	// Begun is the position from which no element has started. The worker writes it before starting
-	// elements if they run at most once, or if [task.Assignment].Lost shows that they may have
-	// crashed workers.
+	// Begun is an upper bound on the started elements: no element at or after this position has
+	// started. The worker writes it before starting elements in two cases: if the elements run at
+	// most once, or if [task.Assignment].Lost shows that they may have crashed workers.
 	Begun int `json:"begun,omitempty"`
 }
 
-// Left returns the range of u's elements that the worker has neither reported nor returned.
+// Left returns the range of u's elements that the worker has neither reported nor handed back to
+// the master.
 func (o Owed) Left(u Unit) Range {
 	left := Range{max(u.First, o.Next), u.Last}
 	if o.End > 0 {
@@ -47,8 +49,8 @@ func (o Owed) Left(u Unit) Range {
 	return left
 }
 
-// Died returns the states of a dead worker's unreported elements. They become [Waiting] again,
-// except that at-most-once elements that may have started become [Lost].
+// Died returns the new states of the elements that a dead worker had not reported. Normally, they
+// become [Waiting] again. If atMostOnce is true, the elements that may have started become [Lost].
 func (o Owed) Died(u Unit, atMostOnce bool) Span {
 	left, begun := o.Left(u), 0
 	if atMostOnce {
@@ -57,7 +59,7 @@ func (o Owed) Died(u Unit, atMostOnce bool) Span {
 	return Span{First: left.First, Letters: Letters(nil).Add(Lost, begun).Add(Waiting, left.Len()-begun)}
 }
 
-// Turn tracks a worker's progress through the elements of one unit. It is not safe for concurrent
+// Turn tracks a worker's progress through the elements of one [Unit]. It is not safe for concurrent
 // use.
 //
 //	for {
@@ -66,14 +68,15 @@ func (o Owed) Died(u Unit, atMostOnce bool) Span {
 //		turn.End(array.After(attempt, status), attempt.Again)
 //	}
 //
-// Meanwhile, the worker writes the result of Report no later than [ReportAfter] after the first
-// unreported End.
+// While this loop runs, the worker calls [Turn.Report] and writes the result. It does so no later
+// than [ReportAfter] after the first call of [Turn.End] that has not been reported.
 type Turn struct {
 	unit Unit
-	owed Owed // as last reported
+	owed Owed // the state in the last report
 
-	// These fields decode the states at the time of assignment. The runLeft elements from position
-	// next have the state runLetter, and laterRuns covers the rest.
+	// These fields are a cursor into the run-length encoded states that the elements had when they
+	// were assigned. The next runLeft elements have the state runLetter, and laterRuns covers the
+	// remaining elements.
 	runLetter Letter
 	runLeft   int
 	laterRuns Letters
@@ -83,16 +86,17 @@ type Turn struct {
 	running   bool // the element at next-1 is running
 	cancelled []Range
 
-	marks bool // an element may start only after Begun covers it
-	mark  int  // the Begun value for the next report
-	begun int  // the last Begun value that was written
+	marks bool // an element may start only after a written Owed.Begun covers it
+	mark  int  // the Owed.Begun value for the next report
+	begun int  // the last Owed.Begun value that was written
 
 	ended Letters       // states of the elements processed since the last report
-	again task.Duration // the longest retry delay among the elements in ended
+	again task.Duration // the longest retry delay among those elements
 }
 
-// NewTurn returns a Turn for unit u, with o from its assignment. If marks is true, an element may
-// start only after [Owed].Begun has been written to cover it; see [Turn.Mark].
+// NewTurn returns a Turn for unit u, given the [Owed] record from the unit's assignment. If the
+// "marks" parameter is true, an element may start only after [Owed].Begun has been written to cover
+// it; see [Turn.Mark].
 func NewTurn(u Unit, o Owed, marks bool) *Turn {
 	return &Turn{unit: u, owed: o, laterRuns: o.Letters, next: u.First, end: u.Last + 1, marks: marks, mark: u.First, begun: u.First}
 }
@@ -111,15 +115,17 @@ func (t *Turn) assignedState() Letter {
 	return t.runLetter
 }
 
-// Begin returns the position of the next element to run, and its number of failed attempts. ok is
-// false if no elements remain, or if a [Turn.Mark] must be written first. The previous element must
-// have ended.
+// Begin returns the position of the next element to run, and that element's number of failed
+// attempts. ok is false if no elements remain, or if the worker must first call [Turn.Mark] and
+// write a report. The previous element must have ended.
 func (t *Turn) Begin() (position, charged int, ok bool) {
 	for t.next < t.end {
 		l := t.assignedState()
 		switch {
 		case l.Ended():
-			t.ended = t.ended.Add(Waiting, 1) // merging Waiting leaves the recorded state unchanged
+			// Report an already finished element as Waiting, which ranks lowest and so leaves its
+			// recorded state unchanged.
+			t.ended = t.ended.Add(Waiting, 1)
 		case t.isCancelled(t.next):
 			t.ended = t.ended.Add(Cancelled, 1)
 		case t.marks && t.next >= t.begun:
@@ -135,18 +141,19 @@ func (t *Turn) Begin() (position, charged int, ok bool) {
 }
 
 // More reports whether elements remain to be started. If More is true but [Turn.Begin] returns no
-// element, a [Turn.Mark] must be written first.
+// element, the worker must first call [Turn.Mark] and write a report.
 func (t *Turn) More() bool { return t.next < t.end }
 
-// End records the state of the running element. If the element is to be retried, again is its
-// minimum retry delay.
+// End records the state of the running element. If the element is to be retried, the "again"
+// parameter is its minimum retry delay.
 func (t *Turn) End(l Letter, again task.Duration) {
 	t.running = false
 	t.ended = t.ended.Add(l, 1)
 	t.again = max(t.again, again)
 }
 
-// Cancel prevents the elements in r from starting. The caller must stop the running element itself.
+// Cancel prevents the elements in r from starting. It does not affect the running element, which
+// the caller must stop.
 func (t *Turn) Cancel(r Range) { t.cancelled = append(t.cancelled, r) }
 
 func (t *Turn) isCancelled(position int) bool {
@@ -165,10 +172,10 @@ func (t *Turn) GiveBack() { t.end = t.next }
 // report is written.
 func (t *Turn) Mark(n int) { t.mark = min(t.next+n, t.end) }
 
-// Report returns what the worker must write in one transaction: a part with the spans, if there are
-// any, and the assignment's new data. If over is true, the worker deletes the assignment instead.
-// The caller retries the transaction until it succeeds or is rejected, and then calls
-// [Turn.Written].
+// Report returns the data that the worker must write in one transaction: the spans for a new
+// [Part], if there are any, and the assignment's new [Owed] record. If the "over" result is true,
+// the worker deletes the assignment instead of updating it. The caller retries the transaction
+// until it succeeds or is rejected, and then calls [Turn.Written].
 func (t *Turn) Report() (spans []Span, o Owed, over bool) {
 	before := t.owed.Left(t.unit)
 	if len(t.ended) > 0 {
