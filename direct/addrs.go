@@ -39,12 +39,13 @@ func listensExternally(service net.Addr) bool {
 	return false
 }
 
-// Addrs returns the candidate addresses of the process that wrote record. local is the caller's
-// address on its connection to the service, and servers lists the service's "host:port" addresses.
+// Addrs returns the addresses at which the process that wrote the record may be reachable. The
+// local parameter is the caller's own address on its connection to ZooKeeper, and servers lists
+// ZooKeeper's "host:port" addresses.
 //
-// A loopback address in the record means that the process runs on the machine of a server. A remote
-// caller therefore tries the host of each server. This is safe, because only the intended process
-// has the record's key.
+// A loopback address in the record means that the process runs on the same machine as a ZooKeeper
+// server. A remote caller therefore tries the host of each server. This is safe, because only the
+// intended process has the record's key.
 func Addrs(record task.Direct, local net.Addr, servers []string) []string {
 	_, port, err := net.SplitHostPort(record.Addr)
 	if err != nil || IsHere(record.Addr, local) {
@@ -59,9 +60,10 @@ func Addrs(record task.Direct, local net.Addr, servers []string) []string {
 	return append(addrs, record.Addr)
 }
 
-// IsHere reports whether the caller can dial addr, a "host:port" from another process's record, as
-// it is. local is the caller's address on its connection to the service. If that connection is not
-// over loopback, a loopback addr refers to another machine.
+// IsHere reports whether the caller can dial addr unchanged. addr is a "host:port" from another
+// process's record. The local parameter is the caller's own address on its connection to ZooKeeper.
+// If that connection does not use loopback, a loopback addr refers to another machine, and the
+// result is false.
 func IsHere(addr string, local net.Addr) bool {
 	host, _, err := net.SplitHostPort(addr)
 	from, ok := local.(*net.TCPAddr)

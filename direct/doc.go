@@ -27,10 +27,10 @@
 // No other result is proof. An address that has never replied may belong to another host, and a
 // timeout may be a network failure. In those cases only session expiry is conclusive.
 //
-// There is one exception. Within one network stack (Stack in the record), an address is
-// unambiguous. If the port can be bound there, the instance is dead, even if it never replied. A
-// process that restarts after all processes on its machine were killed therefore does not have to
-// wait.
+// There is one exception. The record's Stack field identifies the network stack on which it was
+// written, and within that stack an address is unambiguous. If a process on the same stack can bind
+// the port, the instance is dead, even if it never replied. So if all processes on a machine are
+// killed, a restarted process does not have to wait for their sessions to expire.
 //
 // # HTTP
 //

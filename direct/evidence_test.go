@@ -9,7 +9,8 @@ import (
 	"testing"
 )
 
-// Only a close by the host, followed by a refused connection, proves a death.
+// An instance is proven dead only if its host closes the connection and then refuses a new
+// connection.
 func TestEvidence(t *testing.T) {
 	refused := os.NewSyscallError("connect", syscall.ECONNREFUSED)
 	tests := []struct {

@@ -28,8 +28,8 @@ const (
 	minBackoff = 2 * time.Millisecond
 	maxBackoff = 10 * time.Second
 
-	// stableAfter is how long a connection must last for the reconnect to skip the backoff. This
-	// prevents a busy loop with a peer that replies and then closes each connection.
+	// stableAfter is how long a connection must have lasted for the next reconnect to skip the
+	// backoff. This prevents a busy loop with a peer that replies and then closes each connection.
 	stableAfter = time.Second
 
 	// reportAfter is the number of consecutive failed connections after which AwaitDeath reports an
@@ -47,13 +47,14 @@ var ErrReplaced = errors.New("direct: the process runs a different instance")
 
 var errWrongKey = errors.New("direct: the peer's key does not match the record")
 
-// AwaitDeath blocks until the instance that wrote record, and all processes that it started, are
-// certainly dead. It then returns nil. Otherwise it returns ErrReplaced or the cause of ctx. The
-// caller should cancel ctx when the instance's session ends.
+// AwaitDeath blocks until the instance that wrote the record, and all processes that it started,
+// are certainly dead. It then returns nil. It returns ErrReplaced if the process runs another
+// instance, and the cause of ctx if ctx ends. The caller should cancel ctx when the instance's
+// session ends.
 //
-// The callback report is called with nil whenever the instance replies. It is called with an error
-// after several failed connections; the instance's death can then be detected only by session
-// expiry.
+// AwaitDeath calls the report function with nil whenever the instance replies. After several failed
+// connections, it calls the function with an error; the instance's death can then be detected only
+// by session expiry.
 func AwaitDeath(ctx context.Context, record task.Direct, instance string, report func(error)) error {
 	var e evidence
 	pause, failed := minBackoff, 0
@@ -85,18 +86,19 @@ func AwaitDeath(ctx context.Context, record task.Direct, instance string, report
 	}
 }
 
-// evidence decides from the history of connections whether an instance is dead. It does no I/O.
+// An evidence value tracks the history of connections to an instance, and decides from it whether
+// the instance is dead. It does no I/O.
 type evidence struct {
-	// seen is true if the instance has replied at this address, and that connection is still open
-	// or was closed by the instance's host, not by a timeout.
+	// The seen field is true if the instance has replied at this address. It stays true if the
+	// instance's host closes that connection, and becomes false if the connection times out.
 	seen bool
 }
 
 // answered records that the instance has replied.
 func (e *evidence) answered() { e.seen = true }
 
-// broken records why an established connection ended. After a timeout the address may belong to
-// another host, so the instance must reply again before a refusal counts.
+// broken records why an established connection ended. After a timeout, the address may belong to
+// another host. A refused connection then proves nothing until the instance has replied again.
 func (e *evidence) broken(err error) {
 	e.seen = errors.Is(err, io.EOF) || errors.Is(err, io.ErrUnexpectedEOF) || errors.Is(err, syscall.ECONNRESET)
 }
@@ -190,7 +192,7 @@ func isDeadLocally(record task.Direct) bool {
 	if record.Stack == "" || record.Stack != stack() {
 		return false
 	}
-	ln, err := net.Listen("tcp", record.Addr) // also fails if this machine has lost the address
+	ln, err := net.Listen("tcp", record.Addr) // Listen also fails if the IP address has been removed from this machine.
 	if err != nil {
 		return false
 	}

@@ -20,7 +20,8 @@ const (
 )
 
 // HTTP returns a listener that accepts the connections from [Transport], for use with an HTTP
-// server. It stops when it or l is closed. Until HTTP is called, such connections are rejected.
+// server. The returned listener stops when it is closed or when l is closed. Until this method is
+// called, HTTP connections are rejected.
 func (l *Listener) HTTP() net.Listener {
 	h := &httpListener{addr: l.ln.Addr(), conns: make(chan net.Conn), closed: make(chan struct{}), slots: make(chan struct{}, maxHTTP)}
 	context.AfterFunc(l.ctx, func() { _ = h.Close() })

@@ -58,14 +58,15 @@ type Listener struct {
 	wg   sync.WaitGroup
 }
 
-// Listen generates a key and a secret, and listens on a free port of local's IP address. It replies
-// to connections once SetInstance has been called. local should be the local address of the
-// process's connection to the service, because the service's other clients can most likely reach
-// that address.
+// Listen generates a key and a secret, and listens on a free port. The listener replies to
+// connections once SetInstance has been called.
 //
-// If local is a loopback address and the service also listens on this machine's other addresses,
-// Listen binds to all interfaces; see [Addrs]. service is the service's address. Pass nil to skip
-// this check.
+// The local parameter provides the IP address to listen on. Pass the local address of the process's
+// connection to ZooKeeper, because ZooKeeper's other clients can most likely reach that address.
+//
+// The service parameter is ZooKeeper's address. If local is a loopback address and ZooKeeper also
+// listens on this machine's other addresses, Listen binds to all interfaces; see [Addrs]. Pass a
+// nil service to skip this check.
 func Listen(local, service net.Addr) (*Listener, error) {
 	addr, ok := local.(*net.TCPAddr)
 	if !ok {
@@ -132,7 +133,8 @@ func (l *Listener) SetInstance(name string) { l.instance.Store(&name) }
 func (l *Listener) Watchers() int { return int(l.watchers.Load()) }
 
 // File returns a duplicate of the listening socket, to be inherited by a child process. The
-// instance counts as dead only after that process has exited too. The caller must close the file.
+// instance counts as dead only after both this process and the child have exited. The caller must
+// close the file.
 func (l *Listener) File() (*os.File, error) {
 	raw, err := l.ln.SyscallConn()
 	if err != nil {

@@ -40,7 +40,8 @@ func (f *Facts) processes() (all []process) {
 	return all
 }
 
-// ampleFreeSpace is always enough free space. Below it, a disk with less than 5% free is reported.
+// ampleFreeSpace is the amount of free space that is sufficient on a disk of any size. A disk is
+// reported only if its free space is below both this amount and 5% of its size.
 const ampleFreeSpace = 10 << 30
 
 func findFullDisks(f *Facts) (found []Finding, known bool) {
@@ -86,8 +87,8 @@ func findUnsuitableDisks(f *Facts) (found []Finding, known bool) {
 	return found, known
 }
 
-// maxLogFiles is more transaction logs than Apache ZooKeeper keeps with autopurge enabled.
-// Autopurge retains only the logs needed by the last three snapshots.
+// maxLogFiles is the number of transaction logs above which autopurge is assumed to be disabled.
+// With autopurge, Apache ZooKeeper keeps only the logs that its last three snapshots need.
 const maxLogFiles = 10
 
 // findUnpurgedLogs reports servers that never delete old transaction logs. That is Apache
@@ -108,8 +109,8 @@ func findUnpurgedLogs(f *Facts) (found []Finding, known bool) {
 	return found, known
 }
 
-// Minimum open-file limits. A server needs one descriptor per client. Masters and workers need
-// several per worker, command and output reader.
+// These are the minimum open-file limits. A server needs one descriptor per client. A master needs
+// several per worker, and a worker needs several per command and per client that reads output.
 const (
 	minServerFiles = 4096
 	minOtherFiles  = 1024

@@ -81,7 +81,7 @@ func findNoWorkers(f *Facts) (found []Finding, known bool) {
 // the other workers. Such a worker attracts more and more tasks, because failing frees its slots
 // quickly.
 const (
-	minSampleSize     = 5 // finished tasks needed on both sides of the comparison
+	minSampleSize     = 5 // finished tasks needed on the worker, and also on the other workers
 	minFailuresInFive = 4
 )
 
@@ -120,7 +120,7 @@ func findFailingWorkers(f *Facts) (found []Finding, known bool) {
 func findDuplicateNames(f *Facts) (found []Finding, known bool) {
 	hosts := make(map[string][]string)
 	for _, w := range f.liveWorkers() {
-		if w.Answer.Err == nil { // an unresponsive worker may be dead and already replaced
+		if w.Answer.Err == nil { // skip an unresponsive worker: it may be dead, and its name reused by its replacement
 			hosts[w.Name] = append(hosts[w.Name], w.Host)
 		}
 	}
@@ -148,8 +148,8 @@ func findUnreachableWorkers(f *Facts) (found []Finding, known bool) {
 	return found, len(f.liveWorkers()) > 0
 }
 
-// findOldVersions compares capabilities instead of version numbers, because only a missing
-// capability prevents tasks from running.
+// findOldVersions reports processes that run an outdated version of mw. It compares capabilities
+// instead of version numbers, because only a missing capability prevents tasks from running.
 func findOldVersions(f *Facts) (found []Finding, known bool) {
 	if f.Queue == nil || !f.Queue.Leads || f.Queue.Term.Master == "" {
 		return nil, false
@@ -185,7 +185,7 @@ func findOldVersions(f *Facts) (found []Finding, known bool) {
 	return found, true
 }
 
-// missingCapabilities returns the entries of words that are not in known.
+// missingCapabilities returns the capabilities in the words slice that are not in the known slice.
 func missingCapabilities(words, known []string) []string {
 	return slices.DeleteFunc(slices.Clone(words), func(word string) bool { return slices.Contains(known, word) })
 }

@@ -41,7 +41,7 @@ func findOpenService(f *Facts) (found []Finding, known bool) {
 	for _, s := range f.distinctServers() {
 		if s.Err == nil && s.Open && s.Strangers {
 			at := s.Addr
-			if s.At.Addr().IsLoopback() { // other machines connect to a different address
+			if s.At.Addr().IsLoopback() { // do not print the loopback address, because other machines use a different one
 				at = fmt.Sprintf("port %d of this machine", s.At.Port())
 			}
 			found = append(found, Finding{

@@ -24,7 +24,8 @@ var (
 	ErrCertificateRefused = errors.New("accepts only clients with a certificate from its own authority")
 )
 
-// distinctServers returns the configured servers without aliases.
+// distinctServers returns the configured servers, omitting any address that is an alias of another
+// server.
 func (f *Facts) distinctServers() []Server {
 	return slices.DeleteFunc(slices.Clone(f.Servers), func(s Server) bool { return s.SameAs != "" })
 }
@@ -39,8 +40,8 @@ func findUnavailableServers(f *Facts) (found []Finding, known bool) {
 	return found, len(f.Servers) > 0
 }
 
-// explainServerError returns a description of a connection error, to follow the server's address,
-// and a remedy.
+// explainServerError returns a description of a connection error and a remedy. The description
+// continues a sentence that starts with the server's address.
 func explainServerError(err error) (text, do string) {
 	if e, ok := errors.AsType[*net.DNSError](err); ok {
 		if e.IsNotFound {
@@ -97,7 +98,8 @@ func findNoLeader(f *Facts) (found []Finding, known bool) {
 			}
 		}
 	}
-	if known && !leads && f.Queue == nil { // a readable queue implies a leader that is not configured here
+	// If the queue is readable, there is a leader, even if it is not among the configured servers.
+	if known && !leads && f.Queue == nil {
 		found = append(found, Finding{Text: "the ensemble has no leader", Do: "start a majority of the members, and check their logs"})
 	}
 	return found, known
@@ -117,8 +119,9 @@ func findNoQueue(f *Facts) (found []Finding, known bool) {
 	return found, f.Queue != nil
 }
 
-// findFewMembers reports poor fault tolerance: one server for several machines, an even number of
-// voters, or only one of several servers configured here.
+// findFewMembers reports poor fault tolerance. There are three cases: a cluster of several machines
+// has a single server, the number of voting servers is even, or this machine is configured with
+// only one of several servers.
 func findFewMembers(f *Facts) (found []Finding, known bool) {
 	all, voters := f.distinctServers(), 0
 	if f.Queue != nil {

@@ -28,8 +28,8 @@ type Config struct {
 	// the masters and workers.
 	Coordinator coordinator.Config
 
-	// Servers lists the servers in Coordinator, with the status that each has reported. [Look]
-	// fills in the remaining fields.
+	// Servers lists the servers that the Coordinator field names, with the status that each has
+	// reported. [Look] fills in their remaining fields.
 	Servers []Server
 
 	// Encrypted is true if connections to the servers use TLS.
@@ -116,17 +116,17 @@ func (q *Queue) collectMaster(ctx context.Context, s *coordinator.Session, clien
 	if err != nil || !leads {
 		return err
 	}
-	data, assign, err := s.Get(ctx, task.AssignPath) // read after /master, so that it is not from an earlier term
+	data, assign, err := s.Get(ctx, task.AssignPath) // Read /assign after /master, so that its data is not from an earlier term.
 	if err != nil && !errors.Is(err, coordinator.ErrNoNode) {
 		return err
 	}
 	q.Leads = true
-	if assign.Mzxid < master.Czxid { // the master is operated by hand, or does not write a Term
+	if assign.Mzxid < master.Czxid { // /assign is older than /master: the master is a person, or does not publish a Term.
 		q.Master.Err = errors.New("it has not published an address")
 		return nil
 	}
 	q.Term = task.ParseTerm(data)
-	q.Term.Direct = task.Direct{} // Direct contains a secret
+	q.Term.Direct = task.Direct{} // the Direct field contains a secret
 	q.Master = client.AskMaster(ctx)
 	return nil
 }
@@ -325,7 +325,8 @@ func answersAnonymous(ctx context.Context, addr string, encrypted bool) bool {
 		return false
 	}
 	defer nc.Close()
-	if _, err := io.WriteString(nc, "srvr\n"); err != nil { // a TLS server would wait for the fifth byte of a record header
+	// The newline is needed: a TLS server would wait for the fifth byte of a record header.
+	if _, err := io.WriteString(nc, "srvr\n"); err != nil {
 		return false
 	}
 	first := make([]byte, 1)

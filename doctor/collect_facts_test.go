@@ -21,9 +21,11 @@ func TestProbeDetectsTLSAndAnonymousAccess(t *testing.T) {
 	closed := open.Clone()
 	closed.ClientAuth, closed.ClientCAs = tls.RequireAndVerifyClientCert, ca.Pool()
 	for _, row := range []struct {
-		name                   string
-		tls                    *tls.Config
-		secure, plain, bareTLS bool // uses TLS; answers plaintext; answers TLS without a client certificate
+		name string
+		tls  *tls.Config
+		// Expected results: the server uses TLS, answers plaintext, and answers TLS without a
+		// client certificate.
+		secure, plain, bareTLS bool
 	}{
 		{"without TLS", nil, false, true, false},
 		{"with TLS", open, true, false, true},

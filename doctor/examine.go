@@ -21,8 +21,8 @@ type Report struct {
 	Unknown  []Check   // checks that could not run for lack of facts
 }
 
-// A check pairs a Check with its implementation. find returns known = false if the facts that it
-// needs are missing.
+// A check pairs a [Check] with its implementation. The second result of the find function is false
+// if the facts that the check needs are missing.
 type check struct {
 	Check
 	find func(*Facts) (found []Finding, known bool)

@@ -21,8 +21,8 @@ type Facts struct {
 
 	AccessErr error // why the access file cannot be used
 
-	// Queue is the state of the task queue. It is nil if no server is available, or if reading it
-	// failed with QueueErr.
+	// Queue is the state of the task queue. It is nil if no server is available, or if reading the
+	// state failed. In the second case, QueueErr holds the error.
 	Queue    *Queue
 	QueueErr error
 }
@@ -31,7 +31,7 @@ type Facts struct {
 type Server struct {
 	Addr   string         // "host:port", as configured
 	At     netip.AddrPort // the resolved address, if a connection was made
-	SameAs string         // if set, Addr is an alias of the server with this address
+	SameAs string         // if set, the address of another entry that refers to the same server
 	Err    error          // why the server is unavailable; nil if it is serving
 
 	Mode   string // "standalone", "leader", "follower" or "observer"
@@ -59,7 +59,7 @@ type Queue struct {
 	OpenToAll bool // any connected client may submit tasks
 
 	Leads  bool          // there is an active master
-	Term   task.Term     // the active master's term, with Direct cleared
+	Term   task.Term     // the active master's term, without the secret in its Direct field
 	Master submit.Answer // the active master's status report
 
 	Workers   []Worker
@@ -82,7 +82,7 @@ type QueueState struct {
 	Since time.Time // last change of the settings, on the ZooKeeper server's clock
 }
 
-// A Stuck is a group of waiting tasks with the same requirements, which no worker satisfies.
+// A Stuck is a group of waiting tasks that have the same requirements, and that no worker can run.
 type Stuck struct {
 	First  task.ID
 	Others int

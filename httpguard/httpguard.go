@@ -41,9 +41,9 @@ func CheckHost(next http.Handler, addrs ...string) http.Handler {
 	})
 }
 
-// IsHost reports whether a request's Host, with or without a port, is an IP address, localhost or
-// the host of one of addrs. An empty Host is accepted: only HTTP/1.0 requests omit it, and browsers
-// do not send those.
+// IsHost reports whether a request's Host header, with or without a port, is an IP address,
+// localhost or the host of one of addrs. An empty header is accepted, because only HTTP/1.0
+// requests omit it, and browsers do not use HTTP/1.0.
 func IsHost(host string, addrs ...string) bool {
 	if host == "" {
 		return true

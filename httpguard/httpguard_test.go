@@ -65,7 +65,7 @@ func TestLimitRequests(t *testing.T) {
 	var inner *httptest.ResponseRecorder
 	var h http.Handler
 	h = httpguard.LimitRequests(1, http.HandlerFunc(func(http.ResponseWriter, *http.Request) {
-		if inner == nil { // while this request is being served
+		if inner == nil { // send a second request while the first is being served
 			inner = get(h, "")
 		}
 	}))

@@ -289,7 +289,7 @@ func parseTimeLimit(text string) (time.Duration, error) {
 	if len(fields) > len(units) {
 		return 0, invalid
 	}
-	total := 0.0 // in seconds; a float cannot overflow here
+	total := 0.0 // in seconds; a float is used because it cannot overflow
 	for i, field := range append([]string{days}, fields...) {
 		n, err := strconv.ParseUint(field, 10, 32)
 		if err != nil {

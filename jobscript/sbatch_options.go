@@ -6,11 +6,11 @@ import (
 	"strings"
 )
 
-// The values of option.takes.
+// These are the values of the option.takes field.
 const (
 	noValue = iota
 	requiredValue
-	optionalValue // the value must follow =
+	optionalValue // a value is optional, and must follow "="
 )
 
 // An option describes one sbatch option and how to translate it.
@@ -18,7 +18,7 @@ type option struct {
 	name        string
 	letter      byte // short form, such as 'J'; 0 if there is none
 	takes       int
-	read        func(j *jobBuilder, value string) error // nil if the option is ignored with a notice
+	read        func(j *jobBuilder, value string) error // applies the option; nil if the option is ignored with a notice
 	unsupported string                                  // if set, the option is an error with this message
 }
 
@@ -172,7 +172,7 @@ func nextOption(words []string) (o option, value string, rest []string, err erro
 			return o, "", nil, fmt.Errorf("sbatch has no option %s", word[:2])
 		}
 		o, value, given = options[i], word[2:], len(word) > 2
-		if given && o.takes == noValue { // -HQ means -H -Q
+		if given && o.takes == noValue { // "-HQ" means "-H -Q"
 			return o, "", append([]string{"-" + value}, rest...), nil
 		}
 	default:

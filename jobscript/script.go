@@ -59,7 +59,8 @@ func (s *Script) readDirectives() error {
 		number++
 		line = strings.TrimSuffix(line, "\n")
 		top = top && (strings.HasPrefix(line, "#") || strings.TrimSpace(line) == "")
-		if !top && strings.HasPrefix(line, "#!") { // the rest is an embedded script, for example in a here-document
+		// A later "#!" line starts an embedded script, for example in a here-document.
+		if !top && strings.HasPrefix(line, "#!") {
 			return nil
 		}
 		if strings.HasPrefix(strings.TrimLeft(line, " \t"), noBreak) {
@@ -156,8 +157,8 @@ func (s Script) Bash() bool {
 }
 
 // splitWords splits a directive into words. Quotes group words, a backslash escapes the next
-// character, and # starts a comment. If sbatch is true, # also starts a comment inside a word, and
-// a backslash also escapes inside single quotes.
+// character, and "#" starts a comment. If the sbatch parameter is true, two more rules apply: "#"
+// starts a comment even inside a word, and a backslash escapes even inside single quotes.
 func splitWords(line string, sbatch bool) (words []string, err error) {
 	var word strings.Builder
 	begun, escaped, quote := false, false, rune(0)

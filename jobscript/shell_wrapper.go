@@ -22,14 +22,15 @@ f=$(readlink -f /dev/fd/3); [ -r "$f" ] || f=/dev/fd/3
 func (s Script) Argv(job *Job, args ...string) []string {
 	shell, run := "sh", s.Interpreter
 	if s.Bash() {
-		shell = "bash" // sh would drop exported bash functions, such as module
+		shell = "bash" // sh would drop exported bash functions, such as "module"
 	}
 	lines := wrapperMarker + wrapperPrologue
 	if job != nil {
 		lines += slurmJobVariables + job.redirect()
 		if srunCall().Match(s.Text) {
 			shell, lines = "bash", lines+srunShim
-			// On Slurm clusters /bin/sh is usually bash, which inherits the srun function.
+			// Run /bin/sh scripts with bash, so that they inherit the srun function. On Slurm
+			// clusters, /bin/sh is usually bash anyway.
 			if len(run) == 1 && run[0] == "/bin/sh" {
 				run = []string{"bash", "--posix"}
 			}
@@ -80,8 +81,8 @@ func (s Script) usesSrun() bool {
 }
 
 // srunShim is a bash function that emulates srun by running one process. It fails for options that
-// need more of Slurm. Its text is part of the task's spec, so changing it changes the digest that
-// idempotency keys compare.
+// need more of Slurm. Its text becomes part of the task's spec, so changing the text changes the
+// spec's digest, which is compared when an idempotency key is reused.
 const srunShim = `srun() {
   while :; do
     case $1 in

@@ -11,8 +11,8 @@ import (
 	"github.com/mwqueue/mw/task"
 )
 
-// runScript runs a script as a worker would, as task 42 and, for an array, element 7. It returns
-// the script's output and working directory.
+// runScript runs a script as a worker would. The script runs as task 42, and as element 7 if the
+// spec is an array. runScript returns the script's output and working directory.
 func runScript(t *testing.T, spec task.Spec, text string, args ...string) (output, dir string) {
 	t.Helper()
 	s, err := Read("job.sh", []byte(text))

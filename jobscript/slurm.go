@@ -17,8 +17,8 @@ type Caller struct {
 	Host string
 }
 
-// A Flag is an "mw submit" flag that was translated from the directive in line Line. Name has no
-// leading dashes.
+// A Flag is an "mw submit" flag that was translated from a directive. The Line field is the
+// directive's line number. The Name field has no leading dashes.
 type Flag struct {
 	Name, Value string
 	Line        int
@@ -31,14 +31,14 @@ type Job struct {
 	Tasks       int // --ntasks; 0 if not set
 	CPUsPerTask int // --cpus-per-task; 0 if not set
 
-	// Output, Error and Input are file name patterns in sbatch's syntax, or empty if not set.
-	// Append is true if output is appended to existing files.
+	// Output, Error and Input are file name patterns in sbatch's syntax, or empty if not set. The
+	// Append field is true if output is appended to existing files.
 	Output, Error, Input string
 	Append               bool
 
-	// Export lists the variables to pass to the script, as NAME or NAME=VALUE. All is true if the
-	// caller's whole environment is passed too. Unsaid is true if there is no --export option,
-	// which sbatch treats as ALL.
+	// Export lists the variables to pass to the script, as NAME or NAME=VALUE. The All field is
+	// true if the caller's whole environment is passed too. The Unsaid field is true if there is no
+	// --export option, which sbatch treats as --export=ALL.
 	Export      []string
 	All, Unsaid bool
 
@@ -168,9 +168,9 @@ func (j *jobBuilder) finish(srun bool) error {
 }
 
 // Variables returns the SLURM_* environment variables that are known at submit time. The wrapper
-// from [Script.Argv] sets the others for each attempt. s is the final spec, in which command-line
-// flags may have overridden the directives. For an array, elements is the number of elements that
-// run.
+// from [Script.Argv] sets the others for each attempt. The spec s must be final, because
+// command-line flags may override the directives. For an array, the elements parameter is the
+// number of elements that run.
 func (j *Job) Variables(s task.Spec, elements int, caller Caller) map[string]string {
 	cpus := max(int(s.Needs[task.CPUs]), 1)
 	tasks := max(j.Tasks, 1)

@@ -67,7 +67,8 @@ func newArrayCrashRun(t *testing.T, seed uint64) *arrayCrashRun {
 	return u
 }
 
-// crashRandomly wraps run so that each start of the process crashes after a random time.
+// crashRandomly wraps a process's run function, so that the process crashes at a random time after
+// each start.
 func (u *arrayCrashRun) crashRandomly(seed uint64, run func(context.Context, coordinator.Config, func()) error) func(context.Context, coordinator.Config, func()) error {
 	rng := rand.New(rand.NewPCG(seed, 1))
 	return func(ctx context.Context, at coordinator.Config, exit func()) error {
@@ -97,7 +98,7 @@ func (u *arrayCrashRun) run() {
 	u.client(ctx, "an array", u.submitAndCheck)
 	shutdown()
 	u.wg.Wait()
-	time.Sleep(2 * time.Second) // the client library needs this long to close a disconnected session
+	time.Sleep(2 * time.Second) // the ZooKeeper client library needs this long to close a disconnected session
 }
 
 // element is the array's handler. Depending on its number, an element takes milliseconds or a

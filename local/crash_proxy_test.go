@@ -15,7 +15,7 @@ import (
 	"github.com/mwqueue/mw/zkserver/wire"
 )
 
-// A fault crashes or pauses a process at one of its writes.
+// A fault describes a crash or pause that is injected at one of a process's writes.
 type fault struct {
 	write string // the write, as named by [proxyConn.writes]: "worker: create /tasks/*/status"
 	after bool   // the server applies the write, but the reply is withheld
@@ -86,7 +86,7 @@ type proxyConn struct {
 	*faultProxy
 	client, server net.Conn
 
-	muted  sync.Mutex    // protects silent
+	muted  sync.Mutex    // protects the silent field
 	silent chan struct{} // closed when replies may flow again; nil if never muted
 }
 
@@ -171,7 +171,8 @@ func (c *proxyConn) replies() {
 	}
 }
 
-// anyRole is the role recorded for creating the root znodes, which the first process to start does.
+// anyRole replaces the role in writes that create the root znodes. Those writes are made by
+// whichever process starts first.
 const anyRole = "anybody"
 
 // writes describes the changes that a request makes, for example "worker: create /tasks/*/status".

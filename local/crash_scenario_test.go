@@ -159,7 +159,9 @@ var scenarioSteps = []struct {
 		}
 		err = submitAndExpect(ctx, c, task.Spec{Handler: "succeed"}, task.StatusDone)
 		if errors.Is(err, coordinator.ErrUnknownOutcome) {
-			return nil // a skipped number could belong to a task that has been deleted
+			// An unknown outcome is acceptable: the client cannot rule out that a skipped task
+			// number belonged to a deleted task.
+			return nil
 		}
 		return err
 	}},
@@ -170,7 +172,8 @@ var scenarioSteps = []struct {
 			return err
 		}
 		n, _ := task.ParseSeq(string(h.ID()))
-		// This create and the release each consume a sequence number.
+		// Occupy the number that the hook would get. It is n+3, because this create and the release
+		// request each consume a sequence number.
 		_, _ = d.shell.Create(ctx, task.Path((n + 3).TaskID()), []byte("true"), coordinator.Persistent)
 		return errors.Join(submitAndRelease(ctx, c, spec), submitWithHook(ctx, c, spec, task.StatusDone))
 	}},
@@ -180,7 +183,7 @@ var scenarioSteps = []struct {
 		if err != nil {
 			return err
 		}
-		// Fails if a crashed client already got past this point.
+		// Ignore the error: the delete fails if an earlier client completed it before crashing.
 		_ = d.shell.Delete(ctx, task.Path(h.ID()), coordinator.AnyVersion)
 		return submitAndRelease(ctx, c, spec)
 	}},

@@ -31,9 +31,10 @@ var crashAll = flag.Bool("crash.all", false, "make TestCrashAtEveryWrite try all
 const virtualTimeout = 5 * time.Second
 
 // The scenario runs once for each kind of write that masters, workers and clients make. At the
-// first write of that kind, the writing process crashes or pauses until its session expires, either
-// before or after the server applies the write. Every task must still reach its expected state.
-// With -crash.all, writes that occur only during recovery get a second fault.
+// first write of that kind, a fault is injected: the writing process either crashes, or pauses
+// until its session expires. The fault occurs either before or after the server applies the write.
+// Every task must reach its expected state despite the fault. With the -crash.all flag, a second
+// fault is injected at writes that occur only during recovery.
 //
 // [task.Accesses] lists the kinds of writes that must occur, so a new kind of znode fails this test
 // until a step of the scenario writes it.
@@ -42,7 +43,9 @@ func TestCrashAtEveryWrite(t *testing.T) {
 		t.Skip("runs about 50 scenarios; not tested: crashes and pauses at each write")
 	}
 	writes := make(map[string]bool)
-	runs := [][]fault{nil, {{"client: create /tasks/*", true, true}}} // a lost reply, to discover the writes of its recovery
+	// Start with a run without faults, and a run with a lost reply. The second run discovers the
+	// writes that recovery makes.
+	runs := [][]fault{nil, {{"client: create /tasks/*", true, true}}}
 	for i := 0; i < len(runs); i++ {
 		faults := runs[i]
 		t.Run(fmt.Sprint(faults), func(t *testing.T) {
@@ -71,14 +74,16 @@ func TestCrashAtEveryWrite(t *testing.T) {
 	}
 }
 
-// uncoveredWrites maps the writes that the scenario does not make to the reason.
+// uncoveredWrites lists the writes that the scenario does not make, each with the reason for
+// leaving it out.
 var uncoveredWrites = map[string]string{
 	"client create /locks": "package coordinator tests locks and groups under faults", "client delete /locks": "see /locks",
 	"client create /groups": "see /locks", "client delete /groups": "see /locks",
 }
 
-// wrote reports whether a process with the given role created or deleted a child of znode, or set
-// its data.
+// wrote reports whether the recorded writes include one with the given role (the kind parameter)
+// and verb. The verb "set" refers to the given znode, and "create" and "delete" refer to its
+// children.
 func wrote(writes map[string]bool, kind, verb, znode string) bool {
 	for write := range writes {
 		by, what, _ := strings.Cut(write, ": ")
@@ -129,7 +134,8 @@ func runScenario(t *testing.T, faults []fault) (writes []string) {
 		d.shell.Close()
 		shutdown()
 		d.wg.Wait()
-		// Only the first fault is required, because it can change the later writes.
+		// Only the first fault must have been injected. It may have prevented the writes at which
+		// later faults apply.
 		if len(faults) > 0 && len(d.faults) == len(faults) {
 			t.Errorf("never happened: %v", d.faults[0])
 		}

@@ -46,9 +46,9 @@ type Config struct {
 	// RetainTasks is passed to each master; see master.Config.
 	RetainTasks int
 
-	// Page enables the web UI on the first master if it is not nil. The callback receives the UI's
-	// one-time sign-in URL. It is called by Open, and again with a new URL after each sign-in; see
-	// web.Config.
+	// Page, if not nil, enables the web UI on the first master. The function receives the UI's
+	// one-time sign-in URL. [Open] calls it first, and it is called again with a new URL after each
+	// sign-in; see web.Config.
 	Page func(address string)
 
 	// SessionTimeout is the session timeout of masters, workers and clients. Default: 5s. All

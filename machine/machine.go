@@ -21,7 +21,7 @@ type Machine struct {
 	Host      string    `json:"host,omitempty"`
 	Time      time.Time `json:"time,omitzero"`        // the host's clock at the time of the request
 	Zone      string    `json:"zone,omitempty"`       // the host's time zone, such as Europe/Berlin
-	Disk      *Disk     `json:"disk,omitempty"`       // holds the process's data; nil if it stores none
+	Disk      *Disk     `json:"disk,omitempty"`       // the disk that holds the process's data; nil if the process stores no data
 	OpenFiles int64     `json:"open_files,omitempty"` // the process's file descriptor limit
 	Processes int64     `json:"processes,omitempty"`  // the process limit of its user or cgroup
 }
@@ -37,8 +37,8 @@ type Disk struct {
 	Logs int `json:"logs,omitempty"`
 }
 
-// Here describes this process's host. If dir is not empty, the result includes the disk that holds
-// dir.
+// Here returns a description of this process's host. If dir is not empty, the result includes the
+// disk that holds dir.
 func Here(dir string) Machine {
 	m := Machine{Time: time.Now(), Zone: zone("/etc/localtime"), OpenFiles: openFiles(), Processes: processLimit("/", os.Geteuid())}
 	m.Host, _ = os.Hostname()
@@ -77,8 +77,8 @@ type Report struct {
 	// Key is the file with which the process authenticates, or nil if it has no credentials.
 	Key *KeyFile `json:"key,omitempty"`
 
-	// RunAs is the user that a worker runs commands as. If it is empty, commands run as the
-	// worker's own user and can read its Key.
+	// RunAs is the user as which a worker runs commands. If it is empty, commands run as the
+	// worker's own user and can read the worker's key file.
 	RunAs string `json:"run_as,omitempty"`
 
 	// Lang is the value of LANG in the environment of a worker's commands.
@@ -88,8 +88,9 @@ type Report struct {
 	// if unknown.
 	Watchers *int `json:"watchers,omitempty"`
 
-	// Registered is the age of a worker's registration in seconds, by the worker's clock. Comparing
-	// it with the znode's creation time reveals the ZooKeeper server's clock.
+	// Registered is the age of a worker's registration in seconds, measured by the worker's clock.
+	// Adding it to the creation time of the registration znode gives the current time on the
+	// ZooKeeper server's clock.
 	Registered float64 `json:"registered,omitempty"`
 }
 

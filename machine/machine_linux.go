@@ -28,9 +28,10 @@ func kindOf(s *unix.Statfs_t) string {
 	return ""
 }
 
-// processLimit returns the lowest of RLIMIT_NPROC and the pids.max values of this process's cgroup
-// (v2) and its ancestors, or 0 if there is no limit. RLIMIT_NPROC does not apply to user 0. root is
-// the file system's root, which tests replace.
+// processLimit returns the limit on the number of processes, or 0 if there is none. It is the
+// lowest of RLIMIT_NPROC and the pids.max values of this process's cgroup (v2) and its ancestors.
+// RLIMIT_NPROC does not apply to user 0. The root parameter is the file system's root directory,
+// which tests replace.
 func processLimit(root string, user int) int64 {
 	lowest := int64(math.MaxInt64)
 	var limit unix.Rlimit

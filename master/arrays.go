@@ -19,7 +19,8 @@ import (
 const elementReads = 16
 
 // elements reads an array's element states: first the assigned ranges, then the workers' reports,
-// then the saved progress. In this order, no concurrent report is missed.
+// then the saved progress. This order ensures that a report that is written or merged during the
+// reads is not missed.
 func (r reader) elements(ctx context.Context, q board.Question) board.Answer {
 	id := q.Unit.ID()
 	data, _, err := r.s.Get(ctx, task.Path(id))
@@ -55,7 +56,7 @@ func (r reader) elements(ctx context.Context, q board.Question) board.Answer {
 
 // unreported reads which elements of the assigned ranges have not been reported yet.
 func (r reader) unreported(ctx context.Context, units []board.Owing) (left []array.Range, err error) {
-	var mu sync.Mutex // protects left
+	var mu sync.Mutex // protects the left result
 	g, ctx := errgroup.WithContext(ctx)
 	g.SetLimit(elementReads)
 	for _, o := range units {
@@ -73,7 +74,8 @@ func (r reader) unreported(ctx context.Context, units []board.Owing) (left []arr
 	return left, g.Wait()
 }
 
-// parts reads the worker reports among names that sort after the name after, in sequence order.
+// parts reads an array's worker reports, in sequence order. The names parameter lists the array's
+// children. Reports up to and including the one named by the after parameter are skipped.
 func (r reader) parts(ctx context.Context, id task.ID, names []string, after string) ([]arrays.Part, error) {
 	var parts []arrays.Part
 	for _, name := range names {
@@ -90,13 +92,13 @@ func (r reader) parts(ctx context.Context, id task.ID, names []string, after str
 			data, stat, err := r.s.Get(ctx, task.Path(id)+"/"+p.Name)
 			if err != nil {
 				if errors.Is(err, coordinator.ErrNoNode) {
-					p.Name = "" // already merged into the progress
+					p.Name = "" // the report was deleted, so it has been merged into the saved progress
 				}
 				return unlessGone(err)
 			}
 			p.Created = stat.Ctime
 			if p.Part, err = array.ParsePart(data); err != nil {
-				p.Part = array.Part{} // a corrupt report is deleted along with the others
+				p.Part = array.Part{} // treat a corrupt report as empty, so that it is deleted with the others
 			}
 			return nil
 		})
@@ -119,7 +121,7 @@ func (r reader) progress(ctx context.Context, id task.ID, spec task.Spec, names 
 		}
 	}
 	f.Blocks = make(map[int][]byte)
-	var mu sync.Mutex // protects Blocks
+	var mu sync.Mutex // protects f.Blocks
 	g, reading := errgroup.WithContext(ctx)
 	g.SetLimit(elementReads)
 	for k := range array.Blocks(spec.Array.Count) {
@@ -204,7 +206,7 @@ func (l *leader) watchParts(ctx context.Context, u board.Unit, reading uint32) {
 	for c := range l.s.FollowChildren(ctx, task.Path(u.ID())) {
 		parts, err := r.parts(ctx, u.ID(), c.Names, last)
 		if err != nil {
-			continue // ctx is done, or the next listing retries the read
+			continue // either ctx is done, or the read is retried at the next listing
 		}
 		if len(parts) > 0 {
 			last = parts[len(parts)-1].Name
@@ -250,7 +252,7 @@ func saveOps(id task.ID, s *board.Saving) (ops []coordinator.Op) {
 	return ops
 }
 
-// orderOps returns the operations that order workers to end elements.
+// orderOps returns the operations that instruct workers to end array elements early.
 func (w writer) orderOps(m board.Move) (ops []coordinator.Op) {
 	for _, name := range m.Workers {
 		data := task.Assignment{Term: w.term.Number()}.Encode()
@@ -259,7 +261,8 @@ func (w writer) orderOps(m board.Move) (ops []coordinator.Op) {
 	return ops
 }
 
-// unitPath returns the path of a unit's assignment to a worker.
+// unitPath returns the path of the znode that assigns a task, or a range of array elements, to a
+// worker.
 func unitPath(worker string, u board.Unit) string {
 	return task.AssignmentsPath(worker) + "/" + u.Name()
 }

@@ -18,9 +18,10 @@ import (
 // each range separately.
 type elementWorker struct {
 	*fakeWorker
-	takes time.Duration                                    // duration of one element
-	once  bool                                             // elements run at most once
-	ends  func(position, charged int) (array.Letter, bool) // returns an element's outcome, or true if the worker dies
+	takes time.Duration // duration of one element
+	once  bool          // elements run at most once
+	// Returns an element's outcome; the second result is true if the worker must die instead.
+	ends func(position, charged int) (array.Letter, bool)
 
 	mu  sync.Mutex
 	ran map[int]int // number of starts, by position
@@ -211,7 +212,7 @@ func TestElementsFailAndKill(t *testing.T) {
 		if got := times(77); got != 5 {
 			t.Errorf("element 77 ran %d times, and each time its worker died, want 5", got)
 		}
-		// An element reruns if its worker died before reporting it.
+		// These are minimum counts: an element also reruns if its worker died before reporting it.
 		for position, want := range map[int]int{5: 3, 200: 2, 123: 1} {
 			if got := times(position); got < want || got > want+5 {
 				t.Errorf("element %d ran %d times, want %d", position, got, want)
@@ -338,8 +339,8 @@ func TestElementsThatRunAtMostOnce(t *testing.T) {
 	})
 }
 
-// A held array finishes only its assigned elements. When the array expires, its remaining elements
-// end.
+// While an array is held, only the elements that are already assigned finish. When the array
+// expires, its remaining elements end.
 func TestArrayIsHeldAndExpires(t *testing.T) {
 	inBubble(t, func(q *cluster, _ *faultyLink) {
 		q.master(inMemory)

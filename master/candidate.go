@@ -16,8 +16,9 @@ import (
 	"github.com/mwqueue/mw/task"
 )
 
-// A candidate is a master's state for one session: the board and its inputs. It alternates between
-// standby and leader, and the loop of the current role owns the board.
+// A candidate is a master's state for one ZooKeeper session: the scheduler ([board.Board]) and its
+// inputs. A candidate alternates between the standby and leader roles, and the event loop of the
+// current role owns the board.
 type candidate struct {
 	m *Master
 	s *coordinator.Session
@@ -27,7 +28,7 @@ type candidate struct {
 	updates   chan update       // from the watcher; unbuffered
 	answers   chan []readResult // from readers; buffered for all reads in flight
 	recent    journal           // recently executed moves, for display
-	deaths    journal           // the recent moves that recovered units of dead workers
+	deaths    journal           // the recent moves that recovered tasks from dead workers
 	reader    reader            // the reader for the current role
 	leads     atomic.Bool       // true during a term
 	debouncer debouncer         // delays the listing of workers' assignments
@@ -39,7 +40,7 @@ type candidate struct {
 	pool gopool.Pool    // goroutine pool for reads and writes; see start
 }
 
-// A readResult pairs a question with its answer.
+// A readResult pairs a read request from the scheduler with its result.
 type readResult struct {
 	question board.Question
 	answer   board.Answer
@@ -118,7 +119,7 @@ func (c *candidate) standBy(ctx context.Context) (*coordinator.Term, error) {
 	}
 }
 
-// errReplaced means that a root znode was deleted, which invalidates the board.
+// errReplaced means that a root znode was deleted, which invalidates the scheduler's state.
 var errReplaced = fmt.Errorf("%w: a root znode was deleted or recreated", errNewSession)
 
 // An election is the result of a campaign.
@@ -140,7 +141,8 @@ func (c *candidate) runForMaster(ctx context.Context) <-chan election {
 	return elected
 }
 
-// won returns the result of an election. If ctx is already done, it resigns the term instead.
+// won returns the term from a finished election, or the election's error. If ctx is already done,
+// it resigns the term instead of returning it.
 func (c *candidate) won(ctx context.Context, e election) (*coordinator.Term, error) {
 	if e.err == nil && ctx.Err() != nil {
 		c.resign(e.term)
@@ -159,10 +161,11 @@ func (c *candidate) resign(term *coordinator.Term) error {
 	return term.Resign(ctx)
 }
 
-// readBatch is the maximum number of questions that are read in one batch.
+// readBatch is the maximum number of read requests ([board.Question]) in one batch.
 const readBatch = 128
 
-// startReads answers questions in the background. After ctx is done, the answers are errors.
+// startReads executes the scheduler's read requests in the background. After ctx is done, their
+// results are errors.
 func (c *candidate) startReads(ctx context.Context, questions []board.Question) {
 	r := c.reader
 	for some := range slices.Chunk(questions, readBatch) {
@@ -170,7 +173,8 @@ func (c *candidate) startReads(ctx context.Context, questions []board.Question) 
 	}
 }
 
-// start runs a read or write job in the background. campaign waits for all jobs before it returns.
+// start runs a read or write job in the background. [Master.campaign] waits for all jobs before it
+// returns.
 func (c *candidate) start(job func()) {
 	c.wg.Add(1)
 	c.pool.Go(func() {
@@ -186,8 +190,8 @@ func (c *candidate) applyAnswers(some []readResult) {
 	recycle(some)
 }
 
-// setAlarm sets the timer to the board's next alarm. It leaves the timer alone if the deadline is
-// unchanged, which is the common case.
+// setAlarm sets the timer to the scheduler's next wake-up time. It leaves the timer alone if that
+// time is unchanged, which is the common case.
 func (c *candidate) setAlarm() {
 	switch at := c.b.Alarm(); {
 	case at.Equal(c.alarmAt):

@@ -297,7 +297,7 @@ func (q *cluster) children(path string, n int) {
 }
 
 // inBubble runs a test in virtual time with an in-memory server. Processes that are started through
-// link can be partitioned from the server.
+// the [faultyLink] can be partitioned from the server.
 func inBubble(t *testing.T, test func(q *cluster, link *faultyLink)) {
 	synctest.Test(t, func(t *testing.T) {
 		server := zktest.NewServer(t, zktest.InMemory)

@@ -15,9 +15,9 @@ import (
 	"github.com/mwqueue/mw/zkserver/zktest"
 )
 
-// The test counts the master's requests to ZooKeeper. A single task takes one round trip to
-// discover it, one write to assign it, and later a listing and a status read. In a large batch,
-// each task takes two reads.
+// The test counts the master's requests to ZooKeeper. For a single task, the master needs one round
+// trip to discover it and one write to assign it. After the task has finished, the master needs one
+// listing and one status read. In a large batch, each task takes two reads.
 func TestRequestsOfATask(t *testing.T) {
 	inBubble(t, func(q *cluster, _ *faultyLink) {
 		var asked zktest.Tally
@@ -88,7 +88,8 @@ func testIdle(q *cluster) {
 
 type dial = func(ctx context.Context, network, addr string) (net.Conn, error)
 
-// counting wraps a dialer so that it adds all written bytes to sent.
+// counting wraps a dialer so that the number of bytes written to its connections is added to the
+// sent counter.
 func counting(sent *atomic.Int64, to dial) dial {
 	return func(ctx context.Context, network, addr string) (net.Conn, error) {
 		c, err := to(ctx, network, addr)

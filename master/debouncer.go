@@ -8,25 +8,27 @@ import (
 	"github.com/mwqueue/mw/master/board"
 )
 
-// A debouncer delays the next listing of a worker's assignments while the worker has enough work,
-// or while no task is waiting for a slot. One listing then covers many changes. That includes the
-// master's own assignments, which trigger the watch but carry no new information.
+// A debouncer delays the next listing of a worker's assignments, so that one listing covers many
+// changes. Many of those changes are the master's own assignments, which trigger the watch but
+// carry no new information. A listing is delayed while the worker has enough work, or while no task
+// is waiting for a slot.
 //
-// The leader's loop updates the debouncer, and the watches wait on it. The zero value, as on a
-// standby, never delays.
+// The leader's loop updates the debouncer, and the watch goroutines wait on it. The zero value,
+// which a standby uses, never delays.
 type debouncer struct {
 	mu    sync.Mutex           // protects the fields below
-	busy  map[string]time.Time // until when each worker has enough work
+	busy  map[string]time.Time // for each worker, the time until which it has enough work
 	calm  bool                 // no task is waiting for a slot
-	alert chan struct{}        // closed when calm becomes false; nil if there are no waiters
+	alert chan struct{}        // closed when the calm field becomes false; nil if there are no waiters
 }
 
-// calmDelay is the debounce delay while no task is waiting for a slot. It is much longer than
-// running a trivial task and reading its result, so that the master's listing does not compete with
-// that.
+// calmDelay is the debounce delay while no task is waiting for a slot. It is much longer than it
+// takes to run a trivial task and read its result, so that the master's listing does not slow down
+// such a task.
 const calmDelay = 10 * time.Millisecond
 
-// assigned records how long the target workers of the moves have enough work.
+// assigned records, for each worker that the moves assign tasks to, how long the worker has enough
+// work.
 func (l *debouncer) assigned(b *board.Board, moves []board.Move) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -45,8 +47,8 @@ func (l *debouncer) assigned(b *board.Board, moves []board.Move) {
 	}
 }
 
-// setCalm records whether no task is waiting for a slot. Passing false wakes the watches that are
-// waiting out calmDelay.
+// setCalm records whether the scheduler is calm, which means that no task is waiting for a slot.
+// Passing false wakes the watches that are waiting for calmDelay to pass.
 func (l *debouncer) setCalm(calm bool) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -86,8 +88,8 @@ func (l *debouncer) wait(ctx context.Context, worker string) {
 	}
 }
 
-// delay returns the worker's current delay, and a channel that ends it early. The delay of a worker
-// with enough work applies even if tasks are waiting.
+// delay returns the worker's current delay, and a channel that is closed to end the delay early. A
+// worker that has enough work gets its delay even if tasks are waiting.
 func (l *debouncer) delay(worker string) (time.Duration, <-chan struct{}) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -101,6 +103,6 @@ func (l *debouncer) delay(worker string) (time.Duration, <-chan struct{}) {
 	if l.alert == nil {
 		l.alert = make(chan struct{})
 	}
-	now := time.Now() // aligned deadlines batch the listings of many workers into fewer system calls
+	now := time.Now() // Align the deadlines, so that the listings of many workers are batched into fewer system calls.
 	return now.Add(calmDelay).Truncate(calmDelay / 2).Sub(now), l.alert
 }

@@ -26,8 +26,9 @@
 // The board is the pure scheduler in package [github.com/mwqueue/mw/master/board]. One loop at a time
 // owns it: the standby's loop (candidate.go) or the leader's loop (leader.go).
 //
-// Each move is atomic, and many moves share one multi. Every multi starts with a check of the term.
-// T is a task and W a worker; package history executes the last two moves:
+// A move is one action that the scheduler has planned. Each move is atomic, and many moves share
+// one multi. Every multi starts by checking that its term has not ended. In the table, T is a task,
+// W is a worker, and "dead" is a dead worker. Package history executes the last two moves.
 //
 //	Assign         check /workers/W · check /tasks/T · create /assign/W/T
 //	Reassign       check /workers/W · delete /assign/dead/T · create T's attempt (lost) · create /assign/W/T
@@ -64,19 +65,20 @@
 // No state exists only in memory. The board is built from ZooKeeper. Before a new term assigns a task,
 // it reads the task's status, its attempts and the number of workers that died with it.
 //
-// Masters assign a task to at most one worker at a time. Within a term, the board ensures this. Across
-// terms, fencing does: a term first invalidates all writes of earlier terms, and then lists all
-// assignments. A write with an unknown outcome may still be applied later, so it ends the term.
+// Masters assign a task to at most one worker at a time. Within a term, the board ensures this.
+// Across terms, fencing ensures it: a new term first invalidates all pending writes of earlier
+// terms, and then lists all assignments. If the outcome of a write is unknown, ZooKeeper may apply
+// it later, so the master ends its term.
 //
-// Masters detect a dead worker, and standbys a dead leader, before the session expires; see package
-// [github.com/mwqueue/mw/direct].
+// A master detects a dead worker, and a standby detects a dead leader, before the dead process's
+// session expires; see package [github.com/mwqueue/mw/direct].
 //
 // # Scheduling
 //
-// Queues share free slots in proportion to their weights. Within a queue, the oldest task goes first,
-// where each priority level counts as one day. It goes to the worker with the most free slots. A fast
-// worker prefetches the tasks that it is expected to complete within 100 ms, and that amount doubles
-// whenever the worker runs out of work.
+// Queues share free slots in proportion to their weights. Within a queue, the oldest task goes
+// first, and each priority level makes a task count as one day older. The task goes to the worker
+// with the most free slots. A fast worker prefetches as many tasks as it is expected to complete
+// within 100 ms, and that number doubles whenever the worker runs out of work.
 //
 // A control request is a task that the master executes itself. It is handled immediately, however many
 // tasks are waiting. If it cannot be executed, its status is "failed" and its attempt has the reason.
@@ -84,12 +86,12 @@
 //
 // # Worker failures
 //
-// The tasks of a dead worker go before waiting tasks, and to a different machine if possible. A task
-// becomes "dead" once MaxLost workers have died with it. Interrupted attempts and tasks that a worker
-// hands back do not count.
+// The tasks of a dead worker are assigned before waiting tasks, and to a different machine if
+// possible. A task becomes "dead" once [Config.MaxLost] workers have died while running it.
+// Interrupted attempts and tasks that a worker hands back do not count toward that limit.
 //
-// A dying worker loses all of its tasks, whichever was the cause. Three rules keep a poison task from
-// getting other tasks declared dead:
+// When a worker dies, all of its tasks are lost, not only the task that caused the death. Three
+// rules keep a poison task from getting other tasks declared dead:
 //
 //   - The first loss always counts. Later losses count only if the assignment shows that the command
 //     was started (see [task.Assignment]). Otherwise the task is reassigned with the same attempt number.
@@ -100,15 +102,17 @@
 //
 // # Idempotency keys
 //
-// Every idempotency key has a znode. The master creates it if the client did not, as with clients of
-// a6edfd5. The key records its task when the task moves to the history, and is deleted when the task
-// leaves the history. See package [github.com/mwqueue/mw/master/keys].
+// Every idempotency key has a znode. The master creates the znode if the client did not; clients of
+// release a6edfd5 never do. When a task moves to the history, its ID is recorded in the key's
+// znode. The znode is deleted when the task leaves the history. See package
+// [github.com/mwqueue/mw/master/keys].
 //
 // # Retention
 //
-// A finished task keeps its znodes for an hour (Retention). If there are more than 10,000 finished tasks
-// (RetainTasks), the oldest stay for only five seconds. While over 200 tasks finish per second, up to
-// 10,000 more stay, so that a burst has ZooKeeper to itself.
+// A finished task keeps its znodes for an hour ([Config.Retention]). If there are more than 10,000
+// finished tasks ([Config.RetainTasks]), the oldest stay for only five seconds. While over 200
+// tasks finish per second, up to 10,000 more stay, so that the cleanup does not compete with the
+// burst for ZooKeeper's capacity.
 //
 // Finished tasks then move to the history, where 256 tasks share a znode. They move in batches, so each
 // history znode is written two or three times. One multi writes the history and deletes the tasks' own
@@ -118,10 +122,11 @@
 //
 // # Manual operation
 //
-// A person with a ZooKeeper client can play every role. The master stands by while another session holds
-// /master. It respects assignments that were created by hand, with or without data. A worker registered
-// as "host:port" has one slot and no prefetch. If it writes only a task's status, the master deletes the
-// assignment. A status written by hand ends a waiting task. Children of an assignment are deleted with it.
+// A person with a ZooKeeper client can play every role. The master stands by while another session
+// holds /master. It respects assignments that were created by hand, with or without data. A worker
+// registered as "host:port" has one slot and no prefetch. If such a worker writes only a task's
+// status, the master deletes the assignment. Writing the status of a waiting task by hand ends that
+// task. If an assignment znode has children, the master deletes them with it.
 //
 // # Cost
 //

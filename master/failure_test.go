@@ -241,7 +241,7 @@ func TestMastersWaitWhileTheDiskOfTheServerIsFull(t *testing.T) {
 		q.master(inMemory, halfMinute)
 		w := q.worker("w1", 1)
 		w.has(0)
-		old := q.submit(1, "true")[0] // due for the history in half a minute
+		old := q.submit(1, "true")[0] // this task will move to the history in half a minute
 		w.has(1)
 		q.must(w.report(t.Context(), old, task.OutcomeDone, task.StatusDone))
 		first := q.submit(1, "true")[0]
@@ -250,7 +250,9 @@ func TestMastersWaitWhileTheDiskOfTheServerIsFull(t *testing.T) {
 
 		disk.SetCapacity(1)
 		for filler := make([]byte, coordinator.MaxDataBytes); ; {
-			synctest.Wait() // lets the server fail to preallocate the next log segment before the current one is full
+			// Let the server try, and fail, to preallocate its next log segment before the current
+			// segment is full.
+			synctest.Wait()
 			_, err := q.s.Create(t.Context(), "/filler-", filler, coordinator.Sequential)
 			if errors.Is(err, coordinator.ErrTryLater) {
 				break

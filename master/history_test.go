@@ -61,7 +61,8 @@ func (q *cluster) history(n task.Seq) []task.Finished {
 // retainOneMinute sets the retention time to one minute.
 func retainOneMinute(c *master.Config) { c.Retention = time.Minute }
 
-// Later masters add tasks that finish late to an existing history block.
+// Finished tasks move to the history. If a task finishes late, a later master adds it to the
+// existing history block.
 func TestTasksGoIntoTheHistory(t *testing.T) {
 	inBubble(t, func(q *cluster, _ *faultyLink) {
 		ids := q.submit(300, "echo hi")
@@ -115,8 +116,8 @@ func TestHistoryIsBounded(t *testing.T) {
 	})
 }
 
-// An array keeps its znodes for the history's lifetime, so that its elements can be inspected and
-// retried.
+// An array keeps its znodes for as long as it is in the history, so that its elements can be
+// inspected and retried.
 func TestArraysKeepTheirElements(t *testing.T) {
 	inBubble(t, func(q *cluster, _ *faultyLink) {
 		id := q.array(`{"shell":"true","array":{"count":3}}`)

@@ -12,23 +12,24 @@ import (
 	"golang.org/x/sync/errgroup"
 )
 
-// When the master ends a task, it submits the task's hook in the same transaction; see
-// [task.Spec.Hook]. Few tasks end this way, so the board does not track hooks, and the writer reads
-// the specs instead.
+// A hook is a follow-up task that is submitted when its task ends; see [task.Spec.Hook]. If the
+// master ends a task, it submits the hook in the same transaction. Few tasks are ended by the
+// master, so the scheduler does not track hooks. Instead, the writer reads the specs of those
+// tasks.
 
 const (
 	hookReads   = 32 // concurrent reads
 	maxHookSkip = 64 // maximum task numbers to skip before each hook
 )
 
-// hooks holds the hook tasks to create with a batch of moves.
+// A hooks value holds the hook tasks that must be created together with a batch of moves.
 type hooks struct {
 	data map[board.Unit][]byte
 	skip int // task numbers to skip before each hook
 }
 
-// hooksOf reads the hooks of the tasks that the moves end. It retries until ctx is done or the
-// session ends, because a hook cannot be created after its task has ended.
+// hooksOf reads the hooks of all tasks that the given moves will end. It retries until ctx is done
+// or the session ends, because a hook cannot be created after its task has ended.
 func (w writer) hooksOf(ctx context.Context, moves []board.Move) (*hooks, error) {
 	if !slices.ContainsFunc(moves, func(m board.Move) bool { return hookStatus(&m) != "" }) {
 		return &hooks{}, nil
@@ -74,8 +75,8 @@ func hookStatus(m *board.Move) task.Status {
 	return m.Kind.Ending()
 }
 
-// readHook returns the encoded hook for a task that the move ends with the given status, or nil if
-// there is none.
+// readHook returns the encoded hook to submit when move m ends its task with the given status. It
+// returns nil if there is no such hook.
 func (w writer) readHook(ctx context.Context, m board.Move, status task.Status) ([]byte, error) {
 	id := m.Unit.ID()
 	data, stat, err := w.s.Get(ctx, task.Path(id))
@@ -86,7 +87,7 @@ func (w writer) readHook(ctx context.Context, m board.Move, status task.Status) 
 	if err != nil || spec.OnSuccess == nil && spec.OnFailure == nil {
 		return nil, nil
 	}
-	if m.Outcome != "" || m.Kind == board.Refuse { // the move itself records the last attempt
+	if m.Outcome != "" || m.Kind == board.Refuse { // the last attempt has no znode yet, because this move creates it
 		return spec.Hook(id, status, m.Attempt, task.Attempt{Outcome: m.Outcome}), nil
 	}
 	var last task.Attempt
@@ -125,8 +126,8 @@ func (h *hooks) ops(u board.Unit) []coordinator.Op {
 	return append(coordinator.PassNumbers(task.TasksPath, h.skip), coordinator.CreateOp(task.PathPrefix, data, coordinator.Sequential))
 }
 
-// refused handles ZooKeeper's rejection of a hook. If a hand-made znode has taken the next task
-// number, the next try skips some numbers. Otherwise the hook is dropped.
+// refused handles ZooKeeper's rejection of a hook. If a manually created znode has taken the next
+// task number, the next try skips some task numbers. For any other error, the hook is dropped.
 func (h *hooks) refused(u board.Unit, err error, log zerolog.Logger) {
 	if errors.Is(err, coordinator.ErrNodeExists) && h.skip < maxHookSkip {
 		h.skip = max(1, 2*h.skip)

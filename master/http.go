@@ -53,8 +53,8 @@ func (m *Master) serve(wg *sync.WaitGroup, stop context.CancelCauseFunc) *http.S
 }
 
 // ServePage sets the handler for all paths that the master does not serve itself. It must be called
-// before Run. Only requests with an accepted Host header reach page. page must limit its own
-// concurrency.
+// before Run. Only requests with an accepted Host header reach the handler. The handler must limit
+// its own concurrency.
 func (m *Master) ServePage(page http.Handler) { m.page = page }
 
 // maxRequests is the maximum number of concurrent HTTP requests.
@@ -86,11 +86,12 @@ const (
 	roleConnecting = "connecting"
 )
 
-// viewTimeout is how long a request waits for the loop that owns the board.
+// viewTimeout is how long an HTTP request waits for the event loop that owns the scheduler.
 const viewTimeout = 2 * time.Second
 
-// View returns a snapshot of the master's state, taken by the loop that owns the board. If that
-// loop is not running or does not respond within two seconds, the Role is "connecting".
+// View returns a snapshot of the master's state. The master's event loop takes the snapshot. If
+// that loop is not running or does not respond within two seconds, the snapshot's Role is
+// "connecting".
 func (m *Master) View(ctx context.Context) View {
 	ctx, cancel := context.WithTimeout(ctx, viewTimeout)
 	defer cancel()
@@ -104,7 +105,7 @@ func (m *Master) View(ctx context.Context) View {
 }
 
 // serveQueries serves clients' queries about tasks, queues and limits over direct connections,
-// until stop is called.
+// until the returned function is called.
 func (c *candidate) serveQueries(l *direct.Listener) (stop func()) {
 	mux := http.NewServeMux()
 	mux.HandleFunc("GET /tasks", c.findTasks)
@@ -112,7 +113,7 @@ func (c *candidate) serveQueries(l *direct.Listener) (stop func()) {
 	mux.HandleFunc("GET /limits", c.listLimits)
 	mux.HandleFunc("GET /place", c.findPlace)
 	mux.HandleFunc("GET /ends", c.findEnds)
-	mux.HandleFunc("GET /board", c.m.apiBoard) // for the web UI of standbys
+	mux.HandleFunc("GET /board", c.m.apiBoard) // the web UI of a standby master reads this route
 	mux.HandleFunc("GET "+machine.Path, func(w http.ResponseWriter, _ *http.Request) {
 		_ = json.NewEncoder(w).Encode(machine.Report{Machine: machine.Here(""), Version: c.m.cfg.Version, Key: machine.KeyFileOf(c.m.cfg.KeyFile), Watchers: new(l.Watchers())})
 	})
@@ -169,7 +170,8 @@ func (c *candidate) findEnds(w http.ResponseWriter, r *http.Request) {
 	c.serveFromBoard(w, r, func(b *board.Board) any { return b.Ends(time.UnixMilli(since)) })
 }
 
-// serveFromBoard runs find on the loop that owns the board, and writes the result as JSON.
+// serveFromBoard runs the find function on the event loop that owns the scheduler, and writes its
+// result as JSON.
 func (c *candidate) serveFromBoard(w http.ResponseWriter, r *http.Request, find func(*board.Board) any) {
 	ctx, cancel := context.WithTimeout(r.Context(), viewTimeout)
 	defer cancel()

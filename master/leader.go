@@ -20,8 +20,8 @@ import (
 
 const (
 	maxMultis         = 8   // maximum multis in flight
-	eagerMultis       = 2   // with fewer multis in flight, a partial batch is sent too
-	maxEventsPerRound = 512 // maximum updates, answers and write results per round
+	eagerMultis       = 2   // below this many multis in flight, a batch is sent even if it is not full
+	maxEventsPerRound = 512 // maximum updates, read results and write results per scheduling round
 
 	// shutdownTimeout is how long a stopping master waits for its writes in flight.
 	shutdownTimeout = 2 * time.Second
@@ -35,12 +35,13 @@ type leader struct {
 	history *history.History // used by one goroutine at a time
 	log     zerolog.Logger
 
-	ready    []board.Move     // planned, but not sent yet
+	ready    []board.Move     // moves that are planned, but not sent yet
 	writing  int              // multis in flight
 	retiring bool             // a history operation is in flight
-	written  chan writeResult // results of multis and history operations; buffered for all of them
+	written  chan writeResult // results of multis and history operations; has room for all that can be in flight
 
-	// manual holds the status watches of the units that manual workers have.
+	// The manual field holds the watches on the status of tasks that are assigned to manual
+	// workers. A manual worker is a person with a ZooKeeper client.
 	manual map[board.Unit]context.CancelFunc
 
 	arrays map[board.Unit]arrayWatch // the watches of active arrays
@@ -50,7 +51,7 @@ type leader struct {
 type writeResult struct {
 	outcomes []board.Outcome
 	err      error
-	retired  bool // the result is from the history
+	retired  bool // the result is from a history operation
 }
 
 // lead is the master's loop for one term. If the session can be used for another term, the returned
@@ -91,7 +92,7 @@ func (c *candidate) lead(ctx context.Context, term *coordinator.Term) error {
 		c.setAlarm()
 		err := l.await(ctx)
 		if err == nil {
-			time.Sleep(time.Until(next)) // lets more events accumulate for this round
+			time.Sleep(time.Until(next)) // let more events accumulate for this scheduling round
 			err = l.drainEvents()
 		}
 		if err == nil && c.b.Replaced() {
@@ -105,7 +106,8 @@ func (c *candidate) lead(ctx context.Context, term *coordinator.Term) error {
 	}
 }
 
-// runRound starts the writes, reads and watches that the board needs.
+// runRound runs one scheduling round: it starts the writes, reads and watches that the scheduler
+// requests.
 func (l *leader) runRound(writing context.Context) {
 	for l.writing < maxMultis {
 		if len(l.ready) == 0 {
@@ -120,7 +122,9 @@ func (l *leader) runRound(writing context.Context) {
 		l.send(writing, l.ready)
 		l.ready = nil
 		if l.writing == 1 {
-			runtime.Gosched() // on a single processor, ZooKeeper would otherwise sit idle until the round is over
+			// Let the write start. On a single processor, it would otherwise wait until this round
+			// is over, while ZooKeeper sits idle.
+			runtime.Gosched()
 		}
 	}
 	l.debouncer.setCalm(l.b.IsCalm())
@@ -138,8 +142,8 @@ func cost(moves []board.Move) (sum int) {
 	return sum
 }
 
-// send starts a multi in the background. The multi is abandoned when the session ends or writing is
-// cancelled.
+// send starts a multi in the background. The multi is abandoned when the session ends or the given
+// context is cancelled.
 func (l *leader) send(writing context.Context, moves []board.Move) {
 	if len(moves) == 0 {
 		return
@@ -151,8 +155,8 @@ func (l *leader) send(writing context.Context, moves []board.Move) {
 	})
 }
 
-// retire moves finished tasks to the history in the background. The board plans no further such
-// moves until the result arrives.
+// retire moves finished tasks to the history in the background. The scheduler plans no further
+// history moves until the result arrives.
 func (l *leader) retire(writing context.Context, moves []board.Move) {
 	if len(moves) == 0 {
 		return
@@ -223,7 +227,8 @@ func (l *leader) applyResult(w writeResult) error {
 		if status := endingOf(o.Move); status != "" && o.Result == board.Done {
 			l.m.counters.countEnded(status, l.b.QueueOf(o.Move.Unit))
 		}
-		// Only the first Retire move of a batch is listed.
+		// To keep the journal of recent moves readable, it gets only the first Retire move of a
+		// batch.
 		if o.Result == board.Done && (i == 0 || !w.retired) && o.Move.Kind != board.SaveElements {
 			l.recent.add(now, o.Move)
 			if o.Move.Kind.FollowsDeath() {
@@ -249,14 +254,14 @@ func (l *leader) finishWrites(reason error, cancel context.CancelFunc) {
 
 // endTerm resigns, unless the term or the session has already ended.
 //
-// One reason to resign is a write with an unknown outcome. ZooKeeper may still apply that write at
-// any time, and so assign a task that has since been assigned to another worker. No further
-// decision in this term would be safe. A new term fences off the write, because the write checks
-// the old term's number.
+// One reason to resign is a write with an unknown outcome. ZooKeeper may apply that write at any
+// later time, and so assign a task that has since been assigned to another worker. No further
+// decision in this term would be safe. Starting a new term invalidates the write, because the write
+// checks the old term's number.
 func (l *leader) endTerm(reason error) error {
 	switch {
 	case l.s.Context().Err() != nil:
-		return reason // runSession logs it
+		return reason // Master.runSession logs the reason
 	case errors.Is(reason, coordinator.ErrTermEnded):
 		l.log.Warn().Err(reason).Msg("term ended")
 		return reason
@@ -275,8 +280,8 @@ func (l *leader) endTerm(reason error) error {
 // maxLogged is the maximum length of untrusted text in a log field.
 const maxLogged = 200
 
-// logEvents logs and counts the board's events. It logs nothing after the session has ended,
-// because the resulting failures would only repeat that fact.
+// logEvents logs and counts the scheduler's events. It logs nothing after the session has ended,
+// because the events would only be failures caused by the lost session.
 func (l *leader) logEvents() {
 	if l.s.Context().Err() != nil {
 		return
@@ -303,14 +308,17 @@ func (l *leader) logEvents() {
 	}
 }
 
-// takeOver reads the state as of the start of the term, regardless of what the watcher has
-// delivered. These reads are current, because a session's reads never go back in time and this
-// session has started the term.
+// takeOver reads the workers, assignments and settings at the start of a term, without relying on
+// what the watcher has delivered. These reads are up to date, because this session's own write
+// started the term, and a session's reads never go back in time.
 //
-// It lists the assignments before the workers. A worker that has assignments but is not listed must
-// therefore be dead, because it was registered when it got them.
+// takeOver lists the assignments before the workers. If a worker has assignments but is missing
+// from the worker list, it must therefore be dead: it was registered when it received those
+// assignments.
 func (l *leader) takeOver() error {
-	ctx, service := l.term.Context(), l.term.Began() // the term has only just begun
+	// The term has only just begun, so its start time serves as the current time on ZooKeeper's
+	// clock.
+	ctx, service := l.term.Context(), l.term.Began()
 	withList, stat, err := l.s.Children(ctx, task.AssignPath)
 	if err != nil {
 		return err
@@ -406,8 +414,8 @@ func (l *leader) readStarts(ctx context.Context) (update, error) {
 	return func(b *board.Board) { b.StartsRead(task.ParseStarted(data), stat.Mtime) }, nil
 }
 
-// readSettings reads all znodes of a settings directory, so that a new term violates no setting
-// that the watcher has yet to deliver.
+// readSettings reads all znodes of a settings directory, such as /queues. A new term must obey
+// these settings even if the watcher has not delivered them yet.
 func (l *leader) readSettings(ctx context.Context, of settings) (update, error) {
 	names, stat, err := l.s.Children(ctx, of.dir)
 	if err != nil && !errors.Is(err, coordinator.ErrNoNode) {

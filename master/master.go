@@ -28,16 +28,18 @@ type Master struct {
 
 	page http.Handler // see ServePage; may be nil
 
-	// views carries view requests from the HTTP server to the loop that owns the board. It is
-	// unbuffered; each reply channel has room for one reply.
+	// The views channel carries requests for a [View] from the HTTP server to the event loop that
+	// owns the scheduler. It is unbuffered; each reply channel has room for one reply.
 	views chan chan<- View
 
-	// loads is like views, but for metrics. Only a leader replies.
+	// The loads channel works like the views channel, but carries requests for metrics. Only a
+	// leader replies.
 	loads    chan chan<- load
 	counters counters
 
-	// These warnings are logged once: ZooKeeper only allows short sessions, a worker cannot be
-	// reached directly, and the active master cannot be reached directly.
+	// Each of these fields ensures that a warning is logged only once. The warnings are: ZooKeeper
+	// allows only short sessions, a worker cannot be reached directly, and the active master cannot
+	// be reached directly.
 	firstSession, workerUnreachable, masterUnreachable sync.Once
 }
 
@@ -123,7 +125,8 @@ func (m *Master) runSession(ctx context.Context, s *coordinator.Session) error {
 	return err
 }
 
-// errNewSession requests a new session, because the state of the current one is uncertain.
+// errNewSession makes the master open a new session, because the state of the current session is
+// uncertain.
 var errNewSession = errors.New("master: session given up")
 
 // Config configures a master. The zero value of a field selects its default.
@@ -136,8 +139,8 @@ type Config struct {
 	// 127.0.0.1:0, a free port.
 	Listen string
 
-	// Listener is used in place of Listen when it is not nil. The Master
-	// closes it.
+	// Listener, if not nil, is used instead of listening on the Listen address. The Master closes
+	// it.
 	Listener net.Listener
 
 	// Retention is how long a finished task keeps its own znodes before it moves to the history.
@@ -145,9 +148,9 @@ type Config struct {
 	Retention time.Duration
 
 	// RetainTasks is how many finished tasks keep their own znodes. Beyond this number, the oldest
-	// move to the history early. Every task stays for a few seconds, so that clients that do not
-	// read the history can see its status. During a burst, up to 10,000 more tasks stay. Default:
-	// 10,000.
+	// tasks move to the history early. There are two exceptions. Every task keeps its znodes for a
+	// few seconds, so that clients that do not read the history can see its status. During a burst,
+	// up to 10,000 extra tasks keep their znodes. Default: 10,000.
 	RetainTasks int
 
 	// History is how long finished tasks stay in the history. A negative value disables the

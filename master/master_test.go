@@ -136,7 +136,8 @@ func TestPoisonTaskEndsDead(t *testing.T) {
 	q.children(task.AssignPath, 0)
 }
 
-// The master reads only the newest attempts, which record the number of earlier worker deaths.
+// Old worker deaths count even though the master reads only the newest attempts, because those
+// attempts record the number of earlier deaths.
 func TestDeathsBeforeManyRetriesCount(t *testing.T) {
 	q := newCluster(t)
 	id := q.submit(1, "true")[0]
@@ -203,8 +204,8 @@ func TestCancel(t *testing.T) {
 	}
 }
 
-// A worker that supports cancellation stops the task itself. The task stays assigned until then,
-// also across a failover.
+// If a worker supports cancellation, the master lets the worker stop a cancelled task. The task
+// stays assigned until it has stopped, even across a failover.
 func TestCancelWaitsForTheWorker(t *testing.T) {
 	q := newCluster(t)
 	first := q.master()
@@ -268,8 +269,8 @@ func TestTasksFinishedBeforeTermAreRetired(t *testing.T) {
 	q.children(task.TasksPath, 0)
 }
 
-// A person creates /master by hand, as in the ZooKeeper book. The master stands by, and later keeps
-// the person's assignment.
+// A person acts as the master by creating /master by hand, as in the ZooKeeper book. The real
+// master stands by. When it takes over, it keeps the assignment that the person made.
 func TestHandMadeMaster(t *testing.T) {
 	q := newCluster(t)
 	person := q.connect(q.cfg)
@@ -395,8 +396,8 @@ func TestConfigIsChecked(t *testing.T) {
 	}
 }
 
-// Two hand-made workers cannot be assigned anything: one has an ephemeral assignment list, and the
-// other has a name that is too long for a multi.
+// Two manually registered workers cannot be assigned anything. The first has an ephemeral
+// assignment list, and the second has a name that is too long for a multi.
 func TestUnfitWorkersDoNotBlockTasks(t *testing.T) {
 	q := newCluster(t)
 	q.master()
@@ -416,12 +417,14 @@ func TestUnfitWorkersDoNotBlockTasks(t *testing.T) {
 	for _, id := range ids {
 		q.ends(id, task.StatusDone)
 	}
-	if took := time.Since(began); took > 10*time.Second { // normally well under a second; a parked task would take 15 s
+	// This normally takes well under a second. It would take 15 s if the task had been parked for a
+	// retry.
+	if took := time.Since(began); took > 10*time.Second {
 		t.Errorf("took %v", took)
 	}
 }
 
-// Hand-made children have names like attempts, but invalid numbers.
+// A task has manually created children that are named like attempts, but have invalid numbers.
 func TestAttemptsWithAbsurdNumbers(t *testing.T) {
 	q := newCluster(t)
 	id := q.submit(1, "true")[0]
@@ -566,7 +569,7 @@ func TestDependenciesInHistory(t *testing.T) {
 			}
 		}
 		w := q.worker("w1", 4)
-		w.has(2) // the unfinished old task, and the dependent of the successful one
+		w.has(2) // the old task that has not finished, and the task that depends on the successful task
 		q.must(w.report(q.t.Context(), old[2], task.OutcomeDone, task.StatusDone))
 		q.ends(old[2], task.StatusDone)
 		w.has(2)
@@ -575,7 +578,7 @@ func TestDependenciesInHistory(t *testing.T) {
 	})
 }
 
-// A task with a future start time starts on time, also after a failover.
+// A task with a future start time starts on time, even after a failover.
 func TestTaskStartsAtItsTimeAfterATakeover(t *testing.T) {
 	inBubble(t, func(q *cluster, _ *faultyLink) {
 		first := q.master(inMemory)

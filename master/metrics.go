@@ -20,7 +20,7 @@ type counters struct {
 	takeovers int
 	deaths    int                          // worker deaths
 	lost      board.Tally                  // outcomes of the dead workers' tasks
-	ended     metrics.Series[statusCounts] // tasks that the master has ended itself
+	ended     metrics.Series[statusCounts] // tasks whose final status was written by the master, not by a worker
 }
 
 type statusCounts struct{ of map[task.Status]int }
@@ -50,8 +50,8 @@ func (t *counters) countEvent(n board.News) {
 	t.lost.Dead += n.Tally.Dead
 }
 
-// endingOf returns the final status that a move writes, or "". It returns "" for arrays, because
-// workers count their elements.
+// endingOf returns the final status that a move writes, or "" if it writes none. It also returns ""
+// for an array, because the workers' metrics count an array's elements.
 func endingOf(m board.Move) task.Status {
 	switch m.Kind {
 	case board.Cancel, board.CancelLost:
@@ -74,7 +74,7 @@ func (t *counters) countEnded(status task.Status, queue string) {
 	n.of[status]++
 }
 
-// load is a snapshot of a leader's board for the metrics.
+// A load is a snapshot of the leader's scheduler state, for the metrics.
 type load struct {
 	queues           []board.Load
 	workers, drained int

@@ -16,8 +16,8 @@ import (
 	"github.com/mwqueue/mw/task/array"
 )
 
-// A reader answers the board's questions by reading from ZooKeeper. Errors are returned in the
-// answers.
+// A reader executes the scheduler's read requests ([board.Question]) against ZooKeeper. Errors are
+// returned inside the resulting [board.Answer].
 type reader struct {
 	s *coordinator.Session
 
@@ -27,9 +27,10 @@ type reader struct {
 	log  zerolog.Logger
 }
 
-// answerAll answers a batch of questions. The first read of every question is made in one batch.
-// That answers most questions, and their answers are sent together. Each remaining answer is sent
-// as soon as it is complete.
+// answerAll executes a batch of read requests and sends their results to the answers channel. It
+// makes the first read of all requests in one round trip. For most requests that read is
+// sufficient, and their results are sent together. Each of the other results is sent as soon as it
+// is complete.
 func (r reader) answerAll(ctx context.Context, questions []board.Question, answers chan<- []readResult) {
 	paths := make([]string, len(questions))
 	for i, q := range questions {
@@ -49,7 +50,7 @@ func (r reader) answerAll(ctx context.Context, questions []board.Question, answe
 			done = append(done, readResult{*q, a})
 			continue
 		}
-		first := first // only this copy escapes to the heap, not the loop variable of every iteration
+		first := first // Copy the loop variable, so that it escapes to the heap only in this branch and not in every iteration.
 		rest.Go(func() { answers <- []readResult{{*q, r.answer(ctx, *q, first)}} })
 	}
 	if len(done) > 0 {
@@ -58,8 +59,9 @@ func (r reader) answerAll(ctx context.Context, questions []board.Question, answe
 	rest.Wait()
 }
 
-// answerPool holds buffers for readBatch answers. An answer contains a whole spec, and each task
-// needs two answers. Without the pool they would be a quarter of the master's garbage.
+// answerPool holds buffers that each have room for readBatch results. A result contains a whole
+// spec, and each task needs two results. Without the pool, these buffers would be a quarter of the
+// master's garbage.
 var answerPool = sync.Pool{New: func() any { return new([readBatch]readResult) }}
 
 func newAnswers() []readResult { return answerPool.Get().(*[readBatch]readResult)[:0] }
@@ -84,8 +86,8 @@ func (r reader) answerFromFirst(q board.Question, first coordinator.Got) (a boar
 	return parseStatus(first), true
 }
 
-// beginsWithSpec reports whether a question's first read is of the spec. Otherwise it is of the
-// status.
+// beginsWithSpec reports whether a question starts by reading the task's spec. Other questions
+// start by reading the task's status.
 func beginsWithSpec(q board.Question) bool { return q.Read == board.SpecFirst && q.Worker == "" }
 
 // answer completes a question whose first read was not sufficient.
@@ -137,7 +139,8 @@ func (r reader) rangeAssignment(ctx context.Context, q board.Question) board.Ans
 	return a
 }
 
-// orTask returns a if it is final or an error. Otherwise it reads the task.
+// orTask returns the given answer if it holds a final status or an error. Otherwise it reads the
+// task's spec and attempts.
 func (r reader) orTask(ctx context.Context, id task.ID, a board.Answer) board.Answer {
 	if a.Ended || a.Err != nil {
 		return a
@@ -205,7 +208,7 @@ func parseTask(got coordinator.Got) (board.Answer, task.Spec) {
 	if err == nil && (len(spec.Requires)+len(spec.After) > 0 || spec.Array != nil) {
 		err = spec.Validate()
 	}
-	if err == nil { // otherwise the worker reports the invalid spec
+	if err == nil { // an invalid spec is left empty; the worker reports the error
 		a.Spec, a.Held = spec, spec.Held
 		if starts := spec.Starts(stat.Ctime); starts.After(stat.Ctime) {
 			a.NotBefore = starts
@@ -214,8 +217,8 @@ func parseTask(got coordinator.Got) (board.Answer, task.Spec) {
 	return a, spec
 }
 
-// children reads a task's children, and adds its attempts, worker deaths, retry time and hold state
-// to a.
+// children reads a task's child znodes, and returns the given answer with the task's attempts,
+// worker deaths, retry time and hold state added.
 func (r reader) children(ctx context.Context, id task.ID, a board.Answer) board.Answer {
 	names, _, err := r.s.Children(ctx, task.Path(id))
 	switch {
@@ -247,7 +250,8 @@ func (r reader) children(ctx context.Context, id task.ID, a board.Answer) board.
 			a.LostWith = append(a.LostWith, attempt.Worker)
 			a.Deaths++
 		}
-		a.Deaths = max(a.Deaths, attempt.Deaths) // the recorded count includes attempts that are not read
+		// An attempt's Deaths field also covers older attempts, which are not read here.
+		a.Deaths = max(a.Deaths, attempt.Deaths)
 		if attempt.IsFree() {
 			free = append(free, n)
 		}
@@ -278,8 +282,8 @@ func newestAttempts(names []string) (numbers []int) {
 }
 
 // Interrupted attempts and requested reruns do not count against any limit, so a task can have any
-// number of them. The first and last few are kept, and the rest are deleted in batches of at least
-// deleteAt.
+// number of them. The first few and the last few are kept. The rest are deleted in batches, whose
+// minimum size is the deleteAt constant.
 const (
 	firstKept = 3
 	lastKept  = 8
@@ -306,9 +310,9 @@ func (r reader) deleteAttempts(ctx context.Context, id task.ID, numbers []int) {
 	}
 }
 
-// dependency reads the final status of a dependency that has no status znode, and may have moved to
-// the history. That move is atomic, so a task that is missing from /tasks is already in the
-// history.
+// dependency reads the final status of a task that another task depends on. The task has no status
+// znode, so it may have moved to the history. That move is atomic: a task that has left /tasks this
+// way is already in the history.
 func (r reader) dependency(ctx context.Context, id task.ID) board.Answer {
 	_, exists, err := r.s.Exists(ctx, task.Path(id))
 	if err != nil || exists {

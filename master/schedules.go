@@ -15,11 +15,11 @@ import (
 	"github.com/mwqueue/mw/task"
 )
 
-// maxSteps is the maximum number of schedule steps in flight.
+// maxSteps is the maximum number of [schedule.Step] values that are executed concurrently.
 const maxSteps = 32
 
 // A cronRunner creates the tasks of recurring schedules during one term. It runs independently of
-// the board, which discovers these tasks like any others.
+// the scheduler, which discovers these tasks in /tasks like any others.
 type cronRunner struct {
 	s    *coordinator.Session
 	term *coordinator.Term
@@ -73,7 +73,8 @@ func (c *cronRunner) run() {
 	}
 }
 
-// drainEvents applies the updates that are already pending, so that one round covers all of them.
+// drainEvents applies all updates that are already pending, so that one iteration of the loop
+// covers them.
 func (c *cronRunner) drainEvents() {
 	for range maxSteps {
 		select {
@@ -93,7 +94,8 @@ func (c *cronRunner) send(ctx context.Context, apply func(*schedule.Book)) {
 	}
 }
 
-// execute runs one step, and returns the update that reports its result to the book.
+// execute runs one step, and returns a function that reports the step's result to the
+// [schedule.Book].
 func (c *cronRunner) execute(ctx context.Context, step schedule.Step) func(*schedule.Book) {
 	if step.Kind == schedule.Look {
 		ended, err := c.endOf(ctx, step.Task)
@@ -120,7 +122,7 @@ func (c *cronRunner) execute(ctx context.Context, step schedule.Step) func(*sche
 		_, err = c.multi(ctx, coordinator.CreateOp(task.PathPrefix, request.Encode(), coordinator.Sequential))
 	}
 	return func(b *schedule.Book) {
-		if state != nil && b.Has(step.Name) { // otherwise the schedule has been deleted in the meantime
+		if state != nil && b.Has(step.Name) { // skip a schedule that was deleted while the step ran
 			c.set(b, step.Name, *state)
 		}
 		b.Done(step, made, c.clock.now(), err)
@@ -145,8 +147,8 @@ func (c *cronRunner) submit(ctx context.Context, step schedule.Step) (*schedule.
 	return c.write(ctx, step, step.Record)
 }
 
-// maxSkippedNumbers is how many consecutive task numbers may be taken by hand-made znodes before
-// submit gives up.
+// maxSkippedNumbers is how many consecutive task numbers [cronRunner.submit] skips before it gives
+// up. A number must be skipped if a manually created znode has taken it.
 const maxSkippedNumbers = 16
 
 // skipNumber skips the next task number. Every create under /tasks consumes one number.
@@ -155,9 +157,10 @@ func (c *cronRunner) skipNumber(ctx context.Context) error {
 	return err
 }
 
-// write updates a schedule at the step's version, atomically with ops, and returns the new state.
-// After a version conflict or an unknown outcome, it returns the state from a fresh read. The book
-// then decides again, and the version check prevents a duplicate task.
+// write updates a schedule's znode if it has the step's version, in one transaction with ops, and
+// returns the new state. After a version conflict or an unknown outcome, it reads the schedule
+// again and returns that state. The [schedule.Book] then plans the step again, and the version
+// check prevents a duplicate task.
 func (c *cronRunner) write(ctx context.Context, step schedule.Step, r task.Schedule, ops ...coordinator.Op) (*schedule.State, task.ID, error) {
 	data := r.Update(step.Old)
 	results, err := c.multi(ctx, append([]coordinator.Op{coordinator.SetOp(task.SchedulePath(step.Name), data, step.Version)}, ops...)...)
@@ -248,7 +251,8 @@ func (c *cronRunner) endOf(ctx context.Context, id task.ID) (time.Time, error) {
 	return time.Unix(0, 0), nil
 }
 
-// set passes a schedule's state to the book. An invalid schedule is logged once per change.
+// set passes a schedule's state to the [schedule.Book]. An invalid schedule is logged once per
+// change.
 func (c *cronRunner) set(b *schedule.Book, name string, s schedule.State) {
 	if err := b.Set(name, s); err != nil {
 		c.log.Warn().Str("schedule", name).Err(err).Msg("schedule is invalid and creates no tasks")
@@ -259,13 +263,13 @@ func stateOf(data []byte, stat coordinator.Stat) *schedule.State {
 	return &schedule.State{Data: data, Version: stat.Version, Zxid: stat.Mzxid, Changed: stat.Mtime}
 }
 
-// readAllAfter is the age at which all schedules are read again. /schedules is listed about once a
-// minute.
+// readAllAfter is the minimum interval between two reads of all schedules. It is checked whenever
+// /schedules is listed, which happens about once a minute.
 const readAllAfter = 50 * time.Second
 
-// watch keeps the book up to date until ctx is done. There may be thousands of schedules, so it
-// watches only /schedules, where clients write the name of each schedule that they change. Other
-// changes are detected within a minute.
+// watch keeps the [schedule.Book] up to date until ctx is done. There may be thousands of
+// schedules, so it watches only the /schedules znode. A client that changes a schedule writes the
+// schedule's name into that znode. Changes made without that write are detected within a minute.
 func (c *cronRunner) watch(ctx context.Context) {
 	lists, changes := c.s.FollowChildren(ctx, task.SchedulesPath), c.s.FollowData(ctx, task.SchedulesPath)
 	version := (<-changes).Stat.Version // read before the first listing, so that no later change is missed
@@ -316,7 +320,7 @@ func (c *cronRunner) watch(ctx context.Context) {
 	}
 }
 
-// readEach reads the named schedules and passes them to the book.
+// readEach reads the named schedules and passes them to the [schedule.Book].
 func (c *cronRunner) readEach(ctx context.Context, names []string) error {
 	var group errgroup.Group
 	group.SetLimit(maxSteps)
@@ -360,7 +364,8 @@ func (c *serviceClock) now() time.Time { return c.service.Add(time.Since(c.local
 const maxClockAge = time.Hour
 
 // needsSync reports whether the estimate is unreliable: it was never synchronized, it is too old,
-// or the local wall clock has jumped because it was set or the machine was suspended.
+// or the local wall clock has jumped. The wall clock jumps when it is set or when the machine is
+// suspended.
 func (c *serviceClock) needsSync() bool {
 	monotonic, wall := time.Since(c.local), time.Now().Round(0).Sub(c.local.Round(0))
 	return !c.synced || monotonic > maxClockAge || (monotonic-wall).Abs() > time.Second

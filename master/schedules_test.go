@@ -93,7 +93,7 @@ func TestScheduleFollowsChanges(t *testing.T) {
 		q.schedule("s", `{"cron":"@every 10s","spec":"true"}`)
 		time.Sleep(15 * time.Second)
 		ctx := q.t.Context()
-		_, err := q.s.Multi(ctx, // as clients do, so the change takes effect immediately
+		_, err := q.s.Multi(ctx, // Also write /schedules, as clients do, so that the change takes effect immediately.
 			coordinator.SetOp(task.SchedulePath("s"), []byte(`{"cron":"@every 3s","spec":"true"}`), coordinator.AnyVersion),
 			coordinator.SetOp(task.SchedulesPath, []byte("s"), coordinator.AnyVersion))
 		q.must(err)

@@ -12,7 +12,8 @@ import (
 	"github.com/mwqueue/mw/task"
 )
 
-// An update is a call on the board, executed by the loop that owns the board.
+// An update is a function that changes the scheduler's state. It runs on the event loop that owns
+// the scheduler.
 type update func(*board.Board)
 
 // A watcher turns changes in ZooKeeper into updates of the board.
@@ -33,7 +34,7 @@ type watcher struct {
 	leads     *atomic.Bool // while true, the specs of new tasks are read on arrival
 	debouncer *debouncer   // delays the listing of workers' assignments
 
-	// dead blocks until a worker instance is certainly dead; see direct.AwaitDeath.
+	// The dead function blocks until a worker instance is certainly dead; see direct.AwaitDeath.
 	dead func(ctx context.Context, instance string, at task.Direct) error
 }
 
@@ -76,8 +77,9 @@ func tasksRead(all map[string]coordinator.Got) []board.ReadTask {
 	return read
 }
 
-// send blocks until the loop has received the update or ctx is done. If ctx is done by the time the
-// update runs, the update is dropped, because its znode is not being watched.
+// send blocks until the event loop has received the update or ctx is done. If ctx is done by the
+// time the loop runs the update, the update is dropped, because the watch that produced it has been
+// cancelled.
 func (f *watcher) send(ctx context.Context, apply update) {
 	current := func(b *board.Board) {
 		if ctx.Err() == nil {
@@ -90,8 +92,8 @@ func (f *watcher) send(ctx context.Context, apply update) {
 	}
 }
 
-// watchEach watches the children of a path, and runs follow in a goroutine for each child while
-// that child exists.
+// watchEach watches the children of a path. For each child, it runs the follow function in a
+// goroutine for as long as the child exists.
 func (f *watcher) watchEach(
 	ctx context.Context, path string,
 	listed func(*board.Board, coordinator.Children),
@@ -110,7 +112,7 @@ func (f *watcher) watchEach(
 		}
 		for name, cancel := range following {
 			if !present[name] {
-				cancel() // before sending the listing, so that the child's pending updates are dropped
+				cancel() // Cancel before sending the listing, so that the child's pending updates are dropped.
 				delete(following, name)
 			}
 		}
@@ -125,8 +127,8 @@ func (f *watcher) watchEach(
 	}
 }
 
-// rootListed returns a function that reports a root's creation zxid along with its children, so
-// that the board detects a recreated root.
+// rootListed returns a function that passes a root znode's children to the scheduler, together with
+// the root's creation zxid. The zxid lets the scheduler detect that the root was recreated.
 func rootListed(path string, listed func(b *board.Board, names []string, zxid int64)) func(*board.Board, coordinator.Children) {
 	return func(b *board.Board, c coordinator.Children) {
 		b.RootListed(path, c.Stat.Czxid)
@@ -135,8 +137,8 @@ func rootListed(path string, listed func(b *board.Board, names []string, zxid in
 }
 
 func (f *watcher) watchRegistration(ctx context.Context, name string) {
-	// A drained worker stays drained when it registers again after losing its session. Report that
-	// before the registration, or the worker would get tasks in between.
+	// A drained worker stays drained when it registers again after losing its session. Report the
+	// drain setting before the registration, or the worker would get tasks between the two updates.
 	if data, stat, err := f.s.Get(ctx, task.AssignmentsPath(name)); err == nil {
 		f.send(ctx, func(b *board.Board) { b.WorkerDrained(name, task.ParseDrain(data).Draining, stat.Mzxid) })
 	}
@@ -204,8 +206,9 @@ func (f *watcher) watchSettings(ctx context.Context, of settings) {
 	})
 }
 
-// watchStatus notifies the board when a manual worker's task gets a status. Such a worker may write
-// only the status, and leave the deletion of the assignment to the master.
+// watchStatus notifies the scheduler when a task that is assigned to a manual worker gets a status.
+// A manual worker is a person, who may write only the status and leave it to the master to delete
+// the assignment.
 func (f *watcher) watchStatus(ctx context.Context, u board.Unit) {
 	for c := range f.s.FollowChildren(ctx, task.Path(u.ID())) {
 		if slices.Contains(c.Names, task.StatusName) {

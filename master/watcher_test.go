@@ -10,8 +10,9 @@ import (
 	"github.com/mwqueue/mw/task"
 )
 
-// A worker's registration is read just before a listing without that worker, and the loop receives
-// the listing first.
+// The watcher reads a worker's registration, and then a listing in which that worker is missing.
+// The event loop receives the two updates in the opposite order, and must drop the stale
+// registration.
 func TestUpdateOfCancelledWatchIsDropped(t *testing.T) {
 	b := board.New(board.Limits{}, time.Now())
 	facts := make(chan update)

@@ -15,10 +15,12 @@ import (
 )
 
 // batchCost is the approximate number of operations per multi. It is large enough to amortize the
-// cost of a multi, and small enough that resending a multi without a rejected move is cheap.
+// cost of a multi. It is small enough that a multi is cheap to resend after one of its moves was
+// rejected.
 const batchCost = 240
 
-// A writer executes moves as fenced writes of one term.
+// A writer executes the scheduler's moves as writes to ZooKeeper. Each write is fenced: it fails
+// once the writer's term has ended.
 type writer struct {
 	term *coordinator.Term
 	s    *coordinator.Session // the term's session
@@ -81,7 +83,7 @@ func (w writer) execute(ctx context.Context, moves []board.Move) (out []board.Ou
 			}
 			moves = moves[len(moves)/2:]
 		case errors.Is(err, coordinator.ErrTooLarge) && len(moves[0].To) > len(moves[0].From):
-			// Only the worker's name can make the move this large.
+			// A single move can only be too large if the target worker's name is too long.
 			return append(out, board.Outcomes(moves, board.WorkerUnfit, err)...), nil
 		case isDefinite(err):
 			w.log.Warn().Err(err).Int("count", len(moves)).Msg("moves refused")
@@ -122,15 +124,17 @@ func isDefinite(err error) bool {
 		errors.Is(err, coordinator.ErrTooLarge) || errors.Is(err, coordinator.ErrInvalidPath)
 }
 
-// hasChildren reports whether a move failed because the assignment has children. Such children are
-// only created by hand. They prevent both cancelling the unit and recovering it from a dead worker.
+// hasChildren reports whether a move failed because the assignment znode has children. Such
+// children are only ever created by hand. They prevent the master from deleting the assignment,
+// which it must do to cancel the task or to recover it from a dead worker.
 func hasChildren(m board.Move, refusal *coordinator.MultiError) bool {
 	return errors.Is(refusal.Err, coordinator.ErrNotEmpty) && m.From != "" && m.Kind != board.RemoveList &&
 		refusal.Op.Path() == fromPath(m)
 }
 
-// deleteChildren deletes up to batchCost children of an assignment, and reports whether it
-// succeeded. On failure, the task is eventually parked, and that is logged with the cause.
+// deleteChildren deletes up to batchCost children of an assignment znode, and reports whether it
+// succeeded. It does not log a failure: the scheduler eventually parks the task for a later retry,
+// and the cause is logged then.
 func (w writer) deleteChildren(ctx context.Context, path string) bool {
 	names, _, err := w.s.Children(ctx, path)
 	if err != nil {
@@ -189,7 +193,7 @@ func (b *batch) blame(refusal *coordinator.MultiError) (move int, r board.Result
 
 // batch translates moves into ZooKeeper operations.
 func (w writer) batch(moves []board.Move, hooks *hooks, now time.Time) *batch {
-	n := cost(moves) + 1 // one extra for the check of a worker
+	n := cost(moves) + 1 // one extra operation checks that the worker is registered
 	b := &batch{ops: make([]coordinator.Op, 0, n), origins: make([]origin, 0, n)}
 	checked := make(map[string]bool)
 	for i, m := range moves {
@@ -268,7 +272,7 @@ func (w writer) add(b *batch, i int, m board.Move, now time.Time) {
 
 func (w writer) assignOp(m board.Move) coordinator.Op {
 	a := task.Assignment{Attempt: m.Attempt, Term: w.term.Number(), Lost: m.Lost, Waited: m.Waited, Spec: m.Spec}
-	if m.Outcome != "" { // m.Attempt is the attempt that has ended
+	if m.Outcome != "" { // m.Attempt is the attempt that has ended, so assign the next attempt
 		a.Attempt++
 	}
 	if m.Unit.IsRange() {
@@ -277,7 +281,8 @@ func (w writer) assignOp(m board.Move) coordinator.Op {
 	return createOp(unitPath(m.To, m.Unit), a.Encode())
 }
 
-// takeOps returns the operations that take a unit from a dead worker.
+// takeOps returns the operations that take a task, or a range of array elements, away from a dead
+// worker.
 func takeOps(m board.Move, now time.Time) []coordinator.Op {
 	ops := []coordinator.Op{coordinator.DeleteOp(fromPath(m), m.Version)}
 	if m.Outcome == "" {
@@ -317,8 +322,8 @@ func createOp(path string, data []byte) coordinator.Op {
 
 func deleteOp(path string) coordinator.Op { return coordinator.DeleteOp(path, coordinator.AnyVersion) }
 
-// addStarts adds the operation that persists the rate-limit state. The state in the last
-// rate-limited move includes all earlier moves.
+// addStarts adds the operation that persists the rate-limit state. It uses the state from the last
+// rate-limited move, which includes the starts of all earlier moves.
 func (b *batch) addStarts(moves []board.Move) {
 	for i := len(moves) - 1; i >= 0; i-- {
 		if moves[i].Starts != nil {

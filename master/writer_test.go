@@ -79,8 +79,9 @@ func TestParkedTaskIsLogged(t *testing.T) {
 	})
 }
 
-// Waiting tasks expire while the master's connection is cut repeatedly, and a hand-made znode has
-// taken a hook's task number. Each task still gets exactly one hook.
+// Waiting tasks expire while the master's connection is cut repeatedly. In addition, a manually
+// created znode has taken the task number that a hook would get. Each task must get exactly one
+// hook.
 func TestOneHookForEachTaskThatAMasterEnds(t *testing.T) {
 	q := newCluster(t)
 	p, byProxy := q.proxy()

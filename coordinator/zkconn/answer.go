@@ -17,8 +17,8 @@ type Answer struct {
 	Code int32 // the protocol's error code; 0 for success
 	Zxid int64 // the last write that the server had applied
 
-	// Watch fires on the first change after the reply. It is nil unless the request set a watch.
-	// [Exists] also sets a watch on a missing znode.
+	// Watch fires when the znode first changes after this reply. It is nil unless the request set a
+	// watch. An [Exists] request sets a watch even if the znode is missing.
 	Watch *Watch
 
 	body []byte
@@ -61,7 +61,8 @@ const minChildSize = 4 + 4 + 68
 // NewChildren decodes the reply to [Call.ReadNew]: the names of all children, and the data of the
 // new children.
 func (a Answer) NewChildren() (names []string, stat zk.Stat, new []Child, ok bool) {
-	// Decoding into a wire.NewChildrenResponse would allocate the new children twice.
+	// Decode the new children by hand, because a wire.NewChildrenResponse would allocate them
+	// twice.
 	var list wire.Children2Response
 	d := wire.NewDecoder(a.body)
 	list.Decode(&d)

@@ -9,8 +9,9 @@ import (
 	"github.com/mwqueue/mw/zkserver/wire"
 )
 
-// NewChildren and Results decode their lists without wire's response types, to save allocations. Whatever they accept
-// must decode to the same values with those types.
+// To save allocations, Answer.NewChildren and Answer.Results decode replies by hand instead of
+// using the response types of package wire. Any reply that they accept must decode to the same
+// values with those types.
 func FuzzAnswer(f *testing.F) {
 	list := wire.NewChildrenResponse{
 		Children2Response: wire.Children2Response{Children: []string{"a", "b"}, Stat: wire.Stat{Pzxid: 7}},

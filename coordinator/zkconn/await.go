@@ -6,21 +6,23 @@ import (
 	"github.com/mwqueue/mw/zkserver/wire"
 )
 
-// GetNewChildren is the operation of [Call.ReadNew]. Like awaits, it is a protocol extension of mw's server.
+// GetNewChildren is the operation of [Call.ReadNew]. It is a protocol extension that only mw's
+// server supports.
 const GetNewChildren = Op(wire.OpGetNewChildren)
 
 // A Condition is the event that an await waits for.
 type Condition int32
 
 const (
-	UntilExists     = Condition(wire.AwaitExists)   // the znode exists
-	UntilNewList    = Condition(wire.AwaitChildren) // the child list changed after a zxid, or the znode is missing
-	UntilOthersList = Condition(wire.AwaitOthers)   // like UntilNewList, but ignores this session's changes during the wait
+	UntilExists  = Condition(wire.AwaitExists)   // the znode exists
+	UntilNewList = Condition(wire.AwaitChildren) // the child list changed after a zxid, or the znode is missing
+	// Like UntilNewList, but ignores changes that this session makes while it waits.
+	UntilOthersList = Condition(wire.AwaitOthers)
 )
 
 // NewAwait returns an await: a call that the server holds until a condition is true for the znode
-// at path. The caller must add n reads, which the server then performs. zxid is the reference point
-// for conditions on the child list.
+// at path. The caller must add n reads to the call, and the server performs them once the condition
+// is true. A condition on the child list is true if the list has changed after the given zxid.
 //
 // The server replies immediately if it has no room for the await. It returns an error if the await
 // has more than 128 reads or 8 KiB of reads.
@@ -36,9 +38,9 @@ func NewAwait(until Condition, path string, zxid int64, n int) *Call {
 	return c
 }
 
-// ReadNew adds a read of a znode's children. The reply includes the data of the children created
-// after the zxid since, oldest first, up to 512 KiB. The server must support awaits; see
-// [Dialer.KeepsAwaits].
+// ReadNew adds a read of a znode's children. The reply includes the data of the new children,
+// oldest first, up to 512 KiB. A child is new if it was created after the zxid in the since
+// parameter. The server must support awaits; see [Dialer.KeepsAwaits].
 func (c *Call) ReadNew(path string, since int64, watch bool) {
 	at := c.begin(wire.OpGetNewChildren)
 	c.frames = (&wire.NewChildrenRequest{Path: path, Since: since, Watch: watch}).Append(c.frames)
@@ -75,7 +77,7 @@ func (d *Dialer) KeepsAwaits(ctx context.Context) (keeps, ok bool) {
 	select {
 	case <-check.Done():
 	default:
-		c.out.flush() // the check may still be buffered, waiting for another request
+		c.out.flush() // the check's request may be in the write buffer, waiting to be sent with another request
 		select {
 		case <-check.Done():
 		case <-ctx.Done():

@@ -59,7 +59,7 @@ func TestAwaitRequiresServerSupport(t *testing.T) {
 		if keeps, ok := d.KeepsAwaits(ctx); keeps || ok {
 			t.Errorf("KeepsAwaits before the reply = %v, %v, want false, false", keeps, ok)
 		}
-		if d.Send(await()) { // as after a reconnect to an older server
+		if d.Send(await()) { // after a reconnect, the new server may not support awaits
 			t.Error("an await was sent before the extension check was answered")
 		}
 	})

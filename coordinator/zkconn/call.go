@@ -20,14 +20,15 @@ const (
 	GetChildren = Op(wire.OpGetChildren2) // getChildren2, which includes the Stat
 )
 
-// These protocol codes have the type of Answer.Code.
+// These constants are the protocol's result codes, converted to the type of Answer.Code.
 const (
 	codeNoNode       = int32(wire.NoNode)
 	codeBadArguments = int32(wire.BadArguments)
 )
 
-// A reply carries the xid of its request. The library counts its xids from 1 and sends about one
-// request per second, so it never reaches these ranges.
+// A reply carries the xid (request ID) of its request. Calls and awaits use the xid ranges below.
+// The client library counts its own xids from 1 and sends about one request per second, so it never
+// reaches these ranges.
 const (
 	firstXid   = 1 << 30          // lowest xid of a call
 	firstAwait = firstXid | 1<<29 // lowest xid of an await
@@ -47,7 +48,7 @@ const (
 // The server treats them as ordinary requests, and replies to a session's requests in order. The
 // exception is an await from [NewAwait], whose replies arrive when its condition becomes true.
 type Call struct {
-	frames   []byte    // the encoded requests; stamp fills in the xid
+	frames   []byte    // the encoded requests; Call.stamp fills in their xid
 	requests []request // one entry per request
 	answers  []Answer  // appended to by the reader goroutine until done is closed
 	done     chan struct{}
@@ -95,7 +96,8 @@ func (c *Call) Forget(path string) {
 	c.requests[len(c.requests)-1].path = path
 }
 
-// Multi adds an atomic transaction. The callback write adds its operations.
+// Multi adds an atomic transaction. It calls the write function, which must add the transaction's
+// operations to c.
 func (c *Call) Multi(write func()) {
 	at := c.begin(wire.OpMulti)
 	c.multi = true
@@ -107,7 +109,8 @@ func (c *Call) Multi(write func()) {
 
 // Create adds a request that creates a znode.
 func (c *Call) Create(path string, data []byte, acl []zk.ACL, flags int32) {
-	// A wire.CreateRequest would need a converted copy of the ACL.
+	// Encode the fields directly, because a wire.CreateRequest would need a converted copy of the
+	// ACL.
 	at := c.begin(wire.OpCreate)
 	b := wire.AppendString(c.frames, path)
 	b = wire.AppendBytes(b, notNull(data))
@@ -161,7 +164,7 @@ func (c *Call) begin(op wire.Op) (at int) {
 	return at
 }
 
-// end completes the request for which begin returned at.
+// end completes a request. The at parameter is the offset that [Call.begin] returned.
 func (c *Call) end(at int) {
 	if at >= 0 {
 		c.frames = wire.EndFrame(c.frames, at)

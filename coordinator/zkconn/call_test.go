@@ -53,7 +53,7 @@ func granted(t *testing.T) (*conn, io.Writer) {
 	return c, far
 }
 
-// ready is like granted, but the server has also replied that it does not support awaits.
+// ready is like [granted], but the server has also replied that it does not support awaits.
 func ready(t *testing.T) (*conn, io.Writer) {
 	c, far := granted(t)
 	if err := c.dispatch(c.extensionCheck.xid, Answer{Code: codeNoNode}); err != nil {
@@ -293,7 +293,7 @@ func TestForgottenWatch(t *testing.T) {
 	})
 }
 
-// The server rejects oversized requests.
+// Watches must be restored in several requests, because the server rejects an oversized request.
 func TestManyWatchesAreRenewedInSeveralRequests(t *testing.T) {
 	w := newWatchSet()
 	for n := range 3 {

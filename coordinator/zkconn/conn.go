@@ -14,8 +14,9 @@ import (
 )
 
 const (
-	// minHandshake and maxHandshake bound the size of a connect response. It consists of protocol
-	// version (4), timeout (4), session (8), password (4+16), and usually a read-only byte.
+	// minHandshake and maxHandshake bound the size of a connect response. The response has these
+	// fields, with their sizes in bytes: protocol version (4), timeout (4), session (8), password
+	// (4+16), and usually a read-only flag (1).
 	minHandshake = 20
 	maxHandshake = 1 << 10
 
@@ -68,8 +69,8 @@ type conn struct {
 	left      int           // bytes of the current reply that the library has not read
 	deadline  time.Time     // deadline of the current read
 
-	// checkOnly means that the handshake only checks whether the session still exists; see
-	// [Dialer.handshakeDone]. The writer sets it before the reply is read.
+	// checkOnly is true if the handshake's sole purpose is to check whether the session exists; see
+	// [Dialer.handshakeDone]. The writer goroutine sets this field before the reply is read.
 	checkOnly bool
 	sent      time.Time // when the connect request was written; zero until then
 
@@ -140,7 +141,7 @@ func (c *conn) Read(b []byte) (int, error) {
 		c.done = true
 		_ = c.Conn.Close()
 		c.onHandshake(Handshake{}, bad)
-		return 0, bad // return no bytes, because the library trusts any four bytes as a length
+		return 0, bad // return no bytes, because the client library would accept any four bytes as a frame length
 	case complete:
 		c.done, c.handshake = true, nil
 		c.onHandshake(h, nil)
@@ -161,7 +162,7 @@ func (c *conn) start() {
 	c.sendLocked(c.extensionCheck)
 	c.ready = true
 	c.out.mu.Unlock()
-	if urgent { // otherwise the check goes out with the session's first request, which follows immediately
+	if urgent { // if not urgent, the extension check is sent with the session's first request, which follows immediately
 		c.out.flush()
 	}
 }
@@ -209,16 +210,18 @@ func (c *conn) parseHandshake(b []byte) (h Handshake, complete bool, err error) 
 func (c *conn) Write(b []byte) (int, error) {
 	if c.sent.IsZero() {
 		c.checkOnly = setSeen(b, c.seen.Load(), c.checkOnly)
-		c.sent = time.Now() // the first frame is the connect request; set before its reply is read
+		c.sent = time.Now() // The first frame is the connect request. Record its time before its reply can be read.
 	}
 	c.out.send(b)
 	return len(b), nil
 }
 
-// setSeen patches the last seen zxid in a connect request, because most replies bypass the library.
-// The request starts with length (4), version (4), zxid (8), timeout (4) and session (8). With
-// checkOnly, setSeen writes 0 instead. It returns checkOnly, or false for a request that opens a
-// new session.
+// setSeen overwrites the last seen zxid in the connect request b. The client library's own value is
+// stale, because most replies bypass the library. If checkOnly is true, setSeen writes 0 instead.
+// It returns checkOnly, except that it returns false for a request that opens a new session.
+//
+// The request starts with these fields, with their sizes in bytes: length (4), version (4), zxid
+// (8), timeout (4) and session (8).
 func setSeen(b []byte, seen int64, checkOnly bool) bool {
 	if len(b) < 28 || binary.BigEndian.Uint64(b[20:]) == 0 {
 		return false

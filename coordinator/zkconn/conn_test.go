@@ -173,8 +173,8 @@ func TestRejectedCredentials(t *testing.T) {
 	}
 }
 
-// The server closes the connection when it receives the close request. If dialing stopped only
-// then, the library could already be reconnecting.
+// Leave must stop dialing before it sends the close request. The server responds by closing the
+// connection, and the client library would otherwise start to reconnect.
 func TestLeaveStopsDialingFirst(t *testing.T) {
 	c, far := overTCP(t)
 	c.ready = true

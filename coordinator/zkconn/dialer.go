@@ -23,18 +23,19 @@ import (
 const (
 	maxDialTime         = 2 * time.Second
 	minHandshakeTimeout = 300 * time.Millisecond
-	maxHandshakeTimeout = time.Second     // initial limit with several servers
+	maxHandshakeTimeout = time.Second     // upper bound of the initial timeout with several servers
 	oneHandshakeTimeout = 2 * time.Second // initial timeout with a single server
 
-	// minRedial and maxRedial bound the backoff after each failed round of servers.
+	// minRedial and maxRedial bound the backoff that follows each unsuccessful pass over all
+	// servers.
 	minRedial = 20 * time.Millisecond
 	maxRedial = 250 * time.Millisecond
 
 	// CloseTimeout bounds how long [Dialer.Close] tries to reach a server.
 	CloseTimeout = 900 * time.Millisecond
 
-	// closeDelay is the time that the library needs to get from zk.Conn.Close to waiting for its
-	// last dial.
+	// closeDelay is the time that zk.Conn.Close needs to reach the point where it waits for the
+	// client library's last dial.
 	closeDelay = 2 * time.Millisecond
 )
 
@@ -132,8 +133,8 @@ func (d *Dialer) Dial(network, addr string, _ time.Duration) (net.Conn, error) {
 	return d.dialed(addr, nc, handshakeTimeout, err)
 }
 
-// backoff waits before a dial. The delay grows with each failed round of servers. The first round
-// after a stable connection has no delay.
+// backoff waits before a dial. The delay grows each time all servers have been tried without
+// success. The first pass over the servers after a stable connection has no delay.
 func (d *Dialer) backoff() error {
 	servers := len(d.cfg.Servers)
 	d.mu.Lock()
@@ -167,11 +168,13 @@ func (d *Dialer) backoff() error {
 
 // handshakeTimeout returns how long the next server may take to reply to the handshake.
 //
-// The timeout starts short, so that a hung server leaves time for another attempt. The lease is
-// only 0.6 of the session timeout, and part of it has already passed. This applies to a single
-// server too, because Apache ZooKeeper never replies on some connections that it accepts during
-// start-up. During an election or under load all servers are slow, so the timeout doubles with each
-// round that had a timeout.
+// The timeout starts short, so that a hung server leaves time for another attempt. The session's
+// lease is only 0.6 of the session timeout, and part of the lease has already passed. The timeout
+// is short even with a single server, because Apache ZooKeeper never replies on some connections
+// that it accepts during start-up.
+//
+// During an election or under load, all servers are slow. The timeout therefore doubles after each
+// pass over the servers in which an attempt timed out.
 func (d *Dialer) handshakeTimeout() time.Duration {
 	first := max(min(d.cfg.Timeout/8, maxHandshakeTimeout), minHandshakeTimeout)
 	if len(d.cfg.Servers) == 1 {
@@ -192,7 +195,7 @@ func (d *Dialer) dialed(addr string, nc net.Conn, handshakeTimeout time.Duration
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	if d.current != nil {
-		_ = d.current.Close() // the library leaves it open after an expiry
+		_ = d.current.Close() // the client library leaves the old connection open after a session expiry
 		d.current = nil
 	}
 	if err != nil {
@@ -209,7 +212,9 @@ func (d *Dialer) dialed(addr string, nc net.Conn, handshakeTimeout time.Duration
 	if scheme != "" {
 		d.current.auth = authRequest(scheme, secret)
 	}
-	d.current.checkOnly = d.hungUp%(len(d.cfg.Servers)+1) == len(d.cfg.Servers) // every server has closed the connection
+	// If every server has closed the connection during its handshake, the next handshake only checks
+	// whether the session exists.
+	d.current.checkOnly = d.hungUp%(len(d.cfg.Servers)+1) == len(d.cfg.Servers)
 	return d.current, nil
 }
 
@@ -337,10 +342,12 @@ func (d *Dialer) Close(library *zk.Conn) {
 	library.Close()
 }
 
-// awaitClose blocks the library's first dial after the session's end until Close is closing the
-// library. This avoids a delay of one second: the library queues a close request that is never
-// sent, and waits that long for the reply. If a dial returns during that wait, the library fails
-// the request immediately.
+// awaitClose blocks a dial that the client library starts after the session has ended, until
+// [Dialer.Close] is closing the library.
+//
+// This avoids a delay of one second. When the library is closed, it queues a close request that is
+// never sent, and waits one second for the reply. If a dial returns during that wait, the library
+// fails the request immediately.
 func (d *Dialer) awaitClose() {
 	select {
 	case <-d.lastDial:
@@ -355,8 +362,8 @@ func (d *Dialer) awaitClose() {
 	d.mu.Unlock()
 }
 
-// Confirmed reports whether the server acknowledged the close request. It is valid after Close. The
-// library leaves the connection intact only in that case.
+// Confirmed reports whether the server acknowledged the close request. Call it only after Close. It
+// relies on the client library leaving the connection intact only if the request was acknowledged.
 func (d *Dialer) Confirmed() bool {
 	d.mu.Lock()
 	defer d.mu.Unlock()
@@ -390,8 +397,9 @@ func (d *Dialer) Leave() bool {
 	return true
 }
 
-// leave sends a close request after all queued requests. It first calls stop to end dialing,
-// because the server closes the connection in response and the library would reconnect.
+// leave sends a close request after all queued requests. It first calls the stop function, which
+// must end dialing. Otherwise the client library would reconnect when the server closes the
+// connection in response.
 func (c *conn) leave(stop func()) bool {
 	c.out.mu.Lock()
 	if !c.ready || c.out.broken || c.out.writing || c.out.socket == nil {

@@ -21,18 +21,21 @@ const (
 	// overdueFactor is how long a call may wait for its replies, in multiples of conn.maxWait.
 	overdueFactor = 3
 
-	// awaitYields is how often the sender of an await yields, so that other goroutines can add
-	// their requests to the same write. A worker awaits its next assignment as soon as it receives
-	// one. The report of a short task follows three goroutine switches later: the worker's loop,
-	// the attempt and the reporter.
+	// awaitYields is how many times the sender of an await yields the processor, so that other
+	// goroutines can add their requests to the same write.
+	//
+	// The value suits mw's workers. A worker sends the await for its next assignment as soon as it
+	// receives an assignment. If that task is short, its result is sent three goroutine switches
+	// later: to the worker's loop, to the goroutine that runs the task, and to the goroutine that
+	// reports the result.
 	awaitYields = 3
 )
 
 // errOverdue means that a request got no reply although the connection is alive.
 var errOverdue = errors.New("no answer in time")
 
-// readForLibrary reads all or part of the library's next reply. It dispatches any call replies and
-// watch events that come first.
+// readForLibrary reads all or part of the next reply that belongs to the client library. If replies
+// to calls or watch events arrive first, it dispatches them.
 func (c *conn) readForLibrary(b []byte) (int, error) {
 	for c.left == 0 {
 		if err := c.nextReply(); err != nil {
@@ -90,8 +93,9 @@ func (c *conn) nextReply() error {
 	return err
 }
 
-// observeZxid advances the session's last seen zxid. The session has also seen the events of all
-// earlier writes, because an event precedes every reply that reflects its change.
+// observeZxid advances the session's last seen zxid to the zxid of a reply. This is safe for
+// watches: the server sends a watch event before any reply that reflects the change, so the session
+// has received the events of all earlier writes.
 func (c *conn) observeZxid(xid int32, zxid int64) {
 	if xid > 0 && zxid > c.seen.Load() {
 		c.seen.Store(zxid)
@@ -131,7 +135,7 @@ func (c *conn) call(call *Call) bool {
 		c.out.mu.Unlock()
 		return false
 	}
-	yields := 0 // if no other sender is likely, a yield would only wake an idle processor
+	yields := 0 // By default, do not yield: with no other sender, a yield would only wake an idle processor.
 	switch {
 	case call.isAwait:
 		yields = awaitYields
@@ -184,8 +188,9 @@ func (c *conn) addAnswer(call *Call, a Answer) bool {
 	return call.Complete()
 }
 
-// checkOldest returns errOverdue if the oldest call has waited too long. It runs for each of the
-// library's replies, which the regular pings guarantee.
+// checkOldest returns errOverdue if the oldest call has waited too long. It is called for each
+// reply that belongs to the client library. The library's pings ensure that such replies arrive
+// regularly.
 func (c *conn) checkOldest() error {
 	c.out.mu.Lock()
 	defer c.out.mu.Unlock()

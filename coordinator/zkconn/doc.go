@@ -32,8 +32,8 @@
 // mw's own server also supports awaits, which are calls that wait on the server until a condition
 // holds; see [NewAwait]. Each new connection checks for this extension.
 //
-// The library is left with opening, pinging and closing the session, and with infrequent requests.
-// Its reader goroutine also reads the replies to calls. Calls are encoded and decoded with package
+// The library only opens, pings and closes the session, and sends infrequent requests. Its reader
+// goroutine also reads the replies to each [Call]. Calls are encoded and decoded with package
 // zkserver/wire.
 //
 // A [Dialer] is shared by the library's goroutine and the session's goroutines. If the socket does

@@ -30,7 +30,7 @@ type frameWriter struct {
 
 	mu      sync.Mutex // protects the fields below
 	queued  []byte     // whole frames, not yet written
-	spare   []byte     // an empty buffer that alternates with queued
+	spare   []byte     // an empty buffer that is swapped with the queued field
 	writing bool       // a write is in progress
 	broken  bool       // a write has failed, or the connection is closed
 }
@@ -117,7 +117,7 @@ func (o *frameWriter) write(frames []byte, n int) {
 		if err != nil {
 			_ = o.to.Close()
 		}
-		_ = o.to.SetWriteDeadline(time.Time{}) // an expired deadline would fail TryWrite
+		_ = o.to.SetWriteDeadline(time.Time{}) // an expired deadline would make later TryWrite calls fail
 		o.mu.Lock()
 		o.broken = o.broken || err != nil
 		o.doneLocked(frames)

@@ -13,11 +13,12 @@ import (
 	"time"
 )
 
-// A write to a pipe blocks until it is read, which shows which frames are written together.
+// A write to a pipe blocks until the data is read. The test uses this to observe which frames are
+// written together.
 func TestRequestsAreCoalescedDuringWrite(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		g, far, _ := connected(t)
-		buf := make([]byte, 0, 12) // reused, as the library does
+		buf := make([]byte, 0, 12) // the buffer is reused for each frame, as in the client library
 		for xid := range int32(4) {
 			_, _ = g.Write(append(buf, frame(xid, 4)...))
 			synctest.Wait()
@@ -31,8 +32,9 @@ func TestRequestsAreCoalescedDuringWrite(t *testing.T) {
 	})
 }
 
-// awaitWrites sends 100 awaits with GOMAXPROCS=1 and returns the number of writes. For each await,
-// another goroutine calls turn and yields twice, and then sends a request.
+// awaitWrites sends 100 awaits with GOMAXPROCS=1 and returns the number of writes to the
+// connection. For each await, another goroutine sends an ordinary request after yielding twice.
+// That goroutine calls the turn function before each yield.
 func awaitWrites(t *testing.T, turn func()) int64 {
 	defer runtime.GOMAXPROCS(runtime.GOMAXPROCS(1))
 	c, far, results := connected(t)
@@ -67,12 +69,13 @@ func awaitWrites(t *testing.T, turn func()) int64 {
 			t.Fatal("the await was not sent")
 		}
 		<-arrived
-		runtime.Gosched() // lets the writer goroutine exit; otherwise it would write the next await immediately
+		runtime.Gosched() // Let the writer goroutine exit. If it kept running, it would write the next await immediately.
 	}
 	return writes.Load()
 }
 
-// The Go scheduler guarantees no order, so not every pair has to share a write.
+// An await should share one write with the request that follows it. The Go scheduler guarantees no
+// order, so the test tolerates some exceptions.
 func TestAwaitSharesWriteWithNextRequest(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		if n := awaitWrites(t, func() {}); n > 150 {
@@ -94,7 +97,7 @@ func TestAwaitDoesNotWaitForBusyGoroutines(t *testing.T) {
 	}
 }
 
-// The connection to a server that does not read is closed, and senders never block.
+// If a server stops reading, its connection is closed, and senders never block.
 func TestWritesToAServerThatHangs(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		g, far, _ := connected(t)

@@ -45,12 +45,12 @@ func (w *Watch) Fired() <-chan struct{} {
 	return w.fired
 }
 
-// Forgotten reports whether the watch was removed, by any goroutine, instead of triggered by a
-// change. It may be called only after Fired is closed.
+// Forgotten reports whether the watch ended because some goroutine removed it, and not because the
+// znode changed. It may be called only after the Fired channel is closed.
 func (w *Watch) Forgotten() bool { return w.forgotten }
 
 // A watchSet holds the active watches of a session. A watch remains until it fires or is removed,
-// even if its requester has left, and the next requester reuses it.
+// even if no goroutine is waiting for it. The next request for the same watch reuses it.
 type watchSet struct {
 	mu    sync.Mutex // protects the fields below
 	all   map[watchKey]*Watch
@@ -122,8 +122,8 @@ func (w *watchSet) count() int {
 	return len(w.all)
 }
 
-// renewal returns the encoded setWatches requests that restore all watches, relative to the zxid
-// seen.
+// renewal returns the encoded setWatches requests that restore all watches after a reconnect. The
+// seen parameter is the session's last seen zxid.
 func (w *watchSet) renewal(seen int64) []byte {
 	w.mu.Lock()
 	defer w.mu.Unlock()

@@ -56,7 +56,7 @@ func (c *Crawler) visit(ctx context.Context, p Page) (links int, err error) {
 	defer resp.Body.Close()
 	switch {
 	case resp.StatusCode == http.StatusTooManyRequests:
-		return 0, mw.Snooze(retryDelay(resp)) // rate limiting does not use up a retry
+		return 0, mw.Snooze(retryDelay(resp)) // being rate limited does not use up a retry
 	case resp.StatusCode >= 500:
 		return 0, mw.RetryAfter(retryDelay(resp), errors.New(resp.Status))
 	case resp.StatusCode >= 400:

@@ -38,7 +38,7 @@ func (s *site) RoundTrip(r *http.Request) (*http.Response, error) {
 	return resp, nil
 }
 
-// crawl starts a single-slot crawler at the site's first page and runs test.
+// crawl starts a single-slot crawler at the site's first page, and then calls the test function.
 func crawl(t *testing.T, s *site, test func(t *testing.T, q *mwtest.Queue)) {
 	synctest.Test(t, func(t *testing.T) {
 		q := mwtest.New(t, nil)

@@ -13,7 +13,7 @@ import (
 
 const (
 	lockPath  = "/examples/failover/lock"
-	crumbPath = "/examples/failover/active" // the breadcrumb: names the node that may still be active
+	crumbPath = "/examples/failover/active" // the "breadcrumb" znode, which names the node whose service may be active
 )
 
 // checkEvery is the interval between health checks.
@@ -44,7 +44,8 @@ func (c *controller) run(ctx context.Context) error {
 }
 
 // runTerm waits for the lock and keeps the service active until the lock is lost or the service is
-// unhealthy. It then closes the session, so no delayed request of this term can succeed.
+// unhealthy. It then closes the session, so that no delayed request from this period as the lock
+// holder can succeed.
 func (c *controller) runTerm(ctx context.Context) error {
 	if err := c.hooks.checkHealth(ctx, "standby", 0); err != nil {
 		return err
@@ -66,14 +67,14 @@ func (c *controller) runTerm(ctx context.Context) error {
 	defer cancel(nil)
 	defer context.AfterFunc(lock.Context(), func() { cancel(context.Cause(lock.Context())) })()
 	if err := c.fencePrevious(ctx, s, lock); err != nil {
-		return err // the breadcrumb still names another node
+		return err // Return without stepping down, because the breadcrumb znode does not name this node.
 	}
 	return errors.Join(c.lead(ctx, lock), c.stepDown(lock))
 }
 
 // lead activates the service and returns when the service must step down.
 func (c *controller) lead(ctx context.Context, lock *coordinator.Lock) error {
-	if !lock.Held() { // the process may have been paused before it was notified of the loss
+	if !lock.Held() { // The lock may have been lost while this process was paused, before any notification.
 		return coordinator.ErrLockLost
 	}
 	c.logf("becoming active, with fence %d", lock.Fence())
@@ -86,8 +87,8 @@ func (c *controller) lead(ctx context.Context, lock *coordinator.Lock) error {
 	return context.Cause(ctx)
 }
 
-// fencePrevious fences the node that may still be active and writes this node's breadcrumb. Both
-// steps must succeed before the service is activated.
+// fencePrevious fences the previously active node, and then writes this node's name into the
+// breadcrumb znode. Both steps must succeed before the service is activated.
 func (c *controller) fencePrevious(ctx context.Context, s *coordinator.Session, lock *coordinator.Lock) error {
 	crumb, _, err := s.Get(ctx, crumbPath)
 	none := errors.Is(err, coordinator.ErrNoNode)
@@ -108,8 +109,8 @@ func (c *controller) fencePrevious(ctx context.Context, s *coordinator.Session, 
 	return err
 }
 
-// stepDown switches the service to standby. It deletes the breadcrumb only if that succeeded;
-// otherwise the next controller fences this node.
+// stepDown switches the service to standby, and deletes the breadcrumb znode if the switch
+// succeeded. If the breadcrumb remains, the next active controller fences this node.
 func (c *controller) stepDown(lock *coordinator.Lock) error {
 	ctx, cancel := context.WithTimeout(context.Background(), 2*hookTimeout) // must also run during shutdown
 	defer cancel()

@@ -175,7 +175,9 @@ func (c *cluster) round(ctx context.Context, n int) error {
 	}
 	switch {
 	case b.node.name == active && (b.pause == 0 || b.pause > 2*c.timeout):
-		_, _, err = c.awaitActive(ctx, fence) // wait for a new activation, so that a paused node resumes after its replacement
+		// Wait for the next activation, so that a paused node resumes only after it has been
+		// replaced.
+		_, _, err = c.awaitActive(ctx, fence)
 	case b.pause > 0:
 		select {
 		case <-time.After(b.pause):
@@ -188,8 +190,8 @@ func (c *cluster) round(ctx context.Context, n int) error {
 // maxDowntime is the longest time that the demo tolerates without an active node.
 const maxDowntime = time.Minute
 
-// awaitActive waits until a node is active with a fencing token other than before. It fails if two
-// nodes are active, or after maxDowntime.
+// awaitActive waits until a node is active with a new fencing token. The before parameter is the
+// old token. It fails if two nodes are active, or if maxDowntime passes.
 func (c *cluster) awaitActive(ctx context.Context, before string) (fence, name string, err error) {
 	tick := time.NewTicker(10 * time.Millisecond)
 	defer tick.Stop()

@@ -77,7 +77,7 @@ func execute(r *resource, name, line string) error {
 		return r.use(name, n)
 	case "standby":
 		return r.leave(n)
-	case "check": // token 0 only checks that the service is alive
+	case "check": // with token 0, this command only checks that the service is alive
 		if n != 0 && n != r.token {
 			return fmt.Errorf("not active with %d", n)
 		}
@@ -102,9 +102,10 @@ func send(dir, command string) error {
 	return err
 }
 
-// fence first makes the resource reject tokens below n, so that delayed commands have no effect. It
-// then asks the service to release the resource, and kills the service if that fails. Across
-// machines, you would use ssh or a power switch.
+// fence ensures that a node's service is not active. It first makes the resource reject tokens
+// below n, so that delayed commands have no effect. It then asks the service to release the
+// resource, and kills the service if that fails. Across machines, you would use ssh or a power
+// switch.
 func fence(dir string, r *resource, n int64) error {
 	if err := r.promise(n); err != nil {
 		return err

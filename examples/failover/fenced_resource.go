@@ -57,7 +57,8 @@ func (r *resource) leave(n int64) error {
 	return err
 }
 
-// withToken rejects a stale token n. Otherwise it records n as the highest token and calls do.
+// withToken returns an error if the token n is stale. Otherwise it records n as the highest token
+// and calls the do function.
 func (r *resource) withToken(n int64, do func() error) error {
 	return r.withLock(func(promises *os.File) error {
 		text := make([]byte, 20)
@@ -72,7 +73,7 @@ func (r *resource) withToken(n int64, do func() error) error {
 	})
 }
 
-// withLock calls do while holding the resource's file lock.
+// withLock calls the do function while holding the resource's file lock.
 func (r *resource) withLock(do func(promises *os.File) error) error {
 	f, err := os.OpenFile(filepath.Join(r.dir, "promised"), os.O_CREATE|os.O_RDWR, 0o600)
 	if err != nil {

@@ -51,7 +51,7 @@ func main() {
 	case *node != "":
 		c := controller{node: *node, hooks: h, out: os.Stdout}
 		if c.cfg.Servers, c.cfg.Chroot, err = coordinator.ParseServers(*servers); err == nil {
-			// After the timeout, the controller logs an error and retries.
+			// If connecting times out, the controller logs an error and retries.
 			c.cfg.SessionTimeout, c.cfg.ConnectTimeout = *timeout, 10*time.Second
 			err = c.run(ctx)
 		}

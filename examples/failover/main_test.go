@@ -74,8 +74,8 @@ func TestTwoAreActiveWithoutFencing(t *testing.T) {
 	}
 }
 
-// A paused controller or hook delivers its command late. The command is rejected both by a running
-// service and by a restarted service without state.
+// A paused controller or hook delivers its command late. A running service must reject the command,
+// and so must a service that has restarted and lost its state.
 func TestStaleCommandsAreRejected(t *testing.T) {
 	dir := t.TempDir()
 	a, b := &resource{dir: dir}, &resource{dir: dir}

@@ -84,8 +84,8 @@ func (s *scenario) run(ctx context.Context) error {
 	return g.Wait()
 }
 
-// count submits a task for every file and checks the results. At most window tasks are unfinished
-// at a time.
+// count submits a task for every file and checks the results. The window constant limits how many
+// tasks are unfinished at a time.
 func (s *scenario) count(ctx context.Context) error {
 	g, ctx := errgroup.WithContext(ctx)
 	inFlight := make(chan struct{}, window)

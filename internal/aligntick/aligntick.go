@@ -12,7 +12,8 @@ func NewTicker(period time.Duration) *time.Ticker {
 	t := time.NewTicker(period)
 	now := time.Now()
 	if d := now.Add(period - 1).Truncate(period).Sub(now); d > 0 {
-		// If t was stopped meanwhile, this restarts it harmlessly until it is garbage collected.
+		// If the caller has stopped t by then, Reset restarts it. That is harmless: t ticks until
+		// it is garbage collected.
 		time.AfterFunc(d, func() { t.Reset(period) })
 	}
 	return t

@@ -41,15 +41,19 @@ func parse(line string) usage {
 	return usage{busy: t[0] + t[1] + t[2] + t[5] + t[6], stolen: t[7]}
 }
 
-// since returns the steal time between before and u, as a percentage of busy plus stolen time.
+// since returns the steal time from the earlier sample to u, as a percentage of busy plus stolen
+// time.
 func (u usage) since(before usage) float64 {
 	stolen := u.stolen - before.stolen
 	return 100 * float64(stolen) / float64(max(stolen+u.busy-before.busy, 1))
 }
 
-// Quietest calls measure at least once and at most tries times. It returns the first result whose
-// steal time is at most [MaxQuietPercent], or else the result with the least steal time, together with that
-// percentage. The choice never depends on the results themselves. An error is returned immediately.
+// Quietest repeats a measurement until one run is undisturbed. It calls the measure function at
+// least once, and the tries parameter limits the number of calls.
+//
+// It returns the first result whose steal time is at most [MaxQuietPercent], or else the result
+// with the least steal time. It also returns that result's steal percentage. The choice never
+// depends on the measured values. An error is returned immediately.
 func Quietest[T any](tries int, measure func(try int) (T, error)) (result T, stolen float64, err error) {
 	return quietest(readUsage, tries, measure)
 }

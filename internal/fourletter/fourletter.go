@@ -24,13 +24,14 @@ type Client struct {
 	// Timeout bounds the whole exchange. It is required.
 	Timeout time.Duration
 
-	// Nudge, if set, is how long to wait before sending a fifth byte. A TLS-only port needs five
-	// bytes before it closes a plaintext connection, so this avoids waiting for the timeout.
+	// Nudge, if set, is how long to wait for a response before sending one extra byte after the
+	// four-letter word. A TLS-only port closes a plaintext connection only after it has read five
+	// bytes, so the extra byte avoids waiting for the timeout.
 	Nudge time.Duration
 }
 
-// Send sends word to the server at addr and returns the response. It returns an error that wraps
-// [io.EOF] if the server closes the connection without responding.
+// Send sends a four-letter word to the server at addr and returns the response. It returns an error
+// that wraps [io.EOF] if the server closes the connection without responding.
 func (c Client) Send(ctx context.Context, addr, word string) (string, error) {
 	ctx, cancel := context.WithTimeout(ctx, c.Timeout)
 	defer cancel()
@@ -54,13 +55,16 @@ func (c Client) Send(ctx context.Context, addr, word string) (string, error) {
 	switch {
 	case len(b) == 0 && err == nil:
 		err = fmt.Errorf("%s: %w", addr, io.EOF)
-	case len(b) > 0 && errors.Is(err, syscall.ECONNRESET): // the server did not read the fifth byte
+	// The server responded, and closed the connection without reading the extra byte; see
+	// Client.Nudge.
+	case len(b) > 0 && errors.Is(err, syscall.ECONNRESET):
 		err = nil
 	}
 	return string(b), err
 }
 
-// Fields parses the "name: value" lines of srvr and the tab-separated lines of mntr.
+// Fields parses a response into a map. It accepts the "name: value" lines of the "srvr" command and
+// the tab-separated lines of the "mntr" command.
 func Fields(response string) map[string]string {
 	fields := make(map[string]string)
 	for line := range strings.Lines(response) {

@@ -12,7 +12,7 @@ package gopool
 // A Pool is an unbounded goroutine pool. It grows to the peak number of concurrent jobs. It is safe
 // for concurrent use.
 type Pool struct {
-	jobs chan func() // unbuffered; Go sends, idle goroutines receive, Close closes
+	jobs chan func() // unbuffered; Pool.Go sends to idle goroutines, and Pool.Close closes it
 }
 
 // New returns an empty pool.

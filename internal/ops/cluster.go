@@ -24,8 +24,8 @@ type Worker struct {
 	Name     string `json:"name"`
 	State    string `json:"state"`
 
-	// Activity is "free" or "busy" for a worker that is alive, "leaving" for a draining worker, and
-	// State otherwise.
+	// Activity is "free" or "busy" for a worker that is alive, and "leaving" for a draining worker.
+	// For any other worker it equals the State field.
 	Activity string `json:"activity"`
 
 	Addr     string            `json:"addr,omitempty"`
@@ -90,7 +90,7 @@ func (d Direct) Drain(ctx context.Context, worker string, drain task.Drain) ([]D
 type QueueInfo struct {
 	task.QueueState
 	State           string `json:"state"`            // "open" or "paused".
-	EffectiveWeight int    `json:"effective_weight"` // Weight with its default and bounds applied.
+	EffectiveWeight int    `json:"effective_weight"` // The Weight field with its default and bounds applied.
 }
 
 func newQueueInfo(q task.QueueState) QueueInfo {
@@ -100,7 +100,8 @@ func newQueueInfo(q task.QueueState) QueueInfo {
 	return QueueInfo{q, "open", q.Share()}
 }
 
-// Queues lists the queues. Their task counts are valid only if counted is true, which needs a master.
+// Queues lists the queues. Their task counts come from the active master, and are valid only if the
+// counted result is true.
 func (d Direct) Queues(ctx context.Context) (queues []QueueInfo, counted bool, err error) {
 	states, counted, err := d.Client.Queues(ctx)
 	return views(states, newQueueInfo), counted, err
@@ -134,13 +135,13 @@ func (d Direct) UpdateQueue(ctx context.Context, name string, u QueueUpdate) (Qu
 		setIf(&q.Most, u.Limit)
 		setIf(&q.Paused, u.Paused)
 		if q.Weight == 1 {
-			q.Weight = 0 // The default is not stored.
+			q.Weight = 0 // The default weight is stored as 0.
 		}
 	})
 	return newQueueInfo(task.QueueState{Name: name, Queue: settings}), err
 }
 
-// setIf copies value to field unless value is nil.
+// setIf sets *field to *value, unless value is nil.
 func setIf[T any](field, value *T) {
 	if value != nil {
 		*field = *value
@@ -154,7 +155,8 @@ type Limit struct {
 	NextStart time.Time `json:"next_start,omitzero"` // When an exhausted rate limit allows another start.
 }
 
-// Limits lists the limits. Their usage is valid only if counted is true, which needs a master.
+// Limits lists the limits. Their usage comes from the active master, and is valid only if the
+// counted result is true.
 func (d Direct) Limits(ctx context.Context) (limits []Limit, counted bool, err error) {
 	states, counted, err := d.Client.Limits(ctx)
 	return views(states, func(l task.LimitState) Limit {

@@ -12,7 +12,7 @@ import (
 // Targets are the tasks that a bulk operation applies to.
 type Targets struct {
 	IDs     []task.ID `json:"ids"`
-	Matched bool      `json:"matched,omitempty"` // A filter produced IDs, newest first. Otherwise a user named them.
+	Matched bool      `json:"matched,omitempty"` // True if the IDs come from a filter, newest first. False if a user named them.
 }
 
 // An Action is a change to an unfinished task that the master carries out.
@@ -29,10 +29,10 @@ const (
 // confirmed it. A master will still carry it out.
 var ErrUnconfirmed = errors.New("request queued but not confirmed")
 
-// Control applies an action to each task and waits for the master to confirm it. It calls report
-// once per task, sequentially. A task that has already finished is reported with [submit.ErrFinal]
-// if a user named it, and is omitted if a filter matched it. If Control itself returns an error,
-// some requests were not sent.
+// Control applies an action to each task and waits for the master to confirm it. It calls the
+// report function once per task, sequentially. A task that has already finished is reported with
+// [submit.ErrFinal] if a user named it, and is omitted if a filter matched it. If Control returns
+// an error, some requests were not sent.
 func (d Direct) Control(ctx context.Context, action Action, targets Targets, report func(task.ID, error)) error {
 	send := map[Action]func(context.Context, []task.ID, func(task.ID, error)) error{
 		Cancel: d.CancelMany, Hold: d.HoldMany, Release: d.ReleaseMany,
@@ -57,8 +57,8 @@ func (d Direct) Control(ctx context.Context, action Action, targets Targets, rep
 	})
 }
 
-// unfinished returns the tasks that have not finished. It reports the other tasks immediately, which
-// works without a master.
+// unfinished returns the tasks that have not finished. It passes the other tasks to the report
+// function immediately, so that they are reported even if no master is running.
 func (d Direct) unfinished(ctx context.Context, ids []task.ID, report func(task.ID, error)) (unfinished []task.ID) {
 	for _, id := range ids {
 		switch _, err := d.Handle(id).Result(ctx); {

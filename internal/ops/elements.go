@@ -25,9 +25,9 @@ type Selection struct {
 	Ref
 	Shape   task.Array    `json:"shape"`
 	Ranges  []array.Range `json:"ranges"`             // Element positions, sorted and disjoint.
-	ByState bool          `json:"by_state,omitempty"` // The elements were selected by state only, as in 42.failed.
+	ByState bool          `json:"by_state,omitempty"` // The elements were selected by state only, as in "42.failed".
 
-	// Direct caches the array and a snapshot of its element states. See [Direct.load].
+	// These fields cache the array and a snapshot of its element states. See [Direct.load].
 	array    *submit.Array
 	progress *array.Progress
 }
@@ -87,8 +87,9 @@ func (d Direct) load(ctx context.Context, s *Selection) (err error) {
 	return err
 }
 
-// Select returns the elements of an array that match any of which. Without which, it returns all
-// elements that were submitted to run. The error wraps [submit.ErrNoArray] if the task is not an array.
+// Select returns the elements of an array that match any of the given selections. If no selection
+// is given, it returns all elements that were submitted to run. The error wraps [submit.ErrNoArray]
+// if the task is not an array.
 func (d Direct) Select(ctx context.Context, id task.ID, which ...array.Selection) (Selection, error) {
 	s := Selection{Ref: Ref{ID: id}}
 	if err := d.load(ctx, &s); err != nil {
@@ -141,7 +142,7 @@ type Element struct {
 // An ElementList holds the views of selected elements.
 type ElementList struct {
 	Elements []Element `json:"elements"`
-	Warning  string    `json:"warning,omitempty"` // Why some records are missing.
+	Warning  string    `json:"warning,omitempty"` // Explains why the Record field of some elements is missing.
 }
 
 // Elements returns the selected elements. Use [Selection.Head] to bound the result.
@@ -180,7 +181,7 @@ func (d Direct) Elements(ctx context.Context, s Selection) (l ElementList, err e
 	running, err := s.array.RunningElements(ctx)
 	for position, r := range running {
 		if i, ok := index[position]; ok && l.Elements[i].State == submit.StateWaiting {
-			e := &l.Elements[i] // Any record belongs to an earlier attempt.
+			e := &l.Elements[i] // Replace the whole entry, because its Record field would describe an earlier attempt.
 			*e = Element{ID: e.ID, State: submit.StateRunning, Value: e.Value, Worker: r.Worker, Progress: &r.Progress}
 		}
 	}
@@ -231,8 +232,9 @@ func hasRun(s task.Status) bool {
 	return s == task.StatusDone || s == task.StatusFailed || s == task.StatusTimedOut
 }
 
-// ElementResults calls read for each selected element, in order. If a worker cannot be reached, it
-// still reads all rows, and then returns an error that wraps [submit.ErrNoRecords].
+// ElementResults calls the read function for each selected element, in order. If a worker cannot be
+// reached, ElementResults delivers all rows anyway, and then returns an error that wraps
+// [submit.ErrNoRecords].
 func (d Direct) ElementResults(ctx context.Context, s Selection, read func(ElementResult) error) error {
 	if err := d.load(ctx, &s); err != nil {
 		return err
@@ -256,8 +258,8 @@ type ElementOutput struct {
 	Failed bool `json:"failed"` // The element ended in a failure state.
 }
 
-// ElementOutputs calls read with the output of each selected element, in order. It returns the
-// elements that ran, but whose output no worker provided.
+// ElementOutputs calls the read function with the output of each selected element, in order. It
+// returns the elements that ran, but whose output no worker provided.
 func (d Direct) ElementOutputs(ctx context.Context, s Selection, read func(e ElementOutput, stdout, stderr io.Reader) error) (missing []array.Range, err error) {
 	if err := d.load(ctx, &s); err != nil {
 		return nil, err
@@ -276,8 +278,9 @@ func (d Direct) ElementOutputs(ctx context.Context, s Selection, read func(e Ele
 	return missing, err
 }
 
-// FollowElements waits for the whole array, and passes each element to finished once, as soon as
-// it has finished. If ordered is set, an element is delayed until all earlier elements have finished.
+// FollowElements waits for the whole array. It passes each element to the callback once, as soon as
+// the element has finished. If the ordered parameter is true, an element is delayed until all
+// earlier elements have finished.
 func (d Direct) FollowElements(ctx context.Context, s Selection, ordered bool, finished func(Selection) error) (r submit.Result, err error) {
 	if err := d.open(ctx, &s); err != nil {
 		return r, err
@@ -291,8 +294,9 @@ func (d Direct) FollowElements(ctx context.Context, s Selection, ordered bool, f
 	})
 }
 
-// finishedPrefix returns the elements between from and the first unfinished element, and that
-// element's position. The position is count if all elements have finished.
+// finishedPrefix returns the run of finished elements that starts at the given position, and the
+// position of the first unfinished element. If all elements have finished, that position equals the
+// count parameter.
 func finishedPrefix(p *array.Progress, from, count int) (ranges []array.Range, end int) {
 	end = count
 	for r := range p.Ranges(from, func(l array.Letter) bool { return !l.Ended() }) {
@@ -314,7 +318,8 @@ type Span struct {
 	Status task.Status `json:"status"`
 }
 
-// WaitElements blocks until the selected elements have finished. It passes each of them to finished once.
+// WaitElements blocks until the selected elements have finished. It passes each finished element to
+// the callback once.
 func (d Direct) WaitElements(ctx context.Context, s Selection, finished func([]Span) error) error {
 	errComplete, left := errors.New("all selected elements have finished"), Count(s.Ranges)
 	_, err := d.FollowElements(ctx, s, false, func(batch Selection) error {
@@ -341,8 +346,8 @@ func (d Direct) WaitElements(ctx context.Context, s Selection, finished func([]S
 	return err
 }
 
-// CancelElements cancels the selected elements range by range, and calls report for each range. A
-// range that has already finished is reported with [submit.ErrFinal].
+// CancelElements cancels the selected elements range by range, and calls the report function for
+// each range. A range that has already finished is reported with [submit.ErrFinal].
 func (d Direct) CancelElements(ctx context.Context, s Selection, report func(name string, err error) error) error {
 	err := d.load(ctx, &s)
 	for i := 0; i < len(s.Ranges) && err == nil; i++ {

@@ -14,7 +14,7 @@ type Reason struct {
 	Text   string    `json:"text"`
 	Since  time.Time `json:"since,omitzero"`   // If set, front ends append the elapsed time to Text.
 	Remedy string    `json:"remedy,omitempty"` // A command that removes the cause or shows details.
-	Topic  string    `json:"topic,omitempty"`  // "queues" or "workers", if the cause lies there.
+	Topic  string    `json:"topic,omitempty"`  // "queues" or "workers", if the cause is a problem with queues or workers.
 	Task   task.ID   `json:"task,omitempty"`   // The task that is held, or that blocks the waiting task.
 }
 
@@ -39,7 +39,7 @@ type WorkerFit struct {
 	Why      string `json:"why,omitempty"` // Why the worker cannot take the task. Empty if it can.
 }
 
-// obstacles has the default remedy and the topic of each obstacle.
+// obstacles maps each kind of pending reason to its default remedy and its topic.
 var obstacles = map[submit.Obstacle]Reason{
 	submit.NoMaster:    {Remedy: "mw master"},
 	submit.NoWorker:    {Remedy: "mw worker", Topic: "workers"},
@@ -118,7 +118,8 @@ func NewExplanation(o submit.Outlook, now time.Time) Explanation {
 	return e
 }
 
-// notWaiting describes a task that has finished or has a worker.
+// notWaiting returns the explanation for a task that is not waiting, because it has finished or is
+// assigned to a worker.
 func notWaiting(t Task) Reason {
 	switch id := t.ID.Short(); {
 	case t.Group == GroupDone:

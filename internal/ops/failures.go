@@ -30,10 +30,10 @@ type Failures struct {
 	Failed int            `json:"failed"` // The number of failed elements.
 	Looked int            `json:"looked"` // The number of failed elements that were examined.
 	Ways   []FailureGroup `json:"ways"`   // The 100 most common exact causes, in descending order.
-	Others int            `json:"others"` // The number of examined elements that are not in Ways.
+	Others int            `json:"others"` // The number of examined elements that are not in the Ways list.
 
-	Groups    []FailureGroup `json:"groups"`    // Like Ways, but causes with the same [FailureKey] are merged.
-	Ungrouped int            `json:"ungrouped"` // The number of examined elements that are not in Groups.
+	Groups    []FailureGroup `json:"groups"`    // Like the Ways list, but causes with the same [FailureKey] are merged.
+	Ungrouped int            `json:"ungrouped"` // The number of examined elements that are not in the Groups list.
 }
 
 // A FailureGroup holds elements that failed in the same way.
@@ -42,15 +42,16 @@ type FailureGroup struct {
 	How      string   `json:"how"`
 	Exit     int      `json:"exit,omitempty"`
 	Text     string   `json:"text,omitempty"`   // The last line on stderr, with {} for the element's value.
-	Varies   bool     `json:"varies,omitempty"` // Text is an example; other elements printed different numbers.
+	Varies   bool     `json:"varies,omitempty"` // The Text field is one example; other elements printed it with different numbers.
 	Elements []string `json:"elements"`         // The first 1,000 ranges.
 }
 
-// numbers also matches {}, because an element's value may equal a number in its message.
+// numbers matches the numbers in a failure message. It also matches the placeholder {}, because a
+// number that equals the element's value has been replaced with {}.
 var numbers = lazyregexp.New(`0x[[:xdigit:]]+|-?\d+(\.\d+)?|\{\}`)
 
-// FailureKey returns the same key for failures whose messages differ only in numbers. how contains
-// the exit code or signal, and must match exactly.
+// FailureKey returns the same key for failures whose messages differ only in numbers. The how
+// parameter describes the exit code or signal, and must match exactly.
 func FailureKey(how, text string) string { return how + "\n" + numbers().ReplaceAllString(text, "0") }
 
 // LastLine returns the last line that is not blank.
@@ -102,9 +103,10 @@ func (d Direct) ElementFailures(ctx context.Context, id task.ID) (*Failures, err
 	return v, err
 }
 
-// rareFailures returns the causes of up to f.Others failed elements that are not in f.Ways. If every
-// message has a different number, these are most of the failures. The causes come from the elements'
-// output. Elements that cannot be read in time are omitted, and so remain ungrouped.
+// rareFailures returns the causes of the failed elements that are not among the common causes in
+// f.Ways, up to f.Others of them. If every message contains a different number, most failures are
+// rare in this sense. The causes are read from the elements' output. Elements whose output cannot
+// be read in time are omitted, and so remain ungrouped.
 func rareFailures(ctx context.Context, a *submit.Array, f submit.Failures) (rare []submit.Failure) {
 	if f.Others == 0 {
 		return nil

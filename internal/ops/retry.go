@@ -10,8 +10,9 @@ import (
 	"github.com/mwqueue/mw/task"
 )
 
-// ErrWouldSkip is returned for a retry that would be skipped immediately, because a dependency
-// ended in the wrong state and has not been retried. It wraps [submit.ErrNotAgain].
+// ErrWouldSkip is returned if the new task of a retry would be skipped immediately, because one of
+// its dependencies ended in the wrong state and has not been retried. It wraps
+// [submit.ErrNotAgain].
 var ErrWouldSkip = fmt.Errorf("%w", submit.ErrNotAgain)
 
 // A RetriedError reports that the failed elements of an array have already been retried.
@@ -24,12 +25,14 @@ func (e *RetriedError) Error() string {
 // retryBatch is the number of tasks that a bulk retry reads and submits at a time. Specs can be large.
 const retryBatch = 100
 
-// Retry submits finished tasks again as new tasks, without their idempotency keys. A dependency on
-// a task that was retried is redirected to the retry. An array is retried with all of its elements.
+// Retry submits finished tasks again as new tasks, without their idempotency keys. If a task
+// depends on another task that was retried, its new task depends on that retry instead. An array is
+// retried with all of its elements.
 //
-// Retry calls report once per task, with the new task or an error, and stops if report returns an
-// error. Named tasks are submitted one by one, in the given order. Tasks that a filter matched are
-// submitted in batches, oldest first, and Retry returns the error of a batch.
+// Retry calls the report function once per task, with the new task or an error, and stops if that
+// function returns an error. Tasks that a user named are submitted one by one, in the given order.
+// Tasks that a filter matched are submitted in batches, oldest first; if a batch fails, Retry
+// returns its error.
 func (d Direct) Retry(ctx context.Context, targets Targets, report func(of task.ID, as Ref, err error) error) error {
 	r := retrier{Direct: d, report: report, retries: make(map[task.ID]task.ID)}
 	if !targets.Matched {
@@ -107,7 +110,8 @@ func (r *retrier) resubmit(ctx context.Context, id task.ID) (Ref, error) {
 	return ref, nil
 }
 
-// prepare returns the spec for a retry of t, with its dependencies redirected.
+// prepare returns the spec for a retry of t. Each dependency that has been retried is replaced with
+// its retry.
 func (r *retrier) prepare(ctx context.Context, t submit.Task) (task.Spec, error) {
 	spec, err := retrySpec(t)
 	if err != nil || len(spec.After) == 0 {
@@ -147,7 +151,7 @@ func (r *retrier) enqueue(ctx context.Context, t submit.Task) error {
 			return err
 		}
 	}
-	if t.Spec.Array != nil { // A batch cannot carry an array's values.
+	if t.Spec.Array != nil { // An array is submitted separately, because a batch cannot carry its values.
 		return r.retryOne(ctx, t.ID)
 	}
 	spec, err := r.prepare(ctx, t)
@@ -179,8 +183,9 @@ func (r *retrier) flush(ctx context.Context) error {
 	return nil
 }
 
-// RetryElements submits the selected elements as a new array, with the same numbers and values.
-// Selecting all failed elements by state works only once, and returns a [RetriedError] after that.
+// RetryElements submits the selected elements as a new array, with the same numbers and values. If
+// the selection is "all failed elements", it can be retried only once; further calls return a
+// [RetriedError].
 func (d Direct) RetryElements(ctx context.Context, s Selection) (Ref, error) {
 	if err := d.load(ctx, &s); err != nil {
 		return Ref{}, err
@@ -211,7 +216,9 @@ func (d Direct) RetryElements(ctx context.Context, s Selection) (Ref, error) {
 	}
 	spec.After = nil // The dependencies were met when the array started.
 	if failures < all {
-		spec.RetryOf = "" // Keep the array listed as failed, because failed elements remain.
+		// Do not mark the old array as retried: some of its failed elements are not included, so it
+		// must stay listed as failed.
+		spec.RetryOf = ""
 	}
 	return d.resubmitElements(ctx, s, spec)
 }
@@ -224,7 +231,8 @@ func (d Direct) resubmitElements(ctx context.Context, s Selection, spec task.Spe
 	spec.Array = &shape
 	created, err := d.SubmitArray(ctx, spec, values)
 	if unknown, ok := errors.AsType[*submit.UnknownError](err); ok {
-		// ResolveSubmit could find the array, but its elements were not stored, so it cannot run.
+		// Hide the UnknownError from the caller. ResolveSubmit might find the array and report
+		// success, but the array cannot run because its elements were not stored.
 		err = unknown.Err
 	}
 	if err != nil {

@@ -15,8 +15,8 @@ import (
 	"github.com/mwqueue/mw/zkserver/zktest"
 )
 
-// An interruptingConn sends the request that creates a retry, and calls interrupt instead of
-// delivering the reply.
+// An interruptingConn sends the request that creates a retry, and then calls its interrupt function
+// instead of delivering the reply.
 type interruptingConn struct {
 	net.Conn
 	interrupt func()
@@ -39,8 +39,8 @@ func (c *interruptingConn) Read(b []byte) (int, error) {
 	return n, err
 }
 
-// Front ends resolve a [submit.UnknownError] and report the task as submitted. That would be wrong
-// for an array whose elements were never stored.
+// An interrupted array retry must not return a [submit.UnknownError]. Front ends would resolve that
+// error and report the array as submitted, although its elements were never stored.
 func TestInterruptedArrayRetryCannotBeResolved(t *testing.T) {
 	ctx, interrupt := context.WithCancel(t.Context())
 	defer interrupt()

@@ -35,8 +35,9 @@ type ScheduleStatus struct {
 // A Schedule is the view of a recurring task.
 type Schedule struct {
 	ScheduleStatus
-	State       string    `json:"state"`
-	PausedUntil time.Time `json:"paused_until,omitzero"` // The end of a timed pause. Next holds the runs after it.
+	State string `json:"state"`
+	// The end of a timed pause. The Next field lists the runs after that time.
+	PausedUntil time.Time `json:"paused_until,omitzero"`
 	Spec        task.Spec `json:"spec"`
 	Command     string    `json:"command"`
 	Task        *Task     `json:"task,omitempty"` // The most recent task.
@@ -44,7 +45,7 @@ type Schedule struct {
 
 func newSchedule(s submit.Schedule) Schedule {
 	now := time.Now()
-	spec, _ := task.ParseSpec([]byte(s.Spec)) // s.Err reports an invalid spec.
+	spec, _ := task.ParseSpec([]byte(s.Spec)) // An invalid spec is already reported by s.Err.
 	v := Schedule{
 		ScheduleStatus: ScheduleStatus{
 			Name: s.Name, Cron: s.Cron, Zone: s.Zone, Overlap: s.Overlap, Missed: s.Missed, Paused: s.Paused,
@@ -80,8 +81,8 @@ func (d Direct) Schedule(ctx context.Context, name string) (Schedule, error) {
 	return newSchedule(s), err
 }
 
-// PutSchedule creates or replaces a schedule. A pause stays in effect. It returns the previous
-// schedule if that had different times or a different spec.
+// PutSchedule creates or replaces a schedule. If the schedule is paused, it stays paused.
+// PutSchedule returns the previous schedule if its times or its spec were different.
 func (d Direct) PutSchedule(ctx context.Context, name string, s task.Schedule) (replaced *Schedule, err error) {
 	before, existed, err := d.SetSchedule(ctx, name, func(stored *task.Schedule, _ bool) error {
 		retime(stored, s.Cron, s.Zone)
@@ -95,8 +96,8 @@ func (d Direct) PutSchedule(ctx context.Context, name string, s task.Schedule) (
 	return replaced, err
 }
 
-// retime changes the times of a schedule. New times start from the present, so that no run counts
-// as missed, unless a timed pause is in effect.
+// retime sets a schedule's cron expression and time zone. If either changes, the schedule restarts
+// from the present, so that no earlier run counts as missed. A timed pause stays in effect.
 func retime(s *task.Schedule, cron, zone string) {
 	if (s.Cron != cron || s.Zone != zone) && !s.Last.After(time.Now()) {
 		s.Last = time.Time{}
@@ -126,7 +127,7 @@ func (d Direct) Reschedule(ctx context.Context, name string, t Timing) error {
 func (d Direct) PauseSchedule(ctx context.Context, name string, duration time.Duration) error {
 	return d.updateSchedule(ctx, name, func(s *task.Schedule) error {
 		if s.Paused = duration == 0; !s.Paused {
-			s.Last = time.Now().Add(duration) // Mark all times until then as processed.
+			s.Last = time.Now().Add(duration) // Mark all scheduled times until the end of the pause as processed.
 		}
 		return nil
 	})

@@ -16,8 +16,10 @@ const serverTimeout = 2 * time.Second
 
 // A Server is the view of a coordination server. Its JSON form is the released output of /page/service.
 type Server struct {
-	Server   string `json:"server"`
-	State    string `json:"state"`            // A mode such as "leader", "down", or "up" if srvr is disabled.
+	Server string `json:"server"`
+	// The server's mode, such as "leader". It is "down" if the server is unavailable, and "up" if
+	// its "srvr" command is disabled.
+	State    string `json:"state"`
 	Behind   *int64 `json:"behind,omitempty"` // The number of transactions by which the server lags behind the leader.
 	Sessions string `json:"sessions,omitempty"`
 	Clients  string `json:"clients,omitempty"`
@@ -69,7 +71,7 @@ func (d Direct) serverStatus(ctx context.Context, addr string) Server {
 	}
 	row.State, row.Clients, row.Znodes, row.Version = fields["Mode"], fields["Connections"], fields["Node count"], fields["Zookeeper version"]
 	row.zxid, _ = strconv.ParseInt(strings.TrimPrefix(fields["Zxid"], "0x"), 16, 64)
-	mntr, _ := words.Send(ctx, addr, "mntr") // The server may have mntr disabled.
+	mntr, _ := words.Send(ctx, addr, "mntr") // Ignore the error, because the server may have the "mntr" command disabled.
 	fields = fourletter.Fields(mntr)
 	row.Sessions, row.Bytes = fields["zk_global_sessions"], fields["zk_approximate_data_size"]
 	return row

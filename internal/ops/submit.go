@@ -10,9 +10,9 @@ import (
 	"github.com/mwqueue/mw/task"
 )
 
-// A Ref refers to a task. Ref{ID: id} is valid for any task, but callers should keep the Ref that a
-// submit returned. With that Ref, [Direct] detects that ZooKeeper has lost its data and may have
-// reused the ID; see [submit.ErrGone].
+// A Ref refers to a task. Ref{ID: id} is valid for any task, but callers should keep the Ref that
+// was returned when the task was submitted. That Ref lets [Direct] detect that ZooKeeper has lost
+// its data and may have reused the ID; see [submit.ErrGone].
 type Ref struct {
 	ID     task.ID `json:"id"`
 	Joined bool    `json:"joined,omitempty"` // The idempotency key matched an existing task, so nothing was created.
@@ -48,8 +48,9 @@ func (d Direct) SubmitMany(ctx context.Context, specs []task.Spec) ([]Ref, error
 	return views(handles, newRef), err
 }
 
-// SubmitArray creates a job array and returns an empty selection of its elements. If only a part of
-// the values was stored, it returns both the array's ID and an error.
+// SubmitArray creates a job array. It returns a [Selection] that identifies the array but selects
+// no elements. If only some of the array's values were stored, it returns both the array's ID and
+// an error.
 func (d Direct) SubmitArray(ctx context.Context, spec task.Spec, values submit.Elements) (Selection, error) {
 	a, err := d.Client.SubmitArray(ctx, spec, values)
 	if a == nil {
@@ -76,11 +77,11 @@ type Dependency struct {
 	task.After
 	Key    string `json:"key,omitempty"`
 	Name   string `json:"name,omitempty"`
-	Source string `json:"source,omitempty"` // The flag or field that gave the dependency, for error messages.
+	Source string `json:"source,omitempty"` // The flag or field in which the user specified the dependency, for error messages.
 }
 
-// ResolveDependencies returns the sorted list for [task.Spec].After. It checks that every task
-// exists and is not a control request.
+// ResolveDependencies converts dependencies to the sorted list that belongs in the After field of a
+// [task.Spec]. It checks that every task exists and is not a control request.
 func (d Direct) ResolveDependencies(ctx context.Context, deps []Dependency) (after []task.After, err error) {
 	var unchecked []task.ID
 	for _, dep := range deps {

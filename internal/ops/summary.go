@@ -32,8 +32,8 @@ type WorkerSummary struct {
 
 // A Backlog counts the unfinished tasks that are not assigned. An array counts as one task.
 type Backlog struct {
-	// Counted is true if the master provided the counts. Otherwise only Waiting is set. It is then a
-	// lower bound, and includes the tasks of the other categories.
+	// Counted is true if the master provided the counts. If it is false, only the Waiting field is
+	// set: it is a lower bound, and includes scheduled, blocked and all other unassigned tasks.
 	Counted   bool `json:"counted"`
 	Waiting   int  `json:"waiting"`
 	Scheduled int  `json:"scheduled"` // Tasks that wait for a start time or a retry backoff.
@@ -53,7 +53,7 @@ const masterTimeout = 2 * time.Second
 func (d Direct) Summary(ctx context.Context) (Summary, error) {
 	s := Summary{Workers: WorkerSummary{States: make(map[string]int)}, Warnings: []string{}}
 	var wg sync.WaitGroup
-	wg.Go(func() { s.Servers, _ = d.Servers(ctx) }) // Each server has its own error field.
+	wg.Go(func() { s.Servers, _ = d.Servers(ctx) }) // Ignore the error, because each server's entry has its own error field.
 	o, err := d.Monitor()(ctx)
 	if s.Master.Active = o.Leads; o.Leads {
 		wg.Go(func() { s.Master.Standbys = d.AskMaster(ctx).Watchers })

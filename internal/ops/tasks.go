@@ -29,7 +29,7 @@ type TaskStatus struct {
 	Elements        *array.Counts  `json:"elements,omitempty"` // An array's elements, counted by state.
 	ElementsRunning int            `json:"elements_running,omitempty"`
 	Progress        *task.Progress `json:"progress,omitempty"`  // The last report of the running attempt.
-	SpecGone        bool           `json:"spec_gone,omitempty"` // The history has dropped the command and most flags.
+	SpecGone        bool           `json:"spec_gone,omitempty"` // The task is in the history, which has dropped its command and most flags.
 }
 
 // A Task is the view of a task: its recorded status, and the values that are derived from it.
@@ -38,19 +38,19 @@ type Task struct {
 	Spec    task.Spec `json:"spec"`    // Includes the values of environment variables, which may be secret.
 	Command string    `json:"command"` // The task's name and command in one line.
 
-	// Phase is State, except that a running task has the phase "running".
+	// Phase equals the State field, except that a running task has the phase "running".
 	Phase string `json:"phase"`
 
-	// Label is the state that lists display. It is Phase, or a more specific text: "retried as 43",
-	// "after 41" or "misnamed". If Next is set, the label is "again" or "starts", and front ends
-	// append the time until Next.
+	// Label is the state that task lists display. It equals the Phase field, or is a more specific
+	// text: "retried as 43", "after 41" or "misnamed". If the Next field is set, the label is
+	// "again" or "starts", and front ends append the time that remains until Next.
 	Label string    `json:"label"`
 	Next  time.Time `json:"next,omitzero"`
 
 	Group    Group        `json:"group"`
 	Assigned time.Time    `json:"assigned,omitzero"` // When the worker received the task. Only a [Monitor] sets it.
 	Last     task.Attempt `json:"last,omitzero"`     // The last finished attempt.
-	Hook     task.ID      `json:"hook,omitempty"`    // The hook that the task triggered. Only Describe sets it.
+	Hook     task.ID      `json:"hook,omitempty"`    // The hook that the task triggered. Only [Direct.Describe] sets it.
 }
 
 // A Group is a coarse state, which front ends use to choose a color or a table.
@@ -115,9 +115,9 @@ func groupOf(t submit.Task) Group {
 	return GroupClosed
 }
 
-// exitCode returns the exit code of an attempt, or nil if there is none. A record stores a missing
-// code as zero, so zero counts only if the attempt succeeded. An interrupted attempt has no exit
-// code, because it was stopped only to run elsewhere.
+// exitCode returns the exit code of an attempt, or nil if there is none. An attempt's record stores
+// a missing code as zero, so zero is a real exit code only if the attempt succeeded. An interrupted
+// attempt has no exit code, because its command was stopped so that it could run elsewhere.
 func exitCode(a task.Attempt) *int {
 	if a.Outcome == task.OutcomeDone || a.Exit != 0 && a.Outcome != task.OutcomeInterrupted {
 		return new(a.Exit)
@@ -178,7 +178,7 @@ func (d Direct) Lookup(ctx context.Context, ids []task.ID) ([]Task, error) {
 
 // Lookups selects the expensive parts of [Details].
 type Lookups struct {
-	Retry   bool `json:"retry"`   // Search later tasks for RetriedAs.
+	Retry   bool `json:"retry"`   // Search later tasks for a retry of this task, to fill in the RetriedAs field.
 	Pending bool `json:"pending"` // Find out why the task is waiting.
 }
 
@@ -195,7 +195,7 @@ type Details struct {
 type Run struct {
 	Number int `json:"attempt"`
 	task.Attempt
-	Exit *int `json:"exit,omitempty"` // Replaces Attempt.Exit. It is nil if there is no exit code.
+	Exit *int `json:"exit,omitempty"` // Shadows the Exit field of the embedded Attempt. It is nil if there is no exit code.
 }
 
 // NewRun returns the view of a.
@@ -206,7 +206,7 @@ type CurrentRun struct {
 	Number    int       `json:"attempt"`
 	Worker    string    `json:"worker"`
 	Assigned  time.Time `json:"assigned,omitzero"`
-	Cancelled time.Time `json:"cancelled,omitzero"` // Set instead of Assigned while the worker stops the task.
+	Cancelled time.Time `json:"cancelled,omitzero"` // Set instead of the Assigned field while the worker is stopping the task.
 	Running   bool      `json:"running"`            // False while the task waits for a slot.
 }
 

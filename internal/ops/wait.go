@@ -62,12 +62,13 @@ func (d Direct) AttemptOutput(ctx context.Context, id task.ID, attempt int, stre
 	return d.Handle(id).AttemptOutput(ctx, attempt, stream, w)
 }
 
-// Files lists the files that the attempt in r left behind.
+// Files lists the files that were saved by the attempt that r describes.
 func (d Direct) Files(ctx context.Context, r submit.Result, list func(submit.File) error) error {
 	return d.Handle(r.ID).Files(ctx, r, list)
 }
 
-// SaveFiles downloads the files of the attempt in r to a local directory. See [submit.Handle.SaveFiles].
+// SaveFiles downloads an attempt's files to a local directory. The result r identifies the attempt.
+// See [submit.Handle.SaveFiles].
 func (d Direct) SaveFiles(ctx context.Context, r submit.Result, dir string, overwrite bool, saved func(submit.File, error)) error {
 	return d.Handle(r.ID).SaveFiles(ctx, r, dir, overwrite, saved)
 }

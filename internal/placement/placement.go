@@ -17,7 +17,7 @@ import (
 type Requirements struct {
 	Queue        string      // the worker must serve this queue
 	Demand       task.Demand // handler, labels and resources, excluding cluster-wide limits
-	Capabilities []string    // the spec's Requires
+	Capabilities []string    // the Requires field of the task's spec
 	IsArray      bool        // the task is a job array
 	HoldsLimit   bool        // the task holds part of a concurrency limit while it runs
 }
@@ -37,7 +37,7 @@ func (r *Requirements) MetBy(w *task.Registration) bool {
 // Usage is the part of a worker's capacity that its tasks occupy.
 type Usage struct {
 	Slots     int          // occupied slots; may exceed the worker's slots because of prefetching
-	Left      task.Amounts // unclaimed resources; may alias the worker's Offers, so it is read-only
+	Left      task.Amounts // unclaimed resources; read-only, because it may alias the worker's Offers map
 	MultiSlot bool         // at least one task occupies several slots
 }
 
@@ -70,8 +70,8 @@ func Fits(d task.Demand, freeSlots int, left task.Amounts) bool {
 	return d.Slots() <= freeSlots && left.Covers(d.Needs)
 }
 
-// Shortfall returns the needs of d that do not fit, with slots listed as [task.CPUs].
-// The result is empty exactly if [Fits] is true.
+// Shortfall returns the parts of demand d that exceed the given free slots and resources. Slots are
+// listed as [task.CPUs]. The result is empty if and only if [Fits] is true.
 func Shortfall(d task.Demand, freeSlots int, left task.Amounts) task.Amounts {
 	short := make(task.Amounts)
 	if d.Slots() > freeSlots {
@@ -85,14 +85,15 @@ func Shortfall(d task.Demand, freeSlots int, left task.Amounts) task.Amounts {
 	return short
 }
 
-// IsSuspect reports whether a task is a suspected poison task, given the number of workers
-// that died while running it. A suspect runs in isolation: it starts only on a worker that
-// [CanIsolate], and that worker receives no other task until the suspect has left it.
+// IsSuspect reports whether a task is a suspected poison task, given the number of workers that
+// died while running it. A suspect runs in isolation: it starts only on an idle worker (see
+// [CanIsolate]), and that worker receives no other task while it has the suspect.
 func IsSuspect(deaths int) bool { return deaths >= task.SuspectLost }
 
-// CanIsolate reports whether a worker with that many occupied slots can take a suspect.
+// CanIsolate reports whether a worker with the given number of occupied slots can run a suspected
+// poison task in isolation.
 func CanIsolate(occupiedSlots int) bool { return occupiedSlots == 0 }
 
-// MaxIsolated returns how many of the available workers may run suspects at the same time.
-// Half of the workers stay available for other tasks, unless there is only one worker.
+// MaxIsolated returns how many of the available workers may run suspected poison tasks at the same
+// time. Half of the workers stay available for other tasks, unless there is only one worker.
 func MaxIsolated(workers int) int { return max(1, workers/2) }

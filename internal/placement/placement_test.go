@@ -12,7 +12,8 @@ import (
 	"github.com/mwqueue/mw/task"
 )
 
-// In a random cluster, the client reports no pending reason exactly if the scheduler assigns the task.
+// The client and the scheduler must agree in random clusters: the client reports a pending reason
+// for a task if and only if the scheduler does not assign the task.
 func TestExplanationAgreesWithScheduler(t *testing.T) {
 	now := time.Unix(1_800_000_000, 0)
 	for seed := range uint64(3000) {

@@ -17,13 +17,14 @@ import (
 // raceBeforeWrite reports that b is about to be sent.
 func raceBeforeWrite(b []byte) {
 	runtime.RaceReadRange(unsafe.Pointer(unsafe.SliceData(b)), len(b))
-	_, _ = syscall.Write(-1, nil) // syscall.Write records the release even though the call fails
+	_, _ = syscall.Write(-1, nil) // syscall.Write records a release event for the race detector, even though the call fails.
 }
 
 // raceAfterRead reports that b has been received.
 func raceAfterRead(b []byte) {
 	runtime.RaceWriteRange(unsafe.Pointer(unsafe.SliceData(b)), len(b))
-	_, _ = syscall.Read(devNull, nil) // syscall.Read records the acquire only if the call succeeds
+	// syscall.Read records an acquire event for the race detector, but only if the call succeeds.
+	_, _ = syscall.Read(devNull, nil)
 }
 
 // devNull is a descriptor on which every read succeeds. It stays open until the process exits.

@@ -33,7 +33,7 @@ func TestTryWriteIsPartialOnFullPipe(t *testing.T) {
 		t.Fatalf("of %d bytes the pipe took %d, and then %d", len(all), n, more)
 	}
 	go func() {
-		_, _ = files[1].Write(all[n:]) // the comparison below detects a failure
+		_, _ = files[1].Write(all[n:]) // ignore the error; the comparison below detects a failed write
 		_ = files[1].Close()
 	}()
 	if got, err := io.ReadAll(r); err != nil || !bytes.Equal(got, all) {
@@ -56,8 +56,9 @@ func TestStreamHonorsDeadlineAndClose(t *testing.T) {
 	}
 }
 
-// The race detector must see that a write happens before the read that receives it, also if one end of the pipe uses
-// ordinary system calls. Otherwise it reports the accesses to shared below.
+// The race detector must see that a write happens before the read that receives its data, even if
+// one end of the pipe uses ordinary system calls. Otherwise it would report a race on the variable
+// named shared.
 func TestWriteHappensBeforeRead(t *testing.T) {
 	for _, rawEnd := range []string{"writer", "reader", "both"} {
 		files, r, w := pipe(t)

@@ -15,7 +15,7 @@ const sharedByRoles = "coordinator task/... direct httpguard boottime machine me
 // Two kinds of import are always allowed. A package may import its own PKG/internal/..., which
 // follows the rules of PKG. Any package may import a utility under internal/; see [isUtility].
 var importRules = []struct{ packages, mayImport, reason string }{
-	// The library and the three roles.
+	// The library, the master, the worker and the client.
 	{".", "submit worker coordinator access task/...", "the library is built on the client and the worker"},
 	{"master/...", "master/... internal/placement " + sharedByRoles, "roles import neither each other nor the server"},
 	{"submit/...", "submit/... internal/placement " + sharedByRoles, "roles import neither each other nor the server"},
@@ -34,7 +34,7 @@ var importRules = []struct{ packages, mayImport, reason string }{
 	{"zkserver/client", "zkserver/wire", "the client needs only the wire format"},
 	{"zkshell", "zkserver/wire zkserver/client", "the shell is an ordinary client"},
 
-	// Leaves.
+	// Leaf packages.
 	{"task task/timetable httpguard boottime machine metrics", "metrics", "a leaf package may only export metrics"},
 	{"zkserver/wire zkserver/tree zkserver/watch zkserver/await zkserver/session zkserver/wal", "metrics", "a leaf package may only export metrics"},
 	{"zkserver/operators", "metrics httpguard", "the admin endpoints need only metrics and HTTP middleware"},
@@ -100,8 +100,9 @@ func owner(dir string) string {
 	return pkg
 }
 
-// isUtility reports whether a package is under internal/ and imports no package of this module
-// except other utilities. Importing a utility cannot bypass an import rule.
+// isUtility reports whether a package is a utility: it is under internal/, and imports no package
+// of this module except other utilities. Any package may import a utility, because that cannot
+// bypass an import rule.
 func isUtility(all map[string]*build.Package, dir string) bool {
 	if !matches(dir, "internal/...") {
 		return false

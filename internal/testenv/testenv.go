@@ -11,8 +11,9 @@ import (
 	"syscall"
 )
 
-// marker is set once the environment has been reset. Test binaries that a test starts inherit it,
-// and keep the variables and signal dispositions that the test gave them.
+// marker is the environment variable that records that [Reset] has run. If a test starts another
+// test binary, that binary inherits the marker, and so keeps the variables and signal dispositions
+// that the test gave it.
 const marker = "TESTENV_RESET"
 
 // Reset removes inherited state that would change how mw behaves:
@@ -38,8 +39,9 @@ func Reset() {
 	}
 	syscall.Umask(0o022)
 
-	// A caught signal, unlike an ignored one, reverts to its default action in a child process.
-	// The channel is never read, so this process still does not react to these signals.
+	// Catch the signals instead of ignoring them: a child process inherits an ignored signal, but
+	// resets a caught signal to its default action. The channel is never read, so the signals have
+	// no effect on this process.
 	discard := make(chan os.Signal, 1)
 	for _, sig := range ignoredSignals() {
 		signal.Notify(discard, sig)

@@ -10,7 +10,7 @@ func Of(text string) int {
 			return uniseg.StringWidth(text)
 		}
 	}
-	return len(text) // The common ASCII case is about 100 times faster.
+	return len(text) // Fast path for ASCII text, which is the common case. It is about 100 times faster.
 }
 
 // Truncate shortens text to at most n columns, and returns the result with its width. A shortened

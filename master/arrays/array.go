@@ -11,10 +11,10 @@ import (
 	"github.com/mwqueue/mw/task/array"
 )
 
-// Found is the stored state of an array's elements. The fields must be read in declaration order,
-// so that no concurrent report is missed.
+// Found is the state of an array's elements as stored in ZooKeeper. The caller must read the znodes
+// in the order of these fields, so that no concurrent worker report is missed.
 type Found struct {
-	Owed   []array.Range // the unreported elements of the assigned ranges
+	Owed   []array.Range // assigned elements that their workers have not reported yet
 	Parts  []Part        // worker reports, in sequence order
 	Blocks map[int][]byte
 	Counts []byte // nil if the znode does not exist
@@ -41,9 +41,9 @@ type Array struct {
 	pace     array.Pace
 
 	backoffs  backoffs      // elements in retry backoff
-	suspected []array.Range // each range contains an unknown element that may have killed a worker
+	suspected []array.Range // ranges in which some unidentified element may have killed a worker
 	deaths    map[int]int   // worker deaths attributed to each element
-	alone     []int         // the waiting elements in deaths, which must run in isolation
+	alone     []int         // waiting elements that have an entry in the deaths map; they must run in isolation
 
 	parts    []Part // reports that are applied, but not deleted yet
 	lastPart int64  // sequence number of the latest applied report, or -1
@@ -52,7 +52,7 @@ type Array struct {
 	saving   *Write
 	saved    time.Time   // when the last write completed
 	saves    int         // number of writes started
-	savedIn  map[int]int // for each block, the last write that included it
+	savedIn  map[int]int // for each progress block, the number of the last write that included it
 	stored   stored
 
 	isFresh bool // nothing has changed since the state was loaded
@@ -101,8 +101,9 @@ func rangeOf(s array.Span) array.Range {
 }
 
 // restoreBackoffs starts the retry backoff of all failed elements that have retries left. Their
-// failure times are not stored, so each backoff starts at now. Elements in busy are skipped,
-// because workers or unmerged reports own them.
+// failure times are not stored, so each backoff starts at the current time. The ranges in the busy
+// parameter are skipped, because their elements are assigned to workers or appear in unmerged
+// reports.
 func (a *Array) restoreBackoffs(busy []array.Range, now time.Time) {
 	if a.spec.Retries == 0 {
 		return
@@ -155,8 +156,8 @@ func (a *Array) Waiting() int {
 	return n
 }
 
-// Alone returns the next element's number of worker deaths if all waiting elements must run in
-// isolation. Otherwise it returns 0.
+// Alone returns 0 unless all waiting elements must run in isolation. In that case it returns the
+// number of workers that have died with the next element.
 func (a *Array) Alone() int {
 	if len(a.alone) == 0 || len(a.suspected) > 0 || a.progress.Free() > 0 {
 		return 0
@@ -164,9 +165,10 @@ func (a *Array) Alone() int {
 	return a.deaths[a.alone[0]]
 }
 
-// Next takes the next range to assign, with no more than most elements. slots is the number of
-// slots that can run the array. Ranges that may contain a poison element go first. Identified
-// suspects go last, one element per range.
+// Next removes and returns the next range to assign. The most parameter limits the number of
+// elements, and the slots parameter is the number of slots that can run the array. Ranges that may
+// contain a poison element go first. Elements that are known to have killed a worker go last, one
+// element per range.
 func (a *Array) Next(most, slots int) (n Next, ok bool) {
 	a.isFresh = false
 	for len(a.suspected) > 0 {

@@ -15,8 +15,9 @@ const (
 	// to assign.
 	saveEvery = 250 * time.Millisecond
 
-	// These limit the size of one transaction. The last item may exceed saveBytes: a progress block
-	// has up to 100 KB, and a report with results up to 256 KB.
+	// These constants limit the size of one transaction. The last item that is added may take the
+	// transaction beyond saveBytes: a progress block has up to 100 KB, and a worker report with
+	// results has up to 256 KB.
 	saveBytes = 200 << 10
 	saveParts = 300
 )
@@ -36,7 +37,7 @@ type Block struct {
 	IsNew bool // the znode does not exist yet
 }
 
-// stored records which of an array's znodes exist.
+// A stored value records which of an array's znodes exist.
 type stored struct {
 	blocks      map[int]bool
 	counts      bool
@@ -105,8 +106,8 @@ func (a *Array) End(r array.Range, l array.Letter) {
 
 func (a *Array) hasUnsaved() bool { return len(a.parts)+len(a.unsaved) > 0 }
 
-// Write returns the changes to save, or nil if no save is due. It returns nil until the previous
-// write is confirmed with [Array.Written].
+// Write returns the changes to save, or nil if no save is due. It also returns nil while the
+// previous write has not been confirmed with [Array.Written].
 func (a *Array) Write(now time.Time) *Write {
 	if a.saving != nil || !a.hasUnsaved() || now.Before(a.saved.Add(saveEvery)) && a.HasNext() {
 		return nil
@@ -140,8 +141,8 @@ func (a *Array) Write(now time.Time) *Write {
 // Saves returns the number of writes started so far, for use with [Array.IsSaved].
 func (a *Array) Saves() int { return a.saves }
 
-// IsSaved reports whether a range's states have been saved, as they were when [Array.Saves]
-// returned since.
+// IsSaved reports whether earlier changes to a range's element states have been saved. The since
+// parameter must be the value of [Array.Saves] at the time of those changes.
 func (a *Array) IsSaved(r array.Range, since int) bool {
 	for k := r.First / array.BlockLen; k <= r.Last/array.BlockLen; k++ {
 		isSaving := a.saving != nil && slices.ContainsFunc(a.saving.Blocks, func(b Block) bool { return b.K == k })
@@ -152,7 +153,8 @@ func (a *Array) IsSaved(r array.Range, since int) bool {
 	return true
 }
 
-// isUnsaved reports whether deleting a report would lose states that are not saved yet.
+// isUnsaved reports whether a worker report covers element states that are not saved yet. Deleting
+// such a report would lose those states.
 func (a *Array) isUnsaved(p Part) bool {
 	return slices.ContainsFunc(p.Spans, func(s array.Span) bool {
 		r := rangeOf(s)
@@ -240,8 +242,9 @@ func (a *Array) TooManyFailed() bool {
 	return c.Left > 0 && c.Failures() >= most
 }
 
-// IsIdle reports whether the array has nothing to assign, save or wait for. If no worker holds a
-// range either, the caller should reload the array and check [Array.IsOver].
+// IsIdle reports whether the array has nothing to assign, save or wait for. If the array is idle
+// and no worker holds any of its ranges, the caller should reload the array and check
+// [Array.IsOver].
 func (a *Array) IsIdle() bool {
 	return a.saving == nil && !a.hasUnsaved() && len(a.backoffs)+len(a.dead) == 0 && !a.HasNext()
 }
@@ -249,5 +252,6 @@ func (a *Array) IsIdle() bool {
 // IsFresh reports whether nothing has changed since the array was loaded.
 func (a *Array) IsFresh() bool { return a.isFresh }
 
-// IsOver reports whether the array was loaded with all elements finished and all reports merged.
+// IsOver reports whether the array is complete: when it was loaded, all elements had finished and
+// all worker reports had been merged.
 func (a *Array) IsOver() bool { return a.isFresh && a.IsIdle() && a.progress.Counts().Left == 0 }

@@ -8,15 +8,16 @@ import (
 	"github.com/mwqueue/mw/task/array"
 )
 
-// suspectTime is the most work that a worker may have finished without reporting it. If a worker
-// dies, the cause is among the elements that fit into this time.
+// suspectTime is the longest time for which a worker may run elements without reporting them. If an
+// element kills a worker, it is therefore among the first unreported elements that could run within
+// this time.
 const suspectTime = 100 * time.Millisecond
 
 // A death is the recovery state of a dead worker's range.
 type death struct {
 	left      array.Range // the elements that the worker did not report
-	suspected int         // how many of the first elements in left may have killed the worker
-	since     int         // see [Array.IsSaved]; no element is requeued until the loss is saved
+	suspected int         // how many of the first unreported elements may have killed the worker
+	since     int         // the argument for [Array.IsSaved]; no element is requeued until the loss is saved
 }
 
 // A Loss describes a range whose worker has died.
@@ -48,7 +49,7 @@ func (a *Array) Died(l Loss) {
 	case l.Blameless || d.left.Len() <= 0:
 	case l.Assignment.Lost == 0:
 		d.suspected = min(a.pace.Within(suspectTime)+1, d.left.Len())
-	case !hasBegun: // the element that killed the previous worker has not run yet
+	case !hasBegun: // This worker started no element, so the whole range remains under suspicion.
 		d.suspected = d.left.Len()
 	default:
 		culprit := min(l.Owed.Begun-1, d.left.Last)
@@ -86,7 +87,7 @@ func (a *Array) Returned(unit array.Range) {
 // reported more elements.
 func (a *Array) Forget(unit array.Range) { delete(a.dead, unit) }
 
-// Refused requeues a range from [Array.Next] that was not assigned after all.
+// Refused requeues a range that [Array.Next] returned but that could not be assigned.
 func (a *Array) Refused(unit array.Range, lost int) {
 	if lost == 1 {
 		a.suspected = append(a.suspected, unit)
@@ -95,8 +96,8 @@ func (a *Array) Refused(unit array.Range, lost int) {
 	a.release(unit)
 }
 
-// release requeues the elements of a range. Elements with attributed worker deaths are queued to
-// run in isolation.
+// release requeues the elements of a range. Elements that have been blamed for a worker's death are
+// queued to run in isolation.
 func (a *Array) release(r array.Range) {
 	if r.Len() <= 0 {
 		return

@@ -10,8 +10,8 @@ import (
 	"github.com/mwqueue/mw/task/array"
 )
 
-// A range of array elements has a record only while it is assigned or being assigned. The outcomes of its
-// elements arrive separately, in the workers' reports.
+// A range of array elements is a [Unit] of its own, but it has a [record] only while it is assigned
+// or being assigned. The outcomes of its elements arrive separately, in the workers' reports.
 
 // prepareArray reports whether a range of a waiting array can be assigned. If the element states are not
 // loaded, it queues their read.
@@ -30,7 +30,7 @@ func (p *planner) assignElements(u Unit, r *record, i int) {
 	b := p.b
 	a, c := b.arrays.get(u), b.classes.of(r)
 	if a.Array == nil {
-		b.units.setState(r, dispatched) // until the element states are loaded
+		b.units.setState(r, dispatched) // take the array out of its ready queue until its element states are loaded
 		a.dirty = true
 		return
 	}
@@ -55,8 +55,8 @@ func (p *planner) assignElements(u Unit, r *record, i int) {
 	b.arrays.updateQueue(u, r, a)
 }
 
-// slotsFor returns how many units of the class the eligible workers can run concurrently, capped at limit
-// if that is not 0.
+// slotsFor returns how many units of the class the eligible workers can run concurrently. A nonzero
+// limit parameter caps the result.
 func (p *planner) slotsFor(of *class, limit int) (slots int) {
 	for i := range p.capacities {
 		if c := &p.capacities[i]; c.canRun(of) {
@@ -74,8 +74,9 @@ func (b *Board) removeRange(u Unit, r *record) {
 	}
 }
 
-// rangeRead handles the read of a range. The read provides the range's class and, if its worker is dead,
-// the unreported elements.
+// rangeRead handles the result of reading an assigned range of array elements. The result provides
+// the range's class. If the range's worker is dead, it also lists the elements that the worker did
+// not report.
 func (b *Board) rangeRead(q Question, r *record, a Answer, isLatest bool) {
 	if b.missingAssignmentRead(q, a.Err != nil || a.Assigned) || r.state == moving || !isLatest {
 		return
@@ -102,8 +103,8 @@ func (b *Board) rangeRead(q Question, r *record, a Answer, isLatest bool) {
 	}
 }
 
-// recoverRange requeues the unreported elements of a dead worker's range. It returns false until the lost
-// and dead elements have been saved.
+// recoverRange requeues the unreported elements of a dead worker's range. It returns false until
+// the states of the elements that were declared lost or dead have been saved.
 func (p *planner) recoverRange(l lostUnit, w *worker) bool {
 	a := p.b.arrays.get(l.unit)
 	if a.Array == nil {
@@ -162,7 +163,7 @@ func (b *Board) rangeMoved(m Move, r *record, result Result) {
 		case a.Array != nil: // the worker reported more elements before it died
 			a.Forget(m.Unit.Elements())
 		}
-		if r.holders == 0 { // the listing without the range may have arrived first
+		if r.holders == 0 { // a listing may already have shown that the range's assignment is gone
 			b.removeRange(m.Unit, r)
 		} else {
 			b.reads.addIfOrphaned(m.Unit, r)
@@ -170,27 +171,29 @@ func (b *Board) rangeMoved(m Move, r *record, result Result) {
 	}
 }
 
-// An endRequest ends array elements early: they were cancelled, too many other elements have failed, or
-// the array has expired. Waiting elements end immediately. Workers that hold affected elements get an
-// [endOrder].
+// An endRequest is a request to end array elements early, because they were cancelled, too many
+// other elements have failed, or the array has expired. Waiting elements end immediately. Workers
+// that hold affected elements get an [endOrder].
 type endRequest struct {
 	unit      Unit
 	letter    array.Letter // the state code that the elements get
 	directive Unit         // the control request to complete afterwards; zero if there is none
-	saves     int          // see arrays.Array.IsSaved
-	sent      bool         // all affected workers have their orders
+	saves     int          // the argument for arrays.Array.IsSaved
+	sent      bool         // every affected worker has been sent an endOrder
 	sending   bool         // an EndElements move is in flight
 }
 
-// An endOrder is a znode in a worker's assignment list that orders it to end elements. The worker deletes
-// the znode once none of those elements is running.
+// An endOrder tracks a znode that instructs a worker to end some array elements. The master creates
+// the znode in the worker's assignment list. The worker deletes it once none of those elements is
+// running.
 type endOrder struct {
 	listed bool      // a listing has contained the order
 	since  time.Time // when the order was written or last listed
 }
 
 const (
-	// orderGrace is how long a written order may be absent from the listings before it counts as executed.
+	// orderGrace is how long to wait for a newly written [endOrder] to appear in a listing. After
+	// that time, the worker is assumed to have executed and deleted the order.
 	orderGrace = time.Second
 
 	// maxOrders is the maximum number of workers in one EndElements move.
@@ -204,7 +207,8 @@ func (w *worker) setOrder(u Unit, o endOrder) {
 	w.orders[u] = o
 }
 
-// addEndRequest applies a request to the element states, if they are loaded, and queues its orders.
+// addEndRequest queues a request, so that a later round sends its orders to the workers. If the
+// element states are loaded, it also applies the request to them.
 func (a *activeArray) addEndRequest(e endRequest) {
 	if a.Array != nil {
 		a.End(e.unit.Elements(), e.letter)
@@ -223,7 +227,8 @@ func (t *arrayTable) cancelElements(elements, request Unit) {
 	}
 }
 
-// executeEndRequests completes the array's finished end requests, and sends the orders for the others.
+// executeEndRequests advances an array's [endRequest] list. It completes the requests that are
+// finished, and sends an [endOrder] to each worker that the other requests affect.
 func (p *planner) executeEndRequests(a *activeArray) {
 	b := p.b
 	a.endRequests = slices.DeleteFunc(a.endRequests, func(e endRequest) bool {
@@ -236,7 +241,7 @@ func (p *planner) executeEndRequests(a *activeArray) {
 		return true
 	})
 	if a.assigning > 0 {
-		return // an order must not reach a worker before the range that it refers to
+		return // an order to end elements must not reach a worker before their assignment does
 	}
 	for i := range a.endRequests {
 		e := &a.endRequests[i]
@@ -248,13 +253,14 @@ func (p *planner) executeEndRequests(a *activeArray) {
 			a.moving++
 			p.add(Move{Kind: EndElements, Unit: e.unit, Workers: to})
 		} else {
-			e.sent, a.dirty = true, true // if there is nothing to save, no move result will mark the array dirty
+			e.sent, a.dirty = true, true // Mark the array dirty here, because no move may follow whose result would do so.
 		}
 	}
 }
 
-// hasPendingOrder reports whether any worker has yet to execute its order for the elements u of array a.
-// If an order has not been listed yet, it sets a.due to the end of the grace period.
+// hasPendingOrder reports whether any worker has an unexecuted [endOrder] for the range u of the
+// given array. If an order has not appeared in a listing yet, it sets a.due to the time at which
+// orderGrace ends.
 func (t *workerTable) hasPendingOrder(u Unit, a *activeArray) bool {
 	for _, w := range t.byName {
 		o, ok := w.orders[u]
@@ -272,7 +278,8 @@ func (t *workerTable) hasPendingOrder(u Unit, a *activeArray) bool {
 	return false
 }
 
-// needingOrder returns up to maxOrders live workers that hold some of the elements u but have no order for them.
+// needingOrder returns the live workers that hold elements of the range u and have no [endOrder]
+// for that range. It returns at most maxOrders workers.
 func (t *workerTable) needingOrder(u Unit) (names []string) {
 	for _, w := range t.sorted() {
 		if _, hasOrder := w.orders[u]; hasOrder || !w.alive {
@@ -311,7 +318,7 @@ func (t *arrayTable) ordersSent(m Move, result Result, workers *workerTable) {
 	}
 }
 
-// ordersListed updates a worker's orders from its latest listing.
+// ordersListed updates a worker's [endOrder] entries from the latest listing of its assignments.
 func (t *arrayTable) ordersListed(w *worker, present map[Unit]bool) {
 	for u := range present {
 		w.setOrder(u, endOrder{listed: true, since: t.clock.now})

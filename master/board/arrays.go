@@ -14,12 +14,13 @@ import (
 
 // An arrayTable tracks the job arrays that are in progress.
 //
-// An array stays in its class's ready queue while it has elements to assign, so it is ordered and placed
-// like any other task. Each slot that it wins goes to its next range of elements, which is a unit of its own.
+// An array stays in its class's ready queue while it has elements to assign, so it is ordered and
+// placed like any other task. Whenever the array gets a slot, its next range of elements is
+// assigned to that slot. Each range is a separate [Unit].
 //
-// The element states are read when the array reaches the head of its queue, or at once if it has already
-// begun. ZooKeeper is the source of truth: the states are read again after any unexpected result, and
-// before the array ends.
+// The element states are read when the array reaches the head of its queue, or immediately if some
+// elements have already run. ZooKeeper is the source of truth: the states are read again after any
+// unexpected result, and before the array ends.
 type arrayTable struct {
 	clock *clock
 	units *unitTable
@@ -38,8 +39,8 @@ type activeArray struct {
 	beingRead    bool      // a read is queued or in flight
 	parkedUntil  time.Time // no read starts before this time
 	missing      int       // znodes that the client has yet to create
-	others       int       // children other than worker reports, when missing was counted
-	progressAt   time.Time // when missing last changed
+	others       int       // number of children other than worker reports, at the time the missing field was set
+	progressAt   time.Time // when the missing field last changed
 	maxRanges    int       // the spec's limit on concurrently running elements; 0 means unlimited
 	lastAssigned time.Time // when a range was last assigned in this term
 
@@ -47,7 +48,7 @@ type activeArray struct {
 	assigning   int // ranges that are being assigned
 	moving      int // other moves in flight for the array's elements
 	endRequests []endRequest
-	expired     bool      // an end request for expiry has been made in this term
+	expired     bool      // an endRequest for the array's expiry has been added in this term
 	dirty       bool      // the next round must process the array
 	due         time.Time // when to process the array again; zero if there is no need
 }
@@ -68,7 +69,7 @@ func (t *arrayTable) get(u Unit) *activeArray {
 	return a
 }
 
-// markDirty is like get, and also makes the next round process the array.
+// markDirty is like [arrayTable.get], and also makes the next scheduling round process the array.
 func (t *arrayTable) markDirty(u Unit) *activeArray {
 	a := t.get(u)
 	a.dirty = true
@@ -99,7 +100,8 @@ func (t *arrayTable) reset() {
 	}
 }
 
-// rangeRemoved counts a range as gone. A standby tracks an array only while it has assigned ranges.
+// rangeRemoved decrements an array's count of assigned ranges. On a standby, it drops the array
+// when no assigned range remains.
 func (t *arrayTable) rangeRemoved(u Unit, leading bool) {
 	if a := t.markDirty(u); !leading && a.ranges == 1 {
 		delete(t.byTask, u.Task)
@@ -157,14 +159,16 @@ func (t *arrayTable) updateQueue(u Unit, r *record, a *activeArray) {
 		return
 	}
 	hasNext := a.hasNext()
-	if r.state == waiting && (!hasNext || uint16(a.Alone()) != r.deaths) { // a new death count may select the other queue
+	// Take the array out of its queue. If its death count has changed, it may belong in the other
+	// of its class's two queues.
+	if r.state == waiting && (!hasNext || uint16(a.Alone()) != r.deaths) {
 		t.units.setState(r, dispatched)
 	}
 	if hasNext && r.state == dispatched {
 		r.deaths = uint16(a.Alone())
 		t.units.setState(r, waiting)
 		t.ready.add(u, r)
-		t.ready.sort() // the current round is using the queues
+		t.ready.sort() // sort immediately, because the current scheduling round is using the queues
 	}
 }
 
@@ -263,7 +267,7 @@ func (p *planner) advanceArray(u Unit, a *activeArray) {
 		return
 	}
 	if !a.IsOver() {
-		if a.IsFresh() { // an immediate read would return the same states
+		if a.IsFresh() { // the states were just read, so delay the next read
 			a.parkedUntil = b.clock.now.Add(parkTime)
 		}
 		a.invalidate()
@@ -288,7 +292,7 @@ func (p *planner) loadElements(u Unit, r *record, a *activeArray) {
 			Kind: Refuse, Unit: u, Attempt: int(r.attempts) + 1,
 			Why: fmt.Sprintf("the array is incomplete: %d znodes are missing, and its client has created none for %v", a.missing, incompleteTimeout),
 		})
-	case a.beingRead || a.assigning+a.moving > 0: // the result marks the array dirty
+	case a.beingRead || a.assigning+a.moving > 0: // wait for the pending read or move; its result marks the array dirty
 	case now.Before(a.parkedUntil):
 	default:
 		a.beingRead, a.parkedUntil = true, time.Time{}
@@ -307,7 +311,9 @@ func (b *Board) elementsRead(u Unit, answer Answer) {
 	switch {
 	case r == nil || r.isFinal():
 		return
-	case answer.Ended || answer.Deleted || err == nil && answer.Spec.Array == nil: // a read of the task itself handles these
+	// The task has ended, is deleted or is not an array. An ordinary read of the task handles these
+	// cases.
+	case answer.Ended || answer.Deleted || err == nil && answer.Spec.Array == nil:
 		a.parkedUntil = b.clock.now.Add(parkTime)
 		b.reads.addUrgent(Question{Unit: u})
 		return
@@ -316,7 +322,7 @@ func (b *Board) elementsRead(u Unit, answer Answer) {
 			a.progressAt = b.clock.now
 		}
 		a.missing, a.others = answer.Elements.Missing, answer.Elements.Others
-		b.arrays.suspend(r, a) // PartsRead resumes it early if more znodes appear
+		b.arrays.suspend(r, a) // Board.PartsRead resumes the array early if more znodes appear
 		a.generation++
 		return
 	}
@@ -330,7 +336,7 @@ func (b *Board) elementsRead(u Unit, answer Answer) {
 	}
 	a.generation++
 	a.missing, a.maxRanges = 0, answer.Spec.Array.Together
-	for i := range a.endRequests { // reapply them, because their effects may not have been saved
+	for i := range a.endRequests { // Reapply the end requests, because their effects may not have been saved.
 		e := &a.endRequests[i]
 		a.End(e.unit.Elements(), e.letter)
 		e.sent, e.saves = false, a.Saves()
@@ -338,8 +344,9 @@ func (b *Board) elementsRead(u Unit, answer Answer) {
 	b.specs.put(u, answer.Inline, true)
 }
 
-// arrayEnded cleans up after a finished or removed task if it is an array. Its assigned ranges become
-// obsolete, and pending requests to cancel elements are decided again.
+// arrayEnded cleans up after an array has finished or was removed. It does nothing for other tasks.
+// The array's assigned ranges become obsolete, and pending requests to cancel its elements are
+// requeued.
 func (b *Board) arrayEnded(u Unit) {
 	if u.IsRange() {
 		return
@@ -376,8 +383,9 @@ func (b *Board) Arrays() iter.Seq2[Unit, uint32] {
 	}
 }
 
-// PartsRead reports the worker reports (parts) of an array. reading is the generation from [Board.Arrays].
-// others is the number of the array's other children; a change shows that the client is still creating them.
+// PartsRead passes an array's worker reports to the board. The reading parameter is the generation
+// number from [Board.Arrays]. The others parameter counts the array's children that are not
+// reports; a change in that count shows that the client is creating more of them.
 func (b *Board) PartsRead(u Unit, reading uint32, parts []arrays.Part, others int) {
 	switch a := b.arrays.byTask[u.Task]; {
 	case a == nil || a.generation != reading:

@@ -40,7 +40,7 @@ type arraySim struct {
 	moves     []Move
 	outcomes  []Outcome // not yet reported to the board
 	questions []Question
-	owed      map[uint32][]array.Range // the unreported ranges when each question was asked
+	owed      map[uint32][]array.Range // for each question ID, the ranges that were unreported when the question was asked
 }
 
 type simRange struct {
@@ -124,8 +124,8 @@ func (s *arraySim) deliverListings() {
 	}
 }
 
-// runRound runs one scheduling round. The assigned ranges are read immediately, and everything else
-// later.
+// runRound runs one scheduling round. For each question, it reads the assigned ranges immediately,
+// and leaves the other reads for later.
 func (s *arraySim) runRound() {
 	s.b.Tick(s.now)
 	s.moves = append(s.moves, s.b.Moves(96)...)
@@ -246,7 +246,8 @@ func (s *arraySim) checkFree(m Move) {
 			if l.Ended() {
 				continue
 			}
-			if now := p.At(position); now != l && now != array.Cancelled { // an order to end a cancelled element follows
+			// A cancelled element is allowed, because the worker will be ordered to end it.
+			if now := p.At(position); now != l && now != array.Cancelled {
 				s.t.Fatalf("%s goes to %s with element %d as %c, which is %c", m.Unit.Name(), m.To, position, l, now)
 			}
 			for w, list := range s.lists {
@@ -296,7 +297,8 @@ func (s *arraySim) work() {
 	}
 }
 
-// executeOrders makes the workers cancel the ordered elements and delete completed orders.
+// executeOrders simulates how workers handle an [endOrder]: they cancel its elements, and delete
+// the order when it is complete.
 func (s *arraySim) executeOrders() {
 	for w, orders := range s.orders {
 		for o := range orders {

@@ -2,8 +2,8 @@ package board
 
 // An assignment is the scheduler's view of one unit on one worker.
 type assignment struct {
-	listing    uint32 // the last listing that contained the assignment
-	since      uint32 // the last listing before the assignment entered its stage
+	listing    uint32 // sequence number of the last listing that contained the assignment
+	since      uint32 // sequence number of the last listing before the assignment entered its stage
 	stage      stage
 	prefetched bool  // assigned in excess of the worker's slots
 	cancelled  bool  // the worker has been ordered to stop the unit
@@ -38,7 +38,7 @@ func (t *workerTable) beginAssignment(name string, u Unit) {
 	w.assigned[u] = assignment{since: w.listing, stage: creating, prefetched: len(w.assigned)+t.slotsStopping(w) >= w.reg.Slots}
 }
 
-// isMissing reports whether the question is about an assignment in the missing stage.
+// isMissing reports whether the question is about an assignment whose stage is [missing].
 func (t *workerTable) isMissing(q Question) bool {
 	w := t.byName[q.Worker]
 	return w != nil && w.assigned[q.Unit].stage == missing
@@ -52,7 +52,7 @@ func (b *Board) assignmentFound(w *worker, u Unit) {
 	}
 	r.holders++
 	b.workers.countAssigned(w, r, 1)
-	w.seenAlive = true // only live workers are assigned units
+	w.seenAlive = true // a worker that has an assignment must have been alive once
 	if r.isPending() || r.state == unresolved || r.state == directive || r.state == parked {
 		b.units.setState(r, assigned)
 	}
@@ -64,8 +64,9 @@ func (b *Board) assignmentFound(w *worker, u Unit) {
 	}
 }
 
-// assignmentCreated handles a successful move that assigned a unit. A listing that arrived in the
-// meantime may already contain the unit, or may postdate its completion.
+// assignmentCreated handles a successful move that assigned a unit. A listing of the worker's
+// assignments may have arrived before the move's result. That listing may already contain the unit,
+// or may omit it because the unit has already finished.
 func (b *Board) assignmentCreated(m *Move, r *record) {
 	b.units.setState(r, assigned)
 	w, u := b.workers.get(m.To), m.Unit
@@ -89,8 +90,9 @@ func (b *Board) assignmentCreated(m *Move, r *record) {
 	}
 }
 
-// assignmentUnlisted handles a created assignment that neither the latest nor any earlier listing
-// contains. Either the listing predates the assignment, or the unit has already left the worker.
+// assignmentUnlisted handles an assignment that was created successfully, but has not appeared in
+// any listing, including the latest. Either that listing predates the assignment, or the unit has
+// already left the worker.
 func (b *Board) assignmentUnlisted(w *worker, u Unit) {
 	switch zxid := w.assigned[u].zxid; {
 	case zxid == 0:
@@ -100,8 +102,8 @@ func (b *Board) assignmentUnlisted(w *worker, u Unit) {
 	}
 }
 
-// missingAssignmentRead handles the read of a missing assignment. It reports whether the assignment
-// turned out to be gone.
+// missingAssignmentRead handles the read that checks whether an assignment in the [missing] stage
+// exists. It reports whether the assignment turned out to be gone.
 func (b *Board) missingAssignmentRead(q Question, exists bool) (gone bool) {
 	if !b.workers.isMissing(q) {
 		return false
@@ -112,10 +114,10 @@ func (b *Board) missingAssignmentRead(q Question, exists bool) (gone bool) {
 	case !exists:
 		b.removeAssignment(w, q.Unit)
 		return true
-	case a.since != w.listing: // another listing has omitted it in the meantime
+	case a.since != w.listing: // a newer listing has omitted the assignment since the read was queued
 		b.reads.verifyAssignment(w, q.Unit)
 	default:
-		a.stage = created // a later listing will contain it
+		a.stage = created // the assignment exists, so a later listing will contain it
 		w.assigned[q.Unit] = a
 	}
 	return false
@@ -150,7 +152,7 @@ func (b *Board) removeAssignment(w *worker, u Unit) *record {
 	r := b.units.get(u)
 	a, ok := w.assigned[u]
 	if !ok {
-		b.workers.finishRecovery(w) // the listing without the unit may have arrived before the move's result
+		b.workers.finishRecovery(w) // A listing may have removed the assignment before the move's result arrived.
 		return r
 	}
 	delete(w.assigned, u)
@@ -164,7 +166,7 @@ func (b *Board) removeAssignment(w *worker, u Unit) *record {
 	if a.stage != creating && r != nil {
 		r.holders--
 		if r.holders == 0 && r.listing != b.units.listing && r.isFinal() {
-			b.remove(u, r) // the latest listing of /tasks omits it too
+			b.remove(u, r) // the task is also absent from the latest listing of /tasks
 		}
 	}
 	if u.IsRange() && r != nil && r.holders == 0 && r.state != moving {
@@ -193,7 +195,7 @@ func (b *Board) unassigned(m Move, r *record, result Result) {
 	w := b.workers.byName[m.From]
 	switch {
 	case w == nil:
-	case m.Unit.IsRange() && m.Renamed: // the znode was an order to end elements
+	case m.Unit.IsRange() && m.Renamed: // the deleted znode was an endOrder, not an assignment
 		delete(w.orders, m.Unit)
 		b.arrays.markDirty(m.Unit)
 	case result == Refused: // the assignment stays until the next term

@@ -45,7 +45,7 @@ type Limits struct {
 	Retention time.Duration // how long a finished task keeps its znodes
 	Retain    int           // how many finished tasks keep their znodes
 	MaxLost   int           // how many workers may die with a task before the task is declared dead
-	Knows     []string      // the capabilities that the master supports in a spec's Requires
+	Knows     []string      // the capabilities that this master supports; see task.Spec.Requires
 }
 
 // New returns an empty board in standby mode.
@@ -69,17 +69,19 @@ func New(l Limits, now time.Time) *Board {
 	return b
 }
 
-// Lead starts a term. The caller must first report the workers and their assignments as read
-// after the term began. Earlier reads of units are not trusted: every unit is read again before it
-// is assigned. service is the current time on ZooKeeper's clock. knew lists the capabilities that
-// the master of this or any earlier term supported.
+// Lead starts a term. The caller must first report the workers and their assignments, from reads
+// made after the term began. Reads of units from before the term are not trusted: every unit is
+// read again before it is assigned.
+//
+// The service parameter is the current time on ZooKeeper's clock. The knew parameter lists the
+// capabilities that this master or any earlier master has supported.
 func (b *Board) Lead(service time.Time, knew []string) {
 	b.leading, b.unrunnable.everSupported, b.ledSince = true, knew, b.clock.now
 	b.clock.serviceStart = service.Add(-b.clock.elapsed())
 	b.reset()
 	for _, w := range b.workers.sorted() {
 		if !w.alive {
-			if w.diedAt == 0 { // it died before this master started
+			if w.diedAt == 0 { // the worker died before this master started
 				b.workers.recordDeath(w)
 			}
 			b.reads.addOrphans(w)
@@ -129,7 +131,9 @@ func (b *Board) resetUnits() (unchecked []Unit) {
 		r.question, r.urgent, r.failures, r.logged = 0, false, 0, false
 		if !r.isFinal() {
 			if r.state == directive || len(b.unrunnable.unsupported(r)) > 0 || b.classes.of(r).isArray {
-				r.class = unread // forces a new read: requests and element states do not outlive a term
+				// Force a new read, because control requests and array element states are discarded
+				// when a term ends.
+				r.class = unread
 			}
 			r.readAt, r.isNew = 0, false
 			switch {
@@ -167,28 +171,32 @@ func (b *Board) Tick(now time.Time) {
 		switch r.state {
 		case parked:
 			b.reread(u, r, "")
-		case ended: // moving it to the history failed
+		case ended: // an earlier attempt to move the task to the history failed
 			b.retention.add(overdue(u))
 		}
 	}
 }
 
-// Alarm returns the latest time for the next [Board.Tick], or the zero time if none is needed.
+// Alarm returns the deadline for the next call of [Board.Tick], or the zero time if no call is
+// needed.
 func (b *Board) Alarm() time.Time {
 	b.timers.setAlarm(b.leading)
 	return b.clock.alarm
 }
 
-// IsCalm reports whether a change in a worker's assignments would have no immediate consequence:
-// no unit is waiting for a slot, for a dependency or for the master.
+// IsCalm reports whether no unit is waiting for a slot, for a dependency or for the master to
+// execute it. While that is true, the caller may delay reporting changes in a worker's assignments,
+// because they have no immediate consequence.
 func (b *Board) IsCalm() bool {
 	count := &b.units.count
-	examined := count[waiting] - b.classes.all[unread].ready // unread units may get a slot as soon as they are read
+	// Exclude unread units: they may get a slot as soon as they are read, so they are not known to
+	// be waiting for one.
+	examined := count[waiting] - b.classes.all[unread].ready
 	return examined == 0 && count[awaitingDeps] == 0 && count[directive] == 0 && len(b.arrays.byTask) == 0
 }
 
-// Every round visits all workers. The interval between rounds grows with the number of workers,
-// so that the cost per task does not.
+// Every scheduling round visits all workers. To keep the cost per task constant, the interval
+// between rounds grows with the number of workers.
 const (
 	roundTimePerWorker = time.Microsecond
 	minRoundTime       = 100 * time.Microsecond // a shorter interval is not worth a timer
@@ -227,7 +235,7 @@ type News struct {
 	Task   task.ID // set for TaskNotDeleted and TaskParked
 	Why    string  // the cause of TaskParked
 	Count  int     // for WorkerLeft, the number of tasks that the worker had
-	Died   bool    // for WorkerLeft, whether the exit was abnormal; false if an idle worker's session expired
+	Died   bool    // for WorkerLeft, whether the exit was abnormal; it is false if the worker was idle when its session expired
 	Tally  Tally   // set for TasksMoved
 }
 

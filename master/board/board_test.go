@@ -12,9 +12,9 @@ import (
 	"pgregory.net/rapid"
 )
 
-// For any order of events and any delay in reporting them, no task is lost, assigned to two
-// workers, or assigned after it has finished. sim.check verifies each move when it is planned, and
-// simTree.execute when it is applied.
+// No task may be lost, assigned to two workers, or assigned after it has finished. This must hold
+// for any order of events and any delay in reporting them. sim.check verifies each move when it is
+// planned, and simTree.execute verifies it again when it is applied.
 func TestBoardAssignsEveryTaskAndNoneTwice(t *testing.T) {
 	skipIfShort(t)
 	rapid.Check(t, func(t *rapid.T) {
@@ -339,7 +339,8 @@ func TestOlderListingIsIgnored(t *testing.T) {
 	}
 }
 
-// Tasks are parked repeatedly, and there are more of them than the log should list.
+// More tasks are parked than the log should list, and each is parked repeatedly. The number of
+// TaskParked events must stay bounded.
 func TestParkedTaskEventsAreBounded(t *testing.T) {
 	s := newSim(t)
 	s.startTerm()
@@ -370,7 +371,8 @@ func TestParkedTaskEventsAreBounded(t *testing.T) {
 	}
 }
 
-// skipIfShort skips a long single-goroutine test under -short, which the race detector runs use.
+// skipIfShort skips a long single-goroutine test if the -short flag is set. Runs with the race
+// detector set that flag.
 func skipIfShort(t *testing.T) {
 	t.Helper()
 	if testing.Short() {

@@ -11,7 +11,7 @@ import (
 
 // A capacity describes what one worker can still be assigned in the current round.
 type capacity struct {
-	worker      string // owner.name
+	worker      string // same as owner.name
 	owner       *worker
 	reg         *task.Registration
 	free        int          // free slots
@@ -20,7 +20,7 @@ type capacity struct {
 	left        task.Amounts // unclaimed resources
 	hasSuspect  bool         // the worker runs a suspect in isolation
 	reserved    *class       // part of the worker is reserved for a unit of this class; may be nil
-	assumeEmpty bool         // hasRoom ignores resource usage
+	assumeEmpty bool         // if true, capacity.hasRoom ignores the resources that are in use
 }
 
 // isAvailable reports whether the worker can be assigned any unit.
@@ -53,16 +53,18 @@ func (c *capacity) hasRoom(of *class) bool {
 	return placement.Fits(of.demand, c.free, c.left)
 }
 
-// hasRoomBeside reports whether other fits without using any of the reserved capacity.
+// hasRoomBeside reports whether the second demand fits on the worker while capacity for the first,
+// reserved demand is kept free.
 func (c *capacity) hasRoomBeside(reserved, other task.Demand) bool {
 	slots := reserved.Slots()
 	if !c.left.Covers(reserved.Needs) {
-		slots-- // the task that releases the missing resources also releases a slot
+		slots-- // Reserve one slot less: the task that frees the missing resources will also free a slot.
 	}
 	return other.Slots() <= c.free-slots && c.left.Less(reserved.Needs).Covers(other.Needs)
 }
 
-// hasMoreThan reports whether a class that did not fit into d might fit into c.
+// hasMoreThan reports whether c exceeds d in any respect, so that a unit that did not fit into d
+// might fit into c.
 func (c *capacity) hasMoreThan(d *capacity) bool {
 	return c.free > d.free || c.prefetch > d.prefetch || c.reserved != d.reserved || !d.left.Covers(c.left)
 }
@@ -73,8 +75,9 @@ func (c *capacity) canRun(of *class) bool {
 	return r.MetBy(c.reg)
 }
 
-// anyCanRun reports whether the class may start and some worker is eligible for it. If there are no
-// workers, a class that requires no capabilities is assumed to suit the first worker that joins.
+// anyCanRun reports whether units of the class may start and some worker is eligible for them. If
+// there are no workers, it reports whether the class requires no capabilities, on the assumption
+// that the first worker to join can run such a class.
 func anyCanRun(all []capacity, of *class) bool {
 	if len(all) == 0 {
 		return len(of.requires) == 0
@@ -90,8 +93,9 @@ func (c *capacity) isBetter(d *capacity) bool {
 	return c.prefetch > d.prefetch
 }
 
-// choose returns the index of the best worker for a unit of the class, or -1 if none can take it. The
-// lower index wins a tie. A worker for which avoid returns true is chosen only as a last resort.
+// choose returns the index of the best worker for a unit of the class, or -1 if no worker can take
+// it. The lower index wins a tie. If the avoid function returns true for a worker, that worker is
+// chosen only as a last resort.
 func choose(all []capacity, of *class, avoid func(worker string) bool) int {
 	best, avoided := -1, -1
 	if !of.mayStart() {
@@ -119,8 +123,10 @@ func choose(all []capacity, of *class, avoid func(worker string) bool) int {
 	return best
 }
 
-// capacities returns the capacity of every worker that accepts units, sorted by name. The worker named
-// by emptying gets no free slots. The next call reuses the slice, unless it is passed to saveCapacities.
+// capacities returns the capacity of every worker that accepts units, sorted by name. The emptying
+// parameter names the worker that is being emptied for a suspected poison task; that worker gets no
+// free slots. The next call reuses the returned slice, unless the slice is passed to
+// saveCapacities.
 func (t *workerTable) capacities(emptying string) []capacity {
 	all := t.spareCapacities[:0]
 	for _, w := range t.sorted() {
@@ -131,7 +137,9 @@ func (t *workerTable) capacities(emptying string) []capacity {
 		c := capacity{worker: w.name, owner: w, reg: &w.reg, load: u.Slots, left: u.Left, hasSuspect: t.hasSuspect(w)}
 		if !c.hasSuspect && w.name != emptying && !u.incomplete {
 			prefetched, target := max(0, c.load-w.reg.Slots), 0
-			if !w.manual && !u.MultiSlot { // a worker counts a multi-slot unit as one slot, and would start prefetched units beside it
+			// Do not prefetch next to a multi-slot unit. The worker counts that unit as one slot,
+			// and would start prefetched units in its other slots.
+			if !w.manual && !u.MultiSlot {
 				target = w.rate.prefetch(t.clock.now)
 			}
 			c.free, c.prefetch = u.FreeSlots(&w.reg), max(0, target-prefetched)
@@ -153,7 +161,8 @@ func (t *workerTable) saveCapacities(all []capacity) {
 	for i := range all {
 		all[i].owner.lastCapacity = &all[i]
 	}
-	t.savedCapacities, t.spareCapacities = all, t.savedCapacities // no worker points into the old buffer
+	// Swap the buffers. The old one can be reused, because no worker's lastCapacity points into it.
+	t.savedCapacities, t.spareCapacities = all, t.savedCapacities
 }
 
 // usage is the part of a worker that its units occupy.
@@ -197,14 +206,14 @@ func (t *workerTable) sumUsage(w *worker) usage {
 const (
 	prefetchWindow  = 100 * time.Millisecond // a worker prefetches what it is expected to complete in this time
 	maxPrefetch     = 2000                   // units per worker
-	prefetchBatches = 4                      // a busy worker is refilled in batches of at least 1/prefetchBatches of its target
+	prefetchBatches = 4                      // a busy worker is refilled only when it lacks at least 1/prefetchBatches of its prefetch target
 	rateDecay       = 250 * time.Millisecond // time constant of the completion rate
 	maxRaisedRate   = 100_000                // raiseRate does not exceed this many completions per second
 )
 
 // A rate is an exponential moving average of completions per second.
 type rate struct {
-	value   float64 // as of updated
+	value   float64 // the rate at the time in the updated field
 	updated time.Time
 }
 
@@ -222,18 +231,20 @@ func (r *rate) at(now time.Time) float64 {
 
 // prefetch returns the expected number of completions within prefetchWindow.
 func (r *rate) prefetch(now time.Time) int {
-	if now.Sub(r.updated) > time.Minute { // fast path: in a large cluster, this applies to most workers
+	if now.Sub(r.updated) > time.Minute { // fast path for an idle worker; in a large cluster, most workers are idle
 		return 0
 	}
 	return int(min(r.at(now)*prefetchWindow.Seconds(), maxPrefetch))
 }
 
-// raiseRate doubles the prefetch rate of a worker that has run out of work. gone is the number of units
-// that its latest listing lost, and left is the number that remain.
+// raiseRate doubles the prefetch rate of a worker that has run out of work. The gone parameter is
+// the number of units that disappeared in the worker's latest listing, and the left parameter is
+// the number that remain.
 //
-// A worker cannot complete more than it is assigned, so its completions alone never show spare
-// capacity. If it has finished most of its units and has a free slot while units are waiting, then the
-// master is the bottleneck. The doubling stops once the worker stays busy between two listings.
+// A worker cannot complete more units than it is assigned, so its completion rate alone never
+// reveals spare capacity. If the worker has finished most of its units and has a free slot while
+// other units are waiting, then the master is the bottleneck. The doubling stops once the worker
+// stays busy between two listings.
 func (t *workerTable) raiseRate(w *worker, gone, left int) {
 	if t.units.count[waiting] == 0 {
 		return

@@ -79,7 +79,8 @@ func TestRateTracksCompletionsAndDecays(t *testing.T) {
 	}
 }
 
-// A worker with 10 slots and an estimated rate of 1000 per second holds 110 units.
+// The worker has 10 slots and an estimated rate of 1000 tasks per second, so it starts with 110
+// units: 10 running and 100 prefetched.
 func TestPrefetchDoublesForStarvedWorker(t *testing.T) {
 	tests := []struct {
 		name   string
@@ -127,8 +128,9 @@ func boardWithIdleWorker() (*Board, time.Time) {
 	return b, now
 }
 
-// boardWithBusyWorker returns a board with the given number of tasks. Its worker w holds as many as
-// the rate allows; names lists them.
+// boardWithBusyWorker returns a board with the given number of tasks and one worker, w. The worker
+// is assigned as many tasks as the given completion rate allows. The second result lists those
+// assignments.
 func boardWithBusyWorker(tasks task.Seq, perSecond float64) (b *Board, names []string) {
 	b, now := boardWithIdleWorker()
 	for n := range tasks {
@@ -148,8 +150,9 @@ func boardWithBusyWorker(tasks task.Seq, perSecond float64) (b *Board, names []s
 	return b, names
 }
 
-// A worker that completes 1000 tasks per second prefetches up to 100. It is refilled a quarter at a
-// time, and counts as busy until half of them should be done.
+// A worker that completes 1000 tasks per second prefetches up to 100 tasks. It is refilled in
+// batches of at least 25, and counts as busy until half of the prefetched tasks are expected to be
+// done.
 func TestPrefetchIsRefilledInBatches(t *testing.T) {
 	b, now := boardWithIdleWorker()
 	w := b.workers.get("w")

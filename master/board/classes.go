@@ -31,7 +31,8 @@ func classKeyOf(s task.Spec) classKey {
 	return k
 }
 
-// A class groups the units that are interchangeable for scheduling.
+// A class groups the units that are interchangeable for scheduling: they have the same queue,
+// priority and requirements.
 type class struct {
 	classKey
 	queue       *queue      // nil if the class's ID is free
@@ -41,17 +42,18 @@ type class struct {
 	demand      task.Demand // the part of fullDemand that the worker must meet
 	claims      []claim     // the part of fullDemand that comes from cluster-wide limits
 	requires    []string    // capabilities that a worker needs
-	unsupported []string    // required capabilities that this master lacks; if any, no unit is assigned
+	unsupported []string    // required capabilities that this master lacks; if there are any, the class's units are not assigned
 	pending     int         // units for which record.countsAsWaiting is true
 	ready       int         // units in the ready queues
 	assigned    int         // assignments, including those being created
 	blocked     bool        // no worker has capacity for the class; see readySet.block
-	infeasible  bool        // blocked, and no current worker is eligible
+	infeasible  bool        // the class is blocked, and no current worker is even eligible for it
 	isActive    bool        // the class is in readySet.active
 }
 
-// mayStart reports whether another unit of the class may start, given a worker with capacity.
-// The result is never cached, so conditions that change independently of workers belong here.
+// mayStart reports whether another unit of the class may start, assuming that some worker has
+// capacity. Unlike the capacity check, its result is never cached. Any condition that can change
+// while the workers stay the same must therefore be checked here.
 func (c *class) mayStart() bool {
 	return c.queue != nil && len(c.unsupported) == 0 && c.queue.isOpen() && c.fitsLimits()
 }
@@ -72,14 +74,15 @@ type classTable struct {
 
 	all  []*class
 	ids  map[classKey]classID
-	free []classID // unused entries of all
+	free []classID // IDs of the unused entries in the all slice
 
 	usageVersion uint32        // incremented when the demand of an assigned unit changes
 	hasNeeds     bool          // some class has, or once had, resource requirements
 	compactedAt  time.Duration // clock.elapsed at the last compaction
 }
 
-// newClassTable returns a table with the unread and plain classes, which are never freed.
+// newClassTable returns a table that contains the two built-in classes, [unread] and [plain]. They
+// are never freed.
 func newClassTable(queues *queueTable, limits *limitTable, supported []string) classTable {
 	k := classKeyOf(task.Spec{})
 	return classTable{
@@ -111,7 +114,8 @@ func (t *classTable) intern(s task.Spec) (id classID, ok bool) {
 	return id, true
 }
 
-// splitDemands recomputes the claims of all classes after the set of limits has changed.
+// splitDemands recomputes, for every class, which part of its demand is a [claim] on a cluster-wide
+// limit. Call it after the set of limits has changed.
 func (t *classTable) splitDemands() {
 	t.usageVersion++
 	for _, c := range t.all {
@@ -142,7 +146,8 @@ const (
 	compactInterval  = 15 * time.Second
 )
 
-// compact frees the classes and queues that no unit uses. It reports whether a compaction was due.
+// compact frees the classes and queues that no unit uses, if a compaction is due. It reports
+// whether one was due.
 func (t *classTable) compact(records *recordStore, now time.Duration) bool {
 	if len(t.all)-len(t.free) < compactThreshold || now-t.compactedAt < compactInterval {
 		return false

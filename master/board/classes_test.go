@@ -104,7 +104,8 @@ func TestUnplaceableClassDoesNotBlockOthers(t *testing.T) {
 	}
 }
 
-// Workers of a6edfd5 do not register their capabilities.
+// Workers get only the tasks of the queues that they serve. Workers of release a6edfd5 do not
+// register their capabilities.
 func TestWorkersServeTheQueuesThatTheyName(t *testing.T) {
 	s := newSim(t)
 	s.startTerm()
@@ -162,14 +163,14 @@ func TestTaskWaitsForCapabilityOfEarlierMaster(t *testing.T) {
 	if got := s.tasks[id]; got.status != "" || got.ran != 0 {
 		t.Errorf("status %q, ran %d times, want it to wait", got.status, got.ran)
 	}
-	s.knew = nil // real masters never shrink this list
+	s.knew = nil // real masters never remove a capability from this list
 	s.startTerm()
 	s.untilIdle()
 	s.wantStatus(t, id, "failed")
 }
 
-// Tasks that wait for a master with more capabilities are older than the tasks that this master can
-// assign.
+// The oldest tasks are waiting for a master with more capabilities. They must not reduce how many
+// of the younger, assignable tasks are read ahead.
 func TestUnsupportedTasksDoNotShrinkReadAhead(t *testing.T) {
 	s := newSim(t)
 	s.knew = []string{"time travel"}

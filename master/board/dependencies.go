@@ -8,12 +8,16 @@ import (
 	"github.com/mwqueue/mw/task"
 )
 
-// dependencies is the graph of dependencies between tasks (see task.Spec.After). A successor stays out of
-// the ready queues until its predecessors have finished. Their final statuses are stored in their own znodes
-// or in the history, so every master reaches the same decision. While a successor is unfinished, its
-// predecessors are pinned: they do not move to the history, because the successor may need their results.
+// dependencies is the graph of dependencies between tasks (see task.Spec.After). A task that has
+// dependencies is a successor, and the tasks that it depends on are its predecessors.
 //
-// A task can only depend on older tasks, so the graph has no cycles. An edge costs a few dozen bytes.
+// A successor stays out of the ready queues until its predecessors have finished. The predecessors'
+// final statuses are stored in their znodes or in the history, so every master reaches the same
+// decision. While a successor is unfinished, its predecessors are pinned: they do not move to the
+// history, because the successor may need their results.
+//
+// A task can only depend on older tasks, so the graph has no cycles. An edge costs a few dozen
+// bytes.
 type dependencies struct {
 	clock *clock
 	units *unitTable
@@ -22,7 +26,7 @@ type dependencies struct {
 	predecessors map[Unit]*predecessor // the tasks that they depend on
 
 	skips       []Unit    // successors that can never run; entries may be stale
-	unread      []Unit    // unlisted predecessors that must be looked up
+	unread      []Unit    // predecessors that are not listed in /tasks and must be looked up
 	pausedUntil time.Time // no lookup starts before this time
 	termStart   time.Time
 	pinned      int // number of predecessors with isPinned set
@@ -33,7 +37,8 @@ type successor struct {
 	after     []Unit
 	remaining int // number of dependencies that have not finished
 
-	// If the task can never run, because is the responsible dependency and why is the message for users.
+	// These fields are set if the task can never run. They hold the dependency that is responsible,
+	// and the message for users.
 	because Unit
 	why     string
 }
@@ -43,23 +48,26 @@ type predecessor struct {
 	refs    int         // number of successors
 	waiters []condition // successors that are waiting for it to finish
 
-	// If the task has no znodes, isGone is true, and status is its status in the history, or "" if it has none.
+	// The isGone field is true if the task has no znodes. The status field then holds the task's
+	// status from the history, or "" if the history does not have the task.
 	isGone bool
 	status task.Status
 
-	// If the task is due for the history but still has successors, isPinned is true. since is as in [endedUnit].
+	// The isPinned field is true if the task is due to move to the history, but must stay because
+	// it has successors. The since field holds its end time, as in [endedUnit].
 	isPinned bool
 	since    int64
 }
 
-// A condition is the way in which a predecessor must finish for the successor unit to run.
+// A condition pairs a successor with the way in which its predecessor must finish for the successor
+// to run.
 type condition struct {
 	unit Unit
 	ends task.Ending
 }
 
-// reset rebuilds the work lists at the start or end of a term, and passes all pinned tasks to unpin. Known
-// final statuses stay valid.
+// reset rebuilds the lists of pending skips and lookups at the start or end of a term, and passes
+// all pinned tasks to the unpin function. Known final statuses stay valid.
 func (d *dependencies) reset(unpin func(endedUnit)) {
 	d.skips, d.unread, d.pausedUntil, d.pinned, d.termStart = nil, nil, time.Time{}, 0, d.clock.now
 	for u, s := range d.successors {
@@ -128,9 +136,10 @@ func (d *dependencies) evaluate(c condition, before Unit, status task.Status) (n
 	return true
 }
 
-// resolve propagates a task's final status to its successors, and calls unblock for each successor that has
-// no dependencies left. Skips propagate along IfDone edges before they are written, so a long chain is
-// skipped in one step.
+// resolve propagates a task's final status to its successors, and calls the unblock function for
+// each successor that has no dependencies left. If a successor will be skipped, the successors that
+// need it to succeed (task.IfDone) are marked immediately, before the first skip is written. A long
+// chain is therefore skipped in one step.
 func (d *dependencies) resolve(u Unit, status task.Status, unblock func(Unit, *record)) {
 	type end struct {
 		unit      Unit
@@ -175,8 +184,8 @@ func (d *dependencies) blocks(u Unit, r *record) bool {
 	return true
 }
 
-// remove deletes the dependencies of a finished or removed task. It calls unpin for each pinned
-// predecessor that has no successors left.
+// remove deletes the dependencies of a finished or removed task. It calls the unpin function for
+// each pinned predecessor that has no successors left.
 func (d *dependencies) remove(u Unit, unpin func(endedUnit)) {
 	s := d.successors[u]
 	if s == nil {
@@ -196,7 +205,8 @@ func (d *dependencies) remove(u Unit, unpin func(endedUnit)) {
 	}
 }
 
-// pin reports whether a finished task has successors, and if so pins it until they have finished.
+// pin reports whether a finished task has successors. If so, it keeps the task from moving to the
+// history until the successors have finished.
 func (d *dependencies) pin(e endedUnit) bool {
 	p := d.predecessors[e.unit]
 	if p == nil {
@@ -209,7 +219,8 @@ func (d *dependencies) pin(e endedUnit) bool {
 	return true
 }
 
-// graphLoadTime is the longest time after the start of a term for which unread tasks block retention.
+// graphLoadTime limits how long a new term keeps finished tasks out of the history while other
+// tasks are unread. An unread task may turn out to depend on a finished task.
 const graphLoadTime = time.Minute
 
 // isIncomplete reports whether unread tasks may still turn out to depend on finished tasks.
@@ -224,7 +235,7 @@ func (d *dependencies) searchHistory(u Unit) {
 	}
 }
 
-// nextRead returns the next lookup of an unlisted predecessor.
+// nextRead returns the next lookup of a predecessor that is not listed in /tasks.
 func (d *dependencies) nextRead() (Question, bool) {
 	if len(d.unread) > 0 && d.clock.waitUntil(d.pausedUntil) {
 		return Question{}, false
@@ -238,12 +249,13 @@ func (d *dependencies) nextRead() (Question, bool) {
 	return Question{}, false
 }
 
-// dependencyRead handles the lookup of an unlisted predecessor.
+// dependencyRead handles the result of looking up a predecessor that is not listed in /tasks.
 func (b *Board) dependencyRead(u Unit, a Answer) {
 	d := &b.deps
 	switch p, r := d.predecessors[u], b.units.get(u); {
 	case p == nil:
-	case a.Err != nil, !a.Ended && !a.Deleted && r != nil && r.state == deleted: // the latter was recreated by hand
+	// Retry later if the read failed, or if the task was deleted and then recreated by hand.
+	case a.Err != nil, !a.Ended && !a.Deleted && r != nil && r.state == deleted:
 		d.unread, d.pausedUntil = append(d.unread, u), b.clock.now.Add(parkTime)
 	case a.Ended || a.Deleted:
 		p.isGone, p.status = true, ""

@@ -72,7 +72,8 @@ func after(ends task.Ending, ids ...seq) (all []task.After) {
 	return all
 }
 
-// randomAfter maps a random number below 100 to zero, one or two dependencies for the next task.
+// randomAfter returns zero, one or two dependencies for the next task, chosen by the random number
+// n, which is below 100.
 func (tr *simTree) randomAfter(n int) []task.After {
 	ends := []task.Ending{"", task.IfDone, task.IfAny, task.IfFailed}[n%4]
 	switch next := tr.next + 1; {
@@ -86,7 +87,7 @@ func (tr *simTree) randomAfter(n int) []task.After {
 	return nil
 }
 
-// A task waits for its dependencies and is skipped if a condition is not met, also across a
+// A task waits for its dependencies and is skipped if a condition is not met, even across a
 // failover.
 func TestTasksWaitForDependencies(t *testing.T) {
 	tests := []struct {
@@ -185,7 +186,8 @@ func TestPredecessorsStayForTheirSuccessors(t *testing.T) {
 	}
 }
 
-// A task that was pinned for its dependents still gets its full retention time after a failover.
+// A finished task was kept out of the history because other tasks depend on it. After a failover,
+// it must get its full retention time.
 func TestPredecessorsHaveTheirRetentionInTheNextTerm(t *testing.T) {
 	s := newSim(t)
 	s.startTerm()
@@ -194,7 +196,7 @@ func TestPredecessorsHaveTheirRetentionInTheNextTerm(t *testing.T) {
 	behind := s.submit(simTask{after: after("", before), hold: hold{held: true}})
 	s.finishAll()
 	s.clock = s.clock.Add(2 * graphLoadTime)
-	s.settle() // retention reaches the task and pins it
+	s.settle() // the task becomes due for the history, but is pinned by its dependent
 	s.startTerm()
 	s.releaseAll()
 	s.finishAll()
@@ -346,8 +348,8 @@ func TestTasksGoOnWhilePredecessorsAreRead(t *testing.T) {
 	}
 }
 
-// Tasks that are held with a start request run once it is released, also across a failover. If it
-// is never released, none of them runs.
+// A group of tasks depends on a held start request. The tasks run once the request is released,
+// even across a failover. If the request is never released, none of the tasks runs.
 func TestTasksStartTogetherOrNotAtAll(t *testing.T) {
 	tests := []struct {
 		name        string

@@ -38,7 +38,7 @@
 //	timers.go            timers        delays, retries and expiry
 //	worker_loss.go       lossRecovery  units of dead workers
 //	quarantine.go        quarantine    isolation of suspects
-//	directives.go        directives    pending control requests, and holds
+//	control_requests.go  directives    pending control requests, and holds
 //	arrays.go            arrayTable    job arrays in progress
 //	retention.go         retention     finished tasks on their way to the history
 //	stats.go             throughput    counts per minute
@@ -65,10 +65,11 @@
 // tracked within a term only; each term starts from the current assignments.
 //
 // Within a class, the oldest unit goes first, to the worker with the most free slots. Classes are
-// ordered by the submit time of their oldest unit, where each priority level counts as one day. A
-// class that cannot be placed never blocks another class. A unit whose spec is still being read
-// blocks younger units, except those with a positive priority. After a cold start, unread units
-// block for about 300 ms; then known units are assigned while reading continues.
+// ordered by the submit time of their oldest unit, and each priority level makes a unit count as
+// one day older. A class that fits on no worker never blocks another class. A unit whose spec has
+// not been read yet blocks younger units, except those with a positive priority. After a cold
+// start, unread units block for only about 300 ms. The units that have been read are then assigned
+// while reading continues.
 //
 // # Guarantees
 //

@@ -18,26 +18,27 @@ type queue struct {
 	listed bool  // the queue was in the last listing of /queues
 
 	assigned    int           // assignments, including those being created
-	recent      float64       // exponential moving average of assigned, as of updatedAt
+	recent      float64       // exponential moving average of the assigned field, as of updatedAt
 	updatedAt   time.Duration // a clock.elapsed value
 	waitedRound uint32        // the last fair-share round in which the queue had waiting units
 
 	unknown *queue // see queueTable.unknown
 }
 
-// isOpen reports whether another unit of the queue may start. Assigned units with unread specs count
-// against the concurrency limit of every queue.
+// isOpen reports whether another unit of the queue may start. If an assigned unit's spec has not
+// been read, its queue is unknown, so it counts against the concurrency limit of every queue.
 func (q *queue) isOpen() bool {
 	return !q.Paused && (q.Most == 0 || q.assigned+q.unknown.assigned < q.Most)
 }
 
 const (
-	// usageDecay is the time constant of a queue's average usage. The average makes queues alternate
-	// when there are fewer slots than queues.
+	// usageDecay is the time constant of the moving average of a queue's usage. Averaging makes
+	// queues take turns when there are fewer slots than queues.
 	usageDecay = time.Minute
 
-	// currentUsageWeight is the weight of a queue's current assignments beside its average. It is
-	// large enough that slots that become free together are shared among the queues.
+	// currentUsageWeight is the factor by which a queue's current assignments are added to its
+	// average usage. It is large enough that several slots that become free at the same time go to
+	// different queues.
 	currentUsageWeight = 1. / 8
 )
 
@@ -98,7 +99,8 @@ func (t *queueTable) resetUsage() {
 	}
 }
 
-// removeUnused removes the queues that have no settings and no assignments, and are not in used.
+// removeUnused removes the queues that have no settings and no assignments, except those in the
+// given set.
 func (t *queueTable) removeUnused(used map[*queue]bool) {
 	maps.DeleteFunc(t.byName, func(_ string, q *queue) bool {
 		return !used[q] && q.name != task.DefaultQueue && q.assigned == 0 && q.zxid == 0 && !q.listed && q != t.unknown
@@ -161,8 +163,9 @@ func groupByQueue(cs []candidate) (ss shares) {
 	return ss
 }
 
-// startRound starts a fair-share round. A queue that had no waiting units in the previous round is
-// raised to the lowest usage among the queues that did, so that being idle earns no credit.
+// startRound starts a fair-share round. It prevents a queue from earning credit by being idle: if a
+// queue had no waiting units in the previous round, its usage is raised to the lowest usage among
+// the queues that had waiting units.
 func (t *queueTable) startRound(cs []candidate) shares {
 	ss, now := groupByQueue(cs), t.clock.elapsed()
 	t.round++
@@ -182,10 +185,10 @@ func (t *queueTable) startRound(cs []candidate) shares {
 	return ss
 }
 
-// markWaiting counts the queues of blocked classes as waiting in this round, so that they earn credit
-// for the slots that they do not get.
+// markWaiting records that the queues of the blocked classes have waiting units in this round. Such
+// a queue is not idle, so it keeps its credit for the slots that it does not get.
 func (t *queueTable) markWaiting(blocked []*class) {
-	if len(t.byName) <= 2 { // only the unknown and default queues exist
+	if len(t.byName) <= 2 { // only the default queue and the pseudo-queue for unread units exist
 		return
 	}
 	for _, c := range blocked {
@@ -195,8 +198,9 @@ func (t *queueTable) markWaiting(blocked []*class) {
 	}
 }
 
-// next returns the share with the lowest usage, which gets the next free slot. The order of the first
-// candidates breaks ties. It returns nil if no candidates remain.
+// next returns the share with the lowest usage, which gets the next free slot. In a tie, the share
+// whose first candidate comes earlier in scheduling order wins. It returns nil if no candidates
+// remain.
 func (ss shares) next() *share {
 	var best *share
 	for i := range ss {
@@ -208,8 +212,9 @@ func (ss shares) next() *share {
 	return best
 }
 
-// Queues returns the default queue and every queue that has settings, unfinished units or a worker
-// that names it, sorted by name. The counts omit units whose specs have not been read.
+// Queues returns the state of all known queues, sorted by name. A queue is known if it is the
+// default queue, has settings, has unfinished units, or is named in a worker's registration. The
+// counts omit units whose specs have not been read.
 func (b *Board) Queues() []task.QueueState {
 	waiting := make(map[*queue]int)
 	for _, c := range b.classes.all[plain:] {
@@ -231,7 +236,7 @@ func (b *Board) Queues() []task.QueueState {
 		delete(served, name)
 		states = append(states, task.QueueState{Name: name, Queue: q.Queue, Waiting: waiting[q], Assigned: q.assigned})
 	}
-	for name, alive := range served { // queues that only appear in registrations
+	for name, alive := range served { // add the queues that appear only in workers' registrations
 		if alive {
 			states = append(states, task.QueueState{Name: name})
 		}

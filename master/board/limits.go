@@ -18,13 +18,14 @@ type limitTable struct {
 	byName        map[string]*limit
 	listed        []string // the latest listing of /limits
 	zxid          int64    // zxid of that listing
-	movesInFlight int      // rate-limited moves in flight; later rounds add none until all have completed
+	movesInFlight int      // rate-limited moves in flight; later rounds plan no more of them until all have completed
 }
 
-// A limit is a rate limit if Starts is positive, and a concurrency limit otherwise.
+// A limit is one cluster-wide limit. It is a rate limit if its Starts field is positive, and a
+// concurrency limit otherwise.
 //
 // A rate limit is a sliding window, not an average: each start counts for the length of the window,
-// measured from when the write was confirmed.
+// measured from when ZooKeeper confirmed the assignment.
 type limit struct {
 	name string
 	task.Limit
@@ -45,8 +46,10 @@ type startBucket struct {
 // A claim is the amount of a limit that each unit of a class takes.
 type claim struct {
 	*limit
-	n        int64
-	outranks bool // the class precedes the holder of the limit's reservation, so it may use the reserved amount
+	n int64
+	// The class may use the limit's reserved amount, because it comes earlier in scheduling order
+	// than the unit that holds the reservation.
+	outranks bool
 }
 
 // LimitsListed reports the children of /limits. A zxid of 0 means that /limits does not exist.
@@ -70,7 +73,7 @@ func (b *Board) LimitSet(name string, settings task.Limit, zxid int64) {
 	l := t.byName[name]
 	if l == nil {
 		if zxid <= t.zxid && !slices.Contains(t.listed, name) || task.CheckLimit(name) != nil {
-			return // the limit was deleted since, or its name is invalid
+			return // the limit has been deleted since zxid, or its name is invalid
 		}
 		l = &limit{name: name}
 		t.byName[name] = l
@@ -79,7 +82,9 @@ func (b *Board) LimitSet(name string, settings task.Limit, zxid int64) {
 	if zxid < l.zxid {
 		return
 	}
-	if (settings.Starts == 0) != (l.Starts == 0) { // the kind affects which workers are eligible; see class.holdsLimit
+	// Switching between a rate limit and a concurrency limit changes which workers are eligible;
+	// see class.holdsLimit.
+	if (settings.Starts == 0) != (l.Starts == 0) {
 		b.limitsChanged()
 	}
 	l.Limit, l.zxid = settings, zxid
@@ -91,8 +96,8 @@ func (b *Board) limitsChanged() {
 	b.ready.unblockAll()
 }
 
-// reset clears everything but the limits' settings. Until the next round counts the usage, all limits
-// appear unused, so that waiting units are read ahead.
+// reset clears everything except the limits' settings. All limits then appear unused until the next
+// round counts their usage. That allows waiting units to be read in advance.
 func (t *limitTable) reset() {
 	t.movesInFlight = 0
 	for _, l := range t.byName {
@@ -148,8 +153,8 @@ func (c *class) maxStarts() int {
 	return int(max(most, 1))
 }
 
-// recount computes the available amount of each limit at the start of a round. While the usage of
-// some assigned unit is unknown, no concurrency limit has anything available.
+// recount computes the available amount of each limit at the start of a round. While the demand of
+// any assigned unit is unknown, all concurrency limits are treated as exhausted.
 func (t *limitTable) recount(classes []*class, usageUnknown bool) {
 	for _, l := range t.byName {
 		if l.left = l.Most; l.Starts > 0 {
@@ -206,7 +211,8 @@ func (l *limit) addStarts(n int64, at time.Duration) {
 	l.recent = append(l.recent, startBucket{at, n})
 }
 
-// starts returns the number of starts that the unit counts as.
+// starts returns how many starts the unit uses up in a rate limit: one for a task, or one per
+// element for a range.
 func (u Unit) starts() int64 {
 	if u.IsRange() {
 		return int64(u.Elements().Len())
@@ -244,8 +250,9 @@ func (t *limitTable) encodeStarts() []byte {
 	return all.Encode()
 }
 
-// moveEnded handles the result of a rate-limited move for a unit of class c. The starts enter the
-// window only when all such moves have completed, because the writes may have been slow.
+// moveEnded handles the result of a rate-limited move for a unit of class c. The starts are added
+// to the sliding window only after all rate-limited moves have completed. A slow write may have
+// started its task as late as that.
 func (t *limitTable) moveEnded(u Unit, c *class, result Result) {
 	if t.movesInFlight == 0 {
 		return
@@ -266,8 +273,8 @@ func (t *limitTable) moveEnded(u Unit, c *class, result Result) {
 	}
 }
 
-// StartsRead gives a new leader the rate-limit state that an earlier term persisted. written is the
-// time of that write on ZooKeeper's clock.
+// StartsRead gives a new leader the rate-limit state that an earlier term persisted. The written
+// parameter is the time of that write on ZooKeeper's clock.
 func (b *Board) StartsRead(all task.Started, written time.Time) {
 	at := b.clock.elapsed() - max(0, b.clock.serviceNow().Sub(written))
 	for name, list := range all.Recent {
@@ -283,9 +290,10 @@ func (b *Board) StartsRead(all task.Started, written time.Time) {
 	}
 }
 
-// A limitReservation reserves part of a limit for the next unit, so that smaller units cannot starve
-// it. The unit may also be waiting for something else, so the reservation times out. It then pauses
-// for the same duration, and is renewed with twice the timeout.
+// A limitReservation reserves part of a limit for the next unit, so that smaller units cannot
+// starve that unit. The reservation has a timeout, because the unit may also be waiting for
+// something else. After a timeout, nothing is reserved for the same duration, and then the
+// reservation is renewed with twice the timeout.
 type limitReservation struct {
 	class   *class // the unit's class; nil if nothing is reserved
 	n       int64
@@ -294,8 +302,9 @@ type limitReservation struct {
 	timeout time.Duration
 }
 
-// updateReservations reserves part of each limit for the first unit in scheduling order that could
-// starve. Classes that precede that unit may still use the reserved amount.
+// updateReservations reserves part of each limit for the first unit, in scheduling order, that
+// smaller units could starve. Classes that come before that unit are allowed to use the reserved
+// amount.
 func (t *limitTable) updateReservations(ready *readySet, workers []capacity) {
 	var claimants []candidate
 	holder := make(map[*limit]candidate)
@@ -331,15 +340,16 @@ func (t *limitTable) updateReservations(ready *readySet, workers []capacity) {
 			c.claims[i].outranks = false
 		}
 	}
-	for _, c := range claimants { // a class appears twice if both of its queues have units
+	for _, c := range claimants { // A class appears twice if it has both ordinary waiting units and waiting suspects.
 		for i, k := range c.claims {
 			c.claims[i].outranks = k.outranks || k.reserved.class != nil && c.before(holder[k.limit])
 		}
 	}
 }
 
-// needsLimitReservation reports whether smaller units could starve the class: it needs several
-// resources or more than one of a resource, and it could run if the limits had enough available.
+// needsLimitReservation reports whether smaller units could starve the class. That requires two
+// things. The class needs several resources, or more than one of a single resource. It could also
+// run if enough of its limits were available.
 func (c *class) needsLimitReservation(workers []capacity) bool {
 	needsOne := c.claims[0].n <= 1 && len(c.fullDemand.Needs)+len(c.fullDemand.On) == 1
 	exceedsLimit := func(k claim) bool { return k.n > max(k.Most, k.Starts) }

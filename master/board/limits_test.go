@@ -13,7 +13,7 @@ import (
 type simLimited struct {
 	nodes   map[string]limitNode
 	started task.Started
-	written time.Time            // when started was last written
+	written time.Time            // when the started field was last written
 	starts  []time.Time          // all starts that count against the rate limit
 	died    map[string]time.Time // when each worker's process died
 }
@@ -23,8 +23,8 @@ type limitNode struct {
 	zxid int64
 }
 
-// simSeats is the highest value of the concurrency limit "seat" in any test. simRate is the rate
-// limit "api".
+// simSeats is the highest value that any test gives to the concurrency limit named "seat". simRate
+// defines the rate limit named "api".
 const simSeats = 3
 
 var simRate = task.Limit{Starts: 3, Per: task.Duration(10 * time.Second)}
@@ -54,7 +54,7 @@ func (tr *simTree) workerDemand(node *simTask) task.Demand {
 	return own
 }
 
-// seats returns the number of seats that assigned tasks hold.
+// seats returns how much of the "seat" limit the assigned tasks use.
 func (tr *simTree) seats() (n int64) {
 	for _, held := range tr.assign {
 		for id := range held {
@@ -87,7 +87,8 @@ func (tr *simTree) checkLimits(m Move) {
 	}
 }
 
-// checkTaken checks that no move frees a seat while the worker's session is alive.
+// checkTaken checks that no move takes a task that uses the "seat" limit away from a worker whose
+// session is alive.
 func (tr *simTree) checkTaken(m Move) {
 	tr.t.Helper()
 	if node := tr.tasks[m.Unit.Task]; m.From != "" && m.Kind.HasUnit() && m.Kind != CancelRunning && m.Kind != Unassign &&
@@ -96,8 +97,8 @@ func (tr *simTree) checkTaken(m Move) {
 	}
 }
 
-// endSessions expires the sessions of dead workers that hold a seat. The board deregisters other
-// dead workers itself.
+// endSessions expires the sessions of dead workers whose tasks use the "seat" limit. Other dead
+// workers need no expiry, because the board deletes their registrations.
 func (s *sim) endSessions() {
 	for w, at := range s.limited.died {
 		if s.workers[w] && s.clock.Sub(at) >= 40*time.Second && slices.ContainsFunc(slices.Collect(maps.Keys(s.assign[w])), func(id seq) bool {
@@ -131,7 +132,7 @@ func (s *sim) checkClaims(moves []Move) {
 	}
 }
 
-// limitsAllow reports whether enough unreserved seats are free for a task.
+// limitsAllow reports whether enough of the "seat" limit is free and unreserved for a task.
 func (s *sim) limitsAllow(node *simTask) bool {
 	n := node.needs["seat"]
 	l := s.b.limits.byName["seat"]
@@ -160,8 +161,8 @@ func limitedSim(t *testing.T, limits map[string]task.Limit, workers ...string) *
 	return s
 }
 
-// Small tasks take every seat that becomes free. A task that needs all seats still runs, and tasks
-// that need no seat never wait.
+// Small tasks take every seat of a concurrency limit as soon as it becomes free. A task that needs
+// all seats must run nevertheless, and tasks that need no seat must never wait.
 func TestLimitDoesNotStarveLargeTask(t *testing.T) {
 	s := limitedSim(t, map[string]task.Limit{"seat": {Most: 3}}, "w")
 	for range 3 {
@@ -191,8 +192,8 @@ func TestLimitDoesNotStarveLargeTask(t *testing.T) {
 	}
 }
 
-// A worker that appears dead may be alive. Its seats are freed only when its session expires, but
-// its other tasks are reassigned immediately.
+// A worker that appears dead may be alive. Its tasks that use the "seat" limit are therefore
+// recovered only when its session expires. Its other tasks are reassigned immediately.
 func TestSeatOfADeadWorkerIsTakenUntilItsSessionEnds(t *testing.T) {
 	s := limitedSim(t, map[string]task.Limit{"seat": {Most: 1}}, "w1")
 	seated, plain := s.submit(simTask{needs: task.Amounts{"seat": 1}}), s.submit(simTask{})
@@ -261,8 +262,8 @@ func TestLoweredLimit(t *testing.T) {
 	}
 }
 
-// After a cold start, the master has not read the specs of assigned tasks. It hands out no part of
-// a concurrency limit until it has.
+// After a cold start, the master has not read the specs of assigned tasks. Until it has read them,
+// it must assign no task that uses a concurrency limit.
 func TestNewMasterCountsLimitUsageFirst(t *testing.T) {
 	s := limitedSim(t, map[string]task.Limit{"seat": {Most: 1}}, "w1", "w2")
 	seated := s.submit(simTask{needs: task.Amounts{"seat": 1}})
@@ -303,7 +304,8 @@ func TestOversizedTaskGetsNoLimitReservation(t *testing.T) {
 	}
 }
 
-// A fully used limit is deleted and recreated. In between, its name refers to a worker resource.
+// A fully used limit is deleted and recreated. While the limit does not exist, tasks that need it
+// are treated as needing a worker resource of that name.
 func TestLimitThatIsRemovedWhileItIsInUse(t *testing.T) {
 	s := limitedSim(t, map[string]task.Limit{"seat": {Most: 2}}, "w1")
 	needsOne := simTask{needs: task.Amounts{"seat": 1}}
@@ -326,8 +328,8 @@ func TestLimitThatIsRemovedWhileItIsInUse(t *testing.T) {
 	want(second, third)
 }
 
-// A worker without support for concurrency limits gets no task that needs one. It gets the task
-// once the limit becomes a rate limit.
+// A worker that does not support concurrency limits gets no task that uses such a limit. It gets
+// the task once the limit is changed to a rate limit.
 func TestConcurrencyLimitBecomesRateLimit(t *testing.T) {
 	s := newSim(t)
 	s.setLimit("api", task.Limit{Most: 2})

@@ -38,18 +38,20 @@ func (b *Board) TasksListed(names []string, zxid int64) {
 	}
 }
 
-// TasksAdded reports children of /tasks that were created since the last listing. A name may have
-// been reported before, but must not have been deleted since.
+// TasksAdded reports children of /tasks that were created since the last listing. It is safe to
+// report a name again, unless the task has been deleted in the meantime.
 func (b *Board) TasksAdded(names []string) { b.addTasks(names, true) }
 
-// A ReadTask is a new task together with the answer that a [SpecFirst] question would get.
+// A ReadTask is a new task together with the result of reading it. The result is the same as for a
+// [SpecFirst] question.
 type ReadTask struct {
 	Unit   Unit
 	Answer Answer
 }
 
-// TasksRead reports tasks that were read on arrival, no earlier than since. This saves a question
-// for each task that has not been read otherwise.
+// TasksRead reports new tasks that the caller read as soon as they appeared. The reads must have
+// started no earlier than the given time. For each task that the board has not read yet, this saves
+// one [Question].
 func (b *Board) TasksRead(read []ReadTask, since time.Time) {
 	if !b.leading || !since.After(b.ledSince) {
 		return // an earlier master may have assigned the tasks after they were read
@@ -63,8 +65,9 @@ func (b *Board) TasksRead(read []ReadTask, since time.Time) {
 	}
 }
 
-// addTasks adds names from the latest listing or newer, and returns the number of valid task IDs among
-// them. isNew means that unknown tasks have just been created.
+// addTasks adds tasks by name, and returns how many of the names are valid task IDs. The names must
+// be at least as recent as the latest listing. If isNew is true, the tasks that the board does not
+// have yet were just created.
 func (b *Board) addTasks(names []string, isNew bool) (tasks int) {
 	var arrived span
 	added := 0
@@ -95,8 +98,9 @@ func (b *Board) addTasks(names []string, isNew bool) (tasks int) {
 	return tasks
 }
 
-// StatusCreated reports that an array, or a task assigned to a live worker, has a status znode. A
-// manual worker may write the status without deleting the assignment.
+// StatusCreated reports that a status znode exists for an array, or for a task that is assigned to
+// a live worker. It is needed because a manual worker may write the status without deleting the
+// assignment.
 func (b *Board) StatusCreated(u Unit) {
 	if r := b.units.get(u); r != nil && (r.state == assigned || b.classes.of(r).isArray && (r.state == waiting || r.state == dispatched)) {
 		b.reads.addUrgent(Question{Unit: u})
@@ -126,13 +130,14 @@ func (b *Board) WorkersListed(names []string, zxid int64) {
 		}
 		w.inWorkers = false
 		b.workerLeft(w)
-		b.workers.removeIfGone(w) // also covers a registration that was reported after the worker had left
+		b.workers.removeIfGone(w) // This also removes a worker whose registration was reported after the worker had left.
 	}
 }
 
 // WorkerDied reports that a registered worker's process and commands are dead, although its session
-// may not have expired yet. The worker's units are recovered, and its registration is deleted together
-// with the first of them. That deletion stops the worker if it is in fact still running.
+// may not have expired yet. The board recovers the worker's units, and deletes the worker's
+// registration together with the first recovery move. If the worker is in fact alive, that deletion
+// stops it.
 func (b *Board) WorkerDied(name string) {
 	if w := b.workers.byName[name]; w != nil && w.inWorkers {
 		w.died = true

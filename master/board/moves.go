@@ -13,32 +13,34 @@ type Move struct {
 	Unit    Unit
 	From    string      // the worker whose assignment is deleted
 	To      string      // the worker to which the unit is assigned
-	Attempt int         // for Assign, the upcoming attempt; otherwise the attempt that ended
-	Lost    int         // if To is set and supports start marks, the number of earlier lost attempts
-	Waited  int64       // if To is set and this is the first attempt, the task's waiting time in seconds
-	Spec    task.Inline // if To is set, the task's spec, which saves the worker a read; optional
+	Attempt int         // for Assign, the number of the upcoming attempt; otherwise the number of the attempt that ended
+	Lost    int         // the number of earlier lost attempts; set only if the target worker marks tasks as started
+	Waited  int64       // the task's waiting time in seconds; set only when the first attempt is assigned
+	Spec    task.Inline // optional; the task's spec, embedded in the assignment to save the worker a read
 
 	// Outcome is the outcome of the attempt whose worker died. It is empty if the attempt never started;
 	// the next attempt then reuses its number.
 	Outcome task.Outcome
-	Charged int   // attempts that count against the task's retries; this attempt does not
+	Charged int   // attempts that count against the task's retries, excluding this attempt
 	Deaths  int   // workers that died with the task, including this one
-	Version int32 // the znode version at which From's assignment is deleted
+	Version int32 // the expected version of the assignment znode that is deleted
 
-	Starts []byte // if To is set, the rate-limit state to persist; see [task.Started]
+	Starts []byte // the rate-limit state to persist with the assignment; see [task.Started]
 
 	Letters array.Letters // for Assign of a range, the state codes of its elements; see [array.Owed]
 	Saving  *Saving       // for SaveElements, the data to write
 	Workers []string      // for EndElements, the workers that are ordered to end the elements in Unit
 	Counts  []byte        // for EndArray; see [task.Attempt].Elements
 
-	Directive Unit        // the request behind Cancel, CancelRunning, Hold or Release; all but CancelRunning complete it
+	// Directive is the control request that caused a Cancel, CancelRunning, Hold or Release move.
+	// All of these moves except CancelRunning complete the request.
+	Directive Unit
 	HoldSaid  bool        // for Hold and Release, whether the unit's hold znode exists
-	Renamed   bool        // From's assignment has been renamed by CancelRunning
-	Status    task.Status // the final status: for EndArray, and for Retire if it is known
-	Ended     time.Time   // when the task reached Status, on ZooKeeper's clock
+	Renamed   bool        // the assignment to delete was renamed by a CancelRunning move
+	Status    task.Status // the task's final status; set for EndArray, and for Retire if it is known
+	Ended     time.Time   // when the task reached its final status, on ZooKeeper's clock
 	Because   Unit        // for Skip, the dependency whose condition was not met
-	Zxid      int64       // in a completed move with To, the zxid of the write; 0 if unknown
+	Zxid      int64       // the zxid of the write, once a move that assigns a unit has completed; 0 if unknown
 	Why       string      // for Refuse and Skip, a message for users; in a failed move, ZooKeeper's error
 }
 
@@ -50,8 +52,8 @@ const (
 	Assign        Kind = iota // assign a waiting unit to a worker
 	Reassign                  // move a unit from a dead worker to another worker
 	Requeue                   // return a dead worker's unit to its ready queue
-	EndDead                   // end a unit with which too many workers have died
-	EndLost                   // end a dead worker's at-most-once unit
+	EndDead                   // end a unit because too many workers have died while running it
+	EndLost                   // end a unit that runs at most once and whose worker died
 	EndExpired                // end an unassigned unit whose deadline has passed
 	Unassign                  // delete an obsolete assignment
 	RemoveList                // delete a dead worker's empty assignment list
@@ -59,13 +61,13 @@ const (
 	Cancel                    // cancel a unit that is unassigned, or whose worker does not support CancelRunning
 	CancelRunning             // order a worker to stop a unit and report the cancellation
 	CancelLost                // complete a cancellation whose worker died
-	Confirm                   // complete a directive that needs no further action
-	Refuse                    // fail a directive that cannot be executed, or a task that cannot be run
+	Confirm                   // complete a control request that needs no further action
+	Refuse                    // fail a control request that cannot be executed, or a task that cannot be run
 	Hold                      // keep a unit from being assigned until it is released
 	Release                   // release a held unit
 	Skip                      // skip a unit because a dependency's condition was not met
 	SaveElements              // persist an array's element states and delete the merged worker reports
-	EndElements               // order workers to end array elements, in whichever ranges they hold them
+	EndElements               // order workers to end the given array elements
 	EndArray                  // end an array whose elements have all finished
 	Retire                    // move a finished task to the history
 	TrimHistory               // delete expired history entries
@@ -127,7 +129,7 @@ const (
 	WorkerUnfit          // ZooKeeper rejects new children of the target worker's assignment list
 	Outdated             // the move was planned from stale state
 	Refused              // ZooKeeper rejected the move for another reason
-	Kept                 // for Retire, the task is an array, which keeps its znodes until its history entry expires
+	Kept                 // for Retire: the task is an array, so it keeps its znodes until its history entry expires
 )
 
 // An Outcome pairs a move with its result, for [Board.MoveEnded].
@@ -136,7 +138,8 @@ type Outcome struct {
 	Result Result
 }
 
-// Outcomes pairs each move with the same result. If why is not nil, its text is stored in each move's Why.
+// Outcomes pairs each move with the same result. If an error is given, its text is stored in each
+// move's Why field.
 func Outcomes(moves []Move, r Result, why error) []Outcome {
 	out := make([]Outcome, len(moves))
 	for i, m := range moves {
@@ -152,7 +155,8 @@ func Outcomes(moves []Move, r Result, why error) []Outcome {
 // against the unit.
 func (r Result) BlamesWorker() bool { return r == WorkerMissing || r == WorkerUnfit }
 
-// maxMoveFailures is the number of consecutive failed moves after which a unit is parked.
+// maxMoveFailures is the number of consecutive failed moves after which a unit is parked, that is,
+// set aside for parkTime.
 const maxMoveFailures = 5
 
 // MoveEnded reports the result of a move.
@@ -178,7 +182,7 @@ func (b *Board) MoveEnded(m Move, result Result) {
 		b.arrays.ordersSent(m, result, &b.workers)
 	case m.Unit.IsRange():
 		b.rangeMoved(m, r, result)
-	case r == nil: // cannot happen: a moving unit is never removed
+	case r == nil: // cannot happen: a unit's record is never removed while a move for it is in flight
 	case result == Done:
 		r.failures = 0
 		b.moveDone(m, r)

@@ -7,12 +7,14 @@ import (
 	"github.com/mwqueue/mw/task"
 )
 
-// Moves runs one scheduling round and returns its moves, most urgent first. Their total [Move.Cost] is
-// limited to about cost. The caller must report the result of each move to [Board.MoveEnded].
+// Moves runs one scheduling round and returns its moves, most urgent first. The cost parameter is
+// an approximate limit on the sum of their [Move.Cost] values. The caller must report the result of
+// each move to [Board.MoveEnded].
 func (b *Board) Moves(cost int) []Move {
 	b.ready.sort()
 	p := planner{b: b, budget: cost, moves: b.moveBuffer}
-	if b.units.count[waiting]+b.units.count[directive]+len(b.recovery.lost)+len(b.arrays.byTask) > 0 { // otherwise nothing needs a worker
+	// Compute the workers' capacities only if some unit may need a worker.
+	if b.units.count[waiting]+b.units.count[directive]+len(b.recovery.lost)+len(b.arrays.byTask) > 0 {
 		p.capacities = b.workers.capacities(b.quarantine.emptying)
 	}
 	if len(b.limits.byName) > 0 {
@@ -47,7 +49,8 @@ type planner struct {
 	moves      []Move
 }
 
-// add plans a move. Until its result arrives, the unit is moving and counts against the target worker.
+// add plans a move. Until the move's result arrives, the unit is in the [moving] state and counts
+// toward the target worker's load.
 func (p *planner) add(m Move) {
 	p.moves = append(p.moves, m)
 	p.budget -= m.Cost()
@@ -59,8 +62,9 @@ func (p *planner) add(m Move) {
 	}
 }
 
-// assignWaiting assigns waiting units, by fair share across queues and strictly oldest first within a
-// class. A class that cannot be placed does not block others. A unit that is being read does, briefly.
+// assignWaiting assigns waiting units. Queues get their fair share of the slots, and within a class
+// the oldest unit always goes first. A class that fits on no worker does not block other classes. A
+// unit whose read is pending blocks younger units until the read completes.
 func (p *planner) assignWaiting() {
 	b := p.b
 	if p.budget <= 0 || !p.anyAvailable() {
@@ -83,7 +87,7 @@ func (p *planner) assignWaiting() {
 			return
 		}
 		if c.isArray && !p.prepareArray(u, b.units.get(u)) {
-			s.candidates = s.candidates[1:] // skipped while its elements are being read
+			s.candidates = s.candidates[1:] // skip the array while its element states are being read
 			continue
 		}
 		i := choose(p.capacities, c.class, b.recovery.workersToAvoid(u, ""))
@@ -97,7 +101,7 @@ func (p *planner) assignWaiting() {
 		}
 		r := b.units.get(u)
 		if !b.units.isFresh(r) {
-			if !r.beingRead() { // it was still fresh when the read-ahead cursor passed it
+			if !r.beingRead() { // The unit's last read has become too old since the read-ahead cursor passed it. Read it again.
 				c.units.cursor = 0
 				b.reads.addUrgent(Question{Unit: u, Read: b.reads.strategy(r), soon: true})
 			}
@@ -108,9 +112,10 @@ func (p *planner) assignWaiting() {
 	}
 }
 
-// stopPrefetchFor disables prefetching on the workers that lack only a slot for a unit of the class. A unit
-// with resource requirements needs a free slot, and prefetched units would take every slot first.
-// Multi-slot units rely on a [reservation] instead.
+// stopPrefetchFor disables prefetching on the workers that could run a unit of the class if they
+// had a free slot. A unit with resource requirements is never prefetched, so it would starve if
+// prefetched units kept taking every slot. Multi-slot units are protected by a [reservation]
+// instead.
 func (p *planner) stopPrefetchFor(of *class) {
 	if len(of.demand.Needs) == 0 || of.demand.Slots() > 1 {
 		return
@@ -143,14 +148,17 @@ func (p *planner) assign(u Unit, r *record, i int) {
 	p.add(m)
 }
 
-// bind directs a move to the worker at p.capacities[i], and deducts the unit from that capacity and from
-// the limits. A suspect takes the whole worker.
+// bind sets a move's target to the worker at p.capacities[i], and deducts the unit from that
+// worker's capacity and from the cluster-wide limits. A suspected poison task uses up the worker's
+// whole capacity.
 func (p *planner) bind(m *Move, i, deaths int) {
 	b := p.b
 	c, of := &p.capacities[i], b.units.classOf(m.Unit)
 	c.take(of)
 	if c.reserved == of {
-		b.reservation = reservation{} // c.reserved stays set, so that the next round detects the added capacity
+		// End the reservation, but leave c.reserved set. The next round then sees the change as
+		// added capacity.
+		b.reservation = reservation{}
 	}
 	m.To = c.worker
 	if m.Attempt <= 1 {
@@ -174,16 +182,16 @@ type specCache struct {
 }
 
 const (
-	// specCacheBytes is the size of the cache, enough for 100,000 typical specs. Units that are about to be
-	// assigned may fill it to twice this size.
+	// specCacheBytes is the size of the cache, enough for 100,000 typical specs. Specs of units
+	// that are about to be assigned may grow the cache to twice this size.
 	specCacheBytes = 16 << 20
 
 	// specOverhead is the memory that a cache entry takes in addition to the spec.
 	specOverhead = 80
 )
 
-// put caches a spec. soon means that the unit is about to be assigned. A full cache is cleared entirely,
-// because most of its units may not be assigned for a long time.
+// put caches a spec. The soon parameter is true if the unit is about to be assigned. When the cache
+// is full, it is cleared entirely, because most of its units may not be assigned for a long time.
 func (s *specCache) put(u Unit, spec task.Inline, soon bool) {
 	if spec == "" || s.bytes >= specCacheBytes && !soon {
 		return

@@ -12,7 +12,7 @@ import (
 	"github.com/mwqueue/mw/task"
 )
 
-// forRandomClusters runs check on n random clusters in parallel.
+// forRandomClusters calls the check function on n random clusters in parallel.
 func forRandomClusters(t *testing.T, n uint64, check func(s *sim, r *rand.Rand)) {
 	skipIfShort(t)
 	const parts = 4
@@ -63,7 +63,7 @@ func randomCluster(t *testing.T, seed uint64) (*sim, *rand.Rand) {
 	return s, r
 }
 
-// seeded adds the random seed to failure messages.
+// A seeded value wraps a test and adds the random seed to its failure messages.
 type seeded struct {
 	*testing.T
 	seed uint64
@@ -74,7 +74,7 @@ func (t seeded) Fatalf(format string, args ...any) {
 	t.T.Fatalf("queue %d: "+format, append([]any{t.seed}, args...)...)
 }
 
-// The scheduler is work-conserving: once it has settled, no task that could start is waiting. The
+// The scheduler is work-conserving: once it is idle, no waiting task could start on any worker. The
 // simulation also checks that no worker or queue is oversubscribed.
 func TestNoTaskWaitsThatCouldRun(t *testing.T) {
 	forRandomClusters(t, 8000, func(s *sim, r *rand.Rand) {
@@ -220,8 +220,8 @@ func TestQueuesShareSlotsByWeight(t *testing.T) {
 	}
 }
 
-// High-priority tasks keep arriving. A low-priority task still runs, after waiting one day per
-// level of difference.
+// High-priority tasks keep arriving. A low-priority task must run eventually, after waiting one day
+// for each level by which its priority is lower.
 func TestNothingStarves(t *testing.T) {
 	s := newSim(t)
 	s.slots = 1

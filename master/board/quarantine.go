@@ -8,14 +8,15 @@ import (
 	"github.com/mwqueue/mw/internal/placement"
 )
 
-// A quarantine isolates suspected poison tasks. A suspect is a unit with which at least task.SuspectLost
-// workers have died. It waits for an idle worker, and that worker gets no other unit until the suspect
-// has left, so that the suspect cannot take other tasks down with it.
+// A quarantine isolates suspected poison tasks. A unit becomes a suspect once task.SuspectLost
+// workers have died while running it. A suspect waits for an idle worker. That worker gets no other
+// unit while it has the suspect, so that the suspect cannot take other tasks down with it.
 //
-// Neither suspects nor other units starve:
-//   - One worker at a time is emptied for a suspect, by assigning it nothing. If that times out, the
-//     next attempt has twice the timeout.
-//   - After a worker has run a suspect or was emptied in vain, it prefers other units for the same duration.
+// These rules keep both suspects and other units from starving:
+//   - One worker at a time is emptied for a suspect: it gets no new units. If emptying the worker
+//     times out, the next try has twice the timeout.
+//   - After a worker has run a suspect, or emptying it has timed out, it prefers other units for as
+//     long as it was unavailable to them.
 //   - At most half of the workers run suspects, unless there is only one worker.
 type quarantine struct {
 	emptying string        // the worker that is being emptied, or ""
@@ -38,7 +39,9 @@ func (p *planner) assignSuspects() {
 			cs = cs[1:]
 			continue
 		}
-		if r := b.units.get(u); b.units.isFresh(r) { // otherwise it is being read; see readQueue.addSuspects
+		// A suspect without a recent read is skipped while it is being read; see
+		// readQueue.addSuspects.
+		if r := b.units.get(u); b.units.isFresh(r) {
 			avoid := b.recovery.workersToAvoid(u, "")
 			if i := q.chooseIdle(c.class, p.capacities, avoid, &b.ready, &b.clock); i >= 0 {
 				p.assign(u, r, i)
@@ -83,8 +86,8 @@ func mayIsolateMore(workers []capacity) bool {
 	return isolated < placement.MaxIsolated(len(workers))
 }
 
-// prefersOthers reports whether the worker is in its cool-down after a suspect, and other units that it
-// can run are waiting.
+// prefersOthers reports whether the worker should run ordinary units instead of a suspect. That is
+// the case during its cool-down after a suspect, if ordinary units that it can run are waiting.
 func (q *quarantine) prefersOthers(c *capacity, ready *readySet, clock *clock) bool {
 	until := c.owner.noSuspectsUntil
 	isWaiting := func(of *class) bool { return of.mayStart() && c.canRun(of) && ready.trim(&of.waiting) }
@@ -95,8 +98,9 @@ func (q *quarantine) prefersOthers(c *capacity, ready *readySet, clock *clock) b
 	return true
 }
 
-// emptyWorker stops assignments to the least loaded eligible worker, for the candidate's first suspect.
-// It picks another worker if the current one has timed out, has died or is not eligible for this suspect.
+// emptyWorker picks the least loaded worker that is eligible for the given suspect, and stops
+// assignments to that worker so that it becomes idle. It picks another worker if the current choice
+// has timed out, has died or is not eligible for this suspect.
 func (q *quarantine) emptyWorker(suspect candidate, workers []capacity, avoid func(string) bool, ready *readySet, clock *clock) {
 	if !mayIsolateMore(workers) {
 		q.emptying = ""
@@ -104,7 +108,8 @@ func (q *quarantine) emptyWorker(suspect candidate, workers []capacity, avoid fu
 	}
 	if q.emptying != "" {
 		i := slices.IndexFunc(workers, func(c capacity) bool { return c.worker == q.emptying })
-		if i >= 0 && suspect.mayStart() && workers[i].canRun(suspect.class) { // otherwise the timeout does not apply
+		// Keep the current worker until the timeout, but only if it can run this suspect.
+		if i >= 0 && suspect.mayStart() && workers[i].canRun(suspect.class) {
 			timeout := max(q.timeout, firstEmptyTimeout)
 			if clock.waitUntil(q.since.Add(timeout)) {
 				return
@@ -130,8 +135,9 @@ func (q *quarantine) emptyWorker(suspect candidate, workers []capacity, avoid fu
 	clock.wakeAt(q.since.Add(max(q.timeout, firstEmptyTimeout)))
 }
 
-// blocker returns the waiting suspect and the worker that is being emptied for it, if a unit of class of
-// would fit on that worker. Otherwise the worker is "".
+// blocker reports whether the quarantine keeps a unit of the given class from starting. If the unit
+// would fit on the worker that is being emptied, blocker returns that worker and the suspect that
+// is waiting for it. Otherwise the returned worker is "".
 func (q *quarantine) blocker(of *class, workers *workerTable) (suspect Unit, worker string) {
 	w := workers.byName[q.emptying]
 	if w == nil {
@@ -152,7 +158,8 @@ func (q *quarantine) beginIsolation(w *worker, u Unit, now time.Time) {
 	}
 }
 
-// endIsolation starts the worker's cool-down if the departing unit u is its suspect.
+// endIsolation is called when unit u leaves the worker. If u is the worker's suspect, it starts the
+// cool-down during which the worker prefers other units.
 func (w *worker) endIsolation(u Unit, now time.Time) {
 	if !w.suspectSince.IsZero() && w.suspect == u {
 		w.noSuspectsUntil, w.suspectSince = now.Add(now.Sub(w.suspectSince)), time.Time{}
@@ -175,8 +182,8 @@ func (t *workerTable) onlyUnit(w *worker) (Unit, *record) {
 	return Unit{}, nil
 }
 
-// mayBeSuspect reports whether the worker's only unit must be read to rule out that it is a suspect.
-// That applies to units that were assigned in an earlier term or by hand.
+// mayBeSuspect reports whether the worker's only unit could be a suspected poison task, and must be
+// read to find out. That applies to units that were assigned in an earlier term or by hand.
 func (w *worker) mayBeSuspect(u Unit, r *record) bool {
 	return r.readAt == 0 && r.state == assigned && w.assigned[u].stage != creating && w.alive && w.reg.Slots > 1
 }

@@ -46,7 +46,8 @@ func TestFirstLossIsChargedAndLaterOnesWhenStarted(t *testing.T) {
 	}
 }
 
-// Another task can be assigned by hand to a suspect's worker.
+// A suspected poison task is not blamed for its worker's death if it did not run alone. That can
+// happen if another task is assigned to the worker by hand.
 func TestSuspectThatWasNotAloneIsNotCharged(t *testing.T) {
 	s := newSim(t)
 	s.byHand = true
@@ -99,7 +100,7 @@ func testSuspectsAmongOthers(t *testing.T, workers int) {
 				switch {
 				case !running:
 					left[id] = s.clock.Add(time.Duration(1+id%7) * time.Second)
-				case s.clock.After(due) && !over: // one at a time, so that no worker becomes idle by chance
+				case s.clock.After(due) && !over: // finish one task at a time, so that no worker becomes idle by chance
 					s.report(w, id, "done", "done")
 					ended[kind]++
 					over = true
@@ -283,8 +284,8 @@ func (s *sim) workSome(t *rapid.T, w string, poison map[seq]bool) {
 	}
 }
 
-// After a takeover, each of many workers has one unread task. There are more of them than can be
-// read at once.
+// After a takeover, each of many workers has one unread task. There are more such tasks than the
+// board can read concurrently.
 func TestTakeoverReadsEachSoleTaskOnce(t *testing.T) {
 	s := newSim(t)
 	const workers = 1000
@@ -336,7 +337,8 @@ func TestAnotherWorkerIsEmptiedWhenFirstDies(t *testing.T) {
 	}
 }
 
-// The position of a task that waits for a worker that is being emptied names the suspect.
+// A task is waiting because its worker is being emptied for a suspected poison task. Board.Place
+// must name that suspect.
 func TestPlaceNamesTheSuspectForWhichAWorkerIsEmptied(t *testing.T) {
 	s := newSim(t)
 	s.startTerm()
@@ -354,7 +356,8 @@ func TestPlaceNamesTheSuspectForWhichAWorkerIsEmptied(t *testing.T) {
 	}
 }
 
-// The only worker that is eligible for the oldest suspect stays busy. Another worker is idle.
+// The oldest suspected poison task can run on only one worker, which stays busy. That must not
+// block a suspect of another class from running on an idle worker.
 func TestSuspectDoesNotBlockOtherClasses(t *testing.T) {
 	s := newSim(t)
 	s.startTerm()

@@ -10,18 +10,18 @@ import (
 	"github.com/mwqueue/mw/task/array"
 )
 
-// A Question is a request to read the state of one unit. The read must start after the question was
-// returned by [Board.Questions].
+// A Question is a request to read the state of one unit. The caller must not answer it from data
+// that was read before [Board.Questions] returned it.
 type Question struct {
 	Unit   Unit
 	Worker string  // if set, also check whether this worker has an assignment for the unit
 	Read   Reading // which znodes to read
-	Owing  []Owing // for Elements, the array's ranges that are assigned to workers
+	Owing  []Owing // for an Elements read, the array's ranges that are assigned to workers
 
 	id         uint32   // sequence number
 	prefetched bool     // the unit was assigned in excess of the worker's slots
 	soon       bool     // the unit is about to be assigned
-	orphan     bool     // Worker is dead
+	orphan     bool     // the worker in the Worker field is dead
 	backlog    *backlog // the backlog for which the unit is read, or nil
 }
 
@@ -43,8 +43,8 @@ const (
 	Elements                   // read the states of an array's elements
 )
 
-// An Answer is the result of a read. If Err, Deleted or Ended is set, the groups of fields after it
-// are meaningless.
+// An Answer is the result of a read. The fields form groups, in order of precedence: if Err,
+// Deleted or Ended is set, all later groups are meaningless.
 type Answer struct {
 	Err     error // the read failed
 	Deleted bool  // the task does not exist
@@ -66,7 +66,7 @@ type Answer struct {
 	Charged   int         // attempts that count against the task's retries
 	NotBefore time.Time   // earliest start on ZooKeeper's clock; zero means immediately
 	Deaths    int         // how many workers died with the task
-	LostWith  []string    // those workers, or the most recent of them
+	LostWith  []string    // the names of those workers; the list may have only the most recent ones
 	Held      bool        // the task is held until it is released
 	HoldSaid  bool        // the task has a hold znode
 	Begun     bool        // the task is an array, and some elements have run or were cancelled
@@ -78,12 +78,13 @@ const (
 	// MaxQuestions is the maximum number of reads in flight.
 	MaxQuestions = 512
 
-	// Up to backgroundBatch low-priority reads start whenever fewer than backgroundThreshold reads are in flight.
+	// Whenever fewer than backgroundThreshold reads are in flight, the board starts up to
+	// backgroundBatch low-priority reads.
 	backgroundThreshold = 8
 	backgroundBatch     = 64
 
-	// readAhead is how many waiting units are read before there is capacity for them. They are spread over
-	// the ready queues, with at least minReadAhead per queue.
+	// readAhead is how many waiting units are read in advance, before any worker has capacity for
+	// them. These reads are spread over the ready queues, with at least minReadAhead per queue.
 	readAhead    = 256
 	minReadAhead = 16
 )
@@ -143,19 +144,20 @@ func (b *Board) nextQuestion(ahead *window) (Question, bool) {
 	return b.deps.nextRead()
 }
 
-// dropLeaderWork discards the pending work that only a leader performs. On a standby, units that have left
-// a worker go back to their ready queues until they are known to have finished.
+// dropLeaderWork discards the pending work that only a leader performs. A standby does not read the
+// units that have left a worker. It returns them to their ready queues, where they stay until they
+// are known to have finished.
 func (b *Board) dropLeaderWork() {
 	b.reads.urgent, b.reads.orphans, b.workers.obsolete = nil, nil, nil
 	b.recovery.lost, b.unrunnable.pending, b.directives.pending = nil, nil, nil
 	for _, q := range b.reads.unresolved {
 		if r := b.units.get(q.Unit); r != nil && r.state == unresolved {
-			r.readAt = 0 // it may have failed and be in retry backoff
+			r.readAt = 0 // force a new read: the unit may have failed and be in retry backoff
 			b.requeue(q.Unit, r)
 		}
 	}
 	b.reads.unresolved = nil
-	b.deps.skips, b.deps.unread = nil, nil // dependencies.reset rebuilds both for a leader
+	b.deps.skips, b.deps.unread = nil, nil // dependencies.reset rebuilds both lists when a term starts
 	b.ready.sort()
 	for _, c := range b.classes.all {
 		b.ready.trim(&c.waiting)
@@ -173,20 +175,21 @@ type readQueue struct {
 
 	lastID          uint32 // ID of the latest question
 	inFlight        int    // questions without an answer
-	orphansInFlight int    // the part of inFlight that concerns dead workers
-	lastUnfinished  bool   // the latest unit that was read for the first time had not finished
+	orphansInFlight int    // the number of questions in flight that concern dead workers
+	lastUnfinished  bool   // the most recent first read of a unit found it unfinished; see readQueue.strategy
 
 	urgent        []Question
 	orphans       []Question // urgent reads of dead workers' units
-	orphansSorted bool       // orphans is sorted, oldest unit first
-	unresolved    []Question // unresolved units and missing assignments
+	orphansSorted bool       // the orphans slice is sorted, oldest unit first
+	unresolved    []Question // reads of units in the unresolved state and of assignments in the missing stage
 	arrivals      []span     // unread units, grouped by listing, newest group last
 	unchecked     []Unit     // units that were read on standby and may have finished before the term
 	backlog       *backlog
 	warmup        warmup
 }
 
-// reset discards all queued reads, and makes the unread units the backlog. Reads in flight stay counted.
+// reset discards all queued reads, and starts a new [backlog] with the unread units. Reads that are
+// in flight continue to count as in flight.
 func (rq *readQueue) reset(unchecked []Unit) {
 	rq.urgent, rq.orphans, rq.unresolved, rq.arrivals, rq.unchecked = nil, nil, nil, nil, unchecked
 	rq.backlog = new(backlog)
@@ -197,7 +200,8 @@ func (rq *readQueue) reset(unchecked []Unit) {
 	}
 }
 
-// start numbers a question and counts it as in flight. It supersedes earlier questions about the unit.
+// start gives a question its ID and counts it as in flight. The question supersedes earlier
+// questions about the same unit.
 func (rq *readQueue) start(q Question) Question {
 	rq.lastID++
 	rq.inFlight++
@@ -237,7 +241,8 @@ func (rq *readQueue) resolve(q Question, r *record) {
 	rq.unresolved = append(rq.unresolved, q)
 }
 
-// verifyAssignment marks an assignment as missing and queues a read that checks whether it exists.
+// verifyAssignment moves an assignment to the [missing] stage, and queues a read that checks
+// whether its znode exists.
 func (rq *readQueue) verifyAssignment(w *worker, u Unit) {
 	a := w.assigned[u]
 	a.stage, a.since = missing, w.listing
@@ -245,8 +250,8 @@ func (rq *readQueue) verifyAssignment(w *worker, u Unit) {
 	rq.unresolved = append(rq.unresolved, Question{Unit: u, Worker: w.name, prefetched: a.prefetched})
 }
 
-// addOrphans queues reads of a dead worker's units. If many workers die at once, the oldest of all their
-// units are read, and therefore recovered, first.
+// addOrphans queues reads of a dead worker's units. If many workers die at once, their units are
+// read, and therefore recovered, oldest first across all of those workers.
 func (rq *readQueue) addOrphans(w *worker) {
 	for u, a := range w.assigned {
 		if r := rq.units.get(u); r != nil && a.stage != creating {
@@ -257,8 +262,9 @@ func (rq *readQueue) addOrphans(w *worker) {
 	rq.orphansSorted = false
 }
 
-// addIfOrphaned queues a read for each dead worker that holds the unit. Only the answer to the latest
-// question about a unit is used, so call it again after each of those workers has been handled.
+// addIfOrphaned queues a read for each dead worker that holds the unit. If there are several such
+// workers, only the answer to the last of these reads is used. Call addIfOrphaned again after
+// handling that worker, so that the remaining workers are read.
 func (rq *readQueue) addIfOrphaned(u Unit, r *record) {
 	for w := range rq.workers.holdersOf(u, r) {
 		if !w.alive {
@@ -285,8 +291,9 @@ func (rq *readQueue) addUnreadAssigned() {
 	}
 }
 
-// addSuspects queues reads of assigned units that may be suspects, and of the next waiting suspect of each
-// class. emptying is the worker that is being emptied for a suspect.
+// addSuspects queues reads of the assigned units that may be suspected poison tasks, and of the
+// next waiting suspect of each class. The emptying parameter names the worker that is being emptied
+// for a suspect.
 func (rq *readQueue) addSuspects(emptying string) {
 	for _, w := range rq.workers.sorted() {
 		if u, r := rq.workers.onlyUnit(w); r != nil && !r.beingRead() && w.mayBeSuspect(u, r) {
@@ -345,11 +352,12 @@ func (rq *readQueue) nextUnresolved() (Question, bool) {
 
 // A window limits how far each ready queue is read ahead.
 type window struct {
-	unread, others int      // the limits for the queue of unread units, and for each other queue
-	classes        []*class // classes that remain to be read, starting with the unread class
+	unread, others int      // the limit for the ready queue of unread units, and the limit for each other ready queue
+	classes        []*class // classes that remain to be read, starting with the class of unread units
 }
 
-// newWindow spreads the workers' free capacity, plus readAhead, over the ready queues.
+// newWindow decides how many units to read from each ready queue. The total is the workers' free
+// capacity plus readAhead.
 func (rq *readQueue) newWindow() window {
 	units := readAhead
 	for _, w := range rq.workers.sorted() {
@@ -366,7 +374,9 @@ func (rq *readQueue) newWindow() window {
 	w.unread, w.others = units, max(units/max(1, len(w.classes)-1), minReadAhead)
 	if q := rq.ready.unread(); rq.ready.trim(q) {
 		for _, c := range w.classes[1:] {
-			w.unread -= c.waiting.olderThan(q.first()) // these units are assigned first
+			// Units that are older than all unread units are assigned first, so they use up part of
+			// the window.
+			w.unread -= c.waiting.olderThan(q.first())
 		}
 	}
 	return w
@@ -396,9 +406,9 @@ func (rq *readQueue) readable(u Unit, q *readyQueue) *record {
 	return nil
 }
 
-// strategy chooses how to read a waiting unit. It returns StatusFirst for an old, unread unit if the
-// previous such unit had finished. Neighboring tasks tend to be in the same state, and a correct guess
-// takes only one read.
+// strategy chooses how to read a waiting unit. The default is SpecFirst. For an unread unit from
+// before this term, it returns StatusFirst if the previous such unit turned out to be finished.
+// Neighboring tasks tend to be in the same state, and a correct guess takes only one read.
 func (rq *readQueue) strategy(r *record) Reading {
 	if r.isNew || r.class != unread || rq.lastUnfinished {
 		return SpecFirst

@@ -7,8 +7,9 @@ import (
 	"github.com/mwqueue/mw/task"
 )
 
-// appendBackground starts reads of units that are not about to be assigned, if few reads are in flight.
-// The newest unread units come first, so that a directive does not wait behind older tasks.
+// appendBackground starts low-priority reads if few reads are in flight. These reads cover units
+// that are not about to be assigned. The newest unread units come first, so that a control request
+// does not wait behind older tasks.
 func (rq *readQueue) appendBackground(out []Question) []Question {
 	if rq.inFlight >= backgroundThreshold {
 		return out
@@ -26,7 +27,8 @@ func (rq *readQueue) appendBackground(out []Question) []Question {
 	return out
 }
 
-// A span is the inclusive range of units from one listing that remain to be read.
+// A span is an inclusive range of units that arrived in the same listing and have not been read
+// yet.
 type span struct{ next, last Unit }
 
 func (s *span) include(u Unit) {
@@ -72,14 +74,15 @@ func (rq *readQueue) nextArrival() (Question, bool) {
 	return Question{}, false
 }
 
-// nextUnchecked returns a read of a unit that was pending before this term. The unit may have finished
-// since. If it never reaches the head of its queue, only this read gets it moved to the history.
+// nextUnchecked returns a status check for a unit that was last read before this term, and was
+// unfinished then. The unit may have finished since. Without this check, a finished unit that never
+// reaches the head of its ready queue would never move to the history.
 func (rq *readQueue) nextUnchecked() (Question, bool) {
 	for len(rq.unchecked) > 0 {
 		u := shift(&rq.unchecked)
 		switch r := rq.units.get(u); {
 		case r == nil || r.readAt != 0 || r.question != 0:
-		case r.state == held: // it may also have been released
+		case r.state == held: // a held unit may have been released, so read more than its status
 			return Question{Unit: u, Read: SpecFirst}, true
 		case r.isPending():
 			return Question{Unit: u, Read: StatusOnly}, true
@@ -88,15 +91,18 @@ func (rq *readQueue) nextUnchecked() (Question, bool) {
 	return Question{}, false
 }
 
-// A backlog tracks the units that were unread when the term began. After a cold start, that is all units.
-// Most of them may have finished, and most of the rest may have no eligible worker. The backlog is
-// therefore sampled first. Then it is read from where the samples place the oldest waiting units.
+// A backlog tracks the units that were unread when the term began. After a cold start, all units
+// are unread. Most of them may have finished, and most of the rest may have no eligible worker.
+//
+// The backlog is therefore read in two phases. The first phase reads evenly spaced samples. The
+// second phase reads sequentially, starting where the samples indicate that the oldest waiting
+// units are.
 type backlog struct {
 	since    time.Duration // clock.elapsed when the term began; 0 if there is no backlog
 	last     Unit          // the newest unit of the backlog
 	next     Unit          // the read position; it moves backward while sampling and forward afterwards
 	step     task.Seq      // distance between samples; 0 once all samples have been requested
-	left     int           // units to read after the samples
+	left     int           // units to read in the sequential phase
 	inFlight int           // unanswered reads of either phase
 }
 
@@ -110,17 +116,20 @@ const (
 )
 
 func newBacklog(s span, now time.Duration) *backlog {
-	step := (s.last.Task-s.next.Task)/backlogSamples | 1 // odd, because submissions often repeat with an even period
+	// The step is odd, because submitted tasks often repeat with an even period.
+	step := (s.last.Task-s.next.Task)/backlogSamples | 1
 	return &backlog{since: now, last: s.last, next: s.last, step: step, left: readAhead}
 }
 
-// isOver reports whether the backlog has stopped blocking other units. Both phases must be complete: on a
-// busy machine they may take longer than backlogBlockTime, and the units known until then are arbitrary.
+// isOver reports whether the backlog has stopped blocking other units. That requires both
+// backlogBlockTime to have passed and both read phases to be complete. On a busy machine the phases
+// may take longer, and assigning earlier would pick arbitrary units instead of the oldest.
 func (s *backlog) isOver(now time.Duration) bool {
 	return s.since != 0 && s.step == 0 && s.left == 0 && s.inFlight == 0 && now-s.since > backlogBlockTime
 }
 
-// nextOfBacklog returns the next read of the backlog. finished lists the units known to have finished.
+// nextOfBacklog returns the next read of the backlog. The finished parameter lists the units that
+// are known to have finished.
 func (rq *readQueue) nextOfBacklog(finished []endedUnit) (q Question, ok bool) {
 	s := rq.backlog
 	if s.step > 0 {
@@ -194,8 +203,9 @@ func (rq *readQueue) lastFinishedBeforeWaiting(finished []endedUnit) (last Unit)
 	return last
 }
 
-// oldestUnread returns the oldest unread unit, which blocks younger units without a positive priority.
-// Units of the backlog stop blocking once it is over, because a cold start may have a million to read.
+// oldestUnread returns the oldest unread unit. That unit blocks younger units, except those with a
+// positive priority. Units of the [backlog] are ignored once [backlog.isOver] is true, because a
+// cold start may have a million units to read.
 func (rq *readQueue) oldestUnread() (Unit, bool) {
 	q := rq.ready.unread()
 	if !rq.ready.trim(q) {
@@ -214,9 +224,10 @@ func (rq *readQueue) oldestUnread() (Unit, bool) {
 	return q.at(n), true
 }
 
-// A warmup is a standby's background scan of the ready queues, which saves reads at takeover. The scan
-// reads all unread specs. In every other class it reads the oldest units until enough of them turn out to
-// be waiting; the leader cannot have assigned younger units before those.
+// A warmup is a standby's background scan of the ready queues, which saves reads at takeover. The
+// scan reads the spec of every unread unit. In each known class, it also rereads the oldest units
+// until it has found enough that are waiting. It can stop there, because the leader assigns the
+// oldest units of a class first.
 type warmup struct {
 	active  bool
 	due     bool      // something has changed since the last scan began
@@ -227,7 +238,7 @@ type warmup struct {
 }
 
 const (
-	warmupWaiting  = 64          // waiting units to find, summed over all classes
+	warmupWaiting  = 64          // how many waiting units a scan must find, summed over all classes
 	warmupInterval = time.Second // pause between scans
 )
 

@@ -47,8 +47,8 @@ func TestStandbyReadsFinishedTasks(t *testing.T) {
 	}
 }
 
-// A task without an eligible worker is cancelled just before the term begins. The standby last read
-// it as waiting.
+// A task that no worker can run is cancelled just before the term begins, after the standby last
+// read it. The new leader must detect that the task has finished, and move it to the history.
 func TestUnplaceableTaskFinishedBeforeTermIsRetired(t *testing.T) {
 	s := newSim(t)
 	s.register("w1")
@@ -105,8 +105,8 @@ func coldStart(t *testing.T, kindOf func(int) int) {
 	}
 }
 
-// Reads are slow, and many of the oldest tasks have finished. The first assignments after a cold
-// start are still among the oldest waiting tasks.
+// Reads are slow, and many of the oldest tasks have finished. Even so, the first tasks that are
+// assigned after a cold start must be among the oldest waiting tasks.
 func TestColdStartOnABusyMachineBeginsWithTheOldest(t *testing.T) {
 	s := newSim(t)
 	const finished, waits = 5000, 20_000

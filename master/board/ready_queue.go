@@ -22,7 +22,7 @@ func (q *readyQueue) at(i int) Unit { return Unit{Task: q.units[i]} }
 // first returns the oldest unit. The queue must not be empty.
 func (q *readyQueue) first() Unit { return q.at(0) }
 
-// add inserts a unit. The other methods ignore the unit until sort is called.
+// add inserts a unit. The other methods ignore the unit until [readyQueue.sort] is called.
 func (q *readyQueue) add(u Unit) { q.added = append(q.added, u.Task) }
 
 // sort merges the added units into the queue.
@@ -71,7 +71,8 @@ func (q *readyQueue) drop(n int) {
 	}
 }
 
-// next returns the unit at the cursor and advances the cursor, unless it has reached limit.
+// next returns the unit at the cursor and advances the cursor. It returns false if the cursor has
+// reached the given limit.
 func (q *readyQueue) next(limit int) (Unit, bool) {
 	if q.cursor >= min(limit, len(q.units)) {
 		return Unit{}, false
@@ -94,10 +95,10 @@ type readySet struct {
 
 	unsorted  []*readyQueue // queues with added units
 	suspected []*class      // classes with waiting suspects
-	active    []*class      // unblocked classes with other waiting units
+	active    []*class      // unblocked classes with waiting units that are not suspects
 	blocked   []*class      // classes for which no worker has capacity
 
-	unblockChecks int // counts checks of a worker for a blocked class; read by tests
+	unblockChecks int // how often a blocked class was checked against a worker; read by tests
 }
 
 // reset empties all ready queues.
@@ -184,23 +185,25 @@ func (s *readySet) suspectClasses() []*class {
 	return s.suspected
 }
 
-// block excludes a class that no worker can take from scheduling rounds. A blocked class costs
-// almost nothing, so many blocked classes do not slow down a class that can run.
+// block excludes a class from scheduling rounds because no worker can take its units. A blocked
+// class costs almost nothing, so many blocked classes do not slow down a class that can run.
 func (s *readySet) block(c *class, workers []capacity) {
 	c.blocked, c.infeasible = true, true
 	s.blocked = append(s.blocked, c)
 	for i := range workers {
-		if w := &workers[i]; !w.hasRoom(c) && w.canRun(c) { // a worker with room is ineligible, or it would have been chosen
+		// Check only the workers without room. A worker with room must be ineligible, or it would
+		// have been chosen.
+		if w := &workers[i]; !w.hasRoom(c) && w.canRun(c) {
 			c.infeasible = false
 			break
 		}
 	}
 }
 
-// unblock reactivates the blocked classes that a worker may be able to take. It needs no change
-// notifications: it compares each worker's capacity with its value after the previous round, and
-// checks only the workers whose capacity grew. Infeasible classes are checked only against workers
-// that were absent in the previous round.
+// unblock reactivates the blocked classes whose units may fit on some worker. It needs no change
+// notifications: it compares each worker's capacity with the capacity saved after the previous
+// round, and checks only the workers whose capacity grew. A class for which no worker was eligible
+// is checked only against workers that were absent in the previous round.
 func (s *readySet) unblock(workers []capacity) {
 	if len(s.blocked) == 0 {
 		return
@@ -255,7 +258,8 @@ type candidate struct {
 	due   int64 // sort key of the oldest unit; see [readySet.due]
 }
 
-// before is the scheduling order of candidates: earliest due time first, then oldest unit first.
+// before reports whether c precedes d in scheduling order: earliest due time first, then oldest
+// unit first.
 func (c candidate) before(d candidate) bool {
 	return cmp.Or(cmp.Compare(c.due, d.due), c.units.first().compare(d.units.first())) < 0
 }
@@ -264,7 +268,7 @@ func (c candidate) before(d candidate) bool {
 const secondsPerPriority = 24 * 60 * 60
 
 // due returns the key that orders units across classes: the submit time in seconds, minus one day
-// per priority level. A low-priority unit therefore cannot starve.
+// per priority level. A priority is only a head start, so a low-priority unit cannot starve.
 func (s *readySet) due(c *class, u Unit) int64 {
 	return int64(*s.units.submitted(u)) - int64(c.priority)*secondsPerPriority
 }
@@ -275,7 +279,8 @@ func (s *readySet) candidate(c *class, q *readyQueue) candidate {
 }
 
 // candidates returns the given classes in scheduling order. It omits empty queues and classes that
-// this master does not support. queueOf selects which queue of each class competes.
+// this master does not support. The queueOf function selects which of a class's two ready queues to
+// use.
 func (s *readySet) candidates(classes []*class, queueOf func(*class) *readyQueue) []candidate {
 	var cs []candidate
 	for _, c := range classes {
@@ -295,10 +300,11 @@ func (s *readySet) candidates(classes []*class, queueOf func(*class) *readyQueue
 func regularQueue(c *class) *readyQueue { return &c.waiting }
 func suspectQueue(c *class) *readyQueue { return &c.suspects }
 
-// advance removes the just-assigned first unit of the first candidate, and restores the order of cs.
+// advance removes the first unit of cs[0], which has just been assigned, and restores the
+// scheduling order of cs.
 func (s *readySet) advance(cs []candidate) []candidate {
 	c := cs[0]
-	if !c.isArray || s.isStale(c.units.first(), c.units) { // an array may have more elements
+	if !c.isArray || s.isStale(c.units.first(), c.units) { // an array stays in its queue if it has more elements to assign
 		c.units.drop(1)
 	}
 	if !s.trim(c.units) {
@@ -330,7 +336,7 @@ func (s *readySet) position(u Unit) (n int, next []Unit) {
 	if r == nil || r.state != waiting || r.class == unread {
 		return -1, nil
 	}
-	dues := make(map[Unit]int64) // for the units in next
+	dues := make(map[Unit]int64) // the sort keys of the units in the next slice
 	own := s.classes.of(r)
 	due := s.due(own, u)
 	s.sort()

@@ -64,9 +64,9 @@ func TestReadyQueueRewindsCursorOnInsert(t *testing.T) {
 	}
 }
 
-// The cost per task does not grow with the number of infeasible classes. Classes that only lack
-// capacity are rechecked when a worker's capacity grows. The test counts checks instead of
-// measuring time.
+// The cost per task must not grow with the number of classes for which no worker is eligible.
+// Classes that merely lack capacity are rechecked when a worker's capacity grows. The test counts
+// these checks instead of measuring time.
 func TestClassesThatCannotBePlacedCostLittle(t *testing.T) {
 	s := newSim(t)
 	s.offers["w1"] = offer{commands: true, amounts: task.Amounts{"license": 1}}

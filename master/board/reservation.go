@@ -6,12 +6,14 @@ import (
 	"github.com/mwqueue/mw/task"
 )
 
-// A reservation sets aside part of one worker for the oldest unit whose resource requirements have not
-// fit anywhere for reserveAfter. Otherwise smaller units would take every slot or resource that becomes
-// free, and starve it. Other units may use the rest of that worker.
+// A reservation sets aside part of one worker for a large unit. Without it, smaller units would
+// take every slot or resource that becomes free, and the large unit would starve. The reservation
+// goes to the oldest unit that has waited for reserveAfter without fitting on any worker. Other
+// units may use the rest of the reserved worker.
 //
-// The reserved part is idle until the worker's running tasks finish, which may take long. A reservation
-// therefore times out. Nothing is reserved for the same duration, and the next timeout is twice as long.
+// The reserved part is idle until the worker's running tasks finish, which may take a long time. A
+// reservation therefore has a timeout. After a timeout, nothing is reserved for the same duration,
+// and the next timeout is twice as long.
 type reservation struct {
 	class       *class // the unit's class; nil if nothing is reserved
 	worker      string
@@ -21,13 +23,16 @@ type reservation struct {
 }
 
 const (
-	reserveAfter      = time.Minute    // how long a unit waits before it gets a reservation
-	reserveRecheck    = time.Second    // interval between searches for a starving unit
-	maxReserveTimeout = 24 * time.Hour // caps the doubling timeouts of reservations and of emptying a worker
+	reserveAfter   = time.Minute // how long a unit waits before it gets a reservation
+	reserveRecheck = time.Second // interval between searches for a starving unit
+	// The longest timeout for a reservation or for emptying a worker; both timeouts double on each
+	// try.
+	maxReserveTimeout = 24 * time.Hour
 )
 
 // update starts, continues or ends the reservation, and marks it in the reserved worker's capacity.
-// The worker named by emptying is never reserved.
+// The emptying parameter names the worker that is being emptied for a suspected poison task; that
+// worker is never reserved.
 func (r *reservation) update(clock *clock, ready *readySet, workers []capacity, emptying string) {
 	if clock.waitUntil(r.pausedUntil) {
 		return
@@ -59,8 +64,8 @@ func (r *reservation) update(clock *clock, ready *readySet, workers []capacity, 
 	clock.wakeAt(r.pausedUntil)
 }
 
-// oldestStarving returns the class that should get the reservation, or nil. anyBlocked reports whether
-// some blocked class may qualify later.
+// oldestStarving returns the class that should get the reservation, or nil. The anyBlocked result
+// reports whether some blocked class may qualify later.
 func (s *readySet) oldestStarving() (oldest *class, anyBlocked bool) {
 	var first candidate
 	for _, c := range s.blocked {
@@ -80,8 +85,9 @@ func (s *readySet) isStarving(c *class) bool {
 	return s.trim(&c.waiting) && s.units.isStarving(c.waiting.first())
 }
 
-// closestFit returns the eligible worker with the smallest deficit for the reserved class, or nil. The
-// worker that is already reserved takes precedence.
+// closestFit returns the worker to reserve, or nil if no worker is eligible. It keeps the worker
+// that is already reserved, if possible. Otherwise it picks the eligible worker with the smallest
+// [capacity.deficit].
 func (r *reservation) closestFit(workers []capacity, emptying string) (best *capacity) {
 	least := 0.
 	for i := range workers {
@@ -99,7 +105,8 @@ func (r *reservation) closestFit(workers []capacity, emptying string) (best *cap
 	return best
 }
 
-// deficit returns the largest fraction of any one of the class's requirements that is not free.
+// deficit measures how far the worker is from fitting a unit of the class. For each requirement of
+// the class, it computes the fraction that is not free, and it returns the largest fraction.
 func (c *capacity) deficit(of *class) float64 {
 	fraction := func(need, free int64) float64 { return float64(need-free) / float64(need) }
 	most := fraction(int64(of.demand.Slots()), int64(c.free))
@@ -111,8 +118,9 @@ func (c *capacity) deficit(of *class) float64 {
 	return most
 }
 
-// blocker returns the reservation's unit and worker if a unit of class of would fit on that worker
-// without the reservation. Otherwise the worker is "".
+// blocker reports whether the reservation keeps a unit of the given class from starting. If the
+// unit would fit on the reserved worker without the reservation, blocker returns that worker and
+// the unit for which it is reserved. Otherwise the returned worker is "".
 func (r *reservation) blocker(of *class, ready *readySet, workers *workerTable) (unit Unit, worker string) {
 	if r.class == nil || of == r.class || !ready.isStarving(r.class) {
 		return Unit{}, ""

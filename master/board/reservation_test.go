@@ -9,8 +9,8 @@ import (
 	"github.com/mwqueue/mw/task"
 )
 
-// Small tasks keep arriving, and only one slot is free at a time. A task that needs both slots
-// still runs.
+// Small tasks keep arriving, and only one of a worker's two slots is free at a time. A task that
+// needs both slots must run eventually.
 func TestMultiSlotUnitIsNotStarved(t *testing.T) {
 	s := newSim(t)
 	s.startTerm()
@@ -37,8 +37,8 @@ func TestMultiSlotUnitIsNotStarved(t *testing.T) {
 	}
 }
 
-// Short tasks are prefetched, but a task that needs a license is not. That task still gets one of
-// the next free slots.
+// Short tasks are prefetched, but a task that needs a license resource cannot be. That task must
+// nevertheless get one of the next free slots.
 func TestPrefetchDoesNotStarveTaskWithResources(t *testing.T) {
 	s := newSim(t)
 	s.offers["w"] = offer{commands: true, amounts: task.Amounts{"license": 1}}
@@ -84,8 +84,9 @@ func TestReservationTimesOut(t *testing.T) {
 	}
 }
 
-// Small tasks keep arriving, and slots are plentiful. A task that needs all of another resource
-// still runs, and tasks that do not need that resource never wait.
+// Small tasks keep arriving, and slots are plentiful. A task that needs the worker's whole supply
+// of another resource must run eventually, and tasks that do not need that resource must never
+// wait.
 func TestLargeResourceRequestIsNotStarved(t *testing.T) {
 	for _, name := range []string{task.Memory, "license"} {
 		s := newSim(t)
@@ -123,7 +124,8 @@ func TestLargeResourceRequestIsNotStarved(t *testing.T) {
 	}
 }
 
-// The pause after a timed-out reservation continues even if the worker is briefly unavailable.
+// After a reservation times out, nothing is reserved for a while. That pause must continue even if
+// the worker is briefly unavailable.
 func TestPauseAfterReservationLasts(t *testing.T) {
 	s := newSim(t)
 	s.startTerm()

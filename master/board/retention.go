@@ -8,7 +8,7 @@ import (
 	"github.com/mwqueue/mw/task"
 )
 
-// retention decides when finished tasks move to the history.
+// A retention value decides when finished tasks move to the history.
 type retention struct {
 	clock    *clock
 	events   *eventLog
@@ -33,10 +33,11 @@ type endedUnit struct {
 	unit  Unit
 }
 
-// overdue returns an entry that is due immediately.
+// overdue returns an entry for u that is due to move to the history immediately.
 func overdue(u Unit) endedUnit { return endedUnit{unit: u} }
 
-// add inserts a finished task in order of end time, which is nearly always at the end.
+// add inserts a finished task into rt.order, which is sorted by end time. The task nearly always
+// goes last.
 func (rt *retention) add(e endedUnit) {
 	at := len(rt.order)
 	if at > 0 && rt.order[at-1].since > e.since {
@@ -45,7 +46,8 @@ func (rt *retention) add(e endedUnit) {
 	rt.order = slices.Insert(rt.order, at, e)
 }
 
-// reset runs at the start and end of a term. Finished tasks that had already left rt.order become overdue.
+// reset runs at the start and end of a term. A finished task that is missing from rt.order is added
+// back, and is due to move to the history immediately.
 func (rt *retention) reset() {
 	rt.inFlight, rt.nextTrim, rt.pausedUntil, rt.logged, rt.keptArrays = 0, time.Time{}, time.Time{}, false, make(map[Unit]int64)
 	known := make(map[Unit]bool, len(rt.order))
@@ -64,25 +66,31 @@ const (
 	// can read its status.
 	minRetention = 5 * time.Second
 
-	// retireBatch is the maximum number of tasks that move to the history together, with one multi per
-	// history znode. Larger batches would occupy ZooKeeper for too long, and smaller batches would rewrite
-	// the same znode repeatedly. To fill batches, retention starts only once the count limit is exceeded by
-	// 1/countSlack, or the age limit by 1/ageSlack.
+	// retireBatch is the maximum number of tasks that move to the history together, with one multi
+	// per history znode. Larger batches would occupy ZooKeeper for too long, and smaller batches
+	// would rewrite the same znode repeatedly.
+	//
+	// To fill the batches, tasks start moving only when a limit is exceeded by a margin. The margin
+	// is 1/countSlack of the count limit, or 1/ageSlack of the age limit.
 	retireBatch = 1000
 	countSlack  = 40
 	ageSlack    = 60
 
-	// The cluster counts as busy while busyTasks tasks finish within minRetention. Retention then yields
-	// ZooKeeper's capacity to the tasks, until the count limit is exceeded by busyExtra.
+	// The cluster counts as busy if at least busyTasks tasks have finished within the last
+	// minRetention. While it is busy, moves to the history are postponed so that they do not
+	// compete with tasks for ZooKeeper's capacity. They resume if the count limit is exceeded by
+	// busyExtra tasks.
 	busyTasks = 1000
 	busyExtra = 10_000
 
-	// The history is trimmed trimAfter the start of a term, and then at intervals of trimEvery.
+	// The history is first trimmed when a term has lasted for trimAfter, and then at intervals of
+	// trimEvery.
 	trimAfter = time.Minute
 	trimEvery = time.Hour
 
-	// retirePause is how long retention pauses after a rejected move. It is also the rejected task's initial
-	// retry delay, which doubles up to maxRetireDoublings times.
+	// retirePause is how long all moves to the history pause after ZooKeeper has rejected one. It
+	// is also the initial retry delay of the rejected task. That delay doubles up to
+	// maxRetireDoublings times.
 	retirePause        = 5 * time.Second
 	maxRetireDoublings = 9
 )
@@ -105,7 +113,7 @@ func (rt *retention) dueMoves() (out []Move) {
 	}
 	c.wakeAt(rt.nextTrim)
 	excess := rt.excess()
-	slack := rt.maxAge / ageSlack // applies only to the first task of a batch
+	slack := rt.maxAge / ageSlack // only the first task of a batch must exceed the age limit by this margin
 	for len(out) < retireBatch && len(rt.order) > 0 && !rt.deps.isIncomplete() {
 		e := rt.order[0]
 		if r := rt.units.get(e.unit); r != nil && r.state == ended && !rt.deps.pin(e) {
@@ -171,11 +179,12 @@ func (b *Board) retireFailed(m Move, r *record, result Result) {
 	b.retention.inFlight--
 	if result == Outdated && r.failures < maxMoveFailures {
 		r.failures++
-		b.reread(u, r, "") // its status may have been deleted
+		b.reread(u, r, "") // the task's status znode may have been deleted
 		return
 	}
 	b.units.setState(r, ended)
-	b.deps.resolve(u, task.Status(r.status.String()), b.enqueue) // for successors that were read during the move
+	// Unblock any successors that were read while the move was in flight.
+	b.deps.resolve(u, task.Status(r.status.String()), b.enqueue)
 	if result == Kept {
 		b.retention.keptArrays[u] = m.Ended.UnixMilli()
 		return

@@ -34,7 +34,8 @@ func TestRetentionByCountAndByAge(t *testing.T) {
 	}
 }
 
-// Tasks that slightly exceed the count or age limit stay until they can move in a batch.
+// Finished tasks that only slightly exceed the count or age limit stay in /tasks until they can
+// move to the history in a batch.
 func TestTasksGoIntoTheHistoryTogether(t *testing.T) {
 	s := newSim(t)
 	s.b.retention.maxCount, s.b.retention.maxAge = 400, time.Hour
@@ -73,12 +74,13 @@ func TestTasksGoIntoTheHistoryTogether(t *testing.T) {
 	}
 }
 
-// Retention waits for the end of a burst, unless the count limit is far exceeded.
+// During a burst, finished tasks do not move to the history, unless the count limit is far
+// exceeded.
 func TestHistoryWaitsWhileTheQueueIsBusy(t *testing.T) {
 	tests := []struct {
 		name  string
 		ended int           // number of finished tasks
-		ago   time.Duration // time since the latest thousand finished
+		ago   time.Duration // time since the most recent 1000 tasks finished
 		want  int
 	}{
 		{"few too many", 10_249, time.Minute, 0},
@@ -200,7 +202,8 @@ func TestTaskWhoseStatusWasDeletedWaitsAgain(t *testing.T) {
 	}
 }
 
-// The stale retry timer of a parked task must not move the finished task to the history early.
+// A task is parked for a retry, and finishes before its retry timer fires. The stale timer must not
+// move the task to the history early.
 func TestParkedTaskThatHasEndedStaysForTheRetention(t *testing.T) {
 	s := newSim(t)
 	s.startTerm()

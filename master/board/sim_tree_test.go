@@ -27,13 +27,13 @@ type simTree struct {
 	changed      map[string]int64 // the zxid of each listing's last change
 	clock        time.Time
 	next         seq
-	byHand       bool            // relaxes the checks, because the test edits znodes by hand
+	byHand       bool            // relaxes the simulation's checks, because the test edits znodes by hand
 	running      map[seq]string  // the worker that has started each task
 	undeletable  map[seq]bool    // finished tasks that cannot be deleted
 	unfit        map[string]bool // workers whose assignments are rejected
 	knows        map[string][]string
 	queues       map[string]queueNode
-	serves       map[string][]string // queues of workers that do not serve all queues
+	serves       map[string][]string // the queues that each worker serves; absent if it serves all queues
 	slots        int                 // slots per worker
 	offers       map[string]offer    // handlers, labels and resources of the workers that register them
 	cancels      map[string]bool     // workers that support CancelRunning
@@ -194,8 +194,8 @@ func (tr *simTree) fail(w string, s seq, again time.Duration) {
 	tr.report(w, s, "failed", "")
 }
 
-// start simulates a worker starting a task. It writes the start mark if the assignment requires
-// one.
+// start simulates a worker starting a task. It marks the assignment as started if the assignment
+// requires that.
 func (tr *simTree) start(w string, s seq) {
 	a, ok := tr.assign[w][s]
 	if !ok || !tr.workers[w] || tr.dead[w] || a.Started != 0 {
@@ -433,8 +433,8 @@ func (tr *simTree) assignTask(m Move, attempt int) Result {
 	return Done
 }
 
-// checkCapacity checks that a worker's resources are not oversubscribed. If it has a multi-slot
-// unit, neither are its slots.
+// checkCapacity checks that a worker's resources are not oversubscribed. If the worker has a
+// multi-slot unit, it also checks the worker's slots.
 func (tr *simTree) checkCapacity(w string) {
 	tr.t.Helper()
 	free, left, wide := tr.capacity(w)

@@ -12,9 +12,9 @@ import (
 // Counts holds the number of tasks in each state.
 type Counts struct {
 	Waiting    int `json:"waiting"`    // waiting for a worker
-	Unexamined int `json:"unexamined"` // the part of Waiting whose spec has not been read
+	Unexamined int `json:"unexamined"` // waiting tasks whose spec has not been read; included in Waiting
 	Assigned   int `json:"assigned"`   // assigned to a worker; each range of an array counts once
-	Cancelling int `json:"cancelling"` // the part of Assigned that workers are stopping
+	Cancelling int `json:"cancelling"` // tasks that their workers are stopping; included in Assigned
 	Moving     int `json:"moving"`     // a write is in flight
 	Delayed    int `json:"delayed"`    // waiting for a start time or a retry backoff
 	Held       int `json:"held"`       // waiting to be released
@@ -150,8 +150,9 @@ func (b *Board) Loads() []Load {
 	return loads
 }
 
-// addLoad adds the waiting elements of the first n arrays in q to l, and one element for each other array.
-// An array's waiting time restarts at each assignment, because an array can run for days without being late.
+// addLoad adds the arrays in q to the load l. For the first n arrays it adds the number of waiting
+// elements, and for each further array it adds 1. An array's waiting time restarts whenever one of
+// its ranges is assigned, because an array that runs for days is not necessarily late.
 func (t *arrayTable) addLoad(l *Load, q *readyQueue, n int) {
 	l.Waiting += len(q.units) - n
 	for i := range n {
@@ -184,8 +185,8 @@ func (b *Board) QueueOf(u Unit) string {
 // million tasks. The hash is never 0, which stands for an unread name.
 func nameHash(name string) uint32 { return uint32(xxhash.Sum64String(name)) | 1 }
 
-// Named returns the tasks that may have the given name. below must be a recent upper bound on the task
-// numbers; only tasks that were created by hand may exceed it.
+// Named returns the tasks that may have the given name. The below parameter must be a recent upper
+// bound on the task numbers; only tasks that were created by hand may exceed it.
 func (b *Board) Named(name string, below task.Seq) task.Named {
 	if b.units.listing == 0 {
 		return task.Named{}
@@ -206,7 +207,7 @@ func (b *Board) Named(name string, below task.Seq) task.Named {
 // which takes 5 ms per million.
 func (b *Board) Ends(since time.Time) task.Ends {
 	e := task.Ends{Tree: b.roots[task.TasksPath], Settled: b.leading && b.units.listing > 0 && len(b.reads.unchecked) == 0}
-	earlier := make(map[Unit]bool) // tasks known to have finished before since
+	earlier := make(map[Unit]bool) // tasks that are known to have finished before the given time
 	for _, x := range b.retention.order {
 		earlier[x.unit] = x.since != 0 && x.since < since.UnixMilli()
 	}
@@ -233,8 +234,9 @@ func (b *Board) Ends(since time.Time) task.Ends {
 	return e
 }
 
-// A Minute holds one minute of the throughput history. Counts from before the board was created also
-// include control requests, because finished requests look like other tasks.
+// A Minute holds one minute of the throughput history. For minutes before the board was created,
+// the counts also include control requests, because a finished request cannot be told apart from
+// other finished tasks.
 type Minute struct {
 	At      time.Time `json:"at"`      // the start of the minute
 	Waiting int       `json:"waiting"` // the peak number of waiting tasks
@@ -246,8 +248,8 @@ const (
 	// throughputMinutes is the length of the throughput history.
 	throughputMinutes = 60
 
-	// throughputWarmup is how long a new board does not record waiting tasks. Until the first reads
-	// complete, finished tasks appear to be waiting.
+	// throughputWarmup is how long a new board waits before it records the number of waiting tasks.
+	// Until the first reads complete, finished tasks appear to be waiting.
 	throughputWarmup = 10 * time.Second
 )
 

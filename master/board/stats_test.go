@@ -91,8 +91,8 @@ func TestTasksAreFoundByName(t *testing.T) {
 	}
 }
 
-// Ends filters finished tasks by end time and lists assigned tasks as open. The result is unsettled
-// until the board has read which tasks have finished.
+// Board.Ends filters finished tasks by end time and lists assigned tasks as open. The result's
+// Settled field is false until the board has read which tasks have finished.
 func TestEndsSinceATime(t *testing.T) {
 	s := newSim(t)
 	s.submit(simTask{status: "done", since: s.clock.Add(-time.Hour)})
@@ -122,7 +122,8 @@ func TestEndsSinceATime(t *testing.T) {
 	}
 }
 
-// Ends includes finished tasks that are pinned for their dependents.
+// Board.Ends includes finished tasks that are kept out of the history because other tasks depend on
+// them.
 func TestEndsIncludePinnedTasks(t *testing.T) {
 	s := newSim(t)
 	s.startTerm()

@@ -11,7 +11,7 @@ import (
 // A clock holds the time of the current round, and collects requests for the next wake-up.
 type clock struct {
 	start        time.Time // just before the board was created
-	serviceStart time.Time // start on ZooKeeper's clock; zero before the first term
+	serviceStart time.Time // the start field converted to ZooKeeper's clock; zero before the first term
 	now          time.Time // as of the last Tick
 	alarm        time.Time // the earliest requested wake-up; zero if there is none
 }
@@ -20,8 +20,9 @@ type clock struct {
 // elapsed time use 0 for "unset".
 func (c *clock) elapsed() time.Duration { return c.now.Sub(c.start) }
 
-// serviceNow returns the time on ZooKeeper's clock, which stamps znodes. It advances monotonically
-// within a term. Before the first term it is the local time.
+// serviceNow returns the current time on ZooKeeper's clock, which is the clock of the znodes'
+// timestamps. The result advances monotonically within a term. Before the first term it is the
+// local time.
 func (c *clock) serviceNow() time.Time {
 	if c.serviceStart.IsZero() {
 		return c.now
@@ -35,7 +36,7 @@ func (c *clock) isFuture(at time.Time) bool { return at.After(c.serviceNow()) }
 // local converts a time on ZooKeeper's clock to the local clock.
 func (c *clock) local(at time.Time) time.Time { return c.now.Add(at.Sub(c.serviceNow())) }
 
-// wakeAt requests a Tick no later than at.
+// wakeAt requests a call of [Board.Tick] no later than the given time.
 func (c *clock) wakeAt(at time.Time) {
 	if c.alarm.IsZero() || at.Before(c.alarm) {
 		c.alarm = at
@@ -59,7 +60,7 @@ type timers struct {
 	clock *clock
 	units *unitTable
 
-	retries timerHeap // parked units and failed Retire moves, in nanoseconds of clock.elapsed
+	retries timerHeap // retries of parked units and of failed Retire moves; times are clock.elapsed values in nanoseconds
 	delays  timerHeap // future start times and retry backoffs
 	expiry  timerHeap // deadlines from task.Spec.Expire; the worker enforces them for assigned units
 	expired []Unit    // unassigned units whose deadline has passed
@@ -132,25 +133,28 @@ func (ts *timers) setAlarm(leading bool) {
 }
 
 const (
-	// expiryRecheck is the interval for rechecking an expired unit until it has finished. Its move
-	// may fail, the term may end, or its worker may die.
+	// expiryRecheck is the interval at which an expired unit is checked again until it has
+	// finished. One check is not enough, because the move that ends the unit may fail, the term may
+	// end, or the unit's worker may die.
 	expiryRecheck = time.Second
 
-	// expiryCompactSize is the minimum size of the expiry heap at which stale timers are removed.
+	// expiryCompactSize is the size that the expiry heap must reach before stale timers are removed
+	// from it.
 	expiryCompactSize = 10_000
 )
 
 // expireAt sets a unit's deadline. It is called when the unit's spec is first read.
 func (ts *timers) expireAt(u Unit, at time.Time) {
-	if n := len(ts.expiry); n >= expiryCompactSize && n >= 2*ts.units.n { // a standby never pops the heap
+	// Remove stale timers. A standby never pops this heap, so it would grow without bound.
+	if n := len(ts.expiry); n >= expiryCompactSize && n >= 2*ts.units.n {
 		ts.expiry = slices.DeleteFunc(ts.expiry, func(t timer) bool { return ts.units.isFinal(t.unit) })
 		heap.Init(&ts.expiry)
 	}
 	heap.Push(&ts.expiry, timer{at: at.UnixMilli() + 1, unit: u})
 }
 
-// collectExpired adds the units whose deadline has passed to ts.expired. It does nothing until the
-// previous batch has been handled. Otherwise the list would grow while ZooKeeper accepts no writes.
+// collectExpired adds the units whose deadline has passed to ts.expired. It does nothing while that
+// list is not empty, so that the list cannot keep growing while ZooKeeper accepts no writes.
 func (ts *timers) collectExpired() {
 	if len(ts.expired) > 0 {
 		return
@@ -174,7 +178,7 @@ func (p *planner) endExpired() {
 	for p.budget > 0 && len(b.timers.expired) > 0 {
 		u := shift(&b.timers.expired)
 		if a := b.arrays.byTask[u.Task]; a != nil && !b.units.isFinal(u) {
-			if !a.expired { // each further request would cause another read of the array
+			if !a.expired { // Add the end request only once, because each request causes another read of the array.
 				a.expired = true
 				a.addEndRequest(endRequest{unit: allElements(u), letter: array.Expired})
 			}

@@ -158,8 +158,8 @@ func TestExpiryIsRetried(t *testing.T) {
 	}
 }
 
-// The expiry timer of an array fires again during the final read of its elements. A cancellation
-// may arrive at the same time.
+// ZooKeeper is so slow that an array's expiry timer fires again during the final read of its
+// element states. A cancellation may arrive at the same time. The array must end anyway.
 func TestOverdueArrayEndsOnASlowService(t *testing.T) {
 	for _, cancel := range []bool{false, true} {
 		s, whole := newArraySim(t, 1), Unit{Task: 1}
@@ -199,7 +199,8 @@ func TestOverdueArrayEndsOnASlowService(t *testing.T) {
 	}
 }
 
-// The master does not call Moves while ZooKeeper accepts no writes.
+// While ZooKeeper accepts no writes, the master does not call Board.Moves. The list of expired
+// tasks must not keep growing during that time.
 func TestOverdueTasksDoNotPileUpWhileNothingIsWritten(t *testing.T) {
 	s := newSim(t)
 	s.startTerm()

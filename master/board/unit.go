@@ -81,14 +81,14 @@ const (
 // 32 bytes, contains no pointers and does not include the spec.
 type record struct {
 	readAt   time.Duration // clock.elapsed at the last read in this term; 0 if there was none
-	listing  uint32        // the last listing of /tasks that contained the unit; 0 if none did
+	listing  uint32        // sequence number of the last listing of /tasks that contained the unit; 0 if none did
 	question uint32        // ID of the read in flight; 0 if there is none
 	attempts uint32        // number of attempts at the last read
 	deaths   uint16        // number of attempts that ended in the worker's death
 	holders  uint16        // number of workers that have an assignment for the unit
-	class    classID       // unread until the spec has been read
+	class    classID       // the unit's class; it is the [unread] class until the spec has been read
 	state    state
-	status   status // the final status, if state is ended
+	status   status // the final status; valid only in the [ended] state
 	failures uint8  // consecutive failed moves
 	isNew    bool   // first listed in this term, so it has probably never run
 	urgent   bool   // an urgent read is queued
@@ -188,8 +188,9 @@ func (t *unitTable) isFinal(u Unit) bool {
 	return r == nil || r.isFinal()
 }
 
-// freshFor is how long a read of a waiting unit stays valid. A waiting unit changes only if its
-// status is written by hand. Such a write is detected if it precedes the assignment by this long.
+// freshFor is how long a read of a waiting unit stays valid. After this time, the unit is read
+// again before it is assigned. A waiting unit changes only if someone writes its status by hand,
+// and such a write is detected if it happens at least this long before the assignment.
 const freshFor = 10 * time.Second
 
 // isFresh reports whether the unit was read recently enough to be assigned.
@@ -213,8 +214,8 @@ func (t *unitTable) isStarving(u Unit) bool {
 }
 
 // A recordStore maps units to records. Live tasks have nearly consecutive numbers, so their records
-// are stored in pages. That makes the lookup for each name in a listing fast, and leaves few pointers
-// for the garbage collector to scan.
+// are stored in fixed-size pages that are indexed by task number. This speeds up processing a
+// listing, which looks up every name, and leaves few pointers for the garbage collector to scan.
 type recordStore struct {
 	pages  map[task.Seq]*page
 	n      int              // number of records in pages
@@ -270,8 +271,9 @@ func (rs *recordStore) add(u Unit) *record {
 // name returns a pointer to the hash of the task's name. The task must have a record.
 func (rs *recordStore) name(u Unit) *uint32 { return &rs.pages[u.Task/pageSize].names[u.Task%pageSize] }
 
-// submitted returns a pointer to the later of the task's submit time and start time, in Unix seconds
-// on ZooKeeper's clock. The value is 0 until the spec is read. The task must have a record.
+// submitted returns a pointer to the time at which the task became eligible to start: its submit
+// time, or its start time if that is later. The time is in Unix seconds on ZooKeeper's clock, and
+// is 0 until the spec is read. The task must have a record.
 func (rs *recordStore) submitted(u Unit) *uint32 {
 	return &rs.pages[u.Task/pageSize].submitted[u.Task%pageSize]
 }
@@ -309,7 +311,7 @@ func (rs *recordStore) named(hash uint32) iter.Seq2[Unit, *record] {
 	}
 }
 
-// lastBelow returns the highest task number that is less than below.
+// lastBelow returns the highest task number that is less than the given number.
 func (rs *recordStore) lastBelow(below task.Seq) (last task.Seq, ok bool) {
 	for at, p := range rs.pages {
 		if first := at * pageSize; first >= below || ok && first < last/pageSize*pageSize {

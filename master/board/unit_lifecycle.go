@@ -55,7 +55,7 @@ func (b *Board) Answered(q Question, a Answer) {
 		b.end(q.Unit, r, a.Status, a.Since)
 	case !isLatest: // superseded by a later question or a state change
 	case a.Err != nil:
-		if !wasMissing { // otherwise the next listing triggers another read
+		if !wasMissing { // For a missing assignment, do not park the unit: the next listing triggers another read.
 			b.park(q.Unit, r, a.Err.Error())
 		}
 	case q.Read == StatusOnly:
@@ -135,7 +135,8 @@ func (b *Board) updateRecord(u Unit, r *record, a *Answer) bool {
 	return true
 }
 
-// route passes a task that was just read to the directives, the delay timers or its ready queue.
+// route decides where a task goes after it has been read: to the pending control requests, to the
+// delay timers or to its ready queue.
 func (b *Board) route(u Unit, r *record, a *Answer) {
 	switch s := &a.Spec; {
 	case s.Control != "" && !(s.Control == task.ControlStart && a.Held):
@@ -173,8 +174,9 @@ func (b *Board) requeue(u Unit, r *record) {
 	b.enqueue(u, r)
 }
 
-// reread forces a new read of an unfinished unit before anything else happens to it. If alsoWith is set,
-// the read also checks for an assignment to that worker.
+// reread forces a new read of an unfinished unit before anything else happens to it. If the
+// alsoWith parameter names a worker, the read also checks whether the unit is assigned to that
+// worker.
 func (b *Board) reread(u Unit, r *record, alsoWith string) {
 	r.readAt = 0
 	if r.holders == 0 {
@@ -293,7 +295,7 @@ func (p *planner) endUnrunnable() {
 		u := shift(&s.pending)
 		switch r := p.b.units.get(u); {
 		case r == nil || r.state != waiting:
-		case s.isExhausted(r): // the workers themselves recorded the lost attempts
+		case s.isExhausted(r): // there is no attempt to record, because the workers have recorded the lost attempts
 			p.add(Move{Kind: EndDead, Unit: u})
 		default:
 			if unknown := s.unsupported(r); len(unknown) > 0 {

@@ -25,11 +25,12 @@ type lostUnit struct {
 	owed       array.Owed // for a range, the elements that the worker did not report
 }
 
-// outcome returns the outcome of the attempt whose worker died. It is lost if the death counts against the
-// task, interrupted if it does not, and "" if the attempt never started.
+// outcome returns the outcome of the attempt whose worker died. The result is task.OutcomeLost if
+// the death counts against the task, task.OutcomeInterrupted if it does not, and "" if the attempt
+// never started.
 func (l lostUnit) outcome() task.Outcome {
 	switch {
-	case l.once && l.assignment.Started == 0: // workers mark at-most-once tasks before starting them
+	case l.once && l.assignment.Started == 0: // never started, because workers mark an at-most-once task before they start it
 		return ""
 	case l.assignment.Charged():
 		return task.OutcomeLost
@@ -49,9 +50,10 @@ func (r *record) charge(o task.Outcome) {
 	}
 }
 
-// workersToAvoid returns a predicate for the workers that get the unit only as a last resort, or nil if
-// there are none. It matches the workers that died with the unit, the worker also, and other instances with
-// the same names, which probably run on the same machines.
+// workersToAvoid returns a predicate for the workers that should get the unit only as a last
+// resort, or nil if there are none. The predicate matches the workers that died while running the
+// unit, and the worker named by the second parameter. It also matches other instances with the same
+// names, which probably run on the same machines.
 func (lr *lossRecovery) workersToAvoid(u Unit, also string) func(worker string) bool {
 	dead := lr.diedOn[u]
 	if also != "" {
@@ -65,13 +67,14 @@ func (lr *lossRecovery) workersToAvoid(u Unit, also string) func(worker string) 
 	}
 }
 
-// A mass failure is the death of many workers at about the same time, as in a power or network outage. It
-// is weak evidence against their tasks, and thousands of suspects would have to run in isolation. A mass
-// failure therefore does not count against a task's first attempts. It does count against later attempts,
-// because the tasks may be the cause after all.
+// A mass failure is the death of many workers at about the same time, as in a power or network
+// outage. Their tasks are unlikely to be the cause, and treating thousands of them as suspected
+// poison tasks would force each to run in isolation. A mass failure therefore does not count
+// against a task's first attempts. It does count against later attempts, because the tasks may be
+// the cause after all.
 const (
 	massFailureWindow  = 10 * time.Second
-	massFailureWorkers = 8 // minimum number of dead workers; they must also be a quarter of all workers
+	massFailureWorkers = 8 // minimum number of dead workers; at least a quarter of all workers must also have died
 )
 
 // recordDeath records the time of a worker's death, and detects a mass failure.
@@ -96,7 +99,8 @@ func (t *workerTable) recordDeath(w *worker) {
 	}
 }
 
-// excuse downgrades a lost attempt to interrupted if it was an early attempt in a mass failure.
+// excuse changes the outcome "lost" to "interrupted" if the worker died in a mass failure during
+// one of the task's first attempts. It returns any other outcome unchanged.
 func (w *worker) excuse(r *record, o task.Outcome) task.Outcome {
 	if o == task.OutcomeLost && w.massFailure && r.attempts < task.SuspectLost {
 		return task.OutcomeInterrupted
@@ -104,15 +108,16 @@ func (w *worker) excuse(r *record, o task.Outcome) task.Outcome {
 	return o
 }
 
-// mustAwaitSession reports whether a dead worker's unit cannot be recovered until the worker's session
-// expires. That applies to units that hold a concurrency limit: the limit must hold even if the worker was
-// wrongly declared dead.
+// mustAwaitSession reports whether a dead worker's unit can be recovered only after the worker's
+// session has expired. That applies to units that use a concurrency limit, because the limit must
+// not be exceeded even if the worker was wrongly declared dead.
 func (t *workerTable) mustAwaitSession(w *worker, u Unit) bool {
 	return w.died && w.inWorkers && t.units.classOf(u).holdsLimit()
 }
 
-// mayHoldLimit reports whether any of the worker's units holds, or may hold, a concurrency limit. If so, the
-// registration must stay, because only its disappearance shows that the session has expired.
+// mayHoldLimit reports whether any of the worker's units uses, or may use, a concurrency limit. If
+// so, the master must not delete the worker's registration. It must wait for ZooKeeper to delete
+// the registration, which proves that the session has expired.
 func (t *workerTable) mayHoldLimit(w *worker) bool {
 	if len(t.classes.limits.byName) == 0 {
 		return false
@@ -137,8 +142,9 @@ func (t *workerTable) finishRecovery(w *worker) {
 	t.removeIfGone(w)
 }
 
-// assignedRead handles the read of an assigned task. Usually the question's worker is dead. If it is not,
-// another worker that holds the task may be.
+// assignedRead handles the read of a task that is assigned to a worker. Usually the worker in the
+// question is dead, and the task must be recovered. If that worker is alive, the task may also be
+// assigned to another worker that is dead.
 func (b *Board) assignedRead(q Question, r *record, a Answer) {
 	w := b.workers.byName[q.Worker]
 	isLost := false
@@ -165,8 +171,9 @@ func (b *Board) assignedRead(q Question, r *record, a Answer) {
 // recoveryBatch is the number of lost units at which recovery starts without waiting for further reads.
 const recoveryBatch = 16
 
-// recoverLost plans moves for the units of dead workers. They precede waiting units, because they are
-// older. Recovery waits for the reads in flight, since an early write would only delay the last unit.
+// recoverLost plans moves for the units of dead workers. These units go before waiting units,
+// because they are older. Recovery first waits for the reads of such units that are in flight,
+// because writing the first moves early would only delay the recovery of the last unit.
 func (p *planner) recoverLost() {
 	b, lr := p.b, &p.b.recovery
 	if b.reads.orphansInFlight > 0 && len(lr.lost) < recoveryBatch {
@@ -224,7 +231,7 @@ func (p *planner) recoverTask(l lostUnit, w *worker, r *record) Move {
 	case after.isSuspect() || b.directives.holds[l.unit].held:
 	default:
 		c := b.classes.of(r)
-		c.acquireLimits(-1) // the task's share of the limits moves with it
+		c.acquireLimits(-1) // release the task's share of the limits; it is acquired again below
 		if i := choose(p.capacities, c, b.recovery.workersToAvoid(l.unit, l.worker)); i >= 0 {
 			m.Kind, m.Spec = Reassign, l.assignment.Spec
 			p.bind(&m, i, m.Deaths)
@@ -233,7 +240,7 @@ func (p *planner) recoverTask(l lostUnit, w *worker, r *record) Move {
 		}
 	}
 	if m.Kind == Requeue {
-		b.specs.put(l.unit, l.assignment.Spec, true) // for the next assignment
+		b.specs.put(l.unit, l.assignment.Spec, true) // cache the spec for the task's next assignment
 	}
 	return m
 }

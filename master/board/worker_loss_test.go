@@ -119,7 +119,8 @@ func TestTaskWhoseWorkersDieBecomesDead(t *testing.T) {
 	}
 }
 
-// A worker reports an attempt as lost when its guard process is killed.
+// A live worker reports an attempt as lost if the process that supervises its commands (the guard)
+// is killed. Such attempts count toward MaxLost too.
 func TestTaskThatWorkersReportAsLostBecomesDead(t *testing.T) {
 	s := newSim(t)
 	s.startTerm()
@@ -180,8 +181,8 @@ func TestLostTaskIsRequeuedWithoutCapacity(t *testing.T) {
 	s.wantStatus(t, id, "done")
 }
 
-// A task is assigned by hand to several workers, and all of them die: in one listing, before the
-// term, or one by one.
+// A task is assigned by hand to several workers, and all of them die. The deaths are reported in a
+// single listing, before the term begins, or one by one.
 func TestTaskInTheListsOfSeveralDeadWorkersRunsAgain(t *testing.T) {
 	for _, dead := range []int{2, 3, 4} {
 		for _, when := range []string{"simultaneously", "before the term", "one by one"} {
@@ -240,8 +241,8 @@ func TestDuplicateAssignmentIsRemovedFromDeadWorker(t *testing.T) {
 	}
 }
 
-// A worker marks an at-most-once task before starting it. An unmarked task is reassigned like any
-// other.
+// A worker marks an at-most-once task as started before it runs the task. If the worker dies, a
+// marked task ends, and an unmarked task is reassigned like any other.
 func TestTaskThatRunsAtMostOnceEndsWithItsWorker(t *testing.T) {
 	s := newSim(t)
 	s.startTerm()
@@ -330,7 +331,8 @@ func TestMassFailureKeepsOrder(t *testing.T) {
 	}
 }
 
-// Tasks that survive several mass failures do not become suspects, and still share workers.
+// Tasks whose workers die in several mass failures are not treated as suspected poison tasks, and
+// so do not run in isolation.
 func TestMassFailuresCreateNoSuspects(t *testing.T) {
 	s := saturatedSim(t, 64, 2)
 	for range 2 {

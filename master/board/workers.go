@@ -19,19 +19,19 @@ type worker struct {
 	drained   bool  // an operator has drained the worker
 	drainZxid int64 // zxid of the drained setting
 
-	registered bool          // reg has been read
-	regData    string        // reg in its encoded form
+	registered bool          // the reg field has been read from ZooKeeper
+	regData    string        // the reg field in its encoded form
 	manual     bool          // a person acts as the worker
 	inWorkers  bool          // listed in /workers
 	died       bool          // the process is known to be dead, regardless of /workers
-	alive      bool          // inWorkers and not died
+	alive      bool          // equals inWorkers && !died
 	seenAlive  bool          // has been in /workers at some time
 	hasList    bool          // listed in /assign
 	firstSeen  time.Duration // clock.elapsed when this struct was created
 
 	assigned     map[Unit]assignment // includes assignments that are being created
-	usage        *usage              // cached usage of assigned; nil if it must be recomputed
-	usageVersion uint32              // classTable.usageVersion when usage was computed
+	usage        *usage              // cached usage of the assigned units; nil if it must be recomputed
+	usageVersion uint32              // the value of classTable.usageVersion when the usage field was computed
 	listing      uint32              // sequence number of the latest listing of /assign/<name>
 	zxid         int64               // zxid of that listing
 	foreign      int                 // names in that listing that are not units
@@ -43,11 +43,12 @@ type worker struct {
 	completed   rate      // the measured completion rate, for display
 	rate        rate      // the rate that sizes the prefetch; see workerTable.raiseRate
 	pausedUntil time.Time // the worker gets no units before this time
-	handedBack  int       // consecutive units that it returned although it had a free slot
+	handedBack  int       // consecutive units that the worker handed back although it had a free slot
 	refused     int       // consecutive pauses caused by rejected assignments
 
-	// stopping has a deadline for each command whose assignment was deleted by a cancellation, earliest
-	// first. The command occupies a slot until its deadline.
+	// The stopping field tracks cancelled commands whose assignments have been deleted, but that
+	// may not have exited yet. It has one deadline per command, earliest first. Each command
+	// occupies a slot until its deadline.
 	stopping []time.Time
 
 	tally       Tally         // outcomes of its units since it died
@@ -57,7 +58,7 @@ type worker struct {
 	lastCapacity *capacity // its capacity after the previous round; nil if it was absent or has re-registered
 
 	suspect         Unit      // the suspect that it runs
-	suspectSince    time.Time // when it stopped taking other units for the suspect; zero if it has none
+	suspectSince    time.Time // when the worker stopped taking other units because of a suspect; zero if it has no suspect
 	noSuspectsUntil time.Time // before this time, other waiting units take precedence over suspects
 }
 
@@ -78,7 +79,8 @@ func (w *worker) register(data []byte) {
 	wasStopping := w.reg.Stopping
 	w.regData = string(data)
 	w.reg = task.ParseRegistration(data)
-	if w.reg.Stopping < wasStopping && w.handedBack > 0 { // it returned units for lack of a slot, and a slot has become free
+	// End the pause: the worker handed units back for lack of a slot, and a slot has become free.
+	if w.reg.Stopping < wasStopping && w.handedBack > 0 {
 		w.pausedUntil, w.handedBack = time.Time{}, 0
 	}
 	w.leaving = w.reg.Draining
@@ -95,12 +97,13 @@ type workerTable struct {
 	classes *classTable
 
 	byName   map[string]*worker
-	order    []*worker       // cached result of sorted; nil if it must be rebuilt
+	order    []*worker       // cached result of workerTable.sorted; nil if it must be rebuilt
 	obsolete []assignmentKey // assignments to delete; entries may be stale
 
 	workersZxid, assignZxid int64 // zxids of the latest listings of /workers and /assign
 
-	// The two capacity buffers alternate, because worker.lastCapacity points into the saved one.
+	// These two buffers are swapped after each round, because worker.lastCapacity points into
+	// savedCapacities while the next round fills the other buffer.
 	savedCapacities, spareCapacities []capacity
 }
 
@@ -204,14 +207,15 @@ func (t *workerTable) hasUnknownUsage() bool {
 }
 
 const (
-	// workerPause is how long a worker gets no units after it was missing, rejected an assignment, or
-	// returned a unit despite a free slot. In the last two cases, the pause doubles with each repetition,
-	// up to maxPauseDoublings times.
+	// workerPause is how long a worker gets no units after one of three problems: its znodes were
+	// missing, ZooKeeper rejected an assignment to it, or it handed a unit back despite a free
+	// slot. For the last two problems, the pause doubles with each repetition, up to
+	// maxPauseDoublings times.
 	workerPause       = 500 * time.Millisecond
 	maxPauseDoublings = 5
 
-	// stopGrace is how long a worker has to stop a cancelled command, or to register that it is still
-	// stopping the command.
+	// stopGrace is how long a cancelled command is assumed to occupy its slot. If the command takes
+	// longer to exit, the worker must report that in its registration.
 	stopGrace = 250 * time.Millisecond
 )
 
@@ -239,8 +243,8 @@ func (t *workerTable) unitCompleted(name string) {
 	}
 }
 
-// unitHandedBack handles a worker that deleted an assignment without recording an attempt. The worker
-// either had too many prefetched units or is leaving.
+// unitHandedBack handles a worker that deleted an assignment without recording an attempt. A worker
+// does that if it has too many prefetched units or is shutting down.
 func (t *workerTable) unitHandedBack(name string, wasPrefetched bool) {
 	w := t.byName[name]
 	if w == nil {

@@ -24,7 +24,8 @@ func TestHandedBackTaskDoesNotPingPong(t *testing.T) {
 	}
 }
 
-// A worker whose assignments are rejected always appears to have the most free slots.
+// If ZooKeeper rejects all assignments to a worker, that worker always appears to have the most
+// free slots. It must not block tasks that could run elsewhere.
 func TestUnfitWorkerDoesNotBlockTasks(t *testing.T) {
 	s := newSim(t)
 	s.slots = 100
@@ -122,7 +123,8 @@ func TestCancelledTaskCountsUntilItIsStopped(t *testing.T) {
 	}
 }
 
-// Most commands stop immediately, and a manual worker never registers that it is stopping one.
+// A cancelled task's slot becomes free after stopGrace, without any confirmation from the worker.
+// Most commands stop immediately, and a manual worker never reports that it is stopping a command.
 func TestCancelledTaskFreesSlotAfterGracePeriod(t *testing.T) {
 	s := newSim(t)
 	s.slots = 1
@@ -176,8 +178,8 @@ func TestDrainedWorkerIsGivenNothing(t *testing.T) {
 	}
 }
 
-// A new term lists the workers itself. The watch on /workers may then report a registration of a
-// worker that has already left.
+// A new term reads the list of workers directly, bypassing the watch on /workers. The watch may
+// then report the registration of a worker that has already left.
 func TestStaleRegistrationIsRemoved(t *testing.T) {
 	s := newSim(t)
 	s.startTerm()

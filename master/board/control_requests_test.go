@@ -39,8 +39,8 @@ func TestCancelOfWaitingHeldFinalAndUnknownTask(t *testing.T) {
 	}
 }
 
-// If the worker supports cancellation, the request completes only after the worker has stopped the
-// task, also across a failover.
+// If the worker supports cancellation, a cancel request completes only after the worker has stopped
+// the task, even across a failover.
 func TestCancelledUnitStaysAssignedUntilStopped(t *testing.T) {
 	tests := []struct {
 		name          string
@@ -123,8 +123,9 @@ func TestDirectiveIsNotForgottenAmongManyListings(t *testing.T) {
 	s.wantStatus(t, c, "done")
 }
 
-// If /tasks is large, new tasks are discovered by sequence number. A task with a hand-picked number
-// is reported later.
+// If /tasks is large, the master discovers new tasks by probing the next sequence numbers. A task
+// whose number was chosen by hand is discovered later, so a cancel request can arrive before its
+// target.
 func TestCancelOfUnlistedTask(t *testing.T) {
 	s := newSim(t)
 	s.startTerm()
@@ -185,7 +186,7 @@ func (s *sim) releaseAll() {
 	}
 }
 
-// A held task is not assigned until it is released, also across a failover.
+// A held task is not assigned until it is released, even across a failover.
 func TestHeldTaskWaitsForItsRelease(t *testing.T) {
 	tests := []struct {
 		name string
@@ -272,13 +273,13 @@ func TestHoldOfARunningTask(t *testing.T) {
 	}
 }
 
-// A new master has not read the running tasks. It can still hold one, even if that task already has
-// a hold znode.
+// A new master has not read the running tasks. It must be able to hold such a task, even if the
+// task has a hold znode from an earlier hold and release.
 func TestHoldOfTaskReleasedInEarlierTerm(t *testing.T) {
 	s := newSim(t)
 	s.startTerm()
 	id := s.submit(simTask{hold: hold{hasZnode: true}})
-	s.submit(simTask{}) // a second task, because a worker's only task is always read
+	s.submit(simTask{}) // Add a second task, because the board always reads a task that is alone on its worker.
 	s.register("w1")
 	s.untilIdle()
 	s.b.StandBy()

@@ -17,7 +17,8 @@ import (
 	"github.com/mwqueue/mw/worker"
 )
 
-// startQueue runs a cluster in this process. Its handler "work" fails while broken is set.
+// startQueue runs a cluster in this process. The cluster's "work" handler fails while the returned
+// flag is true.
 func startQueue(t *testing.T) (ctx context.Context, q ops.Queue, broken *atomic.Bool) {
 	broken = new(atomic.Bool)
 	cluster := must(local.Open(local.Config{Dir: t.TempDir(), Workers: 1, Handlers: map[string]worker.Handler{

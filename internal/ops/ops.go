@@ -124,8 +124,8 @@ type Schedules interface {
 	DeleteSchedule(ctx context.Context, name string) error
 }
 
-// Direct is a [Queue] that connects directly to ZooKeeper. It inherits the methods of the client
-// that need no adaptation.
+// Direct is a [Queue] that connects directly to ZooKeeper. It embeds a [submit.Client], whose
+// methods implement the operations that need no adaptation.
 type Direct struct {
 	*submit.Client
 	Coordinator coordinator.Config // The servers that [Direct.Servers] queries.
@@ -136,8 +136,8 @@ type InvalidError string
 
 func (e InvalidError) Error() string { return string(e) }
 
-// A NotEndedError names a task or array element that an operation needs to be finished. It wraps
-// [submit.ErrNotEnded].
+// A NotEndedError reports that an operation requires a finished task or array element, and names
+// the one that is unfinished. It wraps [submit.ErrNotEnded].
 type NotEndedError string
 
 func (e NotEndedError) Error() string { return string(e) + " has not ended" }

@@ -21,13 +21,13 @@ type controlRequest struct {
 	unit     Unit
 	verb     string
 	target   task.ID
-	lookedUp bool // a read of the target was queued because no listing contained it
-	awaiting bool // the request waits for its target to stop, and is not in directives.pending
+	lookedUp bool // the target was in no listing, so a read of it has been queued
+	awaiting bool // the request is waiting for its target to stop; it is not in directives.pending meanwhile
 }
 
-// A hold keeps a unit out of the ready queues until it is released. A running attempt continues; the hold
-// applies if the unit waits again. Holds are stored in ZooKeeper (see [task.HeldPath]), and a new master
-// reads them along with the units.
+// A hold keeps a unit out of the ready queues until the unit is released. A running attempt
+// continues, and the hold takes effect if the unit has to run again. Holds are stored in ZooKeeper
+// (see [task.HeldPath]), and a new master reads them along with the units.
 type hold struct {
 	held     bool
 	hasZnode bool // the state comes from a hold znode, not only from the spec
@@ -53,7 +53,8 @@ func (ds *directives) add(d controlRequest, r *record) {
 	ds.pending = append(ds.pending, d)
 }
 
-// retry requeues the request behind a move that has not completed it.
+// retry requeues the control request that caused move m. It is called if the move did not complete
+// the request.
 func (ds *directives) retry(m Move) {
 	if r := ds.units.get(m.Directive); r != nil {
 		ds.add(controlRequest{unit: m.Directive, verb: m.Kind.verb(), target: m.Unit.ID()}, r)
@@ -73,7 +74,8 @@ func (ds *directives) targetStopped(u Unit) {
 	delete(ds.awaiting, u)
 }
 
-// verb returns the control verb that moves of this kind execute on a target, or "".
+// verb returns the control request verb, such as task.ControlCancel, that moves of this kind apply
+// to a target task. It returns "" for other kinds.
 func (k Kind) verb() string {
 	switch k {
 	case Cancel, CancelRunning:
@@ -111,12 +113,13 @@ func (p *planner) executeDirectives() {
 	}
 }
 
-// directiveMove returns the move that executes or rejects a request. ready is false if it is too early to decide.
+// directiveMove returns the move that executes or rejects a control request. The second result is
+// false if it is too early to decide.
 func (b *Board) directiveMove(d *controlRequest) (m Move, ready bool) {
 	refuse := func(format string, args ...any) (Move, bool) {
 		return Move{Kind: Refuse, Unit: d.unit, Attempt: 1, Why: fmt.Sprintf(format, args...)}, true
 	}
-	if d.verb == task.ControlStart { // a start request completes as soon as it is released
+	if d.verb == task.ControlStart { // a start request has nothing to execute; it completes once its hold is released
 		return Move{Kind: Confirm, Unit: d.unit}, true
 	}
 	if !slices.Contains([]string{task.ControlCancel, task.ControlHold, task.ControlRelease}, d.verb) {
@@ -127,7 +130,9 @@ func (b *Board) directiveMove(d *controlRequest) (m Move, ready bool) {
 	r := b.units.get(u)
 	isCancel := d.verb == task.ControlCancel
 	switch {
-	case ok && r == nil && !d.lookedUp: // a task created by hand may be reported later than younger tasks
+	// Read an unlisted target before rejecting the request. A task created by hand may be
+	// discovered later than younger tasks.
+	case ok && r == nil && !d.lookedUp:
 		d.lookedUp = true
 		b.reads.resolve(Question{Unit: u}, b.add(u))
 		return Move{}, false
@@ -148,7 +153,7 @@ func (b *Board) directiveMove(d *controlRequest) (m Move, ready bool) {
 		return Move{}, false
 	case elements.IsRange() && r.class != unread:
 		return refuse("%s has no elements to %s", u.ID(), d.verb)
-	case r.state == dispatched: // hold or release an array; its running elements continue
+	case r.state == dispatched: // the target is an array that is being held or released; its running elements continue
 	case !r.isPending() && r.state != assigned:
 		return Move{}, false // a read or move of the target is outstanding
 	}
@@ -158,7 +163,8 @@ func (b *Board) directiveMove(d *controlRequest) (m Move, ready bool) {
 		d.awaiting = true
 		return Move{}, false
 	}
-	if r.readAt == 0 || isCancel && !b.units.isFresh(r) { // a unit assigned in an earlier term may be unread
+	// A unit that was assigned in an earlier term may not have been read yet.
+	if r.readAt == 0 || isCancel && !b.units.isFresh(r) {
 		if !r.beingRead() {
 			q := Question{Unit: u}
 			if w != nil {

@@ -6,9 +6,11 @@ import (
 )
 
 // ShareProcessors sets GOMAXPROCS to a quarter of the CPUs, but at least 1, unless the environment
-// variable GOMAXPROCS is set. It is for masters and workers, which do little work per task and
-// should leave the CPUs to the commands. Their goroutines wake each other often, and waking another
-// CPU each time doubles their CPU time per task.
+// variable GOMAXPROCS is set.
+//
+// Masters and workers call it. They do little work per task and should leave the CPUs to the tasks'
+// commands. Their goroutines also wake each other often, and waking another CPU each time would
+// double their CPU time per task.
 func ShareProcessors() {
 	if os.Getenv("GOMAXPROCS") == "" {
 		runtime.GOMAXPROCS(share(runtime.GOMAXPROCS(0)))

@@ -12,9 +12,9 @@ import (
 	"github.com/mwqueue/mw/task"
 )
 
-// Clients of a6edfd5 only increment the version of /tasks when they submit with an idempotency key,
-// and zkCli users do not even do that. The master creates the key znodes for both, and then records
-// that in /tasks.
+// When they submit with an idempotency key, clients of release a6edfd5 do not create the key's
+// znode; they only increment the version of /tasks. zkCli users do neither. In both cases the
+// master creates the key znodes, and then records in /tasks that all keys have znodes.
 func TestKeysGetTheirZnodes(t *testing.T) {
 	inBubble(t, func(q *cluster, _ *faultyLink) {
 		before := q.submit(1, `{"shell":"true","key":"before"}`)
@@ -32,7 +32,7 @@ func TestKeysGetTheirZnodes(t *testing.T) {
 
 		m.stop()
 		q.submitLegacy("without a master")
-		// Leaves the key behind, as masters of a6edfd5 do.
+		// Delete the task but not its key, as masters of release a6edfd5 do.
 		q.must(q.s.Delete(q.t.Context(), task.Path(before[0]), coordinator.AnyVersion))
 		again := q.submitLegacy("before")
 		q.master(inMemory)
@@ -42,7 +42,8 @@ func TestKeysGetTheirZnodes(t *testing.T) {
 	})
 }
 
-// submitLegacy submits a task with an idempotency key, as clients of a6edfd5 do.
+// submitLegacy submits a task with an idempotency key but without the key's znode, as clients of
+// release a6edfd5 do.
 func (q *cluster) submitLegacy(key string) task.ID {
 	q.t.Helper()
 	data, stat, err := q.s.Get(q.t.Context(), task.TasksPath)
@@ -112,8 +113,8 @@ func TestKeysLastAsLongAsTheHistory(t *testing.T) {
 	})
 }
 
-// A unique key becomes free when its task finishes. The next task that takes the key keeps it when
-// the first task moves to the history.
+// A unique key becomes free when its task finishes, and a second task can then take it. The second
+// task must keep the key when the first task moves to the history.
 func TestKeyStaysWithTheTaskThatGotItLast(t *testing.T) {
 	inBubble(t, func(q *cluster, _ *faultyLink) {
 		before := q.withKey("again")
@@ -142,7 +143,7 @@ func TestKeysAreDeletedWithTasksWithoutHistory(t *testing.T) {
 	})
 }
 
-// Masters of a6edfd5 and zkCli users delete tasks without deleting their keys.
+// Masters of release a6edfd5 and zkCli users delete tasks without deleting their idempotency keys.
 func TestOrphanedKeysAreSwept(t *testing.T) {
 	inBubble(t, func(q *cluster, _ *faultyLink) {
 		const many = 1100
@@ -165,8 +166,9 @@ func TestOrphanedKeysAreSwept(t *testing.T) {
 	})
 }
 
-// withKey creates a task and its key in one transaction, as current clients do. The operations in
-// before run after the client has read the next task number, and before that transaction.
+// withKey creates a task and its idempotency key in one transaction, as current clients do. Any
+// extra operations simulate a concurrent client: they run after the next task number has been read,
+// and before that transaction.
 func (q *cluster) withKey(key string, before ...coordinator.Op) task.ID {
 	q.t.Helper()
 	stat, _, err := q.s.Exists(q.t.Context(), task.TasksPath)
