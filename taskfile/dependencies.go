@@ -9,8 +9,8 @@ import (
 	"github.com/mwqueue/mw/task"
 )
 
-// Earlier reports whether text refers to previously submitted tasks: 42, task-0000000042, key=K or
-// name=NAME.
+// Earlier reports whether text refers to tasks that were submitted earlier, outside this file. Such
+// a reference has the form "42", "task-0000000042", "key=K" or "name=NAME".
 func Earlier(text string) bool {
 	_, err := task.ParseID(text)
 	return err == nil || isSelector(text)
@@ -35,8 +35,9 @@ func CheckName(name string) error {
 	return nil
 }
 
-// resolveDependencies moves references to tasks in this file from each task's Values to its After
-// list, and checks for cycles. References to previously submitted tasks stay in Values.
+// resolveDependencies resolves dependencies within the file and checks for cycles. It moves each
+// reference to a task in this file from Task.Values to Task.After. References to previously
+// submitted tasks stay in Task.Values.
 func (r *parser) resolveDependencies(file *File) error {
 	index := make(map[string]int, len(file.Tasks))
 	names := make([]string, len(file.Tasks))

@@ -116,7 +116,7 @@ func textNode(text string) *yaml.Node {
 		return &yaml.Node{Kind: yaml.ScalarNode, Tag: "!!binary", Value: base64.StdEncoding.EncodeToString([]byte(text))}
 	}
 	node := &yaml.Node{Kind: yaml.ScalarNode, Tag: "!!str", Value: text}
-	if text == "<<" { // the encoder would not quote it, and it would parse as a merge key
+	if text == "<<" { // The encoder would leave "<<" unquoted, and YAML would parse it as a merge key.
 		node.Style = yaml.DoubleQuotedStyle
 	}
 	return node

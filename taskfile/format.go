@@ -11,7 +11,8 @@ import (
 type Format struct {
 	Fields []Field
 
-	// Nearest returns the name that word is probably a misspelling of, or "". It may be nil.
+	// Nearest returns the entry of names that word is probably a misspelling of, or "" if there is
+	// none. Nearest may be nil.
 	Nearest func(word string, names []string) string
 }
 
@@ -21,14 +22,14 @@ type Field struct {
 	Kind  Kind
 	About string // description for the JSON Schema
 
-	// Unless and With restrict when this field's value from the defaults section applies. The
-	// default is ignored for a task that sets any field in Unless. If With is set, the default
-	// applies only to tasks that have that field.
+	// The Unless and With fields restrict which tasks inherit this field from the file's "defaults"
+	// section. A task does not inherit it if the task sets any field listed in Unless. If With
+	// names a field, only tasks that have the named field inherit it.
 	Unless []string
 	With   string
 
-	// Calls marks a field that names a handler. In a task with such a field, "run" is the handler's
-	// optional payload and may be any YAML value.
+	// Calls is true if this field's value is the name of a handler. If a task sets such a field,
+	// its "run" field holds the handler's optional payload, which may be any YAML value.
 	Calls bool
 }
 
@@ -37,7 +38,7 @@ type Kind int
 
 // The field types.
 const (
-	Text     Kind = iota // a string, or a number as written
+	Text     Kind = iota // a string, or a number in its original spelling
 	Number               // an integer
 	Switch               // true or false
 	Duration             // 30s, 3d, or a number of seconds
@@ -68,7 +69,7 @@ type Task struct {
 // A Value is the value of one field of a task.
 type Value struct {
 	Field string
-	Texts []string // one entry per list item; for [Pairs], each is NAME=VALUE or just NAME
+	Texts []string // one entry per list item; a [Pairs] entry is NAME=VALUE or just NAME
 	At    Place
 }
 
@@ -79,7 +80,7 @@ type Link struct {
 	At    Place
 }
 
-// A Place is a one-based position in a file. A zero Line or Column is unknown.
+// A Place is a one-based position in a file. A Line or Column of 0 means that it is unknown.
 type Place struct{ Line, Column int }
 
 // An Error describes a problem in a workflow file and its position.

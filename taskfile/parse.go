@@ -14,7 +14,8 @@ import (
 	"github.com/mwqueue/mw/internal/lazyregexp"
 )
 
-// Limits for one file. The content of an alias counts each time that it is used.
+// Limits for one workflow file. The content of a YAML alias is counted once for every use of the
+// alias.
 const (
 	MaxBytes  = 16 << 20  // file size
 	MaxTasks  = 10_000    // number of tasks
@@ -108,7 +109,7 @@ func (r *parser) file(root *yaml.Node) (*File, error) {
 			}
 		case "defaults":
 			if defaults, err = r.rawTask(p.value, "defaults"); err == nil && resolveAlias(p.value).Kind != yaml.MappingNode {
-				_, err = r.pairs(p.value, "defaults", 0) // only to produce the error
+				_, err = r.pairs(p.value, "defaults", 0) // not a map, so pairs returns the error
 			}
 		case "tasks":
 			tasks = p.value
@@ -149,7 +150,8 @@ func (r *parser) file(root *yaml.Node) (*File, error) {
 	return file, r.resolveDependencies(file)
 }
 
-// A rawTask holds the fields of one task before defaults are applied, or the defaults themselves.
+// A rawTask holds the fields of one task before defaults are applied. The file's "defaults" section
+// is also parsed into a rawTask.
 type rawTask struct {
 	run    *yaml.Node // nil if not set
 	values map[string]Value
@@ -247,7 +249,7 @@ func (r *parser) value(f Field, n *yaml.Node) ([]string, error) {
 	return []string{text}, err
 }
 
-// task builds a Task from its own fields and the defaults.
+// task builds a Task from the task's own fields (d) and the file's defaults.
 func (r *parser) task(named pair, d, defaults *rawTask) (Task, error) {
 	t := Task{Name: named.name, At: named.at}
 	run, calls := d.run, slices.ContainsFunc(r.Fields, func(f Field) bool {
@@ -295,7 +297,7 @@ func nameOf(pair string) string {
 	return name
 }
 
-// without returns the NAME=VALUE pairs whose names do not occur in others.
+// without returns the NAME=VALUE entries of pairs whose NAME does not occur in the others list.
 func without(pairs, others []string) []string {
 	names := make(map[string]bool, len(others))
 	for _, other := range others {

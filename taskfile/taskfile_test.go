@@ -12,7 +12,7 @@ import (
 	"golang.org/x/text/encoding/unicode"
 )
 
-// format has a field of each kind.
+// format is a test Format with one field of each Kind.
 var format = Format{
 	Fields: []Field{
 		{Name: "name"}, {Name: "dir", Unless: []string{"here"}}, {Name: "here", Kind: Switch, Unless: []string{"dir"}},
@@ -100,7 +100,7 @@ func TestEncodingsAreEquivalent(t *testing.T) {
 			t.Errorf("%s: %v", name, err)
 			continue
 		}
-		if name == "anchors" { // the task's own timeout overrides the merged value; backoff is extra
+		if name == "anchors" { // Only the "anchors" file sets backoff, so remove that field before comparing.
 			got.Tasks[1].Values = slices.DeleteFunc(got.Tasks[1].Values, func(v Value) bool { return v.Field == "backoff" })
 		}
 		if diff := cmp.Diff(want, got, cmpopts.IgnoreTypes(Place{})); diff != "" {

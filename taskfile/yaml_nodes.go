@@ -25,8 +25,8 @@ type pair struct {
 	value *yaml.Node
 }
 
-// count adds n to the totals and enforces their limits, so that aliases cannot expand a small file
-// without bound.
+// count adds the node n to the parser's node and byte totals, and returns an error if a total
+// exceeds its limit. This keeps aliases from expanding a small file without bound.
 func (r *parser) count(n *yaml.Node) error {
 	r.values++
 	r.texts += len(n.Value)
@@ -44,8 +44,8 @@ func resolveAlias(n *yaml.Node) *yaml.Node {
 	return n
 }
 
-// pairs returns the entries of a YAML map, including those merged in with "<<". what names the map
-// in errors.
+// pairs returns the entries of a YAML map, including entries merged in with "<<". The what
+// parameter is the map's name in error messages.
 func (r *parser) pairs(n *yaml.Node, what string, depth int) ([]pair, error) {
 	m := resolveAlias(n)
 	if strings.Contains(m.Value, ":"+noBreak) {
@@ -98,7 +98,8 @@ func (r *parser) pairs(n *yaml.Node, what string, depth int) ([]pair, error) {
 	return all, nil
 }
 
-// text returns a scalar as written in the file. what names the value in errors.
+// text returns a scalar as written in the file. The what parameter is the value's name in error
+// messages.
 func (r *parser) text(n *yaml.Node, what string) (string, error) {
 	s := resolveAlias(n)
 	if err := r.count(s); err != nil {
@@ -230,7 +231,7 @@ func payloadNode(payload json.RawMessage) (*yaml.Node, error) {
 	if err := decoder.Decode(&value); err != nil {
 		return nil, fmt.Errorf("taskfile: payload: %w", err)
 	}
-	var text bytes.Buffer // re-encoded without the JSON escapes that the YAML parser rejects
+	var text bytes.Buffer // the payload, re-encoded without JSON escapes that the YAML parser rejects
 	encoder := json.NewEncoder(&text)
 	encoder.SetEscapeHTML(false)
 	if err := encoder.Encode(value); err != nil {

@@ -18,9 +18,9 @@ type pager struct {
 	note      string   // The final status, set when the text is complete.
 	text      []string // The complete lines, sanitized by Output.
 	partial   []byte   // The unterminated last line.
-	truncated bool     // Older text has been dropped.
-	first     int      // The index of the top line. It applies only if scrolled is set.
-	scrolled  bool     // The user has scrolled up, so the view does not follow new text.
+	truncated bool     // Set if older text has been dropped.
+	first     int      // The index of the top line. It is used only if the scrolled field is set.
+	scrolled  bool     // Set if the user has scrolled up. The view then does not follow new text.
 }
 
 func newPager(title string) *pager { return &pager{title: Clean(title)} }

@@ -16,8 +16,8 @@ import (
 type Config struct {
 	Sheets []Sheet
 
-	// Look polls for the current data. The next call comes Every after the previous call returned,
-	// or up to 5 s after it if polls are slow. If Look fails, its error is shown above the previous
+	// Look polls for the current data. The Every field sets the pause between calls; if calls are
+	// slow, the pause grows to at most 5 s. If Look fails, its error is shown above the previous
 	// data.
 	Look  func(ctx context.Context) (Data, error)
 	Every time.Duration
@@ -29,7 +29,7 @@ const (
 	maxPollPause = 5 * time.Second
 )
 
-// redrawDelay is the minimum time between redraws that an action's output causes.
+// redrawDelay is the minimum time between redraws while an action is writing output.
 const redrawDelay = 50 * time.Millisecond
 
 // Run displays the tables until the user quits or ctx ends. The error wraps [ErrNoTerminal] if
@@ -51,7 +51,7 @@ func Run(ctx context.Context, cfg Config) error {
 	return nil
 }
 
-// A runner owns the event loop. Its goroutines end with the context passed to run.
+// A runner owns the event loop. Its goroutines exit when the context passed to runner.run ends.
 type runner struct {
 	cfg    Config
 	screen *Screen
@@ -121,7 +121,8 @@ func (r *runner) run(ctx context.Context) {
 	}
 }
 
-// spawn runs f in a goroutine. A panic in f is forwarded to run, so that the terminal is restored.
+// spawn runs f in a goroutine. A panic in f is forwarded to the event loop, so that the terminal is
+// restored.
 func (r *runner) spawn(f func()) {
 	r.wg.Go(func() {
 		defer func() {
@@ -219,13 +220,13 @@ const maxPendingBytes = 1 << 20
 
 // A pageWriter buffers an action's output for the pager. It is safe for concurrent use.
 type pageWriter struct {
-	ready chan struct{} // Signaled redrawDelay after new text arrives.
+	ready chan struct{} // Receives a signal when redrawDelay has passed since new text arrived.
 
 	mu       sync.Mutex // Protects the fields below.
 	text     []byte
-	signaled bool // A signal on ready is scheduled or waiting.
+	signaled bool // Set while a send on the ready channel is scheduled or unread.
 
-	dropped bool // Text has been dropped since the last take.
+	dropped bool // Set if text has been dropped since the last call to take.
 }
 
 var _ io.Writer = (*pageWriter)(nil)
@@ -239,7 +240,7 @@ func (p *pageWriter) Write(text []byte) (int, error) {
 	}
 	if !p.signaled {
 		p.signaled = true
-		// The send cannot block, because take runs between any two sends.
+		// The send cannot block, because pageWriter.take is called between any two sends.
 		time.AfterFunc(redrawDelay, func() { p.ready <- struct{}{} })
 	}
 	return len(text), nil

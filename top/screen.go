@@ -38,18 +38,18 @@ type Screen struct {
 	columns int
 	rows    int
 
-	typing      bool   // The user is editing the filter.
+	typing      bool   // Set while the user is editing the filter.
 	savedFilter string // The filter to restore if the user cancels the edit.
 	unconfirmed *Order // The action that awaits confirmation.
 	pager       *pager // The pager that covers the table, or nil.
 
-	message   string // Shown in the status line until the next key.
+	message   string // Shown in the status line until the next key press.
 	isError   bool
-	pollError string // Why the data is stale.
+	pollError string // The error of the last poll, if it failed.
 	quit      bool
 }
 
-// An Order is a request from [Screen.Press] to run an action on a row.
+// An Order is an action to run on a row. [Screen.Press] returns it, and the caller runs it.
 type Order struct {
 	Action Action
 	Row    Row
@@ -81,8 +81,8 @@ func (s *Screen) Set(d Data) {
 // Fail displays the error of a failed poll above the previous data.
 func (s *Screen) Fail(err error) { s.pollError = Clean(err.Error()) }
 
-// Say shows a message in the status line until the next key. If bad is set, the message is styled
-// as an error.
+// Say shows a message in the status line until the next key press. If the bad parameter is true,
+// the message is styled as an error.
 func (s *Screen) Say(text string, bad bool) { s.message, s.isError = Clean(text), bad }
 
 // Done reports whether the user has quit.
@@ -91,8 +91,8 @@ func (s *Screen) Done() bool { return s.quit }
 // Reading reports whether a pager covers the table.
 func (s *Screen) Reading() bool { return s.pager != nil }
 
-// Write appends an action's output to the pager. If dropped is set, the pager notes that earlier
-// output is missing.
+// Write appends an action's output to the pager. If the dropped parameter is true, the pager shows
+// that earlier output is missing.
 func (s *Screen) Write(p []byte, dropped bool) {
 	if s.pager != nil {
 		s.pager.write(p)
@@ -100,7 +100,7 @@ func (s *Screen) Write(p []byte, dropped bool) {
 	}
 }
 
-// End marks the pager's text as complete, and shows note in the status line.
+// End marks the pager's text as complete, and shows the given note in the status line.
 func (s *Screen) End(note string) {
 	if s.pager != nil {
 		s.pager.note = Clean(note)
@@ -307,8 +307,8 @@ func (s *Screen) meterLine() (l Line) {
 	return l
 }
 
-// tabs renders the table names with their row counts, and brackets the visible table. If the line
-// is too long, counts are dropped from the right.
+// tabs renders the table names with their row counts, and puts brackets around the visible table's
+// name. If the line is too long, the counts are omitted, starting with the last table.
 func (s *Screen) tabs() (l Line) {
 	for counted := len(s.views); counted >= 0; counted-- {
 		l = nil

@@ -107,7 +107,7 @@ func TestActionNeedsConfirmation(t *testing.T) {
 	if got := render(s); !strings.Contains(got, "Cancel task a? (y/n)   sleep") {
 		t.Errorf("no prompt in\n%s", got)
 	}
-	s.Set(testData("new", "a")) // The prompt must still refer to a.
+	s.Set(testData("new", "a")) // The prompt must keep referring to row "a".
 	if o, ordered := press(s, "y"); !ordered || o.Row.ID != "a" || o.Action.Key != "c" {
 		t.Errorf("confirming returned %+v, %t, want action c on row a", o, ordered)
 	}
@@ -134,7 +134,7 @@ func TestFilter(t *testing.T) {
 	count(1)
 	press(s, KeyEscape)
 	count(3)
-	press(s, "2", KeyEnter) // Jump to the tasks of worker b.
+	press(s, "2", KeyEnter) // Jump to the tasks of worker "b".
 	count(1)
 }
 
@@ -143,7 +143,8 @@ func TestSort(t *testing.T) {
 	for _, tt := range []struct {
 		key  Key
 		want string
-	}{{"s", "a"}, {"S", "c"}, {"s", "a"}, {"S", "b"}} { // By name ascending and descending, then by ID descending and ascending.
+		// The keys sort by name ascending, name descending, ID descending and ID ascending.
+	}{{"s", "a"}, {"S", "c"}, {"s", "a"}, {"S", "b"}} {
 		press(s, tt.key)
 		if got := s.view().rows[0].ID; got != tt.want {
 			t.Errorf("after %s, the first row is %s, want %s", tt.key, got, tt.want)

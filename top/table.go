@@ -51,7 +51,7 @@ type Cell struct {
 type Data struct {
 	Title string // The first line of the screen.
 	Meter Meter
-	Facts []string // Statistics that are shown next to the meter, as far as they fit.
+	Facts []string // Statistics shown next to the meter. Entries that do not fit are omitted.
 
 	Sheets []Rows // One entry per [Sheet].
 
@@ -61,7 +61,7 @@ type Data struct {
 // Rows is the current content of one table.
 type Rows struct {
 	All   []Row
-	Count int    // The total number of rows, if All is incomplete.
+	Count int    // The total number of rows, if the All field holds only some of them.
 	Note  string // Shown in the status line.
 }
 
@@ -79,14 +79,14 @@ type Action struct {
 	// Ask is an optional confirmation prompt. %s stands for the row's Name.
 	Ask string
 
-	// Do runs the action in its own goroutine. If Page is set, its output is shown in a pager, and
-	// ctx ends when the user closes the pager. Otherwise the status line shows its output or its
-	// error.
+	// Do performs the action, and is called in its own goroutine. If the Page field is set, the
+	// text written to w is shown in a pager, and ctx ends when the user closes the pager. Otherwise
+	// the status line shows that text or the returned error.
 	Do   func(ctx context.Context, row Row, w io.Writer) error
 	Page bool
 
-	// To is the index of the table that the key switches to if Do is nil. That table is filtered by
-	// the row's ID.
+	// To is used if Do is nil. The key then switches to the table with this index, filtered by the
+	// selected row's ID.
 	To int
 }
 
@@ -148,7 +148,7 @@ func (v *view) arrange() {
 		return order
 	})
 	if i := slices.IndexFunc(v.rows, func(row Row) bool { return row.ID == id }); i >= 0 && v.selected > 0 {
-		v.selected = i // The selection follows its row, unless it is at the top.
+		v.selected = i // Keep the same row selected, unless the first row was selected.
 	}
 	v.selectRow(v.selected)
 }
@@ -178,7 +178,7 @@ func (v *view) sortNext(columns int) {
 	shown := v.layout(columns)
 	i := slices.IndexFunc(shown, func(s columnLayout) bool { return s.column == v.sort })
 	v.sort = shown[(i+1)%len(shown)].column
-	v.descending = v.sheet.Columns[v.sort].Right // Numbers sort in descending order.
+	v.descending = v.sheet.Columns[v.sort].Right // Numeric (right-aligned) columns sort in descending order.
 	v.arrange()
 }
 

@@ -116,7 +116,9 @@ func (t *terminal) draw(lines []Line) {
 func (t *terminal) tcellStyle(s Style) tcell.Style {
 	style := tcell.StyleDefault.Bold(s&Bold != 0).Reverse(s&Reverse != 0).Underline(s&Underline != 0)
 	switch {
-	case t.s.Colors() == 0: // This includes NO_COLOR. tcell would substitute reverse video for a color.
+	// The terminal is monochrome, or NO_COLOR is set. Set no color, because tcell would render it
+	// as reverse video.
+	case t.s.Colors() == 0:
 	case s&Red != 0:
 		style = style.Foreground(tcell.ColorMaroon)
 	case s&Green != 0:

@@ -70,9 +70,9 @@ func Clean(text string) string {
 	}, text)
 }
 
-// Output sanitizes one line of a program's output for display. It drops color sequences and text
-// that a carriage return overwrote. Other control characters are shown in caret notation, such as
-// ^[.
+// Output sanitizes one line of a program's output for display. It drops color sequences, and any
+// text that was overwritten after a carriage return. Other control characters are shown in caret
+// notation, such as ^[.
 func Output(line string) string {
 	line = strings.TrimRight(line, "\r")
 	line = line[strings.LastIndexByte(line, '\r')+1:]

@@ -14,16 +14,16 @@ type Input struct {
 
 	File string    // the file name after ::::, or "-" for stdin
 	Text io.Reader // the content of File, which the caller opens
-	Null bool      // values in Text are NUL-terminated, as from find -print0, and are taken verbatim
+	Null bool      // Text has NUL-terminated values ("find -print0"), which are taken verbatim
 
-	// Step links this input to the previous input (:::+ or ::::+). Their values are then paired by
-	// position instead of forming all combinations.
+	// Step is true if this input is linked to the previous input with ":::+" or "::::+". The values
+	// of linked inputs are paired by position instead of forming all combinations.
 	Step bool
 }
 
-// SplitArgs separates a command from its inputs: "gzip -k ::: a b" yields the command gzip -k and
-// one input with the values a and b. The caller must open each input's File. If there are no
-// inputs, the caller can read stdin as GNU parallel does, with Input{File: "-"}.
+// SplitArgs separates a command from its inputs. For example, "gzip -k ::: a b" yields the command
+// "gzip -k" and one input with the values "a" and "b". The caller must open each input's File. If
+// there are no inputs, the caller can use Input{File: "-"} to read stdin, as GNU parallel does.
 func SplitArgs(args []string) (command []string, inputs []Input, err error) {
 	separator := ""
 	for i, arg := range args {
@@ -97,8 +97,8 @@ func (in Input) table() (*Table, error) {
 	return listTable(":::", in.Values), nil
 }
 
-// checkText rejects NUL bytes, which a command line cannot contain, and invalid UTF-8, which JSON
-// cannot represent.
+// checkText returns an error if value contains a NUL byte or invalid UTF-8. A command line cannot
+// contain NUL bytes, and JSON cannot represent invalid UTF-8.
 func checkText(value string) error {
 	if strings.IndexByte(value, 0) >= 0 {
 		return errors.New("has a NUL byte, which an argument cannot contain")

@@ -8,9 +8,10 @@ import (
 	"github.com/mwqueue/mw/internal/lazyregexp"
 )
 
-// ReadRows returns a table with named columns. The input is either JSON Lines, or CSV with a header
-// line and commas, semicolons or tabs. name is the file name for error messages; "-" means stdin.
-// ReadRows reads only the start of the file; [Table.Rows] streams the rest.
+// ReadRows returns a table with named columns. The input is either JSON Lines or CSV. CSV input
+// needs a header line, and may be separated by commas, semicolons or tabs. The name parameter is
+// the file name for error messages; "-" means stdin. ReadRows reads only the start of the file;
+// [Table.Rows] streams the rest.
 func ReadRows(name string, r io.Reader) (*Table, error) {
 	file := newLineReader(name, r)
 	line, err := file.next()
@@ -102,8 +103,8 @@ func (c *csvReader) checkRow(columns []string, header int) error {
 	return nil
 }
 
-// detectSeparator determines the separator from a file's first line. That line is the header, or a
-// directive such as sep=; as used by Excel.
+// detectSeparator determines the separator from a file's first line. That line is either the header
+// or an Excel directive such as "sep=;".
 func detectSeparator(file *lineReader, line string) (byte, error) {
 	if declared, ok := strings.CutPrefix(line, "sep="); ok {
 		if declared == "" || strings.Trim(declared[1:], ",;\t ") != "" || !strings.ContainsAny(declared[:1], ",;\t|:") {
@@ -197,7 +198,8 @@ func (c *csvReader) upToSeparator(s string) (cell, rest string) {
 }
 
 // readQuoted reads a quoted cell, given the text after its opening quote. It reads further lines
-// until the quote is closed. rest is empty or starts with a separator.
+// until the quote is closed. The rest result is the text after the cell, which is empty or starts
+// with a separator.
 func (c *csvReader) readQuoted(line string) (cell, rest string, err error) {
 	var b strings.Builder
 	began := c.lines.line

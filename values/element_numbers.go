@@ -12,9 +12,10 @@ import (
 // maxParts is the maximum number of comma-separated items that [ParseNumbers] accepts.
 const maxParts = 1000
 
-// ParseNumbers parses an array's element numbers: a range such as 0-99:10%8 (see
-// [task.ParseArray]), or a list such as 1,5,9-12. For a list, the array spans all numbers from the
-// lowest to the highest, and chosen holds the positions that run.
+// ParseNumbers parses an array's element numbers: a range such as "0-99:10%8" (see
+// [task.ParseArray]), or a list such as "1,5,9-12". For a list, the returned array spans all
+// numbers from the lowest to the highest, and the chosen result holds the positions of the listed
+// numbers. Only those elements run.
 func ParseNumbers(text string) (a task.Array, chosen []array.Range, err error) {
 	list, together, limited := strings.Cut(text, "%")
 	if !strings.Contains(list, ",") {

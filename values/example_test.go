@@ -7,7 +7,9 @@ import (
 	"github.com/mwqueue/mw/values"
 )
 
-// This example shows how mw each processes ./conv {} out/{/.}.jpg ::: in/a.png 'in/b c.png'.
+// This example shows the steps behind this command line:
+//
+//	mw each ./conv {} out/{/.}.jpg ::: in/a.png 'in/b c.png'
 func Example() {
 	words, inputs, err := values.SplitArgs([]string{"./conv", "{}", "out/{/.}.jpg", ":::", "in/a.png", "in/b c.png"})
 	if err != nil {
@@ -29,7 +31,7 @@ func Example() {
 	// Output: ["./conv" "{}" "out/{/.}.jpg"], 2 elements, 1 znode, <nil>
 }
 
-// This example shows how mw each processes --rows runs.csv --var seed=1-2.
+// This example shows the steps behind "mw each --rows runs.csv --var seed=1-2".
 func ExampleCross() {
 	runs, err := values.ReadRows("runs.csv", strings.NewReader("lr;note\r\n0,01;first try\r\n0,02;\r\n"))
 	if err != nil {

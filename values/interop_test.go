@@ -35,7 +35,7 @@ func TestInteropParallel(t *testing.T) {
 	tests := []struct {
 		name     string
 		args     []string
-		parallel []string // GNU parallel's arguments, if they differ from args
+		parallel []string // GNU parallel's arguments, if they differ from the args field
 	}{
 		{name: "none", args: []string{"show", ":::", "a b", "c"}},
 		{name: "one value", args: append([]string{"show", "{}", "{.}", "{/}", "{//}", "{/.}", "{#}", ":::"}, names...)},
@@ -141,8 +141,8 @@ func parseCommandLine(t *testing.T, dir string, args []string) ([]string, *Table
 	return words, table
 }
 
-// runShow runs a shell script in which the command show prints its arguments. It returns one string
-// per call of show.
+// runShow runs a shell script that may call "show", a command that prints its arguments. It returns
+// one string per call of "show".
 func runShow(t *testing.T, script string) []string {
 	t.Helper()
 	cmd := exec.Command("sh", "-c", "show() { for word; do printf '<%s>' \"$word\"; done; printf '\\0'; }\n"+script)

@@ -48,7 +48,7 @@ func readJSONLines(file *lineReader, line string) (*Table, error) {
 // A jsonLinesReader reads one JSON object per line.
 type jsonLinesReader struct {
 	lines   *lineReader
-	columns []string // keys of the first object; header is its line number
+	columns []string // keys of the first object; the header field is its line number
 	header  int
 
 	names, row []string // keys and values of the current object

@@ -50,9 +50,10 @@ func displayName(file string) string {
 	return file
 }
 
-// isUTF16WithoutBOM reports whether the input looks like UTF-16 without a byte-order mark. In each
-// of the first two characters, only the byte at offset may be non-zero. The input must also contain
-// lineEnd, which rules out short NUL-terminated values.
+// isUTF16WithoutBOM reports whether the input looks like UTF-16 without a byte-order mark. Each of
+// the first two characters must consist of a non-zero byte at the given offset (0 or 1) and a zero
+// byte. Short NUL-terminated values look the same, so the input must also contain the encoded line
+// ending lineEnd.
 func (t *lineReader) isUTF16WithoutBOM(offset int, lineEnd string) bool {
 	head, _ := t.r.Peek(t.r.Buffered())
 	return len(head) >= 4 && head[offset] != 0 && head[1-offset] == 0 && head[offset+2] != 0 && head[3-offset] == 0 && bytes.Contains(head, []byte(lineEnd))

@@ -40,8 +40,8 @@ func Pack(t *Table) (task.Array, [][]byte, error) {
 	return a, blocks, nil
 }
 
-// encoder returns a function that encodes a row as an element's value. Each result is valid only
-// until the next call.
+// encoder returns a function that encodes a row as an element's value. The bytes that the function
+// returns are valid only until its next call.
 func encoder(columns []string) func(row []string) json.RawMessage {
 	var out bytes.Buffer
 	text := json.NewEncoder(&out)

@@ -73,7 +73,7 @@ func BenchmarkPack(b *testing.B) {
 	b.ReportMetric(float64(b.Elapsed().Nanoseconds())/float64(b.N)/100_000, "ns/element")
 }
 
-// For any column names, array.Fill must select the column that FitArgv resolved.
+// Whatever the column names are, array.Fill must select the same column as FitArgv.
 func TestFillResolvesSameColumnAsFitArgv(t *testing.T) {
 	columns := []string{"", "a.", "b/", "lr", "LR", "x y", "{", "=", "#", "b", "b", "1..3", "ü"}
 	row := strings.Split("0 1 2 3 4 5 6 7 8 9 10 11 12", " ")

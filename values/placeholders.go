@@ -79,11 +79,11 @@ func inArithmetic(line string) bool {
 type rewriter struct {
 	columns  []string
 	shell    bool // the command is a shell command line
-	replaced bool // a placeholder was found, so {} need not be appended
+	replaced bool // a placeholder was found, so "{}" need not be appended
 }
 
-// newRewriter returns a rewriter for the columns. Without columns there is no value to append, so
-// replaced starts out true.
+// newRewriter returns a rewriter for the columns. If there are no columns, there is no value to
+// append, so the replaced field is set from the start.
 func newRewriter(columns []string) rewriter {
 	if len(columns) == 0 {
 		return rewriter{columns: []string{""}, replaced: true}
@@ -91,8 +91,8 @@ func newRewriter(columns []string) rewriter {
 	return rewriter{columns: columns}
 }
 
-// rewrite returns text with its placeholders in the canonical form of package task/array. It calls
-// validate for each placeholder, passing the text before it.
+// rewrite returns text with its placeholders in the canonical form that package task/array expands.
+// It calls validate with each placeholder and the text that precedes the placeholder.
 func (f *rewriter) rewrite(text string, validate func(before string, r placeholder) error) (string, error) {
 	var b strings.Builder
 	done := 0
@@ -132,7 +132,7 @@ const (
 	elementNumber = -2 // {#}
 )
 
-// identifier matches text that, between braces, can only be meant as a column name.
+// identifier matches a word that is clearly meant as a column name when it appears in braces.
 var (
 	identifier = lazyregexp.New(`^[\pL_][\pL\pN_-]*$`)
 	integer    = lazyregexp.New(`^-?[0-9]+$`)

@@ -34,7 +34,7 @@ func ParseVar(text string) (*Table, error) {
 	if err := c.split(list); err != nil {
 		return nil, fmt.Errorf("%.60q has a quote that is not closed, or text after a closing quote", text)
 	}
-	// Each item is a range or a literal. A literal keeps the zero intRange.
+	// Each item is a range or a literal. The entry for a literal stays the zero intRange.
 	ranges := make([]intRange, len(c.row))
 	t := &Table{Columns: []string{name}, name: name}
 	for i, cell := range c.row {
@@ -111,7 +111,7 @@ func parseRange(text string) (s intRange, isRange bool, err error) {
 	if m[3] != "" {
 		s.step, err3 = strconv.Atoi(m[3])
 	}
-	const limit = 1 << 53 // exact in JSON and JavaScript, and safe from overflow
+	const limit = 1 << 53 // numbers below this limit are exact in JSON and JavaScript, and cannot overflow
 	switch {
 	case errors.Join(err1, err2, err3) != nil, max(s.first, -s.first, s.last, -s.last, s.step) > limit:
 		return s, true, fmt.Errorf("numbers must not exceed %d", limit)

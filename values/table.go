@@ -17,7 +17,7 @@ const (
 	MaxColumns = 1000
 	MaxRow     = array.MaxValue // total bytes of one element's values
 
-	maxCached = 256 << 20 // bytes of an input that must be held in memory
+	maxCached = 256 << 20 // bytes of an input that has to be cached for a Cartesian product
 )
 
 // A Table is a stream of rows, with one row of values per array element. It is not safe for
@@ -29,7 +29,7 @@ type Table struct {
 	name  string         // file name or separator such as ":::", for error messages
 	count int            // number of rows, or -1 if unknown
 	start func() rowIter // returns an iterator at the first row
-	once  bool           // the rows come from a reader, so start can be called only once
+	once  bool           // the rows come from a reader, so the start function works only once
 	blank func() int     // returns the number of blank lines skipped; may be nil
 }
 
@@ -42,7 +42,8 @@ type blankLineError struct{ where string }
 
 func (b *blankLineError) Error() string { return b.where + " is empty" }
 
-// Count returns the number of rows. known is false if the rows must be read in order to count them.
+// Count returns the number of rows. The known result is false if the rows would have to be read in
+// order to count them.
 func (t *Table) Count() (n int, known bool) { return max(t.count, 0), t.count >= 0 }
 
 // Blank returns the number of blank lines that Rows has skipped so far.
@@ -80,7 +81,7 @@ func (t *Table) Rows() iter.Seq2[[]string, error] {
 	}
 }
 
-// checkLimits returns an error if row, the n-th of its table, exceeds a limit.
+// checkLimits returns an error if a row exceeds a limit. n is the row's number in its table.
 func checkLimits(row []string, n int) error {
 	size := 0
 	for _, value := range row {
@@ -165,7 +166,8 @@ func product(a, b *Table) *Table {
 	return t
 }
 
-// joinColumns returns a table with the columns of a and b. The caller must set its start function.
+// joinColumns returns a table that has the columns of both a and b. The caller must set the table's
+// start field.
 func joinColumns(a, b *Table) *Table {
 	return &Table{
 		Columns: append(a.Columns[:len(a.Columns):len(a.Columns)], b.Columns...),
@@ -174,8 +176,8 @@ func joinColumns(a, b *Table) *Table {
 	}
 }
 
-// replayable returns a start function for t that can be called repeatedly. Rows from a reader are
-// cached during the first pass.
+// replayable returns a version of t.start that can be called repeatedly. If t's rows come from a
+// reader, they are cached during the first pass.
 func replayable(t *Table) func() rowIter {
 	if !t.once {
 		return t.start

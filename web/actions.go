@@ -14,7 +14,7 @@ import (
 
 // An action is the body of POST /page/do.
 type action struct {
-	Do   string `json:"do"`   // One of the cases in [Page.perform].
+	Do   string `json:"do"`   // The name of the action; see [Page.perform].
 	Name string `json:"name"` // A task ID, or the name of a worker, queue, limit or schedule.
 
 	Weight int    `json:"weight"` // A queue's weight, or 0 for the default.
@@ -26,7 +26,8 @@ type action struct {
 const maxActionBytes = 16 << 10
 
 func (p *Page) do(r *http.Request) (any, error) {
-	if r.Header.Get("Content-Type") != "application/json" { // An HTML form cannot send this type.
+	// Requiring JSON blocks forged requests, because an HTML form cannot send this content type.
+	if r.Header.Get("Content-Type") != "application/json" {
 		return nil, ops.InvalidError("the content type must be application/json")
 	}
 	var a action
@@ -71,7 +72,7 @@ func (p *Page) performOnTask(ctx context.Context, a action) (string, error) {
 		return "", err
 	}
 	switch a.Do {
-	case "cancel": // Stopping a command can take longer than requestTimeout, so this does not wait.
+	case "cancel": // Do not wait for the task to stop, which can take longer than requestTimeout.
 		_, err := p.queue.RequestCancel(ctx, ops.Ref{ID: id})
 		return "Cancelling " + id.Short(), err
 	case "release":

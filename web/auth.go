@@ -23,7 +23,9 @@ type authHandler struct {
 	static   http.Handler // Serves the static files, which need no authentication.
 	assets   fs.FS
 
-	cookie  string // The cookie's name. It is random because cookies are per host, and a host can run several masters.
+	// The cookie's name. It is random because browsers share cookies among a host's ports, and a
+	// host can run several masters.
+	cookie  string
 	session string // The cookie's value.
 
 	mu  sync.Mutex // Protects key.
@@ -62,7 +64,8 @@ func (a *authHandler) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	case isPage && r.Method == http.MethodGet && a.redeemKey(r.URL.Query().Get("key")):
 		http.SetCookie(w, &http.Cookie{Name: a.cookie, Value: a.session, Path: "/", HttpOnly: true, SameSite: http.SameSiteStrictMode})
 		http.Redirect(w, r, "/", http.StatusSeeOther)
-	case a.hasSession(r) && isPage && r.URL.RawQuery != "": // The URL has a key that this browser has already used.
+	// The browser is already logged in. Redirect it to remove the used key from the URL.
+	case a.hasSession(r) && isPage && r.URL.RawQuery != "":
 		http.Redirect(w, r, "/", http.StatusSeeOther)
 	case isAsset(r.URL.Path):
 		a.static.ServeHTTP(w, r)

@@ -18,7 +18,7 @@ func newPage(t *testing.T) (page *web.Page, keys *[]string) {
 	keys = new([]string)
 	page, err := web.New(web.Config{
 		Board:       func(context.Context) master.View { return master.View{Role: "leading"} },
-		Coordinator: coordinator.Config{Servers: []string{"127.0.0.1:1"}}, // These tests never connect.
+		Coordinator: coordinator.Config{Servers: []string{"127.0.0.1:1"}}, // These tests never connect to this address.
 		Addr:        "127.0.0.1:80",
 		Tell:        func(address string) { *keys = append(*keys, strings.TrimPrefix(address, "http://127.0.0.1:80")) },
 	})

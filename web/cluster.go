@@ -16,8 +16,8 @@ const maxWorkerTasks = 20
 type workerRow struct {
 	Instance string            `json:"instance"`
 	Name     string            `json:"name"`
-	State    string            `json:"state"` // [ops.Worker].Activity.
-	Label    string            `json:"label"` // [ops.Worker].State, which the UI displays.
+	State    string            `json:"state"` // Copied from [ops.Worker].Activity.
+	Label    string            `json:"label"` // Copied from [ops.Worker].State. The UI displays it.
 	Slots    int               `json:"slots"`
 	Tasks    []task.ID         `json:"tasks"` // The first few assigned tasks.
 	Load     int               `json:"load"`  // The number of assigned tasks.

@@ -49,7 +49,9 @@ func newQueue(t *testing.T) *queue {
 	return q
 }
 
-func (q *queue) Close() error { return nil } // Both embedded types have a Close method. t.Cleanup calls them.
+// Close resolves the ambiguity between the Close methods of the two embedded types. It does
+// nothing, because t.Cleanup closes both.
+func (q *queue) Close() error { return nil }
 
 func (q *queue) worker(name string, slots int) *mwtest.Process {
 	q.t.Helper()
@@ -84,7 +86,7 @@ func (q *queue) addressOf(m *mwtest.Process) string {
 		if all := address.FindAllString(string(log), -1); len(all) > 0 {
 			return all[len(all)-1]
 		}
-		time.Sleep(10 * time.Millisecond) // The log file can only be polled.
+		time.Sleep(10 * time.Millisecond) // Poll, because the log file has no change notification.
 	}
 	return ""
 }
@@ -148,7 +150,7 @@ func TestInteropUIInChromium(t *testing.T) {
 	p.waitForText(`␛[31m<script>document.title="run"</script><b>out</b>`)
 	p.until("no markup was injected", `!document.querySelector('main b, main img, main script') && document.title !== 'run'`)
 
-	// Another origin in the same browser can neither read nor cancel.
+	// A page from another origin in the same browser can neither read nor cancel tasks.
 	running := q.submit(task.Spec{Shell: "sleep 60"})
 	p.eval("location.hash = '#/task?id=" + short(running) + "'")
 	p.waitForText("● running")
@@ -189,8 +191,8 @@ func TestInteropOverviewShowsDrainingWorkers(t *testing.T) {
 	p.waitForText("first draining")
 }
 
-// Loading a failed task searches the later tasks for a retry, so a busy queue must not trigger it
-// on every change.
+// Loading the page of a failed task is expensive, because it searches all later tasks for a retry.
+// The page must therefore not reload on every change of a busy queue.
 func TestInteropFinishedTaskIsNotReloadedOnEveryChange(t *testing.T) {
 	q := newQueue(t)
 	h := q.submit(task.Spec{Shell: "true"})

@@ -23,7 +23,7 @@ const maxLiveBytes = 64 << 20
 
 // An outputLine is one line of the NDJSON response of /page/output.
 type outputLine struct {
-	Attempt int    `json:"attempt,omitempty"` // Starts the output of this attempt.
+	Attempt int    `json:"attempt,omitempty"` // If set, the following lines belong to this attempt number.
 	Worker  string `json:"worker,omitempty"`
 	Stream  string `json:"stream,omitempty"`
 	Text    string `json:"text,omitempty"`

@@ -12,9 +12,9 @@ import (
 )
 
 const (
-	// pollInterval is how often the master's counts are read while a browser is connected. With
-	// many workers, a read can be slow and delay scheduling. The pause after a read is therefore
-	// pollBackoff times its duration, up to maxPollInterval.
+	// pollInterval is how often the master's task and worker counts are read while a browser is
+	// connected. With many workers, a read can be slow and delay scheduling. The pause after a slow
+	// read therefore grows to pollBackoff times the read's duration, up to maxPollInterval.
 	pollInterval    = 50 * time.Millisecond
 	pollBackoff     = 20
 	maxPollInterval = time.Second
@@ -37,8 +37,10 @@ type overview struct {
 	Running int                 `json:"running"` // The number of tasks and array ranges that occupy a slot.
 	Slots   int                 `json:"slots"`   // The total slots of all live workers.
 	Workers int                 `json:"workers"` // The number of live workers.
-	Some    []master.WorkerView `json:"some"`    // The first workers, sorted by name.
-	Queues  []master.QueueView  `json:"queues"`  // The first paused or full queues that have waiting tasks, sorted by name.
+	Some    []master.WorkerView `json:"some"`    // Up to maxOverviewWorkers workers, sorted by name.
+	// Up to maxOverviewQueues queues that have waiting tasks and are paused or full, sorted by
+	// name.
+	Queues  []master.QueueView  `json:"queues"`
 	Deaths  []master.MoveView   `json:"deaths"`
 	Minutes []master.MinuteView `json:"minutes"`
 }
@@ -51,7 +53,7 @@ func newOverview(v master.View) overview {
 		}
 	}
 	for _, w := range v.Workers {
-		w.Rate, w.Ahead = 0, 0 // These fields change constantly and would cause needless pushes.
+		w.Rate, w.Ahead = 0, 0 // Clear these fields, because they change constantly and would cause needless pushes.
 		if w.Alive {
 			o.Workers++
 			o.Slots += w.Slots
@@ -68,7 +70,9 @@ func newOverview(v master.View) overview {
 type poller struct {
 	board  func(context.Context) master.View
 	active func(context.Context, any) error // Fetches the View of the active master.
-	cache  chan snapshot                    // Holds the cached snapshot. It is empty while a goroutine has the snapshot, so it also acts as a lock.
+	// Holds the cached snapshot. Receiving the snapshot empties the channel, so the channel also
+	// acts as a lock.
+	cache chan snapshot
 }
 
 type snapshot struct {
@@ -81,15 +85,16 @@ type snapshot struct {
 }
 
 const (
-	// activeQueryInterval is how often a standby fetches the data that only the active master has:
-	// task counts per queue, worker-loss recoveries, and the last hour's throughput.
+	// activeQueryInterval is how often a standby master queries the active master. Only the active
+	// master has the task counts per queue, the worker-loss recoveries and the last hour's
+	// throughput.
 	activeQueryInterval = time.Second
 
 	// activeQueryTimeout limits how long a standby waits for the active master.
 	activeQueryTimeout = time.Second
 )
 
-// mergeActive adds the data that only the active master has to a standby's view.
+// mergeActive completes a standby master's view with the data that only the active master has.
 func (p poller) mergeActive(ctx context.Context, v *master.View, last *snapshot) {
 	if time.Since(last.activeAt) >= activeQueryInterval {
 		ctx, cancel := context.WithTimeout(ctx, activeQueryTimeout)
@@ -126,7 +131,7 @@ func (p poller) poll(ctx context.Context) []byte {
 			if v.Role == "standby" {
 				p.mergeActive(ctx, &v, &last)
 			}
-			last.text, _ = json.Marshal(newOverview(v)) // An overview can always be encoded.
+			last.text, _ = json.Marshal(newOverview(v)) // Encoding an overview cannot fail.
 			last.at, last.pause = time.Now(), max(pollInterval*9/10, min(pollBackoff*took, maxPollInterval))
 		}
 		p.cache <- last

@@ -22,7 +22,7 @@ const (
 // A taskRow is one entry of /page/tasks. Its fields come from [ops.Task].
 type taskRow struct {
 	ID        task.ID       `json:"id"`
-	State     string        `json:"state"` // [ops.Task].Phase.
+	State     string        `json:"state"` // Copied from [ops.Task].Phase.
 	Label     string        `json:"label"`
 	Group     ops.Group     `json:"group"`
 	Worker    string        `json:"worker,omitempty"`
@@ -64,8 +64,8 @@ func parseID(text string) (task.ID, error) {
 	return id, nil
 }
 
-// tasks serves one page of tasks, newest first. The parameters state, name and queue filter the
-// tasks, and the parameter before is the pagination cursor.
+// tasks serves one page of tasks, newest first. The query parameters "state", "name" and "queue"
+// filter the tasks, and "before" is the pagination cursor.
 func (p *Page) tasks(r *http.Request) (_ any, err error) {
 	params := r.URL.Query()
 	query := submit.Query{

@@ -20,8 +20,8 @@ func (p *Page) service(r *http.Request) (any, error) {
 }
 
 const (
-	// maxListable is the largest number of children that the UI requests, because ZooKeeper cannot
-	// paginate them.
+	// maxListable limits the znodes whose children the UI lists. A znode with more children is not
+	// listed, because ZooKeeper cannot paginate them.
 	maxListable = 20_000
 
 	// maxChildNames and maxDataBytes limit how much of a znode is shown.
@@ -38,11 +38,11 @@ type znode struct {
 	Changed   time.Time `json:"changed"`
 	Version   int32     `json:"version"`
 	Ephemeral string    `json:"ephemeral,omitempty"` // The ID of the owning session.
-	Children  []string  `json:"children"`            // The last names in sort order, descending.
+	Children  []string  `json:"children"`            // Up to maxChildNames names, in descending order.
 	Total     int       `json:"total"`
 }
 
-// tree serves one znode. Its path is relative to the chroot.
+// tree serves one znode for the znode browser. The requested path is relative to the chroot.
 func (p *Page) tree(r *http.Request) (any, error) {
 	path := "/" + strings.Trim(r.URL.Query().Get("path"), "/")
 	s, err := p.sessions.Session(r.Context())

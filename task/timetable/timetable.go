@@ -28,9 +28,9 @@ import (
 // A Table is a parsed cron expression or interval. It is safe for concurrent use.
 type Table struct {
 	every    time.Duration // the interval of an @every expression; 0 otherwise
-	wall     cron.Schedule // matches wall-clock times, represented as UTC
+	wall     cron.Schedule // matches local wall-clock times, which are passed to it as UTC times
 	zone     *time.Location
-	wildcard bool // the seconds, minutes or hours field starts with *; see the package doc
+	wildcard bool // the seconds, minutes or hours field starts with "*"; see the package doc
 }
 
 // parser accepts the syntax of cron(8), including its rule that a day matches if either the day of
@@ -81,8 +81,8 @@ func Parse(text, zone string) (*Table, error) {
 // Zone returns the time zone in which the expression is evaluated.
 func (t *Table) Zone() *time.Location { return t.zone }
 
-// Next returns the first due time later than after, or the zero time if there is none within five
-// years. For an interval, it returns after plus the interval.
+// Next returns the first due time that is later than the after parameter, or the zero time if there
+// is none within five years. For an "@every" expression, it returns after.Add(interval).
 func (t *Table) Next(after time.Time) time.Time {
 	if t.every > 0 {
 		return after.Add(t.every)
@@ -92,7 +92,8 @@ func (t *Table) Next(after time.Time) time.Time {
 	past := wallClock(at, offset)
 	for { // one iteration per period with a constant UTC offset
 		begin, end := at.ZoneBounds()
-		if !end.IsZero() && !end.After(at) { // Go 1.26 returns such a bound on the last day of 2040
+		// On the last day of 2040, Go 1.26's ZoneBounds returns an end that is not in the future.
+		if !end.IsZero() && !end.After(at) {
 			end = at.Add(24 * time.Hour)
 		}
 		if !begin.IsZero() && !t.wildcard {
@@ -110,13 +111,14 @@ func (t *Table) Next(after time.Time) time.Time {
 		}
 		at = end
 		if _, offset = at.Zone(); !t.wildcard && next.Before(wallClock(at, offset)) {
-			return at // the clock change skips the due time
+			return at // the clock change skipped the due time, so it is due right after the change
 		}
 		past = wallClock(at, offset).Add(-1)
 	}
 }
 
-// wallClock returns the local time at the given UTC offset in seconds, represented as a UTC time.
+// wallClock returns a UTC time whose date and clock reading equal the local time of the instant at.
+// The offset parameter is the local zone's offset from UTC, in seconds.
 func wallClock(at time.Time, offset int) time.Time {
 	return at.UTC().Add(time.Duration(offset) * time.Second)
 }
