@@ -63,8 +63,8 @@ func TestElementsAreCommands(t *testing.T) {
 	}
 }
 
-// letters returns the state codes of an array's elements, merged from the parts that workers
-// reported.
+// letters returns the state codes of an array's elements, merged from the workers' [array.Part]
+// reports.
 func (p driver) letters(id task.ID, elements int) array.Letters {
 	p.t.Helper()
 	names, _, err := p.s.Children(p.t.Context(), task.Path(id))

@@ -13,9 +13,9 @@ import (
 	"github.com/mwqueue/mw/worker/turns"
 )
 
-// A unit is a range of an array's elements. It is assigned like a task, waits for a slot, and holds
-// the slot until its last element has finished. This file runs each element as an attempt. Package
-// turns picks the next element and reports the outcomes.
+// A unit is a range of a job array's elements. It is assigned like a task, waits for a slot, and
+// holds the slot until its last element has finished. This file runs each element as an attempt.
+// Package worker/turns picks the next element and reports the outcomes.
 
 // unit holds the extra state of an attempt that represents a range of array elements.
 type unit struct {
@@ -23,8 +23,8 @@ type unit struct {
 	turn     *turns.Turn // set when the unit gets a slot
 }
 
-// cancelledElements returns the element ranges that have a cancellation marker among the assignment
-// names.
+// cancelledElements returns the element ranges that the master has cancelled. names lists the
+// znodes under the instance's assignments, which include a marker znode for each cancelled range.
 func cancelledElements(names []string) (units []array.Unit) {
 	for _, name := range names {
 		if u, cancelled, ok := array.ParseUnit(name); ok && cancelled {
@@ -35,7 +35,7 @@ func cancelledElements(names []string) (units []array.Unit) {
 }
 
 // startUnit runs a unit's elements in a new goroutine, which posts to Worker.ended when it is done.
-// It runs on the event loop.
+// startUnit must be called on the event loop.
 func (i *instance) startUnit(ctx context.Context, cancel context.CancelCauseFunc, a *assignment) {
 	w, u := i.w, a.attempt
 	u.unit.turn = w.turns.Add(u.unit.assigned)
@@ -47,8 +47,8 @@ func (i *instance) startUnit(ctx context.Context, cancel context.CancelCauseFunc
 	}()
 }
 
-// runUnit runs a unit's elements sequentially until none is left or ctx is done. An error means
-// that a fault of the worker prevented an element from starting.
+// runUnit runs a unit's elements sequentially until none is left or ctx is done. It returns an
+// error if a problem on this worker prevented an element from starting.
 func (w *Worker) runUnit(ctx context.Context, u *attempt, values *turns.Values) error {
 	if err := w.dir.restore(); err != nil {
 		return err
@@ -59,7 +59,7 @@ func (w *Worker) runUnit(ctx context.Context, u *attempt, values *turns.Values) 
 	}
 	u.element = u.unit.assigned.Unit.First
 	u.number = 1
-	if u.assigned.Marked() { // the Turn writes this mark before each element
+	if u.assigned.Marked() { // Mirror the start mark that turns.Turn writes to the assignment before each element.
 		u.assigned.Started, u.assigned.Alone = time.Now().UnixMilli(), u.assigned.Suspect()
 	}
 	done, err := w.prepareResults(ctx, u)
@@ -180,7 +180,7 @@ func (i *instance) handleUnitGone(t *turns.Turn) {
 	}
 }
 
-// handBackUnit returns an unstarted unit to the master.
+// handBackUnit returns an unstarted unit (a range of array elements) to the master.
 func (i *instance) handBackUnit(a *assignment, u array.Unit) {
 	assigned := turns.Assigned{Unit: u, Instance: i.name}
 	if a.attempt != nil {
@@ -197,8 +197,8 @@ func (a *attempt) index() int {
 	return a.spec.Array.Number(a.element)
 }
 
-// id returns the name under which the attempt's files are stored: the task ID, followed by the
-// position for an array element.
+// id returns the name under which the attempt's files are stored. It is the task ID; for an array
+// element, the element's position is appended.
 func (a *attempt) id() task.ID {
 	if a.unit == nil {
 		return a.task

@@ -18,7 +18,7 @@ import (
 	"github.com/mwqueue/mw/zkserver/zktest"
 )
 
-// mergedParts is the result of merging the reported parts of task 0, as the master does.
+// mergedParts is the result of merging the [array.Part] reports of task 0, as the master would.
 type mergedParts struct {
 	letters string
 	parts   int
@@ -101,7 +101,7 @@ func TestUnitRunsItsElementsInOrder(t *testing.T) {
 	})
 }
 
-// A slow element must not keep the rest of its unit from other workers.
+// While a slow element runs, the other elements of its unit must be handed back to run elsewhere.
 func TestSlowElementGivesTheOthersBack(t *testing.T) {
 	inBubble(t, Config{Slots: 1}, func(b bubble) {
 		inst := b.instance("")
@@ -145,8 +145,8 @@ func TestElementReportsAreBatched(t *testing.T) {
 	})
 }
 
-// While ZooKeeper is unreachable, the worker stops starting elements, which would run again if it
-// died.
+// While ZooKeeper is unreachable, the worker stops starting elements. It could not report them, so
+// they would run again if the worker died.
 func TestElementsPauseWhileZooKeeperIsUnreachable(t *testing.T) {
 	var last atomic.Int64 // Unix time in ns
 	short := func(context.Context, Task) ([]byte, error) {
@@ -184,7 +184,8 @@ func TestElementsPauseWhileZooKeeperIsUnreachable(t *testing.T) {
 	})
 }
 
-// The start of an at-most-once or previously lost element is recorded before the element runs.
+// If an element runs at most once or was lost in an earlier crash, its start is recorded before it
+// runs.
 func TestElementsThatRunOnceAreMarked(t *testing.T) {
 	for _, tt := range []struct{ name, spec, assignment string }{
 		{"at most once", `,"at_most_once":true`, ""},

@@ -14,13 +14,13 @@ import (
 	"github.com/mwqueue/mw/worker/turns"
 )
 
-// reader reads assignments in batches. Each round trip reads one znode for every pending
-// assignment, so a new assignment never waits for another that needs several reads. Most
-// assignments need no read at all, because their data arrives with the listing.
+// reader reads assignment znodes in batches. Each round trip reads one znode for every pending
+// assignment, so an assignment that needs several reads never delays a new one. Most assignments
+// need no read at all, because their data arrives together with the list of assignments.
 type reader struct {
 	s        batchReader
 	instance string
-	tree     string // see treeID
+	tree     string // identifies the cluster's znode tree; see treeID
 	lease    uint64
 	log      zerolog.Logger
 
@@ -48,12 +48,12 @@ type pendingRead struct {
 	created time.Time // creation time of the assignment, by the server's clock
 
 	read  coordinator.Read // the next read
-	then  readStep         // handles the next read; nil when no read is left
+	then  readStep         // handles the result of the next read; nil when no read is left
 	pause coordinator.Backoff
 }
 
-// A readStep handles the result of one read, and may request another with [pendingRead.next]. After
-// an error, the pendingRead starts over.
+// A readStep handles the result of one read, and may request another read with [pendingRead.next].
+// If it returns an error, the pendingRead restarts from its first read.
 type readStep func(reader, *pendingRead, coordinator.Got) error
 
 func (g *pendingRead) next(read coordinator.Read, then readStep) { g.read, g.then = read, then }
@@ -61,7 +61,8 @@ func (g *pendingRead) next(read coordinator.Read, then readStep) { g.read, g.the
 // read queues assignments for the reader. It runs on the event loop.
 func (i *instance) read(list ...*assignment) { i.readWith(nil, list...) }
 
-// readWith is like read, but uses any assignment data that arrived with the listing.
+// readWith is like the read method, but uses the prefetched assignment data that arrived together
+// with the list of assignments.
 func (i *instance) readWith(prefetched map[string]coordinator.Got, list ...*assignment) {
 	readings := make([]*pendingRead, 0, len(list))
 	for _, a := range list {
@@ -90,7 +91,7 @@ func (r reader) run(ctx context.Context) {
 			}
 		}
 		for _, g := range r.todo.take() {
-			if g.then == nil { // otherwise the first step used data from the listing
+			if g.then == nil { // If g.then is set, the assignment's data was prefetched and has already been handled.
 				g.attempt = nil
 				g.next(coordinator.ReadData(task.AssignmentPath(r.instance, g.assignment.task)), reader.onAssignment)
 			}
@@ -100,7 +101,7 @@ func (r reader) run(ctx context.Context) {
 	}
 }
 
-// advance performs one round trip and returns the pending reads that need another.
+// advance performs one round trip and returns the pending reads that need another round trip.
 func (r reader) advance(ctx context.Context, readings []*pendingRead) (left []*pendingRead) {
 	reads := make([]coordinator.Read, len(readings))
 	for n, g := range readings {
@@ -128,8 +129,8 @@ func (r reader) advance(ctx context.Context, readings []*pendingRead) (left []*p
 	return left
 }
 
-// onAssignment handles the assignment znode. An invalid task still becomes an attempt, with fault
-// set, so that the reason is recorded.
+// onAssignment handles the result of reading the assignment znode. An invalid task also becomes an
+// attempt, with the attempt's fault field set, so that the reason is recorded.
 func (r reader) onAssignment(g *pendingRead, got coordinator.Got) error {
 	id := g.assignment.task
 	elements, _, isUnit := array.ParseUnit(string(id))
@@ -160,7 +161,8 @@ func (r reader) onAssignment(g *pendingRead, got coordinator.Got) error {
 	return nil
 }
 
-// onCancelMarker handles the znode to which an assignment is renamed when its task is cancelled.
+// onCancelMarker handles the result of reading the cancel marker. The master renames an assignment
+// to this marker when its task is cancelled.
 func (r reader) onCancelMarker(g *pendingRead, got coordinator.Got) error {
 	if errors.Is(got.Err, coordinator.ErrNoNode) {
 		return nil
@@ -178,7 +180,9 @@ func (r reader) onTask(g *pendingRead, got coordinator.Got) error {
 	if a.assigned.Spec == "" {
 		a.spec, a.fault = parseSpec(got.Bytes, a.unit != nil, got.Err)
 	}
-	if a.spec.Expire > 0 && got.Err == nil { // both times come from the server's clock, and the assignment is assumed to be new
+	// Both creation times come from the server's clock. Treating the assignment's creation time as
+	// "now" converts the expiry to the local clock.
+	if a.spec.Expire > 0 && got.Err == nil {
 		a.expires = time.Now().Add(a.spec.Expires(got.Stat.Ctime).Sub(g.created))
 	}
 	return r.resolveNumber(g)
@@ -191,7 +195,7 @@ func (r reader) resolveNumber(g *pendingRead) error {
 		a.unit.assigned.Once = a.spec.AtMostOnce
 		return nil
 	}
-	if a.number = a.assigned.Attempt; a.number <= 0 || a.number > task.MaxAttempts { // a manual assignment
+	if a.number = a.assigned.Attempt; a.number <= 0 || a.number > task.MaxAttempts { // an assignment that was created by hand
 		g.next(coordinator.ReadChildren(task.Path(a.task)), reader.onAttemptNames)
 		return nil
 	}
@@ -207,7 +211,8 @@ func (r reader) onAttemptNames(g *pendingRead, got coordinator.Got) error {
 	return r.resolveCharged(g)
 }
 
-// resolveCharged requests the previous attempt if it is needed to count the retries used so far.
+// resolveCharged determines how many retries the task has used. If necessary, it requests a read of
+// the previous attempt's record.
 func (r reader) resolveCharged(g *pendingRead) error {
 	if a := g.attempt; a.spec.Retries > 0 && a.number > 1 {
 		g.next(coordinator.ReadData(task.AttemptPath(a.task, a.number-1)), reader.onLastAttempt)
@@ -229,8 +234,8 @@ func isPermanent(err error) bool {
 	return errors.Is(err, coordinator.ErrNoNode) || errors.Is(err, coordinator.ErrNoAuth)
 }
 
-// parseSpec parses and validates a task's spec. err is the error from reading data, if any. The
-// returned error explains why this worker cannot run the task.
+// parseSpec parses and validates a task's spec. The err parameter is the error, if any, from
+// reading the data. The returned error explains why this worker cannot run the task.
 func parseSpec(data []byte, isUnit bool, err error) (task.Spec, error) {
 	if err != nil {
 		return task.Spec{}, fmt.Errorf("read task: %w", err)

@@ -35,11 +35,11 @@ func (i *instance) handleListing(c coordinator.Children) {
 }
 
 // parseAssignmentNames parses the names of assignment znodes. It returns the IDs of all assigned
-// tasks and array units, the subset that is cancelled, and the number of invalid names.
+// tasks and array units, the IDs among them that are cancelled, and the number of invalid names.
 func parseAssignmentNames(names []string) (ids, cancelled []task.ID, foreign int) {
 	for _, name := range names {
 		if _, someElements, isUnit := array.ParseUnit(name); isUnit {
-			if !someElements { // cancellation markers are handled by cancelledElements
+			if !someElements { // cancelledElements handles the markers of cancelled element ranges
 				ids = append(ids, task.ID(name))
 			}
 			continue
@@ -75,16 +75,17 @@ type assignmentClient interface {
 	Set(ctx context.Context, path string, data []byte, version int32) (coordinator.Stat, error)
 }
 
-// markStarted records the attempt's start time in the assignment, if the task was lost before or
-// runs at most once. See [task.Assignment] for how the master uses the mark. markStarted blocks
-// until the write succeeds. If it returns an error, the attempt must not start.
+// markStarted writes the attempt's start time to the assignment znode. It does so only for a task
+// that runs at most once or was lost in an earlier worker crash. See [task.Assignment] for how the
+// master uses this mark. markStarted blocks until the write succeeds. If it returns an error, the
+// attempt must not start.
 func markStarted(ctx context.Context, s assignmentClient, a *attempt) error {
 	if !a.assigned.Marked() && !a.spec.AtMostOnce {
 		return nil
 	}
 	started := a.assigned
 	started.Started = time.Now().UnixMilli()
-	started.Alone = started.Suspect() // slots.start runs suspects in isolation
+	started.Alone = started.Suspect() // slots.start runs a suspected poison task in isolation
 	path := task.AssignmentPath(a.instance, a.task)
 	pause := coordinator.Backoff{First: minBackoff, Most: maxBackoff}
 	for {
@@ -102,13 +103,14 @@ func markStarted(ctx context.Context, s assignmentClient, a *attempt) error {
 	}
 }
 
-// tryMarkStarted updates the assignment only if its creation zxid equals fence. A recreated
-// assignment with the same name belongs to another attempt. ZooKeeper compares only versions, so an
-// assignment that is recreated between the read and the write is still overwritten; ErrMoved is
-// returned in that case too.
+// tryMarkStarted writes the start mark to the assignment, provided that the assignment's creation
+// zxid equals the fence parameter. An assignment that was recreated under the same name belongs to
+// another attempt. ZooKeeper can make a write conditional only on the version, so an assignment
+// that is recreated between the read and the write is overwritten. In both cases, tryMarkStarted
+// returns ErrMoved.
 //
-// After a lost reply, the data may already be stored. A retry eventually sees it, because a
-// session's reads are never older than its last rejected write.
+// If the reply to an earlier try was lost, the mark may already be stored. A retry eventually reads
+// it, because a session's reads are never older than the session's last rejected write.
 func tryMarkStarted(ctx context.Context, s assignmentClient, path string, started task.Assignment, fence int64) error {
 	data, stat, err := s.Get(ctx, path)
 	if err == nil && stat.Czxid == fence {

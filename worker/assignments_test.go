@@ -14,7 +14,8 @@ import (
 	"github.com/mwqueue/mw/task"
 )
 
-// fakeAssignment simulates one assignment znode. Each Set consumes one entry of faults.
+// fakeAssignment simulates one assignment znode. Each call of Set consumes one entry of the faults
+// field.
 type fakeAssignment struct {
 	data    []byte
 	zxid    int64 // 0 if the znode does not exist
@@ -51,7 +52,7 @@ func (f *fakeAssignment) Set(ctx context.Context, path string, data []byte, vers
 	return stat, errors.Join(err, next.err)
 }
 
-// The start is recorded in the assignment only for tasks that were lost before.
+// The start time is written to the assignment only for tasks that were lost in an earlier crash.
 func TestMarkStarted(t *testing.T) {
 	unknown := fmt.Errorf("%w: connection lost", coordinator.ErrUnknownOutcome)
 	started, alone := `{"attempt":2,"lost":1,"started":%d}`, `{"attempt":3,"lost":2,"started":%d,"alone":true}`

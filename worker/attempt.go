@@ -17,8 +17,8 @@ import (
 	"github.com/mwqueue/mw/worker/trace"
 )
 
-// These errors are the causes with which an attempt's context is cancelled. The cause can also be
-// coordinator.ErrSessionLost.
+// These errors are the possible causes (see context.Cause) when an attempt's context is cancelled.
+// The cause can also be coordinator.ErrSessionLost.
 var (
 	// ErrTimedOut means that the attempt exceeded the task's timeout.
 	ErrTimedOut = errors.New("worker: timed out")
@@ -37,11 +37,11 @@ var (
 // maxErrorText is the maximum length of the error message in an attempt record.
 const maxErrorText = 2 << 10
 
-// attempt is one run of a task by one instance.
+// attempt is one run of a task by one worker instance.
 type attempt struct {
 	instance string
-	tree     string // see treeID
-	lease    uint64 // the instance number, which identifies the lease in the guard
+	tree     string // identifies the cluster's znode tree; see treeID
+	lease    uint64 // the number of the guard lease, which is the instance's number
 	task     task.ID
 	number   int             // starts at 1; see exceedsLimit
 	fence    int64           // the zxid that created the assignment
@@ -49,7 +49,7 @@ type attempt struct {
 	spec     task.Spec
 	fault    error                // the reason why the task cannot be run, if any
 	gpus     gpu.Devices          // allocated exclusively to this attempt
-	charged  int                  // earlier attempts that count against the task's retries
+	charged  int                  // number of earlier attempts that count against the task's retries
 	expires  time.Time            // the task's expiry time; zero if it has none
 	moved    *atomic.Bool         // set by the event loop when the task is reassigned rather than cancelled
 	session  *coordinator.Session // the instance's session
@@ -58,14 +58,16 @@ type attempt struct {
 	tasks    resultReader // reads the results of dependencies
 	afterDir string       // directory with the results of dependencies; empty if there are none
 
-	results *scratch // holds the result file; nil for Go handlers, which use Task.SetResult
+	results *scratch // directory of the result file; nil for Go handlers, which use Task.SetResult
 	result  string   // path of the result file
 
 	progress       *progress.Attempt // set when the attempt starts
 	trace          *trace.Attempt    // nil if the task is not traced
 	progressSocket string            // path of the command's progress socket; empty if there is none
 
-	cancelled bool // cancelled before the assignment was read; the attempt is incomplete and must not run
+	// The task was cancelled before its assignment was read; other fields may be unset, and the
+	// attempt must not run.
+	cancelled bool
 
 	// These fields are set for array elements; see array_unit.go.
 	unit    *unit // nil if the task is not an array
@@ -103,13 +105,13 @@ type attemptEnd struct {
 	attempt    *attempt
 	record     task.Attempt
 
-	// If there is no record, one of these errors is set.
+	// If the attempt has no record, one of the following two errors is set.
 	notStarted error // errNeverRan, or an error from markStarted
-	fault      error // a fault of the worker prevented the start
+	fault      error // a problem on this worker prevented the start
 }
 
-// start runs an attempt in a pooled goroutine. The result goes to the event loop of this instance
-// or a later one. start runs on the event loop.
+// start runs an attempt in a pooled goroutine, which sends the result to the event loop of this
+// instance or of a later instance. It must be called on the event loop.
 func (i *instance) start(live context.Context, a *assignment) {
 	ctx, cancel := context.WithCancelCause(live)
 	i.runs[a] = cancel
@@ -137,8 +139,8 @@ func (i *instance) start(live context.Context, a *assignment) {
 }
 
 // run executes an attempt and returns its record. It blocks until everything that the attempt
-// started has exited; cancelling ctx stops the attempt. An error means that a fault of this worker
-// prevented the start, so another worker may succeed.
+// started has exited; cancelling ctx stops the attempt. It returns an error if a problem on this
+// worker prevented the start, in which case another worker may succeed.
 func (w *Worker) run(ctx context.Context, a *attempt) (task.Attempt, error) {
 	if a.unit == nil {
 		if err := w.dir.restore(); err != nil {
@@ -187,7 +189,7 @@ func (w *Worker) run(ctx context.Context, a *attempt) (task.Attempt, error) {
 		return r, err
 	}
 	r.Worker = a.instance
-	// Otherwise clients have nothing to fetch.
+	// Record where to fetch the output, unless the attempt succeeded without output or files.
 	if r.Outcome != task.OutcomeDone || r.StdoutBytes+r.StderrBytes+int64(r.Files) > 0 {
 		r.Addr, r.Store = w.advertised, w.dir.store
 	}
@@ -197,8 +199,9 @@ func (w *Worker) run(ctx context.Context, a *attempt) (task.Attempt, error) {
 	return r, nil
 }
 
-// outcomeOf maps a cancellation cause to an outcome. ErrMoved maps to cancelled, because the
-// attempts of reassigned tasks are never reported.
+// outcomeOf maps a cancellation cause to an outcome. ErrMoved means that the task was cancelled or
+// reassigned. It maps to the cancelled outcome, because the attempt of a reassigned task is never
+// reported.
 func outcomeOf(cause error) task.Outcome {
 	switch {
 	case errors.Is(cause, ErrTimedOut):
@@ -224,7 +227,9 @@ func (i *instance) handleAttemptEnd(e *attemptEnd) {
 	if r.instance != i.name {
 		i.slots.release()
 		i.inherited--
-		if e.assignment.phase != stopping { // otherwise the task was moved before the session ended
+		// In the stopping phase, the task had already been reassigned, so there is nothing to
+		// report.
+		if e.assignment.phase != stopping {
 			i.w.queueReport(r)
 		}
 		return

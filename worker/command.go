@@ -28,8 +28,8 @@ const (
 
 var errNoGuard = &startError{exitNotExecutable, errors.New("worker: no guard configured: this worker runs handlers only")}
 
-// A startError is a failure to start a command that is the task's fault, not the worker's. It
-// carries the exit code to record.
+// A startError means that a command could not be started and that the task, not the worker, is at
+// fault. It carries the exit code to record.
 type startError struct {
 	exit int
 	err  error
@@ -40,7 +40,8 @@ func (e *startError) Unwrap() error { return e.err }
 
 // runCommand runs a command through the guard and returns the attempt record. An error means that
 // this worker could not start the command; a failure of the command itself is in the record.
-// Cancelling ctx kills the command. live is ctx without the task's timeout and expiry.
+// Cancelling ctx kills the command. The live context is the same as ctx, but without the task's
+// timeout and expiry.
 func (w *Worker) runCommand(live, ctx context.Context, a *attempt, deadline time.Time) (task.Attempt, error) {
 	dir, scratch, err := w.workingDir(a)
 	if err != nil {
@@ -101,9 +102,10 @@ func (w *Worker) runCommand(live, ctx context.Context, a *attempt, deadline time
 // task is handed back without a record, so an at-most-once task can still run elsewhere.
 var errNeverRan = errors.New("worker: attempt aborted before it started")
 
-// launchFailure decides the outcome of an attempt whose command never reached the guard. cause is
-// the reason why the worker aborted the attempt, if it did. An interrupted attempt yields
-// errNeverRan. Without a cause, or after a timeout, the worker is at fault and err is returned.
+// launchFailure decides the outcome of an attempt whose command never reached the guard. The cause
+// parameter is the reason why the worker aborted the attempt, or nil. If cause is nil or a timeout,
+// the worker is at fault and launchFailure returns err. If the attempt was interrupted, it returns
+// errNeverRan.
 func launchFailure(cause, err error) (task.Attempt, error) {
 	if cause == nil || errors.Is(cause, ErrTimedOut) {
 		return task.Attempt{}, err
@@ -115,8 +117,9 @@ func launchFailure(cause, err error) (task.Attempt, error) {
 }
 
 // keepFiles stores the files that a command left in its scratch directory. With [Config.Keep] this
-// can be slow. The report waits for it, so that a done task always has its files. If the worker
-// stops or loses its session first, the attempt is recorded as interrupted and the task runs again.
+// can be slow. The attempt is reported only afterwards, so that the files of a successful task are
+// always available. If the worker stops or loses its session first, the attempt is recorded as
+// interrupted and the task runs again.
 func (w *Worker) keepFiles(live context.Context, a *attempt, dir string, r *task.Attempt) {
 	ctx, cancel := withGracePeriod(live, w.grace(a))
 	defer cancel()
@@ -124,17 +127,17 @@ func (w *Worker) keepFiles(live context.Context, a *attempt, dir string, r *task
 	if r.Files = files; err == nil {
 		return
 	}
-	// NB: clients match "files not kept" in the record.
+	// Clients search the record for the text "files not kept", so do not change it.
 	r.Error = strings.TrimPrefix(r.Error+"; files not kept: "+err.Error(), "; ")
 	if ctx.Err() != nil && r.Outcome == task.OutcomeDone {
 		r.Outcome = task.OutcomeInterrupted
 	}
 }
 
-// withGracePeriod returns a context that is cancelled grace after live is interrupted. If live was
-// already interrupted, the context is cancelled immediately, because the command has used up the
-// grace period. Cancelling the task does not cancel the context, because users may still need the
-// task's files.
+// withGracePeriod returns a context that outlives an interruption of the live context by the given
+// grace period. If the live context was interrupted before the call, the returned context is
+// cancelled immediately, because the command has used up the grace period. Cancelling the task does
+// not cancel the returned context, because users may still need the task's files.
 func withGracePeriod(live context.Context, grace time.Duration) (ctx context.Context, cancel func()) {
 	ctx, end := context.WithCancelCause(context.WithoutCancel(live))
 	interrupt := func(after time.Duration) {
@@ -215,7 +218,7 @@ func (w *Worker) guardRequest(a *attempt, dir string, deadline time.Time) (guard
 			return guard.Request{}, err
 		}
 	}
-	reserve := w.cfg.OutputTotal / 8 // so that one command cannot use up the whole output quota
+	reserve := w.cfg.OutputTotal / 8 // held back from the quota, so that one command cannot starve the others
 	return guard.Request{
 		Lease: a.lease, Path: path, Argv: argv, Env: env, Dir: dir, Limit: w.cfg.OutputLimit,
 		Total: w.cfg.OutputTotal - reserve, Share: reserve / int64(2*w.cfg.Slots),
@@ -224,9 +227,9 @@ func (w *Worker) guardRequest(a *attempt, dir string, deadline time.Time) (guard
 	}, nil
 }
 
-// commandRecord builds the attempt record for a command that the guard ran. cause is the reason why
-// the worker killed the command, or nil. charged is true if a death of the guard counts against
-// this task.
+// commandRecord builds the attempt record for a command that the guard ran. The cause parameter is
+// the reason why the worker killed the command, or nil. The charged parameter is true if a crash of
+// the guard counts against this task.
 func commandRecord(e guard.End, cause error, charged bool) task.Attempt {
 	r := task.Attempt{
 		Stdout: e.Stdout.Tail, StdoutBytes: e.Stdout.Bytes,
@@ -261,7 +264,7 @@ func commandRecord(e guard.End, cause error, charged bool) task.Attempt {
 // outputError describes which streams were not stored completely, and why. It returns "" if both
 // were stored.
 //
-// NB: clients match "not kept" in the record.
+// Clients search the record for the text "not kept", so do not change it.
 func outputError(e guard.End) string {
 	var faults []string
 	for _, s := range []struct{ name, fault string }{{"stdout", e.Stdout.Fault}, {"stderr", e.Stderr.Fault}} {
@@ -272,8 +275,9 @@ func outputError(e guard.End) string {
 	return strings.Join(faults, "; ")
 }
 
-// diagnoseStartError refines classifyStartError by inspecting the executable, which has not been
-// checked yet if the spec gave an absolute path.
+// diagnoseStartError is like classifyStartError, but also inspects the executable to find a more
+// precise reason. If the spec gave an absolute path, the executable was not checked before the
+// start.
 func (d *directory) diagnoseStartError(e guard.End, path string) error {
 	err := classifyStartError(e, path)
 	if _, blamed := errors.AsType[*startError](err); blamed {

@@ -46,7 +46,7 @@ func TestCommandRecord(t *testing.T) {
 	}
 }
 
-// An attempt that is aborted while no guard is running cannot have started.
+// If an attempt is aborted while no guard is running, its command cannot have started.
 func TestOutcomeWithoutAGuard(t *testing.T) {
 	broken := errors.New("no guard process")
 	tests := []struct {
@@ -113,7 +113,8 @@ func TestTaskIsNotDoneWithoutItsFiles(t *testing.T) {
 	}
 }
 
-// A copy that is in progress when the worker stops gets the same grace period as a command.
+// If the worker stops while it copies a task's files, the copy gets the same grace period as a
+// command.
 func TestWithGracePeriod(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		live, stop := context.WithCancelCause(t.Context())

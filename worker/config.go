@@ -35,8 +35,8 @@ type Config struct {
 	// are in [task.DefaultQueue]. Default: all queues.
 	Queues []string
 
-	// Labels are matched against the On field of task specs. The labels "arch" and "os" default to
-	// runtime.GOARCH and runtime.GOOS.
+	// Labels describe the worker. A task selects workers by label with [task.Spec].On. The labels
+	// "arch" and "os" default to runtime.GOARCH and runtime.GOOS.
 	Labels map[string]string
 
 	// Offers lists the worker's resources, such as licenses, and their amounts. Tasks request
@@ -50,9 +50,10 @@ type Config struct {
 	// nil, the first detected devices are used. An empty, non-nil slice means no GPUs.
 	GPUs []string
 
-	// LimitMemory kills commands that use more memory than their spec's Needs declare. It requires
-	// permission to create cgroups; without it, the worker logs that limits are not enforced. The
-	// worker process moves into a new cgroup, and must not have started any child process before.
+	// LimitMemory kills commands that use more memory than they declare in [task.Spec].Needs. It
+	// requires permission to create cgroups; without that permission, the worker logs that limits
+	// are not enforced. The worker process moves into a new cgroup, so it must not have started any
+	// child process yet.
 	LimitMemory bool
 
 	// Dir holds outputs and scratch directories. One worker at a time may use
@@ -60,8 +61,8 @@ type Config struct {
 	Dir string
 
 	// Keep is an existing directory on a shared file system. If it is set, task output and files
-	// are stored there instead of in Dir, and every worker with the same Keep serves them. All
-	// those workers must run as the same user. Default: none.
+	// are stored there instead of in Dir, and any worker that uses the same directory can serve
+	// them. All those workers must run as the same user. Default: none.
 	Keep string
 
 	// Listen is the address of the HTTP server. Anyone who can connect to it can read task output.
@@ -87,8 +88,9 @@ type Config struct {
 	// Default: 24 h.
 	OutputAge time.Duration
 
-	// Leave makes a draining worker exit as soon as its last task finishes. Otherwise the worker
-	// stays for up to 10 minutes while clients are reading task output or are expected to.
+	// Leave, if true, makes a draining worker exit as soon as its last task finishes. Otherwise the
+	// worker stays for up to 10 minutes while clients are reading task output or are expected to
+	// read it.
 	Leave bool
 
 	// StopGrace is the time between SIGTERM and SIGKILL when the worker kills a command. Default:
@@ -104,18 +106,19 @@ type Config struct {
 	// unless it writes a result to $MW_RESULT.
 	Programs map[string]string
 
-	// Guard is the command line of a program that calls [RunGuard]. A worker
-	// without one runs Handlers only.
+	// Guard is the command line of a program that calls [RunGuard]. If Guard is empty, the worker
+	// runs only the Go functions in Handlers.
 	Guard []string
 
 	// Env is the base environment of commands, as "NAME=value" entries. Default: the worker's PATH,
 	// HOME, LANG, USER and TMPDIR.
 	Env []string
 
-	// RunAs is the local USER or USER:GROUP that runs commands and Programs. They get that user's
-	// groups and home directory and none of the worker's privileges, so they cannot read the
-	// worker's keys or its files in Dir. RunAs requires Linux and a worker that runs as root.
-	// Handlers still run in the worker's process. Default: the worker's own user.
+	// RunAs is the local account, as USER or USER:GROUP, that runs commands and handler programs.
+	// These processes get that user's groups and home directory and none of the worker's
+	// privileges, so they cannot read the worker's keys or its files in Dir. RunAs requires Linux
+	// and a worker that runs as root. It does not apply to Go handlers, which run in the worker's
+	// process. Default: the worker's own user.
 	RunAs string
 
 	// HookEnv is added to the environment of hook commands, so that they can connect to the

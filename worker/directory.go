@@ -21,7 +21,7 @@ import (
 // ErrInUse means that another worker has locked the directory.
 var ErrInUse = errors.New("is in use by another worker")
 
-// maxInstances is the number of recent instance names that the instances file retains.
+// maxInstances is the number of recent instance names that are kept in the file named "instances".
 const maxInstances = 100
 
 // directory is the worker's data directory. Only one worker can use it at a time. It contains:
@@ -38,7 +38,7 @@ type directory struct {
 	path    string
 	outputs *output.Store
 	id      string // ID of the data directory
-	store   string // ID of the directory that holds the output: path or Config.Keep
+	store   string // ID of the directory that holds the output: this directory or Config.Keep
 	log     zerolog.Logger
 	runAs   *account.Account // the user that runs commands; nil for the worker's own user
 
@@ -84,13 +84,13 @@ func (d *directory) openOutputs(cfg Config) error {
 			return fmt.Errorf("shared output directory (it must already exist): %w", err)
 		}
 	}
-	restricted := d.runAs != nil || cfg.Coordinator.Identities != nil // some local users must not read output
+	restricted := d.runAs != nil || cfg.Coordinator.Identities != nil // true if some local users must not read output
 	d.outputs, err = output.Open(output.Config{
 		Dir: dir, Shared: cfg.Keep, Limit: cfg.OutputLimit, Total: cfg.OutputTotal, Age: cfg.OutputAge, Log: cfg.Log,
 		Whole: len(cfg.Guard) == 0, Private: restricted && cfg.Listen == defaultListen,
 	})
 	if err == nil {
-		err = wrapRunAs(d.runAs.CheckFixed(dir)) // a worker that ran as that user may have created dir
+		err = wrapRunAs(d.runAs.CheckFixed(dir)) // The run-as user may own dir if an earlier worker ran as that user.
 	}
 	return err
 }
@@ -178,7 +178,7 @@ func lockDir(dir string) (*os.File, error) {
 		}
 		return nil, fmt.Errorf("lock %s: %w", f.Name(), err)
 	}
-	_ = f.Truncate(0) // the PID is only used in the error above
+	_ = f.Truncate(0) // the PID is written only for the error message above
 	_, _ = f.WriteAt(strconv.AppendInt(nil, int64(os.Getpid()), 10), 0)
 	return f, nil
 }
@@ -195,8 +195,8 @@ func (d *directory) close() {
 	}
 }
 
-// recordInstance appends an instance name to the instances file, for killOrphans. It must be called
-// before the instance runs a command, and is not safe for concurrent use.
+// recordInstance appends an instance name to the "instances" file, which killOrphans reads after a
+// crash. It must be called before the instance runs a command, and is not safe for concurrent use.
 func (d *directory) recordInstance(name string) error {
 	d.instances = append(d.instances, name)
 	d.instances = d.instances[max(0, len(d.instances)-maxInstances):]

@@ -77,7 +77,7 @@ func TestWorkerDirectoryMayContainExtraFiles(t *testing.T) {
 		t.Fatal(err)
 	}
 	d.close()
-	for _, name := range []string{"instances.new", "NOTES"} { // left by a crash and by an operator
+	for _, name := range []string{"instances.new", "NOTES"} { // one file left by a crash, and one by an operator
 		if err := os.WriteFile(filepath.Join(dir, name), nil, 0o600); err != nil {
 			t.Fatal(err)
 		}

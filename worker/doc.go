@@ -58,8 +58,8 @@
 //	the attempt's timeout passes               timed_out
 //	the task's expiry time passes              expired
 //	the worker stops or loses its session      interrupted; not counted as a failure
-//	the same, before the guard has received    no record; the task is handed back
-//	the command
+//	the worker stops or loses its session      no record; the task is handed back
+//	before the guard has received the command
 //	the guard dies                             lost, or interrupted if another task
 //	                                           may have caused the death
 //	the worker lacks a scratch directory,      no record; the task is handed back, and
@@ -70,10 +70,10 @@
 //
 // [github.com/mwqueue/mw/task.Spec.Conclude] decides whether the task is retried.
 //
-// A task that was lost before may be a poison task that kills its workers. Before starting such a
-// task, the worker marks the assignment as started, so that the master can determine which tasks
-// were running at a crash. A task that was lost twice runs in isolation. As a result, no task is
-// blamed for a crash that another task caused.
+// A task that was lost in a worker crash may be a poison task that kills its workers. Before
+// starting such a task, the worker marks the assignment as started, so that the master can
+// determine which tasks were running at a crash. A task that was lost twice runs in isolation. As a
+// result, no task is blamed for a crash that another task caused.
 //
 // # Shutdown
 //

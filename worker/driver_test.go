@@ -74,7 +74,8 @@ func (p driver) awaitGone(path string) {
 	}
 }
 
-// instance waits for the named worker to register as an instance that is not listed in not.
+// instance waits until the named worker has registered, and returns the instance name. It ignores
+// the instances in the not parameter.
 func (p driver) instance(name string, not ...string) string {
 	p.t.Helper()
 	ctx, cancel := context.WithCancel(testContext(p.t))
@@ -204,7 +205,7 @@ func awaitFile(t testing.TB, path string) {
 	}
 }
 
-// untilExists returns a shell loop that waits until path exists.
+// untilExists returns the text of a shell loop that waits until path exists.
 func untilExists(path string) string { return "while [ ! -e " + path + " ]; do sleep 0.05; done" }
 
 func touch(t testing.TB, path string) {

@@ -104,8 +104,9 @@ func lookupEnv(env []string, name string) string {
 	return ""
 }
 
-// lookPath finds an executable like a shell does. A name with a slash is resolved relative to dir;
-// other names are searched for in path. Like checkExecutable, it must be called inside a.Do.
+// lookPath finds an executable the way a shell does. A name that contains a slash is resolved
+// relative to dir. Any other name is searched for in the directories of the path parameter. Like
+// checkExecutable, lookPath must be called inside [account.Account.Do].
 func lookPath(a *account.Account, name, path, dir string) (string, error) {
 	if strings.Contains(name, "/") {
 		if !filepath.IsAbs(name) {
@@ -127,7 +128,7 @@ func lookPath(a *account.Account, name, path, dir string) (string, error) {
 			return file, nil
 		}
 		if e, ok := errors.AsType[*startError](err); ok && e.exit == exitNotExecutable {
-			found = err // a later directory may still have an executable
+			found = err // keep searching: a later directory may have an executable file
 		}
 	}
 	return "", found

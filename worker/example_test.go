@@ -63,7 +63,8 @@ func Example() {
 	// Output: done "HELLO" <nil>
 }
 
-// inBackground calls run in a goroutine. stop cancels run's context and waits for it to return.
+// inBackground calls the run function in a goroutine. The returned stop function cancels its
+// context and waits for it to return.
 func inBackground(ctx context.Context, run func(context.Context)) (stop func()) {
 	ctx, cancel := context.WithCancel(ctx)
 	var wg sync.WaitGroup

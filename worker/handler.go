@@ -15,8 +15,9 @@ import (
 	"github.com/mwqueue/mw/worker/progress"
 )
 
-// ErrAgain, when wrapped by a handler's error, requests a retry that does not count against the
-// task's retries, like exit code 75 of a command. A task without retries fails.
+// ErrAgain requests a retry that does not count against the task's retries, like exit code 75 of a
+// command. A handler returns it, or an error that wraps it. A task that allows no retries fails
+// instead.
 var ErrAgain = errors.New("worker: retry requested")
 
 // Handler runs a task in the worker's process. The returned bytes are stored as the attempt's
@@ -42,11 +43,11 @@ type Task struct {
 	Worker   string          // name of the worker instance
 	Deadline time.Time       // zero if there is no deadline
 	GPUs     []string        // indexes or UUIDs of the GPUs allocated exclusively to the task
-	Array    bool            // true for an array element; Index is then its index
+	Array    bool            // true for an array element, whose index is in the Index field
 	Index    int
 
-	// After is a directory with the results of the task's dependencies, one file per task ID. It is
-	// empty if the task has no dependencies.
+	// After is the path of a directory that holds the results of the task's dependencies, one file
+	// per task ID. It is "" if the task has no dependencies.
 	After string
 
 	state *handlerState // nil if a test constructed the Task
@@ -89,9 +90,9 @@ func (t Task) Moved() bool { return t.state != nil && t.state.moved.Load() }
 
 // Held reports whether this attempt still owns the task, which means that no other attempt can have
 // started. It checks the session lease against the local clock and makes no request. After a long
-// pause of the process, Held returns false even before the context is cancelled. The process can
-// still be paused right after Held returns true, so external systems should also reject writes with
-// an older Fence.
+// pause of the process, Held returns false even before the context is cancelled. The process may
+// also be paused right after Held returns true, so external systems should reject writes that carry
+// an older Task.Fence.
 func (t Task) Held() bool {
 	return t.state == nil || t.state.s == nil || !t.state.moved.Load() && time.Now().Before(t.state.s.Lease())
 }
@@ -116,7 +117,9 @@ func (w *Worker) runHandler(ctx context.Context, a *attempt, deadline time.Time)
 	}
 	r := task.Attempt{Outcome: task.OutcomeDone, StdoutBytes: int64(len(out)), StderrBytes: int64(len(stack))}
 	r.Stdout, r.Stderr = guard.Tails(out, stack)
-	if a.unit == nil || len(r.Stdout) < len(out) { // short output of an array element goes into the shared element log instead
+	// Write the output to a file, unless it is an array element's short output, which goes into the
+	// element log.
+	if a.unit == nil || len(r.Stdout) < len(out) {
 		if err := w.dir.outputs.Write(a.output(), "stdout", out); err != nil {
 			r.Error = "stdout not kept: " + err.Error()
 		}
@@ -215,7 +218,7 @@ type retryError struct {
 }
 
 func newRetryError(d retryError) error {
-	if d.err == nil { // allows return Permanent(save(x))
+	if d.err == nil { // lets a handler write "return Permanent(save(x))"
 		return nil
 	}
 	return &d
@@ -227,7 +230,7 @@ func (d *retryError) Unwrap() error { return d.err }
 
 func (d *retryError) Is(target error) bool { return target == ErrSnoozed && d.snoozed }
 
-// record copies the override into the attempt record, where [task.Spec.Conclude] reads it.
+// record copies the retry override into the attempt record, where [task.Spec.Conclude] reads it.
 func (d *retryError) record(r *task.Attempt) {
 	r.Permanent, r.Again = d.permanent, task.Duration(d.delay)
 	if d.snoozed {
@@ -238,10 +241,10 @@ func (d *retryError) record(r *task.Attempt) {
 // progressKey is the context key of a [Handler]'s *progress.Attempt.
 type progressKey struct{}
 
-// Report publishes the progress of the task whose [Handler] received ctx. part is the completed
-// fraction, from 0 to 1. text is a status message, truncated to one line of 200 characters. "mw ps"
-// and "mw status" show the latest report. Report takes less than a microsecond, and does nothing if
-// ctx is not a handler's context.
+// Report publishes the progress of the task whose [Handler] received ctx. The part parameter is the
+// completed fraction, from 0 to 1. The text parameter is a status message, truncated to one line of
+// 200 characters. "mw ps" and "mw status" show the latest report. Report takes less than a
+// microsecond, and does nothing if ctx is not a handler's context.
 func Report(ctx context.Context, part float64, text string) {
 	if a, ok := ctx.Value(progressKey{}).(*progress.Attempt); ok {
 		a.Say(part, text)

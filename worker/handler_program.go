@@ -50,7 +50,8 @@ func (w *Worker) isFunction(s task.Spec) bool {
 // runCommand's.
 func (w *Worker) runProgram(live, ctx context.Context, a *attempt, deadline time.Time) (task.Attempt, error) {
 	program := w.cfg.Programs[a.spec.Handler]
-	if err := checkExecutable(nil, program); err != nil { // broken since start-up; another worker may be able to run it
+	// The program became unusable after start-up. Another worker may be able to run the task.
+	if err := checkExecutable(nil, program); err != nil {
 		return task.Attempt{}, fmt.Errorf("handler %s: %s", a.spec.Handler, err.Error())
 	}
 	command := *a

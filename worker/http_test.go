@@ -112,8 +112,8 @@ func TestMetricsCountAttempts(t *testing.T) {
 	}
 }
 
-// A waiting client fetches the output after the task has finished. A draining worker stays until
-// then, and exits afterwards.
+// A waiting client fetches the output after the task has finished. A draining worker exits only
+// after that fetch.
 func TestDrainingWorkerServesAwaitedOutput(t *testing.T) {
 	cfg, p := serverAndDriver(t)
 	r := startWorker(t, worker.Config{Coordinator: cfg, Slots: 1})

@@ -7,7 +7,7 @@ import "sync"
 type inbox[T any] struct {
 	ready chan struct{} // signaled when the inbox becomes non-empty
 
-	mu    sync.Mutex // guards items and sends on ready
+	mu    sync.Mutex // guards the items field and every send on the ready channel
 	items []T
 }
 

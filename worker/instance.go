@@ -22,8 +22,8 @@ var (
 	errDrained      = errors.New("worker: drained")
 )
 
-// stopSlack is the time beyond the commands' grace period that a stopping worker allows for writing
-// reports and for handlers to return.
+// stopSlack is the extra time that a stopping worker waits after the commands' grace period, so
+// that reports can be written and handlers can return.
 const stopSlack = 5 * time.Second
 
 const (
@@ -56,18 +56,18 @@ type instance struct {
 	w      *Worker
 	s      *coordinator.Session
 	name   string
-	tree   string // see treeID; set by register
+	tree   string // identifies the cluster's znode tree (see treeID); set by register
 	number uint64 // identifies the lease of this instance's commands
 	log    zerolog.Logger
 
 	slots *slots
-	runs  map[*assignment]context.CancelCauseFunc // cancels each running attempt
+	runs  map[*assignment]context.CancelCauseFunc // the cancel function of each running attempt
 
 	reader reader               // reads assignments; set after registration
 	toRead *inbox[*pendingRead] // from the loop to the reader
 	found  *inbox[*pendingRead] // from the reader to the loop
 
-	inherited int // attempts of earlier instances that are still running, such as slow handlers
+	inherited int // number of attempts of earlier instances that are still running, such as slow handlers
 
 	values *turns.Values    // cache of array element values
 	gone   chan *turns.Turn // units whose assignments were deleted; sent by Turns.Write
@@ -79,15 +79,16 @@ type instance struct {
 	updater     stateUpdater
 	updates     chan error // result of updateRegistration's write; buffered for one result
 
-	drainZxid int64 // Mzxid of the last seen data of /assign/<instance>
+	drainZxid int64 // Mzxid of /assign/<instance> when its drain request was last read
 
-	stopped bool      // the worker was stopped, so it does not linger for readers
+	stopped bool      // the worker was stopped, so it does not wait for clients to read output
 	idle    time.Time // when a draining instance finished its work; zero until then
 }
 
 // serve registers an instance and runs its assignments until the session ends or the worker has
-// drained. It returns errDrained after a drain, and otherwise the reason why it stopped. On return,
-// all commands of the instance are dead, and unreported attempts are in w.unreported and w.ended.
+// drained. It returns errDrained after a drain, and otherwise the reason why it stopped. When it
+// returns, all commands of the instance are dead, and any unreported attempts are in
+// Worker.unreported or Worker.ended.
 func (w *Worker) serve(ctx context.Context, drain <-chan struct{}, s *coordinator.Session) error {
 	w.sessions++
 	i := &instance{
@@ -150,15 +151,15 @@ func (i *instance) keepLease(ctx context.Context) {
 	}
 }
 
-// extendLease lets commands run for as long as the session is certain to be alive. ZooKeeper
-// expires the session 0.4 session timeouts after the lease ends. A guard that fails to enforce the
-// lease is killed well before that.
+// extendLease extends the guard's lease, so that commands run only while the session is certain to
+// be alive. ZooKeeper can expire the session 0.4 session timeouts after the lease ends. If the
+// guard fails to enforce the lease, the worker kills the guard well before that.
 func (i *instance) extendLease() {
 	i.w.launcher.Extend(i.number, i.s.Lease(), i.s.Timeout()/8)
 }
 
-// loop is the instance's event loop. It returns errDrained, the cause of stop, or the reason why
-// the session ended.
+// loop is the instance's event loop. It returns errDrained after a drain, the stop context's cause
+// after a stop, or the reason why the session ended.
 func (i *instance) loop(live, stop context.Context, drain <-chan struct{}) error {
 	listings := i.s.FollowChildrenAndRead(live, task.AssignmentsPath(i.name))
 	drains := i.s.FollowData(live, task.AssignmentsPath(i.name))
@@ -178,7 +179,7 @@ func (i *instance) loop(live, stop context.Context, drain <-chan struct{}) error
 			return context.Cause(live)
 		case c, ok := <-listings:
 			if !ok {
-				listings = nil // live is done
+				listings = nil // the live context is done
 				continue
 			}
 			if !c.Exists {
@@ -187,7 +188,7 @@ func (i *instance) loop(live, stop context.Context, drain <-chan struct{}) error
 			i.handleListing(c)
 		case d, ok := <-drains:
 			if !ok {
-				drains = nil // live is done
+				drains = nil // the live context is done
 			} else if d.Exists && d.Stat.Mzxid != i.drainZxid {
 				i.drainZxid = d.Stat.Mzxid
 				evict = i.handleDrain(d.Bytes)
@@ -253,7 +254,7 @@ func (i *instance) advance(live context.Context, timer *time.Timer) {
 	}
 	i.w.stats.observeSlots(i.slots)
 	if i.slots.draining && i.slots.busy == 0 {
-		i.drain() // hand back late assignments immediately
+		i.drain() // immediately hand back assignments that arrived during the drain
 	}
 	var wake time.Time // zero means no timer
 	earlier := func(at time.Time) {
@@ -288,12 +289,13 @@ func (i *instance) advance(live context.Context, timer *time.Timer) {
 	}
 }
 
-// yieldToSingleAttempt yields the processor to the only running attempt, and collects its result if
-// it finishes that quickly. On one processor, this saves a loop iteration before the attempt and
-// another before its report.
+// yieldToSingleAttempt is an optimization for a worker that runs exactly one attempt. It yields the
+// processor to the attempt, and collects the result if the attempt has finished by then. On a
+// single processor, this saves one iteration of the event loop before the attempt and another
+// before its report.
 //
 // It does nothing if other work is waiting. Yielding would delay pending reports, and takeEnded
-// would consume the wake-up that starts queued assignments.
+// would consume the wake-up signal that starts queued assignments.
 func (i *instance) yieldToSingleAttempt() {
 	if i.slots.busy == 1 && len(i.slots.queue) == 0 && len(i.w.unreported) == 0 {
 		runtime.Gosched()
@@ -312,8 +314,8 @@ func (i *instance) finished() bool {
 		!i.w.turns.Any("")
 }
 
-// shouldLinger reports whether a drained instance must stay because clients are reading output or
-// are expected to. If so, it sets the timer for the next check.
+// shouldLinger reports whether a drained instance must keep running because clients are reading its
+// output or are expected to read it. If so, it sets the timer for the next check.
 func (i *instance) shouldLinger(now time.Time, timer *time.Timer) bool {
 	if i.stopped || i.w.cfg.Leave || !i.w.dir.outputs.Wanted() {
 		return false
@@ -349,7 +351,7 @@ func (i *instance) deregisterFormer(live context.Context) {
 	}
 	former := i.w.former
 	i.w.former = nil
-	go func() { // exits when live is done
+	go func() { // exits when the live context is done
 		for _, name := range former {
 			if err := deregister(live, i.s, name, nil); err != nil {
 				i.log.Debug().Str("instance", name).Err(err).Msg("cannot delete an earlier registration; it will expire with its session")

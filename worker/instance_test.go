@@ -19,8 +19,8 @@ import (
 	"github.com/mwqueue/mw/zkserver/zktest"
 )
 
-// bubble holds a server, a worker without commands or HTTP, and a client session, all in virtual
-// time. The worker connects to the server through link.
+// bubble is a test setup in virtual time: a server, a worker without commands or HTTP, and a client
+// session. The worker connects to the server through the link field.
 type bubble struct {
 	t    *testing.T
 	link *zktest.Proxy
@@ -32,12 +32,13 @@ type bubble struct {
 	requests *zktest.Tally // counts the worker's requests
 }
 
-// inBubble runs test with a worker that has two handlers in addition to those in cfg. "wait" is
-// b.wait, and "stuck" blocks until the test ends.
+// inBubble runs the test function in virtual time. The worker gets two handlers in addition to
+// those in cfg: "wait" is the bubble's untilCancelled handler, and "stuck" blocks until the test
+// ends.
 func inBubble(t *testing.T, cfg Config, test func(b bubble)) { inBubbleOn(t, nil, false, cfg, test) }
 
-// inBubbleOn is like inBubble, but stores the server's files on disk. If plain is true, the server
-// hides mw's protocol extensions from the worker.
+// inBubbleOn is like inBubble, but stores the server's files on the given simulated disk. If the
+// plain parameter is true, the server hides mw's protocol extensions from the worker.
 func inBubbleOn(t *testing.T, disk *waltest.Disk, plain bool, cfg Config, test func(b bubble)) {
 	synctest.Test(t, func(t *testing.T) {
 		// Channels must be created inside the bubble, or blocking on them keeps virtual time from
@@ -95,7 +96,8 @@ func inBubbleOn(t *testing.T, disk *waltest.Disk, plain bool, cfg Config, test f
 	})
 }
 
-// instance waits for a registration other than the given one.
+// instance waits for a worker registration whose name differs from the not parameter, and returns
+// its name.
 func (b bubble) instance(not string) string {
 	b.t.Helper()
 	ctx, cancel := context.WithCancel(b.t.Context())
@@ -133,8 +135,8 @@ func (b bubble) children(path string) []string {
 	return names
 }
 
-// untilCancelled is a handler that blocks until its context is cancelled. It sends its Task to
-// began and the cancellation cause to ended.
+// untilCancelled is a handler that blocks until its context is cancelled. It sends its Task on the
+// began channel, and the cancellation cause on the ended channel.
 type untilCancelled struct {
 	began chan Task
 	ended chan error
@@ -264,7 +266,7 @@ func TestMovedTaskIsNotReported(t *testing.T) {
 	})
 }
 
-// Programs written for a6edfd5 compare the cancellation cause with ErrMoved.
+// Programs written for the release at commit a6edfd5 compare the cancellation cause with ErrMoved.
 func TestCancelCauseIsErrMoved(t *testing.T) {
 	inBubble(t, Config{Slots: 1}, func(b bubble) {
 		inst := b.instance("")
@@ -387,7 +389,9 @@ func TestWorkerWaitsWhileTheDiskOfTheServerIsFull(t *testing.T) {
 		}
 		disk.SetCapacity(1)
 		for filler := make([]byte, coordinator.MaxDataBytes); ; {
-			synctest.Wait() // let the server fail to preallocate the next segment before this one fills up
+			// Wait until the server has failed to preallocate the next log segment, before the
+			// current one fills up.
+			synctest.Wait()
 			_, err := b.s.Create(b.t.Context(), "/filler-", filler, coordinator.Sequential)
 			if errors.Is(err, coordinator.ErrTryLater) {
 				break

@@ -24,7 +24,7 @@ type stats struct {
 // taskStats holds the metrics of tasks and array elements with the same queue and name.
 type taskStats struct {
 	ended    map[task.Status]int
-	retried  map[task.Outcome]int // attempts that led to a retry
+	retried  map[task.Outcome]int // number of attempts that led to a retry, by outcome
 	waited   metrics.Histogram
 	duration metrics.Histogram
 	live     map[*progress.Attempt]struct{} // running attempts
@@ -33,14 +33,15 @@ type taskStats struct {
 func (t *stats) forSpec(s task.Spec) *taskStats {
 	of := t.tasks.Get(s.QueueName(), s.Name)
 	if of.ended == nil {
-		// Start the common series at zero: Prometheus sees no increase when a series first appears.
+		// Initialize the common series to zero, because Prometheus does not count a series' first
+		// value as an increase.
 		of.ended = map[task.Status]int{task.StatusDone: 0, task.StatusFailed: 0}
 		of.retried = map[task.Outcome]int{task.OutcomeFailed: 0}
 	}
 	return of
 }
 
-// observeStart records the wait time of a task or element on its first attempt.
+// observeStart records how long a task or array element waited before its first attempt.
 func (t *stats) observeStart(a *attempt) {
 	if a.number != 1 {
 		return
@@ -79,8 +80,8 @@ func (t *taskStats) meanProgress() (part float64, reported bool) {
 	return part / float64(max(n, 1)), n > 0
 }
 
-// observeEnd counts a finished attempt. An empty status means that the task runs again. r is zero
-// if the task ended without an attempt.
+// observeEnd counts a finished attempt. An empty status means that the task runs again. The record
+// r is zero if the task ended without an attempt.
 func (t *stats) observeEnd(s task.Spec, r task.Attempt, status task.Status) {
 	t.mu.Lock()
 	defer t.mu.Unlock()

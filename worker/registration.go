@@ -18,15 +18,17 @@ import (
 )
 
 const (
-	// stoppingUpdateDelay is how long a revoked attempt may take to exit before the registration
-	// reports that it still occupies a slot. Most attempts exit sooner.
+	// stoppingUpdateDelay is how long a revoked attempt may take to exit before the worker
+	// publishes, in its registration, that the attempt still occupies a slot. Most attempts exit
+	// sooner.
 	stoppingUpdateDelay = 100 * time.Millisecond
 
 	// updateRetryDelay is the delay before a failed registration update is retried.
 	updateRetryDelay = time.Second
 
 	// deregisterTimeout limits how long an instance tries to delete its registration at shutdown.
-	// After that it closes the session anyway, and any late assignments count as lost.
+	// After the timeout it closes the session anyway, and any assignments that it has not handed
+	// back count as lost.
 	deregisterTimeout = 5 * time.Second
 
 	// deregisterRetryDelay is the delay between attempts to deregister.
@@ -87,7 +89,7 @@ func (i *instance) tryRegister(ctx context.Context, data []byte) error {
 	if err != nil {
 		return err
 	}
-	if !exists { // deleted since EnsureTree
+	if !exists { // the znode was deleted after the call to EnsureTree
 		return coordinator.ErrTryLater
 	}
 	i.tree = treeID(tasks)
@@ -106,7 +108,8 @@ func (i *instance) tryRegister(ctx context.Context, data []byte) error {
 	return err
 }
 
-// treeID identifies a cluster's znode tree by the creation of /tasks, which happens once per tree.
+// treeID returns an ID for a cluster's znode tree. The ID is derived from the creation zxid and
+// time of /tasks, which is created once per tree.
 func treeID(tasks coordinator.Stat) string {
 	return fmt.Sprintf("%x-%x", tasks.Czxid, tasks.Ctime.UnixMilli())
 }
@@ -132,13 +135,14 @@ type liveState struct {
 // owned by the event loop.
 type stateUpdater struct {
 	written liveState // the state stored in the registration
-	sent    liveState // the state being written, while busy
+	sent    liveState // the state being written, if the busy field is set
 	busy    bool      // a write is in flight
 	at      time.Time // time of the next write; zero if none is pending
 }
 
-// update reports whether the current state c should be written now. If not, it returns the time to
-// call update again, or zero if no write is pending. Call done after each write.
+// update reports whether the current state c should be written now. If not, it returns the time at
+// which to call update again, or zero if no write is pending. After each write, the caller must
+// call [stateUpdater.done].
 func (n *stateUpdater) update(c liveState, now time.Time) (write bool, at time.Time) {
 	switch {
 	case n.busy:
@@ -198,12 +202,13 @@ type registrationClient interface {
 	Delete(ctx context.Context, path string, version int32) error
 }
 
-// deregister deletes the registration and the parent of the assignments in one transaction. The
-// transaction fails while an assignment exists, and the master cannot create assignments after it.
-// So no task is ever assigned to a worker that cannot hand it back.
+// deregister deletes the worker's registration and the parent znode of its assignments in one
+// transaction. The transaction fails while an assignment exists, and the master cannot create
+// assignments once it has committed. So no task is ever assigned to a worker that cannot hand it
+// back.
 //
-// Late assignments are handed back, except for those in keep, whose attempts are unfinished. If any
-// of those remain, only the registration is deleted.
+// Remaining assignments are handed back, except for the tasks in the keep set, whose attempts are
+// unfinished. If any such assignment remains, only the registration is deleted.
 func deregister(ctx context.Context, s registrationClient, instance string, keep map[task.ID]bool) error {
 	for {
 		_, err := s.Commit(ctx,
@@ -212,7 +217,7 @@ func deregister(ctx context.Context, s registrationClient, instance string, keep
 		late := 0
 		if errors.Is(err, coordinator.ErrNotEmpty) {
 			late, err = handBackAll(ctx, s, instance, keep)
-			if err == nil && late == 0 { // the remaining children must stay
+			if err == nil && late == 0 { // no remaining assignment can be handed back
 				return deleteRegistration(ctx, s, instance, keep)
 			}
 		}
@@ -241,9 +246,9 @@ func deleteRegistration(ctx context.Context, s registrationClient, instance stri
 	return err
 }
 
-// handBackAll deletes all assignments except those in keep, and returns how many it deleted. It
-// also leaves the assignments of cancelled tasks, which the master finalizes once the registration
-// is gone.
+// handBackAll deletes all assignments except for the tasks in the keep set, and returns how many it
+// deleted. It also skips the assignments of cancelled tasks, which the master finalizes once the
+// registration is gone.
 func handBackAll(ctx context.Context, s registrationClient, instance string, keep map[task.ID]bool) (n int, err error) {
 	names, _, err := s.Children(ctx, task.AssignmentsPath(instance))
 	if errors.Is(err, coordinator.ErrNoNode) {
@@ -261,7 +266,8 @@ func handBackAll(ctx context.Context, s registrationClient, instance string, kee
 		if u, _, ok := array.ParseUnit(string(id)); ok {
 			_, err = s.Commit(ctx, turns.HandBack(instance, u)...)
 		}
-		if _, isTask := id.Seq(); isTask || errors.Is(err, coordinator.ErrNoNode) { // the array may have been deleted
+		// A plain task, or a unit whose array was deleted, needs only its assignment deleted.
+		if _, isTask := id.Seq(); isTask || errors.Is(err, coordinator.ErrNoNode) {
 			err = s.Delete(ctx, task.AssignmentPath(instance, id), coordinator.AnyVersion)
 		}
 		if err != nil && !errors.Is(err, coordinator.ErrNoNode) {

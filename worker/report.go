@@ -47,10 +47,10 @@ type report struct {
 	attempt    int
 	record     task.Attempt
 	status     task.Status
-	cancelled  bool        // the assignment was renamed; see task.CancelPath
-	assignment *assignment // belongs to the instance that ran the attempt
+	cancelled  bool        // the task was cancelled, so its assignment was renamed; see task.CancelPath
+	assignment *assignment // the assignment's state in the instance that ran the attempt
 	spec       *task.Spec  // used for hooks; nil if the spec was not read or the hook was rejected
-	skip       int         // sequence numbers to skip before creating the hook
+	skip       int         // how many sequence numbers to skip before creating the hook task
 
 	queuedAt  time.Time     // when the report was queued; zero for a hand-back
 	zxid      int64         // zxid of the commit; 0 if not committed or unknown
@@ -88,8 +88,8 @@ func (w *Worker) queueReport(r *report) {
 	}
 }
 
-// cancel marks the report's task as cancelled, so that it is not retried. If the attempt had
-// already finished the task, that status is kept.
+// cancel marks the report's task as cancelled, so that it is not retried. If the report already has
+// a final status, that status is kept.
 func (r *report) cancel() {
 	r.cancelled = true
 	r.status = cmp.Or(r.status, task.StatusCancelled)
@@ -125,7 +125,8 @@ func (r *report) encode() []byte {
 	return r.encoded
 }
 
-// nextBatch splits pending into the oldest due reports that fit in one transaction, and the rest.
+// nextBatch splits the pending reports into a batch and the rest. The batch holds the oldest
+// reports that are due and fit in one transaction.
 func nextBatch(pending []*report, now time.Time) (batch, rest []*report) {
 	const envelope = 1 << 10 // maximum size of a report without its record
 	ops, size := 0, 0
@@ -145,13 +146,14 @@ func nextBatch(pending []*report, now time.Time) (batch, rest []*report) {
 	return batch, rest
 }
 
-// batchDelay is how long a report waits for others while assignments are queued for a slot. The
-// fixed cost of a transaction exceeds the cost of its content, on the server, the master and the
-// worker. The delay leaves no slot idle, because the next tasks are already queued.
+// batchDelay is how long a report waits to be batched with other reports. Batching pays off because
+// the fixed cost of a transaction exceeds the cost of its content, on the server, the master and
+// the worker. Reports wait only while assignments are queued for a slot, so the delay leaves no
+// slot idle.
 const batchDelay = 20 * time.Millisecond
 
-// batchDeadline returns the time until which queued reports wait for others, or zero if they should
-// not wait.
+// batchDeadline returns the time until which queued reports wait to be batched, or zero if they
+// should be written immediately.
 func (i *instance) batchDeadline() time.Time {
 	waiting := i.w.unreported
 	if len(waiting) == 0 || len(waiting) >= maxBatch || len(i.slots.queue) == 0 {
@@ -160,13 +162,13 @@ func (i *instance) batchDeadline() time.Time {
 	return waiting[0].queuedAt.Add(batchDelay)
 }
 
-// A batchResult is the outcome of writing a batch. The reports in done were committed or are
-// obsolete. The reports in rest must be retried.
+// A batchResult is the outcome of writing a batch. The done field holds the reports that were
+// committed or are obsolete. The rest field holds the reports that must be retried.
 type batchResult struct{ done, rest []*report }
 
-// flushReports writes full batches immediately. It writes a partial batch only when no batch is in
-// flight and batchDeadline has passed. It returns that deadline if reports are waiting for it, and
-// zero otherwise. It runs on the event loop.
+// flushReports writes full batches immediately. It writes a partial batch only if no batch is in
+// flight and the time from batchDeadline has passed. It returns that time if reports are waiting
+// for it, and zero otherwise. It runs on the event loop.
 func (i *instance) flushReports(live context.Context, now time.Time) time.Time {
 	for i.batchesInFlight < maxBatchesInFlight && hasFullBatch(i.w.unreported, now) {
 		i.sendBatch(live, now)
@@ -208,7 +210,7 @@ func (i *instance) sendBatch(live context.Context, now time.Time) {
 		i.reports <- batchResult{done, rest}
 	})
 	if i.slots.busy == 0 {
-		runtime.Gosched() // the write is more urgent than the loop's remaining work
+		runtime.Gosched() // yield, because the write is more urgent than the event loop's remaining work
 	}
 }
 
@@ -224,8 +226,8 @@ func (i *instance) handleBatchResult(r batchResult) {
 	}
 }
 
-// expectReaders marks a finished task's output as awaited if the record holds only its tail. A
-// client that waits for the task will then fetch the full output from this worker.
+// expectReaders notes that a client may fetch a finished task's output from this worker. A waiting
+// client does that if the attempt record holds only the tail of the output.
 func (i *instance) expectReaders(r *report) {
 	if r.status == "" || r.attempt == 0 {
 		return
@@ -239,8 +241,8 @@ func (i *instance) expectReaders(r *report) {
 	}
 }
 
-// handBack returns unstarted assignments to the master. Cancelled tasks among them get their final
-// status instead.
+// handBack returns unstarted assignments to the master. If a task was cancelled, handBack records
+// its final status instead.
 func (i *instance) handBack(list []*assignment) {
 	for _, a := range list {
 		if u, _, ok := array.ParseUnit(string(a.task)); ok {
@@ -279,12 +281,12 @@ func (r *report) hookSize() (ops, bytes int) {
 	if r.spec == nil || r.spec.OnSuccess == nil && r.spec.OnFailure == nil {
 		return 0, 0
 	}
-	return 1 + 2*r.skip, 2 * task.MaxHook // includes the details of the finished task
+	return 1 + 2*r.skip, 2 * task.MaxHook // the hook's spec, plus the details of the finished task
 }
 
-// amendHook adjusts a report whose hook was rejected. If a manually created znode has the next
-// sequence number, the retry skips more numbers. After any other error, such as missing permission,
-// the hook is dropped.
+// amendHook adjusts a report after the server rejected the creation of its hook task. If a manually
+// created znode occupies the next sequence number, the retry skips more sequence numbers. After any
+// other error, such as missing permission, the hook is dropped.
 func (w reportWriter) amendHook(r *report, err error) {
 	if errors.Is(err, coordinator.ErrNodeExists) {
 		r.skip = min(max(1, 2*r.skip), maxSkipNumbers)

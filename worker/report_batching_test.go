@@ -13,14 +13,16 @@ import (
 	"github.com/mwqueue/mw/zkserver/zktest"
 )
 
-// A no-op task costs only a share of one report transaction and of one watch request.
+// A no-op task needs no request of its own: it shares one report transaction and one watch request
+// with other tasks.
 func TestRequestsPerTask(t *testing.T) {
 	for _, plain := range []bool{false, true} {
 		t.Run(fmt.Sprintf("plain=%t", plain), func(t *testing.T) { testRequestsPerTask(t, plain) })
 	}
 }
 
-// testRequestsPerTask counts requests. On a plain server, each task also costs one read and a share of a listing.
+// testRequestsPerTask counts the worker's requests. If plain is true, the server lacks mw's
+// protocol extensions. Each task then also costs one read and a share of one listing.
 func testRequestsPerTask(t *testing.T, plain bool) {
 	const rounds, together = 10, 20
 	reads := 0
@@ -90,8 +92,8 @@ func TestReportsAreBatched(t *testing.T) {
 	})
 }
 
-// Regression test: a report waited for the next event instead of batchDelay, at worst until the
-// next task finished.
+// Regression test: a report must wait no longer than batchDelay. It once waited for the next event,
+// at worst until the next task finished.
 func TestBatchDelayIsBounded(t *testing.T) {
 	nothing := func(context.Context, Task) ([]byte, error) { return nil, nil }
 	inBubble(t, Config{Slots: 1, Handlers: map[string]Handler{"nothing": nothing}}, func(b bubble) {
@@ -113,7 +115,7 @@ func TestBatchDelayIsBounded(t *testing.T) {
 	})
 }
 
-// The record of a task without output or files has no address to fetch them from.
+// If a task leaves no output or files, its attempt record omits the worker's address.
 func TestRecordHasAddressOnlyWithOutput(t *testing.T) {
 	echo := func(_ context.Context, t Task) ([]byte, error) { return t.Payload, nil }
 	inBubble(t, Config{Slots: 1, Handlers: map[string]Handler{"echo": echo}}, func(b bubble) {

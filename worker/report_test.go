@@ -18,7 +18,7 @@ import (
 )
 
 // fakeTree is an in-memory ZooKeeper that maps each path to its creation zxid. Each multi consumes
-// one entry of faults.
+// one entry of the faults field.
 type fakeTree struct {
 	nodes  map[string]int64
 	faults []fault
@@ -56,7 +56,8 @@ func (f *fakeTree) apply(ops []coordinator.Op) error {
 		verb, _, _ := strings.Cut(op.String(), " ")
 		_, exists := f.nodes[op.Path()]
 		_, parent := f.nodes[path.Dir(op.Path())]
-		exists = exists || verb == "delete" && strings.Contains(op.Path(), "/skip-") // created earlier in the same multi
+		// A "skip-" znode is created and deleted in the same multi.
+		exists = exists || verb == "delete" && strings.Contains(op.Path(), "/skip-")
 		switch {
 		case verb == "delete" && !exists, verb == "create" && !parent:
 			err = coordinator.ErrNoNode

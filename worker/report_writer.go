@@ -29,9 +29,9 @@ type reportWriter struct {
 	log zerolog.Logger
 }
 
-// write commits a batch, using several transactions if necessary. The reports in done were
-// committed, or are obsolete because their task was moved. The reports in rest must be retried, in
-// this session or the next.
+// write commits a batch, using several transactions if necessary. The done result holds the reports
+// that were committed, or that are obsolete because their task was reassigned. The rest result
+// holds the reports that must be retried, in this session or the next.
 func (w reportWriter) write(ctx context.Context, batch []*report) (done, rest []*report) {
 	todo := slices.Clone(batch)
 	for len(todo) > 0 {
@@ -48,8 +48,9 @@ func (w reportWriter) write(ctx context.Context, batch []*report) (done, rest []
 	return done, rest
 }
 
-// tryCommit sends the reports as one transaction. Reports that are in neither done nor later should
-// be retried immediately.
+// tryCommit sends the reports as one transaction. It returns the reports that are finished (done)
+// and the reports to retry after a delay (later). The caller should retry all other reports
+// immediately.
 func (w reportWriter) tryCommit(ctx context.Context, todo []*report) (done, later []*report) {
 	ops := make([]coordinator.Op, 0, reportOps*len(todo))
 	of := make([]int, 0, cap(ops)) // maps each operation to the index of its report
@@ -77,7 +78,7 @@ func (w reportWriter) tryCommit(ctx context.Context, todo []*report) (done, late
 	}
 	if ctx.Err() == nil {
 		log := w.log.Warn()
-		if todo[0].pause > 0 { // already logged as a warning
+		if todo[0].pause > 0 { // an earlier try already logged a warning
 			log = w.log.Debug()
 		}
 		log.Err(err).Msg("cannot write reports; retrying")
@@ -85,8 +86,9 @@ func (w reportWriter) tryCommit(ctx context.Context, todo []*report) (done, late
 	return nil, postpone(todo)
 }
 
-// amend adjusts a report whose operation number op was rejected with err, so that it matches the
-// state in ZooKeeper. The report is retried immediately unless it is returned in done or later.
+// amend adjusts a rejected report so that it matches the state in ZooKeeper. op is the index of the
+// rejected operation within the report, and err is its error. The caller retries the report
+// immediately, unless amend returns it in one of the two results.
 func (w reportWriter) amend(ctx context.Context, r *report, op int, err error) (done, later []*report) {
 	one := []*report{r}
 	log := w.log.Debug().Str("task", string(r.task)).Int("attempt", r.attempt).Err(err)
@@ -120,8 +122,8 @@ func (w reportWriter) amend(ctx context.Context, r *report, op int, err error) (
 	return nil, postpone(one)
 }
 
-// handleMissing handles a report whose assignment does not exist. The assignment was either
-// renamed, because the task was cancelled, or deleted, because the task was moved.
+// handleMissing handles a report whose assignment does not exist. Either the task was cancelled and
+// the assignment was renamed, or the task was reassigned and the assignment was deleted.
 func (w reportWriter) handleMissing(ctx context.Context, r *report) (done, later []*report) {
 	one := []*report{r}
 	renamed, err := w.isRenamed(ctx, r)
@@ -148,10 +150,10 @@ func (w reportWriter) isRenamed(ctx context.Context, r *report) (bool, error) {
 	return renamed, err
 }
 
-// renumber handles a report whose attempt znode already exists. If the task was moved and then
-// reassigned to this worker, the report is stale and is dropped. Otherwise the znode was created
-// manually, and the report takes the next attempt number. If no number is left, only the status is
-// written.
+// renumber handles a report whose attempt znode already exists. If the master took the task away
+// and then assigned it to this worker again, the report is stale and is dropped. Otherwise the
+// znode was created manually, and the report takes the next attempt number. If no number is left,
+// only the status is written.
 func (w reportWriter) renumber(ctx context.Context, r *report) (done, later []*report) {
 	one := []*report{r}
 	ours, err := w.isOurs(ctx, r)
@@ -174,8 +176,8 @@ func (w reportWriter) renumber(ctx context.Context, r *report) (done, later []*r
 }
 
 // resolveUnknown determines the outcome of a transaction whose reply was lost. A report was not
-// committed if its assignment still exists under either name. NB: the server may still apply the
-// transaction later, in which case the retry is rejected.
+// committed if its assignment still exists, under the normal name or the cancelled name. The server
+// may still apply the transaction later, in which case it rejects the retry.
 func (w reportWriter) resolveUnknown(ctx context.Context, todo []*report) (done, later []*report) {
 	if err := w.s.Sync(ctx, task.AssignPath); err != nil {
 		return nil, postpone(todo)
@@ -203,8 +205,8 @@ func (w reportWriter) isOurs(ctx context.Context, r *report) (bool, error) {
 	return exists && (r.cancelled || stat.Czxid == r.fence), err
 }
 
-// shrink handles a transaction that was too large. It defers half of the reports, or drops the
-// output tails if there is only one report.
+// shrink handles a transaction that was too large. It defers half of the reports. If there is only
+// one report, it removes the stdout and stderr tails from that report's record.
 func (w reportWriter) shrink(todo []*report) (done, later []*report) {
 	if len(todo) > 1 {
 		return nil, todo[len(todo)/2:]

@@ -65,9 +65,9 @@ func (w *Worker) limitMemory(a *attempt) (*cgroup.Group, error) {
 	return group, nil
 }
 
-// execErrorAsKill adjusts the exit status of a command that hit its memory limit. If even the
-// executable does not fit, exec fails with E2BIG or ENOMEM. Neither the worker nor the file is at
-// fault, so this is reported as SIGKILL.
+// execErrorAsKill adjusts the exit status of a command that hit its memory limit. If the limit is
+// too small even to load the executable, exec fails with E2BIG or ENOMEM. Neither the worker nor
+// the executable is at fault, so the failure is reported as SIGKILL.
 func execErrorAsKill(end guard.End) guard.End {
 	if end.Errno != 0 {
 		end.Errno, end.Signal = 0, syscall.SIGKILL
@@ -75,7 +75,8 @@ func execErrorAsKill(end guard.End) guard.End {
 	return end
 }
 
-// recordOutOfMemory adds the exceeded memory limit to the error of a failed attempt.
+// recordOutOfMemory extends the error message of a failed attempt with the memory limit that it
+// exceeded.
 func recordOutOfMemory(r *task.Attempt, bytes int64) {
 	if r.Outcome == task.OutcomeFailed {
 		r.Error = strings.TrimSuffix("used more than its --mem "+task.SizeText(bytes)+"; "+r.Error, "; ")

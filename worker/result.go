@@ -32,7 +32,8 @@ func (d *directory) attemptPath(a *attempt, suffix string) string {
 	return filepath.Join(d.path, "scratch", string(a.id())+"."+strconv.Itoa(a.number)+suffix)
 }
 
-// resultFile is the name of a command's result file. The file has a scratch directory to itself.
+// resultFile is the name of a command's result file. Each result file is in its own scratch
+// directory.
 const resultFile = "result"
 
 // chownAll transfers a directory and its files to the run-as user.
@@ -44,7 +45,7 @@ func (d *directory) chownAll(dir string) error {
 	for _, f := range files {
 		err = errors.Join(err, d.runAs.Own(filepath.Join(dir, f.Name())))
 	}
-	return errors.Join(err, d.runAs.Own(dir)) // the directory comes last, because its owner can replace the files in it
+	return errors.Join(err, d.runAs.Own(dir)) // transfer the directory last, because its owner can replace the files in it
 }
 
 // removeResults cleans up the directories that prepareResults created.
@@ -125,8 +126,8 @@ type resultReader interface {
 	Children(ctx context.Context, path string) ([]string, coordinator.Stat, error)
 }
 
-// withResults wraps run with result handling. It provides the results of the task's dependencies
-// before calling run, and collects the attempt's own result afterwards.
+// withResults calls the run function with result handling. Before the call, it provides the results
+// of the task's dependencies. After the call, it collects the attempt's own result.
 func (w *Worker) withResults(ctx context.Context, a *attempt, run func() (task.Attempt, error)) (task.Attempt, error) {
 	if a.unit == nil { // array elements share the directories that runUnit prepared
 		done, err := w.prepareResults(ctx, a)
@@ -147,7 +148,8 @@ func (w *Worker) withResults(ctx context.Context, a *attempt, run func() (task.A
 }
 
 // prepareResults chooses the path of a command's result file and writes the results of the task's
-// dependencies to a directory. The caller must call done afterwards, even after an error.
+// dependencies to a directory. The caller must call the returned done function afterwards, even
+// after an error.
 func (w *Worker) prepareResults(ctx context.Context, a *attempt) (done func(), err error) {
 	done = func() { w.dir.removeResults(a) }
 	if !w.isFunction(a.spec) { // Go handlers use [Task.SetResult]
@@ -172,9 +174,9 @@ func (w *Worker) prepareResults(ctx context.Context, a *attempt) (done func(), e
 const maxResultReads = 16
 
 // writeResults creates dir with one file per dependency. Each file is named after the task ID and
-// holds the result of that task's last attempt. A dependency gets no file if it does not exist or
-// if the history dropped its result. Temporary errors are retried until ctx is done or the session
-// is lost.
+// holds the result of that task's last attempt. No file is written for a dependency that does not
+// exist, or whose result was dropped when the task moved to the history. Temporary errors are
+// retried until ctx is done or the session is lost.
 func writeResults(ctx context.Context, s resultReader, dir string, after []task.After) error {
 	if err := output.RemoveTree(dir); err != nil {
 		return err
@@ -196,8 +198,8 @@ func writeResults(ctx context.Context, s resultReader, dir string, after []task.
 	return g.Wait()
 }
 
-// lastAttempt reads the last attempt of a finished task, falling back to the history. It returns a
-// zero Attempt if the task never ran.
+// lastAttempt reads the last attempt of a finished task, from the task's znodes or else from the
+// task history. It returns a zero Attempt if the task never ran.
 func lastAttempt(ctx context.Context, s resultReader, id task.ID) (last task.Attempt, found bool, err error) {
 	pause := coordinator.Backoff{First: minBackoff, Most: maxBackoff}
 	for {

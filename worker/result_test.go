@@ -8,8 +8,8 @@ import (
 	"testing"
 )
 
-// A command that runs as another user must not obtain a worker's file by hard-linking it as its
-// result.
+// A command that runs as another user must not be able to read one of the worker's files by
+// hard-linking it as the result file.
 func TestResultThatTheCommandCouldNotRead(t *testing.T) {
 	if os.Geteuid() != 0 {
 		t.Skip("not tested: only root can run commands as another user")

@@ -28,7 +28,7 @@ func TestFailedTaskRunsAgainUntilItsRetriesAreUsedUp(t *testing.T) {
 		exit, charged int
 		again         bool
 	}{
-		{75, 0, true}, // exit code 75 requests a free retry
+		{75, 0, true}, // exit code 75 requests a retry that is not counted
 		{74, 1, true},
 		{75, 1, true},
 		{74, 2, true},
@@ -52,7 +52,7 @@ func TestFailedTaskRunsAgainUntilItsRetriesAreUsedUp(t *testing.T) {
 }
 
 // An at-most-once task is marked as started before it runs. The grace period in its spec overrides
-// the worker's.
+// the worker's StopGrace.
 func TestTaskThatRunsAtMostOnceIsLostWhenItIsStopped(t *testing.T) {
 	cfg, p := serverAndDriver(t)
 	r := startWorker(t, worker.Config{Coordinator: cfg, Slots: 1, StopGrace: time.Minute})
@@ -74,8 +74,8 @@ func TestTaskThatRunsAtMostOnceIsLostWhenItIsStopped(t *testing.T) {
 	}
 }
 
-// An attempt number above the maximum would not be recognized as an attempt, and would collide with
-// the next one.
+// A task that has reached task.MaxAttempts must not run again. A record with a higher number would
+// not be recognized as an attempt, so the following attempt would reuse that number.
 func TestTaskAtAttemptLimitIsMarkedDead(t *testing.T) {
 	cfg, p := serverAndDriver(t)
 	startWorker(t, worker.Config{Coordinator: cfg, Slots: 1})

@@ -18,7 +18,8 @@ import (
 // is unsuitable for it.
 var ErrRunAs = errors.New("worker: run-as")
 
-// secretVariables point to credentials, and are removed from the environment that commands inherit.
+// secretVariables lists the environment variables that point to credentials. Commands do not
+// inherit them.
 var secretVariables = []string{"MW_ACCESS", "CREDENTIALS_DIRECTORY"}
 
 // findAccount looks up the run-as user, and returns nil if none is configured. It resolves and
@@ -66,8 +67,8 @@ func (c *Config) warnIfKeyReadable(a *account.Account) {
 	}
 }
 
-// environFor adapts env to the run-as user. It sets HOME, USER and LOGNAME, and drops the TMPDIR
-// and PATH directories that the user cannot access.
+// environFor adapts env to the run-as user. It sets HOME, USER and LOGNAME. It also removes
+// directories that the user cannot access from TMPDIR and PATH.
 func environFor(a *account.Account, env []string) ([]string, error) {
 	tmp, path := lookupEnv(env, "TMPDIR"), filepath.SplitList(lookupEnv(env, "PATH"))
 	err := a.Do(func() error {

@@ -27,20 +27,21 @@ type scratch struct {
 	stat          unix.Stat_t // stat from the last successful check
 	checked       time.Time   // time of the last successful check
 	since         time.Time   // when stat.Ctim was first observed
-	ctimeReliable bool        // any change after checked is certain to update Ctim
+	ctimeReliable bool        // any change since the last check is certain to update Ctim
 }
 
 const (
 	// clockTick exceeds the timestamp granularity of most file systems.
 	clockTick = 50 * time.Millisecond
 
-	// recheckInterval is how often the path of an unchanged directory is verified, because a parent
-	// may have been moved.
+	// recheckInterval is how often the worker verifies that an unchanged directory is still at its
+	// path. Moving a parent directory would not change the directory's own ctime.
 	recheckInterval = time.Second
 )
 
-// isCtimeReliable reports whether any future change will produce a ctime that differs from last,
-// which was first observed ago.
+// isCtimeReliable reports whether every future change to a directory will give it a new ctime. The
+// last parameter is the current ctime, and the ago parameter is the time since that ctime was first
+// observed.
 func isCtimeReliable(last unix.Timespec, ago time.Duration) bool {
 	return ago > clockTick && last.Nsec != 0 // zero nanoseconds suggest whole-second timestamps
 }
@@ -93,7 +94,8 @@ type scratchPool struct {
 	spare   []*scratch // idle directories
 }
 
-// take returns an idle directory or, if there is none, the number for a new directory.
+// take returns an idle directory. If there is none, it returns a number with which to name a new
+// directory.
 func (s *scratchPool) take() (spare *scratch, number int) {
 	s.mu.Lock()
 	defer s.mu.Unlock()

@@ -11,8 +11,8 @@ import (
 )
 
 // maxSlotWait is how long an assignment waits for a slot before it is handed back, so that another
-// worker can run it. Assignments queue because the master prefetches about 100 ms of work beyond a
-// worker's free slots.
+// worker can run it. Assignments have to wait because the master assigns about 100 ms of work
+// beyond a worker's free slots.
 const maxSlotWait = 250 * time.Millisecond
 
 // slots is the state machine for one instance's assignments. It reads no clock, does no I/O and
@@ -39,21 +39,21 @@ type slots struct {
 
 	assignments map[task.ID]*assignment
 	queue       []*assignment // assignments waiting for a slot, in creation order
-	oldest      time.Time     // lower bound on the enqueue times in queue
+	oldest      time.Time     // no assignment in the queue was enqueued before this time
 
-	lists    int               // number of listings received
+	lists    int               // number of assignment listings received
 	zxid     int64             // zxid of the newest listing
-	reported map[task.ID]int64 // zxids of reports that are newer than the newest listing
+	reported map[task.ID]int64 // the zxid of each task's report, if the report is newer than the newest listing
 }
 
 // assignment is the instance's local state for one assignment znode.
 type assignment struct {
 	task     task.ID // a task ID, or a unit name such as "task-0000000042.100-199"
 	phase    phase
-	attempt  *attempt  // set from the queued phase on
+	attempt  *attempt  // nil until the assignment reaches the queued phase
 	since    time.Time // when the assignment was queued
 	listed   int       // number of the newest listing that contains the assignment
-	relisted bool      // listed again since the read began, so the read may be stale
+	relisted bool      // a listing arrived after the read began and contains it, so the read may be stale
 
 	cancelled bool // renamed to task.CancelPath; the report finishes the task
 }
@@ -68,22 +68,24 @@ const (
 	closing                 // the report or hand-back is being written
 )
 
-// listActions are the actions that a new listing requires.
+// listActions holds the actions that the event loop must perform after a new listing of
+// assignments.
 type listActions struct {
-	read []*assignment // read each assignment, then call found or gone
+	read []*assignment // read each assignment, then call slots.found or slots.gone
 	stop []*assignment // kill each attempt without reporting it
 
 	cancel    []*assignment // kill each attempt and report it as cancelled
-	unstarted []*assignment // report each as cancelled before its start
+	unstarted []*assignment // report each task as cancelled before it started
 }
 
 func newSlots(size, busy int) *slots {
 	return &slots{size: size, busy: busy, assignments: make(map[task.ID]*assignment), reported: make(map[task.ID]int64)}
 }
 
-// list applies a listing of the assignments. cancelled is a subset of tasks. pzxid is the zxid of
-// the listing's last change, so assignments created after pzxid are left alone. zxid is the
-// server's zxid when the listing was taken, or 0 if unknown.
+// list applies a listing of the assignment znodes. The tasks parameter holds all listed tasks, and
+// the cancelled parameter holds the cancelled ones among them. pzxid is the zxid of the listing's
+// last change; assignments that were created later are left alone. zxid is the server's zxid when
+// the listing was taken, or 0 if unknown.
 func (s *slots) list(tasks, cancelled []task.ID, pzxid, zxid int64) listActions {
 	s.lists++
 	s.zxid = zxid
@@ -169,8 +171,9 @@ func compareAge(a, b *assignment) int {
 	return cmp.Or(cmp.Compare(a.attempt.fence, b.attempt.fence), task.CompareIDs(a.task, b.task))
 }
 
-// gone handles an assignment that did not exist when it was read. If a newer listing contains it,
-// gone returns it for rereading, because no further listing may arrive.
+// gone handles an assignment that did not exist when it was read. If a listing that arrived during
+// the read contains the assignment, it is returned to be read again, because no further listing may
+// arrive.
 func (s *slots) gone(a *assignment) (again *assignment) {
 	if s.assignments[a.task] != a || a.phase != unread {
 		return nil
@@ -212,7 +215,7 @@ func (s *slots) start() (ready []*assignment) {
 }
 
 // overdue dequeues and returns the assignments that have waited too long for a slot. The caller
-// must hand each back and then call closed.
+// must hand each one back and then call [slots.closed].
 func (s *slots) overdue(now time.Time) []*assignment {
 	if now.Sub(s.oldest) < maxSlotWait {
 		return nil
@@ -240,14 +243,14 @@ func (s *slots) unqueue(match func(*assignment) bool) (back []*assignment) {
 	return back
 }
 
-// due returns when to call overdue next; ok is false if the queue is empty. The time may be early,
-// but never late. due takes constant time, because it is called after every task and the queue can
-// be long.
+// due returns the time at which to call [slots.overdue] next; ok is false if the queue is empty.
+// The time may be early, but never late. The method takes constant time, because it is called after
+// every task and the queue can be long.
 func (s *slots) due() (at time.Time, ok bool) { return s.oldest.Add(maxSlotWait), len(s.queue) > 0 }
 
-// ended frees the slot of a finished attempt and returns whether to report the attempt. If report
-// is true, call closed after the report. Otherwise ended has called closed, and again is its
-// result.
+// ended frees the slot of a finished attempt and returns whether to report the attempt. If so, the
+// caller must call [slots.closed] after writing the report. If not, this method calls
+// [slots.closed] itself and passes on the result.
 func (s *slots) ended(a *assignment) (report bool, again *assignment) {
 	s.release()
 	if s.isolated == a {
@@ -264,9 +267,9 @@ func (s *slots) ended(a *assignment) (report bool, again *assignment) {
 // release frees a slot that an attempt of an earlier instance held.
 func (s *slots) release() { s.busy-- }
 
-// closed handles an assignment that was deleted by a report at zxid. zxid is 0 if it is unknown or
-// if another client deleted the assignment. If the task may have been assigned again, closed
-// returns it for rereading.
+// closed handles the deletion of an assignment. zxid is the zxid of the report that deleted it, or
+// 0 if that zxid is unknown or another client deleted the assignment. If the task may have been
+// assigned again, the method returns an assignment to be read.
 func (s *slots) closed(a *assignment, zxid int64) (again *assignment) {
 	s.forget(a)
 	if s.zxid > 0 && s.zxid < zxid { // a newer listing will show any reassignment
@@ -279,9 +282,9 @@ func (s *slots) closed(a *assignment, zxid int64) (again *assignment) {
 	return s.add(a.task)
 }
 
-// drain stops further starts and returns the assignments to hand back immediately. Later
-// assignments are handed back only after maxSlotWait, so that the master does not spin on a worker
-// that accepts nothing.
+// drain stops starting attempts and returns the assignments to hand back immediately. Assignments
+// that arrive later are handed back only after maxSlotWait, so that the master does not reassign
+// tasks to this worker in a tight loop.
 func (s *slots) drain() []*assignment {
 	s.draining = true
 	back := s.unqueue(func(*assignment) bool { return true })

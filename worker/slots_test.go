@@ -217,9 +217,9 @@ type slotsModel struct {
 	created map[task.ID]int // creation zxid of each assignment; 0 if it does not exist
 	renamed map[task.ID]bool
 	zxid    int  // zxid of the last change
-	changed bool // a change has fired the watch since the last listing
+	changed bool // the assignments changed after the last listing, so the watch has fired
 
-	looked                    []listing      // the newest listing, in flight
+	looked                    []listing      // the newest listing, until it is delivered
 	answers                   []readResult   // read results in flight
 	reports                   []commitResult // report results in flight
 	reading, running, closing []*assignment
@@ -404,7 +404,7 @@ func (w *slotsModel) end() {
 	w.again(again)
 }
 
-// known returns zxid, or occasionally 0 for unknown.
+// known returns its argument, or occasionally 0 to simulate an unknown zxid.
 func (w *slotsModel) known(zxid int) int {
 	if rapid.IntRange(0, 9).Draw(w.T, "known") == 0 {
 		return 0
@@ -461,8 +461,8 @@ func (w *slotsModel) settleAll() {
 	w.Fatalf("assignments %v are not done, %v known", w.created, w.s.assignments)
 }
 
-// Calling overdue at the times that due returns hands back each assignment on time, without busy
-// looping.
+// If slots.overdue is called at the times that slots.due returns, each assignment is handed back on
+// time, without a busy loop.
 func TestOverdueIsDueInTime(t *testing.T) {
 	begin := time.Now()
 	s := newSlots(1, 0)
@@ -471,7 +471,7 @@ func TestOverdueIsDueInTime(t *testing.T) {
 		a := s.add(id)
 		s.found(a, &attempt{task: id}, begin.Add(time.Duration(n)*100*time.Millisecond))
 	}
-	s.start() // starts the oldest
+	s.start() // starts the oldest assignment
 	var back []time.Duration
 	for range 3 {
 		at, ok := s.due()

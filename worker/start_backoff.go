@@ -3,25 +3,25 @@ package worker
 import "time"
 
 // A worker that fails to start tasks backs off, so that the tasks it hands back go to other
-// workers. The maximum delay is shorter than the master's own backoff for such a worker, so the
-// worker is ready when the next task arrives.
+// workers. The master also backs off from such a worker. The maximum delay here is shorter than the
+// master's, so the worker is ready when the next task arrives.
 const (
 	minStartBackoff = time.Second
 	maxStartBackoff = 8 * time.Second
 )
 
-// startBackoff pauses a worker after faults that prevent attempts from starting. It reads no clock,
-// and is owned by Run.
+// startBackoff pauses a worker after local problems that prevent attempts from starting. It reads
+// no clock, and is owned by [Worker.Run].
 type startBackoff struct {
 	until time.Time     // no attempt starts before this time
 	pause time.Duration // the most recent delay; 0 while the worker is healthy
 }
 
-// failed records that a fault of the worker prevented an attempt from starting. It reports whether
-// the worker was healthy before.
+// failed records that a problem on this worker prevented an attempt from starting. It reports
+// whether this is the first failure of a series.
 func (c *startBackoff) failed(now time.Time) (first bool) {
 	if now.Before(c.until) {
-		return false // the attempt started before the current pause
+		return false // this attempt began before the current pause, so do not extend the pause
 	}
 	first = c.pause == 0
 	c.pause = min(max(2*c.pause, minStartBackoff), maxStartBackoff)
@@ -29,8 +29,8 @@ func (c *startBackoff) failed(now time.Time) (first bool) {
 	return first
 }
 
-// passed records that a command ran, or failed for reasons of its own. It reports whether this ends
-// a series of failures.
+// passed records that a command ran, or that it failed through no fault of the worker. It reports
+// whether this ends a series of start failures.
 func (c *startBackoff) passed(now time.Time) (recovered bool) {
 	if c.pause == 0 || now.Before(c.until) {
 		return false

@@ -12,7 +12,7 @@ func TestStartBackoffPausesAndRecovers(t *testing.T) {
 	}{
 		{0, true, false, 0},
 		{0, false, true, 1000},
-		{10, false, false, 1000}, // started together with the previous attempt
+		{10, false, false, 1000}, // an attempt that began before the pause does not extend it
 		{10, true, false, 1000},
 		{1000, false, false, 3000},
 		{3000, false, false, 7000},

@@ -48,7 +48,7 @@ type Worker struct {
 
 	turns    *turns.Turns // runs ranges of array elements
 	progress *progress.Board
-	sockets  *progress.Sockets // receive progress reports from commands
+	sockets  *progress.Sockets // the sockets that receive progress reports from commands
 	handling atomic.Int32      // number of running array units that use a Go handler
 
 	guardDeaths guardDeaths
@@ -57,9 +57,9 @@ type Worker struct {
 
 	registered atomic.Int64 // boottime.Now at the last registration; 0 before the first
 
-	// Owned by Run.
-	sessions   uint64    // number of sessions so far; numbers the guard's leases
-	busy       int       // slots taken when the last instance ended
+	// The fields below are owned by Worker.Run.
+	sessions   uint64    // number of sessions so far, which is also the guard's lease number
+	busy       int       // number of slots that were occupied when the last instance ended
 	unreported []*report // oldest first
 	drain      []byte    // the encoded task.Drain request, carried over to the next registration
 	former     []string  // instances that lost their sessions, and may still be registered
@@ -206,7 +206,8 @@ func (w *Worker) listen(s *coordinator.Session) *direct.Listener {
 	return nil
 }
 
-// serveDirect serves outputs at the port for direct connections until stop is called.
+// serveDirect serves task output on the port for direct connections, until the returned stop
+// function is called.
 func (w *Worker) serveDirect(ctx context.Context) (stop func()) {
 	ctx, end := context.WithCancel(context.WithoutCancel(ctx))
 	listener := w.direct.HTTP()
@@ -232,7 +233,8 @@ func (w *Worker) startGuard() error {
 	return nil
 }
 
-// connect opens a session. It returns errDrained if drain is closed and nothing is left to report.
+// connect opens a session. It returns errDrained if the drain channel is closed and nothing is left
+// to report.
 func (w *Worker) connect(ctx context.Context, cfg coordinator.Config, drain <-chan struct{}) (*coordinator.Session, error) {
 	ctx, cancel := context.WithCancelCause(ctx)
 	defer cancel(nil)
@@ -252,7 +254,7 @@ func (w *Worker) connect(ctx context.Context, cfg coordinator.Config, drain <-ch
 	return s, err
 }
 
-// routes returns the HTTP handlers, by path, that are served in addition to task output.
+// routes returns the worker's HTTP handlers other than task output, keyed by path.
 func (w *Worker) routes() map[string]http.Handler {
 	return map[string]http.Handler{
 		"/healthz": output.JSON(w.health), "/progress": output.JSON(func() any { return w.progress.All() }), "/metrics": w.Metrics(),
@@ -266,7 +268,8 @@ func (w *Worker) health() any {
 	}
 }
 
-// describe returns the report on the worker and its machine that is served over direct connections.
+// describe returns a description of the worker and its machine. It is served over direct
+// connections.
 func (w *Worker) describe() any {
 	r := machine.Report{Machine: machine.Here(w.cfg.Dir), Version: w.cfg.Version, Key: machine.KeyFileOf(w.cfg.KeyFile), RunAs: w.cfg.RunAs, Lang: "C", Watchers: new(w.direct.Watchers())}
 	for _, variable := range w.cfg.Env {

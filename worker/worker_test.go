@@ -116,7 +116,8 @@ func TestTheFenceIsTheAssignmentsZxid(t *testing.T) {
 	inst := p.instance("w1")
 	var last int64
 	for range 3 {
-		gate := filepath.Join(t.TempDir(), "gate") // keeps the assignment alive until it has been read
+		// The task waits for this file, so that the test can read the assignment first.
+		gate := filepath.Join(t.TempDir(), "gate")
 		id := p.submit("echo $MW_FENCE; " + untilExists(gate))
 		p.assign(inst, id, "")
 		stat, _, err := p.s.Exists(t.Context(), task.AssignmentPath(inst, id))
@@ -218,7 +219,8 @@ func TestTaskCancelledBeforeItsStartIsNotStarted(t *testing.T) {
 	}
 }
 
-// A revoked command occupies its slot until it exits, and the registration reports that.
+// A revoked command occupies its slot until it exits, and the worker's registration counts it as
+// stopping.
 func TestCancelledCommandIsCountedUntilItIsDead(t *testing.T) {
 	cfg, p := serverAndDriver(t)
 	startWorker(t, worker.Config{Coordinator: cfg, Slots: 2, StopGrace: 30 * time.Second})
@@ -315,7 +317,8 @@ func TestRemovedDirectoryIsRecreated(t *testing.T) {
 	}
 }
 
-// A fault of the worker does not count against the task.
+// If a problem on the worker prevents a task from starting, the task is handed back and is not
+// blamed.
 func TestWorkerFaultHandsTaskBack(t *testing.T) {
 	cfg, p := serverAndDriver(t)
 	dir := filepath.Join(t.TempDir(), "data")

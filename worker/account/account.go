@@ -40,9 +40,9 @@ type Account struct {
 	Groups     []uint32 // all of the user's groups
 }
 
-// Find looks up an account given as USER or USER:GROUP. GROUP overrides the primary group. Both can
-// be numeric IDs, and a numeric user needs no entry in /etc/passwd if GROUP is given. Find fails if
-// this process cannot run commands as that user.
+// Find looks up an account given as USER or USER:GROUP. GROUP overrides the user's primary group.
+// USER and GROUP can be numeric IDs. If GROUP is given, a numeric USER needs no entry in
+// /etc/passwd. Find fails if this process cannot run commands as that user.
 func Find(text string) (*Account, error) {
 	name, group, hasGroup := strings.Cut(text, ":")
 	switch {
@@ -129,8 +129,8 @@ func (a *Account) Own(path string) error {
 }
 
 // MayRead reports whether the owner of dir is allowed to read a file that this process found in
-// dir. The check is needed because root can open any file, including a root-only file that the
-// owner has hard-linked into dir.
+// dir. The worker runs as root and can open any file. Without this check, the owner of dir could
+// obtain a root-only file by hard-linking it into dir.
 func MayRead(dir, file fs.FileInfo) bool {
 	owner, ok := dir.Sys().(*syscall.Stat_t)
 	of, ok2 := file.Sys().(*syscall.Stat_t)
@@ -141,8 +141,8 @@ func MayRead(dir, file fs.FileInfo) bool {
 	return mode&0o004 != 0 || mode&0o040 != 0 && of.Gid == owner.Gid
 }
 
-// bits returns the combination of unix.R_OK, W_OK and X_OK that a file's owner, group and mode
-// grant to the user.
+// bits returns the user's permissions for a file with the given owner, group and mode, as a
+// combination of unix.R_OK, W_OK and X_OK.
 func (a *Account) bits(uid, gid, mode uint32) uint32 {
 	switch {
 	case uid == a.UID:

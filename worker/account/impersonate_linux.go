@@ -26,14 +26,14 @@ func (a *Account) Do(f func() error) error {
 	return <-done
 }
 
-// become switches only the calling thread to the user's file system IDs. The kernel then drops
-// root's file capabilities from that thread.
+// become switches the calling thread, and no other thread, to the user's file system IDs. The
+// kernel then drops root's file capabilities from that thread.
 func (a *Account) become() error {
 	groups := append([]uint32{a.GID}, a.Groups...)
 	if _, _, errno := unix.RawSyscall(unix.SYS_SETGROUPS, uintptr(len(groups)), uintptr(unsafe.Pointer(&groups[0])), 0); errno != 0 {
 		return fmt.Errorf("become %s: %w", a.Name, errno)
 	}
-	const ask = ^uintptr(0) // an invalid ID, which only queries the current value
+	const ask = ^uintptr(0) // an invalid ID; passing it only queries the current ID
 	for _, call := range []struct{ trap, id uintptr }{{unix.SYS_SETFSGID, uintptr(a.GID)}, {unix.SYS_SETFSUID, uintptr(a.UID)}} {
 		_, _, _ = unix.RawSyscall(call.trap, call.id, 0, 0) // returns the previous ID and never an error
 		if now, _, _ := unix.RawSyscall(call.trap, ask, 0, 0); uint32(now) != uint32(call.id) {
@@ -43,8 +43,8 @@ func (a *Account) become() error {
 	return nil
 }
 
-// Access checks the user's permission for a file, like access(2). how is a combination of
-// unix.R_OK, W_OK and X_OK. It must be called inside [Account.Do].
+// Access checks the user's permission for a file, like access(2). The how parameter is a
+// combination of unix.R_OK, W_OK and X_OK. Access must be called inside [Account.Do].
 func (a *Account) Access(path string, how uint32) error {
 	if a == nil {
 		return unix.Access(path, how)

@@ -11,8 +11,8 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// Resolve returns dir with all symlinks resolved, because the user might retarget them later. The
-// last components of dir need not exist.
+// Resolve returns dir with all symlinks resolved, so that the run-as user cannot redirect the path
+// later by changing a symlink. The last components of dir need not exist.
 func Resolve(dir string) (string, error) {
 	real, err := filepath.EvalSymlinks(dir)
 	if !errors.Is(err, fs.ErrNotExist) || filepath.Dir(dir) == dir {
@@ -35,7 +35,7 @@ func (a *Account) MakeWay(path string) error {
 	if err := makeMissing(path); err != nil {
 		return err
 	}
-	if err := a.CheckFixed(path); err != nil { // in /tmp, the user may have created it first
+	if err := a.CheckFixed(path); err != nil { // in /tmp, the user may have created the directory first
 		return err
 	}
 	info, err := os.Stat(path)
@@ -76,8 +76,8 @@ func makeMissing(path string) error {
 	return nil
 }
 
-// CheckFixed returns an error if the user could replace a component of path or an entry in it. The
-// worker would then operate on the replacement as root.
+// CheckFixed returns an error if the user could replace a component of path, or an entry of the
+// directory at path. The worker would then operate on the replacement as root.
 func (a *Account) CheckFixed(path string) error {
 	if a == nil {
 		return nil
@@ -86,7 +86,7 @@ func (a *Account) CheckFixed(path string) error {
 		for _, dir := range ancestors(path) {
 			info, err := os.Stat(dir)
 			if errors.Is(err, fs.ErrPermission) || errors.Is(err, fs.ErrNotExist) {
-				return nil // the rest is unreachable for the user, or will be created by the worker
+				return nil // the user cannot reach the remaining components, or the worker will create them
 			}
 			if err != nil {
 				return err

@@ -52,9 +52,10 @@ type Tree struct {
 	owner string
 }
 
-// Open prepares the hierarchy, or returns the reason why this process cannot create cgroups. The
-// process must not have any children yet. root is "/" except in tests. owner is the ID of the
-// worker's directory; cgroups left by an earlier worker with the same owner are removed.
+// Open prepares the cgroup hierarchy, or returns the reason why this process cannot create cgroups.
+// The process must not have any children yet. The root parameter is "/" except in tests. The owner
+// parameter is the ID of the worker's directory; Open removes the cgroups that an earlier worker
+// with the same ID left behind.
 func Open(root, owner string) (*Tree, error) {
 	own, err := ownCgroup(root)
 	if err != nil {
@@ -97,8 +98,8 @@ func hasMemory(controllers []byte) bool {
 	return slices.Contains(strings.Fields(string(controllers)), "memory")
 }
 
-// move moves this process into a child cgroup, unless it is in the root cgroup. leave reverses the
-// move.
+// move moves this process into a child cgroup, unless it is in the root cgroup. The returned leave
+// function moves it back.
 func (t *Tree) move() (leave func(), err error) {
 	// Only the root cgroup lacks this file.
 	if _, err := os.Stat(filepath.Join(t.dir, "cgroup.type")); errors.Is(err, fs.ErrNotExist) {

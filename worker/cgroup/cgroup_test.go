@@ -49,7 +49,8 @@ func checkFile(t *testing.T, root, name, want string) {
 
 // The kernel's behavior is tested in TestKernelEnforcesLimit.
 func TestLimitIsWritten(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) { // removing a fake cgroup always fails and sleeps between tries
+	// Use virtual time: removing a fake cgroup always fails, and Remove sleeps between tries.
+	synctest.Test(t, func(t *testing.T) {
 		root := fakeRoot(t, map[string]string{"sys/fs/cgroup/unit/mw-w1-old/cgroup.procs": "7\n", "sys/fs/cgroup/unit/mw-w2-other/cgroup.procs": "8\n"})
 		tree, err := Open(root, "w1")
 		if err != nil {

@@ -14,8 +14,8 @@ import (
 // unitEnv is set in the child process that TestKernelEnforcesLimit starts in its own cgroup.
 const unitEnv = "MW_TEST_UNIT"
 
-// The test reruns itself in a new cgroup, as systemd would start a worker, and limits its children
-// from there.
+// The test reruns itself in a new cgroup, the way systemd starts a worker. The rerun then limits
+// the memory of its child processes.
 func TestKernelEnforcesLimit(t *testing.T) {
 	if os.Getenv(unitEnv) != "" {
 		inUnit(t)
@@ -83,7 +83,7 @@ func inUnit(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		// tail buffers an unterminated line entirely in memory.
+		// The "tail" command buffers an unterminated line entirely in memory.
 		cmd := exec.Command("/bin/sh", "-c", fmt.Sprintf("head -c %d /dev/zero | tail -n 1 | wc -c", tt.uses<<20))
 		cmd.SysProcAttr = &syscall.SysProcAttr{UseCgroupFD: true, CgroupFD: int(dir.Fd())}
 		out, err := cmd.CombinedOutput()

@@ -19,17 +19,17 @@ import (
 	"strings"
 )
 
-// These variables restrict the devices that a program uses. CUDA reads cudaVisible (CUDA
-// Programming Guide, "CUDA Environment Variables"). All of ROCm reads rocrVisible. HIP then applies
-// hipVisible to the remaining devices, falling back to cudaVisible (ROCm documentation, "GPU
-// isolation techniques").
+// These environment variables restrict the GPUs that a program uses. CUDA reads cudaVisible (CUDA
+// Programming Guide, "CUDA Environment Variables"). Every ROCm program reads rocrVisible. HIP
+// programs then filter the remaining devices by hipVisible, or by cudaVisible if hipVisible is not
+// set (ROCm documentation, "GPU isolation techniques").
 const (
 	cudaVisible = "CUDA_VISIBLE_DEVICES"
 	rocrVisible = "ROCR_VISIBLE_DEVICES"
 	hipVisible  = "HIP_VISIBLE_DEVICES"
 
 	cudaOrder = "CUDA_DEVICE_ORDER"
-	pciOrder  = "PCI_BUS_ID" // makes CUDA number devices like nvidia-smi
+	pciOrder  = "PCI_BUS_ID" // makes CUDA use the same device numbers as nvidia-smi
 )
 
 // Devices is a set of GPUs from one vendor.
@@ -91,15 +91,16 @@ func (p *Pool) Return(d Devices) {
 // Wanted overrides which of the detected devices are used.
 type Wanted struct {
 	Count int      // number of devices; 0 means all detected devices
-	IDs   []string // explicit devices; nil defers to Count, and an empty slice means none
+	IDs   []string // explicit devices; if nil, Count applies; an empty slice means no devices
 }
 
-// Find returns the devices that a worker can allocate to tasks. root is "/" except in tests, and
-// lookup is [os.LookupEnv]. Devices that the worker's environment hides are excluded, and Find
-// fails if the rest cannot satisfy want.
+// Find returns the devices that a worker can allocate to tasks. The root parameter is "/" except in
+// tests, and the lookup parameter is normally [os.LookupEnv]. Devices that the worker's environment
+// hides are excluded. Find fails if the remaining devices cannot satisfy the want parameter.
 //
-// If a machine has both NVIDIA and AMD GPUs, Find picks NVIDIA's, because the AMD GPU is usually
-// integrated. It picks AMD's if only ROCR_VISIBLE_DEVICES is set.
+// If a machine has both NVIDIA and AMD GPUs, Find picks the NVIDIA GPUs, because the AMD GPU is
+// usually integrated. It picks the AMD GPUs if ROCR_VISIBLE_DEVICES is set and CUDA_VISIBLE_DEVICES
+// is not.
 func Find(root string, lookup func(name string) (string, bool), want Wanted) (Devices, error) {
 	nvidia, amd := countNVIDIA(root), countAMD(root)
 	_, cuda := lookup(cudaVisible)
@@ -127,13 +128,14 @@ func Find(root string, lookup func(name string) (string, bool), want Wanted) (De
 // maxDevices is the maximum number of devices per worker.
 const maxDevices = 1000
 
-// choose selects the devices to use. If limit names a variable, only allowed devices can be
-// selected.
+// choose selects the devices to use. The limit parameter is the name of the environment variable
+// that restricts the devices, or "". If there is such a variable, only devices in the allowed list
+// can be selected.
 func (w Wanted) choose(found, allowed []string, limit string) ([]string, error) {
 	switch {
 	case w.IDs == nil && w.Count == 0:
 		if len(found) == 0 {
-			return nil, nil // a variable alone does not prove that a device exists
+			return nil, nil // no device was detected; an environment variable does not prove that one exists
 		}
 		return allowed, nil
 	case w.IDs == nil && w.Count > maxDevices:
@@ -168,8 +170,9 @@ func indexes(n int) []string {
 	return list
 }
 
-// visible applies the value of a *_VISIBLE_DEVICES variable to all. As in the drivers, the first
-// invalid entry ends the list. If the device count is unknown, every index is valid.
+// visible returns the devices in the all list that the value of a *_VISIBLE_DEVICES variable
+// selects. As in the drivers, the first invalid entry ends the value. If the unknown parameter is
+// true, the device count is unknown and every index is valid.
 func visible(all []string, value string, unknown bool) []string {
 	var list []string
 	for id := range strings.SplitSeq(value, ",") {
@@ -195,8 +198,9 @@ func isID(id string) bool {
 	return err == nil && n >= 0 || err != nil && strings.Contains(id, "-")
 }
 
-// countNVIDIA returns the number of usable NVIDIA GPUs. The driver lists one directory per GPU. If
-// device files exist, they limit the count, because a container has only the files of its own GPUs.
+// countNVIDIA returns the number of usable NVIDIA GPUs. The driver lists one directory per GPU of
+// the machine. A container has device files only for its own GPUs, so if any device files exist,
+// the count is capped at their number.
 func countNVIDIA(root string) int {
 	folders, _ := filepath.Glob(filepath.Join(root, "proc/driver/nvidia/gpus/*"))
 	files, _ := filepath.Glob(filepath.Join(root, "dev/nvidia[0-9]*"))
@@ -206,8 +210,8 @@ func countNVIDIA(root string) int {
 	return len(folders)
 }
 
-// countAMD returns the number of usable AMD GPUs. The driver's nodes include CPUs, which have the
-// ID 0. The nodes of other containers are unreadable.
+// countAMD returns the number of usable AMD GPUs. It counts the driver's topology nodes, except for
+// CPUs, which have the ID 0, and GPUs of other containers, whose nodes are unreadable.
 func countAMD(root string) (n int) {
 	files, _ := filepath.Glob(filepath.Join(root, "sys/class/kfd/kfd/topology/nodes/*/gpu_id"))
 	for _, file := range files {

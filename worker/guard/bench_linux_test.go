@@ -39,8 +39,8 @@ func BenchmarkCommands(b *testing.B) {
 	})
 }
 
-// benchmark makes b.N calls from n goroutines. end must wait for all child processes, so that their
-// CPU time is counted.
+// benchmark makes b.N calls from n goroutines. The end function must wait for all child processes,
+// so that their CPU time is counted.
 func benchmark(b *testing.B, n int, call func() error, end func()) {
 	b.ReportAllocs()
 	before := cpuTime()

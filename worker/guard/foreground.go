@@ -22,8 +22,9 @@ type Foreground struct {
 }
 
 // StartForeground starts a guard for the command r. The guard starts the command after the first
-// call to Extend, and sends it SIGTERM when warning is left of the lease. argv is the command line
-// of a program that passes its additional arguments to [RunForeground].
+// call to Extend. The warning parameter is how long before the lease's deadline the guard sends
+// SIGTERM to the command. argv is the command line of a program that passes its additional
+// arguments to [RunForeground].
 //
 // The calling process becomes a subreaper, and must not start any other processes.
 func StartForeground(argv []string, r Request, warning time.Duration) (*Foreground, error) {
@@ -48,33 +49,33 @@ func StartForeground(argv []string, r Request, warning time.Duration) (*Foregrou
 	return f, nil
 }
 
-// Extend moves the command's deadline to until. It has no effect once the warning has been sent.
-// The guard is killed if it has not confirmed within slack after the deadline that all processes
-// are dead.
+// Extend sets the command's deadline. It has no effect once the guard has sent the warning SIGTERM.
+// After the deadline, the guard must confirm that all processes are dead. If it has not done so
+// within the slack duration, the guard is killed.
 func (f *Foreground) Extend(until time.Time, slack time.Duration) {
 	f.link.extend(foregroundNumber, bootDeadline(until), slack)
 }
 
-// Signal forwards a signal to the command, unless the signal was sent to the whole process group
-// and has already reached it.
+// Signal forwards a signal to the command. If the signal was sent to the whole process group, the
+// command has already received it, and it is not sent again.
 func (f *Foreground) Signal(sig syscall.Signal) { f.command.signal(sig) }
 
-// Kill kills the command and its descendants. If the guard has not exited after slack, it is killed
-// too.
+// Kill kills the command and its descendants. If the guard has not exited within the slack
+// duration, it is killed too.
 func (f *Foreground) Kill(slack time.Duration) {
 	f.link.write(appendNumber(nil, frameRevoke, foregroundNumber))
 	time.AfterFunc(slack, f.link.kill)
 }
 
-// Ended returns a channel that receives the command's End after the command and all its descendants
-// have exited. If the guard died, call [KillDescendants].
+// Ended returns a channel that receives an [End] after the command and all its descendants have
+// exited. If the End reports that the guard died, call [KillDescendants].
 func (f *Foreground) Ended() <-chan End { return f.command.ended }
 
 // Close shuts down the guard.
 func (f *Foreground) Close() { f.link.close() }
 
 // KillDescendants kills every descendant of this process and waits until none is left. It returns
-// false if ctx is done and some cannot be killed.
+// false if some descendants cannot be killed and are still alive when ctx is done.
 func KillDescendants(ctx context.Context) bool {
 	childless := make(chan struct{})
 	go func() {

@@ -14,16 +14,16 @@ import (
 )
 
 const (
-	// groupWait is how long the guard delays a forwarded signal to see whether it receives the same
-	// signal itself. If it does, the signal was sent to the whole process group, for example by a
-	// terminal, and the command has already received it.
+	// groupWait is how long the guard waits before it forwards a signal from the owner. If the
+	// guard itself receives the same signal meanwhile, the signal was sent to the whole process
+	// group, for example by a terminal. The command has then already received it.
 	groupWait = 50 * time.Millisecond
 
 	// maxSurvivorPause is the longest delay between attempts to kill surviving processes.
 	maxSurvivorPause = 200 * time.Millisecond
 
-	// maxDenied is the number of denied kill attempts after which the survivors are considered
-	// unkillable.
+	// maxDenied is how often a kill may fail for lack of permission before the surviving processes
+	// are considered unkillable.
 	maxDenied = 4
 )
 
@@ -55,7 +55,7 @@ type foreground struct {
 	forward   chan syscall.Signal     // signals from the owner, delayed by groupWait
 	kill      <-chan time.Time        // fires when it is time to kill again; nil before the first kill
 	pause     time.Duration           // the current delay between kills
-	denied    int                     // kill attempts that were denied after the command's time was up
+	denied    int                     // kills that failed for lack of permission since timeIsOver became true
 }
 
 // message is a frame from the owner.
@@ -110,7 +110,7 @@ func runForeground(in io.Reader, out io.Writer, path string, argv []string) erro
 	case !g.ownerDead:
 		_, err = out.Write(appendFrame(nil, frameEnded, g.end.append))
 		return err
-	case g.end.Unkillable: // the owner is dead and cannot report this
+	case g.end.Unkillable: // the owner is dead, so the guard has to report this error itself
 		return ErrUnkillable
 	}
 	return nil
@@ -148,7 +148,7 @@ func (g *foreground) run(requests <-chan message, signals <-chan os.Signal) {
 			fired <- struct{}{}
 		}
 	}()
-	ended := make(chan syscall.WaitStatus) // unbuffered, so that the status is received before childless is closed
+	ended := make(chan syscall.WaitStatus) // unbuffered, so that the exit status arrives before the childless channel is closed
 	childless := make(chan struct{})
 	command := g.pid
 	go func() { // exits when no children are left
@@ -246,7 +246,7 @@ func (g *foreground) ended(status syscall.WaitStatus) {
 	g.killAll()
 }
 
-// killAll kills all descendants, and makes the event loop repeat that until none is left.
+// killAll kills all descendants, and makes the event loop repeat the kill until none is left.
 func (g *foreground) killAll() {
 	if g.kill == nil {
 		killDescendants()
@@ -255,8 +255,8 @@ func (g *foreground) killAll() {
 	}
 }
 
-// killAgain kills the remaining descendants. The guard waits for unkillable ones while the lease is
-// valid, and gives up on them afterwards.
+// killAgain kills the remaining descendants. If some cannot be killed, the guard waits for them
+// while the lease is valid, and gives up afterwards.
 func (g *foreground) killAgain() {
 	if killDescendants() && g.timeIsOver() {
 		g.denied++

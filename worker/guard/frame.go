@@ -13,9 +13,9 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// Frame kinds; see the table in the package documentation. An owner and its guard may be different
-// versions, so a payload may only gain optional fields at its end. Any other change needs a new
-// kind.
+// Frame kinds; see the table in the package documentation. An owner and its guard may run different
+// versions of mw. So the only allowed change to a payload is to append optional fields. Any other
+// change needs a new frame kind.
 const (
 	frameExtend = 'L'
 	frameStart  = 'S'
@@ -33,12 +33,13 @@ const (
 	frameRevoked  = 'f'
 )
 
-// maxFrame is the maximum frame size. A task's znode holds less than 1 MiB.
+// maxFrame is the maximum frame size. It is large enough for any task, because a task's znode holds
+// less than 1 MiB.
 const maxFrame = 4 << 20
 
 var errFrame = errors.New("guard: malformed frame")
 
-// appendFrame appends a frame to b. body appends the payload.
+// appendFrame appends a frame to b. It calls the body function to append the payload.
 func appendFrame(b []byte, kind byte, body func([]byte) []byte) []byte {
 	start := len(b)
 	b = append(b, 0, 0, 0, 0, kind)
@@ -47,21 +48,22 @@ func appendFrame(b []byte, kind byte, body func([]byte) []byte) []byte {
 	return b
 }
 
-// appendLease appends an extend or extended frame.
+// appendLease appends an "extend" or "extended" frame.
 func appendLease(b []byte, kind byte, lease uint64, deadline int64) []byte {
 	return appendFrame(b, kind, func(b []byte) []byte {
 		return binary.BigEndian.AppendUint64(binary.BigEndian.AppendUint64(b, lease), uint64(deadline))
 	})
 }
 
-// appendCommand appends a signal or started frame. n is the signal or the PID.
+// appendCommand appends a "signal" or "started" frame. n is the signal number or the PID,
+// respectively.
 func appendCommand(b []byte, kind byte, id uint64, n int) []byte {
 	return appendFrame(b, kind, func(b []byte) []byte {
 		return binary.BigEndian.AppendUint32(binary.BigEndian.AppendUint64(b, id), uint32(n))
 	})
 }
 
-// appendNumber appends a revoke, revoked or warn frame.
+// appendNumber appends a "revoke", "revoked" or "warn" frame.
 func appendNumber(b []byte, kind byte, n uint64) []byte {
 	return appendFrame(b, kind, func(b []byte) []byte { return binary.BigEndian.AppendUint64(b, n) })
 }
@@ -126,14 +128,15 @@ func (f *frameReader) next() (kind byte, payload []byte, err error) {
 	return f.buf[0], f.buf[1:], nil
 }
 
-// outbox writes frames to the owner. send never blocks: data that does not fit in the pipe is
-// buffered for writeLoop. The buffer is bounded by the number of the owner's requests.
+// outbox writes frames to the owner. Its send method never blocks: data that does not fit in the
+// pipe is buffered for writeLoop. The size of the buffer is bounded by the number of requests that
+// the owner has sent.
 type outbox struct {
-	file *os.File // referenced so that its finalizer does not close pipe
-	pipe int      // file's descriptor
+	file *os.File // kept so that its finalizer does not close the descriptor
+	pipe int      // the descriptor of the file field
 
 	mu       sync.Mutex // protects the fields below
-	nonEmpty sync.Cond  // signaled when waiting becomes non-empty
+	nonEmpty sync.Cond  // signaled when the waiting buffer becomes non-empty
 	waiting  []byte
 }
 

@@ -60,8 +60,8 @@ func TestFramesRoundTrip(t *testing.T) {
 	}
 }
 
-// A worker of release a6edfd5 may keep running after its executable was replaced, and then starts a
-// newer guard.
+// A worker of the release at commit a6edfd5 may keep running after its executable was replaced. It
+// then sends requests in the old format to a newer guard.
 func TestDecodeRequestWithoutOptionalFields(t *testing.T) {
 	const sent = "\x07\x03\x07/bin/sh\x01\x02sh\x01\x03A=1\x01/\x01m\x02/o\x02/e\x14"
 	want := Request{

@@ -16,17 +16,17 @@ import (
 	"github.com/mwqueue/mw/boottime"
 )
 
-// drainGrace is how long the guard waits for EOF on a command's output after killing its processes.
-// Only a process that left the group and cleared its environment can still hold a pipe open by
-// then.
+// drainGrace is how long the guard waits for EOF on a command's output after killing the command's
+// processes. After the kill, a pipe stays open only if a process has left the process group and
+// cleared its environment.
 const drainGrace = 500 * time.Millisecond
 
-// Run runs the guard process or the sentinel process, depending on the first frame from in. A guard
-// reads requests from in and writes events to out. Run returns the exit code after in has closed
-// and all commands and their descendants are dead.
+// Run runs the guard process or the sentinel process, depending on the first frame that it reads. A
+// guard reads requests from the in stream and writes events to the out stream. Run returns the exit
+// code after the input has reached EOF and all commands and their descendants are dead.
 //
-// Run takes over the signal handling and the children of the process, so nothing else may run in
-// it.
+// Run takes over the signal handling and the children of the process, so the process must not do
+// any other work.
 func Run(in io.Reader, out io.Writer) int {
 	requests := newFrameReader(in)
 	if requests.nextIs(frameSentinel) {
@@ -60,11 +60,12 @@ type guard struct {
 	events outbox
 	quota  quota
 
-	// forked wakes an idle reapLoop, and begun wakes an idle monitorLoop.
+	// The forked channel wakes an idle reapLoop, and the begun channel wakes an idle monitorLoop.
 	forked, begun chan struct{}
 
-	// toStart counts the entries of starts. The spawnLoop threads block on it in the kernel,
-	// because waking a thread-locked goroutine through the Go scheduler involves three threads.
+	// toStart counts the commands in the starts queue. The spawnLoop threads block on this
+	// semaphore in the kernel. A channel would be slower, because waking a thread-locked goroutine
+	// through the Go scheduler involves three threads.
 	toStart semaphore
 
 	mu          sync.Mutex        // guards the fields below; never block while holding it
@@ -73,13 +74,13 @@ type guard struct {
 	children    map[uint64]*child // by command number, until the exit is reported
 	pids        map[int]*child    // unreaped commands, by PID
 	forks       uint64            // number of forks begun so far
-	forking     []uint64          // numbers of the forks in progress, oldest first; their PIDs are not in pids yet
-	forkDone    sync.Cond         // broadcast when an entry is removed from forking
+	forking     []uint64          // numbers of the forks in progress, oldest first; the pids map does not have them yet
+	forkDone    sync.Cond         // broadcast when an entry is removed from the forking list
 	lease       uint64            // the newest lease
 	deadline    int64             // the lease's deadline, on the boot-time clock
 	revoked     uint64            // all leases up to this number have ended
 	killing     uint64            // a revoked lease whose processes may still be alive, or 0
-	orphanCount int               // number of orphans in the last sweep
+	orphanCount int               // number of orphans that sweepLocked last found
 	closing     bool
 
 	// reaping is held while children are reaped and while orphans are listed and killed. Lock it
@@ -95,8 +96,8 @@ type child struct {
 	Request
 	streams [2]*stream
 
-	// parts counts how many of the process, stdout and stderr have not finished. The last to finish
-	// reports the command's exit.
+	// parts counts the unfinished parts of the command: its process, its stdout and its stderr. The
+	// part that finishes last reports the command's exit.
 	parts atomic.Int32
 
 	began time.Time
@@ -137,8 +138,9 @@ func newGuard(out io.Writer) (*guard, error) {
 	return g, g.events.init(out)
 }
 
-// ignoreSignals discards termination signals, because a guard must exit only when its pipe closes.
-// It catches them, since commands would inherit an ignored disposition.
+// ignoreSignals discards termination signals, because a guard must exit only when its request pipe
+// closes. It catches the signals instead of setting them to "ignored", because commands would
+// inherit that setting.
 func ignoreSignals() {
 	signal.Notify(make(chan os.Signal, 1), syscall.SIGINT, syscall.SIGTERM, syscall.SIGHUP,
 		syscall.SIGQUIT, syscall.SIGPIPE, syscall.SIGUSR1, syscall.SIGUSR2)
@@ -147,7 +149,7 @@ func ignoreSignals() {
 // run serves the owner until the request pipe closes and all commands are dead. Its other
 // goroutines run until the process exits.
 func (g *guard) run(requests *frameReader) error {
-	g.events.send(appendReady(nil)) // until the owner receives this, it can assume that no command has started
+	g.events.send(appendReady(nil)) // Until the owner receives the "ready" frame, it can assume that no command has started.
 	dead := make(chan struct{})
 	go g.events.writeLoop()
 	go g.alarmLoop()
@@ -156,9 +158,9 @@ func (g *guard) run(requests *frameReader) error {
 		defer close(dead)
 		g.reapLoop()
 	}()
-	// A fork blocks until its exec completes, and occupies one of GOMAXPROCS meanwhile. Raise the
-	// limit so that a slow disk cannot starve the other goroutines, and make garbage collection
-	// pauses rare.
+	// A fork blocks until its exec completes, and meanwhile occupies one of the GOMAXPROCS
+	// processors. Raise GOMAXPROCS so that a slow disk cannot starve the other goroutines. Also
+	// make garbage collection pauses rare.
 	procs := runtime.GOMAXPROCS(0)
 	spawners := min(2*procs, 8)
 	runtime.GOMAXPROCS(spawners + procs)
@@ -221,7 +223,8 @@ func (g *guard) serve(kind byte, payload []byte) error {
 	return nil
 }
 
-// signal signals a command's process group. A command that has not started yet will not be started.
+// signal sends a signal to a command's process group. If the command has not started yet, it is
+// never started.
 func (g *guard) signal(id uint64, sig syscall.Signal) {
 	g.mu.Lock()
 	defer g.mu.Unlock()
@@ -231,7 +234,7 @@ func (g *guard) signal(id uint64, sig syscall.Signal) {
 	case c.pid == 0:
 		c.signal = sig
 	default:
-		_ = syscall.Kill(-c.pid, sig) // the leader is not reaped yet, so the group ID is still valid
+		_ = syscall.Kill(-c.pid, sig) // the group leader is not reaped yet, so the group ID is still valid
 	}
 }
 

@@ -65,8 +65,8 @@ func fifo(tb testing.TB) (path string, pid <-chan int) {
 	return path, ch
 }
 
-// awaitDeath fails the test unless the process exits soon. The timeout allows for a busy machine,
-// and is much shorter than the test scripts sleep.
+// awaitDeath fails the test unless the process exits soon. The timeout is long enough for a busy
+// machine, but much shorter than the sleeps in the test scripts.
 func awaitDeath(tb testing.TB, what string, pid int) {
 	tb.Helper()
 	fd, err := unix.PidfdOpen(pid, 0)
@@ -302,7 +302,7 @@ func TestLeaseEndKillsAndRefuses(t *testing.T) {
 		t.Errorf("revoked lease %d, want 1", lease)
 	}
 
-	c.Extend(1, time.Now().Add(time.Hour), time.Minute) // the lease has already expired
+	c.Extend(1, time.Now().Add(time.Hour), time.Minute) // too late: lease 1 has already expired
 	if e := await(t, "refusal", mustStart(t, c, script(t, "exit 0")).ended); !e.Revoked {
 		t.Errorf("start under a lease that has ended: %+v, want revoked", e)
 	}
@@ -314,8 +314,8 @@ func TestLeaseEndKillsAndRefuses(t *testing.T) {
 	}
 }
 
-// A stopped guard cannot enforce the lease. The owner kills it after the last acknowledged
-// deadline, even while it keeps sending extensions.
+// A stopped guard cannot enforce the lease. The owner kills the guard after the last acknowledged
+// deadline, even if the owner has sent further extensions.
 func TestStoppedGuardIsKilled(t *testing.T) {
 	c := newTestLauncher(t)
 	path, pid := fifo(t)

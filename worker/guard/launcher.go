@@ -21,7 +21,7 @@ import (
 // minLifetime is the minimum interval between two starts of a guard process.
 const minLifetime = time.Second
 
-// typicalRequestSize is a buffer capacity that fits most start frames.
+// typicalRequestSize is a buffer capacity that fits most "start" frames.
 const typicalRequestSize = 1 << 10
 
 // ErrClosed is returned by a Launcher that has been closed.
@@ -41,17 +41,17 @@ type Launcher struct {
 
 	commands atomic.Uint64 // the last command number assigned
 
-	// mu guards the fields below. It is held while a new guard is started and sent its first lease,
-	// which cannot block because the pipe is empty. It is never held while writing to a running
-	// guard, which may be stuck.
+	// mu guards the fields below. It is held while the launcher starts a new guard and sends the
+	// first lease; that write cannot block, because the pipe is empty. It is never held during a
+	// write to a running guard, which may be stuck.
 	mu       sync.Mutex
 	sentinel *sentinel // nil if not started yet or unavailable
-	instance string    // the last instance sent to the sentinel
+	instance string    // the worker instance name that was last sent to the sentinel
 	link     *link
-	started  time.Time // when link was started
+	started  time.Time // when the current guard process was started
 	lease    lease     // the latest lease, which is sent to a replacement guard
 	ended    uint64    // all leases up to this number were revoked by the owner
-	held     *os.File  // see Hold; may be nil
+	held     *os.File  // the file passed to Launcher.Hold; may be nil
 	closed   bool
 }
 
@@ -68,7 +68,7 @@ func NewLauncher(argv []string, log zerolog.Logger) *Launcher {
 }
 
 // Hold makes every guard and sentinel process inherit f, so that f is fully closed only after all
-// of them have exited. It must be called before any other method. Close closes f.
+// of them have exited. Hold must be called before any other method. [Launcher.Close] closes f.
 func (l *Launcher) Hold(f *os.File) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -106,8 +106,9 @@ func (l *Launcher) Start(ctx context.Context, r Request) (*Command, error) {
 }
 
 // Extend sets the deadline of a lease. Lease numbers must increase, and only the newest lease can
-// start commands. The guard kills the lease's commands at the deadline. If it has not confirmed
-// that within slack, the guard is killed, which also kills the commands.
+// start commands. The guard kills the lease's commands at the deadline. If the guard has not
+// confirmed the kill within the slack duration, the launcher kills the guard, which also kills the
+// commands.
 func (l *Launcher) Extend(number uint64, until time.Time, slack time.Duration) {
 	next := lease{number, bootDeadline(until), slack}
 	l.mu.Lock()
@@ -122,15 +123,15 @@ func (l *Launcher) Extend(number uint64, until time.Time, slack time.Duration) {
 	}
 }
 
-// bootDeadline converts t to the boot-time clock. It reads that clock first, so a pause of this
-// process between the two clock reads can only make the deadline earlier.
+// bootDeadline converts t to the boot-time clock. It reads the boot-time clock before the Go clock,
+// so a pause of this process between the two reads can only make the deadline earlier.
 func bootDeadline(t time.Time) int64 {
 	now := boottime.Now()
 	return now + int64(time.Until(t))
 }
 
-// Revoked returns a channel of the leases whose commands the guard has killed. That includes leases
-// that expired, for example while this process was stopped.
+// Revoked returns a channel that receives a lease's number after the guard has killed the lease's
+// commands. This also happens when a lease expires, for example while this process is stopped.
 func (l *Launcher) Revoked() <-chan uint64 { return l.revoked }
 
 // Revoke kills every command of the lease and waits until they are dead. If the guard does not
@@ -168,7 +169,7 @@ func (l *Launcher) Close() {
 		defer held.Close()
 	}
 	if s != nil {
-		defer s.close() // after the guard has killed all commands
+		defer s.close() // runs after p.close, when the guard has killed all commands
 	}
 	if p != nil {
 		p.close()
@@ -218,8 +219,8 @@ func helperCommand(argv []string) *exec.Cmd {
 	return cmd
 }
 
-// connectLocked passes a new guard its pipes, and the sentinel's pipe, which the guard holds open
-// until it exits.
+// connectLocked passes the request and event pipes to a new guard. It also passes the sentinel's
+// pipe, which the guard holds open until it exits.
 func (l *Launcher) connectLocked(cmd *exec.Cmd, requests, events *os.File) {
 	cmd.Stdin, cmd.Stdout = requests, events
 	if l.held != nil {
@@ -240,17 +241,17 @@ func (l *Launcher) connectLocked(cmd *exec.Cmd, requests, events *os.File) {
 	if l.link == nil {
 		const first = 3 // descriptor number of the first entry in ExtraFiles
 		cmd.Env = append(cmd.Env, fmt.Sprintf("%s=%d", sentinelFDEnv, first+len(cmd.ExtraFiles)-1))
-	} else { // a replacement guard cannot vouch for its predecessor's processes
+	} else { // a replacement guard cannot report a clean exit for the previous guard
 		l.sentinel.send("")
 	}
 }
 
-// NoSentinel is the warning to log when a worker's instances cannot be recorded for cleanup after a
-// kill.
+// NoSentinel is the warning to log if a worker's instance names cannot be recorded. The names are
+// needed to find leftover processes after the worker and its guard are killed together.
 const NoSentinel = "what commands start may outlive a kill of worker and guard together"
 
-// Expect starts the sentinel if necessary and registers the instance with it. Start does this
-// automatically, but calling Expect early makes the first command start sooner.
+// Expect starts the sentinel if necessary and registers a worker instance with it. [Launcher.Start]
+// does this automatically, but calling Expect early makes the first command start sooner.
 func (l *Launcher) Expect(instance string) {
 	l.mu.Lock()
 	s, isNew := l.sentinel, instance != "" && instance != l.instance
@@ -290,8 +291,8 @@ type Command struct {
 }
 
 // Wait waits for the command to exit. If ctx is done first, Wait sends SIGTERM to the command's
-// process group, and SIGKILL after grace. cause is then the context's cause; it is nil if the
-// command exited by itself.
+// process group, and SIGKILL after the grace period. The cause result is the context's cause in
+// that case, and nil if the command exited by itself.
 func (c *Command) Wait(ctx context.Context, grace time.Duration) (e End, cause error) {
 	select {
 	case e := <-c.ended:
@@ -316,7 +317,8 @@ func (c *Command) Wait(ctx context.Context, grace time.Duration) (e End, cause e
 			return e, cause
 		case <-timeout.C:
 		}
-		if _, acked := c.link.extensions(); acked > before { // a later acknowledgment proves that the guard has sent the signal
+		// If the guard has acknowledged a later lease extension, it has also sent the SIGKILL.
+		if _, acked := c.link.extensions(); acked > before {
 			return End{id: c.id, Signal: syscall.SIGKILL, Stuck: true}, cause
 		}
 		timeout.Reset(time.Second)

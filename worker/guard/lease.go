@@ -53,7 +53,7 @@ func (g *guard) revokeLocked(lease uint64) {
 	g.reportRevokedLocked()
 }
 
-// reportRevokedLocked sends the revoked frame once all processes of the revoked lease are dead.
+// reportRevokedLocked sends the "revoked" frame once all processes of the revoked lease are dead.
 func (g *guard) reportRevokedLocked() {
 	if g.killing == 0 || len(g.forking) > 0 || len(g.pids) > 0 || g.orphanCount > 0 {
 		return
@@ -78,7 +78,8 @@ func (l *foregroundLease) extend(deadline int64) {
 	}
 }
 
-// due returns the signal to send now, or 0, and the time to call due again.
+// due returns the signal to send now, or 0 if there is none. It also returns the time at which it
+// must be called again.
 func (l *foregroundLease) due(now int64) (sig syscall.Signal, again int64) {
 	switch {
 	case now >= l.deadline:

@@ -24,18 +24,18 @@ type link struct {
 	log       zerolog.Logger
 	onRevoked func(lease uint64)
 	in        *os.File
-	requests  *rawio.Stream // non-blocking writer for in
+	requests  *rawio.Stream // non-blocking writer for the request pipe
 	dead      chan struct{} // closed by readLoop when the process is dead
 
-	writing sync.Mutex // serializes writes to in
+	writing sync.Mutex // serializes writes to the request pipe
 
 	mu       sync.Mutex // protects the fields below
 	commands map[uint64]*Command
 	waiting  map[uint64]chan struct{} // by lease; closed when the lease's commands are dead
-	ready    bool                     // the ready frame has arrived
+	ready    bool                     // the guard's "ready" frame has arrived
 	gone     bool
 	watchdog watchdog
-	alarm    *time.Timer // calls check at the watchdog's next deadline
+	alarm    *time.Timer // calls link.check at the watchdog's next deadline
 }
 
 // A connectFunc attaches the request and event pipes to a guard process before it starts.
@@ -140,7 +140,7 @@ func (p *link) handle(kind byte, payload []byte) error {
 // kernel has already killed each command's main process.
 func (p *link) handleDeath() {
 	p.mu.Lock()
-	p.gone = true // makes add fail
+	p.gone = true // makes link.add fail
 	p.alarm.Stop()
 	ready := p.ready
 	orphaned := p.commands
@@ -168,7 +168,8 @@ func (p *link) handleDeath() {
 	}
 }
 
-// add registers a command before it is sent. It returns false if the guard is dead.
+// add registers a command before its request is sent to the guard. It returns false if the guard is
+// dead.
 func (p *link) add(c *Command) bool {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -221,7 +222,7 @@ func (p *link) extend(lease uint64, deadline int64, slack time.Duration) {
 	p.write(appendLease(nil, frameExtend, lease, deadline))
 }
 
-// check kills the guard if the watchdog has expired. It is the alarm's callback.
+// check kills the guard if the watchdog reports it as unresponsive. The alarm timer calls it.
 func (p *link) check() {
 	p.mu.Lock()
 	defer p.mu.Unlock()

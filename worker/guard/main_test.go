@@ -11,7 +11,8 @@ import (
 	"github.com/mwqueue/mw/internal/testenv"
 )
 
-// testRoles maps the test binary's first argument to the helper process that it then runs as.
+// testRoles holds the helper processes that the test binary can run as, keyed by the binary's first
+// argument.
 var testRoles = map[string]func(args []string) int{
 	"guard": func([]string) int { return Run(os.Stdin, os.Stdout) },
 }

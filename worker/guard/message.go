@@ -19,26 +19,27 @@ type Request struct {
 	Limit  int64 // maximum number of bytes written to each output file
 
 	// Total is the disk quota, in bytes, for the output of all running commands; 0 means no quota.
-	// Share is the number of bytes that each stream may use even if the quota is exhausted.
+	// The Share field is the number of bytes that each stream may use even if the quota is
+	// exhausted.
 	Total, Share int64
 
-	// Short skips creating a file for a stream of at most [ShortOutput] bytes, which End holds
-	// completely.
+	// Short, if true, skips creating a file for a stream of at most [ShortOutput] bytes. The
+	// command's [End] holds such a stream completely.
 	Short bool
 
 	// Cgroup is the directory of the v2 cgroup in which the command starts. If it is empty, the
 	// guard's cgroup is used.
 	Cgroup string
 
-	// As is the user that the command runs as; the guard needs the privilege to switch to it. If it
-	// is nil, the guard's user is used.
+	// As holds the credentials of the user that the command runs as. The guard needs the privilege
+	// to switch to that user. If the field is nil, the command runs as the guard's user.
 	As *syscall.Credential
 
 	id  uint64 // the command's number
 	tag string // tagOf(Env)
 }
 
-// End describes how a command exited. All of the command's processes are dead.
+// End describes how a command exited. When it is reported, all of the command's processes are dead.
 type End struct {
 	Code   int            // exit code, if the command was not killed by a signal
 	Signal syscall.Signal // the signal that killed the command or prevented its start
@@ -49,8 +50,9 @@ type End struct {
 	Stdout     Output
 	Stderr     Output
 
-	// GuardDied is true if the guard died, so the command's exit status is unknown. Unstarted is
-	// also true if the guard never became ready, so the command cannot have run.
+	// GuardDied is true if the guard died, so the command's exit status is unknown. If the guard
+	// died before it became ready, the Unstarted field is true too, because the command cannot have
+	// run.
 	GuardDied bool
 	Unstarted bool
 
@@ -66,7 +68,8 @@ type End struct {
 	id uint64
 }
 
-// ErrNoInterpreter explains ENOENT from executing a file that exists.
+// ErrNoInterpreter describes the case in which executing a file fails with ENOENT although the file
+// exists.
 var ErrNoInterpreter = errors.New("the script's interpreter does not exist; check the #! line, and check for Windows line endings")
 
 // Output summarizes a finished output stream.
@@ -76,9 +79,9 @@ type Output struct {
 	Fault string // why the file is incomplete; "" if it is complete up to the limit
 }
 
-// append encodes the fields of release a6edfd5 first, followed by newer optional fields. Both forms
-// must decode, because a running worker starts a newer guard after its executable has been
-// replaced.
+// append encodes the request: first the fields that the release at commit a6edfd5 knows, and then
+// the newer, optional fields. A guard must accept requests with and without the optional fields,
+// because a running worker starts a newer guard after its executable has been replaced.
 func (r *Request) append(b []byte) []byte {
 	b = binary.AppendUvarint(b, r.id)
 	b = binary.AppendUvarint(b, r.Lease)
@@ -189,8 +192,8 @@ func appendTexts(b []byte, list []string) []byte {
 	return b
 }
 
-// payload decodes a frame's payload. After a decoding error, all reads return zero values and end
-// returns the error.
+// payload decodes a frame's payload. After a decoding error, all reads return zero values, and the
+// end method returns the error.
 type payload struct {
 	b   []byte
 	bad bool

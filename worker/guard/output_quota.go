@@ -11,26 +11,28 @@ import (
 )
 
 const (
-	// slowReaderTimeout is how long a command stays blocked by a stalled follower when the quota is
-	// exhausted.
+	// slowReaderTimeout is how long a command stays blocked when the quota is exhausted and a
+	// follower (a client that streams the output) has stopped reading.
 	slowReaderTimeout = 30 * time.Second
 
 	// quotaPollInterval is how often a blocked stream rechecks the quota.
 	quotaPollInterval = 10 * time.Millisecond
 
-	// maxInFlight is how many bytes are retained after a follower has read them from the file. They
-	// may still be in transit, and are read again if the connection breaks.
+	// maxInFlight is how many bytes are retained even though they were already read from the file
+	// for a follower. These bytes may still be in transit, and are read again if the follower's
+	// connection breaks.
 	maxInFlight = 16 << 20
 )
 
-// quota limits the disk space used by the output of all running commands. When it is exhausted, the
-// oldest bytes of the longest stream are discarded. If a client follows that stream, only bytes
-// that it has read are discarded, and the command blocks until then. A client can therefore follow
-// output of any length.
+// quota limits the disk space used by the output of all running commands. When the quota is
+// exhausted, the oldest bytes of the longest stream are discarded. If that stream has a follower (a
+// client that streams it live), only bytes that the follower has read are discarded, and the
+// command blocks until the follower has read enough. A client can therefore follow output of any
+// length.
 type quota struct {
 	used atomic.Int64 // bytes on disk of all unfinished streams
 
-	mu      sync.Mutex // guards streams and each stream's start
+	mu      sync.Mutex // guards the streams map and each stream's start field
 	streams map[*stream]bool
 }
 
@@ -52,8 +54,9 @@ func (r *quota) remove(s *stream) {
 	r.used.Add(s.start - s.written.Load())
 }
 
-// reserve charges n more bytes of a stream to the quota. If the quota is exhausted, it blocks as
-// long as followers make progress. It returns false if the bytes cannot be stored.
+// reserve charges n more bytes of a stream to the quota. If the quota is exhausted, it blocks for
+// as long as the clients that follow the output keep reading. It returns false if the bytes cannot
+// be stored.
 func (r *quota) reserve(s *stream, n int64) bool {
 	var read int64
 	for began := time.Now(); ; time.Sleep(quotaPollInterval) {
@@ -73,14 +76,14 @@ func (r *quota) reserve(s *stream, n int64) bool {
 	}
 }
 
-// evict discards the oldest bytes of the longest eligible stream. With force, it also discards
-// bytes that followers have not read. The value of read changes whenever bytes are discarded or
-// read. An error means that waiting cannot free any space.
+// evict discards the oldest bytes of the longest eligible stream. If force is true, it also
+// discards bytes that followers have not read. The read result is a progress indicator: it changes
+// whenever bytes are discarded or read. An error means that waiting cannot free any space.
 func (r *quota) evict(force bool) (read int64, err error) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	var longest *stream
-	var most int64 // bytes to discard from longest
+	var most int64 // number of bytes to discard from the longest stream
 	err = errQuotaExceeded
 	for s := range r.streams {
 		length := s.written.Load() - s.start
@@ -116,7 +119,8 @@ func (r *quota) evict(force bool) (read int64, err error) {
 // block is the granularity in which disk space is freed.
 const block = 4096
 
-// discard frees n bytes at offset start, and moves the file's start mark past them.
+// discard frees n bytes of f at the offset start, and advances the file's user.mw.start attribute
+// past them.
 func discard(f *os.File, start, n int64) error {
 	err := setMark(f, startMark, start+n)
 	if err == nil {
@@ -146,10 +150,10 @@ func Start(f *os.File) int64 {
 	return n
 }
 
-// MarkRead records that all followers of an output have read its first n bytes.
+// MarkRead records that all clients that follow an output file have read its first n bytes.
 func MarkRead(f *os.File, n int64) { _ = setMark(f, readMark, n) }
 
-// UnmarkRead records that an output has no followers.
+// UnmarkRead records that no client follows an output file.
 func UnmarkRead(f *os.File) { _ = unix.Fremovexattr(int(f.Fd()), readMark) }
 
 func mark(f *os.File, name string) (n int64, ok bool) {

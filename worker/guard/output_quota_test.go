@@ -27,7 +27,7 @@ func newPrinter(t *testing.T, r *quota, name string) printer {
 	return printer{s, t}
 }
 
-// print writes n MiB. Every byte of a MiB holds that MiB's number.
+// print writes n MiB. Each MiB is filled with its own sequence number.
 func (p printer) print(n int) {
 	for range n {
 		number := byte(1 + p.bytes/mib)
@@ -37,7 +37,8 @@ func (p printer) print(n int) {
 	}
 }
 
-// kept returns the first and last MiB numbers in the file, and its size on disk.
+// kept returns the sequence numbers of the first and last MiB that remain in the file, and the
+// file's size on disk.
 func (p printer) kept() (first, last byte, disk int64) {
 	p.t.Helper()
 	f, err := os.Open(p.path)
@@ -86,7 +87,7 @@ func TestLongestOutputLosesItsBeginning(t *testing.T) {
 	}
 }
 
-// A followed stream loses only bytes that have been read; the command blocks instead.
+// If a client follows a stream, unread bytes are never discarded. The command blocks instead.
 func TestCommandBlocksForFollower(t *testing.T) {
 	needHoles(t)
 	var r quota

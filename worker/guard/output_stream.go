@@ -34,11 +34,11 @@ type stream struct {
 	expired atomic.Bool             // the command has exited, so the remaining data bypasses the quota
 	pipe    atomic.Pointer[os.File] // wraps fd once copyOut has to wait for data
 
-	// Owned by copyOut until it returns.
-	short bool // all data so far is in tail, and no file exists
+	// The fields below are owned by copyOut until it returns.
+	short bool // all data so far is in the tail buffer, and no file exists
 	file  *os.File
 	bytes int64
-	tail  []byte // the last tailBytes or more
+	tail  []byte // at least the last tailBytes bytes of the stream
 	fault string
 }
 
@@ -57,7 +57,7 @@ func (s *stream) copyOut() {
 	}
 	pipe := os.NewFile(uintptr(s.fd), "pipe")
 	s.pipe.Store(pipe)
-	if s.expired.Load() { // expire ran before it could set a deadline on pipe
+	if s.expired.Load() { // stream.expire was called before the pipe was stored, so it could not set a deadline.
 		return
 	}
 	conn, err := pipe.SyscallConn()
@@ -87,7 +87,7 @@ func (s *stream) copyAvailable() (ended bool) {
 	}
 }
 
-// keep appends b to the tail, and writes the part that is within the limit to the file.
+// keep appends b to the tail buffer. It also writes b to the file, up to the stream's size limit.
 func (s *stream) keep(b []byte) {
 	if s.short {
 		if s.bytes+int64(len(b)) <= ShortOutput {
@@ -160,8 +160,8 @@ func (s *stream) output() Output {
 	return Output{Bytes: s.bytes, Tail: s.tail, Fault: s.fault}
 }
 
-// appendTail appends b to a tail buffer, which retains between tailBytes and twice that many of the
-// last bytes.
+// appendTail appends b to a tail buffer and drops old data. The buffer retains at least the last
+// tailBytes bytes, and at most twice as many.
 func appendTail(tail, b []byte) []byte {
 	if len(b) >= tailBytes {
 		return append(tail[:0], b[len(b)-tailBytes:]...)
@@ -173,7 +173,8 @@ func appendTail(tail, b []byte) []byte {
 }
 
 // Tails returns the tails of stdout and stderr that fit in an attempt record: 16 KiB in total. Each
-// stream gets half, plus whatever the other does not use. UTF-8 characters are not split.
+// stream gets half of that space, plus whatever the other stream leaves unused. UTF-8 characters
+// are not split.
 func Tails(stdout, stderr []byte) (tail, errTail []byte) {
 	half := tailBytes / 2
 	n := min(len(stdout), max(half, tailBytes-len(stderr)))
@@ -217,9 +218,9 @@ func (g *guard) monitorLoop() {
 	}
 }
 
-// nextToMonitor returns the oldest unmonitored command, or nil, and the rest of its monitorDelay.
-// If wait is 0, the command has been marked as monitored, and the caller must start copying its
-// output.
+// nextToMonitor returns the oldest unmonitored command, or nil if there is none. The wait result is
+// the remainder of the command's monitorDelay. If that is 0, the command has been marked as
+// monitored, and the caller must start copying its output.
 func (g *guard) nextToMonitor() (c *child, wait time.Duration) {
 	g.mu.Lock()
 	defer g.mu.Unlock()
@@ -243,15 +244,15 @@ func (g *guard) nextToMonitor() (c *child, wait time.Duration) {
 // copyOutputs starts goroutines that copy the command's stdout and stderr.
 func (g *guard) copyOutputs(c *child) {
 	for _, s := range c.streams {
-		go func() { // exits when the pipe closes, at most drainGrace after the process
+		go func() { // exits when the pipe closes, at most drainGrace after the command's exit
 			s.copyOut()
 			g.partEnded(c)
 		}()
 	}
 }
 
-// finishOutputs drains and closes the output pipes of a dead command. unmonitored is true if
-// copying has not started yet.
+// finishOutputs drains and closes the output pipes of a dead command. The unmonitored parameter is
+// true if copying has not started yet.
 func (g *guard) finishOutputs(c *child, unmonitored bool) {
 	if unmonitored && pipesAtEOF(c.streams) {
 		for _, s := range c.streams {

@@ -88,8 +88,8 @@ func TestNothingOutlivesWorkerAndGuardTogether(t *testing.T) {
 	}
 }
 
-// killWorkerAndGuard kills both processes and checks that the command's processes die. under is
-// prepended to the worker's arguments.
+// killWorkerAndGuard kills the worker and its guard, and checks that the command's processes die.
+// The under parameter is prepended to the worker's arguments.
 func killWorkerAndGuard(t *testing.T, under []string) {
 	guardPath, guardPid := fifo(t)
 	childPath, childPid := fifo(t)
@@ -117,7 +117,7 @@ func killWorkerAndGuard(t *testing.T, under []string) {
 	awaitDeath(t, "escaped child", escaped)
 }
 
-// A killed sentinel is replaced, and its successor receives all earlier instances.
+// A killed sentinel is replaced, and the new sentinel receives the names of all earlier instances.
 func TestSentinelIsReplaced(t *testing.T) {
 	s, err := newSentinel(guardArgv())
 	if err != nil {

@@ -20,7 +20,7 @@ import (
 	"github.com/mwqueue/mw/worker/account"
 )
 
-// hasTags is true on platforms where processes can be found by their tag.
+// hasTags is true on platforms where processes can be found by their environment tag; see tagOf.
 const hasTags = true
 
 // adoptOrphans makes this process the parent of every descendant whose own
@@ -59,8 +59,8 @@ func commandAttr() *syscall.SysProcAttr {
 	return &syscall.SysProcAttr{Setpgid: true, Pdeathsig: syscall.SIGKILL}
 }
 
-// dropInheritedPrivileges clears this thread's inheritable capabilities and leaves the session
-// keyring, so that commands started as another user get neither.
+// dropInheritedPrivileges clears this thread's inheritable capabilities and detaches the thread
+// from the session keyring. Commands that run as another user then inherit neither.
 func dropInheritedPrivileges() {
 	header := unix.CapUserHeader{Version: unix.LINUX_CAPABILITY_VERSION_3}
 	var rights [2]unix.CapUserData
@@ -134,8 +134,8 @@ func newOrphanList() *orphanList {
 	return &orphanList{f, make([]byte, 64<<10)}
 }
 
-// read returns the PIDs of up to several thousand adopted processes. If mixed is true, the list may
-// also contain commands.
+// read returns the PIDs of up to several thousand adopted processes. If the mixed result is true,
+// the list may also contain the PIDs of commands that the guard started.
 func (o *orphanList) read() (pids []int, mixed bool) {
 	if o.children == nil {
 		for _, p := range processTree()[os.Getpid()] {
@@ -199,8 +199,8 @@ func readStat(pid int) (st processStat, ok bool) {
 	return st, err == nil
 }
 
-// awaitExit waits until a child is dead without reaping it, so that its session ID cannot be reused
-// yet.
+// awaitExit waits until a child is dead. It does not reap the child, so the child's session ID
+// cannot be reused yet.
 func awaitExit(child *exec.Cmd) {
 	for unix.Waitid(unix.P_PID, child.Process.Pid, nil, unix.WEXITED|unix.WNOWAIT, nil) == unix.EINTR {
 	}
@@ -230,9 +230,9 @@ func processTree() map[int][]processStat {
 	return children
 }
 
-// killDescendants sends SIGKILL to every descendant of this process. denied is true if some could
-// not be signaled because they run as another user. A descendant may fork concurrently, so the
-// caller must repeat the call until none is left.
+// killDescendants sends SIGKILL to every descendant of this process. It returns true if some
+// descendants could not be signaled because they run as another user. A descendant may fork
+// concurrently, so the caller must repeat the call until none is left.
 func killDescendants() (denied bool) {
 	children := processTree()
 	for todo := children[os.Getpid()]; len(todo) > 0; todo = todo[1:] {
@@ -247,11 +247,12 @@ func killDescendants() (denied bool) {
 	return denied
 }
 
-// killIf kills a process if matches confirms its identity. It holds a pidfd during the check, so
-// the signal cannot hit another process that reused the PID.
+// killIf kills a process if the matches function confirms its identity. It holds a pidfd during the
+// check, so the signal cannot hit another process that reused the PID.
 //
 // Kernels before 5.3 have no pidfds, and some containers forbid them. killIf then kills by PID
-// right after the check, which is wrong only if the PID space wraps around in between.
+// right after the check. That hits the wrong process only if the PID space wraps around between the
+// check and the kill.
 func killIf(pid int, matches func() bool) error {
 	fd, err := unix.PidfdOpen(pid, 0)
 	if err == unix.ESRCH {
@@ -272,9 +273,9 @@ func killIf(pid int, matches func() bool) error {
 	return unix.Kill(pid, unix.SIGKILL)
 }
 
-// processTag returns the tag of a process, or "" if it has none. unsure is true if a tag may still
-// appear, because a process shows an empty environment during exec. Zombies and kernel threads
-// never have a tag.
+// processTag returns the tag of a process (see tagOf), or "" if it has none. The unsure result is
+// true if a tag may still appear, because a process shows an empty environment during exec. Zombies
+// and kernel threads never have a tag.
 //
 // Without CAP_SYS_PTRACE, which most containers drop, root cannot read the environment of other
 // users' processes. processTag then retries with the permissions of the process's owner.
@@ -316,17 +317,19 @@ func openPipe() (r, w int, err error) {
 	return fds[0], fds[1], nil
 }
 
-// dropHandlers restores the default action for SIGCHLD and the real-time signals. Otherwise each
-// command would spend one system call per signal on resetting Go's handlers before exec, and each
-// exit would interrupt a thread. SIGCHLD must not stay ignored, because the guard could then not
-// wait for commands.
+// dropHandlers restores the default action for SIGCHLD and the real-time signals. With Go's
+// handlers installed, each fork would spend one system call per signal on resetting them, and each
+// command's exit would interrupt a thread. Ignoring SIGCHLD is not an option, because the guard
+// could then not wait for commands.
 func dropHandlers() {
 	const firstOfRealTime, last = 35, 64 // C libraries reserve the real-time signals below 35
 	drop := []os.Signal{syscall.SIGCHLD}
 	for sig := firstOfRealTime; sig <= last; sig++ {
 		drop = append(drop, syscall.Signal(sig))
 	}
-	signal.Ignore(drop...) // unregisters the runtime's handlers; reset below so that commands do not inherit it
+	// Unregister the Go runtime's handlers. The loop below restores the default action, so that
+	// commands do not inherit ignored signals.
+	signal.Ignore(drop...)
 	var byDefault [64]byte // zeroed, and larger than any struct sigaction
 	for _, sig := range drop {
 		_, _, _ = syscall.RawSyscall6(unix.SYS_RT_SIGACTION, uintptr(sig.(syscall.Signal)), uintptr(unsafe.Pointer(&byDefault)), 0, 8, 0, 0)

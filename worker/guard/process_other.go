@@ -81,10 +81,11 @@ func killGroups(_ int, commands []int) {
 	}
 }
 
-// killDescendants sends SIGKILL to every descendant of this process that ps lists. denied is true
-// if some could not be signaled.
+// killDescendants sends SIGKILL to every descendant of this process that "ps" lists. It returns
+// true if some descendants could not be signaled.
 func killDescendants() (denied bool) {
-	out, _ := exec.Command("ps", "-A", "-o", "pid=,ppid=").Output() // may fail in a guard, where another goroutine reaps ps
+	// Ignore the error: in a guard, another goroutine may reap the "ps" process first.
+	out, _ := exec.Command("ps", "-A", "-o", "pid=,ppid=").Output()
 	children := make(map[int][]int)
 	for line := range strings.Lines(string(out)) {
 		if f := strings.Fields(line); len(f) == 2 {

@@ -73,8 +73,8 @@ func (g *guard) commandOf(pid int) *child {
 	return g.pids[pid]
 }
 
-// isOrphan reports whether a child is certainly an orphan. That spares the caller from waiting for
-// forks in progress, which can hang on an unresponsive disk.
+// isOrphan reports whether a child is certainly an orphan rather than a command. If so, the caller
+// need not wait for forks in progress, which can hang on an unresponsive disk.
 func (g *guard) isOrphan(pid int) bool {
 	g.reaping.Lock()
 	defer g.reaping.Unlock()
@@ -83,7 +83,7 @@ func (g *guard) isOrphan(pid int) bool {
 }
 
 // awaitForksLocked waits until all forks that are in progress have recorded their PIDs, or until
-// enough returns true.
+// the enough function returns true.
 func (g *guard) awaitForksLocked(enough func() bool) {
 	for last := g.forks; len(g.forking) > 0 && g.forking[0] <= last && !enough(); {
 		g.forkDone.Wait()
@@ -119,7 +119,8 @@ func (g *guard) partEnded(c *child) {
 	g.events.send(appendFrame(nil, frameEnded, c.end.append))
 }
 
-// orphan is a descendant of a command that the guard adopted after its parent exited.
+// An orphan is a descendant of a command whose parent process has exited, so that the guard adopted
+// it.
 type orphan struct {
 	tag      string // the tag of its command; "" if unknown
 	tagReads int    // number of attempts to read the tag
@@ -140,7 +141,8 @@ func (g *guard) sweepLocked() {
 	list, mixed := g.orphanList.read()
 	if mixed {
 		g.mu.Lock()
-		g.awaitForksLocked(func() bool { return false }) // so that commands in the list can be recognized
+		// Wait for forks in progress, so that the PIDs of all commands are known.
+		g.awaitForksLocked(func() bool { return false })
 		g.mu.Unlock()
 	}
 	var live map[string]bool
@@ -155,7 +157,7 @@ func (g *guard) sweepLocked() {
 		}
 		if dies {
 			_ = syscall.Kill(pid, syscall.SIGKILL)
-			_ = syscall.Kill(-pid, syscall.SIGKILL) // and its group, if it is a group leader
+			_ = syscall.Kill(-pid, syscall.SIGKILL) // also kill its process group, if it is a group leader
 		}
 		again = again || unsure
 	}
@@ -170,8 +172,8 @@ func (g *guard) sweepLocked() {
 	g.reportRevokedLocked()
 }
 
-// isLeftoverLocked reports whether an orphan belongs to a command that has exited. unsure is true
-// if its tag should be read again later.
+// isLeftoverLocked reports whether an orphan belongs to a command that has exited. The unsure
+// result is true if the orphan's tag should be read again later.
 func (g *guard) isLeftoverLocked(pid int, live map[string]bool) (is, unsure bool) {
 	s := g.orphans[pid]
 	if s.tag == "" && s.tagReads < maxTagReads {
@@ -189,8 +191,9 @@ func (g *guard) sweepAgain() {
 	g.sweepLocked()
 }
 
-// withoutCommands removes the commands from a list of children. live holds the tags of running
-// commands, whose orphans are spared. It is empty if all orphans must be killed.
+// withoutCommands removes the PIDs of commands from a list of children, which leaves the orphans.
+// The live result holds the tags of running commands, whose orphans are spared. That set is empty
+// if all orphans must be killed.
 func (g *guard) withoutCommands(children []int) (list []int, live map[string]bool) {
 	g.mu.Lock()
 	defer g.mu.Unlock()

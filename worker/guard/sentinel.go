@@ -11,16 +11,17 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// maxInstances is the number of recent instances that a sentinel remembers.
+// maxInstances is the number of recent worker instance names that a sentinel remembers.
 const maxInstances = 100
 
 // runSentinel runs the sentinel process. Its stdin is a pipe that both the worker and the guard
-// hold open, so EOF means that both are dead. The sentinel then kills all processes of the
-// instances that it was sent. It skips that scan if the last frame was the guard's report of a
-// clean exit.
+// hold open, so EOF means that both are dead. The sentinel then finds and kills all processes of
+// the worker instances whose names it has received. It skips this step if the last frame was the
+// guard's report of a clean exit.
 //
-// If only one of the two dies, the other cleans up. If all three are killed together, the next
-// worker on the directory calls [KillInstances].
+// If only the worker or only the guard dies, the survivor cleans up. If the worker, the guard and
+// the sentinel are killed together, the next worker that uses the same directory calls
+// [KillInstances].
 func runSentinel(in *frameReader) int {
 	ignoreSignals()
 	var instances []string
@@ -41,8 +42,8 @@ func runSentinel(in *frameReader) int {
 	return 0
 }
 
-// sentinelFDEnv is the variable that holds the descriptor on which a guard reports a clean exit to
-// the sentinel. Older guards ignore it.
+// sentinelFDEnv names the environment variable that holds the descriptor of the sentinel's pipe. A
+// guard reports a clean exit on that descriptor. Older guards ignore the variable.
 const sentinelFDEnv = "MW_GUARD_SENTINEL"
 
 // reportCleanExit notifies the sentinel that all processes of this guard are dead. It does nothing
@@ -58,12 +59,12 @@ func reportCleanExit() {
 
 func lastInstances(list []string) []string { return list[max(0, len(list)-maxInstances):] }
 
-// sentinel is the worker's handle for the sentinel process. It restarts a dead process when the
-// next instance is added. Its methods are safe for concurrent use.
+// sentinel is the worker's handle for the sentinel process. If the process has died, the next call
+// to add restarts it. The methods are safe for concurrent use.
 type sentinel struct {
 	argv []string
 	held []*os.File // files that the process holds open; see Launcher.Hold
-	r, w *os.File   // the pipe; r stays open for a replacement process
+	r, w *os.File   // the pipe; its read end stays open for a replacement process
 
 	mu        sync.Mutex    // protects the fields below
 	instances []string      // the most recent instances
@@ -121,7 +122,7 @@ func (s *sentinel) ensureRunningLocked() error {
 // send writes an instance name to the pipe. It never blocks.
 func (s *sentinel) send(instance string) {
 	frame := appendFrame(nil, frameSentinel, func(b []byte) []byte { return append(b, instance...) })
-	fd := int(s.w.Fd()) // Fd makes the pipe blocking, as does passing it to a guard
+	fd := int(s.w.Fd()) // Calling Fd, or passing the pipe to a guard, makes it blocking. Undo that.
 	_ = unix.SetNonblock(fd, true)
 	_, _ = unix.Write(fd, frame)
 }

@@ -113,8 +113,8 @@ func closeAll(files []uintptr) {
 	}
 }
 
-// admit checks the command's lease and pending signal. It returns a new fork number, or 0 if the
-// command must not start.
+// admit decides whether a command may start: its lease must be valid, and it must not have been
+// signaled. It returns a new fork number, or 0 if the command must not start.
 func (g *guard) admit(c *child) (fork uint64) {
 	g.mu.Lock()
 	defer g.mu.Unlock()
@@ -129,8 +129,8 @@ func (g *guard) admit(c *child) (fork uint64) {
 	return g.forks
 }
 
-// spawned records the PID of an admitted command, or 0 if the fork failed. It delivers signals that
-// arrived during the fork.
+// spawned records the result of a fork: the command's PID, or 0 if the fork failed. It delivers
+// signals that arrived during the fork.
 func (g *guard) spawned(c *child, fork uint64, pid int) {
 	g.mu.Lock()
 	defer g.mu.Unlock()
@@ -182,7 +182,8 @@ func closeOnExec(dir string) {
 	}
 }
 
-// forkExec starts a program. Like execvp and shells, it runs a script without a "#!" line with sh.
+// forkExec starts a program. If the program is a script without a "#!" line, forkExec runs it with
+// sh, as execvp and shells do.
 func forkExec(path string, argv []string, attr *syscall.ProcAttr) (pid int, err error) {
 	pid, err = syscall.ForkExec(path, argv, attr)
 	if err != syscall.ENOEXEC || isBinary(path) {

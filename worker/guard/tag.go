@@ -51,13 +51,14 @@ const (
 	maxKillPause = 8 * minKillPause
 )
 
-// killTagged kills all other processes whose tag matches, and returns the number killed.
+// killTagged kills every process, except this one, whose tag matches. It returns the number killed.
 func killTagged(match func(tag string) bool) int {
 	return killAll(func(pid int) (killed, unsure bool) { return killIfTagged(pid, match) })
 }
 
-// killAll calls kill for every other process on the machine, and returns the number killed. It
-// rescans while kill reports a kill or is unsure; a process that is in exec may show its tag later.
+// killAll calls the kill function for every process on the machine except this one, and returns the
+// number killed. It repeats the scan as long as the function returns killed or unsure, because a
+// process that is in exec may show its tag later.
 func killAll(kill func(pid int) (killed, unsure bool)) int {
 	killed := make(map[int]bool)
 	pause := minKillPause
@@ -82,8 +83,8 @@ func killAll(kill func(pid int) (killed, unsure bool)) int {
 	return len(killed)
 }
 
-// killIfTagged kills a process if its tag matches. unsure is true if the process may show a tag
-// later.
+// killIfTagged kills a process if its tag matches. The unsure result is true if the process may
+// show a tag later.
 func killIfTagged(pid int, match func(tag string) bool) (killed, unsure bool) {
 	matches := func() bool {
 		var tag string

@@ -7,7 +7,7 @@ import (
 	"github.com/google/uuid"
 )
 
-// A process shows an empty environment during exec. It must be found even if it calls exec
+// A process shows an empty environment during exec. Its tag must be found even if it calls exec
 // continuously.
 func TestTagIsFoundDuringRepeatedExec(t *testing.T) {
 	const again = `exec sh -c "$0" "$0"`

@@ -4,15 +4,15 @@ import "time"
 
 // A watchdog detects an unresponsive guard. The guard acknowledges each lease extension and
 // enforces the last deadline that it acknowledged. After that deadline, a healthy guard kills the
-// commands and reports that. A guard that stays silent is stopped or stuck, and must be killed so
-// that its commands die.
+// commands and reports the kill. A guard that stays silent is stopped or stuck, and must be killed
+// so that its commands die.
 //
-// A watchdog reads no clock and is not safe for concurrent use; the link owns it.
+// A watchdog reads no clock and is not safe for concurrent use. It is owned by a [link].
 type watchdog struct {
 	lease       uint64        // the newest lease
 	due         int64         // the guard's deadline on the boot-time clock; 0 if it has none
-	slack       time.Duration // time after due for the guard to report
-	late        bool          // due has passed, and the slack period is running
+	slack       time.Duration // how long after the deadline the guard may take to report
+	late        bool          // the deadline has passed, and the slack period is running
 	sent, acked uint64        // extensions sent and acknowledged
 }
 
@@ -33,16 +33,16 @@ func (w *watchdog) answered(lease uint64, deadline int64) {
 	}
 }
 
-// revoked records that the commands of all leases up to upTo are dead.
+// revoked records that the commands of all leases numbered upTo or lower are dead.
 func (w *watchdog) revoked(upTo uint64) {
 	if upTo >= w.lease {
 		w.due, w.late = 0, false
 	}
 }
 
-// check returns the delay until the next check, or kill if the guard must be killed. The slack
-// period starts at the first late check, not at due, so the guard also gets it after the machine
-// resumes from suspend.
+// check returns the delay until the next check, and whether the guard must be killed. The slack
+// period starts at the first check after the deadline, not at the deadline itself. The guard
+// therefore gets the full period even if the machine was suspended across the deadline.
 func (w *watchdog) check(now int64) (again time.Duration, kill bool) {
 	switch {
 	case w.due == 0:

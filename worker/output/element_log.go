@@ -38,10 +38,10 @@ const (
 
 	chunkHeader = 16
 
-	// lookupWindow is the number of elements that are looked up in one pass over the logs.
+	// lookupWindow is the number of elements that are looked up in one pass over the element logs.
 	lookupWindow = 10_000
 
-	// maxLogs limits the number of arrays whose current log is remembered.
+	// maxLogs limits the number of arrays in activeLogs.
 	maxLogs = 100
 )
 
@@ -52,15 +52,15 @@ type Element struct {
 	Started  time.Time
 	Took     time.Duration
 
-	// Record is nil if the element succeeded without any output. If its Stdout or Stderr is
-	// incomplete, the full stream is in a file.
+	// Record is nil if the element succeeded without any output. If Record.Stdout or Record.Stderr
+	// holds only part of a stream, the full stream is in a file.
 	Record *task.Attempt
 }
 
 // activeLogs tracks the log that is currently being appended to for each array.
 type activeLogs struct {
 	mu    sync.Mutex
-	names map[string]string // log name by tree and task
+	names map[string]string // name of the log file, by znode tree and task ID
 }
 
 // KeepElements stores the outcomes of one or more elements of an array. A full disk is logged only

@@ -24,7 +24,8 @@ import (
 	"github.com/mwqueue/mw/worker/guard"
 )
 
-// chunkReader decodes a chunk's payload. After a decoding error it is empty.
+// chunkReader decodes the payload of one chunk of an element log. After a decoding error, it has no
+// data left.
 type chunkReader struct{ b []byte }
 
 func (r *chunkReader) int(read func([]byte) (int64, int)) int64 {
@@ -53,7 +54,7 @@ func (r *chunkReader) bytes() []byte {
 	return b
 }
 
-// logEntry locates an element in a log.
+// logEntry locates an array element's record in an element log.
 type logEntry struct {
 	log      *os.File
 	at       int64 // offset of the encoded record
@@ -62,7 +63,8 @@ type logEntry struct {
 	Element
 }
 
-// readLog fills in elements, which start at position first, with the entries in log.
+// readLog fills the elements slice with the matching entries of an element log. elements[0]
+// corresponds to the array position given by the first parameter.
 func readLog(log *os.File, first int, elements []logEntry) error {
 	header := make([]byte, chunkHeader)
 	var payload []byte
@@ -166,9 +168,9 @@ type elementLine struct {
 	task.Attempt
 }
 
-// getElements serves a range of elements. Each element is a JSON line with its record, followed by
-// as many bytes of output as the record declares. With records=1, only the lines are sent. For
-// failures=N, see writeFailures.
+// getElements serves a range of array elements. For each element it sends a JSON line with the
+// record, followed by as many bytes of output as the record declares. With the query "records=1",
+// only the JSON lines are sent. For the query "failures=N", see writeFailures.
 func (s *Store) getElements(rw http.ResponseWriter, r *http.Request) {
 	unit, cancelled, ok := array.ParseUnit(r.PathValue("unit"))
 	if !ok || cancelled {
@@ -207,7 +209,7 @@ func (s *Store) getElements(rw http.ResponseWriter, r *http.Request) {
 	if err = errors.Join(err, out.Flush()); err != nil {
 		panic(http.ErrAbortHandler) // abort, so that the client does not mistake the response for complete
 	}
-	whole = most <= 0 && !onlyRecords // otherwise the client may still fetch the output
+	whole = most <= 0 && !onlyRecords // After a request for only records or failures, the client may still fetch the output.
 }
 
 func (s *Store) writeElement(out io.Writer, of Attempt, e logEntry, onlyRecord bool) error {
@@ -274,7 +276,8 @@ const (
 	// maxFailures is the maximum number of failed elements in one response.
 	maxFailures = 10_000
 
-	// maxRead limits the bytes of logs read per request, newest first, to about one second's worth.
+	// maxRead limits how many bytes of element logs one request reads, which takes about a second.
+	// The newest logs are read first.
 	maxRead = 512 << 20
 
 	// maxLastLine is the maximum length of the stderr line in a response.
@@ -289,8 +292,8 @@ type failureSample struct {
 	order  []int               // the sampled positions
 }
 
-// add offers a failed attempt to the sample, and calls read only if it is selected. An element's
-// later attempt replaces an earlier one.
+// add offers a failed attempt to the sample, and calls the read function only if the attempt is
+// selected. An element's later attempt replaces its earlier attempt.
 func (f *failureSample) add(position, number int, read func() elementLine) {
 	if had, ok := f.picked[position]; ok {
 		if number > had.Number {
@@ -311,8 +314,8 @@ func (f *failureSample) add(position, number int, read func() elementLine) {
 }
 
 // writeFailures writes the records of the elements in a range that did not succeed on this worker,
-// each with its last stderr line. If there are more than most, it writes a random sample. An
-// element may since have succeeded on another worker.
+// each with its last stderr line. If their number exceeds the most parameter, it writes a random
+// sample of that size. A listed element may have succeeded on another worker in the meantime.
 func writeFailures(out io.Writer, logs []*os.File, of array.Range, most int) error {
 	f := failureSample{most: most, picked: make(map[int]elementLine)}
 	left := int64(maxRead)

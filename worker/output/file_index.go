@@ -8,15 +8,18 @@ import (
 	"sync"
 )
 
-// fileIndex tracks which attempts may have files in the store, so that most attempts can skip
-// removing stale files with the same name. Before the first directory listing, any attempt may have
-// files. Its methods are safe for concurrent use.
+// fileIndex tracks which attempts may have files in the store. A new attempt must remove stale
+// files that have its name, and the index lets most attempts skip that step. Until the first
+// directory listing, the index assumes that every attempt has files. Its methods are safe for
+// concurrent use.
 type fileIndex struct {
-	mu     sync.Mutex        // protects the fields below
-	seed   maphash.Seed      // names are stored as hashes; a collision only causes a false positive
-	last   map[uint64]uint32 // by name hash: the last listing that found the attempt or preceded its files
-	number uint32            // number of the latest listing, starting at 1
-	listed bool              // a listing has completed since the directory was opened
+	mu   sync.Mutex   // protects the fields below
+	seed maphash.Seed // names are stored as hashes; a collision only causes a false positive
+	// By name hash: the number of the last listing at which the attempt had, or was about to
+	// create, files.
+	last   map[uint64]uint32
+	number uint32 // number of the latest listing, starting at 1
+	listed bool   // a listing has completed since the directory was opened
 }
 
 // reset clears the index after the directory was reopened.
@@ -43,8 +46,8 @@ func (l *fileIndex) add(attempt string) {
 }
 
 // begin starts a directory listing and returns its number. Running attempts may create files during
-// the listing, so they are marked as present. running is called under the lock, so that no new
-// attempt is missed.
+// the listing, so they are marked as having files. The running function is called under the lock,
+// so that no new attempt is missed.
 func (l *fileIndex) begin(running func() []string) (number uint32) {
 	l.mu.Lock()
 	defer l.mu.Unlock()

@@ -58,7 +58,8 @@ func copyTree(ctx context.Context, from, to string) error {
 	return err
 }
 
-// copyFile copies the named file of root to the path to. top describes root's directory.
+// copyFile copies the named file from root to the path in the to parameter. The top parameter
+// describes the root directory.
 func copyFile(ctx context.Context, root *os.Root, name, to string, top fs.FileInfo) error {
 	in, info, err := openRegular(root, name)
 	if err != nil {
@@ -115,7 +116,7 @@ func makeWritable(dir string) {
 	defer root.Close()
 	_ = fs.WalkDir(root.FS(), ".", func(path string, e fs.DirEntry, err error) error {
 		if err == nil && e.IsDir() {
-			_ = root.Chmod(path, 0o700) // before WalkDir reads the directory
+			_ = root.Chmod(path, 0o700) // must happen before WalkDir reads the directory
 		}
 		return nil
 	})

@@ -31,7 +31,7 @@ func (s *Store) KeepFiles(ctx context.Context, a Attempt, dir string) (files int
 	if syscall.Rmdir(dir) == nil {
 		return 0, nil // the common case: dir was empty
 	}
-	if info, err := os.Lstat(dir); err != nil || !info.IsDir() { // the command removed or replaced it
+	if info, err := os.Lstat(dir); err != nil || !info.IsDir() { // the command removed or replaced its directory
 		return 0, RemoveTree(dir)
 	}
 	files, bytes, err := measure(dir)
@@ -44,7 +44,7 @@ func (s *Store) KeepFiles(ctx context.Context, a Attempt, dir string) (files int
 		return 0, errors.Join(err, RemoveTree(dir))
 	}
 	now := time.Now()
-	_ = os.Chtimes(to, now, now) // pruning measures age from the attempt's end
+	_ = os.Chtimes(to, now, now) // pruning uses this time, so age is counted from the attempt's end
 	s.sizes.Store(filepath.Base(to), bytes)
 	s.grown.Add(bytes)
 	return files, nil
@@ -88,7 +88,7 @@ func ignoreDenied(err error) error {
 // isKept reports whether files of type t are stored. Sockets, pipes and devices are not.
 func isKept(t fs.FileMode) bool { return t.IsRegular() || t.IsDir() || t == fs.ModeSymlink }
 
-// sizeOfFiles returns the disk usage of an attempt's files directory, and caches it.
+// sizeOfFiles returns the disk usage of an attempt's ".files" directory, and caches it.
 func (s *Store) sizeOfFiles(name string) int64 {
 	if bytes, ok := s.sizes.Load(name); ok {
 		return bytes.(int64)
@@ -98,7 +98,7 @@ func (s *Store) sizeOfFiles(name string) int64 {
 	return bytes
 }
 
-// remove removes an output file or a files directory.
+// remove removes an output file or a ".files" directory.
 func (s *Store) remove(name string) error {
 	if ext := filepath.Ext(name); ext != "."+filesStream && ext != "."+partStream {
 		return s.dir.Load().Remove(name)
@@ -107,12 +107,12 @@ func (s *Store) remove(name string) error {
 	return RemoveTree(filepath.Join(s.cfg.Dir, name))
 }
 
-// writeTar writes the files in root as a tar archive. With list, it writes only the headers. The
-// archive is deterministic. Symlinks are not followed, and files that the attempt's user could not
-// read are omitted.
+// writeTar writes the files in root as a tar archive. If the list parameter is true, it writes only
+// the headers. The archive is deterministic. Symlinks are not followed, and files that the
+// attempt's user could not read are omitted.
 //
-// The first skip bytes of the archive are omitted, without reading the file content that they
-// cover.
+// The skip parameter is the number of bytes to omit from the start of the archive. File content in
+// the omitted part is not read.
 func writeTar(w io.Writer, root *os.Root, list bool, skip int64) error {
 	rest := &skipWriter{w: w, skip: skip}
 	archive := tar.NewWriter(rest)
@@ -160,7 +160,8 @@ func writeTar(w io.Writer, root *os.Root, list bool, skip int64) error {
 			if _, err := f.Seek(unread, io.SeekStart); err != nil {
 				return err
 			}
-			if _, err := io.CopyN(archive, zeros{}, unread); err != nil { // skipWriter discards these
+			// Write zeros in place of the skipped content. skipWriter discards them.
+			if _, err := io.CopyN(archive, zeros{}, unread); err != nil {
 				return err
 			}
 		}
@@ -185,9 +186,9 @@ func openRegular(root *os.Root, path string) (f *os.File, info fs.FileInfo, err 
 	return f, info, nil
 }
 
-// getFiles serves the files that an attempt left in its directory as a tar archive. With list=1,
-// the content is omitted and each size is in a PAX record; see [task.SizeRecord]. Files are
-// available only after the attempt has finished.
+// getFiles serves a tar archive of the files that an attempt left in its directory. With the query
+// "list=1", the content is omitted and each file's size is in a PAX record; see [task.SizeRecord].
+// Files are available only after the attempt has finished.
 func (s *Store) getFiles(rw http.ResponseWriter, r *http.Request) {
 	id, err := ParseTask(r.PathValue("task"))
 	number, numberErr := strconv.Atoi(r.PathValue("attempt"))
@@ -225,7 +226,8 @@ func (s *Store) getFiles(rw http.ResponseWriter, r *http.Request) {
 	}
 }
 
-// skipWriter discards the first skip bytes and passes the rest to w.
+// skipWriter discards as many leading bytes as its skip field specifies, and passes the remaining
+// bytes to w.
 type skipWriter struct {
 	w    io.Writer
 	skip int64

@@ -213,7 +213,8 @@ func TestCopyIsLikeTheOriginal(t *testing.T) {
 	}
 }
 
-// A command that runs as another user must not obtain a worker's file by hard-linking it.
+// A command that runs as another user must not be able to read one of the worker's files by
+// hard-linking it.
 func TestFilesThatTheCommandCouldNotReadAreLeftOut(t *testing.T) {
 	if os.Geteuid() != 0 {
 		t.Skip("not tested: only root can run commands as another user")

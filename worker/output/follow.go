@@ -14,14 +14,16 @@ import (
 )
 
 const (
-	// followInterval is how often a follower polls for more output.
+	// followInterval is how often the output file is polled for a follower (a client that streams
+	// output live).
 	followInterval = 100 * time.Millisecond
 
-	// markEvery is how many bytes a follower reads between updates of the read mark.
+	// markEvery is how many bytes a follower reads between updates of the file's read mark; see
+	// [guard.MarkRead].
 	markEvery = 1 << 20
 
-	// reconnectGrace is how long a disconnected follower's unread output stays protected from the
-	// guard's quota.
+	// reconnectGrace is how long the guard's quota must not discard output that a disconnected
+	// follower has not read yet.
 	reconnectGrace = 10 * time.Second
 )
 
@@ -50,8 +52,9 @@ func (f *keptFile) Seek(offset int64, whence int) (at int64, err error) {
 	return f.at, err
 }
 
-// follow streams an output from offset from until the attempt has finished or ctx is done. whole is
-// true if the entire output was sent. An error means that the response is incomplete.
+// follow streams an output, starting at the given offset, until the attempt has finished or ctx is
+// done. The whole result is true if the entire output was sent. An error means that the response is
+// incomplete.
 func (s *Store) follow(ctx context.Context, rw http.ResponseWriter, a Attempt, stream string, from int64, ended <-chan struct{}) (whole bool, err error) {
 	if from > 0 {
 		rw.WriteHeader(http.StatusPartialContent) // no Content-Range, because the length is unknown
@@ -93,7 +96,7 @@ func (s *Store) follow(ctx context.Context, rw http.ResponseWriter, a Attempt, s
 	}
 }
 
-// follower reads a growing output file and publishes its offset.
+// A follower reads a growing output file for one client, and publishes how far it has read.
 type follower struct {
 	keptFile
 	all    *followers
@@ -112,12 +115,12 @@ func (f *follower) Read(b []byte) (int, error) {
 // followers records the slowest follower's offset on each output file. When the quota is exhausted,
 // the guard discards only data before that offset. See [guard.MarkRead].
 type followers struct {
-	mu   sync.Mutex // guards read, and serializes updates of the marks
+	mu   sync.Mutex // guards the read field, and serializes updates of the files' read marks
 	read map[string]map[*follower]int64
 }
 
-// add starts following file at offset from. The new follower replaces any disconnected followers of
-// that file.
+// add starts following a file at the given offset. The new follower replaces any disconnected
+// followers of that file.
 func (a *followers) add(file *os.File, from int64) *follower {
 	f := &follower{keptFile: keptFile{file: file}, all: a}
 	_, _ = f.Seek(from, io.SeekStart)

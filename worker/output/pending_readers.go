@@ -10,8 +10,8 @@ import (
 )
 
 const (
-	// readerWait is how long a client is expected to fetch an output, counted from the attempt's
-	// end or from the last read of any output.
+	// readerWait is how long the store waits for a client to fetch an output. The wait starts at
+	// the attempt's end, and restarts after each read of any output.
 	readerWait = 15 * time.Second
 
 	// maxReaderWait caps the wait for one output, even while other outputs are being read.
@@ -21,13 +21,14 @@ const (
 	maxUnread = 10_000
 )
 
-// pendingReaders tracks whether clients are reading output or are expected to, so that a draining
-// worker can decide when to exit. It reads no clock. Its methods are safe for concurrent use.
+// pendingReaders tracks whether clients are reading output or are expected to read it, so that a
+// draining worker can decide when to exit. It reads no clock. Its methods are safe for concurrent
+// use.
 type pendingReaders struct {
 	mu      sync.Mutex           // protects the fields below
-	ended   map[string]time.Time // by file: when each unread output became expected
-	read    map[string]time.Time // by file: when an output was read completely before expect was called
-	prune   int                  // combined size of ended and read at which expired entries are removed
+	ended   map[string]time.Time // by file name: when expect was called for an output that is still unread
+	read    map[string]time.Time // by file name: when an output was read completely, if that preceded expect
+	prune   int                  // expired entries are removed when the two maps together reach this size
 	unread  []unreadRange        // unread array elements, oldest first
 	reading int                  // number of requests in progress
 	last    time.Time            // when the last request finished
@@ -55,8 +56,8 @@ func (d *pendingReaders) expect(file string, now time.Time) {
 	d.boundLocked(now)
 }
 
-// begin records the start of a read. The caller must call end afterwards, with whole set if the
-// attempt has finished and the client received all of its output.
+// begin records the start of a read. The caller must call the returned end function afterwards. Its
+// whole parameter is true if the attempt has finished and the client received all of the output.
 func (d *pendingReaders) begin(file string) (end func(whole bool, now time.Time)) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
@@ -94,8 +95,8 @@ func (d *pendingReaders) expectElements(file string, elements []array.Range, now
 	d.unread = slices.Delete(d.unread, 0, max(0, len(d.unread)-maxUnread))
 }
 
-// beginElements is like begin for a range of array elements. Elements that finish after now do not
-// count as read.
+// beginElements is like the begin method, but for a range of array elements. Elements that finish
+// after the read has begun do not count as read.
 func (d *pendingReaders) beginElements(file string, read array.Range, now time.Time) (end func(whole bool, now time.Time)) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
@@ -125,7 +126,7 @@ func (d *pendingReaders) beginElements(file string, read array.Range, now time.T
 	}
 }
 
-// wanted reports whether a client is reading an output or is expected to.
+// wanted reports whether a client is reading an output or is expected to read one.
 func (d *pendingReaders) wanted(now time.Time) bool {
 	d.mu.Lock()
 	defer d.mu.Unlock()
@@ -155,5 +156,5 @@ func (d *pendingReaders) expireLocked(now time.Time) {
 // its tail. See [Store.Wanted].
 func (s *Store) Expect(a Attempt, stream string) { s.readers.expect(a.file(stream), time.Now()) }
 
-// Wanted reports whether a client is reading an output or is expected to.
+// Wanted reports whether a client is reading an output or is expected to read one.
 func (s *Store) Wanted() bool { return s.readers.wanted(time.Now()) }

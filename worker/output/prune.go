@@ -18,7 +18,8 @@ const (
 	measureInterval = time.Second
 )
 
-// pruneIfFull wakes Prune if an eighth of the quota has been added since the last prune.
+// pruneIfFull wakes [Store.Prune] if the output has grown by an eighth of the quota since the last
+// prune.
 func (s *Store) pruneIfFull() {
 	if s.grown.Load() < s.cfg.Total/8 {
 		return
@@ -33,7 +34,7 @@ func (s *Store) pruneIfFull() {
 func (s *Store) Prune(ctx context.Context) {
 	look := measureInterval
 	if s.cfg.Whole {
-		look = time.Hour // pruneIfFull still triggers a prune by size
+		look = time.Hour // running attempts have no files to measure; pruneIfFull enforces the size limit
 	}
 	tick := time.NewTicker(look)
 	defer tick.Stop()
@@ -104,7 +105,8 @@ func (s *Store) prune(now time.Time) (left int64) {
 	return left
 }
 
-// onDisk returns a file's disk usage. Only large files can have holes from discarded output.
+// onDisk returns a file's disk usage. It can be less than the size only for large files, in which
+// discarded output leaves holes.
 func onDisk(info fs.FileInfo) int64 {
 	if stat, ok := info.Sys().(*syscall.Stat_t); ok && info.Size() > 1<<20 {
 		return min(info.Size(), int64(stat.Blocks)*512)
@@ -129,9 +131,10 @@ type file struct {
 // block is the minimum disk usage of a file.
 const block = 4096
 
-// surplus selects the files to remove: those that finished before oldest, and then the oldest
-// others until the rest fits in total bytes. Each file counts as at least one block. left is the
-// size of the remaining files.
+// surplus selects the files to remove. It first selects the files that finished before the oldest
+// parameter. It then selects further files, oldest first, until the remaining files fit in total
+// bytes. Each file counts as at least one block. The left result is the size of the remaining
+// files.
 func surplus(files []file, oldest time.Time, total int64) (names []string, left int64) {
 	slices.SortFunc(files, func(a, b file) int { return b.ended.Compare(a.ended) })
 	var sum int64

@@ -34,8 +34,9 @@ const (
 //	GET /output/<task>.<first>-<last>[?records=1]            array elements; see getElements
 //	GET /files/<task>/<attempt>[?list=1]                     only if files is true; see getFiles
 //
-// others holds additional handlers, by path. Set files only for listeners that authenticate their
-// clients. addrs lists the accepted host names; see [httpguard.CheckHost].
+// The others parameter holds additional handlers, by path. Set the files parameter only for
+// listeners that authenticate their clients. addrs lists the accepted host names; see
+// [httpguard.CheckHost].
 func (s *Store) Serve(ctx context.Context, listener net.Listener, files bool, others map[string]http.Handler, addrs ...string) {
 	mux := http.NewServeMux()
 	if files || !s.cfg.Private {
@@ -65,13 +66,13 @@ func (s *Store) Serve(ctx context.Context, listener net.Listener, files bool, ot
 	<-ctx.Done()
 	last, cancel := context.WithTimeout(context.WithoutCancel(ctx), time.Second)
 	defer cancel()
-	if server.Shutdown(last) != nil { // followers have had a second to read the rest
+	if server.Shutdown(last) != nil { // give clients one second to read the remaining output
 		_ = server.Close()
 	}
 	serving.Wait()
 }
 
-// JSON returns a handler that responds with the JSON encoding of answer's result.
+// JSON returns a handler that calls the answer function and responds with its result as JSON.
 func JSON(answer func() any) http.Handler {
 	return http.HandlerFunc(func(rw http.ResponseWriter, _ *http.Request) {
 		rw.Header().Set("Content-Type", "application/json")
@@ -82,7 +83,8 @@ func JSON(answer func() any) http.Handler {
 // SetTree selects the znode tree whose output is served.
 func (s *Store) SetTree(tree string) { s.tree.Store(&tree) }
 
-// served returns the identity of an attempt in the served tree. ok is false before SetTree.
+// served returns the [Attempt] with the given task ID and number in the znode tree that is being
+// served. ok is false until SetTree has been called.
 func (s *Store) served(id task.ID, number int) (a Attempt, ok bool) {
 	tree := s.tree.Load()
 	if tree == nil {
@@ -92,8 +94,8 @@ func (s *Store) served(id task.ID, number int) (a Attempt, ok bool) {
 }
 
 // dropSlow disconnects clients that stop reading. The timeout applies to each write, not to the
-// whole response. It is renewed after next returns, because the server's final write may come long
-// after the previous one.
+// whole response. It is renewed once more after the wrapped handler returns, because the HTTP
+// server's final write may come long after the handler's last write.
 func dropSlow(timeout time.Duration, next http.Handler) http.Handler {
 	return http.HandlerFunc(func(rw http.ResponseWriter, r *http.Request) {
 		w := &deadlineWriter{ResponseWriter: rw, control: http.NewResponseController(rw), timeout: timeout}
@@ -136,9 +138,9 @@ func withSecurityHeaders(next http.Handler) http.Handler {
 	})
 }
 
-// getOutput serves the stored part of a stream. For a running attempt it serves the output so far;
-// with follow=1 it streams until the attempt finishes. An empty stream has no file, and yields 404
-// once the attempt has finished.
+// getOutput serves the stored part of a stream. For a running attempt it serves the output so far.
+// With the query "follow=1", it keeps streaming until the attempt finishes. An empty stream has no
+// file, and yields 404 once the attempt has finished.
 func (s *Store) getOutput(rw http.ResponseWriter, r *http.Request) {
 	id, err := ParseTask(r.PathValue("task"))
 	number, numberErr := strconv.Atoi(r.PathValue("attempt"))

@@ -134,7 +134,8 @@ func TestFollowerResumesFromOffset(t *testing.T) {
 	}
 }
 
-// The read mark tracks the slowest follower, and outlasts a broken connection by reconnectGrace.
+// The read mark holds the offset of the slowest follower. After a follower's connection breaks, its
+// offset is kept for reconnectGrace.
 func TestSlowestFollowerIsMarked(t *testing.T) {
 	path := filepath.Join(t.TempDir(), "output")
 	if err := os.WriteFile(path, make([]byte, 100), 0o600); err != nil {

@@ -33,7 +33,7 @@ func Identify(dir string) (string, error) {
 		if err := os.WriteFile(made, []byte(strings.ReplaceAll(uuid.NewString(), "-", "")[:16]+"\n"), 0o600); err != nil {
 			return "", err
 		}
-		err = os.Link(made, path) // unlike a rename, a link never overwrites
+		err = os.Link(made, path) // unlike a rename, a hard link never overwrites an existing file
 		if removed := os.Remove(made); err == nil || errors.Is(err, fs.ErrExist) {
 			err = removed
 		}
@@ -46,13 +46,14 @@ func Identify(dir string) (string, error) {
 // sharePrefix is the name prefix of each worker's subdirectory in a shared directory.
 const sharePrefix = "output-"
 
-// ShareOf returns the subdirectory of shared for the worker with the given name and directory ID.
+// ShareOf returns a worker's subdirectory within the shared directory, given the worker's name and
+// the ID of its data directory.
 func ShareOf(shared, name, id string) string {
 	return filepath.Join(shared, sharePrefix+name+"-"+id[:min(len(id), 8)])
 }
 
-// find calls open with this store's directory and, while the result is fs.ErrNotExist, with the
-// directories of other workers.
+// find calls the open function with this store's directory. As long as the result is
+// fs.ErrNotExist, it tries the directories of the other workers.
 func (s *Store) find(open func(*os.Root) error) error {
 	err := open(s.dir.Load().Root)
 	if !errors.Is(err, fs.ErrNotExist) || s.cfg.Shared == "" {
@@ -106,12 +107,12 @@ func (s *Store) sweep(now time.Time) {
 	_ = os.Chtimes(s.cfg.Dir, now, now)
 	for _, dir := range s.otherDirs() {
 		if info, err := os.Stat(dir); err == nil && now.Sub(info.ModTime()) > max(s.cfg.Age, goneAfter) {
-			_ = RemoveTree(dir) // a returning worker recreates it
+			_ = RemoveTree(dir) // if the worker comes back, it recreates the directory
 		}
 	}
 }
 
-// partStream is the name suffix of a files directory that is still being copied.
+// partStream is the name suffix of an attempt's ".files" directory while it is being copied.
 const partStream = "part"
 
 // move renames a directory, or copies it if the destination is on another file system. Cancelling

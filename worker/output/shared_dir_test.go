@@ -33,8 +33,8 @@ func TestDirectoryHasOneID(t *testing.T) {
 	}
 }
 
-// Output in a shared directory is served by other workers, which remove it after its own worker has
-// died.
+// Other workers serve a worker's output from the shared directory, and remove the output after that
+// worker has died.
 func TestMachinesShareADirectory(t *testing.T) {
 	shared := t.TempDir()
 	if _, err := Identify(shared); err != nil {
@@ -63,7 +63,7 @@ func TestMachinesShareADirectory(t *testing.T) {
 		t.Errorf("the other machine has %q, %v", b, err)
 	}
 	began := time.Now()
-	stores[0].sweep(began.Add(90 * time.Minute)) // the worker is alive, so the attempt may still be running
+	stores[0].sweep(began.Add(90 * time.Minute)) // also updates this worker's heartbeat, so its output must be kept
 	stores[1].prune(began.Add(2 * time.Hour))
 	stores[1].sweep(began.Add(2 * time.Hour))
 	if _, err := os.Stat(stores[0].Path(a, "stdout")); err != nil {

@@ -62,14 +62,16 @@ type Config struct {
 	Age   time.Duration // how long output is retained after its attempt has finished
 	Log   zerolog.Logger
 
-	// Shared is a directory on a shared file system, or "". It contains Dir and the directories of
-	// other workers, whose output this store also serves. See [ShareOf].
+	// Shared is a directory on a shared file system, or "". It contains this store's Dir and the
+	// directories of other workers. This store also serves the output of those workers. See
+	// [ShareOf].
 	Shared string
 
-	// Private restricts output to listeners that also serve files; see [Store.Serve].
+	// Private, if true, serves output only on authenticated listeners: those for which
+	// [Store.Serve] is called with the files parameter set.
 	Private bool
 
-	// Whole declares that all output is written with [Store.Write], so no file grows while its
+	// Whole is true if all output is written with [Store.Write], so that no file grows while its
 	// attempt runs.
 	Whole bool
 }
@@ -106,10 +108,10 @@ type Store struct {
 	cfg Config
 	dir atomic.Pointer[openDir]
 
-	tree atomic.Pointer[string] // the tree whose output is served; nil before SetTree
+	tree atomic.Pointer[string] // ID of the znode tree whose output is served; nil before SetTree
 
 	grown atomic.Int64  // bytes added since the last prune
-	full  chan struct{} // wakes Prune when grown is large; capacity 1
+	full  chan struct{} // wakes Prune when the grown counter is large; capacity 1
 
 	failing atomic.Bool // the last output could not be stored
 	readers pendingReaders
@@ -118,7 +120,7 @@ type Store struct {
 	index     fileIndex
 	logs      activeLogs
 
-	sizes sync.Map  // cached disk usage (int64) of files directories, by name
+	sizes sync.Map  // cached disk usage (int64) of ".files" directories, by name
 	swept time.Time // time of the last sweep; owned by Prune
 
 	mu      sync.Mutex               // protects running
@@ -211,8 +213,8 @@ func (s *Store) Path(a Attempt, stream string) string {
 	return filepath.Join(s.cfg.Dir, a.file(stream))
 }
 
-// Begin marks an attempt as running until ended is called. It removes the files of any earlier
-// attempt with the same name.
+// Begin marks an attempt as running until the returned function is called. It removes the files of
+// any earlier attempt with the same name.
 func (s *Store) Begin(a Attempt) (ended func()) {
 	if key := a.file(""); s.index.mayHaveFiles(key) {
 		for _, stream := range []string{"stdout", "stderr"} {
@@ -223,9 +225,9 @@ func (s *Store) Begin(a Attempt) (ended func()) {
 	return s.BeginElement(a)
 }
 
-// BeginElement is like Begin for an array element, but does not remove stale files, which would be
-// a large part of a short command's cost. Stale files are harmless, because the element's record
-// has the length of its output.
+// BeginElement is like [Store.Begin], but for an array element. It does not remove stale files,
+// because that would be a large part of a short command's cost. Stale files are harmless, because
+// the element's record has the length of its output.
 func (s *Store) BeginElement(a Attempt) (ended func()) {
 	key := a.file("")
 	done := make(chan struct{})
@@ -259,8 +261,9 @@ func (s *Store) Write(a Attempt, stream string, out []byte) error {
 	return s.dir.Load().WriteFile(a.file(stream), out[:min(int64(len(out)), s.cfg.Limit)], 0o600)
 }
 
-// Added accounts for the lengths of an attempt's streams; call it before the attempt ends. fault is
-// the reason why a stream was not stored, or "". Only the first of consecutive faults is logged.
+// Added counts the lengths of an attempt's streams toward the quota. Call it before the attempt
+// ends. The fault parameter is the reason why a stream was not stored, or "". If consecutive calls
+// report faults, only the first fault is logged.
 func (s *Store) Added(fault string, lengths ...int64) {
 	var kept int64
 	for _, n := range lengths {

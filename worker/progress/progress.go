@@ -26,7 +26,7 @@ import (
 type Board struct {
 	firstReport chan struct{} // closed on the first progress report
 
-	mu       sync.Mutex // guards the fields below and each Attempt.last
+	mu       sync.Mutex // guards the fields below and the last field of every Attempt
 	running  map[*Attempt]struct{}
 	reported bool // firstReport has been closed
 }

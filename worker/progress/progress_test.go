@@ -151,7 +151,7 @@ func TestThePathOfASocketIsShort(t *testing.T) {
 
 // A killed worker's socket directory is removed, but similar directories are not.
 func TestDeadSocketsAreRemoved(t *testing.T) {
-	root, err := os.MkdirTemp("/tmp", "mwdead") // t.TempDir is too long for a socket
+	root, err := os.MkdirTemp("/tmp", "mwdead") // the path from t.TempDir is too long for a socket
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -31,7 +31,7 @@ const (
 	maxLine = 4 * (task.MaxProgressText + 10)
 
 	// readPause is the delay after each read, so that a command that reports constantly cannot take
-	// CPU time from others. The kernel buffers ten datagrams and then blocks the sender.
+	// CPU time from other commands. The kernel buffers ten datagrams and then blocks the sender.
 	readPause = time.Millisecond
 )
 
@@ -54,13 +54,14 @@ type Sockets struct {
 	dir     string     // "" until the directory is created
 	created int        // number of sockets created; each is named after its number
 	all     []*Socket  // all open sockets
-	free    []*Socket  // the idle subset of all
+	free    []*Socket  // the open sockets that are idle
 	closed  bool
 	warned  bool // a failure to create a socket has been logged
 }
 
-// NewSockets returns an empty pool. name must be unique to the worker, and own is the worker's
-// directory. user is the run-as user, or nil. Sockets are created on demand by Take.
+// NewSockets returns an empty pool. The name must be unique to the worker. The own parameter is the
+// worker's directory, and the user parameter is the run-as user, or nil. [Sockets.Take] creates
+// sockets on demand.
 func NewSockets(name, own string, user *account.Account, log zerolog.Logger) *Sockets {
 	return &Sockets{name: dirPrefix + name, own: own, user: user, log: log}
 }
@@ -160,8 +161,8 @@ func (s *Sockets) makeDir() (string, error) {
 	return "", failed
 }
 
-// checkReach removes dir and returns an error if commands cannot reach it, for example because a
-// parent is private to root.
+// checkReach checks that commands can reach dir. If they cannot, for example because a parent is
+// private to root, it removes dir and returns an error.
 func (s *Sockets) checkReach(dir string) error {
 	err := s.user.Do(func() error { return s.user.Access(dir, unix.X_OK) })
 	if err != nil {
@@ -239,7 +240,7 @@ func (s *Socket) read(fd uintptr) (some bool) {
 const dirPrefix = "mw-"
 
 // makeSocketDir creates a directory that other users can traverse. It replaces an existing
-// directory only if isOurs accepts it, as for one left by a killed worker.
+// directory, such as one left by a killed worker, only if isOurs returns true for it.
 func makeSocketDir(dir string) error {
 	err := os.Mkdir(dir, 0o700)
 	if errors.Is(err, fs.ErrExist) {
@@ -256,8 +257,9 @@ func makeSocketDir(dir string) error {
 	return err
 }
 
-// isOurs reports whether dir is a directory that only this user can write to. Otherwise another
-// user could replace a socket with a symlink, and the worker would change the mode of its target.
+// isOurs reports whether dir is a directory that only this process's user can write to. In any
+// other directory, another user could replace a socket with a symlink, and the worker would change
+// the mode of the symlink's target.
 func isOurs(dir string) bool {
 	info, err := os.Lstat(dir)
 	if err != nil || !info.IsDir() || info.Mode().Perm()&0o022 != 0 {
@@ -267,12 +269,12 @@ func isOurs(dir string) bool {
 	return ok && int(stat.Uid) == os.Geteuid()
 }
 
-// deadAfter is the minimum age at which another worker's directory may be removed. A new directory
-// has no socket yet.
+// deadAfter is the minimum age at which another worker's socket directory may be removed. A younger
+// directory may belong to a live worker that has not created a socket yet.
 const deadAfter = time.Minute
 
-// removeDead removes the socket directories of killed workers that were never restarted. It only
-// removes this user's directories that contain nothing but sockets without a listener.
+// removeDead removes the socket directories of killed workers that were never restarted. It removes
+// a directory only if this user owns it and all of its entries are sockets without a listener.
 func removeDead(root string) {
 	entries, _ := os.ReadDir(root)
 	for _, e := range entries {

@@ -1,6 +1,6 @@
 package trace
 
-// span and the types below are the JSON encoding of OTLP; see
+// The types below are the JSON encoding of OTLP spans; see
 // opentelemetry/proto/trace/v1/trace.proto.
 
 type span struct {

@@ -41,7 +41,7 @@ const (
 type Exporter struct {
 	url   string
 	log   zerolog.Logger
-	spans chan span // from attempts to Run
+	spans chan span // carries finished spans to Exporter.Run
 }
 
 // CheckAddress validates the URL of a collector.
@@ -61,7 +61,7 @@ func New(address string, log zerolog.Logger) (*Exporter, error) {
 	return &Exporter{url: strings.TrimSuffix(address, "/") + "/v1/traces", log: log, spans: make(chan span, maxWaiting)}, nil
 }
 
-// Attempt is a traced attempt. Waited and End do nothing on a nil Attempt.
+// Attempt is a traced attempt. Its methods Waited and End do nothing if the receiver is nil.
 type Attempt struct {
 	exporter          *Exporter
 	trace, parent, id string
@@ -96,7 +96,8 @@ type Span struct {
 	Failed     string // the error message; empty on success
 }
 
-// Waited records the time before the attempt as a sibling of the attempt's span.
+// Waited records a span for the time that the task waited before this attempt. The span is a
+// sibling of the attempt's span.
 func (a *Attempt) Waited(s Span) {
 	if a != nil {
 		a.send(s, newID())

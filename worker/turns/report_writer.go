@@ -34,23 +34,25 @@ const (
 	maxBackoff = 10 * time.Second
 )
 
-// report is one pending update for a unit, or the acknowledgment of a cancellation.
+// A report is a pending write to ZooKeeper. It either updates the progress of one unit (a range of
+// array elements) or acknowledges a cancellation.
 type report struct {
 	turn  *Turn
 	spans []array.Span
 	ended []output.Element
-	kept  bool // ended has been stored on the worker's disk
+	kept  bool // the ended elements have been stored on the worker's disk
 
 	record  array.Assignment
 	version int32 // expected version of the assignment
 	over    bool  // the unit is finished, so its assignment is deleted
 	unsure  bool  // a reply was lost, so the report may have been committed
 
-	cancel cancelRequest // the cancellation to acknowledge, if turn is nil
+	cancel cancelRequest // the cancellation to acknowledge; used if the turn field is nil
 }
 
 // Write commits reports until ctx is done. The next call resumes any uncommitted reports; calls
-// must not overlap. over is called for each closed Turn whose assignment is gone.
+// must not overlap. Write calls the over function for each closed [Turn] whose assignment has been
+// deleted.
 func (s *Turns) Write(ctx context.Context, tree Tree, over func(*Turn)) {
 	timer := time.NewTimer(0)
 	defer timer.Stop()
@@ -98,7 +100,7 @@ func (s *Turns) tryCommit(ctx context.Context, tree Tree, over func(*Turn)) erro
 		ops, of = transaction(s.pending[:n])
 	}
 	batch := slices.Clone(s.pending[:n])
-	for _, r := range batch { // store first, because the worker may be killed right after the commit
+	for _, r := range batch { // Store the outcomes on disk first, because the worker may be killed right after the commit.
 		if len(r.ended) > 0 && !r.kept {
 			s.keep(r.turn, r.ended)
 			r.kept = true
@@ -108,7 +110,7 @@ func (s *Turns) tryCommit(ctx context.Context, tree Tree, over func(*Turn)) erro
 	refusal, refused := errors.AsType[*coordinator.MultiError](err)
 	switch {
 	case err == nil:
-		first := len(ops) - n // the preceding operations create parts
+		first := len(ops) - n // the operations before this index create array.Part znodes
 		for i, r := range batch {
 			s.finish(r, s.committed(r, results[first+i].Stat.Version), over)
 		}
@@ -145,8 +147,9 @@ func size(ops []coordinator.Op) (bytes int) {
 	return bytes
 }
 
-// transaction returns the operations for reports: first the parts, then one operation per report.
-// of maps each operation that creates a part to the reports in that part.
+// transaction returns the operations that commit the reports. The first operations create
+// [array.Part] znodes, and one operation per report follows. The second result maps the index of
+// each create operation to the reports in that Part.
 func transaction(reports []*report) (ops []coordinator.Op, of [][]*report) {
 	type partKey struct {
 		instance string
@@ -182,7 +185,7 @@ func HandBack(instance string, u array.Unit) []coordinator.Op {
 	}
 }
 
-// part merges reports about one block of an array into a part.
+// part merges the reports about one block of an array into an [array.Part].
 func part(reports []*report) array.Part {
 	p := array.Part{Worker: reports[0].turn.Instance}
 	for _, r := range reports {
@@ -200,8 +203,8 @@ func part(reports []*report) array.Part {
 	return p
 }
 
-// op returns the operation that updates or deletes the assignment, or deletes the cancellation's
-// znode.
+// op returns the operation that updates or deletes the unit's assignment. If the report
+// acknowledges a cancellation, the operation deletes the cancellation's znode.
 func (r *report) op() coordinator.Op {
 	switch {
 	case r.turn == nil:
@@ -238,7 +241,7 @@ func (s *Turns) reconcile(ctx context.Context, tree Tree, r *report, over func(*
 	return nil
 }
 
-// finish removes a report from the pending list. If t is not nil, it is passed to over.
+// finish removes a report from the pending list. If t is not nil, it calls over(t).
 func (s *Turns) finish(r *report, t *Turn, over func(*Turn)) {
 	s.pending = slices.DeleteFunc(s.pending, func(other *report) bool { return other == r })
 	if t != nil {

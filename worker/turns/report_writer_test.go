@@ -14,7 +14,8 @@ import (
 	"github.com/mwqueue/mw/worker/output"
 )
 
-// fakeTree simulates the assignment of one unit. Each write consumes one entry of faults.
+// fakeTree simulates the assignment znode of one unit. Each write consumes one entry of the faults
+// field.
 type fakeTree struct {
 	data    []byte
 	version int32
@@ -38,7 +39,8 @@ func (f *fakeTree) Get(context.Context, string) ([]byte, coordinator.Stat, error
 
 func (f *fakeTree) Sync(context.Context, string) error { return nil }
 
-// Multi accepts a unit's report: parts, followed by one operation on the assignment.
+// Multi accepts a unit's report: operations that create array.Part znodes, followed by one
+// operation on the assignment.
 func (f *fakeTree) Multi(_ context.Context, ops ...coordinator.Op) ([]coordinator.OpResult, error) {
 	f.before()
 	var next fault
@@ -78,7 +80,9 @@ func TestUnitIsReportedExactlyOnce(t *testing.T) {
 				kept := 0
 				s := New(zerolog.Logger{}, func(_ *Turn, ended []output.Element) { kept += len(ended) })
 				tree := &fakeTree{faults: tt.faults, gone: tt.gone, before: func() {
-					if kept != 1 { // otherwise a crash right after the commit would lose the output
+					// The output must be stored before the commit, or a crash right after the
+					// commit would lose it.
+					if kept != 1 {
 						t.Errorf("%d elements are kept when their end is written, want 1", kept)
 					}
 				}}

@@ -12,16 +12,16 @@ import (
 	"github.com/mwqueue/mw/worker/output"
 )
 
-// maxResultBytes limits the size of unreported results, so that they fit in one part znode.
+// maxResultBytes limits the size of unreported results, so that they fit in one [array.Part] znode.
 const maxResultBytes = 128 << 10
 
-// Turns is the array runner. It holds all units that are assigned to a worker. Its methods are safe
-// for concurrent use.
+// Turns is the array runner. It holds all units (ranges of array elements) that are assigned to a
+// worker. Its methods are safe for concurrent use.
 type Turns struct {
 	log  zerolog.Logger
 	keep func(*Turn, []output.Element)
 
-	wake chan struct{} // wakes Write when a report is due earlier; capacity 1
+	wake chan struct{} // wakes Turns.Write when a report becomes due sooner than planned; capacity 1
 
 	mu      sync.Mutex      // guards the fields below and every Turn
 	turns   []*Turn         // units whose assignments still exist
@@ -30,14 +30,14 @@ type Turns struct {
 	written chan struct{}   // closed and replaced after each batch of reports
 
 	since       time.Time // when the oldest unreported element finished; zero if there is none
-	writing     time.Time // the same for the reports in flight
+	writing     time.Time // when the oldest element of the reports in flight finished; zero if there is none
 	hurry       bool      // a report is needed as soon as possible
 	reported    time.Time // time of the last report
 	resultBytes int       // size of the unreported results
 }
 
-// maxCancels is the number of acknowledged cancellations that are remembered. They still apply to
-// units that were assigned earlier and have been waiting for a slot.
+// maxCancels is the number of acknowledged cancellations that are remembered. They are needed for
+// units that were assigned before the cancellation and are still waiting for a slot.
 const maxCancels = 1000
 
 // cancelRequest is a master's request to cancel a range of elements.
@@ -49,9 +49,9 @@ type cancelRequest struct {
 
 func (c cancelRequest) path() string { return task.CancelPath(c.instance, task.ID(c.unit.Name())) }
 
-// New returns a runner without units. keep must store the outcomes of elements on disk before it
-// returns; they are reported to ZooKeeper only afterwards. The report can still fail if the unit
-// was reassigned.
+// New returns a runner without units. The keep function must store the outcomes of elements on disk
+// before it returns. The runner reports the outcomes to ZooKeeper afterwards. That report can fail
+// if the unit was reassigned.
 func New(log zerolog.Logger, keep func(*Turn, []output.Element)) *Turns {
 	return &Turns{log: log, keep: keep, wake: make(chan struct{}, 1), written: make(chan struct{})}
 }
@@ -91,7 +91,8 @@ func (s *Turns) Cancel(instance string, u array.Unit, cause error) {
 	s.hurryLocked()
 }
 
-// GiveBack hands back all unstarted elements of an instance, so that other workers can run them.
+// GiveBack hands back all unstarted elements of a worker instance, so that other workers can run
+// them.
 func (s *Turns) GiveBack(instance string) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -102,7 +103,7 @@ func (s *Turns) GiveBack(instance string) {
 	}
 }
 
-// Any reports whether an instance still has assigned units. An empty instance matches all
+// Any reports whether a worker instance still has assigned units. The instance name "" matches all
 // instances.
 func (s *Turns) Any(instance string) bool {
 	s.mu.Lock()
@@ -134,8 +135,8 @@ func (s *Turns) hurryLocked() {
 	}
 }
 
-// take returns the reports that are due. If there are none, next is the time to call take again, or
-// zero to wait for s.wake.
+// take returns the reports that are due. If there are none, it returns the time at which to call it
+// again. A zero time means that the caller should wait on the s.wake channel.
 func (s *Turns) take(now time.Time) (reports []*report, next time.Time) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -190,8 +191,8 @@ func (s *Turns) runsLocked(u array.Unit) bool {
 	return slices.ContainsFunc(s.turns, func(t *Turn) bool { return t.Unit.Task == u.Task && t.runsLocked(u.Range) })
 }
 
-// committed records that a report was written, leaving the assignment at the given version. It
-// returns the Turn if the unit is finished.
+// committed records that a report was written. The version parameter is the assignment's new znode
+// version. If the unit is finished, the method returns its [Turn].
 func (s *Turns) committed(r *report, version int32) (over *Turn) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -207,7 +208,8 @@ func (s *Turns) committed(r *report, version int32) (over *Turn) {
 	return nil
 }
 
-// moved records that a unit's assignment was revoked. It returns the Turn if it is already closed.
+// moved records that a unit's assignment was revoked. It returns t if t has already been closed,
+// and nil otherwise.
 func (s *Turns) moved(t *Turn) (over *Turn) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -227,7 +229,7 @@ func (s *Turns) dropLocked(t *Turn) {
 	s.turns = slices.DeleteFunc(s.turns, func(other *Turn) bool { return other == t })
 }
 
-// caughtUp records that no report is in flight, and wakes blocked calls of Next.
+// caughtUp records that no report is in flight, and wakes blocked calls of [Turn.Next].
 func (s *Turns) caughtUp() {
 	s.mu.Lock()
 	defer s.mu.Unlock()

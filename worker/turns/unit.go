@@ -10,7 +10,7 @@ import (
 	"github.com/mwqueue/mw/worker/output"
 )
 
-// Assigned describes the assignment of a unit to this worker.
+// Assigned describes the assignment of a unit (a range of array elements) to this worker.
 type Assigned struct {
 	Unit     array.Unit
 	Instance string // the worker instance that owns the assignment
@@ -30,7 +30,7 @@ func (a Assigned) path() string { return task.AssignmentPath(a.Instance, task.ID
 // Element is a running array element.
 type Element struct {
 	Position int
-	Charged  int             // earlier attempts that count against the element's retries
+	Charged  int             // number of earlier attempts that count against the element's retries
 	Context  context.Context // cancelled when the element must stop
 }
 
@@ -39,13 +39,14 @@ type End struct {
 	Letter array.Letter
 	Again  task.Duration // the delay before a retry, if any
 
-	// Element is the record that the worker stores and serves. Its result is also reported if it
-	// has at most [array.MaxResult] bytes. Number is 0 if the element did not run.
+	// Element is the record that the worker stores and serves. The element's result is also written
+	// to ZooKeeper if it has at most [array.MaxResult] bytes. Element.Number is 0 if the element
+	// did not run.
 	output.Element
 }
 
-// Turn tracks the progress of one unit. Next and End must be called from one goroutine. The other
-// methods are safe for concurrent use.
+// Turn tracks the progress of one unit (a range of array elements). The methods Next and End must
+// be called from one goroutine. The other methods are safe for concurrent use.
 type Turn struct {
 	Assigned
 	runner *Turns
@@ -64,16 +65,16 @@ type Turn struct {
 	gone    bool // the assignment has been deleted
 
 	ran   int              // number of elements run so far
-	busy  time.Duration    // their total duration
+	busy  time.Duration    // total duration of those elements
 	ended []output.Element // finished elements that have not been reported
 }
 
 // needsMarks reports whether each element's start must be recorded in ZooKeeper before it runs.
 func (a Assigned) needsMarks() bool { return a.Once || a.Record.Marked() }
 
-// Next returns the next element to run; the caller must then call End. ok is false if all elements
-// have finished or were handed back. Next blocks while reports lag too far behind. If ctx is done,
-// the remaining elements are handed back.
+// Next returns the next element to run. After running it, the caller must call [Turn.End]. ok is
+// false if all elements have finished or were handed back. Next blocks while reports lag too far
+// behind. If ctx is done, the remaining elements are handed back.
 func (t *Turn) Next(ctx context.Context) (e Element, ok bool) {
 	s := t.runner
 	s.mu.Lock()
@@ -97,11 +98,11 @@ func (t *Turn) Next(ctx context.Context) (e Element, ok bool) {
 				t.beginLocked(ctx, position, charged)
 				return t.element, true
 			}
-			t.changed = true // Begin may have skipped elements that had already finished
+			t.changed = true // cursor.Begin may have skipped elements that had already finished
 			if !t.cursor.More() {
 				return Element{}, false
 			}
-			s.hurryLocked() // the next elements must be marked first
+			s.hurryLocked() // a report must mark the next elements as started before they can run
 		}
 		written := s.written
 		s.mu.Unlock()
@@ -113,8 +114,8 @@ func (t *Turn) Next(ctx context.Context) (e Element, ok bool) {
 	}
 }
 
-// beginLocked sets the current element. Consecutive elements share one context until it is
-// cancelled.
+// beginLocked sets the current element. Consecutive elements share one context, which is replaced
+// only after it has been cancelled.
 func (t *Turn) beginLocked(ctx context.Context, position, charged int) {
 	if t.cancel == nil {
 		t.element.Context, t.cancel = context.WithCancelCause(ctx)
@@ -122,7 +123,7 @@ func (t *Turn) beginLocked(ctx context.Context, position, charged int) {
 	t.element.Position, t.element.Charged = position, charged
 }
 
-// End records the outcome of the element that Next returned.
+// End records the outcome of the element that [Turn.Next] returned.
 func (t *Turn) End(e End) {
 	s := t.runner
 	s.mu.Lock()
@@ -169,8 +170,8 @@ func (t *Turn) giveBackLocked() {
 	t.runner.hurryLocked()
 }
 
-// Close declares that Next will not be called again. The remaining elements are handed back, and
-// the assignment will be deleted. Close reports whether the assignment is already gone.
+// Close declares that [Turn.Next] will not be called again. The remaining elements are handed back,
+// and the assignment will be deleted. Close reports whether the assignment is already gone.
 func (t *Turn) Close() (gone bool) {
 	t.runner.mu.Lock()
 	defer t.runner.mu.Unlock()
@@ -183,7 +184,7 @@ func (t *Turn) Close() (gone bool) {
 	return t.gone
 }
 
-// Drop replaces Close for a unit whose assignment was revoked.
+// Drop is called instead of [Turn.Close] if the unit's assignment was revoked.
 func (t *Turn) Drop() {
 	t.runner.mu.Lock()
 	defer t.runner.mu.Unlock()
@@ -204,9 +205,9 @@ func (t *Turn) runsLocked(r array.Range) bool {
 	return t.running && r.First <= t.element.Position && t.element.Position <= r.Last
 }
 
-// markLocked chooses how many elements the next report marks as started. If a worker has crashed
-// with this unit before, it marks one element at a time, so that another crash identifies the
-// culprit. Otherwise it marks enough elements for two report intervals.
+// markLocked chooses how many elements the next report marks as started. Normally it marks enough
+// elements for two report intervals. If a worker has crashed while running this unit, it marks one
+// element at a time, so that another crash identifies the element at fault.
 func (t *Turn) markLocked() {
 	if !t.needsMarks() || !t.cursor.More() {
 		return
@@ -228,7 +229,7 @@ func (t *Turn) reportLocked(now time.Time) *report {
 	t.markLocked()
 	r := &report{turn: t, ended: t.ended}
 	r.spans, r.record.Owed, r.over = t.cursor.Report()
-	r.over = r.over && t.closed // Close follows promptly
+	r.over = r.over && t.closed // delete the assignment only after Turn.Close, which follows promptly
 	r.record.Assignment = t.Record.Assignment
 	r.record.Spec = "" // the master already has the spec
 	if t.Record.Marked() {
@@ -240,5 +241,5 @@ func (t *Turn) reportLocked(now time.Time) *report {
 	return r
 }
 
-// neverRead is the version of an assignment that was not read.
+// neverRead stands in for the znode version of an assignment that was not read.
 const neverRead = coordinator.AnyVersion

@@ -18,7 +18,7 @@ const maxBlocks = 8
 // Values is a cache for the values of array elements. It reads whole blocks, because consecutive
 // units usually share a block. Its methods are safe for concurrent use.
 type Values struct {
-	lock   chan struct{} // a cancellable mutex for blocks; capacity 1
+	lock   chan struct{} // capacity 1; a cancellable mutex that guards the blocks field
 	blocks []block       // most recently used last
 }
 
