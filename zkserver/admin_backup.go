@@ -26,8 +26,8 @@ var ErrNoQuorum = errors.New("zkserver: cannot reach a majority of the members; 
 const quorumTimeout = 10 * time.Second
 
 // Backup writes a consistent copy of the state to w, including every write that was acknowledged
-// before the call. A slow w does not block the server. The output is a valid backup only if Backup
-// returns nil. Backup needs space for a snapshot in the data directory, and otherwise fails with
+// before the call. A slow writer does not block the server. The output is a valid backup only if
+// Backup returns nil. If the data directory has no space for a snapshot, Backup fails with
 // [wal.ErrDiskFull].
 //
 // A member of an ensemble first catches up with the leader. It fails with [ErrNoQuorum] if it
@@ -51,12 +51,13 @@ func (s *Server) Backup(ctx context.Context, w io.Writer) error {
 	})
 }
 
-// BackupDir writes a backup of a stopped server's data directory: the state that the server would
-// recover from its snapshot and log. It needs only read access to the directory.
+// BackupDir writes a backup of a stopped server's data directory. The backup holds the state that
+// the server would recover from its snapshot and log. BackupDir needs only read access to the
+// directory.
 //
-// The backup of a member contains every write in its log, possibly including unacknowledged writes
-// that the other members have discarded. It lacks writes that were acknowledged without this
-// member: see [ReadLogEnd].
+// The backup of an ensemble member contains every write in the member's log. That may include
+// unacknowledged writes that the other members have discarded. The backup lacks writes that the
+// other members acknowledged without this member; use [ReadLogEnd] to find the most recent member.
 func BackupDir(ctx context.Context, dir string, w io.Writer) error {
 	if _, err := os.Stat(filepath.Join(dir, "IDENTITY")); err != nil {
 		return fmt.Errorf("zkserver: %s is not the data directory of a server: %w", dir, err)
@@ -118,7 +119,7 @@ func (s *Server) sendBackup(w http.ResponseWriter, r *http.Request) {
 	switch err := s.Backup(r.Context(), w); {
 	case errors.Is(err, ErrNoQuorum): // no body has been written yet
 		http.Error(w, err.Error(), http.StatusServiceUnavailable)
-	// No body yet either; these errors also match ErrDiskFull.
+	// These errors also match ErrDiskFull, so check them first. No body has been written yet.
 	case errors.Is(err, syscall.EMFILE), errors.Is(err, syscall.ENFILE):
 		http.Error(w, err.Error(), http.StatusInternalServerError)
 	case errors.Is(err, wal.ErrDiskFull):
@@ -141,7 +142,7 @@ func BackupRunning(ctx context.Context, dir string, w io.Writer) error {
 		return err
 	}
 	resp, err := operators.ControlClient(dir).Do(req)
-	if err != nil && ctx.Err() != nil { // not ErrNoControl: the server may exist but be suspended
+	if err != nil && ctx.Err() != nil { // Do not return ErrNoControl: the server may exist but be suspended.
 		return fmt.Errorf("zkserver: backup: %w", context.Cause(ctx))
 	}
 	if errors.Is(err, io.EOF) {
@@ -181,8 +182,9 @@ var ErrMemberDirectory = ensemble.ErrMemberDirectory
 var ErrOtherMember = ensemble.ErrOtherMember
 
 // MakeStandalone converts a stopped member's data directory for use by a standalone server. The
-// result contains every write in the member's log: see [BackupDir]. The original directory is
-// preserved at the path kept. If the other members keep running, the two services diverge.
+// converted directory contains every write in the member's log: see [BackupDir]. The original
+// directory is preserved, and its new path is returned. If the other members keep running, the
+// standalone server and the ensemble diverge.
 func MakeStandalone(ctx context.Context, dir string) (b *Backup, kept string, err error) {
 	dir = filepath.Clean(dir)
 	kept = dir + ".member"
@@ -217,8 +219,8 @@ func MakeStandalone(ctx context.Context, dir string) (b *Backup, kept string, er
 	if err := swapDirs(kept, dir); err != nil {
 		return nil, "", errors.Join(fmt.Errorf("zkserver: %w", err), os.RemoveAll(kept))
 	}
-	// Sync the swap. Otherwise a power loss could restore the member's directory after a server has
-	// written to the new one.
+	// Sync the parent directory to make the swap durable. Otherwise a power loss could restore the
+	// member's directory after a server has written to the new one.
 	parent, err := wal.OS.OpenDir(filepath.Dir(dir))
 	if err == nil {
 		err = errors.Join(parent.Sync(), parent.Close())

@@ -26,8 +26,8 @@ import (
 	"github.com/mwqueue/mw/zkserver/zktest"
 )
 
-// withControl enables the control socket, in a directory whose path is too long for a socket
-// address.
+// withControl enables the control socket. It deliberately uses a directory whose path is too long
+// for a socket address.
 func withControl(t *testing.T) func(*zkserver.Config) {
 	dir := filepath.Join(t.TempDir(), strings.Repeat("long", 20), "data")
 	return func(cfg *zkserver.Config) { cfg.Control, cfg.Dir = true, dir }
@@ -71,8 +71,8 @@ func (u failingFS) Open(name string) (wal.File, error) {
 	return u.FS.Open(name)
 }
 
-// A failed backup must not return ErrNoControl. The caller would fall back to reading the directory
-// and report only that it is in use.
+// A failed backup must not return ErrNoControl. The caller would then fall back to reading the data
+// directory, and would report that the directory is in use instead of the real error.
 func TestFailedBackupIsNotErrNoControl(t *testing.T) {
 	for want, disk := range map[string]failingFS{
 		"make room":        {FS: wal.OS, create: syscall.ENOSPC},
@@ -127,8 +127,8 @@ func TestOnlineBackupRestoresOnAnotherServer(t *testing.T) {
 	}
 }
 
-// A client that has seen newer writes than the backup must start a new session, even if the
-// original server has advanced several epochs.
+// A client that has seen writes that are newer than the restored backup must start a new session.
+// This holds even if the original server has advanced by several epochs since the backup.
 func TestClientsAheadOfBackupLoseTheirSession(t *testing.T) {
 	s := zktest.NewServer(t, withControl(t))
 	c := connect(t, s)
@@ -183,7 +183,8 @@ func TestOfflineBackupHasAcknowledgedWrites(t *testing.T) {
 	}
 }
 
-// Multis create pairs of znodes while backups run. No backup may contain half a pair.
+// Each multi creates a pair of znodes while backups run. No backup may contain only one znode of a
+// pair.
 func TestBackupIsConsistent(t *testing.T) {
 	s := zktest.NewServer(t, withControl(t))
 	stop := make(chan struct{})
@@ -325,8 +326,8 @@ func TestBackupWorksOnEveryMember(t *testing.T) {
 	}
 }
 
-// Callers respond to ErrNoControl by reading the directory, but a suspended server may still be
-// using it.
+// Callers respond to ErrNoControl by reading the data directory. A cancelled backup must not return
+// that error, because a suspended server may still be using the directory.
 func TestCancelledBackupIsNotErrNoControl(t *testing.T) {
 	ctx, cancel := context.WithCancel(t.Context())
 	cancel()
@@ -391,7 +392,7 @@ func TestRestoreIntoExistingDirectory(t *testing.T) {
 	connect(t, zktest.NewServer(t, func(cfg *zkserver.Config) { cfg.Dir = dir })).create("/a", "", 0)
 }
 
-// Both a later restore and a server must detect an interrupted restore.
+// An interrupted restore must be detected both by a later restore and by a starting server.
 func TestInterruptedRestoreIsDetected(t *testing.T) {
 	dir := t.TempDir()
 	if err := zkserver.Import(filepath.Join(dir, "whole"), tree.New()); err != nil {

@@ -62,7 +62,7 @@ func (s *Server) ResetServer() {
 // ResetConns resets the per-connection counters. Server-wide counters are not affected.
 func (s *Server) ResetConns() {
 	r := s.replica
-	r.mu.Lock() // exclusive, so that a concurrent call of sums cannot count a connection twice
+	r.mu.Lock() // lock exclusively, so that a concurrent Server.sums cannot count a connection twice
 	defer r.mu.Unlock()
 	for _, c := range r.conns {
 		c.mu.Lock()
@@ -147,8 +147,8 @@ func (r *replica) reportConns(rep *operators.Report, need operators.Need) {
 	}
 }
 
-// report describes the connection for monitoring. owned is its session, or the zero Session if it
-// has none.
+// report describes the connection for monitoring. The owned parameter is the connection's session,
+// or the zero Session if it has none.
 func (c *conn) report(owned session.Session) operators.Conn {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -176,7 +176,7 @@ func (r *replica) expires(s *Server, sess session.Session) time.Time {
 	return heard.Add(sess.Timeout)
 }
 
-// settings returns the configuration that the four-letter word conf shows.
+// settings returns the configuration that the four-letter word "conf" shows.
 func (s *Server) settings() operators.Settings {
 	cfg := &s.cfg
 	set := operators.Settings{
@@ -278,7 +278,7 @@ func (s *Server) learners(status ensemble.Status) (all []operators.Member) {
 	for _, m := range s.members() {
 		switch {
 		case connected[m.Number]:
-		case m.Number == s.cfg.Ensemble.Number: // the only voter
+		case m.Number == s.cfg.Ensemble.Number: // this member is the only voter
 			all = append(all, operators.Member{Number: m.Number, Votes: true, Active: true})
 		default:
 			all = append(all, operators.Member{Number: m.Number, Observer: m.Observer, Lag: status.Commit})
@@ -300,8 +300,8 @@ func (s *Server) mode(role ensemble.Role) string {
 	return "follower"
 }
 
-// describeMembers adds the member list for the four-letter word conf. It prefers the lines in
-// /zookeeper/config if there are any.
+// describeMembers adds the member list for the four-letter word "conf" to q. It uses the server
+// lines in /zookeeper/config if there are any.
 func (s *Server) describeMembers(q *operators.Quorum) {
 	q.Version = s.membersText(q)
 	listed, voters := len(q.Config) > 0, 0
@@ -347,7 +347,7 @@ func (s *Server) membersText(q *operators.Quorum) (version int64) {
 type instrumentedFS struct {
 	wal.FS
 	stats *operators.Stats
-	slow  time.Duration // longer syncs are logged
+	slow  time.Duration // syncs that take longer than this are logged
 	log   zerolog.Logger
 }
 
@@ -392,8 +392,9 @@ func (f instrumentedFile) measure(sync func() error) error {
 	return err
 }
 
-// An instrumentedMachine wraps the replica to record metrics: snapshot durations, log replay time
-// during recovery, and afterwards the delay between proposing and applying a command.
+// An instrumentedMachine wraps the replica to record metrics. It measures the duration of
+// snapshots, the time spent replaying the log during recovery, and, after recovery, the delay
+// between proposing and applying a command.
 type instrumentedMachine struct {
 	*replica
 	stats      *operators.Stats
@@ -404,7 +405,7 @@ func (m instrumentedMachine) Apply(b ensemble.Batch) {
 	if m.recovering.Load() {
 		known, start := m.secretSet, time.Now()
 		m.replica.Apply(b)
-		if known { // the first command of a new tree is not a replay
+		if known { // A new server's first command, which sets the secret, does not count as log replay.
 			m.stats.Replay.Add(int64(time.Since(start)))
 			m.stats.Replayed.Add(int64(len(b.Commands)))
 		}

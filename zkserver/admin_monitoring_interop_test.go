@@ -66,7 +66,8 @@ func (s *fixture) word(name string) string {
 	return string(c.rest())
 }
 
-// masks hide the output that differs between servers and between runs.
+// masks lists the patterns of output that differs between servers and between runs, and their
+// replacements.
 var masks = []struct{ pattern, by string }{
 	{`(?m)^(Zookeeper version: |zk_version\t|zookeeper\.version=).*$`, "${1}V"},
 	{`Latency min/avg/max: \d+/\d+\.\d+/\d+`, "Latency min/avg/max: N/N.N/N"},

@@ -32,7 +32,7 @@ func word(t *testing.T, s *zktest.Server, name string) string {
 	return string(c.rest())
 }
 
-// mntrValue returns one value from the output of mntr.
+// mntrValue returns one value from the output of the four-letter word "mntr".
 func mntrValue(t *testing.T, s *zktest.Server, name string) string {
 	t.Helper()
 	m := regexp.MustCompile(`(?m)^zk_` + name + `\t(.*)$`).FindStringSubmatch(word(t, s, "mntr"))
@@ -200,7 +200,7 @@ func run(t *testing.T, cfg zkserver.Config) *zkserver.Server {
 		t.Fatal(err)
 	}
 	done := make(chan error, 1)
-	go func() { done <- server.Run(t.Context()) }() // t.Context ends before the cleanups
+	go func() { done <- server.Run(t.Context()) }() // t.Context is cancelled before the cleanup functions run
 	t.Cleanup(func() {
 		if err := <-done; err != nil {
 			t.Error(err)
@@ -366,7 +366,8 @@ func TestAdminServerRejectsForeignHostHeader(t *testing.T) {
 	}
 }
 
-// If clients need a certificate, so do requests to monitoring endpoints on non-loopback addresses.
+// If clients need a certificate, requests to monitoring endpoints on non-loopback addresses need
+// one too.
 func TestRemoteMonitoringRequiresCertificate(t *testing.T) {
 	ca := certstest.NewIssuer(t, "ca")
 	own := ca.Issue(t, certstest.Server("server"))

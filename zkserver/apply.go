@@ -14,9 +14,9 @@ import (
 
 // apply executes one command.
 //
-// A command without data was rejected by the leader. Its client is disconnected, because later
-// requests may depend on the command. A command that cannot be decoded was written by a newer
-// version of mw, so apply panics to keep this member from diverging.
+// If the command has no data, the leader rejected it. Its client is then disconnected, because the
+// client's later requests may depend on the command. If the command cannot be decoded, a newer
+// version of mw wrote it, and apply panics to keep this member from diverging.
 func (r *replica) apply(entry *ensemble.Command, ms int64, now time.Duration) {
 	var from *conn // nil unless the command came from an open connection of this member
 	if entry.Origin == r.origin {
@@ -83,8 +83,8 @@ type handshakeResult struct {
 	outdated bool // the command had no effect, because another connection attached to the session first
 }
 
-// attachOwner completes the handshake of from. If ok is true, from replaces any earlier connection
-// as the session's owner.
+// attachOwner completes the handshake of the connection in the from parameter. If ok is true, that
+// connection replaces any earlier connection as the session's owner.
 func (r *replica) attachOwner(from *conn, id session.ID, ok bool) {
 	s, _ := r.sessions.Get(id)
 	if ok {
@@ -104,7 +104,8 @@ func (r *replica) attachOwner(from *conn, id session.ID, ok bool) {
 	from.answerHandshake(handshakeResult{session: s, ok: ok})
 }
 
-// answerHandshake passes g to the waiting handshake of c. c may be nil.
+// answerHandshake passes the result g to the connection's waiting handshake. It does nothing if c
+// is nil.
 func (c *conn) answerHandshake(g handshakeResult) {
 	if c == nil {
 		return
@@ -148,7 +149,8 @@ func (r *replica) applyRequest(cmd *command.Command, from *conn, seq uint64, ms 
 	}
 }
 
-// maxReusedResult is the largest capacity of a result's slices that is kept for the next write.
+// maxReusedResult limits memory reuse: the slices of a write's result are kept for the next write
+// only up to this capacity.
 const maxReusedResult = 1024
 
 // applyTxn applies a write to the tree and fires its watches.
@@ -172,8 +174,8 @@ func (r *replica) applyTxn(a *appliedWrite, kind wire.Op, cmd *command.Command, 
 }
 
 // closeSession ends a session, deletes its ephemeral znodes and notifies their watchers. It also
-// closes the connection that owns the session, unless that connection is requester, which is closed
-// after its reply.
+// closes the connection that owns the session. The exception is the connection that requested the
+// close (requester), which is closed after it has been answered.
 func (r *replica) closeSession(a *appliedWrite, id session.ID, ms int64, requester *conn) {
 	a.res = r.tree.Apply(tree.Txn{Zxid: a.zxid, Time: ms, Session: int64(id), Op: tree.CloseSession{}})
 	r.sessions.Remove(id)

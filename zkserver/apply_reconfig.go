@@ -14,14 +14,15 @@ import (
 	"github.com/mwqueue/mw/zkserver/wire"
 )
 
-// A reconfig completes in two steps, because a membership change takes time. Applying the request
-// validates it, in the same order as Apache ZooKeeper's PrepRequestProcessor, and starts the
-// change. A later batch carries the outcome and updates /zookeeper/config. Only then is the
-// reconfig answered, with that batch's zxid. Its connection proposes no other write in between.
+// A reconfig request completes in two steps, because a membership change takes time. First,
+// applying the request validates it and starts the change. The checks run in the same order as in
+// Apache ZooKeeper's PrepRequestProcessor. Second, a later batch carries the outcome, updates
+// /zookeeper/config, and answers the request with that batch's zxid. Between the two steps, the
+// requesting connection proposes no other write.
 
 // A pendingReconfig is a reconfig in progress that was requested by a client of this member.
 type pendingReconfig struct {
-	conn *conn // nil if there is none
+	conn *conn // nil if no reconfig is in progress
 	seq  uint64
 	id   uint64 // the ID that the ensemble assigned to the change
 }
@@ -80,9 +81,9 @@ func (r *replica) startReconfig(cmd *command.Command, q wire.ReconfigRequest, li
 	return id, wire.OK
 }
 
-// applyMembers writes a batch's member list, if it has one, to /zookeeper/config, and answers the
-// reconfig that caused the change. As in Apache ZooKeeper, an ensemble's first list has version 0
-// and consumes no zxid.
+// applyMembers handles a batch that carries a new member list. It writes the list to
+// /zookeeper/config and answers the reconfig request that caused the change. As in Apache
+// ZooKeeper, an ensemble's first member list has version 0 and consumes no zxid.
 func (r *replica) applyMembers(b *ensemble.Batch, now time.Duration) {
 	if b.Members == nil {
 		return

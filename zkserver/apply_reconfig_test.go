@@ -8,7 +8,7 @@ import (
 	"github.com/mwqueue/mw/zkserver/wire"
 )
 
-// reconfigurable enables reconfig for the user super:test.
+// reconfigurable enables reconfig, and makes "super" with the password "test" the super user.
 func reconfigurable(c *Config) {
 	c.ReconfigEnabled = true
 	c.SuperDigest = "super:D/InIHSb7yEEbrWz8b9l71RjZJU="

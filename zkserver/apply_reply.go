@@ -59,22 +59,25 @@ func appendEvent(b []byte, t wire.EventType, path string) []byte {
 func setCode(b []byte, code wire.Code) { binary.BigEndian.PutUint32(b[len(b)-4:], uint32(code)) }
 
 // The apply thread appends replies and events to the connections' output buffers, and never waits
-// for a client. If few connections have new output, it makes non-blocking writes itself. Otherwise
-// it wakes each connection's writeLoop, so that they send in parallel.
+// for a client. If only a few connections have new output, the apply thread sends it with
+// non-blocking writes. Otherwise it wakes each connection's writeLoop, so that the connections send
+// in parallel.
 
-// The apply thread writes to the sockets itself if at most this many connections have new output.
-// For a few connections, sending is cheaper than waking a goroutine for each.
+// If at most this many connections have new output, the apply thread writes to their sockets
+// directly. For a few connections, that is cheaper than waking a goroutine for each.
 const (
-	// memberDirectSends is small because the next batch may be waiting.
+	// memberDirectSends is the limit for an ensemble member. It is small because the next batch may
+	// already be waiting to be applied.
 	memberDirectSends = 16
 
-	// standaloneDirectSends covers every reply of one chunk. A standalone server waits for the
+	// standaloneDirectSends is the limit for a standalone server. It covers every reply of one
+	// chunk of commands (see applyChunk). Sending delays nothing, because the server waits for the
 	// clients that it has just answered before it writes the next batch: see standaloneInlineBytes.
 	standaloneDirectSends = applyChunk
 )
 
-// fireWatches sends an event to each connection that watches a changed znode and may read it. It
-// then answers the awaits that the changes satisfy.
+// fireWatches sends an event to each connection that watches a changed znode and has permission to
+// read it. It then answers the await requests whose conditions the changes satisfy.
 func (r *replica) fireWatches(changes []tree.Change) {
 	for _, ch := range changes {
 		event := watch.Event{Type: watch.EventType(ch.Kind), Path: ch.Path}
@@ -96,7 +99,7 @@ func (r *replica) fireWatches(changes []tree.Change) {
 
 // notify appends an event to a connection's output, or disconnects the client if its buffered
 // events would exceed the limit. The limit is checked before allocating, because one change may
-// have thousands of watchers, and one multi thousands of changes.
+// have thousands of watchers, and one multi may make thousands of changes.
 func (r *replica) notify(c *conn, ch tree.Change) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -142,8 +145,9 @@ func (r *replica) replyToWrite(c *conn, seq uint64, a *appliedWrite, now time.Du
 	r.markDirty(c)
 }
 
-// flushOutputs sends the output that apply has appended, closes the connections that apply has
-// marked, and logs deferred messages. No lock may be held.
+// flushOutputs finishes the work that applying commands has deferred. It sends the appended output,
+// closes the connections that were marked for closing, and logs messages. The caller must hold no
+// lock.
 func (r *replica) flushOutputs() {
 	now := time.Now()
 	for i, c := range r.dirty {

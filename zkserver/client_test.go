@@ -53,7 +53,7 @@ func connect(t testing.TB, s *zktest.Server) *client {
 	return c
 }
 
-// reconnect dials and attaches to the session of old.
+// reconnect dials and resumes the session of the old client.
 func reconnect(t testing.TB, s *zktest.Server, old *client) (c *client, ok bool) {
 	t.Helper()
 	c = dial(t, s)
@@ -159,8 +159,8 @@ func (c *client) event() wire.WatcherEvent {
 	return e
 }
 
-// do sends a request, reads its reply and decodes the body into out, if that is
-// not nil and the code is OK.
+// do sends a request and reads its reply. If the reply's code is OK and the out parameter is not
+// nil, it decodes the body into that record.
 func (c *client) do(op wire.Op, body, out wire.Record) reply {
 	c.t.Helper()
 	xid := c.send(op, body)

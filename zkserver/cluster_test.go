@@ -98,7 +98,8 @@ func (r *testCluster) kill(n int) {
 	delete(r.ends, n)
 }
 
-// await waits until ok returns true. what describes the condition in the failure message.
+// await waits until the ok function returns true. The what parameter describes the condition in the
+// failure message.
 func (r *testCluster) await(what string, ok func() bool) {
 	r.Helper()
 	for range 12_000 {
@@ -155,13 +156,13 @@ func (r *testCluster) followers() (a, b int) {
 	return 0, 0
 }
 
-// cut and heal break and restore the directed link from one member to another.
+// cut breaks the directed link from one member to another. The heal method restores it.
 func (r *testCluster) cut(from, to int) { r.net.setCut(true, [2]int{from, to}) }
 
 func (r *testCluster) heal(from, to int) { r.net.setCut(false, [2]int{from, to}) }
 
-// cutOff partitions a member from the other members, but not from clients. rejoin ends the
-// partition.
+// cutOff partitions a member from the other members, but not from clients. The rejoin method ends
+// the partition.
 func (r *testCluster) cutOff(n int) { r.net.setCut(true, linksOf(n)...) }
 
 func (r *testCluster) rejoin(n int) { r.net.setCut(false, linksOf(n)...) }

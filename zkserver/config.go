@@ -39,19 +39,20 @@ type Config struct {
 
 	// MinSessionTimeout and MaxSessionTimeout are the range to which a client's requested timeout
 	// is clamped. A session expires within 100 ms after its client has been silent for the timeout.
-	// Defaults: 2 ticks; 20 ticks or 60s, whichever is longer.
+	// By default, the minimum is 2 ticks, and the maximum is 20 ticks or 60s, whichever is longer.
 	MinSessionTimeout time.Duration
 	MaxSessionTimeout time.Duration
 
 	// MaxConns and MaxConnsPerAddr limit the open connections, in total and per IP address. Further
 	// connections are closed immediately. Both limits are lowered, with a warning, if the file
-	// descriptor limit is too small. Defaults: 10,000; half of MaxConns.
+	// descriptor limit is too small. MaxConns defaults to 10,000, and MaxConnsPerAddr to half of
+	// MaxConns.
 	MaxConns        int
 	MaxConnsPerAddr int
 
-	// MaxSessions limits the live sessions, whether or not they are connected. MaxSessionsPerAddr
-	// limits the live sessions that one IP address has created since this process started.
-	// Defaults: 100,000; half of MaxSessions, but at least 1,000 if MaxSessions allows it.
+	// MaxSessions limits the live sessions, whether or not they are connected. Default: 100,000.
+	// MaxSessionsPerAddr limits the live sessions that one IP address has created since this
+	// process started. Default: half of MaxSessions, but at least 1,000 if MaxSessions allows it.
 	MaxSessions        int
 	MaxSessionsPerAddr int
 
@@ -60,10 +61,10 @@ type Config struct {
 	// twice the limit, no client is served until output has drained. Default: 256 MiB.
 	MaxOutput int64
 
-	// MaxInput limits the total size of the requests above 16 KiB that are being received. A write
-	// counts until the log has accepted it, and uses twice its size in memory. At the limit,
-	// further large requests wait, and clients that take more than a second to send one are
-	// disconnected. Default: 128 MiB.
+	// MaxInput limits the total size of the large requests (over 16 KiB) that are being received. A
+	// write counts toward the limit until the log has accepted it, and uses twice its size in
+	// memory. At the limit, further large requests wait, and clients that take more than a second
+	// to send a large request are disconnected. Default: 128 MiB.
 	MaxInput int64
 
 	// MaxFrame is the maximum request size in bytes. A larger request closes its connection. The
@@ -81,8 +82,9 @@ type Config struct {
 	MaxWatches int
 
 	// SweepInterval is how often the server scans for emptied containers and expired TTL znodes.
-	// SweepPerMinute limits how many it removes per minute. UnusedContainers is how long a
-	// container that never had a child is kept. Defaults: 60s; 10,000; forever.
+	// Default: 60s. SweepPerMinute limits how many of these znodes it removes per minute. Default:
+	// 10,000. UnusedContainers is how long a container that never had a child is kept. Default:
+	// forever.
 	SweepInterval    time.Duration
 	SweepPerMinute   int
 	UnusedContainers time.Duration
@@ -99,17 +101,17 @@ type Config struct {
 	// authenticates with this password bypasses all ACLs. Default: no super user.
 	SuperDigest string
 
-	// EnforceAuth lists authentication schemes: digest, ip or x509. If it is not empty, a client
-	// must have an identity in one of these schemes. Otherwise its first request is rejected and
-	// its connection is closed. Default: none.
+	// EnforceAuth lists authentication schemes: "digest", "ip" or "x509". If the list is not empty,
+	// every client must have an identity in one of these schemes. A client without such an identity
+	// has its first request rejected and its connection closed. Default: none.
 	EnforceAuth []string
 
 	// SkipACL disables ACL checks for all clients.
 	SkipACL bool
 
 	// X509 enables the x509 ACL scheme: a client certificate gives its connection the identity
-	// {x509, subject}, with the subject in RFC 2253 form. SuperX509 is the subject that bypasses
-	// all ACLs. Defaults: off; no super user.
+	// {x509, subject}, with the subject in RFC 2253 form. Default: off. SuperX509 is the
+	// certificate subject that bypasses all ACLs. Default: none.
 	X509      bool
 	SuperX509 string
 
@@ -119,24 +121,25 @@ type Config struct {
 
 	// OneVoter lets a reconfig reduce the ensemble to a single voting member, like ZooKeeper's
 	// standaloneEnabled=false. It takes effect once it is set on the leader and all members support
-	// log version 2. Older releases cannot read that version.
+	// version 2 of the log format. Older releases cannot read that format.
 	OneVoter bool
 
-	// ReadOnlyMode keeps serving clients that accept stale reads while this member has no contact
-	// with a leader, like ZooKeeper's readonlymode.enabled. By default all clients are
-	// disconnected.
+	// ReadOnlyMode makes a member that has no contact with a leader keep serving the clients that
+	// accept stale reads, like ZooKeeper's readonlymode.enabled. By default such a member
+	// disconnects all clients.
 	ReadOnlyMode bool
 
 	// LinearizableReads makes every read reflect all writes that any member acknowledged before the
-	// read was sent, as if it followed a sync. This costs a round trip to the other members, which
-	// concurrent reads share. It has no effect in read-only mode or on a standalone server. By
-	// default reads show this member's state, which may lag, as in Apache ZooKeeper.
+	// read was sent, as if the read followed a sync. This costs a round trip to the other members;
+	// concurrent reads share one round trip. The setting has no effect in read-only mode or on a
+	// standalone server. By default, as in Apache ZooKeeper, reads show this member's state, which
+	// may lag.
 	LinearizableReads bool
 
 	// TLS configures TLS for clients. Default: no TLS.
 	TLS TLS
 
-	// Words lists the enabled four-letter words; "*" enables all. Default: srvr, as in Apache
+	// Words lists the enabled four-letter words; "*" enables all. Default: "srvr", as in Apache
 	// ZooKeeper.
 	Words []string
 
@@ -144,7 +147,7 @@ type Config struct {
 	Operators operators.Config
 
 	// File is the text of the zoo.cfg that this configuration was read from. The monitoring
-	// endpoints show it verbatim, so mask its secrets first with Mask of package zoocfg.
+	// endpoints show it verbatim, so remove its secrets first with zoocfg.Mask.
 	File string
 
 	// SlowSync is the fsync duration above which a warning is logged. Default: 1s.
@@ -162,8 +165,8 @@ type Config struct {
 	// collector to the size of its tree.
 	OwnProcess bool
 
-	// Control opens a Unix socket in Dir through which processes of the same user can request
-	// backups: see [BackupRunning].
+	// Control, if true, opens a Unix socket in Dir. Processes of the same user can request backups
+	// through it: see [BackupRunning].
 	Control bool
 
 	// Log receives the server's log. The zero Logger is silent.

@@ -47,10 +47,12 @@ var (
 // A conn is one client connection. Its session may outlive it.
 //
 // Two goroutines serve a conn. readLoop receives requests. It answers a read immediately if no
-// request is pending, proposes a write immediately if only proposed writes are pending, and queues
-// everything else. writeLoop processes the queue and sends replies and events. As a fast path,
-// readLoop sends short replies to reads itself. The apply thread appends the replies to writes, and
-// may also send them.
+// earlier request is pending. It proposes a write immediately if every earlier pending request is a
+// write that has already been proposed. It queues all other requests. writeLoop processes the queue
+// and sends replies and events.
+//
+// As a fast path, readLoop sends short replies to reads directly. Replies to writes are appended to
+// the output by the apply thread, which may also send them.
 type conn struct {
 	srv    *Server
 	nc     net.Conn
@@ -58,16 +60,16 @@ type conn struct {
 	addr   netip.Addr     // the client's IP address
 	br     *bufio.Reader
 	number uint32         // unique among this process's connections; never 0
-	origin uint64         // tags this connection's commands; they are rejected once the member's origin changes
+	origin uint64         // tags this connection's commands; see replica.origin
 	log    zerolog.Logger // rate-limited, with a peer field
 
-	// handshakeDone carries the result of the handshake's command from the apply thread to the
-	// handshake.
+	// handshakeDone passes the result of the command that creates or attaches the session from the
+	// apply thread to [conn.handshake].
 	handshakeDone chan handshakeResult
 
 	// The handshake sets these fields, and they do not change afterwards.
 	session session.ID
-	attach  uint32 // the session's attach counter; writes with an older value are rejected
+	attach  uint32 // the session's attach counter when this connection took it over; stale values make writes fail
 	timeout time.Duration
 
 	lastActive atomic.Int64 // server clock time of the last frame that keeps the session alive
@@ -75,20 +77,20 @@ type conn struct {
 	received   atomic.Int64 // number of frames received
 	bytesIn    atomic.Int64 // bytes received, including length prefixes
 	receiving  atomic.Int64 // server clock time when the current large request began, or 0
-	waiting    atomic.Int32 // number of loops blocked on the server; the client may be unable to send meanwhile
+	waiting    atomic.Int32 // how many of readLoop and writeLoop are blocked on the server; see conn.activeAt
 
 	// notReading is set while the server has stopped reading requests because the client has unread
-	// replies. Pings are not seen in this state, so accepting output counts as a heartbeat. At
-	// other times it does not count, because the kernel buffers a lot of output even for a hung
-	// client.
+	// replies. The server cannot see pings in this state, so it treats any output that the client
+	// accepts as a heartbeat. In other states, accepted output is not a heartbeat, because the
+	// kernel buffers a lot of output even for a hung client.
 	notReading atomic.Bool
 
 	// The fields below are owned by readLoop.
 	nextSeq    uint32 // sequence number of the next command
-	identities []byte // ids, encoded for commands; replaced, never modified in place
+	identities []byte // the ids field, encoded for commands; replaced, never modified in place
 
-	// readOnly is set if the client connected in read-only mode, with a session that is not
-	// attached through the log. The handshake sets it after the session fields.
+	// readOnly is set if the client connected in read-only mode. Its session is then local to this
+	// member and not replicated. The handshake sets this flag after it has set the session fields.
 	readOnly atomic.Bool
 
 	established atomic.Bool // the handshake has completed
@@ -112,7 +114,7 @@ type conn struct {
 	tally        operators.Tally
 	writing      bool   // a goroutine is writing to the socket
 	spare        []byte // replaces queue.out while that buffer is being sent
-	peak         int    // size of the largest write since the last trimBuffers
+	peak         int    // size of the largest socket write since the last call of trimBuffers
 	counted      int    // this connection's share of Server.output, in bytes
 	longestWatch int    // length of the longest path ever watched
 	finishing    bool   // close the connection once all pending replies are sent
@@ -226,9 +228,9 @@ func (c *conn) run(ctx context.Context) {
 }
 
 // drain closes the connection gracefully at shutdown. It stops reading, and allows drainTimeout for
-// pending requests to be answered. If none is pending, it first waits briefly for a request that
-// may be in transit. So a synchronous client gets its reply, and moves to another member before it
-// sends the next request.
+// pending requests to be answered. If no request is pending, it first waits briefly for a request
+// that may be in transit. As a result, a synchronous client gets its reply, and moves to another
+// member before it sends the next request.
 func (c *conn) drain() {
 	c.mu.Lock()
 	read := time.Unix(1, 0)
@@ -316,7 +318,7 @@ func (r *replica) hasSecret() bool {
 	return r.secretSet
 }
 
-// sessionCount returns the total number of sessions, and the number created from addr.
+// sessionCount returns the total number of sessions, and the number of sessions created from addr.
 func (r *replica) sessionCount(addr netip.Addr) (all, here int) {
 	r.mu.RLock()
 	defer r.mu.RUnlock()
@@ -340,7 +342,7 @@ func (r *replica) sessionEnded(id session.ID) {
 	}
 }
 
-// password returns the password of a session, whether or not it exists.
+// password derives the password for a session ID. The session need not exist.
 func (r *replica) password(id session.ID) []byte {
 	r.mu.RLock()
 	defer r.mu.RUnlock()

@@ -24,7 +24,7 @@ const (
 	schemeSuper  = "super" // bypasses all ACLs; clients cannot request this scheme
 )
 
-// These ops answer an auth request that fails or cannot be decoded.
+// These ops handle an auth request that fails or cannot be decoded.
 var (
 	authFailed = &op{read: rejectAuth, zxid: zeroZxid}
 	badAuth    = &op{read: closeWithoutReply}
@@ -37,10 +37,11 @@ var authRequired = &op{kind: isLast, zxid: zeroZxid, read: func(_ *view, _ *wire
 }}
 
 // aclSkipped is the identity that Config.SkipACL gives to every connection. It cannot collide with
-// a real super user: a digest super user has an empty ID, and a certificate subject contains "=".
+// a real super user's identity, whose ID is either empty (digest scheme) or a certificate subject
+// that contains "=".
 var aclSkipped = tree.ID{Scheme: schemeSuper, ID: "skipACL"}
 
-// addrIdentity returns the ip identity that every connection starts with.
+// addrIdentity returns the identity in the "ip" scheme that every connection starts with.
 func addrIdentity(addr netip.Addr) []tree.ID {
 	if !addr.IsValid() {
 		return nil
@@ -49,7 +50,7 @@ func addrIdentity(addr netip.Addr) []tree.ID {
 }
 
 // hasRequiredAuth reports whether the connection has an identity that satisfies Config.EnforceAuth.
-// It needs no lock, because only readLoop calls it and adds identities.
+// It needs no lock, because it runs on readLoop, the only goroutine that adds identities.
 func (c *conn) hasRequiredAuth() bool {
 	schemes := c.srv.cfg.EnforceAuth
 	return len(schemes) == 0 || slices.ContainsFunc(c.ids, func(id tree.ID) bool { return slices.Contains(schemes, id.Scheme) })

@@ -12,8 +12,9 @@ import (
 	"github.com/mwqueue/mw/zkserver/zktest"
 )
 
-// bothServers runs a test against Apache ZooKeeper with line added to its zoo.cfg, and against mw
-// with the equivalent option. Apache ZooKeeper is skipped unless MW_INTEROP is set.
+// bothServers runs a test against both Apache ZooKeeper and mw. The line parameter is added to
+// Apache ZooKeeper's zoo.cfg, and the option parameter is the equivalent setting for mw. Apache
+// ZooKeeper is skipped unless MW_INTEROP is set.
 func bothServers(t *testing.T, line string, option func(*zkserver.Config), test func(t *testing.T, addr string)) {
 	t.Run("mw", func(t *testing.T) { test(t, zktest.NewServer(t, allWords, option).Addr()) })
 	t.Run("Apache ZooKeeper", func(t *testing.T) {
@@ -25,7 +26,7 @@ func bothServers(t *testing.T, line string, option func(*zkserver.Config), test 
 func noOptions(*zkserver.Config) {}
 
 func TestInteropAuthAndSASLDoNotKeepASessionAlive(t *testing.T) {
-	reference.Need(t) // TestAuthAndSASLDoNotKeepASessionAlive covers mw alone, in virtual time
+	reference.Need(t) // without Apache ZooKeeper, TestAuthAndSASLDoNotKeepASessionAlive suffices
 	bothServers(t, "", noOptions, func(t *testing.T, addr string) {
 		for _, op := range []wire.Op{wire.OpAuth, wire.OpSASL} {
 			c := (&fixture{t: t, addr: addr}).client()
@@ -104,7 +105,8 @@ func TestInteropSkipACL(t *testing.T) {
 	})
 }
 
-// crst resets only per-connection statistics. The response sizes in mntr stay until srst.
+// The four-letter word "crst" resets only per-connection statistics. The response sizes that "mntr"
+// shows are not reset until "srst".
 func TestInteropResponseSizesStayAfterCrst(t *testing.T) {
 	bothServers(t, "", noOptions, func(t *testing.T, addr string) {
 		s := prepare(t, addr)

@@ -42,7 +42,7 @@ func TestDigestIdentityGrantsAccess(t *testing.T) {
 
 	var out wire.GetACLResponse
 	alice.do(wire.OpGetACL, &wire.PathRequest{Path: "/a"}, &out)
-	// printf alice:secret | openssl sha1 -binary | base64
+	// The digest comes from: printf alice:secret | openssl sha1 -binary | base64
 	want := []wire.ACL{{Perms: wire.PermAll, Scheme: "digest", ID: "alice:aYXlLOpEooaV1cRAvUL1fp9Qt7E="}}
 	if diff := cmp.Diff(want, out.ACL); diff != "" {
 		t.Errorf("getACL (-want +got):\n%s", diff)

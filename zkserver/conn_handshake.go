@@ -74,10 +74,10 @@ func (c *conn) handshake(ctx context.Context) error {
 }
 
 // answerWord answers a four-letter word, which a client may send instead of a handshake. A word
-// cannot be mistaken for a frame, because as a length prefix it exceeds every limit.
+// cannot be mistaken for a frame: read as a length prefix, its four bytes exceed every size limit.
 func (c *conn) answerWord(word string) {
 	c.received.Add(1)
-	c.br.Discard(c.br.Buffered()) // unread input would turn the close into a reset
+	c.br.Discard(c.br.Buffered()) // closing a socket with unread input would send a TCP reset
 	if err := c.srv.words.Answer(c.nc, word, c.srv, c.done); err != nil {
 		c.log.Debug().Err(err).Msg("four-letter word not answered")
 	}
@@ -87,8 +87,9 @@ func (c *conn) answerWord(word string) {
 }
 
 // catchUp waits until this member has applied the last zxid that the client has seen. That write
-// was committed, so it is either applied after a ReadIndex or belongs to a different ensemble.
-// Apache ZooKeeper rejects such a client without waiting.
+// was committed, so this member must have applied it once a ReadIndex completes. If it has not, the
+// zxid belongs to a different ensemble. Apache ZooKeeper does not wait, and rejects any client that
+// is ahead of the member.
 func (c *conn) catchUp(ctx context.Context, seen int64) error {
 	if seen <= c.srv.replica.lastZxid() {
 		return nil
@@ -140,7 +141,7 @@ func (c *conn) reattach(ctx context.Context, q *wire.ConnectRequest) error {
 	if !hmac.Equal(c.srv.replica.password(id), q.Password) {
 		return c.rejectSession(q)
 	}
-	known, _ := c.srv.replica.session(id) // may be missing if this member lags behind
+	known, _ := c.srv.replica.session(id) // the session may be missing if this member lags behind
 	attach := command.Command{Kind: command.AttachSession, Session: id, Timeout: c.srv.negotiateTimeout(q.TimeoutMillis), Attach: known.Attach}
 	for {
 		switch g, err := c.proposeAndWait(ctx, attach); {
@@ -158,8 +159,9 @@ func (c *conn) reattach(ctx context.Context, q *wire.ConnectRequest) error {
 	}
 }
 
-// clientClosed reports whether the client has closed the connection. An attach that was delayed by
-// a leader election must not take the session from a member that the client has moved to meanwhile.
+// clientClosed reports whether the client has closed the connection. A leader election can delay an
+// attach command until the client has given up and moved to another member. The delayed attach must
+// not take the session away from that member.
 func (c *conn) clientClosed() bool {
 	if c.nc.SetReadDeadline(time.Now().Add(time.Millisecond)) != nil {
 		return true
@@ -191,7 +193,7 @@ func (s *Server) negotiateTimeout(millis int32) time.Duration {
 
 // acceptSession binds the session to the connection and sends the connect response.
 func (c *conn) acceptSession(q *wire.ConnectRequest, s session.Session) error {
-	if !c.readOnly.Load() { // otherwise joinReadOnly has set these fields
+	if !c.readOnly.Load() { // in read-only mode, joinReadOnly has already set these fields
 		c.session, c.attach, c.timeout = s.ID, s.Attach, s.Timeout
 	}
 	c.lastActive.Store(int64(c.srv.clock()))
@@ -237,10 +239,11 @@ func (c *conn) sendResponse(r *wire.ConnectResponse) error {
 	return nil
 }
 
-// Read-only mode (ZooKeeper Administrator's Guide, "Experimental Options") lets a member without a
-// leader serve clients that opt in. They read the member's local state, which may be stale, and get
-// NotReadOnly for writes and syncs. Their sessions are not attached through the log: a new client
-// gets an ID that is local to this member, and a client with an existing session keeps its ID.
+// In read-only mode (ZooKeeper Administrator's Guide, "Experimental Options"), a member without a
+// leader keeps serving the clients that opt in. These clients read the member's local state, which
+// may be stale, and get NotReadOnly for writes and syncs. Their sessions are not recorded in the
+// replicated log. A new client gets a session ID that is local to this member, and a client with an
+// existing session keeps its ID.
 
 // joinReadOnly completes a handshake in read-only mode. The connection lasts until the member has a
 // leader again.
@@ -258,17 +261,17 @@ func (c *conn) joinReadOnly(q *wire.ConnectRequest) error {
 	} else if known, ok := r.session(sess.ID); ok && hmac.Equal(r.password(sess.ID), q.Password) {
 		sess = known
 	} else {
-		return errNotServing // not "expired": the session may exist on other members
+		return errNotServing // do not answer "expired": the session may exist on other members
 	}
 	c.session, c.attach, c.timeout = sess.ID, sess.Attach, sess.Timeout
 	c.readOnly.Store(true)
-	if !c.srv.isReadOnly() { // resumeService may have missed this connection
+	if !c.srv.isReadOnly() { // Read-only mode ended concurrently, and resumeService may have missed this connection.
 		return errNotServing
 	}
 	return c.acceptSession(q, sess)
 }
 
-// whenReadOnly returns the op that handles o on a read-only connection.
+// whenReadOnly returns the op that replaces o on a read-only connection.
 func (o *op) whenReadOnly(c *conn) *op {
 	switch o.kind {
 	case isWrite, isSync:

@@ -89,7 +89,8 @@ func TestReattachNegotiatesTheTimeoutAnew(t *testing.T) {
 	}
 }
 
-// A rejected session gets a complete response of zeros, and then the connection is closed.
+// A rejected session gets a full-length connect response that consists of zeros, and then the
+// connection is closed.
 func TestRefusalIsAllZeros(t *testing.T) {
 	s := zktest.NewServer(t)
 	owner := connect(t, s)

@@ -6,9 +6,9 @@ import "time"
 type stage uint8
 
 const (
-	ready    stage = iota // a read that is answered once it is the oldest request
-	held                  // a write that is proposed once only proposed writes precede it
-	proposed              // a write that waits to be committed and applied
+	ready    stage = iota // a read that will be answered once it is the oldest request
+	held                  // a write that waits until all earlier pending requests are writes in the proposed stage
+	proposed              // a write that was submitted to the log and waits to be committed and applied
 	syncing               // a sync or linearizable read that waits for a ReadIndex, and then becomes ready
 )
 
@@ -17,34 +17,35 @@ type request struct {
 	xid   int32
 	stage stage
 	op    *op
-	body  []byte        // the request body if ready or syncing, the encoded command if held, otherwise nil
-	seq   uint64        // the command's sequence number, if held or proposed
+	body  []byte        // depends on the stage: the request body (ready, syncing), the encoded command (held), or nil
+	seq   uint64        // the command's sequence number, in the held and proposed stages
 	size  int           // bytes that count towards maxPendingBytes
 	since time.Duration // arrival time on the server's clock
 }
 
 // A queue holds one connection's pending requests, oldest first, and its buffered output.
 type queue struct {
-	requests []request // the pending requests start at index head
+	requests []request // the pending requests are requests[head:]
 	head     int
 	bytes    int // sum of the requests' sizes
 
 	// next is the index of the first request that has not been proposed.
 	//
-	// Invariant: exactly the requests before next are proposed. A write behind a read is not
-	// proposed, because it could be applied before the read is answered, and the read would see it.
+	// Invariant: all pending requests before this index are proposed, and no later request is. A
+	// write that follows a pending read is not proposed. It could otherwise be applied before the
+	// read is answered, and the read would see it.
 	next int
 
-	// proposing is set while the request before next is being proposed. No other request may be
-	// proposed meanwhile.
+	// proposing is set while requests[next-1] is being proposed. No other request may be proposed
+	// meanwhile.
 	proposing bool
 
 	// out holds encoded replies and events in the order in which the client must see them. Only
 	// events, replies to awaits, and the reply to the oldest request are appended.
 	out           []byte
-	outEvents     int // bytes of out that are events
+	outEvents     int // how many bytes of the out buffer are events
 	sending       int // bytes that are being written to the socket
-	sendingEvents int // how many of the sending bytes are events
+	sendingEvents int // how many of the bytes being written are events
 }
 
 func (q *queue) len() int { return len(q.requests) - q.head }
@@ -59,7 +60,7 @@ func (q *queue) canPropose() bool { return q.next == len(q.requests) && !q.propo
 // one is proposed.
 func (q *queue) blocked() bool { return q.next > q.head && q.requests[q.next-1].op.barrier }
 
-// push appends a request. Its stage may be proposed only if canPropose returns true.
+// push appends a request. The request may be in the proposed stage only if canPropose returns true.
 func (q *queue) push(r request) {
 	if q.head > 64 && q.head > len(q.requests)/2 {
 		n := copy(q.requests, q.requests[q.head:])
@@ -84,14 +85,15 @@ func (q *queue) pop() {
 	}
 }
 
-// unpropose turns the last proposed request into a ready request that is answered by o.
+// unpropose withdraws the last proposed request after the log has rejected it. The request moves to
+// the ready stage, and the op o will answer it.
 func (q *queue) unpropose(o *op) {
 	q.next--
 	r := &q.requests[q.next]
 	r.stage, r.op = ready, o
 }
 
-// synced marks the oldest n requests that wait for a ReadIndex as ready.
+// synced moves the oldest n requests that wait for a ReadIndex to the ready stage.
 func (q *queue) synced(n int) {
 	for i := q.next; i < len(q.requests) && n > 0; i++ {
 		if q.requests[i].stage == syncing {
@@ -110,8 +112,8 @@ const (
 	proposeNext
 )
 
-// step returns the queue's next action. limit is the number of buffered output bytes at which
-// processing pauses.
+// step returns the queue's next action. The limit parameter is the number of buffered output bytes
+// at which processing pauses.
 func (q *queue) step(limit int) step {
 	switch {
 	case len(q.out) >= limit:
@@ -129,9 +131,10 @@ func (q *queue) step(limit int) step {
 	return nothing
 }
 
-// full reports whether the server must stop reading requests from this connection. onServer is true
-// if the cause is the server, and false if the client is not reading its replies. held is the size
-// of the pending requests across all connections, and limit is this connection's output limit.
+// full reports whether the server must stop reading requests from this connection. The onServer
+// result is true if the server is the bottleneck, and false if the client is not reading its
+// replies. The held parameter is the size of the pending requests across all connections, and the
+// limit parameter is this connection's output limit.
 func (q *queue) full(held int64, limit int) (full, onServer bool) {
 	switch {
 	case q.len() >= maxPending, q.bytes >= maxPendingBytes, held >= maxTotalPendingBytes && q.len() > 0:

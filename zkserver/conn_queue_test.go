@@ -159,8 +159,8 @@ func TestExpiryIsIgnoredAfterAttach(t *testing.T) {
 	})
 }
 
-// A deposed leader's member proposes the expiry again in the next term. By then the new leader has
-// given the session its full timeout.
+// After a leader is deposed, it proposes its uncommitted expiry again in the next term. That
+// proposal must be ignored, because the new leader has given the session its full timeout.
 func TestExpiryIsIgnoredInAnotherTerm(t *testing.T) {
 	for _, tt := range []struct {
 		term uint64
@@ -169,7 +169,7 @@ func TestExpiryIsIgnoredInAnotherTerm(t *testing.T) {
 		b := newRig(t)
 		b.replica.sessions.Create(1, time.Minute)
 		b.propose(0, command.Command{Kind: command.ExpireSession, Session: 1, Term: tt.term})
-		b.apply() // in term 1
+		b.apply() // the rig applies commands in term 1
 		if _, ok := b.replica.sessions.Get(1); ok != tt.want {
 			t.Errorf("expiry of term %d: session lives: %v, want %v", tt.term, ok, tt.want)
 		}
@@ -186,7 +186,8 @@ func TestZxidCounterOverflowBeginsAnEpoch(t *testing.T) {
 	}
 }
 
-// A delayed expiry loop may have missed heartbeats.
+// If the expiry loop runs late, it may have missed heartbeats, so every session gets its full
+// timeout again.
 func TestLateExpiryLoopGivesSessionsTheirFullTimeAgain(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		b := newRig(t)
@@ -197,7 +198,7 @@ func TestLateExpiryLoopGivesSessionsTheirFullTimeAgain(t *testing.T) {
 		ctx, cancel := context.WithCancel(t.Context())
 		var loop sync.WaitGroup
 		loop.Go(func() { b.expireLoop(ctx) })
-		time.Sleep(8900 * time.Millisecond) // 1 s + 5 s + 2.9 s
+		time.Sleep(8900 * time.Millisecond) // session 1's timeout, the stall, and almost all of session 2's timeout
 		if got := b.proposed(); got != 1 {
 			t.Errorf("%d sessions expired, want 1", got)
 		}
@@ -210,7 +211,8 @@ func TestLateExpiryLoopGivesSessionsTheirFullTimeAgain(t *testing.T) {
 	})
 }
 
-// A held write is stored as a command, which includes the connection's identities.
+// A write that waits in the queue is stored as an encoded command, which includes the connection's
+// identities. They must count toward the pending bytes.
 func TestHeldWritesCountWithTheirIdentities(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		b := newRig(t)
@@ -222,7 +224,7 @@ func TestHeldWritesCountWithTheirIdentities(t *testing.T) {
 		}
 		p.send(wire.OpSetData, setRoot)
 		p.send(wire.OpGetData, getRoot)
-		p.send(wire.OpSetData, setRoot) // held
+		p.send(wire.OpSetData, setRoot) // waits in the queue behind the read
 		synctest.Wait()
 		if got := b.pendingBytes.Load(); got < int64(2*len(p.identities)) {
 			t.Errorf("%d bytes are counted for two writes with identities of %d bytes", got, len(p.identities))

@@ -60,8 +60,8 @@ func (c *conn) readLoop(ctx context.Context) error {
 	}
 }
 
-// receive reads a request, into buf if it fits, and dispatches it. It reports
-// whether more may follow, and returns the frame for reuse.
+// receive reads a request and dispatches it. The request is read into buf if it fits. The method
+// reports whether more requests may follow, and returns the frame's buffer for reuse.
 func (c *conn) receive(ctx context.Context, buf []byte) (more bool, frame []byte, err error) {
 	frame, err = wire.ReadFrame(c.br, buf, c.srv.cfg.MaxFrame)
 	c.receiving.Store(0)
@@ -139,9 +139,10 @@ func (c *conn) finish() {
 	c.workReady.Signal()
 }
 
-// A large request uses memory before it is in any queue: while it is being received and until the
-// log accepts it. Thousands of connections may each be sending one. So a large request first
-// reserves its size from Config.MaxInput, and blocks until the reservation succeeds.
+// A large request uses memory that no queue accounts for: from the time its first bytes arrive
+// until the log accepts it. Thousands of connections may each be sending such a request. So a large
+// request must first reserve its size from the input budget (Config.MaxInput), and blocks until the
+// reservation succeeds.
 
 // smallFrame is the size up to which a request needs no reservation from the input budget.
 const smallFrame = 16 << 10
@@ -179,8 +180,8 @@ func (c *conn) reserveInput(ctx context.Context) (reserved int64, err error) {
 	return size, nil
 }
 
-// awaitInput blocks until size bytes of the input budget are free. The client cannot send pings
-// meanwhile, so the wait counts as activity.
+// awaitInput blocks until the given number of bytes of the input budget are free. The server cannot
+// receive the client's pings meanwhile, so the wait counts as session activity.
 func (c *conn) awaitInput(ctx context.Context, size int64) error {
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()

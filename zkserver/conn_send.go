@@ -59,7 +59,8 @@ func (c *conn) hasWork() bool {
 	return len(c.queue.out) > 0 && !c.writing || c.queue.step(c.srv.outLimit()) != nothing
 }
 
-// serveQueued answers queued reads and proposes held writes until the queue has no further step.
+// serveQueued answers queued reads and proposes queued writes until queue.step has no further
+// action.
 func (c *conn) serveQueued(ctx context.Context) error {
 	for {
 		c.mu.Lock()
@@ -78,7 +79,8 @@ func (c *conn) serveQueued(ctx context.Context) error {
 		case nothing:
 			return nil
 		case serveOldest:
-			// The request is still the oldest, because only this goroutine removes ready requests.
+			// The request is still the oldest, because only this goroutine removes requests in the
+			// ready stage.
 			if err := c.srv.replica.read(c, oldest.xid, oldest.op, oldest.body, true); err != nil {
 				return err
 			}
@@ -91,7 +93,7 @@ func (c *conn) serveQueued(ctx context.Context) error {
 }
 
 // flushDirect is called by readLoop when it has no more buffered requests. It sends short output
-// itself, which is cheaper than waking writeLoop, and leaves all other work to writeLoop.
+// directly, which is cheaper than waking writeLoop. It leaves all other work to writeLoop.
 func (c *conn) flushDirect() error {
 	c.mu.Lock()
 	short := len(c.queue.out) <= maxDirectOutput
@@ -132,7 +134,8 @@ func (c *conn) flush() error {
 func (c *conn) flushNow(now time.Time) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	// A non-blocking write needs no deadline, but fails if the socket's deadline has passed.
+	// A non-blocking write needs no deadline, but it would fail if the socket's existing deadline
+	// had passed.
 	able := c.socket != nil && !c.writing && !c.closed && c.deadline.Sub(now) >= c.timeout
 	if n := len(c.queue.out); able && 0 < n && n <= maxDirectOutput {
 		out := c.beginSending(now)
@@ -161,8 +164,8 @@ func (c *conn) beginSending(now time.Time) []byte {
 	return out
 }
 
-// endSending records that n bytes of out were sent, and puts the remainder back at the front of the
-// output. c.mu must be held.
+// endSending records that the first n bytes of the out slice were sent. It puts the remainder back
+// at the front of the output buffer. c.mu must be held.
 func (c *conn) endSending(out []byte, n int) {
 	q := &c.queue
 	if n < len(out) {
@@ -182,8 +185,8 @@ func (c *conn) endSending(out []byte, n int) {
 // timeout.
 func (c *conn) write(b []byte, now time.Time) error {
 	for {
-		// Setting a deadline costs as much as answering a small read, so renew it only when half of
-		// it has elapsed.
+		// Setting a deadline costs as much as answering a small read, so renew the deadline only
+		// when half of its time has elapsed.
 		if c.deadline.Sub(now) < c.timeout {
 			c.deadline = now.Add(2 * c.timeout)
 			if err := c.nc.SetWriteDeadline(c.deadline); err != nil {
@@ -217,7 +220,7 @@ const countStep = 4 << 10
 // countOutput updates the connection's share of Server.output. c.mu must be held.
 func (c *conn) countOutput() {
 	if c.closed {
-		return // removeConn subtracts the share, and may already have done so
+		return // removeConn subtracts a closed connection's share, and may already have done so
 	}
 	have := len(c.queue.out) + c.queue.sending
 	diff := have - c.counted
@@ -228,8 +231,8 @@ func (c *conn) countOutput() {
 	c.srv.output.Add(int64(diff))
 }
 
-// outLimit returns the number of buffered output bytes at which the server currently pauses serving
-// a connection.
+// outLimit returns the current limit on one connection's buffered output, in bytes. At the limit,
+// the server pauses serving the connection.
 func (s *Server) outLimit() int {
 	output := s.output.Load()
 	if output < s.cfg.MaxOutput {
@@ -276,7 +279,7 @@ func (s *Server) maintenanceLoop(ctx context.Context) error {
 	}
 }
 
-// closeSlowReceivers disconnects clients that have stopped reading while the total output exceeds
+// closeSlowReceivers disconnects clients that have stopped reading, if the total output exceeds
 // Config.MaxOutput. It also wakes the connections that were paused by that limit.
 func (s *Server) closeSlowReceivers() {
 	paused := s.paused.Swap(false)
@@ -286,7 +289,7 @@ func (s *Server) closeSlowReceivers() {
 	}
 	now, timeout := s.clock(), stallTimeout
 	if s.output.Load() >= 2*s.cfg.MaxOutput {
-		timeout = stallTimeout / 4 // shorter, because no client is being served
+		timeout = stallTimeout / 4 // act sooner, because no client is served at this level
 	}
 	for _, c := range s.replica.connections() {
 		c.mu.Lock()
@@ -301,8 +304,8 @@ func (s *Server) closeSlowReceivers() {
 	}
 }
 
-// A connection frees output buffers larger than maxIdleBuffer if no write has exceeded that size
-// for trimPeriod.
+// A connection frees its output buffers if they are larger than maxIdleBuffer and no socket write
+// has exceeded that size for trimPeriod.
 const (
 	maxIdleBuffer = 2 << 10
 	trimPeriod    = 10 * time.Second

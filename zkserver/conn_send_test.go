@@ -99,7 +99,8 @@ func TestEventsOfOneChangeStayWithinTheBounds(t *testing.T) {
 	})
 }
 
-// Thousands of connections may each have received one large reply.
+// An idle connection must free its large buffer, because thousands of connections may each have
+// received one large reply.
 func TestIdleConnectionKeepsNoLargeBuffer(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		b := newRig(t)
@@ -150,7 +151,8 @@ func TestPathsOfAllWatchesTogetherAreBounded(t *testing.T) {
 	}
 }
 
-// After the TLS handshake the client reads nothing, not even the close_notify alert.
+// Closing must not block even if the client reads nothing after the TLS handshake, not even the
+// close_notify alert.
 func TestClosingTLSConnectionDoesNotBlock(t *testing.T) {
 	other := httptest.NewTLSServer(nil)
 	pair := other.TLS.Certificates[0] // any certificate will do

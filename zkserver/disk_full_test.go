@@ -7,8 +7,8 @@ import (
 	"github.com/mwqueue/mw/zkserver/wire"
 )
 
-// fill leaves no free space on the given members' disks, including any space freed since the last
-// call.
+// fill uses up all free space on the given members' disks, including any space that was freed since
+// the last call.
 func (r *testCluster) fill(members ...int) {
 	for _, n := range members {
 		r.disks[n].SetCapacity(r.disks[n].Used())
@@ -27,8 +27,8 @@ func (g *clusterClient) write(path string) wire.Code {
 	return code
 }
 
-// writeUntil repeats a write until it returns code. It keeps the disks of the members in full
-// filled.
+// writeUntil repeats a write until it returns the given code. Meanwhile it keeps refilling the
+// disks of the members listed in the full parameter.
 func (g *clusterClient) writeUntil(code wire.Code, full ...int) {
 	g.Helper()
 	for range 400 {
@@ -111,7 +111,7 @@ func TestFullMajorityRejectsWritesOnAllMembers(t *testing.T) {
 	}
 }
 
-// With one member dead and one disk full, the remaining member is not a majority.
+// With one member dead and another member's disk full, the third member alone is not a majority.
 func TestFullDiskAndDeadMemberRejectWrites(t *testing.T) {
 	withCluster(t, nil, func(r *testCluster) {
 		full, dead := r.followers()

@@ -10,7 +10,7 @@ import (
 	"github.com/mwqueue/mw/zkserver/zktest"
 )
 
-// stalled holds a server in virtual time whose disk is stalled, and two clients.
+// stalled is a test setup in virtual time: a server whose disk is stalled, and two clients.
 type stalled struct {
 	*zktest.Server
 	writer, other *client

@@ -37,7 +37,7 @@
 //	file_limit_*.go           the process's file descriptor limit
 //	server.go server_run.go   opening, running and stopping a server
 //	server_listen.go          listeners and TLS
-//	server_memory.go          an in-memory server for tests in virtual time
+//	server_in_memory.go       an in-memory server for tests in virtual time
 //	conn.go                   a connection's state and lifecycle
 //	conn_handshake.go         creating or resuming a session; read-only mode
 //	conn_auth.go              authentication

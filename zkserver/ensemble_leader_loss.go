@@ -14,8 +14,9 @@ type serviceMode int32
 const (
 	serveAll serviceMode = iota
 
-	// serveNone means that the member has had no contact with a leader, or that its disk has hung,
-	// for noLeaderTimeout. Clients are disconnected so that they can try another member.
+	// serveNone means that no clients are served. It applies once the member has had no contact
+	// with a leader for noLeaderTimeout, or its disk has hung for that long. Clients are
+	// disconnected so that they can try another member.
 	serveNone
 
 	// serveReadOnly replaces serveNone if Config.ReadOnlyMode is set. Only clients that accept
@@ -28,9 +29,9 @@ const (
 	// election takes a fraction of this time.
 	noLeaderTimeout = 3 * time.Second
 
-	// minNoLeaderTimeout is the shortest time that any client waits for a new leader. A client
-	// whose session timeout is less than twice noLeaderTimeout waits for half of its timeout, which
-	// leaves it the other half to find another member.
+	// minNoLeaderTimeout is the shortest time that any client waits for a new leader. A client with
+	// a short session timeout (less than twice noLeaderTimeout) waits for only half of its session
+	// timeout. It then has the other half to find another member.
 	minNoLeaderTimeout = time.Second
 
 	// diskHangTimeout is how long a log write may take before the disk is considered hung.
@@ -54,7 +55,7 @@ func (s *Server) contactLoop(ctx context.Context) error {
 		}
 		now := time.Now()
 		if late := now.Sub(last) - period; late > s.cfg.Tick {
-			s.leaderContact = now // this process was suspended, so the silence is not the leader's fault
+			s.leaderContact = now // this process was suspended, so the missing contact does not mean that the leader is gone
 		}
 		last = now
 		s.checkContact(now)
@@ -65,7 +66,8 @@ func (s *Server) contactLoop(ctx context.Context) error {
 // checkContact updates the service mode from the time since the last contact with a leader.
 func (s *Server) checkContact(now time.Time) {
 	switch role := s.member.Role(); {
-	case s.member.DiskHangs() >= diskHangTimeout: // counts as no contact: this member cannot acknowledge writes
+	// A hung disk counts as no contact, because this member cannot acknowledge writes.
+	case s.member.DiskHangs() >= diskHangTimeout:
 	case role.Leading:
 		s.leaderContact = now
 	case role.HasLeader:
@@ -98,7 +100,8 @@ func (s *Server) serves() bool {
 func (s *Server) isReadOnly() bool { return serviceMode(s.service.Load()) == serveReadOnly }
 
 // reportsReadOnly reports whether monitoring shows this member as read-only. Unlike isReadOnly, it
-// is also true before the first quorum, when the member has no state to serve yet.
+// is also true for a new member that has never been part of a quorum and so has no state to serve
+// yet.
 func (s *Server) reportsReadOnly() bool {
 	return s.cfg.ReadOnlyMode && serviceMode(s.service.Load()) != serveAll
 }
@@ -110,7 +113,7 @@ func (s *Server) stopService(withoutLeader time.Duration) {
 	if s.cfg.ReadOnlyMode && s.replica.hasSecret() {
 		to = serveReadOnly
 	}
-	s.service.Store(int32(to)) // before listing the connections, so that no new one is missed
+	s.service.Store(int32(to)) // set the mode before listing the connections, so that no new connection is missed
 	conns := s.replica.connections()
 	s.log.Warn().Dur("took", withoutLeader).Int("conns", len(conns)).Bool("readonly", to == serveReadOnly).Dur("hangs", s.member.DiskHangs()).Msg("no contact with a leader or the disk is hung, disconnecting clients")
 	for _, c := range conns {
@@ -130,15 +133,15 @@ func (s *Server) resumeService() {
 	}
 }
 
-// closeShortSessions closes the connections whose session timeout is at most twice the time without
-// a leader. Their clients need the remaining time to find another member.
+// closeShortSessions closes the connections that have spent half of their session timeout or more
+// without a leader. Their clients need the remaining time to find another member.
 func (s *Server) closeShortSessions(withoutLeader time.Duration) {
 	for _, c := range s.replica.ownersUpTo(2 * withoutLeader) {
 		c.close(errNoLeader)
 	}
 }
 
-// ownersUpTo returns the connections whose session timeout is at most timeout.
+// ownersUpTo returns the connections whose session timeout does not exceed the given timeout.
 func (r *replica) ownersUpTo(timeout time.Duration) (conns []*conn) {
 	r.mu.RLock()
 	defer r.mu.RUnlock()

@@ -120,8 +120,8 @@ func TestALeaderThatIsCutOffExpiresNothing(t *testing.T) {
 	})
 }
 
-// A one-way partition, too short for an election, delays the heartbeat reports. The leader's
-// messages still get through, so it could commit an expiry.
+// A one-way partition, too short to cause an election, delays the heartbeat reports. The leader's
+// own messages get through, so the leader could commit an expiry, but it must not.
 func TestDelayedHeartbeatReportDoesNotExpireSession(t *testing.T) {
 	withCluster(t, nil, func(r *testCluster) {
 		leader := r.leader()
@@ -149,8 +149,9 @@ func TestDelayedHeartbeatReportDoesNotExpireSession(t *testing.T) {
 	})
 }
 
-// The client's pings are answered but do not reach the leader. The member must detect this and
-// disconnect the client while it still has time to move.
+// A partitioned member answers the client's pings, but cannot report them to the leader. The member
+// must detect this and disconnect the client while the client still has time to move to another
+// member.
 func TestPartitionedMemberDisconnectsClientsInTime(t *testing.T) {
 	withCluster(t, nil, func(r *testCluster) {
 		leader := r.leader()
@@ -185,7 +186,7 @@ func TestClientsAreDisconnectedWithoutLeader(t *testing.T) {
 		}
 		r.kill(b)
 		g.xid++
-		g.send(g.xid, wire.OpSetData, &wire.SetDataRequest{Path: "/x", Version: -1}) // is never answered
+		g.send(g.xid, wire.OpSetData, &wire.SetDataRequest{Path: "/x", Version: -1}) // this write is never answered
 		if took, ended := g.endsAfter(time.Minute); !ended || took < noLeaderTimeout-time.Second || took > noLeaderTimeout+3*expirySlack {
 			r.Errorf("client was disconnected: %v, after %v", ended, took)
 		}
@@ -306,7 +307,8 @@ func TestMemberWithoutQuorumStartsReadOnly(t *testing.T) {
 	})
 }
 
-// The member stays in contact with the others, but cannot write or apply committed entries.
+// A member with a hung disk stays in contact with the other members, but cannot write or apply
+// committed entries.
 func TestHungDiskDisconnectsClientsAndStopsMember(t *testing.T) {
 	for _, who := range []string{"follower", "leader"} {
 		t.Run(who, func(t *testing.T) {

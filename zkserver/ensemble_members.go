@@ -74,9 +74,9 @@ func (e *Ensemble) check() error {
 	return e.TLS.Check()
 }
 
-// mayAnswerGuest reports whether this member may reply to a non-member at the address that the
-// non-member supplied. Without TLS, an ensemble that runs entirely on loopback replies only to
-// loopback addresses.
+// mayAnswerGuest reports whether this member may reply to a guest (a server that is not a member)
+// at the address that the guest supplied. Without TLS, an ensemble that runs entirely on loopback
+// replies only to loopback addresses.
 func (e *Ensemble) mayAnswerGuest(address string) bool {
 	return e.TLS.On() || isLoopback(address) || slices.ContainsFunc(e.Members, func(m Member) bool { return !isLoopback(m.Address) })
 }
@@ -136,7 +136,9 @@ func (s *Server) warnIfMembersDiffer(members []ensemble.Member, listIsNew bool) 
 // A memberDiff is the difference between a configured member list and the ensemble's actual
 // members.
 type memberDiff struct {
-	missing, extra, role []int // member numbers: not configured; only configured; voter on one side and observer on the other
+	// These fields hold member numbers: missing from the configuration, extra in the configuration,
+	// and configured with the wrong role (voter or observer).
+	missing, extra, role []int
 	moved                []movedMember
 }
 
@@ -184,8 +186,9 @@ func (d memberDiff) String() string {
 	return strings.Join(parts, "; ")
 }
 
-// mayBeSame reports whether two addresses may refer to the same member. A member's own
-// configuration may list it under a wildcard or local address that other machines cannot use.
+// mayBeSame reports whether two addresses may refer to the same member. The addresses need not be
+// equal, because a member may list itself under a wildcard or local address that other machines
+// cannot use.
 func mayBeSame(a, b string) bool {
 	return a == b || isWildcard(a) || isWildcard(b) || membership.OnlyHere(a) != membership.OnlyHere(b)
 }
@@ -197,7 +200,7 @@ func isWildcard(address string) bool {
 	return err == nil && (host == "" || ip != nil && ip.IsUnspecified())
 }
 
-// list converts Members to package ensemble's type.
+// list converts the Members field to [ensemble.Member] values.
 func (e *Ensemble) list() []ensemble.Member {
 	var list []ensemble.Member
 	for _, m := range e.Members {

@@ -55,8 +55,8 @@ func TestDifferingMemberListIsLogged(t *testing.T) {
 	}
 }
 
-// A loop that notices the stopped node may return first. Its error must not hide the disk failure
-// that stopped the node.
+// When a disk failure stops the node, another of the server's loops may notice and return first.
+// That loop's error must not hide the disk failure.
 func TestStopCauseReportsDiskFailure(t *testing.T) {
 	ctx, cancel := context.WithCancelCause(t.Context())
 	cancel(ensemble.ErrDisk)
@@ -107,7 +107,7 @@ type guestHello struct {
 	number, to int
 	directory  uint64
 	address    string
-	stream     byte // 1 raft, 2 frames, 3 a snapshot
+	stream     byte // stream kind: 1 for Raft, 2 for frames, 3 for a snapshot
 }
 
 func (h guestHello) bytes() []byte {
@@ -213,9 +213,10 @@ func TestNonMemberCannotReplaceMember(t *testing.T) {
 	})
 }
 
-// jute.maxbuffer is raised one member at a time. If the member with the higher limit leads, all
-// members must store its large request and recover it after a restart. If that member forwards the
-// request to a leader with the lower limit, no member may apply it.
+// An operator raises jute.maxbuffer (Config.MaxFrame) on one member at a time, so the members'
+// limits differ. If the member with the higher limit is the leader, all members must store its
+// large request and recover it after a restart. If that member forwards the request to a leader
+// with the lower limit, no member may apply the request.
 func TestMembersWithDifferentMaxFrame(t *testing.T) {
 	if testing.Short() {
 		t.Skip("half a minute of copying under the race detector")
@@ -256,7 +257,7 @@ func TestMembersWithDifferentMaxFrame(t *testing.T) {
 	}
 }
 
-// restart kills a member, starts it again and waits until all serve.
+// restart kills a member, starts it again and waits until all members serve clients.
 func (r *testCluster) restart(n int) {
 	r.Helper()
 	r.kill(n)

@@ -36,8 +36,8 @@ type writer struct {
 	ended   chan struct{}
 }
 
-// write sets the znode until over is set. The version check proves that no write is duplicated or
-// lost.
+// write sets the znode repeatedly until the over flag is set. The version check proves that no
+// write is duplicated or lost.
 func (w *writer) write() {
 	defer close(w.ended)
 	for !w.over.Load() {

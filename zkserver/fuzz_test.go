@@ -45,7 +45,7 @@ func (*scriptedConn) LocalAddr() net.Addr { return &net.TCPAddr{IP: net.IPv4(127
 
 func (*scriptedConn) RemoteAddr() net.Addr { return &net.TCPAddr{IP: net.IPv4(127, 0, 0, 1), Port: 9} }
 
-// An immediate proposer applies each command as soon as it is proposed.
+// immediate is a proposer that applies each command as soon as it is proposed.
 type immediate struct{ *rig }
 
 func (b immediate) Enqueue(_ context.Context, p ensemble.Proposal) error {

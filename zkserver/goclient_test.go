@@ -99,7 +99,8 @@ func TestGoZooKeeperClient(t *testing.T) {
 	}
 }
 
-// checkDigestACL has a create a znode with a digest ACL, and checks that b cannot read it.
+// checkDigestACL uses connection a to create a znode with a digest ACL, and checks that connection
+// b cannot read it.
 func checkDigestACL(t *testing.T, a, b *zk.Conn) {
 	t.Helper()
 	if err := a.AddAuth("digest", []byte("alice:secret")); err != nil {

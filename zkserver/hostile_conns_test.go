@@ -111,7 +111,8 @@ func heap() int64 {
 	return int64(m.HeapAlloc + m.StackInuse)
 }
 
-// sockets returns n, or fewer if the file descriptor limit does not allow n in-process connections.
+// sockets returns how many in-process connections a test can open: n, or fewer if the file
+// descriptor limit is too low.
 func sockets(n int) int {
 	var l syscall.Rlimit
 	if err := syscall.Getrlimit(syscall.RLIMIT_NOFILE, &l); err != nil {
@@ -195,7 +196,7 @@ func TestIdleConnectionsCostLittle(t *testing.T) {
 	if testing.Short() {
 		t.Skip("the race detector distorts memory measurements")
 	}
-	const each = 128 << 10 // for both ends of a connection; five times the measured value
+	const each = 128 << 10 // memory allowed for both ends of a connection; five times the measured value
 	n := sockets(1000 * *hostileScale)
 	s := zktest.NewServer(t, func(cfg *zkserver.Config) { cfg.MaxConnsPerAddr, cfg.MaxSessionTimeout = n+100, time.Minute })
 	good := startBystander(t, s)
@@ -216,8 +217,8 @@ func TestIdleConnectionsCostLittle(t *testing.T) {
 	}
 }
 
-// One address opens connections as fast as it can. It closes most of them immediately, and leaves
-// others without a handshake until it reaches the per-address limit.
+// One address opens connections as fast as it can. It closes most of them immediately. It leaves
+// the rest open without a handshake, until it reaches the per-address limit.
 func TestConnectFloodOfOneAddressIsBounded(t *testing.T) {
 	const most = 100
 	s := zktest.NewServer(t, func(cfg *zkserver.Config) { cfg.MaxConnsPerAddr = most })
@@ -269,7 +270,7 @@ func TestSessionWatchesAreBoundedAndFreed(t *testing.T) {
 	}
 	cost := (heap() - before) / n
 	t.Logf("a watch takes %d bytes", cost)
-	if cost > 1000 { // about 140 bytes, plus the bystander's concurrent allocations
+	if cost > 1000 { // a watch takes about 140 bytes; the rest allows for the bystander's allocations
 		t.Errorf("a watch takes %d bytes", cost)
 	}
 	if r := c.do(wire.OpExists, &wire.PathWatchRequest{Path: "/one-more", Watch: true}, nil); r.Err != wire.OperationTimeout {

@@ -45,7 +45,7 @@ func (w *writer) run(ctx context.Context, c *goodclient.Client, path string) {
 	}
 }
 
-// attacks are the behaviors of misbehaving clients. Each is repeated on a new connection, and
+// attacks lists the behaviors of misbehaving clients. Each one is repeated on a new connection, and
 // errors are expected.
 var attacks = map[string]func(nc net.Conn, hello []byte, random *rand.Rand){
 	"hang up":    func(net.Conn, []byte, *rand.Rand) {},
@@ -114,7 +114,7 @@ func TestHostileClientsAndFullDiskLoseNoWrites(t *testing.T) {
 			for ctx.Err() == nil {
 				nc, err := net.Dial("tcp", s.Addr())
 				if err != nil {
-					return // out of ports or file descriptors, so the load was high enough
+					return // out of ports or file descriptors, which means that the load is high enough
 				}
 				nc.SetDeadline(time.Now().Add(500 * time.Millisecond))
 				attack(nc, hello, random)

@@ -58,8 +58,8 @@ func TestInvalidPathsAreRejected(t *testing.T) {
 	good.checkNoLoss(s)
 }
 
-// A tree that is 1,000 levels deep and a name that fills a frame can be watched, counted, persisted
-// and deleted.
+// A tree that is 1,000 levels deep can be watched, counted, persisted and deleted. So can a znode
+// whose name fills a whole frame.
 func TestDeepTreesAndLongNamesAreServed(t *testing.T) {
 	s := zktest.NewServer(t)
 	good := startBystander(t, s)
@@ -150,7 +150,7 @@ func TestWideZnodeListedByManyIsBounded(t *testing.T) {
 		})
 	}
 	reading.Wait()
-	// The clients that never read have requested 2,000 listings.
+	// Memory must stay bounded although the clients that never read have requested 2,000 listings.
 	if grown, one := heap()-before, int64(width*17); grown > 20*4*one+(64<<20) {
 		t.Errorf("%d MiB more in use for 20 clients with listings of %d kB", grown>>20, one>>10)
 	} else {

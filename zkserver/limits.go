@@ -39,15 +39,15 @@ const (
 	// events, so a client that exceeds the limit is disconnected.
 	maxEventBytes = 4 << 20
 
-	// reducedEventBytes replaces maxEventBytes while the total output exceeds Config.MaxOutput.
-	// stallTimeout is how long a client may then accept no output before it is disconnected. Above
-	// twice Config.MaxOutput, the event limit is reducedOutputLimit and the timeout is a quarter as
-	// long.
+	// reducedEventBytes replaces maxEventBytes while the total output exceeds Config.MaxOutput. In
+	// that state, a client that accepts no output for stallTimeout is disconnected. Above twice
+	// Config.MaxOutput, the event limit drops to reducedOutputLimit and the timeout to a quarter of
+	// stallTimeout.
 	reducedEventBytes = 256 << 10
 	stallTimeout      = time.Second
 
-	// maxWatchBytes limits the total length of one connection's watched paths. Every path is
-	// counted at the length of the longest.
+	// maxWatchBytes limits the total length of one connection's watched paths. The total is
+	// estimated as the number of watches times the length of the longest path.
 	maxWatchBytes = 64 << 20
 
 	// maxAllWatchBytes limits the total length of the watched paths across all connections.
@@ -87,7 +87,7 @@ const (
 )
 
 // limitConnsToFiles lowers MaxConns so that a flood of connections cannot take the file descriptors
-// that the log needs. limit is the process's file descriptor limit.
+// that the log needs. The limit parameter is the process's file descriptor limit.
 func (c Config) limitConnsToFiles(limit int) Config {
 	if most := max(1, limit-filesReserved-c.adminFiles()); c.MaxConns > most {
 		c.Log.Warn().Int("limit", limit).Int("conns", most).Msg("connection limit lowered because too few open files are allowed")
@@ -109,7 +109,7 @@ func (c *Config) adminFiles() int {
 
 // A connLimit limits the open connections, in total and per IP address.
 type connLimit struct {
-	total, perAddr int // the limits
+	total, perAddr int // the limits: in total, and per IP address
 
 	mu     sync.Mutex // protects the fields below
 	open   int

@@ -102,7 +102,7 @@ func TestGarbageNeverStopsTheServer(t *testing.T) {
 	c.create("/alive", "", 0)
 }
 
-// A pipe has no buffer, so all pending output stays in the server.
+// The test uses a pipe, which has no buffer, so all pending output stays in the server.
 func TestClientThatNeverReadsItsEventsIsCutOff(t *testing.T) {
 	s := zktest.NewServer(t, zktest.InMemory)
 	path := "/" + strings.Repeat("x", 2000)
@@ -223,7 +223,8 @@ func TestWatchesAreBounded(t *testing.T) {
 	}
 }
 
-// Clients ignore the reply to setWatches and assume that all of the watches are set.
+// Clients ignore the reply to setWatches and assume that all of the watches are set, so the server
+// must close the connection instead.
 func TestSetWatchesAboveTheLimitEndsTheConnection(t *testing.T) {
 	c := connect(t, zktest.NewServer(t, func(cfg *zkserver.Config) { cfg.MaxWatchesPerConn = 2 }))
 	set := func(paths ...string) { c.send(wire.OpSetWatches, &wire.SetWatchesRequest{Exist: paths}) }
@@ -240,7 +241,8 @@ func TestSetWatchesAboveTheLimitEndsTheConnection(t *testing.T) {
 	c.closed()
 }
 
-// The limit counts every watch at the length of the longest accepted path.
+// The watch limit counts every watch at the length of the longest watched path. A rejected path
+// must not affect that length.
 func TestRefusedWatchDoesNotCount(t *testing.T) {
 	c := connect(t, zktest.NewServer(t))
 	watch := func(path string) wire.Code {
@@ -385,8 +387,8 @@ func TestRequestsAsLargeAsConfiguredSurviveARestart(t *testing.T) {
 	})
 }
 
-// checkLargeSurvives creates a znode of size bytes, and checks it after each way of stopping the
-// server.
+// checkLargeSurvives creates a znode with the given number of bytes, and checks that it survives
+// each way of stopping the server.
 func checkLargeSurvives(t *testing.T, s *zktest.Server, size int, ends ...func()) {
 	c := connect(t, s)
 	data := bytes.Repeat([]byte("0123456789abcdef"), size/16)

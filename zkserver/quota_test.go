@@ -71,7 +71,7 @@ func TestQuotaIsOnlyCountedByDefault(t *testing.T) {
 		t.Errorf("stats = %s", got)
 	}
 	c.send(wire.OpDelete, &wire.DeleteRequest{Path: statsOfQ, Version: -1})
-	c.awaitDeleted(statsOfQ) // no data change event may come first
+	c.awaitDeleted(statsOfQ) // fails if a data change event arrives first
 }
 
 func TestSoftQuotaIsLogged(t *testing.T) {

@@ -31,9 +31,9 @@ type replica struct {
 	watchBytes   int           // limit on the total length of watched paths
 	pendingBytes *atomic.Int64 // points to Server.pendingBytes
 	clock        func() time.Duration
-	origins      func() uint64 // returns the node's current origin; set before the first Apply
+	origins      func() uint64 // returns ensemble.Node.Origin; set before the first Apply
 	live         *session.Liveness
-	directSends  int           // the most connections that the apply thread writes to itself; see flushOutputs
+	directSends  int           // the apply thread sends directly to at most this many connections; see flushOutputs
 	secretReady  chan struct{} // closed when secretSet becomes true
 	quotaLog     zerolog.Logger
 	onExpiry     func(session.ID) // called for sessions that this member expired; may be nil
@@ -41,15 +41,15 @@ type replica struct {
 	// mu protects the fields below. Apply holds it exclusively for one chunk of commands at a time.
 	// Reads hold it shared.
 	mu        sync.RWMutex
-	origin    uint64 // tags this process's commands; changes whenever a snapshot from the leader is installed
+	origin    uint64 // identifies this process's commands in the log; changes when a snapshot from the leader is installed
 	tree      *tree.Tree
 	sessions  *session.Table
 	zxid      int64  // zxid of the last write; the high half is the epoch
 	term      uint64 // Raft term of the last batch
 	secretSet bool   // the session table has the secret from which passwords are derived
 
-	// conns holds this member's connections by number. owners maps a session to the connection that
-	// it is attached to.
+	// conns holds this member's connections by number. The owners field maps each session to the
+	// connection that it is attached to.
 	conns      map[uint32]*conn
 	owners     map[session.ID]*conn
 	lastNumber uint32
@@ -59,11 +59,10 @@ type replica struct {
 	createdFrom map[session.ID]netip.Addr
 	createdBy   map[netip.Addr]int
 
-	// Accessing watches requires either mu held exclusively, or mu held shared together with
-	// watchMu.
+	// To access the watch table, hold mu exclusively, or hold both watchMu and a read lock on mu.
 	watches *watch.Table
 	watchMu sync.Mutex
-	awaits  *await.Table // same locking as watches
+	awaits  *await.Table // same locking as the watches field
 
 	// The fields below are owned by the apply thread. flushOutputs processes and clears the slices.
 	identities     map[string][]tree.ID // cache for decodeIdentities
@@ -78,7 +77,7 @@ type replica struct {
 	reconfig       pendingReconfig
 }
 
-// A closing is a connection that flushOutputs will close, and the cause.
+// A closing is a connection that flushOutputs will close, together with the reason for closing it.
 type closing struct {
 	conn  *conn
 	cause error
@@ -131,12 +130,12 @@ func (r *replica) Apply(b ensemble.Batch) {
 	}
 }
 
-// prefetch loads the znodes that the given commands will write into the CPU caches. It needs no
+// prefetch warms the CPU caches with the znodes that the given commands will write. It needs no
 // lock, because only the apply thread changes the tree.
 func (r *replica) prefetch(run []ensemble.Command) {
 	paths := make([][]byte, 0, applyChunk)
 	for i := range run {
-		cmd, _ := command.Parse(run[i].Data) // apply handles an error
+		cmd, _ := command.Parse(run[i].Data) // replica.apply handles any parse error
 		if path := txn.Path(cmd.Frame); path != nil {
 			paths = append(paths, path)
 		}
@@ -181,9 +180,9 @@ func (r *replica) capture() snapshot.Capture {
 	return snapshot.State{Keyed: r.secretSet, Term: r.term, Zxid: r.zxid, Sessions: r.sessions, Tree: r.tree}.Capture()
 }
 
-// Restore replaces the state with a snapshot. It closes this member's connections, because their
-// missed events and the outcomes of their requests are unknown. If it returns an error, the state
-// is unchanged.
+// Restore replaces the state with a snapshot. It closes this member's connections, because it
+// cannot determine which events they missed or how their pending requests ended. If it returns an
+// error, the state is unchanged.
 func (r *replica) Restore(src io.Reader) error {
 	state, err := snapshot.Read(src)
 	if err != nil {

@@ -35,8 +35,8 @@ func TestCommandFromOlderReleaseKeepsItsOutcome(t *testing.T) {
 	}
 }
 
-// If a snapshot is discarded or cannot be written, every wrapper must pass that on, so that the
-// tree stops copying.
+// If a snapshot is discarded or cannot be written, every wrapper around the tree's capture must
+// release it, so that the tree stops copying znodes for the snapshot.
 func TestUnwrittenSnapshotIsDiscarded(t *testing.T) {
 	for name, give := range map[string]func(c io.WriterTo){
 		"file not made":      func(c io.WriterTo) { c.(interface{ Discard() }).Discard() },
@@ -54,7 +54,8 @@ type noRoom struct{}
 
 func (noRoom) Write([]byte) (int, error) { return 0, io.ErrShortWrite }
 
-// Corruption may be detected only after the whole state has been read.
+// Restore may detect corruption only after it has read the whole snapshot. It must leave the state
+// unchanged even then.
 func TestCorruptSnapshotTailLeavesStateUnchanged(t *testing.T) {
 	other := tree.New()
 	other.Apply(tree.Txn{Zxid: 1, Op: tree.Create{Path: "/other", ACL: []tree.ACL{{Perms: tree.PermAll, Scheme: "world", ID: "anyone"}}}})

@@ -93,8 +93,8 @@ func TestAwaitIsAnsweredImmediatelyIfConditionHolds(t *testing.T) {
 	}
 }
 
-// Each await fires only for its own kind of change, including a znode that one multi deletes and
-// recreates.
+// Each await fires only for its own kind of change. This also holds if one multi deletes and
+// recreates the znode.
 func TestAwaitsOfChildrenAndData(t *testing.T) {
 	s := zktest.NewServer(t)
 	c, other := connect(t, s), connect(t, s)
@@ -130,7 +130,8 @@ func TestAwaitOthersIgnoresOwnChanges(t *testing.T) {
 	}
 }
 
-// The replies show the result of the whole multi, so all of its events must come first.
+// The replies to an await show the result of the whole multi, so all of the multi's events must be
+// sent first.
 func TestEventsComeBeforeTheRepliesOfAwaits(t *testing.T) {
 	s := zktest.NewServer(t)
 	c, other := connect(t, s), connect(t, s)
@@ -226,8 +227,8 @@ func TestAwaitAboveTheLimitIsAnsweredAtOnce(t *testing.T) {
 	c.exists("/b", true)
 }
 
-// A pipe has no buffer, so all pending output stays in the server. Reads that find the output
-// buffer full are answered after the client has drained it.
+// Reads that find the output buffer full are answered after the client has drained it. The test
+// uses a pipe, which has no buffer, so all pending output stays in the server.
 func TestAwaitRepliesRespectBackpressure(t *testing.T) {
 	s := zktest.NewServer(t, zktest.InMemory)
 	c, other := connect(t, s), connect(t, s)
@@ -300,7 +301,8 @@ func TestNewChildrenAboveTheLimitHaveNoData(t *testing.T) {
 	}
 }
 
-// The server advertises mw's protocol extensions through a pseudo-znode that only exists can see.
+// The server advertises mw's protocol extensions through a pseudo-znode that is visible only to
+// "exists" requests.
 func TestServerAdvertisesExtensions(t *testing.T) {
 	c := connect(t, zktest.NewServer(t))
 	var out wire.StatResponse

@@ -23,35 +23,37 @@ const (
 // An op describes how the server handles one type of request.
 type op struct {
 	kind opKind
-	tag  string // the abbreviation shown by the four-letter word cons
+	tag  string // the abbreviation shown by the four-letter word "cons"
 
 	// validateEarly rejects a malformed body before it is proposed, so that it consumes no zxid.
 	validateEarly bool
 
 	// barrier keeps the connection from proposing further writes until this write is answered. It
-	// is for writes that complete later than they are applied.
+	// is set for writes that are answered some time after they are applied, such as reconfig.
 	barrier bool
 
-	// read appends the reply's body to b. If it returns an error code, the appended bytes are
-	// discarded.
+	// read is the function that appends the reply's body to b. If it returns an error code, the
+	// appended bytes are discarded.
 	read func(v *view, d *wire.Decoder, b []byte) ([]byte, wire.Code)
 
-	// bodyOnError sends the bytes that read appended even if it returns an error code.
+	// bodyOnError means that the bytes that the read function appended are sent even if it returns
+	// an error code.
 	bodyOnError bool
 
-	// eventsOnly means that the reply has no body. read instead appends complete event frames,
-	// which are sent before the reply.
+	// eventsOnly means that the reply has no body. The read function appends complete event frames
+	// instead, which are sent before the reply.
 	eventsOnly bool
 
 	// readsTree means that the reply exposes the tree's state, so Config.LinearizableReads applies
 	// to it.
 	readsTree bool
 
-	// countsDescendants makes the replica count the path's descendants before it calls read.
+	// countsDescendants makes the replica count the path's descendants before it calls the read
+	// function.
 	countsDescendants bool
 
-	// noKeepalive means that the request does not extend the session. A client that is stuck in an
-	// authentication loop relies on being timed out.
+	// noKeepalive means that the request does not extend the session. This ensures that the session
+	// of a client that is stuck in an authentication loop times out.
 	noKeepalive bool
 
 	// xid, if not 0, replaces the request's xid in the reply header.
@@ -69,7 +71,7 @@ const (
 	noZxid                     // -1, for an unknown op
 )
 
-// ops describes every opcode of ZooKeeper 3.8, and the two mw extensions OpGetNewChildren and
+// ops describes every opcode of ZooKeeper 3.8, plus mw's two extensions, OpGetNewChildren and
 // OpAwait.
 var ops = map[wire.Op]*op{
 	wire.OpCreate:          {tag: "CREA", kind: isWrite},

@@ -24,7 +24,7 @@ func TestMultiAppliesAllOperations(t *testing.T) {
 	if got := out.Results[0].Reply.(*wire.CreateResponse).Path; got != "/m" {
 		t.Errorf("create made %q", got)
 	}
-	// Inside a multi, create2 gets the same reply as create.
+	// Inside a multi, a "create2" operation gets the same reply as a "create" operation.
 	if got := out.Results[1].Reply.(*wire.CreateResponse).Path; got != "/m/s-0000000000" {
 		t.Errorf("create2 made %q", got)
 	}
@@ -68,7 +68,7 @@ func TestCreatesInAMulti(t *testing.T) {
 		name  string
 		op    wire.Op
 		flags int32
-		multi wire.Code // in the header
+		multi wire.Code // the code in the reply's header
 		part  wire.Code
 	}{
 		{"create2", wire.OpCreate2, wire.FlagSequential, wire.OK, wire.OK},

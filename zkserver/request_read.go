@@ -19,7 +19,8 @@ func (c *conn) serve(xid int32, o *op, body []byte) error {
 	idle := c.queue.len() == 0
 	c.mu.Unlock()
 	if idle {
-		// The queue is still empty: only readLoop, which calls serve, adds to it.
+		// The queue is still empty, because only readLoop adds to it, and this code runs on
+		// readLoop.
 		return c.srv.replica.read(c, xid, o, body, false)
 	}
 	return c.enqueue(request{xid: xid, stage: ready, op: o, body: slices.Clone(body), size: len(body), since: c.srv.clock()})
@@ -39,12 +40,12 @@ type view struct {
 	err error
 }
 
-// read answers one request from the tree and appends the reply to the connection's output. If
-// queued is true, the request is the oldest in the queue and is removed from it. An error closes
-// the connection.
+// read answers one request from the tree and appends the reply to the connection's output. If the
+// queued parameter is true, the request is the oldest in the queue and is removed from it. An error
+// closes the connection.
 //
-// r.mu and c.mu are held throughout. So a watch set by the read misses no later change, and its
-// event is appended after the reply.
+// The method holds r.mu and c.mu throughout. So a watch that the request sets misses no later
+// change, and the watch's event is appended after the reply.
 func (r *replica) read(c *conn, xid int32, o *op, body []byte, queued bool) error {
 	descendants := 0
 	if o.countsDescendants {
@@ -58,7 +59,8 @@ func (r *replica) read(c *conn, xid int32, o *op, body []byte, queued bool) erro
 		return c.cause
 	}
 	if !queued && c.queue.len() > 0 {
-		// The remaining reads of an await were queued after the caller's check.
+		// The caller found the queue empty, but an await has fired since then and queued its
+		// remaining reads. This request must follow them.
 		return c.enqueueLocked(request{xid: xid, stage: ready, op: o, body: slices.Clone(body), size: len(body), since: c.srv.clock()})
 	}
 	since := time.Duration(c.lastActive.Load())
@@ -82,8 +84,8 @@ func (r *replica) read(c *conn, xid int32, o *op, body []byte, queued bool) erro
 	return nil
 }
 
-// reply performs a read and appends its reply. since is the request's arrival time. An error closes
-// the connection.
+// reply performs a read and appends its reply. The since parameter is the request's arrival time.
+// An error closes the connection.
 func (v *view) reply(xid int32, o *op, body []byte, since time.Duration) error {
 	c := v.conn
 	v.body = wire.NewDecoder(body)
@@ -148,7 +150,7 @@ func readExists(v *view, d *wire.Decoder, b []byte) ([]byte, wire.Code) {
 		err = nil
 	}
 	if strings.IndexByte(q.Path, 0) >= 0 {
-		return b, wire.BadArguments // no other read validates its path
+		return b, wire.BadArguments // "exists" is the only read that validates its path
 	}
 	if q.Watch && !v.watch(watch.Data, q.Path) {
 		return b, wire.OperationTimeout
@@ -202,8 +204,8 @@ func (v *view) children(d *wire.Decoder) ([]string, tree.Stat, wire.Code) {
 	return names, stat, wire.OK
 }
 
-// maxNewData limits the child data in one getNewChildren reply. Clients fetch the remaining
-// children separately.
+// maxNewData limits the total size of the children's data in one getNewChildren reply. Clients
+// fetch the remaining children separately.
 const maxNewData = 512 << 10
 
 func readNewChildren(v *view, d *wire.Decoder, b []byte) ([]byte, wire.Code) {

@@ -22,8 +22,8 @@ type syncBatcher struct {
 
 func newSyncBatcher() *syncBatcher { return &syncBatcher{wake: make(chan struct{}, 1)} }
 
-// sync queues a sync or a linearizable read. The request is answered once it is confirmed and is
-// its connection's oldest request. A standalone server needs no confirmation.
+// sync queues a sync or a linearizable read. The request is answered once the leader has confirmed
+// it and it is the connection's oldest request. A standalone server needs no confirmation.
 func (c *conn) sync(xid int32, o *op, body []byte) error {
 	if c.srv.cfg.Ensemble.standalone() && c.srv.replica.keepsSession(c) {
 		return c.serve(xid, o, body) // on a standalone server, every acknowledged write is already applied
@@ -37,8 +37,8 @@ func (c *conn) sync(xid int32, o *op, body []byte) error {
 }
 
 // keepsSession reports whether c still owns its session and this member has not proposed to expire
-// it. If so, the session is safe for a full timeout after the last request received before the
-// call.
+// the session. If so, the session cannot expire for a full timeout, counted from the last request
+// that was received before the call.
 func (r *replica) keepsSession(c *conn) bool {
 	r.mu.RLock()
 	defer r.mu.RUnlock()
@@ -57,7 +57,7 @@ func (s *syncBatcher) add(c *conn) {
 	}
 }
 
-// run confirms syncs until ctx ends or confirm fails.
+// run confirms batches of syncs with the confirm function, until ctx ends or that function fails.
 func (s *syncBatcher) run(ctx context.Context, confirm func(context.Context, []*conn) error) error {
 	for {
 		select {
@@ -88,7 +88,8 @@ func (s *syncBatcher) take() (conns []*conn, requests []int) {
 	return conns, requests
 }
 
-// synced marks the connection's oldest unconfirmed requests as ready, and wakes writeLoop.
+// synced marks the given number of the connection's oldest unconfirmed requests as ready to be
+// answered, and wakes writeLoop.
 func (c *conn) synced(requests int) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -102,17 +103,21 @@ const (
 	maxResend = 5 * time.Second
 )
 
-// confirm blocks until two conditions hold: every write committed before the call is applied
-// locally, and the leader has acknowledged a heartbeat report for the sessions of conns that was
-// sent after the call. So an answered sync guarantees its session for the full timeout, counted
-// from when the sync was sent.
+// confirm blocks until two conditions hold:
 //
-// Both conditions must be met in the same term; if the term changes, confirm starts over. Being in
-// one term before and after the ReadIndex proves that a majority followed that term's leader after
-// the call, and that all proposals of earlier leaders are applied locally. That leader acknowledges
-// no report for a session whose expiry it has proposed, and later leaders give every session its
-// full timeout. The report alone would not suffice, because a deposed leader may still acknowledge
-// reports.
+//   - Every write that was committed before the call is applied locally.
+//   - The leader has acknowledged a heartbeat report that was sent after the call and lists the
+//     sessions of conns.
+//
+// So an answered sync guarantees that its session lives for the full timeout, counted from when the
+// sync was sent.
+//
+// Both conditions must be met in the same term; if the term changes, confirm starts over. If the
+// term is the same before and after the ReadIndex, a majority followed that term's leader after the
+// call, and all proposals of earlier leaders are applied locally. That leader does not acknowledge
+// a report that lists a session whose expiry it has proposed, and later leaders give every session
+// its full timeout. The report alone would not suffice, because a deposed leader may still
+// acknowledge reports.
 func (s *Server) confirm(ctx context.Context, conns []*conn) error {
 	for {
 		was := s.member.Role()
@@ -129,8 +134,9 @@ func (s *Server) confirm(ctx context.Context, conns []*conn) error {
 	}
 }
 
-// awaitReport waits until the leader of term has acknowledged all parts in sent, resending the
-// report as necessary. It returns false if the term ends first.
+// awaitReport waits until the leader of the given term has acknowledged every message of a
+// heartbeat report. The sent parameter holds those messages. It resends the report as necessary,
+// and returns false if the term ends first.
 func (s *Server) awaitReport(ctx context.Context, term uint64, conns []*conn, sent []*ensemble.UnloggedMessage) (bool, error) {
 	again, wait := time.NewTimer(minResend), minResend
 	defer again.Stop()
@@ -169,14 +175,15 @@ func (s *Server) closeExpiring(term uint64, conns []*conn) {
 	}
 }
 
-// ackedInLaterTerm reports whether the leader of a term after term has acknowledged any part of a
-// report.
+// ackedInLaterTerm reports whether any message of a heartbeat report was acknowledged by the leader
+// of a later term than the given one.
 func ackedInLaterTerm(term uint64, parts []*ensemble.UnloggedMessage) bool {
 	return slices.ContainsFunc(parts, func(part *ensemble.UnloggedMessage) bool { return part.Term() > term })
 }
 
-// firstUnacked returns a channel that is closed when the first unacknowledged part of a report is
-// acknowledged. It returns nil if all parts are acknowledged.
+// firstUnacked finds the first unacknowledged message of a heartbeat report, and returns a channel
+// that is closed when that message is acknowledged. It returns nil if all messages are
+// acknowledged.
 func firstUnacked(parts []*ensemble.UnloggedMessage) <-chan struct{} {
 	for _, part := range parts {
 		if part.Term() == 0 {
@@ -186,9 +193,9 @@ func firstUnacked(parts []*ensemble.UnloggedMessage) <-chan struct{} {
 	return nil
 }
 
-// heartbeatsOf returns the last activity of the sessions of conns. It omits sessions that have
-// ended or moved: the leader would not acknowledge a report that lists them, which would block the
-// other clients' syncs.
+// heartbeatsOf returns the time of last activity for the session of each connection. It omits
+// sessions that have ended or moved to another connection. The leader would not acknowledge a
+// report that lists such a session, and that would block the other clients' syncs.
 func (s *Server) heartbeatsOf(conns []*conn) []session.Heard {
 	s.replica.mu.RLock()
 	conns = slices.DeleteFunc(slices.Clone(conns), func(c *conn) bool { return s.replica.owners[c.session] != c })

@@ -46,7 +46,7 @@ func TestSyncOfExpiringSessionIsNotAnswered(t *testing.T) {
 	})
 }
 
-// The rig runs no sync loop, so any reply here was sent without a confirmation.
+// The test rig runs no sync loop, so a reply proves that the sync needed no confirmation.
 func TestStandaloneSyncWaitsOnlyForOwnWrites(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		b := newRig(t)
@@ -61,8 +61,8 @@ func TestStandaloneSyncWaitsOnlyForOwnWrites(t *testing.T) {
 	})
 }
 
-// A follower answers its syncs when the report is acknowledged, so the leader must not acknowledge
-// a session that is expiring.
+// A follower answers its syncs once the leader acknowledges its heartbeat report. So the leader
+// must not acknowledge a report that lists an expiring session.
 func TestReportOfExpiringSessionIsNotAcked(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		b := newRig(t)
@@ -99,8 +99,8 @@ func (b *rig) overdue() int {
 	return len(r.live.Overdue(time.Now(), r.sessions, b.ownerActiveAt))
 }
 
-// A follower resends one report for all waiting syncs until it is acknowledged. An expired session
-// in that report would block the other sessions' syncs.
+// A follower sends one heartbeat report for all waiting syncs, and resends it until it is
+// acknowledged. An expired session in that report would block the syncs of the other sessions.
 func TestExpiredSessionDoesNotBlockOtherSyncs(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		b := newRig(t)
@@ -136,8 +136,9 @@ func TestFullDiskCancelsSessionExpiry(t *testing.T) {
 	})
 }
 
-// Heartbeat reports and ReadIndex requests travel on different connections. The guarantee must hold
-// if either one stalls.
+// An answered sync guarantees the session for its full timeout. Heartbeat reports and ReadIndex
+// requests travel on different connections, and the guarantee must hold if either connection
+// stalls.
 func TestAnsweredSyncGuaranteesFullTimeout(t *testing.T) {
 	for name, kind := range map[string]byte{"frames": framesStream, "raft": raftStream} {
 		t.Run(name, func(t *testing.T) {
@@ -187,7 +188,8 @@ func TestFollowerSyncLatency(t *testing.T) {
 	})
 }
 
-// A partitioned follower cannot detect that it is behind.
+// A partitioned follower cannot detect that it is behind, so it must not answer a linearizable read
+// from its own state.
 func TestALinearizableReadIsNeverStale(t *testing.T) {
 	for name, linearizable := range map[string]bool{"any": false, "linearizable": true} {
 		t.Run(name, func(t *testing.T) {
@@ -252,7 +254,7 @@ func TestLinearizableReadsShareARoundAndKeepTheirOrder(t *testing.T) {
 	})
 }
 
-// Like a sync, a linearizable read waits without a leader until the client is disconnected.
+// If there is no leader, a linearizable read waits, like a sync, until the client is disconnected.
 func TestALinearizableReadWithoutALeaderIsNotAnswered(t *testing.T) {
 	withCluster(t, func(cfg *Config) { cfg.LinearizableReads, cfg.ReadOnlyMode = true, true }, func(r *testCluster) {
 		a, _ := r.followers()
@@ -346,8 +348,8 @@ func TestReportIsAckedWhenAllPartsAre(t *testing.T) {
 	}
 }
 
-// The sync loop may notice first that the node has stopped. It must leave reporting the cause to
-// runNode.
+// The sync loop may be the first to notice that the node has stopped. It must not return an error,
+// because runNode reports the cause.
 func TestSyncLoopDoesNotHideStopCause(t *testing.T) {
 	s := &Server{syncs: newSyncBatcher(), member: stoppedMember{}, connsDone: make(chan struct{}), nodeEnded: make(chan struct{})}
 	s.syncs.add(&conn{})

@@ -26,8 +26,9 @@ func (v *view) watch(k watch.Kind, path string) bool {
 	return true
 }
 
-// atWatchLimit reports whether a limit forbids adding a watch or await of size bytes. longest is
-// the length of the connection's longest watched path. watchMu must be held.
+// atWatchLimit reports whether a limit forbids adding a watch or await request of the given size in
+// bytes. The longest parameter is the length of the connection's longest watched path. watchMu must
+// be held.
 func (v *view) atWatchLimit(longest, size int) bool {
 	watches := v.watches.Count(watch.Conn(v.conn.number))
 	awaits, bytes := v.awaits.Count(v.conn.number)
@@ -37,8 +38,8 @@ func (v *view) atWatchLimit(longest, size int) bool {
 
 // setWatches restores the watches that a client had on its previous connection. A watch whose znode
 // has changed in the meantime fires immediately. Watches on znodes that the client may not read are
-// ignored (CVE-2026-59739). If a watch limit is reached, the connection is closed, because clients
-// ignore the reply and would rely on a missing watch.
+// ignored (CVE-2026-59739). If a watch limit is reached, the connection is closed. An error reply
+// would not help, because clients ignore the reply and assume that all watches are set.
 func setWatches(v *view, d *wire.Decoder, b []byte) ([]byte, wire.Code) {
 	var q wire.SetWatches2Request
 	q.SetWatchesRequest.Decode(d)
@@ -159,8 +160,8 @@ func removeWatches(v *view, d *wire.Decoder, b []byte) ([]byte, wire.Code) {
 	return v.eachWatch(d, b, v.watches.Remove)
 }
 
-// eachWatch calls do for each kind of watch that the request covers. It returns NoWatcher if every
-// call returns false.
+// eachWatch calls the do function for each kind of watch that the request covers. It returns
+// NoWatcher if every call returns false.
 func (v *view) eachWatch(d *wire.Decoder, b []byte, do func(watch.Kind, string, watch.Conn) bool) ([]byte, wire.Code) {
 	var q wire.RemoveWatchesRequest
 	q.Decode(d)
@@ -180,12 +181,13 @@ func (v *view) eachWatch(d *wire.Decoder, b []byte, do func(watch.Kind, string, 
 	return b, wire.OK
 }
 
-// An await is an mw extension to the protocol: a list of reads that the server defers until a
-// condition on a znode holds. A client that waits for a change thus gets the new data without
-// another round trip. The replies are exempt from the connection's request order, but never show an
-// older state than the replies sent before them.
+// An await request is an mw extension to the protocol. It holds a list of reads that the server
+// defers until a condition on a znode holds. A client that waits for a change thus gets the new
+// data without another round trip. The replies to these reads need not follow the connection's
+// request order, but they never show an older state than the replies sent before them.
 
-// These ops reply to the await request itself. They are used only when the await performs no reads.
+// These ops answer an await request that performs no reads: one that is malformed, or that removes
+// an earlier await.
 var (
 	badAwait     = &op{tag: "AWAI", read: rejectArguments}
 	awaitRemoved = &op{tag: "AWAI", read: readNothing}
@@ -224,7 +226,8 @@ func (v *view) await(xid int32, body []byte, since time.Duration) error {
 	return nil
 }
 
-// validAwaitReads reports whether reads is an encoded list of reads that an await may contain.
+// validAwaitReads reports whether its argument is a valid encoded list of reads for an await
+// request.
 func validAwaitReads(reads []byte) bool {
 	n := 0
 	for rest := reads; len(rest) > 0; n++ {
@@ -237,7 +240,8 @@ func validAwaitReads(reads []byte) bool {
 	return 0 < n && n <= wire.MaxAwaitReads && len(reads) <= wire.MaxAwaitBytes
 }
 
-// pathState returns the state of a znode that await conditions are evaluated against.
+// pathState returns a znode's state in the form needed to evaluate the condition of an await
+// request.
 func (r *replica) pathState(path string) await.State {
 	stat, err := r.tree.Exists(path)
 	return await.State{Exists: err == nil, Mzxid: stat.Mzxid, Pzxid: stat.Pzxid}
@@ -268,11 +272,11 @@ func (v *view) removeAwait(xid int32) *op {
 // remaining reads are queued like newly received requests.
 func (v *view) readAll(xid int32, reads []byte, since time.Duration) error {
 	c := v.conn
-	limit := c.srv.outLimit() // loaded once, so that a later read cannot overtake a queued one
+	limit := c.srv.outLimit() // load the limit only once, so that a later read cannot overtake a queued read
 	for len(reads) > 0 {
 		op, body, rest, err := wire.NextRead(reads)
 		if err != nil {
-			return err // unreachable: validAwaitReads has parsed them
+			return err // unreachable: validAwaitReads has already parsed the reads
 		}
 		reads = rest
 		if len(c.queue.out) < limit {
@@ -287,7 +291,7 @@ func (v *view) readAll(xid int32, reads []byte, since time.Duration) error {
 	return nil
 }
 
-// fireAwaits answers the awaits whose conditions hold after the given changes.
+// fireAwaits answers the await requests whose conditions hold after the given changes.
 func (r *replica) fireAwaits(changes []tree.Change) {
 	for _, ch := range changes {
 		if !r.awaits.Waits(ch.Path) {

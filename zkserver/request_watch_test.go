@@ -42,7 +42,7 @@ func TestWatchFiresOnce(t *testing.T) {
 	other.set("/a", "1")
 	c.wantEvent(wire.EventDataChanged, "/a")
 	other.set("/a", "2")
-	c.ping() // fails on an event
+	c.ping() // fails if an event arrives
 }
 
 func TestEventComesBeforeTheReplyOfItsOwnWrite(t *testing.T) {
@@ -103,7 +103,7 @@ func TestReadOfMissingZnodeSetsNoWatch(t *testing.T) {
 	c := connect(t, zktest.NewServer(t))
 	c.get("/a", true)
 	c.children("/a", true)
-	c.create("/a", "", 0) // fails on an event
+	c.create("/a", "", 0) // fails if an event arrives
 }
 
 func TestWatchesEndWithTheConnection(t *testing.T) {
@@ -112,7 +112,7 @@ func TestWatchesEndWithTheConnection(t *testing.T) {
 	old.create("/a", "", 0)
 	old.get("/a", true)
 	c, _ := reconnect(t, s, old)
-	c.set("/a", "x") // fails on an event
+	c.set("/a", "x") // fails if an event arrives
 }
 
 func TestExpiryFiresWatches(t *testing.T) {
@@ -152,7 +152,7 @@ func TestSetWatchesFiresMissedEvents(t *testing.T) {
 		t.Fatalf("setWatches: %+v", r.ReplyHeader)
 	}
 
-	// What was not missed is watched.
+	// The watches that missed no event are set again.
 	other := connect(t, s)
 	other.set("/same", "x")
 	c.wantEvent(wire.EventDataChanged, "/same")
@@ -239,11 +239,11 @@ func TestRemoveWatches(t *testing.T) {
 			t.Errorf("step %d, %v of kind %d: %v, want %v", i, step.op, step.kind, got, step.want)
 		}
 	}
-	c.set("/a", "x") // fails on an event
+	c.set("/a", "x") // fails if an event arrives
 }
 
-// Reports and watch requests both lock connections and the watch table. An inconsistent lock order
-// would deadlock.
+// Monitoring reports and watch requests each lock both the connections and the watch table. An
+// inconsistent lock order would deadlock.
 func TestReportsAndWatchesDoNotDeadlock(t *testing.T) {
 	s := zktest.NewServer(t, func(cfg *zkserver.Config) { cfg.Words = []string{"*"} })
 	watcher := connect(t, s)

@@ -11,11 +11,12 @@ import (
 	"github.com/mwqueue/mw/zkserver/txn"
 )
 
-// diskFull rejects a write for which the log has no space.
+// diskFull is the op that rejects a write for which the log has no space.
 var diskFull = &op{read: rejectWrite}
 
-// submit proposes a write immediately if all pending requests are proposed writes, and queues it
-// otherwise. It blocks while the log's backlog is full. It copies frame.
+// submit proposes a write to the log, or queues it. The write is proposed immediately if every
+// earlier pending request of the connection is a write that has already been proposed. submit
+// blocks while the log's backlog is full. It does not retain frame.
 func (c *conn) submit(ctx context.Context, xid int32, o *op, frame []byte) error {
 	frame = txn.Prepare(frame, c.srv.rules)
 	cmd := command.Command{Kind: command.Request, Session: c.session, Attach: c.attach, Rules: c.srv.requestRules(), Identities: c.identities, Frame: frame}
@@ -42,7 +43,7 @@ func (c *conn) submit(ctx context.Context, xid int32, o *op, frame []byte) error
 	if err != nil || r.stage == held {
 		return err
 	}
-	// The request was queued first, because it may be applied before propose returns.
+	// The request was added to the queue above, because it may be applied before c.propose returns.
 	return c.propose(ctx, o, ensemble.Proposal{Seq: r.seq, Data: data})
 }
 
@@ -58,7 +59,7 @@ func (s *Server) requestRules() tree.Rules {
 	return s.rules
 }
 
-// proposeNext proposes the held write at queue.next.
+// proposeNext proposes the queued write at index queue.next.
 func (c *conn) proposeNext(ctx context.Context) error {
 	c.mu.Lock()
 	r := &c.queue.requests[c.queue.next]
@@ -76,8 +77,9 @@ func (c *conn) proposeNext(ctx context.Context) error {
 	return err
 }
 
-// propose submits the connection's newest proposed request to the log. If the disk is full, the
-// request is rejected in order and the connection stays open.
+// propose submits a write to the log. The write must be the newest request in the proposed stage.
+// If the disk is full, the write gets an error reply after the earlier requests are answered, and
+// the connection stays open.
 func (c *conn) propose(ctx context.Context, o *op, p ensemble.Proposal) error {
 	p.Origin, p.Reserved = c.origin, o.kind == isClose
 	c.waiting.Add(1)

@@ -24,7 +24,7 @@ type rig struct {
 	mu      sync.Mutex // protects the fields below
 	pending []ensemble.Command
 	full    bool          // simulates a full disk
-	stall   time.Duration // delay for the next Reserved proposal
+	stall   time.Duration // delay for the next proposal that has the Reserved flag
 }
 
 const rigOrigin = 77
@@ -42,7 +42,7 @@ func newRig(t testing.TB) *rig {
 	return b
 }
 
-// Enqueue implements proposer by recording the command.
+// Enqueue implements the proposer interface by recording the command.
 func (b *rig) Enqueue(_ context.Context, p ensemble.Proposal) error {
 	if p.Reserved {
 		b.mu.Lock()

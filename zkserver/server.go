@@ -24,11 +24,11 @@ import (
 type Server struct {
 	cfg   Config
 	rules tree.Rules    // attached to the commands that this member proposes
-	start time.Time     // the zero point of clock
+	start time.Time     // the zero point of Server.clock
 	gc    *gctune.Tuner // nil unless Config.OwnProcess
 
-	// All loggers except log are rate-limited. Each has its own limit, so that a flood in one does
-	// not silence the others.
+	// The log field is not rate-limited, but the other loggers are. Each has its own limit, so that
+	// a flood in one does not silence the others.
 	log       zerolog.Logger
 	floodLog  zerolog.Logger // for events that anyone can trigger repeatedly
 	connLog   zerolog.Logger // parent of the per-connection loggers
@@ -42,8 +42,8 @@ type Server struct {
 
 	// Replication and the replicated state.
 	node    *ensemble.Node
-	writes  proposer // node, unless replaced by a test or by Memory
-	member  member   // node, unless replaced by a test or by Memory
+	writes  proposer // the node field, unless a test or a Memory server replaces it
+	member  member   // the node field, unless a test or a Memory server replaces it
 	replica *replica
 
 	// State shared by all connections.
@@ -53,9 +53,9 @@ type Server struct {
 	pendingBytes atomic.Int64 // total size of the pending requests
 	output       atomic.Int64 // approximate total size of the buffered output
 	input        inputBudget  // limits the memory for receiving large requests
-	paused       atomic.Bool  // output exceeded Config.MaxOutput, so maintenanceLoop must wake the paused connections
+	paused       atomic.Bool  // the output has exceeded Config.MaxOutput, so maintenanceLoop must wake the paused connections
 
-	// Contact with the leader or, on the leader, with the followers.
+	// The fields below track contact with the leader or, on the leader, with the followers.
 	service       atomic.Int32      // a serviceMode
 	leaderContact time.Time         // time of the last contact with a leader; owned by contactLoop
 	reporter      heartbeatReporter // owned by contactLoop
@@ -70,9 +70,9 @@ type Server struct {
 }
 
 // A proposer submits commands for replication. Each caller's commands are applied in call order, or
-// not at all. Enqueue retains p.Data, and blocks while the backlog is full. ensemble.ErrDiskFull
-// means that the command was not accepted. Session commands set p.Reserved, which lets them use
-// reserved disk space.
+// not at all. Enqueue retains p.Data, and blocks while the backlog is full. If it returns
+// ensemble.ErrDiskFull, the command was not accepted. Commands that manage sessions set p.Reserved,
+// which lets them use reserved disk space.
 type proposer interface {
 	Enqueue(ctx context.Context, p ensemble.Proposal) error
 }
@@ -99,7 +99,7 @@ func (s *Server) Addr() net.Addr {
 // clock returns the monotonic time since the server was opened.
 func (s *Server) clock() time.Duration { return time.Since(s.start) }
 
-// clockAt is the inverse of clock.
+// clockAt converts a value of [Server.clock] to a time.Time.
 func (s *Server) clockAt(d time.Duration) time.Time { return s.start.Add(d) }
 
 // rateLimited returns a logger that writes at most ten lines per second. Each returned logger has
@@ -161,10 +161,10 @@ func open(cfg Config, gc *gctune.Tuner) (*Server, error) {
 	return s, nil
 }
 
-// standaloneInlineBytes is the [ensemble.Config].InlineBytes of a standalone server. It enables the group commit
-// delay, which lets clients that each wait for a reply share one sync. With six such clients and a sync of 1 ms, a
-// write takes 1.1 ms instead of 1.9 ms (measured in virtual time by the tests of package ensemble).
-// "mw bench server --only set --in-flight 1" runs this workload.
+// standaloneInlineBytes is the [ensemble.Config].InlineBytes of a standalone server. It enables the
+// group commit delay, which lets several synchronous clients share one disk sync. With six such
+// clients and a sync of 1 ms, a write takes 1.1 ms instead of 1.9 ms (measured in virtual time by
+// the tests of package ensemble). "mw bench server --only set --in-flight 1" runs this workload.
 const standaloneInlineBytes = 16 << 10
 
 // openState opens the remaining listeners and then the log, from which it recovers the state.

@@ -73,7 +73,7 @@ func (m *Memory) Expire(id int64) {
 	}
 }
 
-// memoryOrigin is the origin of all commands in a Memory server.
+// memoryOrigin is the origin (see replica.origin) of all commands in a Memory server.
 const memoryOrigin = 1
 
 // An immediateProposer applies each command as soon as it is proposed, without a log or
@@ -98,7 +98,8 @@ func (a *immediateProposer) apply(cmd command.Command) {
 	_ = a.Enqueue(context.Background(), ensemble.Proposal{Data: cmd.Append(nil)}) // never fails
 }
 
-// soleMember implements member for a server that is always the leader and has no peers.
+// soleMember implements the member interface for a server that is always the leader and has no
+// peers.
 type soleMember struct{}
 
 func (soleMember) Role() ensemble.Role { return ensemble.Role{Term: 1, Leading: true, HasLeader: true} }

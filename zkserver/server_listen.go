@@ -66,8 +66,7 @@ func (s *Server) closeListeners() error {
 	return errors.Join(errs...)
 }
 
-// acceptLoop accepts connections until ctx ends, and returns when the last one is
-// closed.
+// acceptLoop accepts connections until ctx ends, and returns when the last connection is closed.
 func (s *Server) acceptLoop(ctx context.Context) error {
 	var conns, ports sync.WaitGroup
 	if s.listener != nil {
@@ -159,14 +158,14 @@ type TLS struct {
 	Listen   string
 	Listener net.Listener
 
-	// Unify also accepts TLS on the plaintext port.
+	// Unify, if true, makes the plaintext port accept TLS connections too.
 	Unify bool
 
-	// Only disables the plaintext port.
+	// Only, if true, disables the plaintext port.
 	Only bool
 
-	// Operators also uses TLS for the endpoints in [Config.Operators], except for endpoints on
-	// loopback addresses.
+	// Operators, if true, enables TLS for the monitoring endpoints in [Config.Operators], except
+	// for endpoints on loopback addresses.
 	Operators bool
 
 	// Cert and Key are PEM files with the server's certificate chain, leaf first, and its private
@@ -287,7 +286,7 @@ func (s *Server) certCheckLoop(ctx context.Context) error {
 	tick := time.NewTicker(certCheckPeriod)
 	defer tick.Stop()
 	known := s.certs.Current(time.Now())
-	var again time.Time // time of a second check, when handshakes begun before the change have finished
+	var again time.Time // when to check again, for handshakes that were in progress during the change
 	for {
 		select {
 		case <-ctx.Done():

@@ -84,7 +84,8 @@ func (s *Server) awaitRecovery(ctx context.Context) error {
 	if !s.replica.hasSecret() {
 		secret := make([]byte, 32)
 		rand.Read(secret)
-		cmd := command.Command{Kind: command.SetSecret, Secret: secret} // if several members propose one, the first wins
+		// If several members propose a secret, the first one wins.
+		cmd := command.Command{Kind: command.SetSecret, Secret: secret}
 		if err := s.writes.Enqueue(ctx, ensemble.Proposal{Data: cmd.Append(nil), Reserved: true}); err != nil {
 			return err
 		}
@@ -107,12 +108,13 @@ func stopCause(ctx context.Context, err error) error {
 	return context.Cause(ctx)
 }
 
-// shutdownTimeout is how long the node may keep running after Run's context has ended.
+// shutdownTimeout is how long the ensemble.Node may keep running after the context of [Server.Run]
+// has ended.
 const shutdownTimeout = 5 * time.Second
 
-// runNode runs the node until ctx ends. It then keeps the node running long enough to transfer
-// leadership, answer pending requests and write a snapshot. The snapshot only speeds up the next
-// start.
+// runNode runs the server's [ensemble.Node] until ctx ends. It then keeps the node running long
+// enough to transfer leadership, answer pending requests and write a snapshot. The snapshot is
+// optional; it speeds up the next start.
 func (s *Server) runNode(ctx context.Context) error {
 	longer, end := context.WithCancelCause(context.WithoutCancel(ctx))
 	defer close(s.nodeEnded)
@@ -129,8 +131,8 @@ func (s *Server) runNode(ctx context.Context) error {
 	return s.node.Run(longer)
 }
 
-// checkpoint writes a snapshot. It does nothing during recovery, which could delay shutdown for a
-// long time.
+// checkpoint writes a snapshot. During recovery it does nothing, because waiting for the recovery
+// could delay shutdown for a long time.
 func (s *Server) checkpoint(ctx context.Context) {
 	if s.recovering.Load() {
 		return
@@ -170,8 +172,8 @@ func (s *Server) awaitConns(ctx context.Context) {
 	}
 }
 
-// runSyncs confirms syncs until ctx has ended and the last connection is closed, or the node has
-// stopped.
+// runSyncs confirms syncs. It returns when the node has stopped, or when ctx has ended and the last
+// connection is closed.
 func (s *Server) runSyncs(ctx context.Context) error {
 	longer, cancel := context.WithCancel(context.WithoutCancel(ctx))
 	defer cancel()

@@ -131,8 +131,9 @@ func TestAClosedSessionStaysClosedAfterARestart(t *testing.T) {
 	}
 }
 
-// testdata/format1 holds a snapshot and a log written by a version without containers, TTL znodes
-// and quotas. Writes that this version rejected must also be rejected on replay.
+// testdata/format1 holds a snapshot and a log written by an old version without containers, TTL
+// znodes and quotas. Writes that the old version rejected must also be rejected when the log is
+// replayed.
 func TestFormat1DirectoryIsReadable(t *testing.T) {
 	dir := t.TempDir()
 	if err := os.CopyFS(dir, os.DirFS("testdata/format1")); err != nil {

@@ -40,7 +40,8 @@ func writeFile(t testing.TB, dir, name string, text []byte) string {
 	return name
 }
 
-// tlsConfig returns a server configuration with mutual TLS, using ca for both sides.
+// tlsConfig returns a server configuration with mutual TLS. The same CA issues the server's and the
+// clients' certificates.
 func tlsConfig(t testing.TB, ca *certstest.Issuer) zkserver.Config {
 	dir := t.TempDir()
 	server := writeFile(t, dir, "server.pem", issue(t, ca, pkix.Name{CommonName: "server"}))
@@ -50,7 +51,7 @@ func tlsConfig(t testing.TB, ca *certstest.Issuer) zkserver.Config {
 	}
 }
 
-// dialTLS connects over TLS. own is the client's certificate and key, or nil.
+// dialTLS connects over TLS. The own parameter is the client's certificate and key, or nil.
 func dialTLS(t testing.TB, addr net.Addr, ca *certstest.Issuer, own []byte) (*client, error) {
 	t.Helper()
 	cfg := &tls.Config{RootCAs: ca.Pool()}

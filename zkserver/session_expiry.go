@@ -17,9 +17,10 @@ const (
 	// that the process was suspended.
 	expiryPeriod = 500 * time.Millisecond
 
-	// confirmTimeout is how long expireLoop waits for a majority to confirm its leadership. If the
-	// confirmation takes longer than fastConfirm, heartbeat reports may be delayed too. The loop
-	// then requires a second confirmation before it expires a session.
+	// confirmTimeout is how long expireLoop waits for a majority to confirm this member's
+	// leadership. If the confirmation takes longer than fastConfirm, the followers' heartbeat
+	// reports may be delayed too. The loop then requires a second confirmation before it expires a
+	// session.
 	confirmTimeout = time.Second
 	fastConfirm    = 20 * time.Millisecond
 )
@@ -75,8 +76,8 @@ func (s *Server) untilExpiry(now time.Time) time.Duration {
 	return pause
 }
 
-// lead reports whether this member believes that it is the leader, and switches session tracking to
-// that role.
+// lead reports whether this member believes that it is the leader. It switches session tracking to
+// the leader or follower role accordingly.
 func (s *Server) lead(now time.Time) bool {
 	role := s.member.Role()
 	if !role.Leading {
@@ -91,8 +92,8 @@ func (s *Server) lead(now time.Time) bool {
 }
 
 // lead starts tracking session timeouts for a term, counted from the given time. It returns false
-// until the term's first entry is applied; only then does the table contain all of the previous
-// leader's sessions.
+// until the term's first entry is applied, because before that the session table may lack some of
+// the previous leader's sessions.
 func (r *replica) lead(term uint64, from time.Time) bool {
 	r.mu.RLock()
 	defer r.mu.RUnlock()
@@ -114,10 +115,10 @@ func (s *Server) expireOverdue(ctx context.Context, now time.Time) error {
 		return nil
 	}
 	if ok, err := s.confirmLead(ctx); !ok {
-		return err // if err is nil, the next round tries again
+		return err // if err is nil, expireLoop tries again in its next iteration
 	}
-	// Hold the lock, so that a concurrent reconnect is either seen here or restarts the session's
-	// timeout afterwards.
+	// Hold the lock so that no concurrent reconnect is missed. A reconnect is either visible here,
+	// or it restarts the session's timeout afterwards.
 	r.mu.RLock()
 	term, expired := r.live.Expire(now, r.sessions, s.ownerActiveAt)
 	r.mu.RUnlock()
@@ -140,8 +141,8 @@ func (s *Server) ownerActiveAt(id session.ID) (at time.Time, ok bool) {
 }
 
 // confirmLead asks a majority to confirm this member's leadership. It returns true after one fast
-// confirmation or two consecutive slow ones, when the followers' heartbeat reports can be assumed
-// to have arrived.
+// confirmation or two consecutive slow confirmations. By then, the followers' heartbeat reports can
+// be assumed to have arrived.
 func (s *Server) confirmLead(ctx context.Context) (bool, error) {
 	begin := time.Now()
 	limit, cancel := context.WithTimeout(ctx, confirmTimeout)
@@ -182,14 +183,15 @@ func (s *Server) onExpired(id session.ID) {
 type heartbeatReporter struct {
 	term uint64 // the current leader's term
 
-	// since is the server clock time up to which the leader has acknowledged all session activity.
+	// The leader has acknowledged all session activity up to this time on the server clock.
 	since time.Duration
 
 	sent []sentReport // unacknowledged reports, oldest first
 }
 
-// A sentReport is a heartbeat report that lists every session active between
-// heartbeatReporter.since and start. It is acknowledged once all of its parts are.
+// A sentReport is a heartbeat report that was sent to the leader. It lists every session that was
+// active between heartbeatReporter.since and the report's start field. A report may be split into
+// several messages (parts), and is acknowledged once all of them are.
 type sentReport struct {
 	parts []*ensemble.UnloggedMessage
 	start time.Duration
@@ -199,8 +201,8 @@ type sentReport struct {
 // nothing, because later reports repeat its content.
 const maxSentReports = 64
 
-// advance moves since to the newest acknowledged report. It discards older reports, whose content
-// that report includes.
+// advance moves p.since forward to the time of the newest acknowledged report. It discards older
+// reports, because the acknowledged report includes their content.
 func (p *heartbeatReporter) advance() {
 	for i := len(p.sent) - 1; i >= 0; i-- {
 		if allAcked(p.term, p.sent[i].parts) {
@@ -219,8 +221,8 @@ func (p *heartbeatReporter) add(parts []*ensemble.UnloggedMessage, start time.Du
 	p.sent = append(p.sent, sentReport{parts, start})
 }
 
-// allAcked reports whether every part of a report was acknowledged by the leader of term, or of a
-// later term.
+// allAcked reports whether every message of a heartbeat report was acknowledged by the leader of
+// the given term or of a later term.
 func allAcked(term uint64, parts []*ensemble.UnloggedMessage) bool {
 	for _, part := range parts {
 		if heard := part.Term(); heard == 0 || heard < term {
@@ -260,8 +262,8 @@ func (s *Server) receiveReport(_ int, term uint64, b []byte) bool {
 	return s.replica.live.Report(term, b, time.Now())
 }
 
-// activeSince returns the sessions that were active on this member at or after since, including
-// sessions whose connection has closed.
+// activeSince returns the sessions that were active on this member at or after the given time,
+// including sessions whose connection has closed.
 func (s *Server) activeSince(since, now time.Duration) []session.Heard {
 	r := s.replica
 	r.mu.RLock()
@@ -277,7 +279,7 @@ func (s *Server) activeSince(since, now time.Duration) []session.Heard {
 }
 
 // activeAt returns the server clock time of the connection's last activity. A connection that is
-// blocked on the server counts as active now, because its client may be unable to send.
+// waiting for the server counts as active now, because its client may be unable to send pings.
 func (c *conn) activeAt(now time.Duration) time.Duration {
 	if c.waiting.Load() > 0 {
 		return now

@@ -14,7 +14,7 @@ import (
 	"github.com/mwqueue/mw/zkserver/zktest"
 )
 
-// session dials and starts a session with the timeout.
+// session dials and starts a session with the given timeout.
 func session(t testing.TB, s *zktest.Server, timeout time.Duration) *client {
 	t.Helper()
 	c := dial(t, s)

@@ -46,7 +46,7 @@ func TestSessionMovesToAnotherMember(t *testing.T) {
 	})
 }
 
-// The old member receives the write before it learns that the session has moved.
+// The client's previous member receives the write before it learns that the session has moved.
 func TestWriteOnOldConnectionHasNoEffect(t *testing.T) {
 	withCluster(t, nil, func(r *testCluster) {
 		a, b := r.followers()
@@ -98,7 +98,7 @@ func TestDelayedAttachDoesNotStealSession(t *testing.T) {
 		r.rejoin(a)
 		time.Sleep(time.Second)
 		r.settle()
-		r.connect(a, time.Second) // this session is ordered after the delayed attaches
+		r.connect(a, time.Second) // once this session exists, the delayed attaches have been applied
 		if !g.exists("/", false) {
 			r.Error("no root")
 		}
@@ -163,7 +163,7 @@ func TestClientAheadOfEnsembleGetsNoResponse(t *testing.T) {
 	})
 }
 
-// Installing a snapshot changes the origin of the member's commands.
+// Installing a snapshot changes the origin that tags the member's commands; see replica.origin.
 func TestClientsReconnectAfterSnapshotInstall(t *testing.T) {
 	few := func(cfg *Config) { cfg.SnapshotEntries, cfg.SegmentBytes = 20, 64<<10 }
 	withCluster(t, few, func(r *testCluster) {
@@ -203,7 +203,7 @@ func TestClientsReconnectAfterSnapshotInstall(t *testing.T) {
 func TestFollowerClientsSurviveLeaderCrash(t *testing.T) {
 	withCluster(t, nil, func(r *testCluster) {
 		a, _ := r.followers()
-		g := r.connect(a, 2*time.Second) // close to the minimum of 1 s
+		g := r.connect(a, 2*time.Second) // a short session timeout, close to the minimum of 1 s
 		g.create("/e", ephemeral)
 		r.kill(r.leader())
 		begin := time.Now()

@@ -177,7 +177,8 @@ func (c *simClient) event(d *wire.Decoder) {
 	}
 }
 
-// do performs an operation and records it in the history, unless it certainly had no effect.
+// do performs an operation and records it in the history. An operation that certainly had no effect
+// is not recorded.
 func (c *simClient) do(o history.Op, call func(o *history.Op) (wire.Code, error)) history.Op {
 	if o.Begin == 0 {
 		o.Begin = c.sim.now()
@@ -241,7 +242,8 @@ func (c *simClient) set(p string, expect int32) history.Op {
 	})
 }
 
-// burst pipelines several writes of one znode and a read. They must take effect in that order.
+// burst pipelines several writes to one znode, followed by a read. They must take effect in that
+// order.
 func (c *simClient) burst(p string) {
 	begin, first := c.sim.now(), c.xid+1
 	var values []string
@@ -281,7 +283,8 @@ func (c *simClient) sync(p string) (wire.Code, error) {
 	return c.roundTrip(c.next(), wire.OpSync, &wire.PathRequest{Path: p}, &wire.PathResponse{})
 }
 
-// read gets a znode. For a history.Read without linearizable reads, it syncs first.
+// read gets a znode. If the kind is history.Read and the server's reads are not linearizable, it
+// sends a sync first.
 func (c *simClient) read(kind history.Kind, p string) history.Op {
 	return c.do(history.Op{Kind: kind, Path: p}, func(o *history.Op) (wire.Code, error) {
 		if kind == history.Read && !c.sim.profile.linearizable {
@@ -326,8 +329,8 @@ func (c *simClient) list(p string) history.Op {
 	})
 }
 
-// leave closes the connection and forgets the session. If properly is true, it closes the session
-// first.
+// leave closes the connection and forgets the session. If the properly parameter is true, it closes
+// the session first.
 func (c *simClient) leave(properly bool) {
 	if c.nc != nil && properly {
 		begin := c.sim.now()

@@ -55,7 +55,7 @@ func (s *simRun) fault() {
 		m.disk.SetCapacity(m.disk.Used())
 		time.Sleep(s.upTo(time.Second))
 		m.disk.SetCapacity(0)
-	case 11: // only once: recovery from the first wipe may depend on any other disk
+	case 11: // Wipe a disk, but only once: recovering from the wipe may need any of the other disks.
 		if s.wiped == 0 {
 			s.wiped++
 			s.kill(func(*waltest.Disk) *waltest.Disk { return waltest.New(s.rng.Uint64()) }, m)
@@ -92,8 +92,8 @@ func (s *simRun) victims(m *simServer) []*simServer {
 	return []*simServer{m}
 }
 
-// kill kills the victims and restarts them after a random delay. after returns the disk as the next
-// process will see it.
+// kill kills the victims and restarts them after a random delay. The after function returns the
+// disk as the restarted process will see it.
 func (s *simRun) kill(after func(*waltest.Disk) *waltest.Disk, victims ...*simServer) {
 	for _, v := range victims {
 		s.kills++
@@ -107,7 +107,7 @@ func (s *simRun) kill(after func(*waltest.Disk) *waltest.Disk, victims ...*simSe
 	}
 }
 
-// cutOff temporarily cuts the links for which across returns true.
+// cutOff temporarily cuts the links for which the across function returns true.
 func (s *simRun) cutOff(across func(a, b int) bool) {
 	s.cuts++
 	var links [][2]int
@@ -122,8 +122,9 @@ func (s *simRun) cutOff(across func(a, b int) bool) {
 	time.AfterFunc(s.upTo(2500*time.Millisecond), func() { s.net.setCut(false, links...) })
 }
 
-// inject installs the disk's stalls and the skippedSync bug. Only log files stall: a stalled
-// snapshot file would block other goroutines on a mutex, which stops virtual time.
+// inject installs the hooks that stall the disk and that implement the skippedSync bug. Only log
+// files stall. A stalled snapshot file would block other goroutines on a mutex, which stops virtual
+// time.
 func (m *simServer) inject() {
 	syncs := 0
 	m.disk.Inject(func(op waltest.Op, name string) error {
@@ -167,7 +168,8 @@ func (m *simServer) injectBug(ctx context.Context) {
 	}
 }
 
-// expireByOwnClock expires every session that has had no connection to this member for its timeout.
+// expireByOwnClock implements the followersClock bug. It expires every session that has not been
+// connected to this member for the session's timeout.
 func (s *Server) expireByOwnClock(ctx context.Context) {
 	heard := map[session.ID]time.Time{}
 	for ctx.Err() == nil {
@@ -190,11 +192,13 @@ func (s *Server) expireByOwnClock(ctx context.Context) {
 	}
 }
 
-// A deposed leader's member proposes its uncommitted commands again in the next term. An expiry
-// among them must have no effect, and the test shows that it would take effect without its term.
+// After a leader is deposed, it proposes its uncommitted commands again in the next term. A session
+// expiry among those commands must have no effect. The test also shows that the expiry would take
+// effect if the command did not carry its term.
 //
 // Random faults rarely reveal this bug. By the next term most clients have reconnected, which also
-// invalidates the expiry, and the checker accepts the expiry of a recently silent session.
+// invalidates the expiry. In addition, the history checker accepts the expiry of a session that was
+// recently silent.
 func TestDeposedLeadersExpiryIsIgnored(t *testing.T) {
 	for name, fence := range map[string]bool{"with its term": true, "without a fence": false} {
 		t.Run(name, func(t *testing.T) {

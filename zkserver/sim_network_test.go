@@ -18,7 +18,7 @@ type simNet struct {
 	mu        sync.Mutex // protects the fields below and all connections
 	rng       *rand.Rand
 	changed   chan struct{} // closed and replaced when a link or connection changes
-	delay     time.Duration // the maximum usual latency
+	delay     time.Duration // the maximum latency, apart from occasional spikes
 	cut       map[[2]int]bool
 	stuck     map[simStream]bool
 	listeners map[string]*simListener
@@ -29,7 +29,8 @@ func newSimNet(rng *rand.Rand, delay time.Duration) *simNet {
 	return &simNet{rng: rng, changed: make(chan struct{}), delay: delay, cut: map[[2]int]bool{}, stuck: map[simStream]bool{}, listeners: map[string]*simListener{}, conns: map[*simConn]bool{}}
 }
 
-// changedLocked wakes every waiting goroutine. wakeLocked wakes only one end's reader.
+// changedLocked wakes every waiting goroutine, unlike wakeLocked, which wakes only the reader of
+// one end of a connection.
 func (n *simNet) changedLocked() {
 	close(n.changed)
 	n.changed = make(chan struct{})
@@ -107,8 +108,8 @@ func (n *simNet) heal() {
 	n.changedLocked()
 }
 
-// end closes a site's connections and, if dead is true, its listeners. Data already sent is still
-// delivered.
+// end closes a site's connections. If the dead parameter is true, it also closes the site's
+// listeners. Data that was already sent is still delivered.
 func (n *simNet) end(site int, dead bool) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
@@ -126,8 +127,8 @@ func (n *simNet) end(site int, dead bool) {
 	n.changedLocked()
 }
 
-// latency returns the delay of the next message. One message in 100 takes eight times as long. With
-// a delay of 1 ms, a round trip still takes less than lastRequestGrace.
+// latency returns the delay of the next message. One message in 100 takes eight times as long. If
+// n.delay is 1 ms, even a slow round trip takes less than lastRequestGrace.
 func (n *simNet) latency() time.Duration {
 	d := 50*time.Microsecond + time.Duration(n.rng.Int64N(int64(n.delay)))
 	if n.rng.IntN(100) == 0 {
@@ -162,7 +163,8 @@ func (n *simNet) dial(ctx context.Context, from int, addr string) (net.Conn, err
 	}
 }
 
-// waitLocked releases the lock and waits for either channel, or for limit if it is positive.
+// waitLocked releases the lock and waits for either channel. If the limit is positive, it waits at
+// most that long.
 func (n *simNet) waitLocked(changed, done <-chan struct{}, limit time.Duration) {
 	n.mu.Unlock()
 	defer n.mu.Lock()

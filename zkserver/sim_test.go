@@ -30,8 +30,8 @@ var (
 
 // A simRun is a simulation of an ensemble of complete servers and their clients in one synctest
 // bubble. Only the network, the disks and the clock are simulated, driven by a seed. The seed does
-// not control goroutine scheduling, so runs of one seed are similar but not identical. The
-// simulation in package ensemble is deterministic, but has no sessions.
+// not control goroutine scheduling, so runs with the same seed are similar but not identical.
+// Package ensemble has a separate simulation that is deterministic but does not cover sessions.
 type simRun struct {
 	t           testing.TB
 	log         zerolog.Logger
@@ -79,7 +79,7 @@ func simProfileOf(seed uint64) simProfile {
 	case 2:
 		p.delay = 20 * time.Millisecond
 	case 3:
-		p.snapshots = 20 // so that returning members need a snapshot
+		p.snapshots = 20 // snapshot often, so that a restarted member has to catch up from a snapshot
 	}
 	return p
 }
@@ -233,8 +233,8 @@ func (s *simRun) finish() {
 		if why == "" {
 			break
 		}
-		// A member that lost its directory may have to join twice, because a full disk can keep the
-		// leader from writing the snapshot for it.
+		// Allow extra time. A member that lost its directory may have to join twice, because a full
+		// disk can keep the leader from writing a snapshot for that member.
 		if s.now() > begin+int64(2*time.Minute) {
 			s.fail("2 m after the last fault: %s", why)
 			return
@@ -298,7 +298,7 @@ func (m *simServer) boot() {
 	})
 }
 
-// end kills the process. after returns the disk as the next process will see it.
+// end kills the process. The after function returns the disk as the next process will see it.
 func (m *simServer) end(after func(*waltest.Disk) *waltest.Disk) {
 	if m.server == nil {
 		return

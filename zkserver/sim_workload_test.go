@@ -70,7 +70,8 @@ func (c *simClient) move(ctx context.Context) {
 	sleep(ctx, time.Duration(c.rng.Int64N(int64(100*time.Millisecond))))
 }
 
-// register picks one of two znodes. The pair changes every 500 ms.
+// register returns the path of one of two znodes that serve as read/write registers. A new pair is
+// used every 500 ms.
 func (c *simClient) register() string {
 	return fmt.Sprintf("%s/%d", simRegisters, c.sim.now()/int64(500*time.Millisecond)*2+c.rng.Int64N(2))
 }
@@ -98,7 +99,8 @@ func (c *simClient) reads() {
 	c.read(c.readKind(), c.register())
 }
 
-// readKind chooses between a linearizable Read and a possibly stale Peek.
+// readKind chooses between a linearizable read (history.Read) and a possibly stale read
+// (history.Peek).
 func (c *simClient) readKind() history.Kind {
 	if c.sim.profile.linearizable || c.rng.IntN(2) == 0 {
 		return history.Read
@@ -181,7 +183,7 @@ func (s *simRun) orphanedEphemerals() string {
 	return ""
 }
 
-// readLast records a final read of every register.
+// readLast records a final read of every register znode.
 func (s *simRun) readLast() {
 	paths := map[string]bool{}
 	for _, o := range s.rec.Ops() {

@@ -15,7 +15,7 @@ func TestSwapDirsInSteps(t *testing.T) {
 	if err := swapDirsInSteps(a, b); err == nil {
 		t.Error("swapping a missing directory succeeded")
 	}
-	if err := os.WriteFile(filepath.Join(b, "was b"), nil, 0o600); err != nil { // b must still exist
+	if err := os.WriteFile(filepath.Join(b, "was b"), nil, 0o600); err != nil { // fails unless directory b is still in place
 		t.Fatal(err)
 	}
 	if err := os.Mkdir(a, 0o700); err != nil {

@@ -49,8 +49,8 @@ func (s *Server) expireNodes(ctx context.Context) error {
 	return nil
 }
 
-// expiredNodes returns the paths of the znodes that can be removed at time now. It locks one part
-// of the tree at a time.
+// expiredNodes returns the paths of the znodes that can be removed at the given time. It locks one
+// part of the tree at a time.
 func (r *replica) expiredNodes(now, unused int64) (paths []string) {
 	for part := range tree.Parts {
 		r.mu.RLock()

@@ -50,7 +50,7 @@ func TestContainerIsRemovedAfterLastChild(t *testing.T) {
 		t.Fatal(r.Err)
 	}
 	c.awaitDeleted("/c")
-	if zxid := c.ping().Zxid; zxid < before+2 { // higher if two sweeps proposed the removal
+	if zxid := c.ping().Zxid; zxid < before+2 { // the zxid is higher if two sweeps proposed the removal
 		t.Errorf("zxid is %#x after a delete and a container's end, want %#x at least", zxid, before+2)
 	}
 }
@@ -134,7 +134,8 @@ func TestModesOfCreate(t *testing.T) {
 		{name: "TTL of 0", op: wire.OpCreateTTL, flags: 5, want: wire.BadArguments},
 		{name: "TTL below 0", op: wire.OpCreateTTL, flags: 5, ttl: -1, want: wire.BadArguments},
 		{name: "TTL op, other mode", op: wire.OpCreateTTL, ttl: 5, want: wire.BadArguments},
-		{name: "TTL op, other mode, no TTL", op: wire.OpCreateTTL, ttl: -1, want: wire.BadArguments}, // crashes Apache ZooKeeper
+		// This request crashes Apache ZooKeeper.
+		{name: "TTL op, other mode, no TTL", op: wire.OpCreateTTL, ttl: -1, want: wire.BadArguments},
 	}
 	for _, tt := range tests {
 		t.Run(tt.name, func(t *testing.T) {
