@@ -54,7 +54,7 @@ func setACL(ctx context.Context, inv *invocation) error {
 		return inv.walk(ctx, path, false, func(path string) error {
 			_, err := one(path)
 			if r, ok := err.(*keeperError); ok {
-				io.WriteString(inv.out, r.exceptionText()) // zkCli prints no newline here either
+				io.WriteString(inv.out, r.exceptionText()) // no trailing newline, to match zkCli
 				return ctx.Err()
 			}
 			return err
@@ -98,8 +98,8 @@ var permLetters = []struct {
 	perm   int32
 }{{'c', wire.PermCreate}, {'d', wire.PermDelete}, {'r', wire.PermRead}, {'w', wire.PermWrite}, {'a', wire.PermAdmin}}
 
-// parseACL parses comma-separated scheme:id:perms entries. It skips invalid entries and reports
-// them to warn.
+// parseACL parses comma-separated scheme:id:perms entries. It skips invalid entries and prints a
+// warning for each to the given writer.
 func parseACL(text string, warn io.Writer) []wire.ACL {
 	var acl []wire.ACL
 	for _, each := range strings.Split(strings.TrimRight(text, ","), ",") {

@@ -104,7 +104,7 @@ func (inv *invocation) reconfigRequest() (q wire.ReconfigRequest, err error) {
 	return q, err
 }
 
-// membersFile returns the server, group and weight lines of a dynamic configuration file.
+// membersFile returns the "server", "group" and "weight" lines of a dynamic configuration file.
 func (inv *invocation) membersFile(name string) ([]byte, error) {
 	data, err := inv.cfg.ReadFile(name)
 	if err != nil {

@@ -12,8 +12,8 @@ import (
 	"github.com/mwqueue/mw/zkserver/wire"
 )
 
-// The quota for a path is stored under quotaRoot+path. The child limitsNode holds the limits, and
-// the child statsNode holds the usage.
+// The quota for a path is stored in two children of the znode quotaRoot+path. The child named by
+// limitsNode holds the limits, and the child named by statsNode holds the usage.
 const (
 	quotaRoot  = "/zookeeper/quota"
 	limitsNode = "zookeeper_limits"
@@ -31,8 +31,8 @@ func quotaFlags(hasValue bool) []option {
 	return all
 }
 
-// parseLimit parses the single option of setquota. For an invalid value it returns a message
-// instead of an error, because zkCli prints the message and exits with 0.
+// parseLimit parses the single option of the "setquota" command. For an invalid value it returns a
+// message instead of an error, because zkCli prints the message and exits with code 0.
 func parseLimit(p parsed) (key string, n int64, message string) {
 	for name, text := range p.values {
 		key = quotaKeys[name]

@@ -30,8 +30,8 @@ func list(ctx context.Context, inv *invocation) error {
 	return nil
 }
 
-// walk visits path and all its descendants. It visits all children of a znode before it descends
-// into them.
+// walk visits path and all its descendants. It visits all children of a znode before it visits any
+// of their children.
 func (inv *invocation) walk(ctx context.Context, path string, watch bool, visit func(string) error) error {
 	if _, _, err := inv.get(ctx, path, watch); err != nil {
 		return err

@@ -63,7 +63,9 @@ func create(ctx context.Context, inv *invocation) error {
 	}
 	checked := path
 	if m.flags == wire.FlagSequential || m.flags == wire.FlagEphemeralSequential || m.flags == wire.FlagPersistentSequentialTTL {
-		checked += "1" // the sequence suffix alone is a valid name, so the path may end with a slash
+		// Validate the path with a sample sequence suffix. The path may end with a slash, because
+		// the suffix alone is a valid name.
+		checked += "1"
 	}
 	if err := checkPath(checked); err != nil {
 		return err
@@ -126,7 +128,7 @@ func deleteOne(ctx context.Context, inv *invocation) error {
 	return inv.delete(ctx, inv.args[1], v)
 }
 
-// version returns the value of -v. The default, -1, matches any version.
+// version returns the value of the -v option. The default, -1, matches any version.
 func (inv *invocation) version() (int32, error) {
 	if !inv.has("v") {
 		return -1, nil
@@ -153,7 +155,7 @@ func deleteAll(ctx context.Context, inv *invocation) error {
 		batch = int(n)
 	}
 	tree := []string{inv.args[1]}
-	for i := 0; i < len(tree); i++ { // breadth-first: the loop appends to tree
+	for i := 0; i < len(tree); i++ { // breadth-first: the loop appends to the slice that it iterates over
 		names, _, err := inv.children(ctx, tree[i], false)
 		if err != nil {
 			return err

@@ -6,7 +6,7 @@ import (
 	"strings"
 )
 
-// A command is a shell command that needs a connection. Built-in commands such as history are
+// A command is a shell command that needs a connection. Built-in commands such as "history" are
 // handled by [Shell.runBuiltin].
 type command struct {
 	name, usage string
@@ -16,8 +16,8 @@ type command struct {
 	// raw disables option parsing.
 	raw bool
 
-	// deprecatedUsage is the syntax of older zkCli versions, with a watch flag or a version after
-	// the path.
+	// deprecatedUsage is the command's syntax in older zkCli versions, which took a watch flag or a
+	// znode version after the path.
 	deprecatedUsage string
 
 	run func(ctx context.Context, inv *invocation) error

@@ -15,8 +15,8 @@
 //	line ──Split──> words ──options.parse──> options and arguments ──command.run──> output
 //
 // Only command.run does I/O. Option parsing imitates Apache Commons CLI, including its error
-// messages. A command reaches the server through an invocation, which validates paths and converts
-// result codes to zkCli's messages.
+// messages. A command sends its requests through the invocation type, which validates paths and
+// converts result codes to zkCli's messages.
 //
 // # Deliberate differences from zkCli.sh 3.8.0
 //

@@ -27,7 +27,7 @@ func failf(format string, args ...any) error {
 }
 
 // A keeperError is a ZooKeeper result code with the affected path, like Apache's KeeperException.
-// The path is "null" where zkCli has no path.
+// In cases where zkCli reports no path, the path is the string "null".
 type keeperError struct {
 	code wire.Code
 	path string
@@ -50,8 +50,8 @@ func hasCode(err error, code wire.Code) bool {
 // noPath is what zkCli prints in place of a missing path.
 const noPath = "null"
 
-// errorPrefixes holds the codes for which zkCli has its own message. The path is appended to each
-// prefix.
+// errorPrefixes maps result codes to zkCli's messages, for the codes that have a message of their
+// own. The path is appended to the message.
 var errorPrefixes = map[wire.Code]string{
 	wire.NoNode:                  "Node does not exist: ",
 	wire.NoChildrenForEphemerals: "Ephemerals cannot have children: ",

@@ -27,8 +27,8 @@ type Terminal struct {
 	History term.History
 }
 
-// Interact runs an interactive prompt and returns the exit code of the last command. It stops on
-// quit, on Ctrl-D or Ctrl-C at the prompt, or when ctx is done.
+// Interact runs an interactive prompt and returns the exit code of the last command. It returns
+// after the "quit" command, after Ctrl-D or Ctrl-C at the prompt, or when ctx is done.
 func (s *Shell) Interact(ctx context.Context, t Terminal) (int, error) {
 	screen := term.NewTerminal(t, "")
 	if t.History != nil {
@@ -149,9 +149,9 @@ func (p sanitizingWriter) Write(b []byte) (int, error) {
 	return len(b), nil
 }
 
-// complete completes the last word of before, the text to the left of the cursor. The word is a
-// command name or a path, and children lists the children of a znode. complete returns the word,
-// its replacement and, if the word is ambiguous, the candidates.
+// complete performs tab completion on the text to the left of the cursor. The last word of that
+// text is a command name or a path. The children function lists the children of a znode. The
+// results are the word, its replacement and, if the word is ambiguous, the candidates.
 func complete(before string, children func(parent string) []string) (word, replacement string, candidates []string) {
 	word = before[strings.LastIndexAny(before, " \t")+1:]
 	if strings.TrimLeft(before, " \t") == word {
@@ -169,8 +169,9 @@ func complete(before string, children func(parent string) []string) (word, repla
 	return completeFrom(word, lead, found, "")
 }
 
-// completeFrom completes word from names. Only the part of word after lead is matched, and a unique
-// match is followed by suffix. The results are the same as for complete.
+// completeFrom completes a word from a list of names. The lead parameter is a prefix of the word
+// that is excluded from matching. If exactly one name matches, the suffix is appended to it. The
+// results are the same as for [complete].
 func completeFrom(word, lead string, names []string, suffix string) (string, string, []string) {
 	start := word[len(lead):]
 	var matches []string

@@ -68,7 +68,7 @@ func zkCli(t *testing.T, addr, script string) string {
 }
 
 var (
-	// noise matches lines from the JVM, the banner and event headers.
+	// The noise pattern matches JVM messages, banner lines and event headers.
 	noise = regexp.MustCompile(`^(SLF4J: .*|Connecting to .*|Welcome to ZooKeeper!|JLine support is .*|WATCHER::|)$`)
 
 	// Numbers and times that differ from run to run.
@@ -94,8 +94,8 @@ func splitOutput(output string) (answers, events []string) {
 	return answers, sortRemoved(events)
 }
 
-// sortRemoved sorts the events caused by one removewatches command, which zkCli prints in hash
-// table order.
+// sortRemoved sorts the events caused by one "removewatches" command, because zkCli prints them in
+// hash table order.
 func sortRemoved(events []string) []string {
 	for i := range events {
 		for j := i; j > 0 && strings.Contains(events[j], "WatchRemoved") && strings.Contains(events[j-1], "WatchRemoved") && events[j] < events[j-1]; j-- {

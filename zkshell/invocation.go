@@ -39,7 +39,7 @@ func newInvocation(cmd command, words []string, c *client.Client, cfg Config, ou
 	if inv.has("?") {
 		io.WriteString(inv.out, cmd.opts.help(cmd.name+" [options] path"))
 	}
-	late := cmd.name == "ls" // zkCli's ls checks its argument count after it handles the deprecated syntax
+	late := cmd.name == "ls" // zkCli's "ls" checks the argument count only after it has handled the deprecated syntax
 	if !late && len(inv.args) < cmd.minArgs {
 		return nil, cmd.usageError()
 	}
@@ -53,8 +53,8 @@ func newInvocation(cmd command, words []string, c *client.Client, cfg Config, ou
 }
 
 // applyDeprecatedSyntax handles an extra argument after the path as zkCli does. It prints a
-// deprecation warning and treats the argument as -w. For delete, the argument is a version and is
-// ignored.
+// deprecation warning and treats the argument as the -w option. For the "delete" command, the
+// argument is a version and is ignored.
 func (inv *invocation) applyDeprecatedSyntax(words []string) error {
 	if inv.cmd.deprecatedUsage == "" || len(inv.args) <= 2 {
 		return nil
@@ -83,8 +83,8 @@ func currentSyntax(name string) string {
 	return c.usage
 }
 
-// request validates path, calls do with the request timeout, and converts its error to a
-// keeperError.
+// request validates path and calls the do function with the request timeout. It converts that
+// function's error to a keeperError.
 func (inv *invocation) request(ctx context.Context, path string, do func(context.Context) error) error {
 	if err := checkPath(path); err != nil {
 		return err

@@ -10,9 +10,9 @@ import (
 	"github.com/mwqueue/mw/internal/lazyregexp"
 )
 
-// wordPattern matches a word as zkCli defines it: a quoted string, or text up to the next space
-// that does not start with a quote. A quote inside a word is literal. An unclosed opening quote is
-// skipped.
+// wordPattern matches a word as zkCli defines it. A word is either a quoted string, or unquoted
+// text that extends to the next space. A quote inside a word is literal. An unclosed opening quote
+// is skipped.
 var wordPattern = lazyregexp.New(`[ \t\n\x0b\f\r]*([^"'][^ \t\n\x0b\f\r]*|"[^"]*"|'[^']*')[ \t\n\x0b\f\r]*`)
 
 // Split splits a line into words and removes the quotes around each word. There are no escapes, so
@@ -29,7 +29,8 @@ func Split(line string) []string {
 	return words
 }
 
-// An option is a command's flag. Long names also take a single hyphen.
+// An option is a flag of a command. Even an option with a long name is written with a single
+// hyphen.
 type option struct {
 	name        string
 	hasValue    bool
@@ -40,11 +41,12 @@ type option struct {
 type options struct {
 	all []option
 
-	// oneOf makes the options mutually exclusive. required demands at least one option.
+	// If oneOf is true, the options are mutually exclusive. If required is true, at least one
+	// option must be given.
 	oneOf, required bool
 }
 
-// parsed is a parsed command line.
+// A parsed value holds the options and arguments of a command line.
 type parsed struct {
 	args   []string // positional arguments, starting with the command name
 	values map[string]string
@@ -97,8 +99,8 @@ func (o options) parse(words []string) (parsed, error) {
 	return p, nil
 }
 
-// parseWord parses one word of options. If the last option expects the next word as its value,
-// parseWord returns that option's name.
+// parseWord parses a word that contains one or more options. If the last option expects the next
+// word as its value, parseWord returns that option's name.
 func (o options) parseWord(p *parsed, w string) (waiting string, err error) {
 	unknown := failf("%sUnrecognizedOptionException: Unrecognized option: %s", commonsCLI, w)
 	if strings.HasPrefix(w, "--") {

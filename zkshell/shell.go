@@ -21,25 +21,26 @@ type Config struct {
 	// Servers is the initial connection string. It is passed to Resolve.
 	Servers string
 
-	// Resolve converts a connection string, from Servers or from the connect command, to a client
-	// configuration. The shell overwrites its OnEvent field. Resolve is required.
+	// Resolve converts a connection string to a client configuration. The string comes from the
+	// Servers field or from the "connect" command. The shell overwrites the OnEvent field of the
+	// result. Resolve is required.
 	Resolve func(servers string) (client.Config, error)
 
 	// Out receives results and watch events, and Err receives everything else. Both are required.
 	// Several goroutines write to them, but never concurrently.
 	Out, Err io.Writer
 
-	// Interactive prints connection events to Out, as zkCli does. Otherwise they go to Err, except
-	// for the initial connect and the final close, which are not printed.
+	// If Interactive is set, connection events are printed to Out, as in zkCli. Otherwise they are
+	// printed to Err, and the events for the initial connect and the final close are omitted.
 	Interactive bool
 
-	// Version is printed by the version command.
+	// Version is the text that the "version" command prints.
 	Version string
 
-	// ReadFile reads the file named by reconfig -file. Default: every read fails.
+	// ReadFile reads the file for the command "reconfig -file". Default: every read fails.
 	ReadFile func(name string) ([]byte, error)
 
-	// ACL returns the ACL for a create command that specifies no ACL. Default: [client.OpenACL].
+	// ACL returns the ACL to use when a "create" command specifies none. Default: [client.OpenACL].
 	ACL func(ctx context.Context, c *client.Client, path string) []wire.ACL
 
 	// Location is the time zone for the times in a stat. Default: time.Local.
@@ -157,7 +158,7 @@ func (s *Shell) Execute(ctx context.Context, line string) int {
 	return s.code
 }
 
-// maxHistory is the number of lines that are kept for redo.
+// maxHistory is the number of lines that are kept for the "redo" command.
 const maxHistory = 10_000
 
 // reportError sets the exit code for err, and prints err unless ctx is done.
@@ -241,7 +242,8 @@ func (s *Shell) runBuiltin(ctx context.Context, name string, args []string) erro
 	return nil
 }
 
-// redo executes a line from the history again. That line replaces the redo command in the history.
+// redo executes a line from the history again. In the history, that line takes the place of the
+// "redo" command.
 func (s *Shell) redo(ctx context.Context, number string) error {
 	i, err := strconv.ParseInt(number, 0, 32)
 	if err != nil {
@@ -282,9 +284,9 @@ func (w *lockedWriter) redirect(to io.Writer) {
 // maxLine is the maximum length of a script line. It exceeds the size limit of a znode.
 const maxLine = 4 << 20
 
-// Script executes the lines of r until EOF, a quit command, or the cancellation of ctx. Like zkCli,
-// it returns the exit code of the last command. The error reports a failed read or the
-// cancellation, not a failed command.
+// Script executes the lines of r until EOF, a "quit" command, or the cancellation of ctx. Like
+// zkCli, it returns the exit code of the last command. It returns an error only if reading fails or
+// ctx is cancelled, not if a command fails.
 func (s *Shell) Script(ctx context.Context, r io.Reader) (int, error) {
 	lines := make(chan string)
 	done := make(chan error, 1)

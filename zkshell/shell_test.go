@@ -154,7 +154,7 @@ func TestExitCodes(t *testing.T) {
 	tests := []struct {
 		words     string
 		code      int
-		out, errs string // expected prefixes
+		out, errs string // expected prefixes of stdout and stderr
 	}{
 		{"create /x", 0, "Created /x\n", ""},
 		{"create /x", 1, "", "Node already exists: /x\n"},

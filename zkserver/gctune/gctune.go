@@ -27,8 +27,8 @@ import (
 
 const (
 	// The headroom is the number of bytes that may be allocated between two collections. It is
-	// sized to last for targetInterval at the current allocation rate, within minHeadroom and
-	// maxHeadroom.
+	// chosen so that a collection runs about once per targetInterval at the current allocation
+	// rate, and is clamped to the range from minHeadroom to maxHeadroom.
 	minHeadroom    = 2 << 20
 	maxHeadroom    = 32 << 20
 	targetInterval = time.Second / 2
@@ -45,7 +45,7 @@ type Tuner struct {
 	mu        sync.Mutex // protects the fields below and serializes changes to the runtime's settings
 	stopped   bool
 	last      time.Time // time of the last collection, or of Start
-	allocated uint64    // total bytes allocated as of last
+	allocated uint64    // total bytes allocated up to that time
 	headroom  uint64    // headroom chosen at that time
 }
 
@@ -112,17 +112,20 @@ func (t *Tuner) adjust() bool {
 	return true
 }
 
-// nextHeadroom returns the new headroom, given the previous headroom and the bytes allocated during
-// took. The headroom at most doubles, so that a short burst such as startup has little effect.
+// nextHeadroom returns the new headroom, given the previous headroom and a measurement of the
+// allocation rate (bytes allocated and time taken). The headroom at most doubles per call, so that
+// a short burst such as startup has little effect.
 func nextHeadroom(last, bytes uint64, took time.Duration) uint64 {
 	lasting := float64(bytes) * float64(targetInterval) / float64(max(took, 1))
 	return max(minHeadroom, min(uint64(min(lasting, maxHeadroom)), 2*last))
 }
 
-// percentFor returns the GOGC value that gives a heap with the given live size the given headroom.
+// percentFor returns the GOGC value that lets a heap of the given live size grow by the given
+// headroom.
 func percentFor(live, headroom uint64) int {
-	// The runtime never collects a heap smaller than GOGC percent of 4 MiB (heapMinimum in the
-	// runtime's pacer), so cap GOGC accordingly.
+	// The runtime does not collect until the heap reaches 4 MiB × GOGC/100 (heapMinimum in the
+	// runtime's pacer). Cap GOGC so that this minimum does not exceed the live size plus the
+	// headroom.
 	most := (live + headroom) * 100 / (4 << 20)
 	return max(headroomPercent, int(min(most, headroom*100/max(live, 1))))
 }

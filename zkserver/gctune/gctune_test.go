@@ -81,7 +81,7 @@ func TestFirstCollectionWaitsForHeadroom(t *testing.T) {
 		}
 		garbage = make([]byte, 1<<20)
 	}
-	if allocated < initialHeadroom>>20/2 { // the runtime stays a little below a limit
+	if allocated < initialHeadroom>>20/2 { // the runtime collects a little before it reaches a memory limit
 		t.Errorf("a collection after %d MiB", allocated)
 	}
 	for debug.SetMemoryLimit(-1) != limit { // a cleanup goroutine restores the limit after it sets GOGC

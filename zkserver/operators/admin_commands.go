@@ -17,7 +17,9 @@ type command struct {
 	reset   func(Source)
 	run     func(*Report) object
 
-	standaloneError string // error that a standalone server returns; empty if the command also works standalone
+	// standaloneError is the error that the command returns on a standalone server. It is empty if
+	// the command does not need an ensemble.
+	standaloneError string
 }
 
 var commands = []command{
@@ -80,7 +82,7 @@ func runCommand(name string, src Source) object {
 
 func empty(*Report) object { return object{} }
 
-// constant returns a command function that always responds with the given fields.
+// constant returns a value for command.run that always responds with the given fields.
 func constant(all ...field) func(*Report) object {
 	return func(*Report) object { return append(object{}, all...) }
 }

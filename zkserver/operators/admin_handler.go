@@ -44,9 +44,10 @@ func Handler(src Source, path string) http.Handler {
 	}))
 }
 
-// mayReset reports whether a request may reset statistics, and writes an error response if not. It
-// rejects cross-origin requests, and HEAD requests, which health checks send. HEAD must be safe
-// (RFC 9110, section 9.2.1), although Apache ZooKeeper does reset on HEAD.
+// mayReset reports whether a request may reset statistics, and writes an error response if it may
+// not. Cross-origin requests are rejected. HEAD requests are rejected too, because health checks
+// send them and HEAD must have no side effects (RFC 9110, section 9.2.1). Apache ZooKeeper differs:
+// it resets on HEAD.
 func mayReset(w http.ResponseWriter, q *http.Request) bool {
 	switch {
 	case isCrossOrigin(q):
@@ -86,8 +87,9 @@ func CheckHost(to http.Handler, addr string) http.Handler {
 	})
 }
 
-// isCrossOrigin reports whether a browser sent the request on behalf of another origin. Browsers
-// send Sec-Fetch-Site to servers on their own machine.
+// isCrossOrigin reports whether a browser sent the request for a page from another origin. It
+// relies on the Sec-Fetch-Site header, which browsers send even over plain HTTP if the server is on
+// localhost.
 func isCrossOrigin(q *http.Request) bool {
 	switch q.Header.Get("Sec-Fetch-Site") {
 	case "", "none", "same-origin":

@@ -8,7 +8,7 @@ type Tally struct {
 	Opened   time.Duration
 	BytesOut int64
 
-	lastOp                 string // operation name as printed by cons
+	lastOp                 string // operation name, as printed by the "cons" command
 	xid                    int32
 	zxid                   int64
 	lastLatency            time.Duration // latency of the last request
@@ -26,7 +26,8 @@ type replySizes struct {
 	lastSize, minSize, maxSize int
 }
 
-// cons prints these pseudo-operations for a connection that has no recorded request.
+// The "cons" command prints these names as the last operation of a connection that has no recorded
+// request.
 const (
 	OpSession = "SESS" // the session was just created or resumed
 	OpNone    = "NA"   // the statistics were reset
@@ -35,7 +36,8 @@ const (
 // NewTally returns the Tally of a connection that was opened at the given time.
 func NewTally(opened time.Duration) Tally { return Tally{Opened: opened, lastOp: OpSession} }
 
-// Add records a reply of size bytes that was sent at time now. took is the request's latency.
+// Add records one reply, with its size in bytes and the time at which it was sent. The took
+// parameter is the request's latency.
 func (t *Tally) Add(op string, xid int32, zxid int64, size int, now, took time.Duration) {
 	if t.count == 0 || took < t.minLatency {
 		t.minLatency = took
@@ -56,13 +58,13 @@ func (t *Tally) Add(op string, xid int32, zxid int64, size int, now, took time.D
 	}
 }
 
-// Reset clears everything except Opened.
+// Reset clears everything except the Opened field.
 func (t *Tally) Reset() { *t = Tally{Opened: t.Opened, lastOp: OpNone} }
 
 // ResetSizes clears the reply sizes.
 func (t *Tally) ResetSizes() { t.replySizes = replySizes{replied: t.replied} }
 
-// Describe copies the statistics that cons prints to c.
+// Describe fills c with the statistics that the "cons" command prints.
 func (t *Tally) Describe(c *Conn) {
 	c.LastOp, c.LastXid, c.LastZxid, c.LastReply = t.lastOp, t.xid, t.zxid, t.replied
 	c.Last, c.Min, c.Max = t.lastLatency, t.minLatency, t.maxLatency
@@ -71,7 +73,7 @@ func (t *Tally) Describe(c *Conn) {
 	}
 }
 
-// Totals counts the frames and bytes of one or more connections.
+// Totals holds the frame and byte counts of one or more connections.
 type Totals struct{ Received, Sent, BytesIn, BytesOut int64 }
 
 func (t *Totals) add(u Totals) {

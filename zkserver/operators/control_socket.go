@@ -91,7 +91,7 @@ func listenControl(dir string) (net.Listener, error) {
 }
 
 // controlPath returns a path to the control socket in dir. On Linux, the path fits into a socket
-// address even if dir is long. It is valid until done is called.
+// address even if dir is long. The path is valid until the returned done function is called.
 func controlPath(dir string) (path string, done func() error, err error) {
 	path = filepath.Join(dir, controlName)
 	if len(path) < 100 || runtime.GOOS != "linux" {

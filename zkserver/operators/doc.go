@@ -19,10 +19,11 @@
 //
 // # Metric names
 //
-// mntr, /commands/monitor and /metrics use the metric names of a standalone Apache ZooKeeper. mntr
-// adds the prefix zk_. Many metrics describe stages that this server does not have, such as the
-// commit processor. They are always 0, as on an idle Apache ZooKeeper. Metrics for work that this
-// server performs but does not measure are omitted; see unmeasured in monitor.go.
+// The "mntr" command, /commands/monitor and /metrics use the metric names of a standalone Apache
+// ZooKeeper. The "mntr" command adds the prefix zk_. Many metrics describe processing stages that
+// this server does not have, such as the commit processor. They are always 0, as on an idle Apache
+// ZooKeeper. Metrics for work that this server performs but does not measure are omitted; see the
+// unmeasured variable in mntr_metrics.go.
 //
 // # Differences from Apache ZooKeeper
 //

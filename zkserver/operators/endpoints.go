@@ -91,8 +91,8 @@ type endpoint struct {
 	server   *http.Server
 }
 
-// Listen binds the configured addresses. Errors on individual connections are logged to noisy,
-// which should be rate-limited. Everything else is logged to log.
+// Listen binds the configured addresses. Errors on individual connections go to the logger named
+// noisy, which should be rate-limited. All other messages go to the logger named log.
 func Listen(c Config, src Source, log, noisy zerolog.Logger) (*Endpoints, error) {
 	e := &Endpoints{log: log, cfg: c}
 	errorLog := httpErrors(noisy)

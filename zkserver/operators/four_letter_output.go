@@ -80,8 +80,8 @@ func writeConn(b *bufio.Writer, c *Conn) {
 	fmt.Fprintf(b, " /%s[%d](queued=%d,recved=%d,sent=%d", c.Addr, c.interest(), c.Outstanding, c.Received, c.Sent)
 }
 
-// interest imitates the NIO interest set that Apache ZooKeeper prints for a connection. 1 means
-// OP_READ.
+// interest imitates the Java NIO interest set (the selector's event mask) that Apache ZooKeeper
+// prints for a connection. 1 means OP_READ.
 func (c *Conn) interest() int {
 	if c.Session == 0 {
 		return 0
@@ -223,7 +223,7 @@ func watchesByPath(all []Watch) [][]Watch {
 	return slices.Collect(chunks(all, func(a, b Watch) bool { return a.Path == b.Path }))
 }
 
-// writeMembership writes the ensemble section of the conf output.
+// writeMembership writes the ensemble section in the output of the "conf" command.
 func writeMembership(b *bufio.Writer, r *Report) {
 	q := r.Quorum
 	fmt.Fprintf(b, "initLimit=%d\nsyncLimit=%d\nelectionAlg=3\nelectionPort=%d\nquorumPort=%d\npeerType=%d\n",

@@ -13,7 +13,7 @@ import (
 type word struct {
 	need  Need
 	write func(*bufio.Writer, *Report)
-	reset func(Source) // called before the report is taken
+	reset func(Source) // called before the Report is requested
 
 	always bool // also available while the server is not serving clients
 }
@@ -25,9 +25,9 @@ var words = map[string]word{
 	"dirs": {write: writeDirs, need: NeedSizes},
 	"dump": {write: writeDump, need: NeedSessions | NeedConns},
 	"envi": {write: writeEnvi, need: NeedEnv, always: true},
-	"hash": {write: literal("")}, // tree digests; empty, as in Apache ZooKeeper with digests disabled
+	"hash": {write: literal("")}, // "hash" lists tree digests. It is empty, as in Apache ZooKeeper with digests disabled.
 	"isro": {write: writeReadOnly, always: true},
-	"lead": {write: literal(""), always: true}, // an ensemble command; always empty here
+	"lead": {write: literal(""), always: true}, // an ensemble command; always empty in mw
 	"mntr": {write: writeMonitor},
 	"ruok": {write: literal("imok"), always: true},
 	"srst": {write: literal("Server stats reset.\n"), reset: Source.ResetServer},
@@ -74,24 +74,26 @@ func NewWhitelist(list []string) (w Whitelist, unknown []string) {
 	return w, unknown
 }
 
-// maxCostly limits concurrent responses to costly words. Such a response can list every watch, and
-// the client may read it slowly.
+// maxCostly limits the concurrent responses to four-letter words for which [IsCostly] is true. Such
+// a response can list every watch, and the client may read it slowly.
 const maxCostly = 4
 
-// Words answers four-letter words for a server.
+// A Words value answers the four-letter word commands for a server.
 type Words struct {
 	allowed Whitelist
 	slots   chan struct{} // semaphore for costly responses in progress
 }
 
-// NewWords returns a Words that enables the words in list. See [NewWhitelist] for the syntax.
+// NewWords returns a [Words] value that answers the listed four-letter words. See [NewWhitelist]
+// for the syntax.
 func NewWords(list []string) *Words {
 	allowed, _ := NewWhitelist(list)
 	return &Words{allowed: allowed, slots: make(chan struct{}, maxCostly)}
 }
 
-// Answer is like [Whitelist.Write], but limits the number of concurrent costly responses. It waits
-// for a free slot, and returns net.ErrClosed if done is closed first.
+// Answer is like [Whitelist.Write], but limits the number of concurrent responses to costly words
+// (see [IsCostly]). It waits for a free slot, and returns net.ErrClosed if the done channel is
+// closed first.
 func (w *Words) Answer(to io.Writer, name string, src Source, done <-chan struct{}) error {
 	if IsCostly(name) {
 		select {

@@ -11,13 +11,13 @@ import (
 // loads, which is cheap enough for every request. The zero value is empty.
 //
 // Buckets are in microseconds, with four buckets per power of two, so a quantile's error is at most
-// 12.5%. HdrHistogram would need a lock, which doubles the time per sample, and over three times
-// the memory for the same error. See BenchmarkHistogram.
+// 12.5%. HdrHistogram is not used because it needs a lock, which doubles the time per sample. It
+// also takes over three times the memory for the same error. See BenchmarkHistogram.
 type Histogram struct {
 	counts [histogramBuckets]atomic.Int64
 	sum    atomic.Int64 // ns
 	max    atomic.Int64 // ns
-	min    atomic.Int64 // ns plus 1; 0 if there are no samples
+	min    atomic.Int64 // in ns, stored plus 1 so that 0 means no samples
 	_      [40]byte     // padding against false sharing with the next histogram
 }
 
@@ -71,7 +71,7 @@ func (h *Histogram) reset() {
 	h.min.Store(0)
 }
 
-// quantiles lists every quantile that mntr or Prometheus reports.
+// quantiles lists every quantile that the "mntr" command or the Prometheus endpoint reports.
 var quantiles = []float64{0.5, 0.9, 0.95, 0.99, 0.999}
 
 // summarize merges histograms and returns their statistics, in milliseconds.

@@ -68,8 +68,9 @@ func sendWord(t *testing.T, src Source, name string) string {
 	return b.String()
 }
 
-// apacheOutput is what Apache ZooKeeper 3.8.0 printed in the state that sample describes. Only the
-// version and the order of lines from Java's hash tables are adjusted.
+// apacheOutput is what Apache ZooKeeper 3.8.0 printed in the server state that the sample function
+// describes. Two things were adjusted: the version, and the order of lines that come from Java's
+// hash tables.
 var apacheOutput = map[string]string{
 	"ruok": "imok",
 	"isro": "rw",

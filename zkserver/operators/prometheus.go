@@ -18,8 +18,8 @@ import (
 	"github.com/mwqueue/mw/metrics"
 )
 
-// MetricsHandler serves the rows of mntr in Prometheus' text format, at /metrics. With process it
-// adds metrics of the process and of the Go runtime.
+// MetricsHandler serves the metrics of the "mntr" command at /metrics, in the Prometheus text
+// format. If the process parameter is true, it adds process and Go runtime metrics.
 func MetricsHandler(src Source, process bool) http.Handler {
 	mux := http.NewServeMux()
 	mux.Handle("GET /metrics", httpguard.LimitRequests(maxRequests, metrics.Handler(func(_ context.Context, p *metrics.Page) {
@@ -70,7 +70,8 @@ func writeOne(p *metrics.Page, name string, kind metrics.Kind, v float64) {
 	p.Value(v)
 }
 
-// writeSummary writes a summary with the same quantiles as Apache ZooKeeper.
+// writeSummary writes a summary with the same quantiles as Apache ZooKeeper: the median and, if the
+// all parameter is true, p90 and p99.
 func writeSummary(p *metrics.Page, name string, s Summary, all bool) {
 	parts := []float64{0.5}
 	if all {
@@ -88,7 +89,7 @@ func writeSummary(p *metrics.Page, name string, s Summary, all bool) {
 	p.Summary(s.Count, s.Sum, quantiles...)
 }
 
-// started approximates the start time of the process to within a few milliseconds.
+// The started variable approximates the start time of the process to within a few milliseconds.
 var started = time.Now()
 
 // writeProcess writes the standard process metrics of the Prometheus client libraries. Unavailable
@@ -165,7 +166,7 @@ var runtimeMetrics = []struct {
 	name string
 	kind metrics.Kind
 	help string
-	of   string // space-separated names in runtime/metrics
+	of   string // space-separated names of the runtime/metrics values to sum
 }{
 	{"go_gc_gogc_percent", metrics.Gauge, "Heap growth in percent that triggers a garbage collection (GOGC).", "/gc/gogc:percent"},
 	{"go_gc_gomemlimit_bytes", metrics.Gauge, "Soft memory limit of the Go runtime (GOMEMLIMIT).", "/gc/gomemlimit:bytes"},

@@ -15,7 +15,8 @@ const (
 
 // A Source provides a server's status and statistics. It must be safe for concurrent use.
 type Source interface {
-	// Report returns the server's current status, including the parts that need selects.
+	// Report returns the server's current status, including the optional parts that the [Need] mask
+	// selects.
 	Report(need Need) Report
 
 	// ResetServer resets the server-wide counters and latencies.
@@ -39,21 +40,23 @@ type Report struct {
 	DataBytes  int64 // total size of all paths and data
 	Alive      int   // number of live sessions
 
-	// Open counts all open connections, and OpenTLS the subset that uses TLS. Outstanding counts
-	// their unanswered requests.
+	// Open is the number of open connections, and OpenTLS is the number of those that use TLS.
+	// Outstanding is the number of unanswered requests on all connections.
 	Open, OpenTLS int
 	Outstanding   int
 
-	// The following fields cover the time since startup or the last ResetServer. They count
-	// requests and replies, their bytes, and the sizes of the last, smallest and largest reply.
+	// The following fields cover the time since startup or since the last call of
+	// Source.ResetServer. They hold the number of requests and replies, their total bytes, and the
+	// sizes of the last, smallest and largest reply.
 	Received, Sent           int64
 	BytesIn, BytesOut        int64
 	LastOut, MinOut, MaxOut  int64 // -1 before the first reply
 	Latency                  Summary
 	ReadLatency, UpdateDelay Summary
 
-	// WatchCount counts all watches. DataWatches counts the watches set by getData and exists.
-	// DataPaths and DataWatched count the paths and the connections that have such watches.
+	// WatchCount is the number of all watches. DataWatches is the number of data watches, which
+	// getData and exists requests set. DataPaths is the number of paths with a data watch, and
+	// DataWatched is the number of connections with a data watch.
 	WatchCount             int
 	DataWatches            int
 	DataPaths, DataWatched int
@@ -92,13 +95,15 @@ type Quorum struct {
 	Commit  uint64 // index of the last log entry known to be committed
 	Applied uint64 // index of the last log entry applied on this member
 	Config  []string
-	Version int64 // version of Config, which holds the server.N lines
+	Version int64 // version of the member list in the Config field
 
-	InitLimit, SyncLimit      int // in ticks
-	QuorumPort, ElectionPort  int
-	NoLeader                  Summary // durations of the periods without a leader
-	Proposals                 Sizes
-	ProposalCount, AckedCount int64 // commands applied as leader, and as follower or observer
+	InitLimit, SyncLimit     int // in ticks
+	QuorumPort, ElectionPort int
+	NoLeader                 Summary // durations of the periods without a leader
+	Proposals                Sizes
+	// ProposalCount counts the commands that this member applied as the leader. AckedCount counts
+	// the commands that it applied as a follower or observer.
+	ProposalCount, AckedCount int64
 
 	// The remaining fields are set only on the leader.
 	Uptime      time.Duration // time as leader
@@ -126,7 +131,7 @@ func isObserver(m Member) bool  { return m.Observer }
 func isNonVoting(m Member) bool { return !m.Votes && !m.Observer }
 func isLearner(Member) bool     { return true }
 
-// synced counts the active members that match kind, excluding this member.
+// synced counts the other active members for which the kind function returns true.
 func (q *Quorum) synced(kind func(Member) bool) (n int64) {
 	for _, m := range q.Members {
 		if m.Active && kind(m) && m.Number != q.Number {
@@ -181,7 +186,7 @@ type Session struct {
 	Ephemerals []string
 }
 
-// A Pair is one key and value in the output of envi.
+// A Pair is one key and value in the output of the "envi" command.
 type Pair struct{ Key, Value string }
 
 // A Summary holds the statistics of a series of samples. Samples are durations in milliseconds,
@@ -193,8 +198,8 @@ type Summary struct {
 	Quantiles []Quantile
 }
 
-// A Quantile is one point of a distribution: the fraction Part (0 to 1) of all samples is at most
-// Value.
+// A Quantile is one point of a distribution. Part is the rank from 0 to 1, such as 0.99 for p99,
+// and Value is the sample value at that rank.
 type Quantile struct{ Part, Value float64 }
 
 // Avg is the mean, 0 if there are no values.

@@ -20,8 +20,9 @@ type Stats struct {
 	SlowSyncs atomic.Int64 // number of fsyncs that exceeded the warning threshold
 	Snapshots Histogram    // time to write a snapshot
 
-	// Startup metrics. Load is the time to load the snapshot. Replayed is the number of log
-	// commands applied after it, and Replay is the time that took, in ns.
+	// These are startup metrics. Load is the time taken to load the snapshot. Replayed is the
+	// number of log commands applied after the snapshot, and Replay is the time taken to apply
+	// them, in ns.
 	Load             Histogram
 	Replayed, Replay atomic.Int64
 
@@ -45,8 +46,8 @@ type Stats struct {
 	snapshotZxid, snapshotTime atomic.Int64 // newest snapshot; the time is in Unix ms, or 0 if there is no snapshot
 
 	mu     sync.Mutex // protects the fields below
-	closed Sums       // totals of closed connections, plus totals that crst has reset
-	base   Totals     // totals at the last srst, which reports subtract
+	closed Sums       // totals of closed connections, and of connections reset by the "crst" command
+	base   Totals     // totals at the last "srst" command; subtracted in every Report
 }
 
 // readShards is the number of read latency histograms. Sharding reduces contention between CPUs.
@@ -55,10 +56,12 @@ const readShards = 4
 // Read records the latency of a read. The connection number selects the shard.
 func (s *Stats) Read(conn uint32, took time.Duration) { s.reads[conn%readShards].Add(took) }
 
-// Notified records that a watch event was sent to conns connections. kind is 1 for created, 2 for
-// deleted, 3 for data changed and 4 for children changed.
+// Notified records the number of connections to which one watch event was sent. The kind parameter
+// is the event type: 1 for created, 2 for deleted, 3 for data changed and 4 for children changed.
 func (s *Stats) Notified(kind, conns int) {
-	s.notified[kind-1].Add(time.Duration(conns) * time.Millisecond) // stored as ms, so that the summary shows the count
+	// The histogram holds durations and reports milliseconds, so store the count as that many
+	// milliseconds.
+	s.notified[kind-1].Add(time.Duration(conns) * time.Millisecond)
 }
 
 // Snapshot records the last zxid and the creation time of the newest snapshot.
@@ -74,9 +77,9 @@ func (s *Stats) ConnClosed(totals Totals, t *Tally) {
 	s.closed.Add(totals, t)
 }
 
-// AddClosed adds the totals of closed connections to open, and subtracts the totals at the last
-// [Stats.Reset]. The caller must prevent connections from closing between its first [Sums.Add] and
-// this call.
+// AddClosed completes the sums of the open connections: it adds the totals of all closed
+// connections, and subtracts the totals at the last [Stats.Reset]. No connection may close between
+// the caller's first [Sums.Add] and this call.
 func (s *Stats) AddClosed(open *Sums) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -148,7 +151,8 @@ func (s *Stats) summaries() map[string]Summary {
 	}
 }
 
-// singleSample returns a summary with the single sample v, or an empty summary if counted is 0.
+// singleSample returns a summary with the single sample v, or an empty summary if the counted
+// parameter is 0.
 func singleSample(v float64, counted int64) Summary {
 	if counted == 0 {
 		return Summary{}
@@ -172,11 +176,12 @@ func (s *Stats) counters(snapshots int64) map[string]int64 {
 	}
 }
 
-// Proposals counts the commands that an ensemble member applies. While the member is the leader, it
-// also tracks their sizes. The zero value is ready to use, and it is safe for concurrent use.
+// A Proposals value counts the commands that an ensemble member applies. While the member is the
+// leader, it also tracks their sizes. The zero value is ready to use, and it is safe for concurrent
+// use.
 type Proposals struct {
 	leading atomic.Bool
-	since   atomic.Int64 // Unix time in ns of the last change of leading
+	since   atomic.Int64 // when the leading field last changed, as Unix time in ns
 
 	led, followed atomic.Int64
 
@@ -194,7 +199,7 @@ func (p *Proposals) Lead(leading bool) {
 // LeaderUptime returns how long the member has been the leader.
 func (p *Proposals) LeaderUptime() time.Duration { return time.Since(time.Unix(0, p.since.Load())) }
 
-// Add counts n commands. sizes yields the size of each.
+// Add counts n commands. The sizes iterator yields the size of each command.
 func (p *Proposals) Add(n int, sizes iter.Seq[int]) {
 	if !p.leading.Load() {
 		p.followed.Add(int64(n))

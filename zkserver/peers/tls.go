@@ -29,9 +29,9 @@ type TLS struct {
 	// AnyName disables host name verification against the member's Address.
 	AnyName bool
 
-	// TakePlain accepts plaintext connections from members. DialPlain falls back to plaintext if a
-	// TLS handshake fails. Where plaintext is allowed, an invalid certificate only causes a
-	// warning.
+	// If TakePlain is set, plaintext connections from members are accepted. If DialPlain is set, an
+	// outgoing connection falls back to plaintext when its TLS handshake fails. In a direction that
+	// allows plaintext, an invalid certificate only causes a warning.
 	//
 	// To enable TLS without downtime, do one rolling restart with both fields set, and another with
 	// neither.
@@ -84,7 +84,7 @@ type verifier struct {
 func (v *verifier) serverConfig() *tls.Config {
 	current := func(*tls.ClientHelloInfo) (*tls.Config, error) {
 		c := v.certs.Current(time.Now()).Clone()
-		c.ClientCAs = nil // verify checks the certificate later, once the peer has sent its member number
+		c.ClientCAs = nil // verifier.verify checks the certificate later, once the peer has sent its member number
 		c.SessionTicketsDisabled = true
 		return c, nil
 	}
@@ -94,7 +94,7 @@ func (v *verifier) serverConfig() *tls.Config {
 // A dialFunc connects to a member.
 type dialFunc = func(context.Context, ensemble.Member) (net.Conn, error)
 
-// dialer adds TLS to the connections that dial makes.
+// dialer wraps a dial function so that its connections use TLS.
 func (v *verifier) dialer(dial dialFunc) dialFunc {
 	return func(ctx context.Context, to ensemble.Member) (net.Conn, error) {
 		nc, err := dial(ctx, to)
@@ -120,8 +120,8 @@ func (v *verifier) dialer(dial dialFunc) dialFunc {
 	}
 }
 
-// handshake performs the TLS handshake of an outgoing connection. It skips certificate
-// verification: the caller uses checkCertificate, which has the member's address.
+// handshake performs the TLS handshake of an outgoing connection. It does not verify the
+// certificate. The caller does that with checkCertificate, which needs the member's address.
 func (v *verifier) handshake(ctx context.Context, nc net.Conn) (*tls.Conn, error) {
 	c := v.certs.Current(time.Now()).Clone()
 	c.RootCAs, c.ClientCAs = c.ClientCAs, nil
@@ -135,7 +135,7 @@ func (v *verifier) handshake(ctx context.Context, nc net.Conn) (*tls.Conn, error
 // verify returns an error if a member's connection is plaintext or has an invalid certificate. If
 // plaintext is allowed in the connection's direction, it always returns nil.
 func (v *verifier) verify(m ensemble.Member, c net.Conn) error {
-	plain := v.cfg.DialPlain // outgoing connection, unless it is an acceptedConn
+	plain := v.cfg.DialPlain // assume an outgoing connection; an incoming one is handled next
 	if accepted, ok := c.(*acceptedConn); ok {
 		c, plain = accepted.inner, v.cfg.TakePlain
 	}
@@ -159,12 +159,12 @@ func (v *verifier) verify(m ensemble.Member, c net.Conn) error {
 }
 
 // A verifiedConn is a TLS connection that verifies the peer's certificate again whenever the local
-// certificate files change. The check runs in Read, which is frequent enough because both sides
-// receive data every few seconds.
+// certificate files change. The Read method checks for changes. That is frequent enough, because
+// both sides receive data every few seconds.
 type verifiedConn struct {
 	*tls.Conn
 	verifier *verifier
-	verified atomic.Pointer[verification] // nil before verify, and if plaintext is allowed
+	verified atomic.Pointer[verification] // nil until verifier.verify succeeds; stays nil if plaintext is allowed
 }
 
 // A verification records that a member's certificate was valid under a particular TLS
@@ -244,11 +244,11 @@ type acceptedConn struct {
 	verifier *verifier
 
 	once  sync.Once
-	inner net.Conn // set by once
+	inner net.Conn // set by the sniff method, which runs once
 }
 
-// sniff reads the first byte and sets inner. It ignores read errors, because the following Read
-// returns them again. That Read also performs the TLS handshake.
+// sniff reads the first byte to detect TLS, and sets c.inner. It ignores read errors, because the
+// next Read returns them again. For a TLS connection, the next Read also performs the handshake.
 func (c *acceptedConn) sniff() {
 	var isTLS bool
 	if c.inner, isTLS, _ = certs.SniffTLS(c.Conn); isTLS {

@@ -44,7 +44,7 @@ func TestPlaintextIsAllowedPerDirection(t *testing.T) {
 }
 
 // A worker's certificate allows only client authentication, so it is not valid for a member. If
-// plaintext is allowed, it only causes a warning.
+// plaintext is allowed, such a certificate only causes a warning.
 func TestWorkerCertificateIsRejected(t *testing.T) {
 	ca := certstest.NewIssuer(t, "ca")
 	member := ca.Issue(t, certstest.Named("member"))
@@ -88,7 +88,7 @@ func TestWorkerCertificateIsRejected(t *testing.T) {
 	}
 }
 
-// Removing a CA closes established connections that depend on it, because its key may be
+// Removing a CA closes the established connections that depend on it, because the CA's key may be
 // compromised.
 func TestRemovingCAClosesConnections(t *testing.T) {
 	t.Parallel()
@@ -112,7 +112,7 @@ func TestRemovingCAClosesConnections(t *testing.T) {
 		near, far := net.Pipe()
 		t.Cleanup(func() { near.Close(); far.Close() })
 		member := tls.Client(far, &tls.Config{InsecureSkipVerify: true, Certificates: []tls.Certificate{ca.Issue(t, certstest.Named("member"))}})
-		go func() { // exits when near is closed
+		go func() { // exits when the "near" connection is closed
 			for err := error(nil); err == nil; <-time.After(10 * time.Millisecond) {
 				_, err = member.Write([]byte("x"))
 			}

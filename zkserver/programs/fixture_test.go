@@ -73,8 +73,8 @@ func (p *program) kill() {
 	p.cmd.Wait() // the error is always "killed"
 }
 
-// eventually retries check until it returns nil. After 90 seconds, it fails the test with the last
-// error.
+// eventually calls the check function until it returns nil. After 90 seconds, it fails the test
+// with the last error.
 func eventually(t *testing.T, what string, check func() error) {
 	t.Helper()
 	began := time.Now()
@@ -101,8 +101,8 @@ func writeFile(t *testing.T, dir, name, text string) string {
 	return path
 }
 
-// documentedConfig returns a program's configuration from docs/operations/compatible-software.md, with the example
-// addresses replaced by servers.
+// documentedConfig returns a program's configuration from docs/operations/compatible-software.md.
+// It replaces the example addresses with the given server addresses.
 func documentedConfig(t *testing.T, program, servers string) string {
 	t.Helper()
 	page, err := os.ReadFile("../../docs/operations/compatible-software.md")
@@ -170,7 +170,7 @@ func killEach(t *testing.T, c *mwtest.Cluster) {
 		if err := m.Kill(); err != nil {
 			t.Fatal(err)
 		}
-		time.Sleep(500 * time.Millisecond) // force the other members to run without this member for a while
+		time.Sleep(500 * time.Millisecond) // make the ensemble run without this member for a while
 		if err := m.Start(); err != nil {
 			t.Fatal(err)
 		}

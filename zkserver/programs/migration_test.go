@@ -29,7 +29,9 @@ func TestInteropMigrationToMWAndBack(t *testing.T) {
 	a, b := startClickHouse(t, "a", addr), startClickHouse(t, "b", addr)
 	p := startPrometheus(t, addr)
 	var pages []string
-	work := func(page string) { // the applications start in parallel, and this waits for each
+	// The work function uses each application once. It also waits for the applications, which start
+	// in parallel.
+	work := func(page string) {
 		t.Helper()
 		target, c := newTarget(t), dial(t, addr)
 		t.Cleanup(func() { c.Close() })

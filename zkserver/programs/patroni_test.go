@@ -98,7 +98,7 @@ func (p *patroni) crash() {
 	if at, _ := os.Readlink(in); err != nil || at != p.dir+"/data" {
 		return // the PID file is stale
 	}
-	syscall.Kill(pid, syscall.SIGQUIT) // also stops its child processes
+	syscall.Kill(pid, syscall.SIGQUIT) // PostgreSQL then stops its child processes too
 	eventually(p.t, p.name+": PostgreSQL has ended", func() error {
 		if _, err := os.Readlink(in); err == nil {
 			return fmt.Errorf("process %d is still running", pid)
@@ -136,7 +136,7 @@ func (p *patroni) awaitRole(role string) {
 	})
 }
 
-// exec runs a statement, retrying until it succeeds and prints want.
+// exec runs an SQL statement, retrying until it succeeds and prints the wanted output.
 func (p *patroni) exec(statement, want string) {
 	p.t.Helper()
 	eventually(p.t, p.name+": "+statement, func() error {

@@ -16,10 +16,10 @@ var (
 	archiveFlags string
 )
 
-// classSharingFlags returns the JVM flags that load the server's classes from a class data sharing
-// archive, which cuts the CPU time of startup by a third. The first call on a machine creates the
-// archive in the user's cache directory. The archive is optional: without a cache directory the
-// result is empty, and a JVM ignores an archive that it cannot use.
+// classSharingFlags returns the JVM flags that enable class data sharing (CDS), which cuts the CPU
+// time of the server's startup by a third. The first call on a machine creates the CDS archive in
+// the user's cache directory. The archive is optional: the result is empty if there is no cache
+// directory, and a JVM ignores an archive that it cannot use.
 func classSharingFlags(t testing.TB) string {
 	t.Helper()
 	archiving.Do(func() {
@@ -36,7 +36,7 @@ func classSharingFlags(t testing.TB) string {
 	return archiveFlags
 }
 
-// archiveClasses starts and stops a server that dumps its loaded classes to file on exit.
+// archiveClasses starts and stops a server that dumps its loaded classes to the given file on exit.
 func archiveClasses(t testing.TB, file string) (ok bool) {
 	t.Helper()
 	if os.MkdirAll(filepath.Dir(file), 0o700) != nil {

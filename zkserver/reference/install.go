@@ -10,7 +10,8 @@ import (
 	"testing"
 )
 
-// installing serializes apt-get within the process. updated makes apt-get update run only once.
+// The installing mutex serializes apt-get calls within this process. The updated variable ensures
+// that "apt-get update" runs only once.
 var (
 	installing sync.Mutex
 	updated    sync.Once
@@ -33,9 +34,9 @@ func Need(t testing.TB) {
 	Install(t, ServerScript, "zookeeper", "default-jre-headless")
 }
 
-// Install installs Debian packages with apt-get, unless file already exists. file may be a
-// [filepath.Glob] pattern. Install fails the test if file is still missing afterwards. It does not
-// start the packages' services.
+// Install installs Debian packages with apt-get, unless the given file already exists. The file
+// name may be a [filepath.Glob] pattern. Install fails the test if the file is still missing
+// afterwards. It does not start the packages' services.
 func Install(t testing.TB, file string, packages ...string) {
 	t.Helper()
 	installing.Lock()
@@ -45,7 +46,7 @@ func Install(t testing.TB, file string, packages ...string) {
 	}
 	defer lockInstalling(t)()
 	if exists(file) {
-		return // another process installed it while this one waited for the lock
+		return // another process installed the packages while this process waited for the lock
 	}
 	defer denyServices(t)()
 	updated.Do(func() { apt(t, "update") })
@@ -67,8 +68,8 @@ const (
 	denyAll = "#!/bin/sh\nexit 101\n"
 )
 
-// denyServices prevents packages from starting services until allow is called. It leaves a
-// machine's own policy script in place.
+// denyServices prevents packages from starting services until the returned function is called. If
+// the machine already has a policy script, that script is left unchanged.
 func denyServices(t testing.TB) (allow func()) {
 	t.Helper()
 	if text, err := os.ReadFile(policy); err == nil && string(text) != denyAll {
@@ -80,8 +81,8 @@ func denyServices(t testing.TB) (allow func()) {
 	return func() { os.Remove(policy) }
 }
 
-// lockInstalling takes a file lock that serializes installs across test processes. It is needed
-// because apt-get update fails instead of waiting for apt's own lock.
+// lockInstalling takes a file lock that serializes installs across test processes. The file lock is
+// needed because "apt-get update" fails instead of waiting for apt's own lock.
 func lockInstalling(t testing.TB) (unlock func()) {
 	t.Helper()
 	f, err := os.OpenFile(filepath.Join(os.TempDir(), "mw-interop-install.lock"), os.O_CREATE|os.O_RDWR, 0o600)

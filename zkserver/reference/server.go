@@ -24,8 +24,8 @@ const (
 	Shell        = "/usr/share/zookeeper/bin/zkCli.sh"
 )
 
-// JVMFlags more than halves the startup cost of a short-lived JVM. Pass it in the JVMFLAGS
-// variable, which both scripts read.
+// JVMFlags holds JVM options that more than halve the startup cost of a short-lived JVM. Pass them
+// in the JVMFLAGS environment variable, which zkServer.sh and zkCli.sh read.
 const JVMFlags = "-XX:+UseSerialGC -XX:TieredStopAtLevel=1 -Xshare:auto"
 
 // SuperDigest is the superuser digest of the servers that this package starts. The credentials are
@@ -75,8 +75,8 @@ func LaunchFile(t testing.TB, path, addr string) *Server {
 	return s
 }
 
-// Serves waits until the server is serving and returns true. It returns false if the process exits,
-// and [Server.Log] then has the reason.
+// Serves waits until the server is serving, and returns true. If the process exits first, Serves
+// returns false and [Server.Log] shows the reason.
 func (s *Server) Serves() bool {
 	s.t.Helper()
 	for deadline := time.Now().Add(startTimeout); time.Now().Before(deadline); time.Sleep(50 * time.Millisecond) {
@@ -154,7 +154,7 @@ func (s *Server) Kill() {
 	s.cmd = nil
 }
 
-// Pause suspends the server with SIGSTOP until resume is called.
+// Pause suspends the server with SIGSTOP until the returned function is called.
 func (s *Server) Pause() (resume func()) {
 	pid := s.cmd.Process.Pid
 	syscall.Kill(-pid, syscall.SIGSTOP)
@@ -167,11 +167,12 @@ func (s *Server) Waiting() int {
 	return n
 }
 
-// Mode returns the mode that srvr reports, such as "standalone", "leader" or "follower". It returns
-// "" while the server is not serving.
+// Mode returns the mode that the "srvr" command reports, such as "standalone", "leader" or
+// "follower". It returns "" while the server is not serving.
 func (s *Server) Mode() string { return s.srvr()["Mode"] }
 
-// srvr returns the fields of the response to srvr. There are none after an error.
+// srvr sends the "srvr" command and returns the fields of the response. The result is empty after
+// an error.
 func (s *Server) srvr() map[string]string {
 	text, _ := fourletter.Client{Timeout: time.Second}.Send(context.Background(), s.addr, "srvr")
 	return fourletter.Fields(text)

@@ -15,7 +15,7 @@ import (
 var ErrNotNumber = errors.New("the ID of a leaving server is not a number")
 
 // Reconfigure applies a reconfig request to a member list and returns the new list. The new list
-// must have at least minVoters voting members. Apache ZooKeeper requires 2, or 1 if
+// must have at least minVoters voting members; in Apache ZooKeeper that minimum is 2, or 1 if
 // standaloneEnabled is false. The error is [ErrInvalid] or [ErrNotNumber].
 func Reconfigure(list []ensemble.Member, q wire.ReconfigRequest, minVoters int) ([]ensemble.Member, error) {
 	var err error
@@ -75,9 +75,8 @@ func applyIncremental(list []ensemble.Member, leaving, joining string) ([]ensemb
 	}
 	for text := range strings.FieldsFuncSeq(joining, comma) {
 		m, hasClient, err := parse(strings.TrimSpace(text))
-		// Apache ZooKeeper requires a client port for every joining server. mw also lets an
-		// existing member be changed without one, because initial members may have only a single
-		// port.
+		// Apache ZooKeeper requires a client port for every joining server. mw requires it only for
+		// new members, because an initial member may have been configured with just one port.
 		if err != nil || !hasClient && index(list, m.Number) < 0 {
 			return nil, ErrInvalid
 		}

@@ -30,13 +30,13 @@ type Member struct {
 	// Observer is true if the member replicates the state and serves clients, but does not vote.
 	Observer bool
 
-	// The remaining fields are only displayed in the list. ElectionPort is the second port of a
-	// server.N line, which mw does not use. Client is the host:port for clients.
+	// The remaining fields appear in the list but have no other effect. ElectionPort is the second
+	// port of a server.N line, which mw does not use. Client is the host:port for clients.
 	ElectionPort int
 	Client       string
 }
 
-// Spec formats the member as Apache ZooKeeper does after "server.N=".
+// Spec formats the member as the value of a "server.N=" line, in Apache ZooKeeper's format.
 func (m Member) Spec() string {
 	s := m.Address
 	if m.ElectionPort != 0 {
@@ -116,7 +116,9 @@ func parse(text string) (entry ensemble.Member, hasClient bool, err error) {
 	case "participant":
 		server = strings.TrimSuffix(server, ":"+role)
 	}
-	if m.Address = server; !isAddress(server) { // only members from --member lack the second port
+	// A server line normally ends in an election port. The port is missing only for members that
+	// were configured with the --member flag.
+	if m.Address = server; !isAddress(server) {
 		i := max(0, strings.LastIndexByte(server, ':'))
 		m.Address = server[:i]
 		if m.ElectionPort, ok = parsePort(strings.TrimPrefix(server[i:], ":")); !ok || !isAddress(m.Address) {

@@ -17,7 +17,7 @@ func TestReconfigure(t *testing.T) {
 	tests := []struct {
 		name                     string
 		joining, leaving, wanted string
-		want                     string // "" for bad arguments
+		want                     string // the expected member list, or "" if the request is invalid
 	}{
 		{name: "a server joins", joining: "server.4=d:1:2;2182", want: one + two + three + "server.4=d:1:2:participant;0.0.0.0:2182\n"},
 		{name: "a server leaves", leaving: "3", want: one + two},

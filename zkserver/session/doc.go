@@ -19,8 +19,8 @@
 //	l.Report(term, report, now) // from a follower
 //	term, expired := l.Expire(now, t, lastHeard) // propose to close them
 //
-// Liveness keeps the deadlines in a [Tracker]. The package reads no clock and starts no goroutines.
-// Only Liveness is safe for concurrent use.
+// A Liveness keeps the deadlines in a [Tracker]. The package reads no clock and starts no
+// goroutines. Liveness is the only type that is safe for concurrent use.
 //
 // # Passwords
 //

@@ -8,29 +8,30 @@ import (
 )
 
 // Liveness is one member's record of when clients were last active. On the leader, it tracks the
-// deadline of every session in a [Tracker]. On a follower, it holds only activity that must still
-// be reported to the leader. It is safe for concurrent use.
+// deadline of every session in a [Tracker]. On a follower, it holds only the activity that has not
+// been reported to the leader yet. It is safe for concurrent use.
 type Liveness struct {
 	mu sync.Mutex // protects the fields below
 
-	// term is the term in which this member leads, or 0 on a follower.
+	// term is the Raft term in which this member is the leader, or 0 on a follower.
 	//
-	// Invariant: while term is not 0, tracker contains every session of the table, except for
-	// sessions whose expiry has been proposed.
+	// Invariant: on the leader, the tracker contains every session of the session [Table], except
+	// for sessions whose expiry has been proposed.
 	term    uint64
 	tracker *Tracker
 
-	// expiring records when each session's expiry was proposed in this term. An entry is removed
-	// when the session reattaches. The entry of an ended session is kept for keepExpiring, because
-	// a member that has not applied the expiry yet may still report the session.
+	// The expiring map records when each session's expiry was proposed in this term. An entry is
+	// removed if the client reconnects to its session. After a session has ended, its entry stays
+	// for the keepExpiring duration, because a member that has not applied the expiry yet may
+	// report the session as active.
 	expiring map[ID]time.Time
 
-	// disconnected holds the last activity of sessions whose connection to this member closed while
-	// it was a follower.
+	// The disconnected map holds the last activity time of sessions whose connection to this member
+	// has closed. It is filled only while this member is a follower.
 	disconnected map[ID]time.Time
 
-	// reports holds the followers' reports that Overdue has not processed yet, and reportBytes is
-	// their total size.
+	// The reports field queues the followers' activity reports until [Liveness.Overdue] processes
+	// them. reportBytes is their total size.
 	reports     []report
 	reportBytes int
 }
@@ -45,8 +46,8 @@ const (
 	// maxReports limits the total size of unprocessed reports, in bytes.
 	maxReports = 16 << 20
 
-	// keepExpiring is how long ended sessions stay in Liveness.expiring. It exceeds the time that a
-	// report can be in flight.
+	// keepExpiring is how long an ended session stays in Liveness.expiring. It is longer than the
+	// time that a follower's report can be in flight.
 	keepExpiring = time.Minute
 
 	// maxAge is the longest time that a session can survive without activity.
@@ -58,8 +59,8 @@ func NewLiveness() *Liveness {
 	return &Liveness{tracker: NewTracker(), expiring: make(map[ID]time.Time), disconnected: make(map[ID]time.Time)}
 }
 
-// Lead starts a term as leader. Every session in t gets its full timeout, starting at from. Lead
-// does nothing if that term has already started.
+// Lead switches to the leader state for the given term. Every session in t gets its full timeout,
+// counted from the given time. Lead does nothing if it was already called for that term.
 func (l *Liveness) Lead(term uint64, t *Table, from time.Time) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -84,14 +85,15 @@ func (l *Liveness) Follow() {
 	}
 }
 
-// Term is the term in which this member leads, 0 while it follows.
+// Term returns the Raft term in which this member is the leader, or 0 on a follower.
 func (l *Liveness) Term() uint64 {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	return l.term
 }
 
-// Start gives a session its full timeout, starting at now. It does nothing on a follower.
+// Start gives a session its full timeout, counted from the given time. It does nothing on a
+// follower.
 func (l *Liveness) Start(id ID, timeout time.Duration, now time.Time) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -109,8 +111,8 @@ func (l *Liveness) Remove(id ID) {
 	delete(l.disconnected, id)
 }
 
-// Disconnected records that a session's connection to this member has closed. heard is the time of
-// its last activity.
+// Disconnected records that a session's connection to this member has closed. The heard parameter
+// is the time of the session's last activity.
 func (l *Liveness) Disconnected(id ID, heard time.Time) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -121,8 +123,9 @@ func (l *Liveness) Disconnected(id ID, heard time.Time) {
 	}
 }
 
-// DisconnectedSince returns the disconnected sessions that were active at or after since, for the
-// report to the leader. It discards older entries, which the leader has already received.
+// DisconnectedSince returns the disconnected sessions whose last activity was at or after the
+// "since" time, for the next report to the leader. It discards older entries, because the leader
+// has already received them.
 func (l *Liveness) DisconnectedSince(since, now time.Time) (list []Heard) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -136,10 +139,10 @@ func (l *Liveness) DisconnectedSince(since, now time.Time) (list []Heard) {
 	return list
 }
 
-// Report accepts a follower's report, encoded by [EncodeReports] and addressed to the leader of
-// term. It returns false if the follower must report again: either too many reports are queued, or
-// the report includes a session whose expiry has already been proposed. In the second case, the
-// report's other sessions are still refreshed.
+// Report accepts a follower's activity report, which was encoded by [EncodeReports] for the leader
+// of the given term. It returns false if the follower must report again. That happens if too many
+// reports are queued, or if the report includes a session whose expiry has already been proposed.
+// In the second case, the timeouts of the report's other sessions are refreshed anyway.
 func (l *Liveness) Report(term uint64, b []byte, now time.Time) bool {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -174,9 +177,9 @@ func (l *Liveness) Overdue(now time.Time, t *Table, lastHeard func(ID) (at time.
 	return l.overdueLocked(now, t, lastHeard)
 }
 
-// Expire returns the same sessions as [Liveness.Overdue], and the term in which to propose their
-// expiry. It marks them as expiring. A session that reattaches before its expiry is applied gets a
-// new timeout.
+// Expire returns the same sessions as [Liveness.Overdue] and marks them as expiring. It also
+// returns the term in which to propose their expiry. If a client reconnects before the expiry is
+// applied, its session gets a new timeout.
 func (l *Liveness) Expire(now time.Time, t *Table, lastHeard func(ID) (at time.Time, ok bool)) (term uint64, sessions []Session) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -209,8 +212,8 @@ func (l *Liveness) overdueLocked(now time.Time, t *Table, lastHeard func(ID) (ti
 	return sessions
 }
 
-// Expiring reports whether this member, as the leader of term, has proposed the session's expiry
-// and the session has not reattached since.
+// Expiring reports whether this member proposed the session's expiry as the leader of the given
+// term, and the client has not reconnected since then.
 func (l *Liveness) Expiring(term uint64, id ID) bool {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -230,21 +233,22 @@ func (l *Liveness) Deadline(id ID) (time.Time, bool) {
 	return l.tracker.Deadline(id)
 }
 
-// Next returns the earliest deadline among the sessions that have not been found overdue yet.
+// Next returns the earliest deadline of any session that [Liveness.Overdue] has not returned yet.
 func (l *Liveness) Next() (time.Time, bool) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	return l.tracker.Next()
 }
 
-// RegrantAll restarts the timeout of every session at now.
+// RegrantAll restarts the timeout of every session, counted from the given time.
 func (l *Liveness) RegrantAll(now time.Time) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	l.tracker.RegrantAll(now)
 }
 
-// Heard is an activity record: the session was last active at most Age ago.
+// A Heard value records a session's last activity. Age is an upper bound on the time since that
+// activity.
 type Heard struct {
 	ID  ID
 	Age time.Duration
@@ -253,8 +257,8 @@ type Heard struct {
 // reportVersion is the first byte of a report. The package doc describes the format.
 const reportVersion = 1
 
-// EncodeReports encodes list as reports of at most limit bytes each. It returns at least one
-// report, even for an empty list.
+// EncodeReports encodes a list of session activity as one or more reports for the leader. The limit
+// parameter is the maximum size of a report in bytes. An empty list produces one report.
 func EncodeReports(list []Heard, limit int) (reports [][]byte) {
 	b := []byte{reportVersion}
 	for _, h := range list {

@@ -19,8 +19,8 @@ type Session struct {
 	ID      ID
 	Timeout time.Duration
 
-	// Attach counts how often the client has reconnected. A request or an expiry with an
-	// earlier count has no effect.
+	// Attach counts how often the client has reconnected. Requests and expiry commands carry this
+	// count, and they have no effect if their count is out of date.
 	Attach uint32
 }
 

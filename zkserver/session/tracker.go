@@ -8,22 +8,24 @@ import (
 	"time"
 )
 
-// A Tracker tracks the deadline of each session. The caller passes in the time, so its behavior is
+// A Tracker tracks the deadline of each session. The caller passes in the time, so a Tracker is
 // deterministic.
 //
-// Client activity is far more frequent than expiry, so Touch costs only a map lookup. The heap is
-// updated lazily, when a session's stale deadline reaches the top. That happens once per timeout.
+// Client activity is far more frequent than expiry, so [Tracker.Touch] costs only a map lookup and
+// does not update the heap of deadlines. A session is repositioned in the heap only when its
+// outdated deadline reaches the top, which happens once per timeout.
 //
-// A Tracker is not safe for concurrent use; [Liveness] guards it.
+// A Tracker is not safe for concurrent use; [Liveness] guards it with a mutex.
 type Tracker struct {
 	sessions map[ID]*tracked
 
-	// queue holds the sessions that are not overdue, ordered by checkAt. overdue holds the rest.
+	// The queue field holds the sessions that are not overdue, ordered by checkAt. The overdue
+	// field holds all other sessions.
 	queue   deadlineHeap
 	overdue []*tracked
 }
 
-// tracked is one session in a tracker.
+// A tracked value is the state of one session in a [Tracker].
 type tracked struct {
 	id       ID
 	timeout  time.Duration
@@ -34,14 +36,16 @@ type tracked struct {
 	// Invariant: checkAt is never after deadline.
 	checkAt time.Time
 
-	overdue bool // index refers to Tracker.overdue if set, and to Tracker.queue otherwise
+	// If overdue is true, the index field is a position in Tracker.overdue. Otherwise it is a
+	// position in Tracker.queue.
+	overdue bool
 	index   int
 }
 
 // NewTracker returns a Tracker without sessions.
 func NewTracker() *Tracker { return &Tracker{sessions: make(map[ID]*tracked)} }
 
-// Add starts or restarts a session's timeout at now.
+// Add starts or restarts a session's timeout, counted from the given time.
 func (t *Tracker) Add(id ID, timeout time.Duration, now time.Time) {
 	t.Remove(id)
 	s := &tracked{id: id, timeout: timeout, deadline: now.Add(timeout)}
@@ -87,9 +91,9 @@ func (t *Tracker) Deadline(id ID) (time.Time, bool) {
 // Len is the number of sessions.
 func (t *Tracker) Len() int { return len(t.sessions) }
 
-// Expired yields the sessions whose deadline is at or before now, earliest deadline first. They
-// remain tracked, and later calls yield them again until they are removed or touched. The caller
-// may call Remove and Touch during the iteration.
+// Expired yields the sessions whose deadline has been reached at the given time, earliest deadline
+// first. The sessions remain tracked, and later calls yield them again until they are removed or
+// touched. The caller may call Remove and Touch during the iteration.
 func (t *Tracker) Expired(now time.Time) iter.Seq[ID] {
 	for {
 		s := t.first()
@@ -111,8 +115,8 @@ func (t *Tracker) Expired(now time.Time) iter.Seq[ID] {
 	}
 }
 
-// Next is the earliest deadline of the sessions that Expired has not yielded yet. It returns
-// false if there is none.
+// Next returns the earliest deadline of any session that [Tracker.Expired] has not yielded yet. It
+// returns false if there is no such session.
 func (t *Tracker) Next() (time.Time, bool) {
 	s := t.first()
 	if s == nil {
@@ -121,8 +125,8 @@ func (t *Tracker) Next() (time.Time, bool) {
 	return s.deadline, true
 }
 
-// RegrantAll restarts the timeout of every session at now. Use it after this process was paused and
-// could not receive from clients.
+// RegrantAll restarts the timeout of every session, counted from the given time. Use it after this
+// process was paused and could not receive from clients.
 func (t *Tracker) RegrantAll(now time.Time) {
 	t.queue = append(t.queue, t.overdue...)
 	t.overdue = nil
@@ -153,7 +157,7 @@ func (t *Tracker) enqueue(s *tracked) {
 	heap.Push(&t.queue, s)
 }
 
-// dequeue removes a session from queue or overdue.
+// dequeue removes a session from t.queue or t.overdue, whichever holds it.
 func (t *Tracker) dequeue(s *tracked) {
 	if !s.overdue {
 		heap.Remove(&t.queue, s.index)

@@ -9,9 +9,9 @@
 //
 //	version 1B = 2 | keyed 1B | term 8B | zxid 8B | sessions | tree
 //
-// [session.Table.Append] encodes the sessions, and [tree.Capture.WriteTo] encodes the tree. keyed
-// is 1 once the secret for session passwords has been set. Integers are big-endian. Version 1 did
-// not track quota usage, so [Read] recomputes it for such snapshots.
+// [session.Table.Append] encodes the sessions, and [tree.Capture.WriteTo] encodes the tree. The
+// "keyed" byte is 1 once the secret for session passwords has been set. Integers are big-endian.
+// Version 1 did not track quota usage, so [Read] recomputes it for such snapshots.
 package snapshot
 
 import (
@@ -31,8 +31,8 @@ const (
 
 // A State is the complete replicated state at one zxid.
 type State struct {
-	Keyed    bool   // the secret in Sessions has been set
-	Term     uint64 // term of the last batch
+	Keyed    bool   // the secret for session passwords has been set
+	Term     uint64 // Raft term of the last applied batch of commands
 	Zxid     int64  // zxid of the last write
 	Sessions *session.Table
 	Tree     *tree.Tree

@@ -33,7 +33,7 @@ type client struct {
 	connects atomic.Int64 // number of connections established
 	dialed   atomic.Int64 // start time of the last dial
 	session  atomic.Int64 // last known session ID
-	cutOff   atomic.Bool  // makes every dial fail
+	cutOff   atomic.Bool  // if set, every dial fails
 	current  atomic.Pointer[net.Conn]
 	refused  *atomic.Int64 // counts writes that were rejected because of a full disk
 	written  int           // counter for unique values
@@ -86,7 +86,7 @@ type quietLogger struct{}
 func (quietLogger) Printf(string, ...any) {}
 
 // dial is a go-zookeeper dialer that caps every read deadline. Without the cap, the library waits
-// up to 6.67 session timeouts for a handshake response.
+// for a handshake response for up to 6.67 times the session timeout.
 func (c *client) dial(network, addr string, _ time.Duration) (net.Conn, error) {
 	if c.cutOff.Load() {
 		return nil, errors.New("the client is cut off")
@@ -193,7 +193,8 @@ func (c *client) delete(path string) history.Op {
 	})
 }
 
-// read gets a znode. For kind Read, it syncs first unless reads are linearizable.
+// read gets a znode. If the kind is history.Read, it calls sync first, unless the servers' reads
+// are linearizable.
 func (c *client) read(kind history.Kind, path string) history.Op {
 	return c.do(history.Op{Kind: kind, Path: path}, func(o *history.Op) error {
 		if kind == history.Read && !c.linearizable {
@@ -240,7 +241,8 @@ func (c *client) ephemeral(path string) history.Op {
 	})
 }
 
-// watch sets an exists watch on path. It also reports whether the request was answered.
+// watch sets a watch on path with an exists request. It also reports whether the request was
+// answered.
 func (c *client) watch(path string) (<-chan zk.Event, bool) {
 	var events <-chan zk.Event
 	o := c.do(history.Op{Kind: history.Armed, Path: path}, func(o *history.Op) error {
@@ -257,8 +259,8 @@ func (c *client) watch(path string) (<-chan zk.Event, bool) {
 	return events, o.Answered()
 }
 
-// peekWatched reads a watched znode and reports whether the watch has fired. If so, it records the
-// event before the read.
+// peekWatched reads a watched znode and reports whether the watch has fired. If it has, the event
+// is added to the history ahead of the read.
 func (c *client) peekWatched(path string, events <-chan zk.Event) bool {
 	session, connects := c.conn.SessionID(), c.connects.Load()
 	o := history.Op{Client: c.name, Kind: history.Peek, Path: path, Begin: now()}

@@ -76,7 +76,8 @@ func (e *ensemble) readTrees() ([]map[string]znode, error) {
 }
 
 // checkConvergence waits until every member is serving and all ephemeral znodes are gone. It then
-// checks that all members have the same tree, and records a final read of each register.
+// checks that all members have the same tree, and records a final read of each znode that the
+// workload uses as a register.
 func (e *ensemble) checkConvergence(t testing.TB, l *load) {
 	t.Helper()
 	for _, m := range e.members {
@@ -104,7 +105,8 @@ func (e *ensemble) checkConvergence(t testing.TB, l *load) {
 	}
 }
 
-// recordFinalReads adds one read of every register to the history, with the values from tree.
+// recordFinalReads adds one read of every register znode to the history. The values come from the
+// given final tree.
 func (e *ensemble) recordFinalReads(l *load, tree map[string]znode, begin, end int64) {
 	paths := map[string]bool{}
 	for _, o := range l.rec.Ops() {

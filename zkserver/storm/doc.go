@@ -9,13 +9,13 @@
 // between the clients and each member. Every member's configuration points at its own proxies. The
 // test can therefore block traffic in one or both directions, delay it, or reset connections. It
 // also kills, suspends and restarts processes, wipes data directories, and fills disks if it can
-// mount file systems. A hanging disk is covered by the simulation tests of package zkserver
-// instead.
+// mount file systems. It does not simulate a hanging disk; the simulation tests of package zkserver
+// cover that fault.
 //
 // The clients use go-zookeeper and kazoo. They write, read, wait for watch events, and hold
-// ephemeral znodes. With an odd seed, the servers use linearizable reads and the clients do not
-// call sync. After the last fault, all members must converge to the same tree, including each
-// znode's zxids and times.
+// ephemeral znodes. If the random seed is an odd number, the servers use linearizable reads and the
+// clients do not call sync. After the last fault, all members must converge to the same tree,
+// including each znode's zxids and times.
 //
 // The test can also run against Apache ZooKeeper, to show that the checks have no false positives.
 // The seed determines the faults but not the scheduling of the processes, so runs with the same

@@ -18,7 +18,7 @@ type member struct {
 	number      int
 	dir         string   // data directory
 	client      string   // listen address for clients
-	peers       []string // listen addresses for other members; the count depends on the product
+	peers       []string // listen addresses for other members; their count depends on the implementation
 	clientProxy *proxy   // proxy through which clients connect
 	disk        *disk    // nil if the member has no dedicated file system
 }
@@ -29,8 +29,8 @@ type ensemble struct {
 	t       testing.TB
 	product product
 	members []*member
-	wires   map[[2]int]*wire    // keyed by {from, to}
-	proxies map[[2]int][]*proxy // keyed by {from, to}; one proxy per address in peers
+	wires   map[[2]int]*wire    // fault state, keyed by the {from, to} node numbers
+	proxies map[[2]int][]*proxy // keyed by {from, to}; one proxy per address in member.peers
 }
 
 // newEnsemble sets up n members and their proxies, but does not start the members.
@@ -79,8 +79,8 @@ func newEnsemble(t testing.TB, p product, n int) *ensemble {
 	return e
 }
 
-// peerAddrs returns the addresses that m uses for other. These are proxies, unless other is m
-// itself.
+// peerAddrs returns the addresses through which m reaches another member. They are proxy addresses,
+// unless both members are the same.
 func (e *ensemble) peerAddrs(m, other *member) []string {
 	if m == other {
 		return m.peers
@@ -147,7 +147,7 @@ func (m *member) fourLetterWord(word string) string {
 	return string(b)
 }
 
-// await waits until cond returns true, and fails the test if that takes longer than limit.
+// await waits until cond returns true, and fails the test if the time limit passes first.
 func await(t testing.TB, limit time.Duration, what string, cond func() bool) {
 	t.Helper()
 	if !within(limit, cond) {
@@ -155,7 +155,7 @@ func await(t testing.TB, limit time.Duration, what string, cond func() bool) {
 	}
 }
 
-// within polls cond and reports whether it returns true within limit.
+// within polls cond and reports whether it returns true before the time limit.
 func within(limit time.Duration, cond func() bool) bool {
 	again := time.NewTicker(20 * time.Millisecond)
 	defer again.Stop()

@@ -12,7 +12,7 @@ import (
 	"time"
 )
 
-// A faultKind is a type of fault. Its values are also the arguments of -storm.only.
+// A faultKind is a type of fault. The -storm.only flag accepts the same values.
 type faultKind string
 
 const (
@@ -87,8 +87,8 @@ func (s *storm) run(faults int) {
 
 func (s *storm) upTo(d time.Duration) time.Duration { return time.Duration(s.rng.Int64N(int64(d))) }
 
-// pick chooses a fault that is possible for m. alone is false if another fault is injected at the
-// same time.
+// pick chooses a fault that is possible for m. The alone parameter is false if another fault is
+// injected at the same time.
 func (s *storm) pick(m *member, alone bool) faultKind {
 	if *only != "" {
 		return faultKind(*only)
@@ -197,8 +197,8 @@ func (s *storm) degradeWires(which func(from, to int) bool, cut bool, delay time
 }
 
 // awaitVoter waits until a member whose directory was wiped is a voter again. It verifies this by
-// killing another member and checking that writes still succeed. No other member may be wiped
-// before then.
+// killing another member and checking that writes still succeed. No other member may be wiped until
+// awaitVoter returns.
 func (s *storm) awaitVoter(m *member) {
 	other := s.members[m.number%len(s.members)]
 	for deadline := time.Now().Add(2 * time.Minute); time.Now().Before(deadline); {

@@ -30,7 +30,7 @@ type scenario struct {
 	load   load
 	client *client
 
-	parents int // number of entries in roots that have been created
+	parents int // number of parent znodes from the roots list that have been created
 	writes  int
 }
 

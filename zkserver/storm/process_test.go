@@ -107,7 +107,7 @@ func (p *process) end(sig syscall.Signal) {
 	}
 }
 
-// stop suspends the process with SIGSTOP until cont is called.
+// stop suspends the process with SIGSTOP until the cont method is called.
 func (p *process) stop() {
 	if p.running() {
 		p.signal(syscall.SIGSTOP)

@@ -12,7 +12,7 @@ import (
 	"github.com/mwqueue/mw/internal/ctxtime"
 )
 
-// A wire holds the fault state for traffic in one direction between two nodes.
+// A wire is a simulated one-way network link between two nodes. It can be cut or delayed.
 type wire struct {
 	mu      sync.Mutex // protects the fields below
 	cut     bool
@@ -32,8 +32,8 @@ func (w *wire) set(cut bool, delay time.Duration) {
 	w.changed = make(chan struct{})
 }
 
-// pass waits for the wire's delay, and then for as long as the wire is cut. It returns false if ctx
-// is done.
+// pass blocks for the wire's delay, and then until the wire is not cut. It returns false if ctx is
+// done.
 func (w *wire) pass(ctx context.Context) bool {
 	w.mu.Lock()
 	delay := w.delay
@@ -56,7 +56,8 @@ func (w *wire) pass(ctx context.Context) bool {
 	}
 }
 
-// A proxy forwards the connections from one node to another over a pair of wires.
+// A proxy forwards the connections from one node to another. It applies the faults of one [wire] in
+// each direction.
 type proxy struct {
 	ln            net.Listener
 	target        string
@@ -138,7 +139,7 @@ func (l *proxy) serve(from *net.TCPConn) {
 }
 
 // pump forwards data in one direction. At EOF it half-closes the destination, and on an error it
-// closes both connections. The close is subject to the wire's faults, like data.
+// closes both connections. A cut or delayed wire holds back the close, just as it holds back data.
 func (l *proxy) pump(w *wire, from, to *net.TCPConn) {
 	b := make([]byte, 64<<10)
 	for {

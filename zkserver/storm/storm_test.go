@@ -37,15 +37,15 @@ func TestInteropStormWithKazoo(t *testing.T) {
 	runChaos(t, mwServer{}, *faults/2, true)
 }
 
-// TestInteropStormOnReference validates the checks: they must report no violations for Apache
-// ZooKeeper.
+// TestInteropStormOnReference tests the consistency checks for false positives: they must report no
+// violations for Apache ZooKeeper.
 func TestInteropStormOnReference(t *testing.T) {
 	needReference(t)
 	runChaos(t, apacheServer{}, *referenceFaults, true)
 }
 
-// needReference skips the test unless -storm.reference is set. These tests take a minute and only
-// validate the checks.
+// needReference skips the test unless -storm.reference is set. The tests against Apache ZooKeeper
+// take a minute, and they test only the consistency checks, not mw.
 func needReference(t *testing.T) {
 	t.Helper()
 	if *referenceFaults == 0 {

@@ -18,7 +18,8 @@ import (
 
 var churnRuns = flag.Int("suites.churn", 0, "run every program this many times against mw and Apache ZooKeeper while members restart; 0 runs a subset, and uses Apache ZooKeeper only after a failure")
 
-// ensemblePrograms is [programs] plus zkCli. Without -suites.churn, only shortPrograms are run.
+// ensemblePrograms lists the client programs that run against an ensemble: all of [programs], plus
+// zkCli. Without the -suites.churn flag, only the programs in shortPrograms run.
 var ensemblePrograms = append(slices.Clone(programs), struct {
 	name    string
 	prepare func(t *testing.T) []string
@@ -76,8 +77,8 @@ type tally struct {
 	completed bool              // at least one run exited successfully
 }
 
-// run runs the program between least and most times. After least runs, it stops as soon as enough
-// returns true.
+// run runs the program repeatedly. The least and most parameters bound the number of runs. Within
+// those bounds, it stops as soon as the enough function returns true.
 func (y *tally) run(command []string, s service, least, most int, enough func() bool) {
 	for try := 0; try < least || try < most && !enough(); try++ {
 		o := run(y.t, command, s.connect(), fmt.Sprintf("/%s-%d", filepath.Base(y.t.Name()), try))
@@ -112,7 +113,8 @@ func (y *tally) neverPassed() []string {
 	return slices.DeleteFunc(slices.Clone(y.names), func(name string) bool { return y.passed[name] > 0 })
 }
 
-// regressions describes the checks that never passed in y but never failed in baseline.
+// regressions describes the checks that never passed in this tally, although they never failed in
+// the baseline.
 func (y *tally) regressions(baseline *tally) []string {
 	var w []string
 	for _, name := range baseline.names {
@@ -143,7 +145,7 @@ func TestTallyRegressions(t *testing.T) {
 // A service is an ensemble whose members can be killed and restarted.
 type service interface {
 	connect() string
-	restart(member int, down time.Duration) // kills the member and restarts it after down
+	restart(member int, down time.Duration) // kills the member, and restarts it after the given downtime
 }
 
 const servers = 3
@@ -200,8 +202,8 @@ func (s apacheEnsemble) restart(member int, down time.Duration) {
 	s.Servers[member].Restart()
 }
 
-// churn keeps restarting random members, one at a time, until stop is called. stop returns once all
-// members are running.
+// churn keeps restarting random members, one at a time, until the returned function is called. That
+// function returns once all members are running.
 func churn(s service) (stop func()) {
 	ctx, cancel := context.WithCancel(context.Background())
 	var wg sync.WaitGroup

@@ -12,8 +12,8 @@
 //	gozk     Go: the test suite of github.com/go-zookeeper/zk
 //
 // The kazoo and C programs also run against a three-member ensemble in which one member is killed
-// and restarted every few seconds. With -suites.churn=3, every program except gozk does so three
-// times, on both servers.
+// and restarted every few seconds. With -suites.churn=3, every program except gozk runs against
+// such an ensemble three times, for both mw and Apache ZooKeeper.
 //
 // The gozk tests start their own servers through zkServer.sh, which is replaced by a script that
 // runs mw. Running them on Apache ZooKeeper 3.8.0 takes two minutes, so those results are stored in

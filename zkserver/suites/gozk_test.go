@@ -20,14 +20,14 @@ import (
 
 var recordGozk = flag.Bool("suites.gozk", false, "run go-zookeeper's tests against Apache ZooKeeper and record the results")
 
-// gozkTests lists the go-zookeeper tests that need one server. Together with the two lists below,
-// it covers all tests that need a server.
+// gozkTests lists the go-zookeeper tests that need a single server. All other tests that need
+// servers are in gozkEnsembleTests and gozkLongTests.
 var gozkTests = []string{"StateChanges", "Create", "CreateTTL", "CreateContainer", "OpsAfterCloseDontDeadlock", "Multi",
 	"IfAuthdataSurvivesReconnect", "MultiFailures", "GetSetACL", "Auth", "Children", "ChildWatch",
 	"SetWatchers", "ExpiringWatch", "SlowServer", "MaxBufferSize", "Lock", "MultiLevelLock", "WaitForClose", "BadSession", "DNSHostProviderCreate"}
 
-// gozkEnsembleTests and gozkLongTests need three servers. gozkLongTests take half as long as all
-// the others together, so they get their own process.
+// gozkEnsembleTests and gozkLongTests list the tests that need three servers. The long tests run in
+// their own process, because they take half as long as all other tests together.
 var (
 	gozkEnsembleTests = []string{"BasicCluster", "ClientClusterFailover", "RecurringReAuthHang", "DNSHostProviderReconnect", "IncrementalReconfig", "Reconfig"}
 	gozkLongTests     = []string{"NoQuorum"}
@@ -35,9 +35,9 @@ var (
 
 const gozkReference = "testdata/gozk/reference.txt"
 
-// gozkPatches lists the changes to go-zookeeper's test helpers. The original helpers cannot parse
-// the srvr output of ZooKeeper 3.5 or later, which they use to detect startup. They also pick
-// random ports that may be in use.
+// gozkPatches lists the changes to go-zookeeper's test helpers. The original helpers detect a
+// server's startup with the "srvr" command, but cannot parse its output in ZooKeeper 3.5 or later.
+// They also pick random ports that may be in use.
 var gozkPatches = []struct{ file, was, is string }{
 	{"server_help_test.go", "_, ok := FLWSrvr(serverAddrs, time.Second)", "ok := serves(serverAddrs[0])"},
 	{"server_help_test.go", "startPort := int(rand.Int31n(6000) + 10000)", "startPort := freePort()"},
@@ -77,14 +77,16 @@ func gozk(t *testing.T) {
 	t.Logf("%d of %d tests pass on Apache ZooKeeper, %v", len(theirs.names)-len(theirs.reasons), len(theirs.names), time.Since(began).Round(time.Second/10))
 }
 
-// ourGozkFlags translates the arguments of zkServer.sh to mw's. It passes on the configuration
-// file, and takes the superuser that the Reconfig test needs from the JVM flags.
+// ourGozkFlags is a shell fragment that translates the arguments of zkServer.sh into arguments for
+// mw. It passes on the configuration file. It also extracts the superuser's digest from the JVM
+// flags, because the Reconfig test needs it.
 const ourGozkFlags = ` server --config "$2" --set extendedTypesEnabled=true \
 	--set "superDigest=$(echo "$SERVER_JVMFLAGS" | sed 's/.*superDigest=\([^ ]*\).*/\1/')" \
 	--listen "127.0.0.1:$(sed -n s/^clientPort=//p "$2")"
 `
 
-// missed returns the tests that passed in o, Apache ZooKeeper's results, but not in ours.
+// missed returns the tests that passed on Apache ZooKeeper but not on mw. The receiver holds Apache
+// ZooKeeper's results, and the parameter holds mw's.
 func (o outcomes) missed(ours outcomes) []string {
 	return slices.DeleteFunc(slices.Clone(o.names), func(name string) bool {
 		_, failedThere := o.reasons[name]
@@ -183,7 +185,8 @@ func freePort() int {
 }
 `
 
-// runGozk runs all the tests, with script as the body of zkServer.sh.
+// runGozk runs all the tests. The script parameter is the body of the zkServer.sh that the tests
+// call.
 func runGozk(t *testing.T, work, program, name, script string) outcomes {
 	t.Helper()
 	bin := filepath.Join(work, name)

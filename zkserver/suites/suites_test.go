@@ -21,8 +21,8 @@ import (
 // suiteTimeout limits one run of one program.
 const suiteTimeout = 2 * time.Minute
 
-// programs lists the client programs. prepare installs or builds a program, and returns a command
-// that takes a server address and a root path as arguments.
+// programs lists the client programs. The prepare function installs or builds a program and returns
+// its command line. The program takes a server address and a root path as further arguments.
 var programs = []struct {
 	name    string
 	prepare func(t *testing.T) []string
@@ -172,7 +172,7 @@ func node(t *testing.T) []string {
 	return []string{"node", filepath.Join(dir, "suite.js")}
 }
 
-// outcomes holds the results that a program printed for its checks.
+// An outcomes value holds the results that a program printed for its checks.
 type outcomes struct {
 	names   []string          // all checks, in the order they ran
 	reasons map[string]string // reason for each failed check
@@ -197,7 +197,8 @@ func parseOutcomes(text string) outcomes {
 	return o
 }
 
-// differ describes the checks whose results differ between o, Apache ZooKeeper's results, and ours.
+// differ describes the checks whose results differ between the two servers. The receiver holds
+// Apache ZooKeeper's results, and the parameter holds mw's.
 func (o outcomes) differ(ours outcomes) []string {
 	var d []string
 	for _, name := range o.names {

@@ -30,8 +30,8 @@ type ACL struct {
 // every permission.
 type ID struct{ Scheme, ID string }
 
-// maxACL is the maximum number of entries in a znode's ACL. Apache ZooKeeper limits only the frame
-// size, and takes quadratic time on long lists.
+// maxACL is the maximum number of entries in a znode's ACL. Apache ZooKeeper has no such limit
+// apart from the frame size, and it takes quadratic time on long lists.
 const maxACL = 1024
 
 // maxACLBytes limits the size of an ACL after its "auth" entries are expanded. Without the limit,
@@ -48,13 +48,13 @@ func resolveACL(acl []ACL, txn *Txn) ([]ACL, error) {
 	if len(acl) == 1 && validID(txn.Rules, acl[0].Scheme, acl[0].ID) { // fast path for the common case
 		return acl, nil
 	}
-	size, done := 0, 0 // size is the byte size of resolved[:done]
+	size, done := 0, 0 // the first "done" entries of the resolved list take "size" bytes
 	resolved := make([]ACL, 0, len(acl))
 	for _, a := range withoutDuplicates(acl) {
 		switch {
 		case a.Scheme == "auth":
 			for _, id := range txn.Auth {
-				if id.Scheme == "digest" || id.Scheme == "x509" { // only authenticated identities
+				if id.Scheme == "digest" || id.Scheme == "x509" { // "auth" expands only to authenticated identities
 					resolved = append(resolved, ACL{Perms: a.Perms, Scheme: id.Scheme, ID: id.ID})
 				}
 			}
@@ -112,8 +112,8 @@ func validID(rules Rules, scheme, id string) bool {
 
 // validName reports whether id looks like an X.509 distinguished name: name=value pairs separated
 // by commas. Apache ZooKeeper follows RFC 2253, which is stricter. This check must never change, or
-// existing logs would replay differently. The server validates more strictly before it proposes a
-// write.
+// existing logs would replay differently. Stricter validation happens in package txn, before a
+// write enters the log.
 func validName(id string) bool {
 	for part := range strings.SplitSeq(strings.ReplaceAll(id, `\,`, ""), ",") {
 		name, _, ok := strings.Cut(part, "=")

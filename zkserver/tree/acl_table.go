@@ -7,20 +7,20 @@ import (
 	"github.com/cespare/xxhash/v2"
 )
 
-// An aclTable interns ACLs: it stores each distinct list once, for as long as a znode uses it. Most
-// trees have only a few distinct ACLs.
+// An aclTable interns ACLs: it stores each distinct ACL once, and keeps it as long as any znode
+// uses it. Most trees have only a few distinct ACLs.
 type aclTable struct {
 	byKey  map[string]*aclEntry
 	key    []byte // scratch buffer for allocation-free lookups
 	packed packedACLs
 }
 
-// packedACLs maps the one-byte ACL numbers stored in packed znodes to their ACLs. Number 0 is not
-// used.
+// packedACLs maps ACL numbers to ACLs. A packed znode (see [shard]) stores a one-byte number
+// instead of a pointer to its ACL. Number 0 is not used.
 type packedACLs [1 << 8]*aclEntry
 
-// assignNumber gives e a number unless it already has one. It returns false if all numbers are
-// taken.
+// assignNumber gives e an ACL number, unless it already has a number. It returns false if all
+// numbers are taken.
 func (p *packedACLs) assignNumber(e *aclEntry) bool {
 	if e.number > 0 {
 		return true
@@ -32,24 +32,26 @@ func (p *packedACLs) assignNumber(e *aclEntry) bool {
 	return free > 0
 }
 
-// An aclEntry is one interned ACL. Only refs and number ever change, so a snapshot writer can read
-// the other fields while the tree changes.
+// An aclEntry is one interned ACL. Only the refs and number fields ever change, so a snapshot
+// writer can read the other fields while the tree changes.
 type aclEntry struct {
 	acl   []ACL
 	key   string // the ACL in its snapshot encoding
 	hash  uint64 // hash of key
 	world int32  // permissions granted to everyone
 
-	// refs counts the znodes that use this ACL. Owned by the tree.
+	// refs counts the znodes that use this ACL. A snapshot writer must not access it.
 	refs int
 
-	// number is the entry's index in packedACLs, or 0 if it has none. Owned by the tree.
+	// number is the entry's index in packedACLs, or 0 if it has no number. A snapshot writer must
+	// not access it.
 	number uint8
 }
 
 func newACLTable() aclTable { return aclTable{byKey: make(map[string]*aclEntry)} }
 
-// intern returns the table's entry for acl, or a new entry that refers to acl without copying it.
+// intern returns the table's entry for acl. If there is none, it returns a new entry, which refers
+// to the acl slice without copying it.
 func (t *aclTable) intern(acl []ACL) *aclEntry {
 	t.key = appendACL(t.key[:0], acl)
 	if e, ok := t.byKey[string(t.key)]; ok {
@@ -64,8 +66,8 @@ func (t *aclTable) intern(acl []ACL) *aclEntry {
 	return e
 }
 
-// retain increments the reference count of e, and release decrements it. An entry stays in the
-// table while its count is positive.
+// retain increments the reference count of e. An entry stays in the table until the release method
+// has decremented its count to 0.
 func (t *aclTable) retain(e *aclEntry) {
 	if e.refs++; e.refs == 1 {
 		t.byKey[e.key] = e

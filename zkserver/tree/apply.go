@@ -10,8 +10,8 @@ import (
 // caller must not modify them afterwards. Apply does not panic on any input.
 func (t *Tree) Apply(txn Txn) Result { return t.ApplyTo(txn, Result{}) }
 
-// ApplyTo is like [Tree.Apply], but saves allocations by reusing the slices of spent, an earlier
-// result that the caller is done with.
+// ApplyTo is like [Tree.Apply], but saves allocations by reusing the slices of an earlier result.
+// The caller must not use the earlier result afterwards.
 func (t *Tree) ApplyTo(txn Txn, spent Result) Result {
 	t.lastZxid = txn.Zxid
 	t.changes = spent.Changes[:0]
@@ -92,7 +92,7 @@ func failedMulti(ops []Result, i int, err error) Result {
 
 func (t *Tree) closeSession(txn *Txn) {
 	paths := t.Ephemerals(txn.Session, "")
-	slices.Sort(paths) // every member must use the same order
+	slices.Sort(paths) // every ensemble member must delete the znodes in the same order
 	for _, path := range paths {
 		t.remove(txn, t.find(path))
 	}
@@ -232,7 +232,8 @@ func (t *Tree) insert(txn *Txn, old *node, n *node) {
 	t.recordChange(ChildrenChanged, &parent)
 }
 
-// anyVersion matches every version. Other negative numbers are ordinary versions.
+// anyVersion is the expected version that matches every znode version. Other negative numbers have
+// no special meaning.
 const anyVersion = -1
 
 func matches(version, want int32) bool { return want == anyVersion || want == version }

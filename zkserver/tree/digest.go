@@ -6,13 +6,14 @@ import (
 	"github.com/cespare/xxhash/v2"
 )
 
-// The digest of a tree is the sum, modulo 2^64, of two hashes per znode: one of its data and ACL,
-// and one of its counters. A write can update the sum without reading the rest of the tree. The
-// hashes are separate because a parent's counters change whenever a child is created or deleted,
-// and its data, up to a megabyte, should not be rehashed each time.
+// The digest of a tree is a sum of hashes, modulo 2^64, so a write can update it without reading
+// the rest of the tree. Each znode contributes two hashes: one of its data and ACL, and one of its
+// counters (see putCounters). The hashes are separate because a parent's counters change whenever a
+// child is created or deleted. With a single hash, each such change would rehash up to a megabyte
+// of the parent's data.
 
-// digestChange returns the amount to add to the digest when a znode changes from old to n. Either
-// may be nil. hash is the hash of the znode's path.
+// digestChange returns the amount to add to the digest when the node old is replaced by the node n.
+// Either node may be nil. The hash parameter is the hash of the znode's path.
 func digestChange(hash uint64, old, n *node) uint64 {
 	var change uint64
 	if n != nil {
@@ -33,8 +34,8 @@ func digestChange(hash uint64, old, n *node) uint64 {
 	return change
 }
 
-// sameContent reports whether two nodes share their ACL and data. It may return false for equal
-// data in different slices, which only causes an extra hash.
+// sameContent reports whether two nodes point to the same ACL and the same data. It may return
+// false for equal data in different slices, which only costs an extra hash computation.
 func sameContent(a, b *node) bool {
 	if a.acl != b.acl || len(a.data) != len(b.data) || (a.data == nil) != (b.data == nil) {
 		return false

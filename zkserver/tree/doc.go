@@ -46,9 +46,9 @@
 // # Counters
 //
 // Each znode counts how many children were ever created under it. The count is the next sequential
-// suffix, and it never decreases while the znode exists. Stat.Cversion is creates plus deletes,
-// computed as 2·creates − children. A new root therefore reports −1, because no transaction created
-// its child /zookeeper.
+// suffix, and it never decreases while the znode exists. Stat.Cversion is the number of child
+// creates plus child deletes, computed as 2·creates − children. A new root therefore reports −1,
+// because no transaction created its child /zookeeper.
 //
 // # Snapshots
 //

@@ -3,8 +3,8 @@ package tree
 // The server removes expired container and TTL znodes. It finds them with [Tree.Overdue] and
 // proposes an [Expire] for each. Apache ZooKeeper does this in ContainerManager.
 
-// overdue reports whether a container or TTL znode has expired at time now. unused is how long a
-// container may wait for its first child, in milliseconds; 0 means forever.
+// overdue reports whether a container or TTL znode has expired at the given time. The unused
+// parameter is how long a container may wait for its first child, in milliseconds; 0 means forever.
 func (n *node) overdue(now, unused int64) bool {
 	if n.numChildren > 0 {
 		return false
@@ -18,14 +18,14 @@ func (n *node) overdue(now, unused int64) bool {
 	return false
 }
 
-// Overdue returns the paths of the expired container and TTL znodes in one partition of the tree
-// (see [Parts]). An [Expire] at time now would remove them.
+// Overdue returns the paths of the container and TTL znodes that an [Expire] would remove at the
+// given time. It scans only one partition of the tree; see [Parts].
 func (t *Tree) Overdue(part int, now, unused int64) []string {
 	if t.counts.Containers+t.counts.TTLs == 0 {
 		return nil
 	}
 	var paths []string
-	for n := range t.shards[part].recent.all() { // containers and TTL znodes are never packed
+	for n := range t.shards[part].recent.all() { // s.packed never holds containers or TTL znodes
 		if n.overdue(now, unused) {
 			paths = append(paths, n.path)
 		}

@@ -185,7 +185,7 @@ func FuzzACL(f *testing.F) {
 				t.Errorf("%q granted to %q: %v", id, authID, granted)
 			}
 		}
-		if scheme == "auth" { // identities come from the server and are not validated
+		if scheme == "auth" { // "auth" expands to identities from the server, which are not validated
 			return
 		}
 		if again, err := resolveACL(acl, &Txn{}); err != nil || len(again) != len(acl) {

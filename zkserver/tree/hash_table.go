@@ -6,13 +6,13 @@ import (
 )
 
 // A table is a hash table with linear probing. It derives each key from its value instead of
-// storing it. A Go map would store a second string header per key and reserve up to twice the
-// space, which adds a fifth to the memory of a znode. The zero value is empty.
+// storing the key. A Go map would need about 20% more memory per znode, because it stores a second
+// string header per key and reserves up to twice the space. The zero value is empty.
 //
 // Keys are hashed with a random per-process seed, so clients cannot choose names that collide.
 type table[T any, K keysOf[T]] struct {
 	keys   K        // derives the key of a value
-	hashes []uint32 // tags of the values in slots; 0 for an empty slot
+	hashes []uint32 // for each slot, the hash tag of its key; 0 for an empty slot
 	slots  []T
 	used   int
 }
@@ -30,13 +30,13 @@ const minSlots = 8
 // seed is the random hash seed of this process.
 var seed = maphash.MakeSeed()
 
-// tag returns the 32 bits of a key's hash that a table stores. It never returns 0.
+// tag returns a key's hash tag: the 32 bits of its hash that a table stores. It never returns 0.
 func tag(key string) uint32 { return max(1, uint32(maphash.String(seed, key))) }
 
 func tagOfBytes(key []byte) uint32 { return max(1, uint32(maphash.Bytes(seed, key))) }
 
-// home returns the slot where probing for a tag starts. The number of slots need not be a power of
-// two, so a table can grow by less than a factor of two.
+// home returns the slot where probing for a hash tag starts. The number of slots need not be a
+// power of two, so a table can grow without doubling.
 func home(tag uint32, slots int) int { return int(uint64(tag) * uint64(slots) >> 32) }
 
 func (t *table[T, K]) next(i int) int {
@@ -80,7 +80,7 @@ func (t *table[T, K]) put(v T) {
 // add adds v, whose key must not be in the table yet.
 func (t *table[T, K]) add(v T) { t.addTagged(tag(t.keys.key(v)), v) }
 
-// addTagged is like add, but takes the key's precomputed tag.
+// addTagged is like [table.add], but takes the key's precomputed hash tag.
 func (t *table[T, K]) addTagged(tag uint32, v T) {
 	if t.used+1 > t.capacity() {
 		t.resize(len(t.slots) + max(minSlots, len(t.slots)/2))
@@ -92,8 +92,8 @@ func (t *table[T, K]) addTagged(tag uint32, v T) {
 // capacity returns how many values fit before the table must grow.
 func (t *table[T, K]) capacity() int { return len(t.slots) - len(t.slots)/8 }
 
-// addNew adds v unless its key is already present, and reports whether it added v. tag is the key's
-// tag. The table must have spare capacity.
+// addNew adds v unless its key is already present, and reports whether it added v. The tag
+// parameter is the key's hash tag. The table must have spare capacity.
 func (t *table[T, K]) addNew(tag uint32, v T) bool {
 	i := home(tag, len(t.slots))
 	for ; t.hashes[i] != 0; i = t.next(i) {
@@ -147,7 +147,8 @@ func (t *table[T, K]) remove(key string) {
 	}
 	size := len(t.slots)
 	for i := t.next(gap); t.hashes[i] != 0; i = t.next(i) {
-		// The value in slot i can fill the gap unless the gap comes before its home slot.
+		// The value in slot i can move into the gap, unless the gap comes before the slot where
+		// probing for that value starts.
 		if from := home(t.hashes[i], size); (i-from+size)%size >= (i-gap+size)%size {
 			t.hashes[gap], t.slots[gap] = t.hashes[i], t.slots[i]
 			gap = i

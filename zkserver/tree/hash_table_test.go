@@ -109,7 +109,7 @@ func TestTableResistsHashFlooding(t *testing.T) {
 }
 
 // skipIfShort skips a long single-goroutine test in short mode. Short mode is used with the race
-// detector, which cannot find anything in such a test.
+// detector, which has no races to find in such a test.
 func skipIfShort(t *testing.T) {
 	t.Helper()
 	if testing.Short() {

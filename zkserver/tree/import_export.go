@@ -17,12 +17,12 @@ type Record struct {
 	Czxid, Mzxid, Pzxid int64
 	Ctime, Mtime        int64 // milliseconds since 1970
 	Version, Aversion   int32
-	Creates             int32 // children ever created: the next sequential suffix
+	Creates             int32 // number of children ever created, which is the next sequential suffix
 
 	// Mode is Persistent, Ephemeral, Container or PersistentTTL.
 	Mode Mode
-	// Owner is the session of an ephemeral znode, the time to live of a TTL znode in
-	// milliseconds, and 0 otherwise.
+	// Owner depends on the mode. For an ephemeral znode it is the session ID, and for a TTL znode
+	// it is the time to live in milliseconds. Otherwise it is 0.
 	Owner int64
 }
 
@@ -33,9 +33,10 @@ var (
 	modeOf = map[kind]Mode{persistent: Persistent, ephemeral: Ephemeral, container: Container, ttl: PersistentTTL}
 )
 
-// Load builds a tree from records in any order, with zxid as its last transaction. It retains the
-// records' data, recomputes quota usage, and adds any missing built-in znodes. It returns an error
-// that names the record if a path is invalid or duplicated, or if a parent is missing or ephemeral.
+// Load builds a tree from records in any order. The zxid parameter becomes the tree's last zxid.
+// Load retains the records' data, recomputes quota usage, and adds any missing built-in znodes. It
+// fails if a path is invalid or duplicated, or if a parent is missing or ephemeral. The error names
+// the record.
 func Load(zxid int64, records iter.Seq[Record]) (*Tree, error) {
 	t := newTree()
 	for r := range records {
@@ -68,7 +69,7 @@ func Load(zxid int64, records iter.Seq[Record]) (*Tree, error) {
 	return t, nil
 }
 
-// loadRecord puts a znode into its shard. finishLoad links it to its parent.
+// loadRecord puts a znode into its shard. The znode is linked to its parent later, by finishLoad.
 func (t *Tree) loadRecord(r Record) error {
 	kind, ok := kindOf[r.Mode]
 	switch {

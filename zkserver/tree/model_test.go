@@ -21,7 +21,7 @@ type modelNode struct {
 	acl     []ACL
 	session int64 // owner of an ephemeral znode
 	creates int32
-	stat    Stat // without the fields that statOf computes
+	stat    Stat // lacks the fields that the statOf method computes
 }
 
 func newModel() model {

@@ -4,22 +4,22 @@ import "slices"
 
 const (
 	// maxFewNames is the maximum number of names that a nameSet keeps in a slice. Most znodes have
-	// few children, and a hash table would cost them more.
+	// few children, and a hash table would take more memory for so few names.
 	maxFewNames = 12
 
-	// maxPackNames is the maximum number of names in a nameSet with a single pack. Larger sets are
-	// split across manyPacks packs, so that no write has to wait while a million names are
-	// rehashed.
+	// maxPackNames is the maximum number of names that a nameSet keeps in a single [pack], which is
+	// a compact hash map. A larger set is split across many packs, so that no write has to wait
+	// while a million names are rehashed.
 	maxPackNames = 8 << 10
-	maxPackBytes = 64 << 20 // the same limit in bytes
+	maxPackBytes = 64 << 20 // like maxPackNames, but limits the size in bytes
 	manyPacks    = 256
 )
 
 // A nameSet is an unordered set of names. The zero value is empty.
 type nameSet struct {
 	few  []string
-	many []pack // if not nil, used instead of few; a name's tag selects the pack
-	used int    // number of names in many
+	many []pack // if not nil, replaces the few field; a name's hash tag selects the pack
+	used int    // total number of names in the packs
 }
 
 // add adds a name, which must not be in the set yet.
@@ -31,7 +31,7 @@ func (s *nameSet) add(n string) {
 	s.addTagged(tag(n), n)
 }
 
-// addTagged is like add, but takes the name's precomputed tag.
+// addTagged is like [nameSet.add], but takes the name's precomputed hash tag.
 func (s *nameSet) addTagged(tag uint32, n string) {
 	switch {
 	case s.many == nil && len(s.few) < maxFewNames:
@@ -46,11 +46,11 @@ func (s *nameSet) addTagged(tag uint32, n string) {
 	s.used++
 }
 
-// pack returns the pack for names with the given tag. The tag's low bits select the pack, and its
-// high bits select the slot within the pack.
+// pack returns the [pack] that holds the names with the given hash tag. The tag's low bits select
+// the pack, and its high bits select the slot within the pack.
 func (s *nameSet) pack(tag uint32) *pack { return &s.many[tag%uint32(len(s.many))] }
 
-// spread moves the names into new packs with a total capacity of n.
+// spread moves the names into new packs that have room for n names in total.
 func (s *nameSet) spread(n int) {
 	names, packs := s.names(), 1
 	if n > maxPackNames {

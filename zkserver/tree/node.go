@@ -2,7 +2,8 @@ package tree
 
 // A node is one version of a znode. It is immutable once it is in the tree: a write replaces it
 // with a new node. A snapshot therefore only copies pointers, and a multi rolls back by restoring
-// the old nodes. The set in children is mutable, but neither snapshots nor rollbacks read it.
+// the old nodes. The one exception is the set of child names, which is modified in place. Neither
+// snapshots nor rollbacks read that set.
 //
 // The fields exactly fill the allocator's 128-byte size class, which matters in trees with a
 // million znodes.
@@ -17,17 +18,19 @@ type node struct {
 	czxid, mzxid, pzxid int64
 	ctime, mtime        int64 // milliseconds since 1970
 
-	// owner is the session of an ephemeral znode, the time to live of a TTL znode in
-	// milliseconds, and 0 otherwise.
+	// The owner field depends on the kind. For an ephemeral znode it is the session ID, and for a
+	// TTL znode it is the time to live in milliseconds. Otherwise it is 0.
 	owner int64
 
 	version     int32 // number of data writes
 	aversion    int32 // number of ACL writes
-	creates     int32 // children ever created: the next sequential suffix
+	creates     int32 // number of children ever created, which is the next sequential suffix
 	numChildren int32
 
-	kind   kind
-	shared bool // path and data point into a pack; shard.replace copies them before it stores the node
+	kind kind
+	// The shared flag is true if the path and data point into the memory of a [pack]. shard.replace
+	// copies them before it stores such a node.
+	shared bool
 }
 
 // A kind determines when a znode is removed automatically.
@@ -64,7 +67,7 @@ func (n *node) stat() Stat {
 		Ctime:       n.ctime,
 		Mtime:       n.mtime,
 		Version:     n.version,
-		Cversion:    2*n.creates - n.numChildren, // creates + deletes
+		Cversion:    2*n.creates - n.numChildren, // child creates plus child deletes
 		Aversion:    n.aversion,
 		DataLength:  int32(len(n.data)),
 		NumChildren: n.numChildren,

@@ -13,14 +13,15 @@ import (
 type pack struct {
 	table[uint32, records] // maps each key to the position of its record
 
-	size, dead int // bytes in all records, and in removed records
+	size, dead int // size counts the bytes of all records; dead counts those of removed records
 }
 
-// records holds the chunks of a pack. Each record is the key's length as a uvarint, the key, the
-// value's length as a uvarint, and the value. Records are never overwritten, so callers may retain
-// keys and values.
+// The records type holds the memory chunks of a [pack]. A record consists of the key's length as a
+// uvarint, the key, the value's length as a uvarint, and the value. Records are never overwritten,
+// so callers may retain keys and values.
 //
-// The high bits of a record's position select the chunk, and the low bits are the offset within it.
+// The high bits of a record's position select the chunk, and the low bits are the offset within the
+// chunk.
 type records [][]byte
 
 const (
@@ -65,7 +66,8 @@ func (p *pack) get(key string) (value []byte, ok bool) {
 	return value, true
 }
 
-// add adds a key with the given tag. The key must not be in the pack yet.
+// add adds a key and its value. The tag parameter is the key's hash tag. The key must not be in the
+// pack yet.
 func (p *pack) add(tag uint32, key string, value []byte) { p.addTagged(tag, p.write(key, value)) }
 
 // write appends a record and returns its position.

@@ -132,8 +132,8 @@ func TestPackingPreservesZnodes(t *testing.T) {
 	}
 }
 
-// TestChangedZnodesKeepNoPack checks that an unpacked znode does not keep the much larger pack in
-// memory.
+// TestChangedZnodesKeepNoPack checks that a znode that was unpacked by a write does not keep the
+// much larger [pack] in memory.
 func TestChangedZnodesKeepNoPack(t *testing.T) {
 	tr := filledTree(t, 5000)
 	for _, ops := range [][]Op{{SetACL{Path: "/tasks/task-with-a-n-0000000007", ACL: open, Version: -1}}, {
@@ -150,8 +150,8 @@ func TestChangedZnodesKeepNoPack(t *testing.T) {
 	}
 }
 
-// productionShard returns a shard that uses the production packing threshold, and a function that
-// writes a znode to it.
+// productionShard returns a shard and a function that writes a znode to it. The shard uses the
+// production value of minPackAt instead of the lower value for tests.
 func productionShard(t *testing.T) (s *shard, write func(path string, children int32)) {
 	was := minPackAt
 	t.Cleanup(func() { minPackAt = was })
@@ -170,8 +170,8 @@ func productionShard(t *testing.T) (s *shard, write func(path string, children i
 	}
 }
 
-// TestFewZnodesStayUnpackedAsTheTreeGrows includes znodes that cannot be packed because they have
-// children, like finished tasks.
+// TestFewZnodesStayUnpackedAsTheTreeGrows checks that packing keeps up with a growing tree. Some of
+// the znodes cannot be packed because they have children, as the znodes of finished tasks do.
 func TestFewZnodesStayUnpackedAsTheTreeGrows(t *testing.T) {
 	s, write := productionShard(t)
 	const parents = 30

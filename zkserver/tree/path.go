@@ -46,7 +46,7 @@ func validPath(path string) bool {
 	if path == "" || path[0] != '/' {
 		return false
 	}
-	name, ascii := 1, true // start of the current component; whether the path is ASCII so far
+	name, ascii := 1, true // offset of the current path component, and whether the path is ASCII so far
 	for i := 1; i < len(path); i++ {
 		switch c := path[i]; {
 		case c == '/':

@@ -11,9 +11,10 @@ import (
 // immediately. It only reads the tree and does not retain the paths. Invalid and nonexistent paths
 // are allowed.
 //
-// A write locates its znode through a chain of dependent loads: shard, slot, node, then path and
-// data. If the tree is larger than the cache, each load is a cache miss. Prefetch performs each
-// step for all paths before the next step, so the misses overlap. Packed znodes are skipped.
+// A write locates its znode through a chain of dependent memory loads: the shard, the hash table
+// slot, the node, and then the node's path and data. If the tree is larger than the cache, each
+// load is a cache miss. Prefetch performs each step for all paths before the next step, so the
+// misses overlap. It skips znodes that are stored in packed form.
 func (t *Tree) Prefetch(paths [][]byte) {
 	var searches [64]search // few enough that the loaded data fits in the L1 cache
 	for batch := range slices.Chunk(paths, len(searches)) {
@@ -48,7 +49,7 @@ type search struct {
 	shard *shard
 	tag   uint32
 	slot  int
-	node  *node // a node with a matching tag; the path is not compared
+	node  *node // a node whose hash tag matches; its path is not compared
 }
 
 func (s *search) loadShard() int {
@@ -82,7 +83,9 @@ func (s *search) loadContent() int {
 		return 0
 	}
 	sum := int(s.node.path[0])
-	if data := s.node.data; len(data) > 0 { // writes hash the data; the CPU prefetches the rest of long data by itself
+	// A write hashes the data. Three loads are enough, because the CPU prefetches the rest of long
+	// data by itself.
+	if data := s.node.data; len(data) > 0 {
 		sum += int(data[0]) + int(data[len(data)/2]) + int(data[len(data)-1])
 	}
 	return sum

@@ -6,8 +6,8 @@ import (
 	"testing"
 )
 
-// unpackedTree returns a tree with many znodes per shard, but too few to trigger packing at the
-// production threshold.
+// unpackedTree returns a tree with many znodes per shard, but not enough to trigger packing with
+// the production value of minPackAt.
 func unpackedTree(tb testing.TB) *Tree {
 	before := minPackAt
 	minPackAt = 64

@@ -9,8 +9,8 @@ import (
 
 // Quotas work as in Apache ZooKeeper (Administrator's Guide, "Quotas"; DataTree, StatsTrack). To
 // limit /a, a client writes the limits to /zookeeper/quota/a/zookeeper_limits and creates
-// /zookeeper/quota/a/zookeeper_stats. The tree writes the usage to the stats znode. These updates
-// change only its data: they do not increment its version or trigger watches.
+// /zookeeper/quota/a/zookeeper_stats. The tree writes the usage to the stats znode. A usage update
+// changes only that znode's data: it does not increment the version or trigger watches.
 const (
 	quotaLimitsName = "zookeeper_limits"
 	quotaStatsName  = "zookeeper_stats"
@@ -88,8 +88,9 @@ func (t *track) set(name string, value int64) {
 	*t = append(*t, trackField{name, value})
 }
 
-// encode formats the track so that ZooKeeper 3.4 can also parse it. It writes count and bytes, then
-// an "=" at which 3.4 parsers stop, then the other fields sorted by name.
+// encode formats the quota data so that ZooKeeper 3.4 can also parse it. It writes the "count" and
+// "bytes" fields first. An "=" follows, at which 3.4 parsers stop, and then the other fields sorted
+// by name.
 func (t track) encode() []byte {
 	var b []byte
 	b = append(b, "count="...)
@@ -112,8 +113,8 @@ func (t track) encode() []byte {
 	return b
 }
 
-// quotaZnode splits the path of a limits or stats znode into the path that the quota applies to (""
-// for the root) and the znode's name. ok is false for any other path.
+// quotaZnode parses the path of a quota's limits or stats znode. It returns the path that the quota
+// applies to ("" for the root) and the name of the quota znode. For any other path, ok is false.
 func quotaZnode(path string) (target, name string, ok bool) {
 	below, ok := strings.CutPrefix(path, quotaPath+"/")
 	if !ok {
@@ -156,8 +157,8 @@ func (t *Tree) unlinkQuota(n *node) {
 	}
 }
 
-// readQuota returns a quota's limits or stats znode and its parsed data. The track is empty if the
-// data is invalid, which can happen only after an import.
+// readQuota returns a quota's limits or stats znode and its parsed data. The parsed data is empty
+// if the znode's data is invalid, which can happen only after an import.
 func (t *Tree) readQuota(target, name string) (*node, track) {
 	n := t.find(quotaPath + target + "/" + name)
 	if n == nil {
@@ -167,9 +168,10 @@ func (t *Tree) readQuota(target, name string) (*node, track) {
 	return n, numbers
 }
 
-// checkQuota checks a write that adds size bytes and count znodes at path. It returns
-// ErrQuotaExceeded if the write would exceed a hard limit, and sets r.OverQuota if it would exceed
-// a soft limit. The usage includes earlier operations of the same multi.
+// checkQuota checks a write at path against the quota. The size and count parameters are the bytes
+// and znodes that the write adds. It returns ErrQuotaExceeded if the write would exceed a hard
+// limit, and sets r.OverQuota if it would exceed a soft limit. The usage includes earlier
+// operations of the same multi.
 func (t *Tree) checkQuota(txn *Txn, path string, size, count int64, r *Result) error {
 	if txn.Rules&EnforceQuota == 0 {
 		return nil
@@ -202,7 +204,8 @@ func (t *Tree) checkQuota(txn *Txn, path string, size, count int64, r *Result) e
 	return over(size, trackBytes, trackHardBytes)
 }
 
-// addUsage adds size bytes and count znodes to the usage of the quota that covers path.
+// addUsage adds the given number of bytes (size) and znodes (count) to the usage of the quota that
+// covers path.
 func (t *Tree) addUsage(path string, size, count int64) {
 	target := t.quotas.longest(path)
 	if target == "" {
@@ -239,8 +242,8 @@ func (t *Tree) recount(target string) {
 }
 
 // RecountQuotas recomputes the usage of all quotas, for snapshots written by programs that did not
-// track usage. It processes quotas in sorted order so that all members get the same result: one
-// quota's stats znode may lie under another quota.
+// track usage. The order matters, because one quota's stats znode may count toward another quota.
+// Quotas are therefore processed in sorted order, so that all members get the same result.
 func (t *Tree) RecountQuotas() {
 	for _, target := range slices.Sorted(slices.Values(t.quotas.all())) {
 		t.recount(target)
@@ -284,7 +287,7 @@ func (q *quotaPaths) add(path string) {
 
 // remove removes a path and prunes the trie nodes that become unused.
 func (q *quotaPaths) remove(path string) {
-	keep, branch := q, "" // keep.below[branch] leads only to path
+	keep, branch := q, "" // keep.children[branch] is the largest subtrie that leads only to path
 	for rest := path; rest != ""; {
 		var name string
 		name, rest = firstName(rest)

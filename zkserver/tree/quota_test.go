@@ -90,7 +90,7 @@ func TestRecountQuotasRepairsStats(t *testing.T) {
 	checkInvariants(t, tr)
 }
 
-// FuzzTrack checks that a track survives an encode and parse round trip unchanged.
+// FuzzTrack checks that parsed quota data is unchanged after it is encoded and parsed again.
 func FuzzTrack(f *testing.F) {
 	for _, s := range []string{
 		"", "count=4,bytes=5", "count=4,bytes=5=;countHardLimit=10;byteHardLimit=10", "a=b", "=", ",", ";;", "x==", "x==4=", "count=-9223372036854775808",

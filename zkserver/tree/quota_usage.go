@@ -1,12 +1,14 @@
 package tree
 
-// Creating a quota's stats znode requires the size of the whole subtree, and clients can create and
-// delete stats znodes at will. The tree therefore caches the totals for every znode with children
-// in that subtree, and updates them incrementally. Each znode is scanned at most once, however many
-// quotas are created above it. The cache takes about 100 bytes per znode with children, and is
-// empty in a tree without quotas.
+// When a quota's stats znode is created, the tree needs the size of the whole subtree under the
+// quota. Clients can create and delete stats znodes at will, so rescanning each time would be too
+// expensive. The tree therefore caches the totals of every non-leaf znode in that subtree, and
+// updates them incrementally. Each znode is scanned at most once, however many quotas are created
+// above it. The cache takes about 100 bytes per non-leaf znode, and is empty in a tree without
+// quotas.
 
-// A subtree holds the cached totals of a znode with children and all its descendants.
+// A subtree holds the cached totals for one non-leaf znode. The totals cover the znode and all its
+// descendants.
 type subtree struct {
 	parent      *subtree // the parent's totals, or nil if they are not cached
 	count, size int64    // number of znodes, and bytes of their data
@@ -22,14 +24,14 @@ func (s *subtree) add(count, size int64) {
 
 // subtrees caches subtree totals by path.
 type subtrees struct {
-	// Invariant: every znode in byPath has children, and each of its descendants with children is
-	// also in byPath.
+	// Invariant: byPath contains only non-leaf znodes. If it contains a znode, it also contains all
+	// of that znode's non-leaf descendants.
 	byPath map[string]*subtree
 
 	visited int // how many znodes were visited, for tests
 }
 
-// sizeOf counts the znodes at and below path, and their data.
+// sizeOf returns the number of znodes at and below path, and the total length of their data.
 func (t *Tree) sizeOf(path string) (count, size int64) {
 	s := t.subtrees.byPath[path]
 	if s == nil {
@@ -45,8 +47,8 @@ func (t *Tree) sizeOf(path string) (count, size int64) {
 	return s.count, s.size
 }
 
-// countBelow computes and caches the subtree totals of top and of its descendants. top must have
-// children.
+// countBelow computes and caches the subtree totals of the given znode and of its descendants. The
+// znode must have children.
 func (t *Tree) countBelow(top *node) *subtree {
 	type counting struct {
 		node *node // nil if the totals were already cached
@@ -57,7 +59,7 @@ func (t *Tree) countBelow(top *node) *subtree {
 		t.subtrees.byPath[n.path] = s
 		return counting{n, s}
 	}
-	found := []counting{begin(top, nil)} // parents before their children
+	found := []counting{begin(top, nil)} // breadth-first, so parents come before their children
 	for i := 0; i < len(found); i++ {
 		n, sum := found[i].node, found[i].sum
 		if n == nil {
@@ -85,8 +87,8 @@ func (t *Tree) countBelow(top *node) *subtree {
 	return found[0].sum
 }
 
-// updateSubtrees updates the cached totals after the znode at path has changed from old to n.
-// Either may be nil.
+// updateSubtrees updates the cached totals after the node old at path has been replaced by the node
+// n. Either node may be nil.
 func (t *Tree) updateSubtrees(path string, old, n *node) {
 	if len(t.subtrees.byPath) == 0 {
 		return
@@ -98,7 +100,7 @@ func (t *Tree) updateSubtrees(path string, old, n *node) {
 		parent, _, _ := split(path)
 		s := t.subtrees.byPath[parent]
 		s.add(-1, -int64(len(old.data)))
-		if s != nil && s.count == 1 { // that was the last child
+		if s != nil && s.count == 1 { // the deleted znode was the parent's last child
 			delete(t.subtrees.byPath, parent)
 		}
 	case old != nil && n != nil && len(old.data) != len(n.data):

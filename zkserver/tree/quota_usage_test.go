@@ -65,8 +65,8 @@ func quotaTxn(rnd *rand.Rand, tr *Tree, op func() Op) Txn {
 }
 
 // TestQuotaReplayIsStable checks that a log written by an earlier version still produces the same
-// tree. The expected sum comes from an implementation that rescanned the subtree whenever a stats
-// znode was created.
+// tree. The expected checksum was computed by an implementation without the subtree cache, which
+// rescanned the subtree whenever a stats znode was created.
 func TestQuotaReplayIsStable(t *testing.T) {
 	var sum uint64
 	done := 0
@@ -149,8 +149,8 @@ func TestQuotasAreCountedOnce(t *testing.T) {
 	}
 }
 
-// TestTreeWithoutQuotasCountsNothing checks that the subtree cache is empty without quotas, and
-// after the counted znodes are deleted.
+// TestTreeWithoutQuotasCountsNothing checks that the subtree cache is empty in two cases: when
+// there are no quotas, and after the counted znodes have been deleted.
 func TestTreeWithoutQuotasCountsNothing(t *testing.T) {
 	open := []ACL{{PermAll, "world", "anyone"}}
 	tr := New()

@@ -48,9 +48,9 @@ type Child struct {
 // maxSearched is the maximum number of children that ChildrenSince scans for new children.
 const maxSearched = 10_000
 
-// ChildrenSince is like [Tree.Children], but also returns the data and stat of the children created
-// after the zxid since, oldest first. created omits children that the caller may not read. It is
-// empty if the znode has more than 10,000 children.
+// ChildrenSince is like [Tree.Children], but also returns the data and stat of the children that
+// were created after the given zxid, oldest first. That extra list omits children that the caller
+// may not read, and it is empty if the znode has more than 10,000 children.
 func (t *Tree) ChildrenSince(path string, since int64, auth []ID) (names []string, stat Stat, created []Child, err error) {
 	names, stat, err = t.Children(path, auth)
 	if err != nil || stat.Pzxid <= since || len(names) > maxSearched {
@@ -109,8 +109,8 @@ func (t *Tree) CountBelow(path string, part int) int {
 	return count
 }
 
-// Ephemerals returns a new slice with the paths of a session's ephemeral znodes that
-// begin with prefix, in no order. An empty prefix and "/" mean all.
+// Ephemerals returns the paths of a session's ephemeral znodes that begin with prefix, in a new,
+// unordered slice. An empty prefix or "/" matches every path.
 func (t *Tree) Ephemerals(session int64, prefix string) []string {
 	set := t.ephemerals[session]
 	if set == nil {
@@ -133,7 +133,8 @@ func (t *Tree) readable(path string, perm int32, auth []ID) (*node, error) {
 	return n, nil
 }
 
-// findRead is like find, but treats an empty path as the root, as read requests do.
+// findRead is like [Tree.find], but treats an empty path as the root, as ZooKeeper does for read
+// requests.
 func (t *Tree) findRead(path string) *node {
 	if path == "" {
 		path = rootPath

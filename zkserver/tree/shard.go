@@ -9,17 +9,19 @@ import (
 )
 
 // A shard holds the znodes whose path hashes are equal modulo [shardCount]. Znodes that have not
-// changed for a while are packed. Packing halves the memory used by a million waiting tasks, and
-// the garbage collector does not scan them.
+// changed for a while are packed: they are encoded as bytes in a [pack] instead of being separate
+// heap objects. For a million waiting tasks, packing halves the memory use. The garbage collector
+// does not scan packed znodes.
 type shard struct {
 	recent table[*node, nodePaths]
 	packed pack // packed znodes by path; see packNode
 
-	packAt       int   // size of recent that triggers the next packing pass
+	packAt       int   // number of unpacked znodes that triggers the next packing pass
 	lastPackZxid int64 // zxid of the last packing pass; znodes unchanged since then are cold
 }
 
-// minPackAt is the minimum of shard.packAt. In most trees, no shard reaches this size.
+// minPackAt is the minimum number of unpacked znodes that triggers a packing pass in a shard. In
+// most trees, no shard reaches this size.
 var minPackAt = 64
 
 // get returns the znode at path, or nil. For a packed znode, each call allocates a new node.
@@ -34,10 +36,11 @@ func (s *shard) get(path string, acls *packedACLs) *node {
 	return nil
 }
 
-// replace replaces old with n. old must be the node that get returned for the same path. Either old
-// or n may be nil. Nothing else may refer to n yet.
+// replace replaces the node old with the node n. Either node may be nil. The old node must be the
+// one that [shard.get] returned for the same path. Nothing else may refer to n yet.
 func (s *shard) replace(old, n *node) {
-	if n != nil && n.shared { // copy, or n would keep a whole chunk of the pack in memory
+	// Copy the path and data. Otherwise n would keep a whole chunk of the pack in memory.
+	if n != nil && n.shared {
 		n.path, n.data, n.shared = strings.Clone(n.path), bytes.Clone(n.data), false
 	}
 	switch {
@@ -54,8 +57,8 @@ func (s *shard) replace(old, n *node) {
 	}
 }
 
-// packCold packs the znodes that have not changed since the last pass, once the shard has enough
-// unpacked znodes. zxid is the tree's last zxid.
+// packCold runs a packing pass if the shard has enough unpacked znodes. The pass packs the znodes
+// that have not changed since the previous pass. The zxid parameter is the tree's last zxid.
 func (s *shard) packCold(zxid int64, acls *packedACLs) {
 	if s.recent.used < max(s.packAt, minPackAt) {
 		return
@@ -63,7 +66,7 @@ func (s *shard) packCold(zxid int64, acls *packedACLs) {
 	all := s.recent
 	s.recent = table[*node, nodePaths]{}
 	var value []byte
-	staying := 0 // znodes left from the last pass: they are in use, or cannot be packed
+	staying := 0 // counts the znodes that predate the previous pass and remain unpacked
 	for i, tag := range all.hashes {
 		if tag == 0 {
 			continue
@@ -79,14 +82,15 @@ func (s *shard) packCold(zxid int64, acls *packedACLs) {
 			staying++
 		}
 	}
-	// Delay the next pass in proportion to the znodes that stayed. Znodes in use then remain
-	// unpacked, and unpackable znodes are not scanned too often. New znodes are excluded, because
-	// each longer delay would collect more of them and the delay would grow without bound.
+	// Delay the next pass in proportion to the number of older znodes that stayed unpacked. A
+	// longer interval keeps znodes that are in use from being packed, and avoids rescanning
+	// unpackable znodes too often. New znodes do not count: a longer interval would collect more of
+	// them, so the interval would grow without bound.
 	s.packAt, s.lastPackZxid = s.recent.used+max(staying, minPackAt/2, 1), zxid
 }
 
-// maxPacked limits the data length of a packed znode. For larger data, the overhead of a separate
-// allocation is negligible.
+// maxPacked limits the data length of a packed znode. Packing a larger znode would save little,
+// because the overhead of a separate allocation is then negligible.
 const maxPacked = 1 << 10
 
 // isPackable reports whether n can be packed without losing information.

@@ -6,10 +6,11 @@ import (
 	"sync/atomic"
 )
 
-// A Capture is a copy-on-write, point-in-time view of the tree. Creating it copies nothing. Each
-// shard's index (not its znodes) is copied when [Capture.WriteTo] reaches the shard or just before
-// the tree first modifies it, whichever comes first. A write therefore waits at most for the copy
-// of the shards that it touches, and never for snapshot I/O.
+// A Capture is a copy-on-write, point-in-time view of the tree. Creating a Capture copies nothing.
+// Each shard is copied later: when [Capture.WriteTo] reaches the shard, or just before the tree
+// first modifies it, whichever comes first. Only the shard's index is copied, not its znodes. A
+// write therefore waits at most for a copy of the shards that it touches, and never for snapshot
+// I/O.
 type Capture struct {
 	header header
 	tree   *Tree
@@ -19,19 +20,19 @@ type Capture struct {
 	unpacked []node // unpacked znodes of the shard being written
 
 	written  atomic.Bool // WriteTo was called
-	finished atomic.Bool // the tree can stop copying shards
+	finished atomic.Bool // if set, the tree no longer needs to copy shards for this capture
 }
 
 type capturedShard struct {
-	copied atomic.Bool // copy is complete
+	copied atomic.Bool // the copy field is complete
 
 	mu   sync.Mutex // held while copying
-	copy shard      // owned by WriteTo once copied is set
+	copy shard      // owned by WriteTo once the copied flag is set
 }
 
-// Capture starts a snapshot of the current tree. The caller should call [Capture.WriteTo] or
-// [Capture.Discard] before it starts the next snapshot. Otherwise the next call must first copy all
-// remaining shards for this snapshot.
+// Capture starts a snapshot of the current tree. The caller should finish each snapshot with
+// [Capture.WriteTo] or [Capture.Discard] before it calls Capture again. Otherwise, that call is
+// slow, because it must first copy all remaining shards for the unfinished snapshot.
 func (t *Tree) Capture() *Capture {
 	if t.capture != nil {
 		for shard := range t.shards {
@@ -66,9 +67,9 @@ func (t *Tree) copyBeforeWrite(shard int) {
 	}
 }
 
-// copyShard copies a shard unless it has already been copied. Both the goroutine that owns the tree
-// and WriteTo call it. Reading the live shard is safe because the owner calls copyShard before it
-// modifies the shard.
+// copyShard copies a shard unless it has already been copied. It is called both by WriteTo and by
+// the goroutine that modifies the tree. Reading the live shard is safe, because that goroutine
+// always calls copyShard before it modifies the shard.
 func (c *Capture) copyShard(shard int) {
 	s := &c.shards[shard]
 	if s.copied.Load() {

@@ -31,12 +31,12 @@ func Read(r io.Reader) (*Tree, error) {
 // goroutines for decoding.
 type decoder struct {
 	r io.Reader
-	// Bytes read from r @v82 -.
+	// offset is the number of bytes read from r.
 	offset int64
 	tree   *Tree
 
-	shards [shardCount]sync.Mutex // protect the shards of tree
-	aclMu  sync.Mutex             // protects the ACL table of tree
+	shards [shardCount]sync.Mutex // one lock for each of the tree's shards
+	aclMu  sync.Mutex             // protects the tree's ACL table
 
 	loaded []*loadedNodes // one for each worker
 }
@@ -68,8 +68,8 @@ func (d *decoder) read() (*Tree, error) {
 }
 
 // sections reads all sections and decodes them in parallel, with one worker per CPU. It returns the
-// error of the first bad section. expected is the declared number of znodes, and is used only as an
-// allocation hint.
+// error of the first bad section. The expected parameter is the number of znodes that the header
+// declares, and is used only as an allocation hint.
 func (d *decoder) sections(expected uint64) (sections, znodes uint64, err error) {
 	workers := runtime.GOMAXPROCS(0)
 	todo := make(chan *section)
@@ -83,7 +83,7 @@ func (d *decoder) sections(expected uint64) (sections, znodes uint64, err error)
 	for i := range workers {
 		d.loaded[i] = new(loadedNodes)
 		p := sectionDecoder{decoder: d, loaded: d.loaded[i], perShard: expected / shardCount}
-		wg.Go(func() { // ends when todo is closed
+		wg.Go(func() { // exits when the todo channel is closed
 			for s := range todo {
 				if faults[i].err == nil {
 					faults[i] = p.decode(s)
@@ -175,7 +175,8 @@ func (d *decoder) nextSection(s *section) error {
 	}
 	s.offset = d.offset
 	s.data = s.data[:0]
-	for have := uint64(0); have < size; have = uint64(len(s.data)) { // grow gradually: size is untrusted
+	// Grow the buffer gradually, because the declared size is untrusted.
+	for have := uint64(0); have < size; have = uint64(len(s.data)) {
 		more := int(min(size-have, max(have, 2*sectionGoal)))
 		s.data = slices.Grow(s.data, more)[:int(have)+more]
 		if err := d.fill(s.data[have:]); err != nil {
@@ -221,7 +222,7 @@ type sectionDecoder struct {
 	// The remaining fields describe the section being decoded.
 	placed []placedNode
 	acls   []*aclEntry // indexed by ACL number
-	uses   []int       // reference count of each entry in acls
+	uses   []int       // number of znodes that use each entry of the acls slice
 }
 
 // A placedNode is a decoded znode with its hash tag and target shard.
@@ -251,7 +252,9 @@ func (p *sectionDecoder) decode(s *section) sectionFault {
 		return sectionFault{at(), fmt.Errorf("%d bytes left over in a section", len(c.rest))}
 	}
 	for batch := p.placed; len(batch) > 0; {
-		n := 1 // length of the run in one shard; the whole section if mw wrote it
+		// Find the run of znodes that belong to the same shard. In a snapshot that mw wrote, that
+		// is the whole section.
+		n := 1
 		for n < len(batch) && batch[n].shard == batch[0].shard {
 			n++
 		}
@@ -264,8 +267,8 @@ func (p *sectionDecoder) decode(s *section) sectionFault {
 	return sectionFault{}
 }
 
-// record decodes the znode whose record starts at offset at. It copies the strings and data, so
-// that they do not keep the whole section in memory.
+// record decodes the znode whose record starts at the given offset. It copies the strings and data,
+// so that they do not keep the whole section in memory.
 func (p *sectionDecoder) record(c *cursor, at int64) error {
 	n := &node{path: string(c.bytes(c.uvarint()))}
 	var counters *[countersSize]byte
@@ -311,8 +314,8 @@ func (p *sectionDecoder) acl(c *cursor, n *node) {
 	p.uses[number]++
 }
 
-// intern returns the shared entry for acl. It adds the entry to the table immediately, although
-// references are only counted at the end of the section.
+// intern returns the shared entry for acl. A new entry is added to the ACL table immediately, but
+// its reference count is updated only at the end of the section.
 func (p *sectionDecoder) intern(acl []ACL) *aclEntry {
 	p.aclMu.Lock()
 	defer p.aclMu.Unlock()

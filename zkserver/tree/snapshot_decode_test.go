@@ -63,7 +63,8 @@ func TestReadStopsAtEndOfSnapshot(t *testing.T) {
 	}
 }
 
-// forge builds a single-section snapshot with valid checksums around arbitrary records.
+// forge builds a snapshot with a single section that contains arbitrary records. Its checksums are
+// valid.
 func forge(h header, count uint32, records []byte) []byte {
 	b := appendHeader(nil, h)
 	if count > 0 {
@@ -176,7 +177,8 @@ func allocated(f func()) uint64 {
 	return after.TotalAlloc - before.TotalAlloc
 }
 
-// FuzzRead wraps the input in valid checksums, so that it reaches the record decoder.
+// FuzzRead wraps the input in a snapshot with valid checksums, so that the input reaches the record
+// decoder.
 func FuzzRead(f *testing.F) {
 	bin := snapshotOf(f, sampleTree(f))
 	f.Add(bin, uint32(0), uint64(0))

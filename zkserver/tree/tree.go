@@ -21,7 +21,7 @@ type Tree struct {
 	shards [shardCount]shard
 
 	acls       aclTable
-	ephemerals map[int64]*nameSet // paths by session; no empty sets
+	ephemerals map[int64]*nameSet // paths of ephemeral znodes, by session; no set is empty
 	quotas     quotaPaths         // see quota.go
 
 	subtrees subtrees // cached totals for quotas; see quota_usage.go
@@ -30,15 +30,15 @@ type Tree struct {
 	digest   uint64
 	counts   Counts
 
-	// capture is the snapshot in progress, or nil. Each shard must be copied for it before the
-	// shard changes.
+	// capture is the snapshot in progress, or nil. Before a shard changes, it must be copied for
+	// this snapshot.
 	capture *Capture
 
 	// changes collects the changes of the transaction being applied.
 	changes []Change
 
-	// undo is the undo log of the current multi, oldest entry first. It is written only while
-	// recording is set.
+	// undo is the undo log of the current multi, oldest entry first. It is written only while the
+	// recording field is true.
 	undo      []undoEntry
 	recording bool
 }
@@ -52,8 +52,8 @@ type Counts struct {
 	Bytes      int64 // total length of paths and data
 }
 
-// An undoEntry holds the node that was at path before a write. old is nil if the znode did not
-// exist.
+// An undoEntry holds the node that was at a path before a write. The old field is nil if the znode
+// did not exist.
 type undoEntry struct {
 	path string
 	old  *node
@@ -90,8 +90,8 @@ func (t *Tree) Len() int { return t.counts.Znodes }
 // Counts returns the sizes of the tree.
 func (t *Tree) Counts() Counts { return t.counts }
 
-// Digest is a hash of everything that clients can see of the tree and that later
-// transactions depend on, except for the last zxid.
+// Digest returns a hash of the tree's state. It covers everything that clients can observe or that
+// affects later transactions, except for the last zxid.
 func (t *Tree) Digest() uint64 { return t.digest }
 
 // LastZxid returns the zxid of the last applied transaction.
@@ -186,7 +186,7 @@ func (c *Counts) add(o Counts) {
 	c.TTLs += o.TTLs
 }
 
-// addKind adds by to the counter for n's kind.
+// addKind adjusts the counter for n's kind of znode by the given amount.
 func (c *Counts) addKind(n *node, by int) {
 	switch n.kind {
 	case ephemeral:
@@ -207,7 +207,7 @@ func (t *Tree) begin() { t.recording = true }
 // commit stops recording and discards the undo log.
 func (t *Tree) commit() {
 	t.recording = false
-	clear(t.undo) // for the garbage collector
+	clear(t.undo) // lets the garbage collector free the old nodes
 	t.undo = t.undo[:0]
 	if cap(t.undo) > maxUndoKept {
 		t.undo = nil

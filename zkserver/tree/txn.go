@@ -18,15 +18,15 @@ type Txn struct {
 	// Auth lists the identities of the client's connection.
 	Auth []ID
 
-	// Rules holds the rules of the server that received the request.
+	// Rules holds the rule flags of the server that received the request.
 	Rules Rules
 
 	Op Op
 }
 
-// Rules are flags through which a server's configuration or version affects the outcome of a
-// transaction. They are stored in the Txn, so that a log replays identically under a different
-// configuration.
+// Rules are flags that represent the server settings and version differences that affect the
+// outcome of a transaction. Each [Txn] stores its flags, so that a log replays identically under a
+// different configuration.
 type Rules uint8
 
 const (
@@ -92,8 +92,10 @@ type Multi struct{ Ops []Op }
 // of their paths.
 type CloseSession struct{}
 
-// Expire removes a container whose last child was deleted, or a childless TTL znode that has not
-// been written within its time to live. It fails for any other znode.
+// Expire removes an expired znode. A container has expired if its last child was deleted, or if it
+// has waited for its first child for longer than the Unused field allows. A TTL znode has expired
+// if it has no children and has not been written within its time to live. Expire fails for a znode
+// that has not expired.
 type Expire struct {
 	Path string
 
@@ -137,7 +139,7 @@ const (
 	Container
 	PersistentTTL
 	PersistentSequentialTTL
-	ContainerSequential // unnamed in Apache ZooKeeper's clients, but supported by its servers
+	ContainerSequential // Apache ZooKeeper's servers support this mode, but its clients have no name for it
 	modeEnd
 )
 
@@ -223,8 +225,9 @@ var (
 	ErrQuotaExceeded           = errors.New("tree: above the quota")
 	ErrUnimplemented           = errors.New("tree: operation not known")
 
-	// ErrUndecodable is the error of a [Refused] operation that could not be decoded. It fails a
-	// whole multi without per-operation results, unless an earlier operation fails first.
+	// ErrUndecodable is the error of a [Refused] operation that could not be decoded. In a multi,
+	// it fails the whole request and produces no per-operation results, unless an earlier operation
+	// has already failed.
 	ErrUndecodable = errors.New("tree: operation does not decode")
 
 	// ErrRuntimeInconsistency is the result of every operation that follows the failed operation in

@@ -12,11 +12,12 @@ import (
 // requestHeader is the size of a [wire.RequestHeader].
 const requestHeader = 4 + 4
 
-// Prepare returns the frame to propose for a client's request frame, which it may modify in place.
+// Prepare takes a client's request frame and returns the frame to propose for the replicated log.
+// It may modify the frame in place.
 //
-// A command in the log must have the same outcome in every version of mw, so the validation that runs
-// when a command is applied cannot change. Where mw needs different validation, Prepare rewrites the
-// request so that every version reaches the intended outcome.
+// A command in the log must have the same outcome in every version of mw, so the validation that
+// runs when a command is applied can never change. To validate a request differently, Prepare
+// rewrites it so that every version reaches the intended outcome.
 func Prepare(frame []byte, rules tree.Rules) []byte {
 	var h wire.RequestHeader
 	d := wire.NewDecoder(frame)
@@ -32,8 +33,9 @@ func Prepare(frame []byte, rules tree.Rules) []byte {
 	return frame
 }
 
-// prepareNames overwrites invalid names in x509 ACLs, because the tree's simpler check accepts some of
-// them. The tree also rejects valid names that have a comma inside quotes, and such names remain rejected.
+// prepareNames overwrites the invalid distinguished names in x509 ACLs, so that the tree rejects
+// them. The tree's own check is simpler and would accept some of these names. That check also
+// rejects valid names that have a comma inside quotes, and prepareNames does not change this.
 func prepareNames(o wire.Op, rules tree.Rules, body []byte) {
 	if rules&tree.NoX509 != 0 || !bytes.Contains(body, []byte("x509")) {
 		return
@@ -55,8 +57,8 @@ func prepareNames(o wire.Op, rules tree.Rules, body []byte) {
 	}
 }
 
-// prepareOperation consumes one operation of a kind that a multi may contain, and overwrites its
-// invalid x509 names. It returns false for any other kind.
+// prepareOperation reads one operation from d and overwrites its invalid x509 names. It returns
+// false if the operation is of a kind that a multi cannot contain.
 func prepareOperation(o wire.Op, d *wire.Decoder) bool {
 	switch o {
 	case wire.OpCreate, wire.OpCreate2, wire.OpCreateContainer, wire.OpCreateTTL:
@@ -82,14 +84,15 @@ func overwriteInvalidNames(d *wire.Decoder) {
 		scheme, id := d.Bytes(), d.Bytes()
 		if string(scheme) == "x509" && !certs.ValidName(string(id)) {
 			for i := range id {
-				id[i] = '?' // every version rejects a name without "="
+				id[i] = '?' // every version of mw rejects a name without "="
 			}
 		}
 	}
 }
 
-// prepareReconfig removes duplicate server IDs from a reconfig request, keeping the last line for each ID,
-// because serverlist.Reconfigure rejects duplicates. It returns the new body, or nil if there are none.
+// prepareReconfig removes duplicate server IDs from a reconfig request, because
+// serverlist.Reconfigure rejects duplicates. It keeps the last line for each ID. It returns the new
+// request body, or nil if there are no duplicates.
 func prepareReconfig(body []byte) []byte {
 	var q wire.ReconfigRequest
 	d := wire.NewDecoder(body)

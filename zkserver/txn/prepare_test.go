@@ -60,7 +60,7 @@ func TestPrepareRejectsInvalidX509Names(t *testing.T) {
 	}
 }
 
-// applyFrame decodes and applies a frame, as a member of any version does.
+// applyFrame decodes and applies a frame, as every version of mw does when it applies the log.
 func applyFrame(t *testing.T, kind wire.Op, frame []byte) tree.Result {
 	t.Helper()
 	d := wire.NewDecoder(frame[requestHeader:])
@@ -71,8 +71,8 @@ func applyFrame(t *testing.T, kind wire.Op, frame []byte) tree.Result {
 	return tree.New().Apply(tree.Txn{Zxid: 1, Op: made.Op})
 }
 
-// TestPrepareKeepsLastLineOfDuplicateServerID also checks that lists which every version rejects
-// are still rejected.
+// Prepare keeps the last line for a duplicated server ID. A member list that every version of mw
+// rejects must still be rejected after Prepare.
 func TestPrepareKeepsLastLineOfDuplicateServerID(t *testing.T) {
 	one, two, other := "server.1=a:1:2:participant;0.0.0.0:2181\n", "server.2=b:1:2:participant;0.0.0.0:2181\n", "server.1=b:1:2;2181\n"
 	for list, want := range map[string]string{
@@ -113,7 +113,8 @@ func FuzzNames(f *testing.F) {
 	})
 }
 
-// FuzzPrepare checks that Prepare never panics, changes the request header, or grows the frame.
+// FuzzPrepare checks that Prepare never panics, never changes the request header, and never grows
+// the frame.
 func FuzzPrepare(f *testing.F) {
 	f.Add(int32(wire.OpMulti), []byte("x509"))
 	f.Add(int32(wire.OpReconfig), (&wire.ReconfigRequest{NewMembers: []byte("server.1=a:1,server.1=b:1")}).Append(nil))

@@ -5,8 +5,8 @@ import (
 	"github.com/mwqueue/mw/zkserver/wire"
 )
 
-// AppendResult appends the reply body for a successful write, or for a multi. A multi's reply has a
-// body even if it failed; code is its overall result.
+// AppendResult appends the reply body for a successful write, or for a multi. The reply to a multi
+// has a body even if the multi failed. The code parameter is the multi's overall result.
 func (t *Txn) AppendResult(b []byte, code wire.Code, res *tree.Result) []byte {
 	if t.kind == wire.OpMulti {
 		return t.appendMulti(b, code, res.Ops)

@@ -7,9 +7,9 @@
 //	res := tree.Apply(tree.Txn{Op: t.Op, …})
 //	reply = t.AppendResult(reply, code, &res)  // on the receiving member
 //
-// Decode is part of the replicated state machine. Its result must depend only on the command's
+// [Decode] is part of the replicated state machine. Its result must depend only on the command's
 // bytes and rules, and must be the same in every version of mw. Stricter validation therefore
-// belongs in Prepare, which rewrites a request before it enters the log.
+// belongs in [Prepare], which rewrites a request before it enters the log.
 //
 // The package has no state and does no I/O.
 package txn
@@ -30,9 +30,9 @@ type Txn struct {
 	parts []wire.Op // for a multi, the reply opcode of each operation
 }
 
-// Decode decodes the body of a write request of the given kind. If code is not OK, the write has no
-// effect and code is the reply. The Txn shares no memory with the decoder's input, which would keep
-// a whole log batch alive.
+// Decode decodes the body of a write request of the given kind. If the returned code is not OK, the
+// write has no effect and the client receives that code. The Txn shares no memory with the
+// decoder's input, because a shared slice would keep a whole batch of log entries in memory.
 func Decode(kind wire.Op, d *wire.Decoder, rules tree.Rules) (t Txn, code wire.Code) {
 	switch kind {
 	case wire.OpCreate, wire.OpCreate2:
@@ -52,8 +52,8 @@ func Decode(kind wire.Op, d *wire.Decoder, rules tree.Rules) (t Txn, code wire.C
 	case wire.OpMulti:
 		t, code = multi(d)
 	case wire.OpDeleteContainer:
-		// Only the server may delete containers this way. This matches the Apache ZooKeeper
-		// releases that fix CVE-2026-79993.
+		// Clients may not send deleteContainer; only the server deletes containers this way. This
+		// matches the Apache ZooKeeper releases that fix CVE-2026-79993.
 		code = wire.BadArguments
 	default:
 		code = wire.Unimplemented
@@ -74,8 +74,9 @@ func Path(frame []byte) []byte {
 	return nil
 }
 
-// create decodes a create or create2 request. As in Apache ZooKeeper, the container flag creates a
-// container only inside a multi. Here it creates a persistent znode.
+// create decodes a create or create2 request that is not part of a multi. As in Apache ZooKeeper,
+// the container flag creates a persistent znode in such a request. The flag creates a container
+// only inside a multi.
 func create(d *wire.Decoder, rules tree.Rules) (Txn, wire.Code) {
 	var q wire.CreateRequest
 	q.Decode(d)
@@ -112,7 +113,8 @@ func createContainer(d *wire.Decoder, rules tree.Rules) (Txn, wire.Code) {
 }
 
 // createTTL decodes a createTTL request, and rejects flags that are not a TTL mode. Apache
-// ZooKeeper does the same, except that it stops if the TTL is negative.
+// ZooKeeper rejects them too, except that its server stops if the TTL in such a request is
+// negative.
 func createTTL(d *wire.Decoder) (Txn, wire.Code) {
 	var q wire.CreateTTLRequest
 	q.Decode(d)
@@ -233,7 +235,8 @@ func multi(d *wire.Decoder) (Txn, wire.Code) {
 }
 
 // multiPart decodes one operation of a multi. It returns the tree operation and the opcode to use
-// in the reply. For a read, op is nil, and the caller rejects the whole multi as undecodable.
+// in the reply. If the operation is a read, the tree operation is nil, and the caller rejects the
+// whole multi as undecodable.
 func multiPart(kind wire.Op, d *wire.Decoder) (op tree.Op, name wire.Op) {
 	switch kind {
 	case wire.OpCreate, wire.OpCreate2, wire.OpCreateContainer:
@@ -263,9 +266,10 @@ func multiPart(kind wire.Op, d *wire.Decoder) (op tree.Op, name wire.Op) {
 	return nil, kind
 }
 
-// multiCreate chooses the create mode from the flags alone, as Apache ZooKeeper does (Op.create).
-// In a multi, create, create2, createContainer and createTTL are therefore equivalent. The reply
-// has the create2 format for containers and TTL znodes, and the create format otherwise.
+// multiCreate converts a create operation inside a multi. It chooses the create mode from the flags
+// alone, as Apache ZooKeeper does (Op.create), so the opcodes "create", "create2",
+// "createContainer" and "createTTL" are equivalent in a multi. The reply has the create2 format for
+// containers and TTL znodes, and the create format otherwise.
 func multiCreate(q *wire.CreateRequest) (tree.Op, wire.Op) {
 	mode, ok := createModes[q.Flags]
 	switch {
@@ -274,7 +278,8 @@ func multiCreate(q *wire.CreateRequest) (tree.Op, wire.Op) {
 	case q.Flags == wire.FlagContainer:
 		return createOp(q, tree.Container), wire.OpCreate2
 	case isTTL(q.Flags):
-		return tree.Refused{Err: tree.ErrUndecodable}, wire.OpCreate2 // the request has no TTL field
+		// The flags require a TTL, but this request has no TTL field.
+		return tree.Refused{Err: tree.ErrUndecodable}, wire.OpCreate2
 	}
 	return tree.Refused{Err: tree.ErrBadArguments}, wire.OpCreate
 }

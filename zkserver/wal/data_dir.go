@@ -32,13 +32,13 @@ type directory struct {
 	handle Dir // kept open, so that syncing the directory needs no new file descriptor
 
 	logID uint64 // random ID of this log, stored in the identity file, segments and snapshots
-	extra []byte // the caller's lines of the identity file
+	extra []byte // extra lines that the caller stores in the identity file
 }
 
 func (d *directory) file(name string) string { return filepath.Join(d.path, name) }
 
-// openDirectory creates or opens a data directory and locks it. For a new directory, it calls extra
-// to get the caller's lines of the identity file.
+// openDirectory creates or opens a data directory and locks it. For a new directory, it calls the
+// extra function, which returns additional lines to store in the identity file.
 func openDirectory(fsys FS, path string, extra func() []byte) (*directory, error) {
 	d := &directory{fs: fsys, path: path}
 	if err := fsys.MkdirAll(path); err != nil {
@@ -66,7 +66,7 @@ func openDirectory(fsys FS, path string, extra func() []byte) (*directory, error
 func (d *directory) close() error { return errors.Join(d.handle.Close(), d.lock.Close()) }
 
 // checkNotForeign rejects a directory that has no identity file but contains other programs' files.
-// It runs before anything is written, even the lock file.
+// It runs before any file is created, including the lock file.
 func (d *directory) checkNotForeign() error {
 	names, err := d.fs.ReadDir(d.path)
 	if err != nil {
@@ -128,9 +128,9 @@ func (d *directory) loadIdentity(extra func() []byte) error {
 	return d.replaceFile(identityFile, d.encodeIdentity())
 }
 
-// SetIdentity atomically replaces the caller's lines of the identity file. The new lines are
-// durable once it returns nil. After a power failure during the call, the file has either the old
-// or the new lines.
+// SetIdentity atomically replaces the caller-defined lines of the identity file (see
+// [Options].Identity). The new lines are durable once it returns nil. After a power failure during
+// the call, the file has either the old or the new lines.
 func (l *Log) SetIdentity(lines []byte) error {
 	d := *l.dir
 	d.extra = slices.Clone(lines)
@@ -230,8 +230,8 @@ func (l *Log) List() ([]byte, error) {
 	return b, nil
 }
 
-// SetList atomically replaces the file LIST with b, which the log does not interpret. Versions of
-// mw that do not use the file ignore it.
+// SetList atomically replaces the content of the file named LIST with b. The log does not interpret
+// the content. Versions of mw that do not use the file ignore it.
 func (l *Log) SetList(b []byte) error {
 	if err := l.dir.replaceFile(listFile, b); err != nil {
 		return classifyError(err)

@@ -162,7 +162,9 @@ func TestLostFilesAreNoticed(t *testing.T) {
 		}
 		l, err := wal.Open(smallOptions(disk.Clone()))
 		switch {
-		case lost == "0000000000000001.log": // looks like a truncation; the caller detects that no snapshot covers it
+		// Losing the first segment looks like a compaction. The log's caller detects the loss,
+		// because no snapshot covers the missing entries.
+		case lost == "0000000000000001.log":
 			if base, _ := l.Bounds(); err != nil || base == 0 {
 				t.Errorf("without %s: base = %d, %v", lost, base, err)
 			}

@@ -11,8 +11,8 @@ import (
 	"github.com/mwqueue/mw/zkserver/wal/waltest"
 )
 
-// After a failed sync, lost pages may be marked clean, so that the next sync succeeds
-// ("fsyncgate"). The log must not retry.
+// After a failed sync, the kernel may mark lost pages as clean, so that the next sync succeeds
+// ("fsyncgate"). The log must therefore not retry the sync.
 func TestFailedWriteOrSyncEndsTheLog(t *testing.T) {
 	for _, op := range []waltest.Op{waltest.OpSync, waltest.OpWrite} {
 		t.Run(string(op), func(t *testing.T) {
@@ -49,8 +49,8 @@ func TestFailedWriteOrSyncEndsTheLog(t *testing.T) {
 	}
 }
 
-// A process exits because a sync failed, and the group remains only in the page cache. Recovery
-// accepts the group, so it must make it durable first.
+// A process exits because a sync failed, and the last record group remains only in the page cache.
+// Recovery accepts that group, so recovery must also make it durable.
 func TestGroupSeenAfterFailedSyncIsMadeDurable(t *testing.T) {
 	disk := waltest.New(1)
 	l := open(t, smallOptions(disk))
@@ -90,7 +90,7 @@ func TestFullDiskOnlyFailsPreparation(t *testing.T) {
 	}
 	checkEntries(t, l, last, 1)
 
-	// A restart also needs no free space.
+	// Restarting on the full disk must work too.
 	copied := disk.Clone()
 	copied.SetCapacity(copied.Used())
 	checkEntries(t, open(t, smallOptions(copied)), last, 1)
@@ -179,7 +179,7 @@ func TestLogRecoversFromDescriptorExhaustion(t *testing.T) {
 		}
 		disk.Inject(lack)
 		last := uint64(0)
-		for err = nil; err == nil; last++ { // until the spare must be opened
+		for err = nil; err == nil; last++ { // append until the log must open its spare segment
 			err = l.Append(wal.HardState{Term: 1}, entries(last+1, 1, 1))
 		}
 		last--
@@ -193,8 +193,8 @@ func TestLogRecoversFromDescriptorExhaustion(t *testing.T) {
 }
 
 // On a full disk, recovery rewrites the last segment in place. The log must survive any number of
-// power failures during that rewrite. The segment is recycled, so partial zeroing leaves fragments
-// of its old groups.
+// power failures during that rewrite. The test uses a recycled segment, so an interrupted zero-fill
+// leaves fragments of the segment's old record groups.
 func TestOpenRecoversFromInterruptedRewriteInPlace(t *testing.T) {
 	base := waltest.New(1)
 	o := wal.Options{Dir: dir, FS: base, SegmentBytes: 256 << 10, MaxGroupBytes: 8 << 10, WatermarkEvery: -1}

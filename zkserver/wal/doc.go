@@ -55,7 +55,8 @@
 //	88  u64 seed                     random, new for each use of the file
 //	96  u64 1 if the file is recycled, else 0
 //
-// Groups follow the header. Each Append writes one group, with one synchronous write:
+// Record groups ("groups" below) follow the header. Each Append writes one group, with one
+// synchronous write:
 //
 //	 0  u32 magic "mwg1"
 //	 4  u32 CRC of the rest without padding, initialized with the low half of the seed
@@ -92,17 +93,17 @@
 //	any other bad group                                             torn tail: the log is truncated there
 //
 // A torn tail is a group whose sync never returned, so it was never acknowledged. Garbage is any
-// data other than zeros. A torn write leaves at most the maximum group size of garbage. In a
-// recycled segment, any amount of garbage is normal.
+// data other than zeros. The garbage from a torn write is never larger than the maximum size of a
+// group. In a recycled segment, any amount of garbage is normal.
 //
 // WATERMARK is one sector: u32 magic "mww1", u32 CRC, u64 sequence number of a synced group, and u8
 // 1 if that group is the last and the log was closed cleanly. The file is written every second
-// without a sync, and with a sync by Open and Close. Without it, a log whose last sectors were lost
-// and read as zeros would look complete.
+// without a sync, and with a sync by Open and Close. Without this file, a log would look complete
+// even if its last sectors were lost and now contain zeros.
 //
 // After an unclean shutdown, recovery replaces the last segment with a synced copy before anything
-// is appended. If the process exited because a sync failed, the recovered data may exist only in
-// the page cache. On a full disk, the segment is rewritten in place instead.
+// is appended. The copy is needed because, if the process exited after a failed sync, the recovered
+// data may exist only in the page cache. On a full disk, the segment is rewritten in place instead.
 //
 // [OpenReadOnly] applies the same rules but writes nothing. It neither truncates a torn tail nor
 // copies the segment. Unless the log was closed cleanly, a power failure may therefore still

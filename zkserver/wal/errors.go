@@ -33,7 +33,7 @@ var (
 	// ErrUnavailable means that the entry is beyond the end of the log.
 	ErrUnavailable = errors.New("wal: no such entry")
 
-	// ErrTooLarge means that the entries do not fit into one group.
+	// ErrTooLarge means that the entries of one Append exceed [Options].MaxGroupBytes.
 	ErrTooLarge = errors.New("wal: group too large")
 )
 
@@ -48,8 +48,8 @@ var (
 	ErrClosed = errors.New("wal: closed")
 )
 
-// A DamageError reports corruption in a file. A torn tail is not a DamageError, because recovery
-// truncates it.
+// A DamageError reports corruption in a file. An incomplete write at the end of the log (a torn
+// tail) is not a DamageError, because recovery truncates it.
 type DamageError struct {
 	File   string // path
 	Offset int64  // offset of the first byte that cannot be trusted
@@ -65,8 +65,8 @@ func (e *DamageError) Error() string {
 func (e *DamageError) Is(target error) bool { return target == ErrDamaged }
 
 // wrapDiskFull wraps out-of-space errors in ErrDiskFull, and returns other errors unchanged.
-// Running out of file descriptors is treated the same way, because it is temporary and nothing was
-// written.
+// Running out of file descriptors also counts as ErrDiskFull, because the condition is temporary
+// and nothing was written.
 func wrapDiskFull(err error) error {
 	switch {
 	case errors.Is(err, ErrDiskFull):
@@ -79,7 +79,8 @@ func wrapDiskFull(err error) error {
 	return err
 }
 
-// fdLimitError matches ErrDiskFull, but its message names the lack of file descriptors.
+// fdLimitError is the error for running out of file descriptors. It matches ErrDiskFull in
+// errors.Is, but has its own message.
 type fdLimitError struct{ err error }
 
 func (e fdLimitError) Error() string   { return "wal: out of file descriptors: " + e.err.Error() }

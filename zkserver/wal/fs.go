@@ -82,8 +82,8 @@ type osFS struct{}
 
 func (osFS) MkdirAll(dir string) error { return mkdirAll(dir, syncDir) }
 
-// mkdirAll creates a directory and its parents. It then calls sync for each directory that gained
-// an entry, deepest first.
+// mkdirAll creates a directory and its parents. It then calls the sync function for each directory
+// in which it created a subdirectory, deepest first.
 func mkdirAll(dir string, sync func(string) error) error {
 	var parents []string // parents of the directories to create
 	for d := filepath.Clean(dir); ; d = filepath.Dir(d) {

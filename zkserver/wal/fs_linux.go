@@ -22,16 +22,16 @@ func (f *osFile) Datasync() error {
 }
 
 // A directFile writes synchronously with O_DIRECT, bypassing the page cache. This takes less CPU
-// time than pwrite followed by fdatasync. A disk that supports write-through also needs only one
-// command instead of two.
+// time than pwrite followed by fdatasync. If the disk supports write-through, it also takes one
+// disk command instead of two.
 type directFile struct {
 	file        *os.File // opened with O_DIRECT|O_DSYNC; nil before the first write
 	buffer      []byte   // aligned for O_DIRECT
 	unsupported bool     // direct I/O does not work for this file
 }
 
-// directBytes is the maximum length of a direct write, except for zero-filling. Longer writes are
-// rare.
+// directBytes is the maximum length of a direct I/O write. Appends are rarely longer. The limit
+// does not apply to zero-filling.
 const directBytes = 64 << 10
 
 // write writes whole sectors to the file that f refers to. If direct I/O is not possible, it writes
@@ -50,7 +50,8 @@ func (d *directFile) write(f *os.File, p []byte, off int64) (done bool, err erro
 		copy(from, p)
 	}
 	_, err = d.file.WriteAt(from[:len(p)], off)
-	if errors.Is(err, unix.EINVAL) || errors.Is(err, errors.ErrUnsupported) { // the disk has larger sectors, for example
+	// Direct I/O is not possible, for example because the disk's sectors exceed 512 bytes.
+	if errors.Is(err, unix.EINVAL) || errors.Is(err, errors.ErrUnsupported) {
 		d.unsupported = true
 		return false, nil
 	}

@@ -5,8 +5,8 @@ import (
 	"testing"
 )
 
-// After one rejected direct write, a file permanently falls back to slower buffered writes. No
-// other test would detect that zeroFill causes this.
+// After one rejected direct write, a file permanently falls back to slower buffered writes. If
+// zeroFill triggered that fallback, no other test would detect it.
 func TestZeroFillKeepsDirectIOEnabled(t *testing.T) {
 	create := func() *osFile {
 		f, err := OS.Create(filepath.Join(t.TempDir(), "segment"))

@@ -6,21 +6,23 @@ import (
 	"sort"
 )
 
-// runSpacing is the number of log bytes after which the index starts a new run. It limits how much
-// a read must skip. The index takes 24 bytes per 64 KiB of log.
+// runSpacing is the number of log bytes after which the index records another file position (a
+// [run]). It limits how many bytes a read must skip to find an entry. The index takes 24 bytes per
+// 64 KiB of log.
 const runSpacing = 64 << 10
 
 // An index is a sparse in-memory map from log entries to their terms and file positions. It does no
 // I/O.
 //
-// Entries are added in file order. As Raft requires, adding an entry whose index already exists
-// first removes the old entry and all later entries. An overwritten entry can never be read again.
+// Entries are added in file order. If an entry with the same Raft index already exists, that entry
+// and all later entries are removed first, as Raft requires. A removed entry can never be read
+// again.
 type index struct {
-	base, baseTerm uint64 // the entry before the first; the term is 0 if unknown
+	base, baseTerm uint64 // index and term of the entry just before the log's first entry; the term is 0 if unknown
 	last           uint64 // Invariant: last >= base
 
-	runs  []run     // ascending by first
-	terms []termRun // ascending by first
+	runs  []run     // sorted by the index of their first entry
+	terms []termRun // sorted by the index of their first entry
 }
 
 // A run is a sequence of entries that are contiguous in one file. It ends where the next run
@@ -30,7 +32,7 @@ type run struct {
 	position
 }
 
-// A position is the location of a group in the log.
+// A position is the location of a record group (the data of one Append) in the log.
 type position struct {
 	segment uint64
 	offset  int64
@@ -39,8 +41,8 @@ type position struct {
 // A termRun is a sequence of entries of one term.
 type termRun struct{ first, term uint64 }
 
-// add adds an entry that is stored in the group at p. Only the first entry of a group may overwrite
-// existing entries.
+// add adds an entry that is stored in the record group at p. Only the first entry of a group may
+// overwrite existing entries.
 func (x *index) add(i, term uint64, p position) error {
 	if i > x.last+1 {
 		return fmt.Errorf("entry %d follows entry %d", i, x.last)
@@ -100,7 +102,8 @@ func (x *index) termOf(i uint64) int {
 	return max(0, sort.Search(len(x.terms), func(k int) bool { return x.terms[k].first > i })-1)
 }
 
-// term returns the term of entry i. i may also be x.base, the entry before the first.
+// term returns the term of entry i. It also accepts x.base, the index just before the log's first
+// entry.
 func (x *index) term(i uint64) (uint64, error) {
 	switch {
 	case i == x.base && x.baseTerm != 0, i == 0 && x.base == 0:

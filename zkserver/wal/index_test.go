@@ -13,7 +13,7 @@ func TestIndexAgreesWithAList(t *testing.T) {
 		rng := rand.New(rand.NewPCG(seed, 0))
 		type item struct {
 			term uint64
-			run  position // where the group with the entry begins
+			run  position // start of the record group that holds the entry
 		}
 		list := map[uint64]item{}
 		var x index

@@ -20,24 +20,26 @@ type Log struct {
 	// Owned by the goroutine that appends.
 	out      groupWriter
 	markFile File
-	marked   uint64 // sequence number in the watermark file
+	marked   uint64 // sequence number of the record group that the watermark file names
 	markedAt time.Time
 
-	// wanted is signaled when Prepare should be called.
+	// The wanted channel is signaled when Prepare should be called.
 	wanted chan struct{}
 	// housekeeping is a semaphore that is held while segment files are created or removed.
 	housekeeping chan struct{}
 
-	mu      sync.Mutex // protects the fields below
-	idx     index
-	hard    HardState
-	seq     uint64 // sequence number of the last group
-	files   map[uint64]segmentFile
-	active  uint64 // number of the last segment
-	off     int64  // offset of the next group; modified only by the appending goroutine
+	mu     sync.Mutex // protects the fields below
+	idx    index
+	hard   HardState
+	seq    uint64 // sequence number of the last record group
+	files  map[uint64]segmentFile
+	active uint64 // number of the last segment
+	// Offset of the next record group in the active segment. Only the appending goroutine modifies
+	// it.
+	off     int64
 	spares  []string
-	spareNo uint64 // number of the most recently created spare
-	full    bool   // there is no spare, and no disk space to create one
+	spareNo uint64 // number of the most recently created spare segment
+	full    bool   // there is no spare segment, and no disk space to create one
 	err     error  // Invariant: nothing is written once err is set
 	closed  bool
 }
@@ -48,9 +50,10 @@ type segmentFile struct {
 	header
 }
 
-// Append writes hard (unless it is zero) and entries as one group, and returns once the group is
-// durable. If the first entry's index already exists, that entry and all later entries are
-// replaced. The entries must have consecutive indexes. Append does not retain them.
+// Append writes the entries and the hard state as one record group, and returns once the group is
+// durable. A zero hard state is not written. If the first entry's index already exists, that entry
+// and all later entries are replaced. The entries must have consecutive indexes. Append does not
+// retain them.
 //
 // ErrDiskFull and ErrTooLarge mean that nothing was written. After any other error, the caller must
 // close the log and exit.
@@ -83,8 +86,9 @@ func (l *Log) Append(hard HardState, entries []Entry) error {
 	}, hard)
 }
 
-// Reset drops all entries, for use when a snapshot from another member replaces them. index and
-// term identify the snapshot's last entry, and the next entry must have index+1.
+// Reset drops all entries, for use when a snapshot from another member replaces them. The index and
+// term parameters identify the snapshot's last entry. The next appended entry must follow that
+// index.
 func (l *Log) Reset(hard HardState, index, term uint64) error {
 	l.out.begin(l.lastSeq() + 1)
 	l.out.reset(index, term)
@@ -107,8 +111,8 @@ func (l *Log) checkNextIndex(i uint64) error {
 	return nil
 }
 
-// write writes and syncs the group in l.out. It then calls publish with l.mu held, to make the
-// group visible to readers.
+// write writes and syncs the record group in l.out. It then calls the publish function with l.mu
+// held, to make the group visible to readers.
 func (l *Log) write(publish func(position) error, hard HardState) error {
 	if n := int64(l.out.bytes()); n > l.opts.MaxGroupBytes {
 		return fmt.Errorf("%w: %d bytes, limit %d", ErrTooLarge, n, l.opts.MaxGroupBytes)
@@ -139,8 +143,8 @@ func (l *Log) write(publish func(position) error, hard HardState) error {
 	return nil
 }
 
-// segmentFor returns the segment for a write of n bytes. It rotates to a new segment if they do not
-// fit in the active segment.
+// segmentFor returns the segment for a write of n bytes. It rotates to a new segment if the write
+// does not fit in the active segment.
 func (l *Log) segmentFor(n int64) (segmentFile, error) {
 	l.mu.Lock()
 	f, err := l.files[l.active], l.err
@@ -214,19 +218,21 @@ type Options struct {
 	// Default: 16 MiB.
 	SegmentBytes int64
 
-	// MaxGroupBytes limits the size of one Append, and therefore the size of a torn tail. It is
-	// rounded up to whole sectors and capped at the capacity of a segment. Default: 4 MiB.
+	// MaxGroupBytes limits the size of one Append, and therefore the size of an incomplete write
+	// after a crash. It is rounded up to whole sectors and capped at the capacity of a segment.
+	// Default: 4 MiB.
 	MaxGroupBytes int64
 
 	// SpareSegments is the number of obsolete segments to keep for recycling. Default: 4.
 	SpareSegments int
 
-	// WatermarkEvery is how often the watermark is written while the log
-	// grows. Default: 1s. A negative value means at every Append.
+	// WatermarkEvery is how often the WATERMARK file (see the package doc) is written while the log
+	// grows. Default: 1s. If the value is negative, every Append writes the file.
 	WatermarkEvery time.Duration
 
-	// Identity is called when the directory is new, and returns the caller's lines for the identity
-	// file. Each line must end with a newline. [Log.Identity] returns these lines later.
+	// Identity is called when the directory is new, and returns caller-defined lines to store in
+	// the identity file. Each line must end with a newline. [Log.Identity] returns these lines
+	// later.
 	Identity func() []byte
 }
 

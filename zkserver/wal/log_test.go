@@ -46,7 +46,8 @@ func appendEach(t testing.TB, l *wal.Log, first, term uint64, n int) {
 	}
 }
 
-// checkEntries fails the test unless the log ends at last and matches the output of entries.
+// checkEntries fails the test unless the log ends at the given index and holds the data that the
+// entries function generates.
 func checkEntries(t testing.TB, l *wal.Log, last, term uint64) {
 	t.Helper()
 	if err := holds(l, last, term); err != nil {
@@ -107,8 +108,8 @@ func TestKilledProcessLosesNothing(t *testing.T) {
 	}
 }
 
-// Regression test for etcd issue 22442: overwritten entries reappeared when a snapshot was at or
-// after the overwrite.
+// Regression test for etcd issue 22442: overwritten entries reappeared if a snapshot's index was at
+// or after the index of the overwrite.
 func TestOverwrittenEntriesStayGone(t *testing.T) {
 	disk := waltest.New(1)
 	l := open(t, smallOptions(disk))
@@ -178,7 +179,7 @@ func TestTooLargeGroupIsRefusedAndHarmless(t *testing.T) {
 	}
 }
 
-// The size limit applies to a group after it is padded to whole sectors.
+// The size limit applies to a record group after it is padded to whole sectors.
 func TestMaxEntryBytesFitsAnyGroupLimit(t *testing.T) {
 	for _, limit := range []int64{2048, 2049, 2500, 1 << 20} {
 		o := smallOptions(waltest.New(1))

@@ -48,7 +48,7 @@ type crashSim struct {
 
 // A model is the expected content of a log.
 type model struct {
-	base    uint64 // truncated up to here; the log may hold more
+	base    uint64 // entries up to this index were truncated, but the log may still hold them
 	entries []wal.Entry
 	hard    wal.HardState
 }
@@ -230,15 +230,15 @@ func TestPowerCutLosesNothingAcknowledged(t *testing.T) {
 	})
 }
 
-// This test validates TestPowerCutLosesNothingAcknowledged: if any kind of sync is skipped, at
-// least one seed must fail.
+// This test verifies that TestPowerCutLosesNothingAcknowledged can detect bugs: if any kind of sync
+// is skipped, at least one random seed must fail.
 func TestPowerCutNoticesAMissingSync(t *testing.T) {
 	for _, planted := range []struct {
 		name string
 		op   waltest.Op
 		file string
 	}{
-		{"segment", waltest.OpSync, ".spare"}, // a segment is opened while it is still named as a spare
+		{"segment", waltest.OpSync, ".spare"}, // an open segment still has the name under which it was opened, *.spare
 		{"rewritten segment", waltest.OpSync, ".log.tmp"},
 		{"snapshot", waltest.OpSync, ".snap.tmp"},
 		{"directory", waltest.OpSyncDir, ""},

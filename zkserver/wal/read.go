@@ -20,14 +20,14 @@ func (l *Log) Bounds() (base, last uint64) {
 	return l.idx.base, l.idx.last
 }
 
-// Term returns the term of entry i. i may also be the base returned by [Log.Bounds].
+// Term returns the term of entry i. It also accepts the base index that [Log.Bounds] returns.
 func (l *Log) Term(i uint64) (uint64, error) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	return l.idx.term(i)
 }
 
-// Identity returns the caller's lines of the identity file.
+// Identity returns the caller-defined lines of the identity file; see [Options].Identity.
 func (l *Log) Identity() []byte {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -78,10 +78,10 @@ func (l *Log) Entries(lo, hi uint64, maxBytes int64) ([]Entry, error) {
 	return entries, nil
 }
 
-// readRun reads the entries in [lo, hi), which must all be in run r of segment f.
+// readRun reads the entries in [lo, hi) from segment f. They must all belong to the [run] r.
 func (l *Log) readRun(f segmentFile, r run, lo, hi uint64) ([]Entry, error) {
 	var entries []Entry
-	var b []byte // read-ahead buffer, starting at off
+	var b []byte // read-ahead buffer; b[0] is the byte at file offset "off"
 	next := r.first
 	for off := r.offset; next < hi; {
 		g, ok := readGroup(b, f.seed)
@@ -117,7 +117,8 @@ func (l *Log) readRun(f segmentFile, r run, lo, hi uint64) ([]Entry, error) {
 	return entries, nil
 }
 
-// readAhead reads the whole group at off, and at least runSpacing bytes if the file has them.
+// readAhead reads the whole record group at the given offset. It reads at least runSpacing bytes,
+// unless the file ends sooner.
 func readAhead(f segmentFile, off int64) ([]byte, error) {
 	b := make([]byte, runSpacing)
 	n, err := f.ReadAt(b, off)

@@ -101,9 +101,9 @@ func (r readOnly) Open(name string) (File, error) {
 	return readOnlyFile{&osFile{File: f}}, nil
 }
 
-// Lock takes a shared lock, which excludes servers but not other readers. It does not create the
-// lock file, because a server running as another user could not open it. A directory without a lock
-// file is therefore not locked.
+// Lock takes a shared lock, which excludes servers but not other readers. It does not create a
+// missing lock file, because a server running as another user could not open that file later. A
+// directory without a lock file therefore stays unlocked.
 func (r readOnly) Lock(name string) (io.Closer, error) {
 	if r.FS != OS {
 		return r.FS.Lock(name)

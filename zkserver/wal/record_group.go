@@ -39,8 +39,9 @@ func castagnoli() *crc32.Table { return crc32.MakeTable(crc32.Castagnoli) }
 // padded rounds a size up to whole sectors.
 func padded(n int) int { return (n + sector - 1) &^ (sector - 1) }
 
-// A seed identifies the groups written during one use of a segment file. It is random and secret,
-// so neither client data nor the file's old content can pass for a valid group.
+// A seed is a random number that identifies the record groups written during one use of a segment
+// file. It is secret, so neither client data nor the old content of a recycled file can be mistaken
+// for a valid group.
 type seed uint64
 
 // tag returns the half of the seed that is stored in each group's header.
@@ -49,7 +50,7 @@ func (s seed) tag() uint32 { return uint32(s >> 32) }
 // checksum returns the CRC of b, initialized with the low half of the seed.
 func (s seed) checksum(b []byte) uint32 { return crc32.Update(uint32(s), castagnoli(), b) }
 
-// A groupWriter builds the bytes of one group.
+// A groupWriter encodes one record group, which is the data that one Append writes.
 type groupWriter struct{ b []byte }
 
 // begin starts a new group, reusing the previous group's buffer.
@@ -83,8 +84,8 @@ func (w *groupWriter) reset(index, term uint64) {
 // bytes returns the group's size in the file, including padding.
 func (w *groupWriter) bytes() int { return padded(len(w.b)) }
 
-// end returns the finished group for a segment with this seed, padded to whole
-// sectors. It is valid until the next begin.
+// end returns the encoded group for a segment with the given seed, padded to whole sectors. The
+// result is valid until the next call of the begin method.
 func (w *groupWriter) end(s seed) []byte {
 	size := len(w.b) - groupHeader
 	binary.BigEndian.PutUint32(w.b[16:], uint32(size))
@@ -94,7 +95,8 @@ func (w *groupWriter) end(s seed) []byte {
 	return w.b
 }
 
-// A group is a decoded group; payload aliases the input.
+// A group is a decoded record group: the data that one Append wrote. Its payload field aliases the
+// input.
 type group struct {
 	seq     uint64
 	payload []byte
@@ -125,10 +127,10 @@ func peekGroup(b []byte, s seed) (size uint32, seq uint64, ok bool) {
 	return binary.BigEndian.Uint32(b[16:]), binary.BigEndian.Uint64(b[8:]), true
 }
 
-// A record is one item of a group. kind determines which of the other fields is set.
+// A record is one item of a [group]. The kind field determines which of the other fields is set.
 type record struct {
 	kind  uint8
-	entry Entry // Data aliases the group
+	entry Entry // entry.Data aliases the group's payload
 	hard  HardState
 	reset struct{ index, term uint64 }
 }

@@ -15,7 +15,7 @@ type Recovery struct {
 	Groups    uint64
 	Torn      *TornTail // nil if nothing was truncated
 	Rewritten string    // the file that was rewritten after an unclean stop
-	Unmarked  bool      // there was no usable watermark
+	Unmarked  bool      // the WATERMARK file was missing or unusable
 }
 
 // TornTail describes an incomplete write that recovery removed from the end of the log.
@@ -83,8 +83,8 @@ func (l *Log) recover() error {
 	return l.markSynced(watermark{seq: l.seq})
 }
 
-// cleanUp removes incomplete files and spares of the wrong size, and registers the remaining
-// spares.
+// cleanUp removes incomplete files, and spare segments that have the wrong size. It registers the
+// remaining spare segments.
 func (l *Log) cleanUp(names []string) error {
 	for _, name := range names {
 		n, spare := parseNumber(name, spareSuffix)
@@ -172,7 +172,7 @@ func (l *Log) openSegments(numbers []uint64) error {
 		if err != nil {
 			return fmt.Errorf("wal: open segment %d: %w", n, err)
 		}
-		l.files[n] = segmentFile{File: f} // register the file so that release closes it
+		l.files[n] = segmentFile{File: f} // register the file so that Log.release closes it
 		b := make([]byte, sector)
 		if _, err := f.ReadAt(b, 0); err != nil {
 			return l.damaged(n, 0, "header cannot be read: "+err.Error())
@@ -235,8 +235,9 @@ func (l *Log) replayLast(f segmentFile, b []byte, mark watermark) error {
 	return l.rewrite(f, b[:l.off])
 }
 
-// replayGroups adds the groups of a segment to the index. It stops at the first invalid group, or
-// at the group with sequence number end, and returns that group's offset.
+// replayGroups adds the record groups of a segment to the index. It stops at the first invalid
+// group, or at the group whose sequence number equals the end parameter. It returns the offset at
+// which it stopped.
 func (l *Log) replayGroups(f segmentFile, b []byte, end uint64) (int64, error) {
 	off := int64(sector)
 	if f.firstSeq != l.seq+1 {
@@ -256,8 +257,8 @@ func (l *Log) replayGroups(f segmentFile, b []byte, end uint64) (int64, error) {
 	return off, nil
 }
 
-// replayGroup applies the records of a group to the index in order. Overwritten entries are removed
-// immediately, regardless of any snapshot.
+// replayGroup applies the records of a group to the index, in order. An entry that overwrites
+// earlier entries removes them immediately, whether or not a snapshot covers them.
 func (l *Log) replayGroup(g group, p position) error {
 	for b := g.payload; len(b) > 0; {
 		rec, rest, err := readRecord(b)
@@ -280,8 +281,9 @@ func (l *Log) replayGroup(g group, p position) error {
 	return nil
 }
 
-// rewrite copies the valid groups of the last segment to a new file. If the previous process exited
-// because a sync failed, the groups may exist only in the page cache.
+// rewrite copies the valid record groups of the last segment to a new, synced file. This makes them
+// durable: if the previous process exited because a sync failed, they may exist only in the page
+// cache.
 func (l *Log) rewrite(old segmentFile, good []byte) error {
 	name := l.dir.file(segmentName(old.number))
 	f, err := l.copySegment(name+tempSuffix, good, old.size)
@@ -292,8 +294,8 @@ func (l *Log) rewrite(old segmentFile, good []byte) error {
 		err = l.dir.handle.Sync()
 	}
 	if errors.Is(wrapDiskFull(err), ErrDiskFull) {
-		// A full disk must not prevent the server from serving reads. Rewriting the bytes in place
-		// is equally safe unless a sector is failing.
+		// There is no space for the copy, but a full disk must not prevent the server from serving
+		// reads. Rewriting the bytes in place is equally safe unless a sector is failing.
 		err = fillSegment(old, good, old.size)
 	} else if err == nil {
 		old.Close()
@@ -306,7 +308,8 @@ func (l *Log) rewrite(old segmentFile, good []byte) error {
 	return nil
 }
 
-// copySegment creates a segment with the groups of another. After an error the file is closed.
+// copySegment creates a segment file that contains the given valid bytes of another segment. After
+// an error, the new file is closed.
 func (l *Log) copySegment(name string, good []byte, size int64) (File, error) {
 	f, err := l.dir.fs.Create(name)
 	if err != nil {
@@ -320,7 +323,8 @@ func (l *Log) copySegment(name string, good []byte, size int64) (File, error) {
 	return f, nil
 }
 
-// fillSegment writes good to f, zero-fills the file up to size, and syncs it.
+// fillSegment writes the given bytes to the start of f, fills the rest of the segment with zeros,
+// and syncs the file.
 func fillSegment(f File, good []byte, size int64) error {
 	if _, err := f.WriteAt(good, 0); err != nil {
 		return err
@@ -331,18 +335,18 @@ func fillSegment(f File, good []byte, size int64) error {
 	return f.Datasync() // NB: zeroFill does not sync if the range is empty
 }
 
-// A tail describes the data after the last valid group of the last segment.
+// A tail describes the data that follows the last valid record group in the last segment.
 type tail struct {
-	garbage int64 // length up to the last non-zero sector
-	torn    int64 // length of the incomplete group at the start, or 0
+	garbage int64 // length of the tail, up to its last non-zero sector
+	torn    int64 // length of the incomplete group at the start of the tail, or 0
 
-	valid int64  // offset of a later valid group after the bad group
+	valid int64  // offset of a valid group that follows the invalid data
 	seq   uint64 // sequence number of that group, or 0 if there is none
 }
 
-// scanTail examines the data after the last valid group, which ends at offset from. next is the
-// expected sequence number of the next group. Groups from an earlier use of the file have another
-// seed and count as garbage.
+// scanTail examines the data after the last valid record group. The from parameter is the offset at
+// which that group ends, and next is the sequence number that the following group should have.
+// Groups from an earlier use of a recycled file have a different seed and count as garbage.
 func scanTail(b []byte, from int64, next uint64, s seed) tail {
 	var t tail
 	for off := from; off < int64(len(b)); off += sector {

@@ -44,8 +44,8 @@ func longEntry(i uint64) wal.Entry {
 	return wal.Entry{Index: i, Term: 1, Data: bytes.Repeat([]byte{byte(i)}, 700)}
 }
 
-// tinyHolds returns the number of entries in the log. It returns an error unless they are an exact
-// prefix of the entries that tinyLog wrote.
+// tinyHolds returns the number of entries in the log. It returns an error unless the entries are an
+// exact prefix of those that tinyLog wrote.
 func tinyHolds(l *wal.Log) (uint64, error) {
 	_, last := l.Bounds()
 	if last > tinyEntries {
@@ -109,8 +109,9 @@ func TestDamageNeverLosesSyncedEntries(t *testing.T) {
 	}
 }
 
-// Without a watermark, corruption that looks like a torn tail may lose groups. It must not lose
-// groups before the corruption, or any group if a valid group follows.
+// Without a watermark, corruption can look like an incomplete last write, so recovery may drop
+// record groups. It must never drop a group that precedes the corruption. If a valid group follows
+// the corruption, it must not drop any group.
 func TestDamageWithoutWatermarkCutsOnlyTheTail(t *testing.T) {
 	disk := waltest.New(1)
 	o := tinyOptions(disk)
@@ -126,7 +127,8 @@ func TestDamageWithoutWatermarkCutsOnlyTheTail(t *testing.T) {
 			if err != nil {
 				return err
 			}
-			before := uint64(tinyEntries - 1 - (lastGroup-from+511)/512) // whole groups
+			// Number of intact record groups before the corruption.
+			before := uint64(tinyEntries - 1 - (lastGroup-from+511)/512)
 			switch {
 			case n == tinyEntries:
 			case segment != last, to <= lastGroup:
@@ -139,9 +141,9 @@ func TestDamageWithoutWatermarkCutsOnlyTheTail(t *testing.T) {
 	}
 }
 
-// damageEverywhere corrupts a file in every way at every offset, and opens the log each time.
-// Either Open must fail with a single-line error that names a file, or check must return nil. check
-// receives the corrupted byte range.
+// damageEverywhere corrupts a file in every way at every offset, and opens the log each time. If
+// Open fails, its error must be a single line that names a file. If Open succeeds, the check
+// function must return nil. That function receives the corrupted byte range.
 func damageEverywhere(t *testing.T, disk *waltest.Disk, name string, check func(l *wal.Log, from, to int) error) {
 	t.Helper()
 	opened, refused := 0, 0
@@ -178,8 +180,8 @@ func oneLineOfDamage(err error) error {
 	return fmt.Errorf("names no file: %q", err)
 }
 
-// A power failure tears the group being written. Recovery must truncate the log there, and the log
-// must remain usable.
+// A power failure leaves the last record group incomplete. Recovery must truncate the log before
+// that group, and the log must remain usable.
 func TestTornTailIsCut(t *testing.T) {
 	for torn := 1; torn < 1536; torn += 37 {
 		disk := waltest.New(1)
@@ -240,8 +242,8 @@ func TestGarbageLongerThanAGroupIsRefused(t *testing.T) {
 	}
 }
 
-// Recycled segments still contain old groups. Recovery must treat them neither as log data nor as
-// damage, wherever the new tail is.
+// Recycled segments still contain old record groups. Wherever the new data ends, recovery must
+// treat the old groups neither as log data nor as damage.
 func TestOldGroupsInARecycledSegmentAreIgnored(t *testing.T) {
 	disk := waltest.New(1)
 	o := smallOptions(disk)
@@ -272,9 +274,9 @@ func TestOldGroupsInARecycledSegmentAreIgnored(t *testing.T) {
 	}
 }
 
-// forged returns data that contains a fake group header at every offset within a sector, so that
-// some headers end up sector-aligned in the log. Anyone who knows the format can build these
-// headers without the segment's seed.
+// forged returns data that contains fake group headers at every possible offset within a sector, so
+// that some of them end up sector-aligned in the log. The headers are those that an attacker could
+// build who knows the format but not the segment's seed.
 func forged(seq uint64, size uint32) []byte {
 	g := make([]byte, 24)
 	binary.BigEndian.PutUint32(g, 0x6d776731)
@@ -288,8 +290,8 @@ func forged(seq uint64, size uint32) []byte {
 	return b
 }
 
-// Clients control the stored data. That data must not pass for log groups when the segment is
-// recycled.
+// Clients control the stored data. When a segment is recycled, recovery must not mistake that data
+// for valid record groups.
 func TestForgedGroupsAreIgnored(t *testing.T) {
 	for _, size := range []uint32{0, 200 << 10} {
 		disk := waltest.New(1)

@@ -16,17 +16,17 @@ const (
 )
 
 // A header is the first sector of a segment. It includes all state that recovery needs from earlier
-// segments, so that they can be removed.
+// segments, so that those segments can be removed.
 type header struct {
 	logID    uint64 // ID of the log
 	number   uint64 // segment number
 	size     int64  // file size in bytes
 	firstSeq uint64 // sequence number of the first group
-	index    uint64 // index and term of the entry before the first
+	index    uint64 // index and term of the entry just before the segment's first entry
 	term     uint64
 	hard     HardState
-	seed     seed // new for each use of the file
-	recycled bool // the file is recycled, so old content follows the groups
+	seed     seed // random; changes each time the file is recycled
+	recycled bool // the file is recycled, so old content follows the valid record groups
 }
 
 func (h header) encode() []byte {
@@ -71,7 +71,8 @@ const (
 
 func segmentName(number uint64) string { return fmt.Sprintf("%016x%s", number, segmentSuffix) }
 
-// parseNumber reads the number from a name of 16 hex digits and suffix.
+// parseNumber returns the number in a file name that consists of 16 hex digits and the given
+// suffix.
 func parseNumber(name, suffix string) (uint64, bool) {
 	digits, ok := strings.CutSuffix(name, suffix)
 	if !ok || len(digits) != 16 {
@@ -81,8 +82,8 @@ func parseNumber(name, suffix string) (uint64, bool) {
 	return n, err == nil && fmt.Sprintf("%016x", n) == digits
 }
 
-// fillStep is the number of bytes zero-filled between syncs. It is small, so that it does not delay
-// the log's own syncs for long.
+// fillStep is the number of bytes that are zero-filled between two syncs. It is small, so that
+// zero-filling does not delay the syncs of concurrent appends for long.
 const fillStep = 1 << 20
 
 // directAlign is the buffer alignment for direct I/O; see O_DIRECT in open(2).
@@ -100,19 +101,21 @@ func aligned(b []byte) []byte { return b[-uintptr(unsafe.Pointer(&b[0]))%directA
 // allZero reports whether b contains only zeros. b must be at most fillStep bytes long.
 func allZero(b []byte) bool { return bytes.Equal(b, zeros[:len(b)]) }
 
-// zeroFill writes zeros to the range [from, to) and syncs the file. Like the log's appends, it
-// bypasses the page cache if possible. Otherwise every append would have to invalidate cached
+// zeroFill writes zeros to the range [from, to) and syncs the file. Like an append, it bypasses the
+// page cache if possible. If the zeros were cached, every append would have to invalidate cached
 // pages.
 func zeroFill(f File, from, to int64) error {
 	if from >= to {
 		return nil
 	}
-	if _, err := f.WriteAt(zeros[:1], to-1); err != nil { // WriteSync cannot extend a file
+	// Extend the file first, because WriteSync cannot extend it.
+	if _, err := f.WriteAt(zeros[:1], to-1); err != nil {
 		return err
 	}
-	// Probe with a single sector. A disk with larger sectors rejects this direct write, as it would
-	// reject the log's appends, and all later writes use the page cache. The zeros must then be
-	// cached too, or each append would have to read its page first.
+	// Write a single sector first, to test whether direct I/O works for writes as small as an
+	// append. A disk with larger sectors rejects the write, and the file then uses the page cache
+	// for all later writes. In that case the zeros below must be cached too, or each append would
+	// first have to read its page from disk.
 	if err := f.WriteSync(zeros[:min(sector, to-from)], from); err != nil {
 		return err
 	}

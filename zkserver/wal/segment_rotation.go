@@ -21,12 +21,13 @@ func (l *Log) rotate() error {
 		logID: l.dir.logID, number: l.active + 1, size: l.opts.SegmentBytes, firstSeq: l.seq + 1,
 		index: l.idx.last, hard: l.hard,
 	}
-	h.term, _ = l.idx.term(l.idx.last) // unknown only in an empty log
+	h.term, _ = l.idx.term(l.idx.last) // the term is unknown only if the log is empty
 	l.mu.Unlock()
 
 	f, err := l.beginSegment(spare, &h)
 	if full := wrapDiskFull(err); errors.Is(full, ErrDiskFull) {
-		// Only opening the spare can fail for lack of space or descriptors.
+		// This error can only come from opening the spare segment, so the file is unchanged and can
+		// be used later.
 		l.mu.Lock()
 		l.spares = append(l.spares, spare)
 		l.mu.Unlock()
@@ -43,7 +44,8 @@ func (l *Log) rotate() error {
 	return nil
 }
 
-// beginSegment writes a header with a new seed to a spare file, and renames the file to a segment.
+// beginSegment turns a spare file into a segment: it writes a header with a new seed, and then
+// renames the file.
 func (l *Log) beginSegment(spare string, h *header) (File, error) {
 	f, err := l.dir.fs.Open(l.dir.file(spare))
 	if err != nil {
@@ -97,9 +99,9 @@ func (l *Log) takeSpare() (string, error) {
 // should receive from it and call [Log.Prepare].
 func (l *Log) Wanted() <-chan struct{} { return l.wanted }
 
-// Full reports whether the log failed to prepare a segment for lack of space. The rest of the
-// active segment is then the only reserve, and the caller should reject new writes until Prepare
-// succeeds.
+// Full reports whether the log failed to prepare a spare segment for lack of disk space. The log
+// can then grow only until the active segment is full, so the caller should reject new writes until
+// Prepare succeeds.
 func (l *Log) Full() bool {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -153,8 +155,8 @@ func (l *Log) makeSpare(name string) (err error) {
 			err = fmt.Errorf("prepare segment: %w", wrapDiskFull(err))
 		}
 	}()
-	// Check the free space first. A failing attempt would fill the disk and leave no room for a
-	// concurrent snapshot, which is needed to free space.
+	// Check the free space first. A failing attempt would temporarily fill the disk. That could
+	// make a concurrent snapshot fail, and a snapshot is needed before log segments can be freed.
 	if free, err := l.dir.fs.Free(l.dir.path); err == nil && free < l.opts.SegmentBytes {
 		return fmt.Errorf("%w: need %d KiB, but only %d KiB are free", syscall.ENOSPC, l.opts.SegmentBytes>>10, free>>10)
 	}
@@ -172,9 +174,9 @@ func (l *Log) makeSpare(name string) (err error) {
 	return l.dir.handle.Sync()
 }
 
-// Truncate compacts the log: it drops all entries up to and including index, which a snapshot
-// covers. term is the term of that entry. Segments with no remaining entries are recycled as spares
-// or removed.
+// Truncate compacts the log: it drops all entries up to and including the entry with the given
+// index and term. A snapshot must cover these entries. Segments with no remaining entries are
+// recycled as spares or removed.
 func (l *Log) Truncate(index, term uint64) error {
 	l.housekeeping <- struct{}{}
 	defer func() { <-l.housekeeping }()
@@ -210,7 +212,8 @@ func (l *Log) Truncate(index, term uint64) error {
 	return err
 }
 
-// retire turns a segment into a spare, or removes it. The caller holds housekeeping.
+// retire turns a segment into a spare, or removes it. The caller must hold the l.housekeeping
+// semaphore.
 func (l *Log) retire(h header) error {
 	l.mu.Lock()
 	recycle := h.size == l.opts.SegmentBytes && len(l.spares) < l.opts.SpareSegments

@@ -46,8 +46,8 @@ func (l *Log) Snapshots() ([]SnapshotID, error) {
 	return ids, nil
 }
 
-// DropSnapshots removes all but the newest keep snapshots. It must not be called while a snapshot
-// is being written. Errors match ErrDiskFull or ErrFailed.
+// DropSnapshots keeps the given number of newest snapshots and removes the rest. It must not be
+// called while a snapshot is being written. Errors match ErrDiskFull or ErrFailed.
 func (l *Log) DropSnapshots(keep int) error {
 	ids, err := l.Snapshots()
 	if err != nil {
@@ -61,8 +61,8 @@ func (l *Log) DropSnapshots(keep int) error {
 	return nil
 }
 
-// SetAside quarantines an unreadable snapshot by renaming it, so that it does not count as a
-// fallback. Only the most recently quarantined file is kept.
+// SetAside quarantines an unreadable snapshot by renaming it, so that it is no longer counted as a
+// snapshot to fall back on. Only the most recently quarantined file is kept.
 func (l *Log) SetAside(id SnapshotID) error {
 	err := l.dropBad()
 	if err == nil {

@@ -19,7 +19,7 @@ type SnapshotReader struct {
 
 	meta   []byte
 	unread []byte // unread data of the current section
-	buf    []byte // backing buffer of unread
+	buf    []byte // backing buffer of the unread field
 	number uint32
 	total  uint64
 	err    error

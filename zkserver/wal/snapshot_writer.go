@@ -15,8 +15,8 @@ const (
 	footerBytes    = sectionHeader + 8
 	maxMeta        = 1 << 20
 
-	// syncBytes is the amount of snapshot data written between syncs. Frequent syncs keep the final
-	// sync short, and avoid delaying the log's concurrent syncs.
+	// syncBytes is the amount of snapshot data written between syncs. Frequent syncs keep each sync
+	// short, including the final one, so they do not delay the syncs of concurrent log appends.
 	syncBytes = 1 << 20
 )
 
@@ -34,9 +34,9 @@ type SnapshotWriter struct {
 	err    error
 }
 
-// CreateSnapshot starts a snapshot of the state after entry id. Readers get meta from
-// [SnapshotReader.Meta]. Only one snapshot may be written at a time. Errors match ErrDiskFull or
-// ErrFailed.
+// CreateSnapshot starts a snapshot of the state after the log entry that id identifies.
+// [SnapshotReader.Meta] later returns the meta parameter. Only one snapshot may be written at a
+// time. Errors match ErrDiskFull or ErrFailed.
 func (l *Log) CreateSnapshot(id SnapshotID, meta []byte) (*SnapshotWriter, error) {
 	f, err := l.dir.fs.Create(l.File(id) + tempSuffix)
 	if err != nil {

@@ -9,10 +9,11 @@ import (
 	"time"
 )
 
-// A watermark identifies a group that the log must contain. It is written periodically, without a
-// sync. It lets recovery detect a log whose end was lost without leaving any visible damage.
+// A watermark identifies a record group that the log must contain. It is written periodically,
+// without a sync. It lets recovery detect that the end of the log was lost, even if the remaining
+// data looks valid.
 type watermark struct {
-	seq   uint64 // sequence number of a synced group
+	seq   uint64 // sequence number of a synced record group
 	clean bool   // that group is the last, and the log was closed cleanly
 }
 
@@ -53,8 +54,8 @@ func (l *Log) openWatermark() (watermark, error) {
 	return mark, err
 }
 
-// Mark writes the watermark if the log has grown since it was last written. Append also does this
-// periodically. Call Mark while the log is idle, so that the watermark covers the newest groups.
+// Mark updates the WATERMARK file if the log has grown since the last update. Append also does this
+// periodically. Call Mark while the log is idle, so that the watermark covers the newest appends.
 func (l *Log) Mark() error {
 	seq := l.lastSeq()
 	l.markedAt = time.Now()

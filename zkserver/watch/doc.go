@@ -24,7 +24,7 @@
 //	ChildrenChanged    –            fires         fires              –
 //
 // One-shot watches are removed when they fire. Persistent and recursive watches remain. A
-// connection receives each event once, even if it fires several of the connection's watches.
+// connection receives each event once, even if the event fires several of the connection's watches.
 // (ZooKeeper Programmer's Guide, "ZooKeeper Watches".)
 //
 // # Guarantees

@@ -26,7 +26,7 @@ type index struct {
 	watches   int
 	peak      int // largest size of byPath since it was allocated
 	bytes     int // total length of the watched paths, counted once per connection
-	recursive int // number of recursive watches; if 0, trigger skips the ancestors
+	recursive int // number of recursive watches; if 0, events need not check ancestor paths
 }
 
 func newIndex() index {
@@ -58,8 +58,8 @@ func (h *index) countRecursive(m mode, n int) {
 	}
 }
 
-// trigger appends the connections whose watches ev fires to fired, and removes the one-shot watches
-// among them.
+// trigger finds the watches that the event fires, and appends their connections to the fired slice.
+// It removes the one-shot watches that it finds.
 func (h *index) trigger(ev Event, fired []Conn) []Conn {
 	if c, watched := h.byPath[ev.Path]; watched {
 		fired = h.triggerAt(c, ev, fired)
@@ -70,13 +70,16 @@ func (h *index) trigger(ev Event, fired []Conn) []Conn {
 	return fired
 }
 
-// triggerAt is the part of trigger that handles c, the watchers of the event's own path.
+// triggerAt does the work of [index.trigger] for the watchers of the event's own path, which are
+// passed as c.
 func (h *index) triggerAt(c watcherSet, ev Event, fired []Conn) []Conn {
 	var spent []Conn
 	for conn, m := range c.all() {
 		switch {
 		case m == modeRecursive && ev.Type == ChildrenChanged:
-			continue // a recursive watch gets the children's own events instead
+			// A recursive watch does not report ChildrenChanged. It reports the child's own Created
+			// or Deleted event.
+			continue
 		case m == modeOneShot:
 			spent = append(spent, conn)
 		}
@@ -150,15 +153,15 @@ func (h *index) removeFromPath(path string, conn Conn) {
 }
 
 // maxFew is the maximum number of watchers that a path keeps in a slice. Most paths have one or two
-// watchers. A few, such as a lock or the master's znode, are watched by every connection and use a
-// map.
+// watchers. Paths with more watchers use a map. Examples are a lock and the master's znode, which
+// every connection watches.
 const maxFew = 8
 
-// A watcherSet holds the connections that watch one path. The zero value is empty. The methods with
-// and without return the updated set.
+// A watcherSet holds the connections that watch one path. The zero value is empty.
+// [watcherSet.with] and [watcherSet.without] return the updated set.
 type watcherSet struct {
 	few  []watcher
-	many map[Conn]mode // if not nil, used instead of few
+	many map[Conn]mode // if not nil, replaces the few field
 }
 
 type watcher struct {

@@ -12,10 +12,12 @@ type Conn int64
 type Kind uint8
 
 const (
-	Data                Kind = iota // one-shot: the znode is created, deleted or written
-	Child                           // one-shot: the znode is deleted, or a child is created or deleted
-	Persistent                      // both of the above, until the watch is removed
-	PersistentRecursive             // any znode at or below the path is created, deleted or written; until the watch is removed
+	Data       Kind = iota // one-shot: the znode is created, deleted or written
+	Child                  // one-shot: the znode is deleted, or a child is created or deleted
+	Persistent             // Data and Child combined; stays until it is removed
+	// PersistentRecursive fires when any znode at or below the path is created, deleted or written.
+	// It stays until it is removed.
+	PersistentRecursive
 )
 
 // An EventType is the kind of a change. Its values equal the protocol's event types.
@@ -61,11 +63,11 @@ func (t *Table) Add(kind Kind, path string, conn Conn) {
 	}
 }
 
-// Trigger is [Table.Fire] as an iterator.
+// Trigger is like [Table.Fire], but returns an iterator.
 func (t *Table) Trigger(ev Event) iter.Seq[Conn] { return slices.Values(t.Fire(ev)) }
 
-// Fire removes the one-shot watches that the event fires, and returns the connections to
-// notify, each once.
+// Fire returns the connections to notify of the event, without duplicates. It removes the one-shot
+// watches that the event fires.
 func (t *Table) Fire(ev Event) []Conn {
 	fired := t.trigger(ev)
 	if len(fired) < 2 {
@@ -88,8 +90,9 @@ func (t *Table) trigger(ev Event) (fired []Conn) {
 	return fired
 }
 
-// Has reports whether the connection has a watch of the given kind on path. Data and Child also
-// match the corresponding part of a persistent or recursive watch.
+// Has reports whether the connection has a watch of the given kind on path. A persistent or
+// recursive watch consists of a data watch and a child watch, so it also matches the kinds [Data]
+// and [Child].
 func (t *Table) Has(kind Kind, path string, conn Conn) bool {
 	return t.each(kind, func(h *index, m mode) bool { return h.has(path, conn, m) })
 }
@@ -105,8 +108,8 @@ func (t *Table) Remove(kind Kind, path string, conn Conn) bool {
 	})
 }
 
-// each calls do with every index that a kind covers, and with the kind's mode. It reports whether
-// any call returned true.
+// each calls the do function for the data index, the child index or both, depending on the kind of
+// watch. It also passes the kind's mode. It reports whether any call returned true.
 func (t *Table) each(kind Kind, do func(h *index, m mode) bool) bool {
 	switch kind {
 	case Data:
@@ -160,8 +163,8 @@ func (t *Table) Counts() Counts {
 	return c
 }
 
-// DataCounts returns the sizes for the data watches alone, as the four-letter word wchs shows
-// them.
+// DataCounts is like [Table.Counts], but counts only data watches, as the four-letter word "wchs"
+// does.
 func (t *Table) DataCounts() Counts {
 	return Counts{Conns: len(t.data.byConn), Paths: len(t.data.byPath), Watches: t.data.watches}
 }

@@ -71,8 +71,8 @@ func TestOneEventPerConnection(t *testing.T) {
 func TestNewWatchReplacesOldWatch(t *testing.T) {
 	w := NewTable()
 	w.Add(Persistent, "/a", 1)
-	w.Add(Data, "/a", 1) // ends the persistent data watch, not the child watch
-	// fires triggers an event twice and returns how many times a watch fired.
+	w.Add(Data, "/a", 1) // replaces the data half of the persistent watch; the child half remains
+	// The fires function triggers an event twice and returns how many times a watch fired.
 	fires := func(ev EventType) (notified int) {
 		for range 2 {
 			notified += min(len(slices.Collect(w.Trigger(Event{ev, "/a"}))), 1)

@@ -25,8 +25,8 @@ func Decode(b []byte, r Record) error {
 	return d.Err()
 }
 
-// Empty is the record for messages without a body, such as the ping, closeSession and whoAmI
-// requests, and the replies to delete and check.
+// Empty is the record for messages without a body, such as the "ping", "closeSession" and "whoAmI"
+// requests, and the replies to "delete" and "check".
 type Empty struct{}
 
 func (*Empty) Decode(*Decoder) {}
@@ -34,8 +34,8 @@ func (*Empty) Decode(*Decoder) {}
 func (*Empty) Append(b []byte) []byte { return b }
 
 // These errors report why a record cannot be decoded. A server replies to all of them with
-// [MarshallingError] and keeps the connection open. The exceptions are [AuthRequest] and
-// [ConnectRequest], for which Apache ZooKeeper closes the connection.
+// [MarshallingError] and keeps the connection open. If the record is an [AuthRequest] or a
+// [ConnectRequest], however, Apache ZooKeeper closes the connection.
 var (
 	ErrShort   = errors.New("wire: record is cut short")
 	ErrLength  = errors.New("wire: impossible length")
@@ -121,7 +121,8 @@ func (d *Decoder) Bytes() []byte {
 // String reads a string. A null string decodes as "".
 func (d *Decoder) String() string { return string(d.Bytes()) }
 
-// internedString is like String, but does not allocate if the string equals usual.
+// internedString is like [Decoder.String], but does not allocate if the decoded string equals the
+// given common value.
 func (d *Decoder) internedString(usual string) string {
 	if b := d.Bytes(); string(b) != usual {
 		return string(b)
@@ -134,7 +135,7 @@ func (d *Decoder) internedString(usual string) string {
 func (d *Decoder) Path() string {
 	b := d.Bytes()
 	if b == nil {
-		d.fail(ErrNull) // does nothing when Bytes failed already
+		d.fail(ErrNull) // has no effect if d.Bytes has already failed
 	}
 	return string(b)
 }
@@ -155,10 +156,10 @@ func (d *Decoder) Strings() []string {
 	return v
 }
 
-// count reads the length of a vector whose elements take at least size bytes each. It returns -1
-// for a null vector or on an error. As in Apache ZooKeeper, other negative lengths mean an empty
-// vector. A length that exceeds the remaining input is an error, so that callers never allocate for
-// it.
+// count reads the length of a vector. The size parameter is the minimum encoded size of one
+// element. It returns -1 for a null vector or on an error. As in Apache ZooKeeper, other negative
+// lengths mean an empty vector. A length that cannot fit in the remaining input is an error, so
+// that callers never allocate memory for a bogus length.
 func (d *Decoder) count(size int) int {
 	n := int(d.Int32())
 	switch {

@@ -240,8 +240,8 @@ func TestAppendPreservesPrefix(t *testing.T) {
 	}
 }
 
-// TestTruncatedRecordsFailToDecode truncates random records, excluding their optional trailing
-// byte.
+// TestTruncatedRecordsFailToDecode checks that truncated random records fail to decode. Removing
+// only a record's optional trailing byte does not count as truncation.
 func TestTruncatedRecordsFailToDecode(t *testing.T) {
 	for name, r := range records() {
 		t.Run(name, func(t *testing.T) {

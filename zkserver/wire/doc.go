@@ -29,8 +29,8 @@
 //	record   its fields in order, without padding
 //
 // Null and empty znode data are distinct, and a nil slice represents null. A null string or vector
-// decodes as empty. It is never encoded, because go-zookeeper cannot read it. A null path is an
-// error ([ErrNull]).
+// decodes as empty. The encoder never writes a null string or vector, because go-zookeeper cannot
+// read them. A null path is an error ([ErrNull]).
 //
 // # Frames and the handshake
 //

@@ -3,12 +3,12 @@ package wire
 import "slices"
 
 // OwnOpsPath is a virtual znode that advertises mw's protocol extensions, [OpAwait] and
-// [OpGetNewChildren]. Only an exists request can see it.
+// [OpGetNewChildren]. It is visible only to "exists" requests.
 const OwnOpsPath = "/zookeeper/mw"
 
 // The conditions that an [AwaitRequest] can wait for.
 const (
-	AwaitRemove   int32 = 0 // cancels the await whose xid is in Zxid
+	AwaitRemove   int32 = 0 // cancels an earlier await request, whose xid is passed in the Zxid field
 	AwaitExists   int32 = 1 // the znode exists
 	AwaitChildren int32 = 2 // the znode's Pzxid is greater than Zxid, or the znode does not exist
 	AwaitData     int32 = 3 // the znode's Mzxid is greater than Zxid, or the znode does not exist
@@ -21,9 +21,9 @@ const (
 	MaxAwaitBytes = 8 << 10 // maximum length of Reads
 )
 
-// An AwaitRequest is the body of await, a long-polling extension. It contains read requests that
-// the server executes as soon as a condition is true. Each read gets an ordinary reply with the
-// await's xid.
+// An AwaitRequest is the body of an "await" request, which is mw's long-polling extension. It
+// contains read requests that the server executes as soon as a condition is true. Each read gets an
+// ordinary reply that carries the xid of the await request.
 type AwaitRequest struct {
 	When  int32
 	Path  string
@@ -57,8 +57,9 @@ func NextRead(reads []byte) (op Op, body, rest []byte, err error) {
 	return h.Op, frame.Rest(), d.Rest(), frame.Err()
 }
 
-// A NewChildrenRequest is the body of getNewChildren: getChildren2 with the data of the
-// children that were created after Since.
+// A NewChildrenRequest is the body of a "getNewChildren" request. That request is like
+// "getChildren2", but also returns the data of the children that were created after the zxid in the
+// Since field.
 type NewChildrenRequest struct {
 	Path  string
 	Since int64 // a zxid

@@ -83,9 +83,11 @@ func (r *RequestHeader) Append(b []byte) []byte {
 
 // A ReplyHeader starts every frame a server sends after the handshake.
 type ReplyHeader struct {
-	Xid  int32
-	Zxid int64 // a write's zxid, even if it failed; for a read, the last applied zxid
-	Err  Code  // a body follows only if Err is OK
+	Xid int32
+	// For a write, Zxid is the write's own zxid, even if the write failed. For a read, it is the
+	// last applied zxid.
+	Zxid int64
+	Err  Code // a body follows only if Err is OK
 }
 
 func (r *ReplyHeader) Decode(d *Decoder) {

@@ -127,14 +127,14 @@ func TestRecordCuts(t *testing.T) {
 	}
 }
 
-// A probe is a request that is sent truncated to every length.
+// A probe is a request that the test sends many times, truncated to every possible length.
 type probe struct {
 	op   wire.Op
 	body []byte
 }
 
-// probes returns the shortest recorded body of each op and, for each op whose
-// body starts with a path, the same with a null path.
+// probes returns the shortest recorded body of each op. If the body starts with a path, it also
+// returns a copy with a null path.
 func probes(t *testing.T) []probe {
 	pathless := []wire.Op{wire.OpMulti, wire.OpMultiRead, wire.OpReconfig, wire.OpAuth, wire.OpSetWatches, wire.OpSetWatches2}
 

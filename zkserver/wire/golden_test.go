@@ -14,8 +14,8 @@ import (
 	"github.com/mwqueue/mw/zkserver/wire"
 )
 
-// A frame of the recorded conversation between Apache ZooKeeper's Java client
-// and its server; see testdata/README.md.
+// A frame is one message of the recorded conversation between Apache ZooKeeper's Java client and
+// its server; see testdata/README.md.
 type frame struct {
 	conn    string // "1" for the first connection, …
 	request bool   // from the client
@@ -42,7 +42,7 @@ func TestRecordedConversationDecodes(t *testing.T) {
 	}
 }
 
-// TestRecordingHasEveryOp fails when an op was forgotten.
+// TestRecordingHasEveryOp checks that the recorded conversation covers every opcode.
 func TestRecordingHasEveryOp(t *testing.T) {
 	// These ops need a special server or client configuration, or are never sent on their own.
 	never := []wire.Op{wire.OpSASL, wire.OpCheck, wire.OpDeleteContainer}
@@ -176,8 +176,8 @@ func replay(t testing.TB, frames []frame) []message {
 	return out
 }
 
-// recording reads testdata/java-3.8.0.txt: a line is a connection's number,
-// ">" for a request or "<" for a reply, and the frame as hexadecimal digits.
+// recording reads testdata/java-3.8.0.txt. Each line has a connection number, a direction (">" for
+// a request or "<" for a reply), and the frame in hexadecimal.
 func recording(t testing.TB) []frame {
 	t.Helper()
 	file, err := os.Open("testdata/java-3.8.0.txt")
@@ -215,12 +215,13 @@ type cut struct {
 }
 
 // takesNullPath lists the ops for which Apache ZooKeeper treats a null path like a nonexistent
-// path. No client sends a null path, and this package rejects it in every record.
+// path. This package rejects a null path in every record instead, which is harmless because no
+// client sends a null path.
 var takesNullPath = []wire.Op{wire.OpSetData, wire.OpSetACL, wire.OpSync, wire.OpRemoveWatches, wire.OpAddWatch}
 
-// TestTruncatedRequestsFailLikeApache checks that Decode fails exactly where Apache ZooKeeper could
-// not read the request. Apache ZooKeeper then replies with a marshalling error or, for auth, closes
-// the connection.
+// TestTruncatedRequestsFailLikeApache checks that Decode fails for exactly those requests that
+// Apache ZooKeeper could not decode. Apache ZooKeeper replies to such a request with a marshalling
+// error, or closes the connection if it is an "auth" request.
 func TestTruncatedRequestsFailLikeApache(t *testing.T) {
 	for _, c := range readCuts(t) {
 		faulty := c.answer == "-5" || c.answer == "closed"

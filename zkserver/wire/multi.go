@@ -3,9 +3,9 @@ package wire
 // A MultiHeader precedes each operation of a multi. A final header with Done set terminates the
 // multi.
 type MultiHeader struct {
-	Op   Op   // -1 at the end, and before an error in a response
-	Done bool // the end; nothing follows
-	Err  Code // -1 in a request and at the end
+	Op   Op   // -1 in the terminating header, and before an error result in a response
+	Done bool // true in the terminating header
+	Err  Code // -1 in a request, and in the terminating header
 }
 
 func (r *MultiHeader) Decode(d *Decoder) {
@@ -20,11 +20,12 @@ func (r *MultiHeader) Append(b []byte) []byte {
 	return AppendInt32(b, int32(r.Err))
 }
 
-// multiEnd is the header after the last part.
+// multiEnd is the header that follows the last operation of a multi.
 var multiEnd = MultiHeader{Op: OpError, Done: true, Err: -1}
 
-// A MultiRequest is the body of multi and multiRead. It may be empty. Decode rejects ops that are
-// allowed in neither request. [MultiRequest.Fits] checks the ops against a specific request.
+// A MultiRequest is the body of a "multi" or "multiRead" request. It may be empty. Decode rejects
+// only the ops that neither request allows. Use [MultiRequest.Fits] to check the ops against one of
+// the two.
 type MultiRequest struct{ Ops []MultiOp }
 
 // A MultiOp is one request of a multi.
@@ -66,9 +67,9 @@ func (r *MultiRequest) Append(b []byte) []byte {
 	return multiEnd.Append(b)
 }
 
-// Fits reports whether every op of r is allowed in a request of kind op: writes and checks in
-// [OpMulti], reads in [OpMultiRead]. Apache ZooKeeper rejects other combinations with
-// [MarshallingError].
+// Fits reports whether a request with the given opcode may contain all of r's operations. [OpMulti]
+// allows writes and checks, and [OpMultiRead] allows reads. Apache ZooKeeper rejects other
+// combinations with [MarshallingError].
 func (r *MultiRequest) Fits(op Op) bool {
 	for _, o := range r.Ops {
 		if multiOf(o.Op) != op {
@@ -78,7 +79,8 @@ func (r *MultiRequest) Fits(op Op) bool {
 	return true
 }
 
-// multiOf returns the kind of multi that op may be part of, or 0.
+// multiOf returns OpMulti or OpMultiRead, whichever may contain op. It returns 0 if neither may
+// contain op.
 func multiOf(op Op) Op {
 	switch op {
 	case OpCreate, OpCreate2, OpCreateContainer, OpCreateTTL, OpDelete, OpSetData, OpCheck:

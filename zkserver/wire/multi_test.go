@@ -41,7 +41,8 @@ func TestResultWithoutReply(t *testing.T) {
 	}
 }
 
-// TestMultiRefusesOtherOps includes a nested multi, which would allow unbounded recursion.
+// TestMultiRefusesOtherOps checks that a multi rejects unsupported operations. These include a
+// nested multi, which would allow unbounded recursion.
 func TestMultiRefusesOtherOps(t *testing.T) {
 	for _, op := range []wire.Op{wire.OpMulti, wire.OpSync, wire.OpExists, wire.OpCloseSession, wire.OpError, 77} {
 		b := (&wire.MultiHeader{Op: op, Err: -1}).Append(nil)

@@ -5,8 +5,8 @@ import "strconv"
 // An Op is the kind of a request: the second field of every [RequestHeader].
 type Op int32
 
-// The opcodes of ZooKeeper 3.8. Opcodes above 99 and below 0 do not modify the tree, except through
-// the session.
+// The opcodes of ZooKeeper 3.8. Opcodes above 99 or below 0 do not modify the tree directly,
+// although closing a session deletes its ephemeral znodes.
 const (
 	OpNotification         Op = 0
 	OpCreate               Op = 1
@@ -106,8 +106,8 @@ func (o Op) String() string {
 	return "op " + strconv.Itoa(int(o))
 }
 
-// NewRequest returns an empty record for the body of a request of kind op, or
-// nil when a client cannot send op. Ops without a body have [Empty].
+// NewRequest returns an empty record for the body of a request with the given opcode, or nil if
+// clients cannot send that opcode. Requests without a body use [Empty].
 func NewRequest(op Op) Record {
 	switch op {
 	case OpCreate, OpCreate2, OpCreateContainer:
@@ -155,8 +155,8 @@ func NewRequest(op Op) Record {
 }
 
 // NewReply returns an empty record for the body of a successful reply to op, or nil if clients
-// cannot send op. Replies without a body use [Empty]. An await has no reply of its own, because the
-// server replies to each of its reads.
+// cannot send op. Replies without a body use [Empty]. An [AwaitRequest] has no reply of its own,
+// because the server replies to each read that it contains.
 func NewReply(op Op) Record {
 	switch op {
 	case OpCreate:

@@ -1,6 +1,6 @@
 package wire
 
-// A CreateResponse is the reply to create.
+// A CreateResponse is the reply to a "create" request.
 type CreateResponse struct{ Path string } // includes the sequential suffix, if any
 
 func (r *CreateResponse) Decode(d *Decoder) { r.Path = d.String() }
@@ -23,7 +23,7 @@ func (r *Create2Response) Append(b []byte) []byte {
 	return r.Stat.Append(b)
 }
 
-// A StatResponse is the reply to exists, setData and setACL.
+// A StatResponse is the reply to "exists", "setData" and "setACL" requests.
 type StatResponse struct{ Stat Stat }
 
 func (r *StatResponse) Decode(d *Decoder) { r.Stat.Decode(d) }
@@ -47,8 +47,8 @@ func (r *GetDataResponse) Append(b []byte) []byte {
 	return r.Stat.Append(b)
 }
 
-// A ChildrenResponse is the reply to getChildren, where it holds unordered names, and to
-// getEphemerals, where it holds paths.
+// A ChildrenResponse is the reply to "getChildren" and "getEphemerals" requests. It holds unordered
+// child names for getChildren, and full paths for getEphemerals.
 type ChildrenResponse struct{ Children []string }
 
 func (r *ChildrenResponse) Decode(d *Decoder) { r.Children = d.Strings() }
@@ -87,7 +87,7 @@ func (r *GetACLResponse) Append(b []byte) []byte {
 	return r.Stat.Append(b)
 }
 
-// A PathResponse is the reply to sync. It repeats the request's path.
+// A PathResponse is the reply to a "sync" request. It repeats the request's path.
 type PathResponse struct{ Path string }
 
 func (r *PathResponse) Decode(d *Decoder) { r.Path = d.String() }

@@ -1,8 +1,8 @@
 package wire
 
-// The flags of a create request. OpCreate and OpCreate2 accept the flags below FlagPersistentTTL,
-// and OpCreateTTL accepts the two TTL flags. OpCreateContainer creates a container regardless of
-// the flags.
+// The flags of a create request. OpCreate and OpCreate2 accept the flags whose values are less than
+// FlagPersistentTTL, and OpCreateTTL accepts the two TTL flags. OpCreateContainer creates a
+// container regardless of the flags.
 const (
 	FlagPersistent              int32 = 0
 	FlagEphemeral               int32 = 1
@@ -13,7 +13,7 @@ const (
 	FlagPersistentSequentialTTL int32 = 6
 )
 
-// A CreateRequest is the body of create, create2 and createContainer.
+// A CreateRequest is the body of "create", "create2" and "createContainer" requests.
 type CreateRequest struct {
 	Path  string
 	Data  []byte // nil is null, which is not the same as empty
@@ -41,7 +41,7 @@ type CreateTTLRequest struct {
 	Data  []byte
 	ACL   []ACL
 	Flags int32
-	TTL   int64 // milliseconds after the last write at which a childless znode expires
+	TTL   int64 // a childless znode expires this many milliseconds after its last write
 }
 
 func (r *CreateTTLRequest) Decode(d *Decoder) {
@@ -60,7 +60,7 @@ func (r *CreateTTLRequest) Append(b []byte) []byte {
 	return AppendInt64(b, r.TTL)
 }
 
-// A DeleteRequest is the body of delete.
+// A DeleteRequest is the body of a "delete" request.
 type DeleteRequest struct {
 	Path    string
 	Version int32 // -1 for any
@@ -114,8 +114,8 @@ func (r *SetACLRequest) Append(b []byte) []byte {
 	return AppendInt32(b, r.Version)
 }
 
-// A CheckRequest is the body of check. It fails the enclosing multi unless the znode exists at this
-// version.
+// A CheckRequest is the body of a "check" operation, which fails the enclosing multi unless the
+// znode exists and has the given version.
 type CheckRequest struct {
 	Path    string
 	Version int32 // -1 for any
@@ -131,8 +131,8 @@ func (r *CheckRequest) Append(b []byte) []byte {
 	return AppendInt32(b, r.Version)
 }
 
-// A ReconfigRequest is the body of reconfig. Servers are written as in the dynamic configuration
-// file. A nil field is encoded as null and means "not given".
+// A ReconfigRequest is the body of a "reconfig" request. Servers use the syntax of the dynamic
+// configuration file. A nil field is encoded as null and means "not given".
 type ReconfigRequest struct {
 	JoiningServers []byte
 	LeavingServers []byte
@@ -169,8 +169,7 @@ func (r *PrefixRequest) Decode(d *Decoder) { r.Prefix = d.String() }
 
 func (r *PrefixRequest) Append(b []byte) []byte { return AppendString(b, r.Prefix) }
 
-// A PathWatchRequest is the body of exists, getData, getChildren and
-// getChildren2.
+// A PathWatchRequest is the body of "exists", "getData", "getChildren" and "getChildren2" requests.
 type PathWatchRequest struct {
 	Path  string
 	Watch bool // set a one-shot watch for this connection
@@ -186,7 +185,7 @@ func (r *PathWatchRequest) Append(b []byte) []byte {
 	return AppendBool(b, r.Watch)
 }
 
-// An AuthRequest is the body of auth. Its header has [XidAuth].
+// An AuthRequest is the body of an "auth" request. The xid in its header is [XidAuth].
 type AuthRequest struct {
 	Type   int32 // 0; not used
 	Scheme string

@@ -13,13 +13,13 @@ const (
 	WatchAny      int32 = 3
 )
 
-// A SetWatchesRequest is the body of setWatches, which a client sends to restore its watches after
-// it reconnects. Watches on znodes that changed after RelativeZxid fire immediately. The header has
-// [XidSetWatches], or an ordinary xid if a Java client sent it.
+// A SetWatchesRequest is the body of a "setWatches" request, which a client sends to restore its
+// watches after it reconnects. Watches on znodes that changed after RelativeZxid fire immediately.
+// The xid in the header is [XidSetWatches], except that the Java client uses an ordinary xid.
 type SetWatchesRequest struct {
 	RelativeZxid int64
-	Data         []string // set by getData, or by exists on an existing znode
-	Exist        []string // set by exists on a missing znode
+	Data         []string // watches set by "getData", or by "exists" on an existing znode
+	Exist        []string // watches set by "exists" on a missing znode
 	Child        []string
 }
 
@@ -73,8 +73,8 @@ func (r *AddWatchRequest) Append(b []byte) []byte {
 	return AppendInt32(b, r.Mode)
 }
 
-// A RemoveWatchesRequest is the body of removeWatches, and of checkWatches, which only tests
-// whether such a watch exists.
+// A RemoveWatchesRequest is the body of "removeWatches" and "checkWatches" requests. A checkWatches
+// request only tests whether a matching watch exists.
 type RemoveWatchesRequest struct {
 	Path string
 	Type int32 // WatchChildren, WatchData or WatchAny
@@ -118,7 +118,8 @@ const (
 	StateExpired           KeeperState = -112
 )
 
-// A WatcherEvent is the body of a reply with [XidWatch], zxid -1 and code OK.
+// A WatcherEvent is the body of a watch notification. Its reply header has the xid [XidWatch], zxid
+// -1 and code OK.
 type WatcherEvent struct {
 	Type  EventType
 	State KeeperState

@@ -15,9 +15,10 @@
 //
 // # Rows
 //
-// A row is an operation and a shape. A shape is the number of connections × the number of requests
-// in flight on each. The load is a closed loop: each reply triggers the next request. Values are
-// 100 bytes long. A "multi" contains 100 creates, and "mix" sends nine gets per set.
+// Each row of the report measures one operation with one load shape. A shape is the number of
+// connections × the number of requests in flight on each. The load is a closed loop: each reply
+// triggers the next request. Values are 100 bytes long. A "multi" contains 100 creates, and "mix"
+// sends nine getData requests for each setData request.
 //
 // A JVM starts slowly, so before each row Apache ZooKeeper runs the operation for [Config].WarmUp
 // on 64 connections. The warm-up deletes the znodes that it creates. Both servers then run one

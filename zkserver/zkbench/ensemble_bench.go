@@ -12,13 +12,13 @@ import (
 	"time"
 )
 
-// EnsembleConfig configures a benchmark of three-member ensembles. It ignores Znodes and Watchers
-// in [Config], and Rows takes names from [EnsembleRows].
+// EnsembleConfig configures a benchmark of three-member ensembles. The Znodes and Watchers fields
+// of [Config] are ignored, and the Rows field takes names from [EnsembleRows].
 type EnsembleConfig struct {
 	Config
 
-	// Kills and Stops are the number of times that each ensemble's leader receives SIGKILL and
-	// SIGTERM. Defaults: 30 and 10.
+	// Kills is the number of times that each ensemble's leader receives SIGKILL, and Stops is the
+	// same for SIGTERM. Defaults: 30 and 10.
 	Kills, Stops int
 }
 
@@ -33,9 +33,9 @@ type EnsembleReport struct {
 
 var ensembleShapes = []shape{{64, 1}, {8, 64}}
 
-// RunEnsemble benchmarks three-member ensembles of both servers. It measures creates and sets on
-// all members, reads on the followers, and the write outage after the leader is killed or stopped.
-// It calls progress with a description of each step.
+// RunEnsemble benchmarks three-member ensembles of mw and of Apache ZooKeeper. It measures "create"
+// and "set" requests on all members, reads on the followers, and the write outage after the leader
+// is killed or stopped. It calls the progress function with a description of each step.
 func RunEnsemble(ctx context.Context, cfg EnsembleConfig, progress func(string)) (*EnsembleReport, error) {
 	var err error
 	if cfg.Config, err = cfg.Config.withDefaults(); err != nil {
@@ -65,7 +65,7 @@ func (b *ensembleBench) wanted(name string) bool {
 	return len(b.cfg.Rows) == 0 || slices.Contains(b.cfg.Rows, name)
 }
 
-// throughput measures every operation in every shape.
+// throughput measures every operation with every load [shape].
 func (b *ensembleBench) throughput(ctx context.Context, r *EnsembleReport) error {
 	for _, op := range operations {
 		if !slices.Contains(EnsembleRows, op.name) || !b.wanted(op.name) {
@@ -83,7 +83,8 @@ func (b *ensembleBench) throughput(ctx context.Context, r *EnsembleReport) error
 	return nil
 }
 
-// row measures one operation and shape on freshly started ensembles.
+// row measures one row of the report, which is one operation with one load [shape]. It starts fresh
+// ensembles for the row.
 func (b *ensembleBench) row(ctx context.Context, op operation, sh shape) (Row, error) {
 	ensembles, err := b.startAll(ctx)
 	if err != nil {
@@ -182,7 +183,9 @@ its own client: the same measurement for the leader's client, which must reconne
 
 // A Failover holds one server's results for one kind of leader loss.
 type Failover struct {
-	What   string          `json:"what"` // "killed" or "stopped", with ", its own client" appended for the leader's client
+	// The What field is "killed" or "stopped". The suffix ", its own client" is added if the
+	// measured client was connected to the leader.
+	What   string          `json:"what"`
 	Server string          `json:"server"`
 	Took   []time.Duration `json:"took_ns"` // duration of each outage
 

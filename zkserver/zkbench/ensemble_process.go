@@ -30,8 +30,8 @@ type ensemble struct {
 // memberPorts holds the ports of one member.
 type memberPorts struct{ client, peer, election string }
 
-// ensembleKinds lists, for mw and Apache ZooKeeper, the function that returns the launcher of a
-// member. Members are numbered from 1.
+// ensembleKinds has one function for mw and one for Apache ZooKeeper. Each function returns the
+// [kind] that launches the ensemble member with the given number. Members are numbered from 1.
 var ensembleKinds = []func(number int, ports []memberPorts) kind{mwMember, apacheMember}
 
 func mwMember(number int, ports []memberPorts) kind {
@@ -45,7 +45,8 @@ func mwMember(number int, ports []memberPorts) kind {
 	}}
 }
 
-// apacheMember uses the tick and limits from Debian's default zoo.cfg.
+// apacheMember returns the [kind] that launches one member of an Apache ZooKeeper ensemble. It uses
+// the tick time and limits from Debian's default zoo.cfg.
 func apacheMember(number int, ports []memberPorts) kind {
 	return kind{apache.name, func(s *server) *exec.Cmd {
 		s.settings = []string{"tickTime=2000", "initLimit=10", "syncLimit=5", "4lw.commands.whitelist=srvr"}
@@ -160,13 +161,13 @@ func (e *ensemble) roles(ctx context.Context) (leader *server, followers []*serv
 	return nil, nil, fmt.Errorf("%v has no leader with followers: %w", e, context.Cause(ctx))
 }
 
-// mode returns the mode that a server reports in srvr, or "" on failure.
+// mode returns the mode that a server reports for the "srvr" command, or "" on failure.
 func mode(ctx context.Context, addr string) string {
 	text, _ := fourletter.Client{Timeout: time.Second}.Send(ctx, addr, "srvr")
 	return fourletter.Fields(text)["Mode"]
 }
 
-// followers is a target that sends requests only to an ensemble's followers.
+// The followers type is a [target] that sends requests only to an ensemble's followers.
 type followers struct {
 	*ensemble
 	all []*server

@@ -76,7 +76,9 @@ func (f *Failover) add(what string, e *ensemble, o outage, took time.Duration) {
 
 // An outage is the effect of a leader loss on one client.
 type outage struct {
-	next    time.Duration // time from the signal until a write that started after the leader's exit was acknowledged
+	// Time from signaling the leader until writes work again. It ends with the acknowledgement of
+	// the first write that started after the leader's exit.
+	next    time.Duration
 	longest time.Duration // longest gap between two acknowledgements in that period
 
 	requests, connections int // number of lost requests and connections
@@ -85,8 +87,9 @@ type outage struct {
 // settleTime is how long the clients write before the leader is stopped.
 const settleTime = 300 * time.Millisecond
 
-// failOver calls end on the leader while two clients are writing, and then restarts it. It returns
-// the outages of the follower's client (other) and the leader's client (own).
+// failOver terminates the leader with the end function while two clients are writing, and then
+// restarts the leader. It returns the outage that each client saw: "other" for the client of a
+// follower, and "own" for the client of the leader.
 func (e *ensemble) failOver(ctx context.Context, end func(*server)) (other, own outage, err error) {
 	leader, others, err := e.roles(ctx)
 	if err != nil {
@@ -121,7 +124,7 @@ type writer struct {
 	client  *client.Client
 	stop    context.CancelFunc
 	once    sync.Once
-	done    chan struct{} // closed by run
+	done    chan struct{} // closed when the run method returns
 	updated chan struct{} // signaled after an acknowledgement or a fatal error
 
 	mu     sync.Mutex // protects the fields below
@@ -136,15 +139,16 @@ type writerCounts struct{ lost, connections int }
 // An ack holds the start and end time of an acknowledged write.
 type ack struct{ began, ended time.Time }
 
-// A writer bypasses the client's backoff by repeating its server list dialAttempts times. It waits
-// dialInterval between attempts instead, in case a server refuses immediately.
+// The client library backs off after it has tried every server in its list. A writer avoids that
+// backoff by repeating the list dialAttempts times. To avoid a busy loop when a server refuses
+// immediately, it waits for dialInterval between attempts.
 const (
 	dialAttempts = 1000
 	dialInterval = 5 * time.Millisecond
 )
 
-// newWriter starts a writer for the znode at path. It connects to first initially, and to any of
-// addrs after a disconnect.
+// newWriter starts a writer for the znode at path. Its initial connection goes to the address named
+// first. After a disconnect, it connects to any address in addrs.
 func newWriter(ctx context.Context, path, first string, addrs []string) (*writer, error) {
 	w := &writer{done: make(chan struct{}), updated: make(chan struct{}, 1)}
 	var dialed bool // needs no lock: the client dials from one goroutine
@@ -170,7 +174,7 @@ func newWriter(ctx context.Context, path, first string, addrs []string) (*writer
 		return nil, err
 	}
 	ctx, w.stop = context.WithCancel(ctx)
-	go w.run(ctx, path) // stopped by close
+	go w.run(ctx, path) // stopped by writer.close
 	return w, nil
 }
 
@@ -223,8 +227,9 @@ func (w *writer) state() writerCounts {
 	return w.counts
 }
 
-// awaitRecovery waits until a write that started after gone is acknowledged, and returns the
-// outage.
+// awaitRecovery waits for the acknowledgement of a write that started after the leader's exit, and
+// returns the outage. The began parameter is the time at which the leader was signaled, and gone is
+// the time at which it had exited.
 func (w *writer) awaitRecovery(ctx context.Context, before writerCounts, began, gone time.Time) (outage, error) {
 	ctx, cancel := context.WithTimeout(ctx, time.Minute)
 	defer cancel()
@@ -249,8 +254,9 @@ func (w *writer) awaitRecovery(ctx context.Context, before writerCounts, began, 
 	}
 }
 
-// outageOf computes the outage that starts at began from acks, which are in order. At least one
-// write must have started after gone.
+// outageOf computes an outage from acknowledged writes, which must be in chronological order. The
+// began parameter is the time at which the leader was signaled, and gone is the time at which it
+// had exited. At least one write must have started after the exit.
 func outageOf(acks []ack, began, gone time.Time) outage {
 	var o outage
 	for i, a := range acks {

@@ -15,7 +15,8 @@ import (
 	"github.com/mwqueue/mw/zkserver/wire"
 )
 
-// A shape is a number of connections and the number of requests in flight on each.
+// A shape describes the concurrency of a load: the number of connections, and the number of
+// requests in flight on each connection.
 type shape struct{ conns, inFlight int }
 
 func (s shape) String() string { return fmt.Sprintf("%d×%d", s.conns, s.inFlight) }
@@ -34,7 +35,7 @@ type load struct {
 	op    operation
 	shape shape
 	conns []*client.Client
-	round int // gives each round its own paths
+	round int // number of the measurement round; each round uses its own znode paths
 }
 
 // openLoad opens the connections and creates the znodes that op needs.
@@ -136,7 +137,7 @@ type loop struct {
 	took   *hdrhistogram.Histogram
 	left   int // number of requests in flight
 	err    error
-	mu     sync.Mutex // protects left, err and next
+	mu     sync.Mutex // protects the left, err and next fields
 	finish chan struct{}
 }
 
@@ -146,7 +147,8 @@ type request struct {
 	sent time.Time
 }
 
-// run sends the first inFlight requests and waits until the loop has stopped and drained.
+// run sends the initial requests (inFlight of them), and then waits until the loop has stopped and
+// all replies have arrived.
 func (l *loop) run(ctx context.Context, inFlight int) error {
 	l.finish = make(chan struct{})
 	l.left = inFlight

@@ -25,7 +25,7 @@ type operation struct {
 	requests func(dir string) func() (wire.Op, wire.Record, wire.Record)
 }
 
-// keys is the number of znodes that each connection reads and writes.
+// The keys constant is the number of znodes that each connection reads and writes.
 const keys = 100
 
 var operations = []operation{
@@ -57,7 +57,7 @@ func createDirWithKeys(ctx context.Context, c *client.Client, dir string) error 
 
 func key(dir string, i int) string { return dir + "/" + strconv.Itoa(i%keys) }
 
-// paths returns a function that cycles through the keys under dir.
+// paths returns a function that cycles through the paths of the connection's znodes under dir.
 func paths(dir string) func() string {
 	all := make([]string, keys)
 	for i := range all {
@@ -103,7 +103,7 @@ func reads(op wire.Op, path func() string) func() (wire.Op, wire.Record, wire.Re
 	}
 }
 
-// mixes generates nine gets per set.
+// mixes generates a mixed workload of nine getData requests for each setData request.
 func mixes(dir string) func() (wire.Op, wire.Record, wire.Record) {
 	get, set, n := gets(dir), sets(dir), 0
 	return func() (wire.Op, wire.Record, wire.Record) {
@@ -114,7 +114,7 @@ func mixes(dir string) func() (wire.Op, wire.Record, wire.Record) {
 	}
 }
 
-// multis generates multis of 100 creates each.
+// multis generates multi requests that contain 100 creates each.
 func multis(dir string) func() (wire.Op, wire.Record, wire.Record) {
 	n := 0
 	return func() (wire.Op, wire.Record, wire.Record) {

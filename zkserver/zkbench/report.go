@@ -11,8 +11,8 @@ import (
 	"github.com/mwqueue/mw/internal/cpusteal"
 )
 
-// A Report holds the results of a benchmark. In each slice of per-server values, mw comes first.
-// Apache ZooKeeper comes second, if it was measured.
+// A Report holds the results of a benchmark. In each slice of per-server values, the first element
+// is for mw. The second is for Apache ZooKeeper, if it was measured.
 type Report struct {
 	Rounds  int           `json:"rounds"`
 	Tries   int           `json:"tries"` // maximum attempts per round
@@ -22,7 +22,8 @@ type Report struct {
 	Figures []Figure      `json:"figures"`
 }
 
-// A Row holds the results for one operation and shape. Each value is the median across rounds.
+// A Row holds the results for one operation at one level of concurrency. Each value is the median
+// of the measurement rounds.
 type Row struct {
 	Operation string          `json:"operation"`
 	Shape     string          `json:"shape"`
@@ -30,7 +31,8 @@ type Row struct {
 	P50       []time.Duration `json:"p50_ns"`
 	P99       []time.Duration `json:"p99_ns"`
 
-	// CPU is the server's CPU time per 1,000,000 requests. For multi, it is per 1,000,000 creates.
+	// CPU is the server's CPU time per 1,000,000 requests. For the "multi" operation, it is the
+	// time per 1,000,000 creates.
 	CPU []time.Duration `json:"cpu_ns"`
 
 	// Stolen is the CPU steal time in percent: the time that a virtual machine's host gave to other
@@ -38,8 +40,8 @@ type Row struct {
 	Stolen []float64 `json:"stolen_percent"`
 }
 
-// A Figure is a single-valued measurement, such as startup time, with each server's median across
-// rounds.
+// A Figure is a measurement with a single value, such as startup time. It holds each server's
+// median of the measurement rounds.
 type Figure struct {
 	Name      string    `json:"name"`
 	Unit      string    `json:"unit"`

@@ -20,7 +20,7 @@ type Config struct {
 	// Apache is the path of Apache ZooKeeper's zkServer.sh. Default: the path in Debian's package.
 	Apache string
 
-	// Alone measures only mw's server, so the report has no ratios.
+	// If Alone is set, only mw's server is measured, so the report has no ratios.
 	Alone bool
 
 	// Rounds is the number of measurements per row and server. Default: 3.
@@ -33,7 +33,7 @@ type Config struct {
 	// exceeds 2%, and the attempt with the least steal time is used. Default: 1.
 	Tries int
 
-	// InFlight makes [Run] skip shapes with more than this number of requests in flight per
+	// InFlight makes [Run] skip the rows that have more than this number of requests in flight per
 	// connection. Default: no limit.
 	InFlight int
 
@@ -113,7 +113,7 @@ func (b *bench) wanted(name string) bool {
 	return len(b.cfg.Rows) == 0 || slices.Contains(b.cfg.Rows, name)
 }
 
-// throughput measures every operation in every shape.
+// throughput measures every operation with every load [shape].
 func (b *bench) throughput(ctx context.Context, r *Report) error {
 	for _, op := range operations {
 		if !b.wanted(op.name) {
@@ -124,7 +124,7 @@ func (b *bench) throughput(ctx context.Context, r *Report) error {
 				continue
 			}
 			if op.name == "multi" && sh.inFlight > 64 {
-				continue // this would put hundreds of megabytes in flight and measure buffering instead
+				continue // such a load would keep hundreds of megabytes in flight, and would mostly measure buffering
 			}
 			b.progress(fmt.Sprintf("%s %v", op.name, sh))
 			row, err := b.row(ctx, op, sh)
@@ -137,8 +137,8 @@ func (b *bench) throughput(ctx context.Context, r *Report) error {
 	return nil
 }
 
-// row measures one operation and shape. It starts fresh servers, so that znodes from earlier rows
-// cannot affect the result.
+// row measures one row of the report, which is one operation with one load [shape]. It starts fresh
+// servers, so that znodes from earlier rows cannot affect the result.
 func (b *bench) row(ctx context.Context, op operation, sh shape) (Row, error) {
 	servers, err := b.startAll(ctx)
 	if err != nil {
@@ -216,8 +216,8 @@ func removeAll(servers []*server) {
 	}
 }
 
-// measureFigure calls f on both kinds of server alternately, with a fresh server for each call, and
-// adds the resulting Figure to r.
+// measureFigure takes a measurement with f, alternating between mw and Apache ZooKeeper, and adds
+// the resulting [Figure] to r. Each call of f gets a fresh server.
 func (b *bench) measureFigure(ctx context.Context, r *Report, name, unit string, lowIsGood bool, rounds int, f func(*server) (float64, error)) error {
 	b.progress(name)
 	values := make([][]float64, len(b.kinds))

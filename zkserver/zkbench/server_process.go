@@ -42,8 +42,8 @@ var (
 	}}
 )
 
-// program returns a command that runs mw with args. It disables access files, so that the machine's
-// configuration cannot affect the benchmark.
+// program returns a command that runs mw with args. It disables mw's access files (client
+// credentials), so that the machine's configuration cannot affect the benchmark.
 func (s *server) program(args ...string) *exec.Cmd {
 	cmd := exec.Command(s.cfg.Program, args...)
 	cmd.Env = append(os.Environ(), "MW_ACCESS=none")
@@ -58,7 +58,7 @@ type server struct {
 	port string
 	cmd  *exec.Cmd
 
-	// settings are extra zoo.cfg lines that both kinds support.
+	// settings holds extra zoo.cfg lines, which both mw and Apache ZooKeeper must support.
 	settings []string
 }
 

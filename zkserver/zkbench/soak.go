@@ -21,17 +21,17 @@ type SoakConfig struct {
 	// Servers is set.
 	Program string
 
-	// Servers lists existing servers to test, as "host:port", instead of starting a server. Memory
-	// and files are then not measured. The test works under /soak-<pid> and removes that subtree at
-	// the end.
+	// Servers lists running servers to test, as "host:port". If it is set, no server is started,
+	// and memory and file usage are not measured. The test works under /soak-<pid> and removes that
+	// subtree at the end.
 	Servers []string
 
 	// Time is the test's duration, and Every is the sampling interval. Defaults: 1h and 1m.
 	Time, Every time.Duration
 
-	// Rate is the total number of requests per second, spread over Conns connections. Latency is
-	// measured from a request's scheduled time, so it includes any wait for the previous reply.
-	// Defaults: 2000 and 32.
+	// Rate is the total number of requests per second, and Conns is the number of connections that
+	// share them. Latency is measured from a request's scheduled time, so it includes any wait for
+	// the previous reply. Defaults: 2000 and 32.
 	Rate, Conns int
 
 	// Dir is the parent of the server's data directory. Default: the system's temporary directory.
@@ -70,9 +70,9 @@ type Sample struct {
 	DataFiles int   `json:"data_files"`
 }
 
-// Soak runs a mixed workload at a fixed rate and passes each sample to report. The workload deletes
-// what it creates, so the tree's size is stable. Soak returns an error if a request fails or the
-// server exits.
+// Soak runs a mixed workload at a fixed rate and passes each sample to the report function. The
+// workload deletes the znodes that it creates, so the tree's size is stable. Soak returns an error
+// if a request fails or the server exits.
 func Soak(ctx context.Context, cfg SoakConfig, report func(Sample)) ([]Sample, error) {
 	cfg, err := cfg.withDefaults()
 	if err != nil {
@@ -127,7 +127,7 @@ func (l *soak) collectSamples(ctx context.Context, own *server, report func(Samp
 	for time.Since(began) < l.cfg.Time {
 		select {
 		case <-ctx.Done():
-			return samples, nil // run or the caller reports the cause
+			return samples, nil // soak.run or the caller reports why ctx was cancelled
 		case <-tick.C:
 		}
 		s := l.sample(time.Since(last))

@@ -30,7 +30,7 @@ type soak struct {
 	events   atomic.Int64
 	sessions atomic.Int64
 
-	mu   sync.Mutex              // protects took
+	mu   sync.Mutex              // protects the latency histogram
 	took *hdrhistogram.Histogram // latencies since the last sample
 }
 

@@ -12,8 +12,8 @@ type Verdict struct {
 	Reasons []string `json:"reasons"` // one entry per metric that was checked
 }
 
-// minSamples is the number of samples that a verdict needs, not counting the first quarter, during
-// which the server warms up.
+// minSamples is the number of samples that a verdict needs. The first quarter of the samples does
+// not count, because the server is still warming up.
 const minSamples = 8
 
 // Judge checks that memory, open files, the data directory and latency are stable. It ignores the
@@ -50,8 +50,9 @@ func medianP99(samples []Sample) time.Duration {
 	return all[len(all)/2].Round(10 * time.Microsecond)
 }
 
-// checkTrend checks that one resource is stable. It prints values divided by size, with the given
-// unit. floor is the rise that is always tolerated.
+// checkTrend checks that the usage of one resource is stable. A rise up to the floor parameter is
+// always tolerated. For display, values are divided by the size parameter and labeled with the
+// unit.
 func (v *Verdict) checkTrend(samples []Sample, what, unit string, size, floor float64, of func(Sample) float64) {
 	mean, slope := trendLine(samples, of)
 	span := (samples[len(samples)-1].At - samples[0].At).Hours()

@@ -10,7 +10,7 @@ func TestJudgeReportsGrowingMetric(t *testing.T) {
 	tests := []struct {
 		name   string
 		change func(i int, s *Sample)
-		want   string // prefix of the reason that must be unstable
+		want   string // prefix of the entry in Verdict.Reasons that must report instability
 	}{
 		{name: "nothing", change: func(int, *Sample) {}},
 		{name: "a sawtooth of files", change: func(i int, s *Sample) { s.DataFiles = 8 + i%5; s.DataBytes = int64(100+20*(i%5)) << 20 }},

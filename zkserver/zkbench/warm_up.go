@@ -9,15 +9,17 @@ import (
 	"github.com/mwqueue/mw/zkserver/wire"
 )
 
-// warmUp runs op against Apache ZooKeeper for duration d, and does nothing for mw's server. The JIT
-// compiler needs this time, especially with few CPUs. On two CPUs, Apache reaches a third of its
-// set throughput in the first second, and its full throughput after about ten.
+// warmUp runs op against Apache ZooKeeper for duration d, and does nothing for mw's server. Java's
+// JIT compiler needs this time, especially with few CPUs. On two CPUs, Apache ZooKeeper reaches a
+// third of its setData throughput in the first second, and its full throughput after about ten
+// seconds.
 func warmUp(ctx context.Context, s target, op operation, d time.Duration, progress func(string)) error {
 	if s.String() != apache.name || d < 0 {
 		return nil
 	}
 	progress(fmt.Sprintf("warming Apache ZooKeeper up for %v", d))
-	// Leave no znodes behind: a tree that only one server has would skew the comparison.
+	// Leave no znodes behind. Only Apache ZooKeeper is warmed up, so leftover znodes would skew the
+	// comparison.
 	switch op.name {
 	case "create":
 		op.requests = createsAndDeletes

@@ -9,7 +9,8 @@ import (
 	"github.com/mwqueue/mw/zkserver/zktest"
 )
 
-// A namedServer is an in-process server that poses as the named kind.
+// A namedServer is an in-process server that poses as mw or Apache ZooKeeper, depending on its
+// name.
 type namedServer struct{ name, addr string }
 
 func (s namedServer) addrs() []string       { return []string{s.addr} }

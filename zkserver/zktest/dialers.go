@@ -11,8 +11,8 @@ import (
 	"github.com/mwqueue/mw/zkserver/wire"
 )
 
-// Plain wraps dial so that clients do not detect mw's protocol extensions and treat the server as
-// Apache ZooKeeper. If dial is nil, Plain uses TCP.
+// Plain wraps a dial function and hides mw's protocol extensions from the client, which then treats
+// the server as Apache ZooKeeper. If dial is nil, Plain uses TCP.
 func Plain(dial func(ctx context.Context, network, addr string) (net.Conn, error)) func(ctx context.Context, network, addr string) (net.Conn, error) {
 	if dial == nil {
 		dial = new(net.Dialer).DialContext
@@ -26,8 +26,8 @@ func Plain(dial func(ctx context.Context, network, addr string) (net.Conn, error
 	}
 }
 
-// A plainConn rewrites the path that clients read to detect mw's extensions, so that the read
-// fails.
+// A plainConn hides mw's protocol extensions. Clients detect them by checking for the znode
+// /zookeeper/mw, so a plainConn rewrites that path to one that does not exist.
 type plainConn struct{ net.Conn }
 
 func (c plainConn) Write(b []byte) (int, error) {
@@ -53,7 +53,7 @@ func (t *Tally) Counts() map[wire.Op]int {
 	return counts
 }
 
-// Through wraps dial so that the requests on its connections are counted.
+// Through wraps a dial function, so that t counts the requests on the dialed connections.
 func (t *Tally) Through(dial func(ctx context.Context, network, addr string) (net.Conn, error)) func(ctx context.Context, network, addr string) (net.Conn, error) {
 	return func(ctx context.Context, network, addr string) (net.Conn, error) {
 		conn, err := dial(ctx, network, addr)

@@ -117,7 +117,7 @@ func TestReconfigChangesMembers(t *testing.T) {
 		t.Error("the watch did not fire")
 	}
 
-	// Add the removed server, which is still running, back to the ensemble.
+	// The removed server is still running. Add it back to the ensemble.
 	back, err := first.IncrementalReconfig([]string{lines[3] + ";127.0.0.1:2181"}, nil, -1)
 	if err != nil {
 		t.Fatal(err)

@@ -17,7 +17,7 @@ import (
 type Listener struct {
 	addr   *net.TCPAddr
 	conns  chan net.Conn // sent by Dial, received by Accept; never closed
-	dialed atomic.Uint32 // counter for client port numbers
+	dialed atomic.Uint32 // number of dials so far, used to assign client port numbers
 
 	mu     sync.Mutex // protects the fields below
 	open   bool
@@ -26,9 +26,9 @@ type Listener struct {
 
 // NewListener returns an open Listener. Clients connect with [Listener.Dial].
 //
-// The listener's address, 192.0.2.1:2181, is only a label, but some real networks use it. A worker
-// or master on this listener advertises the address, so its clients also need an HTTP client that
-// dials in memory.
+// The listener's address, 192.0.2.1:2181, is only a label, but it does exist on some real networks.
+// An mw worker or master that uses this listener advertises that address. Give the clients of such
+// a process an HTTP client that dials in memory, so that they do not contact a real host.
 func NewListener() *Listener {
 	return &Listener{
 		addr:   &net.TCPAddr{IP: net.IPv4(192, 0, 2, 1), Port: 2181},
@@ -80,8 +80,9 @@ func (l *Listener) Reopen() error {
 	return nil
 }
 
-// Dial connects to the Listener and ignores network and address. It blocks until the connection is
-// accepted or ctx is done. If the Listener is closed, the error wraps syscall.ECONNREFUSED.
+// Dial connects to the Listener. It ignores the network and address parameters. It blocks until the
+// connection is accepted or ctx is done. If the Listener is closed, the error wraps
+// syscall.ECONNREFUSED.
 func (l *Listener) Dial(ctx context.Context, network, address string) (net.Conn, error) {
 	closed := l.closedChan()
 	select {
@@ -119,8 +120,8 @@ func (l *Listener) opError(op string, err error) error {
 	return &net.OpError{Op: op, Net: "pipe", Addr: l.addr, Err: fmt.Errorf("zktest: %w", err)}
 }
 
-// A pipeConn is one end of a pipe. It reports TCP addresses, which connection limits, the ip ACL
-// scheme and logs need.
+// A pipeConn is one end of a pipe. It reports TCP addresses, because the server needs them for
+// connection limits, the "ip" ACL scheme and log messages.
 type pipeConn struct {
 	net.Conn
 	local, remote net.Addr

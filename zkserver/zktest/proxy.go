@@ -56,11 +56,11 @@ type Proxy struct {
 	changed  chan struct{} // closed, and replaced, when mode changes
 	delay    [2]time.Duration
 	rng      *rand.Rand
-	cutAfter [2]int // per Direction, bytes left until a cut, or -1 for no cut
+	cutAfter [2]int // for each Direction, the bytes left until CutAfter triggers, or -1
 	links    map[*link]struct{}
 }
 
-// An endpoint is a listener that can be reopened: a *Listener or a *port.
+// An endpoint is a listener that can be reopened. [Listener] and [port] implement it.
 type endpoint interface {
 	net.Listener
 	Reopen() error
@@ -83,8 +83,9 @@ func NewProxy(t testing.TB, target string) *Proxy {
 	return p
 }
 
-// NewMemoryProxy returns a Proxy between two Listeners, for synctest bubbles: clients dial front, and
-// the server listens on back. It is closed when the test ends.
+// NewMemoryProxy returns a Proxy between two in-memory Listeners, for synctest bubbles. Clients
+// dial the front Listener, and the server accepts connections on the back Listener. The Proxy is
+// closed when the test ends.
 func NewMemoryProxy(t testing.TB, front, back *Listener) *Proxy {
 	p := newProxy(t, front, func(ctx context.Context) (net.Conn, error) {
 		return back.Dial(ctx, "pipe", "")
@@ -217,7 +218,7 @@ type link struct {
 
 	lost bool // a reply was dropped; protected by p.mu
 
-	mu    sync.Mutex // protects conns; taken after p.mu
+	mu    sync.Mutex // protects conns; lock order: p.mu first, then this mutex
 	conns []net.Conn // the client connection and, once dialed, the server connection
 }
 
@@ -247,7 +248,7 @@ func (l *link) run() {
 	l.conns = append(l.conns, server)
 	l.mu.Unlock()
 	if l.ctx.Err() != nil {
-		return // cut may have run before the server connection was added
+		return // link.cut may have run before the server connection was added
 	}
 	var wg sync.WaitGroup
 	wg.Go(func() { l.pump(Requests, client, server) })
@@ -323,8 +324,8 @@ func (p *Proxy) randomDelay() time.Duration {
 	return low + time.Duration(p.rng.Int64N(int64(high-low)+1))
 }
 
-// admit returns how many of the next n bytes may be forwarded on l in direction d, and whether l
-// must be closed afterwards.
+// admit returns how many of the next n bytes may be forwarded on the link in direction d, and
+// whether the link must be closed afterwards.
 func (p *Proxy) admit(l *link, d Direction, n int) (pass int, last bool) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -341,7 +342,7 @@ func (p *Proxy) admit(l *link, d Direction, n int) (pass int, last bool) {
 	case p.mode == DropReplies:
 		l.lost = true
 		n = 0
-	case l.lost: // the mode has just changed from DropReplies
+	case l.lost: // the link lost a reply in DropReplies mode, and that mode has ended
 		return 0, true
 	}
 	return n, last

@@ -52,8 +52,8 @@ func inBubble(t *testing.T, f func(t *testing.T, p *zktest.Proxy, dial func() ne
 	})
 }
 
-// expect checks that c delivers exactly want. After that, c must be closed if end is true, and must
-// otherwise stay silent for an hour.
+// expect checks that c delivers exactly the wanted text. If the end parameter is true, c must then
+// be closed. Otherwise c must stay silent for an hour.
 func expect(t *testing.T, c net.Conn, want string, end bool) {
 	t.Helper()
 	c.SetReadDeadline(time.Now().Add(time.Hour))
@@ -96,7 +96,7 @@ func TestSilenceHoldsBytesBack(t *testing.T) {
 
 		p.SetMode(zktest.Silence)
 		send(old, "b")
-		fresh := dial() // still accepted
+		fresh := dial() // new connections are accepted even in Silence mode
 		send(fresh, "c")
 		expect(t, old, "", false)
 		expect(t, fresh, "", false)
@@ -172,13 +172,13 @@ func TestCutAfterCountsBytes(t *testing.T) {
 				c := dial()
 				send(c, text)
 				switch {
-				case n == len(text): // only the next byte triggers the cut
+				case n == len(text): // exactly n bytes pass without a cut; the next byte triggers it
 					expect(t, c, text, false)
 					send(c, "x")
 					expect(t, c, "", true)
 				case dir == zktest.Replies:
 					expect(t, c, text[:n], true)
-				default: // the echo of the request's first part may be cut off
+				default: // the request is cut, so its partial echo may or may not arrive
 					expectEnd(t, c)
 				}
 				c = dial() // CutAfter triggers only once
@@ -277,7 +277,7 @@ func TestProxyOverTCP(t *testing.T) {
 	defer c.Close()
 	p.Cut()
 	p.SetMode(zktest.Silence)
-	p.Close() // must return even though a connection is being held back
+	p.Close() // Close must return even though the proxy is holding back a connection's data
 	if _, err := net.Dial("tcp", p.Addr()); err == nil {
 		t.Error("dial succeeded after Close")
 	}

@@ -22,7 +22,7 @@ type Server struct {
 	peers endpoint // listener for other [Ensemble] members; nil if standalone
 }
 
-// A run holds the state of a Server from one start to the next stop.
+// A run holds the state of a Server between one start and the next stop.
 type run struct {
 	server   *zkserver.Server
 	conns    *trackingListener
@@ -112,9 +112,9 @@ func (s *Server) Dial(ctx context.Context, network, address string) (net.Conn, e
 }
 
 // Stop simulates a crash, as closely as is possible within a process. It closes all connections
-// first, so that clients get no notice. A simulated disk stops accepting writes immediately, as
-// after kill -9. On a real disk, a write in progress may complete. New connections are refused
-// until Restart.
+// first, so that the server cannot send clients anything during its shutdown. A simulated disk
+// stops accepting writes immediately, as after kill -9. On a real disk, a write in progress may
+// complete. New connections are refused until Restart.
 //
 // Stop does nothing if the server is already stopped.
 func (s *Server) Stop() {
@@ -163,7 +163,7 @@ func (s *Server) start() {
 	r.server = server
 	ctx, cancel := context.WithCancel(context.Background())
 	r.cancel = cancel
-	go func() { // stopped by cancel
+	go func() { // stopped by run.cancel
 		defer close(r.done)
 		if err := server.Run(ctx); err != nil && !r.stopping.Load() {
 			s.t.Errorf("zktest: server: %v", err)
@@ -172,8 +172,8 @@ func (s *Server) start() {
 	s.run = r
 }
 
-// stop ends the current run. If the disk is simulated, crash is applied to it and returns the disk
-// for the next run.
+// stop shuts down the running server. If the disk is simulated, stop passes it to the crash
+// function, which returns the disk to use after a restart.
 func (s *Server) stop(crash func(*waltest.Disk) *waltest.Disk) {
 	if s.run == nil {
 		return

@@ -5,10 +5,12 @@ import (
 	"time"
 )
 
-// Config is a parsed zoo.cfg. Where a field's comment gives a default, Parse fills in that value,
-// which matches Apache ZooKeeper. For other fields, the zero value means that the key is not set.
+// Config is a parsed zoo.cfg. If a field's comment gives a default, Parse fills in that default,
+// which is the same as in Apache ZooKeeper. In all other fields, the zero value means that the key
+// is not set.
 type Config struct {
-	// DataDir holds snapshots, myid and, if DataLogDir is empty, the log.
+	// DataDir is the directory for snapshots and the myid file. It also holds the transaction log
+	// if DataLogDir is empty.
 	DataDir    string
 	DataLogDir string
 
@@ -22,7 +24,7 @@ type Config struct {
 	SecureClientPort    int
 	SecureClientAddress string
 
-	// PortUnification also accepts TLS connections on the plain client port.
+	// PortUnification makes the plaintext client port accept TLS connections too.
 	PortUnification bool
 
 	// TickTime is the base unit for session timeouts. Default: 3s.
@@ -38,8 +40,9 @@ type Config struct {
 	// MaxConns limits the total number of connections. Zero selects the server's default.
 	MaxConns int
 
-	// SnapCount and SnapBytes limit the number of writes and the log size between snapshots.
-	// PreAllocBytes is the increment by which log files grow. Zero selects the server's default.
+	// SnapCount is the maximum number of writes between two snapshots, and SnapBytes is the maximum
+	// log growth between two snapshots. PreAllocBytes is the increment by which log files grow.
+	// Zero selects the server's default.
 	SnapCount     int64
 	SnapBytes     int64
 	PreAllocBytes int64
@@ -70,10 +73,14 @@ type Config struct {
 	// SkipACL disables all ACL checks.
 	SkipACL bool
 
-	// TTLNodes enables TTL znodes. ContainerCheck is the interval between scans for empty
-	// containers and expired znodes, and ContainersPerMinute limits the deletion rate. For both,
-	// zero selects the server's default. NeverUsedContainer is the age at which a container that
-	// never had a child is deleted. Zero means never.
+	// TTLNodes enables TTL znodes.
+	//
+	// ContainerCheck is the interval between scans for empty containers and expired TTL znodes.
+	// ContainersPerMinute limits the rate at which they are deleted. For both fields, zero selects
+	// the server's default.
+	//
+	// NeverUsedContainer is the age at which a container that never had a child is deleted. Zero
+	// means never.
 	TTLNodes            bool
 	ContainerCheck      time.Duration
 	ContainersPerMinute int
@@ -90,11 +97,11 @@ type Config struct {
 	DynamicFile string
 
 	// The following fields apply only to an ensemble.
-	InitLimit, SyncLimit int               // in ticks; reported by conf but otherwise unused
-	PeerType             string            // participant or observer; empty: not set
-	Standalone           bool              // a single server.N line means standalone mode; default: true
+	InitLimit, SyncLimit int               // in ticks; reported by the "conf" command but otherwise unused
+	PeerType             string            // "participant", "observer", or empty if not set
+	Standalone           bool              // run standalone if there is only one server.N line; default: true
 	ListenOnAll          bool              // listen for members on all addresses
-	ReadOnly             bool              // serve read-only clients without a quorum
+	ReadOnly             bool              // serve read-only clients while there is no quorum
 	Linearizable         bool              // linearizable reads
 	PeerTLS              PeerTLS           // TLS between members
 	Groups               map[string]string // values of keys such as "group.1" and "weight.1"
@@ -127,7 +134,7 @@ type TLS struct {
 	// for client certificates.
 	KeyStore, TrustStore string
 
-	// ClientAuth is none, want or need. Default: need.
+	// ClientAuth is "none", "want" or "need". Default: "need".
 	ClientAuth string
 
 	// Protocols lists the allowed versions, such as TLSv1.2. CipherSuites lists the allowed suites
@@ -138,7 +145,8 @@ type TLS struct {
 
 // PeerTLS configures TLS between ensemble members. The files must be in PEM format.
 type PeerTLS struct {
-	// On enables TLS. Unify accepts both TLS and plaintext connections from members.
+	// The On field enables TLS. If Unify is set, both TLS and plaintext connections from members
+	// are accepted.
 	On, Unify bool
 
 	// KeyStore contains this member's certificate chain and private key. TrustStore contains the

@@ -15,17 +15,20 @@ type key struct {
 	name    string   // name in zoo.cfg
 	aliases []string // system property names that differ from "zookeeper." + name
 
-	// set parses the value and stores it. An error text follows the key and the value in the
-	// message, so it reads like "must be …". An adjustedValue error becomes a warning, and follows
-	// only the key.
+	// The set function parses the value and stores it. Its error text is printed after the key and
+	// the value, so the text should read like "must be …". An [adjustedValue] error is reported as
+	// a warning, and its text is printed after the key alone.
 	set func(*Config, string) error
 
-	// If set is nil, instead describes what the server does. It follows "has no effect:" in the
-	// warning. equivalent lists the values that match that behavior, which cause no warning.
+	// These two fields apply to keys without a set function. The instead field describes what the
+	// server does, and is printed after "has no effect:" in the warning. The equivalent field lists
+	// the values that match the server's behavior and therefore cause no warning.
 	instead    string
 	equivalent []string
 
-	rejected   bool // report an error instead of a warning; instead includes the remedy
+	// If rejected is true, the key causes an error rather than a warning. The text in the instead
+	// field must then include the remedy.
+	rejected   bool
 	repeatable bool // the key may appear more than once
 	members    bool // the key is handled by setMember
 }
@@ -35,20 +38,22 @@ type adjustedValue string
 
 func (r adjustedValue) Error() string { return string(r) }
 
-// A malformed error reports an invalid number or boolean. Its text describes the expected value.
+// The malformed type is the error for an invalid number or boolean. Its text describes the expected
+// value.
 type malformed string
 
 func (m malformed) Error() string { return string(m) }
 
-// strictKeys lists the keys whose malformed or empty value stops Apache ZooKeeper from starting.
-// For other keys, it falls back to the default. See QuorumPeerConfig.parseProperties.
+// strictKeys lists the keys for which a malformed or empty value prevents Apache ZooKeeper from
+// starting. For other keys, Apache ZooKeeper falls back to the default. See
+// QuorumPeerConfig.parseProperties.
 var strictKeys = []string{
 	"dataDir", "dataLogDir", "electionAlg", "peerType", "metricsProvider.className",
 	"clientPort", "secureClientPort", "tickTime", "maxClientCnxns", "minSessionTimeout", "maxSessionTimeout", "initLimit", "syncLimit",
 	"standaloneEnabled", "reconfigEnabled", "quorumListenOnAllIPs", "sslQuorum", "portUnification",
 }
 
-// matchesBehavior reports whether value requests what the server does anyway.
+// matchesBehavior reports whether the value of an ignored key matches what the server does anyway.
 func (k *key) matchesBehavior(value string) bool {
 	return slices.ContainsFunc(k.equivalent, func(s string) bool { return strings.EqualFold(s, value) })
 }
@@ -91,7 +96,7 @@ func findKey(name string) (*key, bool) {
 	return nil, false
 }
 
-// The functions below build values for key.set.
+// The functions below return setters, for use in the set field of a [key].
 
 func text(field func(*Config) *string) func(*Config, string) error {
 	return func(c *Config, v string) error {
@@ -112,7 +117,7 @@ func host(field func(*Config) *string) func(*Config, string) error {
 	}
 }
 
-// limit returns a setter for a limit. A negative value disables the limit, like 0.
+// limit returns a setter for a numeric limit. Both 0 and negative values disable the limit.
 func limit(field func(*Config) *int) func(*Config, string) error {
 	return func(c *Config, v string) error {
 		if n, err := strconv.ParseInt(v, 10, 32); err == nil && n < 0 {
@@ -126,8 +131,8 @@ func number[T int | int64](field func(*Config) *T, low, high int64, what string)
 	return scaled(field, 1, low, high, what)
 }
 
-// scaled returns a setter for an integer between low and high, which is stored multiplied by
-// factor.
+// scaled returns a setter for an integer in the range [low, high]. The setter multiplies the
+// integer by the factor before it stores it.
 func scaled[T int | int64](field func(*Config) *T, factor, low, high int64, what string) func(*Config, string) error {
 	return func(c *Config, v string) error {
 		n, err := strconv.ParseInt(v, 10, 64)

@@ -21,7 +21,7 @@ const (
 	alwaysPurge    = "snapshots and log files are removed as soon as they are obsolete"
 )
 
-// off and on list the spellings of false and true, for use in key.equivalent.
+// The variables "off" and "on" list the spellings of false and true, for use in key.equivalent.
 var (
 	off = []string{"", "false", "no", "0", "-1"}
 	on  = []string{"true", "yes"}
@@ -30,7 +30,8 @@ var (
 // ignoredKeys lists the keys that have no effect in this server.
 var ignoredKeys = []key{
 	{name: "globalOutstandingLimit", instead: noQueue},
-	{name: "globalOutstandingLimit.", instead: noQueue}, // as the guide spells the property
+	// The Administrator's Guide spells this property with a trailing dot.
+	{name: "globalOutstandingLimit.", instead: noQueue},
 	{name: "commitLogCount", instead: "the log is kept back to the second newest snapshot, and a member that lags further receives a snapshot"},
 	{name: "txnLogSizeLimitInKb", instead: "log files have a fixed size, see preAllocSize", equivalent: off},
 	{name: "maxResponseCacheSize", instead: noCache, equivalent: off},

@@ -152,7 +152,8 @@ func directory(field func(*Config) *string) func(*Config, string) error {
 	}
 }
 
-// sessionTimeout accepts -1 for the default, as Apache ZooKeeper does.
+// sessionTimeout returns a setter for a session timeout. As in Apache ZooKeeper, -1 selects the
+// default.
 func sessionTimeout(field func(*Config) *time.Duration) func(*Config, string) error {
 	return func(c *Config, v string) error {
 		if v == "-1" {

@@ -27,7 +27,8 @@ func Mask(text string) string {
 
 const stars = "*****"
 
-// maskComment masks a line that is blank or a comment.
+// maskComment takes a blank line or a comment line. If the line is a commented-out secret key, it
+// masks the value.
 func maskComment(line string) string {
 	key, value := cut(strings.TrimLeft(line, blanks+"#!"))
 	if value != "" && isSecret(unescape(key)) {

@@ -82,8 +82,8 @@ var errMember = errors.New("must be N=HOST:PORT, with N from 0 to 255")
 
 var errServer = errors.New("must be HOST:PORT:ELECTIONPORT[:participant|observer][;[ADDRESS:]CLIENTPORT]")
 
-// parseServer parses the value of a server.N line. ports is the minimum number of ports per
-// address.
+// parseServer parses the value of a server.N line. The ports parameter is the minimum number of
+// ports per address.
 //
 //	host:port:port[:role][|host:port:port…][;[address:]port]
 func parseServer(v string, ports int) (Server, error) {
@@ -146,9 +146,9 @@ func parsePort(s string) (int, bool) {
 	return int(n), err == nil && n > 0
 }
 
-// TakePart selects the member with the given ID as this server, and adopts the client address from
-// its server.N line. It returns an error if Servers has no such member, or if that line conflicts
-// with clientPort.
+// TakePart declares that this server is the ensemble member with the given ID. It copies the client
+// address from that member's server.N line into c. It returns an error if c.Servers has no such
+// member, or if the line conflicts with the clientPort key.
 func (c *Config) TakePart(name string, id int) error {
 	i := slices.IndexFunc(c.Servers, func(s Server) bool { return s.ID == id })
 	if i < 0 {
@@ -171,7 +171,8 @@ func (c *Config) TakePart(name string, id int) error {
 	return nil
 }
 
-// ParseID parses the first line of a myid file. name is the file name for errors.
+// ParseID parses the first line of a myid file. The name parameter is the file name to use in
+// errors.
 func ParseID(name string, text []byte) (int, error) {
 	if err := checkEncoding(name, text); err != nil {
 		return 0, err

@@ -8,8 +8,8 @@ import (
 	"strings"
 )
 
-// Parse parses the text of a zoo.cfg. name is the file name for errors and warnings. A non-nil
-// error is an *[Error].
+// Parse parses the text of a zoo.cfg. The name parameter is the file name to use in errors and
+// warnings. A non-nil error is an *[Error].
 func Parse(name string, text []byte) (Config, error) {
 	c := defaults()
 	if err := checkEncoding(name, text); err != nil {
@@ -23,8 +23,8 @@ func Parse(name string, text []byte) (Config, error) {
 	return c, nil
 }
 
-// ParseServers adds the members from a dynamic configuration file. Keys other than server.N,
-// group.N, weight.N and version are errors.
+// ParseServers adds the members from a dynamic configuration file. The file may contain only the
+// keys "server.N", "group.N", "weight.N" and "version"; any other key is an error.
 func (c *Config) ParseServers(name string, text []byte) error {
 	if err := checkEncoding(name, text); err != nil {
 		return err
@@ -44,8 +44,9 @@ func (c *Config) ParseServers(name string, text []byte) error {
 	return nil
 }
 
-// Set sets one key, overriding the file. key is the name in the file or the name of the system
-// property. from names the setting's source in errors and warnings.
+// Set sets one key, overriding the file. The key may be given by its name in zoo.cfg or by the name
+// of its Java system property. The from parameter describes the setting's source in errors and
+// warnings.
 func (c *Config) Set(from, key, value string) error {
 	return c.set(from, 0, strings.TrimSpace(key), strings.TrimSpace(value))
 }

@@ -365,8 +365,8 @@ client.portUnification=true
 	}
 }
 
-// FuzzParse checks that every input is either accepted or rejected with the file name. Each line
-// may produce at most two warnings: one for its key, and one for being a duplicate.
+// FuzzParse checks that Parse either accepts the input or returns an error that names the file.
+// Each line may produce at most two warnings: one for its key, and one for being a duplicate.
 func FuzzParse(f *testing.F) {
 	f.Add(sample)
 	f.Add("server.1=a:1:2:observer;[::1]:3\ngroup.1=1:2\nweight.1=0")

@@ -14,8 +14,9 @@ type property struct {
 }
 
 // properties parses text like java.util.Properties.load. It skips blank lines and lines that start
-// with # or !. A line that ends in an odd number of backslashes continues on the next line. A key
-// ends at the first =, : or whitespace. Unlike Java, it keeps an invalid \u escape unchanged.
+// with "#" or "!". A line that ends in an odd number of backslashes continues on the next line. A
+// key ends at the first "=", ":" or whitespace. Unlike Java, this parser keeps an invalid \u escape
+// unchanged.
 func properties(text string) []property {
 	var all []property
 	for _, s := range spans(text) {
@@ -60,8 +61,8 @@ func linesOf(text string) []string {
 	return strings.Split(strings.NewReplacer("\r\n", "\n", "\r", "\n").Replace(text), "\n")
 }
 
-// checkEncoding rejects UTF-16, which PowerShell's > operator writes. No key would be recognized in
-// such a file.
+// checkEncoding rejects UTF-16 files, which PowerShell's ">" operator creates. No key would be
+// recognized in such a file.
 func checkEncoding(name string, text []byte) error {
 	if bytes.HasPrefix(text, []byte{0xff, 0xfe}) || bytes.HasPrefix(text, []byte{0xfe, 0xff}) {
 		return &Error{File: name, Text: "it is UTF-16: save it as UTF-8"}

@@ -22,7 +22,8 @@ import (
 const (
 	drainTimeout = 500 * time.Millisecond
 
-	// joiningBytes is the maximum record size for a server that belongs to no ensemble.
+	// joiningBytes is the maximum record size while the sender or the receiver has not joined an
+	// ensemble yet.
 	joiningBytes = 1 << 20
 )
 
@@ -130,8 +131,8 @@ func (t *Transport) receive(c *conn, r ensemble.Receiver, h hello) error {
 	}
 }
 
-// acceptHandshake performs the acceptor's side of the handshake. If leave is not nil, the caller
-// must call it when the connection closes.
+// acceptHandshake performs the acceptor's side of the handshake. If the returned leave function is
+// not nil, the caller must call it when the connection closes.
 func (t *Transport) acceptHandshake(c net.Conn, r ensemble.Receiver, k *handshake) (h hello, processID uint64, leave func(), err error) {
 	if err := c.SetDeadline(time.Now().Add(handshakeTimeout)); err != nil {
 		return hello{}, 0, nil, err
@@ -145,7 +146,7 @@ func (t *Transport) acceptHandshake(c net.Conn, r ensemble.Receiver, k *handshak
 		leave, refused = t.admit(c, r, h.from)
 	}
 	if refused == nil {
-		t.limiter.end(k) // protects the accepted connection from eviction
+		t.limiter.end(k) // the handshake limit must not evict an admitted peer
 	}
 	version, ok := h.negotiate()
 	if !ok {
@@ -168,8 +169,8 @@ func (t *Transport) acceptHandshake(c net.Conn, r ensemble.Receiver, k *handshak
 	return h, processID, leave, nil
 }
 
-// admit passes the credentials to the Receiver, and enforces the connection limits for joining
-// servers.
+// admit asks the Receiver to admit the dialer's credentials. It also enforces the connection limits
+// for servers that have not joined an ensemble yet.
 func (t *Transport) admit(c net.Conn, r ensemble.Receiver, from ensemble.Credentials) (leave func(), err error) {
 	gone := func() {}
 	if from.Cluster == 0 || r.Credentials().Cluster == 0 {
@@ -188,8 +189,8 @@ func (t *Transport) admit(c net.Conn, r ensemble.Receiver, from ensemble.Credent
 	return func() { left(); gone() }, nil
 }
 
-// drain discards the data that a refused dialer sent after its hello. Closing with unread data
-// would reset the connection, and the dialer might never receive the reply.
+// drain discards the data that a refused dialer sent after its hello message. Closing a socket with
+// unread data would reset the connection, and the dialer might never receive the refusal.
 func drain(c net.Conn) {
 	if half, ok := c.(interface{ CloseWrite() error }); ok && half.CloseWrite() != nil {
 		return
@@ -199,7 +200,7 @@ func drain(c net.Conn) {
 	}
 }
 
-// check validates a dialer's hello, and returns the reason to refuse it, if any.
+// check validates a dialer's hello message, and returns the reason to refuse the dialer, if any.
 func (t *Transport) check(c net.Conn, h hello) error {
 	_, supported := h.negotiate()
 	switch {

@@ -21,7 +21,7 @@ import (
 	"github.com/mwqueue/mw/zkserver/wal/waltest"
 )
 
-// A machine records every command in order.
+// A machine is a state machine that records every applied command in order.
 type machine struct {
 	mu      sync.Mutex
 	applied []string
@@ -85,7 +85,7 @@ func (m *machine) loaded() int {
 	return m.loads
 }
 
-// wait blocks until done returns true for the applied commands.
+// wait blocks until the done function returns true for the applied commands.
 func (m *machine) wait(t *testing.T, what string, done func(applied []string) bool) {
 	t.Helper()
 	deadline := time.After(2 * time.Minute)
@@ -104,7 +104,7 @@ func (m *machine) wait(t *testing.T, what string, done func(applied []string) bo
 	}
 }
 
-// A process is one process of a member.
+// A process is one run of a member, from its start until it is killed.
 type process struct {
 	node    *ensemble.Node
 	machine *machine
@@ -141,12 +141,12 @@ func newCluster(t *testing.T, n int) *cluster {
 		}
 		c.members = append(c.members, ensemble.Member{Number: i + 1, Address: l.Addr().String()})
 		c.disks = append(c.disks, waltest.New(uint64(i)))
-		l.Close() // start listens on the address again
+		l.Close() // cluster.start listens on the address again
 	}
 	return c
 }
 
-// start runs a member until kill or the end of the test.
+// start runs a member until it is killed or the test ends.
 func (c *cluster) start(i int) *process {
 	c.t.Helper()
 	p := &process{machine: newMachine(), log: &logBuffer{}}
@@ -226,8 +226,8 @@ func (c *cluster) propose(i int, command string) {
 	})
 }
 
-// awaitConverged waits until all running members have applied at least want commands, and checks
-// that their commands match.
+// awaitConverged waits until every running member has applied at least the wanted number of
+// commands, and checks that all members applied the same commands.
 func (c *cluster) awaitConverged(want int) {
 	c.t.Helper()
 	var first []string
@@ -278,7 +278,8 @@ func TestThreeMembersOverTCP(t *testing.T) {
 		}
 	}
 
-	// The leader is killed, the other members continue, and it restarts far behind.
+	// Kill the leader and continue with the other members. The old leader then restarts far behind
+	// them.
 	dead := c.leader()
 	if dead < 0 {
 		t.Fatal("no leader")
@@ -300,8 +301,8 @@ func TestThreeMembersOverTCP(t *testing.T) {
 	c.awaitConverged(count)
 }
 
-// A command above the log's default size limit is forwarded to the leader, replicated to all
-// members, and survives a power cut of all members.
+// A command that exceeds the log's default size limit is forwarded to the leader and replicated to
+// all members. It survives a power cut of all members.
 func TestLargeCommandsReachAllMembers(t *testing.T) {
 	if testing.Short() {
 		t.Skip("moves many megabytes, which takes long under the race detector")
@@ -315,7 +316,7 @@ func TestLargeCommandsReachAllMembers(t *testing.T) {
 		<-c.running[i].node.Ready()
 	}
 	large := strings.Repeat("0123456789abcdef", 5<<20/16)
-	for i := range 3 { // two of the three are followers
+	for i := range 3 { // two of the three members are followers, which must forward the command
 		c.propose(i, large[i:])
 	}
 	c.awaitConverged(3)

@@ -10,15 +10,16 @@ import (
 	"github.com/mwqueue/mw/internal/rawio"
 )
 
-// A conn is a connection after the handshake. Each read and write must make progress within a
-// timeout. There is no timeout for a whole command, which may be large and cross a slow link.
+// A conn is a connection that has completed the handshake. Each read and write must make progress
+// within a timeout. There is no timeout for a whole message, because a large message may take a
+// long time on a slow link.
 type conn struct {
 	net.Conn
-	joining bool // the dialer belongs to no ensemble
+	joining bool // the dialer has not joined an ensemble yet
 
 	// Only accepted connections use the fields below.
 	accepted time.Time
-	lastRead atomic.Int64  // time of the last read, in nanoseconds since accepted
+	lastRead atomic.Int64  // time of the last read, in nanoseconds after the accepted field
 	ping     chan struct{} // signaled to send a keepalive immediately
 }
 
@@ -26,7 +27,8 @@ const (
 	keepaliveEvery = 2 * time.Second
 	idleTimeout    = 10 * time.Second
 
-	// keepalive is the acceptor's keepalive byte. The dialer sends an empty record instead.
+	// keepalive is the byte that the acceptor sends as a keepalive. The dialer's keepalive is an
+	// empty record.
 	keepalive = 0xff
 
 	// stepBytes is the amount of data that must be written within each writeTimeout.

@@ -11,14 +11,17 @@ import (
 
 // A connLimiter limits the resources that unverified servers can use. It accepts every connection,
 // but closes the oldest handshake if too many are in progress. Idle connections therefore cannot
-// lock members out. Known member addresses have separate limits.
+// lock members out. An IP address is "known" once a member has used it, and known addresses have
+// separate limits.
 type connLimiter struct {
 	mu         sync.Mutex   // protects the fields below
 	handshakes []*handshake // handshakes in progress, oldest first
-	known      []netip.Addr // member addresses, most recently used last
+	known      []netip.Addr // IP addresses that members have used, most recent last
 
-	joining        map[netip.Addr]int // number of connections from servers without an ensemble, by address
-	joiningUnknown int                // how many of the joining connections come from unknown addresses
+	// Number of connections from servers that have not joined an ensemble, by IP address.
+	joining map[netip.Addr]int
+	// Number of those connections that come from unknown addresses.
+	joiningUnknown int
 }
 
 // A handshake is a connection whose handshake is in progress.
@@ -29,11 +32,14 @@ type handshake struct {
 }
 
 const (
-	maxHandshakes       = 32 // total for unknown addresses
-	maxHandshakesByAddr = 16 // per address
+	maxHandshakes       = 32 // handshakes from all unknown addresses together
+	maxHandshakesByAddr = 16 // handshakes from one address
 
-	maxJoining       = 64 // total for unknown addresses, and per known address, which members may share
-	maxJoiningByAddr = 16 // per unknown address
+	// maxJoining limits the connections from servers that have not joined an ensemble. The limit
+	// applies to all unknown addresses together, and separately to each known address, because
+	// several members may share an address.
+	maxJoining       = 64
+	maxJoiningByAddr = 16 // joining connections from one unknown address
 
 	maxKnown = 1024
 )
@@ -49,7 +55,7 @@ func newConnLimiter() *connLimiter { return &connLimiter{joining: make(map[netip
 func (g *connLimiter) begin(c net.Conn) *handshake {
 	k := &handshake{Conn: c, addr: hostOf(c.RemoteAddr())}
 	for _, evicted := range g.add(k) {
-		evicted.Close() // outside the lock, because closing a TLS connection writes
+		evicted.Close() // outside the lock, because closing a TLS connection writes to the network
 	}
 	return k
 }
@@ -66,7 +72,8 @@ func (g *connLimiter) add(k *handshake) (evicted []*handshake) {
 	return evicted
 }
 
-// evictLocked evicts the oldest handshake that matches kind, if at least limit handshakes match.
+// evictLocked counts the handshakes for which the kind function returns true. If their number has
+// reached the limit, it unregisters the oldest of them and appends it to the evicted slice.
 func (g *connLimiter) evictLocked(evicted []*handshake, limit int, kind func(*handshake) bool) []*handshake {
 	n, oldest := 0, -1
 	for i, k := range g.handshakes {
@@ -93,7 +100,7 @@ func (g *connLimiter) end(k *handshake) (evicted bool) {
 	return k.evicted
 }
 
-// remember records an address as a member's address.
+// remember marks an IP address as known, which means that a member has used it.
 func (g *connLimiter) remember(a net.Addr) {
 	addr := hostOf(a)
 	g.mu.Lock()
@@ -109,8 +116,9 @@ func (g *connLimiter) remember(a net.Addr) {
 
 func (g *connLimiter) knowsLocked(addr netip.Addr) bool { return slices.Contains(g.known, addr) }
 
-// addJoining counts a connection from a server without an ensemble, until ended is called. It fails
-// if there are too many such connections.
+// addJoining counts a connection from a server that has not joined an ensemble. It fails if there
+// are too many such connections. The caller must call the returned function when the connection
+// closes.
 func (g *connLimiter) addJoining(a net.Addr) (ended func(), err error) {
 	addr := hostOf(a)
 	g.mu.Lock()
@@ -142,18 +150,19 @@ func hostOf(a net.Addr) netip.Addr {
 	return netip.Addr{}
 }
 
-// refusals rate-limits the log messages about refused connections. A refused server retries every
-// second on each stream, so each reason is logged once per refusalLogInterval. Further limits keep
-// unknown hosts from flooding the log.
+// The refusals type rate-limits the log messages about refused connections. A refused server
+// retries every second on each stream, so each reason is logged only once per host and
+// refusalLogInterval. The limits maxReasons and maxRefusals keep unknown hosts from flooding the
+// log.
 type refusals struct {
-	mu     sync.Mutex // protects logged
+	mu     sync.Mutex // protects the logged map
 	logged map[refused]time.Time
 }
 
 const (
 	refusalLogInterval = 10 * time.Minute
-	maxReasons         = 8   // per host and interval
-	maxRefusals        = 256 // total per interval
+	maxReasons         = 8   // log messages per host and interval
+	maxRefusals        = 256 // log messages per interval, for all hosts together
 )
 
 type refused struct{ host, why string }

@@ -129,7 +129,8 @@ func TestRefusalIsLoggedOncePerInterval(t *testing.T) {
 	}
 }
 
-// Unknown hosts may cause many different reasons, and use many addresses or ports.
+// The log must stay small even if unknown hosts are refused for many different reasons, or connect
+// from many addresses or ports.
 func TestRefusalLogIsBounded(t *testing.T) {
 	var r refusals
 	now := time.Now()

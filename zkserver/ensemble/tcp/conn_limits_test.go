@@ -10,8 +10,8 @@ import (
 	"time"
 )
 
-// Regression test: connections that sent nothing, or half a hello, held every handshake slot for
-// five seconds each and delayed real members.
+// Regression test: connections that sent nothing, or only half of a hello message, occupied every
+// handshake slot for five seconds and delayed real members.
 func TestIdleConnectionsDoNotLockOutMembers(t *testing.T) {
 	inBubble(t, func(t *testing.T, p *harness) {
 		for i := range 500 {
@@ -51,8 +51,8 @@ func TestSlowHelloTimesOut(t *testing.T) {
 	})
 }
 
-// Servers without an ensemble get few connections per host and only small records, and their idle
-// connections time out.
+// Servers that have not joined an ensemble may open only a few connections per host and send only
+// small records. Their idle connections time out.
 func TestJoiningConnectionsAreLimited(t *testing.T) {
 	inBubble(t, func(t *testing.T, p *harness) {
 		var taken []net.Conn

@@ -8,17 +8,18 @@
 //
 // # Connections
 //
-// The sender dials, and resolves the host name on every attempt. It keeps two connections to each
-// peer, one for Raft messages and one for frames, and opens another for each snapshot transfer.
-// This avoids head-of-line blocking between the streams. A connection starts with this handshake,
-// in which integers are big-endian:
+// The sending member dials, and resolves the host name on every attempt. It keeps two connections
+// to each peer: one for Raft messages, and one for frames, which are the ensemble's other messages.
+// It opens another for each snapshot transfer. This avoids head-of-line blocking between the
+// streams. A connection starts with this handshake, in which integers are big-endian:
 //
 //	dialer    "mwpeer\r\n" | u8 lowest and u8 highest supported version | u8 stream
 //	          u32 from | u32 to | u64 cluster | u64 directory | u64 member | u64 joined | u16 length | address | u32 CRC
 //	acceptor  "mwpeer\r\n" | u8 0, 1 if refused, 2 if removed | u8 version | u16 length | reason | u32 CRC
 //
-// cluster, directory, member, joined and address are the dialer's [ensemble.Credentials]. If the
-// dialer is accepted, it sends a random ID that identifies its process:
+// The fields "cluster", "directory", "member", "joined" and "address" are the dialer's
+// [ensemble.Credentials]. If the dialer is accepted, it sends a random ID that identifies its
+// process:
 //
 //	dialer    u64 process ID | u32 CRC
 //	acceptor  u8 0, 1 if refused | u16 length | reason | u32 CRC
@@ -28,9 +29,9 @@
 // acceptor's is u8 0xff. A connection is closed after ten seconds without data, because a host that
 // loses power does not close its connections.
 //
-// In a snapshot transfer, the acceptor first reports the part that it has from an interrupted
-// transfer. It then acknowledges each record. It sends the result after the final, empty record, or
-// earlier on failure:
+// In a snapshot transfer, the acceptor first reports how much it has already received in an
+// earlier, interrupted transfer. It then acknowledges each record. It sends the result after the
+// final, empty record, or earlier on failure:
 //
 //	u64 index | u64 term | u64 bytes of the state | u32 their CRC | u32 CRC
 //	u8 0xff                                 after each record
@@ -42,8 +43,8 @@
 // # Versions
 //
 // The acceptor picks the newest protocol version that both sides support. The current version is 4,
-// the same as in a6edfd5. Frames and messages of unknown kinds are dropped without closing the
-// connection.
+// the same as in release a6edfd5. Frames and messages of unknown kinds are dropped without closing
+// the connection.
 //
 // # Snapshots
 //
@@ -77,8 +78,8 @@
 //
 // A copy of a data directory looks like the same member. If some members reached the copy and
 // others the original, both could vote in the same term, and acknowledged writes could be lost. A
-// member therefore accepts only one process per directory. It accepts another process only after
-// the first has closed its connections or been idle for five seconds. Each member decides this
-// locally, so the check does not help if two groups of members each reach only one of the
+// member therefore accepts only one process per directory. It accepts a second process only after
+// the first process has closed its connections or been idle for five seconds. Each member decides
+// this locally, so the check does not help if two groups of members each reach only one of the
 // processes.
 package tcp

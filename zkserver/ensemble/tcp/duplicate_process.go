@@ -20,27 +20,29 @@ type acceptedConn struct {
 	done        chan struct{} // closed once all received data has been handled
 }
 
-// acceptedConns holds the connections from other members, one per stream and data directory. All
-// connections for a directory must come from one process. A second process would have a copy of the
-// directory, and Raft would count the votes and acknowledgments of both as one member's.
+// acceptedConns holds the connections from other members: one connection per stream and per data
+// directory of the dialer. All connections for a data directory must come from one process. A
+// second process would be running on a copy of the directory, and Raft would treat the votes and
+// acknowledgments of both processes as coming from one member.
 type acceptedConns struct {
 	mu    sync.Mutex // protects conns
 	conns []*acceptedConn
 }
 
 const (
-	// rivalTimeout is how long a process counts as alive after its last data. A live process sends
-	// a keepalive at least every 4 s.
+	// rivalTimeout is how long a peer's process counts as alive after data was last received from
+	// it. A live process sends a keepalive at least every 4 s.
 	rivalTimeout = 5 * time.Second
 
-	// pingTimeout is how long to wait for an old process's connection to close after a ping. A
-	// rebooted host responds to the ping with a reset.
+	// pingTimeout is how long to wait for the connection of a member's earlier process to close
+	// after a keepalive was sent on it. If the host has rebooted, it responds with a TCP reset.
 	pingTimeout = 500 * time.Millisecond
 )
 
 // enter registers c as the connection for its stream. It closes the stream's previous connection
-// and all connections from an earlier process, and waits for their handlers. If an earlier process
-// is still alive, enter instead returns one of its connections.
+// and all connections from an earlier process of the same member, and waits for their handlers to
+// return. If the earlier process is still alive, enter changes nothing and returns one of that
+// process's connections.
 func (a *acceptedConns) enter(c *acceptedConn) (rival *acceptedConn) {
 	a.mu.Lock()
 	var old []*acceptedConn
@@ -109,8 +111,9 @@ func (t *Transport) enter(ctx context.Context, c *acceptedConn) error {
 	return err
 }
 
-// duplicateProcessError returns the error for refusing c because a's process is alive. The text is
-// the same for all of c's streams, so it is logged only once.
+// duplicateProcessError returns the error for refusing the new connection c because the process
+// behind the existing connection is alive. The text is the same for every stream, so that it is
+// logged only once.
 func (a *acceptedConn) duplicateProcessError(c *acceptedConn) error {
 	return fmt.Errorf("member %d is already running %s: the new connection, %s, is from another process with a copy of its data directory: stop the unwanted process, and give it an empty directory if it should be a separate member",
 		c.credentials.Number, a.where(), c.where())

@@ -14,7 +14,7 @@ import (
 	"github.com/mwqueue/mw/zkserver/ensemble/tcp"
 )
 
-// process connects as the given process of member 2. It returns the connection and the refusal
+// process connects as member 2 with the given process ID. It returns the connection and the refusal
 // text, if any.
 func (p *harness) process(t *testing.T, stream byte, processID uint64) (c net.Conn, refused string) {
 	t.Helper()
@@ -84,7 +84,7 @@ func TestRestartedProcessIsAcceptedImmediately(t *testing.T) {
 			t.Errorf("after a reboot, the next process waited %v: %q", took, refused)
 		}
 		go io.Copy(io.Discard, third)
-		time.Sleep(5 * time.Second) // sends no keepalives
+		time.Sleep(5 * time.Second) // the third process sends no keepalives during this time
 		began = time.Now()
 		fourth, refused := p.process(t, 1, 14)
 		if took := time.Since(began); refused != "" || took > 0 {

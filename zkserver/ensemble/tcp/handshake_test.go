@@ -21,7 +21,8 @@ func hello(low, high, stream byte, from, to int) []byte {
 	return helloOf(7, low, high, stream, from, to)
 }
 
-// helloOf returns an encoded hello from a member of cluster. Cluster 0 means no ensemble.
+// helloOf returns an encoded hello message with the given ensemble ID. ID 0 means that the sender
+// has not joined an ensemble.
 func helloOf(cluster uint64, low, high, stream byte, from, to int) []byte {
 	b := append([]byte("mwpeer\r\n"), low, high, stream)
 	b = binary.BigEndian.AppendUint32(b, uint32(from))

@@ -89,7 +89,7 @@ func (r *receiver) Part(ensemble.Credentials) ensemble.Part { return r.part }
 
 func (r *receiver) Credentials() ensemble.Credentials { return r.credentials }
 
-// Judge refuses every peer if refuse is set.
+// Judge refuses every peer if the refuse field is set.
 func (r *receiver) Judge(c ensemble.Credentials) error {
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -98,7 +98,7 @@ func (r *receiver) Judge(c ensemble.Credentials) error {
 
 func (r *receiver) Admit(c ensemble.Credentials) (func(), error) { return func() {}, r.Judge(c) }
 
-// wait blocks until done returns true. done is called with the lock held.
+// wait blocks until the done function returns true. That function is called with the lock held.
 func (r *receiver) wait(t *testing.T, what string, done func() bool) {
 	t.Helper()
 	deadline := time.After(2 * time.Minute)
@@ -190,7 +190,7 @@ func start(t *testing.T, change func(number int, c *tcp.Config, r *receiver)) *p
 	return p
 }
 
-// sends returns an open function for SendSnapshot that always returns r.
+// sends returns a callback for SendSnapshot that always provides r as the snapshot.
 func sends(r io.Reader) func(ensemble.Part) (io.ReadCloser, error) {
 	return func(ensemble.Part) (io.ReadCloser, error) { return io.NopCloser(r), nil }
 }
@@ -230,7 +230,7 @@ func inBubble(t *testing.T, test func(t *testing.T, p *harness)) {
 	})
 }
 
-// A harness is member 1's transport, with the listeners through which a test acts as member 2.
+// A harness holds member 1's transport, and the listeners that let a test act as member 2.
 type harness struct {
 	*tcp.Transport
 	here, there *zktest.Listener

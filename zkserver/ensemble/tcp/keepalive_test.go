@@ -8,7 +8,8 @@ import (
 )
 
 // A power loss or an unplugged cable does not close connections. Without keepalives, an idle member
-// would never detect the failure, and a sending member only after 15 minutes.
+// would never detect the failure, and a member that is sending would detect it only after 15
+// minutes.
 func TestConnectionWithoutKeepalivesIsClosed(t *testing.T) {
 	inBubble(t, func(t *testing.T, p *harness) {
 		in, _ := p.process(t, 2, 11)
@@ -45,8 +46,8 @@ func TestKeepalivesKeepIdleConnectionOpen(t *testing.T) {
 	})
 }
 
-// Only a write that makes no progress may time out. Regression test: one deadline covered the whole
-// queue, regardless of its size.
+// A write may time out only if it makes no progress. Regression test: a single deadline covered the
+// whole send queue, regardless of its size.
 func TestALargeFrameGetsThroughASlowLink(t *testing.T) {
 	inBubble(t, func(t *testing.T, p *harness) {
 		out := p.acceptStream(t, 2)
@@ -70,8 +71,8 @@ func TestALargeFrameGetsThroughASlowLink(t *testing.T) {
 	})
 }
 
-// A stopped process does not read. Its connection is closed after the write timeout, or immediately
-// when the transport stops.
+// A suspended process does not read. The connection to such a process is closed after the write
+// timeout, or immediately when the transport stops.
 func TestBlockedWriteTimesOut(t *testing.T) {
 	inBubble(t, func(t *testing.T, p *harness) {
 		out := p.acceptStream(t, 2)

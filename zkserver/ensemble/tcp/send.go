@@ -27,11 +27,11 @@ func (t *Transport) send(ctx context.Context, r ensemble.Receiver, m *member, s 
 	logged := "" // the last error that was logged
 	inEnsemble := r.Credentials().Cluster != 0
 	if s == streamRaft && !inEnsemble {
-		<-ctx.Done() // SetMembers restarts send after this server has joined
+		<-ctx.Done() // SetMembers restarts this sender once this server has joined an ensemble
 		return
 	}
-	first := s == streamRaft || !inEnsemble // only one stream logs
-	up := false                             // the member was reached, and its host has not refused a connection since
+	first := s == streamRaft || !inEnsemble // only one stream per member logs, to avoid duplicate messages
+	up := false                             // true from a successful dial until the member's host refuses a connection
 	for wait := redialMin; ctx.Err() == nil; {
 		q.take(nil)
 		c, err := t.dial(ctx, r, m.Member, s)
@@ -88,7 +88,7 @@ func (t *Transport) dial(ctx context.Context, r ensemble.Receiver, to ensemble.M
 		c.Close()
 		return nil, fmt.Errorf("handshake: %w", err)
 	}
-	t.limiter.remember(c.RemoteAddr()) // the member's own connections probably come from this address
+	t.limiter.remember(c.RemoteAddr()) // the member probably dials this server from the same IP address
 	return &conn{Conn: rawio.WrapTCP(c)}, nil
 }
 
@@ -191,9 +191,9 @@ func writeAll(w io.Writer, items []outgoing, b []byte) ([]byte, error) {
 	return b, nil
 }
 
-// A queue is the send queue of one stream. put drops messages while the queue is full. After a
-// frame is dropped, the sender flushes the queue and closes the connection, which makes the
-// ensemble retransmit.
+// A queue is the send queue of one stream. The put method drops messages while the queue is full.
+// After a frame has been dropped, the sender flushes the queue and closes the connection, which
+// makes the ensemble retransmit.
 type queue struct {
 	wake chan struct{} // signaled when an item is added
 
@@ -203,7 +203,7 @@ type queue struct {
 	dropped bool // a frame was dropped
 }
 
-// outgoing is a queued Raft message or frame.
+// An outgoing value is a queued Raft message or frame.
 type outgoing struct {
 	message *pb.Message
 	frame   []byte
@@ -230,8 +230,9 @@ func (q *queue) put(o outgoing) {
 	}
 }
 
-// take removes and returns all items, and reuses spent as the next buffer. dropped is true if a
-// frame was dropped since the last call.
+// take removes and returns all items. The spent parameter is a slice from an earlier call, which
+// the queue reuses as its buffer. The dropped result is true if a frame was dropped since the last
+// call.
 func (q *queue) take(spent []outgoing) (taken []outgoing, dropped bool) {
 	clear(spent)
 	q.mu.Lock()

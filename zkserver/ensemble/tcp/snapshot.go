@@ -19,11 +19,11 @@ const (
 	finishTimeout = 2 * time.Minute  // timeout for the receiver's final sync
 	partTimeout   = 10 * time.Second
 
-	// resumeTimeout is how long the sender may take to verify the checksum of a partial snapshot
-	// before it resumes.
+	// resumeTimeout limits the time that the sender may take, before it resumes an interrupted
+	// transfer, to verify the checksum of the part that the receiver already has.
 	resumeTimeout = 10 * time.Minute
 
-	partBytes = 8 + 8 + 8 + 4 // size of an encoded Part, excluding the CRC
+	partBytes = 8 + 8 + 8 + 4 // size of an encoded ensemble.Part, excluding the CRC
 
 	// ack is the byte that acknowledges a record.
 	ack = 0xff
@@ -62,7 +62,7 @@ func (t *Transport) SendSnapshot(ctx context.Context, to int, open func(ensemble
 	return t.sendChunks(ctx, c, in, r)
 }
 
-// sendChunks sends the stream one record at a time.
+// sendChunks sends the snapshot data from r, one record at a time.
 func (t *Transport) sendChunks(ctx context.Context, c *conn, in *bufio.Reader, r io.Reader) error {
 	w := bufio.NewWriterSize(c, 64<<10)
 	p := newChunker(t.cfg.SnapshotRate)
@@ -210,8 +210,9 @@ func (c *chunkReader) next() ([]byte, error) {
 }
 
 // A chunker paces a snapshot transfer by choosing the chunk size and the delay between chunks.
-// Chunks grow while their round trips are about as fast as the fastest round trip. They shrink when
-// round trips get slower, which indicates a slow or busy link. A chunker reads no clock.
+// Chunks grow while their round-trip time stays close to the fastest time measured. They shrink
+// when round trips get slower, which indicates a slow or busy link. The caller measures the times;
+// a chunker reads no clock.
 type chunker struct {
 	rate    int // maximum bytes per second
 	size    int // size of the next chunk

@@ -82,8 +82,8 @@ func inSlowCluster(t *testing.T, rate int, test func(c *cluster, written, comman
 	})
 }
 
-// The link breaks every two seconds, and carries at most half of the snapshot in between. The
-// transfer still completes, because the sender resumes it.
+// The link breaks every two seconds, and can carry at most half of the snapshot between two breaks.
+// The transfer completes anyway, because the sender resumes where it stopped.
 func TestSnapshotTransferResumes(t *testing.T) {
 	inSlowCluster(t, 1<<20, func(c *cluster, written, commands int) {
 		before, term := c.net.bytes(0, 2)+c.net.bytes(1, 2), c.running[0].node.Status().Term
@@ -97,7 +97,8 @@ func TestSnapshotTransferResumes(t *testing.T) {
 		}
 		carried := c.net.bytes(0, 2) + c.net.bytes(1, 2) - before
 		c.t.Logf("there after %v, %d bytes carried for %d", time.Since(began), carried, written)
-		// A new leader would send a different snapshot.
+		// Check the byte count only if the term is unchanged, because a new leader would send a
+		// different snapshot from the beginning.
 		if now := c.running[0].node.Status().Term; now == term && carried > written*3/2 {
 			c.t.Errorf("%d bytes carried for a state of %d", carried, written)
 		}
@@ -117,7 +118,7 @@ func TestASnapshotDelaysNeitherHeartbeatsNorWrites(t *testing.T) {
 		follower := 1 - c.leader()
 		began, slowest := time.Now(), time.Duration(0)
 		back := c.start(2)
-		for n := 0; back.machine.loaded() == 0; n++ { // log replication follows the snapshot
+		for n := 0; back.machine.loaded() == 0; n++ { // until the restarted member has loaded the snapshot
 			at := time.Now()
 			c.propose(follower, fmt.Sprintf("meanwhile %d", n))
 			slowest = max(slowest, time.Since(at))

@@ -31,16 +31,16 @@ type Config struct {
 	// Dial connects to another member. Default: TCP to its address.
 	Dial func(ctx context.Context, to ensemble.Member) (net.Conn, error)
 
-	// Check authorizes the peer m, and is called on both ends of each connection. An error closes
-	// the connection, and the acceptor sends the error's text to the dialer. m has the address from
-	// the member list or, for an unknown peer, its advertised address. Default: all peers are
-	// accepted.
+	// Check authorizes the peer m. Both the dialer and the acceptor call it for each connection. An
+	// error closes the connection, and the acceptor sends the error's text to the dialer. m.Address
+	// comes from the member list, or from the peer itself if the peer is not in the list. Default:
+	// all peers are accepted.
 	Check func(m ensemble.Member, c net.Conn) error
 
 	// SnapshotRate limits each outgoing snapshot transfer, in bytes per second. Default: 64 MiB/s.
 	SnapshotRate int
 
-	// Log receives a message when a member is reached, lost or refused.
+	// Log records when a connection to a member is established, lost or refused.
 	Log zerolog.Logger
 }
 
@@ -49,7 +49,7 @@ const (
 	dialTimeout      = 10 * time.Second // covers name resolution, connecting and TLS
 	handshakeTimeout = 5 * time.Second
 	writeTimeout     = 10 * time.Second
-	redialFirst      = 2 * time.Millisecond // redial delay after a long-lived connection
+	redialFirst      = 2 * time.Millisecond // first redial delay after a long-lived connection breaks
 	redialMin        = 20 * time.Millisecond
 	redialMax        = time.Second
 	tcpKeepalive     = 5 * time.Second
@@ -62,7 +62,7 @@ type Transport struct {
 
 	refusals refusals
 
-	self           ensemble.Receiver // valid once running is closed
+	self           ensemble.Receiver // valid once the running channel is closed
 	running        chan struct{}
 	streams        *acceptedConns
 	limiter        *connLimiter

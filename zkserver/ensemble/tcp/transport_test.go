@@ -99,10 +99,10 @@ func arrives(t *testing.T, p *pair) {
 	}
 }
 
-// ReceiveGone is called once when a member's host starts refusing connections, and again only after
-// a successful reconnect.
+// ReceiveGone is called once when a member's host starts refusing connections. It is not called
+// again until the member has been reconnected.
 func TestMemberWhoseMachineRefusesConnectionsIsGone(t *testing.T) {
-	var mu sync.Mutex // protects conns and refuse
+	var mu sync.Mutex // protects the conns and refuse variables
 	var conns []net.Conn
 	refuse := false
 	p := start(t, func(number int, c *tcp.Config, _ *receiver) {

@@ -21,7 +21,7 @@ const (
 
 const (
 	magic          = "mwpeer\r\n"
-	oldestVersion  = 4 // oldest supported protocol version, as used by a6edfd5
+	oldestVersion  = 4 // oldest supported protocol version, used by release a6edfd5
 	newestVersion  = 4
 	beginBytes     = len(magic) + 2
 	helloBytes     = beginBytes + 1 + 4 + 4 + 8 + 8 + 8 + 8 + 2
@@ -97,7 +97,7 @@ func readHello(r io.Reader) (hello, error) {
 	}
 	if h := (hello{low: b[len(magic)], high: b[len(magic)+1]}); string(b[:len(magic)]) == magic {
 		if _, ok := h.negotiate(); !ok {
-			return h, errVersion // the rest of the hello may have a different layout
+			return h, errVersion // in another version, the rest of the hello may have a different layout
 		}
 	}
 	if _, err := io.ReadFull(r, b[beginBytes:]); err != nil {
@@ -126,8 +126,8 @@ func readHello(r io.Reader) (hello, error) {
 	return h, nil
 }
 
-// writeAnswer writes the acceptor's reply: prefix, a status byte, rest, and the text of refused, if
-// any.
+// writeAnswer writes the acceptor's reply. The reply consists of the prefix, a status byte, the
+// bytes in the rest parameter and, if the connection is refused, the error's text.
 func writeAnswer(w io.Writer, prefix string, rest []byte, refused error) error {
 	why := ""
 	b := append([]byte(prefix), 0)
@@ -165,8 +165,9 @@ func readProcessID(r io.Reader) (processID uint64, err error) {
 	return binary.BigEndian.Uint64(b), nil
 }
 
-// readAnswer reads a reply from writeAnswer and returns its rest bytes. If the peer has refused,
-// the error is a *refusal.
+// readAnswer reads a reply that writeAnswer wrote. It returns the bytes that follow the status
+// byte; the rest parameter is their number. If the peer has refused the connection, the error is a
+// *refusal.
 func readAnswer(r io.Reader, prefix string, rest int) ([]byte, error) {
 	b := make([]byte, len(prefix)+1+rest+2)
 	if _, err := io.ReadFull(r, b); err != nil {
@@ -190,7 +191,7 @@ func readAnswer(r io.Reader, prefix string, rest int) ([]byte, error) {
 	return b[len(prefix)+1 : len(b)-2], nil
 }
 
-// writeRecord writes one record in two parts. w should be buffered.
+// writeRecord writes one record with two Write calls, so w should be buffered.
 func writeRecord(w io.Writer, payload []byte) error {
 	if len(payload) > maxRecord {
 		return fmt.Errorf("tcp: record of %d bytes, limit %d", len(payload), maxRecord)
@@ -205,8 +206,8 @@ func writeRecord(w io.Writer, payload []byte) error {
 	return err
 }
 
-// readRecord reads one record, and rejects it unless allowed accepts its size. It allocates memory
-// only as the data arrives.
+// readRecord reads one record. It rejects the record if the allowed function returns false for its
+// size. It allocates memory only as the data arrives.
 func readRecord(r io.Reader, allowed func(size int64) bool) ([]byte, error) {
 	var head [recordHeader]byte
 	if _, err := io.ReadFull(r, head[:]); err != nil {

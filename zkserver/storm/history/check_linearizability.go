@@ -24,7 +24,7 @@ type register struct {
 // Registers checks that the operations on each path are linearizable.
 func Registers(ops []Op) []Violation {
 	paths := map[string][]porcupine.Operation{}
-	owned := map[string]bool{} // ephemeral paths are skipped, because their deletion by the server is not recorded
+	owned := map[string]bool{} // paths of ephemeral znodes; skipped because the server's deletions are not recorded
 	for i := range ops {
 		if ops[i].Kind == Ephemeral {
 			owned[ops[i].Path] = true
@@ -79,8 +79,8 @@ var registerModel = porcupine.Model{
 }
 
 // step reports whether the operation's result is possible in state r, and returns the next state.
-// An unanswered operation is always possible. The checker can order it last, which models that it
-// never took effect.
+// An unanswered operation is always possible: to model that it never took effect, the checker can
+// order it after all other operations.
 func (r register) step(o *Op) (bool, register) {
 	after, code := r.apply(o)
 	switch {

@@ -6,8 +6,8 @@ import (
 	"slices"
 )
 
-// Zxids checks that the zxids of successful sets are unique and follow real-time order, across all
-// paths.
+// Zxids checks that the zxids of successful [Set] operations are unique and follow real-time order,
+// across all paths.
 func Zxids(ops []Op) []Violation {
 	var writes []position
 	for i := range ops {
@@ -40,8 +40,8 @@ type position struct {
 	at int64
 }
 
-// inOrder checks that positions are unique, and that an operation that ended before another began
-// has the lower position.
+// inOrder checks that positions are unique and follow real-time order: if one operation ended
+// before another began, the earlier operation must have the lower position.
 func inOrder(check string, positions []position) []Violation {
 	var bad []Violation
 	taken := map[int64]*Op{}
@@ -71,7 +71,7 @@ func inOrder(check string, positions []position) []Violation {
 // Sessions checks for monotonic reads and read-your-writes consistency. A read must include every
 // write up to the highest zxid that its session has seen.
 func Sessions(ops []Op) []Violation {
-	writes := map[string][]int64{} // the zxids of each path's sets, sorted
+	writes := map[string][]int64{} // sorted zxids of the Set operations, per path
 	for i := range ops {
 		if o := &ops[i]; o.Kind == Set && o.Code == OK && o.Zxid != 0 {
 			writes[o.Path] = append(writes[o.Path], o.Zxid)
@@ -99,9 +99,9 @@ func Sessions(ops []Op) []Violation {
 	return bad
 }
 
-// Watches checks that a client receives a watch event before any read shows the change, as long as
-// it stays on the connection that set the watch. Each client's operations must be in the order in
-// which it observed them.
+// Watches checks that a client receives a watch event before any of its reads shows the change.
+// This applies only while the client stays on the connection that set the watch. Each client's
+// operations must be listed in the order in which the client observed them.
 func Watches(ops []Op) []Violation {
 	type key struct {
 		client, path string

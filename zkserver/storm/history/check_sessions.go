@@ -6,9 +6,9 @@ import (
 )
 
 // Ephemerals checks that an ephemeral znode appears in every listing that was taken while its
-// session was provably alive. That period runs from the reply to the create until the start of the
-// session's last answered write or Read. A Peek proves nothing, because a lagging member may answer
-// it after the session has expired.
+// session was provably alive. That period begins with the reply to the create, and ends when the
+// session's last answered write or [Read] began. A [Peek] does not prove that the session is alive,
+// because a lagging member may answer it after the session has expired.
 func Ephemerals(ops []Op) []Violation {
 	lived := map[int64]int64{} // per session, the latest time at which it was provably alive
 	ended := map[string]int64{}
@@ -17,7 +17,9 @@ func Ephemerals(ops []Op) []Violation {
 		if o.Session != 0 && o.Answered() && o.ordered() {
 			lived[o.Session] = max(lived[o.Session], o.Begin)
 		}
-		if o.Kind == Delete { // any delete ends the period, even from another session or with an unknown outcome
+		// After any delete, the znode may be missing. This includes deletes from another session or
+		// with an unknown outcome.
+		if o.Kind == Delete {
 			if at, ok := ended[o.Path]; !ok || o.Begin < at {
 				ended[o.Path] = o.Begin
 			}
@@ -49,8 +51,8 @@ func Ephemerals(ops []Op) []Violation {
 }
 
 // Remains checks that no listing contains an ephemeral znode after its session was closed or
-// reported as expired. This also applies to creates with an unknown outcome. Ephemeral paths must
-// not be reused.
+// reported as expired. The check includes znodes whose create had an unknown outcome. The history
+// must not reuse the path of an ephemeral znode.
 func Remains(ops []Op) []Violation {
 	over, owners := map[int64]*Op{}, map[string]*Op{}
 	for i := range ops {
@@ -90,9 +92,10 @@ func (o *Op) ordered() bool {
 	return false
 }
 
-// Lives checks that no session expired within three quarters of its timeout after its last answered
-// write. A session that resumes after a silence of that length is exempt for the same length of
-// time, because its expiry may already be in progress.
+// Lives checks that sessions do not expire too early. After an answered write, a session must live
+// for at least three quarters of its timeout. There is one exception: if a session has been silent
+// for three quarters of its timeout, its expiry may already be in progress. The check then ignores
+// an expiry during the next three quarters of the timeout.
 func Lives(ops []Op) []Violation {
 	type life struct {
 		write *Op   // last answered write
@@ -134,9 +137,10 @@ func Lives(ops []Op) []Violation {
 	return bad
 }
 
-// Leases checks that no session expired during its lease. Attaching a session starts a lease of one
-// session timeout, because it cancels any pending expiry. A sync renews the lease only if it is
-// answered before the lease ends. After that, an expiry may already be in progress.
+// Leases checks that no session expired during its lease. A lease lasts one session timeout. It
+// starts when the client creates or resumes the session, because that cancels any pending expiry. A
+// sync renews the lease, but only if it is answered before the lease ends, because an expiry may be
+// in progress after that.
 func Leases(ops []Op) []Violation {
 	type lease struct {
 		until int64

@@ -31,8 +31,8 @@ const (
 // A Code is the result of an operation.
 type Code string
 
-// Unknown means that no reply arrived. The operation may have taken effect, may take effect later,
-// or may never take effect.
+// These are the result codes. Unknown means that no reply arrived: the operation may have taken
+// effect, may take effect later, or may never take effect.
 const (
 	OK         Code = "ok"
 	NoNode     Code = "nonode"
@@ -54,8 +54,8 @@ type Op struct {
 	End   int64 `json:"end,omitempty"`
 	Code  Code  `json:"code,omitempty"`
 
-	// Value is the data that was written or read. Expect is the version that a write required, or
-	// -1 for any. Version is the znode's version in the reply.
+	// Value is the data that was written or read. Expect is the version that a conditional write
+	// required, or -1 for any version. Version is the znode's version in the reply.
 	Value   string `json:"value,omitempty"`
 	Expect  int32  `json:"expect"`
 	Version int32  `json:"version"`
@@ -63,8 +63,8 @@ type Op struct {
 	// Zxid is the mzxid in the reply, or 0 if the reply had none.
 	Zxid int64 `json:"zxid,omitempty"`
 
-	// Number is the sequence number for Sequential, and the session timeout in ns for Expired.
-	// Names holds the result of a List.
+	// Number is the sequence number of a [Sequential] operation, or the session timeout in ns of an
+	// [Expired] operation. Names holds the result of a [List] operation.
 	Number int64    `json:"number,omitempty"`
 	Names  []string `json:"names,omitempty"`
 }

@@ -66,7 +66,7 @@ func (node *inode) cut(rng *rand.Rand) *inode {
 	mode := rng.IntN(4)
 	b := slices.Clone(node.durable)
 	if mode != 0 && len(node.data) > len(b) && rng.IntN(2) == 0 {
-		b = append(b, make([]byte, len(node.data)-len(b))...) // the new size survived
+		b = append(b, make([]byte, len(node.data)-len(b))...) // the file's new size survived the power failure
 	}
 	sectors := 0
 	for _, w := range node.writes {

@@ -61,7 +61,7 @@ type Disk struct {
 
 	names   map[string]*inode // the files that the process sees
 	durable map[string]*inode // the files that survive a power failure
-	pending []nameChange      // changes not yet in durable, oldest first
+	pending []nameChange      // directory changes that are not synced yet, oldest first
 	locked  map[string]bool
 }
 
@@ -69,7 +69,7 @@ type Disk struct {
 type inode struct {
 	data    []byte // the content that the process sees
 	durable []byte
-	writes  []write // writes not yet in durable, oldest first
+	writes  []write // writes that are not synced yet, oldest first
 }
 
 type write struct {
@@ -77,8 +77,8 @@ type write struct {
 	data []byte
 }
 
-// A nameChange is a directory update. It removes the entry gone, and links name to node if node is
-// not nil.
+// A nameChange is a directory update. It removes the entry named in the gone field. If the node
+// field is not nil, it also links that inode under the new name.
 type nameChange struct {
 	dir, gone, name string
 	node            *inode
@@ -86,7 +86,7 @@ type nameChange struct {
 
 var _ wal.FS = (*Disk)(nil)
 
-// New returns an empty disk. The seed decides what a power cut destroys.
+// New returns an empty disk. The random seed determines which data a power cut destroys.
 func New(seed uint64) *Disk {
 	return &Disk{
 		rng:     rand.New(rand.NewPCG(seed, 0)),
@@ -126,8 +126,9 @@ func (d *Disk) usedLocked() int64 {
 	return n
 }
 
-// before runs the injected hook without the lock, and then acquires the lock. It returns with the
-// lock held if the error is nil or ErrLie, or if op is OpSync.
+// before prepares a file system call: it runs the injected hook without holding d.mu, and then
+// acquires d.mu. The lock is still held on return if the error is nil or ErrLie, or if op is
+// OpSync. Otherwise the lock is released.
 func (d *Disk) before(op Op, name string) error {
 	d.mu.Lock()
 	inject := d.inject

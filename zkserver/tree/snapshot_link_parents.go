@@ -15,20 +15,22 @@ import (
 // shards in any order. Then finishLoad links each znode to its parent.
 
 // loadedNodes accumulates the totals and parent links of the znodes that one goroutine has loaded.
-// They are computed while each znode is still in the CPU cache.
+// The goroutine computes them right after it decodes each znode, while the znode is still in the
+// CPU cache.
 type loadedNodes struct {
 	digest  uint64
 	counts  Counts
-	listed  []*node // ephemeral znodes and quota znodes
+	listed  []*node // ephemeral znodes and quota znodes, which must be indexed
 	parents []*node // znodes whose records declare children
 
-	// links holds one link per znode, in the bucket of its parent's shard.
+	// The links field holds one [link] per znode. The shard of the znode's parent determines the
+	// bucket.
 	links [bucketCount]linkList
 }
 
-// bucketCount is the number of buckets in which znodes are linked to their parents. It is large
-// enough that one bucket's child names fit in the CPU cache. It is small enough that the tails of
-// all link lists fit in the cache while they grow.
+// bucketCount is the number of buckets into which znodes are grouped before they are linked to
+// their parents. With this many buckets, the child names of one bucket fit in the CPU cache. With
+// more buckets, the tails of all link lists would not fit in the cache while the lists grow.
 const bucketCount = 64
 
 // A linkList is a chunked list of links. It grows by adding chunks instead of copying, because
@@ -60,7 +62,8 @@ type link struct {
 	parent uint32 // low bits of the hash of the parent's path, enough to select its shard
 }
 
-// add records a loaded znode. hash is the hash of its path, and counters are its encoded counters.
+// add records a loaded znode. It takes the hash of the znode's path and the znode's encoded
+// counters.
 func (in *loadedNodes) add(n *node, hash uint64, counters *[countersSize]byte) {
 	in.digest += digestContent(hash, n) + digestOfCounters(hash, counters)
 	in.counts.Znodes++
@@ -89,9 +92,9 @@ func splitValid(path string) (parent, name string) {
 	return path[:max(1, slash)], path[slash+1:]
 }
 
-// finishLoad builds the tree's derived state after all znodes have been inserted into the shards
-// and recorded in loaded. It returns an error if the znodes do not form a valid tree. It may modify
-// nodes, because nothing else refers to them yet.
+// finishLoad builds the tree's derived state. All znodes must already be in their shards and
+// recorded in the loaded parameter. It returns an error if the znodes do not form a valid tree. It
+// may modify nodes, because nothing else refers to them yet.
 func (t *Tree) finishLoad(loaded []*loadedNodes) error {
 	for _, path := range [...]string{rootPath, systemPath, configPath, quotaPath} {
 		if t.find(path) == nil {
@@ -139,8 +142,9 @@ func checkChildren(n *node) error {
 
 // linkAll adds every znode to its parent's children, processing the buckets in parallel.
 func (t *Tree) linkAll(loaded []*loadedNodes) error {
-	// The budget limits preallocation for the child counts that records declare. A valid tree
-	// cannot have more children than znodes.
+	// Each record declares a child count, which is untrusted. The budget limits the total number of
+	// child names that are preallocated from those counts. A valid tree cannot have more children
+	// than znodes.
 	var budget atomic.Int64
 	budget.Store(int64(t.counts.Znodes))
 	var next atomic.Int32
@@ -188,8 +192,9 @@ func (t *Tree) linkBucket(bucket int, loaded []*loadedNodes, budget *atomic.Int6
 	return nil
 }
 
-// allAbsolute reports whether all paths start with a slash. As a side effect, it prefetches the
-// paths into the CPU cache with overlapping loads, which the linking loop cannot do.
+// allAbsolute reports whether all paths start with a slash. It also serves as a prefetch: its
+// memory loads can overlap, unlike those in linkBucket's loop, and they bring the paths into the
+// CPU cache.
 func allAbsolute(links []link) bool {
 	for i := range links {
 		if links[i].path[0] != '/' {

@@ -8,13 +8,14 @@ import (
 	"strconv"
 )
 
-// A metric is one value of mntr. Its value is an int64, a float64 or a string.
+// A metric is one row in the output of the "mntr" command. Its value is an int64, a float64 or a
+// string.
 type metric struct {
 	name  string
 	value any
 }
 
-// mntrRows yields the rows of mntr, in the same order as Apache ZooKeeper.
+// mntrRows yields the rows of the "mntr" command, in the same order as Apache ZooKeeper.
 func mntrRows(r *Report) iter.Seq[metric] {
 	return func(yield func(metric) bool) {
 		for _, g := range gaugesOf(r) {
@@ -144,25 +145,26 @@ var gauges = []gauge{
 	{"non_mtls_local_conn_count", zero},
 }
 
-// unmeasured lists metrics for work that this server performs but cannot measure in one place. They
-// are omitted because 0 would be wrong. read_per_namespace and write_per_namespace are omitted too:
-// they need a row for every top-level path that was ever requested, so their memory use is
-// unbounded.
+// unmeasured lists the metrics for work that this server performs but cannot measure in one place.
+// They are omitted from the output, because reporting 0 would be wrong. The metrics
+// read_per_namespace and write_per_namespace are omitted for another reason: they need a row for
+// every top-level path that was ever requested, so their memory use is unbounded.
 var unmeasured = map[string]bool{
-	// Apache ZooKeeper times the log write of each request. This server writes requests in groups,
-	// and fsynctime reports the time per group.
+	// Apache ZooKeeper times the log write of each request. This server writes requests in batches,
+	// and the fsynctime metric reports the time per batch.
 	"sync_process_time": true,
 
 	// Apache ZooKeeper looks up a session's ephemeral znodes before it proposes closing the
-	// session. This server does so while it applies the close.
+	// session. This server has no such step: it looks them up while it applies the close.
 	"close_session_prep_time": true,
 
-	// Closing a socket does not block here, and often happens on the apply goroutine. Reading the
-	// clock would take longer than the close.
+	// In this server, closing a socket does not block, and often happens on the goroutine that
+	// applies writes. Timing the close would take longer than the close itself.
 	"socket_closing_time": true,
 }
 
-// counters, basicSummaries and summaries list Apache ZooKeeper's metric names, in its order.
+// The variables counters, basicSummaries and summaries list Apache ZooKeeper's metric names, in the
+// order in which Apache ZooKeeper prints them.
 
 var counters = []string{
 	"proposal_count", "watch_bytes", "outstanding_changes_removed", "throttled_ops", "stale_requests_dropped",
@@ -179,7 +181,7 @@ var counters = []string{
 	"tls_handshake_exceeded", "revalidate_count",
 }
 
-// basicSummaries have no quantiles.
+// basicSummaries lists the summary metrics that have no quantiles.
 var basicSummaries = []string{
 	"socket_closing_time", "proposal_process_time", "leader_unavailable_time", "node_created_watch_count", "session_queues_drained",
 	"write_commit_proc_req_queued", "connection_token_deficit", "read_commit_proc_req_queued", "node_deleted_watch_count",
@@ -237,7 +239,7 @@ var (
 		{"pending_syncs", func(r *Report) any { return int64(r.Quorum.PendingSync) }},
 		{"leader_uptime", func(r *Report) any { return r.Quorum.Uptime.Milliseconds() }},
 	}
-	// raftGauges do not exist in Apache ZooKeeper.
+	// raftGauges lists mw's own gauges, which do not exist in Apache ZooKeeper.
 	raftGauges = []gauge{
 		{"raft_term", func(r *Report) any { return int64(r.Quorum.Term) }},
 		{"raft_leader", func(r *Report) any { return int64(r.Quorum.Leader) }},

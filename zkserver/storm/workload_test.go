@@ -45,17 +45,17 @@ type load struct {
 	lastAck    atomic.Int64 // time of the last acknowledged write, on the monotonic clock
 }
 
-// opsPerRegister is the approximate number of operations on each register. It is small to keep the
-// linearizability check fast.
+// opsPerRegister is the approximate number of operations on each register, which is a znode that
+// clients read and write. The number is small, to keep the linearizability check fast.
 const opsPerRegister = 40
 
-// register picks one of the three registers that are currently in use.
+// register picks one of the three znodes that the clients currently use as registers.
 func (l *load) register(rng *rand.Rand) string {
 	n := l.operations.Add(1) / (3 * opsPerRegister)
 	return fmt.Sprintf("%s/%d", registers, 3*n+rng.Int64N(3))
 }
 
-// startLoad starts the clients. linearizable must match the servers' read mode.
+// startLoad starts the clients. The linearizable parameter must match the servers' read mode.
 func startLoad(t testing.TB, seed uint64, addrs []string, linearizable bool) *load {
 	t.Helper()
 	l := &load{t: t, addrs: addrs, seed: seed, linearizable: linearizable}
@@ -91,7 +91,7 @@ func (l *load) finish() []history.Op {
 	return l.rec.Ops()
 }
 
-// pause sleeps for a random time up to longest, or until ctx is done.
+// pause sleeps for a random time up to the given maximum, or until ctx is done.
 func (c *client) pause(ctx context.Context, longest time.Duration) {
 	_ = ctxtime.Sleep(ctx, time.Duration(c.rng.Int64N(int64(longest))))
 }
@@ -151,8 +151,8 @@ func (l *load) sequencer(ctx context.Context, c *client) {
 	}
 }
 
-// owner repeatedly creates an ephemeral znode and holds it for a while. It then deletes the znode,
-// closes the session, or lets the session expire.
+// owner runs a client that repeatedly creates an ephemeral znode and holds it for a while. The
+// client then deletes the znode, closes the session, or lets the session expire.
 func (l *load) owner(ctx context.Context, c *client) {
 	for life := 0; ctx.Err() == nil; life++ {
 		path := fmt.Sprintf("%s/%s-%d", ephemerals, c.name, life)
@@ -198,8 +198,8 @@ func (l *load) watcher(ctx context.Context, c *client) {
 	}
 }
 
-// bulk writes large values to grow the log, so that a full disk has an effect. Its writes are not
-// recorded.
+// bulk runs a client that writes large values to grow the servers' logs, so that a full disk has an
+// effect. Its writes are not recorded in the history.
 func (l *load) bulk(ctx context.Context, c *client) {
 	data := make([]byte, 16<<10)
 	for ctx.Err() == nil {
@@ -216,7 +216,8 @@ type kazooClients struct {
 	stdinDone chan struct{} // closed when the goroutine that writes to stdin has exited
 }
 
-// startKazoo starts the Python clients, and keeps sending them the current register group on stdin.
+// startKazoo starts the Python clients. It keeps them informed, through stdin, of which register
+// znodes are currently in use.
 func (l *load) startKazoo(t testing.TB) *kazooClients {
 	t.Helper()
 	reference.Install(t, "/usr/lib/python3/dist-packages/kazoo/client.py", "python3-kazoo")

@@ -9,19 +9,20 @@ import (
 	"github.com/mwqueue/mw/internal/fourletter"
 )
 
-// These settings enable mntr, which reports snapshot counts. With snapshotsOn, snapCount is so low
-// that a server starts a new snapshot as soon as the previous one is finished.
+// Both groups of settings enable the "mntr" command, which reports snapshot counts. In snapshotsOn,
+// snapCount is so low that a server starts a new snapshot as soon as the previous snapshot is
+// finished.
 var (
 	snapshotsOn  = []string{"4lw.commands.whitelist=mntr", "snapCount=50"}
 	snapshotsOff = []string{"4lw.commands.whitelist=mntr", "snapCount=1000000000", "snapSizeLimitInKb=1000000000"}
 )
 
-// snapshotShape leaves the servers some idle time. Under saturation, a snapshot reduces throughput
-// but its effect on latency is hidden.
+// snapshotShape is a light load that leaves the servers some idle time. On a saturated server, a
+// snapshot would reduce throughput, but its effect on latency would be hidden.
 var snapshotShape = shape{16, 1}
 
-// snapshots measures how snapshots of a large tree affect concurrent creates and sets. It
-// alternates between servers that take snapshots continuously and servers that take none.
+// snapshots measures how snapshots of a large tree affect concurrent "create" and "set" requests.
+// It alternates between servers that take snapshots continuously and servers that take none.
 func (b *bench) snapshots(ctx context.Context, r *Report) error {
 	if !b.wanted("snapshot") || b.cfg.Znodes < 0 {
 		return nil
@@ -45,8 +46,9 @@ func (b *bench) snapshots(ctx context.Context, r *Report) error {
 	return b.measureWithSnapshots(ctx, r, servers, n)
 }
 
-// measureWithSnapshots runs the snapshot measurement. The first half of servers takes no snapshots,
-// and the second half takes them continuously. Each half has one server of each kind.
+// measureWithSnapshots runs the snapshot measurement. The servers in the first half of the slice
+// take no snapshots, and those in the second half take snapshots continuously. Each half has one
+// server of each implementation.
 func (b *bench) measureWithSnapshots(ctx context.Context, r *Report, servers []*server, n int) error {
 	kinds := len(b.kinds)
 	began, err := snapshotCounts(ctx, servers[kinds:])
@@ -75,7 +77,8 @@ func (b *bench) measureWithSnapshots(ctx context.Context, r *Report, servers []*
 	for i := range each {
 		each[i] = []float64{(ended[i].took - began[i].took).Seconds() / max(1, ended[i].count-began[i].count)}
 	}
-	// The figure is 0 if no snapshot was written. In that case, the snapshot rows are meaningless.
+	// This Figure is 0 if no snapshot was written, which shows that the report's snapshot rows are
+	// meaningless.
 	r.Figures = append(r.Figures, newFigure(fmt.Sprintf("a snapshot of %d znodes beside writes", n), "s", true, each))
 	return nil
 }
@@ -101,7 +104,7 @@ func snapshotCounts(ctx context.Context, servers []*server) ([]snapshotCount, er
 	return all, nil
 }
 
-// monitor sends mntr and returns the numeric values in the response.
+// monitor sends the "mntr" command and returns the numeric values in the response.
 func monitor(ctx context.Context, addr string) (map[string]float64, error) {
 	text, err := fourletter.Client{Timeout: 10 * time.Second}.Send(ctx, addr, "mntr")
 	if err != nil {

@@ -17,8 +17,8 @@ import (
 // go-zookeeper can parse.
 const Version = "3.8.0-mw, built on 01/01/2026 00:00 UTC"
 
-// AddProcess fills in the process and runtime fields that need selects. r.Settings must already be
-// set.
+// AddProcess fills in the report's fields about the process and the Go runtime. The need mask
+// selects the expensive fields. r.Settings must already be set.
 func (r *Report) AddProcess(need Need) {
 	r.OpenFiles, r.MaxFiles = fileCounts()
 	if need&NeedSizes != 0 {
@@ -40,7 +40,7 @@ func fileCounts() (open, limit int64) {
 	}
 	if err == nil {
 		if names, err := d.Readdirnames(-1); err == nil {
-			open = int64(len(names)) - 1 // exclude d itself
+			open = int64(len(names)) - 1 // exclude the descriptor used for this listing
 		}
 		d.Close()
 	}
@@ -65,8 +65,8 @@ func dirSize(dir string) (size int64) {
 	return size
 }
 
-// processEnv returns the output of envi, with Apache ZooKeeper's keys. The java.* keys describe the
-// Go runtime.
+// processEnv returns the output of the "envi" command, with Apache ZooKeeper's keys. The java.*
+// keys describe the Go runtime.
 func processEnv() []Pair {
 	var mem runtime.MemStats
 	runtime.ReadMemStats(&mem)

@@ -11,8 +11,8 @@ import (
 	"github.com/mwqueue/mw/zkserver/zktest"
 )
 
-// A link is a simulated uplink that all connections from one host share, in a synctest bubble. It
-// carries packets in order at a limited rate, and queues them like a router.
+// A link is one host's simulated uplink in a synctest bubble. All connections from that host share
+// it. It carries packets in order at a limited rate, and queues them like a router.
 type link struct {
 	rate    int
 	packets chan packet

@@ -22,15 +22,16 @@ type product interface {
 	// prepare writes a member's configuration and returns a function that builds its command.
 	prepare(t testing.TB, e *ensemble, m *member) func() *exec.Cmd
 
-	// mustMatch reports whether the znode at path must be identical on all members. A znode that
-	// holds the member list may differ, because each member uses its own proxies.
+	// mustMatch reports whether the znode at path must be identical on all members. The znode with
+	// the member list may differ, because each member's list contains the addresses of its own
+	// proxies.
 	mustMatch(path string) bool
 
 	// survives reports whether the product is expected to tolerate fault k.
 	survives(k faultKind) bool
 }
 
-// mwServer is the product "mw server".
+// mwServer implements the product interface for "mw server".
 type mwServer struct{ linearizable bool }
 
 func (mwServer) ports() int { return 1 }
@@ -94,7 +95,7 @@ func TestMain(m *testing.M) {
 	os.Exit(status)
 }
 
-// apacheServer is the product Apache ZooKeeper.
+// apacheServer implements the product interface for Apache ZooKeeper.
 type apacheServer struct{}
 
 func (apacheServer) ports() int { return 2 }
@@ -124,6 +125,6 @@ func (apacheServer) prepare(t testing.TB, e *ensemble, m *member) func() *exec.C
 
 func (apacheServer) mustMatch(path string) bool { return path != "/zookeeper/config" }
 
-// survives excludes two faults. Apache ZooKeeper exits when its disk is full, and lets a wiped
-// member vote as if it still had its data.
+// survives returns false for two faults. Apache ZooKeeper exits when its disk is full, and it lets
+// a wiped member vote as if the member still had its data.
 func (apacheServer) survives(k faultKind) bool { return k != fullDisk && k != wiped }
