@@ -243,7 +243,7 @@ func TestWorkerLogsToSlog(t *testing.T) {
 	})
 	for _, want := range []string{
 		`level=INFO msg="worker joined" app=shop worker=`, " peer=", `msg="worker left"`,
-		`level=WARN msg="handler failed" app=shop task=task-0000000000 handler=count attempt=2 err=no`,
+		`level=WARN msg="attempt failed" app=shop task=task-0000000000 attempt=2 outcome=failed exit=1 handler=count err=no retry=false`, `msg="attempt failed"`,
 	} {
 		if strings.Count(log.String(), want) != 1 {
 			t.Errorf("want exactly one %s in the log:\n%s", want, &log)

@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/mwqueue/mw/coordinator"
+	"github.com/mwqueue/mw/internal/deaths"
 	"github.com/mwqueue/mw/mwtest"
 	"github.com/mwqueue/mw/submit"
 	"github.com/mwqueue/mw/task"
@@ -139,6 +140,16 @@ var scenarioSteps = []struct {
 	}},
 	{"a worker dies with its task", func(ctx context.Context, _ *scenario, c *submit.Client) error {
 		return submitAndExpect(ctx, c, task.Spec{Key: "dies", Handler: "end the worker"}, task.StatusDone)
+	}},
+	{"a worker dies while the death records are full", func(ctx context.Context, d *scenario, c *submit.Client) error {
+		time.Sleep(time.Minute) // wait until the previous death is recorded
+		filler := coordinator.CreateOp(deaths.PathPrefix, nil, coordinator.Sequential)
+		for range 4 {
+			if _, err := d.shell.Multi(ctx, slices.Repeat([]coordinator.Op{filler}, deaths.Keep/4)...); err != nil {
+				return err
+			}
+		}
+		return submitAndExpect(ctx, c, task.Spec{Key: "dies too", Handler: "end the worker"}, task.StatusDone)
 	}},
 	{"a client that does not use the key index submits", func(ctx context.Context, d *scenario, c *submit.Client) error {
 		spec := task.Spec{Key: "by hand", Handler: "succeed"}

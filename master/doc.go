@@ -38,7 +38,7 @@
 //	EndExpired     create T's status (expired)                             T is unassigned at its deadline
 //	Skip           create T's attempt (skipped) · create T's status        a dependency's condition is not met
 //	Unassign       delete /assign/W/T                                      the assignment is obsolete
-//	RemoveList     delete /assign/dead
+//	RemoveList     delete /assign/dead · create /deaths/death-n            see worker_deaths.go
 //	Deregister     delete /workers/dead                                    its session has not expired yet
 //	Cancel         [delete /assign/W/T · create T's attempt (cancelled)] · create T's and the request's status
 //	CancelRunning  delete /assign/W/T · create /assign/W/T.cancel          W stops T and reports it

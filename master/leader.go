@@ -45,6 +45,8 @@ type leader struct {
 	manual map[board.Unit]context.CancelFunc
 
 	arrays map[board.Unit]arrayWatch // the watches of active arrays
+
+	departures departures
 }
 
 // A writeResult is the result of a multi or of a history operation.
@@ -68,6 +70,8 @@ func (c *candidate) lead(ctx context.Context, term *coordinator.Term) error {
 		written: make(chan writeResult, maxMultis+1),
 		manual:  make(map[board.Unit]context.CancelFunc),
 		arrays:  make(map[board.Unit]arrayWatch),
+
+		departures: make(departures),
 	}
 	began := time.Now()
 	l.history = history.New(c.s, term, log, c.m.cfg.history())
@@ -149,8 +153,10 @@ func (l *leader) send(writing context.Context, moves []board.Move) {
 		return
 	}
 	l.writing++
+	w := l.writer
+	w.deaths = l.departures.sending(moves)
 	l.start(func() {
-		outcomes, err := l.writer.execute(writing, moves)
+		outcomes, err := w.execute(writing, moves)
 		l.written <- writeResult{outcomes: outcomes, err: err}
 	})
 }
@@ -224,6 +230,9 @@ func (l *leader) applyResult(w writeResult) error {
 	now := time.Now()
 	for i, o := range w.outcomes {
 		l.b.MoveEnded(o.Move, o.Result)
+		if o.Move.Kind == board.RemoveList {
+			l.departures.removalEnded(o, l.log)
+		}
 		if status := endingOf(o.Move); status != "" && o.Result == board.Done {
 			l.m.counters.countEnded(status, l.b.QueueOf(o.Move.Unit))
 		}
@@ -280,6 +289,9 @@ func (l *leader) endTerm(reason error) error {
 // maxLogged is the maximum length of untrusted text in a log field.
 const maxLogged = 200
 
+// truncate limits untrusted text to maxLogged bytes.
+func truncate(text string) string { return text[:min(len(text), maxLogged)] }
+
 // logEvents logs and counts the scheduler's events. It logs nothing after the session has ended,
 // because the events would only be failures caused by the lost session.
 func (l *leader) logEvents() {
@@ -288,24 +300,25 @@ func (l *leader) logEvents() {
 	}
 	for _, n := range l.b.TakeNews() {
 		l.m.counters.countEvent(n)
-		name := n.Worker[:min(len(n.Worker), maxLogged)]
+		name := truncate(n.Worker)
 		e := l.log.Info().Str("worker", name)
 		switch n.Kind {
 		case board.WorkerJoined:
 			e.Msg("worker joined")
 		case board.WorkerLeft:
-			e.Int("tasks", n.Count).Msg("worker left")
+			l.departures.get(n.Worker).left = true
 		case board.WorkerRefuses:
 			l.log.Warn().Str("worker", name).Msg("cannot assign tasks to the worker; retrying later")
 		case board.TaskNotDeleted:
 			l.log.Warn().Str("task", string(n.Task)).Msg("cannot move a finished task to the history; retrying later, further failures are not logged")
 		case board.TaskParked:
-			l.log.Warn().Str("task", string(n.Task)).Str("err", n.Why[:min(len(n.Why), maxLogged)]).
+			l.log.Warn().Str("task", string(n.Task)).Str("err", truncate(n.Why)).
 				Msg("cannot read or update the task; retrying every 15 s")
 		case board.TasksMoved:
 			e.Int("reassigned", n.Tally.Reassigned).Int("queued", n.Tally.Queued).Int("dead", n.Tally.Dead).Msg("tasks reassigned")
 		}
 	}
+	l.departures.logCleanStops(l.b, l.log)
 }
 
 // takeOver reads the workers, assignments and settings at the start of a term, without relying on

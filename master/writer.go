@@ -9,6 +9,7 @@ import (
 	"github.com/rs/zerolog"
 
 	"github.com/mwqueue/mw/coordinator"
+	"github.com/mwqueue/mw/internal/deaths"
 	"github.com/mwqueue/mw/master/board"
 	"github.com/mwqueue/mw/task"
 	"github.com/mwqueue/mw/task/array"
@@ -25,6 +26,8 @@ type writer struct {
 	term *coordinator.Term
 	s    *coordinator.Session // the term's session
 	log  zerolog.Logger
+
+	deaths map[string]deaths.Record // the records to create along with RemoveList moves, by worker
 }
 
 // execute writes the moves as one multi. If ZooKeeper rejects a move, execute removes it and all
@@ -46,6 +49,9 @@ func (w writer) execute(ctx context.Context, moves []board.Move) (out []board.Ou
 		refusal, refused := errors.AsType[*coordinator.MultiError](err)
 		switch {
 		case err == nil:
+			if len(w.deaths) > 0 {
+				w.trimDeaths(ctx)
+			}
 			done := board.Outcomes(moves, board.Done, nil)
 			for i := range done {
 				done[i].Move.Zxid = zxid
@@ -56,6 +62,10 @@ func (w writer) execute(ctx context.Context, moves []board.Move) (out []board.Ou
 			return append(out, done...), nil
 		case refused && refusal.Index < len(b.origins) && b.origins[refusal.Index].purpose == createHook:
 			hooks.refused(moves[b.origins[refusal.Index].move].Unit, refusal.Err, w.log)
+		case refused && refusal.Index < len(b.origins) && b.origins[refusal.Index].purpose == recordDeath:
+			if !w.createDeathsRoot(ctx, refusal.Err) {
+				w.deaths = nil // recovery must not depend on the records
+			}
 		case refused && refusal.Index < len(b.origins):
 			i, result := b.blame(refusal)
 			if path := refusal.Op.Path(); hasChildren(moves[i], refusal) && !slices.Contains(emptied, path) {
@@ -172,6 +182,7 @@ const (
 	checkWorker purpose = iota
 	createAssignment
 	createHook
+	recordDeath
 	other
 )
 
@@ -236,6 +247,9 @@ func (w writer) add(b *batch, i int, m board.Move, now time.Time) {
 		b.add(i, other, unassignOp(m))
 	case board.RemoveList:
 		b.add(i, other, deleteOp(task.AssignmentsPath(m.From)))
+		if r, ok := w.deaths[m.From]; ok {
+			b.add(i, recordDeath, coordinator.CreateOp(deaths.PathPrefix, r.Encode(), coordinator.Sequential))
+		}
 	case board.Deregister:
 		b.add(i, other, deleteOp(task.WorkerPath(m.From)))
 	case board.Cancel:

@@ -17,6 +17,7 @@ import (
 
 	"github.com/mwqueue/mw/coordinator"
 	"github.com/mwqueue/mw/internal/ctxtime"
+	"github.com/mwqueue/mw/internal/deaths"
 	"github.com/mwqueue/mw/task"
 )
 
@@ -27,7 +28,7 @@ const (
 	EventAttempt   = "attempt"   // an attempt ended, but the task has not finished
 	EventEnded     = "ended"     // a task reached its final state
 	EventJoined    = "joined"    // a worker registered
-	EventLeft      = "left"      // a worker's registration disappeared
+	EventLeft      = "left"      // a worker stopped or died; see [Event].Cause
 )
 
 // An Event is a state change of a task or a worker. Its fields have the same names and meanings as
@@ -51,6 +52,11 @@ type Event struct {
 	Signal  string        `json:"signal,omitempty"`
 	Error   string        `json:"error,omitempty"`
 	Again   task.Duration `json:"again,omitzero"`
+
+	// The following fields are set if a worker left because it died.
+	Cause      string `json:"cause,omitempty"`       // "connection refused" or "session expired"
+	Tasks      int    `json:"tasks,omitempty"`       // number of tasks and array ranges taken from the worker
+	FirstTasks string `json:"first_tasks,omitempty"` // names of the first five, separated by commas
 }
 
 // A Cursor is a position in the event stream. Events are ordered by transaction, and within a
@@ -58,7 +64,7 @@ type Event struct {
 type Cursor struct {
 	zxid int64    // the transaction's zxid; 0 if only the time is known
 	at   int64    // the transaction's time, in Unix milliseconds
-	task task.Seq // the task that the event refers to
+	task task.Seq // the task that the event refers to, or the number of a death record
 	kind int64    // index in eventKinds
 }
 
@@ -120,11 +126,11 @@ const (
 // the call. An error ends the sequence.
 //
 // The end of every task in /tasks or the history is reported exactly once, even if the cursor is
-// old. The following events may be missing:
+// old. So is each of the last 1,000 worker deaths. The following events may be missing:
 //
 //   - the submission of a task that has moved to the history
 //   - changes that were undone within half a second or while no caller was following: a worker that
-//     joined and left, an assignment, or an attempt that was followed by a retry
+//     joined and stopped cleanly, an assignment, or an attempt that was followed by a retry
 //   - a manually written status of an unassigned task
 //
 // Events asks the master which tasks have finished. It reads only those tasks and newly submitted
@@ -192,7 +198,8 @@ type eventLog struct {
 	known       bool     // the field named next has been initialized
 	next        task.Seq // first task whose submission has not been read yet
 	assignments map[task.ID]assignment
-	workers     map[string]bool
+	workers     map[string]bool   // workers that have joined, and whose departure has not been reported
+	deaths      []string          // sorted names of the death records that have been read
 	ended       map[task.ID]int64 // recently finished tasks, with their end times in Unix milliseconds
 	pending     map[eventKey]Event
 }
@@ -204,7 +211,7 @@ type eventKey struct {
 }
 
 func newEventLog(c *Client, since Cursor) *eventLog {
-	return &eventLog{c: c, since: since, last: since, ended: make(map[task.ID]int64), pending: make(map[eventKey]Event)}
+	return &eventLog{c: c, since: since, last: since, workers: make(map[string]bool), ended: make(map[task.ID]int64), pending: make(map[eventKey]Event)}
 }
 
 // poll returns the next events in order. If the error wraps errEndsUnavailable, the caller should
@@ -332,7 +339,10 @@ type eventPoll struct {
 func (v *eventPoll) add(e Event, zxid int64, at time.Time) {
 	v.mu.Lock()
 	defer v.mu.Unlock()
-	n, _ := e.Task.Seq()
+	n, ok := e.Task.Seq()
+	if !ok {
+		n = e.Cursor.task // orders the deaths within one transaction
+	}
 	e.Time, e.Cursor = at.UTC(), Cursor{zxid, at.UnixMilli(), n, int64(slices.Index(eventKinds, e.Event))}
 	v.at = max(v.at, zxid)
 	if e.Cursor.compare(v.l.since) > 0 && (zxid > v.l.delivered || e.Event == EventEnded) {
@@ -401,14 +411,54 @@ func (v *eventPoll) findWorkers(ctx context.Context) error {
 			}
 			continue
 		}
+		v.l.workers[name] = true
 		v.add(Event{Event: EventJoined, Worker: name, Slots: task.ParseRegistration(data).Slots}, of.Czxid, of.Ctime)
 	}
+	// A death is recorded when the worker's assignment list is deleted. A worker has therefore stopped
+	// cleanly only if its list is gone and a later read finds no record.
+	lists, assign, err := v.s.Children(ctx, task.AssignPath)
+	if ignoreUnreadable(err) != nil {
+		return err
+	}
+	if err := v.findDeaths(ctx); err != nil {
+		return err
+	}
 	for name := range v.l.workers {
-		if !now[name] {
-			v.add(Event{Event: EventLeft, Worker: name}, stat.Pzxid, time.Now())
+		if !now[name] && !slices.Contains(lists, name) {
+			delete(v.l.workers, name)
+			v.add(Event{Event: EventLeft, Worker: name}, max(stat.Pzxid, assign.Pzxid), time.Now())
 		}
 	}
-	v.l.workers = now
+	return nil
+}
+
+// findDeaths reports the death records that are new since the previous poll.
+func (v *eventPoll) findDeaths(ctx context.Context) error {
+	names, _, err := v.s.Children(ctx, deaths.Path)
+	if err != nil {
+		return ignoreUnreadable(err)
+	}
+	slices.Sort(names)
+	var numbers []uint32
+	var reads []coordinator.Read
+	for _, name := range names {
+		_, known := slices.BinarySearch(v.l.deaths, name)
+		if n, ok := deaths.Number(name); ok && !known {
+			numbers, reads = append(numbers, n), append(reads, coordinator.ReadData(deaths.Path+"/"+name))
+		}
+	}
+	for i, got := range v.s.ReadEach(ctx, reads) {
+		if err := ignoreUnreadable(got.Err); err != nil {
+			return err
+		}
+		if r := deaths.Parse(got.Bytes); r.Worker != "" {
+			delete(v.l.workers, r.Worker)
+			e := Event{Event: EventLeft, Worker: r.Worker, Cause: r.Cause, Tasks: r.Tasks, FirstTasks: r.FirstTasks}
+			e.Cursor.task = task.Seq(numbers[i])
+			v.add(e, got.Stat.Czxid, got.Stat.Ctime)
+		}
+	}
+	v.l.deaths = names
 	return nil
 }
 

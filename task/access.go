@@ -7,6 +7,8 @@ import (
 	"iter"
 	"slices"
 	"strings"
+
+	"github.com/mwqueue/mw/internal/deaths"
 )
 
 // A Role is the permission level of a process or user. Each role includes the permissions of all
@@ -102,6 +104,9 @@ var accessTable = []struct {
 
 	{HistoryPath, Access{Read: RoleViewer, Write: RoleMaster, Create: RoleMaster, Delete: RoleMaster}},
 	{HistoryPath + "/*", Access{Read: RoleViewer, Write: RoleMaster}},
+
+	{deaths.Path, Access{Read: RoleViewer, Create: RoleMaster, Delete: RoleMaster}},
+	{deaths.Path + "/*", Access{Read: RoleViewer}},
 
 	{LocksPath, Access{Read: RoleViewer, Create: RoleClient, Delete: RoleClient}},
 	{GroupsPath, Access{Read: RoleViewer, Create: RoleClient, Delete: RoleClient}},

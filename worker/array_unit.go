@@ -112,6 +112,9 @@ func (w *Worker) runElement(next turns.Element, u *attempt, values *turns.Values
 		status = task.StatusDead
 	}
 	w.stats.observeEnd(a.spec, r, status)
+	if r.Outcome != task.OutcomeDone { // saves formatting the ID of every element
+		w.failures.observe(a.task+task.ID("."+strconv.Itoa(a.index())), a.number, &a.spec, &r, status)
+	}
 	end := turns.End{Letter: array.After(r, status), Again: r.Again, Element: output.Element{
 		Position: a.element, Number: a.number, Started: r.Started, Took: r.Ended.Sub(r.Started),
 	}}

@@ -128,9 +128,6 @@ func (w *Worker) runHandler(ctx context.Context, a *attempt, deadline time.Time)
 	if err != nil {
 		recordError(ctx, t, err, &r)
 	}
-	if r.Outcome == task.OutcomeFailed && r.Exit != task.ExitAgain || r.Outcome == task.OutcomeTimedOut {
-		w.cfg.Log.Warn().Str("task", string(a.id())).Str("handler", a.spec.Handler).Int("attempt", a.number).Str("err", r.Error).Msg("handler failed")
-	}
 	if result := state.result.Load(); result != nil {
 		r.Result = *result
 	}

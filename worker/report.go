@@ -85,6 +85,7 @@ func (w *Worker) queueReport(r *report) {
 	if r.attempt != 0 || r.status != "" {
 		r.queuedAt = time.Now()
 		w.stats.observeEnd(*r.spec, r.record, r.status)
+		w.failures.observe(r.task, r.attempt, r.spec, &r.record, r.status)
 	}
 }
 

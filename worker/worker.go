@@ -53,6 +53,7 @@ type Worker struct {
 
 	guardDeaths guardDeaths
 	stats       stats
+	failures    failureLog
 	traces      *trace.Exporter // nil if tracing is disabled
 
 	registered atomic.Int64 // boottime.Now at the last registration; 0 before the first
@@ -106,6 +107,7 @@ func New(cfg Config) (*Worker, error) {
 		launcher: guard.NewLauncher(cfg.Guard, cfg.Log), ended: newInbox[*attemptEnd](), pool: gopool.New(), gpus: gpus, traces: traces,
 		progress: progress.New(), sockets: progress.NewSockets(dir.id, cfg.Dir, runAs, cfg.Log),
 	}
+	w.failures.log = cfg.Log
 	w.turns = turns.New(cfg.Log, w.keepElements)
 	return w, nil
 }
@@ -133,6 +135,7 @@ func (w *Worker) Addr() net.Addr { return w.listener.Addr() }
 // reassigned, and registers again. No command is alive when Run returns.
 func (w *Worker) Run(ctx context.Context, drain <-chan struct{}) error {
 	defer w.dir.close()
+	defer w.failures.flush()
 	defer w.sockets.Close()
 	defer w.launcher.Close()
 	background, end := context.WithCancel(context.WithoutCancel(ctx))

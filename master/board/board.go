@@ -84,6 +84,8 @@ func (b *Board) Lead(service time.Time, knew []string) {
 			if w.diedAt == 0 { // the worker died before this master started
 				b.workers.recordDeath(w)
 			}
+			// A worker with a generated instance name creates its list and its registration atomically.
+			w.seenAlive = w.seenAlive || w.hasList && task.InstanceName(w.name) != w.name
 			b.reads.addOrphans(w)
 		}
 		for u := range w.assigned {

@@ -41,7 +41,7 @@ type Move struct {
 	Ended     time.Time   // when the task reached its final status, on ZooKeeper's clock
 	Because   Unit        // for Skip, the dependency whose condition was not met
 	Zxid      int64       // the zxid of the write, once a move that assigns a unit has completed; 0 if unknown
-	Why       string      // for Refuse and Skip, a message for users; in a failed move, ZooKeeper's error
+	Why       string      // for Refuse and Skip, a message for users; for RemoveList, the cause of death; in a failed move, ZooKeeper's error
 }
 
 // Kind is the type of a move.

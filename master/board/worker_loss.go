@@ -4,6 +4,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/mwqueue/mw/internal/deaths"
 	"github.com/mwqueue/mw/task"
 	"github.com/mwqueue/mw/task/array"
 )
@@ -282,9 +283,21 @@ func (p *planner) cleanUpDeadWorkers() {
 		}
 		if w.seenAlive || !clock.waitUntil(clock.start.Add(w.firstSeen+registrationGrace)) {
 			w.removalTried = true
-			p.add(Move{Kind: RemoveList, From: w.name})
+			p.add(Move{Kind: RemoveList, From: w.name, Why: w.causeOfDeath()})
 		}
 	}
+}
+
+// causeOfDeath returns how the worker's death was detected. It returns "" for an assignment list
+// whose worker never registered.
+func (w *worker) causeOfDeath() string {
+	switch {
+	case w.died:
+		return deaths.ConnectionRefused
+	case w.seenAlive:
+		return deaths.SessionExpired
+	}
+	return ""
 }
 
 // removeOrders deletes a dead worker's orders to end array elements.

@@ -29,7 +29,7 @@ func NewLogger(c *cli.Context, def zerolog.Level) (zerolog.Logger, error) {
 	switch format := Global(c, "log-format"); format {
 	case "", "console":
 		w := zerolog.ConsoleWriter{
-			Out: console.AboveStatusLine(os.Stderr), TimeFormat: "15:04:05.000", NoColor: !term.IsTerminal(int(os.Stderr.Fd())), FormatPrepare: formatTook,
+			Out: console.AboveStatusLine(os.Stderr), TimeFormat: "2006-01-02 15:04:05.000", NoColor: !term.IsTerminal(int(os.Stderr.Fd())), FormatPrepare: formatTook,
 		}
 		return zerolog.New(w).Level(level).With().Timestamp().Logger(), nil
 	case "json":

@@ -26,11 +26,12 @@ func EventsCommand() *cli.Command {
 		UsageText: "mw events [flags]",
 		Description: `Lists events in chronological order. An event is recorded when a task is
 submitted, is assigned, ends an attempt that will be retried, or finishes (as
-done, failed, …), and when a worker joins or leaves.
+done, failed, …), and when a worker joins, leaves or dies.
 
 In JSON output, each event has a cursor. Pass it to --since to resume after that
 event. When you resume, every task completion is reported exactly once, as long
-as the task is still in the history. Other events from the gap may be missing.
+as the task is still in the history. So is each of the last 1,000 worker deaths.
+Other events from the gap may be missing.
 
 Examples:
    mw events
@@ -156,6 +157,16 @@ func eventLine(e submit.Event) string {
 	switch e.Event {
 	case submit.EventJoined:
 		add("%d slots", e.Slots)
+	case submit.EventLeft:
+		if e.Cause != "" {
+			add("died (%s)", e.Cause)
+		}
+		switch {
+		case e.Tasks == 1:
+			add("1 task: %s", e.FirstTasks)
+		case e.Tasks > 1:
+			add("%d tasks: %s", e.Tasks, e.FirstTasks)
+		}
 	case submit.EventAssigned:
 		add("to %s", e.Worker)
 	case submit.EventAttempt:

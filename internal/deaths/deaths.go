@@ -1,0 +1,58 @@
+// Package deaths defines the stored record of a worker's death. Masters write the records, and
+// clients report them as events.
+//
+// A worker that stops cleanly deletes its own assignment list, /assign/<worker>. A dead worker
+// leaves the list behind. The master creates the record in the transaction that deletes the list, so
+// each death is recorded exactly once, even across a master failover.
+package deaths
+
+import (
+	"encoding/json"
+	"strconv"
+	"strings"
+)
+
+const (
+	// Path is the parent of the records. The master creates it for the first record.
+	Path = "/deaths"
+
+	// PathPrefix is the path to pass to ZooKeeper's sequential create in order to add a record.
+	PathPrefix = Path + "/" + namePrefix
+	namePrefix = "death-"
+
+	// Keep is the number of most recent records that the master keeps, regardless of their age.
+	Keep = 1000
+)
+
+// The values of [Record].Cause.
+const (
+	ConnectionRefused = "connection refused" // the worker's direct port closed before its session ended
+	SessionExpired    = "session expired"    // the registration disappeared, but the assignment list did not
+)
+
+// A Record describes the death of one worker instance.
+type Record struct {
+	Worker     string `json:"worker"`
+	Cause      string `json:"cause"`
+	Tasks      int    `json:"tasks,omitempty"`       // number of tasks and array ranges taken from the worker
+	FirstTasks string `json:"first_tasks,omitempty"` // names of the first few, separated by commas
+}
+
+// Encode returns the data of the record's znode.
+func (r Record) Encode() []byte {
+	data, _ := json.Marshal(r) // strings and integers always encode
+	return data
+}
+
+// Parse decodes the data of a record's znode. Missing and malformed fields are zero.
+func Parse(data []byte) (r Record) {
+	_ = json.Unmarshal(data, &r)
+	return r
+}
+
+// Number returns the sequence number in the name of a record's znode. ok is false for other names.
+func Number(name string) (n uint32, ok bool) {
+	digits, ok := strings.CutPrefix(name, namePrefix)
+	number, err := strconv.ParseUint(digits, 10, 32)
+	return uint32(number), ok && err == nil
+}

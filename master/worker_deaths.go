@@ -1,0 +1,134 @@
+package master
+
+import (
+	"context"
+	"errors"
+	"maps"
+	"slices"
+	"strings"
+
+	"github.com/rs/zerolog"
+
+	"github.com/mwqueue/mw/coordinator"
+	"github.com/mwqueue/mw/internal/deaths"
+	"github.com/mwqueue/mw/master/board"
+)
+
+// maxListedTasks is the number of a dead worker's tasks that the log and the death record name.
+const maxListedTasks = 5
+
+// departures tracks the workers that are gone, by instance name, until it is certain whether they
+// died or stopped cleanly. A worker died if the master had to delete its assignment list; see
+// package deaths.
+type departures map[string]*departure
+
+type departure struct {
+	left     bool            // the board has reported WorkerLeft in this term
+	removing bool            // a RemoveList move is in flight
+	units    map[string]bool // names of the units that the master takes from the worker
+}
+
+func (ds departures) get(worker string) *departure {
+	if ds[worker] == nil {
+		ds[worker] = &departure{units: make(map[string]bool)}
+	}
+	return ds[worker]
+}
+
+// sending tracks moves that are about to be sent, and returns the death records to write with them,
+// by worker. Units are tracked here because the result of their move may arrive after the
+// RemoveList move was planned.
+func (ds departures) sending(moves []board.Move) (records map[string]deaths.Record) {
+	for i := range moves {
+		switch m := &moves[i]; {
+		case m.Kind.FollowsDeath() && m.Kind.HasUnit():
+			ds.get(m.From).units[m.Unit.Name()] = true
+		case m.Kind == board.RemoveList && m.Why != "":
+			if records == nil {
+				records = make(map[string]deaths.Record)
+			}
+			ds.get(m.From).removing = true
+			records[m.From] = ds.record(*m)
+		}
+	}
+	return records
+}
+
+// record returns the death record for a RemoveList move.
+func (ds departures) record(m board.Move) deaths.Record {
+	units := slices.Sorted(maps.Keys(ds.get(m.From).units))
+	return deaths.Record{
+		Worker: truncate(m.From), Cause: m.Why,
+		Tasks: len(units), FirstTasks: strings.Join(units[:min(len(units), maxListedTasks)], ","),
+	}
+}
+
+// removalEnded handles the result of a RemoveList move, and logs the death if the move succeeded.
+func (ds departures) removalEnded(o board.Outcome, log zerolog.Logger) {
+	ds.get(o.Move.From).removing = false
+	if o.Result != board.Done || o.Move.Why == "" {
+		return
+	}
+	r := ds.record(o.Move)
+	delete(ds, o.Move.From)
+	e := log.Warn().Str("worker", r.Worker).Str("cause", r.Cause).Int("tasks", r.Tasks)
+	if r.Tasks > 0 {
+		e.Str("first_tasks", r.FirstTasks)
+	}
+	e.Msg("worker died")
+}
+
+// logCleanStops logs and forgets the workers that have deleted their own assignment lists.
+func (ds departures) logCleanStops(b *board.Board, log zerolog.Logger) {
+	if len(ds) == 0 {
+		return
+	}
+	undecided := make(map[string]bool)
+	for _, w := range b.Workers() {
+		if !w.Alive && w.Ready { // its assignment list still exists
+			undecided[w.Worker] = true
+		}
+	}
+	for name, d := range ds {
+		if d.removing || undecided[name] {
+			continue
+		}
+		if d.left {
+			log.Info().Str("worker", truncate(name)).Int("tasks", len(d.units)).Msg("worker left")
+		}
+		delete(ds, name)
+	}
+}
+
+// createDeathsRoot handles a rejected death record. It creates the records' parent if that is
+// missing, and reports whether the record can be retried.
+func (w writer) createDeathsRoot(ctx context.Context, err error) bool {
+	if errors.Is(err, coordinator.ErrNoNode) {
+		if err = w.term.Write(ctx, createOp(deaths.Path, nil)); err == nil || errors.Is(err, coordinator.ErrNodeExists) {
+			return true
+		}
+	}
+	w.log.Warn().Str("path", deaths.Path).Err(err).Msg("cannot record a worker's death in the events")
+	return false
+}
+
+// trimDeaths deletes the oldest death records in excess of deaths.Keep. After an error, it leaves
+// them for the next call.
+func (w writer) trimDeaths(ctx context.Context) {
+	for {
+		names, _, err := w.s.Children(ctx, deaths.Path)
+		names = slices.DeleteFunc(names, func(name string) bool { _, ok := deaths.Number(name); return !ok })
+		if err != nil || len(names) <= deaths.Keep {
+			return
+		}
+		slices.Sort(names)
+		var ops []coordinator.Op
+		for _, name := range names[:min(len(names)-deaths.Keep, batchCost)] {
+			ops = append(ops, deleteOp(deaths.Path+"/"+name))
+		}
+		// ErrNoNode means that a concurrent call has deleted some of the records.
+		if err := w.term.Write(ctx, ops...); err != nil && !errors.Is(err, coordinator.ErrNoNode) {
+			return
+		}
+	}
+}
