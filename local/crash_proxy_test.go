@@ -171,8 +171,8 @@ func (c *proxyConn) replies() {
 	}
 }
 
-// anyRole replaces the role in writes that create the root znodes. Those writes are made by
-// whichever process starts first.
+// anyRole is the process role that is recorded for the creation of a top-level znode, other than
+// the master's znode. Whichever process starts first creates these znodes, so the real role varies.
 const anyRole = "anybody"
 
 // writes describes the changes that a request makes, for example "worker: create /tasks/*/status".

@@ -61,11 +61,11 @@ type assignment struct {
 type phase uint8
 
 const (
-	unread     phase = iota // the znode is being read
-	queued                  // waiting for a slot
-	testWorker              //
-	stopping                // deleted while running; the attempt is being killed and will not be reported
-	closing                 // the report or hand-back is being written
+	unread   phase = iota // the znode is being read
+	queued                // waiting for a slot
+	running               // occupies a slot
+	stopping              // deleted while running; the attempt is being killed and will not be reported
+	closing               // the report or hand-back is being written
 )
 
 // listActions holds the actions that the event loop must perform after a new listing of
@@ -108,7 +108,7 @@ func (s *slots) list(tasks, cancelled []task.ID, pzxid, zxid int64) listActions 
 			switch a.phase {
 			case queued:
 				c.unstarted = append(c.unstarted, s.unqueue(func(q *assignment) bool { return q == a })...)
-			case testWorker:
+			case running:
 				c.cancel = append(c.cancel, a)
 			}
 		}
@@ -120,7 +120,7 @@ func (s *slots) list(tasks, cancelled []task.ID, pzxid, zxid int64) listActions 
 		switch a.phase {
 		case unread, queued:
 			s.forget(a)
-		case testWorker:
+		case running:
 			a.phase = stopping
 			s.stopping++
 			c.stop = append(c.stop, a)
@@ -207,7 +207,7 @@ func (s *slots) start() (ready []*assignment) {
 		}
 		copy(s.queue[1:], s.queue[:next]) // shift the few skipped entries, not the long tail
 		s.queue[0], s.queue = nil, s.queue[1:]
-		a.phase = testWorker
+		a.phase = running
 		s.busy++
 		ready = append(ready, a)
 	}

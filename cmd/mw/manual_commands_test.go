@@ -67,7 +67,7 @@ mw() {
 	case "$1 ${2:--}" in
 	"dev -"* | "master -"* | "worker -"* | "server -"*)
 		if [ $BASHPID = $$ ]; then mw "$@" & return; fi
-		echo $BASHPID >> "$WORK/pids"
+		: > "$WORK/pid.$BASHPID"
 		exec mw "$@" >> "$WORK/roles.log" 2>&1 < /dev/null ;;
 	"server status" | "server members") slowly mw "$@" ;;
 	"top -"*) command mw "$@" --help > /dev/null ;; # there is no terminal
@@ -80,7 +80,7 @@ slowly() { # retry while the servers are starting
 	command "$@"
 }
 kill() { # a process that the page kills is not an error
-	sed -i "/^${!#}\$/d" "$WORK/pids"
+	rm -f "$WORK/pid.${!#}"
 	command kill "$@"
 }
 trap 'echo "$LINENO $?" >> "$WORK/codes"' ERR
@@ -173,9 +173,10 @@ func sections(page string) map[string]string {
 
 // backgroundPIDs returns the process IDs of the background processes.
 func backgroundPIDs(ts *testscript.TestScript) (pids []int) {
-	text, _ := os.ReadFile(ts.MkAbs("pids")) // the file is missing if none was started
-	for word := range strings.FieldsSeq(string(text)) {
-		pid, err := strconv.Atoi(word)
+	files, err := filepath.Glob(ts.MkAbs("pid.*"))
+	ts.Check(err)
+	for _, file := range files {
+		pid, err := strconv.Atoi(filepath.Ext(file)[1:])
 		ts.Check(err)
 		pids = append(pids, pid)
 	}
@@ -197,8 +198,8 @@ func stopBackground(ts *testscript.TestScript) {
 		for end := time.Now().Add(10 * time.Second); !hasExited(pid) && time.Now().Before(end); {
 			<-time.After(5 * time.Millisecond)
 		}
+		_ = os.Remove(ts.MkAbs(fmt.Sprintf("pid.%d", pid)))
 	}
-	_ = os.Remove(ts.MkAbs("pids"))
 }
 
 // hasExited reports whether a process is gone or is a zombie.

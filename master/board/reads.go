@@ -382,7 +382,8 @@ func (rq *readQueue) newWindow() window {
 	return w
 }
 
-// nextWaiting returns a read of the next unit within the window.
+// nextWaiting returns a read request for the next waiting unit that needs to be read. It returns
+// false if no such unit is within the read-ahead window.
 func (rq *readQueue) nextWaiting(ahead *window) (Question, bool) {
 	for ; len(ahead.classes) > 0; ahead.classes = ahead.classes[1:] {
 		q, limit := &ahead.classes[0].waiting, ahead.others

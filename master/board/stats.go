@@ -234,9 +234,9 @@ func (b *Board) Ends(since time.Time) task.Ends {
 	return e
 }
 
-// A Minute holds one minute of the throughput history. For minutes before the board was created,
-// the counts also include control requests, because a finished request cannot be told apart from
-// other finished tasks.
+// A Minute holds one minute of the throughput history. Done and Failed exclude control requests,
+// except those that finished before the board was created: in ZooKeeper, these look like any other
+// finished task.
 type Minute struct {
 	At      time.Time `json:"at"`      // the start of the minute
 	Waiting int       `json:"waiting"` // the peak number of waiting tasks

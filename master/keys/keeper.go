@@ -153,7 +153,8 @@ func (k *Keeper) TaskRead(ctx context.Context, t Task) {
 	}
 }
 
-// create creates a task's key znode, unless it exists or the key needs none.
+// create writes the znode for a task's idempotency key if the znode is missing or refers to a task
+// that no longer exists. It skips keys that get no znode, such as generated UUIDs.
 func (k *Keeper) create(ctx context.Context, t Task) error {
 	op, err := bindKey(ctx, k.s, t, false)
 	if err != nil || len(op) == 0 {
