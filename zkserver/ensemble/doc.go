@@ -25,51 +25,51 @@
 //
 // The API:
 //
-//	config.go              Config
-//	machine.go             the state machine interface, and batches
-//	errors.go              sentinel errors
-//	node.go                Node: Run, Propose, ReadIndex, Close
-//	open.go                opens a data directory and builds a Node
-//	status.go              the node's role and replication progress
+//	config.go                    Config
+//	state_machine.go             the state machine interface, and batches
+//	errors.go                    sentinel errors
+//	node.go                      Node: Run, Propose, ReadIndex, Close
+//	open.go                      opens a data directory and builds a Node
+//	status.go                    the node's role and replication progress
 //
 // The write path:
 //
-//	backlog.go             this member's unapplied commands
-//	propose.go             forwarding to the leader, and the leader's proposals
-//	loop.go                the Raft loop
-//	transport.go           the Transport and Receiver interfaces
-//	peers.go               peer addresses and outgoing messages
-//	receiver.go            admission of connections and messages
-//	inbox.go               queues between goroutines
-//	dispatch.go            handling of incoming messages and frames
-//	append.go              the append thread, and segment preallocation
-//	apply.go               the apply thread
-//	standalone.go          the write path without Raft
-//	group_commit_delay.go  a standalone server's wait for more commands per sync
-//	readindex.go           linearizable reads
-//	messages_to_leader.go  messages to the leader that bypass the log
+//	pending_proposals.go         this member's unapplied commands
+//	propose_and_forward.go       forwarding to the leader, and the leader's proposals
+//	raft_loop.go                 the Raft loop
+//	transport.go                 the Transport and Receiver interfaces
+//	peers.go                     peer addresses and outgoing messages
+//	peer_admission.go            admission of connections and messages
+//	inbox.go                     queues between goroutines
+//	message_dispatch.go          handling of incoming messages and frames
+//	log_writer.go                the append thread, and segment preallocation
+//	apply.go                     the apply thread
+//	standalone.go                the write path without Raft
+//	group_commit_delay.go        a standalone server's wait for more commands per sync
+//	readindex.go                 linearizable reads
+//	messages_to_leader.go        messages to the leader that bypass the log
 //
 // Membership, as decided by package membership:
 //
-//	bootstrap.go           founding or joining an ensemble
-//	early_transport.go     answers new servers while a large snapshot loads
-//	members_change.go      the leader proposes membership changes; removed members stop
-//	members_apply.go       every member applies membership changes
-//	static_config.go       detects an edited member list
-//	version.go             version negotiation for rolling upgrades
+//	bootstrap.go                 founding or joining an ensemble
+//	transport_during_startup.go  answers new servers while a large snapshot loads
+//	members_change.go            the leader proposes membership changes; removed members stop
+//	members_apply.go             every member applies membership changes
+//	edited_member_list.go        detects an edited member list
+//	version_negotiation.go       version negotiation for rolling upgrades
 //
 // Leadership and disks:
 //
-//	early_election.go      early election after the leader's process exits
-//	leader_transfer.go     leadership transfer before a stop, or when the disk stalls
-//	diskspace.go           full disks
-//	stale_directory.go     detects a member that has lost acknowledged entries
+//	early_election.go            early election after the leader's process exits
+//	leader_transfer.go           leadership transfer before a stop, or when the disk stalls
+//	diskspace.go                 full disks
+//	stale_directory.go           detects a member that has lost acknowledged entries
 //
 // Snapshots, with package snapshot:
 //
-//	restore.go             restores a snapshot at start-up or after a snapshot transfer
-//	backup.go              backups, checkpoints and seeding
-//	replay.go              offline replay of a stopped member's log
+//	snapshot_restore.go          restores a snapshot at start-up or after a snapshot transfer
+//	backup.go                    backups, checkpoints and seeding
+//	offline_replay.go            offline replay of a stopped member's log
 //
 // The subpackages are membership (the member list), commands (batching and forwarding), raftlog
 // (Raft's storage), snapshot, diskhang (a watchdog for hung writes) and tcp (the transport).
@@ -114,8 +114,8 @@
 // # Versions
 //
 // Two releases run in one ensemble during a rolling upgrade. The log and snapshots use a format
-// version that all members support: see version.go. Frames are not versioned. A member drops frames
-// of unknown kinds, and the layout of a kind never changes.
+// version that all members support: see version_negotiation.go. Frames are not versioned. A member
+// drops frames of unknown kinds, and the layout of a kind never changes.
 //
 // # Trust
 //

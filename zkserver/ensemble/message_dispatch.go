@@ -82,9 +82,9 @@ const (
 	frameUnloggedAnswer = 8
 	frameApplicant      = 9  // see bootstrap.go
 	frameFormerMember   = 10 // see bootstrap.go; used only within a node and never sent
-	frameVersion        = 12 // see version.go
+	frameVersion        = 12 // see version_negotiation.go
 	frameSpace          = 13 // see diskspace.go
-	frameList           = 15 // see static_config.go
+	frameList           = 15 // see edited_member_list.go
 )
 
 // receiveFrame handles a frame that has passed Node.acceptsFrame. It drops a frame of an unknown
