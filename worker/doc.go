@@ -11,20 +11,20 @@
 //
 // A task passes through these files, in order:
 //
-//	worker.go             process-wide state; opens one session after another
-//	instance.go           the event loop of one registration
-//	registration.go       creates, updates and deletes /workers/<instance>
-//	assignments.go        handles changes to /assign/<instance>
-//	assignment_reader.go  turns a listed assignment into an attempt
-//	slots.go              decides what to start, stop and hand back; does no I/O
-//	attempt.go            runs one attempt in a pooled goroutine, using one of:
-//	  array_unit.go         a range of array elements, with one attempt each
-//	  handler.go            a Go function
-//	  handler_program.go    an external program that acts as a handler
-//	  command.go            a command, which the guard process supervises
-//	report.go             builds and batches the reports of finished attempts
-//	report_writer.go      commits reports: deletes the assignment, and creates the
-//	                      attempt record and, after the last attempt, the status
+//	worker.go                   process-wide state; opens one session after another
+//	session_event_loop.go       the event loop of one registration
+//	registration.go             creates, updates and deletes /workers/<instance>
+//	assignment_changes.go       handles changes to /assign/<instance>
+//	assignment_reader.go        turns a listed assignment into an attempt
+//	slot_state_machine.go       decides what to start, stop and hand back; does no I/O
+//	run_attempt.go              runs one attempt in a pooled goroutine, using one of:
+//	  run_array_range.go        a range of array elements, with one attempt each
+//	  go_handler.go             a Go function
+//	  handler_program.go        an external program that acts as a handler
+//	  run_command.go            a command, which the guard process supervises
+//	outcome_report_batching.go  builds and batches the reports of finished attempts
+//	outcome_report_commit.go    commits reports: deletes the assignment, and creates the
+//	                            attempt record and, after the last attempt, the status
 //
 // Package [github.com/mwqueue/mw/worker/guard] supervises commands, so that they die with the
 // worker. Package [github.com/mwqueue/mw/worker/turns] sequences and reports array elements.

@@ -23,7 +23,7 @@
 //	  │          │          │
 //	  │          │    package ensemble       replicates, orders, fsyncs
 //	  │          │          │
-//	  │          │     apply.go              validates the session, updates package tree
+//	  │          │  apply_commands.go        validates the session, updates package tree
 //	  │          │          │
 //	  │          │    package watch          finds the triggered watches
 //	  └──────────┴──────────┤
@@ -33,34 +33,34 @@
 //
 // The files, in reading order:
 //
-//	config.go limits.go       settings, and fixed resource limits
-//	file_limit_*.go           the process's file descriptor limit
-//	server.go server_run.go   opening, running and stopping a server
-//	server_listen.go          listeners and TLS
-//	server_in_memory.go       an in-memory server for tests in virtual time
-//	conn.go                   a connection's state and lifecycle
-//	conn_handshake.go         creating or resuming a session; read-only mode
-//	conn_auth.go              authentication
-//	conn_receive.go           reading requests, with backpressure
-//	conn_queue.go             a connection's pending requests
-//	conn_send.go              writing replies and events; slow clients
-//	request_dispatch.go       the opcode table
-//	request_read.go           read requests
-//	request_watch.go          watch and await requests
-//	request_sync.go           syncs and linearizable reads
-//	request_write.go          proposing writes
-//	replica.go                the replicated state machine and its snapshots
-//	apply.go                  the effect of each command
-//	apply_reply.go            replies to writes, and watch events
-//	apply_reconfig.go         dynamic reconfiguration
-//	session_expiry.go         session heartbeats and expiry
-//	znode_expiry.go           removal of containers and TTL znodes
-//	ensemble_members.go       the member list and the peer transport
-//	ensemble_leader_loss.go   disconnecting clients while there is no leader
-//	admin_monitoring.go       data for four-letter words, the AdminServer and metrics
-//	admin_backup.go           backups; converting a member to a standalone server
+//	config.go limits.go         settings, and fixed resource limits
+//	file_limit_*.go             the process's file descriptor limit
+//	server.go server_run.go     opening, running and stopping a server
+//	server_listen.go            listeners and TLS
+//	server_in_memory.go         an in-memory server for tests in virtual time
+//	conn.go                     a connection's state and lifecycle
+//	conn_handshake.go           creating or resuming a session; read-only mode
+//	conn_auth.go                authentication
+//	conn_receive.go             reading requests, with backpressure
+//	conn_queue.go               a connection's pending requests
+//	conn_send.go                writing replies and events; slow clients
+//	request_dispatch.go         the opcode table
+//	request_read.go             read requests
+//	request_watch_long_poll.go  watch and await requests
+//	request_sync.go             syncs and linearizable reads
+//	request_write.go            proposing writes
+//	state_machine.go            the replicated state machine and its snapshots
+//	apply_commands.go           the effect of each command
+//	apply_reply.go              replies to writes, and watch events
+//	apply_reconfig.go           dynamic reconfiguration
+//	session_expiry.go           session heartbeats and expiry
+//	znode_expiry.go             removal of containers and TTL znodes
+//	ensemble_members.go         the member list and the peer transport
+//	ensemble_leader_loss.go     disconnecting clients while there is no leader
+//	admin_monitoring.go         data for four-letter words, the AdminServer and metrics
+//	admin_backup.go             backups; converting a member to a standalone server
 //	swap_dirs_linux.go swap_dirs_other.go
-//	                          swapping two directories
+//	                            swapping two directories
 //
 // Packages command, snapshot, backup and serverlist define the formats. Packages session, tree,
 // watch and await hold the state. Package txn converts write requests to tree operations. Package

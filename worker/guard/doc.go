@@ -57,7 +57,7 @@
 // running or the lease expires, and it survives a SIGKILL of the guard if it has started its own
 // session. If the owner and the guard are both stopped, nothing kills the commands. A process that
 // switched users through a setuid program cannot be killed. For platforms other than Linux, see
-// process_other.go.
+// process_syscalls_other.go.
 //
 // # Foreground commands
 //
@@ -101,9 +101,11 @@
 //
 // # Files
 //
-//	owner       launcher.go, link.go, watchdog.go; foreground.go for mw lock
-//	guard       guard.go, lease.go, spawn.go, output_stream.go, output_quota.go, reap.go;
-//	            foreground_guard.go for mw lock
-//	sentinel    sentinel.go
-//	shared      frame.go, message.go, tag.go, process_linux.go, process_other.go
+//	owner       supervisor_client.go, supervisor_connection.go, watchdog.go;
+//	            lock_command_client.go for mw lock
+//	guard       supervisor_main_loop.go, lease_expiry_kill.go, spawn.go, output_capture.go,
+//	            output_quota.go, reap.go; lock_command_supervisor.go for mw lock
+//	sentinel    orphan_killer_process.go
+//	shared      pipe_framing.go, pipe_message_encoding.go, kill_by_env_tag.go,
+//	            process_syscalls_linux.go, process_syscalls_other.go
 package guard

@@ -15,7 +15,7 @@
 //	T.task-0000000042.1.files/
 //
 // For an array element, the position follows the task ID. An element has its own files only if its
-// output is long. Everything else is in the array's logs; see element_log.go.
+// output is long. Everything else is in the array's logs; see array_element_log.go.
 //
 //	T.task-0000000042.7.1.stdout
 //	T.task-0000000042.18a1b2c3d4e5f607.elements
@@ -25,15 +25,17 @@
 //
 // # Files
 //
-//	store.go            the directory and the set of running attempts
-//	serve.go            the HTTP server; follow.go streams the output of running attempts
-//	files.go            storing and serving the files that attempts leave
-//	file_tree.go        copying and removing directory trees
-//	element_log.go      outcomes of array elements; element_serve.go serves them
-//	file_index.go       which attempts may have stale files
-//	pending_readers.go  whether a draining worker must stay for readers
-//	prune.go            removal by age and size
-//	shared_dir.go       a directory that several workers share
+//	store.go                  the directory and the set of running attempts
+//	http_server.go            the HTTP server
+//	stream_running_output.go  streams the output of running attempts
+//	artifact_store_serve.go   storing and serving the files that attempts leave
+//	dir_copy_remove.go        copying and removing directory trees
+//	array_element_log.go      outcomes of array elements
+//	array_element_http.go     serves those outcomes
+//	artifact_index.go         which attempts may have stale files
+//	pending_readers.go        whether a draining worker must stay for readers
+//	prune.go                  removal by age and size
+//	shared_dir.go             a directory that several workers share
 package output
 
 import (

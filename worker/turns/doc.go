@@ -19,10 +19,10 @@
 //
 // The files are:
 //
-//	runner.go         decides what to report and when; no I/O
-//	unit.go           the progress of one unit; no I/O
-//	report_writer.go  transactions that create parts and update or delete assignments
-//	value_cache.go    reads and caches the values of elements
+//	array_report_scheduling.go  decides what to report and when; no I/O
+//	array_range_progress.go     the progress of one unit; no I/O
+//	array_report_commit.go      transactions that create parts and update or delete assignments
+//	array_value_cache.go        reads and caches the values of elements
 //
 // The section "Arrays" of docs/reference/znodes.md specifies the records.
 package turns

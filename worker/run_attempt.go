@@ -69,7 +69,7 @@ type attempt struct {
 	// attempt must not run.
 	cancelled bool
 
-	// These fields are set for array elements; see array_unit.go.
+	// These fields are set for array elements; see run_array_range.go.
 	unit    *unit // nil if the task is not an array
 	element int   // position of the element in the array
 }

@@ -30,8 +30,8 @@ const maxInstances = 100
 //	instances                 recent instance names of workers that used the directory
 //	output/                   task output, unless Config.Keep is set; see package output
 //	store                     the directory's ID, by which clients locate its current worker
-//	scratch/1f3a…-7           a reusable working or result directory; see scratch.go
-//	scratch/task-…42.1.stdin  stdin of the task's attempt 1; see result.go for other suffixes
+//	scratch/1f3a…-7           a reusable working or result directory; see scratch_dir_pool.go
+//	scratch/task-…42.1.stdin  stdin of the task's attempt 1; see result_files.go for other suffixes
 //
 // Its methods are safe for concurrent use.
 type directory struct {
