@@ -35,7 +35,7 @@
 //
 // # Recording a release
 //
-// Append the release's commit to the list of releases in cluster_test.go, empty
+// Append the release's commit to the list of releases in cluster_harness_test.go, empty
 // api/additions.txt, and run:
 //
 //	go test -count=1 ./compat ./compat/api -record COMMIT

@@ -8,5 +8,5 @@
 //		fmt.Println(f.Text, f.Do)
 //	}
 //
-// Each check is a function in one of the checks_*.go files, and is registered in examine.go.
+// Each check is a function in one of the checks_*.go files, and is registered in run_checks.go.
 package doctor

@@ -12,19 +12,19 @@
 //	/tasks  /workers  /assign     ZooKeeper
 //	          │
 //	          ▼ listings
-//	       watcher                watcher.go
+//	       watcher                znode_watcher.go
 //	          │ updates                                          ┌──────────┐
 //	          ▼                                                  ▼          │
 //	        board                 the scheduler ─── questions ─► reader ────┤ answers
-//	          │ moves                                            reader.go  │
+//	          │ moves                                   scheduler_reads.go  │
 //	          ▼                                                             │
-//	        writer                writer.go: many moves per multi ──────────┘ results
+//	        writer                scheduler_writes.go: batched moves ───────┘ results
 //	          │
 //	          ▼
 //	     /assign/<worker>/<task>
 //
 // The board is the pure scheduler in package [github.com/mwqueue/mw/master/board]. One loop at a time
-// owns it: the standby's loop (candidate.go) or the leader's loop (leader.go).
+// owns it: the standby's loop (standby_election.go) or the leader's loop (leader_loop.go).
 //
 // A move is one action that the scheduler has planned. Each move is atomic, and many moves share
 // one multi. Every multi starts by checking that its term has not ended. In the table, T is a task,
@@ -38,7 +38,7 @@
 //	EndExpired     create T's status (expired)                             T is unassigned at its deadline
 //	Skip           create T's attempt (skipped) · create T's status        a dependency's condition is not met
 //	Unassign       delete /assign/W/T                                      the assignment is obsolete
-//	RemoveList     delete /assign/dead · create /deaths/death-n            see worker_deaths.go
+//	RemoveList     delete /assign/dead · create /deaths/death-n            see worker_death_records.go
 //	Deregister     delete /workers/dead                                    its session has not expired yet
 //	Cancel         [delete /assign/W/T · create T's attempt (cancelled)] · create T's and the request's status
 //	CancelRunning  delete /assign/W/T · create /assign/W/T.cancel          W stops T and reports it
@@ -52,13 +52,13 @@
 //	Retire         set /history · set or create /history/n · delete T's children · delete T
 //	TrimHistory    set /history · delete /history/n
 //
-// If a move ends a task that has a matching hook, the same multi creates the hook (hooks.go).
+// If a move ends a task that has a matching hook, the same multi creates the hook (task_hooks.go).
 //
-// Recurring schedules have their own loop (schedules.go), driven by package
+// Recurring schedules have their own loop (cron_runner.go), driven by package
 // [github.com/mwqueue/mw/master/schedule]. The board discovers their tasks like any others.
 //
 // An array is assigned in ranges of elements, such as /assign/W/T.100-199. The master watches the
-// workers' reports while the array is active (arrays.go).
+// workers' reports while the array is active (array_znodes.go).
 //
 // # Guarantees
 //

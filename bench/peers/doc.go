@@ -24,6 +24,6 @@
 // # Structure
 //
 //	main ── compare ──► start server and worker      mw.go, nats.go, …
-//	                    measure single, batch, …     load.go
-//	                    stop                         trial.go
+//	                    measure single, batch, …     throughput_latency.go
+//	                    stop                         trial_processes.go
 package main

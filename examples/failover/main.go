@@ -6,7 +6,7 @@
 // from a slow one, and a service keeps running without its controller. Therefore each controller
 // writes a breadcrumb, a persistent znode with its node name, before it activates its service. If
 // the next lock holder finds another node's breadcrumb, it fences that node first. The pattern is
-// implemented in controller.go.
+// implemented in active_standby.go.
 //
 //	go run ./examples/failover                 # three local nodes under random faults
 //	go run ./examples/failover -rounds 100

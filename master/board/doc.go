@@ -27,24 +27,25 @@
 // A [Board] coordinates components that each own one part of the state. No component refers to
 // the Board.
 //
-//	unit.go              unitTable     the record and state of every unit
-//	classes.go           classTable    scheduling classes
-//	ready_queue.go       readySet      waiting units by class, in scheduling order
-//	fair_share.go        queueTable    task queues and their shares
-//	limits.go            limitTable    cluster-wide concurrency and rate limits
-//	workers.go           workerTable   workers, their assignments and their capacity
-//	reads.go             readQueue     pending reads, by urgency
-//	dependencies.go      dependencies  the dependency graph
-//	timers.go            timers        delays, retries and expiry
-//	worker_loss.go       lossRecovery  units of dead workers
-//	quarantine.go        quarantine    isolation of suspects
-//	control_requests.go  directives    pending control requests, and holds
-//	arrays.go            arrayTable    job arrays in progress
-//	retention.go         retention     finished tasks on their way to the history
-//	stats.go             throughput    counts per minute
+//	task_records.go             unitTable     the record and state of every unit
+//	scheduling_classes.go       classTable    scheduling classes
+//	ready_queue.go              readySet      waiting units by class, in scheduling order
+//	fair_share.go               queueTable    task queues and their shares
+//	concurrency_rate_limits.go  limitTable    cluster-wide concurrency and rate limits
+//	workers.go                  workerTable   workers, their assignments and their capacity
+//	read_scheduling.go          readQueue     pending reads, by urgency
+//	dependencies.go             dependencies  the dependency graph
+//	delay_expiry_timers.go      timers        delays, retries and expiry
+//	worker_loss.go              lossRecovery  units of dead workers
+//	poison_task_quarantine.go   quarantine    isolation of suspects
+//	cancel_hold_requests.go     directives    pending control requests, and holds
+//	arrays.go                   arrayTable    job arrays in progress
+//	retention.go                retention     finished tasks on their way to the history
+//	stats.go                    throughput    counts per minute
 //
-// Input arrives in listings.go, unit_lifecycle.go (read results) and moves.go (write results).
-// planner.go runs one scheduling round across the components.
+// Input arrives in watch_updates.go, task_state_transitions.go (read results) and
+// scheduler_actions.go (write results). assignment_planner.go runs one scheduling round across the
+// components.
 //
 // # Unit states
 //
