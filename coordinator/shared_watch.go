@@ -380,9 +380,9 @@ func (aw *awaiter) childrenPushSource(path string) *pushSource[Children] {
 			return Children{Names: arrived.Names, Exists: true, Stat: arrived.Stat, Zxid: arrived.Zxid, Read: arrived.created}, arrived.Stat.Pzxid > before.Stat.Pzxid
 		},
 		merge: func(missed, now Children) Children {
-			// Keep the data from the missed state only if the new state has the data of every child
-			// created since. Otherwise a child may have been recreated, and its old data would be
-			// wrong.
+			// The receiver has not consumed the older state, "missed". Keep the child data in missed.Read only
+			// if now.Read covers every child that was created between the two states. Otherwise, a child may
+			// have been deleted and recreated, and its entry in missed.Read would be stale.
 			if len(missed.Read) > 0 && len(now.Read) == createdSince(missed.Stat, now.Stat) {
 				read := maps.Clone(missed.Read)
 				maps.Copy(read, now.Read)

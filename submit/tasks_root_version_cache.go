@@ -35,8 +35,8 @@ type snapshot struct {
 	// missing until an actual task number is known; see [task.NextSeq].
 	next task.Seq
 
-	// The fence field is the version that create requests check if they have no idempotency key. It
-	// is zero if that version was not read.
+	// The fence field guards submits that have no idempotency key. It is zero if the fence's version
+	// was not read.
 	fence fence
 }
 

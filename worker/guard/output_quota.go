@@ -54,9 +54,9 @@ func (r *quota) remove(s *stream) {
 	r.used.Add(s.start - s.written.Load())
 }
 
-// reserve charges n more bytes of a stream to the quota. If the quota is exhausted, it blocks for
-// as long as the clients that follow the output keep reading. It returns false if the bytes cannot
-// be stored.
+// reserve charges n more bytes of a stream to the quota. If the quota is exhausted, it discards old
+// output to make room. It blocks while followers are still reading that output, unless they stall.
+// It returns false if no space can be freed.
 func (r *quota) reserve(s *stream, n int64) bool {
 	var read int64
 	for began := time.Now(); ; time.Sleep(quotaPollInterval) {

@@ -37,7 +37,7 @@
 //	pending_proposals.go         this member's unapplied commands
 //	propose_and_forward.go       forwarding to the leader, and the leader's proposals
 //	raft_loop.go                 the Raft loop
-//	transport.go                 the Transport and Receiver interfaces
+//	transport_interface.go       the Transport and Receiver interfaces
 //	peers.go                     peer addresses and outgoing messages
 //	peer_admission.go            admission of connections and messages
 //	inbox.go                     queues between goroutines

@@ -43,7 +43,8 @@ func taskFormat() taskfile.Format {
 	format := taskfile.Format{Nearest: cmdline.ClosestName}
 	for _, f := range newSubmitCommand().Flags {
 		name := f.Names()[0]
-		// A one-letter name is the alias of a list flag.
+		// Skip one-letter flags. They are the short aliases of repeatable flags, which package cmdline
+		// registers as separate flags.
 		if cmdline.IsGlobal(f) || slices.Contains(invocationFlags, name) || len(name) == 1 {
 			continue
 		}
