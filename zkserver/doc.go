@@ -55,7 +55,7 @@
 //	apply_reconfig.go           dynamic reconfiguration
 //	session_expiry.go           session heartbeats and expiry
 //	znode_expiry.go             removal of containers and TTL znodes
-//	ensemble_members.go         the member list and the peer transport
+//	ensemble_peer_config.go     the member list and the peer transport
 //	ensemble_leader_loss.go     disconnecting clients while there is no leader
 //	admin_monitoring.go         data for four-letter words, the AdminServer and metrics
 //	admin_backup.go             backups; converting a member to a standalone server
