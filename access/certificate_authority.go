@@ -160,7 +160,7 @@ func parseAuthority(text []byte) (*Authority, error) {
 	case err != nil:
 		return nil, err
 	case len(certs) != 1 && len(certs) != 3, !matchesKey(certs[0], key):
-		return nil, errors.New("lacks a certificate, or has the key of another authority: restore it from a backup")
+		return nil, errors.New("lacks a certificate, or its private key does not match its certificate: restore it from a backup")
 	}
 	a.key, a.root = key, certs[0]
 	if len(certs) == 3 {

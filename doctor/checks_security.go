@@ -129,7 +129,7 @@ func findExpiringCertificates(f *Facts) (found []Finding, known bool) {
 			when = "has expired"
 		}
 		found = append(found, Finding{
-			About: name, Text: fmt.Sprintf("the certificate of %s%s %s", name, file, when), Do: "renew it with mw access issue, or renew all certificates with mw access rotate",
+			About: name, Text: fmt.Sprintf("the certificate of %s%s %s", name, file, when), Do: "renew it with mw access issue, or renew all certificates with mw access renew --days N",
 		})
 	}
 	for _, s := range f.distinctServers() {

@@ -183,13 +183,13 @@ func (c Config) withDefaults() (Config, error) {
 	case c.Retention < 0:
 		return Config{}, fmt.Errorf("master: retention is %v, must not be negative", c.Retention)
 	case c.RetainTasks < 0:
-		return Config{}, fmt.Errorf("master: tasks to retain is %d, must not be negative", c.RetainTasks)
+		return Config{}, fmt.Errorf("master: Config.RetainTasks is %d, must not be negative", c.RetainTasks)
 	case c.HistoryTasks < 0:
-		return Config{}, fmt.Errorf("master: tasks in the history is %d, must not be negative", c.HistoryTasks)
+		return Config{}, fmt.Errorf("master: Config.HistoryTasks is %d, must not be negative", c.HistoryTasks)
 	case c.HistoryBytes < 0:
-		return Config{}, fmt.Errorf("master: bytes of the history is %d, must not be negative", c.HistoryBytes)
+		return Config{}, fmt.Errorf("master: Config.HistoryBytes is %d, must not be negative", c.HistoryBytes)
 	case c.MaxLost < 0:
-		return Config{}, fmt.Errorf("master: lost attempts allowed is %d, must not be negative", c.MaxLost)
+		return Config{}, fmt.Errorf("master: Config.MaxLost is %d, must not be negative", c.MaxLost)
 	}
 	c.Coordinator.SessionTimeout = cmp.Or(c.Coordinator.SessionTimeout, coordinator.LongTimeout)
 	c.Listen = cmp.Or(c.Listen, "127.0.0.1:0")

@@ -219,7 +219,7 @@ type Row struct {
 
 // ErrNoRecords reports that a worker could not be queried for its attempt records. A later call may
 // succeed.
-var ErrNoRecords = errors.New("submit: some records are missing")
+var ErrNoRecords = errors.New("submit: the workers did not return the details of some array elements")
 
 // Rows calls the "read" callback for each element in the given ranges, in order. The progress
 // parameter supplies the statuses. The ranges must be sorted and must not overlap. An error from

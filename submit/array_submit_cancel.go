@@ -77,7 +77,7 @@ func (c *Client) SubmitArray(ctx context.Context, spec task.Spec, e Elements) (*
 	shape := *spec.Array
 	shape.Chosen = len(e.Chosen) > 0
 	if len(e.Values) != len(shape.Values) {
-		return nil, fmt.Errorf("submit: got %d blocks of values, but the array's spec lists %d", len(e.Values), len(shape.Values))
+		return nil, fmt.Errorf("submit: Elements.Values and Spec.Array.Values must have the same length, but have %d and %d entries", len(e.Values), len(shape.Values))
 	}
 	if spec.Key != "" {
 		var err error

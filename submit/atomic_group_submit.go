@@ -44,7 +44,7 @@ const (
 
 // ErrNotStarted reports that an earlier group submit with the same key was cancelled, or remained
 // incomplete for a day. None of its tasks has run or will run.
-var ErrNotStarted = errors.New("submit: the tasks with that key never started")
+var ErrNotStarted = errors.New("submit: an earlier submit with this idempotency key was cancelled or left incomplete, so none of its tasks ran")
 
 // SubmitTogether submits a group of tasks atomically, for example a workflow. All tasks are held
 // until the last one is stored, so an incomplete group never starts. The handles are in the order
@@ -82,7 +82,7 @@ func (c *Client) SubmitTogether(ctx context.Context, key string, members []Membe
 	}
 	r, err := t.start.Result(ctx)
 	if err == nil && r.Status != task.StatusDone {
-		return nil, fmt.Errorf("%w: their start request %s ended as %s", ErrNotStarted, t.start.id, r.Status)
+		return nil, fmt.Errorf("%w: the request to start them, %s, ended in the state %q", ErrNotStarted, t.start.id, r.Status)
 	}
 	isReleased := err == nil
 	for _, level := range levels {

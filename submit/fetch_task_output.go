@@ -212,7 +212,7 @@ func (h *Handle) trySources(ctx context.Context, a task.Attempt, ask func(output
 	case a.Worker != "":
 		return fmt.Errorf("worker %s is gone", a.Worker)
 	}
-	return errors.New("the worker serves no output")
+	return errors.New("no worker is known to have the output")
 }
 
 // An outputSource is a registered worker that may hold an attempt's output and files.
@@ -293,7 +293,7 @@ func selectFallbacks(a task.Attempt, instances []string, workers []task.Registra
 }
 
 // ErrNoFiles reports that the attempt left no files in its scratch directory.
-var ErrNoFiles = errors.New("submit: no files kept")
+var ErrNoFiles = errors.New("submit: no files were kept")
 
 // A File is an artifact that a command left in its scratch directory.
 type File = output.File
@@ -314,7 +314,7 @@ func (h *Handle) ReadFiles(ctx context.Context, r Result, read func(File, io.Rea
 
 func (h *Handle) files(ctx context.Context, r Result, query string, read func(File, io.Reader) error) error {
 	if r.Last.Files == 0 {
-		return fmt.Errorf("%w of %s", ErrNoFiles, h.id)
+		return fmt.Errorf("%w for %s", ErrNoFiles, h.id)
 	}
 	ctx, cancel := context.WithCancel(ctx)
 	pr, pw := io.Pipe()

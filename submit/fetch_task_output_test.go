@@ -80,7 +80,7 @@ func TestOutputIsCompleteOrReportsMissingBytes(t *testing.T) {
 			last: task.Attempt{Addr: cut, Stdout: []byte(longOutput[len(longOutput)-100:]), StdoutBytes: int64(len(longOutput))},
 		},
 		{
-			name: "no address", want: longOutput[len(longOutput)-tail:], missing: "serves no output",
+			name: "no address", want: longOutput[len(longOutput)-tail:], missing: "no worker is known to have the output",
 			last: task.Attempt{Stdout: []byte(longOutput[len(longOutput)-tail:]), StdoutBytes: int64(len(longOutput))},
 		},
 	}
@@ -236,7 +236,7 @@ func TestOutputOfAnUnreportedAttemptComesFromItsWorker(t *testing.T) {
 		{name: "cancelled", outcome: task.OutcomeCancelled, instance: "w1-0a0a0a0a", addr: serves, stream: submit.Stdout, want: "precious\n"},
 		{name: "nothing printed", outcome: task.OutcomeCancelled, instance: "w1-0a0a0a0a", addr: serves, stream: submit.Stderr},
 		{name: "lost, worker restarted", outcome: task.OutcomeLost, instance: "w1-0b0b0b0b", addr: serves, stream: submit.Stdout, want: "precious\n"},
-		{name: "worker restarted without the output", outcome: task.OutcomeLost, instance: "w1-0b0b0b0b", addr: serves, stream: submit.Stderr, missing: "no output there"},
+		{name: "worker restarted without the output", outcome: task.OutcomeLost, instance: "w1-0b0b0b0b", addr: serves, stream: submit.Stderr, missing: "no output on this worker"},
 		{name: "gone", outcome: task.OutcomeCancelled, stream: submit.Stdout, missing: "0 bytes of stdout, perhaps not all: worker w1-0a0a0a0a is gone"},
 		{name: "unreachable", outcome: task.OutcomeCancelled, instance: "w1-0a0a0a0a", addr: deadAddr(t), stream: submit.Stdout, missing: "connection refused"},
 	}

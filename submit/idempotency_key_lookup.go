@@ -114,7 +114,7 @@ func handleKeyConflict(ctx context.Context, s *coordinator.Session, refusal erro
 	case errors.Is(refusal, coordinator.ErrNodeExists), errors.Is(refusal, coordinator.ErrBadVersion):
 		return errStaleSnapshot
 	case !errors.Is(refusal, coordinator.ErrNoNode):
-		return fmt.Errorf("submit: create a task with a key: %w", refusal)
+		return fmt.Errorf("submit: create a task with an idempotency key: %w", refusal)
 	}
 	_, err := s.Create(ctx, task.KeysPath, nil, coordinator.Persistent)
 	if err != nil && !errors.Is(err, coordinator.ErrNodeExists) {
@@ -202,7 +202,7 @@ func (f *searchResult) searchHistory(ctx context.Context, s *coordinator.Session
 		}
 	}
 	if err != nil {
-		return fmt.Errorf("submit: look for a key: %w", err)
+		return fmt.Errorf("submit: look up an idempotency key: %w", err)
 	}
 	return nil
 }

@@ -17,7 +17,7 @@ import (
 
 // ErrKeyUsed reports that an idempotency key belongs to a different task (see [KeyUsedError]), or
 // that only some of a transaction's keys are in use.
-var ErrKeyUsed = errors.New("submit: key in use")
+var ErrKeyUsed = errors.New("submit: the idempotency key is already in use")
 
 // A KeyUsedError reports that an idempotency key belongs to a task with a different spec. The
 // transaction created no tasks. The error wraps [ErrKeyUsed].
@@ -138,7 +138,7 @@ func fenceUnkeyed(ctx context.Context, s *coordinator.Session, v snapshot) (snap
 		return v, fmt.Errorf("%w: %v", errStaleSnapshot, err) // %v hides ErrUnknownOutcome, because no task was sent
 	}
 	if err != nil && !errors.Is(err, coordinator.ErrNoNode) {
-		return v, fmt.Errorf("submit: invalidate the earlier create: %w", err)
+		return v, fmt.Errorf("submit: prevent an earlier, unconfirmed submit from taking effect later: %w", err)
 	}
 	v, _, err = v.bumpVersion(ctx, s) // requests that were sent while /keys did not exist check the version of /tasks instead
 	return v, err
@@ -194,10 +194,10 @@ func (sub *submission) findLost(ctx context.Context, s *coordinator.Session) ([]
 	}
 	_, err := s.Set(ctx, raise.path, data, raise.version)
 	if err != nil && !errors.Is(err, coordinator.ErrBadVersion) && !errors.Is(err, coordinator.ErrNoNode) {
-		return nil, fmt.Errorf("submit: fence a lost create: %w", err)
+		return nil, fmt.Errorf("submit: prevent an unconfirmed submit from taking effect later: %w", err)
 	}
 	if err := sub.c.index.dropSnapshot(ctx, s, lost); err != nil {
-		return nil, fmt.Errorf("submit: look for a lost create: %w", err)
+		return nil, fmt.Errorf("submit: check whether an unconfirmed submit created the task: %w", err)
 	}
 	if sub.b.hasKeyNodes() {
 		if ids, known, err := sub.findLostByKeys(ctx, s); err != nil || known {
@@ -214,7 +214,7 @@ func (sub *submission) findLost(ctx context.Context, s *coordinator.Session) ([]
 	}
 	if ids == nil && !found.complete() {
 		if ids, err = sub.findLostFinished(ctx, s, found); err != nil {
-			return nil, fmt.Errorf("submit: look for a lost create: %w", err)
+			return nil, fmt.Errorf("submit: check whether an unconfirmed submit created the task: %w", err)
 		}
 	}
 	if ids != nil {

@@ -170,7 +170,7 @@ func (sub *submission) retry(ctx context.Context, try func(context.Context, *coo
 			wait = &conflict
 		}
 		if wait.Wait(ctx) != nil {
-			return nil, sub.orUnknown(fmt.Errorf("%w: last: %w", context.Cause(ctx), err))
+			return nil, sub.orUnknown(fmt.Errorf("%w: the last error was: %w", context.Cause(ctx), err))
 		}
 	}
 }

@@ -216,7 +216,7 @@ func (b *batch) skipNumber(index int) bool {
 func (b *batch) created(results []coordinator.OpResult) ([]task.ID, error) {
 	indexes := b.indexes()
 	if want := 1 + indexes[len(indexes)-1]; len(results) < want {
-		return nil, fmt.Errorf("submit: the service answered %d of %d operations", len(results), want)
+		return nil, fmt.Errorf("submit: the server returned results for %d of %d operations", len(results), want)
 	}
 	ids := make([]task.ID, len(b.ops))
 	for i, index := range indexes {

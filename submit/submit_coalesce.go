@@ -124,7 +124,7 @@ func (w *keyedWriter) sendSingles(_ context.Context, s *coordinator.Session, gro
 	}
 	results, err := s.Multi(s.Context(), ops...)
 	if err == nil && len(results) != len(ops) {
-		err = fmt.Errorf("submit: the service answered %d of %d operations", len(results), len(ops))
+		err = fmt.Errorf("submit: the server returned results for %d of %d operations", len(results), len(ops))
 	}
 	if err == nil {
 		w.index.storeSnapshot(at.after(results))

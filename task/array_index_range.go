@@ -118,7 +118,7 @@ func (a Array) validate() error {
 	case a.Count < 1 || a.Count > MaxElements:
 		return fmt.Errorf("task: spec: the array has %d elements, must be from 1 to %d", a.Count, MaxElements)
 	case a.First < 0 || a.Step < 0 || a.Together < 0 || a.MaxFails < 0:
-		return errors.New("task: spec: an array's first, step, together and max_fails must not be negative")
+		return errors.New(`task: spec: the array fields "first", "step", "together" and "max_fails" must not be negative`)
 	case a.First > MaxElementNumber || a.Step > MaxElementNumber || a.Count-1 > (MaxElementNumber-a.First)/a.step():
 		return fmt.Errorf("task: spec: an array's element numbers must not exceed %d", MaxElementNumber)
 	case len(a.Values) > MaxValueBlocks:

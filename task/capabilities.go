@@ -106,7 +106,7 @@ const (
 
 func (s Spec) validateRequires() error {
 	if len(s.Requires) > maxRequires {
-		return fmt.Errorf("task: spec: requires lists %d capabilities, but at most %d are allowed", len(s.Requires), maxRequires)
+		return fmt.Errorf(`task: spec: the field "requires" lists %d capabilities, but at most %d are allowed`, len(s.Requires), maxRequires)
 	}
 	for _, word := range s.Requires {
 		if word == "" || len(word) > maxRequiresWord {

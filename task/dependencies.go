@@ -58,7 +58,7 @@ func (s Spec) validateAfter() error {
 	case len(s.After) > 0 && s.Control != "":
 		return fmt.Errorf("task: spec: the control request %.40q cannot have dependencies", s.Control)
 	case len(s.After) > MaxAfter:
-		return fmt.Errorf("task: spec: after lists %d tasks, but at most %d are allowed", len(s.After), MaxAfter)
+		return fmt.Errorf(`task: spec: the task has %d dependencies ("after"), but at most %d are allowed`, len(s.After), MaxAfter)
 	}
 	for _, a := range s.After {
 		if _, ok := ParseSeq(string(a.Task)); !ok {
@@ -67,7 +67,7 @@ func (s Spec) validateAfter() error {
 		switch a.If {
 		case "", IfDone, IfAny, IfFailed:
 		default:
-			return fmt.Errorf("task: spec: after: if is %.40q, want %s, %s or %s", string(a.If), IfDone, IfAny, IfFailed)
+			return fmt.Errorf(`task: spec: after: the field "if" is %.40q, want %q, %q or %q`, string(a.If), IfDone, IfAny, IfFailed)
 		}
 	}
 	return nil

@@ -206,13 +206,13 @@ func (d Demand) metByAny(workers []Registration) bool {
 
 func (s Spec) validateNeeds() error {
 	if _, ok := s.On[""]; ok {
-		return errors.New("task: spec: on: a label has no name")
+		return errors.New(`task: spec: a worker label in "on" has no name`)
 	}
 	if len(s.On) > maxNeeds {
-		return fmt.Errorf("task: spec: on lists %d labels, but at most %d are allowed", len(s.On), maxNeeds)
+		return fmt.Errorf(`task: spec: the task selects %d worker labels ("on"), but at most %d are allowed`, len(s.On), maxNeeds)
 	}
 	if len(s.Needs) > maxNeeds {
-		return fmt.Errorf("task: spec: needs lists %d resources, but at most %d are allowed", len(s.Needs), maxNeeds)
+		return fmt.Errorf(`task: spec: the task requests %d resources ("needs"), but at most %d are allowed`, len(s.Needs), maxNeeds)
 	}
 	for _, name := range sortedNames(s.Needs) {
 		if err := CheckAmount(name, s.Needs[name]); err != nil {

@@ -344,9 +344,9 @@ func (s Spec) validateStart() error {
 	case s.Delay < 0:
 		return errors.New("task: spec: delay is negative")
 	case s.Delay > 0 && !s.At.IsZero():
-		return errors.New("task: spec: set either at or delay, not both")
+		return errors.New(`task: spec: set either "at" or "delay", not both`)
 	case s.At.Year() < 0 || s.At.Year() > 9999: // encoding/json cannot encode other years
-		return errors.New("task: spec: the year of at must be from 0 to 9999")
+		return errors.New(`task: spec: the year of the start time ("at") must be from 0 to 9999`)
 	}
 	return nil
 }

@@ -34,7 +34,7 @@
 //	{/}   its base name                    a.b.png
 //	{//}  its directory                    in
 //	{/.}  its base name without extension  a.b
-//	{#}   the element's number, from 1
+//	{#}   the element's position, from 1
 //
 // {2} is the second column, {-1} is the last column, and {lr} is the column named lr. These accept
 // the same modifiers, as in {2/.} and {file/.}. {} expands to all columns. If the command has no

@@ -193,7 +193,7 @@ func (c Config) withDefaults() (Config, error) {
 	case c.OutputLimit < 0 || c.OutputTotal < 0 || c.OutputAge < 0 || c.StopGrace < 0:
 		return c, errors.New("worker: OutputLimit, OutputTotal, OutputAge and StopGrace must not be negative")
 	case c.Dir == "":
-		return c, errors.New("worker: no directory given")
+		return c, errors.New("worker: no data directory given")
 	}
 	dir, err := filepath.Abs(c.Dir)
 	if err != nil {

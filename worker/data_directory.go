@@ -207,7 +207,7 @@ func (d *directory) recordInstance(name string) error {
 		err = os.Rename(made, d.instancesPath())
 	}
 	if err != nil {
-		return fmt.Errorf("record instance name: %w", err)
+		return fmt.Errorf("save the worker's instance name in its data directory: %w", err)
 	}
 	return nil
 }
@@ -222,7 +222,7 @@ func (d *directory) killOrphans() error {
 		return nil
 	}
 	if err != nil {
-		return fmt.Errorf("read earlier registrations: %w", err)
+		return fmt.Errorf("read the worker's earlier instance names from its data directory: %w", err)
 	}
 	earlier := slices.DeleteFunc(strings.Split(string(data), "\n"), func(name string) bool { return name == "" })
 	if len(earlier) == 0 {

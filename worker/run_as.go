@@ -126,7 +126,7 @@ func (d *directory) statAsUser(dir string) (info fs.FileInfo, err error) {
 		return a.Access(dir, unix.X_OK)
 	})
 	if a != nil && errors.Is(err, fs.ErrPermission) {
-		err = fmt.Errorf("this worker runs commands as %s, who may not enter %s", a.Name, dir)
+		err = fmt.Errorf("this worker runs commands as the user %s, who has no permission to enter %s", a.Name, dir)
 	}
 	return info, err
 }

@@ -131,9 +131,9 @@ func TestInvalidRunAsConfig(t *testing.T) {
 	}
 	for want, cfg := range map[string]worker.Config{
 		"no user no-such": {RunAs: "no-such"},
-		"could replace what the worker keeps in " + theirs:             {RunAs: asNobody, Dir: filepath.Join(theirs, "data")},
+		"could replace the worker's files in " + theirs:             {RunAs: asNobody, Dir: filepath.Join(theirs, "data")},
 		"handler h: user 64123 cannot execute it: " + program:          {RunAs: asNobody, Programs: map[string]string{"h": program}},
-		"could replace what the worker keeps in " + theirs + ": chown": {RunAs: asNobody, Keep: theirs},
+		"could replace the worker's files in " + theirs + ": chown": {RunAs: asNobody, Keep: theirs},
 	} {
 		if cfg.Dir == "" {
 			cfg.Dir = filepath.Join(dir, "data")

@@ -31,7 +31,7 @@ var (
 
 	// ErrMoved means that the assignment was revoked, because the task was cancelled or reassigned
 	// to another worker. The attempt is recorded only if the task was cancelled.
-	ErrMoved = errors.New("worker: assignment taken away")
+	ErrMoved = errors.New("worker: the task was cancelled or reassigned to another worker")
 )
 
 // maxErrorText is the maximum length of the error message in an attempt record.

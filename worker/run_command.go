@@ -290,7 +290,7 @@ func (d *directory) diagnoseStartError(e guard.End, path string) error {
 // startError only if the task is at fault.
 func classifyStartError(e guard.End, path string) error {
 	if e.Unstarted {
-		return errors.New("the guard process is not running")
+		return errors.New("the worker's supervisor process, which starts commands, is not running")
 	}
 	err := fmt.Errorf("exec %s: %w", path, e.Errno)
 	if e.GuardFault {

@@ -17,7 +17,7 @@ import (
 )
 
 var (
-	errLeaseEnded   = fmt.Errorf("%w: the lease expired in the guard", coordinator.ErrSessionLost)
+	errLeaseEnded   = fmt.Errorf("%w: the servers did not confirm the session in time, so the worker's supervisor process stopped the commands", coordinator.ErrSessionLost)
 	errDeregistered = fmt.Errorf("%w: the registration was deleted", coordinator.ErrSessionLost)
 	errDrained      = errors.New("worker: drained")
 )

@@ -164,7 +164,7 @@ func (k *Keeper) create(ctx context.Context, t Task) error {
 	if err == nil || coordinator.IsOutdated(err) { // another client has created the znode, or the task is deleted
 		return nil
 	}
-	return fmt.Errorf("create the key of %s: %w", t.ID, err)
+	return fmt.Errorf("store the idempotency key of %s: %w", t.ID, err)
 }
 
 const (

@@ -48,7 +48,7 @@ func bindKey(ctx context.Context, s *coordinator.Session, t Task, leaving bool) 
 	case errors.Is(err, coordinator.ErrNoNode):
 		return []coordinator.Op{coordinator.CreateOp(path, now.Encode(), coordinator.Persistent)}, nil
 	case err != nil:
-		return nil, fmt.Errorf("read the key of %s: %w", t.ID, err)
+		return nil, fmt.Errorf("read the idempotency key of %s: %w", t.ID, err)
 	}
 	was := task.ParseKey(data)
 	switch {
@@ -119,7 +119,7 @@ func Free(ctx context.Context, s *coordinator.Session, id task.ID, key string, c
 	case errors.Is(err, coordinator.ErrNoNode), errors.Is(err, coordinator.ErrNoAuth):
 		return nil, nil
 	case err != nil:
-		return nil, fmt.Errorf("read the key of %s: %w", id, err)
+		return nil, fmt.Errorf("read the idempotency key of %s: %w", id, err)
 	case holder != id && (holder != "" || stat.Czxid != czxid):
 		return nil, nil
 	}

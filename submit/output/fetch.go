@@ -59,7 +59,7 @@ func (e *UnreachableError) Unwrap() error { return e.Err }
 var ErrNoOutput = errors.New("no output")
 
 // ErrNotKept reports that the worker does not have the output. It wraps [ErrNoOutput].
-var ErrNotKept = fmt.Errorf("%w there: it was removed (mw worker --output-total, --output-age), or never kept", ErrNoOutput)
+var ErrNotKept = fmt.Errorf("%w on this worker: it was deleted (see --output-total and --output-age of mw worker), or was never stored", ErrNoOutput)
 
 // A Fetcher sends HTTP requests to workers. It is safe for concurrent use. Call Close to release
 // its connections.

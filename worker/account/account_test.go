@@ -127,9 +127,9 @@ func TestMakeWay(t *testing.T) {
 		"new/a/b":  "",
 		"tmp/new":  "",
 		"private":  "", // created by a worker without --run-as
-		"closed/a": "may not enter " + dir + "/closed",
-		"theirs/a": "could replace what the worker keeps in " + dir + "/theirs: keep it elsewhere",
-		"theirs":   "could replace what the worker keeps in " + dir + "/theirs: chown -R root " + dir + "/theirs",
+		"closed/a": "has no permission to enter " + dir + "/closed",
+		"theirs/a": "could replace the worker's files in " + dir + "/theirs: store them elsewhere",
+		"theirs":   "could replace the worker's files in " + dir + "/theirs: chown -R root " + dir + "/theirs",
 		"common/a": "could replace",
 		"tmp":      "could replace",
 	} {

@@ -31,13 +31,13 @@ func (a *Account) Do(f func() error) error {
 func (a *Account) become() error {
 	groups := append([]uint32{a.GID}, a.Groups...)
 	if _, _, errno := unix.RawSyscall(unix.SYS_SETGROUPS, uintptr(len(groups)), uintptr(unsafe.Pointer(&groups[0])), 0); errno != 0 {
-		return fmt.Errorf("become %s: %w", a.Name, errno)
+		return fmt.Errorf("switch to the user %s: %w", a.Name, errno)
 	}
 	const ask = ^uintptr(0) // an invalid ID; passing it only queries the current ID
 	for _, call := range []struct{ trap, id uintptr }{{unix.SYS_SETFSGID, uintptr(a.GID)}, {unix.SYS_SETFSUID, uintptr(a.UID)}} {
 		_, _, _ = unix.RawSyscall(call.trap, call.id, 0, 0) // returns the previous ID and never an error
 		if now, _, _ := unix.RawSyscall(call.trap, ask, 0, 0); uint32(now) != uint32(call.id) {
-			return fmt.Errorf("become %s: %w", a.Name, unix.EPERM)
+			return fmt.Errorf("switch to the user %s: %w", a.Name, unix.EPERM)
 		}
 	}
 	return nil

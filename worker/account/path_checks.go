@@ -53,7 +53,7 @@ func (a *Account) checkTraversable(path string) error {
 	return a.Do(func() error {
 		for _, dir := range ancestors(path) {
 			if err := a.Access(dir, unix.X_OK); err != nil && !errors.Is(err, fs.ErrNotExist) {
-				return fmt.Errorf("commands run as %s, who may not enter %s: keep the worker's data elsewhere, as --data /var/lib/mw-worker", a.Name, dir)
+				return fmt.Errorf("commands run as the user %s, who has no permission to enter %s: store the worker's data elsewhere, such as --data /var/lib/mw-worker", a.Name, dir)
 			}
 		}
 		return nil
@@ -96,11 +96,11 @@ func (a *Account) CheckFixed(path string) error {
 			// In a sticky directory such as /tmp, users can replace only their own files.
 			sticky := info.Mode()&fs.ModeSticky != 0 && dir != path
 			if isTheirs || !sticky && a.Access(dir, unix.W_OK) == nil {
-				advice := "keep it elsewhere"
+				advice := "store them elsewhere"
 				if isTheirs && dir == path {
 					advice = "chown -R root " + dir
 				}
-				return fmt.Errorf("commands run as %s, who could replace what the worker keeps in %s: %s", a.Name, dir, advice)
+				return fmt.Errorf("commands run as the user %s, who could replace the worker's files in %s: %s", a.Name, dir, advice)
 			}
 		}
 		return nil

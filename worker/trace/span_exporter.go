@@ -171,7 +171,7 @@ func (e *Exporter) post(ctx context.Context, batch []span) error {
 	defer resp.Body.Close()
 	_, _ = io.Copy(io.Discard, io.LimitReader(resp.Body, 1<<16)) // drain the body so that the connection can be reused
 	if resp.StatusCode/100 != 2 {
-		return fmt.Errorf("%s answers %s", e.url, resp.Status)
+		return fmt.Errorf("%s responded with %s", e.url, resp.Status)
 	}
 	return nil
 }

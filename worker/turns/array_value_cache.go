@@ -48,13 +48,13 @@ func (v *Values) Of(ctx context.Context, tree Reader, id task.ID, a task.Array, 
 		err = fmt.Errorf("%w: %s has %d values", ErrNoValue, b.path, len(b.values))
 	}
 	if err != nil {
-		return nil, fmt.Errorf("value of element %d: %w", a.Number(position), err)
+		return nil, fmt.Errorf("element %d: %w", a.Number(position), err)
 	}
 	return b.values[line], nil
 }
 
 // ErrNoValue means that an element's value is permanently missing or invalid.
-var ErrNoValue = errors.New("turns: no value")
+var ErrNoValue = errors.New("the array element's input value is missing or invalid")
 
 func (v *Values) block(ctx context.Context, tree Reader, path string) (block, error) {
 	if i := slices.IndexFunc(v.blocks, func(b block) bool { return b.path == path }); i >= 0 {

@@ -37,10 +37,10 @@ To migrate a running queue without downtime:
    2. Restart masters and workers with their files. Give clients their files.
    3. Run "mw access enforce".
    4. Restart the servers without --insecure.
-With password files, only steps 2 and 3 are needed.
+If the access files hold passwords (--digest), only steps 2 and 3 are needed.
 
 Run it on the machine that has the authority, or with a server's access file.
-Identities that you added to /access are kept.
+Identities that you added to the znode /access are kept.
 
 Examples:
    mw access enforce

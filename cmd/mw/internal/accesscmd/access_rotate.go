@@ -9,7 +9,7 @@ import (
 
 func accessRotateCommand() *cli.Command {
 	return &cli.Command{
-		Name: "rotate", Usage: "rotate all keys, for example after a file was lost", UsageText: "mw access rotate [flags]\n   mw access rotate --finish [flags]",
+		Name: "rotate", Usage: "rotate all keys, for example after an access file was lost", UsageText: "mw access rotate [flags]\n   mw access rotate --finish [flags]",
 		Description: `Creates a new authority key and reissues every access file into a new directory.
 Copy each file to its machine, replacing the old file. There is no downtime: old
 and new files work together, and processes reload their files automatically.
@@ -22,8 +22,8 @@ Examples:
    mw access rotate --without laptop7
    mw access rotate --finish`,
 		Flags: append([]cli.Flag{
-			&cli.BoolFlag{Name: "finish", Usage: "finish the rotation: stop trusting files from before it"},
-		}, renewFlags("rotated, or finished")...),
+			&cli.BoolFlag{Name: "finish", Usage: "finish the rotation: stop trusting access files that were issued before the rotation"},
+		}, renewFlags("./rotated, or ./finished with --finish")...),
 		Action: func(c *cli.Context) error {
 			if err := cmdline.NoArguments(c); err != nil {
 				return err

@@ -96,7 +96,7 @@ func peerFlags(rows []string, own ...cli.Flag) []cli.Flag {
 		&cli.StringFlag{Name: "only", Usage: "measure only `NAMES`, separated by commas: " + strings.Join(rows, " ")},
 		&cli.IntFlag{Name: "rounds", Value: 3, Usage: "measure each row `N` times"},
 		&cli.DurationFlag{Name: "time", Value: 2 * time.Second, Usage: "measure each row for `D` per round"},
-		&cli.IntFlag{Name: "tries", Value: 1, Usage: "repeat a round up to `N` times if the virtual machine has CPU steal, and keep the round with the least"},
+		&cli.IntFlag{Name: "tries", Value: 1, Usage: "run a round up to `N` times if the hypervisor takes CPU time away (CPU steal), and keep the least disturbed run"},
 		&cli.DurationFlag{Name: "warm-up", Value: 20 * time.Second, Usage: "warm up Apache ZooKeeper's JVM for `D` before each row; 0 disables the warm-up"},
 	}, own, []cli.Flag{
 		&cli.BoolFlag{Name: "alone", Usage: "do not run Apache ZooKeeper"},

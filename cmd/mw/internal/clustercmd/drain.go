@@ -27,7 +27,7 @@ single instance, such as w1-3f9a21c7. The affected instances are printed.
 With --deadline, tasks that are still running at the deadline receive SIGTERM,
 then SIGKILL after their grace period, and are restarted on another worker. This
 does not count against --retries. Tasks submitted with --at-most-once are not
-restarted; their final state is lost.
+restarted; they end in the state "lost".
 
 Examples:
    mw drain w1

@@ -61,7 +61,7 @@ Examples:
 			&cli.StringFlag{Name: "run-as", Usage: "run commands as `USER` or USER:GROUP, without access to the worker's data and keys; requires root", DefaultText: "the worker's user"},
 			daemon.DataFlag("worker-NAME", "store data in `DIR`"),
 			&cli.StringFlag{Name: "listen", Value: "127.0.0.1:0", Usage: "also serve task output over plain HTTP on `ADDR`; port 0 picks a free port"},
-			&cli.Int64Flag{Name: "output-limit", DefaultText: "all", Usage: "keep only the first `N` bytes of each output; the task's record still has the last 16 KiB"},
+			&cli.Int64Flag{Name: "output-limit", DefaultText: "all", Usage: "keep only the first `N` bytes of each output; the last 16 KiB are still stored with the task"},
 			&cli.Int64Flag{Name: "output-total", Value: 1 << 30, Usage: "use at most `N` bytes of disk for all output; the oldest output is deleted first"},
 			&cli.DurationFlag{Name: "output-age", Value: 24 * time.Hour, Usage: "delete output `D` after its attempt finished"},
 			&cli.StringFlag{Name: "keep", Usage: "store output in the shared directory `DIR`, so that other workers can serve it if this machine is gone"},

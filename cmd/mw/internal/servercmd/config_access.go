@@ -68,7 +68,7 @@ func (s *settings) useAccess(c *cli.Context) error {
 func (s *settings) refuseRole(c *cli.Context, path string, file *access.File) error {
 	if cmdline.GlobalContext(c, "access") != nil {
 		return &cmdline.Failure{
-			Err:  fmt.Errorf("%s has the role %s, but clients trust only servers with the role server", path, file.Role),
+			Err:  fmt.Errorf("%s has the role %s, but clients trust a server only if its access file has the role \"server\"", path, file.Role),
 			Code: cmdline.ExitUsage,
 			Hint: `create a file with "mw access issue --role server", or use --access none`,
 		}

@@ -51,7 +51,7 @@ func (s *settings) warnExposures() {
 	for _, o := range s.exposures {
 		all = append(all, o.what)
 	}
-	then := "anyone who connects can read the tree"
+	then := "anyone who connects can read all znodes"
 	if s.openToClients() {
 		then = danger
 	}
@@ -110,7 +110,7 @@ func (s *settings) checkAdminAddr(c *cli.Context, given, what, host string) erro
 		return nil
 	}
 	return &cmdline.Failure{
-		Err:  errors.New(given + " is reachable from other machines, which could read the tree and reset statistics"),
+		Err:  errors.New(given + " is reachable from other machines, which could read all znodes and reset statistics"),
 		Code: cmdline.ExitUsage,
 		Hint: "use 127.0.0.1, or add --insecure on a trusted network",
 	}

@@ -62,15 +62,17 @@ Security:
    it needs no flags: the file lists the members, all connections use mTLS, and
    clients need their own access files. While you migrate a running cluster,
    --insecure also accepts clients without a file.
-   Without an access file, other addresses require client certificates
-   (--tls-listen with --tls-ca), or --insecure on a trusted network. A zoo.cfg
-   exposes the same addresses as in Apache ZooKeeper, with a warning.
+   Without an access file, listening on a non-loopback address requires client
+   certificates (--tls-listen with --tls-ca), or --insecure on a trusted
+   network. With a zoo.cfg, the server listens on the same addresses as Apache
+   ZooKeeper would, and logs a warning if they are unprotected.
 
 Ensembles:
    An ensemble of three, five or seven servers is available while a majority is
-   running. List the members in access files, with identical --member flags and
-   a different --id each, or with server.N lines and myid files. With --member,
-   servers on different machines need --peer-cert and --peer-ca, or --insecure.
+   running. There are three ways to list the members: in access files; with the
+   same --member flags and a different --id on each server; or with server.N
+   lines in zoo.cfg and myid files. With --member, servers on different machines
+   need --peer-cert and --peer-ca, or --insecure.
    To change the members, edit the list everywhere and restart the servers one
    at a time, or see "mw help server members".
 

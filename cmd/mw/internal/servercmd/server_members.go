@@ -32,8 +32,9 @@ server's access file. Without access files, pass the super user's password with
 --auth; the servers need superDigest and reconfigEnabled=true. A majority of the
 new member list must be running.
 
-To add a server, start it with --join and list itself and one running member.
-If its access file lists it, "mw server --join" is enough:
+To add a server, start it with --join, and pass the new server and one running
+member to --member. If the new server is listed in its own access file,
+"mw server --join" is enough. Then add the server to the ensemble:
    mw server --id 4 --member 4=zk4:2888,1=zk1:2888 --join
    mw server members add --auth super:secret '4=zk4:2888:3888;2181'
 The new server first catches up and then becomes a voter. A removed member keeps

@@ -34,7 +34,7 @@ Examples:
    mw server --data /var/lib/mw/new`,
 		Flags: append([]cli.Flag{
 			daemon.DataFlag("server", "store data in `DIR`"),
-			&cli.BoolFlag{Name: "sessions", Usage: "keep the sessions; safe only if no client has seen writes after the backup"},
+			&cli.BoolFlag{Name: "sessions", Usage: "keep the backup's client sessions; safe only if no client has seen a write that is newer than the backup"},
 		}, cmdline.LogFlags()...),
 		Action: func(c *cli.Context) error {
 			file, dir, err := argumentAndData(c, "FILE")

@@ -146,7 +146,7 @@ func SendFourLetterWord(ctx context.Context, dial connect.Dialer, addr, word str
 
 // These errors mean that the server is running but did not report its status.
 var (
-	errSrvrDisabled = errors.New("srvr is not in the server's whitelist of four-letter words")
+	errSrvrDisabled = errors.New("the status command \"srvr\" is disabled on this server; add srvr to --words of \"mw server\", or to 4lw.commands.whitelist in zoo.cfg")
 	errNotServing   = errors.New("not serving clients: the server is starting, has no quorum, or was removed from the ensemble")
 )
 

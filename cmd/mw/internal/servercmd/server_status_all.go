@@ -205,7 +205,7 @@ func (all *serviceStatus) problem() error {
 				return nil
 			}
 			return &cmdline.Failure{
-				Err:  fmt.Errorf("%s is standalone: unless the other addresses belong to the same server, clients would see different trees", m.Server),
+				Err:  fmt.Errorf("%s is standalone: unless the other addresses belong to the same server, clients would see different data", m.Server),
 				Code: cmdline.ExitFailed,
 				Hint: "start each server with the full member list, using --member or server.N lines",
 			}

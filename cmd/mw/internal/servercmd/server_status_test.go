@@ -47,7 +47,7 @@ func TestParseStatusResponses(t *testing.T) {
 		t.Error(diff)
 	}
 	for answer, want := range map[string]string{
-		"srvr is not executed because it is not in the whitelist.\n": "not in the server's whitelist",
+		"srvr is not executed because it is not in the whitelist.\n": `"srvr" is disabled on this server`,
 		"HTTP/1.1 400 Bad Request\r\n":                               `the response was "HTTP/1.1 400 Bad Request  "`,
 	} {
 		if err := new(serverStatus).parseServer(answer); err == nil || !strings.Contains(err.Error(), want) {

@@ -27,7 +27,7 @@ func CronCommand() *cli.Command {
 			"   mw cron add NAME 'TIMES'\n   mw cron show|pause|resume|run|rm NAME",
 		Description: `A schedule submits a task at each scheduled time. "mw ps --name NAME" lists
 these tasks. Schedules are stored in the coordination service and run by the
-active master. Each time produces exactly one task, even during a failover.
+active master. Each run submits exactly one task, even during a failover.
 
 In the list, TASK is the most recent task, LAST is that task's state, and NEXT
 is the time until the next run.

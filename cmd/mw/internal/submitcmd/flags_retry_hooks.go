@@ -15,12 +15,12 @@ func policyFlags() []cli.Flag {
 	const category = "Timing and retries"
 	return append(startFlags(category), []cli.Flag{
 		&cli.DurationFlag{Category: category, Name: "timeout", Usage: "stop an attempt that runs longer than `D`", DefaultText: "none"},
-		&cli.DurationFlag{Category: category, Name: "expire", Usage: "set a deadline of `D` after submission, or after the start time of a delayed task; applies to both waiting and running tasks", DefaultText: "never"},
-		&cli.IntFlag{Category: category, Name: "retries", Usage: "retry up to `N` times after a failure or timeout; exit code 75 requests a retry that is not counted"},
+		&cli.DurationFlag{Category: category, Name: "expire", Usage: "stop the task, whether waiting or running, if it has not finished `D` after submission; for a delayed task, D counts from its start time", DefaultText: "never"},
+		&cli.IntFlag{Category: category, Name: "retries", Usage: "retry up to `N` times after a failure or timeout; a command that exits 75 is retried without counting toward N"},
 		&cli.StringFlag{Category: category, Name: "backoff", Usage: "exponential backoff range `D..D`: the delay between retries starts at the first value and doubles up to the second", DefaultText: "1s..10m"},
 		&cli.StringFlag{Category: category, Name: "retry-on", Usage: "retry only on these exit `CODES`, such as 1,130-140; 124 means a timeout", DefaultText: "any nonzero code"},
 		&cli.StringFlag{Category: category, Name: "fail-on", Usage: "never retry on these exit `CODES`"},
-		&cli.BoolFlag{Category: category, Name: "at-most-once", Usage: "never run the task twice; if its worker dies or is stopped during the run, the task's final state is lost"},
+		&cli.BoolFlag{Category: category, Name: "at-most-once", Usage: "never run the task twice; if its worker dies or is stopped during the run, the task ends in the state \"lost\""},
 		&cli.DurationFlag{Category: category, Name: "grace", Usage: "when stopping the command, wait `D` between SIGTERM and SIGKILL; at most 1h", DefaultText: "the worker's --grace"},
 	}...)
 }
@@ -87,7 +87,7 @@ func readBackoff(c *cli.Context, b *task.Backoff) error {
 func hookFlags() []cli.Flag {
 	const category = "Hooks"
 	return []cli.Flag{
-		&cli.StringFlag{Category: category, Name: "on-failure", Usage: "submit `CMD` if the task fails and has no retries left; the hook gets the environment variables MW_ENDED_ID, _NAME, _STATE, _EXIT and _ATTEMPTS"},
+		&cli.StringFlag{Category: category, Name: "on-failure", Usage: "submit `CMD` if the task fails and has no retries left; the hook gets the environment variables MW_ENDED_ID, MW_ENDED_NAME, MW_ENDED_STATE, MW_ENDED_EXIT and MW_ENDED_ATTEMPTS"},
 		&cli.StringFlag{Category: category, Name: "on-success", Usage: "submit `CMD` if the task succeeds"},
 	}
 }

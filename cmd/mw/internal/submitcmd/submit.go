@@ -44,10 +44,10 @@ func SubmitCommand() *cli.Command {
 			&cli.StringFlag{Name: "script", Usage: "upload the script `FILE` and run it in the current directory with the given arguments; #MW and #SBATCH lines at its top set flags"},
 			&cli.StringFlag{Name: "handler", Usage: "call the handler (a function or program) that workers registered as `NAME`, with a JSON argument"},
 			&cli.StringFlag{Name: "queue", Usage: "submit to the queue `NAME`; only workers that serve this queue run the task", DefaultText: task.DefaultQueue},
-			&cli.IntFlag{Name: "priority", Usage: "set the priority to `N`, from -100 to 100; higher runs first, and each point is worth one day of waiting", DefaultText: "0"},
+			&cli.IntFlag{Name: "priority", Usage: "set the priority to `N`, from -100 to 100; higher runs first: each point ranks the task as if it had been submitted one day earlier", DefaultText: "0"},
 			&cli.BoolFlag{Name: "hold", Usage: "hold the task until you run \"mw release\""},
 			&cli.StringFlag{Name: "key", Usage: "use `K` as an idempotency key: repeating the submit returns the existing task; exits 64 if a different task has the key"},
-			&cli.DurationFlag{Name: "key-for", Usage: "allow the idempotency key to be reused `D` after the task finishes; 0 means immediately", DefaultText: "when the task leaves the history"},
+			&cli.DurationFlag{Name: "key-for", Usage: "keep the idempotency key reserved for `D` after the task finishes; 0 frees it immediately", DefaultText: "until the task is deleted from the history"},
 			&cli.StringFlag{Name: "unique", Usage: "deduplicate by the key `K`: if a waiting or running task has this key, use that task instead, even if its command differs"},
 		}, dependencyFlags(), resourceFlags(), policyFlags(), hookFlags(), arrayFlags(), fileFlags(), cmdline.ServiceFlags()),
 		Action: submitTask,
@@ -64,8 +64,9 @@ mw submit waits for the task, prints its stdout and stderr, and exits with the
 command's exit code: 0 to 123, 126, 127, or 128+n for signal n. If the command
 itself exits 124 or 125, mw submit exits 123, because these codes are reserved.
 Exit code 124 means that --timeout or --expire was reached. Exit code 125 means
-that the task was cancelled, skipped (for example, a dependency failed), dead
-(its workers kept dying) or lost (see --at-most-once).
+that the task ended in the state "cancelled", "skipped" (for example, a
+dependency failed), "dead" (its workers kept dying) or "lost" (see
+--at-most-once).
 
 Output of any length is printed in full. If part of it is permanently lost,
 mw submit reports that on stderr and exits with a nonzero code.

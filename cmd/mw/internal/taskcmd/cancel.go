@@ -29,7 +29,7 @@ func CancelCommand() *cli.Command {
 		UsageText: "mw cancel [flags] ID…\n   mw cancel --state STATE | --name NAME | --queue NAME | --all",
 		Description: `A waiting task is cancelled without being started. A running command receives
 SIGTERM, then SIGKILL after the grace period (the task's --grace, or else the
-worker's). The task's state is cancelling until the command has exited.
+worker's). The task is in the state "cancelling" until the command has exited.
 
 Each ID is printed once its task is cancelled. If no master is active, the
 request stays queued until one is, even if you interrupt mw cancel. The exit

@@ -31,7 +31,7 @@ done, failed, …), and when a worker joins, leaves or dies.
 In JSON output, each event has a cursor. Pass it to --since to resume after that
 event. When you resume, every task completion is reported exactly once, as long
 as the task is still in the history. So is each of the last 1,000 worker deaths.
-Other events from the gap may be missing.
+Other events that occurred before you resumed may be missing.
 
 Examples:
    mw events
@@ -40,7 +40,7 @@ Examples:
    mw events --follow -o jsonl | jq -c 'select(.status == "failed")'`,
 		Flags: slices.Concat([]cli.Flag{
 			&cli.BoolFlag{Name: "follow", Aliases: []string{"f"}, Usage: "stream new events as they happen"},
-			&cli.StringFlag{Name: "since", Usage: "start after the event with this `CURSOR`, or at a duration before now, such as 10m", DefaultText: "1h, or now with --follow"},
+			&cli.StringFlag{Name: "since", Usage: "show events after `CURSOR`, or from a recent period such as 10m", DefaultText: "1h, or now with --follow"},
 			&cli.IntFlag{Name: "limit", Aliases: []string{"n"}, Usage: "show only the last `N` events", DefaultText: "all"},
 		}, cmdline.GlobalFlags()),
 		Action: printEvents,

@@ -38,9 +38,9 @@ directory $MW_AFTER. The exit code is 1 if the task has not finished.
 
 For a job array ("mw each" or "mw submit --array"), it prints a table with one
 row per element: values, state, exit code, duration in seconds, worker and
-result. The exit code, duration and worker are empty if no worker still has the
-element's record. In CSV and TSV, cells that a spreadsheet would interpret as
-formulas are prefixed with '.
+result. The exit code, duration and worker are stored on the workers, and are
+empty if no worker still has them. In CSV and TSV, cells that a spreadsheet
+would interpret as formulas are prefixed with an apostrophe (').
 
 With a filter, the results of all matching tasks are printed, oldest first.
 

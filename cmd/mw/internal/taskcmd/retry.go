@@ -27,14 +27,15 @@ func RetryCommand() *cli.Command {
 		Description: `Resubmits the command as a new task and prints the new ID. The new task has the
 same name, environment variables, working directory and timeout, but no
 idempotency key. The old task is unchanged, except that "mw ps" shows it as
-retried instead of failed. Without --state, filters match finished tasks that
-are neither done nor cancelled.
+"retried" instead of "failed". Without --state, filters match all finished tasks
+except those in the states "done" and "cancelled".
 
 If a dependency ("mw submit --after") has been retried, the new task depends on
 that retry. "mw retry --name N" therefore reruns the rest of a failed workflow.
 
-The exit code is 1 if a task has not finished. A task in the history (see
-"mw master") can be retried only if its command and flags fit in 2 KiB.
+The exit code is 1 if a task has not finished. Older tasks, which the master has
+moved to the history (see --retention in "mw help master"), can be retried only
+if their command and flags fit in 2 KiB.
 
 Examples:
    mw retry 42
