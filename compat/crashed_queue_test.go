@@ -20,9 +20,9 @@ import (
 	"github.com/mwqueue/mw/worker"
 )
 
-// blockingCommand keeps running while busyFile exists, and that file exists only while a release is
-// being recorded. The task is therefore still running when the recording kills its worker, and
-// finishes when a test later resumes the queue.
+// blockingCommand runs until busyFile is removed. The file exists only while -record generates a
+// release's test data. A task with this command is therefore still running when the recording test
+// kills its worker, and finishes when a later test resumes the saved queue.
 const (
 	busyFile        = "/tmp/mw-compat-busy"
 	blockingCommand = "while test -e " + busyFile + "; do sleep 0.1; done; echo free"

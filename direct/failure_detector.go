@@ -97,8 +97,9 @@ type evidence struct {
 // answered records that the instance has replied.
 func (e *evidence) answered() { e.seen = true }
 
-// broken records why an established connection ended. After a timeout, the address may belong to
-// another host. A refused connection then proves nothing until the instance has replied again.
+// broken updates e.seen when an established connection ends. If the instance's host closed or reset
+// the connection, a refused reconnect proves that the instance is dead. After any other error, such
+// as a timeout, the address may belong to another host, so the instance must reply again first.
 func (e *evidence) broken(err error) {
 	e.seen = errors.Is(err, io.EOF) || errors.Is(err, io.ErrUnexpectedEOF) || errors.Is(err, syscall.ECONNRESET)
 }

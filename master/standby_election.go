@@ -11,7 +11,6 @@ import (
 
 	"github.com/mwqueue/mw/coordinator"
 	"github.com/mwqueue/mw/direct"
-	"github.com/mwqueue/mw/internal/gopool"
 	"github.com/mwqueue/mw/master/board"
 	"github.com/mwqueue/mw/task"
 )
@@ -36,8 +35,7 @@ type candidate struct {
 	alarm   *time.Timer // fires when the board needs a Tick; see setAlarm
 	alarmAt time.Time   // the alarm's deadline; zero if it is stopped or has fired
 
-	wg   sync.WaitGroup // the watcher and all goroutines that either role starts
-	pool gopool.Pool    // goroutine pool for reads and writes; see start
+	wg sync.WaitGroup // the watcher and all goroutines that either role starts
 }
 
 // A readResult pairs a read request from the scheduler with its result.
@@ -56,10 +54,9 @@ func (m *Master) campaign(ctx context.Context, s *coordinator.Session) error {
 		}, time.Now()),
 		updates: make(chan update),
 		answers: make(chan []readResult, board.MaxQuestions),
-		alarm:   time.NewTimer(0), pool: gopool.New(),
+		alarm:   time.NewTimer(0),
 	}
 	c.alarm.Stop()
-	defer c.pool.Close()
 	defer c.alarm.Stop()
 	defer c.listen()() // closes the port last, after all goroutines of this candidate have exited
 	defer c.wg.Wait()
@@ -175,13 +172,7 @@ func (c *candidate) startReads(ctx context.Context, questions []board.Question) 
 
 // start runs a read or write job in the background. [Master.campaign] waits for all jobs before it
 // returns.
-func (c *candidate) start(job func()) {
-	c.wg.Add(1)
-	c.pool.Go(func() {
-		defer c.wg.Done()
-		job()
-	})
-}
+func (c *candidate) start(job func()) { c.wg.Go(job) }
 
 func (c *candidate) applyAnswers(some []readResult) {
 	for i := range some {

@@ -180,8 +180,8 @@ func (r reader) onTask(g *pendingRead, got coordinator.Got) error {
 	if a.assigned.Spec == "" {
 		a.spec, a.fault = parseSpec(got.Bytes, a.unit != nil, got.Err)
 	}
-	// Both creation times come from the server's clock. Treating the assignment's creation time as
-	// "now" converts the expiry to the local clock.
+	// Convert the expiry from the server's clock to the local clock: compute how much time the task had
+	// left when its assignment was created, and add that to the local time.
 	if a.spec.Expire > 0 && got.Err == nil {
 		a.expires = time.Now().Add(a.spec.Expires(got.Stat.Ctime).Sub(g.created))
 	}

@@ -206,10 +206,10 @@ func (i *instance) sendBatch(live context.Context, now time.Time) {
 	}
 	i.w.unreported = rest
 	i.batchesInFlight++
-	i.w.pool.Go(func() {
+	go func() {
 		done, rest := reportWriter{i.s, i.log}.write(live, batch)
 		i.reports <- batchResult{done, rest}
-	})
+	}()
 	if i.slots.busy == 0 {
 		runtime.Gosched() // yield, because the write is more urgent than the event loop's remaining work
 	}

@@ -132,7 +132,7 @@ func TestInvalidRunAsConfig(t *testing.T) {
 	for want, cfg := range map[string]worker.Config{
 		"no user no-such": {RunAs: "no-such"},
 		"could replace the worker's files in " + theirs:             {RunAs: asNobody, Dir: filepath.Join(theirs, "data")},
-		"handler h: user 64123 cannot execute it: " + program:          {RunAs: asNobody, Programs: map[string]string{"h": program}},
+		"handler h: user 64123 cannot execute it: " + program:       {RunAs: asNobody, Programs: map[string]string{"h": program}},
 		"could replace the worker's files in " + theirs + ": chown": {RunAs: asNobody, Keep: theirs},
 	} {
 		if cfg.Dir == "" {

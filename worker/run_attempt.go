@@ -123,7 +123,7 @@ func (i *instance) start(live context.Context, a *assignment) {
 	}
 	w.stats.observeStart(attempt)
 	i.log.Debug().Str("task", string(a.task)).Int("attempt", attempt.number).Msg("attempt started")
-	w.pool.Go(func() {
+	go func() {
 		e := &attemptEnd{assignment: a, attempt: attempt}
 		if !attempt.exceedsLimit() {
 			if e.notStarted = markStarted(ctx, i.s, attempt); e.notStarted == nil {
@@ -135,7 +135,7 @@ func (i *instance) start(live context.Context, a *assignment) {
 		}
 		cancel(nil)
 		w.ended.add(e)
-	})
+	}()
 }
 
 // run executes an attempt and returns its record. It blocks until everything that the attempt

@@ -16,7 +16,6 @@ import (
 	"github.com/mwqueue/mw/boottime"
 	"github.com/mwqueue/mw/coordinator"
 	"github.com/mwqueue/mw/direct"
-	"github.com/mwqueue/mw/internal/gopool"
 	"github.com/mwqueue/mw/machine"
 	"github.com/mwqueue/mw/worker/cgroup"
 	"github.com/mwqueue/mw/worker/gpu"
@@ -44,7 +43,6 @@ type Worker struct {
 	// ended carries finished attempts from their goroutines to the event loop of the current
 	// instance.
 	ended *inbox[*attemptEnd]
-	pool  gopool.Pool // goroutine pool for attempts and report writers
 
 	turns    *turns.Turns // runs ranges of array elements
 	progress *progress.Board
@@ -104,7 +102,7 @@ func New(cfg Config) (*Worker, error) {
 	cfg.warnIfKeyReadable(runAs) // logged last, because callers retry New while the directory or port is in use
 	w := &Worker{
 		cfg: cfg, dir: dir, cgroups: cfg.openCgroups(), listener: listener, advertised: coordinator.Advertise(listener.Addr()),
-		launcher: guard.NewLauncher(cfg.Guard, cfg.Log), ended: newInbox[*attemptEnd](), pool: gopool.New(), gpus: gpus, traces: traces,
+		launcher: guard.NewLauncher(cfg.Guard, cfg.Log), ended: newInbox[*attemptEnd](), gpus: gpus, traces: traces,
 		progress: progress.New(), sockets: progress.NewSockets(dir.id, cfg.Dir, runAs, cfg.Log),
 	}
 	w.failures.log = cfg.Log
@@ -152,7 +150,6 @@ func (w *Worker) Run(ctx context.Context, drain <-chan struct{}) error {
 
 // runSessions runs one instance per session until the worker drains or stops.
 func (w *Worker) runSessions(ctx context.Context, drain <-chan struct{}) error {
-	defer w.pool.Close()
 	cfg := w.cfg.Coordinator
 	pause := coordinator.Backoff{First: minBackoff, Most: maxBackoff}
 	for {

@@ -258,8 +258,9 @@ func (p *planner) executeEndRequests(a *activeArray) {
 	}
 }
 
-// hasPendingOrder reports whether any worker has an unexecuted [endOrder] for the range u of the
-// given array. If an order has not appeared in a listing yet, it sets a.due to the time at which
+// hasPendingOrder reports whether any worker has yet to execute an [endOrder] for the range u. An
+// order that the master has not yet seen in the worker's assignment list counts as pending for
+// orderGrace. In that case, hasPendingOrder sets a.due so that the array is checked again when
 // orderGrace ends.
 func (t *workerTable) hasPendingOrder(u Unit, a *activeArray) bool {
 	for _, w := range t.byName {

@@ -91,8 +91,9 @@ func TestTasksAreFoundByName(t *testing.T) {
 	}
 }
 
-// Board.Ends filters finished tasks by end time and lists assigned tasks as open. The result's
-// Settled field is false until the board has read which tasks have finished.
+// Board.Ends returns the tasks that finished since a given time in the Ended field. It returns
+// assigned tasks in the Open field, because they may have just finished. Settled is false until the
+// board has read which tasks have finished.
 func TestEndsSinceATime(t *testing.T) {
 	s := newSim(t)
 	s.submit(simTask{status: "done", since: s.clock.Add(-time.Hour)})
