@@ -38,7 +38,7 @@ func TestValidateDependencies(t *testing.T) {
 	tests := []struct{ spec, want string }{
 		{spec: `{"shell":"true","after":[{"task":"task-0000000001","if":"any"},{"task":"task-0000000001"}]}`},
 		{spec: `{"shell":"true","after":[{"task":"41"}]}`, want: "want task-0000000042"},
-		{spec: `{"shell":"true","after":[{"task":"task-0000000001","if":"maybe"}]}`, want: `"maybe", want done, any or failed`},
+		{spec: `{"shell":"true","after":[{"task":"task-0000000001","if":"maybe"}]}`, want: `"maybe", want "done", "any" or "failed"`},
 		{spec: `{"control":"cancel","task":"task-0000000001","after":[{"task":"task-0000000001"}]}`, want: "cannot have dependencies"},
 	}
 	for _, tt := range tests {
