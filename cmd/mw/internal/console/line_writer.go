@@ -23,6 +23,16 @@ type LineWriter struct {
 // WithLineWriters calls the write function with line-buffered wrappers of stdout and stderr, and
 // flushes them afterwards. Terminals are not buffered, so that partial lines appear immediately.
 func WithLineWriters(stdout, stderr io.Writer, write func(stdout, stderr io.Writer) error) error {
+	return withLineWriters(stdout, stderr, os.Stderr, write)
+}
+
+// WithMergedLineWriters is like [WithLineWriters], for two writers that both lead to os.Stdout.
+func WithMergedLineWriters(stdout, stderr io.Writer, write func(stdout, stderr io.Writer) error) error {
+	return withLineWriters(stdout, stderr, os.Stdout, write)
+}
+
+// withLineWriters implements [WithLineWriters]. stderrFile is the file to which stderr leads.
+func withLineWriters(stdout, stderr io.Writer, stderrFile *os.File, write func(stdout, stderr io.Writer) error) error {
 	var all []*LineWriter
 	lines := func(w io.Writer, f *os.File) io.Writer {
 		if term.IsTerminal(int(f.Fd())) {
@@ -32,7 +42,7 @@ func WithLineWriters(stdout, stderr io.Writer, write func(stdout, stderr io.Writ
 		all = append(all, l)
 		return l
 	}
-	err := write(lines(stdout, os.Stdout), lines(stderr, os.Stderr))
+	err := write(lines(stdout, os.Stdout), lines(stderr, stderrFile))
 	for _, l := range all {
 		if flushed := l.Flush(); err == nil {
 			err = flushed

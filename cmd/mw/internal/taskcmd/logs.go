@@ -129,7 +129,7 @@ func showLogs(c *cli.Context, client ops.Queue, id task.ID, out *logOutput) erro
 		return foreground.ReportPartial(err)
 	}
 	if c.Bool("both") {
-		return console.WithLineWriters(&out.stdout, &out.stderr, follow)
+		return console.WithMergedLineWriters(&out.stdout, &out.stderr, follow)
 	}
 	return follow(&out.stdout, &out.stderr)
 }
