@@ -54,10 +54,11 @@ var numbers = lazyregexp.New(`0x[[:xdigit:]]+|-?\d+(\.\d+)?|\{\}`)
 // parameter describes the exit code or signal, and must match exactly.
 func FailureKey(how, text string) string { return how + "\n" + numbers().ReplaceAllString(text, "0") }
 
-// LastLine returns the last line that is not blank.
+// LastLine returns the last line that is not blank. The result is a copy, so storing it does not
+// keep the whole text in memory.
 func LastLine(text string) string {
 	text = strings.TrimSpace(text)
-	return text[strings.LastIndexAny(text, "\r\n")+1:]
+	return strings.Clone(text[strings.LastIndexAny(text, "\r\n")+1:])
 }
 
 // ElementFailures asks the workers why elements failed. If a worker cannot be reached, it returns
