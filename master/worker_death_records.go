@@ -24,7 +24,7 @@ type departures map[string]*departure
 
 type departure struct {
 	left     bool            // the board has reported WorkerLeft in this term
-	removing bool            // a RemoveList move is in flight
+	removing int             // RemoveList moves in flight; a new listing can cause a second move
 	units    map[string]bool // names of the units that the master takes from the worker
 }
 
@@ -43,11 +43,14 @@ func (ds departures) sending(moves []board.Move) (records map[string]deaths.Reco
 		switch m := &moves[i]; {
 		case m.Kind.FollowsDeath() && m.Kind.HasUnit():
 			ds.get(m.From).units[m.Unit.Name()] = true
-		case m.Kind == board.RemoveList && m.Why != "":
+		case m.Kind == board.RemoveList:
+			ds.get(m.From).removing++
+			if m.Why == "" {
+				continue
+			}
 			if records == nil {
 				records = make(map[string]deaths.Record)
 			}
-			ds.get(m.From).removing = true
 			records[m.From] = ds.record(*m)
 		}
 	}
@@ -65,7 +68,8 @@ func (ds departures) record(m board.Move) deaths.Record {
 
 // removalEnded handles the result of a RemoveList move, and logs the death if the move succeeded.
 func (ds departures) removalEnded(o board.Outcome, log zerolog.Logger) {
-	ds.get(o.Move.From).removing = false
+	d := ds.get(o.Move.From)
+	d.removing = max(0, d.removing-1) // the entry is new if an overlapping move has already succeeded
 	if o.Result != board.Done || o.Move.Why == "" {
 		return
 	}
@@ -90,7 +94,7 @@ func (ds departures) logCleanStops(b *board.Board, log zerolog.Logger) {
 		}
 	}
 	for name, d := range ds {
-		if d.removing || undecided[name] {
+		if d.removing > 0 || undecided[name] {
 			continue
 		}
 		if d.left {
