@@ -18,7 +18,7 @@ import (
 
 var (
 	errLeaseEnded   = fmt.Errorf("%w: the servers did not confirm the session in time, so the worker's supervisor process stopped the commands", coordinator.ErrSessionLost)
-	errDeregistered = fmt.Errorf("%w: the registration was deleted", coordinator.ErrSessionLost)
+	errDeregistered = fmt.Errorf("%w: this worker's znode was deleted from the server", coordinator.ErrSessionLost)
 	errDrained      = errors.New("worker: drained")
 )
 

@@ -75,7 +75,7 @@ type sentinel struct {
 func newSentinel(argv []string, held ...*os.File) (*sentinel, error) {
 	r, w, err := os.Pipe()
 	if err != nil {
-		return nil, fmt.Errorf("create sentinel pipe: %w", err)
+		return nil, fmt.Errorf("create a pipe to the process that kills orphaned commands: %w", err)
 	}
 	return &sentinel{argv: argv, held: slices.Clone(held), r: r, w: w}, nil
 }

@@ -17,7 +17,8 @@ func AccessCommand() *cli.Command {
 		UsageText: "mw access [show]\n   mw access new SERVERS\n   mw access issue --role ROLE NAME…\n   mw access ls|renew|rotate|enforce",
 		Description: `Each machine gets one access file. It lists the servers, sets the machine's
 role, and holds the keys for mTLS. Commands use the first of: --access FILE,
-$MW_ACCESS, ~/.config/mw/access, /etc/mw/access.
+$MW_ACCESS, $CREDENTIALS_DIRECTORY/access (set by systemd), ~/.config/mw/access,
+/etc/mw/access.
 
 "mw access new" creates a certificate authority, which issues the access files.
 Keep the authority's file private: it grants full control of the cluster.

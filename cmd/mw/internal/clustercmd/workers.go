@@ -28,7 +28,7 @@ Otherwise, --mem only affects scheduling.
 The states are:
 
    alive      accepts tasks
-   draining   finishes its tasks and accepts no new tasks, then exits
+   draining   received a stop signal; finishes its tasks, then exits
    drained    gets no new tasks until you run "mw undrain"
    gone       has disappeared; its tasks are about to be reassigned
 

@@ -164,6 +164,8 @@ func eventLine(e submit.Event) string {
 		switch {
 		case e.Tasks == 1:
 			add("1 task: %s", e.FirstTasks)
+		case e.Tasks > strings.Count(e.FirstTasks, ",")+1:
+			add("%d tasks: %s,…", e.Tasks, e.FirstTasks)
 		case e.Tasks > 1:
 			add("%d tasks: %s", e.Tasks, e.FirstTasks)
 		}
