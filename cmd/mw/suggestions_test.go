@@ -72,8 +72,12 @@ func TestCommonGuessesGetAHint(t *testing.T) {
 		"cron add a @daily --timezone UTC ls": "use --zone",
 		"worker --concurrency 4":              "use --slots",
 		"each --concurrency 4 echo ::: a":     "use --jobs",
+		"worker -c 4":                         "use --slots",
+		"queue set q --concurrency 4":         "use --limit",
+		"submit --concurrency 4 true":         "use --array 1-100%4",
+		"submit LR=1 ./train.sh 1":            "use --env LR=1",
 		"worker list":                         `"mw workers"`,
-		"cron list":                           `did you mean "ls"`,
+		"cron list":                           "mw: cron has no subcommand \"list\"\nmw: hint: did you mean \"ls\"?",
 	} {
 		var stderr strings.Builder
 		err := runLine(t.Context(), strings.Fields("mw --access none --servers 127.0.0.1:1 "+line))

@@ -189,8 +189,14 @@ func MisplacedFlag(c *cli.Context, program []string) string {
 // WarnMisplacedFlag prints a warning if a program's arguments contain a flag that was probably
 // meant for mw.
 func WarnMisplacedFlag(c *cli.Context, program []string) {
+	WarnMisplacedFlagWith(c, program, "--")
+}
+
+// WarnMisplacedFlagWith is like [WarnMisplacedFlag], but advises the user to put remedy, rather
+// than a plain "--", before the command.
+func WarnMisplacedFlagWith(c *cli.Context, program []string, remedy string) {
 	if flag := MisplacedFlag(c, program); flag != "" {
-		console.Notef(`%s is passed to %s; flags for "mw %s" go before the command. Put -- before the command to silence this warning`, flag, console.Abbreviate(program[0], 40), CommandName(c))
+		console.Notef(`%s is passed to %s; flags for "mw %s" go before the command. Put %s before the command to silence this warning`, flag, console.Abbreviate(program[0], 40), CommandName(c), remedy)
 	}
 }
 

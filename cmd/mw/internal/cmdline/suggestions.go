@@ -13,14 +13,19 @@ import (
 // DidYouMean returns text to append to a hint, which suggests the command that the user probably
 // meant by the given word. It returns "" if there is no suggestion.
 func DidYouMean(commands []*cli.Command, word string) string {
+	if meant := suggestCommand(commands, word); meant != "" {
+		return fmt.Sprintf(": did you mean %q?", meant)
+	}
+	return ""
+}
+
+// suggestCommand returns the command that the user probably meant by the given word, or "".
+func suggestCommand(commands []*cli.Command, word string) string {
 	var names []string
 	for _, c := range commands {
 		names = append(names, c.Name)
 	}
-	if meant := cmp.Or(suggestFrom(CommandSuggestions, word, names), findSubcommand(commands, word), ClosestName(word, names)); meant != "" {
-		return fmt.Sprintf(": did you mean %q?", meant)
-	}
-	return ""
+	return cmp.Or(suggestFrom(CommandSuggestions, word, names), findSubcommand(commands, word), ClosestName(word, names))
 }
 
 // findSubcommand returns the full name of a subcommand, such as "server backup" for "backup". It
@@ -77,7 +82,7 @@ var FlagSuggestions = map[string]string{
 	"max-retries": "retries", "max-retry": "retries", "max-attempts": "retries", "retry-delay": "backoff",
 	"delay": "in", "countdown": "in", "eta": "at", "time-limit": "timeout", "expires": "expire", "memory": "mem",
 	"depends-on": "after", "cwd": "dir", "workdir": "dir", "idempotency-key": "key",
-	"timezone": "zone", "time-zone": "zone", "tz": "zone", "concurrency": "slots jobs",
+	"timezone": "zone", "time-zone": "zone", "tz": "zone", "concurrency": "slots jobs", "c": "slots",
 }
 
 // suggestFrom looks up word in the table, and returns the first suggestion that occurs in names. It

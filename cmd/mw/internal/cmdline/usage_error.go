@@ -65,6 +65,10 @@ func unknownFlag(c *cli.Context, name string) string {
 		return text + "; put script arguments that start with a dash after --"
 	case c.Command.Name == "ps" && (name == "a" || name == "all"):
 		return text + "; ps already lists finished tasks, and -n 1000 shows older ones"
+	case name == "concurrency" && CommandName(c) == "queue set":
+		return text + "; use --limit"
+	case name == "concurrency" && CommandName(c) == "submit":
+		return text + `; use --array 1-100%4 to run 4 elements of a job array at a time, or --need with a concurrency limit (see "mw limit")`
 	case similar != "":
 		return fmt.Sprintf("%s; did you mean %s?", text, FlagWithDashes(similar))
 	}
@@ -107,11 +111,11 @@ func NoArguments(c *cli.Context) error {
 	case len(c.Command.Subcommands) == 0:
 		return Usagef(c, "%s takes no arguments, got %q", c.Command.Name, word)
 	}
-	return &Failure{
-		Err:  fmt.Errorf("%s has no subcommand %q", c.Command.HelpName, word),
-		Code: ExitUsage,
-		Hint: HelpHint(c) + DidYouMean(c.Command.Subcommands, word),
+	hint := HelpHint(c)
+	if meant := suggestCommand(c.Command.Subcommands, word); meant != "" {
+		hint = fmt.Sprintf("did you mean %q? For all subcommands, %s", meant, hint)
 	}
+	return &Failure{Err: fmt.Errorf("%s has no subcommand %q", CommandName(c), word), Code: ExitUsage, Hint: hint}
 }
 
 func NoSuchCommand(name string) *Failure {

@@ -45,7 +45,7 @@ Examples:
       --on-failure 'mw logs --stderr $MW_ENDED_ID | mail ops' -- /opt/backup.sh
    mw cron add nightly '30 4 * * *'       move the same schedule to 4:30
    mw cron add report '30 7 * * MON' --zone Europe/Berlin 'make | mail boss'
-   mw cron add poll '@every 90s' --expire 80s -- ./poll`,
+   mw cron add poll '@every 90s' --expire 80s --here ./poll`,
 		Flags: append([]cli.Flag{
 			&cli.StringFlag{Category: category, Name: "zone", Usage: "interpret TIMES in the time zone `ZONE`, such as Europe/Berlin", DefaultText: "this machine's time zone"},
 			&cli.StringFlag{Category: category, Name: "overlap", Usage: "what to do if the previous task has not finished: `RULE` is skip (omit this run), queue (start after that task) or replace (cancel that task first)", DefaultText: "both run"},
@@ -99,6 +99,7 @@ func addSchedule(c *cli.Context) error {
 		console.Notef("replaced the existing schedule: %s %s", strings.TrimSpace(before.Cron+" "+before.Zone), before.Command)
 	}
 	spec, _ := task.ParseSpec([]byte(schedule.Spec)) // parseSchedule has validated the spec.
+	hintLocalProgram(spec)
 	if err := warnUnavailableResources(c.Context, client, spec.Needs); err != nil {
 		return err
 	}

@@ -151,6 +151,14 @@ func submitTask(c *cli.Context) error {
 		return printTask(c, typed)
 	}
 	detach := c.Bool("detach")
+	switch {
+	case isWorkflowFile(programOf(spec)):
+		if !c.Bool("follow") { // checkFollowedFile handles --follow.
+			console.Notef("hint: to submit a workflow file, use: mw submit --file %s", shellQuote(programOf(spec)))
+		}
+	case detach:
+		hintLocalProgram(spec)
+	}
 	signals, stop := foreground.NotifySignals(c)
 	defer stop()
 	ctx := c.Context
@@ -198,7 +206,7 @@ func attachSubmitted(ctx context.Context, signals chan os.Signal, canceller *for
 		wait = foreground.AttachHandler
 	}
 	err := wait(context.WithoutCancel(ctx), signals, canceller, follow)
-	if f, ok := errors.AsType[*cmdline.Failure](err); ok && f.Err == nil {
+	if f, ok := errors.AsType[*cmdline.Failure](err); ok && f.Err == nil && !isWorkflowFile(programOf(spec)) {
 		if text := foreground.WorkdirHint(spec, f.Code); text != "" {
 			console.Notef("%s", text)
 		}
@@ -339,7 +347,10 @@ func readProgram(c *cli.Context, spec *task.Spec, args []string) (err error) {
 	isLocal := statErr == nil && strings.Contains(program, "/")
 	if program == fromStdin || !isLocal && strings.ContainsAny(program, " \t\n|&;<>()$`=") {
 		hint := "quote the whole command line as one string, or put -- before a program and its arguments"
-		if strings.HasPrefix(args[1], "-") && args[1] != "--" {
+		switch {
+		case envAssignment().MatchString(program):
+			hint = "to set an environment variable, use --env " + console.Abbreviate(program, 60)
+		case strings.HasPrefix(args[1], "-") && args[1] != "--":
 			hint = "put flags before the command, or put -- before a program and its arguments"
 		}
 		return usage(fmt.Sprintf("unexpected argument %q after the command line %q", console.Abbreviate(args[1], 60), console.Abbreviate(program, 60)), hint)
@@ -350,13 +361,15 @@ func readProgram(c *cli.Context, spec *task.Spec, args []string) (err error) {
 	if slices.Contains(args, ":::") {
 		return usage(cmdline.CommandName(c)+" does not expand :::", `"mw each" runs a command once per value`)
 	}
-	cmdline.WarnMisplacedFlag(c, args)
+	remedy := "--"
 	spec.Argv = args
 	// Run a local program in the current directory, because its relative path would not exist in an
 	// empty scratch directory.
 	if spec.Dir == "" && isLocal && !filepath.IsAbs(program) {
 		spec.Dir, err = os.Getwd()
+		remedy = "--here --" // A plain "--" would turn off the implied --here.
 	}
+	cmdline.WarnMisplacedFlagWith(c, args, remedy)
 	return err
 }
 
@@ -365,7 +378,7 @@ func readProgram(c *cli.Context, spec *task.Spec, args []string) (err error) {
 // program on the worker, it only prints a hint.
 func checkFollowedFile(c *cli.Context) error {
 	name := c.Args().First()
-	if !c.Bool("follow") || !slices.Contains([]string{".yaml", ".yml", ".json"}, filepath.Ext(name)) || cmdline.AfterDoubleDash(cmdline.Argv(c), c.Args().Slice()) {
+	if !c.Bool("follow") || !hasWorkflowExtension(name) || cmdline.AfterDoubleDash(cmdline.Argv(c), c.Args().Slice()) {
 		return nil
 	}
 	hint := "-f is short for --follow; to submit a workflow file, use: mw submit --file " + shellQuote(name)
