@@ -40,6 +40,8 @@ type Array struct {
 	progress *array.Progress
 	pace     array.Pace
 
+	// Every entry of backoffs, suspected and alone contains an unfinished element. An entry without
+	// one would keep a finished array from becoming idle.
 	backoffs  backoffs      // elements in retry backoff
 	suspected []array.Range // ranges in which some unidentified element may have killed a worker
 	deaths    map[int]int   // worker deaths attributed to each element
@@ -151,7 +153,11 @@ func (a *Array) HasNext() bool {
 func (a *Array) Waiting() int {
 	n := len(a.alone) + a.progress.Free()
 	for _, r := range a.suspected {
-		n += r.Len()
+		for l, count := range a.progress.Letters(r).All() {
+			if !l.Ended() {
+				n += count
+			}
+		}
 	}
 	return n
 }
@@ -173,10 +179,8 @@ func (a *Array) Next(most, slots int) (n Next, ok bool) {
 	a.isFresh = false
 	for len(a.suspected) > 0 {
 		r := a.suspected[0]
-		if r.Len() > most {
-			r.Last = r.First + most - 1
-			a.suspected[0].First = r.Last + 1
-		} else {
+		r.Last = min(r.Last, r.First+most-1)
+		if a.suspected[0].First = r.Last + 1; a.isFinished(a.suspected[0]) {
 			a.suspected = a.suspected[1:]
 		}
 		if letters := a.progress.Letters(r); anyUnfinished(letters) {
@@ -196,6 +200,26 @@ func (a *Array) Next(most, slots int) (n Next, ok bool) {
 		}
 	}
 	return Next{}, false
+}
+
+// isFinished reports whether a range contains no unfinished element.
+func (a *Array) isFinished(r array.Range) bool {
+	for position := max(r.First, 0); position <= min(r.Last, a.spec.Array.Count-1); position++ {
+		if !a.progress.At(position).Ended() {
+			return false
+		}
+	}
+	return true
+}
+
+// dropFinished removes the queue entries that overlap the ended range and have no unfinished
+// element left.
+func (a *Array) dropFinished(ended array.Range) {
+	isStale := func(r array.Range) bool { return r.First <= ended.Last && ended.First <= r.Last && a.isFinished(r) }
+	a.suspected = slices.DeleteFunc(a.suspected, isStale)
+	a.alone = slices.DeleteFunc(a.alone, func(position int) bool { return a.progress.At(position).Ended() })
+	a.backoffs = slices.DeleteFunc(a.backoffs, func(b backoff) bool { return isStale(b.Range) })
+	heap.Init(&a.backoffs)
 }
 
 // backoffs is a min-heap of the element ranges that are in retry backoff.

@@ -102,6 +102,7 @@ func (a *Array) End(r array.Range, l array.Letter) {
 		}
 	}
 	a.progress.End(r, l)
+	a.dropFinished(r)
 }
 
 func (a *Array) hasUnsaved() bool { return len(a.parts)+len(a.unsaved) > 0 }
@@ -200,7 +201,7 @@ func (a *Array) Written(now time.Time) {
 	}
 	for _, p := range w.Parts {
 		for _, s := range p.Spans {
-			if !anyUnfinished(s.Letters) {
+			if !anyUnfinished(s.Letters) || a.isFinished(rangeOf(s)) {
 				continue
 			}
 			if s.Again > 0 {

@@ -77,7 +77,7 @@ func (a *Array) Returned(unit array.Range) {
 	delete(a.dead, unit)
 	if d.suspected > 0 {
 		last := d.left.First + d.suspected - 1
-		a.suspected = append(a.suspected, array.Range{First: d.left.First, Last: last})
+		a.suspect(array.Range{First: d.left.First, Last: last})
 		d.left.First = last + 1
 	}
 	a.release(d.left)
@@ -90,10 +90,17 @@ func (a *Array) Forget(unit array.Range) { delete(a.dead, unit) }
 // Refused requeues a range that [Array.Next] returned but that could not be assigned.
 func (a *Array) Refused(unit array.Range, lost int) {
 	if lost == 1 {
-		a.suspected = append(a.suspected, unit)
+		a.suspect(unit)
 		return
 	}
 	a.release(unit)
+}
+
+// suspect requeues a range that may contain a poison element, unless all its elements have finished.
+func (a *Array) suspect(r array.Range) {
+	if !a.isFinished(r) {
+		a.suspected = append(a.suspected, r)
+	}
 }
 
 // release requeues the elements of a range. Elements that have been blamed for a worker's death are

@@ -36,6 +36,7 @@ func (p *planner) assignElements(u Unit, r *record, i int) {
 	}
 	next, ok := a.Next(c.maxStarts(), p.slotsFor(c, a.maxRanges))
 	if !ok {
+		a.dirty = a.dirty || !a.HasNext() // the array may be complete, and no move follows that would mark it dirty
 		b.arrays.updateQueue(u, r, a)
 		return
 	}

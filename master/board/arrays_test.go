@@ -454,3 +454,57 @@ func TestArrayThatWasCompletedMeanwhileIsReadAtOnce(t *testing.T) {
 		}
 	}
 }
+
+// settle completes all reads, moves and listings for ten simulated seconds. Workers run nothing.
+func (s *arraySim) settle() {
+	for range 100 {
+		s.deliverListings()
+		s.deliverReports()
+		s.runRound()
+		for _, q := range s.questions {
+			s.b.Answered(q, s.answer(q))
+		}
+		for _, m := range s.moves {
+			s.b.MoveEnded(m, s.execute(m))
+		}
+		s.questions, s.moves = nil, nil
+		s.now = s.now.Add(100 * time.Millisecond)
+	}
+}
+
+// An array whose only worker has died finishes as soon as its elements are cancelled or expire. It
+// does not wait for another worker.
+func TestArrayEndsEarlyAfterItsWorkerDied(t *testing.T) {
+	for _, tt := range []struct {
+		name      string
+		recovered bool // the dead worker's ranges are requeued before the elements end
+		units     []Unit
+		letter    array.Letter
+		want      task.Status
+	}{
+		{"cancel", true, []Unit{{1, 0, 4}}, array.Cancelled, task.StatusCancelled},
+		{"cancel during recovery", false, []Unit{{1, 0, 4}}, array.Cancelled, task.StatusCancelled},
+		{"cancel elements", true, []Unit{{1, 0, 1}, {1, 1, 4}}, array.Cancelled, task.StatusCancelled},
+		{"expire", true, []Unit{{1, 0, 4}}, array.Expired, task.StatusFailed},
+	} {
+		t.Run(tt.name, func(t *testing.T) {
+			s := newArraySim(t, 1)
+			s.spec.Array = &task.Array{Count: 4}
+			if s.settle(); len(s.lists["w1"]) == 0 {
+				t.Fatal("the worker has no elements")
+			}
+			s.workers["w1"] = false
+			s.change("")
+			if s.deliverListings(); tt.recovered {
+				s.settle()
+			}
+			for _, u := range tt.units {
+				s.b.arrays.markDirty(u).addEndRequest(endRequest{unit: u, letter: tt.letter})
+				s.settle()
+			}
+			if s.status != tt.want {
+				t.Errorf("status = %q, want %q", s.status, tt.want)
+			}
+		})
+	}
+}
