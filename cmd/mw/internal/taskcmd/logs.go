@@ -118,7 +118,7 @@ func showLogs(c *cli.Context, client ops.Queue, id task.ID, out *logOutput) erro
 			return err
 		})
 		if err == nil && !started {
-			console.Notef("%s has not started", id)
+			return showLastFinishedAttempt(c.Context, client, id, out)
 		}
 		return err
 	}
@@ -132,6 +132,25 @@ func showLogs(c *cli.Context, client ops.Queue, id task.ID, out *logOutput) erro
 		return console.WithMergedLineWriters(&out.stdout, &out.stderr, follow)
 	}
 	return follow(&out.stdout, &out.stderr)
+}
+
+// showLastFinishedAttempt prints the output of an unfinished task that is not running, such as a
+// task that is backing off before a retry.
+func showLastFinishedAttempt(ctx context.Context, client ops.Queue, id task.ID, out *logOutput) error {
+	t, err := client.Describe(ctx, id, ops.Lookups{})
+	if err != nil {
+		return err
+	}
+	if len(t.Runs) == 0 {
+		console.Notef("%s has not started", id)
+		return nil
+	}
+	last := t.Runs[len(t.Runs)-1]
+	console.Notef("%s has not finished; showing the output of attempt %d", id, last.Number)
+	out.stderr.written = last.StderrBytes > 0 || len(last.Stderr) > 0
+	return out.copy(ctx, func(ctx context.Context, stream submit.Stream, w io.Writer) error {
+		return client.AttemptOutput(ctx, id, last.Number, stream, w)
+	})
 }
 
 // A logOutput receives a task's two output streams.
