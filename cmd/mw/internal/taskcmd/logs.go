@@ -7,6 +7,7 @@ import (
 	"errors"
 	"io"
 	"slices"
+	"sync"
 	"time"
 
 	"github.com/mwqueue/mw/cmd/mw/internal/cmdline"
@@ -167,6 +168,42 @@ func (s *logStream) Write(p []byte) (int, error) {
 	return s.w.Write(p)
 }
 
+// A streamMerger writes two streams to one writer. It inserts a newline where one stream would
+// otherwise continue an incomplete line of the other stream. It is safe for concurrent use.
+type streamMerger struct {
+	mu     sync.Mutex
+	w      io.Writer
+	inLine *mergedStream // the stream that wrote the incomplete last line, or nil
+}
+
+// A mergedStream is one input of a streamMerger.
+type mergedStream struct{ merger *streamMerger }
+
+// mergeStreams returns the two inputs of a new streamMerger that writes to w.
+func mergeStreams(w io.Writer) (stdout, stderr io.Writer) {
+	m := &streamMerger{w: w}
+	return &mergedStream{m}, &mergedStream{m}
+}
+
+func (s *mergedStream) Write(p []byte) (int, error) {
+	if len(p) == 0 {
+		return 0, nil
+	}
+	m := s.merger
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	if m.inLine != nil && m.inLine != s {
+		if _, err := io.WriteString(m.w, "\n"); err != nil {
+			return 0, err
+		}
+	}
+	m.inLine = nil
+	if p[len(p)-1] != '\n' {
+		m.inLine = s
+	}
+	return m.w.Write(p)
+}
+
 // printLogs calls the read function, and prints the output streams that the flags select. If the
 // task's stderr has data that was not printed, printLogs adds a hint, provided that the task's
 // stdout was empty or mw writes to a terminal.
@@ -178,6 +215,9 @@ func printLogs(c *cli.Context, read func(*logOutput) error) error {
 		}
 		if c.Bool("stderr") || c.Bool("both") {
 			out.stderr.w = c.App.Writer
+		}
+		if c.Bool("both") {
+			out.stdout.w, out.stderr.w = mergeStreams(c.App.Writer)
 		}
 		return read(&out)
 	})
