@@ -41,9 +41,9 @@ type FailureGroup struct {
 	Count    int      `json:"count"`
 	How      string   `json:"how"`
 	Exit     int      `json:"exit,omitempty"`
-	Text     string   `json:"text,omitempty"`   // The last line on stderr, with {} for the element's value.
-	Varies   bool     `json:"varies,omitempty"` // The Text field is one example; other elements printed it with different numbers.
-	Elements []string `json:"elements"`         // The first 1,000 ranges.
+	Text     string   `json:"text,omitempty"`     // The last line on stderr, with {} for the element's value.
+	Variants int      `json:"variants,omitempty"` // The number of distinct lines, of which the Text field is one example. Set only in [Failures].Groups.
+	Elements []string `json:"elements"`           // The first 1,000 ranges.
 }
 
 // numbers matches the numbers in a failure message. It also matches the placeholder {}, because a
@@ -86,14 +86,15 @@ func (d Direct) ElementFailures(ctx context.Context, id task.ID) (*Failures, err
 		similar[key] = append(similar[key], w)
 	}
 	v.Groups = views(keys, func(key string) FailureGroup {
-		merged, varies := similar[key][0], false
+		merged, texts := similar[key][0], make(map[string]bool)
 		merged.Elements = nil
 		for _, w := range similar[key] {
-			merged.Elements, varies = append(merged.Elements, w.Elements...), varies || w.Text != merged.Text
+			merged.Elements = append(merged.Elements, w.Elements...)
+			texts[w.Text] = true
 		}
 		merged.Elements = MergeRanges(merged.Elements)
 		g := view(merged)
-		g.Varies = varies
+		g.Variants = len(texts)
 		return g
 	})
 	slices.SortStableFunc(v.Groups, func(a, b FailureGroup) int { return b.Count - a.Count })

@@ -38,8 +38,9 @@ key=K.
 For a job array, it shows how many elements are done, failed, running and left.
 It also lists the most common failures (up to 100), grouped by exit code and
 last line of stderr. Lines that differ only in numbers form one group, shown
-with an example. If a filter matches more than 20 tasks, they are summarized in
-the same way; JSON output always includes every task.
+with the number of variants and an example. If a filter matches more than 20
+tasks, they are summarized in the same way; JSON output always includes every
+task.
 
 Examples:
    mw status

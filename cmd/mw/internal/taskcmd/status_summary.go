@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"errors"
 	"fmt"
+	"hash/maphash"
 	"slices"
 	"strconv"
 	"strings"
@@ -36,9 +37,16 @@ const (
 type statusSummary struct {
 	states map[string]int
 	groups map[string]*failureGroup
+	// seen holds a hash of each distinct failure, for counting the variants in a group.
+	seen   map[uint64]bool
+	seed   maphash.Seed
 	failed int
 	// others counts the failed tasks that belong to none of the tracked or shown failure groups.
 	others int
+}
+
+func newStatusSummary() *statusSummary {
+	return &statusSummary{states: make(map[string]int), groups: make(map[string]*failureGroup), seen: make(map[uint64]bool), seed: maphash.MakeSeed()}
 }
 
 // summarize prints the number of matching tasks in each state, and the most common failures.
@@ -48,7 +56,7 @@ func summarize(c *cli.Context, client ops.Queue) error {
 		return err
 	}
 	q.NoControl = true
-	d := statusSummary{states: make(map[string]int), groups: make(map[string]*failureGroup)}
+	d := newStatusSummary()
 	for t, err := range client.All(c.Context, q) {
 		if err != nil {
 			return err
@@ -85,7 +93,10 @@ func (d *statusSummary) add(t ops.Task) {
 		group = &failureGroup{how: how, text: text}
 		d.groups[key] = group
 	}
-	group.varies = group.varies || text != group.text
+	if hash := maphash.String(d.seed, how+"\n"+text); !d.seen[hash] {
+		d.seen[hash] = true
+		group.variants++
+	}
 	if group.count++; group.count <= maxExampleTasks {
 		group.ids = strings.TrimPrefix(group.ids+" "+t.ID.Short(), " ")
 	} else if group.count == maxExampleTasks+1 {
@@ -198,9 +209,9 @@ type failureGroup struct {
 	how   string
 	ids   string // first few IDs
 	text  string // last line of stderr
-	// varies is true if the text field is only an example, because the group's messages differ in
-	// their numbers.
-	varies bool
+	// variants is the number of distinct messages in the group. If there are several, the text
+	// field is only an example.
+	variants int
 }
 
 // printFailures prints failure groups as a table. idHeading is the heading of the ID column.
@@ -214,8 +225,8 @@ func printFailures(c *cli.Context, idHeading string, rows []failureGroup) error 
 		Header: []string{"FAILED", "HOW", idHeading, "LAST LINE ON STDERR"},
 		Cells: func(r failureGroup) []string {
 			how := strings.TrimPrefix(strings.TrimPrefix(r.how, "failed with "), "failed by ")
-			if r.varies {
-				r.text = "e.g. " + r.text
+			if r.variants > 1 {
+				r.text = fmt.Sprintf("%d variants, e.g. %s", r.variants, r.text)
 			}
 			return []string{strconv.Itoa(r.count), how, r.ids, console.Abbreviate(r.text, 400)}
 		},
@@ -228,7 +239,7 @@ func printElementFailures(c *cli.Context, id task.ID, f *ops.Failures) error {
 	out := c.App.Writer
 	var rows []failureGroup
 	for _, group := range f.Groups {
-		rows = append(rows, failureGroup{group.Count, group.How, firstNames(firstRanges(group)), group.Text, group.Varies})
+		rows = append(rows, failureGroup{group.Count, group.How, firstNames(firstRanges(group)), group.Text, group.Variants})
 	}
 	if err := printFailures(c, "ELEMENTS", rows); err != nil {
 		return err

@@ -11,7 +11,7 @@ import (
 )
 
 func TestSummaryGroupsSimilarFailures(t *testing.T) {
-	d := statusSummary{states: make(map[string]int), groups: make(map[string]*failureGroup)}
+	d := newStatusSummary()
 	add := func(t submit.Task) { d.add(ops.NewTask(t, time.Now())) }
 	for i := range 10 {
 		add(submit.Task{
@@ -26,7 +26,7 @@ func TestSummaryGroupsSimilarFailures(t *testing.T) {
 		t.Errorf("states = %s, want %s", got, want)
 	}
 	for _, group := range d.groups {
-		if want := (failureGroup{10, "failed with exit code 1", "0 1 2 …", "convert: {}: bad header", false}); *group != want {
+		if want := (failureGroup{10, "failed with exit code 1", "0 1 2 …", "convert: {}: bad header", 1}); *group != want {
 			t.Errorf("%+v, want %+v", *group, want)
 		}
 	}
