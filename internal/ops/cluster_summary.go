@@ -2,7 +2,10 @@ package ops
 
 import (
 	"context"
+	"errors"
 	"fmt"
+	"net/url"
+	"slices"
 	"sync"
 	"time"
 )
@@ -21,6 +24,10 @@ type MasterSummary struct {
 	Active   bool   `json:"active"`
 	Addr     string `json:"addr,omitempty"`
 	Standbys *int   `json:"standbys,omitempty"` // The number of connected standbys, or nil if unknown.
+
+	// Unresponsive is true if the master is registered as active, but requests to it fail or time
+	// out. A master that was killed stays registered until its session expires.
+	Unresponsive bool `json:"unresponsive,omitempty"`
 }
 
 // A WorkerSummary counts the workers and their assignments.
@@ -82,7 +89,7 @@ func (d Direct) Summary(ctx context.Context) (Summary, error) {
 			s.Workers.Slots += w.Slots
 		}
 	}
-	s.addWarnings(o.Queues)
+	s.addWarnings(o.Workers, o.Queues)
 	return s, ctx.Err()
 }
 
@@ -95,6 +102,7 @@ func (d Direct) readBacklog(ctx context.Context, s *Summary) {
 		Tasks      struct{ Waiting, Moving, Parked, Delayed, Behind, Held int }
 	}
 	if err := d.ReadBoard(ctx, &view); err != nil || view.Role != "leading" {
+		_, s.Master.Unresponsive = errors.AsType[*url.Error](err)
 		s.warnf(`cannot get the task counts from the master; "mw doctor" checks the connection`)
 		return
 	}
@@ -104,7 +112,7 @@ func (d Direct) readBacklog(ctx context.Context, s *Summary) {
 }
 
 // addWarnings reports unavailable servers and the conditions that prevent tasks from starting.
-func (s *Summary) addWarnings(queues []QueueInfo) {
+func (s *Summary) addWarnings(workers []Worker, queues []QueueInfo) {
 	for _, server := range s.Servers {
 		if server.Error != "" {
 			s.warnf("server %s: %s", server.Server, server.Error)
@@ -114,7 +122,11 @@ func (s *Summary) addWarnings(queues []QueueInfo) {
 		s.warnf(`no master is active, so tasks are not assigned; start one with "mw master"`)
 	}
 	if s.Workers.States[WorkerAlive] == 0 {
-		s.warnf(`no worker accepts tasks; start one with "mw worker"`)
+		if i := slices.IndexFunc(workers, func(w Worker) bool { return w.State == WorkerDrained }); i >= 0 {
+			s.warnf(`no worker accepts tasks; undo the drain with "mw undrain %s", or start a worker with "mw worker"`, workers[i].Instance)
+		} else {
+			s.warnf(`no worker accepts tasks; start one with "mw worker"`)
+		}
 	}
 	for _, q := range queues {
 		if q.Paused {

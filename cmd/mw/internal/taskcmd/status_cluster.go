@@ -34,7 +34,10 @@ func showCluster(c *cli.Context, client ops.Queue) error {
 	field("servers", strings.Join(servers, ", "))
 
 	masters := "none active"
-	if s.Master.Active {
+	switch {
+	case s.Master.Unresponsive:
+		masters = "1 registered but not responding"
+	case s.Master.Active:
 		masters = "1 active"
 	}
 	if s.Master.Addr != "" {
@@ -58,7 +61,7 @@ func showCluster(c *cli.Context, client ops.Queue) error {
 	case b.Counted:
 		field("backlog", cmp.Or(stateCountsText(counts), "empty"))
 	case b.Waiting > 0:
-		field("backlog", fmt.Sprintf("at least %d waiting (only the master has the full count)", b.Waiting))
+		field("backlog", fmt.Sprintf("at least %d unfinished (only the master has the full count)", b.Waiting))
 	default:
 		field("backlog", "unknown (only the master has the full count)")
 	}
