@@ -60,10 +60,12 @@ delayed tasks and tasks that are backing off before a retry ("again in 38s").
 
 Finished tasks are kept for 30 days by default (see "mw master --history").
 
-The table shows the newest 50 matches. The filters --state and --queue search
-only the newest 5,000 tasks, unless you also pass --name. The formats json,
-jsonl and id include all tasks, unless you pass --limit. In JSON, a running task
-has "state": "assigned" and "running": true.
+The table shows the newest 50 matches. For the table, --state and --queue search
+only the newest 5,000 tasks and the assigned tasks, unless you also pass --name.
+
+The formats json, jsonl and id search all tasks and list every match, even with
+--state or --queue. With --limit, they search the same tasks as the table.
+In JSON, a running task has "state": "assigned" and "running": true.
 
 Examples:
    mw ps
