@@ -361,6 +361,9 @@ func readProgram(c *cli.Context, spec *task.Spec, args []string) (err error) {
 	if slices.Contains(args, ":::") {
 		return usage(cmdline.CommandName(c)+" does not expand :::", `"mw each" runs a command once per value`)
 	}
+	if i := slices.IndexFunc(args, isUnsafeToIgnore); i > 0 {
+		return usage(fmt.Sprintf("%s follows the program", console.Abbreviate(args[i], 60)), "put mw's flags before the program; to pass this flag to the program, put -- before the program")
+	}
 	remedy := "--"
 	spec.Argv = args
 	// Run a local program in the current directory, because its relative path would not exist in an
@@ -371,6 +374,13 @@ func readProgram(c *cli.Context, spec *task.Spec, args []string) (err error) {
 	}
 	cmdline.WarnMisplacedFlagWith(c, args, remedy)
 	return err
+}
+
+// isUnsafeToIgnore reports whether a program's argument is a flag that decides whether mw submits,
+// or to which cluster. A warning about such a flag would come too late.
+func isUnsafeToIgnore(arg string) bool {
+	name, _, _ := strings.Cut(arg, "=")
+	return name == "--dry-run" || name == "--servers" || name == "--access"
 }
 
 // checkFollowedFile detects "mw submit -f etl.yaml", where -f was meant as --file. It returns a
