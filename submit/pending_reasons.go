@@ -242,7 +242,7 @@ func (t Task) backoffText(now time.Time) string {
 	return fmt.Sprintf("%s: retry at %s (attempt %d of %d)", t.Last.How(), clockText(t.Again, now), next, next+max(0, t.Spec.Retries-t.Last.Charged))
 }
 
-func (o *Outlook) isQueueFull() bool { return o.Queue.Most > 0 && o.Running >= o.Queue.Most }
+func (o *Outlook) isQueueFull() bool { return placement.QueueIsFull(o.Queue.Most, o.Running) }
 
 func (o *Outlook) queueFullText() string {
 	queue := o.Task.Spec.QueueName()

@@ -8,6 +8,7 @@ import (
 	"net/http"
 	"time"
 
+	"github.com/mwqueue/mw/internal/placement"
 	"github.com/mwqueue/mw/master"
 )
 
@@ -48,7 +49,7 @@ type overview struct {
 func newOverview(v master.View) overview {
 	o := overview{Role: v.Role, Addr: v.Addr, Tasks: v.Tasks, Queues: []master.QueueView{}, Deaths: v.Deaths, Minutes: v.Minutes, Some: []master.WorkerView{}}
 	for _, q := range v.Queues {
-		if isFull := q.Most > 0 && q.Assigned >= q.Most; q.Waiting > 0 && (q.Paused || isFull) && len(o.Queues) < maxOverviewQueues {
+		if isFull := placement.QueueIsFull(q.Most, q.Assigned); q.Waiting > 0 && (q.Paused || isFull) && len(o.Queues) < maxOverviewQueues {
 			o.Queues = append(o.Queues, q)
 		}
 	}

@@ -97,3 +97,7 @@ func CanIsolate(occupiedSlots int) bool { return occupiedSlots == 0 }
 // MaxIsolated returns how many of the available workers may run suspected poison tasks at the same
 // time. Half of the workers stay available for other tasks, unless there is only one worker.
 func MaxIsolated(workers int) int { return max(1, workers/2) }
+
+// QueueIsFull reports whether a queue with the given number of assigned tasks has reached its
+// concurrency limit. A limit of 0 means unlimited.
+func QueueIsFull(limit, assigned int) bool { return limit > 0 && assigned >= limit }

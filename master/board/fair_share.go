@@ -7,6 +7,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/mwqueue/mw/internal/placement"
 	"github.com/mwqueue/mw/task"
 )
 
@@ -28,7 +29,7 @@ type queue struct {
 // isOpen reports whether another unit of the queue may start. If an assigned unit's spec has not
 // been read, its queue is unknown, so it counts against the concurrency limit of every queue.
 func (q *queue) isOpen() bool {
-	return !q.Paused && (q.Most == 0 || q.assigned+q.unknown.assigned < q.Most)
+	return !q.Paused && !placement.QueueIsFull(q.Most, q.assigned+q.unknown.assigned)
 }
 
 const (
