@@ -116,7 +116,7 @@ func TestDeathsAreReportedOnceAcrossFailover(t *testing.T) {
 		clean.leave()
 		time.Sleep(time.Second)
 
-		// The next master starts after these deaths, and records the idle workers in one transaction.
+		// The next master starts after these deaths. It may record them in any order, and several in one transaction.
 		first.stop()
 		for _, w := range []*fakeWorker{busy, idle1, idle2} {
 			w.die()
@@ -134,7 +134,8 @@ func TestDeathsAreReportedOnceAcrossFailover(t *testing.T) {
 		live := <-followed
 		isClean := func(e submit.Event) bool { return e.Worker == clean.name && e.Cause == "" }
 		died := slices.DeleteFunc(slices.Clone(live), isClean)
-		if len(live) != 5 || len(died) != 4 || died[3].FirstTasks != string(id) {
+		hadTask := func(e submit.Event) bool { return e.Worker == busy.name && e.FirstTasks == string(id) }
+		if len(live) != 5 || len(died) != 4 || !slices.ContainsFunc(died, hadTask) {
 			q.t.Fatalf("followed %+v, want one clean stop and four deaths", live)
 		}
 		for i, since := range []submit.Cursor{start, died[0].Cursor, died[1].Cursor, died[2].Cursor, died[3].Cursor} {
