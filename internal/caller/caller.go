@@ -1,0 +1,29 @@
+// Package caller records on whose behalf an operation runs.
+//
+// The HTTP API stores the identity of a request's token in the request's context. Operations read it
+// to set the owner of new tasks and schedules, and to write the audit log.
+package caller
+
+import "context"
+
+// An Identity is the user on whose behalf an operation runs.
+type Identity struct {
+	// Name is the owner of the tasks and schedules that the user creates.
+	Name string
+	// Verified reports whether Name comes from a token that a master has checked. Otherwise it is a
+	// claim, such as the local user name of a client that connects directly to ZooKeeper.
+	Verified bool
+}
+
+type contextKey struct{}
+
+// With returns a context whose operations run on behalf of id.
+func With(ctx context.Context, id Identity) context.Context {
+	return context.WithValue(ctx, contextKey{}, id)
+}
+
+// From returns the identity that [With] stored in ctx, or the zero Identity.
+func From(ctx context.Context) Identity {
+	id, _ := ctx.Value(contextKey{}).(Identity)
+	return id
+}
