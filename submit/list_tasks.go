@@ -46,7 +46,7 @@ const maxScan = 5000
 // tasks.
 type Query struct {
 	// Limit is the maximum number of recent tasks to list, newest first. The default is 50. If
-	// States, Name and Queue are unset, the listing also includes older tasks that are assigned to
+	// no filter is set, the listing also includes older tasks that are assigned to
 	// workers, again up to Limit.
 	Limit int
 
@@ -55,12 +55,13 @@ type Query struct {
 	// next page.
 	Before task.ID
 
-	// States, Name and Queue are optional filters. A filtered query searches the newest 5,000 tasks
-	// and up to 5,000 older assigned tasks. A query by Name also searches the whole history. If the
-	// master's name index is available, a query by Name covers all of /tasks too.
+	// States, Name, Queue and Owner are optional filters. A filtered query searches the newest 5,000
+	// tasks and up to 5,000 older assigned tasks. A query by Name also searches the whole history. If
+	// the master's name index is available, a query by Name covers all of /tasks too.
 	States []string
 	Name   string
 	Queue  string // "default" matches tasks that specify no queue
+	Owner  string
 
 	// NoControl omits control requests, such as a request to cancel a task.
 	NoControl bool
@@ -70,7 +71,9 @@ type Query struct {
 	Brief bool
 }
 
-func (q Query) hasFilter() bool { return q.Name != "" || q.Queue != "" || len(q.States) > 0 }
+func (q Query) hasFilter() bool {
+	return q.Name != "" || q.Queue != "" || q.Owner != "" || len(q.States) > 0
+}
 
 // matchesFinished reports whether q can match finished tasks, and therefore has to search the
 // history.
@@ -91,6 +94,7 @@ func (q Query) matches(t Task) bool {
 		state = StateRetried
 	}
 	return (q.Name == "" || t.Spec.Name == q.Name) &&
+		(q.Owner == "" || t.Spec.Owner == q.Owner) &&
 		(q.Queue == "" || t.Spec.QueueName() == q.Queue && t.Spec.Control == "" && t.State != StateUnreadable) &&
 		(len(q.States) == 0 || slices.Contains(q.States, state) || t.Running && slices.Contains(q.States, StateRunning)) &&
 		(!q.NoControl || t.Spec.Control == "")

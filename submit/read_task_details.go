@@ -32,7 +32,7 @@ type Task struct {
 	Again time.Time
 
 	// SpecGone is true if the history did not keep the task's command. Spec then holds only the
-	// name, queue, key and RetryOf.
+	// name, owner, queue, key and RetryOf.
 	SpecGone bool
 
 	// RetriedAs is the newest retry of this task, if the listing encountered one.

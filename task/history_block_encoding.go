@@ -19,8 +19,8 @@ type Finished struct {
 	Spec Inline `json:"spec,omitempty"` // the data of the task's znode
 
 	// SpecBytes is the original size of a spec that was too large to keep, and 0 otherwise. Spec
-	// then holds only the fields that listings need: the name, the queue, the idempotency key and
-	// references to other tasks.
+	// then holds only the fields that listings need: the name, the owner, the queue, the idempotency
+	// key and references to other tasks.
 	SpecBytes int `json:"spec_bytes,omitempty"`
 
 	Status    Status    `json:"status"`
@@ -87,9 +87,18 @@ func (f *Finished) shortenSpec(limit int) {
 	s, _ := ParseSpec(data)
 	f.Spec = Inline(Spec{
 		Key: firstBytes(s.Key, maxFinishedKey), Unique: s.Unique, KeyFor: s.KeyFor, Name: firstBytes(s.Name, maxFinishedText), Queue: firstBytes(s.Queue, maxFinishedText), RetryOf: ID(firstBytes(string(s.RetryOf), maxFinishedText)),
-		HookOf:  ID(firstBytes(string(s.HookOf), maxFinishedText)),
+		HookOf: ID(firstBytes(string(s.HookOf), maxFinishedText)), Owner: firstBytes(s.Owner, maxOwner),
 		Control: firstBytes(s.Control, maxFinishedText), Task: ID(firstBytes(string(s.Task), maxFinishedText)),
 	}.Encode())
+}
+
+// dropSpec discards the spec except for its owner, which decides who may read or remove the record.
+func (f *Finished) dropSpec() {
+	s, _ := f.Known()
+	f.Spec, f.SpecBytes = "", max(f.SpecBytes, len(f.Spec))
+	if CheckOwner(s.Owner) == nil {
+		f.Spec = Inline(Spec{Owner: s.Owner}.Encode())
+	}
 }
 
 // toMillis truncates t to the precision of ZooKeeper's timestamps, to save space.
@@ -254,7 +263,7 @@ func (h *History) Encode() []byte {
 		func(f *Finished) { f.shortenSpec(1 << 10) },
 		func(f *Finished) { f.Last.dropResult() },
 		func(f *Finished) { f.shortenSpec(256) },
-		func(f *Finished) { f.Spec, f.SpecBytes, f.Last = "", max(f.SpecBytes, len(f.Spec)), Attempt{} },
+		func(f *Finished) { f.dropSpec(); f.Last = Attempt{} },
 	} {
 		if len(data) <= maxHistoryData && h.textLen() <= maxHistoryText {
 			break

@@ -72,9 +72,10 @@ func uuidVersion(key string) uuid.Version {
 }
 
 // DigestSpec returns a hash of an encoded spec. Equivalent specs have the same digest, regardless
-// of their JSON formatting.
+// of their JSON formatting and their owners.
 func DigestSpec(data []byte) string {
 	if s, err := ParseSpec(data); err == nil {
+		s.Owner = ""
 		data = s.withoutAmbient().Encode()
 	}
 	return digest(data)

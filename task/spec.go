@@ -36,6 +36,11 @@ type Spec struct {
 	Stdin   Stdin             `json:"stdin,omitempty"`  // the command's standard input; default: /dev/null
 	Timeout Duration          `json:"timeout,omitzero"` // per attempt; 0 means no timeout
 
+	// Owner names the user whom the task belongs to; see [CheckOwner]. Owners share a queue's slots
+	// fairly. Any client that can write to ZooKeeper can claim any name, so Owner alone is no proof
+	// of identity. Older masters ignore it.
+	Owner string `json:"owner,omitempty"`
+
 	// Interpreter is the shell that runs Shell with -c, as a program name or path. By default, the
 	// worker uses bash if the line has bash syntax, and otherwise sh.
 	Interpreter string `json:"interpreter,omitempty"`
@@ -172,6 +177,8 @@ func (s *Spec) scan(name, value []byte) bool {
 		return true
 	case "name":
 		return scanString(value, &s.Name)
+	case "owner":
+		return scanString(value, &s.Owner)
 	case "dir":
 		return scanString(value, &s.Dir)
 	case "priority":
@@ -206,11 +213,12 @@ func (s Spec) Encode() []byte {
 	o.text("handler", s.Handler)
 	o.compact("payload", s.Payload)
 	o.text("name", s.Name)
+	o.text("owner", s.Owner)
 	return o.end()
 }
 
-// isSimple reports whether the spec sets no fields other than Key, Shell, Argv, Handler, Payload
-// and Name.
+// isSimple reports whether the spec sets no fields other than Key, Shell, Argv, Handler, Payload,
+// Name and Owner.
 func (s *Spec) isSimple() bool {
 	return s.Interpreter == "" && s.PathPrefix == "" &&
 		!s.Unique && s.KeyFor == 0 && s.Env == nil && s.Dir == "" && s.Stdin == nil && s.Timeout == 0 && s.Priority == 0 &&
@@ -263,7 +271,7 @@ func (s Spec) Validate() error {
 			return fmt.Errorf("task: spec: %w", err)
 		}
 	}
-	if err := cmp.Or(s.validateInterpreter(), s.validateEnv(), s.validateAfter(), s.validateHeldWith(), s.validateRequires(), s.validateRetries(), s.validateHooks(), s.validateNeeds(), s.validateStart(), s.validateArray()); err != nil {
+	if err := cmp.Or(s.validateOwner(), s.validateInterpreter(), s.validateEnv(), s.validateAfter(), s.validateHeldWith(), s.validateRequires(), s.validateRetries(), s.validateHooks(), s.validateNeeds(), s.validateStart(), s.validateArray()); err != nil {
 		return err
 	}
 	return s.validateText()

@@ -17,6 +17,7 @@ type TaskStatus struct {
 	ID        task.ID   `json:"id"`
 	State     string    `json:"state"`   // A running task has the state "assigned".
 	Running   bool      `json:"running"` // The task is assigned and occupies a slot.
+	Owner     string    `json:"owner,omitempty"`
 	Worker    string    `json:"worker,omitempty"`
 	Attempts  int       `json:"attempts"` // The number of finished attempts.
 	RetriedAs task.ID   `json:"retried_as,omitempty"`
@@ -70,7 +71,7 @@ const (
 func NewTask(t submit.Task, now time.Time) Task {
 	v := Task{
 		TaskStatus: TaskStatus{
-			ID: t.ID, State: t.State, Running: t.Running, Worker: t.Worker, Attempts: t.Attempts, RetriedAs: t.RetriedAs,
+			ID: t.ID, State: t.State, Running: t.Running, Owner: t.Spec.Owner, Worker: t.Worker, Attempts: t.Attempts, RetriedAs: t.RetriedAs,
 			Submitted: t.Submitted.UTC(), Ended: t.Ended.UTC(), Again: t.Again.UTC(), Starts: t.Starts().UTC(),
 			Elements: stateCounts(t.Elements), ElementsRunning: t.ElementsRunning, Progress: t.Progress, SpecGone: t.SpecGone,
 		},
