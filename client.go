@@ -32,6 +32,10 @@ type ClientConfig struct {
 	// in the access file.
 	TLS *tls.Config
 
+	// WaitIfFull makes a submit wait while the cluster or the queue has too many waiting tasks. By
+	// default, the submit fails with an error that wraps [submit.ErrFull].
+	WaitIfFull bool
+
 	// Log receives the client's log messages. Default: [slog.Default], limited to warnings and
 	// errors.
 	Log *slog.Logger
@@ -118,7 +122,7 @@ func Open(cfg ClientConfig) (*Client, error) {
 	if err != nil {
 		return nil, err
 	}
-	tasks, err := submit.Open(submit.Config{Coordinator: service, HTTP: cfg.HTTP, Log: service.Log})
+	tasks, err := submit.Open(submit.Config{Coordinator: service, HTTP: cfg.HTTP, Log: service.Log, WaitIfFull: cfg.WaitIfFull})
 	if err != nil {
 		return nil, err
 	}

@@ -45,6 +45,22 @@ groups:
           summary: A task in the queue {{ $labels.queue }} has waited for {{ $value | humanizeDuration }}. "mw ps --queue {{ $labels.queue }} --state waiting" lists the waiting tasks, and "mw explain ID" shows the reason.
           runbook_url: https://github.com/mwqueue/mw/blob/main/docs/operations/monitoring.md#long-queue-wait
 
+      - alert: MwBacklogHigh
+        expr: max by (scope, name) (mw_backlog_high) == 1
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: Many tasks are waiting in the {{ $labels.scope }} {{ $labels.name }}. "mw doctor" shows the usage and the limit.
+          runbook_url: https://github.com/mwqueue/mw/blob/main/docs/operations/monitoring.md#large-backlog
+
+      - alert: MwBacklogFull
+        expr: max by (scope, name) (mw_backlog_full) == 1
+        for: 1m
+        labels: {severity: warning}
+        annotations:
+          summary: Submits are rejected because too many tasks are waiting in the {{ $labels.scope }} {{ $labels.name }}. "mw doctor" shows the limit.
+          runbook_url: https://github.com/mwqueue/mw/blob/main/docs/operations/monitoring.md#large-backlog
+
       - alert: MwFailuresRise
         expr: |
           sum by (queue) (mw:tasks_ended:increase15m{status=~"failed|timed_out|dead|lost|expired"}) > 10

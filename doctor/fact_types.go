@@ -4,6 +4,7 @@ import (
 	"net/netip"
 	"time"
 
+	"github.com/mwqueue/mw/internal/backlog"
 	"github.com/mwqueue/mw/internal/hookhealth"
 	"github.com/mwqueue/mw/machine"
 	"github.com/mwqueue/mw/submit"
@@ -65,6 +66,7 @@ type Queue struct {
 
 	Workers   []Worker
 	Queues    []QueueState
+	Backlog   []backlog.Entry // the usage of the limits on waiting tasks
 	Schedules []submit.Schedule
 	Recent    []submit.Task // a sample of the newest tasks
 	Stuck     []Stuck

@@ -63,6 +63,7 @@ var checks = []check{
 	{Check{"memory", "--mem is enforced where tasks ask for it"}, findUnenforcedMemory},
 	{Check{"alike", "all workers have the same time zone and LANG"}, findEnvironmentDifferences},
 	{Check{"needs", "the workers meet the requirements of waiting tasks"}, findUnmetNeeds},
+	{Check{"backlog", "the waiting tasks are well within their limits"}, findFullBacklogs},
 	{Check{"paused", "no queue with tasks is paused"}, findPausedQueues},
 	{Check{"drained", "no worker has been left drained"}, findDrainedWorkers},
 	{Check{"schedules", "all schedules can submit their tasks"}, findBrokenSchedules},

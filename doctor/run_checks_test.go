@@ -18,6 +18,7 @@ import (
 	"time"
 
 	"github.com/mwqueue/mw/coordinator"
+	"github.com/mwqueue/mw/internal/backlog"
 	"github.com/mwqueue/mw/internal/hookhealth"
 	"github.com/mwqueue/mw/machine"
 	"github.com/mwqueue/mw/submit"
@@ -147,6 +148,9 @@ var problemCases = []problemCase{
 	{"alike", func(f *Facts) { f.Queue.Workers[0].Answer.Zone = "Europe/Berlin" }, "different time zones: Europe/Berlin on d-01234567; UTC on e-01234567"},
 	{"alike", func(f *Facts) { f.Queue.Workers[0].Answer.Lang = "C" }, "different LANG settings"},
 	{"needs", func(f *Facts) { f.Queue.Stuck = []Stuck{{"task-0000000042", 2, "no worker has gpus"}} }, "task 42 and 2 more like it cannot start: no worker has gpus"},
+	{"backlog", func(f *Facts) {
+		f.Queue.Backlog = []backlog.Entry{{Scope: backlog.Scope{Kind: backlog.KindCluster}, Limit: backlog.Usage{Tasks: backlog.DefaultTasks}, Used: backlog.Usage{Tasks: 854_000}}}
+	}, "the cluster has a large backlog: it has 854000 of at most 2000000 waiting tasks"},
 	{"hooks", func(f *Facts) {
 		f.Queue.hooks.Blocked = []hookhealth.Blocked{{Task: "7", Count: 1, Queue: "gpu", Cause: hookhealth.NoWorker}}
 	}, "hook 7 has not started: no worker of queue gpu"},

@@ -198,6 +198,21 @@ var scenarioSteps = []struct {
 		_ = d.shell.Delete(ctx, task.Path(h.ID()), coordinator.AnyVersion)
 		return submitAndRelease(ctx, c, spec)
 	}},
+	{"a queue is full", func(ctx context.Context, _ *scenario, c *submit.Client) error {
+		spec := task.Spec{Key: "fills", Handler: "wait", Queue: "small", Held: true}
+		if _, err := c.SetQueue(ctx, spec.Queue, func(q *task.Queue) { q.MaxWaiting = 1 }); err != nil {
+			return err
+		}
+		if _, err := c.Submit(ctx, spec); err != nil {
+			return err
+		}
+		time.Sleep(time.Minute) // allows for a failover
+		spec.Key = ""
+		if _, err := c.Submit(ctx, spec); !errors.Is(err, submit.ErrFull) {
+			return fmt.Errorf("second submit: got %v, want ErrFull", err)
+		}
+		return nil
+	}},
 	{"tasks are cancelled and removed in bulk", func(ctx context.Context, _ *scenario, c *submit.Client) error {
 		handles, err := c.SubmitMany(ctx, []task.Spec{{Key: "bulk 1", Handler: "wait", Held: true}, {Key: "bulk 2", Handler: "wait", Held: true}})
 		if err != nil {

@@ -47,6 +47,7 @@ type leader struct {
 	arrays map[board.Unit]arrayWatch // the watches of active arrays
 
 	departures departures
+	backlog    *backlogPublisher
 	health     healthPublisher
 }
 
@@ -82,6 +83,8 @@ func (c *candidate) lead(ctx context.Context, term *coordinator.Term) error {
 	}
 	keeper := keys.NewKeeper(c.s, term, log)
 	c.wg.Go(func() { keeper.Run(term.Context()) })
+	l.backlog = newBacklogPublisher(c.s, term, log)
+	c.wg.Go(l.backlog.run)
 	c.wg.Go(newCronRunner(c.s, term, log).run)
 	c.wg.Go(l.health.run)
 	c.reader = reader{s: c.s, term: term, keys: keeper, log: log}
@@ -139,6 +142,9 @@ func (l *leader) runRound(writing context.Context) {
 	l.startReads(writing, l.b.Questions())
 	l.watchManualTasks(writing)
 	l.watchArrays(writing)
+	if record, ok := l.b.DueBacklog(); ok {
+		l.backlog.offer(record)
+	}
 	if records, changed := l.b.SickWorkers(); changed {
 		l.health.publish(records)
 	}

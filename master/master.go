@@ -13,6 +13,7 @@ import (
 	"github.com/rs/zerolog"
 
 	"github.com/mwqueue/mw/coordinator"
+	"github.com/mwqueue/mw/internal/backlog"
 	"github.com/mwqueue/mw/internal/certexpiry"
 	"github.com/mwqueue/mw/master/history"
 )
@@ -167,6 +168,11 @@ type Config struct {
 	HistoryTasks int
 	HistoryBytes int
 
+	// MaxWaiting and MaxWaitingBytes limit the number and the total size of the waiting tasks in the
+	// cluster. Clients reject submits that would exceed them. Default: 2,000,000 tasks and 2 GiB.
+	MaxWaiting      int64
+	MaxWaitingBytes int64
+
 	// MaxLost is how many workers may die while running a task before the task's status becomes
 	// "dead". Default: 5.
 	MaxLost int
@@ -196,6 +202,10 @@ func (c Config) withDefaults() (Config, error) {
 		return Config{}, fmt.Errorf("master: Config.HistoryTasks is %d, must not be negative", c.HistoryTasks)
 	case c.HistoryBytes < 0:
 		return Config{}, fmt.Errorf("master: Config.HistoryBytes is %d, must not be negative", c.HistoryBytes)
+	case c.MaxWaiting < 0:
+		return Config{}, fmt.Errorf("master: Config.MaxWaiting is %d, must not be negative", c.MaxWaiting)
+	case c.MaxWaitingBytes < 0:
+		return Config{}, fmt.Errorf("master: Config.MaxWaitingBytes is %d, must not be negative", c.MaxWaitingBytes)
 	case c.MaxLost < 0:
 		return Config{}, fmt.Errorf("master: Config.MaxLost is %d, must not be negative", c.MaxLost)
 	}
@@ -206,6 +216,8 @@ func (c Config) withDefaults() (Config, error) {
 	c.History = cmp.Or(c.History, 30*24*time.Hour)
 	c.HistoryTasks = cmp.Or(c.HistoryTasks, 100_000)
 	c.HistoryBytes = cmp.Or(c.HistoryBytes, 64<<20)
+	c.MaxWaiting = cmp.Or(c.MaxWaiting, backlog.DefaultTasks)
+	c.MaxWaitingBytes = cmp.Or(c.MaxWaitingBytes, backlog.DefaultBytes)
 	c.MaxLost = cmp.Or(c.MaxLost, 5)
 	return c, nil
 }

@@ -7,6 +7,7 @@ import (
 	"slices"
 	"sync"
 
+	"github.com/mwqueue/mw/internal/backlog"
 	"github.com/mwqueue/mw/internal/certexpiry"
 	"github.com/mwqueue/mw/internal/hookhealth"
 	"github.com/mwqueue/mw/internal/workerhealth"
@@ -84,11 +85,12 @@ type load struct {
 	sick             map[string]int
 	counts           board.Counts
 	hooks            hookhealth.Report
+	backlog          backlog.Record
 }
 
 func (l *leader) load() load {
 	workers, drained := l.b.Alive()
-	return load{l.b.Loads(), workers, drained, l.b.Sick(), l.b.Counts(), l.b.Hooks()}
+	return load{l.b.Loads(), workers, drained, l.b.Sick(), l.b.Counts(), l.b.Hooks(), l.b.Backlog()}
 }
 
 // Metrics returns the handler of GET /metrics. It serves the master's counters in Prometheus format
@@ -160,6 +162,7 @@ func writeLoad(p *metrics.Page, l load) {
 	p.Value(float64(blocked))
 	p.Metric("mw_hooks_failed_total", metrics.Counter, "Hooks that ended in a failure state while this master was leading.")
 	p.Value(float64(l.hooks.FailedTotal))
+	writeBacklog(p, l.backlog)
 	var queues metrics.Series[board.Load]
 	for _, q := range l.queues {
 		of := queues.Get(q.Queue, "")

@@ -203,7 +203,7 @@ func parseTask(got coordinator.Got) (board.Answer, task.Spec) {
 	case got.Err != nil:
 		return board.Answer{Err: got.Err}, task.Spec{}
 	}
-	a := board.Answer{Inline: task.InlineSpec(data), Submitted: stat.Ctime}
+	a := board.Answer{Inline: task.InlineSpec(data), Bytes: len(data), Submitted: stat.Ctime}
 	spec, err := task.ParseSpec(data)
 	if err == nil && (len(spec.Requires)+len(spec.After) > 0 || spec.Array != nil) {
 		err = spec.Validate()

@@ -50,6 +50,7 @@ func (m *Master) campaign(ctx context.Context, s *coordinator.Session) error {
 	c := &candidate{
 		m: m, s: s,
 		b: board.New(board.Limits{
+			MaxWaiting: m.cfg.MaxWaiting, MaxWaitingBytes: m.cfg.MaxWaitingBytes,
 			Retention: m.cfg.Retention, Retain: m.cfg.RetainTasks, MaxLost: m.cfg.MaxLost, Knows: task.Words(),
 		}, time.Now()),
 		updates: make(chan update),

@@ -77,7 +77,7 @@ func (c *Client) SubmitTogether(ctx context.Context, key string, members []Membe
 			return nil, err
 		}
 	}
-	if t.start, err = c.Submit(ctx, request); err != nil {
+	if t.start, err = t.submitStart(ctx, request); err != nil {
 		return nil, err
 	}
 	r, err := t.start.Result(ctx)
@@ -96,6 +96,27 @@ func (c *Client) SubmitTogether(ctx context.Context, key string, members []Membe
 		}
 	}
 	return t.handles, nil
+}
+
+// submitStart submits the group's start request, provided that all new members fit within the limits
+// on waiting tasks. The members are not checked again, because a partly submitted group is held and
+// would never make room for its remainder.
+func (t *groupSubmit) submitStart(ctx context.Context, request task.Spec) (*Handle, error) {
+	batches, err := newBatches([]task.Spec{request})
+	if err != nil {
+		return nil, err
+	}
+	sub := &submission{c: t.c, b: batches[0]}
+	for i, m := range t.members {
+		if t.handles[i] == nil {
+			sub.b.admission = append(sub.b.admission, backlogTask(&m.Spec, len(m.Spec.Encode())))
+		}
+	}
+	handles, err := sub.retry(ctx, sub.try)
+	if err != nil {
+		return nil, err
+	}
+	return handles[0], nil
 }
 
 // release lets the group's tasks start. If ctx is done in the meantime, it still tries to determine

@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/mwqueue/mw/coordinator"
+	"github.com/mwqueue/mw/internal/backlog"
 	"github.com/mwqueue/mw/submit/internal/coalesce"
 	"github.com/mwqueue/mw/submit/output"
 	"github.com/mwqueue/mw/task"
@@ -30,6 +31,11 @@ type Config struct {
 	// HTTP fetches output from workers. The default client times out if a worker does not respond
 	// within 5 seconds.
 	HTTP *http.Client
+
+	// WaitIfFull makes a submit wait while a limit on waiting tasks is reached, until there is room or
+	// its context is done. By default, the submit fails with [ErrFull]. A submit that exceeds a limit
+	// all by itself always fails.
+	WaitIfFull bool
 
 	// Log receives messages for operators. The zero Logger is silent.
 	Log zerolog.Logger
@@ -59,15 +65,17 @@ type Client struct {
 	watchSlots  *watchSlots
 	activeWaits atomic.Int64 // number of handles that are watching their tasks
 
-	master masterClient
-	index  taskIndex
-	keyed  *keyedWriter
+	master  masterClient
+	index   taskIndex
+	backlog backlog.Ledger
+	keyed   *keyedWriter
 
 	singles     coalesce.Coalescer[singleCreate, createResult] // batches single-task submits that have no idempotency key
 	completions coalesce.Coalescer[task.ID, completion]        // batches reads of task results
 	leader      coalesce.Coalescer[struct{}, leaderInfo]       // batches reads of the master's term
 
 	chrootSeen   atomic.Bool // the chroot is known to exist
+	fullLogged   atomic.Bool // a wait for room has been logged
 	outageLogged atomic.Bool // the current outage has been logged
 }
 

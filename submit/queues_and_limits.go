@@ -9,6 +9,7 @@ import (
 	"slices"
 
 	"github.com/mwqueue/mw/coordinator"
+	"github.com/mwqueue/mw/internal/backlog"
 	"github.com/mwqueue/mw/task"
 )
 
@@ -71,14 +72,27 @@ func (c *Client) SetQueue(ctx context.Context, name string, change func(*task.Qu
 		return task.Queue{}, fmt.Errorf("submit: %w", err)
 	}
 	var q task.Queue
+	capabilities, limitChanged := queueCapabilities, false
+	var probe task.Queue
+	if change(&probe); probe.MaxWaiting+probe.MaxWaitingBytes > 0 {
+		capabilities = append(slices.Clip(capabilities), backlog.Capability)
+	}
+	noting := func(q *task.Queue) {
+		old := *q
+		change(q)
+		limitChanged = limitChanged || q.MaxWaiting != old.MaxWaiting || q.MaxWaitingBytes != old.MaxWaitingBytes
+	}
 	pause := newBackoff()
 	for {
 		err = c.withSession(ctx, func(s *coordinator.Session) (err error) {
-			if _, err = c.checkMasterSupports(ctx, s, queueCapabilities); err == nil {
-				q, err = setQueue(ctx, s, name, change)
+			if _, err = c.checkMasterSupports(ctx, s, capabilities); err == nil {
+				q, err = setQueue(ctx, s, name, noting)
 			}
 			return err
 		})
+		if err == nil && limitChanged {
+			c.awaitQueueLimit(ctx, name, q)
+		}
 		if err == nil {
 			return q, nil
 		}

@@ -23,7 +23,8 @@ import (
 // which requires a scan of all tasks.
 //
 // The error is a [KeyUsedError] if the existing task has a different spec. It wraps
-// [ErrNotUnderstood] if the active master lacks a capability that the spec requires.
+// [ErrNotUnderstood] if the active master lacks a capability that the spec requires, and [ErrFull]
+// if too many tasks are waiting.
 func (c *Client) Submit(ctx context.Context, spec task.Spec) (*Handle, error) {
 	return c.submitInGeneration(ctx, spec, nil)
 }
@@ -56,6 +57,7 @@ const batchesInFlight = 8
 // the error wraps [ErrKeyUsed].
 //
 // After a transaction fails, SubmitMany completes the transactions in flight and starts no others.
+// A limit on waiting tasks can split a transaction that has no idempotency keys.
 // A handle is nil if its task was not created or its outcome is unknown.
 func (c *Client) SubmitMany(ctx context.Context, specs []task.Spec) ([]*Handle, error) {
 	return c.submitMany(ctx, specs, nil)
@@ -82,22 +84,38 @@ func (c *Client) submitMany(ctx context.Context, specs []task.Spec, other *gener
 		}
 	}
 	for _, b := range batches {
-		batchHandles := handles[at : at+len(b.ops)]
+		batchHandles, batchSpecs := handles[at:at+len(b.ops)], specs[at:at+len(b.ops)]
 		at += len(b.ops)
 		g.Go(func() error {
 			if failed.Load() {
 				return nil // g.Wait returns the error of the failed batch
 			}
-			sub := &submission{c: c, b: b, requiredGen: other}
-			created, err := sub.retry(ctx, sub.try)
+			err := c.submitBatch(ctx, b, batchSpecs, batchHandles, other)
 			if err != nil {
 				failed.Store(true)
 			}
-			copy(batchHandles, created)
 			return err
 		})
 	}
 	return handles, g.Wait()
+}
+
+// submitBatch submits the batch that was built from the given specs, and stores a handle for each
+// created task. It needs more than one transaction only if a limit on waiting tasks splits the batch.
+func (c *Client) submitBatch(ctx context.Context, b *batch, specs []task.Spec, handles []*Handle, other *generation) error {
+	for {
+		sub := &submission{c: c, b: b, requiredGen: other, partial: true}
+		created, err := sub.retry(ctx, sub.try)
+		n := copy(handles, created)
+		if specs, handles = specs[n:], handles[n:]; err != nil || len(specs) == 0 {
+			return err
+		}
+		rest, err := newBatches(specs)
+		if err != nil {
+			return err
+		}
+		b = rest[0]
+	}
 }
 
 // An UnknownError reports that a task may or may not have been created. Either ctx was done before
@@ -134,6 +152,8 @@ type submission struct {
 	c *Client
 	b *batch
 
+	partial bool // a limit on waiting tasks may shorten the batch
+
 	// The "lost" field is set if the reply to a create request was lost and the outcome is still
 	// unknown. It holds the snapshot on which that request was conditional.
 	lost snapshot
@@ -161,7 +181,7 @@ func (sub *submission) retry(ctx context.Context, try func(context.Context, *coo
 			c.outageLogged.Store(false)
 			return sub.handles(ids), nil
 		}
-		if !retryable(err) {
+		if !retryable(err) && !c.waitsForRoom(err) {
 			return nil, sub.orUnknown(err)
 		}
 		c.logUnavailable(err)
@@ -242,7 +262,17 @@ func (sub *submission) try(ctx context.Context, s *coordinator.Session) ([]task.
 	if err := sub.checkCapabilities(ctx, s); err != nil {
 		return nil, err
 	}
-	return sub.send(ctx, s, now)
+	room, err := sub.admit(ctx, s)
+	if err != nil {
+		return nil, err
+	}
+	if ids, err = sub.send(ctx, s, now); err != nil {
+		room.Close(false, 0)
+		return nil, err
+	}
+	last, _ := ids[len(ids)-1].Seq()
+	room.Close(true, uint32(last))
+	return ids, nil
 }
 
 // send creates the tasks, conditional on the snapshot, and classifies any failure.

@@ -7,6 +7,7 @@ import (
 	"slices"
 
 	"github.com/mwqueue/mw/coordinator"
+	"github.com/mwqueue/mw/internal/backlog"
 	"github.com/mwqueue/mw/task"
 )
 
@@ -31,6 +32,7 @@ type batch struct {
 	isCallerKey        []bool   // for each key, whether the caller supplied it; other processes may use such a key too
 	specs              [][]byte // each task's encoded spec
 	ops                []coordinator.Op
+	admission          []backlog.Task // the tasks that must fit within the limits on waiting tasks
 	bytes              int
 	keyed              bool // at least one key was supplied by the caller
 	keysExpire         bool // at least one key expires when its task ends, or some time later
@@ -94,6 +96,9 @@ func newBatches(specs []task.Spec) ([]*batch, error) {
 		b.specs = append(b.specs, data)
 		b.ops = append(b.ops, op)
 		b.bytes += op.Size()
+		if spec.Control == "" && spec.HeldWith == "" { // a group is admitted as a whole, with its start request
+			b.admission = append(b.admission, backlogTask(&spec, len(data)))
+		}
 		if keyed && !b.keyed {
 			b.keyed, b.submitID = true, rand.Text()[:16]
 		}

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/mwqueue/mw/coordinator"
+	"github.com/mwqueue/mw/internal/backlog"
 	"github.com/mwqueue/mw/task"
 )
 
@@ -148,6 +149,7 @@ func (c *Client) currentSnapshot(ctx context.Context, s *coordinator.Session) (s
 // version is rejected, and a search from an old sequence number merely takes longer.
 func (c *Client) readSnapshot(ctx context.Context, s *coordinator.Session, after ...coordinator.Read) (snapshot, []coordinator.Got, error) {
 	reads := append([]coordinator.Read{coordinator.ReadData(task.TasksPath)}, after...)
+	reads = append(reads, coordinator.ReadData(backlog.Path)) // last, so that it is at least as recent as the fence
 	got := s.ReadEach(ctx, reads)
 	if errors.Is(got[0].Err, coordinator.ErrNoNode) {
 		if err := c.createTasksRoot(ctx, s); err != nil {
@@ -159,6 +161,11 @@ func (c *Client) readSnapshot(ctx context.Context, s *coordinator.Session, after
 	if tasks.Err != nil {
 		return snapshot{}, nil, fmt.Errorf("submit: %w", tasks.Err)
 	}
+	limits := got[len(got)-1]
+	if err := ignoreUnreadable(limits.Err); err != nil {
+		return snapshot{}, nil, fmt.Errorf("submit: %w", err)
+	}
+	c.backlog.Update(backlog.Parse(limits.Bytes))
 	next := task.NextTaskSeq(tasks.Bytes, tasks.Stat.Cversion, tasks.Stat.NumChildren)
 	return c.index.newSnapshot(s, tasks.Bytes, tasks.Stat, next), got[1:], nil
 }

@@ -245,7 +245,7 @@ func TestSubmitAndWaitTakeFewRequests(t *testing.T) {
 			name, submit string
 			spec         task.Spec
 		}{
-			{"the first task", "1 exists, 1 get, 1 multi", task.Spec{Shell: "true"}},
+			{"the first task", "1 exists, 2 get, 1 multi", task.Spec{Shell: "true"}},
 			{"another", "1 multi", task.Spec{Shell: "true"}},
 			{"a task that requires a capability", "2 get, 1 multi", task.Spec{Shell: "true", Retries: 1}},
 		} {

@@ -5,6 +5,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/mwqueue/mw/internal/backlog"
 	"github.com/mwqueue/mw/internal/bulk"
 	"github.com/mwqueue/mw/internal/cronsyntax"
 )
@@ -13,7 +14,7 @@ import (
 // [Spec.Requires]. Workers publish the list in their [Registration], and masters in their [Term].
 // If a new spec field must not be ignored by older versions, it needs a new capability.
 func Words() []string {
-	return []string{"requires", wordStdin, wordQueue, wordAfter, wordRetry, wordOnce, wordExpire, wordHeld, wordNeeds, wordAt, wordHooks, wordHeldWith, WordDrain, WordSchedule, WordArray, bulk.Capability,
+	return []string{"requires", wordStdin, wordQueue, wordAfter, wordRetry, wordOnce, wordExpire, wordHeld, wordNeeds, wordAt, wordHooks, wordHeldWith, WordDrain, WordSchedule, WordArray, bulk.Capability, backlog.Capability,
 		wordShell, cronsyntax.Capability}
 }
 

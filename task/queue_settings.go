@@ -38,6 +38,11 @@ type Queue struct {
 	Weight int  `json:"weight,omitempty"` // share of the workers relative to other queues; see [Queue.Share]
 	Most   int  `json:"most,omitempty"`   // cluster-wide limit on the queue's running tasks; 0 means no limit
 	Paused bool `json:"paused,omitempty"` // no new tasks start; running tasks continue
+
+	// MaxWaiting and MaxWaitingBytes limit the number and the total size of the queue's waiting
+	// tasks. Clients reject submits that would exceed them. 0 means no limit.
+	MaxWaiting      int64 `json:"max_waiting,omitempty"`
+	MaxWaitingBytes int64 `json:"max_waiting_bytes,omitempty"`
 }
 
 // MaxWeight is the highest weight of a queue.
@@ -49,13 +54,13 @@ func (q Queue) Share() int { return min(max(q.Weight, 1), MaxWeight) }
 // ParseQueue parses the data of a queue's znode. Malformed fields are left zero.
 func ParseQueue(data []byte) Queue {
 	q := unmarshal[Queue](data)
-	q.Most = max(0, q.Most)
+	q.Most, q.MaxWaiting, q.MaxWaitingBytes = max(0, q.Most), max(0, q.MaxWaiting), max(0, q.MaxWaitingBytes)
 	return q
 }
 
 // Update encodes q for [ParseQueue], preserving any unknown fields of the old data.
 func (q Queue) Update(old []byte) []byte {
-	return updateJSON(old, q, "weight", "most", "paused")
+	return updateJSON(old, q, "weight", "most", "paused", "max_waiting", "max_waiting_bytes")
 }
 
 // QueueState is a queue's settings together with its task counts, as reported by the master.

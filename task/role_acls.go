@@ -8,6 +8,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/mwqueue/mw/internal/backlog"
 	"github.com/mwqueue/mw/internal/bulk"
 	"github.com/mwqueue/mw/internal/deaths"
 	"github.com/mwqueue/mw/internal/workerhealth"
@@ -109,6 +110,8 @@ var accessTable = []struct {
 
 	{deaths.Path, Access{Read: RoleViewer, Create: RoleMaster, Delete: RoleMaster}},
 	{deaths.Path + "/*", Access{Read: RoleViewer}},
+
+	{backlog.Path, Access{Read: RoleViewer, Write: RoleMaster}},
 
 	{bulk.RemovalsPath, Access{Read: RoleViewer, Create: RoleMaster, Delete: RoleMaster}},
 	{bulk.RemovalsPath + "/*", Access{Read: RoleViewer}},

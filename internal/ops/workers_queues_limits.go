@@ -120,6 +120,9 @@ type QueueUpdate struct {
 	Weight *int  `json:"weight,omitempty"`
 	Limit  *int  `json:"limit,omitempty"` // The concurrency limit, or 0 for none.
 	Paused *bool `json:"paused,omitempty"`
+
+	MaxWaiting      *int64 `json:"max_waiting,omitempty"`       // The limit on waiting tasks, or 0 for none.
+	MaxWaitingBytes *int64 `json:"max_waiting_bytes,omitempty"` // The limit on their total size, or 0 for none.
 }
 
 // Validate returns an [InvalidError] if a setting is out of range.
@@ -129,6 +132,10 @@ func (u QueueUpdate) Validate() error {
 		return InvalidError(fmt.Sprintf("weight is %d, must be from 1 to %d", *u.Weight, task.MaxWeight))
 	case u.Limit != nil && *u.Limit < 0:
 		return InvalidError(fmt.Sprintf("limit is %d, must not be negative", *u.Limit))
+	case u.MaxWaiting != nil && *u.MaxWaiting < 0:
+		return InvalidError(fmt.Sprintf("max-waiting is %d, must not be negative", *u.MaxWaiting))
+	case u.MaxWaitingBytes != nil && *u.MaxWaitingBytes < 0:
+		return InvalidError(fmt.Sprintf("max-waiting-bytes is %d, must not be negative", *u.MaxWaitingBytes))
 	}
 	return nil
 }
@@ -142,6 +149,8 @@ func (d Direct) UpdateQueue(ctx context.Context, name string, u QueueUpdate) (Qu
 		setIf(&q.Weight, u.Weight)
 		setIf(&q.Most, u.Limit)
 		setIf(&q.Paused, u.Paused)
+		setIf(&q.MaxWaiting, u.MaxWaiting)
+		setIf(&q.MaxWaitingBytes, u.MaxWaitingBytes)
 		if q.Weight == 1 {
 			q.Weight = 0 // The default weight is stored as 0.
 		}

@@ -40,6 +40,8 @@
 //	poison_task_quarantine.go   quarantine    isolation of suspects
 //	sick_workers.go             workerHealth  workers that decline or fail their units
 //	cancel_hold_requests.go     directives    pending control requests, and holds
+//	bulk_requests.go            bulkRequests  control requests for sets of tasks
+//	waiting_limits.go           waitingLimits usage of the limits on waiting tasks
 //	arrays.go                   arrayTable    job arrays in progress
 //	retention.go                retention     finished tasks on their way to the history
 //	stats.go                    throughput    counts per minute
@@ -86,7 +88,7 @@
 //
 // # Cost
 //
-// A unit takes 40 pointer-free bytes, and 4 more in its class's ready queue. A newly read unit
+// A unit takes 44 pointer-free bytes, and 4 more in its class's ready queue. A newly read unit
 // also keeps a stale 4-byte entry in the queue of unread units until that entry reaches the head.
 // A class takes about 330 bytes, and there can be 65,535 classes at a time. A timer takes 24 bytes.
 //

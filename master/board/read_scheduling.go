@@ -61,6 +61,7 @@ type Answer struct {
 
 	Spec       task.Spec   // zero if the spec cannot be parsed; the worker reports that error
 	Inline     task.Inline // the spec as it is embedded in an assignment
+	Bytes      int         // the size of the encoded spec
 	Submitted  time.Time   // on ZooKeeper's clock
 	Attempts   int         // the number of the last attempt
 	Charged    int         // attempts that count against the task's retries

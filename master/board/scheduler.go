@@ -37,6 +37,7 @@ type Board struct {
 	reservation reservation
 	retention   retention
 	throughput  throughput
+	waiting     waitingLimits
 	specs       specCache
 	hooks       hookhealth.Report // only the failures; see [Board.Hooks]
 
@@ -49,6 +50,9 @@ type Limits struct {
 	Retain    int           // how many finished tasks keep their znodes
 	MaxLost   int           // how many workers may die with a task before the task is declared dead
 	Knows     []string      // the capabilities that this master supports; see task.Spec.Requires
+
+	// MaxWaiting and MaxWaitingBytes are the cluster's limits on waiting tasks. 0 means no limit.
+	MaxWaiting, MaxWaitingBytes int64
 }
 
 // New returns an empty board in standby mode.
@@ -69,6 +73,7 @@ func New(l Limits, now time.Time) *Board {
 	b.recovery = lossRecovery{diedOn: make(map[Unit][]string)}
 	b.unrunnable = unrunnableUnits{classes: &b.classes, maxLost: l.MaxLost}
 	b.retention = retention{clock: c, events: &b.events, units: units, deps: &b.deps, maxAge: l.Retention, maxCount: l.Retain}
+	b.waiting.cluster.Tasks, b.waiting.cluster.Bytes = l.MaxWaiting, l.MaxWaitingBytes
 	return b
 }
 
@@ -112,7 +117,7 @@ func (b *Board) reset() {
 	b.limits.reset()
 	b.workers.health.published = false
 	b.directives.reset()
-	b.bulk = nil
+	b.bulk, b.waiting = nil, waitingLimits{cluster: b.waiting.cluster}
 	b.timers.retries, b.timers.expired, b.recovery.lost, b.unrunnable.pending, b.workers.obsolete = nil, nil, nil, nil, nil
 	b.quarantine, b.reservation, b.specs, b.events.parksLogged = quarantine{}, reservation{}, specCache{}, 0
 	for _, w := range b.workers.sorted() {

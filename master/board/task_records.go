@@ -220,6 +220,10 @@ type recordStore struct {
 	pages  map[task.Seq]*page
 	n      int              // number of records in pages
 	ranges map[Unit]*record // records of element ranges
+
+	bytes  int64    // sum of the sizes of all tasks
+	added  uint32   // counts the tasks that were ever added
+	newest task.Seq // the most recently created task among them
 }
 
 const pageSize = 256
@@ -228,6 +232,7 @@ type page struct {
 	records   [pageSize]record
 	names     [pageSize]uint32      // see nameHash
 	submitted [pageSize]uint32      // see recordStore.submitted
+	sizes     [pageSize]uint32      // see recordStore.size
 	has       [pageSize / 64]uint64 // bitmap of the records in use
 	n         int
 }
@@ -263,6 +268,9 @@ func (rs *recordStore) add(u Unit) *record {
 	}
 	p.has[u.Task%pageSize/64] |= 1 << (u.Task % 64)
 	p.records[u.Task%pageSize], p.names[u.Task%pageSize], p.submitted[u.Task%pageSize] = record{}, 0, 0
+	if rs.added++; rs.added == 1 || int32(u.Task-rs.newest) > 0 {
+		rs.newest = u.Task
+	}
 	p.n++
 	rs.n++
 	return &p.records[u.Task%pageSize]
@@ -286,6 +294,8 @@ func (rs *recordStore) delete(u Unit) {
 	}
 	p := rs.pages[u.Task/pageSize]
 	p.has[u.Task%pageSize/64] &^= 1 << (u.Task % 64)
+	rs.bytes -= int64(p.sizes[u.Task%pageSize])
+	p.sizes[u.Task%pageSize] = 0
 	p.n--
 	rs.n--
 	if p.n == 0 {

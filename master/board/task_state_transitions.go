@@ -129,6 +129,7 @@ func (b *Board) updateRecord(u Unit, r *record, a *Answer) bool {
 	if a.Spec.HookOf != "" && a.Spec.RetryOf != "" {
 		b.hookRetried(a.Spec.RetryOf)
 	}
+	b.units.setSize(u, &a.Spec, a.Bytes)
 	*b.units.name(u) = nameHash(a.Spec.Name)
 	*b.units.submitted(u) = uint32(min(max(0, a.Spec.Starts(a.Submitted).Unix()), math.MaxUint32))
 	r.attempts = uint32(min(a.Attempts, math.MaxInt32))

@@ -18,7 +18,7 @@ func QueueCommand() *cli.Command {
 	return &cli.Command{
 		Name:      "queue",
 		Usage:     "list, configure, pause and resume queues",
-		UsageText: "mw queue [ls]\n   mw queue set NAME [--weight W] [--limit N]\n   mw queue pause|resume NAME",
+		UsageText: "mw queue [ls]\n   mw queue set NAME [--weight W] [--limit N] [--max-waiting N]\n   mw queue pause|resume NAME",
 		Description: `A queue exists as soon as a task, a worker or one of these commands names it.
 Tasks without a queue go to "default". A worker serves all queues, unless it was
 started with --queue.
@@ -27,6 +27,9 @@ Free slots are divided by weight among the queues that have runnable tasks (fair
 share). --limit is a concurrency limit for the queue across all workers. A
 paused queue starts no new tasks, but its running tasks continue. Changes take
 effect almost immediately.
+
+--max-waiting and --max-waiting-bytes limit the queue's waiting tasks. A submit
+that would exceed them exits 73. The list then has a MAX WAITING column.
 
 ASSIGNED is the number of tasks on workers. The master supplies the counts; if
 no master is reachable, the columns show a question mark.
@@ -45,11 +48,13 @@ Examples:
 				Action:      connect.ListAction(printQueues),
 			},
 			{
-				Name: "set", Usage: "set a queue's weight and concurrency limit", UsageText: "mw queue set NAME [flags]",
+				Name: "set", Usage: "set a queue's weight and limits", UsageText: "mw queue set NAME [flags]",
 				Description: "Changes only the given settings, then lists all queues. See \"mw help queue\".",
 				Flags: append([]cli.Flag{
 					&cli.IntFlag{Name: "weight", Usage: fmt.Sprintf("set the queue's share of free slots relative to other queues to `W`, from 1 to %d", task.MaxWeight), DefaultText: "1"},
 					&cli.IntFlag{Name: "limit", Usage: "run at most `N` of the queue's tasks concurrently across all workers; 0 means no limit", DefaultText: "0"},
+					&cli.Int64Flag{Name: "max-waiting", Usage: "reject submits while `N` of the queue's tasks are waiting; 0 means no limit", DefaultText: "0"},
+					&cli.StringFlag{Name: "max-waiting-bytes", Usage: "reject submits while the queue's waiting tasks take `SIZE`, such as 100M; 0 means no limit", DefaultText: "0"},
 				}, cmdline.GlobalFlags()...),
 				Action: cmdline.FlagsAfterName(setQueue),
 			},
@@ -79,8 +84,18 @@ func setQueue(c *cli.Context) error {
 	if c.IsSet("limit") {
 		u.Limit = new(c.Int("limit"))
 	}
+	if c.IsSet("max-waiting") {
+		u.MaxWaiting = new(c.Int64("max-waiting"))
+	}
+	if c.IsSet("max-waiting-bytes") {
+		size, err := cmdline.SizeFlag(c, "max-waiting-bytes")
+		if err != nil {
+			return err
+		}
+		u.MaxWaitingBytes = &size
+	}
 	if u == (ops.QueueUpdate{}) {
-		return cmdline.Usagef(c, "nothing to set: give --weight or --limit")
+		return cmdline.Usagef(c, "nothing to set: give --weight, --limit, --max-waiting or --max-waiting-bytes")
 	}
 	if err := u.Validate(); err != nil {
 		// The error text starts with the setting's name, so "--" turns it into the flag's name.
@@ -147,7 +162,7 @@ func printQueues(c *cli.Context, client ops.Queue) error {
 	}
 	rows := make([]queueJSON, len(queues))
 	for i, q := range queues {
-		rows[i] = queueJSON{Name: q.Name, state: q.State, Paused: q.Paused, Weight: q.EffectiveWeight, Limit: q.Most}
+		rows[i] = queueJSON{Name: q.Name, state: q.State, Paused: q.Paused, Weight: q.EffectiveWeight, Limit: q.Most, MaxWaiting: q.MaxWaiting, MaxWaitingBytes: q.MaxWaitingBytes}
 		if counted {
 			rows[i].Assigned, rows[i].Waiting = &q.Assigned, &q.Waiting
 		}
@@ -155,9 +170,13 @@ func printQueues(c *cli.Context, client ops.Queue) error {
 	if !counted && len(queues) > 0 {
 		noteUncounted()
 	}
+	header := []string{"QUEUE", "STATE", "WEIGHT", "LIMIT", "ASSIGNED", "WAITING"}
+	if slices.ContainsFunc(rows, func(q queueJSON) bool { return q.MaxWaiting > 0 || q.MaxWaitingBytes > 0 }) {
+		header = append(header, "MAX WAITING")
+	}
 	return cmdline.Listing[queueJSON]{
 		Rows:   rows,
-		Header: []string{"QUEUE", "STATE", "WEIGHT", "LIMIT", "ASSIGNED", "WAITING"},
+		Header: header,
 		Cells: func(q queueJSON) []string {
 			limit, assigned, waiting := "none", "?", "?"
 			if q.Limit > 0 {
@@ -166,7 +185,7 @@ func printQueues(c *cli.Context, client ops.Queue) error {
 			if counted {
 				assigned, waiting = strconv.Itoa(*q.Assigned), strconv.Itoa(*q.Waiting)
 			}
-			return []string{q.Name, q.state, strconv.Itoa(q.Weight), limit, assigned, waiting}
+			return []string{q.Name, q.state, strconv.Itoa(q.Weight), limit, assigned, waiting, q.waitingLimits()}[:len(header)]
 		},
 		ID:   func(q queueJSON) string { return q.Name },
 		JSON: func(q queueJSON) any { return q },
@@ -182,7 +201,23 @@ type queueJSON struct {
 	Assigned *int   `json:"assigned,omitempty"` // nil if no master responded
 	Waiting  *int   `json:"waiting,omitempty"`
 
+	MaxWaiting      int64 `json:"max_waiting,omitempty"`
+	MaxWaitingBytes int64 `json:"max_waiting_bytes,omitempty"`
+
 	state string
+}
+
+// waitingLimits formats the queue's limits on waiting tasks.
+func (q queueJSON) waitingLimits() string {
+	switch {
+	case q.MaxWaiting > 0 && q.MaxWaitingBytes > 0:
+		return fmt.Sprintf("%d tasks, %s bytes", q.MaxWaiting, task.SizeText(q.MaxWaitingBytes))
+	case q.MaxWaiting > 0:
+		return fmt.Sprintf("%d tasks", q.MaxWaiting)
+	case q.MaxWaitingBytes > 0:
+		return task.SizeText(q.MaxWaitingBytes) + " bytes"
+	}
+	return "none"
 }
 
 // noteUncounted prints a notice that explains why a table shows "?" instead of counts.

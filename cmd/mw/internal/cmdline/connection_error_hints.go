@@ -27,6 +27,9 @@ func HintFor(err error) string {
 		}
 		return fmt.Sprintf("repeat the command with --key %s: if the task was created and is still retained, mw reuses it", u.Key)
 	}
+	if full, ok := errors.AsType[*submit.FullError](err); ok {
+		return fullHint(full)
+	}
 	if k, ok := errors.AsType[*submit.KeyUsedError](err); ok {
 		return fmt.Sprintf("an idempotency key identifies one task, including its command and flags; see \"mw status %s\"", k.Task)
 	}

@@ -22,6 +22,7 @@ import (
 const (
 	ExitUsage       = 64  // invalid command line
 	ExitNoServer    = 69  // no server is reachable, or the chroot does not exist
+	ExitFull        = 73  // a limit on waiting tasks was reached
 	ExitUnknown     = 75  // the outcome of the operation is unknown
 	ExitDenied      = 77  // permission denied
 	ExitTimedOut    = 124 // --timeout expired
@@ -147,6 +148,7 @@ func ExitCode(err error) int {
 		{coordinator.ErrNoAuth, ExitDenied},
 		{fs.ErrPermission, ExitDenied},
 		{coordinator.ErrTooLarge, ExitUsage},
+		{submit.ErrFull, ExitFull},
 		{submit.ErrKeyUsed, ExitUsage},
 		{worker.ErrOffers, ExitUsage},
 		{worker.ErrRunAs, ExitUsage},

@@ -129,7 +129,7 @@ func OpenClient(c *cli.Context) (ops.Queue, error) {
 		return nil, err
 	}
 	cfg.QuickClose = true
-	client, err := submit.Open(submit.Config{Coordinator: cfg, Log: cfg.Log})
+	client, err := submit.Open(submit.Config{Coordinator: cfg, Log: cfg.Log, WaitIfFull: c.Bool(cmdline.WaitIfFull)})
 	if err != nil {
 		return nil, err
 	}

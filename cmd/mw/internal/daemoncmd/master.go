@@ -10,8 +10,10 @@ import (
 	"github.com/mwqueue/mw/cmd/mw/internal/daemon"
 	"github.com/mwqueue/mw/cmd/mw/internal/interrupt"
 	"github.com/mwqueue/mw/coordinator"
+	"github.com/mwqueue/mw/internal/backlog"
 	"github.com/mwqueue/mw/machine"
 	"github.com/mwqueue/mw/master"
+	"github.com/mwqueue/mw/task"
 	"github.com/mwqueue/mw/web"
 	"github.com/rs/zerolog"
 	"github.com/urfave/cli/v2"
@@ -40,6 +42,8 @@ Examples:
    mw master --retention 24h --retain-tasks 50000`,
 		Flags: append([]cli.Flag{
 			&cli.StringFlag{Name: "listen", Value: "127.0.0.1:0", Usage: "serve the web UI, health check and metrics on `ADDR`; port 0 picks a free port"},
+			&cli.IntFlag{Name: "max-waiting", Value: backlog.DefaultTasks, Usage: "reject submits while `N` tasks are waiting in the cluster"},
+			&cli.StringFlag{Name: "max-waiting-bytes", Value: task.SizeText(backlog.DefaultBytes), Usage: "reject submits while the waiting tasks take `SIZE` in total"},
 			&cli.DurationFlag{Name: "retention", Value: time.Hour, Usage: "move finished tasks to the history after `D`"},
 			&cli.IntFlag{Name: "retain-tasks", Value: 10_000, Usage: "move the oldest finished tasks to the history early if there are more than `N`"},
 			&cli.DurationFlag{Name: "history", Value: 30 * 24 * time.Hour, Usage: "keep tasks in the history for `D`; 0 disables the history", DefaultText: "30d"},
@@ -87,6 +91,7 @@ func MasterConfig(c *cli.Context) (master.Config, error) {
 		Retention:   c.Duration("retention"),
 		RetainTasks: c.Int("retain-tasks"),
 		MaxLost:     c.Int("max-lost"),
+		MaxWaiting:  int64(c.Int("max-waiting")),
 
 		History:      c.Duration("history"),
 		HistoryTasks: c.Int("history-tasks"),
@@ -98,10 +103,17 @@ func MasterConfig(c *cli.Context) (master.Config, error) {
 	if err := daemon.CheckListen(c, cfg.Listen, "anyone who connects can see the master's status"); err != nil {
 		return cfg, err
 	}
-	for _, name := range []string{"retain-tasks", "history-tasks", "history-bytes", "max-lost"} {
+	for _, name := range []string{"retain-tasks", "history-tasks", "history-bytes", "max-lost", "max-waiting"} {
 		if n := c.Int(name); n < 1 {
 			return cfg, cmdline.Usagef(c, "--%s is %d, must be at least 1", name, n)
 		}
+	}
+	size, err := cmdline.SizeFlag(c, "max-waiting-bytes")
+	if err != nil {
+		return cfg, err
+	}
+	if cfg.MaxWaitingBytes = size; size == 0 {
+		return cfg, cmdline.Usagef(c, "--max-waiting-bytes is 0, must be at least 1")
 	}
 	if cfg.Retention <= 0 {
 		return cfg, cmdline.Usagef(c, "--retention is %s, must be more than 0", cfg.Retention)
@@ -112,7 +124,6 @@ func MasterConfig(c *cli.Context) (master.Config, error) {
 	case cfg.History == 0:
 		cfg.History = -1 // a negative value disables the history
 	}
-	var err error
 	if cfg.Log, err = cmdline.NewLogger(c, zerolog.InfoLevel); err != nil {
 		return cfg, err
 	}

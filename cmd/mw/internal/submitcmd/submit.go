@@ -45,6 +45,7 @@ func SubmitCommand() *cli.Command {
 			&cli.StringFlag{Name: "handler", Usage: "call the handler (a function or program) that workers registered as `NAME`, with a JSON argument"},
 			&cli.StringFlag{Name: "queue", Usage: "submit to the queue `NAME`; only workers that serve this queue run the task", DefaultText: task.DefaultQueue},
 			&cli.IntFlag{Name: "priority", Usage: "set the priority to `N`, from -100 to 100; higher runs first: each point ranks the task as if it had been submitted one day earlier", DefaultText: "0"},
+			cmdline.WaitIfFullFlag(),
 			&cli.BoolFlag{Name: "hold", Usage: "hold the task until you run \"mw release\""},
 			&cli.StringFlag{Name: "key", Usage: "use `K` as an idempotency key: repeating the submit returns the existing task; exits 64 if a different task has the key"},
 			&cli.DurationFlag{Name: "key-for", Usage: "keep the idempotency key reserved for `D` after the task finishes; 0 frees it immediately", DefaultText: "until the task is deleted from the history"},

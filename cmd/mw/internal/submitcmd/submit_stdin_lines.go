@@ -17,6 +17,7 @@ import (
 	"github.com/mwqueue/mw/cmd/mw/internal/foreground"
 	"github.com/mwqueue/mw/cmd/mw/internal/interrupt"
 	"github.com/mwqueue/mw/internal/ops"
+	"github.com/mwqueue/mw/submit"
 	"github.com/mwqueue/mw/task"
 	"github.com/urfave/cli/v2"
 	"golang.org/x/term"
@@ -75,7 +76,11 @@ func submitLines(ctx context.Context, c *cli.Context, client ops.Queue, spec tas
 			err = batch.err
 		}
 		if err != nil {
-			code = cmdline.ReportError(os.Stderr, ctx, cmdline.WithHint(err, "lines submitted before the error: %d; \"mw ps\" lists their tasks", count))
+			hint := `"mw ps" lists their tasks`
+			if errors.Is(err, submit.ErrFull) {
+				hint = cmdline.HintFor(err)
+			}
+			code = cmdline.ReportError(os.Stderr, ctx, cmdline.WithHint(err, "lines submitted before the error: %d; %s", count, hint))
 			break
 		}
 	}

@@ -17,7 +17,7 @@ import (
 
 // invocationFlags lists the flags that control "mw submit" itself rather than the task. They have
 // no workflow file field.
-var invocationFlags = []string{"detach", "follow", "ordered", "tag", "script", "file", "dry-run", "schema"}
+var invocationFlags = []string{"detach", "wait-if-full", "follow", "ordered", "tag", "script", "file", "dry-run", "schema"}
 
 // fieldKinds lists the workflow file fields whose value syntax differs from the corresponding flag.
 var fieldKinds = map[string]taskfile.Kind{

@@ -36,7 +36,7 @@ func fileFlags() []cli.Flag {
 }
 
 // flagsAllowedWithFile lists the non-global flags that can be combined with --file.
-var flagsAllowedWithFile = []string{"file", "key", "detach", "dry-run"}
+var flagsAllowedWithFile = []string{"file", "key", "detach", "wait-if-full", "dry-run"}
 
 // submitFile submits the tasks of a workflow file and, unless --detach is given, waits for them in
 // the foreground.

@@ -1,0 +1,152 @@
+package backlog
+
+import "sync"
+
+// A Ledger decides whether a client may submit tasks. It holds the last [Record] that the client
+// read, and the client's own submits that the record does not include yet. The zero Ledger admits
+// everything. A Ledger is safe for concurrent use.
+type Ledger struct {
+	mu     sync.Mutex
+	record Record
+	own    map[Scope]*ownUsage
+}
+
+type ownUsage struct {
+	inFlight Usage
+	created  Usage  // an upper bound for the created tasks that the record does not include
+	next     uint32 // one more than the number of the last created task
+}
+
+// Update replaces the record.
+func (l *Ledger) Update(r Record) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	l.record = r
+	for scope, o := range l.own {
+		if unseen := int64(int32(o.next - r.Next)); unseen <= 0 {
+			o.created = Usage{}
+		} else if unseen < o.created.Tasks {
+			o.created = Usage{unseen, o.created.Bytes / o.created.Tasks * unseen}
+		}
+		if _, limited := r.Find(scope); o.inFlight == (Usage{}) && (!limited || o.created == Usage{}) {
+			delete(l.own, scope)
+		}
+	}
+}
+
+// IsEmpty reports whether no limit is in effect.
+func (l *Ledger) IsEmpty() bool {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	return len(l.record.Scopes) == 0
+}
+
+// A Refusal explains why tasks were not admitted.
+type Refusal struct {
+	Entry        // Used includes the client's own recent submits
+	Wanted Usage // the rejected tasks in that scope
+
+	// Tentative is true if the tasks would fit without the client's own recent submits. Those tasks
+	// may have started already, which a later record will show.
+	Tentative bool
+}
+
+// A Reservation holds the room for tasks whose submit is in flight.
+type Reservation struct {
+	Tasks  int // the number of admitted tasks, counted from the start of the list
+	ledger *Ledger
+	scopes map[Scope]Usage
+}
+
+// Reserve admits all tasks or none. If partial is true, it instead admits as many tasks from the
+// start of the list as fit. The caller must close a reservation that admits any task.
+func (l *Ledger) Reserve(tasks []Task, partial bool) (Reservation, *Refusal) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	if !partial {
+		if refusal := l.checkLocked(usageByScope(tasks)); refusal != nil {
+			return Reservation{}, refusal
+		}
+		return l.reserveLocked(tasks), nil
+	}
+	wanted := make(map[Scope]Usage)
+	for i, t := range tasks {
+		addUsage(wanted, t)
+		if refusal := l.checkLocked(wanted); refusal != nil && i == 0 {
+			return Reservation{}, refusal
+		} else if refusal != nil {
+			return l.reserveLocked(tasks[:i]), nil
+		}
+	}
+	return l.reserveLocked(tasks), nil
+}
+
+func usageByScope(tasks []Task) map[Scope]Usage {
+	usage := make(map[Scope]Usage)
+	for _, t := range tasks {
+		addUsage(usage, t)
+	}
+	return usage
+}
+
+func addUsage(usage map[Scope]Usage, t Task) {
+	for _, scope := range ScopesOf(t) {
+		usage[scope] = usage[scope].Plus(Usage{1, t.Bytes})
+	}
+}
+
+// checkLocked returns nil if the wanted amounts fit. It prefers a refusal that is not tentative.
+func (l *Ledger) checkLocked(wanted map[Scope]Usage) (refusal *Refusal) {
+	for _, e := range l.record.Scopes {
+		want, ok := wanted[e.Scope]
+		if !ok {
+			continue
+		}
+		tentative := !e.Used.Plus(want).Exceeds(e.Limit)
+		if o := l.own[e.Scope]; o != nil {
+			e.Used = e.Used.Plus(o.created).Plus(o.inFlight)
+		}
+		if e.Used.Plus(want).Exceeds(e.Limit) && (refusal == nil || refusal.Tentative) {
+			refusal = &Refusal{e, want, tentative}
+		}
+	}
+	return refusal
+}
+
+func (l *Ledger) reserveLocked(tasks []Task) Reservation {
+	r := Reservation{Tasks: len(tasks), ledger: l, scopes: usageByScope(tasks)}
+	if l.own == nil {
+		l.own = make(map[Scope]*ownUsage)
+	}
+	for scope, want := range r.scopes {
+		if _, limited := l.record.Find(scope); !limited {
+			delete(r.scopes, scope)
+			continue
+		}
+		if l.own[scope] == nil {
+			l.own[scope] = &ownUsage{next: l.record.Next}
+		}
+		l.own[scope].inFlight = l.own[scope].inFlight.Plus(want)
+	}
+	return r
+}
+
+// Close ends the reservation. If the tasks were created, last is the number of the last task.
+func (r Reservation) Close(created bool, last uint32) {
+	if len(r.scopes) == 0 {
+		return
+	}
+	r.ledger.mu.Lock()
+	defer r.ledger.mu.Unlock()
+	for scope, had := range r.scopes {
+		o := r.ledger.own[scope]
+		o.inFlight = o.inFlight.Plus(Usage{-had.Tasks, -had.Bytes})
+		if !created {
+			continue
+		}
+		if o.created.Tasks == 0 || int32(last+1-o.next) > 0 {
+			o.next = last + 1
+		}
+		o.created = o.created.Plus(had)
+	}
+}

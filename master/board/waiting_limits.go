@@ -1,0 +1,131 @@
+package board
+
+import (
+	"cmp"
+	"slices"
+	"time"
+
+	limits "github.com/mwqueue/mw/internal/backlog"
+	"github.com/mwqueue/mw/task"
+)
+
+// waitingLimits paces the scans that measure the waiting tasks against their limits. A scan takes
+// about 10 ms per million tasks. A cluster that is far from its limits is never scanned.
+type waitingLimits struct {
+	cluster limits.Usage // see Limits.MaxWaiting and Limits.MaxWaitingBytes
+
+	nextScan time.Time
+	scanned  usageSummary // the state at the last scan
+	loaded   bool         // the tasks from before the term have been read
+}
+
+// A usageSummary changes whenever the usage or the limits of a scope may have changed.
+type usageSummary struct {
+	count    [stateCount]int
+	unread   int
+	bytes    int64
+	added    uint32
+	settings int64 // the sum of the zxids of the queues with limits
+}
+
+const (
+	minScanInterval     = 100 * time.Millisecond
+	scanIntervalPerTask = 500 * time.Nanosecond
+)
+
+func (q *queue) waitingLimit() limits.Usage {
+	return limits.Usage{Tasks: q.MaxWaiting, Bytes: q.MaxWaitingBytes}
+}
+
+// isBacklog reports whether the task counts against the limits on waiting tasks.
+func (r *record) isBacklog() bool { return r.isPending() || r.state == parked }
+
+// DueBacklog returns the record that clients need to obey the limits on waiting tasks. ok is false if
+// the record cannot have changed since the last call, or if it is too early for another scan.
+func (b *Board) DueBacklog() (record limits.Record, ok bool) {
+	w, t := &b.waiting, &b.units
+	now := usageSummary{added: 1} // differs from the zero summary, so that each term reports a record
+	for _, q := range b.queues.byName {
+		if q.waitingLimit() != (limits.Usage{}) {
+			now.settings += q.zxid
+		}
+	}
+	upperBound := limits.Entry{Limit: w.cluster, Used: limits.Usage{Tasks: int64(t.n), Bytes: t.bytes}}
+	needsScan := now.settings != 0 || upperBound.IsWithinReach()
+	if needsScan {
+		now.count, now.unread, now.bytes, now.added = t.count, b.classes.all[unread].pending, t.bytes, t.added
+	}
+	switch {
+	case now == w.scanned:
+		return record, false
+	case needsScan && (!b.isLoaded() || b.clock.waitUntil(w.nextScan)):
+		return record, false
+	case needsScan:
+		record = b.Backlog()
+		record.Scopes = slices.DeleteFunc(record.Scopes, func(e limits.Entry) bool { return e.Kind == limits.KindCluster && !e.IsWithinReach() })
+		w.nextScan = b.clock.now.Add(minScanInterval + time.Duration(t.n)*scanIntervalPerTask)
+	}
+	w.scanned = now
+	return record, true
+}
+
+// isLoaded reports whether the tasks from before this term have been read. Until then, finished
+// tasks appear to be waiting, and the previous master's record is more accurate than a scan.
+func (b *Board) isLoaded() bool {
+	if w := &b.waiting; !w.loaded && b.units.listing > 0 && len(b.reads.unchecked) == 0 {
+		b.ready.sort()
+		q := b.ready.unread()
+		w.loaded = !b.ready.trim(q) || b.units.get(q.first()).isNew
+	}
+	return b.waiting.loaded
+}
+
+// Backlog returns the usage and the limits of the cluster and of each queue that has a limit. It
+// scans all tasks. A task whose spec has not been read counts only for the cluster.
+func (b *Board) Backlog() limits.Record {
+	var record limits.Record
+	byClass, anyUnread := make([]limits.Usage, len(b.classes.all)), false
+	for u, r := range b.units.all() {
+		if !anyUnread && r.class == unread && r.state == waiting {
+			record.Next, anyUnread = uint32(u.Task), true
+		}
+		if r.isBacklog() {
+			byClass[r.class] = byClass[r.class].Plus(limits.Usage{Tasks: 1, Bytes: int64(*b.units.size(u))})
+		}
+	}
+	if !anyUnread && b.units.added > 0 {
+		record.Next = uint32(b.units.newest + 1) // the newest tasks may have left /tasks already
+	}
+	used := make(map[limits.Scope]limits.Usage)
+	for id, usage := range byClass {
+		for _, scope := range limits.ScopesOf(limits.Task{Queue: b.classes.all[id].queueName}) {
+			used[scope] = used[scope].Plus(usage)
+		}
+	}
+	record.Scopes = []limits.Entry{{Scope: limits.Scope{Kind: limits.KindCluster}, Limit: b.waiting.cluster}}
+	for name, q := range b.queues.byName {
+		if limit := q.waitingLimit(); limit != (limits.Usage{}) {
+			record.Scopes = append(record.Scopes, limits.Entry{Scope: limits.Scope{Kind: limits.KindQueue, Name: name}, Limit: limit})
+		}
+	}
+	for i, e := range record.Scopes {
+		record.Scopes[i].Used = used[e.Scope]
+	}
+	slices.SortFunc(record.Scopes, func(x, y limits.Entry) int { return cmp.Or(cmp.Compare(x.Kind, y.Kind), cmp.Compare(x.Name, y.Name)) })
+	return record
+}
+
+// size returns a pointer to the bytes that the task counts for, which are 0 until its spec is read.
+// The task must have a record.
+func (rs *recordStore) size(u Unit) *uint32 { return &rs.pages[u.Task/pageSize].sizes[u.Task%pageSize] }
+
+// setSize records a task's size, given its spec and the length of its znode.
+func (rs *recordStore) setSize(u Unit, spec *task.Spec, specBytes int) {
+	blocks := 0
+	if spec.Array != nil {
+		blocks = len(spec.Array.Values)
+	}
+	size, n := rs.size(u), limits.Size(specBytes, blocks)
+	rs.bytes += n - int64(*size)
+	*size = uint32(n)
+}

@@ -1,0 +1,147 @@
+package master
+
+import (
+	"context"
+	"errors"
+	"time"
+
+	"github.com/rs/zerolog"
+
+	"github.com/mwqueue/mw/coordinator"
+	"github.com/mwqueue/mw/internal/backlog"
+	"github.com/mwqueue/mw/metrics"
+	"github.com/mwqueue/mw/task"
+)
+
+// A backlogPublisher writes the usage of the limits on waiting tasks to /backlog during one term,
+// and logs the scopes that fill up.
+type backlogPublisher struct {
+	s    *coordinator.Session
+	term *coordinator.Term
+	log  zerolog.Logger
+
+	latest chan backlog.Record        // holds the newest record that has not been written
+	logged map[backlog.Scope]fullness // the highest level logged since the scope last had room
+}
+
+type fullness uint8
+
+const (
+	hasRoom fullness = iota
+	highUsage
+	full
+)
+
+// publishRetry is the delay after a failed write of /backlog.
+const publishRetry = 5 * time.Second
+
+func newBacklogPublisher(s *coordinator.Session, term *coordinator.Term, log zerolog.Logger) *backlogPublisher {
+	return &backlogPublisher{s: s, term: term, log: log, latest: make(chan backlog.Record, 1), logged: make(map[backlog.Scope]fullness)}
+}
+
+// offer replaces the record that is waiting to be written. It never blocks. Calls must not overlap.
+func (p *backlogPublisher) offer(r backlog.Record) {
+	select {
+	case <-p.latest:
+	default:
+	}
+	p.latest <- r
+}
+
+// run writes the offered records until the term ends.
+func (p *backlogPublisher) run() {
+	ctx := p.term.Context()
+	var r backlog.Record
+	var retry <-chan time.Time
+	for {
+		select {
+		case r = <-p.latest:
+			p.logChanges(r)
+		case <-retry:
+		case <-ctx.Done():
+			return
+		}
+		err := p.write(ctx, r)
+		if err == nil || ctx.Err() != nil {
+			retry = nil
+			continue
+		}
+		if retry == nil && !errors.Is(err, coordinator.ErrSessionLost) && !errors.Is(err, coordinator.ErrTermEnded) {
+			p.log.Warn().Err(err).Msg("cannot publish the limits on waiting tasks; retrying")
+		}
+		retry = time.After(publishRetry)
+	}
+}
+
+// write stores r unless the stored record has the same effect. If r restricts clients further, write
+// also increments the version of /keys. Every submit without an idempotency key checks that version,
+// so each client reads the new record before it creates another task.
+func (p *backlogPublisher) write(ctx context.Context, r backlog.Record) error {
+	data, stat, err := p.s.Get(ctx, backlog.Path)
+	old := backlog.Parse(data)
+	if r.Next == 0 { // this master has seen no task yet
+		r.Next = old.Next
+	}
+	op := coordinator.SetOp(backlog.Path, r.Encode(), stat.Version)
+	if errors.Is(err, coordinator.ErrNoNode) {
+		op = createOp(backlog.Path, r.Encode())
+	} else if err != nil {
+		return err
+	}
+	switch {
+	case r.Equal(old):
+		return nil
+	case r.Restricts(old):
+		return p.term.Write(ctx, op, coordinator.SetOp(task.KeysPath, nil, coordinator.AnyVersion))
+	}
+	return p.term.Write(ctx, op)
+}
+
+// logChanges logs each scope once as it fills, and once more when it has room again. A scope that
+// hovers at its limit is therefore not logged repeatedly.
+func (p *backlogPublisher) logChanges(r backlog.Record) {
+	for scope := range p.logged {
+		if e, _ := r.Find(scope); e.IsLow() {
+			delete(p.logged, scope)
+			p.log.Info().Stringer("scope", scope).Msg("the number of waiting tasks is back to normal")
+		}
+	}
+	for _, e := range r.Scopes {
+		level, text := hasRoom, ""
+		switch {
+		case e.IsFull():
+			level, text = full, "limit on waiting tasks reached; submits are rejected"
+		case e.IsHigh():
+			level, text = highUsage, "many tasks are waiting; submits will be rejected at the limit"
+		}
+		if level > p.logged[e.Scope] {
+			p.logged[e.Scope] = level
+			p.log.Warn().Stringer("scope", e.Scope).Int64("tasks", e.Used.Tasks).Int64("max_tasks", e.Limit.Tasks).
+				Int64("bytes", e.Used.Bytes).Int64("max_bytes", e.Limit.Bytes).Msg(text)
+		}
+	}
+}
+
+// writeBacklog writes the metrics of the limits on waiting tasks.
+func writeBacklog(p *metrics.Page, r backlog.Record) {
+	each := func(name, help string, value func(backlog.Entry) int64) {
+		p.Metric(name, metrics.Gauge, help)
+		for _, e := range r.Scopes {
+			p.Value(float64(value(e)), "scope", e.Kind, "name", e.Name)
+		}
+	}
+	each("mw_backlog_tasks", "Tasks that count against the limit on waiting tasks.", func(e backlog.Entry) int64 { return e.Used.Tasks })
+	each("mw_backlog_bytes", "Size of the tasks that count against the limit on waiting tasks.", func(e backlog.Entry) int64 { return e.Used.Bytes })
+	each("mw_backlog_max_tasks", "Limit on the number of waiting tasks, or 0 if there is none.", func(e backlog.Entry) int64 { return e.Limit.Tasks })
+	each("mw_backlog_max_bytes", "Limit on the size of waiting tasks, or 0 if there is none.", func(e backlog.Entry) int64 { return e.Limit.Bytes })
+	flag := func(name, help string, isSet func(backlog.Entry) bool) {
+		each(name, help, func(e backlog.Entry) int64 {
+			if isSet(e) {
+				return 1
+			}
+			return 0
+		})
+	}
+	flag("mw_backlog_high", "1 if the waiting tasks are above the warning threshold of their limit, else 0.", backlog.Entry.IsHigh)
+	flag("mw_backlog_full", "1 if submits are rejected because of a limit on waiting tasks, else 0.", backlog.Entry.IsFull)
+}

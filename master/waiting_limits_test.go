@@ -1,0 +1,187 @@
+package master_test
+
+import (
+	"errors"
+	"net/http/httptest"
+	"slices"
+	"strings"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/rs/zerolog"
+
+	"github.com/mwqueue/mw/coordinator"
+	"github.com/mwqueue/mw/internal/backlog"
+	"github.com/mwqueue/mw/master"
+	"github.com/mwqueue/mw/submit"
+	"github.com/mwqueue/mw/task"
+)
+
+func (q *cluster) limitQueue(c *submit.Client, name string, tasks, bytes int64) {
+	q.t.Helper()
+	_, err := c.SetQueue(q.t.Context(), name, func(s *task.Queue) { s.MaxWaiting, s.MaxWaitingBytes = tasks, bytes })
+	q.must(err)
+}
+
+// wantAccepted submits n copies of a spec, and checks how many are accepted.
+func (q *cluster) wantAccepted(c *submit.Client, spec task.Spec, n, want int) (ids []task.ID) {
+	q.t.Helper()
+	handles, err := c.SubmitMany(q.t.Context(), slices.Repeat([]task.Spec{spec}, n))
+	for _, h := range handles {
+		if h != nil {
+			ids = append(ids, h.ID())
+		}
+	}
+	if len(ids) != want || errors.Is(err, submit.ErrFull) != (want < n) {
+		q.t.Fatalf("%d of %d tasks were accepted, error %v; want %d", len(ids), n, err, want)
+	}
+	return ids
+}
+
+func TestClusterLimitRejectsSubmits(t *testing.T) {
+	inBubble(t, func(q *cluster, _ *faultyLink) {
+		ctx, lines := q.t.Context(), make(logLines, 100)
+		m := q.master(inMemory, func(c *master.Config) { c.MaxWaiting, c.Log = 250, zerolog.New(lines).Level(zerolog.WarnLevel) })
+		q.leads(m)
+		synctest.Wait()
+		c, other := q.openClient(), q.openClient()
+		keyed := q.submitSpec(other, task.Spec{Shell: "true", Key: "k"})
+		q.submitSpec(other, task.Spec{Shell: "true"})
+		time.Sleep(time.Second)
+		ids := q.wantAccepted(c, task.Spec{Shell: "true"}, 1000, 248)
+		time.Sleep(time.Second)
+
+		// The other client has cached a record that had room.
+		began := time.Now()
+		_, err := other.Submit(ctx, task.Spec{Shell: "true"})
+		if full, ok := errors.AsType[*submit.FullError](err); !ok || *full != (submit.FullError{Scope: "cluster", Limit: 250, Waiting: 250, Wanted: 1}) {
+			t.Errorf("got %v, want a FullError for the cluster", err)
+		}
+		if took := time.Since(began); took > 100*time.Millisecond {
+			t.Errorf("the refusal took %s of virtual time", took)
+		}
+		q.wantAccepted(other, task.Spec{Shell: "true", Key: "new"}, 1, 0)
+		if id := q.submitSpec(other, task.Spec{Shell: "true", Key: "k"}); id != keyed {
+			t.Errorf("a repeated submit returned %s, want %s", id, keyed)
+		}
+		page := httptest.NewRecorder()
+		m.Metrics().ServeHTTP(page, httptest.NewRequest("GET", "/metrics", nil))
+		if want := `mw_backlog_full{scope="cluster",name=""} 1`; !strings.Contains(page.Body.String(), want) {
+			t.Errorf("the metrics lack %s:\n%s", want, page.Body)
+		}
+		logged := ""
+		for len(lines) > 0 {
+			logged += <-lines
+		}
+		if strings.Count(logged, "limit on waiting tasks reached") != 1 {
+			t.Errorf("want one warning about the limit, got:\n%s", logged)
+		}
+
+		q.control(c.CancelMany, ids[:10], nil) // control requests are exempt
+		time.Sleep(time.Second)
+		q.wantAccepted(other, task.Spec{Shell: "true"}, 11, 10)
+	})
+}
+
+func TestLargeBacklogIsLoggedAndPublished(t *testing.T) {
+	inBubble(t, func(q *cluster, _ *faultyLink) {
+		lines := make(logLines, 100)
+		q.leads(q.master(inMemory, func(c *master.Config) { c.MaxWaiting, c.Log = 200, zerolog.New(lines).Level(zerolog.WarnLevel) }))
+		q.wantAccepted(q.openClient(), task.Spec{Shell: "true"}, 85, 85)
+		time.Sleep(time.Second)
+		logged := ""
+		for len(lines) > 0 {
+			logged += <-lines
+		}
+		if strings.Count(logged, "many tasks are waiting") != 1 {
+			t.Errorf("want one warning about the backlog, got:\n%s", logged)
+		}
+		data, _, err := q.s.Get(q.t.Context(), backlog.Path)
+		q.must(err)
+		if e, _ := backlog.Parse(data).Find(backlog.Scope{Kind: backlog.KindCluster}); e.Used.Tasks != 85 || !e.IsHigh() {
+			t.Errorf("%s holds %s, want a high usage of 85 tasks", backlog.Path, data)
+		}
+	})
+}
+
+func TestQueueLimits(t *testing.T) {
+	inBubble(t, func(q *cluster, _ *faultyLink) {
+		m := q.master(inMemory)
+		q.leads(m)
+		c := q.openClient()
+		q.wantAccepted(c, task.Spec{Shell: "true"}, 20, 20)
+		time.Sleep(time.Second)
+		if _, exists, _ := q.s.Exists(q.t.Context(), backlog.Path); exists {
+			t.Errorf("%s exists although no limit is near", backlog.Path)
+		}
+		q.limitQueue(c, "few", 3, 0)
+		q.limitQueue(c, "small", 0, 25_000)
+		q.wantAccepted(c, task.Spec{Shell: "true", Queue: "few", Held: true}, 5, 3)
+		q.wantAccepted(c, task.Spec{Shell: strings.Repeat("x", 10_000), Queue: "small"}, 5, 2)
+		q.wantAccepted(c, task.Spec{Shell: "true"}, 20, 20)
+
+		m.stop()
+		q.leads(q.master(inMemory))
+		time.Sleep(time.Second)
+		q.wantAccepted(q.openClient(), task.Spec{Shell: "true", Queue: "few"}, 1, 0)
+		q.limitQueue(c, "few", 0, 0)
+		q.wantAccepted(c, task.Spec{Shell: "true", Queue: "few"}, 5, 5)
+	})
+}
+
+func TestWaitIfFull(t *testing.T) {
+	inBubble(t, func(q *cluster, _ *faultyLink) {
+		q.leads(q.master(inMemory))
+		c := q.openClient(func(c *submit.Config) { c.WaitIfFull = true })
+		q.limitQueue(c, task.DefaultQueue, 5, 0)
+		done := make(chan error, 1)
+		go func() {
+			_, err := c.SubmitMany(q.t.Context(), slices.Repeat([]task.Spec{{Shell: "true"}}, 30))
+			done <- err
+		}()
+		time.Sleep(10 * time.Second)
+		q.children(task.TasksPath, 5)
+		q.worker("w", 2).work()
+		q.must(<-done)
+		q.children(task.TasksPath, 30)
+
+		// A workflow that can never fit fails instead of waiting, and leaves no tasks.
+		members := slices.Repeat([]submit.Member{{Spec: task.Spec{Shell: "true"}}}, 6)
+		if _, err := c.SubmitTogether(q.t.Context(), "", members); !errors.Is(err, submit.ErrFull) {
+			t.Errorf("a workflow above the limit: got %v, want ErrFull", err)
+		}
+		q.children(task.TasksPath, 30)
+		handles, err := c.SubmitTogether(q.t.Context(), "", members[:5])
+		q.must(err)
+		q.ends(handles[4].ID(), task.StatusDone)
+	})
+}
+
+func TestFinishedTasksDoNotCountAgainstLimit(t *testing.T) {
+	inBubble(t, func(q *cluster, _ *faultyLink) {
+		q.leads(q.master(inMemory))
+		q.worker("w", 2).work()
+		c := q.openClient()
+		q.limitQueue(c, task.DefaultQueue, 2, 0)
+		for range 20 {
+			q.ends(q.submitSpec(c, task.Spec{Shell: "true"}), task.StatusDone)
+		}
+	})
+}
+
+func TestLimitsOfDowngradedMasterAreIgnored(t *testing.T) {
+	inBubble(t, func(q *cluster, _ *faultyLink) {
+		m, c := q.master(inMemory), q.openClient()
+		q.leads(m)
+		q.limitQueue(c, task.DefaultQueue, 1, 0)
+		q.wantAccepted(c, task.Spec{Shell: "true"}, 2, 1)
+		m.stop()
+		_, err := q.s.Set(q.t.Context(), task.AssignPath, task.Term{Master: "old", Knows: []string{"queue"}}.Encode(), coordinator.AnyVersion)
+		q.must(err)
+		q.wantAccepted(c, task.Spec{Shell: "true"}, 2, 2)
+		if _, err := c.SetQueue(q.t.Context(), "q", func(s *task.Queue) { s.MaxWaiting = 1 }); !errors.Is(err, submit.ErrNotUnderstood) {
+			t.Errorf("setting a limit for an older master: got %v, want ErrNotUnderstood", err)
+		}
+	})
+}
