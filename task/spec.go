@@ -117,8 +117,11 @@ type Spec struct {
 	// Schedule names the schedule that submitted this task, if any.
 	Schedule string `json:"schedule,omitempty"`
 
-	// RetryOf is the ID of the original task if this task is a resubmission.
-	RetryOf ID `json:"retry_of,omitempty"`
+	// RetryOf is the ID of the original task if this task is a resubmission. It is empty if the task
+	// repeats only some of an array's unsuccessful elements. RetryRoot is set in both cases, and is the
+	// ID of the task with which the series of resubmissions began.
+	RetryOf   ID `json:"retry_of,omitempty"`
+	RetryRoot ID `json:"retry_root,omitempty"`
 
 	// OnSuccess and OnFailure are hooks: tasks that are submitted atomically when this task
 	// finishes; see [Spec.Hook]. In a hook's own spec, HookOf is the ID of the task that triggered
@@ -224,7 +227,7 @@ func (s *Spec) isSimple() bool {
 		!s.Unique && s.KeyFor == 0 && s.Env == nil && s.Dir == "" && s.Stdin == nil && s.Timeout == 0 && s.Priority == 0 &&
 		s.Queue == "" && s.On == nil && s.Needs == nil && s.After == nil && !s.Held && s.HeldWith == "" && s.Control == "" &&
 		s.Task == "" && s.Retries == 0 && s.Backoff == Backoff{} && s.RetryOn == nil && s.FailOn == nil && s.At.IsZero() &&
-		s.Delay == 0 && s.Expire == 0 && !s.AtMostOnce && s.Grace == 0 && s.Array == nil && s.Schedule == "" && s.RetryOf == "" &&
+		s.Delay == 0 && s.Expire == 0 && !s.AtMostOnce && s.Grace == 0 && s.Array == nil && s.Schedule == "" && s.RetryOf == "" && s.RetryRoot == "" &&
 		s.OnSuccess == nil && s.OnFailure == nil && s.HookOf == "" && s.Requires == nil
 }
 
@@ -280,7 +283,8 @@ func (s Spec) Validate() error {
 // Again returns a spec that resubmits the task with the given ID, to run immediately. It clears the
 // idempotency key, which belongs to the original task.
 func (s Spec) Again(id ID) Spec {
-	s.Key, s.Unique, s.KeyFor, s.RetryOf = "", false, 0, id
+	s.Key, s.Unique, s.KeyFor = "", false, 0
+	s.RetryOf, s.RetryRoot = id, cmp.Or(s.RetryRoot, s.RetryOf, id)
 	s.Held, s.HeldWith, s.At, s.Delay = false, "", time.Time{}, 0 // a resubmitted task starts without waiting
 	return s
 }

@@ -7,7 +7,7 @@ import (
 )
 
 // sharedByRoles lists the packages that the master, the worker and the client may all import.
-const sharedByRoles = "coordinator task/... direct httpguard boottime machine metrics internal/certexpiry"
+const sharedByRoles = "internal/retries/... coordinator task/... direct httpguard boottime machine metrics internal/certexpiry"
 
 // importRules limits which packages of this module a package may import. Every rule that matches
 // a package applies to it. Test files are exempt.
@@ -24,7 +24,10 @@ var importRules = []struct{ packages, mayImport, reason string }{
 	{"coordinator/...", "coordinator/... task httpguard zkserver/wire", "the coordinator shares only the wire format with the server"},
 	{"internal/ops/...", "internal/ops/... internal/placement submit/... jobscript taskfile values " + sharedByRoles, "operations are built on the client"},
 
+	{"internal/retries/lookup", "internal/retries coordinator task/...", "all roles share the search for retries"},
+
 	// Pure packages, which do no I/O.
+	{"internal/retries", "task/...", "the definition of success is pure"},
 	{"master/board", "task task/array master/arrays internal/placement", "the scheduler is pure"},
 	{"internal/placement master/arrays master/schedule values", "task/...", "a pure package needs only the task types"},
 	{"internal/workerhealth", "", "the quarantine policy is pure"},

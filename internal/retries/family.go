@@ -1,0 +1,74 @@
+package retries
+
+import (
+	"cmp"
+	"slices"
+
+	"github.com/mwqueue/mw/task"
+)
+
+// A Link holds the fields of a spec that place a task in its family.
+type Link struct {
+	ID   task.ID
+	Of   task.ID // [task.Spec].RetryOf
+	Root task.ID // [task.Spec].RetryRoot
+}
+
+// LinkOf returns the link of a task.
+func LinkOf(id task.ID, spec task.Spec) Link { return Link{id, spec.RetryOf, spec.RetryRoot} }
+
+// IsRetry reports whether the task was submitted as a retry.
+func (l Link) IsRetry() bool { return l.Of != "" || l.Root != "" }
+
+// FamilyRoot returns the first run of the task's family. If a client has not recorded the root, it
+// returns the task that was retried.
+func (l Link) FamilyRoot() task.ID { return cmp.Or(l.Root, l.Of, l.ID) }
+
+// Later returns the links that are newer than l and belong to its family. The links must be sorted
+// oldest first.
+func (l Link) Later(all []Link) (later []Link) {
+	family := map[task.ID]bool{l.ID: true, l.FamilyRoot(): true}
+	for _, next := range all {
+		if (family[next.Of] || family[next.Root]) && task.CompareIDs(next.ID, l.ID) > 0 {
+			family[next.ID] = true
+			later = append(later, next)
+		}
+	}
+	return later
+}
+
+// Successor returns the newest direct retry of a task, or else the newest of the later runs. The
+// runs must be sorted oldest first.
+func Successor(id task.ID, later []Link) task.ID {
+	for _, l := range slices.Backward(later) {
+		if l.Of == id {
+			return l.ID
+		}
+	}
+	if len(later) == 0 {
+		return ""
+	}
+	return later[len(later)-1].ID
+}
+
+func links(runs []Run) []Link {
+	all := make([]Link, len(runs))
+	for i, r := range runs {
+		all[i] = r.Link
+	}
+	return all
+}
+
+// HookStatus returns the status that selects the hook of a run that is ending, or "" if no hook is
+// due. The "own" parameter is the run's outcome, and the "root" parameter is the outcome of the first
+// run of its family. The success hook is due only if both have succeeded. A run that fails after its
+// retries have completed its elements triggers no failure hook.
+func HookStatus(status task.Status, own, root Outcome) task.Status {
+	switch {
+	case !own.Succeeded():
+		return status
+	case root.Succeeded():
+		return task.StatusDone
+	}
+	return ""
+}

@@ -1,0 +1,37 @@
+package retries
+
+import "github.com/mwqueue/mw/task/array"
+
+// Intersect returns the elements that are in both a and b. All ranges are sorted and disjoint.
+func Intersect(a, b []array.Range) (both []array.Range) {
+	for len(a) > 0 && len(b) > 0 {
+		if r := (array.Range{First: max(a[0].First, b[0].First), Last: min(a[0].Last, b[0].Last)}); r.Len() > 0 {
+			both = appendRange(both, r)
+		}
+		if a[0].Last < b[0].Last {
+			a = a[1:]
+		} else {
+			b = b[1:]
+		}
+	}
+	return both
+}
+
+// Ranges returns the elements of the spans for which the "wanted" function returns true.
+func Ranges(spans []Span, wanted func(Span) bool) (ranges []array.Range) {
+	for _, s := range spans {
+		if wanted(s) {
+			ranges = appendRange(ranges, s.Range)
+		}
+	}
+	return ranges
+}
+
+// appendRange appends r, merging it with the last range if the two are adjacent.
+func appendRange(ranges []array.Range, r array.Range) []array.Range {
+	if n := len(ranges) - 1; n >= 0 && ranges[n].Last+1 == r.First {
+		ranges[n].Last = r.Last
+		return ranges
+	}
+	return append(ranges, r)
+}
