@@ -93,7 +93,7 @@ func collectQueue(ctx context.Context, cfg coordinator.Config) (*Queue, error) {
 	}
 	g, ctx := errgroup.WithContext(ctx)
 	for _, collect := range []func(context.Context, *coordinator.Session, *submit.Client) error{
-		q.collectMaster, q.collectWorkers, q.collectQueueSettings, q.collectTasks, q.collectEnsemble, q.collectBacklog, q.collectHooks,
+		q.collectMaster, q.collectWorkers, q.collectQueueSettings, q.collectTasks, q.collectEnsemble, q.collectBacklog, q.collectCounter, q.collectHooks,
 	} {
 		g.Go(func() error { return collect(ctx, s, client) })
 	}

@@ -60,6 +60,8 @@ type Queue struct {
 
 	OpenToAll bool // any connected client may submit tasks
 
+	counter counterFacts
+
 	Leads  bool          // there is an active master
 	Term   task.Term     // the active master's term, without the secret in its Direct field
 	Master submit.Answer // the active master's status report

@@ -44,6 +44,7 @@ var checks = []check{
 	{Check{"failing", "no worker fails far more tasks than the others"}, findFailingWorkers},
 	{Check{"hooks", "hooks start and succeed"}, findHookProblems},
 	{Check{"disk", "the disks have free space"}, findFullDisks},
+	{Check{"counter", "the task counter is far from its limit"}, findExhaustedCounter},
 	{Check{"encrypted", "connections to other machines are encrypted"}, findPlainConnections},
 	{Check{"run-as", "commands cannot read their worker's private key"}, findKeysExposedToCommands},
 	{Check{"names", "worker names are unique"}, findDuplicateNames},

@@ -147,6 +147,7 @@ var problemCases = []problemCase{
 	}, "d-01234567 is not enforcing memory limits: tasks with --mem, such as task 42,"},
 	{"alike", func(f *Facts) { f.Queue.Workers[0].Answer.Zone = "Europe/Berlin" }, "different time zones: Europe/Berlin on d-01234567; UTC on e-01234567"},
 	{"alike", func(f *Facts) { f.Queue.Workers[0].Answer.Lang = "C" }, "different LANG settings"},
+	{"counter", func(f *Facts) { f.Queue.counter = counterFacts{1 << 30, f.Now} }, "the task counter is at 1073741824; after 1063741824 more tasks"},
 	{"needs", func(f *Facts) { f.Queue.Stuck = []Stuck{{"task-0000000042", 2, "no worker has gpus"}} }, "task 42 and 2 more like it cannot start: no worker has gpus"},
 	{"backlog", func(f *Facts) {
 		f.Queue.Backlog = []backlog.Entry{{Scope: backlog.Scope{Kind: backlog.KindCluster}, Limit: backlog.Usage{Tasks: backlog.DefaultTasks}, Used: backlog.Usage{Tasks: 854_000}}}

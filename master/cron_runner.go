@@ -132,6 +132,10 @@ func (c *cronRunner) execute(ctx context.Context, step schedule.Step) func(*sche
 // submit creates a schedule's task and records the occurrence in one transaction. If ZooKeeper
 // rejects the task, it records the error instead.
 func (c *cronRunner) submit(ctx context.Context, step schedule.Step) (*schedule.State, task.ID, error) {
+	if err := checkCounter(ctx, c.s); err != nil {
+		step.Record.Error = err.Error()
+		return c.write(ctx, step, step.Record)
+	}
 	create := coordinator.CreateOp(task.PathPrefix, step.Spec, coordinator.Sequential)
 	state, made, err := c.write(ctx, step, step.Record, create)
 	for n := 0; n < maxSkippedNumbers && errors.Is(err, coordinator.ErrNodeExists); n++ {

@@ -179,7 +179,7 @@ func (sub *submission) retry(ctx context.Context, try func(context.Context, *coo
 			err = fmt.Errorf("submit: %w", err)
 		} else if ids, err = try(ctx, s); err == nil {
 			c.outageLogged.Store(false)
-			return sub.handles(ids), nil
+			return sub.handles(s, ids), nil
 		}
 		if !retryable(err) && !c.waitsForRoom(err) {
 			return nil, sub.orUnknown(err)
@@ -196,7 +196,7 @@ func (sub *submission) retry(ctx context.Context, try func(context.Context, *coo
 }
 
 // handles returns handles for the batch's tasks after they were found or created.
-func (sub *submission) handles(ids []task.ID) []*Handle {
+func (sub *submission) handles(s *coordinator.Session, ids []task.ID) []*Handle {
 	var in *generation
 	if known := sub.gen; known != (generation{}) {
 		in = &known
@@ -205,6 +205,7 @@ func (sub *submission) handles(ids []task.ID) []*Handle {
 	for i, id := range ids {
 		handles[i] = &Handle{c: sub.c, id: id, created: sub.created, joined: sub.b.joined}
 		handles[i].gen.Store(in)
+		handles[i].identity.Store(&identity{session: s, key: sub.b.keys[i]})
 	}
 	return handles
 }
@@ -262,6 +263,9 @@ func (sub *submission) try(ctx context.Context, s *coordinator.Session) ([]task.
 	if err := sub.checkCapabilities(ctx, s); err != nil {
 		return nil, err
 	}
+	if err := sub.checkCounter(ctx, s, now); err != nil {
+		return nil, err
+	}
 	room, err := sub.admit(ctx, s)
 	if err != nil {
 		return nil, err
@@ -291,7 +295,7 @@ func (sub *submission) send(ctx context.Context, s *coordinator.Session, at snap
 		if m, ok := errors.AsType[*coordinator.MultiError](err); ok && sub.b.skipNumber(m.Index) {
 			return nil, errNumberTaken
 		}
-		err = fmt.Errorf("%w: manually created znodes occupy the next task numbers", err)
+		return nil, sub.passTakenNumbers(ctx, s, fmt.Errorf("submit: create a task: %w: other znodes occupy the next task numbers", err))
 	}
 	if err != nil {
 		return nil, fmt.Errorf("submit: create a task: %w", err)

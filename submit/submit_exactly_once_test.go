@@ -306,9 +306,9 @@ func TestOccupiedSequenceNumbersAreSkipped(t *testing.T) {
 	}
 }
 
-// If more consecutive numbers are occupied than a submit can skip, Submit returns an error instead
-// of retrying forever.
-func TestTooManyTakenNumbersAreAnError(t *testing.T) {
+// More consecutive numbers are occupied than one transaction can skip. Tasks that are still held when
+// the counter comes around again have this effect.
+func TestSubmitPassesManyTakenNumbers(t *testing.T) {
 	addr := server(t)
 	s := connect(t, addr)
 	var ops []coordinator.Op
@@ -321,9 +321,8 @@ func TestTooManyTakenNumbersAreAnError(t *testing.T) {
 	}
 	ctx, cancel := context.WithTimeout(t.Context(), 30*time.Second)
 	defer cancel()
-	_, err := open(t, addr).Submit(ctx, task.Spec{Shell: "true"})
-	if !errors.Is(err, coordinator.ErrNodeExists) || !strings.Contains(err.Error(), "manually created") {
-		t.Errorf("submit: %v, want an error about manually created znodes", err)
+	if h, err := open(t, addr).Submit(ctx, task.Spec{Shell: "true"}); err != nil || h.ID() != "task-0000000800" {
+		t.Errorf("submit: %v, %v, want task 800", h, err)
 	}
 }
 

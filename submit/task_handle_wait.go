@@ -38,6 +38,8 @@ type Handle struct {
 	joined  bool
 
 	gen atomic.Pointer[generation] // the generation of /tasks in which the task was created; nil until known
+
+	identity atomic.Pointer[identity] // nil until the task has been created or read
 }
 
 // Handle returns a handle for a task ID. It does not check that the task exists.
@@ -57,7 +59,7 @@ const justCreated = 10 * time.Millisecond
 // Wait blocks until the task has a final status or ctx is done, and returns the task's result. It
 // survives lost sessions and failovers. The error wraps [ErrNoTask] if the task does not exist or
 // was deleted before its result could be read. It also wraps [ErrGone] if the service has lost its
-// data.
+// data, or was restored from a backup that lacks the task.
 func (h *Handle) Wait(ctx context.Context) (Result, error) {
 	if time.Since(h.created) > justCreated {
 		if r, err := h.Result(ctx); !errors.Is(err, ErrNotEnded) {
@@ -209,7 +211,7 @@ func (c *Client) readResult(ctx context.Context, s *coordinator.Session, id task
 }
 
 // withSession is like [Client.withSession], but returns [ErrGone] if /tasks has been recreated
-// since the handle was created or first used.
+// since the handle was created or first used, or if the ID has lost its task.
 func (h *Handle) withSession(ctx context.Context, read func(*coordinator.Session) error) error {
 	return h.c.withSession(ctx, func(s *coordinator.Session) error {
 		now, err := h.c.index.currentGeneration(ctx, s)
@@ -218,6 +220,9 @@ func (h *Handle) withSession(ctx context.Context, read func(*coordinator.Session
 		}
 		if !h.gen.CompareAndSwap(nil, now) && (now == nil || *now != *h.gen.Load()) {
 			return ErrGone
+		}
+		if err := h.verifyIdentity(ctx, s); err != nil {
+			return err
 		}
 		return read(s)
 	})

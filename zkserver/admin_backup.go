@@ -186,6 +186,12 @@ var ErrOtherMember = ensemble.ErrOtherMember
 // directory is preserved, and its new path is returned. If the other members keep running, the
 // standalone server and the ensemble diverge.
 func MakeStandalone(ctx context.Context, dir string) (b *Backup, kept string, err error) {
+	return MakeStandaloneWith(ctx, dir, func(*Backup) error { return nil })
+}
+
+// MakeStandaloneWith is like [MakeStandalone], but calls edit before it writes the converted
+// directory. The function may replace the backup's Tree.
+func MakeStandaloneWith(ctx context.Context, dir string, edit func(*Backup) error) (b *Backup, kept string, err error) {
 	dir = filepath.Clean(dir)
 	kept = dir + ".member"
 	if _, err := os.Lstat(kept); err == nil {
@@ -209,6 +215,9 @@ func MakeStandalone(ctx context.Context, dir string) (b *Backup, kept string, er
 	b, err = backup.Read(r)
 	if _, rest := io.Copy(io.Discard, r); rest != nil { // BackupDir's error is the root cause
 		err = rest
+	}
+	if err == nil {
+		err = edit(b)
 	}
 	if err != nil {
 		return nil, "", err

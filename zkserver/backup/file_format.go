@@ -75,7 +75,7 @@ func (w contextWriter) Write(p []byte) (int, error) {
 type Backup struct {
 	Time time.Time  // time of the last transaction, by the server's clock
 	Zxid int64      // zxid of the last transaction
-	Tree *tree.Tree // must not be changed
+	Tree *tree.Tree // must not be changed, but may be replaced by a tree with the same ephemeral znodes
 
 	state snapshot.State
 }
@@ -87,12 +87,21 @@ func (b *Backup) Sessions() int { return b.state.Sessions.Len() }
 // number of epochs that an ensemble can start between a backup and a restore.
 const epochsAhead = 1 << 16
 
+// maxAgeEpochs limits the epochs that EndSessions adds for the backup's age, at one per second. These
+// epochs put a second restore of a backup ahead of the first, so that zxids and fencing tokens still
+// increase.
+const maxAgeEpochs = 1 << 25
+
 // EndSessions removes all sessions and their ephemeral znodes. It also advances the zxid beyond any
 // zxid that clients may have seen since the backup. Reconnecting clients then get a session expiry
 // and start over. Otherwise a client would continue with state that does not match the restored
 // tree.
 func (b *Backup) EndSessions() {
-	zxid := (b.Zxid>>32 + epochsAhead) << 32
+	var age int64
+	if b.Time.UnixMilli() > 0 { // a backup without transactions has no time
+		age = min(max(int64(time.Since(b.Time)/time.Second), 0), maxAgeEpochs)
+	}
+	zxid := (b.Zxid>>32 + epochsAhead + age) << 32
 	for _, s := range slices.Collect(b.state.Sessions.All()) {
 		zxid++
 		b.Tree.Apply(tree.Txn{Zxid: zxid, Time: b.Time.UnixMilli(), Session: int64(s.ID), Op: tree.CloseSession{}})

@@ -20,6 +20,7 @@ import (
 // clients do not reconnect expire as usual. dir must not exist, or must be empty except for
 // lost+found. A server refuses to start on a partially written directory.
 func (b *Backup) Restore(dir string) error {
+	b.state.Tree = b.Tree
 	return createDir(dir, b.Time.UnixMilli(), b.state)
 }
 

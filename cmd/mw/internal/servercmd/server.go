@@ -42,6 +42,7 @@ func ServerCommand() *cli.Command {
 			serverStandaloneCommand(),
 			serverImportCommand(),
 			serverExportCommand(),
+			serverWrapCounterCommand(),
 		},
 		Action: runServer,
 	}

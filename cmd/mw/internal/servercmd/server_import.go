@@ -12,6 +12,7 @@ import (
 	"github.com/mwqueue/mw/cmd/mw/internal/cmdline"
 	"github.com/mwqueue/mw/cmd/mw/internal/console"
 	"github.com/mwqueue/mw/cmd/mw/internal/daemon"
+	"github.com/mwqueue/mw/internal/restore"
 	"github.com/mwqueue/mw/zkserver"
 	"github.com/mwqueue/mw/zkserver/apache"
 	"github.com/urfave/cli/v2"
@@ -66,10 +67,16 @@ Examples:
 			if err != nil {
 				return fmt.Errorf("%s: %w", from, err)
 			}
+			var report string
+			if c.Bool("no-log") {
+				if t, report, err = editQueues(t, t.LastZxid(), restore.DefaultSkip(0), false); err != nil {
+					return err
+				}
+			}
 			if err := zkserver.Import(dir, t); err != nil {
 				return err
 			}
-			_, err = fmt.Fprintf(c.App.Writer, "%s: %d znodes, zxid %#x; %d ephemeral znodes omitted\n", dir, t.Len(), t.LastZxid(), dropped)
+			_, err = fmt.Fprintf(c.App.Writer, "%s: %d znodes, zxid %#x; %d ephemeral znodes omitted\n%s", dir, t.Len(), t.LastZxid(), dropped, report)
 			return err
 		},
 	}

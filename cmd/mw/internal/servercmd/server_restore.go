@@ -5,9 +5,11 @@ import (
 	"fmt"
 	"io"
 	"os"
+	"time"
 
 	"github.com/mwqueue/mw/cmd/mw/internal/cmdline"
 	"github.com/mwqueue/mw/cmd/mw/internal/daemon"
+	"github.com/mwqueue/mw/internal/restore"
 	"github.com/mwqueue/mw/zkserver"
 	"github.com/urfave/cli/v2"
 )
@@ -24,6 +26,9 @@ A server that starts on the directory continues from the time of the backup. All
 sessions are expired; masters and workers reconnect automatically. --sessions
 keeps the sessions; use it only for a backup of a stopped server.
 
+Later tasks are lost, and their IDs are skipped. Unfinished tasks can run again,
+even at-most-once tasks. Use --paused to review them first.
+
 For an ensemble, restore the member with the lowest ID, give the other members
 empty directories, and start all of them. Never restore one member while others
 are running, and never put back an old copy of its directory. Start that member
@@ -35,11 +40,17 @@ Examples:
 		Flags: append([]cli.Flag{
 			daemon.DataFlag("server", "store data in `DIR`"),
 			&cli.BoolFlag{Name: "sessions", Usage: "keep the backup's client sessions; safe only if no client has seen a write that is newer than the backup"},
+			&cli.BoolFlag{Name: "paused", Usage: "pause all queues, so that you can cancel tasks that must not run again"},
+			&cli.IntFlag{Name: "skip-ids", Usage: "skip `N` task IDs; use more than were issued since the backup", DefaultText: "10000000 plus 1000 per second since the backup; 0 with --sessions"},
 		}, cmdline.LogFlags()...),
 		Action: func(c *cli.Context) error {
 			file, dir, err := argumentAndData(c, "FILE")
 			if err != nil {
 				return err
+			}
+			skip := c.Int("skip-ids")
+			if skip < 0 || skip > restore.MaxSkip {
+				return cmdline.Usagef(c, "--skip-ids must be between 0 and %d", restore.MaxSkip)
 			}
 			b, err := readBackup(file)
 			if err != nil {
@@ -47,11 +58,18 @@ Examples:
 			}
 			if !c.Bool("sessions") {
 				b.EndSessions()
+				if !c.IsSet("skip-ids") {
+					skip = restore.DefaultSkip(time.Since(b.Time))
+				}
+			}
+			var report string
+			if b.Tree, report, err = editQueues(b.Tree, b.Zxid, skip, c.Bool("paused")); err != nil {
+				return err
 			}
 			if err := b.Restore(dir); err != nil {
 				return err
 			}
-			_, err = fmt.Fprintf(c.App.Writer, "%s: %s\n", dir, describe(b))
+			_, err = fmt.Fprintf(c.App.Writer, "%s: %s\n%s", dir, describe(b), report)
 			return err
 		},
 	}

@@ -2,9 +2,11 @@ package servercmd
 
 import (
 	"fmt"
+	"time"
 
 	"github.com/mwqueue/mw/cmd/mw/internal/cmdline"
 	"github.com/mwqueue/mw/cmd/mw/internal/daemon"
+	"github.com/mwqueue/mw/internal/restore"
 	"github.com/mwqueue/mw/zkserver"
 	"github.com/urfave/cli/v2"
 )
@@ -16,7 +18,8 @@ func serverStandaloneCommand() *cli.Command {
 		UsageText: "mw server standalone [--data DIR]",
 		Description: `Converts the data directory of a stopped member for use by a standalone server.
 It keeps every write on this member's disk; writes that only other members had
-are lost. The original directory is saved as DIR.member.
+are lost, and task IDs are skipped as in a restore. The original directory is
+saved as DIR.member.
 
 Use this command only if the other members are permanently gone. If they keep
 running, you get two services with different data. While a majority is running,
@@ -34,11 +37,15 @@ Example:
 			if err != nil {
 				return err
 			}
-			b, kept, err := zkserver.MakeStandalone(c.Context, dir)
+			var report string
+			b, kept, err := zkserver.MakeStandaloneWith(c.Context, dir, func(b *zkserver.Backup) (err error) {
+				b.Tree, report, err = editQueues(b.Tree, b.Zxid, restore.DefaultSkip(time.Since(b.Time)), false)
+				return err
+			})
 			if err != nil {
 				return withDataHint(c, err)
 			}
-			_, err = fmt.Fprintf(c.App.Writer, "%s: %s\n%s: the original member directory\n", dir, describe(b), kept)
+			_, err = fmt.Fprintf(c.App.Writer, "%s: %s\n%s: the original member directory\n%s", dir, describe(b), kept, report)
 			return err
 		},
 	}

@@ -1,0 +1,17 @@
+package coordinator
+
+import "context"
+
+// WrapsSequence reports whether the server's sequence counters are known to wrap from 2147483647 to
+// -2147483648. That holds for mw's server, which is recognized by its protocol extensions. On Apache
+// ZooKeeper 3.6 and later, a counter stays at 2147483647.
+func (s *Session) WrapsSequence(ctx context.Context) (bool, error) {
+	for {
+		if wraps, ok := s.awaits.tr.dialer.KeepsAwaits(ctx); ok {
+			return wraps, nil
+		}
+		if _, _, err := s.Exists(ctx, "/"); err != nil { // waits for a connection
+			return false, err
+		}
+	}
+}

@@ -1,0 +1,31 @@
+package taskcounter
+
+import (
+	"testing"
+	"time"
+)
+
+func TestCheckAndWarning(t *testing.T) {
+	const day = 24 * time.Hour
+	for _, tt := range []struct {
+		name                  string
+		next                  uint32
+		age                   time.Duration
+		warns, tasks, control bool
+	}{
+		{"a benchmark on a new cluster", 1_000_000, time.Minute, false, true, true},
+		{"1,000 tasks per second", Earliest, 3 * day, true, true, true},
+		{"100 per second, 210 days left", 320_000_000, 37 * day, false, true, true},
+		{"100 per second, 170 days left", 670_000_000, 77 * day, true, true, true},
+		{"half used", Wrapped / 2, 3000 * day, true, true, true},
+		{"the last task", lastTask - 1, 25 * day, true, true, true},
+		{"the reserve", lastTask, 25 * day, true, false, true},
+		{"stuck", Wrapped - 1, 25 * day, true, false, false},
+		{"after the maintenance step", Wrapped, 25 * day, false, true, true},
+	} {
+		warning, tasks, control := Warning(tt.next, tt.age), Check(tt.next, false), Check(tt.next, true)
+		if (warning != "") != tt.warns || (tasks == nil) != tt.tasks || (control == nil) != tt.control {
+			t.Errorf("%s: warning %q, tasks: %v, control requests: %v", tt.name, warning, tasks, control)
+		}
+	}
+}
