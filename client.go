@@ -11,7 +11,9 @@ import (
 
 	"github.com/mwqueue/mw/access"
 	"github.com/mwqueue/mw/coordinator"
+	"github.com/mwqueue/mw/internal/caller"
 	"github.com/mwqueue/mw/submit"
+	"github.com/mwqueue/mw/task"
 	"github.com/rs/zerolog"
 )
 
@@ -116,13 +118,14 @@ type Client struct {
 }
 
 // Open returns a new client without connecting. The first call that needs the server connects, and
-// retries until its context is done.
+// retries until its context is done. The client's tasks belong to the user in the environment variable
+// MW_USER, or else to the process's Unix user.
 func Open(cfg ClientConfig) (*Client, error) {
 	service, err := cfg.coordinator()
 	if err != nil {
 		return nil, err
 	}
-	tasks, err := submit.Open(submit.Config{Coordinator: service, HTTP: cfg.HTTP, Log: service.Log, WaitIfFull: cfg.WaitIfFull})
+	tasks, err := submit.Open(submit.Config{Coordinator: service, Owner: caller.LocalUser(task.CheckOwner), HTTP: cfg.HTTP, Log: service.Log, WaitIfFull: cfg.WaitIfFull})
 	if err != nil {
 		return nil, err
 	}

@@ -57,6 +57,7 @@ func (k *Kind[A, R]) Schedule(ctx context.Context, c *Client, name string, times
 			return fmt.Errorf("mw: schedule %s: %w: use time.LoadLocation", name, err)
 		}
 	}
+	spec.Owner = c.tasks.Caller(ctx).Owner(spec.Owner)
 	schedule.Spec = task.InlineSpec(spec.WithRequires().Encode())
 	_, _, err = c.tasks.SetSchedule(ctx, name, func(s *task.Schedule, _ bool) error {
 		updated := schedule

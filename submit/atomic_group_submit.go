@@ -12,6 +12,7 @@ import (
 	"golang.org/x/sync/errgroup"
 
 	"github.com/mwqueue/mw/coordinator"
+	"github.com/mwqueue/mw/internal/caller"
 	"github.com/mwqueue/mw/task"
 )
 
@@ -102,7 +103,7 @@ func (c *Client) SubmitTogether(ctx context.Context, key string, members []Membe
 // on waiting tasks. The members are not checked again, because a partly submitted group is held and
 // would never make room for its remainder.
 func (t *groupSubmit) submitStart(ctx context.Context, request task.Spec) (*Handle, error) {
-	batches, err := newBatches([]task.Spec{request})
+	batches, err := newBatches(t.c.owned(ctx, request))
 	if err != nil {
 		return nil, err
 	}
@@ -250,7 +251,7 @@ func (t *groupSubmit) findExisting(ctx context.Context) error {
 // derived fields.
 func equalExceptDependencies(a, b task.Spec) bool {
 	for _, s := range []*task.Spec{&a, &b} {
-		s.After, s.HeldWith, s.Requires = nil, "", nil
+		s.After, s.HeldWith, s.Requires, s.Owner, s.Key = nil, "", nil, "", caller.UnscopedKey(s.Key)
 		if s.Array != nil {
 			shape := *s.Array
 			shape.Digest, shape.Chosen = "", false

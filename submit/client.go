@@ -37,6 +37,9 @@ type Config struct {
 	// all by itself always fails.
 	WaitIfFull bool
 
+	// Owner is the owner of the tasks whose specs name none; see [task.Spec].Owner. Default: no owner.
+	Owner string
+
 	// Log receives messages for operators. The zero Logger is silent.
 	Log zerolog.Logger
 }

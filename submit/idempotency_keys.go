@@ -12,6 +12,7 @@ import (
 	"golang.org/x/sync/errgroup"
 
 	"github.com/mwqueue/mw/coordinator"
+	"github.com/mwqueue/mw/internal/caller"
 	"github.com/mwqueue/mw/task"
 )
 
@@ -277,7 +278,7 @@ func (b *batch) match(tasks map[string]foundTask) ([]task.ID, error) {
 			continue
 		}
 		if t.spec != "" && t.spec != task.DigestSpec(b.specs[i]) {
-			return nil, &KeyUsedError{Key: key, Task: t.id}
+			return nil, &KeyUsedError{Key: caller.UnscopedKey(key), Task: t.id}
 		}
 		ids = append(ids, t.id)
 		b.joined = t.submitID != b.submitID && (t.submitID != "" || !b.sent)
@@ -300,7 +301,7 @@ func (c *Client) TaskWithKey(ctx context.Context, key string) (task.ID, error) {
 		if in == nil {
 			return ErrNoTask
 		}
-		node, err := c.index.readKey(ctx, s, key, *in)
+		node, err := c.index.readKey(ctx, s, caller.ScopedKey(ctx, key), *in)
 		if id = node.task.id; err == nil && id == "" {
 			err = ErrNoTask
 		}

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/mwqueue/mw/coordinator"
+	"github.com/mwqueue/mw/internal/caller"
 	"github.com/mwqueue/mw/internal/cronsyntax"
 	"github.com/mwqueue/mw/task"
 	"github.com/mwqueue/mw/task/timetable"
@@ -290,7 +291,7 @@ func (c *Client) RunSchedule(ctx context.Context, name string) (*Handle, error) 
 	if err != nil {
 		return nil, fmt.Errorf("submit: run schedule %s: %w", name, err)
 	}
-	h, err := c.Submit(ctx, spec)
+	h, err := c.Submit(caller.Inheriting(ctx), spec)
 	if err != nil {
 		return nil, err
 	}

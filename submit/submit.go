@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/mwqueue/mw/coordinator"
+	"github.com/mwqueue/mw/internal/caller"
 	"github.com/mwqueue/mw/task"
 	"golang.org/x/sync/errgroup"
 )
@@ -33,7 +34,7 @@ func (c *Client) Submit(ctx context.Context, spec task.Spec) (*Handle, error) {
 // "other" parameter, if not nil, is the generation of /tasks that holds the existing task. If
 // /tasks has been recreated since, the error is [ErrGone].
 func (c *Client) submitInGeneration(ctx context.Context, spec task.Spec, other *generation) (*Handle, error) {
-	batches, err := newBatches([]task.Spec{spec})
+	batches, err := newBatches(c.owned(ctx, spec))
 	if err != nil {
 		return nil, err
 	}
@@ -66,6 +67,7 @@ func (c *Client) SubmitMany(ctx context.Context, specs []task.Spec) ([]*Handle, 
 // submitMany implements [Client.SubmitMany]. The "other" parameter has the same meaning as in
 // submitInGeneration.
 func (c *Client) submitMany(ctx context.Context, specs []task.Spec, other *generation) ([]*Handle, error) {
+	specs = c.owned(ctx, specs...)
 	batches, err := newBatches(specs)
 	if err != nil {
 		return nil, err
@@ -232,7 +234,7 @@ func (sub *submission) orUnknown(err error) error {
 	if !errors.Is(err, coordinator.ErrUnknownOutcome) {
 		err = fmt.Errorf("%w: %w", coordinator.ErrUnknownOutcome, err)
 	}
-	return &UnknownError{Key: sub.b.keys[0], Err: err, submission: sub}
+	return &UnknownError{Key: caller.UnscopedKey(sub.b.keys[0]), Err: err, submission: sub}
 }
 
 // try makes one attempt to submit the batch. If the reply to an earlier request was lost, it first

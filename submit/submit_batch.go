@@ -8,6 +8,7 @@ import (
 
 	"github.com/mwqueue/mw/coordinator"
 	"github.com/mwqueue/mw/internal/backlog"
+	"github.com/mwqueue/mw/internal/caller"
 	"github.com/mwqueue/mw/task"
 )
 
@@ -72,7 +73,7 @@ func newBatches(specs []task.Spec) ([]*batch, error) {
 		keyed := spec.Key != ""
 		if keyed {
 			if j, twice := callers[spec.Key]; twice {
-				return nil, fmt.Errorf("submit: specs %d and %d have the same key %q", j, i, spec.Key)
+				return nil, fmt.Errorf("submit: specs %d and %d have the same key %q", j, i, caller.UnscopedKey(spec.Key))
 			}
 			callers[spec.Key] = i
 		} else {

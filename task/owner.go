@@ -29,3 +29,23 @@ func (s Spec) validateOwner() error {
 	}
 	return nil
 }
+
+// Owner returns the owner of the schedule, who also owns its tasks.
+func (s Schedule) Owner() string {
+	spec, _ := ParseSpec([]byte(s.Spec))
+	return spec.Owner
+}
+
+// WithOwner returns the schedule with the given owner. It preserves unknown fields of the spec.
+func (s Schedule) WithOwner(owner string) Schedule {
+	spec, err := ParseSpec([]byte(s.Spec))
+	if err != nil || owner == "" {
+		return s
+	}
+	data := []byte(s.Spec)
+	if !isJSONObject(data) {
+		data = spec.Encode()
+	}
+	s.Spec = Inline(updateJSON(data, map[string]string{"owner": owner}))
+	return s
+}

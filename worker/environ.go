@@ -28,6 +28,7 @@ const defaultPath = "/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bi
 //	MW_WORKER    the worker instance
 //	MW_QUEUE     the task's queue
 //	MW_NAME      the task's name, if any
+//	MW_USER      the task's owner, if any, so that the tasks that it submits have the same owner
 //	MW_HANDLER   the handler name, for a handler program
 //	MW_RESULT    the file to which the command may write its result
 //	MW_AFTER     a directory with the results of the task's dependencies, if any
@@ -61,6 +62,7 @@ func environ(base []string, a *attempt, dir string, deadline time.Time) []string
 		{"MW_HANDLER=", a.spec.Handler},
 		{"MW_NAME=", a.spec.Name},
 		{"MW_REPORT=", a.progressSocket},
+		{"MW_USER=", a.spec.Owner},
 	} {
 		if own.value != "" {
 			env = append(env, own.name+own.value)

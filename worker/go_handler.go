@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/mwqueue/mw/coordinator"
+	"github.com/mwqueue/mw/internal/caller"
 	"github.com/mwqueue/mw/task"
 	"github.com/mwqueue/mw/worker/guard"
 	"github.com/mwqueue/mw/worker/progress"
@@ -112,6 +113,9 @@ func (w *Worker) runHandler(ctx context.Context, a *attempt, deadline time.Time)
 		ID: a.task, Name: a.spec.Name, Key: a.submitKey(), IdempotencyKey: a.idempotencyKey(), Payload: a.spec.Payload, Attempt: a.number,
 		Fence: a.fence, Worker: a.instance, Deadline: deadline, GPUs: a.gpus.IDs,
 		After: a.afterDir, Array: a.unit != nil, Index: a.index(), state: &state,
+	}
+	if task.CheckOwner(a.spec.Owner) == nil { // the tasks that the handler submits get the same owner
+		ctx = caller.With(ctx, caller.Identity{Name: a.spec.Owner})
 	}
 	out, failure := callHandler(context.WithValue(ctx, progressKey{}, a.progress), h, t)
 

@@ -4,6 +4,8 @@ import (
 	"strconv"
 
 	"github.com/google/uuid"
+
+	"github.com/mwqueue/mw/internal/caller"
 )
 
 // keyNamespace is the namespace of the name-based UUIDs that idempotencyKey returns. Changing it,
@@ -23,7 +25,7 @@ func (a *attempt) submitKey() string {
 	case a.spec.Key == "": // a scheduled, resubmitted or hand-written task, or a hook
 		return a.idempotencyKey()
 	case a.unit != nil:
-		return a.spec.Key + "/" + strconv.Itoa(a.index())
+		return caller.UnscopedKey(a.spec.Key) + "/" + strconv.Itoa(a.index())
 	}
-	return a.spec.Key
+	return caller.UnscopedKey(a.spec.Key)
 }

@@ -14,6 +14,8 @@ import (
 	"github.com/mwqueue/mw/cmd/mw/internal/submitcmd"
 	"github.com/mwqueue/mw/cmd/mw/internal/taskcmd"
 	"github.com/mwqueue/mw/cmd/mw/internal/zkcmd"
+	"github.com/mwqueue/mw/internal/caller"
+	"github.com/mwqueue/mw/task"
 	"github.com/urfave/cli/v2"
 )
 
@@ -109,5 +111,6 @@ func noCommand(c *cli.Context) error {
 
 // runLine runs a command line.
 func runLine(ctx context.Context, argv []string) error {
+	ctx = caller.With(ctx, caller.Identity{Name: caller.LocalUser(task.CheckOwner)})
 	return cmdline.Run(ctx, appFor(argv), argv)
 }

@@ -54,6 +54,7 @@ func scripts(dir string) testscript.Params {
 			env.Setenv("EXAMPLES", examples)
 			env.Setenv("MW_CONNECT_TIMEOUT", "1m") // a background server may start slowly
 			env.Setenv("MW_ACCESS", "none")        // ignore this machine's access file
+			env.Setenv("MW_USER", "-")             // no owner, so that output does not depend on who runs the tests
 			env.Setenv("MW_DATA", env.WorkDir+"/data")
 			env.Setenv("TMPDIR", env.WorkDir)
 			env.Setenv("TMP", env.WorkDir)

@@ -1,6 +1,7 @@
 package ops
 
 import (
+	"cmp"
 	"context"
 	"time"
 
@@ -20,6 +21,7 @@ const (
 // ScheduleStatus holds the recorded facts about a schedule. Its JSON form is the released output of "mw cron".
 type ScheduleStatus struct {
 	Name    string      `json:"name"`
+	Owner   string      `json:"owner,omitempty"`
 	Cron    string      `json:"cron"`
 	Zone    string      `json:"zone,omitempty"`
 	Overlap string      `json:"overlap,omitempty"`
@@ -48,7 +50,7 @@ func newSchedule(s submit.Schedule) Schedule {
 	spec, _ := task.ParseSpec([]byte(s.Spec)) // An invalid spec is already reported by s.Err.
 	v := Schedule{
 		ScheduleStatus: ScheduleStatus{
-			Name: s.Name, Cron: s.Cron, Zone: s.Zone, Overlap: s.Overlap, Missed: s.Missed, Paused: s.Paused,
+			Name: s.Name, Owner: spec.Owner, Cron: s.Cron, Zone: s.Zone, Overlap: s.Overlap, Missed: s.Missed, Paused: s.Paused,
 			Next: views(s.Next, time.Time.UTC), Last: s.Schedule.Last.UTC(), Skipped: s.Skipped.UTC(), Error: s.Error,
 		},
 		State: ScheduleActive, Spec: spec, Command: jobscript.Text(spec),
@@ -84,13 +86,15 @@ func (d Direct) Schedule(ctx context.Context, name string) (Schedule, error) {
 // PutSchedule creates or replaces a schedule. If the schedule is paused, it stays paused.
 // PutSchedule returns the previous schedule if its times or its spec were different.
 func (d Direct) PutSchedule(ctx context.Context, name string, s task.Schedule) (replaced *Schedule, err error) {
+	s = s.WithOwner(d.Caller(ctx).Owner(s.Owner()))
 	before, existed, err := d.SetSchedule(ctx, name, func(stored *task.Schedule, _ bool) error {
 		retime(stored, s.Cron, s.Zone)
 		s.Last, s.Paused, s.Task = stored.Last, stored.Paused, stored.Task
 		*stored = s
 		return nil
 	})
-	if err == nil && existed && (before.Cron != s.Cron || before.Zone != s.Zone || before.Spec != s.Spec) {
+	sameSpec := before.WithOwner(cmp.Or(before.Owner(), s.Owner())).Spec == s.Spec // gaining an owner is no difference
+	if err == nil && existed && (before.Cron != s.Cron || before.Zone != s.Zone || !sameSpec) {
 		replaced = new(newSchedule(submit.Schedule{Name: name, Schedule: before}))
 	}
 	return replaced, err

@@ -6,6 +6,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/mwqueue/mw/internal/caller"
 	"github.com/mwqueue/mw/jobscript"
 	"github.com/mwqueue/mw/submit"
 	"github.com/mwqueue/mw/task"
@@ -69,6 +70,7 @@ const (
 
 // NewTask returns the view of t at the given time.
 func NewTask(t submit.Task, now time.Time) Task {
+	t.Spec.Key = caller.UnscopedKey(t.Spec.Key)
 	v := Task{
 		TaskStatus: TaskStatus{
 			ID: t.ID, State: t.State, Running: t.Running, Owner: t.Spec.Owner, Worker: t.Worker, Attempts: t.Attempts, RetriedAs: t.RetriedAs,

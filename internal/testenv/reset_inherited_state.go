@@ -22,6 +22,7 @@ const marker = "TESTENV_RESET"
 //     processes would inherit that, and a test that sends them the signal would fail.
 //   - MW_ variables, which configure the developer's own cluster. MW_INTEROP, MW_KEEP_LOGS and
 //     MW_TEST_* configure the tests and are kept.
+//   - The user name. MW_USER is set to an invalid name, so that tasks have no owner.
 //   - The umask.
 //
 // Reset does nothing in a process that was started by a test.
@@ -37,6 +38,7 @@ func Reset() {
 			os.Unsetenv(name)
 		}
 	}
+	os.Setenv("MW_USER", "-")
 	syscall.Umask(0o022)
 
 	// Catch the signals instead of ignoring them: a child process inherits an ignored signal, but

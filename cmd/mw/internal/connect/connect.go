@@ -16,6 +16,7 @@ import (
 
 	"github.com/mwqueue/mw/cmd/mw/internal/cmdline"
 	"github.com/mwqueue/mw/coordinator"
+	"github.com/mwqueue/mw/internal/caller"
 	"github.com/mwqueue/mw/internal/ops"
 	"github.com/mwqueue/mw/submit"
 	"github.com/rs/zerolog"
@@ -129,7 +130,7 @@ func OpenClient(c *cli.Context) (ops.Queue, error) {
 		return nil, err
 	}
 	cfg.QuickClose = true
-	client, err := submit.Open(submit.Config{Coordinator: cfg, Log: cfg.Log, WaitIfFull: c.Bool(cmdline.WaitIfFull)})
+	client, err := submit.Open(submit.Config{Coordinator: cfg, Owner: caller.From(c.Context).Name, Log: cfg.Log, WaitIfFull: c.Bool(cmdline.WaitIfFull)})
 	if err != nil {
 		return nil, err
 	}

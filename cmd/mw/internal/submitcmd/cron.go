@@ -136,10 +136,11 @@ const idleSchedules = "schedules submit no tasks until a master is started (mw m
 func scheduleListing(all []ops.Schedule, now time.Time) cmdline.Listing[ops.Schedule] {
 	return cmdline.Listing[ops.Schedule]{
 		Rows:   all,
-		Header: []string{"NAME", "TIMES", "ZONE", "TASK", "LAST", "NEXT", "COMMAND"},
+		Header: []string{"NAME", "OWNER", "TIMES", "ZONE", "TASK", "LAST", "NEXT", "COMMAND"},
 		Cells: func(s ops.Schedule) []string {
-			return []string{s.Name, console.Abbreviate(s.Cron, 40), s.Zone, lastTask(s), lastText(s, now), nextText(s, now), console.Abbreviate(cmp.Or(brokenText(s), s.Command), 400)}
+			return []string{s.Name, console.Abbreviate(s.Owner, 20), console.Abbreviate(s.Cron, 40), s.Zone, lastTask(s), lastText(s, now), nextText(s, now), console.Abbreviate(cmp.Or(brokenText(s), s.Command), 400)}
 		},
+		Optional: []string{"OWNER"},
 		ID:       func(s ops.Schedule) string { return s.Name },
 		JSON:     func(s ops.Schedule) any { return newScheduleJSON(s) },
 		Truncate: true,

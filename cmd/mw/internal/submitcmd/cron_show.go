@@ -49,6 +49,7 @@ func showSchedule(c *cli.Context, s ops.Schedule, now time.Time) error {
 		}
 	}
 	field("name", s.Name)
+	field("owner", console.Abbreviate(s.Owner, 70))
 	field("times", strings.TrimSpace(s.Cron+" "+s.Zone))
 	field("broken", console.Abbreviate(brokenText(s), 400))
 	switch {
@@ -92,7 +93,7 @@ func specFields(spec task.Spec, field func(name, value string)) error {
 	}
 	field("on success", view.HookText(ops.Task{}, spec.OnSuccess))
 	field("on failure", view.HookText(ops.Task{}, spec.OnFailure))
-	spec.Shell, spec.Argv, spec.Dir, spec.Requires = "", nil, "", nil
+	spec.Shell, spec.Argv, spec.Dir, spec.Requires, spec.Owner = "", nil, "", nil, ""
 	spec.Queue, spec.Needs, spec.On, spec.Retries, spec.OnSuccess, spec.OnFailure = "", nil, nil, 0, nil, nil
 	rest, err := json.Marshal(view.NewSpecJSON(spec, false))
 	if text := string(rest); text != "{}" {

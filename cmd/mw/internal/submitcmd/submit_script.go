@@ -16,6 +16,7 @@ import (
 
 	"github.com/mwqueue/mw/cmd/mw/internal/cmdline"
 	"github.com/mwqueue/mw/cmd/mw/internal/console"
+	identity "github.com/mwqueue/mw/internal/caller"
 	"github.com/mwqueue/mw/internal/lazyregexp"
 	"github.com/mwqueue/mw/internal/ops"
 	"github.com/mwqueue/mw/internal/shellsyntax"
@@ -184,7 +185,7 @@ func (s *batchScript) addSingletonDependencies(ctx context.Context, client ops.Q
 	if s == nil || s.job == nil || !s.job.Singleton {
 		return nil
 	}
-	for t, err := range client.All(ctx, submit.Query{Name: spec.Name, NoControl: true, Brief: true}) {
+	for t, err := range client.All(ctx, submit.Query{Name: spec.Name, Owner: identity.Scope(ctx), NoControl: true, Brief: true}) {
 		if err != nil {
 			return err
 		}

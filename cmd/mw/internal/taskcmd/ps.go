@@ -27,7 +27,7 @@ func psHint(word string) string {
 	if slices.Contains(view.States, word) {
 		return fmt.Sprintf("to filter by state, use \"mw ps --state %s\"", word)
 	}
-	return "filter tasks with --state, --name or --queue"
+	return "filter tasks with --state, --name, --queue or --user"
 }
 
 // PsCommand returns the "mw ps" command.
@@ -60,16 +60,17 @@ delayed tasks and tasks that are backing off before a retry ("again in 38s").
 
 Finished tasks are kept for 30 days by default (see "mw master --history").
 
-The table shows the newest 50 matches. For the table, --state and --queue search
-only the newest 5,000 tasks and the assigned tasks, unless you also pass --name.
+The table shows the newest 50 matches. Its filters search only the newest 5,000
+tasks and the assigned tasks, unless you also pass --name. The table has an
+OWNER column if the listed tasks have different owners.
 
 The formats json, jsonl and id search all tasks and list every match, even with
---state or --queue. With --limit, they search the same tasks as the table.
+filters. With --limit, they search the same tasks as the table.
 In JSON, a running task has "state": "assigned" and "running": true.
 
 Examples:
    mw ps
-   mw ps --state failed -n 10
+   mw ps --mine --state failed -n 10
    mw ps -o json | jq '.[] | select(.attempts > 1)'`,
 		Flags: slices.Concat([]cli.Flag{
 			&cli.IntFlag{Name: "limit", Aliases: []string{"n"}, Value: 50, Usage: "list the newest `N` tasks, plus all assigned tasks", DefaultText: "50 for the table, otherwise all"},
@@ -97,6 +98,9 @@ Examples:
 				return err
 			}
 			defer client.Close()
+			if err := filterMine(c, &q); err != nil {
+				return err
+			}
 			if !cmdline.IsTableOutput(c) && !c.IsSet("limit") {
 				q.Brief = cmdline.Global(c, "output") == "id"
 				return taskListing(nil, c.Bool("env")).PrintAll(c, client.All(c.Context, q))
@@ -118,7 +122,7 @@ Examples:
 // truncationNotice describes which tasks a listing omits, and how to list them if that is possible.
 func truncationNotice(q submit.Query, l ops.TaskList) string {
 	switch {
-	case len(q.States) == 0 && q.Name == "" && q.Queue == "":
+	case len(q.States) == 0 && q.Name == "" && q.Queue == "" && q.Owner == "":
 		return fmt.Sprintf("%d listed: the newest of %d tasks, plus assigned tasks; use -n to list more", len(l.Tasks), l.Total)
 	case len(l.Tasks) >= q.Limit:
 		return fmt.Sprintf("%d listed: the newest matches; use -n to list more", len(l.Tasks))
@@ -128,20 +132,24 @@ func truncationNotice(q submit.Query, l ops.TaskList) string {
 
 func taskListing(tasks []ops.Task, env bool) cmdline.Listing[ops.Task] {
 	now := time.Now()
+	severalOwners := slices.ContainsFunc(tasks, func(t ops.Task) bool { return t.Owner != tasks[0].Owner })
 	return cmdline.Listing[ops.Task]{
 		Rows:   tasks,
-		Header: []string{"ID", "STATE", "EXIT", "ATTEMPTS", "QUEUE", "WORKER", "AGE", "COMMAND"},
+		Header: []string{"ID", "STATE", "EXIT", "ATTEMPTS", "OWNER", "QUEUE", "WORKER", "AGE", "COMMAND"},
 		Cells: func(t ops.Task) []string {
-			attempts := ""
+			attempts, owner := "", ""
+			if severalOwners {
+				owner = console.Abbreviate(t.Owner, 20)
+			}
 			if t.Attempts > 1 {
 				attempts = strconv.Itoa(t.Attempts)
 			}
 			return []string{
-				string(t.ID), console.Abbreviate(view.StateText(t, now), 20), view.ExitText(t.Exit), attempts, t.Spec.Queue, t.Worker,
+				string(t.ID), console.Abbreviate(view.StateText(t, now), 20), view.ExitText(t.Exit), attempts, owner, t.Spec.Queue, t.Worker,
 				console.FormatAge(t.Submitted, now), view.ProgressText(t) + console.Abbreviate(t.Command, 400),
 			}
 		},
-		Optional: []string{"ATTEMPTS", "QUEUE"},
+		Optional: []string{"ATTEMPTS", "OWNER", "QUEUE"},
 		ID:       func(t ops.Task) string { return string(t.ID) },
 		JSON:     func(t ops.Task) any { return view.NewTaskJSON(t, env) },
 

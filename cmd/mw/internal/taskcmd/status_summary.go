@@ -52,6 +52,9 @@ func newStatusSummary() *statusSummary {
 // summarize prints the number of matching tasks in each state, and the most common failures.
 func summarize(c *cli.Context, client ops.Queue) error {
 	q, err := parseFilters(c, view.States)
+	if err == nil {
+		err = filterMine(c, &q)
+	}
 	if err != nil {
 		return err
 	}

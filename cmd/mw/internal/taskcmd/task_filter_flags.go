@@ -14,6 +14,7 @@ import (
 	"github.com/mwqueue/mw/cmd/mw/internal/connect"
 	"github.com/mwqueue/mw/cmd/mw/internal/console"
 	"github.com/mwqueue/mw/cmd/mw/internal/view"
+	"github.com/mwqueue/mw/internal/caller"
 	"github.com/mwqueue/mw/internal/ops"
 	"github.com/mwqueue/mw/submit"
 	"github.com/mwqueue/mw/task"
@@ -35,12 +36,14 @@ type selector struct {
 // confirmThreshold is the number of matching tasks above which a command asks for confirmation.
 const confirmThreshold = 100
 
-// filterFlags returns the flags that filter tasks by state, name and queue.
+// filterFlags returns the flags that filter tasks by state, name, queue and owner.
 func filterFlags() []cli.Flag {
 	return []cli.Flag{
 		&cli.StringSliceFlag{Name: "state", Aliases: []string{"s"}, Usage: "match only tasks in `STATE`; repeatable or comma-separated"},
 		&cli.StringFlag{Name: "name", Usage: "match only tasks named `NAME`"},
 		&cli.StringFlag{Name: "queue", Usage: "match only tasks in the queue `NAME`"},
+		&cli.StringFlag{Name: "user", Aliases: []string{"u"}, Usage: "match only tasks owned by `NAME`"},
+		&cli.BoolFlag{Name: "mine", Usage: "match only your own tasks"},
 	}
 }
 
@@ -120,7 +123,10 @@ func (s selector) open(c *cli.Context) (selection, ops.Queue, error) {
 	if err != nil {
 		return selection{}, nil, err
 	}
-	selected, err := match(c.Context, client, q)
+	var selected selection
+	if err = filterMine(c, &q); err == nil {
+		selected, err = match(c.Context, client, q)
+	}
 	if err != nil {
 		client.Close()
 		return selection{}, nil, err
@@ -158,7 +164,7 @@ func match(ctx context.Context, client ops.Queue, q submit.Query) (selected sele
 
 // hasFilters reports whether the command line selects tasks by filter.
 func hasFilters(c *cli.Context) bool {
-	return len(c.StringSlice("state")) > 0 || c.IsSet("name") || c.IsSet("queue") || c.Bool("all")
+	return len(c.StringSlice("state")) > 0 || c.IsSet("name") || c.IsSet("queue") || c.IsSet("user") || c.Bool("mine") || c.Bool("all")
 }
 
 // parseFilters builds a query from the flags that filterFlags defines. The allowed parameter lists
@@ -170,6 +176,14 @@ func parseFilters(c *cli.Context, allowed []string) (submit.Query, error) {
 			return q, cmdline.Usagef(c, "--queue: %v", err)
 		}
 	}
+	if c.IsSet("user") {
+		if q.Owner = c.String("user"); c.Bool("mine") {
+			return q, cmdline.Usagef(c, "give --user or --mine, not both")
+		}
+		if err := task.CheckOwner(q.Owner); err != nil {
+			return q, cmdline.Usagef(c, "--user: %v", err)
+		}
+	}
 	for _, list := range c.StringSlice("state") {
 		q.States = append(q.States, strings.Split(list, ",")...)
 	}
@@ -179,6 +193,18 @@ func parseFilters(c *cli.Context, allowed []string) (submit.Query, error) {
 		}
 	}
 	return q, nil
+}
+
+// filterMine applies --mine to a query. Call it after connecting, because a token determines the
+// caller's name.
+func filterMine(c *cli.Context, q *submit.Query) error {
+	if !c.Bool("mine") {
+		return nil
+	}
+	if q.Owner = caller.From(c.Context).Name; q.Owner == "" {
+		return cmdline.Usagef(c, "--mine: your user name is unknown or is not a valid owner; set %s", caller.Variable)
+	}
+	return nil
 }
 
 // confirm prints the number of matching tasks, and asks for confirmation if that number exceeds
