@@ -84,6 +84,11 @@ func (k *Kind[A, R]) Submit(ctx context.Context, c *Client, args A, options ...O
 		return nil, err
 	}
 	h, err := c.tasks.Submit(ctx, spec)
+	if err == nil && h.Joined() {
+		handles := []*submit.Handle{h}
+		err = c.tasks.FollowRetries(ctx, handles)
+		h = handles[0]
+	}
 	if err != nil {
 		return nil, fmt.Errorf("mw: submit %s: %w", k.name, err)
 	}
@@ -108,6 +113,9 @@ func (k *Kind[A, R]) SubmitMany(ctx context.Context, c *Client, args []A, option
 		}
 	}
 	handles, err := c.tasks.SubmitMany(ctx, specs)
+	if err == nil {
+		err = c.tasks.FollowRetries(ctx, handles)
+	}
 	tasks := make([]*Task[A, R], len(args))
 	for i, h := range handles {
 		if h != nil {

@@ -222,7 +222,8 @@ func (t *Task[A, R]) checkKind(ctx context.Context) error {
 }
 
 // Retry submits a finished task again and returns the new task. The new task has the same arguments
-// and options, but no [Key]. The error wraps [ErrNotEnded] if the task has not finished.
+// and options, but no [Key]. It keeps a [Unique] key. The error wraps [ErrNotEnded] if the task has
+// not finished, or if a unique key or a schedule's overlap policy excludes another run.
 func (t *Task[A, R]) Retry(ctx context.Context) (*Task[A, R], error) {
 	current, err := t.read(ctx)
 	if err != nil {
@@ -235,7 +236,7 @@ func (t *Task[A, R]) Retry(ctx context.Context) (*Task[A, R], error) {
 	if err != nil {
 		return nil, fmt.Errorf("mw: retry %s %s: %w", t.kind.name, t.ID(), err)
 	}
-	h, err := t.c.tasks.Submit(ctx, spec)
+	h, err := t.c.tasks.Resubmit(ctx, current.Spec, spec, submit.Elements{})
 	if err != nil {
 		return nil, fmt.Errorf("mw: retry %s %s: %w", t.kind.name, t.ID(), err)
 	}

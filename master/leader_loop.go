@@ -68,7 +68,7 @@ func (c *candidate) lead(ctx context.Context, term *coordinator.Term) error {
 	log := c.m.log.With().Int32("term", term.Number()).Logger()
 	l := &leader{
 		candidate: c, term: term, log: log,
-		writer:  writer{term: term, s: c.s, log: log},
+		writer:  writer{term: term, s: c.s, log: log, retries: newRetryState()},
 		written: make(chan writeResult, maxMultis+1),
 		manual:  make(map[board.Unit]context.CancelFunc),
 		arrays:  make(map[board.Unit]arrayWatch),
@@ -88,7 +88,7 @@ func (c *candidate) lead(ctx context.Context, term *coordinator.Term) error {
 	c.wg.Go(func() { warnOfCounter(term.Context(), c.s, log) })
 	c.wg.Go(newCronRunner(c.s, term, log).run)
 	c.wg.Go(l.health.run)
-	c.reader = reader{s: c.s, term: term, keys: keeper, log: log}
+	c.reader = reader{s: c.s, term: term, keys: keeper, retries: l.writer.retries, log: log}
 	log.Info().Int("unread", c.b.Counts().Unexamined).Int("workers", len(c.b.Workers())).Dur("took", time.Since(began)).Msg("elected")
 
 	writing, cancel := context.WithCancel(c.s.Context())
@@ -169,7 +169,7 @@ func (l *leader) send(writing context.Context, moves []board.Move) {
 	w := l.writer
 	w.deaths = l.departures.sending(moves)
 	l.start(func() {
-		outcomes, err := w.execute(writing, moves)
+		outcomes, err := w.executeInTurn(writing, moves)
 		l.written <- writeResult{outcomes: outcomes, err: err}
 	})
 }

@@ -22,9 +22,10 @@ type reader struct {
 	s *coordinator.Session
 
 	// These fields are set only on a leader, because a standby never writes.
-	term *coordinator.Term
-	keys *keys.Keeper
-	log  zerolog.Logger
+	term    *coordinator.Term
+	keys    *keys.Keeper
+	retries *retryState
+	log     zerolog.Logger
 }
 
 // answerAll executes a batch of read requests and sends their results to the answers channel. It
@@ -76,6 +77,9 @@ func recycle(some []readResult) {
 
 // answerFromFirst answers a question from its first read. ok is false if more reads are needed.
 func (r reader) answerFromFirst(q board.Question, first coordinator.Got) (a board.Answer, ok bool) {
+	if q.CountRetries {
+		return a, false
+	}
 	if beginsWithSpec(q) {
 		a, spec := parseTask(first)
 		return a, first.Err != nil || first.Stat.NumChildren == 0 && (r.keys == nil || !keys.Concerns(spec.Key))
@@ -93,6 +97,9 @@ func beginsWithSpec(q board.Question) bool { return q.Read == board.SpecFirst &&
 // answer completes a question whose first read was not sufficient.
 func (r reader) answer(ctx context.Context, q board.Question, first coordinator.Got) board.Answer {
 	id := q.Unit.ID()
+	if q.CountRetries {
+		return r.outcome(ctx, id)
+	}
 	if beginsWithSpec(q) {
 		return r.taskOf(ctx, id, first)
 	}

@@ -27,7 +27,8 @@ type writer struct {
 	s    *coordinator.Session // the term's session
 	log  zerolog.Logger
 
-	deaths map[string]deaths.Record // the records to create along with RemoveList moves, by worker
+	retries *retryState
+	deaths  map[string]deaths.Record // the records to create along with RemoveList moves, by worker
 }
 
 // execute writes the moves as one multi. If ZooKeeper rejects a move, execute removes it and all

@@ -46,7 +46,7 @@ func (w writer) hooksOf(ctx context.Context, moves []board.Move) (*hooks, error)
 		g.Go(func() (err error) {
 			var pause coordinator.Backoff
 			for {
-				if data[i], err = w.readHook(reading, router, m, status); !errors.Is(err, coordinator.ErrNoServer) && !errors.Is(err, coordinator.ErrTryLater) {
+				if data[i], err = w.readHook(reading, router, m, status, moves[:i+1]); !errors.Is(err, coordinator.ErrNoServer) && !errors.Is(err, coordinator.ErrTryLater) {
 					return err
 				}
 				if err := pause.Wait(reading); err != nil {
@@ -77,8 +77,8 @@ func hookStatus(m *board.Move) task.Status {
 }
 
 // readHook returns the encoded hook to submit when move m ends its task with the given status. It
-// returns nil if there is no such hook.
-func (w writer) readHook(ctx context.Context, router hookRouter, m board.Move, status task.Status) ([]byte, error) {
+// returns nil if there is no such hook. The "ending" parameter holds the batch's moves up to m.
+func (w writer) readHook(ctx context.Context, router hookRouter, m board.Move, status task.Status, ending []board.Move) ([]byte, error) {
 	id := m.Unit.ID()
 	data, stat, err := w.s.Get(ctx, task.Path(id))
 	if err != nil {
@@ -87,6 +87,17 @@ func (w writer) readHook(ctx context.Context, router hookRouter, m board.Move, s
 	spec, err := task.ParseSpec(data)
 	if err != nil || spec.OnSuccess == nil && spec.OnFailure == nil {
 		return nil, nil
+	}
+	if m.Kind == board.EndArray {
+		if status, err = w.arrayHookStatus(ctx, m, spec, ending); err != nil {
+			return nil, err
+		}
+		if status == "" {
+			return nil, nil
+		}
+		if status != m.Status {
+			m.Status, m.Outcome = status, task.Outcome(status)
+		}
 	}
 	spec = router.route(ctx, m, spec)
 	if m.Outcome != "" || m.Kind == board.Refuse { // the last attempt has no znode yet, because this move creates it

@@ -116,6 +116,9 @@ func (m *Monitor) poll(ctx context.Context, s *coordinator.Session) (o Overview,
 		}
 	}
 	o.Tasks = m.tasks(ctx, assignments)
+	if err = new(retryIndex).annotate(ctx, s, o.Tasks); err != nil {
+		return o, err
+	}
 	m.countEnds(ended, &o)
 	return o, m.readArrays(ctx, s, o.Tasks)
 }
@@ -303,7 +306,7 @@ func (m *Monitor) tasks(ctx context.Context, assignments map[task.ID]assignment)
 	slices.SortFunc(tasks, func(a, b Task) int { return task.CompareIDs(b.ID, a.ID) })
 	m.progress.reset()
 	m.progress.fill(ctx, assignments, tasks)
-	return make(retryIndex).annotate(tasks)
+	return tasks
 }
 
 // countEnds sets o.Ended, o.Failed and o.Unread from the recently finished tasks.

@@ -154,7 +154,10 @@ func (c *Client) list(ctx context.Context, s *coordinator.Session, q Query) (Lis
 	if err != nil {
 		return Listing{}, err
 	}
-	l := lister{q: q, assignments: assignments, retried: make(retryIndex), Listing: Listing{Total: total}}
+	l := lister{q: q, assignments: assignments, Listing: Listing{Total: total}}
+	if err := l.retried.addEarlierPages(ctx, s, &c.index.retries, q.Before); err != nil {
+		return Listing{}, err
+	}
 	if err := l.readNewest(ctx, s, left); err != nil {
 		return Listing{}, err
 	}
@@ -178,9 +181,12 @@ type lister struct {
 
 // take adds matching tasks to the listing, up to the size given by the "most" parameter. If the
 // query has no filter, assigned tasks are added even beyond that size.
-func (l *lister) take(tasks []Task, most int) {
+func (l *lister) take(ctx context.Context, s *coordinator.Session, tasks []Task, most int) error {
+	if err := l.retried.annotate(ctx, s, tasks); err != nil {
+		return err
+	}
 	l.Read += len(tasks)
-	for _, t := range l.retried.annotate(tasks) {
+	for _, t := range tasks {
 		_, assigned := l.assignments[t.ID]
 		if len(l.Tasks) < most {
 			l.last = t.ID
@@ -193,6 +199,7 @@ func (l *lister) take(tasks []Task, most int) {
 			l.More = true
 		}
 	}
+	return nil
 }
 
 // readNewest reads from the iterator until the page is full or the read budget is used up.
@@ -214,7 +221,9 @@ func (l *lister) readNewest(ctx context.Context, s *coordinator.Session, left *t
 			reach += len(tasks) - countLive(tasks)
 		}
 		reach -= max(1, len(tasks))
-		l.take(tasks, l.q.Limit)
+		if err := l.take(ctx, s, tasks, l.q.Limit); err != nil {
+			return err
+		}
 	}
 	l.More = l.More || !left.done()
 	if l.More {
@@ -238,7 +247,9 @@ func (l *lister) readAssigned(ctx context.Context, s *coordinator.Session, older
 		if err != nil {
 			return err
 		}
-		l.take(tasks, most)
+		if err := l.take(ctx, s, tasks, most); err != nil {
+			return err
+		}
 	}
 	return nil
 }
@@ -342,9 +353,10 @@ func (c *Client) All(ctx context.Context, q Query) iter.Seq2[Task, error] {
 			left, _, err = newTaskIterator(ctx, s, ids, q)
 			return err
 		})
-		retried, progress := make(retryIndex), c.newProgressCache()
+		retried, progress := new(retryIndex), c.newProgressCache()
 		for err == nil && !left.done() {
 			var tasks []Task
+			filtered := false
 			err = c.withSession(ctx, func(s *coordinator.Session) error {
 				now, err := c.index.currentGeneration(ctx, s)
 				if err != nil {
@@ -364,7 +376,12 @@ func (c *Client) All(ctx context.Context, q Query) iter.Seq2[Task, error] {
 					if tasks, err = left.next(ctx, s, 4*readsInFlight, assignments); err != nil {
 						return err
 					}
-					tasks = slices.DeleteFunc(retried.annotate(tasks), func(t Task) bool { return !q.matches(t) })
+				}
+				if !filtered {
+					if err := retried.annotate(ctx, s, tasks); err != nil {
+						return err
+					}
+					tasks, filtered = slices.DeleteFunc(tasks, func(t Task) bool { return !q.matches(t) }), true
 				}
 				if q.Brief {
 					return nil

@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/mwqueue/mw/coordinator"
+	"github.com/mwqueue/mw/internal/retries/lookup"
 	"github.com/mwqueue/mw/task"
 )
 
@@ -54,7 +55,7 @@ func (c *Client) Outlook(ctx context.Context, id task.ID) (Outlook, error) {
 		if err := o.readCluster(ctx, s); err != nil || !o.waits() {
 			return err
 		}
-		if err := cmp.Or(c.master.readQueue(ctx, s, &o), c.master.readLimitsOf(ctx, s, &o), o.readDependencies(ctx, s), o.readDeclines(ctx, s)); err != nil {
+		if err := cmp.Or(c.master.readQueue(ctx, s, &o), c.master.readLimitsOf(ctx, s, &o), o.readDependencies(ctx, s, &c.index.retries), o.readDeclines(ctx, s)); err != nil {
 			return err
 		}
 		var others []task.ID
@@ -201,7 +202,7 @@ func (c *Client) WaitsFor(ctx context.Context, ids ...task.ID) (Reason, error) {
 					return err
 				}
 			}
-			if err := cmp.Or(c.master.readQueue(ctx, s, &o), c.master.readLimitsOf(ctx, s, &o), o.readDependencies(ctx, s), o.readDeclines(ctx, s)); err != nil {
+			if err := cmp.Or(c.master.readQueue(ctx, s, &o), c.master.readLimitsOf(ctx, s, &o), o.readDependencies(ctx, s, &c.index.retries), o.readDeclines(ctx, s)); err != nil {
 				return err
 			}
 			if others, err = o.readUntilFit(ctx, s, others); err != nil {
@@ -231,7 +232,7 @@ func (c *Client) Obstacle(ctx context.Context, ids ...task.ID) (Obstacle, error)
 
 // readDependencies stores unfinished dependencies of the task in o.After. It reads the dependencies
 // in chunks, and stops after the first chunk that contains an unfinished dependency.
-func (o *Outlook) readDependencies(ctx context.Context, s *coordinator.Session) error {
+func (o *Outlook) readDependencies(ctx context.Context, s *coordinator.Session, retries *lookup.Finder) error {
 	o.After = nil
 	if len(o.Task.Spec.Before()) == 0 || o.Task.Attempts > 0 {
 		return nil
@@ -252,6 +253,9 @@ func (o *Outlook) readDependencies(ctx context.Context, s *coordinator.Session) 
 	for some := range slices.Chunk(ids, 4*readsInFlight) {
 		tasks, err := readTasks(ctx, s, some, assignments)
 		if err != nil {
+			return err
+		}
+		if err := o.replaceWithRetries(ctx, s, retries, tasks, assignments); err != nil {
 			return err
 		}
 		o.After = slices.DeleteFunc(tasks, func(t Task) bool { return !t.Ended.IsZero() })

@@ -4,10 +4,9 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"maps"
 	"slices"
 
-	"github.com/mwqueue/mw/coordinator"
+	"github.com/mwqueue/mw/internal/retries/lookup"
 	"github.com/mwqueue/mw/task"
 )
 
@@ -37,7 +36,7 @@ func (t Task) Repeat() (task.Spec, error) {
 }
 
 // Renew updates the dependencies of a task that is about to be resubmitted. If a dependency
-// finished without meeting its condition, Renew replaces it with its newest retry.
+// finished without meeting its condition, Renew replaces it with the retry that decides its outcome.
 //
 // The "renewed" parameter maps tasks that the caller has already resubmitted to their replacements,
 // and Renew adds the retries that it finds. If such a dependency has no retry, the new task would
@@ -54,20 +53,39 @@ func (c *Client) Renew(ctx context.Context, after []task.After, renewed map[task
 	found, err := c.byID(ctx, ids...)
 	for i := range now {
 		a := &now[i]
-		for err == nil && !mayMeet(found[a.Task], a.If) {
-			var id task.ID
-			if id, err = c.Retry(ctx, a.Task); err == nil && id == "" {
-				return nil, a.Unmet(task.Status(found[a.Task].State)), nil
-			}
-			if err == nil {
-				renewed[a.Task], a.Task = id, id
-				var one map[task.ID]Task
-				one, err = c.byID(ctx, id)
-				maps.Copy(found, one)
-			}
+		if err != nil || mayMeet(found[a.Task], a.If) {
+			continue
+		}
+		var id task.ID
+		if id, err = c.renewOne(ctx, *a); err == nil && id == "" {
+			return nil, a.Unmet(task.Status(found[a.Task].State)), nil
+		}
+		if err == nil && id != a.Task {
+			renewed[a.Task], a.Task = id, id
 		}
 	}
 	return now, "", err
+}
+
+// renewOne returns the task that stands for an unmet dependency, or "" if no retry can meet it. An
+// array with partial retries stands for itself, because the master counts those retries.
+func (c *Client) renewOne(ctx context.Context, a task.After) (task.ID, error) {
+	family, err := c.Retries().Family(ctx, a.Task, lookup.Everything)
+	if errors.Is(err, ErrNoTask) {
+		return "", nil
+	}
+	if err != nil {
+		return "", err
+	}
+	switch o, newest := family.Outcome(), family[len(family)-1]; {
+	case a.If == task.IfFailed && (newest.Status == "" || newest.Status.IsFailure()):
+		return newest.ID, nil
+	case a.If == task.IfFailed || o.Failed():
+		return "", nil
+	case !o.IsArray || o.Superseded && o.Decider == o.ReplacedBy && o.Decider == newest.ID && newest.Status == task.StatusDone:
+		return o.Decider, nil
+	}
+	return a.Task, nil
 }
 
 // byID is like [Client.Specs], but returns a map keyed by task ID.
@@ -87,53 +105,23 @@ func mayMeet(t Task, ends task.Ending) bool {
 }
 
 // Retry returns the newest task that was submitted as a retry of the given task, or "" if there is
-// none. It searches the next 5,000 tasks submitted after the given task. Despite its name, Retry
-// does not submit anything.
+// none. For an unsuccessful array, the retries must include all unsuccessful elements. Retry searches
+// the next 5,000 tasks and the newest 5,000 tasks. Despite its name, it does not submit anything.
 func (c *Client) Retry(ctx context.Context, of task.ID) (task.ID, error) {
-	first, ok := of.Seq()
-	if !ok {
+	family, err := c.Retries().Family(ctx, of, lookup.Nearby)
+	if errors.Is(err, ErrNoTask) {
 		return "", nil
 	}
-	var as task.ID
-	err := c.withSession(ctx, func(s *coordinator.Session) error {
-		next, _, err := readCounter(ctx, s)
-		if err != nil || first.Compare(next) >= 0 {
-			return err
-		}
-		scan, from := &numberScan{s: s, next: next}, first+1
-		for left := maxScan; left > 0 && from != next; left -= 4 * readsInFlight {
-			var tasks []Task
-			if tasks, from, err = scan.read(ctx, from, next, min(left, 4*readsInFlight)); err != nil {
-				return err
-			}
-			for _, t := range tasks {
-				if t.Spec.RetryOf == of {
-					as = t.ID
-				}
-			}
-		}
-		return nil
-	})
 	if err != nil {
 		return "", fmt.Errorf("submit: look for a retry of %s: %w", of, err)
 	}
-	return as, nil
-}
-
-// A retryIndex maps tasks to their newest retries. A retry is newer than its original, so a scan
-// from newest to oldest sees the retry first.
-type retryIndex map[task.ID]task.ID
-
-// annotate sets RetriedAs on each task. The tasks must be sorted newest first, and must be older
-// than the tasks passed to earlier calls.
-func (r retryIndex) annotate(tasks []Task) []Task {
-	for i := range tasks {
-		t := &tasks[i]
-		if _, again := r[t.Spec.RetryOf]; t.Spec.RetryOf != "" && !again {
-			r[t.Spec.RetryOf] = t.ID
-		}
-		t.RetriedAs = r[t.ID]
-		delete(r, t.ID)
+	if family[0].Status != task.StatusDone {
+		return family.Outcome().ReplacedBy, nil
 	}
-	return tasks
+	for _, run := range slices.Backward(family) {
+		if run.Of == of {
+			return run.ID, nil
+		}
+	}
+	return "", nil
 }

@@ -9,6 +9,7 @@ import (
 
 	"github.com/mwqueue/mw/coordinator"
 	"github.com/mwqueue/mw/internal/backlog"
+	"github.com/mwqueue/mw/internal/retries/lookup"
 	"github.com/mwqueue/mw/task"
 )
 
@@ -19,6 +20,8 @@ type taskIndex struct {
 	snapshot   snapshot             // the latest view of /tasks; zero before the first read
 	gen        *generation          // identifies the current incarnation of /tasks
 	genSession *coordinator.Session // the session in which the generation was read
+
+	retries lookup.Finder // has its own lock
 }
 
 // A snapshot is the state of /tasks as read by a submit. A create request is conditional on a

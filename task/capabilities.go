@@ -15,7 +15,7 @@ import (
 // If a new spec field must not be ignored by older versions, it needs a new capability.
 func Words() []string {
 	return []string{"requires", wordStdin, wordQueue, wordAfter, wordRetry, wordOnce, wordExpire, wordHeld, wordNeeds, wordAt, wordHooks, wordHeldWith, WordDrain, WordSchedule, WordArray, bulk.Capability, backlog.Capability,
-		wordShell, cronsyntax.Capability}
+		wordShell, WordAfterRetries, cronsyntax.Capability}
 }
 
 const (
@@ -34,6 +34,10 @@ const (
 
 	// WordArray is the capability to run arrays.
 	WordArray = "array"
+
+	// WordAfterRetries is the capability of masters and workers to count the retries of a dependency.
+	// No spec lists it. The master adds it once a retry has met one of a task's dependencies.
+	WordAfterRetries = "after_retries"
 
 	// WordDrain is the capability of masters and workers to act on a [Drain] record. No task
 	// requires it.

@@ -75,7 +75,10 @@ func uuidVersion(key string) uuid.Version {
 // of their JSON formatting and their owners.
 func DigestSpec(data []byte) string {
 	if s, err := ParseSpec(data); err == nil {
-		s.Owner = ""
+		s.Owner, s.Singleton = "", false
+		if s.RetryRoot != "" { // a retry that has taken over a unique key stands for its original
+			s.RetryOf, s.RetryRoot = "", ""
+		}
 		data = s.withoutAmbient().Encode()
 	}
 	return digest(data)

@@ -123,6 +123,14 @@ type Spec struct {
 	RetryOf   ID `json:"retry_of,omitempty"`
 	RetryRoot ID `json:"retry_root,omitempty"`
 
+	// RetryPartial is set if the resubmission omits elements of the first run that had not succeeded in
+	// any run. The success of such a task proves nothing about the first run.
+	RetryPartial bool `json:"retry_partial,omitempty"`
+
+	// Singleton records that After includes the unfinished tasks with the same name, as with Slurm's
+	// --dependency=singleton. A retry of the task must wait for such tasks too.
+	Singleton bool `json:"singleton,omitempty"`
+
 	// OnSuccess and OnFailure are hooks: tasks that are submitted atomically when this task
 	// finishes; see [Spec.Hook]. In a hook's own spec, HookOf is the ID of the task that triggered
 	// it.
@@ -227,7 +235,7 @@ func (s *Spec) isSimple() bool {
 		!s.Unique && s.KeyFor == 0 && s.Env == nil && s.Dir == "" && s.Stdin == nil && s.Timeout == 0 && s.Priority == 0 &&
 		s.Queue == "" && s.On == nil && s.Needs == nil && s.After == nil && !s.Held && s.HeldWith == "" && s.Control == "" &&
 		s.Task == "" && s.Retries == 0 && s.Backoff == Backoff{} && s.RetryOn == nil && s.FailOn == nil && s.At.IsZero() &&
-		s.Delay == 0 && s.Expire == 0 && !s.AtMostOnce && s.Grace == 0 && s.Array == nil && s.Schedule == "" && s.RetryOf == "" && s.RetryRoot == "" &&
+		s.Delay == 0 && s.Expire == 0 && !s.AtMostOnce && s.Grace == 0 && s.Array == nil && s.Schedule == "" && s.RetryOf == "" && s.RetryRoot == "" && !s.RetryPartial && !s.Singleton &&
 		s.OnSuccess == nil && s.OnFailure == nil && s.HookOf == "" && s.Requires == nil
 }
 

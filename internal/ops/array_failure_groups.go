@@ -34,6 +34,8 @@ type Failures struct {
 
 	Groups    []FailureGroup `json:"groups"`    // Like the Ways list, but causes with the same [FailureKey] are merged.
 	Ungrouped int            `json:"ungrouped"` // The number of examined elements that are not in the Groups list.
+
+	Cancelled int `json:"cancelled,omitempty"` // The number of cancelled elements, which also need a retry.
 }
 
 // A FailureGroup holds elements that failed in the same way.
@@ -73,6 +75,8 @@ func (d Direct) ElementFailures(ctx context.Context, id task.ID) (*Failures, err
 		return FailureGroup{Count: w.Count(), How: w.How, Exit: w.Exit, Text: w.Text, Elements: views(w.Elements[:min(len(w.Elements), maxFailureRanges)], newSelection(a).Name)}
 	}
 	v := &Failures{Failed: f.Failed, Looked: f.Looked, Others: f.Others, Ungrouped: f.Looked}
+	counts, countsErr := a.Counts(ctx)
+	v.Cancelled, err = counts.Cancelled, cmp.Or(err, countsErr)
 	for _, w := range f.Ways {
 		v.Ways = append(v.Ways, view(w))
 	}

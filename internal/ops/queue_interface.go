@@ -19,6 +19,7 @@ import (
 	"time"
 
 	"github.com/mwqueue/mw/coordinator"
+	"github.com/mwqueue/mw/internal/retries"
 	"github.com/mwqueue/mw/submit"
 	"github.com/mwqueue/mw/task"
 	"github.com/mwqueue/mw/task/array"
@@ -55,6 +56,8 @@ type Inspector interface {
 	Lookup(ctx context.Context, ids []task.ID) ([]Task, error)
 	TaskWithKey(ctx context.Context, key string) (task.ID, error)
 	Describe(ctx context.Context, id task.ID, with Lookups) (Details, error)
+	Outcome(ctx context.Context, id task.ID) (retries.Outcome, error)
+	Distinct(ctx context.Context, q submit.Query) ([]task.ID, error)
 	Explain(ctx context.Context, id task.ID) (Explanation, error)
 	PendingReason(ctx context.Context, ids ...task.ID) (Reason, error)
 	Running(ctx context.Context, ids []task.ID) (int, error)
@@ -72,6 +75,7 @@ type Controller interface {
 // A Waiter waits for a task and reads its result, output and files.
 type Waiter interface {
 	Wait(ctx context.Context, ref Ref) (submit.Result, error)
+	WaitWithRetries(ctx context.Context, ref Ref) (submit.Result, error)
 	Result(ctx context.Context, ref Ref) (submit.Result, error)
 	ResultValue(ctx context.Context, id task.ID) ([]byte, error)
 	Progress(ctx context.Context, ref Ref) (task.Progress, error)
@@ -91,6 +95,7 @@ type Arrays interface {
 	ElementFailures(ctx context.Context, id task.ID) (*Failures, error)
 	ElementValue(ctx context.Context, s Selection, position int) (string, error)
 	ElementResults(ctx context.Context, s Selection, read func(ElementResult) error) error
+	MergedResults(ctx context.Context, s Selection, read func(ElementResult) error) error
 	ElementOutputs(ctx context.Context, s Selection, read func(e ElementOutput, stdout, stderr io.Reader) error) (missing []array.Range, err error)
 	FollowElements(ctx context.Context, s Selection, ordered bool, finished func(Selection) error) (submit.Result, error)
 	WaitElements(ctx context.Context, s Selection, finished func([]Span) error) error

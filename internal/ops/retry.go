@@ -1,13 +1,17 @@
 package ops
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
 	"slices"
 
+	"github.com/mwqueue/mw/internal/retries"
+	"github.com/mwqueue/mw/internal/retries/lookup"
 	"github.com/mwqueue/mw/submit"
 	"github.com/mwqueue/mw/task"
+	"github.com/mwqueue/mw/task/array"
 )
 
 // ErrWouldSkip is returned if the new task of a retry would be skipped immediately, because one of
@@ -25,32 +29,50 @@ func (e *RetriedError) Error() string {
 // retryBatch is the number of tasks that a bulk retry reads and submits at a time. Specs can be large.
 const retryBatch = 100
 
-// Retry submits finished tasks again as new tasks, without their idempotency keys. If a task
-// depends on another task that was retried, its new task depends on that retry instead. An array is
-// retried with all of its elements.
+// Retry submits finished tasks again as new tasks. A new task keeps only a unique key; see
+// [submit.Client.Resubmit]. It depends on the retries of its original's dependencies. Dependencies
+// are retried before their dependents, whatever the order of the targets.
 //
-// Retry calls the report function once per task, with the new task or an error, and stops if that
-// function returns an error. Tasks that a user named are submitted one by one, in the given order.
-// Tasks that a filter matched are submitted in batches, oldest first; if a batch fails, Retry
-// returns its error.
+// Retry calls the report function with each new task or error, and stops if that function returns an
+// error. Tasks that a user named are reported in the given order, and arrays among them are retried
+// with all elements. Tasks that a filter matched are submitted in batches; if a batch fails, Retry
+// returns its error. A matched array is retried with only its unsuccessful elements, and is not
+// reported if another retry of the same call includes those elements.
 func (d Direct) Retry(ctx context.Context, targets Targets, report func(of task.ID, as Ref, err error) error) error {
-	r := retrier{Direct: d, report: report, retries: make(map[task.ID]task.ID)}
-	if !targets.Matched {
-		for _, id := range targets.IDs {
-			if err := r.retryOne(ctx, id); err != nil {
-				return err
-			}
-		}
-		return nil
+	order, err := d.retryOrder(ctx, targets.IDs)
+	if err != nil {
+		return err
 	}
-	ids := slices.Clone(targets.IDs)
-	slices.Reverse(ids)
-	for batch := range slices.Chunk(ids, retryBatch) {
-		if err := r.retryMany(ctx, batch); err != nil {
+	r := retrier{Direct: d, report: report, matched: targets.Matched, retries: make(map[task.ID]task.ID), partial: make(map[task.ID]task.ID)}
+	if !targets.Matched {
+		return r.retryNamed(ctx, targets.IDs, order)
+	}
+	for batch := range slices.Chunk(order, retryBatch) {
+		if err := r.retryMany(ctx, views(batch, func(i int) task.ID { return targets.IDs[i] })); err != nil {
 			return err
 		}
 	}
 	return nil
+}
+
+// retryOrder returns the indexes of ids, sorted by [retries.Roots.Compare].
+func (d Direct) retryOrder(ctx context.Context, ids []task.ID) ([]int, error) {
+	roots := make(retries.Roots)
+	for batch := range slices.Chunk(ids, retryBatch) {
+		tasks, err := d.Specs(ctx, batch)
+		if err != nil {
+			return nil, err
+		}
+		for _, t := range tasks {
+			roots.Add(t.ID, t.Spec)
+		}
+	}
+	order := make([]int, len(ids))
+	for i := range order {
+		order[i] = i
+	}
+	slices.SortStableFunc(order, func(i, j int) int { return roots.Compare(ids[i], ids[j]) })
+	return order, nil
 }
 
 // RetryOne retries one task and returns the new task.
@@ -75,19 +97,42 @@ func retrySpec(t submit.Task) (task.Spec, error) {
 type retrier struct {
 	Direct
 	report  func(of task.ID, as Ref, err error) error
-	retries map[task.ID]task.ID // Maps each task to its retry.
+	matched bool
+	retries map[task.ID]task.ID // Maps each task to its retry, if that includes all elements.
+	partial map[task.ID]task.ID // Maps each family's first run to a retry of its unsuccessful elements.
 	pending []task.Spec         // The next batch.
 }
 
-func (r *retrier) retryOne(ctx context.Context, id task.ID) error {
-	ref, err := r.resubmit(ctx, id)
-	if err == nil {
-		r.retries[id] = ref.ID
+// retryNamed submits the tasks in the given order, and then reports them in the order of ids. An error
+// that is not specific to one task stops it, and is reported last.
+func (r *retrier) retryNamed(ctx context.Context, ids []task.ID, order []int) error {
+	refs, errs, fatal := make([]Ref, len(ids)), make([]error, len(ids)), -1
+	for _, i := range order {
+		refs[i], errs[i] = r.resubmit(ctx, ids[i])
+		if err := errs[i]; err != nil && !isRefusal(err) && !errors.Is(err, submit.ErrNoTask) {
+			fatal = i
+			break
+		}
 	}
-	return r.report(id, ref, err)
+	for i, id := range ids {
+		if i != fatal && (refs[i].ID != "" || errs[i] != nil) {
+			if err := r.report(id, refs[i], errs[i]); err != nil {
+				return err
+			}
+		}
+	}
+	if fatal < 0 {
+		return nil
+	}
+	return r.report(ids[fatal], refs[fatal], errs[fatal])
 }
 
-func (r *retrier) resubmit(ctx context.Context, id task.ID) (Ref, error) {
+func isRefusal(err error) bool {
+	return errors.Is(err, submit.ErrNotAgain) || errors.Is(err, submit.ErrNotEnded)
+}
+
+// resubmit retries one task. It returns the zero Ref and no error if nothing is left to retry.
+func (r *retrier) resubmit(ctx context.Context, id task.ID) (ref Ref, err error) {
 	t, _, err := r.Task(ctx, id)
 	if err != nil {
 		return Ref{}, err
@@ -97,29 +142,66 @@ func (r *retrier) resubmit(ctx context.Context, id task.ID) (Ref, error) {
 		return Ref{}, err
 	}
 	if spec.Array != nil {
-		s, err := r.Select(ctx, id)
-		if err != nil {
-			return Ref{}, err
-		}
-		return r.resubmitElements(ctx, s, spec)
+		return r.resubmitArray(ctx, id, spec)
 	}
-	ref, err := r.Submit(ctx, spec)
+	h, err := r.Resubmit(ctx, t.Spec, spec, submit.Elements{})
 	if err != nil {
 		return Ref{}, fmt.Errorf("retry %s: %w", id, err)
 	}
-	return ref, nil
+	r.retries[id] = h.ID()
+	return newRef(h), nil
 }
 
-// prepare returns the spec for a retry of t. Each dependency that has been retried is replaced with
-// its retry.
+func (r *retrier) resubmitArray(ctx context.Context, id task.ID, spec task.Spec) (Ref, error) {
+	s, err := r.Select(ctx, id)
+	if errors.Is(err, submit.ErrNoTask) {
+		err = fmt.Errorf("%s %w: %w", id, submit.ErrNotAgain, ErrElementsGone)
+	}
+	if err != nil {
+		return Ref{}, err
+	}
+	family, err := r.Retries().Family(ctx, id, lookup.Everything)
+	if err != nil {
+		return Ref{}, err
+	}
+	all := Count(s.Ranges)
+	if rest := family.Outcome().Unsuccessful(); r.matched && len(rest) > 0 {
+		s.Ranges = rest
+	} else if r.matched && r.partial[spec.RetryRoot] != "" && family[0].Status != task.StatusDone {
+		return Ref{}, nil
+	}
+	ref, err := r.resubmitElements(ctx, s, spec, family[0])
+	if err == nil {
+		if r.partial[spec.RetryRoot] = ref.ID; Count(s.Ranges) == all {
+			r.retries[id] = ref.ID
+		}
+	}
+	return ref, err
+}
+
+// prepare returns the spec for a retry of t, with updated dependencies.
 func (r *retrier) prepare(ctx context.Context, t submit.Task) (task.Spec, error) {
 	spec, err := retrySpec(t)
-	if err != nil || len(spec.After) == 0 {
+	if err != nil {
 		return spec, err
 	}
+	spec.After = slices.Clone(spec.After)
+	for i, a := range spec.After {
+		if as := r.partial[a.Task]; as != "" && cmp.Or(a.If, task.IfDone) != task.IfDone {
+			spec.After[i].Task = as
+		}
+	}
+	return r.renewDependencies(ctx, spec, r.retries)
+}
+
+// renewDependencies replaces each dependency of a retry that was itself retried.
+func (d Direct) renewDependencies(ctx context.Context, spec task.Spec, renewed map[task.ID]task.ID) (_ task.Spec, err error) {
+	if len(spec.After) == 0 {
+		return spec, nil
+	}
 	var unmet string
-	if spec.After, unmet, err = r.Renew(ctx, spec.After, r.retries); err == nil && unmet != "" {
-		err = fmt.Errorf("%s %w: %s", t.ID, ErrWouldSkip, unmet)
+	if spec.After, unmet, err = d.Renew(ctx, spec.After, renewed); err == nil && unmet != "" {
+		err = fmt.Errorf("%s %w: %s", spec.RetryOf, ErrWouldSkip, unmet)
 	}
 	return spec, err
 }
@@ -140,22 +222,25 @@ func (r *retrier) retryMany(ctx context.Context, ids []task.ID) error {
 	return r.flush(ctx)
 }
 
-// enqueue adds a retry of t to the pending batch. If t depends on a task in the batch, the batch is
+// enqueue adds a retry of t to the pending batch. If t may depend on a task in the batch, the batch is
 // submitted first, because t needs the new ID.
 func (r *retrier) enqueue(ctx context.Context, t submit.Task) error {
-	isPending := func(a task.After) bool {
-		return slices.ContainsFunc(r.pending, func(s task.Spec) bool { return s.RetryOf == a.Task })
-	}
-	if slices.ContainsFunc(t.Spec.After, isPending) {
+	mayBePending := func(a task.After) bool { return task.CompareIDs(a.Task, r.pending[0].RetryRoot) >= 0 }
+	if len(r.pending) > 0 && slices.ContainsFunc(t.Spec.After, mayBePending) {
 		if err := r.flush(ctx); err != nil {
 			return err
 		}
 	}
-	if t.Spec.Array != nil { // An array is submitted separately, because a batch cannot carry its values.
-		return r.retryOne(ctx, t.ID)
+	// A batch can neither carry an array's values nor check the rules against concurrent runs.
+	if t.Spec.Array != nil || t.Spec.Unique || t.Spec.KeyFor != 0 || t.Spec.Singleton || t.Spec.Schedule != "" {
+		ref, err := r.resubmit(ctx, t.ID)
+		if err == nil && ref.ID == "" {
+			return nil
+		}
+		return r.report(t.ID, ref, err)
 	}
 	spec, err := r.prepare(ctx, t)
-	if errors.Is(err, submit.ErrNotAgain) || errors.Is(err, submit.ErrNotEnded) {
+	if isRefusal(err) {
 		return r.report(t.ID, Ref{}, err)
 	}
 	r.pending = append(r.pending, spec)
@@ -183,53 +268,76 @@ func (r *retrier) flush(ctx context.Context) error {
 	return nil
 }
 
-// RetryElements submits the selected elements as a new array, with the same numbers and values. If
-// the selection is "all failed elements", it can be retried only once; further calls return a
-// [RetriedError].
+// RetryElements submits the selected elements as a new array, with the same numbers and values. A
+// selection by state omits the elements that a retry has completed or is still running. If retries
+// have included all of its elements, and none was cancelled, the error is a [RetriedError].
 func (d Direct) RetryElements(ctx context.Context, s Selection) (Ref, error) {
-	if err := d.load(ctx, &s); err != nil {
+	if err := d.open(ctx, &s); err != nil {
 		return Ref{}, err
 	}
-	failures, all := 0, s.progress.Counts().Failures()
-	for _, r := range s.Ranges {
-		for state, n := range s.progress.Letters(r).All() {
-			if !state.Ended() {
-				return Ref{}, NotEndedError(s.Name(r))
-			}
-			if state.Failure() {
-				failures += n
-			}
-		}
+	family, err := d.Retries().Family(ctx, s.ID, lookup.Everything)
+	if err != nil {
+		return Ref{}, fmt.Errorf("retry %s: %w", s.ID, err)
 	}
-	if s.ByState && all > 0 && failures == all {
-		as, err := d.Client.Retry(ctx, s.ID)
-		if err != nil {
-			return Ref{}, err
+	selected := func(spans []retries.Span, wanted func(retries.Span) bool) []array.Range {
+		return retries.Intersect(s.Ranges, retries.Ranges(spans, wanted))
+	}
+	own := family[0].Elements
+	if unfinished := selected(own, func(x retries.Span) bool { return x.Status == "" }); len(unfinished) > 0 {
+		return Ref{}, NotEndedError(s.Name(unfinished[0]))
+	}
+	// A retry has no values for the elements that it excludes.
+	if s.Ranges = selected(own, func(retries.Span) bool { return true }); len(s.Ranges) == 0 {
+		return Ref{}, fmt.Errorf("%w to retry: %s includes none of the selected elements", ErrNoElements, s.ID)
+	}
+	if s.ByState && len(family) > 1 {
+		o := family.Outcome()
+		done := selected(own, func(x retries.Span) bool { return x.Status == task.StatusDone })
+		untried := selected(o.Elements, func(x retries.Span) bool {
+			return x.Run == s.ID || x.Status != "" && x.Status != task.StatusDone && !x.Status.IsFailure()
+		})
+		if len(done)+len(untried) == 0 {
+			return Ref{}, &RetriedError{s.ID, cmp.Or(o.ReplacedBy, family[len(family)-1].ID)}
 		}
-		if as != "" {
-			return Ref{}, &RetriedError{s.ID, as}
-		}
+		s.Ranges = MergeRanges(append(done, retries.Intersect(s.Ranges, o.Unsuccessful())...))
 	}
 	spec, err := submit.Task{ID: s.ID, Spec: s.array.Spec}.Repeat()
+	if err == nil {
+		spec, err = d.renewDependencies(ctx, spec, make(map[task.ID]task.ID))
+	}
 	if err != nil {
 		return Ref{}, err
 	}
-	spec.After = nil // The dependencies were met when the array started.
-	if failures < all {
-		// Do not mark the old array as retried: some of its failed elements are not included, so it
-		// must stay listed as failed.
-		spec.RetryOf = ""
-	}
-	return d.resubmitElements(ctx, s, spec)
+	return d.resubmitElements(ctx, s, spec, family[0])
 }
 
-func (d Direct) resubmitElements(ctx context.Context, s Selection, spec task.Spec) (Ref, error) {
+// resubmitElements submits a retry of the selected elements of the run "old".
+func (d Direct) resubmitElements(ctx context.Context, s Selection, spec task.Spec, old retries.Run) (Ref, error) {
+	whole, err := d.Retries().Whole(ctx, old.Link)
+	if errors.Is(err, submit.ErrNoTask) {
+		whole, err = d.Retries().Family(ctx, old.ID, lookup.Everything)
+	}
+	if err != nil {
+		return Ref{}, fmt.Errorf("retry %s: %w", s.ID, err)
+	}
+	// Each unfinished run of the family would use the whole concurrency limit.
+	if i := slices.IndexFunc(whole, func(r retries.Run) bool { return r.Status == "" }); i >= 0 && spec.Array.Together > 0 {
+		return Ref{}, fmt.Errorf("%w, and a retry would exceed its concurrency limit of %d; wait for it first", NotEndedError(whole[i].ID), spec.Array.Together)
+	}
+	includesRest := func(spans []retries.Span) bool {
+		rest := retries.Ranges(spans, func(x retries.Span) bool { return x.Status != task.StatusDone })
+		return spans != nil && Count(retries.Intersect(rest, s.Ranges)) == Count(rest)
+	}
+	if old.Status == "" || !includesRest(old.Elements) {
+		spec.RetryOf = "" // The retry does not replace the old array.
+	}
+	spec.RetryPartial = (spec.RetryOf == "" || old.Partial) && (whole[0].Partial || !includesRest(whole.Outcome().Elements))
 	shape, values, err := s.array.Again(ctx, s.Ranges)
 	if err != nil {
 		return Ref{}, err
 	}
 	spec.Array = &shape
-	created, err := d.SubmitArray(ctx, spec, values)
+	h, err := d.Resubmit(ctx, s.array.Spec, spec, values)
 	if unknown, ok := errors.AsType[*submit.UnknownError](err); ok {
 		// Hide the UnknownError from the caller. ResolveSubmit might find the array and report
 		// success, but the array cannot run because its elements were not stored.
@@ -238,5 +346,5 @@ func (d Direct) resubmitElements(ctx context.Context, s Selection, spec task.Spe
 	if err != nil {
 		return Ref{}, fmt.Errorf("retry %s: %w", s.ID, err)
 	}
-	return created.Ref, nil
+	return newRef(h), nil
 }

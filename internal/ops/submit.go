@@ -38,14 +38,24 @@ func (d Direct) handle(ref Ref) *submit.Handle {
 // Submit creates one task. See [submit.Client.Submit].
 func (d Direct) Submit(ctx context.Context, spec task.Spec) (Ref, error) {
 	h, err := d.Client.Submit(ctx, spec)
-	return newRef(h), err
+	refs, err := d.refsOf(ctx, []*submit.Handle{h}, err)
+	return refs[0], err
+}
+
+// refsOf converts the results of a submit. If an idempotency key matched a task that was retried, the
+// Ref names the retry; see [submit.Client.FollowRetries].
+func (d Direct) refsOf(ctx context.Context, handles []*submit.Handle, err error) ([]Ref, error) {
+	if err == nil {
+		err = d.FollowRetries(ctx, handles)
+	}
+	return views(handles, newRef), err
 }
 
 // SubmitMany creates independent tasks in batches. After an error, the Ref of a task that was not
 // created has an empty ID.
 func (d Direct) SubmitMany(ctx context.Context, specs []task.Spec) ([]Ref, error) {
 	handles, err := d.Client.SubmitMany(ctx, specs)
-	return views(handles, newRef), err
+	return d.refsOf(ctx, handles, err)
 }
 
 // SubmitArray creates a job array. It returns a [Selection] that identifies the array but selects
@@ -62,7 +72,7 @@ func (d Direct) SubmitArray(ctx context.Context, spec task.Spec, values submit.E
 // SubmitTogether creates a workflow atomically. See [submit.Client.SubmitTogether].
 func (d Direct) SubmitTogether(ctx context.Context, key string, members []submit.Member) ([]Ref, error) {
 	handles, err := d.Client.SubmitTogether(ctx, key, members)
-	return views(handles, newRef), err
+	return d.refsOf(ctx, handles, err)
 }
 
 // ResolveSubmit determines the outcome of an interrupted submit. It returns the tasks that were
@@ -90,9 +100,12 @@ func (d Direct) ResolveDependencies(ctx context.Context, deps []Dependency) (aft
 		case dep.Key != "":
 			ids[0], err = d.TaskWithKey(ctx, dep.Key)
 		case dep.Name != "":
-			ids, err = d.tasksNamed(ctx, dep.Name)
+			ids, err = d.tasksNamed(ctx, dep.Name, dep.If)
 		default:
 			unchecked = append(unchecked, dep.Task)
+		}
+		if err == nil && dep.Key+dep.Name != "" && cmp.Or(dep.If, task.IfDone) == task.IfDone {
+			err = d.checkFirstRuns(ctx, ids...)
 		}
 		if err != nil {
 			return nil, fmt.Errorf("%s: %w", dep.Source, err)
@@ -108,15 +121,22 @@ func (d Direct) ResolveDependencies(ctx context.Context, deps []Dependency) (aft
 	return after, d.checkDependencies(ctx, unchecked)
 }
 
-// tasksNamed returns all tasks with the given name. It omits retried tasks, because their retries
-// have the same name and replace them.
-func (d Direct) tasksNamed(ctx context.Context, name string) (ids []task.ID, err error) {
-	for t, err := range d.Client.All(ctx, submit.Query{Name: name, NoControl: true, Brief: true}) {
-		if err != nil {
+// tasksNamed returns the tasks with the given name. A dependency on success counts retries, so it needs
+// each piece of work once. The other conditions apply to the runs that have not been replaced.
+func (d Direct) tasksNamed(ctx context.Context, name string, ends task.Ending) (ids []task.ID, err error) {
+	q := submit.Query{Name: name, NoControl: true, Brief: true}
+	if cmp.Or(ends, task.IfDone) == task.IfDone {
+		if ids, err = d.Distinct(ctx, q); err != nil {
 			return nil, err
 		}
-		if !t.Retried() {
-			ids = append(ids, t.ID)
+	} else {
+		for t, err := range d.Client.All(ctx, q) {
+			if err != nil {
+				return nil, err
+			}
+			if !t.Retried() {
+				ids = append(ids, t.ID)
+			}
 		}
 	}
 	if len(ids) == 0 {

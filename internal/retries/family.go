@@ -12,10 +12,14 @@ type Link struct {
 	ID   task.ID
 	Of   task.ID // [task.Spec].RetryOf
 	Root task.ID // [task.Spec].RetryRoot
+
+	Partial bool // [task.Spec].RetryPartial
 }
 
 // LinkOf returns the link of a task.
-func LinkOf(id task.ID, spec task.Spec) Link { return Link{id, spec.RetryOf, spec.RetryRoot} }
+func LinkOf(id task.ID, spec task.Spec) Link {
+	return Link{id, spec.RetryOf, spec.RetryRoot, spec.RetryPartial}
+}
 
 // IsRetry reports whether the task was submitted as a retry.
 func (l Link) IsRetry() bool { return l.Of != "" || l.Root != "" }
@@ -35,6 +39,18 @@ func (l Link) Later(all []Link) (later []Link) {
 		}
 	}
 	return later
+}
+
+// Roots maps tasks to the first runs of their families.
+type Roots map[task.ID]task.ID
+
+// Add records the family of a task.
+func (r Roots) Add(id task.ID, spec task.Spec) { r[id] = LinkOf(id, spec).FamilyRoot() }
+
+// Compare orders tasks by family, oldest first. Dependencies come before their dependents in this
+// order, because a task can depend only on older families.
+func (r Roots) Compare(a, b task.ID) int {
+	return cmp.Or(task.CompareIDs(cmp.Or(r[a], a), cmp.Or(r[b], b)), task.CompareIDs(a, b))
 }
 
 // Successor returns the newest direct retry of a task, or else the newest of the later runs. The

@@ -18,6 +18,8 @@
 //   - A run has succeeded if all of its elements have. Success is final.
 //   - An unsuccessful run is replaced if later runs include all of its unsuccessful elements. If every
 //     run that is not replaced has succeeded, the whole family has succeeded.
+//   - If the first run has expired, the oldest run that is not [Link].Partial stands for it. Without
+//     such a run, the family's outcome is unknown.
 package retries
 
 import (
@@ -86,6 +88,18 @@ func (o Outcome) Succeeded() bool { return o.Status == task.StatusDone }
 
 // Failed reports whether the run cannot succeed without another retry.
 func (o Outcome) Failed() bool { return o.Status != "" && !o.Succeeded() }
+
+// Retries returns the other runs that determine the outcome, oldest first.
+func (o Outcome) Retries() []task.ID {
+	ids := []task.ID{o.Decider}
+	for _, s := range o.Elements {
+		if !slices.Contains(ids, s.Run) {
+			ids = append(ids, s.Run)
+		}
+	}
+	slices.SortFunc(ids, task.CompareIDs)
+	return slices.DeleteFunc(ids, func(id task.ID) bool { return id == o.Task })
+}
 
 // Unsuccessful returns the elements that need another retry in order to succeed.
 func (o Outcome) Unsuccessful() (ranges []array.Range) {

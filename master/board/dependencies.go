@@ -27,6 +27,7 @@ type dependencies struct {
 
 	skips       []Unit    // successors that can never run; entries may be stale
 	unread      []Unit    // predecessors that are not listed in /tasks and must be looked up
+	unchecked   []Unit    // predecessors whose outcomes must be read; entries may be stale
 	pausedUntil time.Time // no lookup starts before this time
 	termStart   time.Time
 	pinned      int // number of predecessors with isPinned set
@@ -34,8 +35,9 @@ type dependencies struct {
 
 // A successor is a task that has dependencies.
 type successor struct {
-	after     []Unit
-	remaining int // number of dependencies that have not finished
+	after       []Unit
+	remaining   int  // number of dependencies that have not finished
+	usesRetries bool // a retry has met one of the dependencies
 
 	// These fields are set if the task can never run. They hold the dependency that is responsible,
 	// and the message for users.
@@ -47,6 +49,9 @@ type successor struct {
 type predecessor struct {
 	refs    int         // number of successors
 	waiters []condition // successors that are waiting for it to finish
+
+	check    *outcomeCheck // set while successors wait for the task's outcome, counting retries
+	wasStale bool          // the last read of that outcome had to be repeated
 
 	// The isGone field is true if the task has no znodes. The status field then holds the task's
 	// status from the history, or "" if the history does not have the task.
@@ -64,12 +69,13 @@ type predecessor struct {
 type condition struct {
 	unit Unit
 	ends task.Ending
+	of   task.Seq // the predecessor; the successor may be waiting for a retry of it
 }
 
 // reset rebuilds the lists of pending skips and lookups at the start or end of a term, and passes
 // all pinned tasks to the unpin function. Known final statuses stay valid.
 func (d *dependencies) reset(unpin func(endedUnit)) {
-	d.skips, d.unread, d.pausedUntil, d.pinned, d.termStart = nil, nil, time.Time{}, 0, d.clock.now
+	d.skips, d.unread, d.unchecked, d.pausedUntil, d.pinned, d.termStart = nil, nil, nil, time.Time{}, 0, d.clock.now
 	for u, s := range d.successors {
 		if s.why != "" {
 			d.skips = append(d.skips, u)
@@ -83,7 +89,11 @@ func (d *dependencies) reset(unpin func(endedUnit)) {
 		if r := d.units.get(u); len(p.waiters) > 0 && (r == nil || r.state == deleted) {
 			d.unread = append(d.unread, u)
 		}
+		if p.check != nil {
+			d.unchecked = append(d.unchecked, u)
+		}
 	}
+	slices.SortFunc(d.unchecked, Unit.compare)
 	slices.SortFunc(d.skips, Unit.compare)
 	slices.SortFunc(d.unread, Unit.compare)
 }
@@ -102,31 +112,47 @@ func (d *dependencies) add(u Unit, after []task.After) {
 	d.successors[u] = s
 	for _, a := range after {
 		seq, _ := task.ParseSeq(string(a.Task)) // the spec has been validated
-		before, c := Unit{Task: seq}, condition{u, cmp.Or(a.If, task.IfDone)}
+		before, c := Unit{Task: seq}, condition{u, cmp.Or(a.If, task.IfDone), seq}
 		if before.Task-u.Task < forwardWindow {
 			d.evaluate(c, before, "")
 			continue
 		}
-		s.after = append(s.after, before)
-		p := d.predecessors[before]
-		if p == nil {
-			p = &predecessor{}
-			d.predecessors[before] = p
+		p := d.link(s, before)
+		status := p.status
+		if r := d.units.get(before); r != nil && r.state == ended {
+			status = task.Status(r.status.String())
 		}
-		p.refs++
-		switch r := d.units.get(before); {
-		case r != nil && r.state == ended:
-			d.evaluate(c, before, task.Status(r.status.String()))
-		case p.isGone:
-			d.evaluate(c, before, p.status)
-		default:
-			if len(p.waiters) == 0 && (r == nil || r.state == deleted) {
-				d.unread = append(d.unread, before)
-			}
-			p.waiters = append(p.waiters, c)
+		switch {
+		case !d.hasEnded(before):
+			d.await(p, before, c)
 			s.remaining++
+		case c.countsRetries(before, status):
+			d.checkOutcome(c)
+			s.remaining++
+		default:
+			d.evaluate(c, before, status)
 		}
 	}
+}
+
+// link adds an edge from a successor to a predecessor, and returns the predecessor.
+func (d *dependencies) link(s *successor, before Unit) *predecessor {
+	s.after = append(s.after, before)
+	p := d.predecessors[before]
+	if p == nil {
+		p = &predecessor{}
+		d.predecessors[before] = p
+	}
+	p.refs++
+	return p
+}
+
+// await defers a condition until the predecessor p has finished.
+func (d *dependencies) await(p *predecessor, before Unit, c condition) {
+	if r := d.units.get(before); len(p.waiters) == 0 && (r == nil || r.state == deleted) {
+		d.unread = append(d.unread, before)
+	}
+	p.waiters = append(p.waiters, c)
 }
 
 // evaluate checks a condition against the predecessor's final status. It reports whether this is the
@@ -146,12 +172,19 @@ func (d *dependencies) evaluate(c condition, before Unit, status task.Status) (n
 // need it to succeed (task.IfDone) are marked immediately, before the first skip is written. A long
 // chain is therefore skipped in one step.
 func (d *dependencies) resolve(u Unit, status task.Status, unblock func(Unit, *record)) {
-	type end struct {
-		unit      Unit
-		status    task.Status
-		predicted bool // the task will be skipped, unless it is cancelled or expires first
-	}
-	for todo := []end{{unit: u, status: status}}; len(todo) > 0; todo = todo[1:] {
+	d.propagate(finish{unit: u, status: status}, unblock)
+}
+
+// A finish is the end of a task.
+type finish struct {
+	unit      Unit
+	status    task.Status
+	predicted bool // the task will be skipped, unless it is cancelled or expires first
+}
+
+// propagate implements [dependencies.resolve].
+func (d *dependencies) propagate(first finish, unblock func(Unit, *record)) {
+	for todo := []finish{first}; len(todo) > 0; todo = todo[1:] {
 		e := todo[0]
 		p := d.predecessors[e.unit]
 		if p == nil {
@@ -162,17 +195,26 @@ func (d *dependencies) resolve(u Unit, status task.Status, unblock func(Unit, *r
 		for _, c := range waiters {
 			switch s := d.successors[c.unit]; {
 			case s == nil: // the successor has finished
-			case e.predicted && c.ends != task.IfDone:
+			case e.predicted && (c.ends != task.IfDone || c.of != e.unit.Task):
 				p.waiters = append(p.waiters, c)
+			case s.why != "":
+			case !e.predicted && c.countsRetries(e.unit, e.status):
+				d.checkOutcome(c)
 			case d.evaluate(c, e.unit, e.status):
-				todo = append(todo, end{c.unit, task.StatusSkipped, true})
-			case s.why == "":
-				s.remaining--
-				if r := d.units.get(c.unit); s.remaining == 0 && r.state == awaitingDeps {
-					unblock(c.unit, r)
-				}
+				todo = append(todo, finish{c.unit, task.StatusSkipped, true})
+			default:
+				d.conditionMet(c, unblock)
 			}
 		}
+	}
+}
+
+// conditionMet calls the unblock function if c was the last condition of its successor.
+func (d *dependencies) conditionMet(c condition, unblock func(Unit, *record)) {
+	s := d.successors[c.unit]
+	s.remaining--
+	if r := d.units.get(c.unit); s.remaining == 0 && r.state == awaitingDeps {
+		unblock(c.unit, r)
 	}
 }
 
@@ -240,10 +282,13 @@ func (d *dependencies) searchHistory(u Unit) {
 	}
 }
 
-// nextRead returns the next lookup of a predecessor that is not listed in /tasks.
+// nextRead returns the next read of an outcome, or lookup of a predecessor that is not listed in /tasks.
 func (d *dependencies) nextRead() (Question, bool) {
-	if len(d.unread) > 0 && d.clock.waitUntil(d.pausedUntil) {
+	if len(d.unread)+len(d.unchecked) > 0 && d.clock.waitUntil(d.pausedUntil) {
 		return Question{}, false
+	}
+	if q, ok := d.nextOutcomeRead(); ok {
+		return q, true
 	}
 	for len(d.unread) > 0 {
 		u := shift(&d.unread)

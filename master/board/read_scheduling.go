@@ -18,11 +18,15 @@ type Question struct {
 	Read   Reading // which znodes to read
 	Owing  []Owing // for an Elements read, the array's ranges that are assigned to workers
 
-	id         uint32   // sequence number
-	prefetched bool     // the unit was assigned in excess of the worker's slots
-	soon       bool     // the unit is about to be assigned
-	orphan     bool     // the worker in the Worker field is dead
-	backlog    *backlog // the backlog for which the unit is read, or nil
+	// CountRetries extends an EndOnly read: the answer describes the task together with its retries.
+	CountRetries bool
+
+	check      *outcomeCheck // the conditions that a CountRetries read decides
+	id         uint32        // sequence number
+	prefetched bool          // the unit was assigned in excess of the worker's slots
+	soon       bool          // the unit is about to be assigned
+	orphan     bool          // the worker in the Worker field is dead
+	backlog    *backlog      // the backlog for which the unit is read, or nil
 }
 
 // Owing is an assigned range of elements, together with its worker.
@@ -52,6 +56,10 @@ type Answer struct {
 	Ended  bool
 	Status task.Status // the final status, if Ended
 	Since  time.Time   // when the task ended, on ZooKeeper's clock
+
+	// Runs is set only by a CountRetries read, regardless of Ended. It holds an unfinished run, or else
+	// the retries that the task needed in order to succeed.
+	Runs []task.ID
 
 	Assigned   bool            // the question's worker has an assignment for the unit
 	Assignment task.Assignment // the assignment's data
@@ -161,7 +169,7 @@ func (b *Board) dropLeaderWork() {
 		}
 	}
 	b.reads.unresolved = nil
-	b.deps.skips, b.deps.unread = nil, nil // dependencies.reset rebuilds both lists when a term starts
+	b.deps.skips, b.deps.unread, b.deps.unchecked = nil, nil, nil // dependencies.reset rebuilds these lists when a term starts
 	b.ready.sort()
 	for _, c := range b.classes.all {
 		b.ready.trim(&c.waiting)

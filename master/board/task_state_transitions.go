@@ -11,11 +11,14 @@ import (
 // Answered reports the result of a read.
 func (b *Board) Answered(q Question, a Answer) {
 	b.reads.finish(q)
-	switch q.Read {
-	case EndOnly:
+	switch {
+	case q.CountRetries:
+		b.outcomeRead(q, a)
+		return
+	case q.Read == EndOnly:
 		b.dependencyRead(q.Unit, a)
 		return
-	case Elements:
+	case q.Read == Elements:
 		b.elementsRead(q.Unit, a)
 		return
 	}
@@ -115,7 +118,7 @@ func (b *Board) updateRecord(u Unit, r *record, a *Answer) bool {
 	if active := b.arrays.byTask[u.Task]; active != nil {
 		declinedBy = active.failures.excludedWorkers(b.clock.now)
 	}
-	id, ok := b.classes.intern(a.Spec, declinedBy...)
+	id, ok := b.classes.intern(b.deps.specFor(u, a.Spec), declinedBy...)
 	if !ok {
 		return false
 	}

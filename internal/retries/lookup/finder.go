@@ -77,6 +77,28 @@ func (f *Finder) Family(ctx context.Context, s *coordinator.Session, id task.ID,
 	return f.familyOf(ctx, s, run, ended, reach)
 }
 
+// Whole reads the family of a task from its first run on. If that run has expired, the result starts
+// with the oldest run that can stand for it. The error wraps [ErrNoTask] if there is no such run.
+func (f *Finder) Whole(ctx context.Context, s *coordinator.Session, member retries.Link) (Family, error) {
+	first := retries.Link{ID: member.FamilyRoot()}
+	family, err := f.Family(ctx, s, first.ID, Everything)
+	seq, ok := first.ID.Seq()
+	if !ok || !errors.Is(err, ErrNoTask) {
+		return family, err
+	}
+	links, err := f.Links(ctx, s, seq+1, time.Time{}, Everything)
+	if err == nil {
+		family, err = Read(ctx, s, first.Later(links))
+	}
+	if err != nil {
+		return nil, err
+	}
+	if i := slices.IndexFunc(family, func(r retries.Run) bool { return !r.Partial }); i >= 0 {
+		return family[i:], nil
+	}
+	return nil, ErrNoTask
+}
+
 func (f *Finder) familyOf(ctx context.Context, s *coordinator.Session, run retries.Run, ended time.Time, reach Reach) (Family, error) {
 	seq, ok := run.ID.Seq()
 	if run.IsArray || run.IsRetry() { // later runs may have been submitted before this run ended
@@ -292,6 +314,15 @@ func (c Client) Outcome(ctx context.Context, id task.ID, reach Reach) (o retries
 func (c Client) Family(ctx context.Context, id task.ID, reach Reach) (f Family, err error) {
 	err = c.WithSession(ctx, func(s *coordinator.Session) (err error) {
 		f, err = c.Finder.Family(ctx, s, id, reach)
+		return err
+	})
+	return f, err
+}
+
+// Whole is like [Finder.Whole].
+func (c Client) Whole(ctx context.Context, member retries.Link) (f Family, err error) {
+	err = c.WithSession(ctx, func(s *coordinator.Session) (err error) {
+		f, err = c.Finder.Whole(ctx, s, member)
 		return err
 	})
 	return f, err

@@ -15,6 +15,9 @@ import (
 // ErrNoTask reports that a task is neither in /tasks nor in the history.
 var ErrNoTask = errors.New("no such task")
 
+// ErrDamaged reports that the element states of an array cannot be parsed.
+var ErrDamaged = errors.New("the record is damaged")
+
 // readRun reads a run from /tasks or the history. It also returns the time at which the run ended.
 func readRun(ctx context.Context, s *coordinator.Session, id task.ID) (r retries.Run, ended time.Time, err error) {
 	// Read the status before the elements, so that the elements of a finished array are final.
@@ -52,7 +55,9 @@ func readElements(ctx context.Context, s *coordinator.Session, r *retries.Run, s
 	for k, block := range s.GetEach(ctx, paths) {
 		found, err := exists(block)
 		if found {
-			err = progress.Load(k, block.Bytes)
+			if err = progress.Load(k, block.Bytes); err != nil {
+				err = fmt.Errorf("%w: %w", ErrDamaged, err)
+			}
 		}
 		if err != nil {
 			return fmt.Errorf("read the elements of %s: %w", r.ID, err)

@@ -112,7 +112,7 @@ func submitArray(c *cli.Context, client ops.Queue, signals chan os.Signal, spec 
 	return foreground.AttachWith(context.WithoutCancel(c.Context), signals, canceller, true, func(ctx context.Context, stdout, stderr io.Writer) (submit.Result, error) {
 		p.Stdout, p.Stderr = stdout, stderr
 		hide := console.ShowProgress(ctx, func(ctx context.Context) (console.Progress, error) { return foreground.ArrayProgress(ctx, client, a) })
-		r, err := p.Follow(ctx)
+		r, err := p.FollowWithRetries(ctx)
 		hide()
 		if text := arraySummary(r, time.Since(began)); text != "" && (err == nil || errors.Is(err, foreground.ErrIncomplete)) {
 			console.Notef("%s", text)
@@ -130,8 +130,7 @@ func arraySummary(r submit.Result, after time.Duration) string {
 	}
 	text := fmt.Sprintf("%s after %s", view.CountsText(counts), console.FormatDuration(after))
 	if counts.Failures() > 0 {
-		n, _ := r.ID.Seq()
-		text += fmt.Sprintf(": \"mw status %d\" shows why, \"mw retry %[1]d.failed\" retries the failed elements", n)
+		text += fmt.Sprintf(": \"mw status %s\" shows why, %s", r.ID.Short(), view.RetryHint(r.ID, counts.Cancelled))
 	}
 	return text
 }

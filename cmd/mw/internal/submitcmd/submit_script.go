@@ -185,6 +185,7 @@ func (s *batchScript) addSingletonDependencies(ctx context.Context, client ops.Q
 	if s == nil || s.job == nil || !s.job.Singleton {
 		return nil
 	}
+	spec.Singleton = true
 	for t, err := range client.All(ctx, submit.Query{Name: spec.Name, Owner: identity.Scope(ctx), NoControl: true, Brief: true}) {
 		if err != nil {
 			return err

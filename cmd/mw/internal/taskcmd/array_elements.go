@@ -58,6 +58,11 @@ func forElements(c *cli.Context, do func(elementSelection) error) error {
 		return err
 	}
 	defer client.Close()
+	if c.Command.Name == "retry" {
+		if err := sortForRetry(c.Context, client, ids); err != nil {
+			return err
+		}
+	}
 	code := 0
 	for _, id := range ids {
 		s, err := client.Select(c.Context, id, selected[id]...)

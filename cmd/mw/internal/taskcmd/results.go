@@ -24,7 +24,7 @@ import (
 
 // ResultsCommand returns the "mw results" command.
 func ResultsCommand() *cli.Command {
-	sel := selector{singleID: true}
+	sel := selector{singleID: true, needsName: true, distinct: true}
 	return &cli.Command{
 		Name:    "results",
 		Aliases: []string{"result"},
@@ -43,6 +43,8 @@ empty if no worker still has them. In CSV and TSV, cells that a spreadsheet
 would interpret as formulas are prefixed with an apostrophe (').
 
 With a filter, the results of all matching tasks are printed, oldest first.
+key=K, --with-retries and filters other than --state count retries ("mw retry"):
+an array and its retries form one table.
 
 Examples:
    id=$(mw submit --detach 'date > $MW_RESULT'); mw wait $id; mw results $id
@@ -50,6 +52,7 @@ Examples:
    mw results 42.failed`,
 		Flags: slices.Concat([]cli.Flag{
 			&cli.StringFlag{Name: "output", Aliases: []string{"o"}, Usage: "print elements as `FORMAT`: table, csv, tsv, json, jsonl or id", DefaultText: "table"},
+			withRetriesFlag(),
 		}, sel.flags(), cmdline.ServiceFlags()),
 		Action: func(c *cli.Context) error {
 			c.App.Writer = console.EscapeOnTerminal(c.App.Writer)
@@ -75,6 +78,15 @@ Examples:
 }
 
 func showResults(c *cli.Context, client ops.Queue, id task.ID, format string) error {
+	if c.Bool("with-retries") {
+		o, err := client.Outcome(c.Context, id)
+		if err != nil {
+			return err
+		}
+		if !o.IsArray {
+			id = o.Decider
+		}
+	}
 	if s, err := client.Select(c.Context, id); err == nil {
 		return elementSelection{s, client}.results(c, format)
 	} else if !errors.Is(err, submit.ErrNoArray) && !errors.Is(err, submit.ErrNoTask) {
@@ -102,7 +114,10 @@ const maxTableRows = 1000
 
 // results prints one row per selected element.
 func (e elementSelection) results(c *cli.Context, format string) error {
-	r := rowReader{elementSelection: e}
+	r := rowReader{elementSelection: e, read: e.client.ElementResults}
+	if countsRetries(c, 0) {
+		r.read = e.client.MergedResults
+	}
 	var err error
 	switch format {
 	case "csv":
@@ -133,6 +148,7 @@ func (e elementSelection) results(c *cli.Context, format string) error {
 // A rowReader reads the result rows of array elements.
 type rowReader struct {
 	elementSelection
+	read        func(context.Context, ops.Selection, func(ops.ElementResult) error) error
 	unknown     int   // number of elements that ran but have no record on any worker
 	unreachable error // set if a worker could not be reached
 }
@@ -144,7 +160,7 @@ var errStopIteration = errors.New("enough")
 func (r *rowReader) all(ctx context.Context) iter.Seq2[ops.ElementResult, error] {
 	return func(yield func(ops.ElementResult, error) bool) {
 		stopped := false
-		err := r.client.ElementResults(ctx, r.Selection, func(row ops.ElementResult) error {
+		err := r.read(ctx, r.Selection, func(row ops.ElementResult) error {
 			if row.RecordMissing() {
 				r.unknown++
 			}

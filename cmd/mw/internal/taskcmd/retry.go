@@ -2,14 +2,17 @@ package taskcmd
 
 import (
 	"cmp"
+	"context"
 	"errors"
 	"fmt"
+	"slices"
 
 	"github.com/mwqueue/mw/cmd/mw/internal/cmdline"
 	"github.com/mwqueue/mw/cmd/mw/internal/console"
 	"github.com/mwqueue/mw/cmd/mw/internal/foreground"
 	"github.com/mwqueue/mw/coordinator"
 	"github.com/mwqueue/mw/internal/ops"
+	"github.com/mwqueue/mw/internal/retries"
 	"github.com/mwqueue/mw/submit"
 	"github.com/mwqueue/mw/task"
 	"github.com/urfave/cli/v2"
@@ -19,21 +22,23 @@ import (
 func RetryCommand() *cli.Command {
 	bad := []string{string(task.StatusFailed), string(task.StatusTimedOut), string(task.StatusDead), string(task.StatusLost), string(task.StatusExpired), string(task.StatusSkipped)}
 	ended := append([]string{string(task.StatusDone), string(task.StatusCancelled), submit.StateRetried}, bad...)
-	sel := selector{states: ended, defaultStates: bad, prompt: "Retry them"}
+	sel := selector{needsName: true, states: ended, defaultStates: bad, prompt: "Retry them"}
 	return &cli.Command{
 		Name:      "retry",
 		Usage:     "resubmit finished tasks",
 		UsageText: "mw retry [flags] ID…\n   mw retry --state STATE | --name NAME | --queue NAME | --all",
 		Description: `Resubmits the command as a new task and prints the new ID. The new task has the
 same name, environment variables, working directory and timeout, but no
-idempotency key. The old task is unchanged, except that "mw ps" shows it as
+--key. The old task is unchanged, except that "mw ps" shows it as
 "retried" instead of "failed". Without --state, filters match all finished tasks
 except those in the states "done" and "cancelled".
 
 If a dependency ("mw submit --after") has been retried, the new task depends on
 that retry. "mw retry --name N" therefore reruns the rest of a failed workflow.
+With a filter, an array is retried with only its unsuccessful elements.
 
-The exit code is 1 if a task has not finished. Older tasks, which the master has
+The exit code is 1 if a task has not finished, or if --unique, --overlap or an
+array's concurrency limit excludes another run. Older tasks, which the master has
 moved to the history (see --retention in "mw help master"), can be retried only
 if their command and flags fit in 2 KiB.
 
@@ -88,6 +93,9 @@ func retryMatched(c *cli.Context, client ops.Queue, targets ops.Targets) error {
 			skipped++
 		case c.Context.Err() != nil:
 			return err
+		case errors.Is(err, submit.ErrNotEnded):
+			console.Notef("%s", cmdline.ErrorText(err))
+			code = max(code, 1)
 		default:
 			console.Notef("%s", cmdline.ErrorText(err))
 			code = cmdline.ExitFailed
@@ -110,10 +118,27 @@ func (e elementSelection) retry(c *cli.Context) error {
 	case ok:
 		hint := fmt.Sprintf(`"mw retry %s.failed" retries the failures of that array; elements given by number can be retried repeatedly`, retried.As.Short())
 		return &cmdline.Failure{Err: err, Code: 1, Hint: hint}
-	case errors.Is(err, submit.ErrNotEnded):
+	case errors.Is(err, submit.ErrNotEnded), errors.Is(err, ops.ErrNoElements):
 		return &cmdline.Failure{Err: err, Code: 1}
 	case err != nil:
 		return err
 	}
+	if o, err := e.client.Outcome(c.Context, e.ID); err == nil && ops.Count(o.Unsuccessful()) > 0 {
+		console.Notef("%d other elements of %s have not succeeded and are not part of this retry; \"mw results --with-retries %[2]s\" lists them", ops.Count(o.Unsuccessful()), e.ID.Short())
+	}
 	return foreground.Detach(c, as)
+}
+
+// sortForRetry sorts arrays so that dependencies are retried before their dependents.
+func sortForRetry(ctx context.Context, client ops.Queue, ids []task.ID) error {
+	if len(ids) < 2 {
+		return nil
+	}
+	tasks, err := client.Lookup(ctx, ids)
+	roots := make(retries.Roots)
+	for _, t := range tasks {
+		roots.Add(t.ID, t.Spec)
+	}
+	slices.SortFunc(ids, roots.Compare)
+	return err
 }

@@ -257,7 +257,7 @@ func printElementFailures(c *cli.Context, id task.ID, f *ops.Failures) error {
 	case f.Looked < f.Failed:
 		fmt.Fprintf(out, "workers have records for only %d of the %d failed elements\n", f.Looked, f.Failed)
 	}
-	hint := fmt.Sprintf("\"mw retry %s.failed\" retries the failed elements", id.Short())
+	hint := view.RetryHint(id, f.Cancelled)
 	if len(f.Groups) > 1 {
 		if text, all := firstRanges(f.Groups[0]); all {
 			hint += fmt.Sprintf(", \"mw retry %s\" retries only the first group", text)

@@ -28,7 +28,9 @@ type selector struct {
 	states        []string // states that --state accepts; nil means all
 	defaultStates []string // states matched without --state; nil means all
 
-	singleID bool // accept only one ID
+	singleID  bool // accept only one ID
+	needsName bool // fail if no task has the name that --name gives
+	distinct  bool // without --state, match each piece of work once; see [ops.Direct.Distinct]
 
 	prompt string // confirmation prompt for many tasks; "" disables it
 }
@@ -131,6 +133,16 @@ func (s selector) open(c *cli.Context) (selection, ops.Queue, error) {
 		client.Close()
 		return selection{}, nil, err
 	}
+	if s.distinct && len(q.States) == 0 {
+		selected.IDs, err = client.Distinct(c.Context, q)
+	}
+	if err == nil && s.needsName && q.Name != "" && len(selected.IDs) == 0 {
+		err = checkName(c.Context, client, q.Name)
+	}
+	if err != nil {
+		client.Close()
+		return selection{}, nil, err
+	}
 	var answers io.Reader
 	if !c.Bool("yes") && term.IsTerminal(int(os.Stdin.Fd())) && term.IsTerminal(int(os.Stderr.Fd())) {
 		answers = os.Stdin
@@ -160,6 +172,24 @@ func match(ctx context.Context, client ops.Queue, q submit.Query) (selected sele
 		}
 	}
 	return selected, nil
+}
+
+// checkName returns an error if no task has the given name, so that a typo does not look like success.
+func checkName(ctx context.Context, client ops.Queue, name string) error {
+	for _, err := range client.All(ctx, submit.Query{Name: name, NoControl: true, Brief: true}) {
+		return err
+	}
+	return cmdline.WithHint(fmt.Errorf("no task is called %q", name), `"mw ps" lists the tasks and their names`)
+}
+
+// withRetriesFlag returns the flag that makes a task ID count retries.
+func withRetriesFlag() cli.Flag {
+	return &cli.BoolFlag{Name: "with-retries", Usage: "count the retries of a task that is given by ID"}
+}
+
+// countsRetries reports whether argument i, or the filter, stands for a task together with its retries.
+func countsRetries(c *cli.Context, i int) bool {
+	return c.Bool("with-retries") || hasFilters(c) && !c.IsSet("state") || strings.HasPrefix(c.Args().Get(i), keyPrefix)
 }
 
 // hasFilters reports whether the command line selects tasks by filter.

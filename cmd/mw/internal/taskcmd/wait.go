@@ -21,7 +21,7 @@ import (
 
 // WaitCommand returns the "mw wait" command.
 func WaitCommand() *cli.Command {
-	sel := selector{defaultStates: slices.DeleteFunc(slices.Clone(view.States), func(state string) bool { return state == submit.StateRetried })}
+	sel := selector{needsName: true, defaultStates: slices.DeleteFunc(slices.Clone(view.States), func(state string) bool { return state == submit.StateRetried })}
 	return &cli.Command{
 		Name:      "wait",
 		Usage:     "wait for tasks to finish",
@@ -34,7 +34,10 @@ does not exist, mw wait still waits for the others and then exits 125. If
 --timeout is reached, it exits 124. Ctrl-C stops waiting but cancels nothing.
 
 A filter is evaluated once, at the start. It excludes tasks that have been
-retried, unless you pass --state retried.
+retried, unless you pass --state retried. If no task has the --name, the exit
+code is 125. A filter or key=K counts retries ("mw retry"): an array succeeds if
+each element has succeeded in some run. An ID stands for one run, unless you
+pass --with-retries.
 
 On a terminal, a progress bar shows the numbers of done, failed and running
 tasks, and the estimated time left. Each array element counts as one task.
@@ -45,6 +48,7 @@ Examples:
    mw wait --name sweep --timeout 1h`,
 		Flags: slices.Concat([]cli.Flag{
 			&cli.DurationFlag{Name: "timeout", Usage: "stop waiting after `D`", DefaultText: "none"},
+			withRetriesFlag(),
 		}, sel.flags(), cmdline.ServiceFlags()),
 		Action: func(c *cli.Context) error {
 			if d := c.Duration("timeout"); d < 0 {
@@ -88,9 +92,13 @@ func waitAll(ctx context.Context, c *cli.Context, client ops.Queue, ids []task.I
 	)
 	g.SetLimit(maxWaits)
 	out := console.AboveStatusLine(c.App.Writer)
-	for _, id := range ids {
+	for i, id := range ids {
+		wait := client.Wait
+		if countsRetries(c, i) {
+			wait = client.WaitWithRetries
+		}
 		g.Go(func() error {
-			r, err := client.Wait(ctx, ops.Ref{ID: id})
+			r, err := wait(ctx, ops.Ref{ID: id})
 			mu.Lock()
 			defer mu.Unlock()
 			if err != nil && ctx.Err() == nil && several { // Report immediately: the other tasks may take hours.
@@ -109,7 +117,9 @@ func waitAll(ctx context.Context, c *cli.Context, client ops.Queue, ids []task.I
 			if taskCode := r.ExitCode(); taskCode != 0 {
 				code = taskCode
 			}
-			left.End(r)
+			awaited := r
+			awaited.ID = id // r may be the result of a retry
+			left.End(awaited)
 			_, err = fmt.Fprintf(out, "%s  %s\n", r.ID, console.Abbreviate(string(r.Status), 60))
 			return err
 		})

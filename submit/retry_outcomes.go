@@ -1,0 +1,256 @@
+package submit
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"time"
+
+	"github.com/mwqueue/mw/coordinator"
+	"github.com/mwqueue/mw/internal/retries"
+	"github.com/mwqueue/mw/internal/retries/lookup"
+	"github.com/mwqueue/mw/task"
+)
+
+// Retries returns the reader of retry outcomes that mw's own packages use. It is not meant for users.
+func (c *Client) Retries() lookup.Client {
+	return lookup.Client{Finder: &c.index.retries, WithSession: func(ctx context.Context, read func(*coordinator.Session) error) error {
+		err := c.withSession(ctx, read)
+		if errors.Is(err, lookup.ErrNoTask) {
+			return ErrNoTask
+		}
+		return err
+	}}
+}
+
+// FollowRetries updates the handles that a submit has returned. If an idempotency key matched an
+// unsuccessful task whose retry is unfinished or has succeeded, the handle is replaced with a handle
+// of that retry. Arrays and nil handles are left unchanged.
+func (c *Client) FollowRetries(ctx context.Context, handles []*Handle) error {
+	var joined []task.ID
+	for _, h := range handles {
+		if h != nil && h.joined {
+			joined = append(joined, h.id)
+		}
+	}
+	if len(joined) == 0 {
+		return nil
+	}
+	tasks, err := c.byID(ctx, joined...)
+	if err != nil {
+		return err
+	}
+	for i, h := range handles {
+		if h == nil || !tasks[h.id].isUnsuccessful() {
+			continue
+		}
+		o, err := c.Retries().Outcome(ctx, h.id, lookup.Everything)
+		if err != nil {
+			return fmt.Errorf("submit: look for a retry of %s: %w", h.id, err)
+		}
+		if !o.IsArray && !o.Failed() {
+			handles[i] = &Handle{c: c, id: o.Decider, joined: true}
+		}
+	}
+	return nil
+}
+
+func (t Task) isUnsuccessful() bool { return !t.Ended.IsZero() && t.State != string(task.StatusDone) }
+
+// Resubmit submits a spec that [Task.Repeat] has derived from the spec "original". For an array, e holds
+// the data from [Array.Again], and the result may be both a handle and an error, as with
+// [Client.SubmitArray].
+//
+// Resubmit keeps the original's rules against concurrent runs. The retry takes over a unique key, and
+// the retry of a singleton waits for the unfinished tasks with its name. The error wraps [ErrNotEnded] if
+// an unfinished task holds the original's reusable key, or belongs to a schedule that allows no overlap.
+func (c *Client) Resubmit(ctx context.Context, original, spec task.Spec, e Elements) (*Handle, error) {
+	exclusive, err := c.checkOverlap(ctx, spec.Schedule)
+	if err == nil && original.KeyFor != 0 {
+		err = c.checkKeyHolder(ctx, original.Key)
+	}
+	if err == nil && spec.Singleton {
+		spec.After, err = c.afterNamesakes(ctx, spec)
+	}
+	if err != nil {
+		return nil, err
+	}
+	if original.Unique && original.KeyFor == 0 && task.HasKeyNode(original.Key) {
+		spec.Key, spec.Unique = original.Key, true
+	}
+	h, err := c.submitRetry(ctx, spec, e)
+	if used, ok := errors.AsType[*KeyUsedError](err); ok {
+		if err = c.checkKeyHolder(ctx, used.Key); err == nil { // the holder has finished, but may keep the key
+			spec.Key, spec.Unique = "", false
+			h, err = c.submitRetry(ctx, spec, e)
+		}
+	}
+	if err == nil && h.joined && spec.Unique {
+		return nil, keyConflict(h.id, spec.Key)
+	}
+	if err != nil || !exclusive {
+		return h, err
+	}
+	_, _, err = c.SetSchedule(ctx, spec.Schedule, func(s *task.Schedule, exists bool) error {
+		if !exists {
+			return ErrNoSchedule
+		}
+		s.Task = h.id // the overlap policy applies to this task
+		return nil
+	})
+	if errors.Is(err, ErrNoSchedule) {
+		err = nil
+	}
+	return h, err
+}
+
+// checkOverlap reports whether a schedule forbids overlapping runs. If so, it returns an error while the
+// schedule's last task is unfinished.
+func (c *Client) checkOverlap(ctx context.Context, schedule string) (exclusive bool, err error) {
+	if schedule == "" {
+		return false, nil
+	}
+	s, err := c.Schedule(ctx, schedule)
+	switch {
+	case errors.Is(err, ErrNoSchedule):
+		return false, nil
+	case err == nil && s.Overlap != "" && s.Last.ID != "" && s.Last.Ended.IsZero():
+		err = conflictError(fmt.Sprintf("%s has not ended, and the schedule %s allows no overlap", s.Last.ID, s.Name))
+	}
+	return s.Overlap != "", err
+}
+
+// checkKeyHolder returns an error if an unfinished task holds the idempotency key.
+func (c *Client) checkKeyHolder(ctx context.Context, key string) error {
+	id, err := c.TaskWithKey(ctx, key)
+	if errors.Is(err, ErrNoTask) {
+		return nil
+	}
+	if err != nil {
+		return err
+	}
+	found, err := c.byID(ctx, id)
+	if t, ok := found[id]; ok && t.Ended.IsZero() {
+		return keyConflict(id, key)
+	}
+	return err
+}
+
+func keyConflict(holder task.ID, key string) error {
+	return conflictError(fmt.Sprintf("%s holds the key %.100q; wait until that task has finished", holder, key))
+}
+
+// afterNamesakes returns the spec's dependencies, plus the unfinished tasks that have the spec's name.
+func (c *Client) afterNamesakes(ctx context.Context, spec task.Spec) ([]task.After, error) {
+	after := slices.Clone(spec.After)
+	for t, err := range c.All(ctx, Query{Name: spec.Name, NoControl: true, Brief: true}) {
+		if err != nil {
+			return nil, err
+		}
+		if a := (task.After{Task: t.ID, If: task.IfAny}); t.Ended.IsZero() && !slices.Contains(after, a) {
+			after = append(after, a)
+		}
+	}
+	return after, nil
+}
+
+func (c *Client) submitRetry(ctx context.Context, spec task.Spec, e Elements) (*Handle, error) {
+	if spec.Array == nil {
+		return c.Submit(ctx, spec)
+	}
+	a, err := c.SubmitArray(ctx, spec, e)
+	if a == nil {
+		return nil, err
+	}
+	return a.Handle, err
+}
+
+// A conflictError reports that a retry would run concurrently with a task that excludes it.
+type conflictError string
+
+func (e conflictError) Error() string { return string(e) }
+func (e conflictError) Unwrap() error { return ErrNotEnded }
+
+// replaceWithRetries replaces each unsuccessful dependency that must succeed with its unfinished retry,
+// if it has one.
+func (o *Outlook) replaceWithRetries(ctx context.Context, s *coordinator.Session, f *lookup.Finder, dependencies []Task, assignments map[task.ID]assignment) error {
+	for i, t := range dependencies {
+		mustSucceed := func(a task.After) bool { return a.Task == t.ID && cmp.Or(a.If, task.IfDone) == task.IfDone }
+		if !t.isUnsuccessful() || !slices.ContainsFunc(o.Task.Spec.After, mustSucceed) {
+			continue
+		}
+		outcome, err := f.Outcome(ctx, s, t.ID, lookup.Nearby)
+		var retry []Task
+		if err == nil && outcome.Status == "" {
+			retry, err = readTasks(ctx, s, []task.ID{outcome.Decider}, assignments)
+		}
+		if err != nil && !errors.Is(err, lookup.ErrNoTask) {
+			return err
+		}
+		copy(dependencies[i:], retry)
+	}
+	return nil
+}
+
+// A retryIndex sets RetriedAs in a listing. A retry is newer than its original, so a scan from newest
+// to oldest sees the retry first.
+type retryIndex struct {
+	later map[task.ID][]retries.Link // the retries seen so far, newest first, by root and by original
+}
+
+func (x *retryIndex) add(l retries.Link) {
+	if x.later == nil {
+		x.later = make(map[task.ID][]retries.Link)
+	}
+	x.later[l.FamilyRoot()] = append(x.later[l.FamilyRoot()], l)
+	if l.Of != "" && l.Of != l.FamilyRoot() {
+		x.later[l.Of] = append(x.later[l.Of], l)
+	}
+}
+
+// addEarlierPages adds the retries that a listing omits because of [Query].Before.
+func (x *retryIndex) addEarlierPages(ctx context.Context, s *coordinator.Session, f *lookup.Finder, before task.ID) error {
+	from, ok := before.Seq()
+	if !ok {
+		return nil
+	}
+	links, err := f.Links(ctx, s, from, time.Time{}, lookup.Nearby)
+	for _, l := range slices.Backward(links) {
+		x.add(l)
+	}
+	return err
+}
+
+// annotate sets RetriedAs on each task. The tasks must be sorted newest first, and must be older
+// than the tasks of earlier successful calls. After an error, the call may be repeated.
+func (x *retryIndex) annotate(ctx context.Context, s *coordinator.Session, tasks []Task) error {
+	for i := range tasks {
+		t := &tasks[i]
+		link := retries.LinkOf(t.ID, t.Spec)
+		later := slices.Concat(x.later[t.ID], x.later[link.FamilyRoot()])
+		slices.SortFunc(later, func(a, b retries.Link) int { return task.CompareIDs(a.ID, b.ID) })
+		later = link.Later(slices.Compact(later))
+		if link.IsRetry() {
+			x.add(link)
+		}
+		t.RetriedAs = retries.Successor(t.ID, later)
+		mayBeArray := t.Spec.Array != nil || t.SpecGone
+		if len(later) == 0 || !mayBeArray && t.isUnsuccessful() {
+			continue
+		}
+		if !t.isUnsuccessful() { // only a direct retry is shown
+			t.RetriedAs = retries.Successor(t.ID, slices.DeleteFunc(later, func(l retries.Link) bool { return l.Of != t.ID }))
+			continue
+		}
+		family, err := lookup.Read(ctx, s, append([]retries.Link{link}, later...))
+		if err != nil {
+			return err
+		}
+		if t.RetriedAs = ""; len(family) > 0 && family[0].ID == t.ID {
+			t.RetriedAs = family.Outcome().ReplacedBy
+		}
+	}
+	return nil
+}
