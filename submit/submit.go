@@ -207,7 +207,7 @@ func (sub *submission) handles(s *coordinator.Session, ids []task.ID) []*Handle 
 	for i, id := range ids {
 		handles[i] = &Handle{c: sub.c, id: id, created: sub.created, joined: sub.b.joined}
 		handles[i].gen.Store(in)
-		handles[i].identity.Store(&identity{session: s, key: sub.b.keys[i]})
+		handles[i].identity.Store(&identity{session: s, key: hashKey(sub.b.keys[i])})
 	}
 	return handles
 }

@@ -3,7 +3,10 @@ package submit
 import (
 	"context"
 	"errors"
+	"strconv"
+	"strings"
 
+	"github.com/cespare/xxhash/v2"
 	"github.com/mwqueue/mw/coordinator"
 	"github.com/mwqueue/mw/task"
 )
@@ -12,13 +15,48 @@ import (
 // service goes back to older data, which also ends all sessions.
 type identity struct {
 	session   *coordinator.Session // the last session in which the ID referred to the task
-	key       string               // the key in the spec; empty if unknown
+	key       uint64               // a hash of the key in the spec; 0 if unknown
 	submitted int64                // Unix milliseconds, by the service's clock; 0 if unknown
 }
 
 // contradicts reports whether two identities belong to different tasks.
 func (a identity) contradicts(b identity) bool {
-	return a.key != "" && b.key != "" && a.key != b.key || a.submitted != 0 && b.submitted != 0 && a.submitted != b.submitted
+	return a.key != 0 && b.key != 0 && a.key != b.key || a.submitted != 0 && b.submitted != 0 && a.submitted != b.submitted
+}
+
+func hashKey(key string) uint64 {
+	if key == "" {
+		return 0
+	}
+	return xxhash.Sum64String(key)
+}
+
+// Stamp returns a short text that distinguishes the task from any other task with the same ID; see
+// [Client.Reattach]. It is empty until the handle has created or read its task.
+func (h *Handle) Stamp() string {
+	switch known := h.identity.Load(); {
+	case known == nil:
+		return ""
+	case known.submitted != 0:
+		return "t" + strconv.FormatInt(known.submitted, 36)
+	case known.key != 0:
+		return "k" + strconv.FormatUint(known.key, 36)
+	}
+	return ""
+}
+
+// Reattach is like [Client.Handle], for a task whose [Handle.Stamp] comes from another client. The
+// handle returns [ErrGone] if the ID belongs to a different task. An invalid stamp is ignored.
+func (c *Client) Reattach(id task.ID, stamp string) *Handle {
+	h := c.Handle(id)
+	switch n, err := strconv.ParseUint(stamp[min(1, len(stamp)):], 36, 64); {
+	case err != nil:
+	case strings.HasPrefix(stamp, "t"):
+		h.identity.Store(&identity{submitted: int64(n)})
+	case strings.HasPrefix(stamp, "k"):
+		h.identity.Store(&identity{key: n})
+	}
+	return h
 }
 
 // A goneError is [ErrGone] with a more precise message.
@@ -69,11 +107,11 @@ func readIdentity(ctx context.Context, s *coordinator.Session, id task.ID, withK
 	got := s.ReadEach(ctx, []coordinator.Read{read})[0]
 	if !errors.Is(got.Err, coordinator.ErrNoNode) {
 		spec, _ := task.ParseSpec(got.Bytes)
-		return identity{s, spec.Key, got.Stat.Ctime.UnixMilli()}, got.Err
+		return identity{s, hashKey(spec.Key), got.Stat.Ctime.UnixMilli()}, got.Err
 	}
 	f, err := findFinished(ctx, s, id)
 	spec, _ := f.Known()
-	found := identity{session: s, key: spec.Key}
+	found := identity{session: s, key: hashKey(spec.Key)}
 	if !f.Submitted.IsZero() {
 		found.submitted = f.Submitted.UnixMilli()
 	}

@@ -14,6 +14,9 @@ import (
 	"github.com/mwqueue/mw/internal/workerhealth"
 )
 
+// TokensPath is the parent of the records of the HTTP API's tokens.
+const TokensPath = "/tokens"
+
 // A Role is the permission level of a process or user. Each role includes the permissions of all
 // lower roles. The zero Role has no permissions.
 type Role uint8
@@ -117,6 +120,9 @@ var accessTable = []struct {
 	{bulk.RemovalsPath + "/*", Access{Read: RoleViewer}},
 	{workerhealth.Path, Access{Read: RoleViewer, Create: RoleMaster, Delete: RoleMaster}},
 	{workerhealth.Path + "/*", Access{Read: RoleViewer, Write: RoleMaster}},
+
+	{TokensPath, Access{Read: RoleMaster, Create: RoleMaster, Delete: RoleMaster}},
+	{TokensPath + "/*", Access{Read: RoleMaster}},
 
 	{LocksPath, Access{Read: RoleViewer, Create: RoleClient, Delete: RoleClient}},
 	{GroupsPath, Access{Read: RoleViewer, Create: RoleClient, Delete: RoleClient}},

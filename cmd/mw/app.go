@@ -13,6 +13,7 @@ import (
 	"github.com/mwqueue/mw/cmd/mw/internal/servercmd"
 	"github.com/mwqueue/mw/cmd/mw/internal/submitcmd"
 	"github.com/mwqueue/mw/cmd/mw/internal/taskcmd"
+	"github.com/mwqueue/mw/cmd/mw/internal/tokencmd"
 	"github.com/mwqueue/mw/cmd/mw/internal/zkcmd"
 	"github.com/mwqueue/mw/internal/caller"
 	"github.com/mwqueue/mw/task"
@@ -56,6 +57,9 @@ func builders() []builder {
 		{"master", daemoncmd.MasterCommand},
 		{"worker", daemoncmd.WorkerCommand},
 		{"access", accesscmd.AccessCommand},
+		{"token", tokencmd.TokenCommand},
+		{"login", tokencmd.LoginCommand},
+		{"logout", tokencmd.LogoutCommand},
 		{"guard", daemoncmd.GuardCommand},
 		{"zk", zkcmd.ZkCommand},
 		{"doctor", servercmd.DoctorCommand},

@@ -27,6 +27,8 @@ func TestMain(m *testing.M) {
 	mw := main
 	if os.Getenv(apacheVariable) != "" {
 		mw = mwOnApache
+	} else if os.Getenv(apiVariable) != "" {
+		mw = mwOverAPI
 	}
 	testscript.Main(m, map[string]func(){"mw": mw, "container": container, "children": startChildren})
 }

@@ -79,6 +79,18 @@ func (d Direct) open(ctx context.Context, s *Selection) (err error) {
 	return err
 }
 
+// OpenArray returns a selection that identifies an array but selects no elements.
+func (d Direct) OpenArray(ctx context.Context, ref Ref) (Selection, error) {
+	s := Selection{Ref: d.Attach(ref)}
+	if ref.Stamp != "" { // Only a read through the Ref verifies the stamp.
+		if _, err := d.Result(ctx, s.Ref); err != nil && !errors.Is(err, submit.ErrNotEnded) {
+			return s, err
+		}
+	}
+	err := d.open(ctx, &s)
+	return s, err
+}
+
 // load reads the selection's array and its element states, unless they are cached.
 func (d Direct) load(ctx context.Context, s *Selection) (err error) {
 	if err = d.open(ctx, s); err == nil && s.progress == nil {

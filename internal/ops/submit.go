@@ -16,6 +16,7 @@ import (
 type Ref struct {
 	ID     task.ID `json:"id"`
 	Joined bool    `json:"joined,omitempty"` // The idempotency key matched an existing task, so nothing was created.
+	Stamp  string  `json:"stamp,omitempty"`  // See [submit.Handle.Stamp].
 
 	handle *submit.Handle // Optional.
 }
@@ -25,15 +26,24 @@ func newRef(h *submit.Handle) Ref {
 	if h == nil {
 		return Ref{}
 	}
-	return Ref{ID: h.ID(), Joined: h.Joined(), handle: h}
+	return Ref{ID: h.ID(), Joined: h.Joined(), Stamp: h.Stamp(), handle: h}
 }
 
 func (d Direct) handle(ref Ref) *submit.Handle {
 	if ref.handle != nil {
 		return ref.handle
 	}
-	return d.Handle(ref.ID)
+	return d.Reattach(ref.ID, ref.Stamp)
 }
+
+// Attach returns a Ref that keeps the identity of its task from the first read on.
+func (d Direct) Attach(ref Ref) Ref {
+	ref.handle = d.handle(ref)
+	return ref
+}
+
+// CurrentStamp returns the stamp of a Ref from [Direct.Attach], once its task has been read.
+func (r Ref) CurrentStamp() string { return r.handle.Stamp() }
 
 // Submit creates one task. See [submit.Client.Submit].
 func (d Direct) Submit(ctx context.Context, spec task.Spec) (Ref, error) {

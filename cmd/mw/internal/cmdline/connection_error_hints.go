@@ -12,6 +12,7 @@ import (
 
 	"github.com/mwqueue/mw/access"
 	"github.com/mwqueue/mw/coordinator"
+	"github.com/mwqueue/mw/internal/auth"
 	"github.com/mwqueue/mw/submit"
 	"github.com/mwqueue/mw/worker"
 )
@@ -46,6 +47,8 @@ func HintFor(err error) string {
 		return RejectedHint()
 	case errors.Is(err, coordinator.ErrNoServer):
 		return `start a server with "mw dev" (all in one process) or "mw server", or select yours with --servers`
+	case errors.Is(err, auth.ErrUnauthenticated):
+		return `ask an administrator for a token from "mw token create", then run "mw login" or set MW_TOKEN`
 	case errors.Is(err, submit.ErrNoQueue):
 		return `check --servers for a typo; the chroot is created when the first "mw master" or "mw worker" starts`
 	case errors.Is(err, coordinator.ErrTooLarge):

@@ -4,32 +4,15 @@ import (
 	"flag"
 	"fmt"
 	"os"
-	"strconv"
 	"time"
 
 	"github.com/mwqueue/mw/internal/lazyregexp"
+	"github.com/mwqueue/mw/internal/units"
 	"github.com/urfave/cli/v2"
 )
 
-var (
-	plainNumber = lazyregexp.New(`^[+-]?[0-9.]+$`)
-	days        = lazyregexp.New(`[0-9.]+d`)
-)
-
-// ParseDuration is [time.ParseDuration] with two extensions: days, as in 1d12h, and a plain number
-// of seconds, as sleep and flock accept.
-func ParseDuration(text string) (time.Duration, error) {
-	if plainNumber().MatchString(text) {
-		text += "s"
-	}
-	return time.ParseDuration(days().ReplaceAllStringFunc(text, func(part string) string {
-		n, err := strconv.ParseFloat(part[:len(part)-1], 64)
-		if err != nil {
-			return part
-		}
-		return strconv.FormatFloat(24*n, 'f', -1, 64) + "h"
-	}))
-}
+// ParseDuration parses the value of a duration flag; see [units.ParseDuration].
+func ParseDuration(text string) (time.Duration, error) { return units.ParseDuration(text) }
 
 // A DurationFlag is a cli flag whose value is parsed by ParseDuration.
 type DurationFlag struct{ *cli.DurationFlag }

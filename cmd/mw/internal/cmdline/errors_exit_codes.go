@@ -13,6 +13,8 @@ import (
 	"github.com/mwqueue/mw/cmd/mw/internal/console"
 	"github.com/mwqueue/mw/cmd/mw/internal/interrupt"
 	"github.com/mwqueue/mw/coordinator"
+	"github.com/mwqueue/mw/internal/api"
+	"github.com/mwqueue/mw/internal/auth"
 	"github.com/mwqueue/mw/submit"
 	"github.com/mwqueue/mw/worker"
 	"github.com/urfave/cli/v2"
@@ -146,6 +148,8 @@ func ExitCode(err error) int {
 		{coordinator.ErrNoServer, ExitNoServer},
 		{submit.ErrNoQueue, ExitNoServer},
 		{coordinator.ErrNoAuth, ExitDenied},
+		{auth.ErrUnauthenticated, ExitDenied},
+		{api.ErrForbidden, ExitDenied},
 		{fs.ErrPermission, ExitDenied},
 		{coordinator.ErrTooLarge, ExitUsage},
 		{submit.ErrFull, ExitFull},

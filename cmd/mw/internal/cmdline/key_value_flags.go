@@ -2,10 +2,10 @@ package cmdline
 
 import (
 	"fmt"
-	"math"
 	"strconv"
 	"strings"
 
+	"github.com/mwqueue/mw/internal/units"
 	"github.com/mwqueue/mw/task"
 	"github.com/urfave/cli/v2"
 )
@@ -51,20 +51,18 @@ func ParseAmounts(c *cli.Context, flag string, pairs map[string]string) (amounts
 // ParseAmount parses the amount of the named resource: a size such as 8G for memory, and an integer
 // for any other resource.
 func ParseAmount(name, text string) (int64, error) {
-	digits, unit := text, int64(1)
-	if name == task.Memory {
-		digits = strings.TrimRight(text, "KMGT")
-		if len(text) != len(digits)+1 {
-			return 0, fmt.Errorf("%s is %q, want a size such as 512M or 8G", name, text)
+	if name != task.Memory {
+		n, err := strconv.ParseInt(text, 10, 64)
+		if err != nil {
+			return 0, fmt.Errorf("%s is %q, want a whole number", name, text)
 		}
-		unit <<= 10 * (1 + strings.Index("KMGT", text[len(digits):]))
+		return n, task.CheckAmount(name, n)
 	}
-	n, err := strconv.ParseInt(digits, 10, 64)
-	if err != nil {
-		return 0, fmt.Errorf("%s is %q, want a whole number", name, text)
+	n, ok := units.ParseSize(text)
+	if !ok {
+		return 0, fmt.Errorf("%s is %q, want a size such as 512M or 8G", name, text)
 	}
-	n = min(n, math.MaxInt64/unit) * unit
-	if name == task.Memory && (n < 1 || n > task.MaxAmount) {
+	if n < 1 || n > task.MaxAmount {
 		return 0, fmt.Errorf("%s is %s, must be from 1K to %s", name, text, task.SizeText(task.MaxAmount))
 	}
 	return n, task.CheckAmount(name, n)

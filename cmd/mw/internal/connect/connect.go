@@ -26,6 +26,9 @@ import (
 // Config builds the ZooKeeper connection settings from the global flags and the access file.
 func Config(c *cli.Context, log zerolog.Logger) (coordinator.Config, error) {
 	cfg := coordinator.Config{Log: log}
+	if cmdline.GlobalContext(c, "url") != nil {
+		return cfg, cmdline.Usagef(c, "%s connects directly to the servers and cannot use --url", cmdline.CommandName(c))
+	}
 	path, file, err := AccessFile(c)
 	if err != nil {
 		return cfg, err
@@ -107,10 +110,16 @@ func WithTimeout(c *cli.Context, connect func(context.Context) error) error {
 // "connected" function. A failed first connection is then reported only once, as the command's
 // error. A later disconnect is logged as a warning.
 func QuietConfig(c *cli.Context) (cfg coordinator.Config, connected func(), err error) {
-	log, err := cmdline.NewLogger(c, zerolog.WarnLevel)
+	log, connected, err := quietLogger(c)
 	if err != nil {
 		return cfg, nil, err
 	}
+	cfg, err = Config(c, log)
+	return cfg, connected, err
+}
+
+func quietLogger(c *cli.Context) (log zerolog.Logger, connected func(), err error) {
+	log, err = cmdline.NewLogger(c, zerolog.WarnLevel)
 	var reached atomic.Bool
 	if cmdline.Global(c, "log-level") == "" {
 		log = log.Hook(zerolog.HookFunc(func(e *zerolog.Event, _ zerolog.Level, _ string) {
@@ -119,12 +128,21 @@ func QuietConfig(c *cli.Context) (cfg coordinator.Config, connected func(), err 
 			}
 		}))
 	}
-	cfg, err = Config(c, log)
-	return cfg, func() { reached.Store(true) }, err
+	return log, func() { reached.Store(true) }, err
 }
 
 // OpenClient returns a connected client. The caller must close it.
 func OpenClient(c *cli.Context) (ops.Queue, error) {
+	switch login, err := SelectedLogin(c); {
+	case err != nil:
+		return nil, err
+	case login.URL != "":
+		client, _, err := OpenAPI(c, login)
+		if err != nil {
+			return nil, err
+		}
+		return client, nil
+	}
 	cfg, connected, err := QuietConfig(c)
 	if err != nil {
 		return nil, err

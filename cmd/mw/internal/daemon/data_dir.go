@@ -23,16 +23,9 @@ func DataDir(c *cli.Context, name string) (string, error) {
 	if dir := c.String("data"); dir != "" {
 		return filepath.Abs(dir)
 	}
-	base := os.Getenv("MW_DATA")
+	base := cmdline.StateDir()
 	if base == "" {
-		state := os.Getenv("XDG_STATE_HOME")
-		if home, err := os.UserHomeDir(); state == "" && err == nil {
-			state = filepath.Join(home, ".local", "state")
-		}
-		if state == "" {
-			return "", &cmdline.Failure{Err: errors.New("cannot choose a data directory, because there is no home directory"), Code: cmdline.ExitUsage, Hint: "set one with --data DIR"}
-		}
-		base = filepath.Join(state, "mw")
+		return "", &cmdline.Failure{Err: errors.New("cannot choose a data directory, because there is no home directory"), Code: cmdline.ExitUsage, Hint: "set one with --data DIR"}
 	}
 	return filepath.Abs(filepath.Join(base, name))
 }

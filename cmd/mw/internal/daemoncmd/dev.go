@@ -9,6 +9,7 @@ import (
 
 	"github.com/mwqueue/mw/access"
 	"github.com/mwqueue/mw/cmd/mw/internal/cmdline"
+	"github.com/mwqueue/mw/cmd/mw/internal/connect"
 	"github.com/mwqueue/mw/cmd/mw/internal/console"
 	"github.com/mwqueue/mw/cmd/mw/internal/daemon"
 	"github.com/mwqueue/mw/cmd/mw/internal/interrupt"
@@ -38,6 +39,7 @@ Examples:
 			&cli.IntFlag{Name: "slots", Value: 2, Usage: "give each worker `N` slots"},
 			&cli.StringFlag{Name: "data", Usage: "store data in `DIR`", DefaultText: "a temporary directory, removed on exit"},
 			&cli.StringFlag{Name: "listen", Value: "127.0.0.1:2181", Usage: "listen on `ADDR`; port 0 picks a free port"},
+			apiListenFlag(),
 			daemon.InsecureFlag(),
 		}, cmdline.LogFlags()...),
 		Action: func(c *cli.Context) (err error) {
@@ -72,9 +74,18 @@ Examples:
 			quiet := context.AfterFunc(ctx, func() { notify("stopping: commands have 10s to exit; press Ctrl-C again to kill them") })
 			defer quiet()
 			file, _ := access.Find() // Errors are ignored, because "mw dev" only mentions the access file and does not use it.
-			printDev(c.App.Writer, cfg, q.Coordinator().Servers[0], page, file)
+			running, abort := context.WithCancel(ctx)
+			defer abort()
 			ran := make(chan error, 1)
-			go func() { ran <- q.Run(ctx) }() // returns when ctx is done
+			go func() { ran <- q.Run(running) }() // returns when its context is done
+			api, stopAPI, err := serveDevAPI(ctx, c, q.Coordinator(), cfg.Log)
+			if err != nil {
+				abort()
+				<-ran
+				return interrupt.IgnoreCancellation(ctx, err)
+			}
+			defer stopAPI()
+			printDev(c.App.Writer, cfg, q.Coordinator().Servers[0], page, file, api)
 			select {
 			case err := <-ran:
 				return interrupt.IgnoreCancellation(ctx, err)
@@ -115,13 +126,16 @@ func devConfig(c *cli.Context) (local.Config, error) {
 
 // printDev prints the start-up summary and some commands to try. The file parameter is the path of
 // this machine's access file, if any. Clients of "mw dev" must be configured to ignore that file.
-func printDev(w io.Writer, cfg local.Config, addr, page, file string) {
+func printDev(w io.Writer, cfg local.Config, addr, page, file string, api connect.Login) {
 	fmt.Fprintf(w, "server    %s\n", addr)
 	fmt.Fprintf(w, "masters   %d: one active, one standby\n", cfg.Masters)
 	fmt.Fprintf(w, "workers   %d (slots per worker: %d)\n", cfg.Workers, cfg.Slots)
 	fmt.Fprintf(w, "data      %s\n", cfg.Dir)
+	if api.URL != "" {
+		fmt.Fprintf(w, "API       %s\ntoken     %s\n", api.URL, api.Token)
+	}
 	fmt.Fprintf(w, "web UI    %s\n\nIn another terminal:\n", page)
-	if addr != "127.0.0.1:2181" {
+	if saved, _ := connect.ReadLogin(connect.LoginPath()); addr != "127.0.0.1:2181" || saved.URL != "" {
 		fmt.Fprintf(w, "   export MW_SERVERS=%s\n", addr)
 	}
 	if file != "" {

@@ -3,6 +3,7 @@
 package daemoncmd
 
 import (
+	"slices"
 	"time"
 
 	"github.com/mwqueue/mw/cmd/mw/internal/cmdline"
@@ -34,13 +35,15 @@ takes over when the leader stops or dies.
 Each master serves the web UI and logs a sign-in link for it. A link works once;
 the master then logs a new one.
 
+Each master also serves the HTTP API, which requires a token from "mw token".
+
 A master stores nothing on disk. On SIGTERM, SIGHUP or Ctrl-C it hands over to a
 standby and exits.
 
 Examples:
    mw master & mw master &
    mw master --retention 24h --retain-tasks 50000`,
-		Flags: append([]cli.Flag{
+		Flags: slices.Concat([]cli.Flag{
 			&cli.StringFlag{Name: "listen", Value: "127.0.0.1:0", Usage: "serve the web UI, health check and metrics on `ADDR`; port 0 picks a free port"},
 			&cli.IntFlag{Name: "max-waiting", Value: backlog.DefaultTasks, Usage: "reject submits while `N` tasks are waiting in the cluster"},
 			&cli.StringFlag{Name: "max-waiting-bytes", Value: task.SizeText(backlog.DefaultBytes), Usage: "reject submits while the waiting tasks take `SIZE` in total"},
@@ -52,7 +55,7 @@ Examples:
 			&cli.IntFlag{Name: "max-lost", Value: 5, Usage: "end a task in the state \"dead\" after `N` workers have died while running it; after the first two, a death counts only if the worker was running no other task"},
 			metricsFlag(),
 			daemon.InsecureFlag(),
-		}, cmdline.ServiceFlags()...),
+		}, apiFlags(), cmdline.ServiceFlags()),
 		Action: func(c *cli.Context) error {
 			cfg, err := MasterConfig(c)
 			if err != nil {
@@ -70,6 +73,14 @@ Examples:
 				return err
 			}
 			defer stopMetrics()
+			url, stopAPI, err := serveAPI(c, cfg.Coordinator, cfg.Log)
+			if err != nil {
+				return err
+			}
+			defer stopAPI()
+			if url != "" {
+				cfg.Log.Info().Str("url", url).Msg("serving the HTTP API")
+			}
 			page, err := servePage(m, cfg) // Start the web UI last, because servePage logs the sign-in link.
 			if err != nil {
 				return err

@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/mwqueue/mw/cmd/mw/internal/cmdline"
+	"github.com/mwqueue/mw/internal/units"
 	"github.com/mwqueue/mw/task"
 	"github.com/urfave/cli/v2"
 )
@@ -70,13 +71,8 @@ func readBackoff(c *cli.Context, b *task.Backoff) error {
 	if text == "" {
 		return nil
 	}
-	from, to, isRange := strings.Cut(text, "..")
-	if !isRange {
-		to = from
-	}
-	first, err1 := cmdline.ParseDuration(from)
-	most, err2 := cmdline.ParseDuration(to)
-	if err1 != nil || err2 != nil || first < time.Millisecond || most < first {
+	first, most, ok := units.ParseRange(text)
+	if !ok || first < time.Millisecond {
 		return cmdline.Usagef(c, "--backoff: got %q, want a range such as 1s..10m or a duration such as 30s", text)
 	}
 	*b = task.Backoff{First: task.Duration(first), Most: task.Duration(most)}

@@ -69,7 +69,7 @@ Example:
 			// Restore the terminal before exiting.
 			ctx, stop := interrupt.NotifyContext(c.Context, syscall.SIGHUP, syscall.SIGQUIT)
 			defer stop()
-			w := newDashboard(client, connect.Servers(c))
+			w := newDashboard(client, connect.Target(c))
 			err = top.Run(ctx, top.Config{Sheets: w.sheets(), Look: w.poll, Every: every})
 			if ctx.Err() != nil {
 				return context.Cause(ctx)

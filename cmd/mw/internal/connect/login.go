@@ -1,0 +1,193 @@
+package connect
+
+import (
+	"cmp"
+	"context"
+	"crypto/tls"
+	"crypto/x509"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"io/fs"
+	"os"
+	"path/filepath"
+	"strings"
+
+	"github.com/mwqueue/mw/access"
+	"github.com/mwqueue/mw/cmd/mw/internal/cmdline"
+	"github.com/mwqueue/mw/coordinator"
+	"github.com/mwqueue/mw/internal/api/client"
+	"github.com/mwqueue/mw/internal/auth"
+	"github.com/mwqueue/mw/internal/caller"
+	"github.com/urfave/cli/v2"
+)
+
+// A Login holds the settings for the HTTP API. Its JSON form is the content of a login file, which
+// clients in other languages read too.
+type Login struct {
+	URL   string `json:"url"`
+	Token string `json:"token"`
+	CA    string `json:"ca,omitempty"` // PEM certificates that replace the system's CAs
+}
+
+// LoginPath returns the file that "mw login" writes, or "" if there is no home directory.
+func LoginPath() string {
+	if dir := access.ConfigDir(); dir != "" {
+		return filepath.Join(dir, "login.json")
+	}
+	return ""
+}
+
+// DevLoginPath returns the login file of a running "mw dev", or "" if there is no home directory.
+func DevLoginPath() string {
+	if dir := cmdline.StateDir(); dir != "" {
+		return filepath.Join(dir, "dev-login.json")
+	}
+	return ""
+}
+
+// ReadLogin reads a login file. It returns the zero Login if the file does not exist.
+func ReadLogin(path string) (l Login, err error) {
+	data, err := os.ReadFile(path)
+	if errors.Is(err, fs.ErrNotExist) {
+		return l, nil
+	}
+	if err == nil {
+		err = json.Unmarshal([]byte(strings.TrimPrefix(string(data), "\ufeff")), &l)
+	}
+	if err != nil {
+		return Login{}, cmdline.WithHint(fmt.Errorf("read %s: %w", path, err), `run "mw login" again, or "mw logout" to delete the file`)
+	}
+	return l, nil
+}
+
+// Save writes a login file atomically. Only the user can read it.
+func (l Login) Save(path string) error {
+	if path == "" {
+		return errors.New("cannot store the token, because there is no home directory")
+	}
+	if err := os.MkdirAll(filepath.Dir(path), 0o700); err != nil {
+		return err
+	}
+	f, err := os.CreateTemp(filepath.Dir(path), ".login-")
+	if err != nil {
+		return err
+	}
+	defer os.Remove(f.Name())
+	if err := errors.Join(json.NewEncoder(f).Encode(l), f.Close()); err != nil {
+		return err
+	}
+	return os.Rename(f.Name(), path)
+}
+
+// SelectedLogin returns the API settings of a client command. The URL is empty if the command must
+// connect directly to the servers. The first of these decides: --url, --servers or --access,
+// MW_URL, MW_SERVERS or MW_ACCESS, and the file of "mw login".
+func SelectedLogin(c *cli.Context) (Login, error) {
+	isFlag := func(name string) bool { return cmdline.GlobalContext(c, name) != nil }
+	url := cmdline.Global(c, "url")
+	switch {
+	case isFlag("url") && isFlag("servers"):
+		return Login{}, cmdline.Usagef(c, "give --url or --servers, not both")
+	case isFlag("url") && url == "":
+		return Login{}, cmdline.Usagef(c, "--url is empty")
+	case isFlag("url"):
+	case isFlag("servers") || isFlag("access") || url == "" && os.Getenv("MW_SERVERS")+os.Getenv("MW_ACCESS") != "":
+		return Login{}, nil
+	}
+	token := strings.TrimSpace(os.Getenv("MW_TOKEN"))
+	l, err := ReadLogin(LoginPath())
+	if url == "" || sameURL(l.URL, url) {
+		l.Token = cmp.Or(token, l.Token)
+		return l, err
+	}
+	// A stored token is sent only to the address for which it was stored.
+	if dev, _ := ReadLogin(DevLoginPath()); token == "" && sameURL(dev.URL, url) {
+		return dev, nil
+	}
+	if token == "" {
+		return Login{}, &cmdline.Failure{
+			Err: fmt.Errorf("there is no token for %s", url), Code: cmdline.ExitDenied, Hint: fmt.Sprintf(`run "mw login %s", or set MW_TOKEN`, url),
+		}
+	}
+	return Login{URL: url, Token: token}, nil
+}
+
+func sameURL(a, b string) bool { return strings.TrimRight(a, "/") == strings.TrimRight(b, "/") }
+
+// Target returns the URL or the servers to which a client command connects, for use in messages.
+func Target(c *cli.Context) string {
+	if l, _ := SelectedLogin(c); l.URL != "" {
+		return l.URL
+	}
+	return Servers(c)
+}
+
+// WithCA returns the login with the certificates from --tls-ca, if that flag is set.
+func (l Login) WithCA(c *cli.Context) (Login, error) {
+	if path := cmdline.Global(c, "tls-ca"); path != "" {
+		text, err := os.ReadFile(path)
+		if err != nil {
+			return l, cmdline.Usagef(c, "--tls-ca: %v", err)
+		}
+		l.CA = string(text)
+	}
+	return l, nil
+}
+
+// OpenAPI returns a client whose token has been verified, and that token. The caller must close the
+// client. OpenAPI also makes the token's owner the caller of the command's context.
+func OpenAPI(c *cli.Context, l Login) (*client.Client, auth.Token, error) {
+	log, connected, err := quietLogger(c)
+	if err == nil {
+		l, err = l.WithCA(c)
+	}
+	if err != nil {
+		return nil, auth.Token{}, err
+	}
+	cfg := client.Config{URL: l.URL, Token: l.Token, WaitIfFull: c.Bool(cmdline.WaitIfFull), Log: log}
+	if l.CA != "" {
+		if cfg.TLS = (&tls.Config{RootCAs: x509.NewCertPool()}); !cfg.TLS.RootCAs.AppendCertsFromPEM([]byte(l.CA)) {
+			return nil, auth.Token{}, cmdline.Usagef(c, "--tls-ca: the file contains no PEM certificate")
+		}
+	}
+	api, err := client.New(cfg)
+	if err != nil {
+		return nil, auth.Token{}, cmdline.Usagef(c, "%v", err)
+	}
+	token, err := whoAmI(c, api, l.URL)
+	if err != nil {
+		api.Close()
+		return nil, token, err
+	}
+	connected()
+	c.Context = caller.With(c.Context, caller.Identity{Name: token.Owner})
+	return api, token, nil
+}
+
+// whoAmI makes the first request, with the deadline of --connect-timeout.
+func whoAmI(c *cli.Context, api *client.Client, url string) (auth.Token, error) {
+	timeout, err := cmdline.GlobalDuration(c, "connect-timeout", DefaultConnectTimeout(c))
+	if err != nil {
+		return auth.Token{}, err
+	}
+	ctx := c.Context
+	if timeout > 0 {
+		var cancel context.CancelFunc
+		ctx, cancel = context.WithTimeoutCause(ctx, timeout, fmt.Errorf("cannot reach the API at %s within %s", url, cmdline.DurationArg(timeout)))
+		defer cancel()
+	}
+	token, err := api.WhoAmI(ctx)
+	if _, untrusted := errors.AsType[*tls.CertificateVerificationError](err); untrusted {
+		return token, &cmdline.Failure{Err: err, Code: cmdline.ExitNoServer, Hint: "pass the CA's certificate with --tls-ca, and use a host name that is in the master's certificate"}
+	}
+	switch {
+	case err == nil || c.Context.Err() != nil || errors.Is(err, auth.ErrUnauthenticated):
+		return token, err
+	case errors.Is(err, coordinator.ErrNoServer):
+		return token, &cmdline.Failure{Err: err, Code: cmdline.ExitNoServer, Hint: "the master is running, but cannot reach its servers"}
+	case cmdline.Global(c, "url") == "" && c.Command.Name != "login":
+		return token, &cmdline.Failure{Err: err, Code: cmdline.ExitNoServer, Hint: `this address comes from "mw login"; use --servers or "mw logout" for a local queue`}
+	}
+	return token, &cmdline.Failure{Err: err, Code: cmdline.ExitNoServer, Hint: `each master logs its address; it accepts other machines only with "mw master --api-listen"`}
+}

@@ -1,0 +1,150 @@
+package daemoncmd
+
+import (
+	"cmp"
+	"context"
+	"crypto/tls"
+	"errors"
+	"fmt"
+	"net"
+	"os"
+	"os/user"
+	"strings"
+	"syscall"
+
+	"github.com/mwqueue/mw/cmd/mw/internal/cmdline"
+	"github.com/mwqueue/mw/cmd/mw/internal/connect"
+	"github.com/mwqueue/mw/cmd/mw/internal/console"
+	"github.com/mwqueue/mw/cmd/mw/internal/daemon"
+	"github.com/mwqueue/mw/coordinator"
+	"github.com/mwqueue/mw/internal/api"
+	"github.com/mwqueue/mw/internal/api/server"
+	"github.com/mwqueue/mw/internal/auth"
+	"github.com/mwqueue/mw/task"
+	"github.com/mwqueue/mw/zkserver/certs"
+	"github.com/rs/zerolog"
+	"github.com/urfave/cli/v2"
+)
+
+func apiListenFlag() cli.Flag {
+	return &cli.StringFlag{
+		Name: "api-listen", Value: "127.0.0.1",
+		Usage: "serve the HTTP API on `HOST[:PORT]`, or none; the default port is " + api.DefaultPort + ", or a free port if that one is taken",
+	}
+}
+
+func apiFlags() []cli.Flag {
+	return []cli.Flag{
+		apiListenFlag(),
+		&cli.StringFlag{Name: "api-cert", Usage: "serve the API over HTTPS with the certificate in this PEM `FILE`; reloaded when it changes"},
+		&cli.StringFlag{Name: "api-key", Usage: "PEM `FILE` with the private key for --api-cert", DefaultText: "the certificate's file"},
+	}
+}
+
+// serveAPI starts the HTTP API and returns its URL, which is empty if the API is disabled.
+func serveAPI(c *cli.Context, servers coordinator.Config, log zerolog.Logger) (url string, stop func(), err error) {
+	addr := c.String("api-listen")
+	if addr == "none" {
+		return "", func() {}, nil
+	}
+	host, port, err := net.SplitHostPort(addr)
+	if err != nil {
+		host = strings.Trim(addr, "[]")
+	}
+	servers.Log = log.Level(max(log.GetLevel(), zerolog.ErrorLevel)) // The master's own session reports outages.
+	cfg := server.Config{Coordinator: servers, Version: cmdline.Version(c), Log: log}
+	if cfg.TLS, err = apiTLS(c, host, log); err != nil {
+		return "", nil, err
+	}
+	if cfg.Listener, err = listenAPI(host, port); err != nil {
+		return "", nil, cmdline.WithHint(fmt.Errorf("--api-listen: %w", err), "give an address of this machine; without a port, mw chooses a free one")
+	}
+	s, err := server.New(cfg)
+	if err != nil {
+		return "", nil, errors.Join(err, cfg.Listener.Close())
+	}
+	ctx, cancel := context.WithCancel(context.Background())
+	stopped := make(chan struct{})
+	go func() {
+		defer close(stopped)
+		if err := s.Run(ctx); ctx.Err() == nil {
+			log.Error().Err(err).Msg("the HTTP API has stopped")
+		}
+	}()
+	url = "http://"
+	if cfg.TLS != nil {
+		url = "https://"
+	}
+	return url + coordinator.Advertise(cfg.Listener.Addr()), func() {
+		cancel()
+		<-stopped
+	}, nil
+}
+
+func listenAPI(host, port string) (net.Listener, error) {
+	listen := func(port string) (net.Listener, error) { return net.Listen("tcp", net.JoinHostPort(host, port)) }
+	if port != "" {
+		return daemon.RetryBind(listen, port)
+	}
+	l, err := listen(api.DefaultPort)
+	if errors.Is(err, syscall.EADDRINUSE) {
+		return listen("0")
+	}
+	return l, err
+}
+
+// apiTLS returns the API's TLS configuration, or nil for plain HTTP.
+func apiTLS(c *cli.Context, host string, log zerolog.Logger) (*tls.Config, error) {
+	switch cert := c.String("api-cert"); {
+	case cert != "":
+		files, err := certs.Open(certs.Files{Cert: cert, Key: cmp.Or(c.String("api-key"), cert)}, &tls.Config{}, log)
+		if err != nil {
+			return nil, cmdline.Usagef(c, "--api-cert: %v", err)
+		}
+		return files.Server(), nil
+	case c.String("api-key") != "":
+		return nil, cmdline.Usagef(c, "--api-key requires --api-cert")
+	case daemon.IsLoopback(host):
+		return nil, nil
+	case !c.Bool("insecure"):
+		return nil, &cmdline.Failure{
+			Err:  fmt.Errorf("--api-listen %s is reachable from other machines without TLS, which would expose tokens", c.String("api-listen")),
+			Code: cmdline.ExitUsage, Hint: "give a certificate with --api-cert, or add --insecure on a trusted network",
+		}
+	}
+	console.Notef("WARNING: the API on %s is reachable from other machines without TLS, which exposes tokens", c.String("api-listen"))
+	return nil, nil
+}
+
+// serveDevAPI starts the HTTP API of "mw dev" with a new administrator token, and stores that token
+// for the local user until the API stops.
+func serveDevAPI(ctx context.Context, c *cli.Context, servers coordinator.Config, log zerolog.Logger) (login connect.Login, stop func(), err error) {
+	url, stopAPI, err := serveAPI(c, servers, log)
+	if url == "" {
+		return login, stopAPI, err
+	}
+	sessions := coordinator.NewClient(servers)
+	defer sessions.Close()
+	tokens, token := auth.Store{Sessions: sessions}, auth.Token{Name: "dev", Role: auth.Admin}
+	if u, err := user.Current(); err == nil && task.CheckOwner(u.Username) == nil {
+		token.Owner = u.Username
+	}
+	if err = tokens.RevokeToken(ctx, token.Name); err == nil || errors.Is(err, auth.ErrNoToken) {
+		login.Token, err = tokens.CreateToken(ctx, token)
+	}
+	if err != nil {
+		stopAPI()
+		return login, nil, err
+	}
+	login.URL = url
+	path := connect.DevLoginPath()
+	if err := login.Save(path); err != nil {
+		console.Notef("warning: the API token was not stored: %v", err)
+	}
+	return login, func() {
+		if stored, _ := connect.ReadLogin(path); stored == login { // Another "mw dev" may have replaced the file.
+			os.Remove(path)
+		}
+		stopAPI()
+	}, nil
+}

@@ -1,0 +1,85 @@
+package main
+
+import (
+	"context"
+	"crypto/rand"
+	"fmt"
+	"net"
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/mwqueue/mw/coordinator"
+	"github.com/mwqueue/mw/internal/api/server"
+	"github.com/mwqueue/mw/internal/auth"
+	"github.com/rogpeppe/go-internal/testscript"
+)
+
+// apiVariable makes the client commands of a script use the HTTP API. Its value is the token's owner.
+const apiVariable = "TEST_OVER_API"
+
+// directScripts lists the prefixes of the scripts that do not run over the API.
+var directScripts = strings.Fields(
+	// These scripts administer servers, or test the direct connection to them.
+	"access backup chroot doctor ensemble lock no_server server status_servers tls zk " +
+		// These scripts have no client commands, or use the API themselves.
+		"api help install pid1 startup_allocations")
+
+// TestLongScriptOverAPI runs the scripts of [TestScript] again, with client commands that use HTTP.
+func TestLongScriptOverAPI(t *testing.T) {
+	p := scripts("")
+	all, err := filepath.Glob("testdata/script/*.txt")
+	if err != nil {
+		t.Fatal(err)
+	}
+	p.Files = slices.DeleteFunc(all, func(file string) bool {
+		return slices.ContainsFunc(directScripts, func(prefix string) bool { return strings.HasPrefix(filepath.Base(file), prefix) })
+	})
+	setUp := p.Setup
+	p.Setup = func(env *testscript.Env) error {
+		env.Setenv(apiVariable, "tester")
+		return setUp(env)
+	}
+	testscript.Run(t, p)
+}
+
+// mwOverAPI runs mw. For a client command, it first starts an API server in the same process and
+// points MW_URL to it. Scripts thus work unchanged, including those that run without a master.
+func mwOverAPI() {
+	direct := strings.Fields("access bench completion dev doctor guard help lock master report server version worker zk")
+	if servers := os.Getenv("MW_SERVERS"); servers != "" && len(os.Args) > 1 && !slices.Contains(direct, os.Args[1]) {
+		if err := startAPI(servers); err != nil {
+			fmt.Fprintln(os.Stderr, "start the API:", err)
+			os.Exit(99)
+		}
+	}
+	main()
+}
+
+func startAPI(servers string) (err error) {
+	cfg := server.Config{Coordinator: coordinator.Config{SessionTimeout: coordinator.LongTimeout}}
+	if cfg.Coordinator.Servers, cfg.Coordinator.Chroot, err = coordinator.ParseServers(servers); err != nil {
+		return err
+	}
+	sessions := coordinator.NewClient(cfg.Coordinator)
+	defer sessions.Close()
+	ctx, cancel := context.WithTimeout(context.Background(), time.Minute)
+	defer cancel()
+	secret, err := auth.Store{Sessions: sessions}.CreateToken(ctx, auth.Token{Name: rand.Text(), Owner: os.Getenv(apiVariable), Role: auth.Admin})
+	if err != nil {
+		return err
+	}
+	if cfg.Listener, err = net.Listen("tcp", "127.0.0.1:0"); err != nil {
+		return err
+	}
+	s, err := server.New(cfg)
+	if err != nil {
+		return err
+	}
+	go s.Run(context.Background()) // It runs until the process exits.
+	os.Setenv("MW_TOKEN", secret)
+	return os.Setenv("MW_URL", "http://"+cfg.Listener.Addr().String())
+}

@@ -1,0 +1,161 @@
+package client
+
+import (
+	"context"
+	"fmt"
+	"strconv"
+	"sync"
+
+	"github.com/mwqueue/mw/internal/api"
+	"github.com/mwqueue/mw/internal/ops"
+	"github.com/mwqueue/mw/submit"
+	"github.com/mwqueue/mw/task"
+	"github.com/mwqueue/mw/task/array"
+)
+
+func elementQuery(s ops.Selection) api.ElementQuery {
+	return api.ElementQuery{RefQuery: api.NewRefQuery(s.Ref), Body: api.ElementFilter{Positions: new(api.NewPositions(s.Ranges)), ByState: s.ByState}}
+}
+
+// Select implements [ops.Arrays].
+func (c *Client) Select(ctx context.Context, id task.ID, which ...array.Selection) (ops.Selection, error) {
+	in := api.ElementQuery{RefQuery: api.NewRefQuery(ops.Ref{ID: id})}
+	for _, w := range which {
+		text := w.State
+		if text == "" {
+			text = strconv.Itoa(w.First) + "-" + strconv.Itoa(w.Last)
+		}
+		in.Body.Select = append(in.Body.Select, text)
+	}
+	out, err := call(ctx, c, api.SelectElements, in)
+	return out.Selection(), err
+}
+
+// Elements implements [ops.Arrays].
+func (c *Client) Elements(ctx context.Context, s ops.Selection) (all ops.ElementList, err error) {
+	for len(s.Ranges) > 0 {
+		head := s.Head(api.MaxBatch)
+		page, err := call(ctx, c, api.LookupElements, elementQuery(head))
+		if err != nil {
+			return all, err
+		}
+		if all.Elements = append(all.Elements, page.Elements...); page.Warning != "" {
+			all.Warning = page.Warning
+		}
+		s.Ranges = api.RangesFrom(s.Ranges, head.Ranges[len(head.Ranges)-1].Last+1)
+	}
+	return all, nil
+}
+
+// ElementCounts implements [ops.Arrays].
+func (c *Client) ElementCounts(ctx context.Context, s ops.Selection) (array.Counts, error) {
+	return call(ctx, c, api.CountElements, api.NewRefQuery(s.Ref))
+}
+
+// ElementFailures implements [ops.Arrays].
+func (c *Client) ElementFailures(ctx context.Context, id task.ID) (*ops.Failures, error) {
+	out, err := call(ctx, c, api.GetElementFailures, api.TaskPath{ID: id})
+	if err != nil {
+		return nil, err
+	}
+	return &out.Failures, out.Incomplete.Err()
+}
+
+// A valueCache holds the block of element values that was read last.
+type valueCache struct {
+	mu     sync.Mutex
+	of     api.ValuesQuery
+	values []task.Tail
+}
+
+// ElementValue implements [ops.Arrays].
+func (c *Client) ElementValue(ctx context.Context, s ops.Selection, position int) (string, error) {
+	in := api.ValuesQuery{RefQuery: api.NewRefQuery(s.Ref), From: position - position%api.MaxValues}
+	cache := &c.values
+	cache.mu.Lock()
+	defer cache.mu.Unlock()
+	if cache.of != in {
+		out, err := call(ctx, c, api.GetElementValues, in)
+		if err != nil {
+			return "", err
+		}
+		cache.of, cache.values = in, out.Values
+	}
+	if position-in.From >= len(cache.values) {
+		return "", fmt.Errorf("%w at position %d of %s", ops.ErrNoElements, position, s.ID)
+	}
+	return string(cache.values[position-in.From]), nil
+}
+
+// ElementResults implements [ops.Arrays].
+func (c *Client) ElementResults(ctx context.Context, s ops.Selection, read func(ops.ElementResult) error) error {
+	request, receive := skipRepeats(elementQuery(s), read)
+	_, err := stream(ctx, c, api.ReadElementResults, request, receive)
+	return err
+}
+
+// A positionSet holds the elements that the caller has received, so that a restarted stream does
+// not repeat them.
+type positionSet struct{ words []uint64 }
+
+// add inserts a range, and returns the parts of the range that are new.
+func (p *positionSet) add(r array.Range) (fresh []array.Range) {
+	for at := r.First; at <= r.Last; at++ {
+		for len(p.words) <= at/64 {
+			p.words = append(p.words, 0)
+		}
+		if p.words[at/64]&(1<<(at%64)) != 0 {
+			continue
+		}
+		p.words[at/64] |= 1 << (at % 64)
+		if n := len(fresh); n > 0 && fresh[n-1].Last == at-1 {
+			fresh[n-1].Last = at
+		} else {
+			fresh = append(fresh, array.Range{First: at, Last: at})
+		}
+	}
+	return fresh
+}
+
+// FollowElements implements [ops.Arrays].
+func (c *Client) FollowElements(ctx context.Context, s ops.Selection, ordered bool, finished func(ops.Selection) error) (submit.Result, error) {
+	var seen positionSet
+	in := api.FollowQuery{RefQuery: api.NewRefQuery(s.Ref), Ordered: ordered}
+	end, err := stream(ctx, c, api.FollowElements, fixed(in), func(batch api.FinishedElements) error {
+		s.Ranges = nil
+		for _, r := range batch.Positions.Ranges() {
+			s.Ranges = append(s.Ranges, seen.add(r)...)
+		}
+		if len(s.Ranges) == 0 {
+			return nil
+		}
+		return finished(s)
+	})
+	return end.Result(), err
+}
+
+// WaitElements implements [ops.Arrays].
+func (c *Client) WaitElements(ctx context.Context, s ops.Selection, finished func([]ops.Span) error) error {
+	var seen positionSet
+	_, err := stream(ctx, c, api.WaitElements, fixed(elementQuery(s)), func(batch api.Spans) error {
+		var spans []ops.Span
+		for _, span := range batch.Spans {
+			for _, r := range seen.add(array.Range{First: span.First, Last: span.Last}) {
+				spans = append(spans, ops.Span{Range: r, Status: span.State})
+			}
+		}
+		return finished(spans)
+	})
+	return err
+}
+
+// CancelElements implements [ops.Arrays].
+func (c *Client) CancelElements(ctx context.Context, s ops.Selection, report func(name string, err error) error) error {
+	_, err := stream(ctx, c, api.CancelElements, fixed(elementQuery(s)), func(r api.ElementReport) error { return report(r.ID, r.Error.Err()) })
+	return err
+}
+
+// RetryElements implements [ops.Arrays].
+func (c *Client) RetryElements(ctx context.Context, s ops.Selection) (ops.Ref, error) {
+	return call(ctx, c, api.RetryElements, elementQuery(s))
+}

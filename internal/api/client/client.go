@@ -1,0 +1,96 @@
+// Package client implements [ops.Queue] over the HTTP API.
+//
+//	c, err := client.New(client.Config{URL: "https://mw.example.com:7181", Token: token})
+//	ref, err := c.Submit(ctx, task.Spec{Shell: "make test"})
+//	result, err := c.Wait(ctx, ref)
+//
+// Like a direct client, a Client retries until its context is done while no master is available.
+// It moves to the next URL after each failure. Submits carry an idempotency key, and streams resume
+// where they broke off. If the response to a request that cannot be repeated is lost, the error
+// wraps [coordinator.ErrUnknownOutcome].
+package client
+
+import (
+	"crypto/tls"
+	"fmt"
+	"net"
+	"net/http"
+	"net/url"
+	"strings"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"github.com/mwqueue/mw/internal/auth"
+	"github.com/mwqueue/mw/internal/ops"
+	"github.com/rs/zerolog"
+)
+
+// Config configures a [Client].
+type Config struct {
+	// URL is the address of a master or a load balancer, or a comma-separated list of addresses.
+	URL   string
+	Token string
+
+	// TLS configures HTTPS. By default, servers are verified against the system's CAs.
+	TLS *tls.Config
+
+	// Transport replaces the default transport. Only tests set it.
+	Transport http.RoundTripper
+
+	// WaitIfFull makes a submit wait while a limit on waiting tasks is reached.
+	WaitIfFull bool
+
+	Log zerolog.Logger
+}
+
+// A Client calls the API. It is safe for concurrent use.
+type Client struct {
+	cfg   Config
+	bases []string
+	http  *http.Client
+
+	current      atomic.Int64 // selects the URL of the next request
+	outageLogged atomic.Bool
+
+	interrupted sync.Map // maps a *submit.UnknownError to its *submission
+	waits       waitSet
+	values      valueCache
+}
+
+var (
+	_ ops.Queue   = (*Client)(nil)
+	_ auth.Tokens = (*Client)(nil)
+)
+
+// New returns a client. It does not connect.
+func New(cfg Config) (*Client, error) {
+	c := &Client{cfg: cfg}
+	for text := range strings.SplitSeq(cfg.URL, ",") {
+		u, err := url.Parse(strings.TrimSpace(text))
+		if err != nil || u.Scheme != "http" && u.Scheme != "https" || u.Host == "" || u.User != nil || u.RawQuery != "" || u.Fragment != "" {
+			return nil, ops.InvalidError(fmt.Sprintf("%.100q is not a URL such as https://mw.example.com:7181", text))
+		}
+		c.bases = append(c.bases, strings.TrimSuffix(strings.TrimRight(u.String(), "/"), "/v1"))
+	}
+	transport := cfg.Transport
+	if transport == nil {
+		transport = &http.Transport{
+			Proxy:               http.ProxyFromEnvironment,
+			DialContext:         (&net.Dialer{Timeout: 5 * time.Second}).DialContext,
+			TLSClientConfig:     cfg.TLS,
+			TLSHandshakeTimeout: 10 * time.Second,
+			MaxIdleConnsPerHost: 64,
+			IdleConnTimeout:     30 * time.Second, // Shorter than the timeouts of the master and nginx.
+		}
+	}
+	// A redirect would turn a POST into a GET, which could then succeed without doing anything.
+	c.http = &http.Client{Transport: transport, CheckRedirect: func(*http.Request, []*http.Request) error { return http.ErrUseLastResponse }}
+	return c, nil
+}
+
+// Close closes the idle connections.
+func (c *Client) Close() error {
+	c.http.CloseIdleConnections()
+	return nil
+}

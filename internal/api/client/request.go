@@ -1,0 +1,306 @@
+package client
+
+import (
+	"bytes"
+	"context"
+	"crypto/tls"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"io"
+	"net"
+	"net/http"
+	"net/url"
+	"strings"
+	"time"
+
+	"github.com/mwqueue/mw/coordinator"
+	"github.com/mwqueue/mw/internal/api"
+)
+
+// These timeouts detect a master that has stopped responding.
+const (
+	streamSilence = 3 * api.KeepAliveInterval
+	callSilence   = 150 * time.Second // A master waits up to two minutes for a worker.
+)
+
+var errSilent = errors.New("the master stopped responding")
+
+// An outage is a failure that another attempt or another master may not have.
+type outage struct {
+	err     error
+	unknown bool // The request may have had an effect.
+}
+
+func (o *outage) Error() string { return o.err.Error() }
+func (o *outage) Unwrap() error { return o.err }
+
+// A callbackError is an error from the caller's own callback or writer. It is never retried.
+type callbackError struct{ error }
+
+// classify converts a problem that is only temporary to an outage.
+func classify(p *api.Problem) error {
+	if p.Status == http.StatusServiceUnavailable && !p.Has("no_queue") && !p.Has("unconfirmed") {
+		return &outage{p, !errors.Is(p, api.ErrOverloaded) && !errors.Is(p, api.ErrNotReady)}
+	}
+	return p
+}
+
+// retry calls the attempt function until it ends without an outage, or until ctx is done.
+func (c *Client) retry(ctx context.Context, route api.Route, attempt func(base string) error) error {
+	pause := coordinator.Backoff{First: 20 * time.Millisecond, Most: time.Second}
+	var last *outage
+	for {
+		at := c.current.Load()
+		err := attempt(c.bases[at%int64(len(c.bases))])
+		if own, ok := err.(callbackError); ok {
+			return own.error
+		}
+		o, isOutage := err.(*outage)
+		switch {
+		case !isOutage:
+			c.outageLogged.Store(false)
+			return err
+		case route.Once && o.unknown:
+			return fmt.Errorf("%w: %w", coordinator.ErrUnknownOutcome, o.err)
+		case ctx.Err() == nil:
+			last = o
+			if c.current.CompareAndSwap(at, at+1); c.outageLogged.CompareAndSwap(false, true) {
+				c.cfg.Log.Warn().Err(o.err).Msg("the API is unavailable; retrying")
+			}
+		}
+		if ctx.Err() != nil || pause.Wait(ctx) != nil {
+			if last == nil {
+				return context.Cause(ctx)
+			}
+			return fmt.Errorf("%w: the last error was: %w", context.Cause(ctx), last.err)
+		}
+	}
+}
+
+// A response is the body of a successful response. A read fails after a long silence.
+type response struct {
+	body    io.ReadCloser
+	ctx     context.Context
+	cancel  context.CancelCauseFunc
+	timer   *time.Timer
+	silence time.Duration
+}
+
+func (r *response) Read(p []byte) (int, error) {
+	r.timer.Reset(r.silence)
+	n, err := r.body.Read(p)
+	r.timer.Stop() // The time that the caller spends on the data is not silence.
+	if err != nil && r.ctx.Err() != nil {
+		err = context.Cause(r.ctx)
+	}
+	return n, err
+}
+
+func (r *response) Close() {
+	r.timer.Stop()
+	if r.body != nil {
+		r.body.Close()
+	}
+	r.cancel(nil)
+}
+
+// send makes one request. The in parameter is a pointer to the route's request type.
+func (c *Client) send(ctx context.Context, base string, route api.Route, in any, silence time.Duration) (*response, error) {
+	var body bytes.Buffer
+	target, header := api.WriteParameters(route.Path, in)
+	if v := api.BodyOf(in); v != nil {
+		enc := json.NewEncoder(&body)
+		enc.SetEscapeHTML(false)
+		if err := enc.Encode(v); err != nil {
+			return nil, err
+		}
+		header.Set("Content-Type", api.MediaJSON)
+	}
+	header.Set("Authorization", "Bearer "+c.cfg.Token)
+	r := &response{silence: silence}
+	r.ctx, r.cancel = context.WithCancelCause(ctx)
+	r.timer = time.AfterFunc(callSilence, func() { r.cancel(errSilent) })
+	err := c.roundTrip(r, route.Method, base+target, header, &body)
+	if err != nil {
+		r.Close()
+		return nil, err
+	}
+	return r, nil
+}
+
+func (c *Client) roundTrip(r *response, method, target string, header http.Header, body *bytes.Buffer) error {
+	request, err := http.NewRequestWithContext(r.ctx, method, target, body)
+	if err != nil {
+		return err
+	}
+	if request.Header = header; body.Len() < api.DefaultMaxBody { // An upload can take longer.
+		r.timer.Reset(r.silence)
+	}
+	reply, err := c.http.Do(request)
+	if err != nil {
+		return transportError(err)
+	}
+	r.body = reply.Body
+	media := reply.Header.Get("Content-Type")
+	if reply.StatusCode/100 == 2 && !strings.HasPrefix(media, "text/html") {
+		return nil
+	}
+	data, _ := io.ReadAll(io.LimitReader(r, 4<<20))
+	if p := new(api.Problem); strings.HasPrefix(media, api.MediaProblem) && json.Unmarshal(data, p) == nil && p.Code != "" {
+		return classify(p)
+	}
+	err = fmt.Errorf("%s://%s responded with %q, which is not a response of mw's API", request.URL.Scheme, request.URL.Host, reply.Status)
+	switch reply.StatusCode {
+	case http.StatusBadGateway, http.StatusServiceUnavailable, http.StatusGatewayTimeout, http.StatusTooManyRequests:
+		return &outage{err, true}
+	case http.StatusRequestEntityTooLarge:
+		return fmt.Errorf("%w: raise the proxy's limit on request bodies, such as nginx's client_max_body_size", err)
+	}
+	if bytes.Contains(data, []byte("HTTPS")) && request.URL.Scheme == "http" {
+		return fmt.Errorf("%w: use https:// in the URL", err)
+	}
+	return fmt.Errorf("%w: check the URL", err)
+}
+
+func transportError(err error) error {
+	if e, ok := errors.AsType[*url.Error](err); ok {
+		err = e.Err
+	}
+	_, badCertificate := errors.AsType[*tls.CertificateVerificationError](err)
+	if badCertificate || errors.Is(err, http.ErrSchemeMismatch) || strings.HasPrefix(err.Error(), "net/http: invalid header") {
+		return err
+	}
+	op, ok := errors.AsType[*net.OpError](err)
+	return &outage{err, !ok || op.Op != "dial"}
+}
+
+// call sends a request and decodes its response.
+func call[In, Out any](ctx context.Context, c *Client, route api.Call[In, Out], in In) (out Out, err error) {
+	err = c.retry(ctx, api.Route(route), func(base string) (err error) {
+		out, err = callOnce(ctx, c, base, route, in)
+		return err
+	})
+	return out, err
+}
+
+func callOnce[In, Out any](ctx context.Context, c *Client, base string, route api.Call[In, Out], in In) (out Out, err error) {
+	r, err := c.send(ctx, base, api.Route(route), &in, callSilence)
+	if err != nil {
+		return out, err
+	}
+	defer r.Close()
+	data, err := io.ReadAll(r)
+	if err != nil {
+		return out, &outage{err, true}
+	}
+	if _, empty := any(out).(api.None); empty {
+		return out, nil
+	}
+	if err := json.Unmarshal(data, &out); err != nil {
+		return out, fmt.Errorf("decode the response of %s: %w", base, err)
+	}
+	return out, nil
+}
+
+// do is like call, for a route without a response.
+func do[In any](ctx context.Context, c *Client, route api.Call[In, api.None], in In) error {
+	_, err := call(ctx, c, route, in)
+	return err
+}
+
+// stream passes each item of a stream to the receive function, and returns the stream's final
+// value. After an outage it starts again with a new result of the request function. The two
+// functions must cooperate so that the caller sees no item twice.
+func stream[In, Item, End any](ctx context.Context, c *Client, route api.Stream[In, Item, End], request func() In, receive func(Item) error) (end End, err error) {
+	err = c.retry(ctx, api.Route(route), func(base string) error {
+		frames, err := openStream(ctx, c, base, route, request())
+		if err != nil {
+			return err
+		}
+		defer frames.Close()
+		for {
+			item, err := frames.next()
+			if item == nil {
+				end = frames.end
+				return err
+			}
+			if err := receive(*item); err != nil {
+				return callbackError{err}
+			}
+		}
+	})
+	return end, err
+}
+
+// fixed returns a request function for a stream that always restarts from its beginning.
+func fixed[In any](in In) func() In { return func() In { return in } }
+
+// skipRepeats returns the functions for a stream that has the same items whenever it restarts.
+func skipRepeats[In, Item any](in In, receive func(Item) error) (func() In, func(Item) error) {
+	delivered, seen := 0, 0
+	request := func() In {
+		seen = 0
+		return in
+	}
+	return request, func(item Item) error {
+		if seen++; seen <= delivered {
+			return nil
+		}
+		delivered++
+		return receive(item)
+	}
+}
+
+// A frameReader decodes a stream.
+type frameReader[Item, End any] struct {
+	*response
+	decoder *json.Decoder
+	end     End // valid after next has returned nil and no error
+}
+
+func openStream[In, Item, End any](ctx context.Context, c *Client, base string, route api.Stream[In, Item, End], in In) (*frameReader[Item, End], error) {
+	r, err := c.send(ctx, base, api.Route(route), &in, streamSilence)
+	if err != nil {
+		return nil, err
+	}
+	return &frameReader[Item, End]{response: r, decoder: json.NewDecoder(r)}, nil
+}
+
+// next returns the next item. At the end of the stream, it returns nil.
+func (r *frameReader[Item, End]) next() (*Item, error) {
+	var f api.Frame[Item, End]
+	err := r.decoder.Decode(&f)
+	if _, mismatch := errors.AsType[*json.UnmarshalTypeError](err); mismatch {
+		return nil, fmt.Errorf("decode a response: %w", err)
+	}
+	switch {
+	case err != nil:
+		return nil, &outage{fmt.Errorf("the response broke off: %w", err), true}
+	case f.Item != nil:
+		return f.Item, nil
+	case f.Error != nil:
+		return nil, classify(f.Error)
+	case f.End == nil:
+		return nil, errors.New("the response is not a stream of mw's API")
+	}
+	r.end = *f.End
+	_, _ = io.Copy(io.Discard, r.response) // Reading to the end lets the connection be reused.
+	return nil, nil
+}
+
+// download passes the body of a response to the read function. It retries only until the response
+// begins.
+func download[In any](ctx context.Context, c *Client, route api.Download[In], in In, read func(io.Reader) error) error {
+	return c.retry(ctx, api.Route(route), func(base string) error {
+		r, err := c.send(ctx, base, api.Route(route), &in, callSilence)
+		if err != nil {
+			return err
+		}
+		defer r.Close()
+		if err := read(r); err != nil {
+			return callbackError{err}
+		}
+		return nil
+	})
+}

@@ -1,0 +1,217 @@
+package client
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"time"
+
+	"github.com/google/uuid"
+	"github.com/mwqueue/mw/coordinator"
+	"github.com/mwqueue/mw/internal/api"
+	"github.com/mwqueue/mw/internal/ops"
+	"github.com/mwqueue/mw/submit"
+	"github.com/mwqueue/mw/task"
+)
+
+// newKey returns an idempotency key for one call. It is not a plain UUID, because looking up a plain
+// UUID scans all tasks.
+func newKey() string { return "api-" + uuid.NewString() }
+
+// interruptGrace is how long a submit continues after its context is done, to learn its outcome.
+const interruptGrace = 5 * time.Second
+
+// A submission is a request that creates tasks.
+type submission struct {
+	done chan struct{} // closed when the fields below are valid
+	refs []ops.Ref
+	err  error
+}
+
+// submit calls the attempt function until the outcome is known. If ctx is done first, it returns an
+// [submit.UnknownError], and the request continues briefly for [Client.ResolveSubmit].
+//
+// A request with an expiring key is not repeated after a lost response, because its task may have
+// finished and released the key.
+func (c *Client) submit(ctx context.Context, key string, keyExpires bool, attempt func(ctx context.Context, base string) ([]ops.Ref, error)) ([]ops.Ref, error) {
+	if ctx.Err() != nil {
+		return nil, context.Cause(ctx)
+	}
+	s := &submission{done: make(chan struct{})}
+	sending, stop := context.WithCancelCause(context.WithoutCancel(ctx))
+	unregister := context.AfterFunc(ctx, func() { time.AfterFunc(interruptGrace, func() { stop(context.Cause(ctx)) }) })
+	go func() {
+		defer close(s.done)
+		defer stop(nil)
+		defer unregister()
+		s.refs, s.err = c.submitUntilKnown(ctx, sending, key, keyExpires, attempt)
+	}()
+	select {
+	case <-s.done:
+		return s.refs, s.err
+	case <-ctx.Done():
+		unknown := &submit.UnknownError{Key: key, Err: fmt.Errorf("%w: %w", coordinator.ErrUnknownOutcome, context.Cause(ctx))}
+		c.interrupted.Store(unknown, s)
+		return nil, unknown
+	}
+}
+
+// submitUntilKnown sends requests with the context "sending". After ctx is done, it continues only
+// if an earlier request may have created the tasks.
+func (c *Client) submitUntilKnown(ctx, sending context.Context, key string, keyExpires bool, attempt func(context.Context, string) ([]ops.Ref, error)) (refs []ops.Ref, err error) {
+	maybeCreated, fullLogged := false, false
+	pause := coordinator.Backoff{First: 100 * time.Millisecond, Most: time.Second}
+	for {
+		err = c.retry(sending, api.Route{Once: keyExpires}, func(base string) (err error) {
+			if ctx.Err() != nil && !maybeCreated {
+				return context.Cause(ctx)
+			}
+			refs, err = attempt(sending, base)
+			if o, ok := err.(*outage); ok && o.unknown {
+				maybeCreated = true
+			}
+			return err
+		})
+		p, answered := err.(*api.Problem)
+		switch full, isFull := errors.AsType[*submit.FullError](err); {
+		case isFull && c.cfg.WaitIfFull && full.Wanted <= full.Limit:
+			if !fullLogged {
+				c.cfg.Log.Warn().Err(err).Msg("waiting until tasks can be submitted")
+			}
+			if fullLogged = true; pause.Wait(ctx) != nil {
+				return p.Created, context.Cause(ctx)
+			}
+		case answered:
+			return p.Created, err
+		case err != nil && maybeCreated:
+			return nil, &submit.UnknownError{Key: key, Err: fmt.Errorf("%w: %v", coordinator.ErrUnknownOutcome, err)}
+		default:
+			return refs, err
+		}
+	}
+}
+
+// ResolveSubmit implements [ops.Submitter].
+func (c *Client) ResolveSubmit(ctx context.Context, unknown *submit.UnknownError) ([]ops.Ref, error) {
+	found, ok := c.interrupted.Load(unknown)
+	if !ok {
+		return nil, unknown
+	}
+	s := found.(*submission)
+	select {
+	case <-ctx.Done():
+		return nil, unknown
+	case <-s.done:
+	}
+	c.interrupted.Delete(unknown)
+	if errors.Is(s.err, coordinator.ErrUnknownOutcome) {
+		return nil, s.err
+	}
+	return slices.DeleteFunc(s.refs, func(r ops.Ref) bool { return r.ID == "" }), nil
+}
+
+func keyExpires(s task.Spec) bool { return s.Unique || s.KeyFor > 0 }
+
+// claim marks a task as created by this call, unless the caller supplied its key. A repeated request
+// finds the task under the generated key.
+func claim(ref ops.Ref, callerKey string) ops.Ref {
+	ref.Joined = ref.Joined && callerKey != ""
+	return ref
+}
+
+// Submit implements [ops.Submitter].
+func (c *Client) Submit(ctx context.Context, spec task.Spec) (ops.Ref, error) {
+	refs, err := c.SubmitMany(ctx, []task.Spec{spec})
+	return refs[0], err
+}
+
+// These limits bound one request of [Client.SubmitMany]. The size is below nginx's default limit.
+const maxSubmitTasks, maxSubmitBytes = 1000, 800 << 10
+
+// SubmitMany implements [ops.Submitter].
+func (c *Client) SubmitMany(ctx context.Context, specs []task.Spec) ([]ops.Ref, error) {
+	all := make([]ops.Ref, len(specs))
+	for _, spec := range specs {
+		if err := spec.Validate(); err != nil { // JSON encoding would replace invalid text.
+			return all, err
+		}
+	}
+	for first, end := 0, 0; first < len(specs); first = end {
+		for size := 0; end < len(specs) && end-first < maxSubmitTasks; end++ {
+			if size += len(specs[end].Encode()); size > maxSubmitBytes && end > first {
+				break
+			}
+		}
+		batch := specs[first:end]
+		in := api.Submission[api.Specs]{Key: newKey(), Body: api.Specs{Specs: batch}}
+		refs, err := c.submit(ctx, cmp.Or(batch[0].Key, in.Key), slices.ContainsFunc(batch, keyExpires), func(ctx context.Context, base string) ([]ops.Ref, error) {
+			out, err := callOnce(ctx, c, base, api.SubmitSpecs, in)
+			return out.Tasks, err
+		})
+		for i, ref := range refs[:min(len(refs), len(batch))] {
+			all[first+i] = claim(ref, batch[i].Key)
+		}
+		if err != nil {
+			return all, err
+		}
+	}
+	return all, nil
+}
+
+// awaitOutcome waits for the outcome of an interrupted submit, for callers that cannot resolve an
+// [submit.UnknownError] themselves.
+func (c *Client) awaitOutcome(refs []ops.Ref, err error) ([]ops.Ref, error) {
+	unknown, ok := errors.AsType[*submit.UnknownError](err)
+	if !ok {
+		return refs, err
+	}
+	found, ok := c.interrupted.LoadAndDelete(unknown)
+	if !ok {
+		return refs, err
+	}
+	s := found.(*submission)
+	<-s.done // This takes at most interruptGrace.
+	return s.refs, s.err
+}
+
+// SubmitArray implements [ops.Submitter].
+func (c *Client) SubmitArray(ctx context.Context, spec task.Spec, values submit.Elements) (ops.Selection, error) {
+	if err := spec.Validate(); err != nil {
+		return ops.Selection{}, err
+	}
+	in := api.Submission[api.ArraySpec]{Key: newKey(), Body: api.NewArraySpec(spec, values)}
+	var out api.Selection
+	refs, err := c.submit(ctx, cmp.Or(spec.Key, in.Key), keyExpires(spec), func(ctx context.Context, base string) (_ []ops.Ref, err error) {
+		if out, err = callOnce(ctx, c, base, api.SubmitArraySpec, in); err != nil {
+			return nil, err
+		}
+		return []ops.Ref{out.Ref}, nil
+	})
+	if refs, err = c.awaitOutcome(refs, err); len(refs) == 0 {
+		return ops.Selection{}, err
+	}
+	out.Ref = claim(refs[0], spec.Key)
+	return out.Selection(), err
+}
+
+// SubmitTogether implements [ops.Submitter].
+func (c *Client) SubmitTogether(ctx context.Context, key string, members []submit.Member) ([]ops.Ref, error) {
+	in := api.Submission[api.Group]{Key: newKey(), Body: api.NewGroup(key, members)}
+	expires := slices.ContainsFunc(members, func(m submit.Member) bool { return keyExpires(m.Spec) })
+	refs, err := c.awaitOutcome(c.submit(ctx, cmp.Or(key, in.Key), expires, func(ctx context.Context, base string) ([]ops.Ref, error) {
+		out, err := callOnce(ctx, c, base, api.SubmitGroup, in)
+		return out.Tasks, err
+	}))
+	for i := range min(len(refs), len(members)) {
+		refs[i] = claim(refs[i], key+members[i].Spec.Key)
+	}
+	return refs, err
+}
+
+// ResolveDependencies implements [ops.Submitter].
+func (c *Client) ResolveDependencies(ctx context.Context, deps []ops.Dependency) ([]task.After, error) {
+	out, err := call(ctx, c, api.ResolveDependencies, api.Body[api.Dependencies]{Body: api.Dependencies{Dependencies: deps}})
+	return out.After, err
+}

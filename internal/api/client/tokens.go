@@ -1,0 +1,30 @@
+package client
+
+import (
+	"context"
+
+	"github.com/mwqueue/mw/internal/api"
+	"github.com/mwqueue/mw/internal/auth"
+)
+
+// WhoAmI describes the client's token.
+func (c *Client) WhoAmI(ctx context.Context) (auth.Token, error) {
+	return call(ctx, c, api.WhoAmI, api.None{})
+}
+
+// CreateToken implements [auth.Tokens].
+func (c *Client) CreateToken(ctx context.Context, t auth.Token) (secret string, err error) {
+	out, err := call(ctx, c, api.CreateToken, api.Body[auth.Token]{Body: t})
+	return out.Token, err
+}
+
+// Tokens implements [auth.Tokens].
+func (c *Client) Tokens(ctx context.Context) ([]auth.Token, error) {
+	out, err := call(ctx, c, api.ListTokens, api.None{})
+	return out.Tokens, err
+}
+
+// RevokeToken implements [auth.Tokens].
+func (c *Client) RevokeToken(ctx context.Context, name string) error {
+	return do(ctx, c, api.RevokeToken, api.Name{Name: name})
+}

@@ -1,0 +1,160 @@
+package client
+
+import (
+	"context"
+	"errors"
+	"maps"
+	"slices"
+	"sync"
+	"time"
+
+	"github.com/mwqueue/mw/internal/api"
+	"github.com/mwqueue/mw/internal/ops"
+	"github.com/mwqueue/mw/submit"
+)
+
+// A waitSet holds the tasks that a client is waiting for. They share requests, so that thousands of
+// waits need few connections. Each new wait gets a request of its own, together with the waits that
+// arrive at the same time. If there are too many requests, one request replaces them all.
+type waitSet struct {
+	mu       sync.Mutex
+	arrived  []*waiter                 // not part of a request yet
+	requests map[*waitRequest]struct{} // in progress
+	merged   time.Time                 // the earliest time of the next merge
+	timer    *time.Timer               // calls dispatch; nil if no waiter has arrived
+}
+
+const (
+	// maxWaitRequests is the number of concurrent requests above which they are merged.
+	maxWaitRequests = 32
+
+	// mergeSpacing is the minimum time between merges, per waiting task. A merge makes the master
+	// read every task again.
+	mergeSpacing = 100 * time.Microsecond
+)
+
+// A waiter is one call of [Client.Wait]. Its fields are protected by the lock of the waitSet.
+type waiter struct {
+	ref     ops.Ref
+	request *waitRequest
+	ended   bool
+	done    chan struct{} // closed when result and err are valid
+	result  submit.Result
+	err     error
+}
+
+// A waitRequest is one call of [api.WaitTasks].
+type waitRequest struct {
+	waiters map[*waiter]struct{} // unfinished
+	cancel  context.CancelFunc
+}
+
+// Wait implements [ops.Waiter].
+func (c *Client) Wait(ctx context.Context, ref ops.Ref) (submit.Result, error) {
+	w := &waiter{ref: ref, done: make(chan struct{})}
+	c.waits.mu.Lock()
+	if c.waits.arrived = append(c.waits.arrived, w); c.waits.timer == nil {
+		c.waits.timer = time.AfterFunc(0, c.dispatch)
+	}
+	c.waits.mu.Unlock()
+	select {
+	case <-w.done:
+	case <-ctx.Done():
+		c.waits.finish(w, submit.Result{}, context.Cause(ctx))
+	}
+	return w.result, w.err
+}
+
+// finish ends a wait, unless it has ended.
+func (s *waitSet) finish(w *waiter, r submit.Result, err error) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if w.ended {
+		return
+	}
+	w.ended, w.result, w.err = true, r, err
+	close(w.done)
+	if request := w.request; request != nil {
+		if delete(request.waiters, w); len(request.waiters) == 0 {
+			delete(s.requests, request)
+			if err != nil { // Otherwise the stream ends by itself, which keeps its connection.
+				request.cancel()
+			}
+		}
+	}
+}
+
+// dispatch starts requests for the waiters that have arrived.
+func (c *Client) dispatch() {
+	s := &c.waits
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if len(s.requests) >= maxWaitRequests {
+		if delay := time.Until(s.merged); delay > 0 {
+			s.timer.Reset(delay)
+			return
+		}
+		for request := range s.requests {
+			s.arrived = slices.AppendSeq(s.arrived, maps.Keys(request.waiters))
+			clear(request.waiters)
+			request.cancel()
+		}
+		s.requests, s.merged = nil, time.Now().Add(time.Duration(len(s.arrived))*mergeSpacing)
+	}
+	if s.requests == nil {
+		s.requests = make(map[*waitRequest]struct{})
+	}
+	for batch := range slices.Chunk(slices.DeleteFunc(s.arrived, func(w *waiter) bool { return w.ended }), api.MaxBatch) {
+		ctx, cancel := context.WithCancel(context.Background())
+		request := &waitRequest{make(map[*waiter]struct{}, len(batch)), cancel}
+		for _, w := range batch {
+			w.request, request.waiters[w] = request, struct{}{}
+		}
+		s.requests[request] = struct{}{}
+		go c.await(ctx, request) // It exits when its waiters have ended or moved.
+	}
+	s.arrived, s.timer = nil, nil
+}
+
+func (c *Client) await(ctx context.Context, request *waitRequest) {
+	defer request.cancel()
+	s := &c.waits
+	var sent []*waiter
+	unfinished := func() (in api.Body[api.WaitRequest]) {
+		s.mu.Lock()
+		defer s.mu.Unlock()
+		sent = slices.Collect(maps.Keys(request.waiters))
+		for _, w := range sent {
+			in.Body.Refs = append(in.Body.Refs, w.ref)
+		}
+		return in
+	}
+	_, err := stream(ctx, c, api.WaitTasks, unfinished, func(item api.Waited) error {
+		switch {
+		case item.Index < 0 || item.Index >= len(sent):
+			return errors.New("the master reported a task that was not requested")
+		case item.Error != nil:
+			s.finish(sent[item.Index], submit.Result{}, item.Error)
+		case item.Outcome != nil:
+			s.finish(sent[item.Index], item.Outcome.Result(), nil)
+		default:
+			s.mu.Lock()
+			defer s.mu.Unlock()
+			sent[item.Index].ref.Stamp = item.Stamp
+		}
+		return nil
+	})
+	if err == nil {
+		err = errors.New("the master ended the wait before the task had finished")
+	}
+	unfinished()
+	for _, w := range sent {
+		s.finish(w, submit.Result{}, err)
+	}
+}
+
+// Result implements [ops.Waiter].
+func (c *Client) Result(ctx context.Context, ref ops.Ref) (submit.Result, error) {
+	out, err := call(ctx, c, api.GetOutcome, api.NewRefQuery(ref))
+	return out.Result(), err
+}

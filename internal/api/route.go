@@ -1,0 +1,100 @@
+// Package api defines the contract of the HTTP API: its routes, their request and response types,
+// and its errors. Package server implements the routes, and package client calls them. Both use
+// the same route values, so the compiler checks that they agree on the types.
+//
+//	var GetTask = Call[TaskQuery, ops.Details]{Method: "GET", Path: "/v1/tasks/{id}", …}
+//
+// # Requests
+//
+// A request type is a struct. A field with the tag "path", "query" or "header" is a parameter, and
+// a field named Body is the JSON body. Unknown query parameters and unknown fields are errors.
+//
+// # Responses
+//
+//	Call      one JSON document, or no content if the response type is [None]
+//	Stream    newline-delimited JSON: one [Frame] per line, ending with "end" or "error"
+//	Download  bytes of another media type; after a late error, the server aborts the connection
+//
+// Every error is a [Problem]. A stream contains empty lines while it is idle, so that proxies keep
+// the connection open and clients can detect a dead server.
+package api
+
+import (
+	"time"
+
+	"github.com/mwqueue/mw/internal/auth"
+)
+
+// DefaultPort is the port on which masters serve the API.
+const DefaultPort = "7181"
+
+// KeepAliveInterval is the longest silence in a stream.
+const KeepAliveInterval = 10 * time.Second
+
+// These are the API's media types.
+const (
+	MediaJSON    = "application/json"
+	MediaStream  = "application/x-ndjson"
+	MediaProblem = "application/problem+json"
+	MediaEvents  = "text/event-stream"
+	MediaBytes   = "application/octet-stream"
+	MediaTar     = "application/x-tar"
+)
+
+// A Route describes one operation.
+type Route struct {
+	Name    string // the OpenAPI operation ID
+	Method  string
+	Path    string // a pattern of [net/http.ServeMux]
+	Summary string
+
+	// Role is the role that the caller must include. If it is empty, any valid token is accepted.
+	Role auth.Role
+
+	// Own restricts the route to the owner of the task in the path, and to administrators.
+	Own bool
+
+	// OwnSchedule is like Own, for the schedule in the path.
+	OwnSchedule bool
+
+	// Once is true if repeating the request could repeat its effect or change its response. Clients
+	// do not retry such a request after a lost response.
+	Once bool
+
+	Status  int    // the status of a successful response; default: 200, or 204 without content
+	Media   string // the media type of a [Download]
+	MaxBody int64  // the maximum size of the request's body; default: [DefaultMaxBody]
+}
+
+// These are the size limits of request bodies.
+const (
+	DefaultMaxBody = 1 << 20
+	MaxBatchBody   = 16 << 20 // batches of tasks, and long lists of IDs or elements
+	MaxArrayBody   = 96 << 20 // the 64 MiB of values that an array can have, in base64
+)
+
+// MaxBatch is the maximum number of tasks that one request can submit, look up or wait for.
+const MaxBatch = 10_000
+
+// A Call is a route that responds with one JSON document.
+type Call[In, Out any] Route
+
+// A Stream is a route that responds with any number of items and then a final value.
+type Stream[In, Item, End any] Route
+
+// A Download is a route that responds with bytes.
+type Download[In any] Route
+
+// None is the type of an empty request or response.
+type None struct{}
+
+// A Frame is one line of a stream. Exactly one field is set. A stream that ends without "end" or
+// "error" was cut off.
+type Frame[Item, End any] struct {
+	Item  *Item    `json:"item,omitempty"`
+	End   *End     `json:"end,omitempty"`
+	Error *Problem `json:"error,omitempty"`
+}
+
+// A Body is a request that has no parameters.
+type Body[T any] struct{ Body T }

@@ -1,0 +1,173 @@
+package api
+
+import (
+	"net/http"
+
+	"github.com/mwqueue/mw/internal/auth"
+	"github.com/mwqueue/mw/internal/ops"
+	"github.com/mwqueue/mw/submit"
+	"github.com/mwqueue/mw/task"
+	"github.com/mwqueue/mw/task/array"
+)
+
+// These routes read and change the elements of a job array. Most use POST, because a selection can
+// be too long for a URL. An empty body selects all elements.
+var (
+	ListElements = Call[ElementPageQuery, ElementPage]{
+		Name: "listElements", Method: "GET", Path: "/v1/tasks/{id}/elements", Role: auth.User, Own: true,
+		Summary: "List one page of an array's elements",
+	}
+	CountElements = Call[RefQuery, array.Counts]{
+		Name: "countElements", Method: "GET", Path: "/v1/tasks/{id}/elements/counts", Role: auth.Viewer,
+		Summary: "Count an array's elements by state",
+	}
+	GetElementFailures = Call[TaskPath, ElementFailures]{
+		Name: "getElementFailures", Method: "GET", Path: "/v1/tasks/{id}/elements/failures", Role: auth.User, Own: true,
+		Summary: "Group an array's failed elements by cause",
+	}
+	GetElementValues = Call[ValuesQuery, ElementValues]{
+		Name: "getElementValues", Method: "GET", Path: "/v1/tasks/{id}/elements/values", Role: auth.User, Own: true,
+		Summary: "Get the values of consecutive elements as text",
+	}
+	SelectElements = Call[ElementQuery, Selection]{
+		Name: "selectElements", Method: "POST", Path: "/v1/tasks/{id}/elements/select", Role: auth.Viewer, MaxBody: MaxBatchBody,
+		Summary: "Find the positions of elements by number or state",
+	}
+	LookupElements = Call[ElementQuery, ops.ElementList]{
+		Name: "lookupElements", Method: "POST", Path: "/v1/tasks/{id}/elements/lookup", Role: auth.User, Own: true,
+		Summary: "Get up to 10,000 elements",
+	}
+	ReadElementResults = Stream[ElementQuery, ops.ElementResult, None]{
+		Name: "readElementResults", Method: "POST", Path: "/v1/tasks/{id}/elements/results", Role: auth.User, Own: true, MaxBody: MaxBatchBody,
+		Summary: "Stream the states and results of elements, in order",
+	}
+	ReadElementOutputs = Stream[ElementQuery, ElementLogEntry, MissingOutputs]{
+		Name: "readElementOutputs", Method: "POST", Path: "/v1/tasks/{id}/elements/outputs", Role: auth.User, Own: true, MaxBody: MaxBatchBody,
+		Summary: "Stream the output of elements, in order",
+	}
+	FollowElements = Stream[FollowQuery, FinishedElements, Outcome]{
+		Name: "followElements", Method: "GET", Path: "/v1/tasks/{id}/elements/follow", Role: auth.Viewer,
+		Summary: "Stream the positions of elements as they finish, and then the array's outcome",
+	}
+	WaitElements = Stream[ElementQuery, Spans, None]{
+		Name: "waitElements", Method: "POST", Path: "/v1/tasks/{id}/elements/wait", Role: auth.Viewer, MaxBody: MaxBatchBody,
+		Summary: "Wait for elements, and stream their final states",
+	}
+	CancelElements = Stream[ElementQuery, ElementReport, None]{
+		Name: "cancelElements", Method: "POST", Path: "/v1/tasks/{id}/elements/cancel", Role: auth.User, Own: true, Once: true, MaxBody: MaxBatchBody,
+		Summary: "Cancel elements, and stream one report per range",
+	}
+	RetryElements = Call[ElementQuery, ops.Ref]{
+		Name: "retryElements", Method: "POST", Path: "/v1/tasks/{id}/elements/retry", Role: auth.User, Own: true, Once: true, Status: http.StatusCreated, MaxBody: MaxBatchBody,
+		Summary: "Submit finished elements again, as a new array",
+	}
+)
+
+// An ElementQuery selects elements of the array in the path.
+type ElementQuery struct {
+	RefQuery
+	Body ElementFilter
+}
+
+// An ElementFilter selects elements by one of its first two fields.
+type ElementFilter struct {
+	Select    List       `json:"select,omitempty" doc:"Element numbers, ranges such as 10-20, or states such as failed."`
+	Positions *Positions `json:"positions,omitempty"`
+	ByState   bool       `json:"by_state,omitempty" doc:"The positions come from a selection by state."`
+}
+
+// A Selection is a set of elements of one array.
+type Selection struct {
+	ops.Ref
+	Shape     task.Array `json:"shape"`
+	Positions Positions  `json:"positions"`
+	ByState   bool       `json:"by_state,omitempty"`
+}
+
+// NewSelection converts a selection to its JSON form.
+func NewSelection(s ops.Selection) Selection {
+	return Selection{s.Ref, s.Shape, NewPositions(s.Ranges), s.ByState}
+}
+
+// Selection is the inverse of [NewSelection].
+func (s Selection) Selection() ops.Selection {
+	return ops.Selection{Ref: s.Ref, Shape: s.Shape, Ranges: s.Positions.Ranges(), ByState: s.ByState}
+}
+
+// An ElementPageQuery selects a page of elements.
+type ElementPageQuery struct {
+	RefQuery
+	Select []string `query:"select" doc:"Element numbers, ranges such as 10-20, or states such as failed. Default: all."`
+	Limit  int      `query:"limit" doc:"The size of a page, up to 10,000. Default: 100."`
+	Cursor int      `query:"cursor" doc:"The field next of the previous page."`
+}
+
+// An ElementPage is one page of elements.
+type ElementPage struct {
+	ops.ElementList
+	Total int `json:"total" doc:"The number of elements that match."`
+	Next  int `json:"next,omitempty" doc:"The cursor of the next page. It is absent on the last page."`
+}
+
+// ElementFailures groups the failed elements of an array.
+type ElementFailures struct {
+	ops.Failures
+	Incomplete *Problem `json:"incomplete,omitempty" doc:"Set if a worker could not be queried."`
+}
+
+// A ValuesQuery selects up to [MaxValues] consecutive elements.
+type ValuesQuery struct {
+	RefQuery
+	From int `query:"from" doc:"The position of the first element, starting at 0."`
+}
+
+// MaxValues is the maximum number of values in one response.
+const MaxValues = 256
+
+// ElementValues holds the texts that replace {} in the commands of consecutive elements.
+type ElementValues struct {
+	Values []task.Tail `json:"values"`
+}
+
+// An ElementLogEntry is the start of an element's output, or a piece of that output. An element's
+// stdout comes before its stderr.
+type ElementLogEntry struct {
+	Element *ops.ElementOutput `json:"element,omitempty"`
+	Stream  submit.Stream      `json:"stream,omitempty"`
+	Data    task.Stdin         `json:"data,omitempty"`
+}
+
+// MissingOutputs lists the elements that ran, but whose output no worker provided.
+type MissingOutputs struct {
+	Missing Positions `json:"missing"`
+	Cause   *Problem  `json:"cause,omitempty" doc:"Set if a worker could not be queried."`
+}
+
+// A FollowQuery selects the order in which finished elements are reported.
+type FollowQuery struct {
+	RefQuery
+	Ordered bool `query:"ordered" doc:"Report an element only after all earlier elements have finished."`
+}
+
+// FinishedElements lists elements that have finished.
+type FinishedElements struct {
+	Positions Positions `json:"positions"`
+}
+
+// Spans lists finished elements with their states.
+type Spans struct {
+	Spans []Span `json:"spans"`
+}
+
+// A Span is a range of positions with the same final state.
+type Span struct {
+	First int         `json:"first"`
+	Last  int         `json:"last"`
+	State task.Status `json:"state"`
+}
+
+// An ElementReport is the result of an operation for one range of elements.
+type ElementReport struct {
+	ID    string   `json:"id" doc:"A text such as 42.7 or 42.10-20."`
+	Error *Problem `json:"error,omitempty"`
+}

@@ -1,0 +1,218 @@
+package api
+
+import (
+	"net/http"
+
+	"github.com/mwqueue/mw/internal/auth"
+	"github.com/mwqueue/mw/internal/ops"
+	"github.com/mwqueue/mw/submit"
+	"github.com/mwqueue/mw/task"
+)
+
+// These routes read and manage the cluster.
+var (
+	GetSummary = Call[None, ops.Summary]{
+		Name: "getSummary", Method: "GET", Path: "/v1/cluster", Role: auth.Viewer,
+		Summary: "Summarize the servers, masters, workers and backlog",
+	}
+	GetOverview = Call[None, ops.Overview]{
+		Name: "getOverview", Method: "GET", Path: "/v1/cluster/overview", Role: auth.Viewer,
+		Summary: "Get the tasks, workers and queues for a dashboard",
+	}
+	ListServers = Call[None, Servers]{
+		Name: "listServers", Method: "GET", Path: "/v1/cluster/servers", Role: auth.Viewer,
+		Summary: "List the coordination servers",
+	}
+	GetMaster = Call[None, Master]{
+		Name: "getMaster", Method: "GET", Path: "/v1/cluster/master", Role: auth.Viewer,
+		Summary: "Check whether a master is active",
+	}
+	ListEvents = Download[EventQuery]{
+		Name: "listEvents", Method: "GET", Path: "/v1/events", Role: auth.Viewer, Media: MediaEvents,
+		Summary: "Stream the cluster's events as server-sent events",
+	}
+
+	ListWorkers = Call[None, Workers]{
+		Name: "listWorkers", Method: "GET", Path: "/v1/workers", Role: auth.Viewer,
+		Summary: "List the workers",
+	}
+	DrainWorker = Call[Named[task.Drain], Drained]{
+		Name: "drainWorker", Method: "PUT", Path: "/v1/workers/{name}/drain", Role: auth.Admin,
+		Summary: "Drain or undrain one worker instance, or all instances with a name",
+	}
+
+	ListQueues = Call[None, Queues]{
+		Name: "listQueues", Method: "GET", Path: "/v1/queues", Role: auth.Viewer,
+		Summary: "List the queues",
+	}
+	UpdateQueue = Call[Named[ops.QueueUpdate], ops.QueueInfo]{
+		Name: "updateQueue", Method: "PATCH", Path: "/v1/queues/{name}", Role: auth.Admin,
+		Summary: "Pause or resume a queue, or change its settings",
+	}
+
+	ListLimits = Call[None, Limits]{
+		Name: "listLimits", Method: "GET", Path: "/v1/limits", Role: auth.Viewer,
+		Summary: "List the concurrency limits and rate limits",
+	}
+	SetLimit = Call[Named[task.Limit], None]{
+		Name: "setLimit", Method: "PUT", Path: "/v1/limits/{name}", Role: auth.Admin,
+		Summary: "Create or replace a concurrency limit or a rate limit",
+	}
+	RemoveLimit = Call[Name, None]{
+		Name: "removeLimit", Method: "DELETE", Path: "/v1/limits/{name}", Role: auth.Admin, Once: true,
+		Summary: "Remove a limit",
+	}
+)
+
+// These routes manage schedules. A user can change only their own schedules.
+var (
+	ListSchedules = Call[None, Schedules]{
+		Name: "listSchedules", Method: "GET", Path: "/v1/schedules", Role: auth.Viewer,
+		Summary: "List the schedules",
+	}
+	GetSchedule = Call[Name, ops.Schedule]{
+		Name: "getSchedule", Method: "GET", Path: "/v1/schedules/{name}", Role: auth.Viewer,
+		Summary: "Get a schedule",
+	}
+	PutSchedule = Call[Named[ScheduleRequest], Replaced]{
+		Name: "putSchedule", Method: "PUT", Path: "/v1/schedules/{name}", Role: auth.User, OwnSchedule: true,
+		Summary: "Create or replace a schedule",
+	}
+	Reschedule = Call[Named[ops.Timing], None]{
+		Name: "reschedule", Method: "PUT", Path: "/v1/schedules/{name}/timing", Role: auth.User, OwnSchedule: true,
+		Summary: "Change when a schedule runs, and keep its task",
+	}
+	PauseSchedule = Call[Named[Pause], None]{
+		Name: "pauseSchedule", Method: "POST", Path: "/v1/schedules/{name}/pause", Role: auth.User, OwnSchedule: true,
+		Summary: "Pause a schedule",
+	}
+	ResumeSchedule = Call[Name, None]{
+		Name: "resumeSchedule", Method: "POST", Path: "/v1/schedules/{name}/resume", Role: auth.User, OwnSchedule: true,
+		Summary: "Resume a paused schedule",
+	}
+	RunSchedule = Call[Name, ops.Ref]{
+		Name: "runSchedule", Method: "POST", Path: "/v1/schedules/{name}/run", Role: auth.User, OwnSchedule: true, Once: true, Status: http.StatusCreated,
+		Summary: "Submit a schedule's task immediately",
+	}
+	DeleteSchedule = Call[Name, None]{
+		Name: "deleteSchedule", Method: "DELETE", Path: "/v1/schedules/{name}", Role: auth.User, OwnSchedule: true, Once: true,
+		Summary: "Delete a schedule",
+	}
+)
+
+// These routes manage tokens.
+var (
+	WhoAmI = Call[None, auth.Token]{
+		Name: "whoAmI", Method: "GET", Path: "/v1/whoami",
+		Summary: "Describe the caller's token",
+	}
+	ListTokens = Call[None, Tokens]{
+		Name: "listTokens", Method: "GET", Path: "/v1/tokens", Role: auth.Admin,
+		Summary: "List the tokens, without their secrets",
+	}
+	CreateToken = Call[Body[auth.Token], NewToken]{
+		Name: "createToken", Method: "POST", Path: "/v1/tokens", Role: auth.Admin, Once: true, Status: http.StatusCreated,
+		Summary: "Create a token",
+	}
+	RevokeToken = Call[Name, None]{
+		Name: "revokeToken", Method: "DELETE", Path: "/v1/tokens/{name}", Role: auth.Admin, Once: true,
+		Summary: "Revoke a token",
+	}
+)
+
+// A Name is a request for the object with that name.
+type Name struct {
+	Name string `path:"name"`
+}
+
+// Named is a request with a body for the object with that name.
+type Named[T any] struct {
+	Name string `path:"name"`
+	Body T
+}
+
+// Servers lists the coordination servers.
+type Servers struct {
+	Servers []ops.Server `json:"servers"`
+}
+
+// Master reports whether a master is active.
+type Master struct {
+	Active bool `json:"active"`
+}
+
+// An EventQuery selects a part of the event stream.
+type EventQuery struct {
+	Since  string `query:"since"`          // An event's ID, or a duration such as 10m. Default: now.
+	Follow *bool  `query:"follow"`         // If false, the stream ends with the event "end" after the past events. Default: true.
+	LastID string `header:"Last-Event-ID"` // The ID of the last event that the client received. It overrides since.
+}
+
+// An Event is the data of a server-sent event.
+type Event struct {
+	submit.Event
+	Cursor string `json:"cursor"` // The event's ID.
+}
+
+// These server-sent events end a stream. The data of an error is a [Problem].
+const (
+	EventEnd   = "end"
+	EventError = "problem" // Browsers reserve the name "error" for connection failures.
+)
+
+// Workers lists the workers.
+type Workers struct {
+	Workers []ops.Worker `json:"workers"`
+}
+
+// Drained lists the worker instances that were drained or undrained.
+type Drained struct {
+	Workers []ops.DrainResult `json:"workers"`
+}
+
+// Queues lists the queues.
+type Queues struct {
+	Queues  []ops.QueueInfo `json:"queues"`
+	Counted bool            `json:"counted"` // False if no master provided the task counts.
+}
+
+// Limits lists the limits.
+type Limits struct {
+	Limits  []ops.Limit `json:"limits"`
+	Counted bool        `json:"counted"` // False if no master provided the usage.
+}
+
+// Schedules lists the schedules.
+type Schedules struct {
+	Schedules []ops.Schedule `json:"schedules"`
+}
+
+// A ScheduleRequest defines a recurring task. Exactly one of "task" and "spec" is required.
+type ScheduleRequest struct {
+	Cron    string       `json:"cron"`              // A cron expression, or a text such as @every 10m.
+	Zone    string       `json:"zone,omitempty"`    // An IANA time zone. Default: UTC.
+	Overlap string       `json:"overlap,omitempty"` // What happens while the previous task is unfinished: skip, queue or replace.
+	Missed  string       `json:"missed,omitempty"`  // What happens to overdue runs: run_once or skip.
+	Task    *TaskRequest `json:"task,omitempty"`
+	Spec    *task.Spec   `json:"spec,omitempty"` // The task in its stored form.
+}
+
+// Replaced holds the previous schedule, if there was a different one.
+type Replaced struct {
+	Replaced *ops.Schedule `json:"replaced,omitempty"`
+}
+
+// A Pause sets how long a schedule is paused.
+type Pause struct {
+	For Duration `json:"for,omitempty"` // Default: until the schedule is resumed.
+}
+
+// Tokens lists the tokens.
+type Tokens struct {
+	Tokens []auth.Token `json:"tokens"`
+}
+
+// A NewToken holds the secret of a new token. It cannot be read again.
+type NewToken struct {
+	Token string `json:"token"`
+}

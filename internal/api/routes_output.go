@@ -1,0 +1,123 @@
+package api
+
+import (
+	"io/fs"
+	"time"
+
+	"github.com/mwqueue/mw/internal/auth"
+	"github.com/mwqueue/mw/submit"
+	"github.com/mwqueue/mw/task"
+)
+
+// These routes read what a task has produced. The master fetches the data from the worker.
+var (
+	GetResult = Download[TaskPath]{
+		Name: "getResult", Method: "GET", Path: "/v1/tasks/{id}/result", Role: auth.User, Own: true, Media: MediaBytes,
+		Summary: "Get a handler's return value, or the data that a command wrote to $MW_RESULT",
+	}
+	GetOutput = Download[OutputRequest]{
+		Name: "getOutput", Method: "GET", Path: "/v1/tasks/{id}/output", Role: auth.User, Own: true, Media: MediaBytes,
+		Summary: "Get or follow a task's stdout or stderr as plain bytes",
+	}
+	ReadLog = Stream[LogQuery, LogEntry, LogEnd]{
+		Name: "readLog", Method: "GET", Path: "/v1/tasks/{id}/log", Role: auth.User, Own: true,
+		Summary: "Get or follow a task's output as frames, which also report attempts and lost output",
+	}
+	ListFiles = Stream[AttemptQuery, File, None]{
+		Name: "listFiles", Method: "GET", Path: "/v1/tasks/{id}/files", Role: auth.User, Own: true,
+		Summary: "List the files that a task left in its scratch directory",
+	}
+	GetFile = Download[FileQuery]{
+		Name: "getFile", Method: "GET", Path: "/v1/tasks/{id}/files/{path...}", Role: auth.User, Own: true, Media: MediaBytes,
+		Summary: "Download one file",
+	}
+	GetArchive = Download[AttemptQuery]{
+		Name: "getArchive", Method: "GET", Path: "/v1/tasks/{id}/archive", Role: auth.User, Own: true, Media: MediaTar,
+		Summary: "Download all files as a tar archive",
+	}
+)
+
+// An AttemptQuery names one attempt of a task.
+type AttemptQuery struct {
+	RefQuery
+	Attempt int `query:"attempt"` // The attempt's number. Default: the latest attempt.
+}
+
+// An OutputQuery selects a task's output.
+type OutputQuery struct {
+	AttemptQuery
+	Stream submit.Stream `query:"stream"` // Either stdout or stderr. Default: stdout, or both for a followed log.
+	Follow bool          `query:"follow"` // Send the output of every attempt as it is produced, until the task has finished.
+}
+
+// An OutputRequest selects bytes of a task's output.
+type OutputRequest struct {
+	OutputQuery
+	Element *int   `query:"element"` // The number of an array's element.
+	Range   string `header:"Range"`  // One range of bytes, such as bytes=100- or bytes=-500.
+}
+
+// A LogQuery selects the frames of a task's output.
+type LogQuery struct {
+	OutputQuery
+	Current bool `query:"current"` // Read the output that the running attempt has produced so far.
+}
+
+// A LogEntry is a piece of output, the start of an attempt, or a warning.
+type LogEntry struct {
+	Stream submit.Stream `json:"stream,omitempty"`
+	Data   task.Stdin    `json:"data,omitempty"`
+
+	Attempt int    `json:"attempt,omitempty"` // The output that follows belongs to this attempt.
+	Worker  string `json:"worker,omitempty"`
+
+	Unreachable *Unreachable `json:"unreachable,omitempty"` // The worker does not respond, so its output is delayed.
+}
+
+// A LogEnd ends a log.
+type LogEnd struct {
+	Started bool     `json:"started"`           // False if the task has not started.
+	Outcome *Outcome `json:"outcome,omitempty"` // Set for a followed log.
+	Lost    *Problem `json:"lost,omitempty"`    // Set if a followed task has finished, but a part of its output is missing.
+}
+
+// A FileQuery names one file of an attempt.
+type FileQuery struct {
+	AttemptQuery
+	Path  string `path:"path"`    // The file's path in the scratch directory. It may contain slashes.
+	Range string `header:"Range"` // One range of bytes, such as bytes=100-.
+}
+
+// A File is an entry of a task's scratch directory.
+type File struct {
+	Path     task.Tail `json:"path"`
+	Type     string    `json:"type"` // One of file, directory and link.
+	Size     int64     `json:"size"`
+	Mode     uint32    `json:"mode"` // The permission bits.
+	Modified time.Time `json:"modified"`
+	Link     task.Tail `json:"link,omitempty"` // The target of a symbolic link.
+}
+
+// NewFile converts a file to its JSON form.
+func NewFile(f submit.File) File {
+	kind := "file"
+	switch f.Mode.Type() {
+	case fs.ModeDir:
+		kind = "directory"
+	case fs.ModeSymlink:
+		kind = "link"
+	}
+	return File{task.Tail(f.Path), kind, f.Size, uint32(f.Mode.Perm()), f.Modified, task.Tail(f.Link)}
+}
+
+// File is the inverse of [NewFile].
+func (f File) File() submit.File {
+	mode := fs.FileMode(f.Mode).Perm()
+	switch f.Type {
+	case "directory":
+		mode |= fs.ModeDir
+	case "link":
+		mode |= fs.ModeSymlink
+	}
+	return submit.File{Path: string(f.Path), Size: f.Size, Mode: mode, Modified: f.Modified, Link: string(f.Link)}
+}

@@ -1,0 +1,27 @@
+package api
+
+import (
+	"github.com/mwqueue/mw/internal/auth"
+	"github.com/mwqueue/mw/internal/ops"
+	"github.com/mwqueue/mw/internal/retries"
+)
+
+// These routes read a task together with its retries.
+var (
+	GetRetries = Call[TaskPath, retries.Outcome]{
+		Name: "getRetries", Method: "GET", Path: "/v1/tasks/{id}/retries", Role: auth.Viewer,
+		Summary: "Get the state of a task, counting its retries",
+	}
+	WaitWithRetries = Stream[RefQuery, None, Outcome]{
+		Name: "waitWithRetries", Method: "GET", Path: "/v1/tasks/{id}/retries/wait", Role: auth.Viewer,
+		Summary: "Wait until a task and the retries that it needs have finished",
+	}
+	DistinctTasks = Stream[ListQuery, TaskIDs, None]{
+		Name: "distinctTasks", Method: "GET", Path: "/v1/tasks/distinct", Role: auth.Viewer,
+		Summary: "Stream the IDs of matching tasks, without the tasks that retries have replaced",
+	}
+	ReadMergedResults = Stream[ElementQuery, ops.ElementResult, None]{
+		Name: "readMergedResults", Method: "POST", Path: "/v1/tasks/{id}/retries/results", Role: auth.User, Own: true, MaxBody: MaxBatchBody,
+		Summary: "Stream the states and results of elements, counting the array's retries",
+	}
+)

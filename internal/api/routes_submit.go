@@ -1,0 +1,154 @@
+package api
+
+import (
+	"errors"
+	"fmt"
+	"net/http"
+	"slices"
+
+	"github.com/mwqueue/mw/internal/auth"
+	"github.com/mwqueue/mw/internal/ops"
+	"github.com/mwqueue/mw/submit"
+	"github.com/mwqueue/mw/task"
+)
+
+// These routes create tasks. The routes under /v1/specs take tasks in their stored form. The CLI
+// uses them, because it has already parsed its flags.
+var (
+	SubmitTasks = Call[Submission[TaskOrBatch], Submitted]{
+		Name: "submitTasks", Method: "POST", Path: "/v1/tasks", Role: auth.User, Status: http.StatusCreated, MaxBody: MaxBatchBody,
+		Summary: "Submit one task, or a list of independent tasks",
+	}
+	SubmitWorkflow = Call[Submission[Workflow], SubmittedWorkflow]{
+		Name: "submitWorkflow", Method: "POST", Path: "/v1/workflows", Role: auth.User, Status: http.StatusCreated, MaxBody: MaxBatchBody,
+		Summary: "Submit tasks that depend on each other, either all or none",
+	}
+	SubmitSpecs = Call[Submission[Specs], Submitted]{
+		Name: "submitSpecs", Method: "POST", Path: "/v1/specs", Role: auth.User, Status: http.StatusCreated, MaxBody: MaxArrayBody,
+		Summary: "Submit independent tasks in their stored form",
+	}
+	SubmitArraySpec = Call[Submission[ArraySpec], Selection]{
+		Name: "submitArraySpec", Method: "POST", Path: "/v1/specs/array", Role: auth.User, Status: http.StatusCreated, MaxBody: MaxArrayBody,
+		Summary: "Submit a job array in its stored form",
+	}
+	SubmitGroup = Call[Submission[Group], Submitted]{
+		Name: "submitGroup", Method: "POST", Path: "/v1/specs/group", Role: auth.User, Status: http.StatusCreated, MaxBody: MaxArrayBody,
+		Summary: "Submit a workflow in its stored form",
+	}
+	ResolveDependencies = Call[Body[Dependencies], ResolvedDependencies]{
+		Name: "resolveDependencies", Method: "POST", Path: "/v1/specs/dependencies", Role: auth.User, MaxBody: MaxBatchBody,
+		Summary: "Convert names and idempotency keys to the dependencies of a stored spec",
+	}
+	FindKey = Call[KeyQuery, ops.Ref]{
+		Name: "findKey", Method: "GET", Path: "/v1/keys", Role: auth.User,
+		Summary: "Find the task that holds one of the caller's idempotency keys",
+	}
+)
+
+// A Submission is a request that creates tasks.
+type Submission[T any] struct {
+	// Key makes the request safe to repeat, on any master. It becomes the idempotency key of a single
+	// task, and the prefix of the keys of several tasks. A task's own key overrides it.
+	Key  string `header:"Idempotency-Key"`
+	Body T
+}
+
+// Submitted identifies the tasks of a submission.
+type Submitted struct {
+	ID    task.ID   `json:"id,omitempty"` // The task's ID, if the request had exactly one task.
+	Tasks []ops.Ref `json:"tasks"`        // All tasks, in the order of the request.
+}
+
+// A Workflow is a set of named tasks. Their dependency fields can contain those names.
+type Workflow struct {
+	Key   string                 `json:"key,omitempty"` // The workflow's idempotency key. It overrides the header.
+	Tasks map[string]TaskRequest `json:"tasks"`
+}
+
+// SubmittedWorkflow identifies a workflow's tasks by name.
+type SubmittedWorkflow struct {
+	Tasks map[string]ops.Ref `json:"tasks"`
+}
+
+// Specs lists tasks in their stored form.
+type Specs struct {
+	Specs []task.Spec `json:"specs"`
+}
+
+// An ArraySpec is a task in its stored form, with the elements that it has if it is a job array.
+type ArraySpec struct {
+	Spec   task.Spec `json:"spec"`
+	Values [][]byte  `json:"values,omitempty"` // The compressed blocks of element values.
+	Chosen Positions `json:"chosen,omitempty"` // The elements to run. Default: all.
+}
+
+// NewArraySpec converts a task to its JSON form.
+func NewArraySpec(spec task.Spec, e submit.Elements) ArraySpec {
+	return ArraySpec{spec, e.Values, NewPositions(e.Chosen)}
+}
+
+// Elements returns the array's elements.
+func (a ArraySpec) Elements() (submit.Elements, error) {
+	count := 0
+	if a.Spec.Array != nil {
+		count = a.Spec.Array.Count
+	}
+	return submit.Elements{Values: a.Values, Chosen: a.Chosen.Ranges()}, a.Chosen.Check(count)
+}
+
+// A Group is a workflow in its stored form.
+type Group struct {
+	Key     string   `json:"key,omitempty"` // The workflow's idempotency key. It overrides the header.
+	Members []Member `json:"members"`
+}
+
+// NewGroup converts a workflow to its JSON form.
+func NewGroup(key string, members []submit.Member) Group {
+	return Group{key, convert(members, func(m submit.Member) Member {
+		return Member{m.Name, NewArraySpec(m.Spec, m.Elements), convert(m.After, func(a submit.MemberAfter) MemberAfter { return MemberAfter(a) })}
+	})}
+}
+
+// Tasks is the inverse of [NewGroup].
+func (g Group) Tasks() ([]submit.Member, error) {
+	members := make([]submit.Member, len(g.Members))
+	for i, m := range g.Members {
+		elements, err := m.Elements()
+		if slices.ContainsFunc(m.After, func(a MemberAfter) bool { return a.Member < 0 || a.Member >= len(members) }) {
+			err = errors.New("a dependency is not a member of the group")
+		}
+		if err != nil {
+			return nil, fmt.Errorf("%.80s: %w", m.Name, err)
+		}
+		members[i] = submit.Member{Name: m.Name, Spec: m.Spec, Elements: elements, After: convert(m.After, func(a MemberAfter) submit.MemberAfter { return submit.MemberAfter(a) })}
+	}
+	return members, nil
+}
+
+// A Member is one task of a [Group].
+type Member struct {
+	Name string `json:"name"`
+	ArraySpec
+	After []MemberAfter `json:"after,omitempty"`
+}
+
+// A MemberAfter is a dependency on another member of the group.
+type MemberAfter struct {
+	Member int         `json:"member"` // An index into the group's members.
+	If     task.Ending `json:"if,omitempty"`
+}
+
+// Dependencies lists the tasks that a new task must wait for.
+type Dependencies struct {
+	Dependencies []ops.Dependency `json:"dependencies"`
+}
+
+// ResolvedDependencies holds the value for the "after" field of a stored spec.
+type ResolvedDependencies struct {
+	After []task.After `json:"after"`
+}
+
+// A KeyQuery names an idempotency key.
+type KeyQuery struct {
+	Key string `query:"key"`
+}

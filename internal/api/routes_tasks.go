@@ -1,0 +1,255 @@
+package api
+
+import (
+	"fmt"
+	"net/http"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/mwqueue/mw/internal/auth"
+	"github.com/mwqueue/mw/internal/ops"
+	"github.com/mwqueue/mw/submit"
+	"github.com/mwqueue/mw/task"
+)
+
+// These routes read tasks and wait for them.
+var (
+	ListTasks = Call[ListQuery, ops.TaskList]{
+		Name: "listTasks", Method: "GET", Path: "/v1/tasks", Role: auth.Viewer,
+		Summary: "List one page of tasks, newest first",
+	}
+	AllTasks = Stream[ListQuery, ops.Task, None]{
+		Name: "allTasks", Method: "GET", Path: "/v1/tasks/all", Role: auth.Viewer,
+		Summary: "Stream all matching tasks, newest first",
+	}
+	MatchTasks = Stream[ListQuery, TaskIDs, None]{
+		Name: "matchTasks", Method: "GET", Path: "/v1/tasks/ids", Role: auth.Viewer,
+		Summary: "Stream the IDs of all matching tasks, newest first",
+	}
+	LookupTasks = Call[Body[TaskIDs], Tasks]{
+		Name: "lookupTasks", Method: "POST", Path: "/v1/tasks/lookup", Role: auth.Viewer,
+		Summary: "Get several tasks by ID; missing tasks are omitted",
+	}
+	GetTask = Call[TaskQuery, ops.Details]{
+		Name: "getTask", Method: "GET", Path: "/v1/tasks/{id}", Role: auth.Viewer,
+		Summary: "Get a task with its attempts, and optionally wait until it has finished",
+	}
+	GetOutcome = Call[RefQuery, Outcome]{
+		Name: "getOutcome", Method: "GET", Path: "/v1/tasks/{id}/outcome", Role: auth.Viewer,
+		Summary: "Get the final state of a finished task",
+	}
+	GetProgress = Call[RefQuery, task.Progress]{
+		Name: "getProgress", Method: "GET", Path: "/v1/tasks/{id}/progress", Role: auth.Viewer,
+		Summary: "Get the last progress report of a running task",
+	}
+	ExplainTask = Call[TaskPath, ops.Explanation]{
+		Name: "explainTask", Method: "GET", Path: "/v1/tasks/{id}/explanation", Role: auth.Viewer,
+		Summary: "Explain why a task is not starting",
+	}
+	GetPendingReason = Call[Body[TaskIDs], ops.Reason]{
+		Name: "getPendingReason", Method: "POST", Path: "/v1/tasks/pending-reason", Role: auth.Viewer,
+		Summary: "Get the main reason why several tasks are waiting",
+	}
+	CountRunning = Call[Body[TaskIDs], Count]{
+		Name: "countRunning", Method: "POST", Path: "/v1/tasks/running", Role: auth.Viewer, MaxBody: MaxBatchBody,
+		Summary: "Count the running tasks and array elements among several tasks",
+	}
+	WaitTasks = Stream[Body[WaitRequest], Waited, Unfinished]{
+		Name: "waitTasks", Method: "POST", Path: "/v1/tasks/wait", Role: auth.Viewer, MaxBody: MaxBatchBody,
+		Summary: "Wait for several tasks, and stream each outcome as the task finishes",
+	}
+)
+
+// These routes change tasks.
+var (
+	CancelTask = Call[TaskPath, None]{
+		Name: "cancelTask", Method: "POST", Path: "/v1/tasks/{id}/cancel", Role: auth.User, Own: true,
+		Summary: "Cancel an unfinished task",
+	}
+	HoldTask = Call[TaskPath, None]{
+		Name: "holdTask", Method: "POST", Path: "/v1/tasks/{id}/hold", Role: auth.User, Own: true,
+		Summary: "Keep a task from starting until it is released",
+	}
+	ReleaseTask = Call[TaskPath, None]{
+		Name: "releaseTask", Method: "POST", Path: "/v1/tasks/{id}/release", Role: auth.User, Own: true,
+		Summary: "Release a held task",
+	}
+	RemoveTask = Call[TaskPath, None]{
+		Name: "removeTask", Method: "DELETE", Path: "/v1/tasks/{id}", Role: auth.User, Own: true, Once: true,
+		Summary: "Delete a finished task with its output",
+	}
+	RetryTask = Call[TaskPath, ops.Ref]{
+		Name: "retryTask", Method: "POST", Path: "/v1/tasks/{id}/retry", Role: auth.User, Own: true, Once: true, Status: http.StatusCreated,
+		Summary: "Submit a finished task again",
+	}
+	ControlTasks = Stream[Body[ControlRequest], TaskReport, None]{
+		Name: "controlTasks", Method: "POST", Path: "/v1/tasks/control", Role: auth.User, Once: true, MaxBody: MaxArrayBody,
+		Summary: "Cancel, hold, release or delete several tasks, and stream one report per task",
+	}
+	RetryTasks = Stream[Body[Targets], TaskReport, None]{
+		Name: "retryTasks", Method: "POST", Path: "/v1/tasks/retry", Role: auth.User, Once: true, MaxBody: MaxBatchBody,
+		Summary: "Submit several finished tasks again, and stream one report per task",
+	}
+	RequestCancel = Call[RefQuery, ops.Ref]{
+		Name: "requestCancel", Method: "POST", Path: "/v1/tasks/{id}/cancel-requests", Role: auth.User, Own: true, Status: http.StatusAccepted,
+		Summary: "Queue a cancel request without waiting for the active master",
+	}
+	AwaitCancel = Stream[CancelRequestPath, None, None]{
+		Name: "awaitCancel", Method: "GET", Path: "/v1/tasks/{id}/cancel-requests/{request}", Role: auth.User, Own: true,
+		Summary: "Wait until the active master has carried out a cancel request",
+	}
+)
+
+// A TaskPath names one task.
+type TaskPath struct {
+	ID task.ID `path:"id"` // Either 42 or task-0000000042.
+}
+
+// TaskID returns the task whose owner the server checks.
+func (p TaskPath) TaskID() task.ID { return p.ID }
+
+// A RefQuery names a task that the client has seen before.
+type RefQuery struct {
+	TaskPath
+	Stamp string `query:"stamp"` // The stamp that the submit returned. If the ID belongs to another task after a restore, the status is 410.
+}
+
+// NewRefQuery converts a reference to its HTTP form.
+func NewRefQuery(ref ops.Ref) RefQuery { return RefQuery{TaskPath{ref.ID}, ref.Stamp} }
+
+// Ref is the inverse of [NewRefQuery].
+func (q RefQuery) Ref() ops.Ref { return ops.Ref{ID: q.ID, Stamp: q.Stamp} }
+
+// MaxWait is the longest time for which [GetTask] blocks.
+const MaxWait = time.Hour
+
+// A TaskQuery selects what [GetTask] reads.
+type TaskQuery struct {
+	RefQuery
+	Wait    time.Duration `query:"wait"`    // Block until the task has finished, for at most this long (up to 1h). Check the state afterwards.
+	Retries bool          `query:"retries"` // Also look for a retry of the task.
+	Pending bool          `query:"pending"` // Also find out why the task is waiting.
+}
+
+// WaitTime returns the time by which the server extends its timeout.
+func (q TaskQuery) WaitTime() time.Duration { return q.Wait }
+
+// states lists the values of the state filter.
+var states = strings.Fields("waiting held assigned running cancelling done failed timed_out cancelled expired skipped lost dead retried unreadable")
+
+// A ListQuery filters a list of tasks.
+type ListQuery struct {
+	States   []string `query:"state"` // States such as waiting, running, done or failed.
+	Name     string   `query:"name"`
+	Queue    string   `query:"queue"`
+	Owner    string   `query:"owner"`
+	Limit    int      `query:"limit"`    // The size of a page, up to 10,000. Default: 50.
+	Cursor   task.ID  `query:"cursor"`   // The "next" field of the previous page.
+	Requests bool     `query:"requests"` // Include control requests, such as a request to cancel a task.
+	Brief    bool     `query:"brief"`    // Omit each task's last attempt from a stream.
+}
+
+// NewListQuery converts a query to its HTTP form.
+func NewListQuery(q submit.Query) ListQuery {
+	return ListQuery{States: q.States, Name: q.Name, Queue: q.Queue, Owner: q.Owner, Limit: q.Limit, Cursor: q.Before, Requests: !q.NoControl, Brief: q.Brief}
+}
+
+// Query is the inverse of [NewListQuery].
+func (q ListQuery) Query() (submit.Query, error) {
+	for _, state := range q.States {
+		if !slices.Contains(states, state) {
+			return submit.Query{}, fmt.Errorf("unknown state %.40q: want %s", state, strings.Join(states, ", "))
+		}
+	}
+	return submit.Query{
+		States: q.States, Name: q.Name, Queue: q.Queue, Owner: q.Owner,
+		Limit: min(q.Limit, MaxBatch), Before: q.Cursor, NoControl: !q.Requests, Brief: q.Brief,
+	}, nil
+}
+
+// TaskIDs names several tasks.
+type TaskIDs struct {
+	IDs IDs `json:"ids"`
+}
+
+// Tasks is a list of tasks.
+type Tasks struct {
+	Tasks []ops.Task `json:"tasks"`
+}
+
+// A Count is a number of tasks.
+type Count struct {
+	Count int `json:"count"`
+}
+
+// An Outcome is the final state of a task.
+type Outcome struct {
+	ID       task.ID      `json:"id"`
+	State    task.Status  `json:"state"`
+	Ended    time.Time    `json:"ended"`
+	Attempts int          `json:"attempts"`          // The number of the last attempt, or 0.
+	Last     task.Attempt `json:"last,omitzero"`     // The last attempt.
+	ExitCode int          `json:"exit_code"`         // The exit code of "mw submit" for this outcome.
+	Message  string       `json:"message,omitempty"` // Why the task did not succeed, unless its command exited by itself.
+}
+
+// NewOutcome converts a result to its JSON form.
+func NewOutcome(r submit.Result) Outcome {
+	return Outcome{r.ID, r.Status, r.Ended.UTC(), r.Attempts, r.Last, r.ExitCode(), r.Explain()}
+}
+
+// Result is the inverse of [NewOutcome].
+func (o Outcome) Result() submit.Result {
+	return submit.Result{ID: o.ID, Status: o.State, Ended: o.Ended, Attempts: o.Attempts, Last: o.Last}
+}
+
+// A WaitRequest names the tasks to wait for.
+type WaitRequest struct {
+	IDs  IDs       `json:"ids,omitempty"`
+	Refs []ops.Ref `json:"refs,omitempty"` // Tasks as a submit returned them. They follow the tasks in "ids".
+	Wait *Duration `json:"wait,omitempty"` // The longest time to wait. Default: no limit.
+}
+
+// Waited reports that a task has finished, or that the server cannot wait for it.
+type Waited struct {
+	Index   int      `json:"index"` // The task's position in the request.
+	ID      task.ID  `json:"id"`
+	Stamp   string   `json:"stamp,omitempty"` // Sent first for an unfinished task that is in "refs" without a stamp.
+	Outcome *Outcome `json:"outcome,omitempty"`
+	Error   *Problem `json:"error,omitempty"`
+}
+
+// Unfinished lists the tasks that had not finished when the wait ended.
+type Unfinished struct {
+	Unfinished []task.ID `json:"unfinished"`
+}
+
+// Targets names the tasks of a bulk operation.
+type Targets struct {
+	IDs IDs `json:"ids"`
+
+	// Matched is true if the IDs come from a list, newest first. Tasks in the wrong state and tasks
+	// of other owners are then skipped without a report.
+	Matched bool `json:"matched,omitempty"`
+}
+
+// A ControlRequest applies one action to several tasks.
+type ControlRequest struct {
+	Action ops.Action `json:"action"` // One of cancel, hold, release and remove.
+	Targets
+	Wait Duration `json:"wait,omitempty"` // The longest time to wait for the active master. Default: no limit.
+}
+
+// A TaskReport is the result of a bulk operation for one task.
+type TaskReport struct {
+	ID    task.ID  `json:"id"`
+	Retry *ops.Ref `json:"retry,omitempty"` // The new task.
+	Error *Problem `json:"error,omitempty"`
+}
+
+// A CancelRequestPath names a task and a request to cancel it.
+type CancelRequestPath struct {
+	RefQuery
+	Request task.ID `path:"request"`
+}

@@ -1,0 +1,180 @@
+package server
+
+import (
+	"cmp"
+	"context"
+	"io"
+	"slices"
+
+	"github.com/mwqueue/mw/internal/api"
+	"github.com/mwqueue/mw/internal/ops"
+	"github.com/mwqueue/mw/submit"
+	"github.com/mwqueue/mw/task"
+	"github.com/mwqueue/mw/task/array"
+)
+
+func (s *Server) routeArrays() {
+	handle(s, api.ListElements, (*call).listElements)
+	handle(s, api.CountElements, func(c *call, ctx context.Context, in api.RefQuery) (array.Counts, error) {
+		s, err := c.queue.OpenArray(ctx, in.Ref())
+		if err != nil {
+			return array.Counts{}, err
+		}
+		return c.queue.ElementCounts(ctx, s)
+	})
+	handle(s, api.GetElementFailures, func(c *call, ctx context.Context, in api.TaskPath) (api.ElementFailures, error) {
+		f, err := c.queue.ElementFailures(ctx, in.ID)
+		if f == nil || ctx.Err() != nil {
+			return api.ElementFailures{}, cmp.Or(err, ctx.Err())
+		}
+		return api.ElementFailures{Failures: *f, Incomplete: api.NewProblem(err)}, nil
+	})
+	handle(s, api.GetElementValues, (*call).getElementValues)
+	handle(s, api.SelectElements, withElements(func(_ *call, _ context.Context, s ops.Selection) (api.Selection, error) {
+		return api.NewSelection(s), nil
+	}))
+	handle(s, api.LookupElements, withElements(func(c *call, ctx context.Context, s ops.Selection) (ops.ElementList, error) {
+		if n := ops.Count(s.Ranges); n > api.MaxBatch {
+			return ops.ElementList{}, invalidf("the request selects %d elements, the maximum is %d", n, api.MaxBatch)
+		}
+		return c.queue.Elements(ctx, s)
+	}))
+	handle(s, api.RetryElements, withElements(func(c *call, ctx context.Context, s ops.Selection) (ops.Ref, error) {
+		return c.queue.RetryElements(ctx, s)
+	}))
+	handleStream(s, api.ReadElementResults, streamElements(func(c *call, ctx context.Context, s ops.Selection, send func(ops.ElementResult) error) (api.None, error) {
+		return acknowledge(c.queue.ElementResults(ctx, s, send))
+	}))
+	handleStream(s, api.ReadElementOutputs, streamElements((*call).readElementOutputs))
+	handleStream(s, api.FollowElements, (*call).followElements)
+	handleStream(s, api.WaitElements, streamElements((*call).waitElements))
+	handleStream(s, api.CancelElements, streamElements(func(c *call, ctx context.Context, s ops.Selection, send func(api.ElementReport) error) (api.None, error) {
+		return acknowledge(c.queue.CancelElements(ctx, s, func(name string, err error) error {
+			return send(api.ElementReport{ID: name, Error: api.NewProblem(err)})
+		}))
+	}))
+}
+
+// withElements adapts a handler that needs the selected elements.
+func withElements[Out any](serve func(*call, context.Context, ops.Selection) (Out, error)) func(*call, context.Context, api.ElementQuery) (Out, error) {
+	return func(c *call, ctx context.Context, in api.ElementQuery) (out Out, err error) {
+		s, err := c.selectElements(ctx, in.RefQuery, in.Body)
+		if err != nil {
+			return out, err
+		}
+		return serve(c, ctx, s)
+	}
+}
+
+// streamElements is like withElements, for a stream.
+func streamElements[Item, End any](serve func(*call, context.Context, ops.Selection, func(Item) error) (End, error)) func(*call, context.Context, api.ElementQuery, func(Item) error) (End, error) {
+	return func(c *call, ctx context.Context, in api.ElementQuery, send func(Item) error) (end End, err error) {
+		s, err := c.selectElements(ctx, in.RefQuery, in.Body)
+		if err != nil {
+			return end, err
+		}
+		return serve(c, ctx, s, send)
+	}
+}
+
+func (c *call) selectElements(ctx context.Context, of api.RefQuery, f api.ElementFilter) (ops.Selection, error) {
+	if f.Positions != nil {
+		if f.Select != nil {
+			return ops.Selection{}, invalidf(`give "select" or "positions", not both`)
+		}
+		s, err := c.queue.OpenArray(ctx, of.Ref())
+		if err != nil {
+			return s, err
+		}
+		s.Ranges, s.ByState = f.Positions.Ranges(), f.ByState
+		return s, invalid(f.Positions.Check(s.Shape.Count))
+	}
+	which := make([]array.Selection, len(f.Select))
+	for i, text := range f.Select {
+		var err error
+		if which[i], err = array.ParseSelection(of.ID.Short() + "." + text); err != nil {
+			return ops.Selection{}, invalid(err)
+		}
+	}
+	return c.queue.Select(ctx, of.ID, slices.Compact(which)...)
+}
+
+// listElements returns one page. The cursor is the position at which the page starts.
+func (c *call) listElements(ctx context.Context, in api.ElementPageQuery) (page api.ElementPage, err error) {
+	limit := cmp.Or(in.Limit, 100)
+	if limit > api.MaxBatch {
+		return page, invalidf("limit is %d, the maximum is %d", limit, api.MaxBatch)
+	}
+	s, err := c.selectElements(ctx, in.RefQuery, api.ElementFilter{Select: in.Select})
+	if err != nil {
+		return page, err
+	}
+	page.Total = ops.Count(s.Ranges)
+	s.Ranges = api.RangesFrom(s.Ranges, in.Cursor)
+	head := s.Head(limit)
+	if ops.Count(s.Ranges) > limit {
+		page.Next = head.Ranges[len(head.Ranges)-1].Last + 1
+	}
+	page.ElementList, err = c.queue.Elements(ctx, head)
+	return page, err
+}
+
+func (c *call) getElementValues(ctx context.Context, in api.ValuesQuery) (out api.ElementValues, err error) {
+	s, err := c.queue.OpenArray(ctx, in.Ref())
+	if err == nil && in.From >= s.Shape.Count {
+		err = invalidf("from is %d, but the array has %d elements", in.From, s.Shape.Count)
+	}
+	for position := in.From; err == nil && position < s.Shape.Count && len(out.Values) < api.MaxValues; position++ {
+		var text string
+		text, err = c.queue.ElementValue(ctx, s, position)
+		out.Values = append(out.Values, task.Tail(text))
+	}
+	return out, err
+}
+
+func (c *call) readElementOutputs(ctx context.Context, s ops.Selection, send func(api.ElementLogEntry) error) (api.MissingOutputs, error) {
+	buffer := make([]byte, maxFrameData)
+	copyStream := func(stream submit.Stream, from io.Reader) {
+		// The error is ignored: a failed write cancels ctx, and ElementOutputs returns read errors.
+		_, _ = io.CopyBuffer(frameWriter(func(data task.Stdin) error { return send(api.ElementLogEntry{Stream: stream, Data: data}) }), from, buffer)
+	}
+	missing, err := c.queue.ElementOutputs(ctx, s, func(e ops.ElementOutput, stdout, stderr io.Reader) error {
+		if err := send(api.ElementLogEntry{Element: &e}); err != nil {
+			return err
+		}
+		copyStream(submit.Stdout, stdout)
+		copyStream(submit.Stderr, stderr)
+		return nil
+	})
+	return api.MissingOutputs{Missing: api.NewPositions(missing), Cause: api.NewProblem(err)}, ctx.Err()
+}
+
+func (c *call) followElements(ctx context.Context, in api.FollowQuery, send func(api.FinishedElements) error) (api.Outcome, error) {
+	s, err := c.queue.OpenArray(ctx, in.Ref())
+	if err != nil {
+		return api.Outcome{}, err
+	}
+	r, err := c.queue.FollowElements(ctx, s, in.Ordered, func(finished ops.Selection) error {
+		if len(finished.Ranges) == 0 {
+			return nil
+		}
+		return send(api.FinishedElements{Positions: api.NewPositions(finished.Ranges)})
+	})
+	if err != nil {
+		return api.Outcome{}, err
+	}
+	return c.outcome(ctx, r)
+}
+
+func (c *call) waitElements(ctx context.Context, s ops.Selection, send func(api.Spans) error) (api.None, error) {
+	return acknowledge(c.queue.WaitElements(ctx, s, func(spans []ops.Span) error {
+		if len(spans) == 0 {
+			return nil
+		}
+		var out api.Spans
+		for _, span := range spans {
+			out.Spans = append(out.Spans, api.Span{First: span.First, Last: span.Last, State: span.Status})
+		}
+		return send(out)
+	}))
+}

@@ -1,0 +1,80 @@
+package server
+
+import (
+	"context"
+	"sync"
+	"time"
+
+	"github.com/mwqueue/mw/internal/api"
+	"github.com/mwqueue/mw/internal/ops"
+	"github.com/mwqueue/mw/task"
+)
+
+func (s *Server) routeCluster() {
+	handle(s, api.GetSummary, func(c *call, ctx context.Context, _ api.None) (ops.Summary, error) {
+		return c.queue.Summary(ctx)
+	})
+	overviews := overviewCache{poll: s.queue.Monitor()}
+	handle(s, api.GetOverview, func(c *call, ctx context.Context, _ api.None) (ops.Overview, error) {
+		o, err := overviews.get(ctx)
+		o.Tasks = c.redactTasks(o.Tasks)
+		return o, err
+	})
+	handle(s, api.ListServers, func(c *call, ctx context.Context, _ api.None) (api.Servers, error) {
+		servers, err := c.queue.Servers(ctx)
+		return api.Servers{Servers: servers}, err
+	})
+	handle(s, api.GetMaster, func(c *call, ctx context.Context, _ api.None) (api.Master, error) {
+		active, err := c.queue.Leads(ctx)
+		return api.Master{Active: active}, err
+	})
+	handle(s, api.ListWorkers, func(c *call, ctx context.Context, _ api.None) (api.Workers, error) {
+		workers, err := c.queue.Workers(ctx)
+		return api.Workers{Workers: workers}, err
+	})
+	handle(s, api.DrainWorker, func(c *call, ctx context.Context, in api.Named[task.Drain]) (api.Drained, error) {
+		workers, err := c.queue.Drain(ctx, in.Name, in.Body)
+		return api.Drained{Workers: workers}, err
+	})
+	handle(s, api.ListQueues, func(c *call, ctx context.Context, _ api.None) (api.Queues, error) {
+		queues, counted, err := c.queue.Queues(ctx)
+		return api.Queues{Queues: queues, Counted: counted}, err
+	})
+	handle(s, api.UpdateQueue, func(c *call, ctx context.Context, in api.Named[ops.QueueUpdate]) (ops.QueueInfo, error) {
+		return c.queue.UpdateQueue(ctx, in.Name, in.Body)
+	})
+	handle(s, api.ListLimits, func(c *call, ctx context.Context, _ api.None) (api.Limits, error) {
+		limits, counted, err := c.queue.Limits(ctx)
+		return api.Limits{Limits: limits, Counted: counted}, err
+	})
+	handle(s, api.SetLimit, func(c *call, ctx context.Context, in api.Named[task.Limit]) (api.None, error) {
+		return acknowledge(c.queue.SetLimit(ctx, in.Name, in.Body))
+	})
+	handle(s, api.RemoveLimit, func(c *call, ctx context.Context, in api.Name) (api.None, error) {
+		return acknowledge(c.queue.RemoveLimit(ctx, in.Name))
+	})
+}
+
+// An overviewCache lets all dashboards share one monitor.
+type overviewCache struct {
+	mu     sync.Mutex // held during a poll
+	poll   ops.Monitor
+	last   ops.Overview
+	polled time.Time // when the last successful poll began
+}
+
+// get returns the result of a poll that began after the call.
+func (o *overviewCache) get(ctx context.Context) (ops.Overview, error) {
+	called := time.Now()
+	o.mu.Lock()
+	defer o.mu.Unlock()
+	if !o.polled.After(called) {
+		began := time.Now()
+		overview, err := o.poll(ctx)
+		if err != nil {
+			return ops.Overview{}, err
+		}
+		o.last, o.polled = overview, began
+	}
+	return o.last, nil
+}

@@ -1,0 +1,71 @@
+package server
+
+import (
+	"context"
+	"time"
+
+	"github.com/mwqueue/mw/internal/api"
+	"github.com/mwqueue/mw/internal/ops"
+	"github.com/mwqueue/mw/task"
+)
+
+func (s *Server) routeControl() {
+	controlOne := func(action ops.Action) func(*call, context.Context, api.TaskPath) (api.None, error) {
+		return func(c *call, ctx context.Context, in api.TaskPath) (api.None, error) {
+			return acknowledge(ops.ControlOne(ctx, c.queue, action, in.ID))
+		}
+	}
+	handle(s, api.CancelTask, controlOne(ops.Cancel))
+	handle(s, api.HoldTask, controlOne(ops.Hold))
+	handle(s, api.ReleaseTask, controlOne(ops.Release))
+	handle(s, api.RemoveTask, controlOne(ops.Remove))
+	handle(s, api.RetryTask, func(c *call, ctx context.Context, in api.TaskPath) (ops.Ref, error) {
+		return ops.RetryOne(ctx, c.queue, in.ID)
+	})
+	handleStream(s, api.ControlTasks, (*call).controlTasks)
+	handleStream(s, api.RetryTasks, (*call).retryTasks)
+	handle(s, api.RequestCancel, func(c *call, ctx context.Context, in api.RefQuery) (ops.Ref, error) {
+		return c.queue.RequestCancel(ctx, in.Ref())
+	})
+	handleStream(s, api.AwaitCancel, func(c *call, ctx context.Context, in api.CancelRequestPath, _ func(api.None) error) (api.None, error) {
+		return acknowledge(c.queue.AwaitCancel(ctx, in.Ref(), ops.Ref{ID: in.Request}))
+	})
+}
+
+// ownTargets removes the tasks of other owners from the targets of a bulk operation.
+func (c *call) ownTargets(ctx context.Context, t api.Targets, send func(api.TaskReport) error) (ops.Targets, error) {
+	ids, err := c.ownTasks(ctx, t.IDs, func(id task.ID, err error) {
+		if !t.Matched {
+			_ = send(api.TaskReport{ID: id, Error: api.NewProblem(err)}) // A failed write cancels ctx.
+		}
+	})
+	return ops.Targets{IDs: ids, Matched: t.Matched}, err
+}
+
+func (c *call) controlTasks(ctx context.Context, in api.Body[api.ControlRequest], send func(api.TaskReport) error) (api.None, error) {
+	targets, err := c.ownTargets(ctx, in.Body.Targets, send)
+	if err != nil {
+		return acknowledge(err)
+	}
+	if in.Body.Wait > 0 {
+		var cancel context.CancelFunc
+		ctx, cancel = context.WithTimeout(ctx, time.Duration(in.Body.Wait))
+		defer cancel()
+	}
+	return acknowledge(c.queue.Control(ctx, in.Body.Action, targets, func(id task.ID, err error) {
+		_ = send(api.TaskReport{ID: id, Error: api.NewProblem(err)}) // A failed write cancels ctx.
+	}))
+}
+
+func (c *call) retryTasks(ctx context.Context, in api.Body[api.Targets], send func(api.TaskReport) error) (api.None, error) {
+	targets, err := c.ownTargets(ctx, in.Body, send)
+	if err != nil {
+		return acknowledge(err)
+	}
+	return acknowledge(c.queue.Retry(ctx, targets, func(of task.ID, as ops.Ref, err error) error {
+		if err != nil {
+			return send(api.TaskReport{ID: of, Error: api.NewProblem(err)})
+		}
+		return send(api.TaskReport{ID: of, Retry: &as})
+	}))
+}

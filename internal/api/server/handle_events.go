@@ -1,0 +1,61 @@
+package server
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"time"
+
+	"github.com/mwqueue/mw/internal/api"
+	"github.com/mwqueue/mw/internal/units"
+	"github.com/mwqueue/mw/submit"
+)
+
+func (s *Server) routeEvents() { handleDownload(s, api.ListEvents, (*call).listEvents) }
+
+// listEvents writes server-sent events; see the HTML Standard, section 9.2. Queue events have no
+// event name, so that an EventSource passes all of them to its onmessage handler.
+func (c *call) listEvents(ctx context.Context, in api.EventQuery, w *liveWriter) error {
+	since, err := parseSince(cmp.Or(in.LastID, in.Since))
+	if err != nil {
+		return err
+	}
+	w.setKeepAlive(":\n\n")
+	// Send an ID immediately, so that a client misses nothing if it reconnects before the first event.
+	if _, err := fmt.Fprintf(w, "retry: 1000\nid: %s\n\n", since); err != nil {
+		return err
+	}
+	write := func(field, value string, data any) error {
+		line, err := encodeLine(data)
+		if err == nil {
+			_, err = fmt.Fprintf(w, "%s: %s\ndata: %s\n", field, value, line)
+		}
+		return err
+	}
+	for e, err := range c.queue.Events(ctx, since, in.Follow == nil || *in.Follow) {
+		if err != nil {
+			return write("event", api.EventError, c.problem(ctx, err))
+		}
+		if e.Task != "" && e.Error != "" && !c.mayReadTask(ctx, e.Task) {
+			e.Error = ""
+		}
+		if err := write("id", e.Cursor.String(), api.Event{Event: e, Cursor: e.Cursor.String()}); err != nil {
+			return err
+		}
+	}
+	if ctx.Err() != nil {
+		return write("event", api.EventError, c.problem(ctx, ctx.Err()))
+	}
+	return write("event", api.EventEnd, api.None{})
+}
+
+func parseSince(text string) (submit.Cursor, error) {
+	if cursor, err := submit.ParseCursor(text); err == nil {
+		return cursor, nil
+	}
+	ago, err := units.ParseDuration(cmp.Or(text, "0"))
+	if err != nil || ago < 0 {
+		return submit.Cursor{}, invalidf("%.60q is neither an event's ID nor a duration such as 10m", text)
+	}
+	return submit.CursorAt(time.Now().Add(-ago)), nil
+}

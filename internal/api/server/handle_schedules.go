@@ -1,0 +1,95 @@
+package server
+
+import (
+	"context"
+	"errors"
+	"strings"
+	"time"
+
+	"github.com/mwqueue/mw/internal/api"
+	"github.com/mwqueue/mw/internal/ops"
+	"github.com/mwqueue/mw/submit"
+	"github.com/mwqueue/mw/task"
+	"github.com/mwqueue/mw/task/timetable"
+)
+
+func (s *Server) routeSchedules() {
+	handle(s, api.ListSchedules, func(c *call, ctx context.Context, _ api.None) (api.Schedules, error) {
+		all, err := c.queue.Schedules(ctx)
+		for i := range all {
+			all[i] = c.redactSchedule(all[i])
+		}
+		return api.Schedules{Schedules: all}, err
+	})
+	handle(s, api.GetSchedule, func(c *call, ctx context.Context, in api.Name) (ops.Schedule, error) {
+		schedule, err := c.queue.Schedule(ctx, in.Name)
+		return c.redactSchedule(schedule), err
+	})
+	handle(s, api.PutSchedule, (*call).putSchedule)
+	handle(s, api.Reschedule, func(c *call, ctx context.Context, in api.Named[ops.Timing]) (api.None, error) {
+		if _, err := timetable.Parse(in.Body.Cron, in.Body.Zone); err != nil {
+			return acknowledge(invalid(err))
+		}
+		return acknowledge(c.queue.Reschedule(ctx, in.Name, in.Body))
+	})
+	handle(s, api.PauseSchedule, func(c *call, ctx context.Context, in api.Named[api.Pause]) (api.None, error) {
+		return acknowledge(c.queue.PauseSchedule(ctx, in.Name, time.Duration(in.Body.For)))
+	})
+	handle(s, api.ResumeSchedule, func(c *call, ctx context.Context, in api.Name) (api.None, error) {
+		return acknowledge(c.queue.ResumeSchedule(ctx, in.Name))
+	})
+	handle(s, api.RunSchedule, func(c *call, ctx context.Context, in api.Name) (ops.Ref, error) {
+		return c.queue.RunSchedule(ctx, in.Name)
+	})
+	handle(s, api.DeleteSchedule, func(c *call, ctx context.Context, in api.Name) (api.None, error) {
+		return acknowledge(c.queue.DeleteSchedule(ctx, in.Name))
+	})
+}
+
+// checkScheduleOwner returns an error if the schedule exists and the caller may not change it.
+func (c *call) checkScheduleOwner(ctx context.Context, name string) error {
+	if err := task.CheckSchedule(name); err != nil {
+		return invalid(err)
+	}
+	s, err := c.queue.Schedule(ctx, name)
+	switch {
+	case errors.Is(err, submit.ErrNoSchedule):
+		return nil
+	case err == nil && !c.caller.Owns(s.Spec.Owner):
+		return c.notOwner("the schedule "+name, s.Spec.Owner)
+	}
+	return err
+}
+
+func (c *call) putSchedule(ctx context.Context, in api.Named[api.ScheduleRequest]) (out api.Replaced, err error) {
+	var spec task.Spec
+	switch request := in.Body; {
+	case (request.Task == nil) == (request.Spec == nil):
+		return out, invalidf(`give either "task" or "spec"`)
+	case request.Spec != nil:
+		spec = *request.Spec
+	default:
+		m, err := c.parseTask(ctx, *request.Task, nil)
+		if err != nil {
+			return out, err
+		}
+		spec = m.Spec
+	}
+	if err := c.admitSpec(ctx, spec); err != nil {
+		return out, err
+	}
+	s := task.Schedule{
+		Cron: strings.Join(strings.Fields(in.Body.Cron), " "), Zone: in.Body.Zone, Overlap: in.Body.Overlap, Missed: in.Body.Missed,
+		Spec: task.Inline(spec.WithRequires().Encode()),
+	}
+	if _, err := timetable.Parse(s.Cron, s.Zone); err != nil {
+		return out, invalid(err)
+	}
+	if err := s.Validate(); err != nil {
+		return out, invalid(err)
+	}
+	if out.Replaced, err = c.queue.PutSchedule(ctx, in.Name, s); out.Replaced != nil {
+		*out.Replaced = c.redactSchedule(*out.Replaced)
+	}
+	return out, err
+}

@@ -1,0 +1,195 @@
+package server
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"maps"
+	"net/http"
+	"slices"
+	"strconv"
+
+	"github.com/mwqueue/mw/internal/api"
+	"github.com/mwqueue/mw/internal/ops"
+	"github.com/mwqueue/mw/submit"
+	"github.com/mwqueue/mw/task"
+)
+
+func (s *Server) routeSubmit() {
+	handle(s, api.SubmitTasks, (*call).submitTasks)
+	handle(s, api.SubmitWorkflow, (*call).submitWorkflow)
+	handle(s, api.SubmitSpecs, func(c *call, ctx context.Context, in api.Submission[api.Specs]) (api.Submitted, error) {
+		return c.submitSpecs(ctx, in.Key, in.Body.Specs)
+	})
+	handle(s, api.SubmitArraySpec, func(c *call, ctx context.Context, in api.Submission[api.ArraySpec]) (api.Selection, error) {
+		elements, err := in.Body.Elements()
+		if err != nil {
+			return api.Selection{}, invalid(err)
+		}
+		return c.submitArray(ctx, in.Key, in.Body.Spec, elements)
+	})
+	handle(s, api.SubmitGroup, func(c *call, ctx context.Context, in api.Submission[api.Group]) (api.Submitted, error) {
+		members, err := in.Body.Tasks()
+		if err != nil {
+			return api.Submitted{}, invalid(err)
+		}
+		return c.submitGroup(ctx, cmp.Or(in.Body.Key, in.Key), members)
+	})
+	handle(s, api.ResolveDependencies, func(c *call, ctx context.Context, in api.Body[api.Dependencies]) (api.ResolvedDependencies, error) {
+		after, err := c.resolveDependencies(ctx, in.Body.Dependencies)
+		return api.ResolvedDependencies{After: after}, err
+	})
+	handle(s, api.FindKey, func(c *call, ctx context.Context, in api.KeyQuery) (ops.Ref, error) {
+		id, err := c.queue.TaskWithKey(ctx, in.Key)
+		return ops.Ref{ID: id}, err
+	})
+}
+
+func (c *call) submitTasks(ctx context.Context, in api.Submission[api.TaskOrBatch]) (api.Submitted, error) {
+	if err := checkBatch(len(in.Body)); err != nil {
+		return api.Submitted{}, err
+	}
+	specs := make([]task.Spec, len(in.Body))
+	for i, request := range in.Body {
+		m, err := c.parseTask(ctx, request, nil)
+		switch {
+		case err != nil && len(specs) > 1:
+			return api.Submitted{}, fmt.Errorf("task %d of the batch: %w", i+1, err)
+		case err != nil:
+			return api.Submitted{}, err
+		case m.Spec.Array != nil && len(specs) > 1:
+			return api.Submitted{}, invalidf("task %d of the batch is a job array; submit an array alone or in a workflow", i+1)
+		case m.Spec.Array != nil:
+			created, err := c.submitArray(ctx, in.Key, m.Spec, m.Elements)
+			return c.submitted([]ops.Ref{created.Ref}, err)
+		}
+		specs[i] = m.Spec
+	}
+	return c.submitSpecs(ctx, in.Key, specs)
+}
+
+// parseTask converts a request to a task, and resolves its dependencies. See
+// [api.TaskRequest.Dependencies] for the steps parameter.
+func (c *call) parseTask(ctx context.Context, request api.TaskRequest, steps map[string]int) (m submit.Member, err error) {
+	if m.Spec, m.Elements, err = request.Spec(); err != nil {
+		return m, invalid(err)
+	}
+	var existing []ops.Dependency
+	if existing, m.After, err = request.Dependencies(steps); err != nil {
+		return m, invalid(err)
+	}
+	m.Spec.After, err = c.resolveDependencies(ctx, existing)
+	return m, err
+}
+
+func (c *call) resolveDependencies(ctx context.Context, deps []ops.Dependency) ([]task.After, error) {
+	switch {
+	case len(deps) == 0:
+		return nil, nil
+	case len(deps) > task.MaxAfter:
+		return nil, invalidf("the task has %d dependencies, the maximum is %d", len(deps), task.MaxAfter)
+	}
+	for _, dep := range deps {
+		if _, err := task.ParseID(string(dep.Task)); err != nil && dep.Key+dep.Name == "" {
+			return nil, invalid(err)
+		}
+	}
+	return c.queue.ResolveDependencies(ctx, deps)
+}
+
+func checkBatch(n int) error {
+	if n < 1 || n > api.MaxBatch {
+		return invalidf("the request has %d tasks, must have from 1 to %d", n, api.MaxBatch)
+	}
+	return nil
+}
+
+func (c *call) submitSpecs(ctx context.Context, key string, specs []task.Spec) (api.Submitted, error) {
+	if err := checkBatch(len(specs)); err != nil {
+		return api.Submitted{}, err
+	}
+	for i := range specs {
+		if err := c.admitSpec(ctx, specs[i]); err != nil {
+			return api.Submitted{}, err
+		}
+		if specs[i].Key == "" && key != "" && len(specs) > 1 {
+			specs[i].Key = key + "/" + strconv.Itoa(i)
+		}
+	}
+	if len(specs) > 1 {
+		return c.submitted(c.queue.SubmitMany(ctx, specs))
+	}
+	specs[0].Key = cmp.Or(specs[0].Key, key)
+	ref, err := c.queue.Submit(ctx, specs[0])
+	return c.submitted([]ops.Ref{ref}, err)
+}
+
+// submitted builds the response to a submission. The status is 200 if nothing new was created.
+func (c *call) submitted(refs []ops.Ref, err error) (api.Submitted, error) {
+	if err != nil {
+		p := api.NewProblem(err)
+		if slices.ContainsFunc(refs, func(r ops.Ref) bool { return r.ID != "" }) {
+			p.Created = refs
+		}
+		return api.Submitted{}, p
+	}
+	if !slices.ContainsFunc(refs, func(r ops.Ref) bool { return !r.Joined }) {
+		c.status = http.StatusOK
+	}
+	out := api.Submitted{Tasks: refs}
+	if len(refs) == 1 {
+		out.ID = refs[0].ID
+	}
+	return out, nil
+}
+
+func (c *call) submitArray(ctx context.Context, key string, spec task.Spec, elements submit.Elements) (api.Selection, error) {
+	if spec.Array == nil {
+		return api.Selection{}, invalidf(`the spec has no field "array"`)
+	}
+	if err := c.admitSpec(ctx, spec); err != nil {
+		return api.Selection{}, err
+	}
+	spec.Key = cmp.Or(spec.Key, key)
+	created, err := c.queue.SubmitArray(ctx, spec, elements)
+	_, err = c.submitted([]ops.Ref{created.Ref}, err)
+	return api.NewSelection(created), err
+}
+
+func (c *call) submitWorkflow(ctx context.Context, in api.Submission[api.Workflow]) (api.SubmittedWorkflow, error) {
+	if err := checkBatch(len(in.Body.Tasks)); err != nil {
+		return api.SubmittedWorkflow{}, err
+	}
+	names := slices.Sorted(maps.Keys(in.Body.Tasks))
+	steps := make(map[string]int, len(names))
+	for i, name := range names {
+		steps[name] = i
+	}
+	members := make([]submit.Member, len(names))
+	for i, name := range names {
+		m, err := c.parseTask(ctx, in.Body.Tasks[name], steps)
+		if err != nil {
+			return api.SubmittedWorkflow{}, fmt.Errorf("%.80s: %w", name, err)
+		}
+		m.Name, m.Spec.Name = name, cmp.Or(m.Spec.Name, name)
+		members[i] = m
+	}
+	created, err := c.submitGroup(ctx, cmp.Or(in.Body.Key, in.Key), members)
+	out := api.SubmittedWorkflow{Tasks: make(map[string]ops.Ref, len(names))}
+	for i, ref := range created.Tasks {
+		out.Tasks[names[i]] = ref
+	}
+	return out, err
+}
+
+func (c *call) submitGroup(ctx context.Context, key string, members []submit.Member) (api.Submitted, error) {
+	if err := checkBatch(len(members)); err != nil {
+		return api.Submitted{}, err
+	}
+	for _, m := range members {
+		if err := c.admitSpec(ctx, m.Spec); err != nil {
+			return api.Submitted{}, fmt.Errorf("%.80s: %w", m.Name, err)
+		}
+	}
+	return c.submitted(c.queue.SubmitTogether(ctx, key, members))
+}

@@ -1,0 +1,26 @@
+package server
+
+import (
+	"context"
+
+	"github.com/mwqueue/mw/internal/api"
+	"github.com/mwqueue/mw/internal/auth"
+)
+
+func (s *Server) routeTokens() {
+	handle(s, api.WhoAmI, func(c *call, _ context.Context, _ api.None) (auth.Token, error) { return c.caller, nil })
+	handle(s, api.ListTokens, func(c *call, ctx context.Context, _ api.None) (api.Tokens, error) {
+		tokens, err := c.tokens.Tokens(ctx)
+		return api.Tokens{Tokens: tokens}, err
+	})
+	handle(s, api.CreateToken, func(c *call, ctx context.Context, in api.Body[auth.Token]) (api.NewToken, error) {
+		if err := in.Body.Validate(); err != nil {
+			return api.NewToken{}, invalid(err)
+		}
+		secret, err := c.tokens.CreateToken(ctx, in.Body)
+		return api.NewToken{Token: secret}, err
+	})
+	handle(s, api.RevokeToken, func(c *call, ctx context.Context, in api.Name) (api.None, error) {
+		return acknowledge(c.tokens.RevokeToken(ctx, in.Name))
+	})
+}

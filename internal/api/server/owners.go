@@ -1,0 +1,245 @@
+package server
+
+import (
+	"context"
+	"fmt"
+	"reflect"
+	"slices"
+	"strings"
+	"sync"
+
+	"github.com/mwqueue/mw/internal/api"
+	"github.com/mwqueue/mw/internal/auth"
+	"github.com/mwqueue/mw/internal/ops"
+	"github.com/mwqueue/mw/jobscript"
+	"github.com/mwqueue/mw/submit"
+	"github.com/mwqueue/mw/task"
+)
+
+// A fieldRule states what the API does with one field of [task.Spec].
+type fieldRule uint8
+
+const (
+	settable fieldRule = 1 << iota // Callers may set the field in a stored spec.
+	public                         // Every viewer may read the field, not only the task's owner.
+)
+
+// specFields holds the rule for each JSON field of [task.Spec]. A field that is missing here is
+// neither settable nor public. A settable field that refers to another task or to stored data
+// needs a check in [call.admitSpec].
+var specFields = map[string]fieldRule{
+	"key": settable, "unique": settable | public, "key_for": settable | public,
+	"shell": settable | public, "argv": settable | public, "handler": settable | public, "interpreter": settable | public,
+	"payload": settable, "env": settable, "stdin": settable, "path_prefix": settable,
+	"name": settable | public, "dir": settable | public, "queue": settable | public, "priority": settable | public,
+	"on": settable | public, "needs": settable | public, "held": settable | public, "requires": settable | public,
+	"timeout": settable | public, "expire": settable | public, "grace": settable | public,
+	"at": settable | public, "delay": settable | public, "at_most_once": settable | public,
+	"retries": settable | public, "backoff": settable | public, "retry_on": settable | public, "fail_on": settable | public,
+	"after": settable | public, "array": settable | public, "singleton": settable | public,
+	"on_success": settable, "on_failure": settable,
+	"owner": settable | public, // Submitting overwrites the owner.
+
+	"control": public, "task": public, "held_with": public, "schedule": public, "retry_of": public,
+	"retry_root": public, "retry_partial": public, "hook_of": public,
+}
+
+// specRules holds the JSON name and the rule of each field of [task.Spec], by index.
+var specRules = sync.OnceValue(func() []namedRule {
+	t := reflect.TypeFor[task.Spec]()
+	rules := make([]namedRule, t.NumField())
+	for i := range rules {
+		rules[i].name, _, _ = strings.Cut(t.Field(i).Tag.Get("json"), ",")
+		rules[i].fieldRule = specFields[rules[i].name]
+	}
+	return rules
+})
+
+type namedRule struct {
+	name string
+	fieldRule
+}
+
+// admitSpec returns an error unless the caller may submit the spec. A task receives the results of
+// its dependencies, so a user's task may depend only on that user's tasks.
+func (c *call) admitSpec(ctx context.Context, spec task.Spec) error {
+	v := reflect.ValueOf(spec)
+	for i, rule := range specRules() {
+		if rule.fieldRule&settable == 0 && !v.Field(i).IsZero() {
+			return invalidf("the field %q of a spec cannot be set through the API", rule.name)
+		}
+	}
+	if err := spec.Validate(); err != nil {
+		return invalid(err)
+	}
+	for _, hook := range []*task.Spec{spec.OnSuccess, spec.OnFailure} {
+		if hook != nil {
+			if err := c.admitSpec(ctx, *hook); err != nil {
+				return err
+			}
+		}
+	}
+	ids := make([]task.ID, len(spec.After))
+	for i, a := range spec.After {
+		ids[i] = a.Task
+	}
+	return c.checkOwner(ctx, ids...)
+}
+
+// checkOwner returns an error unless the caller may read and change all of the given tasks.
+func (c *call) checkOwner(ctx context.Context, ids ...task.ID) error {
+	var first error
+	_, err := c.ownTasks(ctx, ids, func(_ task.ID, err error) {
+		if first == nil {
+			first = err
+		}
+	})
+	if err != nil {
+		return err
+	}
+	return first
+}
+
+// ownerBatch is the number of specs that ownTasks holds in memory.
+const ownerBatch = 500
+
+// ownTasks returns the tasks that the caller may read and change, in the given order. It passes each
+// other task to the refuse function.
+func (c *call) ownTasks(ctx context.Context, ids []task.ID, refuse func(task.ID, error)) (own []task.ID, err error) {
+	if c.caller.Role == auth.Admin {
+		return ids, nil
+	}
+	for batch := range slices.Chunk(ids, ownerBatch) {
+		tasks, err := c.queue.Specs(ctx, batch)
+		if err != nil {
+			return nil, err
+		}
+		owners := make(map[task.ID]string, len(tasks))
+		for _, t := range tasks {
+			owners[t.ID] = t.Spec.Owner
+		}
+		for _, id := range batch {
+			switch owner, exists := owners[id]; {
+			case !exists:
+				refuse(id, fmt.Errorf("%s: %w", id, submit.ErrNoTask))
+			case !c.caller.Owns(owner):
+				refuse(id, c.notOwner(string(id), owner))
+			default:
+				own = append(own, id)
+			}
+		}
+	}
+	return own, nil
+}
+
+func (c *call) notOwner(what, owner string) error {
+	if owner == "" {
+		return fmt.Errorf("%w: %s has no owner, so this operation requires the role admin", api.ErrForbidden, what)
+	}
+	return fmt.Errorf("%w: %s belongs to %s, not to %s", api.ErrForbidden, what, owner, c.caller.Owner)
+}
+
+// mayRead reports whether the caller may read the private data of the given owner.
+func (c *call) mayRead(owner string) bool {
+	return c.caller.Role.Includes(auth.User) && c.caller.Owns(owner)
+}
+
+// publicSpec returns the spec without its private fields.
+func publicSpec(spec task.Spec) task.Spec {
+	v := reflect.ValueOf(&spec).Elem()
+	for i, rule := range specRules() {
+		if rule.fieldRule&public == 0 && v.Field(i).CanSet() {
+			v.Field(i).SetZero()
+		}
+	}
+	return spec
+}
+
+// publicAttempt returns the attempt without the data that the task produced. The sizes remain, so
+// that readers cannot mistake hidden data for empty data.
+func publicAttempt(a task.Attempt) task.Attempt {
+	visible := task.Attempt{
+		Worker: a.Worker, Started: a.Started, Ended: a.Ended, Outcome: a.Outcome, Exit: a.Exit, Signal: a.Signal,
+		StdoutBytes: max(a.StdoutBytes, int64(len(a.Stdout))), StderrBytes: max(a.StderrBytes, int64(len(a.Stderr))),
+		ResultBytes: max(a.ResultBytes, len(a.Result)), SkippedFor: a.SkippedFor, Again: a.Again, Charged: a.Charged,
+		Permanent: a.Permanent, Declined: a.Declined, Deaths: a.Deaths, Files: a.Files, Elements: a.Elements,
+	}
+	if a.SkippedFor != "" { // The master wrote this text. Other errors can come from a handler.
+		visible.Error = a.Error
+	}
+	return visible
+}
+
+// redactTask returns the part of a task that the caller may read.
+func (c *call) redactTask(t ops.Task) ops.Task {
+	if c.mayRead(t.Spec.Owner) {
+		return t
+	}
+	t.Spec, t.Last = publicSpec(t.Spec), publicAttempt(t.Last)
+	if !t.SpecGone {
+		t.Command = jobscript.Text(t.Spec)
+	}
+	if t.Progress != nil {
+		t.Progress = new(publicProgress(*t.Progress))
+	}
+	return t
+}
+
+func publicProgress(p task.Progress) task.Progress {
+	p.Text = ""
+	return p
+}
+
+// redactTasks does not modify its argument, which may be cached.
+func (c *call) redactTasks(tasks []ops.Task) []ops.Task {
+	visible := make([]ops.Task, len(tasks))
+	for i, t := range tasks {
+		visible[i] = c.redactTask(t)
+	}
+	return visible
+}
+
+func (c *call) redactDetails(d ops.Details) ops.Details {
+	if d.HookDetails != nil {
+		d.HookDetails = new(c.redactDetails(*d.HookDetails))
+	}
+	if !c.mayRead(d.Spec.Owner) {
+		d.Task, d.CanRetry = c.redactTask(d.Task), false
+		for i := range d.Runs {
+			d.Runs[i].Attempt = publicAttempt(d.Runs[i].Attempt)
+		}
+	}
+	return d
+}
+
+func (c *call) redactSchedule(s ops.Schedule) ops.Schedule {
+	if s.Task != nil {
+		s.Task = new(c.redactTask(*s.Task))
+	}
+	if !c.mayRead(s.Spec.Owner) {
+		s.Spec = publicSpec(s.Spec)
+		s.Command = jobscript.Text(s.Spec)
+	}
+	return s
+}
+
+// mayReadTask reports whether the caller may read the private data of a task. If the task cannot be
+// read, the answer is no.
+func (c *call) mayReadTask(ctx context.Context, id task.ID) bool {
+	return c.caller.Role.Includes(auth.User) && c.checkOwner(ctx, id) == nil
+}
+
+// outcome returns the part of a result that the caller may read. If the owner cannot be determined,
+// it returns an error instead of hiding the data.
+func (c *call) outcome(ctx context.Context, r submit.Result) (api.Outcome, error) {
+	if c.caller.Role != auth.Admin {
+		tasks, err := c.queue.Specs(ctx, []task.ID{r.ID})
+		if err != nil {
+			return api.Outcome{}, err
+		}
+		if len(tasks) == 0 || !c.mayRead(tasks[0].Spec.Owner) {
+			r.Last = publicAttempt(r.Last)
+		}
+	}
+	return api.NewOutcome(r), nil
+}

@@ -1,0 +1,142 @@
+package server
+
+import (
+	"bytes"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"io"
+	"net/http"
+	"reflect"
+	"slices"
+	"strings"
+	"time"
+	"unicode/utf8"
+
+	"github.com/mwqueue/mw/coordinator"
+	"github.com/mwqueue/mw/internal/api"
+)
+
+const (
+	// bodyBudget limits the estimated memory of all request bodies that are being processed.
+	bodyBudget = 384 << 20
+
+	// bodyTimeout is how long a client may pause while it sends a body.
+	bodyTimeout = 30 * time.Second
+
+	// These are the estimated costs of a decoded body, in bytes of memory. A short text such as
+	// "[{},{},…]" decodes to a very large value, so the body's size alone is not a limit.
+	costPerByte, costPerValue, costPerObject = 3, 48, 1024
+
+	// costPerWait is the estimated memory for one more task in a wait request.
+	costPerWait = 4 << 10
+)
+
+// readBody decodes the request's body into *to. An empty body leaves *to unchanged. The body's
+// share of the budget stays reserved until the request ends.
+func (c *call) readBody(to any, limit int64) error {
+	data, err := c.readAll(limit)
+	if err != nil {
+		return err
+	}
+	if data = bytes.TrimSpace(bytes.TrimPrefix(data, []byte("\ufeff"))); len(data) == 0 {
+		return nil
+	}
+	if !utf8.Valid(data) {
+		return invalidf("the body is not valid UTF-8")
+	}
+	if err := c.reserve(structureCost(data)); err != nil {
+		return err
+	}
+	if err := api.DecodeStrict(data, to); err != nil {
+		return invalidf("invalid body: %s", decodeErrorText(err))
+	}
+	return nil
+}
+
+// readAll reads the body. It reserves memory as the bytes arrive, so that a stalled client holds
+// little.
+func (c *call) readAll(limit int64) (data []byte, err error) {
+	tooLarge := func() error { return fmt.Errorf("%w: the body exceeds %d bytes", coordinator.ErrTooLarge, limit) }
+	if c.r.ContentLength > limit {
+		return nil, tooLarge()
+	}
+	deadlines := http.NewResponseController(c.w)
+	for {
+		if len(data) == cap(data) {
+			grow := max(cap(data), 4096)
+			if left := int(c.r.ContentLength) - len(data); left >= 0 {
+				grow = min(grow, left+1)
+			}
+			if err := c.reserve(int64(grow) * costPerByte); err != nil {
+				return nil, err
+			}
+			data = slices.Grow(data, grow)
+		}
+		_ = deadlines.SetReadDeadline(time.Now().Add(bodyTimeout)) // It fails only for test recorders.
+		n, err := c.r.Body.Read(data[len(data):cap(data)])
+		switch data = data[:len(data)+n]; {
+		case int64(len(data)) > limit:
+			return nil, tooLarge()
+		case errors.Is(err, io.EOF):
+			_ = deadlines.SetReadDeadline(time.Time{})
+			return data, nil
+		case err != nil:
+			return nil, invalidf("read the body: %v", err)
+		}
+	}
+}
+
+// reserve takes n bytes from the server's budget.
+func (c *call) reserve(n int64) error {
+	switch {
+	case c.reserved+n > bodyBudget:
+		return fmt.Errorf("%w: the body has too many values; split the request", coordinator.ErrTooLarge)
+	case !c.bodies.TryAcquire(n):
+		return api.ErrOverloaded
+	}
+	c.reserved += n
+	return nil
+}
+
+// structureCost estimates the memory for the objects and list items of a JSON text.
+func structureCost(data []byte) (cost int64) {
+	inString := false
+	for i := 0; i < len(data); i++ {
+		switch b := data[i]; {
+		case b == '"':
+			inString = !inString
+		case inString && b == '\\':
+			i++
+		case inString:
+		case b == '{':
+			cost += costPerObject
+		case b == ',' || b == '[':
+			cost += costPerValue
+		}
+	}
+	return cost
+}
+
+// decodeErrorText describes an error of encoding/json without Go's type names.
+func decodeErrorText(err error) string {
+	e, ok := errors.AsType[*json.UnmarshalTypeError](err)
+	if !ok {
+		return fmt.Sprintf("%.300s", strings.ReplaceAll(err.Error(), "json: ", ""))
+	}
+	want := "a whole number"
+	switch e.Type.Kind() {
+	case reflect.String:
+		want = "a string"
+	case reflect.Bool:
+		want = "true or false"
+	case reflect.Slice, reflect.Array:
+		want = "a list"
+	case reflect.Map, reflect.Struct:
+		want = "an object"
+	}
+	if e.Field == "" {
+		return fmt.Sprintf("got %.40s, want %s", e.Value, want)
+	}
+	return fmt.Sprintf("field %.80q: got %.40s, want %s", e.Field, e.Value, want)
+}

@@ -1,0 +1,275 @@
+package server
+
+import (
+	"bytes"
+	"cmp"
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"net/http"
+	"reflect"
+	"runtime/debug"
+	"strings"
+	"time"
+
+	"github.com/mwqueue/mw/internal/api"
+	"github.com/mwqueue/mw/internal/auth"
+	"github.com/mwqueue/mw/internal/caller"
+	"github.com/mwqueue/mw/internal/ops"
+	"github.com/mwqueue/mw/task"
+)
+
+// callTimeout limits a request that is not a stream, apart from the wait that it asks for.
+const callTimeout = time.Minute
+
+// An operation is a registered route with its Go types. The OpenAPI document and the test of the
+// roles are generated from the operations.
+type operation struct {
+	api.Route
+	Request  reflect.Type
+	Response reflect.Type // nil for a download; for a stream, the type of its final value
+	Item     reflect.Type // the type of a stream's items; otherwise nil
+}
+
+// A call is one authenticated request.
+type call struct {
+	*Server
+	w      http.ResponseWriter
+	r      *http.Request
+	caller auth.Token
+
+	status   int   // overrides the route's status of a successful response
+	reserved int64 // the request's share of the body budget
+}
+
+// handle registers a route that responds with one JSON document.
+func handle[In, Out any](s *Server, route api.Call[In, Out], serve func(*call, context.Context, In) (Out, error)) {
+	op := operation{Route: api.Route(route), Response: reflect.TypeFor[Out]()}
+	register(s, op, func(ctx context.Context, c *call, in In) error {
+		timeout := callTimeout
+		if waiter, ok := any(in).(interface{ WaitTime() time.Duration }); ok {
+			timeout += min(waiter.WaitTime(), api.MaxWait)
+		}
+		ctx, cancel := context.WithTimeout(ctx, timeout)
+		defer cancel()
+		out, err := serve(c, ctx, in)
+		if err != nil {
+			return err
+		}
+		if _, empty := any(out).(api.None); empty {
+			c.w.WriteHeader(http.StatusNoContent)
+			return nil
+		}
+		return writeJSON(c.w, cmp.Or(c.status, route.Status, http.StatusOK), api.MediaJSON, out)
+	})
+}
+
+// handleStream registers a route that responds with a stream of frames. The send function is safe
+// for concurrent use.
+func handleStream[In, Item, End any](s *Server, route api.Stream[In, Item, End], serve func(c *call, ctx context.Context, in In, send func(Item) error) (End, error)) {
+	op := operation{Route: api.Route(route), Response: reflect.TypeFor[End](), Item: reflect.TypeFor[Item]()}
+	register(s, op, func(ctx context.Context, c *call, in In) error {
+		out := newLiveWriter(c.w, api.MediaStream, "\n")
+		defer out.close()
+		end, err := serve(c, ctx, in, func(item Item) error { return out.writeJSON(api.Frame[Item, End]{Item: &item}) })
+		last := api.Frame[Item, End]{End: &end}
+		if err != nil {
+			if !out.close() {
+				return err
+			}
+			last = api.Frame[Item, End]{Error: c.problem(ctx, err)}
+		}
+		_ = out.writeJSON(last) // The client detects a missing last frame.
+		return nil
+	})
+}
+
+// handleDownload registers a route that responds with bytes. After an error in the middle of the
+// response, it aborts the connection, so that the client cannot mistake a part for the whole.
+func handleDownload[In any](s *Server, route api.Download[In], serve func(*call, context.Context, In, *liveWriter) error) {
+	register(s, operation{Route: api.Route(route)}, func(ctx context.Context, c *call, in In) error {
+		out := newLiveWriter(c.w, route.Media, "")
+		defer out.close()
+		err := serve(c, ctx, in, out)
+		if began := out.close(); err != nil && began {
+			panic(http.ErrAbortHandler)
+		}
+		if err == nil {
+			out.begin()
+		}
+		return err
+	})
+}
+
+// register adds an operation to the router. All checks that routes share happen here, in order:
+// the token, the role, the parameters, the owner and the body.
+func register[In any](s *Server, op operation, serve func(context.Context, *call, In) error) {
+	op.Request = reflect.TypeFor[In]()
+	s.operations = append(s.operations, op)
+	s.mux.HandleFunc(op.Method+" "+op.Path, func(w http.ResponseWriter, r *http.Request) {
+		ctx, cancel := context.WithCancelCause(r.Context())
+		defer cancel(nil)
+		c := &call{Server: s, w: w, r: r}
+		defer func() { s.bodies.Release(c.reserved) }()
+		grant, err := s.authenticate(ctx, r)
+		if err == nil {
+			defer grant.OnRevoke(cancel)()
+			c.caller = grant.Token
+			ctx := caller.With(ctx, caller.Identity{Name: grant.Owner, Verified: true})
+			var in In
+			if err = c.admit(ctx, op.Route, &in); err == nil {
+				err = serve(ctx, c, in)
+			}
+		}
+		if err != nil {
+			writeProblem(w, c.problem(ctx, err))
+		}
+	})
+}
+
+func (s *Server) authenticate(ctx context.Context, r *http.Request) (*auth.Grant, error) {
+	scheme, secret, _ := strings.Cut(r.Header.Get("Authorization"), " ")
+	if secret = strings.TrimSpace(secret); !strings.EqualFold(scheme, "Bearer") || secret == "" {
+		return nil, fmt.Errorf(`%w: send the header "Authorization: Bearer TOKEN"; "mw token create" issues tokens`, auth.ErrUnauthenticated)
+	}
+	grant, err := s.verifier.Verify(ctx, secret)
+	if err != nil && !errors.Is(err, auth.ErrUnauthenticated) {
+		err = fmt.Errorf("%w (%w)", api.ErrNotReady, err)
+	}
+	return grant, err
+}
+
+// admit checks the caller's permissions and decodes the request into *in.
+func (c *call) admit(ctx context.Context, route api.Route, in any) error {
+	if route.Role != "" && !c.caller.Role.Includes(route.Role) {
+		return fmt.Errorf("%w: this operation requires the role %s, but the token %s has the role %s", api.ErrForbidden, route.Role, c.caller.Name, c.caller.Role)
+	}
+	if err := api.ReadParameters(c.r, in); err != nil {
+		return invalid(err)
+	}
+	if route.Own {
+		ctx, cancel := context.WithTimeout(ctx, callTimeout)
+		defer cancel()
+		if err := c.checkOwner(ctx, in.(interface{ TaskID() task.ID }).TaskID()); err != nil {
+			return err
+		}
+	}
+	if route.OwnSchedule {
+		ctx, cancel := context.WithTimeout(ctx, callTimeout)
+		defer cancel()
+		if err := c.checkScheduleOwner(ctx, c.r.PathValue("name")); err != nil {
+			return err
+		}
+	}
+	if body := api.BodyOf(in); body != nil {
+		return c.readBody(body, cmp.Or(route.MaxBody, api.DefaultMaxBody))
+	}
+	return nil
+}
+
+// problem describes the error of a request. If the token was revoked during the request, the
+// revocation replaces the resulting error.
+func (c *call) problem(ctx context.Context, err error) *api.Problem {
+	if cause := context.Cause(ctx); errors.Is(cause, auth.ErrUnauthenticated) {
+		err = cause
+	}
+	return api.NewProblem(err)
+}
+
+// ServeHTTP serves the API. It ignores a path prefix before /v1/, so a reverse proxy need not
+// remove one.
+func (s *Server) ServeHTTP(w http.ResponseWriter, r *http.Request) {
+	defer s.recoverPanic(w, r)
+	w.Header().Set("Cache-Control", "no-store")
+	w.Header().Set("X-Content-Type-Options", "nosniff")
+	w.Header().Set("Content-Security-Policy", "default-src 'none'; sandbox") // A task's files must not run in a browser.
+	defer s.active.Add(-1)
+	if s.active.Add(1) > int64(s.cfg.MaxRequests) {
+		w.Header().Set("Connection", "close")
+		writeProblem(w, api.NewProblem(api.ErrOverloaded))
+		return
+	}
+	if i := strings.Index(r.URL.EscapedPath(), "/v1/"); i > 0 {
+		http.StripPrefix(r.URL.EscapedPath()[:i], s.mux).ServeHTTP(w, r)
+		return
+	}
+	s.mux.ServeHTTP(w, r)
+}
+
+func (s *Server) recoverPanic(w http.ResponseWriter, r *http.Request) {
+	switch v := recover(); v {
+	case nil:
+	case http.ErrAbortHandler:
+		panic(v)
+	default:
+		s.cfg.Log.Error().Str("path", r.URL.Path).Str("err", fmt.Sprint(v)).Bytes("stack", debug.Stack()).Msg("API request panicked")
+		writeProblem(w, api.NewProblem(api.ErrInternal))
+		_ = http.NewResponseController(w).Flush()
+		panic(http.ErrAbortHandler) // A part of a successful response may have been sent already.
+	}
+}
+
+// notFound responds to a request that matches no route.
+func (s *Server) notFound(w http.ResponseWriter, r *http.Request) {
+	var allowed []string
+	for _, method := range []string{"GET", "POST", "PUT", "PATCH", "DELETE"} {
+		other := *r
+		other.Method = method
+		if _, pattern := s.mux.Handler(&other); pattern != "/" {
+			allowed = append(allowed, method)
+		}
+	}
+	if len(allowed) == 0 {
+		writeProblem(w, api.NewProblem(fmt.Errorf("%w: %.100q; /v1/openapi.json lists the routes", api.ErrNoRoute, r.URL.Path)))
+		return
+	}
+	w.Header().Set("Allow", strings.Join(allowed, ", "))
+	writeProblem(w, api.NewProblem(fmt.Errorf("%w: use %s", api.ErrMethod, strings.Join(allowed, " or "))))
+}
+
+func writeProblem(w http.ResponseWriter, p *api.Problem) {
+	switch p.Status {
+	case http.StatusUnauthorized:
+		w.Header().Set("WWW-Authenticate", `Bearer realm="mw"`)
+	case http.StatusTooManyRequests, http.StatusServiceUnavailable:
+		w.Header().Set("Retry-After", "1")
+	}
+	w.Header().Del("Content-Length")
+	w.Header().Del("Content-Disposition")
+	_ = writeJSON(w, p.Status, api.MediaProblem, p) // A Problem always encodes.
+}
+
+// writeJSON sends a complete response. It returns an error only if it has sent nothing.
+func writeJSON(w http.ResponseWriter, status int, media string, v any) error {
+	line, err := encodeLine(v)
+	if err != nil {
+		return err
+	}
+	w.Header().Set("Content-Type", media)
+	w.WriteHeader(status)
+	_, _ = w.Write(line) // It fails only if the client is gone.
+	return nil
+}
+
+func encodeLine(v any) ([]byte, error) {
+	var b bytes.Buffer
+	enc := json.NewEncoder(&b)
+	enc.SetEscapeHTML(false)
+	if err := enc.Encode(v); err != nil {
+		return nil, fmt.Errorf("%w: encode the response: %v", api.ErrInternal, err)
+	}
+	return b.Bytes(), nil
+}
+
+// invalid marks err as the caller's mistake. It returns nil if err is nil.
+func invalid(err error) error {
+	if err == nil {
+		return nil
+	}
+	return ops.InvalidError(err.Error())
+}
+
+func invalidf(format string, args ...any) error {
+	return ops.InvalidError(fmt.Sprintf(format, args...))
+}

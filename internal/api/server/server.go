@@ -1,0 +1,188 @@
+// Package server serves the HTTP API that package api defines. Every master runs a Server, whether
+// it is active or a standby. A Server is an ordinary client of the queue and keeps no state of its
+// own, so any master can answer any request.
+//
+//	s, err := server.New(server.Config{Coordinator: cfg, Listener: listener})
+//	err = s.Run(ctx)
+//
+// A Server connects with the master's credentials, so ZooKeeper's ACLs do not protect one token's
+// tasks from another token. The router checks each route's role and owner. The file owners.go has
+// the remaining rules: which fields a caller may set, and which fields are hidden from others.
+package server
+
+import (
+	"cmp"
+	"context"
+	"crypto/tls"
+	"errors"
+	stdlog "log"
+	"net"
+	"net/http"
+	"strings"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"github.com/mwqueue/mw/coordinator"
+	"github.com/mwqueue/mw/internal/api"
+	"github.com/mwqueue/mw/internal/auth"
+	"github.com/mwqueue/mw/internal/ctxtime"
+	"github.com/mwqueue/mw/internal/ops"
+	"github.com/mwqueue/mw/submit"
+	"github.com/rs/zerolog"
+	"golang.org/x/sync/semaphore"
+)
+
+// Config configures a [Server]. The zero value of an optional field selects its default.
+type Config struct {
+	// Coordinator configures the connection to ZooKeeper. With access files, it needs the master role.
+	Coordinator coordinator.Config
+
+	// Listener accepts the connections. [Server.Run] closes it.
+	Listener net.Listener
+
+	// TLS, if set, makes the server speak HTTPS.
+	TLS *tls.Config
+
+	// MaxRequests limits concurrent requests, including streams and waits. Further requests get
+	// status 503. Connections are limited to slightly more than that number. Default: 20,000.
+	MaxRequests int
+
+	// WorkerHTTP fetches output from workers; see [submit.Config].HTTP. Only tests set it.
+	WorkerHTTP *http.Client
+
+	Version string
+	Log     zerolog.Logger
+}
+
+// A Server serves the API.
+type Server struct {
+	cfg      Config
+	queue    ops.Direct
+	sessions *coordinator.Client // for the records that are not part of the queue, such as tokens
+	tokens   auth.Store
+	verifier *auth.Verifier
+
+	mux        *http.ServeMux
+	operations []operation
+
+	bodies      *semaphore.Weighted // see bodyBudget
+	active      atomic.Int64        // requests in progress
+	connections atomic.Int64
+}
+
+// New returns a server. It connects to ZooKeeper when the first request arrives.
+func New(cfg Config) (*Server, error) {
+	cfg.MaxRequests = cmp.Or(cfg.MaxRequests, 20_000)
+	client, err := submit.Open(submit.Config{Coordinator: cfg.Coordinator, HTTP: cfg.WorkerHTTP, Log: cfg.Log})
+	if err != nil {
+		return nil, err
+	}
+	sessions := coordinator.NewClient(cfg.Coordinator)
+	s := &Server{
+		cfg:      cfg,
+		queue:    ops.Direct{Client: client, Coordinator: cfg.Coordinator},
+		sessions: sessions,
+		tokens:   auth.Store{Sessions: sessions},
+		verifier: auth.NewVerifier(sessions),
+		mux:      http.NewServeMux(),
+		bodies:   semaphore.NewWeighted(bodyBudget),
+	}
+	s.mux.HandleFunc("/", s.notFound)
+	s.routeSubmit()
+	s.routeTasks()
+	s.routeControl()
+	s.routeRetries()
+	s.routeOutput()
+	s.routeFiles()
+	s.routeArrays()
+	s.routeEvents()
+	s.routeCluster()
+	s.routeSchedules()
+	s.routeTokens()
+	return s, nil
+}
+
+// shutdownGrace is how long interrupted requests get to send their errors.
+const shutdownGrace = 2 * time.Second
+
+// Run serves requests until ctx is done. It then interrupts the requests in progress, so that
+// their clients continue on another master.
+func (s *Server) Run(ctx context.Context) error {
+	defer s.sessions.Close()
+	defer s.queue.Close()
+	requests, interrupt := context.WithCancelCause(context.WithoutCancel(ctx))
+	var wg sync.WaitGroup
+	defer wg.Wait()
+	defer interrupt(nil)
+	var recheck sync.Once
+	hs := &http.Server{
+		Handler:           s,
+		TLSConfig:         s.cfg.TLS,
+		ReadHeaderTimeout: 10 * time.Second,
+		IdleTimeout:       2 * time.Minute,
+		MaxHeaderBytes:    64 << 10,
+		BaseContext:       func(net.Listener) context.Context { return requests },
+		ErrorLog:          stdlog.New(debugWriter{s.cfg.Log}, "", 0),
+		ConnState: func(conn net.Conn, state http.ConnState) {
+			recheck.Do(func() { wg.Go(func() { s.recheckTokens(requests) }) }) // An unused API needs no timer.
+			s.countConnection(conn, state)
+		},
+	}
+	wg.Go(func() {
+		select {
+		case <-ctx.Done():
+		case <-requests.Done():
+		}
+		interrupt(coordinator.ErrClosed)
+		grace, cancel := context.WithTimeout(context.Background(), shutdownGrace)
+		defer cancel()
+		if hs.Shutdown(grace) != nil {
+			hs.Close()
+		}
+	})
+	var err error
+	if s.cfg.TLS != nil {
+		err = hs.ServeTLS(s.cfg.Listener, "", "")
+	} else {
+		err = hs.Serve(s.cfg.Listener)
+	}
+	if errors.Is(err, http.ErrServerClosed) {
+		return context.Cause(ctx)
+	}
+	return err
+}
+
+// countConnection closes new connections beyond the limit. The limit is higher than that of
+// requests, so that an overloaded server can still respond with status 503.
+func (s *Server) countConnection(conn net.Conn, state http.ConnState) {
+	switch state {
+	case http.StateNew:
+		if s.connections.Add(1) > int64(s.cfg.MaxRequests)+1000 {
+			conn.Close()
+		}
+	case http.StateClosed, http.StateHijacked:
+		s.connections.Add(-1)
+	}
+}
+
+// recheckTokens ends the requests in progress whose tokens have been revoked. It runs until ctx is
+// done.
+func (s *Server) recheckTokens(ctx context.Context) {
+	for ctxtime.Sleep(ctx, auth.RecheckInterval/2) == nil {
+		if s.active.Load() > 0 {
+			_ = s.verifier.Refresh(ctx) // New requests report the error.
+		}
+	}
+}
+
+// A debugWriter logs the messages of net/http, such as failed TLS handshakes, at debug level.
+type debugWriter struct{ log zerolog.Logger }
+
+func (d debugWriter) Write(line []byte) (int, error) {
+	d.log.Debug().Str("err", strings.TrimSpace(string(line))).Msg("API connection failed")
+	return len(line), nil
+}
+
+// acknowledge converts the error of an operation without a result to a handler's results.
+func acknowledge(err error) (api.None, error) { return api.None{}, err }

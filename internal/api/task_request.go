@@ -1,0 +1,281 @@
+package api
+
+import (
+	"bytes"
+	"cmp"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"maps"
+	"slices"
+	"strconv"
+	"strings"
+	"time"
+
+	"github.com/mwqueue/mw/internal/ops"
+	"github.com/mwqueue/mw/internal/units"
+	"github.com/mwqueue/mw/submit"
+	"github.com/mwqueue/mw/task"
+	"github.com/mwqueue/mw/task/array"
+	"github.com/mwqueue/mw/values"
+)
+
+// A TaskRequest describes a task with the field names of workflow files. It is parsed separately
+// from the CLI's flags, because flags can read the files and environment of the parsing process.
+type TaskRequest struct {
+	Run     json.RawMessage `json:"run,omitempty" doc:"A shell command line, or a list with a program and its arguments. With handler, the handler's argument, which can be any JSON value."`
+	Handler string          `json:"handler,omitempty" doc:"The name of a handler that workers have registered."`
+	Name    string          `json:"name,omitempty" doc:"A label for listings and filters."`
+	Env     map[string]Text `json:"env,omitempty" doc:"Environment variables."`
+	Dir     string          `json:"dir,omitempty" doc:"An absolute working directory on the worker. Default: a scratch directory."`
+	Stdin   task.Stdin      `json:"stdin,omitempty" doc:"The command's standard input."`
+	Shell   string          `json:"shell,omitempty" doc:"The shell for the command line and its hooks. Default: sh, or bash for bash syntax."`
+
+	Queue    string `json:"queue,omitempty" doc:"The queue's name."`
+	Priority int    `json:"priority,omitempty" doc:"From -100 to 100. Higher values run first."`
+	Hold     bool   `json:"hold,omitempty" doc:"Keep the task from starting until it is released."`
+
+	Key    string    `json:"key,omitempty" doc:"An idempotency key. It overrides the Idempotency-Key header."`
+	KeyFor *Duration `json:"key-for,omitempty" doc:"How long the key stays in use after the task finishes. Default: until the task leaves the history."`
+	Unique string    `json:"unique,omitempty" doc:"An idempotency key that is in use only while the task is unfinished."`
+
+	After       List `json:"after,omitempty" doc:"Start after these tasks have succeeded: IDs, key=K, name=NAME, or tasks of the same workflow."`
+	AfterAny    List `json:"after-any,omitempty" doc:"Start after these tasks have finished, whatever their outcome."`
+	AfterFailed List `json:"after-failed,omitempty" doc:"Start after these tasks have failed."`
+
+	CPUs Text            `json:"cpus,omitempty" doc:"The number of worker slots."`
+	Mem  Text            `json:"mem,omitempty" doc:"Memory, such as 8G."`
+	GPUs Text            `json:"gpus,omitempty" doc:"The number of GPUs."`
+	Need map[string]Text `json:"need,omitempty" doc:"Units of worker resources, concurrency limits and rate limits."`
+	On   map[string]Text `json:"on,omitempty" doc:"Labels that the worker must have."`
+
+	At         time.Time `json:"at,omitzero" doc:"The earliest start time."`
+	In         Duration  `json:"in,omitempty" doc:"The delay before the start."`
+	Timeout    Duration  `json:"timeout,omitempty" doc:"The time limit of each attempt."`
+	Expire     Duration  `json:"expire,omitempty" doc:"The time limit of the whole task, including waiting."`
+	Grace      Duration  `json:"grace,omitempty" doc:"The time between SIGTERM and SIGKILL."`
+	Retries    int       `json:"retries,omitempty" doc:"The number of retries after a failure or timeout."`
+	Backoff    Text      `json:"backoff,omitempty" doc:"The range of the exponential backoff, such as 1s..10m."`
+	RetryOn    List      `json:"retry-on,omitempty" doc:"Retry only on these exit codes or ranges."`
+	FailOn     List      `json:"fail-on,omitempty" doc:"Never retry on these exit codes or ranges."`
+	AtMostOnce bool      `json:"at-most-once,omitempty" doc:"Never run the task twice, even if its worker dies."`
+
+	OnFailure string `json:"on-failure,omitempty" doc:"A command line that is submitted if the task fails."`
+	OnSuccess string `json:"on-success,omitempty" doc:"A command line that is submitted if the task succeeds."`
+
+	Array    List              `json:"array,omitempty" doc:"The element numbers of a job array, such as 1-1000 or 1,5,9-12."`
+	Values   []json.RawMessage `json:"values,omitempty" doc:"The values of a job array, one per element. Elements are numbered from 1. A value replaces {} in a command, or is a handler's argument."`
+	Jobs     int               `json:"jobs,omitempty" doc:"The maximum number of elements that run concurrently."`
+	MaxFails int               `json:"max-fails,omitempty" doc:"Cancel the remaining elements after this many have failed."`
+}
+
+// Spec converts the request to a task, without its dependencies.
+func (r TaskRequest) Spec() (spec task.Spec, elements submit.Elements, err error) {
+	spec = task.Spec{
+		Name: r.Name, Env: texts(r.Env), Dir: r.Dir, Stdin: r.Stdin, Priority: r.Priority, Held: r.Hold, On: texts(r.On),
+		At: r.At, Delay: task.Duration(r.In), Timeout: task.Duration(r.Timeout), Expire: task.Duration(r.Expire), Grace: task.Duration(r.Grace),
+		Retries: r.Retries, RetryOn: splitCommas(r.RetryOn), FailOn: splitCommas(r.FailOn), AtMostOnce: r.AtMostOnce,
+		OnFailure: r.hook(r.OnFailure), OnSuccess: r.hook(r.OnSuccess),
+	}
+	if r.Queue != task.DefaultQueue {
+		spec.Queue = r.Queue
+	}
+	if err = cmp.Or(r.readRun(&spec), r.readKey(&spec), r.readNeeds(&spec), r.readBackoff(&spec)); err == nil {
+		elements, err = r.readArray(&spec)
+	}
+	if err == nil {
+		err = spec.Validate()
+	}
+	return spec, elements, err
+}
+
+func texts(m map[string]Text) (out map[string]string) {
+	if len(m) > 0 {
+		out = make(map[string]string, len(m))
+	}
+	for name, text := range m {
+		out[name] = string(text)
+	}
+	return out
+}
+
+func splitCommas(l List) []string {
+	if len(l) == 0 {
+		return nil
+	}
+	return strings.Split(strings.ReplaceAll(strings.Join(l, ","), " ", ""), ",")
+}
+
+func (r TaskRequest) hook(line string) *task.Spec {
+	if line == "" {
+		return nil
+	}
+	return &task.Spec{Shell: line, Interpreter: r.Shell}
+}
+
+func (r TaskRequest) readRun(spec *task.Spec) error {
+	switch {
+	case r.Handler != "":
+		spec.Handler, spec.Payload = r.Handler, r.Run
+		return nil
+	case bytes.HasPrefix(r.Run, []byte(`"`)):
+		spec.Interpreter = r.Shell
+		return json.Unmarshal(r.Run, &spec.Shell)
+	case bytes.HasPrefix(r.Run, []byte("[")):
+		return json.Unmarshal(r.Run, (*List)(&spec.Argv))
+	}
+	return errors.New(`a task needs "handler", or "run" with a command line or a list of arguments`)
+}
+
+func (r TaskRequest) readKey(spec *task.Spec) error {
+	switch {
+	case r.Unique != "" && (r.Key != "" || r.KeyFor != nil):
+		return errors.New(`"unique" cannot be combined with "key" or "key-for"`)
+	case r.KeyFor != nil && r.Key == "":
+		return errors.New(`"key-for" requires "key"`)
+	case r.KeyFor != nil:
+		spec.KeyFor = task.Duration(*r.KeyFor)
+	}
+	spec.Key, spec.Unique = cmp.Or(r.Unique, r.Key), r.Unique != "" || r.KeyFor != nil && *r.KeyFor == 0
+	return nil
+}
+
+func (r TaskRequest) readNeeds(spec *task.Spec) error {
+	needs := make(map[string]Text)
+	maps.Copy(needs, r.Need)
+	for name, text := range map[string]Text{task.CPUs: r.CPUs, task.Memory: r.Mem, task.GPUs: r.GPUs} {
+		if text == "" || name == task.GPUs && text == "0" {
+			continue
+		}
+		if _, twice := needs[name]; twice {
+			return fmt.Errorf(`%s is set both in its own field and in "need"`, name)
+		}
+		needs[name] = text
+	}
+	for _, name := range slices.Sorted(maps.Keys(needs)) {
+		text := string(needs[name])
+		n, err := strconv.ParseInt(text, 10, 64)
+		if name == task.Memory {
+			var ok bool
+			if n, ok = units.ParseSize(text); !ok {
+				return fmt.Errorf("%s is %.40q, want a size such as 512M or 8G", name, text)
+			}
+		} else if err != nil {
+			return fmt.Errorf("%.40s is %.40q, want a whole number", name, text)
+		}
+		if spec.Needs == nil {
+			spec.Needs = make(task.Amounts)
+		}
+		spec.Needs[name] = n
+	}
+	return nil
+}
+
+func (r TaskRequest) readBackoff(spec *task.Spec) error {
+	if r.Backoff == "" {
+		return nil
+	}
+	first, most, ok := units.ParseRange(string(r.Backoff))
+	if !ok || first < time.Millisecond {
+		return fmt.Errorf("backoff is %.40q, want a range such as 1s..10m or a duration such as 30s", r.Backoff)
+	}
+	spec.Backoff = task.Backoff{First: task.Duration(first), Most: task.Duration(most)}
+	return nil
+}
+
+func (r TaskRequest) readArray(spec *task.Spec) (e submit.Elements, err error) {
+	var shape task.Array
+	var columns []string
+	switch {
+	case r.Array != nil && r.Values != nil:
+		return e, errors.New(`give "array" or "values", not both`)
+	case r.Array != nil:
+		shape, e.Chosen, err = values.ParseNumbers(strings.Join(r.Array, ","))
+	case len(r.Values) > 0:
+		shape = task.Array{Count: len(r.Values), First: 1}
+		e.Values, shape.Values, columns, err = packValues(r.Values, spec.Handler == "")
+	case r.Values != nil:
+		return e, errors.New(`"values" is empty`)
+	case r.Jobs != 0 || r.MaxFails != 0:
+		return e, errors.New(`"jobs" and "max-fails" require "array" or "values"`)
+	default:
+		return e, nil
+	}
+	shape.Together, shape.MaxFails = cmp.Or(r.Jobs, shape.Together), r.MaxFails
+	spec.Array = &shape
+	switch {
+	case err != nil, spec.Handler != "":
+	case len(spec.Argv) > 0:
+		spec.Argv, err = values.FitArgv(spec.Argv, columns)
+	default:
+		spec.Shell, err = values.FitShell(spec.Shell, columns)
+	}
+	return e, err
+}
+
+// packValues compresses the values of an array. The values of a command must all have the same
+// columns, which packValues returns.
+func packValues(all []json.RawMessage, isCommand bool) (blocks [][]byte, firsts []int, columns []string, err error) {
+	var packed array.Values
+	for i, value := range all {
+		if err = packed.Add(value); err == nil && isCommand {
+			var names, cells []string
+			names, cells, err = array.Columns(value)
+			if names == nil {
+				names = make([]string, len(cells))
+			}
+			if i == 0 {
+				columns = names
+			} else if err == nil && !slices.Equal(names, columns) {
+				err = errors.New("its fields differ from those of the first value")
+			}
+		}
+		if err != nil {
+			return nil, nil, nil, fmt.Errorf("value %d: %w", i+1, err)
+		}
+	}
+	blocks, firsts = packed.Blocks()
+	return blocks, firsts, columns, nil
+}
+
+// Dependencies parses the request's dependency fields. The steps parameter maps the names of the
+// tasks in the same workflow to their indexes; it is nil outside a workflow.
+func (r TaskRequest) Dependencies(steps map[string]int) (existing []ops.Dependency, within []submit.MemberAfter, err error) {
+	for _, field := range []struct {
+		name  string
+		ends  task.Ending
+		texts List
+	}{{"after", task.IfDone, r.After}, {"after-any", task.IfAny, r.AfterAny}, {"after-failed", task.IfFailed, r.AfterFailed}} {
+		for _, text := range field.texts {
+			if i, ok := steps[text]; ok {
+				within = append(within, submit.MemberAfter{Member: i, If: field.ends})
+				continue
+			}
+			dep := ops.Dependency{Source: field.name, After: task.After{If: field.ends}}
+			switch kind, value, _ := strings.Cut(text, "="); {
+			case value != "" && kind == "key":
+				dep.Key = value
+			case value != "" && kind == "name":
+				dep.Name = value
+			default:
+				if dep.Task, err = task.ParseID(text); err != nil {
+					return nil, nil, fmt.Errorf("%s: unknown task %.40q: want an ID, key=K, name=NAME or a task of the same workflow", field.name, text)
+				}
+			}
+			existing = append(existing, dep)
+		}
+	}
+	return existing, within, nil
+}
+
+// A TaskOrBatch is the body of [SubmitTasks]: one JSON object, or a list of them.
+type TaskOrBatch []TaskRequest
+
+// UnmarshalJSON implements [json.Unmarshaler].
+func (b *TaskOrBatch) UnmarshalJSON(data []byte) error {
+	if data[0] == '[' {
+		return DecodeStrict(data, (*[]TaskRequest)(b))
+	}
+	*b = make(TaskOrBatch, 1)
+	return DecodeStrict(data, &(*b)[0])
+}

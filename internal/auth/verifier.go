@@ -1,0 +1,156 @@
+package auth
+
+import (
+	"context"
+	"fmt"
+	"sync"
+	"time"
+
+	"github.com/mwqueue/mw/coordinator"
+	"github.com/mwqueue/mw/task"
+)
+
+const (
+	// RecheckInterval is the maximum age of the cached tokens when a secret is accepted.
+	RecheckInterval = 2 * time.Second
+
+	// refreshTimeout limits how long a request waits for ZooKeeper before it is refused.
+	refreshTimeout = 5 * time.Second
+)
+
+// A Verifier checks secrets against a cache of the stored tokens. It reads ZooKeeper only while
+// requests arrive, and accepts no secret while it cannot read ZooKeeper. It is safe for concurrent
+// use.
+type Verifier struct {
+	sessions *coordinator.Client
+
+	refreshing chan struct{} // A lock that a context can interrupt. Its holder refreshes the cache.
+
+	mu      sync.RWMutex      // protects the fields below
+	grants  map[string]*Grant // by the secret's hash
+	zxid    int64             // the last change to /tokens that is in the cache
+	checked time.Time         // when the last successful refresh began
+}
+
+// A Grant is a verified token.
+type Grant struct {
+	Token
+	revoked context.Context
+	revoke  context.CancelCauseFunc
+}
+
+// OnRevoke calls f when a refresh finds that the token has been revoked or has expired. Callers with
+// long requests must call [Verifier.Refresh] regularly. The stop function unregisters f.
+func (g *Grant) OnRevoke(f func(cause error)) (stop func() bool) {
+	return context.AfterFunc(g.revoked, func() { f(context.Cause(g.revoked)) })
+}
+
+// NewVerifier returns a verifier with an empty cache.
+func NewVerifier(sessions *coordinator.Client) *Verifier {
+	return &Verifier{sessions: sessions, refreshing: make(chan struct{}, 1)}
+}
+
+// Verify returns the token with the given secret. The error wraps [ErrUnauthenticated] if the secret
+// is not valid. Any other error means that ZooKeeper is unavailable.
+func (v *Verifier) Verify(ctx context.Context, secret string) (*Grant, error) {
+	hash, now := hashOf(secret), time.Now()
+	g, checked := v.lookup(hash)
+	// Refresh for an unknown secret too, so that a new token works immediately on every master.
+	if g == nil || now.Sub(checked) >= RecheckInterval {
+		if err := v.Refresh(ctx); err != nil {
+			return nil, err
+		}
+		g, _ = v.lookup(hash)
+	}
+	switch {
+	case g == nil:
+		return nil, fmt.Errorf("%w: the token is unknown or has been revoked", ErrUnauthenticated)
+	case g.Expired(now):
+		return nil, g.expiredError()
+	}
+	return g, nil
+}
+
+func (g *Grant) expiredError() error {
+	return fmt.Errorf("%w: the token %s expired at %s", ErrUnauthenticated, g.Name, g.Expires.Format(time.RFC3339))
+}
+
+func (v *Verifier) lookup(hash string) (*Grant, time.Time) {
+	v.mu.RLock()
+	defer v.mu.RUnlock()
+	return v.grants[hash], v.checked
+}
+
+// Refresh brings the cache up to date with every change that was made before the call. Concurrent
+// calls share one read.
+func (v *Verifier) Refresh(ctx context.Context) error {
+	called := time.Now()
+	ctx, cancel := context.WithTimeout(ctx, refreshTimeout)
+	defer cancel()
+	select {
+	case v.refreshing <- struct{}{}:
+		defer func() { <-v.refreshing }()
+	case <-ctx.Done():
+		return fmt.Errorf("check the token: %w", coordinator.ErrNoServer)
+	}
+	if v.checked.After(called) {
+		return nil
+	}
+	if err := v.reload(ctx); err != nil {
+		return fmt.Errorf("check the token: %w: %v", coordinator.ErrNoServer, err)
+	}
+	return nil
+}
+
+// reload reads the tokens if they have changed. The caller must hold the refreshing lock, which
+// also permits reading the cache without mu.
+func (v *Verifier) reload(ctx context.Context) error {
+	began := time.Now()
+	s, err := v.sessions.Session(ctx)
+	if err != nil {
+		return err
+	}
+	if err := s.Sync(ctx, "/"); err != nil {
+		return err
+	}
+	stat, _, err := s.Exists(ctx, task.TokensPath)
+	if err != nil {
+		return err
+	}
+	grants, zxid := v.grants, v.zxid
+	if stat.Pzxid != zxid {
+		var records []record
+		if records, zxid, err = readRecords(ctx, s); err != nil {
+			return err
+		}
+		grants = v.replaceGrants(records)
+	}
+	for _, g := range grants {
+		if g.Expired(began) {
+			g.revoke(g.expiredError())
+		}
+	}
+	v.mu.Lock()
+	defer v.mu.Unlock()
+	v.grants, v.zxid, v.checked = grants, zxid, began
+	return nil
+}
+
+// replaceGrants returns the grants for the given records, and revokes all other cached grants.
+func (v *Verifier) replaceGrants(records []record) map[string]*Grant {
+	grants := make(map[string]*Grant, len(records))
+	for _, r := range records {
+		g := v.grants[r.SHA256]
+		if g == nil {
+			g = &Grant{Token: r.Token}
+			g.revoked, g.revoke = context.WithCancelCause(context.Background())
+		}
+		grants[r.SHA256] = g
+	}
+	for hash, g := range v.grants {
+		if grants[hash] == nil {
+			g.revoke(fmt.Errorf("%w: the token %s has been revoked", ErrUnauthenticated, g.Name))
+		}
+	}
+	return grants
+}
