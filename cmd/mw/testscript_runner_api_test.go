@@ -18,15 +18,16 @@ import (
 	"github.com/rogpeppe/go-internal/testscript"
 )
 
-// apiVariable makes the client commands of a script use the HTTP API. Its value is the token's owner.
+// apiVariable makes the client commands of a script use the HTTP API. The token's owner is
+// MW_USER.
 const apiVariable = "TEST_OVER_API"
 
 // directScripts lists the prefixes of the scripts that do not run over the API.
 var directScripts = strings.Fields(
 	// These scripts administer servers, or test the direct connection to them.
 	"access backup chroot doctor ensemble lock no_server server status_servers tls zk " +
-		// These scripts have no client commands, or use the API themselves.
-		"api help install pid1 startup_allocations")
+		// These scripts connect to no queue, or use the API themselves.
+		"api help install pid1 startup_allocations usage")
 
 // TestLongScriptOverAPI runs the scripts of [TestScript] again, with client commands that use HTTP.
 func TestLongScriptOverAPI(t *testing.T) {
@@ -38,9 +39,14 @@ func TestLongScriptOverAPI(t *testing.T) {
 	p.Files = slices.DeleteFunc(all, func(file string) bool {
 		return slices.ContainsFunc(directScripts, func(prefix string) bool { return strings.HasPrefix(filepath.Base(file), prefix) })
 	})
-	setUp := p.Setup
+	setUp, condition := p.Setup, p.Condition
+	p.Condition = func(name string) (bool, error) {
+		holds, err := condition(name)
+		return holds || name == "api", err
+	}
 	p.Setup = func(env *testscript.Env) error {
-		env.Setenv(apiVariable, "tester")
+		env.Setenv(apiVariable, "1")
+		env.Setenv("MW_USER", "tester")
 		return setUp(env)
 	}
 	testscript.Run(t, p)
@@ -68,7 +74,7 @@ func startAPI(servers string) (err error) {
 	defer sessions.Close()
 	ctx, cancel := context.WithTimeout(context.Background(), time.Minute)
 	defer cancel()
-	secret, err := auth.Store{Sessions: sessions}.CreateToken(ctx, auth.Token{Name: rand.Text(), Owner: os.Getenv(apiVariable), Role: auth.Admin})
+	secret, err := auth.Store{Sessions: sessions}.CreateToken(ctx, auth.Token{Name: rand.Text(), Owner: os.Getenv("MW_USER"), Role: auth.Admin})
 	if err != nil {
 		return err
 	}

@@ -65,6 +65,8 @@ func scripts(dir string) testscript.Params {
 		},
 		Condition: func(name string) (bool, error) {
 			switch name {
+			case "api": // see TestLongScriptOverAPI
+				return false, nil
 			case "container":
 				return inContainer("true").Run() == nil, nil
 			case "network":

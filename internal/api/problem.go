@@ -175,7 +175,7 @@ func (p *Problem) add(code string, status int) {
 	p.Type, p.Title, p.Status, p.Code = "urn:mw:problem:"+code, strings.ReplaceAll(code, "_", " "), status, code
 }
 
-// addTyped records the fields of typed errors. [Problem.Unwrap] is its inverse.
+// addTyped records the fields of typed errors. [Problem.described] is its inverse.
 func (p *Problem) addTyped(err error) {
 	if _, ok := errors.AsType[ops.InvalidError](err); ok {
 		p.add(codeInvalid, http.StatusBadRequest)
@@ -215,9 +215,14 @@ func (p *Problem) Err() error {
 // Has reports whether a code applies to the problem.
 func (p *Problem) Has(code string) bool { return p.Code == code || slices.Contains(p.Causes, code) }
 
-// Unwrap returns the errors that the problem describes, so that [errors.Is] and [errors.AsType]
-// give a client the same answers as on the server.
-func (p *Problem) Unwrap() (errs []error) {
+// Is makes [errors.Is] give a client the same answer as on the server.
+func (p *Problem) Is(target error) bool { return errors.Is(errors.Join(p.described()...), target) }
+
+// As does the same for [errors.As].
+func (p *Problem) As(target any) bool { return errors.As(errors.Join(p.described()...), target) }
+
+// described returns the errors that the problem describes.
+func (p *Problem) described() (errs []error) {
 	for _, row := range sentinels {
 		if p.Has(row.code) {
 			errs = append(errs, row.err)

@@ -134,7 +134,7 @@ type ElementValues struct {
 type ElementLogEntry struct {
 	Element *ops.ElementOutput `json:"element,omitempty"`
 	Stream  submit.Stream      `json:"stream,omitempty"`
-	Data    task.Stdin         `json:"data,omitempty"`
+	Data    []byte             `json:"data,omitempty"`
 }
 
 // MissingOutputs lists the elements that ran, but whose output no worker provided.

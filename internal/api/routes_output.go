@@ -66,7 +66,7 @@ type LogQuery struct {
 // A LogEntry is a piece of output, the start of an attempt, or a warning.
 type LogEntry struct {
 	Stream submit.Stream `json:"stream,omitempty"`
-	Data   task.Stdin    `json:"data,omitempty"`
+	Data   []byte        `json:"data,omitempty"`
 
 	Attempt int    `json:"attempt,omitempty"` // The output that follows belongs to this attempt.
 	Worker  string `json:"worker,omitempty"`

@@ -136,7 +136,7 @@ func (c *call) readElementOutputs(ctx context.Context, s ops.Selection, send fun
 	buffer := make([]byte, maxFrameData)
 	copyStream := func(stream submit.Stream, from io.Reader) {
 		// The error is ignored: a failed write cancels ctx, and ElementOutputs returns read errors.
-		_, _ = io.CopyBuffer(frameWriter(func(data task.Stdin) error { return send(api.ElementLogEntry{Stream: stream, Data: data}) }), from, buffer)
+		_, _ = io.CopyBuffer(frameWriter(func(data []byte) error { return send(api.ElementLogEntry{Stream: stream, Data: data}) }), from, buffer)
 	}
 	missing, err := c.queue.ElementOutputs(ctx, s, func(e ops.ElementOutput, stdout, stderr io.Reader) error {
 		if err := send(api.ElementLogEntry{Element: &e}); err != nil {

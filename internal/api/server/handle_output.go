@@ -13,7 +13,6 @@ import (
 	"github.com/mwqueue/mw/internal/api"
 	"github.com/mwqueue/mw/internal/ops"
 	"github.com/mwqueue/mw/submit"
-	"github.com/mwqueue/mw/task"
 )
 
 func (s *Server) routeOutput() {
@@ -188,7 +187,7 @@ func (c *call) writeRange(w *liveWriter, header string, size int64, write func(i
 const maxFrameData = 64 << 10
 
 // frameWriter returns a writer that passes output to the send function in pieces of bounded size.
-func frameWriter(send func(task.Stdin) error) io.Writer {
+func frameWriter(send func([]byte) error) io.Writer {
 	return writerFunc(func(data []byte) error {
 		for piece := range slices.Chunk(data, maxFrameData) {
 			if err := send(piece); err != nil {
@@ -210,7 +209,7 @@ func (c *call) readLog(ctx context.Context, in api.LogQuery, send func(api.LogEn
 		if in.Stream != "" && in.Stream != stream {
 			return io.Discard
 		}
-		return frameWriter(func(data task.Stdin) error { return send(api.LogEntry{Stream: stream, Data: data}) })
+		return frameWriter(func(data []byte) error { return send(api.LogEntry{Stream: stream, Data: data}) })
 	}
 	switch {
 	case in.Current:
