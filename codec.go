@@ -77,6 +77,10 @@ func decodeResult(c Codec, a task.Attempt, result any) error {
 		return fmt.Errorf("result: the result of %d bytes was discarded: the history keeps only short results", a.ResultBytes)
 	case len(data) == 0 && a.StdoutBytes == int64(len(a.Stdout)):
 		data = a.Stdout
+	case len(data) == 0 && a.StdoutBytes > 0:
+		if _, ignored := result.(*struct{}); !ignored {
+			return fmt.Errorf("result: the handler set no result, and only %d of the %d bytes of its stdout are available", len(a.Stdout), a.StdoutBytes)
+		}
 	}
 	if len(data) == 0 {
 		return nil

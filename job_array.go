@@ -133,8 +133,8 @@ func (a *Array[A, R]) result(r submit.Row) (result R, err error) {
 			Kind: a.kind.name, ID: id, Status: State(r.Status), Attempts: max(last.Charged, 1), Message: last.Error, Stack: string(last.Stderr),
 		}
 	}
-	if r.Record == nil && len(last.Result) == 0 {
-		err = errors.New("the result was lost with its worker: the server stores only 16 MiB of an array's results")
+	if r.Record == nil && len(last.Result) == 0 { // the handler may also have returned its value on stdout
+		err = errors.New("the result was lost with its worker: the server stores only 1 KiB per element and 16 MiB per array")
 	}
 	if err = cmp.Or(err, decodeResult(a.kind.codec, last, &result)); err != nil {
 		return result, &TaskError{Kind: a.kind.name, ID: id, Status: Done, Message: err.Error()}

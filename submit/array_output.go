@@ -257,7 +257,7 @@ func (a *Array) openStreams(ctx context.Context, sources []outputSource, path st
 		switch {
 		case answer == nil:
 		case answer.StatusCode == http.StatusOK:
-			streams = append(streams, &elementStream{at: sources[i].Place, body: answer.Body, in: bufio.NewReaderSize(answer.Body, maxElementLine)})
+			streams = append(streams, &elementStream{at: sources[i].Place, body: answer.Body, in: bufio.NewReaderSize(answer.Body, 64<<10)})
 		default:
 			answer.Body.Close()
 			if answer.StatusCode != http.StatusNotFound { // 404 means that the worker has no output of this array
@@ -269,7 +269,8 @@ func (a *Array) openStreams(ctx context.Context, sources []outputSource, path st
 }
 
 // maxElementLine is the maximum length of the JSON line that precedes an element's outputs.
-const maxElementLine = 64 << 10
+// The line includes the element's result, in which one byte can take six bytes of JSON.
+const maxElementLine = 6*task.MaxResult + 64<<10
 
 // An elementStream decodes a worker's response. Each element is a JSON line followed by its stdout
 // and stderr.
@@ -292,6 +293,18 @@ func (s *elementStream) skip(position int) {
 	}
 }
 
+// readLine returns the next line, which is valid until the next read.
+func (s *elementStream) readLine() ([]byte, error) {
+	line, err := s.in.ReadSlice('\n')
+	for errors.Is(err, bufio.ErrBufferFull) && len(line) < maxElementLine {
+		line = slices.Clone(line)
+		var more []byte
+		more, err = s.in.ReadSlice('\n')
+		line = append(line, more...)
+	}
+	return line, err
+}
+
 // advance discards the rest of the current element and decodes the next element's line.
 func (s *elementStream) advance() {
 	before := s.next.Position
@@ -304,7 +317,7 @@ func (s *elementStream) advance() {
 		}
 	}
 	s.left = nil
-	line, err := s.in.ReadSlice('\n')
+	line, err := s.readLine()
 	if errors.Is(err, io.EOF) && len(line) == 0 {
 		return
 	}

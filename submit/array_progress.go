@@ -212,6 +212,10 @@ type Row struct {
 	Status   task.Status     // empty while the element is waiting or running
 	Result   task.Tail       // the data written to $MW_RESULT
 
+	// ResultMissing is true if the element may have a result that neither the server nor a
+	// reachable worker has. Result is then empty.
+	ResultMissing bool
+
 	// Record is the element's last attempt. It is nil if there was no attempt or no worker still
 	// has the record.
 	Record *task.Attempt
@@ -236,8 +240,11 @@ func (a *Array) Rows(ctx context.Context, progress *array.Progress, some []array
 	var callbackErr error // an error from the "read" callback, or from fetching an element's value
 	row := func(position int, record *task.Attempt) error {
 		r := Row{Position: position, Status: progress.At(position).Status(), Record: record, Result: results.at(position)}
-		if record != nil && len(record.Result) > 0 {
+		switch state := progress.At(position); {
+		case record != nil && state.Matches(*record):
 			r.Result = record.Result
+		default: // a record that does not match describes an earlier attempt
+			r.Record, r.ResultMissing = nil, state.Ran() && len(r.Result) == 0 && !results.complete
 		}
 		if r.Value, callbackErr = a.Value(ctx, position); callbackErr == nil {
 			callbackErr = read(r)
@@ -287,6 +294,8 @@ func (a *Array) Rows(ctx context.Context, progress *array.Progress, some []array
 type elementResults struct {
 	packed []packedResults // sorted by first element
 	read   map[int]elementResult
+
+	complete bool // an element that is not listed has no result
 }
 
 type packedResults struct {
@@ -303,7 +312,15 @@ type elementResult struct {
 func (a *Array) readResults(ctx context.Context) (*elementResults, error) {
 	r := &elementResults{read: make(map[int]elementResult)}
 	err := a.withSession(ctx, func(s *coordinator.Session) error {
-		names, err := children(ctx, s, task.Path(a.id))
+		counts, _, err := s.Get(ctx, array.CountsPath(a.id))
+		if err != nil && !errors.Is(err, coordinator.ErrNoNode) {
+			return err
+		}
+		r.complete = err == nil && array.ParseCounts(counts).HasAllResults()
+		names, _, err := s.Children(ctx, task.Path(a.id))
+		if errors.Is(err, coordinator.ErrNoNode) {
+			return ErrNoTask
+		}
 		if err != nil {
 			return err
 		}

@@ -65,6 +65,12 @@ func (f Finished) Short() Finished {
 // dropResult discards the result and records its size in ResultBytes.
 func (a *Attempt) dropResult() { a.Result, a.ResultBytes = nil, max(a.ResultBytes, len(a.Result)) }
 
+// sizes returns only the fields that show which data the attempt had, so that readers do not mistake
+// dropped data for empty data.
+func (a Attempt) sizes() Attempt {
+	return Attempt{ResultBytes: a.ResultBytes, StdoutBytes: a.StdoutBytes, StderrBytes: a.StderrBytes, Files: a.Files, Elements: a.Elements}
+}
+
 // Known returns the task's spec as stored in the history. The second result is true if the spec was
 // not shortened, so that the task can be resubmitted.
 func (f Finished) Known() (spec Spec, whole bool) {
@@ -264,7 +270,7 @@ func (h *History) Encode() []byte {
 		func(f *Finished) { f.shortenSpec(1 << 10) },
 		func(f *Finished) { f.Last.dropResult() },
 		func(f *Finished) { f.shortenSpec(256) },
-		func(f *Finished) { f.dropSpec(); f.Last = Attempt{} },
+		func(f *Finished) { f.dropSpec(); f.Last = f.Last.sizes() },
 	} {
 		if len(data) <= maxHistoryData && h.textLen() <= maxHistoryText {
 			break

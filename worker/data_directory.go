@@ -10,6 +10,7 @@ import (
 	"strconv"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"syscall"
 
 	"github.com/mwqueue/mw/worker/account"
@@ -45,6 +46,9 @@ type directory struct {
 	runAs   *account.Account // the user that runs commands; nil for the worker's own user
 
 	pool scratchPool
+
+	spareAfter spareAfterDirs
+	afterDirs  atomic.Int64 // numbers the $MW_AFTER directories of array units
 
 	restoreMu sync.Mutex // held while the directory is recreated
 	lock      *os.File   // guarded by restoreMu
@@ -188,6 +192,7 @@ func lockDir(dir string) (*os.File, error) {
 
 func (d *directory) close() {
 	d.removeSpare()
+	d.removeSpareAfterDirs(func(*spareAfterDir) bool { return true })
 	d.restoreMu.Lock()
 	defer d.restoreMu.Unlock()
 	if d.outputs != nil {

@@ -41,7 +41,7 @@ func TestTaskReceivesDependencyResults(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	const after = `"after":[{"task":"task-0000000000"},{"task":"task-0000000001"},{"task":"task-0000000256"},{"task":"task-0000000257"},{"task":"task-0000000258"}]`
+	const after = `"after":[{"task":"task-0000000000"},{"task":"task-0000000001"},{"task":"task-0000000256"},{"task":"task-0000000258","if":"any"}]`
 	for spec, want := range map[string]string{
 		`{"shell":"cd $MW_AFTER && grep -c '' * ; cat *",` + after + `}`: "task-0000000000:1\ntask-0000000001:0\ntask-0000000256:1\noneold",
 		`{"handler":"list",` + after + `}`:                               "task-0000000000",
@@ -50,6 +50,13 @@ func TestTaskReceivesDependencyResults(t *testing.T) {
 		p.assign(inst, id, "")
 		if a, _ := p.attempt(id, 1); string(a.Stdout) != want {
 			t.Errorf("%s finds\n%s, want\n%s (%s)", spec, a.Stdout, want, a.Error)
+		}
+	}
+	for missing, why := range map[string]string{"task-0000000257": "it had 4000 bytes", "task-0000000258": "has left the history"} {
+		id := p.submit(`{"shell":"true","after":[{"task":"` + missing + `"}]}`)
+		p.assign(inst, id, "")
+		if a, status := p.attempt(id, 1); status != task.StatusFailed || !strings.Contains(a.Error, missing) || !strings.Contains(a.Error, why) {
+			t.Errorf("the dependent of %s is %s with the error %q", missing, status, a.Error)
 		}
 	}
 }

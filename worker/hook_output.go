@@ -21,7 +21,7 @@ func (w *Worker) writeEndedOutput(ctx context.Context, a *attempt) error {
 		return fmt.Errorf("read the output of %s: %w", a.spec.HookOf, err)
 	}
 	a.endedOutput = w.dir.attemptPath(a, endedSuffix)
-	if err := os.WriteFile(a.endedOutput, endedOutput(a.spec.HookOf, last, found), 0o600); err != nil {
+	if err := os.WriteFile(a.endedOutput, endedOutput(a.spec.HookOf, last.Attempt, found), 0o600); err != nil {
 		return err
 	}
 	return w.dir.runAs.Own(a.endedOutput)

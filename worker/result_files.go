@@ -12,12 +12,9 @@ import (
 	"strings"
 	"syscall"
 
-	"golang.org/x/sync/errgroup"
-
 	"github.com/mwqueue/mw/coordinator"
 	"github.com/mwqueue/mw/task"
 	"github.com/mwqueue/mw/worker/account"
-	"github.com/mwqueue/mw/worker/output"
 )
 
 // Suffixes of the per-attempt files in the scratch root.
@@ -51,7 +48,7 @@ func (d *directory) chownAll(dir string) error {
 // removeResults cleans up the directories that prepareResults created.
 func (d *directory) removeResults(a *attempt) {
 	if a.afterDir != "" {
-		d.removeTree(a.afterDir)
+		d.releaseAfterDir(a)
 	}
 	if a.endedOutput != "" {
 		_ = os.Remove(a.endedOutput)
@@ -135,6 +132,9 @@ func (w *Worker) withResults(ctx context.Context, a *attempt, run func() (task.A
 	if a.unit == nil { // array elements share the directories that runUnit prepared
 		done, err := w.prepareResults(ctx, a)
 		defer done()
+		if missing := missingResult(err); missing != nil {
+			return task.Attempt{Outcome: task.OutcomeFailed, Exit: exitNotExecutable, Error: missing.Error()}, nil
+		}
 		if err != nil {
 			return launchFailure(context.Cause(ctx), err)
 		}
@@ -166,76 +166,5 @@ func (w *Worker) prepareResults(ctx context.Context, a *attempt) (done func(), e
 	if err != nil || len(a.spec.After) == 0 {
 		return done, err
 	}
-	a.afterDir = w.dir.attemptPath(a, afterSuffix)
-	if err = writeResults(ctx, a.tasks, a.afterDir, a.spec.After); err == nil {
-		err = w.dir.chownAll(a.afterDir)
-	}
-	if err != nil {
-		err = fmt.Errorf("read the results of dependencies: %w", err)
-	}
-	return done, err
-}
-
-// maxResultReads limits how many dependency results are read concurrently.
-const maxResultReads = 16
-
-// writeResults creates dir with one file per dependency. Each file is named after the task ID and
-// holds the result of that task's last attempt. No file is written for a dependency that does not
-// exist, or whose result was dropped when the task moved to the history. Temporary errors are
-// retried until ctx is done or the session is lost.
-func writeResults(ctx context.Context, s resultReader, dir string, after []task.After) error {
-	if err := output.RemoveTree(dir); err != nil {
-		return err
-	}
-	if err := os.MkdirAll(dir, 0o700); err != nil {
-		return err
-	}
-	g, reading := errgroup.WithContext(ctx)
-	g.SetLimit(maxResultReads)
-	for _, a := range after {
-		g.Go(func() error {
-			last, found, err := lastAttempt(reading, s, a.Task)
-			if err != nil || !found || last.ResultBytes > 0 {
-				return err
-			}
-			return os.WriteFile(filepath.Join(dir, string(a.Task)), last.Result, 0o600)
-		})
-	}
-	return g.Wait()
-}
-
-// lastAttempt reads the last attempt of a finished task, from the task's znodes or else from the
-// task history. It returns a zero Attempt if the task never ran.
-func lastAttempt(ctx context.Context, s resultReader, id task.ID) (last task.Attempt, found bool, err error) {
-	pause := coordinator.Backoff{First: minBackoff, Most: maxBackoff}
-	for {
-		last, found, err = tryLastAttempt(ctx, s, id)
-		if err == nil || !isTemporary(err) {
-			return last, found, err
-		}
-		if err := pause.Wait(ctx); err != nil {
-			return last, false, err
-		}
-	}
-}
-
-func tryLastAttempt(ctx context.Context, s resultReader, id task.ID) (last task.Attempt, found bool, err error) {
-	names, _, err := s.Children(ctx, task.Path(id))
-	if n := task.LastAttempt(names); err == nil && n > 0 {
-		var data []byte
-		if data, _, err = s.Get(ctx, task.AttemptPath(id, n)); err == nil {
-			return task.ParseAttempt(data), true, nil
-		}
-	}
-	if err == nil || !errors.Is(err, coordinator.ErrNoNode) {
-		return last, err == nil, err
-	}
-	seq, _ := id.Seq()
-	block := task.HistoryOf(seq)
-	data, _, err := s.Get(ctx, task.HistoryBlockPath(block))
-	if err != nil && !errors.Is(err, coordinator.ErrNoNode) {
-		return last, false, err
-	}
-	f, found := task.ParseHistory(block, data).Find(seq)
-	return f.Last, found, nil
+	return done, w.prepareAfterDir(ctx, a)
 }

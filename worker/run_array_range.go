@@ -64,10 +64,16 @@ func (w *Worker) runUnit(ctx context.Context, u *attempt, values *turns.Values) 
 	}
 	done, err := w.prepareResults(ctx, u)
 	defer done()
-	if err != nil {
-		return ignoreNeverRan(err)
-	}
-	for !w.healthTracker.refuses(u) {
+	for first := true; !w.healthTracker.refuses(u); first = false {
+		if !first && u.afterDir != "" && u.fault == nil {
+			err = w.prepareAfterDir(ctx, u) // the previous element may have changed the directory
+		}
+		if missing := missingResult(err); missing != nil {
+			u.fault, err = missing, nil
+		}
+		if err != nil {
+			return ignoreNeverRan(err)
+		}
 		next, ok := u.unit.turn.Next(ctx)
 		if !ok {
 			return nil

@@ -179,7 +179,7 @@ func (d Direct) Elements(ctx context.Context, s Selection) (l ElementList, err e
 		}
 	}
 	if _, err := s.array.Records(ctx, s.Ranges, func(r submit.Element) error {
-		if i, ok := index[r.Position]; ok {
+		if i, ok := index[r.Position]; ok && s.progress.At(r.Position).Matches(r.Attempt) {
 			e := &l.Elements[i]
 			e.Record, e.Exit, e.Worker = &r.Attempt, exitCode(r.Attempt), r.Worker
 		}
@@ -234,6 +234,9 @@ type ElementResult struct {
 	Seconds *float64        `json:"seconds,omitempty"`
 	Worker  string          `json:"worker,omitempty"`
 	Result  task.Tail       `json:"result,omitempty"`
+
+	// ResultMissing is true if the element may have a result that is not available.
+	ResultMissing bool `json:"result_missing,omitempty"`
 }
 
 // RecordMissing reports whether the element ran, but no worker provided its exit code and duration.
@@ -254,7 +257,7 @@ func (d Direct) ElementResults(ctx context.Context, s Selection, read func(Eleme
 	return s.array.Rows(ctx, s.progress, s.Ranges, func(row submit.Row) error {
 		r := ElementResult{
 			ID: s.ElementName(row.Position), Element: s.Shape.Number(row.Position),
-			Value: row.Value, State: cmp.Or(string(row.Status), submit.StateWaiting), Result: row.Result,
+			Value: row.Value, State: cmp.Or(string(row.Status), submit.StateWaiting), Result: row.Result, ResultMissing: row.ResultMissing,
 		}
 		if a := row.Record; a != nil {
 			r.Exit, r.Worker = exitCode(*a), a.Worker
@@ -277,6 +280,10 @@ func (d Direct) ElementOutputs(ctx context.Context, s Selection, read func(e Ele
 		return nil, err
 	}
 	absent, err := s.array.Outputs(ctx, s.Ranges, func(e submit.Element, stdout, stderr io.Reader) error {
+		if !s.progress.At(e.Position).Matches(e.Attempt) { // Only an earlier attempt's output is left.
+			missing = append(missing, array.Range{First: e.Position, Last: e.Position})
+			return nil
+		}
 		return read(ElementOutput{e, s.progress.At(e.Position).Failure()}, stdout, stderr)
 	})
 	for _, r := range absent {
@@ -287,7 +294,7 @@ func (d Direct) ElementOutputs(ctx context.Context, s Selection, read func(e Ele
 			r.First += n
 		}
 	}
-	return missing, err
+	return MergeRanges(missing), err
 }
 
 // FollowElements waits for the whole array. It passes each element to the callback once, as soon as

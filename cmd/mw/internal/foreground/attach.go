@@ -182,6 +182,10 @@ func AttachHandler(ctx context.Context, signals chan os.Signal, stop *Canceller,
 
 // printResult prints a handler's result if the handler wrote nothing to stdout.
 func printResult(r submit.Result, stdout io.Writer) (err error) {
+	if r.Last.StdoutBytes == 0 && r.Last.ResultBytes > 0 {
+		console.Notef("the result of %s had %d bytes, and the history keeps only short results", r.ID, r.Last.ResultBytes)
+		return ErrIncomplete
+	}
 	if result := r.Last.Result; r.Last.StdoutBytes == 0 && len(result) > 0 {
 		_, err = fmt.Fprintf(stdout, "%s\n", bytes.TrimSuffix(result, []byte("\n")))
 	}

@@ -138,8 +138,13 @@ func (e elementSelection) results(c *cli.Context, format string) error {
 	if r.unknown > 0 {
 		console.Notef("the exit code, duration and worker of %d elements are unknown: no reachable worker has their records", r.unknown)
 	}
+	if r.missing > 0 {
+		console.Notef("the results of %d elements are missing, starting with %s: the server does not store them, and no reachable worker has them", r.missing, r.firstMissing)
+	}
 	if r.unreachable != nil {
 		console.Notef("%s", cmdline.ErrorText(r.unreachable))
+	}
+	if r.unreachable != nil || r.missing > 0 {
 		return foreground.ErrIncomplete
 	}
 	return nil
@@ -151,6 +156,9 @@ type rowReader struct {
 	read        func(context.Context, ops.Selection, func(ops.ElementResult) error) error
 	unknown     int   // number of elements that ran but have no record on any worker
 	unreachable error // set if a worker could not be reached
+
+	missing      int    // number of elements whose result is not available
+	firstMissing string // the first of those elements
 }
 
 // errStopIteration aborts the read when the consumer of the rows stops early.
@@ -163,6 +171,9 @@ func (r *rowReader) all(ctx context.Context) iter.Seq2[ops.ElementResult, error]
 		err := r.read(ctx, r.Selection, func(row ops.ElementResult) error {
 			if row.RecordMissing() {
 				r.unknown++
+			}
+			if row.ResultMissing {
+				r.missing, r.firstMissing = r.missing+1, cmp.Or(r.firstMissing, row.ID)
 			}
 			if stopped = !yield(row, nil); stopped {
 				return errStopIteration
