@@ -158,6 +158,11 @@ type Config struct {
 	// up to 10,000 extra tasks keep their znodes. Default: 10,000.
 	RetainTasks int
 
+	// RetainBytes is the budget for results that are too long for the history. A task with such a
+	// result keeps its znodes for the whole Retention, in spite of RetainTasks. If these tasks
+	// exceed the budget, the oldest move to the history early. Default: 256 MiB.
+	RetainBytes int
+
 	// History is how long finished tasks stay in the history. A negative value disables the
 	// history, so that finished tasks are deleted instead. Default: 30 days.
 	History time.Duration
@@ -198,6 +203,8 @@ func (c Config) withDefaults() (Config, error) {
 		return Config{}, fmt.Errorf("master: retention is %v, must not be negative", c.Retention)
 	case c.RetainTasks < 0:
 		return Config{}, fmt.Errorf("master: Config.RetainTasks is %d, must not be negative", c.RetainTasks)
+	case c.RetainBytes < 0:
+		return Config{}, fmt.Errorf("master: Config.RetainBytes is %d, must not be negative", c.RetainBytes)
 	case c.HistoryTasks < 0:
 		return Config{}, fmt.Errorf("master: Config.HistoryTasks is %d, must not be negative", c.HistoryTasks)
 	case c.HistoryBytes < 0:
@@ -213,6 +220,7 @@ func (c Config) withDefaults() (Config, error) {
 	c.Listen = cmp.Or(c.Listen, "127.0.0.1:0")
 	c.Retention = cmp.Or(c.Retention, time.Hour)
 	c.RetainTasks = cmp.Or(c.RetainTasks, 10_000)
+	c.RetainBytes = cmp.Or(c.RetainBytes, 256<<20)
 	c.History = cmp.Or(c.History, 30*24*time.Hour)
 	c.HistoryTasks = cmp.Or(c.HistoryTasks, 100_000)
 	c.HistoryBytes = cmp.Or(c.HistoryBytes, 64<<20)

@@ -51,7 +51,7 @@ func (m *Master) campaign(ctx context.Context, s *coordinator.Session) error {
 		m: m, s: s,
 		b: board.New(board.Limits{
 			MaxWaiting: m.cfg.MaxWaiting, MaxWaitingBytes: m.cfg.MaxWaitingBytes,
-			Retention: m.cfg.Retention, Retain: m.cfg.RetainTasks, MaxLost: m.cfg.MaxLost, Knows: task.Words(),
+			Retention: m.cfg.Retention, Retain: m.cfg.RetainTasks, RetainBytes: m.cfg.RetainBytes, MaxLost: m.cfg.MaxLost, Knows: task.Words(),
 		}, time.Now()),
 		updates: make(chan update),
 		answers: make(chan []readResult, board.MaxQuestions),

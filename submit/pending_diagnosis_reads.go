@@ -127,12 +127,18 @@ func (o *Outlook) needsTasksOf(w Worker) bool {
 // readOthers reads the given assigned tasks into o.Others. It includes each task's last attempt,
 // which records how many workers died while running the task.
 func (o *Outlook) readOthers(ctx context.Context, s *coordinator.Session, ids []task.ID) error {
-	tasks, err := readTasks(ctx, s, ids, nil)
+	entries := make(map[task.ID][]task.ID) // an array can have several entries
+	for _, id := range ids {
+		entries[taskOf(id)] = append(entries[taskOf(id)], id)
+	}
+	tasks, err := readTasks(ctx, s, slices.SortedFunc(maps.Keys(entries), task.CompareIDs), nil)
 	if err == nil {
 		err = readLast(ctx, s, tasks)
 	}
 	for _, t := range tasks {
-		o.Others[t.ID] = t
+		for _, id := range entries[t.ID] {
+			o.Others[id] = t
+		}
 	}
 	return err
 }

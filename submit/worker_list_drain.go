@@ -25,8 +25,11 @@ import (
 type Worker struct {
 	Instance string
 	task.Registration
-	Alive    bool      // the worker is registered; if false, only its assignments remain
-	Since    time.Time // registration time, by the service's clock
+	Alive bool      // the worker is registered; if false, only its assignments remain
+	Since time.Time // registration time, by the service's clock
+
+	// Assigned lists the worker's tasks. A range of array elements is listed as a selector, such as
+	// "task-0000000042.7" or "task-0000000042.8-11".
 	Assigned []task.ID
 
 	// Drained is true if an operator has stopped new assignments with [Client.Drain]. The worker
@@ -70,15 +73,18 @@ func readWorkers(ctx context.Context, s *coordinator.Session) ([]Worker, error) 
 	instances = slices.Compact(instances)
 
 	workers := make([]Worker, len(instances))
-	g, ctx := errgroup.WithContext(ctx)
+	g, reading := errgroup.WithContext(ctx)
 	g.SetLimit(readsInFlight)
 	for i, instance := range instances {
 		g.Go(func() (err error) {
-			workers[i], err = readWorker(ctx, s, instance)
+			workers[i], err = readWorker(reading, s, instance)
 			return err
 		})
 	}
 	if err := g.Wait(); err != nil {
+		return nil, err
+	}
+	if err := nameElements(ctx, s, workers); err != nil {
 		return nil, err
 	}
 	return slices.DeleteFunc(workers, func(w Worker) bool {
@@ -104,6 +110,9 @@ func readWorker(ctx context.Context, s *coordinator.Session, instance string) (W
 	}
 	names, err := children(ctx, s, task.AssignmentsPath(instance))
 	for _, name := range names {
+		if _, cancelled, _ := array.ParseUnit(name); cancelled { // a marker, not an assignment
+			continue
+		}
 		id, _ := task.CutCancel(name)
 		w.Assigned = append(w.Assigned, task.ID(id))
 	}

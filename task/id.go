@@ -53,10 +53,14 @@ func CompareIDs(a, b ID) int {
 }
 
 // Short returns the ID's short form, such as "42" for task-0000000042. [ParseID] accepts this form.
-// The short form is never negative: it is "2147483648" for task--2147483648.
+// The short form is never negative: it is "2147483648" for task--2147483648. An element
+// selector stays attached, as in "42.7".
 func (id ID) Short() string {
 	if n, ok := ParseSeq(string(id)); ok {
 		return strconv.FormatUint(uint64(n), 10)
+	}
+	if of, elements, ok := strings.Cut(string(id), "."); ok {
+		return ID(of).Short() + "." + elements
 	}
 	n, err := strconv.ParseUint(strings.TrimPrefix(string(id), IDPrefix), 10, 31)
 	if err != nil {

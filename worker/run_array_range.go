@@ -125,7 +125,7 @@ func (w *Worker) runElement(next turns.Element, u *attempt, values *turns.Values
 	}
 	w.stats.observeEnd(a.spec, r, status)
 	if r.Outcome != task.OutcomeDone { // saves formatting the ID of every element
-		w.failures.observe(a.task+task.ID("."+strconv.Itoa(a.index())), a.number, &a.spec, &r, status)
+		w.failures.observe(a.displayID(), a.number, &a.spec, &r, status)
 	}
 	end := turns.End{Letter: array.After(r, status), Again: r.Again, CannotStart: a.unstartable, Element: output.Element{
 		Position: a.element, Number: a.number, Started: r.Started, Took: r.Ended.Sub(r.Started),
@@ -211,6 +211,14 @@ func (a *attempt) index() int {
 		return 0
 	}
 	return a.spec.Array.Number(a.element)
+}
+
+// displayID returns the ID by which users refer to the attempt's task or element.
+func (a *attempt) displayID() task.ID {
+	if a.unit == nil {
+		return a.task
+	}
+	return a.task + task.ID("."+strconv.Itoa(a.index()))
 }
 
 // id returns the name under which the attempt's files are stored. It is the task ID; for an array

@@ -288,7 +288,7 @@ func (a *attempt) exportSpans(r task.Attempt) {
 	if a.trace == nil {
 		return
 	}
-	about := [][2]string{{"mw.task", string(a.id())}, {"mw.queue", a.spec.QueueName()}, {"mw.name", a.spec.Name}}
+	about := [][2]string{{"mw.task", string(a.displayID())}, {"mw.queue", a.spec.QueueName()}, {"mw.name", a.spec.Name}}
 	if a.number == 1 {
 		since := a.readAt.Add(-time.Duration(a.assigned.Waited) * time.Second)
 		a.trace.Waited(trace.Span{Name: "mw wait", Start: since, End: r.Started, Attributes: about})

@@ -39,7 +39,8 @@ type WorkerSummary struct {
 	Assigned int            `json:"assigned"` // Assigned tasks and ranges of array elements.
 }
 
-// A Backlog counts the unfinished tasks that are not assigned. An array counts as one task.
+// A Backlog counts the unfinished tasks that are not assigned. In the master's counts, each array
+// element counts as one task.
 type Backlog struct {
 	// Counted is true if the master provided the counts. If it is false, only the Waiting field is
 	// set: it is a lower bound, and includes scheduled, blocked and all other unassigned tasks.

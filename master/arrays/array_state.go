@@ -168,6 +168,14 @@ func (a *Array) Waiting() int {
 	return n
 }
 
+// BackingOff returns the number of elements that are waiting for their retry backoff to end.
+func (a *Array) BackingOff() (n int) {
+	for _, b := range a.backoffs {
+		n += b.Len()
+	}
+	return n
+}
+
 // Alone returns 0 unless all waiting elements must run in isolation. In that case it returns the
 // number of workers that have died with the next element.
 func (a *Array) Alone() int {

@@ -29,6 +29,8 @@ type arrayTable struct {
 	byTask map[task.Seq]*activeArray
 	sizes  map[task.Seq]int // the element count of every unfinished array
 	unread []Unit           // arrays whose element states must be read; entries may be stale
+
+	counted elementCounts
 }
 
 // An activeArray is an array that has begun or is about to begin.
@@ -45,6 +47,9 @@ type activeArray struct {
 	lastAssigned time.Time // when a range was last assigned in this term
 
 	failures arrayFailures
+
+	wasRead     bool // the lastWaiting field is valid
+	lastWaiting int  // the number of waiting elements when the states were last discarded
 
 	reportDue time.Time // when to stop waiting for a range's last report; see awaitsReport
 
@@ -81,7 +86,12 @@ func (t *arrayTable) markDirty(u Unit) *activeArray {
 }
 
 // invalidate discards the element states, so that they are read again.
-func (a *activeArray) invalidate() { a.Array, a.dirty = nil, true }
+func (a *activeArray) invalidate() {
+	if a.Array != nil {
+		a.wasRead, a.lastWaiting = true, a.Waiting()
+	}
+	a.Array, a.dirty = nil, true
+}
 
 // reset runs at the start and end of a term. It keeps only the ranges that workers hold.
 func (t *arrayTable) reset() {

@@ -215,9 +215,9 @@ func (ss shares) next() *share {
 
 // Queues returns the state of all known queues, sorted by name. A queue is known if it is the
 // default queue, has settings, has unfinished units, or is named in a worker's registration. The
-// counts omit units whose specs have not been read.
+// counts include array elements, and omit units whose specs have not been read.
 func (b *Board) Queues() []task.QueueState {
-	waiting := make(map[*queue]int)
+	waiting := maps.Clone(b.arrays.countElements().pending)
 	for _, c := range b.classes.all[plain:] {
 		if c.queue != nil {
 			waiting[c.queue] += c.pending
@@ -235,7 +235,7 @@ func (b *Board) Queues() []task.QueueState {
 			continue
 		}
 		delete(served, name)
-		states = append(states, task.QueueState{Name: name, Queue: q.Queue, Waiting: waiting[q], Assigned: q.assigned})
+		states = append(states, task.QueueState{Name: name, Queue: q.Queue, Waiting: max(0, waiting[q]), Assigned: q.assigned})
 	}
 	for name, alive := range served { // add the queues that appear only in workers' registrations
 		if alive {

@@ -26,6 +26,8 @@ type retention struct {
 	// keptArrays holds the end times of arrays that keep their znodes until the history deletes them. It is
 	// cleared when the term ends.
 	keptArrays map[Unit]int64
+
+	results keptResults
 }
 
 type endedUnit struct {
@@ -36,14 +38,16 @@ type endedUnit struct {
 // overdue returns an entry for u that is due to move to the history immediately.
 func overdue(u Unit) endedUnit { return endedUnit{unit: u} }
 
-// add inserts a finished task into rt.order, which is sorted by end time. The task nearly always
-// goes last.
-func (rt *retention) add(e endedUnit) {
-	at := len(rt.order)
-	if at > 0 && rt.order[at-1].since > e.since {
-		at, _ = slices.BinarySearchFunc(rt.order, e, func(x, y endedUnit) int { return cmp.Compare(x.since, y.since) })
+// add registers a finished task.
+func (rt *retention) add(e endedUnit) { rt.order = insertByEnd(rt.order, e) }
+
+// insertByEnd inserts a task into a list that is sorted by end time. The task nearly always goes last.
+func insertByEnd(order []endedUnit, e endedUnit) []endedUnit {
+	at := len(order)
+	if at > 0 && order[at-1].since > e.since {
+		at, _ = slices.BinarySearchFunc(order, e, func(x, y endedUnit) int { return cmp.Compare(x.since, y.since) })
 	}
-	rt.order = slices.Insert(rt.order, at, e)
+	return slices.Insert(order, at, e)
 }
 
 // reset runs at the start and end of a term. A finished task that is missing from rt.order is added
@@ -51,7 +55,7 @@ func (rt *retention) add(e endedUnit) {
 func (rt *retention) reset() {
 	rt.inFlight, rt.nextTrim, rt.pausedUntil, rt.logged, rt.keptArrays = 0, time.Time{}, time.Time{}, false, make(map[Unit]int64)
 	known := make(map[Unit]bool, len(rt.order))
-	for _, e := range rt.order {
+	for _, e := range slices.Concat(rt.order, rt.results.order) {
 		known[e.unit] = true
 	}
 	for u, r := range rt.units.all() {
@@ -98,10 +102,25 @@ const (
 // Outgoing returns the Retire, Erase and TrimHistory moves that are due. It returns none while earlier ones are
 // in flight.
 func (b *Board) Outgoing() []Move {
-	if moves := b.nextRemoval(); len(moves) > 0 {
-		return moves
+	moves := b.nextRemoval()
+	if len(moves) == 0 {
+		moves = b.retention.dueMoves()
 	}
-	return b.retention.dueMoves()
+	if len(moves) > 0 && len(b.deps.predecessors) > 0 {
+		moves[0].Needed = b.retention.neededArrays()
+	}
+	return moves
+}
+
+// neededArrays returns the kept arrays that have unfinished successors.
+func (rt *retention) neededArrays() map[Unit]bool {
+	needed := make(map[Unit]bool)
+	for u := range rt.keptArrays {
+		if rt.deps.predecessors[u] != nil {
+			needed[u] = true
+		}
+	}
+	return needed
 }
 
 func (rt *retention) dueMoves() (out []Move) {
@@ -117,6 +136,7 @@ func (rt *retention) dueMoves() (out []Move) {
 		out = append(out, Move{Kind: TrimHistory})
 	}
 	c.wakeAt(rt.nextTrim)
+	out = rt.dueResults(out)
 	excess := rt.excess()
 	slack := rt.maxAge / ageSlack // only the first task of a batch must exceed the age limit by this margin
 	for len(out) < retireBatch && len(rt.order) > 0 && !rt.deps.isIncomplete() {
@@ -130,10 +150,9 @@ func (rt *retention) dueMoves() (out []Move) {
 				c.wakeAt(c.now.Add(rest))
 				break
 			}
-			rt.units.setState(r, moving)
-			m := Move{Kind: Retire, Unit: e.unit}
-			if e.since != 0 {
-				m.Status, m.Ended = statuses[r.status], time.UnixMilli(e.since)
+			m := rt.retire(e, r)
+			if rt.results.maxBytes > 0 {
+				m.KeepResultsSince = max(1, c.serviceNow().Add(-rt.maxAge).UnixMilli())
 			}
 			out = append(out, m)
 			slack = 0
@@ -143,6 +162,16 @@ func (rt *retention) dueMoves() (out []Move) {
 	}
 	rt.inFlight = len(out)
 	return out
+}
+
+// retire starts the move of a finished task to the history.
+func (rt *retention) retire(e endedUnit, r *record) Move {
+	rt.units.setState(r, moving)
+	m := Move{Kind: Retire, Unit: e.unit}
+	if e.since != 0 {
+		m.Status, m.Ended = statuses[r.status], time.UnixMilli(e.since)
+	}
+	return m
 }
 
 // excess returns how many tasks must move to the history because of the count limit.
@@ -160,7 +189,7 @@ func (rt *retention) excess() int {
 
 // surplus returns the number of finished tasks that can move to the history, minus the count limit.
 func (rt *retention) surplus() int {
-	return rt.units.count[ended] - rt.deps.pinned - len(rt.keptArrays) - rt.maxCount
+	return rt.units.count[ended] - rt.deps.pinned - len(rt.keptArrays) - len(rt.results.sizes) - rt.maxCount
 }
 
 // busyFor returns how much longer the cluster counts as busy if no further task finishes.
@@ -195,9 +224,12 @@ func (b *Board) retireFailed(m Move, r *record, result Result) {
 	b.units.setState(r, ended)
 	// Unblock any successors that were read while the move was in flight.
 	b.deps.resolve(u, task.Status(r.status.String()), b.enqueue)
-	if result == Kept {
+	switch {
+	case result == Kept && m.KeptBytes > 0:
+		b.retention.results.add(endedUnit{m.Ended.UnixMilli(), u}, m.KeptBytes)
+	case result == Kept:
 		b.retention.keptArrays[u] = m.Ended.UnixMilli()
-		return
+	default:
+		b.timers.retryAfter(u, r, b.retention.backOff(u, r))
 	}
-	b.timers.retryAfter(u, r, b.retention.backOff(u, r))
 }

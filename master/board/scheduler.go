@@ -51,6 +51,10 @@ type Limits struct {
 	MaxLost   int           // how many workers may die with a task before the task is declared dead
 	Knows     []string      // the capabilities that this master supports; see task.Spec.Requires
 
+	// RetainBytes limits the total size of the tasks that keep their znodes in spite of the Retain limit,
+	// because the history would drop their results.
+	RetainBytes int
+
 	// MaxWaiting and MaxWaitingBytes are the cluster's limits on waiting tasks. 0 means no limit.
 	MaxWaiting, MaxWaitingBytes int64
 }
@@ -73,6 +77,7 @@ func New(l Limits, now time.Time) *Board {
 	b.recovery = lossRecovery{diedOn: make(map[Unit][]string)}
 	b.unrunnable = unrunnableUnits{classes: &b.classes, maxLost: l.MaxLost}
 	b.retention = retention{clock: c, events: &b.events, units: units, deps: &b.deps, maxAge: l.Retention, maxCount: l.Retain}
+	b.retention.results.maxBytes = l.RetainBytes
 	b.waiting.cluster.Tasks, b.waiting.cluster.Bytes = l.MaxWaiting, l.MaxWaitingBytes
 	return b
 }
@@ -170,7 +175,7 @@ func (b *Board) resetUnits() (unchecked []Unit) {
 func (b *Board) Tick(now time.Time) {
 	b.clock.now, b.clock.alarm = now, time.Time{}
 	if b.clock.elapsed() > throughputWarmup {
-		b.throughput.tick(now, b.units.count[waiting]+b.units.count[unresolved])
+		b.throughput.tick(now, max(0, b.units.count[waiting]+b.units.count[unresolved]+b.arrays.recentWaiting()))
 	}
 	for u, r := range b.timers.dueDelays {
 		r.readAt = 0

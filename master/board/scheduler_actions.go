@@ -42,6 +42,16 @@ type Move struct {
 	Tasks  bulk.Set // for Erase, the tasks to remove
 	Report []byte   // for Confirm of a bulk request, the encoded [bulk.Report]
 
+	// KeepResultsSince protects a task from a Retire move if the history would drop its result, and if it
+	// ended after this time, in Unix milliseconds on ZooKeeper's clock. 0 protects no task. The move's
+	// result is then Kept, and KeptBytes holds the task's size.
+	KeepResultsSince int64
+	KeptBytes        int
+
+	// Needed is set in the first move from [Board.Outgoing]. It lists the finished arrays that must keep
+	// their znodes, because their dependents have not finished.
+	Needed map[Unit]bool
+
 	// Directive is the control request that caused a Cancel, CancelRunning, Hold or Release move.
 	// All of these moves except CancelRunning complete the request.
 	Directive Unit
@@ -144,7 +154,7 @@ const (
 	WorkerUnfit          // ZooKeeper rejects new children of the target worker's assignment list
 	Outdated             // the move was planned from stale state
 	Refused              // ZooKeeper rejected the move for another reason
-	Kept                 // for Retire: the task is an array, so it keeps its znodes until its history entry expires
+	Kept                 // for Retire: the task keeps its znodes, because it is an array or has a long result
 )
 
 // An Outcome pairs a move with its result, for [Board.MoveEnded].

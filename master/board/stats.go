@@ -9,7 +9,8 @@ import (
 	"github.com/mwqueue/mw/task"
 )
 
-// Counts holds the number of tasks in each state.
+// Counts holds the number of tasks in each state. In Waiting, Delayed, Held and Behind, each array
+// element counts as one task.
 type Counts struct {
 	Waiting    int `json:"waiting"`    // waiting for a worker
 	Unexamined int `json:"unexamined"` // waiting tasks whose spec has not been read; included in Waiting
@@ -36,7 +37,10 @@ func (b *Board) Counts() Counts {
 			}
 		}
 	}
-	count := &b.units.count
+	count := b.units.count
+	for s, n := range b.arrays.countElements().byState {
+		count[s] = max(0, count[s]+n)
+	}
 	return Counts{
 		Cancelling: cancelling,
 		Waiting:    count[waiting] + count[unresolved],
@@ -116,20 +120,16 @@ type Load struct {
 	Assigned int           // assigned units
 }
 
-// maxArraysCounted caps the number of waiting arrays whose elements [Board.Loads] counts. Each further array
-// counts as one element, because inspecting 100,000 arrays would block the master for 0.1 s.
-const maxArraysCounted = 2000
-
 // Loads returns the load of the default queue and of every queue that has settings, ready units or assigned
-// units, sorted by name. It visits every class and some arrays, but no other tasks. The counts omit units
+// units, sorted by name. It visits every class and every array, but no other tasks. The counts omit units
 // whose specs have not been read.
 func (b *Board) Loads() []Load {
 	b.ready.sort()
-	budget := maxArraysCounted
+	budget, elements := maxArraysCounted, b.arrays.countElements()
 	byQueue := make(map[*queue]*Load, len(b.queues.byName))
 	for name, q := range b.queues.byName {
 		if name != "" {
-			byQueue[q] = &Load{Queue: name, Paused: q.Paused, Assigned: q.assigned}
+			byQueue[q] = &Load{Queue: name, Paused: q.Paused, Waiting: elements.ready[q], Assigned: q.assigned}
 		}
 	}
 	for _, c := range b.classes.all[plain:] {
@@ -142,18 +142,17 @@ func (b *Board) Loads() []Load {
 			case !b.ready.trim(q):
 			case c.isArray:
 				n := min(budget, len(q.units))
-				b.arrays.addLoad(l, q, n)
+				l.Oldest = max(l.Oldest, b.arrays.longestWait(q, n))
 				budget -= n
 			default:
 				l.Oldest = max(l.Oldest, b.units.waited(q.first()))
 			}
 		}
-		if !c.isArray {
-			l.Waiting += c.ready
-		}
+		l.Waiting += c.ready
 	}
 	loads := []Load{}
 	for q, l := range byQueue {
+		l.Waiting = max(0, l.Waiting) // the element counts may be cached
 		if q.name == task.DefaultQueue || q.zxid != 0 || l.Waiting+l.Assigned > 0 {
 			loads = append(loads, *l)
 		}
@@ -162,27 +161,22 @@ func (b *Board) Loads() []Load {
 	return loads
 }
 
-// addLoad adds the arrays in q to the load l. For the first n arrays it adds the number of waiting
-// elements, and for each further array it adds 1. An array's waiting time restarts whenever one of
-// its ranges is assigned, because an array that runs for days is not necessarily late.
-func (t *arrayTable) addLoad(l *Load, q *readyQueue, n int) {
-	l.Waiting += len(q.units) - n
+// longestWait returns the longest waiting time among the first n arrays in q. An array's waiting
+// time restarts whenever one of its ranges is assigned, because an array that runs for days is not
+// necessarily late.
+func (t *arrayTable) longestWait(q *readyQueue, n int) (longest time.Duration) {
 	for i := range n {
 		u := q.at(i)
 		if t.ready.isStale(u, q) {
 			continue
 		}
 		waited := t.units.waited(u)
-		if a := t.byTask[u.Task]; a == nil || a.Array == nil {
-			l.Waiting += t.sizes[u.Task]
-		} else {
-			l.Waiting += a.Waiting()
-			if !a.lastAssigned.IsZero() {
-				waited = min(waited, t.clock.now.Sub(a.lastAssigned))
-			}
+		if a := t.byTask[u.Task]; a != nil && a.Array != nil && !a.lastAssigned.IsZero() {
+			waited = min(waited, t.clock.now.Sub(a.lastAssigned))
 		}
-		l.Oldest = max(l.Oldest, waited)
+		longest = max(longest, waited)
 	}
+	return longest
 }
 
 // QueueOf returns the name of a unit's queue, or "" if it is unknown.
@@ -220,7 +214,7 @@ func (b *Board) Named(name string, below task.Seq) task.Named {
 func (b *Board) Ends(since time.Time) task.Ends {
 	e := task.Ends{Tree: b.roots[task.TasksPath], Settled: b.leading && b.units.listing > 0 && len(b.reads.unchecked) == 0}
 	earlier := make(map[Unit]bool) // tasks that are known to have finished before the given time
-	for _, x := range b.retention.order {
+	for _, x := range slices.Concat(b.retention.order, b.retention.results.order) {
 		earlier[x.unit] = x.since != 0 && x.since < since.UnixMilli()
 	}
 	for u, ended := range b.retention.keptArrays {

@@ -268,6 +268,7 @@ func (b *Board) remove(u Unit, r *record) {
 	}
 	b.release(u)
 	delete(b.retention.keptArrays, u)
+	b.retention.results.forget(u)
 	b.deps.searchHistory(u)
 }
 

@@ -83,12 +83,17 @@ func (h *History) CarryOut(ctx context.Context, moves []board.Move) (out []board
 	}
 	tasks, out := h.readFinished(ctx, moves)
 	tasks, kept := h.keepArrays(ctx, tasks)
-	out = append(out, kept...)
+	tasks, keptResults := keepResults(tasks)
+	out = slices.Concat(out, kept, keptResults)
 	more, err := h.retireAll(ctx, tasks)
 	if out = append(out, more...); err != nil {
 		return out, err
 	}
-	if err := h.trimArrays(ctx); err != nil {
+	var needed map[board.Unit]bool
+	if len(moves) > 0 {
+		needed = moves[0].Needed
+	}
+	if err := h.trimArrays(ctx, needed); err != nil {
 		return out, err
 	}
 	if err := h.trimBySize(ctx); endsTerm(err) {

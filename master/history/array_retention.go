@@ -63,11 +63,17 @@ func (h *History) sizeOf(ctx context.Context, t finished) (bytes int) {
 }
 
 // trimArrays moves kept arrays from /tasks to the history, oldest first, until the remaining arrays
-// are within the age and size limits.
-func (h *History) trimArrays(ctx context.Context) error {
+// are within the age and size limits. It skips the arrays that dependents still need.
+func (h *History) trimArrays(ctx context.Context, needed map[board.Unit]bool) error {
+	var skipped []keptArray
+	defer func() { h.arrays = slices.Insert(h.arrays, 0, skipped...) }()
 	for range surplus(h.arrays, h.oldest()) {
 		oldest := h.arrays[0]
 		h.arrays = h.arrays[1:]
+		if needed[oldest.move.Unit] {
+			skipped = append(skipped, oldest)
+			continue
+		}
 		// The outcomes are not needed: the scheduler detects the deletion in its next listing of
 		// /tasks.
 		tasks, _ := h.readFinished(ctx, []board.Move{oldest.move})

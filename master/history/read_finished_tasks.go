@@ -21,6 +21,9 @@ type finished struct {
 	children []string // names of the children to delete, with the status last
 	key      keys.Task
 	isArray  bool
+
+	losesResult bool // the record lacks the task's result
+	bytes       int  // the estimated size of the task's znodes
 }
 
 // errNoTask means that the task is already deleted, or that the [board.Move] refers to no task.
@@ -125,7 +128,11 @@ func (h *History) readTask(ctx context.Context, m board.Move, spec, attempt coor
 		}
 	}
 	f.children = append(f.children, task.StatusName)
+	// The data variable holds the last attempt. Earlier attempts are assumed to have the same size.
+	f.bytes = stat.DataLength + f.record.Attempts*len(data) + (1+len(f.children))*znodeBytes
+	last := f.record.Last
 	f.record = f.record.Short()
+	f.losesResult = losesResult(last, f.record.Last, parsed.Handler != "")
 	return f, nil
 }
 

@@ -22,7 +22,7 @@ export function state(t) {
 
 export const short = id => String(id).replace(/^task-(-?\d+)/, (_, n) => Number(n) >>> 0);
 
-export const taskLink = id => el('a', {href: '#/task?id=' + short(id), 'data-key': 'task ' + id, 'data-task': id}, short(id));
+export const taskLink = id => el('a', {href: '#/task?id=' + short(id).split('.')[0], 'data-key': 'task ' + id, 'data-task': id}, short(id));
 
 const format = new Intl.NumberFormat('en');
 export const count = n => format.format(n).replaceAll(',', '\u202f');

@@ -2,11 +2,13 @@ package taskcmd
 
 import (
 	"slices"
+	"strings"
 
 	"github.com/mwqueue/mw/cmd/mw/internal/cmdline"
 	"github.com/mwqueue/mw/cmd/mw/internal/console"
 	"github.com/mwqueue/mw/internal/ops"
 	"github.com/mwqueue/mw/submit"
+	"github.com/mwqueue/mw/task"
 	"github.com/urfave/cli/v2"
 )
 
@@ -48,7 +50,8 @@ Examples:
 				slices.Sort(held)
 				for _, w := range workers {
 					for _, id := range w.Tasks {
-						if _, found := slices.BinarySearch(held, id); found {
+						of, _, _ := strings.Cut(string(id), ".") // an element belongs to its array
+						if _, found := slices.BinarySearch(held, task.ID(of)); found {
 							console.Notef("%s is already assigned to %s and will continue there", id, w.Instance)
 						}
 					}

@@ -240,7 +240,11 @@ func printStatus(w io.Writer, t ops.Details, env bool) error {
 		field("attempt "+strconv.Itoa(a.Number), attemptText(a.Attempt))
 	}
 	if n := len(t.Runs); n > 0 {
-		field("result", console.Abbreviate(string(t.Runs[n-1].Result), 400))
+		last := t.Runs[n-1]
+		field("result", console.Abbreviate(string(last.Result), 400))
+		if last.ResultBytes > 0 {
+			field("result", fmt.Sprintf("missing: it had %d bytes, and the history keeps only short results", last.ResultBytes))
+		}
 	}
 	if cur := t.Current; cur != nil {
 		field("attempt "+strconv.Itoa(cur.Number), currentText(*cur, time.Now()))

@@ -66,7 +66,7 @@ func showCluster(c *cli.Context, client ops.Queue) error {
 		field("backlog", "unknown (only the master has the full count)")
 	}
 	if b.MinElements > 0 {
-		field("arrays", fmt.Sprintf("at least %d elements left (an array counts as one task in the backlog)", b.MinElements))
+		field("arrays", fmt.Sprintf("at least %d elements left", b.MinElements))
 	}
 	for _, text := range s.Warnings {
 		field("warning", text)

@@ -1,0 +1,66 @@
+package submit
+
+import (
+	"context"
+	"slices"
+	"strconv"
+	"strings"
+
+	"github.com/mwqueue/mw/coordinator"
+	"github.com/mwqueue/mw/task"
+	"github.com/mwqueue/mw/task/array"
+)
+
+// nameElements replaces the names of array assignments, which contain positions, with element
+// selectors such as "task-0000000042.7" and "task-0000000042.8-11". If an array cannot be read,
+// its task ID replaces the name.
+func nameElements(ctx context.Context, s *coordinator.Session, workers []Worker) error {
+	var ids []task.ID
+	for _, w := range workers {
+		for _, name := range w.Assigned {
+			if u, _, ok := array.ParseUnit(string(name)); ok {
+				ids = append(ids, u.Task.TaskID())
+			}
+		}
+	}
+	slices.Sort(ids)
+	ids = slices.Compact(ids)
+	if len(ids) == 0 {
+		return nil
+	}
+	paths := make([]string, len(ids))
+	for i, id := range ids {
+		paths[i] = task.Path(id)
+	}
+	shapes := make(map[task.ID]*task.Array, len(ids))
+	for i, got := range s.GetEach(ctx, paths) {
+		spec, _ := task.ParseSpec(got.Bytes)
+		shapes[ids[i]] = spec.Array
+	}
+	for _, w := range workers {
+		for i, name := range w.Assigned {
+			if u, _, ok := array.ParseUnit(string(name)); ok {
+				w.Assigned[i] = selectorOf(u, shapes[u.Task.TaskID()])
+			}
+		}
+	}
+	return ctx.Err()
+}
+
+func selectorOf(u array.Unit, shape *task.Array) task.ID {
+	id := u.Task.TaskID()
+	if shape == nil {
+		return id
+	}
+	numbers := strconv.Itoa(shape.Number(u.First))
+	if u.Last > u.First {
+		numbers += "-" + strconv.Itoa(shape.Number(u.Last))
+	}
+	return id + "." + task.ID(numbers)
+}
+
+// taskOf returns the task that an entry of [Worker.Assigned] belongs to.
+func taskOf(assigned task.ID) task.ID {
+	id, _, _ := strings.Cut(string(assigned), ".")
+	return task.ID(id)
+}
