@@ -6,7 +6,6 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
-	"maps"
 	"net/http"
 	"os"
 	"path/filepath"
@@ -16,12 +15,13 @@ import (
 	"github.com/mwqueue/mw/coordinator"
 	"github.com/mwqueue/mw/direct"
 	"github.com/mwqueue/mw/internal/ctxtime"
+	"github.com/mwqueue/mw/internal/retries"
+	"github.com/mwqueue/mw/internal/retries/lookup"
 	"github.com/mwqueue/mw/task"
 	"github.com/mwqueue/mw/task/array"
 )
 
-// A finishedArray is a dependency that is a job array, or an earlier array that such a dependency
-// retries.
+// A finishedArray is a dependency that is a job array, or another run of its retry family.
 type finishedArray struct {
 	id     task.ID
 	spec   task.Spec
@@ -47,93 +47,106 @@ func errElementsGone(id task.ID) error {
 	return missingResultError(fmt.Sprintf("the results of array %s are missing: the history does not keep the elements of an array", id))
 }
 
-// writeArrays writes one file per element of the given arrays. A retry of some elements stands for
-// the whole array: its other elements are taken from the arrays that it retries.
-func (d dependencyReader) writeArrays(ctx context.Context, ids []task.ID) error {
-	families := make(map[task.ID]map[task.ID]finishedArray) // by the ID of the original array
-	for _, id := range ids {
-		family := make(map[task.ID]finishedArray)
-		for {
-			a, err := d.readFinishedArray(ctx, id)
-			if err != nil {
-				return err
-			}
-			if family[id] = a; !a.spec.Array.Chosen || a.spec.RetryOf == "" || task.CompareIDs(a.spec.RetryOf, id) >= 0 {
-				break
-			}
-			id = a.spec.RetryOf
-		}
-		maps.Copy(family, families[id])
-		families[id] = family
+// writeArray writes one file per element of an array, under the name of the dependency. If no
+// element has a result, it writes one empty file, so that waiting for a large array stays cheap.
+func (d dependencyReader) writeArray(ctx context.Context, dependency task.After, id task.ID) error {
+	shape, sources, err := d.findSources(ctx, dependency, id)
+	if err != nil {
+		return err
 	}
-	for _, family := range families {
-		newestFirst := slices.SortedFunc(maps.Values(family), func(a, b finishedArray) int { return task.CompareIDs(b.id, a.id) })
-		if err := d.writeFamily(ctx, newestFirst); err != nil {
-			return err
-		}
-	}
-	return nil
-}
-
-// writeFamily writes the results of an array and its retries, under the ID of the newest array. If
-// no element has a result, it writes one empty file, so that waiting for a large array stays cheap.
-func (d dependencyReader) writeFamily(ctx context.Context, newestFirst []finishedArray) error {
-	name, shape := filepath.Join(d.dir, string(newestFirst[0].id)), *newestFirst[0].spec.Array
-	chosen, written := make([]bool, shape.Count), make([]bool, shape.Count)
+	name, written := filepath.Join(d.dir, string(dependency.Task)), make([]bool, shape.Count)
 	write := func(position int, result []byte) error {
 		written[position] = true
 		// The padding makes shells list the files in element order.
 		return cmp.Or(ctx.Err(), os.WriteFile(fmt.Sprintf("%s.%010d", name, shape.Number(position)), result, 0o600))
 	}
-	for _, a := range newestFirst {
-		states, err := d.readStates(ctx, a, chosen)
-		if err == nil {
-			err = d.readElementResults(ctx, a, states, func(position int, result []byte) error {
-				if len(result) == 0 && !written[position] {
-					return nil
-				}
-				return write(position, result)
-			})
-		}
+	for run, states := range sources {
+		a, err := d.readFinishedArray(ctx, run)
 		if err != nil {
+			return err
+		}
+		if err := d.readElementResults(ctx, a, states, func(position int, result []byte) error {
+			if len(result) == 0 && !written[position] {
+				return nil
+			}
+			return write(position, result)
+		}); err != nil {
 			return err
 		}
 	}
 	if !slices.Contains(written, true) {
 		return os.WriteFile(name, nil, 0o600)
 	}
-	for position := range chosen {
-		if chosen[position] && !written[position] {
-			if err := write(position, nil); err != nil {
-				return err
+	for _, states := range sources {
+		for position, l := range states {
+			if l != array.NotChosen && !written[position] {
+				if err := write(position, nil); err != nil {
+					return err
+				}
 			}
 		}
 	}
 	return nil
 }
 
-// readStates returns the state of each element, and adds the array's elements to chosen. Elements
-// that chosen already contains belong to a newer array, and are returned as [array.NotChosen].
-func (d dependencyReader) readStates(ctx context.Context, a finishedArray, chosen []bool) ([]array.Letter, error) {
-	progress := array.NewProgress(a.spec.Array.Count)
-	for k := range array.Blocks(a.spec.Array.Count) {
-		data, found, err := d.get(ctx, array.BlockPath(a.id, k))
+// findSources determines which run provides the result of each element: the array or one of its
+// retries. It returns the element states of each such run, with [array.NotChosen] for the elements
+// that another run provides. A retry that replaces an array stands for all of that array's elements.
+func (d dependencyReader) findSources(ctx context.Context, dependency task.After, id task.ID) (shape task.Array, sources map[task.ID][]array.Letter, err error) {
+	sources = make(map[task.ID][]array.Letter)
+	var found []bool
+	for first := true; ; first = false {
+		a, err := d.readFinishedArray(ctx, id)
 		if err != nil {
-			return nil, err
+			return shape, nil, err
 		}
-		if found && progress.Load(k, data) != nil {
-			return nil, missingResultError(fmt.Sprintf("the results of array %s are missing: its znode progress-%d is corrupt", a.id, k))
+		if first {
+			shape, found = *a.spec.Array, make([]bool, a.spec.Array.Count)
 		}
+		spans, err := d.readSpans(ctx, id, !first || needsSuccess(dependency))
+		if err != nil {
+			return shape, nil, err
+		}
+		for _, s := range spans {
+			letter, ended := array.LetterOf(s.Status)
+			for position := s.First; position <= min(s.Last, shape.Count-1); position++ {
+				if found[position] {
+					continue
+				}
+				if !ended {
+					return shape, nil, missingResultError(fmt.Sprintf("the result of %s.%d is missing: the element has not finished", s.Run.Short(), shape.Number(position)))
+				}
+				if sources[s.Run] == nil {
+					sources[s.Run] = slices.Repeat([]array.Letter{array.NotChosen}, shape.Count)
+				}
+				found[position], sources[s.Run][position] = true, letter
+			}
+		}
+		if !a.spec.Array.Chosen || a.spec.RetryOf == "" || task.CompareIDs(a.spec.RetryOf, id) >= 0 {
+			return shape, sources, nil
+		}
+		id = a.spec.RetryOf
 	}
-	states := make([]array.Letter, min(len(chosen), a.spec.Array.Count))
-	for position := range states {
-		if states[position] = progress.At(position); chosen[position] {
-			states[position] = array.NotChosen
-		} else {
-			chosen[position] = states[position] != array.NotChosen
+}
+
+// readSpans returns the states of an array's elements, optionally counting its retries.
+func (d dependencyReader) readSpans(ctx context.Context, id task.ID, withRetries bool) (spans []retries.Span, err error) {
+	err = retryTemporary(ctx, func() error {
+		if withRetries {
+			o, err := d.retries.Outcome(ctx, d.session, id, lookup.Everything)
+			spans = o.Elements
+			return err
 		}
+		runs, err := lookup.Read(ctx, d.session, []retries.Link{{ID: id}})
+		if len(runs) > 0 {
+			spans = runs[0].Elements
+		}
+		return err
+	})
+	if errors.Is(err, lookup.ErrNoTask) || err == nil && spans == nil {
+		return nil, errElementsGone(id)
 	}
-	return states, nil
+	return spans, err
 }
 
 // recordsTimeout is how long a worker keeps asking the other workers for element records. The
@@ -230,7 +243,7 @@ func (d dependencyReader) fetchRecords(ctx context.Context, a finishedArray, rea
 			continue
 		}
 		var readErr error
-		client := http.Client{Transport: direct.Transport(at, direct.Addrs(at, d.local, d.servers)...)}
+		client := http.Client{Transport: direct.Transport(at, direct.Addrs(at, d.session.LocalAddr(), d.servers)...)}
 		err = getRecords(ctx, &client, url, func(position int, r task.Attempt) bool {
 			readErr = read(position, r)
 			return readErr == nil
@@ -280,17 +293,12 @@ func getRecords(ctx context.Context, client *http.Client, url string, yield func
 
 // get reads a znode. It retries temporary errors until ctx is done.
 func (d dependencyReader) get(ctx context.Context, path string) (data []byte, found bool, err error) {
-	pause := coordinator.Backoff{First: minBackoff, Most: maxBackoff}
-	for {
+	err = retryTemporary(ctx, func() (err error) {
 		data, _, err = d.s.Get(ctx, path)
-		switch {
-		case errors.Is(err, coordinator.ErrNoNode):
-			return nil, false, nil
-		case err == nil || !isTemporary(err):
-			return data, err == nil, err
-		}
-		if err := pause.Wait(ctx); err != nil {
-			return nil, false, err
-		}
+		return err
+	})
+	if errors.Is(err, coordinator.ErrNoNode) {
+		return nil, false, nil
 	}
+	return data, err == nil, err
 }

@@ -4,16 +4,14 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"net"
 	"os"
 	"path/filepath"
-	"slices"
-	"sync"
-	"time"
 
 	"golang.org/x/sync/errgroup"
 
 	"github.com/mwqueue/mw/coordinator"
+	"github.com/mwqueue/mw/internal/retries"
+	"github.com/mwqueue/mw/internal/retries/lookup"
 	"github.com/mwqueue/mw/task"
 	"github.com/mwqueue/mw/task/array"
 	"github.com/mwqueue/mw/worker/output"
@@ -40,7 +38,8 @@ func missingResult(err error) error {
 type dependencyReader struct {
 	s       resultReader
 	dir     string
-	local   net.Addr // this worker's address on its connection to ZooKeeper
+	session *coordinator.Session
+	retries *lookup.Finder
 	servers []string // the addresses of ZooKeeper
 }
 
@@ -61,40 +60,68 @@ func (d dependencyReader) write(ctx context.Context, after []task.After) error {
 	g, reading := errgroup.WithContext(ctx)
 	g.SetLimit(maxResultReads)
 	for i, a := range after {
-		g.Go(func() error {
-			isArray, err := d.writeTask(reading, a)
-			if isArray {
-				arrays[i] = a.Task
-			}
+		g.Go(func() (err error) {
+			arrays[i], err = d.writeTask(reading, a)
 			return err
 		})
 	}
 	if err := g.Wait(); err != nil {
 		return err
 	}
-	return d.writeArrays(ctx, slices.DeleteFunc(arrays, func(id task.ID) bool { return id == "" }))
-}
-
-// writeTask writes the result of one dependency, unless the dependency is an array.
-func (d dependencyReader) writeTask(ctx context.Context, a task.After) (isArray bool, err error) {
-	last, found, err := lastAttempt(ctx, d.s, a.Task)
-	switch {
-	case err != nil:
-		return false, err
-	case !found && a.If == task.IfAny: // this condition accepts a dependency that does not exist
-		return false, nil
-	case !found:
-		return false, missingResultError(fmt.Sprintf("the result of %s is missing: the task was deleted or has left the history", a.Task))
-	case last.ResultBytes > 0:
-		return false, missingResultError(fmt.Sprintf("the result of %s is missing: it had %d bytes, and the history keeps only short results", a.Task, last.ResultBytes))
-	case len(last.Elements) > 0 && !last.isArchived:
-		return true, nil
-	case len(last.Elements) > 0:
-		if c := array.ParseCounts(last.Elements); c.Done+c.Failed+c.TimedOut > 0 {
-			return false, errElementsGone(a.Task)
+	for i, id := range arrays { // one at a time, because an array can have millions of elements
+		if id != "" {
+			if err := d.writeArray(ctx, after[i], id); err != nil {
+				return err
+			}
 		}
 	}
-	return false, os.WriteFile(filepath.Join(d.dir, string(a.Task)), last.Result, 0o600)
+	return nil
+}
+
+// needsSuccess reports whether a dependency must succeed. Such a dependency is also met by its retries.
+func needsSuccess(a task.After) bool { return a.If == "" || a.If == task.IfDone }
+
+// writeTask writes the result of one dependency, or of the retry that succeeded in its place. For an
+// array, it writes nothing and returns the array to read.
+func (d dependencyReader) writeTask(ctx context.Context, a task.After) (arrayID task.ID, err error) {
+	id := a.Task
+	last, found, err := lastAttempt(ctx, d.s, id)
+	if err == nil && found && needsSuccess(a) && last.Outcome != task.OutcomeDone {
+		var o retries.Outcome
+		err = retryTemporary(ctx, func() (err error) {
+			o, err = d.retries.Outcome(ctx, d.session, id, lookup.Everything)
+			return err
+		})
+		switch {
+		case errors.Is(err, lookup.ErrNoTask):
+			found, err = false, nil
+		case err != nil:
+		case o.Failed(): // the master has seen a successful retry, which was deleted since
+			return "", missingResultError(fmt.Sprintf("the result of %s is missing: its state is %s, and it has no successful retry", id, o.Status))
+		case o.IsArray && o.Elements != nil:
+			return id, nil
+		case o.Decider != id:
+			id = o.Decider
+			last, found, err = lastAttempt(ctx, d.s, id)
+		}
+	}
+	switch {
+	case err != nil:
+		return "", err
+	case !found && a.If == task.IfAny: // this condition accepts a dependency that does not exist
+		return "", nil
+	case !found:
+		return "", missingResultError(fmt.Sprintf("the result of %s is missing: the task was deleted or has left the history", id))
+	case last.ResultBytes > 0:
+		return "", missingResultError(fmt.Sprintf("the result of %s is missing: it had %d bytes, and the history keeps only short results", id, last.ResultBytes))
+	case len(last.Elements) > 0 && !last.isArchived:
+		return id, nil
+	case len(last.Elements) > 0:
+		if c := array.ParseCounts(last.Elements); c.Done+c.Failed+c.TimedOut > 0 {
+			return "", errElementsGone(id)
+		}
+	}
+	return "", os.WriteFile(filepath.Join(d.dir, string(a.Task)), last.Result, 0o600)
 }
 
 // A finalAttempt is the last attempt of a finished task. It is empty if the task never ran.
@@ -106,14 +133,23 @@ type finalAttempt struct {
 // lastAttempt reads the last attempt of a finished task, from the task's znodes or else from the
 // task history.
 func lastAttempt(ctx context.Context, s resultReader, id task.ID) (last finalAttempt, found bool, err error) {
+	err = retryTemporary(ctx, func() (err error) {
+		last, found, err = tryLastAttempt(ctx, s, id)
+		return err
+	})
+	return last, found, err
+}
+
+// retryTemporary calls the read function until it succeeds, its error is not temporary, or ctx is done.
+func retryTemporary(ctx context.Context, read func() error) error {
 	pause := coordinator.Backoff{First: minBackoff, Most: maxBackoff}
 	for {
-		last, found, err = tryLastAttempt(ctx, s, id)
+		err := read()
 		if err == nil || !isTemporary(err) {
-			return last, found, err
+			return err
 		}
 		if err := pause.Wait(ctx); err != nil {
-			return last, false, err
+			return err
 		}
 	}
 }
@@ -137,95 +173,4 @@ func tryLastAttempt(ctx context.Context, s resultReader, id task.ID) (last final
 	}
 	f, found := task.ParseHistory(block, data).Find(seq)
 	return finalAttempt{f.Last, true}, found, nil
-}
-
-// The elements of a unit share one $MW_AFTER directory, and the next unit of the same array reuses
-// it, because it can have a million files. A directory is written again if an element has added,
-// removed or renamed a file in it.
-
-// untouchedTime is the modification time of a $MW_AFTER directory that no command has changed.
-var untouchedTime = time.Unix(1_000_000_000, 0)
-
-func isUntouched(dir string) bool {
-	info, err := os.Lstat(dir)
-	return err == nil && info.ModTime().Equal(untouchedTime)
-}
-
-// spareAfterTime is how long an unused $MW_AFTER directory waits for the next unit of its array.
-const spareAfterTime = 5 * time.Second
-
-// spareAfterDirs holds the $MW_AFTER directories of finished units. It is safe for concurrent use.
-type spareAfterDirs struct {
-	mu   sync.Mutex
-	dirs []*spareAfterDir
-}
-
-type spareAfterDir struct {
-	tree string
-	task task.ID
-	path string
-}
-
-// take removes and returns the first directory that matches, or nil.
-func (p *spareAfterDirs) take(matches func(*spareAfterDir) bool) *spareAfterDir {
-	p.mu.Lock()
-	defer p.mu.Unlock()
-	i := slices.IndexFunc(p.dirs, matches)
-	if i < 0 {
-		return nil
-	}
-	s := p.dirs[i]
-	p.dirs = slices.Delete(p.dirs, i, i+1)
-	return s
-}
-
-// releaseAfterDir removes an attempt's $MW_AFTER directory, or keeps it for the array's next unit.
-func (d *directory) releaseAfterDir(a *attempt) {
-	if a.unit == nil || !isUntouched(a.afterDir) {
-		d.removeTree(a.afterDir)
-		return
-	}
-	s := &spareAfterDir{a.tree, a.task, a.afterDir}
-	d.spareAfter.mu.Lock()
-	defer d.spareAfter.mu.Unlock()
-	d.spareAfter.dirs = append(d.spareAfter.dirs, s)
-	time.AfterFunc(spareAfterTime, func() { d.removeSpareAfterDirs(func(other *spareAfterDir) bool { return other == s }) })
-}
-
-func (d *directory) removeSpareAfterDirs(matches func(*spareAfterDir) bool) {
-	for s := d.spareAfter.take(matches); s != nil; s = d.spareAfter.take(matches) {
-		d.removeTree(s.path)
-	}
-}
-
-// prepareAfterDir sets a.afterDir to a directory with the results of the task's dependencies.
-func (w *Worker) prepareAfterDir(ctx context.Context, a *attempt) error {
-	if a.afterDir == "" {
-		a.afterDir = w.dir.attemptPath(a, afterSuffix)
-		if a.unit != nil { // a number that is unique in this worker replaces the attempt number
-			a.afterDir = w.dir.attemptPath(&attempt{task: a.task, number: int(w.dir.afterDirs.Add(1))}, afterSuffix)
-			if s := w.dir.spareAfter.take(func(s *spareAfterDir) bool { return s.tree == a.tree && s.task == a.task }); s != nil {
-				a.afterDir = s.path
-			}
-		}
-	}
-	if a.unit != nil && isUntouched(a.afterDir) {
-		return nil
-	}
-	reader := dependencyReader{s: a.tasks, dir: a.afterDir, servers: w.cfg.Coordinator.Servers}
-	if a.session != nil {
-		reader.local = a.session.LocalAddr()
-	}
-	err := reader.write(ctx, a.spec.After)
-	if err == nil && a.unit != nil {
-		err = os.Chtimes(a.afterDir, time.Time{}, untouchedTime)
-	}
-	if err == nil {
-		err = w.dir.chownAll(a.afterDir)
-	}
-	if err != nil {
-		_ = output.RemoveTree(a.afterDir) // an incomplete directory must not be reused
-		return fmt.Errorf("read the results of dependencies: %w", err)
-	}
-	return nil
 }

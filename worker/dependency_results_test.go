@@ -41,7 +41,7 @@ func TestTaskReceivesDependencyResults(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	const after = `"after":[{"task":"task-0000000000"},{"task":"task-0000000001"},{"task":"task-0000000256"},{"task":"task-0000000258","if":"any"}]`
+	const after = `"after":[{"task":"task-0000000000","if":"failed"},{"task":"task-0000000001"},{"task":"task-0000000256"},{"task":"task-0000000258","if":"any"}]`
 	for spec, want := range map[string]string{
 		`{"shell":"cd $MW_AFTER && grep -c '' * ; cat *",` + after + `}`: "task-0000000000:1\ntask-0000000001:0\ntask-0000000256:1\noneold",
 		`{"handler":"list",` + after + `}`:                               "task-0000000000",
@@ -52,7 +52,7 @@ func TestTaskReceivesDependencyResults(t *testing.T) {
 			t.Errorf("%s finds\n%s, want\n%s (%s)", spec, a.Stdout, want, a.Error)
 		}
 	}
-	for missing, why := range map[string]string{"task-0000000257": "it had 4000 bytes", "task-0000000258": "has left the history"} {
+	for missing, why := range map[string]string{"task-0000000000": "no successful retry", "task-0000000257": "it had 4000 bytes", "task-0000000258": "has left the history"} {
 		id := p.submit(`{"shell":"true","after":[{"task":"` + missing + `"}]}`)
 		p.assign(inst, id, "")
 		if a, status := p.attempt(id, 1); status != task.StatusFailed || !strings.Contains(a.Error, missing) || !strings.Contains(a.Error, why) {
@@ -87,5 +87,25 @@ func TestInvalidResultFailsTask(t *testing.T) {
 				t.Errorf("got %s with %d bytes and error %q, want %s, %d and %q", status, len(a.Result), a.Error, tt.status, tt.bytes, tt.err)
 			}
 		})
+	}
+}
+
+// A retry that succeeded provides the result of its failed original.
+func TestDependentReceivesTheResultOfARetry(t *testing.T) {
+	cfg, p := serverAndDriver(t)
+	startWorker(t, worker.Config{Coordinator: cfg, Slots: 1})
+	inst := p.instance("w1")
+	var last task.Attempt
+	for _, spec := range []string{
+		`printf bad >$MW_RESULT; exit 1`,
+		`{"shell":"printf good >$MW_RESULT","retry_of":"task-0000000000"}`,
+		`{"shell":"cd $MW_AFTER; grep -H '' *","after":[{"task":"task-0000000000"}]}`,
+	} {
+		id := p.submit(spec)
+		p.assign(inst, id, "")
+		last, _ = p.attempt(id, 1)
+	}
+	if want := "task-0000000000:good\n"; string(last.Stdout) != want {
+		t.Errorf("the dependent found %q, want %q (%s)", last.Stdout, want, last.Error)
 	}
 }

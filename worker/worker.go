@@ -17,6 +17,7 @@ import (
 	"github.com/mwqueue/mw/coordinator"
 	"github.com/mwqueue/mw/direct"
 	"github.com/mwqueue/mw/internal/certexpiry"
+	"github.com/mwqueue/mw/internal/retries/lookup"
 	"github.com/mwqueue/mw/machine"
 	"github.com/mwqueue/mw/worker/cgroup"
 	"github.com/mwqueue/mw/worker/gpu"
@@ -51,10 +52,12 @@ type Worker struct {
 	handling atomic.Int32      // number of running array units that use a Go handler
 
 	healthTracker healthTracker
-	guardDeaths   elementCounter
-	stats         stats
-	failures      failureLog
-	traces        *trace.Exporter // nil if tracing is disabled
+	retries       lookup.Finder // finds the retries of dependencies
+
+	guardDeaths elementCounter
+	stats       stats
+	failures    failureLog
+	traces      *trace.Exporter // nil if tracing is disabled
 
 	registered atomic.Int64 // boottime.Now at the last registration; 0 before the first
 

@@ -1,0 +1,101 @@
+package worker
+
+import (
+	"context"
+	"fmt"
+	"os"
+	"slices"
+	"sync"
+	"time"
+
+	"github.com/mwqueue/mw/task"
+	"github.com/mwqueue/mw/worker/output"
+)
+
+// The elements of a unit share one $MW_AFTER directory, and the next unit of the same array reuses
+// it, because it can have a million files. A directory is written again if an element has added,
+// removed or renamed a file in it.
+
+// untouchedTime is the modification time of a $MW_AFTER directory that no command has changed.
+var untouchedTime = time.Unix(1_000_000_000, 0)
+
+func isUntouched(dir string) bool {
+	info, err := os.Lstat(dir)
+	return err == nil && info.ModTime().Equal(untouchedTime)
+}
+
+// spareAfterTime is how long an unused $MW_AFTER directory waits for the next unit of its array.
+const spareAfterTime = 5 * time.Second
+
+// spareAfterDirs holds the $MW_AFTER directories of finished units. It is safe for concurrent use.
+type spareAfterDirs struct {
+	mu   sync.Mutex
+	dirs []*spareAfterDir
+}
+
+type spareAfterDir struct {
+	tree string
+	task task.ID
+	path string
+}
+
+// take removes and returns the first directory that matches, or nil.
+func (p *spareAfterDirs) take(matches func(*spareAfterDir) bool) *spareAfterDir {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	i := slices.IndexFunc(p.dirs, matches)
+	if i < 0 {
+		return nil
+	}
+	s := p.dirs[i]
+	p.dirs = slices.Delete(p.dirs, i, i+1)
+	return s
+}
+
+// releaseAfterDir removes an attempt's $MW_AFTER directory, or keeps it for the array's next unit.
+func (d *directory) releaseAfterDir(a *attempt) {
+	if a.unit == nil || !isUntouched(a.afterDir) {
+		d.removeTree(a.afterDir)
+		return
+	}
+	s := &spareAfterDir{a.tree, a.task, a.afterDir}
+	d.spareAfter.mu.Lock()
+	defer d.spareAfter.mu.Unlock()
+	d.spareAfter.dirs = append(d.spareAfter.dirs, s)
+	time.AfterFunc(spareAfterTime, func() { d.removeSpareAfterDirs(func(other *spareAfterDir) bool { return other == s }) })
+}
+
+func (d *directory) removeSpareAfterDirs(matches func(*spareAfterDir) bool) {
+	for s := d.spareAfter.take(matches); s != nil; s = d.spareAfter.take(matches) {
+		d.removeTree(s.path)
+	}
+}
+
+// prepareAfterDir sets a.afterDir to a directory with the results of the task's dependencies.
+func (w *Worker) prepareAfterDir(ctx context.Context, a *attempt) error {
+	if a.afterDir == "" {
+		a.afterDir = w.dir.attemptPath(a, afterSuffix)
+		if a.unit != nil { // a number that is unique in this worker replaces the attempt number
+			a.afterDir = w.dir.attemptPath(&attempt{task: a.task, number: int(w.dir.afterDirs.Add(1))}, afterSuffix)
+			if s := w.dir.spareAfter.take(func(s *spareAfterDir) bool { return s.tree == a.tree && s.task == a.task }); s != nil {
+				a.afterDir = s.path
+			}
+		}
+	}
+	if a.unit != nil && isUntouched(a.afterDir) {
+		return nil
+	}
+	reader := dependencyReader{s: a.tasks, dir: a.afterDir, session: a.session, retries: &w.retries, servers: w.cfg.Coordinator.Servers}
+	err := reader.write(ctx, a.spec.After)
+	if err == nil && a.unit != nil {
+		err = os.Chtimes(a.afterDir, time.Time{}, untouchedTime)
+	}
+	if err == nil {
+		err = w.dir.chownAll(a.afterDir)
+	}
+	if err != nil {
+		_ = output.RemoveTree(a.afterDir) // an incomplete directory must not be reused
+		return fmt.Errorf("read the results of dependencies: %w", err)
+	}
+	return nil
+}
