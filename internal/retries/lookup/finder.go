@@ -33,6 +33,7 @@ type Finder struct {
 type block struct {
 	scanned task.Seq // how many of the block's numbers have been scanned
 	links   []retries.Link
+	parents map[task.ID]bool // the tasks that the links refer to
 }
 
 // maxCached is the number of blocks and links at which the cache is discarded.
@@ -82,15 +83,10 @@ func (f *Finder) Family(ctx context.Context, s *coordinator.Session, id task.ID,
 func (f *Finder) Whole(ctx context.Context, s *coordinator.Session, member retries.Link) (Family, error) {
 	first := retries.Link{ID: member.FamilyRoot()}
 	family, err := f.Family(ctx, s, first.ID, Everything)
-	seq, ok := first.ID.Seq()
-	if !ok || !errors.Is(err, ErrNoTask) {
+	if !errors.Is(err, ErrNoTask) {
 		return family, err
 	}
-	links, err := f.Links(ctx, s, seq+1, time.Time{}, Everything)
-	if err == nil {
-		family, err = Read(ctx, s, first.Later(links))
-	}
-	if err != nil {
+	if family, err = f.readLater(ctx, s, first, time.Time{}, Everything); err != nil {
 		return nil, err
 	}
 	if i := slices.IndexFunc(family, func(r retries.Run) bool { return !r.Partial }); i >= 0 {
@@ -100,21 +96,31 @@ func (f *Finder) Whole(ctx context.Context, s *coordinator.Session, member retri
 }
 
 func (f *Finder) familyOf(ctx context.Context, s *coordinator.Session, run retries.Run, ended time.Time, reach Reach) (Family, error) {
-	seq, ok := run.ID.Seq()
 	if run.IsArray || run.IsRetry() { // later runs may have been submitted before this run ended
 		ended = time.Time{}
 	} else if run.Status == "" {
-		ok = false
-	}
-	if !ok {
 		return Family{run}, nil
 	}
-	links, err := f.Links(ctx, s, seq+1, ended, reach)
-	if err != nil {
+	later, err := f.readLater(ctx, s, run.Link, ended, reach)
+	return append(Family{run}, later...), err
+}
+
+// readLater reads the runs that are newer than l and belong to its family.
+func (f *Finder) readLater(ctx context.Context, s *coordinator.Session, l retries.Link, since time.Time, reach Reach) (Family, error) {
+	seq, ok := l.ID.Seq()
+	if !ok {
+		return nil, nil
+	}
+	var later []retries.Link
+	if err := f.visitBlocks(ctx, s, seq+1, since, reach, func(b *block) {
+		isParent := func(member retries.Link) bool { return b.parents[member.ID] }
+		if b.parents[l.FamilyRoot()] || isParent(l) || slices.ContainsFunc(later, isParent) {
+			later = l.Later(append(later, b.links...))
+		}
+	}); err != nil {
 		return nil, err
 	}
-	later, err := Read(ctx, s, run.Later(links))
-	return append(Family{run}, later...), err
+	return Read(ctx, s, later)
 }
 
 // Read reads the given runs, and omits those that do not exist.
@@ -134,31 +140,30 @@ func Read(ctx context.Context, s *coordinator.Session, links []retries.Link) (ru
 
 // Links returns the retries whose numbers are at least "from", oldest first. It may omit retries that
 // were submitted before the time "since".
-func (f *Finder) Links(ctx context.Context, s *coordinator.Session, from task.Seq, since time.Time, reach Reach) ([]retries.Link, error) {
+func (f *Finder) Links(ctx context.Context, s *coordinator.Session, from task.Seq, since time.Time, reach Reach) (links []retries.Link, err error) {
+	err = f.visitBlocks(ctx, s, from, since, reach, func(b *block) { links = append(links, b.links...) })
+	return slices.DeleteFunc(links, func(l retries.Link) bool { return task.CompareIDs(l.ID, from.TaskID()) < 0 }), err
+}
+
+// visitBlocks visits the blocks with the numbers from "from" on, oldest first. It may omit blocks whose
+// tasks were submitted before the time "since".
+func (f *Finder) visitBlocks(ctx context.Context, s *coordinator.Session, from task.Seq, since time.Time, reach Reach, visit func(*block)) error {
 	data, tasks, err := s.Get(ctx, task.TasksPath)
 	if errors.Is(err, coordinator.ErrNoNode) {
-		return nil, nil
+		return nil
 	}
 	next := task.NextTaskSeq(data, tasks.Cversion, tasks.NumChildren).Near(from)
 	if err != nil || from.Compare(next) >= 0 {
-		return nil, err
+		return err
 	}
 	if from, err = skipOlder(ctx, s, from, next, since); err != nil {
-		return nil, err
+		return err
 	}
 	blocks, err := blocksToScan(ctx, s, from, next, tasks.NumChildren, reach)
-	if err != nil {
-		return nil, err
+	for i := 0; i < len(blocks) && err == nil; i++ {
+		err = f.visitBlock(ctx, s, tasks.Czxid, blocks[i], next, visit)
 	}
-	var links []retries.Link
-	for _, first := range blocks {
-		some, err := f.linksIn(ctx, s, tasks.Czxid, first, next)
-		if err != nil {
-			return nil, err
-		}
-		links = append(links, some...)
-	}
-	return slices.DeleteFunc(links, func(l retries.Link) bool { return task.CompareIDs(l.ID, from.TaskID()) < 0 }), nil
+	return err
 }
 
 // skipOlder advances "from" past tasks that were submitted before the given time, by binary search.
@@ -224,34 +229,38 @@ func existingBlocks(ctx context.Context, s *coordinator.Session) (blocks []task.
 	return blocks, nil
 }
 
-// linksIn returns the retries in the block that starts at "first", after scanning the block's
-// unscanned numbers before "next".
-func (f *Finder) linksIn(ctx context.Context, s *coordinator.Session, tree int64, first, next task.Seq) ([]retries.Link, error) {
+// visitBlock scans the unscanned numbers before "next" in the block that starts at "first". It then calls
+// the visit function, which must not keep the block.
+func (f *Finder) visitBlock(ctx context.Context, s *coordinator.Session, tree int64, first, next task.Seq, visit func(*block)) error {
 	f.once.Do(func() { f.lock = make(chan struct{}, 1) })
 	select {
 	case f.lock <- struct{}{}:
 		defer func() { <-f.lock }()
 	case <-ctx.Done():
-		return nil, context.Cause(ctx)
+		return context.Cause(ctx)
 	}
 	if f.blocks == nil || f.tree != tree || f.cached > maxCached {
 		f.tree, f.blocks, f.cached = tree, make(map[task.Seq]*block), 0
 	}
 	b := f.blocks[first]
 	if b == nil {
-		b = new(block)
+		b = &block{parents: make(map[task.ID]bool)}
 		f.blocks[first] = b
 		f.cached++
 	}
 	if n := min(next-first, task.HistoryBlock); b.scanned < n {
 		links, err := scan(ctx, s, first+b.scanned, first+n)
 		if err != nil {
-			return nil, err
+			return err
 		}
 		b.scanned, b.links = n, append(b.links, links...)
+		for _, l := range links {
+			b.parents[l.Of], b.parents[l.Root] = true, true
+		}
 		f.cached += len(links)
 	}
-	return b.links, nil
+	visit(b)
+	return nil
 }
 
 // marker occurs in the encoded spec of every retry.
