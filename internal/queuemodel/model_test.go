@@ -28,7 +28,7 @@ func TestLongModel(t *testing.T) {
 			t.Parallel()
 			synctest.Test(t, func(t *testing.T) {
 				w := newWorld(t, seed)
-				for i := 0; i < stepsPerSeed && !t.Failed(); i++ {
+				for range stepsPerSeed {
 					w.step()
 				}
 				if !t.Failed() {
