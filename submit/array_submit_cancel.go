@@ -237,6 +237,9 @@ func (a *Array) CancelElements(ctx context.Context, r array.Range) error {
 	if progress, err = a.Progress(ctx); err == nil && !hasUnfinished(progress, r) {
 		return fmt.Errorf("submit: cancel %s: %w", name, ErrFinal)
 	}
+	if _, err := a.Result(ctx); err == nil { // the array has ended without starting, as a skipped array does
+		return fmt.Errorf("submit: cancel %s: %w", name, ErrFinal)
+	}
 	return fmt.Errorf("submit: cancel %s: the master returned status %q for the request %s", name, answer.Status, request.id)
 }
 
