@@ -50,7 +50,7 @@ func (m *Master) campaign(ctx context.Context, s *coordinator.Session) error {
 	c := &candidate{
 		m: m, s: s,
 		b: board.New(board.Limits{
-			MaxWaiting: m.cfg.MaxWaiting, MaxWaitingBytes: m.cfg.MaxWaitingBytes,
+			MaxWaiting: m.cfg.MaxWaiting, MaxWaitingBytes: m.cfg.MaxWaitingBytes, NoHistory: m.cfg.history().Age == 0,
 			Retention: m.cfg.Retention, Retain: m.cfg.RetainTasks, RetainBytes: m.cfg.RetainBytes, MaxLost: m.cfg.MaxLost, Knows: task.Words(),
 		}, time.Now()),
 		updates: make(chan update),

@@ -254,12 +254,15 @@ func (l *eventLog) poll(ctx context.Context, s *coordinator.Session) (events []E
 	if err == nil {
 		err = v.findAssigned(ctx, assignments)
 	}
+	if err == nil && ends.Archived { // first, so that findEnded need not look up these tasks one by one
+		err = v.findInHistory(ctx)
+	}
 	if err == nil {
 		err = v.findEnded(ctx, ends, assignments)
 	}
-	// Frequent polls can skip the history, because a task moves there no sooner than 5 s after it
-	// ends.
-	if err == nil && began.Sub(l.lastPoll) > endsOverlap/4 {
+	// Frequent polls can skip the history, because other tasks move there no sooner than 5 s after
+	// they end.
+	if err == nil && !ends.Archived && began.Sub(l.lastPoll) > endsOverlap/4 {
 		err = v.findInHistory(ctx)
 	}
 	if err != nil {

@@ -6,6 +6,7 @@ import (
 	"encoding/json"
 	"errors"
 	"io"
+	"reflect"
 	"strconv"
 	"strings"
 	"sync"
@@ -250,7 +251,25 @@ func (h *History) Add(f Finished) {
 	if !ok || HistoryOf(seq) != h.n {
 		panic("task: " + string(f.ID) + " does not belong to history block " + strconv.Itoa(int(h.n)))
 	}
-	h.lines[seq%HistoryBlock] = encodeJSON(f.Short())
+	h.lines[seq%HistoryBlock] = f.Short().encode()
+}
+
+// encode returns the record's history line. It avoids reflection for a task that never ran, because a
+// cancellation can archive a million of those.
+func (f Finished) encode() []byte {
+	if f.Status == "" || !reflect.ValueOf(&f.Last).Elem().IsZero() || !scanFields([]byte(f.Spec), nil) {
+		return encodeJSON(f)
+	}
+	var o objectWriter
+	o.text("id", string(f.ID))
+	o.raw("spec", []byte(f.Spec))
+	o.number("spec_bytes", int64(f.SpecBytes))
+	o.text("status", string(f.Status))
+	o.time("submitted", f.Submitted)
+	o.time("ended", f.Ended)
+	o.number("zxid", f.Zxid)
+	o.number("attempts", int64(f.Attempts))
+	return o.end()
 }
 
 // Delete removes a task's record, if the block contains it.

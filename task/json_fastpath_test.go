@@ -93,4 +93,10 @@ func TestEncodeWritesAllFields(t *testing.T) {
 	fill(reflect.ValueOf(&a).Elem(), func() { check(a, a.Encode) })
 	var b Attempt
 	fill(reflect.ValueOf(&b).Elem(), func() { check(b, b.Encode) })
+	values[reflect.TypeFor[Inline]()], values[reflect.TypeFor[Status]()] = Inline(`{"shell":"a<b"}`), StatusCancelled
+	for _, last := range []Attempt{{}, {Exit: 1}} {
+		var f Finished
+		values[reflect.TypeFor[Attempt]()] = last
+		fill(reflect.ValueOf(&f).Elem(), func() { check(f, f.encode) })
+	}
 }

@@ -10,10 +10,13 @@ type Ends struct {
 	Settled bool `json:"settled"`
 
 	// Ended lists the tasks that have finished since the given time, except those already in the
-	// history. Open lists the tasks whose state the master is unsure of: they may have just
-	// finished.
+	// history. It also lists the tasks that a large cancellation has moved there within the last 5 s.
+	// Open lists the tasks whose state the master is unsure of: they may have just finished.
 	Ended []Seq `json:"ended"`
 	Open  []Seq `json:"open"`
+
+	// Archived is true if the history may hold tasks that finished within the last 5 s.
+	Archived bool `json:"archived,omitempty"`
 }
 
 // Named is the master's response to a query for the tasks with a given name. The master can answer

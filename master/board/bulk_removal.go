@@ -113,9 +113,3 @@ func (rt *retention) recent() map[Unit]time.Time {
 	}
 	return until
 }
-
-// isBehind reports whether many finished tasks are due to move to the history and nothing prevents
-// their move.
-func (rt *retention) isBehind() bool {
-	return rt.surplus() > busyExtra && len(rt.order) > 0 && !rt.clock.now.Before(rt.pausedUntil) && !rt.deps.isIncomplete()
-}

@@ -17,7 +17,6 @@ type bulkRequest struct {
 	unit    Unit
 	verb    string
 	targets bulk.Set
-	count   int64
 	invalid string // why the request must be refused; empty if it is valid
 
 	cursor   bulk.Cursor // the targets that have not been visited
@@ -26,8 +25,8 @@ type bulkRequest struct {
 	erasing  bool        // an Erase move is in flight
 	report   bulk.Report
 
-	endedBefore int // finished tasks when the request arrived
-	cancelled   int // Cancel moves that have been planned
+	isLarge bool // the request is a cancellation that is paced by the history
+	early   int  // the number of further targets that move to the history early; see earlyArchival
 
 	// started holds the open targets whose one-time step has begun: the cancellation of an array's
 	// elements, or the second read of a task that is to be removed.
@@ -56,7 +55,7 @@ func (b *Board) addBulk(u Unit, r *record, s *task.Spec) {
 	if found {
 		return
 	}
-	q := &bulkRequest{unit: u, verb: s.Control, endedBefore: b.units.count[ended], started: make(map[Unit]bool)}
+	q := &bulkRequest{unit: u, verb: s.Control, started: make(map[Unit]bool)}
 	b.bulk = slices.Insert(b.bulk, at, q)
 	targets, err := bulk.ParsePayload(s.Payload)
 	switch {
@@ -67,17 +66,27 @@ func (b *Board) addBulk(u Unit, r *record, s *task.Spec) {
 		q.invalid = err.Error()
 		return
 	}
-	q.targets, q.count, q.cursor = targets, targets.Len(), targets.Cursor()
+	q.targets, q.cursor = targets, targets.Cursor()
 	if !q.blocksStarts() {
 		return
 	}
+	unfinished := 0
 	for n := range targets.All() {
-		switch t := b.units.get(targetUnit(n)); {
-		case t == nil:
+		t := b.units.get(targetUnit(n))
+		if t == nil || t.isFinal() {
+			continue
+		}
+		unfinished++
+		switch {
 		case t.state == waiting && t.class != unread && !b.classes.of(t).isArray:
 			b.units.setState(t, held)
 		case q.verb == task.ControlCancel && (t.holders > 0 || t.state == moving || b.classes.of(t).isArray):
 			q.open = append(q.open, targetUnit(n)) // running tasks are stopped first
+		}
+	}
+	if n := b.retention.earlyShare(unfinished); n > 0 && q.verb == task.ControlCancel {
+		if q.isLarge = true; b.retention.hasHistory {
+			q.early = n
 		}
 	}
 }
@@ -133,7 +142,7 @@ func (p *planner) advanceBulk(q *bulkRequest) {
 		q.open = append(q.open, shift(&q.stopping))
 	}
 	q.open = slices.DeleteFunc(q.open, func(u Unit) bool { return p.visit(q, u) })
-	for visits := 0; p.budget > 0 && len(q.open) < bulkWindow && !q.cursor.Done() && !b.isAheadOfHistory(q); visits++ {
+	for visits := 0; p.budget > 0 && len(q.open) < bulkWindow && !q.cursor.Done() && !(q.isLarge && b.retention.isBehind()); visits++ {
 		if visits == bulkVisits {
 			b.clock.wakeAt(b.clock.now)
 			return
@@ -198,29 +207,12 @@ func (p *planner) visit(q *bulkRequest, u Unit) (closed bool) {
 	}
 	if m, ready := b.controlMove(q.verb, u, r, w); ready {
 		m.Bulk = true
-		p.add(m)
-		if m.Kind == Cancel {
-			q.cancelled++
+		if m.Early = q.early > 0 && w == nil && !b.classes.of(r).isArray; m.Early {
+			q.early--
 		}
+		p.add(m)
 	}
 	return false
-}
-
-// minCancelBurst is the number of tasks that a request may cancel without waiting for the history.
-const minCancelBurst = 50_000
-
-// isAheadOfHistory reports whether a large cancellation must pause until more finished tasks have
-// moved to the history. A status znode needs about as much server memory as its task, so the
-// statuses of a whole flood would double the server's memory. The request therefore starts with a
-// tenth of its targets, and each archived task makes room for two more statuses. It never waits
-// for tasks that are not due to move.
-func (b *Board) isAheadOfHistory(q *bulkRequest) bool {
-	if q.cancelled < minCancelBurst {
-		return false
-	}
-	unarchived := max(0, b.units.count[ended]+b.retention.inFlight-q.endedBefore)
-	archived := max(0, q.cancelled-unarchived)
-	return int64(q.cancelled-2*archived)*10 > q.count && b.retention.isBehind()
 }
 
 // completeBulk records the result of a request whose targets have all been handled.

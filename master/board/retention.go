@@ -17,6 +17,9 @@ type retention struct {
 	maxAge   time.Duration // see Limits.Retention
 	maxCount int           // see Limits.Retain
 
+	hasHistory bool // see Limits.NoHistory
+	early      earlyArchival
+
 	order       []endedUnit // finished tasks by end time; entries may be stale
 	inFlight    int         // moves without a result
 	nextTrim    time.Time   // when to trim the history; zero if not scheduled yet
@@ -54,6 +57,7 @@ func insertByEnd(order []endedUnit, e endedUnit) []endedUnit {
 // back, and is due to move to the history immediately.
 func (rt *retention) reset() {
 	rt.inFlight, rt.nextTrim, rt.pausedUntil, rt.logged, rt.keptArrays = 0, time.Time{}, time.Time{}, false, make(map[Unit]int64)
+	rt.early = earlyArchival{}
 	known := make(map[Unit]bool, len(rt.order))
 	for _, e := range slices.Concat(rt.order, rt.results.order) {
 		known[e.unit] = true
@@ -160,6 +164,7 @@ func (rt *retention) dueMoves() (out []Move) {
 		}
 		rt.order = rt.order[1:]
 	}
+	out = append(rt.earlyMoves(), out...)
 	rt.inFlight = len(out)
 	return out
 }
@@ -189,7 +194,7 @@ func (rt *retention) excess() int {
 
 // surplus returns the number of finished tasks that can move to the history, minus the count limit.
 func (rt *retention) surplus() int {
-	return rt.units.count[ended] - rt.deps.pinned - len(rt.keptArrays) - len(rt.results.sizes) - rt.maxCount
+	return rt.units.count[ended] - rt.deps.pinned - len(rt.keptArrays) - len(rt.results.sizes) - len(rt.early.due) - rt.maxCount
 }
 
 // busyFor returns how much longer the cluster counts as busy if no further task finishes.

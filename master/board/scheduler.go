@@ -48,6 +48,7 @@ type Board struct {
 type Limits struct {
 	Retention time.Duration // how long a finished task keeps its znodes
 	Retain    int           // how many finished tasks keep their znodes
+	NoHistory bool          // finished tasks are deleted instead of archived
 	MaxLost   int           // how many workers may die with a task before the task is declared dead
 	Knows     []string      // the capabilities that this master supports; see task.Spec.Requires
 
@@ -76,7 +77,7 @@ func New(l Limits, now time.Time) *Board {
 	b.arrays = arrayTable{clock: c, units: units, ready: &b.ready, byTask: make(map[task.Seq]*activeArray), sizes: make(map[task.Seq]int)}
 	b.recovery = lossRecovery{diedOn: make(map[Unit][]string)}
 	b.unrunnable = unrunnableUnits{classes: &b.classes, maxLost: l.MaxLost}
-	b.retention = retention{clock: c, events: &b.events, units: units, deps: &b.deps, maxAge: l.Retention, maxCount: l.Retain}
+	b.retention = retention{clock: c, events: &b.events, units: units, deps: &b.deps, maxAge: l.Retention, maxCount: l.Retain, hasHistory: !l.NoHistory}
 	b.retention.results.maxBytes = l.RetainBytes
 	b.waiting.cluster.Tasks, b.waiting.cluster.Bytes = l.MaxWaiting, l.MaxWaitingBytes
 	return b

@@ -39,6 +39,7 @@ type Move struct {
 	// Bulk is true if a bulk request caused the move. Such a move does not complete the request. If
 	// it is a Retire move, the task is deleted without entering the history.
 	Bulk   bool
+	Early  bool     // for Cancel and Retire, the task moves to the history as soon as it is cancelled
 	Tasks  bulk.Set // for Erase, the tasks to remove
 	Report []byte   // for Confirm of a bulk request, the encoded [bulk.Report]
 
@@ -245,6 +246,9 @@ func (b *Board) moveDone(m Move, r *record) {
 			b.workers.unitCancelled(m.From)
 		}
 		end(task.StatusCancelled)
+		if m.Early {
+			b.retention.early.due = append(b.retention.early.due, endedUnit{b.clock.serviceNow().UnixMilli(), m.Unit})
+		}
 		b.directiveDone(m)
 	case CancelRunning:
 		b.cancelSent(m, r)

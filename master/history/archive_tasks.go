@@ -36,7 +36,8 @@ type History struct {
 	total  task.HistoryTotal
 	blocks []task.Seq // block numbers in ascending order
 
-	arrays []keptArray // sorted by end time
+	arrays    []keptArray // sorted by end time
+	protected protectedBlocks
 }
 
 // Limits bounds the age and size of the history.
@@ -48,7 +49,7 @@ type Limits struct {
 
 // New returns the History for a term that has just begun on session s.
 func New(s *coordinator.Session, term *coordinator.Term, log zerolog.Logger, keep Limits) *History {
-	return &History{s: s, term: term, log: log, limits: keep, began: time.Now(), service: term.Began()}
+	return &History{s: s, term: term, log: log, limits: keep, began: time.Now(), service: term.Began(), protected: make(protectedBlocks)}
 }
 
 const (
@@ -82,6 +83,10 @@ func (h *History) CarryOut(ctx context.Context, moves []board.Move) (out []board
 		return h.remove(ctx, moves[:last], moves[last])
 	}
 	tasks, out := h.readFinished(ctx, moves)
+	tasks, early, err := h.retireEarly(ctx, tasks)
+	if out = append(early, out...); err != nil {
+		return out, err
+	}
 	tasks, kept := h.keepArrays(ctx, tasks)
 	tasks, keptResults := keepResults(tasks)
 	out = slices.Concat(out, kept, keptResults)
@@ -168,6 +173,9 @@ func (h *History) retire(ctx context.Context, n task.Seq, tasks []finished) (out
 		switch {
 		case err == nil:
 			h.total = now
+			if slices.ContainsFunc(tasks, func(t finished) bool { return t.move.Early }) {
+				h.protected[n] = protectedBlock{h.now(), b.block}
+			}
 			if at, found := slices.BinarySearch(h.blocks, n); !found && h.archives(tasks[0]) {
 				h.exists, h.blocks = true, slices.Insert(h.blocks, at, n)
 			}
@@ -223,6 +231,8 @@ func movesOf(tasks []finished) (moves []board.Move) {
 type batch struct {
 	ops []coordinator.Op
 	of  []int
+
+	block task.HistoryTotal // the size of the block that the transaction writes
 }
 
 // noTask is the task index of an operation that belongs to no task.
@@ -256,6 +266,7 @@ func (h *History) retireBatch(ctx context.Context, n task.Seq, tasks []finished)
 			block.Add(t.record)
 		}
 		data = block.Encode()
+		b.block = task.HistoryTotal{Tasks: block.Len(), Bytes: len(data)}
 		total.Tasks += block.Len()
 		total.Bytes += len(data)
 		b.add(noTask, h.totalOp(total))
@@ -265,14 +276,20 @@ func (h *History) retireBatch(ctx context.Context, n task.Seq, tasks []finished)
 			b.add(noTask, coordinator.CreateOp(path, data, coordinator.Persistent))
 		}
 	}
-	for i, t := range tasks {
+	b.addDeletions(tasks, keyOps)
+	return b, total, nil
+}
+
+// addDeletions adds the operations that delete the tasks' znodes and update their idempotency keys.
+func (b *batch) addDeletions(tasks []finished, keyOps [][]coordinator.Op) {
+	for i := range tasks {
+		t := &tasks[i]
 		b.add(i, keyOps[i]...)
 		for _, name := range t.children {
 			b.add(i, deleteOp(task.Path(t.record.ID)+"/"+name))
 		}
 		b.add(i, deleteOp(task.Path(t.record.ID)))
 	}
-	return b, total, nil
 }
 
 // totalOp returns the operation that writes the history's task and byte counts to /history.

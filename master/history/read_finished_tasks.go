@@ -61,24 +61,35 @@ func (h *History) readFinished(ctx context.Context, moves []board.Move) (tasks [
 			out = append(out, board.Outcomes(moves[i:i+1], board.Refused, err)...)
 		}
 	}
-	slices.SortFunc(readable, func(a, b finished) int { return task.CompareIDs(a.record.ID, b.record.ID) })
+	sortByNumber(readable)
 	return readable, out
 }
 
+func sortByNumber(tasks []finished) {
+	slices.SortFunc(tasks, func(a, b finished) int { return a.move.Unit.Task.Compare(b.move.Unit.Task) })
+}
+
 // readTasks reads the task of moves[i] into tasks[i], or stores the error in errs[i]. Nearly all
-// tasks have exactly one attempt, so the first attempt is read in the same batch.
+// tasks have exactly one attempt, so the first attempt is read in the same batch. Tasks that move
+// early usually have none.
 func (h *History) readTasks(ctx context.Context, moves []board.Move, tasks []finished, errs []error) {
 	paths := make([]string, 0, 2*len(moves))
 	for _, m := range moves {
-		paths = append(paths, task.Path(m.Unit.ID()), task.AttemptPath(m.Unit.ID(), 1))
+		if paths = append(paths, task.Path(m.Unit.ID())); !m.Early {
+			paths = append(paths, task.AttemptPath(m.Unit.ID(), 1))
+		}
 	}
 	got := h.s.GetEach(ctx, paths)
 	for i, m := range moves {
+		spec, attempt := got[0], coordinator.Got{Err: coordinator.ErrNoNode}
+		if got = got[1:]; !m.Early {
+			attempt, got = got[0], got[1:]
+		}
 		if m.Kind == board.TrimHistory {
 			errs[i] = errNoTask
 			continue
 		}
-		tasks[i], errs[i] = h.readTask(ctx, m, got[2*i], got[2*i+1])
+		tasks[i], errs[i] = h.readTask(ctx, m, spec, attempt)
 	}
 }
 

@@ -71,15 +71,35 @@ func (h *History) discard(ctx context.Context) error {
 }
 
 // trimBySize deletes the oldest blocks while the history exceeds a size limit. Blocks are deleted
-// whole, so up to 255 extra tasks remain.
+// whole, so up to 255 extra tasks remain. Protected blocks do not count.
 func (h *History) trimBySize(ctx context.Context) error {
-	for len(h.blocks) > 0 && (h.total.Tasks >= h.limits.Tasks+task.HistoryBlock || h.total.Bytes > h.limits.Bytes) {
-		data, stat, err := h.s.Get(ctx, task.TasksPath)
+	exempt := h.protected.expire(h.now())
+	isTooLarge := func() bool {
+		return h.total.Tasks-exempt.Tasks >= h.limits.Tasks+task.HistoryBlock || h.total.Bytes-exempt.Bytes > h.limits.Bytes
+	}
+	if len(h.blocks) == 0 || !isTooLarge() {
+		return nil
+	}
+	data, stat, err := h.s.Get(ctx, task.TasksPath)
+	if err != nil {
+		return err
+	}
+	oldest := oldestBlock(h.blocks, task.NextTaskSeq(data, stat.Cversion, stat.NumChildren))
+	for _, n := range slices.Concat(h.blocks[oldest:], h.blocks[:oldest]) {
+		if !isTooLarge() {
+			break
+		}
+		if _, isProtected := h.protected[n]; isProtected {
+			continue
+		}
+		b, err := h.readBlock(ctx, n)
 		if err != nil {
 			return err
 		}
-		next := task.NextTaskSeq(data, stat.Cversion, stat.NumChildren)
-		if err := h.deleteBlock(ctx, oldestBlock(h.blocks, next)); err != nil {
+		if h.protectedByEarlierTerm(b.tasks, b.stat.Mtime) {
+			h.protected[n] = protectedBlock{b.stat.Mtime, task.HistoryTotal{Tasks: b.tasks.Len(), Bytes: b.stat.DataLength}}
+			exempt = h.protected.expire(h.now())
+		} else if err := h.deleteStored(ctx, b); err != nil {
 			return err
 		}
 	}
@@ -97,7 +117,10 @@ func oldestBlock(ascending []task.Seq, next task.Seq) int {
 
 // oldest returns the cutoff time of the age limit: the current time on ZooKeeper's clock minus
 // Limits.Age.
-func (h *History) oldest() time.Time { return h.service.Add(time.Since(h.began) - h.limits.Age) }
+func (h *History) oldest() time.Time { return h.now().Add(-h.limits.Age) }
+
+// now returns the current time on ZooKeeper's clock.
+func (h *History) now() time.Time { return h.service.Add(time.Since(h.began)) }
 
 // trimByAge deletes the blocks that have not been modified within Limits.Age.
 func (h *History) trimByAge(ctx context.Context) error {
@@ -121,26 +144,45 @@ func (h *History) trimByAge(ctx context.Context) error {
 	return nil
 }
 
-// deleteBlock deletes h.blocks[i]. If ZooKeeper denies that, the block is ignored for the rest of
-// the term.
-func (h *History) deleteBlock(ctx context.Context, i int) error {
-	n := h.blocks[i]
+// A storedBlock is a block as it was read. A missing or unreadable block is empty and has a zero stat.
+type storedBlock struct {
+	n     task.Seq
+	tasks *task.History
+	stat  coordinator.Stat
+}
+
+func (h *History) readBlock(ctx context.Context, n task.Seq) (storedBlock, error) {
 	data, stat, err := h.s.Get(ctx, task.HistoryBlockPath(n))
-	if err != nil && !errors.Is(err, coordinator.ErrNoNode) && !errors.Is(err, coordinator.ErrNoAuth) {
+	if errors.Is(err, coordinator.ErrNoNode) || errors.Is(err, coordinator.ErrNoAuth) {
+		data, stat, err = nil, coordinator.Stat{}, nil
+	}
+	return storedBlock{n, task.ParseHistory(n, data), stat}, err
+}
+
+// deleteBlock deletes h.blocks[i].
+func (h *History) deleteBlock(ctx context.Context, i int) error {
+	b, err := h.readBlock(ctx, h.blocks[i])
+	if err != nil {
 		return err
 	}
-	h.blocks = slices.Delete(h.blocks, i, i+1)
-	if err != nil {
+	return h.deleteStored(ctx, b)
+}
+
+// deleteStored deletes a block. If ZooKeeper denies that, the block is ignored for the rest of the term.
+func (h *History) deleteStored(ctx context.Context, b storedBlock) error {
+	n := b.n
+	h.blocks = slices.DeleteFunc(h.blocks, func(other task.Seq) bool { return other == n })
+	delete(h.protected, n)
+	if b.stat.Czxid == 0 {
 		return nil
 	}
-	tasks := task.ParseHistory(n, data).Tasks()
-	if err := h.freeKeys(ctx, tasks); err != nil {
+	if err := h.freeKeys(ctx, b.tasks.Having("key")); err != nil {
 		return err
 	}
 	total := h.total
-	total.Tasks -= len(tasks)
-	total.Bytes -= len(data)
-	err = h.term.Write(ctx, h.totalOp(total), coordinator.DeleteOp(task.HistoryBlockPath(n), stat.Version))
+	total.Tasks -= b.tasks.Len()
+	total.Bytes -= b.stat.DataLength
+	err := h.term.Write(ctx, h.totalOp(total), coordinator.DeleteOp(task.HistoryBlockPath(n), b.stat.Version))
 	if _, refused := errors.AsType[*coordinator.MultiError](err); refused {
 		h.log.Warn().Str("path", task.HistoryBlockPath(n)).Err(err).Msg("cannot delete an old history block")
 		return nil
