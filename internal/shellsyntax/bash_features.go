@@ -9,6 +9,7 @@ import (
 	"errors"
 	"slices"
 	"strings"
+	"sync"
 
 	"mvdan.cc/sh/v3/syntax"
 )
@@ -26,6 +27,30 @@ type Host struct {
 // BashFeature returns a feature of bash that the line uses, such as "&>" or "source". It returns ""
 // if the line is plain POSIX shell, or is not valid in either language.
 func BashFeature(line string, host Host) string {
+	if words, ok := plainCommand(line); ok {
+		return builtinFeature(words[0], words[1:])
+	}
+	return parsedFeature(line, host)
+}
+
+// clauseWords lists the first words that the parser does not treat as the name of a simple command.
+var clauseWords = strings.Fields("if then elif else fi while until for do done case esac select function time coproc let declare typeset local export readonly nameref")
+
+// plainCommand splits a simple command that has no quotes, expansions, operators or assignments. ok is
+// false for any other line. Parsing such lines would double the CPU time of a large submit.
+func plainCommand(line string) (words []string, ok bool) {
+	isSpecial := func(r rune) bool {
+		return !('a' <= r && r <= 'z' || 'A' <= r && r <= 'Z' || '0' <= r && r <= '9' || strings.ContainsRune(" _-./:,=%", r))
+	}
+	if len(line) > maxLine || strings.ContainsFunc(line, isSpecial) {
+		return nil, false
+	}
+	words = strings.Fields(line)
+	return words, len(words) > 0 && !strings.Contains(words[0], "=") && !slices.Contains(clauseWords, words[0])
+}
+
+// parsedFeature implements [BashFeature] for any line.
+func parsedFeature(line string, host Host) string {
 	file, err := parse(line, syntax.LangBash)
 	if err == nil {
 		f := finder{host: host, file: file}
@@ -58,8 +83,17 @@ func parse(line string, lang syntax.LangVariant) (file *syntax.File, err error) 
 			file, err = nil, errUnparsed
 		}
 	}()
-	return syntax.NewParser(syntax.Variant(lang)).Parse(strings.NewReader(strings.ToValidUTF8(line, "_")), "")
+	parser := parsers.Get().(*syntax.Parser)
+	syntax.Variant(lang)(parser)
+	file, err = parser.Parse(strings.NewReader(strings.ToValidUTF8(line, "_")), "")
+	if err == nil {
+		parsers.Put(parser)
+	}
+	return file, err
 }
+
+// parsers pools the parsers, because each has a read buffer that is much larger than most lines.
+var parsers = sync.Pool{New: func() any { return syntax.NewParser() }}
 
 // A finder searches a parsed line for features that dash lacks.
 type finder struct {

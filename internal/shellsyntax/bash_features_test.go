@@ -77,6 +77,19 @@ func TestEvaluates(t *testing.T) {
 	}
 }
 
+func TestPlainCommandsMatchTheParser(t *testing.T) {
+	for _, first := range slices.Concat(clauseWords, bashBuiltins, []string{"", "in", "echo", "read", "test", "./job", "a=1", "%1", ":", "-"}) {
+		for _, rest := range []string{"", " 1", " -e x", " a == b", " -a x=1,2", " do done"} {
+			if got, want := BashFeature(first+rest, bareHost), parsedFeature(first+rest, bareHost); got != want {
+				t.Errorf("%q: got %q, but the parser finds %q", first+rest, got, want)
+			}
+		}
+	}
+	if n := testing.AllocsPerRun(10, func() { BashFeature("./train.sh --rate=0.1 7", Host{}) }); n > 4 {
+		t.Errorf("a plain command needs %.0f allocations, want at most 4", n)
+	}
+}
+
 func FuzzAnalysis(f *testing.F) {
 	for _, line := range slices.Concat(posixLines, bashLines) {
 		f.Add(line)
@@ -84,6 +97,9 @@ func FuzzAnalysis(f *testing.F) {
 	f.Fuzz(func(t *testing.T, line string) {
 		if BashFeature(line, Host{}) != "" && BashFeature(line, bareHost) == "" {
 			t.Errorf("%q needs bash on every host, but not on a bare host", line)
+		}
+		if got, want := BashFeature(line, bareHost), parsedFeature(line, bareHost); got != want {
+			t.Errorf("%q: got %q, but the parser finds %q", line, got, want)
 		}
 		Inputs(line)
 		Evaluates(line, "V")

@@ -60,15 +60,22 @@ func submitLines(ctx context.Context, c *cli.Context, client ops.Queue, spec tas
 			specs, batch.err = toHandlerCalls(strings.TrimSpace(c.String("handler")), specs, batch.err)
 		}
 		refs, err := submitWithGrace(ctx, client, specs)
+		detach := c.Bool("detach")
+		var ids []byte
 		for i, ref := range refs {
 			if ref.ID == "" {
 				continue
 			}
 			count++
-			if !c.Bool("detach") {
+			if !detach {
 				all.Expect(ref)
 				all.Attach(ctx, ref, specs[i], cmp.Or(specs[i].Shell, string(specs[i].Payload)))
-			} else if _, writeErr := fmt.Fprintln(c.App.Writer, ref.ID); writeErr != nil {
+			} else {
+				ids = append(append(ids, ref.ID...), '\n')
+			}
+		}
+		if len(ids) > 0 {
+			if _, writeErr := c.App.Writer.Write(ids); writeErr != nil {
 				err = errors.Join(err, writeErr)
 			}
 		}
