@@ -97,6 +97,8 @@ func (b *Board) removalEnded(request Unit, m Move, result Result) {
 		for n := range failed.All() {
 			q.report.Unchanged.Add(n)
 		}
+	} else if m.Kind == Erase {
+		b.hooksRemoved(m.Tasks)
 	}
 }
 

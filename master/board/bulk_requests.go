@@ -105,16 +105,6 @@ func (qs bulkRequests) cancels(u Unit) bool {
 	return slices.ContainsFunc(qs, func(q *bulkRequest) bool { return q.verb == task.ControlCancel && q.targets.Has(uint32(u.Task)) })
 }
 
-func changesHold(verb string) bool { return verb == task.ControlHold || verb == task.ControlRelease }
-
-// precedes reports whether a single hold or release must wait for an older bulk hold or release of
-// the same task.
-func (qs bulkRequests) precedes(d *controlRequest, target Unit) bool {
-	return changesHold(d.verb) && slices.ContainsFunc(qs, func(q *bulkRequest) bool {
-		return changesHold(q.verb) && q.unit.compare(d.unit) < 0 && q.targets.Has(uint32(target.Task))
-	})
-}
-
 // executeBulk advances the bulk requests. Holds and releases run one request at a time, because
 // their order matters. They also wait while a new master loads its tasks, which may include an
 // older request. Removals advance in [Board.Outgoing].
@@ -125,7 +115,7 @@ func (p *planner) executeBulk() {
 	p.budget -= spare
 	defer func() { p.budget += spare }()
 	for _, q := range slices.Clone(b.bulk) {
-		if q.verb != bulk.Remove && !(changesHold(q.verb) && (holdInProgress || b.deps.isIncomplete())) {
+		if q.verb != bulk.Remove && !(changesHold(q.verb) && (holdInProgress || b.anyUnread(b.unreadBefore(q.unit)))) {
 			p.advanceBulk(q)
 		}
 		if q.cursor.Done() && len(q.open)+len(q.stopping) == 0 && !q.erasing {
@@ -174,7 +164,7 @@ func (p *planner) visit(q *bulkRequest, u Unit) (closed bool) {
 	case r == nil || r.isFinal() || r.state == directive || r.state == parked:
 		q.report.Unchanged.Add(uint32(u.Task))
 		return true
-	case r.state == unresolved:
+	case r.state == unresolved, b.directives.precede(q, u):
 		return false
 	case isCancel && b.classes.of(r).isArray && b.arrays.byTask[u.Task] != nil:
 		if !q.started[u] {

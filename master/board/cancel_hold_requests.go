@@ -153,7 +153,7 @@ func (b *Board) directiveMove(d *controlRequest) (m Move, ready bool) {
 		return Move{}, false
 	case elements.IsRange() && r.class != unread:
 		return refuse("%s has no elements to %s", u.ID(), d.verb)
-	case b.bulk.precedes(d, u):
+	case b.mustWaitForOlder(d, u):
 		return Move{}, false
 	case r.state == dispatched: // the target is an array that is being held or released; its running elements continue
 	case !r.isPending() && r.state != assigned:

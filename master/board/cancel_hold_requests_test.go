@@ -304,3 +304,32 @@ func TestHeldTaskIsCancelled(t *testing.T) {
 	s.untilIdle()
 	s.wantStatus(t, late, "failed")
 }
+
+// A new master reads its tasks in any order, so it can find a request before an older request.
+func TestHoldWaitsForOlderUnreadRequest(t *testing.T) {
+	for _, verbs := range [][2]string{{task.ControlRelease, task.ControlHold}, {task.ControlHold, task.ControlRelease}} {
+		s := newSim(t)
+		id := s.submit(simTask{})
+		older := s.submit(simTask{control: verbs[0], target: id})
+		newer := s.submit(simTask{control: verbs[1], target: id})
+		s.startTerm()
+		var late []Question
+		for range 10 {
+			s.runRound()
+			s.questions = slices.DeleteFunc(s.questions, func(q Question) bool {
+				if q.Unit.Task == older {
+					late = append(late, q)
+				}
+				return q.Unit.Task == older
+			})
+			s.step()
+		}
+		s.questions = late
+		s.untilIdle()
+		s.wantStatus(t, older, "done")
+		s.wantStatus(t, newer, "done")
+		if got, want := s.tasks[id].hold.held, verbs[1] == task.ControlHold; got != want {
+			t.Errorf("after %v: held is %t, want %t", verbs, got, want)
+		}
+	}
+}

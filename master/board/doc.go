@@ -41,6 +41,7 @@
 //	sick_workers.go             workerHealth  workers that decline or fail their units
 //	cancel_hold_requests.go     directives    pending control requests, and holds
 //	bulk_requests.go            bulkRequests  control requests for sets of tasks
+//	early_archival.go           earlyArchival tasks of large cancellations on their way to the history
 //	waiting_limits.go           waitingLimits usage of the limits on waiting tasks
 //	arrays.go                   arrayTable    job arrays in progress
 //	retention.go                retention     finished tasks on their way to the history

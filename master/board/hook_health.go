@@ -3,8 +3,10 @@ package board
 import (
 	"cmp"
 	"slices"
+	"strconv"
 	"time"
 
+	"github.com/mwqueue/mw/internal/bulk"
 	"github.com/mwqueue/mw/internal/hookhealth"
 	"github.com/mwqueue/mw/task"
 )
@@ -20,8 +22,20 @@ func (b *Board) hookEnded(u Unit, s task.Status, at time.Time) {
 	}
 }
 
-// hookRetried forgets the failure of a hook that was submitted again.
-func (b *Board) hookRetried(id task.ID) {
+// hooksRemoved forgets the failures of the hooks that a removal request has deleted.
+func (b *Board) hooksRemoved(tasks bulk.Set) {
+	b.hooks.Failures = slices.DeleteFunc(b.hooks.Failures, func(f hookhealth.Failure) bool {
+		n, err := strconv.ParseUint(f.Task, 10, 32)
+		if err != nil || !tasks.Has(uint32(n)) {
+			return false
+		}
+		r := b.units.get(targetUnit(uint32(n)))
+		return r == nil || r.state == deleted
+	})
+}
+
+// forgetHookFailure stops reporting the failure of a hook.
+func (b *Board) forgetHookFailure(id task.ID) {
 	b.hooks.Failures = slices.DeleteFunc(b.hooks.Failures, func(f hookhealth.Failure) bool { return f.Task == id.Short() })
 }
 

@@ -130,7 +130,7 @@ func (b *Board) updateRecord(u Unit, r *record, a *Answer) bool {
 		b.arrays.sizes[u.Task] = a.Spec.Array.Count
 	}
 	if a.Spec.HookOf != "" && a.Spec.RetryOf != "" {
-		b.hookRetried(a.Spec.RetryOf)
+		b.forgetHookFailure(a.Spec.RetryOf)
 	}
 	b.units.setSize(u, &a.Spec, a.Bytes)
 	*b.units.name(u) = nameHash(a.Spec.Name)
@@ -265,6 +265,9 @@ func (b *Board) remove(u Unit, r *record) {
 	if u.IsRange() {
 		b.arrays.rangeRemoved(u, b.leading)
 		return
+	}
+	if r.state == ended && b.classes.of(r).isHook { // another master has deleted the hook, perhaps for "mw rm"
+		b.forgetHookFailure(u.ID())
 	}
 	b.release(u)
 	delete(b.retention.keptArrays, u)

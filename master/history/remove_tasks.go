@@ -12,10 +12,14 @@ import (
 	"github.com/mwqueue/mw/task"
 )
 
-// remove executes one batch of a removal request. It deletes the tasks from /tasks and from the
-// history, and frees their idempotency keys. It then creates the record that makes workers delete
-// the output. Every step can be repeated, because the next master restarts an unfinished request.
+// remove executes one batch of a removal request. It first creates the record that makes workers delete
+// the output, so that no failure leaves output without a task. It then deletes the tasks from /tasks and
+// from the history, and frees their idempotency keys. Every step can be repeated, because the next master
+// restarts an unfinished request.
 func (h *History) remove(ctx context.Context, live []board.Move, erase board.Move) (out []board.Outcome, err error) {
+	if err := h.recordRemoval(ctx, erase.Tasks); err != nil {
+		return h.removalFailed(ctx, append(slices.Clip(live), erase), err)
+	}
 	tasks, out := h.readFinished(ctx, live)
 	more, err := h.retireAll(ctx, tasks)
 	if out = append(out, more...); err != nil {
@@ -41,17 +45,21 @@ func (h *History) remove(ctx context.Context, live []board.Move, erase board.Mov
 			err = h.eraseFromBlock(ctx, n, gone)
 		}
 	}
-	if err == nil && len(gone) > 0 {
-		err = h.recordRemoval(ctx, gone)
+	if err != nil {
+		more, err = h.removalFailed(ctx, []board.Move{erase}, err)
+		return append(out, more...), err
 	}
-	switch {
-	case err == nil:
-		return append(out, board.Outcome{Move: erase, Result: board.Done}), nil
-	case endsTerm(err), ctx.Err() != nil:
-		return out, err
+	return append(out, board.Outcome{Move: erase, Result: board.Done}), nil
+}
+
+// removalFailed returns the outcomes of moves that failed with err, or err if it ends the term. The last
+// move must be the Erase move.
+func (h *History) removalFailed(ctx context.Context, moves []board.Move, err error) ([]board.Outcome, error) {
+	if endsTerm(err) || ctx.Err() != nil {
+		return nil, err
 	}
-	h.log.Warn().Err(err).Str("request", string(erase.Unit.ID())).Msg("cannot remove tasks")
-	return append(out, board.Outcomes([]board.Move{erase}, board.Refused, err)...), nil
+	h.log.Warn().Err(err).Str("request", string(moves[len(moves)-1].Unit.ID())).Msg("cannot remove tasks")
+	return board.Outcomes(moves, board.Refused, err), nil
 }
 
 // eraseFromBlock deletes the given tasks from block n.
